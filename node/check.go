@@ -242,7 +242,7 @@ func (n *Node) learnSample(pl *rules.Plan, q *request, d *policy.Decision, err e
 // decideHere decides with the bucket in this node's memory, or finds that the key has an override. It is false if this node may not decide: the
 // partition is being handed over, or no majority of the members acknowledges the node.
 func (n *Node) decideHere(pl *rules.Plan, q *request, now bucket.Instant, d *policy.Decision) bool {
-	if !n.hasAuthority(now) {
+	if !n.hasAuthority(now) || n.isClosed(pl) {
 		return false
 	}
 	switch a, which, err := n.take(pl.Group, q, now); {

@@ -38,6 +38,10 @@ func (n *Node) forward(ctx context.Context, pl *rules.Plan, q *request, req *pol
 // failure rules decide.
 func (n *Node) askOwner(ctx context.Context, pl *rules.Plan, q *request, req *policy.Request, until time.Duration, d *policy.Decision) error {
 	for {
+		if n.isClosed(pl) {
+			n.fallback(pl, n.view.Load(), q, d)
+			return nil
+		}
 		var done bool
 		var err error
 		turn := n.routesChanged.wait()
@@ -111,7 +115,7 @@ func (n *Node) worthWaiting(v *view, part int, until time.Duration) bool {
 // send sends a check to the owner of its key. It returns nil if the peer can't be reached, or too many checks wait for it.
 func (n *Node) send(pl *rules.Plan, q *request, l *peers.Peer, until time.Duration) *peers.Call {
 	now := n.elapsed()
-	if until <= now {
+	if until <= now || n.isClosed(pl) {
 		return nil
 	}
 	c := n.peers.NewCall()

@@ -33,7 +33,7 @@ type heldByLease struct {
 // is ready to be forwarded. A request with an ID may be sent again to another node, so the owner has to know of it.
 func (n *Node) payByLease(pl *rules.Plan, l *leg, owner *peers.Peer) bool {
 	q := &l.request
-	if l.part != rules.Enforced || l.req.ID != "" || !pl.Leased || pl.IsStrict() || q.booking.Verb != booking.Ask || stage(n.stage.Load()) != running {
+	if l.part != rules.Enforced || l.req.ID != "" || !pl.Leased || pl.IsStrict() || q.booking.Verb != booking.Ask || stage(n.stage.Load()) != running || n.isClosed(pl) {
 		return false
 	}
 	q.leases = true
@@ -90,6 +90,9 @@ func (n *Node) payerOf(r *reservations.ID, k *reservations.Key) payer {
 
 // sayPaid says something of a key of a reservation to whoever has to know it.
 func (n *Node) sayPaid(ctx context.Context, w *said, until time.Duration) transport.Answer {
+	if w.Verb == booking.Ask && w.Store == nil && n.isClosed(w.plan) {
+		return transport.Answer{Status: transport.Unreachable}
+	}
 	switch w.payer {
 	case paidHere:
 		return n.sayHere(ctx, w, until)

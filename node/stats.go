@@ -314,6 +314,12 @@ type OwnershipStats struct {
 	Fences, Renewals, Outbid uint64
 	// Authority is how long the node may still decide without hearing from any other member. It is 0 if the node may not decide.
 	Authority time.Duration
+	// Fenced is for how long no majority has acknowledged this node as a member; 0 if one does. Heals counts how often this node was the one that led
+	// members on without a majority (Config.Heal). Closed says that limits with on_unreachable: deny admit nothing since then, because the others may decide
+	// as well.
+	Fenced time.Duration
+	Heals  uint64
+	Closed bool
 	// These are numbers of partitions. Open ones are owned by this node, which decides for them while it has authority. Claimed ones are owned by
 	// it too, but a majority has not acknowledged that now. Frozen ones are being handed over, and the next owner has not claimed them yet. Copies
 	// are those of which this node keeps a copy for another owner. Uncopied are those of the first three kinds of which no other node has
@@ -348,7 +354,10 @@ func (n *Node) ownershipStats() (s OwnershipStats) {
 		m, t := machine.Counters(), machine.Tally()
 		s.Given, s.Received, s.Minted, s.Blank = m.Given, m.Received, m.Mints, m.Blank
 		s.Losses, s.Renewals, s.Outbid = m.Losses, m.Renewals, m.Outbid
-		s.Authority = machine.AuthorityLeft(now)
+		s.Authority, s.Heals, s.Closed = machine.AuthorityLeft(now), m.Heals, machine.IsPart(now)
+		if s.Authority == 0 && machine.Member() {
+			s.Fenced = time.Duration(now - machine.Authority())
+		}
 		s.Open, s.Claimed, s.Frozen, s.Copies, s.Uncopied = t.Open, t.Claimed, t.Frozen, t.Copies, t.Uncopied
 	})
 	return s

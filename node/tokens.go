@@ -9,6 +9,7 @@ import (
 
 	"github.com/drossel-dev/drossel/node/internal/audit"
 	"github.com/drossel-dev/drossel/node/internal/tokensync"
+	"github.com/drossel-dev/drossel/node/ownership"
 	"github.com/drossel-dev/drossel/transport/access"
 )
 
@@ -43,7 +44,16 @@ func (n *Node) Tokens() *access.Book { return n.tokens.Book() }
 // KnowsTokens says whether this node knows if the cluster has tokens: not while it has met no other node and does not belong to a cluster. Safe for
 // concurrent use.
 func (n *Node) KnowsTokens() bool {
-	return n.tokens.Met() || n.Ready() == nil && n.Status().Waits == ""
+	switch {
+	case n.tokens.Met():
+		return true
+	case n.Ready() != nil:
+		return false
+	case !n.governed():
+		return true
+	}
+	wait, _ := n.parts.Waits()
+	return wait == ownership.WaitNone || wait == ownership.WaitOthers
 }
 
 // NewToken makes a token that callers of all nodes may use, and returns its text, which nobody can find out later. It returns when all nodes that can be

@@ -7,6 +7,9 @@ import (
 	"github.com/drossel-dev/drossel/bucket/booking"
 )
 
+// HealingVersion is the first version whose nodes read what others say about a cluster that has gone on without a majority of its members.
+const HealingVersion = 11
+
 // BookingsVersion is the first version with reservations.
 const BookingsVersion = 11
 

@@ -44,6 +44,7 @@ func (f *serveFlags) webConfig(d *doors, n *node.Node, shared *strict.Client) we
 	cfg := web.Config{
 		Logger:  f.node.Logger,
 		Ready:   n.Ready,
+		Waits:   func() string { return n.Status().Waits },
 		Metrics: promhttp.HandlerFor(registry, promhttp.HandlerOpts{}),
 		Members: func() any { return n.Members(context.Background()) },
 		Ring:    func() any { return n.Ring() },

@@ -17,6 +17,9 @@ without asking for a majority: that is for when there is none, because too many
 are gone at once. The other members hear of it from that node. A member that is
 silent for --forget is dropped without this wherever a majority is left.
 
+Members without a majority go on by themselves after --heal, but limits with
+on_unreachable: deny stay closed until you forget the members that are gone.
+
 Never forget a member that still runs but is cut off: both sides would decide, and
 admit up to twice what may be.
 

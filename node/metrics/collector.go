@@ -113,6 +113,13 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	counter(renewals, o.Renewals)
 	counter(outbid, o.Outbid)
 	gauge(authority, o.Authority.Seconds())
+	gauge(fenced, o.Fenced.Seconds())
+	counter(heals, o.Heals)
+	isClosed := 0.0
+	if o.Closed {
+		isClosed = 1
+	}
+	gauge(closed, isClosed)
 	gauge(states, float64(o.Open), "open")
 	gauge(states, float64(o.Claimed), "claimed")
 	gauge(states, float64(o.Frozen), "frozen")

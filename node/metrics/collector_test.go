@@ -93,6 +93,7 @@ func (counted) Stats() node.Stats {
 		Exempt:      84, NoPolicy: 85, MissingKey: 86, MisspeltTier: 92, APIKeys: map[policy.KeyVerdict]uint64{policy.KeyRevoked: 93}, Edition: 87, PolicyChanges: 88, PoliciesRefused: 89, OutdatedMembers: 94,
 		Ownership: node.OwnershipStats{
 			Given: 61, Received: 62, Minted: 70, Blank: 7, Losses: 63, Fences: 64, Renewals: 65, Outbid: 66,
+			Fenced: 5 * time.Second, Heals: 95, Closed: true,
 			Authority: 250 * time.Millisecond, Open: 71, Claimed: 72, Frozen: 73, Copies: 74, Uncopied: 75, Snapshots: 76,
 			Lag: 1500 * time.Millisecond, SentBytes: 77, Words: 78, WordBytes: 79, Parked: 80, Short: 81,
 			Transfers: node.Histogram{Count: 3, Sum: 2 * time.Second, Buckets: map[time.Duration]uint64{time.Second: 3}},
@@ -181,6 +182,7 @@ func TestCollectorOfOwnership(t *testing.T) {
 		"ownership_moves_total given": 61, "ownership_moves_total received": 62,
 		"ownership_mints_total copy": 63, "ownership_mints_total nothing": 7,
 		"ownership_losses_confirmed_total": 63, "ownership_fences_total": 64, "ownership_renewals_total": 65,
+		"ownership_fenced_seconds": 5, "ownership_heals_total": 95, "ownership_closed": 1,
 		"ownership_outbid_total": 66, "ownership_authority_seconds": 0.25, "ownership_partitions open": 71,
 		"ownership_partitions claimed": 72, "ownership_partitions frozen": 73, "ownership_partitions copy": 74,
 		"replication_uncopied_partitions": 75, "replication_snapshots": 76, "replication_lag_seconds": 1.5,

@@ -73,6 +73,9 @@ var (
 	renewals     = desc("ownership_renewals_total", "Times that this node went on as another incarnation, which owns nothing.")
 	outbid       = desc("ownership_outbid_total", "Partitions given up because another node had a higher claim.")
 	authority    = desc("ownership_authority_seconds", "How long this node may decide without hearing from others; 0 if it may not.")
+	fenced       = desc("ownership_fenced_seconds", "How long no majority of the members has acknowledged this node; 0 if one does.")
+	heals        = desc("ownership_heals_total", "Times that this node led members on without a majority.")
+	closed       = desc("ownership_closed", "1 while limits with on_unreachable: deny admit nothing, because other members may decide as well; else 0.")
 	states       = desc("ownership_partitions", "Partitions by what this node has of them.", "state")
 	uncopied     = desc("replication_uncopied_partitions", "Partitions held here of which no other node has confirmed a copy.")
 	snapshots    = desc("replication_snapshots", "Snapshots of held partitions that are under way.")
@@ -90,7 +93,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{checks, forwarded, byRule, decided, shadow, unlimited, apiKeys, misspelt, edition, changes, wrong, outdated, faults, latency, served, otherRing, passed,
 		hot, tokensOut, lendable, lent, burned, recalls, asked, answered, purses, groups, bytes, refused, limits, keyLimits, otherLimits, members,
 		linksUp, linksEncrypted, strangers, certificateEnds, secretStep, partitions, owned, epoch, ruled, debts, settled, dropped, reserved, reservedOwed, reservedLost, storeDebts, storeSettled, storeDropped, savedBytes, unsaved, restored, moves, mints, losses, fences, renewals, outbid,
-		authority, states, uncopied, snapshots, lag, sent, short, transfers, words, wordBytes, parked} {
+		authority, fenced, heals, closed, states, uncopied, snapshots, lag, sent, short, transfers, words, wordBytes, parked} {
 		out <- d
 	}
 }

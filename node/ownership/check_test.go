@@ -26,6 +26,10 @@ func (h *host) decides(part int) bool {
 // check decides here, or where the partition is held, or by the failure rule.
 func (h *host) check(part int) {
 	h.w.checks++
+	if h.w.cfg.unreachable == "deny" && h.m.IsPart(h.time()) { // as in a cut
+		h.w.degraded++
+		return
+	}
 	r := &request{part: part, at: h, life: h.life, begun: h.w.now}
 	h.handle(r, 0)
 	h.w.after(deadline, func() {

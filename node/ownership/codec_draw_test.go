@@ -63,11 +63,26 @@ func drawing() rapid.MakeConfig {
 		}
 		return Seconded{}
 	})
-	list := rapid.Custom(func(t *rapid.T) List {
+	entries := rapid.Custom(func(t *rapid.T) List {
 		return newList(rapid.MapOf(id, rapid.Uint64()).Draw(t, "added"),
 			rapid.MapOf(id, rapid.Custom(func(t *rapid.T) removal {
 				return removal{rapid.Uint64().Draw(t, "incarnation"), rapid.Uint64().Draw(t, "stamp")}
 			})).Draw(t, "removed"))
+	})
+	list := rapid.Custom(func(t *rapid.T) List {
+		l := entries.Draw(t, "entries")
+		ids := rapid.Custom(func(t *rapid.T) []string {
+			return slices.Sorted(maps.Keys(rapid.MapOf(id, rapid.Just(true)).Draw(t, "ids")))
+		})
+		lines := rapid.Custom(func(t *rapid.T) line { return line{ballot.Draw(t, "at"), ballot.Draw(t, "from")} })
+		of, before := lines.Draw(t, "line"), electorate{}
+		if before.list = entries.Draw(t, "entries before"); !before.list.Empty() {
+			before = electorate{before.list.on(lines.Draw(t, "line before"), electorate{}), ids.Draw(t, "told"), rapid.Bool().Draw(t, "over")}
+		}
+		if of.at.N == 0 && before.list.Empty() {
+			return l
+		}
+		return l.on(of, before)
 	})
 	cfg := rapid.MakeConfig{
 		Types: map[reflect.Type]*rapid.Generator[any]{

@@ -41,19 +41,27 @@ const resumed = 1
 
 // resume goes on by the list of before.
 func (m *Machine) resume(now bucket.Instant) {
-	members := make([]Member, len(m.cfg.Former))
-	for i, id := range m.cfg.Former {
+	m.setList(now, resumedList(m.cfg.Former).on(line{}, electorate{list: resumedList(m.cfg.Apart)}))
+	m.recalled(now)
+}
+
+// resumedList is what a disk has of a list.
+func resumedList(ids []string) List {
+	members := make([]Member, len(ids))
+	for i, id := range ids {
 		members[i] = Member{id, resumed}
 	}
-	m.setList(now, NewList(members...))
-	m.recalled(now)
+	return NewList(members...)
 }
 
 // forgetFormer waits for a member of before no longer, because an operator says so. It is false if it was none.
 func (m *Machine) forgetFormer(now bucket.Instant, id string) bool {
+	waited := m.gaveUp.list.Has(id)
+	m.gaveUp = m.gaveUp.without(id)
+	m.cfg.Apart = slices.DeleteFunc(slices.Clone(m.cfg.Apart), func(other string) bool { return other == id })
 	at := slices.Index(m.cfg.Former, id)
 	if at < 0 {
-		return false
+		return waited
 	}
 	m.cfg.Former = slices.Delete(slices.Clone(m.cfg.Former), at, at+1)
 	m.cfg.Alone = m.cfg.Alone || len(m.cfg.Former) == 1

@@ -7,4 +7,6 @@ type Roster struct {
 	Left bool `json:"left,omitempty"`
 	// Lost says up to which incarnation it had confirmed the loss of other members.
 	Lost map[string]uint64 `json:"lost,omitempty"`
+	// Apart is Machine.Apart.
+	Apart []string `json:"apart,omitempty"`
 }

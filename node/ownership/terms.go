@@ -24,7 +24,9 @@ const (
 	copiesInterval  = 10 * time.Millisecond
 	prepareInterval = 30 * time.Millisecond
 	joinInterval    = 100 * time.Millisecond
-	soonInterval    = time.Millisecond // between two heartbeats that are sent out of turn
+	// electorateInterval is how often members of a line that is a part tell each other whom operators have given up.
+	electorateInterval = time.Second
+	soonInterval       = time.Millisecond // between two heartbeats that are sent out of turn
 	// nearBeats is for how many heartbeats an heir may have been silent.
 	nearBeats = 2
 	// awayFences is after how many silent fences a member counts as away, and is not placed.

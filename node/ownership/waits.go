@@ -22,6 +22,7 @@ const (
 	WaitTakenIn                // a majority has to take it in
 	WaitAuthority              // a majority has to acknowledge it
 	WaitOwners                 // owners are silent, and their partitions not taken over yet
+	WaitOthers                 // it does its part, but for limits that are closed in a cut (Machine.Closed)
 )
 
 // Waits returns what keeps this node from doing its part, and a sentence about it that begins with a verb, as in "n1 has
@@ -48,8 +49,8 @@ func (m *Machine) Waits(now bucket.Instant) (w Wait, sentence string) {
 				n++
 			}
 		}
-		return WaitAuthority, fmt.Sprintf("has no authority: %d of %d members %s it, a majority is %d%s", n, len(m.list.members),
-			verb(n, "acknowledges", "acknowledge"), m.list.Majority(), m.silence(now))
+		return WaitAuthority, fmt.Sprintf("has no authority: %d of %d members %s it, a majority is %d%s%s", n, len(m.list.members),
+			verb(n, "acknowledges", "acknowledge"), m.list.Majority(), m.silence(now), m.patienceLeft(now))
 	}
 	return m.waitsForOwners(now)
 }
@@ -156,6 +157,33 @@ func (m *Machine) silence(now bucket.Instant) string {
 			verb(len(deaf), "does", "do"))
 	}
 	return text.String()
+}
+
+// patienceLeft says when this node goes on without a majority, or why it does not. It begins with a separator.
+func (m *Machine) patienceLeft(now bucket.Instant) string {
+	if older := m.older(); m.cfg.Heal > 0 && older != "" {
+		return fmt.Sprintf("; it does not go on without them by itself, because %s is of an earlier version", older)
+	}
+	left, ok := m.healsIn(now)
+	switch {
+	case !ok || now-m.ruled <= bucket.Instant(2*m.fence()): // most of what ends authority is over at once
+		return ""
+	case left <= 0:
+		return "; it goes on without them as soon as all members that it hears have waited for as long"
+	}
+	return fmt.Sprintf("; it goes on without them in %v", left.Round(time.Second))
+}
+
+// Closed says what keeps limits closed that are closed in a cut, as a sentence that begins with a verb, if this node goes on with a part of the members
+// only. Else it is empty.
+func (m *Machine) Closed() string {
+	missing := m.Apart()
+	if missing == nil {
+		return ""
+	}
+	missing = slices.DeleteFunc(missing, m.list.Has)
+	return fmt.Sprintf("goes on without %s, who may be cut off and decide as well, so limits with on_unreachable: deny admit nothing: start them, or "+
+		"`drossel members forget` those that are gone for good", names(missing))
 }
 
 // names lists ids.

@@ -39,11 +39,17 @@ func (r *roster) begin(t *testing.T, keys int) {
 // join starts a daemon, which is asked as soon as it is ready.
 func (r *roster) join(t *testing.T, name string) {
 	t.Helper()
+	r.joinAs(t, command{swift: true}, name)
+}
+
+// joinAs is join with a given program, and with flags for this daemon alone.
+func (r *roster) joinAs(t *testing.T, c command, name string, own ...string) {
+	t.Helper()
 	var seeds []string
 	for _, d := range r.now {
 		seeds = append(seeds, d.gossip)
 	}
-	d := startSwift(t, append([]string{"--name", name, "--join", strings.Join(seeds, ",")}, r.args...)...)
+	d := c.start(t, slices.Concat([]string{"--name", name, "--join", strings.Join(seeds, ",")}, r.args, own)...)
 	r.load.add(t, d)
 	r.now = append(r.now, d)
 }

@@ -29,6 +29,8 @@ var (
 const (
 	soakNodes    = 5
 	soakDeadline = 200 * time.Millisecond
+	// soakHeal is longer than all faults but the long cut.
+	soakHeal = 10 * time.Second
 	// soakDisk is the size of each node's disk.
 	soakDisk = "8m"
 )
@@ -189,7 +191,7 @@ func (x *soak) launch(i int) *daemon {
 	in := command{swift: true, by: []string{"ip", "netns", "exec", x.space(i)}}
 	return launch(x.t, in, "--name", fmt.Sprint("n", i+1), "--label", x.t.Name(), "--insecure", "--gossip", seeds[i],
 		"--grpc", x.outer(i)+":7070", "--http", x.outer(i)+":7080", "--join", strings.Join(seeds, ","), "--expect", fmt.Sprint(soakNodes),
-		"--data-dir", x.dirs[i], "--redis", x.redis.url(), "--deadline", soakDeadline.String())
+		"--data-dir", x.dirs[i], "--redis", x.redis.url(), "--deadline", soakDeadline.String(), "--heal", soakHeal.String())
 }
 
 // load has callers ask for each crop, until the soak stops.
@@ -271,7 +273,7 @@ func (x *soak) fault() {
 	kinds := []kind{
 		{"rolled by SIGTERM", 0, x.roll}, {"killed", 1, x.kill}, {"paused by SIGSTOP", 1, x.pause}, {"two cut off", 2, x.cut},
 		{"deaf, by a cut one way", 1, x.deafen}, {"Redis stopped", 0, x.stopRedis}, {"policies changed", 0, x.apply},
-		{"limits of a key changed", 0, x.set}, {"disk full", 0, x.fill},
+		{"limits of a key changed", 0, x.set}, {"disk full", 0, x.fill}, {longCut, 2, x.cutForLong},
 	}
 	kinds = slices.DeleteFunc(kinds, func(k kind) bool {
 		return !slices.ContainsFunc(strings.Split(*soakOnly, ","), func(part string) bool { return strings.Contains(k.name, part) })
@@ -325,11 +327,18 @@ func (x *soak) pause() {
 	x.back(d)
 }
 
-func (x *soak) cut() {
+func (x *soak) cut() { x.cutFor(time.Second, 6*time.Second) }
+
+// longCut is the fault in which both sides of a cut decide.
+const longCut = "two cut off for longer than --heal"
+
+func (x *soak) cutForLong() { x.cutFor(soakHeal+3*time.Second, soakHeal+6*time.Second) }
+
+func (x *soak) cutFor(least, most time.Duration) {
 	i := x.any()
 	some := []int{i, (i + 1 + x.random.IntN(soakNodes-1)) % soakNodes}
 	x.move(x.t, "b", some...)
-	x.calm(x.between(time.Second, 6*time.Second))
+	x.calm(x.between(least, most))
 	x.move(x.t, "a", some...)
 }
 
@@ -565,6 +574,9 @@ func (c *crop) allowance(faults []*fault) (sum float64) {
 	rate := c.limit / float64(c.period)
 	for _, f := range faults {
 		lasted := float64(f.whole - f.begun)
+		if f.kind == longCut && !c.exact && !c.strict { // the second side has a bucket of its own
+			sum += c.limit + rate*(lasted-float64(soakHeal))
+		}
 		switch {
 		case c.exact:
 		case c.strict && !c.local:

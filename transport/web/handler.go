@@ -41,6 +41,8 @@ type Config struct {
 	// Ready returns nil if this node takes checks, else the reason. It should not depend on peers or clients. Default:
 	// always ready.
 	Ready func() error
+	// Waits returns what keeps this node from doing its part though it takes checks, for the text of /readyz; "" if all is well. Default: it is not told.
+	Waits func() string
 	// Metrics answers /metrics. Default: 404.
 	Metrics http.Handler
 	// Members returns what /v1/members shows, as a value for encoding/json. Default: 404.
@@ -132,8 +134,8 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routes) {
 		mux.handle("/v1/auth", auth)
 		mux.handle("/v1/auth/{policy}", auth)
 	}
-	route(http.MethodGet, "/livez", s.health(nil))
-	route(http.MethodGet, "/readyz", s.health(cfg.Ready))
+	route(http.MethodGet, "/livez", s.health(nil, nil))
+	route(http.MethodGet, "/readyz", s.health(cfg.Ready, cfg.Waits))
 	if cfg.Metrics != nil {
 		route(http.MethodGet, "/metrics", cfg.Metrics.ServeHTTP)
 	}

@@ -34,6 +34,8 @@ type Set struct {
 	rules   map[string]*Rule
 	byHash  map[uint32]*Rule      // by the hash of the policy's name
 	groups  map[*table.Group]bool // the limits of all plans
+	// Closes says that some limits admit nothing while it is not known who decides (policy.UnreachableDeny).
+	Closes bool
 	// exempts says that some requests are exempt: those that name a policy have to be looked at as well.
 	exempts bool
 	// replaces says that some policy takes the place of others.
@@ -136,6 +138,7 @@ func (s *Set) rule(p *policy.Policy) (r *Rule, err error) {
 			if p == nil {
 				continue
 			}
+			s.Closes = s.Closes || p.Fallback.Denies >= 0
 			if s.groups[p.Group] = true; p.atOnce != nil {
 				s.groups[p.atOnce.Group] = true
 			}
