@@ -277,7 +277,7 @@ func (p *played) do(ctx context.Context, s step) (a answer) {
 // differ returns how the answers of a node and of a Limiter differ, or "".
 func differ(t *testing.T, set *policy.Set, steps []step) (diff string) {
 	synctest.Test(t, func(t *testing.T) {
-		n, err := node.New(node.Config{Policies: set})
+		n, err := node.New(node.Config{Policies: set, Label: "same"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -285,6 +285,8 @@ func differ(t *testing.T, set *policy.Set, steps []step) (diff string) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		// A full bucket keeps its level when its burst is raised, but one that was swept begins full. So both have to sweep a key at the same time.
+		l.PlaceAs("same")
 		both := [...]*played{{limiter: l}, {limiter: n}}
 		for _, p := range both {
 			if err := p.Start(t.Context()); err != nil {
