@@ -4,29 +4,39 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
 // BenchmarkAPIKeys compares a check by attributes with one whose user is known by an API key that was seen a moment ago.
 func BenchmarkAPIKeys(b *testing.B) {
-	for _, of := range []struct{ name, section string }{{"without", ""}, {"file", "api_keys: {keys: [{hash: " + policy.HashKey("key").String() + ", user: ann}]}\n"}, {"store", "api_keys: {}\n"}} {
-		b.Run(of.name, func(b *testing.B) {
-			n := start(b, Config{Policies: set(b, of.section+"policies: {api: {key: [user], limits: [{rate: 1000M/s}]}}")})
-			if of.name == "store" {
-				setKey(b, n, "key", "ann")
-			}
-			req := policy.Request{Policy: "api", Attributes: attributes{
-				"user": "ann", "api_key": "key", "ip": "192.0.2.1", "method": "GET", "route": "/v1/things", "host": "a.example",
-			}}
-			b.ReportAllocs()
-			for b.Loop() {
+	const key, rounds = "Bearer sk-0123456789abcdef0123456789abcdef", 1000
+	req := policy.Request{Policy: "api", Attributes: attributes{
+		"user": "ann", "api_key": key, "ip": "192.0.2.1", "method": "GET", "route": "/v1/things", "host": "a.example",
+	}}
+	var nodes [3]*Node
+	for i, section := range []string{"", "api_keys: {keys: [{hash: " + policy.HashKey(key).String() + ", user: ann}]}\n", "api_keys: {}\n"} {
+		nodes[i] = start(b, Config{Policies: set(b, section+"policies: {api: {key: [user], limits: [{rate: 1000M/s}]}}")})
+	}
+	setKey(b, nodes[2], key, "ann")
+	var took [len(nodes)]time.Duration
+	b.ReportAllocs()
+	for b.Loop() {
+		for i, n := range nodes {
+			begun := time.Now()
+			for range rounds {
 				if d, err := n.Check(ctx, req); err != nil || !d.Allowed {
 					b.Fatal(d, err)
 				}
 			}
-		})
+			took[i] += time.Since(begun)
+		}
 	}
+	all := float64(b.N * rounds)
+	b.ReportMetric(float64(took[0])/all, "ns/check")
+	b.ReportMetric(float64(took[1]-took[0])/all, "ns/key-of-file")
+	b.ReportMetric(float64(took[2]-took[0])/all, "ns/key-of-store")
 }
 
 // BenchmarkManyAPIKeys asks with any of a million keys of the limits store, most of which were not seen lately.
