@@ -292,8 +292,9 @@ func (n *Node) wordsConfig() reservations.Config {
 
 // endReservations ends what is due in the buckets of this node, until ctx ends.
 func (n *Node) endReservations(ctx context.Context) {
-	clock.Poll(ctx, endInterval, func() {
+	clock.PollOrRest(ctx, endInterval, nil, func(bool) bool {
 		n.owned.EndBookings(n.clock.Now())
+		return !n.owned.HasBookings()
 	})
 }
 

@@ -310,6 +310,9 @@ func (t *Table) EndBookings(now bucket.Instant) {
 	}
 }
 
+// HasBookings says whether EndBookings may have anything to do.
+func (t *Table) HasBookings() bool { return t.booked.Load() != 0 }
+
 func (t *Table) endBookings(p *partition, now bucket.Instant) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -66,6 +66,20 @@ func (t *Table) Changed(part int, ids []bucket.ID) []bucket.ID {
 	return ids
 }
 
+// HasChanged says whether Changed would return anything for some partition.
+func (t *Table) HasChanged() bool {
+	for i := range t.parts {
+		p := &t.parts[i]
+		p.mu.Lock()
+		changed := len(p.changed) > 0
+		p.mu.Unlock()
+		if changed {
+			return true
+		}
+	}
+	return false
+}
+
 // keepChanged is how long a list may be and not be given back when it is empty.
 const keepChanged = 1024
 

@@ -48,5 +48,8 @@ func (l *Limiter) setWall() {
 
 // endReservations ends the reservations that are due, until ctx ends.
 func (l *Limiter) endReservations(ctx context.Context) {
-	clock.Poll(ctx, endInterval, func() { l.buckets.EndBookings(l.clock.Now()) })
+	clock.PollOrRest(ctx, endInterval, nil, func(bool) bool {
+		l.buckets.EndBookings(l.clock.Now())
+		return !l.buckets.HasBookings()
+	})
 }

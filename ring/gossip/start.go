@@ -149,7 +149,7 @@ func memberlistConfig(cfg Config, bound, advertised netip.AddrPort) *memberlist.
 	conf.AdvertiseAddr, conf.AdvertisePort = advertised.Addr().String(), int(advertised.Port())
 	conf.ProbeInterval, conf.ProbeTimeout = 500*time.Millisecond, 200*time.Millisecond
 	conf.SuspicionMult, conf.SuspicionMaxTimeoutMult = 4, 4
-	conf.GossipInterval, conf.GossipNodes = 100*time.Millisecond, 3
+	conf.GossipInterval, conf.GossipNodes = 200*time.Millisecond, 3
 	conf.GossipToTheDeadTime = 30 * time.Second
 	conf.DeadNodeReclaimTime = time.Second
 	conf.PushPullInterval = 15 * time.Second

@@ -117,6 +117,7 @@ func (n *Network) Listen(h transport.Handler) (string, error) {
 		grpc.ConnectionTimeout(2*time.Second),
 		grpc.MaxRecvMsgSize(maxMessage),
 		grpc.MaxConcurrentStreams(maxStreams),
+		grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(4*window),
 		// Clients ping every 10 s even without streams; the default policy would end the connection for that.
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}),
@@ -193,6 +194,7 @@ func (n *Network) Dial(ctx context.Context, addr string) (transport.Peer, error)
 		grpc.WithTransportCredentials(security),
 		grpc.WithAuthority(name),
 		grpc.WithDefaultCallOptions(grpc.CallContentSubtype(contentSubtype), grpc.MaxCallRecvMsgSize(maxMessage)),
+		grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(4*window),
 		grpc.WithIdleTimeout(0),
 		grpc.WithNoProxy(), // peers are reached directly, whatever HTTPS_PROXY says
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second, PermitWithoutStream: true}),
@@ -281,3 +283,7 @@ func (n *Network) Close() error {
 	n.done.Wait()
 	return nil
 }
+
+// window is how many bytes of a stream may be under way. It is fixed, because gRPC finds a size by answering messages with a ping, which wakes both
+// nodes once more for each heartbeat.
+const window = 1 << 20

@@ -20,6 +20,38 @@ func Poll(ctx context.Context, every time.Duration, do func()) {
 	}
 }
 
+// Rest is the interval of PollOrRest while there is nothing to do.
+const Rest = 100 * time.Millisecond
+
+// PollOrRest is Poll for work that is seldom there. While do returns true it is called only once in each Rest, until wake receives; wake may be nil. do
+// is told whether it follows a rest. every has to divide Rest.
+//
+// To wake a process costs more than most of these calls. So the calls keep the phase in which they began, and loops that were started together wake it once.
+func PollOrRest(ctx context.Context, every time.Duration, wake <-chan struct{}, do func(rested bool) (rests bool)) {
+	begun, rests := time.Now(), false
+	next := time.NewTimer(every)
+	defer next.Stop()
+	for {
+		var woken <-chan struct{}
+		if rests {
+			woken = wake
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-woken:
+			rests = false
+		case <-next.C:
+			rests = do(rests)
+		}
+		step := every
+		if rests {
+			step = Rest
+		}
+		next.Reset(step - time.Since(begun)%step)
+	}
+}
+
 // Await returns nil as soon as done is true, which it asks at once and then at every interval. The error is the cause of ctx's end.
 func Await(ctx context.Context, every time.Duration, done func() bool) error {
 	ticks := time.NewTicker(every)

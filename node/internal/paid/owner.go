@@ -32,7 +32,7 @@ func (b *Book) HandOver(id bucket.ID) {
 // Run makes over what is due, and forgets what was settled long ago, until ctx ends.
 func (b *Book) Run(ctx context.Context) {
 	tidied := time.Now()
-	clock.Poll(ctx, interval, func() {
+	clock.PollOrRest(ctx, interval, nil, func(bool) bool {
 		if !b.IsEmpty() {
 			b.look()
 		}
@@ -40,6 +40,7 @@ func (b *Book) Run(ctx context.Context) {
 			tidied = now
 			b.forget(now.Unix())
 		}
+		return b.IsEmpty()
 	})
 }
 

@@ -256,7 +256,12 @@ func (w *Word) cost(i int) int64 {
 
 // Run tells what is to be told until ctx ends.
 func (ws *Words) Run(ctx context.Context) {
-	clock.Poll(ctx, interval, ws.look)
+	clock.PollOrRest(ctx, interval, nil, func(bool) bool {
+		ws.look()
+		ws.mu.Lock()
+		defer ws.mu.Unlock()
+		return len(ws.by) == 0
+	})
 	ws.end()
 }
 
