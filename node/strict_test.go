@@ -16,6 +16,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/redis"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/mem"
 )
 
@@ -598,7 +599,7 @@ func TestStrictPrefetchFlows(t *testing.T) {
 
 // TestStrictOnce: whatever becomes of what is asked of the store, and of its answers, in the end it has counted all that was admitted, once.
 func TestStrictOnce(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range uint64(machine.Few(2, 8)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				nodes, s := strictCluster(t, 3)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const strictTokens = `
@@ -153,7 +154,7 @@ func TestStrictReserveDenied(t *testing.T) {
 // TestStrictReserveOnce: whatever becomes of what the store is told, and of its answers, in the end it has counted what was used, once, and nothing of requests that were
 // not admitted.
 func TestStrictReserveOnce(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range uint64(machine.Few(2, 8)) {
 		name := []string{"wide", "closed"}[seed%2] // of the policy: one admits what Redis does not answer, the other denies it
 		t.Run(fmt.Sprint(name, "/seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -31,6 +31,45 @@ func TestIdle(t *testing.T) {
 	}
 }
 
+// TestSizing measures the memory that keys take in daemons, and the processor time of checks over JSON.
+func TestSizing(t *testing.T) {
+	takesLong(t)
+	for _, size := range []int{1, 3, 5} {
+		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
+			client := newWeb(t)
+			nodes := command{swift: true}.cluster(t, size, "--deadline", "5s", "--policy", file(t, "limits.yaml", policies))
+			const single, batch = 5000, 500
+			before, ticks := processorTime(t, nodes), time.NewTicker(time.Millisecond)
+			defer ticks.Stop()
+			for i := range single {
+				<-ticks.C
+				client.check(t, nodes[i%size], ask(fmt.Sprint("single-", i)))
+			}
+			t.Logf("one check in a call, up to 1,000 a second: %v each", (processorTime(t, nodes)-before)/single)
+			keys := 0
+			before = processorTime(t, nodes)
+			for _, upTo := range []int{100_000, 1_000_000} {
+				for ; keys < upTo; keys += batch {
+					checks := make([]object, batch)
+					for i := range checks {
+						checks[i] = ask(fmt.Sprint("user-", keys+i))
+					}
+					var out struct{ Results []struct{ Decision answer } }
+					_, err := client.post(t.Context(), "http://"+nodes[keys/batch%size].http+"/v1/check_batch", object{"checks": checks}, &out)
+					if err != nil || len(out.Results) != batch || !out.Results[0].Decision.Allowed {
+						t.Fatalf("%d results, %v", len(out.Results), err)
+					}
+				}
+				most := 0.0
+				for _, d := range nodes {
+					most = max(most, client.metrics(t, d)["process_resident_memory_bytes"])
+				}
+				t.Logf("%d keys: the largest node has %.0f MiB; in batches %v a check", keys, most/(1<<20), (processorTime(t, nodes)-before)/time.Duration(keys))
+			}
+		})
+	}
+}
+
 // processorTime is how long all threads of some daemons have run.
 func processorTime(t *testing.T, all []*daemon) (sum time.Duration) {
 	t.Helper()
