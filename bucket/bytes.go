@@ -163,7 +163,7 @@ func (l Limit) Append(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(l.Burst))
 	if l.Algorithm == CalendarWindow {
 		b = binary.AppendUvarint(b, uint64(l.Count))
-		b = append(b, byte(l.Calendar))
+		b = append(b, byte(l.Calendar)|l.Starts<<calendarBits)
 		b = binary.AppendUvarint(b, uint64(len(l.Zone)))
 		return append(b, l.Zone...)
 	}
@@ -184,6 +184,9 @@ const (
 	isDurable = 0x40
 )
 
+// calendarBits are those of a Calendar. The rest of its byte has Limit.Starts.
+const calendarBits = 3
+
 // maxZone bounds the name of a time zone.
 const maxZone = 64
 
@@ -203,6 +206,7 @@ func ReadLimit(b []byte) (l Limit, rest []byte, err error) {
 	switch {
 	case l.Algorithm == CalendarWindow:
 		l.Count, l.Calendar, l.Zone = r.Int63(), Calendar(r.Byte()), string(r.Field(maxZone))
+		l.Calendar, l.Starts = l.Calendar%(1<<calendarBits), uint8(l.Calendar>>calendarBits)
 	case l.isWindow():
 		l.Per = r.Duration()
 		l.Count = l.Burst

@@ -71,6 +71,20 @@ func (c Calendar) Window(unix int64, zone *time.Location) Window {
 	return Window{index, civil{y, m, d}.begins(zone), next.begins(zone)}
 }
 
+// monthFrom is the month that a time belongs to if months begin on a day, or on their last one if they are shorter. Its index is that of the month of the
+// calendar in which it begins.
+func monthFrom(day int, unix int64, zone *time.Location) Window {
+	begins := func(index int64) int64 {
+		y, m := int(index/12), time.Month(index%12+1)
+		return civil{y, m, min(day, civil{y, m + 1, 0}.utc().Day())}.begins(zone)
+	}
+	index := Month.Window(unix, zone).Index
+	if unix < begins(index) {
+		index--
+	}
+	return Window{index, begins(index), begins(index + 1)}
+}
+
 // clockWindow is the minute or hour that a clock shows, of so many nanoseconds. Its index is when it began, in seconds.
 func clockWindow(at time.Time, long int64) Window {
 	_, offset := at.Zone()

@@ -83,7 +83,8 @@ func (l *Limit) sharesLog(next *Limit) bool {
 
 // sameWindows says whether two limits count in the same windows.
 func (l *Limit) sameWindows(m *Limit) bool {
-	return l.Algorithm > SlidingWindow && l.Algorithm == m.Algorithm && l.Per == m.Per && l.Calendar == m.Calendar && l.Zone == m.Zone
+	return l.Algorithm > SlidingWindow && l.Algorithm == m.Algorithm && l.Per == m.Per && l.Calendar == m.Calendar && l.Zone == m.Zone &&
+		l.Starts == m.Starts
 }
 
 // rescale counts what has come of the next token in the parts of another limit, rounded down.

@@ -18,6 +18,9 @@ func (l *Limit) window(unix int64) Window {
 	if err != nil { // nobody gets here with a limit that was not validated
 		a, _ = zoned("")
 	}
+	if l.Starts > 1 {
+		return a.month(l.Starts, unix)
+	}
 	return a.window(l.Calendar, unix)
 }
 

@@ -49,6 +49,8 @@ type Limit struct {
 	OwnerLoss OwnerLoss
 	// Durable says that what was taken is kept on disk, however short the window is: see IsDurable. It changes no arithmetic.
 	Durable bool
+	// Starts is the day, up to 31, on which the windows of a Month begin; in a shorter month they begin on its last day. 0 is the first.
+	Starts uint8
 	// Zone is the time zone of a calendar window, by its name in the IANA database, such as "Europe/Berlin". "" is UTC.
 	Zone string
 	// Tag tells the limit from others of its group, now and when the group has other limits: what was taken stays with the tag. 0 is
@@ -68,6 +70,8 @@ func (l Limit) Validate() error {
 		return fmt.Errorf("%w: burst %d, want 0 to %d", ErrInvalidLimit, l.Burst, int64(MaxTokens))
 	case l.OwnerLoss > LossFull:
 		return fmt.Errorf("%w: rule %d for the loss of an owner, want 0 to %d", ErrInvalidLimit, l.OwnerLoss, LossFull)
+	case l.Starts > 31 || l.Starts != 0 && l.Calendar != Month:
+		return fmt.Errorf("%w: it starts on day %d, want 1 to 31, and a quota by the month", ErrInvalidLimit, l.Starts)
 	case l.Algorithm == CalendarWindow:
 		return l.validateCalendar()
 	case l.Calendar != NoCalendar || l.Zone != "":
@@ -125,6 +129,9 @@ func (l Limit) Reduced() Limit {
 	case l.Algorithm == CalendarWindow:
 		if l.Zone == "UTC" {
 			l.Zone = ""
+		}
+		if l.Starts == 1 {
+			l.Starts = 0
 		}
 		return l
 	case l.isWindow():

@@ -13,6 +13,7 @@ import (
 type almanac struct {
 	zone *time.Location
 	last [Year + 1]atomic.Pointer[Window]
+	from [32]atomic.Pointer[Window] // months, by the day on which they begin
 }
 
 var almanacs sync.Map // by name
@@ -40,5 +41,15 @@ func (a *almanac) window(c Calendar, unix int64) Window {
 	}
 	w := c.Window(unix, a.zone)
 	last.Store(&w)
+	return w
+}
+
+// month is window for months that begin on another day than the first.
+func (a *almanac) month(day uint8, unix int64) Window {
+	if w := a.from[day].Load(); w != nil && w.Start <= unix && unix < w.End {
+		return *w
+	}
+	w := monthFrom(int(day), unix, a.zone)
+	a.from[day].Store(&w)
 	return w
 }

@@ -38,6 +38,9 @@ func anyLimit() *rapid.Generator[bucket.Limit] {
 			l.Per, l.Count = 0, min(l.Count, l.Burst)
 			l.Calendar = bucket.Calendar(rapid.IntRange(int(bucket.Minute), int(bucket.Year)).Draw(t, "calendar"))
 			l.Zone = rapid.SampledFrom([]string{"", "Europe/Berlin", "America/Argentina/ComodRivadavia"}).Draw(t, "zone")
+			if l.Calendar == bucket.Month {
+				l.Starts = rapid.Uint8Max(31).Draw(t, "starts")
+			}
 			return l
 		default:
 			l.Per, l.Count = max(l.Per, 1), l.Burst

@@ -158,6 +158,9 @@ func strictLimit(tag uint64) *rapid.Generator[bucket.Limit] {
 				l.Count = min(l.Burst, whole(maxMicros).Draw(t, "count"))
 				l.Calendar = bucket.Calendar(rapid.IntRange(int(bucket.Minute), int(bucket.Year)).Draw(t, "calendar"))
 				l.Zone = rapid.SampledFrom([]string{"", "Europe/Berlin", "Asia/Kolkata"}).Draw(t, "zone")
+				if l.Calendar == bucket.Month {
+					l.Starts = rapid.SampledFrom([]uint8{0, 17, 31}).Draw(t, "starts")
+				}
 			default:
 				l.Count, l.Per = l.Burst, time.Duration(per)*time.Microsecond
 			}

@@ -111,7 +111,8 @@ func (a *Ask) appendArgs(args []string, unix, at int64) []string {
 			queue, more := queueOf(l, count, per)
 			args = append(args, number(count), number(per), number(queue), number(more))
 		case bucket.CalendarWindow:
-			args = append(args, number(l.Burst), number(int64(l.Calendar)<<32|int64(crc32.ChecksumIEEE([]byte(l.Zone)))), number(calendarWindows))
+			kind := int64(l.Starts)<<35 | int64(l.Calendar)<<32 | int64(crc32.ChecksumIEEE([]byte(l.Zone)))
+			args = append(args, number(l.Burst), number(kind), number(calendarWindows))
 			args = appendWindows(args, l, unix)
 		default:
 			args = append(args, number(int64(l.Per/time.Microsecond)), number(l.Burst))
