@@ -1,0 +1,138 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/drossel-dev/drossel/node/meter"
+)
+
+// Config configures a Sink. Brokers and Topic are required.
+type Config struct {
+	// Brokers are some of the cluster, each as HOST:PORT.
+	Brokers []string
+	Topic   string
+	// TLS is nil for connections without encryption.
+	TLS *tls.Config
+	// User and Password are for SASL, which is not used without a User. Mechanism is "plain" (the default), "scram-sha-256" or "scram-sha-512".
+	User, Password, Mechanism string
+}
+
+var errURL = errors.New("want kafka://HOST:PORT/TOPIC, or kafkas:// for TLS; USER@ before the host and ?sasl=MECHANISM for SASL; ?addr=HOST:PORT for more brokers")
+
+// ParseURL reads kafka://USER:PASSWORD@HOST:PORT/TOPIC?addr=HOST:PORT&sasl=MECHANISM, or kafkas:// for TLS. The error does not have the text.
+func ParseURL(text string) (cfg Config, err error) {
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "kafka" && u.Scheme != "kafkas" || u.Host == "" || len(u.Path) < 2 {
+		return cfg, errURL
+	}
+	cfg = Config{Brokers: strings.Split(u.Host, ","), Topic: u.Path[1:], User: u.User.Username()}
+	if cfg.Password, _ = u.User.Password(); u.Scheme == "kafkas" {
+		cfg.TLS = new(tls.Config)
+	}
+	for name, values := range u.Query() {
+		switch name {
+		case "addr":
+			cfg.Brokers = append(cfg.Brokers, values...)
+		case "sasl":
+			cfg.Mechanism = values[0]
+		default:
+			return Config{}, errURL
+		}
+	}
+	return cfg, nil
+}
+
+// Sink is a meter.Sink. Make it with New.
+type Sink struct {
+	client *kgo.Client
+	// open has the outcome of each record that was produced since the last success, by the ID of its event. An idempotent producer can't take back a
+	// record that is under way, so the next Send waits for it, and does not produce it again.
+	open map[string]*outcome
+}
+
+type outcome struct {
+	done chan struct{}
+	err  error
+}
+
+// New returns a sink. It does not connect yet.
+func New(cfg Config) (*Sink, error) {
+	if len(cfg.Brokers) == 0 || cfg.Topic == "" {
+		return nil, errors.New("want brokers and a topic")
+	}
+	options := []kgo.Opt{
+		kgo.SeedBrokers(cfg.Brokers...), kgo.DefaultProduceTopic(cfg.Topic), kgo.ClientID("drossel"), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0),
+		kgo.MetadataMinAge(time.Second), // so that it soon finds a new leader
+	}
+	if cfg.TLS != nil {
+		options = append(options, kgo.DialTLSConfig(cfg.TLS))
+	}
+	switch mechanism := strings.ToLower(cmp.Or(cfg.Mechanism, "plain")); {
+	case cfg.User == "" && cfg.Mechanism+cfg.Password != "":
+		return nil, errors.New("SASL needs a user")
+	case cfg.User == "":
+	case mechanism == "plain":
+		options = append(options, kgo.SASL(plain.Auth{User: cfg.User, Pass: cfg.Password}.AsMechanism()))
+	case mechanism == "scram-sha-256":
+		options = append(options, kgo.SASL(scram.Auth{User: cfg.User, Pass: cfg.Password}.AsSha256Mechanism()))
+	case mechanism == "scram-sha-512":
+		options = append(options, kgo.SASL(scram.Auth{User: cfg.User, Pass: cfg.Password}.AsSha512Mechanism()))
+	default:
+		return nil, fmt.Errorf("the mechanism of SASL is %q, want plain, scram-sha-256 or scram-sha-512", cfg.Mechanism)
+	}
+	client, err := kgo.NewClient(options...)
+	if err != nil {
+		return nil, err
+	}
+	return &Sink{client, make(map[string]*outcome)}, nil
+}
+
+// Close ends the connections.
+func (s *Sink) Close() { s.client.Close() }
+
+var headers = []kgo.RecordHeader{{Key: "content-type", Value: []byte("application/cloudevents+json; charset=UTF-8")}}
+
+// Send implements meter.Sink.
+func (s *Sink) Send(ctx context.Context, events []meter.Event) (_ []meter.Refusal, err error) {
+	if len(s.open) == 0 {
+		if err := s.client.Ping(ctx); err != nil { // a producer would try for ever, and not say what is wrong
+			return nil, err
+		}
+	}
+	for _, e := range events {
+		if s.open[e.ID] == nil {
+			o := &outcome{done: make(chan struct{})}
+			s.open[e.ID] = o
+			s.client.Produce(context.Background(), &kgo.Record{Key: []byte(e.Subject), Value: e.JSON, Headers: headers}, func(_ *kgo.Record, err error) {
+				o.err = err
+				close(o.done)
+			})
+		}
+	}
+	for id, o := range s.open {
+		select {
+		case <-ctx.Done():
+			return nil, fmt.Errorf("the brokers have not confirmed the events: %w", ctx.Err())
+		case <-o.done:
+		}
+		if o.err != nil {
+			err = o.err
+			delete(s.open, id)
+		}
+	}
+	if err == nil {
+		clear(s.open)
+	}
+	return nil, err
+}
