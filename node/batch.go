@@ -22,7 +22,8 @@ func (n *Node) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.R
 	}
 	var away []awaited
 	var together sync.WaitGroup // those that need several keys, or Redis
-	v := n.view.Load()
+	var metered []int           // the others, if some policy has usage
+	set, v := n.rules.Load(), n.view.Load()
 	now := n.clock.Now()
 	until, inTime := n.until(ctx)
 	for i := range reqs {
@@ -41,7 +42,9 @@ func (n *Node) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.R
 			together.Go(func() { r.Decision, r.Err = n.Check(ctx, reqs[i]) })
 			continue
 		case reqs[i].Limit == nil: // the others are counted by Check
-			n.countTier(n.rules.Load(), &reqs[i])
+			if n.countTier(set, &reqs[i]); set.Meters {
+				metered = append(metered, i)
+			}
 		}
 		if pl == nil {
 			continue
@@ -74,6 +77,15 @@ func (n *Node) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.R
 		w.result.Err = n.finishAwaited(ctx, w, until, inTime)
 		n.learnSample(w.plan, &w.request, &w.result.Decision, w.result.Err)
 		w.plan.Done()
+	}
+	for _, i := range metered {
+		switch r := &results[i]; {
+		case r.Err != nil:
+		case set.MetersExactly: // so that they wait for the disk together
+			together.Go(func() { r.Err = n.meterCheck(ctx, set, nil, nil, &reqs[i], &r.Decision) })
+		default:
+			r.Err = n.meterCheck(ctx, set, nil, nil, &reqs[i], &r.Decision)
+		}
 	}
 	together.Wait()
 	return results

@@ -50,7 +50,7 @@ func (n *Node) Check(ctx context.Context, req policy.Request) (d policy.Decision
 		n.countTier(b, &req)
 	}
 	if req.Policy == "" {
-		err = n.checkMatching(ctx, b, nil, nil, &req, &d)
+		err = n.checkUnnamed(ctx, b, nil, &req, &d)
 		return d, err
 	}
 	r, err := b.Rule(req.Policy) // 1 policy: which limits apply

@@ -33,6 +33,14 @@ func (n *Node) CheckTogether(ctx context.Context, reqs []policy.Request) []polic
 	b := n.rules.Load()
 	reqs = n.identifyAll(ctx, b, reqs, results)
 	replaced := b.Replaced(reqs)
+	if results = n.decideTogether(ctx, b, replaced, reqs, results); b.Meters {
+		n.meterTogether(ctx, b, replaced, reqs, results)
+	}
+	return results
+}
+
+// decideTogether fills in the results of requests whose users are known.
+func (n *Node) decideTogether(ctx context.Context, b *rules.Set, replaced []string, reqs []policy.Request, results []policy.Result) []policy.Result {
 	all, spans, done, err := n.legsOfAll(b, replaced, reqs, results)
 	defer done()
 	if err != nil {
@@ -142,7 +150,7 @@ func (n *Node) refundAll(ctx context.Context, b *rules.Set, replaced []string, r
 		if r := &results[i]; reqs[i].Refund && !isDecided(&r.Decision) {
 			refunding.Go(func() {
 				if reqs[i].Policy == "" && reqs[i].Limit == nil { // by the policies that it was taken from
-					r.Err = n.checkMatching(ctx, b, nil, replaced, &reqs[i], &r.Decision)
+					r.Err = n.checkUnnamed(ctx, b, replaced, &reqs[i], &r.Decision)
 				} else {
 					r.Decision, r.Err = n.Check(ctx, reqs[i])
 				}

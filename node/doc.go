@@ -21,6 +21,7 @@
 //	internal/keylimits     limits of single keys
 //	internal/reservations  what owners have to be told of reservations
 //	internal/estimates     what requests usually cost
+//	meter                  usage events, from memory to a billing system
 //	ownership              who owns which partition: a state machine without a clock or a network
 //
 // The files of this package, in the order in which a check meets them:
@@ -37,6 +38,8 @@
 //	strict.go                    a check that Redis decides, and its fallback
 //	reserve.go, reservations.go  reservations, and checks that may come twice; what is said of them later
 //	inflight.go, chargeafter.go  limits in flight; policies that charge when a request has ended
+//	metered.go, meteredonce.go   the usage of what was admitted: of checks, and of reservations
+//	claims.go                    which node meters a request that several were told of
 //
 // The side that owns the key:
 //
@@ -53,7 +56,7 @@
 //	maintenance.go               sweeping of tables, the wall clock, seeds
 //
 // The rest is API: config.go, store.go, handle.go, policies.go, limits.go (of single keys), and what people see of a node and its cluster:
-// status.go, members.go, ring.go, leases.go and stats.go.
+// status.go, members.go, ring.go, leases.go, usage.go and stats.go.
 //
 // DESIGN.md has the reasons, and what must hold.
 //

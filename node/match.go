@@ -7,15 +7,29 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/rules"
 )
 
-// checkNamed decides a request that names the policy of a rule.
-func (n *Node) checkNamed(ctx context.Context, r *rules.Rule, req *policy.Request, d *policy.Decision) error {
+// checkNamed decides a request that names the policy of a rule, and meters it.
+func (n *Node) checkNamed(ctx context.Context, r *rules.Rule, req *policy.Request, d *policy.Decision) (err error) {
 	if r.Only != nil && !r.Set.Exempts(req) { // nearly always
 		if r.InFlight {
 			r.TellPlain(req)
 		}
-		return n.check(ctx, r.Only.For(req), req, d)
+		err = n.check(ctx, r.Only.For(req), req, d)
+	} else {
+		err = n.checkMatching(ctx, r.Set, r, nil, req, d)
 	}
-	return n.checkMatching(ctx, r.Set, r, nil, req, d)
+	if err == nil && r.Meters && !n.meterByKey(r, req, d) {
+		return n.meterCheck(ctx, r.Set, r, nil, req, d)
+	}
+	return err
+}
+
+// checkUnnamed decides a request that names no policy, and meters it.
+func (n *Node) checkUnnamed(ctx context.Context, set *rules.Set, replaced []string, req *policy.Request, d *policy.Decision) error {
+	err := n.checkMatching(ctx, set, nil, replaced, req, d)
+	if err == nil && set.Meters {
+		return n.meterCheck(ctx, set, nil, replaced, req, d)
+	}
+	return err
 }
 
 // checkMatching finds the plans for a request, and has them decide. named is the rule of the policy that the request names. If that is nil, all

@@ -160,9 +160,9 @@ func (n *Node) doPassed(ctx context.Context, c passedCall) (r passedReply, err e
 		res, err = n.ask(ctx, c.ID, c.Tokens)
 		r.ID, r.Decision = res.ID, res.Decision
 	case passedSettle:
-		r.Settlement, err = n.Settle(ctx, c.ID, c.Tokens)
+		r.Settlement, err = n.settleBooked(ctx, c.ID, c.Tokens)
 	case passedCancel:
-		err = n.Cancel(ctx, c.ID)
+		r.Settlement, err = n.cancelBooked(ctx, c.ID)
 	default:
 		err = fmt.Errorf("this node does not know %q for a reservation; it may be of an older version", c.Verb)
 	}

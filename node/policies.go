@@ -136,5 +136,9 @@ func (n *Node) usePolicies(set *policy.Set, version uint64) error {
 		n.leases.ReturnOld(b.Uses)
 	}
 	b.PutInForce()
+	if b.Meters && n.cfg.Meter == nil {
+		n.log.Error("some policies have usage, and this node has no meter: what it admits is on no bill, and policies with exact usage deny. " +
+			"Start it with --data-dir or --usage-dir, or set Config.Meter")
+	}
 	return nil
 }

@@ -22,13 +22,17 @@ import (
 // A request that lasts longer than its Life keeps its place in a limit in flight if Begin is called again before that is over: then it has the place for as long again. If
 // the answer is not Allowed, it has lost it, and has to end. The answer has the ID to go on with: an ID can be used for its Life and 15 minutes more.
 func (n *Node) Begin(ctx context.Context, id string) (policy.Reservation, error) {
-	return n.ask(ctx, id, nil)
+	return n.Extend(ctx, id, nil)
 }
 
 // Extend reserves more for a request that is under way: to are the totals, by unit. If the answer is not Allowed, the request has to end with what it has.
 // Otherwise Extend is as Begin.
 func (n *Node) Extend(ctx context.Context, id string, to map[string]int64) (policy.Reservation, error) {
-	return n.ask(ctx, id, to)
+	res, err := n.ask(ctx, id, to)
+	if err == nil && res.Allowed && n.rules.Load().Meters {
+		n.meterBegun(id, &res)
+	}
+	return res, err
 }
 
 func (n *Node) ask(ctx context.Context, id string, to map[string]int64) (res policy.Reservation, err error) {
@@ -103,7 +107,17 @@ func (n *Node) hear(w *said, a *transport.Answer, d *policy.Decision, ps *places
 // back, and more is booked as well, into debt if need be. It may be repeated, at any node: the first settlement counts. If the owner of a key can't be asked, this node goes on telling it.
 //
 // The error wraps policy.ErrInvalid if id is none, or can't be settled any more, or if used has an unknown unit. Safe for concurrent use.
-func (n *Node) Settle(ctx context.Context, id string, used map[string]int64) (s policy.Settlement, err error) {
+// If the usage of its policy is exact and can't be kept, the error wraps policy.ErrUnavailable: call Settle again.
+func (n *Node) Settle(ctx context.Context, id string, used map[string]int64) (policy.Settlement, error) {
+	s, err := n.settleBooked(ctx, id, used)
+	if err == nil && n.rules.Load().Meters {
+		err = n.meterEnd(ctx, id, used, false, s.Repeated)
+	}
+	return s, err
+}
+
+// settleBooked is Settle without metering.
+func (n *Node) settleBooked(ctx context.Context, id string, used map[string]int64) (s policy.Settlement, err error) {
 	if err := n.rules.Load().Policies.CheckUsed(used); err != nil {
 		return s, err
 	}
@@ -134,19 +148,27 @@ func (n *Node) learn(kind uint64, words []said, used map[string]int64) {
 
 // Cancel says that the request of a reservation was never sent: all comes back. Otherwise it is as Settle.
 func (n *Node) Cancel(ctx context.Context, id string) error {
+	s, err := n.cancelBooked(ctx, id)
+	if err == nil && n.rules.Load().Meters {
+		err = n.meterEnd(ctx, id, nil, true, s.Repeated)
+	}
+	return err
+}
+
+// cancelBooked is Cancel without metering.
+func (n *Node) cancelBooked(ctx context.Context, id string) (s policy.Settlement, err error) {
 	r, words, err := n.wordsOf(ctx, id, nil)
 	if err != nil {
-		return err
+		return s, err
 	}
 	if home := n.homePeer(&r); home != nil {
-		_, err := n.passSettlement(ctx, home, passedCall{passedCancel, id, nil})
-		return err
+		return n.passSettlement(ctx, home, passedCall{passedCancel, id, nil})
 	}
 	for i := range words {
 		words[i].unsaid, words[i].Cost, words[i].Each = 0, 0, nil
 	}
-	_, _, err = n.settleAll(ctx, &r, words)
-	return err
+	s.Repeated, _, err = n.settleAll(ctx, &r, words)
+	return s, err
 }
 
 func (n *Node) settleAll(ctx context.Context, r *reservations.ID, words []said) (repeated, estimated bool, err error) {
@@ -191,7 +213,7 @@ type said struct {
 	payer    payer
 	reserved reservations.Key
 	ends     int64 // of the reservation, in Unix time
-	here     bool  // a lease has paid it, and nobody else has to know
+	here     bool  // a lease has paid it, or nothing limits the key: nobody else has to know
 }
 
 // decider says who decides about the key.
@@ -215,7 +237,7 @@ func (n *Node) wordsOf(ctx context.Context, id string, tokens map[string]int64) 
 	set := n.rules.Load()
 	words = make([]said, 0, len(r.Keys))
 	r.Keys = slices.DeleteFunc(r.Keys, func(k reservations.Key) bool {
-		pl := set.PlanOf(k.Policy, k.Part)
+		pl := set.PlanOf(k.Policy, k.Part, k.Variant)
 		if pl == nil {
 			return true
 		}

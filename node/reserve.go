@@ -64,6 +64,11 @@ func (n *Node) Reserve(ctx context.Context, r policy.ReserveRequest) (res policy
 		made.Home = n.home()
 	}
 	res.ID, res.Life = made.Text(n.secrets.ids), r.Life
+	if set.Meters {
+		if err := n.meterReserved(ctx, set, &r, legs, &made, &res); err != nil {
+			return policy.Reservation{}, err
+		}
+	}
 	return res, nil
 }
 
@@ -72,15 +77,19 @@ func (n *Node) checkOnce(ctx context.Context, req *policy.Request, d *policy.Dec
 	if err := reservations.CheckOnce(req); err != nil {
 		return err
 	}
-	legs, err := n.reservedLegs(ctx, n.rules.Load(), req, false, d)
-	if err != nil || len(legs) == 0 {
-		return err
-	}
+	set := n.rules.Load()
+	legs, err := n.reservedLegs(ctx, set, req, false, d)
 	how := booking.Request{Verb: booking.Ask, State: booking.Settled, Valid: reservations.OnceFor}
 	if len(legs) > 1 { // one key may deny what another has admitted
 		how.State = booking.Begun
 	}
-	return n.bookLegs(ctx, legs, how, n.secrets.requestNumber(req.ID), d)
+	if err == nil && len(legs) > 0 {
+		err = n.bookLegs(ctx, legs, how, n.secrets.requestNumber(req.ID), d)
+	}
+	if err == nil && set.Meters {
+		err = n.meterCheck(ctx, set, nil, nil, req, d)
+	}
+	return err
 }
 
 // requestNumber returns the number of a reservation that a request has by its ID, the same at all nodes.
@@ -280,7 +289,7 @@ func (legs multiCheck) reserved() (keys []reservations.Key) {
 		}
 		keys = append(keys, reservations.Key{
 			ID: l.request.id, Policy: rules.NameHash(l.plan.Name), Part: l.part, Terms: l.plan.Policy.Terms(&l.req), Cost: l.request.cost, Each: l.request.each,
-			Leased: l.held != nil,
+			Variant: l.plan.VariantFor(l.request.base, &l.req), Leased: l.held != nil,
 		})
 	}
 	return keys

@@ -2,6 +2,9 @@ package node
 
 import (
 	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -18,18 +21,23 @@ import (
 
 // secrets is what stays when the secret of the cluster is replaced.
 type secrets struct {
-	ids    [2]uint64 // the key of the codes in IDs of reservations
-	id     [2]uint64 // the key of bucket IDs; who does not know it cannot choose keys that hit a certain bucket or partition
-	public string    // a hash that may be shown; it differs if the clusters differ
+	tickets cipher.AEAD // encrypts what IDs of reservations say about metering
+	ids     [2]uint64   // the key of the codes in IDs of reservations
+	id      [2]uint64   // the key of bucket IDs; who does not know it cannot choose keys that hit a certain bucket or partition
+	public  string      // a hash that may be shown; it differs if the clusters differ
 }
 
 func lasting(s secret.Set) secrets {
 	id := s.BucketIDs()
 	ids := siphashKey(id, "reservations")
+	key := sha256.Sum256(append([]byte("tickets"), id[:]...))
+	block, _ := aes.NewCipher(key[:]) // neither fails with a key of this size
+	tickets, _ := cipher.NewGCMWithRandomNonce(block)
 	return secrets{
-		ids:    ids,
-		id:     [2]uint64{binary.LittleEndian.Uint64(id[:]), binary.LittleEndian.Uint64(id[8:])},
-		public: s.Hash(),
+		tickets: tickets,
+		ids:     ids,
+		id:      [2]uint64{binary.LittleEndian.Uint64(id[:]), binary.LittleEndian.Uint64(id[8:])},
+		public:  s.Hash(),
 	}
 }
 

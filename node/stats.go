@@ -38,6 +38,7 @@ func (n *Node) count(pl *rules.Plan, q *request, allowed bool, w rules.Decider) 
 type counters struct {
 	served, relayed, otherRing                 atomic.Uint64
 	relaying                                   atomic.Int64 // checks that are being relayed now
+	unmetered, usageDenied                     atomic.Uint64
 	exempt, noPolicy, missing                  atomic.Uint64
 	misspeltTier                               atomic.Uint64
 	apiKeys                                    apiKeyCounters
@@ -154,6 +155,8 @@ type Stats struct {
 	DebtsSettled, DebtsDropped uint64
 	// Reservations is about what owners of keys have to know of the reservations of this node's callers.
 	Reservations ReservationStats
+	// Usage is about metering.
+	Usage UsageStats
 	// Strict is about limits that Redis decides.
 	Strict StrictStats
 	// Durable is about limits whose usage is kept on disk, so that it survives the end of all nodes.
@@ -263,6 +266,7 @@ func (n *Node) Stats() Stats {
 		DebtsOpen:   int(n.uncharged.buckets.Load()), DebtsSettled: n.uncharged.charged.Load(), DebtsDropped: n.uncharged.dropped.Load(),
 		Strict:            n.strictStats(),
 		Reservations:      n.reservationStats(),
+		Usage:             n.usageStats(),
 		Durable:           DurableStats{n.parts.SavedBytes.Load(), n.parts.Unsaved.Load(), n.parts.Restored.Load()},
 		Purses:            n.leases.Len(),
 		LeaseRequestsSent: n.leases.Sent.Load(), LeaseRequestsReceived: c.leasesReceived.Load(),

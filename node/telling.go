@@ -7,6 +7,7 @@ import (
 
 	"github.com/drossel-dev/drossel/node/internal/peers"
 	"github.com/drossel-dev/drossel/node/internal/reservations"
+	"github.com/drossel-dev/drossel/node/internal/rules"
 	"github.com/drossel-dev/drossel/transport"
 )
 
@@ -14,7 +15,7 @@ import (
 func (n *Node) sayAll(ctx context.Context, words []said) (answers []transport.Answer, err error) {
 	if len(words) == 1 { // nearly always
 		until, _ := n.until(ctx)
-		return []transport.Answer{n.sayPaid(ctx, &words[0], until)}, ctx.Err()
+		return []transport.Answer{n.sayByOwnLimits(ctx, &words[0], until)}, ctx.Err()
 	}
 	return n.sayAtOnce(ctx, words)
 }
@@ -27,11 +28,30 @@ func (n *Node) sayAtOnce(ctx context.Context, words []said) (answers []transport
 	until, _ := n.until(ctx)
 	var others sync.WaitGroup
 	for i := 1; i < len(words); i++ {
-		others.Go(func() { answers[i] = n.sayPaid(ctx, &words[i], until) })
+		others.Go(func() { answers[i] = n.sayByOwnLimits(ctx, &words[i], until) })
 	}
-	answers[0] = n.sayPaid(ctx, &words[0], until)
+	answers[0] = n.sayByOwnLimits(ctx, &words[0], until)
 	others.Wait()
 	return answers, ctx.Err()
+}
+
+// sayByOwnLimits says a word, and says it again with the limits that its key has of its own if the owner answers with these.
+func (n *Node) sayByOwnLimits(ctx context.Context, w *said, until time.Duration) transport.Answer {
+	a := n.sayPaid(ctx, w, until)
+	if a.Status != transport.OtherLimits || w.part != rules.Enforced || a.Entry == "" {
+		return a
+	}
+	own, err := w.plan.Rule.Override(a.Entry, w.plan)
+	if err != nil {
+		return a
+	}
+	if own == nil { // nothing limits the key any more
+		w.here = true
+		return a
+	}
+	w.plan = own.OnDay(w.reserved.Variant.Day)
+	w.Group = w.plan.Group
+	return n.sayPaid(ctx, w, until)
 }
 
 // say tells the owner of a key something, and waits for the answer at most until the given time. Without one the status is transport.Unreachable.

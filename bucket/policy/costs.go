@@ -239,6 +239,9 @@ func (p *Policy) checkCosts(req *Request) error {
 	if err := checkRequests(req); err != nil {
 		return err
 	}
+	if err := p.checkBillingDay(req); err != nil {
+		return err
+	}
 	return p.checkCounted(req)
 }
 

@@ -20,13 +20,13 @@ var (
 		of: "policy",
 		known: []string{
 			"when", "key", "on_missing", "limits", "unlimited", "tiers", "overrides", "with", "replaces", "cost", "shadow", "consistency", "sample",
-			"on_unreachable", "on_owner_loss", "durable", "strict",
+			"on_unreachable", "on_owner_loss", "durable", "strict", "usage",
 		},
 	}
 	limitGrammar = grammar{
 		of: "limit",
 		known: []string{
-			"name", "unit", "rate", "burst", "quota", "zone", "overage", "in_flight", "algorithm", "max_wait", "max_queue", "when", "shadow",
+			"name", "unit", "rate", "burst", "quota", "zone", "starts", "overage", "in_flight", "algorithm", "max_wait", "max_queue", "when", "shadow",
 			"consistency", "sample", "on_unreachable", "on_owner_loss", "durable",
 		},
 	}

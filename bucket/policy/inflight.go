@@ -53,7 +53,7 @@ func (s *Set) findInFlight() {
 }
 
 // slotsFields are fields of a limit that say nothing of one in flight.
-var slotsFields = []string{"rate", "burst", "quota", "zone", "overage", "algorithm", "max_wait", "max_queue", "sample", "on_owner_loss", "durable"}
+var slotsFields = []string{"rate", "burst", "quota", "zone", "starts", "overage", "algorithm", "max_wait", "max_queue", "sample", "on_owner_loss", "durable"}
 
 // inFlight reads a limit in flight. It is not said how the limits of its policy survive a failure, for what it counts ends with that.
 func (r *reader) inFlight(m *mapping, where string, l *Limit, b *behaviour) {

@@ -43,6 +43,7 @@ var language = [][]string{
 	{"10 per 5 minutes", "a Markdown code block", "UTF-16 without a byte-order mark"},
 	{"file.api_keys", "api_keys.attribute", "api_keys.required", "api_keys.shadow", "api_keys.keys", "api_key.hash", "api_key.user", "api_key.tenant", "api_key.tier", "api_key.addresses"},
 	{"limits by unit", "limit.in_flight", "cost.estimate", "cost.after", "file.prices"},
+	{"limit.starts", "policy.usage", "usage.per", "usage.exact", "usage.subject", "usage.units", "per: minute", "per: request"},
 }
 
 // LanguageLevel returns the language level of this version: how many times the policy language got new words, commit 5ffbfd2 being level 1. A version knows

@@ -20,6 +20,7 @@ import (
 // values are the words that a field may have as its value.
 var values = map[string][]string{
 	"on_missing": onMissings, "consistency": consistencies, "on_unreachable": unreachables, "on_owner_loss": ownerLosses, "store": stores, "algorithm": algorithms,
+	"per": usagePers,
 }
 
 // literal returns the text of a literal or constant, and fails the test if an expression is neither.

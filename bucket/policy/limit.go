@@ -227,6 +227,9 @@ func formatLimit(l bucket.Limit, format, plain func(int64) string) string {
 		if l.Zone != "" {
 			text += ", zone " + l.Zone
 		}
+		if l.Starts > 1 {
+			text += fmt.Sprint(", starts ", l.Starts)
+		}
 		if l.Burst > l.Count {
 			text += ", overage to " + format(l.Burst)
 		}

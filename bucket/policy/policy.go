@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -78,6 +79,8 @@ type Policy struct {
 
 	// Strict says how Redis decides, if the limits are Strict.
 	Strict Strictness
+	// Usage says how admitted requests are metered. If it is nil they are not.
+	Usage *Usage
 
 	// What follows is made by a Set.
 	when    condition
@@ -96,6 +99,10 @@ type Policy struct {
 	// flight, and only with them.
 	reals, shadows, slots, shadowSlots *Policy
 	shadow, inFlight                   bool // which of these parts it is
+
+	metered  []string // the units of Usage
+	billsKey bool     // see BillsKey
+	startsBy string   // of the limits that have one
 
 	priced bool    // the unit Price is money
 	pricer *pricer // nil if it is not
@@ -135,6 +142,8 @@ type Limit struct {
 	// InFlight says that the limit is how many requests may be under way at once, which is its Burst. All other numbers are 0, and so is the Unit. It
 	// counts reservations until they end, each as one. The owner of a key always decides, and the limit can't be Strict.
 	InFlight bool
+	// StartsBy names the attribute that says on which day the months of a quota begin, in place of Starts. It is the same for all limits that have one.
+	StartsBy string
 }
 
 // TierAttribute is the attribute that says which of the Tiers of a policy a request gets.
@@ -230,6 +239,9 @@ func (p *Policy) named() *Policy {
 	c := *p
 	c.Key, c.With, c.Not = slices.Clone(p.Key), slices.Clone(p.With), slices.Clone(p.Not)
 	c.Replaces = slices.Clone(p.Replaces)
+	if p.Usage != nil {
+		c.Usage = new(*p.Usage)
+	}
 	c.Limits = namedLimits(p.Name, p.Limits)
 	c.Tiers, c.Overrides, c.Estimates = maps.Clone(p.Tiers), maps.Clone(p.Overrides), maps.Clone(p.Estimates)
 	for _, plans := range []map[string]Plan{c.Tiers, c.Overrides} {
@@ -338,7 +350,7 @@ func (p *Policy) limitDefects() (ds []defect) {
 		}
 		if err := l.Validate(); err != nil {
 			add("limits", i, "limit %d: %v", i+1, err)
-		} else if wrong := l.wrongInFlight(); wrong != "" {
+		} else if wrong := cmp.Or(l.wrongInFlight(), p.wrongStarts(i)); wrong != "" {
 			add("limits", i, "limit %d: %s", i+1, wrong)
 		}
 		switch {
@@ -373,7 +385,8 @@ func (p *Policy) repeats(i int) string {
 		switch {
 		case before.Name == l.Name:
 			return fmt.Sprintf("limit %d has the name %s of limit %d: give each its own", i+1, quoted(l.Name), j+1)
-		case before.Reduced() == l.Reduced() && before.counts() == unit && before.Shadow == l.Shadow && before.When.equal(l.When):
+		case before.Reduced() == l.Reduced() && before.counts() == unit && before.Shadow == l.Shadow && before.When.equal(l.When) &&
+			before.StartsBy == l.StartsBy:
 			return fmt.Sprintf("limit %d is the same as limit %d (%s): leave one out", i+1, j+1, p.LimitText(j))
 		}
 	}

@@ -190,13 +190,17 @@ func (p *Policy) IsPrice(i int) bool { return p.priced && p.Limits[i].Unit == Pr
 
 // LimitText returns the numbers of limit i for people to read, in the words of YAML.
 func (p *Policy) LimitText(i int) string {
-	switch l := &p.Limits[i]; {
+	l, starts := &p.Limits[i], ""
+	if l.StartsBy != "" {
+		starts = ", starts " + l.StartsBy
+	}
+	switch {
 	case l.InFlight:
 		return "in_flight " + formatCount(l.Burst)
 	case p.IsPrice(i):
-		return formatLimit(l.Limit, formatMoney, formatMoney)
+		return formatLimit(l.Limit, formatMoney, formatMoney) + starts
 	default:
-		return FormatLimit(l.Limit)
+		return FormatLimit(l.Limit) + starts
 	}
 }
 

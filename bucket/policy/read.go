@@ -119,6 +119,10 @@ func (r *reader) policy(name, n *yaml.Node) {
 	if v := m.values["strict"]; v != nil {
 		p.Strict = r.strictness(v, where+"strict: ")
 	}
+	if v := m.values["usage"]; v != nil {
+		places[place{"usage", -1}] = v
+		p.Usage = r.usage(v, where+"usage: ")
+	}
 	said := r.behaviour(m, where, behaviour{})
 	r.plan(m, where, p, places, said)
 	own := namedLimits(p.Name, p.Limits)
@@ -328,6 +332,11 @@ func (r *reader) limit(n *yaml.Node, where string, said behaviour, was *Limit) (
 		r.inFlight(m, where, &l, &b)
 	} else {
 		l.Limit, l.InFlight = r.numbers(m, where, r.counterOf(l.Unit)), false
+		if v := m.values["starts"]; v != nil && len(r.err.Problems) == before {
+			r.starts(v, where, &l)
+		} else if was != nil && l.Calendar == bucket.Month { // another quota does not move the billing day
+			l.Starts, l.StartsBy = was.Starts, was.StartsBy
+		}
 	}
 	l.Consistency, l.OnUnreachable, l.OwnerLoss, l.Shadow = b.consistency, b.onUnreachable, b.onOwnerLoss, b.shadow
 	l.Durable = b.durable

@@ -116,7 +116,7 @@ func (s *Set) Definition() Definition {
 	return d
 }
 
-// wrongNames says what is wrong with the other policies that one names, and where, or "".
+// wrongNames says what is wrong with the other policies and the units that a policy names, and where, or "".
 func (s *Set) wrongNames(p *Policy) (at place, text string) {
 	for _, of := range p.lists() {
 		for i, name := range of.names {
@@ -128,7 +128,7 @@ func (s *Set) wrongNames(p *Policy) (at place, text string) {
 	if n := len(p.with); n > MaxWith {
 		return place{"with", 0}, fmt.Sprintf("with: %d policies in all (%s), want at most %d", n, listed(p.with), MaxWith)
 	}
-	return place{}, ""
+	return place{"usage", -1}, p.wrongUsage()
 }
 
 // Together returns the names of all policies that a request is decided by beside this one. The policy is one of a Set, and the slice

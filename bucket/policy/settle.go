@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/drossel-dev/drossel/bucket"
 )
 
 // Settled is what the limits store is to have for a key.
@@ -163,10 +165,28 @@ func (s storedText) over(was storedText) storedText {
 	for _, l := range was.limits {
 		if s.leaves(Limit{Name: l.name}) {
 			all.limits = append(all.limits, l)
+		} else {
+			s.keepBillingDay(l)
 		}
 	}
 	all.limits = append(all.limits, s.limits...)
 	return all
+}
+
+// keepBillingDay has a monthly quota that replaces a limit with starts begin when that did, unless it says otherwise.
+func (s storedText) keepBillingDay(was storedLimit) {
+	for _, l := range s.limits {
+		quota, _ := l.fields["quota"].(string)
+		parts, _ := cutRate(quota)
+		if l.name != was.name || was.fields["starts"] == nil || calendarUnits[lowered(parts.period)] != bucket.Month {
+			continue
+		}
+		for _, name := range []string{"starts", "zone"} {
+			if l.fields[name] == nil && was.fields[name] != nil {
+				l.fields[name] = was.fields[name]
+			}
+		}
+	}
 }
 
 // leaves says whether the list does not name a limit.

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -119,6 +120,7 @@ func (p *Policy) prepare(kinds map[string]Attribute, known []string) {
 		p.whenReplaces = p.When.ready(kinds, true)
 	}
 	p.parts = partsOf(p.Key, kinds)
+	p.prepareUsage()
 	p.label, p.all = "its own limits", []*Policy{p}
 	p.tiers = p.variants("tier", p.Tiers)
 	p.keyed = p.variants("override", p.Overrides)
@@ -173,9 +175,10 @@ func (p *Policy) overTiers(by Plan, label string) map[string]*Policy {
 
 // readyLimits makes ready what follows from the limits.
 func (p *Policy) readyLimits() {
-	p.units, p.applies = nil, nil
+	p.units, p.applies, p.startsBy = nil, nil, ""
 	conditional := false
 	for i, l := range p.Limits {
+		p.startsBy = cmp.Or(p.startsBy, l.StartsBy)
 		if p.Lacks(i) {
 			continue
 		}
@@ -190,7 +193,7 @@ func (p *Policy) readyLimits() {
 		}
 	}
 	p.weigher = newWeigher(&p.Weights, p.kinds)
-	p.plain = p.weigher == nil && !conditional && p.lacks == nil && len(p.units) == 1 && p.units[0] == Requests
+	p.plain = p.weigher == nil && p.startsBy == "" && !conditional && p.lacks == nil && len(p.units) == 1 && p.units[0] == Requests
 }
 
 // only returns the part of a variant that is or is not in shadow mode, and in flight; nil if it has no such limits. union are all limits that this part

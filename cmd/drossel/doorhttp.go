@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/metrics"
 	"github.com/drossel-dev/drossel/node/strict"
@@ -50,6 +51,7 @@ func (f *serveFlags) webConfig(d *doors, n *node.Node, shared *strict.Client) we
 		Ring:    func() any { return n.Ring() },
 		Leases:  func() any { return n.Leases(context.Background()) },
 
+		Usage:       func(ctx context.Context, req policy.Request) (any, error) { return n.Usage(ctx, req) },
 		Differences: func() any { return d.envoyOld.report(n.Name()) },
 
 		Partitions: func() any { return n.Partitions() },

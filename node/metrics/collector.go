@@ -35,6 +35,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 		}
 		out <- prometheus.MustNewConstHistogram(d, h.Count, h.Sum.Seconds(), buckets)
 	}
+	collectUsage(&s.Usage, counter, gauge)
 	for _, p := range s.Policies {
 		counter(checks, p.Allowed, p.Policy, "allowed")
 		counter(checks, p.Denied, p.Policy, "denied")
@@ -115,11 +116,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	gauge(authority, o.Authority.Seconds())
 	gauge(fenced, o.Fenced.Seconds())
 	counter(heals, o.Heals)
-	isClosed := 0.0
-	if o.Closed {
-		isClosed = 1
-	}
-	gauge(closed, isClosed)
+	gauge(closed, oneIf(o.Closed))
 	gauge(states, float64(o.Open), "open")
 	gauge(states, float64(o.Claimed), "claimed")
 	gauge(states, float64(o.Frozen), "frozen")

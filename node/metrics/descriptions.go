@@ -96,4 +96,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 		authority, fenced, heals, closed, states, uncopied, snapshots, lag, sent, short, transfers, words, wordBytes, parked} {
 		out <- d
 	}
+	for _, d := range usageDescriptions {
+		out <- d
+	}
 }

@@ -90,6 +90,9 @@ func applicable(set *policy.Set) error {
 		if err != nil {
 			return err
 		}
+		if p.Usage != nil {
+			say("policy %s has usage, which only a node meters: leave it out", name)
+		}
 		strict, durable := false, false
 		for _, v := range p.Variants() {
 			for i := range v.Limits {

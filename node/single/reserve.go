@@ -65,6 +65,7 @@ func (l *Limiter) Reserve(ctx context.Context, r policy.ReserveRequest) (res pol
 		}
 		id.Keys = append(id.Keys, reservations.Key{
 			ID: a.request.id, Policy: rules.NameHash(a.plan.Name), Part: a.part, Terms: a.plan.Policy.Terms(&a.req), Cost: a.request.cost, Each: a.request.each,
+			Variant: a.plan.VariantFor(nil, &a.req),
 		})
 	}
 	res.Lost = l.renew(&ps, sent, r.Life)

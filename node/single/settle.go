@@ -163,7 +163,7 @@ func (l *Limiter) wordsOf(ctx context.Context, id string, tokens map[string]int6
 	}
 	set := l.rules.Load()
 	r.Keys = slices.DeleteFunc(r.Keys, func(k reservations.Key) bool {
-		pl := set.PlanOf(k.Policy, k.Part)
+		pl := set.PlanOf(k.Policy, k.Part, k.Variant)
 		if pl == nil {
 			return true
 		}

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const durablePolicies = `version: 1
@@ -146,12 +144,7 @@ func (x *durable) awaitWrites(t *testing.T) {
 // TestDiskFull: where nothing can be written checks go on, the node shouts, and says when it can write again.
 func TestDiskFull(t *testing.T) {
 	notShort(t)
-	dir := t.TempDir()
-	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=1m", "drossel-test", dir).CombinedOutput(); err != nil {
-		t.Logf("mount: %v: %s", err, out)
-		machine.Lacks(t, "the right to mount a small disk", "run as root on Linux")
-	}
-	t.Cleanup(func() { exec.Command("umount", "-l", dir).Run() })
+	dir := smallDisk(t)
 	client := newWeb(t)
 	d := start(t, "--data-dir", dir, "--policy", file(t, "limits.yaml", durablePolicies))
 	ballast := filepath.Join(dir, "ballast")

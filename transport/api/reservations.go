@@ -51,6 +51,9 @@ func (s *reservationsServer) Extend(ctx context.Context, in *drosselv1.ExtendReq
 
 // Settle serves the call of that name.
 func (s *reservationsServer) Settle(ctx context.Context, in *drosselv1.SettleRequest) (*drosselv1.Settlement, error) {
+	if in.GetEstimated() {
+		ctx = policy.AsEstimate(ctx)
+	}
 	r, err := s.of.Settle(ctx, in.GetId(), in.GetUsed())
 	return answered(ctx, s, r, err, func(r policy.Settlement) *drosselv1.Settlement {
 		return &drosselv1.Settlement{Used: r.Used, Estimated: r.Estimated, Repeated: r.Repeated}

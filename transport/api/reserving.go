@@ -72,7 +72,7 @@ func (c *Client) Settle(ctx context.Context, id string, used map[string]int64) (
 	if id == byFallback {
 		return policy.Settlement{Used: maps.Clone(used)}, nil
 	}
-	in := &drosselv1.SettleRequest{Id: id, Used: maps.Clone(used)}
+	in := &drosselv1.SettleRequest{Id: id, Used: maps.Clone(used), Estimated: policy.IsEstimate(ctx)}
 	return settled(ctx, c, func(ctx context.Context, nodes drosselv1.ReservationsClient) (policy.Settlement, error) {
 		out, err := nodes.Settle(ctx, in)
 		return policy.Settlement{Used: out.GetUsed(), Estimated: out.GetEstimated(), Repeated: out.GetRepeated()}, err

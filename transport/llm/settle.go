@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/http"
 	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
 // outcome is what a call comes to.
@@ -103,6 +105,8 @@ func (c *call) settle(out outcome, done Call) {
 			case out.isNothing && c.requestID != "": // the next attempt has the same reservation, and what is settled is final
 			case out.isNothing:
 				done.Err = c.lim.Cancel(ctx, id)
+			case out.estimated:
+				_, done.Err = c.lim.Settle(policy.AsEstimate(ctx), id, c.counted(out.used))
 			default:
 				_, done.Err = c.lim.Settle(ctx, id, c.counted(out.used))
 			}

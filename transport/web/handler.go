@@ -68,6 +68,8 @@ type Config struct {
 	Auth *AuthConfig
 	// Leases returns what /v1/leases shows, as a value for encoding/json. Default: 404.
 	Leases func() any
+	// Usage returns what /v1/usage shows of the key of a request, as a value for encoding/json. Default: 404.
+	Usage func(ctx context.Context, req policy.Request) (any, error)
 	// Differences returns what /v1/differences shows, as a value for encoding/json. Default: 404.
 	Differences func() any
 	// Audit returns what /v1/audit shows: the first most changes after a time, 0 for as many as it likes, as a value for encoding/json. Default: 404.
@@ -166,6 +168,9 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routes) {
 	}
 	if cfg.Leases != nil {
 		route(http.MethodGet, "/v1/leases", s.view(cfg.Leases))
+	}
+	if cfg.Usage != nil {
+		route(http.MethodGet, "/v1/usage", s.usage(cfg.Usage))
 	}
 	if cfg.Differences != nil {
 		route(http.MethodGet, "/v1/differences", s.view(cfg.Differences))

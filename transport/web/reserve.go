@@ -57,8 +57,9 @@ func decodeReserve(body []byte) (policy.ReserveRequest, error) {
 
 // reserved is the body of a call about a reservation that was made.
 type reserved struct {
-	id    *string
-	units map[string]int64
+	id        *string
+	units     map[string]int64
+	estimated *bool
 }
 
 // reservedFields are the fields of such a body; units names the one that has numbers by unit, if there is one.
@@ -66,6 +67,9 @@ func reservedFields(units string) fields[reserved] {
 	all := fields[reserved]{"id": func(w walk, at string, r *reserved) (err error) { r.id, err = w.text(at); return }}
 	if units != "" {
 		all[units] = func(w walk, at string, r *reserved) (err error) { r.units, err = numbers(w, at); return }
+	}
+	if units == "used" {
+		all["estimated"] = func(w walk, at string, r *reserved) (err error) { r.estimated, err = w.truth(at); return }
 	}
 	return all
 }
@@ -77,15 +81,15 @@ var (
 )
 
 // decodeReserved reads the body of a call about a reservation. The error wraps policy.ErrInvalid and names the field.
-func decodeReserved(body []byte, known fields[reserved]) (id string, units map[string]int64, err error) {
-	r, err := decode(body, known)
+func decodeReserved(body []byte, known fields[reserved]) (id string, r *reserved, err error) {
+	r, err = decode(body, known)
 	if err == nil && value(r.id) == "" {
 		err = errors.New(`id: want that of the reservation, which the answer of /v1/reserve has`)
 	}
 	if err != nil {
-		return "", nil, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
+		return "", new(reserved), fmt.Errorf("%w: %w", policy.ErrInvalid, err)
 	}
-	return *r.id, r.units, nil
+	return *r.id, r, nil
 }
 
 // reservation is the JSON of a policy.Reservation. What only a reservation has is absent if nothing is reserved.
@@ -145,7 +149,7 @@ func (s *server) reservations(route func(method, path string, h http.HandlerFunc
 		if err != nil {
 			return nil, err
 		}
-		extended, err := r.Extend(ctx, id, to)
+		extended, err := r.Extend(ctx, id, to.units)
 		return newReservation(extended), err
 	}))
 	route(http.MethodPost, "/v1/settle", s.about(func(ctx context.Context, body []byte) (any, error) {
@@ -153,7 +157,10 @@ func (s *server) reservations(route func(method, path string, h http.HandlerFunc
 		if err != nil {
 			return nil, err
 		}
-		settled, err := r.Settle(ctx, id, used)
+		if value(used.estimated) {
+			ctx = policy.AsEstimate(ctx)
+		}
+		settled, err := r.Settle(ctx, id, used.units)
 		return newSettlement(settled), err
 	}))
 	route(http.MethodPost, "/v1/cancel", s.about(func(ctx context.Context, body []byte) (any, error) {

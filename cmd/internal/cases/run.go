@@ -55,7 +55,8 @@ func Run(ctx context.Context, policies *policy.Set, f *File) (FileOutcome, error
 	out := FileOutcome{Name: f.Name}
 	d := policies.Definition()
 	for i := range d.Policies {
-		d.Policies[i].Sample = 0 // it goes by real time
+		d.Policies[i].Usage = nil // a trial is on no bill
+		d.Policies[i].Sample = 0  // it goes by real time
 	}
 	policies, err := d.Set()
 	if err != nil {

@@ -92,6 +92,7 @@ func NewCluster(ctx context.Context, nodes int, policies *policy.Set) (*Cluster,
 func exact(policies *policy.Set) (*policy.Set, error) {
 	d := policies.Definition()
 	for i := range d.Policies {
+		d.Policies[i].Usage = nil // a trial is on no bill
 		p := &d.Policies[i]
 		p.Sample, p.Limits = 0, direct(p.Limits)
 		for _, plans := range []*map[string]policy.Plan{&p.Tiers, &p.Overrides} {

@@ -99,6 +99,9 @@ func (r *reviewer) uses() (all []use) {
 				add(name, in(p, "key", part)...)
 			}
 		}
+		if p.Usage != nil && p.Usage.Subject != "" {
+			add(p.Usage.Subject, in(p, "usage", "subject")...)
+		}
 		if p.Weights.By != "" {
 			add(p.Weights.By, in(p, "cost", "by")...)
 		}

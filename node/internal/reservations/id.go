@@ -26,17 +26,19 @@ type ID struct {
 	Life   time.Duration
 	Home   uint32 // names the node whose leases pay for some keys; 0 is none
 	Keys   []Key
+	Ticket []byte // what is needed to meter it; nil if it is not metered
 }
 
 // Key is one key of a reservation.
 type Key struct {
-	ID     bucket.ID
-	Policy uint32     // a hash of its name
-	Part   rules.Part // which limits of the policy
-	Terms  policy.Terms
-	Cost   int64   // as reserved at first
-	Each   []int64 // the same for each limit, if they differ
-	Leased bool    // a lease has paid
+	ID      bucket.ID
+	Policy  uint32     // a hash of its name
+	Part    rules.Part // which limits of the policy
+	Variant rules.Variant
+	Terms   policy.Terms
+	Cost    int64   // as reserved at first
+	Each    []int64 // the same for each limit, if they differ
+	Leased  bool    // a lease has paid
 }
 
 const (
@@ -67,7 +69,8 @@ func (r *ID) Text(secret [2]uint64) string {
 		if k.Leased {
 			part |= leasedKey
 		}
-		b = append(b, part, byte(len(k.Each)))
+		b = append(b, part, byte(len(k.Each)), k.Variant.Day)
+		b = binary.AppendUvarint(b, uint64(k.Variant.Label))
 		b = binary.AppendUvarint(b, uint64(k.Terms.Limits))
 		b = binary.AppendUvarint(b, uint64(k.Terms.Weight))
 		b = binary.AppendUvarint(b, uint64(k.Terms.Prices))
@@ -76,6 +79,7 @@ func (r *ID) Text(secret [2]uint64) string {
 			b = binary.AppendUvarint(b, uint64(cost))
 		}
 	}
+	b = append(binary.AppendUvarint(b, uint64(len(r.Ticket))), r.Ticket...)
 	b = binary.BigEndian.AppendUint64(b, code(secret, b))
 	var text [2 * len(room)]byte
 	return string(idEncoding.AppendEncode(text[:0], b))
@@ -119,11 +123,15 @@ func ReadID(text string, secret [2]uint64, now int64) (r ID, err error) {
 		part := in.Byte()
 		k.Part, k.Leased = rules.Part(part&^leasedKey), part&leasedKey != 0
 		each := int(in.Byte())
+		k.Variant = rules.Variant{Day: in.Byte(), Label: uint32(in.UpTo(math.MaxUint32))}
 		k.Terms = policy.Terms{Limits: uint16(in.UpTo(1<<16 - 1)), Weight: in.Int63(), Prices: uint32(in.UpTo(math.MaxUint32))}
 		k.Cost = in.UpTo(bucket.MaxTokens)
 		for ; each > 0 && in.Err() == nil; each-- {
 			k.Each = append(k.Each, in.UpTo(bucket.MaxTokens))
 		}
+	}
+	if ticket := in.Field(maxReservationID); len(ticket) > 0 {
+		r.Ticket = ticket
 	}
 	if err := in.End(); err != nil {
 		return r, errNoReservation(err.Error())
@@ -136,7 +144,7 @@ func ReadID(text string, secret [2]uint64, now int64) (r ID, err error) {
 }
 
 // maxReservationID bounds the text of an ID.
-const maxReservationID = 8 << 10
+const maxReservationID = 60 << 10
 
 // AtLeast raises what more tokens cost the limits of a key to what was reserved of them at first.
 func (k *Key) AtLeast(each []int64) (cost int64, _ []int64) {

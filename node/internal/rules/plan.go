@@ -41,6 +41,9 @@ type Plan struct {
 	entry   uint64    // names the key override that the limits come from; 0 if they do not
 	plain   bool      // all limits cost a request the same, and nothing is weighed
 	atOnce  *Plan     // for requests that can't wait; nil if no limit has any wait
+	days    *days     // nil unless requests bring their billing day
+	label   uint32    // see Variant
+	of      *Plan     // whose limits a copy uses
 	spoken  []speaker // by limit
 	shares  *shares
 }
@@ -65,9 +68,17 @@ func (s *speaker) told(n int64) int64 {
 
 // plan interns the limits of a variant of a policy. entry names the key override that they come from, or is 0.
 func (b *Builder) plan(p *policy.Policy, version uint64, c *Counts, keys *KeyCache, entry uint64) (*Plan, error) {
-	pl, err := b.planOf(p, p.Limits, version, c, keys, entry)
-	if err == nil && slices.ContainsFunc(p.Limits, mayWait) {
-		pl.atOnce, err = b.planOf(p, withoutWaiting(p.Limits), version, c, keys, entry)
+	pl, err := b.planWith(p, p.Limits, version, c, keys, entry)
+	if err == nil && p.StartsByRequest() {
+		pl.days = new(days)
+	}
+	return pl, err
+}
+
+func (b *Builder) planWith(p *policy.Policy, limits []policy.Limit, version uint64, c *Counts, keys *KeyCache, entry uint64) (*Plan, error) {
+	pl, err := b.planOf(p, limits, version, c, keys, entry)
+	if err == nil && slices.ContainsFunc(limits, mayWait) {
+		pl.atOnce, err = b.planOf(p, withoutWaiting(limits), version, c, keys, entry)
 	}
 	return pl, err
 }
@@ -86,9 +97,16 @@ func withoutWaiting(limits []policy.Limit) []policy.Limit {
 	return limits
 }
 
-// For returns the plan for a request: one by which none has to wait, if it can't.
+// For returns the plan for a request: that of its billing day, and one by which none has to wait if the request can't.
 func (p *Plan) For(req *policy.Request) *Plan {
-	if p != nil && p.atOnce != nil && req.NoWait {
+	if p == nil || p.atOnce == nil && p.days == nil {
+		return p
+	}
+	return p.formFor(req)
+}
+
+func (p *Plan) formFor(req *policy.Request) *Plan {
+	if p = p.OnDay(p.Policy.BillingDay(req)); p.atOnce != nil && req.NoWait {
 		return p.atOnce
 	}
 	return p
@@ -106,7 +124,8 @@ func (b *Builder) planOf(p *policy.Policy, limits []policy.Limit, version uint64
 		builder: b, version: version, entry: entry, Name: p.Name, Policy: p, Limits: limits, Leased: p.Leased() && !p.CostAfter, After: p.CostAfter,
 		Counts: c, Keys: keys,
 	}
-	if entry == 0 {
+	_, label := p.Variant()
+	if pl.label = NameHash(label); entry == 0 {
 		pl.Sampler = newSampler(p)
 	}
 	if err := pl.intern(); err != nil {
@@ -235,6 +254,16 @@ func (p *Plan) Capacity(limit int) int64 { return p.Limits[limit].Capacity() }
 
 // Scale is how many of what a limit counts decisions tell as one.
 func (p *Plan) Scale(limit int) int64 { return max(1, p.spoken[limit].scale) }
+
+// Unscaled returns a copy whose decisions tell what remains of money in billionths.
+func (p *Plan) Unscaled() *Plan {
+	c := *p
+	c.of, c.spoken = p, slices.Clone(p.spoken)
+	for i := range c.spoken {
+		c.spoken[i].scale = 0
+	}
+	return &c
+}
 
 // LimitNamed returns the limit with a name, or -1.
 func (p *Plan) LimitNamed(name string) int {

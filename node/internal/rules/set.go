@@ -36,6 +36,8 @@ type Set struct {
 	groups  map[*table.Group]bool // the limits of all plans
 	// Closes says that some limits admit nothing while it is not known who decides (policy.UnreachableDeny).
 	Closes bool
+	// Meters says that some policy has usage, and MetersExactly that some of that is exact.
+	Meters, MetersExactly bool
 	// exempts says that some requests are exempt: those that name a policy have to be looked at as well.
 	exempts bool
 	// replaces says that some policy takes the place of others.
@@ -52,11 +54,16 @@ type Rule struct {
 	Only *Plan
 	// InFlight says that the policy has limits in flight.
 	InFlight bool
+	// Meters says that the policy has usage, or one that is decided with it.
+	Meters bool
+	// Sums says that the usage of the policy is summed up in memory, and that no others are decided with it.
+	Sums bool
 
 	toldPlain atomic.Bool // it was logged that those do not count plain checks
 
-	plans     []Plans // by variant
-	with      []*Rule // are decided with it
+	plans     []Plans        // by variant
+	byLabel   map[uint32]int // the number of each variant
+	with      []*Rule        // are decided with it
 	overrides overridePlans
 }
 
@@ -90,6 +97,7 @@ func (b *Builder) Build(policies *policy.Set, version uint64) (*Set, error) {
 	for _, r := range s.rules {
 		for _, name := range r.Policy.Together() {
 			r.with = append(r.with, s.rules[name])
+			r.Meters = r.Meters || s.rules[name].Policy.Usage != nil
 		}
 		if len(r.with) == 0 && len(r.plans) == 1 && r.plans[0].Shadow == nil && r.plans[0].Enforced != nil &&
 			r.Policy.OnMissing == policy.MissingRefuse && !r.Policy.IsConditional() && !policies.APIKeys().IsRequired() {
@@ -100,7 +108,11 @@ func (b *Builder) Build(policies *policy.Set, version uint64) (*Set, error) {
 }
 
 func (s *Set) rule(p *policy.Policy) (r *Rule, err error) {
-	r = &Rule{Set: s, Policy: p}
+	r = &Rule{Set: s, Policy: p, byLabel: make(map[uint32]int)}
+	if u := p.Usage; u != nil {
+		s.Meters, s.MetersExactly = true, s.MetersExactly || u.Exact
+		r.Meters, r.Sums = true, !u.Exact && !u.PerRequest && len(p.With) == 0
+	}
 	counts := s.builder.Counters.Of(p.Name)
 	keys, shadowKeys := NewKeyCache(), (*KeyCache)(nil)
 	if p.HasSecret() {
@@ -139,9 +151,10 @@ func (s *Set) rule(p *policy.Policy) (r *Rule, err error) {
 				continue
 			}
 			s.Closes = s.Closes || p.Fallback.Denies >= 0
-			if s.groups[p.Group] = true; p.atOnce != nil {
-				s.groups[p.atOnce.Group] = true
+			for _, form := range p.forms() {
+				s.groups[form.Group] = true
 			}
+			r.byLabel[p.label] = len(r.plans)
 		}
 		r.plans = append(r.plans, of)
 	}
@@ -213,15 +226,18 @@ const (
 	ShadowInFlight
 )
 
-// PlanOf returns a plan with a part of a policy, or nil if it has none. All variants have the same limits, by name.
-func (s *Set) PlanOf(policy uint32, part Part) *Plan {
+// PlanOf returns the plan with a part of a policy, or nil if it has none. If the variant is gone, it is that of another: all have the same limits, by name.
+func (s *Set) PlanOf(policy uint32, part Part, v Variant) *Plan {
 	r := s.byHash[policy]
 	if r == nil || part > ShadowInFlight {
 		return nil
 	}
+	if p := r.plans[r.byLabel[v.Label]].all()[part]; p != nil {
+		return p.OnDay(v.Day)
+	}
 	for _, of := range r.plans {
 		if p := of.all()[part]; p != nil {
-			return p
+			return p.OnDay(v.Day)
 		}
 	}
 	return nil

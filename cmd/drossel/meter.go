@@ -1,0 +1,135 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drossel-dev/drossel/cmd/internal/lines"
+	"github.com/drossel-dev/drossel/node/meter"
+)
+
+func meterCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "meter",
+		Short: "Work with usage events",
+		Long:  "Nodes write usage events for policies with usage: true. These commands need no node.",
+		Args:  noSubcommand,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(meterVerifyCommand())
+	return cmd
+}
+
+func meterVerifyCommand() *cobra.Command {
+	var from, until string
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "verify FILE...",
+		Short: "Find repeats and gaps in usage events, and sum them by customer",
+		Long: `Verify reads usage events, one on each line, from the files of all nodes in any
+order. Files may be compressed, and - is standard input. An event that comes twice is
+summed once. Events that are missing, and usage that a node has reported as lost, are
+listed below the totals.
+
+The exit code is 0 if the totals are complete, 1 if something is missing, lost or
+changed, and 2 if a file can't be read.`,
+		Example:     "  drossel meter verify data/usage/events/*.jsonl --from 2026-11-01 --until 2026-12-01",
+		Args:        cobra.MinimumNArgs(1),
+		Annotations: map[string]string{decides: ""},
+		RunE: func(cmd *cobra.Command, files []string) error {
+			var v meter.Verifier
+			if err := errors.Join(readDay("from", from, &v.From), readDay("until", until, &v.Until)); err != nil {
+				return err
+			}
+			for _, name := range files {
+				if err := verifyFile(&v, name, cmd.InOrStdin()); err != nil {
+					return err
+				}
+			}
+			r := v.Report()
+			if err := printReport(cmd.OutOrStdout(), &r, asJSON); err != nil || r.IsWhole() {
+				return err
+			}
+			return &exit{code: exitNo}
+		},
+	}
+	cmd.Flags().StringVar(&from, "from", "", "sum only events from this `TIME` on: 2026-11-01 in UTC, or 2026-11-01T00:00:00+01:00")
+	cmd.Flags().StringVar(&until, "until", "", "sum only events before this `TIME`")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	return cmd
+}
+
+// readDay reads the value of a flag that is a date or a time, unless it is empty.
+func readDay(flag, text string, into *time.Time) (err error) {
+	for _, layout := range []string{time.DateOnly, time.RFC3339} {
+		if *into, err = time.Parse(layout, text); err == nil || text == "" {
+			return nil
+		}
+	}
+	return fmt.Errorf("--%s is %q, want a date such as 2026-11-01, or a time such as 2026-11-01T00:00:00+01:00", flag, text)
+}
+
+func verifyFile(v *meter.Verifier, name string, in io.Reader) error {
+	if name != "-" {
+		file, err := os.Open(name)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		in = file
+	}
+	r := lines.NewReader(in)
+	defer r.Close()
+	for {
+		line, _, err := r.Next()
+		switch {
+		case err == io.EOF:
+			return nil
+		case err != nil:
+			return fmt.Errorf("%s: %w", name, err)
+		case len(bytes.TrimSpace(line)) == 0:
+			continue
+		}
+		e, err := meter.ParseEvent(line)
+		if err == nil {
+			err = v.Add(e)
+		}
+		if err != nil {
+			return fmt.Errorf("%s:%d: %w (want one event on each line, as nodes write them)", name, r.Number(), err)
+		}
+	}
+}
+
+func printReport(out io.Writer, r *meter.Report, asJSON bool) error {
+	if asJSON {
+		return json.NewEncoder(out).Encode(r)
+	}
+	t := newTable(wideOut{out}) // a bill must not lose the middle of a name or number
+	fmt.Fprintln(t, "CUSTOMER\tPOLICY\tUNIT\tTOTAL\tESTIMATED\tOVERAGE")
+	for _, s := range r.Totals {
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", printable(s.Subject), printable(s.Policy), printable(s.Unit), s.Value, s.Estimated, s.Overage)
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	text := fmt.Appendf(nil, "\nevents: %d; repeats, which are not summed: %d\n", r.Events, r.Repeats)
+	for _, id := range r.Conflicts {
+		text = fmt.Appendf(text, "changed: two events have the ID %s, and the first is summed\n", id)
+	}
+	for _, what := range r.Missing {
+		text = fmt.Appendf(text, "missing: %s\n", what)
+	}
+	for _, e := range r.Gaps {
+		text = fmt.Appendf(text, "lost: at most %s %s of policy %s, between %s and %s\n", printable(e.Data.AtMost), printable(e.Data.Unit),
+			printable(e.Data.Policy), e.Time.Format(time.RFC3339), e.Data.Until.Format(time.RFC3339))
+	}
+	_, err := out.Write(text)
+	return err
+}

@@ -1,0 +1,119 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/drossel-dev/drossel/node/keyfiles"
+	"github.com/drossel-dev/drossel/node/meter"
+	"github.com/drossel-dev/drossel/node/meter/billing"
+	"github.com/drossel-dev/drossel/node/meter/kafka"
+)
+
+// meteringFlags say where serve sends usage events.
+type meteringFlags struct {
+	meter                       meter.Config
+	sink, format, tokenFile, ca string
+	whenFull                    string
+}
+
+// lastDelivery is how long a node that ends goes on delivering usage events.
+const lastDelivery = 2 * time.Second
+
+func (f *meteringFlags) addTo(flags *pflag.FlagSet) {
+	flags.StringVar(&f.meter.Dir, "usage-dir", "", "`DIR` in which the usage of policies with usage: true waits for delivery (default: the folder usage in --data-dir)")
+	flags.StringVar(&f.sink, "usage-sink", "file", "`WHERE` usage events go: file (the folder events in --usage-dir), file:DIR, stdout, an http:// or https:// URL, kafka://HOST:PORT/TOPIC or kafkas://")
+	flags.StringVar(&f.format, "usage-format", string(billing.CloudEvents), "`FORM` of the events for a URL of HTTP: cloudevents, lago or stripe")
+	flags.StringVar(&f.tokenFile, "usage-token-file", "", "`FILE` with the bearer token for a sink of HTTP, or with the password for Kafka")
+	flags.StringVar(&f.ca, "usage-ca", "", "`FILE` with the authorities, in PEM, of the sink's certificate (default: those of the machine)")
+	flags.DurationVar(&f.meter.Interval, "usage-interval", time.Minute, "how long usage is summed up before it becomes events")
+	flags.Int64Var(&f.meter.SpoolBytes, "usage-spool-bytes", 1<<30, "bound for usage events that wait on disk, in `BYTES`")
+	flags.StringVar(&f.whenFull, "usage-when-full", "admit", "`CHOICE` for metered requests while the spool is full: admit, or deny")
+}
+
+// open returns the meter, which is nil if there is no directory for it, and a function to call when the node has ended.
+func (f *meteringFlags) open(dataDir string, stdout io.Writer, log *slog.Logger) (m *meter.Meter, end func(), err error) {
+	cfg := f.meter
+	if cfg.Dir == "" && dataDir != "" {
+		cfg.Dir = filepath.Join(dataDir, "usage")
+	}
+	switch {
+	case f.whenFull != "admit" && f.whenFull != "deny":
+		return nil, nil, fmt.Errorf("--usage-when-full is %q, want admit or deny", f.whenFull)
+	case cfg.Dir == "" && f.sink != "file":
+		return nil, nil, errors.New("--usage-sink needs a disk on which events wait: give --data-dir or --usage-dir")
+	case cfg.Dir == "":
+		return nil, func() {}, nil
+	}
+	cfg.Logger, cfg.DenyWhenFull = log, f.whenFull == "deny"
+	if err := cfg.Validate(); err != nil {
+		return nil, nil, err
+	}
+	if cfg.Sink, err = f.openSink(stdout); err != nil {
+		return nil, nil, fmt.Errorf("--usage-sink: %w", err)
+	}
+	closeSink := func() {
+		if s, ok := cfg.Sink.(interface{ Close() }); ok {
+			s.Close()
+		}
+	}
+	if m, err = meter.Open(cfg); err != nil {
+		closeSink()
+		return nil, nil, unknown(fmt.Errorf("--usage-dir: %w", err))
+	}
+	return m, func() {
+		ctx, cancel := context.WithTimeout(context.Background(), lastDelivery)
+		defer cancel()
+		if err := m.Close(ctx); err != nil {
+			log.Warn(err.Error())
+		}
+		closeSink()
+	}, nil
+}
+
+// openSink returns nil for the default.
+func (f *meteringFlags) openSink(stdout io.Writer) (meter.Sink, error) {
+	roots, err := readAuthorities("usage-ca", f.ca)
+	if err != nil {
+		return nil, err
+	}
+	var token string
+	if f.tokenFile != "" {
+		text, err := os.ReadFile(f.tokenFile)
+		if token = strings.TrimSpace(string(keyfiles.PEM(text))); token == "" {
+			return nil, fmt.Errorf("--usage-token-file: %w", cmp.Or(err, errors.New("it is empty")))
+		}
+	}
+	switch kind, rest, _ := strings.Cut(f.sink, ":"); {
+	case kind == "http" || kind == "https":
+		return billing.New(billing.Config{URL: f.sink, Format: billing.Format(f.format), Token: token, RootCAs: roots})
+	case f.format != string(billing.CloudEvents):
+		return nil, fmt.Errorf("--usage-format %s needs an http:// or https:// URL", f.format)
+	case kind == "kafka" || kind == "kafkas":
+		cfg, err := kafka.ParseURL(f.sink)
+		if err != nil {
+			return nil, err
+		}
+		if cfg.Password = cmp.Or(token, cfg.Password); cfg.TLS != nil {
+			cfg.TLS.RootCAs = roots
+		}
+		return kafka.New(cfg)
+	case f.sink == "stdout":
+		return meter.Writer{To: stdout}, nil
+	case f.sink == "file":
+		return nil, nil
+	case kind == "file" && rest != "":
+		return &meter.Files{Dir: strings.TrimPrefix(rest, "//")}, nil
+	}
+	return nil, errors.New("want file, file:DIR, stdout, an http:// or https:// URL, or kafka://HOST:PORT/TOPIC")
+}
