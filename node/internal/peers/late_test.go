@@ -1,7 +1,6 @@
 package peers
 
 import (
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,48 +19,45 @@ func TestLateAnswers(t *testing.T) {
 		{"far too late", lateLife + 2*time.Second, transport.Unreachable},
 		{"the connection ends", time.Hour, transport.Unreachable},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s, p := connected(t, &other{answers: true, takes: c.takes}, 0)
-				g := limits(t)
-				abandoned, expired := call(s, g, 7, time.Second), call(s, g, 7, time.Millisecond)
-				if !p.Send(abandoned) || !p.Send(expired) {
-					t.Fatal("not sent")
-				}
-				synctest.Wait()
-				if !p.Abandon(abandoned) {
-					t.Fatal("somebody else has completed it")
-				}
-				<-expired.Done()
-				var mu sync.Mutex
-				var got []transport.Answer
-				for _, sent := range []*Call{abandoned, expired} {
+		// Each call has a connection of its own: a second one might miss the first frame, and is then not sent before that is answered.
+		for how, within := range map[string]time.Duration{"abandoned": time.Second, "expired": time.Millisecond} {
+			t.Run(c.name+", "+how, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					s, p := connected(t, &other{answers: true, takes: c.takes}, 0)
+					sent := call(s, limits(t), 7, within)
+					if !p.Send(sent) {
+						t.Fatal("not sent")
+					}
+					synctest.Wait()
+					if how == "expired" {
+						<-sent.Done()
+					} else if !p.Abandon(sent) {
+						t.Fatal("somebody else has completed it")
+					}
 					if sent.Late == nil {
 						t.Fatalf("nobody waits for the answer: %+v", sent.Answer)
 					}
-					sent.Late.Then(func(a transport.Answer) {
-						mu.Lock()
-						defer mu.Unlock()
-						got = append(got, a)
-					})
+					got := make(chan transport.Status, 2)
+					sent.Late.Then(func(a transport.Answer) { got <- a.Status })
 					s.Recycle(sent)
-				}
-				if c.takes == time.Hour {
-					p.setState(down, nil)
-				}
-				time.Sleep(2*lateLife + time.Second)
-				synctest.Wait()
-				mu.Lock()
-				defer mu.Unlock()
-				if len(got) != 2 || got[0].Status != c.want || got[1].Status != c.want {
-					t.Errorf("%+v", got)
-				}
-				p.mu.Lock()
-				defer p.mu.Unlock()
-				if len(p.late.byNumber) > 0 || p.late.forget != nil {
-					t.Errorf("%d checks are still waited for", len(p.late.byNumber))
-				}
+					if c.takes == time.Hour {
+						p.setState(down, nil)
+					}
+					time.Sleep(2*lateLife + time.Second)
+					synctest.Wait()
+					if len(got) != 1 {
+						t.Fatalf("%d answers", len(got))
+					}
+					if status := <-got; status != c.want {
+						t.Errorf("status %v, want %v", status, c.want)
+					}
+					p.mu.Lock()
+					defer p.mu.Unlock()
+					if len(p.late.byNumber) > 0 || p.late.forget != nil {
+						t.Errorf("%d checks are still waited for", len(p.late.byNumber))
+					}
+				})
 			})
-		})
+		}
 	}
 }
