@@ -34,9 +34,10 @@ func (n *Node) identifyUser(ctx context.Context, set *rules.Set, req *policy.Req
 func (n *Node) denyKey(v policy.KeyVerdict, req *policy.Request, d *policy.Decision) bool {
 	if v == policy.KeyUnchecked && !req.Refund { // the client has done nothing wrong
 		*d = policy.Decision{Degraded: true, DecidedBy: policy.Timeout, RetryAfter: time.Second, Node: n.name}
-		return true
+	} else {
+		*d = policy.Decision{Allowed: req.Refund, Never: !req.Refund, DecidedBy: policy.InvalidAPIKey, Node: n.name}
 	}
-	*d = policy.Decision{Allowed: req.Refund, Never: !req.Refund, DecidedBy: policy.InvalidAPIKey, Node: n.name}
+	n.noteDenial(nil, nil, req, d)
 	return true
 }
 

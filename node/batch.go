@@ -70,12 +70,14 @@ func (n *Node) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.R
 			}
 			n.learnSample(pl, &q, &r.Decision, nil)
 		}
+		n.observe(pl, &q, req, &r.Decision, r.Err)
 		pl.Done()
 	}
 	for i := range away {
 		w := &away[i]
 		w.result.Err = n.finishAwaited(ctx, w, until, inTime)
 		n.learnSample(w.plan, &w.request, &w.result.Decision, w.result.Err)
+		n.observe(w.plan, &w.request, w.req, &w.result.Decision, w.result.Err)
 		w.plan.Done()
 	}
 	for _, i := range metered {

@@ -113,6 +113,9 @@ func (n *Node) answerCall(from transport.Hello, c transport.Call) callReply {
 	case transport.PassReservation:
 		body, err := n.servePassed(c.Body)
 		return callReply{body, err}
+	case transport.AskDenials:
+		body, err := n.serveDenials(c.Body)
+		return callReply{body, err}
 	case transport.KeepAudit:
 		return callReply{err: n.serveKeepAudit(c.Body)}
 	case transport.AskStatus:

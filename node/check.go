@@ -94,7 +94,9 @@ func (n *Node) check(ctx context.Context, pl *rules.Plan, req *policy.Request, d
 		return err
 	}
 	if pl.IsStrict() { // Redis decides
-		return n.decideByRedis(ctx, pl, &q, req, d)
+		err = n.decideByRedis(ctx, pl, &q, req, d)
+		n.observe(pl, &q, req, d, err)
+		return err
 	}
 	if !n.overrides.IsEmpty() { // some keys have limits of their own
 		if pl, err = n.knownPlan(pl, req, &q, d); pl == nil || err != nil {
@@ -102,6 +104,7 @@ func (n *Node) check(ctx context.Context, pl *rules.Plan, req *policy.Request, d
 		}
 	}
 	if pl.Sampler != nil && n.repeatSample(pl, &q, d) { // seldom, so neither this nor learnSample is called for nothing
+		n.observe(pl, &q, req, d, nil)
 		return nil
 	}
 	v := n.view.Load()
@@ -117,6 +120,9 @@ func (n *Node) check(ctx context.Context, pl *rules.Plan, req *policy.Request, d
 	}
 	if pl.Sampler != nil {
 		n.learnSample(pl, &q, d, err)
+	}
+	if n.denials != nil {
+		n.observe(pl, &q, req, d, err)
 	}
 	return err
 }

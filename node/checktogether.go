@@ -73,6 +73,7 @@ func (n *Node) decideTogether(ctx context.Context, b *rules.Set, replaced []stri
 		if legs := all[s.from:s.to]; len(legs) > 0 {
 			d := &results[i].Decision
 			legs.describe(came, d)
+			legs.observe(n, came, d)
 			if !came.admitted && d.Allowed {
 				rules.Uncharge(legs.answers(nil), d)
 			}

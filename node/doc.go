@@ -21,6 +21,7 @@
 //	internal/keylimits     limits of single keys
 //	internal/reservations  what owners have to be told of reservations
 //	internal/estimates     what requests usually cost
+//	internal/denials       why requests were denied
 //	meter                  usage events, from memory to a billing system
 //	ownership              who owns which partition: a state machine without a clock or a network
 //
@@ -39,6 +40,7 @@
 //	reserve.go, reservations.go  reservations, and checks that may come twice; what is said of them later
 //	inflight.go, chargeafter.go  limits in flight; policies that charge when a request has ended
 //	metered.go, meteredonce.go   the usage of what was admitted: of checks, and of reservations
+//	denied.go                    what is remembered of denials, and of who uses up a limit
 //	claims.go                    which node meters a request that several were told of
 //
 // The side that owns the key:
@@ -56,7 +58,7 @@
 //	maintenance.go               sweeping of tables, the wall clock, seeds
 //
 // The rest is API: config.go, store.go, handle.go, policies.go, limits.go (of single keys), and what people see of a node and its cluster:
-// status.go, members.go, ring.go, leases.go, usage.go and stats.go.
+// status.go, members.go, ring.go, leases.go, usage.go, why.go and stats.go.
 //
 // DESIGN.md has the reasons, and what must hold.
 //

@@ -294,6 +294,7 @@ func (n *Node) serveForgetKey(body []byte) ([]byte, error) {
 	}
 	if !of.DryRun {
 		n.rules.Load().ForgetKeys()
+		n.forgetDenials(&of)
 	}
 	set := n.Policies()
 	found, err := n.audit.Forget(func(r *AuditRecord) bool {

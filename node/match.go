@@ -75,6 +75,7 @@ func (n *Node) legsOf(
 	switch d.Node = n.name; d.DecidedBy {
 	case policy.MissingKey:
 		n.counters.missing.Add(1)
+		n.noteDenial(nil, nil, req, d)
 	case policy.Exempt:
 		n.counters.exempt.Add(1)
 	case policy.NoPolicy:

@@ -144,13 +144,15 @@ func (n *Node) takeBack(ctx context.Context, set *rules.Set, replaced []string, 
 		named, _ := set.Rule(req.Policy)
 		_ = n.checkMatching(ctx, set, named, replaced, &back, new(policy.Decision)) // if it fails, less is admitted later
 	}
-	*d = n.deniedUnmetered(d.Policy)
+	*d = n.deniedUnmetered(d.Policy, req)
 }
 
 // deniedUnmetered is the decision about a request whose usage can't be kept.
-func (n *Node) deniedUnmetered(name string) policy.Decision {
+func (n *Node) deniedUnmetered(name string, req *policy.Request) policy.Decision {
 	n.counters.usageDenied.Add(1)
-	return policy.Decision{Degraded: true, DecidedBy: policy.Timeout, RetryAfter: time.Second, Policy: name, Node: n.name}
+	d := policy.Decision{Degraded: true, DecidedBy: policy.Timeout, RetryAfter: time.Second, Policy: name, Node: n.name}
+	n.noteDenial(nil, nil, req, &d)
+	return d
 }
 
 // meterTogether meters requests that were decided as one, if all were admitted: the usage of all of them is kept, or of none.

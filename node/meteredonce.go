@@ -70,7 +70,7 @@ func (n *Node) meterReserved(ctx context.Context, set *rules.Set, r *policy.Rese
 		if r.ID == "" { // else the next attempt has the same reservation
 			_, _ = n.cancelBooked(ctx, res.ID) // if it fails, less is admitted later
 		}
-		*res = policy.Reservation{Decision: n.deniedUnmetered(res.Policy)}
+		*res = policy.Reservation{Decision: n.deniedUnmetered(res.Policy, &r.Request)}
 		return nil
 	}
 	res.ID = n.withTicket(id, &t)

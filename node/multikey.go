@@ -50,6 +50,7 @@ func (legs multiCheck) check(ctx context.Context, n *Node, d *policy.Decision) e
 	came, err := legs.decide(ctx, n)
 	if err == nil {
 		legs.describe(came, d)
+		legs.observe(n, came, d)
 	}
 	return err
 }

@@ -116,6 +116,7 @@ func (n *Node) passAsk(ctx context.Context, to *peers.Peer, res policy.Reservati
 		if denies := w.plan.Fallback.Denies; denies >= 0 && res.Allowed && !w.isShadow() {
 			w.plan.Describe(&res.Decision, bucket.Decision{RetryAfter: retryUnreachable}, denies, policy.Timeout, n.name)
 			res.Degraded = true
+			w.noteDenial(n, &res.Decision)
 		}
 	}
 	if res.Allowed {

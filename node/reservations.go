@@ -68,7 +68,10 @@ func (n *Node) ask(ctx context.Context, id string, to map[string]int64) (res pol
 	}
 	var ps places
 	for i := range words {
-		n.hear(&words[i], &answers[i], &res.Decision, &ps)
+		allowed := res.Allowed
+		if n.hear(&words[i], &answers[i], &res.Decision, &ps); allowed {
+			words[i].noteDenial(n, &res.Decision)
+		}
 	}
 	if res.Allowed { // from now on this node renews them as well: the other one may be gone
 		res.Lost = n.renew(&ps, sent, r.Life)
@@ -214,6 +217,11 @@ type said struct {
 	reserved reservations.Key
 	ends     int64 // of the reservation, in Unix time
 	here     bool  // a lease has paid it, or nothing limits the key: nobody else has to know
+}
+
+// noteDenial gives the decision an ID if it denies.
+func (w *said) noteDenial(n *Node, d *policy.Decision) {
+	n.noteDenial(w.plan, &request{id: w.ID, cost: w.Cost, each: w.Each}, nil, d)
 }
 
 // decider says who decides about the key.

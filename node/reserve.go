@@ -162,6 +162,7 @@ func (n *Node) bookLegs(ctx context.Context, legs multiCheck, how booking.Reques
 	came, err := legs.booked()
 	if err == nil {
 		legs.describe(came, d)
+		legs.observe(n, came, d)
 	}
 	legs.count(came.admitted, err)
 	for i := range legs {

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -85,27 +84,38 @@ func (n *Node) planOfKey(ctx context.Context, r *rules.Rule, req *policy.Request
 	return pl.For(req), q, err
 }
 
-// limitUsage looks at one limit. It is the only one that the look costs anything, so it is the one that answers.
-func (n *Node) limitUsage(ctx context.Context, pl *rules.Plan, i int, q request, req *policy.Request) (u LimitUsage, err error) {
-	q.cost, q.each, q.shadow = 1, make([]int64, len(pl.Limits)), true // as in shadow mode, it does not count as a check
+// lookAt looks at one limit of a key. It is the only one that the look costs anything, so it is the one that answers.
+func (n *Node) lookAt(ctx context.Context, pl *rules.Plan, i int, q request, req *policy.Request) (d policy.Decision, err error) {
+	q.checkOnly, q.shadow = true, true // as in shadow mode, it does not count as a check
+	q.cost, q.each = 1, make([]int64, len(pl.Limits))
 	q.each[i] = 1
-	var d policy.Decision
 	if until := n.elapsed() + usagePatience; pl.IsStrict() {
 		err = n.askRedisOrFallBack(ctx, pl, &q, req, until, true, &d)
 	} else {
 		err = n.askOwner(ctx, pl, &q, req, until, &d)
 	}
+	if err == nil && (d.Degraded || q.plan != nil || d.LimitName != pl.Limits[i].Name) {
+		err = fmt.Errorf("%w: whoever has the counts of this key can't be asked, or its limits are changing: try again", policy.ErrUnavailable)
+	}
+	return d, err
+}
+
+// decimal writes an amount, or 0 if it is negative. Money is given in billionths.
+func decimal(amount int64, money bool) json.Number {
+	text := meter.Decimal(max(amount, 0), money)
+	if money {
+		text = strings.TrimSuffix(strings.TrimRight(text, "0"), ".")
+	}
+	return json.Number(text)
+}
+
+func (n *Node) limitUsage(ctx context.Context, pl *rules.Plan, i int, q request, req *policy.Request) (u LimitUsage, err error) {
+	d, err := n.lookAt(ctx, pl, i, q, req)
+	if err != nil {
+		return u, err
+	}
 	l := &pl.Limits[i]
-	if err != nil || d.Degraded || q.plan != nil || d.LimitName != l.Name {
-		return u, cmp.Or(err, fmt.Errorf("%w: whoever has the counts of this key can't be asked, or its limits are changing: try again", policy.ErrUnavailable))
-	}
-	number := func(amount int64) json.Number {
-		text := meter.Decimal(max(amount, 0), pl.Policy.IsPrice(i))
-		if pl.Policy.IsPrice(i) {
-			text = strings.TrimSuffix(strings.TrimRight(text, "0"), ".")
-		}
-		return json.Number(text)
-	}
+	number := func(amount int64) json.Number { return decimal(amount, pl.Policy.IsPrice(i)) }
 	u = LimitUsage{
 		Name: l.Name, Unit: d.Unit, Limit: number(l.Capacity() - l.Overage()), MaxOverage: number(l.Overage()),
 		Used: number(l.Capacity() - d.Remaining), Overage: number(l.Overage() - d.Remaining), Remaining: number(d.Remaining),

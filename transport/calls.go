@@ -49,6 +49,8 @@ const (
 	ForgetCounts Method = 17
 	// PassReservation carries what a caller says of a reservation to the node whose leased tokens pay for it. Body and reply are JSON. Nodes of earlier versions refuse it.
 	PassReservation Method = 18
+	// AskDenials asks a node for a denial, or for who has used up a limit. Body and reply are JSON. Nodes of earlier versions refuse it.
+	AskDenials Method = 19
 )
 
 // Call is a request on the bulk stream.

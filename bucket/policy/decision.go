@@ -16,6 +16,8 @@ type Decision struct {
 	Never bool
 	// DecidedBy says what decided.
 	DecidedBy DecidedBy
+	// Denial is the ID by which a node explains a denial later. It is zero if the request was allowed, or if the node keeps no denials.
+	Denial DenialID `json:",omitzero"`
 	// Policy and LimitName name the limit whose numbers follow: the one that denied, else the one nearest to denying.
 	Policy, LimitName string
 	// Unit is what that limit counts: Requests, or another unit of the policy; "" if no limit spoke.

@@ -139,7 +139,7 @@ func (p *Policy) Bill(req *Request) (b Bill, ok bool) {
 	} else {
 		b.Subject = value
 	}
-	b.Subject, b.Tier, b.Model = cmp.Or(b.Subject, UnknownSubject), p.public(req, TierAttribute), p.public(req, modelAttribute)
+	b.Subject, b.Tier, b.Model = cmp.Or(b.Subject, UnknownSubject), p.Public(req, TierAttribute), p.Public(req, modelAttribute)
 	if p.weigher != nil {
 		b.Weight = p.weigher.weight(p.value(req, p.weigher.by))
 	}
@@ -149,8 +149,8 @@ func (p *Policy) Bill(req *Request) (b Bill, ok bool) {
 	return b, true
 }
 
-// public returns the value of an attribute, unless it is a secret.
-func (p *Policy) public(req *Request, name string) string {
+// Public returns the value of an attribute, unless it is a secret.
+func (p *Policy) Public(req *Request, name string) string {
 	if value := p.value(req, name); value != "" && !p.kinds[name].Hash {
 		return value
 	}

@@ -145,6 +145,7 @@ type decision struct {
 	Shadow     bool   `json:"shadow_denied"`
 	DecidedBy  string `json:"decided_by"`
 	Node       string `json:"node"`
+	Denial     string `json:"denial"`
 	whole      json.RawMessage
 }
 
@@ -195,7 +196,11 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 	if d.Degraded {
 		by += " (degraded: the owner was not reached)"
 	}
-	_, err := fmt.Fprintf(out, "%s: %d of %d left by limit %s%s, full in %s, decided by %s at %s\n",
-		verdict, d.Remaining, d.Limit, d.LimitName, when, inWords(d.ResetAfter), by, d.Node)
+	why := ""
+	if d.Denial != "" {
+		why = "; drossel why " + d.Denial
+	}
+	_, err := fmt.Fprintf(out, "%s: %d of %d left by limit %s%s, full in %s, decided by %s at %s%s\n",
+		verdict, d.Remaining, d.Limit, d.LimitName, when, inWords(d.ResetAfter), by, d.Node, why)
 	return err
 }

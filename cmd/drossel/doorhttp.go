@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"time"
 
@@ -63,6 +64,13 @@ func (f *serveFlags) webConfig(d *doors, n *node.Node, shared *strict.Client) we
 		Reservations: d.reservations(door.HTTP, reserving(n), n),
 		ForgetKey: func(ctx context.Context, k web.KeyToForget) (any, error) {
 			return n.ForgetKey(ctx, node.KeyToForget(k))
+		},
+		Why: func(ctx context.Context, id policy.DenialID, tenant string) (any, error) {
+			r, err := n.Why(ctx, id, tenant)
+			if errors.Is(err, node.ErrUnknownDenial) {
+				err = fmt.Errorf("%w: %w", web.ErrNotFound, err)
+			}
+			return r, err
 		},
 		Audit: func(ctx context.Context, after time.Time, most int) any { return n.Audit(ctx, after, most) },
 		ForgetMember: func(ctx context.Context, member string) (known bool, err error) {

@@ -55,6 +55,7 @@ so it can't be shown again.
   check   may ask for checks
   read    may see policies, members, limits of keys, leases and metrics
   admin   may do all that, and change it
+  tenant  may ask why requests of the tenant NAME were denied
 
 The exit code is 0 if all nodes know it, 1 if it can't be made, 2 if some nodes do
 not know it yet, or none answers.`,
@@ -88,13 +89,13 @@ not know it yet, or none answers.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&role, "role", string(access.Check), "what it is for: check, read or admin")
+	flags.StringVar(&role, "role", string(access.Check), "what it is for: check, read, admin or tenant")
 	flags.StringSliceVar(&policies, "policies", nil, "`NAMES` of the policies that it may ask for, in which * stands for any text (default: all)")
 	flags.StringSliceVar(&networks, "from", nil, "`NETWORKS` that it may be used from, such as 10.0.0.0/8, or private (default: anywhere)")
 	flags.StringVar(&rate, "rate", "", "the `RATE` of checks that it has in the whole cluster, such as 5000/s (default: any)")
 	flags.DurationVar(&lasts, "for", 0, "`TIME` after which it does not count any more, such as 720h (default: never)")
 	flags.BoolVar(&asJSON, "json", false, "print as JSON")
-	offer(cmd, "role", "check", "read", "admin")
+	offer(cmd, "role", "check", "read", "admin", "tenant")
 	addAddr(cmd, &addr)
 	return cmd
 }

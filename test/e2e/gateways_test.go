@@ -117,6 +117,9 @@ policies:
 				if !isSeconds(res.Header.Get("Retry-After"), 720) {
 					t.Errorf("request %d: Retry-After is %q, want up to 720 s", i, res.Header.Get("Retry-After"))
 				}
+				if res.Header.Get("X-RateLimit-Denial") == "" {
+					t.Errorf("request %d: the denial has no ID: %v", i, res.Header)
+				}
 			}
 		}
 		if n := service.served.Load(); n != 5 {

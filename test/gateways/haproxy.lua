@@ -24,7 +24,7 @@ local function drossel(txn)
 	local kind = res.headers and res.headers["content-type"]
 	if not kind or not kind[0]:find("application/problem+json", 1, true) then return end
 	local reply = txn:reply{status = res.status}
-	for _, name in ipairs{"content-type", "retry-after", "ratelimit", "ratelimit-policy", "x-ratelimit-limit", "x-ratelimit-remaining",
+	for _, name in ipairs{"content-type", "retry-after", "x-ratelimit-denial", "ratelimit", "ratelimit-policy", "x-ratelimit-limit", "x-ratelimit-remaining",
 		"x-ratelimit-reset"} do
 		local values = res.headers[name]
 		if values then reply:add_header(name, values[0]) end

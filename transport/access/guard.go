@@ -230,7 +230,7 @@ func (g *Guard) find(book *Book, text string) (*entry, error) {
 
 // allows says whether the token may be used for a call, by this caller.
 func (e *entry) allows(c *door.Caller, needed Role) error {
-	if !e.Role.includes(needed) {
+	if !e.Role.includes(needed) && (e.Role != Tenant || c.Method != http.MethodGet+" "+whyPath) {
 		return fmt.Errorf("%w: this needs a token with the role %s, and that of %q has the role %s", door.ErrForbidden, needed, e.Name, e.Role)
 	}
 	if len(e.Networks) == 0 {
@@ -244,6 +244,14 @@ func (e *entry) allows(c *door.Caller, needed Role) error {
 		}
 	}
 	return fmt.Errorf("%w: the token of %q does not count from the address %s", door.ErrForbidden, e.Name, addr)
+}
+
+// TenantOf returns the tenant whose token a caller has shown, or "".
+func TenantOf(ctx context.Context) string {
+	if e, ok := ctx.Value(tokenKey{}).(*entry); ok && e.Role == Tenant {
+		return e.Name
+	}
+	return ""
 }
 
 func isLocal(address string) bool {

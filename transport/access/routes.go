@@ -36,6 +36,7 @@ var roles = map[string]Role{
 	"/v1/ring/partitions":                   Read,
 	"/v1/leases":                            Read,
 	"/v1/usage":                             Read,
+	whyPath:                                 Read,
 	"/v1/differences":                       Read,
 	"/v1/audit":                             Read, // who audits must not need to be able to change anything
 	"/v1/policies":                          Read,
@@ -64,6 +65,9 @@ var roles = map[string]Role{
 	"/v1/tokens/revoke":                 Admin,
 	"/drossel.v1.LimitsStore/SetLimits": Admin,
 }
+
+// whyPath is where denials are explained. It is all that the role Tenant may ask for.
+const whyPath = "/v1/why"
 
 // tokensPath is where tokens are made.
 const tokensPath = "/v1/tokens"

@@ -25,12 +25,14 @@ const (
 	Check Role = "check" // asks for checks
 	Read  Role = "read"  // sees policies, members, limits of keys, leases and metrics
 	Admin Role = "admin" // may do all that, and change it
+	// Tenant asks why requests were denied whose attribute tenant is the name of the token.
+	Tenant Role = "tenant"
 	// anybody is the role that calls need which are for everybody, such as health checks.
 	anybody Role = ""
 )
 
 // Roles are all roles.
-func Roles() []Role { return []Role{Check, Read, Admin} }
+func Roles() []Role { return []Role{Check, Read, Admin, Tenant} }
 
 // includes says whether who has the role may make a call that needs another.
 func (r Role) includes(needed Role) bool { return needed == anybody || r == needed || r == Admin }
@@ -69,7 +71,7 @@ func (t *Token) Validate() error {
 		say("name: want a text of 1 to %d bytes, such as that of the service that will have the token", maxName)
 	}
 	if !slices.Contains(Roles(), t.Role) {
-		say("role is %.40q, want check, read or admin", t.Role)
+		say("role is %.40q, want check, read or admin, or tenant", t.Role)
 	} else if len(t.Policies) > 0 && t.Role != Check {
 		say("policies: only a token with the role check can be for some policies, and this one has the role %s", t.Role)
 	}

@@ -143,6 +143,9 @@ var anyDecision = rapid.Custom(func(t *rapid.T) policy.Decision {
 		Policy: "p", LimitName: "l", Unit: "requests", Limit: rapid.Int64Range(0, 1<<53).Draw(t, "limit"), Node: "n",
 		Remaining: rapid.Int64Range(0, 1<<53).Draw(t, "remaining"), Window: span.Draw(t, "window"), ResetAfter: span.Draw(t, "reset"),
 	}
+	if !d.Allowed {
+		d.Denial = policy.DenialID{rapid.Byte().Draw(t, "denial")}
+	}
 	if d.Never = !d.Allowed && rapid.Bool().Draw(t, "never"); !d.Never {
 		d.RetryAfter = span.Draw(t, "retry")
 	}

@@ -126,6 +126,7 @@ func decided(in *drosselv1.Decision) (policy.Decision, error) {
 	if by := in.GetDecidedBy(); drosselv1.DecidedBy_name[int32(by)] != "" {
 		d.DecidedBy = policy.DecidedBy(by) // the numbers are the same
 	}
+	_ = d.Denial.UnmarshalText([]byte(in.GetDenial())) // the decision counts without it
 	wait := in.GetRetryAfter()
 	if d.Allowed {
 		wait = in.GetWait()

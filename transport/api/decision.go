@@ -23,6 +23,7 @@ func decision(d policy.Decision) *drosselv1.Decision {
 		Window:     durationpb.New(d.Window),
 		Overage:    d.Overage,
 		Unit:       d.Unit,
+		Denial:     d.Denial.String(),
 
 		ShadowDenied: d.ShadowDenied,
 	}

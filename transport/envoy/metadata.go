@@ -15,7 +15,7 @@ import (
 //	shadow_denied: true
 //
 // limits has the descriptors that some policy was for. descriptor is the place of one in the request, from 0; degraded: true is there if a
-// failure rule decided.
+// failure rule decided, and denial has the ID of a denial.
 func metadata(domain string, a asked, ds []policy.Decision) *structpb.Struct {
 	var limits []*structpb.Value
 	shadowDenied := false
@@ -36,6 +36,9 @@ func metadata(domain string, a asked, ds []policy.Decision) *structpb.Struct {
 		}
 		if d.ShadowDenied {
 			one["shadow_denied"] = structpb.NewBoolValue(true)
+		}
+		if id := d.Denial.String(); id != "" {
+			one["denial"] = structpb.NewStringValue(id)
 		}
 		if d.Degraded {
 			one["degraded"] = structpb.NewBoolValue(true)

@@ -77,8 +77,11 @@ func saturated(n int64) uint32 { return uint32(min(max(n, 0), math.MaxUint32)) }
 func fields(styles []headers.Style, now time.Time, denied bool, ds []policy.Decision) []*core.HeaderValue {
 	set := headers.Fields(styles, now, ds...)
 	if denied {
-		if after := headers.Deny(ds...).RetryAfter; after != "" {
-			set = append(set, headers.Field{Name: "Retry-After", Value: after})
+		d := headers.Deny(ds...)
+		for _, f := range []headers.Field{{Name: "Retry-After", Value: d.RetryAfter}, {Name: headers.DenialField, Value: d.ID}} {
+			if f.Value != "" {
+				set = append(set, f)
+			}
 		}
 	}
 	if len(set) == 0 {

@@ -15,12 +15,16 @@ type problem struct {
 	Status           int      `json:"status"`
 	Detail           string   `json:"detail"`
 	ViolatedPolicies []string `json:"violated-policies,omitempty"`
+	Denial           string   `json:"denial,omitempty"`
 }
 
 const problemTypes = "https://iana.org/assignments/http-problem-types#"
 
 // ContentType is that of the body of a denial.
 const ContentType = "application/problem+json"
+
+// DenialField has the ID of a denial, by which drossel why explains it.
+const DenialField = "X-RateLimit-Denial"
 
 // Denial is how a denied request is answered, beside the Fields.
 type Denial struct {
@@ -30,6 +34,8 @@ type Denial struct {
 	RetryAfter string
 	// Authenticate is the field WWW-Authenticate, which a status of 401 needs; "" for another.
 	Authenticate string
+	// ID is the value of DenialField; "" if the decision has none.
+	ID string
 	// Body is of ContentType. It names the limits that denied.
 	Body []byte
 }
@@ -55,15 +61,19 @@ func Deny(ds ...policy.Decision) Denial {
 			p.ViolatedPolicies = append(p.ViolatedPolicies, name)
 		}
 	}
-	if slices.ContainsFunc(denied, func(d *policy.Decision) bool { return d.DecidedBy == policy.InvalidAPIKey }) {
-		return denyKey()
+	if i := slices.IndexFunc(denied, func(d *policy.Decision) bool { return d.DecidedBy == policy.InvalidAPIKey }); i >= 0 {
+		return denyKey(denied[i].Denial.String())
 	}
 	if !asked {
 		p.Type, p.Title = problemTypes+"temporary-reduced-capacity", "Not enough capacity"
 		p.Status, p.Detail = http.StatusServiceUnavailable, "The quota cannot be looked up for now."
 	}
-	out := Denial{Status: p.Status, RetryAfter: "1"}
-	switch one := mostPressing(denied); {
+	one := mostPressing(denied)
+	if one != nil {
+		p.Denial = one.Denial.String()
+	}
+	out := Denial{Status: p.Status, RetryAfter: "1", ID: p.Denial}
+	switch {
 	case one == nil:
 	case one.DecidedBy == policy.MissingKey:
 		p.Detail, out.RetryAfter = "The request lacks what its quota is counted by, and waiting does not help.", ""
@@ -81,11 +91,10 @@ func Deny(ds ...policy.Decision) Denial {
 }
 
 // denyKey is the answer to a request whose API key does not count. It does not say why: who has found a key need not know that it counts elsewhere.
-func denyKey() Denial {
-	return Denial{
-		Status: http.StatusUnauthorized, Authenticate: `Bearer realm="api"`,
-		Body: []byte(`{"type":"about:blank","title":"Unauthorized","status":401,"detail":"The request has no valid API key."}`),
-	}
+func denyKey(id string) Denial {
+	p := problem{Type: "about:blank", Title: "Unauthorized", Status: http.StatusUnauthorized, Detail: "The request has no valid API key.", Denial: id}
+	body, _ := json.Marshal(p) // strings and a number can always be encoded
+	return Denial{Status: p.Status, Authenticate: `Bearer realm="api"`, ID: id, Body: body}
 }
 
 // Write sets the fields of a denial, and answers with its status, or with another if that is not 0, and its body.
@@ -96,6 +105,9 @@ func (d Denial) Write(w http.ResponseWriter, status int) {
 	}
 	if d.Authenticate != "" {
 		h.Set("WWW-Authenticate", d.Authenticate)
+	}
+	if d.ID != "" {
+		h.Set(DenialField, d.ID)
 	}
 	h.Set("Content-Type", ContentType)
 	h.Set("Cache-Control", "no-store")

@@ -3,6 +3,7 @@ package headers
 import (
 	"encoding/json"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -52,5 +53,16 @@ func TestWrite(t *testing.T) {
 	h := w.Header()
 	if w.Code != 403 || h.Get("Content-Type") != ContentType || h.Get("Cache-Control") != "no-store" || h.Values("Retry-After") != nil {
 		t.Errorf("%d %v", w.Code, h)
+	}
+}
+
+func TestDenialHasItsID(t *testing.T) {
+	id := policy.DenialID{1, 2, 3, 4, 5}
+	for _, by := range []policy.DecidedBy{policy.Owner, policy.Timeout, policy.MissingKey, policy.InvalidAPIKey} {
+		w := httptest.NewRecorder()
+		Deny(policy.Decision{Allowed: true}, policy.Decision{DecidedBy: by, Denial: id}).Write(w, 0)
+		if w.Header().Get(DenialField) != id.String() || !strings.Contains(w.Body.String(), `"denial":"`+id.String()) {
+			t.Errorf("%v: %v %s", by, w.Header(), w.Body)
+		}
 	}
 }

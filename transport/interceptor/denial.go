@@ -21,13 +21,13 @@ const pause = time.Second
 // Deny returns the error that tells a caller of a denial: RESOURCE_EXHAUSTED with google.rpc.RetryInfo, which holds how long until a retry can
 // succeed, and google.rpc.QuotaFailure, which names policy and limit and nothing of the caller. If no wait can help there is no RetryInfo. A
 // denial for the API key of the call is UNAUTHENTICATED. One because nobody could be asked is UNAVAILABLE, since the caller has done nothing wrong. Where the decision does not say how long to
-// wait, it is a second.
+// wait, it is a second. The ID of the denial, if it has one, is in a google.rpc.RequestInfo.
 func Deny(d policy.Decision) error {
 	if d.DecidedBy == policy.Timeout {
-		return refusal(status.New(codes.Unavailable, "the rate limit cannot be looked up for now"), retryInfo(d))
+		return refusal(d.Denial, status.New(codes.Unavailable, "the rate limit cannot be looked up for now"), retryInfo(d))
 	}
 	if d.DecidedBy == policy.InvalidAPIKey {
-		return status.Error(codes.Unauthenticated, "the call has no valid API key")
+		return refusal(d.Denial, status.New(codes.Unauthenticated, "the call has no valid API key"))
 	}
 	limit := fmt.Sprintf("rate limit %q of policy %q", d.LimitName, d.Policy)
 	if d.LimitName == "" {
@@ -41,10 +41,10 @@ func Deny(d policy.Decision) error {
 	}}}
 	if d.Never {
 		quota.Violations[0].Description = limit + " does not cover this call"
-		return refusal(status.New(codes.ResourceExhausted, limit+" does not cover this call, and waiting does not help"), quota)
+		return refusal(d.Denial, status.New(codes.ResourceExhausted, limit+" does not cover this call, and waiting does not help"), quota)
 	}
 	retry := retryInfo(d)
-	return refusal(status.Newf(codes.ResourceExhausted, "%s is used up: retry in %v", limit, retry.GetRetryDelay().AsDuration()), retry, quota)
+	return refusal(d.Denial, status.Newf(codes.ResourceExhausted, "%s is used up: retry in %v", limit, retry.GetRetryDelay().AsDuration()), retry, quota)
 }
 
 func retryInfo(d policy.Decision) *errdetails.RetryInfo {
@@ -56,7 +56,10 @@ func retryInfo(d policy.Decision) *errdetails.RetryInfo {
 }
 
 // refusal returns a status with its details as an error.
-func refusal(st *status.Status, details ...protoadapt.MessageV1) error {
+func refusal(id policy.DenialID, st *status.Status, details ...protoadapt.MessageV1) error {
+	if text := id.String(); text != "" {
+		details = append(details, &errdetails.RequestInfo{RequestId: text})
+	}
 	if full, err := st.WithDetails(details...); err == nil {
 		st = full
 	}

@@ -93,6 +93,9 @@ func deny(a api, d policy.Decision, styles []headers.Style) *refusal {
 		r.header.Set("Retry-After", as.RetryAfter)
 		r.header.Set("Retry-After-Ms", strconv.FormatInt(int64((wait+time.Millisecond-1)/time.Millisecond), 10)) // which the same SDKs prefer
 	}
+	if as.ID != "" {
+		r.header.Set(headers.DenialField, as.ID)
+	}
 	if as.Authenticate != "" {
 		r.header.Set("WWW-Authenticate", as.Authenticate)
 	}

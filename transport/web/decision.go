@@ -8,7 +8,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// decision is the JSON of a policy.Decision: every field always there, but for RetryAfter and Wait.
+// decision is the JSON of a policy.Decision: every field always there, but for RetryAfter, Wait and Denial.
 type decision struct {
 	Allowed    bool     `json:"allowed"`
 	Limit      int64    `json:"limit"`
@@ -25,6 +25,7 @@ type decision struct {
 	Wait       *seconds `json:"wait,omitempty"` // before it goes; nil if it need not
 	Overage    bool     `json:"overage"`
 	Unit       string   `json:"unit"` // that the limit counts; "" if none spoke
+	Denial     string   `json:"denial,omitempty"`
 
 	ShadowDenied bool `json:"shadow_denied"`
 }
@@ -44,6 +45,7 @@ func newDecision(d policy.Decision) decision {
 		Window:     seconds(d.Window),
 		Overage:    d.Overage,
 		Unit:       d.Unit,
+		Denial:     d.Denial.String(),
 
 		ShadowDenied: d.ShadowDenied,
 	}

@@ -14,6 +14,7 @@
 //	GET  /v1/ring              who owns how much
 //	GET  /v1/ring/partitions   each partition: its owner, and where it was before
 //	GET  /v1/usage             what one key has used of its limits
+//	GET  /v1/why               why a request was denied
 //	GET  /v1/leases            who was lent what
 //	GET  /v1/differences       where the rate limit service that Envoy had before decides otherwise
 //	GET  /v1/audit             who changed what: ?after=TIME&most=NUMBER

@@ -70,6 +70,8 @@ type Config struct {
 	Leases func() any
 	// Usage returns what /v1/usage shows of the key of a request, as a value for encoding/json. Default: 404.
 	Usage func(ctx context.Context, req policy.Request) (any, error)
+	// Why returns what /v1/why shows of a denial, as a value for encoding/json: to a tenant, unless that is empty. Default: 404.
+	Why func(ctx context.Context, id policy.DenialID, tenant string) (any, error)
 	// Differences returns what /v1/differences shows, as a value for encoding/json. Default: 404.
 	Differences func() any
 	// Audit returns what /v1/audit shows: the first most changes after a time, 0 for as many as it likes, as a value for encoding/json. Default: 404.
@@ -171,6 +173,9 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routes) {
 	}
 	if cfg.Usage != nil {
 		route(http.MethodGet, "/v1/usage", s.usage(cfg.Usage))
+	}
+	if cfg.Why != nil {
+		route(http.MethodGet, "/v1/why", s.why(cfg.Why))
 	}
 	if cfg.Differences != nil {
 		route(http.MethodGet, "/v1/differences", s.view(cfg.Differences))

@@ -361,7 +361,9 @@ type Decision struct {
 	// A limit in shadow mode would have denied.
 	ShadowDenied bool `protobuf:"varint,15,opt,name=shadow_denied,json=shadowDenied,proto3" json:"shadow_denied,omitempty"`
 	// What that limit counts: "requests", or another unit of the policy.
-	Unit          string `protobuf:"bytes,16,opt,name=unit,proto3" json:"unit,omitempty"`
+	Unit string `protobuf:"bytes,16,opt,name=unit,proto3" json:"unit,omitempty"`
+	// The ID by which drossel why explains a denial, such as 7QK2-M9TD. Empty if the request was allowed.
+	Denial        string `protobuf:"bytes,17,opt,name=denial,proto3" json:"denial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -504,6 +506,13 @@ func (x *Decision) GetShadowDenied() bool {
 func (x *Decision) GetUnit() string {
 	if x != nil {
 		return x.Unit
+	}
+	return ""
+}
+
+func (x *Decision) GetDenial() string {
+	if x != nil {
+		return x.Denial
 	}
 	return ""
 }
@@ -1884,7 +1893,7 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x05Limit\x12\x12\n" +
 	"\x04rate\x18\x01 \x01(\tR\x04rate\x12\x19\n" +
 	"\x05burst\x18\x02 \x01(\x03H\x00R\x05burst\x88\x01\x01B\b\n" +
-	"\x06_burst\"\xdb\x04\n" +
+	"\x06_burst\"\xf3\x04\n" +
 	"\bDecision\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x03R\x05limit\x12\x1c\n" +
@@ -1906,7 +1915,8 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x04wait\x18\r \x01(\v2\x19.google.protobuf.DurationH\x01R\x04wait\x88\x01\x01\x12\x18\n" +
 	"\aoverage\x18\x0e \x01(\bR\aoverage\x12#\n" +
 	"\rshadow_denied\x18\x0f \x01(\bR\fshadowDenied\x12\x12\n" +
-	"\x04unit\x18\x10 \x01(\tR\x04unitB\x0e\n" +
+	"\x04unit\x18\x10 \x01(\tR\x04unit\x12\x16\n" +
+	"\x06denial\x18\x11 \x01(\tR\x06denialB\x0e\n" +
 	"\f_retry_afterB\a\n" +
 	"\x05_wait\"E\n" +
 	"\x11CheckBatchRequest\x120\n" +

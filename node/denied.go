@@ -1,0 +1,217 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"math/bits"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/denials"
+	"github.com/drossel-dev/drossel/node/internal/rules"
+)
+
+// With Config.KeepDenials the node that was asked remembers each denial, and who takes from a key that is beyond half of a limit. why.go gathers these
+// records from all nodes.
+
+// observe records what there is to record of a check that one plan has decided.
+func (n *Node) observe(pl *rules.Plan, q *request, req *policy.Request, d *policy.Decision, err error) {
+	switch {
+	case n.denials == nil || err != nil:
+	case !d.Allowed:
+		n.noteDenial(cmp.Or(q.plan, pl), q, req, d)
+	case req.Attributes != nil: // else nothing is known of who it is
+		n.noteTake(cmp.Or(q.plan, pl), q, req, d)
+	}
+}
+
+// observe is Node.observe for several keys. d is the decision of the whole request.
+func (legs multiCheck) observe(n *Node, came outcome, d *policy.Decision) {
+	for i := range legs {
+		switch l := &legs[i]; {
+		case l.shadow:
+		case came.admitted:
+			n.observe(l.plan, &l.request, &l.req, &l.d, l.err)
+		case !d.Allowed && l.d.Policy == d.Policy && l.d.LimitName == d.LimitName:
+			n.observe(l.plan, &l.request, &l.req, d, nil)
+			return
+		}
+	}
+}
+
+// lookOneIn is one in how many checks may have the other limits of its key looked at.
+const lookOneIn = 8
+
+// noteTake counts who has taken from the limits of a key that are beyond their half. A decision tells only of one limit, so the others are looked at now and then.
+func (n *Node) noteTake(pl *rules.Plan, q *request, req *policy.Request, d *policy.Decision) {
+	half := d.Remaining < d.Limit-d.Remaining
+	if !half && len(pl.Limits) == 1 || pl.Inline || q.checkOnly || q.refund || q.unlimited {
+		return
+	}
+	beyond := n.denials.Beyond(q.id)
+	if len(pl.Limits) > 1 && rand.Uint32()%lookOneIn == 0 && len(n.toWatch) == 0 && !pl.IsStrict() && n.denials.IsDue(q.id, n.elapsed()) {
+		select {
+		case n.toWatch <- watchedKey{pl, q.id}:
+		default:
+		}
+	}
+	if !half && beyond == 0 {
+		return
+	}
+	if speaks := pl.LimitNamed(d.LimitName); speaks >= 0 {
+		if beyond &^= 1 << speaks; half {
+			beyond |= 1 << speaks
+		}
+	}
+	now, who := time.Now(), whoAsks(pl.Policy, req)
+	for ; beyond != 0; beyond &= beyond - 1 {
+		i := bits.TrailingZeros16(beyond)
+		if i >= len(pl.Limits) || q.costOf(i) == 0 {
+			continue
+		}
+		l := &pl.Limits[i]
+		if of := (denials.Limit{Key: q.id, Policy: pl.Name, Name: l.Name}); !n.denials.Count(now, of, &who, q.costOf(i)) {
+			_, ends := spanOf(&l.Limit, now)
+			n.denials.Open(now, ends, l.Window(), of, pl.Policy.KeyText(req))
+			n.denials.Count(now, of, &who, q.costOf(i))
+		}
+	}
+}
+
+// costOf is what the request itself costs one limit.
+func (q *request) costOf(limit int) int64 {
+	if limit < len(q.each) {
+		return q.each[limit]
+	}
+	return q.cost - q.unpaid
+}
+
+// leastSpan is the shortest time that is tallied together, and that a denial looks back.
+const leastSpan = 30 * time.Second
+
+// spanOf returns since when takes count against a limit, and when a tally ends that begins now.
+func spanOf(l *bucket.Limit, now time.Time) (since, ends time.Time) {
+	if l.Window() > leastSpan && (l.Algorithm == bucket.CalendarWindow || l.Algorithm == bucket.FixedWindow) {
+		w := l.WindowAt(now.UnixNano())
+		return time.Unix(0, w.Start), time.Unix(0, w.End)
+	}
+	return now.Add(-max(l.Window(), leastSpan)), now.Add(max(l.Window()/4, leastSpan))
+}
+
+// whoAsks returns the attributes by which takes are told apart.
+func whoAsks(p *policy.Policy, req *policy.Request) denials.Request {
+	r := denials.Request{Route: p.Public(req, "route"), Model: p.Public(req, "model")}
+	for _, name := range [...]string{"caller", "user", "ip"} {
+		if r.Caller = p.Public(req, name); r.Caller != "" {
+			break
+		}
+	}
+	return r
+}
+
+// noteDenial gives a denial its ID. pl and q are nil if no bucket has decided, and req is nil if the request is not known.
+func (n *Node) noteDenial(pl *rules.Plan, q *request, req *policy.Request, d *policy.Decision) {
+	if n.denials == nil || d.Allowed {
+		return
+	}
+	now, of := time.Now(), denials.Limit{Policy: d.Policy, Name: d.LimitName}
+	var p *policy.Policy // says which attributes are secrets
+	if pl != nil {
+		p, of.Key = pl.Policy, q.id
+	} else if d.Policy != "" {
+		p, _ = n.Policies().Policy(d.Policy)
+	}
+	var tenant string
+	if p != nil && req != nil {
+		tenant = p.Public(req, "tenant")
+	}
+	var repeated bool
+	if d.Denial, repeated = n.denials.Repeat(now, of, tenant, d.Degraded); repeated {
+		return
+	}
+	kept := denials.Denial{Limit: of, Decision: *d, Time: now, Since: now, Shared: p == nil || !slices.Contains(p.Key, "tenant")}
+	if p != nil && req != nil {
+		kept.Request = whoAsks(p, req)
+		if kept.Request.Tenant = tenant; pl != nil {
+			kept.Request.Key = p.KeyText(req)
+			p.EachPart(req, func(name, value string) { kept.Shared = kept.Shared || name == "tenant" && value != tenant })
+		}
+	}
+	if pl != nil {
+		if i := pl.LimitNamed(d.LimitName); i >= 0 {
+			kept.Since, _ = spanOf(&pl.Limits[i].Limit, now)
+			kept.Cost, kept.Money = q.costOf(i), pl.Scale(i) > 1
+		}
+	}
+	d.Denial = n.denials.Deny(kept)
+	n.logDenial(now, d)
+}
+
+// logDenial logs one denial a minute.
+func (n *Node) logDenial(now time.Time, d *policy.Decision) {
+	if last := n.denialLogged.Load(); now.Unix()-last >= 60 && n.denialLogged.CompareAndSwap(last, now.Unix()) {
+		n.log.Info("requests are denied, and this is one of them: drossel why ID says more", "id", d.Denial.String(), "limit", d.LimitName)
+	}
+}
+
+// watchedKey is a key whose limits are to be looked at.
+type watchedKey struct {
+	plan *rules.Plan
+	id   bucket.ID
+}
+
+// watchPause bounds how many keys a node looks at: 20 a second.
+const watchPause = 50 * time.Millisecond
+
+// watchKeys finds out which long limits of busy keys are beyond their half, and removes old records, until ctx ends.
+func (n *Node) watchKeys(ctx context.Context) {
+	expiry := time.NewTicker(time.Minute)
+	defer expiry.Stop()
+	keys, pause := n.toWatch, (<-chan time.Time)(nil)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case now := <-expiry.C:
+			n.denials.Expire(now)
+		case <-pause:
+			keys = n.toWatch
+		case k := <-keys:
+			if n.denials.IsDue(k.id, n.elapsed()) {
+				n.denials.Looked(k.id, n.elapsed(), n.beyondHalf(ctx, k))
+				keys, pause = nil, time.After(watchPause)
+			}
+		}
+	}
+}
+
+func (n *Node) beyondHalf(ctx context.Context, k watchedKey) (limits uint16) {
+	for i := range k.plan.Limits {
+		if k.plan.Limits[i].Window() <= leastSpan || k.plan.Policy.Lacks(i) {
+			continue
+		}
+		d, err := n.lookAt(ctx, k.plan, i, request{id: k.id, part: n.partitionOf(k.id)}, &policy.Request{CheckOnly: true})
+		if err == nil && d.Remaining < d.Limit-d.Remaining {
+			limits |= 1 << i
+		}
+	}
+	return limits
+}
+
+// forgetDenials removes the records that name a customer, as it was given and as keys show it.
+func (n *Node) forgetDenials(of *KeyToForget) {
+	if n.denials == nil {
+		return
+	}
+	p, _ := n.Policies().Policy(of.Policy)
+	parts := of.Parts
+	if of.Attribute != "" {
+		parts = []string{of.Value}
+	}
+	n.denials.Forget(strings.Join(parts, "|"))
+	n.denials.Forget(p.KeyText(&policy.Request{Parts: parts}))
+}

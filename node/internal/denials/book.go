@@ -1,0 +1,161 @@
+package denials
+
+import (
+	"crypto/rand"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+// Limit is one limit of one key. The Key is zero if no bucket has decided.
+type Limit struct {
+	Key          bucket.ID
+	Policy, Name string
+}
+
+// Request is what is remembered of a request. It has no secrets.
+type Request struct{ Key, Tenant, Route, Model, Caller string }
+
+// Denial is the first of the denials that share an ID.
+type Denial struct {
+	Limit
+	Request  Request
+	Decision policy.Decision
+	Time     time.Time
+	Since    time.Time // what was taken since then counts against the limit
+	Count    int64
+	Cost     int64
+	Money    bool // Cost and tallies are billionths of the currency
+	Shared   bool // other tenants may have the same key
+}
+
+// alike are denials that may share an ID.
+type alike struct {
+	Limit
+	tenant   string
+	degraded bool
+}
+
+func (d *Denial) alike() alike { return alike{d.Limit, d.Request.Tenant, d.Decision.Degraded} }
+
+const (
+	shards = 16
+	// A node has at most 32,768 denials and 8,192 tallies.
+	maxDenials, maxTallies = 2048, 512
+	// shareFor is how long denials that are alike get the same ID, so that one busy key does not drive out all others.
+	shareFor = time.Second
+	// MaxText bounds each text of a record, in bytes.
+	MaxText = 200
+)
+
+// Book has the records. Make it with New. All methods are safe for concurrent use.
+type Book struct {
+	Watched
+	keep   time.Duration
+	shards [shards]shard
+}
+
+type shard struct {
+	sync.Mutex
+	denials []*Denial // oldest first
+	latest  map[alike]*Denial
+	tallies []*Tally // oldest first
+	open    map[Limit]*Tally
+}
+
+// New returns a Book that keeps denials for some time.
+func New(keep time.Duration) *Book {
+	b := &Book{keep: keep}
+	for i := range b.shards {
+		b.shards[i].latest, b.shards[i].open = make(map[alike]*Denial), make(map[Limit]*Tally)
+	}
+	return b
+}
+
+func (b *Book) shard(key bucket.ID) *shard { return &b.shards[key.Lo%shards] }
+
+// Repeat counts a denial that is like a recent one, and returns the ID of that. If it is false, call Deny.
+func (b *Book) Repeat(now time.Time, l Limit, tenant string, degraded bool) (id policy.DenialID, ok bool) {
+	s := b.shard(l.Key)
+	s.Lock()
+	defer s.Unlock()
+	d := s.latest[alike{l, cut(tenant), degraded}]
+	if d == nil || now.Sub(d.Time) >= shareFor {
+		return id, false
+	}
+	d.Count++
+	return d.Decision.Denial, true
+}
+
+// Deny keeps a denial, and returns its new ID.
+func (b *Book) Deny(d Denial) policy.DenialID {
+	for d.Decision.Denial = (policy.DenialID{}); d.Decision.Denial == (policy.DenialID{}); {
+		rand.Read(d.Decision.Denial[:]) // it never fails
+	}
+	r := &d.Request
+	for _, text := range []*string{&d.Policy, &d.Decision.Policy, &r.Key, &r.Tenant, &r.Route, &r.Model, &r.Caller} {
+		*text = strings.Clone(cut(*text))
+	}
+	d.Count = 1
+	s := b.shard(d.Key)
+	s.Lock()
+	defer s.Unlock()
+	if len(s.denials) == maxDenials {
+		s.dropDenial(s.denials[0])
+		s.denials[0], s.denials = nil, s.denials[1:]
+	}
+	s.denials, s.latest[d.alike()] = append(s.denials, &d), &d
+	return d.Decision.Denial
+}
+
+func cut(text string) string { return text[:min(len(text), MaxText)] }
+
+// dropDenial takes a denial out of the index. It is always true.
+func (s *shard) dropDenial(d *Denial) bool {
+	if s.latest[d.alike()] == d {
+		delete(s.latest, d.alike())
+	}
+	return true
+}
+
+// Find returns a copy of the denial with an ID, or nil.
+func (b *Book) Find(now time.Time, id policy.DenialID) (found *Denial) {
+	for i := 0; i < shards && found == nil; i++ {
+		s := &b.shards[i]
+		s.Lock()
+		if at := slices.IndexFunc(s.denials, func(d *Denial) bool { return d.Decision.Denial == id && now.Sub(d.Time) <= b.keep }); at >= 0 {
+			found = new(*s.denials[at])
+		}
+		s.Unlock()
+	}
+	return found
+}
+
+// Expire removes what nobody can ask about any more.
+func (b *Book) Expire(now time.Time) {
+	b.remove(func(d *Denial) bool { return now.Sub(d.Time) > b.keep }, func(t *Tally) bool { return now.Sub(t.matters) > b.keep })
+}
+
+// Forget removes all records whose key, tenant or callers contain a name.
+func (b *Book) Forget(name string) {
+	has := func(text string) bool { return strings.Contains(text, cut(name)) }
+	b.remove(
+		func(d *Denial) bool { return has(d.Request.Key) || has(d.Request.Tenant) || has(d.Request.Caller) },
+		func(t *Tally) bool {
+			return has(t.key) || slices.ContainsFunc(t.Callers, func(s Share) bool { return has(s.Name) })
+		})
+}
+
+func (b *Book) remove(denial func(*Denial) bool, tally func(*Tally) bool) {
+	for i := range b.shards {
+		s := &b.shards[i]
+		s.Lock()
+		s.denials = slices.DeleteFunc(s.denials, func(d *Denial) bool { return denial(d) && s.dropDenial(d) })
+		s.tallies = slices.DeleteFunc(s.tallies, func(t *Tally) bool { return tally(t) && s.dropTally(t) })
+		s.Unlock()
+	}
+}

@@ -1,0 +1,53 @@
+package denials
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/drossel-dev/drossel/bucket"
+)
+
+func TestFloodIsBounded(t *testing.T) {
+	b, now, long := New(time.Hour), time.Now(), strings.Repeat("x", 1<<20)
+	first := b.Deny(Denial{Time: now})
+	for i := range uint64(3 * maxDenials) {
+		l := Limit{Key: bucket.ID{Hi: i}}
+		b.Deny(Denial{Limit: l, Time: now, Request: Request{Route: long}})
+		b.Open(now, now, time.Minute, l, long)
+	}
+	s := &b.shards[0]
+	if b.Find(now, first) != nil || len(s.denials) != maxDenials || len(s.latest) != maxDenials || len(s.tallies) != maxTallies || len(s.open) != maxTallies ||
+		len(s.denials[0].Request.Route)+len(s.tallies[0].key) != 2*MaxText {
+		t.Errorf("%d and %d denials, %d and %d tallies", len(s.denials), len(s.latest), len(s.tallies), len(s.open))
+	}
+	b.Expire(now.Add(62 * time.Minute))
+	if left := len(s.denials) + len(s.latest) + len(s.tallies) + len(s.open); left > 0 {
+		t.Errorf("%d are left", left)
+	}
+}
+
+// TestShares compares with exact sums: nobody is blamed for more than he has taken, and no share lacks more than one part in maxShares of all.
+func TestShares(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var shares Shares
+		lacks, all := make(map[string]int64), int64(0)
+		for _, n := range rapid.SliceOfN(rapid.Int64Range(0, 300), 50, 500).Draw(t, "requests") {
+			name, taken := fmt.Sprint(n/10), 1+n%10
+			shares.add(name, taken)
+			lacks[name] += taken
+			all += taken
+		}
+		for _, s := range shares {
+			lacks[s.Name] -= s.Taken
+		}
+		for name, n := range lacks {
+			if n < 0 || n > all/maxShares || len(shares) > maxShares {
+				t.Fatalf("%s lacks %d of %d: %v", name, n, all, shares)
+			}
+		}
+	})
+}

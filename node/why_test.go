@@ -1,0 +1,177 @@
+package node
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/mem"
+)
+
+// explaining plays something at three nodes that keep denials.
+func explaining(t *testing.T, policies string, play func(t *testing.T, nodes []*Node)) {
+	synctest.Test(t, func(t *testing.T) {
+		play(t, cluster(t, new(mem.Network), 3, func(_ int, c *Config) {
+			c.Policies, c.KeepDenials, c.Ring.Partitions = set(t, policies), time.Minute, 31
+		}))
+	})
+}
+
+func why(t *testing.T, n *Node, d policy.Decision, tenant string) (r Reason, text string) {
+	t.Helper()
+	r, err := n.Why(ctx, d.Denial, tenant)
+	if err != nil {
+		t.Fatalf("%+v: %v", d, err)
+	}
+	b, _ := json.Marshal(r)
+	return r, string(b)
+}
+
+func TestWhy(t *testing.T) {
+	const policies = "attributes: {user: {hash: true}}\npolicies: {api: {key: [tenant], limits: [{quota: 200/day}], consistency: direct}}"
+	explaining(t, policies, func(t *testing.T, nodes []*Node) {
+		ask := func(at int, route string) policy.Decision {
+			return check(t, nodes[at%3], policy.Request{Attributes: attributes{"tenant": "acme", "route": route, "user": "hush", "ip": "192.0.2.1"}})
+		}
+		for i := range 200 {
+			if d := ask(i, []string{"/early", "/early", "/early", "/early", "/import", "/import", "/import", "/labels"}[i/25]); d.Denial.String() != "" {
+				t.Fatalf("%+v", d)
+			}
+		}
+		d := ask(0, "/late")
+		if again := ask(0, "/late"); again.Denial != d.Denial {
+			t.Errorf("a moment later the ID is %v, and was %v", again.Denial, d.Denial)
+		}
+		for _, n := range nodes {
+			r, text := why(t, n, d, "")
+			if r.Key != "acme" || r.Route != "/late" || r.Denials != 2 || r.AskedAt != nodes[0].Name() || r.Level.Limit != 200 || strings.Contains(text, "hush") ||
+				fmt.Sprint(r.UsedUp.Routes, r.UsedUp.Callers) != "[{/import 75 75} {/labels 25 25}] [{192.0.2.1 100 100}]" {
+				t.Errorf("%s says %s", n.Name(), text)
+			}
+		}
+		time.Sleep(61 * time.Second)
+		later := ask(1, "/late")
+		if r, text := why(t, nodes[0], later, ""); r.UsedUp == nil {
+			t.Errorf("who has used up the day is forgotten with the first denial: %s", text)
+		}
+		if _, err := nodes[0].Why(ctx, d.Denial, ""); !errors.Is(err, ErrUnknownDenial) {
+			t.Errorf("after its time: %v", err)
+		}
+		if _, err := nodes[2].ForgetKey(ctx, KeyToForget{Attribute: "tenant", Value: "acme", KeepCounts: true}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := nodes[0].Why(ctx, later.Denial, ""); !errors.Is(err, ErrUnknownDenial) {
+			t.Errorf("after the customer was forgotten: %v", err)
+		}
+		last := ask(0, "/late")
+		nodes[2].Close()
+		if r, text := why(t, nodes[0], last, ""); r.UsedUp != nil || len(r.Missing) != 1 {
+			t.Errorf("without a node: %s", text)
+		}
+	})
+}
+
+// TestWhyOfLongLimit: who uses up a day is counted although decisions tell of the second.
+func TestWhyOfLongLimit(t *testing.T) {
+	explaining(t, "policies: {api: {key: [tenant], limits: [{rate: 20/s}, {name: day, quota: 2000/day}]}}", func(t *testing.T, nodes []*Node) {
+		d := policy.Decision{Allowed: true}
+		for i := 0; d.Allowed; i++ {
+			time.Sleep(100 * time.Millisecond)
+			d = check(t, nodes[0], policy.Request{Attributes: attributes{"tenant": "acme", "model": fmt.Sprint("half-", min(i/1000, 1))}})
+		}
+		r, text := why(t, nodes[1], d, "")
+		if taken, _ := r.UsedUp.Taken.Int64(); r.LimitName != "day" || taken < 700 || len(r.UsedUp.Models) != 1 {
+			t.Error(text)
+		}
+	})
+}
+
+func TestTenantSeesItsOwn(t *testing.T) {
+	const policies = "policies: {own: {key: [tenant], limits: [{quota: 4/day}], with: [ceiling]}, ceiling: {key: [], limits: [{quota: 5/day}]}}"
+	explaining(t, policies, func(t *testing.T, nodes []*Node) {
+		exhaust := func(tenant string) (d policy.Decision) {
+			for d.Allowed = true; d.Allowed; {
+				d = check(t, nodes[0], policy.Request{Policy: "own", Key: tenant, Attributes: attributes{"caller": "of-" + tenant}})
+			}
+			return d
+		}
+		acme, bolt, core := exhaust("acme"), exhaust("bolt"), exhaust("core")
+		if r, text := why(t, nodes[1], acme, "acme"); r.UsedUp.Callers[0].Name != "of-acme" || r.Node+r.AskedAt != "" {
+			t.Error(text)
+		}
+		if r, text := why(t, nodes[1], core, "core"); !r.Shared || r.Level != nil || r.UsedUp != nil || r.Policy != "" || r.Caller != "of-core" {
+			t.Error(text)
+		}
+		if r, text := why(t, nodes[1], bolt, ""); r.Policy != "ceiling" || len(r.UsedUp.Callers) != 2 {
+			t.Error(text)
+		}
+		_, others := nodes[1].Why(ctx, acme.Denial, "bolt")
+		if _, unknown := nodes[1].Why(ctx, policy.DenialID{1}, "bolt"); others == nil || others.Error() != unknown.Error() {
+			t.Errorf("the ID of another tenant: %v; an unknown one: %v", others, unknown)
+		}
+	})
+}
+
+func TestEveryDenialHasAnID(t *testing.T) {
+	const policies = `api_keys: {}
+policies:
+  api: {key: [ip], on_missing: deny, limits: {requests: 5/h, out: 100/h}}
+  one: {key: [ip], on_missing: skip, limits: {in_flight: 1}}
+  billed: {key: [ip], on_missing: skip, limits: [{rate: 5/h}], usage: {exact: true}}`
+	explaining(t, policies, func(t *testing.T, nodes []*Node) {
+		for i, n := range nodes {
+			key := fmt.Sprint(i)
+			dear, slot := policy.Request{Policy: "api", Key: "a", Cost: 6}, policy.ReserveRequest{Request: policy.Request{Policy: "one", Key: key}}
+			reserve(t, n, slot)
+			extended, _ := n.Extend(ctx, reserve(t, n, policy.ReserveRequest{Request: policy.Request{Policy: "api", Key: key}}).ID, map[string]int64{"out": 200})
+			for way, d := range map[string]policy.Decision{
+				"check": check(t, n, dear), "batch": n.CheckBatch(ctx, []policy.Request{dear})[0].Decision,
+				"together":  n.CheckTogether(ctx, []policy.Request{{Policy: "api", Key: "b"}, dear})[1].Decision,
+				"once":      check(t, n, policy.Request{Policy: "api", Key: "c", Cost: 6, ID: "1"}),
+				"inline":    check(t, n, policy.Request{Policy: "other", Key: "a", Limit: new(bucket.Limit)}),
+				"in flight": reserve(t, n, slot).Decision, "extend": extended.Decision,
+				"no key":    check(t, n, policy.Request{Policy: "api"}),
+				"API key":   check(t, n, policy.Request{Attributes: attributes{"api_key": "hush"}}),
+				"unmetered": check(t, n, policy.Request{Policy: "billed", Key: "a"}),
+			} {
+				if r, text := why(t, nodes[0], d, ""); r.Policy != d.Policy || r.LimitName != d.LimitName || strings.Contains(text, "hush") {
+					t.Errorf("%s: %+v: %s", way, d, text)
+				}
+			}
+		}
+	})
+}
+
+// BenchmarkDenials makes the same checks with and without KeepDenials, in turns.
+func BenchmarkDenials(b *testing.B) {
+	for name, taken := range map[string]int64{"below half": 1, "beyond half": 6e11, "denied": 1e12} {
+		b.Run(name, func(b *testing.B) {
+			const rounds = 1000
+			req := policy.Request{Policy: "api", Attributes: attributes{"tenant": "acme", "route": "/v1/things", "user": "ann"}}
+			var nodes [2]*Node
+			var took [2]time.Duration
+			for i := range nodes {
+				nodes[i] = start(b, Config{KeepDenials: time.Duration(i) * time.Hour, Policies: set(b, "policies: {api: {key: [tenant], limits: [{quota: 1000000M/year}]}}")})
+				check(b, nodes[i], policy.Request{Policy: "api", Key: "acme", Cost: taken})
+			}
+			b.ReportAllocs()
+			for b.Loop() {
+				for i, n := range nodes {
+					begun := time.Now()
+					for range rounds {
+						n.Check(ctx, req)
+					}
+					took[i] += time.Since(begun)
+				}
+			}
+			b.ReportMetric(float64(took[0])/float64(b.N*rounds), "ns/check")
+			b.ReportMetric(float64(took[1]-took[0])/float64(b.N*rounds), "ns/record")
+		})
+	}
+}
