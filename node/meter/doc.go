@@ -11,6 +11,7 @@
 //	count.go, once.go         usage comes in: at once, or when it is certain that no other node counts it
 //	interval.go, journal.go   the sums of one interval, and what a crash leaves of them
 //	event.go, spool.go        events, and the files in which they wait
+//	volume.go                 their sums, for monitoring
 //	send.go, file.go          delivery, and the sinks that need no network
 //	verify.go                 reading events back
 //

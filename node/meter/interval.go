@@ -190,6 +190,7 @@ func (m *Meter) spoolClosed(last bool) error {
 				return err
 			}
 			m.made.Add(uint64(iv.size()))
+			m.addVolumes(iv)
 			m.reportGaps(iv)
 			iv.cells, iv.lost = nil, nil
 		}

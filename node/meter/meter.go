@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -61,6 +62,7 @@ type Meter struct {
 	now     *interval
 	waiting map[uint64]*waiter // by Once.Number
 	fresh   []*waiter          // were due when they came, and have not been asked about
+	volumes []Volume
 	ended   bool
 
 	flushMu sync.Mutex  // guards:
@@ -169,6 +171,8 @@ type Stats struct {
 	Full bool
 	// Waiting is the number of open reservations, and of requests that another node may have counted.
 	Waiting int
+	// Volumes are what the events that were made add up to, in no order.
+	Volumes []Volume
 }
 
 // Stats returns the present figures.
@@ -178,7 +182,7 @@ func (m *Meter) Stats() Stats {
 	return Stats{
 		Made: m.made.Load(), Delivered: m.delivered.Load(), Refused: m.refused.Load(), Gaps: m.gaps.Load(), Damaged: m.damaged.Load(),
 		WriteFailures: m.writeFailures.Load(), SendFailures: m.sendFailures.Load(),
-		SpoolBytes: m.spool.bytes.Load(), Oldest: m.spool.age(), Full: m.full.Load(), Waiting: len(m.waiting),
+		SpoolBytes: m.spool.bytes.Load(), Oldest: m.spool.age(), Full: m.full.Load(), Waiting: len(m.waiting), Volumes: slices.Clone(m.volumes),
 	}
 }
 

@@ -83,6 +83,12 @@ func TestEventAndItsCorrection(t *testing.T) {
 		if d := all[1].Data; d.Value != "-0.000000001" || !strings.HasPrefix(all[0].ID, d.Corrects+".") || all[1].ID == all[0].ID {
 			t.Errorf("%s corrects %s", all[1].JSON, all[0].ID)
 		}
+		s.Subject, s.Refunds = "bolt", 0
+		m.Add(&s, 200_000_000)
+		pass(time.Minute)
+		if got := fmt.Sprint(m.Stats().Volumes); got != "[{chat price 0.5}]" {
+			t.Errorf("the volumes are %s", got)
+		}
 	})
 }
 

@@ -36,6 +36,9 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstHistogram(d, h.Count, h.Sum.Seconds(), buckets)
 	}
 	collectUsage(&s.Usage, counter, gauge)
+	for _, t := range s.Usage.Volumes {
+		out <- prometheus.MustNewConstMetric(usageAmount, prometheus.CounterValue, t.Amount, t.Policy, t.Unit)
+	}
 	for _, p := range s.Policies {
 		counter(checks, p.Allowed, p.Policy, "allowed")
 		counter(checks, p.Denied, p.Policy, "denied")

@@ -14,6 +14,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/meter"
 	"github.com/drossel-dev/drossel/node/metrics"
 )
 
@@ -86,6 +87,7 @@ func (counted) Stats() node.Stats {
 			Policy: "api", Allowed: 12, Denied: 9, Own: 1, Lease: 2, DenyLease: 3, Sample: 4, Forwarded: 5, ByRule: 6, Redis: 7, RedisDenial: 8, Prefetched: 9,
 			ShadowAllowed: 82, ShadowDenied: 83,
 		}},
+		Usage:  node.UsageStats{Stats: meter.Stats{Volumes: []meter.Volume{{Policy: "api", Unit: "price", Amount: 0.25}}}},
 		Purses: 7, LeaseRequestsSent: 8, LeaseRequestsReceived: 9,
 		ByRule:    node.RuleStats{Local: 51, Deny: 52, Allow: 53},
 		DebtsOpen: 54, DebtsSettled: 55, DebtsDropped: 56,

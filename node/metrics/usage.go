@@ -8,6 +8,7 @@ import (
 
 var (
 	usageEvents   = desc("usage_events_total", "Usage events that were made, delivered, or refused by the sink.", "state")
+	usageAmount   = desc("usage_amount_total", "Usage that has become events, without refunds, by policy and unit.", "policy", "unit")
 	usageGaps     = desc("usage_gaps_total", "Reports of usage that was lost.")
 	usageDamaged  = desc("usage_damaged_lines_total", "Lines with usage on disk that could not be read.")
 	usageFailures = desc("usage_failures_total", "Attempts to write usage to the disk, or to send it to the sink, that have failed.", "at")
@@ -17,7 +18,7 @@ var (
 	usageOldest   = desc("usage_oldest_event_seconds", "Age of the oldest usage event that is not delivered; 0 if there is none.")
 	usageWaiting  = desc("usage_waiting_requests", "Open reservations, and requests of which it is not known yet whether another node has metered them.")
 
-	usageDescriptions = []*prometheus.Desc{usageEvents, usageGaps, usageDamaged, usageFailures, usageMissed, usageBytes, usageFull, usageOldest, usageWaiting}
+	usageDescriptions = []*prometheus.Desc{usageEvents, usageAmount, usageGaps, usageDamaged, usageFailures, usageMissed, usageBytes, usageFull, usageOldest, usageWaiting}
 )
 
 func collectUsage(s *node.UsageStats, counter func(*prometheus.Desc, uint64, ...string), gauge func(*prometheus.Desc, float64, ...string)) {

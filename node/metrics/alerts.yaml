@@ -1,0 +1,84 @@
+# Alert rules for Prometheus: name this file under rule_files. They expect one job for each cluster.
+groups:
+  - name: drossel
+    rules:
+      - record: job_policy:drossel_denials:rate5m
+        expr: sum by (job, policy) (rate(drossel_checks_total{verdict="denied"}[5m]))
+
+      - alert: DrosselDenialsRise
+        expr: |
+          job_policy:drossel_denials:rate5m > 5 * avg_over_time(job_policy:drossel_denials:rate5m[6h] offset 30m) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Policy {{ $labels.policy }} denies over five times as much as usual.
+          description: Take the ID of a denial from the log, and run drossel why ID.
+
+      - record: instance:drossel_checks_served:rate5m
+        expr: rate(drossel_checks_served_total[5m])
+
+      - alert: DrosselHotOwner
+        expr: |
+          instance:drossel_checks_served:rate5m > 1000
+            > on (job) group_left () 3 * quantile by (job) (0.5, instance:drossel_checks_served:rate5m)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} decides over three times as many forwarded checks as the median node.
+          description: It probably owns a hot key that is not leased. drossel_checks_forwarded_total names the policy.
+
+      - alert: DrosselClusterSplit
+        expr: |
+          max by (job) (drossel_ownership_fenced_seconds) > 0
+            or max by (job) (drossel_ring_epoch) != min by (job) (drossel_ring_epoch)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: A node has no majority, or the nodes do not agree on the members.
+          description: Run drossel members at each node, and check the network between them.
+
+      - alert: DrosselClusterShrunk
+        expr: max by (job) (drossel_ring_members) < max by (job) (drossel_ring_members offset 1h)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster has fewer members than an hour ago.
+          description: Unless you have scaled it down, start the missing nodes.
+
+      - alert: DrosselFailureRulesDecide
+        expr: sum by (job, policy) (rate(drossel_checks_degraded_total[2m])) > 0.01 * sum by (job, policy) (rate(drossel_checks_total[2m]))
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: The failure rule decides over 1 % of the checks of policy {{ $labels.policy }}.
+          description: If the policy is strict, check Redis. Otherwise run drossel members.
+
+      - alert: DrosselPoliciesDiffer
+        expr: |
+          max by (job) (drossel_policy_edition) != min by (job) (drossel_policy_edition)
+            or max by (job) (drossel_policy_outdated_members) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The nodes decide by different policies.
+          description: Run drossel policy show, and update the nodes that it names.
+
+      - alert: DrosselUsageBehind
+        expr: drossel_usage_oldest_event_seconds > 1800 or drossel_usage_spool_full == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} does not deliver its usage events.
+          description: Its log says what is wrong with the sink or the disk. Keep that disk.
+
+      - record: job_policy_unit:drossel_usage_amount:rate1h
+        expr: sum by (job, policy, unit) (rate(drossel_usage_amount_total[1h]))
+
+      - alert: DrosselUnusualBill
+        expr: |
+          job_policy_unit:drossel_usage_amount:rate1h > 3 * max_over_time(job_policy_unit:drossel_usage_amount:rate1h[7d] offset 1d)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Policy {{ $labels.policy }} meters over three times as much ({{ $labels.unit }}) as in the busiest hour of the week before.
+          description: Look for a changed price, or for one customer that stands out in the usage events.
