@@ -121,7 +121,7 @@ func (n *Node) check(ctx context.Context, pl *rules.Plan, req *policy.Request, d
 	if pl.Sampler != nil {
 		n.learnSample(pl, &q, d, err)
 	}
-	if n.denials != nil {
+	if !d.Allowed || n.denials != nil && (isBeyondHalf(d) || len(pl.Limits) > 1) { // else there is nothing to observe
 		n.observe(pl, &q, req, d, err)
 	}
 	return err

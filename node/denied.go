@@ -21,10 +21,10 @@ import (
 // observe records what there is to record of a check that one plan has decided.
 func (n *Node) observe(pl *rules.Plan, q *request, req *policy.Request, d *policy.Decision, err error) {
 	switch {
-	case n.denials == nil || err != nil:
+	case err != nil:
 	case !d.Allowed:
 		n.noteDenial(cmp.Or(q.plan, pl), q, req, d)
-	case req.Attributes != nil: // else nothing is known of who it is
+	case n.denials != nil && req.Attributes != nil: // else nothing is known of who it is
 		n.noteTake(cmp.Or(q.plan, pl), q, req, d)
 	}
 }
@@ -43,12 +43,14 @@ func (legs multiCheck) observe(n *Node, came outcome, d *policy.Decision) {
 	}
 }
 
+func isBeyondHalf(d *policy.Decision) bool { return d.Remaining < d.Limit-d.Remaining }
+
 // lookOneIn is one in how many checks may have the other limits of its key looked at.
 const lookOneIn = 8
 
 // noteTake counts who has taken from the limits of a key that are beyond their half. A decision tells only of one limit, so the others are looked at now and then.
 func (n *Node) noteTake(pl *rules.Plan, q *request, req *policy.Request, d *policy.Decision) {
-	half := d.Remaining < d.Limit-d.Remaining
+	half := isBeyondHalf(d)
 	if !half && len(pl.Limits) == 1 || pl.Inline || q.checkOnly || q.refund || q.unlimited {
 		return
 	}
@@ -113,11 +115,24 @@ func whoAsks(p *policy.Policy, req *policy.Request) denials.Request {
 	return r
 }
 
-// noteDenial gives a denial its ID. pl and q are nil if no bucket has decided, and req is nil if the request is not known.
+// noteDenial counts a denial, and gives it its ID. pl and q are nil if no bucket has decided, and req is nil if the request is not known.
 func (n *Node) noteDenial(pl *rules.Plan, q *request, req *policy.Request, d *policy.Decision) {
-	if n.denials == nil || d.Allowed {
+	if d.Allowed {
 		return
 	}
+	var counter *rules.Denials
+	if pl != nil {
+		if counter = pl.DenialsOf(d.LimitName); counter != nil {
+			counter.Add(q.part)
+		}
+	}
+	if n.denials != nil && n.keepDenial(pl, q, req, d) && counter != nil {
+		counter.Latest.Store(&rules.Denial{ID: d.Denial, Time: time.Now()})
+	}
+}
+
+// keepDenial gives a denial its ID, and says whether that is a new one.
+func (n *Node) keepDenial(pl *rules.Plan, q *request, req *policy.Request, d *policy.Decision) bool {
 	now, of := time.Now(), denials.Limit{Policy: d.Policy, Name: d.LimitName}
 	var p *policy.Policy // says which attributes are secrets
 	if pl != nil {
@@ -131,7 +146,7 @@ func (n *Node) noteDenial(pl *rules.Plan, q *request, req *policy.Request, d *po
 	}
 	var repeated bool
 	if d.Denial, repeated = n.denials.Repeat(now, of, tenant, d.Degraded); repeated {
-		return
+		return false
 	}
 	kept := denials.Denial{Limit: of, Decision: *d, Time: now, Since: now, Shared: p == nil || !slices.Contains(p.Key, "tenant")}
 	if p != nil && req != nil {
@@ -149,6 +164,7 @@ func (n *Node) noteDenial(pl *rules.Plan, q *request, req *policy.Request, d *po
 	}
 	d.Denial = n.denials.Deny(kept)
 	n.logDenial(now, d)
+	return true
 }
 
 // logDenial logs one denial a minute.
@@ -195,7 +211,7 @@ func (n *Node) beyondHalf(ctx context.Context, k watchedKey) (limits uint16) {
 			continue
 		}
 		d, err := n.lookAt(ctx, k.plan, i, request{id: k.id, part: n.partitionOf(k.id)}, &policy.Request{CheckOnly: true})
-		if err == nil && d.Remaining < d.Limit-d.Remaining {
+		if err == nil && isBeyondHalf(&d) {
 			limits |= 1 << i
 		}
 	}

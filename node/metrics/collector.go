@@ -35,6 +35,9 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 		}
 		out <- prometheus.MustNewConstHistogram(d, h.Count, h.Sum.Seconds(), buckets)
 	}
+	if limits, ok := c.source.(limitSource); ok {
+		collectLimits(limits, out)
+	}
 	collectUsage(&s.Usage, counter, gauge)
 	for _, t := range s.Usage.Volumes {
 		out <- prometheus.MustNewConstMetric(usageAmount, prometheus.CounterValue, t.Amount, t.Policy, t.Unit)

@@ -2,7 +2,7 @@
 //
 // It is apart from package node so that embedding a node does not compile the Prometheus client. Labels come from
 // configuration and from a fixed set of words, never from a request, so the number of series is known beforehand: ten
-// for each policy, 13 if it is strict, one for each unit that it meters, about a hundred besides, and two histograms.
+// for each policy, 13 if it is strict, twelve for each limit, one for each unit that it meters, about a hundred besides, and two histograms.
 // alerts.yaml has alert rules for them.
 //
 // The part of checks that were decided where they were asked is

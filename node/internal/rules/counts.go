@@ -30,6 +30,7 @@ const (
 // that work on the same key meet at its bucket anyhow.
 type Counts struct {
 	stripes [8]stripe
+	byLimit sync.Map // of *Denials
 }
 
 // stripe counts by decider and verdict, so that one addition is all that a check costs, and no sum ever falls.

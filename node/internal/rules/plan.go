@@ -56,6 +56,7 @@ type speaker struct {
 	overage  int64 // with less than that remaining a quota is exceeded
 	window   time.Duration
 	scale    int64 // of a limit of money how many of what it counts are one unit of the currency; else 0
+	denials  *Denials
 }
 
 // told returns a number of what the limit counts as decisions tell it: money in whole units of the currency, rounded down.
@@ -177,13 +178,13 @@ func (p *Plan) intern() (err error) {
 	p.spoken = make([]speaker, len(p.Limits))
 	for i, l := range p.Limits {
 		s := &p.spoken[i]
-		limits[i], *s = l.Limit, speaker{l.Name, cmp.Or(l.Unit, policy.Requests), l.Capacity(), l.Overage(), l.Window(), 0}
+		limits[i], *s = l.Limit, speaker{l.Name, cmp.Or(l.Unit, policy.Requests), l.Capacity(), l.Overage(), l.Window(), 0, nil}
 		if !p.Inline && p.Policy.IsPrice(i) {
 			s.scale = policy.PriceScale
 			s.capacity = s.told(s.capacity)
 		}
 		if !p.Inline {
-			limits[i].Tag = tagOf(p.Name, l.Name)
+			limits[i].Tag, s.denials = tagOf(p.Name, l.Name), p.Counts.denialsOf(l.Name)
 		}
 	}
 	p.plain = p.Inline || p.Policy.Plain() && !p.After

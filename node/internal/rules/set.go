@@ -29,6 +29,9 @@ type Set struct {
 	// APIKeys remembers whose keys requests have brought. It is nil if the policies have no APIKeys.
 	APIKeys *apikeys.Cache
 
+	// Limits returns the limits of all policies. The list is shared.
+	Limits func() []Limit
+
 	builder *Builder
 	version uint64 // of its limits
 	rules   map[string]*Rule
@@ -79,6 +82,7 @@ func (b *Builder) Build(policies *policy.Set, version uint64) (*Set, error) {
 		Policies: policies, builder: b, version: version, rules: make(map[string]*Rule), byHash: make(map[uint32]*Rule), groups: make(map[*table.Group]bool),
 		exempts: policies.Exempts(), replaces: policies.Replaces(),
 	}
+	s.Limits = sync.OnceValue(s.listLimits)
 	if policies.APIKeys() != nil {
 		s.APIKeys = apikeys.New()
 	}

@@ -1,0 +1,38 @@
+package metrics
+
+import (
+	"strconv"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/drossel-dev/drossel/node"
+)
+
+var (
+	limitDenials = desc("limit_denials_total", "Checks made at this node that a limit denied. The exemplar is an ID for drossel why.", "policy", "limit")
+	limitKeys    = desc("limit_keys", "Owned keys by the share of a limit that they have used, in steps of ten percent, rounded down; 100 is full.",
+		"policy", "limit", "used_percent")
+	policyDigest = desc("policy_digest", "The beginning of the digest of the policies, as a number: nodes that apply the same text have the same.")
+)
+
+// limitSource is a Source that knows its limits, as a node does.
+type limitSource interface {
+	LimitStats() []node.LimitStats
+	PolicyStatus() node.PolicyStatus
+}
+
+func collectLimits(s limitSource, out chan<- prometheus.Metric) {
+	text := s.PolicyStatus().Digest
+	digest, _ := strconv.ParseUint(text[:min(len(text), 8)], 16, 32) // 0 if there is no text
+	out <- prometheus.MustNewConstMetric(policyDigest, prometheus.GaugeValue, float64(digest))
+	for _, l := range s.LimitStats() {
+		denied := prometheus.MustNewConstMetric(limitDenials, prometheus.CounterValue, float64(l.Denied), l.Policy, l.Limit)
+		if id := l.LatestDenial.String(); id != "" {
+			denied = prometheus.MustNewMetricWithExemplars(denied, prometheus.Exemplar{Value: 1, Labels: prometheus.Labels{"denial": id}, Timestamp: l.LatestTime})
+		}
+		out <- denied
+		for tenth, keys := range l.Keys {
+			out <- prometheus.MustNewConstMetric(limitKeys, prometheus.GaugeValue, float64(keys), l.Policy, l.Limit, strconv.Itoa(10*tenth))
+		}
+	}
+}
