@@ -66,7 +66,7 @@ func (n *Node) serveCalls(from transport.Hello, s transport.Stream) error {
 
 func isSlow(m transport.Method) bool {
 	return m == transport.SetEntries || m == transport.GetSaved || m == transport.ShareTokens || m == transport.AskAudit ||
-		m == transport.ForgetKey || m == transport.KeepAudit || m == transport.PassReservation
+		m == transport.ForgetKey || m == transport.KeepAudit || m == transport.PassReservation || m == transport.AskReport
 }
 
 // maxSlowCalls is how many such calls of one node are answered at a time.
@@ -112,6 +112,9 @@ func (n *Node) answerCall(from transport.Hello, c transport.Call) callReply {
 		return callReply{body, err}
 	case transport.PassReservation:
 		body, err := n.servePassed(c.Body)
+		return callReply{body, err}
+	case transport.AskReport:
+		body, err := n.serveReport(c.Body)
 		return callReply{body, err}
 	case transport.AskDenials:
 		body, err := n.serveDenials(c.Body)

@@ -24,7 +24,7 @@ func (n *Node) observe(pl *rules.Plan, q *request, req *policy.Request, d *polic
 	case err != nil:
 	case !d.Allowed:
 		n.noteDenial(cmp.Or(q.plan, pl), q, req, d)
-	case n.denials != nil && req.Attributes != nil: // else nothing is known of who it is
+	case n.denials != nil:
 		n.noteTake(cmp.Or(q.plan, pl), q, req, d)
 	}
 }
@@ -64,8 +64,27 @@ func (n *Node) noteTake(pl *rules.Plan, q *request, req *policy.Request, d *poli
 	if !half && beyond == 0 {
 		return
 	}
+	if len(pl.Policy.Key) > 0 && n.denials.Names.Wants(q.id) {
+		n.denials.Names.Learn(q.id, pl.Policy.KeyText(req), time.Now().Add(d.Window))
+	}
+	if req.Attributes == nil { // nothing is known of who it is
+		return
+	}
+	if oneIn := tallyOneIn(d.Limit, q.cost); rand.Int64()&(oneIn-1) == 0 {
+		n.tally(pl, q, req, d, beyond, oneIn)
+	}
+}
+
+// tallyOneIn returns one in how many takes is tallied, as a power of two up to 256. At least a thousand of those that use up half of a limit are, so
+// shares are right to a few percent, and a hot key pays next to nothing.
+func tallyOneIn(limit, cost int64) int64 {
+	return 1 << min(max(bits.Len64(uint64(limit))-bits.Len64(uint64(cost))-12, 0), 8)
+}
+
+// tally counts a take for the limits that are beyond their half.
+func (n *Node) tally(pl *rules.Plan, q *request, req *policy.Request, d *policy.Decision, beyond uint16, weight int64) {
 	if speaks := pl.LimitNamed(d.LimitName); speaks >= 0 {
-		if beyond &^= 1 << speaks; half {
+		if beyond &^= 1 << speaks; isBeyondHalf(d) {
 			beyond |= 1 << speaks
 		}
 	}
@@ -76,10 +95,10 @@ func (n *Node) noteTake(pl *rules.Plan, q *request, req *policy.Request, d *poli
 			continue
 		}
 		l := &pl.Limits[i]
-		if of := (denials.Limit{Key: q.id, Policy: pl.Name, Name: l.Name}); !n.denials.Count(now, of, &who, q.costOf(i)) {
+		if of := (denials.Limit{Key: q.id, Policy: pl.Name, Name: l.Name}); !n.denials.Count(now, of, &who, weight*q.costOf(i)) {
 			_, ends := spanOf(&l.Limit, now)
 			n.denials.Open(now, ends, l.Window(), of, pl.Policy.KeyText(req))
-			n.denials.Count(now, of, &who, q.costOf(i))
+			n.denials.Count(now, of, &who, weight*q.costOf(i))
 		}
 	}
 }
@@ -152,19 +171,30 @@ func (n *Node) keepDenial(pl *rules.Plan, q *request, req *policy.Request, d *po
 	if p != nil && req != nil {
 		kept.Request = whoAsks(p, req)
 		if kept.Request.Tenant = tenant; pl != nil {
-			kept.Request.Key = p.KeyText(req)
-			p.EachPart(req, func(name, value string) { kept.Shared = kept.Shared || name == "tenant" && value != tenant })
+			keepKey(&kept, p, req)
 		}
 	}
 	if pl != nil {
 		if i := pl.LimitNamed(d.LimitName); i >= 0 {
 			kept.Since, _ = spanOf(&pl.Limits[i].Limit, now)
-			kept.Cost, kept.Money = q.costOf(i), pl.Scale(i) > 1
+			kept.Rule, kept.Cost, kept.Money = &pl.Limits[i].Limit, q.costOf(i), pl.Scale(i) > 1
 		}
 	}
 	d.Denial = n.denials.Deny(kept)
 	n.logDenial(now, d)
 	return true
+}
+
+func keepKey(d *denials.Denial, p *policy.Policy, req *policy.Request) {
+	r := &d.Request
+	r.Key, r.Tier, r.Parts = p.KeyText(req), p.Public(req, policy.TierAttribute), []string{}
+	p.EachPart(req, func(name, value string) {
+		d.Shared = d.Shared || name == "tenant" && value != r.Tenant
+		r.Parts = append(r.Parts, value)
+	})
+	if p.HasSecret() {
+		r.Parts = nil
+	}
 }
 
 // logDenial logs one denial a minute.

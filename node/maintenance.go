@@ -23,9 +23,11 @@ const (
 // needed.
 func (n *Node) upkeep(ctx context.Context) {
 	next := 0 // the partition to be swept
+	record := n.recorder()
 	clock.Poll(ctx, upkeepInterval, func() {
 		n.timer.WatchSleep()
 		n.setWall()
+		record()
 		now := n.clock.Now()
 		parts := n.cfg.Ring.Partitions
 		for part := range parts {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/denials"
+	"github.com/drossel-dev/drossel/node/overview"
 	"github.com/drossel-dev/drossel/transport"
 )
 
@@ -40,8 +41,26 @@ type Reason struct {
 	// Level is nil if no limit has spoken, and UsedUp if nobody has counted.
 	Level  *Level  `json:"level,omitempty"`
 	UsedUp *UsedUp `json:"used_up,omitempty"`
+	// Course has the denials of the same key and limit around this one, and Now all limits of the key as they stand now. Raise is a command that
+	// doubles the limit for this key. Each may be missing, and a tenant gets only Course.
+	Course *Course      `json:"course,omitempty"`
+	Now    []LimitUsage `json:"now,omitempty"`
+	Raise  string       `json:"raise,omitempty"`
 	// Missing are the nodes that have not said what they know.
 	Missing []string `json:"missing,omitempty"`
+}
+
+// Course counts denials in steps of ten seconds.
+type Course struct {
+	From    time.Time `json:"from"`
+	Denials []int64   `json:"denials"`
+}
+
+// A Course is ten minutes long, and ends two minutes after its denial.
+const courseSteps, courseBefore = 60, 8 * time.Minute
+
+func courseBegins(d *denials.Denial) time.Time {
+	return d.Time.Add(-courseBefore).Truncate(overview.Step).UTC()
 }
 
 // Level is the state of a limit at a denial.
@@ -54,7 +73,8 @@ type Level struct {
 	RetryAfterSeconds float64     `json:"retry_after_seconds"`
 }
 
-// UsedUp says who has taken from a limit while it was beyond its half. Of a reservation it counts what was reserved at first.
+// UsedUp says who has taken from a limit while it was beyond its half. Of a reservation it counts what was reserved at first. Of a limit for thousands of
+// requests the figures are estimated from a sample.
 type UsedUp struct {
 	From    time.Time   `json:"from"`
 	Until   time.Time   `json:"until"`
@@ -74,10 +94,17 @@ type Taker struct {
 // ErrUnknownDenial is wrapped by the error of Why if no node has a denial with the ID.
 var ErrUnknownDenial = errors.New("no such denial is known")
 
-// denialQuestion asks a node for a denial by its ID, or for its tallies that bear on one.
+// denialQuestion asks a node for a denial by its ID or by the name of its key, or for its tallies that bear on one.
 type denialQuestion struct {
-	ID policy.DenialID
-	Of *denials.Denial
+	ID   policy.DenialID
+	Name string `json:",omitempty"`
+	Of   *denials.Denial
+}
+
+// denialContext is what a node knows that bears on a denial.
+type denialContext struct {
+	denials.Tally
+	Course []int64
 }
 
 // maxTakers is how many of each kind a Reason names.
@@ -85,7 +112,7 @@ const maxTakers = 5
 
 // Why says why a request was denied, at whichever node (Config.KeepDenials). If tenant is not empty, it answers only for requests with that value
 // of the attribute tenant, and leaves out nodes and all that concerns others. The error wraps ErrUnknownDenial or policy.ErrUnavailable. It waits up to
-// 2 s for other nodes. Safe for concurrent use.
+// 3 s for other nodes. Safe for concurrent use.
 func (n *Node) Why(ctx context.Context, id policy.DenialID, tenant string) (Reason, error) {
 	if err := n.accepts(ctx); err != nil {
 		return Reason{}, err
@@ -107,10 +134,11 @@ func (n *Node) Why(ctx context.Context, id policy.DenialID, tenant string) (Reas
 		if r.Shared = tenant != "" && d.Shared && r.Level != nil; r.Shared {
 			r.Policy, r.LimitName, r.Key, r.Level = "", "", "", nil
 		} else if r.Level != nil {
-			r.UsedUp, missing = n.usedUp(ctx, d)
+			missing = n.addContext(ctx, &r, d)
 		}
 		if tenant == "" {
 			r.Node, r.AskedAt, r.Missing = d.Decision.Node, at, missing
+			n.addKey(ctx, &r, d)
 		}
 		return r, nil
 	}
@@ -119,6 +147,34 @@ func (n *Node) Why(ctx context.Context, id policy.DenialID, tenant string) (Reas
 		err = fmt.Errorf("%w; these nodes have not answered: %s", err, strings.Join(missing, ", "))
 	}
 	return Reason{}, err
+}
+
+// LatestDenial returns the ID of the latest denial of a key, of a part of a key, or of a tenant. Its errors are those of Why. Safe for concurrent use.
+func (n *Node) LatestDenial(ctx context.Context, name string) (id policy.DenialID, err error) {
+	if err := n.accepts(ctx); err != nil {
+		return id, err
+	}
+	found, _ := askDenials[denials.Denial](ctx, n, denialQuestion{Name: name})
+	if len(found) == 0 {
+		return id, fmt.Errorf("%w: no node remembers one of this key; they are kept for %v", ErrUnknownDenial, n.cfg.KeepDenials)
+	}
+	return slices.MaxFunc(slices.Collect(maps.Values(found)), func(a, b *denials.Denial) int { return a.Time.Compare(b.Time) }).Decision.Denial, nil
+}
+
+// addKey adds what can be said of the key of a denial, if all that chooses its bucket was kept.
+func (n *Node) addKey(ctx context.Context, r *Reason, d *denials.Denial) {
+	p, err := n.Policies().Policy(d.Policy)
+	if err != nil || d.Request.Parts == nil {
+		return
+	}
+	req := policy.Request{Policy: d.Policy, Parts: d.Request.Parts, Attributes: map[string]string{policy.TierAttribute: d.Request.Tier}}
+	if key, err := p.AppendKey(nil, &req); err != nil || n.secrets.name(key) != d.Key || p.For(&req).StartsByRequest() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportPatience)
+	defer cancel()
+	usage, _ := n.Usage(ctx, req) // the denial is explained without it too
+	r.Now, r.Raise = usage.Limits, raiseCommand(p, d)
 }
 
 func reasonOf(of *denials.Denial) Reason {
@@ -133,15 +189,19 @@ func reasonOf(of *denials.Denial) Reason {
 	return r
 }
 
-// usedUp sums up what all nodes have counted before a denial.
-func (n *Node) usedUp(ctx context.Context, d *denials.Denial) (_ *UsedUp, missing []string) {
-	tallies, missing := askDenials[denials.Tally](ctx, n, denialQuestion{Of: d})
+// addContext sums up what all nodes have counted around a denial.
+func (n *Node) addContext(ctx context.Context, r *Reason, d *denials.Denial) (missing []string) {
+	answers, missing := askDenials[denialContext](ctx, n, denialQuestion{Of: d})
+	r.Course = &Course{courseBegins(d), make([]int64, courseSteps)}
 	var sum denials.Tally
-	for _, t := range tallies {
-		sum.Merge(t)
+	for _, a := range answers {
+		sum.Merge(&a.Tally)
+		for i := range min(len(a.Course), courseSteps) {
+			r.Course.Denials[i] += a.Course[i]
+		}
 	}
 	if sum.Taken == 0 {
-		return nil, missing
+		return missing
 	}
 	largest := func(all denials.Shares) (some []Taker) {
 		for _, s := range all[:min(len(all), maxTakers)] {
@@ -149,7 +209,8 @@ func (n *Node) usedUp(ctx context.Context, d *denials.Denial) (_ *UsedUp, missin
 		}
 		return some
 	}
-	return &UsedUp{sum.First.UTC(), sum.Last.UTC(), decimal(sum.Taken, d.Money), largest(sum.Routes), largest(sum.Models), largest(sum.Callers)}, missing
+	r.UsedUp = &UsedUp{sum.First.UTC(), sum.Last.UTC(), decimal(sum.Taken, d.Money), largest(sum.Routes), largest(sum.Models), largest(sum.Callers)}
+	return missing
 }
 
 // askDenials returns the answers of the nodes that have one, by their names, and the nodes that have not replied.
@@ -173,7 +234,9 @@ func (n *Node) serveDenials(body []byte) ([]byte, error) {
 	case err != nil || n.denials == nil:
 		return []byte("null"), err
 	case q.Of != nil:
-		return json.Marshal(n.denials.Sum(q.Of.Limit, q.Of.Since, q.Of.Time))
+		return json.Marshal(denialContext{n.denials.Sum(q.Of.Limit, q.Of.Since, q.Of.Time), n.denials.Course(q.Of.Limit, courseBegins(q.Of), overview.Step, courseSteps)})
+	case q.Name != "":
+		return json.Marshal(n.denials.Latest(time.Now(), q.Name))
 	}
 	return json.Marshal(n.denials.Find(time.Now(), q.ID))
 }

@@ -51,6 +51,8 @@ const (
 	PassReservation Method = 18
 	// AskDenials asks a node for a denial, or for who has used up a limit. Body and reply are JSON. Nodes of earlier versions refuse it.
 	AskDenials Method = 19
+	// AskReport asks a node for its part of an overview. Body and reply are JSON. Nodes of earlier versions refuse it.
+	AskReport Method = 20
 )
 
 // Call is a request on the bulk stream.

@@ -18,7 +18,10 @@ type Limit struct {
 }
 
 // Request is what is remembered of a request. It has no secrets.
-type Request struct{ Key, Tenant, Route, Model, Caller string }
+type Request struct {
+	Key, Tenant, Route, Model, Caller, Tier string
+	Parts                                   []string // of the key; nil if one is a secret
+}
 
 // Denial is the first of the denials that share an ID.
 type Denial struct {
@@ -26,7 +29,9 @@ type Denial struct {
 	Request  Request
 	Decision policy.Decision
 	Time     time.Time
-	Since    time.Time // what was taken since then counts against the limit
+	Since    time.Time     // what was taken since then counts against the limit
+	Began    time.Time     // since then such denials have come without a longer pause
+	Rule     *bucket.Limit // nil if no limit has spoken
 	Count    int64
 	Cost     int64
 	Money    bool // Cost and tallies are billionths of the currency
@@ -48,6 +53,8 @@ const (
 	maxDenials, maxTallies = 2048, 512
 	// shareFor is how long denials that are alike get the same ID, so that one busy key does not drive out all others.
 	shareFor = time.Second
+	// longerPause ends a run of denials.
+	longerPause = 5 * time.Minute
 	// MaxText bounds each text of a record, in bytes.
 	MaxText = 200
 )
@@ -55,6 +62,7 @@ const (
 // Book has the records. Make it with New. All methods are safe for concurrent use.
 type Book struct {
 	Watched
+	Names  Names
 	keep   time.Duration
 	shards [shards]shard
 }
@@ -97,13 +105,22 @@ func (b *Book) Deny(d Denial) policy.DenialID {
 		rand.Read(d.Decision.Denial[:]) // it never fails
 	}
 	r := &d.Request
-	for _, text := range []*string{&d.Policy, &d.Decision.Policy, &r.Key, &r.Tenant, &r.Route, &r.Model, &r.Caller} {
+	if len(r.Key) > MaxText {
+		r.Parts = nil
+	}
+	for i, part := range r.Parts {
+		r.Parts[i] = strings.Clone(cut(part))
+	}
+	for _, text := range []*string{&d.Policy, &d.Decision.Policy, &r.Key, &r.Tenant, &r.Route, &r.Model, &r.Caller, &r.Tier} {
 		*text = strings.Clone(cut(*text))
 	}
-	d.Count = 1
+	d.Count, d.Began = 1, d.Time
 	s := b.shard(d.Key)
 	s.Lock()
 	defer s.Unlock()
+	if last := s.latest[d.alike()]; last != nil && d.Time.Sub(last.Time) < longerPause {
+		d.Began = last.Began
+	}
 	if len(s.denials) == maxDenials {
 		s.dropDenial(s.denials[0])
 		s.denials[0], s.denials = nil, s.denials[1:]
@@ -135,14 +152,17 @@ func (b *Book) Find(now time.Time, id policy.DenialID) (found *Denial) {
 	return found
 }
 
-// Expire removes what nobody can ask about any more.
+// Expire removes what nobody can ask about any more. Call it once a minute.
 func (b *Book) Expire(now time.Time) {
+	b.Names.round.Add(1)
+	b.Names.remove(func(n *name) bool { return now.Sub(n.until) > b.keep })
 	b.remove(func(d *Denial) bool { return now.Sub(d.Time) > b.keep }, func(t *Tally) bool { return now.Sub(t.matters) > b.keep })
 }
 
 // Forget removes all records whose key, tenant or callers contain a name.
-func (b *Book) Forget(name string) {
-	has := func(text string) bool { return strings.Contains(text, cut(name)) }
+func (b *Book) Forget(whom string) {
+	has := func(text string) bool { return strings.Contains(text, cut(whom)) }
+	b.Names.remove(func(n *name) bool { return has(n.text) })
 	b.remove(
 		func(d *Denial) bool { return has(d.Request.Key) || has(d.Request.Tenant) || has(d.Request.Caller) },
 		func(t *Tally) bool {

@@ -59,6 +59,16 @@ func (c *Counts) Sum(by Decider) (allowed, denied uint64) {
 	return allowed, denied
 }
 
+// IsZero says that nothing was counted.
+func (c *Counts) IsZero() bool {
+	for by := range deciders {
+		if allowed, denied := c.Sum(by); allowed+denied > 0 {
+			return false
+		}
+	}
+	return true
+}
+
 // Counters have the Counts of all policies there ever were: a policy that comes back goes on with its own. The zero value is ready for use.
 type Counters struct {
 	// Inline are the checks with limits of their own. They are counted together: what clients write must not become labels.

@@ -43,6 +43,11 @@ func (c *Counts) denialsOf(limit string) *Denials {
 	return d.(*Denials)
 }
 
+// Limits yields the counters of all limits that the policy has ever had, by name.
+func (c *Counts) Limits(yield func(string, *Denials) bool) {
+	c.byLimit.Range(func(name, d any) bool { return yield(name.(string), d.(*Denials)) })
+}
+
 // DenialsOf returns the counter of the limit with a name. It is nil if there is no such limit, and if the plan is inline.
 func (p *Plan) DenialsOf(limit string) *Denials {
 	for i := range p.spoken {

@@ -1,0 +1,55 @@
+package overview
+
+import (
+	"fmt"
+	"slices"
+)
+
+func (o *Overview) fullness() Answer {
+	if len(o.Limits) == 0 {
+		return Answer{
+			Headline: "Nothing is limited.", Detail: "There is no limit yet.", Advice: "To begin:",
+			Command: "drossel policy init --for api && drossel policy apply limits.yaml",
+		}
+	}
+	a := Answer{Headline: "No limit is full."}
+	var others int
+	for i := range o.Limits {
+		switch l := &o.Limits[i]; {
+		case l.Shadow || l.Full() == 0 && l.Denied == 0:
+		case a.Alarm:
+			others++
+		default:
+			a.Alarm, a.Headline = true, o.fullFor(l)
+		}
+	}
+	if others > 0 {
+		a.Detail = counted(others, "other limit is", "other limits are") + " full for some keys too."
+	}
+	var nearest Key
+	for _, k := range o.Keys {
+		if k.Used < 1 && k.Used > nearest.Used {
+			nearest = k
+		}
+	}
+	switch {
+	case nearest.Used > 0:
+		a.Detail = sentences(a.Detail, fmt.Sprintf("Nearest to full: %s, %d %% of %s.", nearest.Key, int(100*nearest.Used+1e-9), nearest.Limit))
+	case others == 0 && a.Alarm:
+		a.Detail = "No other limit is full."
+	case len(o.Keys) == 0 && !a.Alarm && !slices.ContainsFunc(o.Limits, func(l Limit) bool { return l.Strict }):
+		a.Detail = "No key has used more than half of a limit."
+	}
+	return a
+}
+
+func (o *Overview) fullFor(l *Limit) string {
+	full := slices.DeleteFunc(slices.Clone(o.Keys), func(k Key) bool { return k.Limit != l.Name || k.Used < 1 })
+	if len(full) == 0 {
+		return l.Name + " denies requests."
+	}
+	if more := max(len(full), l.Full()) - 1; more > 0 {
+		return fmt.Sprintf("%s is full for %s and %s.", l.Name, full[0].Key, counted(more, "more key", "more keys"))
+	}
+	return fmt.Sprintf("%s is full for %s.", l.Name, full[0].Key)
+}

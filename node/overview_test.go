@@ -1,0 +1,84 @@
+package node
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/overview"
+)
+
+func TestOverview(t *testing.T) {
+	const policies = `attributes: {token: {hash: true}}
+policies:
+  all: {key: [], limits: [{rate: 1000/s}]}
+  api: {key: [tenant], limits: [{name: day, quota: 100/day}], consistency: direct}
+  secret: {key: [token], when: {token: present}, limits: [{quota: 1/day}]}`
+	explaining(t, policies, func(t *testing.T, nodes []*Node) {
+		for i := range 10 {
+			check(t, nodes[0], policy.Request{Policy: "api", Key: fmt.Sprint("near-", i), Cost: int64(10*i + 5)})
+			check(t, nodes[0], policy.Request{Policy: "secret", Key: "hush"})
+		}
+		for i := range 350 {
+			check(t, nodes[i%3], policy.Request{Attributes: attributes{"tenant": "acme"}})
+			time.Sleep(100 * time.Millisecond)
+		}
+		for _, n := range nodes {
+			o, err := n.Overview(ctx, "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			l, denied := o.Limits[0], o.History.Denied[overview.Steps-2]
+			if o.Fullness.Headline != "api:day is full for acme." || !strings.Contains(o.Fullness.Detail, "near-9, 95 % of api:day") || o.Health.Alarm ||
+				l.Keys != [11]int{1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1} || o.Keys[0].Denied != 250 || denied < 9.5 || denied > 10.5 {
+				t.Errorf("%s says %+v", n.Name(), o)
+			}
+			shown, _ := json.Marshal(o)
+			hidden, _ := json.Marshal(o.WithoutKeys())
+			if strings.Count(string(shown), `"key":"near-`) != 5 || strings.Contains(string(shown), "hush") || regexp.MustCompile("acme|near-").Match(hidden) {
+				t.Errorf("shown:\n%s\nwithout keys:\n%s", shown, hidden)
+			}
+		}
+		if _, err := nodes[1].ForgetKey(ctx, KeyToForget{Attribute: "tenant", Value: "acme", KeepCounts: true}); err != nil {
+			t.Fatal(err)
+		}
+		nodes[2].Close()
+		if o, _ := nodes[0].Overview(ctx, "api"); len(o.Limits) != 1 || !o.Health.Alarm || strings.Contains(fmt.Sprint(o), "acme") {
+			t.Errorf("without a node, and with a customer forgotten: %+v", o)
+		}
+	})
+}
+
+// TestWhyOfHotKey: a sample of the takes gives their shares.
+func TestWhyOfHotKey(t *testing.T) {
+	n := start(t, Config{KeepDenials: time.Hour, Policies: set(t, "policies: {api: {key: [tenant], limits: [{rate: 1/d, burst: 20000}]}}")})
+	d := policy.Decision{Allowed: true}
+	for i := 0; d.Allowed; i++ {
+		d = check(t, n, policy.Request{Policy: "api", Attributes: attributes{"tenant": "acme", "route": fmt.Sprint("/", min(i%4, 1))}})
+	}
+	r, text := why(t, n, d, "")
+	if taken, _ := r.UsedUp.Taken.Int64(); taken < 8500 || taken > 11_500 || r.UsedUp.Routes[0].Percent < 68 || r.UsedUp.Routes[0].Percent > 82 {
+		t.Error(text)
+	}
+}
+
+// BenchmarkOverview is a node with 10,000 policies, all in use, and as many denials as it keeps.
+func BenchmarkOverview(b *testing.B) {
+	var text strings.Builder
+	for i := range 10_000 {
+		fmt.Fprintf(&text, "\n  p%d: {key: [user], limits: [{rate: 1/h}]}", i)
+	}
+	n := start(b, Config{KeepDenials: time.Hour, Policies: set(b, "policies:"+text.String())})
+	for i := range 100_000 {
+		check(b, n, policy.Request{Policy: fmt.Sprint("p", i/10), Key: fmt.Sprint(i / 2)})
+	}
+	for b.Loop() {
+		if o, err := n.Overview(ctx, ""); err != nil || o.MoreLimits != 9990 {
+			b.Fatal(o, err)
+		}
+	}
+}
