@@ -14,6 +14,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/metrics"
+	"github.com/drossel-dev/drossel/node/page"
 	"github.com/drossel-dev/drossel/node/strict"
 	"github.com/drossel-dev/drossel/transport/door"
 	"github.com/drossel-dev/drossel/transport/web"
@@ -58,6 +59,7 @@ func (f *serveFlags) webConfig(d *doors, n *node.Node, shared *strict.Client) we
 		Partitions: func() any { return n.Partitions() },
 		Policies:   livePolicies{n},
 		Limits:     n,
+		Page:       page.Handler(n),
 		APIKeys:    n,
 		Tokens:     liveTokens{n, len(f.access.own) > 0},
 

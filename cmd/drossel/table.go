@@ -41,11 +41,12 @@ func isWide(out io.Writer) bool { _, wide := out.(wideOut); return wide }
 // table is written like a text/tabwriter.Writer: a tab ends a cell, and a newline the row. It fits the width of a terminal: long cells lose their
 // middle, and the last cell of a row goes on in further lines.
 type table struct {
-	out  io.Writer
-	text bytes.Buffer
+	out   io.Writer
+	text  bytes.Buffer
+	width int
 }
 
-func newTable(out io.Writer) *table { return &table{out: out} }
+func newTable(out io.Writer) *table { return &table{out: out, width: tableWidth} }
 
 func (t *table) Write(b []byte) (int, error) { return t.text.Write(b) }
 
@@ -61,7 +62,7 @@ func (t *table) Flush() error {
 	}
 	t.text.Reset()
 	widths, last := columnWidths(rows)
-	room := tableWidth - min(last, lastWidth)
+	room := t.width - min(last, lastWidth)
 	if isWide(t.out) {
 		room = 1 << 30
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -19,7 +18,7 @@ import (
 
 func whyCommand() *cobra.Command {
 	var addr, tenant string
-	var asJSON bool
+	var asJSON, byKey bool
 	cmd := &cobra.Command{
 		Use:   "why ID",
 		Short: "Say why a request was denied, and who had used up the limit",
@@ -30,7 +29,7 @@ models and callers had used it up. Any node answers, for an hour (--denials-keep
 To see a key as it is now, run drossel usage.
 
 The exit code is 0 if the denial is known, 1 if not, and 2 if no node answers.`,
-		Example: "  drossel why 7QK2-M9TD",
+		Example: "  drossel why 7QK2-M9TD\n  drossel why --latest acme",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			query := url.Values{"id": args}
@@ -38,7 +37,13 @@ The exit code is 0 if the denial is known, 1 if not, and 2 if no node answers.`,
 				query.Set("tenant", tenant)
 			}
 			var r node.Reason
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/why?"+query.Encode(), nil, &r); err != nil {
+			var err error
+			if byKey {
+				r, err = client{addr}.findReason(cmd.Context(), args[0], false)
+			} else {
+				err = client{addr}.ask(cmd.Context(), http.MethodGet, "/v1/why?"+query.Encode(), nil, &r)
+			}
+			if err != nil {
 				return err
 			}
 			if asJSON {
@@ -49,44 +54,13 @@ The exit code is 0 if the denial is known, 1 if not, and 2 if no node answers.`,
 	}
 	addFlags(cmd, &addr, &asJSON)
 	cmd.Flags().StringVar(&tenant, "tenant", "", "show only what the tenant of this `NAME` may see")
+	cmd.Flags().BoolVar(&byKey, "latest", false, "take the argument for a key or a tenant, and explain its latest denial")
+	cmd.MarkFlagsMutuallyExclusive("latest", "tenant")
 	return cmd
 }
 
-// reasonInShort answers in one or two sentences.
-func reasonInShort(r *node.Reason) string {
-	limit := r.Policy
-	if r.LimitName != r.Policy {
-		limit += ":" + r.LimitName
-	}
-	switch {
-	case r.DecidedBy == policy.InvalidAPIKey.String():
-		return "The request had no valid API key."
-	case r.DecidedBy == policy.MissingKey.String():
-		return "The request lacked a part of the key of policy " + r.Policy + "."
-	case r.Shared && r.Degraded:
-		return "A failure of the rate limiter was the cause."
-	case r.Shared:
-		return "A limit was used up that is not the tenant's own."
-	case r.Level == nil && r.Policy == "":
-		return "A failure was the cause: the node that knows the API key could not be asked."
-	case r.Level == nil:
-		return "A failure was the cause: the usage of the request could not be kept for the bill."
-	case r.Degraded:
-		return "A failure was involved: the counts of " + limit + " could not be reached, and its failure rule denied."
-	case r.Never:
-		return "The request cost more than " + limit + " ever admits."
-	}
-	text := fmt.Sprintf("%s had used up %s.", cmp.Or(r.Key, "Requests"), limit)
-	if u := r.UsedUp; u != nil {
-		if all := slices.Concat(u.Routes, u.Models, u.Callers); len(all) > 0 {
-			text += fmt.Sprintf(" %d %% were %s.", all[0].Percent, all[0].Name)
-		}
-	}
-	return text
-}
-
 func printReason(out io.Writer, r *node.Reason) error {
-	fmt.Fprintln(out, printable(reasonInShort(r)))
+	fmt.Fprintln(out, printable(r.Summary()))
 	if !r.Degraded {
 		fmt.Fprintln(out, "It was denied as the policies are written; no failure was involved.")
 	}
@@ -110,10 +84,21 @@ func printReason(out io.Writer, r *node.Reason) error {
 		row("decided", "by "+r.DecidedBy+" at "+r.Node, "asked at "+r.AskedAt)
 	}
 	row("no answer", r.Missing...)
-	if err := t.Flush(); err != nil || r.UsedUp == nil {
-		return err
+	for _, l := range r.Now {
+		row("now", fmt.Sprintf("%s: %s of %s %s used", l.Name, l.Used, l.Limit, l.Unit))
 	}
-	u := r.UsedUp
+	err := t.Flush()
+	if err == nil && r.UsedUp != nil {
+		err = printUsedUp(out, r.UsedUp)
+	}
+	if r.Raise != "" {
+		fmt.Fprintf(out, "\nto give it twice as much, and keep its other limits:\n  %s\n", r.Raise)
+	}
+	return err
+}
+
+func printUsedUp(out io.Writer, u *node.UsedUp) error {
+	t := newTable(out)
 	fmt.Fprintf(out, "\nwho used it up, of %s taken beyond its half, from %s to %s UTC\n", u.Taken, u.From.Format(time.DateTime), u.Until.Format(time.DateTime))
 	for i, takers := range [][]node.Taker{u.Routes, u.Models, u.Callers} {
 		for _, by := range takers {

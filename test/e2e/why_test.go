@@ -29,6 +29,7 @@ func TestWhy(t *testing.T) {
 	if t.Log("\n" + r.stdout); strings.Contains(r.stdout, "\x1b") {
 		t.Error("a route is not shown as text")
 	}
+	why("acme", "--latest").wants(t, 0, "acme had used up", "--rate 16/h --burst 16 --name hour api acme")
 	why("ZZZZ-ZZZZ").wants(t, 1, "no such denial is known")
 	why("acme").wants(t, 1, "such as 7QK2-M9TD")
 	why(denied.Denial, "--tenant", "").wants(t, 1, "tenant is empty")

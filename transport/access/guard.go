@@ -230,7 +230,7 @@ func (g *Guard) find(book *Book, text string) (*entry, error) {
 
 // allows says whether the token may be used for a call, by this caller.
 func (e *entry) allows(c *door.Caller, needed Role) error {
-	if !e.Role.includes(needed) && (e.Role != Tenant || c.Method != http.MethodGet+" "+whyPath) {
+	if !e.Role.includes(needed) && (e.Role != Tenant || !slices.Contains(tenantCalls, c.Method)) {
 		return fmt.Errorf("%w: this needs a token with the role %s, and that of %q has the role %s", door.ErrForbidden, needed, e.Name, e.Role)
 	}
 	if len(e.Networks) == 0 {

@@ -12,6 +12,10 @@ var roles = map[string]Role{
 	"/readyz":                 anybody,
 	"/grpc.health.v1.Health/": anybody,
 
+	"/ui":      anybody, // the files of the page, which asks for a token
+	"/ui/":     anybody,
+	"/ui/api/": Read,
+
 	"/v1/check":                          Check,
 	"/v1/check_batch":                    Check,
 	"/v1/auth":                           Check,
@@ -66,8 +70,11 @@ var roles = map[string]Role{
 	"/drossel.v1.LimitsStore/SetLimits": Admin,
 }
 
-// whyPath is where denials are explained. It is all that the role Tenant may ask for.
+// whyPath is where denials are explained.
 const whyPath = "/v1/why"
+
+// tenantCalls are all that the role Tenant may ask for.
+var tenantCalls = []string{"GET " + whyPath, "POST /ui/api/why"}
 
 // tokensPath is where tokens are made.
 const tokensPath = "/v1/tokens"

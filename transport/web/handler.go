@@ -45,6 +45,8 @@ type Config struct {
 	Waits func() string
 	// Metrics answers /metrics. Default: 404.
 	Metrics http.Handler
+	// Page answers /ui and all below it. Default: 404.
+	Page http.Handler
 	// Members returns what /v1/members shows, as a value for encoding/json. Default: 404.
 	Members func() any
 	// Ring returns what /v1/ring shows, as a value for encoding/json. Default: 404.
@@ -142,6 +144,10 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routes) {
 	route(http.MethodGet, "/readyz", s.health(cfg.Ready, cfg.Waits))
 	if cfg.Metrics != nil {
 		route(http.MethodGet, "/metrics", cfg.Metrics.ServeHTTP)
+	}
+	if cfg.Page != nil {
+		mux.handle("/ui", cfg.Page)
+		mux.handle("/ui/", cfg.Page)
 	}
 	if cfg.Members != nil {
 		route(http.MethodGet, "/v1/members", s.view(cfg.Members))

@@ -1,0 +1,178 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/overview"
+)
+
+func topCommand() *cobra.Command {
+	var addr string
+	var once, asJSON bool
+	var s topScreen
+	cmd := &cobra.Command{
+		Use:   "top [POLICY]",
+		Short: "Watch which limits are full, for whom, and whether the cluster is whole",
+		Long: `Top shows the whole cluster, from any node, once a second. It has the same figures as
+the page at /ui. The last line names the keys to press.
+
+Unless it runs in a terminal, it prints the figures once.`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			s.policy = strings.Join(args, "")
+			o, err := client{addr}.overview(cmd.Context(), s.topQuestion)
+			if err != nil {
+				return err
+			}
+			switch s.show(o); {
+			case asJSON:
+				return json.NewEncoder(cmd.OutOrStdout()).Encode(o)
+			case once || !term.IsTerminal(int(os.Stdin.Fd())) || !term.IsTerminal(int(os.Stdout.Fd())):
+				s.print(tableOut(cmd))
+				return nil
+			}
+			return s.runInTerminal(cmd.Context(), client{addr})
+		},
+	}
+	addFlags(cmd, &addr, &asJSON)
+	cmd.Flags().BoolVar(&once, "once", false, "print the figures once, and end")
+	cmd.Flags().BoolVar(&s.hide, "hide-keys", false, "show hashes in place of keys, for a shared screen")
+	return cmd
+}
+
+// topQuestion is what top asks a node.
+type topQuestion struct {
+	policy string
+	why    string // the ID or key to explain, or ""
+	hide   bool
+}
+
+func (c client) overview(ctx context.Context, q topQuestion) (*overview.Overview, error) {
+	query, o := url.Values{"policy": {q.policy}}, new(overview.Overview)
+	if q.hide {
+		query.Set("hide", "1")
+	}
+	return o, c.ask(ctx, http.MethodGet, "/ui/api/overview?"+query.Encode(), nil, o)
+}
+
+// findReason explains a denial by its ID, or the latest denial of a key.
+func (c client) findReason(ctx context.Context, text string, hide bool) (node.Reason, error) {
+	var answer struct {
+		node.Reason
+		Unknown string
+	}
+	err := c.ask(ctx, http.MethodPost, "/ui/api/why", map[string]any{"text": text, "hide": hide}, &answer)
+	if answer.Unknown != "" {
+		err = errors.New(answer.Unknown)
+	}
+	return answer.Reason, err
+}
+
+// Sequences of a terminal. While top runs it has a screen of its own, no cursor, and lines that do not wrap.
+const (
+	enterScreen, leaveScreen  = "\x1b[?1049h\x1b[?25l\x1b[?7l", "\x1b[?7h\x1b[?25h\x1b[?1049l"
+	toCorner, clearLine       = "\x1b[H", "\x1b[2K"
+	keyUp, keyDown, keyEscape = "\x1b[A", "\x1b[B", "\x1b"
+)
+
+func (s *topScreen) runInTerminal(ctx context.Context, c client) error {
+	before, err := term.MakeRaw(int(os.Stdin.Fd()))
+	if err != nil {
+		return fmt.Errorf("this terminal can't be used, so try --once: %w", err)
+	}
+	defer term.Restore(int(os.Stdin.Fd()), before)
+	obeySequences(os.Stdout)
+	fmt.Print(enterScreen)
+	defer fmt.Print(leaveScreen)
+	s.run(ctx, c, pressedKeys(os.Stdin), func() {
+		width, height, err := term.GetSize(int(os.Stdout.Fd()))
+		if err != nil || height == 0 {
+			width, height = tableWidth, 24
+		}
+		fmt.Print(toCorner + clearLine + strings.Join(s.frame(width, height), "\r\n"+clearLine))
+	})
+	return nil
+}
+
+// oneKey matches a sequence such as that of an arrow, or a character.
+var oneKey = regexp.MustCompile(`(?s)\x1b[\[O][0-9;]*.|.`)
+
+// pressedKeys reads keys until the input or the program ends.
+func pressedKeys(in io.Reader) <-chan string {
+	keys := make(chan string)
+	go func() {
+		defer close(keys)
+		for b := make([]byte, 4096); ; {
+			n, err := in.Read(b)
+			for _, key := range oneKey.FindAllString(string(b[:n]), -1) {
+				keys <- strings.Replace(key, "\x1bO", "\x1b[", 1)
+			}
+			if err != nil {
+				return
+			}
+		}
+	}()
+	return keys
+}
+
+// run draws until the user quits. A node that hangs does not hold up the keys.
+func (s *topScreen) run(ctx context.Context, c client, keys <-chan string, draw func()) {
+	second := time.NewTicker(time.Second)
+	defer second.Stop()
+	var answer <-chan func() // nil unless a question is open
+	for {
+		draw()
+		select {
+		case <-ctx.Done():
+			return
+		case apply := <-answer:
+			apply()
+			answer = nil
+		case <-second.C:
+			if answer == nil && !s.paused && s.why == "" {
+				answer = s.ask(ctx, c)
+			}
+		case key, ok := <-keys:
+			before := s.topQuestion
+			if !ok || !s.press(key) {
+				return
+			}
+			if s.topQuestion != before {
+				s.reason, answer = nil, s.ask(ctx, c)
+			}
+		}
+	}
+}
+
+// ask asks the node in the background. The function that it sends puts the answer on the screen.
+func (s *topScreen) ask(ctx context.Context, c client) <-chan func() {
+	q, answer := s.topQuestion, make(chan func(), 1)
+	go func() {
+		o, err := c.overview(ctx, q)
+		var r node.Reason
+		if err == nil && q.why != "" {
+			r, err = c.findReason(ctx, q.why, q.hide)
+		}
+		answer <- func() {
+			if s.failure = err; err == nil {
+				s.show(o)
+				s.reason = &r
+			}
+		}
+	}()
+	return answer
+}

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"context"
+	"io"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/page"
+)
+
+// TestTop presses keys, each when the screen shows what the one before has asked for.
+func TestTop(t *testing.T) {
+	set, _ := policy.Parse("limits.yaml", []byte("{version: 1, policies: {api: {key: [user], limits: [{rate: 1/h}]}}}"))
+	n, err := node.New(node.Config{Policies: set, KeepDenials: time.Hour})
+	if err != nil || n.Start(t.Context()) != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	for _, key := range []string{"acme", "acme", "acme", "bolt\x1b[2J", "bolt\x1b[2J"} {
+		n.Check(t.Context(), policy.Request{Policy: "api", Key: key})
+	}
+	server := httptest.NewServer(page.Handler(n))
+	defer server.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var s topScreen
+	(<-s.ask(ctx, client{server.URL}))()
+	steps := []struct{ shows, press string }{
+		{">acme", keyDown}, {`>"bolt`, "\r"}, {`[2J" had used up api.`, "/acmq\x7fe\r"}, {"acme had used up api.", "n"}, {">alone", "p"}, {">api", "\r"},
+		{"policy api", "x"}, {"api is full for #", "/nobody\r"}, {"no node remembers", keyEscape}, {"LATEST DENIAL", " "}, {"paused", "q"},
+	}
+	in, keyboard := io.Pipe()
+	defer keyboard.Close()
+	var screen string
+	s.run(ctx, client{server.URL}, pressedKeys(in), func() {
+		if screen = strings.Join(s.frame(80, 24), "\n"); strings.Contains(screen, "\x1b") || strings.Count(screen, "\n") != 23 || len(s.frame(1, 1)) != 1 {
+			t.Errorf("the screen is %q", screen)
+		}
+		if len(steps) > 0 && strings.Contains(screen, steps[0].shows) {
+			go io.WriteString(keyboard, steps[0].press)
+			steps = steps[1:]
+		}
+	})
+	if len(steps) > 0 || ctx.Err() != nil {
+		t.Errorf("%v are left, and the screen is\n%s", steps, screen)
+	}
+}

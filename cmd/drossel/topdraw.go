@@ -1,0 +1,160 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drossel-dev/drossel/node/overview"
+)
+
+// print writes everything once.
+func (s *topScreen) print(out io.Writer) {
+	s.writeAnswers(out, tableWidth)
+	for _, write := range []func(io.Writer){s.writeChecks, s.writeLimits, s.writeKeys, s.writeNodes} {
+		fmt.Fprintln(out)
+		t := newTable(out)
+		write(t)
+		t.Flush()
+	}
+}
+
+// frame returns the lines of a terminal.
+func (s *topScreen) frame(width, height int) []string {
+	var text strings.Builder
+	s.writeAnswers(&text, width)
+	if fmt.Fprintln(&text); s.why != "" && s.reason != nil {
+		text.Reset()
+		printReason(&text, s.reason)
+	}
+	lines := splitLines(text.String())
+	if s.why == "" {
+		lines = append(lines, s.lists(width, height-1-len(lines))...)
+	}
+	last := "/ why  enter open  esc back  s sort  p limits  n nodes  x hide  space pause  q quit"
+	if s.typed != nil {
+		last = "ID or key: " + string(s.typed) + "_"
+	}
+	return append(append(lines, make([]string, height)...)[:height-1], last)
+}
+
+func splitLines(text string) []string { return strings.Split(strings.TrimSuffix(text, "\n"), "\n") }
+
+// lists returns the chosen list, scrolled to its cursor, and above the keys what else has room.
+func (s *topScreen) lists(width, height int) (lines []string) {
+	rows := func(write func(io.Writer)) []string {
+		var text strings.Builder
+		t := newTable(&text)
+		t.width = width - 1
+		write(t)
+		t.Flush()
+		return splitLines(" " + strings.ReplaceAll(strings.TrimSuffix(text.String(), "\n"), "\n", "\n "))
+	}
+	if s.list == topKeys && height > 12 {
+		limits := rows(s.writeLimits)
+		lines = slices.Concat(rows(s.writeChecks), []string{""}, limits[:min(len(limits), height/2-3)], []string{""})
+	}
+	list := rows([...]func(io.Writer){s.writeKeys, s.writeLimits, s.writeNodes}[s.list])
+	if len(list) == 1 {
+		return append(lines, list...)
+	}
+	list[1+s.row] = ">" + list[1+s.row][1:]
+	hidden := max(0, s.row+1-max(1, height-len(lines)-1))
+	return slices.Concat(lines, list[:1], list[1+hidden:])
+}
+
+func (s *topScreen) writeAnswers(out io.Writer, width int) {
+	o, state := s.overview, ""
+	if o.Policy != "" {
+		state = ", policy " + o.Policy
+	}
+	if s.paused {
+		state += ", paused"
+	}
+	fmt.Fprintf(out, "%s\n\n", printable(fmt.Sprintf("%s, asked at %s, %s UTC%s", o.Cluster, o.AskedAt, o.Time.Format(time.TimeOnly), state)))
+	answers := []overview.Answer{o.Fullness, o.Health}
+	if s.failure != nil {
+		answers = []overview.Answer{{Alarm: true, Headline: s.failure.Error()}}
+	}
+	for _, a := range answers {
+		mark := map[bool]string{true: "! ", false: "  "}[a.Alarm]
+		text := strings.TrimSpace(printable(strings.Join([]string{a.Headline, a.Detail, a.Advice, a.Command}, " ")))
+		fmt.Fprintln(out, mark+strings.Join(wrapped(text, max(width, 40)-2), "\n  "))
+	}
+}
+
+func (s *topScreen) writeChecks(t io.Writer) {
+	h := &s.overview.History
+	fmt.Fprintln(t, "CHECKS A SECOND\t30 MINUTES\tNOW")
+	for i, rates := range [][]float64{h.Admitted, h.Denied, h.ByRule} {
+		var peaks []float64
+		var now float64
+		for some := range slices.Chunk(rates, 4) {
+			peaks, now = append(peaks, slices.Max(some)), some[len(some)-1]
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\n", [...]string{"admitted", "denied", "by failure rules"}[i], blocks(peaks), perSecond(now))
+	}
+}
+
+func (s *topScreen) writeLimits(t io.Writer) {
+	fmt.Fprintln(t, "LIMIT\tADMITS\tUSED 0-100 %\tFROM 80 %\tFULL\tDENIED/S")
+	for _, l := range s.overview.Limits {
+		var heights []float64
+		for _, keys := range l.Keys {
+			heights = append(heights, math.Log1p(float64(keys)))
+		}
+		keys := fmt.Sprintf("%s\t%d\t%d", blocks(heights), l.NearlyFull(), l.Full())
+		if l.Strict {
+			keys = "in Redis\t-\t-"
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", l.Name, l.Text, keys, perSecond(l.Denied))
+	}
+	if more := s.overview.MoreLimits; more > 0 {
+		fmt.Fprintf(t, "and %d more\n", more)
+	}
+}
+
+func (s *topScreen) writeKeys(t io.Writer) {
+	fmt.Fprintln(t, "KEY\tLIMIT\tUSED\tDENIED, 5 MIN\tSINCE\tLATEST DENIAL")
+	for _, k := range s.overview.Keys {
+		used, since := "-", "-"
+		if k.Used > 0 {
+			used = fmt.Sprintf("%d %%", int(100*k.Used+1e-9))
+		}
+		if k.Denied > 0 {
+			since = k.Since.Format(time.TimeOnly)
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", printable(k.Key), printable(k.Limit), used, thousands(k.Denied), since, cmp.Or(k.Denial, "-"))
+	}
+}
+
+func (s *topScreen) writeNodes(t io.Writer) {
+	fmt.Fprintln(t, "NODE\tSTATE\tPOLICIES\tPARTITIONS\tCHECKS/S")
+	for _, n := range s.overview.Nodes {
+		if n.IsAway() {
+			n.State = "! " + n.State
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%s\n", printable(n.Name), n.State, printable(cmp.Or(n.Policies, "no answer")), n.Partitions, perSecond(n.Checks))
+	}
+}
+
+// blocks draws values as characters of eight heights. Only 0 is blank.
+func blocks(values []float64) string {
+	heights, top := []rune(" ▁▂▃▄▅▆▇█"), slices.Max(append(values, 1e-9))
+	drawn := make([]rune, len(values))
+	for i, v := range values {
+		drawn[i] = heights[int(math.Ceil(8*(max(v, 0)/top)))]
+	}
+	return string(drawn)
+}
+
+func perSecond(rate float64) string {
+	if rate < 10 {
+		return fmt.Sprintf("%.2g", rate)
+	}
+	return thousands(int64(rate + 0.5))
+}

@@ -1,0 +1,130 @@
+package main
+
+import (
+	"cmp"
+	"slices"
+	"unicode"
+
+	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/overview"
+)
+
+// topScreen is what top shows, and what keys do to it.
+type topScreen struct {
+	topQuestion
+	overview *overview.Overview
+	reason   *node.Reason
+	failure  error
+
+	list   topList
+	row    int // that is chosen in the list
+	byUse  bool
+	paused bool
+	typed  []rune // nil unless an ID or key is being typed
+}
+
+// topList is the list that has the cursor, and the room.
+type topList int
+
+const (
+	topKeys topList = iota
+	topLimits
+	topNodes
+)
+
+// show takes new figures. Rows change places only every ten seconds, so that one can be chosen.
+func (s *topScreen) show(o *overview.Overview) {
+	was := s.overview
+	s.overview = o
+	s.sortKeys()
+	if was != nil && was.Time.Truncate(overview.Step).Equal(o.Time.Truncate(overview.Step)) {
+		orderAs(was.Keys, o.Keys, func(k overview.Key) string { return k.Hash + k.Limit })
+		orderAs(was.Limits, o.Limits, func(l overview.Limit) string { return l.Name })
+	}
+	s.move(0)
+}
+
+// orderAs gives rows the order that they had before. New ones come last.
+func orderAs[T any](before, rows []T, name func(T) string) {
+	place := make(map[string]int)
+	for i, row := range before {
+		place[name(row)] = i - len(before)
+	}
+	slices.SortStableFunc(rows, func(a, b T) int { return place[name(a)] - place[name(b)] })
+}
+
+func (s *topScreen) sortKeys() {
+	slices.SortStableFunc(s.overview.Keys, func(a, b overview.Key) int {
+		if s.byUse {
+			return cmp.Compare(b.Used, a.Used)
+		}
+		return cmp.Compare(b.Denied, a.Denied)
+	})
+}
+
+func (s *topScreen) move(by int) {
+	o := s.overview
+	s.row = max(0, min(s.row+by, [...]int{len(o.Keys), len(o.Limits), len(o.Nodes)}[s.list]-1))
+}
+
+// press does what a key means. It is false if the user quits.
+func (s *topScreen) press(key string) bool {
+	const interrupt = "\x03"
+	if s.typed != nil && key != interrupt {
+		s.edit(key)
+		return true
+	}
+	switch key {
+	case "q", interrupt:
+		return false
+	case "/":
+		s.typed = []rune{}
+	case keyUp, "k":
+		s.move(-1)
+	case keyDown, "j":
+		s.move(1)
+	case "\r":
+		s.open()
+	case keyEscape:
+		if s.why == "" {
+			s.policy, s.list, s.row = "", topKeys, 0
+		}
+		s.why = ""
+	case "p":
+		s.policy, s.why, s.list, s.row = "", "", topLimits, 0
+	case "n":
+		s.why, s.list, s.row = "", topNodes, 0
+	case "s":
+		s.byUse = !s.byUse
+		s.sortKeys()
+	case "x":
+		if s.hide = !s.hide; s.hide { // at once, even if the node does not answer
+			s.overview = s.overview.WithoutKeys()
+		}
+	case " ":
+		s.paused = !s.paused
+	}
+	return true
+}
+
+func (s *topScreen) open() {
+	switch o := s.overview; {
+	case s.list == topKeys && len(o.Keys) > 0:
+		s.why = cmp.Or(o.Keys[s.row].Denial, o.Keys[s.row].Key)
+	case s.list == topLimits && len(o.Limits) > 0:
+		s.policy, s.list, s.row = o.Limits[s.row].Policy, topKeys, 0
+	}
+}
+
+func (s *topScreen) edit(key string) {
+	switch first := []rune(key)[0]; {
+	case key == "\r":
+		s.why, s.typed = string(s.typed), nil
+	case key == keyEscape:
+		s.typed = nil
+	case key == "\x7f" || key == "\b":
+		s.typed = s.typed[:max(0, len(s.typed)-1)]
+	case unicode.IsPrint(first):
+		s.typed = append(s.typed, first)
+	}
+}

@@ -1,0 +1,59 @@
+// The view Cluster: who decides what, the nodes, and lent tokens.
+
+import {h} from './dom.js';
+import {bar, flows} from './charts.js';
+import {counted, duration, number, percent, rate, sum} from './format.js';
+import {advice, events, heading, isAway, note, section, table} from './parts.js';
+
+export function cluster({overview: o, detail: leases, hide}) {
+  if (!o) return heading('Cluster');
+  return [
+    heading(o.health.headline, o.health.alarm), note(o.health.detail),
+    h('div', {class: 'beside'},
+      section(o.moves.some(m => m.from !== m.to) ? 'Who decides: before, and now' : 'Who decides', counted(o.partitions, 'partition', 'partitions'),
+        flows(o.moves, o.nodes.filter(isAway).map(n => n.name))),
+      section('What to do', '', o.health.advice ? advice(o.health) : note('Nothing.'))),
+    nodes(o),
+    h('div', {class: 'halves'}, lent(leases ?? [], hide), events(o, 12)),
+  ];
+}
+
+// A cluster of more nodes than this shows only those to look at.
+const fewNodes = 20;
+
+function nodes(o) {
+  const self = o.nodes.find(n => n.name === o.asked_at);
+  const isShown = n => o.nodes.length <= fewNodes || n === self || n.state !== 'active' || n.error || n.waits || n.digest !== self?.digest;
+  const others = o.nodes.filter(n => !isShown(n));
+  const range = field => `${rate(Math.min(...others.map(n => n[field])))} to ${rate(Math.max(...others.map(n => n[field])))}`;
+  const reported = cell => n => !n.error && cell(n);
+  return section('Nodes', `as ${o.asked_at} sees them`,
+    table(o.nodes.filter(isShown), [
+      ['Node', '', n => h('b', {}, n.name)],
+      ['State', 'state', n => [h('span', {class: isAway(n) && 'red'}, n.state), h('small', {}, n.error ?? n.waits)]],
+      ['Heard', 'number wide', n => n.heard && duration((Date.parse(o.time) - Date.parse(n.heard)) / 1000)],
+      ['Partitions', 'number', n => number(n.partitions)],
+      ['Copies', 'number wide', reported(n => number(n.copies))],
+      ['Checks', 'number', reported(n => `${rate(n.checks)}/s`)],
+      ['Decided where asked', 'number wide', n => n.checks > 0 && percent(Math.max(0, 1 - n.forwarded / n.checks))],
+      ['Forwarded, p99', 'number wide', n => n.p99_seconds > 0 && duration(n.p99_seconds)],
+      ['Reservations', 'number wide', reported(n => number(n.reservations))],
+      ['Policies and version', 'wide state', n => [h('small', {}, n.policies), h('small', {}, n.version)]],
+    ]),
+    others.length > 0 && note(`${counted(others.length, 'other node is', 'other nodes are')} well: ${range('partitions')} partitions, ${range('checks')} checks a second.`));
+}
+
+const namedHolders = 8;
+
+function lent(groups, hide) {
+  const drawn = groups.filter(g => g.out > 0 && g.lendable > 0).map(g => {
+    const all = g.holders.filter(holder => holder.lent > 0), holders = all.slice(0, namedHolders);
+    if (all.length > namedHolders) holders.push({node: 'all others', lent: sum(all.slice(namedHolders).map(holder => holder.lent))});
+    const key = g.policy && !g.key ? 'all callers' : !hide && g.key || `#${g.id.slice(0, 6)}`;
+    return [
+      bar([h('b', {}, h('bdi', {}, key)), ' ', g.policy], `${number(g.out)} of ${number(g.lendable)}`, holders.map(holder => holder.lent / g.lendable)),
+      h('small', {}, holders.map(holder => `${holder.node}: ${number(holder.lent)}`).join(', ')),
+    ];
+  });
+  return section('Lent tokens: who holds how much', 'a full bar is the most that may be lent', drawn.length > 0 ? drawn : note('Nothing is lent.'));
+}

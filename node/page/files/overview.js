@@ -1,0 +1,52 @@
+// The views Overview, Policies and Policy.
+
+import {h} from './dom.js';
+import {counted} from './format.js';
+import {advice, checks, events, findField, heading, keyLink, keys, limits, note, policyLink, section, table} from './parts.js';
+
+function answer(id, question, a, more) {
+  return h('div', {id}, h('h2', {}, question),
+    a ? [h('p', {class: a.alarm ? 'headline alarm' : 'headline'}, a.headline), note(a.detail), more] : note('No answer yet.'));
+}
+
+export function overview({overview: o}) {
+  const most = o?.keys?.[0];
+  return [
+    h('div', {class: 'unseen'}, heading('Overview')),
+    h('div', {class: 'answers'},
+      h('div', {}, h('h2', {}, 'Why was a customer denied?'), findField(),
+        note('The ID is in the answer that the customer got.',
+          most?.denied > 0 && [' Most denied: ', keyLink(most), `, ${counted(most.denied, 'time', 'times')} in 5 minutes.`])),
+      answer('fullness', 'Which limit is full, and for whom?', o?.fullness, o && advice(o.fullness)),
+      answer('health', 'Is the cluster whole, and is it the cause?', o?.health, o?.health.alarm && h('a', {href: '#/cluster'}, 'What to do'))),
+    o && [h('div', {class: 'beside'}, checks(o), events(o, 5)), limits(o), keys(o)],
+  ];
+}
+
+const listed = 50;
+
+export function policies({overview: o, detail: all, filter}) {
+  if (!all) return heading('Policies');
+  if (all.length === 0) return [heading('Nothing is limited.'), o && advice(o.fullness)];
+  const found = all.filter(p => p.name.toLowerCase().includes(filter.trim().toLowerCase()));
+  return [
+    heading(`${counted(all.length, 'policy is', 'policies are')} in force.`),
+    h('div', {class: 'find'}, h('input', {id: 'filter', type: 'search', placeholder: 'Find a policy', 'aria-label': 'Find a policy'})),
+    section('By name', '', table(found.slice(0, listed), [
+      ['Policy', '', p => h('b', {}, policyLink(p.name))],
+      ['Key', '', p => p.key?.join(', ') || 'one bucket for all'],
+      ['Limits', '', p => p.limits?.join('; ') ?? 'unlimited'],
+    ])),
+    found.length > listed && note(`${counted(found.length - listed, 'more policy matches', 'more policies match')}.`),
+  ];
+}
+
+export function policy({overview: o, detail: text, argument: name, hide}) {
+  if (!o) return [note(`Policy ${name}`), heading(name)];
+  return [
+    note(`Policy ${name}`), heading(o.fullness.headline, o.fullness.alarm), note(o.fullness.detail),
+    h('div', {class: 'beside'}, checks(o),
+      text && section('As written', '', hide ? note('Hidden, because it may name keys.') : h('div', {class: 'box'}, h('pre', {}, text)))),
+    limits(o), keys(o),
+  ];
+}

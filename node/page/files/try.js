@@ -1,0 +1,58 @@
+// The view Try: which policies are for a request, and whether it would pass now.
+
+import {h} from './dom.js';
+import {duration, limitName, number, sentence} from './format.js';
+import {facts, heading, note, policyLink, section} from './parts.js';
+
+function pairs(text, read) {
+  return Object.fromEntries(text.split('\n').filter(line => line.trim()).map(line => {
+    const [, name, value] = /^(.+?)[=:](.*)$/.exec(line.trim()) ?? [];
+    if (!name) throw new Error(`"${line}" has no value: write name=value`);
+    return [name.trim(), read(value.trim())];
+  }));
+}
+
+function wholeNumber(text) {
+  if (!/^\d{1,15}$/.test(text)) throw new Error(`the cost "${text}" is no whole number: write one such as 1200`);
+  return Number(text);
+}
+
+// requestOf reads the form. It throws an error that says what is wrong.
+export const requestOf = form => ({policy: form.policy.value.trim(), attributes: pairs(form.known.value, String), costs: pairs(form.costs.value, wholeNumber)});
+
+export function tryOut({detail: result, hide}) {
+  const field = (title, tag, attributes) => h('label', {}, title, h(tag, {spellcheck: 'false', autocomplete: 'off', ...attributes}));
+  return [
+    heading('Would this request pass now?'), note('Trying takes no tokens.'),
+    h('div', {class: 'halves'},
+      section('The request', '', h('form', {'data-action': 'try'},
+        field('Attributes, one in each line', 'textarea', {name: 'known', rows: 5, placeholder: 'tenant=acme\nroute=/v1/orders'}),
+        field('Costs, unless it is one request', 'textarea', {name: 'costs', rows: 2, placeholder: 'input_tokens=1200'}),
+        field('Policy, if the request names one', 'input', {name: 'policy'}),
+        h('button', {}, 'Try'))),
+      h('div', {'aria-live': 'polite'}, result && [verdict(result), policies(result.explained, hide)])),
+  ];
+}
+
+function verdict({decision: d, refused}) {
+  const headline = refused ? 'It would be refused.' : d.Allowed ? 'It would be admitted.' : 'It would be denied.';
+  return section('The answer', '', h('p', {class: d.Allowed ? 'headline' : 'headline alarm'}, headline),
+    note(refused && sentence(refused), d.LimitName && `${limitName(d.Policy, d.LimitName)} has ${number(d.Remaining)} of ${number(d.Limit)} ${d.Unit} left.`,
+      !d.Allowed && d.RetryAfter > 0 && ` There is room after ${duration(d.RetryAfter / 1e9)}.`, d.Degraded && ' A failure rule decided.',
+      d.Denial && [' ', h('a', {href: `#/why/${d.Denial}`}, 'Why?')]));
+}
+
+const listed = 20;
+
+function policies(x, hide) {
+  const describe = p => [policyLink(p.policy), [
+    !hide && sentence(p.why), p.key && !hide && [' Key: ', h('bdi', {}, p.key)],
+    p.limits?.map(l => h('div', {class: 'second'}, `${l.name}: ${l.limit}; cost ${l.price ?? number(l.cost)}`, l.shadow && ', in shadow mode')),
+  ]];
+  const list = (title, all) => all.length > 0 && section(title, all.length > listed && `${listed} of ${number(all.length)}`, facts(all.slice(0, listed).map(describe)));
+  const all = x.policies ?? [];
+  return [
+    !hide && facts([['Exempt', x.exempt], ['API key', x.api_key]]),
+    list('Policies for it', all.filter(p => p.applies)), list('Policies that leave it alone', all.filter(p => !p.applies)),
+  ];
+}

@@ -1,0 +1,59 @@
+package page
+
+import (
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/transport/access"
+)
+
+func TestRoutes(t *testing.T) {
+	n, err := node.New(node.Config{})
+	if err != nil || n.Start(t.Context()) != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	for _, c := range []struct {
+		method, path, body string
+		role               access.Role
+		status             int
+		want               string
+	}{
+		{"GET", "/ui/", "", "", 200, "<title>"},
+		{"GET", "/ui/main.js", "", "", 200, "import"},
+		{"GET", "/ui/..%2Fpage.go", "", "", 404, ""},
+		{"GET", "/ui//api/overview", "", "", 307, ""},
+		{"GET", "/ui/%61pi/overview", "", access.Read, 200, "Nothing is limited."},
+		{"GET", "/ui/api/overview?policy=none", "", access.Read, 404, "none"},
+		{"POST", "/ui/api/why", `{"text": "acme"}`, access.Read, 200, "no node remembers"},
+		{"POST", "/ui/api/try", strings.Repeat(" ", maxBody) + "{}", access.Read, 400, "at most"},
+	} {
+		r, w := httptest.NewRequest(c.method, c.path, strings.NewReader(c.body)), httptest.NewRecorder()
+		r.Header.Set("Content-Type", "application/json")
+		Handler(n).ServeHTTP(w, r)
+		if role, _ := access.RoleOf(c.method + " " + r.URL.Path); role != c.role || w.Code != c.status || !strings.Contains(w.Body.String(), c.want) {
+			t.Errorf("%s needs the role %q, and answers %d %.200s", c.path, role, w.Code, w.Body)
+		}
+	}
+}
+
+func TestViewersShareAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s shared
+		var gathered atomic.Int64
+		var viewers sync.WaitGroup
+		for range 50 {
+			viewers.Go(func() { s.get("all", time.Second, func() ([]byte, error) { gathered.Add(1); return nil, nil }) })
+			time.Sleep(100 * time.Millisecond)
+		}
+		if viewers.Wait(); gathered.Load() != 5 {
+			t.Errorf("for ten viewers it has gathered %d times in 5 s", gathered.Load())
+		}
+	})
+}

@@ -1,0 +1,58 @@
+package page
+
+import (
+	"encoding/json"
+	"net/http"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// policies lists the names of all policies, with their keys.
+func (a *api) policies(*http.Request) ([]byte, error) {
+	type listed struct {
+		Name   string   `json:"name"`
+		Key    []string `json:"key"`
+		Limits []string `json:"limits"`
+	}
+	all, set := []listed{}, a.node.Policies()
+	for _, name := range set.Names() {
+		p, _ := set.Policy(name) // it is one of the set
+		l := listed{Name: name, Key: p.Key}
+		for i := range p.Limits {
+			if !p.Lacks(i) {
+				l.Limits = append(l.Limits, p.LimitText(i))
+			}
+		}
+		all = append(all, l)
+	}
+	return json.Marshal(all)
+}
+
+// policy returns the text of one policy.
+func (a *api) policy(r *http.Request) ([]byte, error) {
+	name, set := r.URL.Query().Get("name"), a.node.Policies()
+	if _, err := set.Policy(name); err != nil {
+		return nil, err
+	}
+	return a.shared.get("policy "+name, a.lasts(), func() ([]byte, error) { return json.Marshal(excerpt(set.Text(), name)) })
+}
+
+// excerpt returns one policy of a file, with its comments, or "" if it is not found there.
+func excerpt(file, name string) string {
+	var doc struct{ Policies yaml.Node }
+	if yaml.Unmarshal([]byte(file), &doc) != nil {
+		return ""
+	}
+	for pairs := doc.Policies.Content; len(pairs) >= 2; pairs = pairs[2:] {
+		if pairs[0].Value == name {
+			var text strings.Builder
+			e := yaml.NewEncoder(&text)
+			e.SetIndent(2)
+			if e.Encode(&yaml.Node{Kind: yaml.MappingNode, Content: pairs[:2]}) == nil {
+				return text.String()
+			}
+		}
+	}
+	return ""
+}

@@ -1,0 +1,200 @@
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+const shownPolicies = `version: 1
+policies:
+  tenant:
+    key: [tenant] # a customer
+    limits:
+      - {name: minute, rate: 120/min}
+      - {name: day, quota: 5k/day}
+  login:
+    key: [ip]
+    limits: [{rate: 10/h}]
+    when: {route: /login}
+  ceiling:
+    key: []
+    limits: [{rate: 2000/s}]
+`
+
+// markup is a key that would be an element, and widen the page, if it were not text.
+const markup = `<img/src=x/onerror=alert(1)>wwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwww`
+
+// traffic has many customers ask some nodes until the test ends. Two of them ask for too much.
+func traffic(t *testing.T, nodes ...*daemon) {
+	var asking sync.WaitGroup
+	t.Cleanup(asking.Wait)
+	client := newWeb(t)
+	asking.Go(func() {
+		for round := 0; t.Context().Err() == nil; round++ {
+			checks := []object{
+				{"policy": "tenant", "key": markup, "cost": 10}, {"policy": "login", "key": fmt.Sprint("192.0.2.", round*round%97)},
+			}
+			checks = append(checks, slices.Repeat([]object{{"policy": "ceiling"}}, 100)...)
+			for i := range 10 {
+				checks = append(checks, object{"policy": "tenant", "key": fmt.Sprint("small-", (10*round+i)%200)},
+					object{"attributes": object{"tenant": "wrenwood", "route": []string{"/labels", "/import"}[min(i%5, 1)], "caller": "nightly"}})
+			}
+			client.post(t.Context(), "http://"+nodes[round%len(nodes)].http+"/v1/check_batch", object{"checks": checks}, new(object))
+			time.Sleep(100 * time.Millisecond)
+		}
+	})
+}
+
+// TestPage does in a browser what somebody on call would do.
+func TestPage(t *testing.T) {
+	notShort(t)
+	b := newBrowser(t)
+	nodes := cluster(t, 3, "--deadline", "5s")
+	b.open("http://" + nodes[0].http + "/ui")
+	b.shows("Nothing is limited.", "drossel policy init", "All 3 nodes are well.")
+	run(t, "policy", "apply", file(t, "limits.yaml", shownPolicies), "--addr", nodes[0].http).wants(t, 0)
+	traffic(t, nodes[:2]...)
+	b.shows("tenant:minute is full for wrenwood and 1 more key.", markup, "Policies in force: edition 1")
+	if *pictures != "" {
+		time.Sleep(45 * time.Second) // for some history
+	}
+	b.fits("overview")
+	b.focus(".chart")
+	b.press("Home", "")
+	b.shows("0 admitted, 0 denied")
+
+	b.press("/", "/")
+	b.enter("wrenwood") // which looks like an ID
+	b.shows("wrenwood had used up tenant:minute.", "were /import.", "nightly", "Reference: ", "tenant:day")
+	b.fits("why")
+	if address := b.eval("location.href + document.title"); strings.Contains(address, "wrenwood") || !strings.Contains(address, "#/why/") {
+		t.Errorf("address and title are %s", address)
+	}
+	run(t, append(strings.Fields(b.eval("document.querySelector('pre').textContent"))[1:], "--addr", nodes[2].http)...).wants(t, 0)
+	run(t, "usage", "tenant", "wrenwood", "--addr", nodes[1].http).wants(t, 0, "240", "day")
+
+	b.click("Hide keys")
+	for _, step := range [][2]string{{"", "The key had used up"}, {"tenant:minute", "Hidden, because"}, {"Overview", "A key got limits of its own"}, {"Cluster", "Lent tokens"}} {
+		if step[0] != "" {
+			b.click(step[0])
+		}
+		if b.shows(step[1], "asked at n1"); strings.Contains(b.eval("document.body.innerHTML"), "wrenwood") {
+			t.Errorf("keys are hidden, but not in %s", b.text())
+		}
+	}
+	b.click("Show keys")
+	b.press("/", "/")
+	b.enter("ZZZZ-ZZZZ")
+	b.shows("No such denial is known.", "IDs are kept for")
+
+	b.click("Policies")
+	b.shows("3 policies are in force.")
+	b.fits("policies")
+	b.click("tenant")
+	b.shows("# a customer", "tenant:day")
+	b.fits("policy")
+	b.click("Try")
+	b.shows("Would this request pass now?")
+	b.focus("textarea")
+	b.enter("tenant = new")
+	b.click("Try")
+	b.shows("It would be admitted.", "has 120 of 120 requests left", "Policies that leave it alone")
+	b.fits("try")
+
+	b.click("Cluster")
+	b.shows("All 3 nodes are well.", "1 node may fail.", "all callers ceiling")
+	killed := time.Now()
+	nodes[2].kill(t)
+	b.shows("n3 is ")
+	t.Logf("the page shows the death of a node after %v", time.Since(killed).Round(time.Millisecond))
+	b.shows("n3 is lost.", "No further node may fail.", "before, and now", "drossel members forget n3")
+	b.fits("cluster")
+	r := run(t, "top", "--addr", nodes[1].http)
+	r.wants(t, 0, "n3 is lost.", "tenant:minute is full for wrenwood")
+	t.Log("\n" + r.stdout)
+	nodes[1].kill(t)
+	b.shows("This node is cut off. That is a cause.")
+	if len(b.errors) > 0 {
+		t.Errorf("the console has %s", b.errors)
+	}
+	nodes[0].kill(t)
+	b.shows("This node does not answer")
+}
+
+// TestPageTokens: the page shows nothing to a wrong token, a tenant its own denials, and a reader everything.
+func TestPageTokens(t *testing.T) {
+	notShort(t)
+	b, client := newBrowser(t), newWeb(t)
+	n := start(t, "--admin-token-file", file(t, "admin", run(t, "token", "text").stdout), "--policy", file(t, "limits.yaml", shownPolicies))
+	denials := make(map[string]string)
+	for _, tenant := range []string{"acme", "acme", "bolt", "bolt"} {
+		var d struct{ Denial string }
+		if _, err := client.post(t.Context(), "http://"+n.http+"/v1/check", object{"attributes": object{"tenant": tenant}, "cost": 120}, &d); err != nil {
+			t.Fatal(err)
+		}
+		denials[tenant] = d.Denial
+	}
+	use := func(name, role string) {
+		b.focus("[name=token]")
+		b.eval("document.activeElement.select()")
+		b.enter(strings.TrimSpace(run(t, "token", "new", name, "--role", role, "--addr", n.http).stdout))
+	}
+	b.open("http://" + n.http + "/ui/")
+	b.shows("One node, and it is well.")
+	b.eval("sessionStorage.token = 'wrong'") // on loopback none is needed, but one that is shown counts
+	b.shows("does not know the token")
+	use("acme", "tenant")
+	b.shows("has the role tenant")
+	for _, ask := range [][2]string{{denials["acme"], "acme had used up"}, {"bolt", "the ID of a denial, such as"}, {denials["bolt"], "No such denial is known."}} {
+		b.focus("#find")
+		b.enter(ask[0])
+		if b.shows(ask[1]); strings.Contains(b.text(), "bolt") {
+			t.Errorf("acme is shown %s", b.text())
+		}
+	}
+	use("on-call", "read")
+	b.shows("bolt")
+}
+
+// TestViewers measures what ten viewers of the page cost three nodes under load.
+func TestViewers(t *testing.T) {
+	if !*long {
+		t.Skip("a measurement: run it with -long")
+	}
+	nodes, client := cluster(t, 3, "--policy", file(t, "limits.yaml", shownPolicies)), newWeb(t)
+	traffic(t, nodes...)
+	const rounds, seconds = 4, 10
+	var used [2]float64
+	for turn := range 2 * rounds {
+		used[turn%2] -= cpuSeconds(t, client, nodes)
+		for range 10 * seconds {
+			next := time.After(100 * time.Millisecond)
+			if turn%2 == 1 {
+				if status, text := client.get(t, nodes[0], "/ui/api/overview"); status != http.StatusOK {
+					t.Fatal(status, text)
+				}
+			}
+			<-next
+		}
+		used[turn%2] += cpuSeconds(t, client, nodes)
+	}
+	t.Logf("ten viewers cost all nodes together %.1f %% of a core", 100*(used[1]-used[0])/(rounds*seconds))
+}
+
+func cpuSeconds(t *testing.T, client *web, nodes []*daemon) (all float64) {
+	for _, n := range nodes {
+		_, text := client.get(t, n, "/metrics")
+		_, text, _ = strings.Cut(text, "\nprocess_cpu_seconds_total ")
+		var seconds float64
+		if _, err := fmt.Sscan(text, &seconds); err != nil {
+			t.Fatal(err)
+		}
+		all += seconds
+	}
+	return all
+}
