@@ -48,7 +48,7 @@ func (f *serveFlags) webConfig(d *doors, n *node.Node, shared *strict.Client) we
 		Logger:  f.node.Logger,
 		Ready:   n.Ready,
 		Waits:   func() string { return n.Status().Waits },
-		Metrics: promhttp.HandlerFor(registry, promhttp.HandlerOpts{}),
+		Metrics: promhttp.HandlerFor(registry, promhttp.HandlerOpts{EnableOpenMetrics: true}),
 		Members: func() any { return n.Members(context.Background()) },
 		Ring:    func() any { return n.Ring() },
 		Leases:  func() any { return n.Leases(context.Background()) },

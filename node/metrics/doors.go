@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"encoding/hex"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/drossel-dev/drossel/transport/door"
@@ -15,6 +17,7 @@ var (
 	atDoorByRule = desc("door_checks_degraded_total", "Checks asked from outside that a failure rule decided, by door.", "door")
 	afterReserve = desc("door_reservations_total", "Calls from outside about reservations that were made, by door, by call (begin, extend, settle or cancel) "+
 		"and by verdict: done, denied, or failed. The call that makes one is a check.", "door", "call", "verdict")
+	doorLatency = desc("door_duration_seconds", "How long calls from outside took to decide, by door. A batch is one call.", "door")
 )
 
 // Describe implements prometheus.Collector.
@@ -22,6 +25,7 @@ func (d Doors) Describe(out chan<- *prometheus.Desc) {
 	out <- atDoor
 	out <- atDoorByRule
 	out <- afterReserve
+	out <- doorLatency
 }
 
 // Collect implements prometheus.Collector.
@@ -32,6 +36,7 @@ func (d Doors) Collect(out chan<- prometheus.Metric) {
 			out <- prometheus.MustNewConstMetric(atDoor, prometheus.CounterValue, float64(n), name, verdict)
 		}
 		out <- prometheus.MustNewConstMetric(atDoorByRule, prometheus.CounterValue, float64(s.Degraded), name)
+		out <- doorHistogram(name, c.Latency())
 		if name != door.GRPC && name != door.HTTP { // gateways make no reservations
 			continue
 		}
@@ -41,4 +46,21 @@ func (d Doors) Collect(out chan<- prometheus.Metric) {
 			}
 		}
 	}
+}
+
+func doorHistogram(name string, l door.Latency) prometheus.Metric {
+	buckets := make(map[float64]uint64, len(l.Buckets))
+	for bound, n := range l.Buckets {
+		buckets[bound.Seconds()] = n
+	}
+	histogram := prometheus.MustNewConstHistogram(doorLatency, l.Count, l.Sum.Seconds(), buckets, name)
+	if len(l.Exemplars) == 0 {
+		return histogram
+	}
+	exemplars := make([]prometheus.Exemplar, len(l.Exemplars))
+	for i, e := range l.Exemplars {
+		labels := prometheus.Labels{"trace_id": hex.EncodeToString(e.TraceID[:])}
+		exemplars[i] = prometheus.Exemplar{Value: e.Duration.Seconds(), Labels: labels, Timestamp: e.Began}
+	}
+	return prometheus.MustNewMetricWithExemplars(histogram, exemplars...)
 }

@@ -11,6 +11,8 @@ import (
 type Counts struct {
 	allowed, denied, failed, degraded atomic.Uint64
 	begin, extend, settle, cancel     callCounts
+	latency                           histogram
+	sampledTrace                      *SampledTrace // a pointer, so that Counts are comparable
 }
 
 // Stats are Counts at an instant.
@@ -53,7 +55,7 @@ type Limiter interface {
 	CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result
 }
 
-// Of returns lim, with all that is asked of it counted here. Of requests that are decided together each counts for itself.
+// Of returns lim, with all that is asked of it counted and timed here. Of requests that are decided together each counts for itself.
 func (c *Counts) Of(lim Limiter) Limiter { return counted{lim, c} }
 
 type counted struct {
@@ -62,16 +64,19 @@ type counted struct {
 }
 
 func (c counted) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
+	defer c.counts.observe(ctx, uptime())
 	d, err := c.lim.Check(ctx, req)
 	c.counts.add(&d, err)
 	return d, err
 }
 
 func (c counted) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result {
+	defer c.counts.observe(ctx, uptime())
 	return c.all(c.lim.CheckBatch(ctx, reqs))
 }
 
 func (c counted) CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result {
+	defer c.counts.observe(ctx, uptime())
 	return c.all(c.lim.CheckTogether(ctx, reqs))
 }
 

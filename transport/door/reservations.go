@@ -58,7 +58,7 @@ func (c *callCounts) add(allowed bool, err error) {
 	}
 }
 
-// OfReservations returns r, with all that is asked of it counted here. Reserve counts as a check.
+// OfReservations returns r, with all that is asked of it counted and timed here. Reserve counts as a check.
 func (c *Counts) OfReservations(r Reservations) Reservations { return countedReservations{r, c} }
 
 type countedReservations struct {
@@ -67,30 +67,35 @@ type countedReservations struct {
 }
 
 func (c countedReservations) Reserve(ctx context.Context, req policy.ReserveRequest) (policy.Reservation, error) {
+	defer c.counts.observe(ctx, uptime())
 	r, err := c.r.Reserve(ctx, req)
 	c.counts.add(&r.Decision, err)
 	return r, err
 }
 
 func (c countedReservations) Begin(ctx context.Context, id string) (policy.Reservation, error) {
+	defer c.counts.observe(ctx, uptime())
 	r, err := c.r.Begin(ctx, id)
 	c.counts.begin.add(r.Allowed, err)
 	return r, err
 }
 
 func (c countedReservations) Extend(ctx context.Context, id string, to map[string]int64) (policy.Reservation, error) {
+	defer c.counts.observe(ctx, uptime())
 	r, err := c.r.Extend(ctx, id, to)
 	c.counts.extend.add(r.Allowed, err)
 	return r, err
 }
 
 func (c countedReservations) Settle(ctx context.Context, id string, used map[string]int64) (policy.Settlement, error) {
+	defer c.counts.observe(ctx, uptime())
 	s, err := c.r.Settle(ctx, id, used)
 	c.counts.settle.add(true, err)
 	return s, err
 }
 
 func (c countedReservations) Cancel(ctx context.Context, id string) error {
+	defer c.counts.observe(ctx, uptime())
 	err := c.r.Cancel(ctx, id)
 	c.counts.cancel.add(true, err)
 	return err
