@@ -55,7 +55,8 @@ func (n *Node) connect() error {
 	}
 	n.peerAddr = bound
 	if n.cfg.Insecure && len(n.cfg.Secret) == 0 && OffLoopback(n.cfg.Gossip) {
-		n.log.Warn("this node listens off loopback without a secret: anybody who reaches it can take part in the cluster, and attack single buckets")
+		n.log.Warn("this node listens off loopback without a secret: anybody who reaches it can take part in the cluster, and attack single buckets; " +
+			"give all nodes one Secret (--secret-file)")
 	}
 	return nil
 }

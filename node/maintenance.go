@@ -95,7 +95,8 @@ func (n *Node) join(ctx context.Context) (met bool) {
 		n.parts.Step(func(now bucket.Instant, m *ownership.Machine) { m.FoundAlone(now) })
 	}
 	if err != nil && ctx.Err() == nil && others == 0 {
-		n.log.Warn("no seed answered; serving with the members known, and trying again", "error", err)
+		n.log.Warn("no seed answered; serving with the members known, and trying again; "+
+			"if other nodes should be up, check Join (--join) and their gossip ports", "error", err)
 	}
 	return others > 0
 }

@@ -199,7 +199,7 @@ func (n *Node) ForgetMemberContext(ctx context.Context, id string) error {
 	case !ok:
 		return fmt.Errorf("%w: %q; the list of %s has %q", ErrNotMember, id, n.name, members)
 	}
-	n.log.Warn("an operator has removed a member from the list", "member", id)
+	n.log.Warn("an operator has removed a member from the list; no action is needed, and drossel audit says who it was", "member", id)
 	n.audit.Add(access.WhoOf(ctx), AuditRecord{Action: audit.MemberForget, Outcome: audit.Done, Name: id})
 	return nil
 }

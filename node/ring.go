@@ -192,7 +192,7 @@ func (n *Node) failovers(ids []string) []int {
 		r, err = b.Place(members)
 	}
 	if err != nil {
-		n.log.Error("failover successors could not be computed", "error", err)
+		n.log.Error("failover successors could not be computed; this is a bug in Drossel: please report it", "error", err)
 		return nil
 	}
 	return n.successorsOf(r)

@@ -74,7 +74,8 @@ func (n *Node) newFixedRoutes() *view {
 	r, err := n.placer.Place(members)
 	if err != nil {
 		if !errors.Is(err, ring.ErrNoMembers) {
-			n.log.Error("the ring could not be made; the last one stays in use", "error", err)
+			n.log.Error("the ring could not be made; the last one stays in use; "+
+				"check that there are more partitions than members, or report a bug", "error", err)
 		}
 		return nil
 	}
@@ -131,7 +132,7 @@ func (n *Node) successorsOf(r *ring.Ring) []int {
 		next, err = b.Successors()
 	}
 	if err != nil {
-		n.log.Error("failover successors could not be computed", "error", err)
+		n.log.Error("failover successors could not be computed; this is a bug in Drossel: please report it", "error", err)
 	}
 	return next
 }

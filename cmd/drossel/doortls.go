@@ -144,7 +144,8 @@ func (h *handshakes) Write(line []byte) (int, error) {
 	}
 	n, last, now := h.failed.Add(1), h.last.Load(), time.Now().Unix()
 	if now-last >= 60 && h.last.CompareAndSwap(last, now) {
-		h.log.Warn("connections have failed because they do not speak TLS as this node does; this is the last of them", "failed", n,
+		h.log.Warn("connections have failed because they do not speak TLS as this node does; this is the last of them; "+
+			"check that callers use TLS, and the certificates of both sides", "failed", n,
 			"error", string(bytes.TrimSpace(line)))
 	}
 	return len(line), nil

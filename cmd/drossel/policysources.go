@@ -15,6 +15,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/review"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/logflood"
 	"github.com/drossel-dev/drossel/node/source"
 	"github.com/drossel-dev/drossel/node/source/consul"
 	"github.com/drossel-dev/drossel/node/source/etcd"
@@ -116,7 +117,7 @@ func (p *policySources) watch(ctx context.Context, n *node.Node, log *slog.Logge
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		if err := p.source.Watch(ctx, w.found, w.failed); err != nil {
-			log.Error("policies are not watched any more", "error", err)
+			log.Error("policies are not watched any more; correct their source, and restart this node", "error", err)
 		}
 	})
 	if p.kind == node.SourceShared {
@@ -126,7 +127,7 @@ func (p *policySources) watch(ctx context.Context, n *node.Node, log *slog.Logge
 		case <-w.first:
 		case <-ctx.Done():
 		case <-patience.C:
-			log.Error("no policies were found in time: the node starts without, and goes on looking")
+			log.Error("no policies were found in time: the node starts without, and goes on looking; check that their source can be reached and has them")
 		}
 	}
 	return watching.Wait
@@ -149,12 +150,12 @@ func (w *watcher) found(f source.Found) {
 	}
 	if w.wrong = err; err != nil {
 		w.node.PoliciesFailed(err)
-		w.log.Error("the policies are wrong, and stay as they were", "source", f.Name, "error", err)
+		w.log.Error("the policies are wrong, and stay as they were; correct them with the help of drossel policy validate", "source", f.Name, "error", err)
 		return
 	}
-	w.log.Info("policies found", "source", f.Name, "revision", f.Revision, "policies", set.Len())
+	w.log.InfoContext(logflood.Always(), "policies found", "source", f.Name, "revision", f.Revision, "policies", set.Len())
 	for _, doubt := range review.Doubts(f.Name, f.Text, set) {
-		w.log.Warn("the policies are surely not meant so", "at", doubt.String())
+		w.log.Warn("the policies are surely not meant so; they apply as written until you correct them", "at", doubt.String())
 	}
 	w.once.Do(func() { close(w.first) })
 }
@@ -165,5 +166,5 @@ func (w *watcher) failed(err error) {
 		return
 	}
 	w.node.PoliciesFailed(err)
-	w.log.Warn("the policies can't be read, and stay as they are", "error", err)
+	w.log.Warn("the policies can't be read, and stay as they are; check that their source exists and can be reached", "error", err)
 }

@@ -101,6 +101,7 @@ func (f *Follower) Look() {
 	case err == nil:
 		f.Logger.Info("files were read again, what is in them is used from now on", say...)
 	case same:
-		f.Logger.Warn("files have changed and can't be used, what was in them before stays in use", append(say, "error", err)...)
+		f.Logger.Warn("files have changed and can't be used, what was in them before stays in use; "+
+			"correct them, and they are read again", append(say, "error", err)...)
 	}
 }

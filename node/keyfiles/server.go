@@ -126,7 +126,7 @@ func (s *Server) use(texts [][]byte) error {
 	}
 	s.using.Store(c)
 	if end := cert.Leaf.NotAfter; !s.now().Before(end) {
-		s.log.Error("the certificate has expired: clients refuse it", "file", s.files.Cert, "expired", end)
+		s.log.Error("the certificate has expired: clients refuse it; replace the file, and it is read again", "file", s.files.Cert, "expired", end)
 	}
 	return nil
 }

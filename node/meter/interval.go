@@ -6,6 +6,8 @@ import (
 	"math"
 	"os"
 	"time"
+
+	"github.com/drossel-dev/drossel/node/logflood"
 )
 
 // interval is the usage between two flushes.
@@ -209,7 +211,7 @@ func (m *Meter) spoolClosed(last bool) error {
 func (m *Meter) reportGaps(iv *interval) {
 	for of, most := range iv.lost {
 		m.gaps.Add(1)
-		m.cfg.Logger.Error("some usage was lost and is on no bill. With usage: {exact: true} a crash loses none",
+		m.cfg.Logger.ErrorContext(logflood.Always(), "some usage was lost and is on no bill. With usage: {exact: true} a crash loses none",
 			"policy", of.Policy, "unit", of.Unit, "at_most", Decimal(most, of.Money), "from", iv.Start, "until", iv.end)
 	}
 }

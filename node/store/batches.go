@@ -70,7 +70,8 @@ func (s *Store) mend() error {
 			return fmt.Errorf("%s: %w", name, err)
 		case odd.torn:
 			s.journal.older += good
-			s.log.Warn("the last writes did not reach the disk whole, as after a loss of power, and are dropped", "file", name, "bytes", size-good)
+			s.log.Warn("the last writes did not reach the disk whole, as after a loss of power, and are dropped; "+
+				"no action is needed", "file", name, "bytes", size-good)
 			if good < int64(journalHead) {
 				err = os.Remove(name)
 			} else {

@@ -82,7 +82,8 @@ func newEndpoint(name string, option rueidis.ClientOption, log *slog.Logger) *en
 			switch {
 			case from == gobreaker.StateClosed:
 				err := *e.trouble.Load()
-				e.log.Warn("redis does not answer as it should: strict limits are decided by their rules for failures until it does",
+				e.log.Warn("redis does not answer as it should: strict limits are decided by their rules for failures until it does; "+
+					"check its load, its log and the network to it",
 					"kind", KindOf(err).String(), "error", err)
 			case to == gobreaker.StateClosed:
 				e.log.Info("redis answers again")
@@ -178,7 +179,8 @@ func (e *endpoint) watch(ctx context.Context) {
 		if e.client.Load() == nil {
 			if err := e.connect(); err != nil && !said {
 				said = true
-				e.log.Warn("redis is not reached: strict limits are decided by their rules for failures; it is tried again and again", "error", err)
+				e.log.Warn("redis is not reached: strict limits are decided by their rules for failures; it is tried again and again; "+
+					"check that it runs, and its URL (--redis)", "error", err)
 			} else if err == nil && said {
 				e.log.Info("redis is reached")
 			}
@@ -216,7 +218,8 @@ func (e *endpoint) probe(ctx context.Context) {
 	if err != nil {
 		e.counts.add(time.Since(begun), err) // so that what is wrong can be seen for as long as it is
 		if was := *e.trouble.Swap(&err); KindOf(err) != KindOf(was) {
-			e.log.Warn("redis does not answer as it should, for another reason", "kind", KindOf(err).String(), "error", err)
+			e.log.Warn("redis does not answer as it should, for another reason; "+
+				"check its load, its log and the network to it", "kind", KindOf(err).String(), "error", err)
 		}
 	}
 	done(err)

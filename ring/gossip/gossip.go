@@ -91,7 +91,7 @@ func (g *Gossip) Leave(ctx context.Context) error {
 		return fmt.Errorf("leave: %w", err)
 	}
 	if err != nil {
-		g.journal.add(slog.LevelWarn, "left, but the others may not have heard it; they will find this node dead",
+		g.journal.add(slog.LevelWarn, "left, but the others may not have heard it; they will find this node dead; no action is needed",
 			slog.Any("err", err))
 	}
 	return nil

@@ -64,7 +64,7 @@ func (j *journal) run() {
 
 func (j *journal) emit(l line) {
 	if n := j.dropped.Swap(0); n > 0 {
-		j.logger.Warn("the log is too slow: gossip lines were dropped", "lines", n)
+		j.logger.Warn("the log is too slow: gossip lines were dropped; raise the log level, or check what reads the log", "lines", n)
 	}
 	j.logger.LogAttrs(context.Background(), l.level, l.text, l.attrs...)
 }
@@ -99,6 +99,8 @@ func (j *journal) Write(p []byte) (int, error) {
 		j.add(level, "refused a node of another cluster; to make it one, give all nodes the same label and secret",
 			slog.String("from", from), slog.String("its_label", theirs), slog.String("its_secret", theirHash),
 			slog.String("our_label", ours), slog.String("our_secret", ourHash))
+	} else if level >= slog.LevelWarn {
+		j.add(level, text, slog.String("advice", "if this goes on, check that all nodes, and only nodes, reach the gossip ports over TCP and UDP"))
 	} else {
 		j.add(level, text)
 	}

@@ -269,7 +269,8 @@ func (g *Guard) report(c *door.Caller, err error) {
 	if now-last < int64(reportEvery/time.Second) || !g.reported.CompareAndSwap(last, now) {
 		return
 	}
-	g.cfg.Logger.Warn("callers are refused; this is the last of them", "refused", n, "from", c.Address, "call", short(c.Method), "error", err)
+	g.cfg.Logger.Warn("callers are refused; this is the last of them; "+
+		"if it is yours, compare its token with drossel token list", "refused", n, "from", c.Address, "call", short(c.Method), "error", err)
 }
 
 // short is a call for the log, without the key that its path may have: that may be a secret.

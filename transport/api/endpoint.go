@@ -157,7 +157,7 @@ func (c *Client) follow(name string) {
 		ips, err := net.DefaultResolver.LookupHost(ctx, host)
 		cancel()
 		if err != nil && c.life.Err() == nil {
-			c.cfg.Logger.Warn("a name of nodes could not be looked up; those known are asked", "name", host, "err", err)
+			c.cfg.Logger.Warn("a name of nodes could not be looked up; those known are asked; check the name and the DNS server", "name", host, "err", err)
 		} else if err == nil {
 			var addrs []string
 			for _, ip := range ips {
@@ -205,7 +205,7 @@ func (c *Client) change(name string, addrs []string) {
 		}
 		known[addr] = true
 		if err := c.add(addr, name); err != nil {
-			c.cfg.Logger.Warn("a node can't be asked", "endpoint", addr, "err", err)
+			c.cfg.Logger.Warn("a node can't be asked; check its address", "endpoint", addr, "err", err)
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 func (s *server) status(ctx context.Context, err error) error {
 	c := door.Code(err)
 	if c == codes.Internal {
-		s.log.ErrorContext(ctx, "check failed", "err", err)
+		s.log.ErrorContext(ctx, "check failed; the fault is this node's: run drossel doctor, and report a bug if that finds nothing", "err", err)
 	}
 	return status.Error(c, door.Message(c, err))
 }

@@ -56,7 +56,8 @@ func (s *limitsServer) SetLimits(ctx context.Context, in *drosselv1.SetLimitsReq
 		if r.Err != nil {
 			c := door.Code(r.Err)
 			if c == codes.Internal {
-				s.faults.log.ErrorContext(ctx, "limits of a key were not set", "err", r.Err)
+				s.faults.log.ErrorContext(ctx, "limits of a key were not set; "+
+					"the fault is this node's: run drossel doctor, and report a bug if that finds nothing", "err", r.Err)
 			}
 			one.Result = &drosselv1.KeyResult_Error{Error: &drosselv1.Error{Code: int32(c), Message: door.Message(c, r.Err)}}
 		} else {

@@ -119,7 +119,8 @@ func (c *Client) endLocked(e *endpoint, err error, rests bool) {
 	c.sendLocked()
 	c.mu.Unlock()
 	if rests {
-		c.cfg.Logger.Warn("a node is not asked for a while, but if no other can be", "endpoint", e.addr, "err", cause(err), "rest", rest)
+		c.cfg.Logger.Warn("a node is not asked for a while, but if no other can be; "+
+			"if this goes on, check that it runs and can be reached", "endpoint", e.addr, "err", cause(err), "rest", rest)
 	}
 	if closes {
 		e.conn.Close()

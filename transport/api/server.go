@@ -92,7 +92,8 @@ func (s *server) CheckBatch(
 		out[places[i]] = &drosselv1.Result{Result: &drosselv1.Result_Decision{Decision: decision(r.Decision)}}
 	}
 	if len(faults) > 0 { // one line for a batch, however many items failed
-		s.log.ErrorContext(ctx, "checks failed", "items", len(faults), "first", faults[0])
+		s.log.ErrorContext(ctx, "checks failed; "+
+			"the fault is this node's: run drossel doctor, and report a bug if that finds nothing", "items", len(faults), "first", faults[0])
 	}
 	return &drosselv1.CheckBatchResponse{Results: out}, nil
 }

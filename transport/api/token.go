@@ -41,11 +41,11 @@ func (c *Client) noteRefusal(e *endpoint, err error, results []*drosselv1.Result
 	if err == nil && len(results) > 0 && results[0].GetError() != nil {
 		code, text = codes.Code(results[0].GetError().GetCode()), results[0].GetError().GetMessage()
 	}
-	what := "a node refuses this client, and checks are decided by its Fallback"
+	what := "a node refuses this client, and checks are decided by its Fallback; give the client a token that may check"
 	switch code {
 	case codes.Unauthenticated, codes.PermissionDenied:
 	case codes.Unimplemented:
-		what = "a node does not know what it is asked: it is of an earlier version, or its door for gRPC is closed"
+		what = "a node does not know what it is asked: it is of an earlier version, or its door for gRPC is closed; update it, or add grpc to its --doors"
 	default:
 		return
 	}

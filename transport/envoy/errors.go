@@ -19,11 +19,12 @@ func (s *Service) fail(ctx context.Context, err error) error {
 	c := door.Code(err)
 	switch now := time.Now().UnixNano(); {
 	case c == codes.Internal:
-		s.opt.Logger.ErrorContext(ctx, "rate limit request of Envoy failed", "err", err)
+		s.opt.Logger.ErrorContext(ctx, "rate limit request of Envoy failed; "+
+			"the fault is this node's: run drossel doctor, and report a bug if that finds nothing", "err", err)
 	case c == codes.InvalidArgument:
 		if last := s.told.Load(); now-last >= int64(tellEvery) && s.told.CompareAndSwap(last, now) {
 			s.opt.Logger.WarnContext(ctx, "a rate limit request of Envoy is wrong, so it was not decided, and Envoy lets such requests pass unless "+
-				"failure_mode_deny is set; others are not logged for a minute", "err", err)
+				"failure_mode_deny is set; others are not logged for a minute; correct the rate_limits of Envoy, or the policies", "err", err)
 		}
 	}
 	return status.Error(c, door.Message(c, err))

@@ -29,7 +29,8 @@ func fail(closed bool, log *slog.Logger) func(context.Context, string, error) er
 		}
 		refused := errors.Is(err, ErrNoKey) || errors.Is(err, policy.ErrInvalid)
 		if n := failures.Add(1); n&(n-1) == 0 && log != nil {
-			log.WarnContext(ctx, "call not decided", "method", method, "err", err, "served", !refused && !closed, "failures", n)
+			log.WarnContext(ctx, "call not decided; "+
+				"if the request is valid, check that the limiter runs and can be reached", "method", method, "err", err, "served", !refused && !closed, "failures", n)
 		}
 		switch {
 		case errors.Is(err, ErrNoKey):

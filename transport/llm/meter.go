@@ -81,7 +81,8 @@ func (m *meter) undecided(c *call, err error) *refusal {
 	}
 	invalid := errors.Is(err, policy.ErrInvalid)
 	if n := m.failures.Add(1); n&(n-1) == 0 && c.opt.Logger != nil {
-		c.opt.Logger.Warn("call not decided", "err", err, "sent", !invalid && !c.opt.FailClosed, "failures", n)
+		c.opt.Logger.Warn("call not decided; "+
+			"if the request is valid, check that the limiter runs and can be reached", "err", err, "sent", !invalid && !c.opt.FailClosed, "failures", n)
 	}
 	switch {
 	case invalid:

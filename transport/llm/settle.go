@@ -133,6 +133,7 @@ func (c *call) counted(used map[string]int64) map[string]int64 {
 
 func (c *call) notBooked(err error) {
 	if n := c.meter.counters.notBooked.Add(1); n&(n-1) == 0 && c.opt.Logger != nil {
-		c.opt.Logger.Warn("the usage of a call is not booked: what was reserved counts", "err", err, "calls", n)
+		c.opt.Logger.Warn("the usage of a call is not booked: what was reserved counts; "+
+			"check that the limiter runs and can be reached", "err", err, "calls", n)
 	}
 }

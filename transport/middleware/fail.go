@@ -28,7 +28,8 @@ func fail(closed bool, log *slog.Logger) func(http.ResponseWriter, *http.Request
 		}
 		refused := errors.Is(err, ErrNoKey) || errors.Is(err, policy.ErrInvalid)
 		if n := failures.Add(1); n&(n-1) == 0 && log != nil {
-			log.WarnContext(r.Context(), "request not decided", "err", err, "served", !refused && !closed, "failures", n)
+			log.WarnContext(r.Context(), "request not decided; "+
+				"if the request is valid, check that the limiter runs and can be reached", "err", err, "served", !refused && !closed, "failures", n)
 		}
 		switch {
 		case refused:

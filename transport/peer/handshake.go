@@ -85,7 +85,8 @@ func (n *Network) refused(addr net.Addr, err error) {
 	if times&(times-1) == 0 {
 		level = slog.LevelWarn
 	}
-	n.cfg.Logger.Log(context.Background(), level, "refused a connection to the port for peers", "address", addr.String(), "error", err, "times", times)
+	n.cfg.Logger.Log(context.Background(), level, "refused a connection to the port for peers; "+
+		"if it is a node of yours, compare the secrets and certificates of both", "address", addr.String(), "error", err, "times", times)
 }
 
 // begun is a connection whose first bytes were read already.

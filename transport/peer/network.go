@@ -138,7 +138,7 @@ func (n *Network) serve(h transport.Handler, s grpc.ServerStream) error {
 	st := &stream{s: s}
 	from, err := n.accept(st, channelOf(s.Context()))
 	if errors.Is(err, transport.ErrRefused) {
-		n.cfg.Logger.Warn("refused a peer", "error", err)
+		n.cfg.Logger.Warn("refused a peer; if it belongs to this cluster, correct the setting that the error names", "error", err)
 		return status.Error(codes.PermissionDenied, err.Error())
 	}
 	if err != nil {

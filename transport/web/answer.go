@@ -65,7 +65,8 @@ func failed(err error) failure {
 func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	status, code := classify(err)
 	if code == "internal" {
-		s.log.ErrorContext(r.Context(), "request failed", "path", r.URL.Path, "err", err)
+		s.log.ErrorContext(r.Context(), "request failed; "+
+			"the fault is this node's: run drossel doctor, and report a bug if that finds nothing", "path", r.URL.Path, "err", err)
 	}
 	refuse(w, status, code, failed(err).Message)
 }

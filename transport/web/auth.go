@@ -118,10 +118,12 @@ func (s *server) auth(cfg AuthConfig) http.HandlerFunc {
 			w.Header().Set(refusalField, err.Error()) // gateways pass on the fields of denials only
 			pass(w)
 		case err != nil && cfg.FailClosed:
-			s.log.ErrorContext(r.Context(), "a gateway's request was not decided, and is refused", "err", err)
+			s.log.ErrorContext(r.Context(), "a gateway's request was not decided, and is refused; "+
+				"no action is needed unless this goes on: then run drossel doctor", "err", err)
 			asked.deny(w, policy.Decision{DecidedBy: policy.Timeout})
 		case err != nil:
-			s.log.ErrorContext(r.Context(), "a gateway's request was not decided, and is let pass", "err", err)
+			s.log.ErrorContext(r.Context(), "a gateway's request was not decided, and is let pass; "+
+				"no action is needed unless this goes on: then run drossel doctor", "err", err)
 			pass(w)
 		case !d.Allowed:
 			asked.deny(w, d)

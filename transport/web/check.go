@@ -85,7 +85,8 @@ func (s *server) checkBatch(w http.ResponseWriter, r *http.Request) {
 		out[places[i]].Decision = &d
 	}
 	if len(faults) > 0 { // one line for a batch, however many items failed
-		s.log.ErrorContext(r.Context(), "checks failed", "items", len(faults), "first", faults[0])
+		s.log.ErrorContext(r.Context(), "checks failed; "+
+			"the fault is this node's: run drossel doctor, and report a bug if that finds nothing", "items", len(faults), "first", faults[0])
 	}
 	s.answer(w, r, struct {
 		Results []result `json:"results"`

@@ -129,7 +129,8 @@ func (s *server) setMany(w http.ResponseWriter, r *http.Request, store LimitsSto
 			return
 		}
 		if out[places[i]] = (itemError{failed(err)}); failed(err).Code == "internal" {
-			s.log.ErrorContext(r.Context(), "limits of a key were not set", "err", err)
+			s.log.ErrorContext(r.Context(), "limits of a key were not set; "+
+				"the fault is this node's: run drossel doctor, and report a bug if that finds nothing", "err", err)
 		}
 	}
 	if in.dryRun != nil && *in.dryRun {

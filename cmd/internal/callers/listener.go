@@ -50,7 +50,8 @@ func (l *listener) Accept() (net.Conn, error) {
 func (d *Door) report(from net.Addr) {
 	last, now := d.logged.Load(), time.Now().Unix()
 	if now-last >= 60 && d.logged.CompareAndSwap(last, now) {
-		d.log.Warn("connections are refused, because callers have too many; this is the last of them", "refused", d.pool.Refused(), "from", from.String(),
+		d.log.Warn("connections are refused, because callers have too many; this is the last of them; "+
+			"have callers reuse connections, or raise --max-connections", "refused", d.pool.Refused(), "from", from.String(),
 			"open", d.pool.Taken())
 	}
 }

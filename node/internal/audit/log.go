@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/drossel-dev/drossel/node/logflood"
 	"github.com/drossel-dev/drossel/transport/access"
 )
 
@@ -65,7 +66,7 @@ func (l *Log) Add(who access.Who, records ...Record) {
 		r.Node, r.Time = l.cfg.Name, l.next()
 	}
 	r := &records[0]
-	l.cfg.Logger.Info("audit", "action", r.Action, "name", r.Name, "before", r.shown(r.Before), "after", r.shown(r.After), "policies", r.Policies, "outcome", r.Outcome,
+	l.cfg.Logger.InfoContext(logflood.Always(), "audit", "action", r.Action, "name", r.Name, "before", r.shown(r.Before), "after", r.shown(r.After), "policies", r.Policies, "outcome", r.Outcome,
 		"via", r.Via, "token", r.Token, "from", r.From, "reason", r.shown(r.Reason), "changes", len(records))
 	l.keep(r.kind(), records)
 }
@@ -99,7 +100,8 @@ func (l *Log) keep(kind string, records []Record) {
 			return
 		}
 		if !l.failing {
-			l.cfg.Logger.Error("the record of who changed what could not be written: it is in memory until it can be, and lost if this node ends before", "error", err)
+			l.cfg.Logger.Error("the record of who changed what could not be written: it is in memory until it can be, and lost if this node ends before; "+
+				"check the free space and the health of the disk", "error", err)
 		}
 		l.failing = true
 	}

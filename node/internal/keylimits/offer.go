@@ -91,7 +91,8 @@ func (l *Limits) Restore(ctx context.Context) {
 	select {
 	case <-l.offers.restored:
 	case <-timeout.C:
-		l.cfg.Logger.Warn("some limits of single keys that are on disk are not where they belong yet: their keys have the limits of their policies until then")
+		l.cfg.Logger.Warn("some limits of single keys that are on disk are not where they belong yet: their keys have the limits of their policies until then; " +
+			"no action is needed unless this goes on: then run drossel doctor")
 	case <-ctx.Done():
 	}
 }
@@ -137,7 +138,7 @@ func (l *Limits) offerForever(ctx context.Context) {
 			open, err = l.offerPartitions(ctx, open)
 			pause = min(max(offerPause*time.Since(began), minOfferPause), maxOfferPause)
 			if err != nil && ctx.Err() == nil {
-				l.cfg.Logger.Error("limits of single keys could not be read from disk", "error", err)
+				l.cfg.Logger.Error("limits of single keys could not be read from disk; check the health of the disk", "error", err)
 				pause = maxOfferPause
 			}
 		}

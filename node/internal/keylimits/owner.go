@@ -125,7 +125,8 @@ func (l *Limits) save() bool {
 	}
 	if err := l.cfg.Store.KeepEntries(slices.Collect(maps.Values(w.pending))); err != nil {
 		if !w.failing {
-			l.cfg.Logger.Error("limits of single keys could not be kept: they apply, and are lost if this node and those with copies are down at once",
+			l.cfg.Logger.Error("limits of single keys could not be kept: they apply, and are lost if this node and those with copies are down at once; "+
+				"check the free space and the health of the disk",
 				"entries", len(w.pending), "error", err)
 		}
 		w.failing = true

@@ -58,7 +58,8 @@ func (e *Engine) ChargeBill(debtor string, b *transport.Bill) bool {
 	for _, d := range b.Debts {
 		if group := groups[d.Limits]; group != nil && len(d.Costs) == len(group.Limits()) {
 			if err := e.owned.Debit(b.Partition, d.ID, group, now, slices.Max(d.Costs), d.Costs...); err != nil {
-				e.log.Warn("usage that another node has admitted by a failure rule could not be charged to its bucket", "error", err)
+				e.log.Warn("usage that another node has admitted by a failure rule could not be charged to its bucket; "+
+					"if the table is full, raise TableBytes (--table-bytes)", "error", err)
 			}
 		}
 	}

@@ -179,7 +179,8 @@ func (p *Peer) run(ctx context.Context) {
 		if backoff > minBackoff {
 			level = slog.LevelDebug // said already
 		}
-		log.Log(ctx, level, "peer not reached; it is tried again and again", "error", err, "retry", wait)
+		log.Log(ctx, level, "peer not reached; it is tried again and again; "+
+			"if it should be up, check that it runs and that its port for peers is open", "error", err, "retry", wait)
 		backoff = min(2*backoff, maxBackoff)
 		select {
 		case <-ctx.Done():

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/logflood"
 )
 
 // MaxEditions is the number of policy revisions that a node remembers.
@@ -197,14 +198,15 @@ func (s *Syncer) adopt(e policy.Edition) (adopted, kept bool, err error) {
 	s.state.Store(&next)
 	if s.cfg.Store != nil {
 		if err := s.cfg.Store.KeepEdition(e); err != nil {
-			s.cfg.Logger.Error("this edition of the policies applies, but could not be kept: after a restart this node takes it from the others",
+			s.cfg.Logger.Error("this edition of the policies applies, but could not be kept: after a restart this node takes it from the others; "+
+				"check the free space and the health of the disk",
 				"edition", e.String(), "error", err)
 		} else {
 			kept = true
 		}
 	}
 	s.tellPeers()
-	s.cfg.Logger.Info("policies changed", "edition", e.String(), "name", e.Name, "applied_at", e.Node, "withdrawn", e.Withdrawn)
+	s.cfg.Logger.InfoContext(logflood.Always(), "policies changed", "edition", e.String(), "name", e.Name, "applied_at", e.Node, "withdrawn", e.Withdrawn)
 	s.logOverruled()
 	return true, kept, nil
 }

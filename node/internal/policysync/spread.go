@@ -98,7 +98,7 @@ func (s *Syncer) raise(other ownPolicies) {
 	}
 	own.Source.Revision = other.Revision
 	if err := s.replaceOwn(next, own); err != nil {
-		s.cfg.Logger.Error("policies that are used already are refused", "error", err)
+		s.cfg.Logger.Error("policies that are used already are refused; this is a bug in Drossel: please report it", "error", err)
 	}
 }
 
@@ -149,7 +149,8 @@ func (s *Syncer) fetchForever(ctx context.Context) {
 			return
 		case id := <-s.ahead:
 			if err := s.fetch(ctx, id); err != nil && ctx.Err() == nil {
-				s.cfg.Logger.Warn("an edition of the policies could not be fetched; it is tried again", "peer", id, "error", err)
+				s.cfg.Logger.Warn("an edition of the policies could not be fetched; it is tried again; "+
+					"no action is needed unless this goes on: then run drossel doctor", "peer", id, "error", err)
 			}
 		}
 	}
@@ -247,7 +248,7 @@ func (s *Syncer) Learn(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	if clock.Await(ctx, pollInterval, func() bool { return !s.connected() || s.compareAll(ctx) > 0 }) != nil {
-		s.cfg.Logger.Warn("no other node has said which policies apply: this one begins with its own")
+		s.cfg.Logger.Warn("no other node has said which policies apply: this one begins with its own; no action is needed: it catches up when one answers")
 	}
 }
 

@@ -74,7 +74,8 @@ func (r *Rule) override(text string, as *Plan, inFlight bool, stored func(string
 		of = planFor{text, as, inFlight}
 	}
 	if err != nil {
-		r.Set.builder.Logger.Warn("limits that are stored for keys of a policy don't fit it any more: they have no effect", "policy",
+		r.Set.builder.Logger.Warn("limits that are stored for keys of a policy don't fit it any more: they have no effect; "+
+			"find them with drossel limits list, and set them again or remove them", "policy",
 			r.Policy.Name, "limits", text, "error", err)
 		of, p = planFor{text, as, inFlight}, as.Policy
 	}

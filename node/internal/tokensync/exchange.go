@@ -136,7 +136,8 @@ func (s *Syncer) Learn(ctx context.Context) {
 		return s.met.Load()
 	})
 	if err != nil {
-		s.cfg.Logger.Warn("no other node has said which tokens callers may use: this one begins with those it has", "error", err)
+		s.cfg.Logger.Warn("no other node has said which tokens callers may use: this one begins with those it has; "+
+			"no action is needed: it catches up when one answers", "error", err)
 	}
 }
 

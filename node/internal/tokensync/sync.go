@@ -91,7 +91,8 @@ func (s *Syncer) add(records []access.Record) (added, kept bool) {
 	if s.cfg.Store != nil {
 		err := s.cfg.Store.KeepTokens(book.Records())
 		if kept = err == nil; err != nil {
-			s.cfg.Logger.Error("tokens of callers that were made or revoked count, but could not be kept: after a restart this node takes them from the others",
+			s.cfg.Logger.Error("tokens of callers that were made or revoked count, but could not be kept: after a restart this node takes them from the others; "+
+				"check the free space and the health of the disk",
 				"error", err)
 		}
 	}
