@@ -41,7 +41,7 @@ func (f *serveFlags) newGRPC(hook door.Authenticate) *grpc.Server {
 
 // openGRPC makes the server of --grpc.
 func (f *serveFlags) openGRPC(d *doors, n *node.Node) {
-	d.grpc = f.newGRPC(d.shares.hook(f.access.hook(d.grpcAddr)))
+	d.grpc = f.newGRPC(d.traces.Hook(d.shares.hook(f.access.hook(d.grpcAddr))))
 	if lim := d.limiter(door.GRPC, n); lim != nil {
 		api.Register(d.grpc, lim, f.node.Logger)
 	}

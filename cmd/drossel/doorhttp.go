@@ -23,7 +23,7 @@ import (
 // openHTTP makes a server of HTTP, whose callers pass a hook.
 func (f *serveFlags) openHTTP(d *doors, n *node.Node, shared *strict.Client, hook door.Authenticate) *http.Server {
 	h := web.Handler(d.limiter(door.HTTP, n), f.webConfig(d, n, shared))
-	s := web.Server(door.Handler(hook, h), f.node.Logger)
+	s := web.Server(door.Handler(d.traces.Hook(hook), h), f.node.Logger)
 	if f.access.tls.from != nil {
 		withSessions(s, f.node.Logger)
 	}

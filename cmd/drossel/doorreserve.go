@@ -20,7 +20,7 @@ func reserving(n *node.Node) door.Reservations {
 // of tokens that have a rate.
 func (d *doors) reservations(name string, r door.Reservations, by door.Limiter) door.Reservations {
 	if c := d.counts[name]; c != nil && r != nil {
-		return access.Reservations(c.OfReservations(&sharedReservations{r, d.shares.checks}), by)
+		return d.traces.Reservations(name, access.Reservations(c.OfReservations(&sharedReservations{r, d.shares.checks}), by))
 	}
 	return nil
 }

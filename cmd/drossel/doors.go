@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
 
+	"github.com/drossel-dev/drossel/cmd/internal/traces"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/metrics"
 	"github.com/drossel-dev/drossel/node/strict"
@@ -35,7 +36,8 @@ type doors struct {
 	counts              metrics.Doors // of the doors that are open
 	styles, envoyStyles []headers.Style
 	shares              *shares
-	envoyOld            *envoyOld // nil: only Drossel is asked
+	envoyOld            *envoyOld      // nil: only Drossel is asked
+	traces              *traces.Traces // nil: off
 }
 
 // wrongDoors says what is wrong with which doors are open, and where.
@@ -71,8 +73,9 @@ func (f *serveFlags) open(n *node.Node, shared *strict.Client) (*doors, error) {
 	d := &doors{failed: make(chan error, 8), counts: metrics.Doors{}, shares: newShares(f.connections, f.node.Logger)}
 	d.styles, _ = headers.ParseStyles(f.headers) // wrongDoors has nothing against them
 	d.envoyStyles, _ = headers.ParseStyles(f.envoyHeaders)
+	d.traces = traces.Start(n.Name(), f.node.Logger)
 	for _, name := range f.doors {
-		d.counts[name] = new(door.Counts)
+		d.counts[name] = d.traces.NewCounts()
 	}
 	forGRPC, forHTTP, err := d.listen(f.grpc, f.http, &f.access.tls)
 	if err != nil {
@@ -111,7 +114,7 @@ func (f *serveFlags) open(n *node.Node, shared *strict.Client) (*doors, error) {
 // limiter returns the node as it is asked through a door; nil if that is not open.
 func (d *doors) limiter(name string, n *node.Node) door.Limiter {
 	if c := d.counts[name]; c != nil {
-		return access.Limiter(c.Of(d.shares.limiter(n)), n)
+		return d.traces.Limiter(name, access.Limiter(c.Of(d.shares.limiter(n)), n))
 	}
 	return nil
 }
@@ -166,4 +169,5 @@ func (d *doors) close() {
 		}
 	}
 	d.envoyOld.close()
+	d.traces.Close()
 }

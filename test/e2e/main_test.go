@@ -133,7 +133,7 @@ func (c command) prepare(ctx context.Context, args ...string) *exec.Cmd {
 	argv := slices.Concat(c.by, []string{program}, args)
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	for _, pair := range os.Environ() {
-		if !strings.HasPrefix(pair, "DROSSEL_") {
+		if !strings.HasPrefix(pair, "DROSSEL_") && !strings.HasPrefix(pair, "OTEL_") {
 			cmd.Env = append(cmd.Env, pair)
 		}
 	}
