@@ -16,6 +16,8 @@ type Decision struct {
 	Never bool
 	// DecidedBy says what decided.
 	DecidedBy DecidedBy
+	// Refusal says why a queue, a protected backend or a breaker has denied the request.
+	Refusal Refusal `json:",omitzero"`
 	// Denial is the ID by which a node explains a denial later. It is zero if the request was allowed, or if the node keeps no denials.
 	Denial DenialID `json:",omitzero"`
 	// Policy and LimitName name the limit whose numbers follow: the one that denied, else the one nearest to denying.
@@ -37,6 +39,8 @@ type Decision struct {
 	RetryAfter time.Duration
 	// ResetAfter is how long until nothing counts as taken any more if nobody takes.
 	ResetAfter time.Duration
+	// Waited is how long the request has waited before this answer.
+	Waited time.Duration `json:",omitzero"`
 	// Node is the stable id of the node that decided; if DecidedBy is Sample, of the one that decided the check before.
 	Node string
 }
@@ -72,11 +76,12 @@ const (
 	Sample                         // the verdict on this key a moment ago, for a policy that decides one check in so many
 	MissingKey                     // a policy that denies requests which lack a part of its key
 	InvalidAPIKey                  // the API key that the request has, or lacks
+	Breaker                        // the breaker of a policy, which somebody has opened
 )
 
 var decidedBy = [...]string{
 	"unknown", "owner", "lease", "deny_lease", "redis", "local", "timeout", "exempt", "no_policy", "shadow",
-	"sample", "missing_key", "invalid_api_key",
+	"sample", "missing_key", "invalid_api_key", "breaker",
 }
 
 // String returns the name used in JSON. Metrics have words of their own (node/metrics).

@@ -33,7 +33,7 @@ type Request struct {
 	// Limit, if set, is applied instead of the policy's limits, in a bucket apart from the policy's. The policy need
 	// not exist then, and its name is a name space for keys.
 	Limit *bucket.Limit
-	// Priority is carried with the request. Higher is served first where something waits; nothing does so far.
+	// Priority is carried with the request. It has no effect: queues go by the attribute tier.
 	Priority int
 	// CheckOnly looks at the owner's bucket and takes nothing: the answer is the one that a take there would have got. Of
 	// a leased key a take may be answered otherwise, for what is lent is not in that bucket.
@@ -45,6 +45,9 @@ type Request struct {
 	// NoWait says that the caller can't delay the request. If a pacer would let it go later, it is denied, and takes no place in the queue.
 	// RetryAfter is then the time until it could go at once. A node obeys it; package api does not send it.
 	NoWait bool
+	// MaxWait is how long the call may wait for the request's turn, if a policy has a queue (max_wait or protect). The policy and the deadline of the
+	// context bound it too. With 0 it is denied at once. See AnyWait.
+	MaxWait time.Duration
 	// SkipMissing is for callers that describe a request in several parts, as Envoy does. If the request names no policy, those that would
 	// refuse it because it lacks a part of their key (MissingRefuse) are left out. Those with MissingDeny still deny. A node obeys it;
 	// package api does not send it.

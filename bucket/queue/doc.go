@@ -1,0 +1,8 @@
+// Package queue orders requests that wait for one key. Tiers share by weight, the flows of a tier are equal, and within a flow it is first come,
+// first served. A flow is whoever takes turns with others, such as a tenant.
+//
+// It is start-time fair queueing on two levels. Whoever starts to wait gets a tag: the later of its own last finish and the tag that was served
+// last. The smallest tag goes next, and moves on by the cost, which for a tier is divided by its weight.
+//
+// It does not know time, tokens or goroutines: the caller says when the first one goes.
+package queue
