@@ -66,7 +66,7 @@ func (n *Node) serveCalls(from transport.Hello, s transport.Stream) error {
 
 func isSlow(m transport.Method) bool {
 	return m == transport.SetEntries || m == transport.GetSaved || m == transport.ShareTokens || m == transport.AskAudit ||
-		m == transport.ForgetKey || m == transport.KeepAudit || m == transport.PassReservation || m == transport.AskReport
+		m == transport.ForgetKey || m == transport.KeepAudit || m == transport.PassReservation || m == transport.AskReport || m == transport.AskFacts
 }
 
 // maxSlowCalls is how many such calls of one node are answered at a time.
@@ -106,6 +106,9 @@ func (n *Node) answerCall(from transport.Hello, c transport.Call) callReply {
 		return callReply{body, err}
 	case transport.ForgetKey:
 		body, err := n.serveForgetKey(c.Body)
+		return callReply{body, err}
+	case transport.AskFacts:
+		body, err := n.serveFacts(c.Body)
 		return callReply{body, err}
 	case transport.ForgetCounts:
 		body, err := n.serveForgetCounts(c.Body)

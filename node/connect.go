@@ -15,10 +15,7 @@ import (
 func (n *Node) connect() error {
 	n.credentialsMu.Lock()
 	defer n.credentialsMu.Unlock()
-	own := transport.Hello{
-		ID: n.name, Boot: n.boot, Label: n.cfg.Label,
-		Fingerprint: n.cfg.Ring.String() + " secret=" + n.secrets.public,
-	}
+	own := n.hello()
 	var g *gossip.Gossip // it starts before anybody is dialed
 	switch {
 	case n.cfg.Connect != nil:
@@ -28,7 +25,7 @@ func (n *Node) connect() error {
 		n.membership = Static{{ID: n.name, Boot: n.boot, State: ring.Active}}
 	default:
 		network := peer.New(peer.Config{
-			Bind: n.cfg.peerBind(), Own: own, Keys: n.peerKeys(), Required: n.cfg.PeerTLS.Required, Logger: n.log, Enter: n.strangers.Enter,
+			Bind: n.cfg.PeerBind(), Own: own, Keys: n.peerKeys(), Required: n.cfg.PeerTLS.Required, Logger: n.log, Enter: n.strangers.Enter,
 			Plain: func(addr string) (uint64, bool) { return g.Plain(addr) },
 		})
 		n.network, n.setPeerKeys = network, network.SetKeys
@@ -61,6 +58,11 @@ func (n *Node) connect() error {
 	return nil
 }
 
+// hello returns what this node says about itself to its peers.
+func (n *Node) hello() transport.Hello {
+	return transport.Hello{ID: n.name, Boot: n.boot, Label: n.cfg.Label, Fingerprint: n.cfg.Ring.String() + " secret=" + n.secrets.public}
+}
+
 func (n *Node) gossipConfig(own transport.Hello, bound string) gossip.Config {
 	advertise := n.cfg.PeerAdvertise
 	if advertise == "" {
@@ -80,12 +82,15 @@ func (n *Node) gossipConfig(own transport.Hello, bound string) gossip.Config {
 	}
 }
 
-// peerBind returns the address to listen on for peers. The default is the ip of gossip and the next port.
-func (c Config) peerBind() string {
+// PeerBind returns the address to listen on for peers: Peer, or by default the ip of Gossip and the next port. It is empty if there is neither.
+func (c Config) PeerBind() string {
 	if c.Peer != "" {
 		return c.Peer
 	}
-	host, port, _ := net.SplitHostPort(c.Gossip) // it is valid: Validate has checked it
+	host, port, err := net.SplitHostPort(c.Gossip)
+	if err != nil {
+		return ""
+	}
 	if p, err := strconv.Atoi(port); err == nil && p > 0 && p < 65535 {
 		return net.JoinHostPort(host, strconv.Itoa(p+1))
 	}

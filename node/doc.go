@@ -58,7 +58,7 @@
 //	maintenance.go               sweeping of tables, the wall clock, seeds
 //
 // The rest is API: config.go, store.go, handle.go, policies.go, limits.go (of single keys), and what people see of a node and its cluster:
-// status.go, members.go, ring.go, leases.go, usage.go, why.go and stats.go.
+// status.go, members.go, ring.go, leases.go, usage.go, why.go, examine.go, facts.go and stats.go.
 //
 // DESIGN.md has the reasons, and what must hold.
 //

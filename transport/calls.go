@@ -53,6 +53,8 @@ const (
 	AskDenials Method = 19
 	// AskReport asks a node for its part of an overview. Body and reply are JSON. Nodes of earlier versions refuse it.
 	AskReport Method = 20
+	// AskFacts asks a node to examine itself, or with the body "clock" for its time of day. The reply is JSON. Nodes of earlier versions refuse it.
+	AskFacts Method = 21
 )
 
 // Call is a request on the bulk stream.

@@ -57,6 +57,7 @@ func (f *serveFlags) webConfig(d *doors, n *node.Node, shared *strict.Client) we
 		Differences: func() any { return d.envoyOld.report(n.Name()) },
 
 		Partitions: func() any { return n.Partitions() },
+		Doctor:     examineCluster(n),
 		Policies:   livePolicies{n},
 		Limits:     n,
 		Page:       page.Handler(n),

@@ -41,34 +41,53 @@ func (f *meteringFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringVar(&f.whenFull, "usage-when-full", "admit", "`CHOICE` for metered requests while the spool is full: admit, or deny")
 }
 
-// open returns the meter, which is nil if there is no directory for it, and a function to call when the node has ended.
-func (f *meteringFlags) open(dataDir string, stdout io.Writer, log *slog.Logger) (m *meter.Meter, end func(), err error) {
-	cfg := f.meter
+// config returns the settings of the meter, whose sink has to be closed. Without a Dir in them there is no meter.
+func (f *meteringFlags) config(dataDir string, stdout io.Writer, log *slog.Logger) (cfg meter.Config, err error) {
+	cfg = f.meter
 	if cfg.Dir == "" && dataDir != "" {
 		cfg.Dir = filepath.Join(dataDir, "usage")
 	}
 	switch {
 	case f.whenFull != "admit" && f.whenFull != "deny":
-		return nil, nil, fmt.Errorf("--usage-when-full is %q, want admit or deny", f.whenFull)
+		return cfg, fmt.Errorf("--usage-when-full is %q, want admit or deny", f.whenFull)
 	case cfg.Dir == "" && f.sink != "file":
-		return nil, nil, errors.New("--usage-sink needs a disk on which events wait: give --data-dir or --usage-dir")
+		return cfg, errors.New("--usage-sink needs a disk on which events wait: give --data-dir or --usage-dir")
 	case cfg.Dir == "":
-		return nil, func() {}, nil
+		return cfg, nil
 	}
 	cfg.Logger, cfg.DenyWhenFull = log, f.whenFull == "deny"
 	if err := cfg.Validate(); err != nil {
-		return nil, nil, err
+		return cfg, err
 	}
 	if cfg.Sink, err = f.openSink(stdout); err != nil {
-		return nil, nil, fmt.Errorf("--usage-sink: %w", err)
+		return cfg, fmt.Errorf("--usage-sink: %w", err)
 	}
-	closeSink := func() {
-		if s, ok := cfg.Sink.(interface{ Close() }); ok {
-			s.Close()
-		}
+	return cfg, nil
+}
+
+func closeSink(sink meter.Sink) {
+	if s, ok := sink.(interface{ Close() }); ok {
+		s.Close()
+	}
+}
+
+// wrong says what is wrong with the flags, without touching the directory.
+func (f *meteringFlags) wrong(dataDir string) error {
+	cfg, err := f.config(dataDir, io.Discard, nil)
+	if err == nil {
+		closeSink(cfg.Sink)
+	}
+	return err
+}
+
+// open returns the meter, which is nil if there is no directory for it, and a function to call when the node has ended.
+func (f *meteringFlags) open(dataDir string, stdout io.Writer, log *slog.Logger) (m *meter.Meter, end func(), err error) {
+	cfg, err := f.config(dataDir, stdout, log)
+	if err != nil || cfg.Dir == "" {
+		return nil, func() {}, err
 	}
 	if m, err = meter.Open(cfg); err != nil {
-		closeSink()
+		closeSink(cfg.Sink)
 		return nil, nil, unknown(fmt.Errorf("--usage-dir: %w", err))
 	}
 	return m, func() {
@@ -77,7 +96,7 @@ func (f *meteringFlags) open(dataDir string, stdout io.Writer, log *slog.Logger)
 		if err := m.Close(ctx); err != nil {
 			log.Warn(err.Error())
 		}
-		closeSink()
+		closeSink(cfg.Sink)
 	}, nil
 }
 

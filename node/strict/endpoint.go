@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -53,6 +54,9 @@ func parse(of string, cfg *Config) (option rueidis.ClientOption, err error) {
 		if bad, ok := errors.AsType[*url.Error](err); ok { // which would repeat the password
 			err = bad.Err
 		}
+		if hasCutPassword(of) { // the error would quote a part of it, as a port or a path
+			err = errors.New("the URL can't be read; in a password write / ? # as %2F %3F %23")
+		}
 		return option, fmt.Errorf("%w: want redis://USER:PASSWORD@HOST:PORT, rediss:// for TLS, with ?addr=HOST:PORT for further nodes of a "+
 			"cluster, and ?master_set=NAME for sentinels", err)
 	}
@@ -67,6 +71,12 @@ func parse(of string, cfg *Config) (option rueidis.ClientOption, err error) {
 	option.Dialer.Timeout = dialPatience
 	option.ConnWriteTimeout = writePatience
 	return option, nil
+}
+
+// hasCutPassword says whether a character before the last @ of a URL ends its host.
+func hasCutPassword(url string) bool {
+	_, rest, _ := strings.Cut(url, "://")
+	return strings.ContainsAny(rest[:max(strings.LastIndexByte(rest, '@'), 0)], "/?#")
 }
 
 func newEndpoint(name string, option rueidis.ClientOption, log *slog.Logger) *endpoint {

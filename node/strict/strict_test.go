@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestOpenRefuses(t *testing.T) {
-	for _, urls := range [][]string{nil, {"localhost:6379"}, {"http://localhost"}, {"redis://a:1", "redis://a:1"}, {"redis://a:1/x"}, {"redis://u:secret@[::"}, {"redis://u:secret@a b:1"}, {"redis://u:secret@a:1/x"}} {
+	for _, urls := range [][]string{nil, {"localhost:6379"}, {"http://localhost"}, {"redis://a:1", "redis://a:1"}, {"redis://a:1/x"}, {"redis://u:secret@[::"}, {"redis://u:secret@a b:1"}, {"redis://u:secret@a:1/x"}, {"redis://u:secret/x@a:1"}, {"redis://u:1/secret@a:1"}} {
 		if c, err := strict.Open(strict.Config{URLs: urls}); err == nil {
 			c.Close()
 			t.Errorf("%q are taken", urls)

@@ -77,6 +77,7 @@ func (d *delegate) NotifyJoin(node *memberlist.Node) {
 	if d.roster.put(m.member) {
 		d.clash(d.roster.here(), m.member, node)
 	}
+	d.roster.locate(m.member, addressOf(node))
 }
 
 // NotifyUpdate notes a node that says something else about itself.

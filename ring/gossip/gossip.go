@@ -20,6 +20,7 @@ const (
 
 // Gossip is one process's part in the gossip. All methods are safe for concurrent use.
 type Gossip struct {
+	cfg        Config
 	roster     *roster
 	journal    *journal
 	keyring    *memberlist.Keyring // nil if nothing is encrypted

@@ -1,10 +1,12 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -103,21 +105,28 @@ var hangups = []string{
 // explain says what to do about a seed that could not be joined. Memberlist flattens errors into text, so the kind is
 // found in the text and wrapped again.
 func (g *Gossip) explain(t target, err error) error {
-	if first := errors.Unwrap(err); first != nil { // a list of one error
-		err = first
-	}
 	where := fmt.Sprintf("seed %s (%s)", t.seed.text, t.addr)
-	text := strings.TrimPrefix(err.Error(), fmt.Sprintf("failed to join %s: ", t.addr))
+	text := joinFailure(t.addr, err)
 	if _, detail, ok := strings.Cut(text, ErrParameters.Error()); ok {
 		return fmt.Errorf("%s: %w%s", where, ErrParameters, detail)
 	}
-	for _, mark := range hangups {
-		if strings.Contains(text, mark) {
-			label, hash := splitLabel(g.wireLabel)
-			return fmt.Errorf("%s: %w, as nodes of another label or secret do: this node has label %q and secret %q, the "+
-				"log of the other names both sides (%s)", where, ErrRefused, label, hash, text)
-		}
+	if isHangup(text) {
+		label, hash := splitLabel(g.wireLabel)
+		return fmt.Errorf("%s: %w, as nodes of another label or secret do: this node has label %q and secret %q, the "+
+			"log of the other names both sides (%s)", where, ErrRefused, label, hash, text)
 	}
 	return fmt.Errorf("%s: %s; see that a node runs there and that TCP and UDP are open to it: it is asked again at the "+
 		"next join", where, text)
+}
+
+// joinFailure returns why memberlist could not join one address. Its error is a list of one.
+func joinFailure(addr netip.AddrPort, err error) string {
+	return strings.TrimPrefix(cause(err).Error(), fmt.Sprintf("failed to join %s: ", addr))
+}
+
+// cause returns what an error wraps, or else the error.
+func cause(err error) error { return cmp.Or(errors.Unwrap(err), err) }
+
+func isHangup(text string) bool {
+	return slices.ContainsFunc(hangups, func(mark string) bool { return strings.Contains(text, mark) })
 }

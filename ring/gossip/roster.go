@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -16,8 +17,9 @@ type roster struct {
 
 	mu     sync.Mutex
 	self   ring.Member
-	others map[string]ring.Member // by id; an entry of our own id is another process that uses it
-	seen   map[string]listener    // by peer address; those who are gone stay
+	others map[string]ring.Member    // by id; an entry of our own id is another process that uses it
+	addrs  map[string]netip.AddrPort // where the others gossip, by id
+	seen   map[string]listener       // by peer address; those who are gone stay
 }
 
 // listener is the newest process that was seen at a peer address. If an older one is heard of later, on purpose or not, it
@@ -28,7 +30,10 @@ type listener struct {
 }
 
 func newRoster(self ring.Member) *roster {
-	return &roster{changes: make(chan struct{}, 1), self: self, others: make(map[string]ring.Member), seen: make(map[string]listener)}
+	return &roster{
+		changes: make(chan struct{}, 1), self: self,
+		others: make(map[string]ring.Member), addrs: make(map[string]netip.AddrPort), seen: make(map[string]listener),
+	}
 }
 
 // list returns the members sorted by id, as a copy. This node is always among them, unless a newer process has its id.
@@ -77,6 +82,25 @@ func (r *roster) put(m ring.Member) (usurper bool) {
 	return usurper
 }
 
+// locate notes where a process gossips, if put has taken it in.
+func (r *roster) locate(m ring.Member, addr netip.AddrPort) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.others[m.ID] == m {
+		r.addrs[m.ID] = addr
+	}
+}
+
+// known returns the other members with their addresses, in no order.
+func (r *roster) known() (all []located) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, addr := range r.addrs {
+		all = append(all, located{ID: id, Gossip: addr, Peer: r.others[id].Peer})
+	}
+	return all
+}
+
 // note notes whether a process takes TLS.
 func (r *roster) note(m ring.Member, encrypts bool) {
 	r.mu.Lock()
@@ -99,6 +123,7 @@ func (r *roster) drop(m ring.Member) {
 	defer r.mu.Unlock()
 	if known, ok := r.others[m.ID]; ok && known.Boot == m.Boot {
 		delete(r.others, m.ID)
+		delete(r.addrs, m.ID)
 		r.signalLocked()
 	}
 }

@@ -39,6 +39,7 @@ func start(cfg Config, s settings) (_ *Gossip, err error) {
 	}
 	cfg.Self.State = ring.Joining
 	g := &Gossip{
+		cfg:     cfg,
 		journal: newJournal(cfg.Logger, cfg.wireLabel()),
 		names:   s.names, seeds: ends.seeds, wireLabel: cfg.wireLabel(),
 	}

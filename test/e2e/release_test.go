@@ -188,6 +188,7 @@ func worksBeside(t *testing.T, program string) {
 				wants(t, 0, fmt.Sprintf("edition %d (", i+1), "n1", "n2", "n3", "has it")
 		}
 	})
+	t.Run("doctor", func(t *testing.T) { examinedBeside(t, nodes) })
 	t.Run("one key", func(t *testing.T) {
 		c := newTally()
 		each("key-", func(key string, node int) {

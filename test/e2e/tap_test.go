@@ -7,12 +7,14 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
 // tap listens in place of a daemon, passes everything on, and keeps it.
 type tap struct {
 	own, behind string // ip:port, with the same port
+	dropsUDP    atomic.Bool
 
 	mu   sync.Mutex
 	seen bytes.Buffer
@@ -78,6 +80,9 @@ func newTap(t *testing.T, own, behind string) *tap {
 			n, from, err := udp.ReadFrom(packet)
 			if err != nil {
 				return
+			}
+			if x.dropsUDP.Load() {
+				continue
 			}
 			x.Write(packet[:n])
 			out := back[from.String()]

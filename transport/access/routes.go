@@ -36,6 +36,7 @@ var roles = map[string]Role{
 
 	"/metrics":                              Read,
 	"/v1/members":                           Read,
+	"/v1/doctor":                            Read,
 	"/v1/ring":                              Read,
 	"/v1/ring/partitions":                   Read,
 	"/v1/leases":                            Read,

@@ -11,6 +11,7 @@
 // What a node knows of its cluster:
 //
 //	GET  /v1/members           the members, and which words of the policies they do not know
+//	GET  /v1/doctor            what is wrong with the cluster, and what to do
 //	GET  /v1/ring              who owns how much
 //	GET  /v1/ring/partitions   each partition: its owner, and where it was before
 //	GET  /v1/usage             what one key has used of its limits

@@ -49,6 +49,8 @@ type Config struct {
 	Page http.Handler
 	// Members returns what /v1/members shows, as a value for encoding/json. Default: 404.
 	Members func() any
+	// Doctor returns what /v1/doctor shows, as a value for encoding/json. Default: 404.
+	Doctor func(ctx context.Context) (any, error)
 	// Ring returns what /v1/ring shows, as a value for encoding/json. Default: 404.
 	Ring func() any
 	// Partitions returns what /v1/ring/partitions shows, as a value for encoding/json. Default: 404.
@@ -151,6 +153,9 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routes) {
 	}
 	if cfg.Members != nil {
 		route(http.MethodGet, "/v1/members", s.view(cfg.Members))
+	}
+	if cfg.Doctor != nil {
+		route(http.MethodGet, "/v1/doctor", s.doctor(cfg.Doctor))
 	}
 	if cfg.Ring != nil {
 		route(http.MethodGet, "/v1/ring", s.view(cfg.Ring))
