@@ -99,7 +99,7 @@ func TestDoctorServe(t *testing.T) {
 	secret, dir := file(t, "secret", "sixteen bytes and more"), t.TempDir()
 	startSwift(t, "--name", "n1", "--data-dir", dir).terminate(t)
 	busy := t.TempDir()
-	seed := start(t, "--name", "n1", "--secret-file", secret, "--data-dir", busy)
+	seed := start(t, "--name", "n1", "--secret-file", secret, "--data-dir", busy, "--admin-token-file", file(t, "admin", run(t, "token", "text").stdout))
 	config := file(t, "drossel.yaml", "join: ["+seed.gossip+"]\nsecret-file: "+secret)
 	try := func(args ...string) result { return doctorServe(t, append(args, "--config", config)...) }
 	if r := try(); r.code != 0 || r.stdout+r.stderr != "All is well for a node on this machine.\n" {
@@ -133,7 +133,12 @@ func TestDoctorServe(t *testing.T) {
 		Summary  string
 		Findings []struct{ Level, Check string }
 	}
-	r = run(t, "doctor", "--addr", seed.http, "--json")
+	as := func(role string) result {
+		token := file(t, "token", run(t, "token", "new", role, "--role", role, "--addr", seed.http).stdout)
+		return run(t, "doctor", "--addr", seed.http, "--json", "--token-file", token)
+	}
+	as("check").wants(t, 2, "has the role check")
+	r = as("read")
 	if err := json.Unmarshal([]byte(r.stdout), &report); err != nil || !strings.HasSuffix(report.Summary, "of 1 node.") || len(report.Findings) < 2 || report.Well != (r.code == 0) {
 		t.Errorf("after all these visits the seed says %+v, %v", r, err)
 	}

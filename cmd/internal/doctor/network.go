@@ -88,7 +88,7 @@ func (f *findings) seeds(node string, answers []gossip.Answer) {
 		if a.Addr != "" && a.Addr != name {
 			name += " at " + a.Addr
 		}
-		what, remedy := trouble(a, "Start the node there and open its gossip port, or replace it in --join.")
+		what, remedy := trouble(a, "See that a node runs with this --gossip address and that the port is open, or replace it in --join.")
 		f.add(level, "seeds", node, fmt.Sprintf("The seed %s %s.%s", name, what, more), remedy)
 	}
 }
