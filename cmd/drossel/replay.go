@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/replay"
 	"github.com/drossel-dev/drossel/cmd/internal/weblog"
@@ -24,6 +25,7 @@ type replayFlags struct {
 	key                          []string
 	nodes, top                   int
 	asJSON                       bool
+	page                         replayPageFlags
 }
 
 func replayCommand() *cobra.Command {
@@ -41,6 +43,7 @@ logged late find their place among 65,536 others; memory does not grow with the 
   docker compose logs web | drossel replay - --rate 10/min --key user
   drossel replay access.log --policy limits.yaml               by all policies that match
   drossel replay access.log --policy limits.yaml --use api     by that one
+  drossel replay access.log --rate 10/min --html report.html   with charts, beside other rates
 
 Files may be plain or packed by gzip or zstd; - is standard input. The format of each line
 is recognised, also behind what docker, kubectl, journalctl and syslog put before it:
@@ -65,6 +68,7 @@ Lines that can't be understood are counted, and the first five are shown.`,
 	flags.IntVar(&f.nodes, "nodes", 3, "`NUMBER` of nodes; the result does not depend on it")
 	flags.IntVar(&f.top, "top", 10, "how many denied keys to list")
 	flags.BoolVar(&f.asJSON, "json", false, "print the result as JSON")
+	f.page.register(cmd)
 	offer(cmd, "key", weblog.AttributeNames()...)
 	offer(cmd, "format", weblog.FormatNames()...)
 	offer(cmd, "client", string(weblog.Auto), string(weblog.Peer), string(weblog.Forwarded))
@@ -85,12 +89,7 @@ func (f *replayFlags) policies(cmd *cobra.Command) (set *policy.Set, opt replay.
 		if err != nil {
 			return nil, opt, fmt.Errorf("--rate: %w", err)
 		}
-		if f.burst != "" {
-			if l.Burst, err = policy.ParseCount(f.burst); err != nil {
-				return nil, opt, fmt.Errorf("--burst: %w", err)
-			}
-		}
-		set, err = policy.NewSet(policy.Policy{Name: "replay", Key: f.key, Limits: []policy.Limit{{Name: "replay", Limit: l}}})
+		set, err = f.oneLimit(l, f.key, nil)
 		return set, replay.Options{Policy: "replay", Key: f.key}, err
 	}
 	if set, err = readPolicies(f.policyFile); err != nil {
@@ -113,6 +112,17 @@ func (f *replayFlags) policies(cmd *cobra.Command) (set *policy.Set, opt replay.
 	return set, replay.Options{Policy: use, Key: p.Key}, nil
 }
 
+// oneLimit returns a set whose one policy, "replay", has this rate, and the burst of --burst if that is given.
+func (f *replayFlags) oneLimit(l bucket.Limit, key []string, attributes map[string]policy.Attribute) (set *policy.Set, err error) {
+	if f.burst != "" {
+		if l.Burst, err = policy.ParseCount(f.burst); err != nil {
+			return nil, fmt.Errorf("--burst: %w", err)
+		}
+	}
+	p := policy.Policy{Name: "replay", Key: key, Limits: []policy.Limit{{Name: "replay", Limit: l}}}
+	return policy.Definition{Attributes: attributes, Policies: []policy.Policy{p}}.Set()
+}
+
 func (f *replayFlags) run(cmd *cobra.Command, files []string) error {
 	if f.top < 1 {
 		return fmt.Errorf("--top is %d, want 1 or more", f.top)
@@ -121,12 +131,16 @@ func (f *replayFlags) run(cmd *cobra.Command, files []string) error {
 	if err != nil {
 		return err
 	}
+	variants, err := f.preparePage(cmd, files, set, opt)
+	if err != nil {
+		return err
+	}
 	log, err := f.open(cmd, files)
 	if err != nil {
 		return err
 	}
 	defer func() { log.Close() }()
-	opt.Top, opt.Nodes = f.top, f.nodes
+	opt.Top, opt.Nodes, opt.Attributes = f.top, f.nodes, set.Definition().Attributes
 	report, err := play(cmd.Context(), log, set, opt)
 	if errors.Is(err, weblog.ErrOrder) {
 		arranged, failed := log.Arranged()
@@ -145,6 +159,23 @@ func (f *replayFlags) run(cmd *cobra.Command, files []string) error {
 	if err != nil {
 		err = unknown(err)
 	}
+	if f.page.file != "-" {
+		err = f.print(cmd, report, err)
+	}
+	if f.page.file == "" {
+		return err
+	}
+	if err == nil {
+		err = f.page.write(cmd, log, report, variants, opt)
+	}
+	if err != nil {
+		return unknown(fmt.Errorf("no HTML report was written: %w", err))
+	}
+	return nil
+}
+
+// print prints the report of a replay that has ended with err.
+func (f *replayFlags) print(cmd *cobra.Command, report *replay.Report, err error) error {
 	if f.asJSON {
 		return errors.Join(err, report.WriteJSON(cmd.OutOrStdout()))
 	}

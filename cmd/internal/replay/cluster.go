@@ -3,8 +3,6 @@ package replay
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -86,33 +84,6 @@ func NewCluster(ctx context.Context, nodes int, policies *policy.Set) (*Cluster,
 		return nil, err
 	}
 	return c, nil
-}
-
-// exact returns the policies with neither leases nor sampling.
-func exact(policies *policy.Set) (*policy.Set, error) {
-	d := policies.Definition()
-	for i := range d.Policies {
-		d.Policies[i].Usage = nil // a trial is on no bill
-		p := &d.Policies[i]
-		p.Sample, p.Limits = 0, direct(p.Limits)
-		for _, plans := range []*map[string]policy.Plan{&p.Tiers, &p.Overrides} {
-			*plans = maps.Clone(*plans)
-			for value, plan := range *plans {
-				plan.Limits = direct(plan.Limits)
-				(*plans)[value] = plan
-			}
-		}
-	}
-	return d.Set()
-}
-
-// direct returns copies of limits that are decided by the owner of a key.
-func direct(limits []policy.Limit) []policy.Limit {
-	limits = slices.Clone(limits)
-	for i := range limits {
-		limits[i].Consistency = policy.Direct
-	}
-	return limits
 }
 
 // connected waits until a node is connected to so many others.

@@ -80,14 +80,15 @@ func (r *Report) WriteJSON(w io.Writer) error {
 // tally is a report in the making.
 type tally struct {
 	opt    Options
+	keyed  *keyWriter
 	r      Report
 	keys   map[string]int // where a key stands in byKey
 	byKey  []SlotCount
 	counts counts
 }
 
-func newTally(opt Options) *tally {
-	return &tally{opt: opt, keys: map[string]int{}, r: Report{Nodes: max(opt.Nodes, 1), By: slices.Clone(opt.Key)}}
+func newTally(opt Options, keyed *keyWriter) *tally {
+	return &tally{opt: opt, keyed: keyed, keys: map[string]int{}, r: Report{Nodes: max(opt.Nodes, 1), By: slices.Clone(opt.Key)}}
 }
 
 // saw takes in the time of an entry.

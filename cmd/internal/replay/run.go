@@ -37,6 +37,8 @@ type Options struct {
 	// Key are the attributes that make the key, each of weblog.AttributeNames, or several with "|" between them, as in a policy. An entry that lacks one is not checked: it
 	// would share a bucket with strangers. None: all entries have one key, which is empty.
 	Key []string
+	// Attributes say how values become parts of the key, as the policies do.
+	Attributes map[string]policy.Attribute
 	// Top bounds the list of denied keys; 0 means 10.
 	Top int
 	// Nodes is how many nodes the limiter runs, for the report; 0 means 1.
@@ -62,7 +64,11 @@ func Run(ctx context.Context, log Log, lim Limiter, opt Options) (*Report, error
 			}
 		}
 	}
-	t := newTally(opt)
+	keyed, err := newKeyWriter(opt)
+	if err != nil {
+		return nil, err
+	}
+	t := newTally(opt, keyed)
 	for done := int64(0); ; done++ {
 		e, err := log.Next()
 		if err == io.EOF {
@@ -87,7 +93,7 @@ func (t *tally) play(ctx context.Context, e *weblog.Entry, lim Limiter) error {
 	}
 	t.saw(e.At)
 	req := policy.Request{Policy: t.opt.Policy, Attributes: e.Attributes()}
-	key, ok := keyOf(&req, t.opt.Key)
+	key, ok := t.keyed.key(&req)
 	if !ok {
 		t.r.NoKey++
 		return nil

@@ -8,7 +8,7 @@ type Timeline struct {
 	Start time.Time
 	// Slot is how long each slot lasts: a round time, at least a second.
 	Slot time.Duration
-	// Slots are the counts, first to last, 1 to 30 of them.
+	// Slots are the counts, first to last, 1 to 30 of them; in a Study up to 120.
 	Slots []SlotCount
 }
 
@@ -30,11 +30,14 @@ var rounds = [...]time.Duration{
 }
 
 // newTimeline returns the empty timeline with the shortest slots that reach from first to last.
-func newTimeline(first, last time.Time) Timeline {
+func newTimeline(first, last time.Time) Timeline { return timelineOf(first, last, maxSlots) }
+
+// timelineOf is newTimeline with another bound on the number of slots.
+func timelineOf(first, last time.Time, most int) Timeline {
 	length := rounds[0]
 	for i := 1; ; i++ {
 		start := first.Truncate(length)
-		if n := last.Sub(start)/length + 1; n <= maxSlots {
+		if n := last.Sub(start)/length + 1; int64(n) <= int64(most) {
 			return Timeline{Start: start, Slot: length, Slots: make([]SlotCount, n)}
 		}
 		if i < len(rounds) {
