@@ -42,7 +42,7 @@ func (r *release) programs(ctx context.Context, chosen []system) (programs []pro
 	return programs, nil
 }
 
-// texts returns what comes with every program: the licence, the manual, and the completions for shells.
+// texts returns what comes with every program: the licence, the manual, the completions for shells, alert rules and dashboards.
 func (r *release) texts(ctx context.Context) ([]file, error) {
 	path, err := r.inWork("native", "drossel")
 	if err != nil {
@@ -52,6 +52,9 @@ func (r *release) texts(ctx context.Context) ([]file, error) {
 		return nil, err
 	}
 	texts := []file{{name: "LICENSE", path: filepath.Join(r.source, "LICENSE")}, {name: "README.md", path: filepath.Join(r.source, "README.md")}}
+	for _, name := range []string{"alerts.yaml", "dashboards/platform.json", "dashboards/product.json", "dashboards/business.json"} {
+		texts = append(texts, file{name: "monitoring/" + name, path: filepath.Join(r.source, "node", "metrics", name)})
+	}
 	for shell, suffix := range map[string]string{"bash": "bash", "zsh": "zsh", "fish": "fish", "powershell": "ps1"} {
 		script, err := output(ctx, r.work, path, "completion", shell)
 		if err != nil {

@@ -37,13 +37,43 @@ groups:
           summary: A node has no majority, or the nodes do not agree on the members.
           description: Run drossel members at each node, and check the network between them.
 
+      # The second half leaves out targets that are not Drossel.
+      - alert: DrosselNodeDown
+        expr: up == 0 and on (job, instance) last_over_time(drossel_ring_members[6h])
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} does not answer Prometheus.
+          description: Run drossel members at another node. If this one is lost, start it. If not, check the token and the network of Prometheus.
+
+      - record: job:drossel_nodes_connected:max
+        expr: max by (job) (drossel_links_up) + 1
+
+      # The usual size is the median, which an additional node during an upgrade does not raise.
       - alert: DrosselClusterShrunk
-        expr: max by (job) (drossel_ring_members) < max by (job) (drossel_ring_members offset 1h)
+        expr: job:drossel_nodes_connected:max < quantile_over_time(0.5, job:drossel_nodes_connected:max[6h])
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The cluster has fewer members than an hour ago.
+          summary: The cluster has fewer nodes than usual, {{ $value }} now.
           description: Unless you have scaled it down, start the missing nodes.
+
+      - alert: DrosselClusterAway
+        expr: last_over_time(job:drossel_nodes_connected:max[6h]) unless job:drossel_nodes_connected:max
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No node of {{ $labels.job }} answers Prometheus.
+          description: Start the nodes. If they run, check the token and the network of Prometheus.
+
+      # An average, so that a server that comes and goes is reported too.
+      - alert: DrosselRedisAway
+        expr: max by (job, server) (avg_over_time(drossel_redis_open[2m])) > 0.5
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Redis at {{ $labels.server }} does not answer at least one node.
+          description: Strict limits are not strict meanwhile. The log of the nodes has the error; check Redis and the network to it.
 
       - alert: DrosselFailureRulesDecide
         expr: sum by (job, policy) (rate(drossel_checks_degraded_total[2m])) > 0.01 * sum by (job, policy) (rate(drossel_checks_total[2m]))
@@ -56,12 +86,13 @@ groups:
       - alert: DrosselPoliciesDiffer
         expr: |
           max by (job) (drossel_policy_edition) != min by (job) (drossel_policy_edition)
+            or max by (job) (drossel_policy_digest) != min by (job) (drossel_policy_digest)
             or max by (job) (drossel_policy_outdated_members) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: The nodes decide by different policies.
-          description: Run drossel policy show, and update the nodes that it names.
+          description: Run drossel members. Give all nodes the same policy file, and update those of older versions.
 
       - alert: DrosselUsageBehind
         expr: drossel_usage_oldest_event_seconds > 1800 or drossel_usage_spool_full == 1
@@ -71,12 +102,27 @@ groups:
           summary: Node {{ $labels.instance }} does not deliver its usage events.
           description: Its log says what is wrong with the sink or the disk. Keep that disk.
 
+      # A node counts the gap of a crash when it starts, so no scrape may see that counter rise.
+      - alert: DrosselUsageLost
+        expr: |
+          sum by (job) (increase(drossel_usage_gaps_total[1h])) > 0
+            or sum by (job) (drossel_usage_gaps_total and time() - process_start_time_seconds < 3600) > 0
+            or sum by (job) (increase(drossel_usage_damaged_lines_total[1h])) > 0
+            or sum by (job) (increase(drossel_usage_unmetered_total{result="allowed"}[1h])) > 0
+            or sum by (job) (increase(drossel_usage_events_total{state="refused"}[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Some usage of the last hour is on no bill.
+          description: The log of the nodes says what was lost, or why the sink refused it.
+
       - record: job_policy_unit:drossel_usage_amount:rate1h
         expr: sum by (job, policy, unit) (rate(drossel_usage_amount_total[1h]))
 
+      # The second line waits until there is a whole day to compare with.
       - alert: DrosselUnusualBill
         expr: |
           job_policy_unit:drossel_usage_amount:rate1h > 3 * max_over_time(job_policy_unit:drossel_usage_amount:rate1h[7d] offset 1d)
+            and count_over_time(job_policy_unit:drossel_usage_amount:rate1h[7d] offset 2d)
         for: 15m
         labels: {severity: warning}
         annotations:

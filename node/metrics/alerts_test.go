@@ -2,6 +2,7 @@ package metrics_test
 
 import (
 	"os"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/drossel-dev/drossel/node/metrics"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestAlertsNameRealMetrics: a rule about a metric that does not exist is silent for ever.
@@ -19,8 +21,29 @@ func TestAlertsNameRealMetrics(t *testing.T) {
 		t.Fatal("no metric is named:", err)
 	}
 	for _, name := range names {
+		if name[1] == "drossel_redis_open" { // of package strict
+			continue
+		}
 		if testutil.CollectAndCount(metrics.NewCollector(counted{}), name[1]) == 0 {
 			t.Errorf("there is no metric %s", name[1])
+		}
+	}
+}
+
+// TestAlertRules runs the rules, with their real durations, on invented series.
+func TestAlertRules(t *testing.T) {
+	if testing.Short() {
+		t.Skip("run without -short")
+	}
+	const file = "testdata/alerts_test.yaml"
+	if out, err := exec.CommandContext(t.Context(), machine.Program(t, "promtool"), "test", "rules", file).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	rules, _ := os.ReadFile("alerts.yaml") // promtool has read both
+	cases, _ := os.ReadFile(file)
+	for _, alert := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(string(rules), -1) {
+		if !strings.Contains(string(cases), alert[1]) {
+			t.Errorf("no case in %s makes %s fire", file, alert[1])
 		}
 	}
 }

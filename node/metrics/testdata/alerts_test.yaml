@@ -33,14 +33,70 @@ tests:
     promql_expr_test:
       - {eval_time: 11m, exp_samples: [], expr: *firing}
       - {eval_time: 15m, exp_samples: [{labels: '{alertname="DrosselClusterSplit"}', value: 1}], expr: *firing}
-  - name: a node does not come back
+  - name: a node of a young cluster does not come back
     interval: 1m
     input_series:
-      - {series: 'drossel_ring_members', values: 5+0x70 4+0x30}
+      - {series: 'drossel_links_up', values: 4+0x30 3+0x30}
     promql_expr_test:
+      - {eval_time: 40m, exp_samples: [], expr: *firing}
+      - {eval_time: 50m, exp_samples: [{labels: '{alertname="DrosselClusterShrunk"}', value: 1}], expr: *firing}
+  - name: an upgrade adds a node for a while
+    interval: 1m
+    input_series:
+      - {series: 'drossel_links_up', values: 2+0x30 3+0x20 2+0x50}
+    promql_expr_test:
+      - {eval_time: 70m, exp_samples: [], expr: *firing}
+      - {eval_time: 100m, exp_samples: [], expr: *firing}
+  - name: a node is killed, beside a target of another program
+    interval: 1m
+    input_series:
+      - {series: 'up{job="d",instance="a"}', values: 1+0x10 0+0x30}
+      - {series: 'drossel_ring_members{job="d",instance="a"}', values: 3+0x10 stale}
+      - {series: 'up{job="other",instance="a"}', values: 0+0x40}
+    promql_expr_test:
+      - {eval_time: 12m, exp_samples: [], expr: *firing}
+      - {eval_time: 40m, exp_samples: [{labels: '{alertname="DrosselNodeDown"}', value: 1}], expr: *firing}
+  - name: all nodes are gone from service discovery
+    interval: 1m
+    input_series:
+      - {series: 'drossel_links_up', values: 2+0x10 stale}
+    promql_expr_test:
+      - {eval_time: 12m, exp_samples: [], expr: *firing}
+      - {eval_time: 15m, exp_samples: [{labels: '{alertname="DrosselClusterAway"}', value: 1}], expr: *firing}
+  - name: Redis is away for a moment, then for good
+    interval: 1m
+    input_series:
+      - {series: 'drossel_redis_open{server="r",instance="a"}', values: 0+0x5 1 0+0x5 1+0x10}
+      - {series: 'drossel_redis_open{server="r",instance="b"}', values: 0+0x12 1+0x10}
+    promql_expr_test:
+      - {eval_time: 8m, exp_samples: [], expr: *firing}
+      - {eval_time: 18m, exp_samples: [{labels: '{alertname="DrosselRedisAway"}', value: 1}], expr: *firing}
+  - name: a node has another policy file, and clusters may differ
+    interval: 1m
+    input_series:
+      - {series: 'drossel_policy_digest{job="eu",instance="a"}', values: 71+0x20}
+      - {series: 'drossel_policy_digest{job="eu",instance="b"}', values: 71+0x10 93+0x10}
+      - {series: 'drossel_policy_digest{job="us",instance="c"}', values: 55+0x20}
+    promql_expr_test:
+      - {eval_time: 12m, exp_samples: [], expr: *firing}
+      - {eval_time: 20m, exp_samples: [{labels: '{alertname="DrosselPoliciesDiffer"}', value: 1}], expr: *firing}
+  - name: a node starts with the gap of its crash
+    interval: 1m
+    input_series:
+      - {series: 'drossel_usage_gaps_total', values: 1+0x70}
+      - {series: 'process_start_time_seconds', values: 0+0x70}
+    promql_expr_test:
+      - {eval_time: 5m, exp_samples: [{labels: '{alertname="DrosselUsageLost"}', value: 1}], expr: *firing}
+      - {eval_time: 65m, exp_samples: [], expr: *firing}
+  - name: the sink refuses an event
+    interval: 1m
+    input_series:
+      - {series: 'drossel_usage_events_total{state="refused"}', values: 0+0x10 1+0x70}
+    promql_expr_test:
+      - {eval_time: 10m, exp_samples: [], expr: *firing}
+      - {eval_time: 12m, exp_samples: [{labels: '{alertname="DrosselUsageLost"}', value: 1}], expr: *firing}
       - {eval_time: 80m, exp_samples: [], expr: *firing}
-      - {eval_time: 90m, exp_samples: [{labels: '{alertname="DrosselClusterShrunk"}', value: 1}], expr: *firing}
-  - name: Redis is away
+  - name: failure rules decide
     interval: 1m
     input_series:
       - {series: 'drossel_checks_total{policy="api",verdict="allowed"}', values: 0+600x30}
@@ -63,10 +119,10 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, exp_samples: [], expr: *firing}
       - {eval_time: 40m, exp_samples: [{labels: '{alertname="DrosselUsageBehind"}', value: 1}], expr: *firing}
-  - name: a price is ten times too high
+  - name: a price is ten times too high, and the first days are no news
     interval: 1m
     input_series:
-      - {series: 'drossel_usage_amount_total{policy="chat",unit="price"}', values: 0+1x1620 1620+10x120}
+      - {series: 'drossel_usage_amount_total{policy="chat",unit="price"}', values: 0+1x3060 3060+10x120}
     promql_expr_test:
-      - {eval_time: 27h, exp_samples: [], expr: *firing}
-      - {eval_time: 28h, exp_samples: [{labels: '{alertname="DrosselUnusualBill"}', value: 1}], expr: *firing}
+      - {eval_time: 51h, exp_samples: [], expr: 'count_over_time(ALERTS[3d])'}
+      - {eval_time: 52h, exp_samples: [{labels: '{alertname="DrosselUnusualBill"}', value: 1}], expr: *firing}
