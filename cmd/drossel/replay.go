@@ -65,7 +65,7 @@ Lines that can't be understood are counted, and the first five are shown.`,
 	flags.StringVar(&f.use, "use", "", "`NAME` of the one policy to replay, of those of --policy")
 	flags.StringVar(&f.format, "format", "auto", "`NAME` of the log's format, or its format string: "+strings.Join(weblog.FormatNames(), ", "))
 	flags.StringVar(&f.client, "client", "auto", "whose address counts where a log has X-Forwarded-For too: `WHO` is peer, forwarded, or auto, which is forwarded if the peer's address is private")
-	flags.IntVar(&f.nodes, "nodes", 3, "`NUMBER` of nodes; the result does not depend on it")
+	flags.IntVar(&f.nodes, "nodes", 3, "`NUMBER` of nodes, but one where several policies or shadow limits apply; the result does not depend on it")
 	flags.IntVar(&f.top, "top", 10, "how many denied keys to list")
 	flags.BoolVar(&f.asJSON, "json", false, "print the result as JSON")
 	f.page.register(cmd)
@@ -140,7 +140,7 @@ func (f *replayFlags) run(cmd *cobra.Command, files []string) error {
 		return err
 	}
 	defer func() { log.Close() }()
-	opt.Top, opt.Nodes, opt.Attributes = f.top, f.nodes, set.Definition().Attributes
+	opt.Top, opt.Nodes, opt.Attributes = f.top, replay.ExactNodes(f.nodes, set, opt.Policy), set.Definition().Attributes
 	report, err := play(cmd.Context(), log, set, opt)
 	if errors.Is(err, weblog.ErrOrder) {
 		arranged, failed := log.Arranged()

@@ -166,3 +166,12 @@ func TestReplayClient(t *testing.T) {
 		t.Errorf("%+v, want %q", got, hint)
 	}
 }
+
+// TestReplaySeveralPolicies: clients that keep exactly to two limits are never denied, however many nodes are asked for.
+func TestReplaySeveralPolicies(t *testing.T) {
+	folder(t, map[string]string{"two.yaml": "{version: 1, policies: {each: {key: [ip], limits: [{rate: 1/min}]}, all: {key: [], limits: [{rate: 3/min}]}}}"})
+	got := drossel(t, visits(60, combined), "replay", "-", "--policy", "two.yaml", "--nodes", "5", "--json")
+	if !strings.Contains(got.out, `"admitted":180,"denied":0,`) {
+		t.Errorf("got %+v", got)
+	}
+}

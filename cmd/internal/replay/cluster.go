@@ -32,12 +32,29 @@ func (c *logClock) Now() bucket.Instant { return bucket.Instant(c.now.Load()) }
 // failure rule decide.
 const patience = time.Minute
 
+const maxNodes = 100
+
+// ExactNodes returns how many of the wanted nodes can replay the named policy exactly, or all that match if name is "". That is one
+// if a request may go by several buckets: a node ends its holds at other nodes after it has answered, when the log's clock has moved
+// on. A number out of range is left for NewCluster to refuse.
+func ExactNodes(wanted int, set *policy.Set, name string) int {
+	several := set.Len() > 1
+	if p, err := set.Policy(name); err == nil {
+		several = len(p.Together()) > 0
+	}
+	editLimits(set, func(l *policy.Limit) { several = several || l.Shadow || l.InFlight })
+	if several && wanted <= maxNodes {
+		return min(wanted, 1)
+	}
+	return wanted
+}
+
 // NewCluster starts so many nodes, 1 to 100, that know the policies, and decide every check of them at the owner of its
 // key: what is lent is not there for others meanwhile, and what is sampled is not decided, so that with either the
 // answers would depend on how many nodes there are. It returns when all are connected.
 func NewCluster(ctx context.Context, nodes int, policies *policy.Set) (*Cluster, error) {
-	if nodes < 1 || nodes > 100 {
-		return nil, fmt.Errorf("%d nodes, want 1 to 100", nodes)
+	if nodes < 1 || nodes > maxNodes {
+		return nil, fmt.Errorf("%d nodes, want 1 to %d", nodes, maxNodes)
 	}
 	policies, err := exact(policies)
 	if err != nil {

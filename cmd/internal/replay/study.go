@@ -29,7 +29,7 @@ type Study struct {
 	Limits map[LimitID]*Denials
 	// Keys are the first 100 of Report.Top.
 	Keys []*KeyStudy
-	// Shares counts keys by the highest used share of any of their limits, in tenths. The last entry counts those that were full.
+	// Shares counts keys by the highest used share of the limit nearest to denying, in tenths. The last entry counts those that were full.
 	Shares [11]int64
 
 	keyed   *keyWriter
