@@ -21,7 +21,7 @@ prices: {default: {tokens: 3}}
 policies:
   api:   {key: [user], consistency: direct, limits: [{name: minute, rate: 600/min}, {name: trial, rate: 5/h, shadow: true}]}
   login: {key: [user], limits: [{rate: 5/h}]}
-  chat:  {key: [user], limits: [{price: 1M/year}], usage: true}
+  chat:  {key: [user], limits: {price: 2000/month}, usage: true}
   pay:   {key: [user], consistency: strict, limits: [{rate: 1000/s}]}
 `
 
