@@ -15,12 +15,12 @@ type grammar struct {
 }
 
 var (
-	topGrammar    = grammar{of: "file", known: []string{"version", "attributes", "api_keys", "units", "prices", "exempt", "policies"}}
+	topGrammar    = grammar{of: "file", known: []string{"version", "attributes", "api_keys", "units", "prices", "exempt", "tiers", "policies"}}
 	policyGrammar = grammar{
 		of: "policy",
 		known: []string{
 			"when", "key", "on_missing", "limits", "unlimited", "tiers", "overrides", "with", "replaces", "cost", "shadow", "consistency", "sample",
-			"on_unreachable", "on_owner_loss", "durable", "strict", "usage",
+			"on_unreachable", "on_owner_loss", "durable", "strict", "usage", "max_wait", "fair_by", "protect",
 		},
 	}
 	limitGrammar = grammar{
@@ -30,7 +30,7 @@ var (
 			"consistency", "sample", "on_unreachable", "on_owner_loss", "durable",
 		},
 	}
-	planGrammar      = grammar{of: "plan", known: []string{"limits", "unlimited"}}
+	planGrammar      = grammar{of: "plan", known: []string{"limits", "unlimited", "share", "keep_back"}}
 	attributeGrammar = grammar{of: "attribute", known: []string{"ipv4", "ipv6", "hash"}}
 )
 

@@ -102,7 +102,7 @@ func (l *Limit) counts() string {
 // isIn says whether the limit is in the part of a policy with the limits in shadow mode, or in flight.
 func (l *Limit) isIn(shadow, inFlight bool) bool { return l.Shadow == shadow && l.InFlight == inFlight }
 
-// enforced returns all limits of all variants that are not in shadow mode.
+// enforced returns all limits of all variants that are not in shadow mode, without the learned one.
 func (p *Policy) enforced() []Limit {
-	return slices.Concat(p.union(false, false), p.union(false, true))
+	return slices.Concat(p.union(false, false), stated(p.union(false, true)))
 }

@@ -44,6 +44,7 @@ var language = [][]string{
 	{"file.api_keys", "api_keys.attribute", "api_keys.required", "api_keys.shadow", "api_keys.keys", "api_key.hash", "api_key.user", "api_key.tenant", "api_key.tier", "api_key.addresses"},
 	{"limits by unit", "limit.in_flight", "cost.estimate", "cost.after", "file.prices"},
 	{"limit.starts", "policy.usage", "usage.per", "usage.exact", "usage.subject", "usage.units", "per: minute", "per: request"},
+	{"file.tiers", "policy.max_wait", "policy.fair_by", "policy.protect", "protect.in_flight", "protect.errors", "protect.breaker", "plan.share", "plan.keep_back"},
 }
 
 // LanguageLevel returns the language level of this version: how many times the policy language got new words, commit 5ffbfd2 being level 1. A version knows

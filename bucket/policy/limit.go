@@ -107,7 +107,7 @@ func (r *reader) burst(m *mapping, where string, l *bucket.Limit, count counter)
 }
 
 // queue reads how many may wait for a pacer, and how long. Of the two one may be left out, and does not bound then; without either
-// none may wait.
+// none may wait. The max_wait of the policy stands in for one that is left out.
 func (r *reader) queue(m *mapping, where string, l *bucket.Limit, count counter) {
 	wait, queue := m.values["max_wait"], m.values["max_queue"]
 	if wait != nil && r.is(wait, yaml.ScalarNode, where+"max_wait: ", "a time, such as 250ms") {
@@ -126,6 +126,11 @@ func (r *reader) queue(m *mapping, where string, l *bucket.Limit, count counter)
 		if l.Burst = n; wait == nil {
 			l.MaxWait = math.MaxInt64
 		}
+	}
+	if wait == nil {
+		pace(l, r.maxWait)
+	} else if l.MaxWait == 0 && r.maxWait > 0 {
+		l.Burst = bucket.MaxTokens // none waits either way, and two zeros would stand for the policy's max_wait
 	}
 	if l.Count == 0 {
 		l.MaxWait, l.Burst = 0, 0

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -53,6 +54,9 @@ const MaxTextBytes = 1 << 20
 //
 // Beside the policies "attributes" may say of an attribute that it is an address ("ipv4" and "ipv6": how many bits count) or a secret
 // ("hash: true"), see Attribute; and "exempt", a list of mappings as in "when", which requests are never limited.
+//
+// "tiers" beside the policies is their order, best first. A policy may have "max_wait", "fair_by" and "protect", and each of its tiers "share" and
+// "keep_back": see Policy.MaxWait, Protection and Standing.
 //
 // "api_keys" says that requests bring API keys of end users, and may list their hashes: see APIKeys.
 //
@@ -104,6 +108,7 @@ type reader struct {
 	mapped   []string               // units that only maps of limits name
 	newer    map[*yaml.Node]Word    // words that came after level 1
 	used     []Word                 // the same in the order of the text
+	maxWait  time.Duration          // of the policy whose limits are being read
 	err      ParseError
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/redis"
@@ -46,7 +47,7 @@ type Policy struct {
 	// OnMissing says what becomes of a request that lacks a part of the key.
 	OnMissing OnMissing
 	// Limits must all admit, and none is charged if one denies: 1 to MaxLimits, no two of the same name, or the same in all
-	// but that.
+	// but that. A policy with Protect needs none.
 	Limits []Limit
 	// Unlimited admits everything, in place of Limits.
 	Unlimited bool
@@ -82,6 +83,15 @@ type Policy struct {
 	// Usage says how admitted requests are metered. If it is nil they are not.
 	Usage *Usage
 
+	// MaxWait is how long a request may wait for its turn, at most AnyWait. With 0 it is denied at once, unless the policy has Protect. A pacer without a
+	// MaxWait of its own takes this one. The policy can't be Strict, sampled or CostAfter then.
+	MaxWait time.Duration
+	// FairBy names the attributes by whose values waiting requests take turns within a tier, written as in Key. Default: the first of tenant, caller, user
+	// and ip that the request has and that is not in Key.
+	FairBy []string
+	// Protect has the policy learn how many requests its backend takes at once. It has no other limit in flight then. Default (nil): nothing is learned.
+	Protect *Protection
+
 	// What follows is made by a Set.
 	when    condition
 	not     []condition
@@ -99,6 +109,9 @@ type Policy struct {
 	// flight, and only with them.
 	reals, shadows, slots, shadowSlots *Policy
 	shadow, inFlight                   bool // which of these parts it is
+
+	queue    *queueing
+	hasQueue bool
 
 	metered  []string // the units of Usage
 	billsKey bool     // see BillsKey
@@ -142,38 +155,10 @@ type Limit struct {
 	// InFlight says that the limit is how many requests may be under way at once, which is its Burst. All other numbers are 0, and so is the Unit. It
 	// counts reservations until they end, each as one. The owner of a key always decides, and the limit can't be Strict.
 	InFlight bool
+	// Learned marks the limit in flight that a Set makes of Policy.Protect. Its Burst bounds what is learned. A new Set drops such a limit, and makes its own.
+	Learned bool
 	// StartsBy names the attribute that says on which day the months of a quota begin, in place of Starts. It is the same for all limits that have one.
 	StartsBy string
-}
-
-// TierAttribute is the attribute that says which of the Tiers of a policy a request gets.
-const TierAttribute = "tier"
-
-// Plan is what some requests get in place of the limits of their policy.
-type Plan struct {
-	// Limits are 1 to MaxLimits.
-	Limits []Limit
-	// Unlimited admits everything; there are no Limits then.
-	Unlimited bool
-	// KeepOthers says that Limits only take the place of those that have their names. The others stay as they are: in a tier those of the policy, and in
-	// an override those that the request would get without it.
-	KeepOthers bool
-}
-
-// over returns what a request gets by the plan that would get other limits without it. All limits have names.
-func (by *Plan) over(others []Limit) []Limit {
-	if !by.KeepOthers || by.Unlimited {
-		return by.Limits
-	}
-	all := slices.Clone(others)
-	for _, l := range by.Limits {
-		if i := slices.IndexFunc(all, func(o Limit) bool { return o.Name == l.Name }); i >= 0 {
-			all[i] = l
-		} else {
-			all = append(all, l)
-		}
-	}
-	return all
 }
 
 // Attribute says how the values of an attribute become parts of keys. The policy is one of a Set.
@@ -181,7 +166,7 @@ func (p *Policy) Attribute(name string) Attribute { return p.kinds[name] }
 
 // Validate returns nil if the policy can be used, else an error that says all that is wrong with it at once and wraps
 // ErrInvalidPolicy. Unnamed limits are no error.
-func (p *Policy) Validate() error { return p.validate(nil) }
+func (p *Policy) Validate() error { return p.asStated().validate(nil) }
 
 // validate is Validate where attributes are of these kinds.
 func (p *Policy) validate(kinds map[string]Attribute) error {
@@ -209,6 +194,9 @@ func (p *Policy) validate(kinds map[string]Attribute) error {
 	for _, of := range p.plans() {
 		for _, value := range slices.Sorted(maps.Keys(of.plans)) {
 			where := fmt.Sprintf("%s %s: ", of.name, quoted(value))
+			if wrong := p.wrongStanding(of.name, of.plans[value]); wrong != "" {
+				say(where + wrong)
+			}
 			v := p.replaced(of.plans[value])
 			for _, d := range v.planDefects() {
 				say(where + d.text)
@@ -238,7 +226,10 @@ func (p *Policy) lists() [2]list { return [...]list{{"with", p.With}, {"replaces
 func (p *Policy) named() *Policy {
 	c := *p
 	c.Key, c.With, c.Not = slices.Clone(p.Key), slices.Clone(p.With), slices.Clone(p.Not)
-	c.Replaces = slices.Clone(p.Replaces)
+	c.Replaces, c.FairBy = slices.Clone(p.Replaces), slices.Clone(p.FairBy)
+	if p.Protect != nil {
+		c.Protect = new(*p.Protect)
+	}
 	if p.Usage != nil {
 		c.Usage = new(*p.Usage)
 	}
@@ -247,6 +238,9 @@ func (p *Policy) named() *Policy {
 	for _, plans := range []map[string]Plan{c.Tiers, c.Overrides} {
 		for value, plan := range plans {
 			plan.Limits = namedLimits(p.Name, plan.Limits)
+			if plan.KeepBack != nil {
+				plan.KeepBack = new(*plan.KeepBack)
+			}
 			plans[value] = plan
 		}
 	}
@@ -321,7 +315,7 @@ func (p *Policy) defects() []defect {
 	for _, text := range p.wrongSample() {
 		add("sample", -1, "%s", text)
 	}
-	return ds
+	return append(ds, p.queueDefects()...)
 }
 
 // limitDefects returns all that is wrong with the limits of the policy.
@@ -335,7 +329,7 @@ func (p *Policy) limitDefects() (ds []defect) {
 		return ds
 	case p.Unlimited:
 		return ds
-	case len(p.Limits) == 0:
+	case len(p.Limits) == 0 && p.Protect == nil:
 		add("limits", -1, "limits: none, want at least one, such as {rate: 10/min}")
 	}
 	if len(p.Limits) > MaxLimits {
@@ -370,6 +364,8 @@ func (p *Policy) limitDefects() (ds []defect) {
 	for i := range named.Limits {
 		if text := named.repeats(i); text != "" {
 			add("limits", i, "%s", text)
+		} else if text := named.wrongBesideProtect(i); text != "" {
+			add("limits", i, "limit %d: %s", i+1, text)
 		}
 	}
 	return ds

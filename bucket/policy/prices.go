@@ -195,6 +195,8 @@ func (p *Policy) LimitText(i int) string {
 		starts = ", starts " + l.StartsBy
 	}
 	switch {
+	case l.Learned:
+		return l.learnedText()
 	case l.InFlight:
 		return "in_flight " + formatCount(l.Burst)
 	case p.IsPrice(i):

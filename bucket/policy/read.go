@@ -41,6 +41,9 @@ func (r *reader) top(n *yaml.Node) {
 	if v := m.values["exempt"]; v != nil {
 		r.exempt(v)
 	}
+	if v := m.values["tiers"]; v != nil {
+		r.order(v)
+	}
 	const wantPolicies = "policies by name, such as {api: {key: [user], limits: [{rate: 10/min}]}}"
 	v := r.required(m, "", "policies", wantPolicies)
 	if v == nil || !r.is(v, yaml.MappingNode, "policies: ", wantPolicies) {
@@ -124,6 +127,7 @@ func (r *reader) policy(name, n *yaml.Node) {
 		p.Usage = r.usage(v, where+"usage: ")
 	}
 	said := r.behaviour(m, where, behaviour{})
+	r.waiting(m, where, p, places, said)
 	r.plan(m, where, p, places, said)
 	own := namedLimits(p.Name, p.Limits)
 	tiers := r.plans(m.values["tiers"], where, "tier", p, said, own)
@@ -204,7 +208,7 @@ func (r *reader) plan(m *mapping, where string, p *Policy, places map[place]*yam
 	}
 	const want = "a list of limits, such as [{rate: 10/min}]"
 	v := m.values["limits"]
-	if v == nil && !p.Unlimited {
+	if v == nil && !p.Unlimited && !m.needsNoLimits(p) {
 		v = r.required(m, where, "limits", want)
 	}
 	switch {
@@ -249,6 +253,7 @@ func (r *reader) plans(n *yaml.Node, where, of string, p *Policy, said behaviour
 		places := map[place]*yaml.Node{}
 		plan := Plan{KeepOthers: r.plan(m, in, v, places, said, among...)}
 		plan.Limits, plan.Unlimited = v.Limits, v.Unlimited
+		r.standing(m, in, of, value, p, &plan)
 		if plan.KeepOthers {
 			v, places = p.changed(plan, places)
 		}

@@ -19,6 +19,7 @@ type Set struct {
 	match  matcher
 	// replaces says that some policy replaces another.
 	replaces bool
+	queues   bool              // see HasQueues
 	inFlight map[string]bool   // the policies with a limit in flight, and those that are decided with them; nil if there are none
 	tiers    map[string]string // by spelling, as tierNames returns them
 	apiKeys  map[KeyHash]*APIKey
@@ -39,6 +40,8 @@ type Definition struct {
 	Prices *Prices
 	// Exempt requests are never limited: those of which one of these holds.
 	Exempt Any
+	// Tiers is the order of tiers, best first, at most MaxTiers. Queues serve better tiers first: see Standing. Default: there is no order.
+	Tiers []string
 	// Policies have different names.
 	Policies []Policy
 }
@@ -79,8 +82,16 @@ func (d Definition) Set() (*Set, error) {
 	if d.Prices != nil && slices.Contains(d.Units, Price) {
 		say("units: %s", unitIsPrice)
 	}
+	if _, wrong := wrongOrder(d.Tiers); wrong != "" {
+		say("tiers: %s", wrong)
+	}
 	for i := range d.Policies {
-		p := d.Policies[i]
+		p := d.Policies[i].asStated()
+		for _, tier := range slices.Sorted(maps.Keys(p.Tiers)) {
+			if wrong := wrongUnordered(tier, p.Tiers[tier], d.Tiers); wrong != "" {
+				say("policy %s: tier %s: %s", quoted(p.Name), quoted(tier), wrong)
+			}
+		}
 		p.priced = d.Prices != nil
 		errs = append(errs, p.validate(d.Attributes))
 		if s.byName[p.Name] != nil {
@@ -111,7 +122,9 @@ func (s *Set) Definition() Definition {
 	}
 	d := s.made
 	for _, p := range s.sorted {
-		d.Policies = append(d.Policies, *p)
+		c := *p
+		c.Limits = stated(p.Limits)
+		d.Policies = append(d.Policies, c)
 	}
 	return d
 }
@@ -137,6 +150,7 @@ func (p *Policy) Together() []string { return p.with }
 
 // finish makes the set ready once all policies are in it.
 func (s *Set) finish(d Definition) {
+	d.Tiers = slices.Clone(d.Tiers)
 	d.APIKeys = d.APIKeys.ready()
 	d.Attributes = d.APIKeys.secret(d.Attributes)
 	s.apiKeys = d.APIKeys.byHash()
@@ -160,14 +174,15 @@ func (s *Set) finish(d Definition) {
 		}
 		counted[name] = prices.countedAs(unitsOf(all...))
 		p.pricer, p.priced = prices, prices != nil
-		p.prepare(d.Attributes, known)
+		p.prepare(d.Attributes, known, d.Tiers)
+		s.queues = s.queues || slices.ContainsFunc(p.all, (*Policy).HasQueue)
 		s.replaces = s.replaces || len(p.Replaces) > 0
 		s.sorted = append(s.sorted, p)
 	}
 	s.exempt = d.Exempt.ready(d.Attributes)
-	s.made = Definition{Attributes: d.Attributes, APIKeys: d.APIKeys, Units: d.Units, Prices: d.Prices, Exempt: d.Exempt}
+	s.made = Definition{Attributes: d.Attributes, APIKeys: d.APIKeys, Units: d.Units, Prices: d.Prices, Exempt: d.Exempt, Tiers: d.Tiers}
 	s.match = newMatcher(s.sorted)
-	s.tiers = tierNames(s.sorted, d.Attributes)
+	s.tiers = tierNames(s.sorted, d.Tiers, d.Attributes)
 	s.findInFlight()
 }
 

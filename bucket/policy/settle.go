@@ -47,7 +47,7 @@ func (p *Policy) Settle(was, text string) (s Settled, err error) {
 		}
 		now = now.over(had)
 		now.keep = now.keep && slices.ContainsFunc(p.enforced(), now.leaves)
-		if tier := p.tiers[now.tier]; now.limits != nil && tier != nil && !slices.ContainsFunc(tier.Limits, now.leaves) {
+		if tier := p.tiers[now.tier]; now.limits != nil && tier != nil && !slices.ContainsFunc(stated(tier.Limits), now.leaves) {
 			now.tier = ""
 		}
 		s.Text = now.text(p.Name)

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -69,7 +70,7 @@ const keepOthers = "keep_others"
 func (p *Policy) Stored(text string) (*Policy, error) { return p.StoredFor(text, p.reals) }
 
 // StoredInFlight does what StoredFor does with the limits in flight: otherwise is InFlight of the variant that the request gets otherwise, and the result
-// is such a part. It is nil if the key has no limits in flight.
+// is such a part. It is nil if the key has no limits in flight. No text changes or drops a learned limit.
 func (p *Policy) StoredInFlight(text string, otherwise *Policy) (*Policy, error) {
 	return p.storedPart(text, otherwise, true)
 }
@@ -90,7 +91,7 @@ func (p *Policy) definition() Definition {
 }
 
 func (p *Policy) storedPart(text string, otherwise *Policy, inFlight bool) (*Policy, error) {
-	r := &reader{file: "limits", Definition: p.definition()}
+	r := &reader{file: "limits", Definition: p.definition(), maxWait: p.MaxWait}
 	if len(text) > MaxStoredBytes {
 		r.wrongAt(1, 1, "%d bytes, want at most %d", len(text), MaxStoredBytes)
 		return nil, &r.err
@@ -107,6 +108,9 @@ func (p *Policy) storedPart(text string, otherwise *Policy, inFlight bool) (*Pol
 	if len(r.err.Problems) > 0 {
 		r.err.sort()
 		return nil, &r.err
+	}
+	if inFlight && p.Protect != nil {
+		return cmp.Or(otherwise, p.slots), nil
 	}
 	return v, nil
 }
@@ -183,6 +187,10 @@ func (r *reader) storedTier(n *yaml.Node, p *Policy, inFlight bool) *Policy {
 }
 
 func (r *reader) storedLimits(n *yaml.Node, p, v, others *Policy) *Policy {
+	if p.namesLearned(n) {
+		r.wrong(n, "limits: policy %s learns its limit in flight, which can't be set for single keys: change protect in the policy", quoted(p.Name))
+		return nil
+	}
 	n = r.storedList(n, p)
 	if n == nil || !r.is(n, yaml.SequenceNode, "limits: ", "a list of limits, such as [{rate: 10/min}]") {
 		return nil
@@ -223,11 +231,12 @@ func (r *reader) storedLimits(n *yaml.Node, p, v, others *Policy) *Policy {
 	if len(r.err.Problems) > 0 {
 		return nil
 	}
-	v.Sample = 0
+	v.Sample, v.Protect = 0, nil // an empty list is a mistake here, also beside a learned limit
 	r.complain(v.planDefects(), "", places)
 	if len(r.err.Problems) > 0 {
 		return nil
 	}
+	v.Protect = p.Protect
 	if others != nil {
 		for i, l := range others.Limits {
 			if !others.Lacks(i) && !slices.Contains(namesOf(v.Limits), l.Name) {
@@ -236,6 +245,15 @@ func (r *reader) storedLimits(n *yaml.Node, p, v, others *Policy) *Policy {
 		}
 	}
 	return v.only(p.union(false, v.inFlight), false, v.inFlight)
+}
+
+// namesLearned says whether the limits of a single key are meant to change the learned limit.
+func (p *Policy) namesLearned(limits *yaml.Node) bool {
+	if p.Protect == nil {
+		return false
+	}
+	return len(p.enforced()) == 0 || field(limits, learnedName) != nil || field(limits, inFlightField) != nil ||
+		slices.ContainsFunc(limits.Content, func(l *yaml.Node) bool { return field(l, inFlightField) != nil })
 }
 
 // storedList returns the list that limits of a single key stand for, if they are a map. It is nil if something is wrong with them.
@@ -247,7 +265,7 @@ func (r *reader) storedList(n *yaml.Node, p *Policy) *yaml.Node {
 		r.wrong(n, "limits: none, %s", mapWants)
 		return nil
 	}
-	list, changed := r.asList(n, "limits: ", slices.DeleteFunc(slices.Clone(p.Limits), func(l Limit) bool { return l.Shadow }), p.enforced())
+	list, changed := r.asList(n, "limits: ", slices.DeleteFunc(slices.Clone(p.Limits), func(l Limit) bool { return l.Shadow || l.Learned }), p.enforced())
 	for i, of := range changed {
 		if of == nil && list.Content[i] != nil {
 			r.wrong(list.Content[i], "limits: policy %s has no limit %s: want %s, or add it to the policy first", quoted(p.Name), quoted(n.Content[2*i].Value),
@@ -281,7 +299,7 @@ func (p *Policy) storedNames(list *yaml.Node) []string {
 // enforcedNames names the enforced limits that the policy itself has, without its tiers and overrides.
 func (p *Policy) enforcedNames() (names []string) {
 	for _, l := range p.Limits {
-		if !l.Shadow {
+		if !l.Shadow && !l.Learned {
 			names = append(names, l.Name)
 		}
 	}

@@ -1,27 +1,31 @@
 package policy
 
-import "strings"
+import (
+	"maps"
+	"slices"
+	"strings"
+)
 
-// tierNames returns the tiers of all policies by name, and also by folded name unless that is a tier itself. It returns nil if there are no
+// tierNames returns the tiers of the order and of all policies by name, and also by folded name unless that is a tier itself. It returns nil if there are no
 // tiers, or if they are secrets.
-func tierNames(policies []*Policy, kinds map[string]Attribute) map[string]string {
+func tierNames(policies []*Policy, order []string, kinds map[string]Attribute) map[string]string {
 	if kinds[TierAttribute].Hash {
 		return nil
 	}
-	var names map[string]string
+	all := slices.Clone(order)
 	for _, p := range policies {
-		for name := range p.Tiers {
-			if names == nil {
-				names = make(map[string]string)
-			}
-			names[name] = name
-		}
+		all = slices.AppendSeq(all, maps.Keys(p.Tiers))
 	}
-	for _, p := range policies {
-		for name := range p.Tiers {
-			if folded := foldedTier(name); names[folded] == "" || names[folded] != folded && name < names[folded] {
-				names[folded] = name
-			}
+	if len(all) == 0 {
+		return nil
+	}
+	names := make(map[string]string)
+	for _, name := range all {
+		names[name] = name
+	}
+	for _, name := range all {
+		if folded := foldedTier(name); names[folded] == "" || names[folded] != folded && name < names[folded] {
+			names[folded] = name
 		}
 	}
 	return names
@@ -30,7 +34,7 @@ func tierNames(policies []*Policy, kinds map[string]Attribute) map[string]string
 // foldedTier returns a tier in lower case and without spaces around it.
 func foldedTier(name string) string { return strings.ToLower(strings.TrimSpace(name)) }
 
-// HasTiers reports whether a policy of the set has tiers, unless they are secrets.
+// HasTiers reports whether the set or one of its policies has tiers, unless they are secrets.
 func (s *Set) HasTiers() bool { return s != nil && s.tiers != nil }
 
 // MisspeltTier returns the tier that a request probably means. The tier of the request is not one of any policy, and differs from the result

@@ -22,7 +22,9 @@ func (p *Policy) plans() [2]plansOf { return [2]plansOf{{"tier", p.Tiers}, {"ove
 // replaced returns the policy with other limits, as a variant.
 func (p *Policy) replaced(by Plan) *Policy {
 	v := *p
-	if by.KeepOthers {
+	if by.keepsAll() {
+		by.Limits, by.Unlimited = p.Limits, p.Unlimited
+	} else if by.KeepOthers {
 		by.Limits = namedLimits(p.Name, by.Limits)
 		by.Limits = by.over(namedLimits(p.Name, p.Limits))
 	}
@@ -112,8 +114,8 @@ func overrideOf(parts []part, text string) (key, wrong string) {
 	return strings.Join(values, "|"), ""
 }
 
-// prepare makes a policy of a set ready, and all its variants. known are the units that may be counted.
-func (p *Policy) prepare(kinds map[string]Attribute, known []string) {
+// prepare makes a policy of a set ready, and all its variants. known are the units that may be counted, and order is that of tiers.
+func (p *Policy) prepare(kinds map[string]Attribute, known, order []string) {
 	p.kinds, p.known = kinds, known
 	p.when, p.not = p.When.ready(kinds, false), p.Not.ready(kinds)
 	if len(p.Replaces) > 0 {
@@ -121,15 +123,20 @@ func (p *Policy) prepare(kinds map[string]Attribute, known []string) {
 	}
 	p.parts = partsOf(p.Key, kinds)
 	p.prepareUsage()
+	p.prepareQueue(order)
 	p.label, p.all = "its own limits", []*Policy{p}
 	p.tiers = p.variants("tier", p.Tiers)
 	p.keyed = p.variants("override", p.Overrides)
+	for _, v := range p.all {
+		v.addLearned()
+	}
 	rates, shadowed := p.union(false, false), p.union(true, false)
 	slots, shadowSlots := p.union(false, true), p.union(true, true)
 	for _, v := range p.all {
 		v.readyLimits()
 		v.reals, v.shadows = v.only(rates, false, false), v.only(shadowed, true, false)
 		v.slots, v.shadowSlots = v.only(slots, false, true), v.only(shadowSlots, true, true)
+		v.hasQueue = v.reals.HasQueue() || v.slots.HasQueue() || v.shadowSlots.HasQueue()
 	}
 }
 
@@ -202,6 +209,7 @@ func (p *Policy) readyLimits() {
 func (p *Policy) only(union []Limit, shadow, inFlight bool) *Policy {
 	v := *p
 	v.Limits, v.shadow, v.inFlight = slices.Clone(union), shadow, inFlight
+	v.hasQueue = inFlight && p.Protect != nil || !shadow && p.queue.enforced
 	v.lacks = make([]bool, len(union))
 	own := 0
 	for i := range v.Limits {
@@ -245,7 +253,7 @@ func (p *Policy) wrongUnion() string {
 			for _, l := range plan.Limits {
 				names[l.Name] = true
 			}
-			differ = differ || !plan.Unlimited && !plan.KeepOthers && len(plan.Limits) != own
+			differ = differ || !plan.Unlimited && !plan.KeepOthers && !plan.keepsAll() && len(plan.Limits) != own
 		}
 	}
 	switch {

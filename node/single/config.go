@@ -93,6 +93,9 @@ func applicable(set *policy.Set) error {
 		if p.Usage != nil {
 			say("policy %s has usage, which only a node meters: leave it out", name)
 		}
+		for _, word := range queueWords(p) {
+			say("policy %s has %s, and only a node has queues: leave it out", name, word)
+		}
 		strict, durable := false, false
 		for _, v := range p.Variants() {
 			for i := range v.Limits {
@@ -108,4 +111,20 @@ func applicable(set *policy.Set) error {
 		}
 	}
 	return errors.Join(wrong...)
+}
+
+// queueWords returns the words of a policy that need a queue.
+func queueWords(p *policy.Policy) (words []string) {
+	if p.MaxWait > 0 {
+		words = append(words, "max_wait")
+	}
+	if p.Protect != nil {
+		words = append(words, "protect")
+	}
+	for _, plan := range p.Tiers {
+		if plan.KeepBack != nil {
+			return append(words, "keep_back")
+		}
+	}
+	return words
 }
