@@ -1,0 +1,81 @@
+package protect
+
+import "time"
+
+const (
+	queuedFactor  = 1.5
+	crowdedFactor = 2.5
+	// jitter is the delay that schedulers and networks add without any overload.
+	jitter = 10 * time.Millisecond
+	// strayFailures is the number of failures in a window that is no sign of overload, however small the window.
+	strayFailures = 2
+
+	riseRate = 0.03
+	fallRate = 0.1
+	// settledCalls is the number of samples after which the usual times are trusted.
+	settledCalls = 500
+)
+
+// usual is how the backend behaves without overload.
+type usual struct {
+	median, quickest time.Duration
+	failures         float64 // a share
+	samples          float64
+}
+
+// bounded keeps a time above 0, which means unknown, and far from overflow.
+func bounded(d time.Duration) time.Duration { return min(max(d, 1), 24*time.Hour) }
+
+// strain compares a window with the usual. Above 1, the backend has too much.
+func (u *usual) strain(r reading, errors float64) float64 {
+	var failing float64
+	if r.failed > strayFailures {
+		failing = r.failures() / (u.failures + errors)
+	}
+	// Behind a queue, not even the quickest calls are answered in the usual time.
+	return max(failing, excess(r.quickest, u.median, queuedFactor))
+}
+
+// crowding is above 1 if quick and middling calls have both become much slower, as in a backend that shares its capacity without a queue.
+func (u *usual) crowding(r reading) float64 {
+	return min(excess(r.median, u.median, crowdedFactor), excess(r.quickest, u.quickest, crowdedFactor))
+}
+
+// excess divides a time by the longest one that is tolerated.
+func excess(took, usual time.Duration, factor float64) float64 {
+	if usual == 0 {
+		return 0
+	}
+	return float64(took) / max(factor*float64(usual), float64(usual+jitter))
+}
+
+// learn moves towards a window. Times do not rise while the limit holds requests back, or lasting overload would become usual.
+func (u *usual) learn(r reading) {
+	weight := min(1, r.calls/windowCalls)
+	u.failures += min(0, r.failures()-u.failures) * fallRate * weight
+	if r.median == 0 {
+		return
+	}
+	u.samples += r.calls
+	rise, fall := riseRate*weight, max(fallRate*weight, r.calls/u.samples)
+	if r.heldBack && !r.ignored || 2*r.overdue >= r.calls-r.failed {
+		rise = 0
+	}
+	u.median = towards(u.median, r.median, rise, fall)
+	u.quickest = min(u.median, towards(u.quickest, r.quickest, rise, fall))
+}
+
+func towards(from, to time.Duration, rise, fall float64) time.Duration {
+	switch {
+	case from == 0:
+		return to
+	case to > from:
+		return from + time.Duration(rise*float64(to-from))
+	}
+	return from - time.Duration(fall*float64(from-to))
+}
+
+// accept makes a window the usual one, where it is worse.
+func (u *usual) accept(r reading) {
+	u.median, u.quickest, u.failures = max(u.median, r.median), max(u.quickest, r.quickest), max(u.failures, r.failures())
+}

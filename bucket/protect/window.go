@@ -1,0 +1,113 @@
+package protect
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+)
+
+const (
+	windowCalls = 50
+	// A window is spread over time, so that one pause of a process or the network does not delay all of its calls.
+	windowSpan = bucket.Instant(100 * time.Millisecond)
+	sampleGap  = windowSpan / 200
+
+	never = bucket.Instant(math.MaxInt64)
+)
+
+// window is a sample of the calls that began since the last verdict. Calls are chosen when they begin: of those that end first, too many are quick.
+type window struct {
+	calls    []*Call
+	full     bool
+	ended    int
+	halfTime time.Duration // the longest time among the half of the calls that ended first
+	load
+}
+
+// load says how the limit was used during a window.
+type load struct {
+	peak     float64 // of calls in flight
+	heldBack bool
+	ignored  bool // a call began that was not admitted, as in shadow mode
+}
+
+// reading is the result of a window.
+type reading struct {
+	load
+	median, quickest       time.Duration // of the calls that have not failed; 0 without any
+	calls, failed, overdue float64
+}
+
+func (r reading) failures() float64 { return r.failed / r.calls }
+
+func (w *window) add(call *Call, inFlight int64, admitted bool, size int) {
+	w.peak = max(w.peak, float64(inFlight))
+	w.ignored = w.ignored || !admitted
+	if w.full || len(w.calls) >= size && call.began-w.lastBegan() < sampleGap {
+		return
+	}
+	call.sampled = true
+	w.calls = append(w.calls, call)
+	w.full = len(w.calls) >= size && call.began-w.calls[0].began >= windowSpan
+}
+
+func (w *window) lastBegan() bucket.Instant { return w.calls[len(w.calls)-1].began }
+
+func (w *window) end(call *Call) {
+	if !call.sampled {
+		return
+	}
+	if call.outcome == Succeeded && (!w.halfEnded() || w.halfTime == 0) {
+		w.halfTime = max(w.halfTime, call.took)
+	}
+	w.ended++
+}
+
+func (w *window) halfEnded() bool { return 2*w.ended > len(w.calls) }
+
+// due returns when each call has ended or is older than patience. With a patience of 0, it waits until the median is known.
+func (w *window) due(patience time.Duration) bucket.Instant {
+	if patience == 0 && w.halfEnded() {
+		patience = w.halfTime
+	}
+	switch {
+	case w.full && w.ended == len(w.calls):
+		return w.lastBegan()
+	case w.full && patience > 0:
+		return w.lastBegan() + bucket.Instant(patience)
+	}
+	return never
+}
+
+// measure counts a call that is still in flight with its age.
+func (w *window) measure(now bucket.Instant) reading {
+	r := reading{load: w.load}
+	times := make([]time.Duration, 0, len(w.calls))
+	for _, call := range w.calls {
+		switch {
+		case call.owner != nil:
+			r.overdue++
+			times = append(times, time.Duration(now-call.began))
+		case call.outcome == Succeeded:
+			times = append(times, call.took)
+		case call.outcome == Failed:
+			r.failed++
+		}
+	}
+	r.calls = r.failed + float64(len(times))
+	if len(times) > 0 {
+		slices.Sort(times)
+		r.median, r.quickest = bounded(times[len(times)/2]), bounded(times[len(times)/10])
+	}
+	return r
+}
+
+func (w *window) reset() {
+	for _, call := range w.calls {
+		call.sampled = false
+	}
+	clear(w.calls)
+	*w = window{calls: w.calls[:0]}
+}
