@@ -15,16 +15,21 @@ const (
 type breaker struct {
 	open          bool
 	nextProbe     bucket.Instant
+	probed        bool
+	since         bucket.Instant // the first outcome of the batch
 	ended, failed int64
 }
 
 func (b *breaker) count(now bucket.Instant, outcome Outcome, inFlight int64, share float64) {
+	if b.ended == 0 {
+		b.since = now
+	}
 	b.ended++
 	if outcome == Failed {
 		b.failed++
 	}
-	// Failures often come sooner than answers, so twenty of them say little while hundreds of calls are under way.
-	if b.ended < max(breakerCalls, inFlight) {
+	// Failures often come sooner than answers, so a burst of them says little while other calls are under way.
+	if b.ended < max(breakerCalls, inFlight) || inFlight > 0 && now-b.since < windowSpan {
 		return
 	}
 	*b = breaker{open: float64(b.failed)/float64(b.ended) >= share}

@@ -84,8 +84,11 @@ func (c *Controller) Begin(now bucket.Instant) *Call {
 	}
 	switch {
 	case !c.breaker.open:
-		c.window.add(call, c.inFlight, admitted, c.limit.windowSize(c.window.heldBack))
+		c.window.note(c.inFlight, admitted)
+		size, span := c.limit.windowSize(c.window.heldBack)
+		c.window.sample(call, size, span)
 	case admitted:
+		c.breaker.probed = true
 		c.breaker.delayProbe(c.now)
 	}
 	return call
@@ -111,8 +114,8 @@ func (c *Controller) End(now bucket.Instant, call *Call, outcome Outcome) {
 	c.window.end(call)
 	switch {
 	case c.breaker.open && outcome == Succeeded:
+		c.limit.resume(c.breaker.probed)
 		c.breaker = breaker{}
-		c.limit.resume()
 		c.window.reset()
 	case !c.breaker.open && (outcome == Succeeded || outcome == Failed):
 		c.breaker.count(c.now, outcome, c.inFlight, c.cfg.Breaker)

@@ -8,13 +8,15 @@ import (
 
 const (
 	firstLimit  = 4
-	firstWindow = 20
+	smallWindow = 20
+	startCalls  = 120
 	startStep   = bucket.Instant(5 * time.Millisecond)
 
-	growth      = 0.05
-	headroom    = 2
-	mildestCut  = 0.85
-	sharpestCut = 0.5
+	growth        = 0.05
+	fastestGrowth = 0.4
+	headroom      = 1.5
+	mildestCut    = 0.85
+	sharpestCut   = 0.5
 )
 
 // limit is the number of calls that may be in flight, with the rules that change it.
@@ -24,13 +26,11 @@ type limit struct {
 	target      float64 // up to here the limit doubles
 	good        float64 // the limit after the last window without strain
 	descent     descent
+	easy        int // windows in a row that were at ease and held requests back
 
 	starting bool // little is known, and nothing has pointed to overload
 	stepped  bucket.Instant
 }
-
-// descent is where a series of cuts began, to tell whether they help. It is zero between such series.
-type descent struct{ limit, strain float64 }
 
 func newLimit(from Learned) limit {
 	l := limit{value: firstLimit, starting: true, target: highestLimit}
@@ -75,14 +75,16 @@ func (l *limit) nextStep() bucket.Instant {
 }
 
 // windowSize is smaller where a verdict is urgent and calls are few.
-func (l *limit) windowSize(heldBack bool) int {
+func (l *limit) windowSize(heldBack bool) (calls int, span bucket.Instant) {
 	switch {
 	case l.usual.median == 0:
-		return firstWindow
+		return smallWindow, 0
+	case heldBack && l.descent.failures > 0:
+		return smallWindow, windowSpan
 	case heldBack:
-		return int(min(windowCalls, 2*l.value))
+		return int(min(windowCalls, l.value+strayFailures)), windowSpan
 	}
-	return windowCalls
+	return windowCalls, windowSpan
 }
 
 // patience is how long a window waits for a call, or 0 if no time is usual yet.
@@ -91,7 +93,7 @@ func (l *limit) patience() time.Duration {
 	case l.usual.median == 0:
 		return 0
 	case l.starting:
-		return 2 * max(l.usual.median, jitter)
+		return 3 * max(l.usual.median, jitter)
 	}
 	return 4 * max(l.usual.median, jitter)
 }
@@ -100,57 +102,71 @@ func (l *limit) judge(r reading, cfg Config) {
 	if r.calls == 0 {
 		return
 	}
-	strain := l.usual.strain(r, cfg.Errors)
-	if r.heldBack {
-		strain = max(strain, l.usual.crowding(r))
+	strain, crowding := l.usual.strain(r, cfg.Errors), 0.0
+	if r.heldBack || l.starting {
+		crowding = l.usual.crowding(r)
 	}
-	if strain > 1 {
+	// A number of calls that the backend used to take with ease does not crowd it: it has become slower.
+	slower := crowding > 1 && strain <= 1 && r.inFlight <= headroom*l.usual.inFlight
+	strain = max(strain, crowding)
+	telling := !r.ignored && !r.silent() && r.failures() < cfg.Breaker
+	switch {
+	case telling && (slower && l.descent.top > 0 || l.descent.inVain(r, l.value, strain)):
+		l.restore(r)
+	case strain > 1:
 		l.shrink(r, strain, cfg)
-		return
+	default:
+		l.usual.learn(r)
+		l.grow(r)
+		l.good, l.starting = l.value, l.starting && l.usual.samples < startCalls
+		if l.value > 0.9*l.descent.limit || l.usual.atEase(r) {
+			l.descent = descent{}
+		}
 	}
-	if l.value > 0.9*l.descent.limit || strain < l.descent.strain/2 {
-		l.descent = descent{}
-	}
-	l.usual.learn(r)
-	l.starting = l.starting && l.usual.samples < settledCalls
-	l.grow(r)
-	l.good = l.value
+}
+
+// restore takes back cuts that have not helped.
+func (l *limit) restore(r reading) {
+	l.usual.accept(r)
+	l.raise(l.descent.limit)
+	l.target, l.descent = l.descent.top, descent{}
 }
 
 func (l *limit) grow(r reading) {
+	l.easy++
+	if !r.heldBack || !l.usual.atEase(r) {
+		l.easy = 0
+	}
 	switch {
 	case r.ignored:
 		l.raise(r.peak * (1 + growth))
 	case r.heldBack && l.value < l.target:
 		l.set(min(2*l.value, l.target+1))
 	case r.heldBack || l.value < headroom*r.peak:
-		l.set(l.value + max(1, growth*l.value))
+		l.set(l.value + max(1, float64(l.easy-1), min(growth*float64(1+l.easy), fastestGrowth)*l.value))
 	}
 }
 
 func (l *limit) shrink(r reading, strain float64, cfg Config) {
 	used := min(l.value, r.peak)
-	if l.descent.limit == 0 || strain > 2*l.descent.strain && !r.ignored {
-		l.descent = descent{used, strain}
-	}
-	l.starting, l.target = false, 0
+	l.descent.note(r, used, strain, r.failures() > l.usual.failures+cfg.Errors)
+	l.starting, l.target, l.easy = false, 0, 0
 	cut := used * min(max(1/strain, sharpestCut), mildestCut)
-	answers := r.overdue <= 0.9*(r.calls-r.failed) && r.failures() < cfg.Breaker
-	switch {
-	case r.ignored:
-		l.set(max(cut, l.descent.limit*sharpestCut))
+	if r.ignored {
+		// Cuts have no effect, so they must not add up, and only time can tell that a slower backend is well.
+		cut = max(cut, l.descent.top*sharpestCut)
 		l.usual.learn(r)
-	case answers && l.value <= max(1, l.descent.limit/4) && strain > 0.75*l.descent.strain:
-		l.usual.accept(r)
-		l.set(l.descent.limit)
-		l.descent = descent{}
-	default:
-		l.set(cut)
 	}
+	l.set(cut)
 }
 
-// resume begins low after an outage.
-func (l *limit) resume() {
+// resume begins low after an outage. If the backend answered before the first probe, it was only full.
+func (l *limit) resume(outage bool) {
+	if !outage {
+		l.starting, l.target = false, 0
+		l.set(l.value * mildestCut)
+		return
+	}
 	l.good = max(l.good, l.value)
 	l.target, l.descent = max(l.target, 0.75*l.good), descent{}
 	l.set(l.good / 10)

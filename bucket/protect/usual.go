@@ -4,9 +4,9 @@ import "time"
 
 const (
 	queuedFactor  = 1.5
-	crowdedFactor = 2.5
+	crowdedFactor = 2
 	// jitter is the delay that schedulers and networks add without any overload.
-	jitter = 10 * time.Millisecond
+	jitter = 5 * time.Millisecond
 	// strayFailures is the number of failures in a window that is no sign of overload, however small the window.
 	strayFailures = 2
 
@@ -20,6 +20,7 @@ const (
 type usual struct {
 	median, quickest time.Duration
 	failures         float64 // a share
+	inFlight         float64 // while it is at ease
 	samples          float64
 }
 
@@ -38,7 +39,13 @@ func (u *usual) strain(r reading, errors float64) float64 {
 
 // crowding is above 1 if quick and middling calls have both become much slower, as in a backend that shares its capacity without a queue.
 func (u *usual) crowding(r reading) float64 {
-	return min(excess(r.median, u.median, crowdedFactor), excess(r.quickest, u.quickest, crowdedFactor))
+	return min(excess(r.answered, u.median, crowdedFactor), excess(r.quickest, u.quickest, crowdedFactor))
+}
+
+// atEase says that a window shows no load at all: calls take the usual time, or many hang while the quick ones are as quick as ever.
+func (u *usual) atEase(r reading) bool {
+	hanging := r.overdue >= r.calls/5 && r.answered <= u.median
+	return (hanging || r.median <= u.median+u.median/5) && r.failures() <= u.failures+0.1
 }
 
 // excess divides a time by the longest one that is tolerated.
@@ -61,6 +68,9 @@ func (u *usual) learn(r reading) {
 	if r.heldBack && !r.ignored || 2*r.overdue >= r.calls-r.failed {
 		rise = 0
 	}
+	if u.atEase(r) {
+		u.inFlight += (r.inFlight - u.inFlight) * fall
+	}
 	u.median = towards(u.median, r.median, rise, fall)
 	u.quickest = min(u.median, towards(u.quickest, r.quickest, rise, fall))
 }
@@ -70,12 +80,13 @@ func towards(from, to time.Duration, rise, fall float64) time.Duration {
 	case from == 0:
 		return to
 	case to > from:
-		return from + time.Duration(rise*float64(to-from))
+		return from + time.Duration(rise*float64(min(to-from, from/2)))
 	}
 	return from - time.Duration(fall*float64(from-to))
 }
 
 // accept makes a window the usual one, where it is worse.
 func (u *usual) accept(r reading) {
+	u.inFlight = 0
 	u.median, u.quickest, u.failures = max(u.median, r.median), max(u.quickest, r.quickest), max(u.failures, r.failures())
 }

@@ -29,6 +29,7 @@ type window struct {
 // load says how the limit was used during a window.
 type load struct {
 	peak     float64 // of calls in flight
+	inFlight float64 // when the last sample began
 	heldBack bool
 	ignored  bool // a call began that was not admitted, as in shadow mode
 }
@@ -37,20 +38,31 @@ type load struct {
 type reading struct {
 	load
 	median, quickest       time.Duration // of the calls that have not failed; 0 without any
+	answered               time.Duration // the median without the overdue calls
 	calls, failed, overdue float64
 }
 
 func (r reading) failures() float64 { return r.failed / r.calls }
 
-func (w *window) add(call *Call, inFlight int64, admitted bool, size int) {
+// silent says that not even the quickest tenth of the calls has ended.
+func (r reading) silent() bool { return r.overdue > 0.9*(r.calls-r.failed) }
+
+func (w *window) note(inFlight int64, admitted bool) {
 	w.peak = max(w.peak, float64(inFlight))
 	w.ignored = w.ignored || !admitted
+	if !w.full {
+		w.inFlight = float64(inFlight)
+	}
+}
+
+// sample takes calls until it has size of them, and they are spread over span.
+func (w *window) sample(call *Call, size int, span bucket.Instant) {
 	if w.full || len(w.calls) >= size && call.began-w.lastBegan() < sampleGap {
 		return
 	}
 	call.sampled = true
 	w.calls = append(w.calls, call)
-	w.full = len(w.calls) >= size && call.began-w.calls[0].began >= windowSpan
+	w.full = len(w.calls) >= size && call.began-w.calls[0].began >= span
 }
 
 func (w *window) lastBegan() bucket.Instant { return w.calls[len(w.calls)-1].began }
@@ -100,6 +112,7 @@ func (w *window) measure(now bucket.Instant) reading {
 	if len(times) > 0 {
 		slices.Sort(times)
 		r.median, r.quickest = bounded(times[len(times)/2]), bounded(times[len(times)/10])
+		r.answered = times[(len(times)-int(r.overdue))/2]
 	}
 	return r
 }
