@@ -112,7 +112,7 @@ func (n *Node) alone(req *policy.Request, d *policy.Decision) (*rules.Plan, *pol
 		}
 	}
 	legs, err := n.legsOf(b, named, nil, req, false, d)
-	if err != nil || len(legs) != 1 || legs[0].shadow {
+	if err != nil || !legs.isSimple() {
 		return nil, nil, err
 	}
 	return legs[0].plan, &legs[0].req, nil

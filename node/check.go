@@ -17,7 +17,7 @@ import (
 
 // Check decides one request. It takes the cost from every limit of the policy that the request names, or from none. If the request names no
 // policy, all policies that match it decide together. A denial is a Decision and not an error. Check blocks only if another node or Redis has to be
-// asked, and never longer than Config.Deadline, or with strict limits Config.StrictDeadline.
+// asked, and never longer than Config.Deadline, or with strict limits Config.StrictDeadline. With a queue that may take twice as long, and Request.MaxWait more.
 //
 // The error wraps policy.ErrInvalid or policy.ErrUnknownPolicy if the request is wrong, policy.ErrUnavailable if the node does not run, or is the
 // error of ctx. Nothing is taken then, except that a request which is on its way to the owner when ctx ends may be charged. Safe for concurrent
@@ -147,6 +147,7 @@ type request struct {
 	refund    bool         // the cost is given back
 	taken     taken        // when that was taken
 	shadow    bool         // a limit in shadow mode asks
+	inTurn    bool         // it has stood in the queue of the key, which leases know nothing of
 	leases    bool         // the owner may grant a lease
 	demand    lease.Demand // what this node knows of the demand, for the owner
 	unpaid    int64        // the part of cost that is for earlier checks, which repeated a verdict (Plan.Sampler)
@@ -274,8 +275,14 @@ func (n *Node) take(g *table.Group, q *request, now bucket.Instant) (a bucket.De
 	}
 	if q.booking != nil {
 		q.sent++
-		b, err := n.owned.Book(q.part, q.id, g, now, q.booking, q.cost, q.each...)
-		q.isOver = b.Gone
+		var who table.Asker
+		if q.inTurn { // not from the lease that the owner gives its own callers
+			who.Name = n.name
+		}
+		b, err := n.owned.BookFor(q.part, q.id, g, now, who, q.booking, q.cost, q.each...)
+		if q.isOver = b.Gone; q.inTurn && b.Decision.Allowed {
+			n.lines.Took(q.id, q.booking.Try)
+		}
 		return q.refunded(b.Decision), b.Which, err
 	}
 	if q.checkOnly {
@@ -283,6 +290,7 @@ func (n *Node) take(g *table.Group, q *request, now bucket.Instant) (a bucket.De
 	}
 	if q.refund {
 		a, which, err = n.owned.RefundTaken(q.part, q.id, g, now, now-bucket.Instant(n.ago(q)), q.cost, q.each...)
+		n.lines.Freed(q.id)
 		return q.refunded(a), which, err
 	}
 	if len(q.each) > 0 {

@@ -58,7 +58,7 @@ func (n *Node) decideTogether(ctx context.Context, b *rules.Set, replaced []stri
 	switch {
 	case len(all) == 0:
 		return results
-	case len(all) == 1 && !all[0].shadow: // nothing needs to be held
+	case all.isSimple(): // nothing needs to be held
 		i := slices.IndexFunc(spans, func(s span) bool { return s.to > s.from })
 		if err := n.check(ctx, all[0].plan, &all[0].req, &results[i].Decision); err != nil {
 			return rules.FailAll(results, i, err)

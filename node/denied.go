@@ -33,7 +33,7 @@ func (n *Node) observe(pl *rules.Plan, q *request, req *policy.Request, d *polic
 func (legs multiCheck) observe(n *Node, came outcome, d *policy.Decision) {
 	for i := range legs {
 		switch l := &legs[i]; {
-		case l.shadow:
+		case l.shadow, came.admitted && l.request.unlimited:
 		case came.admitted:
 			n.observe(l.plan, &l.request, &l.req, &l.d, l.err)
 		case !d.Allowed && l.d.Policy == d.Policy && l.d.LimitName == d.LimitName:

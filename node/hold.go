@@ -49,6 +49,7 @@ func (n *Node) hold(t *table.Table, at heldAt, g *table.Group, q *request, now b
 	held, err := t.Hold(q.part, q.id, g, now, table.Asker{}, h.id, h.life, costs)
 	if err == nil && held.Decision.Allowed {
 		h.at, h.ends = at, now+bucket.Instant(held.Life)
+		n.lines.Took(q.id, h.id.Number)
 	}
 	return held.Decision, held.Which, err
 }
@@ -85,6 +86,7 @@ func (n *Node) endHold(pl *rules.Plan, q *request, now bucket.Instant, commit bo
 		}
 	case heldHere:
 		n.owned.EndHold(q.part, q.id, now, h.id, commit)
+		n.lines.Freed(q.id)
 	case heldElsewhere:
 		if h.owner != nil {
 			h.owner.EndHold(transport.HoldEnd{ID: q.id, Hold: h.id, Commit: commit})
@@ -116,6 +118,7 @@ func (in *inbound) hold(c *transport.Check, part int, g *table.Group, now bucket
 		in.fault(&a, err)
 	case held.Decision.Allowed:
 		a.Life = held.Life
+		in.node.lines.Took(c.ID, c.Hold.Number)
 	}
 	a.Offer = c.Leases && held.Offer
 	return a, true
@@ -128,5 +131,6 @@ func (in *inbound) endHolds(f *transport.HoldsFrame) {
 	for i := range f.Ends {
 		e := &f.Ends[i]
 		n.owned.EndHold(n.partitions.Partition(e.ID.Bytes()), e.ID, now, e.Hold, e.Commit)
+		n.lines.Freed(e.ID)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // decideByLease decides a check with what the owner of the key has granted this node, if it can. If not, the check is ready to be forwarded.
 func (n *Node) decideByLease(pl *rules.Plan, l *peers.Peer, q *request, now bucket.Instant, d *policy.Decision) bool {
-	if !pl.Leased || q.checkOnly || q.refund || q.booking != nil || stage(n.stage.Load()) != running || n.isClosed(pl) {
+	if !pl.Leased || q.inTurn || q.checkOnly || q.refund || q.booking != nil || stage(n.stage.Load()) != running || n.isClosed(pl) {
 		return false
 	}
 	q.leases = true

@@ -32,6 +32,7 @@ func (in *inbound) lend(f *transport.LeasesFrame) error {
 		if a, ok, err := n.owned.Lend(part, r.ID, g, now, in.from, r.Request); ok && err == nil {
 			in.grants.Grants = append(in.grants.Grants, transport.Grant{ID: r.ID, Answer: a})
 		}
+		n.lines.Freed(r.ID)
 	}
 	n.counters.leasesReceived.Add(uint64(len(f.Requests)))
 	return in.sendGrantsLocked()

@@ -3,6 +3,9 @@ package node
 import (
 	"time"
 
+	"github.com/drossel-dev/drossel/node/internal/lines"
+	"github.com/drossel-dev/drossel/node/internal/rules"
+
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
@@ -17,15 +20,53 @@ type LimitStats struct {
 	// Keys counts the keys that this node owns by the share of the limit that they have used: under 10 %, under 20 % and so on, and last those that
 	// are full. Keys that have used nothing are left out, and so are those of strict limits, which are in Redis.
 	Keys [11]int
+	// Queue is about the queues at this node for this limit and those that are decided with it. It is nil but for the first limit of those.
+	Queue *QueueStats
+}
+
+// QueueStats sums up the queues of the keys that a node owns.
+type QueueStats struct {
+	Waiting int64
+	// Protects says that the keys are backends. InFlight counts their calls, Limit is the sum of their learned limits, and Open counts those whose
+	// breaker has opened.
+	Protects              bool
+	InFlight, Limit, Open int64
+}
+
+// WaitStats counts what the queues of a policy have done with the requests of a node.
+type WaitStats struct {
+	// Waits counts the requests that have waited, and Waited is their time together.
+	Waits  uint64
+	Waited time.Duration
+	// Refused counts requests by their policy.Refusal.
+	Refused [policy.BreakerByHand]uint64
+}
+
+func waitStatsOf(c *rules.QueueCounts) WaitStats {
+	s := WaitStats{Waits: c.Waits.Load(), Waited: time.Duration(c.Waited.Load()) * time.Microsecond}
+	for why := range s.Refused {
+		s.Refused[why] = c.Refused[why].Load()
+	}
+	return s
+}
+
+func queueStatsOf(l *rules.Limit, s lines.Stats) *QueueStats {
+	switch {
+	case l.Learned:
+		return &QueueStats{s.Waiting, true, s.Turns, s.Limit, s.Open}
+	case l.HasQueue:
+		return &QueueStats{Waiting: s.Waiting}
+	}
+	return nil
 }
 
 // LimitStats describes all limits of the policies that apply, in the order of the policies' names. Counting keys takes up to some 20 ms. A call looks
 // at 250,000 buckets at most, and returns the last complete count. Safe for concurrent use.
 func (n *Node) LimitStats() []LimitStats {
 	counts, limits := n.census.Counts(n.clock.Now), n.rules.Load().Limits()
-	all := make([]LimitStats, len(limits))
+	all, queues := make([]LimitStats, len(limits)), n.lines.Stats()
 	for i, l := range limits {
-		all[i] = LimitStats{Policy: l.Policy.Name, Limit: l.Name, Denied: l.Denials.Sum()}
+		all[i] = LimitStats{Policy: l.Policy.Name, Limit: l.Name, Denied: l.Denials.Sum(), Queue: queueStatsOf(&l, queues[l.Tag])}
 		if d := l.Denials.Latest.Load(); d != nil {
 			all[i].LatestDenial, all[i].LatestTime = d.ID, d.Time
 		}

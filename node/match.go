@@ -39,7 +39,7 @@ func (n *Node) checkMatching(ctx context.Context, set *rules.Set, named *rules.R
 	switch {
 	case err != nil || legs == nil:
 		return err
-	case len(legs) == 1 && !legs[0].shadow:
+	case legs.isSimple():
 		return n.check(ctx, legs[0].plan, &legs[0].req, d)
 	}
 	return legs.check(ctx, n, d)

@@ -31,6 +31,8 @@ type leg struct {
 	onlyRedis bool // only Redis decides the request that it belongs to, of several that are decided together
 	request   request
 	held      *heldByLease // what a lease pays of a reservation, or nil
+	turn      uint64       // the number of its ticket while it has its turn in a queue, or 0
+	usedTurn  uint64
 	link      *peers.Peer
 	call      *peers.Call // nil if none was sent
 	done      bool
@@ -55,8 +57,20 @@ func (legs multiCheck) check(ctx context.Context, n *Node, d *policy.Decision) e
 	return err
 }
 
-// decide asks all legs until their holds are valid at the same time.
+// isSimple says that there is one leg, which needs neither a hold nor a turn.
+func (legs multiCheck) isSimple() bool {
+	return len(legs) == 1 && !legs[0].shadow && !legs[0].hasQueue()
+}
+
+// decide decides by all legs, and counts the outcome.
 func (legs multiCheck) decide(ctx context.Context, n *Node) (came outcome, err error) {
+	came, err = n.inTurn(ctx, legs, reservedFor{}, func() (outcome, error) { return legs.holdAll(ctx, n) })
+	legs.count(came.admitted, err)
+	return came, err
+}
+
+// holdAll asks all legs until their holds are valid at the same time.
+func (legs multiCheck) holdAll(ctx context.Context, n *Node) (came outcome, err error) {
 	until, inTime := legs.until(ctx, n)
 	if !n.overrides.IsEmpty() {
 		for i := range legs {
@@ -159,6 +173,9 @@ func (n *Node) askLegs(ctx context.Context, legs multiCheck, last time.Duration,
 
 // holdID returns the ID for the hold of leg i. Holds of one bucket have different IDs.
 func (legs multiCheck) holdID(n *Node, id lease.HoldID, i int) lease.HoldID {
+	if turn := legs[i].useTurn(); turn != 0 {
+		return lease.HoldID{Node: id.Node, Number: turn}
+	}
 	for j := range legs[:i] {
 		if legs[j].request.id == legs[i].request.id {
 			id.Number = n.holds.Add(1)
@@ -209,6 +226,9 @@ func (l *leg) askShadowOfRedis(ctx context.Context, n *Node, until time.Duration
 
 // applyKnownOverride uses the limits that the key is known to have of its own.
 func (l *leg) applyKnownOverride(n *Node) error {
+	if l.request.plan != nil || l.request.unlimited { // it has them from an earlier attempt
+		return nil
+	}
 	_, err := n.knownPlan(l.plan, &l.req, &l.request, &l.d)
 	l.follow()
 	return err
@@ -279,15 +299,14 @@ func (legs multiCheck) finish(n *Node, last bool) (came outcome, done bool, err 
 	if admit && !commit && !last {
 		return came, false, err
 	}
-	came = outcome{admitted: admit && commit, late: admit && !commit}
-	legs.count(came.admitted, err)
-	return came, true, err
+	return outcome{admitted: admit && commit, late: admit && !commit}, true, err
 }
 
 // outcome is the result of a check of several keys.
 type outcome struct {
 	admitted bool
-	late     bool // all keys have admitted, but never all at the same time
+	late     bool          // all keys have admitted, but never all at the same time
+	delay    time.Duration // how long it took until they were asked, because of queues
 }
 
 // describe makes one decision of the answers of legs: all legs of a check, or those of one of several requests.

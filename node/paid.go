@@ -33,7 +33,7 @@ type heldByLease struct {
 // is ready to be forwarded. A request with an ID may be sent again to another node, so the owner has to know of it.
 func (n *Node) payByLease(pl *rules.Plan, l *leg, owner *peers.Peer) bool {
 	q := &l.request
-	if l.part != rules.Enforced || l.req.ID != "" || !pl.Leased || pl.IsStrict() || q.booking.Verb != booking.Ask || stage(n.stage.Load()) != running || n.isClosed(pl) {
+	if l.part != rules.Enforced || l.req.ID != "" || !pl.Leased || q.inTurn || pl.IsStrict() || q.booking.Verb != booking.Ask || stage(n.stage.Load()) != running || n.isClosed(pl) {
 		return false
 	}
 	q.leases = true

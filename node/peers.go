@@ -18,6 +18,7 @@ func (n *Node) peersConfig() peers.Config {
 		Epoch:     func() uint64 { return n.view.Load().epoch },
 		Leases:    n.leases.Outbox,
 		Granted:   n.leases.Granted,
+		Turn:      func(by *peers.Tickets, t transport.Turn) { n.tickets.Answered(by, t) },
 		Connected: n.routesChanged.broadcast,
 	}
 }

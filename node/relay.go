@@ -88,6 +88,9 @@ func (in *inbound) sendDeferred(ctx context.Context) {
 			return
 		case <-in.wake:
 		}
+		if in.sendTurns() != nil {
+			return
+		}
 		in.deferredMu.Lock()
 		batch, in.answered = in.answered, batch[:0]
 		recalls, in.recalls = in.recalls, recalls[:0]

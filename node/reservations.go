@@ -54,6 +54,7 @@ func (n *Node) ask(ctx context.Context, id string, to map[string]int64) (res pol
 	if home := n.homePeer(&r); home != nil {
 		return n.passAsk(ctx, home, res, words)
 	}
+	n.prolongCalls(&r)
 	answers, err := n.sayAll(ctx, words)
 	if err != nil {
 		return policy.Reservation{}, err
@@ -108,6 +109,7 @@ func (n *Node) hear(w *said, a *transport.Answer, d *policy.Decision, ps *places
 
 // Settle says what a request has really used, by unit, for good. 0 is a number, and of a unit that is missing the reserved tokens count. What was not used comes
 // back, and more is booked as well, into debt if need be. It may be repeated, at any node: the first settlement counts. If the owner of a key can't be asked, this node goes on telling it.
+// If the backend has failed, give Settle a context from policy.WithFailure.
 //
 // The error wraps policy.ErrInvalid if id is none, or can't be settled any more, or if used has an unknown unit. Safe for concurrent use.
 // If the usage of its policy is exact and can't be kept, the error wraps policy.ErrUnavailable: call Settle again.
@@ -128,6 +130,7 @@ func (n *Node) settleBooked(ctx context.Context, id string, used map[string]int6
 	if err != nil {
 		return s, err
 	}
+	n.endCalls(ctx, &r, transport.TicketDone)
 	if home := n.homePeer(&r); home != nil {
 		return n.passSettlement(ctx, home, passedCall{passedSettle, id, used})
 	}
@@ -164,6 +167,7 @@ func (n *Node) cancelBooked(ctx context.Context, id string) (s policy.Settlement
 	if err != nil {
 		return s, err
 	}
+	n.endCalls(ctx, &r, transport.TicketLeaves)
 	if home := n.homePeer(&r); home != nil {
 		return n.passSettlement(ctx, home, passedCall{passedCancel, id, nil})
 	}
@@ -246,7 +250,7 @@ func (n *Node) wordsOf(ctx context.Context, id string, tokens map[string]int64) 
 	words = make([]said, 0, len(r.Keys))
 	r.Keys = slices.DeleteFunc(r.Keys, func(k reservations.Key) bool {
 		pl := set.PlanOf(k.Policy, k.Part, k.Variant)
-		if pl == nil {
+		if pl == nil || pl.Protects {
 			return true
 		}
 		w := said{plan: pl, part: k.Part, payer: n.payerOf(&r, &k), reserved: k, ends: r.Ends}
@@ -308,6 +312,9 @@ func (n *Node) bookFor(
 		a.Status = transport.Gone
 	case r.Verb != booking.Ask:
 		a.Decision.Allowed = true // what was used was used
+		n.tellLine(id, r, cost, each)
+	case b.Decision.Allowed:
+		n.lines.Took(id, r.Try)
 	}
 	return a
 }

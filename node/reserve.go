@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -50,7 +51,8 @@ func (n *Node) Reserve(ctx context.Context, r policy.ReserveRequest) (res policy
 			return res, err
 		}
 		defer legs.release(n)
-		err := n.bookLegs(ctx, legs, how, made.Number, &res.Decision)
+		delay, err := n.bookLegs(ctx, legs, how, made.Number, &res.Decision)
+		sent, made.Ends = sent+delay, made.Ends+int64(delay/time.Second)
 		if err == nil && !res.Allowed && r.ID != "" && legs.areOver() {
 			err = reservations.ErrOver
 		}
@@ -60,7 +62,7 @@ func (n *Node) Reserve(ctx context.Context, r policy.ReserveRequest) (res policy
 	}
 	places := legs.places(n)
 	res.Lost = n.renew(&places, sent, r.Life)
-	if made.Keys = legs.reserved(); slices.ContainsFunc(made.Keys, func(k reservations.Key) bool { return k.Leased }) {
+	if made.Keys, made.Calls = legs.reserved(); slices.ContainsFunc(made.Keys, func(k reservations.Key) bool { return k.Leased }) {
 		made.Home = n.home()
 	}
 	res.ID, res.Life = made.Text(n.secrets.ids), r.Life
@@ -84,7 +86,7 @@ func (n *Node) checkOnce(ctx context.Context, req *policy.Request, d *policy.Dec
 		how.State = booking.Begun
 	}
 	if err == nil && len(legs) > 0 {
-		err = n.bookLegs(ctx, legs, how, n.secrets.requestNumber(req.ID), d)
+		_, err = n.bookLegs(ctx, legs, how, n.secrets.requestNumber(req.ID), d)
 	}
 	if err == nil && set.Meters {
 		err = n.meterCheck(ctx, set, nil, nil, req, d)
@@ -134,8 +136,20 @@ func (legs multiCheck) bookable() (multiCheck, error) {
 	return legs, nil
 }
 
-// bookLegs books the costs of all legs, or of none. Redis is asked only if all others have admitted the request.
-func (n *Node) bookLegs(ctx context.Context, legs multiCheck, how booking.Request, number uint64, d *policy.Decision) error {
+// bookLegs decides a reservation, and counts it. delay is how long it has spent in queues.
+func (n *Node) bookLegs(ctx context.Context, legs multiCheck, how booking.Request, number uint64, d *policy.Decision) (delay time.Duration, err error) {
+	came, err := n.inTurn(ctx, legs, reservedFor{number, how.Life}, func() (outcome, error) { return n.bookAll(ctx, legs, how, number) })
+	if err == nil {
+		legs.describe(came, d)
+		legs.observe(n, came, d)
+	}
+	legs.count(came.admitted, err)
+	return came.delay, err
+}
+
+// bookAll books the costs of all legs, or of none. Redis is asked only if all others have admitted the request.
+func (n *Node) bookAll(ctx context.Context, legs multiCheck, how booking.Request, number uint64) (outcome, error) {
+	legs.release(n) // of an earlier attempt
 	how.Try = rand.Uint64()
 	for i := range legs {
 		legs[i].prepare(how, number)
@@ -160,15 +174,10 @@ func (n *Node) bookLegs(ctx context.Context, legs multiCheck, how booking.Reques
 		}
 	}
 	came, err := legs.booked()
-	if err == nil {
-		legs.describe(came, d)
-		legs.observe(n, came, d)
-	}
-	legs.count(came.admitted, err)
 	for i := range legs {
 		n.remember(&legs[i], came.admitted)
 	}
-	return err
+	return came, err
 }
 
 // prepare says how a leg is booked.
@@ -179,7 +188,8 @@ func (l *leg) prepare(how booking.Request, number uint64) {
 	if how.Number = number ^ l.request.id.Lo; l.part >= rules.InFlight {
 		how.InFlight, how.Life = true, booking.CallQuiet
 	}
-	l.request.booking = &how
+	how.Try = cmp.Or(l.useTurn(), how.Try)
+	l.request.booking, l.held = &how, nil
 }
 
 // bookAtOnce books all legs that Redis decides, or all others, at the same time.
@@ -196,6 +206,9 @@ func (n *Node) bookAtOnce(ctx context.Context, legs multiCheck, strict bool) {
 // book has one leg booked by the owner of its key, or by Redis, or by the failure rules.
 func (n *Node) book(ctx context.Context, l *leg) (err error) {
 	pl, q, d := l.plan, &l.request, &l.d
+	if q.unlimited { // as its queue has found
+		return nil
+	}
 	if l.shadow { // a limit that is only tried out holds up nobody for long
 		shorter, done := context.WithTimeout(ctx, shadowPatience)
 		defer done()
@@ -204,7 +217,7 @@ func (n *Node) book(ctx context.Context, l *leg) (err error) {
 	if pl.IsStrict() {
 		return n.bookInRedis(ctx, l)
 	}
-	if !n.overrides.IsEmpty() {
+	if !n.overrides.IsEmpty() && q.plan == nil {
 		if pl, err = n.knownPlan(pl, &l.req, q, d); pl == nil || err != nil {
 			l.follow()
 			return err
@@ -281,10 +294,13 @@ func (l *leg) word() *reservations.Word {
 	return &reservations.Word{ID: q.id, Partition: q.part, Group: l.plan.Group, Request: *q.booking, Cost: q.cost, Each: q.each, Store: l.plan.Central}
 }
 
-// reserved returns the keys of a reservation as its ID has them.
-func (legs multiCheck) reserved() (keys []reservations.Key) {
+// reserved returns the keys of a reservation, and its calls of protected backends, as its ID has them.
+func (legs multiCheck) reserved() (keys []reservations.Key, calls []reservations.Call) {
 	for i := range legs {
 		l := &legs[i]
+		if l.turn != 0 {
+			calls = append(calls, reservations.Call{ID: l.request.id, Policy: rules.NameHash(l.plan.Name), Part: l.part, Number: l.turn})
+		}
 		if l.request.unlimited || l.shadow && (l.err != nil || !l.d.Allowed) {
 			continue
 		}
@@ -293,7 +309,7 @@ func (legs multiCheck) reserved() (keys []reservations.Key) {
 			Variant: l.plan.VariantFor(l.request.base, &l.req), Leased: l.held != nil,
 		})
 	}
-	return keys
+	return keys, calls
 }
 
 // estimate returns how much is reserved of each unit, and has the legs cost that.

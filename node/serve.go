@@ -24,6 +24,7 @@ func (n *Node) Serve(ctx context.Context, from transport.Hello, kind transport.K
 	err := in.serve()
 	cancel()
 	n.inbounds.remove(in)
+	n.lines.Drop(in)
 	in.end()
 	return err
 }
@@ -53,11 +54,12 @@ func (s *inbounds) remove(in *inbound) {
 
 // inbound is the stream of checks from one other node. This node owns their keys, or forwards them to the owner.
 type inbound struct {
-	node   *Node
-	from   string
-	boot   uint64
-	stream transport.Stream
-	limits []sentLimits // by the sender's number
+	node    *Node
+	from    string
+	boot    uint64
+	stream  transport.Stream
+	limits  []sentLimits // by the sender's number
+	tickets transport.TicketsFrame
 
 	sending sync.Mutex // guards stream.Send and:
 	answers transport.AnswersFrame
@@ -69,6 +71,7 @@ type inbound struct {
 	deferredMu sync.Mutex // guards:
 	answered   []transport.Answer
 	recalls    []bucket.ID
+	turns      []transport.Turn
 	wake       chan struct{}
 	sender     sync.WaitGroup
 }
@@ -92,6 +95,8 @@ func (in *inbound) serve() error {
 		}
 		if transport.IsWord(frame) {
 			err = in.receiveOwnership(frame)
+		} else if transport.IsTickets(frame) {
+			err = in.hearTickets(frame)
 		} else if transport.IsHolds(frame) {
 			if err = transport.DecodeHolds(frame, &ends); err == nil {
 				in.endHolds(&ends)
@@ -219,6 +224,7 @@ func (in *inbound) own(c *transport.Check, part int, g *table.Group, now bucket.
 		d.Decision, d.Which, err = n.owned.Look(part, c.ID, g, now, c.Cost, c.Costs...)
 	case c.Refund:
 		d.Decision, d.Which, err = n.owned.RefundTaken(part, c.ID, g, now, now-bucket.Instant(c.Ago), c.Cost, c.Costs...)
+		n.lines.Freed(c.ID)
 	default:
 		d, err = n.owned.TakeFor(part, c.ID, g, now, table.Asker{Name: in.from, Leases: c.Leases, Demand: c.Demand}, c.Cost, c.Costs...)
 	}

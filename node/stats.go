@@ -231,6 +231,8 @@ type PolicyStats struct {
 	Own, Lease, DenyLease, Sample, Forwarded, Redis, RedisDenial, Prefetched, ByRule uint64
 	// ShadowAllowed and ShadowDenied count what limits in shadow mode would have decided. Allowed and Denied do not include them.
 	ShadowAllowed, ShadowDenied uint64
+	// Queue is about waiting.
+	Queue WaitStats
 }
 
 // InlineName stands in place of the policy name in the counts of requests that brought a limit of their own.
@@ -238,7 +240,7 @@ const InlineName = "(inline)"
 
 // statsOf returns the counts of a policy as PolicyStats.
 func statsOf(name string, c *rules.Counts) PolicyStats {
-	p := PolicyStats{Policy: name}
+	p := PolicyStats{Policy: name, Queue: waitStatsOf(&c.Queue)}
 	for by, sum := range map[rules.Decider]*uint64{
 		rules.ByOwner: &p.Own, rules.ByPeer: &p.Forwarded, rules.ByFallback: &p.ByRule,
 		rules.ByLease: &p.Lease, rules.ByDenyLease: &p.DenyLease, rules.BySample: &p.Sample,

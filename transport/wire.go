@@ -27,6 +27,8 @@ const (
 	typeGrants  frameType = 9
 	typeWord    frameType = 10
 	typeHolds   frameType = 11
+	typeTickets frameType = 12
+	typeTurns   frameType = 13
 )
 
 // reader reads a frame.

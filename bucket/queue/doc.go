@@ -4,5 +4,5 @@
 // It is start-time fair queueing on two levels. Whoever starts to wait gets a tag: the later of its own last finish and the tag that was served
 // last. The smallest tag goes next, and moves on by the cost, which for a tier is divided by its weight.
 //
-// It does not know time, tokens or goroutines: the caller says when the first one goes.
+// It does not read a clock, or count tokens: the caller says when the first one goes.
 package queue

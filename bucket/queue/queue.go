@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 )
 
 // Waiter is one request. Its fields must not change while it waits.
@@ -13,7 +14,9 @@ type Waiter[T any] struct {
 	Weight float64
 	Flow   uint64
 	// Cost is above 0, in any unit that all waiters of the queue have.
-	Cost  float64
+	Cost float64
+	// Since orders a flow: a request that has waited elsewhere keeps its place.
+	Since time.Duration
 	Value T
 
 	flow *flow[T] // nil unless it waits
@@ -77,7 +80,7 @@ func (t *tier[T]) forgetIdle() {
 	maps.DeleteFunc(t.flows, func(_ uint64, f *flow[T]) bool { return len(f.waiters) == 0 && f.tag <= tags[len(tags)/2] })
 }
 
-// Add puts a waiter at the end of its flow.
+// Add puts a waiter into its flow.
 func (q *Queue[T]) Add(w *Waiter[T]) {
 	t := q.tierOf(w)
 	f := t.flowOf(w)
@@ -85,16 +88,22 @@ func (q *Queue[T]) Add(w *Waiter[T]) {
 		t.tag, f.tag, f.cost = max(t.tag, q.served), max(f.tag, t.served), 0
 		t.active = append(t.active, f)
 	}
-	f.waiters, f.cost, w.flow = append(f.waiters, w), f.cost+w.Cost, f
+	at := len(f.waiters)
+	for at > 0 && f.waiters[at-1].Since > w.Since {
+		at--
+	}
+	f.waiters, f.cost, w.flow = slices.Insert(f.waiters, at, w), f.cost+w.Cost, f
 	q.len++
 }
 
-// AddFirst puts a waiter at the head of its flow, as one that has had its turn in vain.
-func (q *Queue[T]) AddFirst(w *Waiter[T]) {
-	q.Add(w)
-	all := w.flow.waiters
-	copy(all[1:], all)
-	all[0] = w
+// BestTier returns the best tier that has waiters, or the worst that can be if none has.
+func (q *Queue[T]) BestTier() uint8 {
+	for _, t := range q.tiers {
+		if len(t.active) > 0 {
+			return t.rank
+		}
+	}
+	return math.MaxUint8
 }
 
 // Remove takes a waiter out, at no cost to its flow. It does nothing if the waiter does not wait.

@@ -1,6 +1,8 @@
 package table
 
 import (
+	"time"
+
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/booking"
 )
@@ -41,6 +43,21 @@ func (bs *bookings) place(id bucket.ID, g *Group, b *booked, cost int64, each []
 		}
 	}
 	return d, of.place(g, which)
+}
+
+// LookInFlight answers whether so many more requests fit beside those that are under way, for each limit. The error is ErrClosed or nil.
+func (t *Table) LookInFlight(part int, id bucket.ID, g *Group, now bucket.Instant, requests []int64) (d bucket.Decision, which int, err error) {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := t.enter(p, now); err != nil {
+		return d, 0, err
+	}
+	if quiet := p.loss.at + bucket.Instant(booking.CallQuiet) - now; p.loss.known && quiet > 0 {
+		return bucket.Decision{RetryAfter: time.Duration(quiet)}, 0, nil
+	}
+	d, which = t.bookingsIn(p).place(id, g, nil, 0, requests)
+	return d, which, nil
 }
 
 // follow has the requests of a key count for the limits of g, unless those that it has are newer.

@@ -36,7 +36,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstHistogram(d, h.Count, h.Sum.Seconds(), buckets)
 	}
 	if limits, ok := c.source.(limitSource); ok {
-		collectLimits(limits, out)
+		collectLimits(limits, s.Policies, out)
 	}
 	collectUsage(&s.Usage, counter, gauge)
 	for _, t := range s.Usage.Volumes {

@@ -1,6 +1,10 @@
 package metrics
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
 
 func desc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("drossel_"+name, help, labels, nil)
@@ -97,7 +101,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 		limitDenials, limitKeys, policyDigest} {
 		out <- d
 	}
-	for _, d := range usageDescriptions {
+	for _, d := range slices.Concat(usageDescriptions, queueDescriptions) {
 		out <- d
 	}
 }

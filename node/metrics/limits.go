@@ -21,11 +21,13 @@ type limitSource interface {
 	PolicyStatus() node.PolicyStatus
 }
 
-func collectLimits(s limitSource, out chan<- prometheus.Metric) {
+func collectLimits(s limitSource, policies []node.PolicyStats, out chan<- prometheus.Metric) {
 	text := s.PolicyStatus().Digest
 	digest, _ := strconv.ParseUint(text[:min(len(text), 8)], 16, 32) // 0 if there is no text
 	out <- prometheus.MustNewConstMetric(policyDigest, prometheus.GaugeValue, float64(digest))
-	for _, l := range s.LimitStats() {
+	limits := s.LimitStats()
+	collectQueues(limits, policies, out)
+	for _, l := range limits {
 		denied := prometheus.MustNewConstMetric(limitDenials, prometheus.CounterValue, float64(l.Denied), l.Policy, l.Limit)
 		if id := l.LatestDenial.String(); id != "" {
 			denied = prometheus.MustNewMetricWithExemplars(denied, prometheus.Exemplar{Value: 1, Labels: prometheus.Labels{"denial": id}, Timestamp: l.LatestTime})

@@ -38,7 +38,7 @@ var aliases = map[string]map[string]string{
 var accepted = map[string]map[string]string{
 	"5ffbfd2": {
 		"./transport.MinVersion: value changed from 8 to 10":  "no release that is supported speaks older frames",
-		"./transport.MaxVersion: value changed from 10 to 11": "the peers of a release still speak 10",
+		"./transport.MaxVersion: value changed from 10 to 12": "the peers of a release still speak 10",
 	},
 }
 

@@ -37,6 +37,7 @@ type Peer struct {
 	rpc      rpc
 	messages messages
 	holdEnds holdEnds
+	tickets  atomic.Pointer[Tickets]
 
 	mu       sync.Mutex
 	state    state
@@ -214,13 +215,18 @@ func (p *Peer) talk(ctx context.Context, conn transport.Peer) error {
 	p.mu.Unlock()
 	p.version.Store(uint32(conn.Version()))
 	p.boot.Store(conn.Hello().Boot)
+	tickets := &Tickets{peer: p}
+	defer tickets.close()
+	if p.Speaks(transport.QueuesVersion) {
+		p.tickets.Store(tickets)
+	}
 	p.setState(up, nil)
 	p.set.cfg.Connected()
 	var both sync.WaitGroup
 	both.Go(func() { cancel(p.receive(conn.Checks())) })
 	both.Go(func() { cancel(p.rpc.receive(conn.Bulk())) })
 	p.rpc.open(conn.Bulk())
-	if err := p.send(ctx, conn.Checks()); errors.Is(err, io.EOF) {
+	if err := p.send(ctx, conn.Checks(), tickets); errors.Is(err, io.EOF) {
 		<-ctx.Done() // the stream has ended, and the receiving side is being told why
 	} else {
 		cancel(err)

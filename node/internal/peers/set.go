@@ -30,6 +30,8 @@ type Config struct {
 	Leases func(p *Peer) Outgoing
 	// Granted receives what a member says about a lease. The grant is only good for the call.
 	Granted func(p *Peer, g *transport.Grant)
+	// Turn receives the answer to a ticket. It must not block.
+	Turn func(by *Tickets, t transport.Turn)
 	// Connected is called each time that a member has been connected.
 	Connected func()
 }

@@ -22,8 +22,8 @@ func (s *checks) AppendFrame(b []byte, refs *LimitRefs) (frame []byte, ok bool) 
 }
 
 // send puts what waits into frames until ctx ends or the stream fails.
-func (p *Peer) send(ctx context.Context, stream transport.Stream) error {
-	outgoing := []Outgoing{&checks{peer: p}, p.Leases, &p.holdEnds, &p.messages}
+func (p *Peer) send(ctx context.Context, stream transport.Stream, tickets *Tickets) error {
+	outgoing := []Outgoing{&checks{peer: p}, p.Leases, &p.holdEnds, tickets, &p.messages}
 	var refs LimitRefs
 	defer refs.release()
 	var frame []byte
@@ -91,6 +91,12 @@ func (p *Peer) receive(s transport.Stream) error {
 		frame, err := s.Recv()
 		if err != nil {
 			return err
+		}
+		if transport.IsTurns(frame) {
+			if err := p.receiveTurns(frame); err != nil {
+				return err
+			}
+			continue
 		}
 		if transport.IsGrants(frame) {
 			if err := transport.DecodeGrants(frame, &grants); err != nil {

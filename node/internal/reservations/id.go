@@ -27,6 +27,15 @@ type ID struct {
 	Home   uint32 // names the node whose leases pay for some keys; 0 is none
 	Keys   []Key
 	Ticket []byte // what is needed to meter it; nil if it is not metered
+	Calls  []Call
+}
+
+// Call is the place of a reservation at a protected backend. Calls are at the end of an ID, so one without any is as earlier versions read it.
+type Call struct {
+	ID     bucket.ID
+	Policy uint32
+	Part   rules.Part
+	Number uint64 // of its ticket
 }
 
 // Key is one key of a reservation.
@@ -80,6 +89,10 @@ func (r *ID) Text(secret [2]uint64) string {
 		}
 	}
 	b = append(binary.AppendUvarint(b, uint64(len(r.Ticket))), r.Ticket...)
+	for _, c := range r.Calls {
+		id := c.ID.Bytes()
+		b = binary.BigEndian.AppendUint64(append(binary.AppendUvarint(append(b, id[:]...), uint64(c.Policy)), byte(c.Part)), c.Number)
+	}
 	b = binary.BigEndian.AppendUint64(b, code(secret, b))
 	var text [2 * len(room)]byte
 	return string(idEncoding.AppendEncode(text[:0], b))
@@ -132,6 +145,9 @@ func ReadID(text string, secret [2]uint64, now int64) (r ID, err error) {
 	}
 	if ticket := in.Field(maxReservationID); len(ticket) > 0 {
 		r.Ticket = ticket
+	}
+	for in.Left() > 0 {
+		r.Calls = append(r.Calls, Call{bucket.ID{Hi: in.Uint64(), Lo: in.Uint64()}, uint32(in.UpTo(math.MaxUint32)), rules.Part(in.Byte()), in.Uint64()})
 	}
 	if err := in.End(); err != nil {
 		return r, errNoReservation(err.Error())

@@ -30,6 +30,7 @@ const (
 // that work on the same key meet at its bucket anyhow.
 type Counts struct {
 	stripes [8]stripe
+	Queue   QueueCounts
 	byLimit sync.Map // of *Denials
 }
 

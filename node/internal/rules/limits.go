@@ -65,6 +65,8 @@ type Limit struct {
 	Text    string
 	Tag     uint64
 	Denials *Denials
+	// HasQueue says that it is the first limit of a plan with a queue.
+	HasQueue bool
 }
 
 func (s *Set) listLimits() (all []Limit) {
@@ -74,10 +76,14 @@ func (s *Set) listLimits() (all []Limit) {
 			for i := range v.Limits {
 				l := &v.Limits[i]
 				if !v.Lacks(i) && !slices.ContainsFunc(all[first:], func(known Limit) bool { return known.Name == l.Name }) {
-					all = append(all, Limit{l, v, v.LimitText(i), tagOf(name, l.Name), counts.denialsOf(l.Name)})
+					all = append(all, Limit{l, v, v.LimitText(i), tagOf(name, l.Name), counts.denialsOf(l.Name), leads(v.Enforced(), l) || leads(v.InFlight(), l)})
 				}
 			}
 		}
 	}
 	return all
+}
+
+func leads(part *policy.Policy, l *policy.Limit) bool {
+	return part != nil && part.HasQueue() && part.Limits[0].Name == l.Name
 }

@@ -28,6 +28,8 @@ type Plan struct {
 	Group  *table.Group // the same limits as buckets have them
 	Leased bool         // owners may lend tokens of them
 	After  bool         // what a request costs is known when it has ended, and always charged
+	// Queues says that requests take their cost in turns. Protects says that the only limit is the learned one of a backend, and has no bucket.
+	Queues, Protects bool
 	// Central are the same limits as Redis decides them; nil if it does not.
 	Central  *central.Limits
 	Fallback Fallback
@@ -123,7 +125,7 @@ func (p *Plan) setRule(r *Rule) {
 func (b *Builder) planOf(p *policy.Policy, limits []policy.Limit, version uint64, c *Counts, keys *KeyCache, entry uint64) (*Plan, error) {
 	pl := &Plan{
 		builder: b, version: version, entry: entry, Name: p.Name, Policy: p, Limits: limits, Leased: p.Leased() && !p.CostAfter, After: p.CostAfter,
-		Counts: c, Keys: keys,
+		Counts: c, Keys: keys, Queues: p.HasQueue(), Protects: limits[0].Learned,
 	}
 	_, label := p.Variant()
 	if pl.label = NameHash(label); entry == 0 {

@@ -103,7 +103,7 @@ func (b *Builder) Build(policies *policy.Set, version uint64) (*Set, error) {
 			r.with = append(r.with, s.rules[name])
 			r.Meters = r.Meters || s.rules[name].Policy.Usage != nil
 		}
-		if len(r.with) == 0 && len(r.plans) == 1 && r.plans[0].Shadow == nil && r.plans[0].Enforced != nil &&
+		if len(r.with) == 0 && len(r.plans) == 1 && r.plans[0].Shadow == nil && r.plans[0].Enforced != nil && !r.plans[0].Enforced.Queues &&
 			r.Policy.OnMissing == policy.MissingRefuse && !r.Policy.IsConditional() && !policies.APIKeys().IsRequired() {
 			r.Only = r.plans[0].Enforced
 		}
@@ -186,7 +186,7 @@ func (r *Rule) TellPlain(req *policy.Request) {
 	if req.CheckOnly || req.Refund || r.toldPlain.Load() || r.toldPlain.Swap(true) {
 		return
 	}
-	r.Set.builder.Logger.Warn("in_flight of a policy does nothing for requests that are only checked, as by Envoy and nginx: it counts what is reserved and settled, "+
+	r.Set.builder.Logger.Warn("protect or in_flight of a policy does nothing for requests that are only checked, as by Envoy and nginx: it counts what is reserved and settled, "+
 		"which the middleware and the interceptor do by themselves", "policy", r.Policy.Name)
 }
 

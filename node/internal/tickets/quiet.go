@@ -1,0 +1,53 @@
+package tickets
+
+import (
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// A flow that floods a key is refused here for a moment after its owner has refused it. That keeps the flood from the owner, and costs no other flow
+// anything.
+
+type flow struct {
+	key  bucket.ID
+	tier uint8
+	hash uint64
+}
+
+type refusal struct {
+	turn         transport.Turn
+	costs        []int64
+	at, patience time.Duration
+}
+
+const maxQuiet = 10_000
+
+// open takes in a ticket, unless a recent refusal holds for it too.
+func (d *Desk) open(t *Ticket) (turn transport.Turn, quiet bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	r, known := d.quiet[flow{t.ID, t.Tier, t.Flow}]
+	age := d.cfg.Elapsed() - r.at
+	if !known || age+max(t.Patience-r.patience, 0) >= r.turn.Quiet || !slices.EqualFunc(t.Costs, r.costs, func(now, then int64) bool { return now >= then }) {
+		d.tickets[t.Number] = t
+		return turn, false
+	}
+	if t.Kind == transport.ForBackend {
+		d.backendOf(t.ID).refused++
+	}
+	r.turn.RetryAfter = max(r.turn.RetryAfter-age, time.Millisecond)
+	return r.turn, true
+}
+
+func (d *Desk) noteRefusal(t *Ticket, turn transport.Turn) {
+	if turn.Quiet == 0 {
+		return
+	}
+	if len(d.quiet) >= maxQuiet {
+		clear(d.quiet)
+	}
+	d.quiet[flow{t.ID, t.Tier, t.Flow}] = refusal{turn, t.Costs, d.cfg.Elapsed(), t.Patience}
+}

@@ -1,0 +1,218 @@
+package tickets
+
+import (
+	"context"
+	"math"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// Link leads to an owner, which remembers tickets for as long as Config.Route returns the same Link. Send does not block, and may call Answered.
+type Link interface {
+	Send(t transport.Ticket, g *table.Group)
+}
+
+// Config is what a Desk is given by its node.
+type Config struct {
+	// Elapsed reads the timer clock.
+	Elapsed func() time.Duration
+	// Deadline is how long an owner may take to answer.
+	Deadline time.Duration
+	// Route returns the link to the owner of a key, or nil. Changed returns a channel that is closed when that may have changed.
+	Route   func(id bucket.ID) Link
+	Changed func() <-chan struct{}
+	// Heals says whether a key without an owner will soon have one.
+	Heals func() bool
+	// Nodes is the number of nodes that share a backend meanwhile.
+	Nodes func() int
+	// Ending is closed when the node ends.
+	Ending <-chan struct{}
+}
+
+// Desk has the tickets of one node. Make it with New. Safe for concurrent use.
+type Desk struct {
+	Calm
+	cfg  Config
+	wake chan struct{} // there is something for Run to look after
+
+	calls sync.Mutex // held while anything is sent about a call, so that its end is the last thing that its owner hears
+
+	mu       sync.Mutex // never held while something is sent; guards:
+	tickets  map[uint64]*Ticket
+	backends map[bucket.ID]*backend
+	quiet    map[flow]refusal
+}
+
+// Ticket is one request at one key.
+type Ticket struct {
+	transport.Ticket
+	Group *table.Group
+	// Alone says what becomes of a call while its owner does not answer.
+	Alone policy.Unreachable
+
+	answer chan transport.Turn
+	// Desk.mu guards:
+	link  Link          // that knows it; nil if none does
+	until time.Duration // of a call; 0 before that
+}
+
+// New returns a Desk without tickets.
+func New(cfg Config) *Desk {
+	return &Desk{cfg: cfg, wake: make(chan struct{}, 1), tickets: make(map[uint64]*Ticket), backends: make(map[bucket.ID]*backend), quiet: make(map[flow]refusal)}
+}
+
+const (
+	// takeover is how long a request waits for a new owner before the failure rule decides, and askAgain how soon a node is asked again that is
+	// about to be the owner, or has been.
+	takeover, askAgain = time.Second, 20 * time.Millisecond
+)
+
+// Stand waits for the turn of a request that has waited since some time and may do so until another. answered is false if no owner has said anything.
+// Then a backend has the verdict of its failure rule, and all others have TurnMoved. After TurnGiven the caller has to call End. The error is that of ctx.
+func (d *Desk) Stand(ctx context.Context, t *Ticket, since, until time.Duration) (turn transport.Turn, answered bool, err error) {
+	t.Number, t.answer, t.Patience = max(rand.Uint64(), 1), make(chan transport.Turn, 1), max(until-d.cfg.Elapsed(), 0)
+	if turn, quiet := d.open(t); quiet {
+		return turn, true, nil
+	}
+	turn, answered, err = d.await(ctx, t, since, until)
+	if !answered && turn.Verdict != transport.TurnGiven {
+		if d.move(t, nil); err == nil && t.Kind == transport.ForBackend {
+			turn = d.callAlone(t)
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case turn.Verdict != transport.TurnGiven:
+		delete(d.tickets, t.Number)
+		d.noteRefusal(t, turn)
+	case t.Kind == transport.ForBackend:
+		d.run(t, t.Life)
+	}
+	return turn, answered, err
+}
+
+func (d *Desk) await(ctx context.Context, t *Ticket, since, until time.Duration) (turn transport.Turn, answered bool, err error) {
+	none := transport.Turn{Verdict: transport.TurnMoved}
+	timer := time.NewTimer(math.MaxInt64)
+	defer timer.Stop()
+	last := max(until, d.cfg.Elapsed()) + d.cfg.Deadline
+	var standsAt Link
+	var sent, pause time.Duration // pause: nobody is asked before
+	hope := d.cfg.Elapsed() + takeover
+	for {
+		changed, link, now := d.cfg.Changed(), d.cfg.Route(t.ID), d.cfg.Elapsed()
+		if standsAt != nil && now-sent > takeover/4 { // it was taken in there
+			hope = now + takeover
+		}
+		if now < pause {
+			link = nil
+		}
+		if link != standsAt {
+			t.Waited, t.Patience, standsAt, sent = now-since, max(until-now, 0), link, now
+			d.move(t, link)
+		}
+		next := last
+		if link == nil {
+			if t.Kind == transport.ForBackend && d.callAlone(t).Verdict == transport.TurnGiven {
+				return transport.Turn{}, false, nil
+			}
+			if now >= min(until, hope) || !d.cfg.Heals() {
+				return none, false, nil
+			}
+			next = min(until, now+askAgain)
+		}
+		timer.Reset(next - now)
+		select {
+		case turn := <-t.answer:
+			if turn.Verdict <= transport.TurnRefused {
+				return turn, true, nil
+			}
+			pause = d.cfg.Elapsed() + askAgain
+		case <-timer.C:
+			if next == last && len(t.answer) == 0 {
+				return none, false, nil
+			}
+		case <-changed:
+		case <-d.cfg.Ending:
+			return none, false, nil
+		case <-ctx.Done():
+			return none, false, ctx.Err()
+		}
+	}
+}
+
+// move takes a ticket away from where it is known, and sends it on another link unless that is nil.
+func (d *Desk) move(t *Ticket, to Link) {
+	d.mu.Lock()
+	from := t.link
+	if t.link = to; len(t.answer) > 0 {
+		<-t.answer
+	}
+	said := t.Ticket
+	if b := d.backends[t.ID]; b != nil && to != nil {
+		said.Learned, said.Refused, b.refused = b.learned, b.refused, 0
+	}
+	if t.until > 0 {
+		said.Verb, said.Life = transport.TicketRuns, max(t.until-d.cfg.Elapsed(), 0)
+	}
+	d.mu.Unlock()
+	if from != nil && from != to {
+		from.Send(transport.Ticket{Verb: transport.TicketLeaves, ID: t.ID, Number: t.Number}, nil)
+	}
+	if to != nil {
+		to.Send(said, t.Group)
+	}
+}
+
+// Answered takes in what an owner says. It does not block.
+func (d *Desk) Answered(by Link, turn transport.Turn) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	t := d.tickets[turn.Number]
+	if t == nil || t.link != by {
+		return
+	}
+	if turn.Learned.Limit > 0 {
+		d.backendOf(t.ID).learned = turn.Learned
+	}
+	switch {
+	case turn.Verdict == transport.TurnMoved:
+		t.link = nil
+	case turn.Verdict == transport.TurnEnded && t.until > 0:
+		t.link, t.until = nil, 1 // long ago, so Run forgets it
+	}
+	select {
+	case t.answer <- turn:
+	default:
+	}
+}
+
+// End tells the owner of a key how a turn or a call has ended. Any node may do so for a call, and more than once.
+func (d *Desk) End(id bucket.ID, number uint64, how transport.TicketVerb) {
+	d.calls.Lock()
+	defer d.calls.Unlock()
+	link := d.cfg.Route(id)
+	d.mu.Lock()
+	if t := d.tickets[number]; t != nil {
+		link = t.link
+		d.forget(t)
+	}
+	d.mu.Unlock()
+	if link != nil {
+		link.Send(transport.Ticket{Verb: how, ID: id, Number: number}, nil)
+	}
+}
+
+// Len returns the number of requests that wait or have their turn.
+func (d *Desk) Len() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.tickets)
+}

@@ -1,0 +1,73 @@
+package node
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+func backendOf(nodes []*Node) (sum QueueStats) {
+	synctest.Wait()
+	for _, n := range nodes {
+		q := n.LimitStats()[0].Queue
+		sum.InFlight, sum.Limit, sum.Open = sum.InFlight+q.InFlight, sum.Limit+q.Limit, sum.Open+q.Open
+	}
+	return sum
+}
+
+func TestBackendPlaces(t *testing.T) {
+	queueing(t, "policies: {db: {key: [], protect: {in_flight: 2}}}", func(t *testing.T, nodes []*Node) {
+		req := policy.Request{Policy: "db"}
+		long, forgotten := reserveWaiting(t, nodes[0], req), reserveWaiting(t, nodes[1], req)
+		if r := reserveWaiting(t, nodes[2], req); !forgotten.Allowed || r.Allowed || r.Refusal != policy.BackendFull || r.Waited != backendWait || r.RetryAfter < time.Second {
+			t.Fatalf("the third has %+v", r)
+		}
+		time.Sleep(20 * time.Second)
+		nodes[2].Begin(ctx, long.ID)
+		if time.Sleep(20 * time.Second); backendOf(nodes).InFlight != 1 {
+			t.Errorf("one was prolonged and one forgotten: %+v", backendOf(nodes))
+		}
+		nodes[1].Settle(ctx, long.ID, nil)
+		nodes[0].Cancel(ctx, reserveWaiting(t, nodes[2], req).ID)
+	})
+}
+
+func TestAutomaticBreaker(t *testing.T) {
+	queueing(t, "policies: {db: {key: [], protect: true}}", func(t *testing.T, nodes []*Node) {
+		calls := func(d time.Duration, outcome context.Context) (made int, denial policy.Decision) {
+			for i := range int(d / (10 * time.Millisecond)) {
+				r := reserveWaiting(t, nodes[i%3], policy.Request{Policy: "db"})
+				if time.Sleep(10 * time.Millisecond); r.Allowed {
+					made++
+					nodes[(i+1)%3].Settle(outcome, r.ID, nil)
+				} else {
+					denial = r.Decision
+				}
+			}
+			return made, denial
+		}
+		calls(time.Second, ctx)
+		calls(time.Second, policy.WithFailure(ctx))
+		if probes, d := calls(5*time.Second, policy.WithFailure(ctx)); probes < 4 || probes > 6 || d.Refusal != policy.BackendFails || d.Waited > 0 || backendOf(nodes).Open != 1 {
+			t.Errorf("%d probes in 5 s, and %+v", probes, d)
+		}
+		if made, _ := calls(3*time.Second, ctx); made < 170 || backendOf(nodes).Open != 0 {
+			t.Errorf("%d of 300 calls after the backend is back", made)
+		}
+	})
+}
+
+func TestProtectInShadow(t *testing.T) {
+	queueing(t, "policies: {db: {key: [], protect: {in_flight: 2}, shadow: true}}", func(t *testing.T, nodes []*Node) {
+		for i := range 5 {
+			r := reserveWaiting(t, nodes[i%3], policy.Request{Policy: "db"})
+			defer nodes[0].Settle(ctx, r.ID, nil)
+			if !r.Allowed || r.Waited > 0 || r.ShadowDenied != (i >= 2) || r.Refusal != policy.NoRefusal {
+				t.Errorf("call %d has %+v", i, r)
+			}
+		}
+	})
+}

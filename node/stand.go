@@ -1,0 +1,147 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/dchest/siphash"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/rules"
+	"github.com/drossel-dev/drossel/node/internal/tickets"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// stand is a request in the queue of one of its keys.
+type stand struct {
+	*leg
+	reservedFor
+	until      time.Duration // when its patience ends
+	later      time.Duration // how long it may wait in the queues after this one
+	waited     time.Duration
+	crowded    bool // others wait
+	unanswered bool // by an owner
+}
+
+func (l *leg) kind() transport.QueueKind {
+	switch {
+	case l.plan.Protects:
+		return transport.ForBackend
+	case l.part >= rules.InFlight:
+		return transport.ForPlace
+	}
+	return transport.ForTokens
+}
+
+// useTurn returns the number of the turn, once, and else 0. The hold or booking gets that number, by which the owner sees that the turn is used.
+func (l *leg) useTurn() uint64 {
+	if l.turn == l.usedTurn {
+		return 0
+	}
+	l.usedTurn = l.turn
+	return l.turn
+}
+
+// take waits for the turn, if one is needed. If the request is refused, the leg has the decision.
+func (s *stand) take(ctx context.Context, w *waiting) (ok bool, err error) {
+	n, q := w.node, &s.request
+	if !s.plan.Protects {
+		if n.tickets.IsCalm(q.id, n.elapsed()) {
+			return true, nil
+		}
+		if err := s.findLimits(ctx, n); err != nil || q.unlimited || s.plan.Never(q.cost, q.each) >= 0 {
+			return true, err
+		}
+	}
+	t, begun := s.ticket(n), n.elapsed()
+	turn, answered, err := n.tickets.Stand(ctx, t, w.since, s.until)
+	if took := n.elapsed() - begun; turn.Queued || !answered && took > n.cfg.Deadline {
+		w.queued, s.waited = true, s.waited+took
+	}
+	if err != nil {
+		return false, err
+	}
+	if q.inTurn, s.crowded, s.unanswered = true, turn.Crowded, !answered; turn.Verdict == transport.TurnGiven {
+		s.turn = t.Number
+	}
+	if turn.Verdict == transport.TurnRefused || s.plan.Protects {
+		s.describe(n, &turn)
+	}
+	return turn.Verdict != transport.TurnRefused || s.shadow, nil
+}
+
+// findLimits gives the leg the limits that its key is known to have of its own.
+func (s *stand) findLimits(ctx context.Context, n *Node) error {
+	if s.part != rules.InFlight {
+		return s.applyKnownOverride(n)
+	}
+	pl, err := n.inFlightPlan(ctx, s.leg)
+	if pl != nil {
+		s.plan = pl
+	}
+	return err
+}
+
+func (s *stand) ticket(n *Node) *tickets.Ticket {
+	p, q := s.plan.Policy, &s.request
+	t := newTicket(s.plan, q.id, s.life)
+	t.Kind, t.Costs = s.kind(), s.plan.AllCosts(q.cost, q.each)
+	if !s.plan.Protects {
+		t.Life = s.later + min(n.cfg.Deadline, time.Second) + holdLife
+	}
+	if s.number != 0 {
+		t.Booking = s.number ^ q.id.Lo
+	}
+	var room [128]byte
+	standing := p.Standing(&s.req)
+	t.Tier, t.Weight, t.KeepBack, t.Shared = standing.Tier, standing.Weight, standing.KeepBack, standing.Shared
+	t.Flow = siphash.Hash(^n.secrets.ids[0], n.secrets.ids[1], p.AppendFlow(room[:0], &s.req))
+	return t
+}
+
+// newTicket returns a ticket with all that is needed for a call of a backend that is under way.
+func newTicket(pl *rules.Plan, id bucket.ID, life time.Duration) *tickets.Ticket {
+	t := &tickets.Ticket{Group: pl.Group, Alone: pl.Limits[0].OnUnreachable}
+	if t.ID, t.Life, t.Weight = id, life, 1; pl.Protects {
+		t.Kind, t.Costs, t.Errors, t.Breaker = transport.ForBackend, []int64{1}, pl.Policy.Protect.Errors, pl.Policy.Protect.Breaker
+	}
+	return t
+}
+
+// describe makes the decision of a leg that only its queue decides.
+func (s *stand) describe(n *Node, turn *transport.Turn) {
+	q, v := &s.request, n.view.Load()
+	by, node := policy.Owner, n.name
+	switch owner := v.owner(q.part); {
+	case s.unanswered:
+		q.by, by = rules.ByFallback, policy.Local
+		n.fallbacks[s.plan.Limits[0].OnUnreachable].Add(1)
+	case owner >= 0 && owner != v.self:
+		q.by, node = rules.ByPeer, v.names[owner]
+	}
+	if turn.Verdict == transport.TurnGiven { // how busy a backend is says nothing to a caller, so any other limit speaks before it
+		s.d, q.unlimited = policy.Decision{Allowed: true, Degraded: s.unanswered, DecidedBy: by, Policy: s.plan.Name, Node: node, Remaining: bucket.MaxTokens}, true
+		return
+	}
+	a := bucket.Decision{Remaining: turn.Remaining, RetryAfter: turn.RetryAfter, ResetAfter: turn.ResetAfter}
+	s.plan.Describe(&s.d, a, min(int(turn.Which), len(s.plan.Limits)-1), by, node)
+	if s.d.Degraded, q.unlimited = s.unanswered, s.shadow; !s.shadow {
+		s.d.Refusal = policy.Refusal(turn.Refusal)
+	}
+	if s.plan.Protects {
+		s.d.Limit = turn.Learned.Limit
+	}
+}
+
+// plenty is for how many more such requests a calm key has room.
+const plenty = 32
+
+// hasPlenty says whether the decision shows that nobody has to wait at the key. A bucket has to be half full too, above what is kept back.
+func (s *stand) hasPlenty() bool {
+	d, limit := &s.d, s.plan.LimitNamed(s.d.LimitName)
+	if !d.Allowed || d.Degraded || s.crowded || limit < 0 || d.Remaining*s.plan.Scale(limit)/plenty < s.request.costOf(limit) {
+		return false
+	}
+	return s.plan.Limits[limit].Algorithm != bucket.TokenBucket || 2*float64(d.Remaining) >= float64(d.Limit)*(1+s.plan.Policy.Standing(&s.req).KeepBack)
+}
