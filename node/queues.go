@@ -20,7 +20,7 @@ import (
 
 func (n *Node) linesConfig() lines.Config {
 	return lines.Config{
-		Elapsed: n.elapsed,
+		Elapsed: n.elapsed, TellAll: n.tellAll,
 		Decides: func(id bucket.ID) bool { return n.owns(n.partitionOf(id)) && n.hasAuthority(n.clock.Now()) },
 		Look: func(kind transport.QueueKind, id bucket.ID, g *table.Group, costs []int64) (bucket.Decision, int, error) {
 			if kind == transport.ForPlace {
@@ -55,6 +55,17 @@ func (n *Node) lineOf(id bucket.ID) tickets.Link {
 		}
 	}
 	return nil
+}
+
+func (n *Node) tellAll(t transport.Turn) {
+	ownLines{n}.Answer(t)
+	n.inbounds.mu.Lock()
+	defer n.inbounds.mu.Unlock()
+	for _, in := range n.inbounds.byNode {
+		if in.version >= transport.QueuesVersion {
+			in.Answer(t)
+		}
+	}
 }
 
 // ownLines leads from the tickets of a node to its own lines, and back.

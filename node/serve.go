@@ -18,7 +18,7 @@ func (n *Node) Serve(ctx context.Context, from transport.Hello, kind transport.K
 		return n.serveCalls(from, s)
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	in := &inbound{node: n, from: from.ID, boot: from.Boot, stream: s, wake: make(chan struct{}, 1)}
+	in := &inbound{node: n, from: from.ID, boot: from.Boot, version: from.MaxVersion, stream: s, wake: make(chan struct{}, 1)}
 	n.inbounds.add(in)
 	in.sender.Go(func() { in.sendDeferred(ctx) }) // ends with the stream
 	err := in.serve()
@@ -57,6 +57,7 @@ type inbound struct {
 	node    *Node
 	from    string
 	boot    uint64
+	version uint8 // the highest of its frames
 	stream  transport.Stream
 	limits  []sentLimits // by the sender's number
 	tickets transport.TicketsFrame

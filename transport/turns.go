@@ -16,6 +16,7 @@ const (
 	TurnRefused                    // it is denied
 	TurnMoved                      // the node does not decide for the key
 	TurnEnded                      // another node has said that the call is over, or goes on with it
+	TurnsNeeded                    // it answers no ticket: all requests of the key whose ID.Hi is Number have to take turns for now
 )
 
 // Turn answers the Ticket with the same Number. No number is negative.
@@ -53,7 +54,7 @@ func DecodeTurns(frame []byte, into []Turn) ([]Turn, error) {
 	r := open(frame, typeTurns)
 	for r.Left() > 0 {
 		into = append(into, Turn{
-			Verdict: TurnVerdict(r.UpTo(int64(TurnEnded))), Queued: r.bit(), Crowded: r.bit(), Refusal: r.Byte(), Which: r.Byte(), Number: r.Uint64(),
+			Verdict: TurnVerdict(r.UpTo(int64(TurnsNeeded))), Queued: r.bit(), Crowded: r.bit(), Refusal: r.Byte(), Which: r.Byte(), Number: r.Uint64(),
 			Remaining: r.Int63(), RetryAfter: r.Duration(), ResetAfter: r.Duration(), Quiet: r.bookingTerm(), Learned: r.learned(),
 		})
 	}

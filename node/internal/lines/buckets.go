@@ -115,6 +115,9 @@ func (b *buckets) expect(_ time.Duration, e *entry) (wait time.Duration, t trans
 		wait = b.untilServed(e)
 		t.RetryAfter = max(wait, time.Millisecond)
 	}
+	if !own.Allowed && e.group.Limits()[which].MaxWait > 0 { // the wait at a pacer is as long as it may be already
+		wait += e.Patience
+	}
 	t.Which, t.ResetAfter = uint8(which), own.ResetAfter
 	switch {
 	case own.Allowed && b.keepsBack(e) && b.line.queue.First() == &e.waiter:

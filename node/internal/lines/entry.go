@@ -23,6 +23,16 @@ type entry struct {
 	call          *protect.Call
 }
 
+// isLarge says that the request may wait while there is plenty for small ones. Their nodes would not notice the queue by themselves.
+func (e *entry) isLarge() bool {
+	for i, cost := range e.Costs {
+		if cost >= 16 && cost >= e.group.Limits()[i].Capacity()/8 {
+			return true
+		}
+	}
+	return false
+}
+
 // byTime is a heap of entries, the one that ends first at the top.
 type byTime []*entry
 

@@ -43,16 +43,19 @@ type line struct {
 	byTime  byTime
 	booked  map[uint64]*entry // reservations that have waited and are not settled
 
-	pace     time.Duration // usual time between two turns while requests wait
-	lastTurn time.Duration
-	keep     time.Duration // until then it is kept, though empty
-	timer    *time.Timer
+	pace      time.Duration // usual time between two turns while requests wait
+	lastTurn  time.Duration
+	keep      time.Duration // until then it is kept, though empty
+	tellAgain time.Duration
+	timer     *time.Timer
 }
 
 const (
 	never = time.Duration(math.MaxInt64)
 	// An empty line remembers who was served for keepOrder, and what a backend takes for keepLearned.
 	keepOrder, keepLearned = time.Minute, 10 * time.Minute
+	// tellEvery is less than the time for which nodes heed TurnsNeeded.
+	tellEvery = 400 * time.Millisecond
 	// maxQuiet bounds how long a node refuses a flow without asking.
 	maxQuiet = 100 * time.Millisecond
 )
@@ -118,7 +121,10 @@ func (l *line) holdBack(now time.Duration, e *entry) {
 		t.Refusal = uint8(policy.QueueFull)
 		l.refuse(now, last, t)
 	}
-	e.queued = true
+	if e.queued = true; e.isLarge() && now >= l.tellAgain {
+		l.tellAgain = now + tellEvery
+		l.all.cfg.TellAll(transport.Turn{Verdict: transport.TurnsNeeded, Number: l.id.Hi})
+	}
 }
 
 // serve gives turns for as long as the first waiter fits, and returns when to look again.

@@ -24,6 +24,8 @@ type Config struct {
 	Elapsed func() time.Duration
 	// Decides says whether this node decides for a key now.
 	Decides func(id bucket.ID) bool
+	// TellAll sends a turn to all nodes, and does not block.
+	TellAll func(transport.Turn)
 	// Look answers what a take of tokens or places would.
 	Look func(kind transport.QueueKind, id bucket.ID, g *table.Group, costs []int64) (d bucket.Decision, which int, err error)
 }

@@ -13,22 +13,30 @@ type Calm struct {
 	slots [1 << 12]atomic.Uint64
 }
 
-const calmStep = 500 * time.Millisecond
+// A slot has the sum of the key and the time in steps, and of crowdedMark if the owner has asked for turns. It holds in that step and the next.
+const calmStep, crowdedMark = 500 * time.Millisecond, 1 << 63
 
-func (c *Calm) slot(id bucket.ID) *atomic.Uint64 { return &c.slots[id.Lo%uint64(len(c.slots))] }
+func (c *Calm) slot(key uint64) *atomic.Uint64 { return &c.slots[key%uint64(len(c.slots))] }
 
-func calmStamp(id bucket.ID, now time.Duration) uint64 { return id.Hi + uint64(now/calmStep) }
+func stamp(key uint64, now time.Duration) uint64 { return key + uint64(now/calmStep) }
 
 // IsCalm says whether a key is one of them.
 func (c *Calm) IsCalm(id bucket.ID, now time.Duration) bool {
-	return calmStamp(id, now)-c.slot(id).Load() <= 1
+	return stamp(id.Hi, now)-c.slot(id.Hi).Load() <= 1
 }
 
 // SetCalm notes what the latest decision has shown of a key.
 func (c *Calm) SetCalm(id bucket.ID, now time.Duration, calm bool) {
-	if stamp := calmStamp(id, now); calm && c.slot(id).Load() != stamp {
-		c.slot(id).Store(stamp)
-	} else if !calm && c.IsCalm(id, now) {
-		c.slot(id).Store(0)
+	slot := c.slot(id.Hi)
+	was := slot.Load()
+	switch age := stamp(id.Hi, now) - was; {
+	case calm && age != 0 && age+crowdedMark > 1:
+		slot.CompareAndSwap(was, stamp(id.Hi, now))
+	case !calm && age <= 1:
+		slot.CompareAndSwap(was, 0)
 	}
+}
+
+func (c *Calm) setCrowded(key uint64, now time.Duration) {
+	c.slot(key).Store(stamp(key, now) + crowdedMark)
 }

@@ -173,6 +173,10 @@ func (d *Desk) move(t *Ticket, to Link) {
 
 // Answered takes in what an owner says. It does not block.
 func (d *Desk) Answered(by Link, turn transport.Turn) {
+	if turn.Verdict == transport.TurnsNeeded {
+		d.setCrowded(turn.Number, d.cfg.Elapsed())
+		return
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	t := d.tickets[turn.Number]
