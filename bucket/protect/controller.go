@@ -114,7 +114,7 @@ func (c *Controller) End(now bucket.Instant, call *Call, outcome Outcome) {
 	c.window.end(call)
 	switch {
 	case c.breaker.open && outcome == Succeeded:
-		c.limit.resume(c.breaker.probed)
+		c.limit.resume(c.breaker.probed, c.inFlight)
 		c.breaker = breaker{}
 		c.window.reset()
 	case !c.breaker.open && (outcome == Succeeded || outcome == Failed):

@@ -38,8 +38,8 @@ func newLimit(from Learned) limit {
 		l.value = float64(from.Limit)
 	}
 	if from.Usual > 0 {
-		median := bounded(from.Usual)
-		l.usual = usual{median: median, quickest: min(max(from.Quickest, 0), median), samples: settledCalls}
+		known := times{bounded(from.Usual), bounded(min(from.Quickest, from.Usual))}
+		l.usual = usual{times: known, recent: known, samples: inheritedSamples}
 		l.starting, l.target = false, 0
 	}
 	return l
@@ -129,7 +129,7 @@ func (l *limit) judge(r reading, cfg Config) {
 func (l *limit) restore(r reading) {
 	l.usual.accept(r)
 	l.raise(l.descent.limit)
-	l.target, l.descent = l.descent.top, descent{}
+	l.target, l.descent = headroom*l.descent.top, descent{}
 }
 
 func (l *limit) grow(r reading) {
@@ -161,7 +161,7 @@ func (l *limit) shrink(r reading, strain float64, cfg Config) {
 }
 
 // resume begins low after an outage. If the backend answered before the first probe, it was only full.
-func (l *limit) resume(outage bool) {
+func (l *limit) resume(outage bool, inFlight int64) {
 	if !outage {
 		l.starting, l.target = false, 0
 		l.set(l.value * mildestCut)
@@ -169,5 +169,5 @@ func (l *limit) resume(outage bool) {
 	}
 	l.good = max(l.good, l.value)
 	l.target, l.descent = max(l.target, 0.75*l.good), descent{}
-	l.set(l.good / 10)
+	l.set(max(l.good/10, min(float64(inFlight), l.good/2)))
 }

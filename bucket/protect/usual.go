@@ -10,18 +10,19 @@ const (
 	// strayFailures is the number of failures in a window that is no sign of overload, however small the window.
 	strayFailures = 2
 
-	riseRate = 0.03
-	fallRate = 0.1
-	// settledCalls is the number of samples after which the usual times are trusted.
-	settledCalls = 500
+	riseRate    = 0.03
+	averageRate = 0.1
+	// inheritedSamples is the weight of times that another Controller has learned.
+	inheritedSamples = 500
 )
 
 // usual is how the backend behaves without overload.
 type usual struct {
-	median, quickest time.Duration
-	failures         float64 // a share
-	inFlight         float64 // while it is at ease
-	samples          float64
+	times
+	recent   times   // a moving average; following single windows down, the usual times would drift to the luckiest one
+	failures float64 // a share
+	inFlight float64 // while it is at ease and nobody is held back
+	samples  float64
 }
 
 // bounded keeps a time above 0, which means unknown, and far from overflow.
@@ -59,34 +60,40 @@ func excess(took, usual time.Duration, factor float64) float64 {
 // learn moves towards a window. Times do not rise while the limit holds requests back, or lasting overload would become usual.
 func (u *usual) learn(r reading) {
 	weight := min(1, r.calls/windowCalls)
-	u.failures += min(0, r.failures()-u.failures) * fallRate * weight
+	u.failures += min(0, r.failures()-u.failures) * averageRate * weight
 	if r.median == 0 {
 		return
 	}
 	u.samples += r.calls
-	rise, fall := riseRate*weight, max(fallRate*weight, r.calls/u.samples)
+	rate := max(averageRate*weight, r.calls/u.samples)
+	if u.median == 0 {
+		u.times, u.recent = r.times, r.times
+		return
+	}
+	if !r.heldBack && u.atEase(r) {
+		u.inFlight += (r.inFlight - u.inFlight) * rate
+	}
+	u.recent = times{towards(u.recent.median, r.median, rate), towards(u.recent.quickest, r.quickest, rate)}
+	rise := riseRate * weight
 	if r.heldBack && !r.ignored || 2*r.overdue >= r.calls-r.failed {
 		rise = 0
 	}
-	if u.atEase(r) {
-		u.inFlight += (r.inFlight - u.inFlight) * fall
-	}
-	u.median = towards(u.median, r.median, rise, fall)
-	u.quickest = min(u.median, towards(u.quickest, r.quickest, rise, fall))
+	u.median = follow(u.median, u.recent.median, rise)
+	u.quickest = min(u.median, follow(u.quickest, u.recent.quickest, rise))
 }
 
-func towards(from, to time.Duration, rise, fall float64) time.Duration {
-	switch {
-	case from == 0:
-		return to
-	case to > from:
-		return from + time.Duration(rise*float64(min(to-from, from/2)))
-	}
-	return from - time.Duration(fall*float64(from-to))
+// follow falls at once and rises slowly.
+func follow(usual, recent time.Duration, rise float64) time.Duration {
+	return min(recent, towards(usual, min(recent, usual+usual/2), rise))
+}
+
+func towards(from, to time.Duration, rate float64) time.Duration {
+	return from + time.Duration(rate*float64(to-from))
 }
 
 // accept makes a window the usual one, where it is worse.
 func (u *usual) accept(r reading) {
 	u.inFlight = 0
 	u.median, u.quickest, u.failures = max(u.median, r.median), max(u.quickest, r.quickest), max(u.failures, r.failures())
+	u.recent = u.times
 }

@@ -34,10 +34,13 @@ type load struct {
 	ignored  bool // a call began that was not admitted, as in shadow mode
 }
 
+// times are those within which half of some calls have ended, and a tenth.
+type times struct{ median, quickest time.Duration }
+
 // reading is the result of a window.
 type reading struct {
 	load
-	median, quickest       time.Duration // of the calls that have not failed; 0 without any
+	times                                // of the calls that have not failed; 0 without any
 	answered               time.Duration // the median without the overdue calls
 	calls, failed, overdue float64
 }
@@ -96,23 +99,23 @@ func (w *window) due(patience time.Duration) bucket.Instant {
 // measure counts a call that is still in flight with its age.
 func (w *window) measure(now bucket.Instant) reading {
 	r := reading{load: w.load}
-	times := make([]time.Duration, 0, len(w.calls))
+	took := make([]time.Duration, 0, len(w.calls))
 	for _, call := range w.calls {
 		switch {
 		case call.owner != nil:
 			r.overdue++
-			times = append(times, time.Duration(now-call.began))
+			took = append(took, time.Duration(now-call.began))
 		case call.outcome == Succeeded:
-			times = append(times, call.took)
+			took = append(took, call.took)
 		case call.outcome == Failed:
 			r.failed++
 		}
 	}
-	r.calls = r.failed + float64(len(times))
-	if len(times) > 0 {
-		slices.Sort(times)
-		r.median, r.quickest = bounded(times[len(times)/2]), bounded(times[len(times)/10])
-		r.answered = times[(len(times)-int(r.overdue))/2]
+	r.calls = r.failed + float64(len(took))
+	if len(took) > 0 {
+		slices.Sort(took)
+		r.median, r.quickest = bounded(took[len(took)/2]), bounded(took[len(took)/10])
+		r.answered = took[(len(took)-int(r.overdue))/2]
 	}
 	return r
 }
