@@ -24,9 +24,13 @@ func (d *descent) note(r reading, limit, strain float64, failing bool) {
 
 func (d *descent) same(strain float64) bool { return strain > 0.7*d.strain && strain <= 2*d.strain }
 
-// inVain says that the backend is no better with a quarter of the calls.
-func (d *descent) inVain(r reading, limit, strain float64) bool {
-	if d.limit == 0 || limit > max(1, d.limit/4) {
+// inVain says that the backend is no better with a quarter of the calls. A smaller cut is enough if that was likely anyway.
+func (d *descent) inVain(r reading, limit, strain float64, likely bool) bool {
+	part := 0.25
+	if likely {
+		part = 0.6
+	}
+	if d.limit == 0 || limit > max(1, part*d.limit) {
 		return false
 	}
 	return strain > 1 && d.same(strain) || d.failures > 0 && r.failures() > d.failures/2

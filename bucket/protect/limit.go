@@ -98,6 +98,7 @@ func (l *limit) patience() time.Duration {
 	return 4 * max(l.usual.median, jitter)
 }
 
+// judge changes the limit at the end of a window.
 func (l *limit) judge(r reading, cfg Config) {
 	if r.calls == 0 {
 		return
@@ -106,12 +107,12 @@ func (l *limit) judge(r reading, cfg Config) {
 	if r.heldBack || l.starting {
 		crowding = l.usual.crowding(r)
 	}
-	// A number of calls that the backend used to take with ease does not crowd it: it has become slower.
-	slower := crowding > 1 && strain <= 1 && r.inFlight <= headroom*l.usual.inFlight
+	// A backend that seems crowded by a number of calls that it used to take with ease has probably become slower.
+	slower := crowding > 1 && strain <= 1 && r.inFlight <= l.usual.inFlight
 	strain = max(strain, crowding)
 	telling := !r.ignored && !r.silent() && r.failures() < cfg.Breaker
 	switch {
-	case telling && (slower && l.descent.top > 0 || l.descent.inVain(r, l.value, strain)):
+	case telling && l.descent.inVain(r, l.value, strain, slower):
 		l.restore(r)
 	case strain > 1:
 		l.shrink(r, strain, cfg)
@@ -143,7 +144,8 @@ func (l *limit) grow(r reading) {
 	case r.heldBack && l.value < l.target:
 		l.set(min(2*l.value, l.target+1))
 	case r.heldBack || l.value < headroom*r.peak:
-		l.set(l.value + max(1, float64(l.easy-1), min(growth*float64(1+l.easy), fastestGrowth)*l.value))
+		share := min(growth*float64(1+l.easy), fastestGrowth)
+		l.set(l.value + max(1, float64(l.easy-1), share*l.value))
 	}
 }
 
@@ -169,5 +171,6 @@ func (l *limit) resume(outage bool, inFlight int64) {
 	}
 	l.good = max(l.good, l.value)
 	l.target, l.descent = max(l.target, 0.75*l.good), descent{}
+	// Probes of a slow backend may still be in flight, and would take all places.
 	l.set(max(l.good/10, min(float64(inFlight), l.good/2)))
 }

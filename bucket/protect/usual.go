@@ -9,6 +9,8 @@ const (
 	jitter = 5 * time.Millisecond
 	// strayFailures is the number of failures in a window that is no sign of overload, however small the window.
 	strayFailures = 2
+	// failureNoise is by how much the share of failures differs between windows by chance.
+	failureNoise = 0.1
 
 	riseRate    = 0.03
 	averageRate = 0.1
@@ -43,10 +45,10 @@ func (u *usual) crowding(r reading) float64 {
 	return min(excess(r.answered, u.median, crowdedFactor), excess(r.quickest, u.quickest, crowdedFactor))
 }
 
-// atEase says that a window shows no load at all: calls take the usual time, or many hang while the quick ones are as quick as ever.
+// atEase says that a window shows no load at all: calls take the usual time, or many hang while the others are as quick as ever.
 func (u *usual) atEase(r reading) bool {
 	hanging := r.overdue >= r.calls/5 && r.answered <= u.median
-	return (hanging || r.median <= u.median+u.median/5) && r.failures() <= u.failures+0.1
+	return (hanging || r.median <= u.median+u.median/5) && r.failures() <= u.failures+failureNoise
 }
 
 // excess divides a time by the longest one that is tolerated.
@@ -60,7 +62,10 @@ func excess(took, usual time.Duration, factor float64) float64 {
 // learn moves towards a window. Times do not rise while the limit holds requests back, or lasting overload would become usual.
 func (u *usual) learn(r reading) {
 	weight := min(1, r.calls/windowCalls)
-	u.failures += min(0, r.failures()-u.failures) * averageRate * weight
+	// A high share of failures was accepted from one window, and needs correcting in both directions.
+	if r.failures() < u.failures || u.failures > failureNoise && !r.heldBack {
+		u.failures += (r.failures() - u.failures) * averageRate * weight
+	}
 	if r.median == 0 {
 		return
 	}
