@@ -17,6 +17,7 @@ var roles = map[string]Role{
 	"/ui/api/": Read,
 
 	"/v1/check":                          Check,
+	"/v1/wait":                           Check,
 	"/v1/check_batch":                    Check,
 	"/v1/auth":                           Check,
 	"/v1/auth/":                          Check,

@@ -13,14 +13,15 @@ import (
 
 // asking is a check that waits for its answer. Whoever takes it out of the queue answers it.
 type asking struct {
-	msg     *drosselv1.CheckRequest // shares nothing with the caller, who may have left
-	size    int                     // in bytes, of it in a call
-	until   time.Time
-	refused []*endpoint // that would not decide it
-	left    atomic.Bool // whoever asked waits no more
-	done    chan struct{}
-	d       policy.Decision
-	err     error
+	msg      *drosselv1.CheckRequest // shares nothing with the caller, who may have left
+	size     int                     // in bytes, of it in a call
+	until    time.Time
+	refused  []*endpoint // that would not decide it
+	left     atomic.Bool // whoever asked waits no more
+	done     chan struct{}
+	d        policy.Decision
+	err      error
+	deferral *deferral // if err is errDeferred
 }
 
 func (a *asking) answer(d policy.Decision, err error) {
@@ -68,8 +69,8 @@ func (c *Client) ask(ctx context.Context, req *policy.Request) (*asking, error) 
 // errUndecided is the error of a check that no node has decided.
 var errUndecided = errors.New("no node has decided")
 
-// finish waits for the answer, until the Fallback has to do.
-func (c *Client) finish(ctx context.Context, a *asking) (policy.Decision, error) {
+// await waits for the answer until the deadline, and returns its error.
+func (a *asking) await(ctx context.Context) error {
 	late := time.NewTimer(time.Until(a.until))
 	defer late.Stop()
 	err := errUndecided
@@ -88,6 +89,14 @@ func (c *Client) finish(ctx context.Context, a *asking) (policy.Decision, error)
 	case <-a.done: // it was answered in time, with others that were not
 		err = a.err
 	default:
+	}
+	return err
+}
+
+// finish returns the decision of a check, given the error of await. A check that was deferred waits for its turn here.
+func (c *Client) finish(ctx context.Context, a *asking, err error) (policy.Decision, error) {
+	if errors.Is(err, errDeferred) {
+		a.d, err = c.checkWaiting(ctx, a.msg, a.deferral)
 	}
 	switch {
 	case err == nil:

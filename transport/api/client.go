@@ -32,7 +32,7 @@ type ClientConfig struct {
 	// Endpoints are the gRPC addresses of nodes, HOST:PORT, all or some of them; dns:///NAME:PORT stands for all addresses of a name, which is
 	// looked up again every half minute. With TLS the certificate is to be for NAME.
 	Endpoints []string
-	// Deadline is how long a check or a reservation may take in all; a context that ends earlier counts. Default: 20 ms. Nodes that are asked for strict limits wait
+	// Deadline is how long a check or a reservation may take, beside its wait in a queue; a context that ends earlier counts. Default: 20 ms. Nodes that are asked for strict limits wait
 	// no longer for Redis than this allows: where those have to be exact though Redis is slow, give 10 ms more than node.Config.StrictDeadline.
 	Deadline time.Duration
 	// Fallback decides what no node has decided within Deadline.
@@ -41,7 +41,7 @@ type ClientConfig struct {
 	// counts. Default: 5 s.
 	SettleDeadline time.Duration
 	// MaxWaiting bounds the checks that wait for a node to be asked; more are decided by Fallback at once. About half a kilobyte each.
-	// Default: 10,000.
+	// As many may wait in queues of nodes; more are denied with policy.QueueFull. Default: 10,000.
 	MaxWaiting int
 	// TLS are the credentials of connections. Default: none, plain text.
 	TLS credentials.TransportCredentials
@@ -105,6 +105,7 @@ type Client struct {
 	queue     []*asking
 	endpoints []*endpoint
 	turn      int
+	waiting   int // calls that may wait in queues of nodes
 }
 
 // Dial returns a client, at once: it connects by itself, and is ready for checks, which wait until it has. The error says all that is wrong
@@ -142,7 +143,7 @@ func Dial(cfg ClientConfig) (*Client, error) {
 }
 
 // Check decides one request, as a node does. It blocks at most for the deadline, and then answers by the Fallback: DecidedBy is
-// policy.Timeout, and Degraded is set.
+// policy.Timeout, and Degraded is set. With a MaxWait, and a policy that has a queue, it also blocks until its turn: see Wait.
 //
 // The error wraps policy.ErrInvalid or policy.ErrUnknownPolicy if the request is wrong, policy.ErrUnavailable if the client is closed or
 // the Fallback is FallbackError, or is the error of ctx. A check that is under way when ctx ends, or at its deadline, may be charged.
@@ -151,7 +152,7 @@ func (c *Client) Check(ctx context.Context, req policy.Request) (policy.Decision
 	if err != nil {
 		return policy.Decision{}, err
 	}
-	return c.finish(ctx, a)
+	return c.finish(ctx, a, a.await(ctx))
 }
 
 // CheckBatch decides the requests as Check does each, and returns the results in the same order.
@@ -161,11 +162,19 @@ func (c *Client) CheckBatch(ctx context.Context, reqs []policy.Request) []policy
 	for i := range reqs {
 		all[i], results[i].Err = c.ask(ctx, &reqs[i])
 	}
+	var waiting sync.WaitGroup
 	for i, a := range all {
-		if results[i].Err == nil {
-			results[i].Decision, results[i].Err = c.finish(ctx, a)
+		r := &results[i]
+		if r.Err != nil {
+			continue
+		}
+		if err := a.await(ctx); errors.Is(err, errDeferred) {
+			waiting.Go(func() { r.Decision, r.Err = c.finish(ctx, a, err) })
+		} else {
+			r.Decision, r.Err = c.finish(ctx, a, err)
 		}
 	}
+	waiting.Wait()
 	return results
 }
 
@@ -181,7 +190,7 @@ func (c *Client) Close() error {
 		a.answer(policy.Decision{}, errClosed)
 	}
 	for _, e := range endpoints {
-		e.conn.Close()
+		e.close()
 	}
 	c.work.Wait()
 	return nil

@@ -139,11 +139,12 @@ var anyDecision = rapid.Custom(func(t *rapid.T) policy.Decision {
 	span := rapid.Custom(func(t *rapid.T) time.Duration { return time.Duration(rapid.Int64Range(0, 1<<62).Draw(t, "span")) })
 	d := policy.Decision{
 		Allowed: rapid.Bool().Draw(t, "allowed"), Degraded: rapid.Bool().Draw(t, "degraded"), Overage: rapid.Bool().Draw(t, "overage"),
-		ShadowDenied: rapid.Bool().Draw(t, "shadow"), DecidedBy: policy.DecidedBy(rapid.IntRange(0, int(policy.InvalidAPIKey)).Draw(t, "by")),
+		ShadowDenied: rapid.Bool().Draw(t, "shadow"), DecidedBy: policy.DecidedBy(rapid.IntRange(0, int(policy.Breaker)).Draw(t, "by")),
 		Policy: "p", LimitName: "l", Unit: "requests", Limit: rapid.Int64Range(0, 1<<53).Draw(t, "limit"), Node: "n",
 		Remaining: rapid.Int64Range(0, 1<<53).Draw(t, "remaining"), Window: span.Draw(t, "window"), ResetAfter: span.Draw(t, "reset"),
 	}
 	if !d.Allowed {
+		d.Refusal, d.Waited = policy.Refusal(rapid.IntRange(0, int(policy.BreakerByHand)).Draw(t, "refusal")), span.Draw(t, "waited")
 		d.Denial = policy.DenialID{rapid.Byte().Draw(t, "denial")}
 	}
 	if d.Never = !d.Allowed && rapid.Bool().Draw(t, "never"); !d.Never {

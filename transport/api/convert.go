@@ -47,6 +47,9 @@ func message(req *policy.Request) (*drosselv1.CheckRequest, error) {
 	if req.Ago != 0 {
 		out.Ago = durationpb.New(req.Ago)
 	}
+	if req.MaxWait > 0 {
+		out.MaxWait = durationpb.New(req.MaxWait)
+	}
 	if req.ID != "" {
 		out.RequestId = []byte(req.ID)
 	}
@@ -126,6 +129,9 @@ func decided(in *drosselv1.Decision) (policy.Decision, error) {
 	if by := in.GetDecidedBy(); drosselv1.DecidedBy_name[int32(by)] != "" {
 		d.DecidedBy = policy.DecidedBy(by) // the numbers are the same
 	}
+	if r := in.GetRefusal(); r != 0 && drosselv1.Refusal_name[int32(r)] != "" {
+		d.Refusal = policy.Refusal(r)
+	}
 	_ = d.Denial.UnmarshalText([]byte(in.GetDenial())) // the decision counts without it
 	wait := in.GetRetryAfter()
 	if d.Allowed {
@@ -134,7 +140,7 @@ func decided(in *drosselv1.Decision) (policy.Decision, error) {
 	for _, of := range []struct {
 		into *time.Duration
 		from *durationpb.Duration
-	}{{&d.RetryAfter, wait}, {&d.ResetAfter, in.GetResetAfter()}, {&d.Window, in.GetWindow()}} {
+	}{{&d.RetryAfter, wait}, {&d.ResetAfter, in.GetResetAfter()}, {&d.Window, in.GetWindow()}, {&d.Waited, in.GetWaited()}} {
 		if of.from != nil && (of.from.CheckValid() != nil || of.from.AsDuration() < 0) {
 			return policy.Decision{}, fmt.Errorf("%w: %w: a time of %v", errUndecided, errAnswer, of.from)
 		}

@@ -24,6 +24,7 @@ func decision(d policy.Decision) *drosselv1.Decision {
 		Overage:    d.Overage,
 		Unit:       d.Unit,
 		Denial:     d.Denial.String(),
+		Refusal:    drosselv1.Refusal(d.Refusal),
 
 		ShadowDenied: d.ShadowDenied,
 	}
@@ -32,6 +33,9 @@ func decision(d policy.Decision) *drosselv1.Decision {
 	}
 	if d.Wait() > 0 {
 		out.Wait = durationpb.New(d.Wait())
+	}
+	if d.Waited > 0 {
+		out.Waited = durationpb.New(d.Waited)
 	}
 	return out
 }

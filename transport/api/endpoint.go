@@ -24,10 +24,11 @@ type endpoint struct {
 	conn         *grpc.ClientConn
 	checks       drosselv1.RateLimiterClient
 	reservations drosselv1.ReservationsClient
+	lines        lines
 
 	// The client's lock guards:
 	underWay  int  // calls with checks
-	reserving int  // calls about reservations
+	reserving int  // calls about reservations, and calls that wait
 	leaves    bool // it is not asked any more, and closed when nothing is under way
 	ready     bool
 	rest      time.Duration // the last one
@@ -90,6 +91,10 @@ func (c *Client) add(addr, name string) error {
 		return err
 	}
 	e := &endpoint{addr: addr, name: name, conn: conn, checks: drosselv1.NewRateLimiterClient(conn), reservations: drosselv1.NewReservationsClient(conn)}
+	e.lines.all = []*line{{conn: conn}}
+	e.lines.dial = func() (*grpc.ClientConn, error) {
+		return grpc.NewClient(conn.Target(), append(slices.Clip(options), grpc.WithIdleTimeout(idleLine))...)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
@@ -148,6 +153,8 @@ func (e *endpoint) rests(now time.Time, err error, refused bool) bool {
 // closes says whether an endpoint that leaves has nothing under way any more.
 func (e *endpoint) closes() bool { return e.leaves && e.underWay == 0 && e.reserving == 0 }
 
+func (e *endpoint) close() { e.lines.close() }
+
 // follow keeps the endpoints of a name what it stands for.
 func (c *Client) follow(name string) {
 	host, port, _ := net.SplitHostPort(name) // target has split it
@@ -197,7 +204,7 @@ func (c *Client) change(name string, addrs []string) {
 	})
 	c.mu.Unlock()
 	for _, e := range idle {
-		e.conn.Close()
+		e.close()
 	}
 	for _, addr := range addrs {
 		if known[addr] {

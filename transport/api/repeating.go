@@ -9,8 +9,6 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-
-	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 )
 
 // A call that could not be made, or that has failed, is repeated after minPause, and each time after twice as long, up to maxPause.
@@ -36,7 +34,7 @@ type result[T any] struct {
 //
 // The error is that of a wrong request, that of ctx, or wraps errUndecided.
 func untilAnswered[T any](
-	ctx context.Context, c *Client, within time.Duration, ask func(context.Context, drosselv1.ReservationsClient) (T, error), isFinal func(T) bool,
+	ctx context.Context, c *Client, within time.Duration, ask func(context.Context, *endpoint) (T, error), isFinal func(T) bool,
 ) (answer T, err error) {
 	c.counts.reservations.Add(1)
 	if err := ctx.Err(); err != nil {
@@ -56,7 +54,7 @@ func untilAnswered[T any](
 			switch {
 			case c.askNext(made, func(e *endpoint) {
 				begun := time.Now()
-				out, err := ask(asking, e.reservations)
+				out, err := ask(asking, e)
 				hasLeft := errors.Is(ctx.Err(), context.Canceled)
 				c.endReserving(e, err, isLate(err) && !hasLeft && time.Since(begun) >= c.cfg.Deadline/2)
 				select {

@@ -31,6 +31,15 @@ func request(in *drosselv1.CheckRequest) (policy.Request, error) {
 		}
 		req.Ago = ago.AsDuration()
 	}
+	if wait := in.GetMaxWait(); wait != nil {
+		err := wait.CheckValid()
+		if err != nil {
+			return policy.Request{}, fmt.Errorf("%w: max_wait: %w", policy.ErrInvalid, err)
+		}
+		if req.MaxWait, err = door.MaxWait(wait.AsDuration()); err != nil {
+			return policy.Request{}, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
+		}
+	}
 	if in.GetKey() != nil { // present, perhaps empty: a part is a value even then
 		req.Parts = []string{string(in.GetKey())}
 	}

@@ -18,20 +18,25 @@ func RegisterReservations(s grpc.ServiceRegistrar, r door.Reservations, log *slo
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	drosselv1.RegisterReservationsServer(door.AnyText(s), &reservationsServer{of: r, faults: server{log: log}})
+	drosselv1.RegisterReservationsServer(door.AnyText(s), &reservationsServer{of: r, common: server{log: log, queues: door.QueuesOf(r)}})
 }
 
 type reservationsServer struct {
 	drosselv1.UnimplementedReservationsServer
 	of     door.Reservations
-	faults server
+	common server
 }
 
 // Reserve serves the call of that name.
 func (s *reservationsServer) Reserve(ctx context.Context, in *drosselv1.ReserveRequest) (*drosselv1.Reservation, error) {
 	req, err := reserveRequest(in)
 	if err != nil {
-		return nil, s.faults.status(ctx, err)
+		return nil, s.common.status(ctx, err)
+	}
+	if in.GetDeferWaits() {
+		if later := s.common.deferWait(&req.Request); later != nil {
+			return &drosselv1.Reservation{Deferred: later}, nil
+		}
 	}
 	r, err := s.of.Reserve(ctx, req)
 	return answered(ctx, s, r, err, reservation)
@@ -54,6 +59,9 @@ func (s *reservationsServer) Settle(ctx context.Context, in *drosselv1.SettleReq
 	if in.GetEstimated() {
 		ctx = policy.AsEstimate(ctx)
 	}
+	if in.GetFailed() {
+		ctx = policy.WithFailure(ctx)
+	}
 	r, err := s.of.Settle(ctx, in.GetId(), in.GetUsed())
 	return answered(ctx, s, r, err, func(r policy.Settlement) *drosselv1.Settlement {
 		return &drosselv1.Settlement{Used: r.Used, Estimated: r.Estimated, Repeated: r.Repeated}
@@ -62,6 +70,9 @@ func (s *reservationsServer) Settle(ctx context.Context, in *drosselv1.SettleReq
 
 // Cancel serves the call of that name.
 func (s *reservationsServer) Cancel(ctx context.Context, in *drosselv1.CancelRequest) (*drosselv1.CancelResponse, error) {
+	if in.GetFailed() {
+		ctx = policy.WithFailure(ctx)
+	}
 	err := s.of.Cancel(ctx, in.GetId())
 	return answered(ctx, s, struct{}{}, err, func(struct{}) *drosselv1.CancelResponse { return new(drosselv1.CancelResponse) })
 }
@@ -69,7 +80,7 @@ func (s *reservationsServer) Cancel(ctx context.Context, in *drosselv1.CancelReq
 // answered returns an answer as its message, or the RPC error of its error.
 func answered[T, M any](ctx context.Context, s *reservationsServer, answer T, err error, message func(T) *M) (*M, error) {
 	if err != nil {
-		return nil, s.faults.status(ctx, err)
+		return nil, s.common.status(ctx, err)
 	}
 	return message(answer), nil
 }

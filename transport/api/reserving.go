@@ -20,7 +20,7 @@ const defaultLife = 30 * time.Second
 
 // Reserve holds tokens for a request whose cost is not known yet, as a node does. It is repeated at other nodes until one has answered, and counts
 // once: a request without an ID gets one. It blocks at most for the deadline, and then answers by the Fallback. What that admits has an id too, which
-// only the methods of a Client take, and is booked nowhere.
+// only the methods of a Client take, and is booked nowhere. With a MaxWait it waits for its turn, as Check does.
 //
 // The errors of this and the other methods are those of Check. A call that is under way when ctx ends, or at its deadline, may count: what it has
 // reserved ends by itself, and what it has begun stays booked.
@@ -37,9 +37,29 @@ func (c *Client) Reserve(ctx context.Context, r policy.ReserveRequest) (policy.R
 	if instead.Life == 0 {
 		instead.Life = defaultLife
 	}
-	return c.decided(ctx, instead, func(ctx context.Context, nodes drosselv1.ReservationsClient) (*drosselv1.Reservation, error) {
-		return nodes.Reserve(ctx, in)
-	})
+	made, err := c.reserve(ctx, in)
+	return c.orFallback(made, err, instead)
+}
+
+// reserve asks for a reservation, and has it wait if a node defers it.
+func (c *Client) reserve(ctx context.Context, in *drosselv1.ReserveRequest) (policy.Reservation, error) {
+	type answer struct {
+		made  policy.Reservation
+		later *deferral
+	}
+	a, err := untilAnswered(ctx, c, c.cfg.Deadline, func(ctx context.Context, e *endpoint) (a answer, err error) {
+		out, err := e.reservations.Reserve(ctx, in)
+		if out.GetDeferred() != nil {
+			a.later = newDeferral(e, out.GetDeferred())
+		} else if err == nil {
+			a.made, err = readReservation(out)
+		}
+		return a, err
+	}, func(a answer) bool { return a.made.Allowed || a.later != nil })
+	if a.later != nil {
+		return c.reserveWaiting(ctx, in, a.later)
+	}
+	return a.made, err
 }
 
 // Begin says that the request is sent to its backend now, as at a node. If no node answers before the deadline the Fallback decides.
@@ -49,8 +69,8 @@ func (c *Client) Begin(ctx context.Context, id string) (policy.Reservation, erro
 		return c.unreserved(instead)
 	}
 	in := &drosselv1.BeginRequest{Id: id}
-	return c.decided(ctx, instead, func(ctx context.Context, nodes drosselv1.ReservationsClient) (*drosselv1.Reservation, error) {
-		return nodes.Begin(ctx, in)
+	return c.decided(ctx, instead, func(ctx context.Context, e *endpoint) (*drosselv1.Reservation, error) {
+		return e.reservations.Begin(ctx, in)
 	})
 }
 
@@ -61,8 +81,8 @@ func (c *Client) Extend(ctx context.Context, id string, to map[string]int64) (po
 		return c.unreserved(instead)
 	}
 	in := &drosselv1.ExtendRequest{Id: id, Costs: maps.Clone(to)}
-	return c.decided(ctx, instead, func(ctx context.Context, nodes drosselv1.ReservationsClient) (*drosselv1.Reservation, error) {
-		return nodes.Extend(ctx, in)
+	return c.decided(ctx, instead, func(ctx context.Context, e *endpoint) (*drosselv1.Reservation, error) {
+		return e.reservations.Extend(ctx, in)
 	})
 }
 
@@ -72,9 +92,9 @@ func (c *Client) Settle(ctx context.Context, id string, used map[string]int64) (
 	if id == byFallback {
 		return policy.Settlement{Used: maps.Clone(used)}, nil
 	}
-	in := &drosselv1.SettleRequest{Id: id, Used: maps.Clone(used), Estimated: policy.IsEstimate(ctx)}
-	return settled(ctx, c, func(ctx context.Context, nodes drosselv1.ReservationsClient) (policy.Settlement, error) {
-		out, err := nodes.Settle(ctx, in)
+	in := &drosselv1.SettleRequest{Id: id, Used: maps.Clone(used), Estimated: policy.IsEstimate(ctx), Failed: policy.HasFailure(ctx)}
+	return settled(ctx, c, func(ctx context.Context, e *endpoint) (policy.Settlement, error) {
+		out, err := e.reservations.Settle(ctx, in)
 		return policy.Settlement{Used: out.GetUsed(), Estimated: out.GetEstimated(), Repeated: out.GetRepeated()}, err
 	})
 }
@@ -84,9 +104,9 @@ func (c *Client) Cancel(ctx context.Context, id string) error {
 	if id == byFallback {
 		return nil
 	}
-	in := &drosselv1.CancelRequest{Id: id}
-	_, err := settled(ctx, c, func(ctx context.Context, nodes drosselv1.ReservationsClient) (struct{}, error) {
-		_, err := nodes.Cancel(ctx, in)
+	in := &drosselv1.CancelRequest{Id: id, Failed: policy.HasFailure(ctx)}
+	_, err := settled(ctx, c, func(ctx context.Context, e *endpoint) (struct{}, error) {
+		_, err := e.reservations.Cancel(ctx, in)
 		return struct{}{}, err
 	})
 	return err
@@ -94,15 +114,20 @@ func (c *Client) Cancel(ctx context.Context, id string) error {
 
 // decided asks for a reservation until the deadline. If no node has decided by then the Fallback does; instead is what there is beside its decision.
 func (c *Client) decided(
-	ctx context.Context, instead policy.Reservation, ask func(context.Context, drosselv1.ReservationsClient) (*drosselv1.Reservation, error),
+	ctx context.Context, instead policy.Reservation, ask func(context.Context, *endpoint) (*drosselv1.Reservation, error),
 ) (policy.Reservation, error) {
-	r, err := untilAnswered(ctx, c, c.cfg.Deadline, func(ctx context.Context, nodes drosselv1.ReservationsClient) (policy.Reservation, error) {
-		out, err := ask(ctx, nodes)
+	r, err := untilAnswered(ctx, c, c.cfg.Deadline, func(ctx context.Context, e *endpoint) (policy.Reservation, error) {
+		out, err := ask(ctx, e)
 		if err != nil {
 			return policy.Reservation{}, err
 		}
 		return readReservation(out)
 	}, func(r policy.Reservation) bool { return r.Allowed })
+	return c.orFallback(r, err, instead)
+}
+
+// orFallback returns what a node has answered, or what the Fallback says if none has.
+func (c *Client) orFallback(r policy.Reservation, err error, instead policy.Reservation) (policy.Reservation, error) {
 	switch {
 	case errors.Is(err, errUndecided):
 		return c.unreserved(instead)
@@ -123,7 +148,7 @@ func (c *Client) unreserved(r policy.Reservation) (policy.Reservation, error) {
 }
 
 // settled asks until SettleDeadline.
-func settled[T any](ctx context.Context, c *Client, ask func(context.Context, drosselv1.ReservationsClient) (T, error)) (T, error) {
+func settled[T any](ctx context.Context, c *Client, ask func(context.Context, *endpoint) (T, error)) (T, error) {
 	out, err := untilAnswered(ctx, c, c.cfg.SettleDeadline, ask, func(T) bool { return true })
 	if errors.Is(err, errUndecided) {
 		err = fmt.Errorf("%w: %w: call it again later", policy.ErrUnavailable, err)

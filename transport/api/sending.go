@@ -72,7 +72,7 @@ func (c *Client) takeLocked(e *endpoint) (batch []*asking) {
 
 // send asks an endpoint, and answers.
 func (c *Client) send(e *endpoint, batch []*asking) {
-	in := &drosselv1.CheckBatchRequest{Checks: make([]*drosselv1.CheckRequest, len(batch))}
+	in := &drosselv1.CheckBatchRequest{Checks: make([]*drosselv1.CheckRequest, len(batch)), DeferWaits: true}
 	var until time.Time
 	for i, a := range batch {
 		in.Checks[i] = a.msg
@@ -98,6 +98,9 @@ func (c *Client) send(e *endpoint, batch []*asking) {
 		switch {
 		case c.life.Err() != nil:
 			a.answer(d, errClosed)
+		case err == nil && out.GetResults()[i].GetDeferred() != nil:
+			a.deferral = newDeferral(e, out.GetResults()[i].GetDeferred())
+			a.answer(d, errDeferred)
 		case errors.Is(failed, policy.ErrUnavailable) && c.refused(e, a): // it was not decided, so another may be asked
 			again = true
 		case err != nil && len(a.msg.GetRequestId()) > 0 && c.refused(e, a): // the answer was lost, and it counts once
@@ -123,7 +126,7 @@ func (c *Client) endLocked(e *endpoint, err error, rests bool) {
 			"if this goes on, check that it runs and can be reached", "endpoint", e.addr, "err", cause(err), "rest", rest)
 	}
 	if closes {
-		e.conn.Close()
+		e.close()
 	}
 }
 

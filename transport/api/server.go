@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
@@ -28,17 +29,20 @@ type Limiter interface {
 
 // Register serves the native API of lim on s. Faults of the server are logged to log and told to the caller only as
 // INTERNAL; a nil log drops them. Call it before s serves.
+//
+// Requests of a Client wait in queues only if lim has the method Policies of a node.
 func Register(s grpc.ServiceRegistrar, lim Limiter, log *slog.Logger) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	drosselv1.RegisterRateLimiterServer(door.AnyText(s), &server{lim: lim, log: log})
+	drosselv1.RegisterRateLimiterServer(door.AnyText(s), &server{lim: lim, log: log, queues: door.QueuesOf(lim)})
 }
 
 type server struct {
 	drosselv1.UnimplementedRateLimiterServer
-	lim Limiter
-	log *slog.Logger
+	lim    Limiter
+	queues door.Queues
+	log    *slog.Logger
 }
 
 // Check serves the call of that name.
@@ -72,6 +76,12 @@ func (s *server) CheckBatch(
 			out[i] = failed(err)
 			continue
 		}
+		if in.GetDeferWaits() {
+			if later := s.deferWait(&req); later != nil {
+				out[i] = &drosselv1.Result{Result: &drosselv1.Result_Deferred{Deferred: later}}
+				continue
+			}
+		}
 		reqs = append(reqs, req)
 		places = append(places, i)
 	}
@@ -96,6 +106,15 @@ func (s *server) CheckBatch(
 			"the fault is this node's: run drossel doctor, and report a bug if that finds nothing", "items", len(faults), "first", faults[0])
 	}
 	return &drosselv1.CheckBatchResponse{Results: out}, nil
+}
+
+// deferWait returns the answer to a request that might wait. For any other it returns nil, and makes sure that it does not: policies may change.
+func (s *server) deferWait(req *policy.Request) *drosselv1.Deferred {
+	if longest := s.queues.LongestWait(req); longest > 0 && s.queues.Known() {
+		return &drosselv1.Deferred{LongestWait: durationpb.New(longest)}
+	}
+	req.MaxWait = 0
+	return nil
 }
 
 // decide asks the limiter, unless there is nothing to ask.

@@ -3,6 +3,7 @@ package door
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
@@ -64,25 +65,30 @@ type counted struct {
 }
 
 func (c counted) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
-	defer c.counts.observe(ctx, uptime())
+	began := uptime()
 	d, err := c.lim.Check(ctx, req)
 	c.counts.add(&d, err)
+	c.counts.observeCheck(ctx, began, d.Waited, err != nil && req.MaxWait > 0)
 	return d, err
 }
 
 func (c counted) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result {
-	defer c.counts.observe(ctx, uptime())
-	return c.all(c.lim.CheckBatch(ctx, reqs))
+	began := uptime()
+	return c.all(ctx, began, reqs, c.lim.CheckBatch(ctx, reqs))
 }
 
 func (c counted) CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result {
-	defer c.counts.observe(ctx, uptime())
-	return c.all(c.lim.CheckTogether(ctx, reqs))
+	began := uptime()
+	return c.all(ctx, began, reqs, c.lim.CheckTogether(ctx, reqs))
 }
 
-func (c counted) all(results []policy.Result) []policy.Result {
+func (c counted) all(ctx context.Context, began time.Duration, reqs []policy.Request, results []policy.Result) []policy.Result {
+	waited, failedWaiter := time.Duration(0), false
 	for i := range results {
 		c.counts.add(&results[i].Decision, results[i].Err)
+		waited = max(waited, results[i].Decision.Waited)
+		failedWaiter = failedWaiter || results[i].Err != nil && i < len(reqs) && reqs[i].MaxWait > 0
 	}
+	c.counts.observeCheck(ctx, began, waited, failedWaiter)
 	return results
 }

@@ -16,7 +16,7 @@ var latencyBounds = [...]time.Duration{
 }
 
 // Latency is how long the limiter took to answer the calls at one door. A batch is one call, and so is each call about a reservation. Reading the
-// request and writing the answer do not count.
+// request, waiting in a queue and writing the answer do not count. A call that might wait and whose caller has left is not timed.
 type Latency struct {
 	// Count is the number of calls.
 	Count uint64
@@ -54,9 +54,16 @@ var processStart = time.Now()
 // uptime reads only the monotonic clock. time.Now would read the wall clock too.
 func uptime() time.Duration { return time.Since(processStart) }
 
+// observeCheck counts a call without the time that it has waited. An error does not say how long that was.
+func (c *Counts) observeCheck(ctx context.Context, began, waited time.Duration, failedWaiter bool) {
+	if !failedWaiter || ctx.Err() == nil {
+		c.observe(ctx, began+waited)
+	}
+}
+
 // observe counts a call that began at an uptime and ends now.
 func (c *Counts) observe(ctx context.Context, began time.Duration) {
-	h, took, i := &c.latency, uptime()-began, 0
+	h, took, i := &c.latency, max(0, uptime()-began), 0
 	for i < len(latencyBounds) && took > latencyBounds[i] {
 		i++
 	}

@@ -2,6 +2,7 @@ package door_test
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -65,4 +66,36 @@ func BenchmarkCounts(b *testing.B) {
 			}
 		})
 	}
+}
+
+// queued waits for as long as it may, and takes a millisecond more.
+type queued struct{ door.Limiter }
+
+func (queued) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
+	time.Sleep(req.MaxWait + time.Millisecond)
+	if ctx.Err() != nil {
+		return policy.Decision{}, ctx.Err()
+	}
+	return policy.Decision{Waited: req.MaxWait}, nil
+}
+
+func (q queued) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result {
+	d, err := q.Check(ctx, reqs[0])
+	return slices.Repeat([]policy.Result{{Decision: d, Err: err}}, len(reqs))
+}
+
+func TestLatencyWithoutWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c door.Counts
+		leaving, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		req := policy.Request{MaxWait: time.Minute}
+		for _, ctx := range []context.Context{leaving, t.Context()} {
+			c.Of(queued{}).Check(ctx, req)
+			c.Of(queued{}).CheckBatch(ctx, []policy.Request{req, req})
+		}
+		if l := c.Latency(); l.Count != 2 || l.Sum != 2*time.Millisecond {
+			t.Errorf("%d calls took %v", l.Count, l.Sum)
+		}
+	})
 }

@@ -67,9 +67,10 @@ type countedReservations struct {
 }
 
 func (c countedReservations) Reserve(ctx context.Context, req policy.ReserveRequest) (policy.Reservation, error) {
-	defer c.counts.observe(ctx, uptime())
+	began := uptime()
 	r, err := c.r.Reserve(ctx, req)
 	c.counts.add(&r.Decision, err)
+	c.counts.observeCheck(ctx, began, r.Waited, err != nil && req.MaxWait > 0)
 	return r, err
 }
 

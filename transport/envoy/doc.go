@@ -30,7 +30,7 @@
 // is counted like others. Where a policy goes by addresses, all values that are none share one bucket.
 //
 // Envoy can't delay a request. If a pacer would let it go later, it is over the limit until it could go at once, and takes no place in the
-// queue.
+// queue. In the queue of a policy (max_wait) a call waits for nine tenths of Envoy's timeout less 20 ms at most, and without a timeout not at all.
 //
 // A call that is denied takes nothing of any limit, which is where this differs from Envoy's reference service.
 //

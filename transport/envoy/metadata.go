@@ -15,7 +15,7 @@ import (
 //	shadow_denied: true
 //
 // limits has the descriptors that some policy was for. descriptor is the place of one in the request, from 0; degraded: true is there if a
-// failure rule decided, and denial has the ID of a denial.
+// failure rule decided, denial has the ID of a denial, and refusal and waited (in seconds) are those of the decision.
 func metadata(domain string, a asked, ds []policy.Decision) *structpb.Struct {
 	var limits []*structpb.Value
 	shadowDenied := false
@@ -39,6 +39,12 @@ func metadata(domain string, a asked, ds []policy.Decision) *structpb.Struct {
 		}
 		if id := d.Denial.String(); id != "" {
 			one["denial"] = structpb.NewStringValue(id)
+		}
+		if d.Refusal != policy.NoRefusal {
+			one["refusal"] = structpb.NewStringValue(d.Refusal.String())
+		}
+		if d.Waited > 0 {
+			one["waited"] = structpb.NewNumberValue(d.Waited.Seconds())
 		}
 		if d.Degraded {
 			one["degraded"] = structpb.NewBoolValue(true)

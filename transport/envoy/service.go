@@ -21,7 +21,8 @@ import (
 type Limiter interface {
 	// CheckTogether returns as many results, in the same order. Each says what its own limits say; the whole is admitted if all are
 	// allowed, and only then anything is charged. A request with Refund gives back, and is always allowed. All requests have NoWait and
-	// SkipMissing. If one result has an error, nothing was charged. The error wraps one of the sentinels of package policy or of the context; any other is taken for a fault of
+	// SkipMissing, and a MaxWait within Envoy's timeout.
+	// If one result has an error, nothing was charged. The error wraps one of the sentinels of package policy or of the context; any other is taken for a fault of
 	// the server.
 	CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result
 }
@@ -42,6 +43,7 @@ type Service struct {
 	rls.UnimplementedRateLimitServiceServer
 	lim    Limiter
 	opt    Options
+	queues door.Queues
 	counts counts
 	told   atomic.Int64 // when a request that is wrong was logged last, in Unix time
 }
@@ -57,7 +59,7 @@ func New(lim Limiter, opt Options) *Service {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Service{lim: lim, opt: opt}
+	return &Service{lim: lim, opt: opt, queues: door.QueuesOf(lim)}
 }
 
 // Register serves envoy.service.ratelimit.v3.RateLimitService of lim on s, and returns what is served. Call it before s serves. It
@@ -107,6 +109,7 @@ func (s *Service) ask(ctx context.Context, reqs []policy.Request) (ds []policy.D
 	if len(reqs) == 0 {
 		return nil, 0, nil
 	}
+	s.allowWaiting(ctx, reqs)
 	results := s.lim.CheckTogether(ctx, reqs)
 	if len(results) != len(reqs) {
 		return nil, 0, fmt.Errorf("the limiter answered %d of %d descriptors", len(results), len(reqs))

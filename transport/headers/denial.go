@@ -15,6 +15,7 @@ type problem struct {
 	Status           int      `json:"status"`
 	Detail           string   `json:"detail"`
 	ViolatedPolicies []string `json:"violated-policies,omitempty"`
+	Refusal          string   `json:"refusal,omitempty"`
 	Denial           string   `json:"denial,omitempty"`
 }
 
@@ -28,7 +29,7 @@ const DenialField = "X-RateLimit-Denial"
 
 // Denial is how a denied request is answered, beside the Fields.
 type Denial struct {
-	// Status is 429; 401 if the request's API key does not count, or 503 if nobody could be asked: the client has done nothing wrong then.
+	// Status is 429; 401 if the request's API key does not count, or 503 if nobody could be asked or the backend takes no more: the client has done nothing wrong then.
 	Status int
 	// RetryAfter is the field of that name: whole seconds, rounded up, at least 1; "" if no wait can help.
 	RetryAfter string
@@ -57,7 +58,7 @@ func Deny(ds ...policy.Decision) Denial {
 		}
 	}
 	for _, d := range denied {
-		if name := limitName(d); d.DecidedBy != policy.Timeout && !slices.Contains(p.ViolatedPolicies, name) {
+		if name := limitName(d); d.DecidedBy != policy.Timeout && !IsUnavailable(d.Refusal) && !slices.Contains(p.ViolatedPolicies, name) {
 			p.ViolatedPolicies = append(p.ViolatedPolicies, name)
 		}
 	}
@@ -65,12 +66,13 @@ func Deny(ds ...policy.Decision) Denial {
 		return denyKey(denied[i].Denial.String())
 	}
 	if !asked {
-		p.Type, p.Title = problemTypes+"temporary-reduced-capacity", "Not enough capacity"
-		p.Status, p.Detail = http.StatusServiceUnavailable, "The quota cannot be looked up for now."
+		p.setUnavailable()
+		p.Detail = "The quota cannot be looked up for now."
 	}
 	one := mostPressing(denied)
 	if one != nil {
 		p.Denial = one.Denial.String()
+		p.setRefusal(one.Refusal)
 	}
 	out := Denial{Status: p.Status, RetryAfter: "1", ID: p.Denial}
 	switch {
@@ -88,6 +90,19 @@ func Deny(ds ...policy.Decision) Denial {
 	}
 	out.Body = body
 	return out
+}
+
+func (p *problem) setUnavailable() {
+	p.Type, p.Title, p.Status = problemTypes+"temporary-reduced-capacity", "Not enough capacity", http.StatusServiceUnavailable
+}
+
+func (p *problem) setRefusal(r policy.Refusal) {
+	if reason := Reason(r); reason != "" {
+		p.Refusal, p.Detail = r.String(), "The request is refused: "+reason+"."
+	}
+	if IsUnavailable(r) {
+		p.setUnavailable()
+	}
 }
 
 // denyKey is the answer to a request whose API key does not count. It does not say why: who has found a key need not know that it counts elsewhere.

@@ -10,9 +10,15 @@ import (
 func spoken(ds []policy.Decision) (told []*policy.Decision) {
 	for i := range ds {
 		switch d := &ds[i]; d.DecidedBy {
-		case policy.Timeout, policy.Exempt, policy.NoPolicy, policy.Shadow, policy.MissingKey, policy.InvalidAPIKey:
+		case policy.Timeout, policy.Exempt, policy.NoPolicy, policy.Shadow, policy.MissingKey, policy.InvalidAPIKey, policy.Breaker:
 		default:
-			told = append(told, d)
+			if d.Allowed || d.Refusal == policy.NoRefusal {
+				told = append(told, d)
+			} else if d.LimitName != "" && !IsUnavailable(d.Refusal) {
+				refused := *d
+				refused.Remaining = 0 // what is left is for others
+				told = append(told, &refused)
+			}
 		}
 	}
 	return told

@@ -2,7 +2,6 @@ package interceptor
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -35,20 +34,6 @@ func newLimiter(lim Checker, opt Options) *limiter {
 		panic(fmt.Errorf("interceptor: Options: %w", err))
 	}
 	return &limiter{lim, guard, opt.withDefaults()}
-}
-
-// errLost tells a caller that his call has ended because it lost its place in flight. He may try again.
-var errLost = status.Error(codes.Unavailable, "the call does not count as in flight any more, and was ended")
-
-// serve has a call served that was admitted. It has its place in flight until then, if limits in flight count it.
-func serve(ctx context.Context, call *inflight.Call, next func(context.Context) error) error {
-	defer call.End(ctx)
-	ctx = call.Begin(ctx)
-	err := next(ctx)
-	if err != nil && errors.Is(context.Cause(ctx), inflight.ErrLost) {
-		return errLost
-	}
-	return err
 }
 
 // admit returns nil when a call, or a message of it, may go on: at once, or when it is its turn. The error is for the caller. announced says
@@ -92,6 +77,7 @@ func (l *limiter) admitted(ctx context.Context, method string, d policy.Decision
 	}
 	switch {
 	case !d.Allowed:
+		inflight.Excuse(ctx)
 		err := Deny(d)
 		pushBack(ctx, err)
 		return err
@@ -104,7 +90,7 @@ func (l *limiter) admitted(ctx context.Context, method string, d policy.Decision
 // request is what is asked about one call.
 func (l *limiter) request(ctx context.Context, method string, message any) (policy.Request, error) {
 	md, _ := metadata.FromIncomingContext(ctx)
-	req := policy.Request{Policy: l.opt.PolicyFor(method)}
+	req := policy.Request{Policy: l.opt.PolicyFor(method), MaxWait: inflight.MaxWait(l.opt.MaxWait)}
 	switch {
 	case l.opt.Attributes != nil:
 		req.Attributes = l.opt.Attributes(ctx, method, md)

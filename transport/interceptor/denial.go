@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/headers"
 )
 
 // pause is when to come back where nobody has said when.
@@ -20,9 +21,13 @@ const pause = time.Second
 
 // Deny returns the error that tells a caller of a denial: RESOURCE_EXHAUSTED with google.rpc.RetryInfo, which holds how long until a retry can
 // succeed, and google.rpc.QuotaFailure, which names policy and limit and nothing of the caller. If no wait can help there is no RetryInfo. A
-// denial for the API key of the call is UNAUTHENTICATED. One because nobody could be asked is UNAVAILABLE, since the caller has done nothing wrong. Where the decision does not say how long to
+// denial for the API key of the call is UNAUTHENTICATED. One because nobody could be asked, or for the sake of the backend,
+// is UNAVAILABLE, since the caller has done nothing wrong. Where the decision does not say how long to
 // wait, it is a second. The ID of the denial, if it has one, is in a google.rpc.RequestInfo.
 func Deny(d policy.Decision) error {
+	if headers.IsUnavailable(d.Refusal) {
+		return refusal(d.Denial, status.New(codes.Unavailable, headers.Reason(d.Refusal)), retryInfo(d))
+	}
 	if d.DecidedBy == policy.Timeout {
 		return refusal(d.Denial, status.New(codes.Unavailable, "the rate limit cannot be looked up for now"), retryInfo(d))
 	}
@@ -44,7 +49,10 @@ func Deny(d policy.Decision) error {
 		return refusal(d.Denial, status.New(codes.ResourceExhausted, limit+" does not cover this call, and waiting does not help"), quota)
 	}
 	retry := retryInfo(d)
-	return refusal(d.Denial, status.Newf(codes.ResourceExhausted, "%s is used up: retry in %v", limit, retry.GetRetryDelay().AsDuration()), retry, quota)
+	if reason := headers.Reason(d.Refusal); reason != "" {
+		quota.Violations[0].Description = limit + ": " + reason
+	}
+	return refusal(d.Denial, status.Newf(codes.ResourceExhausted, "%s: retry in %v", quota.Violations[0].Description, retry.GetRetryDelay().AsDuration()), retry, quota)
 }
 
 func retryInfo(d policy.Decision) *errdetails.RetryInfo {

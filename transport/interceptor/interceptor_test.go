@@ -356,6 +356,7 @@ func TestRequest(t *testing.T) {
 			asked = req
 			return policy.Decision{Allowed: true}, nil
 		}), tt.opt)
+		tt.want.MaxWait = policy.AnyWait
 		if diff := cmp.Diff(tt.want, asked); diff != "" || !reached || err != nil {
 			t.Errorf("%s: reached %t, %v, -want +got:\n%s", tt.name, reached, err, diff)
 		}

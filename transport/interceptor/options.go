@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc/metadata"
 
@@ -50,8 +51,14 @@ type Options struct {
 	// is known what they cost. Default: every call takes.
 	CheckOnly func(method string) bool
 	// InFlight has limits in flight (in_flight) count all calls, but for those with CheckOnly: each is reserved and settled, which takes two calls in place of one. Set it if the
-	// policies have such limits and the Checker does not tell its policies, as an api.Client. A node does: with it such limits count without this. Default: false.
+	// policies have such limits, or protect, and the Checker does not tell its policies, as an api.Client. A node does: with it such limits count without this. Default: false.
 	InFlight bool
+	// MaxWait is how long a call or message may wait for its turn if a policy has a queue (max_wait or protect). Queues go by the Attributes "tier" and those
+	// of fair_by. It does not concern pacers. Default: as long as the policy says; negative: not at all.
+	MaxWait time.Duration
+	// Failed says whether an error of the handler is a failure, for policies with protect. A panic, and a call that ends before any answer, always
+	// are. Default: UNAVAILABLE, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED, INTERNAL, DATA_LOSS and UNKNOWN, which is any error without a status.
+	Failed func(err error) bool
 	// PerMessage has every message that a stream receives cost as well, beside its opening. The handler gets a message when it is paid
 	// for. One that is denied ends the stream with the denial: the handler gets it from RecvMsg, its context is done, and whatever it
 	// returns the caller is told of the denial. A method with one request, such as a server stream, then costs two.
@@ -95,6 +102,9 @@ func (o Options) withDefaults() Options {
 	behind := o.proxies()
 	if o.Key == nil && o.Attributes == nil {
 		o.Key = func(ctx context.Context, _ string, md metadata.MD) (string, error) { return callerKey(ctx, md, behind) }
+	}
+	if o.Failed == nil {
+		o.Failed = isFailure
 	}
 	if o.Skip == nil {
 		o.Skip = Health

@@ -24,19 +24,13 @@ func Stream(lim Checker, opt Options) grpc.StreamServerInterceptor {
 		if call == nil {
 			return l.stream(srv, s, info.FullMethod, next)
 		}
-		return serve(s.Context(), call, func(ctx context.Context) error {
-			return l.stream(srv, inContext{s, ctx}, info.FullMethod, next)
+		return l.serve(s.Context(), call, func(ctx context.Context) (bool, error) {
+			w := &watched{ServerStream: s, ctx: ctx}
+			err := l.stream(srv, w, info.FullMethod, next)
+			return w.answered.Load(), err
 		})
 	}
 }
-
-// inContext is a stream with another context.
-type inContext struct {
-	grpc.ServerStream
-	ctx context.Context
-}
-
-func (s inContext) Context() context.Context { return s.ctx }
 
 // stream has a stream served that was admitted.
 func (l *limiter) stream(srv any, s grpc.ServerStream, method string, next grpc.StreamHandler) error {

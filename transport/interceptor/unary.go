@@ -29,9 +29,9 @@ func Unary(lim Checker, opt Options) grpc.UnaryServerInterceptor {
 		if call == nil {
 			return next(ctx, req)
 		}
-		err = serve(ctx, call, func(ctx context.Context) (err error) {
+		err = l.serve(ctx, call, func(ctx context.Context) (_ bool, err error) {
 			answer, err = next(ctx, req)
-			return err
+			return false, err
 		})
 		return answer, err
 	}

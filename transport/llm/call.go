@@ -45,6 +45,7 @@ type call struct {
 	hasBytes bool   // something of the answer has come
 	isAsking bool   // the Limiter, for more
 	hasGone  bool   // the caller
+	gaveUp   bool   // the caller, before any answer
 	isCut    bool   // the answer was cancelled for it
 	isOver   bool
 	timer    *time.Timer
@@ -75,6 +76,7 @@ func (c *call) reserve(ctx context.Context) *refusal {
 		no = c.meter.undecided(c, err)
 	case !r.Allowed:
 		c.meter.counters.denied.Add(1)
+		inflight.Excuse(ctx)
 		no = deny(c.asked.api, r.Decision, c.opt.styles())
 	}
 	switch {
@@ -95,6 +97,7 @@ func (c *call) reserve(ctx context.Context) *refusal {
 func (c *call) reservation() policy.ReserveRequest {
 	r := policy.ReserveRequest{Life: c.opt.life()}
 	r.Policy = c.opt.Policy
+	r.MaxWait = inflight.MaxWait(c.opt.MaxWait)
 	r.Attributes = map[string]string{"route": c.asked.route}
 	if c.asked.model != "" {
 		r.Attributes["model"] = c.asked.model
@@ -227,7 +230,7 @@ func (c *call) hangUp() {
 	if c.hasGone || c.isOver {
 		return
 	}
-	c.hasGone = true
+	c.hasGone, c.gaveUp = true, c.status == 0
 	switch {
 	case c.reader.Usage().Ended:
 		c.timer = time.AfterFunc(lastBytes, c.cancel)

@@ -28,6 +28,9 @@ type Options struct {
 	//
 	// The attribute "model" is the model as the body names it, or the path, for Gemini, Bedrock and Azure. "route" is the path in one spelling (headers.Path).
 	Attributes func(*http.Request) map[string]string
+	// MaxWait is how long a call may wait for its turn if a policy has a queue (max_wait or protect). Queues go by the Attributes "tier" and those
+	// of fair_by. It does not concern pacers. Default: as long as the policy says; negative: not at all.
+	MaxWait time.Duration
 	// Skip says that a request is not limited. Default: all calls are.
 	Skip func(*http.Request) bool
 	// ID names a request that may be sent more than once, so that it is charged once (policy.Request.ID). After an error for which SDKs try again, its tokens

@@ -74,6 +74,8 @@ func deny(a api, d policy.Decision, styles []headers.Style) *refusal {
 	switch {
 	case as.Status == http.StatusUnauthorized:
 		text, never = "The request has no valid API key.", true
+	case headers.Reason(d.Refusal) != "" && !never:
+		text = fmt.Sprintf("The request is refused: %s. Try again in %s s.", headers.Reason(d.Refusal), as.RetryAfter)
 	case as.Status != http.StatusTooManyRequests:
 	case never:
 		text = fmt.Sprintf("The limit %q does not cover this request. Waiting does not help.", limitName(d))

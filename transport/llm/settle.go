@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/internal/inflight"
 )
 
 // outcome is what a call comes to.
@@ -13,6 +14,7 @@ type outcome struct {
 	used      map[string]int64 // a unit that is missing counts as it was reserved
 	estimated bool
 	isNothing bool // the call came to nothing, and clients try it again
+	failed    bool // the backend has
 }
 
 // ends books what the call has used. broken says that the answer was broken off, or never came. It returns when the usage is booked, or after a moment: then
@@ -28,6 +30,7 @@ func (c *call) ends(broken bool) {
 	}
 	_ = c.reader.Close() // it returns nil
 	out := c.outcomeLocked(broken)
+	out.failed = c.failedLocked(broken)
 	status, usage := c.status, c.reader.Usage()
 	c.mu.Unlock()
 
@@ -74,6 +77,18 @@ func (c *call) outcomeLocked(broken bool) outcome {
 	return out
 }
 
+// failedLocked says whether the backend has failed, for policies with protect. An answer that was ended here has not.
+func (c *call) failedLocked(broken bool) bool {
+	switch {
+	case c.gaveUp:
+		return true
+	case c.status >= http.StatusBadRequest:
+		return inflight.IsFailure(c.status) || c.status == http.StatusRequestTimeout
+	}
+	u := c.reader.Usage()
+	return u.Failed || broken && !u.Ended && !c.isCut
+}
+
 // used returns what an answer comes to that says what it has used. No prompt has 0 tokens: some servers leave that out.
 func (o *Options) used(u Usage, estimated bool) outcome {
 	all := o.units(u)
@@ -101,6 +116,9 @@ func (c *call) settle(out outcome, done Call) {
 	if c.id != "" {
 		id := c.place.End()
 		c.ask(func(ctx context.Context) {
+			if out.failed {
+				ctx = policy.WithFailure(ctx)
+			}
 			switch {
 			case out.isNothing && c.requestID != "": // the next attempt has the same reservation, and what is settled is final
 			case out.isNothing:

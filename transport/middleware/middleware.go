@@ -17,6 +17,7 @@ import (
 // or a timeout around it has struck, is not served: it is answered 503 with no body, for whoever still reads, and what it took stays taken.
 //
 // If a limit in flight (in_flight) counts the request, it has its place there until the handler returns. The context of the request ends if the place is lost before.
+// A request waits in the queue of its policy (Options.MaxWait), and a policy with protect is told how it has ended (Options.Failed).
 //
 // It panics if headers.Validate has something against Options.Headers, or if Options.InFlight is set and lim can't make reservations.
 func New(lim Checker, opt Options) func(http.Handler) http.Handler {
@@ -51,11 +52,12 @@ func New(lim Checker, opt Options) func(http.Handler) http.Handler {
 			}
 			switch {
 			case !d.Allowed:
+				inflight.Excuse(r.Context())
 				opt.OnDeny(w, r, d)
 			case d.Wait() > 0 && !await(r.Context(), d.Wait()):
 				w.WriteHeader(http.StatusServiceUnavailable)
 			case call != nil:
-				next.ServeHTTP(w, r.WithContext(call.Begin(r.Context())))
+				serve(call, opt.Failed, next, w, r)
 			default:
 				next.ServeHTTP(w, r)
 			}
@@ -65,7 +67,7 @@ func New(lim Checker, opt Options) func(http.Handler) http.Handler {
 
 // decide asks about one request. call is not nil if a limit in flight counts it.
 func decide(guard *inflight.Guard, opt *Options, r *http.Request) (d policy.Decision, call *inflight.Call, err error) {
-	req := policy.Request{Policy: opt.PolicyFor(r)}
+	req := policy.Request{Policy: opt.PolicyFor(r), MaxWait: inflight.MaxWait(opt.MaxWait)}
 	switch {
 	case opt.Attributes != nil:
 		req.Attributes = opt.Attributes(r)
@@ -109,6 +111,6 @@ func await(ctx context.Context, turn time.Duration) bool {
 }
 
 // Deny answers a denied request: 429 with a problem body of type quota-exceeded that names the limit, and Retry-After
-// in whole seconds, rounded up and at least 1. A denial because nobody could be asked is 503 of type
+// in whole seconds, rounded up and at least 1. A denial because nobody could be asked, or for the sake of the backend, is 503 of type
 // temporary-reduced-capacity: the client has done nothing wrong. One for the API key of the request is 401. If no wait can help there is no Retry-After.
 func Deny(w http.ResponseWriter, _ *http.Request, d policy.Decision) { headers.Deny(d).Write(w, 0) }

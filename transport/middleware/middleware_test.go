@@ -60,6 +60,7 @@ func TestRequest(t *testing.T) {
 			got = r
 			return policy.Decision{Allowed: true}, nil
 		}), tt.opt)
+		tt.want.MaxWait = policy.AnyWait
 		if diff := cmp.Diff(tt.want, got); diff != "" || w.Body.String() != "page" {
 			t.Errorf("%s: served %q (-want +got):\n%s", tt.name, w.Body, diff)
 		}

@@ -6,9 +6,11 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/internal/inflight"
 )
 
 // Checker decides. It is called from many goroutines at once, with the context of the request that it decides.
@@ -46,8 +48,14 @@ type Options struct {
 	// cost. Default: every request takes.
 	CheckOnly func(*http.Request) bool
 	// InFlight has limits in flight (in_flight) count all requests, but for those with CheckOnly: each is reserved and settled, which takes two calls in place of one. Set it if the
-	// policies have such limits and the Checker does not tell its policies, as an api.Client. A node does: with it such limits count without this. Default: false.
+	// policies have such limits, or protect, and the Checker does not tell its policies, as an api.Client. A node does: with it such limits count without this. Default: false.
 	InFlight bool
+	// MaxWait is how long a request may wait for its turn if a policy has a queue (max_wait or protect). Queues go by the Attributes "tier" and those
+	// of fair_by. It does not concern pacers. Default: as long as the policy says; negative: not at all.
+	MaxWait time.Duration
+	// Failed says whether a status of the handler is a failure, for policies with protect. A panic, and a request that ends before any answer,
+	// always are. Default: 429, and 5xx but for 501 and 505.
+	Failed func(status int) bool
 	// Skip says that a request is not limited at all, and nobody is asked. Default: none is.
 	Skip func(*http.Request) bool
 	// Headers are the styles in which answers tell of the limit, such that headers.Validate has nothing against them. Default (nil):
@@ -91,6 +99,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Headers == nil {
 		o.Headers = headers.Default()
+	}
+	if o.Failed == nil {
+		o.Failed = inflight.IsFailure
 	}
 	if o.OnDeny == nil {
 		o.OnDeny = Deny

@@ -563,3 +563,20 @@ func TestCloseIdleConnections(t *testing.T) {
 	client = http.Client{Transport: &Transport{Base: new(server)}}
 	client.CloseIdleConnections() // which has no such method
 }
+
+func TestWaitsInQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var asked policy.Request
+		tr := &Transport{Base: denying(429, 0, ""), Options: Options{
+			MaxWait:    time.Minute,
+			Attributes: func(context.Context) map[string]string { return map[string]string{"tier": "gold"} },
+			Limiter: checker(func(_ context.Context, req policy.Request) (policy.Decision, error) {
+				asked = req
+				return policy.Decision{Allowed: true}, nil
+			}),
+		}}
+		if _, err := send(tr, request(t, "GET", "http://api.invalid/", "")); err != nil || asked.MaxWait != time.Minute || asked.Attributes["tier"] != "gold" {
+			t.Errorf("%+v: %v", asked, err)
+		}
+	})
+}

@@ -15,13 +15,18 @@ func (o *Options) turn(ctx context.Context, g *gate, place string, last time.Tim
 	if err := pass(ctx, g, place, last); err != nil || o.Limiter == nil {
 		return err
 	}
-	taken, err := o.ask(ctx, place, last)
+	req := policy.Request{Policy: o.Policy, Key: place}
+	if o.Attributes != nil {
+		req.Attributes = o.Attributes(ctx)
+	}
+	taken, err := o.ask(ctx, req, last)
 	if err == nil {
 		err = pass(ctx, g, place, last) // it may have closed meanwhile
 	}
 	if err != nil && !taken.IsZero() {
 		// Of what is not sent nothing counts. If it can't be given back, somebody waits a little longer than he had to.
-		_, _ = o.Limiter.Check(context.WithoutCancel(ctx), policy.Request{Policy: o.Policy, Key: place, Refund: true, Ago: time.Since(taken)})
+		req.Refund, req.Ago = true, time.Since(taken)
+		_, _ = o.Limiter.Check(context.WithoutCancel(ctx), req)
 	}
 	return err
 }
@@ -49,12 +54,13 @@ func pass(ctx context.Context, g *gate, place string, last time.Time) error {
 
 // ask waits until Limiter admits a request, and its turn has come. taken says when it was asked that has taken
 // something for it, also if that can't wait for its turn; what was admitted by rule may not have cost anything.
-func (o *Options) ask(ctx context.Context, place string, last time.Time) (taken time.Time, err error) {
+func (o *Options) ask(ctx context.Context, req policy.Request, last time.Time) (taken time.Time, err error) {
 	for {
 		asked := time.Now()
-		d, err := o.Limiter.Check(ctx, policy.Request{Policy: o.Policy, Key: place})
+		req.MaxWait = min(max(0, last.Sub(asked)), policy.AnyWait)
+		d, err := o.Limiter.Check(ctx, req)
 		if err == nil && d.Allowed && !d.Degraded {
-			taken = asked
+			taken = asked.Add(d.Waited)
 		}
 		switch {
 		case err != nil && ctx.Err() != nil:

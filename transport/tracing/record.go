@@ -72,6 +72,10 @@ func attributesOf(d *policy.Decision) []attribute.KeyValue {
 	add("drossel.policy", d.Policy)
 	add("drossel.limit", d.LimitName)
 	add("drossel.node", d.Node)
+	add("drossel.refusal", d.Refusal.String())
+	if d.Waited > 0 {
+		all = append(all, attribute.Float64("drossel.waited", d.Waited.Seconds()))
+	}
 	if d.DecidedBy != policy.Unknown {
 		add("drossel.decided_by", d.DecidedBy.String())
 	}
@@ -85,6 +89,13 @@ func attributesOf(d *policy.Decision) []attribute.KeyValue {
 		all = append(all, attribute.Bool("drossel.shadow_denied", true))
 	}
 	return all
+}
+
+// recordFailure records that the backend has failed, which is no error of the limiter.
+func recordFailure(ctx context.Context, span trace.Span) {
+	if span.IsRecording() && policy.HasFailure(ctx) {
+		span.SetAttributes(attribute.Bool("drossel.backend_failed", true))
+	}
 }
 
 // recordError records the type of an error. Its text may quote a key.

@@ -50,6 +50,7 @@ func (r tracedReservations) Extend(ctx context.Context, id string, to map[string
 func (r tracedReservations) Settle(ctx context.Context, id string, used map[string]int64) (policy.Settlement, error) {
 	ctx, span := r.tracer.start(ctx, "drossel.settle")
 	defer span.End()
+	recordFailure(ctx, span)
 	s, err := r.next.Settle(ctx, id, used)
 	r.tracer.recordError(span, err)
 	return s, err
@@ -58,6 +59,7 @@ func (r tracedReservations) Settle(ctx context.Context, id string, used map[stri
 func (r tracedReservations) Cancel(ctx context.Context, id string) error {
 	ctx, span := r.tracer.start(ctx, "drossel.cancel")
 	defer span.End()
+	recordFailure(ctx, span)
 	err := r.next.Cancel(ctx, id)
 	r.tracer.recordError(span, err)
 	return err

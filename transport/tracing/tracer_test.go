@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 	"unicode/utf8"
 
 	"go.opentelemetry.io/otel/codes"
@@ -122,5 +123,19 @@ func TestBatches(t *testing.T) {
 			(s.Status().Code == codes.Error) != strings.Contains(want, "error.type") {
 			t.Errorf("%q, want %q", got, want)
 		}
+	}
+}
+
+type refusing struct{ tracing.Limiter }
+
+func (refusing) Check(context.Context, policy.Request) (policy.Decision, error) {
+	return policy.Decision{Refusal: policy.QueueFull, Waited: time.Second / 2}, nil
+}
+
+func TestRefusalAndWait(t *testing.T) {
+	provider, spans := newProvider()
+	tracing.New(provider, tracing.Options{}).Limiter(refusing{}).Check(t.Context(), policy.Request{})
+	if got := describe(spans.Ended()[0]); !strings.Contains(got, "refusal=queue_full waited=0.5") {
+		t.Error(got)
 	}
 }

@@ -19,7 +19,7 @@ import (
 // AuthConfig says how gateways are answered that ask before each request of theirs, as by nginx's auth_request or Caddy's forward_auth.
 // The zero AuthConfig works, for a handler that has a limiter.
 //
-// A request that a pacer lets go later is answered when it may go. A gateway that does not wait so long for an answer, and then forwards the
+// A request that a pacer or a queue lets go later is answered when it may go. A gateway that does not wait so long for an answer, and then forwards the
 // request, has to ask with ?wait=0: the request is denied instead, with the time in Retry-After.
 type AuthConfig struct {
 	// Limiter decides. Default: that of the handler.
@@ -81,6 +81,7 @@ func (s *server) auth(cfg AuthConfig) http.HandlerFunc {
 		cfg.Limiter = s.lim
 	}
 	behind := headers.Proxies{Number: cfg.TrustedProxies, Networks: cfg.TrustedNetworks}
+	queues := door.QueuesOf(cfg.Limiter)
 	var mistakes atomic.Uint64
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength != 0 {
@@ -89,9 +90,14 @@ func (s *server) auth(cfg AuthConfig) http.HandlerFunc {
 		query := r.URL.Query()
 		asked := authAsk{deny403: query.Get("deny") == "403"}
 		noWait := query.Get("wait") == "0"
-		d, err := cfg.Limiter.Check(r.Context(), policy.Request{
-			Policy: r.PathValue("policy"), Attributes: attributes(r.Header, from, behind), NoWait: noWait,
-		})
+		req := policy.Request{Policy: r.PathValue("policy"), Attributes: attributes(r.Header, from, behind), NoWait: noWait}
+		if !noWait {
+			req.MaxWait = policy.AnyWait
+			req.MaxWait = queues.LongestWait(&req)
+		}
+		beginWait(w, req.MaxWait)
+		d, err := cfg.Limiter.Check(r.Context(), req)
+		endWait(w, req.MaxWait)
 		if noWait && d.Wait() > 0 { // the limiter does not obey NoWait
 			d.Allowed = false
 		}
@@ -174,7 +180,7 @@ func (a *authAsk) status(w http.ResponseWriter, status int) int {
 
 // turn waits for the turn of a request, for as long as that takes; false if the caller leaves before.
 func turn(w http.ResponseWriter, r *http.Request, wait time.Duration) bool {
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(wait + writeTimeout)) // a writer that can't has no deadline
+	beginWait(w, wait)
 	return await(r.Context(), wait)
 }
 

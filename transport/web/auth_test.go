@@ -84,6 +84,7 @@ func TestAuthReads(t *testing.T) {
 		a := &answers{d: policy.Decision{Allowed: true}}
 		for _, method := range []string{"GET", "POST", "PURGE"} {
 			w := authorize(tt.cfg, a, method, tt.url, tt.head)
+			tt.want.MaxWait = policy.AnyWait
 			if diff := cmp.Diff(tt.want, a.asked); diff != "" || w.Code != 200 || w.Body.Len() != 0 {
 				t.Errorf("%s %s: %d %s (-want +got):\n%s", tt.id, method, w.Code, w.Body, diff)
 			}

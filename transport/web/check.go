@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
@@ -16,18 +17,25 @@ type server struct {
 }
 
 // check serves POST /v1/check.
-func (s *server) check(w http.ResponseWriter, r *http.Request) {
+func (s *server) check(w http.ResponseWriter, r *http.Request) { s.checkOne(w, r, 0) }
+
+// wait serves POST /v1/wait.
+func (s *server) wait(w http.ResponseWriter, r *http.Request) { s.checkOne(w, r, policy.AnyWait) }
+
+func (s *server) checkOne(w http.ResponseWriter, r *http.Request, defaultWait time.Duration) {
 	body, err := read(w, r, checkBytes)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	req, err := decodeCheck(body)
+	req, err := decodeWaiting(body, defaultWait)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
+	beginWait(w, req.MaxWait)
 	d, err := s.lim.Check(r.Context(), req)
+	endWait(w, req.MaxWait)
 	if err != nil {
 		s.fail(w, r, err)
 		return
@@ -66,7 +74,7 @@ func (s *server) checkBatch(w http.ResponseWriter, r *http.Request) {
 		reqs = append(reqs, req)
 		places = append(places, i)
 	}
-	results := s.decide(r, reqs)
+	results := s.decide(w, r, reqs)
 	if len(results) != len(reqs) {
 		s.fail(w, r, fmt.Errorf("the limiter answered %d of %d checks", len(results), len(reqs)))
 		return
@@ -94,10 +102,16 @@ func (s *server) checkBatch(w http.ResponseWriter, r *http.Request) {
 }
 
 // decide asks the limiter, unless there is nothing to ask.
-func (s *server) decide(r *http.Request, reqs []policy.Request) []policy.Result {
+func (s *server) decide(w http.ResponseWriter, r *http.Request, reqs []policy.Request) []policy.Result {
 	if len(reqs) == 0 {
 		return nil
 	}
+	var longest time.Duration
+	for i := range reqs {
+		longest = max(longest, reqs[i].MaxWait)
+	}
+	beginWait(w, longest)
+	defer endWait(w, longest)
 	return s.lim.CheckBatch(r.Context(), reqs)
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// decision is the JSON of a policy.Decision: every field always there, but for RetryAfter, Wait and Denial.
+// decision is the JSON of a policy.Decision: every field always there, but for RetryAfter, Wait, Denial, Refusal and Waited.
 type decision struct {
 	Allowed    bool     `json:"allowed"`
 	Limit      int64    `json:"limit"`
@@ -26,6 +26,8 @@ type decision struct {
 	Overage    bool     `json:"overage"`
 	Unit       string   `json:"unit"` // that the limit counts; "" if none spoke
 	Denial     string   `json:"denial,omitempty"`
+	Refusal    string   `json:"refusal,omitempty"`
+	Waited     seconds  `json:"waited,omitzero"`
 
 	ShadowDenied bool `json:"shadow_denied"`
 }
@@ -46,6 +48,8 @@ func newDecision(d policy.Decision) decision {
 		Overage:    d.Overage,
 		Unit:       d.Unit,
 		Denial:     d.Denial.String(),
+		Refusal:    d.Refusal.String(),
+		Waited:     seconds(d.Waited),
 
 		ShadowDenied: d.ShadowDenied,
 	}

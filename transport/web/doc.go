@@ -1,6 +1,7 @@
 // Package web serves the native API as JSON over HTTP, with health, metrics and what a node knows of its cluster.
 //
 //	POST /v1/check         one check
+//	POST /v1/wait          a check that waits in a queue for as long as its policies allow, unless it has a max_wait
 //	POST /v1/check_batch   {"checks": [...]} to {"results": [{"decision": {...}} or {"error": {...}}, ...]}
 //	POST /v1/reserve       a check that reserves tokens for a request whose cost is not known yet
 //	POST /v1/begin, /v1/extend, /v1/settle, /v1/cancel   what becomes of a reservation, by its id
@@ -34,7 +35,7 @@
 //	POST /v1/keys/forget         {"attribute": "user", "value": "ann"}, or {"policy": "api", "parts": ["ann"]}; "dry_run", "keep_counts"
 //	POST /v1/members/forget      {"member": "n2"}: drops one that is gone for good from the list whose majority counts
 //
-// At /v1/auth a denial is 429, or 403 with ?deny=403, and what is refused has a problem body (RFC 9457). A request that a pacer lets go later is
+// At /v1/auth a denial is 429 or 503, or 403 with ?deny=403, and what is refused has a problem body (RFC 9457). A request that a pacer or a queue lets go later is
 // answered then, or denied at once with ?wait=0. Elsewhere every decision is status
 // 200, a denial too; other statuses come with {"error": {"code": ..., "message": ...}}.
 //

@@ -132,6 +132,7 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routes) {
 	route := func(method, path string, h http.HandlerFunc) { mux.add(path, map[string]http.HandlerFunc{method: h}) }
 	if lim != nil {
 		route(http.MethodPost, "/v1/check", s.check)
+		route(http.MethodPost, "/v1/wait", s.wait)
 		route(http.MethodPost, "/v1/check_batch", s.checkBatch)
 	}
 	if cfg.Reservations != nil {

@@ -25,6 +25,7 @@ type check struct {
 	priority               *int64
 	checkOnly, refund      *bool
 	ago, requestID         *string
+	maxWait                *string
 }
 
 type limit struct {
@@ -53,6 +54,7 @@ var checkFields = fields[check]{
 	"check_only": func(w walk, at string, c *check) (err error) { c.checkOnly, err = w.truth(at); return },
 	"refund":     func(w walk, at string, c *check) (err error) { c.refund, err = w.truth(at); return },
 	"ago":        func(w walk, at string, c *check) (err error) { c.ago, err = w.text(at); return },
+	"max_wait":   func(w walk, at string, c *check) (err error) { c.maxWait, err = w.text(at); return },
 	"request_id": func(w walk, at string, c *check) (err error) { c.requestID, err = w.text(at); return },
 }
 
@@ -69,7 +71,10 @@ var batchFields = fields[batch]{
 }
 
 // decodeCheck reads one check. The error wraps policy.ErrInvalid and names the field.
-func decodeCheck(body []byte) (policy.Request, error) {
+func decodeCheck(body []byte) (policy.Request, error) { return decodeWaiting(body, 0) }
+
+// decodeWaiting is decodeCheck with a default for max_wait.
+func decodeWaiting(body []byte, maxWait time.Duration) (policy.Request, error) {
 	c, err := decode(body, checkFields)
 	if err != nil {
 		return policy.Request{}, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
@@ -77,6 +82,9 @@ func decodeCheck(body []byte) (policy.Request, error) {
 	req, err := c.request()
 	if err != nil {
 		return policy.Request{}, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
+	}
+	if c.maxWait == nil {
+		req.MaxWait = maxWait
 	}
 	return req, nil
 }
@@ -122,6 +130,12 @@ func (c *check) request() (policy.Request, error) {
 	}
 	var err error
 	if req.Ago, err = duration("ago", c.ago); err != nil {
+		return req, err
+	}
+	if req.MaxWait, err = duration("max_wait", c.maxWait); err != nil {
+		return req, err
+	}
+	if req.MaxWait, err = door.MaxWait(req.MaxWait); err != nil {
 		return req, err
 	}
 	switch {

@@ -60,6 +60,15 @@ type reserved struct {
 	id        *string
 	units     map[string]int64
 	estimated *bool
+	failed    *bool
+}
+
+// outcome returns a context that says whether the backend has failed.
+func (r *reserved) outcome(ctx context.Context) context.Context {
+	if value(r.failed) {
+		return policy.WithFailure(ctx)
+	}
+	return ctx
 }
 
 // reservedFields are the fields of such a body; units names the one that has numbers by unit, if there is one.
@@ -74,10 +83,17 @@ func reservedFields(units string) fields[reserved] {
 	return all
 }
 
+// withFailed adds the field of the calls that end a reservation.
+func withFailed(all fields[reserved]) fields[reserved] {
+	all["failed"] = func(w walk, at string, r *reserved) (err error) { r.failed, err = w.truth(at); return }
+	return all
+}
+
 var (
 	onlyID       = reservedFields("")
 	extendFields = reservedFields("costs")
-	settleFields = reservedFields("used")
+	settleFields = withFailed(reservedFields("used"))
+	cancelFields = withFailed(reservedFields(""))
 )
 
 // decodeReserved reads the body of a call about a reservation. The error wraps policy.ErrInvalid and names the field.
@@ -128,15 +144,17 @@ func newSettlement(s policy.Settlement) settlement {
 
 // reservations serves the routes of reservations.
 func (s *server) reservations(route func(method, path string, h http.HandlerFunc), r door.Reservations) {
-	route(http.MethodPost, "/v1/reserve", s.about(func(ctx context.Context, body []byte) (any, error) {
+	route(http.MethodPost, "/v1/reserve", s.about(func(ctx context.Context, w http.ResponseWriter, body []byte) (any, error) {
 		req, err := decodeReserve(body)
 		if err != nil {
 			return nil, err
 		}
+		beginWait(w, req.MaxWait)
+		defer endWait(w, req.MaxWait)
 		made, err := r.Reserve(ctx, req)
 		return newReservation(made), err
 	}))
-	route(http.MethodPost, "/v1/begin", s.about(func(ctx context.Context, body []byte) (any, error) {
+	route(http.MethodPost, "/v1/begin", s.about(func(ctx context.Context, _ http.ResponseWriter, body []byte) (any, error) {
 		id, _, err := decodeReserved(body, onlyID)
 		if err != nil {
 			return nil, err
@@ -144,7 +162,7 @@ func (s *server) reservations(route func(method, path string, h http.HandlerFunc
 		begun, err := r.Begin(ctx, id)
 		return newReservation(begun), err
 	}))
-	route(http.MethodPost, "/v1/extend", s.about(func(ctx context.Context, body []byte) (any, error) {
+	route(http.MethodPost, "/v1/extend", s.about(func(ctx context.Context, _ http.ResponseWriter, body []byte) (any, error) {
 		id, to, err := decodeReserved(body, extendFields)
 		if err != nil {
 			return nil, err
@@ -152,7 +170,7 @@ func (s *server) reservations(route func(method, path string, h http.HandlerFunc
 		extended, err := r.Extend(ctx, id, to.units)
 		return newReservation(extended), err
 	}))
-	route(http.MethodPost, "/v1/settle", s.about(func(ctx context.Context, body []byte) (any, error) {
+	route(http.MethodPost, "/v1/settle", s.about(func(ctx context.Context, _ http.ResponseWriter, body []byte) (any, error) {
 		id, used, err := decodeReserved(body, settleFields)
 		if err != nil {
 			return nil, err
@@ -160,27 +178,27 @@ func (s *server) reservations(route func(method, path string, h http.HandlerFunc
 		if value(used.estimated) {
 			ctx = policy.AsEstimate(ctx)
 		}
-		settled, err := r.Settle(ctx, id, used.units)
+		settled, err := r.Settle(used.outcome(ctx), id, used.units)
 		return newSettlement(settled), err
 	}))
-	route(http.MethodPost, "/v1/cancel", s.about(func(ctx context.Context, body []byte) (any, error) {
-		id, _, err := decodeReserved(body, onlyID)
+	route(http.MethodPost, "/v1/cancel", s.about(func(ctx context.Context, _ http.ResponseWriter, body []byte) (any, error) {
+		id, ended, err := decodeReserved(body, cancelFields)
 		if err != nil {
 			return nil, err
 		}
-		return struct{}{}, r.Cancel(ctx, id)
+		return struct{}{}, r.Cancel(ended.outcome(ctx), id)
 	}))
 }
 
 // about serves a call with a body as small as that of a check.
-func (s *server) about(do func(ctx context.Context, body []byte) (any, error)) http.HandlerFunc {
+func (s *server) about(do func(ctx context.Context, w http.ResponseWriter, body []byte) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		body, err := read(w, r, checkBytes)
 		if err != nil {
 			s.fail(w, r, err)
 			return
 		}
-		out, err := do(r.Context(), body)
+		out, err := do(r.Context(), w, body)
 		if err != nil {
 			s.fail(w, r, err)
 			return

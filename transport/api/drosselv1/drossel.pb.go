@@ -32,6 +32,74 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type Refusal int32
+
+const (
+	// It was allowed, or a limit has denied it as any other.
+	Refusal_REFUSAL_NONE Refusal = 0
+	// Its turn would not have come in time, or has not.
+	Refusal_REFUSAL_WAIT_TOO_LONG Refusal = 1
+	// Too many wait.
+	Refusal_REFUSAL_QUEUE_FULL Refusal = 2
+	// What is left is kept for better tiers.
+	Refusal_REFUSAL_KEPT_BACK Refusal = 3
+	// A protected backend has as many calls as it takes.
+	Refusal_REFUSAL_BACKEND_FULL Refusal = 4
+	// Nearly all calls of a protected backend fail, so its breaker has opened.
+	Refusal_REFUSAL_BACKEND_FAILS Refusal = 5
+	// Somebody has opened the breaker of the policy.
+	Refusal_REFUSAL_BREAKER_BY_HAND Refusal = 6
+)
+
+// Enum value maps for Refusal.
+var (
+	Refusal_name = map[int32]string{
+		0: "REFUSAL_NONE",
+		1: "REFUSAL_WAIT_TOO_LONG",
+		2: "REFUSAL_QUEUE_FULL",
+		3: "REFUSAL_KEPT_BACK",
+		4: "REFUSAL_BACKEND_FULL",
+		5: "REFUSAL_BACKEND_FAILS",
+		6: "REFUSAL_BREAKER_BY_HAND",
+	}
+	Refusal_value = map[string]int32{
+		"REFUSAL_NONE":            0,
+		"REFUSAL_WAIT_TOO_LONG":   1,
+		"REFUSAL_QUEUE_FULL":      2,
+		"REFUSAL_KEPT_BACK":       3,
+		"REFUSAL_BACKEND_FULL":    4,
+		"REFUSAL_BACKEND_FAILS":   5,
+		"REFUSAL_BREAKER_BY_HAND": 6,
+	}
+)
+
+func (x Refusal) Enum() *Refusal {
+	p := new(Refusal)
+	*p = x
+	return p
+}
+
+func (x Refusal) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Refusal) Descriptor() protoreflect.EnumDescriptor {
+	return file_drosselv1_drossel_proto_enumTypes[0].Descriptor()
+}
+
+func (Refusal) Type() protoreflect.EnumType {
+	return &file_drosselv1_drossel_proto_enumTypes[0]
+}
+
+func (x Refusal) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Refusal.Descriptor instead.
+func (Refusal) EnumDescriptor() ([]byte, []int) {
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{0}
+}
+
 type DecidedBy int32
 
 const (
@@ -60,6 +128,8 @@ const (
 	DecidedBy_DECIDED_BY_MISSING_KEY DecidedBy = 11
 	// The API key that the request has, or lacks.
 	DecidedBy_DECIDED_BY_INVALID_API_KEY DecidedBy = 12
+	// The breaker of a policy, which somebody has opened.
+	DecidedBy_DECIDED_BY_BREAKER DecidedBy = 13
 )
 
 // Enum value maps for DecidedBy.
@@ -78,6 +148,7 @@ var (
 		10: "DECIDED_BY_SAMPLE",
 		11: "DECIDED_BY_MISSING_KEY",
 		12: "DECIDED_BY_INVALID_API_KEY",
+		13: "DECIDED_BY_BREAKER",
 	}
 	DecidedBy_value = map[string]int32{
 		"DECIDED_BY_UNKNOWN":         0,
@@ -93,6 +164,7 @@ var (
 		"DECIDED_BY_SAMPLE":          10,
 		"DECIDED_BY_MISSING_KEY":     11,
 		"DECIDED_BY_INVALID_API_KEY": 12,
+		"DECIDED_BY_BREAKER":         13,
 	}
 )
 
@@ -107,11 +179,11 @@ func (x DecidedBy) String() string {
 }
 
 func (DecidedBy) Descriptor() protoreflect.EnumDescriptor {
-	return file_drosselv1_drossel_proto_enumTypes[0].Descriptor()
+	return file_drosselv1_drossel_proto_enumTypes[1].Descriptor()
 }
 
 func (DecidedBy) Type() protoreflect.EnumType {
-	return &file_drosselv1_drossel_proto_enumTypes[0]
+	return &file_drosselv1_drossel_proto_enumTypes[1]
 }
 
 func (x DecidedBy) Number() protoreflect.EnumNumber {
@@ -120,7 +192,7 @@ func (x DecidedBy) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use DecidedBy.Descriptor instead.
 func (DecidedBy) EnumDescriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{0}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{1}
 }
 
 type CheckRequest struct {
@@ -139,7 +211,7 @@ type CheckRequest struct {
 	Costs map[string]int64 `protobuf:"bytes,5,rep,name=costs,proto3" json:"costs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Applied instead of the policy's limits, in a bucket apart from the policy's.
 	Limit *Limit `protobuf:"bytes,6,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Higher is served first where something waits.
+	// Has no effect: queues go by the attribute "tier".
 	Priority int32 `protobuf:"varint,7,opt,name=priority,proto3" json:"priority,omitempty"`
 	// Looks at the owner's bucket and takes nothing: the answer is the one that a take there would have got. Of a leased
 	// key a take may be answered otherwise, for what is lent is not in that bucket.
@@ -154,7 +226,10 @@ type CheckRequest struct {
 	Ago *durationpb.Duration `protobuf:"bytes,11,opt,name=ago,proto3" json:"ago,omitempty"`
 	// Names the request, if it may be sent more than once: then it is charged once, however often it comes within two minutes, and at whichever
 	// node. Any bytes, at most 256. Each key has its own.
-	RequestId     []byte `protobuf:"bytes,12,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	RequestId []byte `protobuf:"bytes,12,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// How long the call may wait for the request's turn, if a policy has a queue. The policy and the deadline of the call bound it too, so 600s
+	// means "as the policy says". Absent means not at all. A batch is answered when all its checks are decided.
+	MaxWait       *durationpb.Duration `protobuf:"bytes,13,opt,name=max_wait,json=maxWait,proto3" json:"max_wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -273,6 +348,13 @@ func (x *CheckRequest) GetRequestId() []byte {
 	return nil
 }
 
+func (x *CheckRequest) GetMaxWait() *durationpb.Duration {
+	if x != nil {
+		return x.MaxWait
+	}
+	return nil
+}
+
 type Limit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// COUNT/PERIOD: "10/min", "20/s", "10/250ms".
@@ -363,7 +445,11 @@ type Decision struct {
 	// What that limit counts: "requests", or another unit of the policy.
 	Unit string `protobuf:"bytes,16,opt,name=unit,proto3" json:"unit,omitempty"`
 	// The ID by which drossel why explains a denial, such as 7QK2-M9TD. Empty if the request was allowed.
-	Denial        string `protobuf:"bytes,17,opt,name=denial,proto3" json:"denial,omitempty"`
+	Denial string `protobuf:"bytes,17,opt,name=denial,proto3" json:"denial,omitempty"`
+	// Why a queue, a protected backend or a breaker has denied the request.
+	Refusal Refusal `protobuf:"varint,18,opt,name=refusal,proto3,enum=drossel.v1.Refusal" json:"refusal,omitempty"`
+	// How long the request has waited before this answer. Absent if it has not.
+	Waited        *durationpb.Duration `protobuf:"bytes,19,opt,name=waited,proto3" json:"waited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -517,9 +603,26 @@ func (x *Decision) GetDenial() string {
 	return ""
 }
 
+func (x *Decision) GetRefusal() Refusal {
+	if x != nil {
+		return x.Refusal
+	}
+	return Refusal_REFUSAL_NONE
+}
+
+func (x *Decision) GetWaited() *durationpb.Duration {
+	if x != nil {
+		return x.Waited
+	}
+	return nil
+}
+
 type CheckBatchRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Checks        []*CheckRequest        `protobuf:"bytes,1,rep,name=checks,proto3" json:"checks,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Checks []*CheckRequest        `protobuf:"bytes,1,rep,name=checks,proto3" json:"checks,omitempty"`
+	// Nothing waits in this call: a check that has a max_wait and a queue is answered with Deferred. For clients that put the checks of several
+	// callers into one batch.
+	DeferWaits    bool `protobuf:"varint,2,opt,name=defer_waits,json=deferWaits,proto3" json:"defer_waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -561,6 +664,59 @@ func (x *CheckBatchRequest) GetChecks() []*CheckRequest {
 	return nil
 }
 
+func (x *CheckBatchRequest) GetDeferWaits() bool {
+	if x != nil {
+		return x.DeferWaits
+	}
+	return false
+}
+
+// Deferred says that a request might have to wait, and was neither decided nor counted. Send it again by itself, without defer_waits.
+type Deferred struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How long it will wait at most.
+	LongestWait   *durationpb.Duration `protobuf:"bytes,1,opt,name=longest_wait,json=longestWait,proto3" json:"longest_wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Deferred) Reset() {
+	*x = Deferred{}
+	mi := &file_drosselv1_drossel_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Deferred) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Deferred) ProtoMessage() {}
+
+func (x *Deferred) ProtoReflect() protoreflect.Message {
+	mi := &file_drosselv1_drossel_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Deferred.ProtoReflect.Descriptor instead.
+func (*Deferred) Descriptor() ([]byte, []int) {
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Deferred) GetLongestWait() *durationpb.Duration {
+	if x != nil {
+		return x.LongestWait
+	}
+	return nil
+}
+
 type CheckBatchResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Results       []*Result              `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
@@ -570,7 +726,7 @@ type CheckBatchResponse struct {
 
 func (x *CheckBatchResponse) Reset() {
 	*x = CheckBatchResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[4]
+	mi := &file_drosselv1_drossel_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -582,7 +738,7 @@ func (x *CheckBatchResponse) String() string {
 func (*CheckBatchResponse) ProtoMessage() {}
 
 func (x *CheckBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[4]
+	mi := &file_drosselv1_drossel_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -595,7 +751,7 @@ func (x *CheckBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBatchResponse.ProtoReflect.Descriptor instead.
 func (*CheckBatchResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{4}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CheckBatchResponse) GetResults() []*Result {
@@ -612,6 +768,7 @@ type Result struct {
 	//
 	//	*Result_Decision
 	//	*Result_Error
+	//	*Result_Deferred
 	Result        isResult_Result `protobuf_oneof:"result"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -619,7 +776,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[5]
+	mi := &file_drosselv1_drossel_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -631,7 +788,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[5]
+	mi := &file_drosselv1_drossel_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -644,7 +801,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{5}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Result) GetResult() isResult_Result {
@@ -672,6 +829,15 @@ func (x *Result) GetError() *Error {
 	return nil
 }
 
+func (x *Result) GetDeferred() *Deferred {
+	if x != nil {
+		if x, ok := x.Result.(*Result_Deferred); ok {
+			return x.Deferred
+		}
+	}
+	return nil
+}
+
 type isResult_Result interface {
 	isResult_Result()
 }
@@ -684,9 +850,16 @@ type Result_Error struct {
 	Error *Error `protobuf:"bytes,2,opt,name=error,proto3,oneof"`
 }
 
+type Result_Deferred struct {
+	// Only with defer_waits.
+	Deferred *Deferred `protobuf:"bytes,3,opt,name=deferred,proto3,oneof"`
+}
+
 func (*Result_Decision) isResult_Result() {}
 
 func (*Result_Error) isResult_Result() {}
+
+func (*Result_Deferred) isResult_Result() {}
 
 type Error struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -699,7 +872,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[6]
+	mi := &file_drosselv1_drossel_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -711,7 +884,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[6]
+	mi := &file_drosselv1_drossel_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -724,7 +897,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{6}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Error) GetCode() int32 {
@@ -753,7 +926,7 @@ type LimitsKey struct {
 
 func (x *LimitsKey) Reset() {
 	*x = LimitsKey{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[7]
+	mi := &file_drosselv1_drossel_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -765,7 +938,7 @@ func (x *LimitsKey) String() string {
 func (*LimitsKey) ProtoMessage() {}
 
 func (x *LimitsKey) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[7]
+	mi := &file_drosselv1_drossel_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -778,7 +951,7 @@ func (x *LimitsKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitsKey.ProtoReflect.Descriptor instead.
 func (*LimitsKey) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{7}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LimitsKey) GetPolicy() string {
@@ -808,7 +981,7 @@ type KeyLimits struct {
 
 func (x *KeyLimits) Reset() {
 	*x = KeyLimits{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[8]
+	mi := &file_drosselv1_drossel_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -820,7 +993,7 @@ func (x *KeyLimits) String() string {
 func (*KeyLimits) ProtoMessage() {}
 
 func (x *KeyLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[8]
+	mi := &file_drosselv1_drossel_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -833,7 +1006,7 @@ func (x *KeyLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyLimits.ProtoReflect.Descriptor instead.
 func (*KeyLimits) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{8}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *KeyLimits) GetKey() *LimitsKey {
@@ -859,7 +1032,7 @@ type SetLimitsRequest struct {
 
 func (x *SetLimitsRequest) Reset() {
 	*x = SetLimitsRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[9]
+	mi := &file_drosselv1_drossel_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -871,7 +1044,7 @@ func (x *SetLimitsRequest) String() string {
 func (*SetLimitsRequest) ProtoMessage() {}
 
 func (x *SetLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[9]
+	mi := &file_drosselv1_drossel_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -884,7 +1057,7 @@ func (x *SetLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimitsRequest.ProtoReflect.Descriptor instead.
 func (*SetLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{9}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SetLimitsRequest) GetKeys() []*KeyLimits {
@@ -903,7 +1076,7 @@ type SetLimitsResponse struct {
 
 func (x *SetLimitsResponse) Reset() {
 	*x = SetLimitsResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[10]
+	mi := &file_drosselv1_drossel_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -915,7 +1088,7 @@ func (x *SetLimitsResponse) String() string {
 func (*SetLimitsResponse) ProtoMessage() {}
 
 func (x *SetLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[10]
+	mi := &file_drosselv1_drossel_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -928,7 +1101,7 @@ func (x *SetLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimitsResponse.ProtoReflect.Descriptor instead.
 func (*SetLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{10}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SetLimitsResponse) GetResults() []*KeyResult {
@@ -952,7 +1125,7 @@ type KeyResult struct {
 
 func (x *KeyResult) Reset() {
 	*x = KeyResult{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[11]
+	mi := &file_drosselv1_drossel_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -964,7 +1137,7 @@ func (x *KeyResult) String() string {
 func (*KeyResult) ProtoMessage() {}
 
 func (x *KeyResult) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[11]
+	mi := &file_drosselv1_drossel_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -977,7 +1150,7 @@ func (x *KeyResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyResult.ProtoReflect.Descriptor instead.
 func (*KeyResult) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{11}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *KeyResult) GetResult() isKeyResult_Result {
@@ -1040,7 +1213,7 @@ type Stored struct {
 
 func (x *Stored) Reset() {
 	*x = Stored{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[12]
+	mi := &file_drosselv1_drossel_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1052,7 +1225,7 @@ func (x *Stored) String() string {
 func (*Stored) ProtoMessage() {}
 
 func (x *Stored) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[12]
+	mi := &file_drosselv1_drossel_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1065,7 +1238,7 @@ func (x *Stored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stored.ProtoReflect.Descriptor instead.
 func (*Stored) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{12}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Stored) GetNumber() uint64 {
@@ -1112,7 +1285,7 @@ type GetLimitsRequest struct {
 
 func (x *GetLimitsRequest) Reset() {
 	*x = GetLimitsRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[13]
+	mi := &file_drosselv1_drossel_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1124,7 +1297,7 @@ func (x *GetLimitsRequest) String() string {
 func (*GetLimitsRequest) ProtoMessage() {}
 
 func (x *GetLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[13]
+	mi := &file_drosselv1_drossel_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1137,7 +1310,7 @@ func (x *GetLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLimitsRequest.ProtoReflect.Descriptor instead.
 func (*GetLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{13}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetLimitsRequest) GetKey() *LimitsKey {
@@ -1158,7 +1331,7 @@ type GetLimitsResponse struct {
 
 func (x *GetLimitsResponse) Reset() {
 	*x = GetLimitsResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[14]
+	mi := &file_drosselv1_drossel_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1170,7 +1343,7 @@ func (x *GetLimitsResponse) String() string {
 func (*GetLimitsResponse) ProtoMessage() {}
 
 func (x *GetLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[14]
+	mi := &file_drosselv1_drossel_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1183,7 +1356,7 @@ func (x *GetLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLimitsResponse.ProtoReflect.Descriptor instead.
 func (*GetLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{14}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetLimitsResponse) GetLimits() string {
@@ -1223,7 +1396,7 @@ type ListLimitsRequest struct {
 
 func (x *ListLimitsRequest) Reset() {
 	*x = ListLimitsRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[15]
+	mi := &file_drosselv1_drossel_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1235,7 +1408,7 @@ func (x *ListLimitsRequest) String() string {
 func (*ListLimitsRequest) ProtoMessage() {}
 
 func (x *ListLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[15]
+	mi := &file_drosselv1_drossel_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1248,7 +1421,7 @@ func (x *ListLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLimitsRequest.ProtoReflect.Descriptor instead.
 func (*ListLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{15}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListLimitsRequest) GetPolicy() string {
@@ -1292,7 +1465,7 @@ type ListLimitsResponse struct {
 
 func (x *ListLimitsResponse) Reset() {
 	*x = ListLimitsResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[16]
+	mi := &file_drosselv1_drossel_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1304,7 +1477,7 @@ func (x *ListLimitsResponse) String() string {
 func (*ListLimitsResponse) ProtoMessage() {}
 
 func (x *ListLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[16]
+	mi := &file_drosselv1_drossel_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1317,7 +1490,7 @@ func (x *ListLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLimitsResponse.ProtoReflect.Descriptor instead.
 func (*ListLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{16}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListLimitsResponse) GetKeys() []*ListedKey {
@@ -1356,7 +1529,7 @@ type ListedKey struct {
 
 func (x *ListedKey) Reset() {
 	*x = ListedKey{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[17]
+	mi := &file_drosselv1_drossel_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1368,7 +1541,7 @@ func (x *ListedKey) String() string {
 func (*ListedKey) ProtoMessage() {}
 
 func (x *ListedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[17]
+	mi := &file_drosselv1_drossel_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1381,7 +1554,7 @@ func (x *ListedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedKey.ProtoReflect.Descriptor instead.
 func (*ListedKey) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{17}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListedKey) GetPolicy() string {
@@ -1427,14 +1600,16 @@ type ReserveRequest struct {
 	// The request is sent to its backend at once. It spares the call of Begin.
 	Begin bool `protobuf:"varint,2,opt,name=begin,proto3" json:"begin,omitempty"`
 	// For how long the tokens are held if the request never begins. Absent means 30 s; at most an hour.
-	Life          *durationpb.Duration `protobuf:"bytes,3,opt,name=life,proto3" json:"life,omitempty"`
+	Life *durationpb.Duration `protobuf:"bytes,3,opt,name=life,proto3" json:"life,omitempty"`
+	// As in CheckBatchRequest. For clients that ask another node when an answer is late.
+	DeferWaits    bool `protobuf:"varint,4,opt,name=defer_waits,json=deferWaits,proto3" json:"defer_waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[18]
+	mi := &file_drosselv1_drossel_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1621,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[18]
+	mi := &file_drosselv1_drossel_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1634,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{18}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReserveRequest) GetRequest() *CheckRequest {
@@ -1483,6 +1658,13 @@ func (x *ReserveRequest) GetLife() *durationpb.Duration {
 	return nil
 }
 
+func (x *ReserveRequest) GetDeferWaits() bool {
+	if x != nil {
+		return x.DeferWaits
+	}
+	return false
+}
+
 type Reservation struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Decision *Decision              `protobuf:"bytes,1,opt,name=decision,proto3" json:"decision,omitempty"`
@@ -1491,14 +1673,16 @@ type Reservation struct {
 	// The tokens that are reserved, by unit.
 	Costs map[string]int64 `protobuf:"bytes,3,rep,name=costs,proto3" json:"costs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// How long what is held stays so, counted from when the request was made.
-	Life          *durationpb.Duration `protobuf:"bytes,4,opt,name=life,proto3" json:"life,omitempty"`
+	Life *durationpb.Duration `protobuf:"bytes,4,opt,name=life,proto3" json:"life,omitempty"`
+	// Only with defer_waits, in place of all other fields.
+	Deferred      *Deferred `protobuf:"bytes,5,opt,name=deferred,proto3" json:"deferred,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[19]
+	mi := &file_drosselv1_drossel_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1510,7 +1694,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[19]
+	mi := &file_drosselv1_drossel_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1523,7 +1707,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{19}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Reservation) GetDecision() *Decision {
@@ -1554,6 +1738,13 @@ func (x *Reservation) GetLife() *durationpb.Duration {
 	return nil
 }
 
+func (x *Reservation) GetDeferred() *Deferred {
+	if x != nil {
+		return x.Deferred
+	}
+	return nil
+}
+
 type BeginRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1563,7 +1754,7 @@ type BeginRequest struct {
 
 func (x *BeginRequest) Reset() {
 	*x = BeginRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[20]
+	mi := &file_drosselv1_drossel_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1575,7 +1766,7 @@ func (x *BeginRequest) String() string {
 func (*BeginRequest) ProtoMessage() {}
 
 func (x *BeginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[20]
+	mi := &file_drosselv1_drossel_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1588,7 +1779,7 @@ func (x *BeginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginRequest.ProtoReflect.Descriptor instead.
 func (*BeginRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{20}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *BeginRequest) GetId() string {
@@ -1609,7 +1800,7 @@ type ExtendRequest struct {
 
 func (x *ExtendRequest) Reset() {
 	*x = ExtendRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[21]
+	mi := &file_drosselv1_drossel_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1621,7 +1812,7 @@ func (x *ExtendRequest) String() string {
 func (*ExtendRequest) ProtoMessage() {}
 
 func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[21]
+	mi := &file_drosselv1_drossel_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1634,7 +1825,7 @@ func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendRequest.ProtoReflect.Descriptor instead.
 func (*ExtendRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{21}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ExtendRequest) GetId() string {
@@ -1657,14 +1848,16 @@ type SettleRequest struct {
 	// What was used, by unit. 0 is a number; a unit that is missing keeps its estimate.
 	Used map[string]int64 `protobuf:"bytes,2,rep,name=used,proto3" json:"used,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// The numbers are an estimate, as of a stream that broke off. Usage events are marked so.
-	Estimated     bool `protobuf:"varint,3,opt,name=estimated,proto3" json:"estimated,omitempty"`
+	Estimated bool `protobuf:"varint,3,opt,name=estimated,proto3" json:"estimated,omitempty"`
+	// The backend has failed: it was not reached, was too late, or said that it is broken or overloaded. A policy with protect learns from that.
+	Failed        bool `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SettleRequest) Reset() {
 	*x = SettleRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[22]
+	mi := &file_drosselv1_drossel_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1676,7 +1869,7 @@ func (x *SettleRequest) String() string {
 func (*SettleRequest) ProtoMessage() {}
 
 func (x *SettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[22]
+	mi := &file_drosselv1_drossel_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1689,7 +1882,7 @@ func (x *SettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRequest.ProtoReflect.Descriptor instead.
 func (*SettleRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{22}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SettleRequest) GetId() string {
@@ -1713,6 +1906,13 @@ func (x *SettleRequest) GetEstimated() bool {
 	return false
 }
 
+func (x *SettleRequest) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
+}
+
 // Settlement says what counts for a reservation.
 type Settlement struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1728,7 +1928,7 @@ type Settlement struct {
 
 func (x *Settlement) Reset() {
 	*x = Settlement{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[23]
+	mi := &file_drosselv1_drossel_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1740,7 +1940,7 @@ func (x *Settlement) String() string {
 func (*Settlement) ProtoMessage() {}
 
 func (x *Settlement) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[23]
+	mi := &file_drosselv1_drossel_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1753,7 +1953,7 @@ func (x *Settlement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settlement.ProtoReflect.Descriptor instead.
 func (*Settlement) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{23}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Settlement) GetUsed() map[string]int64 {
@@ -1778,15 +1978,17 @@ func (x *Settlement) GetRepeated() bool {
 }
 
 type CancelRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// As in SettleRequest.
+	Failed        bool `protobuf:"varint,2,opt,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[24]
+	mi := &file_drosselv1_drossel_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1798,7 +2000,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[24]
+	mi := &file_drosselv1_drossel_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1811,7 +2013,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{24}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CancelRequest) GetId() string {
@@ -1819,6 +2021,13 @@ func (x *CancelRequest) GetId() string {
 		return x.Id
 	}
 	return ""
+}
+
+func (x *CancelRequest) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
 }
 
 type CancelResponse struct {
@@ -1829,7 +2038,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[25]
+	mi := &file_drosselv1_drossel_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1841,7 +2050,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[25]
+	mi := &file_drosselv1_drossel_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1854,7 +2063,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{25}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{26}
 }
 
 var File_drosselv1_drossel_proto protoreflect.FileDescriptor
@@ -1862,7 +2071,7 @@ var File_drosselv1_drossel_proto protoreflect.FileDescriptor
 const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\n" +
 	"\x17drosselv1/drossel.proto\x12\n" +
-	"drossel.v1\x1a\x1egoogle/protobuf/duration.proto\"\xc3\x04\n" +
+	"drossel.v1\x1a\x1egoogle/protobuf/duration.proto\"\xf9\x04\n" +
 	"\fCheckRequest\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x15\n" +
 	"\x03key\x18\x02 \x01(\fH\x00R\x03key\x88\x01\x01\x12H\n" +
@@ -1880,7 +2089,8 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	" \x01(\bR\x06refund\x12+\n" +
 	"\x03ago\x18\v \x01(\v2\x19.google.protobuf.DurationR\x03ago\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\f \x01(\fR\trequestId\x1a=\n" +
+	"request_id\x18\f \x01(\fR\trequestId\x124\n" +
+	"\bmax_wait\x18\r \x01(\v2\x19.google.protobuf.DurationR\amaxWait\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
@@ -1893,7 +2103,7 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x05Limit\x12\x12\n" +
 	"\x04rate\x18\x01 \x01(\tR\x04rate\x12\x19\n" +
 	"\x05burst\x18\x02 \x01(\x03H\x00R\x05burst\x88\x01\x01B\b\n" +
-	"\x06_burst\"\xf3\x04\n" +
+	"\x06_burst\"\xd5\x05\n" +
 	"\bDecision\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x03R\x05limit\x12\x1c\n" +
@@ -1916,16 +2126,23 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\aoverage\x18\x0e \x01(\bR\aoverage\x12#\n" +
 	"\rshadow_denied\x18\x0f \x01(\bR\fshadowDenied\x12\x12\n" +
 	"\x04unit\x18\x10 \x01(\tR\x04unit\x12\x16\n" +
-	"\x06denial\x18\x11 \x01(\tR\x06denialB\x0e\n" +
+	"\x06denial\x18\x11 \x01(\tR\x06denial\x12-\n" +
+	"\arefusal\x18\x12 \x01(\x0e2\x13.drossel.v1.RefusalR\arefusal\x121\n" +
+	"\x06waited\x18\x13 \x01(\v2\x19.google.protobuf.DurationR\x06waitedB\x0e\n" +
 	"\f_retry_afterB\a\n" +
-	"\x05_wait\"E\n" +
+	"\x05_wait\"f\n" +
 	"\x11CheckBatchRequest\x120\n" +
-	"\x06checks\x18\x01 \x03(\v2\x18.drossel.v1.CheckRequestR\x06checks\"B\n" +
+	"\x06checks\x18\x01 \x03(\v2\x18.drossel.v1.CheckRequestR\x06checks\x12\x1f\n" +
+	"\vdefer_waits\x18\x02 \x01(\bR\n" +
+	"deferWaits\"H\n" +
+	"\bDeferred\x12<\n" +
+	"\flongest_wait\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\vlongestWait\"B\n" +
 	"\x12CheckBatchResponse\x12,\n" +
-	"\aresults\x18\x01 \x03(\v2\x12.drossel.v1.ResultR\aresults\"q\n" +
+	"\aresults\x18\x01 \x03(\v2\x12.drossel.v1.ResultR\aresults\"\xa5\x01\n" +
 	"\x06Result\x122\n" +
 	"\bdecision\x18\x01 \x01(\v2\x14.drossel.v1.DecisionH\x00R\bdecision\x12)\n" +
-	"\x05error\x18\x02 \x01(\v2\x11.drossel.v1.ErrorH\x00R\x05errorB\b\n" +
+	"\x05error\x18\x02 \x01(\v2\x11.drossel.v1.ErrorH\x00R\x05error\x122\n" +
+	"\bdeferred\x18\x03 \x01(\v2\x14.drossel.v1.DeferredH\x00R\bdeferredB\b\n" +
 	"\x06result\"5\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x18\n" +
@@ -1970,16 +2187,19 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x05parts\x18\x02 \x03(\fR\x05parts\x12\x16\n" +
 	"\x06secret\x18\x03 \x03(\x05R\x06secret\x12\x16\n" +
 	"\x06limits\x18\x04 \x01(\tR\x06limits\x12\x16\n" +
-	"\x06number\x18\x05 \x01(\x04R\x06number\"\x89\x01\n" +
+	"\x06number\x18\x05 \x01(\x04R\x06number\"\xaa\x01\n" +
 	"\x0eReserveRequest\x122\n" +
 	"\arequest\x18\x01 \x01(\v2\x18.drossel.v1.CheckRequestR\arequest\x12\x14\n" +
 	"\x05begin\x18\x02 \x01(\bR\x05begin\x12-\n" +
-	"\x04life\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x04life\"\xf2\x01\n" +
+	"\x04life\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x04life\x12\x1f\n" +
+	"\vdefer_waits\x18\x04 \x01(\bR\n" +
+	"deferWaits\"\xa4\x02\n" +
 	"\vReservation\x120\n" +
 	"\bdecision\x18\x01 \x01(\v2\x14.drossel.v1.DecisionR\bdecision\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x128\n" +
 	"\x05costs\x18\x03 \x03(\v2\".drossel.v1.Reservation.CostsEntryR\x05costs\x12-\n" +
-	"\x04life\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x04life\x1a8\n" +
+	"\x04life\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x04life\x120\n" +
+	"\bdeferred\x18\x05 \x01(\v2\x14.drossel.v1.DeferredR\bdeferred\x1a8\n" +
 	"\n" +
 	"CostsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -1992,11 +2212,12 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\n" +
 	"CostsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xaf\x01\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xc7\x01\n" +
 	"\rSettleRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x127\n" +
 	"\x04used\x18\x02 \x03(\v2#.drossel.v1.SettleRequest.UsedEntryR\x04used\x12\x1c\n" +
-	"\testimated\x18\x03 \x01(\bR\testimated\x1a7\n" +
+	"\testimated\x18\x03 \x01(\bR\testimated\x12\x16\n" +
+	"\x06failed\x18\x04 \x01(\bR\x06failed\x1a7\n" +
 	"\tUsedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xb5\x01\n" +
@@ -2007,10 +2228,19 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\brepeated\x18\x03 \x01(\bR\brepeated\x1a7\n" +
 	"\tUsedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x1f\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"7\n" +
 	"\rCancelRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\x10\n" +
-	"\x0eCancelResponse*\xc9\x02\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06failed\x18\x02 \x01(\bR\x06failed\"\x10\n" +
+	"\x0eCancelResponse*\xb7\x01\n" +
+	"\aRefusal\x12\x10\n" +
+	"\fREFUSAL_NONE\x10\x00\x12\x19\n" +
+	"\x15REFUSAL_WAIT_TOO_LONG\x10\x01\x12\x16\n" +
+	"\x12REFUSAL_QUEUE_FULL\x10\x02\x12\x15\n" +
+	"\x11REFUSAL_KEPT_BACK\x10\x03\x12\x18\n" +
+	"\x14REFUSAL_BACKEND_FULL\x10\x04\x12\x19\n" +
+	"\x15REFUSAL_BACKEND_FAILS\x10\x05\x12\x1b\n" +
+	"\x17REFUSAL_BREAKER_BY_HAND\x10\x06*\xe1\x02\n" +
 	"\tDecidedBy\x12\x16\n" +
 	"\x12DECIDED_BY_UNKNOWN\x10\x00\x12\x14\n" +
 	"\x10DECIDED_BY_OWNER\x10\x01\x12\x14\n" +
@@ -2025,7 +2255,8 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x11DECIDED_BY_SAMPLE\x10\n" +
 	"\x12\x1a\n" +
 	"\x16DECIDED_BY_MISSING_KEY\x10\v\x12\x1e\n" +
-	"\x1aDECIDED_BY_INVALID_API_KEY\x10\f2\x93\x01\n" +
+	"\x1aDECIDED_BY_INVALID_API_KEY\x10\f\x12\x16\n" +
+	"\x12DECIDED_BY_BREAKER\x10\r2\x93\x01\n" +
 	"\vRateLimiter\x127\n" +
 	"\x05Check\x12\x18.drossel.v1.CheckRequest\x1a\x14.drossel.v1.Decision\x12K\n" +
 	"\n" +
@@ -2056,98 +2287,106 @@ func file_drosselv1_drossel_proto_rawDescGZIP() []byte {
 	return file_drosselv1_drossel_proto_rawDescData
 }
 
-var file_drosselv1_drossel_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_drosselv1_drossel_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_drosselv1_drossel_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_drosselv1_drossel_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_drosselv1_drossel_proto_goTypes = []any{
-	(DecidedBy)(0),              // 0: drossel.v1.DecidedBy
-	(*CheckRequest)(nil),        // 1: drossel.v1.CheckRequest
-	(*Limit)(nil),               // 2: drossel.v1.Limit
-	(*Decision)(nil),            // 3: drossel.v1.Decision
-	(*CheckBatchRequest)(nil),   // 4: drossel.v1.CheckBatchRequest
-	(*CheckBatchResponse)(nil),  // 5: drossel.v1.CheckBatchResponse
-	(*Result)(nil),              // 6: drossel.v1.Result
-	(*Error)(nil),               // 7: drossel.v1.Error
-	(*LimitsKey)(nil),           // 8: drossel.v1.LimitsKey
-	(*KeyLimits)(nil),           // 9: drossel.v1.KeyLimits
-	(*SetLimitsRequest)(nil),    // 10: drossel.v1.SetLimitsRequest
-	(*SetLimitsResponse)(nil),   // 11: drossel.v1.SetLimitsResponse
-	(*KeyResult)(nil),           // 12: drossel.v1.KeyResult
-	(*Stored)(nil),              // 13: drossel.v1.Stored
-	(*GetLimitsRequest)(nil),    // 14: drossel.v1.GetLimitsRequest
-	(*GetLimitsResponse)(nil),   // 15: drossel.v1.GetLimitsResponse
-	(*ListLimitsRequest)(nil),   // 16: drossel.v1.ListLimitsRequest
-	(*ListLimitsResponse)(nil),  // 17: drossel.v1.ListLimitsResponse
-	(*ListedKey)(nil),           // 18: drossel.v1.ListedKey
-	(*ReserveRequest)(nil),      // 19: drossel.v1.ReserveRequest
-	(*Reservation)(nil),         // 20: drossel.v1.Reservation
-	(*BeginRequest)(nil),        // 21: drossel.v1.BeginRequest
-	(*ExtendRequest)(nil),       // 22: drossel.v1.ExtendRequest
-	(*SettleRequest)(nil),       // 23: drossel.v1.SettleRequest
-	(*Settlement)(nil),          // 24: drossel.v1.Settlement
-	(*CancelRequest)(nil),       // 25: drossel.v1.CancelRequest
-	(*CancelResponse)(nil),      // 26: drossel.v1.CancelResponse
-	nil,                         // 27: drossel.v1.CheckRequest.AttributesEntry
-	nil,                         // 28: drossel.v1.CheckRequest.CostsEntry
-	nil,                         // 29: drossel.v1.Reservation.CostsEntry
-	nil,                         // 30: drossel.v1.ExtendRequest.CostsEntry
-	nil,                         // 31: drossel.v1.SettleRequest.UsedEntry
-	nil,                         // 32: drossel.v1.Settlement.UsedEntry
-	(*durationpb.Duration)(nil), // 33: google.protobuf.Duration
+	(Refusal)(0),                // 0: drossel.v1.Refusal
+	(DecidedBy)(0),              // 1: drossel.v1.DecidedBy
+	(*CheckRequest)(nil),        // 2: drossel.v1.CheckRequest
+	(*Limit)(nil),               // 3: drossel.v1.Limit
+	(*Decision)(nil),            // 4: drossel.v1.Decision
+	(*CheckBatchRequest)(nil),   // 5: drossel.v1.CheckBatchRequest
+	(*Deferred)(nil),            // 6: drossel.v1.Deferred
+	(*CheckBatchResponse)(nil),  // 7: drossel.v1.CheckBatchResponse
+	(*Result)(nil),              // 8: drossel.v1.Result
+	(*Error)(nil),               // 9: drossel.v1.Error
+	(*LimitsKey)(nil),           // 10: drossel.v1.LimitsKey
+	(*KeyLimits)(nil),           // 11: drossel.v1.KeyLimits
+	(*SetLimitsRequest)(nil),    // 12: drossel.v1.SetLimitsRequest
+	(*SetLimitsResponse)(nil),   // 13: drossel.v1.SetLimitsResponse
+	(*KeyResult)(nil),           // 14: drossel.v1.KeyResult
+	(*Stored)(nil),              // 15: drossel.v1.Stored
+	(*GetLimitsRequest)(nil),    // 16: drossel.v1.GetLimitsRequest
+	(*GetLimitsResponse)(nil),   // 17: drossel.v1.GetLimitsResponse
+	(*ListLimitsRequest)(nil),   // 18: drossel.v1.ListLimitsRequest
+	(*ListLimitsResponse)(nil),  // 19: drossel.v1.ListLimitsResponse
+	(*ListedKey)(nil),           // 20: drossel.v1.ListedKey
+	(*ReserveRequest)(nil),      // 21: drossel.v1.ReserveRequest
+	(*Reservation)(nil),         // 22: drossel.v1.Reservation
+	(*BeginRequest)(nil),        // 23: drossel.v1.BeginRequest
+	(*ExtendRequest)(nil),       // 24: drossel.v1.ExtendRequest
+	(*SettleRequest)(nil),       // 25: drossel.v1.SettleRequest
+	(*Settlement)(nil),          // 26: drossel.v1.Settlement
+	(*CancelRequest)(nil),       // 27: drossel.v1.CancelRequest
+	(*CancelResponse)(nil),      // 28: drossel.v1.CancelResponse
+	nil,                         // 29: drossel.v1.CheckRequest.AttributesEntry
+	nil,                         // 30: drossel.v1.CheckRequest.CostsEntry
+	nil,                         // 31: drossel.v1.Reservation.CostsEntry
+	nil,                         // 32: drossel.v1.ExtendRequest.CostsEntry
+	nil,                         // 33: drossel.v1.SettleRequest.UsedEntry
+	nil,                         // 34: drossel.v1.Settlement.UsedEntry
+	(*durationpb.Duration)(nil), // 35: google.protobuf.Duration
 }
 var file_drosselv1_drossel_proto_depIdxs = []int32{
-	27, // 0: drossel.v1.CheckRequest.attributes:type_name -> drossel.v1.CheckRequest.AttributesEntry
-	28, // 1: drossel.v1.CheckRequest.costs:type_name -> drossel.v1.CheckRequest.CostsEntry
-	2,  // 2: drossel.v1.CheckRequest.limit:type_name -> drossel.v1.Limit
-	33, // 3: drossel.v1.CheckRequest.ago:type_name -> google.protobuf.Duration
-	33, // 4: drossel.v1.Decision.retry_after:type_name -> google.protobuf.Duration
-	33, // 5: drossel.v1.Decision.reset_after:type_name -> google.protobuf.Duration
-	0,  // 6: drossel.v1.Decision.decided_by:type_name -> drossel.v1.DecidedBy
-	33, // 7: drossel.v1.Decision.window:type_name -> google.protobuf.Duration
-	33, // 8: drossel.v1.Decision.wait:type_name -> google.protobuf.Duration
-	1,  // 9: drossel.v1.CheckBatchRequest.checks:type_name -> drossel.v1.CheckRequest
-	6,  // 10: drossel.v1.CheckBatchResponse.results:type_name -> drossel.v1.Result
-	3,  // 11: drossel.v1.Result.decision:type_name -> drossel.v1.Decision
-	7,  // 12: drossel.v1.Result.error:type_name -> drossel.v1.Error
-	8,  // 13: drossel.v1.KeyLimits.key:type_name -> drossel.v1.LimitsKey
-	9,  // 14: drossel.v1.SetLimitsRequest.keys:type_name -> drossel.v1.KeyLimits
-	12, // 15: drossel.v1.SetLimitsResponse.results:type_name -> drossel.v1.KeyResult
-	13, // 16: drossel.v1.KeyResult.stored:type_name -> drossel.v1.Stored
-	7,  // 17: drossel.v1.KeyResult.error:type_name -> drossel.v1.Error
-	8,  // 18: drossel.v1.GetLimitsRequest.key:type_name -> drossel.v1.LimitsKey
-	18, // 19: drossel.v1.ListLimitsResponse.keys:type_name -> drossel.v1.ListedKey
-	1,  // 20: drossel.v1.ReserveRequest.request:type_name -> drossel.v1.CheckRequest
-	33, // 21: drossel.v1.ReserveRequest.life:type_name -> google.protobuf.Duration
-	3,  // 22: drossel.v1.Reservation.decision:type_name -> drossel.v1.Decision
-	29, // 23: drossel.v1.Reservation.costs:type_name -> drossel.v1.Reservation.CostsEntry
-	33, // 24: drossel.v1.Reservation.life:type_name -> google.protobuf.Duration
-	30, // 25: drossel.v1.ExtendRequest.costs:type_name -> drossel.v1.ExtendRequest.CostsEntry
-	31, // 26: drossel.v1.SettleRequest.used:type_name -> drossel.v1.SettleRequest.UsedEntry
-	32, // 27: drossel.v1.Settlement.used:type_name -> drossel.v1.Settlement.UsedEntry
-	1,  // 28: drossel.v1.RateLimiter.Check:input_type -> drossel.v1.CheckRequest
-	4,  // 29: drossel.v1.RateLimiter.CheckBatch:input_type -> drossel.v1.CheckBatchRequest
-	10, // 30: drossel.v1.LimitsStore.SetLimits:input_type -> drossel.v1.SetLimitsRequest
-	14, // 31: drossel.v1.LimitsStore.GetLimits:input_type -> drossel.v1.GetLimitsRequest
-	16, // 32: drossel.v1.LimitsList.ListLimits:input_type -> drossel.v1.ListLimitsRequest
-	19, // 33: drossel.v1.Reservations.Reserve:input_type -> drossel.v1.ReserveRequest
-	21, // 34: drossel.v1.Reservations.Begin:input_type -> drossel.v1.BeginRequest
-	22, // 35: drossel.v1.Reservations.Extend:input_type -> drossel.v1.ExtendRequest
-	23, // 36: drossel.v1.Reservations.Settle:input_type -> drossel.v1.SettleRequest
-	25, // 37: drossel.v1.Reservations.Cancel:input_type -> drossel.v1.CancelRequest
-	3,  // 38: drossel.v1.RateLimiter.Check:output_type -> drossel.v1.Decision
-	5,  // 39: drossel.v1.RateLimiter.CheckBatch:output_type -> drossel.v1.CheckBatchResponse
-	11, // 40: drossel.v1.LimitsStore.SetLimits:output_type -> drossel.v1.SetLimitsResponse
-	15, // 41: drossel.v1.LimitsStore.GetLimits:output_type -> drossel.v1.GetLimitsResponse
-	17, // 42: drossel.v1.LimitsList.ListLimits:output_type -> drossel.v1.ListLimitsResponse
-	20, // 43: drossel.v1.Reservations.Reserve:output_type -> drossel.v1.Reservation
-	20, // 44: drossel.v1.Reservations.Begin:output_type -> drossel.v1.Reservation
-	20, // 45: drossel.v1.Reservations.Extend:output_type -> drossel.v1.Reservation
-	24, // 46: drossel.v1.Reservations.Settle:output_type -> drossel.v1.Settlement
-	26, // 47: drossel.v1.Reservations.Cancel:output_type -> drossel.v1.CancelResponse
-	38, // [38:48] is the sub-list for method output_type
-	28, // [28:38] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	29, // 0: drossel.v1.CheckRequest.attributes:type_name -> drossel.v1.CheckRequest.AttributesEntry
+	30, // 1: drossel.v1.CheckRequest.costs:type_name -> drossel.v1.CheckRequest.CostsEntry
+	3,  // 2: drossel.v1.CheckRequest.limit:type_name -> drossel.v1.Limit
+	35, // 3: drossel.v1.CheckRequest.ago:type_name -> google.protobuf.Duration
+	35, // 4: drossel.v1.CheckRequest.max_wait:type_name -> google.protobuf.Duration
+	35, // 5: drossel.v1.Decision.retry_after:type_name -> google.protobuf.Duration
+	35, // 6: drossel.v1.Decision.reset_after:type_name -> google.protobuf.Duration
+	1,  // 7: drossel.v1.Decision.decided_by:type_name -> drossel.v1.DecidedBy
+	35, // 8: drossel.v1.Decision.window:type_name -> google.protobuf.Duration
+	35, // 9: drossel.v1.Decision.wait:type_name -> google.protobuf.Duration
+	0,  // 10: drossel.v1.Decision.refusal:type_name -> drossel.v1.Refusal
+	35, // 11: drossel.v1.Decision.waited:type_name -> google.protobuf.Duration
+	2,  // 12: drossel.v1.CheckBatchRequest.checks:type_name -> drossel.v1.CheckRequest
+	35, // 13: drossel.v1.Deferred.longest_wait:type_name -> google.protobuf.Duration
+	8,  // 14: drossel.v1.CheckBatchResponse.results:type_name -> drossel.v1.Result
+	4,  // 15: drossel.v1.Result.decision:type_name -> drossel.v1.Decision
+	9,  // 16: drossel.v1.Result.error:type_name -> drossel.v1.Error
+	6,  // 17: drossel.v1.Result.deferred:type_name -> drossel.v1.Deferred
+	10, // 18: drossel.v1.KeyLimits.key:type_name -> drossel.v1.LimitsKey
+	11, // 19: drossel.v1.SetLimitsRequest.keys:type_name -> drossel.v1.KeyLimits
+	14, // 20: drossel.v1.SetLimitsResponse.results:type_name -> drossel.v1.KeyResult
+	15, // 21: drossel.v1.KeyResult.stored:type_name -> drossel.v1.Stored
+	9,  // 22: drossel.v1.KeyResult.error:type_name -> drossel.v1.Error
+	10, // 23: drossel.v1.GetLimitsRequest.key:type_name -> drossel.v1.LimitsKey
+	20, // 24: drossel.v1.ListLimitsResponse.keys:type_name -> drossel.v1.ListedKey
+	2,  // 25: drossel.v1.ReserveRequest.request:type_name -> drossel.v1.CheckRequest
+	35, // 26: drossel.v1.ReserveRequest.life:type_name -> google.protobuf.Duration
+	4,  // 27: drossel.v1.Reservation.decision:type_name -> drossel.v1.Decision
+	31, // 28: drossel.v1.Reservation.costs:type_name -> drossel.v1.Reservation.CostsEntry
+	35, // 29: drossel.v1.Reservation.life:type_name -> google.protobuf.Duration
+	6,  // 30: drossel.v1.Reservation.deferred:type_name -> drossel.v1.Deferred
+	32, // 31: drossel.v1.ExtendRequest.costs:type_name -> drossel.v1.ExtendRequest.CostsEntry
+	33, // 32: drossel.v1.SettleRequest.used:type_name -> drossel.v1.SettleRequest.UsedEntry
+	34, // 33: drossel.v1.Settlement.used:type_name -> drossel.v1.Settlement.UsedEntry
+	2,  // 34: drossel.v1.RateLimiter.Check:input_type -> drossel.v1.CheckRequest
+	5,  // 35: drossel.v1.RateLimiter.CheckBatch:input_type -> drossel.v1.CheckBatchRequest
+	12, // 36: drossel.v1.LimitsStore.SetLimits:input_type -> drossel.v1.SetLimitsRequest
+	16, // 37: drossel.v1.LimitsStore.GetLimits:input_type -> drossel.v1.GetLimitsRequest
+	18, // 38: drossel.v1.LimitsList.ListLimits:input_type -> drossel.v1.ListLimitsRequest
+	21, // 39: drossel.v1.Reservations.Reserve:input_type -> drossel.v1.ReserveRequest
+	23, // 40: drossel.v1.Reservations.Begin:input_type -> drossel.v1.BeginRequest
+	24, // 41: drossel.v1.Reservations.Extend:input_type -> drossel.v1.ExtendRequest
+	25, // 42: drossel.v1.Reservations.Settle:input_type -> drossel.v1.SettleRequest
+	27, // 43: drossel.v1.Reservations.Cancel:input_type -> drossel.v1.CancelRequest
+	4,  // 44: drossel.v1.RateLimiter.Check:output_type -> drossel.v1.Decision
+	7,  // 45: drossel.v1.RateLimiter.CheckBatch:output_type -> drossel.v1.CheckBatchResponse
+	13, // 46: drossel.v1.LimitsStore.SetLimits:output_type -> drossel.v1.SetLimitsResponse
+	17, // 47: drossel.v1.LimitsStore.GetLimits:output_type -> drossel.v1.GetLimitsResponse
+	19, // 48: drossel.v1.LimitsList.ListLimits:output_type -> drossel.v1.ListLimitsResponse
+	22, // 49: drossel.v1.Reservations.Reserve:output_type -> drossel.v1.Reservation
+	22, // 50: drossel.v1.Reservations.Begin:output_type -> drossel.v1.Reservation
+	22, // 51: drossel.v1.Reservations.Extend:output_type -> drossel.v1.Reservation
+	26, // 52: drossel.v1.Reservations.Settle:output_type -> drossel.v1.Settlement
+	28, // 53: drossel.v1.Reservations.Cancel:output_type -> drossel.v1.CancelResponse
+	44, // [44:54] is the sub-list for method output_type
+	34, // [34:44] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_drosselv1_drossel_proto_init() }
@@ -2158,11 +2397,12 @@ func file_drosselv1_drossel_proto_init() {
 	file_drosselv1_drossel_proto_msgTypes[0].OneofWrappers = []any{}
 	file_drosselv1_drossel_proto_msgTypes[1].OneofWrappers = []any{}
 	file_drosselv1_drossel_proto_msgTypes[2].OneofWrappers = []any{}
-	file_drosselv1_drossel_proto_msgTypes[5].OneofWrappers = []any{
+	file_drosselv1_drossel_proto_msgTypes[6].OneofWrappers = []any{
 		(*Result_Decision)(nil),
 		(*Result_Error)(nil),
+		(*Result_Deferred)(nil),
 	}
-	file_drosselv1_drossel_proto_msgTypes[11].OneofWrappers = []any{
+	file_drosselv1_drossel_proto_msgTypes[12].OneofWrappers = []any{
 		(*KeyResult_Stored)(nil),
 		(*KeyResult_Error)(nil),
 	}
@@ -2171,8 +2411,8 @@ func file_drosselv1_drossel_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_drosselv1_drossel_proto_rawDesc), len(file_drosselv1_drossel_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   32,
+			NumEnums:      2,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/drossel-dev/drossel/transport/envoy"
 )
 
 // Options say who answers Envoy, and what the other one may take. The zero Options are ready for use.
@@ -128,7 +130,7 @@ func (s *Service) answer(ctx context.Context, e *exchange) (any, error) {
 	go func() { // ends after the deadline and the answer; Close waits for it
 		defer func() { <-s.room }()
 		// A call that Envoy has given up counts too.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.opt.Deadline)
+		ctx, cancel := context.WithTimeout(envoy.Detach(ctx), s.opt.Deadline)
 		defer cancel()
 		_, _ = second(ctx, e) // the exchange has it
 		<-answered

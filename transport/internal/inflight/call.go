@@ -3,6 +3,7 @@ package inflight
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -71,6 +72,10 @@ type Call struct {
 	made  policy.Reservation
 	place *Place
 	end   context.CancelCauseFunc
+
+	outer   *Call // of a middleware or interceptor further out; nil if there is none
+	failed  bool
+	excused atomic.Bool
 }
 
 // Check reserves for the request, and returns the decision.
@@ -90,8 +95,12 @@ func (c *Call) Begin(ctx context.Context) context.Context {
 	if c == nil || c.made.ID == "" {
 		return ctx
 	}
-	ctx, c.end = context.WithCancelCause(ctx)
-	c.place = Keep(c.at, &c.made, func() { c.end(ErrLost) })
+	c.outer, _ = ctx.Value(callKey{}).(*Call)
+	ctx, c.end = context.WithCancelCause(context.WithValue(ctx, callKey{}, c))
+	c.place = Keep(c.at, &c.made, func() {
+		Excuse(ctx)
+		c.end(ErrLost)
+	})
 	return ctx
 }
 
@@ -117,6 +126,9 @@ func (c *Call) End(ctx context.Context) {
 		if unit != policy.Requests { // what it does not bring costs nothing, as with a check
 			used[unit] = c.costs[unit]
 		}
+	}
+	if c.failed && !c.excused.Load() {
+		ctx = policy.WithFailure(ctx)
 	}
 	settled := make(chan struct{})
 	go func() {

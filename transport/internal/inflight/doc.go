@@ -4,5 +4,7 @@
 //	                                          │
 //	                                      Place: renewed, or lost, and then the context of the request ends
 //
+// End also tells a policy with protect whether the backend has failed.
+//
 // It does not read requests of any protocol, and answers none.
 package inflight

@@ -1,0 +1,72 @@
+package interceptor
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/drossel-dev/drossel/transport/internal/inflight"
+)
+
+// errLost tells a caller that his call has ended because it lost its place in flight. He may try again.
+var errLost = status.Error(codes.Unavailable, "the call does not count as in flight any more, and was ended")
+
+// serve has a call served that counts as in flight, and reports how it has ended. next says whether it has sent a message.
+func (l *limiter) serve(ctx context.Context, call *inflight.Call, next func(context.Context) (answered bool, err error)) error {
+	failed := true // if it panics
+	defer func() {
+		if failed {
+			call.Fail()
+		}
+		call.End(ctx)
+	}()
+	running := call.Begin(ctx)
+	answered, err := next(running)
+	if ctx.Err() != nil { // which is the usual end of many streams
+		failed = !answered
+	} else {
+		failed = err != nil && l.opt.Failed(err)
+	}
+	if err != nil && errors.Is(context.Cause(running), inflight.ErrLost) {
+		return errLost
+	}
+	return err
+}
+
+func isFailure(err error) bool {
+	switch status.Code(err) {
+	case codes.Unavailable, codes.DeadlineExceeded, codes.ResourceExhausted, codes.Internal, codes.DataLoss, codes.Unknown:
+		return true
+	}
+	return false
+}
+
+// watched is a stream that counts as in flight.
+type watched struct {
+	grpc.ServerStream
+	ctx      context.Context
+	answered atomic.Bool
+}
+
+func (s *watched) Context() context.Context { return s.ctx }
+
+func (s *watched) SendMsg(m any) error {
+	err := s.ServerStream.SendMsg(m)
+	if err == nil {
+		s.answered.Store(true)
+	}
+	return err
+}
+
+// RecvMsg keeps a message that is too large or malformed from counting against the backend.
+func (s *watched) RecvMsg(m any) error {
+	err := s.ServerStream.RecvMsg(m)
+	if code := status.Code(err); code == codes.ResourceExhausted || code == codes.Internal {
+		inflight.Excuse(s.ctx)
+	}
+	return err
+}

@@ -1,0 +1,38 @@
+package inflight
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+// MaxWait returns the Request.MaxWait for an Options.MaxWait, where 0 is "as the policy says" and a negative time is "not at all".
+func MaxWait(option time.Duration) time.Duration {
+	return min(max(0, cmp.Or(option, policy.AnyWait)), policy.AnyWait)
+}
+
+// IsFailure says whether a status of HTTP means that the backend is broken or overloaded. Any client can get 501 and 505 by a wrong request.
+func IsFailure(status int) bool {
+	return status == http.StatusTooManyRequests ||
+		status >= http.StatusInternalServerError && status != http.StatusNotImplemented && status != http.StatusHTTPVersionNotSupported
+}
+
+// Fail has End say that the backend has failed.
+func (c *Call) Fail() {
+	if c != nil {
+		c.failed = true
+	}
+}
+
+type callKey struct{}
+
+// Excuse says that the limiter itself ends a request, so that the calls around it do not blame their backend. Otherwise one client that is over
+// an inner limit could open the breaker for all.
+func Excuse(ctx context.Context) {
+	for c, _ := ctx.Value(callKey{}).(*Call); c != nil; c = c.outer {
+		c.excused.Store(true)
+	}
+}
