@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 	"time"
 
@@ -20,6 +19,7 @@ func checkCommand() *cobra.Command {
 	var cost int64
 	var costs, attrs []string
 	var asJSON bool
+	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "check [POLICY [KEY]]",
 		Short: "Ask a node for one decision",
@@ -29,6 +29,7 @@ or what was asked for is wrong, such as a policy that does not exist.
 
   drossel check api ann                              one token of ann's
   drossel check api ann --cost 0                     look, take nothing
+  drossel check api ann --wait                       wait, if the policy has a max_wait
   drossel check --attr user=ann --attr route=/v1/chat    by all policies that match
   drossel check llm --attr tenant=acme --attr model=large --costs input_tokens=800,output_tokens=90
   drossel check jobs nightly --limit 10/min --burst 5    a limit of your own, no policy needed
@@ -75,7 +76,7 @@ KEY is for policies with one key attribute; others are given by --attr.`,
 				req["request_id"] = requestID
 			}
 			var d decision
-			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/check", req, &d); err != nil {
+			if err := (client{addr}).askWaiting(cmd.Context(), wait, "/v1/check", req, &d); err != nil {
 				return inFlags(err)
 			}
 			if err := d.print(cmd.OutOrStdout(), asJSON); err != nil {
@@ -92,11 +93,15 @@ KEY is for policies with one key attribute; others are given by --attr.`,
 			if !d.Allowed {
 				return &exit{code: exitNo}
 			}
+			if wait > 0 && cost != 0 {
+				return d.awaitPacer(cmd.Context())
+			}
 			return nil
 		},
 	}
 	flags := cmd.Flags()
 	addAddr(cmd, &addr)
+	addWait(cmd, &wait)
 	flags.Int64Var(&cost, "cost", 1, "tokens to take of limits that count requests; 0 looks")
 	flags.StringSliceVar(&costs, "costs", nil, "costs by unit, `UNIT=COUNT,...`, for limits that count other units")
 	flags.StringArrayVar(&attrs, "attr", nil, "an attribute, `NAME=VALUE`; may be repeated")
@@ -146,6 +151,8 @@ type decision struct {
 	DecidedBy  string `json:"decided_by"`
 	Node       string `json:"node"`
 	Denial     string `json:"denial"`
+	Refusal    string `json:"refusal"`
+	Waited     string `json:"waited"`
 	whole      json.RawMessage
 }
 
@@ -178,6 +185,9 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 	case d.Wait != "":
 		verdict = "allowed, go in " + inWords(d.Wait)
 	}
+	if d.Waited != "" {
+		verdict += ", after waiting " + inWords(d.Waited)
+	}
 	if d.Overage {
 		verdict += ", as overage"
 	}
@@ -199,6 +209,10 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 	why := ""
 	if d.Denial != "" {
 		why = "; drossel why " + d.Denial
+	}
+	if d.Refusal != "" && !d.Allowed {
+		_, err := fmt.Fprintf(out, "%s: %s (policy %s)%s, decided by %s at %s%s\n", verdict, d.reason(), d.Policy, when, by, d.Node, why)
+		return err
 	}
 	_, err := fmt.Fprintf(out, "%s: %d of %d left by limit %s%s, full in %s, decided by %s at %s%s\n",
 		verdict, d.Remaining, d.Limit, d.LimitName, when, inWords(d.ResetAfter), by, d.Node, why)

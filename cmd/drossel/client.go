@@ -23,6 +23,11 @@ const maxAnswer = 16 << 20
 
 // ask sends a request and reads the answer into out. The error has the exit code: invalid, or could not tell.
 func (c client) ask(ctx context.Context, method, path string, in, out any) error {
+	return c.askWithin(ctx, askTimeout, method, path, in, out)
+}
+
+// askWithin is ask with another timeout.
+func (c client) askWithin(ctx context.Context, timeout time.Duration, method, path string, in, out any) error {
 	base := c.addr
 	if !strings.Contains(base, "://") {
 		base = connectionOf(ctx).scheme() + "://" + base
@@ -35,7 +40,7 @@ func (c client) ask(ctx context.Context, method, path string, in, out any) error
 		}
 		body = bytes.NewReader(text)
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, base+path, body)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/transport/api"
 	"github.com/drossel-dev/drossel/transport/door"
@@ -24,8 +25,8 @@ const (
 	// A client that says nothing for silent, and does not answer a ping within pingTimeout, has gone.
 	silent, pingTimeout = time.Minute, 20 * time.Second
 	// Connections are ended after maxAge, so that clients look for new nodes, and that a call which never sends its message holds nothing for
-	// ever. Calls under way have grace.
-	maxAge, grace = 30 * time.Minute, 30 * time.Second
+	// ever. Calls under way have grace, which outlasts any wait in a queue.
+	maxAge, grace = 30 * time.Minute, policy.AnyWait + 30*time.Second
 	// sendWithin is how long the message of a call may take.
 	sendWithin = 15 * time.Second
 )
@@ -46,7 +47,7 @@ func (f *serveFlags) openGRPC(d *doors, n *node.Node) {
 		api.Register(d.grpc, lim, f.node.Logger)
 	}
 	if r := d.reservations(door.GRPC, reserving(n), n); r != nil {
-		api.RegisterReservations(d.grpc, r, f.node.Logger)
+		api.RegisterReservations(d.grpc, reservationsWithPolicies{r, n}, f.node.Logger)
 	}
 	api.RegisterLimits(d.grpc, n, f.node.Logger)
 	if lim := d.limiter(door.Envoy, n); lim != nil {

@@ -20,7 +20,7 @@ func reserving(n *node.Node) door.Reservations {
 // of tokens that have a rate.
 func (d *doors) reservations(name string, r door.Reservations, by door.Limiter) door.Reservations {
 	if c := d.counts[name]; c != nil && r != nil {
-		return d.traces.Reservations(name, access.Reservations(c.OfReservations(&sharedReservations{r, d.shares.checks}), by))
+		return d.traces.Reservations(name, access.Reservations(c.OfReservations(&sharedReservations{r, d.shares.checks, &d.shares.room}), by))
 	}
 	return nil
 }
@@ -29,6 +29,7 @@ func (d *doors) reservations(name string, r door.Reservations, by door.Limiter) 
 type sharedReservations struct {
 	of   door.Reservations
 	pool *callers.Pool
+	room *waitingRoom
 }
 
 // sharing makes a call that its caller waits for, unless he waits for too many.
@@ -48,6 +49,13 @@ func sharing[T any](ctx context.Context, pool *callers.Pool, call func() (T, err
 
 // Reserve implements door.Reservations.
 func (s *sharedReservations) Reserve(ctx context.Context, r policy.ReserveRequest) (policy.Reservation, error) {
+	if r.MaxWait > 0 && s.room.mayWait(r.Request) {
+		if leave := s.room.enter(ctx, 1); leave != nil {
+			defer leave()
+			return s.of.Reserve(ctx, r)
+		}
+		r.MaxWait = 0
+	}
 	return sharing(ctx, s.pool, func() (policy.Reservation, error) { return s.of.Reserve(ctx, r) })
 }
 

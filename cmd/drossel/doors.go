@@ -71,6 +71,7 @@ func (f *serveFlags) wrongDoors() (err error) {
 // open listens, and makes the servers. What the flags say of doors is right.
 func (f *serveFlags) open(n *node.Node, shared *strict.Client) (*doors, error) {
 	d := &doors{failed: make(chan error, 8), counts: metrics.Doors{}, shares: newShares(f.connections, f.node.Logger)}
+	d.shares.room.queues = door.QueuesOf(n)
 	d.styles, _ = headers.ParseStyles(f.headers) // wrongDoors has nothing against them
 	d.envoyStyles, _ = headers.ParseStyles(f.envoyHeaders)
 	d.traces = traces.Start(n.Name(), f.node.Logger)
@@ -114,7 +115,7 @@ func (f *serveFlags) open(n *node.Node, shared *strict.Client) (*doors, error) {
 // limiter returns the node as it is asked through a door; nil if that is not open.
 func (d *doors) limiter(name string, n *node.Node) door.Limiter {
 	if c := d.counts[name]; c != nil {
-		return d.traces.Limiter(name, access.Limiter(c.Of(d.shares.limiter(n)), n))
+		return limiterWithPolicies{d.traces.Limiter(name, access.Limiter(c.Of(d.shares.limiter(n)), n)), n}
 	}
 	return nil
 }

@@ -32,6 +32,7 @@ type shares struct {
 	tokens              callers.Tokens
 	connections, checks *callers.Pool
 	door, admin         *callers.Door
+	room                waitingRoom
 }
 
 // newShares returns those of a node that may have so many connections, or the default for 0.
@@ -42,7 +43,7 @@ func newShares(connections int64, log *slog.Logger) *shares {
 			connections = min(connections, files-files/4)
 		}
 	}
-	s := &shares{connections: callers.NewPool(connections), checks: callers.NewPool(maxChecks)}
+	s := &shares{connections: callers.NewPool(connections), checks: callers.NewPool(maxChecks), room: newWaitingRoom(connections)}
 	s.door = callers.NewDoor(s.connections, log)
 	s.admin = callers.NewDoor(callers.NewPool(adminConnections), log)
 	return s
@@ -115,11 +116,14 @@ func callerOf(ctx context.Context) (c *callers.Caller, busy, err error) {
 }
 
 // limiter returns lim for callers who do not wait for too many checks already.
-func (s *shares) limiter(lim door.Limiter) door.Limiter { return &sharedLimiter{lim, s.checks} }
+func (s *shares) limiter(lim door.Limiter) door.Limiter {
+	return &sharedLimiter{lim, s.checks, &s.room}
+}
 
 type sharedLimiter struct {
 	lim  door.Limiter
 	pool *callers.Pool
+	room *waitingRoom
 }
 
 var (
@@ -130,6 +134,13 @@ var (
 
 // Check implements door.Limiter.
 func (l *sharedLimiter) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
+	if req.MaxWait > 0 && l.room.mayWait(req) {
+		if leave := l.room.enter(ctx, 1); leave != nil {
+			defer leave()
+			return l.lim.Check(ctx, req)
+		}
+		req.MaxWait = 0
+	}
 	c, busy, err := callerOf(ctx)
 	switch {
 	case err != nil:
@@ -155,6 +166,13 @@ func (l *sharedLimiter) CheckTogether(ctx context.Context, reqs []policy.Request
 
 func (l *sharedLimiter) all(ctx context.Context, reqs []policy.Request, check func(context.Context, []policy.Request) []policy.Result) []policy.Result {
 	n := int64(len(reqs))
+	if slices.ContainsFunc(reqs, l.room.mayWait) {
+		if leave := l.room.enter(ctx, n); leave != nil {
+			defer leave()
+			return check(ctx, reqs)
+		}
+		reqs = withoutWaiting(reqs)
+	}
 	c, busy, err := callerOf(ctx)
 	if err == nil && c == nil {
 		return check(ctx, reqs)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -23,6 +22,7 @@ func reserveCommand() *cobra.Command {
 	var costs, attrs []string
 	var life time.Duration
 	var begin, asJSON bool
+	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "reserve POLICY [KEY...]",
 		Short: "Reserve tokens for a request whose cost is not known yet",
@@ -69,7 +69,7 @@ could be asked, or what was asked for is wrong.`,
 				req["life"] = life.String()
 			}
 			var r reservation
-			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/reserve", req, &r); err != nil {
+			if err := (client{addr}).askWaiting(cmd.Context(), wait, "/v1/reserve", req, &r); err != nil {
 				return inFlags(err)
 			}
 			if err := r.print(cmd.OutOrStdout(), cmd.ErrOrStderr(), begin, asJSON); err != nil {
@@ -78,11 +78,15 @@ could be asked, or what was asked for is wrong.`,
 			if !r.Allowed {
 				return &exit{code: exitNo}
 			}
+			if wait > 0 {
+				return r.awaitPacer(cmd.Context())
+			}
 			return nil
 		},
 	}
 	flags := cmd.Flags()
 	addAddr(cmd, &addr)
+	addWait(cmd, &wait)
 	flags.StringSliceVar(&costs, "cost", nil, "what the request may use at most, `UNIT=COUNT,...` (default: what such requests usually use)")
 	flags.BoolVar(&begin, "begin", false, "the request is sent at once: what is reserved counts until it is settled")
 	flags.DurationVar(&life, "life", 0, "how long the tokens are held for a request that does not begin, up to 1h (default: 30s)")

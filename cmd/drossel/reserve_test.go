@@ -170,7 +170,7 @@ func TestBusyReserver(t *testing.T) {
 	busy := new(callers.Caller)
 	ctx := context.WithValue(t.Context(), tokenKey{}, tokenCaller{busy, false})
 	l := new(till)
-	r := &sharedReservations{l, pool}
+	r := &sharedReservations{of: l, pool: pool}
 	if _, err := r.Reserve(ctx, policy.ReserveRequest{}); err != nil || pool.Taken() != 0 {
 		t.Errorf("%v, %d are still counted", err, pool.Taken())
 	}

@@ -7,12 +7,14 @@ import (
 	"net/http"
 
 	"github.com/spf13/cobra"
+
+	"github.com/drossel-dev/drossel/cmd/internal/settings"
 )
 
 func settleCommand() *cobra.Command {
 	var addr string
 	var used []string
-	var asJSON bool
+	var failed, asJSON bool
 	cmd := &cobra.Command{
 		Use:   "settle ID",
 		Short: "Book what a request with a reservation has used",
@@ -31,8 +33,12 @@ The exit code is 0 if it is settled, now or before, and 2 if not.`,
 			if err != nil {
 				return err
 			}
+			req := map[string]any{"id": args[0], "used": byUnit}
+			if failed { // nodes of earlier versions do not know the field
+				req["failed"] = true
+			}
 			var s settlement
-			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/settle", map[string]any{"id": args[0], "used": byUnit}, &s); err != nil {
+			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/settle", req, &s); err != nil {
 				return err
 			}
 			return s.print(cmd.OutOrStdout(), asJSON)
@@ -41,6 +47,8 @@ The exit code is 0 if it is settled, now or before, and 2 if not.`,
 	flags := cmd.Flags()
 	addAddr(cmd, &addr)
 	flags.StringSliceVar(&used, "used", nil, "what was used, `UNIT=COUNT,...`")
+	flags.BoolVar(&failed, "failed", false, "the backend has failed or was too slow; a policy with protect learns from that")
+	settings.CommandLineOnly(flags, "failed")
 	flags.BoolVar(&asJSON, "json", false, "print as JSON")
 	return cmd
 }

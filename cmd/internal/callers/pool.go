@@ -59,6 +59,8 @@ type Caller struct {
 	connections Share
 	// Checks is for those that he waits for.
 	Checks Share
+	// Waits is for those that may wait in queues, and WaitingConnections for the connections that these hold.
+	Waits, WaitingConnections Share
 
 	open int // connections from the address, for whomever they count; guarded by its table
 }

@@ -1,0 +1,54 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/settings"
+	"github.com/drossel-dev/drossel/transport/headers"
+)
+
+// addWait adds the flag --wait[=DURATION].
+func addWait(cmd *cobra.Command, wait *time.Duration) {
+	flags := cmd.Flags()
+	flags.DurationVar(wait, "wait", 0, "wait for the request's turn as long as the policy allows, or with --wait=`DURATION` at most so long")
+	flags.Lookup("wait").NoOptDefVal = policy.AnyWait.String()
+	settings.CommandLineOnly(flags, "wait")
+}
+
+// askWaiting asks for a decision that may wait in a queue.
+func (c client) askWaiting(ctx context.Context, wait time.Duration, path string, req map[string]any, out any) error {
+	if wait < 0 {
+		return fmt.Errorf("--wait is %v, want a time such as --wait=2s, or --wait alone", wait)
+	}
+	if wait > 0 { // nodes of earlier versions do not know the field
+		req["max_wait"] = wait.String()
+	}
+	return c.askWithin(ctx, min(wait, policy.AnyWait)+askTimeout, http.MethodPost, path, req, out)
+}
+
+// awaitPacer sleeps until a request may go that a pacer has delayed.
+func (d *decision) awaitPacer(ctx context.Context) error {
+	delay, _ := time.ParseDuration(d.Wait) // 0 if there is none
+	select {
+	case <-time.After(delay):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// reason says the refusal of a decision in words.
+func (d *decision) reason() string {
+	for r := policy.WaitTooLong; headers.Reason(r) != ""; r++ {
+		if r.String() == d.Refusal {
+			return headers.Reason(r)
+		}
+	}
+	return d.Refusal // of a later version
+}
