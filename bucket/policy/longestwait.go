@@ -22,14 +22,14 @@ func (s *Set) LongestWait(req *Request) time.Duration {
 	default:
 		deciding, _ = s.Match(req, deciding) // an error is reported when the request is decided
 	}
-	var sum time.Duration
+	var longest time.Duration // the waits in several queues all count from the beginning
 	for _, p := range deciding {
-		sum += p.longestWait()
+		longest = max(longest, p.longestWait())
 		for _, name := range p.with {
-			sum += s.byName[name].longestWait()
+			longest = max(longest, s.byName[name].longestWait())
 		}
 	}
-	return min(sum, req.MaxWait, AnyWait)
+	return min(longest, req.MaxWait, AnyWait)
 }
 
 func (p *Policy) longestWait() time.Duration {

@@ -210,6 +210,10 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 	if d.Denial != "" {
 		why = "; drossel why " + d.Denial
 	}
+	if d.Allowed && d.LimitName == "" { // as by a protected backend
+		_, err := fmt.Fprintf(out, "%s: by policy %s, decided by %s at %s\n", verdict, d.Policy, by, d.Node)
+		return err
+	}
 	if d.Refusal != "" && !d.Allowed {
 		_, err := fmt.Fprintf(out, "%s: %s (policy %s)%s, decided by %s at %s%s\n", verdict, d.reason(), d.Policy, when, by, d.Node, why)
 		return err

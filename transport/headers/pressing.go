@@ -9,19 +9,29 @@ import (
 // spoken are the decisions of limits that bind the client.
 func spoken(ds []policy.Decision) (told []*policy.Decision) {
 	for i := range ds {
-		switch d := &ds[i]; d.DecidedBy {
-		case policy.Timeout, policy.Exempt, policy.NoPolicy, policy.Shadow, policy.MissingKey, policy.InvalidAPIKey, policy.Breaker:
+		switch d := &ds[i]; {
+		case !isOfLimit(d):
+		case d.Allowed || d.Refusal == policy.NoRefusal:
+			told = append(told, d)
 		default:
-			if d.Allowed || d.Refusal == policy.NoRefusal {
-				told = append(told, d)
-			} else if d.LimitName != "" && !IsUnavailable(d.Refusal) {
-				refused := *d
-				refused.Remaining = 0 // what is left is for others
-				told = append(told, &refused)
-			}
+			refused := *d
+			refused.Remaining = 0 // what is left is for others
+			told = append(told, &refused)
 		}
 	}
 	return told
+}
+
+// isOfLimit says whether the numbers of a decision are those of a limit that binds the client.
+func isOfLimit(d *policy.Decision) bool {
+	switch d.DecidedBy {
+	case policy.Timeout, policy.Exempt, policy.NoPolicy, policy.Shadow, policy.MissingKey, policy.InvalidAPIKey, policy.Breaker:
+		return false
+	}
+	if d.Allowed { // a protected backend admits without naming a limit
+		return d.LimitName != "" || d.Limit > 0
+	}
+	return d.Refusal == policy.NoRefusal || d.LimitName != "" && !IsUnavailable(d.Refusal)
 }
 
 func anyShadow(ds []policy.Decision) bool {
