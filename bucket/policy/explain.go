@@ -35,6 +35,10 @@ type ExplainedPolicy struct {
 	With []string `json:"with,omitempty"`
 	// CostAfter is that of the policy.
 	CostAfter bool `json:"cost_after,omitempty"`
+	// Queue says how the request waits, Tier which Standing it has, and Protect what is learned. Each is "" if there is nothing to say.
+	Queue   string `json:"queue,omitempty"`
+	Tier    string `json:"tier,omitempty"`
+	Protect string `json:"protect,omitempty"`
 }
 
 // ExplainedLimit says it of one limit.
@@ -164,6 +168,7 @@ func (p *Policy) explain(req *Request, why string, has Store) ExplainedPolicy {
 		x.Why = fmt.Sprintf("%s, but %v", why, err)
 		return x
 	}
+	v.explainQueue(req, &x)
 	cost, each, err := v.Costs(req)
 	if err != nil {
 		x.Why = fmt.Sprintf("%s, but %v", why, err)

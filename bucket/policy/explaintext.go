@@ -112,6 +112,11 @@ func (p *ExplainedPolicy) write(b *strings.Builder) {
 			b.WriteString("  cost    is charged when the request has ended, whether it fits or not\n")
 		}
 	}
+	for _, row := range [][2]string{{"queue", p.Queue}, {"tier", p.Tier}, {"protect", p.Protect}} {
+		if row[1] != "" {
+			fmt.Fprintf(b, "  %-7s %s\n", row[0], row[1])
+		}
+	}
 	if len(p.With) > 0 {
 		fmt.Fprintf(b, "  with    %s\n", strings.Join(p.With, ", "))
 	}

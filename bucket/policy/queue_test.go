@@ -234,3 +234,21 @@ func TestWrongQueueWords(t *testing.T) {
 		}
 	}
 }
+
+func TestExplainQueues(t *testing.T) {
+	eachQueueSet(t, func(s *Set) {
+		for name, want := range map[string]string{
+			"chat":   "queue   it may wait up to 2s; requests take turns by caller|user|ip\n",
+			"kept":   `tier    not in the order, so it counts as "free" (3 of 3), weight 6; 30% is kept back for better tiers`,
+			"both":   "at once, errors 20%, breaker 95%\n",
+			"search": "protect: in_flight learned, takes 1 request\n",
+			"tried":  "no request waits, in shadow mode",
+		} {
+			req := having("tenant=a model=m")
+			req.Policy = name
+			if x, err := s.Explain(req); err != nil || !strings.Contains(x.String(), want) {
+				t.Errorf("%v, %v\nwant %s", x, err, want)
+			}
+		}
+	})
+}

@@ -99,6 +99,11 @@ func (r *reviewer) uses() (all []use) {
 				add(name, in(p, "key", part)...)
 			}
 		}
+		for _, part := range p.FairBy {
+			for _, name := range alternatives(part) {
+				add(name, in(p, "fair_by", part)...)
+			}
+		}
 		if p.Usage != nil && p.Usage.Subject != "" {
 			add(p.Usage.Subject, in(p, "usage", "subject")...)
 		}

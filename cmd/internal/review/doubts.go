@@ -51,6 +51,8 @@ func Doubts(name string, text []byte, set *policy.Set) []policy.Problem {
 		r.missing(p)
 		r.addresses(p)
 		r.overrides(p)
+		r.turns(p)
+		r.standings(p)
 	}
 	slices.SortStableFunc(r.doubts, func(a, b policy.Problem) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))

@@ -24,6 +24,11 @@ func (r *reviewer) tiers() {
 			spelt[folded] = name
 		}
 	}
+	for _, name := range r.of.Tiers {
+		look(name, func(known string) {
+			r.doubt([]string{"tiers", name}, "tiers: %q is not %q, and a request has only one of them: use one spelling", name, known)
+		})
+	}
 	for i := range r.of.Policies {
 		p := &r.of.Policies[i]
 		for _, name := range slices.Backward(slices.Sorted(maps.Keys(p.Tiers))) { // small letters first

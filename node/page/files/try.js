@@ -48,6 +48,7 @@ function policies(x, hide) {
   const describe = p => [policyLink(p.policy), [
     !hide && sentence(p.why), p.key && !hide && [' Key: ', h('bdi', {}, p.key)],
     p.limits?.map(l => h('div', {class: 'second'}, `${l.name}: ${l.limit}; cost ${l.price ?? number(l.cost)}`, l.shadow && ', in shadow mode')),
+    ['queue', 'tier', 'protect'].map(name => p[name] && h('div', {class: 'second'}, `${name}: ${p[name]}`)),
   ]];
   const list = (title, all) => all.length > 0 && section(title, all.length > listed && `${listed} of ${number(all.length)}`, facts(all.slice(0, listed).map(describe)));
   const all = x.policies ?? [];

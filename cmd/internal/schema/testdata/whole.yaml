@@ -7,7 +7,11 @@ prices: {by: model, "large-*": {input_tokens: 3, output_tokens: "15.25"}, 7: {im
 exempt:
   - {route: [/healthz, /readyz]}
   - {ip: [10.0.0.0/8, "::1"], debug: true, code: 7, weight: 1.5, day: 2026-01-01}
+tiers: [paid, 7, free]
 policies:
+  queued: {key: [], limits: [{rate: 5/s}], max_wait: 2s, fair_by: [tenant, "user|ip"], protect: false, tiers: {free: {share: 0.5, keep_back: 30%}}}
+  backend: {key: [model], protect: true}
+  bounded: {key: [], protect: {in_flight: 1k, errors: 2.5%, breaker: 100%}}
   anonymous: {when: {user: absent}, key: [ip], limits: [{rate: 30/min}]}
   api:
     when: {user: present, route: "/v1/*", not: {method: [GET]}}
