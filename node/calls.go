@@ -65,7 +65,7 @@ func (n *Node) serveCalls(from transport.Hello, s transport.Stream) error {
 }
 
 func isSlow(m transport.Method) bool {
-	return m == transport.SetEntries || m == transport.GetSaved || m == transport.ShareTokens || m == transport.AskAudit ||
+	return m == transport.SetEntries || m == transport.GetSaved || m == transport.ShareTokens || m == transport.ShareBreakers || m == transport.AskAudit ||
 		m == transport.ForgetKey || m == transport.KeepAudit || m == transport.PassReservation || m == transport.AskReport || m == transport.AskFacts
 }
 
@@ -100,6 +100,9 @@ func (n *Node) answerCall(from transport.Hello, c transport.Call) callReply {
 		return callReply{body, err}
 	case transport.ShareTokens:
 		body, err := n.tokens.Serve(c.Body)
+		return callReply{body, err}
+	case transport.ShareBreakers:
+		body, err := n.breakers.Serve(c.Body)
 		return callReply{body, err}
 	case transport.AskAudit:
 		body, err := n.serveAudit(c.Body)

@@ -159,6 +159,9 @@ func (n *Node) keepDenial(pl *rules.Plan, q *request, req *policy.Request, d *po
 	} else if d.Policy != "" {
 		p, _ = n.Policies().Policy(d.Policy)
 	}
+	if d.DecidedBy == policy.Breaker {
+		of.Name = "the breaker" // no limit has this name, so other denials do not share the ID
+	}
 	var tenant string
 	if p != nil && req != nil {
 		tenant = p.Public(req, "tenant")
@@ -179,6 +182,9 @@ func (n *Node) keepDenial(pl *rules.Plan, q *request, req *policy.Request, d *po
 			kept.Since, _ = spanOf(&pl.Limits[i].Limit, now)
 			kept.Rule, kept.Cost, kept.Money = &pl.Limits[i].Limit, q.costOf(i), pl.Scale(i) > 1
 		}
+	}
+	if d.DecidedBy == policy.Breaker {
+		kept.Breaker = n.breakerText(d.Policy)
 	}
 	d.Denial = n.denials.Deny(kept)
 	n.logDenial(now, d)

@@ -103,10 +103,12 @@ func (n *Node) formerOverride(ctx context.Context, k *policy.KeyLimits, unknown 
 // Explain says which policies decide a request, and why the others do not, like policy.Set.Explain. It includes the limits that the keys of the
 // request have of their own. Safe for concurrent use.
 func (n *Node) Explain(ctx context.Context, req *policy.Request) (policy.Explained, error) {
-	return n.Policies().ExplainAll(req, func(key []byte) (string, error) {
+	x, err := n.Policies().ExplainAll(req, func(key []byte) (string, error) {
 		o, _, err := n.keyLimits.Get(ctx, n.secrets.name(key))
 		return o.Text, err
 	}, n.findKey(ctx))
+	n.explainBreakers(&x)
+	return x, err
 }
 
 // idOf returns the ID of a key.

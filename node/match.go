@@ -76,6 +76,8 @@ func (n *Node) legsOf(
 	case policy.MissingKey:
 		n.counters.missing.Add(1)
 		n.noteDenial(nil, nil, req, d)
+	case policy.Breaker:
+		n.noteDenial(nil, nil, req, d)
 	case policy.Exempt:
 		n.counters.exempt.Add(1)
 	case policy.NoPolicy:

@@ -51,6 +51,7 @@ func (n *Node) Overview(ctx context.Context, policyName string) (*overview.Overv
 	}
 	n.journal.Policies(o.Time, n.PolicyStatus().short())
 	n.journal.Describe(o, nodes, owners)
+	n.describeBreakers(o)
 	keys := survey.Merge(o, answered)
 	n.nameKeys(ctx, keys)
 	survey.Finish(o, keys)

@@ -132,7 +132,7 @@ func (n *Node) usePolicies(set *policy.Set, version uint64) error {
 	if err != nil {
 		return err
 	}
-	if n.rules.Swap(b) != nil {
+	if n.swapRules(b) != nil {
 		n.leases.ReturnOld(b.Uses)
 	}
 	b.PutInForce()

@@ -19,6 +19,8 @@ func (r *Reason) Summary() string {
 	switch {
 	case r.DecidedBy == policy.InvalidAPIKey.String():
 		return "The request had no valid API key."
+	case r.DecidedBy == policy.Breaker.String():
+		return "An operator had opened the breaker of " + cmp.Or(r.Policy, "a policy") + ", which denies all its requests."
 	case r.DecidedBy == policy.MissingKey.String():
 		return "The request lacked a part of the key of policy " + r.Policy + "."
 	case r.Shared && r.Degraded:
@@ -49,6 +51,8 @@ func (r *Reason) ForCustomer() string {
 	switch {
 	case r.DecidedBy == policy.InvalidAPIKey.String():
 		why = "it had no valid API key."
+	case r.DecidedBy == policy.Breaker.String():
+		why = "we had paused this service. Please try again later."
 	case r.DecidedBy == policy.MissingKey.String():
 		why = "it did not say whom it was from."
 	case r.Degraded || r.Level == nil && !r.Shared:
@@ -63,7 +67,7 @@ func (r *Reason) ForCustomer() string {
 
 // WithoutKeys returns a copy for shared screens, which names neither the key nor callers or routes.
 func (r Reason) WithoutKeys() Reason {
-	if r.Route, r.Caller, r.Raise = "", "", ""; r.Key != "" {
+	if r.Route, r.Caller, r.Raise, r.Breaker = "", "", "", ""; r.Key != "" {
 		r.Key = "The key"
 	}
 	if r.UsedUp != nil {

@@ -50,7 +50,7 @@ func (n *Node) readCounters() map[survey.Name]survey.Figures {
 			survey.DeniedByRule: float64(deniedByRule), survey.Forwarded: float64(s.Forwarded + s.Redis),
 		}
 		if name != InlineName {
-			f[survey.Denied] = 0 // several policies may count one denial, but only one limit does
+			f[survey.Denied] = float64(s.Breaker) // several policies may count one denial, but only one limit or breaker does
 		}
 		for limit, d := range c.Limits {
 			denied := float64(d.Sum())

@@ -118,6 +118,8 @@ func (h Histogram) Quantile(q float64) time.Duration {
 type Stats struct {
 	// Policies counts the checks by policy, sorted by name. The last entry, "(inline)", is for requests that brought a limit of their own.
 	Policies []PolicyStats
+	// Breakers are those that were ever opened or closed by hand, as this node knows them.
+	Breakers []Breaker
 	// Exempt counts the checks that nothing limited: the request was exempt, or its policy or a key override sets no limit for it. NoPolicy counts
 	// the checks that no policy matched. MissingKey counts the checks that were denied because the request lacked a part of the key. No policy's
 	// counts include these.
@@ -228,7 +230,8 @@ type PolicyStats struct {
 	//   - RedisDenial: this node, because Redis had denied a moment before
 	//   - Prefetched: this node, with tokens that it had prefetched from Redis
 	//   - ByRule: a failure rule
-	Own, Lease, DenyLease, Sample, Forwarded, Redis, RedisDenial, Prefetched, ByRule uint64
+	//   - Breaker: the breaker of the policy, which somebody has opened
+	Own, Lease, DenyLease, Sample, Forwarded, Redis, RedisDenial, Prefetched, ByRule, Breaker uint64
 	// ShadowAllowed and ShadowDenied count what limits in shadow mode would have decided. Allowed and Denied do not include them.
 	ShadowAllowed, ShadowDenied uint64
 	// Queue is about waiting.
@@ -244,7 +247,7 @@ func statsOf(name string, c *rules.Counts) PolicyStats {
 	for by, sum := range map[rules.Decider]*uint64{
 		rules.ByOwner: &p.Own, rules.ByPeer: &p.Forwarded, rules.ByFallback: &p.ByRule,
 		rules.ByLease: &p.Lease, rules.ByDenyLease: &p.DenyLease, rules.BySample: &p.Sample,
-		rules.ByRedis: &p.Redis, rules.ByDenial: &p.RedisDenial, rules.ByPrefetched: &p.Prefetched,
+		rules.ByRedis: &p.Redis, rules.ByDenial: &p.RedisDenial, rules.ByPrefetched: &p.Prefetched, rules.ByBreaker: &p.Breaker,
 	} {
 		allowed, denied := c.Sum(by)
 		p.Allowed += allowed
@@ -261,8 +264,8 @@ func (n *Node) Stats() Stats {
 	c := &n.counters
 	s := Stats{
 		Exempt: c.exempt.Load(), NoPolicy: c.noPolicy.Load(), MissingKey: c.missing.Load(), MisspeltTier: c.misspeltTier.Load(),
-		APIKeys: c.apiKeys.stats(),
-		Served:  c.served.Load(), OtherRing: c.otherRing.Load(), Passed: c.relayed.Load(),
+		APIKeys: c.apiKeys.stats(), Breakers: n.breakers.All(),
+		Served: c.served.Load(), OtherRing: c.otherRing.Load(), Passed: c.relayed.Load(),
 		FaultNotOwner: c.faultNotOwner.Load(), FaultFull: c.faultFull.Load(), FaultUnreachable: c.faultUnreachable.Load(),
 		OtherLimits: c.otherLimits.Load(),
 		DebtsOpen:   int(n.uncharged.buckets.Load()), DebtsSettled: n.uncharged.charged.Load(), DebtsDropped: n.uncharged.dropped.Load(),

@@ -35,6 +35,8 @@ type Reason struct {
 	Never     bool   `json:"never"`
 	Node      string `json:"node,omitempty"`
 	AskedAt   string `json:"asked_at,omitempty"`
+	// Breaker says since when the breaker that denied was open, by whom and why. A tenant is not told.
+	Breaker string `json:"breaker,omitempty"`
 
 	// Shared says that a tenant has asked about a limit that is not its own. It is told nothing else of that limit.
 	Shared bool `json:"shared,omitempty"`
@@ -131,13 +133,13 @@ func (n *Node) Why(ctx context.Context, id policy.DenialID, tenant string) (Reas
 			continue
 		}
 		r := reasonOf(d)
-		if r.Shared = tenant != "" && d.Shared && r.Level != nil; r.Shared {
+		if r.Shared = tenant != "" && d.Shared && (r.Level != nil || d.Decision.DecidedBy == policy.Breaker); r.Shared {
 			r.Policy, r.LimitName, r.Key, r.Level = "", "", "", nil
 		} else if r.Level != nil {
 			missing = n.addContext(ctx, &r, d)
 		}
 		if tenant == "" {
-			r.Node, r.AskedAt, r.Missing = d.Decision.Node, at, missing
+			r.Node, r.AskedAt, r.Missing, r.Breaker = d.Decision.Node, at, missing, d.Breaker
 			n.addKey(ctx, &r, d)
 		}
 		return r, nil

@@ -55,6 +55,8 @@ const (
 	AskReport Method = 20
 	// AskFacts asks a node to examine itself, or with the body "clock" for its time of day. The reply is JSON. Nodes of earlier versions refuse it.
 	AskFacts Method = 21
+	// ShareBreakers compares the breakers that were opened or closed by hand. Body and reply are JSON. Nodes of earlier versions refuse it.
+	ShareBreakers Method = 22
 )
 
 // Call is a request on the bulk stream.

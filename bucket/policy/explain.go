@@ -39,6 +39,8 @@ type ExplainedPolicy struct {
 	Queue   string `json:"queue,omitempty"`
 	Tier    string `json:"tier,omitempty"`
 	Protect string `json:"protect,omitempty"`
+	// Breaker says since when the breaker of the policy is open, by whom and why; "" if it is closed. Only a node knows that.
+	Breaker string `json:"breaker,omitempty"`
 }
 
 // ExplainedLimit says it of one limit.

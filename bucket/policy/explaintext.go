@@ -101,6 +101,9 @@ func (x Explained) String() string {
 // write writes what a policy that applies does with the request.
 func (p *ExplainedPolicy) write(b *strings.Builder) {
 	fmt.Fprintf(b, "%s applies: %s\n", p.Policy, p.Why)
+	if p.Breaker != "" {
+		fmt.Fprintf(b, "  breaker denies the request: %s\n", p.Breaker)
+	}
 	if len(p.Limits) > 0 { // so the key could be read
 		key := p.Key
 		if key == "" {

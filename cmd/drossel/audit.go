@@ -31,9 +31,9 @@ func auditCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "audit",
 		Short: "Show who changed what, when and from where",
-		Long: `Audit asks all nodes which policies, limits of single keys and tokens were changed
-through them, and by whom. Each node keeps that for --audit-keep, on disk if it has a
---data-dir. It needs a token with the role read.
+		Long: `Audit asks all nodes which policies, limits of single keys, breakers and tokens were
+changed through them, and by whom. Each node keeps that for --audit-keep, on disk if it
+has a --data-dir. It needs a token with the role read.
 
   WHO    the name of the caller's token and his address; "program" for the one that a
          node is part of, or the file or key from which a node takes its policies

@@ -62,6 +62,7 @@ func (f *serveFlags) webConfig(d *doors, n *node.Node, shared *strict.Client) we
 		Limits:     n,
 		Page:       page.Handler(n),
 		APIKeys:    n,
+		Breakers:   liveBreakers{n},
 		Tokens:     liveTokens{n, len(f.access.own) > 0},
 
 		Reservations: d.reservations(door.HTTP, reserving(n), n),

@@ -61,7 +61,7 @@ The exit code is 0 if the denial is known, 1 if not, and 2 if no node answers.`,
 
 func printReason(out io.Writer, r *node.Reason) error {
 	fmt.Fprintln(out, printable(r.Summary()))
-	if !r.Degraded {
+	if !r.Degraded && r.DecidedBy != policy.Breaker.String() {
 		fmt.Fprintln(out, "It was denied as the policies are written; no failure was involved.")
 	}
 	fmt.Fprintln(out)
@@ -72,6 +72,7 @@ func printReason(out io.Writer, r *node.Reason) error {
 		}
 	}
 	row("denied", r.Time.Format(time.DateTime)+" UTC", counted(int(r.Denials), "request", "requests")+" with this ID")
+	row("breaker", r.Breaker)
 	row("request", r.Route, r.Model, r.Caller)
 	if l := r.Level; l != nil && r.DecidedBy != policy.Timeout.String() {
 		wait := "no wait could help"

@@ -58,6 +58,9 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 			counter(decided, p.RedisDenial, p.Policy, "redis_denial")
 			counter(decided, p.Prefetched, p.Policy, "redis_chunk")
 		}
+		if p.Breaker > 0 {
+			counter(decided, p.Breaker, p.Policy, "breaker")
+		}
 		if p.ShadowAllowed+p.ShadowDenied > 0 {
 			counter(shadow, p.ShadowAllowed, p.Policy, "allowed")
 			counter(shadow, p.ShadowDenied, p.Policy, "denied")
@@ -66,6 +69,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	counter(unlimited, s.Exempt, "exempt")
 	counter(unlimited, s.NoPolicy, "no_policy")
 	counter(unlimited, s.MissingKey, "missing_key")
+	collectBreakers(s.Breakers, gauge)
 	counter(misspelt, s.MisspeltTier)
 	for verdict, number := range s.APIKeys {
 		counter(apiKeys, number, verdict.String())

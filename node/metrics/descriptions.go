@@ -94,7 +94,7 @@ var (
 
 // Describe implements prometheus.Collector.
 func (c *Collector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{checks, forwarded, byRule, decided, shadow, unlimited, apiKeys, misspelt, edition, changes, wrong, outdated, faults, latency, served, otherRing, passed,
+	for _, d := range []*prometheus.Desc{checks, forwarded, byRule, decided, shadow, unlimited, apiKeys, misspelt, breakerByHand, edition, changes, wrong, outdated, faults, latency, served, otherRing, passed,
 		hot, tokensOut, lendable, lent, burned, recalls, asked, answered, purses, groups, bytes, refused, limits, keyLimits, otherLimits, members,
 		linksUp, linksEncrypted, strangers, certificateEnds, secretStep, partitions, owned, epoch, ruled, debts, settled, dropped, reserved, reservedOwed, reservedLost, storeDebts, storeSettled, storeDropped, savedBytes, unsaved, restored, moves, mints, losses, fences, renewals, outbid,
 		authority, fenced, heals, closed, states, uncopied, snapshots, lag, sent, short, transfers, words, wordBytes, parked,

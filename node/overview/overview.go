@@ -22,6 +22,8 @@ type Overview struct {
 	// Fullness says which limit is full, and for whom. Health says whether the cluster is whole, and the cause.
 	Fullness Answer `json:"fullness"`
 	Health   Answer `json:"health"`
+	// Breakers are those that are open by hand. Fullness speaks of them first.
+	Breakers []Breaker `json:"breakers,omitempty"`
 
 	History History `json:"history"`
 	// Limits has those first that deny most or are fullest. MoreLimits counts those that are left out.
@@ -174,9 +176,10 @@ func (o *Overview) WithoutKeys() *Overview {
 			c.Events[i].Key = "A key"
 		}
 	}
+	c.Breakers = anonymous(o.Breakers)
 	c.Conclude()
 	return &c
 }
 
 // Conclude sets Fullness and Health by the figures.
-func (o *Overview) Conclude() { o.Fullness, o.Health = o.fullness(), o.health() }
+func (o *Overview) Conclude() { o.Fullness, o.Health = o.withBreakers(o.fullness()), o.health() }

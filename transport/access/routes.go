@@ -40,6 +40,7 @@ var roles = map[string]Role{
 	"/v1/doctor":                            Read,
 	"/v1/ring":                              Read,
 	"/v1/ring/partitions":                   Read,
+	"/v1/breakers":                          Read,
 	"/v1/leases":                            Read,
 	"/v1/usage":                             Read,
 	whyPath:                                 Read,
@@ -60,6 +61,8 @@ var roles = map[string]Role{
 	"/grpc.reflection.v1alpha.ServerReflection/": Read,
 
 	"/v1/members/forget":                Admin,
+	"/v1/breakers/open":                 Admin,
+	"/v1/breakers/close":                Admin,
 	"/v1/keys/forget":                   Admin,
 	"/v1/policies/apply":                Admin,
 	"/v1/policies/rollback":             Admin,

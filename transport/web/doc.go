@@ -17,6 +17,7 @@
 //	GET  /v1/ring/partitions   each partition: its owner, and where it was before
 //	GET  /v1/usage             what one key has used of its limits
 //	GET  /v1/why               why a request was denied
+//	GET  /v1/breakers          which breakers were opened by hand: ?policy=NAME
 //	GET  /v1/leases            who was lent what
 //	GET  /v1/differences       where the rate limit service that Envoy had before decides otherwise
 //	GET  /v1/audit             who changed what: ?after=TIME&most=NUMBER
@@ -28,6 +29,7 @@
 //	POST /v1/policies/apply      {"name": "limits.yaml", "text": "version: 1 ..."}; "force": true also if some member does not know all words
 //	POST /v1/policies/rollback   {"number": 3}, or {} for the edition before
 //	POST /v1/policies/withdraw   {}
+//	POST /v1/breakers/open       {"policy": "search", "reason": "the index is rebuilt"}; /v1/breakers/close takes the same
 //	GET, PUT, DELETE /v1/limits/POLICY/KEY   limits of one key
 //	GET, POST /v1/limits         limits of many keys
 //	GET, POST /v1/api-keys       whose API keys there are: {"keys": [{"hash": ..., "user": "ann"}]}

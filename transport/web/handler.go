@@ -85,6 +85,8 @@ type Config struct {
 	ForgetKey func(ctx context.Context, k KeyToForget) (any, error)
 	// Tokens are what is served below /v1/tokens. Default: 404.
 	Tokens Tokens
+	// Breakers are what is served at /v1/breakers and below. Default: 404.
+	Breakers Breakers
 	// Reservations are what is served at /v1/reserve, /v1/begin, /v1/extend, /v1/settle and /v1/cancel. Default: 404.
 	Reservations door.Reservations
 }
@@ -197,6 +199,9 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routes) {
 	}
 	if cfg.ForgetKey != nil {
 		route(http.MethodPost, "/v1/keys/forget", s.forgetKey(cfg.ForgetKey))
+	}
+	if cfg.Breakers != nil {
+		s.breakers(route, cfg.Breakers)
 	}
 	if cfg.Tokens != nil {
 		s.tokens(route, mux.add, cfg.Tokens)

@@ -25,7 +25,7 @@ type Record struct {
 	From   string `json:"from,omitempty"`
 	Reason string `json:"reason,omitempty"`
 
-	// Name is that of the file with the policies, of the policy to which a key belongs, or of a token. Of an API key it is how its hash begins.
+	// Name is that of the file with the policies, of the policy to which a key or a breaker belongs, or of a token. Of an API key it is how its hash begins.
 	Name string `json:"name,omitempty"`
 	// Policies are the names of those that are new, changed or deleted.
 	Policies []string `json:"policies,omitempty"`
@@ -46,6 +46,8 @@ const (
 	PolicySource   = "policy.source"   // the node's own source, such as a file, has other policies
 	LimitsSet      = "limits.set"      // a key has limits of its own
 	LimitsRemove   = "limits.remove"   // it has those of its policy again
+	BreakerOpen    = "breaker.open"    // all requests of a policy are denied
+	BreakerClose   = "breaker.close"
 	TokenNew       = "token.new"
 	TokenRevoke    = "token.revoke"
 	APIKeySet      = "api_key.set" // says whose an API key is

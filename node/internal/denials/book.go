@@ -32,6 +32,7 @@ type Denial struct {
 	Since    time.Time     // what was taken since then counts against the limit
 	Began    time.Time     // since then such denials have come without a longer pause
 	Rule     *bucket.Limit // nil if no limit has spoken
+	Breaker  string        // who had opened the breaker that denied, and why
 	Count    int64
 	Cost     int64
 	Money    bool // Cost and tallies are billionths of the currency

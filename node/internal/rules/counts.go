@@ -23,6 +23,7 @@ const (
 	ByDenial                    // a recent denial of Redis
 	ByPrefetched                // tokens that were fetched from Redis
 	ByShadow                    // a limit in shadow mode, beside the check that it was made with
+	ByBreaker                   // the breaker of the policy, which somebody has opened
 	deciders
 )
 

@@ -27,6 +27,9 @@ func (s *Set) Lists(
 	if named != nil && len(matching) > 1 {
 		other = named.Policy.Besides(req)
 	}
+	if s.anyOpen && s.breakerDenies(matching, named, req, &other, reserves, d) {
+		return false, nil
+	}
 	var unlimited, unseen *Rule
 	for _, r := range matching {
 		one := *req

@@ -45,6 +45,7 @@ type Set struct {
 	exempts bool
 	// replaces says that some policy takes the place of others.
 	replaces bool
+	anyOpen  bool     // the breaker of some policy is open
 	misspelt sync.Map // tiers of which a misspelt one was logged
 }
 
@@ -53,7 +54,7 @@ type Rule struct {
 	Set    *Set
 	Policy *policy.Policy
 	// Only is the plan of every request, if the policy has no variants, no limits in shadow mode or with conditions, and no others are
-	// decided with it; else it is nil.
+	// decided with it, and its breaker is closed; else it is nil.
 	Only *Plan
 	// InFlight says that the policy has limits in flight.
 	InFlight bool
@@ -68,6 +69,8 @@ type Rule struct {
 	byLabel   map[uint32]int // the number of each variant
 	with      []*Rule        // are decided with it
 	overrides overridePlans
+	counts    *Counts
+	open      bool // its breaker
 }
 
 // Plans are those of one variant of a policy: of the limits that are enforced, and of those that are in shadow mode, and the same of limits in flight, which
@@ -118,6 +121,7 @@ func (s *Set) rule(p *policy.Policy) (r *Rule, err error) {
 		r.Meters, r.Sums = true, !u.Exact && !u.PerRequest && len(p.With) == 0
 	}
 	counts := s.builder.Counters.Of(p.Name)
+	r.counts = counts
 	keys, shadowKeys := NewKeyCache(), (*KeyCache)(nil)
 	if p.HasSecret() {
 		keys = nil

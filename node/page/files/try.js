@@ -38,7 +38,7 @@ function verdict({decision: d, refused}) {
   const headline = refused ? 'It would be refused.' : d.Allowed ? 'It would be admitted.' : 'It would be denied.';
   return section('The answer', '', h('p', {class: d.Allowed ? 'headline' : 'headline alarm'}, headline),
     note(refused && sentence(refused), d.LimitName && `${limitName(d.Policy, d.LimitName)} has ${number(d.Remaining)} of ${number(d.Limit)} ${d.Unit} left.`,
-      !d.Allowed && d.RetryAfter > 0 && ` There is room after ${duration(d.RetryAfter / 1e9)}.`, d.Degraded && ' A failure rule decided.',
+      !d.Allowed && d.LimitName && d.RetryAfter > 0 && ` There is room after ${duration(d.RetryAfter / 1e9)}.`, d.Degraded && ' A failure rule decided.',
       d.Denial && [' ', h('a', {href: `#/why/${d.Denial}`}, 'Why?')]));
 }
 
@@ -47,6 +47,7 @@ const listed = 20;
 function policies(x, hide) {
   const describe = p => [policyLink(p.policy), [
     !hide && sentence(p.why), p.key && !hide && [' Key: ', h('bdi', {}, p.key)],
+    p.breaker && h('div', {class: 'alarm'}, sentence(`its breaker is ${hide ? 'open' : p.breaker}`)),
     p.limits?.map(l => h('div', {class: 'second'}, `${l.name}: ${l.limit}; cost ${l.price ?? number(l.cost)}`, l.shadow && ', in shadow mode')),
     ['queue', 'tier', 'protect'].map(name => p[name] && h('div', {class: 'second'}, `${name}: ${p[name]}`)),
   ]];

@@ -15,7 +15,7 @@ export function why({overview: o, detail: r}) {
   }
   return [
     note(`Denial ${r.id}, ${r.time.slice(0, 10)} ${clock(r.time)} UTC`), heading(r.summary),
-    note(r.degraded ? 'A failure rule decided.' : 'It was denied as the policies are written; no failure was involved.'),
+    note(r.degraded ? 'A failure rule decided.' : r.decided_by !== 'breaker' && 'It was denied as the policies are written; no failure was involved.'),
     h('div', {class: 'beside'},
       h('div', {}, r.course && course(r), section('Tell the customer', '', copyable(r.for_customer, 'p')),
         r.raise && section('Or give it twice as much', 'for this key alone; its other limits stay', copyable(r.raise))),
@@ -43,6 +43,7 @@ function decision(r) {
   const l = r.decided_by !== 'timeout' && r.level;
   return section('The decision', `${counted(r.denials, 'request', 'requests')} with this ID`, facts([
     ['Limit', r.policy && policyLink(r.policy, limitName(r.policy, r.limit_name))],
+    ['Breaker', r.breaker],
     ['Request', [r.route, r.model, r.caller].filter(Boolean).join(', ')],
     ['Level then', l && `${number(l.remaining)} of ${number(l.limit)} ${l.unit} left, ${number(l.cost)} asked for`],
     ['Room again', l && (r.never ? 'never' : `after ${duration(l.retry_after_seconds)}`)],

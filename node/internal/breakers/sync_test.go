@@ -1,0 +1,116 @@
+package breakers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// network connects Syncers. The peer "old" knows no breakers, and "hung" never answers.
+type network map[string]*Syncer
+
+func (n network) IDs() iter.Seq[string] { return maps.Keys(n) }
+func (n network) IsUp(string) bool      { return true }
+
+func (n network) Call(ctx context.Context, id string, _ transport.Method, body []byte) ([]byte, error) {
+	switch {
+	case id == "old":
+		return nil, errors.New("this node does not know call 22")
+	case id == "hung":
+		<-ctx.Done()
+		return nil, ctx.Err()
+	case len(body) > transport.MaxCallBody:
+		return nil, errors.New("too long")
+	}
+	return n[id].Serve(body)
+}
+
+func pair() (a, b *Syncer) {
+	n := network{}
+	for _, name := range []string{"a", "b"} {
+		n[name] = New(Config{Name: name, Logger: slog.New(slog.DiscardHandler), Peers: n, Use: func([]string) {}})
+	}
+	return n["a"], n["b"]
+}
+
+func isOpen(s *Syncer) bool {
+	b, _ := s.Of("api")
+	return b.Open
+}
+
+func TestHungPeerDelaysNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := pair()
+		done := make(chan map[string]error)
+		go func() {
+			done <- a.Change(t.Context(), Breaker{Policy: "api", Open: true}, []string{"hung", "old", "b"})
+		}()
+		if synctest.Wait(); !isOpen(b) {
+			t.Error("b waits for the hung peer")
+		}
+		b.Change(t.Context(), Breaker{Policy: "api"}, []string{"a"})
+		if lack := <-done; len(lack) != 2 || !errors.Is(lack["old"], ErrOlder) || lack["hung"] == nil {
+			t.Errorf("lack: %v", lack)
+		}
+		if isOpen(a) || isOpen(b) {
+			t.Error("the change that was made meanwhile is undone")
+		}
+	})
+}
+
+func TestChangeOutbidsAClockThatIsAhead(t *testing.T) {
+	a, b := pair()
+	b.add([]Breaker{{Policy: "api", Open: true, Number: time.Now().Add(time.Hour).UnixMicro()}})
+	if a.Change(t.Context(), Breaker{Policy: "api"}, []string{"b"}); isOpen(a) || isOpen(b) {
+		t.Errorf("%v, %v", a.All(), b.All())
+	}
+}
+
+func TestNodesAgreeAfterACut(t *testing.T) {
+	a, b := pair()
+	a.Change(t.Context(), Breaker{Policy: "api", Open: true}, []string{"b"})
+	b.Change(t.Context(), Breaker{Policy: "api"}, nil)
+	long := strings.Repeat("<", 500)
+	for i := range 100 {
+		a.Change(t.Context(), Breaker{Policy: fmt.Sprint(i), Open: true, By: long, Reason: long}, nil)
+	}
+	if lack := a.Compare(t.Context(), []string{"b"}); len(lack) > 0 || isOpen(a) || !slices.Equal(a.All(), b.All()) {
+		t.Errorf("lack %v, open %v, %d and %d breakers", lack, isOpen(a), len(a.All()), len(b.All()))
+	}
+}
+
+type disk struct {
+	all []Breaker
+	err error
+}
+
+func (d *disk) Breakers() ([]Breaker, error) { return d.all, d.err }
+
+func (d *disk) KeepBreakers(all []Breaker) error {
+	if d.err == nil {
+		d.all = all
+	}
+	return d.err
+}
+
+func TestFailingDisk(t *testing.T) {
+	a, restarted := pair()
+	d := &disk{err: errors.New("full")}
+	a.cfg.Store, restarted.cfg.Store = d, d
+	if a.Change(t.Context(), Breaker{Policy: "api", Open: true}, nil); a.Keep() || !isOpen(a) {
+		t.Error("want it open, and not kept")
+	}
+	if d.err = nil; !a.Keep() || restarted.Load() != nil || !isOpen(restarted) {
+		t.Error("it is not kept once the disk works")
+	}
+}
