@@ -97,7 +97,7 @@ func (n *Node) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.R
 // decision is made.
 func (n *Node) alone(req *policy.Request, d *policy.Decision) (*rules.Plan, *policy.Request, error) {
 	if req.Limit != nil {
-		if n.breakerDeniesRequest(req.Policy, req, d) {
+		if n.breakerDenies(req, d) {
 			return nil, nil, nil
 		}
 		pl, err := n.plans.Inline(n.rules.Load(), req)

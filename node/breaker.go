@@ -170,19 +170,14 @@ func (n *Node) swapRules(set *rules.Set) *rules.Set {
 	return n.rules.Swap(set)
 }
 
-// breakerDenies says whether the breaker of a policy is open now. If so, d is its denial, which is counted and has its ID. Only d.Waited stays as it was.
-func (n *Node) breakerDenies(policyName string, d *policy.Decision) bool {
-	return n.breakerDeniesRequest(policyName, nil, d)
-}
-
-// breakerDeniesRequest is breakerDenies for a known request, whose tenant can then ask why. req may be nil.
-func (n *Node) breakerDeniesRequest(policyName string, req *policy.Request, d *policy.Decision) bool {
-	set, waited := n.rules.Load(), d.Waited
-	if !set.IsOpen(policyName) || req != nil && (req.Refund || set.Exempts(req)) {
+// breakerDenies says whether the breaker of a policy is open now. If so, d is the denial of the request, which is counted and has its ID.
+func (n *Node) breakerDenies(req *policy.Request, d *policy.Decision) bool {
+	set := n.rules.Load()
+	if !set.IsOpen(req.Policy) || req.Refund || set.Exempts(req) {
 		return false
 	}
-	set.DenyByBreaker(policyName, d)
-	d.Node, d.Waited = n.name, waited
+	set.DenyByBreaker(req.Policy, d)
+	d.Node = n.name
 	n.noteDenial(nil, nil, req, d)
 	return true
 }

@@ -67,11 +67,6 @@ func TestBreakerDeniesOnAllPaths(t *testing.T) {
 				denied(res.Decision, err)
 			}
 		}
-		d := policy.Decision{Allowed: true, Waited: time.Second}
-		if n.breakerDenies("other", &d) || !n.breakerDenies("search", &d) || d.Waited != time.Second {
-			t.Errorf("after a wait: %+v", d)
-		}
-		denied(d, nil)
 		if s := statsOf("search", n.checks.Of("search")); s.Breaker != count || s.Denied != count {
 			t.Errorf("%d denials are counted as %+v", count, s)
 		}

@@ -36,7 +36,7 @@ func (n *Node) Check(ctx context.Context, req policy.Request) (d policy.Decision
 			return d, err
 		}
 		defer pl.Done()
-		if req.Attributes != nil && n.identifyUser(ctx, n.rules.Load(), &req, &d) || n.breakerDeniesRequest(req.Policy, &req, &d) {
+		if req.Attributes != nil && n.identifyUser(ctx, n.rules.Load(), &req, &d) || n.breakerDenies(&req, &d) {
 			return d, nil
 		}
 		err = n.check(ctx, pl, &req, &d)

@@ -123,7 +123,7 @@ func (n *Node) legsOfAll(b *rules.Set, replaced []string, reqs []policy.Request,
 // legsOfOne finds the buckets that one of several requests is about.
 func (n *Node) legsOfOne(b *rules.Set, replaced []string, req *policy.Request, d *policy.Decision) (multiCheck, error) {
 	if req.Limit != nil {
-		if n.breakerDeniesRequest(req.Policy, req, d) {
+		if n.breakerDenies(req, d) {
 			return nil, nil
 		}
 		pl, err := n.plans.Inline(n.rules.Load(), req)

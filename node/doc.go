@@ -22,6 +22,11 @@
 //	internal/reservations  what owners have to be told of reservations
 //	internal/estimates     what requests usually cost
 //	internal/denials       why requests were denied
+//	internal/tickets       this node's requests in the queues of their keys
+//	internal/lines         the queues of the keys that it owns
+//	internal/breakers      breakers that were opened by hand, and their distribution
+//	internal/census        how many keys have used how much of each limit
+//	internal/survey        history and reports, of which an overview is made
 //	meter                  usage events, from memory to a billing system
 //	ownership              who owns which partition: a state machine without a clock or a network
 //
@@ -35,6 +40,7 @@
 //	fallback.go, reconcile.go    the failure rules, and charging what they have admitted
 //	late.go                      answers that come after a failure rule has decided
 //	multikey.go, hold.go         a check of several keys: what is held for it, where, and how that ends
+//	wait.go, stand.go, queues.go a request that waits: in all its queues, in one, and the way to them
 //	checktogether.go             several requests decided as one
 //	strict.go                    a check that Redis decides, and its fallback
 //	reserve.go, reservations.go  reservations, and checks that may come twice; what is said of them later
@@ -57,8 +63,8 @@
 //	connect.go, secrets.go       ports, and keys that are derived from the cluster's secret
 //	maintenance.go               sweeping of tables, the wall clock, seeds
 //
-// The rest is API: config.go, store.go, handle.go, policies.go, limits.go (of single keys), and what people see of a node and its cluster:
-// status.go, members.go, ring.go, leases.go, usage.go, why.go, examine.go, facts.go and stats.go.
+// The rest is API: config.go, store.go, handle.go, policies.go, breaker.go, limits.go (of single keys), and what people see of a node and its cluster:
+// status.go, members.go, ring.go, leases.go, usage.go, why.go, overview.go, report.go, examine.go, facts.go, limitstats.go and stats.go.
 //
 // DESIGN.md has the reasons, and what must hold.
 //
@@ -70,7 +76,7 @@
 //  4. the sending lock of an inbound stream; then a partition in a table, the list of inbound streams, and one stream's deferred messages
 //  5. a shard of leasecache, then the outbox of a peer
 //
-// The lock of the partition engine is never taken while a partition in a table is locked.
+// The lock of the lines comes after a sending lock, and before a partition in a table. The lock of the partition engine is never taken while a partition in a table is locked.
 //
 // Of the packages that decide, only this one and its internal packages have a clock and goroutines. Start starts every goroutine, and Close waits for
 // it.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,6 +25,12 @@ func TestBackendPlaces(t *testing.T) {
 		long, forgotten := reserveWaiting(t, nodes[0], req), reserveWaiting(t, nodes[1], req)
 		if r := reserveWaiting(t, nodes[2], req); !forgotten.Allowed || r.Allowed || r.Refusal != policy.BackendFull || r.Waited != backendWait || r.RetryAfter < time.Second {
 			t.Fatalf("the third has %+v", r)
+		}
+		if r, text := why(t, nodes[0], reserveWaiting(t, nodes[1], req).Decision, ""); !strings.Contains(r.Summary(), "the 2 calls") || r.WaitedSeconds != 0.1 {
+			t.Error(r.Summary(), text)
+		}
+		if o, _ := nodes[0].Overview(ctx, ""); o.Limits[0].Queue != "2 of 2 in flight" || !o.Fullness.Alarm {
+			t.Errorf("%+v, %+v", o.Limits, o.Fullness)
 		}
 		time.Sleep(20 * time.Second)
 		nodes[2].Begin(ctx, long.ID)

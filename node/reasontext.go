@@ -35,8 +35,20 @@ func (r *Reason) Summary() string {
 		return "A failure was involved: the counts of " + limit + " could not be reached, and its failure rule denied."
 	case r.Never:
 		return "The request cost more than " + limit + " ever admits."
+	case r.Refusal == policy.BackendFails.String():
+		return "Nearly all calls of the backend of " + r.Policy + " were failing, so its breaker had opened."
+	case r.Refusal == policy.BackendFull.String():
+		return fmt.Sprintf("The backend of %s had the %d calls that it takes at once.", r.Policy, r.Level.Limit)
+	case r.Refusal == policy.KeptBack.String():
+		return "What was left of " + limit + " was kept for better tiers."
 	}
 	text := fmt.Sprintf("%s had used up %s.", cmp.Or(r.Key, "Requests"), limit)
+	switch r.Refusal {
+	case policy.WaitTooLong.String():
+		text += " The wait was too long."
+	case policy.QueueFull.String():
+		text += " The queue was full."
+	}
 	if u := r.UsedUp; u != nil {
 		if all := slices.Concat(u.Routes, u.Models, u.Callers); len(all) > 0 {
 			text += fmt.Sprintf(" %d %% were %s.", all[0].Percent, all[0].Name)
@@ -59,6 +71,8 @@ func (r *Reason) ForCustomer() string {
 		why = "of a failure on our side. Please try again."
 	case r.Never:
 		why = "it was larger than the limit ever admits. Please send smaller requests."
+	case r.Refusal == policy.BackendFull.String() || r.Refusal == policy.BackendFails.String():
+		why = "our service could not take more. Please try again later."
 	case r.Shared || r.Key == "":
 		why = "a limit shared by all was used up. Please try again later."
 	}

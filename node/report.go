@@ -90,13 +90,16 @@ func (n *Node) reportLimits(r *survey.Report, policy string, rates *survey.Rates
 		fullest []census.Key
 	}
 	var all []*counted
-	counts := n.census.Counts(n.clock.Now)
+	counts, queues := n.census.Counts(n.clock.Now), n.lines.Stats()
 	for _, l := range n.rules.Load().Limits() {
-		if policy != "" && l.Policy.Name != policy || counts[l.Tag] == nil && l.Denials.Sum() == 0 {
+		if policy != "" && l.Policy.Name != policy || counts[l.Tag] == nil && l.Denials.Sum() == 0 && queues[l.Tag].Lines == 0 {
 			continue
 		}
 		name, c := survey.Name{Policy: l.Policy.Name, Limit: l.Name}, cmp.Or(counts[l.Tag], new(census.Count))
 		limit := overview.Limit{Policy: name.Policy, Name: overview.LimitName(name.Policy, name.Limit), Keys: c.Keys, Denied: rates.Now(name)[survey.Denied]}
+		if q := queueStatsOf(&l, queues[l.Tag]); q != nil {
+			limit.Waiting, limit.Learned, limit.InFlight, limit.Failing = q.Waiting, q.Limit, q.InFlight, q.Open
+		}
 		all = append(all, &counted{limit, name, c.Fullest})
 	}
 	for _, l := range survey.RankLimits(all, func(c **counted) *overview.Limit { return &(*c).Limit }) {

@@ -143,10 +143,24 @@ func (w *waiting) takeTurns(ctx context.Context) (refused *leg, err error) {
 			return nil, err
 		}
 		if !ok {
+			s.plan.Counts.Add(s.request.part, false, s.request.by)
+			s.plan.Counts.Queue.Refuse(s.d.Refusal)
 			return s.leg, nil
 		}
 	}
-	return nil, w.node.accepts(ctx)
+	return w.stoppedByBreaker(), w.node.accepts(ctx)
+}
+
+// stoppedByBreaker returns a leg whose breaker was opened while the request waited, or nil.
+func (w *waiting) stoppedByBreaker() *leg {
+	for i := 0; w.queued && i < len(w.legs); i++ {
+		if l, set := &w.legs[i], w.node.rules.Load(); set.IsOpen(l.plan.Name) {
+			set.DenyByBreaker(l.plan.Name, &l.d)
+			l.d.Node, l.shadow = w.node.name, false
+			return l
+		}
+	}
+	return nil
 }
 
 // refuse makes the answer of one leg that of all, none of which is asked.
@@ -154,11 +168,9 @@ func (w *waiting) refuse(by *leg) {
 	for i := range w.legs {
 		l := &w.legs[i]
 		if l.request.hold, l.request.booking, l.err = nil, nil, nil; l != by {
-			l.d = policy.Decision{Allowed: true, DecidedBy: by.d.DecidedBy, Policy: l.plan.Name, Node: w.node.name}
+			l.d = policy.Decision{Allowed: true, DecidedBy: policy.Owner, Policy: l.plan.Name, Node: w.node.name}
 		}
 	}
-	by.plan.Counts.Add(by.request.part, false, by.request.by)
-	by.plan.Counts.Queue.Refuse(by.d.Refusal)
 }
 
 // endTurns gives back all turns, but for those at backends if the request goes there.

@@ -307,3 +307,19 @@ func TestWrongEstimatesAreCorrected(t *testing.T) {
 		}
 	})
 }
+
+func TestBreakerStopsWaiters(t *testing.T) {
+	queueing(t, "policies: {api: {key: [tenant], limits: [{rate: 1/s}], max_wait: 5s}}", func(t *testing.T, nodes []*Node) {
+		enqueue(nodes[0], ofTenant("acme", "")).goesAfter(t, 0)
+		w := enqueue(nodes[1], ofTenant("acme", ""))
+		if o, _ := nodes[0].Overview(ctx, ""); o.Limits[0].Queue != "1 waits" {
+			t.Errorf("%+v", o.Limits)
+		}
+		nodes[2].OpenBreaker(ctx, "api", "")
+		if <-w.done; w.Refusal != policy.BreakerByHand || w.Allowed {
+			t.Errorf("%+v", w.Decision)
+		}
+		nodes[2].CloseBreaker(ctx, "api", "")
+		enqueue(nodes[0], ofTenant("acme", "")).goesAfter(t, 0)
+	})
+}

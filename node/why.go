@@ -38,6 +38,10 @@ type Reason struct {
 	// Breaker says since when the breaker that denied was open, by whom and why. A tenant is not told.
 	Breaker string `json:"breaker,omitempty"`
 
+	// Refusal is that of the decision, as text, and WaitedSeconds how long the request had waited.
+	Refusal       string  `json:"refusal,omitempty"`
+	WaitedSeconds float64 `json:"waited_seconds,omitempty"`
+
 	// Shared says that a tenant has asked about a limit that is not its own. It is told nothing else of that limit.
 	Shared bool `json:"shared,omitempty"`
 	// Level is nil if no limit has spoken, and UsedUp if nobody has counted.
@@ -184,6 +188,7 @@ func reasonOf(of *denials.Denial) Reason {
 	r := Reason{
 		ID: d.Denial, Time: of.Time.UTC(), Denials: of.Count, Policy: d.Policy, LimitName: d.LimitName,
 		Key: req.Key, Route: req.Route, Model: req.Model, Caller: req.Caller, DecidedBy: d.DecidedBy.String(), Degraded: d.Degraded, Never: d.Never,
+		Refusal: d.Refusal.String(), WaitedSeconds: d.Waited.Seconds(),
 	}
 	if d.LimitName != "" {
 		r.Level = &Level{d.Unit, d.Limit, d.Remaining, decimal(of.Cost, of.Money), d.Window.Seconds(), d.RetryAfter.Seconds()}

@@ -111,7 +111,7 @@ func (s *topScreen) writeLimits(t io.Writer) {
 		if l.Strict {
 			keys = "in Redis\t-\t-"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", l.Name, l.Text, keys, perSecond(l.Denied))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", l.Name, l.Text, keys, strings.TrimSuffix(perSecond(l.Denied)+"; "+l.Queue, "; "))
 	}
 	if more := s.overview.MoreLimits; more > 0 {
 		fmt.Fprintf(t, "and %d more\n", more)

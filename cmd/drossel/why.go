@@ -81,6 +81,9 @@ func printReason(out io.Writer, r *node.Reason) error {
 		}
 		row("level", fmt.Sprintf("%s of %s %s left", thousands(l.Remaining), thousands(l.Limit), l.Unit), l.Cost.String()+" asked for", wait)
 	}
+	if r.WaitedSeconds > 0 {
+		row("waited", lasted(r.WaitedSeconds))
+	}
 	if r.AskedAt != "" {
 		row("decided", "by "+r.DecidedBy+" at "+r.Node, "asked at "+r.AskedAt)
 	}

@@ -2,7 +2,8 @@
 //
 // It is apart from package node so that embedding a node does not compile the Prometheus client. Labels come from
 // configuration and from a fixed set of words, never from a request, so the number of series is known beforehand: ten
-// for each policy, 13 if it is strict, twelve for each limit, one for each unit that it meters, about a hundred besides, and two histograms.
+// for each policy, 13 if it is strict, twelve for each limit, one for each unit that it meters, about a hundred besides, two histograms, and one for each door.
+// A policy with a queue has up to twelve more.
 // alerts.yaml has alert rules for them.
 //
 // The part of checks that were decided where they were asked is

@@ -44,6 +44,9 @@ func (o *Overview) fullness() Answer {
 }
 
 func (o *Overview) fullFor(l *Limit) string {
+	if l.Failing > 0 {
+		return "A backend of " + l.Policy + " fails, and its breaker has opened."
+	}
 	full := slices.DeleteFunc(slices.Clone(o.Keys), func(k Key) bool { return k.Limit != l.Name || k.Used < 1 })
 	if len(full) == 0 {
 		return l.Name + " denies requests."

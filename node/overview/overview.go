@@ -1,7 +1,9 @@
 package overview
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -76,6 +78,28 @@ type Limit struct {
 	// Denied is the number of denials a second now. Minutes has the same for each of the last 30 minutes, or is empty if all are 0.
 	Denied  float64   `json:"denied"`
 	Minutes []float64 `json:"minutes"`
+	// Waiting counts the requests in its queues. Of protected backends Learned is the sum of the limits, InFlight counts the calls, and Failing
+	// counts those whose breaker has opened. Queue says all that in words.
+	Waiting  int64  `json:"waiting,omitempty"`
+	Learned  int64  `json:"learned,omitempty"`
+	InFlight int64  `json:"in_flight,omitempty"`
+	Failing  int64  `json:"failing,omitempty"`
+	Queue    string `json:"queue,omitempty"`
+}
+
+// QueueText returns the text for Queue.
+func (l *Limit) QueueText() string {
+	var parts []string
+	if l.Learned > 0 {
+		parts = append(parts, fmt.Sprintf("%d of %d in flight", l.InFlight, l.Learned))
+	}
+	if l.Waiting > 0 {
+		parts = append(parts, counted(int(l.Waiting), "waits", "wait"))
+	}
+	if l.Failing > 0 {
+		parts = append(parts, counted(int(l.Failing), "breaker is open", "breakers are open"))
+	}
+	return strings.Join(parts, ", ")
 }
 
 // Full returns the number of keys that are full.

@@ -45,7 +45,7 @@ const (
 func RankLimits[T any](all []T, limit func(*T) *overview.Limit) []T {
 	slices.SortStableFunc(all, func(x, y T) int {
 		a, b := limit(&x), limit(&y)
-		order := cmp.Compare(b.Denied, a.Denied)
+		order := cmp.Or(cmp.Compare(b.Denied, a.Denied), cmp.Compare(b.Waiting, a.Waiting))
 		for i := len(a.Keys) - 1; order == 0 && i >= 0; i-- {
 			order = cmp.Compare(b.Keys[i], a.Keys[i])
 		}
@@ -115,6 +115,8 @@ func add(sum *[]float64, rates []float64) {
 
 func addLimit(sum, l *overview.Limit) {
 	sum.Denied = rounded(sum.Denied + l.Denied)
+	sum.Waiting, sum.Learned, sum.InFlight, sum.Failing = sum.Waiting+l.Waiting, sum.Learned+l.Learned, sum.InFlight+l.InFlight, sum.Failing+l.Failing
+	sum.Queue = sum.QueueText()
 	add(&sum.Minutes, l.Minutes)
 	for i, keys := range l.Keys {
 		sum.Keys[i] += keys

@@ -63,7 +63,7 @@ export function limits(o) {
   return o.limits?.length > 0 && section('Limits, those that deny most first', 'Bars count the keys that have used 0 to 100 %; the last one, those that are full.',
     table(calm(o, 'limits', l => l.name), [
       ['Limit', '', l => [h('b', {}, policyLink(l.policy, l.name)), h('small', {}, l.text, l.shadow && ', in shadow mode')]],
-      ['Keys by used share', '', l => l.strict ? h('small', {}, 'counted in Redis') : distribution(l.keys)],
+      ['Keys by used share', '', l => [!l.strict && !l.learned && distribution(l.keys), h('small', {class: l.failing && 'red'}, l.strict ? 'counted in Redis' : l.queue)]],
       ['From 80 %', 'number wide', l => !l.strict && number(sum(l.keys.slice(8)))],
       ['Full', 'number wide', l => !l.strict && h('span', {class: l.keys[10] > 0 && 'red'}, number(l.keys[10]))],
       ['Fullest key', 'wide', fullest],

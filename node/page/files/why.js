@@ -19,7 +19,7 @@ export function why({overview: o, detail: r}) {
     h('div', {class: 'beside'},
       h('div', {}, r.course && course(r), section('Tell the customer', '', copyable(r.for_customer, 'p')),
         r.raise && section('Or give it twice as much', 'for this key alone; its other limits stay', copyable(r.raise))),
-      h('div', {}, r.level && usedUp(r.used_up), decision(r), r.now && now(r))),
+      h('div', {}, r.level && !r.refusal?.startsWith('backend') && usedUp(r.used_up), decision(r), r.now && now(r))),
   ];
 }
 
@@ -46,6 +46,7 @@ function decision(r) {
     ['Breaker', r.breaker],
     ['Request', [r.route, r.model, r.caller].filter(Boolean).join(', ')],
     ['Level then', l && `${number(l.remaining)} of ${number(l.limit)} ${l.unit} left, ${number(l.cost)} asked for`],
+    ['Waited', r.waited_seconds && duration(r.waited_seconds)],
     ['Room again', l && (r.never ? 'never' : `after ${duration(l.retry_after_seconds)}`)],
     ['Decided', r.asked_at && `by ${r.decided_by.replaceAll('_', ' ')} at ${r.node}, asked at ${r.asked_at}`],
     ['No answer', r.missing?.join(', ')],
