@@ -86,7 +86,7 @@ func (s *stand) findLimits(ctx context.Context, n *Node) error {
 func (s *stand) ticket(n *Node) *tickets.Ticket {
 	p, q := s.plan.Policy, &s.request
 	t := newTicket(s.plan, q.id, s.life)
-	t.Kind, t.Costs = s.kind(), s.plan.AllCosts(q.cost, q.each)
+	t.Kind, t.Costs, t.Shadow = s.kind(), s.plan.AllCosts(q.cost, q.each), s.shadow
 	if !s.plan.Protects {
 		t.Life = s.later + min(n.cfg.Deadline, time.Second) + holdLife
 	}
@@ -120,7 +120,7 @@ func (s *stand) describe(n *Node, turn *transport.Turn) {
 	case owner >= 0 && owner != v.self:
 		q.by, node = rules.ByPeer, v.names[owner]
 	}
-	if turn.Verdict == transport.TurnGiven { // how busy a backend is says nothing to a caller, so any other limit speaks before it
+	if turn.Verdict == transport.TurnGiven && turn.Refusal == 0 { // how busy a backend is says nothing to a caller, so any other limit speaks before it
 		s.d, q.unlimited = policy.Decision{Allowed: true, Degraded: s.unanswered, DecidedBy: by, Policy: s.plan.Name, Node: node, Remaining: bucket.MaxTokens}, true
 		return
 	}

@@ -60,8 +60,10 @@ type TicketBody struct {
 	// Waited is how long it has waited, and Patience how much longer it may. Life is how long its turn or call lasts if nothing more is said.
 	Waited, Patience, Life time.Duration
 
-	// The rest is for a backend. Learned is what the sender has last heard, for a new owner.
+	// The rest is for a backend. In Shadow mode the turn is given at once, with the Refusal that there would be.
+	// Learned is what the sender has last heard, for a new owner.
 	// Refused counts the requests that the sender has refused by itself since its last ticket.
+	Shadow          bool
 	Errors, Breaker float64
 	Learned         protect.Learned
 	Refused         int64
@@ -87,7 +89,7 @@ func AppendTickets(b []byte, f *TicketsFrame) []byte {
 		b = appendCosts(appendNumbers(append(b, byte(t.Kind), t.Tier, bit(t.Shared)), uint64(t.Limits), t.Booking, t.Flow), t.Costs)
 		b = appendNumbers(appendFloats(b, t.Weight, t.KeepBack), t.Waited, t.Patience, t.Life)
 		if t.Kind == ForBackend {
-			b = appendNumbers(appendLearned(appendFloats(b, t.Errors, t.Breaker), &t.Learned), t.Refused)
+			b = appendNumbers(appendLearned(appendFloats(append(b, bit(t.Shadow)), t.Errors, t.Breaker), &t.Learned), t.Refused)
 		}
 	}
 	return b
@@ -119,7 +121,7 @@ func (r *reader) ticketBody() TicketBody {
 		Weight: r.float(1e-30, 1e30), KeepBack: r.float(0, 1), Waited: r.bookingTerm(), Patience: r.bookingTerm(), Life: r.bookingTerm(),
 	}
 	if t.Kind == ForBackend {
-		t.Errors, t.Breaker, t.Learned, t.Refused = r.float(0, 1), r.float(0, 1), r.learned(), r.Int63()
+		t.Shadow, t.Errors, t.Breaker, t.Learned, t.Refused = r.bit(), r.float(0, 1), r.float(0, 1), r.learned(), r.Int63()
 	}
 	return t
 }

@@ -15,7 +15,7 @@ var (
 	someTickets = TicketsFrame{Tickets: []Ticket{
 		{Verb: TicketWaits, ID: bucket.ID{Hi: 1, Lo: 2}, Number: 3, TicketBody: TicketBody{
 			Kind: ForBackend, Limits: 4, Costs: []int64{5}, Booking: 6, Tier: 7, Weight: 10, KeepBack: 0.5, Shared: true, Flow: 8, Waited: 9, Patience: 10, Life: 11,
-			Errors: 0.25, Breaker: 1, Learned: someLearned, Refused: 12,
+			Shadow: true, Errors: 0.25, Breaker: 1, Learned: someLearned, Refused: 12,
 		}},
 		{Verb: TicketFailed, Number: 3},
 	}}
@@ -25,7 +25,7 @@ var (
 func TestGoldenTicketsAndTurns(t *testing.T) {
 	tickets, turns := AppendTickets(nil, &someTickets), AppendTurns(nil, someTurns)
 	const wantTickets = "0c00" + "00" + "00000000000000010000000000000002" + "0000000000000003" + "020701" + "040608" + "0105" + "40240000000000003fe0000000000000" + "090a0b" +
-		"3fd00000000000003ff0000000000000" + "28321401" + "0c" + "04" + "00000000000000000000000000000000" + "0000000000000003"
+		"01" + "3fd00000000000003ff0000000000000" + "28321401" + "0c" + "04" + "00000000000000000000000000000000" + "0000000000000003"
 	const wantTurns = "0d" + "0101000405" + "0000000000000003" + "06070809" + "28321401"
 	if hex.EncodeToString(tickets) != wantTickets || hex.EncodeToString(turns) != wantTurns {
 		t.Errorf("tickets are %x, and turns %x", tickets, turns)

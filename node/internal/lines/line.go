@@ -110,7 +110,10 @@ func (l *line) enter(now time.Duration, from Sender, t *transport.Ticket, g *tab
 func (l *line) holdBack(now time.Duration, e *entry) {
 	l.supply.heldBack(now)
 	l.keep = max(l.keep, now+keepOrder)
-	if wait, t := l.supply.expect(now, e); wait > e.Patience || e.Patience == 0 {
+	if wait, t := l.supply.expect(now, e); e.Shadow {
+		l.give(now, e, t)
+		return
+	} else if wait > e.Patience || e.Patience == 0 {
 		t.Quiet = min(max(wait-e.Patience, 0), maxQuiet)
 		l.refuse(now, e, t)
 		return
@@ -133,7 +136,7 @@ func (l *line) serve(now time.Duration) (again time.Duration) {
 		e := l.queue.First().Value
 		ok, wait := l.supply.fits(now, e)
 		if ok {
-			l.give(now, e)
+			l.give(now, e, transport.Turn{})
 		} else if least, t := l.supply.expect(now, e); e.queued && least > e.until-now {
 			l.refuse(now, e, t)
 		} else if wait > 0 {
@@ -145,7 +148,7 @@ func (l *line) serve(now time.Duration) (again time.Duration) {
 	return never
 }
 
-func (l *line) give(now time.Duration, e *entry) {
+func (l *line) give(now time.Duration, e *entry, t transport.Turn) {
 	l.queue.Serve(&e.waiter)
 	l.all.waiters--
 	l.begin(now, e)
@@ -153,7 +156,8 @@ func (l *line) give(now time.Duration, e *entry) {
 		l.pace, l.lastTurn = l.pace+(now-l.lastTurn-l.pace)/16, now
 		l.awaitSettlement(e)
 	}
-	l.answer(e, transport.Turn{Verdict: transport.TurnGiven})
+	t.Verdict = transport.TurnGiven
+	l.answer(e, t)
 }
 
 func (l *line) begin(now time.Duration, e *entry) {
