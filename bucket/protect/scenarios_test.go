@@ -56,6 +56,9 @@ func TestNineBackends(t *testing.T) {
 		{"slower but idle", []phase{{load: 0.2}, {from: 15, load: 0.2, slower: 3.3}}, 0.8, 0.05},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			if c.name != "3 times" {
+				notShort(t)
+			}
 			sum, worst, loss := 0.0, 1.0, 0.0
 			for _, k := range backends {
 				got := minute(k, c.phases)
@@ -100,6 +103,7 @@ func TestMuchSlowerBackendGetsItsLimitBack(t *testing.T) {
 
 // Without a queue, fewer workers can pass for slower ones: see the weak spots in DESIGN.md.
 func TestLossOfWorkers(t *testing.T) {
+	notShort(t)
 	for k, least := range map[kind]float64{web: 0.9, sharing: 0.65} {
 		s := simulate(k, phase{load: 0.7})
 		s.until(10)
@@ -110,6 +114,7 @@ func TestLossOfWorkers(t *testing.T) {
 }
 
 func TestChangeOfOwnerUnderOverload(t *testing.T) {
+	notShort(t)
 	for _, k := range []kind{web, sharing} {
 		s := simulate(k, phase{load: 0.7}, phase{from: 3, load: 3})
 		s.until(8)
