@@ -48,8 +48,11 @@ func (p *Policy) standingText(req *Request) string {
 	if p.value(req, TierAttribute) != order[s.Tier] {
 		text = "not in the order, so it counts as " + text
 	}
-	if s.Shared && s.KeepBack > 0 {
+	if s.KeepBack > 0 {
 		text += "; " + formatShare(s.KeepBack) + " is kept back for better tiers"
+		if !s.Shared {
+			text += " if they use the same key"
+		}
 	}
 	return text
 }

@@ -13,9 +13,7 @@ func TestBreaker(t *testing.T) {
 		"--policy", file(t, "limits.yaml", "{version: 1, policies: {search: {key: [user], limits: [{rate: 8/h}]}}}")}
 	kept := append([]string{"--name", "n1", "--data-dir", t.TempDir()}, common...)
 	at := func(d *daemon, args ...string) result {
-		r := run(t, append(args, "--addr", d.http)...)
-		t.Log(args, "\n"+r.stdout+r.stderr)
-		return r
+		return run(t, append(args, "--addr", d.http)...)
 	}
 	n1 := start(t, kept...)
 	admin := file(t, "olga", at(n1, "token", "new", "olga", "--role", "admin").stdout)

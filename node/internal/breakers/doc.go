@@ -7,5 +7,5 @@
 // One kind of message does all that. It has the digest of the sender's breakers, and changes that the receiver may lack. If the digests differ, the
 // answer has all breakers of the receiver.
 //
-// The package denies nothing itself: it tells Config.Use which breakers are open.
+// The package does not deny requests: it tells Config.Use which breakers are open.
 package breakers
