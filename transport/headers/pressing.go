@@ -29,7 +29,7 @@ func isOfLimit(d *policy.Decision) bool {
 		return false
 	}
 	if d.Allowed { // a protected backend admits without naming a limit
-		return d.LimitName != "" || d.Limit > 0
+		return d.LimitName != "" || d.Limit > 0 || d.DecidedBy == policy.Unknown
 	}
 	return d.Refusal == policy.NoRefusal || d.LimitName != "" && !IsUnavailable(d.Refusal)
 }

@@ -75,7 +75,7 @@ func TestDecodeCheckRefuses(t *testing.T) {
 		{`{"polcy":"a"}`, `unknown field "polcy", did you mean "policy"?`},
 		{`{"Policy":"a"}`, `unknown field "Policy", did you mean "policy"?`},
 		{`{"check-only":true}`, `did you mean "check_only"?`},
-		{`{"hits":1}`, `unknown field "hits", known are ago, attributes, check_only, cost, costs, key, key_base64, limit, p`},
+		{`{"hits":1}`, `unknown field "hits", known are ago, attributes, check_only, cost, costs, key, key_base64, limit, m`},
 		{`{"` + strings.Repeat("x", 1000) + `":1}`, `xxx"..., known are`},
 		{`{"limit":{"rate":"1/s","brust":1}}`, `unknown field "limit.brust", did you mean "burst"?`},
 		{`{"key":"a","key":"b"}`, `field "key" is given twice`},
