@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -47,6 +48,7 @@ policies:
 			t.Fatal(err)
 		}
 		nodes[2].Close()
+		synctest.Wait()
 		if o, _ := nodes[0].Overview(ctx, "api"); len(o.Limits) != 1 || !o.Health.Alarm || strings.Contains(fmt.Sprint(o), "acme") {
 			t.Errorf("without a node, and with a customer forgotten: %+v", o)
 		}

@@ -107,12 +107,17 @@ func (b *browser) text() string {
 // shows waits until the page has some texts.
 func (b *browser) shows(texts ...string) {
 	b.t.Helper()
-	for _, want := range texts {
-		for until := time.Now().Add(30 * time.Second); !strings.Contains(b.text(), want); time.Sleep(50 * time.Millisecond) {
-			if time.Now().After(until) {
-				b.t.Fatalf("the page does not show %q:\n%s\n%s", want, b.text(), b.errors)
-			}
+	var text string
+	defer func() {
+		if b.t.Failed() {
+			b.t.Logf("the page has:\n%s\n%s", text, b.errors)
 		}
+	}()
+	for _, want := range texts {
+		waitEvery(b.t, 50*time.Millisecond, "the page to show "+want, func() bool {
+			text = b.text()
+			return strings.Contains(text, want)
+		})
 	}
 }
 

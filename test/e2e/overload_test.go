@@ -34,7 +34,7 @@ func crowdedBackend(ends context.Context) http.Handler {
 		select {
 		case workers <- struct{}{}:
 			crowd := min(max(float64(inside.Load())/backendWorkers-2, 0)/20, 0.5)
-			time.Sleep(time.Duration(float64(backendTakes) * (1 + crowd) * math.Exp(0.3*rand.NormFloat64()-0.045)))
+			<-time.After(time.Duration(float64(backendTakes) * (1 + crowd) * math.Exp(0.3*rand.NormFloat64()-0.045)))
 			<-workers
 		case <-ends.Done():
 		}
@@ -51,7 +51,7 @@ func overload(service http.Handler, load []float64) []second {
 	seconds, begun := make([]second, len(load)), time.Now()
 	var clients sync.WaitGroup
 	for at := 0.0; int(at) < len(load); at += rand.ExpFloat64() / backendCapacity / load[int(at)] {
-		time.Sleep(time.Until(begun.Add(time.Duration(at * float64(time.Second)))))
+		<-time.After(time.Until(begun.Add(time.Duration(at * float64(time.Second)))))
 		tier, _ := slices.BinarySearch([]float64{0.15, 0.4}, rand.Float64())
 		made, target := &seconds[int(at)], fmt.Sprintf("/?tier=%s&tenant=%d", overloadTiers[tier], rand.IntN(20))
 		made.made[tier].Add(1)
@@ -65,7 +65,7 @@ func overload(service http.Handler, load []float64) []second {
 				if ok || now+retry >= len(load) {
 					return
 				}
-				time.Sleep(time.Duration(retry)*time.Second + rand.N(200*time.Millisecond))
+				<-time.After(time.Duration(retry)*time.Second + rand.N(200*time.Millisecond))
 			}
 			made.lost[tier].Add(1)
 		})

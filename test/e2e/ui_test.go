@@ -33,7 +33,7 @@ const markup = `<img/src=x/onerror=alert(1)>wwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwww
 func traffic(t *testing.T, nodes ...*daemon) {
 	var asking sync.WaitGroup
 	t.Cleanup(asking.Wait)
-	client := newWeb(t)
+	client, rounds := newWeb(t), time.Tick(100*time.Millisecond)
 	asking.Go(func() {
 		for round := 0; t.Context().Err() == nil; round++ {
 			checks := []object{
@@ -45,7 +45,7 @@ func traffic(t *testing.T, nodes ...*daemon) {
 					object{"attributes": object{"tenant": "wrenwood", "route": []string{"/labels", "/import"}[min(i%5, 1)], "caller": "nightly"}})
 			}
 			client.post(t.Context(), "http://"+nodes[round%len(nodes)].http+"/v1/check_batch", object{"checks": checks}, new(object))
-			time.Sleep(100 * time.Millisecond)
+			<-rounds
 		}
 	})
 }
@@ -60,9 +60,6 @@ func TestPage(t *testing.T) {
 	run(t, "policy", "apply", file(t, "limits.yaml", shownPolicies), "--addr", nodes[0].http).wants(t, 0)
 	traffic(t, nodes[:2]...)
 	b.shows("tenant:minute is full for wrenwood and 1 more key.", markup, "Policies in force: edition 1")
-	if *pictures != "" {
-		time.Sleep(45 * time.Second) // for some history
-	}
 	b.fits("overview")
 	b.focus(".chart")
 	b.press("Home", "")
