@@ -49,7 +49,11 @@ func TestAutomaticBreaker(t *testing.T) {
 				r := reserveWaiting(t, nodes[i%3], policy.Request{Policy: "db"})
 				if time.Sleep(10 * time.Millisecond); r.Allowed {
 					made++
-					nodes[(i+1)%3].Settle(outcome, r.ID, nil)
+					if at := nodes[(i+1)%3]; policy.HasFailure(outcome) {
+						at.Cancel(outcome, r.ID) // as the doors for language models do
+					} else {
+						at.Settle(outcome, r.ID, nil)
+					}
 				} else {
 					denial = r.Decision
 				}

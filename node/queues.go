@@ -146,7 +146,7 @@ func (n *Node) prolongCalls(r *reservations.ID) {
 // endCalls frees the places of a reservation at its backends.
 func (n *Node) endCalls(ctx context.Context, r *reservations.ID, how transport.TicketVerb) {
 	for _, k := range r.Calls {
-		if how == transport.TicketDone && policy.HasFailure(ctx) {
+		if policy.HasFailure(ctx) {
 			how = transport.TicketFailed
 		}
 		n.tickets.End(k.ID, k.Number, how)
