@@ -32,7 +32,7 @@ func TestBreaker(t *testing.T) {
 	n2 := start(t, append([]string{"--name", "n2", "--join", n1.gossip}, common...)...)
 	agreed(t, n1, n2)
 	denied := at(n2, "check", "search", "ann")
-	denied.wants(t, 1, "the breaker of search")
+	denied.wants(t, 1, "(policy search)", "decided by breaker")
 	_, id, _ := strings.Cut(strings.TrimSpace(denied.stdout), "drossel why ")
 	at(n1, "why", id).wants(t, 0, "opened the breaker of search", "olga")
 	at(n2, "breaker", "status", "search", "--token-file", reader).wants(t, 0, "by olga", "new index")
