@@ -25,10 +25,10 @@ func BenchmarkForwardedAgainstRedis(b *testing.B) {
 			drossel.serve(b, callers, p.keys, warmUp)
 			redis.serve(b, callers, p.keys, warmUp)
 			var ofDrossel, ofRedis served
-			var ratio []float64
+			var rates, cpus [2][]float64
 			for b.Loop() {
 				var d, r served
-				if len(ratio)%2 == 0 {
+				if len(rates[0])%2 == 0 {
 					d = drossel.serve(b, callers, p.keys, slice)
 					r = redis.serve(b, callers, p.keys, slice)
 				} else {
@@ -37,8 +37,13 @@ func BenchmarkForwardedAgainstRedis(b *testing.B) {
 				}
 				ofDrossel.add(d)
 				ofRedis.add(r)
-				ratio = append(ratio, d.perSecond()/r.perSecond())
+				for i, s := range []served{d, r} {
+					rates[i], cpus[i] = append(rates[i], s.perSecond()), append(cpus[i], float64(s.cpu)/1e3/float64(s.checks))
+				}
 			}
+			work := fmt.Sprintf("forwarded between nodes, %d callers", callers)
+			ratio := record(work, "Redis with Lua", "/s", true, rates[0], rates[1])
+			record("its CPU for a check, both sides", "Redis with Lua", " µs", false, cpus[0], cpus[1])
 			b.ReportMetric(0, "ns/op") // a round takes two slices by design
 			ofDrossel.report(b, "drossel-")
 			ofRedis.report(b, "redis-")

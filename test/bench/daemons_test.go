@@ -147,8 +147,10 @@ func dial(tb testing.TB, addr string) *grpc.ClientConn {
 
 // cluster is a system of several daemons.
 type cluster struct {
-	daemons []daemon
-	conns   []*grpc.ClientConn // one for each caller, over all nodes in turn
+	name       string
+	grpc, http []string // addresses
+	daemons    []daemon
+	conns      []*grpc.ClientConn // one for each caller, over all nodes in turn
 }
 
 // cpu returns the CPU time of all daemons.

@@ -2,7 +2,9 @@ package bench
 
 import (
 	"context"
-	"fmt"
+	"flag"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -10,50 +12,51 @@ import (
 // clients is how many callers there are, each with a connection of its own.
 const clients = 64
 
-// contest has systems take turns with the same callers. One operation is a round, a slice of each, in another order each time.
-func contest(b *testing.B, systems map[string]contender, names []string, per float64) {
-	keys := make([]string, awayKeys)
-	for i := range keys {
-		keys[i] = fmt.Sprintf("user-%011d", i)
+// contest is some work, with so many keys, and so many checks in a call.
+type contest struct {
+	work      string
+	keys, per int
+}
+
+// run has systems take turns with the same callers, and compares the first with each other one. One operation is a round, a slice of each, in another
+// order each time. Callers with a pace are compared by their p99.
+func (c contest) run(b *testing.B, systems []contender) {
+	keys, paced, length := makeKeys(0, c.keys), systems[0].every > 0, slice
+	if paced || c.per > 1 { // a p99 needs many calls, and a slice must be longer than a call
+		length = time.Second
 	}
-	sums := map[string]*served{}
-	ratios := map[string][]float64{}
-	for _, name := range names {
-		systems[name].serve(b, clients, keys, 4*warmUp)
-		sums[name] = new(served)
+	sums, rounds := make([]served, len(systems)), make([][]float64, len(systems))
+	for _, s := range systems {
+		s.serve(b, clients, keys, 4*warmUp)
 	}
-	round := 0
-	for b.Loop() {
-		rates := map[string]float64{}
-		for i := range names {
-			name := names[(i+round)%len(names)]
-			s := systems[name].serve(b, clients, keys, slice)
-			sums[name].add(s)
-			rates[name] = s.perSecond()
-		}
-		for _, name := range names[1:] {
-			ratios[name] = append(ratios[name], rates[names[0]]/rates[name])
-		}
-		round++
-	}
-	b.ReportMetric(0, "ns/op") // a round takes as many slices as there are systems, by design
-	for _, name := range names {
-		s := sums[name]
-		within := 0
-		for _, l := range s.latencies {
-			if l <= 20*time.Millisecond {
-				within++
+	for round := 0; b.Loop(); round++ {
+		for turn := range systems {
+			i := (turn + round) % len(systems)
+			s := systems[i].serve(b, clients, keys, length)
+			sums[i].add(s)
+			if rounds[i] = append(rounds[i], s.perSecond()*float64(c.per)); paced {
+				rounds[i][round] = float64(quantile(s.latencies, 0.99)) / 1e6
 			}
 		}
-		b.ReportMetric(s.perSecond()*per, name+"-checks/s")
-		b.ReportMetric(float64(s.cpu.Microseconds())/float64(s.checks)/per, name+"-cpu-µs/check")
-		b.ReportMetric(float64(quantile(s.latencies, 0.5))/1e6, name+"-p50-ms")
-		b.ReportMetric(float64(quantile(s.latencies, 0.99))/1e6, name+"-p99-ms")
-		b.ReportMetric(100*float64(within)/float64(len(s.latencies)), name+"-%≤20ms")
 	}
-	for _, name := range names[1:] {
-		b.ReportMetric(median(ratios[name]), names[0]+"/"+name)
+	b.ReportMetric(0, "ns/op") // a round takes as many slices as there are systems, by design
+	for i, s := range systems {
+		sums[i].checks *= c.per
+		if sums[i].report(b, s.name+"-"); i > 0 {
+			ratios := record(c.work, s.name, map[bool]string{true: " ms", false: "/s"}[paced], !paced, rounds[0], rounds[i])
+			b.ReportMetric(median(ratios), systems[0].name+"/"+s.name)
+		}
 	}
+}
+
+var before = flag.String("before", "", "other builds of the program drossel, with commas between them, which take turns with this one")
+
+// builds starts clusters of this build, and of those that -before names.
+func builds(b *testing.B, size int, ask func(*cluster) contender) (all []contender) {
+	for _, program := range append([]string{build(b, "../..", "./cmd/drossel")}, strings.FieldsFunc(*before, func(r rune) bool { return r == ',' })...) {
+		all = append(all, ask(startBuild(b, program, size, clients, drosselPolicies)))
+	}
+	return all
 }
 
 // caller returns a contender that calls with the connection of each caller in turn.
@@ -70,14 +73,14 @@ func (c *cluster) contender(call func(ctx context.Context, caller int, key strin
 			defer cancel()
 			return call(ctx, i, key)
 		},
-		cpu: c.cpu,
+		cpu: c.cpu, name: c.name,
 	}
 }
 
 const drosselPolicies = `
 version: 1
 policies:
-  bench: {key: [user], limits: [{rate: 1000/s, burst: 1_000_000_000_000}]}
+  bench: {when: {domain: absent}, key: [user], limits: [{rate: 1000/s, burst: 1_000_000_000_000}]}
   rls: {when: {domain: bench, descriptor: user}, key: [user], limits: [{rate: 4_000M/h, algorithm: fixed_window}]}
 `
 
@@ -125,77 +128,63 @@ func askEnvoy(c *cluster) contender {
 	})
 }
 
-// BenchmarkUnary: one check a call. The ping is a call of gRPC that does nothing.
+// BenchmarkUnary: one check a call, beside a call of gRPC that does nothing.
 func BenchmarkUnary(b *testing.B) {
-	systems := map[string]contender{
-		"drossel": unaryDrossel(startDrossel(b, clients, drosselPolicies)), "ping": unaryPing(startPing(b, clients)),
-	}
-	names := []string{"drossel", "ping"}
+	all := append(builds(b, nodes, unaryDrossel), unaryPing(startPing(b, clients)))
 	if *others {
-		systems["gubernator"], names = unaryGubernator(startGubernator(b, clients)), append(names, "gubernator")
+		all = append(all, unaryGubernator(startGubernator(b, clients)))
 	}
-	contest(b, systems, names, 1)
+	contest{"one check in a gRPC call", awayKeys, 1}.run(b, all)
 }
 
 // batch is how many checks a call of BenchmarkBatch has.
 const batch = 100
 
-// batchOf returns keys that begin with one.
-func batchOf(key string) []string {
-	keys := make([]string, batch)
-	var n int
-	fmt.Sscanf(key, "user-%d", &n)
-	for i := range keys {
-		keys[i] = fmt.Sprintf("user-%011d", (n+i*37)%awayKeys)
+// askBatches sends batches that are encoded beforehand, so that the callers take little of the cores.
+func askBatches(method string, encode func([]string) []byte, allows func([]byte, int) error) func(*cluster) contender {
+	keys, messages := makeKeys(0, awayKeys), make(map[string][]byte)
+	for some := range slices.Chunk(keys, batch) {
+		message := encode(some)
+		for _, key := range some {
+			messages[key] = message
+		}
 	}
-	return keys
+	return func(c *cluster) contender {
+		return c.contender(func(ctx context.Context, i int, key string) error {
+			out, err := invoke(ctx, c.conns[i], method, messages[key])
+			if err == nil {
+				err = allows(out, batch)
+			}
+			return err
+		})
+	}
 }
 
 // BenchmarkBatch: a hundred checks a call.
 func BenchmarkBatch(b *testing.B) {
-	drossel := startDrossel(b, clients, drosselPolicies)
-	systems := map[string]contender{"drossel": drossel.contender(func(ctx context.Context, i int, key string) error {
-		out, err := invoke(ctx, drossel.conns[i], "/drossel.v1.RateLimiter/CheckBatch", drosselBatch(batchOf(key)))
-		if err == nil {
-			err = drosselAllowsAll(out, batch)
-		}
-		return err
-	})}
-	names := []string{"drossel"}
+	all := builds(b, nodes, askBatches("/drossel.v1.RateLimiter/CheckBatch", drosselBatch, drosselAllowsAll))
 	if *others {
-		g := startGubernator(b, clients)
-		systems["gubernator"], names = g.contender(func(ctx context.Context, i int, key string) error {
-			out, err := invoke(ctx, g.conns[i], "/pb.gubernator.V1/GetRateLimits", gubernatorBatch(batchOf(key)))
-			if err == nil {
-				err = gubernatorAllowsAll(out, batch)
-			}
-			return err
-		}), append(names, "gubernator")
+		all = append(all, askBatches("/pb.gubernator.V1/GetRateLimits", gubernatorBatch, gubernatorAllowsAll)(startGubernator(b, clients)))
 	}
-	contest(b, systems, names, batch)
+	contest{"100 checks in a gRPC call", awayKeys, batch}.run(b, all)
 }
 
-// BenchmarkEnvoyAtEase is BenchmarkEnvoy at a rate that leaves the cores time: each caller asks 20 times a second. The ping shows what of a
-// latency is the machine's.
-func BenchmarkEnvoyAtEase(b *testing.B) {
-	drossel, ping := askEnvoy(startDrossel(b, clients, drosselPolicies)), unaryPing(startPing(b, clients))
-	drossel.every, ping.every = time.Second/20, time.Second/20
-	systems := map[string]contender{"drossel": drossel, "ping": ping}
-	names := []string{"drossel", "ping"}
+func envoyServices(b *testing.B) []contender {
+	all := builds(b, nodes, askEnvoy)
 	if *others {
-		ratelimit := askEnvoy(startRatelimit(b, clients, ratelimitConfig))
-		ratelimit.every = drossel.every
-		systems["ratelimit"], names = ratelimit, append(names, "ratelimit")
+		all = append(all, askEnvoy(startRatelimit(b, clients, ratelimitConfig)))
 	}
-	contest(b, systems, names, 1)
+	return all
 }
 
 // BenchmarkEnvoy: what Envoy asks, of one descriptor. envoyproxy/ratelimit is one process and its Redis.
-func BenchmarkEnvoy(b *testing.B) {
-	systems := map[string]contender{"drossel": askEnvoy(startDrossel(b, clients, drosselPolicies))}
-	names := []string{"drossel"}
-	if *others {
-		systems["ratelimit"], names = askEnvoy(startRatelimit(b, clients, ratelimitConfig)), append(names, "ratelimit")
+func BenchmarkEnvoy(b *testing.B) { contest{"Envoy's call", awayKeys, 1}.run(b, envoyServices(b)) }
+
+// BenchmarkEnvoyAtEase is BenchmarkEnvoy at a rate that leaves the cores time.
+func BenchmarkEnvoyAtEase(b *testing.B) {
+	all := envoyServices(b)
+	for i := range all {
+		all[i].every = clients * time.Millisecond
 	}
-	contest(b, systems, names, 1)
+	contest{"Envoy's call, p99 at 1,000 a second", awayKeys, 1}.run(b, all)
 }

@@ -2,10 +2,18 @@ package bench
 
 import (
 	"context"
+	"errors"
+	"math"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/sethvargo/go-limiter/memorystore"
+	"github.com/throttled/throttled/v2"
+	"github.com/throttled/throttled/v2/store/memstore"
+	ulule "github.com/ulule/limiter/v3"
+	"github.com/ulule/limiter/v3/drivers/store/memory"
 	"golang.org/x/time/rate"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -13,8 +21,9 @@ import (
 )
 
 // limiter is a system that decides in this process.
-type limiter interface {
-	allow(key string) bool
+type limiter struct {
+	name  string
+	allow func(key string) bool
 }
 
 // alone is Drossel on a node without others.
@@ -63,20 +72,45 @@ func (x *xtime) allow(key string) bool {
 	return l.(*rate.Limiter).Allow()
 }
 
-// locals are both systems and the keys that both have seen.
+// otherLimiters are set up as their documentation shows, but none forgets keys meanwhile.
+func otherLimiters(tb testing.TB) []limiter {
+	ctx := context.Background()
+	windows, err := memorystore.New(&memorystore.Config{Tokens: uint64(ample.Burst), Interval: time.Hour, DisablePurge: true})
+	store, storeErr := memstore.NewCtx(0)
+	cells, cellsErr := throttled.NewGCRARateLimiterCtx(store, throttled.RateQuota{MaxRate: throttled.PerSec(int(ample.Count)), MaxBurst: int(ample.Burst)})
+	if err := errors.Join(err, storeErr, cellsErr); err != nil {
+		tb.Fatal(err)
+	}
+	cells.SetMaxCASAttemptsLimit(math.MaxInt) // or it fails when two goroutines have one key
+	counters := ulule.New(memory.NewStoreWithOptions(ulule.StoreOptions{}), ulule.Rate{Period: time.Hour, Limit: ample.Burst})
+	return []limiter{
+		{"x-time", new(xtime).allow},
+		{"go-limiter", func(key string) bool { _, _, _, ok, _ := windows.Take(ctx, key); return ok }},
+		{"throttled", func(key string) bool {
+			limited, _, err := cells.RateLimitCtx(ctx, key, 1)
+			return err == nil && !limited
+		}},
+		{"ulule", func(key string) bool { c, err := counters.Get(ctx, key); return err == nil && !c.Reached }},
+	}
+}
+
+// locals are all systems, Drossel first, and the keys that all have seen.
 type locals struct {
-	keys           []string
-	drossel, xtime limiter
+	keys    []string
+	systems []limiter
 }
 
 func newLocals(tb testing.TB, keys int) *locals {
 	tb.Helper()
-	l := &locals{makeKeys(0, keys), newAlone(tb), new(xtime)}
-	for _, k := range l.keys {
-		if !l.drossel.allow(k) || !l.xtime.allow(k) {
-			tb.Fatalf("key %s was denied at once, want a bucket that is full", k)
+	l := &locals{makeKeys(0, keys), append([]limiter{{"drossel", newAlone(tb).allow}}, otherLimiters(tb)...)}
+	for _, s := range l.systems {
+		for _, k := range l.keys {
+			if !s.allow(k) {
+				tb.Fatalf("%s has denied key %s at once, want a bucket that is full", s.name, k)
+			}
 		}
 	}
+	runtime.GC()
 	return l
 }
 

@@ -11,6 +11,7 @@ import (
 
 // contender is a system that decides in another process.
 type contender struct {
+	name string
 	// check makes one check. It fails unless the other process allowed it.
 	check func(key string) error
 	// cpu returns the CPU time that all processes of the system have used.
@@ -46,7 +47,7 @@ func (c contender) serve(b *testing.B, callers int, keys []string, d time.Durati
 	defer timer.Stop()
 	for caller := range callers {
 		running.Go(func() {
-			s, err := c.call(keys, newOrder(caller), &stop)
+			s, err := c.call(keys, newOrder(caller+rand.IntN(1<<20)), &stop)
 			if err != nil {
 				stop.Store(true)
 			}

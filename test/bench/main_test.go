@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"log"
 	"os"
 	"testing"
 	"time"
@@ -30,9 +31,17 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	if addr := os.Getenv(echoVariable); addr != "" {
+		log.Fatal(serveEcho(addr))
+	}
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
 		for _, f := range cleanups {
 			f()
+		}
+		if code == 0 {
+			if err := writeTable(); err != nil {
+				log.Fatal(err)
+			}
 		}
 		os.Exit(code)
 	}), goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"),

@@ -21,14 +21,18 @@ const nodes = 3
 // startDrossel starts daemons that know the policies, and connects callers to them.
 func startDrossel(tb testing.TB, callers int, policies string) *cluster {
 	tb.Helper()
-	program := build(tb, "../..", "./cmd/drossel")
+	return startBuild(tb, build(tb, "../..", "./cmd/drossel"), nodes, callers, policies)
+}
+
+func startBuild(tb testing.TB, program string, nodes, callers int, policies string) *cluster {
+	tb.Helper()
 	file := filepath.Join(tb.TempDir(), "policies.yaml")
 	if err := os.WriteFile(file, []byte(policies), 0o600); err != nil {
 		tb.Fatal(err)
 	}
 	addrs := freeAddrs(tb, 4*nodes)
 	gossip, peers, doors, web := addrs[:nodes], addrs[nodes:2*nodes], addrs[2*nodes:3*nodes], addrs[3*nodes:]
-	c := new(cluster)
+	c := &cluster{name: filepath.Base(program), grpc: doors, http: web}
 	for i := range nodes {
 		c.daemons = append(c.daemons, start(tb, program, nil, "serve", "--name", fmt.Sprint("n", i+1), "--gossip", gossip[i], "--peer", peers[i],
 			"--grpc", doors[i], "--http", web[i], "--policy", file, "--join", gossip[0], "--expect", fmt.Sprint(nodes), "--deadline", "1s"))
@@ -69,7 +73,7 @@ func startGubernator(tb testing.TB, callers int) *cluster {
 	start(tb, "etcd", nil, "--data-dir", tb.TempDir(), "--log-level", "error", "--listen-client-urls", "http://"+etcd[0],
 		"--advertise-client-urls", "http://"+etcd[0], "--listen-peer-urls", "http://"+etcd[1])
 	dial(tb, etcd[0])
-	c := new(cluster)
+	c := &cluster{name: "gubernator"}
 	for i := range nodes {
 		c.daemons = append(c.daemons, start(tb, program, []string{
 			"GUBER_GRPC_ADDRESS=" + doors[i], "GUBER_ADVERTISE_ADDRESS=" + doors[i], "GUBER_HTTP_ADDRESS=" + web[i],
@@ -111,7 +115,7 @@ func startRatelimit(tb testing.TB, callers int, config string) *cluster {
 	}
 	addrs := freeAddrs(tb, 3)
 	port := func(addr string) string { _, p, _ := net.SplitHostPort(addr); return p }
-	c := new(cluster)
+	c := &cluster{name: "ratelimit"}
 	c.daemons = append(c.daemons, redis, start(tb, program, []string{
 		"HOST=127.0.0.1", "GRPC_HOST=127.0.0.1", "DEBUG_HOST=127.0.0.1", "PORT=" + port(addrs[0]), "GRPC_PORT=" + port(addrs[1]),
 		"DEBUG_PORT=" + port(addrs[2]), "USE_STATSD=false", "LOG_LEVEL=error", "REDIS_SOCKET_TYPE=tcp", "REDIS_URL=" + addr,
@@ -142,7 +146,7 @@ func startPing(tb testing.TB, callers int) *cluster {
 		tb.Fatal(err)
 	}
 	addrs := freeAddrs(tb, nodes)
-	c := new(cluster)
+	c := &cluster{name: "empty-call"}
 	for _, addr := range addrs {
 		c.daemons = append(c.daemons, start(tb, self, []string{pingVariable + "=" + addr}))
 	}
