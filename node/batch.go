@@ -20,7 +20,8 @@ func (n *Node) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.R
 		}
 		return results
 	}
-	var away []awaited
+	room := awaitedRoom.Get().(*[]awaited)
+	away := *room
 	var together sync.WaitGroup // those that need several keys, or Redis
 	var metered []int           // the others, if some policy has usage
 	set, v := n.rules.Load(), n.view.Load()
@@ -80,6 +81,9 @@ func (n *Node) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.R
 		n.observe(w.plan, &w.request, w.req, &w.result.Decision, w.result.Err)
 		w.plan.Done()
 	}
+	clear(away)
+	*room = away[:0]
+	awaitedRoom.Put(room)
 	for _, i := range metered {
 		switch r := &results[i]; {
 		case r.Err != nil:
@@ -148,3 +152,6 @@ type awaited struct {
 	req     *policy.Request
 	result  *policy.Result
 }
+
+// awaitedRoom has lists to use again. They would be half of what a batch allocates.
+var awaitedRoom = sync.Pool{New: func() any { return new([]awaited) }}

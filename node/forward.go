@@ -140,18 +140,13 @@ func (n *Node) send(pl *rules.Plan, q *request, l *peers.Peer, until time.Durati
 // receive waits for the answer of an owner. done is false if the answer decides nothing, so that another node has to be asked. An answer may also
 // report that the key has other limits. The error is that of ctx.
 func (n *Node) receive(ctx context.Context, pl *rules.Plan, q *request, req *policy.Request, l *peers.Peer, c *peers.Call, d *policy.Decision) (done bool, err error) {
-	select {
-	case <-c.Done():
-	case <-ctx.Done():
-		if l.Abandon(c) {
-			if c.Late != nil && q.takes() {
-				n.settleLate(pl, q, c.Late, l, false)
-			}
-			n.peers.Recycle(c)
-			n.forget(q, l)
-			return false, ctx.Err()
+	if !l.Await(ctx, c) {
+		if c.Late != nil && q.takes() {
+			n.settleLate(pl, q, c.Late, l, false)
 		}
-		<-c.Done() // an answer has just come, and may have taken the cost
+		n.peers.Recycle(c)
+		n.forget(q, l)
+		return false, ctx.Err()
 	}
 	a, begun, asked, sent := c.Answer, c.Begun, c.Asked, c.Sent()
 	if q.late, q.owner = nil, l; q.takes() {

@@ -18,6 +18,8 @@ import (
 const (
 	// maxStreams is how many calls one connection has at a time; more wait at the client.
 	maxStreams = 1000
+	// The windows of flow control are fixed, because to adapt them gRPC sends a ping with nearly every call. A larger message widens its own.
+	streamWindow, connectionWindow = 64 << 10, 4 << 20
 	// maxHeaderBytes bounds the metadata of a call.
 	maxHeaderBytes = 64 << 10
 	// shakeHands is how long a new connection may take to begin.
@@ -31,13 +33,17 @@ const (
 	sendWithin = 15 * time.Second
 )
 
+// workers are goroutines that serve one call after the other, and keep their stacks: to grow one for each call costs a tenth of it. If all are
+// busy, a call gets a goroutine of its own.
+const workers = 32
+
 // newGRPC makes a server of gRPC, whose callers pass a hook.
 func (f *serveFlags) newGRPC(hook door.Authenticate) *grpc.Server {
 	options := slices.Concat(arriving(sendWithin), door.Options(hook), bounds(maxAge, grace))
 	if f.access.tls.from != nil {
 		options = append(options, grpc.Creds(overTLS{}))
 	}
-	return grpc.NewServer(options...)
+	return grpc.NewServer(append(options, grpc.NumStreamWorkers(workers))...)
 }
 
 // openGRPC makes the server of --grpc.
@@ -71,5 +77,6 @@ func bounds(age, grace time.Duration) []grpc.ServerOption {
 		grpc.MaxConcurrentStreams(maxStreams), grpc.MaxHeaderListSize(maxHeaderBytes), grpc.ConnectionTimeout(shakeHands),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: silent, Timeout: pingTimeout, MaxConnectionAge: age, MaxConnectionAgeGrace: grace}),
 		api.AllowPings(),
+		grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connectionWindow),
 	}
 }

@@ -47,6 +47,7 @@ func main() {
 	// The first signal ends what runs politely, the second ends it.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
+	collectLessOften()
 	os.Exit(execute(ctx, visibly(root())))
 }
 

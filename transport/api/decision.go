@@ -1,6 +1,8 @@
 package api
 
 import (
+	"time"
+
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -9,18 +11,23 @@ import (
 
 // decision returns the message of a decision.
 func decision(d policy.Decision) *drosselv1.Decision {
-	out := &drosselv1.Decision{
+	room := new(struct { // one allocation for what every decision has
+		drosselv1.Decision
+		resetAfter, window durationpb.Duration
+	})
+	out := &room.Decision
+	*out = drosselv1.Decision{
 		Allowed:    d.Allowed,
 		Limit:      d.Limit,
 		Remaining:  d.Remaining,
-		ResetAfter: durationpb.New(d.ResetAfter),
+		ResetAfter: setDuration(&room.resetAfter, d.ResetAfter),
 		Never:      d.Never,
 		LimitName:  d.LimitName,
 		Policy:     d.Policy,
 		DecidedBy:  drosselv1.DecidedBy(d.DecidedBy), // the numbers are the same
 		Degraded:   d.Degraded,
 		Node:       d.Node,
-		Window:     durationpb.New(d.Window),
+		Window:     setDuration(&room.window, d.Window),
 		Overage:    d.Overage,
 		Unit:       d.Unit,
 		Denial:     d.Denial.String(),
@@ -38,4 +45,9 @@ func decision(d policy.Decision) *drosselv1.Decision {
 		out.Waited = durationpb.New(d.Waited)
 	}
 	return out
+}
+
+func setDuration(in *durationpb.Duration, d time.Duration) *durationpb.Duration {
+	in.Seconds, in.Nanos = int64(d/time.Second), int32(d%time.Second)
+	return in
 }

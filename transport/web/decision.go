@@ -1,8 +1,8 @@
 package web
 
 import (
+	"bytes"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -70,14 +70,14 @@ type seconds time.Duration
 
 // MarshalText returns the text. It never fails.
 func (s seconds) MarshalText() ([]byte, error) {
-	sign, n := "", uint64(s)
+	text, n := make([]byte, 0, 24), uint64(s)
 	if s < 0 {
-		sign, n = "-", -n
+		text, n = append(text, '-'), -n
 	}
-	text := sign + strconv.FormatUint(n/1e9, 10)
-	if frac := n % 1e9; frac != 0 {
-		digits := strconv.FormatUint(1e9+frac, 10)[1:] // with the zeros in front
-		text += "." + strings.TrimRight(digits, "0")
+	text = strconv.AppendUint(text, n/1e9, 10)
+	if frac, point := n%1e9, len(text); frac != 0 {
+		text = bytes.TrimRight(strconv.AppendUint(text, 1e9+frac, 10), "0") // with the zeros in front
+		text[point] = '.'
 	}
-	return []byte(text + "s"), nil
+	return append(text, 's'), nil
 }

@@ -1,7 +1,6 @@
 package web
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -17,13 +16,9 @@ import (
 //
 // encoding/json alone would match field names whatever their case, let the last of two equal names win, and read
 // fields nobody asked for.
-type walk struct{ dec *json.Decoder }
+type walk struct{ dec *tokenizer }
 
-func newWalk(raw []byte) walk {
-	dec := json.NewDecoder(bytes.NewReader(raw))
-	dec.UseNumber()
-	return walk{dec}
-}
+func newWalk(raw []byte) walk { return walk{&tokenizer{raw}} }
 
 // fields says how each field of an object of type T is read.
 type fields[T any] map[string]func(w walk, where string, into *T) error
@@ -106,11 +101,7 @@ func (w walk) array(where string, most int) ([]json.RawMessage, error) {
 		if len(out) == most {
 			return nil, fmt.Errorf("%s: want at most %d: send several batches", where, most)
 		}
-		var raw json.RawMessage
-		if err := w.dec.Decode(&raw); err != nil {
-			return nil, err
-		}
-		out = append(out, raw)
+		out = append(out, w.dec.Value())
 	}
 	_, err = w.dec.Token() // the closing bracket
 	return out, err
@@ -118,8 +109,7 @@ func (w walk) array(where string, most int) ([]json.RawMessage, error) {
 
 // raw reads a value of any kind as it stands.
 func (w walk) raw() (raw json.RawMessage, err error) {
-	err = w.dec.Decode(&raw)
-	return raw, err
+	return w.dec.Value(), nil
 }
 
 // meant says which field an unknown one may have meant, or else which there are.

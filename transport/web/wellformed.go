@@ -20,15 +20,14 @@ func wellFormed(body []byte) error {
 	if !utf8.Valid(body) {
 		return errors.New("the body is not UTF-8: a key of other bytes goes into key_base64")
 	}
-	var raw json.RawMessage
-	if err := json.Unmarshal(body, &raw); err != nil {
-		var syntax *json.SyntaxError
-		if errors.As(err, &syntax) {
-			return fmt.Errorf("the body is not JSON: byte %d: %w", syntax.Offset, err)
-		}
-		return fmt.Errorf("the body is not JSON: %w", err)
+	if json.Valid(body) {
+		return paired(body)
 	}
-	return paired(body)
+	err := json.Unmarshal(body, new(json.RawMessage))
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return fmt.Errorf("the body is not JSON: byte %d: %w", syntax.Offset, err)
+	}
+	return fmt.Errorf("the body is not JSON: %w", err)
 }
 
 // paired refuses an escape that is half a character: \ud83d without its second half. The body is valid JSON, so a

@@ -2,48 +2,52 @@ package peers
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// sweepInterval is how often checks are looked for whose deadline has passed.
-const sweepInterval = time.Millisecond
+const (
+	// sweepInterval is the shortest time between two looks for checks whose deadline has passed.
+	sweepInterval = time.Millisecond
+	never         = time.Duration(math.MaxInt64)
+)
 
-// Run completes checks whose deadline has passed, until ctx ends. It looks once a millisecond, and only while any check waits: a timer
-// for each check would cost more than the check.
+// Run completes checks whose deadline has passed, until ctx ends. It has one timer, for the earliest deadline that there was at its last look: a timer
+// for each check would cost more than the check, and so would waking this goroutine for it.
 func (s *Set) Run(ctx context.Context) {
-	ticks := time.NewTicker(sweepInterval)
-	defer ticks.Stop()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
 	var late []*Call
 	for {
-		if s.waiting.Load() == 0 {
-			ticks.Stop()
-			select {
-			case <-ctx.Done():
-				return
-			case <-s.sweep:
-				ticks.Reset(sweepInterval)
-			}
-		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticks.C:
-		}
-		now := s.elapsed()
-		for _, p := range s.All() {
-			late = p.expire(now, late[:0])
-			for _, c := range late {
-				c.fail(transport.Unreachable)
+		case <-s.sweep:
+		case <-timer.C:
+			s.due.Store(int64(never))
+			for _, p := range s.All() {
+				late = p.expire(s.elapsed(), late[:0])
+				for _, c := range late {
+					c.fail(transport.Unreachable)
+				}
 			}
+		}
+		if due := time.Duration(s.due.Load()); due != never {
+			timer.Reset((due + sweepInterval - 1).Truncate(sweepInterval) - s.elapsed())
 		}
 	}
 }
 
-func (s *Set) wakeSweep() {
-	select {
-	case s.sweep <- struct{}{}:
-	default:
+// sweepBy has Run look at a time, or earlier.
+func (s *Set) sweepBy(at time.Duration) {
+	for due := s.due.Load(); int64(at) < due; due = s.due.Load() {
+		if s.due.CompareAndSwap(due, int64(at)) {
+			select {
+			case s.sweep <- struct{}{}:
+			default:
+			}
+		}
 	}
 }

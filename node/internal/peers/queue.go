@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"context"
 	"time"
 
 	"github.com/drossel-dev/drossel/transport"
@@ -20,13 +21,27 @@ func (p *Peer) Send(c *Call) bool {
 	p.queue = append(p.queue, c)
 	p.queued++
 	signal := p.queued == 1 && p.frames-p.dequeued < window
-	if p.set.waiting.Add(1) == 1 {
-		p.set.wakeSweep()
-	}
+	p.set.sweepBy(c.Expires)
 	p.mu.Unlock()
 	if signal {
 		p.Wake()
 	}
+	return true
+}
+
+// Await waits until a call is complete. It is false if ctx has ended before, and the call is abandoned.
+func (p *Peer) Await(ctx context.Context, c *Call) bool {
+	if ended := ctx.Done(); ended != nil && len(c.done) == 0 { // a select costs several times as much as a receive
+		select {
+		case <-c.done:
+			return true
+		case <-ended:
+			if p.Abandon(c) { // else an answer has just come, and may have taken the cost
+				return false
+			}
+		}
+	}
+	<-c.done
 	return true
 }
 
@@ -53,7 +68,6 @@ func (p *Peer) takeSlotLocked(i int) *Call {
 	s.call = nil
 	s.generation++
 	p.free = append(p.free, uint32(i))
-	p.set.waiting.Add(-1)
 	return c
 }
 
@@ -61,7 +75,6 @@ func (p *Peer) takeQueuedLocked(i int) *Call {
 	c := p.queue[i]
 	p.queue[i] = nil
 	p.queued--
-	p.set.waiting.Add(-1)
 	return c
 }
 
@@ -71,6 +84,7 @@ func (p *Peer) expire(now time.Duration, late []*Call) []*Call {
 	defer p.mu.Unlock()
 	late = p.takeIfLocked(func(c *Call) bool {
 		if c.Expires > now {
+			p.set.sweepBy(c.Expires)
 			return false
 		}
 		if c.sent {

@@ -49,7 +49,7 @@ type Set struct {
 	byID atomic.Pointer[map[string]*Peer] // in use
 
 	calls       sync.Pool    // of *Call
-	waiting     atomic.Int64 // checks at all peers
+	due         atomic.Int64 // no check that waits has an earlier deadline
 	sweep       chan struct{}
 	ending      chan struct{} // closed by Close
 	connections sync.WaitGroup
@@ -110,7 +110,14 @@ func (s *Set) Call(ctx context.Context, id string, m transport.Method, body []by
 func (s *Set) All() []*Peer { return *s.all.Load() }
 
 // Waiting returns how many checks wait to be sent or answered.
-func (s *Set) Waiting() int64 { return s.waiting.Load() }
+func (s *Set) Waiting() (checks int64) {
+	for _, p := range s.All() {
+		p.mu.Lock()
+		checks += int64(p.queued + len(p.slots) - len(p.free))
+		p.mu.Unlock()
+	}
+	return checks
+}
 
 // Update connects to members that have no connection yet. It returns the new peers, and those that are of no more use: to members that
 // are not named, or are at another address or another process by now. keep may exempt a member that is not named at all; nil exempts
