@@ -353,14 +353,14 @@ func TestManyInlineLimits(t *testing.T) {
 
 // TestTableFull fills an owner's memory: a new key is decided by the failure rule and counted, an old one as ever.
 func TestTableFull(t *testing.T) {
-	small := func(_ int, c *Config) { c.TableBytes = 1021 * 8 * 48 * localShare }
+	small := func(_ int, c *Config) { c.Ring.Partitions, c.TableBytes = 101, 101*8*48*localShare }
 	nodes := cluster(t, new(mem.Network), 2, small)
 	first := keyOwnedBy(t, nodes[0], "first")
 	for range 10 {
 		check(t, nodes[0], policy.Request{Policy: "api", Key: first})
 	}
 	degraded := 0
-	for i := range 200_000 {
+	for i := range 20_000 {
 		d := check(t, nodes[0], policy.Request{Policy: "api", Key: fmt.Sprint(i)})
 		if d.Degraded {
 			degraded++
@@ -370,9 +370,9 @@ func TestTableFull(t *testing.T) {
 		}
 	}
 	if degraded == 0 {
-		t.Fatal("200,000 keys fit a table for some 60,000")
+		t.Fatal("20,000 keys fit a table for some 6,000")
 	}
-	if s := nodes[0].Stats(); s.FaultFull == 0 || s.Table.Refused == 0 || s.Table.Bytes > 1021*8*48*localShare {
+	if s := nodes[0].Stats(); s.FaultFull == 0 || s.Table.Refused == 0 || s.Table.Bytes > 101*8*48*localShare {
 		t.Errorf("%+v", s)
 	}
 	for _, n := range nodes {

@@ -17,7 +17,7 @@ const (
 // Run completes checks whose deadline has passed, until ctx ends. It has one timer, for the earliest deadline that there was at its last look: a timer
 // for each check would cost more than the check, and so would waking this goroutine for it.
 func (s *Set) Run(ctx context.Context) {
-	timer := time.NewTimer(0)
+	timer := time.NewTimer(sweepInterval)
 	defer timer.Stop()
 	var late []*Call
 	for {
@@ -35,7 +35,8 @@ func (s *Set) Run(ctx context.Context) {
 			}
 		}
 		if due := time.Duration(s.due.Load()); due != never {
-			timer.Reset((due + sweepInterval - 1).Truncate(sweepInterval) - s.elapsed())
+			// Never 0: under testing/synctest such a timer runs at once, and two at a time crash the race detector of Go 1.26.
+			timer.Reset(max((due+sweepInterval-1).Truncate(sweepInterval)-s.elapsed(), 1))
 		}
 	}
 }

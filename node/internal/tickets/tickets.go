@@ -128,7 +128,7 @@ func (d *Desk) await(ctx context.Context, t *Ticket, since, until time.Duration)
 			}
 			next = min(until, now+askAgain)
 		}
-		timer.Reset(next - now)
+		timer.Reset(max(next-now, 1))
 		select {
 		case turn := <-t.answer:
 			if turn.Verdict <= transport.TurnRefused {
