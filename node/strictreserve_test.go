@@ -173,7 +173,7 @@ func TestStrictReserveOnce(t *testing.T) {
 					})
 				}
 				r := rand.New(rand.NewPCG(seed, 99))
-				for range 60 {
+				for range machine.Few(20, 60) {
 					s.set(fault(r.IntN(4)))
 					time.Sleep(time.Duration(r.IntN(300)) * time.Millisecond)
 					if r.IntN(3) == 0 {

@@ -12,6 +12,7 @@ import (
 
 // TestDemo runs the demonstration, which holds what it admits against the promise.
 func TestDemo(t *testing.T) {
+	notShort(t)
 	r := run(t, "demo", "--duration", "2s", "--json")
 	r.wants(t, 0)
 	type sums struct {
@@ -125,6 +126,7 @@ policies:
 
 // TestReplayLarge plays a log of 10,000 requests, if it lies beside the repository.
 func TestReplayLarge(t *testing.T) {
+	notShort(t)
 	const log = "../../../shared/data/access.log.gz"
 	if _, err := os.Stat(log); errors.Is(err, fs.ErrNotExist) {
 		t.Skip(err)

@@ -63,6 +63,7 @@ func (x *durable) left(t *testing.T, client *web, key string) int64 {
 // TestDurable: what was taken of monthly quotas survives the end of all nodes, by SIGTERM and by SIGKILL, in another order and with one disk
 // lost: but for what was taken since the last write.
 func TestDurable(t *testing.T) {
+	notShort(t)
 	for _, how := range []string{"SIGTERM", "SIGKILL"} {
 		t.Run(how, func(t *testing.T) {
 			t.Parallel()

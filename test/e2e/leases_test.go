@@ -37,6 +37,7 @@ func (d *daemon) leases(t *testing.T, args ...string) (l leased) {
 
 // TestLeases hammers one key at three daemons, and each of them tells who holds how much of it.
 func TestLeases(t *testing.T) {
+	notShort(t)
 	limits := file(t, "limits.yaml", "{version: 1, policies: {api: {key: [user], limits: [{rate: 100k/s}]}}}")
 	nodes := cluster(t, 3, append(patient, "--policy", limits)...)
 	run(t, "leases", "--addr", nodes[0].http).wants(t, 0, "nothing is lent, as n1 sees it")

@@ -60,6 +60,7 @@ func (m *mute) close() {
 // TestDeadSeeds starts daemons whose seeds don't answer: one hangs up at once, another never does. Each becomes ready
 // as a guest of nobody, says why, and serves by its share, which is all.
 func TestDeadSeeds(t *testing.T) {
+	notShort(t)
 	t.Parallel()
 	closed := newMute(t)
 	closed.close()

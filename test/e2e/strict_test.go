@@ -234,6 +234,7 @@ func TestStrictCalls(t *testing.T) {
 // TestStrictDeadline: a strict limit waits for a Redis that is slow, as long as the flag, the environment or a file says. With --deadline alone
 // it waits no longer than any check.
 func TestStrictDeadline(t *testing.T) {
+	notShort(t)
 	t.Parallel()
 	r := newRedis(t)
 	r.start(t)

@@ -8,14 +8,12 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	"github.com/felixge/httpsnoop"
-
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
 )
 
 // serve has a request served that counts as in flight, and tells its call if the handler fails.
 func serve(call *inflight.Call, failed func(status int) bool, next http.Handler, w http.ResponseWriter, r *http.Request) {
-	a := &outcome{ctx: r.Context()}
+	a := &outcome{ResponseWriter: w, ctx: r.Context()}
 	returned := false
 	defer func() {
 		a.begin(http.StatusOK)
@@ -24,15 +22,16 @@ func serve(call *inflight.Call, failed func(status int) bool, next http.Handler,
 			call.Fail()
 		}
 	}()
-	next.ServeHTTP(a.watch(w), r.WithContext(call.Begin(r.Context())))
+	next.ServeHTTP(a.writer(), r.WithContext(call.Begin(r.Context())))
 	returned = true
 }
 
 // tooLate stands for the status of an answer that had not begun when its request ended.
 const tooLate = -1
 
-// outcome notes how an answer begins.
+// outcome notes how an answer begins. It is written by hand, so that the middleware needs no module that package node does not.
 type outcome struct {
+	http.ResponseWriter
 	ctx    context.Context
 	status atomic.Int64 // 0 until then
 }
@@ -47,23 +46,49 @@ func (a *outcome) begin(status int) {
 	a.status.Store(int64(status))
 }
 
-// watch returns a writer with the optional methods of w, and Unwrap.
-func (a *outcome) watch(w http.ResponseWriter) http.ResponseWriter {
-	return httpsnoop.Wrap(w, httpsnoop.Hooks{
-		WriteHeader: func(next httpsnoop.WriteHeaderFunc) httpsnoop.WriteHeaderFunc {
-			return func(status int) { a.begin(status); next(status) }
-		},
-		Write: func(next httpsnoop.WriteFunc) httpsnoop.WriteFunc {
-			return func(p []byte) (int, error) { a.begin(http.StatusOK); return next(p) }
-		},
-		ReadFrom: func(next httpsnoop.ReadFromFunc) httpsnoop.ReadFromFunc {
-			return func(from io.Reader) (int64, error) { a.begin(http.StatusOK); return next(from) }
-		},
-		Flush: func(next httpsnoop.FlushFunc) httpsnoop.FlushFunc {
-			return func() { a.begin(http.StatusOK); next() }
-		},
-		Hijack: func(next httpsnoop.HijackFunc) httpsnoop.HijackFunc {
-			return func() (net.Conn, *bufio.ReadWriter, error) { a.begin(http.StatusSwitchingProtocols); return next() }
-		},
-	})
+// writer can be hijacked if the original can.
+func (a *outcome) writer() http.ResponseWriter {
+	if _, ok := a.ResponseWriter.(http.Hijacker); ok {
+		return hijackable{a}
+	}
+	return a
+}
+
+func (a *outcome) WriteHeader(status int) {
+	a.begin(status)
+	a.ResponseWriter.WriteHeader(status)
+}
+
+func (a *outcome) Write(p []byte) (int, error) {
+	a.begin(http.StatusOK)
+	return a.ResponseWriter.Write(p)
+}
+
+func (a *outcome) ReadFrom(from io.Reader) (int64, error) {
+	a.begin(http.StatusOK)
+	return io.Copy(a.ResponseWriter, from)
+}
+
+func (a *outcome) Flush() { a.FlushError() }
+
+func (a *outcome) FlushError() error {
+	a.begin(http.StatusOK)
+	return http.NewResponseController(a.ResponseWriter).Flush()
+}
+
+// CloseNotify is for frameworks that take it for granted.
+func (a *outcome) CloseNotify() <-chan bool {
+	if w, ok := a.ResponseWriter.(interface{ CloseNotify() <-chan bool }); ok {
+		return w.CloseNotify()
+	}
+	return nil
+}
+
+func (a *outcome) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+
+type hijackable struct{ *outcome }
+
+func (h hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	h.begin(http.StatusSwitchingProtocols)
+	return h.ResponseWriter.(http.Hijacker).Hijack()
 }
