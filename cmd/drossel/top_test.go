@@ -10,6 +10,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/overview"
 	"github.com/drossel-dev/drossel/node/page"
 )
 
@@ -48,5 +49,23 @@ func TestTop(t *testing.T) {
 	})
 	if len(steps) > 0 || ctx.Err() != nil {
 		t.Errorf("%v are left, and the screen is\n%s", steps, screen)
+	}
+}
+
+// TestTopFitsTheTerminal: a terminal cuts long lines, and a command that is cut may name another key.
+func TestTopFitsTheTerminal(t *testing.T) {
+	key := strings.Repeat("acme", 15)
+	s := topScreen{overview: new(overview.Overview), topQuestion: topQuestion{why: key}}
+	s.reason = &node.Reason{Key: key, Policy: "api", LimitName: "api", Level: new(node.Level), Raise: "drossel limits set --rate 2/h api " + key}
+	for width, want := range map[int]string{80: "drossel why", 120: s.reason.Raise} {
+		lines := s.frame(width, 24)
+		for _, line := range lines {
+			if columns(line) > width {
+				t.Errorf("more than %d columns: %s", width, line)
+			}
+		}
+		if text := strings.Join(lines, "\n"); !strings.Contains(text, want) {
+			t.Errorf("want %q in\n%s", want, text)
+		}
 	}
 }

@@ -27,19 +27,31 @@ func (s *topScreen) print(out io.Writer) {
 func (s *topScreen) frame(width, height int) []string {
 	var text strings.Builder
 	s.writeAnswers(&text, width)
-	if fmt.Fprintln(&text); s.why != "" && s.reason != nil {
-		text.Reset()
-		printReason(&text, s.reason)
-	}
-	lines := splitLines(text.String())
+	lines := append(splitLines(text.String()), "")
 	if s.why == "" {
 		lines = append(lines, s.lists(width, height-1-len(lines))...)
+	} else if s.reason != nil {
+		lines = s.reasonLines(max(width, 40))
 	}
-	last := "/ why  enter open  esc back  s sort  p limits  n nodes  x hide  space pause  q quit"
+	last := "q quit, / why, enter, esc back, s sort, p limits, n nodes, x hide, space pause"
 	if s.typed != nil {
 		last = "ID or key: " + string(s.typed) + "_"
 	}
 	return append(append(lines, make([]string, height)...)[:height-1], last)
+}
+
+// reasonLines explains the denial. A command is shown on one line or not at all, because people copy it.
+func (s *topScreen) reasonLines(width int) (lines []string) {
+	r := *s.reason
+	if columns(r.Raise) > width-2 {
+		r.Raise = "see drossel why " + r.ID.String()
+	}
+	var text strings.Builder
+	printReason(&text, &r)
+	for _, line := range splitLines(text.String()) {
+		lines = append(lines, wrapped(line, width)...)
+	}
+	return lines
 }
 
 func splitLines(text string) []string { return strings.Split(strings.TrimSuffix(text, "\n"), "\n") }
