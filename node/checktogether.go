@@ -16,7 +16,7 @@ const MaxTogether = rules.MaxTogether
 // same order, with the decision of the limits of that request.
 //
 //   - If some request is denied, the results of the others show what remains without their cost. ResetAfter of a window is then still that with the
-//     cost.
+//     cost. If a queue has refused, the others are not asked, and show no limit.
 //   - If one of the requests matches a policy with `replaces`, the replaced policies are skipped for every request that names no policy.
 //   - A request with CheckOnly can deny the others. One with Refund can't: it is done first, whatever becomes of the others.
 //
@@ -164,10 +164,12 @@ func (n *Node) refundAll(ctx context.Context, b *rules.Set, replaced []string, r
 	refunding.Wait()
 }
 
-// onlyLook makes legs that charge nothing, because the whole is denied already.
+// onlyLook makes legs that charge nothing, because the whole is denied already. The cost of a past request is booked even so.
 func (legs multiCheck) onlyLook() {
 	for i := range legs {
-		legs[i].request.checkOnly, legs[i].req.CheckOnly = true, true // if there is only one leg, its request is read again
+		if l := &legs[i]; !l.request.isCharge() {
+			l.request.checkOnly, l.req.CheckOnly = true, true // if there is only one leg, its request is read again
+		}
 	}
 }
 

@@ -120,6 +120,9 @@ func (n *Node) askLegs(ctx context.Context, legs multiCheck, last time.Duration,
 			continue
 		}
 		l.d, l.err, l.link, l.call, l.done = policy.Decision{}, nil, nil, nil, false
+		if l.onlyRedis { // an earlier attempt may only have looked
+			l.request.checkOnly = l.req.CheckOnly
+		}
 		if l.request.withoutRedis { // it was asked for some of the limits only
 			l.request.withoutRedis = false
 			if l.err = l.request.price(l.plan, &l.req); l.err != nil {

@@ -20,20 +20,30 @@ import (
 
 func (n *Node) linesConfig() lines.Config {
 	return lines.Config{
-		Elapsed: n.elapsed, TellAll: n.tellAll,
+		Elapsed: n.elapsed, TellAll: n.tellAll, Look: n.lookForLine,
 		Decides: func(id bucket.ID) bool { return n.owns(n.partitionOf(id)) && n.hasAuthority(n.clock.Now()) },
-		Look: func(kind transport.QueueKind, id bucket.ID, g *table.Group, costs []int64) (bucket.Decision, int, error) {
-			if kind == transport.ForPlace {
-				return n.owned.LookInFlight(n.partitionOf(id), id, g, n.clock.Now(), costs)
-			}
-			return n.owned.Look(n.partitionOf(id), id, g, n.clock.Now(), slices.Max(costs), costs...)
+		IsBooked: func(id bucket.ID, number uint64) bool {
+			return n.owned.IsBooked(n.partitionOf(id), number, n.clock.Now())
 		},
 	}
+}
+
+func (n *Node) lookForLine(kind transport.QueueKind, id bucket.ID, g *table.Group, costs []int64) (bucket.Decision, int, error) {
+	part, now := n.partitionOf(id), n.clock.Now()
+	if kind == transport.ForPlace {
+		return n.owned.LookInFlight(part, id, g, now, costs)
+	}
+	// No take reaches an empty bucket behind a queue. It would go on filling at its old rate, while waits are computed by the new one.
+	if err := n.owned.Adopt(part, id, g, now); err != nil {
+		return bucket.Decision{}, 0, err
+	}
+	return n.owned.Look(part, id, g, now, slices.Max(costs), costs...)
 }
 
 func (n *Node) ticketsConfig() tickets.Config {
 	return tickets.Config{
 		Elapsed: n.elapsed, Deadline: n.cfg.Deadline, Route: n.lineOf, Changed: n.routesChanged.wait, Ending: n.ending,
+		Now:   func() bucket.Instant { return n.clock.Now() },
 		Heals: func() bool { return n.governs && !n.parts.Outcast() },
 		Nodes: func() int { return max(len(n.view.Load().members), 1) },
 	}
@@ -72,7 +82,13 @@ func (n *Node) tellAll(t transport.Turn) {
 type ownLines struct{ node *Node }
 
 func (o ownLines) Send(t transport.Ticket, g *table.Group) { o.node.lines.Hear(o, &t, g) }
-func (o ownLines) Answer(t transport.Turn)                 { o.node.tickets.Answered(o, t) }
+
+func (o ownLines) Answer(t transport.Turn) {
+	if !t.Crowded { // asking again is cheap, and notices a refund or a new limit at once
+		t.Quiet = 0
+	}
+	o.node.tickets.Answered(o, t)
+}
 
 // hearTickets takes in a frame of tickets of another node.
 func (in *inbound) hearTickets(frame []byte) (err error) {

@@ -54,7 +54,6 @@ func (n *Node) ask(ctx context.Context, id string, to map[string]int64) (res pol
 	if home := n.homePeer(&r); home != nil {
 		return n.passAsk(ctx, home, res, words)
 	}
-	n.prolongCalls(&r)
 	answers, err := n.sayAll(ctx, words)
 	if err != nil {
 		return policy.Reservation{}, err
@@ -76,6 +75,7 @@ func (n *Node) ask(ctx context.Context, id string, to map[string]int64) (res pol
 	}
 	if res.Allowed { // from now on this node renews them as well: the other one may be gone
 		res.Lost = n.renew(&ps, sent, r.Life)
+		n.prolongCalls(&r)
 	}
 	return res, nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/estimates"
 	"github.com/drossel-dev/drossel/node/internal/reservations"
 	"github.com/drossel-dev/drossel/node/internal/rules"
+	"github.com/drossel-dev/drossel/transport"
 )
 
 // Reserve reserves tokens for a request whose cost is known when it has ended. The request must not be sent unless the answer is Allowed. Then call Begin when it is sent,
@@ -67,7 +68,10 @@ func (n *Node) Reserve(ctx context.Context, r policy.ReserveRequest) (res policy
 	}
 	res.ID, res.Life = made.Text(n.secrets.ids), r.Life
 	if set.Meters {
-		if err := n.meterReserved(ctx, set, &r, legs, &made, &res); err != nil {
+		if err = n.meterReserved(ctx, set, &r, legs, &made, &res); err != nil || !res.Allowed {
+			n.endCalls(ctx, &made, transport.TicketLeaves)
+		}
+		if err != nil {
 			return policy.Reservation{}, err
 		}
 	}

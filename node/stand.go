@@ -47,14 +47,18 @@ func (l *leg) useTurn() uint64 {
 func (s *stand) take(ctx context.Context, w *waiting) (ok bool, err error) {
 	n, q := w.node, &s.request
 	if !s.plan.Protects {
-		if n.tickets.IsCalm(q.id, n.elapsed()) {
+		if n.tickets.IsCalm(q.id, n.elapsed()) && !s.mayReachKept(w) {
 			return true, nil
 		}
-		if err := s.findLimits(ctx, n); err != nil || q.unlimited || s.plan.Never(q.cost, q.each) >= 0 {
+		if err := s.findLimits(ctx, n); err != nil || q.unlimited {
 			return true, err
 		}
 	}
-	t, begun := s.ticket(n), n.elapsed()
+	t, begun := s.ticket(w), n.elapsed()
+	if !s.plan.Protects && s.plan.Never(0, t.Costs) >= 0 {
+		w.tooLarge = true
+		return true, nil
+	}
 	turn, answered, err := n.tickets.Stand(ctx, t, w.since, s.until)
 	if took := n.elapsed() - begun; turn.Queued || !answered && took > n.cfg.Deadline {
 		w.queued, s.waited = true, s.waited+took
@@ -71,6 +75,27 @@ func (s *stand) take(ctx context.Context, w *waiting) (ok bool, err error) {
 	return turn.Verdict != transport.TurnRefused || s.shadow, nil
 }
 
+// cost returns what the request costs one limit of the key. Requests that are decided together may have the key more than once.
+func (s *stand) cost(w *waiting, limit int) (sum int64) {
+	for i := range w.stands {
+		if q := &w.stands[i].request; q.id == s.request.id {
+			sum += min(q.costOf(limit), bucket.MaxTokens-sum)
+		}
+	}
+	return sum
+}
+
+// mayReachKept says whether the request may take what is kept for better tiers even from a calm key, whose buckets are half full.
+func (s *stand) mayReachKept(w *waiting) bool {
+	kept := s.plan.Policy.Standing(&s.req).KeepBack
+	for i := 0; kept > 0 && i < len(s.plan.Limits); i++ {
+		if l := &s.plan.Limits[i]; l.Algorithm == bucket.TokenBucket && float64(s.cost(w, i)) > (0.5-kept)*float64(l.Burst) {
+			return true
+		}
+	}
+	return false
+}
+
 // findLimits gives the leg the limits that its key is known to have of its own.
 func (s *stand) findLimits(ctx context.Context, n *Node) error {
 	if s.part != rules.InFlight {
@@ -83,10 +108,13 @@ func (s *stand) findLimits(ctx context.Context, n *Node) error {
 	return err
 }
 
-func (s *stand) ticket(n *Node) *tickets.Ticket {
-	p, q := s.plan.Policy, &s.request
+func (s *stand) ticket(w *waiting) *tickets.Ticket {
+	n, p, q := w.node, s.plan.Policy, &s.request
 	t := newTicket(s.plan, q.id, s.life)
-	t.Kind, t.Costs, t.Shadow = s.kind(), s.plan.AllCosts(q.cost, q.each), s.shadow
+	t.Kind, t.Costs, t.Shadow, t.HasID = s.kind(), make([]int64, len(s.plan.Limits)), s.shadow, s.req.ID != ""
+	for i := range t.Costs {
+		t.Costs[i] = s.cost(w, i)
+	}
 	if !s.plan.Protects {
 		t.Life = s.later + min(n.cfg.Deadline, time.Second) + holdLife
 	}

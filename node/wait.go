@@ -41,11 +41,12 @@ func (n *Node) sleep(ctx context.Context, d time.Duration) error {
 // It stands in one queue after the other, and keeps the turns that it has got. Then it asks all its keys as any request does. The order is the same
 // for all requests, so no two wait for each other: keys of more parts before those of fewer, and backends last.
 type waiting struct {
-	node   *Node
-	legs   multiCheck
-	stands []stand
-	since  time.Duration
-	queued bool // it has had to wait
+	node     *Node
+	legs     multiCheck
+	stands   []stand
+	since    time.Duration
+	queued   bool // it has had to wait
+	tooLarge bool // it costs more than one of its keys ever admits
 }
 
 // hasQueue says whether the leg takes its cost in turns.
@@ -60,7 +61,17 @@ func (legs multiCheck) haveQueue() bool {
 	return false
 }
 
-// reservedFor is what queues need to know of a reservation. It is zero for a check.
+// haveCharge says whether a check brings the cost of a past request. No queue may keep that from being booked.
+func (legs multiCheck) haveCharge() bool {
+	for i := range legs {
+		if legs[i].request.isCharge() && !legs[i].shadow {
+			return true
+		}
+	}
+	return false
+}
+
+// reservedFor is what queues need to know of a reservation. A check has no life, and a number only if it has an ID.
 type reservedFor struct {
 	number uint64
 	life   time.Duration
@@ -68,7 +79,7 @@ type reservedFor struct {
 
 // inTurn calls ask, which asks all legs and counts nothing, when the request has its turn at all of them.
 func (n *Node) inTurn(ctx context.Context, legs multiCheck, r reservedFor, ask func() (outcome, error)) (came outcome, err error) {
-	if !legs.haveQueue() {
+	if !legs.haveQueue() || r.life == 0 && legs.haveCharge() {
 		return ask()
 	}
 	w := waiting{node: n, legs: legs, since: n.elapsed()}
@@ -81,7 +92,7 @@ func (n *Node) inTurn(ctx context.Context, legs multiCheck, r reservedFor, ask f
 			w.refuse(refused)
 		} else if err == nil {
 			came, err = ask()
-			again = !came.admitted && err == nil
+			again = !came.admitted && err == nil && !w.tooLarge
 		}
 		w.endTurns(came.admitted)
 		if came.delay = delay; again {
@@ -135,7 +146,7 @@ func (w *waiting) plan(ctx context.Context, r reservedFor) {
 func (w *waiting) takeTurns(ctx context.Context) (refused *leg, err error) {
 	for i := range w.stands {
 		s := &w.stands[i]
-		if i > 0 && w.stands[i-1].request.id == s.request.id { // it would wait behind itself
+		if i > 0 && w.stands[i-1].request.id == s.request.id { // that turn is for both
 			continue
 		}
 		ok, err := s.take(ctx, w)

@@ -73,6 +73,18 @@ func (t *Table) BookFor(
 	return a, nil
 }
 
+// IsBooked says whether a reservation is open, or is remembered as settled.
+func (t *Table) IsBooked(part int, number uint64, now bucket.Instant) bool {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if t.enter(p, now) != nil {
+		return false
+	}
+	bs := p.bookings()
+	return bs != nil && (bs.find(number, now) != nil || bs.isDone(number, now))
+}
+
 // ask books at least a cost. All or nothing is taken.
 func (bs *bookings) ask(
 	id bucket.ID, g *Group, now bucket.Instant, who Asker, r *booking.Request, cost int64, each []int64,

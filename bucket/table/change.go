@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -9,6 +10,18 @@ import (
 // The limits of a key change: its policy has others, or it is of another tier. What is in its slot then goes on under those that it is
 // asked for with: what was taken of a limit stays with the limit's tag, a limit that was not there before begins full, and one that is no
 // more is dropped. Only limits of older policies change nothing: nodes hear of new ones at different times.
+
+// Adopt has the bucket of a key go on under the limits of g, as a take does and a look does not. The error is that of Take.
+func (t *Table) Adopt(part int, id bucket.ID, g *Group, now bucket.Instant) error {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := cmp.Or(t.enter(p, now), p.rightful(id, g)); err != nil {
+		return err
+	}
+	_, _, err := t.find(p, id, g, now)
+	return err
+}
 
 // overrules says whether a slot with the limits of g keeps them though it is asked for with others.
 func (g *Group) overrules(asked *Group) bool {

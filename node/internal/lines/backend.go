@@ -1,6 +1,7 @@
 package lines
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -13,7 +14,16 @@ import (
 type backend struct {
 	line    *line
 	control *protect.Controller // made of what the first request knows
+	calls   map[uint64]*call    // by entry.callNumber
 }
+
+// call is one place at a backend. It has several entries if its request was sent again with the same ID.
+type call struct {
+	*protect.Call
+	entries map[*entry]bool
+}
+
+func (e *entry) callNumber() uint64 { return cmp.Or(e.Booking, e.Number) }
 
 func (b *backend) join(now time.Duration, e *entry) float64 {
 	cfg := protect.Config{Most: e.group.Limits()[0].Burst, Errors: e.Errors, Breaker: e.Breaker}
@@ -27,16 +37,24 @@ func (b *backend) join(now time.Duration, e *entry) float64 {
 }
 
 func (b *backend) give(now time.Duration, e *entry) {
-	if e.Verb == transport.TicketRuns {
-		e.call = b.control.Adopt(bucket.Instant(now))
-	} else {
-		e.call = b.control.Begin(bucket.Instant(now))
+	if e.call = b.calls[e.callNumber()]; e.call == nil {
+		begin := b.control.Begin
+		if e.Verb == transport.TicketRuns {
+			begin = b.control.Adopt
+		}
+		e.call = &call{begin(bucket.Instant(now)), make(map[*entry]bool)}
+		b.calls[e.callNumber()] = e.call
 	}
+	e.call.entries[e] = true
 }
 
 func (b *backend) leave(now time.Duration, e *entry, how protect.Outcome) {
-	if e.call != nil {
-		b.control.End(bucket.Instant(now), e.call, how)
+	if e.call == nil {
+		return
+	}
+	if delete(e.call.entries, e); len(e.call.entries) == 0 {
+		b.control.End(bucket.Instant(now), e.call.Call, how)
+		delete(b.calls, e.callNumber())
 	}
 }
 
@@ -54,6 +72,8 @@ func (b *backend) expect(now time.Duration, e *entry) (time.Duration, transport.
 }
 
 func (*backend) knows(*entry) bool            { return true }
+func (b *backend) isRepeat(e *entry) bool     { return b.calls[e.callNumber()] != nil }
+func (b *backend) given() int                 { return len(b.calls) }
 func (b *backend) heldBack(now time.Duration) { b.control.HeldBack(bucket.Instant(now)) }
 func (b *backend) refused(now time.Duration)  { b.control.Refused(bucket.Instant(now), 1) }
 func (b *backend) learned() protect.Learned   { return b.control.Learned() }

@@ -90,6 +90,10 @@ func (b *buckets) knows(e *entry) bool {
 	return err == nil
 }
 
+func (b *buckets) isRepeat(e *entry) bool {
+	return e.Booking != 0 && b.line.all.cfg.IsBooked(e.ID, e.Booking)
+}
+
 func (b *buckets) fits(_ time.Duration, e *entry) (bool, time.Duration) {
 	promised := 1.0
 	if e.Patience == 0 && b.line.queue.Len() == 1 && !b.keepsBack(e) {
@@ -158,6 +162,7 @@ func (b *buckets) untilServed(e *entry) (longest time.Duration) {
 	return longest
 }
 
+func (b *buckets) given() int             { return b.turns }
 func (*buckets) heldBack(time.Duration)   {}
 func (*buckets) refused(time.Duration)    {}
 func (*buckets) learned() protect.Learned { return protect.Learned{} }

@@ -3,7 +3,6 @@ package lines
 import (
 	"time"
 
-	"github.com/drossel-dev/drossel/bucket/protect"
 	"github.com/drossel-dev/drossel/bucket/queue"
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/transport"
@@ -20,7 +19,7 @@ type entry struct {
 	waits, queued bool          // queued: it could not go when it came
 	until         time.Duration // when its patience ends, or its turn
 	index         int           // in byTime
-	call          *protect.Call
+	call          *call
 }
 
 // isLarge says that the request may wait while there is plenty for small ones. Their nodes would not notice the queue by themselves.

@@ -21,6 +21,8 @@ type supply interface {
 	leave(now time.Duration, e *entry, how protect.Outcome)
 	// knows is false if the key has other limits than the request thinks, which only its check can tell it.
 	knows(e *entry) bool
+	// isRepeat says that a request with the same ID was admitted, so this one takes nothing.
+	isRepeat(e *entry) bool
 	// fits says whether the first waiter may go. If not, time alone may change that after wait, unless that is 0.
 	fits(now time.Duration, e *entry) (ok bool, wait time.Duration)
 	// expect returns the least that a waiter is likely to wait, and the answer if that is too long.
@@ -28,6 +30,8 @@ type supply interface {
 	// heldBack says that a request could not go when it came, and refused that it never will.
 	heldBack(now time.Duration)
 	refused(now time.Duration)
+	// given returns the number of turns, or calls, that have not ended.
+	given() int
 	learned() protect.Learned
 }
 
@@ -63,7 +67,7 @@ const (
 func newLine(all *Lines, t *transport.Ticket) *line {
 	l := &line{all: all, id: t.ID, kind: t.Kind, entries: make(map[uint64]*entry)}
 	if t.Kind == transport.ForBackend {
-		l.supply = &backend{line: l}
+		l.supply = &backend{line: l, calls: make(map[uint64]*call)}
 	} else {
 		l.supply = &buckets{line: l, best: t.Tier}
 	}
@@ -93,7 +97,7 @@ func (l *line) enter(now time.Duration, from Sender, t *transport.Ticket, g *tab
 	}
 	if l.queue.Len() == 0 {
 		l.lastTurn = now
-	} else if !l.supply.knows(e) {
+	} else if l.supply.isRepeat(e) || !l.supply.knows(e) {
 		l.begin(now, e)
 		l.answer(e, transport.Turn{Verdict: transport.TurnGiven})
 		return
@@ -135,7 +139,7 @@ func (l *line) serve(now time.Duration) (again time.Duration) {
 	for l.queue.Len() > 0 {
 		e := l.queue.First().Value
 		ok, wait := l.supply.fits(now, e)
-		if ok {
+		if ok || l.supply.isRepeat(e) {
 			l.give(now, e, transport.Turn{})
 		} else if least, t := l.supply.expect(now, e); e.queued && least > e.until-now {
 			l.refuse(now, e, t)
@@ -209,8 +213,21 @@ func (l *line) end(now time.Duration, from Sender, t *transport.Ticket) {
 		l.queue.Correct(&e.waiter, -e.waiter.Cost)
 		delete(l.booked, e.Booking)
 	}
+	if e.call != nil && how != protect.Unknown {
+		l.endRepeats(now, e)
+	}
 	l.passOn(e, from)
 	l.remove(now, e, how)
+}
+
+// endRepeats removes the other entries of a call. Their answers were lost, so nobody else ends them.
+func (l *line) endRepeats(now time.Duration, of *entry) {
+	for e := range of.call.entries {
+		if e != of {
+			l.answer(e, transport.Turn{Verdict: transport.TurnEnded})
+			l.remove(now, e, protect.Unknown)
+		}
+	}
 }
 
 func (l *line) remove(now time.Duration, e *entry, how protect.Outcome) {

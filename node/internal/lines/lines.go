@@ -26,6 +26,8 @@ type Config struct {
 	Decides func(id bucket.ID) bool
 	// TellAll sends a turn to all nodes, and does not block.
 	TellAll func(transport.Turn)
+	// IsBooked says whether a key has admitted a reservation.
+	IsBooked func(id bucket.ID, booking uint64) bool
 	// Look answers what a take of tokens or places would.
 	Look func(kind transport.QueueKind, id bucket.ID, g *table.Group, costs []int64) (d bucket.Decision, which int, err error)
 }
@@ -150,7 +152,7 @@ func (ls *Lines) Stats() map[uint64]Stats {
 			continue
 		}
 		s, learned := all[l.tag], l.supply.learned()
-		s.Lines, s.Waiting, s.Turns, s.Limit = s.Lines+1, s.Waiting+int64(l.queue.Len()), s.Turns+int64(len(l.entries)-l.queue.Len()), s.Limit+learned.Limit
+		s.Lines, s.Waiting, s.Turns, s.Limit = s.Lines+1, s.Waiting+int64(l.queue.Len()), s.Turns+int64(l.supply.given()), s.Limit+learned.Limit
 		if learned.Open {
 			s.Open++
 		}

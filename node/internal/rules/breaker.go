@@ -3,6 +3,7 @@ package rules
 import (
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -43,7 +44,10 @@ func (s *Set) DenyByBreaker(name string, d *policy.Decision) {
 
 // breakerDenies denies a request if the breaker of one of its rules stops it. other is the request as the policies see it that it does not name.
 func (s *Set) breakerDenies(matching []*Rule, named *Rule, req, other *policy.Request, reserves bool, d *policy.Decision) bool {
-	if named != nil && named.hasEnded(req, reserves) {
+	charges := func(r *Rule) bool { // a policy in shadow mode lets nothing past a breaker
+		return r.hasEnded(req, reserves) && r.Plans(req).Enforced != nil && r.isFor(req, req.SkipMissing)
+	}
+	if named != nil && named.hasEnded(req, reserves) || named == nil && slices.ContainsFunc(matching, charges) {
 		return false
 	}
 	for _, r := range matching {

@@ -18,9 +18,10 @@ type flow struct {
 }
 
 type refusal struct {
-	turn         transport.Turn
-	costs        []int64
-	at, patience time.Duration
+	turn     transport.Turn
+	costs    []int64
+	at       bucket.Instant
+	patience time.Duration
 }
 
 const maxQuiet = 10_000
@@ -30,8 +31,9 @@ func (d *Desk) open(t *Ticket) (turn transport.Turn, quiet bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r, known := d.quiet[flow{t.ID, t.Tier, t.Flow}]
-	age := d.cfg.Elapsed() - r.at
-	if !known || age+max(t.Patience-r.patience, 0) >= r.turn.Quiet || !slices.EqualFunc(t.Costs, r.costs, func(now, then int64) bool { return now >= then }) {
+	age := time.Duration(d.cfg.Now() - r.at)
+	if !known || t.HasID || age+max(t.Patience-r.patience, 0) >= r.turn.Quiet ||
+		!slices.EqualFunc(t.Costs, r.costs, func(now, then int64) bool { return now >= then }) {
 		d.tickets[t.Number] = t
 		return turn, false
 	}
@@ -49,5 +51,5 @@ func (d *Desk) noteRefusal(t *Ticket, turn transport.Turn) {
 	if len(d.quiet) >= maxQuiet {
 		clear(d.quiet)
 	}
-	d.quiet[flow{t.ID, t.Tier, t.Flow}] = refusal{turn, t.Costs, d.cfg.Elapsed(), t.Patience}
+	d.quiet[flow{t.ID, t.Tier, t.Flow}] = refusal{turn, t.Costs, d.cfg.Now(), t.Patience}
 }

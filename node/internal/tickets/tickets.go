@@ -20,8 +20,9 @@ type Link interface {
 
 // Config is what a Desk is given by its node.
 type Config struct {
-	// Elapsed reads the timer clock.
+	// Elapsed reads the timer clock, and Now the clock by which buckets fill.
 	Elapsed func() time.Duration
+	Now     func() bucket.Instant
 	// Deadline is how long an owner may take to answer.
 	Deadline time.Duration
 	// Route returns the link to the owner of a key, or nil. Changed returns a channel that is closed when that may have changed.
@@ -55,6 +56,8 @@ type Ticket struct {
 	Group *table.Group
 	// Alone says what becomes of a call while its owner does not answer.
 	Alone policy.Unreachable
+	// HasID says that the request may have been admitted before, which only its owner knows.
+	HasID bool
 
 	answer chan transport.Turn
 	// Desk.mu guards:
