@@ -139,6 +139,7 @@ func TestWaitForEachAlgorithm(t *testing.T) {
 			for i, s := range seconds {
 				all[i].goesAfter(t, s*time.Second)
 			}
+			<-all[5].done
 			if <-all[6].done; all[6].Allowed || all[6].Waited > 0 {
 				t.Errorf("%s: the seventh has %+v", limit, all[6].Decision)
 			}

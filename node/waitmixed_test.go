@@ -162,3 +162,18 @@ func TestEmptyKeyGetsItsNewTier(t *testing.T) {
 		enqueue(nodes[1], ofTenant("acme", "gold")).goesAfter(t, time.Second)
 	})
 }
+
+// TestUnlimitedKeyOnSecondAttempt: the first attempt learns from an owner that one key has no limits, and is denied by the other key.
+func TestUnlimitedKeyOnSecondAttempt(t *testing.T) {
+	const policies = "policies: {all: {key: [], limits: [{rate: 100/s}], max_wait: 5s}, own: {key: [tenant], limits: [{rate: 1/s}]}}"
+	queueing(t, policies, func(t *testing.T, nodes []*Node) {
+		if r := nodes[0].SetLimits(ctx, []policy.KeyLimits{{Policy: "own", Key: "acme", Text: `{"unlimited": true}`}})[0]; r.Err != nil {
+			t.Fatal(r.Err)
+		}
+		for _, n := range nodes {
+			time.Sleep(2 * time.Second)
+			n.Settle(ctx, reserveWaiting(t, n, policy.Request{Policy: "all"}).ID, map[string]int64{policy.Requests: 110})
+			enqueue(n, ofTenant("acme", "")).goesAfter(t, 110*time.Millisecond)
+		}
+	})
+}
