@@ -49,7 +49,9 @@ func (n *Node) Overview(ctx context.Context, policyName string) (*overview.Overv
 			nodes[i].State = overview.Silent
 		}
 	}
-	n.journal.Policies(o.Time, n.PolicyStatus().short())
+	if own := reports[n.name]; own != nil {
+		n.journal.Policies(o.Time, own.Node.Policies)
+	}
 	n.journal.Describe(o, nodes, owners)
 	n.describeBreakers(o)
 	keys := survey.Merge(o, answered)

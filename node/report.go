@@ -73,12 +73,13 @@ func (n *Node) readCounters() map[survey.Name]survey.Figures {
 }
 
 func (n *Node) reportSelf(rates survey.Figures) overview.Node {
-	s := n.Status()
+	t, policies := n.owned.Stats(), n.PolicyStatus()
+	s := n.status(&t, &policies)
 	return overview.Node{
 		CutOff: s.AuthoritySecs != nil && *s.AuthoritySecs == 0, Waits: s.Waits, Copies: s.Copies,
 		Checks: rates[survey.Admitted] + rates[survey.Denied], Forwarded: rates[survey.Forwarded],
-		P99Seconds: n.counters.forwardLatency.snapshot().Quantile(0.99).Seconds(), Reservations: n.owned.Stats().Reservations,
-		Policies: s.Policies, Digest: n.PolicyStatus().Digest, Version: s.Version,
+		P99Seconds: n.counters.forwardLatency.snapshot().Quantile(0.99).Seconds(), Reservations: t.Reservations,
+		Policies: s.Policies, Digest: policies.Digest, Version: s.Version,
 	}
 }
 
@@ -89,7 +90,7 @@ func (n *Node) reportLimits(r *survey.Report, policy string, rates *survey.Rates
 		name    survey.Name
 		fullest []census.Key
 	}
-	var all []*counted
+	var all []counted
 	counts, queues := n.census.Counts(n.clock.Now), n.lines.Stats()
 	for _, l := range n.rules.Load().Limits() {
 		if policy != "" && l.Policy.Name != policy || counts[l.Tag] == nil && l.Denials.Sum() == 0 && queues[l.Tag].Lines == 0 {
@@ -100,9 +101,9 @@ func (n *Node) reportLimits(r *survey.Report, policy string, rates *survey.Rates
 		if q := queueStatsOf(&l, queues[l.Tag]); q != nil {
 			limit.Waiting, limit.Learned, limit.InFlight, limit.Failing = q.Waiting, q.Limit, q.InFlight, q.Open
 		}
-		all = append(all, &counted{limit, name, c.Fullest})
+		all = append(all, counted{limit, name, c.Fullest})
 	}
-	for _, l := range survey.RankLimits(all, func(c **counted) *overview.Limit { return &(*c).Limit }) {
+	for _, l := range survey.RankLimits(all, func(c *counted) *overview.Limit { return &c.Limit }) {
 		l.Minutes = rates.Series(l.name, survey.Denied, int(time.Minute/overview.Step))
 		r.Limits = append(r.Limits, l.Limit)
 		for _, k := range l.fullest {

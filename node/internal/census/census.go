@@ -28,7 +28,7 @@ const (
 	// atOnce is how many buckets one call looks at before it leaves the rest of the table to the next.
 	atOnce = 250_000
 	// After a walk the census rests for restEach for each bucket, and at least for leastRest.
-	restEach, leastRest = 25 * time.Microsecond, 500 * time.Millisecond
+	restEach, leastRest = 25 * time.Microsecond, 1500 * time.Millisecond
 	// A token bucket under too much load has a token now and then. It counts as full from this share on.
 	nearlyFull = 0.99
 )
@@ -54,9 +54,9 @@ func (c *Census) Counts(clock func() bucket.Instant) map[uint64]*Count {
 	if c.next == 0 {
 		c.counting = make(map[uint64]*Count)
 	}
-	seen := 0
+	seen, now := 0, clock()
 	for ; c.next < c.Partitions && seen < atOnce; c.next++ {
-		c.Table.Levels(c.next, clock(), func(id bucket.ID, l *bucket.Limit, left int64) {
+		c.Table.Levels(c.next, now, func(id bucket.ID, l *bucket.Limit, left int64) {
 			seen++
 			c.count(id, l, left)
 		})

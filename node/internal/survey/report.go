@@ -41,17 +41,25 @@ const (
 	ReportedKeys                        = 40
 )
 
-// RankLimits sorts limits, those first that deny most or are fullest, and returns as many as a node reports.
-func RankLimits[T any](all []T, limit func(*T) *overview.Limit) []T {
-	slices.SortStableFunc(all, func(x, y T) int {
-		a, b := limit(&x), limit(&y)
-		order := cmp.Or(cmp.Compare(b.Denied, a.Denied), cmp.Compare(b.Waiting, a.Waiting))
-		for i := len(a.Keys) - 1; order == 0 && i >= 0; i-- {
-			order = cmp.Compare(b.Keys[i], a.Keys[i])
-		}
-		return order
-	})
-	return all[:min(len(all), reportedLimits)]
+// RankLimits returns as many limits as a node reports, those first that deny most or are fullest.
+func RankLimits[T any](all []T, limit func(*T) *overview.Limit) (first []T) {
+	order := make([]*T, len(all))
+	for i := range all {
+		order[i] = &all[i]
+	}
+	slices.SortFunc(order, func(a, b *T) int { return compareLimits(limit(a), limit(b)) })
+	for _, l := range order[:min(len(all), reportedLimits)] {
+		first = append(first, *l)
+	}
+	return first
+}
+
+func compareLimits(a, b *overview.Limit) int {
+	order := cmp.Or(cmp.Compare(b.Denied, a.Denied), cmp.Compare(b.Waiting, a.Waiting))
+	for i := len(a.Keys) - 1; order == 0 && i >= 0; i-- {
+		order = cmp.Compare(b.Keys[i], a.Keys[i])
+	}
+	return cmp.Or(order, cmp.Compare(a.Name, b.Name))
 }
 
 // Merge adds reports to an overview that has its nodes and all its limits, and returns the keys to show.
@@ -78,7 +86,7 @@ func Merge(o *overview.Overview, reports []*Report) []Key {
 		keys, o.Events = append(keys, r.Keys...), append(o.Events, r.Events...)
 	}
 	all := len(o.Limits)
-	if o.Limits = slices.Clone(RankLimits(o.Limits, func(l *overview.Limit) *overview.Limit { return l })); o.Policy == "" {
+	if o.Limits = RankLimits(o.Limits, func(l *overview.Limit) *overview.Limit { return l }); o.Policy == "" {
 		o.Limits = o.Limits[:min(all, shownLimits)]
 	}
 	o.MoreLimits = all - len(o.Limits)

@@ -52,7 +52,7 @@ export function checks(o) {
 
 export function events(o, most) {
   const when = time => Date.parse(o.time) - Date.parse(time) < 86_400_000 ? clock(time) : time.slice(0, 10);
-  return section('What changed', '', facts(o.events.slice(0, most).map(e => [when(e.time), [e.key && [h('bdi', {}, e.key), ' '], e.text]])));
+  return section('What changed', '', facts((o.events ?? []).slice(0, most).map(e => [when(e.time), [e.key && [h('bdi', {}, e.key), ' '], e.text]])));
 }
 
 export function limits(o) {
