@@ -124,7 +124,12 @@ func (l *Ledger) close(i int) {
 }
 
 func (l *Ledger) find(holder string, incarnation uint64) int {
-	return slices.IndexFunc(l.entries, func(e entry) bool { return e.holder == holder && e.number.Incarnation == incarnation })
+	for i := range l.entries { // there may be thousands, so none is copied
+		if e := &l.entries[i]; e.number.Incarnation == incarnation && e.holder == holder {
+			return i
+		}
+	}
+	return -1
 }
 
 func (l *Ledger) findLease(holder string, id ID) int {

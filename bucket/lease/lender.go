@@ -14,6 +14,7 @@ type Lender struct {
 	Ledger
 	terms      Terms
 	requesters []requester
+	crowd      *crowd // nil while requesters are few
 	recall     recall
 	local      Borrower // for checks made at the owner itself
 	localSeq   uint64
@@ -32,11 +33,12 @@ type requester struct {
 	size     int64          // what it had after that
 	unpaid   time.Duration  // how much of its time since then it was not paid for
 	factor   float64        // of the usual size: less after much came back unused
+	inCrowd  float64        // its entry in crowd.demands, or 0
 }
 
 const (
-	// MaxRequesters bounds the nodes that a lender knows; the one not heard of for longest makes room.
-	MaxRequesters = 64
+	// MaxRequesters bounds the nodes and clients that a lender knows; the one not heard of for longest makes room.
+	MaxRequesters = 4096
 	// HotChecks is how many forwarded checks a second make a group worth a lender.
 	HotChecks = 50
 	coolAfter = 2 * time.Second // with less than half of it
@@ -117,6 +119,9 @@ func (l *Lender) denyFor(g *bucket.Group, now bucket.Instant, r *requester, whic
 	}
 	if l.terms.worth(r.demand) {
 		wait = max(wait, l.terms.Pace)
+	}
+	if l.crowd != nil {
+		wait = max(d.RetryAfter, l.crowd.stagger(min(wait, DenyMax)))
 	}
 	return min(wait, DenyMax)
 }
@@ -210,11 +215,9 @@ func (l *Lender) hear(now bucket.Instant, who string, d Demand, cost int64) (off
 }
 
 // spread varies a pace period by an eighth, so that holders whose renewals have come to arrive together, where the last
-// of them finds nothing left time and again, come apart. Successive ones land far from each other.
+// of them finds nothing left time and again, come apart.
 func (l *Lender) spread(pace time.Duration) time.Duration {
-	const golden = 0x9E3779B97F4A7C15 // 2^64 / the golden ratio
-	turn := uint64(l.renewals) * golden >> 32
-	return pace - pace/8 + time.Duration(uint64(pace/4)*turn>>32)
+	return pace - pace/8 + scatter(uint64(l.renewals), pace/4)
 }
 
 // denyRenewal is the deny lease beside an answer without tokens, if there are none: not if merely no more may be lent,

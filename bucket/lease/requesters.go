@@ -4,37 +4,65 @@ import "github.com/drossel-dev/drossel/bucket"
 
 // requester returns what is known of a node, making room for it if need be.
 func (l *Lender) requester(now bucket.Instant, name string) *requester {
-	oldest := 0
+	l.regroup(now) // a second call at the same instant moves nobody
+	if r := l.known(name); r != nil {
+		return r
+	}
+	if len(l.requesters) == MaxRequesters {
+		l.forget(l.longestSilent())
+	}
+	l.requesters = append(l.requesters, requester{name: name, factor: 1, heard: now, granted: now - bucket.Instant(2*l.terms.Pace)})
+	if l.crowd != nil {
+		l.crowd.places[name] = len(l.requesters) - 1
+	}
+	l.regroup(now)
+	return l.known(name)
+}
+
+// known returns the requester with a name, or nil.
+func (l *Lender) known(name string) *requester {
+	if l.crowd != nil {
+		if i, ok := l.crowd.places[name]; ok {
+			return &l.requesters[i]
+		}
+		return nil
+	}
 	for i := range l.requesters {
-		r := &l.requesters[i]
-		if r.name == name {
+		if r := &l.requesters[i]; r.name == name {
 			return r
 		}
-		if r.heard < l.requesters[oldest].heard {
+	}
+	return nil
+}
+
+func (l *Lender) longestSilent() (oldest int) {
+	for i := range l.requesters {
+		if l.requesters[i].heard < l.requesters[oldest].heard {
 			oldest = i
 		}
 	}
-	fresh := requester{name: name, factor: 1, heard: now, granted: now - bucket.Instant(2*l.terms.Pace)}
-	if len(l.requesters) < MaxRequesters {
-		l.requesters = append(l.requesters, fresh)
-		return &l.requesters[len(l.requesters)-1]
-	}
-	l.requesters[oldest] = fresh
-	return &l.requesters[oldest]
+	return oldest
 }
 
 // heard notes that a requester is there, and whether all of them together are still worth a lender.
 func (l *Lender) heard(now bucket.Instant, r *requester) {
 	r.heard = now
-	all := 0.0
+	if l.checks(now) >= HotChecks/2 {
+		l.busy = now
+	}
+}
+
+// checks is how many checks a second all requesters have together.
+func (l *Lender) checks(now bucket.Instant) (all float64) {
+	if l.crowd != nil {
+		return l.crowd.checks
+	}
 	for i := range l.requesters {
 		if other := &l.requesters[i]; other.present(now) {
 			all += other.demand.Checks
 		}
 	}
-	if all >= HotChecks/2 {
-		l.busy = now
-	}
+	return all
 }
 
 // present says whether a requester has been heard of lately, or was told to be silent.
@@ -44,6 +72,9 @@ func (r *requester) present(now bucket.Instant) bool {
 
 // active counts the requesters other than one that want something now.
 func (l *Lender) active(now bucket.Instant, but *requester) (n int) {
+	if l.crowd != nil {
+		return l.crowd.others(but)
+	}
 	for i := range l.requesters {
 		if r := &l.requesters[i]; r != but && r.present(now) && r.demand.Tokens > 0 {
 			n++
@@ -54,7 +85,10 @@ func (l *Lender) active(now bucket.Instant, but *requester) (n int) {
 
 // share is what a requester gets of a rate if it asks for so much, both in tokens per second.
 func (l *Lender) share(now bucket.Instant, of *requester, rate, demand float64) float64 {
-	var room [MaxRequesters]float64
+	if l.crowd != nil {
+		return min(demand, l.crowd.most(of, rate))
+	}
+	var room [few]float64
 	demands := append(room[:0], demand)
 	for i := range l.requesters {
 		if r := &l.requesters[i]; r != of && r.present(now) && r.demand.Tokens > 0 {
@@ -86,9 +120,13 @@ type Holding struct {
 
 // Holdings returns what each node has, and whoever else asks for the group at now.
 func (l *Lender) Holdings(now bucket.Instant) (all []Holding) {
+	held := make(map[string]int64, len(l.entries))
+	for i := range l.entries {
+		held[l.entries[i].holder] += l.entries[i].left
+	}
 	for i := range l.requesters {
 		r := &l.requesters[i]
-		if tokens := l.Held(r.name); tokens > 0 || r.present(now) {
+		if tokens := held[r.name]; tokens > 0 || r.present(now) {
 			all = append(all, Holding{r.name, tokens, r.demand})
 		}
 	}
