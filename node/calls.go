@@ -119,6 +119,9 @@ func (n *Node) answerCall(from transport.Hello, c transport.Call) callReply {
 	case transport.PassReservation:
 		body, err := n.servePassed(c.Body)
 		return callReply{body, err}
+	case transport.PassLeases:
+		body, err := n.servePassedLoans(c.Body)
+		return callReply{body, err}
 	case transport.AskReport:
 		body, err := n.serveReport(c.Body)
 		return callReply{body, err}

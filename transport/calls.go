@@ -57,6 +57,8 @@ const (
 	AskFacts Method = 21
 	// ShareBreakers compares the breakers that were opened or closed by hand. Body and reply are JSON. Nodes of earlier versions refuse it.
 	ShareBreakers Method = 22
+	// PassLeases carries lease requests of clients to the owner of their keys. Body and reply are JSON. Nodes of earlier versions refuse it.
+	PassLeases Method = 23
 )
 
 // Call is a request on the bulk stream.

@@ -171,6 +171,9 @@ func (l *Ledger) Request(g *bucket.Group, now bucket.Instant, holder string, r R
 			return &Answer{Number: r.Number}, true
 		}
 		l.Last.Number++
+		if l.Last == r.Lease { // a client may outlive all nodes, whose ids then begin anew
+			l.Last.Number = r.Lease.Number + 1
+		}
 		i = len(l.entries)
 		l.entries = append(l.entries, entry{holder: holder, lease: l.Last})
 	}

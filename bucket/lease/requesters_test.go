@@ -151,3 +151,12 @@ func TestNewID(t *testing.T) {
 		t.Errorf("lease %v, last %v", a.Lease, l.Last)
 	}
 }
+
+// TestIDOfEarlierCluster: a holder that has outlived all nodes never takes a new lease for its old one.
+func TestIDOfEarlierCluster(t *testing.T) {
+	before, after := lendsAt(sec, thousand), lendsAt(sec, thousand)
+	old := before.asks(sec, "a", rate(100)).Lease
+	if a, _ := after.Renew(&after.g, sec, "a", Request{Number: number(2), Lease: old, Demand: rate(100)}); a.Tokens == 0 || a.Lease == old {
+		t.Errorf("%+v after lease %v", a, old)
+	}
+}

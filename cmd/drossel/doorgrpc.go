@@ -9,6 +9,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/api"
 	"github.com/drossel-dev/drossel/transport/door"
 	"github.com/drossel-dev/drossel/transport/envoy"
@@ -50,7 +51,7 @@ func (f *serveFlags) newGRPC(hook door.Authenticate) *grpc.Server {
 func (f *serveFlags) openGRPC(d *doors, n *node.Node) {
 	d.grpc = f.newGRPC(d.traces.Hook(d.shares.hook(f.access.hook(d.grpcAddr))))
 	if lim := d.limiter(door.GRPC, n); lim != nil {
-		api.Register(d.grpc, lim, f.node.Logger)
+		api.RegisterLending(d.grpc, lim, access.Lender(n), f.node.Logger)
 	}
 	if r := d.reservations(door.GRPC, reserving(n), n); r != nil {
 		api.RegisterReservations(d.grpc, reservationsWithPolicies{r, n}, f.node.Logger)

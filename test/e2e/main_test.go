@@ -31,6 +31,13 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
+	if endpoints := os.Getenv(holderVariable); endpoints != "" {
+		if err := holdLeases(endpoints); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		os.Exit(0)
+	}
 	dir, err := os.MkdirTemp("", "drossel-e2e-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

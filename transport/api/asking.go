@@ -13,6 +13,8 @@ import (
 
 // asking is a check that waits for its answer. Whoever takes it out of the queue answers it.
 type asking struct {
+	recognized
+	owner    uint16                  // the number of the endpoint that it should go to, or 0
 	msg      *drosselv1.CheckRequest // shares nothing with the caller, who may have left
 	size     int                     // in bytes, of it in a call
 	until    time.Time
@@ -30,8 +32,8 @@ func (a *asking) answer(d policy.Decision, err error) {
 }
 
 // ask has a request asked.
-func (c *Client) ask(ctx context.Context, req *policy.Request) (*asking, error) {
-	c.counts.checks.Add(1)
+func (c *Client) ask(ctx context.Context, req *policy.Request, known recognized) (*asking, error) {
+	n := c.counts.checks.Add(1)
 	msg, err := message(req)
 	size := 0
 	if err == nil {
@@ -44,9 +46,13 @@ func (c *Client) ask(ctx context.Context, req *policy.Request) (*asking, error) 
 		c.counts.errors.Add(1)
 		return nil, err
 	}
-	a := &asking{msg: msg, size: size, until: time.Now().Add(c.cfg.Deadline), done: make(chan struct{})}
+	now := time.Now()
+	a := &asking{recognized: known, msg: msg, size: size, until: now.Add(c.cfg.Deadline), done: make(chan struct{})}
 	if at, ok := ctx.Deadline(); ok && at.Before(a.until) {
 		a.until = at
+	}
+	if hot := c.route(a, n, now); hot {
+		c.hold(a, req)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,6 +106,9 @@ func (c *Client) finish(ctx context.Context, a *asking, err error) (policy.Decis
 	}
 	switch {
 	case err == nil:
+		if a.holding != nil {
+			a.holding.told(max(a.msg.GetCost(), 1), &a.d)
+		}
 		return a.d, nil
 	case !errors.Is(err, errUndecided):
 		c.counts.errors.Add(1)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,6 +44,12 @@ type ClientConfig struct {
 	// MaxWaiting bounds the checks that wait for a node to be asked; more are decided by Fallback at once. About half a kilobyte each.
 	// As many may wait in queues of nodes; more are denied with policy.QueueFull. Default: 10,000.
 	MaxWaiting int
+	// Leases has the client decide checks that it makes more than about 60 times a second itself, with tokens that the owner of the key lends it. No
+	// more is admitted for it. But Remaining is then an estimate, changes of limits and breakers take up to 1 s to arrive, and a program that ends
+	// without Close loses the tokens that it has. Default: nodes decide every check.
+	Leases bool
+	// Dialer makes the connection to an endpoint, given its HOST:PORT. Default: TCP, as gRPC makes it.
+	Dialer func(ctx context.Context, addr string) (net.Conn, error)
 	// TLS are the credentials of connections. Default: none, plain text.
 	TLS credentials.TransportCredentials
 	// Token is sent with each call: a BearerToken for nodes that ask for one. One that asks for a secure transport needs TLS. Default: none.
@@ -85,7 +92,9 @@ func (c ClientConfig) Validate() (err error) {
 // Client asks nodes of a cluster, for a program that is none of them: Check is that of a node. It is what middleware takes.
 //
 // Nodes that are not connected, that say by gRPC's health checks that they take no checks, or that have not answered lately are not asked
-// while others are, and come back by themselves; one that has not answered is asked by one call at a time if there is no other. It asks them in turn, all alike: a key that is asked for often is lent to each of them.
+// while others are, and come back by themselves; one that has not answered is asked by one call at a time if there is no other.
+// A check goes to the owner of its key, if an earlier answer has named that. Other checks go to the nodes in turn, and so do those of a busy key,
+// which is lent to each of them.
 //
 // Checks that come while others are on their way wait for those, and go together in one call; none waits for a timer. A check that a node
 // has refused to decide is asked of another one. One whose answer was lost is not: it may have been charged, and a limiter that asks twice
@@ -97,6 +106,8 @@ type Client struct {
 	cancel context.CancelFunc
 	work   sync.WaitGroup
 	counts clientCounts
+	keys   *keys
+	held   holdings
 
 	refusedAt atomic.Int64 // when the log has said last that a node refuses this client, in Unix nanoseconds
 
@@ -104,6 +115,8 @@ type Client struct {
 	closed    bool
 	queue     []*asking
 	endpoints []*endpoint
+	numbered  map[uint16]*endpoint
+	reroutes  bool // a timer will call reroute
 	turn      int
 	waiting   int // calls that may wait in queues of nodes
 }
@@ -126,8 +139,11 @@ func Dial(cfg ClientConfig) (*Client, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	c := &Client{cfg: cfg}
+	c := &Client{cfg: cfg, keys: newKeys(), numbered: make(map[uint16]*endpoint)}
 	c.life, c.cancel = context.WithCancel(context.Background())
+	if cfg.Leases {
+		c.startLeasing()
+	}
 	for _, text := range cfg.Endpoints {
 		addr, isName, _ := target(text) // Validate has nothing against it
 		if isName {
@@ -147,8 +163,12 @@ func Dial(cfg ClientConfig) (*Client, error) {
 //
 // The error wraps policy.ErrInvalid or policy.ErrUnknownPolicy if the request is wrong, policy.ErrUnavailable if the client is closed or
 // the Fallback is FallbackError, or is the error of ctx. A check that is under way when ctx ends, or at its deadline, may be charged.
-func (c *Client) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
-	a, err := c.ask(ctx, &req)
+func (c *Client) Check(ctx context.Context, req policy.Request) (d policy.Decision, err error) {
+	known, ok := c.decideHere(ctx, &req, &d)
+	if ok {
+		return d, nil
+	}
+	a, err := c.ask(ctx, &req, known)
 	if err != nil {
 		return policy.Decision{}, err
 	}
@@ -160,12 +180,14 @@ func (c *Client) CheckBatch(ctx context.Context, reqs []policy.Request) []policy
 	results := make([]policy.Result, len(reqs))
 	all := make([]*asking, len(reqs))
 	for i := range reqs {
-		all[i], results[i].Err = c.ask(ctx, &reqs[i])
+		if known, ok := c.decideHere(ctx, &reqs[i], &results[i].Decision); !ok {
+			all[i], results[i].Err = c.ask(ctx, &reqs[i], known)
+		}
 	}
 	var waiting sync.WaitGroup
 	for i, a := range all {
 		r := &results[i]
-		if r.Err != nil {
+		if a == nil {
 			continue
 		}
 		if err := a.await(ctx); errors.Is(err, errDeferred) {
@@ -179,7 +201,11 @@ func (c *Client) CheckBatch(ctx context.Context, reqs []policy.Request) []policy
 }
 
 // Close ends the client and returns when nothing of it runs any more. Checks under way fail. It is safe to call it again.
+// It returns its leases first, which takes up to 0.8 s if nodes do not answer.
 func (c *Client) Close() error {
+	if c.cfg.Leases {
+		c.held.stop()
+	}
 	c.mu.Lock()
 	c.closed = true
 	queue, endpoints := c.queue, c.endpoints

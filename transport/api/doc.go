@@ -6,5 +6,8 @@
 // unless the server is made with another limit: room for 1,000 checks whose keys are all of the largest size. The client does the reverse,
 // over as many nodes as it is told of, with what it has to ask in as few calls as there may be.
 //
-// It does not decide anything but what no node has decided in time, listen, or terminate TLS: whoever makes the grpc.Server does.
+// With ClientConfig.Leases the client decides its hot checks with tokens that owners lend it: keys.go finds these checks, holding.go decides one of
+// them, and leasing.go talks to the nodes.
+//
+// It does not know policies, listen, or terminate TLS: whoever makes the grpc.Server does.
 package api

@@ -27,9 +27,13 @@ type endpoint struct {
 	lines        lines
 
 	// The client's lock guards:
-	underWay  int  // calls with checks
-	reserving int  // calls about reservations, and calls that wait
-	leaves    bool // it is not asked any more, and closed when nothing is under way
+	number    uint16    // by which keys know it
+	node      string    // the name in its last answer
+	askedAt   time.Time // when the last call with checks was sent
+	fills     bool      // a call is about to leave, and takes along what waits then
+	underWay  int       // calls with checks
+	reserving int       // calls about reservations, and calls that wait
+	leaves    bool      // it is not asked any more, and closed when nothing is under way
 	ready     bool
 	rest      time.Duration // the last one
 	restsTo   time.Time
@@ -78,10 +82,15 @@ func (c *Client) add(addr, name string) error {
 		grpc.WithTransportCredentials(creds), grpc.WithDefaultServiceConfig(service), grpc.WithDisableServiceConfig(), grpc.WithDisableRetry(),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingEvery, Timeout: pingTimeout, PermitWithoutStream: true}),
 		grpc.WithConnectParams(reconnect), grpc.WithUserAgent("drossel-client"), grpc.WithIdleTimeout(0),
+		// With windows that adapt, gRPC sends a ping after nearly every answer.
+		grpc.WithStaticStreamWindowSize(maxCall), grpc.WithStaticConnWindowSize(maxCall),
 	}
 	//lint:ignore SA1019 who has set a name in the credentials still means it
 	if name != "" && creds.Info().ServerName == "" {
 		options = append(options, grpc.WithAuthority(name))
+	}
+	if c.cfg.Dialer != nil {
+		options = append(options, grpc.WithContextDialer(c.cfg.Dialer))
 	}
 	if c.cfg.Token != nil {
 		options = append(options, grpc.WithPerRPCCredentials(c.cfg.Token))
@@ -101,6 +110,7 @@ func (c *Client) add(addr, name string) error {
 		return conn.Close()
 	}
 	c.endpoints = append(c.endpoints, e)
+	c.numberLocked(e)
 	conn.Connect()
 	c.work.Go(func() { c.watch(e) }) // ends when the connection is closed
 	return nil

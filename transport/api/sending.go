@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"time"
 
@@ -33,16 +34,13 @@ func (c *Client) sendLocked() {
 			}
 			e := c.endpoints[c.turn%len(c.endpoints)]
 			c.turn++
-			for len(c.queue) > 0 && e.takes(now, anyhow) {
-				batch := c.takeLocked(e)
-				if len(batch) == 0 {
-					break
-				}
+			if e.fills || !e.takes(now, anyhow) {
+				continue
+			}
+			if batch := c.takeLocked(e, now, nil); len(batch) > 0 {
 				e.underWay++
-				c.work.Go(func() { c.send(e, batch) }) // ends with the answer, or the deadline
-				if e.underWay == 1 {
-					break // the others first
-				}
+				e.askedAt, e.fills = now, true
+				c.work.Go(func() { c.send(e, c.fill(e, batch)) }) // ends with the answer, or the deadline
 			}
 		}
 		if slices.ContainsFunc(c.endpoints, func(e *endpoint) bool { return e.ready && e.rest == 0 }) {
@@ -54,19 +52,33 @@ func (c *Client) sendLocked() {
 // isOver says whether nobody waits for a check any more.
 func (a *asking) isOver(now time.Time) bool { return a.left.Load() || !now.Before(a.until) }
 
-// takeLocked takes out of the queue what an endpoint may be asked: as much as goes into one call, and nothing that it has refused.
-func (c *Client) takeLocked(e *endpoint) (batch []*asking) {
+// takeLocked takes out of the queue what an endpoint may be asked: as much as goes into one call, and nothing that it has refused. It appends to batch.
+func (c *Client) takeLocked(e *endpoint, now time.Time, batch []*asking) []*asking {
 	size := 0
+	for _, a := range batch {
+		size += a.size
+	}
 	c.queue = slices.DeleteFunc(c.queue, func(a *asking) bool {
 		if a.left.Load() { // it must not be charged
 			return true
 		}
-		take := len(batch) < MaxBatch && size+a.size <= maxCall && !slices.Contains(a.refused, e)
+		take := len(batch) < MaxBatch && size+a.size <= maxCall && !slices.Contains(a.refused, e) && !c.waitsForOwnerLocked(a, e, now)
 		if take {
 			batch, size = append(batch, a), size+a.size
 		}
 		return take
 	})
+	return batch
+}
+
+// fill lets other goroutines run once, and adds their checks to a call. An answer wakes many callers, and the first of them would else have a call to
+// itself, which costs as much as dozens of checks.
+func (c *Client) fill(e *endpoint, batch []*asking) []*asking {
+	runtime.Gosched()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	batch, e.fills = c.takeLocked(e, time.Now(), batch), false
+	c.sendLocked()
 	return batch
 }
 
@@ -111,6 +123,9 @@ func (c *Client) send(e *endpoint, batch []*asking) {
 		}
 	}
 	c.mu.Lock()
+	if err == nil {
+		c.learnOwnersLocked(e, batch, out)
+	}
 	e.underWay--
 	rests := e.rests(time.Now(), err, again)
 	c.endLocked(e, err, rests)

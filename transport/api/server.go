@@ -13,6 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 	"github.com/drossel-dev/drossel/transport/door"
+	"github.com/drossel-dev/drossel/transport/lending"
 )
 
 // MaxBatch is the largest number of checks in one CheckBatch.
@@ -32,15 +33,14 @@ type Limiter interface {
 //
 // Requests of a Client wait in queues only if lim has the method Policies of a node.
 func Register(s grpc.ServiceRegistrar, lim Limiter, log *slog.Logger) {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
-	drosselv1.RegisterRateLimiterServer(door.AnyText(s), &server{lim: lim, log: log, queues: door.QueuesOf(lim)})
+	RegisterLending(s, lim, nil, log)
 }
 
 type server struct {
 	drosselv1.UnimplementedRateLimiterServer
 	lim    Limiter
+	lender lending.Lender // or nil
+	name   string         // of the lender
 	queues door.Queues
 	log    *slog.Logger
 }
@@ -66,6 +66,10 @@ func (s *server) CheckBatch(
 	if len(checks) > MaxBatch {
 		return nil, status.Errorf(codes.InvalidArgument, "%d checks in one batch, want at most %d: send several batches",
 			len(checks), MaxBatch)
+	}
+	grants, err := s.lend(ctx, in.GetLeases())
+	if err != nil {
+		return nil, s.status(ctx, err)
 	}
 	out := make([]*drosselv1.Result, len(checks))
 	reqs := make([]policy.Request, 0, len(checks))
@@ -105,7 +109,7 @@ func (s *server) CheckBatch(
 		s.log.ErrorContext(ctx, "checks failed; "+
 			"the fault is this node's: run drossel doctor, and report a bug if that finds nothing", "items", len(faults), "first", faults[0])
 	}
-	return &drosselv1.CheckBatchResponse{Results: out}, nil
+	return &drosselv1.CheckBatchResponse{Results: out, Grants: grants, Node: s.name}, nil
 }
 
 // deferWait returns the answer to a request that might wait. For any other it returns nil, and makes sure that it does not: policies may change.

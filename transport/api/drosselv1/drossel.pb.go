@@ -622,7 +622,9 @@ type CheckBatchRequest struct {
 	Checks []*CheckRequest        `protobuf:"bytes,1,rep,name=checks,proto3" json:"checks,omitempty"`
 	// Nothing waits in this call: a check that has a max_wait and a queue is answered with Deferred. For clients that put the checks of several
 	// callers into one batch.
-	DeferWaits    bool `protobuf:"varint,2,opt,name=defer_waits,json=deferWaits,proto3" json:"defer_waits,omitempty"`
+	DeferWaits bool `protobuf:"varint,2,opt,name=defer_waits,json=deferWaits,proto3" json:"defer_waits,omitempty"`
+	// Up to 1,000 requests about leases. One that is malformed fails the call.
+	Leases        []*LeaseRequest `protobuf:"bytes,3,rep,name=leases,proto3" json:"leases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -669,6 +671,13 @@ func (x *CheckBatchRequest) GetDeferWaits() bool {
 		return x.DeferWaits
 	}
 	return false
+}
+
+func (x *CheckBatchRequest) GetLeases() []*LeaseRequest {
+	if x != nil {
+		return x.Leases
+	}
+	return nil
 }
 
 // Deferred says that a request might have to wait, and was neither decided nor counted. Send it again by itself, without defer_waits.
@@ -718,8 +727,12 @@ func (x *Deferred) GetLongestWait() *durationpb.Duration {
 }
 
 type CheckBatchResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Results       []*Result              `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Results []*Result              `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	// One for each of the leases, or none if the server does not lend.
+	Grants []*LeaseGrant `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"`
+	// The name of the node that was asked. It may be empty.
+	Node          string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -759,6 +772,20 @@ func (x *CheckBatchResponse) GetResults() []*Result {
 		return x.Results
 	}
 	return nil
+}
+
+func (x *CheckBatchResponse) GetGrants() []*LeaseGrant {
+	if x != nil {
+		return x.Grants
+	}
+	return nil
+}
+
+func (x *CheckBatchResponse) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
 }
 
 // Result is one answer of a batch: a decision, or the error of that item alone.
@@ -2066,6 +2093,663 @@ func (*CancelResponse) Descriptor() ([]byte, []int) {
 	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{26}
 }
 
+// LeaseRequest is what the Go client says about a check that it decides itself. The rules that a holder has to keep are in
+// bucket/lease/DESIGN.md. Times are durations in nanoseconds.
+type LeaseRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The check, without a cost.
+	Check *CheckRequest `protobuf:"bytes,1,opt,name=check,proto3" json:"check,omitempty"`
+	// A random number that names the purse.
+	Holder uint64 `protobuf:"fixed64,2,opt,name=holder,proto3" json:"holder,omitempty"`
+	// The id of the terms that the client goes by. 0 asks for the terms.
+	Terms uint64 `protobuf:"fixed64,3,opt,name=terms,proto3" json:"terms,omitempty"`
+	// Asks for tokens, or returns them. Without it the terms are only confirmed.
+	Purse         *LeaseRequest_Purse   `protobuf:"bytes,4,opt,name=purse,proto3" json:"purse,omitempty"`
+	Decided       *LeaseRequest_Decided `protobuf:"bytes,5,opt,name=decided,proto3" json:"decided,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaseRequest) Reset() {
+	*x = LeaseRequest{}
+	mi := &file_drosselv1_drossel_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseRequest) ProtoMessage() {}
+
+func (x *LeaseRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_drosselv1_drossel_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseRequest.ProtoReflect.Descriptor instead.
+func (*LeaseRequest) Descriptor() ([]byte, []int) {
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *LeaseRequest) GetCheck() *CheckRequest {
+	if x != nil {
+		return x.Check
+	}
+	return nil
+}
+
+func (x *LeaseRequest) GetHolder() uint64 {
+	if x != nil {
+		return x.Holder
+	}
+	return 0
+}
+
+func (x *LeaseRequest) GetTerms() uint64 {
+	if x != nil {
+		return x.Terms
+	}
+	return 0
+}
+
+func (x *LeaseRequest) GetPurse() *LeaseRequest_Purse {
+	if x != nil {
+		return x.Purse
+	}
+	return nil
+}
+
+func (x *LeaseRequest) GetDecided() *LeaseRequest_Decided {
+	if x != nil {
+		return x.Decided
+	}
+	return nil
+}
+
+// LeaseGrant answers a LeaseRequest. Times are durations in nanoseconds.
+type LeaseGrant struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The client may decide by its terms, for 1 s from when it asked. Otherwise it returns its lease, and asks for each check.
+	Confirmed bool `protobuf:"varint,1,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
+	// Present if they were asked for.
+	Terms *LeaseGrant_Terms `protobuf:"bytes,2,opt,name=terms,proto3" json:"terms,omitempty"`
+	// The owner's answer to the purse. Absent if the owner could not be asked.
+	Answer *LeaseGrant_Answer `protobuf:"bytes,3,opt,name=answer,proto3" json:"answer,omitempty"`
+	// The name of the node that owns the key.
+	Owner string `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`
+	// The ID for the client's next denials.
+	Denial        string `protobuf:"bytes,5,opt,name=denial,proto3" json:"denial,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaseGrant) Reset() {
+	*x = LeaseGrant{}
+	mi := &file_drosselv1_drossel_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseGrant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseGrant) ProtoMessage() {}
+
+func (x *LeaseGrant) ProtoReflect() protoreflect.Message {
+	mi := &file_drosselv1_drossel_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseGrant.ProtoReflect.Descriptor instead.
+func (*LeaseGrant) Descriptor() ([]byte, []int) {
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *LeaseGrant) GetConfirmed() bool {
+	if x != nil {
+		return x.Confirmed
+	}
+	return false
+}
+
+func (x *LeaseGrant) GetTerms() *LeaseGrant_Terms {
+	if x != nil {
+		return x.Terms
+	}
+	return nil
+}
+
+func (x *LeaseGrant) GetAnswer() *LeaseGrant_Answer {
+	if x != nil {
+		return x.Answer
+	}
+	return nil
+}
+
+func (x *LeaseGrant) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *LeaseGrant) GetDenial() string {
+	if x != nil {
+		return x.Denial
+	}
+	return ""
+}
+
+type LeaseRequest_Purse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Rises with each request. One without an answer is repeated under the same number.
+	Number uint64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	// These two name the lease. 0 asks for a new one.
+	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Lease uint64 `protobuf:"varint,3,opt,name=lease,proto3" json:"lease,omitempty"`
+	// Since the lease began.
+	Spent int64 `protobuf:"varint,4,opt,name=spent,proto3" json:"spent,omitempty"`
+	Left  int64 `protobuf:"varint,5,opt,name=left,proto3" json:"left,omitempty"`
+	// Ends the lease, and returns what is left.
+	Close           bool    `protobuf:"varint,6,opt,name=close,proto3" json:"close,omitempty"`
+	TokensPerSecond float64 `protobuf:"fixed64,7,opt,name=tokens_per_second,json=tokensPerSecond,proto3" json:"tokens_per_second,omitempty"`
+	ChecksPerSecond float64 `protobuf:"fixed64,8,opt,name=checks_per_second,json=checksPerSecond,proto3" json:"checks_per_second,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *LeaseRequest_Purse) Reset() {
+	*x = LeaseRequest_Purse{}
+	mi := &file_drosselv1_drossel_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseRequest_Purse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseRequest_Purse) ProtoMessage() {}
+
+func (x *LeaseRequest_Purse) ProtoReflect() protoreflect.Message {
+	mi := &file_drosselv1_drossel_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseRequest_Purse.ProtoReflect.Descriptor instead.
+func (*LeaseRequest_Purse) Descriptor() ([]byte, []int) {
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{27, 0}
+}
+
+func (x *LeaseRequest_Purse) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *LeaseRequest_Purse) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *LeaseRequest_Purse) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
+func (x *LeaseRequest_Purse) GetSpent() int64 {
+	if x != nil {
+		return x.Spent
+	}
+	return 0
+}
+
+func (x *LeaseRequest_Purse) GetLeft() int64 {
+	if x != nil {
+		return x.Left
+	}
+	return 0
+}
+
+func (x *LeaseRequest_Purse) GetClose() bool {
+	if x != nil {
+		return x.Close
+	}
+	return false
+}
+
+func (x *LeaseRequest_Purse) GetTokensPerSecond() float64 {
+	if x != nil {
+		return x.TokensPerSecond
+	}
+	return 0
+}
+
+func (x *LeaseRequest_Purse) GetChecksPerSecond() float64 {
+	if x != nil {
+		return x.ChecksPerSecond
+	}
+	return 0
+}
+
+// Decided counts the client's checks since its last request, for metrics.
+type LeaseRequest_Decided struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Allowed uint32                 `protobuf:"varint,1,opt,name=allowed,proto3" json:"allowed,omitempty"`
+	Denied  uint32                 `protobuf:"varint,2,opt,name=denied,proto3" json:"denied,omitempty"`
+	// The cost of those that were allowed.
+	Tokens int64 `protobuf:"varint,3,opt,name=tokens,proto3" json:"tokens,omitempty"`
+	// The other fields describe the last denial. This is the index of its limit.
+	Which         uint32 `protobuf:"varint,4,opt,name=which,proto3" json:"which,omitempty"`
+	Cost          int64  `protobuf:"varint,5,opt,name=cost,proto3" json:"cost,omitempty"`
+	Remaining     int64  `protobuf:"varint,6,opt,name=remaining,proto3" json:"remaining,omitempty"`
+	RetryAfter    int64  `protobuf:"varint,7,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
+	ResetAfter    int64  `protobuf:"varint,8,opt,name=reset_after,json=resetAfter,proto3" json:"reset_after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaseRequest_Decided) Reset() {
+	*x = LeaseRequest_Decided{}
+	mi := &file_drosselv1_drossel_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseRequest_Decided) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseRequest_Decided) ProtoMessage() {}
+
+func (x *LeaseRequest_Decided) ProtoReflect() protoreflect.Message {
+	mi := &file_drosselv1_drossel_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseRequest_Decided.ProtoReflect.Descriptor instead.
+func (*LeaseRequest_Decided) Descriptor() ([]byte, []int) {
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{27, 1}
+}
+
+func (x *LeaseRequest_Decided) GetAllowed() uint32 {
+	if x != nil {
+		return x.Allowed
+	}
+	return 0
+}
+
+func (x *LeaseRequest_Decided) GetDenied() uint32 {
+	if x != nil {
+		return x.Denied
+	}
+	return 0
+}
+
+func (x *LeaseRequest_Decided) GetTokens() int64 {
+	if x != nil {
+		return x.Tokens
+	}
+	return 0
+}
+
+func (x *LeaseRequest_Decided) GetWhich() uint32 {
+	if x != nil {
+		return x.Which
+	}
+	return 0
+}
+
+func (x *LeaseRequest_Decided) GetCost() int64 {
+	if x != nil {
+		return x.Cost
+	}
+	return 0
+}
+
+func (x *LeaseRequest_Decided) GetRemaining() int64 {
+	if x != nil {
+		return x.Remaining
+	}
+	return 0
+}
+
+func (x *LeaseRequest_Decided) GetRetryAfter() int64 {
+	if x != nil {
+		return x.RetryAfter
+	}
+	return 0
+}
+
+func (x *LeaseRequest_Decided) GetResetAfter() int64 {
+	if x != nil {
+		return x.ResetAfter
+	}
+	return 0
+}
+
+type LeaseGrant_Terms struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The smallest burst.
+	Capacity int64 `protobuf:"varint,2,opt,name=capacity,proto3" json:"capacity,omitempty"`
+	// The time between renewals while the bucket is nearly empty.
+	Pace          int64               `protobuf:"varint,3,opt,name=pace,proto3" json:"pace,omitempty"`
+	Limits        []*LeaseGrant_Limit `protobuf:"bytes,4,rep,name=limits,proto3" json:"limits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaseGrant_Terms) Reset() {
+	*x = LeaseGrant_Terms{}
+	mi := &file_drosselv1_drossel_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseGrant_Terms) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseGrant_Terms) ProtoMessage() {}
+
+func (x *LeaseGrant_Terms) ProtoReflect() protoreflect.Message {
+	mi := &file_drosselv1_drossel_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseGrant_Terms.ProtoReflect.Descriptor instead.
+func (*LeaseGrant_Terms) Descriptor() ([]byte, []int) {
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28, 0}
+}
+
+func (x *LeaseGrant_Terms) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *LeaseGrant_Terms) GetCapacity() int64 {
+	if x != nil {
+		return x.Capacity
+	}
+	return 0
+}
+
+func (x *LeaseGrant_Terms) GetPace() int64 {
+	if x != nil {
+		return x.Pace
+	}
+	return 0
+}
+
+func (x *LeaseGrant_Terms) GetLimits() []*LeaseGrant_Limit {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+type LeaseGrant_Limit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// It is a window, and no token bucket.
+	Window bool  `protobuf:"varint,1,opt,name=window,proto3" json:"window,omitempty"`
+	Count  int64 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	Per    int64 `protobuf:"varint,3,opt,name=per,proto3" json:"per,omitempty"`
+	Burst  int64 `protobuf:"varint,4,opt,name=burst,proto3" json:"burst,omitempty"`
+	// What all decisions of this limit share.
+	Decision      *Decision `protobuf:"bytes,5,opt,name=decision,proto3" json:"decision,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaseGrant_Limit) Reset() {
+	*x = LeaseGrant_Limit{}
+	mi := &file_drosselv1_drossel_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseGrant_Limit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseGrant_Limit) ProtoMessage() {}
+
+func (x *LeaseGrant_Limit) ProtoReflect() protoreflect.Message {
+	mi := &file_drosselv1_drossel_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseGrant_Limit.ProtoReflect.Descriptor instead.
+func (*LeaseGrant_Limit) Descriptor() ([]byte, []int) {
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28, 1}
+}
+
+func (x *LeaseGrant_Limit) GetWindow() bool {
+	if x != nil {
+		return x.Window
+	}
+	return false
+}
+
+func (x *LeaseGrant_Limit) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *LeaseGrant_Limit) GetPer() int64 {
+	if x != nil {
+		return x.Per
+	}
+	return 0
+}
+
+func (x *LeaseGrant_Limit) GetBurst() int64 {
+	if x != nil {
+		return x.Burst
+	}
+	return 0
+}
+
+func (x *LeaseGrant_Limit) GetDecision() *Decision {
+	if x != nil {
+		return x.Decision
+	}
+	return nil
+}
+
+type LeaseGrant_Answer struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Epoch  uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Lease  uint64                 `protobuf:"varint,3,opt,name=lease,proto3" json:"lease,omitempty"`
+	// On top of what is left of the same lease.
+	Tokens int64 `protobuf:"varint,4,opt,name=tokens,proto3" json:"tokens,omitempty"`
+	// Of the lease, from when the request was first sent.
+	Life int64 `protobuf:"varint,5,opt,name=life,proto3" json:"life,omitempty"`
+	// For so long the holder gets no more.
+	Next int64 `protobuf:"varint,6,opt,name=next,proto3" json:"next,omitempty"`
+	// For so long no check of deny_cost or more fits.
+	DenyFor  int64 `protobuf:"varint,7,opt,name=deny_for,json=denyFor,proto3" json:"deny_for,omitempty"`
+	DenyCost int64 `protobuf:"varint,8,opt,name=deny_cost,json=denyCost,proto3" json:"deny_cost,omitempty"`
+	// Everything has to be returned.
+	Recall bool `protobuf:"varint,9,opt,name=recall,proto3" json:"recall,omitempty"`
+	// The index of the limit that the next two fields are about.
+	Which         uint32 `protobuf:"varint,10,opt,name=which,proto3" json:"which,omitempty"`
+	Remaining     int64  `protobuf:"varint,11,opt,name=remaining,proto3" json:"remaining,omitempty"`
+	ResetAfter    int64  `protobuf:"varint,12,opt,name=reset_after,json=resetAfter,proto3" json:"reset_after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaseGrant_Answer) Reset() {
+	*x = LeaseGrant_Answer{}
+	mi := &file_drosselv1_drossel_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseGrant_Answer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseGrant_Answer) ProtoMessage() {}
+
+func (x *LeaseGrant_Answer) ProtoReflect() protoreflect.Message {
+	mi := &file_drosselv1_drossel_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseGrant_Answer.ProtoReflect.Descriptor instead.
+func (*LeaseGrant_Answer) Descriptor() ([]byte, []int) {
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28, 2}
+}
+
+func (x *LeaseGrant_Answer) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *LeaseGrant_Answer) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *LeaseGrant_Answer) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
+func (x *LeaseGrant_Answer) GetTokens() int64 {
+	if x != nil {
+		return x.Tokens
+	}
+	return 0
+}
+
+func (x *LeaseGrant_Answer) GetLife() int64 {
+	if x != nil {
+		return x.Life
+	}
+	return 0
+}
+
+func (x *LeaseGrant_Answer) GetNext() int64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
+func (x *LeaseGrant_Answer) GetDenyFor() int64 {
+	if x != nil {
+		return x.DenyFor
+	}
+	return 0
+}
+
+func (x *LeaseGrant_Answer) GetDenyCost() int64 {
+	if x != nil {
+		return x.DenyCost
+	}
+	return 0
+}
+
+func (x *LeaseGrant_Answer) GetRecall() bool {
+	if x != nil {
+		return x.Recall
+	}
+	return false
+}
+
+func (x *LeaseGrant_Answer) GetWhich() uint32 {
+	if x != nil {
+		return x.Which
+	}
+	return 0
+}
+
+func (x *LeaseGrant_Answer) GetRemaining() int64 {
+	if x != nil {
+		return x.Remaining
+	}
+	return 0
+}
+
+func (x *LeaseGrant_Answer) GetResetAfter() int64 {
+	if x != nil {
+		return x.ResetAfter
+	}
+	return 0
+}
+
 var File_drosselv1_drossel_proto protoreflect.FileDescriptor
 
 const file_drosselv1_drossel_proto_rawDesc = "" +
@@ -2130,15 +2814,18 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\arefusal\x18\x12 \x01(\x0e2\x13.drossel.v1.RefusalR\arefusal\x121\n" +
 	"\x06waited\x18\x13 \x01(\v2\x19.google.protobuf.DurationR\x06waitedB\x0e\n" +
 	"\f_retry_afterB\a\n" +
-	"\x05_wait\"f\n" +
+	"\x05_wait\"\x98\x01\n" +
 	"\x11CheckBatchRequest\x120\n" +
 	"\x06checks\x18\x01 \x03(\v2\x18.drossel.v1.CheckRequestR\x06checks\x12\x1f\n" +
 	"\vdefer_waits\x18\x02 \x01(\bR\n" +
-	"deferWaits\"H\n" +
+	"deferWaits\x120\n" +
+	"\x06leases\x18\x03 \x03(\v2\x18.drossel.v1.LeaseRequestR\x06leases\"H\n" +
 	"\bDeferred\x12<\n" +
-	"\flongest_wait\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\vlongestWait\"B\n" +
+	"\flongest_wait\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\vlongestWait\"\x86\x01\n" +
 	"\x12CheckBatchResponse\x12,\n" +
-	"\aresults\x18\x01 \x03(\v2\x12.drossel.v1.ResultR\aresults\"\xa5\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\x12.drossel.v1.ResultR\aresults\x12.\n" +
+	"\x06grants\x18\x02 \x03(\v2\x16.drossel.v1.LeaseGrantR\x06grants\x12\x12\n" +
+	"\x04node\x18\x03 \x01(\tR\x04node\"\xa5\x01\n" +
 	"\x06Result\x122\n" +
 	"\bdecision\x18\x01 \x01(\v2\x14.drossel.v1.DecisionH\x00R\bdecision\x12)\n" +
 	"\x05error\x18\x02 \x01(\v2\x11.drossel.v1.ErrorH\x00R\x05error\x122\n" +
@@ -2232,7 +2919,66 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\rCancelRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\bR\x06failed\"\x10\n" +
-	"\x0eCancelResponse*\xb7\x01\n" +
+	"\x0eCancelResponse\"\xa4\x05\n" +
+	"\fLeaseRequest\x12.\n" +
+	"\x05check\x18\x01 \x01(\v2\x18.drossel.v1.CheckRequestR\x05check\x12\x16\n" +
+	"\x06holder\x18\x02 \x01(\x06R\x06holder\x12\x14\n" +
+	"\x05terms\x18\x03 \x01(\x06R\x05terms\x124\n" +
+	"\x05purse\x18\x04 \x01(\v2\x1e.drossel.v1.LeaseRequest.PurseR\x05purse\x12:\n" +
+	"\adecided\x18\x05 \x01(\v2 .drossel.v1.LeaseRequest.DecidedR\adecided\x1a\xe3\x01\n" +
+	"\x05Purse\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
+	"\x05lease\x18\x03 \x01(\x04R\x05lease\x12\x14\n" +
+	"\x05spent\x18\x04 \x01(\x03R\x05spent\x12\x12\n" +
+	"\x04left\x18\x05 \x01(\x03R\x04left\x12\x14\n" +
+	"\x05close\x18\x06 \x01(\bR\x05close\x12*\n" +
+	"\x11tokens_per_second\x18\a \x01(\x01R\x0ftokensPerSecond\x12*\n" +
+	"\x11checks_per_second\x18\b \x01(\x01R\x0fchecksPerSecond\x1a\xdd\x01\n" +
+	"\aDecided\x12\x18\n" +
+	"\aallowed\x18\x01 \x01(\rR\aallowed\x12\x16\n" +
+	"\x06denied\x18\x02 \x01(\rR\x06denied\x12\x16\n" +
+	"\x06tokens\x18\x03 \x01(\x03R\x06tokens\x12\x14\n" +
+	"\x05which\x18\x04 \x01(\rR\x05which\x12\x12\n" +
+	"\x04cost\x18\x05 \x01(\x03R\x04cost\x12\x1c\n" +
+	"\tremaining\x18\x06 \x01(\x03R\tremaining\x12\x1f\n" +
+	"\vretry_after\x18\a \x01(\x03R\n" +
+	"retryAfter\x12\x1f\n" +
+	"\vreset_after\x18\b \x01(\x03R\n" +
+	"resetAfter\"\x88\x06\n" +
+	"\n" +
+	"LeaseGrant\x12\x1c\n" +
+	"\tconfirmed\x18\x01 \x01(\bR\tconfirmed\x122\n" +
+	"\x05terms\x18\x02 \x01(\v2\x1c.drossel.v1.LeaseGrant.TermsR\x05terms\x125\n" +
+	"\x06answer\x18\x03 \x01(\v2\x1d.drossel.v1.LeaseGrant.AnswerR\x06answer\x12\x14\n" +
+	"\x05owner\x18\x04 \x01(\tR\x05owner\x12\x16\n" +
+	"\x06denial\x18\x05 \x01(\tR\x06denial\x1a}\n" +
+	"\x05Terms\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1a\n" +
+	"\bcapacity\x18\x02 \x01(\x03R\bcapacity\x12\x12\n" +
+	"\x04pace\x18\x03 \x01(\x03R\x04pace\x124\n" +
+	"\x06limits\x18\x04 \x03(\v2\x1c.drossel.v1.LeaseGrant.LimitR\x06limits\x1a\x8f\x01\n" +
+	"\x05Limit\x12\x16\n" +
+	"\x06window\x18\x01 \x01(\bR\x06window\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x03R\x05count\x12\x10\n" +
+	"\x03per\x18\x03 \x01(\x03R\x03per\x12\x14\n" +
+	"\x05burst\x18\x04 \x01(\x03R\x05burst\x120\n" +
+	"\bdecision\x18\x05 \x01(\v2\x14.drossel.v1.DecisionR\bdecision\x1a\xb1\x02\n" +
+	"\x06Answer\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
+	"\x05lease\x18\x03 \x01(\x04R\x05lease\x12\x16\n" +
+	"\x06tokens\x18\x04 \x01(\x03R\x06tokens\x12\x12\n" +
+	"\x04life\x18\x05 \x01(\x03R\x04life\x12\x12\n" +
+	"\x04next\x18\x06 \x01(\x03R\x04next\x12\x19\n" +
+	"\bdeny_for\x18\a \x01(\x03R\adenyFor\x12\x1b\n" +
+	"\tdeny_cost\x18\b \x01(\x03R\bdenyCost\x12\x16\n" +
+	"\x06recall\x18\t \x01(\bR\x06recall\x12\x14\n" +
+	"\x05which\x18\n" +
+	" \x01(\rR\x05which\x12\x1c\n" +
+	"\tremaining\x18\v \x01(\x03R\tremaining\x12\x1f\n" +
+	"\vreset_after\x18\f \x01(\x03R\n" +
+	"resetAfter*\xb7\x01\n" +
 	"\aRefusal\x12\x10\n" +
 	"\fREFUSAL_NONE\x10\x00\x12\x19\n" +
 	"\x15REFUSAL_WAIT_TOO_LONG\x10\x01\x12\x16\n" +
@@ -2288,105 +3034,121 @@ func file_drosselv1_drossel_proto_rawDescGZIP() []byte {
 }
 
 var file_drosselv1_drossel_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_drosselv1_drossel_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_drosselv1_drossel_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_drosselv1_drossel_proto_goTypes = []any{
-	(Refusal)(0),                // 0: drossel.v1.Refusal
-	(DecidedBy)(0),              // 1: drossel.v1.DecidedBy
-	(*CheckRequest)(nil),        // 2: drossel.v1.CheckRequest
-	(*Limit)(nil),               // 3: drossel.v1.Limit
-	(*Decision)(nil),            // 4: drossel.v1.Decision
-	(*CheckBatchRequest)(nil),   // 5: drossel.v1.CheckBatchRequest
-	(*Deferred)(nil),            // 6: drossel.v1.Deferred
-	(*CheckBatchResponse)(nil),  // 7: drossel.v1.CheckBatchResponse
-	(*Result)(nil),              // 8: drossel.v1.Result
-	(*Error)(nil),               // 9: drossel.v1.Error
-	(*LimitsKey)(nil),           // 10: drossel.v1.LimitsKey
-	(*KeyLimits)(nil),           // 11: drossel.v1.KeyLimits
-	(*SetLimitsRequest)(nil),    // 12: drossel.v1.SetLimitsRequest
-	(*SetLimitsResponse)(nil),   // 13: drossel.v1.SetLimitsResponse
-	(*KeyResult)(nil),           // 14: drossel.v1.KeyResult
-	(*Stored)(nil),              // 15: drossel.v1.Stored
-	(*GetLimitsRequest)(nil),    // 16: drossel.v1.GetLimitsRequest
-	(*GetLimitsResponse)(nil),   // 17: drossel.v1.GetLimitsResponse
-	(*ListLimitsRequest)(nil),   // 18: drossel.v1.ListLimitsRequest
-	(*ListLimitsResponse)(nil),  // 19: drossel.v1.ListLimitsResponse
-	(*ListedKey)(nil),           // 20: drossel.v1.ListedKey
-	(*ReserveRequest)(nil),      // 21: drossel.v1.ReserveRequest
-	(*Reservation)(nil),         // 22: drossel.v1.Reservation
-	(*BeginRequest)(nil),        // 23: drossel.v1.BeginRequest
-	(*ExtendRequest)(nil),       // 24: drossel.v1.ExtendRequest
-	(*SettleRequest)(nil),       // 25: drossel.v1.SettleRequest
-	(*Settlement)(nil),          // 26: drossel.v1.Settlement
-	(*CancelRequest)(nil),       // 27: drossel.v1.CancelRequest
-	(*CancelResponse)(nil),      // 28: drossel.v1.CancelResponse
-	nil,                         // 29: drossel.v1.CheckRequest.AttributesEntry
-	nil,                         // 30: drossel.v1.CheckRequest.CostsEntry
-	nil,                         // 31: drossel.v1.Reservation.CostsEntry
-	nil,                         // 32: drossel.v1.ExtendRequest.CostsEntry
-	nil,                         // 33: drossel.v1.SettleRequest.UsedEntry
-	nil,                         // 34: drossel.v1.Settlement.UsedEntry
-	(*durationpb.Duration)(nil), // 35: google.protobuf.Duration
+	(Refusal)(0),                 // 0: drossel.v1.Refusal
+	(DecidedBy)(0),               // 1: drossel.v1.DecidedBy
+	(*CheckRequest)(nil),         // 2: drossel.v1.CheckRequest
+	(*Limit)(nil),                // 3: drossel.v1.Limit
+	(*Decision)(nil),             // 4: drossel.v1.Decision
+	(*CheckBatchRequest)(nil),    // 5: drossel.v1.CheckBatchRequest
+	(*Deferred)(nil),             // 6: drossel.v1.Deferred
+	(*CheckBatchResponse)(nil),   // 7: drossel.v1.CheckBatchResponse
+	(*Result)(nil),               // 8: drossel.v1.Result
+	(*Error)(nil),                // 9: drossel.v1.Error
+	(*LimitsKey)(nil),            // 10: drossel.v1.LimitsKey
+	(*KeyLimits)(nil),            // 11: drossel.v1.KeyLimits
+	(*SetLimitsRequest)(nil),     // 12: drossel.v1.SetLimitsRequest
+	(*SetLimitsResponse)(nil),    // 13: drossel.v1.SetLimitsResponse
+	(*KeyResult)(nil),            // 14: drossel.v1.KeyResult
+	(*Stored)(nil),               // 15: drossel.v1.Stored
+	(*GetLimitsRequest)(nil),     // 16: drossel.v1.GetLimitsRequest
+	(*GetLimitsResponse)(nil),    // 17: drossel.v1.GetLimitsResponse
+	(*ListLimitsRequest)(nil),    // 18: drossel.v1.ListLimitsRequest
+	(*ListLimitsResponse)(nil),   // 19: drossel.v1.ListLimitsResponse
+	(*ListedKey)(nil),            // 20: drossel.v1.ListedKey
+	(*ReserveRequest)(nil),       // 21: drossel.v1.ReserveRequest
+	(*Reservation)(nil),          // 22: drossel.v1.Reservation
+	(*BeginRequest)(nil),         // 23: drossel.v1.BeginRequest
+	(*ExtendRequest)(nil),        // 24: drossel.v1.ExtendRequest
+	(*SettleRequest)(nil),        // 25: drossel.v1.SettleRequest
+	(*Settlement)(nil),           // 26: drossel.v1.Settlement
+	(*CancelRequest)(nil),        // 27: drossel.v1.CancelRequest
+	(*CancelResponse)(nil),       // 28: drossel.v1.CancelResponse
+	(*LeaseRequest)(nil),         // 29: drossel.v1.LeaseRequest
+	(*LeaseGrant)(nil),           // 30: drossel.v1.LeaseGrant
+	nil,                          // 31: drossel.v1.CheckRequest.AttributesEntry
+	nil,                          // 32: drossel.v1.CheckRequest.CostsEntry
+	nil,                          // 33: drossel.v1.Reservation.CostsEntry
+	nil,                          // 34: drossel.v1.ExtendRequest.CostsEntry
+	nil,                          // 35: drossel.v1.SettleRequest.UsedEntry
+	nil,                          // 36: drossel.v1.Settlement.UsedEntry
+	(*LeaseRequest_Purse)(nil),   // 37: drossel.v1.LeaseRequest.Purse
+	(*LeaseRequest_Decided)(nil), // 38: drossel.v1.LeaseRequest.Decided
+	(*LeaseGrant_Terms)(nil),     // 39: drossel.v1.LeaseGrant.Terms
+	(*LeaseGrant_Limit)(nil),     // 40: drossel.v1.LeaseGrant.Limit
+	(*LeaseGrant_Answer)(nil),    // 41: drossel.v1.LeaseGrant.Answer
+	(*durationpb.Duration)(nil),  // 42: google.protobuf.Duration
 }
 var file_drosselv1_drossel_proto_depIdxs = []int32{
-	29, // 0: drossel.v1.CheckRequest.attributes:type_name -> drossel.v1.CheckRequest.AttributesEntry
-	30, // 1: drossel.v1.CheckRequest.costs:type_name -> drossel.v1.CheckRequest.CostsEntry
+	31, // 0: drossel.v1.CheckRequest.attributes:type_name -> drossel.v1.CheckRequest.AttributesEntry
+	32, // 1: drossel.v1.CheckRequest.costs:type_name -> drossel.v1.CheckRequest.CostsEntry
 	3,  // 2: drossel.v1.CheckRequest.limit:type_name -> drossel.v1.Limit
-	35, // 3: drossel.v1.CheckRequest.ago:type_name -> google.protobuf.Duration
-	35, // 4: drossel.v1.CheckRequest.max_wait:type_name -> google.protobuf.Duration
-	35, // 5: drossel.v1.Decision.retry_after:type_name -> google.protobuf.Duration
-	35, // 6: drossel.v1.Decision.reset_after:type_name -> google.protobuf.Duration
+	42, // 3: drossel.v1.CheckRequest.ago:type_name -> google.protobuf.Duration
+	42, // 4: drossel.v1.CheckRequest.max_wait:type_name -> google.protobuf.Duration
+	42, // 5: drossel.v1.Decision.retry_after:type_name -> google.protobuf.Duration
+	42, // 6: drossel.v1.Decision.reset_after:type_name -> google.protobuf.Duration
 	1,  // 7: drossel.v1.Decision.decided_by:type_name -> drossel.v1.DecidedBy
-	35, // 8: drossel.v1.Decision.window:type_name -> google.protobuf.Duration
-	35, // 9: drossel.v1.Decision.wait:type_name -> google.protobuf.Duration
+	42, // 8: drossel.v1.Decision.window:type_name -> google.protobuf.Duration
+	42, // 9: drossel.v1.Decision.wait:type_name -> google.protobuf.Duration
 	0,  // 10: drossel.v1.Decision.refusal:type_name -> drossel.v1.Refusal
-	35, // 11: drossel.v1.Decision.waited:type_name -> google.protobuf.Duration
+	42, // 11: drossel.v1.Decision.waited:type_name -> google.protobuf.Duration
 	2,  // 12: drossel.v1.CheckBatchRequest.checks:type_name -> drossel.v1.CheckRequest
-	35, // 13: drossel.v1.Deferred.longest_wait:type_name -> google.protobuf.Duration
-	8,  // 14: drossel.v1.CheckBatchResponse.results:type_name -> drossel.v1.Result
-	4,  // 15: drossel.v1.Result.decision:type_name -> drossel.v1.Decision
-	9,  // 16: drossel.v1.Result.error:type_name -> drossel.v1.Error
-	6,  // 17: drossel.v1.Result.deferred:type_name -> drossel.v1.Deferred
-	10, // 18: drossel.v1.KeyLimits.key:type_name -> drossel.v1.LimitsKey
-	11, // 19: drossel.v1.SetLimitsRequest.keys:type_name -> drossel.v1.KeyLimits
-	14, // 20: drossel.v1.SetLimitsResponse.results:type_name -> drossel.v1.KeyResult
-	15, // 21: drossel.v1.KeyResult.stored:type_name -> drossel.v1.Stored
-	9,  // 22: drossel.v1.KeyResult.error:type_name -> drossel.v1.Error
-	10, // 23: drossel.v1.GetLimitsRequest.key:type_name -> drossel.v1.LimitsKey
-	20, // 24: drossel.v1.ListLimitsResponse.keys:type_name -> drossel.v1.ListedKey
-	2,  // 25: drossel.v1.ReserveRequest.request:type_name -> drossel.v1.CheckRequest
-	35, // 26: drossel.v1.ReserveRequest.life:type_name -> google.protobuf.Duration
-	4,  // 27: drossel.v1.Reservation.decision:type_name -> drossel.v1.Decision
-	31, // 28: drossel.v1.Reservation.costs:type_name -> drossel.v1.Reservation.CostsEntry
-	35, // 29: drossel.v1.Reservation.life:type_name -> google.protobuf.Duration
-	6,  // 30: drossel.v1.Reservation.deferred:type_name -> drossel.v1.Deferred
-	32, // 31: drossel.v1.ExtendRequest.costs:type_name -> drossel.v1.ExtendRequest.CostsEntry
-	33, // 32: drossel.v1.SettleRequest.used:type_name -> drossel.v1.SettleRequest.UsedEntry
-	34, // 33: drossel.v1.Settlement.used:type_name -> drossel.v1.Settlement.UsedEntry
-	2,  // 34: drossel.v1.RateLimiter.Check:input_type -> drossel.v1.CheckRequest
-	5,  // 35: drossel.v1.RateLimiter.CheckBatch:input_type -> drossel.v1.CheckBatchRequest
-	12, // 36: drossel.v1.LimitsStore.SetLimits:input_type -> drossel.v1.SetLimitsRequest
-	16, // 37: drossel.v1.LimitsStore.GetLimits:input_type -> drossel.v1.GetLimitsRequest
-	18, // 38: drossel.v1.LimitsList.ListLimits:input_type -> drossel.v1.ListLimitsRequest
-	21, // 39: drossel.v1.Reservations.Reserve:input_type -> drossel.v1.ReserveRequest
-	23, // 40: drossel.v1.Reservations.Begin:input_type -> drossel.v1.BeginRequest
-	24, // 41: drossel.v1.Reservations.Extend:input_type -> drossel.v1.ExtendRequest
-	25, // 42: drossel.v1.Reservations.Settle:input_type -> drossel.v1.SettleRequest
-	27, // 43: drossel.v1.Reservations.Cancel:input_type -> drossel.v1.CancelRequest
-	4,  // 44: drossel.v1.RateLimiter.Check:output_type -> drossel.v1.Decision
-	7,  // 45: drossel.v1.RateLimiter.CheckBatch:output_type -> drossel.v1.CheckBatchResponse
-	13, // 46: drossel.v1.LimitsStore.SetLimits:output_type -> drossel.v1.SetLimitsResponse
-	17, // 47: drossel.v1.LimitsStore.GetLimits:output_type -> drossel.v1.GetLimitsResponse
-	19, // 48: drossel.v1.LimitsList.ListLimits:output_type -> drossel.v1.ListLimitsResponse
-	22, // 49: drossel.v1.Reservations.Reserve:output_type -> drossel.v1.Reservation
-	22, // 50: drossel.v1.Reservations.Begin:output_type -> drossel.v1.Reservation
-	22, // 51: drossel.v1.Reservations.Extend:output_type -> drossel.v1.Reservation
-	26, // 52: drossel.v1.Reservations.Settle:output_type -> drossel.v1.Settlement
-	28, // 53: drossel.v1.Reservations.Cancel:output_type -> drossel.v1.CancelResponse
-	44, // [44:54] is the sub-list for method output_type
-	34, // [34:44] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	29, // 13: drossel.v1.CheckBatchRequest.leases:type_name -> drossel.v1.LeaseRequest
+	42, // 14: drossel.v1.Deferred.longest_wait:type_name -> google.protobuf.Duration
+	8,  // 15: drossel.v1.CheckBatchResponse.results:type_name -> drossel.v1.Result
+	30, // 16: drossel.v1.CheckBatchResponse.grants:type_name -> drossel.v1.LeaseGrant
+	4,  // 17: drossel.v1.Result.decision:type_name -> drossel.v1.Decision
+	9,  // 18: drossel.v1.Result.error:type_name -> drossel.v1.Error
+	6,  // 19: drossel.v1.Result.deferred:type_name -> drossel.v1.Deferred
+	10, // 20: drossel.v1.KeyLimits.key:type_name -> drossel.v1.LimitsKey
+	11, // 21: drossel.v1.SetLimitsRequest.keys:type_name -> drossel.v1.KeyLimits
+	14, // 22: drossel.v1.SetLimitsResponse.results:type_name -> drossel.v1.KeyResult
+	15, // 23: drossel.v1.KeyResult.stored:type_name -> drossel.v1.Stored
+	9,  // 24: drossel.v1.KeyResult.error:type_name -> drossel.v1.Error
+	10, // 25: drossel.v1.GetLimitsRequest.key:type_name -> drossel.v1.LimitsKey
+	20, // 26: drossel.v1.ListLimitsResponse.keys:type_name -> drossel.v1.ListedKey
+	2,  // 27: drossel.v1.ReserveRequest.request:type_name -> drossel.v1.CheckRequest
+	42, // 28: drossel.v1.ReserveRequest.life:type_name -> google.protobuf.Duration
+	4,  // 29: drossel.v1.Reservation.decision:type_name -> drossel.v1.Decision
+	33, // 30: drossel.v1.Reservation.costs:type_name -> drossel.v1.Reservation.CostsEntry
+	42, // 31: drossel.v1.Reservation.life:type_name -> google.protobuf.Duration
+	6,  // 32: drossel.v1.Reservation.deferred:type_name -> drossel.v1.Deferred
+	34, // 33: drossel.v1.ExtendRequest.costs:type_name -> drossel.v1.ExtendRequest.CostsEntry
+	35, // 34: drossel.v1.SettleRequest.used:type_name -> drossel.v1.SettleRequest.UsedEntry
+	36, // 35: drossel.v1.Settlement.used:type_name -> drossel.v1.Settlement.UsedEntry
+	2,  // 36: drossel.v1.LeaseRequest.check:type_name -> drossel.v1.CheckRequest
+	37, // 37: drossel.v1.LeaseRequest.purse:type_name -> drossel.v1.LeaseRequest.Purse
+	38, // 38: drossel.v1.LeaseRequest.decided:type_name -> drossel.v1.LeaseRequest.Decided
+	39, // 39: drossel.v1.LeaseGrant.terms:type_name -> drossel.v1.LeaseGrant.Terms
+	41, // 40: drossel.v1.LeaseGrant.answer:type_name -> drossel.v1.LeaseGrant.Answer
+	40, // 41: drossel.v1.LeaseGrant.Terms.limits:type_name -> drossel.v1.LeaseGrant.Limit
+	4,  // 42: drossel.v1.LeaseGrant.Limit.decision:type_name -> drossel.v1.Decision
+	2,  // 43: drossel.v1.RateLimiter.Check:input_type -> drossel.v1.CheckRequest
+	5,  // 44: drossel.v1.RateLimiter.CheckBatch:input_type -> drossel.v1.CheckBatchRequest
+	12, // 45: drossel.v1.LimitsStore.SetLimits:input_type -> drossel.v1.SetLimitsRequest
+	16, // 46: drossel.v1.LimitsStore.GetLimits:input_type -> drossel.v1.GetLimitsRequest
+	18, // 47: drossel.v1.LimitsList.ListLimits:input_type -> drossel.v1.ListLimitsRequest
+	21, // 48: drossel.v1.Reservations.Reserve:input_type -> drossel.v1.ReserveRequest
+	23, // 49: drossel.v1.Reservations.Begin:input_type -> drossel.v1.BeginRequest
+	24, // 50: drossel.v1.Reservations.Extend:input_type -> drossel.v1.ExtendRequest
+	25, // 51: drossel.v1.Reservations.Settle:input_type -> drossel.v1.SettleRequest
+	27, // 52: drossel.v1.Reservations.Cancel:input_type -> drossel.v1.CancelRequest
+	4,  // 53: drossel.v1.RateLimiter.Check:output_type -> drossel.v1.Decision
+	7,  // 54: drossel.v1.RateLimiter.CheckBatch:output_type -> drossel.v1.CheckBatchResponse
+	13, // 55: drossel.v1.LimitsStore.SetLimits:output_type -> drossel.v1.SetLimitsResponse
+	17, // 56: drossel.v1.LimitsStore.GetLimits:output_type -> drossel.v1.GetLimitsResponse
+	19, // 57: drossel.v1.LimitsList.ListLimits:output_type -> drossel.v1.ListLimitsResponse
+	22, // 58: drossel.v1.Reservations.Reserve:output_type -> drossel.v1.Reservation
+	22, // 59: drossel.v1.Reservations.Begin:output_type -> drossel.v1.Reservation
+	22, // 60: drossel.v1.Reservations.Extend:output_type -> drossel.v1.Reservation
+	26, // 61: drossel.v1.Reservations.Settle:output_type -> drossel.v1.Settlement
+	28, // 62: drossel.v1.Reservations.Cancel:output_type -> drossel.v1.CancelResponse
+	53, // [53:63] is the sub-list for method output_type
+	43, // [43:53] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_drosselv1_drossel_proto_init() }
@@ -2412,7 +3174,7 @@ func file_drosselv1_drossel_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_drosselv1_drossel_proto_rawDesc), len(file_drosselv1_drossel_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   33,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

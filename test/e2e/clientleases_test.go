@@ -1,0 +1,131 @@
+package e2e
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
+	"github.com/drossel-dev/drossel/transport/api"
+)
+
+// holderVariable has the test program be a client with leases, of the endpoints that it names.
+const holderVariable = "E2E_LEASE_HOLDER"
+
+const stock, stockPolicy = 4000, "{version: 1, policies: {api: {key: [user], limits: [{rate: 1/h, burst: 4000}]}}}"
+
+func leasingClient(endpoints ...string) api.ClientConfig {
+	return api.ClientConfig{Endpoints: endpoints, Leases: true, Deadline: patience, Fallback: api.FallbackError}
+}
+
+// takeUntil checks a key every millisecond until it is denied, or until the client has decided a check itself.
+func takeUntil(c *api.Client, key string, leased bool) (admitted int, err error) {
+	for before := c.Stats().ByLease; !leased || c.Stats().ByLease == before; admitted++ {
+		if d, err := c.Check(context.Background(), policy.Request{Policy: "api", Key: key}); !d.Allowed {
+			return admitted, err
+		}
+		if leased {
+			<-time.After(time.Millisecond)
+		}
+	}
+	return admitted, nil
+}
+
+// holdLeases takes from each key that it reads until it has a lease, and prints how much that was.
+func holdLeases(endpoints string) error {
+	c, err := api.Dial(leasingClient(strings.Fields(endpoints)...))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for keys := bufio.NewScanner(os.Stdin); keys.Scan(); {
+		admitted, err := takeUntil(c, keys.Text(), true)
+		if err != nil {
+			return err
+		}
+		fmt.Println(admitted)
+	}
+	return nil
+}
+
+func startHolder(t *testing.T, endpoints ...string) (p *os.Process, take func(key string) int) {
+	cmd := exec.CommandContext(t.Context(), os.Args[0])
+	cmd.Env, cmd.Stderr = append(os.Environ(), holderVariable+"="+strings.Join(endpoints, " ")), os.Stderr
+	in, _ := cmd.StdinPipe() // Start fails if these have
+	out, _ := cmd.StdoutPipe()
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { cmd.Wait() })
+	return cmd.Process, func(key string) (admitted int) {
+		io.WriteString(in, key+"\n")
+		if _, err := fmt.Fscanln(out, &admitted); err != nil {
+			t.Fatal(err)
+		}
+		return admitted
+	}
+}
+
+// TestClientLeases: one client is killed with a lease, and one is stopped until its lease has ended. They cost tokens, and admit none too many.
+func TestClientLeases(t *testing.T) {
+	notShort(t)
+	nodes := cluster(t, 3, append(patient, "--policy", file(t, "limits.yaml", stockPolicy))...)
+	all := []string{nodes[0].grpc, nodes[1].grpc, nodes[2].grpc}
+	killed, takeKilled := startHolder(t, all...)
+	stopped, takeStopped := startHolder(t, all[0])
+	admitted := takeKilled("ann")
+	killed.Kill()
+	admitted += takeStopped("ann")
+	if err := stopped.Signal(machine.Pause); err != nil || admitted > stock/2 {
+		t.Fatalf("%d checks until both had a lease: %v", admitted, err)
+	}
+	ended := time.After(2100 * time.Millisecond)
+	c, err := api.Dial(leasingClient(all...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	takeRest := func() {
+		n, err := takeUntil(c, "ann", false)
+		if admitted += n; err != nil {
+			t.Fatal(err)
+		}
+	}
+	takeRest()
+	<-ended
+	takeRest()
+	left := newWeb(t).check(t, nodes[0], look("ann")).Remaining
+	stopped.Signal(machine.Resume)
+	late := takeStopped("ann")
+	if admitted += late; admitted > stock || admitted < stock/2 || int64(late) > left {
+		t.Errorf("%d of %d were admitted; %d of them after the pause, when %d were left", admitted, stock, late, left)
+	}
+}
+
+// TestClientLeasesEndWithToken: a client whose token is revoked stops deciding.
+func TestClientLeasesEndWithToken(t *testing.T) {
+	notShort(t)
+	d := start(t, "--policy", file(t, "limits.yaml", stockPolicy), "--grpc", "0.0.0.0:0")
+	run(t, "token", "new", "boss", "--role", "admin", "--addr", d.http).wants(t, 0)
+	cfg := leasingClient(offLoopback(d.grpc))
+	cfg.Token = api.BearerToken{Text: strings.TrimSpace(run(t, "token", "new", "shop", "--policies", "api", "--addr", d.http).stdout), PlainText: true}
+	c, err := api.Dial(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := takeUntil(c, "ann", true); err != nil || c.Stats().ByLease == 0 {
+		t.Fatalf("no lease: %v", err)
+	}
+	run(t, "token", "revoke", "shop", "--addr", d.http).wants(t, 0)
+	if n, err := takeUntil(c, "ann", false); err == nil || n > stock/4 {
+		t.Errorf("%d were admitted without a token, and then: %v", n, err)
+	}
+}

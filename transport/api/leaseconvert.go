@@ -1,0 +1,117 @@
+package api
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/lease"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/api/drosselv1"
+	"github.com/drossel-dev/drossel/transport/door"
+	"github.com/drossel-dev/drossel/transport/lending"
+)
+
+// maxDemand is the highest demand that a node believes, a second. Beside a higher one the sum of all demands would lose the small ones.
+const maxDemand = 1e12
+
+func purseMessage(r lease.Request) *drosselv1.LeaseRequest_Purse {
+	return &drosselv1.LeaseRequest_Purse{
+		Number: r.Number.Seq, Epoch: r.Lease.Epoch, Lease: r.Lease.Number, Spent: r.Spent, Left: r.Left, Close: r.Close,
+		TokensPerSecond: r.Demand.Tokens, ChecksPerSecond: r.Demand.Checks,
+	}
+}
+
+func decidedMessage(d lending.Decided) *drosselv1.LeaseRequest_Decided {
+	return &drosselv1.LeaseRequest_Decided{
+		Allowed: d.Allowed, Denied: d.Denied, Tokens: d.Tokens, Which: uint32(d.Which), Cost: d.Cost,
+		Remaining: d.Last.Remaining, RetryAfter: int64(d.Last.RetryAfter), ResetAfter: int64(d.Last.ResetAfter),
+	}
+}
+
+func isTokens(n int64) bool { return 0 <= n && n <= bucket.MaxTokens }
+
+// readLeaseRequest reads what a client says. The error wraps policy.ErrInvalid.
+func readLeaseRequest(in *drosselv1.LeaseRequest) (r lending.Request, err error) {
+	if r.Check, err = request(in.GetCheck()); err != nil {
+		return r, err
+	}
+	p, d := in.GetPurse(), in.GetDecided()
+	if !isTokens(p.GetLeft()) || !isTokens(d.GetTokens()) || !isTokens(d.GetCost()) || !isTokens(d.GetRemaining()) {
+		return r, fmt.Errorf("%w: want numbers of tokens from 0 to %d", policy.ErrInvalid, int64(bucket.MaxTokens))
+	}
+	if min(p.GetSpent(), d.GetRetryAfter(), d.GetResetAfter()) < 0 || !(p.GetTokensPerSecond() >= 0 && p.GetChecksPerSecond() >= 0) {
+		return r, fmt.Errorf("%w: want spent, times and demands of at least 0", policy.ErrInvalid)
+	}
+	r.Holder, r.Terms = in.GetHolder(), in.GetTerms()
+	r.Decided = lending.Decided{
+		Allowed: d.GetAllowed(), Denied: d.GetDenied(), Tokens: d.GetTokens(), Which: int(d.GetWhich()), Cost: d.GetCost(),
+		Last: bucket.Decision{Remaining: d.GetRemaining(), RetryAfter: time.Duration(d.GetRetryAfter()), ResetAfter: time.Duration(d.GetResetAfter())},
+	}
+	if p != nil {
+		r.Lease = &lease.Request{
+			Number: lease.Number{Seq: p.GetNumber()}, Lease: lease.ID{Epoch: p.GetEpoch(), Number: p.GetLease()},
+			Spent: p.GetSpent(), Left: p.GetLeft(), Close: p.GetClose(),
+			Demand: lease.Demand{Tokens: min(p.GetTokensPerSecond(), maxDemand), Checks: min(p.GetChecksPerSecond(), maxDemand)},
+		}
+	}
+	return r, nil
+}
+
+func grantMessage(g *lending.Grant) *drosselv1.LeaseGrant {
+	out := &drosselv1.LeaseGrant{Confirmed: g.Confirmed, Owner: door.Text(g.Owner), Denial: g.Denial.String()}
+	if t := g.Terms; t != nil {
+		out.Terms = &drosselv1.LeaseGrant_Terms{Id: t.ID, Capacity: t.Capacity, Pace: int64(t.Pace)}
+		for i, l := range t.Limits {
+			out.Terms.Limits = append(out.Terms.Limits, &drosselv1.LeaseGrant_Limit{
+				Window: l.Algorithm != bucket.TokenBucket, Count: l.Count, Per: int64(l.Per), Burst: l.Burst, Decision: decision(t.Decisions[i]),
+			})
+		}
+	}
+	if a := g.Lease; a != nil {
+		out.Answer = &drosselv1.LeaseGrant_Answer{
+			Number: a.Number.Seq, Epoch: a.Lease.Epoch, Lease: a.Lease.Number, Tokens: a.Tokens, Life: int64(a.TTL), Next: int64(a.Next),
+			DenyFor: int64(a.Deny.For), DenyCost: a.Deny.Cost, Recall: a.Recall,
+			Which: uint32(a.Level.Which), Remaining: a.Level.Remaining, ResetAfter: int64(a.Level.ResetAfter),
+		}
+	}
+	return out
+}
+
+// readGrant reads what a node says. What no node would say is a refusal.
+func readGrant(in *drosselv1.LeaseGrant) lending.Grant {
+	g := lending.Grant{Confirmed: in.GetConfirmed(), Owner: in.GetOwner(), Terms: readTerms(in.GetTerms())}
+	_ = g.Denial.UnmarshalText([]byte(in.GetDenial())) // the grant counts without it
+	if a := in.GetAnswer(); a != nil {
+		if !isTokens(a.GetTokens()) || !isTokens(a.GetRemaining()) {
+			return lending.Grant{}
+		}
+		g.Lease = &lease.Answer{
+			Number: lease.Number{Seq: a.GetNumber()}, Lease: lease.ID{Epoch: a.GetEpoch(), Number: a.GetLease()}, Tokens: a.GetTokens(),
+			TTL: min(time.Duration(a.GetLife()), lease.TTL), Next: time.Duration(a.GetNext()), Recall: a.GetRecall(),
+			Deny:  lease.Deny{For: time.Duration(a.GetDenyFor()), Cost: a.GetDenyCost()},
+			Level: lease.Level{Which: uint8(a.GetWhich()), Remaining: a.GetRemaining(), ResetAfter: time.Duration(a.GetResetAfter())},
+		}
+	}
+	return g
+}
+
+// readTerms returns nil unless a client can decide by the terms.
+func readTerms(in *drosselv1.LeaseGrant_Terms) *lending.Terms {
+	if in.GetId() == 0 || len(in.GetLimits()) == 0 {
+		return nil
+	}
+	t := &lending.Terms{ID: in.GetId(), Terms: lease.Terms{Capacity: in.GetCapacity(), Pace: time.Duration(in.GetPace())}}
+	for _, l := range in.GetLimits() {
+		d, err := decided(l.GetDecision())
+		limit := bucket.Limit{Count: l.GetCount(), Per: time.Duration(l.GetPer()), Burst: l.GetBurst()}
+		if l.GetWindow() { // the owner says when it ends, so all kinds are alike to a client
+			limit = bucket.Limit{Algorithm: bucket.FixedWindow, Count: l.GetBurst(), Per: d.Window, Burst: l.GetBurst()}
+		}
+		if err != nil || limit.Validate() != nil {
+			return nil
+		}
+		t.Limits, t.Decisions = append(t.Limits, limit), append(t.Decisions, d)
+	}
+	return t
+}
