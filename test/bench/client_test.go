@@ -12,7 +12,7 @@ import (
 // BenchmarkClient: all callers share one Go client, and each checks one key at a time. Gubernator's client makes a call for each.
 func BenchmarkClient(b *testing.B) {
 	drossel := startDrossel(b, clients, drosselPolicies)
-	client, err := api.Dial(api.ClientConfig{Endpoints: drossel.grpc, Deadline: patience, Fallback: api.FallbackError})
+	client, err := api.Dial(api.ClientConfig{Endpoints: drossel.grpc, Deadline: patience, Fallback: api.FallbackError, Leases: true})
 	if err != nil {
 		b.Fatal(err)
 	}

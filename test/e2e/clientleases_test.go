@@ -3,6 +3,7 @@ package e2e
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"os"
@@ -112,7 +113,7 @@ func TestClientLeases(t *testing.T) {
 // TestClientLeasesEndWithToken: a client whose token is revoked stops deciding.
 func TestClientLeasesEndWithToken(t *testing.T) {
 	notShort(t)
-	d := start(t, "--policy", file(t, "limits.yaml", stockPolicy), "--grpc", "0.0.0.0:0")
+	d := start(t, "--policy", file(t, "limits.yaml", stockPolicy), "--grpc", "0.0.0.0:0", "--secret-file", file(t, "secret", rand.Text()+rand.Text()))
 	run(t, "token", "new", "boss", "--role", "admin", "--addr", d.http).wants(t, 0)
 	cfg := leasingClient(offLoopback(d.grpc))
 	cfg.Token = api.BearerToken{Text: strings.TrimSpace(run(t, "token", "new", "shop", "--policies", "api", "--addr", d.http).stdout), PlainText: true}
