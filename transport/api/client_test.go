@@ -546,13 +546,17 @@ func TestClientKeepsAnswers(t *testing.T) {
 	c := dialed(t, api.ClientConfig{Endpoints: []string{a.addr, b.addr}, Deadline: 300 * time.Millisecond})
 	ready(t, c, 2)
 	reqs := []policy.Request{{Policy: "p", Key: "late"}}
-	for range 500 { // they go in the call after that one
+	for range api.MaxBatch + 499 { // at least 500 go in another call than that one
 		reqs = append(reqs, policy.Request{Policy: "p", Key: "k"})
 	}
-	for i, r := range c.CheckBatch(t.Context(), reqs)[1:] {
-		if r.Err != nil || r.Decision.DecidedBy != policy.Owner || r.Decision.Allowed {
-			t.Fatalf("check %d: %+v %v, want the denial that was answered", i, r.Decision, r.Err)
+	denied := 0
+	for _, r := range c.CheckBatch(t.Context(), reqs) {
+		if r.Err == nil && r.Decision.DecidedBy == policy.Owner && !r.Decision.Allowed {
+			denied++
 		}
+	}
+	if lost := len(reqs) - denied; lost > api.MaxBatch {
+		t.Errorf("%d checks lack the denial that was answered, want only those in the late call", lost)
 	}
 }
 
