@@ -3,7 +3,7 @@
 // Each apply makes a new policy revision (policy.Edition). Revisions are ordered by number, then by digest, so any two nodes agree on the
 // winner without asking anybody else. While no revision is in force, a node applies the policies of its own source, such as a file.
 //
-// A node with a new revision tells all its peers the number and digest. A peer that lacks the revision fetches it and tells its own peers.
+// The node that applies a revision tells all its peers the number and digest. A peer that lacks the revision fetches it and tells four others.
 // In addition each node compares with one random peer per second, so a lost message or a healed network partition costs a second or two.
 // A node that starts compares before it takes checks.
 //

@@ -28,7 +28,7 @@ type Syncer struct {
 	state atomic.Pointer[State]
 	used  bool // Config.Use was called; guarded by mu
 
-	spread chan struct{} // there is a new revision to tell all peers of
+	spread chan struct{} // there is a new revision to tell peers of
 	ahead  chan string   // the ID of a peer that has a newer revision
 
 	languages languages

@@ -174,11 +174,14 @@ const forgetAfter = time.Minute
 
 // warnOfWords says in the log which peers do not know a word of the policies in force here, once for each.
 func (s *Syncer) warnOfWords() {
-	peers := slices.Collect(s.cfg.Peers.IDs())
+	peers := slices.Sorted(s.cfg.Peers.IDs())
 	lacking := s.Lacking()
 	s.languages.mu.Lock()
 	defer s.languages.mu.Unlock()
-	maps.DeleteFunc(s.languages.heard, func(id string, h heard) bool { return !slices.Contains(peers, id) && time.Since(h.at) > forgetAfter })
+	maps.DeleteFunc(s.languages.heard, func(id string, h heard) bool {
+		_, isPeer := slices.BinarySearch(peers, id)
+		return !isPeer && time.Since(h.at) > forgetAfter
+	})
 	before := s.languages.warned
 	s.languages.warned = make(map[string]string, len(lacking))
 	for _, m := range lacking {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -21,6 +22,8 @@ const (
 	// applyTimeout is how long Apply waits for the other nodes to have the new revision, and Learn for the first answer.
 	applyTimeout = 3 * time.Second
 	pollInterval = 20 * time.Millisecond
+	// fanOut is how many random peers a node tells of a revision that it has fetched.
+	fanOut = 4
 )
 
 // revisionID identifies a revision in messages. The zero revisionID stands for none.
@@ -110,7 +113,7 @@ func (s *Syncer) Run(ctx context.Context) {
 	running.Wait()
 }
 
-// tellPeers has all peers told of a new revision soon.
+// tellPeers has peers told of a new revision soon.
 func (s *Syncer) tellPeers() {
 	select {
 	case s.spread <- struct{}{}:
@@ -118,7 +121,7 @@ func (s *Syncer) tellPeers() {
 	}
 }
 
-// compareForever compares with all peers when there is a new revision, and with a random one each second.
+// compareForever tells peers of each new revision, and compares with a random one each second.
 func (s *Syncer) compareForever(ctx context.Context) {
 	ticks := time.NewTicker(compareInterval)
 	defer ticks.Stop()
@@ -127,7 +130,7 @@ func (s *Syncer) compareForever(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-s.spread:
-			s.compareAll(ctx)
+			s.compareWith(ctx, slices.Values(s.peersToTell()))
 		case <-ticks.C:
 			s.warnOfWords()
 			if ids := slices.Collect(s.cfg.Peers.IDs()); len(ids) > 0 {
@@ -138,6 +141,21 @@ func (s *Syncer) compareForever(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// peersToTell returns the peers that this node tells of the newest revision. The node that has applied it tells all. The others tell a few, in case that
+// node has not reached them, and those that may not know all of its words, whose answers say whether they do.
+func (s *Syncer) peersToTell() (tell []string) {
+	ids, now := slices.Collect(s.cfg.Peers.IDs()), s.State()
+	if now.Newest.Node == s.cfg.Name {
+		return ids
+	}
+	for _, i := range rand.Perm(len(ids)) {
+		if m, _ := s.unknownTo(ids[i], now.Set); s.cfg.Peers.IsUp(ids[i]) && (len(tell) < fanOut || len(m.Words) > 0) {
+			tell = append(tell, ids[i])
+		}
+	}
+	return tell
 }
 
 // fetchForever fetches the revisions that peers have announced. It has a goroutine of its own because compareForever may be waiting for
@@ -158,9 +176,14 @@ func (s *Syncer) fetchForever(ctx context.Context) {
 
 // compareAll compares with all peers at once, and returns how many have answered.
 func (s *Syncer) compareAll(ctx context.Context) (answered int) {
+	return s.compareWith(ctx, s.cfg.Peers.IDs())
+}
+
+// compareWith is compareAll for some peers.
+func (s *Syncer) compareWith(ctx context.Context, ids iter.Seq[string]) (answered int) {
 	var asking sync.WaitGroup
 	var mu sync.Mutex
-	for id := range s.cfg.Peers.IDs() {
+	for id := range ids {
 		asking.Go(func() {
 			if _, err := s.compare(ctx, id); err == nil {
 				mu.Lock()
