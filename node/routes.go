@@ -164,19 +164,14 @@ func (n *Node) routesOf(now bucket.Instant, m *ownership.Machine, list ownership
 
 // ceasedToDecide returns the peers that decided for some partition by the old routes and decide for none by the new ones.
 func ceasedToDecide(old, v *view) (ceased []*peers.Peer) {
-	deciders := func(v *view) map[*peers.Peer]bool {
-		all := make(map[*peers.Peer]bool, len(v.links))
-		for part := range v.route {
-			if p := v.link(v.owner(part)); p != nil {
-				all[p] = true
-			}
-		}
-		return all
-	}
-	still := deciders(v)
-	for p := range deciders(old) {
-		if !still[p] {
+	for part := range old.route {
+		if p := old.link(old.owner(part)); p != nil && p != v.link(v.owner(part)) && !slices.Contains(ceased, p) {
 			ceased = append(ceased, p)
+		}
+	}
+	for part := range v.route {
+		if i := slices.Index(ceased, v.link(v.owner(part))); i >= 0 {
+			ceased = slices.Delete(ceased, i, i+1)
 		}
 	}
 	return ceased
