@@ -36,6 +36,7 @@ func (m *Machine) detect(now bucket.Instant) {
 	if m.quiet(now) {
 		return
 	}
+	maps.DeleteFunc(m.asks, func(_ Member, a *asking) bool { return now-a.at > bucket.Instant(2*claimTime) })
 	// A partition that nobody is known to hold is asked for as that of nobody: whoever knows better says so.
 	orphans := now-m.since > bucket.Instant(claimTime)
 	if !m.moves && !m.anyGone(now, orphans) {
@@ -65,7 +66,6 @@ func (m *Machine) detect(now bucket.Instant) {
 			m.ask(now, who, lost[who])
 		}
 	}
-	maps.DeleteFunc(m.asks, func(_ Member, a *asking) bool { return now-a.at > bucket.Instant(2*claimTime) })
 }
 
 // anyGone says whether any owner that is known is gone, or, with orphans, nobody is known of some partition. That is seldom, and else no
@@ -243,6 +243,10 @@ func (m *Machine) awaits(h Heir, lost Member) bool {
 
 // elected says whether a majority has named the heir, and returns the highest term that they know.
 func (m *Machine) elected(now bucket.Instant, a *asking, h Heir) (term uint64, ok bool) {
+	need := m.list.Majority()
+	if len(a.replies) < need { // too few to be worth counting
+		return 0, false
+	}
 	n := 0
 	for _, replies := range a.replies {
 		r, ok := replies[h.Partition]
@@ -251,7 +255,7 @@ func (m *Machine) elected(now bucket.Instant, a *asking, h Heir) (term uint64, o
 			term = max(term, r.heir.Term)
 		}
 	}
-	return term, n >= m.list.Majority()
+	return term, n >= need
 }
 
 // relayed says that another member hears one that this node does not.
