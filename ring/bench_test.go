@@ -41,7 +41,11 @@ func BenchmarkPlaceAfterJoin(b *testing.B) {
 }
 
 func BenchmarkPlaceFresh(b *testing.B) {
-	for _, n := range []int{3, 10, 50, 100} {
+	sizes := []int{3, 10, 50, 100}
+	if !testing.Short() {
+		sizes = append(sizes, 300, 1000)
+	}
+	for _, n := range sizes {
 		b.Run(fmt.Sprint("N=", n), func(b *testing.B) {
 			list := crowd(n)
 			for b.Loop() {
