@@ -82,6 +82,9 @@ func (p *Peer) takeQueuedLocked(i int) *Call {
 func (p *Peer) expire(now time.Duration, late []*Call) []*Call {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if len(p.queue) == 0 && len(p.free) == len(p.slots) {
+		return late
+	}
 	late = p.takeIfLocked(func(c *Call) bool {
 		if c.Expires > now {
 			p.set.sweepBy(c.Expires)
