@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -48,7 +49,7 @@ func TestRepeatedReservationHasOnePlace(t *testing.T) {
 					t.Errorf("%s: two are in flight", limit)
 				}
 				nodes[1].Settle(ctx, ids[settled], nil)
-				time.Sleep(time.Millisecond)
+				synctest.Wait()
 			}
 		})
 	}

@@ -99,6 +99,9 @@ func drosselBatch(keys []string) (b []byte) {
 func drosselAllowsAll(msg []byte, want int) error {
 	got := 0
 	err := eachField(msg, func(field protowire.Number, _ uint64, result []byte) error {
+		if field != 1 {
+			return nil
+		}
 		got++
 		return eachField(result, func(field protowire.Number, _ uint64, decision []byte) error {
 			if field != 1 {
