@@ -78,6 +78,7 @@ func startGubernator(tb testing.TB, callers int) *cluster {
 		c.daemons = append(c.daemons, start(tb, program, []string{
 			"GUBER_GRPC_ADDRESS=" + doors[i], "GUBER_ADVERTISE_ADDRESS=" + doors[i], "GUBER_HTTP_ADDRESS=" + web[i],
 			"GUBER_PEER_DISCOVERY_TYPE=etcd", "GUBER_ETCD_ENDPOINTS=" + etcd[0],
+			"GUBER_BATCH_TIMEOUT=10s", // with 500 ms, batches fail on two busy cores
 			"GUBER_LOG_LEVEL=error", "OTEL_SDK_DISABLED=true", "OTEL_TRACES_EXPORTER=none",
 		}))
 	}
