@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/drossel-dev/drossel/node/internal/clock"
 	"github.com/drossel-dev/drossel/transport"
 )
 
@@ -33,17 +34,10 @@ type message struct {
 
 // Run compares with one peer after the other until ctx ends.
 func (s *Syncer) Run(ctx context.Context) {
-	ticks := time.NewTicker(compareInterval)
-	defer ticks.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticks.C:
-			s.compareWithOne(ctx)
-			s.Keep()
-		}
-	}
+	clock.Poll(ctx, compareInterval, func() {
+		s.compareWithOne(ctx)
+		s.Keep()
+	})
 }
 
 // compareWithOne compares with a random peer that knows breakers.
