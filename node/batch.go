@@ -153,5 +153,5 @@ type awaited struct {
 	result  *policy.Result
 }
 
-// awaitedRoom has lists to use again. They would be half of what a batch allocates.
+// awaitedRoom pools the lists of awaited checks, which halves what a batch allocates.
 var awaitedRoom = sync.Pool{New: func() any { return new([]awaited) }}

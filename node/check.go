@@ -17,7 +17,8 @@ import (
 
 // Check decides one request. It takes the cost from every limit of the policy that the request names, or from none. If the request names no
 // policy, all policies that match it decide together. A denial is a Decision and not an error. Check blocks only if another node or Redis has to be
-// asked, and never longer than Config.Deadline, or with strict limits Config.StrictDeadline. With a queue that may take twice as long, and Request.MaxWait more.
+// asked, and never longer than Config.Deadline, or with strict limits Config.StrictDeadline. If the policy has a queue, Check may block for
+// twice that deadline plus Request.MaxWait.
 //
 // The error wraps policy.ErrInvalid or policy.ErrUnknownPolicy if the request is wrong, policy.ErrUnavailable if the node does not run, or is the
 // error of ctx. Nothing is taken then, except that a request which is on its way to the owner when ctx ends may be charged. Safe for concurrent
@@ -147,7 +148,7 @@ type request struct {
 	refund    bool         // the cost is given back
 	taken     taken        // when that was taken
 	shadow    bool         // a limit in shadow mode asks
-	inTurn    bool         // it has stood in the queue of the key, which leases know nothing of
+	inTurn    bool         // it came through the key's queue, so no lease may decide it
 	leases    bool         // the owner may grant a lease
 	demand    lease.Demand // what this node knows of the demand, for the owner
 	unpaid    int64        // the part of cost that is for earlier checks, which repeated a verdict (Plan.Sampler)

@@ -75,8 +75,8 @@ func (n *Node) noteTake(pl *rules.Plan, q *request, req *policy.Request, d *poli
 	}
 }
 
-// tallyOneIn returns one in how many takes is tallied, as a power of two up to 256. At least a thousand of those that use up half of a limit are, so
-// shares are right to a few percent, and a hot key pays next to nothing.
+// tallyOneIn returns n, a power of two up to 256: one take in n is tallied. Sampling leaves at least a thousand takes for half of a limit, so
+// shares are accurate to a few percent, and a hot key pays next to nothing.
 func tallyOneIn(limit, cost int64) int64 {
 	return 1 << min(max(bits.Len64(uint64(limit))-bits.Len64(uint64(cost))-12, 0), 8)
 }

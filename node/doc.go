@@ -76,7 +76,8 @@
 //  4. the sending lock of an inbound stream; then a partition in a table, the list of inbound streams, and one stream's deferred messages
 //  5. a shard of leasecache, then the outbox of a peer
 //
-// The lock of the lines comes after a sending lock, and before a partition in a table. The lock of the partition engine is never taken while a partition in a table is locked.
+// The lock of the lines comes after a sending lock, and before a partition in a table.
+// The lock of the partition engine is never taken while a partition in a table is locked.
 //
 // Of the packages that decide, only this one and its internal packages have a clock and goroutines. Start starts every goroutine, and Close waits for
 // it.

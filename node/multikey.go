@@ -117,7 +117,7 @@ func (n *Node) askLegs(ctx context.Context, legs multiCheck, last time.Duration,
 	for i := range legs { // first those that take a while
 		l := &legs[i]
 		if l.request.unlimited {
-			l.call = nil // that of an earlier attempt may be another check's by now
+			l.call = nil // the call of an earlier attempt may have been reused by another check
 			continue
 		}
 		l.d, l.err, l.link, l.call, l.done = policy.Decision{}, nil, nil, nil, false

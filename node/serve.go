@@ -57,7 +57,7 @@ type inbound struct {
 	node    *Node
 	from    string
 	boot    uint64
-	version uint8 // the highest of its frames
+	version uint8 // the highest frame version that the sender knows
 	stream  transport.Stream
 	limits  []sentLimits // by the sender's number
 	tickets transport.TicketsFrame

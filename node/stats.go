@@ -234,7 +234,7 @@ type PolicyStats struct {
 	Own, Lease, DenyLease, Sample, Forwarded, Redis, RedisDenial, Prefetched, ByRule, Breaker uint64
 	// ShadowAllowed and ShadowDenied count what limits in shadow mode would have decided. Allowed and Denied do not include them.
 	ShadowAllowed, ShadowDenied uint64
-	// Queue is about waiting.
+	// Queue has the statistics of the policy's queues.
 	Queue WaitStats
 }
 
