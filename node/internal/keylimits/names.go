@@ -83,7 +83,7 @@ func readName(text string) (id bucket.ID, key policy.ListedKey, err error) {
 			r.Fail("a part of an unknown kind")
 		}
 		if secret && key.Secret == nil {
-			key.Secret = make([]bool, len(key.Parts), policy.MaxKeyParts)
+			key.Secret = make([]bool, len(key.Parts))
 		}
 		if key.Parts = append(key.Parts, part); key.Secret != nil {
 			key.Secret = append(key.Secret, secret)

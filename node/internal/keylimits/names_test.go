@@ -37,6 +37,8 @@ func TestNames(t *testing.T) {
 
 func FuzzReadName(f *testing.F) {
 	f.Add(string(appendName(nil, id(7), &policy.ListedKey{Policy: "api", Parts: []string{"ann", ""}, Secret: []bool{false, true}})))
+	tooMany := policy.MaxKeyParts + 1 // plain parts before a secret one
+	f.Add(string(appendName(nil, id(7), &policy.ListedKey{Parts: make([]string, tooMany+1), Secret: append(make([]bool, tooMany), true)})))
 	f.Fuzz(func(t *testing.T, text string) {
 		id, key, err := readName(text)
 		if err != nil {
