@@ -37,8 +37,12 @@ type requester struct {
 }
 
 const (
-	// MaxRequesters bounds the nodes and clients that a lender knows; the one not heard of for longest makes room.
-	MaxRequesters = 4096
+	// MaxRequesters is how many nodes a lender of the first release knew.
+	//
+	// Deprecated: a lender knows more. Nothing depends on this number.
+	MaxRequesters = 64
+	// mostRequesters bounds the nodes and clients that a lender knows; the one not heard of for longest makes room.
+	mostRequesters = 4096
 	// HotChecks is how many forwarded checks a second make a group worth a lender.
 	HotChecks = 50
 	coolAfter = 2 * time.Second // with less than half of it

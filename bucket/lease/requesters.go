@@ -8,7 +8,7 @@ func (l *Lender) requester(now bucket.Instant, name string) *requester {
 	if r := l.known(name); r != nil {
 		return r
 	}
-	if len(l.requesters) == MaxRequesters {
+	if len(l.requesters) == mostRequesters {
 		l.forget(l.longestSilent())
 	}
 	l.requesters = append(l.requesters, requester{name: name, factor: 1, heard: now, granted: now - bucket.Instant(2*l.terms.Pace)})

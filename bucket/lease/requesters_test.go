@@ -11,7 +11,7 @@ import (
 // TestMaxRequesters: so many are known at most, and the one not heard of for longest makes room.
 func TestMaxRequesters(t *testing.T) {
 	l := lendsAt(sec, thousand)
-	for i := range MaxRequesters {
+	for i := range mostRequesters {
 		l.Check(&l.g, sec+bucket.Instant(i), fmt.Sprint(i), rate(1), 0)
 	}
 	l.Check(&l.g, sec+99, "0", rate(1), 0)
@@ -22,7 +22,7 @@ func TestMaxRequesters(t *testing.T) {
 	}
 	slices.Sort(known)
 	has := func(name string) bool { return slices.Contains(known, name) }
-	if len(known) != MaxRequesters || has("1") || !has("0") || !has("new") {
+	if len(known) != mostRequesters || has("1") || !has("0") || !has("new") {
 		t.Errorf("%d are known: %q", len(known), known)
 	}
 }
@@ -31,7 +31,7 @@ func TestMaxRequesters(t *testing.T) {
 func TestForgotten(t *testing.T) {
 	l := lendsAt(sec, thousand)
 	a := l.asks(sec, "first", rate(1000))
-	for i := range MaxRequesters {
+	for i := range mostRequesters {
 		l.Check(&l.g, sec+1, fmt.Sprint(i), rate(1), 0)
 	}
 	if l.Held("first") != a.Tokens || a.Tokens == 0 || !slices.Equal(l.Holders(), []string{"first"}) {
