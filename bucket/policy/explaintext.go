@@ -15,6 +15,9 @@ func (p *Policy) whenText() string {
 
 // whyNot says why a policy is not for a request.
 func (p *Policy) whyNot(req *Request) string {
+	if p.IsOnlyNamed() {
+		return "it is for its redis_keys, and for requests that name it"
+	}
 	if why := p.when.failing(nil, req); why != "" {
 		return fmt.Sprintf("it is for requests with %s, and %s", p.when, why)
 	}

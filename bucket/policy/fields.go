@@ -20,7 +20,7 @@ var (
 		of: "policy",
 		known: []string{
 			"when", "key", "on_missing", "limits", "unlimited", "tiers", "overrides", "with", "replaces", "cost", "shadow", "consistency", "sample",
-			"on_unreachable", "on_owner_loss", "durable", "strict", "usage", "max_wait", "fair_by", "protect",
+			"on_unreachable", "on_owner_loss", "durable", "strict", "usage", "max_wait", "fair_by", "protect", "redis_keys",
 		},
 	}
 	limitGrammar = grammar{

@@ -19,6 +19,7 @@ const (
 	apiKeySpace       = 4
 	inFlightKey       = 5
 	shadowInFlightKey = 6
+	redisKey          = 7
 )
 
 // part is one part of a policy's key, made ready.

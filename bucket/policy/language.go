@@ -45,6 +45,7 @@ var language = [][]string{
 	{"limits by unit", "limit.in_flight", "cost.estimate", "cost.after", "file.prices"},
 	{"limit.starts", "policy.usage", "usage.per", "usage.exact", "usage.subject", "usage.units", "per: minute", "per: request"},
 	{"file.tiers", "policy.max_wait", "policy.fair_by", "policy.protect", "protect.in_flight", "protect.errors", "protect.breaker", "plan.share", "plan.keep_back"},
+	{"policy.redis_keys"},
 }
 
 // LanguageLevel returns the language level of this version: how many times the policy language got new words, commit 5ffbfd2 being level 1. A version knows

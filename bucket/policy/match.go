@@ -79,7 +79,7 @@ func (s *Set) Replaces() bool { return s != nil && s.replaces }
 
 // matches says whether the policy is for a request.
 func (p *Policy) matches(req *Request) bool {
-	return p.when.holds(nil, req) && (p.not == nil || one(p.not, nil, req) < 0)
+	return !p.IsOnlyNamed() && p.when.holds(nil, req) && (p.not == nil || one(p.not, nil, req) < 0)
 }
 
 // matcher finds the policies whose conditions may hold.

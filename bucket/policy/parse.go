@@ -58,6 +58,8 @@ const MaxTextBytes = 1 << 20
 // "tiers" beside the policies is their order, best first. A policy may have "max_wait", "fair_by" and "protect", and each of its tiers "share" and
 // "keep_back": see Policy.MaxWait, Protection and Standing.
 //
+// "redis_keys" in a policy is a pattern of keys at the Redis door, or a list of them: see Policy.RedisKeys.
+//
 // "api_keys" says that requests bring API keys of end users, and may list their hashes: see APIKeys.
 //
 // Reading is strict: an unknown or repeated field, an anchor, alias, tag or merge key is an error. The text may be in UTF-16 as well, and a Markdown

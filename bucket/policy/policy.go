@@ -85,6 +85,11 @@ type Policy struct {
 	// Protect has the policy learn how many requests its backend takes at once. It has no other limit in flight then. Default (nil): nothing is learned.
 	Protect *Protection
 
+	// RedisKeys are patterns of the keys at the Redis door that the policy is for, at most 16. In a pattern * stands for any text, and <user> for
+	// text that is the value of the attribute user. Each has all attributes of Key. Of several that match a key, the one with the most text counts.
+	// Such a policy is for requests that name no policy only if it has a When.
+	RedisKeys []string
+
 	// What follows is made by a Set.
 	when    condition
 	not     []condition

@@ -126,6 +126,9 @@ func (r *reader) policy(name, n *yaml.Node) {
 		places[place{"usage", -1}] = v
 		p.Usage = r.usage(v, where+"usage: ")
 	}
+	if v := m.values["redis_keys"]; v != nil {
+		p.RedisKeys = r.redisKeys(v, where, places)
+	}
 	said := r.behaviour(m, where, behaviour{})
 	r.waiting(m, where, p, places, said)
 	r.plan(m, where, p, places, said)

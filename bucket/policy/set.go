@@ -17,6 +17,8 @@ type Set struct {
 	sorted []*Policy
 	exempt []condition
 	match  matcher
+	// redisKeys are the patterns of all policies, in the order in which they are tried.
+	redisKeys []redisPattern
 	// replaces says that some policy replaces another.
 	replaces bool
 	queues   bool              // see HasQueues
@@ -181,7 +183,7 @@ func (s *Set) finish(d Definition) {
 	}
 	s.exempt = d.Exempt.ready(d.Attributes)
 	s.made = Definition{Attributes: d.Attributes, APIKeys: d.APIKeys, Units: d.Units, Prices: d.Prices, Exempt: d.Exempt, Tiers: d.Tiers}
-	s.match = newMatcher(s.sorted)
+	s.match, s.redisKeys = newMatcher(s.sorted), redisPatternsOf(s.sorted)
 	s.tiers = tierNames(s.sorted, d.Tiers, d.Attributes)
 	s.findInFlight()
 }

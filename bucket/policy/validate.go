@@ -74,7 +74,7 @@ func (p *Policy) lists() [2]list { return [...]list{{"with", p.With}, {"replaces
 func (p *Policy) named() *Policy {
 	c := *p
 	c.Key, c.With, c.Not = slices.Clone(p.Key), slices.Clone(p.With), slices.Clone(p.Not)
-	c.Replaces, c.FairBy = slices.Clone(p.Replaces), slices.Clone(p.FairBy)
+	c.Replaces, c.FairBy, c.RedisKeys = slices.Clone(p.Replaces), slices.Clone(p.FairBy), slices.Clone(p.RedisKeys)
 	if p.Protect != nil {
 		c.Protect = new(*p.Protect)
 	}
@@ -163,7 +163,7 @@ func (p *Policy) defects() []defect {
 	for _, text := range p.wrongSample() {
 		add("sample", -1, "%s", text)
 	}
-	return append(ds, p.queueDefects()...)
+	return slices.Concat(ds, p.queueDefects(), p.redisKeyDefects())
 }
 
 // limitDefects returns all that is wrong with the limits of the policy.

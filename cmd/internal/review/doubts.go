@@ -23,6 +23,7 @@ func Doubts(name string, text []byte, set *policy.Set) []policy.Problem {
 		for _, with := range p.With {
 			r.named[with] = true
 		}
+		r.named[p.Name] = r.named[p.Name] || p.IsOnlyNamed()
 		_, r.envoys[p.Name] = p.When[envoy.DescriptorAttribute]
 	}
 	for _, slip := range yamltext.Slips(text) {
@@ -66,7 +67,7 @@ type reviewer struct {
 	text        *document
 	of          policy.Definition
 	conditional bool            // some policy has a when
-	named       map[string]bool // policies that others are decided with
+	named       map[string]bool // policies that others are decided with, or that are only for their redis_keys
 	envoys      map[string]bool // policies that ask for descriptors of Envoy
 	doubts      []policy.Problem
 }

@@ -9,6 +9,7 @@ exempt:
   - {ip: [10.0.0.0/8, "::1"], debug: true, code: 7, weight: 1.5, day: 2026-01-01}
 tiers: [paid, 7, free]
 policies:
+  moved: {key: [user], redis_keys: ["rl:<user>"], unlimited: true}
   queued: {key: [], limits: [{rate: 5/s}], max_wait: 2s, fair_by: [tenant, "user|ip"], protect: false, tiers: {free: {share: 0.5, keep_back: 30%}}}
   backend: {key: [model], protect: true}
   bounded: {key: [], protect: {in_flight: 1k, errors: 2.5%, breaker: 100%}}
