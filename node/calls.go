@@ -66,7 +66,8 @@ func (n *Node) serveCalls(from transport.Hello, s transport.Stream) error {
 
 func isSlow(m transport.Method) bool {
 	return m == transport.SetEntries || m == transport.GetSaved || m == transport.ShareTokens || m == transport.ShareBreakers || m == transport.AskAudit ||
-		m == transport.ForgetKey || m == transport.KeepAudit || m == transport.PassReservation || m == transport.AskReport || m == transport.AskFacts
+		m == transport.ForgetKey || m == transport.KeepAudit || m == transport.PassReservation || m == transport.AskReport || m == transport.AskFacts ||
+		m == transport.DeleteCells
 }
 
 // maxSlowCalls is how many such calls of one node are answered at a time.
@@ -128,6 +129,11 @@ func (n *Node) answerCall(from transport.Hello, c transport.Call) callReply {
 	case transport.AskDenials:
 		body, err := n.serveDenials(c.Body)
 		return callReply{body, err}
+	case transport.DeleteCells:
+		body, err := n.serveDeleteCells(c.Body)
+		return callReply{body, err}
+	case transport.AskRedisDoor:
+		return callReply{body: n.serveRedisDoor()}
 	case transport.KeepAudit:
 		return callReply{err: n.serveKeepAudit(c.Body)}
 	case transport.AskStatus:

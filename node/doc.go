@@ -48,6 +48,8 @@
 //	metered.go, meteredonce.go   the usage of what was admitted: of checks, and of reservations
 //	denied.go                    what is remembered of denials, and of who uses up a limit
 //	claims.go                    which node meters a request that several were told of
+//	cells.go, cellprefix.go      counts of limiter libraries, which the Redis door asks for; their IDs, and resets by prefix
+//	cellpolicy.go                the policies that name such counts
 //
 // The side that owns the key:
 //
@@ -63,7 +65,7 @@
 //	connect.go, secrets.go       ports, and keys that are derived from the cluster's secret
 //	maintenance.go               sweeping of tables, the wall clock, seeds
 //
-// The rest is API: config.go, store.go, handle.go, policies.go, breaker.go, limits.go (of single keys), and what people see of a node and its cluster:
+// The rest is API: config.go, store.go, handle.go, policies.go, breaker.go, redisdoors.go, limits.go (of single keys), and what people see of a node and its cluster:
 // status.go, members.go, ring.go, leases.go, usage.go, why.go, overview.go, report.go, examine.go, facts.go, limitstats.go and stats.go.
 //
 // DESIGN.md has the reasons, and what must hold.

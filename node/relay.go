@@ -31,7 +31,7 @@ func (in *inbound) relay(c *transport.Check, g *table.Group, l *peers.Peer, hop 
 	out.Completed = func(c *peers.Call) { in.relayed(c, number, to) }
 	out.Group, out.Begun = g, in.node.elapsed()
 	out.Expires = out.Begun + c.Within - relayMargin
-	out.Check = transport.Check{ID: c.ID, Cost: c.Cost, Costs: c.Costs, Hold: c.Hold, Life: c.Life, Look: c.Look, Refund: c.Refund, Ago: c.Ago, Booking: c.Booking, Hop: hop}
+	out.Check = transport.Check{ID: c.ID, Cost: c.Cost, Costs: c.Costs, Hold: c.Hold, Life: c.Life, Look: c.Look, Refund: c.Refund, Ago: c.Ago, Booking: c.Booking, Cells: c.Cells, Hop: hop}
 	in.node.counters.relaying.Add(1)
 	if !l.Send(out) {
 		in.node.counters.relaying.Add(-1)
@@ -110,7 +110,7 @@ func (in *inbound) sendDeferred(ctx context.Context) {
 		for rest := batch; len(rest) > 0; {
 			n, texts := 0, 0
 			for n < min(len(rest), maxFrameAnswers) && texts <= maxFrameTexts {
-				texts += len(rest[n].Entry)
+				texts += len(rest[n].Entry) + len(rest[n].Cells)
 				n++
 			}
 			in.sending.Lock()

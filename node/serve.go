@@ -186,7 +186,7 @@ func (in *inbound) decide(f *transport.ChecksFrame) error {
 			}
 		}
 		in.answers.Answers = append(in.answers.Answers, a)
-		if texts += len(a.Entry); texts > maxFrameTexts {
+		if texts += len(a.Entry) + len(a.Cells); texts > maxFrameTexts {
 			if err := in.flushLocked(); err != nil {
 				return err
 			}
@@ -200,7 +200,7 @@ func (in *inbound) decide(f *transport.ChecksFrame) error {
 	return in.flushLocked()
 }
 
-// maxFrameTexts is how many bytes of key overrides a frame of answers holds before it is sent.
+// maxFrameTexts is how many bytes of key overrides and cells a frame of answers holds before it is sent.
 const maxFrameTexts = 256 << 10
 
 // own decides a check with the bucket in this node's memory. ok is false if this node may not decide.
@@ -212,6 +212,9 @@ func (in *inbound) own(c *transport.Check, part int, g *table.Group, now bucket.
 	a.Number = c.Number
 	var d lease.Answered
 	var err error
+	if c.Cells != "" {
+		return in.applyCells(c, part, now)
+	}
 	if c.Hold != (lease.HoldID{}) {
 		return in.hold(c, part, g, now)
 	}

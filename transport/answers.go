@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/cell"
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
@@ -25,6 +26,8 @@ const (
 	OtherLimits
 	// Gone: the reservation was settled before, or the attempt was dropped. Only checks with a Booking are answered so.
 	Gone
+	// Applied: the operations on cells were applied.
+	Applied
 	statuses
 )
 
@@ -46,6 +49,8 @@ type Answer struct {
 	Life time.Duration
 	// Entry is the text of the key's entry in the limits store, at most MaxEntryBytes, if Status is OtherLimits; "" if it has none.
 	Entry string
+	// Cells are the outcomes of package cell, as bytes, if Status is Applied.
+	Cells string
 	// By is the stable id of the node that decided if it is not the one that was asked; with NotOwner, a hint at the one
 	// that would. It may come with any Status.
 	By string
@@ -104,6 +109,9 @@ func AppendAnswers(b []byte, f *AnswersFrame) []byte {
 		if a.Status == OtherLimits {
 			b = appendBytes(b, a.Entry)
 		}
+		if a.Status == Applied {
+			b = appendBytes(b, a.Cells)
+		}
 		if flags&flagDeny != 0 {
 			b = appendDeny(b, a.Deny)
 		}
@@ -142,6 +150,9 @@ func DecodeAnswers(frame []byte, f *AnswersFrame) error {
 		}
 		if a.Status == OtherLimits {
 			a.Entry = string(r.Field(MaxEntryBytes))
+		}
+		if a.Status == Applied {
+			a.Cells = string(r.Field(cell.MaxBytes))
 		}
 		if a.Status >= statuses || a.Which >= maxStates {
 			r.Fail("an answer is out of range")

@@ -52,8 +52,7 @@ func appendBooking(b []byte, r *booking.Request) []byte {
 	return b
 }
 
-func (r *reader) booking() *booking.Request {
-	head := r.Byte()
+func (r *reader) booking(head byte) *booking.Request {
 	b := &booking.Request{
 		Verb: booking.Verb(head & 3), State: booking.State(head >> bookingState & 3), InFlight: head&bookingInFlight != 0, Granted: head&bookingGranted != 0,
 		Number: r.Uint64(),

@@ -59,6 +59,10 @@ const (
 	ShareBreakers Method = 22
 	// PassLeases carries lease requests of clients to the owner of their keys. Body and reply are JSON. Nodes of earlier versions refuse it.
 	PassLeases Method = 23
+	// DeleteCells has a node delete the cells with a prefix. Body and reply are JSON. Nodes of earlier versions refuse it.
+	DeleteCells Method = 24
+	// AskRedisDoor asks a node for the address of its door for the Redis protocol, as text. Nodes of earlier versions refuse it.
+	AskRedisDoor Method = 25
 )
 
 // Call is a request on the bulk stream.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/booking"
+	"github.com/drossel-dev/drossel/bucket/cell"
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
@@ -32,6 +33,8 @@ type Check struct {
 	Ago    time.Duration
 	// Booking, unless nil, says something of a reservation, with Cost and Costs. Nothing else is asked then. Peers know it from BookingsVersion on.
 	Booking *booking.Request
+	// Cells, unless empty, are operations of package cell, as bytes. Nothing else is asked then. Peers know them from CellsVersion on.
+	Cells string
 	// Hop counts the nodes that have passed the check on: 0 from the node that was asked. At most MaxHop; more is sent as
 	// MaxHop.
 	Hop uint8
@@ -88,7 +91,7 @@ func AppendChecks(b []byte, f *ChecksFrame) []byte {
 		if demand != (sentDemand{}) {
 			flags |= flagDemand
 		}
-		if c.Booking != nil {
+		if c.Booking != nil || c.Cells != "" {
 			flags |= flagBooking
 		}
 		if c.Costs != nil {
@@ -114,6 +117,8 @@ func AppendChecks(b []byte, f *ChecksFrame) []byte {
 		}
 		if c.Booking != nil {
 			b = appendBooking(b, c.Booking)
+		} else if c.Cells != "" {
+			b = appendBytes(append(b, cellsFollow), c.Cells)
 		}
 	}
 	return b
@@ -153,7 +158,12 @@ func DecodeChecks(frame []byte, f *ChecksFrame) error {
 			}
 		}
 		if flags&flagBooking == flagBooking {
-			c.Look, c.Refund, c.Ago, c.Booking = false, false, 0, r.booking()
+			c.Look, c.Refund, c.Ago = false, false, 0
+			if head := r.Byte(); head != cellsFollow {
+				c.Booking = r.booking(head)
+			} else if c.Cells = string(r.Field(cell.MaxBytes)); c.Cells == "" {
+				r.Fail("no operation on cells")
+			}
 		}
 		f.Checks = append(f.Checks, c)
 	}

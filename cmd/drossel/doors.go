@@ -18,6 +18,7 @@ import (
 	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/door"
 	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/resp"
 )
 
 // doorNames are the doors there are.
@@ -30,6 +31,8 @@ type doors struct {
 	http, admin         *http.Server
 	grpcAddr, httpAddr  string
 	adminAddr           string
+	redis               *resp.Server
+	redisAddr           string
 	listeners           []net.Listener
 	serving             []func() error
 	failed              chan error
@@ -53,8 +56,8 @@ func (f *serveFlags) wrongDoors() (err error) {
 	if _, wrong := headers.ParseStyles(f.envoyHeaders); wrong != nil {
 		err = errors.Join(err, fmt.Errorf("--envoy-headers: %w", wrong))
 	}
-	err = errors.Join(err, f.auth.wrong(), f.wrongConnections(), f.envoyOld.prepare(f.grpc != "" && slices.Contains(f.doors, door.Envoy)))
-	for _, d := range []struct{ flag, addr string }{{"--grpc", f.grpc}, {"--http", f.http}, {"--admin", f.access.admin}} {
+	err = errors.Join(err, f.auth.wrong(), f.redisDoor.wrong(), f.wrongConnections(), f.envoyOld.prepare(f.grpc != "" && slices.Contains(f.doors, door.Envoy)))
+	for _, d := range []struct{ flag, addr string }{{"--grpc", f.grpc}, {"--http", f.http}, {"--admin", f.access.admin}, {"--redis-door", f.redisDoor.addr}} {
 		if _, _, wrong := net.SplitHostPort(d.addr); d.addr != "" && wrong != nil {
 			err = errors.Join(err, fmt.Errorf("%s is %q, want HOST:PORT, or nothing for none: %w", d.flag, d.addr, wrong))
 		} else if d.addr != "" && len(f.node.Secret) == 0 && !f.node.Insecure && node.OffLoopback(d.addr) {
@@ -93,6 +96,10 @@ func (f *serveFlags) open(n *node.Node, shared *strict.Client) (*doors, error) {
 		return nil, err
 	}
 	f.access.open(n, f.node.Logger)
+	if err := f.openRedisDoor(d, n); err != nil {
+		d.close()
+		return nil, err
+	}
 	if forGRPC != nil {
 		d.grpcAddr = forGRPC.Addr().String()
 		f.openGRPC(d, n)
@@ -141,6 +148,9 @@ func (d *doors) unready() {
 
 // drain ends the servers once what they do is done, or ctx ends.
 func (d *doors) drain(ctx context.Context) {
+	if d.redis != nil {
+		d.redis.Shutdown(ctx)
+	}
 	for _, s := range []*http.Server{d.http, d.admin} {
 		if s != nil {
 			s.Shutdown(ctx)
@@ -168,6 +178,9 @@ func (d *doors) close() {
 		if s != nil {
 			s.Stop()
 		}
+	}
+	if d.redis != nil {
+		d.redis.Close()
 	}
 	d.envoyOld.close()
 	d.traces.Close()

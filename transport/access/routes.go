@@ -3,6 +3,8 @@ package access
 import (
 	"net/http"
 	"strings"
+
+	"github.com/drossel-dev/drossel/transport/door"
 )
 
 // roles says which role each call of a node needs: methods of gRPC by their whole name, and of HTTP by the path. A name that ends in / stands
@@ -34,6 +36,8 @@ var roles = map[string]Role{
 	"/drossel.v1.Reservations/Settle":    Check,
 	"/drossel.v1.Reservations/Cancel":    Check,
 	"/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit": Check,
+
+	door.Redis: Check,
 
 	"/metrics":                              Read,
 	"/v1/members":                           Read,

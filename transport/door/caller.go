@@ -12,6 +12,7 @@ const (
 	HTTP  = "http"  // the same as JSON
 	Auth  = "auth"  // HTTP authorization for gateways
 	Envoy = "envoy" // Envoy's rate limit service
+	Redis = "redis" // the Redis protocol; also the Method of its callers
 )
 
 // Caller is who asks, as far as a door knows.

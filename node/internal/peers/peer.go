@@ -80,6 +80,8 @@ const (
 	maxWaiting = 1 << 16
 	// maxFrameChecks keeps a frame well under transport.MaxFrameBytes.
 	maxFrameChecks = 1024
+	// maxFrameCells is how many bytes of operations on cells make a frame full.
+	maxFrameCells = 64 << 10
 
 	dialTimeout    = time.Second
 	minBackoff     = 50 * time.Millisecond

@@ -9,7 +9,7 @@ import (
 
 // Send puts a call on its way. It is false if the peer can't be reached, does not know what is asked, or too much waits for it already.
 func (p *Peer) Send(c *Call) bool {
-	if c.Check.Booking != nil && p.version.Load() < transport.BookingsVersion {
+	if c.Check.Booking != nil && p.version.Load() < transport.BookingsVersion || c.Check.Cells != "" && p.version.Load() < transport.CellsVersion {
 		return false
 	}
 	p.mu.Lock()

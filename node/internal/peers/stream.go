@@ -60,9 +60,9 @@ func (p *Peer) fill(f *transport.ChecksFrame, refs *LimitRefs) bool {
 	if p.queued == 0 || p.frames-p.dequeued >= window {
 		return false
 	}
-	sent := 0
+	sent, cellBytes := 0, 0
 	for _, c := range p.queue {
-		if len(f.Checks) == maxFrameChecks || len(f.Checks) > 0 && c != nil && refs.StartsOver(c.Group) {
+		if len(f.Checks) == maxFrameChecks || cellBytes > maxFrameCells || len(f.Checks) > 0 && c != nil && refs.StartsOver(c.Group) {
 			break
 		}
 		sent++
@@ -73,6 +73,7 @@ func (p *Peer) fill(f *transport.ChecksFrame, refs *LimitRefs) bool {
 		c.Check.Number = p.slotLocked(c)
 		c.Check.Within = max(c.Expires-now, 0)
 		f.Checks = append(f.Checks, c.Check)
+		cellBytes += len(c.Check.Cells)
 	}
 	p.compactLocked(sent)
 	p.queued -= len(f.Checks)

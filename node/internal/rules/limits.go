@@ -80,6 +80,9 @@ func (s *Set) listLimits() (all []Limit) {
 				}
 			}
 		}
+		if pl := s.rules[name].Library; pl != nil && !slices.ContainsFunc(all[first:], func(l Limit) bool { return l.Name == LibraryLimit }) {
+			all = append(all, Limit{&pl.Limits[0], pl.Policy, "as set in the library", tagOf(name, LibraryLimit), counts.denialsOf(LibraryLimit), false})
+		}
 	}
 	return all
 }

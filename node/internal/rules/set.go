@@ -56,6 +56,8 @@ type Rule struct {
 	// Only is the plan of every request, if the policy has no variants, no limits in shadow mode or with conditions, and no others are
 	// decided with it, and its breaker is closed; else it is nil.
 	Only *Plan
+	// Library counts the verdicts of limiter libraries. It is nil if the policy has no RedisKeys.
+	Library *Plan
 	// InFlight says that the policy has limits in flight.
 	InFlight bool
 	// Meters says that the policy has usage, or one that is decided with it.
@@ -122,6 +124,9 @@ func (s *Set) rule(p *policy.Policy) (r *Rule, err error) {
 	}
 	counts := s.builder.Counters.Of(p.Name)
 	r.counts = counts
+	if len(p.RedisKeys) > 0 {
+		r.Library = libraryPlan(p, counts)
+	}
 	keys, shadowKeys := NewKeyCache(), (*KeyCache)(nil)
 	if p.HasSecret() {
 		keys = nil

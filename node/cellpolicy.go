@@ -1,0 +1,116 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"sync"
+
+	"github.com/drossel-dev/drossel/bucket/cell"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/rules"
+)
+
+// namedHits are hits that their libraries admit, and what their policies are asked.
+type namedHits struct {
+	calls []*cell.Call
+	reqs  []policy.Request
+}
+
+// checkNamedCells tells policies what was applied to the keys that they name (redis_keys). Each hit counts once: as a denial by its library, or as
+// an ordinary check.
+func (n *Node) checkNamedCells(ctx context.Context, set *rules.Set, calls []cell.Call) {
+	var hits namedHits
+	for i := range calls {
+		c := &calls[i]
+		if c.Err != nil || c.Op.Index() != 0 || c.Op.Verb == cell.Read {
+			continue
+		}
+		req, named := set.Policies.RequestOfRedisKey(c.Key)
+		if !named {
+			continue
+		}
+		r, _ := set.Rule(req.Policy) // it is one of the set
+		if req.Cost = c.Outcome.Taken; c.Op.Verb == cell.Delete {
+			req.Cost = -max(c.Outcome.Cells[0].Value, 0)
+		}
+		switch {
+		case c.Op.IsHit() && c.Outcome.Denied:
+			n.noteLibraryDenial(r, &req, c)
+		case req.Cost > 0:
+			hits.calls, hits.reqs = append(hits.calls, c), append(hits.reqs, req)
+		case req.Cost < 0:
+			n.checkNamedHits(ctx, set, &hits) // they came first
+			n.refundNamed(ctx, r, req, c.Op.Verb == cell.Delete)
+		}
+	}
+	n.checkNamedHits(ctx, set, &hits)
+}
+
+// checkNamedHits turns the hits that their policies deny into denials, and empties the list.
+func (n *Node) checkNamedHits(ctx context.Context, set *rules.Set, hits *namedHits) {
+	var undone []cell.Call
+	for i, r := range n.checkNamedBatch(ctx, set, hits.reqs) {
+		switch c, d := hits.calls[i], &r.Decision; {
+		case r.Err != nil:
+			c.Err = r.Err
+		case d.DecidedBy == policy.Exempt: // only the library limits it
+			rule, _ := set.Rule(hits.reqs[i].Policy)
+			rule.Library.Counts.Add(i, true, rules.ByOwner)
+		case !d.Allowed:
+			if undo, needed := c.Op.Undo(&c.Outcome); needed {
+				undone = append(undone, cell.Call{DB: c.DB, Key: c.Key, Op: undo})
+			}
+			c.Outcome = c.Op.Denial(cmp.Or(d.RetryAfter, d.Window, retryUnreachable))
+		}
+	}
+	n.applyCells(ctx, undone) // if that fails, the library denies a little more
+	*hits = namedHits{}
+}
+
+// checkNamedBatch is CheckBatch, but needs no API key: the service has identified the user whom its key names.
+func (n *Node) checkNamedBatch(ctx context.Context, set *rules.Set, reqs []policy.Request) []policy.Result {
+	if set.APIKeys == nil {
+		return n.CheckBatch(ctx, reqs)
+	}
+	results := make([]policy.Result, len(reqs))
+	var all sync.WaitGroup
+	for i := range reqs {
+		all.Go(func() {
+			if r, _ := set.Rule(reqs[i].Policy); !n.identifyNamed(ctx, set, &reqs[i], &results[i].Decision) {
+				results[i].Err = n.checkNamed(ctx, r, &reqs[i], &results[i].Decision)
+			}
+		})
+	}
+	all.Wait()
+	return results
+}
+
+// identifyNamed is identifyUser for a key whose pattern has an API key.
+func (n *Node) identifyNamed(ctx context.Context, set *rules.Set, req *policy.Request, d *policy.Decision) (decided bool) {
+	keys := set.Policies.APIKeys()
+	return keys != nil && req.Attributes[keys.Attribute] != "" && n.identifyUser(ctx, set, req, d)
+}
+
+// refundNamed gives a policy back what a library has given back. A reset leaves the bill alone. A refund that fails only denies more.
+func (n *Node) refundNamed(ctx context.Context, r *rules.Rule, req policy.Request, isReset bool) {
+	var d policy.Decision
+	switch req.Cost, req.Refund = -req.Cost, true; {
+	case n.identifyNamed(ctx, r.Set, &req, &d):
+	case isReset:
+		n.checkMatching(ctx, r.Set, r, nil, &req, &d)
+	default:
+		n.checkNamed(ctx, r, &req, &d)
+	}
+}
+
+func (n *Node) noteLibraryDenial(r *rules.Rule, req *policy.Request, c *cell.Call) {
+	q := request{id: n.cellID(c.DB, c.Key), cost: c.Op.Amount}
+	q.part = n.partitionOf(q.id)
+	d := policy.Decision{DecidedBy: policy.Owner, Policy: req.Policy, LimitName: rules.LibraryLimit, Unit: policy.Requests, Limit: c.Op.Limit, Node: n.name}
+	d.Remaining, d.Window, d.RetryAfter = c.Op.Level(&c.Outcome)
+	if v := n.view.Load(); v.link(v.owner(q.part)) != nil {
+		d.Node = v.link(v.owner(q.part)).Member.ID
+	}
+	r.Library.Counts.Add(q.part, false, rules.ByOwner)
+	n.noteDenial(r.Library, &q, req, &d)
+}

@@ -1,0 +1,136 @@
+package resp
+
+import (
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"github.com/drossel-dev/drossel/bucket/cell"
+	"github.com/drossel-dev/drossel/transport/door"
+)
+
+// writer collects replies. Of RESP3 it uses null and maps; all else is the same as in RESP2.
+type writer struct {
+	bytes []byte
+	resp3 bool
+}
+
+func (w *writer) ok() { w.bytes = redcon.AppendOK(w.bytes) }
+
+func (w *writer) status(text string) { w.bytes = redcon.AppendString(w.bytes, text) }
+
+// coded is an error whose text begins with its own code, in place of ERR.
+type coded string
+
+// Error implements error.
+func (c coded) Error() string { return string(c) }
+
+func (w *writer) error(err error) {
+	code := "ERR "
+	switch _, hasCode := err.(coded); {
+	case hasCode:
+		code = ""
+	case errors.Is(err, door.ErrUnauthenticated):
+		code = "WRONGPASS "
+	case errors.Is(err, door.ErrForbidden):
+		code = "NOPERM "
+	case errors.Is(err, cell.WrongKind):
+		code = "WRONGTYPE "
+	case errors.Is(err, cell.NoRoom):
+		code = "OOM "
+	}
+	w.bytes = redcon.AppendError(w.bytes, code+err.Error())
+}
+
+func (w *writer) array(n int) *writer {
+	w.bytes = redcon.AppendArray(w.bytes, n)
+	return w
+}
+
+// pairs begins a map.
+func (w *writer) pairs(n int) *writer {
+	if !w.resp3 {
+		return w.array(2 * n)
+	}
+	head := len(w.bytes)
+	w.array(n).bytes[head] = '%'
+	return w
+}
+
+func (w *writer) null() *writer {
+	if w.resp3 {
+		w.bytes = append(w.bytes, "_\r\n"...)
+	} else {
+		w.bytes = redcon.AppendNull(w.bytes)
+	}
+	return w
+}
+
+func (w *writer) int(n int64) *writer {
+	w.bytes = redcon.AppendInt(w.bytes, n)
+	return w
+}
+
+func (w *writer) text(text string) *writer {
+	w.bytes = redcon.AppendBulkString(w.bytes, text)
+	return w
+}
+
+// digits writes an integer as a text.
+func (w *writer) digits(n int64) *writer {
+	w.bytes = redcon.AppendBulkInt(w.bytes, n)
+	return w
+}
+
+// number writes a number as a text, with as many digits as Lua does.
+func (w *writer) number(n float64) *writer {
+	var room [32]byte
+	w.bytes = redcon.AppendBulk(w.bytes, strconv.AppendFloat(room[:0], n, 'g', 14, 64))
+	return w
+}
+
+// bit writes 1 or 0.
+func (w *writer) bit(is bool) *writer {
+	if is {
+		return w.int(1)
+	}
+	return w.int(0)
+}
+
+// boolean writes what Redis makes of a boolean of Lua.
+func (w *writer) boolean(is bool) *writer {
+	if is {
+		return w.int(1)
+	}
+	return w.null()
+}
+
+// value writes the reply to GET.
+func (w *writer) value(c cell.Cell) *writer {
+	if c.Exists {
+		return w.digits(c.Value)
+	}
+	return w.null()
+}
+
+// milliseconds is the reply to PTTL. It is rounded up, so that a client which waits that long finds the cell gone.
+func milliseconds(c cell.Cell) int64 {
+	switch {
+	case !c.Exists:
+		return -2
+	case c.Life == cell.Forever:
+		return -1
+	}
+	return (c.Life + time.Millisecond - 1).Milliseconds()
+}
+
+// seconds is the reply to TTL.
+func seconds(c cell.Cell) int64 {
+	ms := milliseconds(c)
+	if ms < 0 {
+		return ms
+	}
+	return (ms + 500) / 1000
+}
