@@ -14,6 +14,13 @@ import (
 type namedHits struct {
 	calls []*cell.Call
 	reqs  []policy.Request
+	after []cell.Call // what follows from denials
+}
+
+func (h *namedHits) denied(c *cell.Call) {
+	if then, needed := c.Op.AfterDenial(&c.Outcome); needed {
+		h.after = append(h.after, cell.Call{DB: c.DB, Key: c.Key, Op: then})
+	}
 }
 
 // checkNamedCells tells policies what was applied to the keys that they name (redis_keys). Each hit counts once: as a denial by its library, or as
@@ -36,11 +43,12 @@ func (n *Node) checkNamedCells(ctx context.Context, set *rules.Set, calls []cell
 		switch {
 		case c.Op.IsHit() && c.Outcome.Denied:
 			n.noteLibraryDenial(r, &req, c)
+			hits.denied(c)
 		case req.Cost > 0:
 			hits.calls, hits.reqs = append(hits.calls, c), append(hits.reqs, req)
 		case req.Cost < 0:
 			n.checkNamedHits(ctx, set, &hits) // they came first
-			n.refundNamed(ctx, r, req, c.Op.Verb == cell.Delete)
+			n.refundNamed(ctx, r, req, c)
 		}
 	}
 	n.checkNamedHits(ctx, set, &hits)
@@ -48,7 +56,6 @@ func (n *Node) checkNamedCells(ctx context.Context, set *rules.Set, calls []cell
 
 // checkNamedHits turns the hits that their policies deny into denials, and empties the list.
 func (n *Node) checkNamedHits(ctx context.Context, set *rules.Set, hits *namedHits) {
-	var undone []cell.Call
 	for i, r := range n.checkNamedBatch(ctx, set, hits.reqs) {
 		switch c, d := hits.calls[i], &r.Decision; {
 		case r.Err != nil:
@@ -57,13 +64,11 @@ func (n *Node) checkNamedHits(ctx context.Context, set *rules.Set, hits *namedHi
 			rule, _ := set.Rule(hits.reqs[i].Policy)
 			rule.Library.Counts.Add(i, true, rules.ByOwner)
 		case !d.Allowed:
-			if undo, needed := c.Op.Undo(&c.Outcome); needed {
-				undone = append(undone, cell.Call{DB: c.DB, Key: c.Key, Op: undo})
-			}
+			hits.denied(c)
 			c.Outcome = c.Op.Denial(cmp.Or(d.RetryAfter, d.Window, retryUnreachable))
 		}
 	}
-	n.applyCells(ctx, undone) // if that fails, the library denies a little more
+	n.applyCells(ctx, hits.after)
 	*hits = namedHits{}
 }
 
@@ -92,11 +97,19 @@ func (n *Node) identifyNamed(ctx context.Context, set *rules.Set, req *policy.Re
 }
 
 // refundNamed gives a policy back what a library has given back. A reset leaves the bill alone. A refund that fails only denies more.
-func (n *Node) refundNamed(ctx context.Context, r *rules.Rule, req policy.Request, isReset bool) {
+func (n *Node) refundNamed(ctx context.Context, r *rules.Rule, req policy.Request, c *cell.Call) {
+	if req.Cost, req.Refund = -req.Cost, true; c.Op.Verb == cell.Count {
+		denied := []cell.Call{{DB: c.DB, Key: c.Key, Op: cell.OfDenied(req.Cost)}}
+		if n.applyCells(ctx, denied); denied[0].Err != nil {
+			return
+		}
+		req.Cost += denied[0].Outcome.Taken + min(c.Outcome.Cells[0].Value, 0) // nor was it charged for what goes below zero
+	}
 	var d policy.Decision
-	switch req.Cost, req.Refund = -req.Cost, true; {
+	switch {
+	case req.Cost <= 0:
 	case n.identifyNamed(ctx, r.Set, &req, &d):
-	case isReset:
+	case c.Op.Verb == cell.Delete:
 		n.checkMatching(ctx, r.Set, r, nil, &req, &d)
 	default:
 		n.checkNamed(ctx, r, &req, &d)

@@ -157,6 +157,10 @@ func (n *Node) sendCells(b *cellBatch, k *cellKey, owner *peers.Peer, begun, unt
 	if owner == nil || until <= begun {
 		return
 	}
+	if !owner.Speaks(transport.CellsVersion) { // waiting would not help
+		k.done = true
+		return
+	}
 	b.bytes = b.bytes[:0]
 	for i := range k.ops {
 		b.bytes = k.ops[i].Append(b.bytes)

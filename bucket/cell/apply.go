@@ -54,9 +54,13 @@ func (c *Cell) count(o *Op) Outcome {
 		return Outcome{}
 	}
 	begins := !c.Exists || c.Life == Forever || o.has(EndsEarly) && c.Life < time.Millisecond
-	value := c.Value + o.Amount
+	amount := o.Amount
+	if o.has(IfPositive) {
+		amount = max(amount, -c.Value)
+	}
+	value := c.Value + amount
 	if begins && o.has(Restart) {
-		value = o.Amount
+		value = amount
 	}
 	if max(value, -value) > MaxValue {
 		return Outcome{Fault: Overflow}
@@ -72,7 +76,7 @@ func (c *Cell) count(o *Op) Outcome {
 		}
 	}
 	c.Exists, c.Value = true, value
-	return Outcome{Taken: o.Amount, Began: begins, Denied: beyond}
+	return Outcome{Taken: amount, Began: begins, Denied: beyond}
 }
 
 func (p *Pair) block(o *Op) Outcome {

@@ -64,11 +64,11 @@ const (
 type Flags uint16
 
 const (
-	// Second has Read, Delete, Set and Expire use the second cell.
+	// Second has Read, Delete, Set, Expire and Count use the second cell.
 	Second Flags = 1 << iota
 	// IfAbsent has Set leave a cell alone that exists, and Expire one that has an end.
 	IfAbsent
-	// IfPositive has Count leave a cell alone whose value is not above zero.
+	// IfPositive has Count leave a cell alone whose value is not above zero, and stop at zero.
 	IfPositive
 	// EndsEarly has Count take a cell in its last millisecond for one that has no end.
 	EndsEarly
@@ -119,7 +119,7 @@ func (o *Op) GivesBack() bool { return o.Verb >= Count && o.Amount < 0 }
 
 // Index says which cell of the pair the operation is about.
 func (o *Op) Index() int {
-	if o.has(Second) && o.Verb < Count {
+	if o.has(Second) && o.Verb <= Count {
 		return 1
 	}
 	return 0
@@ -158,8 +158,10 @@ func (f Fault) Error() string {
 		return "the count would be beyond 10^15"
 	case WrongKind:
 		return "the key is in use by another kind of limit: give each limiter a prefix of its own"
+	case NoRoom:
+		return "the node that owns the key has no room for it: raise --table-bytes, or add nodes"
 	}
-	return "the node that owns the key has no room for it: raise --table-bytes, or add nodes"
+	return "none"
 }
 
 // Call is an operation on a key as a client names it, and its result.

@@ -17,11 +17,23 @@ func (o *Op) Denial(retry time.Duration) Outcome {
 	return out
 }
 
-// Undo returns the operation that takes back an admitted hit. It is false if the library counts denied hits too.
-func (o *Op) Undo(out *Outcome) (undo Op, needed bool) {
-	undo = *o
-	undo.Amount, undo.Flags = -out.Taken, IfPositive
-	return undo, o.Verb > Block
+// deniedLife is how long a counter remembers denied hits. A library that takes them back does so when it has sent its response.
+const deniedLife = 10 * time.Second
+
+// AfterDenial returns what is to be applied after a hit that no policy was charged for. A bucket or a sliding window gets back what it gave. A
+// counter counts denied hits too, and notes them in its second cell: see OfDenied.
+func (o *Op) AfterDenial(out *Outcome) (then Op, needed bool) {
+	if o.Verb == Count {
+		return Op{Verb: Count, Flags: Second | RenewAlways, Amount: o.Amount, Limit: NoLimit, Life: deniedLife}, true
+	}
+	then = *o
+	then.Amount, then.Flags = -out.Taken, IfPositive
+	return then, o.Verb > Block && out.Taken > 0
+}
+
+// OfDenied returns the operation that takes up to so many hits off those that a counter has noted as denied. A policy must not get these back.
+func OfDenied(hits int64) Op {
+	return Op{Verb: Count, Flags: Second | IfPositive, Amount: -hits, Limit: NoLimit, Life: deniedLife}
 }
 
 // Level describes the library's limit after a denied hit: what is left of it, its window, and about when the hit would be admitted.

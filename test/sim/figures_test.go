@@ -29,7 +29,7 @@ func (st *stats) messagesPerSecond() float64 {
 
 // servedShare is what a node was given after the warm-up, of what it asked for.
 func (st *stats) servedShare(node int) float64 {
-	var sum cell
+	var sum tokensOfNode
 	for _, c := range st.cells[node][st.warm/cellTime:] {
 		sum.asked += c.asked
 		sum.served += c.served
@@ -46,7 +46,7 @@ func (st *stats) fairness(nodes []int, perSecond float64) (worst float64) {
 	for _, n := range nodes {
 		cells := st.cells[n][:st.lasts/cellTime]
 		for i := int(st.warm / cellTime); i+window <= len(cells); i++ {
-			var sum cell
+			var sum tokensOfNode
 			for _, c := range cells[i : i+window] {
 				sum.asked += c.asked
 				sum.served += c.served

@@ -8,8 +8,8 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// cell is what one node was asked for and gave within a short while, in tokens.
-type cell struct{ asked, served int64 }
+// tokensOfNode is what one node was asked for and gave within a short while, in tokens.
+type tokensOfNode struct{ asked, served int64 }
 
 const cellTime = 100 * time.Millisecond
 
@@ -28,16 +28,16 @@ type stats struct {
 	steady   counts // of checks that came after the warm-up
 	messages messages
 	ideals   map[*group]*ideal
-	cells    [][]cell // by node
+	cells    [][]tokensOfNode // by node
 }
 
 func newStats(c *cluster, lasts time.Duration) *stats {
 	st := &stats{
 		cluster: c, begun: time.Now(), lasts: lasts, warm: time.Duration(warmUp * float64(lasts)),
-		ideals: make(map[*group]*ideal), cells: make([][]cell, len(c.nodes)),
+		ideals: make(map[*group]*ideal), cells: make([][]tokensOfNode, len(c.nodes)),
 	}
 	for i := range st.cells {
-		st.cells[i] = make([]cell, lasts/cellTime+1)
+		st.cells[i] = make([]tokensOfNode, lasts/cellTime+1)
 	}
 	return st
 }
@@ -49,7 +49,7 @@ type check struct {
 	cost int64
 }
 
-func (st *stats) cell(node int, at time.Duration) *cell {
+func (st *stats) cell(node int, at time.Duration) *tokensOfNode {
 	return &st.cells[node][min(int(at/cellTime), len(st.cells[node])-1)]
 }
 
