@@ -102,7 +102,7 @@ and cancel, what is invalid is 2.`,
 	cmd.PersistentFlags().String("config", "", "YAML `FILE` with values for flags, by their names")
 	cmd.AddCommand(serveCommand(), checkCommand(), reserveCommand(), settleCommand(), cancelCommand(),
 		membersCommand(), ringCommand(), leasesCommand(), whyCommand(), topCommand(), usageCommand(), meterCommand(), differencesCommand(), policyCommand(), limitsCommand(), apiKeyCommand(), tokenCommand(), auditCommand(), forgetKeyCommand(), secretCommand(), stateCommand(),
-		replayCommand(), demoCommand(), doctorCommand(), breakerCommand(), versionCommand())
+		replayCommand(), demoCommand(), doctorCommand(), breakerCommand(), redisCommand(), versionCommand())
 	return cmd
 }
 
