@@ -63,6 +63,7 @@ service:
   type: ClusterIP
   grpcPort: 7070
   httpPort: 7080
+  redisPort: 0 # such as 6380, for limiter libraries that speak to Redis; 0: that door is closed
   annotations: {}
   spec: {} # more fields, such as {internalTrafficPolicy: Local}, with which callers ask the DaemonSet's node on their machine
 

@@ -62,6 +62,9 @@ spec:
         - --join=dns:///{{ include "drossel.name" . }}-nodes:7946
         - --grpc=:7070
         - --http=:7080
+        {{- if $v.service.redisPort }}
+        - --redis-door=:6380
+        {{- end }}
         - --secret-file=/etc/drossel/keys/secret
         - --admin-token-file=/etc/drossel/keys/admin-token
         - --table-bytes={{ int64 $v.tableBytes }}
@@ -99,6 +102,9 @@ spec:
       ports:
         - {name: grpc, containerPort: 7070}
         - {name: http, containerPort: 7080}
+        {{- if $v.service.redisPort }}
+        - {name: redis, containerPort: 6380}
+        {{- end }}
         - {name: gossip, containerPort: 7946}
         - {name: gossip-udp, containerPort: 7946, protocol: UDP}
         - {name: peer, containerPort: 7947}

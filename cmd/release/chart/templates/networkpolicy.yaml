@@ -22,6 +22,9 @@ spec:
     - ports:
         - {port: 7070, protocol: TCP}
         - {port: 7080, protocol: TCP}
+        {{- if .Values.service.redisPort }}
+        - {port: 6380, protocol: TCP}
+        {{- end }}
       {{- with .Values.networkPolicy.callers }}
       from:
         {{- toYaml . | nindent 8 }}

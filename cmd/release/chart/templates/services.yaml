@@ -19,6 +19,9 @@ spec:
   ports:
     - {name: grpc, port: {{ int $v.service.grpcPort }}, targetPort: grpc{{ if not $v.tls.existingSecret }}, appProtocol: kubernetes.io/h2c{{ end }}}
     - {name: http, port: {{ int $v.service.httpPort }}, targetPort: http}
+    {{- with $v.service.redisPort }}
+    - {name: redis, port: {{ int . }}, targetPort: redis}
+    {{- end }}
 ---
 # By this name nodes find each other, also while none is ready.
 apiVersion: v1

@@ -15,7 +15,7 @@ tableBytes: 1073741824
 persistence: {enabled: true, size: 2Gi, storageClass: fast, accessModes: [ReadWriteOncePod], retentionPolicy: {whenDeleted: Delete}}
 preStopSeconds: 7
 drainSeconds: 20
-service: {type: LoadBalancer, grpcPort: 81, httpPort: 80, annotations: {a: b}, spec: {loadBalancerClass: inner, internalTrafficPolicy: Local}}
+service: {type: LoadBalancer, grpcPort: 81, httpPort: 80, redisPort: 6379, annotations: {a: b}, spec: {loadBalancerClass: inner, internalTrafficPolicy: Local}}
 networkPolicy: {enabled: true, callers: [{namespaceSelector: {matchLabels: {team: shop}}}]}
 metrics:
   annotations: true
