@@ -149,6 +149,7 @@ func dial(tb testing.TB, addr string) *grpc.ClientConn {
 type cluster struct {
 	name       string
 	grpc, http []string // addresses
+	redis      []string
 	daemons    []daemon
 	conns      []*grpc.ClientConn // one for each caller, over all nodes in turn
 }

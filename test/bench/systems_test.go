@@ -30,11 +30,12 @@ func startBuild(tb testing.TB, program string, nodes, callers int, policies stri
 	if err := os.WriteFile(file, []byte(policies), 0o600); err != nil {
 		tb.Fatal(err)
 	}
-	addrs := freeAddrs(tb, 4*nodes)
-	gossip, peers, doors, web := addrs[:nodes], addrs[nodes:2*nodes], addrs[2*nodes:3*nodes], addrs[3*nodes:]
-	c := &cluster{name: filepath.Base(program), grpc: doors, http: web}
+	addrs := freeAddrs(tb, 5*nodes)
+	gossip, peers, doors, web := addrs[:nodes], addrs[nodes:2*nodes], addrs[2*nodes:3*nodes], addrs[3*nodes:4*nodes]
+	c := &cluster{name: filepath.Base(program), grpc: doors, http: web, redis: addrs[4*nodes:]}
 	for i := range nodes {
-		c.daemons = append(c.daemons, start(tb, program, nil, "serve", "--name", fmt.Sprint("n", i+1), "--gossip", gossip[i], "--peer", peers[i],
+		env := []string{"DROSSEL_REDIS_DOOR=" + c.redis[i]} // earlier builds would refuse the flag
+		c.daemons = append(c.daemons, start(tb, program, env, "serve", "--name", fmt.Sprint("n", i+1), "--gossip", gossip[i], "--peer", peers[i],
 			"--grpc", doors[i], "--http", web[i], "--policy", file, "--join", gossip[0], "--expect", fmt.Sprint(nodes), "--deadline", "1s"))
 	}
 	waitFor(tb, "each node to have its part of the keys", func() bool {
