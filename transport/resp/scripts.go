@@ -28,7 +28,7 @@ var libraries = []library{
 		{"6aeb97ed6086dcdeafdc6fda3999a0d0e38ec96a", "4.1.1 to 6.0.1", withKey(expressGet)},
 	}},
 	{name: "rate-limiter-flexible", scripts: []version{
-		{"a1de965f42e177aa339706bd580f049065eca79a", "2.0.0 to 11.6.2", withKey(flexibleHit)},
+		{"a1de965f42e177aa339706bd580f049065eca79a", "2.0.0 to 11.7.1", withKey(flexibleHit)},
 	}},
 	{name: "@fastify/rate-limit", scripts: []version{
 		{"3f481dd9e75a7c63c2facb091af19e1ab17f2cc7", "9.0.0 to 9.1.0", withKey(fastifyHitWithBan)},
@@ -54,7 +54,7 @@ var libraries = []library{
 		{"e8ac2a60cb040b0dbb56815a1e9c6fd032ce62e7", "4.1 to 5.8.0", withKeys(2, 1, slidingHit)},
 		{"e7a0a27d4101baabb124af209bb0245197a359a1", "4.1 to 5.8.0", withKeys(2, 1, slidingRead)},
 	}},
-	{name: "limits (Python)", differs: "A moving window above 1,000 counts a hit for up to a sixteenth of the window too long.", scripts: []version{
+	{name: "limits (Python)", differs: "A moving window above 1,000 counts a hit for up to a sixteenth of the window too long. Before 3.1.6, costs above 1 can exceed the limit with Redis; here they cannot.", scripts: []version{
 		{"58b7a533b964deb88619477d00ec760fb128cfa0", "1.1 to 2.0.0", withKey(movingHitOrLook)},
 		{"1eca691a56ca835a50c472369426d284ce87a308", "2.0.1 to 2.0.3", withKey(movingHitOrLook)},
 		{"6b7cb6e1a2dd5a08f7f1a05e72887ef4cf07d050", "2.1.0 to 2.2.0", withKey(movingHit)},
@@ -83,7 +83,7 @@ var libraries = []library{
 		{"775635cca91092477cbcee85fd800accb6adc4b2", "4.0.1 to 4.2.7", withKeys(2, 0, springHit)},
 		{"0ad5736ed1c04aae6ec194376c784b89b8c08a7a", "4.3.0 to 5.0.3", withKeys(2, 0, springHit)},
 	}},
-	{name: "go-redis/redis_rate", differs: "Times are integers and not floats, so Remaining can be higher by one. AllowAtMost of v9.0 does not round up to a token.", scripts: []version{
+	{name: "go-redis/redis_rate", differs: "Times are integers and not floats, so Remaining can be higher by one. AllowAtMost of v9.0 acts as that of v9.1: it does not round to whole tokens.", scripts: []version{
 		{"ed56c8a55853f0875fb1b3ec6a5f0d599ae50fb7", "v9.0.1 to v9.0.2", withKey(redisRateRounded)},
 		{"b51fcf1fec2622e401ecd1495ba719a525362891", "v9.1.0", withKey(redisRate(0))},
 		{"f52a5b566060d79fd321d695df55bc918339c4aa", "v9.1.1 to v9.1.2, v10.0.0 to v10.0.1", withKey(redisRate(0))},
@@ -92,7 +92,7 @@ var libraries = []library{
 		{"054143318f521948424aa25df61d7f7ba835a9d7", "v9.1.1 to v9.1.2, v10.0.0 to v10.0.1", withKey(redisRate(cell.AtMost))},
 	}},
 	{name: "Traefik", differs: "A bucket is kept until it is full; Redis forgets it after a pause, and then admits a whole burst. " + keepsTime, scripts: []version{
-		{"a82138cfb0cc9aa6e05d666c1f912744aefbe711", "3.6.12", withKey(traefikHit)},
+		{"a82138cfb0cc9aa6e05d666c1f912744aefbe711", "3.6.12 to 3.7.1", withKey(traefikHit)},
 		{"7d2a5c0821964964e7f36858db0f3c4a49951c4d", "3.8.0", withKey(traefikHit)},
 	}},
 	{name: "APISIX limit-count", differs: "A changed limit applies at once, and not from the next window on.", scripts: []version{
