@@ -67,7 +67,9 @@ func BenchmarkRedisDoor(b *testing.B) {
 				}
 				rate, burst := fmt.Sprint(ample.Count), fmt.Sprint(ample.Burst)
 				all := builds(b, size, func(c *cluster) contender {
-					return askScript(b, c, depth, func(key string) []string { return []string{"EVALSHA", springScript, "2", key, key, rate, burst, "", "1"} })
+					return askScript(b, c, depth, func(key string) []string {
+						return []string{"EVALSHA", springScript, "2", key, key, rate, burst, "", "1"}
+					})
 				})
 				redis := &cluster{name: "redis-server", redis: []string{addr}, daemons: []daemon{server}}
 				all = append(all, askScript(b, redis, depth, func(key string) []string { return []string{"EVALSHA", sha, "1", key, rate, burst, "1"} }))
