@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/mem"
 )
 
@@ -17,6 +18,7 @@ const (
 // TestDeletedPolicyMakesRoom: keys of a policy that is deleted leave their memory to others, in every node of a cluster. Those of a policy that stays
 // keep their counts, and so do those of the deleted one, as far as there was room, when it comes back.
 func TestDeletedPolicyMakesRoom(t *testing.T) {
+	machine.Heavy(t)
 	nodes := cluster(t, new(mem.Network), 2, func(_ int, c *Config) {
 		c.Ring.Partitions = 61
 		c.TableBytes, c.Policies = 61*8*48*localShare, set(t, withOldPolicy)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/reservations"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const oneCall = "policies: {chat: {key: [tenant], limits: {in_flight: 1}}}"
@@ -25,6 +26,7 @@ func isClosed(c <-chan struct{}) bool {
 
 // TestInFlightLasts: a request keeps its place for its Life, and for as long again whenever it says that it goes on, at any node.
 func TestInFlightLasts(t *testing.T) {
+	machine.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		n := start(t, Config{Policies: set(t, oneCall)})
 		ask := policy.ReserveRequest{Request: policy.Request{Policy: "chat", Key: "a"}}

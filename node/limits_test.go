@@ -13,6 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/ring"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport"
 	"github.com/drossel-dev/drossel/transport/mem"
 )
@@ -332,6 +333,7 @@ func TestEntryBounds(t *testing.T) {
 
 // TestOffersBesideWhoIsDown: overrides on disk whose owner cannot be reached do not hold up the others, and follow when it can.
 func TestOffersBesideWhoIsDown(t *testing.T) {
+	machine.Heavy(t)
 	const keys = 3 * 4096 // more than are read from disk at a time
 	synctest.Test(t, func(t *testing.T) {
 		network := new(mem.Network)

@@ -105,6 +105,7 @@ func TestC154RepeatedRequestIsMeteredOnce(t *testing.T) {
 }
 
 func TestReservationsAreMetered(t *testing.T) {
+	machine.Heavy(t)
 	const policies = `prices: {default: {out: 0.1}, large: {out: 3}}
 policies:
   chat:
@@ -159,6 +160,7 @@ policies:
 
 // TestUsageThatCantBeKept: with a full spool, or without a meter, exact policies deny and take nothing, and others admit.
 func TestUsageThatCantBeKept(t *testing.T) {
+	machine.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		sink := new(receiver.Sink)
 		sink.Away.Store(true)

@@ -7,6 +7,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/ownership"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport"
 )
 
@@ -76,6 +77,7 @@ func (n *Node) ownerOf(t testing.TB, req policy.Request) string {
 
 // TestBillIsChargedOnce: the same bill again is not charged again, not even by the next owner of the partition.
 func TestBillIsChargedOnce(t *testing.T) {
+	machine.Heavy(t)
 	nodes := realCluster(t, 1, soon)
 	first := nodes[0]
 	req := policy.Request{Policy: "api", Key: "ann"}

@@ -557,6 +557,7 @@ func TestStrictPrefetch(t *testing.T) {
 
 // TestStrictPrefetchFlows: chunks of a bucket that fills again, and what comes back of them, admit in no span more than the bucket would.
 func TestStrictPrefetchFlows(t *testing.T) {
+	machine.Heavy(t)
 	for seed := range uint64(8) {
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 1))
@@ -599,6 +600,7 @@ func TestStrictPrefetchFlows(t *testing.T) {
 
 // TestStrictOnce: whatever becomes of what is asked of the store, and of its answers, in the end it has counted all that was admitted, once.
 func TestStrictOnce(t *testing.T) {
+	machine.Heavy(t)
 	for seed := range uint64(machine.Few(2, 8)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const good = `# What the service lets through.
@@ -378,6 +379,7 @@ func TestParseAliases(t *testing.T) {
 }
 
 func TestParseIsBounded(t *testing.T) {
+	machine.Heavy(t)
 	t.Run("size", func(t *testing.T) {
 		text := make([]byte, policy.MaxTextBytes+1)
 		const want = "f:1:1: the text has 1048577 bytes, want at most 1048576"

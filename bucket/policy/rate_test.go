@@ -11,6 +11,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const day = 24 * time.Hour
@@ -124,6 +125,7 @@ func TestParseRateRefuses(t *testing.T) {
 }
 
 func TestParseRateKeepsMessagesShort(t *testing.T) {
+	machine.Heavy(t)
 	for _, text := range []string{strings.Repeat("x", 1<<20), "1/" + strings.Repeat("x", 1<<20)} {
 		if _, err := policy.ParseRate(text); err == nil || len(err.Error()) > 400 {
 			t.Errorf("the error of a rate of a megabyte is %v", err)

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func newTable(t testing.TB, partitions int, maxBytes int64) (*Table, *Limits) {
@@ -221,6 +222,7 @@ func TestC116(t *testing.T) {
 
 // TestC115 lets a million one-shot keys pass through a bounded table, and sees it empty once they have rested.
 func TestC115(t *testing.T) {
+	machine.Heavy(t)
 	limit := bucket.Limit{Count: 5, Per: time.Second, Burst: 5}
 	const bound = 100_000 * 48
 	tb, ls := newTable(t, 16, bound)

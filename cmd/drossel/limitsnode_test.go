@@ -15,6 +15,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/web"
 )
 
@@ -145,6 +146,7 @@ func TestCustomers(t *testing.T) {
 }
 
 func TestLimitsList(t *testing.T) {
+	machine.Heavy(t)
 	_, limits := customersNode(t)
 	limits("", "set", "tokens", "s3cret-token", "--rate", "5/s")
 	limits("", "set", "both", "zoe\x1b[2J", "--rate", "5/s", "--burst", "2000000", "--name", "minute")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/starter"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // said is what a command has said, and its exit code.
@@ -146,6 +147,7 @@ warning: never.yaml:4:67: policy "api": a burst of 0 denies every request, whate
 }
 
 func TestPolicyInit(t *testing.T) {
+	machine.Heavy(t)
 	folder(t, nil)
 	for _, name := range starter.Names() {
 		out := name + "-limits.yaml"

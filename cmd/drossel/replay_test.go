@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // visits returns a log of three clients that come once a minute each, every line as write has it.
@@ -89,6 +91,7 @@ func TestReplayFiles(t *testing.T) {
 
 // TestReplayOfJoined: a long log before an older one, as cat access.log access.log.1 has them, gives what the files give.
 func TestReplayOfJoined(t *testing.T) {
+	machine.Heavy(t)
 	part := func(hour, lines int) string {
 		var b strings.Builder
 		for i := range lines {

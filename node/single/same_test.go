@@ -15,6 +15,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/single"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // limiter is what a program may use of both.
@@ -309,6 +310,7 @@ func differ(t *testing.T, set *policy.Set, steps []step) (diff string) {
 
 // TestSameAsNode plays random policies and requests to a Limiter and to a node that is alone. All that they answer is the same.
 func TestSameAsNode(t *testing.T) {
+	machine.Heavy(t)
 	rapid.Check(t, func(r *rapid.T) {
 		set := drawPolicies(r)
 		steps := rapid.SliceOfN(rapid.Custom(drawStep), 1, 30).Draw(r, "steps")

@@ -16,7 +16,7 @@ func Few(short, all int) int {
 // Some is like Few, with another number for the race detector, which makes each run take several times as long.
 func Some(t testing.TB, short, race, all int) int {
 	t.Helper()
-	if Race && race != all {
+	if Race && race != all && !testing.Short() {
 		again(t)
 		all = race
 	}
@@ -32,7 +32,15 @@ func SkipRace(t testing.TB) {
 	}
 }
 
-// again notes in the file DROSSEL_TEST_AGAIN that the race detector has left out something of a test. test/run --full runs
+// Heavy marks a test that mostly computes. test/run runs it without the race detector, and test/run --full with it.
+func Heavy(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		SkipRace(t)
+	}
+}
+
+// again notes in the file DROSSEL_TEST_AGAIN that the race detector has left out something of a test. test/run runs
 // those tests again, without it.
 func again(t testing.TB) {
 	t.Helper()

@@ -10,6 +10,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // frameOf returns a frame of Bedrock's streams.
@@ -212,6 +214,7 @@ func TestReaderGuess(t *testing.T) {
 
 // TestReaderMemory: what a Reader keeps does not grow with a line.
 func TestReaderMemory(t *testing.T) {
+	machine.Heavy(t)
 	part := bytes.Repeat([]byte("word "), 20_000)
 	for _, begin := range []string{`data: {"choices":[{"delta":{"content":"`, `{"data":[{"b64_json":"`, "", "data"} {
 		var r Reader

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // replay is what redis-server has answered, with its clock stepped.
@@ -29,6 +31,7 @@ type replay struct {
 
 // TestReplays sends each step to the next of three nodes, in RESP2 and RESP3. Each reply is that of Redis, or is in testdata/differences.txt.
 func TestReplays(t *testing.T) {
+	machine.Heavy(t)
 	var stated []string
 	for line := range strings.Lines(string(readFile(t, "testdata/differences.txt"))) {
 		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {

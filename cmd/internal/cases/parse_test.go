@@ -10,6 +10,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cases"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const good = `# Everything that a file of cases may have.
@@ -194,6 +195,7 @@ func TestParseRefuses(t *testing.T) {
 }
 
 func TestParseIsBounded(t *testing.T) {
+	machine.Heavy(t)
 	const want = "f:1:1: the text has 1048577 bytes, want at most 1048576"
 	if _, err := cases.Parse("f", []byte(strings.Repeat(" ", cases.MaxTextBytes+1))); err == nil || err.Error() != want {
 		t.Errorf("%v, want %s", err, want)

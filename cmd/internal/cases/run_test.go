@@ -12,6 +12,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cases"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -192,6 +193,7 @@ func TestReportJSON(t *testing.T) {
 // TestNodeDoesWhatIsExplained asks a node what Explain says: whether a request is exempt, whether any policy applies, which of them
 // has decided.
 func TestNodeDoesWhatIsExplained(t *testing.T) {
+	machine.Heavy(t)
 	set, err := policy.Parse("limits.yaml", []byte(limits))
 	if err != nil {
 		t.Fatal(err)

@@ -8,11 +8,13 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/replay"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestClusterIsOneBucket asks clusters of several sizes, so often that a key would be leased and its checks sampled if
 // they could be: every answer is that of one bucket.
 func TestClusterIsOneBucket(t *testing.T) {
+	machine.Heavy(t)
 	limit := bucket.Limit{Count: 200, Per: time.Second, Burst: 400}
 	policies, err := policy.NewSet(
 		policy.Policy{Name: "leased", Key: []string{"ip"}, Limits: []policy.Limit{{Limit: limit}}},

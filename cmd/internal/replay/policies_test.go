@@ -10,6 +10,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/replay"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // tiered gives each address a tier, as a gateway would that knows its customers.
@@ -46,6 +47,7 @@ func (b *ratBucket) fill(at time.Time) {
 // TestAccessLogThroughPolicies plays a real log through policies with conditions, exemptions, tiers, an override and a limit for images
 // that is in shadow mode, and counts what the same words mean by fractions.
 func TestAccessLogThroughPolicies(t *testing.T) {
+	machine.Heavy(t)
 	if _, err := os.Stat(access); err != nil {
 		t.Skip("no real log here")
 	}
