@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -78,8 +79,12 @@ func redisPatternsOf(policies []*Policy) (all []redisPattern) {
 			all = append(all, pattern)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b redisPattern) int { return len(strings.Join(b.texts, "")) - len(strings.Join(a.texts, "")) })
+	slices.SortStableFunc(all, compareRedisPatterns)
 	return all
+}
+
+func compareRedisPatterns(a, b redisPattern) int {
+	return cmp.Or(len(strings.Join(b.texts, ""))-len(strings.Join(a.texts, "")), slices.Compare(a.texts, b.texts))
 }
 
 // IsOnlyNamed says that the policy is for its RedisKeys and for requests that name it, and for no others.
@@ -114,17 +119,45 @@ func (p *Policy) redisKeyDefects() (ds []defect) {
 	}
 	for i, text := range p.RedisKeys {
 		pattern, wrong := parseRedisPattern(text)
-		for _, part := range p.Key {
-			names := strings.Split(part, "|")
-			if wrong == "" && !slices.ContainsFunc(names, func(name string) bool { return slices.Contains(pattern.gaps, name) }) {
-				wrong = fmt.Sprintf("it lacks a part of the key: write <%s> where that is", names[0])
-			}
+		if name := pattern.lacks(p.Key); wrong == "" && name != "" {
+			wrong = fmt.Sprintf("it lacks a part of the key: write <%s> where that is", name)
 		}
 		if wrong != "" {
 			ds = append(ds, defect{"redis_keys", i, fmt.Sprintf("redis_keys: %s: %s", quoted(text), wrong)})
 		}
 	}
 	return ds
+}
+
+// lacks returns an attribute of a key that the pattern does not have, or "".
+func (p *redisPattern) lacks(key []string) string {
+	for _, part := range key {
+		if names := strings.Split(part, "|"); !slices.ContainsFunc(names, func(name string) bool { return slices.Contains(p.gaps, name) }) {
+			return names[0]
+		}
+	}
+	return ""
+}
+
+// wrongRedisKeys says what is wrong with the patterns of a policy beside the other policies, and with which of them, or "".
+func (s *Set) wrongRedisKeys(p *Policy) (which int, wrong string) {
+	for i, text := range p.RedisKeys {
+		pattern, _ := parseRedisPattern(text)
+		at, _ := slices.BinarySearchFunc(s.redisKeys, pattern, compareRedisPatterns)
+		if first := s.redisKeys[at].policy; first != p.Name {
+			return i, fmt.Sprintf("redis_keys: %s: policy %s has the same keys: leave one out, and say with if both are to decide", quoted(text), quoted(first))
+		}
+		for _, with := range p.with {
+			other := s.byName[with]
+			if other == nil || other.OnMissing == MissingSkip || s.APIKeys() != nil && slices.Contains(pattern.gaps, s.APIKeys().Attribute) {
+				continue
+			}
+			if name := pattern.lacks(other.Key); name != "" {
+				return i, fmt.Sprintf("redis_keys: %s: it lacks a part of the key of policy %s: write <%s> where that is", quoted(text), quoted(with), name)
+			}
+		}
+	}
+	return 0, ""
 }
 
 // redisKeys reads one pattern, or a list of them.

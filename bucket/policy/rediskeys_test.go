@@ -41,6 +41,8 @@ func TestRedisKeysRefused(t *testing.T) {
 	for text, want := range map[string]string{
 		`"rl:*"`: "write <user> where that is", `"rl:{user}"`: "write <user>", `"rl:<user"`: "between < and >", `"*<user>"`: "no text between",
 		`"<user>:<user>"`: "twice", `""`: "0 bytes", `[]`: "a pattern in quotes", `{a: b}`: "a pattern in quotes",
+		`"rl:<user>"}, a: {key: [], unlimited: true, redis_keys: "rl:*"`: `policy "a" has the same keys`,
+		`"rl:<user>", with: [a]}, a: {key: [tenant], unlimited: true`:    "write <tenant>",
 	} {
 		_, err := Parse("f", []byte("version: 1\npolicies: {p: {key: [user], unlimited: true, redis_keys: "+text+"}}"))
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "f:2:58") {

@@ -143,6 +143,9 @@ func (s *Set) wrongNames(p *Policy) (at place, text string) {
 	if n := len(p.with); n > MaxWith {
 		return place{"with", 0}, fmt.Sprintf("with: %d policies in all (%s), want at most %d", n, listed(p.with), MaxWith)
 	}
+	if which, wrong := s.wrongRedisKeys(p); wrong != "" {
+		return place{"redis_keys", which}, wrong
+	}
 	return place{"usage", -1}, p.wrongUsage()
 }
 
