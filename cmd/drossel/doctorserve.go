@@ -110,6 +110,7 @@ func (f *serveFlags) ports() []doctor.Port {
 		{Flag: "--grpc", Network: "tcp", Addr: f.grpc},
 		{Flag: "--http", Network: "tcp", Addr: f.http},
 		{Flag: "--admin", Network: "tcp", Addr: f.access.admin},
+		{Flag: "--redis-door", Network: "tcp", Addr: f.redisDoor.addr},
 	}
 	return slices.DeleteFunc(all, func(p doctor.Port) bool {
 		_, _, err := net.SplitHostPort(p.Addr)

@@ -68,7 +68,7 @@ func (f *serveFlags) openRedisDoor(d *doors, n *node.Node) error {
 			return context.WithValue(ctx, connectedKey{}, c.RemoteAddr())
 		},
 	})
-	d.serving = append(d.serving, func() error { return d.redis.Serve(f.access.tls.over(l)) })
+	d.redisListener = f.access.tls.over(l)
 	return nil
 }
 

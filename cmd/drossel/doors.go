@@ -32,6 +32,7 @@ type doors struct {
 	grpcAddr, httpAddr  string
 	adminAddr           string
 	redis               *resp.Server
+	redisListener       net.Listener
 	redisAddr           string
 	listeners           []net.Listener
 	serving             []func() error
@@ -135,6 +136,9 @@ func (d *doors) serve() {
 }
 
 func (d *doors) ready() {
+	if d.redis != nil { // only now: its clients ask for no health, and connect again at once after a restart
+		go func() { d.failed <- d.redis.Serve(d.redisListener) }()
+	}
 	for _, h := range d.health {
 		h.Resume()
 	}

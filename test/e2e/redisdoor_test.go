@@ -10,6 +10,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/drossel-dev/drossel/test/machine"
+	"github.com/drossel-dev/drossel/test/release"
 )
 
 // TestRedisDoor: the door has the TLS and the tokens of the others, and named keys show in metrics and in drossel why.
@@ -78,4 +79,30 @@ func TestRedisInspect(t *testing.T) {
 	run(t, "redis", "inspect", nodes[0].redis).wants(t, 2, nodes[1].redis, "Kong 3.4.0", "with a difference", "INFO has not told")
 	run(t, "redis", "inspect").wants(t, 2, "say which Redis")
 	run(t, "redis", "scripts", "--wide").wants(t, 0, "895b92e1712734e1b464999be23953485475357b")
+}
+
+// TestCellsThroughReleases: a node of an earlier release takes over counts of the door, and hands them back unchanged.
+func TestCellsThroughReleases(t *testing.T) {
+	notShort(t)
+	for _, commit := range release.Commits {
+		d := start(t, "--name", "new", "--redis-door", "127.0.0.1:0")
+		c, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{d.redis}, DisableCache: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		hitAll := func(want int64) {
+			for _, key := range names("key-", 30) {
+				if got, err := c.Do(t.Context(), c.B().Incr().Key(key).Build()).ToInt64(); got != want {
+					t.Fatalf("%s has %d, %v, want %d", key, got, err, want)
+				}
+			}
+		}
+		hitAll(1)
+		old := command{program: released(t, commit)}.start(t, "--name", "old", "--join", d.gossip)
+		waitFor(t, "the old node to own its part", func() bool { return newWeb(t).metrics(t, old)["drossel_ring_partitions_owned"] > 400 })
+		old.terminate(t)
+		agreed(t, d)
+		hitAll(2)
+	}
 }
