@@ -76,8 +76,10 @@ func windowed(told []*policy.Decision) (some []*policy.Decision) {
 }
 
 // sameName says that two items would go by one name; sameLimit that their numbers are one, by which items go that have no name.
-func sameName(a, b *policy.Decision) bool  { return limitName(a) == limitName(b) }
-func sameLimit(a, b *policy.Decision) bool { return a.Limit == b.Limit }
+func sameName(a, b *policy.Decision) bool { return limitName(a) == limitName(b) }
+func sameLimit(a, b *policy.Decision) bool {
+	return min(a.Limit, maxInteger) == min(b.Limit, maxInteger)
+}
 
 // listed joins what is said of each decision. Of several that are the same the one that presses is told.
 func listed(told []*policy.Decision, same func(a, b *policy.Decision) bool, say func(*policy.Decision) string) string {

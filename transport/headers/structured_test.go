@@ -81,6 +81,14 @@ func TestEveryStyleParses(t *testing.T) {
 	})
 }
 
+// TestHugeLimitsAreOneItem: limits that are cut to the same number are not listed twice.
+func TestHugeLimitsAreOneItem(t *testing.T) {
+	fields := Fields([]Style{Draft07}, now, policy.Decision{LimitName: "a", Limit: 2e15, Window: time.Second}, policy.Decision{LimitName: "b", Limit: 3e15, Window: time.Second})
+	if got := header(fields).Get("RateLimit-Policy"); got != "999999999999999;w=1" {
+		t.Errorf("RateLimit-Policy: %s", got)
+	}
+}
+
 // limitsAndPolicies checks RateLimit and RateLimit-Policy (C67), where these are the parameters for what is left, and for how long.
 func limitsAndPolicies(t *rapid.T, get func(string) (string, bool), remaining, within string) {
 	policies, _ := get("RateLimit-Policy")

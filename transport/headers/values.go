@@ -40,11 +40,10 @@ func plain(text string) string {
 
 func decimal(n int64) string { return strconv.FormatInt(n, 10) }
 
-// integer is a structured-field Integer (RFC 9651, section 3.3.1), which has at most 15 digits.
-func integer(n int64) string {
-	const most = 999_999_999_999_999
-	return strconv.FormatInt(min(n, most), 10)
-}
+// maxInteger is the largest structured-field Integer (RFC 9651, section 3.3.1).
+const maxInteger = 999_999_999_999_999
+
+func integer(n int64) string { return strconv.FormatInt(min(n, maxInteger), 10) }
 
 // wholeSeconds returns d in seconds, rounded up: a client that waits that long has waited long enough.
 func wholeSeconds(d time.Duration) int64 {
