@@ -248,20 +248,23 @@ func (n *Node) wordsOf(ctx context.Context, id string, tokens map[string]int64) 
 	}
 	set := n.rules.Load()
 	words = make([]said, 0, len(r.Keys))
-	r.Keys = slices.DeleteFunc(r.Keys, func(k reservations.Key) bool {
+	for i := range r.Keys {
+		k := &r.Keys[i]
 		pl := set.PlanOf(k.Policy, k.Part, k.Variant)
 		if pl == nil || pl.Protects {
-			return true
+			continue
 		}
-		w := said{plan: pl, part: k.Part, payer: n.payerOf(&r, &k), reserved: k, ends: r.Ends}
+		r.Keys[len(words)] = *k
+		words = words[:len(words)+1]
+		w := &words[len(words)-1]
+		w.plan, w.part, w.payer, w.reserved, w.ends = pl, k.Part, n.payerOf(&r, k), *k, r.Ends
 		w.Word = reservations.Word{ID: k.ID, Partition: n.partitions.Partition(k.ID.Bytes()), Group: pl.Group, Cost: k.Cost, Each: k.Each, Store: pl.Central}
 		w.Number = r.Number ^ k.ID.Lo
 		if len(k.Each) > 0 && len(k.Each) != len(pl.Limits) { // the policy has changed
 			w.Each = nil
 		}
 		if k.Part >= rules.InFlight { // what is used of it ends with the request
-			words = append(words, w)
-			return false
+			continue
 		}
 		if tokens != nil {
 			w.Each, w.unsaid = pl.Policy.UsedCosts(k.Terms, tokens)
@@ -270,9 +273,8 @@ func (n *Node) wordsOf(ctx context.Context, id string, tokens map[string]int64) 
 			w.unsaid = k.Terms.Limits
 		}
 		w.requests = pl.Policy.LimitsOf(policy.Requests)
-		words = append(words, w)
-		return false
-	})
+	}
+	r.Keys = r.Keys[:len(words)]
 	return r, words, nil
 }
 

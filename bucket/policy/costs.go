@@ -230,6 +230,9 @@ func (p *Policy) checkCosts(req *Request) error {
 	if err := checkCost("cost", req.Cost); err != nil {
 		return err
 	}
+	if req.Cost <= 1 && p.arePlain(req.Costs) { // nearly always
+		return p.checkBillingDay(req)
+	}
 	if _, given := req.Costs[Price]; given && p.pricer != nil {
 		return givenPrice(p.pricer.units)
 	}
@@ -243,6 +246,21 @@ func (p *Policy) checkCosts(req *Request) error {
 		return err
 	}
 	return p.checkCounted(req)
+}
+
+// arePlain reports whether all costs are in range and in known units other than requests and the price. It looks up the first few known units, which is
+// faster than ranging over a map. If it returns false, the costs may still be valid.
+func (p *Policy) arePlain(costs map[string]int64) bool {
+	left := len(costs)
+	for _, unit := range p.known[:min(len(p.known), 8)] {
+		if left == 0 {
+			break
+		}
+		if cost, given := costs[unit]; given && cost >= 0 && cost <= bucket.MaxTokens && unit != Price {
+			left--
+		}
+	}
+	return left == 0
 }
 
 // checkUnits says what is wrong with the first of some costs, by the name of its unit: a message must not vary.

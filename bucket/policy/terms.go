@@ -123,6 +123,9 @@ func (p *Policy) Holds(req *Request, holds []Hold) []Hold {
 
 // CheckUsed says what is wrong with the tokens of a settled reservation, by unit. The error wraps ErrInvalid.
 func (s *Set) CheckUsed(used map[string]int64) error {
+	if s != nil && len(s.sorted) > 0 && s.sorted[0].arePlain(used) {
+		return nil
+	}
 	if _, given := used[Price]; given && s != nil && len(s.sorted) > 0 && s.sorted[0].pricer != nil {
 		return givenPrice(s.sorted[0].pricer.units)
 	}

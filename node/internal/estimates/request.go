@@ -39,15 +39,20 @@ func (b *Book) Costs(kind uint64, req *policy.Request, holds []policy.Hold) map[
 
 // LearnUsed takes in what a request of a kind has used, by unit. One that has used nothing has failed, and says nothing about others: false.
 func (b *Book) LearnUsed(kind uint64, used map[string]int64) bool {
-	hasWorked := false
+	type cost struct {
+		kind   uint64
+		tokens int64
+	}
+	costs, hasWorked := make([]cost, 0, 8), false
 	for unit, tokens := range used {
+		costs = append(costs, cost{kind ^ xxhash.Sum64String(unit), tokens})
 		hasWorked = hasWorked || unit != policy.Requests && tokens > 0
 	}
 	if !hasWorked {
 		return false
 	}
-	for unit, tokens := range used {
-		b.Learn(kind^xxhash.Sum64String(unit), tokens)
+	for _, c := range costs {
+		b.Learn(c.kind, c.tokens)
 	}
 	return true
 }

@@ -132,8 +132,11 @@ func (b *Book) Settle(w *reservations.Word, ends int64) (Outcome, Handing) {
 	return b.wait(s, r, w)
 }
 
-// used returns what w says that was used of each limit, with what is held where it does not say.
+// used returns what w says that was used of each limit, with what is held where it does not say. The result must not be changed.
 func (r *record) used(w *reservations.Word) []int64 {
+	if len(w.Each) > 0 && w.Keep == 0 {
+		return w.Each
+	}
 	used := slices.Clone(w.Each)
 	if len(used) == 0 {
 		used = slices.Repeat([]int64{w.Cost}, len(r.Paid))
