@@ -5,16 +5,17 @@ import (
 	"time"
 )
 
-// Poll calls do at every interval, for the first time after one, and returns when ctx has ended. A call that takes longer than the interval
+// Poll calls do at every interval, for the first time after at most one, and returns when ctx has ended. A call that takes longer than the interval
 // delays the next one; calls that were missed are not made up for.
 func Poll(ctx context.Context, every time.Duration, do func()) {
-	ticks := time.NewTicker(every)
+	ticks := NewTicker(every)
 	defer ticks.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticks.C:
+			ticks.Next()
 			do()
 		}
 	}
@@ -25,10 +26,8 @@ const Rest = 100 * time.Millisecond
 
 // PollOrRest is Poll for work that is seldom there. While do returns true it is called only once in each Rest, until wake receives; wake may be nil. do
 // is told whether it follows a rest. every has to divide Rest.
-//
-// To wake a process costs more than most of these calls. So the calls keep the phase in which they began, and loops that were started together wake it once.
 func PollOrRest(ctx context.Context, every time.Duration, wake <-chan struct{}, do func(rested bool) (rests bool)) {
-	begun, rests := time.Now(), false
+	rests := false
 	next := time.NewTimer(every)
 	defer next.Stop()
 	for {
@@ -48,7 +47,7 @@ func PollOrRest(ctx context.Context, every time.Duration, wake <-chan struct{}, 
 		if rests {
 			step = Rest
 		}
-		next.Reset(step - time.Since(begun)%step)
+		next.Reset(untilNext(step))
 	}
 }
 

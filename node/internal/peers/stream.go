@@ -28,7 +28,9 @@ func (p *Peer) send(ctx context.Context, stream transport.Stream, tickets *Ticke
 	defer refs.release()
 	var frame []byte
 	for {
-		runtime.Gosched() // callers who were just answered ask again at once: let them, and their checks leave together
+		if p.hasQueued() { // callers who were just answered ask again at once: let them, and their checks leave together
+			runtime.Gosched()
+		}
 		idle := true
 		for _, o := range outgoing {
 			var due bool
@@ -48,6 +50,12 @@ func (p *Peer) send(ctx context.Context, stream transport.Stream, tickets *Ticke
 			}
 		}
 	}
+}
+
+func (p *Peer) hasQueued() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.queued > 0
 }
 
 // fill moves what waits into a frame. It is false if nothing does, or the peer has not taken enough of what was sent.

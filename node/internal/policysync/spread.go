@@ -123,7 +123,7 @@ func (s *Syncer) tellPeers() {
 
 // compareForever tells peers of each new revision, and compares with a random one each second.
 func (s *Syncer) compareForever(ctx context.Context) {
-	ticks := time.NewTicker(compareInterval)
+	ticks := clock.NewTicker(compareInterval)
 	defer ticks.Stop()
 	for {
 		select {
@@ -132,6 +132,7 @@ func (s *Syncer) compareForever(ctx context.Context) {
 		case <-s.spread:
 			s.compareWith(ctx, slices.Values(s.peersToTell()))
 		case <-ticks.C:
+			ticks.Next()
 			s.warnOfWords()
 			if ids := slices.Collect(s.cfg.Peers.IDs()); len(ids) > 0 {
 				id := ids[rand.IntN(len(ids))]

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/drossel-dev/drossel/node/internal/clock"
 	"github.com/drossel-dev/drossel/transport"
@@ -104,7 +103,7 @@ func (s *Syncer) exchangeAll(ctx context.Context, records []access.Record) map[s
 
 // Run exchanges tokens with the peers until ctx ends.
 func (s *Syncer) Run(ctx context.Context) {
-	ticks := time.NewTicker(compareInterval)
+	ticks := clock.NewTicker(compareInterval)
 	defer ticks.Stop()
 	for {
 		select {
@@ -113,6 +112,7 @@ func (s *Syncer) Run(ctx context.Context) {
 		case <-s.spread:
 			s.exchangeAll(ctx, nil)
 		case <-ticks.C:
+			ticks.Next()
 			if ids := slices.Collect(s.cfg.Peers.IDs()); len(ids) > 0 {
 				id := ids[rand.IntN(len(ids))]
 				if err := s.exchange(ctx, id, nil); err != nil {
