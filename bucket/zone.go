@@ -18,8 +18,14 @@ type almanac struct {
 
 var almanacs sync.Map // by name
 
+// utc is the almanac of most limits, and is found without a lookup.
+var utc = &almanac{zone: time.UTC}
+
 // zoned returns the almanac of a zone.
 func zoned(name string) (*almanac, error) {
+	if name == "" || name == "UTC" {
+		return utc, nil
+	}
 	if a, ok := almanacs.Load(name); ok {
 		return a.(*almanac), nil
 	}

@@ -183,9 +183,9 @@ func (n *Node) read(pl *rules.Plan, req *policy.Request, q *request) (err error)
 		}
 		q.taken = taken{min(req.Ago, rules.MaxAgo), n.elapsed()}
 	}
-	byKey := req.Parts == nil && pl.Keys != nil
-	if byKey {
-		if k := pl.Keys.Find(req.Key); k != nil {
+	sole := pl.CachedAs(req)
+	if sole != "" {
+		if k := pl.Keys.Find(sole); k != nil {
 			q.id, q.part = k.ID, k.Partition
 			return nil
 		}
@@ -202,8 +202,8 @@ func (n *Node) read(pl *rules.Plan, req *policy.Request, q *request) (err error)
 	}
 	q.id = n.secrets.name(key)
 	q.part = n.partitions.Partition(q.id.Bytes())
-	if byKey && rand.Uint32()%learnKeys == 0 {
-		pl.Keys.Learn(req.Key, q.id, q.part)
+	if sole != "" && rand.Uint32()%learnKeys == 0 {
+		pl.Keys.Learn(sole, q.id, q.part)
 	}
 	return nil
 }

@@ -152,7 +152,7 @@ func (n *Node) noteDenial(pl *rules.Plan, q *request, req *policy.Request, d *po
 
 // keepDenial gives a denial its ID, and says whether that is a new one.
 func (n *Node) keepDenial(pl *rules.Plan, q *request, req *policy.Request, d *policy.Decision) bool {
-	now, of := time.Now(), denials.Limit{Policy: d.Policy, Name: d.LimitName}
+	of := denials.Limit{Policy: d.Policy, Name: d.LimitName}
 	var p *policy.Policy // says which attributes are secrets
 	if pl != nil {
 		p, of.Key = pl.Policy, q.id
@@ -167,9 +167,10 @@ func (n *Node) keepDenial(pl *rules.Plan, q *request, req *policy.Request, d *po
 		tenant = p.Public(req, "tenant")
 	}
 	var repeated bool
-	if d.Denial, repeated = n.denials.Repeat(now, of, tenant, d.Degraded); repeated {
+	if d.Denial, repeated = n.denials.Repeat(n.born.Add(n.elapsed()), of, tenant, d.Degraded); repeated { // it needs no wall clock
 		return false
 	}
+	now := time.Now()
 	kept := denials.Denial{Limit: of, Decision: *d, Time: now, Since: now, Shared: p == nil || !slices.Contains(p.Key, "tenant")}
 	if p != nil && req != nil {
 		kept.Request = whoAsks(p, req)

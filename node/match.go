@@ -17,7 +17,7 @@ func (n *Node) checkNamed(ctx context.Context, r *rules.Rule, req *policy.Reques
 	} else {
 		err = n.checkMatching(ctx, r.Set, r, nil, req, d)
 	}
-	if err == nil && r.Meters && !n.meterByKey(r, req, d) {
+	if err == nil && r.Meters && !n.meterSums(r, req, d) {
 		return n.meterCheck(ctx, r.Set, r, nil, req, d)
 	}
 	return err

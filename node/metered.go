@@ -14,15 +14,35 @@ import (
 
 // The node that was asked meters what it tells its caller, whoever has decided. So leases, moves and failure rules make no difference to the bill.
 
-// meterByKey meters a plain check of a key whose usage is only summed up. It is false for all other requests.
-func (n *Node) meterByKey(r *rules.Rule, req *policy.Request, d *policy.Decision) bool {
+// meterSums meters a plain check of a policy whose usage is only summed up. It is false for all other requests.
+func (n *Node) meterSums(r *rules.Rule, req *policy.Request, d *policy.Decision) bool {
 	m := n.cfg.Meter
-	if !r.Sums || !d.Allowed || d.Overage || d.LimitName == "" || !req.IsTake() || !r.Policy.BillsKey(req) || m == nil || m.Refuses(false) {
+	if !r.Sums || !d.Allowed || d.Overage || d.LimitName == "" || !req.IsTake() || m == nil || m.Refuses(false) {
 		return false
 	}
-	m.AddRequests(r.Policy.Name, req.Key, max(req.Cost, 1))
+	if r.Policy.BillsKey(req) {
+		m.AddRequests(r.Policy.Name, req.Key, max(req.Cost, 1))
+	} else {
+		addSums(m, r.Policy, req)
+	}
 	return true
 }
+
+func addSums(m *meter.Meter, p *policy.Policy, req *policy.Request) {
+	b, ok := p.Bill(req)
+	if !ok {
+		return
+	}
+	s, requests := meter.Series{Policy: p.Name, Subject: b.Subject, Tier: b.Tier, Model: b.Model}, requestsOf(req)
+	for _, s.Unit = range p.MeteredUnits() {
+		var amount int64
+		if amount, s.Money = p.Amount(&b, s.Unit, requests, req.Costs); amount > 0 {
+			m.Add(&s, amount)
+		}
+	}
+}
+
+func requestsOf(req *policy.Request) int64 { return max(req.Cost, req.Costs[policy.Requests], 1) }
 
 // meterCheck meters a request that has been decided. named and replaced are those of checkMatching. If the usage must not be lost and can't be kept,
 // the cost is given back and the request denied.
@@ -106,7 +126,7 @@ type consumed struct {
 }
 
 func consumedBy(req *policy.Request, d *policy.Decision) consumed {
-	u := consumed{Requests: max(req.Cost, req.Costs[policy.Requests], 1), Tokens: req.Costs, Request: req.ID}
+	u := consumed{Requests: requestsOf(req), Tokens: req.Costs, Request: req.ID}
 	if req.Refund {
 		u.refunds = time.Now().Add(-min(req.Ago, rules.MaxAgo)).Unix()
 	} else if d.Overage {

@@ -54,16 +54,29 @@ func partsOf(key []string, kinds map[string]Attribute) (all []part) {
 // attribute, or if the number of Parts is not that of the key attributes, which wrap ErrMismatch as well. Of Key and Parts it is also an error if
 // what should be an address is none, or if the parts have more than MaxKeyBytes together, not counting secrets. The policy is one of a Set.
 func (p *Policy) AppendKey(dst []byte, req *Request) ([]byte, error) {
-	if len(p.parts) == 1 && req.Parts == nil && req.Key != "" && len(req.Key) <= MaxKeyBytes && !p.parts[0].address { // nearly every request
+	if key := p.SoleKey(req); key != "" && len(key) <= MaxKeyBytes && len(p.parts) == 1 && !p.parts[0].address { // nearly every request
 		dst = append(dst, p.space())
 		dst = appendPart(dst, p.Name)
 		dst = append(dst, 1)
-		return appendPart(dst, req.Key), nil
+		return appendPart(dst, key), nil
 	}
 	if err := p.checkKey(req); err != nil {
 		return dst, err
 	}
 	return p.appendKey(dst, p.space(), req)
+}
+
+// SoleKey returns the text which, as Request.Key, names the same bucket as req does, or "" if that is not certain. The policy is one of a Set.
+func (p *Policy) SoleKey(req *Request) string {
+	switch {
+	case len(req.Parts) == 1:
+		return req.Parts[0]
+	case req.Parts != nil:
+		return ""
+	case req.Key != "" || len(p.parts) != 1 || p.parts[0].address: // an attribute that is no address has a bucket, and such a Key has none
+		return req.Key
+	}
+	return req.Attribute(p.parts[0].names[0])
 }
 
 func (p *Policy) space() byte {
@@ -227,8 +240,12 @@ func (p *Policy) appendKey(dst []byte, space byte, req *Request) ([]byte, error)
 	dst = append(dst, space)
 	dst = appendPart(dst, p.Name)
 	dst = binary.AppendUvarint(dst, uint64(len(p.parts)))
+	others := make([]byte, 0, 2*MaxKeyParts)
 	for i := range p.parts {
 		value, of := p.part(req, i)
+		if of > 0 {
+			others = append(others, byte(i), byte(of))
+		}
 		if kind := p.parts[i].kinds[of]; kind.isAddress() {
 			var room [64]byte
 			b, err := kind.appendTo(room[:0], value, req.hasKey())
@@ -240,12 +257,7 @@ func (p *Policy) appendKey(dst []byte, space byte, req *Request) ([]byte, error)
 		}
 		dst = appendPart(dst, value)
 	}
-	for i := range p.parts {
-		if _, of := p.part(req, i); of > 0 {
-			dst = append(dst, byte(i), byte(of))
-		}
-	}
-	return dst, nil
+	return append(dst, others...), nil
 }
 
 func appendPart(dst []byte, part string) []byte {

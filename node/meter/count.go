@@ -79,12 +79,13 @@ func (m *Meter) AddRequests(policy, subject string, amount int64) {
 func sketch(text string) uint64 {
 	const mixer = 0x9e3779b97f4a7c15
 	h := uint64(len(text))
-	if len(text) >= 8 {
-		h += bits.RotateLeft64(binary.LittleEndian.Uint64([]byte(text[:8]))*mixer, 32) ^ binary.BigEndian.Uint64([]byte(text[len(text)-8:]))
-	} else {
-		for i := range len(text) {
-			h = h<<8 | uint64(text[i])
-		}
+	switch n := len(text); {
+	case n >= 8:
+		h += bits.RotateLeft64(binary.LittleEndian.Uint64([]byte(text[:8]))*mixer, 32) ^ binary.BigEndian.Uint64([]byte(text[n-8:]))
+	case n >= 4:
+		h += uint64(binary.BigEndian.Uint32([]byte(text[:4])))<<32 | uint64(binary.BigEndian.Uint32([]byte(text[n-4:])))
+	case n > 0:
+		h = h<<24 | uint64(text[0])<<16 | uint64(text[n/2])<<8 | uint64(text[n-1])
 	}
 	return h * mixer >> 50
 }

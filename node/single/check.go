@@ -129,9 +129,9 @@ func (l *Limiter) read(pl *rules.Plan, req *policy.Request, q *request) (err err
 		}
 		q.ago = min(req.Ago, rules.MaxAgo)
 	}
-	byKey := req.Parts == nil && pl.Keys != nil
-	if byKey {
-		if k := pl.Keys.Find(req.Key); k != nil {
+	sole := pl.CachedAs(req)
+	if sole != "" {
+		if k := pl.Keys.Find(sole); k != nil {
 			q.id, q.part = k.ID, k.Partition
 			return nil
 		}
@@ -148,8 +148,8 @@ func (l *Limiter) read(pl *rules.Plan, req *policy.Request, q *request) (err err
 	}
 	q.id = l.secrets.name(key)
 	q.part = l.partitions.Partition(q.id.Bytes())
-	if byKey && rand.Uint32()%learnKeys == 0 {
-		pl.Keys.Learn(req.Key, q.id, q.part)
+	if sole != "" && rand.Uint32()%learnKeys == 0 {
+		pl.Keys.Learn(sole, q.id, q.part)
 	}
 	return nil
 }

@@ -72,7 +72,8 @@ type shard struct {
 	sync.Mutex
 	denials []*Denial // oldest first
 	latest  map[alike]*Denial
-	tallies []*Tally // oldest first
+	busy    [64]*Denial // some of latest, by key: found without hashing their texts
+	tallies []*Tally    // oldest first
 	open    map[Limit]*Tally
 }
 
@@ -87,12 +88,19 @@ func New(keep time.Duration) *Book {
 
 func (b *Book) shard(key bucket.ID) *shard { return &b.shards[key.Lo%shards] }
 
+func (s *shard) busySlot(key bucket.ID) **Denial { return &s.busy[key.Hi%uint64(len(s.busy))] }
+
 // Repeat counts a denial that is like a recent one, and returns the ID of that. If it is false, call Deny.
 func (b *Book) Repeat(now time.Time, l Limit, tenant string, degraded bool) (id policy.DenialID, ok bool) {
 	s := b.shard(l.Key)
 	s.Lock()
 	defer s.Unlock()
-	d := s.latest[alike{l, cut(tenant), degraded}]
+	busy := s.busySlot(l.Key)
+	d := *busy
+	if d == nil || d.Limit != l || d.Request.Tenant != tenant || d.Decision.Degraded != degraded {
+		d = s.latest[alike{l, cut(tenant), degraded}]
+		*busy = d
+	}
 	if d == nil || now.Sub(d.Time) >= shareFor {
 		return id, false
 	}
@@ -127,6 +135,7 @@ func (b *Book) Deny(d Denial) policy.DenialID {
 		s.denials[0], s.denials = nil, s.denials[1:]
 	}
 	s.denials, s.latest[d.alike()] = append(s.denials, &d), &d
+	*s.busySlot(d.Key) = &d
 	return d.Decision.Denial
 }
 
@@ -136,6 +145,7 @@ func cut(text string) string { return text[:min(len(text), MaxText)] }
 func (s *shard) dropDenial(d *Denial) bool {
 	if s.latest[d.alike()] == d {
 		delete(s.latest, d.alike())
+		*s.busySlot(d.Key) = nil
 	}
 	return true
 }

@@ -51,3 +51,25 @@ func TestShares(t *testing.T) {
 		}
 	})
 }
+
+func TestRepeat(t *testing.T) {
+	b, now := New(time.Hour), time.Now()
+	of := Limit{Key: bucket.ID{Hi: 1, Lo: 2}, Policy: "api", Name: "rate"}
+	for range 2 {
+		now = now.Add(shareFor)
+		if _, ok := b.Repeat(now, of, "acme", false); ok {
+			t.Error("an old ID is repeated")
+		}
+		want := b.Deny(Denial{Limit: of, Time: now, Request: Request{Tenant: "acme"}})
+		if _, ok := b.Repeat(now, of, "other", false); ok {
+			t.Error("another tenant gets the ID")
+		}
+		if id, _ := b.Repeat(now, of, "acme", false); id != want {
+			t.Errorf("ID %v, want %v", id, want)
+		}
+	}
+	b.Forget("acme")
+	if _, ok := b.Repeat(now, of, "acme", false); ok {
+		t.Error("a forgotten ID is repeated")
+	}
+}

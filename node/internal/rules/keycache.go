@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
 // KeyCache remembers the bucket IDs of keys that are asked for often. To hash a key costs as much as to decide it, and a key that makes a node
@@ -66,4 +67,12 @@ func (c *KeyCache) Clear() {
 	for i := range c.slots {
 		c.slots[i].known.Store(nil)
 	}
+}
+
+// CachedAs returns the text under which Keys may have the key of a request, or "".
+func (p *Plan) CachedAs(req *policy.Request) string {
+	if p.Keys == nil {
+		return ""
+	}
+	return p.Policy.SoleKey(req)
 }
