@@ -54,8 +54,7 @@ func (n *Node) ask(ctx context.Context, id string, to map[string]int64) (res pol
 	if home := n.homePeer(&r); home != nil {
 		return n.passAsk(ctx, home, res, words)
 	}
-	answers, err := n.sayAll(ctx, words)
-	if err != nil {
+	if err := n.sayAll(ctx, words); err != nil {
 		return policy.Reservation{}, err
 	}
 	if valid < reservations.SettleWithin+r.Life/2 { // it goes on for long
@@ -69,7 +68,7 @@ func (n *Node) ask(ctx context.Context, id string, to map[string]int64) (res pol
 	var ps places
 	for i := range words {
 		allowed := res.Allowed
-		if n.hear(&words[i], &answers[i], &res.Decision, &ps); allowed {
+		if n.hear(&words[i], &res.Decision, &ps); allowed {
 			words[i].noteDenial(n, &res.Decision)
 		}
 	}
@@ -81,8 +80,8 @@ func (n *Node) ask(ctx context.Context, id string, to map[string]int64) (res pol
 }
 
 // hear takes in the answer of the owner of one key, and the place that the request has there, if it is in flight.
-func (n *Node) hear(w *said, a *transport.Answer, d *policy.Decision, ps *places) {
-	switch {
+func (n *Node) hear(w *said, d *policy.Decision, ps *places) {
+	switch a := &w.answer; {
 	case w.here:
 	case a.Status == transport.Decided && a.Decision.Allowed && w.InFlight:
 		ps.add(n, &w.Word, w.plan, w.isShadow())
@@ -188,10 +187,10 @@ func (n *Node) settleAll(ctx context.Context, r *reservations.ID, words []said) 
 		w.Request = booking.Request{Verb: booking.Settle, Number: w.Number, Valid: valid, Keep: w.unsaid}
 		estimated = estimated || w.unsaid&^w.requests != 0
 	}
-	answers, err := n.sayAll(ctx, words)
+	err = n.sayAll(ctx, words)
 	for i := range words {
 		w := &words[i]
-		switch a := &answers[i]; {
+		switch a := &w.answer; {
 		case w.here:
 		case err == nil && a.Status == transport.Gone:
 			repeated = repeated || !w.isShadow()
@@ -221,6 +220,8 @@ type said struct {
 	reserved reservations.Key
 	ends     int64 // of the reservation, in Unix time
 	here     bool  // a lease has paid it, or nothing limits the key: nobody else has to know
+
+	answer transport.Answer
 }
 
 // noteDenial gives the decision an ID if it denies.

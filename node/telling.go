@@ -11,28 +11,23 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// sayAll tells the owners of all keys something, at the same time, and waits for their answers. The error is that of ctx.
-func (n *Node) sayAll(ctx context.Context, words []said) (answers []transport.Answer, err error) {
-	if len(words) == 1 { // nearly always
-		until, _ := n.until(ctx)
-		return []transport.Answer{n.sayByOwnLimits(ctx, &words[0], until)}, ctx.Err()
-	}
-	return n.sayAtOnce(ctx, words)
-}
-
-func (n *Node) sayAtOnce(ctx context.Context, words []said) (answers []transport.Answer, err error) {
-	answers = make([]transport.Answer, len(words))
+// sayAll tells the owners of all keys something, at the same time, and waits until each word has its answer. The error is that of ctx.
+func (n *Node) sayAll(ctx context.Context, words []said) error {
 	if len(words) == 0 {
-		return answers, nil
+		return nil
 	}
 	until, _ := n.until(ctx)
-	var others sync.WaitGroup
-	for i := 1; i < len(words); i++ {
-		others.Go(func() { answers[i] = n.sayByOwnLimits(ctx, &words[i], until) })
+	if len(words) > 1 { // seldom
+		var others sync.WaitGroup
+		for i := 1; i < len(words); i++ {
+			others.Go(func() { words[i].answer = n.sayByOwnLimits(ctx, &words[i], until) })
+		}
+		words[0].answer = n.sayByOwnLimits(ctx, &words[0], until)
+		others.Wait()
+	} else {
+		words[0].answer = n.sayByOwnLimits(ctx, &words[0], until)
 	}
-	answers[0] = n.sayByOwnLimits(ctx, &words[0], until)
-	others.Wait()
-	return answers, ctx.Err()
+	return ctx.Err()
 }
 
 // sayByOwnLimits says a word, and says it again with the limits that its key has of its own if the owner answers with these.
@@ -60,7 +55,7 @@ func (n *Node) say(ctx context.Context, w *reservations.Word, until time.Duratio
 		return n.sayToRedis(ctx, w)
 	}
 	if n.owns(w.Partition) { // without more than it needs
-		if a = n.bookHere(w.ID, w.Partition, w.Group, n.saidNow(w), w.Cost, w.Each); a.Status != transport.NotOwner {
+		if a = n.bookWord(w); a.Status != transport.NotOwner {
 			return a
 		}
 	}
@@ -68,7 +63,7 @@ func (n *Node) say(ctx context.Context, w *reservations.Word, until time.Duratio
 		turn := n.routesChanged.wait()
 		v := n.view.Load()
 		if v.owner(w.Partition) == v.self {
-			a = n.bookHere(w.ID, w.Partition, w.Group, n.saidNow(w), w.Cost, w.Each)
+			a = n.bookWord(w)
 		} else {
 			a = n.sayElsewhere(ctx, v.link(v.owner(w.Partition)), w, until)
 		}
@@ -79,6 +74,15 @@ func (n *Node) say(ctx context.Context, w *reservations.Word, until time.Duratio
 			return transport.Answer{Status: transport.Unreachable}
 		}
 	}
+}
+
+// bookWord does what a word says with the bucket in this node's memory.
+func (n *Node) bookWord(w *reservations.Word) transport.Answer {
+	r := &w.Request
+	if r.Paid != nil {
+		r = n.saidNow(w)
+	}
+	return n.bookHere(w.ID, w.Partition, w.Group, r, w.Cost, w.Each)
 }
 
 func (n *Node) sayElsewhere(ctx context.Context, l *peers.Peer, w *reservations.Word, until time.Duration) transport.Answer {
@@ -120,7 +124,7 @@ func (n *Node) tell(w *reservations.Word, done func(reservations.Answer)) {
 	v := n.view.Load()
 	answered := func(a transport.Answer) { done(heard(&a)) }
 	if v.owner(w.Partition) == v.self {
-		answered(n.bookHere(w.ID, w.Partition, w.Group, n.saidNow(w), w.Cost, w.Each))
+		answered(n.bookWord(w))
 		return
 	}
 	n.tellPeer(v.link(v.owner(w.Partition)), w, n.elapsed()+n.cfg.Deadline, answered)

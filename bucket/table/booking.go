@@ -233,6 +233,9 @@ func allOf(g *Group, cost int64, each []int64) []int64 {
 // compare returns by how much a cost is more than what is booked, and by how much it is less.
 func (b *booked) compare(g *Group, cost int64, each []int64) (more int64, moreEach []int64, less int64, lessEach []int64) {
 	is, isEach := b.in(g)
+	if len(each) == 1 && len(g.limits) == 1 { // it needs no slices
+		cost, each = each[0], nil
+	}
 	if len(each) == 0 && isEach == nil {
 		return max(cost-is, 0), nil, max(is-cost, 0), nil
 	}

@@ -96,14 +96,15 @@ func (bs *bookings) due(b *booked) {
 
 // remember remembers that a number is done with.
 func (bs *bookings) remember(number uint64, until bucket.Instant) {
-	if _, known := bs.done[number]; !known {
+	before, known := bs.done[number]
+	if !known {
 		if !bs.hasRoom() {
 			return
 		}
 		bs.order = append(bs.order, number)
 		bs.table.booked.Add(doneBytes)
 	}
-	bs.done[number] = max(bs.done[number], secondOf(until+bucket.Instant(clockSlack)))
+	bs.done[number] = max(before, secondOf(until+bucket.Instant(clockSlack)))
 	bs.changed(number)
 }
 
