@@ -2,15 +2,15 @@ package meter
 
 import (
 	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"math/bits"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
+
+	"github.com/drossel-dev/drossel/node/internal/quickhash"
 )
 
 // Series says what an amount is the usage of. Amounts of one series are summed up.
@@ -59,7 +59,7 @@ func (m *Meter) Refuses(exact bool) bool { return (exact || m.cfg.DenyWhenFull) 
 // Add counts an amount in memory. A crash loses it until the interval has ended, and the next Open reports a gap. For a series that was used recently Add
 // seldom takes a lock, and does not allocate.
 func (m *Meter) Add(s *Series, amount int64) {
-	slot := &m.recent[(sketch(s.Subject)+3*sketch(s.Policy)+5*sketch(s.Unit)+7*sketch(s.Model))%recentCells]
+	slot := &m.recent[(quickhash.Of(s.Subject)+3*quickhash.Of(s.Policy)+5*quickhash.Of(s.Unit)+7*quickhash.Of(s.Model))%recentCells]
 	if c := slot.Load(); c != nil && c.Series == *s && c.spend(amount) {
 		return
 	}
@@ -68,26 +68,11 @@ func (m *Meter) Add(s *Series, amount int64) {
 
 // AddRequests is Add for the unit "requests" without tier, model and marks, in less time.
 func (m *Meter) AddRequests(policy, subject string, amount int64) {
-	slot := &m.recent[recentCells+(sketch(subject)+uint64(len(policy)))%recentCells]
+	slot := &m.recent[recentCells+(quickhash.Of(subject)+uint64(len(policy)))%recentCells]
 	if c := slot.Load(); c != nil && c.Subject == subject && c.Policy == policy && c.spend(amount) {
 		return
 	}
 	m.addLocked(slot, &Series{Policy: policy, Subject: subject, Unit: "requests"}, amount)
-}
-
-// sketch hashes the ends of a text. Texts that it does not tell apart only take the lock more often.
-func sketch(text string) uint64 {
-	const mixer = 0x9e3779b97f4a7c15
-	h := uint64(len(text))
-	switch n := len(text); {
-	case n >= 8:
-		h += bits.RotateLeft64(binary.LittleEndian.Uint64([]byte(text[:8]))*mixer, 32) ^ binary.BigEndian.Uint64([]byte(text[n-8:]))
-	case n >= 4:
-		h += uint64(binary.BigEndian.Uint32([]byte(text[:4])))<<32 | uint64(binary.BigEndian.Uint32([]byte(text[n-4:])))
-	case n > 0:
-		h = h<<24 | uint64(text[0])<<16 | uint64(text[n/2])<<8 | uint64(text[n-1])
-	}
-	return h * mixer >> 50
 }
 
 func (c *cell) spend(amount int64) bool {

@@ -1,18 +1,17 @@
 package rules
 
 import (
-	"hash/maphash"
 	"strings"
 	"sync/atomic"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/quickhash"
 )
 
 // KeyCache remembers the bucket IDs of keys that are asked for often. To hash a key costs as much as to decide it, and a key that makes a node
 // busy is asked for again and again. Safe for concurrent use.
 type KeyCache struct {
-	seed  maphash.Seed
 	slots [keySlots]keySlot
 }
 
@@ -36,11 +35,11 @@ const (
 )
 
 // NewKeyCache returns an empty cache.
-func NewKeyCache() *KeyCache { return &KeyCache{seed: maphash.MakeSeed()} }
+func NewKeyCache() *KeyCache { return new(KeyCache) }
 
 // Find returns what is known of a key, or nil.
 func (c *KeyCache) Find(key string) *KnownKey {
-	hash := maphash.String(c.seed, key)
+	hash := quickhash.Of(key)
 	s := &c.slots[hash%keySlots]
 	if s.hash.Load() != hash {
 		return nil
@@ -56,7 +55,7 @@ func (c *KeyCache) Learn(key string, id bucket.ID, partition int) {
 	if key == "" || len(key) > maxKeyBytes || c.Find(key) != nil {
 		return
 	}
-	hash := maphash.String(c.seed, key)
+	hash := quickhash.Of(key)
 	s := &c.slots[hash%keySlots]
 	s.known.Store(&KnownKey{strings.Clone(key), id, partition})
 	s.hash.Store(hash)

@@ -1,0 +1,34 @@
+// Package quickhash hashes short texts in a few nanoseconds, to pick a slot of a cache.
+//
+// The hash has no secret, so a client can choose texts that collide. Use it only where a collision costs a miss of the cache, and nothing else.
+package quickhash
+
+import (
+	"encoding/binary"
+	"math/bits"
+)
+
+// Of returns the hash of a text. All of its bits depend on all bytes.
+func Of(text string) uint64 {
+	h := uint64(len(text))
+	switch n := len(text); {
+	case n >= 8:
+		for rest := text; len(rest) > 8; rest = rest[8:] {
+			h = mix(h ^ word(rest))
+		}
+		h ^= word(text[n-8:])
+	case n >= 4:
+		h ^= mix(uint64(half(text))<<32 | uint64(half(text[n-4:])))
+	case n > 0:
+		h = h<<24 | uint64(text[0])<<16 | uint64(text[n/2])<<8 | uint64(text[n-1])
+	}
+	return mix(h)
+}
+
+func word(text string) uint64 { return binary.LittleEndian.Uint64([]byte(text[:8])) }
+func half(text string) uint32 { return binary.LittleEndian.Uint32([]byte(text[:4])) }
+
+func mix(x uint64) uint64 {
+	hi, lo := bits.Mul64(x, 0x9e3779b97f4a7c15)
+	return hi ^ lo
+}
