@@ -4,14 +4,15 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"fmt"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/lease"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/internal/peers"
 	"github.com/drossel-dev/drossel/node/internal/rules"
+	"github.com/drossel-dev/drossel/node/internal/seats"
 	"github.com/drossel-dev/drossel/transport/lending"
 )
 
@@ -38,6 +39,8 @@ func (n *Node) Lend(ctx context.Context, caller string, reqs []lending.Request) 
 		case owner == v.self:
 			if l.grant.Owner = n.name; l.needsOwner() {
 				l.grant.Lease = n.lendHere(l.request.id, l.plan.Group, l.holder, *l.asked.Lease)
+			} else if l.asked.Turn != nil && l.grant.Confirmed {
+				l.grant.Turn = n.decideInTurn(v, l)
 			}
 		case v.link(owner) != nil:
 			link := v.link(owner)
@@ -85,16 +88,45 @@ func (n *Node) judgeLoan(caller string, l *loan) bool {
 			pl = own.For(&l.check)
 		}
 	}
-	l.plan, l.holder = pl, fmt.Sprintf("client-%016x", digest(caller, l.asked.Holder))
+	l.plan, l.holder = pl, lease.ClientName(digest(caller, l.asked.Holder))
 	if !alone || !pl.LendsToClients() || n.isClosed(pl) {
 		return true
 	}
-	terms := termsID(id, pl)
-	l.grant.Confirmed = (l.asked.Terms == 0 || l.asked.Terms == terms) && n.seats.Take(n.elapsed(), caller, id, l.asked.Holder)
+	terms, seats := termsID(id, pl), &n.seats.leases
+	if l.asked.Lease == nil {
+		seats = &n.seats.turns
+	}
+	l.grant.Confirmed = (l.asked.Terms == 0 || l.asked.Terms == terms) && seats.Take(n.elapsed(), caller, id, l.asked.Holder)
 	if l.grant.Confirmed && l.asked.Terms == 0 {
 		l.grant.Terms = termsOf(terms, pl)
 	}
 	return true
+}
+
+// clientSeats bound the holders of each caller. Those that are only denied do not take the seats of those with leases.
+type clientSeats struct{ leases, turns seats.Seats }
+
+// decideInTurn decides the check of a client with the bucket in this node's memory. If it returns nil, nothing was taken, and the check has to be
+// decided like any other.
+func (n *Node) decideInTurn(v *view, l *loan) *lending.NextTurn {
+	q, now := l.request, n.clock.Now()
+	if !lending.Covers(&l.asked.Check) || !n.decides(v, q.part, now) {
+		return nil
+	}
+	who := table.Asker{Name: l.holder, Leases: true, Demand: l.asked.Turn.Demand}
+	if home := n.peers.ByID()[l.asked.Turn.Home]; home != nil && home.IsUp() {
+		who.Home = home.Member.ID
+	}
+	q.cost = max(l.asked.Check.Cost, 1)
+	a, err := n.owned.TakeFor(q.part, q.id, l.plan.Group, now, who, q.cost)
+	if err != nil {
+		return nil
+	}
+	t := &lending.NextTurn{Deny: a.Deny, Away: a.Away}
+	l.plan.Describe(&t.Decision, a.Decision, a.Which, policy.Owner, n.name)
+	n.count(l.plan, &q, a.Decision.Allowed, rules.ByOwner)
+	n.observe(l.plan, &q, &l.check, &t.Decision, nil)
+	return t
 }
 
 // digest is the same on all nodes, and does not give its parts away.

@@ -34,6 +34,9 @@ type Borrower struct {
 	which    uint8
 }
 
+// ClientBorrower returns the Borrower of a client outside the cluster.
+func ClientBorrower() Borrower { return Borrower{demand: meter{client: true}} }
+
 // Verdict is what a borrower makes of a check.
 type Verdict uint8
 
@@ -63,6 +66,9 @@ func (b *Borrower) Check(now bucket.Instant, cost int64, roundTrip time.Duration
 	}
 	return Forward
 }
+
+// Count adds a check to the demand that is forwarded without a call of Check.
+func (b *Borrower) Count(now bucket.Instant, cost int64) { b.demand.add(now, cost) }
 
 // HoldCheck is Check for a cost that is taken aside in the purse and not spent yet; costs has those of all limits.
 func (b *Borrower) HoldCheck(now bucket.Instant, cost int64, costs []int64, roundTrip time.Duration) (h Hold, v Verdict) {
@@ -113,7 +119,11 @@ func (b *Borrower) shut(now bucket.Instant, deny Deny) {
 	if deny.For <= 0 {
 		return
 	}
-	until := now + bucket.Instant(min(deny.For, DenyMax))
+	most := DenyMax
+	if b.demand.client {
+		most = longDenyMax
+	}
+	until := now + bucket.Instant(min(deny.For, most))
 	if ahead(now, b.denied) && b.deny <= deny.Cost && until <= b.denied {
 		return
 	}

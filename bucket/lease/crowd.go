@@ -19,10 +19,12 @@ const (
 type crowd struct {
 	places  map[string]int // in Lender.requesters
 	counted bucket.Instant
-	checks  float64   // a second, of all that are present
-	demands []float64 // of those that want tokens, ascending
-	below   []float64 // below[i] is the sum of demands[:i]
+	checks  float64        // a second, of all that are present
+	demands []float64      // of those that want tokens, ascending
+	below   []float64      // below[i] is the sum of demands[:i]
+	behind  map[string]int // how many clients were sent to each node
 	denials uint64
+	sent    uint64 // clients, to other nodes
 }
 
 // regroup makes, updates or ends the crowd. It moves requesters, so nobody may have a pointer to one.
@@ -31,7 +33,7 @@ func (l *Lender) regroup(now bucket.Instant) {
 		return
 	}
 	if l.crowd == nil {
-		l.crowd = &crowd{places: make(map[string]int)}
+		l.crowd = &crowd{places: make(map[string]int), behind: make(map[string]int)}
 		for i := range l.requesters {
 			l.crowd.places[l.requesters[i].name] = i
 		}
@@ -59,10 +61,14 @@ func (l *Lender) forget(i int) {
 
 func (c *crowd) count(all []requester, now bucket.Instant) {
 	c.counted, c.checks, c.demands = now, 0, c.demands[:0]
+	clear(c.behind)
 	for i := range all {
 		r := &all[i]
 		if r.inCrowd = 0; !r.present(now) {
 			continue
+		}
+		if r.client != nil && r.client.home != "" {
+			c.behind[r.client.home]++
 		}
 		if c.checks += r.demand.Checks; r.demand.Tokens > 0 {
 			r.inCrowd = visible * r.demand.Tokens

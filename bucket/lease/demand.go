@@ -23,11 +23,13 @@ type meter struct {
 	since  bucket.Instant // when the sums began
 	tokens int64          // since then
 	checks int64
+	client bool // it remembers clientMemory checks even if they are older, for up to a second: a client may have only a few in that time
 }
 
 const (
-	forgets = 100 * time.Millisecond
-	meters  = time.Millisecond // how often sums are taken into the mean
+	forgets      = 100 * time.Millisecond
+	clientMemory = 20
+	meters       = time.Millisecond // how often sums are taken into the mean
 )
 
 // add counts one check at now.
@@ -50,7 +52,11 @@ func (m *meter) at(now bucket.Instant) Demand {
 
 func (m *meter) fold(now bucket.Instant) {
 	took := time.Duration(now - m.since).Seconds()
-	old := math.Exp(-took / forgets.Seconds())
+	memory := forgets.Seconds()
+	if m.client {
+		memory = max(memory, clientMemory/max(m.mean.Checks, clientMemory))
+	}
+	old := math.Exp(-took / memory)
 	fresh := (1 - old) / took
 	m.mean.Tokens = m.mean.Tokens*old + float64(m.tokens)*fresh
 	m.mean.Checks = m.mean.Checks*old + float64(m.checks)*fresh

@@ -20,6 +20,7 @@ type Lender struct {
 	localSeq   uint64
 	busy       bucket.Instant // when it was last worth having a lender
 	renewals   int64
+	calls      meter // of clients
 }
 
 // requester is what is known of one node that asks.
@@ -34,6 +35,7 @@ type requester struct {
 	unpaid   time.Duration  // how much of its time since then it was not paid for
 	factor   float64        // of the usual size: less after much came back unused
 	inCrowd  float64        // its entry in crowd.demands, or 0
+	client   *client        // nil for a node
 }
 
 const (
@@ -42,7 +44,7 @@ const (
 	// Deprecated: a lender knows more. Nothing depends on this number.
 	MaxRequesters = 64
 	// mostRequesters bounds the nodes and clients that a lender knows; the one not heard of for longest makes room.
-	mostRequesters = 4096
+	mostRequesters = 8192
 	// HotChecks is how many forwarded checks a second make a group worth a lender.
 	HotChecks = 50
 	coolAfter = 2 * time.Second // with less than half of it
@@ -58,6 +60,11 @@ func NewLender(limits []bucket.Limit, after ID, now bucket.Instant) *Lender {
 func (l *Lender) Adopt(g *bucket.Group, limits []bucket.Limit, now bucket.Instant) {
 	l.Ledger.Adopt(g, limits, now)
 	l.terms = TermsOf(limits)
+	for i := range l.requesters {
+		if c := l.requesters[i].client; c != nil {
+			c.turn = 0
+		}
+	}
 }
 
 // Answered is what an owner says to a forwarded check, beside its decision.
@@ -69,6 +76,8 @@ type Answered struct {
 	Deny  Deny
 	// Recall says that every holder must be asked to give back.
 	Recall bool
+	// Away is the result of SendAway.
+	Away time.Duration
 }
 
 // Check decides a check that a requester has forwarded. d is the demand it reports, zero if it does not keep one. If costs differ,
@@ -76,7 +85,11 @@ type Answered struct {
 func (l *Lender) Check(g *bucket.Group, now bucket.Instant, who string, d Demand, cost int64, each ...int64) (a Answered) {
 	a.Offer = l.hear(now, who, d, cost)
 	l.tidyLocal(g, now)
-	l.check(g, now, l.requester(now, who), cost, each, &a)
+	if r := l.requester(now, who); r.client != nil && len(each) == 0 {
+		l.checkInTurn(g, now, r, cost, &a)
+	} else {
+		l.check(g, now, r, cost, each, &a)
+	}
 	return a
 }
 
@@ -112,22 +125,22 @@ func (l *Lender) denyFor(g *bucket.Group, now bucket.Instant, r *requester, whic
 	if d.Never() {
 		return DenyMax
 	}
-	wait := d.RetryAfter
+	wait, most := d.RetryAfter, l.denyMax(r)
 	if g.Limits[which].Algorithm != bucket.TokenBucket { // nothing flows into a window
-		return min(wait, DenyMax)
+		return min(wait, most)
 	}
-	if share := l.share(now, r, perSecond(g.Limits[which]), math.Inf(1)); share*DenyMax.Seconds() <= float64(cost) {
-		wait = DenyMax
+	if share := l.share(now, r, perSecond(g.Limits[which]), math.Inf(1)); share*most.Seconds() <= float64(cost) {
+		wait = most
 	} else {
 		wait = max(wait, time.Duration(float64(cost)/share*float64(time.Second)))
 	}
-	if l.terms.worth(r.demand) {
+	if l.worth(r) {
 		wait = max(wait, l.terms.Pace)
 	}
 	if l.crowd != nil {
-		wait = max(d.RetryAfter, l.crowd.stagger(min(wait, DenyMax)))
+		wait = max(d.RetryAfter, l.crowd.stagger(min(wait, most)))
 	}
-	return min(wait, DenyMax)
+	return min(wait, most)
 }
 
 // Renew answers what a holder says about its lease, or that it wants one; false means that there is no answer.
@@ -142,7 +155,9 @@ func (l *Lender) Wind(g *bucket.Group, now bucket.Instant, who string, req Reque
 
 func (l *Lender) renew(g *bucket.Group, now bucket.Instant, who string, req Request, winds bool) (a Answer, ok bool) {
 	r := l.requester(now, who)
-	r.demand = req.Demand
+	if r.demand = req.Demand; r.client != nil {
+		l.called(now, r)
+	}
 	l.heard(now, r)
 	l.recall.watch(now)
 	if who != localName {
@@ -157,7 +172,9 @@ func (l *Lender) renew(g *bucket.Group, now bucket.Instant, who string, req Requ
 		if life < minLife || winds {
 			return 0
 		}
-		tokens, saturated = l.size(g, now, r, req.Left)
+		if tokens, saturated = l.size(g, now, r, req.Left); r.client != nil {
+			tokens = min(tokens, l.mayHold(now, r))
+		}
 		return tokens
 	})
 	if !ok {
@@ -165,7 +182,9 @@ func (l *Lender) renew(g *bucket.Group, now bucket.Instant, who string, req Requ
 	}
 	l.renewals++
 	if fresh { // else it is an old answer, said again
-		r.granted, r.size = now-bucket.Instant(min(r.unpaid, l.terms.Pace)), req.Left+answer.Tokens
+		if r.size = req.Left + answer.Tokens; r.client == nil || r.granted <= now { // else its share still pays for a turn
+			r.granted = now - bucket.Instant(min(r.unpaid, l.terms.Pace))
+		}
 		if saturated {
 			next = l.spread(l.terms.Pace)
 		}
@@ -212,7 +231,7 @@ func (l *Lender) hear(now bucket.Instant, who string, d Demand, cost int64) (off
 	} else {
 		r.counted.add(now, cost)
 		r.demand = r.counted.at(now)
-		offer = l.terms.worth(r.demand)
+		offer = l.worth(r)
 	}
 	l.heard(now, r)
 	return offer

@@ -164,4 +164,27 @@ var mutants = []mutant{
 	{"recall without pause", "TestRecall", []edit{
 		{"recall.go", "	if ahead(now, l.recall.again) {", "	if false {"},
 	}},
+
+	// Clients.
+	{"no client is sent away", "TestSendAway", []edit{
+		{"clients.go", "l.calls.at(now).Checks <= crowdedCalls", "true"},
+	}},
+	{"a node has one share, however many clients ask it", "TestSendAway", []edit{
+		{"requesters.go", "*float64(1+l.crowd.behind[of.name])", ""},
+	}},
+	{"a client needs the demand of a node", "TestClientThreshold", []edit{
+		{"clients.go", "minClientChecks = 4", "minClientChecks = MinChecks"},
+	}},
+	{"a client is believed what it holds", "TestClientHoldsFourParts", []edit{
+		{"clients.go", "most-l.Held(r.name)", "most"},
+	}},
+	{"shares are computed for a few", "TestCrowdWaits", []edit{
+		{"lender.go", "mostRequesters = 8192", "mostRequesters = few + 1"},
+	}},
+	{"no long denials", "TestLongDenials", []edit{
+		{"clients.go", "r.client == nil || l.crowd == nil {", "true {"},
+	}},
+	{"turns are not firm", "TestClientTurns", []edit{
+		{"clients.go", "if l.isEarly(now, r, cost) {", "if false {"},
+	}},
 }

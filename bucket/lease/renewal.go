@@ -35,13 +35,13 @@ func (b *Borrower) Due(now bucket.Instant, roundTrip time.Duration, forwarding b
 	demand := b.demand.at(now)
 	if b.alive(now) {
 		switch {
-		case b.held == 0 && (now-b.used > bucket.Instant(Idle) || b.left == 0 && !b.Terms.worth(demand)):
+		case b.held == 0 && (now-b.used > bucket.Instant(Idle) || b.left == 0 && !b.Terms.worthFor(b.demand.client, demand)):
 			return Return
 		case now-b.renewed > bucket.Instant(TTL/2) && (b.held == 0 || now-b.used < bucket.Instant(heldFor)): // or it would die with tokens in it
 			return Renewal
 		}
 	}
-	if !b.Terms.worth(demand) || ahead(now, b.quiet) {
+	if !b.Terms.worthFor(b.demand.client, demand) || ahead(now, b.quiet) {
 		return Nothing
 	}
 	then := now + bucket.Instant(roundTrip+roundTrip/2+time.Millisecond) // when an answer is there

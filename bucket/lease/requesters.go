@@ -12,6 +12,9 @@ func (l *Lender) requester(now bucket.Instant, name string) *requester {
 		l.forget(l.longestSilent())
 	}
 	l.requesters = append(l.requesters, requester{name: name, factor: 1, heard: now, granted: now - bucket.Instant(2*l.terms.Pace)})
+	if isClient(name) {
+		l.requesters[len(l.requesters)-1].client = new(client)
+	}
 	if l.crowd != nil {
 		l.crowd.places[name] = len(l.requesters) - 1
 	}
@@ -86,7 +89,7 @@ func (l *Lender) active(now bucket.Instant, but *requester) (n int) {
 // share is what a requester gets of a rate if it asks for so much, both in tokens per second.
 func (l *Lender) share(now bucket.Instant, of *requester, rate, demand float64) float64 {
 	if l.crowd != nil {
-		return min(demand, l.crowd.most(of, rate))
+		return min(demand, l.crowd.most(of, rate)*float64(1+l.crowd.behind[of.name]))
 	}
 	var room [few]float64
 	demands := append(room[:0], demand)

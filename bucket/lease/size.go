@@ -11,7 +11,7 @@ import (
 // then has to wait.
 func (l *Lender) size(g *bucket.Group, now bucket.Instant, r *requester, left int64) (tokens int64, saturated bool) {
 	r.unpaid = 0
-	if !l.terms.worth(r.demand) || l.recall.on(now) {
+	if !l.worth(r) || l.recall.on(now) {
 		return 0, false
 	}
 	r.adapt(now, left)

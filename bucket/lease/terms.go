@@ -69,8 +69,13 @@ func (t Terms) Lendable() int64 {
 	return t.Capacity / lendPart
 }
 
-// worth says whether a requester with such a demand gets leases.
+// worth says whether a node with such a demand gets leases.
 func (t Terms) worth(d Demand) bool { return t.lends(d) && d.Checks*Target.Seconds() >= MinChecks }
+
+// worthFor is worth for a client or a node.
+func (t Terms) worthFor(client bool, d Demand) bool {
+	return t.worth(d) || client && t.lends(d) && d.Checks*Target.Seconds() >= minClientChecks
+}
 
 // dear says whether a cost is so high that lending may keep it from ever being paid.
 func (t Terms) dear(cost int64) bool { return cost > t.Capacity/reservePart }

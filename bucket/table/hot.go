@@ -56,13 +56,15 @@ type Lending struct {
 	Recall func(id bucket.ID, holders []string)
 }
 
-// Asker is another node that has forwarded a check.
+// Asker is another node that has forwarded a check, or a client (lease.ClientName).
 type Asker struct {
 	Name string // not empty
 	// Leases says that it keeps leases and deny leases. If not, it is offered none, and does not make a group hot.
 	Leases bool
 	// Demand is what it reports, or zero.
 	Demand lease.Demand
+	// Home is the node that a client can be sent to, or "".
+	Home string
 }
 
 // TakeFor is Take for another node. The error is ErrClosed, ErrFull or nil.
@@ -91,6 +93,9 @@ func (t *Table) takeFor(p *partition, id bucket.ID, g *Group, now bucket.Instant
 		var room [MaxStates]bucket.State
 		h := t.open(p, w, of, &room)
 		a = h.lender.Check(&h.Group, now, who.Name, who.Demand, cost, each...)
+		if who.Home != "" {
+			a.Away = h.lender.SendAway(now, who.Name, who.Home)
+		}
 		h.used = true
 		p.close(w, &h)
 		t.tellHolders(id, h.lender, a)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"net"
 	"sync"
@@ -12,6 +13,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 
@@ -29,8 +31,10 @@ type outsider struct {
 	loses    atomic.Int64 // percent of the calls about leases, and as many of their answers
 	rests    atomic.Bool  // it makes no checks
 	admitted atomic.Int64
+	calls    [3]atomic.Int64               // that have reached the nodes a, b and c
 	silent   atomic.Value                  // the name of a node that does not answer
 	lie      func(*drosselv1.LeaseRequest) // changes what it says; may be nil
+	deaf     bool                          // it does not hear for how long it should not ask
 	old      bool                          // its servers do not lend
 }
 
@@ -58,8 +62,8 @@ func (f *fleet) dial(o *outsider, names ...string) *outsider {
 	var serving sync.WaitGroup
 	f.t.Cleanup(serving.Wait)
 	for _, name := range names {
-		n, l := f.get(name).Node, bufconn.Listen(1<<16)
-		s := grpc.NewServer(grpc.UnaryInterceptor(o.way(name)), grpc.WaitForHandlers(true), api.AllowPings())
+		n, l := f.get(name).Node, bufconn.Listen(1<<13)
+		s := grpc.NewServer(grpc.UnaryInterceptor(o.way(name)), grpc.WaitForHandlers(true), api.AllowPings(), grpc.ReadBufferSize(0))
 		if o.old {
 			api.Register(s, n, nil)
 		} else {
@@ -80,6 +84,7 @@ func (f *fleet) dial(o *outsider, names ...string) *outsider {
 
 // way is the network between a client and a node.
 func (o *outsider) way(to string) grpc.UnaryServerInterceptor {
+	from := &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv6loopback, Zone: fmt.Sprintf("%p", o)}} // each client is a caller of its own
 	lost := status.Error(codes.Unavailable, "lost")
 	return func(ctx context.Context, in any, _ *grpc.UnaryServerInfo, serve grpc.UnaryHandler) (any, error) {
 		leases := in.(*drosselv1.CheckBatchRequest).GetLeases()
@@ -96,9 +101,20 @@ func (o *outsider) way(to string) grpc.UnaryServerInterceptor {
 				o.lie(r)
 			}
 		}
-		out, err := serve(ctx, in)
+		o.calls[to[0]-'a'].Add(1)
+		out, err := serve(peer.NewContext(ctx, from), in)
 		if isLost() {
 			return nil, lost
+		}
+		if answer, ok := out.(*drosselv1.CheckBatchResponse); ok && o.deaf {
+			for _, g := range answer.GetGrants() {
+				if g.Turn != nil {
+					g.Turn.DenyFor = 0
+				}
+				if g.Answer != nil {
+					g.Answer.DenyFor, g.Answer.Next = 0, 0
+				}
+			}
 		}
 		return out, err
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 )
@@ -18,8 +19,9 @@ type asking struct {
 	msg      *drosselv1.CheckRequest // shares nothing with the caller, who may have left
 	size     int                     // in bytes, of it in a call
 	until    time.Time
-	refused  []*endpoint // that would not decide it
-	left     atomic.Bool // whoever asked waits no more
+	sent     bucket.Instant // by the clock of its holding
+	refused  []*endpoint    // that would not decide it
+	left     atomic.Bool    // whoever asked waits no more
 	done     chan struct{}
 	d        policy.Decision
 	err      error
@@ -51,8 +53,14 @@ func (c *Client) ask(ctx context.Context, req *policy.Request, known recognized)
 	if at, ok := ctx.Deadline(); ok && at.Before(a.until) {
 		a.until = at
 	}
-	if hot := c.route(a, n, now); hot {
-		c.hold(a, req)
+	switch s := c.route(a, n, now); {
+	case s.count >= leaseCount:
+		c.hold(a, req, maxHoldings)
+	case s.denied: // a flood of such keys leaves room for leases
+		c.hold(a, req, maxHoldings/2)
+	}
+	if a.holding != nil {
+		a.size += a.size + turnBytes
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -106,8 +114,8 @@ func (c *Client) finish(ctx context.Context, a *asking, err error) (policy.Decis
 	}
 	switch {
 	case err == nil:
-		if a.holding != nil {
-			a.holding.told(max(a.msg.GetCost(), 1), &a.d)
+		if c.cfg.Leases && !a.d.Allowed {
+			c.keys.setDenied(a.hash)
 		}
 		return a.d, nil
 	case !errors.Is(err, errUndecided):

@@ -15,20 +15,21 @@ import (
 )
 
 const (
-	// A node never calls a client. So a client has its terms confirmed after confirmEvery, and decides nothing once confirmedFor has passed since it
+	// A node never calls a client. So a client has its terms confirmed after confirmEvery, and admits nothing once confirmedFor has passed since it
 	// asked. These bound how late it obeys a breaker, other limits, or the end of its token.
 	confirmEvery, confirmedFor = bucket.Instant(250 * time.Millisecond), bucket.Instant(time.Second)
 	// refusedFor is how long a client does not ask again for a lease that was refused.
 	refusedFor = bucket.Instant(time.Second)
 	// minRenewal is the shortest time between two requests about one lease, and minRetry the same after one without an answer.
 	minRenewal, minRetry = bucket.Instant(2 * time.Millisecond), bucket.Instant(50 * time.Millisecond)
-	// keepDenial is how long the denial of a single check is repeated at most: a refund may bring tokens earlier than it said.
-	keepDenial = 100 * time.Millisecond
+	// A client that denies less often than once in slowDenials, and has no lease, reports only with its next check, or at the end.
+	slowDenials = bucket.Instant(20 * time.Millisecond)
 	// denialIDFor is how long the ID of a node's denial is given to denials of the client.
 	denialIDFor = bucket.Instant(2 * time.Second)
 )
 
-// holding is what a client has of one hot check. It asks for terms, decides by them until it ends, and returns what is left.
+// holding is what a client has of one check that is hot, or is denied again and again. It asks for terms, decides by them until it ends, and
+// returns what is left.
 type holding struct {
 	hash   uint64
 	check  policy.Request
@@ -41,6 +42,7 @@ type holding struct {
 	borrower  lease.Borrower
 	terms     *lending.Terms // nil until a node has told them
 	node      string         // the owner
+	home      home
 	decided   lending.Decided
 	denial    policy.DenialID
 	number    uint64 // of the last lease request
@@ -52,6 +54,9 @@ type holding struct {
 	confirmed  bucket.Instant // when the request was sent that was confirmed last
 	sent       bucket.Instant // when the last request was sent
 	quiet      bucket.Instant // none is sent before
+	reported   bucket.Instant // when decided was sent last
+	turn       bucket.Instant // when the owner has told it to ask again
+	away       bucket.Instant // until then checks go to home
 	denialEnds bucket.Instant
 }
 
@@ -67,7 +72,8 @@ func (h *holding) decide(cost int64, d *policy.Decision) (ok, send bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := h.clock.now()
-	if h.ended || h.terms == nil || now-h.confirmed >= confirmedFor {
+	if h.ended || h.terms == nil || now-h.confirmed >= confirmedFor && h.borrower.DeniedFor(now) == 0 {
+		h.borrower.Count(now, cost)
 		return false, false
 	}
 	v := h.borrower.Check(now, cost, h.roundTrip)
@@ -90,37 +96,21 @@ func (h *holding) decide(cost int64, d *policy.Decision) (ok, send bool) {
 	return true, send
 }
 
-// told takes in how a node has decided the check.
-func (h *holding) told(cost int64, d *policy.Decision) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.terms == nil || d.Degraded || d.DecidedBy != policy.Owner && d.DecidedBy != policy.Lease && d.DecidedBy != policy.DenyLease {
-		return
-	}
-	which := slices.IndexFunc(h.terms.Decisions, func(of policy.Decision) bool {
-		return of.Policy == d.Policy && of.LimitName == d.LimitName && of.Limit == d.Limit
-	})
-	if which < 0 {
-		return
-	}
-	now, deny := h.clock.now(), lease.Deny{}
-	if !d.Allowed && !d.Never {
-		deny = lease.Deny{For: min(d.RetryAfter-h.roundTrip, keepDenial), Cost: cost}
-		h.denial, h.denialEnds = d.Denial, now+denialIDFor
-	}
-	h.borrower.Told(now, h.terms.Limits, cost, bucket.Decision{Allowed: d.Allowed, Remaining: d.Remaining, ResetAfter: d.ResetAfter}, which, deny)
-}
-
 // claimLocked says whether a request is due. If so, the holding is busy until that is answered.
 func (h *holding) claimLocked(now bucket.Instant, forwarding bool) bool {
-	if h.busy || now < h.quiet {
+	if h.busy || now < h.quiet || h.terms == nil {
 		return false
 	}
 	if h.due != lease.Return {
 		h.due = h.borrower.Due(now, h.roundTrip, forwarding)
 	}
-	h.busy = h.due != lease.Nothing || now-h.confirmed >= confirmEvery
+	h.busy = h.due != lease.Nothing || now-h.confirmed >= confirmEvery && h.isLivelyLocked(now)
 	return h.busy
+}
+
+// isLivelyLocked says whether the holding decides enough to have its terms confirmed by a call of its own.
+func (h *holding) isLivelyLocked(now bucket.Instant) bool {
+	return h.borrower.Lease(now) != lease.ID{} || h.decided.Allowed > 0 || bucket.Instant(h.decided.Denied) > (now-h.reported)/slowDenials
 }
 
 // tend does what is due without a check. send is as for decide, and drop says that the holding can be forgotten.
@@ -131,7 +121,7 @@ func (h *holding) tend() (send, drop bool) {
 	if h.busy {
 		return false, false
 	}
-	if now-h.confirmed > bucket.Instant(lease.TTL) || h.borrower.Rested(now) {
+	if now-max(h.confirmed, h.turn) > bucket.Instant(lease.TTL) {
 		h.ended = true
 	}
 	if !h.ended {
@@ -154,15 +144,12 @@ func (h *holding) end() bool {
 	return h.owesLocked(h.clock.now())
 }
 
-// request returns what is to be sent now. Checks are reported once, even if that is lost.
+// request returns what is to be sent now.
 func (h *holding) request() *drosselv1.LeaseRequest {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now, b := h.clock.now(), &h.borrower
-	out := &drosselv1.LeaseRequest{Check: h.msg, Holder: h.holder, Decided: decidedMessage(h.decided)}
-	if h.terms != nil {
-		out.Terms = h.terms.ID
-	}
+	out := h.reportLocked(now)
 	if h.ended {
 		b.GiveUp()
 	}
@@ -177,7 +164,17 @@ func (h *holding) request() *drosselv1.LeaseRequest {
 		h.number++
 		out.Purse = purseMessage(b.Renew(now, lease.Number{Seq: h.number}))
 	}
-	h.sent, h.due, h.decided = now, lease.Nothing, lending.Decided{}
+	h.sent, h.due = now, lease.Nothing
+	return out
+}
+
+// reportLocked returns a request with what the holding has decided. Checks are reported once, even if that is lost.
+func (h *holding) reportLocked(now bucket.Instant) *drosselv1.LeaseRequest {
+	out := &drosselv1.LeaseRequest{Check: h.msg, Holder: h.holder, Decided: decidedMessage(h.decided)}
+	if h.terms != nil {
+		out.Terms = h.terms.ID
+	}
+	h.reported, h.decided = now, lending.Decided{}
 	return out
 }
 
@@ -200,25 +197,34 @@ func (h *holding) answered(g *lending.Grant, owner uint16) {
 	}
 }
 
-// confirmLocked takes in a grant, and is false if that does not fit the request.
-func (h *holding) confirmLocked(now bucket.Instant, g *lending.Grant) bool {
-	b, took := &h.borrower, min(time.Duration(now-h.sent), leaseCallWithin) // longer is a pause
+// learnLocked takes in the terms of a grant whose request was sent at some time. It is false if the holding still has none, or has others.
+func (h *holding) learnLocked(now, sent bucket.Instant, g *lending.Grant) bool {
+	took := min(time.Duration(now-sent), leaseCallWithin) // longer is a pause
 	if h.terms == nil {
 		if g.Terms == nil {
 			return false
 		}
-		h.terms, b.Terms, h.roundTrip = g.Terms, g.Terms.Terms, took
+		h.terms, h.borrower.Terms, h.roundTrip = g.Terms, g.Terms.Terms, took
 	}
 	h.roundTrip += (took - h.roundTrip) / 4
-	h.confirmed, h.node = h.sent, g.Owner
-	if g.Denial != (policy.DenialID{}) {
+	if h.node = g.Owner; g.Denial != (policy.DenialID{}) {
 		h.denial, h.denialEnds = g.Denial, now+denialIDFor
 	}
+	return g.Terms == nil || g.Terms.ID == h.terms.ID // two requests may have asked for them
+}
+
+// confirmLocked takes in a grant, and is false if that does not fit the request.
+func (h *holding) confirmLocked(now bucket.Instant, g *lending.Grant) bool {
+	if !h.learnLocked(now, h.sent, g) {
+		return false
+	}
+	b := &h.borrower
+	h.confirmed = h.sent
 	first, waiting := b.Waiting()
 	if !waiting {
 		return true
 	}
-	h.confirmed = first // a repeated request gets the answer of that time
+	h.confirmed, h.away = first, 0 // a repeated request gets the answer of that time
 	give, ok := b.Answer(now, h.terms.Limits, g.Lease, h.roundTrip)
 	if give {
 		h.due = lease.Return

@@ -39,6 +39,17 @@ func TestMalformedLeases(t *testing.T) {
 			t.Errorf("%v: %v", p, err)
 		}
 	}
+	for _, in := range []*drosselv1.LeaseRequest{
+		{Turn: &drosselv1.LeaseRequest_Turn{TokensPerSecond: math.NaN()}},
+		{Turn: &drosselv1.LeaseRequest_Turn{ChecksPerSecond: -1}},
+		{Turn: &drosselv1.LeaseRequest_Turn{}, Purse: &drosselv1.LeaseRequest_Purse{}},
+		{Turn: &drosselv1.LeaseRequest_Turn{Check: 1}}, // of a batch with one check
+	} {
+		s := server{lender: struct{ lending.Lender }{}} // which must not be asked
+		if _, err := s.lend(t.Context(), []*drosselv1.LeaseRequest{in}, make([]*drosselv1.Result, 1)); !errors.Is(err, policy.ErrInvalid) {
+			t.Errorf("%v: %v", in, err)
+		}
+	}
 	r, err := readLeaseRequest(&drosselv1.LeaseRequest{Purse: &drosselv1.LeaseRequest_Purse{TokensPerSecond: math.Inf(1)}})
 	if err != nil || r.Lease.Demand.Tokens != maxDemand {
 		t.Errorf("an endless demand: %+v, %v", r.Lease, err)

@@ -24,11 +24,15 @@ type slot struct {
 	period uint16 // in which it was last counted
 	count  uint8
 	wasHot bool   // in the period before
+	denied bool   // the last time, which was in this period or the one before
 	owner  uint16 // endpoint.number, or 0
 }
 
-// A check is hot if it comes hotCount times in one hotPeriod. That is a little more than an owner wants for a lease.
-const hotCount, hotPeriod = 32, 500 * time.Millisecond
+// A check is hot if it comes hotCount times in one hotPeriod. That is a little more than an owner wants for a node's lease. For a
+// client's lease it wants leaseCount.
+const hotCount, leaseCount, hotPeriod = 32, 10, 500 * time.Millisecond
+
+func (s slot) isHot() bool { return s.wasHot || s.count == hotCount }
 
 func newKeys() *keys { return &keys{seed: maphash.MakeSeed(), born: time.Now()} }
 
@@ -49,7 +53,7 @@ func (k *keys) load(hash uint64) slot {
 	if uint16(w>>48) != tag {
 		return slot{tag: tag}
 	}
-	return slot{tag, uint16(w >> 32), uint8(w >> 24), w>>16&1 != 0, uint16(w)}
+	return slot{tag, uint16(w >> 32), uint8(w >> 24), w>>16&1 != 0, w>>17&1 != 0, uint16(w)}
 }
 
 func (k *keys) store(hash uint64, s slot) {
@@ -57,18 +61,30 @@ func (k *keys) store(hash uint64, s slot) {
 	if s.wasHot {
 		w |= 1 << 16
 	}
+	if s.denied {
+		w |= 1 << 17
+	}
 	k.slots[uint16(hash)].Store(w)
 }
 
 // count counts a check that is sent to a node.
-func (k *keys) count(hash uint64, now time.Time) (owner uint16, hot bool) {
+func (k *keys) count(hash uint64, now time.Time) slot {
 	s := k.load(hash)
 	if period := uint16(now.Sub(k.born) / hotPeriod); period != s.period {
+		s.denied = s.denied && period == s.period+1
 		s.period, s.count, s.wasHot = period, 0, period == s.period+1 && s.count == hotCount
 	}
 	s.count = min(s.count+1, hotCount)
+	next := s
+	next.denied = false
+	k.store(hash, next)
+	return s
+}
+
+func (k *keys) setDenied(hash uint64) {
+	s := k.load(hash)
+	s.denied = true
 	k.store(hash, s)
-	return s.owner, s.wasHot || s.count == hotCount
 }
 
 func (k *keys) setOwner(hash uint64, owner uint16) {

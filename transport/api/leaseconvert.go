@@ -15,6 +15,10 @@ import (
 // maxDemand is the highest demand that a node believes, a second. Beside a higher one the sum of all demands would lose the small ones.
 const maxDemand = 1e12
 
+func believed(tokens, checks float64) lease.Demand {
+	return lease.Demand{Tokens: min(tokens, maxDemand), Checks: min(checks, maxDemand)}
+}
+
 func purseMessage(r lease.Request) *drosselv1.LeaseRequest_Purse {
 	return &drosselv1.LeaseRequest_Purse{
 		Number: r.Number.Seq, Epoch: r.Lease.Epoch, Lease: r.Lease.Number, Spent: r.Spent, Left: r.Left, Close: r.Close,
@@ -48,11 +52,17 @@ func readLeaseRequest(in *drosselv1.LeaseRequest) (r lending.Request, err error)
 		Allowed: d.GetAllowed(), Denied: d.GetDenied(), Tokens: d.GetTokens(), Which: int(d.GetWhich()), Cost: d.GetCost(),
 		Last: bucket.Decision{Remaining: d.GetRemaining(), RetryAfter: time.Duration(d.GetRetryAfter()), ResetAfter: time.Duration(d.GetResetAfter())},
 	}
+	if t := in.GetTurn(); t != nil {
+		if p != nil || !(t.GetTokensPerSecond() >= 0 && t.GetChecksPerSecond() >= 0) {
+			return r, fmt.Errorf("%w: want a turn without a purse, and with demands of at least 0", policy.ErrInvalid)
+		}
+		r.Turn = &lending.Turn{Demand: believed(t.GetTokensPerSecond(), t.GetChecksPerSecond()), Home: t.GetHome()}
+	}
 	if p != nil {
 		r.Lease = &lease.Request{
 			Number: lease.Number{Seq: p.GetNumber()}, Lease: lease.ID{Epoch: p.GetEpoch(), Number: p.GetLease()},
 			Spent: p.GetSpent(), Left: p.GetLeft(), Close: p.GetClose(),
-			Demand: lease.Demand{Tokens: min(p.GetTokensPerSecond(), maxDemand), Checks: min(p.GetChecksPerSecond(), maxDemand)},
+			Demand: believed(p.GetTokensPerSecond(), p.GetChecksPerSecond()),
 		}
 	}
 	return r, nil
@@ -68,6 +78,9 @@ func grantMessage(g *lending.Grant) *drosselv1.LeaseGrant {
 			})
 		}
 	}
+	if t := g.Turn; t != nil {
+		out.Turn = &drosselv1.LeaseGrant_NextTurn{DenyFor: int64(t.Deny.For), DenyCost: t.Deny.Cost, Away: int64(t.Away)}
+	}
 	if a := g.Lease; a != nil {
 		out.Answer = &drosselv1.LeaseGrant_Answer{
 			Number: a.Number.Seq, Epoch: a.Lease.Epoch, Lease: a.Lease.Number, Tokens: a.Tokens, Life: int64(a.TTL), Next: int64(a.Next),
@@ -82,6 +95,9 @@ func grantMessage(g *lending.Grant) *drosselv1.LeaseGrant {
 func readGrant(in *drosselv1.LeaseGrant) lending.Grant {
 	g := lending.Grant{Confirmed: in.GetConfirmed(), Owner: in.GetOwner(), Terms: readTerms(in.GetTerms())}
 	_ = g.Denial.UnmarshalText([]byte(in.GetDenial())) // the grant counts without it
+	if t := in.GetTurn(); t != nil {                   // its decision is among the results
+		g.Turn = &lending.NextTurn{Deny: lease.Deny{For: time.Duration(t.GetDenyFor()), Cost: t.GetDenyCost()}, Away: time.Duration(t.GetAway())}
+	}
 	if a := in.GetAnswer(); a != nil {
 		if !isTokens(a.GetTokens()) || !isTokens(a.GetRemaining()) {
 			return lending.Grant{}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/drossel-dev/drossel/bucket/lease"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 	"github.com/drossel-dev/drossel/transport/door"
@@ -32,6 +33,7 @@ type holdings struct {
 	byHash sync.Map // of *holding
 	count  atomic.Int64
 	due    chan *holding // those that are busy; it has room for all
+	added  chan struct{} // there is a new one
 	calls  sync.WaitGroup
 	stop   func() // returns when the leases have been returned
 }
@@ -63,21 +65,25 @@ func (c *Client) decideHere(ctx context.Context, req *policy.Request, d *policy.
 	return r, ok
 }
 
-// hold asks for a lease for a hot check, if there is room.
-func (c *Client) hold(a *asking, req *policy.Request) {
-	if !c.cfg.Leases || a.holding != nil || a.size > maxHeldBytes || !lending.Covers(req) || c.held.count.Load() >= maxHoldings {
+// hold gives a check a holding, unless the client has as many as most.
+func (c *Client) hold(a *asking, req *policy.Request, most int64) {
+	if !c.cfg.Leases || a.holding != nil || a.size > maxHeldBytes || !lending.Covers(req) || c.held.count.Load() >= most {
 		return
 	}
 	if door.Bounded(a.msg.GetAttributes()) != nil { // a node would refuse the whole call
 		return
 	}
-	h := &holding{hash: a.hash, holder: rand.Uint64(), busy: true, check: policy.Request{
+	h := &holding{hash: a.hash, holder: rand.Uint64(), borrower: lease.ClientBorrower(), check: policy.Request{
 		Policy: req.Policy, Key: req.Key, Parts: slices.Clone(req.Parts), Attributes: maps.Clone(req.Attributes), Priority: req.Priority,
 	}}
 	h.msg, _ = message(&h.check) // as was done for a.msg
 	if c.held.count.Add(1) <= maxHoldings {
 		if _, taken := c.held.byHash.LoadOrStore(h.hash, h); !taken {
-			c.held.due <- h
+			a.holding = h
+			select {
+			case c.held.added <- struct{}{}:
+			default:
+			}
 			return
 		}
 	}
@@ -86,7 +92,8 @@ func (c *Client) hold(a *asking, req *policy.Request) {
 
 func (c *Client) startLeasing() {
 	stop, done := make(chan struct{}), make(chan struct{})
-	c.held.due = make(chan *holding, maxHoldings)
+	c.held.due, c.held.added = make(chan *holding, maxHoldings), make(chan struct{}, 1)
+	c.turn = rand.IntN(1 << 16) // or all clients would get to know the same nodes first, and have the same home
 	c.held.stop = sync.OnceFunc(func() {
 		close(stop)
 		<-done
@@ -110,6 +117,7 @@ func (c *Client) keepLeases(stop <-chan struct{}) {
 			for due = append(due, h); len(c.held.due) > 0; {
 				due = append(due, <-c.held.due)
 			}
+		case <-c.held.added:
 		case <-tend:
 			due, tend = c.held.tend(), nil
 		}

@@ -28,8 +28,8 @@ func RegisterLending(s grpc.ServiceRegistrar, lim Limiter, lender lending.Lender
 	drosselv1.RegisterRateLimiterServer(door.AnyText(s), srv)
 }
 
-// lend answers the lease requests of a call.
-func (s *server) lend(ctx context.Context, in []*drosselv1.LeaseRequest) (out []*drosselv1.LeaseGrant, err error) {
+// lend answers the lease requests of a call, and fills in the results of the checks that were decided with them.
+func (s *server) lend(ctx context.Context, in []*drosselv1.LeaseRequest, results []*drosselv1.Result) (out []*drosselv1.LeaseGrant, err error) {
 	if len(in) == 0 || s.lender == nil {
 		return nil, nil
 	}
@@ -41,8 +41,14 @@ func (s *server) lend(ctx context.Context, in []*drosselv1.LeaseRequest) (out []
 		if reqs[i], err = readLeaseRequest(in[i]); err != nil {
 			return nil, fmt.Errorf("leases[%d]: %w", i, err)
 		}
+		if t := in[i].GetTurn(); t != nil && t.GetCheck() >= uint32(len(results)) {
+			return nil, fmt.Errorf("leases[%d]: %w: the turn is for check %d, want one of the %d in the batch", i, policy.ErrInvalid, t.GetCheck(), len(results))
+		}
 	}
-	for _, g := range s.lender.Lend(ctx, hostOf(ctx), reqs) {
+	for i, g := range s.lender.Lend(ctx, hostOf(ctx), reqs) {
+		if t := in[i].GetTurn(); t != nil && g.Turn != nil {
+			results[t.GetCheck()] = &drosselv1.Result{Result: &drosselv1.Result_Decision{Decision: decision(g.Turn.Decision)}}
+		}
 		out = append(out, grantMessage(&g))
 	}
 	return out, nil

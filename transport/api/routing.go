@@ -13,15 +13,18 @@ import (
 // Of each strayEvery checks the last strays go to any node. They follow each other, so that few calls have to wait for a hop.
 const strays, strayEvery = 32, 4096
 
-// route says which endpoint the nth check of the client should go to, and whether it is hot.
-func (c *Client) route(a *asking, n uint64, now time.Time) (hot bool) {
-	if a.owner, hot = c.keys.count(a.hash, now); hot || n%strayEvery >= strayEvery-strays {
-		a.owner = 0
+// route says which endpoint the nth check of the client should go to, and returns what is known of the check.
+func (c *Client) route(a *asking, n uint64, now time.Time) slot {
+	s := c.keys.count(a.hash, now)
+	if !s.isHot() && n%strayEvery < strayEvery-strays {
+		a.owner = s.owner
 	}
-	if a.holding != nil { // or each node would take a share of the key for this client
-		a.owner = uint16(a.holding.owner.Load())
+	if a.holding != nil { // one node, or each would take a share of the key for this client
+		if number, ok := a.holding.endpoint(); ok {
+			a.owner = number
+		}
 	}
-	return hot
+	return s
 }
 
 // waitsForOwnerLocked says whether a check is left for another endpoint than e: the owner of its key, if that is well.

@@ -95,10 +95,14 @@ func (c *Client) send(e *endpoint, batch []*asking) {
 	ctx, cancel := context.WithDeadline(c.life, until)
 	defer cancel()
 	c.counts.batches.Add(1)
+	turns := askTurns(in, batch)
 	out, err := e.checks.CheckBatch(ctx, in)
 	c.noteRefusal(e, err, out.GetResults())
 	if err == nil && len(out.GetResults()) != len(batch) {
 		err = fmt.Errorf("it answered %d of %d checks", len(out.GetResults()), len(batch))
+	}
+	if err == nil {
+		c.hearTurns(e, turns, in, out)
 	}
 	again := false
 	for i, a := range batch {

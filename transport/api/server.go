@@ -67,14 +67,17 @@ func (s *server) CheckBatch(
 		return nil, status.Errorf(codes.InvalidArgument, "%d checks in one batch, want at most %d: send several batches",
 			len(checks), MaxBatch)
 	}
-	grants, err := s.lend(ctx, in.GetLeases())
+	out := make([]*drosselv1.Result, len(checks))
+	grants, err := s.lend(ctx, in.GetLeases(), out)
 	if err != nil {
 		return nil, s.status(ctx, err)
 	}
-	out := make([]*drosselv1.Result, len(checks))
 	reqs := make([]policy.Request, 0, len(checks))
 	places := make([]int, 0, len(checks)) // of each request, in out
 	for i, c := range checks {
+		if out[i] != nil {
+			continue
+		}
 		req, err := request(c)
 		if err != nil {
 			out[i] = failed(err)

@@ -2,6 +2,7 @@ package lending
 
 import (
 	"context"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/lease"
@@ -18,7 +19,7 @@ type Lender interface {
 
 // Request is what a client says about a check that it makes often.
 type Request struct {
-	// Check is that check. Its Cost is ignored.
+	// Check is that check. Its Cost counts only with a Turn.
 	Check policy.Request
 	// Holder is a random number that names the client's purse for this check.
 	Holder uint64
@@ -28,6 +29,25 @@ type Request struct {
 	Lease *lease.Request
 	// Decided is what the client has decided since its last request.
 	Decided Decided
+	// Turn, if set, asks the owner of the key to decide the check now. Lease is nil then.
+	Turn *Turn
+}
+
+// Turn is what a client says with a check that it cannot decide itself.
+type Turn struct {
+	Demand lease.Demand
+	// Home names the node that the client would ask if the owner sent it away; "" if there is none.
+	Home string
+}
+
+// NextTurn is what the owner answers to a Turn.
+type NextTurn struct {
+	// Decision is that of the check.
+	Decision policy.Decision
+	// Deny says which checks the client is to deny itself.
+	Deny lease.Deny
+	// Away is for how long it is to ask its Home.
+	Away time.Duration
 }
 
 // Decided counts checks that a client has decided, for metrics and for the reasons of denials. No limit depends on it.
@@ -53,6 +73,8 @@ type Grant struct {
 	Owner string
 	// Denial is the ID for the client's next denials, if it has reported some.
 	Denial policy.DenialID
+	// Turn is nil unless the node has decided the check of a Request with a Turn.
+	Turn *NextTurn
 }
 
 // Terms are what a client needs to decide a check as a node would.

@@ -2097,15 +2097,17 @@ func (*CancelResponse) Descriptor() ([]byte, []int) {
 // bucket/lease/DESIGN.md. Times are durations in nanoseconds.
 type LeaseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The check, without a cost.
+	// The check. Its cost counts only with a turn.
 	Check *CheckRequest `protobuf:"bytes,1,opt,name=check,proto3" json:"check,omitempty"`
 	// A random number that names the purse.
 	Holder uint64 `protobuf:"fixed64,2,opt,name=holder,proto3" json:"holder,omitempty"`
 	// The id of the terms that the client goes by. 0 asks for the terms.
 	Terms uint64 `protobuf:"fixed64,3,opt,name=terms,proto3" json:"terms,omitempty"`
 	// Asks for tokens, or returns them. Without it the terms are only confirmed.
-	Purse         *LeaseRequest_Purse   `protobuf:"bytes,4,opt,name=purse,proto3" json:"purse,omitempty"`
-	Decided       *LeaseRequest_Decided `protobuf:"bytes,5,opt,name=decided,proto3" json:"decided,omitempty"`
+	Purse   *LeaseRequest_Purse   `protobuf:"bytes,4,opt,name=purse,proto3" json:"purse,omitempty"`
+	Decided *LeaseRequest_Decided `protobuf:"bytes,5,opt,name=decided,proto3" json:"decided,omitempty"`
+	// In place of a purse: the same check is among those of the batch. If the node owns its key, it decides it in the holder's turn.
+	Turn          *LeaseRequest_Turn `protobuf:"bytes,6,opt,name=turn,proto3" json:"turn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2175,6 +2177,13 @@ func (x *LeaseRequest) GetDecided() *LeaseRequest_Decided {
 	return nil
 }
 
+func (x *LeaseRequest) GetTurn() *LeaseRequest_Turn {
+	if x != nil {
+		return x.Turn
+	}
+	return nil
+}
+
 // LeaseGrant answers a LeaseRequest. Times are durations in nanoseconds.
 type LeaseGrant struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2187,7 +2196,9 @@ type LeaseGrant struct {
 	// The name of the node that owns the key.
 	Owner string `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`
 	// The ID for the client's next denials.
-	Denial        string `protobuf:"bytes,5,opt,name=denial,proto3" json:"denial,omitempty"`
+	Denial string `protobuf:"bytes,5,opt,name=denial,proto3" json:"denial,omitempty"`
+	// Present if the owner has decided a check in the holder's turn.
+	Turn          *LeaseGrant_NextTurn `protobuf:"bytes,6,opt,name=turn,proto3" json:"turn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2257,6 +2268,83 @@ func (x *LeaseGrant) GetDenial() string {
 	return ""
 }
 
+func (x *LeaseGrant) GetTurn() *LeaseGrant_NextTurn {
+	if x != nil {
+		return x.Turn
+	}
+	return nil
+}
+
+type LeaseRequest_Turn struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The index of the check in the batch.
+	Check           uint32  `protobuf:"varint,1,opt,name=check,proto3" json:"check,omitempty"`
+	TokensPerSecond float64 `protobuf:"fixed64,2,opt,name=tokens_per_second,json=tokensPerSecond,proto3" json:"tokens_per_second,omitempty"`
+	ChecksPerSecond float64 `protobuf:"fixed64,3,opt,name=checks_per_second,json=checksPerSecond,proto3" json:"checks_per_second,omitempty"`
+	// The name of the node that the client would ask if the owner sent it away.
+	Home          string `protobuf:"bytes,4,opt,name=home,proto3" json:"home,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaseRequest_Turn) Reset() {
+	*x = LeaseRequest_Turn{}
+	mi := &file_drosselv1_drossel_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseRequest_Turn) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseRequest_Turn) ProtoMessage() {}
+
+func (x *LeaseRequest_Turn) ProtoReflect() protoreflect.Message {
+	mi := &file_drosselv1_drossel_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseRequest_Turn.ProtoReflect.Descriptor instead.
+func (*LeaseRequest_Turn) Descriptor() ([]byte, []int) {
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{27, 0}
+}
+
+func (x *LeaseRequest_Turn) GetCheck() uint32 {
+	if x != nil {
+		return x.Check
+	}
+	return 0
+}
+
+func (x *LeaseRequest_Turn) GetTokensPerSecond() float64 {
+	if x != nil {
+		return x.TokensPerSecond
+	}
+	return 0
+}
+
+func (x *LeaseRequest_Turn) GetChecksPerSecond() float64 {
+	if x != nil {
+		return x.ChecksPerSecond
+	}
+	return 0
+}
+
+func (x *LeaseRequest_Turn) GetHome() string {
+	if x != nil {
+		return x.Home
+	}
+	return ""
+}
+
 type LeaseRequest_Purse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Rises with each request. One without an answer is repeated under the same number.
@@ -2277,7 +2365,7 @@ type LeaseRequest_Purse struct {
 
 func (x *LeaseRequest_Purse) Reset() {
 	*x = LeaseRequest_Purse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[35]
+	mi := &file_drosselv1_drossel_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2289,7 +2377,7 @@ func (x *LeaseRequest_Purse) String() string {
 func (*LeaseRequest_Purse) ProtoMessage() {}
 
 func (x *LeaseRequest_Purse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[35]
+	mi := &file_drosselv1_drossel_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2302,7 +2390,7 @@ func (x *LeaseRequest_Purse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest_Purse.ProtoReflect.Descriptor instead.
 func (*LeaseRequest_Purse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{27, 0}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{27, 1}
 }
 
 func (x *LeaseRequest_Purse) GetNumber() uint64 {
@@ -2380,7 +2468,7 @@ type LeaseRequest_Decided struct {
 
 func (x *LeaseRequest_Decided) Reset() {
 	*x = LeaseRequest_Decided{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[36]
+	mi := &file_drosselv1_drossel_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2392,7 +2480,7 @@ func (x *LeaseRequest_Decided) String() string {
 func (*LeaseRequest_Decided) ProtoMessage() {}
 
 func (x *LeaseRequest_Decided) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[36]
+	mi := &file_drosselv1_drossel_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2405,7 +2493,7 @@ func (x *LeaseRequest_Decided) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest_Decided.ProtoReflect.Descriptor instead.
 func (*LeaseRequest_Decided) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{27, 1}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{27, 2}
 }
 
 func (x *LeaseRequest_Decided) GetAllowed() uint32 {
@@ -2464,6 +2552,68 @@ func (x *LeaseRequest_Decided) GetResetAfter() int64 {
 	return 0
 }
 
+type LeaseGrant_NextTurn struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For so long the owner denies the holder deny_cost or more.
+	DenyFor  int64 `protobuf:"varint,1,opt,name=deny_for,json=denyFor,proto3" json:"deny_for,omitempty"`
+	DenyCost int64 `protobuf:"varint,2,opt,name=deny_cost,json=denyCost,proto3" json:"deny_cost,omitempty"`
+	// For so long the client is to ask its home.
+	Away          int64 `protobuf:"varint,3,opt,name=away,proto3" json:"away,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaseGrant_NextTurn) Reset() {
+	*x = LeaseGrant_NextTurn{}
+	mi := &file_drosselv1_drossel_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseGrant_NextTurn) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseGrant_NextTurn) ProtoMessage() {}
+
+func (x *LeaseGrant_NextTurn) ProtoReflect() protoreflect.Message {
+	mi := &file_drosselv1_drossel_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseGrant_NextTurn.ProtoReflect.Descriptor instead.
+func (*LeaseGrant_NextTurn) Descriptor() ([]byte, []int) {
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28, 0}
+}
+
+func (x *LeaseGrant_NextTurn) GetDenyFor() int64 {
+	if x != nil {
+		return x.DenyFor
+	}
+	return 0
+}
+
+func (x *LeaseGrant_NextTurn) GetDenyCost() int64 {
+	if x != nil {
+		return x.DenyCost
+	}
+	return 0
+}
+
+func (x *LeaseGrant_NextTurn) GetAway() int64 {
+	if x != nil {
+		return x.Away
+	}
+	return 0
+}
+
 type LeaseGrant_Terms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2478,7 +2628,7 @@ type LeaseGrant_Terms struct {
 
 func (x *LeaseGrant_Terms) Reset() {
 	*x = LeaseGrant_Terms{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[37]
+	mi := &file_drosselv1_drossel_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2490,7 +2640,7 @@ func (x *LeaseGrant_Terms) String() string {
 func (*LeaseGrant_Terms) ProtoMessage() {}
 
 func (x *LeaseGrant_Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[37]
+	mi := &file_drosselv1_drossel_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2503,7 +2653,7 @@ func (x *LeaseGrant_Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant_Terms.ProtoReflect.Descriptor instead.
 func (*LeaseGrant_Terms) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28, 0}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28, 1}
 }
 
 func (x *LeaseGrant_Terms) GetId() uint64 {
@@ -2549,7 +2699,7 @@ type LeaseGrant_Limit struct {
 
 func (x *LeaseGrant_Limit) Reset() {
 	*x = LeaseGrant_Limit{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[38]
+	mi := &file_drosselv1_drossel_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2561,7 +2711,7 @@ func (x *LeaseGrant_Limit) String() string {
 func (*LeaseGrant_Limit) ProtoMessage() {}
 
 func (x *LeaseGrant_Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[38]
+	mi := &file_drosselv1_drossel_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2574,7 +2724,7 @@ func (x *LeaseGrant_Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant_Limit.ProtoReflect.Descriptor instead.
 func (*LeaseGrant_Limit) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28, 1}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28, 2}
 }
 
 func (x *LeaseGrant_Limit) GetWindow() bool {
@@ -2638,7 +2788,7 @@ type LeaseGrant_Answer struct {
 
 func (x *LeaseGrant_Answer) Reset() {
 	*x = LeaseGrant_Answer{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[39]
+	mi := &file_drosselv1_drossel_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2650,7 +2800,7 @@ func (x *LeaseGrant_Answer) String() string {
 func (*LeaseGrant_Answer) ProtoMessage() {}
 
 func (x *LeaseGrant_Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[39]
+	mi := &file_drosselv1_drossel_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2663,7 +2813,7 @@ func (x *LeaseGrant_Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant_Answer.ProtoReflect.Descriptor instead.
 func (*LeaseGrant_Answer) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28, 2}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28, 3}
 }
 
 func (x *LeaseGrant_Answer) GetNumber() uint64 {
@@ -2919,13 +3069,19 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\rCancelRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\bR\x06failed\"\x10\n" +
-	"\x0eCancelResponse\"\xa4\x05\n" +
+	"\x0eCancelResponse\"\xe2\x06\n" +
 	"\fLeaseRequest\x12.\n" +
 	"\x05check\x18\x01 \x01(\v2\x18.drossel.v1.CheckRequestR\x05check\x12\x16\n" +
 	"\x06holder\x18\x02 \x01(\x06R\x06holder\x12\x14\n" +
 	"\x05terms\x18\x03 \x01(\x06R\x05terms\x124\n" +
 	"\x05purse\x18\x04 \x01(\v2\x1e.drossel.v1.LeaseRequest.PurseR\x05purse\x12:\n" +
-	"\adecided\x18\x05 \x01(\v2 .drossel.v1.LeaseRequest.DecidedR\adecided\x1a\xe3\x01\n" +
+	"\adecided\x18\x05 \x01(\v2 .drossel.v1.LeaseRequest.DecidedR\adecided\x121\n" +
+	"\x04turn\x18\x06 \x01(\v2\x1d.drossel.v1.LeaseRequest.TurnR\x04turn\x1a\x88\x01\n" +
+	"\x04Turn\x12\x14\n" +
+	"\x05check\x18\x01 \x01(\rR\x05check\x12*\n" +
+	"\x11tokens_per_second\x18\x02 \x01(\x01R\x0ftokensPerSecond\x12*\n" +
+	"\x11checks_per_second\x18\x03 \x01(\x01R\x0fchecksPerSecond\x12\x12\n" +
+	"\x04home\x18\x04 \x01(\tR\x04home\x1a\xe3\x01\n" +
 	"\x05Purse\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
@@ -2945,14 +3101,19 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\vretry_after\x18\a \x01(\x03R\n" +
 	"retryAfter\x12\x1f\n" +
 	"\vreset_after\x18\b \x01(\x03R\n" +
-	"resetAfter\"\x88\x06\n" +
+	"resetAfter\"\x95\a\n" +
 	"\n" +
 	"LeaseGrant\x12\x1c\n" +
 	"\tconfirmed\x18\x01 \x01(\bR\tconfirmed\x122\n" +
 	"\x05terms\x18\x02 \x01(\v2\x1c.drossel.v1.LeaseGrant.TermsR\x05terms\x125\n" +
 	"\x06answer\x18\x03 \x01(\v2\x1d.drossel.v1.LeaseGrant.AnswerR\x06answer\x12\x14\n" +
 	"\x05owner\x18\x04 \x01(\tR\x05owner\x12\x16\n" +
-	"\x06denial\x18\x05 \x01(\tR\x06denial\x1a}\n" +
+	"\x06denial\x18\x05 \x01(\tR\x06denial\x123\n" +
+	"\x04turn\x18\x06 \x01(\v2\x1f.drossel.v1.LeaseGrant.NextTurnR\x04turn\x1aV\n" +
+	"\bNextTurn\x12\x19\n" +
+	"\bdeny_for\x18\x01 \x01(\x03R\adenyFor\x12\x1b\n" +
+	"\tdeny_cost\x18\x02 \x01(\x03R\bdenyCost\x12\x12\n" +
+	"\x04away\x18\x03 \x01(\x03R\x04away\x1a}\n" +
 	"\x05Terms\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1a\n" +
 	"\bcapacity\x18\x02 \x01(\x03R\bcapacity\x12\x12\n" +
@@ -3034,7 +3195,7 @@ func file_drosselv1_drossel_proto_rawDescGZIP() []byte {
 }
 
 var file_drosselv1_drossel_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_drosselv1_drossel_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_drosselv1_drossel_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_drosselv1_drossel_proto_goTypes = []any{
 	(Refusal)(0),                 // 0: drossel.v1.Refusal
 	(DecidedBy)(0),               // 1: drossel.v1.DecidedBy
@@ -3073,29 +3234,31 @@ var file_drosselv1_drossel_proto_goTypes = []any{
 	nil,                          // 34: drossel.v1.ExtendRequest.CostsEntry
 	nil,                          // 35: drossel.v1.SettleRequest.UsedEntry
 	nil,                          // 36: drossel.v1.Settlement.UsedEntry
-	(*LeaseRequest_Purse)(nil),   // 37: drossel.v1.LeaseRequest.Purse
-	(*LeaseRequest_Decided)(nil), // 38: drossel.v1.LeaseRequest.Decided
-	(*LeaseGrant_Terms)(nil),     // 39: drossel.v1.LeaseGrant.Terms
-	(*LeaseGrant_Limit)(nil),     // 40: drossel.v1.LeaseGrant.Limit
-	(*LeaseGrant_Answer)(nil),    // 41: drossel.v1.LeaseGrant.Answer
-	(*durationpb.Duration)(nil),  // 42: google.protobuf.Duration
+	(*LeaseRequest_Turn)(nil),    // 37: drossel.v1.LeaseRequest.Turn
+	(*LeaseRequest_Purse)(nil),   // 38: drossel.v1.LeaseRequest.Purse
+	(*LeaseRequest_Decided)(nil), // 39: drossel.v1.LeaseRequest.Decided
+	(*LeaseGrant_NextTurn)(nil),  // 40: drossel.v1.LeaseGrant.NextTurn
+	(*LeaseGrant_Terms)(nil),     // 41: drossel.v1.LeaseGrant.Terms
+	(*LeaseGrant_Limit)(nil),     // 42: drossel.v1.LeaseGrant.Limit
+	(*LeaseGrant_Answer)(nil),    // 43: drossel.v1.LeaseGrant.Answer
+	(*durationpb.Duration)(nil),  // 44: google.protobuf.Duration
 }
 var file_drosselv1_drossel_proto_depIdxs = []int32{
 	31, // 0: drossel.v1.CheckRequest.attributes:type_name -> drossel.v1.CheckRequest.AttributesEntry
 	32, // 1: drossel.v1.CheckRequest.costs:type_name -> drossel.v1.CheckRequest.CostsEntry
 	3,  // 2: drossel.v1.CheckRequest.limit:type_name -> drossel.v1.Limit
-	42, // 3: drossel.v1.CheckRequest.ago:type_name -> google.protobuf.Duration
-	42, // 4: drossel.v1.CheckRequest.max_wait:type_name -> google.protobuf.Duration
-	42, // 5: drossel.v1.Decision.retry_after:type_name -> google.protobuf.Duration
-	42, // 6: drossel.v1.Decision.reset_after:type_name -> google.protobuf.Duration
+	44, // 3: drossel.v1.CheckRequest.ago:type_name -> google.protobuf.Duration
+	44, // 4: drossel.v1.CheckRequest.max_wait:type_name -> google.protobuf.Duration
+	44, // 5: drossel.v1.Decision.retry_after:type_name -> google.protobuf.Duration
+	44, // 6: drossel.v1.Decision.reset_after:type_name -> google.protobuf.Duration
 	1,  // 7: drossel.v1.Decision.decided_by:type_name -> drossel.v1.DecidedBy
-	42, // 8: drossel.v1.Decision.window:type_name -> google.protobuf.Duration
-	42, // 9: drossel.v1.Decision.wait:type_name -> google.protobuf.Duration
+	44, // 8: drossel.v1.Decision.window:type_name -> google.protobuf.Duration
+	44, // 9: drossel.v1.Decision.wait:type_name -> google.protobuf.Duration
 	0,  // 10: drossel.v1.Decision.refusal:type_name -> drossel.v1.Refusal
-	42, // 11: drossel.v1.Decision.waited:type_name -> google.protobuf.Duration
+	44, // 11: drossel.v1.Decision.waited:type_name -> google.protobuf.Duration
 	2,  // 12: drossel.v1.CheckBatchRequest.checks:type_name -> drossel.v1.CheckRequest
 	29, // 13: drossel.v1.CheckBatchRequest.leases:type_name -> drossel.v1.LeaseRequest
-	42, // 14: drossel.v1.Deferred.longest_wait:type_name -> google.protobuf.Duration
+	44, // 14: drossel.v1.Deferred.longest_wait:type_name -> google.protobuf.Duration
 	8,  // 15: drossel.v1.CheckBatchResponse.results:type_name -> drossel.v1.Result
 	30, // 16: drossel.v1.CheckBatchResponse.grants:type_name -> drossel.v1.LeaseGrant
 	4,  // 17: drossel.v1.Result.decision:type_name -> drossel.v1.Decision
@@ -3109,46 +3272,48 @@ var file_drosselv1_drossel_proto_depIdxs = []int32{
 	10, // 25: drossel.v1.GetLimitsRequest.key:type_name -> drossel.v1.LimitsKey
 	20, // 26: drossel.v1.ListLimitsResponse.keys:type_name -> drossel.v1.ListedKey
 	2,  // 27: drossel.v1.ReserveRequest.request:type_name -> drossel.v1.CheckRequest
-	42, // 28: drossel.v1.ReserveRequest.life:type_name -> google.protobuf.Duration
+	44, // 28: drossel.v1.ReserveRequest.life:type_name -> google.protobuf.Duration
 	4,  // 29: drossel.v1.Reservation.decision:type_name -> drossel.v1.Decision
 	33, // 30: drossel.v1.Reservation.costs:type_name -> drossel.v1.Reservation.CostsEntry
-	42, // 31: drossel.v1.Reservation.life:type_name -> google.protobuf.Duration
+	44, // 31: drossel.v1.Reservation.life:type_name -> google.protobuf.Duration
 	6,  // 32: drossel.v1.Reservation.deferred:type_name -> drossel.v1.Deferred
 	34, // 33: drossel.v1.ExtendRequest.costs:type_name -> drossel.v1.ExtendRequest.CostsEntry
 	35, // 34: drossel.v1.SettleRequest.used:type_name -> drossel.v1.SettleRequest.UsedEntry
 	36, // 35: drossel.v1.Settlement.used:type_name -> drossel.v1.Settlement.UsedEntry
 	2,  // 36: drossel.v1.LeaseRequest.check:type_name -> drossel.v1.CheckRequest
-	37, // 37: drossel.v1.LeaseRequest.purse:type_name -> drossel.v1.LeaseRequest.Purse
-	38, // 38: drossel.v1.LeaseRequest.decided:type_name -> drossel.v1.LeaseRequest.Decided
-	39, // 39: drossel.v1.LeaseGrant.terms:type_name -> drossel.v1.LeaseGrant.Terms
-	41, // 40: drossel.v1.LeaseGrant.answer:type_name -> drossel.v1.LeaseGrant.Answer
-	40, // 41: drossel.v1.LeaseGrant.Terms.limits:type_name -> drossel.v1.LeaseGrant.Limit
-	4,  // 42: drossel.v1.LeaseGrant.Limit.decision:type_name -> drossel.v1.Decision
-	2,  // 43: drossel.v1.RateLimiter.Check:input_type -> drossel.v1.CheckRequest
-	5,  // 44: drossel.v1.RateLimiter.CheckBatch:input_type -> drossel.v1.CheckBatchRequest
-	12, // 45: drossel.v1.LimitsStore.SetLimits:input_type -> drossel.v1.SetLimitsRequest
-	16, // 46: drossel.v1.LimitsStore.GetLimits:input_type -> drossel.v1.GetLimitsRequest
-	18, // 47: drossel.v1.LimitsList.ListLimits:input_type -> drossel.v1.ListLimitsRequest
-	21, // 48: drossel.v1.Reservations.Reserve:input_type -> drossel.v1.ReserveRequest
-	23, // 49: drossel.v1.Reservations.Begin:input_type -> drossel.v1.BeginRequest
-	24, // 50: drossel.v1.Reservations.Extend:input_type -> drossel.v1.ExtendRequest
-	25, // 51: drossel.v1.Reservations.Settle:input_type -> drossel.v1.SettleRequest
-	27, // 52: drossel.v1.Reservations.Cancel:input_type -> drossel.v1.CancelRequest
-	4,  // 53: drossel.v1.RateLimiter.Check:output_type -> drossel.v1.Decision
-	7,  // 54: drossel.v1.RateLimiter.CheckBatch:output_type -> drossel.v1.CheckBatchResponse
-	13, // 55: drossel.v1.LimitsStore.SetLimits:output_type -> drossel.v1.SetLimitsResponse
-	17, // 56: drossel.v1.LimitsStore.GetLimits:output_type -> drossel.v1.GetLimitsResponse
-	19, // 57: drossel.v1.LimitsList.ListLimits:output_type -> drossel.v1.ListLimitsResponse
-	22, // 58: drossel.v1.Reservations.Reserve:output_type -> drossel.v1.Reservation
-	22, // 59: drossel.v1.Reservations.Begin:output_type -> drossel.v1.Reservation
-	22, // 60: drossel.v1.Reservations.Extend:output_type -> drossel.v1.Reservation
-	26, // 61: drossel.v1.Reservations.Settle:output_type -> drossel.v1.Settlement
-	28, // 62: drossel.v1.Reservations.Cancel:output_type -> drossel.v1.CancelResponse
-	53, // [53:63] is the sub-list for method output_type
-	43, // [43:53] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	38, // 37: drossel.v1.LeaseRequest.purse:type_name -> drossel.v1.LeaseRequest.Purse
+	39, // 38: drossel.v1.LeaseRequest.decided:type_name -> drossel.v1.LeaseRequest.Decided
+	37, // 39: drossel.v1.LeaseRequest.turn:type_name -> drossel.v1.LeaseRequest.Turn
+	41, // 40: drossel.v1.LeaseGrant.terms:type_name -> drossel.v1.LeaseGrant.Terms
+	43, // 41: drossel.v1.LeaseGrant.answer:type_name -> drossel.v1.LeaseGrant.Answer
+	40, // 42: drossel.v1.LeaseGrant.turn:type_name -> drossel.v1.LeaseGrant.NextTurn
+	42, // 43: drossel.v1.LeaseGrant.Terms.limits:type_name -> drossel.v1.LeaseGrant.Limit
+	4,  // 44: drossel.v1.LeaseGrant.Limit.decision:type_name -> drossel.v1.Decision
+	2,  // 45: drossel.v1.RateLimiter.Check:input_type -> drossel.v1.CheckRequest
+	5,  // 46: drossel.v1.RateLimiter.CheckBatch:input_type -> drossel.v1.CheckBatchRequest
+	12, // 47: drossel.v1.LimitsStore.SetLimits:input_type -> drossel.v1.SetLimitsRequest
+	16, // 48: drossel.v1.LimitsStore.GetLimits:input_type -> drossel.v1.GetLimitsRequest
+	18, // 49: drossel.v1.LimitsList.ListLimits:input_type -> drossel.v1.ListLimitsRequest
+	21, // 50: drossel.v1.Reservations.Reserve:input_type -> drossel.v1.ReserveRequest
+	23, // 51: drossel.v1.Reservations.Begin:input_type -> drossel.v1.BeginRequest
+	24, // 52: drossel.v1.Reservations.Extend:input_type -> drossel.v1.ExtendRequest
+	25, // 53: drossel.v1.Reservations.Settle:input_type -> drossel.v1.SettleRequest
+	27, // 54: drossel.v1.Reservations.Cancel:input_type -> drossel.v1.CancelRequest
+	4,  // 55: drossel.v1.RateLimiter.Check:output_type -> drossel.v1.Decision
+	7,  // 56: drossel.v1.RateLimiter.CheckBatch:output_type -> drossel.v1.CheckBatchResponse
+	13, // 57: drossel.v1.LimitsStore.SetLimits:output_type -> drossel.v1.SetLimitsResponse
+	17, // 58: drossel.v1.LimitsStore.GetLimits:output_type -> drossel.v1.GetLimitsResponse
+	19, // 59: drossel.v1.LimitsList.ListLimits:output_type -> drossel.v1.ListLimitsResponse
+	22, // 60: drossel.v1.Reservations.Reserve:output_type -> drossel.v1.Reservation
+	22, // 61: drossel.v1.Reservations.Begin:output_type -> drossel.v1.Reservation
+	22, // 62: drossel.v1.Reservations.Extend:output_type -> drossel.v1.Reservation
+	26, // 63: drossel.v1.Reservations.Settle:output_type -> drossel.v1.Settlement
+	28, // 64: drossel.v1.Reservations.Cancel:output_type -> drossel.v1.CancelResponse
+	55, // [55:65] is the sub-list for method output_type
+	45, // [45:55] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_drosselv1_drossel_proto_init() }
@@ -3174,7 +3339,7 @@ func file_drosselv1_drossel_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_drosselv1_drossel_proto_rawDesc), len(file_drosselv1_drossel_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   40,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   4,
 		},
