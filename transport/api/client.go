@@ -44,7 +44,7 @@ type ClientConfig struct {
 	// MaxWaiting bounds the checks that wait for a node to be asked; more are decided by Fallback at once. About half a kilobyte each.
 	// As many may wait in queues of nodes; more are denied with policy.QueueFull. Default: 10,000.
 	MaxWaiting int
-	// Leases has the client decide checks that it makes more than about 60 times a second itself, with tokens that the owner of the key lends it. No
+	// Leases has the client decide checks that it makes more than about 20 times a second itself, with tokens that the owner of the key lends it. No
 	// more is admitted for it. But Remaining is then an estimate, changes of limits and breakers take up to 1 s to arrive, and a program that ends
 	// without Close loses the tokens that it has. Default: nodes decide every check.
 	Leases bool
