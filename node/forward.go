@@ -122,14 +122,13 @@ func (n *Node) send(pl *rules.Plan, q *request, l *peers.Peer, until time.Durati
 	c.Group, c.Begun, c.Expires = pl.Group, now, until
 	c.Check = transport.Check{ID: q.id, Cost: q.cost, Costs: q.each, Look: q.checkOnly, Refund: q.refund, Ago: n.ago(q), Leases: q.leases, Demand: q.demand}
 	if q.hold != nil {
-		c.Check.Hold, c.Check.Life = q.hold.id, q.hold.life
+		c.Check.Hold, c.Check.Life, c.Asked = q.hold.id, q.hold.life, n.clock.Now()
 	}
 	if q.booking != nil {
 		said := *q.booking
 		c.Check.Booking = &said
 		q.sent++
 	}
-	c.Asked = n.clock.Now()
 	if !l.Send(c) {
 		n.peers.Recycle(c)
 		return nil

@@ -3,9 +3,13 @@ package bench
 import (
 	"context"
 	"errors"
+	"hash/maphash"
 	"math"
+	"math/bits"
 	"runtime"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -94,7 +98,16 @@ func otherLimiters(tb testing.TB) []limiter {
 	}
 }
 
-// locals are all systems, Drossel first, and the keys that all have seen.
+// floor does what no limiter can do without: it hashes the key, reads the clock, and swaps one word for the key. It decides nothing.
+func floor(keys int) limiter {
+	seed, begun, words := maphash.MakeSeed(), time.Now(), make([]atomic.Int64, keys)
+	return limiter{"floor", func(key string) bool {
+		i, _ := bits.Mul64(maphash.String(seed, key), uint64(keys))
+		return words[i].Swap(int64(time.Since(begun))) >= 0
+	}}
+}
+
+// locals are all systems, Drossel first and the floor last, and the keys that all have seen.
 type locals struct {
 	keys    []string
 	systems []limiter
@@ -102,7 +115,7 @@ type locals struct {
 
 func newLocals(tb testing.TB, keys int) *locals {
 	tb.Helper()
-	l := &locals{makeKeys(0, keys), append([]limiter{{"drossel", newAlone(tb).allow}}, otherLimiters(tb)...)}
+	l := &locals{makeKeys(0, keys), slices.Concat([]limiter{{"drossel", newAlone(tb).allow}}, otherLimiters(tb), []limiter{floor(keys)})}
 	for _, s := range l.systems {
 		for _, k := range l.keys {
 			if !s.allow(k) {

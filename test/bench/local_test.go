@@ -37,9 +37,9 @@ func (l *locals) ratio(b *testing.B, goroutines int) {
 		}
 	}
 	b.ReportMetric(0, "ns/op") // a round takes its turns by design
-	fastest := 1
+	fastest, last := 1, len(times)-1
 	for i, s := range l.systems {
-		if b.ReportMetric(median(times[i]), s.name+"-ns/check"); i > 0 && median(times[i]) < median(times[fastest]) {
+		if b.ReportMetric(median(times[i]), s.name+"-ns/check"); i > 0 && i < last && median(times[i]) < median(times[fastest]) {
 			fastest = i
 		}
 	}
@@ -48,6 +48,7 @@ func (l *locals) ratio(b *testing.B, goroutines int) {
 		work = fmt.Sprintf("the same in %d goroutines", goroutines)
 	}
 	b.ReportMetric(median(record(work, l.systems[fastest].name, " ns", false, times[0], times[fastest])), "fastest/drossel")
+	b.ReportMetric(median(times[fastest])/median(times[last]), "fastest/floor")
 }
 
 // turn makes checks for about d, in one goroutine for each order, and returns the nanoseconds between two checks of the

@@ -16,7 +16,7 @@ type Call struct {
 	Group *table.Group
 	// Begun and Expires are on the node's timer clock.
 	Begun, Expires time.Duration
-	// Asked is Begun on the decision clock, for the caller.
+	// Asked is Begun on the decision clock, for a caller whose cost is held.
 	Asked bucket.Instant
 	// Completed, if set, is called instead of signalling Done. It must not block.
 	Completed func(*Call)
