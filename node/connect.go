@@ -5,6 +5,7 @@ import (
 	"net"
 	"strconv"
 
+	"github.com/drossel-dev/drossel/node/internal/clock"
 	"github.com/drossel-dev/drossel/ring"
 	"github.com/drossel-dev/drossel/ring/gossip"
 	"github.com/drossel-dev/drossel/transport"
@@ -38,6 +39,7 @@ func (n *Node) connect() error {
 	if err == nil && n.membership == nil {
 		cfg := n.gossipConfig(own, bound)
 		cfg.Enter = n.strangers.Enter
+		clock.AwaitTick() // the tickers of gossip begin now, and so wake the process when it is awake anyway
 		if g, err = gossip.Start(cfg); err == nil {
 			n.membership, n.setGossipKeys = g, g.SetKeys
 		}

@@ -23,6 +23,9 @@ func (t *Ticker) Next() { t.timer.Reset(untilNext(t.every)) }
 // Stop ends the ticks.
 func (t *Ticker) Stop() { t.timer.Stop() }
 
+// AwaitTick returns a millisecond before the next tick of all loops, within Rest. A library that is started then has its tickers in step with them.
+func AwaitTick() { time.Sleep(untilNext(Rest)-time.Millisecond) }
+
 // untilNext returns the time until the next tick: more than 0, and at most every.
 func untilNext(every time.Duration) time.Duration {
 	return every - time.Duration(time.Now().Nanosecond())%min(every, Rest)

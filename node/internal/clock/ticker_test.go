@@ -25,3 +25,13 @@ func TestTickersAreInStep(t *testing.T) {
 		}
 	}
 }
+
+func TestAwaitTick(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		zero := time.Now()
+		time.Sleep(37 * time.Millisecond)
+		if AwaitTick(); time.Since(zero) != Rest-time.Millisecond {
+			t.Errorf("it returned at %v, want a millisecond before %v", time.Since(zero), Rest)
+		}
+	})
+}
