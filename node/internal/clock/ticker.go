@@ -24,7 +24,7 @@ func (t *Ticker) Next() { t.timer.Reset(untilNext(t.every)) }
 func (t *Ticker) Stop() { t.timer.Stop() }
 
 // AwaitTick returns a millisecond before the next tick of all loops, within Rest. A library that is started then has its tickers in step with them.
-func AwaitTick() { time.Sleep(untilNext(Rest)-time.Millisecond) }
+func AwaitTick() { time.Sleep(untilNext(Rest) - time.Millisecond) }
 
 // untilNext returns the time until the next tick: more than 0, and at most every.
 func untilNext(every time.Duration) time.Duration {
