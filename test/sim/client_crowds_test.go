@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -28,6 +29,7 @@ func (f *fleet) measureCrowd(g *fleetGroup, all []*outsider, lasts time.Duration
 	owner := int(f.look(g).Node[0] - 'a')
 	asked, got := make([]float64, len(all)), make([]float64, len(all))
 	count := func(sign float64) {
+		synctest.Wait() // so that the counts are of one instant
 		for i, o := range all {
 			s := o.Stats()
 			asked[i] += sign * float64(s.Checks)
