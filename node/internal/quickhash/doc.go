@@ -1,4 +1,4 @@
 // Package quickhash hashes short texts in a few nanoseconds, to pick a slot of a cache.
 //
-// The hash has no secret, so a client can choose texts that collide. Use it only where a collision costs a miss of the cache, and nothing else.
+// It does not use a secret, so a client can choose texts that collide. Use it only where a collision costs a miss of the cache, and nothing else.
 package quickhash
