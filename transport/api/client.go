@@ -46,7 +46,8 @@ type ClientConfig struct {
 	MaxWaiting int
 	// Leases has the client decide checks that it makes more than about 20 times a second itself, with tokens that the owner of the key lends it. No
 	// more is admitted for it. But Remaining is then an estimate, changes of limits and breakers take up to 1 s to arrive, and a program that ends
-	// without Close loses the tokens that it has. Default: nodes decide every check.
+	// without Close loses the tokens that it has. Where more than 1,000 clients wait for one key, a denial is repeated for up to 10 s.
+	// Default: nodes decide every check.
 	Leases bool
 	// Dialer makes the connection to an endpoint, given its HOST:PORT. Default: TCP, as gRPC makes it.
 	Dialer func(ctx context.Context, addr string) (net.Conn, error)

@@ -16,7 +16,8 @@ import (
 )
 
 // RegisterLending is Register for a server that lends tokens to clients with ClientConfig.Leases, and tells all clients its name, so that they find
-// the owners of keys. lender is the node behind lim, in access.Lender if callers have tokens, or nil. What clients decide does not pass lim.
+// the owners of keys. lender is the node behind lim, in access.Lender if callers have tokens, or nil. Checks that a client decides do not pass
+// lim, nor do those that lender decides in the client's turn.
 func RegisterLending(s grpc.ServiceRegistrar, lim Limiter, lender lending.Lender, log *slog.Logger) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
