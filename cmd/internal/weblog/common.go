@@ -210,16 +210,19 @@ func isMethod(s string) bool {
 	return s != ""
 }
 
-// number reads a whole number of up to digits decimal digits, or "-" as 0.
+// number reads a whole number of up to digits decimal digits, or "-" as 0. Anything else is 0 and not ok.
 func number(s string, digits int) (int, bool) {
 	if s == "-" {
 		return 0, true
 	}
-	if len(s) > digits || strings.HasPrefix(s, "+") {
+	if len(s) > digits {
 		return 0, false
 	}
-	n, err := strconv.Atoi(s)
-	return n, err == nil && n >= 0 && s[0] != '-'
+	n, err := strconv.ParseUint(s, 10, strconv.IntSize-1) // takes no sign
+	if err != nil {
+		return 0, false
+	}
+	return int(n), true
 }
 
 // quoted splits s into the text of the quotes that it starts with and what stands after them and a space. ok is false

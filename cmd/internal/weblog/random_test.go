@@ -112,6 +112,8 @@ func FuzzLine(f *testing.F) {
 	}
 	f.Add(`203.0.113.7 - 1798099200 "x" 200`, `$remote_addr - $msec "$request" $status`)
 	f.Add(`203.0.113.7 [24/Dec/2026:08:00:00 +0000] a?b`, `%a %t %U%q`)
+	f.Add(`[2026-12-24T08:00:00.123Z] "GET / HTTP/1.1" 200 - 1 -2 3 2 "203.0.113.7" "curl/8" "9b1d" "shop.example" "10.1.0.9:80"`, "")
+	f.Add(`203.0.113.7 1798099200 /a -20 -7`, `$remote_addr $msec $uri $status $body_bytes_sent`)
 	f.Fuzz(func(t *testing.T, lines, custom string) {
 		which := formats
 		if isFormatString(custom) {
