@@ -9,6 +9,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/lease"
 	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/ownership"
 	"github.com/drossel-dev/drossel/transport"
 )
 
@@ -61,6 +62,7 @@ type inbound struct {
 	stream  transport.Stream
 	limits  []sentLimits // by the sender's number
 	tickets transport.TicketsFrame
+	words   ownership.Decoder
 
 	sending sync.Mutex // guards stream.Send and:
 	answers transport.AnswersFrame
@@ -312,7 +314,11 @@ func (in *inbound) receiveOwnership(frame []byte) error {
 	if err != nil || !in.node.governs {
 		return err
 	}
-	return in.node.parts.Receive(in.from, word)
+	m, err := in.words.Decode(word)
+	if err == nil {
+		in.node.parts.Receive(in.from, m)
+	}
+	return err
 }
 
 func (in *inbound) flushLocked() error {

@@ -167,6 +167,7 @@ func (m *Machine) confirmation(now bucket.Instant, msg *Ask) *Confirm {
 		if !h.open(now) {
 			term := max(ask.Term, h.Term, v.given[ask.Partition].claim.Term)
 			*h = named{Heir: Heir{ask.Partition, term, ask.Member}, at: now}
+			v.revise()
 		}
 		c.Heirs = append(c.Heirs, h.Heir)
 	}

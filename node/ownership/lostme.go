@@ -31,7 +31,7 @@ func (m *Machine) hasFrozen() bool {
 func (m *Machine) stuck(now bucket.Instant) bool {
 	for part := range m.parts {
 		h := m.parts[part].held
-		if h != nil && !h.frozen && now-max(h.since, h.authority) > bucket.Instant(claimTime) {
+		if h != nil && !h.frozen && now-max(h.since, h.authority.at()) > bucket.Instant(claimTime) {
 			return true
 		}
 	}

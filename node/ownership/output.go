@@ -37,6 +37,7 @@ func (m *Machine) tell(msg Message) {
 func (m *Machine) act(a Act) {
 	m.output.Acts = append(m.output.Acts, a)
 	m.output.Changed = true
+	m.revise()
 }
 
 // An Act is something for the node to do with the groups of a partition. There are three places for them: what the node

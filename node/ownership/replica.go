@@ -64,6 +64,7 @@ func (m *Machine) Snapshot(now bucket.Instant, part int, to string, changed bool
 	r := &h.replica
 	if to != r.sentTo {
 		r.sentTo, r.sent = to, 0
+		m.revise()
 	}
 	if r.sent == 0 {
 		r.sent = now
@@ -86,6 +87,9 @@ func (m *Machine) Snapshotted(now bucket.Instant, s Snapshot) {
 	if s.To != r.sentTo { // it may have been told meanwhile that its copy is not needed
 		return
 	}
+	if r.at != (Member{s.To, s.Keeper}) {
+		m.revise()
+	}
 	r.at, r.acked = Member{s.To, s.Keeper}, s.Seq
 	r.sent = 0
 	delete(m.deaf, s.To)
@@ -95,6 +99,7 @@ func (m *Machine) Snapshotted(now bucket.Instant, s Snapshot) {
 func (m *Machine) Missed(s Snapshot) {
 	if h := m.parts[s.Partition].held; h != nil && h.replica.at.ID == s.To {
 		h.replica.at = Member{}
+		m.revise()
 	}
 }
 
@@ -111,6 +116,9 @@ func (m *Machine) Accepts(s Snapshot) bool {
 // Keeps says that this node keeps a copy as of a snapshot that it has accepted.
 func (m *Machine) Keeps(s Snapshot) {
 	if m.Accepts(s) {
+		if m.parts[s.Partition].copy.Claim.Owner == "" {
+			m.revise()
+		}
 		m.parts[s.Partition].copy = Copy{s.Partition, s.Claim, s.Seq}
 		m.parts[s.Partition].beat, m.parts[s.Partition].sole = s.Beat, false
 	}
@@ -119,9 +127,6 @@ func (m *Machine) Keeps(s Snapshot) {
 // discard forgets the copy of a partition, because its owner has said in a heartbeat that there is a newer one elsewhere.
 // Word from before the copy was sent says nothing.
 func (m *Machine) discard(part int, c Claim, beat uint64) {
-	if !m.inRange(part) {
-		return
-	}
 	p := &m.parts[part]
 	if p.held != nil || p.copy.Claim.Owner == "" || c.Less(p.copy.Claim) || p.copy.Claim == c && beat <= p.beat {
 		return

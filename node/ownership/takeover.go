@@ -189,6 +189,7 @@ func freshest(found []foundCopy, own Copy) int {
 func (m *Machine) Fetched(now bucket.Instant, part int, from string, c Copy, ok bool) {
 	p := &m.parts[part]
 	t := p.taking
+	m.revise()
 	if ok && p.copy.Less(c) {
 		p.copy = c
 	}

@@ -12,6 +12,8 @@ type voter struct {
 	heirs []named                   // whom it has named, by partition
 	acked map[Member]bucket.Instant // when authority ends that it may have given
 	lost  map[string]uint64         // up to which incarnation it has confirmed the loss
+
+	standing map[string]*standing // by member: what it acknowledges again as it is. If it is nil, each claim is voted on each time
 }
 
 // given is what a member has acknowledged about a partition. It is to one claim at a time: the next has to wait until
@@ -19,7 +21,7 @@ type voter struct {
 type given struct {
 	claim  Claim          // the highest that was named to it, and not refused for good
 	handed bool           // over to it, by the claim before
-	until  bucket.Instant // when authority ends that it may have given, by this claim or the one before
+	until  expiry         // when authority ends that it may have given, by this claim or the one before
 	wait   bucket.Instant // until then this claim is not acknowledged
 }
 
@@ -33,7 +35,7 @@ type named struct {
 func newVoter(partitions int) voter {
 	return voter{
 		given: make([]given, partitions), heirs: make([]named, partitions),
-		acked: make(map[Member]bucket.Instant), lost: make(map[string]uint64),
+		acked: make(map[Member]bucket.Instant), lost: make(map[string]uint64), standing: make(map[string]*standing),
 	}
 }
 
@@ -45,6 +47,10 @@ func newVoter(partitions int) voter {
 func (v *voter) vote(now, listChanged bucket.Instant, who Member, claims []Named, fence time.Duration) (refused []Held) {
 	until := now + drift(fence)
 	v.acked[who] = max(v.acked[who], until)
+	if s := v.standing[who.ID]; now > listChanged && s.isFor(who, claims) {
+		s.until = max(s.until, until)
+		return nil
+	}
 	for _, n := range claims {
 		if n.Partition < 0 || n.Partition >= len(v.given) {
 			continue
@@ -60,12 +66,18 @@ func (v *voter) vote(now, listChanged bucket.Instant, who Member, claims []Named
 		if c.Term >= h.Term+2 || outlives {
 			h.done = true
 		}
-		g.supersede(c, n.From)
+		if c != g.claim {
+			g.supersede(c, n.From)
+			v.revise()
+		}
 		if now <= g.wait || now <= listChanged && !n.Live && !g.handed {
 			refused = append(refused, Held{n.Partition, c})
 			continue
 		}
-		g.until = max(g.until, until)
+		g.until.extend(until)
+	}
+	if refused == nil {
+		v.stand(who, claims, until)
 	}
 	return refused
 }
@@ -73,20 +85,18 @@ func (v *voter) vote(now, listChanged bucket.Instant, who Member, claims []Named
 // supersede puts a higher claim in place. Who got the partition from the one before need not wait: that has stopped. Nor need
 // the same member.
 func (g *given) supersede(c Claim, from Member) {
-	if c == g.claim {
-		return
-	}
 	was := g.claim
 	g.claim, g.handed = c, from.ID != "" && was.Member() == from && was.Term+1 == c.Term
 	if !g.handed && was.Member() != c.Member() {
-		g.wait = g.until
+		g.wait = g.until.at()
 	}
 }
 
 // gaveUp says that a member does not decide for a partition any more, whatever it was given.
 func (v *voter) gaveUp(part int, who Member) {
 	if g := &v.given[part]; g.claim.Member() == who {
-		g.until = g.wait
+		g.until = expiry{own: g.wait}
+		v.revise()
 	}
 }
 

@@ -1,0 +1,90 @@
+package ownership
+
+import (
+	"fmt"
+	"hash/crc64"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
+)
+
+var crcTable = crc64.MakeTable(crc64.ECMA)
+
+// sum adds what a machine says and does, and all that it has promised, to the checksum of its world.
+func (h *host) sum(out Output) {
+	b := fmt.Append(nil, h.id, h.m.authority, out.Changed)
+	for _, a := range out.Acts {
+		b = fmt.Appendf(b, "%T%v", a, a)
+	}
+	for _, e := range out.Send {
+		b = Append(append(b, e.To...), e.Message)
+	}
+	for part, g := range h.m.voter.given {
+		b = appendUint64(appendUint64(b, uint64(g.until.at())), uint64(g.wait))
+		if held := h.m.parts[part].held; held != nil {
+			b = appendUint64(b, uint64(held.authority.at()))
+		}
+	}
+	h.w.sum = crc64.Update(h.w.sum, crcTable, b)
+}
+
+// TestStandingChangesNothing plays each scenario with machines that go through all claims of all heartbeats, and with usual ones.
+func TestStandingChangesNothing(t *testing.T) {
+	oneIn := machine.Some(t, 8, 8, 1)
+	for i, s := range scenarios {
+		if i%oneIn != 0 || !strings.Contains(s.name, *scenarioFlag) {
+			continue
+		}
+		for run := range uint64(max(*runsFlag, 1)) {
+			cfg := setting(*seedFlag+run, 3*sec)
+			cfg.summing = true
+			usual := s.play(cfg)
+			cfg.thorough = true
+			if thorough := s.play(cfg); usual.sum != thorough.sum {
+				t.Fatalf("%s, seed %d: the machines differ", s.name, cfg.seed)
+			}
+		}
+	}
+}
+
+func TestClaimsStandAtRest(t *testing.T) {
+	w := newWorld(worldConfig{seed: 1, partitions: 12, least: ms, most: ms, forget: 3 * sec})
+	w.boot(3)
+	w.run(2 * sec)
+	m := w.hosts[name(0)].m
+	own, learned, voted := m.own, m.learned[name(1)], m.voter.standing[name(1)]
+	if own == nil || learned == nil || voted == nil {
+		t.Fatalf("own claims %v, learned %v, voted on %v", own, learned, voted)
+	}
+	if w.run(10 * sec); m.own != own || m.learned[name(1)] != learned || m.voter.standing[name(1)] != voted {
+		t.Error("claims were gone through again, though nothing has changed")
+	}
+}
+
+func TestDecoderSharesEqualClaims(t *testing.T) {
+	var d Decoder
+	decode := func(hb *Heartbeat) []Named {
+		t.Helper()
+		b := Append(nil, hb)
+		for _, bad := range [][]byte{b[:len(b)-1], append(b[:len(b):len(b)], 0)} {
+			if _, err := d.Decode(bad); err == nil {
+				t.Errorf("%d bytes in place of %d are taken", len(bad), len(b))
+			}
+		}
+		got, err := d.Decode(b)
+		if clear(b); err != nil || !reflect.DeepEqual(got, hb) {
+			t.Fatalf("got %+v, %v; want %+v", got, err, hb)
+		}
+		return got.(*Heartbeat).Claims
+	}
+	hb := heartbeat340()
+	first := decode(hb)
+	if hb.Seq++; &decode(hb)[0] != &first[0] {
+		t.Error("the same claims are decoded again")
+	}
+	if hb.Claims[7].Term++; decode(hb)[7] == first[7] {
+		t.Error("the next heartbeat has changed the claims of the one before")
+	}
+}
