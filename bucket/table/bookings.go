@@ -56,7 +56,7 @@ func (t *Table) bookingsIn(p *partition) *bookings {
 // changed notes that a reservation has changed, for those who have a copy.
 func (bs *bookings) changed(number uint64) {
 	if bs.part.tracked {
-		bs.part.changed = append(bs.part.changed, bookingID(number))
+		bs.part.changed.add(bookingID(number))
 	}
 }
 

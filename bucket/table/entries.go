@@ -191,7 +191,7 @@ func (t *Table) setEntry(p *partition, e Entry, saved bool) error {
 		es.unsaved = append(es.unsaved, e.ID)
 	}
 	if p.tracked {
-		p.changed = append(p.changed, e.ID)
+		p.changed.add(e.ID)
 	}
 	t.relabelBy(p, e.ID, NameOf(e.Text))
 	return nil

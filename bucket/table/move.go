@@ -24,7 +24,8 @@ func (t *Table) clear(p *partition) {
 	if p.hot != nil {
 		p.hot.at = nil
 	}
-	p.one, p.more, p.changed, p.loss = nil, nil, nil, loss{}
+	p.one, p.more, p.loss = nil, nil, loss{}
+	p.changed.clear(0)
 	p.log, p.holds, p.stored = nil, nil, nil
 	p.takeBookings().release()
 	p.settle()
@@ -109,7 +110,8 @@ func (t *Table) giveAway(part int) (all given, hot []hotSlot) {
 	}
 	t.bytes.Add(-p.bytes())
 	all = given{p.one, p.more, p.log, p.holds, p.loss, p.stored, p.takeBookings()}
-	p.one, p.more, p.changed, p.tracked, p.loss = nil, nil, nil, false, loss{}
+	p.one, p.more, p.tracked, p.loss = nil, nil, false, loss{}
+	p.changed.clear(0)
 	p.log, p.holds, p.stored = nil, nil, nil
 	p.settle()
 	return all, hot

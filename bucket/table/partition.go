@@ -21,7 +21,8 @@ type partition struct {
 	log     *slotLog // of sliding windows; nil if there is nothing in it
 
 	epoch   uint64      // of the leases lent from now on
-	changed []bucket.ID // while tracked, of the slots that have the changed bit
+	changed *changeList // while tracked, the slots that have the changed bit
+	_       [16]byte
 	loss    loss
 	holds   map[heldID]*lease.Ledger // of the slots that have heldFlag
 	stored  *entries                 // entries of the limits store; nil before the first

@@ -27,7 +27,7 @@ func (t *Table) Stats() Stats {
 		if p.closed {
 			st.Closed++
 		}
-		st.Changed += len(p.changed)
+		st.Changed += len(p.changed.ids)
 		st.Held += len(p.holds)
 		st.Leases.add(p.hot)
 		if bs := p.bookings(); bs != nil {

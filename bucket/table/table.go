@@ -28,7 +28,8 @@ type Table struct {
 	wall    atomic.Int64
 	booked  atomic.Int64 // of all reservations
 	refused atomic.Uint64
-	saves   bool // which entries come is noted
+	changed atomic.Int64 // partitions whose changeList is not empty
+	saves   bool         // which entries come is noted
 
 	lending Lending
 	heated  atomic.Uint64 // groups that became hot, ever
@@ -45,8 +46,10 @@ func New(partitions int, maxBytes int64, limits *Limits, lending Lending) (*Tabl
 			partitions, maxBytes, least)
 	}
 	t := &Table{limits: limits, parts: make([]partition, partitions), max: maxBytes, lending: lending}
+	lists := make([]changeList, partitions)
 	for i := range t.parts {
 		t.parts[i].epoch, t.parts[i].ready = lending.Epoch, true
+		lists[i].all, t.parts[i].changed = &t.changed, &lists[i]
 	}
 	return t, nil
 }

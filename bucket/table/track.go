@@ -1,11 +1,38 @@
 package table
 
-import "github.com/drossel-dev/drossel/bucket"
+import (
+	"sync/atomic"
+
+	"github.com/drossel-dev/drossel/bucket"
+)
 
 // The changed bit of a slot's meta word says that a group has changed since somebody asked. While a partition is
 // tracked a slot has the bit if, and only if, the group's id stands in the partition's list. Else the bit means
 // nothing; slots are made with it, so that takes go the fast way, and one that has lost it gets it back at the next
 // take.
+
+// changeList is the list of a partition, and is guarded by its lock.
+type changeList struct {
+	ids []bucket.ID
+	all *atomic.Int64 // counts the lists of the table that are not empty
+}
+
+func (l *changeList) add(id bucket.ID) {
+	if len(l.ids) == 0 {
+		l.all.Add(1)
+	}
+	l.ids = append(l.ids, id)
+}
+
+// clear empties the list. It keeps its memory if that is for so many ids at most.
+func (l *changeList) clear(keep int) {
+	if len(l.ids) > 0 {
+		l.all.Add(-1)
+	}
+	if l.ids = l.ids[:0]; cap(l.ids) > keep {
+		l.ids = nil
+	}
+}
 
 // touch notes that a group has changed by more than time.
 func (p *partition) touch(w []uint64) {
@@ -14,7 +41,7 @@ func (p *partition) touch(w []uint64) {
 	}
 	w[2] |= changedFlag
 	if p.tracked {
-		p.changed = append(p.changed, bucket.ID{Hi: w[0], Lo: w[1]})
+		p.changed.add(bucket.ID{Hi: w[0], Lo: w[1]})
 	}
 }
 
@@ -35,7 +62,8 @@ func (t *Table) Track(part int, on bool) (was bool) {
 	if was = p.tracked; was == on {
 		return was
 	}
-	p.tracked, p.changed = on, nil
+	p.tracked = on
+	p.changed.clear(0)
 	if on {
 		p.eachSlot(func(w []uint64) { w[2] &^= changedFlag })
 	}
@@ -49,8 +77,8 @@ func (t *Table) Changed(part int, ids []bucket.ID) []bucket.ID {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	ids = append(ids, p.changed...)
-	for _, id := range p.changed {
+	ids = append(ids, p.changed.ids...)
+	for _, id := range p.changed.ids {
 		if IsBooking(id) {
 			continue
 		}
@@ -60,25 +88,12 @@ func (t *Table) Changed(part int, ids []bucket.ID) []bucket.ID {
 			}
 		})
 	}
-	if p.changed = p.changed[:0]; cap(p.changed) > keepChanged {
-		p.changed = nil
-	}
+	p.changed.clear(keepChanged)
 	return ids
 }
 
 // HasChanged says whether Changed would return anything for some partition.
-func (t *Table) HasChanged() bool {
-	for i := range t.parts {
-		p := &t.parts[i]
-		p.mu.Lock()
-		changed := len(p.changed) > 0
-		p.mu.Unlock()
-		if changed {
-			return true
-		}
-	}
-	return false
-}
+func (t *Table) HasChanged() bool { return t.changed.Load() > 0 }
 
 // keepChanged is how long a list may be and not be given back when it is empty.
 const keepChanged = 1024

@@ -19,11 +19,11 @@ type standing struct {
 
 // isFor says whether a member claims the same again. s may be nil.
 func (s *standing) isFor(who Member, claims []Named) bool {
-	if s == nil || s.by != who || len(s.claims) != len(claims) {
-		return false
-	}
-	return len(claims) == 0 || &s.claims[0] == &claims[0] || slices.Equal(s.claims, claims)
+	return s != nil && s.by == who && (isShared(s.claims, claims) || slices.Equal(s.claims, claims))
 }
+
+// isShared says whether two lists of claims are the same memory.
+func isShared(a, b []Named) bool { return len(a) == len(b) && len(a) > 0 && &a[0] == &b[0] }
 
 // expiry is when something ends for one partition: by its own instant, or by that of the claims which it stands with.
 type expiry struct {

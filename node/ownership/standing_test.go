@@ -1,6 +1,7 @@
 package ownership
 
 import (
+	"bytes"
 	"fmt"
 	"hash/crc64"
 	"reflect"
@@ -86,5 +87,16 @@ func TestDecoderSharesEqualClaims(t *testing.T) {
 	}
 	if hb.Claims[7].Term++; decode(hb)[7] == first[7] {
 		t.Error("the next heartbeat has changed the claims of the one before")
+	}
+}
+
+func TestEncoderWritesAsAppend(t *testing.T) {
+	var e Encoder
+	first, other := heartbeat340(), heartbeat340()
+	other.Claims[7].Term++
+	for i, m := range []Message{first, &Heartbeat{Seq: 2, Claims: first.Claims}, &Ack{}, &Heartbeat{Claims: first.Claims[:9]}, &Heartbeat{}, first, other} {
+		if got, want := e.Append(nil, m), Append(nil, m); !bytes.Equal(got, want) {
+			t.Errorf("message %d is %x, want %x", i, got, want)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package clock
 
 import (
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -14,9 +15,7 @@ import (
 func asleep() (time.Duration, bool) {
 	for range 100 {
 		var before, all, after unix.Timespec
-		if unix.ClockGettime(unix.CLOCK_MONOTONIC, &before) != nil ||
-			unix.ClockGettime(unix.CLOCK_BOOTTIME, &all) != nil ||
-			unix.ClockGettime(unix.CLOCK_MONOTONIC, &after) != nil {
+		if !read(unix.CLOCK_MONOTONIC, &before) || !read(unix.CLOCK_BOOTTIME, &all) || !read(unix.CLOCK_MONOTONIC, &after) {
 			return 0, false
 		}
 		if after.Nano()-before.Nano() < int64(100*time.Microsecond) {
@@ -25,4 +24,10 @@ func asleep() (time.Duration, bool) {
 		}
 	}
 	return 0, false
+}
+
+// read reads a clock. That never blocks, so Go's scheduler is not told of it: it would wake a thread to watch the call.
+func read(clock uintptr, into *unix.Timespec) bool {
+	_, _, errno := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, clock, uintptr(unsafe.Pointer(into)), 0)
+	return errno == 0
 }
