@@ -172,8 +172,9 @@ func (n *Node) doPassed(ctx context.Context, c passedCall) (r passedReply, err e
 
 // unpassed has the calls that could not be passed on yet, the last one for each reservation. The zero value is ready for use.
 type unpassed struct {
-	mu sync.Mutex
-	by map[string]passedCall
+	mu   sync.Mutex
+	by   map[string]passedCall
+	wake clock.Wake
 }
 
 // maxUnpassed bounds them.
@@ -193,6 +194,7 @@ func (u *unpassed) add(c passedCall) {
 		c.Tokens = mostOf(was.Tokens, c.Tokens)
 	}
 	u.by[c.ID] = c
+	u.wake.Send()
 }
 
 // mostOf returns the larger of the totals of each unit.
@@ -229,7 +231,7 @@ const (
 
 // passAgain passes on what could not be passed on before, until ctx ends. What still can't is there again after that.
 func (n *Node) passAgain(ctx context.Context) {
-	clock.Poll(ctx, passInterval, func() {
+	clock.PollWhile(ctx, passInterval, n.unpassed.wake, func() bool {
 		for some := range slices.Chunk(n.unpassed.take(), passAtOnce) {
 			var passing sync.WaitGroup
 			for _, c := range some {
@@ -239,5 +241,6 @@ func (n *Node) passAgain(ctx context.Context) {
 			}
 			passing.Wait()
 		}
+		return !n.unpassed.isEmpty()
 	})
 }

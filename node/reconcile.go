@@ -19,6 +19,7 @@ type uncharged struct {
 	mu          sync.Mutex
 	byPartition map[int]*partitionUsage
 	buckets     atomic.Int64 // of all partitions; changed with the lock
+	wake        clock.Wake
 
 	// charged counts the buckets that were charged, dropped those of which nothing more could be noted.
 	charged, dropped atomic.Uint64
@@ -78,6 +79,7 @@ func (u *uncharged) add(part int, b usedBucket, tokens int64, each []int64) {
 		sum = make([]int64, len(b.group.Limits()))
 		p.noted[b] = sum
 		u.buckets.Add(1)
+		u.wake.Send()
 	}
 	for i := range sum {
 		if len(each) > 0 {
@@ -89,10 +91,11 @@ func (u *uncharged) add(part int, b usedBucket, tokens int64, each []int64) {
 
 // reconcile has the owners charge what failure rules have admitted here, until ctx ends.
 func (n *Node) reconcile(ctx context.Context) {
-	clock.Poll(ctx, chargeInterval, func() {
+	clock.PollWhile(ctx, chargeInterval, n.uncharged.wake, func() bool {
 		if n.uncharged.buckets.Load() > 0 {
 			n.charge(ctx)
 		}
+		return n.uncharged.buckets.Load() > 0
 	})
 }
 

@@ -21,6 +21,35 @@ func Poll(ctx context.Context, every time.Duration, do func()) {
 	}
 }
 
+// PollWhile is Poll for work that is announced. It sleeps until wake receives, and then polls for as long as do says that there is more.
+func PollWhile(ctx context.Context, every time.Duration, wake <-chan struct{}, do func() (more bool)) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-wake:
+		}
+		for more := true; more; more = do() {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(untilNext(every)):
+			}
+		}
+	}
+}
+
+// Wake is what announces work. Make it with a capacity of one.
+type Wake chan struct{}
+
+// Send announces work. It does not block.
+func (w Wake) Send() {
+	select {
+	case w <- struct{}{}:
+	default:
+	}
+}
+
 // Rest is the interval of PollOrRest while there is nothing to do.
 const Rest = 100 * time.Millisecond
 

@@ -43,3 +43,23 @@ func TestAwait(t *testing.T) {
 		}
 	})
 }
+
+func TestPollWhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		begun, wake := time.Now(), make(Wake, 1)
+		time.AfterFunc(125*time.Millisecond, wake.Send)
+		time.AfterFunc(505*time.Millisecond, wake.Send)
+		var at []time.Duration
+		PollWhile(ctx, 10*time.Millisecond, wake, func() bool {
+			if at = append(at, time.Since(begun)/time.Millisecond); len(at) == 4 {
+				wake.Send() // work that comes while it is found that there is none
+			}
+			return len(at) < 3
+		})
+		if want := []time.Duration{130, 140, 150, 510, 520}; !slices.Equal(at, want) {
+			t.Errorf("called after %v ms, want %v", at, want)
+		}
+	})
+}

@@ -11,7 +11,7 @@ type Ticker struct {
 	every time.Duration
 }
 
-// NewTicker returns a Ticker whose first tick is set. every has to divide Rest, or be a multiple of it.
+// NewTicker returns a Ticker whose first tick is set. It is in step with others if every divides Rest, or is a multiple of it.
 func NewTicker(every time.Duration) *Ticker {
 	timer := time.NewTimer(untilNext(every))
 	return &Ticker{C: timer.C, timer: timer, every: every}

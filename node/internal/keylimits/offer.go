@@ -9,12 +9,13 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/clock"
 	"github.com/drossel-dev/drossel/transport"
 )
 
 const (
 	// saveInterval is how often copies of overrides are written to disk. Owners write their own at once.
-	saveInterval = 250 * time.Millisecond
+	saveInterval = 200 * time.Millisecond
 	// readAtOnce is how many overrides are read from disk at a time.
 	readAtOnce = 4096
 	// restoreTimeout is how long Restore waits.
@@ -66,18 +67,7 @@ func (l *Limits) Run(ctx context.Context) {
 	running.Wait()
 }
 
-func (l *Limits) saveForever(ctx context.Context) {
-	ticks := time.NewTicker(saveInterval)
-	defer ticks.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticks.C:
-			l.save()
-		}
-	}
-}
+func (l *Limits) saveForever(ctx context.Context) { clock.Poll(ctx, saveInterval, func() { l.save() }) }
 
 // Restore offers all overrides on disk and waits until their owners have taken them, for 3 s at most. Call it once, while Run is running and
 // the node knows the owners.

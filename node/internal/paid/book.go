@@ -9,6 +9,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/booking"
+	"github.com/drossel-dev/drossel/node/internal/clock"
 	"github.com/drossel-dev/drossel/node/internal/leasecache"
 	"github.com/drossel-dev/drossel/node/internal/reservations"
 )
@@ -32,6 +33,7 @@ type Config struct {
 type Book struct {
 	cfg    Config
 	count  atomic.Int64
+	wake   clock.Wake
 	shards [shards]shard
 
 	recallMu sync.Mutex
@@ -58,7 +60,7 @@ type record struct {
 
 // New returns an empty Book.
 func New(cfg Config) *Book {
-	b := &Book{cfg: cfg, recalled: make(map[bucket.ID]struct{})}
+	b := &Book{cfg: cfg, wake: make(clock.Wake, 1), recalled: make(map[bucket.ID]struct{})}
 	for i := range b.shards {
 		b.shards[i].open = make(map[uint64]*record)
 	}
@@ -75,6 +77,7 @@ func (b *Book) Add(w *reservations.Word, held leasecache.Held) {
 	w.Group.Pin()
 	r := &record{Word: *w, held: held, ends: w.PaidAt + w.Life, until: w.PaidAt + w.Valid}
 	b.count.Add(1)
+	b.wake.Send()
 	s := b.shard(w.Number)
 	s.Lock()
 	defer s.Unlock()

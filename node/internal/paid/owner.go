@@ -2,6 +2,7 @@ package paid
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -31,16 +32,14 @@ func (b *Book) HandOver(id bucket.ID) {
 
 // Run makes over what is due, and forgets what was settled long ago, until ctx ends.
 func (b *Book) Run(ctx context.Context) {
-	tidied := time.Now()
-	clock.PollOrRest(ctx, interval, nil, func(bool) bool {
+	var tidying sync.WaitGroup
+	defer tidying.Wait()
+	tidying.Go(func() { clock.Poll(ctx, time.Minute, func() { b.forget(time.Now().Unix()) }) })
+	clock.PollWhile(ctx, interval, b.wake, func() bool {
 		if !b.IsEmpty() {
 			b.look()
 		}
-		if now := time.Now(); now.Sub(tidied) >= time.Minute {
-			tidied = now
-			b.forget(now.Unix())
-		}
-		return b.IsEmpty()
+		return !b.IsEmpty()
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
+	"github.com/drossel-dev/drossel/node/internal/clock"
 	"github.com/drossel-dev/drossel/node/source"
 )
 
@@ -49,31 +50,34 @@ func (s *Source) Watch(ctx context.Context, found func(source.Found), failed fun
 		defer watcher.Close()
 		changes, lost = watcher.Events, watcher.Errors
 	} // else this system has no more of them, and polling must do
-	poll := time.NewTicker(s.cfg.Poll)
+	poll := clock.NewTicker(s.cfg.Poll)
 	defer poll.Stop()
 
-	// Whatever happens, the next look is a moment off: two looks are never closer than settle.
+	// Whatever happens, two looks are never closer than settle.
 	look, due := time.NewTimer(0), true
 	defer look.Stop()
-	soon := func() {
+	lookIn := func(wait time.Duration) {
 		if !due {
-			look.Reset(settle)
+			look.Reset(wait)
 			due = true
 		}
 	}
+	soon := func() { lookIn(settle) }
 	var file steady
+	var looked time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-poll.C:
-			soon()
+			poll.Next()
+			lookIn(settle - time.Since(looked)) // as a rule at once, while the process is awake
 		case <-changes:
 			soon()
 		case <-lost:
 			soon()
 		case <-look.C:
-			due = false
+			due, looked = false, time.Now()
 			if watcher != nil {
 				follow(watcher, s.cfg.Path) // before reading: what changes from here on is noticed
 			}
