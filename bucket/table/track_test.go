@@ -15,6 +15,9 @@ import (
 // changed collects, and wants these ids.
 func (l *lending) changed(what string, want ...bucket.ID) {
 	l.t.Helper()
+	if has := l.tb.HasChanged(); has != (len(want) > 0) {
+		l.t.Errorf("%s: HasChanged is %v, and changed are %v", what, has, want)
+	}
 	if got := sorted(l.tb.Changed(1, nil)); !slices.Equal(got, sorted(want)) {
 		l.t.Errorf("%s: changed are %v, want %v", what, got, want)
 	}

@@ -100,3 +100,30 @@ func TestEncoderWritesAsAppend(t *testing.T) {
 		}
 	}
 }
+
+func TestHeirEndsAStandingVote(t *testing.T) {
+	v := newVoting(t, "a", "b", "c", "d")
+	v.says("b", v.names(4), ack())
+	v.says("b", v.names(4), ack())
+	v.says("c", v.lossOf("d", 4, "c"), v.confirms("d", 4, "c"))
+	v.says("b", v.names(4), ack(Held{0, Claim{Epoch{4, 10}, "b"}}))
+}
+
+// TestNewKeeperEndsStandingClaims: a copy is needed again when the node that had the newer one has started again.
+func TestNewKeeperEndsStandingClaims(t *testing.T) {
+	v := newVoting(t, "a", "b", "c")
+	v.holds(4)
+	v.acked("b", 10, v.sends())
+	v.Receive(v.now, "b", v.names())
+	s, _ := v.Snapshot(v.now, 0, "b", true)
+	v.Snapshotted(v.now, s)
+	elsewhere := func() bool { return v.claimsTo("c", v.claims(v.now))[0].Elsewhere }
+	if !elsewhere() || v.own == nil {
+		t.Fatal("c is not told that b has the copy, or the claims do not stand")
+	}
+	again := v.names()
+	again.Incarnation++
+	if v.Receive(v.now, "b", again); elsewhere() {
+		t.Error("c is told that b has the copy, which has started again")
+	}
+}
