@@ -110,6 +110,7 @@ func (n *Node) check(ctx context.Context, pl *rules.Plan, req *policy.Request, d
 	}
 	v := n.view.Load()
 	now := n.clock.Now()
+	q.at = now
 	switch owner := v.owner(q.part); { // 3 owner: one array read
 	case owner == v.self && n.decideHere(pl, &q, now, d): // 4 mine: the bucket in memory
 	case owner != v.self && n.decideByLease(pl, v.link(owner), &q, now, d): // 5 leased: tokens, or "empty until"
@@ -132,9 +133,10 @@ func (n *Node) check(ctx context.Context, pl *rules.Plan, req *policy.Request, d
 type request struct {
 	id   bucket.ID
 	part int
-	cost int64   // of every limit, or the largest
-	each []int64 // the costs of all limits if they differ
-	hold *hold   // set if the cost is to be held and not taken
+	at   bucket.Instant // when it was decided, by Node.clock; 0 if that is not known
+	cost int64          // of every limit, or the largest
+	each []int64        // the costs of all limits if they differ
+	hold *hold          // set if the cost is to be held and not taken
 	// booking is set if the cost is booked for a reservation. sent counts how often an owner was asked for it, and claims how often this node has let it begin
 	// without one.
 	booking *booking.Request

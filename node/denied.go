@@ -70,9 +70,19 @@ func (n *Node) noteTake(pl *rules.Plan, q *request, req *policy.Request, d *poli
 	if req.Attributes == nil { // nothing is known of who it is
 		return
 	}
-	if oneIn := tallyOneIn(d.Limit, q.cost); rand.Int64()&(oneIn-1) == 0 {
+	if oneIn := tallyOneIn(d.Limit, q.cost); draw(q, d)&(oneIn-1) == 0 {
 		n.tally(pl, q, req, d, beyond, oneIn)
 	}
+}
+
+// draw returns a number that is as good as random for sampling takes, and costs less: of two takes of a key, the time or what remains differs.
+func draw(q *request, d *policy.Decision) int64 {
+	if q.at == 0 {
+		return rand.Int64()
+	}
+	const odd = 0x9e3779b97f4a7c15
+	hi, lo := bits.Mul64(uint64(d.Remaining)*odd+uint64(q.at), odd)
+	return int64((hi ^ lo) * odd >> 40)
 }
 
 // tallyOneIn returns n, a power of two up to 256: one take in n is tallied. Sampling leaves at least a thousand takes for half of a limit, so
@@ -145,9 +155,32 @@ func (n *Node) noteDenial(pl *rules.Plan, q *request, req *policy.Request, d *po
 			counter.Add(q.part)
 		}
 	}
-	if n.denials != nil && n.keepDenial(pl, q, req, d) && counter != nil {
+	if n.denials == nil || pl != nil && n.repeatDenial(pl.Policy, q, req, d) {
+		return
+	}
+	if n.keepDenial(pl, q, req, d) && counter != nil {
 		counter.Latest.Store(&rules.Denial{ID: d.Denial, Time: time.Now()})
 	}
+}
+
+// repeatDenial is a short way for keys that are denied again and again. It gives a denial the ID of the one before, if it finds that they are alike.
+func (n *Node) repeatDenial(p *policy.Policy, q *request, req *policy.Request, d *policy.Decision) bool {
+	if req == nil || !n.timed || d.DecidedBy == policy.Breaker {
+		return false
+	}
+	if q.at == 0 {
+		q.at = n.timer.Now()
+	}
+	last := n.denials.Busy(q.at, q.id)
+	if last == nil || last.Name != d.LimitName || last.Decision.Degraded != d.Degraded {
+		return false
+	}
+	keySaysTenant := !last.Shared && (req.Key == "" && req.Parts == nil || req.Attributes == nil && req.User == nil)
+	if !keySaysTenant && last.Request.Tenant != p.Public(req, "tenant") {
+		return false
+	}
+	d.Denial = last.Again()
+	return true
 }
 
 // keepDenial gives a denial its ID, and says whether that is a new one.
@@ -166,12 +199,12 @@ func (n *Node) keepDenial(pl *rules.Plan, q *request, req *policy.Request, d *po
 	if p != nil && req != nil {
 		tenant = p.Public(req, "tenant")
 	}
-	var repeated bool
-	if d.Denial, repeated = n.denials.Repeat(n.born.Add(n.elapsed()), of, tenant, d.Degraded); repeated { // it needs no wall clock
+	at, repeated := n.timer.Now(), false
+	if d.Denial, repeated = n.denials.Repeat(at, of, tenant, d.Degraded); repeated {
 		return false
 	}
 	now := time.Now()
-	kept := denials.Denial{Limit: of, Decision: *d, Time: now, Since: now, Shared: p == nil || !slices.Contains(p.Key, "tenant")}
+	kept := denials.Denial{Limit: of, Decision: *d, Time: now, At: at, Since: now, Shared: p == nil || !slices.Contains(p.Key, "tenant")}
 	if p != nil && req != nil {
 		kept.Request = whoAsks(p, req)
 		if kept.Request.Tenant = tenant; pl != nil {

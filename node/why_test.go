@@ -118,6 +118,46 @@ func TestTenantSeesItsOwn(t *testing.T) {
 	})
 }
 
+// TestTenantsDoNotShareIDs: denials of one key at the same moment have one ID for each tenant, however the request names him.
+func TestTenantsDoNotShareIDs(t *testing.T) {
+	const policies = "policies: {own: {key: [tenant], limits: [{quota: 1/day}]}, all: {key: [ip], limits: [{quota: 1/day}]}}"
+	explaining(t, policies, func(t *testing.T, nodes []*Node) {
+		for _, name := range []string{"own", "all"} {
+			ids := make(map[string]policy.DenialID)
+			for i, tenant := range []string{"acme", "acme", "acme", "bolt", "bolt", "acme", "bolt"} {
+				req := policy.Request{Policy: name, Attributes: attributes{"tenant": tenant, "ip": "192.0.2.1"}}
+				if name == "own" && tenant != "acme" {
+					req.Key = "acme"
+				}
+				if d := check(t, nodes[0], req); i > 0 {
+					why(t, nodes[0], d, tenant)
+					if was, ok := ids[tenant]; ok && was != d.Denial {
+						t.Errorf("%s: %s has the IDs %v and %v", name, tenant, was, d.Denial)
+					}
+					ids[tenant] = d.Denial
+				}
+			}
+		}
+	})
+}
+
+// TestSampledShares: of a large limit only some takes are counted, and callers who take turns get their shares all the same.
+func TestSampledShares(t *testing.T) {
+	explaining(t, "policies: {api: {key: [tenant], limits: [{quota: 65536/day}], consistency: direct}}", func(t *testing.T, nodes []*Node) {
+		key := keyOwnedBy(t, nodes[0], "acme")
+		d := check(t, nodes[0], policy.Request{Policy: "api", Key: key, Cost: 32768})
+		for i := 0; d.Allowed; i++ {
+			d = check(t, nodes[0], policy.Request{Attributes: attributes{"tenant": key, "caller": fmt.Sprint(i % 4)}})
+		}
+		r, text := why(t, nodes[0], d, "")
+		for _, c := range r.UsedUp.Callers {
+			if taken, _ := c.Taken.Int64(); len(r.UsedUp.Callers) != 4 || taken < 6500 || taken > 9900 {
+				t.Fatalf("want about 8192 for each of four callers: %s", text)
+			}
+		}
+	})
+}
+
 func TestEveryDenialHasAnID(t *testing.T) {
 	const policies = `api_keys: {}
 policies:

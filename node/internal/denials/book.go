@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -29,14 +30,17 @@ type Denial struct {
 	Request  Request
 	Decision policy.Decision
 	Time     time.Time
-	Since    time.Time     // what was taken since then counts against the limit
-	Began    time.Time     // since then such denials have come without a longer pause
-	Rule     *bucket.Limit // nil if no limit has spoken
-	Breaker  string        // who had opened the breaker that denied, and why
-	Count    int64
+	At       bucket.Instant // the same by a monotonic clock
+	Since    time.Time      // what was taken since then counts against the limit
+	Began    time.Time      // since then such denials have come without a longer pause
+	Rule     *bucket.Limit  // nil if no limit has spoken
+	Breaker  string         // who had opened the breaker that denied, and why
+	Count    int64          // set only in the copies that a Book returns
 	Cost     int64
 	Money    bool // Cost and tallies are billionths of the currency
 	Shared   bool // other tenants may have the same key
+
+	count *atomic.Int64
 }
 
 // alike are denials that may share an ID.
@@ -66,14 +70,14 @@ type Book struct {
 	Names  Names
 	keep   time.Duration
 	shards [shards]shard
+	busy   [1024]atomic.Pointer[Denial] // some of the latest, by key; changed with the lock of their shard
 }
 
 type shard struct {
 	sync.Mutex
 	denials []*Denial // oldest first
 	latest  map[alike]*Denial
-	busy    [64]*Denial // some of latest, by key: found without hashing their texts
-	tallies []*Tally    // oldest first
+	tallies []*Tally // oldest first
 	open    map[Limit]*Tally
 }
 
@@ -88,24 +92,45 @@ func New(keep time.Duration) *Book {
 
 func (b *Book) shard(key bucket.ID) *shard { return &b.shards[key.Lo%shards] }
 
-func (s *shard) busySlot(key bucket.ID) **Denial { return &s.busy[key.Hi%uint64(len(s.busy))] }
+func (b *Book) busySlot(key bucket.ID) *atomic.Pointer[Denial] {
+	return &b.busy[key.Hi%uint64(len(b.busy))]
+}
+
+// Busy returns a denial of a key whose ID is still shared, or nil. It takes no lock and may miss one. The caller must not change it, and calls Again if
+// the next denial is like it.
+func (b *Book) Busy(now bucket.Instant, key bucket.ID) *Denial {
+	if d := b.busySlot(key).Load(); d != nil && d.Key == key && d.isShared(now) {
+		return d
+	}
+	return nil
+}
+
+func (d *Denial) isShared(now bucket.Instant) bool { return now-d.At < bucket.Instant(shareFor) }
+
+// Again counts one more denial like d, and returns its ID.
+func (d *Denial) Again() policy.DenialID {
+	d.count.Add(1)
+	return d.Decision.Denial
+}
+
+// counted returns a copy with the present Count.
+func (d *Denial) counted() *Denial {
+	c := *d
+	c.Count = d.count.Load()
+	return &c
+}
 
 // Repeat counts a denial that is like a recent one, and returns the ID of that. If it is false, call Deny.
-func (b *Book) Repeat(now time.Time, l Limit, tenant string, degraded bool) (id policy.DenialID, ok bool) {
+func (b *Book) Repeat(now bucket.Instant, l Limit, tenant string, degraded bool) (id policy.DenialID, ok bool) {
 	s := b.shard(l.Key)
 	s.Lock()
 	defer s.Unlock()
-	busy := s.busySlot(l.Key)
-	d := *busy
-	if d == nil || d.Limit != l || d.Request.Tenant != tenant || d.Decision.Degraded != degraded {
-		d = s.latest[alike{l, cut(tenant), degraded}]
-		*busy = d
-	}
-	if d == nil || now.Sub(d.Time) >= shareFor {
+	d := s.latest[alike{l, cut(tenant), degraded}]
+	if d == nil || !d.isShared(now) {
 		return id, false
 	}
-	d.Count++
-	return d.Decision.Denial, true
+	b.busySlot(l.Key).Store(d)
+	return d.Again(), true
 }
 
 // Deny keeps a denial, and returns its new ID.
@@ -123,7 +148,7 @@ func (b *Book) Deny(d Denial) policy.DenialID {
 	for _, text := range []*string{&d.Policy, &d.Decision.Policy, &r.Key, &r.Tenant, &r.Route, &r.Model, &r.Caller, &r.Tier} {
 		*text = strings.Clone(cut(*text))
 	}
-	d.Count, d.Began = 1, d.Time
+	d.count, d.Began = new(atomic.Int64), d.Time
 	s := b.shard(d.Key)
 	s.Lock()
 	defer s.Unlock()
@@ -131,22 +156,22 @@ func (b *Book) Deny(d Denial) policy.DenialID {
 		d.Began = last.Began
 	}
 	if len(s.denials) == maxDenials {
-		s.dropDenial(s.denials[0])
+		b.dropDenial(s.denials[0])
 		s.denials[0], s.denials = nil, s.denials[1:]
 	}
 	s.denials, s.latest[d.alike()] = append(s.denials, &d), &d
-	*s.busySlot(d.Key) = &d
-	return d.Decision.Denial
+	b.busySlot(d.Key).Store(&d)
+	return d.Again()
 }
 
 func cut(text string) string { return text[:min(len(text), MaxText)] }
 
-// dropDenial takes a denial out of the index. It is always true.
-func (s *shard) dropDenial(d *Denial) bool {
-	if s.latest[d.alike()] == d {
+// dropDenial takes a denial out of the index. Its shard is locked. It is always true.
+func (b *Book) dropDenial(d *Denial) bool {
+	if s := b.shard(d.Key); s.latest[d.alike()] == d {
 		delete(s.latest, d.alike())
-		*s.busySlot(d.Key) = nil
 	}
+	b.busySlot(d.Key).CompareAndSwap(d, nil)
 	return true
 }
 
@@ -156,7 +181,7 @@ func (b *Book) Find(now time.Time, id policy.DenialID) (found *Denial) {
 		s := &b.shards[i]
 		s.Lock()
 		if at := slices.IndexFunc(s.denials, func(d *Denial) bool { return d.Decision.Denial == id && now.Sub(d.Time) <= b.keep }); at >= 0 {
-			found = new(*s.denials[at])
+			found = s.denials[at].counted()
 		}
 		s.Unlock()
 	}
@@ -185,7 +210,7 @@ func (b *Book) remove(denial func(*Denial) bool, tally func(*Tally) bool) {
 	for i := range b.shards {
 		s := &b.shards[i]
 		s.Lock()
-		s.denials = slices.DeleteFunc(s.denials, func(d *Denial) bool { return denial(d) && s.dropDenial(d) })
+		s.denials = slices.DeleteFunc(s.denials, func(d *Denial) bool { return denial(d) && b.dropDenial(d) })
 		s.tallies = slices.DeleteFunc(s.tallies, func(t *Tally) bool { return tally(t) && s.dropTally(t) })
 		s.Unlock()
 	}

@@ -53,23 +53,29 @@ func TestShares(t *testing.T) {
 }
 
 func TestRepeat(t *testing.T) {
-	b, now := New(time.Hour), time.Now()
+	b, now := New(time.Hour), bucket.Instant(0)
 	of := Limit{Key: bucket.ID{Hi: 1, Lo: 2}, Policy: "api", Name: "rate"}
 	for range 2 {
-		now = now.Add(shareFor)
-		if _, ok := b.Repeat(now, of, "acme", false); ok {
+		now += bucket.Instant(shareFor)
+		if _, ok := b.Repeat(now, of, "acme", false); ok || b.Busy(now, of.Key) != nil {
 			t.Error("an old ID is repeated")
 		}
-		want := b.Deny(Denial{Limit: of, Time: now, Request: Request{Tenant: "acme"}})
+		want := b.Deny(Denial{Limit: of, Time: time.Now(), At: now, Request: Request{Tenant: "acme"}})
 		if _, ok := b.Repeat(now, of, "other", false); ok {
 			t.Error("another tenant gets the ID")
 		}
 		if id, _ := b.Repeat(now, of, "acme", false); id != want {
 			t.Errorf("ID %v, want %v", id, want)
 		}
+		if b.Busy(now, bucket.ID{Hi: 1, Lo: 3}) != nil {
+			t.Error("another key gets the ID")
+		}
+		if id := b.Busy(now, of.Key).Again(); id != want || b.Find(time.Now(), id).Count != 3 {
+			t.Errorf("ID %v, want %v with three denials", id, want)
+		}
 	}
 	b.Forget("acme")
-	if _, ok := b.Repeat(now, of, "acme", false); ok {
+	if _, ok := b.Repeat(now, of, "acme", false); ok || b.Busy(now, of.Key) != nil {
 		t.Error("a forgotten ID is repeated")
 	}
 }

@@ -35,16 +35,16 @@ func (b *Book) MostDenied(since time.Time, policy string, most int) (found []Den
 				return
 			}
 			if j, ok := at[d.Limit]; ok {
-				sums[j].count += d.Count
+				sums[j].count += d.count.Load()
 			} else {
-				at[d.Limit], sums = len(sums), append(sums, sum{d, d.Count})
+				at[d.Limit], sums = len(sums), append(sums, sum{d, d.count.Load()})
 			}
 		})
 		slices.SortStableFunc(sums, func(a, b sum) int { return cmp.Compare(b.count, a.count) })
 		sums = sums[:min(len(sums), most)]
 	}
 	for _, s := range sums {
-		d := s.latest // only its Count may change
+		d := s.latest
 		found = append(found, Denial{Limit: d.Limit, Request: d.Request, Decision: d.Decision, Time: d.Time, Began: d.Began, Count: s.count})
 	}
 	return found
@@ -57,7 +57,7 @@ func (b *Book) Latest(now time.Time, name string) (found *Denial) {
 		b.shards[i].each(now.Add(-b.keep), func(d *Denial) {
 			r := &d.Request
 			if (r.Key == name || r.Tenant == name || slices.Contains(r.Parts, name)) && (found == nil || d.Time.After(found.Time)) {
-				found = new(*d)
+				found = d.counted()
 			}
 		})
 	}
@@ -69,7 +69,7 @@ func (b *Book) Course(l Limit, from time.Time, step time.Duration, steps int) []
 	counts := make([]int64, steps)
 	b.shard(l.Key).each(from, func(d *Denial) {
 		if i := int(d.Time.Sub(from) / step); d.Limit == l && i < steps {
-			counts[i] += d.Count
+			counts[i] += d.count.Load()
 		}
 	})
 	return counts
