@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -239,5 +240,15 @@ func BenchmarkMetering(b *testing.B) {
 			b.ReportMetric(float64(took[0])/float64(b.N*rounds), "ns/check")
 			b.ReportMetric(float64(took[1]-took[0])/float64(b.N*rounds), "ns/metering")
 		})
+	}
+}
+
+// BenchmarkMeteringFloor only finds tier, model and one unit in the maps of a request, and adds to two sums: no metering by attributes can do less.
+func BenchmarkMeteringFloor(b *testing.B) {
+	req := meteredRequests["attributes"]
+	var sums [2]atomic.Int64
+	for b.Loop() {
+		sums[0].Add(int64(len(req.Attributes["tier"]) + len(req.Attributes["model"])))
+		sums[1].Add(req.Costs["out"])
 	}
 }

@@ -59,7 +59,7 @@ func (m *Meter) Refuses(exact bool) bool { return (exact || m.cfg.DenyWhenFull) 
 // Add counts an amount in memory. A crash loses it until the interval has ended, and the next Open reports a gap. For a series that was used recently Add
 // seldom takes a lock, and does not allocate.
 func (m *Meter) Add(s *Series, amount int64) {
-	slot := &m.recent[(quickhash.Of(s.Subject)+3*quickhash.Of(s.Policy)+5*quickhash.Of(s.Unit)+7*quickhash.Of(s.Model))%recentCells]
+	slot := &m.recent[(quickhash.Of(s.Subject)+3*quickhash.Of(s.Policy)+5*quickhash.Of(s.Unit)+7*quickhash.Of(s.Model)+9*quickhash.Of(s.Tier))%recentCells]
 	if c := slot.Load(); c != nil && c.Series == *s && c.spend(amount) {
 		return
 	}
@@ -68,7 +68,7 @@ func (m *Meter) Add(s *Series, amount int64) {
 
 // AddRequests is Add for the unit "requests" without tier, model and marks, in less time.
 func (m *Meter) AddRequests(policy, subject string, amount int64) {
-	slot := &m.recent[recentCells+(quickhash.Of(subject)+uint64(len(policy)))%recentCells]
+	slot := &m.recent[recentCells+(quickhash.Of(subject)+3*quickhash.Of(policy))%recentCells]
 	if c := slot.Load(); c != nil && c.Subject == subject && c.Policy == policy && c.spend(amount) {
 		return
 	}
