@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"math/bits"
 	"math/rand/v2"
@@ -20,12 +19,15 @@ import (
 
 // observe records what there is to record of a check that one plan has decided.
 func (n *Node) observe(pl *rules.Plan, q *request, req *policy.Request, d *policy.Decision, err error) {
+	if q.plan != nil {
+		pl = q.plan
+	}
 	switch {
 	case err != nil:
 	case !d.Allowed:
-		n.noteDenial(cmp.Or(q.plan, pl), q, req, d)
+		n.noteDenial(pl, q, req, d)
 	case n.denials != nil:
-		n.noteTake(cmp.Or(q.plan, pl), q, req, d)
+		n.noteTake(pl, q, req, d)
 	}
 }
 
@@ -54,17 +56,13 @@ func (n *Node) noteTake(pl *rules.Plan, q *request, req *policy.Request, d *poli
 	if !half && len(pl.Limits) == 1 || pl.Inline || q.checkOnly || q.refund || q.unlimited {
 		return
 	}
-	beyond := n.denials.Beyond(q.id)
-	if len(pl.Limits) > 1 && rand.Uint32()%lookOneIn == 0 && len(n.toWatch) == 0 && !pl.IsStrict() && n.denials.IsDue(q.id, n.elapsed()) {
-		select {
-		case n.toWatch <- watchedKey{pl, q.id}:
-		default:
+	var beyond uint16
+	if len(pl.Limits) > 1 {
+		if beyond = n.watch(pl, q); !half && beyond == 0 {
+			return
 		}
 	}
-	if !half && beyond == 0 {
-		return
-	}
-	if len(pl.Policy.Key) > 0 && n.denials.Names.Wants(q.id) {
+	if n.denials.Names.Wants(q.id) && len(pl.Policy.Key) > 0 {
 		n.denials.Names.Learn(q.id, pl.Policy.KeyText(req), time.Now().Add(d.Window))
 	}
 	if req.Attributes == nil { // nothing is known of who it is
@@ -73,6 +71,17 @@ func (n *Node) noteTake(pl *rules.Plan, q *request, req *policy.Request, d *poli
 	if oneIn := tallyOneIn(d.Limit, q.cost); draw(q, d)&(oneIn-1) == 0 {
 		n.tally(pl, q, req, d, beyond, oneIn)
 	}
+}
+
+// watch returns the limits of a key that were beyond their half at the last look, and asks for another if that is due.
+func (n *Node) watch(pl *rules.Plan, q *request) (beyond uint16) {
+	if rand.Uint32()%lookOneIn == 0 && len(n.toWatch) == 0 && !pl.IsStrict() && n.denials.IsDue(q.id, n.elapsed()) {
+		select {
+		case n.toWatch <- watchedKey{pl, q.id}:
+		default:
+		}
+	}
+	return n.denials.Beyond(q.id)
 }
 
 // draw returns a number that is as good as random for sampling takes, and costs less: of two takes of a key, the time or what remains differs.

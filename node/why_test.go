@@ -190,19 +190,27 @@ policies:
 
 // BenchmarkDenials makes the same checks with and without KeepDenials, in turns.
 func BenchmarkDenials(b *testing.B) {
-	for name, taken := range map[string]int64{"below half": 1, "beyond half": 6e11, "denied": 1e12} {
-		b.Run(name, func(b *testing.B) {
-			const rounds = 1000
-			req := policy.Request{Policy: "api", Attributes: attributes{"tenant": "acme", "route": "/v1/things", "user": "ann"}}
-			var nodes [2]*Node
+	const rounds = 1000
+	for _, of := range []struct {
+		name, quota string
+		taken       int64
+		oneRound    bool // then the key is used up
+	}{
+		{"below half", "1000000M", 1, false}, {"beyond half", "1000000M", 6e11, false}, {"beyond half of a small limit", "2000", 1000, true},
+		{"denied", "1000000M", 1e12, false},
+	} {
+		b.Run(of.name, func(b *testing.B) {
+			req := policy.Request{Policy: "api", Attributes: attributes{"route": "/v1/things", "user": "ann"}}
+			policies := set(b, "policies: {api: {key: [tenant], limits: [{quota: "+of.quota+"/year}]}}")
+			nodes := [...]*Node{start(b, Config{Policies: policies}), start(b, Config{Policies: policies, KeepDenials: time.Hour})}
 			var took [2]time.Duration
-			for i := range nodes {
-				nodes[i] = start(b, Config{KeepDenials: time.Duration(i) * time.Hour, Policies: set(b, "policies: {api: {key: [tenant], limits: [{quota: 1000000M/year}]}}")})
-				check(b, nodes[i], policy.Request{Policy: "api", Key: "acme", Cost: taken})
-			}
 			b.ReportAllocs()
-			for b.Loop() {
+			for round := 0; b.Loop(); round++ {
 				for i, n := range nodes {
+					if round == 0 || of.oneRound {
+						req.Attributes["tenant"] = fmt.Sprint("acme", round)
+						check(b, n, policy.Request{Policy: "api", Key: req.Attributes["tenant"], Cost: of.taken})
+					}
 					begun := time.Now()
 					for range rounds {
 						n.Check(ctx, req)
