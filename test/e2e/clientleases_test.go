@@ -14,6 +14,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/test/machine"
+	"github.com/drossel-dev/drossel/test/release"
 	"github.com/drossel-dev/drossel/transport/api"
 )
 
@@ -128,5 +129,56 @@ func TestClientLeasesEndWithToken(t *testing.T) {
 	run(t, "token", "revoke", "shop", "--addr", d.http).wants(t, 0)
 	if n, err := takeUntil(c, "ann", false); err == nil || n > stock/4 {
 		t.Errorf("%d were admitted without a token, and then: %v", n, err)
+	}
+}
+
+func dialLeasing(t *testing.T, endpoints ...string) *api.Client {
+	t.Helper()
+	c, err := api.Dial(leasingClient(endpoints...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// TestClientIsCutOff: a client whose connection goes silent stops admitting within a second, and none too many are admitted.
+func TestClientIsCutOff(t *testing.T) {
+	notShort(t)
+	d := start(t, append(patient, "--policy", file(t, "limits.yaml", stockPolicy))...)
+	way := newRelay(t, d.grpc)
+	c := dialLeasing(t, way.addr)
+	admitted, err := takeUntil(c, "ann", true)
+	if err != nil || c.Stats().ByLease == 0 {
+		t.Fatalf("no lease: %v", err)
+	}
+	way.silent.Store(true)
+	for cut := time.Now(); time.Since(cut) < 2*time.Second; {
+		asked := time.Since(cut)
+		soon, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		if d, _ := c.Check(soon, policy.Request{Policy: "api", Key: "ann"}); d.Allowed {
+			if admitted++; asked > time.Second {
+				t.Errorf("it admits %v after the cut", asked)
+			}
+		}
+		<-soon.Done()
+		cancel()
+	}
+	way.cut()
+	rest, err := takeUntil(dialLeasing(t, d.grpc), "ann", false)
+	if admitted += rest; err != nil || admitted > stock || admitted < stock/2 {
+		t.Errorf("%d of %d were admitted: %v", admitted, stock, err)
+	}
+}
+
+// TestClientLeasesAtReleases: a node of an earlier release is asked for no lease, and decides each check.
+func TestClientLeasesAtReleases(t *testing.T) {
+	notShort(t)
+	for _, commit := range release.Commits {
+		old := command{program: released(t, commit)}.start(t, "--policy", file(t, "limits.yaml", stockPolicy))
+		c := dialLeasing(t, old.grpc)
+		if admitted, err := takeUntil(c, "ann", false); err != nil || admitted != stock || c.Stats().LeaseCalls > 0 {
+			t.Errorf("%s has admitted %d of %d: %v, %+v", release.Short(commit), admitted, stock, err, c.Stats())
+		}
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -331,50 +330,4 @@ func request(t *testing.T, source, method, url, content string, h http.Header) (
 		t.Fatal(err)
 	}
 	return res, string(body)
-}
-
-// relay passes connections on, until it is cut.
-type relay struct {
-	addr string
-	l    net.Listener
-	mu   sync.Mutex
-	all  []net.Conn
-}
-
-func newRelay(t *testing.T, to string) *relay {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := &relay{addr: l.Addr().String(), l: l}
-	t.Cleanup(r.cut)
-	go func() {
-		for {
-			from, err := l.Accept()
-			if err != nil {
-				return
-			}
-			into, err := net.Dial("tcp", to)
-			if err != nil {
-				from.Close()
-				continue
-			}
-			r.mu.Lock()
-			r.all = append(r.all, from, into)
-			r.mu.Unlock()
-			go func() { io.Copy(into, from); into.Close() }()
-			go func() { io.Copy(from, into); from.Close() }()
-		}
-	}()
-	return r
-}
-
-func (r *relay) cut() {
-	r.l.Close()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, c := range r.all {
-		c.Close()
-	}
 }
