@@ -68,7 +68,7 @@ func (n *Node) noteTake(pl *rules.Plan, q *request, req *policy.Request, d *poli
 	if req.Attributes == nil { // nothing is known of who it is
 		return
 	}
-	if oneIn := tallyOneIn(d.Limit, q.cost); draw(q, d)&(oneIn-1) == 0 {
+	if oneIn := tallyOneIn(d.Limit, q.cost); rand.Int64()&(oneIn-1) == 0 {
 		n.tally(pl, q, req, d, beyond, oneIn)
 	}
 }
@@ -82,16 +82,6 @@ func (n *Node) watch(pl *rules.Plan, q *request) (beyond uint16) {
 		}
 	}
 	return n.denials.Beyond(q.id)
-}
-
-// draw returns a number that is as good as random for sampling takes, and costs less: of two takes of a key, the time or what remains differs.
-func draw(q *request, d *policy.Decision) int64 {
-	if q.at == 0 {
-		return rand.Int64()
-	}
-	const odd = 0x9e3779b97f4a7c15
-	hi, lo := bits.Mul64(uint64(d.Remaining)*odd+uint64(q.at), odd)
-	return int64((hi ^ lo) * odd >> 40)
 }
 
 // tallyOneIn returns n, a power of two up to 256: one take in n is tallied. Sampling leaves at least a thousand takes for half of a limit, so
