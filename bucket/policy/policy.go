@@ -111,10 +111,9 @@ type Policy struct {
 	queue    *queueing
 	hasQueue bool
 
-	metered               []string // the units of Usage
-	billsKey              bool     // see BillsKey
-	hidesTier, hidesModel bool     // they are secrets, and not in a Bill
-	startsBy              string   // of the limits that have one
+	metered  []string // the units of Usage
+	billsKey bool     // see BillsKey
+	startsBy string   // of the limits that have one
 
 	priced bool    // the unit Price is money
 	pricer *pricer // nil if it is not

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -105,7 +106,6 @@ func (p *Policy) prepareUsage() {
 		return
 	}
 	p.metered = slices.DeleteFunc(p.meterable(), func(unit string) bool { return len(p.Usage.Units) > 0 && !slices.Contains(p.Usage.Units, unit) })
-	p.hidesTier, p.hidesModel = p.kinds[TierAttribute].Hash, p.kinds[modelAttribute].Hash
 	p.billsKey = len(p.parts) == 1 && !p.parts[0].address && p.Usage.Subject == "" && p.Weights.By == "" && !p.priced && slices.Contains(p.metered, Requests) &&
 		p.parts[0].names[0] != TierAttribute && p.parts[0].names[0] != modelAttribute
 }
@@ -139,15 +139,7 @@ func (p *Policy) Bill(req *Request) (b Bill, ok bool) {
 	} else {
 		b.Subject = value
 	}
-	if b.Subject == "" {
-		b.Subject = UnknownSubject
-	}
-	if !p.hidesTier {
-		b.Tier = p.value(req, TierAttribute)
-	}
-	if !p.hidesModel {
-		b.Model = p.value(req, modelAttribute)
-	}
+	b.Subject, b.Tier, b.Model = cmp.Or(b.Subject, UnknownSubject), p.Public(req, TierAttribute), p.Public(req, modelAttribute)
 	if p.weigher != nil {
 		b.Weight = p.weigher.weight(p.value(req, p.weigher.by))
 	}

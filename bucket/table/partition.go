@@ -22,7 +22,7 @@ type partition struct {
 
 	epoch   uint64      // of the leases lent from now on
 	changed *changeList // while tracked, the slots that have the changed bit
-	_       [16]byte
+	_       [16]byte    // pads the partition to two cache lines
 	loss    loss
 	holds   map[heldID]*lease.Ledger // of the slots that have heldFlag
 	stored  *entries                 // entries of the limits store; nil before the first

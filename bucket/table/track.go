@@ -11,7 +11,7 @@ import (
 // nothing; slots are made with it, so that takes go the fast way, and one that has lost it gets it back at the next
 // take.
 
-// changeList is the list of a partition, and is guarded by its lock.
+// changeList has the IDs of a partition's changed groups. The lock of the partition guards it.
 type changeList struct {
 	ids []bucket.ID
 	all *atomic.Int64 // counts the lists of the table that are not empty
@@ -24,7 +24,7 @@ func (l *changeList) add(id bucket.ID) {
 	l.ids = append(l.ids, id)
 }
 
-// clear empties the list. It keeps its memory if that is for so many ids at most.
+// clear empties the list. It frees the memory if the capacity is more than keep.
 func (l *changeList) clear(keep int) {
 	if len(l.ids) > 0 {
 		l.all.Add(-1)

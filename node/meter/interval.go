@@ -92,7 +92,7 @@ func (iv *interval) size() int { return len(iv.cells) + len(iv.lost) }
 func (m *Meter) hasRoom() bool {
 	load := max(int64(len(m.now.cells)/flushCells), m.now.journal.grown()/flushBytes)
 	if load > 0 && !m.full.Load() {
-		m.flushSoon.send()
+		m.flushSoon.Send()
 	}
 	return load < 4
 }
@@ -157,7 +157,7 @@ func (m *Meter) flush(last bool) error {
 		err = m.spoolClosed(last)
 	}
 	m.full.Store(err != nil)
-	m.sendSoon.send()
+	m.sendSoon.Send()
 	return err
 }
 

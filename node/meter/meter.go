@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
+
+	"github.com/drossel-dev/drossel/node/internal/clock"
 )
 
 // Config configures a Meter. Only Dir is required.
@@ -68,7 +70,7 @@ type Meter struct {
 	flushMu sync.Mutex  // guards:
 	closed  []*interval // that are not in the spool yet, oldest first
 
-	flushSoon, sendSoon, resolveSoon signal
+	flushSoon, sendSoon, resolveSoon clock.Wake
 	stop                             context.CancelFunc
 	loops                            sync.WaitGroup
 	alarms                           alarms
@@ -77,16 +79,6 @@ type Meter struct {
 
 type counters struct {
 	made, delivered, refused, damaged, gaps, writeFailures, sendFailures atomic.Uint64
-}
-
-// signal wakes a loop.
-type signal chan struct{}
-
-func (s signal) send() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
 }
 
 // Open opens the directory, recovers what an earlier process has left there, and starts to deliver. It fails if another process uses the directory.
@@ -101,7 +93,7 @@ func Open(cfg Config) (*Meter, error) {
 	m := &Meter{
 		cfg: cfg, spool: spool{dir: cfg.Dir}, lock: flock.New(filepath.Join(cfg.Dir, "lock")),
 		waiting: make(map[uint64]*waiter), alarms: alarms{log: cfg.Logger},
-		flushSoon: make(signal, 1), sendSoon: make(signal, 1), resolveSoon: make(signal, 1),
+		flushSoon: make(clock.Wake, 1), sendSoon: make(clock.Wake, 1), resolveSoon: make(clock.Wake, 1),
 	}
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, err
@@ -114,7 +106,7 @@ func Open(cfg Config) (*Meter, error) {
 	}
 	var ctx context.Context
 	ctx, m.stop = context.WithCancel(context.Background())
-	m.flushSoon.send()
+	m.flushSoon.Send()
 	m.loops.Go(func() { m.flushForever(ctx) })
 	m.loops.Go(func() { m.sendForever(ctx) })
 	return m, nil

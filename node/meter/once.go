@@ -78,7 +78,7 @@ func (m *Meter) Await(o Once, exact bool) error {
 	if m.waiting[o.Number] = w; o.Delay == 0 {
 		m.fresh = append(m.fresh, w)
 	}
-	m.resolveSoon.send()
+	m.resolveSoon.Send()
 	return err
 }
 

@@ -6,11 +6,11 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// In a settled cluster each heartbeat claims what the one before did, and changes nothing but until when those claims count. So its sender, its
-// receivers and their voters remember what they have gone through, and move one instant for all partitions. Whatever could change the result of
-// going through them again calls revise. A machine says and does the same with and without this.
+// In a settled cluster every heartbeat repeats the claims of the last one, and only extends their expiry. So sender and receivers cache the
+// claims, and extend one shared expiry instead of visiting each partition. Cached claims are said to stand. Any change that could affect them
+// must call revise, which empties the cache. The cache does not change what a machine says or does.
 
-// standing is a list of claims that was gone through, and until when all of them count.
+// standing is a cached list of claims, and their shared expiry.
 type standing struct {
 	by     Member
 	claims []Named
@@ -25,7 +25,7 @@ func (s *standing) isFor(who Member, claims []Named) bool {
 // isShared says whether two lists of claims are the same memory.
 func isShared(a, b []Named) bool { return len(a) == len(b) && len(a) > 0 && &a[0] == &b[0] }
 
-// expiry is when something ends for one partition: by its own instant, or by that of the claims which it stands with.
+// expiry is when authority ends for one partition: the later of its own instant and a shared one.
 type expiry struct {
 	own  bucket.Instant
 	with *standing
@@ -40,7 +40,7 @@ func (e *expiry) at() bucket.Instant {
 
 func (e *expiry) extend(until bucket.Instant) { e.own = max(e.own, until) }
 
-// follow has the expiry move with other claims from now on.
+// follow makes s the shared expiry. The present expiry is kept if it is later.
 func (e *expiry) follow(s *standing) { *e = expiry{e.at(), s} }
 
 // ownClaims are the claims of this node while all of them are open and have authority.
@@ -50,13 +50,13 @@ type ownClaims struct {
 	keepers map[string]Member  // who had confirmed copies, as they were known then
 }
 
-// revise has all claims be gone through again: what this node holds, knows or keeps has changed.
+// revise forgets the cached claims. Call it when this node's holdings, known owners or copies change.
 func (m *Machine) revise() {
 	m.own = nil
 	clear(m.learned)
 }
 
-// claimsStand says whether the last heartbeat's claims are those of the next.
+// claimsStand says whether the next heartbeat can repeat the cached claims.
 func (m *Machine) claimsStand(now bucket.Instant) bool {
 	if m.own == nil || now >= m.own.until {
 		return false
@@ -69,7 +69,7 @@ func (m *Machine) claimsStand(now bucket.Instant) bool {
 	return true
 }
 
-// stand returns this node's claims as ownClaims, or nil if some of them will change by themselves.
+// stand prepares this node's claims for the cache. It returns nil if any is not open, lacks authority, or was just handed over.
 func (m *Machine) stand(claims []Named) *ownClaims {
 	unsettled := func(n Named) bool { return !n.Live || n.From != Member{} || !m.parts[n.Partition].held.open }
 	if m.thorough || len(claims) == 0 || slices.ContainsFunc(claims, unsettled) {
@@ -107,7 +107,7 @@ func (m *Machine) learnClaims(now bucket.Instant, who Member, hb *Heartbeat) {
 	}
 }
 
-// revise has all claims be voted on again: another claim or an heir has come up.
+// revise forgets the cached votes. Call it when the claim or the heir of a partition changes.
 func (v *voter) revise() { clear(v.standing) }
 
 // stand remembers claims of which none was refused.

@@ -13,7 +13,7 @@ type voter struct {
 	acked map[Member]bucket.Instant // when authority ends that it may have given
 	lost  map[string]uint64         // up to which incarnation it has confirmed the loss
 
-	standing map[string]*standing // by member: what it acknowledges again as it is. If it is nil, each claim is voted on each time
+	standing map[string]*standing // the cached votes, by member; nil turns the cache off
 }
 
 // given is what a member has acknowledged about a partition. It is to one claim at a time: the next has to wait until

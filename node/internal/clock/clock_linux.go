@@ -26,7 +26,7 @@ func asleep() (time.Duration, bool) {
 	return 0, false
 }
 
-// read reads a clock. That never blocks, so Go's scheduler is not told of it: it would wake a thread to watch the call.
+// read reads a clock. The call never blocks, so it uses RawSyscall: Syscall would wake the runtime's monitor thread.
 func read(clock uintptr, into *unix.Timespec) bool {
 	_, _, errno := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, clock, uintptr(unsafe.Pointer(into)), 0)
 	return errno == 0

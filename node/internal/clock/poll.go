@@ -39,7 +39,7 @@ func PollWhile(ctx context.Context, every time.Duration, wake <-chan struct{}, d
 	}
 }
 
-// Wake is what announces work. Make it with a capacity of one.
+// Wake tells a loop that it has work. Make it with a capacity of one.
 type Wake chan struct{}
 
 // Send announces work. It does not block.
