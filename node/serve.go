@@ -308,6 +308,9 @@ func (p *pending) Decide() {
 // Drop implements partition.Pending.
 func (p *pending) Drop() { p.group.Release() }
 
+// IsEarly implements partition.Pending.
+func (p *pending) IsEarly() bool { return p.check.Hop == transport.MaxHop }
+
 // receiveOwnership handles a message about ownership.
 func (in *inbound) receiveOwnership(frame []byte) error {
 	word, err := transport.DecodeWord(frame)

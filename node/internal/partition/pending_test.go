@@ -12,8 +12,14 @@ import (
 // testCheck records what became of a pending check.
 type testCheck struct{ decided, dropped int }
 
-func (c *testCheck) Decide() { c.decided++ }
-func (c *testCheck) Drop()   { c.dropped++ }
+func (c *testCheck) Decide()       { c.decided++ }
+func (c *testCheck) Drop()         { c.dropped++ }
+func (c *testCheck) IsEarly() bool { return true }
+
+// strayCheck is a check that was not sent ahead of its partition.
+type strayCheck struct{ testCheck }
+
+func (c *strayCheck) IsEarly() bool { return false }
 
 // TestPendingChecks: checks are released by partition, and dropped when their time is over.
 func TestPendingChecks(t *testing.T) {
@@ -80,6 +86,25 @@ func TestPendingUntilOpen(t *testing.T) {
 		synctest.Wait()
 		if waits != (testCheck{decided: 1}) || e.Parked() != 0 {
 			t.Errorf("after the node has founded a cluster: %+v, %d pending", waits, e.Parked())
+		}
+	})
+}
+
+// TestPendingAfterHandoff: a check that is added just after its partition has left is answered at the next tick, so that its sender asks the
+// new owner. It does not wait for its deadline and a failure rule.
+func TestPendingAfterHandoff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEngine(t, nil, nil)
+		e.EnableOwnership(t.Context())
+		defer run(e, t.Context())()
+		var stray strayCheck
+		var early testCheck
+		e.AddPending(3, time.Minute, &stray)
+		e.AddPending(3, time.Minute, &early)
+		time.Sleep(2 * tickInterval)
+		synctest.Wait()
+		if stray.testCheck != (testCheck{decided: 1}) || early != (testCheck{}) || e.Parked() != 1 {
+			t.Errorf("the stray check: %+v, the early one: %+v, %d pending; want only the first answered", stray, early, e.Parked())
 		}
 	})
 }
