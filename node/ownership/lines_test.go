@@ -1,0 +1,32 @@
+package ownership
+
+import (
+	"slices"
+	"testing"
+)
+
+// laterLine returns a list of d and e, in a line that d has begun after that of the machine.
+func (v *voting) laterLine() List {
+	return NewList(Member{"d", 10}, Member{"e", 10}).on(line{at: Ballot{11, "d"}, from: v.list.line.at}, electorate{})
+}
+
+// TestLinesDoNotMerge: a member without a majority that is told of a newer line begins again, by that list alone.
+func TestLinesDoNotMerge(t *testing.T) {
+	v := newVoting(t, "a", "b", "c")
+	later := v.laterLine()
+	v.Receive(v.now, "d", &ListIs{later})
+	if v.list.line != later.line || !slices.Equal(v.list.members, later.members) || v.counters.Renewals != 1 {
+		t.Errorf("members %v of line %v, after %d new beginnings; want %v of %v, after one",
+			v.list.members, v.list.line, v.counters.Renewals, later.members, later.line)
+	}
+}
+
+// TestGuestsSpeakForNoLine: a node that is not on the list that it sends may have it from members that are long gone. Nobody gives way to that.
+func TestGuestsSpeakForNoLine(t *testing.T) {
+	v := newVoting(t, "a", "b", "c")
+	own := v.list
+	v.says("guest", &ListIs{v.laterLine()}, &ListIs{own})
+	if v.list.digest != own.digest || v.counters.Renewals != 0 {
+		t.Errorf("members %v, after %d new beginnings; want %v as before", v.list.members, v.counters.Renewals, own.members)
+	}
+}
