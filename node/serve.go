@@ -157,7 +157,7 @@ func (in *inbound) decide(f *transport.ChecksFrame) error {
 	if err := in.learn(f.Limits); err != nil {
 		return err
 	}
-	v := n.view.Load()
+	epoch := n.view.Load().epoch
 	now := n.clock.Now()
 	in.sending.Lock()
 	defer in.sending.Unlock()
@@ -181,7 +181,7 @@ func (in *inbound) decide(f *transport.ChecksFrame) error {
 			part := n.partitions.Partition(c.ID.Bytes())
 			var answered bool
 			if a, answered = in.own(c, part, g, now); !answered {
-				if in.answerLater(c, part, g, v) {
+				if in.answerLater(c, part, g) {
 					continue
 				}
 				a = transport.Answer{Number: c.Number, Status: transport.NotOwner}
@@ -196,7 +196,7 @@ func (in *inbound) decide(f *transport.ChecksFrame) error {
 		}
 	}
 	n.counters.served.Add(uint64(len(f.Checks)))
-	if f.Epoch != v.epoch {
+	if f.Epoch != epoch {
 		n.counters.otherRing.Add(uint64(len(f.Checks)))
 	}
 	return in.flushLocked()
@@ -259,7 +259,8 @@ func (in *inbound) fault(a *transport.Answer, err error) {
 
 // answerLater relays a check to the node that this one takes for the owner, or has it wait here until the partition has arrived. It is false
 // if neither will help.
-func (in *inbound) answerLater(c *transport.Check, part int, g *table.Group, v *view) bool {
+func (in *inbound) answerLater(c *transport.Check, part int, g *table.Group) bool {
+	v := in.node.view.Load() // the partition may have left since the frame arrived
 	owner := v.owner(part)
 	switch {
 	case owner == v.self || c.Hop == transport.MaxHop:

@@ -5,12 +5,12 @@ import (
 	"testing"
 )
 
-// laterLine returns a list of d and e, in a line that d has begun after that of the machine.
+// laterLine returns a list with the members d and e. It belongs to a newer line, which d has begun.
 func (v *voting) laterLine() List {
 	return NewList(Member{"d", 10}, Member{"e", 10}).on(line{at: Ballot{11, "d"}, from: v.list.line.at}, electorate{})
 }
 
-// TestLinesDoNotMerge: a member without a majority that is told of a newer line begins again, by that list alone.
+// TestLinesDoNotMerge: a member without a majority hears of a newer line. It adopts that list and drops its own.
 func TestLinesDoNotMerge(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	later := v.laterLine()
@@ -21,7 +21,7 @@ func TestLinesDoNotMerge(t *testing.T) {
 	}
 }
 
-// TestGuestsSpeakForNoLine: a node that is not on the list that it sends may have it from members that are long gone. Nobody gives way to that.
+// TestGuestsSpeakForNoLine: a list is not adopted from a sender that is not on it, because its members may be long gone.
 func TestGuestsSpeakForNoLine(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	own := v.list
