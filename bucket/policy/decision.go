@@ -1,6 +1,10 @@
 package policy
 
-import "time"
+import (
+	"math"
+	"math/bits"
+	"time"
+)
 
 // Decision is the whole answer to a Request: what the limits said, which of them spoke, and who decided.
 type Decision struct {
@@ -15,6 +19,9 @@ type Decision struct {
 	ShadowDenied bool
 	// Never says that no wait can help: the cost is above the burst, or the bucket does not refill.
 	Never bool
+	// Refills reports that the limit regains its tokens one by one, Limit of them per Window, as a
+	// token bucket and a pacer do. See MoreAfter.
+	Refills bool `json:",omitzero"`
 	// DecidedBy says what decided.
 	DecidedBy DecidedBy
 	// Refusal says why a queue, a protected backend or a breaker has denied the request.
@@ -52,6 +59,23 @@ func (d *Decision) Wait() time.Duration {
 		return 0
 	}
 	return d.RetryAfter
+}
+
+// MoreAfter returns how long until Remaining rises if nobody takes, or 0 if it never does. For a
+// limit that Refills, that is the arrival of the next token. For others it is ResetAfter, which is
+// an upper bound for a sliding window.
+func (d *Decision) MoreAfter() time.Duration {
+	later := d.Limit - d.Remaining - 1 // tokens that arrive after the next one
+	if !d.Refills || later <= 0 || d.Remaining < 0 || d.Window <= 0 || d.Window == math.MaxInt64 {
+		return d.ResetAfter
+	}
+	hi, lo := bits.Mul64(uint64(later), uint64(d.Window))
+	rest, _ := bits.Div64(hi, lo, uint64(d.Limit)) // later < Limit, so the quotient fits
+	if next := d.ResetAfter - time.Duration(rest); next >= 0 && d.ResetAfter > 0 {
+		return max(1, next)
+	}
+	// The numbers of a lease are estimates, and may not add up. A token takes at most this long.
+	return min(d.ResetAfter, max(1, d.Window/time.Duration(d.Limit)))
 }
 
 // Result is one answer of a batch: a decision, or the error of that item alone.

@@ -119,6 +119,7 @@ func decided(in *drosselv1.Decision) (policy.Decision, error) {
 		Overage:      in.GetOverage(),
 		ShadowDenied: in.GetShadowDenied(),
 		Never:        in.GetNever(),
+		Refills:      in.GetRefills(),
 		Policy:       in.GetPolicy(),
 		LimitName:    in.GetLimitName(),
 		Unit:         in.GetUnit(),

@@ -22,6 +22,7 @@ func decision(d policy.Decision) *drosselv1.Decision {
 		Remaining:  d.Remaining,
 		ResetAfter: setDuration(&room.resetAfter, d.ResetAfter),
 		Never:      d.Never,
+		Refills:    d.Refills,
 		LimitName:  d.LimitName,
 		Policy:     d.Policy,
 		DecidedBy:  drosselv1.DecidedBy(d.DecidedBy), // the numbers are the same

@@ -54,10 +54,14 @@ func statusOf(d *policy.Decision) *rls.RateLimitResponse_DescriptorStatus {
 	return s
 }
 
-// untilReset is when a retry can succeed, after a denial, else when the limit is as if nothing was taken: as in the fields of HTTP.
+// untilReset returns how long until a request can succeed if none can now, and otherwise how long
+// until the limit is full, as in the HTTP headers.
 func untilReset(d *policy.Decision) time.Duration {
-	if !d.Allowed && !d.Never {
+	switch {
+	case !d.Allowed && !d.Never:
 		return d.RetryAfter
+	case d.Remaining == 0:
+		return d.MoreAfter()
 	}
 	return d.ResetAfter
 }

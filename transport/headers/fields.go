@@ -134,7 +134,7 @@ func availableOf(d *policy.Decision) string { return serviceLimit(d, ";a=", ";w=
 // serviceLimit leaves out a time of 0: there is none to mind then.
 func serviceLimit(d *policy.Decision, left, within string) string {
 	text := quotedString(limitName(d)) + left + integer(d.Remaining)
-	if wait := effectiveWindow(d); wait > 0 {
+	if wait := untilMore(d); wait > 0 {
 		text += within + integer(wholeSeconds(wait))
 	}
 	return text
@@ -153,10 +153,20 @@ func windowParameter(d *policy.Decision) string {
 	return ";w=" + integer(wholeSeconds(d.Window))
 }
 
-// effectiveWindow is how long the client has to do with what remains: after a denial, as long as Retry-After says, and so never 0.
-func effectiveWindow(d *policy.Decision) time.Duration {
+// untilMore returns how long until more quota is available. After a denial it agrees with
+// Retry-After, and so is never 0.
+func untilMore(d *policy.Decision) time.Duration {
 	if !d.Allowed && !d.Never {
 		return max(1, d.RetryAfter)
+	}
+	return d.MoreAfter()
+}
+
+// effectiveWindow is the "reset" of the older styles: how long until the limit is full. Clients
+// sleep that long if nothing remains, so then it is the time until a request can succeed.
+func effectiveWindow(d *policy.Decision) time.Duration {
+	if d.Remaining == 0 || !d.Allowed && !d.Never {
+		return untilMore(d)
 	}
 	return d.ResetAfter
 }

@@ -14,7 +14,7 @@ const (
 	// None sets nothing.
 	None Style = iota
 	// Draft11 is draft-ietf-httpapi-ratelimit-headers-11, with all limits that spoke. w is the window, of a token bucket the time in which an
-	// empty one becomes full; t the time until nothing counts as taken any more, after a denial the time until a retry can succeed, as in
+	// empty one becomes full; t the time until more quota is available, after a denial the time until a retry can succeed, as in
 	// Retry-After; qu the unit, if that is not requests.
 	//
 	//	RateLimit-Policy: "burst";q=100;w=60

@@ -62,6 +62,7 @@ type speaker struct {
 	window   time.Duration
 	scale    int64 // of a limit of money how many of what it counts are one unit of the currency; else 0
 	denials  *Denials
+	refills  bool
 }
 
 // told returns a number of what the limit counts as decisions tell it: money in whole units of the currency, rounded down.
@@ -200,7 +201,8 @@ func (p *Plan) intern() (err error) {
 	p.spoken = make([]speaker, len(p.Limits))
 	for i, l := range p.Limits {
 		s := &p.spoken[i]
-		limits[i], *s = l.Limit, speaker{l.Name, cmp.Or(l.Unit, policy.Requests), l.Capacity(), l.Overage(), l.Window(), 0, nil}
+		limits[i], *s = l.Limit, speaker{l.Name, cmp.Or(l.Unit, policy.Requests), l.Capacity(), l.Overage(), l.Window(), 0, nil, false}
+		s.refills = l.Algorithm == bucket.TokenBucket || l.Algorithm == bucket.Pacer
 		if !p.Inline && p.Policy.IsPrice(i) {
 			s.scale = policy.PriceScale
 			s.capacity = s.told(s.capacity)
@@ -310,7 +312,7 @@ func (p *Plan) Describe(d *policy.Decision, a bucket.Decision, limit int, by pol
 	d.Allowed, d.Never = a.Allowed, a.Never()
 	d.DecidedBy, d.Node = by, node
 	d.Policy, d.LimitName, d.Unit = p.Name, s.name, s.unit
-	d.Limit, d.Window = s.capacity, s.window
+	d.Limit, d.Window, d.Refills = s.capacity, s.window, s.refills
 	d.Overage = a.Allowed && a.Remaining < s.overage
 	d.Remaining, d.RetryAfter, d.ResetAfter = s.told(a.Remaining), a.RetryAfter, a.ResetAfter
 }

@@ -17,13 +17,12 @@
 package drosselv1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -450,7 +449,9 @@ type Decision struct {
 	// Why a queue, a protected backend or a breaker has denied the request.
 	Refusal Refusal `protobuf:"varint,18,opt,name=refusal,proto3,enum=drossel.v1.Refusal" json:"refusal,omitempty"`
 	// How long the request has waited before this answer. Absent if it has not.
-	Waited        *durationpb.Duration `protobuf:"bytes,19,opt,name=waited,proto3" json:"waited,omitempty"`
+	Waited *durationpb.Duration `protobuf:"bytes,19,opt,name=waited,proto3" json:"waited,omitempty"`
+	// The limit regains its tokens one by one, "limit" of them per "window", as a token bucket and a pacer do.
+	Refills       bool `protobuf:"varint,20,opt,name=refills,proto3" json:"refills,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -616,6 +617,13 @@ func (x *Decision) GetWaited() *durationpb.Duration {
 		return x.Waited
 	}
 	return nil
+}
+
+func (x *Decision) GetRefills() bool {
+	if x != nil {
+		return x.Refills
+	}
+	return false
 }
 
 type CheckBatchRequest struct {
@@ -3084,7 +3092,7 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x05Limit\x12\x12\n" +
 	"\x04rate\x18\x01 \x01(\tR\x04rate\x12\x19\n" +
 	"\x05burst\x18\x02 \x01(\x03H\x00R\x05burst\x88\x01\x01B\b\n" +
-	"\x06_burst\"\xd5\x05\n" +
+	"\x06_burst\"\xef\x05\n" +
 	"\bDecision\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x03R\x05limit\x12\x1c\n" +
@@ -3109,7 +3117,8 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x04unit\x18\x10 \x01(\tR\x04unit\x12\x16\n" +
 	"\x06denial\x18\x11 \x01(\tR\x06denial\x12-\n" +
 	"\arefusal\x18\x12 \x01(\x0e2\x13.drossel.v1.RefusalR\arefusal\x121\n" +
-	"\x06waited\x18\x13 \x01(\v2\x19.google.protobuf.DurationR\x06waitedB\x0e\n" +
+	"\x06waited\x18\x13 \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12\x18\n" +
+	"\arefills\x18\x14 \x01(\bR\arefillsB\x0e\n" +
 	"\f_retry_afterB\a\n" +
 	"\x05_wait\"\x98\x01\n" +
 	"\x11CheckBatchRequest\x120\n" +
