@@ -173,7 +173,7 @@ func anyAnswersFrame() *rapid.Generator[AnswersFrame] {
 
 func anyHello() *rapid.Generator[Hello] {
 	return rapid.Custom(func(t *rapid.T) Hello {
-		return Hello{
+		h := Hello{
 			ID:          rapid.StringN(0, 40, maxNameBytes).Draw(t, "id"),
 			Boot:        rapid.Uint64().Draw(t, "boot"),
 			Label:       rapid.StringN(0, 40, maxNameBytes).Draw(t, "label"),
@@ -182,6 +182,10 @@ func anyHello() *rapid.Generator[Hello] {
 			MaxVersion:  rapid.Uint8().Draw(t, "max version"),
 			Kind:        Kind(rapid.Uint8().Draw(t, "kind")),
 		}
+		if h.MaxVersion >= zonesVersion {
+			h.Zone = rapid.StringN(0, 20, MaxZoneBytes).Draw(t, "zone")
+		}
+		return h
 	})
 }
 

@@ -27,7 +27,15 @@ type Hello struct {
 	MinVersion, MaxVersion uint8
 	// Kind says what the stream will carry. Both sides say the same.
 	Kind Kind
+	// Zone is the node's availability zone, at most MaxZoneBytes. It is sent if MaxVersion is at least 13.
+	Zone string
 }
+
+// MaxZoneBytes bounds Hello.Zone.
+const MaxZoneBytes = 63
+
+// zonesVersion is the first version whose hello has a zone. Older nodes skip it.
+const zonesVersion = 13
 
 const (
 	nonceBytes = 16
@@ -63,7 +71,10 @@ func appendHello(b []byte, h Hello, nonce []byte) []byte {
 	b = binary.BigEndian.AppendUint64(b, h.Boot)
 	b = appendBytes(b, h.ID)
 	b = appendBytes(b, h.Label)
-	return appendBytes(b, h.Fingerprint)
+	if b = appendBytes(b, h.Fingerprint); h.MaxVersion >= zonesVersion {
+		b = appendBytes(b, h.Zone)
+	}
+	return b
 }
 
 // decodeHello reads a hello. Fields that a later version adds behind the known ones are skipped, so that it can be
@@ -79,6 +90,9 @@ func decodeHello(frame []byte) (h Hello, err error) {
 	h.ID = string(r.Field(maxNameBytes))
 	h.Label = string(r.Field(maxNameBytes))
 	h.Fingerprint = string(r.Field(1 << 10))
+	if h.MaxVersion >= zonesVersion {
+		h.Zone = string(r.Field(MaxZoneBytes))
+	}
 	return h, r.Err()
 }
 

@@ -53,6 +53,8 @@ func (o *Options) AddFlags(cmd *cobra.Command) {
 		"stable `ID` of the node, different for each (default: that of --data-dir, else \"HOSTNAME:GOSSIP-PORT\", on "+
 			"loopback \"IP:GOSSIP-PORT\")")
 	flags.StringVar(&o.node.Label, "label", "drossel", "`NAME` of the cluster; others are refused")
+	flags.StringVar(&o.node.Zone, "zone", "",
+		"`NAME` of the node's availability zone; replicas of its keys are kept in another zone")
 	flags.StringVar(&o.node.Gossip, "gossip", "127.0.0.1:7946", "`IP:PORT` for membership, TCP and UDP")
 	flags.StringVar(&o.node.GossipAdvertise, "gossip-advertise", "",
 		"`IP:PORT` at which others reach --gossip (default: its ip, or the source address towards the first seed)")
