@@ -118,6 +118,7 @@ func (c *Client) finish(ctx context.Context, a *asking, err error) (policy.Decis
 	}
 	switch {
 	case err == nil:
+		c.outage.answered()
 		if c.cfg.Leases && !a.d.Allowed {
 			c.keys.setDenied(a.hash)
 		}
@@ -125,7 +126,11 @@ func (c *Client) finish(ctx context.Context, a *asking, err error) (policy.Decis
 	case !errors.Is(err, errUndecided):
 		c.counts.errors.Add(1)
 		return policy.Decision{}, err
+	case hasEnded(ctx): // the caller's deadline is no outage
+		c.counts.errors.Add(1)
+		return policy.Decision{}, ctx.Err()
 	}
+	c.outage.fellBack()
 	return c.fallback(a.msg.GetPolicy())
 }
 

@@ -1,11 +1,13 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,7 +22,8 @@ import (
 type Fallback uint8
 
 const (
-	// FallbackAllow admits the request: a limiter that is away is no reason to be away.
+	// FallbackAllow fails open: it admits the request. The FailClosed and OnError options of the
+	// middleware, the interceptors, llm and pace take precedence.
 	FallbackAllow Fallback = iota
 	// FallbackDeny denies it, to be tried again in a second.
 	FallbackDeny
@@ -31,7 +34,7 @@ const (
 // ClientConfig says whom a Client asks. Only Endpoints has no default.
 type ClientConfig struct {
 	// Endpoints are the gRPC addresses of nodes, HOST:PORT, all or some of them; dns:///NAME:PORT stands for all addresses of a name, which is
-	// looked up again every half minute. With TLS the certificate is to be for NAME.
+	// looked up every 30 s, and within seconds if nodes stop answering. With TLS the certificate is to be for NAME.
 	Endpoints []string
 	// Deadline is how long a check or a reservation may take, beside its wait in a queue; a context that ends earlier counts.
 	// Nodes wait no longer for owners and Redis than this allows, so keep it above their own deadlines.
@@ -58,7 +61,8 @@ type ClientConfig struct {
 	TLS credentials.TransportCredentials
 	// Token is sent with each call: a BearerToken for nodes that ask for one. One that asks for a secure transport needs TLS. Default: none.
 	Token credentials.PerRPCCredentials
-	// Logger gets which nodes can be asked, at level Info, and what is wrong with those that can't, at Warn. Default: nothing is said.
+	// Logger gets the state of each node at level Info, and failures at Warn. By default only the
+	// beginning and end of an outage, and a refused token, are logged, to slog.Default.
 	Logger *slog.Logger
 }
 
@@ -112,6 +116,7 @@ type Client struct {
 	counts clientCounts
 	keys   *keys
 	held   holdings
+	outage outageLog
 
 	downDeadline time.Duration // replaces cfg.Deadline while every node is down
 	resolvedBy   time.Time     // until then, names may still turn into endpoints
@@ -144,10 +149,12 @@ func Dial(cfg ClientConfig) (*Client, error) {
 	if cfg.MaxWaiting == 0 {
 		cfg.MaxWaiting = 10_000
 	}
+	loud := cmp.Or(cfg.Logger, slog.Default())
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	c := &Client{cfg: cfg, keys: newKeys(), numbered: make(map[uint16]*endpoint)}
+	c.outage = outageLog{log: loud, endpoints: slices.Clone(cfg.Endpoints), fallback: cfg.Fallback}
 	c.downDeadline, c.resolvedBy = downDeadline, time.Now().Add(cfg.Deadline)
 	c.life, c.cancel = context.WithCancel(context.Background())
 	if cfg.Leases {
@@ -156,7 +163,7 @@ func Dial(cfg ClientConfig) (*Client, error) {
 	for _, text := range cfg.Endpoints {
 		addr, isName, _ := target(text) // Validate has nothing against it
 		if isName {
-			c.work.Go(func() { c.follow(addr) }) // ends with the client
+			c.work.Go(func() { c.follow(addr, net.DefaultResolver.LookupHost) }) // ends with the client
 			continue
 		}
 		if err := c.add(addr, ""); err != nil {

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"net"
 	"slices"
 	"strings"
@@ -43,8 +42,6 @@ type endpoint struct {
 const (
 	// A node that has not answered in time is not asked for minRest, and each time for twice as long, up to maxRest.
 	minRest, maxRest = 100 * time.Millisecond, 5 * time.Second
-	// lookUpEvery is how often names are looked up.
-	lookUpEvery = 30 * time.Second
 	// pingEvery is after how long a silent connection is pinged; one whose end has gone is noticed then.
 	pingEvery, pingTimeout = 20 * time.Second, 5 * time.Second
 	// minPing is how often a server lets clients ping.
@@ -171,65 +168,3 @@ func (e *endpoint) rests(now time.Time, err error, refused bool) bool {
 func (e *endpoint) closes() bool { return e.leaves && e.underWay == 0 && e.reserving == 0 }
 
 func (e *endpoint) close() { e.lines.close() }
-
-// follow keeps the endpoints of a name what it stands for.
-func (c *Client) follow(name string) {
-	host, port, _ := net.SplitHostPort(name) // target has split it
-	known := 0
-	for {
-		ctx, cancel := context.WithTimeout(c.life, lookUpEvery)
-		ips, err := net.DefaultResolver.LookupHost(ctx, host)
-		cancel()
-		if err != nil && c.life.Err() == nil {
-			c.cfg.Logger.Warn("a name of nodes could not be looked up; those known are asked; check the name and the DNS server", "name", host, "err", err)
-		} else if err == nil {
-			var addrs []string
-			for _, ip := range ips {
-				addrs = append(addrs, net.JoinHostPort(ip, port))
-			}
-			c.change(name, addrs)
-			known = len(addrs)
-		}
-		wait := lookUpEvery
-		if known == 0 {
-			wait = time.Second
-		}
-		t := time.NewTimer(wait)
-		select {
-		case <-c.life.Done():
-			t.Stop()
-			return
-		case <-t.C:
-		}
-	}
-}
-
-// change takes in which addresses a name stands for now.
-func (c *Client) change(name string, addrs []string) {
-	var idle []*endpoint
-	known := map[string]bool{}
-	c.mu.Lock()
-	c.endpoints = slices.DeleteFunc(c.endpoints, func(e *endpoint) bool {
-		if e.name != name {
-			return false
-		}
-		known[e.addr] = true
-		if e.leaves = !slices.Contains(addrs, e.addr); e.closes() {
-			idle = append(idle, e)
-		}
-		return e.leaves
-	})
-	c.mu.Unlock()
-	for _, e := range idle {
-		e.close()
-	}
-	for _, addr := range addrs {
-		if known[addr] {
-			continue
-		}
-		known[addr] = true
-		if err := c.add(addr, name); err != nil {
-			c.cfg.Logger.Warn("a node can't be asked; check its address", "endpoint", addr, "err", err)
-		}
-	}
-}

@@ -140,9 +140,12 @@ func (c *Client) decided(
 func (c *Client) orFallback(r policy.Reservation, err error, instead policy.Reservation) (policy.Reservation, error) {
 	switch {
 	case errors.Is(err, errUndecided):
+		c.outage.fellBack()
 		return c.unreserved(instead)
 	case err != nil:
 		c.counts.errors.Add(1)
+	default:
+		c.outage.answered()
 	}
 	return r, err
 }

@@ -140,7 +140,7 @@ func (c *Client) endLocked(e *endpoint, err error, rests bool) {
 	rest, closes := e.rest, e.closes()
 	c.sendLocked()
 	c.mu.Unlock()
-	if rests {
+	if rests && rest == minRest { // once, and not for each further call that fails
 		c.cfg.Logger.Warn("a node is not asked for a while, but if no other can be; "+
 			"if this goes on, check that it runs and can be reached", "endpoint", e.addr, "err", cause(err), "rest", rest)
 	}

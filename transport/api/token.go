@@ -52,7 +52,7 @@ func (c *Client) noteRefusal(e *endpoint, err error, results []*drosselv1.Result
 	last, now := c.refusedAt.Load(), time.Now().UnixNano()
 	if last == 0 || now-last >= int64(refusalEvery) {
 		if c.refusedAt.CompareAndSwap(last, now) {
-			c.cfg.Logger.Error(what, "endpoint", e.addr, "code", code, "err", text)
+			c.outage.log.Error(what, "endpoint", e.addr, "code", code, "err", text)
 		}
 	}
 }

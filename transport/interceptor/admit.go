@@ -18,6 +18,7 @@ import (
 	"github.com/drossel-dev/drossel/transport/headers"
 	"github.com/drossel-dev/drossel/transport/internal/attributekey"
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
+	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
 // limiter asks about calls. Its options have their defaults.
@@ -65,7 +66,7 @@ func (l *limiter) admitCall(ctx context.Context, method string, message any) (*i
 
 // admitted does what a decision says.
 func (l *limiter) admitted(ctx context.Context, method string, d policy.Decision, err error, announced bool) error {
-	switch {
+	switch err = undecided.Err(&d, err); {
 	case err != nil && ctx.Err() != nil:
 		return status.FromContextError(ctx.Err()).Err()
 	case err != nil:

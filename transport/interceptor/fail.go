@@ -10,13 +10,14 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
 // fail returns the default OnError. log may be nil.
 func fail(closed bool, log *slog.Logger) func(context.Context, string, error) error {
 	var failures, mistakes atomic.Uint64
 	return func(ctx context.Context, method string, err error) error {
-		if isMistake(err) {
+		if undecided.IsMisconfigured(err) {
 			if n := mistakes.Add(1); n&(n-1) == 0 {
 				loud := log
 				if loud == nil {
@@ -43,9 +44,4 @@ func fail(closed bool, log *slog.Logger) func(context.Context, string, error) er
 		}
 		return nil
 	}
-}
-
-// isMistake says whether the Options, or the policies, have to be corrected. No call can succeed before.
-func isMistake(err error) bool {
-	return errors.Is(err, policy.ErrMismatch) || errors.Is(err, policy.ErrUnknownPolicy) && !errors.Is(err, policy.ErrNoPolicies)
 }

@@ -68,6 +68,7 @@ type Options struct {
 	// denied takes the server for ill. Reflection is limited like all else: it is open to anybody and not cheap.
 	Skip func(method string) bool
 	// FailClosed has the default OnError refuse with UNAVAILABLE and RetryInfo where it would serve the call.
+	// It also overrides the FallbackAllow of an api.Client, which OnError sees as policy.ErrUnavailable.
 	FailClosed bool
 	// OnError says what becomes of a call, or a message, that could not be decided: it is served if OnError returns nil, else refused
 	// with that error, which should be one of package status. err is that of Key or of the Checker.

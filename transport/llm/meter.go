@@ -13,6 +13,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
 // meter is what Transport and Gateway have in common: it reserves for calls, and remembers which are under way.
@@ -92,7 +93,7 @@ func (m *meter) begin(lim Limiter, opt *Options, r *http.Request) (*call, *refus
 // undecided returns the refusal of a call about which the Limiter could not be asked, or nil if it is sent all the same.
 func (m *meter) undecided(c *call, err error) *refusal {
 	m.counters.undecided.Add(1)
-	if errors.Is(err, policy.ErrMismatch) || errors.Is(err, policy.ErrUnknownPolicy) && !errors.Is(err, policy.ErrNoPolicies) {
+	if undecided.IsMisconfigured(err) {
 		if n := m.mistakes.Add(1); n&(n-1) == 0 {
 			cmp.Or(c.opt.Logger, slog.Default()).Error("calls are answered 500: correct the Options of package llm, or the policies", "err", err, "calls", n)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
+	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
 // reserve takes tokens for the call. They are held until Begin, so they come back if this process dies or
@@ -26,6 +27,7 @@ func (c *call) reserve(ctx context.Context) *refusal {
 		c.input.least = 1
 	}
 	r, err := c.reserveWhatFits(ctx, wanted)
+	err = undecided.Err(&r.Decision, err)
 	reserved := r
 	if err == nil && r.Allowed && r.ID != "" {
 		c.id, c.reserved, c.booked = r.ID, r.Costs, r.Costs
@@ -34,6 +36,7 @@ func (c *call) reserve(ctx context.Context) *refusal {
 		}
 		if await(ctx, r.Wait()) {
 			r, err = c.lim.Begin(ctx, c.id)
+			err = undecided.Err(&r.Decision, err)
 		}
 	}
 	var no *refusal

@@ -8,13 +8,14 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
 // fail returns the default OnError. log may be nil.
 func fail(closed bool, log *slog.Logger) func(http.ResponseWriter, *http.Request, http.Handler, error) {
 	var failures, mistakes atomic.Uint64
 	return func(w http.ResponseWriter, r *http.Request, next http.Handler, err error) {
-		if isMistake(err) {
+		if undecided.IsMisconfigured(err) {
 			if n := mistakes.Add(1); n&(n-1) == 0 {
 				loud := log
 				if loud == nil {
@@ -40,9 +41,4 @@ func fail(closed bool, log *slog.Logger) func(http.ResponseWriter, *http.Request
 			next.ServeHTTP(w, r)
 		}
 	}
-}
-
-// isMistake says whether the Options, or the policies, have to be corrected. No request can succeed before.
-func isMistake(err error) bool {
-	return errors.Is(err, policy.ErrMismatch) || errors.Is(err, policy.ErrUnknownPolicy) && !errors.Is(err, policy.ErrNoPolicies)
 }

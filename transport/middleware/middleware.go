@@ -10,6 +10,7 @@ import (
 	"github.com/drossel-dev/drossel/transport/headers"
 	"github.com/drossel-dev/drossel/transport/internal/attributekey"
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
+	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
 // New returns a middleware that asks lim before each request. One that a pacer tells to wait waits for its turn before it is served, as long
@@ -98,7 +99,7 @@ func decide(
 	} else {
 		d, err = lim.Check(r.Context(), req)
 	}
-	return d, call, err
+	return d, call, undecided.Err(&d, err)
 }
 
 // await waits for a turn; false if ctx ends before.

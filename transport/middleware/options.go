@@ -65,6 +65,7 @@ type Options struct {
 	// OnDeny answers a denied request in place of Deny. The fields of Headers are set already.
 	OnDeny func(w http.ResponseWriter, r *http.Request, d policy.Decision)
 	// FailClosed has the default OnError answer 503, with Retry-After and a problem body, where it would serve the request.
+	// It also overrides the FallbackAllow of an api.Client, which OnError sees as policy.ErrUnavailable.
 	FailClosed bool
 	// OnError handles a request that could not be decided: it answers, or calls next. err is that of Key or of the
 	// Checker.

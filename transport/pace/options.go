@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
 // Checker decides. It is called from many goroutines at once.
@@ -36,9 +37,13 @@ type Options struct {
 	// MaxAttempts is how often a request is sent in all if the server denies it and says when to come back. Default, as 0 and 1: once, and
 	// the denial is the answer.
 	MaxAttempts int
-	// OnError says what becomes of a request that Limiter could not decide: it is sent if OnError returns nil, else it fails with that
-	// error. Default: it is sent, since the server has its own limit, unless the error wraps policy.ErrInvalid or policy.ErrUnknownPolicy,
-	// which no request would ever get past.
+	// FailClosed makes the default OnError fail a request that it would otherwise send. It also
+	// overrides the FallbackAllow of an api.Client, which OnError sees as policy.ErrUnavailable.
+	FailClosed bool
+	// OnError handles a request that Limiter could not decide: it is sent if OnError returns nil, and
+	// otherwise fails with that error. By default it is sent, since the server has its own limit, unless
+	// the request is invalid (policy.ErrInvalid) or Policy is misspelt (policy.ErrUnknownPolicy, while
+	// other policies exist).
 	OnError func(ctx context.Context, err error) error
 }
 
@@ -69,12 +74,12 @@ func (o *Options) believed(wait time.Duration) time.Duration {
 	return min(max(wait, least), max(most, least))
 }
 
-// undecided returns what becomes of a request after an error of Limiter.
-func (o *Options) undecided(ctx context.Context, err error) error {
+// onError returns what becomes of a request after an error of Limiter.
+func (o *Options) onError(ctx context.Context, err error) error {
 	switch {
 	case o.OnError != nil:
 		return o.OnError(ctx, err)
-	case errors.Is(err, policy.ErrInvalid), errors.Is(err, policy.ErrUnknownPolicy):
+	case o.FailClosed, errors.Is(err, policy.ErrInvalid), undecided.IsMisconfigured(err):
 		return err
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
 // turn waits until a request may go to a place, but not beyond last. It returns nil then, else why the request must not be sent: a
@@ -59,6 +60,7 @@ func (o *Options) ask(ctx context.Context, req policy.Request, last time.Time) (
 		asked := time.Now()
 		req.MaxWait = min(max(0, last.Sub(asked)), policy.AnyWait)
 		d, err := o.Limiter.Check(ctx, req)
+		err = undecided.Err(&d, err)
 		if err == nil && d.Allowed && !d.Degraded {
 			taken = asked.Add(d.Waited)
 		}
@@ -66,7 +68,7 @@ func (o *Options) ask(ctx context.Context, req policy.Request, last time.Time) (
 		case err != nil && ctx.Err() != nil:
 			return taken, ended(ctx)
 		case err != nil:
-			if err := o.undecided(ctx, err); err != nil {
+			if err := o.onError(ctx, err); err != nil {
 				return taken, fmt.Errorf("request not sent, its own limit could not be checked: %w", err)
 			}
 			return taken, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/door"
 	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
 // AuthConfig says how gateways are answered that ask before each request of theirs, as by nginx's auth_request or Caddy's forward_auth.
@@ -98,6 +99,7 @@ func (s *server) auth(cfg AuthConfig) http.HandlerFunc {
 		beginWait(w, req.MaxWait)
 		d, err := cfg.Limiter.Check(r.Context(), req)
 		endWait(w, req.MaxWait)
+		err = undecided.Err(&d, err)
 		if noWait && d.Wait() > 0 { // the limiter does not obey NoWait
 			d.Allowed = false
 		}
