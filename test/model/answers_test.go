@@ -3,8 +3,8 @@ package model
 import (
 	"errors"
 	"fmt"
+	"math/big"
 	"slices"
-	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
@@ -23,7 +23,7 @@ func (r *runner) compareError(err error, want Answer) bool {
 
 // compare requires the product's answer to equal the model's.
 func (r *runner) compare(got policy.Decision, err error, want Answer) {
-	if r.noteCapacities(want); !r.compareError(err, want) {
+	if !r.compareError(err, want) {
 		return
 	}
 	if field := r.difference(got, want); field != "" {
@@ -44,38 +44,36 @@ func (r *runner) difference(got policy.Decision, want Answer) string {
 		return ""
 	case got.Never != want.Never:
 		return "Never"
-	case !r.isSameTime(got.RetryAfter, want.RetryAfter, want.Limits...):
+	case got.RetryAfter < want.RetryAfter || got.RetryAfter > want.LatestRetry:
 		return "RetryAfter"
 	}
-	i := slices.IndexFunc(want.Limits, func(s Status) bool { return s.Policy == got.Policy && s.Name == got.LimitName })
+	i := slices.IndexFunc(want.Limits, func(d demand) bool { return d.id.policy == got.Policy && d.id.name == got.LimitName })
 	if i < 0 {
 		return "LimitName"
 	}
-	s := want.Limits[i]
-	isTighter := func(other Status) bool {
-		sameKey := other.Policy == s.Policy && other.InFlight == s.InFlight
-		return (sameKey || !r.avoid[nearestKey]) && other.Remaining()*s.Cost < got.Remaining*other.Cost
-	}
+	d := want.Limits[i]
+	isTighter := func(other demand) bool { return other.remaining(other.least)*d.cost < got.Remaining*other.cost }
 	switch {
-	case got.Limit != s.Capacity:
+	case got.Limit != d.limit.capacity():
 		return "Limit"
-	case got.Remaining > s.Remaining() || got.Remaining < s.Remaining()-s.Leeway.Tokens:
+	case got.Remaining > d.remaining(d.least) || got.Remaining < d.remaining(d.most):
 		return "Remaining"
-	case !r.isSameTime(got.ResetAfter, s.ResetAfter, s):
+	case got.ResetAfter < d.timeUntil(d.least, 0) || got.ResetAfter > d.timeUntil(d.most, 0):
 		return "ResetAfter"
-	case !want.Allowed && !s.Denies,
-		want.Allowed && !want.Repeated && s.Cost > 0 && slices.ContainsFunc(want.Limits, isTighter):
+	case !want.Allowed && !d.denies,
+		want.Allowed && !want.Repeated && d.cost > 0 && slices.ContainsFunc(want.Limits, isTighter):
 		return "LimitName"
 	}
 	return ""
 }
 
-// isSameTime reports whether got equals want, or is later only by the Leeway of a bucket. It is never
-// allowed to be earlier.
-func (r *runner) isSameTime(got, want time.Duration, limits ...Status) bool {
-	return got == want || got > want && slices.ContainsFunc(limits, func(s Status) bool {
-		return got-want <= s.Leeway.Time
-	})
+// remaining returns how much more a limit admits at one bound of its usage.
+func (d demand) remaining(bound *big.Rat) int64 { return max(d.limit.capacity()-ceil(bound), 0) }
+
+func (d demand) String() string {
+	return fmt.Sprintf("{%s/%s Cost:%d Denies:%t Limit:%d Remaining:%d..%d ResetAfter:%v..%v}",
+		d.id.policy, d.id.name, d.cost, d.denies, d.limit.capacity(), d.remaining(d.most), d.remaining(d.least),
+		d.timeUntil(d.least, 0), d.timeUntil(d.most, 0))
 }
 
 func describe(d policy.Decision) string {

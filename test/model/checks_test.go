@@ -3,7 +3,6 @@ package model
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -85,13 +84,12 @@ func (r *runner) checked(label int, req Request, got policy.Decision, err error)
 	}
 	// With a full memory the product may decline to remember a new ID, if it marks the answer.
 	if identified, _ := r.model.identify(req); r.flooded && got.Degraded && req.ID != "" {
-		if _, known := r.model.recall("check", identified); !known {
+		if _, known := r.model.admitted[r.model.requestID("check", identified)]; !known {
 			req.ID, got.Degraded = "", false
 		}
 	}
 	want := r.model.Check(req)
 	if r.seq.Config.Policies[0].After {
-		r.noteDebt(want)
 		want = anyLimit(want)
 	}
 	r.compare(got, err, want)
@@ -100,30 +98,12 @@ func (r *runner) checked(label int, req Request, got policy.Decision, err error)
 	}
 }
 
-// noteDebt detects debt after a charge that could not be denied.
-func (r *runner) noteDebt(a Answer) {
-	r.noteCapacities(a)
-	if slices.ContainsFunc(a.Limits, func(s Status) bool { return s.Used > 2*r.smallest[s.Policy+"/"+s.Name] }) {
-		r.enter(debt)
-	}
-}
-
-func (r *runner) noteCapacities(a Answer) {
-	for _, s := range a.Limits {
-		name := s.Policy + "/" + s.Name
-		r.smallest[name] = min(s.Capacity, cmp.Or(r.smallest[name], s.Capacity))
-	}
-}
-
 func (s refund) run(r *runner) {
 	c := r.checks[s.Of]
 	switch {
-	case c == nil || len(r.history.current.policies(c.request)) == 0:
+	case c == nil || len(r.history.current.split(c.request)) == 0:
 		return
 	case c.refunded.IsZero():
-		if r.avoid[lateRefunds] && r.model.now.After(c.at) {
-			return
-		}
 		if c.refunded = r.model.now; s.WithID {
 			c.refundID = cmp.Or(c.request.ID, fmt.Sprint("refund-", s.Of))
 		}
@@ -142,7 +122,7 @@ func (s refund) run(r *runner) {
 // cannot be denied, so no limit is the nearest to denying them.
 func anyLimit(a Answer) Answer {
 	for i := range a.Limits {
-		a.Limits[i].Cost = 0
+		a.Limits[i].cost = 0
 	}
 	return a
 }

@@ -2,7 +2,6 @@ package model
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,10 +33,10 @@ type Policy struct {
 
 // A Limit has one of Rate, Quota and InFlight. In a Layer, zero fields are inherited.
 type Limit struct {
-	Name     string // default: by position, "POLICY", "POLICY-2" and so on
+	Name     string
 	Unit     string // Requests (the default) or Tokens
 	Rate     string // such as "10/s": a token bucket, unless Sliding is set
-	Burst    int64  // default: the count of Rate
+	Burst    int64  // of a token bucket; default: the count of Rate
 	Sliding  bool
 	Quota    string // "100/day" or "100/month", in UTC
 	Starts   int    // first day of a monthly quota, up to 28; default: the request's billing day, or 1
@@ -51,63 +50,49 @@ type Layer struct {
 	Replace bool // Limits replace all limits, instead of changing fields of those that they name
 }
 
-// Units of limits and of the bill.
-const (
-	Requests = "requests"
-	Tokens   = "tokens"
-	Price    = "price" // in billionths
-)
+// Units of limits and of the bill. A price is in billionths.
+const Requests, Tokens, Price = "requests", "tokens", "price"
 
-// limitsFor layers the settings: policy, tier, override in the file, stored overrides. A stored
-// tier replaces the request's tier, and wins over the file's override in the limits that it names.
-func (p *Policy) limitsFor(key, tier string, stored []Layer) []Limit {
-	limits := slices.Clone(p.Limits)
-	for i := range limits {
-		position := p.Name
-		if i > 0 {
-			position = fmt.Sprint(p.Name, "-", i+1)
-		}
-		limits[i].Name = cmp.Or(limits[i].Name, position)
+// find returns the policy with a name, or one without limits.
+func (c Config) find(name string) Policy {
+	if i := slices.IndexFunc(c.Policies, func(p Policy) bool { return p.Name == name }); i >= 0 {
+		return c.Policies[i]
 	}
-	override := p.Overrides[key]
-	if len(stored) > 0 && len(p.Tiers[stored[0].Tier].Limits) > 0 { // a tier that is gone is ignored
-		tier = stored[0].Tier
-		override.Limits = slices.DeleteFunc(slices.Clone(override.Limits), func(l Limit) bool {
-			return index(p.Tiers[tier].Limits, l.Name) >= 0
-		})
-	}
-	for _, layer := range append([]Layer{p.Tiers[tier], override}, stored...) {
-		limits = layer.over(limits)
-	}
-	return limits
-}
-
-// over applies the layer to limits, field by field. A rate without a burst resets the burst.
-func (layer Layer) over(limits []Limit) []Limit {
-	if layer.Replace {
-		return slices.Clone(layer.Limits)
-	}
-	for _, set := range layer.Limits {
-		i := index(limits, set.Name)
-		if i < 0 {
-			continue
-		}
-		l := &limits[i]
-		if set.Rate != "" {
-			l.Rate, l.Burst, l.Quota = set.Rate, 0, ""
-		}
-		if set.Quota != "" {
-			l.Quota, l.Rate, l.Burst, l.Sliding = set.Quota, "", 0, false
-		}
-		l.Burst = cmp.Or(set.Burst, l.Burst)
-		l.Starts = cmp.Or(set.Starts, l.Starts)
-		l.InFlight = cmp.Or(set.InFlight, l.InFlight)
-	}
-	return limits
+	return Policy{}
 }
 
 func index(limits []Limit, name string) int {
 	return slices.IndexFunc(limits, func(l Limit) bool { return l.Name == name })
+}
+
+// limitsFor layers the settings: policy, tier, override in the file, stored override. A stored tier
+// replaces the request's tier, and wins over the file's override in the limits that it names.
+func (p Policy) limitsFor(key, tier string, stored Layer) []Limit {
+	override := p.Overrides[key]
+	if layer, exists := p.Tiers[stored.Tier]; exists {
+		isNamed := func(l Limit) bool { return index(layer.Limits, l.Name) >= 0 }
+		tier, override.Limits = stored.Tier, slices.DeleteFunc(slices.Clone(override.Limits), isNamed)
+	}
+	return stored.over(override.over(p.Tiers[tier].over(p.Limits)))
+}
+
+// over applies the layer to limits, field by field. A rate without a burst resets the burst.
+func (layer Layer) over(limits []Limit) (result []Limit) {
+	if layer.Replace {
+		return layer.Limits
+	}
+	for _, l := range limits {
+		if i := index(layer.Limits, l.Name); i >= 0 {
+			set := layer.Limits[i]
+			if set.Rate != "" || set.Quota != "" {
+				l.Rate, l.Quota, l.Burst, l.Sliding = set.Rate, set.Quota, 0, l.Sliding && set.Quota == ""
+			}
+			l.Burst, l.Starts = cmp.Or(set.Burst, l.Burst), cmp.Or(set.Starts, l.Starts)
+			l.InFlight = cmp.Or(set.InFlight, l.InFlight)
+		}
+		result = append(result, l)
+	}
+	return result
 }
 
 var periods = map[string]time.Duration{"s": time.Second, "min": time.Minute, "h": time.Hour, "d": 24 * time.Hour}
@@ -119,34 +104,34 @@ func (l Limit) parse() (count int64, period string) {
 	return count, period
 }
 
+func (l Limit) isBucket() bool { return l.Rate != "" && !l.Sliding }
+
 // capacity is the usage that the limit allows.
 func (l Limit) capacity() int64 {
-	count, _ := l.parse()
-	if l.isBucket() { // other algorithms ignore a burst that a layer has set
-		return cmp.Or(l.Burst, count)
+	if l.isBucket() && l.Burst > 0 {
+		return l.Burst
 	}
+	count, _ := l.parse()
 	return cmp.Or(l.InFlight, count)
 }
 
-func (l Limit) isBucket() bool { return l.Rate != "" && !l.Sliding }
-
 // kind identifies the algorithm and the length of the window.
 func (l Limit) kind() string {
-	if l.isBucket() {
-		return "bucket"
+	if _, period := l.parse(); !l.isBucket() {
+		return period
 	}
-	_, period := l.parse()
-	return period
+	return "bucket"
 }
 
-// expiry returns when a window forgets a charge made at t.
+// expiry returns when a window forgets a charge made at t. Buckets and slots forget none.
 func (l Limit) expiry(t time.Time) time.Time {
-	_, period := l.parse()
 	year, month, day := t.UTC().Date()
 	switch {
 	case l.Sliding:
-		return t.Add(periods[period])
-	case period == "day":
+		return t.Add(periods[l.kind()])
+	case l.Quota == "":
+		return t.AddDate(100, 0, 0)
+	case l.kind() == "day":
 		return time.Date(year, month, day+1, 0, 0, 0, 0, time.UTC)
 	case day >= l.Starts:
 		month++

@@ -69,29 +69,19 @@ const (
 	restarts   feature = "restarts"
 	exports    feature = "exports" // a node restarts from an export of its data
 
-	// Situations, which the runner detects because the generator cannot foresee them.
-	debt             feature = "debt"             // usage above twice the smallest size of its limit
-	lateRefunds      feature = "lateRefunds"      // tokens come back after time has passed
-	deniedExtensions feature = "deniedExtensions" // Begin or Extend is denied
-	nearestKey       feature = "nearestKey"       // the limit nearest to denying is chosen among several keys
-
-	// Targets. They restrict an entry of knownDifferences, and are not drawn.
+	// Targets. They restrict an entry of outOfScope, and are not drawn.
 	inCluster feature = "inCluster"
 	alone     feature = "alone"
-	strict    feature = "strict"
-	inRedis   feature = "inRedis"
 )
 
-var situations = []feature{debt, lateRefunds, deniedExtensions, nearestKey}
-
-var allFeatures = append([]feature{
+var allFeatures = []feature{
 	buckets, slidingWindows, largeLimits, severalLimits, severalKeys, noTokenLimit, chargeAfter, weights, billing,
 	passingTime, looks, batches, leases, refunds, requestIDs, reusedIDs, refundIDs, idFlood,
 	reservations, extensions, abandoning, slots,
 	resize, reshape, addLimits, removeLimits, reorderLimits, renameLimits, renamePolicies, rollbacks, revisions,
 	tiers, tierWindows, tierLists, billingDays, fileOverrides, storedOverrides, storedTiers, storedFields, apiKeys,
 	bearerSpellings, backToBack, joins, leaves, restarts, exports,
-}, situations...)
+}
 
 // requires lists the features that come with a feature.
 var requires = map[feature][]feature{
@@ -149,16 +139,7 @@ type featureSet map[feature]bool
 
 // targetFeatures returns the features that describe a target.
 func targetFeatures(t target) featureSet {
-	set := featureSet{alone: true}
-	switch t {
-	case onCluster:
-		set = featureSet{inCluster: true}
-	case onMemory:
-		set[strict] = true
-	case onRedis:
-		set[strict], set[inRedis] = true, true
-	}
-	return set
+	return featureSet{inCluster: t == onCluster, alone: t != onCluster}
 }
 
 // with returns the set with more features, and those that they require.
@@ -177,14 +158,10 @@ func (s featureSet) hasAll(features []feature) bool {
 	return !slices.ContainsFunc(features, func(f feature) bool { return !s[f] })
 }
 
-// isComparable reports whether the product is expected to agree with the model in sequences with
-// these features. It disregards the known differences that forced has already.
-func (s featureSet) isComparable(t target, forced featureSet) bool {
+// isComparable reports whether sequences with these features can be compared on a target.
+func (s featureSet) isComparable(t target) bool {
 	return !slices.ContainsFunc(unsupported[t], func(f feature) bool { return s[f] }) &&
-		!slices.ContainsFunc(outOfScope, s.hasAll) &&
-		!slices.ContainsFunc(knownDifferences, func(d knownDifference) bool {
-			return slices.ContainsFunc(d.combinations, func(c []feature) bool { return s.hasAll(c) && !forced.hasAll(c) })
-		})
+		!slices.ContainsFunc(outOfScope, s.hasAll)
 }
 
 func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }

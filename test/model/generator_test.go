@@ -16,33 +16,17 @@ type generated struct {
 	features featureSet
 }
 
-// avoided returns the situations that are switched off.
-func (g generated) avoided() featureSet {
-	avoid := featureSet{}
-	for _, f := range situations {
-		avoid[f] = !g.features[f]
-	}
-	return avoid
-}
-
 // sequences generates sequences for a target. Each has the forced features, and a random subset of
-// the others in which the product is not known to differ. Small subsets make rare interactions
-// likely, and large ones combine many features.
+// the others. Small subsets make rare interactions likely, and large ones combine many features.
 func sequences(t target, forced []feature) *rapid.Generator[generated] {
 	return rapid.Custom(func(rt *rapid.T) generated {
 		g := &generator{t: rt, target: t, on: targetFeatures(t).with(forced...)}
-		base, percent := g.on, pick(g, 15, 30, 50, 80)
+		percent := pick(g, 15, 30, 50, 80)
 		for _, f := range rapid.Permutation(allFeatures).Draw(rt, "features") {
 			if rare := slowFeatures[f]; !g.chance(percent) || rare > 0 && !g.chance(rare) {
 				continue
 			}
-			if with := g.on.with(f); with.isComparable(t, base) {
-				g.on = with
-			}
-		}
-		// Situations cost nothing, and a sequence that must avoid one may end early.
-		for _, f := range situations {
-			if with := g.on.with(f); with.isComparable(t, base) {
+			if with := g.on.with(f); with.isComparable(t) {
 				g.on = with
 			}
 		}

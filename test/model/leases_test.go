@@ -21,9 +21,9 @@ func (r *runner) compareLeased(req Request, got policy.Decision, err error, want
 		r.leased++
 	}
 	req, _ = r.model.identify(req)
-	demands := r.model.demands(req, false)
+	demands := r.model.demands(r.model.config.split(req), false)
 	isLow := func(d demand) bool {
-		return d.limit.capacity()-ceil(d.counter.used(r.model.now)) <= earlyDenialLevel(d.limit, d.cost)
+		return d.limit.capacity()-ceil(d.least) <= earlyDenialLevel(d.limit, d.cost)
 	}
 	changing := r.limitsAreChanging(demands)
 	switch {

@@ -14,12 +14,11 @@ import (
 var (
 	explore  = flag.Int("model.explore", 0, "run this many sequences for each target, from DROSSEL_TEST_SEED")
 	seedFlag = flag.Int("model.seed", 0, "the seed of the first sequence")
-	force    = flag.String("model.features", "", "features that every sequence has, even if the product is known to differ")
+	force    = flag.String("model.features", "", "features that every sequence has")
 	failures = flag.Int("model.failures", 1, "stop after this many failing sequences for each target")
 )
 
-// TestRandomSequences compares the product with the model in everything that is not a known
-// difference.
+// TestRandomSequences compares the product with the model.
 func TestRandomSequences(t *testing.T) {
 	var forced []feature
 	for name := range strings.FieldsFuncSeq(*force, func(r rune) bool { return r == ',' }) {
@@ -43,7 +42,7 @@ func TestRandomSequences(t *testing.T) {
 	} {
 		t.Run(run.name, func(t *testing.T) {
 			forced := slices.Concat(forced, run.features)
-			if base := targetFeatures(run.target).with(forced...); !base.isComparable(run.target, base) {
+			if base := targetFeatures(run.target).with(forced...); !base.isComparable(run.target) {
 				t.Skip("the target does not support these features")
 			}
 			first, count := *seedFlag, machine.Some(t, run.count/4, run.count/10, run.count)
@@ -65,13 +64,13 @@ func TestRandomSequences(t *testing.T) {
 // a lease.
 func compareSequences(t *testing.T, target target, forced []feature, first, count int) (leased int) {
 	h, generator := &harness{t: t}, sequences(target, forced)
-	var compared, failed, ambiguous int
+	var compared, failed, withChoices int
 	for seed := first; seed < first+count && failed < *failures; seed++ {
 		g := generator.Example(seed)
-		o := h.run(g.sequence, g.avoided())
+		o := h.run(g.sequence)
 		compared, leased = compared+o.compared, leased+o.leased
-		if o.ambiguous {
-			ambiguous++
+		if len(o.choices) > 0 {
+			withChoices++
 		}
 		if o.err == nil {
 			continue
@@ -79,34 +78,17 @@ func compareSequences(t *testing.T, target target, forced []feature, first, coun
 		failed++
 		seq, err := g.sequence, o.err
 		if !errors.Is(err, errInvalidSequence) {
-			seq, err = h.shrink(seq, g.avoided(), o)
+			seq, err = h.shrink(seq, o)
 		}
 		t.Errorf("-model.seed=%d, features %v\nbefore shrinking: %v\nafter shrinking: %v\n%s",
 			seed, sortedKeys(g.features), o.err, err, asTest(seq))
 	}
-	t.Logf("compared %d answers, %d of them decided by a lease; %d sequences ended where the rules allow two outcomes",
-		compared, leased, ambiguous)
+	t.Logf("compared %d answers, %d of them decided by a lease; in %d sequences the rules allowed two outcomes",
+		compared, leased, withChoices)
 	if compared == 0 && failed == 0 {
 		t.Error("no answer was compared")
 	}
 	return leased
-}
-
-// TestKnownDifferences fails when a known difference is fixed. Delete its entry then, which adds
-// its features to the random sequences, and keep its sequence as a regression test with replay.
-func TestKnownDifferences(t *testing.T) {
-	for _, d := range knownDifferences {
-		t.Run(d.name, func(t *testing.T) {
-			switch o := (&harness{t: t}).run(d.sequence, nil); {
-			case o.err == nil:
-				t.Error("the product agrees with the model: remove the entry from knownDifferences")
-			case errors.Is(o.err, errInvalidSequence):
-				t.Error(o.err)
-			default:
-				t.Logf("%s\n%v", d.description, o.err)
-			}
-		})
-	}
 }
 
 // modelOnly charges the model but not the product, as a defect would.
@@ -120,11 +102,11 @@ func TestFailureIsShrunkAndPrinted(t *testing.T) {
 		check{User: "ann", Tokens: 5}, check{User: "eve", Tokens: 1},
 	}}
 	h := &harness{t: t}
-	failure := h.run(seq, nil)
+	failure := h.run(seq)
 	if failure.err == nil {
 		t.Fatal("the difference was not noticed")
 	}
-	seq, _ = h.shrink(seq, nil, failure)
+	seq, _ = h.shrink(seq, failure)
 	const want = `func TestSequence(t *testing.T) {
 	replay(t, sequence{
 		Target: onSingle,

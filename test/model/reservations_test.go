@@ -28,8 +28,8 @@ func (s reserve) run(r *runner) {
 		return
 	}
 	// The product lists no tokens if they are neither limited nor billed. A repetition may list fewer.
-	if tokens, ok := got.Costs[Tokens]; ok && tokens != res.Tokens() && (!want.Repeated || tokens > res.Tokens() && holdsAll(res, want)) {
-		r.fail(fmt.Errorf("%d tokens are reserved, want %d", tokens, res.Tokens()))
+	if tokens, ok := got.Costs[Tokens]; ok && tokens != res.request.Tokens && (!want.Repeated || tokens > res.request.Tokens && holdsAll(res, want)) {
+		r.fail(fmt.Errorf("%d tokens are reserved, want %d", tokens, res.request.Tokens))
 	}
 	if old := r.reservations[s.Label]; want.Repeated && old != nil && holdsAll(res, want) {
 		old.id = got.ID
@@ -46,8 +46,8 @@ func (s reserve) run(r *runner) {
 // holdsAll reports whether an answer has all limits of a reservation. The ID of a repetition does not
 // refer to those that are missing at the time.
 func holdsAll(res *Reservation, a Answer) bool {
-	for id := range res.held {
-		if !slices.ContainsFunc(a.Limits, func(s Status) bool { return s.Policy == id.policy && s.Name == id.name }) {
+	for _, h := range res.held {
+		if !slices.ContainsFunc(a.Limits, func(d demand) bool { return d.id == h.id }) {
 			return false
 		}
 	}
@@ -71,7 +71,7 @@ func (r *runner) reservation(label int) *reserved {
 func (s begin) run(r *runner) {
 	if res := r.reservation(s.Of); res != nil && !res.closed {
 		got, err := r.product.via(s.Via).Begin(r.ctx, res.id)
-		r.renewed(res, got, err, r.model.Begin(res.Reservation))
+		r.renewed(res, got, err, r.model.Extend(res.Reservation, 0))
 	}
 }
 
@@ -86,15 +86,8 @@ func (s extend) run(r *runner) {
 func (r *runner) renewed(res *reserved, got policy.Reservation, err error, want Answer) {
 	if want.Allowed {
 		res.id, want.Limits = got.ID, nil // an admission of these calls describes no limit
-	} else {
-		r.enter(deniedExtensions)
 	}
 	r.compare(got.Decision, err, want)
-}
-
-// refundsLate reports whether settling with so many tokens would refund an earlier charge.
-func (r *runner) refundsLate(res *reserved, tokens int64) bool {
-	return !res.closed && tokens < res.Tokens() && r.model.now.After(res.at)
 }
 
 func (s settle) run(r *runner) {
@@ -106,12 +99,8 @@ func (s settle) run(r *runner) {
 	if s.FirstID {
 		id = res.firstID
 	}
-	if r.avoid[lateRefunds] && r.refundsLate(res, tokens) {
-		return
-	}
 	got, err := r.product.via(s.Via).Settle(r.ctx, id, map[string]int64{Tokens: tokens})
 	want := r.model.Settle(res.Reservation, res.request.Requests, tokens)
-	r.noteDebt(want)
 	// An exempt request has no key that remembers its settlement.
 	if r.compareError(err, want) && !res.request.Exempt && got.Repeated != want.Repeated {
 		r.fail(fmt.Errorf("Repeated is %t, want %t", got.Repeated, want.Repeated))
@@ -119,8 +108,8 @@ func (s settle) run(r *runner) {
 }
 
 func (s cancel) run(r *runner) {
-	if res := r.reservation(s.Of); res != nil && !(r.avoid[lateRefunds] && r.refundsLate(res, 0)) {
-		r.compareError(r.product.via(s.Via).Cancel(r.ctx, res.id), r.model.Cancel(res.Reservation))
+	if res := r.reservation(s.Of); res != nil {
+		r.compareError(r.product.via(s.Via).Cancel(r.ctx, res.id), r.model.Settle(res.Reservation, 0, 0))
 	}
 }
 
@@ -128,7 +117,7 @@ func (s cancel) run(r *runner) {
 func (r *runner) completeBill() {
 	for _, label := range sortedKeys(r.reservations) {
 		if res := r.reservations[label]; res.begun && !res.closed {
-			r.step(settle{Of: label, Tokens: res.Tokens()})
+			r.step(settle{Of: label, Tokens: res.request.Tokens})
 		}
 	}
 	const poll = 2 * time.Second

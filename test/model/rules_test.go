@@ -27,7 +27,7 @@ func (e *example) take(requests int64) Answer {
 
 func (e *example) wantLeft(a Answer, left int64) {
 	e.Helper()
-	if !a.Allowed || a.Limits[0].Remaining() != left {
+	if !a.Allowed || a.Limits[0].remaining(a.Limits[0].least) != left {
 		e.Errorf("got %+v, want admitted with %d left", a, left)
 	}
 }
@@ -42,7 +42,7 @@ func (e *example) wantRetry(a Answer, wait time.Duration) {
 
 func (e *example) wantBill(want map[Item]int64) {
 	e.Helper()
-	if got := e.Bill(); !maps.Equal(got, want) {
+	if got := e.Bill; !maps.Equal(got, want) {
 		e.Errorf("got the bill %v, want %v", got, want)
 	}
 }
@@ -94,7 +94,7 @@ func TestChangedLimits(t *testing.T) {
 			e.wantRetry(e.take(1), 24*time.Hour)
 		},
 		"a request without its tier does not slow the tier": func(e *example) {
-			e.policy.Tiers = map[string]Layer{"pro": {Limits: []Limit{{Name: "api", Rate: "1000/h"}}}}
+			e.policy.Tiers = map[string]Layer{"pro": {Limits: []Limit{{Rate: "1000/h"}}}}
 			e.limit(Limit{Rate: "100/h"})
 			e.request.Tier = "pro"
 			e.take(500)
@@ -171,14 +171,12 @@ func TestChangedLimits(t *testing.T) {
 	})
 }
 
-// TestCombinedFeatures covers rules that the comparison with the product cannot confirm as long as
-// the product differs.
 func TestCombinedFeatures(t *testing.T) {
 	month := Limit{Name: "month", Unit: Tokens, Quota: "100/month"}
 	begin := ReserveOptions{Life: time.Minute, Begin: true}
 	runExamples(t, map[string]func(*example){
 		"a request without its tier keeps the tier's window": func(e *example) {
-			e.policy.Tiers = map[string]Layer{"pro": {Limits: []Limit{{Name: "api", Quota: "500/month"}}}}
+			e.policy.Tiers = map[string]Layer{"pro": {Limits: []Limit{{Quota: "500/month"}}}}
 			e.limit(Limit{Quota: "10/day"})
 			e.request.Tier = "pro"
 			e.take(400)
@@ -194,10 +192,10 @@ func TestCombinedFeatures(t *testing.T) {
 			e.wantLeft(e.take(1), 2)
 		},
 		"a stored billing day changes nothing else": func(e *example) {
-			e.policy.Tiers = map[string]Layer{"pro": {Limits: []Limit{{Name: "api", Quota: "50/month"}}}}
+			e.policy.Tiers = map[string]Layer{"pro": {Limits: []Limit{{Quota: "50/month"}}}}
 			e.limit(Limit{Quota: "10/month"})
 			e.Store("api", "ann", Layer{Tier: "pro"})
-			e.Store("api", "ann", Layer{Limits: []Limit{{Name: "api", Starts: 11}}})
+			e.Store("api", "ann", Layer{Limits: []Limit{{Starts: 11}}})
 			e.wantLeft(e.take(50), 0)
 			e.wantRetry(e.take(1), 12*time.Hour)
 		},
@@ -216,7 +214,7 @@ func TestCombinedFeatures(t *testing.T) {
 			r, _ := e.Reserve(e.request, begin)
 			e.limit(Limit{Name: "new", Unit: Tokens, Rate: "100/s"}, month)
 			e.Settle(r, 1, 70)
-			if s := e.Look(e.request).Limits; s[0].Used != 0 || s[1].Used != 70 {
+			if s := e.Look(e.request).Limits; ceil(s[0].least) != 0 || ceil(s[1].least) != 70 {
 				e.Errorf("got %+v, want 0 and 70 used", s)
 			}
 		},

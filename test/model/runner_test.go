@@ -21,20 +21,16 @@ type runner struct {
 	product *product
 	model   *Model
 	history history
-	// avoid has the situations that the sequence must not get into. See [runner.enter].
-	avoid featureSet
 
 	checks       map[int]*admittedCheck // by label
 	reservations map[int]*reserved      // by label
 	ids          map[string]issuedID
-	smallest     map[string]int64 // the smallest capacity that each limit has had
 	lastLimits   map[limitID]limitSince
 	edited       time.Time // when the policies last changed
 	denied       bool      // in the current step
 	flooded      bool
 
 	err      error // the first difference
-	stopped  bool  // by an avoided situation
 	compared int   // answers
 	leased   int   // answers that a lease has decided
 }
@@ -44,7 +40,7 @@ type outcome struct {
 	err              error // nil if the product agrees with the model
 	steps            int   // that were started
 	compared, leased int
-	ambiguous        bool // see Model.Ambiguous
+	choices          []bool // the results of Model.Choose
 }
 
 // A harness runs sequences.
@@ -53,20 +49,53 @@ type harness struct {
 	redis *redisServer // started on first use
 }
 
-func (h *harness) run(seq sequence, avoid featureSet) (o outcome) {
+// maxAttempts bounds the search for the choices that the product has made.
+const maxAttempts = 256
+
+// run runs a sequence. Where the rules allow two outcomes, the product may take either, so after a
+// difference the sequence is run again with other choices. It fails if it differs with all of them,
+// and returns the attempt that got furthest.
+func (h *harness) run(seq sequence) (furthest outcome) {
+	var choices []bool
+	for range maxAttempts {
+		o := h.attempt(seq, choices)
+		if o.err == nil {
+			return o
+		}
+		if furthest.err == nil || o.compared > furthest.compared {
+			furthest = o
+		}
+		for choices = slices.Clone(o.choices); len(choices) > 0 && !choices[len(choices)-1]; {
+			choices = choices[:len(choices)-1]
+		}
+		if len(choices) == 0 {
+			break
+		}
+		choices[len(choices)-1] = false
+	}
+	return furthest
+}
+
+// attempt runs a sequence with the given first choices. All further ones are true.
+func (h *harness) attempt(seq sequence, choices []bool) (o outcome) {
 	if seq.Target == onRedis && h.redis == nil {
 		h.redis = startRedis(h.t)
 	}
 	synctest.Test(h.t, func(t *testing.T) {
 		p := newProduct(t, seq, h.redis)
 		r := &runner{
-			ctx: t.Context(), seq: seq, product: p, history: history{seq.Config, seq.Config}, avoid: avoid,
+			ctx: t.Context(), seq: seq, product: p, history: history{seq.Config, seq.Config},
 			checks: map[int]*admittedCheck{}, reservations: map[int]*reserved{}, ids: map[string]issuedID{},
-			smallest: map[string]int64{}, lastLimits: map[limitID]limitSince{},
+			lastLimits: map[limitID]limitSince{},
 		}
 		r.fail(p.boot())
 		if r.model = New(p.clock.time(), seq.Config); seq.Target == onRedis {
 			r.model.Tick = time.Microsecond
+		}
+		r.model.Choose = func() bool {
+			choice := len(o.choices) >= len(choices) || choices[len(o.choices)]
+			o.choices = append(o.choices, choice)
+			return choice
 		}
 		for ; o.steps < len(seq.Steps) && r.active(); o.steps++ {
 			if r.step(seq.Steps[o.steps]); r.err != nil {
@@ -74,7 +103,7 @@ func (h *harness) run(seq sequence, avoid featureSet) (o outcome) {
 			}
 		}
 		r.finish()
-		o.err, o.compared, o.leased, o.ambiguous = r.err, r.compared, r.leased, r.model.Ambiguous()
+		o.err, o.compared, o.leased = r.err, r.compared, r.leased
 	})
 	return o
 }
@@ -82,27 +111,17 @@ func (h *harness) run(seq sequence, avoid featureSet) (o outcome) {
 // replay fails the test if the product differs from the model in a sequence.
 func replay(t *testing.T, seq sequence) {
 	t.Helper()
-	if o := (&harness{t: t}).run(seq, nil); o.err != nil {
+	if o := (&harness{t: t}).run(seq); o.err != nil {
 		t.Error(o.err)
-	} else if o.ambiguous {
-		t.Errorf("the rules allow two outcomes in step %d, so the rest was not compared", o.steps)
 	}
 }
 
-func (r *runner) active() bool {
-	return r.err == nil && !r.stopped && (r.model == nil || !r.model.Ambiguous())
-}
+func (r *runner) active() bool { return r.err == nil }
 
 func (r *runner) fail(err error) {
 	if r.active() {
 		r.err = err
 	}
-}
-
-// enter reports a feature that only shows at run time, such as debt. If the feature is switched
-// off, the sequence ends here: from now on the product is known to differ.
-func (r *runner) enter(f feature) {
-	r.stopped = r.stopped || r.avoid[f]
 }
 
 func (r *runner) step(s step) {
@@ -137,7 +156,7 @@ func (r *runner) finish() {
 	if billed && r.active() {
 		got, err := r.product.bill()
 		r.fail(err)
-		if want := r.model.Bill(); !maps.Equal(got, want) {
+		if want := r.model.Bill; !maps.Equal(got, want) {
 			r.fail(fmt.Errorf("the bill is %v, want %v", got, want))
 		}
 	}
@@ -206,11 +225,6 @@ func (r *runner) catchUp() {
 		return !res.closed && clock.time().Sub(res.ends).Abs() < expiryMargin
 	}) {
 		r.advance(expiryMargin)
-	}
-	for _, res := range r.model.reservations {
-		if !res.closed && !res.begun && res.ends.After(r.model.now) && res.ends.Before(clock.time()) {
-			r.enter(lateRefunds)
-		}
 	}
 	r.model.Advance(clock.time().Sub(r.model.now))
 }

@@ -10,10 +10,10 @@ import (
 // shrink reduces a failing sequence until deleting any step, or clearing any field, makes it pass.
 // It works on the sequence and not on the generator's random bits, because there every edit of the
 // policies changes the meaning of all later draws.
-func (h *harness) shrink(seq sequence, avoid featureSet, failure outcome) (sequence, error) {
+func (h *harness) shrink(seq sequence, failure outcome) (sequence, error) {
 	seq.Steps = seq.Steps[:failure.steps]
 	accept := func(candidate sequence) bool {
-		o := h.run(candidate, avoid)
+		o := h.run(candidate)
 		if o.err == nil || errors.Is(o.err, errInvalidSequence) {
 			return false
 		}
@@ -42,8 +42,7 @@ func (h *harness) shrink(seq sequence, avoid featureSet, failure outcome) (seque
 	return seq, failure.err
 }
 
-// essential are the fields that are never cleared. Without them the sequence would be malformed,
-// or would easily turn into one of the known differences.
+// essential are the fields that are never cleared. Without them the sequence would be malformed.
 var essential = strings.Fields("Target Policy Name Unit Key User Of Label To Rate Sliding Quota InFlight Requests Tokens Time Gap")
 
 // simplifications returns copies of v in which one field is cleared or one element is deleted.

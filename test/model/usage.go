@@ -3,142 +3,179 @@ package model
 import (
 	"math/big"
 	"slices"
-	"sort"
 	"time"
 )
 
-// usage is that of one key under one limit name. It has one counter for each algorithm and window
-// that the name has had. The counter that was checked last is at the end.
-type usage []*counter
-
-// A counter is usage as one algorithm and window count it.
+// A counter is the usage of one key under one limit name, as one algorithm and window count it.
+//
+// The rules give only bounds for a late refund to a token bucket, and for rounding when its rate
+// changes. So the usage lies between least and most, which are equal otherwise.
 type counter struct {
-	limit   Limit    // as last checked against
-	charges []charge // of a window
-	tokenBucket
-	// ambiguous is set once the rules allow two outcomes. See tokenBucket.most.
-	ambiguous bool
+	model       *Model
+	limit       Limit // as last checked against
+	least, most *big.Rat
+	rate        *big.Rat // what drains in a nanosecond; zero unless the limit is a token bucket
+	charges     []*charge
 }
 
 type charge struct {
 	at     time.Time
 	amount int64
+	before *big.Rat // the least usage just before it
 }
 
-// checkAgainst returns the counter for l, to which l applies from now on. Changing a limit does not
-// change usage, except that another algorithm or window starts with the usage so far, capped at
-// the new limit and taken now. The earlier one is kept, so that a reversal keeps usage.
-func (u *usage) checkAgainst(l Limit, now time.Time, tick time.Duration) *counter {
-	u.forgetUnused(now)
-	c := &counter{limit: l, tokenBucket: tokenBucket{tick: tick}}
+// checkAgainst applies a limit to a key. That does not change usage, except that another algorithm
+// or window starts with the usage so far, capped at the new limit and taken now. Earlier windows are
+// kept while any has usage, so that a reversal loses nothing.
+func (m *Model) checkAgainst(id limitID, l Limit) *counter {
+	all, c := m.usage[id], &counter{model: m, limit: l, least: rat(0), most: rat(0), rate: rat(0)}
 	sameWindow := func(c *counter) bool { return c.limit.kind() == l.kind() && c.limit.Starts == l.Starts }
-	if i := slices.IndexFunc(*u, sameWindow); i >= 0 {
-		c = (*u)[i]
-	} else if len(*u) > 0 {
-		carried := min(ceil(u.last().used(now)), l.capacity())
-		c.add(carried, now)
-		c.ambiguous = carried < l.capacity() && !u.last().isAtMost(carried, now)
+	if i := slices.IndexFunc(all, sameWindow); i >= 0 {
+		c, all = all[i], slices.Concat(all[:i], all[i+1:])
+	} else if len(all) > 0 {
+		carried := min(ceil(all[0].least), l.capacity())
+		for carried < l.capacity() && !all[0].isAtMost(rat(carried)) {
+			carried++
+		}
+		c.add(carried)
 	}
-	*u = slices.DeleteFunc(*u, func(other *counter) bool { return other == c })
-	*u = append(*u, c)
-	c.limit = l
-	if l.isBucket() && l.rate().Cmp(&c.rate) > 0 {
-		c.setRate(l.rate(), now)
+	m.usage[id], c.limit = append([]*counter{c}, all...), l
+	if len(all) > 0 && !slices.ContainsFunc(m.usage[id], func(c *counter) bool { return !c.isAtMost(rat(0)) }) {
+		m.usage[id] = []*counter{c}
+	}
+	if l.rate().Cmp(c.rate) > 0 {
+		c.setRate(l.rate())
 	}
 	return c
 }
 
-// forgetUnused forgets the earlier windows once the name has no usage in any window.
-func (u *usage) forgetUnused(now time.Time) {
-	if len(*u) > 1 && !slices.ContainsFunc(*u, func(c *counter) bool { return !c.isAtMost(0, now) || c.ambiguous }) {
-		*u = usage{u.last()}
+// charge adds to every window of a name, so that alternating between them gains nothing. A bucket
+// drains at the fastest rate it has been checked against, until it is charged below its burst.
+func (m *Model) charge(id limitID, amount int64) {
+	if amount <= 0 {
+		return
+	}
+	if c := m.usage[id][0]; c.limit.rate().Cmp(c.rate) < 0 && c.isAtMost(minus(rat(c.limit.capacity()), epsilon)) {
+		c.setRate(c.limit.rate())
+		c.charges = nil // a bucket of fixed size cannot remember that they drained faster
+	}
+	for _, c := range m.usage[id] {
+		c.add(amount)
 	}
 }
 
-func (u usage) last() *counter { return u[len(u)-1] }
+// add carries debt in full.
+func (c *counter) add(amount int64) {
+	c.charges = append(c.charges, &charge{c.model.now, amount, c.least})
+	c.least, c.most = plus(c.least, rat(amount)), plus(c.most, rat(amount))
+}
 
-// add charges every window of the name, so that alternating between windows gains nothing.
-func (u *usage) add(amount int64, now time.Time) {
-	u.forgetUnused(now)
-	if amount > 0 {
-		u.last().slowDown(now)
-	}
-	for _, c := range *u {
-		c.add(amount, now)
+func (c *counter) subtract(amount *big.Rat) {
+	c.least, c.most = minus(c.least, amount), minus(c.most, amount)
+}
+
+// setRate may round a fraction up, by what the new rate drains in one tick.
+func (c *counter) setRate(rate *big.Rat) {
+	if c.rate = rate; !c.least.IsInt() || !c.most.IsInt() {
+		c.most = plus(c.most, c.drains(c.model.Tick))
 	}
 }
 
-// slowDown is called before a charge. A bucket drains at the fastest rate that it has been checked
-// against, until it is charged while its usage is below the current burst.
-func (c *counter) slowDown(now time.Time) {
-	if burst := rat(c.limit.capacity()); c.limit.isBucket() && c.limit.rate().Cmp(&c.rate) < 0 && c.used(now).Cmp(burst) < 0 {
-		c.setRate(c.limit.rate(), now)
-		c.ambiguous = c.ambiguous || c.most.Cmp(burst) >= 0
+func (c *counter) drains(d time.Duration) *big.Rat { return new(big.Rat).Mul(c.rate, rat(int64(d))) }
+
+// advance drains a bucket and expires the charges of a window, after d has passed.
+func (c *counter) advance(d time.Duration) {
+	c.subtract(c.drains(d))
+	for ; len(c.charges) > 0 && !c.limit.expiry(c.charges[0].at).After(c.model.now); c.charges = c.charges[1:] {
+		c.subtract(rat(c.charges[0].amount))
 	}
 }
 
-func (c *counter) add(amount int64, now time.Time) {
-	switch {
-	case amount == 0:
-	case c.limit.isBucket():
-		c.charge(amount, now)
-	default:
-		c.charges = append(c.charges, charge{now, amount})
-	}
-}
-
-// refund returns an amount that was charged at the given time. A window takes it off the oldest
-// charges since then, and the rest off the newest before, unless that charge has expired.
-func (u usage) refund(amount int64, at, now time.Time) {
-	for _, c := range u {
+// refund returns an amount that was charged at the given time, to every window of a name.
+func (m *Model) refund(id limitID, amount int64, at time.Time) {
+	for _, c := range m.usage[id] {
 		if c.limit.isBucket() {
-			c.tokenBucket.refund(amount, at, now)
-		} else if c.limit.expiry(at).After(now) {
-			left, first := amount, sort.Search(len(c.charges), func(i int) bool { return !c.charges[i].at.Before(at) })
-			for i := range c.charges {
-				if i += first; i >= len(c.charges) {
-					i = len(c.charges) - 1 - (i - first)
-				}
-				part := min(left, c.charges[i].amount)
-				c.charges[i].amount, left = c.charges[i].amount-part, left-part
-			}
+			c.refundBucket(rat(amount), at)
+		} else if c.limit.expiry(at).After(m.now) {
+			c.refundWindow(amount, at)
 		}
 	}
 }
 
-// used returns the usage at t. Debt is carried in full: a bucket drains it, and a window forgets it
-// when it expires.
-func (c *counter) used(t time.Time) *big.Rat {
-	if c.limit.isBucket() {
-		return c.drained(&c.level, c.at, t)
+// refundWindow takes the amount off the oldest charges since then, and the rest off the newest before.
+func (c *counter) refundWindow(amount int64, at time.Time) {
+	since := slices.DeleteFunc(slices.Clone(c.charges), func(ch *charge) bool { return ch.at.Before(at) })
+	before := slices.Clone(c.charges[:len(c.charges)-len(since)])
+	slices.Reverse(before)
+	for _, ch := range append(since, before...) {
+		part := min(amount, ch.amount)
+		ch.amount, amount = ch.amount-part, amount-part
+		c.subtract(rat(part))
 	}
-	var total int64
+}
+
+// refundBucket returns at least the amount less what the rate drains in the time since. If it knows
+// the charge, it ends no lower than without it: it returns at most its lowest usage since then.
+func (c *counter) refundBucket(amount *big.Rat, at time.Time) {
+	atLeast, atMost := minus(amount, c.drains(c.model.now.Sub(at))), amount
+	if !slices.ContainsFunc(c.charges, func(ch *charge) bool { return ch.at.Equal(at) }) {
+		c.charges = nil
+	}
 	for _, ch := range c.charges {
-		if c.limit.expiry(ch.at).After(t) {
-			total += ch.amount
+		if ch.at.After(at) {
+			atMost = slices.MinFunc([]*big.Rat{atMost, ch.before}, (*big.Rat).Cmp)
+			ch.before = minus(ch.before, atMost)
 		}
 	}
-	return rat(total)
+	atMost = slices.MaxFunc([]*big.Rat{atMost, atLeast}, (*big.Rat).Cmp) // it may have been charged less
+	c.least, c.most = minus(c.least, atMost), minus(c.most, atLeast)
 }
 
-// isAtMost reports whether the usage is at most n, and notes if the rules allow both answers.
-func (c *counter) isAtMost(n int64, now time.Time) bool {
-	is := c.used(now).Cmp(rat(n)) <= 0
-	c.ambiguous = c.ambiguous || is && c.drained(&c.most, c.at, now).Cmp(rat(n)) > 0
-	return is
-}
-
-// timeUntil returns how long it takes until usage has fallen to level, which is not negative.
-func (c *counter) timeUntil(level int64, now time.Time) time.Duration {
-	excess := new(big.Rat).Sub(c.used(now), rat(level))
-	switch {
-	case excess.Sign() <= 0:
-		return 0
-	case c.limit.isBucket():
-		return time.Duration(ceil(excess.Quo(excess, &c.rate)))
+// isAtMost reports whether the usage is at most n. If the bounds allow both answers, the model's
+// Choose picks one, and the bounds are narrowed to it.
+func (c *counter) isAtMost(n *big.Rat) bool {
+	if c.least.Cmp(n) <= 0 && c.most.Cmp(n) > 0 {
+		if c.model.Choose() {
+			c.most = n
+		} else {
+			c.least, c.charges = plus(n, epsilon), nil
+		}
 	}
-	i := sort.Search(len(c.charges), func(i int) bool {
-		return c.used(c.limit.expiry(c.charges[i].at)).Cmp(rat(level)) <= 0
-	})
-	return c.limit.expiry(c.charges[i].at).Sub(now)
+	return c.most.Cmp(n) <= 0
 }
+
+// timeUntil returns how long the usage, at one of its bounds, takes to fall to a level.
+func (c *counter) timeUntil(bound *big.Rat, level int64) (wait time.Duration) {
+	excess := minus(bound, rat(level))
+	if c.limit.isBucket() && excess.Sign() > 0 {
+		return time.Duration(ceil(excess.Quo(excess, c.rate)))
+	}
+	for i, left := 0, ceil(excess); left > 0 && c.limit.InFlight == 0; i++ {
+		left, wait = left-c.charges[i].amount, c.limit.expiry(c.charges[i].at).Sub(c.model.now)
+	}
+	return wait
+}
+
+// rate returns what the limit drains in a nanosecond.
+func (l Limit) rate() *big.Rat {
+	if count, period := l.parse(); l.isBucket() {
+		return big.NewRat(count, int64(periods[period]))
+	}
+	return rat(0)
+}
+
+// epsilon is less than any rate drains in a nanosecond.
+var epsilon = big.NewRat(1, 1<<62)
+
+func rat(n int64) *big.Rat        { return big.NewRat(n, 1) }
+func plus(a, b *big.Rat) *big.Rat { return new(big.Rat).Add(a, b) }
+
+// minus stops at zero.
+func minus(a, b *big.Rat) *big.Rat {
+	if a.Cmp(b) <= 0 {
+		return rat(0)
+	}
+	return new(big.Rat).Sub(a, b)
+}
+
+func ceil(r *big.Rat) int64 { return -new(big.Int).Div(new(big.Int).Neg(r.Num()), r.Denom()).Int64() }
