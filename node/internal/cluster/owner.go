@@ -36,9 +36,10 @@ func (c *Cluster) Dynamic() bool { return c.dynamic.Load() }
 // HasAuthority reports whether this node may decide for the partitions that it owns. The caller
 // passes the current instant of the decision clock, to save reading it again.
 func (c *Cluster) HasAuthority(now bucket.Instant) bool {
-	if !c.Dynamic() {
-		return true
-	}
+	return !c.dynamic.Load() || c.hasQuorum(now) // short enough to be inlined
+}
+
+func (c *Cluster) hasQuorum(now bucket.Instant) bool {
 	if c.Clock != nil {
 		now = c.Timer.Now()
 	}

@@ -105,7 +105,7 @@ func (e *Engine) isBarred(pl *rules.Plan) bool { return pl.FailsClosed() && e.cl
 // askTable asks this node's own bucket. It leaves k undecided if the node may not decide, for example
 // while it hands the partition off.
 func (e *Engine) askTable(k *key, now bucket.Instant, d *policy.Decision) {
-	if !e.cl.HasAuthority(now) || e.isBarred(k.Plan) {
+	if !e.cl.HasAuthority(now) || k.Plan.FailsClosed() && e.cl.InMinority() { // isBarred, without its call
 		return
 	}
 	if !k.takes() {

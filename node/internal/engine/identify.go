@@ -47,10 +47,10 @@ func (noStore) Move(context.Context, []keylimits.Move) error { return nil }
 // identify gives a request that has attributes those of its user, and reports whether its API key
 // decided it.
 func (e *Engine) identify(ctx context.Context, set *rules.Set, req *policy.Request, d *policy.Decision) (decided bool) {
-	if e.apiKeys.identify(ctx, set, req, d) {
+	if set.Policies.APIKeys() != nil && e.apiKeys.identify(ctx, set, req, d) {
 		return true
 	}
-	if req.Limit == nil {
+	if req.Limit == nil && set.Policies.HasTiers() {
 		e.countTier(set, req)
 	}
 	return false

@@ -24,9 +24,10 @@ type key struct {
 	// The operation is a plain take, unless one of these is set.
 	hold    *hold            // the cost is held until the other keys have admitted it too
 	booking *booking.Request // the cost is booked for a reservation or a request ID, or charged afterwards
+	once    uint64           // the number of a refund with a request ID
 	look    bool             // nothing is taken
 	refund  bool             // the cost is returned
-	once    uint64           // the number of a refund with a request ID
+	hasAgo  bool             // the refund says when the cost was taken
 
 	shadow bool // the answer is reported but not enforced
 	queued bool // it came through the key's queue, so it must not use a lease
@@ -50,10 +51,9 @@ type key struct {
 	sent         uint8         // how often an owner was asked for the booking, up to 2
 	claims       uint8         // slots that the fallback has claimed
 
-	at       bucket.Instant // when start was called, or 0
-	until    time.Duration  // the deadline for owners; 0 until one is needed
-	takenAt  bucket.Instant // for a refund with Ago: when the cost was taken
-	hasAgo   bool
+	at       bucket.Instant  // when start was called, or 0
+	until    time.Duration   // the deadline for owners; 0 until one is needed
+	takenAt  bucket.Instant  // for a refund with Ago: when the cost was taken
 	demand   lease.Demand    // this node's demand, for the owner
 	sampler  *rules.Sampler  // learns the decision, or nil
 	base     *rules.Plan     // the plan without the override, or nil
@@ -98,13 +98,20 @@ func (e *Engine) locate(ctx context.Context, k *key, pl *rules.Plan, req *policy
 	if pl.ByAPIKey && e.cl.Finalized(cluster.ExactAccounting) {
 		return e.spellings.locate(ctx, k, req)
 	}
-	cacheAs := pl.CachedAs(req)
-	if cacheAs != "" {
+	var cacheAs string
+	if pl.Keys != nil {
+		cacheAs = pl.Policy.SoleKey(req)
 		if known := pl.Keys.Find(cacheAs); known != nil {
 			k.ID, k.Partition = known.ID, known.Partition
 			return nil
 		}
 	}
+	return e.hash(k, req, cacheAs)
+}
+
+// hash computes the bucket of a key, and now and then caches it under cacheAs.
+func (e *Engine) hash(k *key, req *policy.Request, cacheAs string) (err error) {
+	pl := k.Plan
 	var buf [128]byte
 	var text []byte
 	if pl.Inline {
@@ -201,8 +208,11 @@ func (k *key) decide(d *policy.Decision, a bucket.Decision, limit int, by policy
 		a.Allowed, a.RetryAfter = true, 0
 	}
 	k.Plan.Describe(d, a, limit, by, node)
-	k.count(a.Allowed, counted)
-	k.done = true
+	if k.done = true; k.takes() && !k.shadow && !k.withoutRedis { // nearly always
+		k.Plan.Counts.Add(k.Partition, a.Allowed, counted)
+	} else {
+		k.count(a.Allowed, counted)
+	}
 }
 
 // count counts a decision by policy. For a hold or a booking it only notes who answered: those are

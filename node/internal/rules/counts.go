@@ -37,11 +37,12 @@ type Counts struct {
 
 const stripes = 8
 
-func (c *Counts) stripe(partition int) *stripe {
+// allocate returns the stripes, which it creates if no other goroutine has.
+func (c *Counts) allocate() *[stripes]stripe {
 	if c.stripes.Load() == nil {
 		c.stripes.CompareAndSwap(nil, new([stripes]stripe))
 	}
-	return &c.stripes.Load()[uint(partition)%stripes]
+	return c.stripes.Load()
 }
 
 // stripe counts by decider and verdict, so that one addition is all that a check costs, and no sum ever falls.
@@ -52,7 +53,11 @@ type stripe struct {
 
 // Add counts one check of a key in a partition.
 func (c *Counts) Add(partition int, allowed bool, by Decider) {
-	d := &c.stripe(partition).decided[by]
+	all := c.stripes.Load()
+	if all == nil {
+		all = c.allocate()
+	}
+	d := &all[uint(partition)%stripes].decided[by]
 	if allowed {
 		d.allowed.Add(1)
 	} else {

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 
 	"github.com/drossel-dev/drossel/bucket"
-	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/quickhash"
 )
 
@@ -72,11 +71,3 @@ func (c *KeyCache) Learn(key string, id bucket.ID, partition int) {
 
 // Clear forgets all keys.
 func (c *KeyCache) Clear() { c.slots.Store(nil) }
-
-// CachedAs returns the text under which Keys may have the key of a request, or "".
-func (p *Plan) CachedAs(req *policy.Request) string {
-	if p.Keys == nil {
-		return ""
-	}
-	return p.Policy.SoleKey(req)
-}

@@ -34,7 +34,7 @@ func (p *Plan) LendsToClients() bool {
 
 // CountClient counts checks that a client has decided with a lease. which is the limit that has denied.
 func (p *Plan) CountClient(partition int, allowed, denied uint64, which int) {
-	s := p.Counts.stripe(partition)
+	s := &p.Counts.allocate()[uint(partition)%stripes]
 	s.decided[ByLease].allowed.Add(allowed)
 	s.decided[ByDenyLease].denied.Add(denied)
 	if d := p.spoken[which].denials; d != nil {
