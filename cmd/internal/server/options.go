@@ -109,8 +109,8 @@ func (o *Options) AddFlags(cmd *cobra.Command) {
 		"`NUMBER` of partitions, the same on all nodes for the cluster's whole life")
 	flags.Int64Var(&o.node.TableBytes, "table-bytes", 1<<30, "memory bound for buckets, in `BYTES`")
 	flags.IntVar(&o.node.Expect, "expect", 0,
-		"`NUMBER` of new nodes that found a cluster as soon as they have met; without it they do after "+
-			"--join-timeout, and a node whose seeds are only itself at once")
+		"`NUMBER` of new nodes that found a cluster as soon as they have met; without it they do once all seeds "+
+			"have answered or after --join-timeout, and a node whose seeds are only itself at once")
 	flags.BoolVar(&o.node.Unfinalized, "unfinalized", false,
 		"keep a newly founded cluster compatible with the previous release until drossel upgrade finalize, so that "+
 			"it can be rolled back")

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,6 +40,7 @@ type Router struct {
 	partitions  *partition.Manager
 	membership  Membership
 	listChanged clock.Wake   // the ownership protocol has a new member list
+	memberLeft  clock.Wake   // the membership has lost a member
 	superseded  atomic.Bool  // a newer process has this node's name
 	namesake    atomic.Bool  // gossip knows such a process now, even if this node was never a member
 	state       atomic.Int32 // a ring.State
@@ -55,7 +54,7 @@ type Router struct {
 // New returns a Router for a node that is joining.
 func New(cl *cluster.Cluster, cfg Config) (*Router, error) {
 	placer, err := ring.NewBuilder(cfg.Ring)
-	r := &Router{cl: cl, cfg: cfg, placer: placer, listChanged: make(clock.Wake, 1)}
+	r := &Router{cl: cl, cfg: cfg, placer: placer, listChanged: make(clock.Wake, 1), memberLeft: make(clock.Wake, 1)}
 	r.setState(ring.Joining)
 	return r, err
 }
@@ -78,10 +77,10 @@ func (r *Router) Superseded() bool { return r.superseded.Load() || r.namesake.Lo
 
 const (
 	// firstJoin is how long Join waits for the seeds.
-	firstJoin = 5 * time.Second
-	// The pause between later attempts grows from minRejoin to maxRejoin, until another node is found.
-	minRejoin, maxRejoin = time.Second, 30 * time.Second
-	awaitInterval        = 10 * time.Millisecond
+	firstJoin     = 5 * time.Second
+	awaitInterval = 10 * time.Millisecond
+	// quietStart is how long AwaitOwners waits before it logs the reason.
+	quietStart = 500 * time.Millisecond
 )
 
 // Join asks the seeds for members, publishes the first routes, and registers the goroutines that keep
@@ -90,23 +89,28 @@ func (r *Router) Join(ctx context.Context, m Membership) {
 	r.membership = m
 	ctx, cancel := context.WithTimeout(ctx, firstJoin)
 	defer cancel()
-	found := r.askSeeds(ctx)
+	seeds := seeds{r}
+	found := seeds.ask(ctx)
 	if !r.cl.Dynamic() {
 		r.setState(ring.Active)
 	}
 	r.update()
 	r.cl.Go(r.followMembers)
 	if len(r.cfg.Seeds) > 0 {
-		r.cl.Go(func(ctx context.Context) { r.rejoin(ctx, found) })
+		r.cl.Go(func(ctx context.Context) { seeds.rejoin(ctx, found) })
 	}
 }
 
 func (r *Router) followMembers(ctx context.Context) {
-	for {
+	for members := len(r.membership.Members()); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-r.membership.Changes():
+			before := members
+			if members = len(r.membership.Members()); members < before {
+				r.memberLeft.Send()
+			}
 		case <-r.listChanged:
 		}
 		r.update()
@@ -131,43 +135,6 @@ func (r *Router) yieldToNamesake() {
 	}
 }
 
-// rejoin keeps asking the seeds until ctx ends. They may start late, and after a network partition
-// nothing else reunites the two sides.
-func (r *Router) rejoin(ctx context.Context, found bool) {
-	for pause := minRejoin; ; pause = min(2*pause, maxRejoin) {
-		if found {
-			pause = maxRejoin
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause/2 + rand.N(pause/2)): // with jitter, so that nodes do not act together
-		}
-		found = r.askSeeds(ctx)
-	}
-}
-
-// askSeeds asks the seeds once, and reports whether it found another node.
-func (r *Router) askSeeds(ctx context.Context) (found bool) {
-	others, err := r.membership.Join(ctx)
-	switch {
-	case others > 0:
-	case err == nil && r.cl.Dynamic() && r.mayFoundAlone():
-		r.partitions.Step(func(now bucket.Instant, m *ownership.Machine) { m.FoundAlone(now) })
-	case err != nil && ctx.Err() == nil:
-		r.cl.Log.Warn("no seed answered; serving with the members known, and trying again; "+
-			"if other nodes should be up, check Join (--join) and their gossip ports", "error", err)
-	}
-	return others > 0
-}
-
-// mayFoundAlone reports whether this node may found a cluster if all its seeds lead to itself. With a DNS
-// seed it waits for JoinTimeout first, because the name may not have the other nodes' addresses yet.
-func (r *Router) mayFoundAlone() bool {
-	named := slices.ContainsFunc(r.cfg.Seeds, func(seed string) bool { return strings.HasPrefix(seed, "dns:") })
-	return !named || r.cl.Elapsed() >= r.cfg.JoinTimeout
-}
-
 // AwaitOwners waits until a quorum acknowledges this node as a member and every partition has an owner,
 // but at most for JoinTimeout. The node is active afterwards in any case.
 func (r *Router) AwaitOwners(ctx context.Context) {
@@ -177,9 +144,15 @@ func (r *Router) AwaitOwners(ctx context.Context) {
 	defer r.setState(ring.Active)
 	waiting, cancel := context.WithTimeout(ctx, r.cfg.JoinTimeout)
 	defer cancel()
+	logged, quietUntil := ownership.WaitNone, r.cl.Elapsed()+quietStart
 	err := clock.Await(waiting, awaitInterval, func() bool {
 		var wait ownership.Wait
-		r.partitions.Read(func(now bucket.Instant, m *ownership.Machine) { wait, _ = m.Waits(now) })
+		var reason string
+		r.partitions.Read(func(now bucket.Instant, m *ownership.Machine) { wait, reason = m.Waits(now) })
+		if wait != ownership.WaitNone && wait != logged && r.cl.Elapsed() >= quietUntil {
+			logged, quietUntil = wait, r.cl.Elapsed()+quietStart
+			r.cl.Log.Info("waiting for the cluster before accepting checks", "reason", reason, "timeout", r.cfg.JoinTimeout)
+		}
 		return wait == ownership.WaitNone
 	})
 	if err != nil && ctx.Err() == nil {

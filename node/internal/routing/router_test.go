@@ -208,7 +208,7 @@ func TestSeedsAreRetried(t *testing.T) {
 		least, most int // attempts in the first 14 s
 	}{
 		{"no seeds", nil, []ring.Member{active("a")}, 1, 1},
-		{"nobody found", []string{"b:1"}, []ring.Member{active("a")}, 4, 5},
+		{"nobody found", []string{"b:1"}, []ring.Member{active("a")}, 14, 29},
 		{"found", []string{"b:1"}, []ring.Member{active("a"), active("b")}, 1, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -228,6 +228,33 @@ func TestSeedsAreRetried(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A restarted seed founds a cluster unless a member contacts it soon.
+func TestSeedsAreAskedWhenAMemberLeaves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := join(t, newRouter(t, "b:1"), active("a"), active("b"))
+		synctest.Wait()
+		m.set(active("a"))
+		joinsWithin := func(d time.Duration) int {
+			m.mu.Lock()
+			m.joins = 0
+			m.mu.Unlock()
+			time.Sleep(d)
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			return m.joins
+		}
+		for second := range 10 {
+			if joinsWithin(time.Second) == 0 {
+				t.Errorf("the seeds were not asked in second %d", second)
+			}
+		}
+		joinsWithin(10 * time.Minute)
+		if n := joinsWithin(time.Minute); n < 2 || n > 4 {
+			t.Errorf("%d attempts a minute after ten minutes, want 2 to 4", n)
+		}
+	})
 }
 
 func TestLoneNodeBootstraps(t *testing.T) {

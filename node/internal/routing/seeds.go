@@ -1,0 +1,70 @@
+package routing
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/node/ownership"
+	"github.com/drossel-dev/drossel/ring"
+)
+
+// The seeds are asked every maxRejoin. While they do not answer, the pause is a tenth of that time, and
+// at least minRejoin: seeds that restart must hear of this node before they found a second cluster.
+const minRejoin, maxRejoin = time.Second, 30 * time.Second
+
+// seeds finds other members through Config.Seeds, and tells the ownership protocol when there is nobody
+// left to wait for.
+type seeds struct{ *Router }
+
+// rejoin keeps asking the seeds until ctx ends. They may start late, and after a network partition
+// nothing else reunites the two sides.
+func (s seeds) rejoin(ctx context.Context, found bool) {
+	for since := s.cl.Elapsed(); ; {
+		pause, memberLeft := maxRejoin, s.memberLeft
+		if !found {
+			pause, memberLeft = min(max((s.cl.Elapsed()-since)/10, minRejoin), maxRejoin), nil
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-memberLeft: // it may have been the last seed
+			found, since = false, s.cl.Elapsed()
+		case <-time.After(pause/2 + rand.N(pause/2)): // with jitter, so that nodes do not act together
+			if found {
+				since = s.cl.Elapsed()
+			}
+			found = s.ask(ctx)
+		}
+	}
+}
+
+// ask asks the seeds once, and reports whether it found another node. A node that is still joining needs
+// an answer from every seed.
+func (s seeds) ask(ctx context.Context) (found bool) {
+	others, err := s.membership.Join(ctx)
+	if err == nil && s.cl.Dynamic() && s.areComplete() {
+		s.partitions.Step(func(now bucket.Instant, m *ownership.Machine) {
+			if others == 0 {
+				m.FoundAlone(now)
+			} else {
+				m.ReachedSeeds(now)
+			}
+		})
+	}
+	if err != nil && others == 0 && ctx.Err() == nil {
+		s.cl.Log.Warn("no seed answered; serving with the members known, and trying again; "+
+			"if other nodes should be up, check Join (--join) and their gossip ports", "error", err)
+	}
+	return others > 0 && (err == nil || s.State() != ring.Joining)
+}
+
+// areComplete reports whether all addresses of the seeds are known. A DNS seed gets JoinTimeout for that,
+// because the name may not have the other nodes' addresses yet.
+func (s seeds) areComplete() bool {
+	named := slices.ContainsFunc(s.cfg.Seeds, func(seed string) bool { return strings.HasPrefix(seed, "dns:") })
+	return !named || s.cl.Elapsed() >= s.cfg.JoinTimeout
+}
