@@ -14,6 +14,8 @@ import (
 // Clients choose how they spell a host or a path. So the attribute "host" is compared as Host returns it. The attribute "route" is compared as it is, and
 // as Route returns it: a limit of /login is for /Login/ too. But what frees requests of a limit is for the route as it is written alone: the conditions of
 // Definition.Exempt and of Policy.Not, and that of a policy which replaces others. There may be a server for which the other route is another one.
+//
+// Likewise, a limit of the "method" GET also applies to HEAD, but an exemption of GET does not.
 type Condition map[string]Test
 
 // Test is what must hold of one attribute. The zero Test holds if it is present.

@@ -9,8 +9,9 @@ import (
 
 // Attributes whose values can be spelled in several ways for the same thing. Clients choose the spelling, so conditions compare the thing.
 const (
-	hostAttribute  = "host"
-	routeAttribute = "route"
+	hostAttribute   = "host"
+	routeAttribute  = "route"
+	methodAttribute = "method"
 )
 
 // Host returns a host in one spelling: in lower case, without a port and without dots at its end, an international name in ASCII as browsers send it,
@@ -93,9 +94,11 @@ const (
 	verbatim spelling = iota // byte for byte
 	asHost
 	asRoute
+	asMethod // HEAD is also GET, because servers run the same handler for both
 )
 
-// spellingOf returns the spelling of an attribute of this kind. Routes are compared verbatim where a condition frees requests of a limit.
+// spellingOf returns the spelling of an attribute of this kind. Routes and methods are compared
+// verbatim where a condition frees requests of a limit.
 func spellingOf(name string, kind Attribute, frees bool) spelling {
 	switch {
 	case kind.isAddress() || kind.Hash:
@@ -103,6 +106,8 @@ func spellingOf(name string, kind Attribute, frees bool) spelling {
 		return asHost
 	case name == routeAttribute && !frees:
 		return asRoute
+	case name == methodAttribute && !frees:
+		return asMethod
 	}
 	return verbatim
 }
@@ -112,6 +117,8 @@ func (s spelling) pattern(text string) string {
 	switch {
 	case s == asHost:
 		return Host(text)
+	case s == asMethod:
+		return text
 	case s != asRoute || strings.Contains(text, ";") || !strings.HasPrefix(text, "/") && !strings.HasPrefix(text, "*"):
 		return ""
 	case strings.HasSuffix(text, "*/"): // without the slash it would be for all that is below, too
@@ -138,6 +145,10 @@ func (s spelling) forms(value string) (whole, trimmed string) {
 		return host, host
 	case asRoute:
 		return routeForms(value)
+	case asMethod:
+		if value == "HEAD" {
+			return "GET", "GET"
+		}
 	}
 	return value, value
 }

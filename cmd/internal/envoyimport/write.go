@@ -52,6 +52,10 @@ func (w *writer) rule(r *rule) {
 		if s.value != "" {
 			when.Content = append(when.Content, word(names[i]), listed(envoy.AttributeValue(s.value)))
 		}
+		if names[i] == "method" && policy.Matches(s.value, "GET") && !policy.Matches(s.value, "HEAD") {
+			// A policy for GET also counts HEAD, and Envoy's service does not.
+			not.Content = append(not.Content, mapped(yaml.FlowStyle, word("method"), listed("HEAD")))
+		}
 		if !s.share {
 			key.Content = append(key.Content, word(names[i]))
 		}

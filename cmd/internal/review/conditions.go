@@ -80,7 +80,7 @@ func (r *reviewer) excludes(name string, a, b policy.Test) bool {
 	}
 	for _, one := range a.OneOf {
 		for _, other := range b.OneOf {
-			if mayMeet(spelt(name, one), spelt(name, other)) {
+			if mayMeet(one, other) || mayMeet(spelt(name, one), spelt(name, other)) {
 				return false
 			}
 		}
@@ -95,6 +95,10 @@ func spelt(name, pattern string) string {
 		return policy.Host(pattern)
 	case "route":
 		return strings.ReplaceAll(strings.ToLower(strings.TrimSuffix(pattern, "/")), "/*", "*")
+	case "method":
+		if pattern == "HEAD" {
+			return "GET"
+		}
 	case policy.TierAttribute: // one that differs in capitals only is doubted for that
 		return strings.ToLower(strings.TrimSpace(pattern))
 	}
