@@ -105,6 +105,7 @@ type Examined = inspect.Examined
 //   - SecretStep (int): Stats.SecretStep.
 //   - SecretHash (string): a short hash of the secrets that the node accepts.
 //   - Uncopied (int): the number of the node's partitions without a confirmed replica.
+//   - SameZone (int): the number of its partitions whose replica is in its own zone.
 //   - TableBound (int64): Config.TableBytes.
 //   - UsageFull (bool): usage events cannot be stored.
 //   - UsageAge (time.Duration): how long the oldest usage event has waited for delivery.

@@ -20,7 +20,8 @@ var (
 )
 
 // Builder makes Rings. It keeps the circle of the last list and changes only what differs, because building a large one
-// from nothing sorts all of it once per member; the result is the same whatever lists came before.
+// from nothing sorts all of it once per member; the result is the same whatever lists came before. It also keeps a few
+// circles of very different lists, so that a caller can alternate between all members and those outside a zone.
 //
 // A Builder is not safe for concurrent use. The Rings it made are.
 type Builder struct {
@@ -28,7 +29,17 @@ type Builder struct {
 	hasher consistent.Hasher
 	circle *consistent.Consistent // nil: build from nothing
 	placed []Member               // the last list placed, sorted by ID; what circle holds if it is not nil
+	spares []spare                // the oldest first
 }
+
+// A spare is the circle of an earlier list.
+type spare struct {
+	circle *consistent.Consistent
+	placed []Member
+}
+
+// maxSpares is enough for all members, and for those outside each of three zones.
+const maxSpares = 3
 
 // NewBuilder returns a builder for the parameters, or ErrParams.
 func NewBuilder(p Params) (*Builder, error) {
@@ -83,31 +94,42 @@ func (b *Builder) sorted(members []Member) ([]Member, error) {
 	return list, nil
 }
 
-// turn changes the circle from the list it holds to the one given.
+// turn makes circle that of the list given, from the circle that differs least.
 func (b *Builder) turn(to []Member) {
-	var gone, come []string
-	for _, m := range b.placed {
-		if _, stays := find(to, m.ID); !stays {
-			gone = append(gone, m.ID)
-		}
-	}
-	for _, m := range to {
-		if _, was := find(b.placed, m.ID); !was {
-			come = append(come, m.ID)
-		}
+	if b.circle != nil {
+		b.spares = append(b.spares, spare{b.circle, b.placed})
 	}
 	// Each change distributes all partitions anew, a fresh circle does so once: with many changes it is the cheaper
 	// one.
-	if b.circle == nil || 4*(len(gone)+len(come)) > len(to) {
+	best, fewest := -1, len(to)/4
+	for i, s := range b.spares {
+		if changes := len(missing(s.placed, to)) + len(missing(to, s.placed)); changes <= fewest {
+			best, fewest = i, changes
+		}
+	}
+	if best < 0 {
+		b.spares = slices.Delete(b.spares, 0, max(0, len(b.spares)-maxSpares))
 		b.circle = b.fresh(to)
 		return
 	}
-	for _, id := range gone {
+	from := b.spares[best]
+	b.circle, b.spares = from.circle, slices.Delete(b.spares, best, best+1)
+	for _, id := range missing(from.placed, to) {
 		b.circle.Remove(point(id).String())
 	}
-	for _, id := range come {
+	for _, id := range missing(to, from.placed) {
 		b.circle.Add(point(id))
 	}
+}
+
+// missing returns the IDs of those members that a list sorted by ID lacks.
+func missing(members, sorted []Member) (ids []string) {
+	for _, m := range members {
+		if _, found := find(sorted, m.ID); !found {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
 }
 
 func (b *Builder) fresh(members []Member) *consistent.Consistent {
@@ -141,7 +163,7 @@ func (b *Builder) owners(members []Member) []uint16 {
 func (b *Builder) guard(members int, change func()) (err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			b.circle = nil
+			b.circle, b.spares = nil, nil
 			err = fmt.Errorf("%w for %d members with %s: %v; keep the ring in use and place again; if that fails, "+
 				"raise the load or the number of partitions on every node", ErrPlacement, members, b.params, cause)
 		}

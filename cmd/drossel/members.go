@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -23,6 +24,7 @@ func membersCommand() *cobra.Command {
 		Long: `Members asks a node for its list of members, those whose majority counts, and for
 guests, and has it ask each of them.
 
+  ZONE        its availability zone; shown if any member has one
   STATE       joining, active, leaving; guest if it is not on the list, silent if it
               was not heard for as long as authority lasts, lost if it is given up
   HEARD       how long ago the node that was asked heard it
@@ -121,8 +123,9 @@ func printMembers(out io.Writer, members []node.MemberStatus) error {
 		}
 		return strings.Join(cells, "\t") + "\t"
 	}
-	fmt.Fprintf(w, "MEMBER\tSTATE\t%sLINK\tHEARD\t%sPARTITIONS\tCOPIES\t%sUP\tPOLICIES\n", rare("PEER"), rare("ACKS", "AUTHORITY"),
-		rare("GROUPS", "EPOCH", "INCARNATION"))
+	zone := zoneColumn(members, func(m node.MemberStatus) string { return m.Zone })
+	fmt.Fprintf(w, "MEMBER\t%sSTATE\t%sLINK\tHEARD\t%sPARTITIONS\tCOPIES\t%sUP\tPOLICIES\n", zone("ZONE"), rare("PEER"),
+		rare("ACKS", "AUTHORITY"), rare("GROUPS", "EPOCH", "INCARNATION"))
 	var warnings, mute []string
 	told := false // the node that was asked says itself who is silent
 	for _, m := range members {
@@ -130,7 +133,7 @@ func printMembers(out io.Writer, members []node.MemberStatus) error {
 		if m.Self {
 			link = "(asked)"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s%s\t%s\t", m.ID, m.State, rare(dash(m.Peer)), dash(link), span(m.HeardSecs))
+		fmt.Fprintf(w, "%s\t%s%s\t%s%s\t%s\t", m.ID, zone(m.Zone), m.State, rare(dash(m.Peer)), dash(link), span(m.HeardSecs))
 		if m.Unknown != "" {
 			warnings = append(warnings, fmt.Sprintf("%s %s in the policies of the node that was asked, and decides by others: update it", m.ID, m.Unknown))
 		}
@@ -165,6 +168,14 @@ func printMembers(out io.Writer, members []node.MemberStatus) error {
 	}
 	_, err := fmt.Fprintf(out, "\nwarning: %s\n", strings.Join(warnings, "\nwarning: "))
 	return err
+}
+
+// zoneColumn returns a function that formats a cell of the column of zones, which is left out if no row has one.
+func zoneColumn[Row any](rows []Row, zoneOf func(Row) string) func(cell string) string {
+	if !slices.ContainsFunc(rows, func(r Row) bool { return zoneOf(r) != "" }) {
+		return func(string) string { return "" }
+	}
+	return func(cell string) string { return printable(dash(cell)) + "\t" }
 }
 
 func dash(text string) string {

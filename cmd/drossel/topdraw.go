@@ -145,12 +145,14 @@ func (s *topScreen) writeKeys(t io.Writer) {
 }
 
 func (s *topScreen) writeNodes(t io.Writer) {
-	fmt.Fprintln(t, "NODE\tSTATE\tPOLICIES\tPARTITIONS\tCHECKS/S")
+	zone := zoneColumn(s.overview.Nodes, func(n overview.Node) string { return n.Zone })
+	fmt.Fprintf(t, "NODE\t%sSTATE\tPOLICIES\tPARTITIONS\tCHECKS/S\n", zone("ZONE"))
 	for _, n := range s.overview.Nodes {
 		if n.IsAway() {
 			n.State = "! " + n.State
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%s\n", printable(n.Name), n.State, printable(cmp.Or(n.Policies, "no answer")), n.Partitions, perSecond(n.Checks))
+		fmt.Fprintf(t, "%s\t%s%s\t%s\t%d\t%s\n", printable(n.Name), zone(n.Zone), n.State,
+			printable(cmp.Or(n.Policies, "no answer")), n.Partitions, perSecond(n.Checks))
 	}
 }
 

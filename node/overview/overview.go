@@ -144,6 +144,7 @@ const (
 // Node is one node.
 type Node struct {
 	Name  string `json:"name"`
+	Zone  string `json:"zone,omitempty"` // its availability zone
 	State string `json:"state"`
 	// Listed says that it counts for the majority.
 	Listed bool `json:"listed"`

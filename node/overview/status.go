@@ -3,6 +3,8 @@ package overview
 // Status is a node's description of itself.
 type Status struct {
 	ID string `json:"id"`
+	// Zone is the node's availability zone, if it has one.
+	Zone string `json:"zone,omitempty"`
 	// Version is the version of the Drossel module in the program. Older nodes leave it empty.
 	Version string `json:"version,omitempty"`
 	// Boot differs after each restart. Incarnation starts as Boot, and increases when the running node
@@ -70,6 +72,8 @@ type PolicyStatus struct {
 // in the same way.
 type MemberStatus struct {
 	ID string `json:"id"`
+	// Zone is its availability zone, or empty if it has none or the reporting node has never reached it.
+	Zone string `json:"zone,omitempty"`
 	// State is joining, active, leaving, or one of:
 	//
 	//   - guest: it is a non-voting member, which is not on the member list

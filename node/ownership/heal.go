@@ -149,6 +149,7 @@ func (m *Machine) beginAgain(now bucket.Instant, l List, why string) {
 	fresh.peers, fresh.seq, fresh.lines, fresh.caches, fresh.old = m.peers, m.seq, max(m.lines, m.list.line.at.N), m.caches, m.old
 	fresh.output, fresh.counters, fresh.leaving, fresh.ends = m.output, m.counters, m.leaving, m.ends
 	fresh.gaveUp, fresh.heard = left, m.heard // or it would follow each line in turn
+	fresh.zones = m.zones
 	*m = *fresh
 	m.setList(now, l)
 	if before := m.list.before(); !before.list.Empty() {

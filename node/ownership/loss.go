@@ -79,10 +79,11 @@ func (m *Machine) anyGone(now bucket.Instant, orphans bool) bool {
 	return false
 }
 
-// ask asks all members about the loss of one. Partitions without an heir get the owner in the ring without it, and without
-// others who are silent.
+// ask asks all members about the loss of one. Partitions without an heir get the owner in the ring without it, its
+// zone (see Zones.Heirs), and others who are silent.
 func (m *Machine) ask(now bucket.Instant, who Member, heirs []Heir) {
-	ids, owners := m.without(m.near(now), who.ID)
+	ids := m.zones.current.heirs(m.zones.of(who), except(m.near(now), who.ID))
+	owners := m.place(ids)
 	if owners == nil { // there is nobody else, but it may be back
 		ids = m.live(now)
 		owners = m.place(ids)

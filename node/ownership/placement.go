@@ -78,9 +78,3 @@ func (m *Machine) place(ids []string) []uint16 {
 	}
 	return owners
 }
-
-// without places all partitions on those given, but one.
-func (m *Machine) without(ids []string, id string) (rest []string, owners []uint16) {
-	rest = slices.DeleteFunc(slices.Clone(ids), func(x string) bool { return x == id })
-	return rest, m.place(rest)
-}

@@ -31,8 +31,9 @@ type Snapshot struct {
 // of a second.
 const replicaPatience = 400 * time.Millisecond
 
-// Successors returns who should hold each partition if this node were lost, as an index into ids. Who has been sent something
-// and says nothing is passed over for a while. Nil if there is nobody.
+// Successors returns who should keep the replica of each partition, as an index into ids: its owner in the ring
+// without this node's zone (see Zones.Keepers). A node that does not confirm snapshots is skipped for a while,
+// even if the replica then shares the zone. Nil if there is nobody.
 func (m *Machine) Successors(now bucket.Instant) (ids []string, owners []uint16) {
 	for part := range m.parts {
 		if h := m.parts[part].held; h != nil && h.replica.sent != 0 && now-h.replica.sent > bucket.Instant(replicaPatience) {
@@ -45,6 +46,7 @@ func (m *Machine) Successors(now bucket.Instant) (ids []string, owners []uint16)
 	if len(hearing) > 0 {
 		ids = hearing
 	}
+	ids = m.zones.current.outside(m.cfg.Zone, ids)
 	return ids, m.place(ids)
 }
 

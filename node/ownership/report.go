@@ -31,6 +31,8 @@ type MemberReport struct {
 	Member
 	// State is the last that it has told; 0 if it has told nothing.
 	State State
+	// Zone is its availability zone; empty if it has none, or that is not known.
+	Zone string
 	// Listed says that it counts for majorities.
 	Listed bool
 	// Silent says that it was not heard for as long as authority lasts, and Lost that this node has confirmed the loss of
@@ -93,7 +95,9 @@ func (m *Machine) Report(now bucket.Instant) Report {
 	ids := append(m.others(), m.self.ID)
 	slices.Sort(ids)
 	for _, id := range ids {
-		r.Members = append(r.Members, m.member(now, id))
+		member := m.member(now, id)
+		member.Zone = m.zones.current[id]
+		r.Members = append(r.Members, member)
 	}
 	r.Partitions = make([]PartitionReport, len(m.parts))
 	for part := range m.parts {

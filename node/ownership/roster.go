@@ -9,4 +9,6 @@ type Roster struct {
 	Lost map[string]uint64 `json:"lost,omitempty"`
 	// Apart is Machine.Apart.
 	Apart []string `json:"apart,omitempty"`
+	// Zones has the availability zones of those members that have one.
+	Zones Zones `json:"zones,omitempty"`
 }

@@ -21,7 +21,8 @@ func (w *world) ownerOf(part int) string {
 func (w *world) heirOf(part int) (owner, heir string, ok bool) {
 	owner = w.ownerOf(part)
 	h := w.hosts[owner]
-	ids, owners := h.m.without(h.m.live(h.time()), owner)
+	ids := except(h.m.live(h.time()), owner)
+	owners := h.m.place(ids)
 	if owners == nil {
 		return owner, "", false
 	}

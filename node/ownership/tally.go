@@ -8,6 +8,8 @@ type Tally struct {
 	Open, Claimed, Frozen, Copies int
 	// Uncopied are those held here of which no other node has confirmed a copy.
 	Uncopied int
+	// SameZone are those held here whose confirmed copy is in this node's zone.
+	SameZone int
 	// Unclaimed are those that nobody is known to hold.
 	Unclaimed int
 	// LowestTerm and HighestTerm are of the claims known; 0 if there are none.
@@ -31,6 +33,8 @@ func (m *Machine) Tally() (t Tally) {
 		}
 		if p.held != nil && p.held.replica.at.ID == "" {
 			t.Uncopied++
+		} else if p.held != nil && m.sharesZone(p.held.replica.at.ID) {
+			t.SameZone++
 		}
 		if p.known.Owner == "" {
 			t.Unclaimed++

@@ -305,7 +305,8 @@ func TestNameAndRoster(t *testing.T) {
 	if name, err := s.Name(); name != "" || err != nil {
 		t.Error(name, err)
 	}
-	if err := errors.Join(s.KeepName("n1"), s.KeepRoster(node.Roster{Members: []string{"n1", "n2"}}), s.KeepRoster(node.Roster{Members: []string{"n1", "n3"}, Left: true, Lost: map[string]uint64{"n2": 7}})); err != nil {
+	if err := errors.Join(s.KeepName("n1"), s.KeepRoster(node.Roster{Members: []string{"n1", "n2"}}), s.KeepRoster(node.Roster{Members: []string{"n1", "n3"}, Left: true, Lost: map[string]uint64{"n2": 7},
+		Zones: map[string]string{"n3": "b"}})); err != nil {
 		t.Fatal(err)
 	}
 	s.Close()
@@ -313,7 +314,7 @@ func TestNameAndRoster(t *testing.T) {
 	defer s.Close()
 	name, err := s.Name()
 	roster, failed := s.Roster()
-	if name != "n1" || fmt.Sprint(roster) != "{[n1 n3] true map[n2:7] []}" || err != nil || failed != nil {
+	if name != "n1" || fmt.Sprint(roster) != "{[n1 n3] true map[n2:7] [] map[n3:b]}" || err != nil || failed != nil {
 		t.Error(name, roster, err, failed)
 	}
 }

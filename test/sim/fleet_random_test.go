@@ -109,14 +109,19 @@ func (f *fleet) fault(copies bool) {
 	}
 }
 
-// runRandom runs one seed, and returns what it came to.
-func runRandom(t *testing.T, seed uint64, faults bool) (story string) {
+// runRandom runs one seed, and returns what it came to. With zones, whole zones fail too.
+func runRandom(t *testing.T, seed uint64, faults, zones bool) (story string) {
 	synctest.Test(t, func(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 9))
 		f := newFleet(t, seed, fleetGroups(), nil)
 		n := 2 + r.IntN(4)
 		if faults {
 			n++
+		}
+		var zoned *randomZones
+		if zones {
+			zoned = newRandomZones(seed)
+			n, f.change = n+3, zoned.configure
 		}
 		for i := range n {
 			f.start(name(i))
@@ -127,7 +132,11 @@ func runRandom(t *testing.T, seed uint64, faults bool) (story string) {
 		f.newLimits(rand.New(rand.NewPCG(seed, 13)))
 		time.Sleep(2 * time.Second)
 		var told []string
-		for _, u := range drawUpsets(r, faults) {
+		upsets := drawUpsets(r, faults)
+		if zones {
+			upsets = zoned.addLosses(upsets)
+		}
+		for _, u := range upsets {
 			told = append(told, u.name)
 			u.do(f)
 			time.Sleep(time.Duration(r.Float64() * float64(2*time.Second)))
@@ -211,7 +220,7 @@ func (f *fleet) judge(faults bool) {
 // TestFleetPlanned has nodes come and go at random: nothing is admitted too much, and every check is decided as ever.
 func TestFleetPlanned(t *testing.T) {
 	for seed := range fleetSeeds(t) {
-		t.Log(runRandom(t, seed, false))
+		t.Log(runRandom(t, seed, false, false))
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}
@@ -221,7 +230,7 @@ func TestFleetPlanned(t *testing.T) {
 // TestFleetFaults has them die and lose each other as well.
 func TestFleetFaults(t *testing.T) {
 	for seed := range fleetSeeds(t) {
-		t.Log(runRandom(t, seed, true))
+		t.Log(runRandom(t, seed, true, false))
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}

@@ -34,6 +34,7 @@ func OfCluster(examined []node.Examined) Report {
 	var f findings
 	f.network(all, told)
 	f.ring(all, answering)
+	f.zones(all)
 	f.versions(answering)
 	f.unfinalized(told)
 	f.clocks(told)

@@ -31,6 +31,7 @@ type Facts struct {
 	SecretStep   int                  `json:"secret_step"`
 	SecretHash   string               `json:"secret_hash"`
 	Uncopied     int                  `json:"uncopied"`
+	SameZone     int                  `json:"same_zone,omitempty"`
 	TableBound   int64                `json:"table_bound"`
 	UsageFull    bool                 `json:"usage_full,omitempty"`
 	UsageAge     time.Duration        `json:"usage_age_ns,omitempty"`
@@ -171,7 +172,10 @@ func (e *Examiner) collect() (f Facts, err error) {
 		Pending: e.cl.Version().Pending(), Timeouts: e.cfg.Timeouts(e.cl.Elapsed()),
 	}
 	if e.cl.Dynamic() {
-		e.cfg.Ownership.Read(func(_ bucket.Instant, m *ownership.Machine) { f.Uncopied = m.Tally().Uncopied })
+		e.cfg.Ownership.Read(func(_ bucket.Instant, m *ownership.Machine) {
+			t := m.Tally()
+			f.Uncopied, f.SameZone = t.Uncopied, t.SameZone
+		})
 	}
 	f.SecretStep, f.SecretHash = e.cfg.Secret()
 	var wg sync.WaitGroup

@@ -63,7 +63,7 @@ func (ms *Members) Status(ctx context.Context) []overview.MemberStatus {
 	for i := range members {
 		m := &members[i]
 		if s, ok := replies[m.ID]; ok {
-			if m.Status = &s; m.Self {
+			if m.Status, m.Zone = &s, s.Zone; m.Self {
 				m.State = s.State
 			}
 		} else if m.Error == "" { // errs has no entry for a member that was removed meanwhile
@@ -93,7 +93,7 @@ func (ms *Members) list() (members []overview.MemberStatus) {
 	for _, m := range readReport(ms.Ownership).Members {
 		s := overview.MemberStatus{
 			ID: m.ID, State: stateOf(m, alive[m.ID]), Peer: alive[m.ID].Peer, Self: m.ID == self,
-			Listed: m.Listed, Acknowledges: m.Acknowledges,
+			Zone: m.Zone, Listed: m.Listed, Acknowledges: m.Acknowledges,
 		}
 		if !s.Self {
 			s.HeardSecs, s.AcknowledgedSecs = optionalSeconds(m.Heard), optionalSeconds(m.Acknowledged)

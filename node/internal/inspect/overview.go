@@ -176,7 +176,7 @@ func (ov *Overviews) owners() []string {
 // nodes describes the members without contacting them.
 func (ov *Overviews) nodes(now time.Time) (nodes []overview.Node) {
 	for _, m := range ov.cfg.Members.list() {
-		n := overview.Node{Name: m.ID, State: m.State, Listed: m.Listed}
+		n := overview.Node{Name: m.ID, Zone: m.Zone, State: m.State, Listed: m.Listed}
 		if m.HeardSecs != nil {
 			n.Heard = now.Add(-time.Duration(*m.HeardSecs * float64(time.Second))).UTC()
 		}

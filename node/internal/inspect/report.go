@@ -112,7 +112,7 @@ func (r *reporter) describeNode(rates survey.Figures) overview.Node {
 	owned, policies := r.Local.cfg.Owned.Stats(), r.Local.PolicyStatus()
 	s := r.Local.status(owned, policies)
 	return overview.Node{
-		CutOff: s.AuthoritySecs != nil && *s.AuthoritySecs == 0, Waits: s.Waits, Copies: s.Copies,
+		Zone: s.Zone, CutOff: s.AuthoritySecs != nil && *s.AuthoritySecs == 0, Waits: s.Waits, Copies: s.Copies,
 		Checks: rates[survey.Admitted] + rates[survey.Denied], Forwarded: rates[survey.Forwarded],
 		P99Seconds: r.ForwardLatency().Quantile(0.99).Seconds(), Reservations: owned.Reservations,
 		Policies: s.Policies, Digest: policies.Digest, Version: s.Version,

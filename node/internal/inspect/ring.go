@@ -3,6 +3,7 @@ package inspect
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -87,12 +88,13 @@ func (r *Ring) dynamicShares(report *ownership.Report) (shares []overview.RingSh
 		}
 		return index[id]
 	}
+	zones := make(ownership.Zones)
 	for _, m := range report.Members {
-		if m.Listed {
+		if zones[m.ID] = m.Zone; m.Listed {
 			share(m.ID)
 		}
 	}
-	next := r.successors(report.Placed)
+	next := r.heirs(report.Placed, zones)
 	for part, p := range report.Partitions {
 		if p.Claim.Owner != "" {
 			s := share(p.Claim.Owner)
@@ -105,7 +107,7 @@ func (r *Ring) dynamicShares(report *ownership.Report) (shares []overview.RingSh
 			s := share(p.Placed)
 			s.Placed++
 			if next != nil {
-				countFailover(s, report.Placed[next[part]])
+				countFailover(s, next[part])
 			}
 		}
 	}
@@ -123,18 +125,49 @@ func countFailover(s *overview.RingShare, to string) {
 	s.FailsOver[to]++
 }
 
-// successors is successorsOf for sorted member IDs. It returns nil if there is no member to fail over to.
-func (r *Ring) successors(ids []string) []int {
+// heirs returns, for each partition, the member that would take it over if its owner among ids were lost.
+// It returns nil if there is no member to fail over to.
+func (r *Ring) heirs(ids []string, zones ownership.Zones) []string {
 	if len(ids) < 2 {
 		return nil
 	}
-	members := make([]ring.Member, len(ids))
-	for i, id := range ids {
-		members[i] = ring.Member{ID: id, State: ring.Active}
-	}
 	r.placing.Lock()
 	defer r.placing.Unlock()
-	return r.successorsOf(members)
+	b, err := ring.NewBuilder(r.Placement)
+	place := func(ids []string) (placed *ring.Ring) {
+		members := make([]ring.Member, len(ids))
+		for i, id := range ids {
+			members[i] = ring.Member{ID: id, State: ring.Active}
+		}
+		if err == nil {
+			placed, err = b.Place(members)
+		}
+		return placed
+	}
+	all, next, rings := place(ids), make([]*ring.Ring, len(ids)), make(map[string]*ring.Ring)
+	for i, id := range ids {
+		// The members of a zone share their heirs.
+		among := zones.Heirs(id, ids)
+		key := strings.Join(among, "\x00")
+		if rings[key] == nil {
+			rings[key] = place(among)
+		}
+		next[i] = rings[key]
+	}
+	if err != nil {
+		r.logFailure(err)
+		return nil
+	}
+	heirs := make([]string, all.Partitions())
+	for part := range heirs {
+		without := next[all.Owner(part)]
+		heirs[part] = without.Members()[without.Owner(part)].ID
+	}
+	return heirs
+}
+
+func (r *Ring) logFailure(err error) {
+	r.Cluster.Log.Error("failover successors could not be computed; this is a bug in Drossel: please report it", "error", err)
 }
 
 // successorsOf returns, for each partition, the index of the member that would take it over if its owner
@@ -149,7 +182,7 @@ func (r *Ring) successorsOf(members []ring.Member) (next []int) {
 		next, err = b.Successors()
 	}
 	if err != nil {
-		r.Cluster.Log.Error("failover successors could not be computed; this is a bug in Drossel: please report it", "error", err)
+		r.logFailure(err)
 	}
 	return next
 }

@@ -38,6 +38,7 @@ type LocalConfig struct {
 	Policies  *policysync.Syncer
 	Owned     *table.Table
 	State     func() ring.State // of this node
+	Zone      string
 }
 
 // Local describes this node without contacting others.
@@ -59,7 +60,7 @@ func (l *Local) Status() overview.Status { return l.status(l.cfg.Owned.Stats(), 
 func (l *Local) status(owned table.Stats, policies overview.PolicyStatus) overview.Status {
 	v := l.cl.View()
 	s := overview.Status{
-		ID: l.cl.Name, Version: moduleVersion(), Boot: l.cl.Boot, Incarnation: l.cl.Boot,
+		ID: l.cl.Name, Zone: l.cfg.Zone, Version: moduleVersion(), Boot: l.cl.Boot, Incarnation: l.cl.Boot,
 		State: l.cfg.State().String(), Epoch: epochText(v.Epoch), Members: len(v.Members),
 		Partitions: v.OwnedPartitions(), RingPartitions: l.cl.Partitions,
 		Policies: summarize(policies), PolicyError: policies.Error, Overruled: strings.TrimSpace(policies.Overruled),

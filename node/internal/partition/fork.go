@@ -135,7 +135,9 @@ func (e *Manager) holders(f *fork, nodes []string) (holders []string) {
 		holders = append(holders, f.lost)
 	}
 	for len(holders) < 2 {
-		nodes = slices.DeleteFunc(nodes, func(id string) bool { return slices.Contains(holders, id) })
+		if len(holders) == 1 {
+			nodes = e.machine.Keepers(holders[0], nodes, f.lost == "")
+		}
 		owners := e.machine.Placement(nodes)
 		if owners == nil {
 			break

@@ -116,6 +116,7 @@ func (e *Manager) EnableOwnership(ctx context.Context) {
 		Self: ownership.Member{ID: e.cfg.Name, Incarnation: e.cfg.Boot}, Partitions: e.cfg.Partitions, Place: e.cfg.Place,
 		Expect: e.cfg.Expect, JoinTimeout: e.cfg.JoinTimeout, Forget: e.cfg.Forget, Heal: e.cfg.Heal, Settle: e.cfg.Settle,
 		FailureTimeout: e.cfg.FailureTimeout, Former: former.Members, Lost: former.Lost, Apart: former.Apart,
+		Zone: e.cfg.Zone, FormerZones: former.Zones,
 	}, e.timer.Now())
 	for part := range e.partitions {
 		e.partitions[part] = new(state)

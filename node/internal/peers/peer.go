@@ -218,6 +218,9 @@ func (p *Peer) talk(ctx context.Context, conn transport.Peer) error {
 	p.mu.Unlock()
 	p.version.Store(uint32(conn.Version()))
 	p.boot.Store(conn.Hello().Boot)
+	if hello := p.set.cfg.Hello; hello != nil {
+		hello(conn.Hello())
+	}
 	tickets := &Tickets{peer: p}
 	defer tickets.close()
 	if p.Speaks(transport.QueuesVersion) {

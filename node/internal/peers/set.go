@@ -34,6 +34,8 @@ type Config struct {
 	Turn func(by *Tickets, t transport.Turn)
 	// Connected is called each time that a member has been connected.
 	Connected func()
+	// Hello, if set, receives the handshake of each new connection, before anything is sent on it.
+	Hello func(transport.Hello)
 }
 
 // Set is the connections of a node to the other members.
@@ -76,6 +78,9 @@ func (s *Set) OnLeases(outbox func(*Peer) Outgoing, granted func(*Peer, *transpo
 
 // OnTurn sets Config.Turn, for queues that are built on the Set. Call it before the first Update.
 func (s *Set) OnTurn(turn func(*Tickets, transport.Turn)) { s.cfg.Turn = turn }
+
+// OnHello sets Config.Hello. Call it before the first Update.
+func (s *Set) OnHello(hello func(transport.Hello)) { s.cfg.Hello = hello }
 
 // publishLocked makes the connections readable without the lock.
 func (s *Set) publishLocked() {

@@ -30,6 +30,7 @@ function nodes(o) {
   return section('Nodes', `as ${o.asked_at} sees them`,
     table(o.nodes.filter(isShown), [
       ['Node', '', n => h('b', {}, n.name)],
+      ...o.nodes.some(n => n.zone) ? [['Zone', '', n => n.zone]] : [],
       ['State', 'state', n => [h('span', {class: isAway(n) && 'red'}, n.state), h('small', {}, n.error ?? n.waits)]],
       ['Heard', 'number wide', n => n.heard && duration((Date.parse(o.time) - Date.parse(n.heard)) / 1000)],
       ['Partitions', 'number', n => number(n.partitions)],

@@ -1,0 +1,149 @@
+package ownership
+
+import (
+	"maps"
+	"slices"
+)
+
+// Zones maps the IDs of nodes to their availability zones. A node that is missing, or maps to "", has none.
+type Zones map[string]string
+
+// Keepers returns those of ids on which the replicas of an owner's partitions are placed: the nodes of
+// other zones, else those without a zone, else all. The owner is never among them.
+func (z Zones) Keepers(owner string, ids []string) []string {
+	return z.outside(z[owner], except(ids, owner))
+}
+
+// Heirs returns those of ids on which the partitions of a lost owner are placed. They are its Keepers if
+// all have a zone. Otherwise some may run a release without zones, which names heirs among all of ids,
+// and members that name different heirs split the vote.
+func (z Zones) Heirs(owner string, ids []string) []string {
+	return z.heirs(z[owner], except(ids, owner))
+}
+
+func (z Zones) heirs(zone string, ids []string) []string {
+	if slices.ContainsFunc(ids, func(id string) bool { return z[id] == "" }) {
+		return ids
+	}
+	return z.outside(zone, ids)
+}
+
+// outside returns those of ids that are most likely to survive the loss of a zone.
+func (z Zones) outside(zone string, ids []string) []string {
+	if zone == "" {
+		return ids
+	}
+	var elsewhere, unknown []string
+	for _, id := range ids {
+		switch z[id] {
+		case zone:
+		case "":
+			unknown = append(unknown, id)
+		default:
+			elsewhere = append(elsewhere, id)
+		}
+	}
+	switch {
+	case elsewhere != nil:
+		return elsewhere
+	case unknown != nil:
+		return unknown
+	}
+	return ids
+}
+
+func except(ids []string, id string) []string {
+	return slices.DeleteFunc(slices.Clone(ids), func(other string) bool { return other == id })
+}
+
+// zoneBook is what a machine knows of the zones of all nodes.
+type zoneBook struct {
+	current Zones
+	moved   map[string]zoneChange // by ID: the last restart with another zone
+	former  Zones                 // as this node's disk had them at its start; nil if it had no members
+}
+
+// A zoneChange says that the incarnations of a node before one were in another zone.
+type zoneChange struct {
+	before uint64
+	zone   string
+}
+
+func newZoneBook(cfg Config) zoneBook {
+	b := zoneBook{current: make(Zones), moved: make(map[string]zoneChange)}
+	for _, id := range cfg.Former {
+		b.current[id] = cfg.FormerZones[id]
+	}
+	if len(cfg.Former) > 0 {
+		b.former = maps.Clone(b.current)
+	}
+	b.set(cfg.Self, cfg.Zone)
+	return b
+}
+
+// set records the zone of a process, and reports whether that is news.
+func (b *zoneBook) set(who Member, zone string) bool {
+	was, known := b.current[who.ID]
+	if known && was != zone {
+		b.moved[who.ID] = zoneChange{who.Incarnation, was}
+	}
+	b.current[who.ID] = zone
+	return was != zone
+}
+
+// of returns the zone of an incarnation.
+func (b *zoneBook) of(who Member) string {
+	if change := b.moved[who.ID]; who.Incarnation < change.before {
+		return change.zone
+	}
+	return b.current[who.ID]
+}
+
+// spareZones is for how many nodes beyond the known ones zones are kept.
+const spareZones = 64
+
+// SetZone records the zone of another node, or "" if it has none. process has the first incarnation since
+// that node's start.
+func (m *Machine) SetZone(process Member, zone string) {
+	if process.ID == m.self.ID {
+		return
+	}
+	if others := m.others(); len(m.zones.current) > len(others)+spareZones {
+		for id := range m.zones.current {
+			if id != m.self.ID && !slices.Contains(others, id) {
+				delete(m.zones.current, id)
+				delete(m.zones.moved, id)
+			}
+		}
+	}
+	if m.zones.set(process, zone) {
+		m.output.Changed = true
+	}
+}
+
+// Zones returns the zones of those of ids that have one. It is nil if none has.
+func (m *Machine) Zones(ids []string) (z Zones) {
+	for _, id := range ids {
+		if zone := m.zones.current[id]; zone != "" {
+			if z == nil {
+				z = make(Zones)
+			}
+			z[id] = zone
+		}
+	}
+	return z
+}
+
+// Keepers is Zones.Keepers by the zones that this node knows. With former it goes by those that were on
+// its disk at its start, which say where replicas were before a restart of all nodes.
+func (m *Machine) Keepers(owner string, ids []string, former bool) []string {
+	if former && m.zones.former != nil {
+		return m.zones.former.Keepers(owner, ids)
+	}
+	return m.zones.current.Keepers(owner, ids)
+}
+
+// sharesZone reports whether another node is known to be in this node's zone.
+func (m *Machine) sharesZone(id string) bool {
+	return m.cfg.Zone != "" && m.zones.current[id] == m.cfg.Zone
+}
