@@ -119,6 +119,7 @@ policies:
 	for tenant, of := range map[string][2]string{
 		"settled": {"14", "0.000021000"}, "staff": {"14", "0.000021000"}, "broken off": {"14", "0.000021000"}, "long": {"14", "0.000021000"},
 		"unsaid": {"200", "0.000300000"}, "abandoned": {"600", "0.000900000"},
+		"abandoned at a": {"600", "0.000900000"}, "abandoned at b": {"600", "0.000900000"},
 	} {
 		want[tenant+" chat out"], want[tenant+" chat price"] = of[0], of[1]
 	}
@@ -144,6 +145,11 @@ policies:
 		b.Cancel(ctx, open("cancelled", true))
 		open("never begun", false)
 		b.Extend(ctx, open("abandoned", false), map[string]int64{"out": 300})
+		for tenant, at := range map[string][2]*Node{"abandoned at a": {b, a}, "abandoned at b": {a, b}} {
+			id := open(tenant, false)
+			at[0].Extend(ctx, id, map[string]int64{"out": 200})
+			at[1].Extend(ctx, id, map[string]int64{"out": 300})
+		}
 		id := open("long", true)
 		for range 2 {
 			time.Sleep(9 * time.Minute)
@@ -153,7 +159,7 @@ policies:
 		b.Settle(ctx, id, used)
 	})
 	for _, e := range events {
-		if want := e.Subject == "broken off" || e.Subject == "unsaid" || e.Subject == "abandoned"; e.Data.Estimated != want || e.Data.Model != "large" {
+		if want := e.Subject == "broken off" || e.Subject == "unsaid" || strings.HasPrefix(e.Subject, "abandoned"); e.Data.Estimated != want || e.Data.Model != "large" {
 			t.Errorf("%s", e.JSON)
 		}
 	}

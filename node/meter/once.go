@@ -23,6 +23,15 @@ type Once struct {
 	Unless uint64 `json:",omitempty"`
 	// Lost is an upper bound of usage that cannot be billed. It is reported as a gap if the claim is the first.
 	Lost []Use `json:",omitempty"`
+	// Reserved has the tokens by unit that a Once with a delay estimates. See Totals.
+	Reserved map[string]int64 `json:",omitempty"`
+}
+
+// Totals may be implemented by an Arbiter. An estimate that is below the total of some unit then lets
+// other nodes claim its number first, because one of them has a larger estimate.
+type Totals interface {
+	// Total returns the most tokens of a unit that a reservation was extended to, or 0 if that is not known.
+	Total(ctx context.Context, number uint64, unit string, window time.Duration) int64
 }
 
 // Arbiter decides claims for all nodes. An error says that the answer is not known, and the question is repeated later.
@@ -52,6 +61,8 @@ const (
 	lookAgain = 20 * time.Second
 	// confirmAfter is when a claim is repeated. An arbiter may forget what it has granted just before a failure, and grant it to another node.
 	confirmAfter = time.Second
+	// yieldFor is how long an estimate waits for the claim of a larger one, whose node may be gone.
+	yieldFor = 30 * time.Second
 	// claimsAtOnce is how many questions the arbiter is asked at the same time.
 	claimsAtOnce = 256
 )
@@ -74,7 +85,7 @@ func (m *Meter) Await(o Once, exact bool) error {
 		}
 		return ErrFull
 	case was != nil && o.Delay > 0 && sumOf(was.Uses) > sumOf(o.Uses): // it comes from an older ID of a reservation
-		w.Uses = was.Uses
+		w.Uses, w.Reserved = was.Uses, was.Reserved
 		w.line = encode(record{Waits: w})
 	}
 	err := m.write(w.line)
@@ -183,6 +194,9 @@ func (w *waiter) ask(ctx context.Context, a Arbiter) verdict {
 			return undecided
 		}
 	}
+	if w.yields(ctx, a) {
+		return undecided
+	}
 	switch first, err := a.Claim(ctx, w.Number, w.Attempt, w.Window); {
 	case err != nil:
 		return undecided
@@ -194,6 +208,20 @@ func (w *waiter) ask(ctx context.Context, a Arbiter) verdict {
 		return unknowable
 	}
 	return granted
+}
+
+// yields reports whether w still waits for the claim of a larger estimate.
+func (w *waiter) yields(ctx context.Context, a Arbiter) bool {
+	totals, ok := a.(Totals)
+	if !ok || w.Granted || time.Since(w.Since) >= w.Delay+yieldFor {
+		return false
+	}
+	for unit, tokens := range w.Reserved {
+		if totals.Total(ctx, w.Number, unit, w.Window) > tokens {
+			return true
+		}
+	}
+	return false
 }
 
 func (m *Meter) resolve(ctx context.Context, a Arbiter, w *waiter) {

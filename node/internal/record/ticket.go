@@ -97,6 +97,7 @@ func (u *Usage) Begun(t *Ticket, term Term) error {
 	c := t.consumed
 	c.estimated = append(slices.Collect(maps.Keys(c.Tokens)), policy.Requests)
 	once := meter.Once{Number: t.Number, Delay: term.Left() + claimWait, Unless: t.renewal(term)}
+	once.Reserved = maps.Clone(t.Tokens)
 	return u.storeTicket(t, term, c, once)
 }
 

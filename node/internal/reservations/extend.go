@@ -36,7 +36,7 @@ func (m *Manager) Extend(ctx context.Context, text string, totals map[string]int
 	}
 	for unit, tokens := range ticket.Tokens {
 		if totals[unit] > tokens {
-			ticket.Tokens[unit] = m.raiseTotal(ctx, &id, ticket, unit, min(totals[unit], bucket.MaxTokens))
+			ticket.Tokens[unit] = m.arbiter.raiseTotal(ctx, ticket.Number, unit, id.term().Window(), min(totals[unit], bucket.MaxTokens))
 		}
 	}
 	id.Ticket = m.cfg.Usage.Seal(ticket)

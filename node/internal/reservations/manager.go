@@ -48,10 +48,11 @@ type Manager struct {
 	Outbox    *Outbox
 	Leased    *Leased
 
-	cfg    Config
-	cl     *cluster.Cluster
-	sender *sender
-	relay  *relay
+	cfg     Config
+	cl      *cluster.Cluster
+	sender  *sender
+	relay   *relay
+	arbiter arbiter
 
 	placeholder atomic.Pointer[table.Group] // see noLimits
 }
@@ -60,6 +61,7 @@ type Manager struct {
 func New(cfg Config) *Manager {
 	cl := cfg.Cluster
 	m := &Manager{cfg: cfg, cl: cl, sender: &sender{cl, cfg.Owner, cfg.Central}}
+	m.arbiter = arbiter{m.sender, cfg.Limits}
 	m.Outbox = newOutbox(outboxConfig{
 		post: m.sender.post, elapsed: cl.Elapsed, routes: func() any { return cl.View() },
 		owner: func(partition int) int { return cl.View().Owner(partition) },
@@ -69,7 +71,7 @@ func New(cfg Config) *Manager {
 	cl.Go(m.Outbox.run)
 	cl.GoWithPeers(m.Leased.run)
 	if cfg.Meter != nil {
-		cl.Go(func(ctx context.Context) { cfg.Meter.Resolve(ctx, arbiter{m.sender, cfg.Limits}) })
+		cl.Go(func(ctx context.Context) { cfg.Meter.Resolve(ctx, m.arbiter) })
 	}
 	return m
 }

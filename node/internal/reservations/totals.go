@@ -4,10 +4,10 @@ import (
 	"context"
 	"encoding/binary"
 	"math/rand/v2"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/booking"
-	"github.com/drossel-dev/drossel/node/internal/record"
 	"github.com/drossel-dev/drossel/transport"
 )
 
@@ -16,40 +16,41 @@ import (
 // bucket of its own, where any node finds it. If that bucket's owner is unreachable, the ID's own total
 // is billed. Either is marked as an estimate.
 
-// total returns the total of a unit, or 0 if it was not extended.
-func (m *Manager) total(ctx context.Context, id *ID, t *record.Ticket, unit string) int64 {
-	total, _ := m.addToTotal(ctx, id, t, unit, 0)
-	return total
-}
-
 // raiseTotal raises the total of a unit to at least tokens, and returns it.
-func (m *Manager) raiseTotal(ctx context.Context, id *ID, t *record.Ticket, unit string, tokens int64) int64 {
-	total, ok := m.addToTotal(ctx, id, t, unit, 0)
+func (a arbiter) raiseTotal(ctx context.Context, number uint64, unit string, window time.Duration, tokens int64) int64 {
+	total, ok := a.addToTotal(ctx, number, unit, window, 0)
 	if ok && tokens > total {
-		m.addToTotal(ctx, id, t, unit, tokens-total)
+		a.addToTotal(ctx, number, unit, window, tokens-total)
 	}
 	return max(total, tokens)
 }
 
+// Total implements meter.Totals.
+func (a arbiter) Total(ctx context.Context, number uint64, unit string, window time.Duration) int64 {
+	total, _ := a.addToTotal(ctx, number, unit, window, 0)
+	return total
+}
+
 // addToTotal adds to the total of a unit and returns it. ok is false if its owner did not answer.
-func (m *Manager) addToTotal(
-	ctx context.Context, id *ID, t *record.Ticket, unit string, tokens int64,
+func (a arbiter) addToTotal(
+	ctx context.Context, number uint64, unit string, window time.Duration, tokens int64,
 ) (total int64, ok bool) {
 	const size = bucket.MaxTokens
-	l := bucket.Limit{Algorithm: bucket.FirstHitWindow, Count: size, Burst: size, Per: 2 * id.term().Window()}
-	g, _, err := m.cfg.Limits.InternTransient([]bucket.Limit{l})
+	l := bucket.Limit{Algorithm: bucket.FirstHitWindow, Count: size, Burst: size, Per: 2 * window}
+	g, _, err := a.limits.InternTransient([]bucket.Limit{l})
 	if err != nil {
 		return 0, false
 	}
 	defer g.Release()
+	cl := a.sender.cl
 	// No policy's key begins with a letter.
-	key := m.cl.BucketID(append(binary.BigEndian.AppendUint64([]byte("total"), t.Number), unit...))
-	u := &Update{ID: key, Partition: m.cl.PartitionOf(key), Group: g, Cost: tokens}
+	key := cl.BucketID(append(binary.BigEndian.AppendUint64([]byte("total"), number), unit...))
+	u := &Update{ID: key, Partition: cl.PartitionOf(key), Group: g, Cost: tokens}
 	u.Verb, u.Number = booking.Settle, rand.Uint64()
-	until, _ := m.cl.Until(ctx)
-	a := m.sender.send(ctx, u, until)
-	if a.Status != transport.Decided {
+	until, _ := cl.Until(ctx)
+	answer := a.sender.send(ctx, u, until)
+	if answer.Status != transport.Decided {
 		return 0, false
 	}
-	return size - a.Decision.Remaining, true
+	return size - answer.Decision.Remaining, true
 }
