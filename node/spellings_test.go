@@ -28,6 +28,11 @@ policies:
   sliding: {key: [api_key], limits: [{name: a, rate: 100/d, algorithm: sliding_window}]}
   parts: {key: [route, api_key], limits: [{name: a, quota: 100/year}, {name: b, quota: 500/year}]}
   strict: {key: [api_key], consistency: strict, limits: [{name: a, quota: 100/year}]}
+  sharded: {key: [api_key], consistency: strict, strict: {shards: 4}, limits: [{name: a, quota: 100/year}]}
+  user: {key: [user], consistency: strict, strict: {shards: 4}, limits: [{name: a, quota: 100/year}]}
+  both: {key: [api_key], with: [org], limits: [{name: a, quota: 100/year}]}
+  org: {key: [user], limits: [{name: a, quota: 500/year}]}
+  slots: {key: [api_key], limits: [{name: a, in_flight: 2}]}
 `))
 	if err != nil {
 		t.Fatal(err)

@@ -145,7 +145,7 @@ func DecodeAnswers(frame []byte, f *AnswersFrame) error {
 		}
 		if a.Status == Decided {
 			if a.Which, a.Offer = r.Byte(), flags&flagOffer != 0; a.Which&flagBooked != 0 {
-				a.Which, a.Cells = a.Which&^flagBooked, string(booking.AmountsOf(r.costs()))
+				a.Which, a.Cells = a.Which&^flagBooked, string(r.amounts())
 			}
 			a.Decision = bucket.Decision{
 				Allowed:    flags&flagAllowed != 0,
@@ -172,4 +172,16 @@ func DecodeAnswers(frame []byte, f *AnswersFrame) error {
 		f.Answers = append(f.Answers, a)
 	}
 	return r.End()
+}
+
+// amounts reads what appendCosts has written of booking.Amounts.
+func (r *reader) amounts() booking.Amounts {
+	all := make([]int64, r.Count(maxStates+2*booking.MaxOthers, 1))
+	if len(all) == 0 {
+		r.Fail("amounts of no limit")
+	}
+	for i := range all {
+		all[i] = r.UpTo(bucket.MaxTokens)
+	}
+	return booking.AmountsOf(all)
 }

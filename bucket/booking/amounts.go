@@ -1,12 +1,54 @@
 package booking
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+)
 
-// Amounts has a number of tokens for each limit of a group. It is a string, so that answers which have it
-// stay comparable. The zero value has none.
+// Amounts is what a reservation has of each limit of a request. A pair of numbers follows for each other
+// limit of which it has something: the low 32 bits of the limit's tag, and the tokens. It is a string, so
+// that answers which have it stay comparable. The zero value has none.
 type Amounts string
 
-// AmountsOf returns the Amounts of tokens.
+// MaxOthers bounds the other limits in Amounts.
+const MaxOthers = 16
+
+// An Other is what a reservation has of a limit that the request lacks.
+type Other struct {
+	Name   uint32 // the low 32 bits of its tag
+	Tokens int64
+}
+
+// AmountsWith returns the Amounts with the tokens of each limit of a request, and of other limits by tag.
+func AmountsWith(own []int64, others map[uint64]int64) Amounts {
+	byName := make(map[int64]int64)
+	for tag, tokens := range others {
+		if tokens > 0 {
+			byName[int64(uint32(tag))] = tokens
+		}
+	}
+	all := slices.Clone(own)
+	for _, name := range slices.Sorted(maps.Keys(byName))[:min(len(byName), MaxOthers)] {
+		all = append(all, name, byName[name])
+	}
+	return AmountsOf(all)
+}
+
+// Split returns the tokens of each of a request's n limits, and those of other limits. Both are nil if a
+// is not about n limits.
+func (a Amounts) Split(n int) (own []int64, others []Other) {
+	all := a.List()
+	if len(all) < n || (len(all)-n)%2 != 0 {
+		return nil, nil
+	}
+	for pair := range slices.Chunk(all[n:], 2) {
+		others = append(others, Other{uint32(pair[0]), pair[1]})
+	}
+	return all[:n:n], others
+}
+
+// AmountsOf returns the Amounts that List has returned.
 func AmountsOf(tokens []int64) Amounts {
 	b := make([]byte, 0, 8*len(tokens))
 	for _, n := range tokens {
@@ -15,7 +57,7 @@ func AmountsOf(tokens []int64) Amounts {
 	return Amounts(b)
 }
 
-// List returns the tokens of each limit.
+// List returns all numbers of a.
 func (a Amounts) List() (tokens []int64) {
 	for ; len(a) >= 8; a = a[8:] {
 		tokens = append(tokens, int64(binary.BigEndian.Uint64([]byte(a[:8]))))

@@ -25,7 +25,7 @@ func (p *Policy) Terms(req *Request) (t Terms) {
 	if t.Weight = 1; p.weigher != nil {
 		t.Weight = p.weigher.weight(p.value(req, p.weigher.by))
 	}
-	if p.pricer != nil && slices.Contains(p.units, Price) {
+	if p.pricer != nil { // also without a limit of money: a repeated reservation may refer to a missing one
 		t.Prices = p.pricer.list(p, req).name
 	}
 	return t

@@ -253,7 +253,11 @@ func (k *kept) ask(now bucket.Instant, a *Ask, b *booked, r *Reply) bool {
 	}
 	if b != nil && how.Repeats() {
 		if asked = k.bookedOf(b); a.asks() {
-			r.Has = booking.AmountsOf(asked)
+			others := maps.Clone(b.costs)
+			for _, l := range k.Limits {
+				delete(others, l.Tag)
+			}
+			r.Has = booking.AmountsWith(asked, others)
 		}
 	}
 	more := slices.Clone(asked)

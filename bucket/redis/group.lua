@@ -19,7 +19,7 @@
 --
 -- While a chunk is out a bucket does not fill up the room that it has left: else a full bucket and the chunk could be spent at one moment.
 -- What comes back later than that stays away.
--- Returns 1 or 0 (2 more if there is no room for the request ID), the instant, and of each limit its state before the take: how many numbers, and these, followed by the rate of one that still drains; to book also how much each limit was asked for, and of a repeated reservation what it has of each. Nothing was
+-- Returns 1 or 0 (2 more if there is no room for the request ID), the instant, and of each limit its state before the take: how many numbers, and these, followed by the rate of one that still drains; to book also how much each limit was asked for, and of a repeated reservation its booking.Amounts. Nothing was
 -- done if it returns -1 and the instant, for a calendar without the window of that, -2 and the instant, of a take whose number was done before, or -3 and the
 -- instant, of a reservation that is done with, or -4 and the instant, of one that is known only by its alias.
 
@@ -958,8 +958,8 @@ if stored[4] and stored[4] ~= "" then
 	end
 end
 
--- Gives back what was taken at an instant, or just now: of each limit as much as costs say.
-local function refund(taken, costs)
+-- Gives back what was taken at an instant, or just now: of each limit as much as costs say. With only_active, its other windows keep that.
+local function refund(taken, costs, only_active)
 	if taken >= now then taken = BIG end
 	of_refunds = of_refunds or refunds()
 	if past or taken < BIG then
@@ -973,7 +973,7 @@ local function refund(taken, costs)
 		else
 			l.kind.refund(s, l, costs[i], taken)
 		end
-		if inactive then inactive.refund(l.tag, costs[i], taken) end
+		if inactive and not only_active then inactive.refund(l.tag, costs[i], taken) end
 	end
 	seen = now
 end
@@ -990,6 +990,7 @@ local MOST_DONE = 65536 -- other numbers that are done with are known at a time:
 local MOST_IDS = 65536 -- request IDs are known at a time. They never go early, so further ones are not remembered.
 local MOST_TRIES = 30 -- are told apart: with more a reservation is not undone
 local MOST_RAISES = 8 -- later charges of a reservation are refunded as of their own time: the oldest are forgotten
+local MOST_OTHERS = 16 -- limits of a repeated reservation are reported beside those that are asked for
 local AT_ONCE = 1000 -- numbers are looked at in one call, so that Redis has time for others
 local first, final, finished = BIG, 0, 0
 if stored[5] then
@@ -1174,6 +1175,22 @@ local function reservations()
 		lower(b, to)
 	end
 
+	-- Returns what a reservation has of limits that are not asked for, as in booking.Amounts.
+	local function others_of(b)
+		local own, names, by_name, others = {}, {}, {}, {}
+		for i = 1, n do own[limits[i].tag] = true end
+		for tag, cost in pairs(b.costs) do
+			if cost > 0 and not own[tag] then
+				local name = 0
+				for digit in gmatch(tag, ".") do name = (name * 36 + tonumber(digit, 36)) % 4294967296 end
+				names[#names + 1], by_name[name] = name, cost
+			end
+		end
+		table.sort(names)
+		for i = 1, min(#names, MOST_OTHERS) do others[2 * i - 1], others[2 * i] = names[i], by_name[names[i]] end
+		return others
+	end
+
 	-- Does what is said of a reservation, but for what has to be taken: the costs of the limits are that then.
 	function all.say()
 		local b = read(said.number)
@@ -1213,7 +1230,7 @@ local function reservations()
 			for i = 1, n do limits[i].cost = 0 end
 		else
 			if said.verb == "settle" then all.refund_unused(limits) end
-			if b and said.alias and said.asks and said.life > 0 then said.has = asked end
+			if b and said.alias and said.asks and said.life > 0 then said.has, said.others = asked, others_of(b) end
 			for i = 1, n do
 				local l, is = limits[i], b and b.costs[limits[i].tag] or 0
 				-- A repeated reservation takes nothing, and a repeated check is not charged to limits that were added meanwhile.
@@ -1333,7 +1350,7 @@ local releases = what == "give" and hold > 0
 if what == "refund" or releases then
 	local costs = {}
 	for i = 1, n do costs[i] = limits[i].cost end
-	refund(releases and taken_at or now - taken_at, costs)
+	refund(releases and taken_at or now - taken_at, costs, not releases and taken_at > 0)
 end
 
 -- A hold or a booking ends the draining of a lowered bucket. If another key denies the request, the bucket drains again, as in
@@ -1504,5 +1521,6 @@ if said and said.aliased then return {-4, now} end
 if said then
 	for i = 1, n do reply[#reply + 1] = limits[i].cost end
 	for _, cost in ipairs(said.has or {}) do reply[#reply + 1] = cost end
+	for _, v in ipairs(said.others or {}) do reply[#reply + 1] = v end
 end
 return reply

@@ -209,9 +209,13 @@ func (k *kept) one(i int) bucket.Group {
 	return bucket.Group{Limits: k.Limits[i : i+1], States: k.States[i : i+1], Wall: k.Wall, Log: k.Log}
 }
 
-// refund gives back what was taken a while ago.
+// refund refunds a check. Other windows of its limits keep the cost of an earlier check.
 func (k *kept) refund(now bucket.Instant, a *Ask) {
-	k.giveBack(now, now-bucket.Instant(a.ago())*bucket.Instant(time.Microsecond), a.Costs)
+	if taken := now - bucket.Instant(a.ago())*bucket.Instant(time.Microsecond); taken < now {
+		k.giveBackActive(now, taken, a.Costs)
+	} else {
+		k.giveBack(now, now, a.Costs)
+	}
 }
 
 // giveBack gives back what was taken at an instant.

@@ -296,7 +296,7 @@ func (a *Ask) Read(reply []int64) (r Reply, err error) {
 		}
 	}
 	if a.Do == Book { // a part may be booked already
-		if len(rest) == 2*len(limits) && slices.Min(rest) >= 0 {
+		if others := len(rest) - 2*len(limits); others >= 0 && others%2 == 0 && slices.Min(rest) >= 0 {
 			rest, r.Has = rest[:len(limits)], booking.AmountsOf(rest[len(limits):])
 		}
 		if costs = rest; len(costs) != len(limits) || slices.Min(costs) < 0 || slices.Max(costs) > bucket.MaxTokens {

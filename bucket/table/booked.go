@@ -105,6 +105,17 @@ func (b *booked) allIn(g *Group) []int64 {
 	return g.inOrderOf(b.group, allOf(b.group, b.cost, b.each))
 }
 
+// amounts returns what is booked of the limits of g, and of others.
+func (b *booked) amounts(g *Group) booking.Amounts {
+	others, booked := make(map[uint64]int64), b.allIn(b.group)
+	for i, j := range g.from(b.group) {
+		if j < 0 {
+			others[b.group.limits[i].Tag] = booked[i]
+		}
+	}
+	return booking.AmountsWith(b.allIn(g), others)
+}
+
 // inOrderOf returns the costs of the limits of another group in the order of this one. It may change them in place.
 func (g *Group) inOrderOf(of *Group, each []int64) []int64 {
 	each = g.costs(of, each)

@@ -134,7 +134,7 @@ func (bs *bookings) ask(
 		return a, err
 	}
 	if b != nil && r.Repeats() && !r.Granted {
-		a.Has = booking.AmountsOf(b.allIn(g))
+		a.Has = b.amounts(g)
 	}
 	if r.State == booking.Settled {
 		bs.end(r, now)
@@ -295,6 +295,7 @@ func (g *Group) takesBack(said *Group) bool { return g.accounts(said) || g != sa
 // giveBack gives back a part of what is booked, in the limits of g.
 func (bs *bookings) giveBack(b *booked, g *Group, now bucket.Instant, tokens int64, each []int64) {
 	if tokens > 0 && !b.inFlight {
-		_, _, _ = bs.table.refund(bs.part, b.id, g, now, b.taken, tokens, each, (*Group).takesBack) // an error says that nothing is taken there
+		// An error means that the key has no usage.
+		_, _, _ = bs.table.refund(bs.part, b.id, g, now, b.taken, tokens, each, (*Group).takesBack, true)
 	}
 }

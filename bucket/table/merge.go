@@ -277,7 +277,7 @@ func (t *Table) Correct(part int, c Correction, now bucket.Instant) (failed erro
 			failed = err
 		}
 		if most := slices.Max(refunds); most > 0 {
-			if _, _, err := t.refund(p, k.ID, g, now, now, most, refunds, (*Group).settles); err != nil {
+			if _, _, err := t.refund(p, k.ID, g, now, now, most, refunds, (*Group).settles, true); err != nil {
 				failed = err
 			}
 		}

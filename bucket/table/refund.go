@@ -24,12 +24,22 @@ func (t *Table) RefundTaken(
 	if err := cmp.Or(t.enter(p, now), p.rightful(id, g)); err != nil {
 		return d, 0, err
 	}
-	return t.refund(p, id, g, now, taken, tokens, each, (*Group).overrules)
+	return t.refundCheck(p, id, g, now, taken, tokens, each)
 }
 
-// refund is RefundTaken where keeps says whether the slot's limits stay.
+// refundCheck refunds a check. Other windows of its limits keep the cost of an earlier check: they may
+// have begun after it, with less of it or none.
+func (t *Table) refundCheck(
+	p *partition, id bucket.ID, g *Group, now, taken bucket.Instant, tokens int64, each []int64,
+) (d bucket.Decision, which int, err error) {
+	return t.refund(p, id, g, now, taken, tokens, each, (*Group).overrules, taken >= now)
+}
+
+// refund returns tokens. keeps reports whether the slot's limits stay. With inactiveToo, the inactive
+// limits get the tokens back as well.
 func (t *Table) refund(
-	p *partition, id bucket.ID, g *Group, now, taken bucket.Instant, tokens int64, each []int64, keeps func(old, g *Group) bool,
+	p *partition, id bucket.ID, g *Group, now, taken bucket.Instant, tokens int64, each []int64,
+	keeps func(old, g *Group) bool, inactiveToo bool,
 ) (d bucket.Decision, which int, err error) {
 	w, of, err := t.findFor(p, id, g, now, keeps)
 	if err != nil {
@@ -43,7 +53,7 @@ func (t *Table) refund(
 		return d, which, nil
 	}
 	t.refill(p, w, of, now)
-	if in := t.tidyInactive(p, w, now); in != nil {
+	if in := t.tidyInactive(p, w, now); in != nil && inactiveToo {
 		in.FollowRefund(g.limits, allOf(g, tokens, each), now, taken)
 	}
 	past := t.pastFor(p, w, of, now, taken)

@@ -79,7 +79,7 @@ func (t *Table) RefundOnce(
 	if !bs.hasRoomForID() {
 		return d, 0, ErrFull
 	}
-	if d, which, err = t.refund(p, id, g, now, taken, tokens, each, (*Group).overrules); err == nil {
+	if d, which, err = t.refundCheck(p, id, g, now, taken, tokens, each); err == nil {
 		bs.addID(number)
 		bs.remember(number, now+bucket.Instant(booking.IDWindow))
 	}

@@ -123,6 +123,10 @@ func (l Limit) kind() string {
 	return "bucket"
 }
 
+func (l Limit) sameWindow(other Limit) bool {
+	return l.kind() == other.kind() && l.Starts == other.Starts
+}
+
 // expiry returns when a window forgets a charge made at t. Buckets and slots forget none.
 func (l Limit) expiry(t time.Time) time.Time {
 	year, month, day := t.UTC().Date()

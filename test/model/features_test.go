@@ -117,9 +117,6 @@ var outOfScope = [][]feature{
 	{idFlood, reservations}, {idFlood, refundIDs},
 	// The rules do not say whether a request is repeated if only some of its keys are the same.
 	{severalKeys, renamePolicies, requestIDs}, {severalKeys, renamePolicies, refundIDs},
-	// Slots have a key of their own, and a repeated reservation that has none takes the current ones.
-	{slots, requestIDs, removeLimits, rollbacks}, {slots, requestIDs, renameLimits, passingTime},
-	{slots, requestIDs, tierLists},
 	// Nor do they say which tier applies to a repeated reservation if its API key has another by then.
 	{apiKeys, tiers, requestIDs, reservations},
 	// Nor what an override means for a limit that the tier lacks, or counts by another algorithm.

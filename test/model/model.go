@@ -16,7 +16,7 @@ type Model struct {
 
 	now          time.Time
 	config       Config
-	added        map[limitID]time.Time  // when a revision last added or restored a limit; without value
+	earlier      []revision
 	stored       map[key]Layer          // overrides
 	usage        map[limitID][]*counter // the one that was checked last comes first
 	admitted     map[requestID]admission
@@ -24,7 +24,11 @@ type Model struct {
 }
 
 type (
-	key struct{ policy, value string }
+	key      struct{ policy, value string }
+	revision struct {
+		Config
+		until time.Time
+	}
 	// limitID is what usage belongs to, so a limit or policy under a new name starts unused.
 	limitID struct{ policy, name, value string }
 	// requestID identifies a request. A known ID with other costs is a new request.
@@ -83,21 +87,14 @@ type Item struct {
 func New(now time.Time, c Config) *Model {
 	return &Model{
 		Tick: time.Nanosecond, Choose: func() bool { return true }, Bill: map[Item]int64{},
-		now: now, config: c, added: map[limitID]time.Time{}, stored: map[key]Layer{},
+		now: now, config: c, stored: map[key]Layer{},
 		usage: map[limitID][]*counter{}, admitted: map[requestID]admission{},
 	}
 }
 
 // Apply replaces the configuration. Usage is untouched: a change reaches a key at its next check.
 func (m *Model) Apply(c Config) {
-	for _, p := range c.Policies {
-		for _, l := range p.Limits {
-			if id := (limitID{p.Name, l.Name, ""}); !m.exists(id) {
-				m.added[id] = m.now
-			}
-		}
-	}
-	m.config = c
+	m.earlier, m.config = append(m.earlier, revision{m.config, m.now}), c
 }
 
 func (m *Model) exists(id limitID) bool { return index(m.config.find(id.policy).Limits, id.name) >= 0 }
@@ -160,22 +157,29 @@ func (m *Model) Check(r Request) Answer {
 	return Answer{Allowed: true, Limits: demands}
 }
 
-// Refund undoes a check that was admitted some time ago, on the bill and in the limits that have
-// existed since then. It is never denied.
+// Refund undoes a check that was admitted some time ago, on the bill and in the limits that the request
+// has had since then, in the same window. Their other windows keep an earlier charge. It is never denied.
 func (m *Model) Refund(r Request, ago time.Duration) Answer {
 	r, _ = m.identify(r)
 	demands, at := m.demands(m.config.split(r), false), m.now.Add(-ago)
-	_, repeated := m.admitted[m.requestID("refund", r)]
-	if !repeated {
-		for _, d := range demands {
-			if !m.added[limitID{d.id.policy, d.id.name, ""}].After(at) {
-				m.refund(d.id, d.cost, at)
-			}
-		}
-		m.remember("refund", r, nil)
-		m.book(m.config, r, -1, false)
+	if _, repeated := m.admitted[m.requestID("refund", r)]; repeated {
+		return Answer{Allowed: true, Repeated: true, Limits: demands}
 	}
-	return Answer{Allowed: true, Repeated: repeated, Limits: demands}
+	for _, d := range demands {
+		lacked := func(rev revision) bool {
+			limits := m.limits(rev.find(d.id.policy), r)
+			i := index(limits, d.id.name)
+			return rev.until.After(at) && (i < 0 || !limits[i].sameWindow(d.limit))
+		}
+		if ago == 0 {
+			m.refund(d.id, d.cost, at)
+		} else if !slices.ContainsFunc(m.earlier, lacked) {
+			d.refund(d.cost, at)
+		}
+	}
+	m.remember("refund", r, nil)
+	m.book(m.config, r, -1, false)
+	return Answer{Allowed: true, Limits: demands}
 }
 
 var scheme = regexp.MustCompile(`(?i)^bearer +`)
@@ -227,15 +231,23 @@ func (p Policy) cost(l Limit, r Request) int64 {
 func (m *Model) demands(parts []Request, slots bool) (all []demand) {
 	for _, r := range parts {
 		p := m.config.find(r.Policy)
-		k := p.keyOf(r)
-		for _, l := range p.limitsFor(k.value, r.Tier, m.stored[k]) {
-			if l.Starts = cmp.Or(l.Starts, r.BillingDay, 1); l.kind() != "month" {
-				l.Starts = 0
-			}
-			if id := (limitID{p.Name, l.Name, k.value}); slots || l.InFlight == 0 {
+		for _, l := range m.limits(p, r) {
+			if id := (limitID{p.Name, l.Name, p.keyOf(r).value}); slots || l.InFlight == 0 {
 				all = append(all, demand{counter: m.checkAgainst(id, l), id: id, cost: p.cost(l, r), after: p.After})
 			}
 		}
+	}
+	return all
+}
+
+// limits returns the effective limits of a request under a policy.
+func (m *Model) limits(p Policy, r Request) (all []Limit) {
+	k := p.keyOf(r)
+	for _, l := range p.limitsFor(k.value, r.Tier, m.stored[k]) {
+		if l.Starts = cmp.Or(l.Starts, r.BillingDay, 1); l.kind() != "month" {
+			l.Starts = 0
+		}
+		all = append(all, l)
 	}
 	return all
 }

@@ -18,3 +18,51 @@ func TestRepeatAfterPolicyChange(t *testing.T) {
 		t.Run(name, func(t *testing.T) { replay(t, s) })
 	}
 }
+
+var everyStore = []target{onSingle, onCluster, onMemory, onRedis}
+
+// TestRepeatWhileLimitIsMissing settles with the ID of a repetition, after the limit is restored.
+func TestRepeatWhileLimitIsMissing(t *testing.T) {
+	again := reserve{Label: 1, User: "ann", Tokens: 10, ID: "id", Begin: true}
+	slot := Limit{Name: "slots", InFlight: 1}
+	repeat := func(t *testing.T, target target, config Config, change step) {
+		replay(t, on(target, config, again, change, again, rollback{}, settle{Of: 1, Tokens: 3},
+			reserve{Label: 2, User: "ann", Tokens: 1}))
+	}
+	for _, target := range everyStore {
+		t.Run(string(target), func(t *testing.T) {
+			repeat(t, target, userPolicy(tokenQuota("a", 100), tokenQuota("b", 50)), removeLimit{Name: "b"})
+			repeat(t, target, withOrg(userPolicy(tokenQuota("a", 100)), tokenQuota("a", 50)), renamePolicy{Policy: 1, To: "other"})
+			if target == onSingle || target == onCluster {
+				repeat(t, target, userPolicy(tokenQuota("a", 100), slot), removeLimit{Name: "slots"})
+				repeat(t, target, userPolicy(tokenQuota("a", 100), slot), removeLimit{Name: "a"})
+				replay(t, on(target, userPolicy(tokenQuota("a", 100)), again, addLimit{Limit: slot}, again,
+					settle{Of: 1, FirstID: true}, reserve{Label: 2, User: "ann"}))
+			}
+		})
+	}
+}
+
+// TestRefundCreatesNoQuota refunds a check that a window was not charged for in full.
+func TestRefundCreatesNoQuota(t *testing.T) {
+	first, later := check{Label: 1, User: "ann", Tokens: 20}, check{User: "ann", Tokens: 30}
+	inTier := func(c check) check { c.Tier = "pro"; return c }
+	withTier := func(layer Layer, limits ...Limit) Config {
+		return with(userPolicy(limits...), func(p *Policy) { p.Tiers = map[string]Layer{"pro": layer} })
+	}
+	daily := Limit{Name: "a", Quota: "25/day"}
+	for _, target := range everyStore {
+		for name, s := range map[string]sequence{
+			"a revision changes the window": on(target, userPolicy(tokenRate("a", "100/s")),
+				first, pass{time.Second}, setLimit{Limit: tokenQuota("a", 100)}, later, refund{Of: 1}),
+			"the tier gains a limit": on(target,
+				withTier(Layer{Replace: true, Limits: []Limit{tokenQuota("a", 200)}}, tokenQuota("a", 100), tokenQuota("b", 50)),
+				inTier(first), renameLimit{Name: "a", To: "c"}, inTier(later), refund{Of: 1}),
+			"another tier has another window": on(target, withTier(Layer{Limits: []Limit{daily}}, tokenQuota("a", 100)),
+				first, later, pass{time.Second}, inTier(check{User: "ann", Tokens: 1}), refund{Of: 1},
+				inTier(check{User: "ann", Tokens: 1})),
+		} {
+			t.Run(string(target)+"/"+name, func(t *testing.T) { replay(t, s) })
+		}
+	}
+}

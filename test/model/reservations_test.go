@@ -31,7 +31,7 @@ func (s reserve) run(r *runner) {
 	if tokens, ok := got.Costs[Tokens]; ok && tokens != res.request.Tokens && (!want.Repeated || tokens > res.request.Tokens && holdsAll(res, want)) {
 		r.fail(fmt.Errorf("%d tokens are reserved, want %d", tokens, res.request.Tokens))
 	}
-	if old := r.reservations[s.Label]; want.Repeated && old != nil && holdsAll(res, want) {
+	if old := r.reservations[s.Label]; want.Repeated && old != nil {
 		old.id = got.ID
 	}
 	if !want.Repeated {
@@ -43,8 +43,8 @@ func (s reserve) run(r *runner) {
 	}
 }
 
-// holdsAll reports whether an answer has all limits of a reservation. The ID of a repetition does not
-// refer to those that are missing at the time.
+// holdsAll reports whether an answer has all limits of a reservation. Otherwise a repetition may not
+// find what the estimate was cut to.
 func holdsAll(res *Reservation, a Answer) bool {
 	for _, h := range res.held {
 		if !slices.ContainsFunc(a.Limits, func(d demand) bool { return d.id == h.id }) {

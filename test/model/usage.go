@@ -29,8 +29,7 @@ type charge struct {
 // kept while any has usage, so that a reversal loses nothing.
 func (m *Model) checkAgainst(id limitID, l Limit) *counter {
 	all, c := m.usage[id], &counter{model: m, limit: l, least: rat(0), most: rat(0), rate: rat(0)}
-	sameWindow := func(c *counter) bool { return c.limit.kind() == l.kind() && c.limit.Starts == l.Starts }
-	if i := slices.IndexFunc(all, sameWindow); i >= 0 {
+	if i := slices.IndexFunc(all, func(c *counter) bool { return c.limit.sameWindow(l) }); i >= 0 {
 		c, all = all[i], slices.Concat(all[:i], all[i+1:])
 	} else if len(all) > 0 {
 		carried := min(ceil(all[0].least), l.capacity())
@@ -94,11 +93,15 @@ func (c *counter) advance(d time.Duration) {
 // refund returns an amount that was charged at the given time, to every window of a name.
 func (m *Model) refund(id limitID, amount int64, at time.Time) {
 	for _, c := range m.usage[id] {
-		if c.limit.isBucket() {
-			c.refundBucket(rat(amount), at)
-		} else if c.limit.expiry(at).After(m.now) {
-			c.refundWindow(amount, at)
-		}
+		c.refund(amount, at)
+	}
+}
+
+func (c *counter) refund(amount int64, at time.Time) {
+	if c.limit.isBucket() {
+		c.refundBucket(rat(amount), at)
+	} else if c.limit.expiry(at).After(c.model.now) {
+		c.refundWindow(amount, at)
 	}
 }
 

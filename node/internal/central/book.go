@@ -54,7 +54,7 @@ func (c *Central) Book(ctx context.Context, l *Limits, b *Booking) (res Booked, 
 		return res, fmt.Errorf("%w: it was not asked, for lack of time", redis.ErrNotDone)
 	}
 	r := Request{ID: b.ID, Cost: b.Cost, Costs: b.Costs}
-	s := l.shard(b.ID, int(b.Number%uint64(max(1, len(l.shards)))))
+	s := l.shard(b.ID, l.ShardOf(b.Number))
 	sent := c.clock.Now()
 	if b.New && !l.neverFits(&r) && c.denials.find(l, s.id, b.Cost, b.Costs, sent, &res.Result) {
 		return res, nil

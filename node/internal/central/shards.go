@@ -43,6 +43,16 @@ func (l *Limits) shard(id bucket.ID, i int) shard {
 	return shard{bucket.ID{Hi: xxhash.Sum64(b[:]), Lo: lo}, l.shards[i]}
 }
 
+// ShardOf returns the shard in which a key books the request with a number.
+func (l *Limits) ShardOf(number uint64) int { return int(number % uint64(max(1, len(l.shards)))) }
+
+// Shard returns the limits and the ID of one shard of a key, as those of a key that is not divided.
+func (l *Limits) Shard(id bucket.ID, i int) (*Limits, bucket.ID) {
+	s, how := l.shard(id, i), l.how
+	how.Shards = 0
+	return NewLimits(l.policy, s.limits, how), s.id
+}
+
 // inAll returns the decision of a shard that has allowed a request, with an estimate of what remains in all shards: in those that were not
 // asked as much as in this one.
 func (l *Limits) inAll(a answer) bucket.Decision {

@@ -1,5 +1,7 @@
 package cluster
 
+import "time"
+
 // A Version names the formats and identities that all members of a cluster understand. A cluster
 // gets its version when it is founded, and a higher one when an operator finalizes an upgrade. Until then
 // a node writes and sends nothing that the previous release cannot read, so that it can be rolled back.
@@ -50,3 +52,12 @@ func (c *Cluster) Finalized(v Version) bool { return c.Version() >= v }
 
 // SetVersion sets the version that this node uses. In a node, only package upgrade calls it.
 func (c *Cluster) SetVersion(v Version) { c.version.Store(uint32(v)) }
+
+// FinalizedWithin reports whether an operator has finalized the upgrade within the last d.
+func (c *Cluster) FinalizedWithin(d time.Duration) bool {
+	at := c.finalizedAt.Load()
+	return at != 0 && c.Finalized(Latest) && time.Since(time.Unix(at, 0)) < d
+}
+
+// SetFinalizedAt sets the Unix time at which an operator has finalized the upgrade. Call it before SetVersion.
+func (c *Cluster) SetFinalizedAt(unix int64) { c.finalizedAt.Store(unix) }

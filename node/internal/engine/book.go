@@ -9,6 +9,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/record"
 	"github.com/drossel-dev/drossel/node/internal/reservations"
 	"github.com/drossel-dev/drossel/node/internal/rules"
 )
@@ -21,10 +22,15 @@ import (
 func (e *Engine) bookLegs(
 	ctx context.Context, ls legs, how booking.Request, number *uint64, est *estimate, d *policy.Decision,
 ) (delay time.Duration, err error) {
+	if e.spellings.wasAdmittedBefore(ctx, ls, record.Identity{Number: *number, Alias: how.Alias}) {
+		*number = how.Alias
+		e.spellings.respell(ls, true)
+	}
 	out, err := e.inTurn(ctx, ls, bookedAs{*number, how.Life}, func() (outcome, error) {
 		out, err := e.bookEstimated(ctx, ls, how, *number, est)
 		if ls.areAliased() {
 			*number = how.Alias
+			e.spellings.respell(ls, how.Alias == e.cl.RequestNumber(ls[0].req.ID))
 			out, err = e.bookEstimated(ctx, ls, how, *number, est)
 		}
 		if err == nil && !out.admitted && ls.forgetID() {
@@ -33,6 +39,9 @@ func (e *Engine) bookLegs(
 		return out, err
 	})
 	if err == nil {
+		if out.admitted && *number == how.Alias {
+			e.spellings.describeRespelled(ctx, ls)
+		}
 		e.conclude(ls, out, d)
 		ls.count(out.admitted)
 	}
@@ -45,7 +54,7 @@ func (e *Engine) bookAll(ctx context.Context, ls legs, how booking.Request, numb
 	how.Try = rand.Uint64()
 	until := e.deadlineOf(ctx, ls)
 	for i := range ls {
-		if ls[i].prepareBooking(how, number); ls[i].Plan.IsStrict() { // until it is asked
+		if ls[i].prepareBooking(how, number); ls[i].Plan.IsStrict() && !ls[i].unlimited { // until it is asked
 			ls[i].standAside()
 		}
 	}

@@ -87,8 +87,8 @@ func (est *estimate) lowerToBooked(ls legs) {
 	var asked map[string]int64
 	for i := range ls {
 		l := &ls[i]
-		has := l.has.List()
-		if len(has) != len(l.Plan.Limits) || l.shadow {
+		has, _ := l.has.Split(len(l.Plan.Limits))
+		if has == nil || l.shadow {
 			continue
 		}
 		if asked == nil {

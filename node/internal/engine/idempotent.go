@@ -73,11 +73,15 @@ func (e *Engine) refundOnce(
 	if req.Limit != nil {
 		defer ls[0].Plan.Done()
 	}
+	if e.spellings.wasAdmittedBefore(ctx, ls, id) {
+		e.spellings.respell(ls, true)
+	}
 	for i := range ls {
 		ls[i].once = id.Number ^ ls[i].ID.Lo
 	}
 	out, err := e.checkLegs(ctx, ls)
 	if err == nil {
+		e.spellings.describeRespelled(ctx, ls)
 		e.conclude(ls, out, d)
 		e.reportForgotten(ls, d)
 	}

@@ -21,6 +21,9 @@ type leg struct {
 	released   <-chan struct{} // closed when the cost of a denied request is back, or nil
 	d          policy.Decision
 	err        error
+
+	isFormerSlot bool // see spellings.withFormerSlots
+	isRespelled  bool // it has the bucket that its API key had before the upgrade was finalized
 }
 
 // legs are the keys that are decided together: all admit their cost, or none is charged.
@@ -77,7 +80,7 @@ func (ls legs) answers(into []rules.Answer) []rules.Answer {
 func (ls legs) count(admitted bool) {
 	for i := range ls {
 		switch l := &ls[i]; {
-		case l.hold == nil && l.booking == nil:
+		case l.hold == nil && l.booking == nil, l.isFormerSlot && admitted:
 		case l.shadow:
 			if l.err == nil { // by its own answer, whatever the other limits decided
 				l.Plan.Counts.Add(l.Partition, l.d.Allowed, rules.ByShadow)

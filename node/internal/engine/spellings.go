@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -91,12 +92,12 @@ func (s *spellings) setChecked(id bucket.ID, until time.Duration) {
 	shard.Put(id, until)
 }
 
-// move moves the override and the usage of a request's former bucket to the bucket to. Slots stay, and
-// end with their calls. So does usage that is divided into shards, because no look can sum it.
+// move moves the override and the usage of a request's former bucket to the bucket to. Slots stay: see
+// withFormerSlots.
 func (s *spellings) move(ctx context.Context, pl *rules.Plan, to bucket.ID, req policy.Request) error {
 	cl := s.e.cl
 	from, ok := apikeys.FormerID(cl, pl.Policy, &req)
-	if !ok || pl.Protects || pl.Policy.Strict.Shards > 1 {
+	if !ok || pl.Protects {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(cl.Life(), cl.LookupTimeout(ctx, cl.PartitionOf(from)))
@@ -105,16 +106,41 @@ func (s *spellings) move(ctx context.Context, pl *rules.Plan, to bucket.ID, req 
 		_, err := s.moveOverride(ctx, pl, &req)
 		return err
 	}
-	if empty, err := s.isEmpty(ctx, pl, from); empty || err != nil { // nearly always
+	if pl.Policy.Strict.Shards <= 1 {
+		return s.moveShard(ctx, pl, req, from, to, 0)
+	}
+	var wg sync.WaitGroup
+	errs := make([]error, pl.Policy.Strict.Shards)
+	for shard := range errs {
+		wg.Go(func() { errs[shard] = s.moveShard(ctx, pl, req, from, to, shard) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// moveShard is move for one shard. Only strict keys may have several.
+func (s *spellings) moveShard(ctx context.Context, pl *rules.Plan, req policy.Request, from, to bucket.ID, shard int) error {
+	part, id := pl.Shard(from, shard)
+	if empty, err := s.isEmpty(ctx, part, id); empty || err != nil { // nearly always
 		return err
 	}
-	ctx, cancel = context.WithTimeout(cl.Life(), levelTimeout)
+	ctx, cancel := context.WithTimeout(s.e.cl.Life(), levelTimeout)
 	defer cancel()
 	pl, err := s.moveOverride(ctx, pl, &req)
 	if pl == nil || err != nil {
 		return err
 	}
-	return s.moveUsage(ctx, pl, from, to)
+	uncapped, err := pl.Uncapped()
+	if err != nil {
+		return err
+	}
+	uncapped, from = uncapped.Shard(from, shard)
+	used, err := s.usage(ctx, uncapped, from)
+	if err != nil || slices.Max(used) == 0 {
+		return err
+	}
+	pl, to = pl.Shard(to, shard)
+	return s.moveUsage(ctx, pl, from, to, used)
 }
 
 // isEmpty reports whether a bucket has neither usage nor an override.
@@ -154,22 +180,17 @@ func (s *spellings) moveOverride(ctx context.Context, pl *rules.Plan, req *polic
 
 // moveUsage charges the usage of from to the bucket to, and then erases it. Nodes that do so at the same
 // time send the same number, so the owner applies one of their charges, and only that node erases.
-func (s *spellings) moveUsage(ctx context.Context, pl *rules.Plan, from, to bucket.ID) error {
-	used, err := s.usage(ctx, pl, from)
-	if err != nil || slices.Max(used) == 0 {
-		return err
-	}
+func (s *spellings) moveUsage(ctx context.Context, pl *rules.Plan, from, to bucket.ID, used []int64) error {
 	k := key{Key: s.keyOf(pl, to, used), shadow: true, until: s.e.cl.Elapsed() + levelTimeout}
 	k.booking = &booking.Request{Verb: booking.Settle, Number: from.Lo, Valid: moveValid, Charge: true}
 	if pl.IsStrict() {
 		b := reservations.NewUpdate(&k.Key, k.booking).ForRedis()
 		b.Patience = levelTimeout
 		booked, err := s.e.Central.Book(ctx, pl.Central, b)
-		if err == nil && !booked.Gone {
-			_, err = s.e.Central.ForgetStored(ctx, pl.Central, from, false)
-			s.e.Central.Forget(from)
+		if err != nil || booked.Gone {
+			return err
 		}
-		return err
+		return s.eraseInRedis(ctx, s.keyOf(pl, from, used))
 	}
 	switch _, err := s.e.askAside(ctx, &k); {
 	case err != nil || k.settled:
@@ -184,13 +205,20 @@ func (s *spellings) moveUsage(ctx context.Context, pl *rules.Plan, from, to buck
 	return s.eraseHere(from)
 }
 
-// usage returns what a bucket has used of each limit of pl, including what exceeds the limit.
-func (s *spellings) usage(ctx context.Context, pl *rules.Plan, id bucket.ID) ([]int64, error) {
-	uncapped, err := pl.Uncapped()
-	if err != nil {
-		return nil, err
+// eraseInRedis refunds the usage of a key. Deleting the key would also lose its reservations and request
+// IDs, so that is only done if its policy has no refunds.
+func (s *spellings) eraseInRedis(ctx context.Context, used rules.Key) error {
+	_, err := s.e.askAside(ctx, &key{Key: used, refund: true, shadow: true, until: s.e.cl.Elapsed() + levelTimeout})
+	if errors.Is(err, policy.ErrInvalid) {
+		_, err = s.e.Central.ForgetStored(ctx, used.Plan.Central, used.ID, false)
+		s.e.Central.Forget(used.ID)
 	}
-	used := make([]int64, len(pl.Limits))
+	return err
+}
+
+// usage returns what a bucket has used of each limit, including what exceeds the limit.
+func (s *spellings) usage(ctx context.Context, uncapped *rules.Plan, id bucket.ID) ([]int64, error) {
+	used := make([]int64, len(uncapped.Limits))
 	for i := range used {
 		d, err := s.e.level(ctx, s.keyOf(uncapped, id, used), i)
 		if err != nil {

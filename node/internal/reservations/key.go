@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/rules"
 )
@@ -56,15 +57,36 @@ func NamesOf(pl *rules.Plan) (n Names) {
 	return n
 }
 
-// Repeat makes k the key of a repeated reservation, which has so much of each limit. Limits that were
-// added meanwhile do not apply to it.
-func (k *Key) Repeat(has []int64) {
-	for i, tokens := range has {
-		if tokens == 0 && k.reserved(i) > 0 {
+// Repeat makes k the key of a repeated reservation. It refers to the limits of which the reservation has
+// something: not to those that were added meanwhile, and also to those that are missing at present. The
+// latter need an ID with names.
+func (k *Key) Repeat(has booking.Amounts, withNames bool) {
+	each, others := has.Split(int(k.Names.count))
+	if each == nil {
+		return
+	}
+	for i, tokens := range each {
+		if tokens > 0 {
+			k.Terms.Limits |= 1 << i
+		} else if k.reserved(i) > 0 {
 			k.Terms.Limits &^= 1 << i
 		}
 	}
-	k.Cost, k.Each = slices.Max(has), has
+	for _, other := range others {
+		i := slices.IndexFunc(each, func(tokens int64) bool { return tokens == 0 })
+		switch {
+		case !withNames:
+			continue
+		case len(each) < policy.MaxLimits:
+			i, each = len(each), append(each, 0)
+			k.Names.count++
+		case i < 0:
+			continue
+		}
+		each[i], k.Names.hashes[i] = other.Tokens, other.Name
+		k.Terms.Limits |= 1 << i
+	}
+	k.Cost, k.Each = slices.Max(each), each
 }
 
 // fits reports whether the key was reserved under the limits that pl has, in their order. Without

@@ -104,8 +104,10 @@ func redisAnswer(b central.Booked, err error) transport.Answer {
 	switch {
 	case err != nil:
 		return unreachable
-	case b.Gone, b.Aliased:
+	case b.Gone:
 		return transport.Answer{Status: transport.Gone}
+	case b.Aliased:
+		return transport.Answer{Status: transport.Aliased}
 	}
 	return transport.Answer{Status: transport.Decided, Which: uint8(b.Which), Decision: b.Decision}
 }

@@ -11,7 +11,8 @@ import (
 // for breakers while all are closed. All methods are safe for concurrent use.
 type Active struct {
 	Builder
-	set atomic.Pointer[Set]
+	set    atomic.Pointer[Set]
+	recent atomic.Pointer[[]recentSet]
 
 	mu   sync.Mutex // held while set is replaced; guards:
 	open []string   // the policies whose breakers are open
@@ -30,7 +31,8 @@ func (a *Active) Replace(policies *policy.Set, version uint64) (*Set, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	set.openBreakers(a.open)
-	a.noteAdded(a.Load(), set)
+	a.noteReplaced(a.Load(), set)
+	a.noteRecent(a.Load(), set)
 	a.set.Store(set)
 	a.Counters.dropUnused(set)
 	return set, nil

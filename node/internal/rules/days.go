@@ -26,7 +26,7 @@ func (p *Plan) OnDay(day uint8) *Plan {
 	if err != nil {
 		return p
 	}
-	made.setRule(p.Rule)
+	made.setRule(p.Rule, p.override)
 	p.days[day].CompareAndSwap(nil, made)
 	return p.days[day].Load()
 }

@@ -65,12 +65,12 @@ func (r *Rule) OverrideInFlight(text string, as *Plan) (*Plan, error) {
 	return r.override(text, as, true, r.Policy.StoredInFlight)
 }
 
-func (r *Rule) override(text string, as *Plan, inFlight bool, stored func(string, *policy.Policy) (*policy.Policy, error)) (*Plan, error) {
+func (r *Rule) override(text string, as *Plan, inFlight bool, stored storedFunc) (*Plan, error) {
 	if p, known := r.overrides.find(text, as, inFlight); known {
 		return p, nil
 	}
 	of := planFor{text, nil, inFlight}
-	p, err := stored(text, as.Policy)
+	p, err := applyOverride(text, as.Policy, stored)
 	if policy.KeepsOthers(text) {
 		of = planFor{text, as, inFlight}
 	}
@@ -79,9 +79,6 @@ func (r *Rule) override(text string, as *Plan, inFlight bool, stored func(string
 			"find them with drossel limits list, and set them again or remove them", "policy",
 			r.Policy.Name, "limits", text, "error", err)
 		of = planFor{text, as, inFlight}
-		if p, err = stored(policy.WithoutTier(text), as.Policy); err != nil {
-			p = as.Policy
-		}
 	}
 	if p == nil {
 		return r.overrides.add(of, nil), nil
@@ -94,6 +91,22 @@ func (r *Rule) override(text string, as *Plan, inFlight bool, stored func(string
 	if err != nil {
 		return nil, err
 	}
-	pl.setRule(r)
+	pl.setRule(r, text)
 	return r.overrides.add(of, pl), nil
+}
+
+// A storedFunc is policy.Policy.StoredFor or StoredInFlight.
+type storedFunc func(text string, otherwise *policy.Policy) (*policy.Policy, error)
+
+// applyOverride returns a variant with as much of an override as fits it, or nil if that is unlimited.
+// misfit says why the rest does not fit.
+func applyOverride(text string, variant *policy.Policy, stored storedFunc) (p *policy.Policy, misfit error) {
+	if p, misfit = stored(text, variant); misfit == nil {
+		return p, nil
+	}
+	p, err := stored(policy.WithoutTier(text), variant)
+	if err != nil {
+		p = variant
+	}
+	return p, misfit
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/internal/central"
+	"github.com/drossel-dev/drossel/node/internal/divide"
 )
 
 // Plan is one list of limits, ready for use: those of a policy, of one of its tiers or overrides, of a key, or the ones of these that are in
@@ -51,6 +52,8 @@ type Plan struct {
 	of      *Plan     // whose limits a copy uses
 	spoken  []speaker // by limit
 	shares  *shares
+
+	override string // the text of the key override that the limits come from, or ""
 }
 
 // speaker is what decisions say of the limit that speaks.
@@ -139,10 +142,10 @@ func (p *Plan) formFor(req *policy.Request) *Plan {
 	return p
 }
 
-// setRule says whose plan it is.
-func (p *Plan) setRule(r *Rule) {
-	if p.Rule = r; p.atOnce != nil {
-		p.atOnce.Rule = r
+// setRule sets whose plan it is, and the text of the key override that it comes from, if any.
+func (p *Plan) setRule(r *Rule, override string) {
+	if p.Rule, p.override = r, override; p.atOnce != nil {
+		p.atOnce.setRule(r, override)
 	}
 }
 
@@ -255,7 +258,7 @@ func (p *Plan) Costs(req *policy.Request) (cost int64, each []int64, err error) 
 		return cost, nil, err
 	}
 	if cost, each, err = p.Policy.Costs(req); err == nil && req.Refund && req.Ago > 0 {
-		cost, each = p.withoutAdded(req.Ago, cost, each)
+		cost, each = p.refundable(req, cost, each)
 	}
 	return cost, each, err
 }
@@ -298,6 +301,20 @@ func (p *Plan) Unscaled() *Plan {
 		c.spoken[i].scale = 0
 	}
 	return &c
+}
+
+// Shard returns the plan and the bucket of one shard of a strict key. Other keys have only shard 0.
+func (p *Plan) Shard(id bucket.ID, shard int) (*Plan, bucket.ID) {
+	if p.Policy.Strict.Shards <= 1 {
+		return p, id
+	}
+	c := *p
+	c.of, c.Limits = p, slices.Clone(p.Limits)
+	for i := range c.Limits {
+		c.Limits[i].Limit = divide.Limit(c.Limits[i].Limit, p.Policy.Strict.Shards, shard)
+	}
+	c.Central, id = p.Central.Shard(id, shard)
+	return &c, id
 }
 
 // LimitNamed returns the limit with a name, or -1.

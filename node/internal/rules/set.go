@@ -25,7 +25,7 @@ type Builder struct {
 	// Now is the clock by which refunds leave out limits that are newer than their checks.
 	Now func() bucket.Instant
 
-	added atomic.Pointer[addedAt]
+	history atomic.Pointer[history]
 }
 
 // Set is a set of policies as a node applies it. It is immutable, but for what was logged, and replaced as a whole by the next.
@@ -153,7 +153,7 @@ func (s *Set) rule(p *policy.Policy) (r *Rule, err error) {
 			if of.Enforced, err = s.builder.plan(e, s.version, counts, keys, 0); err != nil {
 				return nil, err
 			}
-			of.Enforced.setRule(r)
+			of.Enforced.setRule(r, "")
 		}
 		if e := v.Shadowed(); e != nil {
 			if shadowKeys == nil && keys != nil {
@@ -168,7 +168,7 @@ func (s *Set) rule(p *policy.Policy) (r *Rule, err error) {
 				return nil, err
 			}
 			r.InFlight = true
-			of.InFlight.setRule(r)
+			of.InFlight.setRule(r, "")
 		}
 		if e := v.ShadowedInFlight(); e != nil {
 			if of.ShadowInFlight, err = s.builder.plan(e, s.version, counts, nil, 0); err != nil {
@@ -222,6 +222,17 @@ func (r *Rule) TellPlain(req *policy.Request) {
 
 // PutInForce has buckets of limits that none of the policies has make room for others when there is none.
 func (s *Set) PutInForce() { s.builder.Limits.InForce(s.version, s.tags) }
+
+// tags yields the tags of all limits, some of them repeatedly.
+func (s *Set) tags(yield func(uint64) bool) {
+	for g := range s.groups {
+		for _, l := range g.Limits() {
+			if !yield(l.Tag) {
+				return
+			}
+		}
+	}
+}
 
 // ForgetKeys forgets the keys that are asked for often.
 func (s *Set) ForgetKeys() {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/drossel-dev/drossel/node/internal/audit"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
@@ -55,7 +56,10 @@ func (m *Manager) Finalize(ctx context.Context) (overview.UpgradeStatus, error) 
 	if obstacles := before.Obstacles(); len(obstacles) > 0 {
 		return before, fmt.Errorf("%w: %s", ErrRefused, strings.Join(obstacles, "; "))
 	}
-	changed := m.raise(cluster.Latest, 0, "an operator finalized it")
+	m.mu.Lock()
+	m.noteFinalizedLocked(time.Now().Unix())
+	changed := m.raiseLocked(cluster.Latest, 0, "an operator finalized it")
+	m.mu.Unlock()
 	s, err := m.Status(context.WithoutCancel(ctx))
 	if s.Changed = changed; changed {
 		r := audit.Record{

@@ -52,6 +52,9 @@ type state struct {
 	Boot    uint64          `json:"boot"`    // when the node started, in Unix nanoseconds
 	// Founder is the Boot of the node that founded the version, or 0 if an operator or a store has set it.
 	Founder uint64 `json:"founder"`
+	// FinalizedAt is the Unix time at which an operator has set the version, or 0. It is not stored: a node that
+	// restarts learns it from its peers.
+	FinalizedAt int64 `json:"finalized_at,omitempty"`
 }
 
 // yieldsTo reports whether s has founded its version by mistake, given a node with a lower version that
@@ -187,6 +190,7 @@ func (m *Manager) merge(peer string, s state, err error) (state, error) {
 func (m *Manager) learn(peer string, s state) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.noteFinalizedLocked(s.FinalizedAt)
 	switch own := m.stateLocked(); {
 	case s.Version < own.Version && own.yieldsTo(s.Boot):
 		m.own.Version, m.own.Founder = s.Version, 0
@@ -198,6 +202,11 @@ func (m *Manager) learn(peer string, s state) {
 	default:
 		m.raiseLocked(s.Version, s.Founder, "learned from "+peer)
 	}
+}
+
+func (m *Manager) noteFinalizedLocked(at int64) {
+	m.own.FinalizedAt = max(m.own.FinalizedAt, at)
+	m.cl.SetFinalizedAt(m.own.FinalizedAt)
 }
 
 // found decides the version if this node is an undecided member and all known nodes have replied.

@@ -1,0 +1,159 @@
+package node
+
+import (
+	"fmt"
+	"maps"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/meter"
+	"github.com/drossel-dev/drossel/test/receiver"
+	"github.com/drossel-dev/drossel/transport/mem"
+)
+
+func bearerRequest(name, id string, cost int64) policy.Request {
+	return policy.Request{Policy: name, ID: id, Cost: cost, Attributes: map[string]string{"api_key": "Bearer k"}}
+}
+
+func (c spelledCluster) send(via int, req policy.Request) policy.Decision {
+	c.t.Helper()
+	d, err := c.nodes[via%3].Check(c.t.Context(), req)
+	if err != nil || d.Degraded || !d.Allowed {
+		c.t.Errorf("%+v: %+v, %v", req, d, err)
+	}
+	return d
+}
+
+// wantLeft checks what remains after all nodes have looked at the former bucket again.
+func (c spelledCluster) wantLeft(name string, want int64) {
+	c.t.Helper()
+	look := bearerRequest(name, "", 1)
+	look.CheckOnly = true
+	for via := range 3 {
+		if d := c.send(via, look); d.Remaining != want {
+			c.t.Errorf("after %d minutes, %d remain, want %d", 2*via, d.Remaining, want)
+		}
+		time.Sleep(2 * time.Minute)
+	}
+}
+
+func forSpelled(t *testing.T, names []string, test func(c spelledCluster, name string)) {
+	for _, name := range names {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(startSpelled(t), name) }) })
+	}
+}
+
+func TestCheckIsRepeatedAcrossFinalizing(t *testing.T) {
+	forSpelled(t, []string{"quota", "both", "strict", "sharded", "user"}, func(c spelledCluster, name string) {
+		for round := range 3 {
+			for i := range 8 {
+				d := c.send(i+round, bearerRequest(name, fmt.Sprint(i), 2))
+				if round > 0 && name != "sharded" && name != "user" && d.Remaining != 84 {
+					c.t.Errorf("a repetition is answered with %+v, want 84 remaining", d)
+				}
+			}
+			c.finalize()
+		}
+		c.wantLeft(name, 84)
+	})
+}
+
+// A repetition may reach a node that has not yet learned of the finalizing.
+func TestCheckIsRepeatedAtUnfinalizedNode(t *testing.T) {
+	forSpelled(t, []string{"quota", "both", "strict", "sharded", "user"}, func(c spelledCluster, name string) {
+		c.finalize()
+		c.nodes[1].cl.SetVersion(cluster.Base)
+		for i := range 8 {
+			for via := range 3 {
+				c.send(via, bearerRequest(name, fmt.Sprint(i), 2))
+			}
+		}
+		c.nodes[1].cl.SetVersion(cluster.Latest)
+		c.wantLeft(name, 84)
+	})
+}
+
+func TestRefundIsRepeatedAcrossFinalizing(t *testing.T) {
+	forSpelled(t, []string{"quota", "strict"}, func(c spelledCluster, name string) {
+		c.send(0, bearerRequest(name, "", 30))
+		refund := bearerRequest(name, "id", 10)
+		refund.Refund = true
+		c.send(0, refund)
+		c.finalize()
+		if d := c.send(1, refund); d.Remaining != 80 {
+			c.t.Errorf("the repetition: %+v", d)
+		}
+		c.wantLeft(name, 80)
+	})
+}
+
+func TestReservationIsRepeatedAcrossFinalizing(t *testing.T) {
+	forSpelled(t, []string{"quota", "both", "strict", "sharded"}, func(c spelledCluster, name string) {
+		req := policy.ReserveRequest{Request: bearerRequest(name, "id", 10), Begin: true}
+		first := reserve(c.t, c.nodes[0], req)
+		c.finalize()
+		for via, r := range []policy.Reservation{reserve(c.t, c.nodes[1], req), first} {
+			s, err := c.nodes[via].Settle(c.t.Context(), r.ID, map[string]int64{policy.Requests: 15})
+			if err != nil || s.Repeated != (via == 1) {
+				c.t.Errorf("settlement %d: %+v, %v", via+1, s, err)
+			}
+		}
+		time.Sleep(2 * time.Minute) // the excess is charged to the former bucket
+		c.wantLeft(name, 85)
+	})
+}
+
+func TestSlotsOutliveFinalizing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startSpelled(t)
+		take := func(via int, id string, want bool) policy.Reservation {
+			t.Helper()
+			r, err := c.nodes[via].Reserve(t.Context(), policy.ReserveRequest{Request: bearerRequest("slots", id, 1), Life: time.Hour})
+			if err != nil || r.Allowed != want {
+				t.Fatalf("request %q: %+v, %v", id, r.Decision, err)
+			}
+			return r
+		}
+		take(0, "old", true)
+		c.finalize()
+		old, young := take(1, "old", true), take(1, "young", true)
+		take(2, "young", true)
+		time.Sleep(time.Minute)
+		take(2, "", false)
+		for _, r := range []policy.Reservation{old, young} {
+			if err := c.nodes[2].Cancel(t.Context(), r.ID); err != nil {
+				t.Fatal(err)
+			}
+			take(0, "", true)
+			take(0, "", false)
+		}
+	})
+}
+
+func TestRepetitionAcrossFinalizingIsBilledOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sink := new(receiver.Sink)
+		c := spelledCluster{t, startCluster(t, new(mem.Network), 3, func(_ int, c *Config) {
+			c.Unfinalized, c.Meter, c.Ring.Partitions = true, openMeter(t, meter.Config{Sink: sink}), 31
+			c.Policies = set(t, `api_keys: {keys: [{hash: `+policy.HashKey("k").String()+`, user: ann}]}
+policies:
+  quota: {key: [api_key], limits: [{quota: 100/year}], usage: {subject: user}}`)
+		})}
+		for via := range 2 {
+			c.send(via, bearerRequest("quota", "check", 1))
+			r := reserve(t, c.nodes[via], policy.ReserveRequest{Request: bearerRequest("quota", "call", 10), Begin: true})
+			if c.finalize(); via == 1 {
+				if _, err := c.nodes[2].Settle(t.Context(), r.ID, map[string]int64{policy.Requests: 4}); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		time.Sleep(2 * time.Minute)
+		if _, got := sink.Report(t); !maps.Equal(got, map[string]string{"ann quota requests": "5"}) {
+			t.Errorf("the bill is %v, want 5 requests", got)
+		}
+	})
+}

@@ -1,0 +1,125 @@
+package engine
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
+	"github.com/drossel-dev/drossel/node/internal/apikeys"
+	"github.com/drossel-dev/drossel/node/internal/record"
+	"github.com/drossel-dev/drossel/node/internal/reservations"
+	"github.com/drossel-dev/drossel/node/internal/rules"
+)
+
+// Finalizing an upgrade gives a request another number, and an API key another bucket. An owner that has
+// both numbers recognizes a repetition by its alias. This file covers requests whose former booking is
+// elsewhere: in the bucket of another spelling, or in another shard in Redis.
+
+// repeatsFor is how long after finalizing a request may repeat one from before. Clocks may differ.
+const repeatsFor = booking.IDWindow + time.Minute
+
+// wasAdmittedBefore reports whether a request was admitted before the upgrade was finalized, at a place
+// that its legs no longer ask. If not, a node that has yet to learn of the finalizing will not admit it there.
+func (s *spellings) wasAdmittedBefore(ctx context.Context, ls legs, id record.Identity) bool {
+	if ls[0].req.ID == "" || !s.e.cl.FinalizedWithin(repeatsFor) {
+		return false
+	}
+	if id.Number == s.e.cl.RequestNumber(ls[0].req.ID) { // it was located and numbered just before
+		return false
+	}
+	s.respell(ls, false) // it may have been located just before
+	for i := range ls {
+		l := &ls[i]
+		if l.shadow || l.Plan.Protects || l.Plan.Inline || l.isFormerSlot {
+			continue
+		}
+		former, number, other := s.keyAsSent(l), id.Alias, id.Number
+		if l.refund { // its number has not changed
+			number, other = id.Number, 0
+		} else if l.part == rules.InFlight { // it takes a slot there under its new number
+			other = 0
+		}
+		lo, store := l.ID.Lo, l.Plan.Central
+		moved := former.ID != l.ID || store != nil && store.ShardOf(number^lo) != store.ShardOf(id.Number^lo)
+		if moved && s.e.Reservations.Knows(ctx, former, number, other) {
+			return true
+		}
+	}
+	return false
+}
+
+// keyAsSent returns the key of a leg with the bucket that it has until the upgrade is finalized.
+func (s *spellings) keyAsSent(l *leg) rules.Key {
+	k := l.Key
+	if l.Plan.ByAPIKey {
+		text, _ := l.Plan.Policy.AppendKey(nil, &l.req) // it was located before
+		k.ID = s.e.cl.BucketID(text)
+		k.Partition = s.e.cl.PartitionOf(k.ID)
+	}
+	return k
+}
+
+// bareID returns the bucket that a leg with an API key has once the upgrade is finalized.
+func (s *spellings) bareID(l *leg) bucket.ID {
+	text, _ := l.Plan.Policy.AppendKeyWithScheme(nil, &l.req, "")
+	return s.e.cl.BucketID(text)
+}
+
+// respell gives the legs the buckets in which a request was admitted before: as it spells its API key, or
+// those of the bare key. A leg that has its turn in a queue stays there.
+func (s *spellings) respell(ls legs, asSent bool) {
+	for i := range ls {
+		switch l := &ls[i]; {
+		case !l.Plan.ByAPIKey || l.turn != 0:
+		case l.isFormerSlot:
+			if asSent {
+				s.e.leaveOut(l)
+			}
+		case asSent:
+			l.Key = s.keyAsSent(l)
+			l.isRespelled = l.ID != s.bareID(l)
+		default:
+			l.ID = s.bareID(l)
+			l.Partition = s.e.cl.PartitionOf(l.ID)
+		}
+	}
+}
+
+// describeRespelled makes the legs of an admitted repetition describe the buckets that have their usage now.
+func (s *spellings) describeRespelled(ctx context.Context, ls legs) {
+	for i := range ls {
+		l := &ls[i]
+		if !l.isRespelled || l.part != rules.Enforced || l.unlimited {
+			continue
+		}
+		k := key{Key: rules.Key{Plan: l.Plan, ID: s.bareID(l), Cost: 1}, look: true, shadow: true}
+		k.Partition = s.e.cl.PartitionOf(k.ID)
+		k.until, _ = s.e.cl.Until(ctx)
+		if d, err := s.e.askAside(ctx, &k); err == nil && !d.Degraded {
+			d.Allowed, d.Never, d.RetryAfter = true, false, 0
+			l.d = d
+		}
+	}
+}
+
+// withFormerSlots adds a leg for the slots under "Bearer KEY". Slots cannot move, because their
+// reservations name their bucket. So while requests from before finalizing may run, new ones need a slot in
+// both buckets.
+func (s *spellings) withFormerSlots(ls legs) legs {
+	cl := s.e.cl
+	if !slices.ContainsFunc(ls, func(l leg) bool { return l.Plan.ByAPIKey }) || !cl.FinalizedWithin(reservations.MaxLife) {
+		return ls
+	}
+	for i := range len(ls) {
+		if l := &ls[i]; l.part == rules.InFlight && !l.Plan.Protects {
+			if id, ok := apikeys.FormerID(cl, l.Plan.Policy, &l.req); ok {
+				former := *l
+				former.ID, former.Partition, former.isFormerSlot = id, cl.PartitionOf(id), true
+				ls = append(ls, former)
+			}
+		}
+	}
+	return ls
+}

@@ -1,0 +1,53 @@
+package engine
+
+import (
+	"context"
+	"slices"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+// A repeated reservation has the keys of the original, also if a revision has given its request others.
+
+// matchOriginal makes legs stand aside whose keys were added after the reservation with a number was made.
+// It returns legs for the keys that the reservation has, and that are missing at present. They are not booked
+// again, but its ID has to name them, because they may be restored.
+func (e *Engine) matchOriginal(ctx context.Context, ls legs, req *policy.Request, number uint64) (missing legs) {
+	added := make(map[bucket.ID]bool)
+	for set := range e.Rules.Recent {
+		former := e.legsUnder(ctx, set, req)
+		for i := range former {
+			if id := former[i].ID; !ls.has(id) && !missing.has(id) {
+				missing = append(missing, former[i])
+			}
+		}
+		for i := range ls {
+			if l := &ls[i]; !former.has(l.ID) && !l.Plan.Protects && !l.isFormerSlot {
+				added[l.ID] = true
+			}
+		}
+	}
+	isBooked := func(l leg) bool { return !l.Plan.Protects && e.Reservations.Knows(ctx, l.Key, number, 0) }
+	missing = slices.DeleteFunc(missing, func(l leg) bool { return !isBooked(l) })
+	if len(added) == 0 || len(missing) == 0 && !slices.ContainsFunc(ls, isBooked) {
+		return missing
+	}
+	for i := range ls {
+		if l := &ls[i]; added[l.ID] && !isBooked(*l) {
+			e.leaveOut(l)
+		}
+	}
+	return missing
+}
+
+// leaveOut makes a leg admit without being booked.
+func (e *Engine) leaveOut(l *leg) {
+	l.unlimited = true
+	l.d = policy.Decision{Allowed: true, DecidedBy: policy.Exempt, Policy: l.Plan.Name, Node: e.cl.Name}
+	l.yieldIfUnlimited()
+}
+
+func (ls legs) has(id bucket.ID) bool {
+	return slices.ContainsFunc(ls, func(l leg) bool { return l.ID == id })
+}

@@ -1,0 +1,31 @@
+package reservations
+
+import (
+	"context"
+	"math/rand/v2"
+
+	"github.com/drossel-dev/drossel/bucket/booking"
+	"github.com/drossel-dev/drossel/node/internal/rules"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// Knows reports whether a key has booked the request with a number, and changes no usage. It reports
+// false if the key's owner does not answer.
+//
+// If the key has not, and other is not 0, it remembers other in the same step. A request that arrives later
+// with that alias is then refused, so the two are never both admitted.
+func (m *Manager) Knows(ctx context.Context, k rules.Key, number, other uint64) bool {
+	// A settlement of nothing, which is refused if only its alias is known.
+	u := NewUpdate(&k, &booking.Request{
+		Verb: booking.Settle, Number: rand.Uint64(), Alias: number ^ k.ID.Lo, Keep: 1<<len(k.Plan.Limits) - 1,
+		Life: booking.IDWindow,
+	})
+	if u.Cost, u.Each = 0, nil; other != 0 {
+		u.Number, u.Valid = other^k.ID.Lo, booking.IDWindow
+	}
+	if u.Store != nil {
+		u.Store, u.ID = u.Store.Shard(k.ID, u.Store.ShardOf(u.Alias))
+	}
+	until, _ := m.cl.Until(ctx)
+	return m.sender.send(ctx, u, until).Status == transport.Aliased
+}
