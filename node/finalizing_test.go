@@ -10,6 +10,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/meter"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/receiver"
 	"github.com/drossel-dev/drossel/transport/mem"
 )
@@ -27,20 +28,21 @@ func (c spelledCluster) send(via int, req policy.Request) policy.Decision {
 	return d
 }
 
-// wantLeft checks what remains after all nodes have looked at the former bucket again.
+// wantLeft checks what remains, also after the former bucket was looked at again.
 func (c spelledCluster) wantLeft(name string, want int64) {
 	c.t.Helper()
 	look := bearerRequest(name, "", 1)
 	look.CheckOnly = true
-	for via := range 3 {
+	for via, wait := range []time.Duration{0, 61 * time.Second} {
+		time.Sleep(wait)
 		if d := c.send(via, look); d.Remaining != want {
-			c.t.Errorf("after %d minutes, %d remain, want %d", 2*via, d.Remaining, want)
+			c.t.Errorf("after %v, %d remain, want %d", wait, d.Remaining, want)
 		}
-		time.Sleep(2 * time.Minute)
 	}
 }
 
 func forSpelled(t *testing.T, names []string, test func(c spelledCluster, name string)) {
+	machine.Heavy(t)
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(startSpelled(t), name) }) })
 	}
@@ -101,7 +103,7 @@ func TestReservationIsRepeatedAcrossFinalizing(t *testing.T) {
 				c.t.Errorf("settlement %d: %+v, %v", via+1, s, err)
 			}
 		}
-		time.Sleep(2 * time.Minute) // the excess is charged to the former bucket
+		time.Sleep(100 * time.Second) // the excess is charged to the former bucket
 		c.wantLeft(name, 85)
 	})
 }

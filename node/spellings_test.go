@@ -43,6 +43,7 @@ policies:
 	}
 	return spelledCluster{t, startCluster(t, network, 3, func(_ int, c *Config) {
 		c.Policies, c.Strict, c.Unfinalized, c.Deadline = set, store, true, time.Second
+		c.Ring.Partitions = 31
 	})}
 }
 

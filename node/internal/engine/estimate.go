@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"math/bits"
-	"slices"
 
 	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -52,7 +51,7 @@ func (e *Engine) estimate(ls legs, est *estimate) error {
 func (k *key) needsEstimate() bool { return k.assumed != nil && k.assumed != k.Plan }
 
 func (ls legs) needEstimate() bool {
-	return slices.ContainsFunc(ls, func(l leg) bool { return l.needsEstimate() })
+	return ls.any(func(l *leg) bool { return l.needsEstimate() })
 }
 
 // bookEstimated is bookAll, and repeats that with a new estimate if an owner reports an override.
@@ -125,9 +124,12 @@ func (est *estimate) price(ls legs) error {
 				tooMuch = true
 			}
 		}
+		if !tooMuch {
+			return nil
+		}
 		halved := false
 		for unit, cost := range est.costs {
-			halved = tooMuch && est.lower(unit, cost/2) || halved
+			halved = est.lower(unit, cost/2) || halved
 		}
 		if !halved {
 			return nil

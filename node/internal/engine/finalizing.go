@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -109,7 +108,7 @@ func (s *spellings) describeRespelled(ctx context.Context, ls legs) {
 // both buckets.
 func (s *spellings) withFormerSlots(ls legs) legs {
 	cl := s.e.cl
-	if !slices.ContainsFunc(ls, func(l leg) bool { return l.Plan.ByAPIKey }) || !cl.FinalizedWithin(reservations.MaxLife) {
+	if !cl.FinalizedWithin(reservations.MaxLife) {
 		return ls
 	}
 	for i := range len(ls) {

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"slices"
 
 	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -53,7 +52,7 @@ func (e *Engine) takeOnce(
 	if err == nil && e.reportForgotten(ls, d) {
 		return record.Identity{}, nil
 	}
-	if id.Number == id.Alias || slices.ContainsFunc(ls, func(l leg) bool { return !l.unlimited && !l.d.Degraded }) {
+	if id.Number == id.Alias || ls.any(func(l *leg) bool { return !l.unlimited && !l.d.Degraded }) {
 		id.Alias = 0 // an owner has looked for it, so the meter need not
 	}
 	return id, err
@@ -90,7 +89,7 @@ func (e *Engine) refundOnce(
 
 // areAliased reports whether some key knows the request only by its alias.
 func (ls legs) areAliased() bool {
-	return slices.ContainsFunc(ls, func(l leg) bool { return l.aliased })
+	return ls.any(func(l *leg) bool { return l.aliased })
 }
 
 // If an owner has no memory for a request ID, the request is decided as one without an ID, and its answer
@@ -121,7 +120,7 @@ func (k *key) forgetID(d *policy.Decision) bool {
 // forgetID makes the legs those of a plain check if one could not book it, and reports whether it did.
 // Charges keep their bookings, so they are not applied twice.
 func (ls legs) forgetID() bool {
-	if !slices.ContainsFunc(ls, func(l leg) bool { return l.forgotten && !l.isCharge() }) {
+	if !ls.any(func(l *leg) bool { return l.forgotten && !l.isCharge() }) {
 		return false
 	}
 	for i := range ls {
@@ -135,7 +134,7 @@ func (ls legs) forgetID() bool {
 // reportForgotten marks and counts an admitted request whose ID is not remembered, and reports whether
 // it is one.
 func (e *Engine) reportForgotten(ls legs, d *policy.Decision) bool {
-	if !d.Allowed || !slices.ContainsFunc(ls, func(l leg) bool { return l.forgotten && !l.shadow }) {
+	if !d.Allowed || !ls.any(func(l *leg) bool { return l.forgotten && !l.shadow }) {
 		return false
 	}
 	d.Degraded = true

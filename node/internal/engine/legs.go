@@ -36,6 +36,16 @@ type outcome struct {
 	delay    time.Duration // the time spent in queues
 }
 
+// any reports whether f is true of some leg. Unlike slices.ContainsFunc, it does not copy them.
+func (ls legs) any(f func(*leg) bool) bool {
+	for i := range ls {
+		if f(&ls[i]) {
+			return true
+		}
+	}
+	return false
+}
+
 // isSimple reports whether there is one leg, which needs neither a hold nor a turn.
 func (ls legs) isSimple() bool { return len(ls) == 1 && !ls[0].shadow && !ls[0].hasQueue() }
 

@@ -49,5 +49,5 @@ func (e *Engine) leaveOut(l *leg) {
 }
 
 func (ls legs) has(id bucket.ID) bool {
-	return slices.ContainsFunc(ls, func(l leg) bool { return l.ID == id })
+	return ls.any(func(l *leg) bool { return l.ID == id })
 }

@@ -76,7 +76,9 @@ func (r *ID) Text(secret [2]uint64) string {
 			part |= leasedKey
 		}
 		b = append(b, part, byte(len(k.Each)), k.Variant.Day)
-		b = binary.AppendUvarint(b, uint64(k.Variant.Label))
+		if version == byPosition {
+			b = binary.AppendUvarint(b, uint64(k.Variant.Label))
+		}
 		b = binary.AppendUvarint(b, uint64(k.Terms.Limits))
 		b = binary.AppendUvarint(b, uint64(k.Terms.Weight))
 		b = binary.AppendUvarint(b, uint64(k.Terms.Prices))
@@ -146,7 +148,9 @@ func ReadID(text string, secret [2]uint64, now int64) (r ID, err error) {
 		part := in.Byte()
 		k.Part, k.Leased = rules.Part(part&^leasedKey), part&leasedKey != 0
 		each := int(in.Byte())
-		k.Variant = rules.Variant{Day: in.Byte(), Label: uint32(in.UpTo(math.MaxUint32))}
+		if k.Variant.Day = in.Byte(); version == byPosition {
+			k.Variant.Label = uint32(in.UpTo(math.MaxUint32))
+		}
 		k.Terms = policy.Terms{Limits: uint16(in.UpTo(1<<16 - 1)), Weight: in.Int63(), Prices: uint32(in.UpTo(math.MaxUint32))}
 		k.Cost = in.UpTo(bucket.MaxTokens)
 		for ; each > 0 && in.Err() == nil; each-- {

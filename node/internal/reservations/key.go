@@ -50,8 +50,9 @@ func (n *Names) list() []uint32 { return n.hashes[:n.count] }
 
 // NamesOf returns the Key.Names of a plan.
 func NamesOf(pl *rules.Plan) (n Names) {
-	for i, l := range pl.Group.Limits() {
-		n.hashes[i] = uint32(l.Tag)
+	limits := pl.Group.Limits()
+	for i := range limits {
+		n.hashes[i] = uint32(limits[i].Tag)
 		n.count++
 	}
 	return n
@@ -94,7 +95,13 @@ func (k *Key) Repeat(has booking.Amounts, withNames bool) {
 func (k *Key) fits(pl *rules.Plan) bool {
 	switch {
 	case k.Names.count > 0:
-		return k.Names == NamesOf(pl)
+		limits := pl.Group.Limits()
+		for i, name := range k.Names.list() {
+			if i == len(limits) || name != uint32(limits[i].Tag) {
+				return false
+			}
+		}
+		return len(limits) == int(k.Names.count)
 	case len(k.Each) > 0:
 		return len(k.Each) == len(pl.Limits)
 	}
