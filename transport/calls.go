@@ -80,6 +80,8 @@ const (
 	// AutomaticBreakers asks a node for the open breakers of the protected backends that it owns, or has it
 	// close them. Body and reply are JSON. Older nodes refuse it.
 	AutomaticBreakers Method = 31
+	// GetOwnPolicies asks a node for the policies of its own source. The reply is JSON. Older nodes refuse it.
+	GetOwnPolicies Method = 32
 )
 
 // Call is a request on the bulk stream.

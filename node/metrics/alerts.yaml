@@ -120,6 +120,17 @@ groups:
           summary: The nodes decide by different policies.
           description: Run drossel members. Give all nodes the same policy file, and update those of older versions.
 
+      # The second half is for revisions that are refused again and again. A single failed policy apply is over too soon.
+      - alert: DrosselPoliciesRefused
+        expr: |
+          max by (job) (drossel_policy_error) > 0
+            or max by (job) (increase(drossel_policy_refused_total[2m])) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: Nodes cannot read or use their latest policies, and keep the last good ones.
+          description: drossel members and the log have the error. Check the file with drossel policy validate.
+
       - alert: DrosselUsageBehind
         expr: drossel_usage_oldest_event_seconds > 1800 or drossel_usage_spool_full == 1
         for: 5m

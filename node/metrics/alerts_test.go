@@ -21,7 +21,8 @@ func TestAlertsNameRealMetrics(t *testing.T) {
 		t.Fatal("no metric is named:", err)
 	}
 	for _, name := range names {
-		if name[1] == "drossel_redis_open" || name[1] == "drossel_redis_door_refused_total" || name[1] == "drossel_policy_digest" { // not from Stats; TestMonitoring of test/e2e has them
+		if name[1] == "drossel_redis_open" || name[1] == "drossel_redis_door_refused_total" || name[1] == "drossel_policy_digest" ||
+			name[1] == "drossel_policy_error" { // not from Stats; TestMonitoring of test/e2e has them
 			continue
 		}
 		if testutil.CollectAndCount(metrics.NewCollector(counted{}), name[1]) == 0 {

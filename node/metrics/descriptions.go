@@ -101,7 +101,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 		hot, tokensOut, lendable, lent, burned, recalls, asked, answered, purses, groups, bytes, refused, limits, keyLimits, otherLimits, members,
 		linksUp, linksEncrypted, strangers, certificateEnds, secretStep, partitions, owned, epoch, ruled, debts, settled, dropped, reserved, reservedOwed, reservedLost, storeDebts, storeSettled, storeDropped, savedBytes, unsaved, restored, moves, mints, losses, fences, renewals, outbid,
 		authority, fenced, heals, closed, states, uncopied, snapshots, lag, sent, short, transfers, words, wordBytes, parked,
-		timedOut, limitDenials, limitKeys, policyDigest} {
+		timedOut, limitDenials, limitKeys, policyDigest, policyError} {
 		out <- d
 	}
 	for _, d := range slices.Concat(usageDescriptions, queueDescriptions) {

@@ -14,6 +14,7 @@ var (
 	limitKeys    = desc("limit_keys", "Owned keys by the share of a limit that they have used, in steps of ten percent, rounded down; 100 is full.",
 		"policy", "limit", "used_percent")
 	policyDigest = desc("policy_digest", "The beginning of the digest of the policies, as a number: nodes that apply the same text have the same.")
+	policyError  = desc("policy_error", "1 while this node cannot read its policy source or use what is in it, else 0.")
 )
 
 // limitSource is a Source that knows its limits, as a node does.
@@ -45,7 +46,12 @@ func isIdle(l node.LimitStats) bool {
 }
 
 func collectLimits(s limitSource, policies []node.PolicyStats, out chan<- prometheus.Metric) {
-	text := s.PolicyStatus().Digest
+	status, failing := s.PolicyStatus(), 0.0
+	if status.Error != "" {
+		failing = 1
+	}
+	out <- prometheus.MustNewConstMetric(policyError, prometheus.GaugeValue, failing)
+	text := status.Digest
 	digest, _ := strconv.ParseUint(text[:min(len(text), 8)], 16, 32) // 0 if there is no text
 	out <- prometheus.MustNewConstMetric(policyDigest, prometheus.GaugeValue, float64(digest))
 	limits := s.LimitStats()

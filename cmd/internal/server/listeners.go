@@ -42,7 +42,7 @@ type listeners struct {
 	llm                 *http.Server
 	llmProxy            *llmproxy.Proxy
 	llmAddr             string
-	stopping            atomic.Bool // set by markUnready
+	started, stopping   atomic.Bool // set by markStarted and markUnready
 	sockets             []net.Listener
 	serving             []func() error // the accept loops that serve starts
 	failed              chan error     // receives the result of each accept loop
@@ -213,15 +213,13 @@ func (ls *listeners) serve() {
 	}
 }
 
-// markReady makes gRPC health checks pass and starts the Redis server.
-func (ls *listeners) markReady() {
+// markStarted lets readiness checks pass once the node is ready, and starts the Redis server.
+func (ls *listeners) markStarted() {
+	ls.started.Store(true)
 	// Redis clients do not check health and reconnect immediately after a restart, so they are
 	// accepted only once the node can decide.
 	if ls.redis != nil {
 		go func() { ls.failed <- ls.redis.Serve(ls.redisListener) }()
-	}
-	for _, h := range ls.health {
-		h.Resume()
 	}
 }
 
@@ -233,15 +231,19 @@ func (ls *listeners) markUnready() {
 	}
 }
 
-// ready returns the readiness check of n. It also fails while the LLM proxy drains, which happens
-// before the node starts to leave.
+// ready returns the readiness check of n. It also fails until the daemon has accepted the node's
+// policies, and while the LLM proxy drains, which happens before the node starts to leave.
 func (ls *listeners) ready(n *node.Node) func() error {
 	return func() error {
-		err := n.Ready()
-		if err == nil && ls.stopping.Load() {
+		switch err := n.Ready(); {
+		case err != nil:
+			return err
+		case ls.stopping.Load():
 			return fmt.Errorf("%w: the node is leaving", policy.ErrUnavailable)
+		case !ls.started.Load():
+			return fmt.Errorf("%w: the node is starting", policy.ErrUnavailable)
 		}
-		return err
+		return nil
 	}
 }
 

@@ -107,7 +107,8 @@ func (o *Options) AddFlags(cmd *cobra.Command) {
 	flags.BoolVar(&o.node.Insecure, "insecure", false, "listen off loopback without a secret")
 	flags.IntVar(&o.node.Ring.Partitions, "partitions", 1021,
 		"`NUMBER` of partitions, the same on all nodes for the cluster's whole life")
-	flags.Int64Var(&o.node.TableBytes, "table-bytes", 1<<30, "memory bound for buckets, in `BYTES`")
+	flags.Int64Var(&o.node.TableBytes, "table-bytes", 1<<30,
+		"memory bound for buckets, in `BYTES`; the default is lowered to fit the memory limit of a container or service")
 	flags.IntVar(&o.node.Expect, "expect", 0,
 		"`NUMBER` of new nodes that found a cluster as soon as they have met; without it they do once all seeds "+
 			"have answered or after --join-timeout, and a node whose seeds are only itself at once")

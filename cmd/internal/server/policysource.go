@@ -35,6 +35,9 @@ type policyFlags struct {
 
 	kind   node.SourceKind
 	source source.Source // nil if there is none
+	// refused is why the file could not be used at the start. That is fatal only if no last good
+	// policies are found.
+	refused error
 }
 
 func (f *policyFlags) addTo(flags *pflag.FlagSet) {
@@ -54,7 +57,7 @@ func (f *policyFlags) addTo(flags *pflag.FlagSet) {
 }
 
 // prepare validates the flags and creates the source. A file is read immediately, and the node
-// starts with its policies.
+// starts with its policies, or else f.refused is set.
 func (f *policyFlags) prepare(cfg *node.Config) (err error) {
 	given := 0
 	for _, text := range []string{f.file, f.etcdKey, f.consulKey} {
@@ -66,10 +69,9 @@ func (f *policyFlags) prepare(cfg *node.Config) (err error) {
 	case given > 1:
 		return errors.New("--policy, --policy-etcd and --policy-consul: want one of them")
 	case f.file != "":
-		if cfg.Policies, err = cli.ReadPolicies(f.file); err != nil {
-			return err
+		if cfg.Policies, f.refused = cli.ReadPolicies(f.file); f.refused == nil {
+			cfg.PolicySource = node.Source{Kind: node.SourceFile, Name: f.file, Revision: fileRevision(f.file)}
 		}
-		cfg.PolicySource = node.Source{Kind: node.SourceFile, Name: f.file, Revision: fileRevision(f.file)}
 		f.kind = node.SourceFile
 		f.source, err = file.New(file.Config{Path: f.file})
 	case f.etcdKey != "":
@@ -88,6 +90,33 @@ func (f *policyFlags) prepare(cfg *node.Config) (err error) {
 		f.source, err = consul.New(c)
 	}
 	return err
+}
+
+// newNode creates a node with the policies of the file. If it cannot use them, the node looks for
+// last good policies, and newNode fails only if there are none on disk and no peers to ask.
+func (f *policyFlags) newNode(cfg node.Config) (*node.Node, error) {
+	n, err := node.New(cfg)
+	if err != nil && cfg.Policies != nil { // for example, strict limits without Redis
+		f.refused, cfg.Policies, cfg.PolicySource = err, nil, node.Source{}
+		n, err = node.New(cfg)
+	}
+	if err != nil || f.refused == nil {
+		return n, err
+	}
+	n.PoliciesFailed(f.refused)
+	if err := f.missing(n); err != nil && len(cfg.Join) == 0 {
+		n.Close()
+		return nil, err
+	}
+	return n, nil
+}
+
+// missing returns an error if the file was refused, and the node has no other policies.
+func (f *policyFlags) missing(n *node.Node) error {
+	if f.refused == nil || n.PolicyStatus().Digest != "" {
+		return nil
+	}
+	return f.refused
 }
 
 // fileRevision returns a file's modification time as its revision, or 0 if that is unavailable.
@@ -113,20 +142,19 @@ func readCredential(name string) (string, error) {
 }
 
 // initialPoliciesTimeout is how long a node waits for policies from etcd or Consul before it starts
-// without any.
+// with the last good ones, or without any.
 const initialPoliciesTimeout = 10 * time.Second
 
 // watch applies changes of the source to n until ctx is done, and returns a function that waits for
-// the watch to end. For etcd and Consul, it first waits for the initial policies.
-func (f *policyFlags) watch(ctx context.Context, n *node.Node, log *slog.Logger) (wait func()) {
-	if f.source == nil {
-		return func() {}
-	}
+// the watch to end. For etcd and Consul, it first waits for the initial policies. Each signal on
+// reload makes it read the source again.
+func (f *policyFlags) watch(ctx context.Context, reload <-chan os.Signal, n *node.Node, log *slog.Logger) (wait func()) {
 	w := &policyWatcher{node: n, kind: f.kind, log: log, first: make(chan struct{})}
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if err := f.source.Watch(ctx, w.found, w.failed); err != nil {
-			log.Error("policies are not watched any more; correct their source, and restart this node", "error", err)
+		for w.follow(ctx, f.source, reload) {
+			log.InfoContext(logflood.Always(), "SIGHUP: reloading the policies; certificates, secrets and tokens "+
+				"follow their files within a second, and other settings need a restart")
 		}
 	})
 	if f.kind == node.SourceShared {
@@ -136,8 +164,8 @@ func (f *policyFlags) watch(ctx context.Context, n *node.Node, log *slog.Logger)
 		case <-w.first:
 		case <-ctx.Done():
 		case <-timeout.C:
-			log.Error("no policies were found in time: the node starts without, and goes on looking; check that " +
-				"their source can be reached and has them")
+			log.Error("no policies were found in time: the node starts with the last good ones, if any, and goes " +
+				"on looking; check that their source can be reached and has them")
 		}
 	}
 	return wg.Wait
@@ -151,6 +179,28 @@ type policyWatcher struct {
 	invalid error // why the latest text was rejected, or nil
 	once    sync.Once
 	first   chan struct{} // closed once valid policies have been applied
+}
+
+// follow watches src, which may be nil, until ctx is done or a signal arrives, and reports whether
+// it was a signal. A new watch reads the source at once.
+func (w *policyWatcher) follow(ctx context.Context, src source.Source, reload <-chan os.Signal) bool {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if src != nil {
+		watching.Go(func() {
+			if err := src.Watch(ctx, w.found, w.failed); err != nil {
+				w.log.Error("policies are not watched any more; correct their source, and restart this node", "error", err)
+			}
+		})
+	}
+	select {
+	case <-ctx.Done():
+		return false
+	case <-reload:
+		return true
+	}
 }
 
 func (w *policyWatcher) found(f source.Found) {

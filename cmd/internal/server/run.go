@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -15,16 +16,24 @@ import (
 )
 
 // Run runs the node until ctx is done or a listener fails, then drains the LLM proxy, leaves the
-// cluster and drains the other listeners. Once the node is ready, Run prints its addresses to
-// stdout, or to stderr if usage events go to stdout.
+// cluster and drains the other listeners. Once the node takes checks, Run prints its addresses to
+// stdout, or to stderr if usage events go to stdout. SIGHUP reloads the policies.
 func (o *Options) Run(ctx context.Context, stdout, stderr io.Writer) error {
+	hangups, stopCatching := catchHangups()
+	defer stopCatching()
 	if !o.flags.Changed("deadline") {
 		o.node.Deadline = 0 // use the node's default, which does not apply to strict limits
 	}
 	if err := o.prepare(); err != nil {
-		return err
+		return errors.Join(o.policies.refused, err)
+	}
+	if o.policies.refused != nil && o.dataDir == "" && len(o.node.Join) == 0 { // nobody has last good policies
+		return o.policies.refused
 	}
 	defer logflood.New(o.node.Logger.Handler()).Flush() // New returns the logger's existing handler
+	systemd := serviceManager{o.node.Logger}
+	systemd.starting(o.node)
+	o.fitMemory()
 	var disk *store.Store
 	previous := "" // the node name stored in the data directory
 	if o.dataDir != "" {
@@ -59,7 +68,7 @@ func (o *Options) Run(ctx context.Context, stdout, stderr io.Writer) error {
 	if o.metering.sink == "stdout" { // keep stdout for usage events only
 		out = stderr
 	}
-	n, err := node.New(o.node)
+	n, err := o.policies.newNode(o.node)
 	if err != nil {
 		return err
 	}
@@ -68,7 +77,7 @@ func (o *Options) Run(ctx context.Context, stdout, stderr io.Writer) error {
 		persistName(disk, n, previous, o.node.Logger)
 	}
 	watchCtx, stopWatching := context.WithCancel(ctx)
-	defer o.policies.watch(watchCtx, n, o.node.Logger)()
+	defer o.policies.watch(watchCtx, hangups, n, o.node.Logger)()
 	defer stopWatching()
 	// Listen before the node starts, so that a port conflict is found before the cluster relies on
 	// this node, and so that health checks are answered. Checks are refused until it has started.
@@ -83,7 +92,15 @@ func (o *Options) Run(ctx context.Context, stdout, stderr io.Writer) error {
 	if err := n.Start(ctx); err != nil {
 		return cli.Unknown(err)
 	}
-	ls.markReady()
+	if err := o.policies.missing(n); err != nil {
+		if n.Ready() != nil { // its peers may have policies when they are back, so a restart can help
+			err = cli.Unknown(err)
+		}
+		o.leave(ls, n)
+		return err
+	}
+	ls.markStarted()
+	stopPublishing := publishReadiness(ls.ready(n), ls.health, systemd)
 	o.announceRedis(ls, n)
 	o.access.warnIfUnprotected(ls, o.node.Logger)
 	for _, a := range [][2]string{
@@ -100,6 +117,14 @@ func (o *Options) Run(ctx context.Context, stdout, stderr io.Writer) error {
 	case err := <-ls.failed:
 		failed = cli.Unknown(err)
 	}
+	stopPublishing()
+	systemd.stopping()
+	o.leave(ls, n)
+	return failed
+}
+
+// leave drains the LLM proxy, hands the node's keys off, and drains the other listeners.
+func (o *Options) leave(ls *listeners, n *node.Node) {
 	o.node.Logger.Info("leaving")
 	ls.markUnready()
 	n.AnnounceRedisDoor("")
@@ -111,7 +136,6 @@ func (o *Options) Run(ctx context.Context, stdout, stderr io.Writer) error {
 			"longer --drain-timeout", "error", err)
 	}
 	ls.drain(drainCtx)
-	return failed
 }
 
 // persistName stores the node's name in the data directory, so that a restart without --name reuses

@@ -56,6 +56,17 @@ func TestUnit(t *testing.T) {
 	}
 }
 
+// TestSupervision: systemd waits for readiness, can reload the node, and restarts it even after a signal.
+func TestSupervision(t *testing.T) {
+	for setting, want := range map[string]string{
+		"Type": "notify", "RestrictAddressFamilies": "AF_UNIX", "ExecReload": "kill -HUP", "Restart": "always",
+	} {
+		if got := unit(t, setting)[0]; !strings.Contains(got, want) {
+			t.Errorf("%s is %q, want %q", setting, got, want)
+		}
+	}
+}
+
 var drainTimeout = regexp.MustCompile(`(?s)--drain-timeout .*?\(default (\w+)\)`)
 
 // TestTimeToLeave: systemd waits longer than the node takes to hand over.
@@ -138,6 +149,7 @@ func TestSystemCalls(t *testing.T) {
 		args = append(args, "--"+flag, name)
 	}
 	cmd := exec.Command(strace, args...)
+	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+filepath.Join(folder, "notify")) // the attempt is traced
 	machine.EndWithTests(cmd)
 	d := start(t, cmd).ready(t)
 	children, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", cmd.Process.Pid))

@@ -20,7 +20,7 @@ type Config struct {
 	// Use puts a set into force; nil means no policies. If it fails, the previous set stays in force. A limit of a higher version replaces
 	// one of a lower version. Calls never overlap. Use must not call the Syncer.
 	Use func(set *policy.Set, version uint64) error
-	// CaughtUp, unless nil, is called after Use for a revision that is older than the Syncer. Other
+	// CaughtUp, unless nil, is called after Use for policies that are older than the Syncer. Other
 	// nodes have had those policies for a while.
 	CaughtUp func()
 }

@@ -14,6 +14,7 @@
 //	history.go   the revisions that a node knows, and which policies are in force
 //	apply.go     apply, roll back and withdraw
 //	spread.go    compare with peers and fetch from them
+//	lastgood.go  the policies that a node uses if its own source fails from the start
 //	language.go  which peers do not know a word of the policies
 //
 // The messages between nodes are JSON. The package does not decide checks, and knows other nodes only through Config.Peers.

@@ -30,7 +30,7 @@ type Syncer struct {
 	state atomic.Pointer[State]
 	used  bool // Config.Use was called; guarded by mu
 
-	receiving sync.Mutex // held by receive, before mu
+	receiving sync.Mutex // held by receive and substitute, before mu
 
 	spread chan struct{} // there is a new revision to tell peers of
 	ahead  chan string   // the ID of a peer that has a newer revision
@@ -49,6 +49,8 @@ type State struct {
 	// be used now.
 	Own     Policies
 	Failure error
+	// substituted reports whether Own are last good policies from the disk or a peer.
+	substituted bool
 
 	// Newest is the revision that wins over all others; nil if there was none yet. If it is withdrawn, Own is in force.
 	Newest *policy.Edition
@@ -68,6 +70,7 @@ func New(cfg Config) *Syncer {
 	s.state.Store(new(State))
 	compareCall.Handle(cfg.Mux, s.serveComparison)
 	fetchCall.Handle(cfg.Mux, s.serveRevision)
+	lastGoodCall.Handle(cfg.Mux, s.serveLastGood)
 	return s
 }
 
@@ -105,11 +108,12 @@ func (s *Syncer) SetOwn(own Policies) error {
 	defer s.mu.Unlock()
 	next := *s.state.Load()
 	own.Source.Revision = risingRevision(next.Own, own)
-	next.Failure = nil
+	next.Failure, next.substituted = nil, false
 	changed := next.Own.Set.Text() != own.Set.Text()
 	if err := s.replaceOwn(next, own); err != nil {
 		return err
 	}
+	s.keepLastGood(own)
 	if changed {
 		s.logOverruled()
 	}
@@ -150,15 +154,19 @@ func risingRevision(old, own Policies) uint64 {
 	return was.Revision + 1
 }
 
-// SetFailure records that the node's own source has no policies that can be used, or, with nil, that it has again. The policies in force stay.
+// SetFailure records that the node's own source has no usable policies, or, with nil, that it has recovered.
+// The node keeps the policies that it has. If it has none, it uses the last good ones of its disk or its peers.
 func (s *Syncer) SetFailure(err error) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	next := *s.state.Load()
 	if next.Failure = err; err != nil {
 		s.Refused.Add(1)
 	}
 	s.state.Store(&next)
+	s.mu.Unlock()
+	if err != nil {
+		s.loadLastGood()
+	}
 }
 
 // use puts policies into force and notes them in next. The caller holds mu.

@@ -194,6 +194,7 @@ func (s *Syncer) compare(ctx context.Context, id string) (its comparison, err er
 	}
 	s.hear(id, its)
 	s.raise(its.Own)
+	s.fetchLastGood(ctx, id, its.Own)
 	if its.after(s.State().Newest) {
 		err = s.fetch(ctx, id)
 	}

@@ -30,10 +30,11 @@ type Config struct {
 	Ring        ring.Params
 	Seeds       []string
 	JoinTimeout time.Duration
+	Expect      int
 }
 
 // A Router publishes the routing tables of a node. Join, AwaitOwners and Leave are called once each, in
-// this order. State and Superseded are safe for concurrent use.
+// this order. State, Joined and Superseded are safe for concurrent use.
 type Router struct {
 	cl          *cluster.Cluster
 	cfg         Config
@@ -44,6 +45,7 @@ type Router struct {
 	superseded  atomic.Bool  // a newer process has this node's name
 	namesake    atomic.Bool  // gossip knows such a process now, even if this node was never a member
 	state       atomic.Int32 // a ring.State
+	joined      joinState
 
 	// mu guards placer where members are fixed. In a dynamic cluster only the partition manager uses it,
 	// one call at a time.
@@ -121,6 +123,7 @@ func (r *Router) update() {
 	if r.cl.Dynamic() {
 		r.yieldToNamesake()
 		r.connectMembers()
+		_ = r.Joined() // records a membership that may end before anybody asks
 	} else {
 		r.publishFixed()
 	}

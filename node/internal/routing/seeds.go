@@ -46,6 +46,7 @@ func (s seeds) rejoin(ctx context.Context, found bool) {
 // an answer from every seed.
 func (s seeds) ask(ctx context.Context) (found bool) {
 	others, err := s.membership.Join(ctx)
+	s.joined.seeds.Store(&err)
 	if err == nil && s.cl.Dynamic() && s.areComplete() {
 		s.partitions.Step(func(now bucket.Instant, m *ownership.Machine) {
 			if others == 0 {
@@ -55,6 +56,7 @@ func (s seeds) ask(ctx context.Context) (found bool) {
 			}
 		})
 	}
+	_ = s.Joined() // the answers may complete the join
 	if err != nil && others == 0 && ctx.Err() == nil {
 		s.cl.Log.Warn("no seed answered; serving with the members known, and trying again; "+
 			"if other nodes should be up, check Join (--join) and their gossip ports", "error", err)
@@ -65,6 +67,9 @@ func (s seeds) ask(ctx context.Context) (found bool) {
 // areComplete reports whether all addresses of the seeds are known. A DNS seed gets JoinTimeout for that,
 // because the name may not have the other nodes' addresses yet.
 func (s seeds) areComplete() bool {
-	named := slices.ContainsFunc(s.cfg.Seeds, func(seed string) bool { return strings.HasPrefix(seed, "dns:") })
-	return !named || s.cl.Elapsed() >= s.cfg.JoinTimeout
+	return !s.hasDNSSeed() || s.cl.Elapsed() >= s.cfg.JoinTimeout
+}
+
+func (r *Router) hasDNSSeed() bool {
+	return slices.ContainsFunc(r.cfg.Seeds, func(seed string) bool { return strings.HasPrefix(seed, "dns:") })
 }

@@ -134,6 +134,22 @@ tests:
     promql_expr_test:
       - {eval_time: 12m, exp_samples: [], expr: *firing}
       - {eval_time: 20m, exp_samples: [{labels: '{alertname="DrosselPoliciesDiffer"}', value: 1}], expr: *firing}
+  - name: all nodes start with a typo in their file, until it is corrected
+    interval: 1m
+    input_series:
+      - {series: 'drossel_policy_error', values: 1+0x60 0+0x10}
+      - {series: 'drossel_policy_refused_total', values: 1+0x70}
+    promql_expr_test:
+      - {eval_time: 5m, exp_samples: [{labels: '{alertname="DrosselPoliciesRefused"}', value: 1}], expr: *firing}
+      - {eval_time: 60m, exp_samples: [{labels: '{alertname="DrosselPoliciesRefused"}', value: 1}], expr: *firing}
+      - {eval_time: 65m, exp_samples: [], expr: *firing}
+  - name: one apply fails, and later a revision is refused again and again
+    interval: 1m
+    input_series:
+      - {series: 'drossel_policy_refused_total', values: 0 0 1+0x10 1+60x10}
+    promql_expr_test:
+      - {eval_time: 12m, exp_samples: [], expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])'}
+      - {eval_time: 20m, exp_samples: [{labels: '{alertname="DrosselPoliciesRefused"}', value: 1}], expr: *firing}
   - name: the sink is away
     interval: 1m
     input_series:

@@ -13,7 +13,7 @@ admin-token-file: /etc/drossel/admin.token
 # Nodes of a cluster know each other by this secret. The installation made it for this machine alone.
 secret-file: /etc/drossel/secret
 
-# Memory for counts, in bytes.
+# Memory for counts, in bytes. The default is 1 GiB, or less if the service has a MemoryMax.
 #table-bytes: 1073741824
 
 
@@ -36,7 +36,8 @@ secret-file: /etc/drossel/secret
 #   1. Copy /etc/drossel/secret and /etc/drossel/admin.token from the first machine over those of the others.
 #   2. On each machine remove the # of the three lines below. Change the name and the address to its own.
 #   3. Let the machines reach each other, and nobody else reach them, at port 7946 (TCP and UDP) and port 7947 (TCP).
-#   4. Run "systemctl restart drossel" on each. This command then lists all three:
+#   4. Run "systemctl restart --no-block drossel" on each; without --no-block it waits until the node has joined the others.
+#      This command then lists all three:
 #
 #        drossel members --token-file /etc/drossel/admin.token
 

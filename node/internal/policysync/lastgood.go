@@ -1,0 +1,136 @@
+package policysync
+
+import (
+	"context"
+	"errors"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/logflood"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// A node whose own source fails keeps the policies that it has. If the source fails from the start,
+// the node uses the last good policies of its disk or its peers in their place, until the source recovers.
+
+// lastGoodStore is an optional extension of Store.
+type lastGoodStore interface {
+	// LastGoodPolicies returns what KeepLastGoodPolicies has stored, or an empty text.
+	LastGoodPolicies() (text string, from policy.Source, err error)
+	KeepLastGoodPolicies(text string, from policy.Source) error
+}
+
+// lastGood is the reply to lastGoodCall.
+type lastGood struct {
+	Text     string            `json:"text"`
+	Kind     policy.SourceKind `json:"kind"`
+	Name     string            `json:"name"`
+	Revision uint64            `json:"revision"`
+}
+
+var lastGoodCall = cluster.Call[cluster.None, lastGood]{Method: transport.GetOwnPolicies}
+
+func (s *Syncer) serveLastGood(transport.Hello, cluster.None) (lastGood, error) {
+	own := s.State().Own
+	if own.identify() == (ownPolicies{}) {
+		return lastGood{}, errors.New("this node has no policies of its own")
+	}
+	return lastGood{own.Set.Text(), own.Source.Kind, own.Source.Name, own.Source.Revision}, nil
+}
+
+// keepLastGood stores the node's own policies unless the disk has them already. The caller holds mu.
+func (s *Syncer) keepLastGood(own Policies) {
+	disk, ok := s.cfg.Store.(lastGoodStore)
+	if !ok || own.identify() == (ownPolicies{}) {
+		return
+	}
+	if text, from, err := disk.LastGoodPolicies(); err == nil && text == own.Set.Text() && from == own.Source {
+		return
+	}
+	if err := disk.KeepLastGoodPolicies(own.Set.Text(), own.Source); err != nil {
+		s.cfg.Logger.Error("the policies could not be stored, so a restart depends on their source or on other nodes; "+
+			"check the free space and the health of the disk", "error", err)
+	}
+}
+
+// loadLastGood uses the policies on disk, if the node's source has never had any.
+func (s *Syncer) loadLastGood() {
+	disk, ok := s.cfg.Store.(lastGoodStore)
+	if !ok || s.State().Own.Set != nil {
+		return
+	}
+	text, from, err := disk.LastGoodPolicies()
+	if err == nil && text != "" {
+		err = s.substitute(text, from, "disk")
+	}
+	if err != nil {
+		s.cfg.Logger.Error("the last good policies on disk cannot be used; correct the source of the policies", "error", err)
+	}
+}
+
+// fetchLastGood uses the policies of a peer, if the node wants them.
+func (s *Syncer) fetchLastGood(ctx context.Context, id string, its ownPolicies) {
+	if !s.State().wants(its) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	good, err := lastGoodCall.Ask(ctx, s.cfg.Peers, id, cluster.None{})
+	if err == nil {
+		err = s.substitute(good.Text, policy.Source{Kind: good.Kind, Name: good.Name, Revision: good.Revision}, "node "+id)
+	}
+	if err != nil {
+		s.cfg.Logger.Warn("the last good policies of another node cannot be used; correct the source of the policies",
+			"peer", id, "error", err)
+	}
+}
+
+// wants reports whether other policies are a better substitute for the node's failing source than those
+// that it has. Policies that came from the source itself are never replaced.
+func (s *State) wants(other ownPolicies) bool {
+	if s.Failure == nil || other.Digest == "" {
+		return false
+	}
+	if s.Own.Set == nil {
+		return true
+	}
+	if !s.substituted {
+		return false
+	}
+	own := s.Own.identify()
+	return own.Kind == other.Kind && own.Digest != other.Digest && own.Revision < other.Revision
+}
+
+// substitute makes text the node's own policies, if it still wants them. origin is for the log.
+func (s *Syncer) substitute(text string, from policy.Source, origin string) error {
+	s.receiving.Lock() // large policies are parsed once, even if all peers have them
+	defer s.receiving.Unlock()
+	id := ownPolicies{from.Kind, Digest(text), from.Revision}
+	if !s.State().wants(id) {
+		return nil
+	}
+	set, err := policy.Parse(from.Name, []byte(text))
+	if err == nil {
+		err = s.cfg.Check(set)
+	}
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next := *s.state.Load()
+	if !next.wants(id) {
+		return nil
+	}
+	next.substituted = true
+	if err := s.replaceOwn(next, Policies{set, from}); err != nil {
+		return err
+	}
+	if next.InForce() == nil && s.cfg.CaughtUp != nil {
+		s.cfg.CaughtUp()
+	}
+	s.keepLastGood(Policies{set, from})
+	s.cfg.Logger.WarnContext(logflood.Always(), "this node uses the last good policies until you correct their source",
+		"from", origin, "source", from.String(), "revision", from.Revision)
+	return nil
+}
