@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	podsecurity "k8s.io/pod-security-admission/api"
 	"k8s.io/pod-security-admission/policy"
@@ -17,7 +18,7 @@ import (
 // must renders values that are right.
 func must(t *testing.T, values string) *release {
 	t.Helper()
-	r, err := render(t, values, nil)
+	r, err := render(t, values)
 	if err != nil {
 		t.Fatalf("%v, with\n%s", err, values)
 	}
@@ -59,6 +60,17 @@ func whole(t *testing.T, r *release) {
 	restricted := podsecurity.LevelVersion{Level: podsecurity.LevelRestricted, Version: podsecurity.LatestVersion()}
 	if got := policy.AggregateCheckResults(evaluator.EvaluatePod(restricted, &pod.ObjectMeta, &pod.Spec)); !got.Allowed {
 		t.Errorf("the Pod Security Standard restricted refuses the pods: %s", got.ForbiddenDetail())
+	}
+	if job := r.hooks.Job; job != nil {
+		hook := job.Spec.Template
+		if got := policy.AggregateCheckResults(evaluator.EvaluatePod(restricted, &hook.ObjectMeta, &hook.Spec)); !got.Allowed {
+			t.Errorf("the Pod Security Standard restricted refuses the Job: %s", got.ForbiddenDetail())
+		}
+		for _, s := range r.Service {
+			if labels.SelectorFromSet(s.Spec.Selector).Matches(labels.Set(hook.Labels)) {
+				t.Errorf("service %s selects the pod of the Job", s.Name)
+			}
+		}
 	}
 	ports := map[string]bool{}
 	for _, p := range c.Ports {
@@ -113,6 +125,9 @@ func TestStatefulSet(t *testing.T) {
 	if got := r.PodDisruptionBudget.Spec.MaxUnavailable.IntValue(); got != 1 {
 		t.Errorf("%d nodes may be unavailable, want 1", got)
 	}
+	if got := *r.PodDisruptionBudget.Spec.UnhealthyPodEvictionPolicy; got != "AlwaysAllow" {
+		t.Errorf("with %s, a pod that is not ready can block draining a machine", got)
+	}
 	between, callers := r.NetworkPolicy.Spec.Ingress[0], r.NetworkPolicy.Spec.Ingress[1]
 	if len(between.From) != 1 || !labels.SelectorFromSet(between.From[0].PodSelector.MatchLabels).Matches(labels.Set(s.Template.Labels)) || callers.From != nil {
 		t.Errorf("%+v", r.NetworkPolicy.Spec.Ingress)
@@ -129,6 +144,15 @@ func TestReplicas(t *testing.T) {
 			r := must(t, values+"\nkind: "+kind)
 			if r.StatefulSet != nil && r.StatefulSet.Spec.Replicas != nil || r.Deployment != nil && r.Deployment.Spec.Replicas != nil {
 				t.Errorf("%s, %s: the chart sets replicas", kind, values)
+			}
+			five := must(t, "replicas: 5\nkind: "+kind)
+			var running metav1.Object = five.StatefulSet
+			if kind == "Deployment" {
+				running = five.Deployment
+			}
+			upgraded, err := texts(t, values+"\nkind: "+kind, running)
+			if err != nil || !strings.Contains(upgraded["drossel/templates/nodes.yaml"], "\n  replicas: 5 ") {
+				t.Errorf("%s, %s: an upgrade does not keep 5 replicas: %v", kind, values, err)
 			}
 			if a := r.HorizontalPodAutoscaler; strings.HasPrefix(values, "auto") && (a.Spec.ScaleTargetRef.Kind != kind || *a.Spec.MinReplicas != 3) {
 				t.Errorf("%+v", a.Spec)
@@ -181,12 +205,94 @@ func TestPolicies(t *testing.T) {
 	}
 }
 
+func TestMemory(t *testing.T) {
+	for values, want := range map[string][2]string{ // the request and the limit
+		"":                                     {"1Gi", "1Gi"},
+		"resources: null":                      {"1Gi", "1Gi"},
+		"resources: {limits: {memory: 512Mi}}": {"512Mi", "512Mi"},
+		"resources: {requests: {memory: 2Gi}}": {"2Gi", "2Gi"},
+		"resources: {requests: {memory: 2Gi}, limits: {memory: 3Gi}}": {"2Gi", "3Gi"},
+		"tableBytes: 268435456": {"1209Mi", "0"},
+	} {
+		c := must(t, values).pod().Spec.Containers[0]
+		if got := [2]string{c.Resources.Requests.Memory().String(), c.Resources.Limits.Memory().String()}; got != want {
+			t.Errorf("%s: %q, want %q", values, got, want)
+		}
+		if fixed := strings.Contains(strings.Join(c.Args, " "), "--table-bytes"); fixed != strings.HasPrefix(values, "table") {
+			t.Errorf("%s: the arguments are %q", values, c.Args)
+		}
+	}
+}
+
+func TestZone(t *testing.T) {
+	for values, want := range map[string]string{
+		"":                                      "metadata.labels['topology.kubernetes.io/zone']",
+		"zone: eu-1a":                           "eu-1a",
+		"zoneFromNode: false":                   "",
+		"env: [{name: DROSSEL_ZONE, value: b}]": "b",
+	} {
+		c, got := must(t, values).pod().Spec.Containers[0], ""
+		for _, arg := range c.Args {
+			if zone, found := strings.CutPrefix(arg, "--zone="); found {
+				got += zone
+			}
+		}
+		for _, v := range c.Env {
+			if v.Name != "DROSSEL_ZONE" {
+				continue
+			}
+			if got += v.Value; v.ValueFrom != nil {
+				got += v.ValueFrom.FieldRef.FieldPath
+			}
+		}
+		if got != want {
+			t.Errorf("%s: the zone is %q, want %q", values, got, want)
+		}
+	}
+}
+
+// TestValidation: an upgrade validates the policies unless they and the image are unchanged.
+func TestValidation(t *testing.T) {
+	const good = "policies: {version: 1, policies: {api: {key: [user], limits: [{rate: 10/min}]}}}\n"
+	running := must(t, good)
+	for values, want := range map[string]int{ // the Job's exit code, or -1 without a Job
+		"":                           -1,
+		good + "replicas: 5":         -1,
+		good + "image: {tag: newer}": 0,
+		strings.Replace(good, "10/min", "20/min", 1):  0,
+		strings.Replace(good, "limits", "limts", 1):   1,
+		"policies: 'version: [1'":                     1,
+		"policiesFrom: {configMap: drossel-policies}": 0,
+		"policiesFrom: {configMap: missing}":          -1,
+	} {
+		r, err := render(t, values, running.StatefulSet, running.ConfigMap)
+		if err != nil {
+			t.Fatal(err)
+		}
+		out, code := "", -1
+		if job := r.hooks.Job; job != nil {
+			pod, folder := job.Spec.Template.Spec, t.TempDir()
+			for _, m := range []*corev1.ConfigMap{r.hooks.ConfigMap, running.ConfigMap} {
+				if m != nil && m.Name == pod.Volumes[0].ConfigMap.Name {
+					write(t, folder, map[string][]byte{"policies/policies.yaml": []byte(m.Data["policies.yaml"])})
+				}
+			}
+			args := pod.Containers[0].Args
+			args[len(args)-1] = strings.Replace(args[len(args)-1], "/etc/drossel", folder, 1)
+			out, code = run(t, args...)
+		}
+		if code != want {
+			t.Errorf("%s: exit code %d, want %d\n%s", values, code, want, out)
+		}
+	}
+}
+
 func TestRefused(t *testing.T) {
 	for values, want := range map[string]string{
 		"replcas: 3":                     "additional properties 'replcas' not allowed",
 		"kind: Statefulset":              "at '/kind': value must be one of 'StatefulSet', 'Deployment', 'DaemonSet'",
 		"replicas: three":                "at '/replicas': got string",
-		"tableBytes: 1Gi":                "at '/tableBytes': got string, want integer",
+		"tableBytes: 1Gi":                "at '/tableBytes': got string, want null or integer",
 		"tableBytes: 4096":               "at '/tableBytes': minimum",
 		"persistence: {size: 10 GB}":     "at '/persistence/size'",
 		"extraArgs: --log-json":          "at '/extraArgs': got string, want array",
@@ -203,7 +309,7 @@ func TestRefused(t *testing.T) {
 		"metrics: {annotations: true}":                     "Set noTokenFor to [read]",
 		"metrics: {serviceMonitor: {enabled: true}}":       "metrics.serviceMonitor.tokenSecret.name",
 	} {
-		if _, err := render(t, values, nil); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := render(t, values); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", values, err, want)
 		}
 	}
@@ -212,6 +318,7 @@ func TestRefused(t *testing.T) {
 // more are values that those of testdata/every.yaml hide.
 var more = []string{
 	"{kind: Deployment, replicas: 4, serviceAccount: {create: false}, networkPolicy: {enabled: false}, podDisruptionBudget: {enabled: false}}",
+	"{policies: a, validatePolicies: false, zoneFromNode: false}",
 	"{image: {digest: 'sha256:" + strings.Repeat("ab", 32) + "'}, persistence: {enabled: false}, policiesFrom: {configMap: limits, key: limits.yaml}}",
 }
 

@@ -16,12 +16,14 @@ import (
 	"helm.sh/helm/v4/pkg/engine"
 	appsv1 "k8s.io/api/apps/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
 	"k8s.io/client-go/dynamic"
@@ -42,6 +44,8 @@ type release struct {
 	HorizontalPodAutoscaler *autoscalingv2.HorizontalPodAutoscaler
 	ServiceMonitor          *serviceMonitor
 
+	hooks *release // the objects that Helm creates before an upgrade
+	Job   *batchv1.Job
 	notes string
 }
 
@@ -75,14 +79,14 @@ func (r *release) pod() corev1.PodTemplateSpec {
 	return r.DaemonSet.Spec.Template
 }
 
-// render returns what Helm makes of the chart with these values, in a cluster that has this Secret, if any.
-func render(t *testing.T, values string, have *corev1.Secret) (*release, error) {
+// render returns what Helm makes of the chart with these values, in a cluster that has these objects.
+func render(t *testing.T, values string, have ...metav1.Object) (*release, error) {
 	t.Helper()
-	texts, err := texts(t, values, have)
+	texts, err := texts(t, values, have...)
 	if err != nil {
 		return nil, err
 	}
-	r := &release{Service: map[string]*corev1.Service{}}
+	r := &release{Service: map[string]*corev1.Service{}, hooks: new(release)}
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
 		if strings.HasSuffix(name, "NOTES.txt") {
 			r.notes = texts[name]
@@ -99,7 +103,11 @@ func render(t *testing.T, values string, have *corev1.Secret) (*release, error) 
 			if json, err := yaml.YAMLToJSON(text); err == nil && string(json) == "null" {
 				continue
 			}
-			r.add(t, name, text)
+			if strings.Contains(string(text), "helm.sh/hook:") {
+				r.hooks.add(t, name, text)
+			} else {
+				r.add(t, name, text)
+			}
 		}
 	}
 	return r, nil
@@ -137,11 +145,11 @@ func (r *release) add(t *testing.T, name string, text []byte) {
 var apiVersions = map[string]string{
 	"StatefulSet": "apps/v1", "Deployment": "apps/v1", "DaemonSet": "apps/v1", "Secret": "v1", "ConfigMap": "v1", "ServiceAccount": "v1",
 	"NetworkPolicy": "networking.k8s.io/v1", "PodDisruptionBudget": "policy/v1", "HorizontalPodAutoscaler": "autoscaling/v2",
-	"ServiceMonitor": "monitoring.coreos.com/v1",
+	"ServiceMonitor": "monitoring.coreos.com/v1", "Job": "batch/v1",
 }
 
 // texts returns what the templates make, by their names.
-func texts(t *testing.T, values string, have *corev1.Secret) (map[string]string, error) {
+func texts(t *testing.T, values string, have ...metav1.Object) (map[string]string, error) {
 	t.Helper()
 	ours, err := loader.Load(".")
 	if err != nil {
@@ -155,29 +163,29 @@ func texts(t *testing.T, values string, have *corev1.Secret) (map[string]string,
 	if err != nil {
 		return nil, err
 	}
-	return engine.RenderWithClientProvider(ours, all, secrets{have: have})
+	return engine.RenderWithClientProvider(ours, all, objects{have: have})
 }
 
-// secrets is the part of the Kubernetes API that the chart asks.
-type secrets struct {
+// objects is the part of the Kubernetes API that the chart asks.
+type objects struct {
 	dynamic.NamespaceableResourceInterface
-	have *corev1.Secret
+	have []metav1.Object
+	kind string
 }
 
-func (s secrets) GetClientFor(string, string) (dynamic.NamespaceableResourceInterface, bool, error) {
-	return s, true, nil
+func (o objects) GetClientFor(_, kind string) (dynamic.NamespaceableResourceInterface, bool, error) {
+	o.kind = kind
+	return o, true, nil
 }
 
-func (s secrets) Namespace(string) dynamic.ResourceInterface { return s }
+func (o objects) Namespace(string) dynamic.ResourceInterface { return o }
 
-func (s secrets) Get(_ context.Context, name string, _ metav1.GetOptions, _ ...string) (*unstructured.Unstructured, error) {
-	if s.have == nil || s.have.Name != name {
-		return nil, apierrors.NewNotFound(schema.GroupResource{Resource: "secrets"}, name)
+func (o objects) Get(_ context.Context, name string, _ metav1.GetOptions, _ ...string) (*unstructured.Unstructured, error) {
+	for _, have := range o.have {
+		if have.GetName() == name && reflect.TypeOf(have).Elem().Name() == o.kind {
+			fields, err := runtime.DefaultUnstructuredConverter.ToUnstructured(have)
+			return &unstructured.Unstructured{Object: fields}, err
+		}
 	}
-	text, err := yaml.Marshal(s.have)
-	if err != nil {
-		return nil, err
-	}
-	object := new(unstructured.Unstructured)
-	return object, yaml.Unmarshal(text, &object.Object)
+	return nil, apierrors.NewNotFound(schema.GroupResource{Resource: o.kind}, name)
 }

@@ -25,6 +25,13 @@ policies: null
 policiesFrom:
   configMap: ""
   key: policies.yaml
+# Run `drossel policy validate` in a Job before an upgrade, which then fails without any change if the policies are invalid.
+validatePolicies: true
+
+# Replicas of a node's keys are kept in another availability zone. With zoneFromNode, a pod's zone is its label
+# topology.kubernetes.io/zone, which Kubernetes 1.35 and later copy from its machine. A fixed zone takes precedence.
+zone: ""
+zoneFromNode: true
 
 # What all nodes of the cluster know, and what whoever administers them needs. Name a Secret of yours for each. For what you
 # do not name, the chart makes the Secret NAME-keys at the first installation, and keeps it. It cannot do so without asking the
@@ -43,8 +50,8 @@ noTokenFor: []
 tls:
   existingSecret: ""
 
-# What the buckets of keys may take of the memory. With copies and all else a node needs up to four times as much.
-tableBytes: 268435456
+# Memory for the buckets of keys, in bytes. A node needs up to four times as much. null derives it from the memory limit.
+tableBytes: null
 
 # The disk of each node of a StatefulSet. Kubernetes lets nobody change this later, but for retentionPolicy.
 persistence:
@@ -96,6 +103,7 @@ metrics:
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow # a pod that is not ready never blocks draining a machine
 
 autoscaling: # not for a DaemonSet
   enabled: false
@@ -105,8 +113,10 @@ autoscaling: # not for a DaemonSet
   metrics: [] # more of them, as in autoscaling/v2
   behavior: {}
 
+# The memory request and limit are both 1Gi. If you set one, the other follows. With tableBytes, there is no limit by default,
+# and the request has room for a full table. Set no CPU limit that a node may reach.
 resources:
-  requests: {cpu: 100m, memory: 256Mi}
+  requests: {cpu: 250m}
 
 # Both pass the Pod Security Standard "restricted".
 podSecurityContext:

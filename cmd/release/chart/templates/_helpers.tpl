@@ -29,6 +29,34 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{ .Values.policiesFrom.configMap | default (.Values.policies | empty | ternary "" (printf "%s-policies" (include "drossel.name" .))) }}
 {{- end }}
 
+{{- define "drossel.policyText" -}}
+{{ kindIs "string" .Values.policies | ternary .Values.policies (toYaml .Values.policies) }}
+{{- end }}
+
+{{- define "drossel.image" -}}
+{{- with .Values.image }}
+{{- .digest | empty | ternary (printf "%s:%s" .repository (.tag | default $.Chart.AppVersion)) (printf "%s@%s" .repository .digest) }}
+{{- end }}
+{{- end }}
+
+{{/*
+The resources, with defaults for memory that never contradict the given values. Without tableBytes the
+node sizes its table by the limit, so there must be one. With it, the request has room for a full table.
+*/}}
+{{- define "drossel.resources" -}}
+{{- $r := deepCopy (.Values.resources | default dict) }}
+{{- $default := "1Gi" }}
+{{- with .Values.tableBytes }}
+{{- $default = printf "%dMi" (add1 (div (mul (add (mul 4 (div (int64 .) 1048576)) 64) 10) 9)) }}
+{{- end }}
+{{- $memory := ($r.requests).memory | default ($r.limits).memory | default $default }}
+{{- $_ := set $r "requests" (merge ($r.requests | default dict) (dict "memory" $memory)) }}
+{{- if not .Values.tableBytes }}
+{{- $_ := set $r "limits" (merge ($r.limits | default dict) (dict "memory" $memory)) }}
+{{- end }}
+{{- toYaml $r }}
+{{- end }}
+
 {{- define "drossel.hasDisk" -}}
 {{ and .Values.persistence.enabled (eq .Values.kind "StatefulSet") | ternary "yes" "" }}
 {{- end }}

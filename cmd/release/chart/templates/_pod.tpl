@@ -53,7 +53,7 @@ spec:
   {{- end }}
   containers:
     - name: drossel
-      image: {{ $v.image.digest | empty | ternary (printf "%s:%s" $v.image.repository ($v.image.tag | default .Chart.AppVersion)) (printf "%s@%s" $v.image.repository $v.image.digest) | quote }}
+      image: {{ include "drossel.image" . | quote }}
       imagePullPolicy: {{ $v.image.pullPolicy }}
       args:
         - serve
@@ -81,7 +81,12 @@ spec:
         {{- end }}
         - --secret-file=/etc/drossel/keys/secret
         - --admin-token-file=/etc/drossel/keys/admin-token
-        - --table-bytes={{ int64 $v.tableBytes }}
+        {{- with $v.tableBytes }}
+        - --table-bytes={{ int64 . }}
+        {{- end }}
+        {{- with $v.zone }}
+        - {{ printf "--zone=%s" . | quote }}
+        {{- end }}
         - --drain-timeout={{ int $v.drainSeconds }}s
         {{- if $policies }}
         - --policy=/etc/drossel/policies/policies.yaml
@@ -106,6 +111,12 @@ spec:
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
         - name: DROSSEL_TOKEN_FILE # for commands that are run in the pod
           value: /etc/drossel/keys/admin-token
+        {{- $fromNode := and $v.zoneFromNode (not $v.zone) }}
+        {{- range $v.env }}{{ $fromNode = and $fromNode (ne .name "DROSSEL_ZONE") }}{{ end }}
+        {{- if $fromNode }}
+        - name: DROSSEL_ZONE # empty, and so unset, if the pod lacks the label
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+        {{- end }}
         {{- with $v.env }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -134,10 +145,8 @@ spec:
         preStop:
           sleep: {seconds: {{ int $v.preStopSeconds }}} # until the services have heard that this pod ends
       {{- end }}
-      {{- with $v.resources }}
       resources:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- include "drossel.resources" . | nindent 8 }}
       {{- with $v.securityContext }}
       securityContext:
         {{- toYaml . | nindent 8 }}

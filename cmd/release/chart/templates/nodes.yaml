@@ -13,7 +13,12 @@ spec:
   selector:
     matchLabels:
       {{- include "drossel.selector" . | nindent 6 }}
-  {{- if not (or (eq $v.kind "DaemonSet") $v.autoscaling.enabled (kindIs "invalid" $v.replicas)) }}
+  {{- if eq $v.kind "DaemonSet" }}
+  {{- else if or $v.autoscaling.enabled (kindIs "invalid" $v.replicas) }}
+  {{- with lookup "apps/v1" $v.kind .Release.Namespace (include "drossel.name" .) }}
+  replicas: {{ int .spec.replicas }} # the current number: if an upgrade drops this field, Kubernetes resets it to 1
+  {{- end }}
+  {{- else }}
   replicas: {{ int $v.replicas }}
   {{- end }}
   {{- if eq $v.kind "Deployment" }}

@@ -6,5 +6,5 @@ metadata:
   labels:
     {{- include "drossel.labels" $ | nindent 4 }}
 data:
-  policies.yaml: {{ kindIs "string" . | ternary . (toYaml .) | toJson }}
+  policies.yaml: {{ include "drossel.policyText" $ | toJson }}
 {{- end }}

@@ -9,6 +9,7 @@ policies: {version: 1, policies: {api: {key: [user], limits: [{rate: 10/min}, {q
 policiesFrom: {configMap: "", key: limits.yaml}
 clusterSecret: {existingSecret: ours, key: cluster}
 adminToken: {existingSecret: ours, key: admin}
+zone: eu-1a
 noTokenFor: [check, read]
 tls: {existingSecret: certificate}
 tableBytes: 1073741824
@@ -26,7 +27,7 @@ networkPolicy: {enabled: true, callers: [{namespaceSelector: {matchLabels: {team
 metrics:
   annotations: true
   serviceMonitor: {enabled: true, labels: {release: prometheus}, interval: 1m, tokenSecret: {name: scrape, key: text}, tlsConfig: {insecureSkipVerify: true}}
-podDisruptionBudget: {enabled: true, maxUnavailable: 20%}
+podDisruptionBudget: {enabled: true, maxUnavailable: 20%, unhealthyPodEvictionPolicy: IfHealthyBudget}
 autoscaling:
   enabled: true
   minReplicas: 4

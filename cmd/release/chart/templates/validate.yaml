@@ -1,0 +1,86 @@
+{{- /*
+Validates the policies before an upgrade changes anything. It is skipped if the policies and the
+image are known to be those that run already, or if the user's ConfigMap may not exist yet.
+*/}}
+{{- $v := .Values }}
+{{- $policies := include "drossel.policies" . }}
+{{- if and $policies (ne (toString $v.validatePolicies) "false") }}
+{{- $name := printf "%s-validate" (include "drossel.name" .) }}
+{{- $image := include "drossel.image" . }}
+{{- $text := include "drossel.policyText" . }}
+{{- $running := dig "spec" "template" "spec" "containers" (list dict) (lookup "apps/v1" $v.kind .Release.Namespace (include "drossel.name" .)) | first }}
+{{- $stored := lookup "v1" "ConfigMap" .Release.Namespace $policies }}
+{{- $unchanged := and (eq (dig "data" "policies.yaml" "" $stored) $text) (eq (get $running "image") $image) }}
+{{- if or (and $v.policies (not $unchanged)) (and $v.policiesFrom.configMap $stored) }}
+{{- if $v.policies }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "drossel.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+data:
+  policies.yaml: {{ toJson $text }}
+---
+{{- end }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "drossel.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 0
+  ttlSecondsAfterFinished: 86400
+  template:
+    metadata:
+      labels: # with another name, so that no Service selects this pod
+        {{- toYaml (merge (dict "app.kubernetes.io/name" $name "sidecar.istio.io/inject" "false") $v.podLabels $v.labels) | nindent 8 }}
+      annotations:
+        linkerd.io/inject: disabled # a sidecar would keep the Job from finishing
+    spec:
+      restartPolicy: Never
+      {{- if not $v.serviceAccount.create }}{{/* the chart's own may not exist yet */}}
+      serviceAccountName: {{ include "drossel.serviceAccount" . }}
+      {{- end }}
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      {{- range $field, $value := dict "imagePullSecrets" $v.imagePullSecrets "securityContext" $v.podSecurityContext "nodeSelector" $v.nodeSelector "tolerations" $v.tolerations "affinity" (pick ($v.affinity | default dict) "nodeAffinity") }}
+      {{- with $value }}
+      {{ $field }}:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- end }}
+      containers:
+        - name: validate
+          image: {{ quote $image }}
+          imagePullPolicy: {{ $v.image.pullPolicy }}
+          args: [policy, validate, /etc/drossel/policies/policies.yaml]
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources:
+            requests: {cpu: 10m, memory: 32Mi} # so that it fits into a full cluster
+            {{- with (include "drossel.resources" . | fromYaml).limits }}
+            limits:
+              {{- pick . "cpu" "memory" | toYaml | nindent 14 }}
+            {{- end }}
+          {{- with $v.securityContext }}
+          securityContext:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
+          volumeMounts:
+            - {name: policies, mountPath: /etc/drossel/policies, readOnly: true}
+      volumes:
+        - name: policies
+          configMap:
+            name: {{ $v.policiesFrom.configMap | default $name }}
+            items: [{key: {{ $v.policiesFrom.configMap | empty | ternary "policies.yaml" $v.policiesFrom.key | quote }}, path: policies.yaml}]
+{{- end }}
+{{- end }}
