@@ -224,8 +224,8 @@ func TestZonesOnDisk(t *testing.T) {
 		complete bool
 	}{
 		{[]string{"b1", "b2", "c1", "c2"}, nil, true},
-		{[]string{"b1", "b2", "c1", "c2"}, map[string]string{"b1": "a", "b2": "a", "c1": "", "c2": "a"}, true},
 		{[]string{"a2", "b2", "c1", "c2"}, nil, false},
+		{[]string{"a2", "b2", "c1", "c2"}, map[string]string{"a2": "d", "b2": "d", "c1": "a", "c2": "b"}, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			z := newZoned(t, sixNodes, nil, true)
