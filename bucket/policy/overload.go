@@ -52,3 +52,16 @@ type abandoned struct{}
 
 // IsAbandoned reports whether a context comes from WithAbandonment. HasFailure is true then too.
 func IsAbandoned(ctx context.Context) bool { return ctx.Value(failureKey{}) == abandoned{} }
+
+type establishedKey struct{}
+
+// AsEstablished returns a context for Begin which reports that a long-lived request, such as a stream
+// or a WebSocket, is established. A policy with Protect counts it as a success and frees its slot, so
+// that idle streams do not fill the backend. Its slots in concurrency limits (in_flight) stay taken.
+// Continue with the ID that Begin returns.
+func AsEstablished(ctx context.Context) context.Context {
+	return context.WithValue(ctx, establishedKey{}, true)
+}
+
+// IsEstablished reports whether a context comes from AsEstablished.
+func IsEstablished(ctx context.Context) bool { return ctx.Value(establishedKey{}) != nil }

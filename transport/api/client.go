@@ -188,7 +188,11 @@ func (c *Client) Check(ctx context.Context, req policy.Request) (d policy.Decisi
 	if err != nil {
 		return policy.Decision{}, err
 	}
-	return c.finish(ctx, a, a.await(ctx))
+	if d, err = c.finish(ctx, a, a.await(ctx)); req.NoWait && d.Wait() > 0 { // the API does not carry NoWait
+		d.Allowed, d.Remaining = false, 0
+		c.returnTurn(ctx, req, &d)
+	}
+	return d, err
 }
 
 // CheckBatch decides the requests as Check does each, and returns the results in the same order.

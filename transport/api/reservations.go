@@ -44,6 +44,9 @@ func (s *reservationsServer) Reserve(ctx context.Context, in *drosselv1.ReserveR
 
 // Begin serves the call of that name.
 func (s *reservationsServer) Begin(ctx context.Context, in *drosselv1.BeginRequest) (*drosselv1.Reservation, error) {
+	if in.GetEstablished() {
+		ctx = policy.AsEstablished(ctx)
+	}
 	r, err := s.of.Begin(ctx, in.GetId())
 	return answered(ctx, s, r, err, reservation)
 }

@@ -69,7 +69,7 @@ func (c *Client) Begin(ctx context.Context, id string) (policy.Reservation, erro
 	if id == byFallback {
 		return c.unreserved(instead)
 	}
-	in := &drosselv1.BeginRequest{Id: id}
+	in := &drosselv1.BeginRequest{Id: id, Established: policy.IsEstablished(ctx)}
 	return c.decided(ctx, instead, func(ctx context.Context, e *endpoint) (*drosselv1.Reservation, error) {
 		return e.reservations.Begin(ctx, in)
 	})

@@ -18,6 +18,7 @@ import (
 
 // Wait is Check for a caller that would rather wait than be denied, as at a node: a MaxWait of 0 means policy.AnyWait, and it sleeps for the
 // delay of a pacer. If the decision is Allowed the request may go at once. A caller whose ctx ends leaves the queue.
+// A request whose turn would come after the deadline of ctx is denied at once.
 //
 // The request is first sent like any other. If one of its policies has a queue the node hands it back undecided, and it waits in a call of its own.
 func (c *Client) Wait(ctx context.Context, req policy.Request) (policy.Decision, error) {
@@ -25,6 +26,10 @@ func (c *Client) Wait(ctx context.Context, req policy.Request) (policy.Decision,
 	d, err := c.Check(ctx, req)
 	if err != nil || d.Wait() <= 0 || !req.IsTake() {
 		return d, err
+	}
+	if d.DenyIfLate(ctx) {
+		c.returnTurn(ctx, req, &d)
+		return d, nil
 	}
 	select {
 	case <-time.After(d.Wait()):
@@ -34,6 +39,15 @@ func (c *Client) Wait(ctx context.Context, req policy.Request) (policy.Decision,
 		return policy.Decision{}, ctx.Err()
 	case <-c.life.Done():
 		return policy.Decision{}, errClosed
+	}
+}
+
+// returnTurn refunds a check whose caller cannot wait for its turn at a pacer. With an ID, the turn
+// stays taken for the repetition.
+func (c *Client) returnTurn(ctx context.Context, req policy.Request, d *policy.Decision) {
+	if req.IsTake() && req.ID == "" && !d.Degraded {
+		req.Refund, req.NoWait = true, false
+		_, _ = c.Check(context.WithoutCancel(ctx), req) // a failure only admits less later
 	}
 }
 

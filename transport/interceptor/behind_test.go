@@ -37,10 +37,7 @@ func TestBehindProxies(t *testing.T) {
 			c.opt.Policy = name
 			l := newLimiter(&lim, c.opt)
 			ctx := metadata.NewIncomingContext(from(c.peer), metadata.Pairs("x-forwarded-for", "6.6.6.6, 203.0.113.5", "x-forwarded-for", "10.0.0.2"))
-			req, err := l.request(ctx, "/a/b", nil)
-			if err == nil {
-				_, err = l.decide(ctx, l.lim, req)
-			}
+			_, err := l.admitCall(l.enter(ctx, "/a/b"), nil)
 			if err != nil || lim.req.Key+lim.req.Attributes["ip"] != c.want {
 				t.Errorf("%s, policy %q: %+v, %v, want %s", c.what, name, lim.req, err, c.want)
 			}

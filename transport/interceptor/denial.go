@@ -1,7 +1,7 @@
 package interceptor
 
 import (
-	"fmt"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -34,9 +34,9 @@ func Deny(d policy.Decision) error {
 	if d.DecidedBy == policy.InvalidAPIKey {
 		return refusal(d.Denial, status.New(codes.Unauthenticated, "the call has no valid API key"))
 	}
-	limit := fmt.Sprintf("rate limit %q of policy %q", d.LimitName, d.Policy)
-	if d.LimitName == "" {
-		limit = fmt.Sprintf("rate limit of policy %q", d.Policy)
+	limit := "rate limit of policy " + strconv.Quote(d.Policy)
+	if d.LimitName != "" {
+		limit = "rate limit " + strconv.Quote(d.LimitName) + " of policy " + strconv.Quote(d.Policy)
 	}
 	quota := &errdetails.QuotaFailure{Violations: []*errdetails.QuotaFailure_Violation{{
 		Subject:     "policy:" + text(d.Policy),
@@ -52,15 +52,26 @@ func Deny(d policy.Decision) error {
 	if reason := headers.Reason(d.Refusal); reason != "" {
 		quota.Violations[0].Description = limit + ": " + reason
 	}
-	return refusal(d.Denial, status.Newf(codes.ResourceExhausted, "%s: retry in %v", quota.Violations[0].Description, retry.GetRetryDelay().AsDuration()), retry, quota)
+	message := quota.Violations[0].Description + ": retry in " + retryDelay(&d).String()
+	return refusal(d.Denial, status.New(codes.ResourceExhausted, message), retry, quota)
+}
+
+// never is the retryDelay of a denial that no wait can end.
+const never time.Duration = -1
+
+// retryDelay returns the delay in the RetryInfo of Deny, or never if it has none.
+func retryDelay(d *policy.Decision) time.Duration {
+	switch {
+	case d.Never && !headers.IsUnavailable(d.Refusal) && d.DecidedBy != policy.Timeout:
+		return never
+	case d.RetryAfter <= 0:
+		return pause
+	}
+	return d.RetryAfter
 }
 
 func retryInfo(d policy.Decision) *errdetails.RetryInfo {
-	wait := d.RetryAfter
-	if wait <= 0 {
-		wait = pause
-	}
-	return &errdetails.RetryInfo{RetryDelay: durationpb.New(wait)}
+	return &errdetails.RetryInfo{RetryDelay: durationpb.New(retryDelay(&d))}
 }
 
 // refusal returns a status with its details as an error.

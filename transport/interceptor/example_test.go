@@ -57,9 +57,9 @@ func ExampleUnary() {
 	var limiter interceptor.Checker = once{} // in a service: a node
 	run(func(client grpc_testing.TestServiceClient) {
 		for range 2 {
-			var md metadata.MD
-			_, err := client.UnaryCall(context.Background(), new(grpc_testing.SimpleRequest), grpc.Header(&md))
-			fmt.Println(md["ratelimit-remaining"], status.Code(err), err)
+			var header, trailer metadata.MD // an error has no header
+			_, err := client.UnaryCall(context.Background(), new(grpc_testing.SimpleRequest), grpc.Header(&header), grpc.Trailer(&trailer))
+			fmt.Println(metadata.Join(header, trailer)["ratelimit-remaining"], status.Code(err), err)
 		}
 	}, grpc.UnaryInterceptor(interceptor.Unary(limiter, interceptor.Options{Policy: "calls"})))
 	// Output:

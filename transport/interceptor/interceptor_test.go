@@ -34,7 +34,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // limiter starts a node with these policies.
-func limiter(t *testing.T, text string) *node.Node {
+func limiter(t testing.TB, text string) *node.Node {
 	t.Helper()
 	set, err := policy.Parse("test.yaml", []byte(text))
 	if err != nil {
@@ -86,7 +86,12 @@ func (s service) FullDuplexCall(stream grpc_testing.TestService_FullDuplexCallSe
 // serve starts a limited server and returns a connection to it.
 func serve(t *testing.T, s grpc_testing.TestServiceServer, lim interceptor.Checker, opt interceptor.Options, dial ...grpc.DialOption) *grpc.ClientConn {
 	t.Helper()
-	srv := grpc.NewServer(grpc.UnaryInterceptor(interceptor.Unary(lim, opt)), grpc.StreamInterceptor(interceptor.Stream(lim, opt)))
+	return connect(t, s, grpc.NewServer(grpc.UnaryInterceptor(interceptor.Unary(lim, opt)), grpc.StreamInterceptor(interceptor.Stream(lim, opt))), dial...)
+}
+
+// connect serves s on srv and returns a connection to it.
+func connect(t *testing.T, s grpc_testing.TestServiceServer, srv *grpc.Server, dial ...grpc.DialOption) *grpc.ClientConn {
+	t.Helper()
 	grpc_testing.RegisterTestServiceServer(srv, s)
 	grpc_health_v1.RegisterHealthServer(srv, health.NewServer())
 	l := bufconn.Listen(1 << 16)
@@ -107,15 +112,18 @@ func serve(t *testing.T, s grpc_testing.TestServiceServer, lim interceptor.Check
 	return c
 }
 
-// call makes a unary call under a key and returns its header metadata.
+// call makes a unary call under a key and returns its header metadata, or the trailer of an error.
 func call(t *testing.T, c *grpc.ClientConn, key string) (metadata.MD, error) {
 	t.Helper()
 	ctx := t.Context()
 	if key != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, "x-api-key", key)
 	}
-	var md metadata.MD
-	_, err := grpc_testing.NewTestServiceClient(c).UnaryCall(ctx, new(grpc_testing.SimpleRequest), grpc.Header(&md))
+	var md, trailer metadata.MD
+	_, err := grpc_testing.NewTestServiceClient(c).UnaryCall(ctx, new(grpc_testing.SimpleRequest), grpc.Header(&md), grpc.Trailer(&trailer))
+	if err != nil {
+		return trailer, err
+	}
 	return md, err
 }
 
@@ -162,7 +170,7 @@ func TestRetryPolicy(t *testing.T) {
 		wait   string
 		fields bool // of the limit
 	}{
-		{"used up", policy.Decision{Limit: 10, Window: time.Minute, LimitName: "l", RetryAfter: time.Minute + 1, DecidedBy: policy.Owner}, 1, "60001", true},
+		{"used up", policy.Decision{Limit: 10, Window: time.Minute, LimitName: "l", RetryAfter: 20*time.Millisecond + 1, DecidedBy: policy.Owner}, 5, "21", true},
 		{"never", policy.Decision{Limit: 10, Window: time.Minute, LimitName: "l", Never: true, DecidedBy: policy.Owner}, 1, "-1", true},
 		{"nobody could be asked", policy.Decision{DecidedBy: policy.Timeout, RetryAfter: 20 * time.Millisecond}, 5, "20", false},
 	} {
@@ -270,7 +278,9 @@ func exchange(t *testing.T, c *grpc.ClientConn, key string, max int) (answered i
 			return answered, nil, err
 		}
 		if _, err = stream.Recv(); err != nil {
-			md, _ = stream.Header()
+			if md, _ = stream.Header(); answered == 0 {
+				md = stream.Trailer()
+			}
 			return answered, md, err
 		}
 		answered++
@@ -482,7 +492,7 @@ policies:
 	}
 }
 
-// TestWaitsForItsTurn: a call that a pacer admits later is served then, or not at all if its deadline comes before.
+// TestWaitsForItsTurn: a call that a pacer admits later is served then, or denied at once if its deadline comes before.
 func TestWaitsForItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pacer := checker(func(context.Context, policy.Request) (policy.Decision, error) {
@@ -496,7 +506,7 @@ func TestWaitsForItsTurn(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		reached, err := direct(ctx, pacer, interceptor.Options{})
-		if reached || status.Code(err) != codes.DeadlineExceeded || time.Since(begun) != time.Second {
+		if reached || status.Code(err) != codes.ResourceExhausted || time.Since(begun) != 0 {
 			t.Errorf("with a deadline of 1 s: reached %t, %v after %v", reached, err, time.Since(begun))
 		}
 	})

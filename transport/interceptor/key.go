@@ -3,6 +3,7 @@ package interceptor
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
 	"strings"
 
@@ -16,11 +17,11 @@ import (
 // clients move freely within theirs. An IPv4 address in IPv6 form (::ffff:1.2.3.4) is the IPv4 address. ctx is that of a call.
 //
 // The error wraps ErrNoKey if the connection has no IP address, as over a Unix socket.
-func PeerAddress(ctx context.Context) (string, error) { return callerKey(ctx, nil, headers.Proxies{}) }
+func PeerAddress(ctx context.Context) (string, error) { return callerKey(ctx, headers.Proxies{}) }
 
 // callerKey is PeerAddress, but for calls that came through proxies.
-func callerKey(ctx context.Context, md metadata.MD, behind headers.Proxies) (string, error) {
-	addr, ok := callerAddr(ctx, md, behind)
+func callerKey(ctx context.Context, behind headers.Proxies) (string, error) {
+	addr, ok := callerAddr(ctx, behind)
 	if !ok {
 		return "", fmt.Errorf("%w: the connection has no IP address: the server has to set Options.Key", ErrNoKey)
 	}
@@ -28,13 +29,23 @@ func callerKey(ctx context.Context, md metadata.MD, behind headers.Proxies) (str
 }
 
 // callerAddr returns the IP address of the caller, without zone and not in mapped form.
-func callerAddr(ctx context.Context, md metadata.MD, behind headers.Proxies) (netip.Addr, bool) {
+func callerAddr(ctx context.Context, behind headers.Proxies) (netip.Addr, bool) {
 	p, ok := peer.FromContext(ctx)
 	if !ok || p.Addr == nil {
 		return netip.Addr{}, false
 	}
-	if addr, ok := behind.Client(p.Addr.String(), md.Get("x-forwarded-for")); ok {
-		return addr, true
+	if behind.Number > 0 || len(behind.Networks) > 0 {
+		from := ""
+		if len(behind.Networks) > 0 { // a number of proxies does not depend on it
+			from = p.Addr.String()
+		}
+		if addr, ok := behind.Client(from, metadata.ValueFromIncomingContext(ctx, "x-forwarded-for")); ok {
+			return addr, true
+		}
+	}
+	if tcp, ok := p.Addr.(*net.TCPAddr); ok && tcp != nil { // nearly always, and it needs no parsing
+		addr, ok := netip.AddrFromSlice(tcp.IP)
+		return addr.Unmap(), ok
 	}
 	return headers.Address(p.Addr.String())
 }
@@ -44,26 +55,27 @@ func callerAddr(ctx context.Context, md metadata.MD, behind headers.Proxies) (ne
 //
 // Callers choose what metadata says: take it from an entry that somebody has checked before, or an attacker has a new bucket for each call.
 func MetadataKey(name string) func(context.Context, string, metadata.MD) (string, error) {
+	name = strings.ToLower(name)
 	return func(_ context.Context, _ string, md metadata.MD) (string, error) {
 		if values := md.Get(name); len(values) > 0 && values[0] != "" {
 			return values[0], nil
 		}
-		return "", fmt.Errorf("%w: the call has no metadata %s", ErrNoKey, strings.ToLower(name))
+		return "", fmt.Errorf("%w: the call has no metadata %s", ErrNoKey, name)
 	}
 }
 
 // Attributes is what is known about any call: route, which is its full method, host, which is the authority that it names in one spelling
 // (headers.Host), and ip, the address at the other end of the connection, all of it: how many bits of it count is for policies to say. What is not known is absent.
 func Attributes(ctx context.Context, method string, md metadata.MD) map[string]string {
-	return attributes(ctx, method, md, headers.Proxies{})
+	return attributes(ctx, method, md.Get(":authority"), headers.Proxies{})
 }
 
-func attributes(ctx context.Context, method string, md metadata.MD, behind headers.Proxies) map[string]string {
+func attributes(ctx context.Context, method string, authority []string, behind headers.Proxies) map[string]string {
 	all := map[string]string{"route": method}
-	if values := md.Get(":authority"); len(values) > 0 && values[0] != "" {
-		all["host"] = headers.Host(values[0])
+	if len(authority) > 0 && authority[0] != "" {
+		all["host"] = headers.Host(authority[0])
 	}
-	if addr, ok := callerAddr(ctx, md, behind); ok {
+	if addr, ok := callerAddr(ctx, behind); ok {
 		all["ip"] = addr.String()
 	}
 	return all

@@ -98,15 +98,11 @@ func (o *Options) proxies() headers.Proxies {
 	return headers.Proxies{Number: o.TrustedProxies, Networks: o.TrustedNetworks}
 }
 
-// withDefaults returns the options with all functions set but Cost, Costs and CheckOnly, and one of Key and Attributes at least.
+// withDefaults returns the options with all functions set but Key, Attributes, Cost, Costs and CheckOnly.
 func (o Options) withDefaults() Options {
 	if o.PolicyFor == nil {
 		name := o.Policy
 		o.PolicyFor = func(string) string { return name }
-	}
-	behind := o.proxies()
-	if o.Key == nil && o.Attributes == nil {
-		o.Key = func(ctx context.Context, _ string, md metadata.MD) (string, error) { return callerKey(ctx, md, behind) }
 	}
 	if o.Failed == nil {
 		o.Failed = isFailure

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
@@ -44,25 +46,49 @@ func isFailure(err error) bool {
 	return false
 }
 
+// A stream is established when it sends its header or a message, or has been idle for one of these
+// times. From then on its duration says nothing about the load of the backend.
+const (
+	establishedIfReceiving = 10 * time.Millisecond // its handler waits for the client
+	establishedIfSilent    = 2 * time.Second
+)
+
 // watched is a stream that counts as in flight.
 type watched struct {
 	grpc.ServerStream
-	ctx      context.Context
-	answered atomic.Bool
+	ctx         context.Context
+	call        *inflight.Call
+	answered    atomic.Bool
+	established atomic.Bool
+}
+
+func (s *watched) establish() {
+	if !s.established.Swap(true) {
+		s.call.Establish()
+	}
 }
 
 func (s *watched) Context() context.Context { return s.ctx }
+
+func (s *watched) SendHeader(md metadata.MD) error {
+	s.establish()
+	return s.ServerStream.SendHeader(md)
+}
 
 func (s *watched) SendMsg(m any) error {
 	err := s.ServerStream.SendMsg(m)
 	if err == nil {
 		s.answered.Store(true)
+		s.establish()
 	}
 	return err
 }
 
 // RecvMsg keeps a message that is too large or malformed from counting against the backend.
 func (s *watched) RecvMsg(m any) error {
+	if !s.established.Load() {
+		defer time.AfterFunc(establishedIfReceiving, s.establish).Stop()
+	}
 	err := s.ServerStream.RecvMsg(m)
 	if code := status.Code(err); code == codes.ResourceExhausted || code == codes.Internal {
 		inflight.Excuse(s.ctx)

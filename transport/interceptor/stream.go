@@ -3,43 +3,73 @@ package interceptor
 import (
 	"context"
 	"errors"
+	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 )
 
 // Stream returns an interceptor that asks lim before each stream is opened, and with Options.PerMessage for each message that it receives. A
-// stream that is open is not asked about otherwise, however long it lasts. What callers are told is as with Unary; metadata is sent once, and
-// tells how the limit stood when the stream was opened.
-// A stream has its place in flight for as long as it is open.
+// stream that is open is not asked about otherwise, however long it lasts. Metadata, chaining and denials are as with Unary.
+// The metadata is sent once, and reports the limit as it was when the stream was opened.
+//
+// A stream holds its slot in a concurrency limit (in_flight) for as long as it is open. At a protected
+// backend it holds a slot only until it is established: until it sends its header or a message, waits
+// for a message of the client, or has been silent for 2 s.
 func Stream(lim Checker, opt Options) grpc.StreamServerInterceptor {
 	l := newLimiter(lim, opt)
-	return func(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+	return func(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) (err error) {
 		if l.opt.Skip(info.FullMethod) {
 			return next(srv, s)
 		}
-		call, err := l.admitCall(s.Context(), info.FullMethod, nil)
+		rpc := l.enter(s.Context(), info.FullMethod)
+		if rpc == nil {
+			return next(srv, s)
+		}
+		defer func() { rpc.leave(err) }()
+		call, err := l.admitCall(rpc, nil)
 		if err != nil {
 			return err
 		}
+		s = &reporting{s, rpc}
 		if call == nil {
-			return l.stream(srv, s, info.FullMethod, next)
+			return l.stream(srv, s, rpc, next)
 		}
-		return l.serve(s.Context(), call, func(ctx context.Context) (bool, error) {
-			w := &watched{ServerStream: s, ctx: ctx}
-			err := l.stream(srv, w, info.FullMethod, next)
+		return l.serve(rpc, call, func(ctx context.Context) (bool, error) {
+			w := &watched{ServerStream: s, ctx: ctx, call: call}
+			defer time.AfterFunc(establishedIfSilent, w.establish).Stop()
+			err := l.stream(srv, w, rpc, next)
 			return w.answered.Load(), err
 		})
 	}
 }
 
+// reporting is a stream that adds the rate limit metadata when its header is sent.
+type reporting struct {
+	grpc.ServerStream
+	rpc *scope
+}
+
+func (s *reporting) Context() context.Context { return s.rpc }
+
+func (s *reporting) SendHeader(md metadata.MD) error {
+	s.rpc.report(true)
+	return s.ServerStream.SendHeader(md)
+}
+
+func (s *reporting) SendMsg(m any) error {
+	s.rpc.report(true)
+	return s.ServerStream.SendMsg(m)
+}
+
 // stream has a stream served that was admitted.
-func (l *limiter) stream(srv any, s grpc.ServerStream, method string, next grpc.StreamHandler) error {
+func (l *limiter) stream(srv any, s grpc.ServerStream, rpc *scope, next grpc.StreamHandler) error {
 	if !l.opt.PerMessage {
 		return next(srv, s)
 	}
 	ctx, end := context.WithCancelCause(s.Context())
 	defer end(nil)
-	err := next(srv, &paying{ServerStream: s, ctx: ctx, end: end, limiter: l, method: method})
+	err := next(srv, &paying{ServerStream: s, ctx: ctx, end: end, rpc: rpc})
 	var d denied
 	if errors.As(context.Cause(ctx), &d) {
 		return d.error
@@ -50,10 +80,9 @@ func (l *limiter) stream(srv any, s grpc.ServerStream, method string, next grpc.
 // paying is a stream whose messages cost.
 type paying struct {
 	grpc.ServerStream
-	ctx     context.Context
-	end     context.CancelCauseFunc
-	limiter *limiter
-	method  string
+	ctx context.Context
+	end context.CancelCauseFunc
+	rpc *scope
 }
 
 // denied is why the context of a stream ended, if it was a denial.
@@ -70,7 +99,7 @@ func (s *paying) RecvMsg(m any) error {
 	if err := s.ServerStream.RecvMsg(m); err != nil {
 		return err
 	}
-	err := s.limiter.admit(s.ctx, s.method, m, true)
+	err := s.rpc.by.admitMessage(s.ctx, s.rpc, m)
 	if err != nil {
 		s.end(denied{err})
 	}

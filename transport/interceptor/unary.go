@@ -9,9 +9,14 @@ import (
 // Unary returns an interceptor that asks lim before each unary call. A call that is denied, or ends while it waits for its turn, does not reach
 // its handler; see Deny for what its caller is told.
 //
-// The header metadata of a call that was decided, served or denied, has ratelimit-limit, ratelimit-remaining and ratelimit-reset, in whole
-// seconds from now, rounded up, and ratelimit-policy, of the limit that spoke; and x-ratelimit-shadow: denied if a limit in shadow mode would
-// have denied. A denial has them in its trailer too, with grpc-retry-pushback-ms, which gRPC's own retries wait by.
+// A call that was decided gets the metadata ratelimit-limit, ratelimit-remaining, ratelimit-reset (in
+// seconds, rounded up) and ratelimit-policy, and x-ratelimit-shadow: denied if a limit in shadow mode
+// would have denied. It is in the header of a response. If the call ends with an error, it is in the
+// trailer, because gRPC clients never retry a call once they have a header. It is there too if the handler
+// calls grpc.SendHeader. A denial also has the trailer grpc-retry-pushback-ms, for gRPC's retries.
+//
+// Chained interceptors report the tightest of their limits. The same interceptor counts a call once,
+// however often it is in the chain.
 //
 // If a limit in flight (in_flight) counts the call, it has its place there until its handler returns. The context of the call ends if the place is lost before.
 //
@@ -22,14 +27,19 @@ func Unary(lim Checker, opt Options) grpc.UnaryServerInterceptor {
 		if l.opt.Skip(info.FullMethod) {
 			return next(ctx, req)
 		}
-		call, err := l.admitCall(ctx, info.FullMethod, req)
+		rpc := l.enter(ctx, info.FullMethod)
+		if rpc == nil {
+			return next(ctx, req)
+		}
+		defer func() { rpc.leave(err) }()
+		call, err := l.admitCall(rpc, req)
 		if err != nil {
 			return nil, err
 		}
 		if call == nil {
-			return next(ctx, req)
+			return next(rpc, req)
 		}
-		err = l.serve(ctx, call, func(ctx context.Context) (_ bool, err error) {
+		err = l.serve(rpc, call, func(ctx context.Context) (_ bool, err error) {
 			answer, err = next(ctx, req)
 			return false, err
 		})

@@ -174,9 +174,10 @@ func TestNothingSent(t *testing.T) {
 		lim := newLedger(100, 10)
 		lim.turn = time.Hour
 		d := byTransport(t, never(t), lim, llm.Options{})
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(10*time.Millisecond, cancel)
 		defer cancel()
-		if resp, err := d.client.Do(question{path: chat}.request(ctx, d)); !errors.Is(err, context.DeadlineExceeded) {
+		if resp, err := d.client.Do(question{path: chat}.request(ctx, d)); !errors.Is(err, context.Canceled) {
 			t.Errorf("%v, %v", resp, err)
 		}
 		if d.ends(t); !maps.Equal(lim.counts(), none) || lim.begun != 0 {

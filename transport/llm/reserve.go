@@ -28,13 +28,13 @@ func (c *call) reserve(ctx context.Context) *refusal {
 	}
 	r, err := c.reserveWhatFits(ctx, wanted)
 	err = undecided.Err(&r.Decision, err)
-	reserved := r
+	reserved, late := r, false
 	if err == nil && r.Allowed && r.ID != "" {
 		c.id, c.reserved, c.booked = r.ID, r.Costs, r.Costs
 		if r.DecidedBy != policy.Unknown {
 			c.limits = append([]policy.Decision{r.Decision}, r.Limits...)
 		}
-		if await(ctx, r.Wait()) {
+		if late = r.DenyIfLate(ctx); !late && await(ctx, r.Wait()) {
 			r, err = c.lim.Begin(ctx, c.id)
 			err = undecided.Err(&r.Decision, err)
 		}
@@ -52,6 +52,7 @@ func (c *call) reserve(ctx context.Context) *refusal {
 	}
 	switch {
 	case c.id == "":
+	case late && c.requestID != "": // the next attempt gets this reservation again, unless it has expired
 	case no == nil:
 		c.place = inflight.Keep(c.lim, &reserved, func() { c.cut(ErrLost) }) // until it is settled
 	default:

@@ -272,8 +272,8 @@ func TestWaitsForItsTurn(t *testing.T) {
 		if took := time.Since(begun); took != 3*time.Second {
 			t.Errorf("three turns took %v, want 0, 1 and 2 s", took)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second, cancel)
 		w := send(h, func(r *http.Request) { *r = *r.WithContext(ctx) })
 		if w.Code != 503 || w.Body.Len() != 0 || time.Since(begun) != 4*time.Second {
 			t.Errorf("gone while it waited: %d %q after %v", w.Code, w.Body, time.Since(begun))

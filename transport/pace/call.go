@@ -9,6 +9,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
 // CallOptions are the Options of a gRPC client. The zero value obeys servers, waits up to 10 s, and makes each call once.
@@ -21,7 +24,8 @@ type CallOptions struct {
 
 // UnaryClient returns an interceptor that makes a unary call when it may go. It blocks up to MaxWait for that. A call that would have to wait
 // longer is not made: its error is a *LimitedError, which wraps ErrLimited and has status RESOURCE_EXHAUSTED. If its context ends first, the
-// status is that of the context.
+// status is that of the context. A call that fails because Limiter could not decide it is UNAVAILABLE,
+// or INTERNAL if the Options are wrong.
 //
 // A method that answers RESOURCE_EXHAUSTED or UNAVAILABLE with google.rpc.RetryInfo gets nothing more before that has passed; without it, as
 // when a message is too big or a server down, nothing is held back. With MaxAttempts a denied call is made again then, if that is within MaxWait:
@@ -119,5 +123,20 @@ func withStatus(err error) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return status.FromContextError(err).Err()
 	}
-	return err
+	if _, ok := status.FromError(err); ok {
+		return err
+	}
+	if errors.Is(err, policy.ErrInvalid) || undecided.IsMisconfigured(err) {
+		return statusError{err, codes.Internal}
+	}
+	return statusError{err, codes.Unavailable}
 }
+
+// statusError gives an error of the limiter a gRPC status, and keeps it available to errors.Is.
+type statusError struct {
+	error
+	code codes.Code
+}
+
+func (e statusError) Unwrap() error              { return e.error }
+func (e statusError) GRPCStatus() *status.Status { return status.New(e.code, e.Error()) }

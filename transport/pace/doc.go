@@ -4,7 +4,7 @@
 // UNAVAILABLE: until then nothing more goes to that place, from any goroutine. They ask a limiter of one's own before each request, if there is one, for
 // instance a node that the whole fleet shares. A request that must wait does, if that is not too long; else it fails at once, unsent, with
 // ErrLimited. A denied request is sent again if Options.MaxAttempts says so. Who waited for the same instant does not return in it, but a
-// little spread.
+// little spread. Requests that a pause has held back ask the limiter again, so they resume at its rate.
 //
 // It does not guess: a server that says no and not when is not waited for, and failures of other kinds are left to whoever retries those. It
 // does not know what a server's limits are before that has said no.

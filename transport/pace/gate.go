@@ -13,6 +13,7 @@ const maxPlaces = 1024
 type gate struct {
 	mu     sync.Mutex
 	closed map[string]time.Time // place: when it opens
+	closes chan struct{}        // see nextClose; nil if nobody has asked for it
 }
 
 // opens returns when a place opens, the zero time if it is open now.
@@ -43,6 +44,20 @@ func (g *gate) close(place string, until, now time.Time) {
 		g.closed = make(map[string]time.Time)
 	}
 	g.closed[place] = until
+	if g.closes != nil {
+		close(g.closes)
+		g.closes = nil
+	}
+}
+
+// nextClose returns a channel that is closed when any place closes next.
+func (g *gate) nextClose() <-chan struct{} {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.closes == nil {
+		g.closes = make(chan struct{})
+	}
+	return g.closes
 }
 
 // makeRoomLocked forgets what is open by now, else the place that opens first, which is the least loss. It returns false if that would be one

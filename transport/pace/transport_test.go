@@ -441,8 +441,8 @@ func TestClosedMeanwhile(t *testing.T) {
 			return policy.Decision{Allowed: true, RetryAfter: 3 * time.Second}, nil
 		})}}
 		time.AfterFunc(time.Second, func() { tr.gate.close("http://a.example", s.begun.Add(5*time.Second), time.Now()) })
-		if got, err := send(tr, request(t, "GET", "http://a.example/", "")); got != 200 || !between(s.sent[0], 5*time.Second) {
-			t.Errorf("%d, %v, sent after %v, want 5 s", got, err, s.sent)
+		if got, err := send(tr, request(t, "GET", "http://a.example/", "")); got != 200 || !between(s.sent[0]-3*time.Second, 5*time.Second) {
+			t.Errorf("%d, %v, sent after %v, want 5 s and a new turn", got, err, s.sent)
 		}
 	})
 }
@@ -474,7 +474,7 @@ func TestGivesBack(t *testing.T) {
 			{"left", 3 * time.Second, func(cancel func()) { time.AfterFunc(time.Second, cancel) }, false, 1, time.Second},
 			{"closed meanwhile", 3 * time.Second, func(func()) {
 				time.AfterFunc(time.Second, func() { tr.gate.close("http://a.example", time.Now().Add(time.Minute), time.Now()) })
-			}, false, 1, 3 * time.Second},
+			}, false, 1, time.Second},
 		} {
 			refunds, ago, d.RetryAfter, d.Degraded = 0, tt.ago, tt.wait, tt.by
 			ctx, cancel := context.WithCancel(t.Context())

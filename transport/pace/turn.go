@@ -2,6 +2,7 @@ package pace
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -20,16 +21,48 @@ func (o *Options) turn(ctx context.Context, g *gate, place string, last time.Tim
 	if o.Attributes != nil {
 		req.Attributes = o.Attributes(ctx)
 	}
-	taken, err := o.ask(ctx, req, last)
-	if err == nil {
-		err = pass(ctx, g, place, last) // it may have closed meanwhile
+	for {
+		taken, wait, err := o.ask(ctx, req, last)
+		if err == nil {
+			err = awaitTurn(ctx, g, place, wait)
+		}
+		if err != nil && !taken.IsZero() {
+			refund := req
+			refund.Refund, refund.Ago = true, time.Since(taken)
+			_, _ = o.Limiter.Check(context.WithoutCancel(ctx), refund) // a failure only admits less later
+		}
+		if !errors.Is(err, errPaused) {
+			return err
+		}
+		if err := pass(ctx, g, place, last); err != nil {
+			return err
+		}
 	}
-	if err != nil && !taken.IsZero() {
-		// Of what is not sent nothing counts. If it can't be given back, somebody waits a little longer than he had to.
-		req.Refund, req.Ago = true, time.Since(taken)
-		_, _ = o.Limiter.Check(context.WithoutCancel(ctx), req)
+}
+
+// errPaused means that the server has asked for a pause since Limiter was asked. The request needs a
+// new turn after the pause, or all that were admitted during it would be sent at once.
+var errPaused = errors.New("the server has asked for a pause")
+
+// awaitTurn sleeps until the turn at a pacer. It returns errPaused as soon as the place is closed, so
+// that all turns are returned before new ones are taken.
+func awaitTurn(ctx context.Context, g *gate, place string, wait time.Duration) error {
+	for turn := time.Now().Add(wait); ; {
+		closes, now := g.nextClose(), time.Now()
+		switch {
+		case ctx.Err() != nil:
+			return ended(ctx)
+		case !g.opens(place, now).IsZero():
+			return errPaused
+		case !now.Before(turn):
+			return nil
+		}
+		select {
+		case <-time.After(turn.Sub(now)):
+		case <-closes:
+		case <-ctx.Done():
+		}
 	}
-	return err
 }
 
 // pass waits until a place is open.
@@ -53,9 +86,12 @@ func pass(ctx context.Context, g *gate, place string, last time.Time) error {
 	}
 }
 
-// ask waits until Limiter admits a request, and its turn has come. taken says when it was asked that has taken
-// something for it, also if that can't wait for its turn; what was admitted by rule may not have cost anything.
-func (o *Options) ask(ctx context.Context, req policy.Request, last time.Time) (taken time.Time, err error) {
+// ask waits until Limiter admits a request, and returns how long a pacer delays it then. taken is when
+// the request was charged, also if it cannot wait that long. It is zero after a fallback, which may
+// not have charged anything.
+func (o *Options) ask(
+	ctx context.Context, req policy.Request, last time.Time,
+) (taken time.Time, wait time.Duration, err error) {
 	for {
 		asked := time.Now()
 		req.MaxWait = min(max(0, last.Sub(asked)), policy.AnyWait)
@@ -64,30 +100,26 @@ func (o *Options) ask(ctx context.Context, req policy.Request, last time.Time) (
 		if err == nil && d.Allowed && !d.Degraded {
 			taken = asked.Add(d.Waited)
 		}
+		room := max(time.Until(last), 0)
 		switch {
 		case err != nil && ctx.Err() != nil:
-			return taken, ended(ctx)
+			return taken, 0, ended(ctx)
 		case err != nil:
 			if err := o.onError(ctx, err); err != nil {
-				return taken, fmt.Errorf("request not sent, its own limit could not be checked: %w", err)
+				return taken, 0, fmt.Errorf("request not sent, its own limit could not be checked: %w", err)
 			}
-			return taken, nil
-		case d.Allowed && d.Wait() <= 0:
-			return taken, nil
+			return taken, 0, nil
+		case d.Wait() > room, d.DenyIfLate(ctx):
+			return taken, 0, &LimitedError{Decision: d}
+		case d.Allowed:
+			return taken, d.Wait(), nil // a pacer has spread its turns already
 		}
-		room := time.Until(last)
-		wait := d.RetryAfter
-		if !d.Allowed {
-			wait = max(wait, least)
+		retry := max(d.RetryAfter, least)
+		if d.Never || retry > room {
+			return taken, 0, &LimitedError{Decision: d}
 		}
-		if d.Never || wait > room {
-			return taken, &LimitedError{Decision: d}
-		}
-		if d.Allowed {
-			return taken, sleep(ctx, wait) // a pacer has spread its turns already
-		}
-		if err := sleep(ctx, spread(wait, room, rand.Float64())); err != nil {
-			return taken, err
+		if err := sleep(ctx, spread(retry, room, rand.Float64())); err != nil {
+			return taken, 0, err
 		}
 	}
 }

@@ -26,6 +26,11 @@ func (m *Manager) Extend(ctx context.Context, text string, totals map[string]int
 		return policy.Reservation{}, err
 	}
 	id := former
+	if len(id.Calls) > 0 && policy.IsEstablished(ctx) {
+		m.endCalls(ctx, &id, transport.TicketDone)
+		id.Calls = nil
+		text = m.encode(&id)
+	}
 	res, err := m.extend(ctx, &id, text, totals)
 	if err != nil || !res.Allowed {
 		return res, err

@@ -1811,8 +1811,11 @@ func (x *Reservation) GetLimits() []*Decision {
 }
 
 type BeginRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// A long-lived request, such as a stream, is established. A policy with protect counts it as a success and frees its slot.
+	// Slots of in_flight limits stay taken. Continue with the id in the answer.
+	Established   bool `protobuf:"varint,2,opt,name=established,proto3" json:"established,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1852,6 +1855,13 @@ func (x *BeginRequest) GetId() string {
 		return x.Id
 	}
 	return ""
+}
+
+func (x *BeginRequest) GetEstablished() bool {
+	if x != nil {
+		return x.Established
+	}
+	return false
 }
 
 type ExtendRequest struct {
@@ -3203,9 +3213,10 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\n" +
 	"CostsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x1e\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"@\n" +
 	"\fBeginRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\x95\x01\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
+	"\vestablished\x18\x02 \x01(\bR\vestablished\"\x95\x01\n" +
 	"\rExtendRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12:\n" +
 	"\x05costs\x18\x02 \x03(\v2$.drossel.v1.ExtendRequest.CostsEntryR\x05costs\x1a8\n" +

@@ -38,9 +38,11 @@ var ErrNoReserver = errors.New("InFlight needs a Checker that makes reservations
 
 // NewGuard returns the Guard of a Checker. all says that all requests are counted; otherwise those are whose policies say so, if lim tells these.
 func NewGuard(lim Checker, all bool) (*Guard, error) {
-	g := &Guard{lim: lim, all: all}
+	g := &Guard{lim: &punctual{lim}, all: all}
 	g.reserver, _ = lim.(Reserver)
-	g.policies, _ = lim.(hasPolicies)
+	if g.policies, _ = lim.(hasPolicies); g.policies != nil {
+		g.lim = knowing{g.lim, g.policies}
+	}
 	if all && g.reserver == nil {
 		return nil, ErrNoReserver
 	}
@@ -48,6 +50,7 @@ func NewGuard(lim Checker, all bool) (*Guard, error) {
 }
 
 // For returns who decides a request. If a limit in flight counts it, that is the call, which is nil otherwise. All methods of a nil Call do nothing.
+// Either denies a request whose turn at a pacer would come after the deadline of its context.
 func (g *Guard) For(req *policy.Request) (Checker, *Call) {
 	if g.reserver == nil || req.CheckOnly || !g.all && (g.policies == nil || !g.policies.Policies().CountsInFlight(req)) {
 		return g.lim, nil
@@ -59,9 +62,12 @@ func (g *Guard) For(req *policy.Request) (Checker, *Call) {
 	return c, c
 }
 
-// knowing is a Call at a Checker that tells its policies.
+// Plain returns the Checker that For returns for requests which take no slot.
+func (g *Guard) Plain() Checker { return g.lim }
+
+// knowing adds the policies of a limiter to a Checker that asks it.
 type knowing struct {
-	*Call
+	Checker
 	hasPolicies
 }
 
@@ -81,7 +87,11 @@ type Call struct {
 // Check reserves for the request, and returns the decision.
 func (c *Call) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
 	r, err := c.at.Reserve(ctx, policy.ReserveRequest{Request: req, Begin: true, Life: Life})
-	if err == nil && r.Allowed {
+	switch {
+	case err != nil:
+	case r.DenyIfLate(ctx):
+		c.returnTurn(ctx, r.ID)
+	case r.Allowed:
 		c.made, c.costs = r, req.Costs
 	}
 	return r.Decision, err

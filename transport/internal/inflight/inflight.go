@@ -24,6 +24,9 @@ type Place struct {
 	stop  context.CancelFunc
 	ended chan struct{}
 
+	established     chan struct{} // closed by Establish
+	establishedOnce sync.Once
+
 	mu sync.Mutex
 	id string
 }
@@ -31,7 +34,7 @@ type Place struct {
 // Keep renews the place of a reservation until End. lost is called if another request may have it: then this one has to end.
 func Keep(at Limiter, r *policy.Reservation, lost func()) *Place {
 	ctx, stop := context.WithCancel(context.Background())
-	p := &Place{stop: stop, ended: make(chan struct{}), id: r.ID}
+	p := &Place{stop: stop, ended: make(chan struct{}), established: make(chan struct{}), id: r.ID}
 	life := r.Life
 	if life <= 0 { // a node always says it
 		life = Life
@@ -44,13 +47,15 @@ func (p *Place) keep(ctx context.Context, at Limiter, isLost <-chan struct{}, ev
 	defer close(p.ended)
 	due := time.NewTicker(every)
 	defer due.Stop()
-	for {
+	for established := p.established; ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-isLost:
 			lost()
 			return
+		case <-established:
+			established, ctx = nil, policy.AsEstablished(ctx) // later renewals repeat it, in case this one fails
 		case <-due.C:
 		}
 		if !p.renew(ctx, at) {
@@ -74,6 +79,9 @@ func (p *Place) renew(ctx context.Context, at Limiter) bool {
 	}
 	return true
 }
+
+// Establish frees the request's slots at protected backends, in the background. See policy.AsEstablished.
+func (p *Place) Establish() { p.establishedOnce.Do(func() { close(p.established) }) }
 
 // ID returns the ID of the reservation. It changes when the request lasts for long.
 func (p *Place) ID() string {

@@ -34,6 +34,14 @@ func (c *Call) Abandon() {
 	}
 }
 
+// Establish reports that a stream is established, which ends it for policies with protect. It may be
+// called repeatedly and concurrently, after Begin.
+func (c *Call) Establish() {
+	if c != nil && c.place != nil {
+		c.place.Establish()
+	}
+}
+
 type callKey struct{}
 
 // Excuse says that the limiter itself ends a request, so that the calls around it do not blame their backend. Otherwise one client that is over

@@ -1,0 +1,3 @@
+// Package adapters tests that the Go adapters (the middleware, the interceptors, llm and pace) behave
+// alike with every limiter: single, node and the remote client. All tests run under testing/synctest.
+package adapters
