@@ -2,7 +2,6 @@ package headers
 
 import (
 	"net/netip"
-	"slices"
 	"strings"
 )
 
@@ -11,13 +10,16 @@ import (
 // by: the client is that many entries from the right, and what stands before is hearsay. It is false if there are fewer entries, if that one
 // is no address, or if proxies is not above 0. However long the fields are, no more of them is looked at.
 func Client(fields []string, proxies int) (netip.Addr, bool) {
-	return Address(fromTheRight(fields, proxies))
+	return Proxies{Number: proxies}.Forwarded(fields)
 }
 
 // Address reads an address, with or without a port, an IPv6 address in brackets or not, as proxies write them. It returns it as Client does.
 func Address(text string) (netip.Addr, bool) {
-	if ap, err := netip.ParseAddrPort(text); err == nil {
-		return plainAddr(ap.Addr()), true
+	// Parsing fails with an allocation, so look for a port first.
+	if colon := strings.LastIndexByte(text, ':'); colon > 0 && (text[colon-1] == ']' || strings.IndexByte(text, ':') == colon) {
+		if ap, err := netip.ParseAddrPort(text); err == nil {
+			return plainAddr(ap.Addr()), true
+		}
 	}
 	if inner, ok := strings.CutPrefix(text, "["); ok {
 		if text, ok = strings.CutSuffix(inner, "]"); !ok {
@@ -37,24 +39,9 @@ func AddressKey(addr netip.Addr) string {
 	return netip.PrefixFrom(addr, 64).Masked().String()
 }
 
-func plainAddr(addr netip.Addr) netip.Addr { return addr.WithZone("").Unmap() }
-
-// fromTheRight returns the nth entry of a list in several fields, counted from the right and from 1; "" if there are fewer.
-func fromTheRight(fields []string, n int) string {
-	if n < 1 {
-		return ""
+func plainAddr(addr netip.Addr) netip.Addr {
+	if addr.Is4() {
+		return addr
 	}
-	for _, field := range slices.Backward(fields) {
-		for {
-			comma := strings.LastIndexByte(field, ',')
-			if n--; n == 0 {
-				return strings.TrimSpace(field[comma+1:])
-			}
-			if comma < 0 {
-				break
-			}
-			field = field[:comma]
-		}
-	}
-	return ""
+	return addr.WithZone("").Unmap()
 }

@@ -4,5 +4,5 @@
 // One field name means different things to different clients, a span to one and a date to another, so the style is a choice, and several may
 // be chosen that do not contradict each other. What is said is what the decision says; a denial carries the numbers of the limit that denied.
 //
-// It does not decide anything, read requests, write responses, or know a clock.
+// It also reads the client address, host and path of a request. It does not decide anything, and has no clock.
 package headers

@@ -1,8 +1,8 @@
 package headers
 
 import (
+	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -11,146 +11,181 @@ import (
 // Field is one header field.
 type Field struct{ Name, Value string }
 
-// shadowField says "denied" if a limit in shadow mode would have denied.
-const shadowField = "X-RateLimit-Shadow"
-
-// Fields returns the fields that tell of these decisions, in every style, at now, which only styles with dates look at. Several
-// decisions are those of several limits of one request: styles with room for one speak of the first that denied, else of the one that is
-// nearest to it. If no limit spoke that binds the client there are none. Each name is there once.
-func Fields(chosen []Style, now time.Time, ds ...policy.Decision) (fields []Field) {
-	set := func(name, value string) { fields = append(fields, Field{name, value}) }
-	told := spoken(ds)
-	one := mostPressing(told)
-	said := false
-	for _, s := range chosen {
-		if s == None {
-			continue
-		}
-		if !said && anyShadow(ds) {
-			set(shadowField, "denied")
-		}
-		if said = true; one == nil {
-			continue
-		}
-		switch s {
-		case Draft11:
-			set("RateLimit-Policy", listed(told, sameName, quotaOf))
-			set("RateLimit", listed(told, sameName, leftOf))
-		case Draft12:
-			set("RateLimit-Policy", listed(told, sameName, quotaOf))
-			set("RateLimit", listed(told, sameName, availableOf))
-		case Draft07, Draft06:
-			if quotas := listed(windowed(told), sameLimit, windowOf); quotas != "" {
-				set("RateLimit-Policy", quotas)
-			}
-			if !one.Never || one.ResetAfter > 0 {
-				triple(s, one, set)
-			}
-		case XRateLimit:
-			set("X-RateLimit-Limit", decimal(one.Limit))
-			set("X-RateLimit-Remaining", decimal(one.Remaining))
-			if one.Window > 0 {
-				set("X-RateLimit-Reset", decimal(wholeSeconds(one.ResetAfter)))
-			}
-		case GitHub:
-			set("X-RateLimit-Limit", decimal(one.Limit))
-			set("X-RateLimit-Remaining", decimal(one.Remaining))
-			set("X-RateLimit-Used", decimal(max(0, one.Limit-one.Remaining)))
-			set("X-RateLimit-Resource", plain(limitName(one)))
-			if one.Window > 0 {
-				set("X-RateLimit-Reset", decimal(epoch(now, effectiveWindow(one))))
-			}
-		case EnvoyDraft03:
-			set("X-RateLimit-Limit", strings.TrimSuffix(integer(one.Limit)+", "+listed(windowed(told), sameName, namedWindowOf), ", "))
-			set("X-RateLimit-Remaining", integer(one.Remaining))
-			set("X-RateLimit-Reset", integer(wholeSeconds(effectiveWindow(one))))
-		case OpenAI:
-			openAI(told, set)
-		}
+// Fields returns the fields that report these decisions in the chosen styles. Only styles with dates
+// use now. Several decisions are those of several limits of one request: styles with room for one
+// report the one that denied, or else the one nearest to denying. There are no fields if no limit
+// applies to the client. Each name occurs once.
+func Fields(chosen []Style, now time.Time, ds ...policy.Decision) []Field {
+	w := format(chosen, func() time.Time { return now }, ds)
+	defer w.release()
+	if len(w.fields) == 0 {
+		return nil
+	}
+	text, fields := string(w.text), make([]Field, len(w.fields))
+	for i, f := range w.fields {
+		fields[i] = Field{f.name.usual, text[f.from:f.to]}
 	}
 	return fields
 }
 
-// triple sets what was three fields before it was one. They may not be without a reset, and after a denial for good a reset of 0 would call
-// for a retry at once.
-func triple(s Style, d *policy.Decision, set func(name, value string)) {
-	limit, remaining, reset := integer(d.Limit), integer(d.Remaining), integer(wholeSeconds(effectiveWindow(d)))
-	if s == Draft07 {
-		set("RateLimit", "limit="+limit+", remaining="+remaining+", reset="+reset)
-		return
+// Set sets the Fields of these decisions in h, with two allocations. It calls now only for a style
+// with dates.
+func Set(h http.Header, chosen []Style, now func() time.Time, ds ...policy.Decision) {
+	w := format(chosen, now, ds)
+	if len(w.fields) > 0 {
+		text, values := string(w.text), make([]string, len(w.fields))
+		for i, f := range w.fields {
+			values[i] = text[f.from:f.to]
+			h[f.name.canonical] = values[i : i+1 : i+1]
+		}
 	}
-	set("RateLimit-Limit", limit)
-	set("RateLimit-Remaining", remaining)
-	set("RateLimit-Reset", reset)
+	w.release()
 }
 
-// openAI sets the fields of a limit of requests, and of one of another unit.
-func openAI(told []*policy.Decision, set func(name, value string)) {
-	for _, of := range []struct {
-		name  string
-		token bool
-	}{{"Requests", false}, {"Tokens", true}} {
-		var some []*policy.Decision
-		for _, d := range told {
-			if countsTokens(d) == of.token {
-				some = append(some, d)
+// A fieldName has the spelling of its specification, and that of the keys of an http.Header.
+type fieldName struct{ usual, canonical string }
+
+func named(usual string) *fieldName { return &fieldName{usual, http.CanonicalHeaderKey(usual)} }
+
+// A triple names the fields for a limit, its remainder and its reset.
+type triple struct{ limit, remaining, reset *fieldName }
+
+func tripleOf(prefix, suffix string) triple {
+	return triple{named(prefix + "Limit" + suffix), named(prefix + "Remaining" + suffix), named(prefix + "Reset" + suffix)}
+}
+
+var (
+	policyField       = named("RateLimit-Policy")
+	rateLimitField    = named("RateLimit")
+	usedField         = named("X-RateLimit-Used")
+	resourceField     = named("X-RateLimit-Resource")
+	shadowField       = named("X-RateLimit-Shadow")
+	retryAfterMsField = named("Retry-After-Ms")
+	shouldRetryField  = named("X-Should-Retry")
+
+	draftFields    = tripleOf("RateLimit-", "")
+	xFields        = tripleOf("X-RateLimit-", "")
+	requestsFields = tripleOf("X-RateLimit-", "-Requests")
+	tokensFields   = tripleOf("X-RateLimit-", "-Tokens")
+)
+
+// format returns a writer with the fields of ds. The caller releases it.
+func format(chosen []Style, now func() time.Time, ds []policy.Decision) *writer {
+	w := newWriter()
+	if !slices.ContainsFunc(chosen, func(s Style) bool { return s != None }) {
+		return w
+	}
+	if anyShadow(ds) {
+		w.raw("denied").end(shadowField)
+	}
+	w.copies = append(w.copies, ds...)
+	w.limits = appendBinding(w.limits, w.copies)
+	one := mostPressing(w.limits)
+	if one == nil {
+		return w
+	}
+	for _, s := range chosen {
+		switch s {
+		case Draft11:
+			w.list(w.limits, sameName, (*writer).quota).end(policyField)
+			w.list(w.limits, sameName, func(w *writer, d *policy.Decision) { w.serviceLimit(d, ";r=", ";t=") }).end(rateLimitField)
+		case Draft12:
+			w.list(w.limits, sameName, (*writer).quota).end(policyField)
+			w.list(w.limits, sameName, func(w *writer, d *policy.Decision) { w.serviceLimit(d, ";a=", ";w=") }).end(rateLimitField)
+		case Draft07, Draft06:
+			w.olderDraft(s, one)
+		case XRateLimit:
+			w.decimal(one.Limit).end(xFields.limit)
+			w.decimal(one.Remaining).end(xFields.remaining)
+			if one.Window > 0 {
+				w.decimal(wholeSeconds(one.ResetAfter)).end(xFields.reset)
 			}
+		case GitHub:
+			w.decimal(one.Limit).end(xFields.limit)
+			w.decimal(one.Remaining).end(xFields.remaining)
+			w.decimal(max(0, one.Limit-one.Remaining)).end(usedField)
+			w.raw(plain(limitName(one))).end(resourceField)
+			if one.Window > 0 {
+				w.decimal(epoch(now(), effectiveWindow(one))).end(xFields.reset)
+			}
+		case EnvoyDraft03:
+			w.integer(one.Limit)
+			if windowed := w.filter(hasWindow); len(windowed) > 0 {
+				w.raw(", ").list(windowed, sameName, (*writer).namedWindow)
+			}
+			w.end(xFields.limit)
+			w.integer(one.Remaining).end(xFields.remaining)
+			w.integer(wholeSeconds(effectiveWindow(one))).end(xFields.reset)
+		case OpenAI:
+			w.openAI(one)
 		}
-		// Money stands in for tokens only if it has denied, or if no limit counts tokens.
-		isMoney := func(d *policy.Decision) bool { return d.Unit == policy.Price && d.Allowed }
-		if slices.ContainsFunc(some, func(d *policy.Decision) bool { return !isMoney(d) }) {
-			some = slices.DeleteFunc(some, isMoney)
-		}
-		one := mostPressing(some)
-		if one == nil {
-			continue
-		}
-		set("X-RateLimit-Limit-"+of.name, decimal(one.Limit))
-		set("X-RateLimit-Remaining-"+of.name, decimal(one.Remaining))
-		set("X-RateLimit-Reset-"+of.name, wholeMillis(effectiveWindow(one)).String())
 	}
-	if one := mostPressing(told); !one.Allowed && !one.Never {
-		set("Retry-After-Ms", decimal(int64(max(time.Millisecond, wholeMillis(one.RetryAfter))/time.Millisecond)))
+	return w
+}
+
+// olderDraft writes Draft06 or Draft07.
+func (w *writer) olderDraft(s Style, one *policy.Decision) {
+	if windowed := w.filter(hasWindow); len(windowed) > 0 {
+		w.list(windowed, sameLimit, (*writer).window).end(policyField)
 	}
-	if one := mostPressing(told); !one.Allowed && (one.Never || one.RetryAfter > time.Minute) {
-		set("X-Should-Retry", "false") // or the SDKs for Node sleep until the limit is renewed
+	switch reset := wholeSeconds(effectiveWindow(one)); {
+	case one.Never && one.ResetAfter <= 0: // a reset is required, and 0 would invite an immediate retry
+	case s == Draft07:
+		w.raw("limit=").integer(one.Limit).raw(", remaining=").integer(one.Remaining).raw(", reset=").integer(reset)
+		w.end(rateLimitField)
+	default:
+		w.integer(one.Limit).end(draftFields.limit)
+		w.integer(one.Remaining).end(draftFields.remaining)
+		w.integer(reset).end(draftFields.reset)
+	}
+}
+
+// openAI writes the fields of a limit of requests, and of one of another unit.
+func (w *writer) openAI(one *policy.Decision) {
+	w.openAILimit(requestsFields, w.filter(func(d *policy.Decision) bool { return !countsTokens(d) }))
+	// Money stands in for tokens only if it has denied, or if no limit counts tokens.
+	tokens := w.filter(func(d *policy.Decision) bool { return countsTokens(d) && (d.Unit != policy.Price || !d.Allowed) })
+	if len(tokens) == 0 {
+		tokens = w.filter(countsTokens)
+	}
+	w.openAILimit(tokensFields, tokens)
+	if !one.Allowed && !one.Never {
+		w.decimal(int64(max(time.Millisecond, wholeMillis(one.RetryAfter)) / time.Millisecond)).end(retryAfterMsField)
+	}
+	if !one.Allowed && (one.Never || one.RetryAfter > time.Minute) {
+		w.raw("false").end(shouldRetryField) // or the SDKs for Node sleep until the limit is renewed
+	}
+}
+
+func (w *writer) openAILimit(names triple, limits []*policy.Decision) {
+	if one := mostPressing(limits); one != nil {
+		w.decimal(one.Limit).end(names.limit)
+		w.decimal(one.Remaining).end(names.remaining)
+		w.raw(wholeMillis(effectiveWindow(one)).String()).end(names.reset)
 	}
 }
 
 func countsTokens(d *policy.Decision) bool { return d.Unit != "" && d.Unit != policy.Requests }
 
-func quotaOf(d *policy.Decision) string {
-	text := quotedString(limitName(d)) + ";q=" + integer(d.Limit)
+func hasWindow(d *policy.Decision) bool { return d.Window > 0 }
+
+func (w *writer) quota(d *policy.Decision) {
+	w.quoted(limitName(d)).raw(";q=").integer(d.Limit)
 	if countsTokens(d) {
-		text += ";qu=" + quotedString(d.Unit)
+		w.raw(";qu=").quoted(d.Unit)
 	}
-	return text + windowParameter(d)
+	w.seconds(";w=", d.Window)
 }
 
-// leftOf says what is left as Draft11 does, and availableOf as Draft12.
-func leftOf(d *policy.Decision) string      { return serviceLimit(d, ";r=", ";t=") }
-func availableOf(d *policy.Decision) string { return serviceLimit(d, ";a=", ";w=") }
-
-// serviceLimit leaves out a time of 0: there is none to mind then.
-func serviceLimit(d *policy.Decision, left, within string) string {
-	text := quotedString(limitName(d)) + left + integer(d.Remaining)
-	if wait := untilMore(d); wait > 0 {
-		text += within + integer(wholeSeconds(wait))
-	}
-	return text
+func (w *writer) serviceLimit(d *policy.Decision, left, within string) {
+	w.quoted(limitName(d)).raw(left).integer(d.Remaining).seconds(within, untilMore(d))
 }
 
-func windowOf(d *policy.Decision) string { return integer(d.Limit) + windowParameter(d) }
+func (w *writer) window(d *policy.Decision) { w.integer(d.Limit).seconds(";w=", d.Window) }
 
-func namedWindowOf(d *policy.Decision) string {
-	return windowOf(d) + ";name=" + quotedString(limitName(d))
-}
-
-func windowParameter(d *policy.Decision) string {
-	if d.Window <= 0 {
-		return ""
-	}
-	return ";w=" + integer(wholeSeconds(d.Window))
+func (w *writer) namedWindow(d *policy.Decision) {
+	w.window(d)
+	w.raw(";name=").quoted(limitName(d))
 }
 
 // untilMore returns how long until more quota is available. After a denial it agrees with

@@ -13,6 +13,28 @@ import (
 // Path parameters stay: /a;b is not /a for every service. But a segment that is empty or dots without them is one with them too, as /x/..;/a is /a to
 // servlet containers. What else is the same for some services only, such as /A and /a/, is for policy.Route to say.
 func Path(uri string) string {
+	if isClean(uri) {
+		return uri
+	}
+	return cleanPath(uri)
+}
+
+// isClean reports whether uri is a path that cleanPath would certainly leave as it is.
+func isClean(uri string) bool {
+	for i := range len(uri) {
+		switch uri[i] {
+		case '%', ';', '?', '#':
+			return false
+		case '/', '.':
+			if i > 0 && uri[i-1] == '/' {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func cleanPath(uri string) string {
 	if scheme, rest, found := strings.Cut(uri, "://"); found && !strings.ContainsAny(scheme, "/?#") {
 		uri = "/"
 		if begin := strings.IndexAny(rest, "/?#"); begin >= 0 && rest[begin] == '/' {

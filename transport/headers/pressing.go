@@ -1,25 +1,18 @@
 package headers
 
-import (
-	"strings"
+import "github.com/drossel-dev/drossel/bucket/policy"
 
-	"github.com/drossel-dev/drossel/bucket/policy"
-)
-
-// spoken are the decisions of limits that bind the client.
-func spoken(ds []policy.Decision) (told []*policy.Decision) {
+// appendBinding appends the decisions of limits that bind the client. It modifies ds.
+func appendBinding(limits []*policy.Decision, ds []policy.Decision) []*policy.Decision {
 	for i := range ds {
-		switch d := &ds[i]; {
-		case !isOfLimit(d):
-		case d.Allowed || d.Refusal == policy.NoRefusal:
-			told = append(told, d)
-		default:
-			refused := *d
-			refused.Remaining = 0 // what is left is for others
-			told = append(told, &refused)
+		if d := &ds[i]; isOfLimit(d) {
+			if !d.Allowed && d.Refusal != policy.NoRefusal {
+				d.Remaining = 0 // what is left is for others
+			}
+			limits = append(limits, d)
 		}
 	}
-	return told
+	return limits
 }
 
 // isOfLimit says whether the numbers of a decision are those of a limit that binds the client.
@@ -65,35 +58,8 @@ func presses(d, one *policy.Decision) bool {
 	return float64(d.Remaining)*float64(one.Limit) < float64(one.Remaining)*float64(d.Limit)
 }
 
-// windowed are the decisions of limits that have a window, for styles in which nothing can be said of others.
-func windowed(told []*policy.Decision) (some []*policy.Decision) {
-	for _, d := range told {
-		if d.Window > 0 {
-			some = append(some, d)
-		}
-	}
-	return some
-}
-
 // sameName says that two items would go by one name; sameLimit that their numbers are one, by which items go that have no name.
 func sameName(a, b *policy.Decision) bool { return limitName(a) == limitName(b) }
 func sameLimit(a, b *policy.Decision) bool {
 	return min(a.Limit, maxInteger) == min(b.Limit, maxInteger)
-}
-
-// listed joins what is said of each decision. Of several that are the same the one that presses is told.
-func listed(told []*policy.Decision, same func(a, b *policy.Decision) bool, say func(*policy.Decision) string) string {
-	var parts []string
-	for i, d := range told {
-		hidden := false
-		for j, other := range told {
-			if i != j && same(other, d) && (presses(other, d) || !presses(d, other) && j < i) {
-				hidden = true
-			}
-		}
-		if !hidden {
-			parts = append(parts, say(d))
-		}
-	}
-	return strings.Join(parts, ", ")
 }

@@ -3,60 +3,96 @@ package headers
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
 )
 
-// Proxies are the proxies of your own that requests pass, such as a load balancer. Each appends the address that it was called from to
-// X-Forwarded-For. The zero Proxies are none: nobody is believed.
+// Proxies are your own proxies that requests pass, such as a load balancer. Each appends the address
+// that it was called from to a header. The zero value trusts no proxy.
 type Proxies struct {
-	// Networks have the addresses of the proxies. The client is the first address from the right that is in none of them; what stands before is
-	// hearsay. That is how nginx finds it with real_ip_recursive. If all are in Networks, the client is one of your own: the first address of all.
-	// An entry that is no address ends the search at the proxy that wrote it.
+	// Networks contain the addresses of the proxies. The client is the first address from the right
+	// that is in none of them, as in nginx with real_ip_recursive; entries before it are untrusted. If
+	// all are in Networks, the client is the leftmost. An entry that is no address ends the search at
+	// the proxy that wrote it.
 	Networks []netip.Prefix
 	// Number is how many proxies each request passes, if Networks is empty.
 	Number int
+	// Header is the header that the proxies write: "Forwarded" (RFC 7239), or any header with one
+	// address or a list of them, such as "X-Real-IP". No other header is read, because proxies pass
+	// those on from the client. Default: X-Forwarded-For.
+	Header string
 }
 
-// Client returns the address of a client as Client does, and false if fields do not tell it. fields are those of X-Forwarded-For, and peer is the
-// address that the request came from, with or without a port. One without an address, such as a Unix socket, is believed.
+const (
+	forwardedFor = "X-Forwarded-For"
+	forwarded    = "Forwarded"
+)
+
+// HeaderName returns the canonical name of the header that the proxies write.
+func (p Proxies) HeaderName() string {
+	if p.Header == "" {
+		return forwardedFor
+	}
+	return http.CanonicalHeaderKey(p.Header)
+}
+
+func (p Proxies) trustsAny() bool { return len(p.Networks) > 0 || p.Number > 0 }
+
+// ClientOf returns the address of the client of r: the one that the proxies report, or else the peer
+// of the connection. It reports false if there is neither, as on a Unix socket.
+func (p Proxies) ClientOf(r *http.Request) (netip.Addr, bool) {
+	if p.trustsAny() {
+		if addr, ok := p.Client(r.RemoteAddr, r.Header[p.HeaderName()]); ok {
+			return addr, true
+		}
+	}
+	return Address(r.RemoteAddr)
+}
+
+// Client returns the address of a client in the form of the function Client, and false if it is
+// unknown. fields are the values of the header, and peer is the address that the request came from,
+// with or without a port. A peer without an IP address, such as a Unix socket, is trusted.
 func (p Proxies) Client(peer string, fields []string) (netip.Addr, bool) {
 	if len(p.Networks) == 0 {
-		return Client(fields, p.Number)
+		return p.Forwarded(fields)
 	}
 	client, ok := Address(peer)
-	if ok && !p.has(client) {
-		return client, true
+	if len(fields) == 0 || ok && !p.has(client) {
+		return client, ok
 	}
 	return p.through(client, ok, fields)
 }
 
-// Forwarded does what Client does for fields that a proxy of your own is known to have sent.
+// Forwarded is like Client, for fields that one of your proxies is known to have sent.
 func (p Proxies) Forwarded(fields []string) (netip.Addr, bool) {
-	if len(p.Networks) == 0 {
-		return Client(fields, p.Number)
+	if len(p.Networks) > 0 {
+		return p.through(netip.Addr{}, false, fields)
 	}
-	return p.through(netip.Addr{}, false, fields)
+	if n := p.Number; n > 0 {
+		for entry := range hops(p.Header, fields) {
+			if n--; n == 0 {
+				return Address(entry)
+			}
+		}
+	}
+	return netip.Addr{}, false
 }
 
-// through returns the first address from the right that is no proxy. found is the proxy that has sent the fields, if ok.
+// through returns the first address from the right that is no proxy. If ok, found is the proxy that
+// sent the fields.
 func (p Proxies) through(found netip.Addr, ok bool, fields []string) (netip.Addr, bool) {
-	for _, field := range slices.Backward(fields) {
-		for field != "" {
-			comma := strings.LastIndexByte(field, ',')
-			entry := strings.TrimSpace(field[comma+1:])
-			field = field[:max(comma, 0)]
-			if entry == "" {
-				continue
-			}
-			addr, is := Address(entry)
-			if !is {
-				return found, ok
-			}
-			if found, ok = addr, true; !p.has(addr) {
-				return found, ok
-			}
+	for entry := range hops(p.Header, fields) {
+		if entry == "" {
+			continue
+		}
+		addr, is := Address(entry)
+		if !is {
+			break
+		}
+		if found, ok = addr, true; !p.has(addr) {
+			break
 		}
 	}
 	return found, ok
@@ -71,7 +107,8 @@ func (p Proxies) has(addr netip.Addr) bool {
 	})
 }
 
-// PrivateNetworks are the networks that are not reached from the Internet: loopback, private and link-local addresses.
+// PrivateNetworks returns the loopback, private and link-local networks. They exclude 100.64.0.0/10,
+// where carriers and VPNs put clients: append that if your proxies are there.
 func PrivateNetworks() []netip.Prefix {
 	var all []netip.Prefix
 	for _, text := range []string{

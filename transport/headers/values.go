@@ -7,27 +7,6 @@ import (
 	"time"
 )
 
-// quotedString is a structured-field String (RFC 9651, section 3.3.3): printable ASCII with quotes and backslashes
-// escaped. Names with other characters are for policies to refuse; here each becomes "?", or the whole field would be
-// dropped by the client.
-func quotedString(text string) string {
-	var b strings.Builder
-	b.WriteByte('"')
-	for _, r := range text {
-		switch {
-		case r < ' ' || r > '~':
-			b.WriteByte('?')
-		case r == '"' || r == '\\':
-			b.WriteByte('\\')
-			fallthrough
-		default:
-			b.WriteRune(r)
-		}
-	}
-	b.WriteByte('"')
-	return b.String()
-}
-
 // plain is a text as it may stand in a field that is no structured one.
 func plain(text string) string {
 	return strings.Map(func(r rune) rune {
@@ -42,8 +21,6 @@ func decimal(n int64) string { return strconv.FormatInt(n, 10) }
 
 // maxInteger is the largest structured-field Integer (RFC 9651, section 3.3.1).
 const maxInteger = 999_999_999_999_999
-
-func integer(n int64) string { return strconv.FormatInt(min(n, maxInteger), 10) }
 
 // wholeSeconds returns d in seconds, rounded up: a client that waits that long has waited long enough.
 func wholeSeconds(d time.Duration) int64 {

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/internal/nested"
 )
 
 // Gateway limits an http.Handler that passes calls on to language models, such as an httputil.ReverseProxy. It asks Limiter before each call, and books what
@@ -31,13 +33,18 @@ func (g *Gateway) Stats() Stats { return g.meter.stats() }
 // still read are cancelled, and booked as far as they have come; the error is that of ctx.
 func (g *Gateway) Wait(ctx context.Context) error { return g.meter.underway.wait(ctx) }
 
-// Handler returns a handler that limits next. It panics if headers.Validate has something against Options.Headers.
+// Handler returns a handler that limits next. Its headers also cover the limits of a middleware
+// around it. It panics if headers.Validate has something against Options.Headers.
 func (g *Gateway) Handler(next http.Handler) http.Handler {
 	if err := headers.Validate(g.styles()); err != nil {
 		panic("llm: Options.Headers: " + err.Error())
 	}
 	g.meter.isGateway.Store(true)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if outer, ok := r.Context().Value(gatewayKey{g}).(*atomic.Bool); ok && outer.CompareAndSwap(false, true) {
+			next.ServeHTTP(w, r.WithContext(g.mark(r.Context()))) // g is applied twice, and has counted the call
+			return
+		}
 		c, no := g.meter.begin(g.Limiter, &g.Options, r)
 		switch {
 		case no != nil:
@@ -49,13 +56,21 @@ func (g *Gateway) Handler(next http.Handler) http.Handler {
 		case c == nil:
 			next.ServeHTTP(w, r)
 		default:
-			c.serve(next, w)
+			c.serve(g, next, w)
 		}
 	})
 }
 
+// gatewayKey marks the context of a call that a gateway has counted. Its value is set once an inner
+// handler of that gateway has relied on this, so that further calls under the context are counted.
+type gatewayKey struct{ *Gateway }
+
+func (g *Gateway) mark(ctx context.Context) context.Context {
+	return context.WithValue(ctx, gatewayKey{g}, new(atomic.Bool))
+}
+
 // serve has a handler answer a call. If it panics, as a ReverseProxy does when an answer breaks off, the call is booked first.
-func (c *call) serve(next http.Handler, w http.ResponseWriter) {
+func (c *call) serve(g *Gateway, next http.Handler, w http.ResponseWriter) {
 	defer c.cancel()
 	defer context.AfterFunc(c.request.Context(), c.hangUp)()
 	c.sent() // it can't be seen when that is
@@ -64,10 +79,10 @@ func (c *call) serve(next http.Handler, w http.ResponseWriter) {
 
 	asks, outer := c.asksUsage(), limitFields(w.Header())
 	answer := &answerWriter{ResponseWriter: w, c: c, header: w.Header().Clone(), outer: outer, asks: asks}
-	next.ServeHTTP(answer, c.incoming(asks))
+	next.ServeHTTP(answer, c.incoming(g, asks))
 	if answer.isRefused() {
 		answer = &answerWriter{ResponseWriter: w, c: c, header: w.Header().Clone(), outer: outer}
-		next.ServeHTTP(answer, c.incoming(false))
+		next.ServeHTTP(answer, c.incoming(g, false))
 		c.acceptedWithout(answer.status)
 	}
 	answer.end()
@@ -75,8 +90,8 @@ func (c *call) serve(next http.Handler, w http.ResponseWriter) {
 }
 
 // incoming is the request for the handler.
-func (c *call) incoming(withUsage bool) *http.Request {
-	r := c.request.WithContext(c.ctx)
+func (c *call) incoming(g *Gateway, withUsage bool) *http.Request {
+	r := c.request.WithContext(g.mark(c.ctx))
 	c.prepare(r, withUsage)
 	return r
 }
@@ -128,9 +143,7 @@ func (w *answerWriter) begin() {
 		w.header.Del("Content-Length")
 	}
 	hideProviderLimits(w.header, w.outer)
-	for _, f := range headers.Fields(w.c.opt.styles(), time.Now(), w.c.limits...) {
-		w.header.Set(f.Name, f.Value)
-	}
+	nested.SetHeaders(w.header, nested.Last(w.c.request.Context()), w.c.opt.styles(), time.Now, w.c.limits...)
 	w.c.begins(w.status, hides)
 	w.setHeader()
 	w.header = w.ResponseWriter.Header() // for trailers, which follow

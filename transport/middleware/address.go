@@ -17,27 +17,46 @@ import (
 //
 // The error wraps ErrNoKey if the connection has no IP address either, as behind a Unix socket.
 func ClientAddress(r *http.Request, trustedProxies int) (string, error) {
-	return addressKey(r, headers.Proxies{Number: trustedProxies})
+	return clientKey(r, headers.Proxies{Number: trustedProxies})
 }
 
 // ClientAddressBehind does what ClientAddress does where proxies of your own are known by their networks (see headers.Proxies).
 func ClientAddressBehind(r *http.Request, trustedNetworks []netip.Prefix) (string, error) {
-	return addressKey(r, headers.Proxies{Networks: trustedNetworks})
+	return clientKey(r, headers.Proxies{Networks: trustedNetworks})
 }
 
-func addressKey(r *http.Request, behind headers.Proxies) (string, error) {
-	addr, ok := clientAddr(r, behind)
-	if !ok {
-		return "", fmt.Errorf("%w: %q is no IP address: set Options.Key, TrustedNetworks or TrustedProxies", ErrNoKey, r.RemoteAddr)
+func clientKey(r *http.Request, behind headers.Proxies) (string, error) {
+	addr, _ := behind.ClientOf(r)
+	return addressKey(r, addr)
+}
+
+// addressKey returns the key of the client of r, whose address is addr or unknown.
+func addressKey(r *http.Request, addr netip.Addr) (string, error) {
+	switch {
+	case !addr.IsValid():
+		return "", noAddressError{r.RemoteAddr}
+	case addr.Is4():
+		return addressText(r, addr), nil
 	}
 	return headers.AddressKey(addr), nil
 }
 
-func clientAddr(r *http.Request, behind headers.Proxies) (netip.Addr, bool) {
-	if addr, ok := behind.Client(r.RemoteAddr, r.Header.Values(forwardedFor)); ok {
-		return addr, true
+// addressText is addr.String, without an allocation if addr is the IPv4 peer of r.
+func addressText(r *http.Request, addr netip.Addr) string {
+	var buf [len("ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff")]byte
+	text := addr.AppendTo(buf[:0])
+	if peer := r.RemoteAddr; len(peer) >= len(text) && peer[:len(text)] == string(text) {
+		return peer[:len(text)]
 	}
-	return headers.Address(r.RemoteAddr)
+	return string(text)
 }
 
-const forwardedFor = "X-Forwarded-For"
+// noAddressError reports that neither the connection nor a trusted proxy gives the client's address.
+type noAddressError struct{ peer string }
+
+func (e noAddressError) Error() string {
+	return fmt.Sprintf("%v: %q is no IP address: set Options.Key, TrustedNetworks or TrustedProxies; behind a Unix socket, "+
+		"the proxy must send the client's address in X-Forwarded-For, or in Options.ClientIPHeader", ErrNoKey, e.peer)
+}
+
+func (noAddressError) Unwrap() error { return ErrNoKey }

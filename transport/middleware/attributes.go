@@ -28,24 +28,28 @@ func HeaderKey(name string) func(*http.Request) (string, error) {
 //
 // Behind the pattern "/" of a ServeMux every route is "/". For policies that go by the path, put the middleware around the ServeMux.
 func Attributes(r *http.Request, trustedProxies int) map[string]string {
-	return attributes(r, headers.Proxies{Number: trustedProxies})
+	addr, _ := headers.Proxies{Number: trustedProxies}.ClientOf(r)
+	return attributes(r, addr)
 }
 
 // AttributesBehind does what Attributes does where proxies of your own are known by their networks (see headers.Proxies).
 func AttributesBehind(r *http.Request, trustedNetworks []netip.Prefix) map[string]string {
-	return attributes(r, headers.Proxies{Networks: trustedNetworks})
+	addr, _ := headers.Proxies{Networks: trustedNetworks}.ClientOf(r)
+	return attributes(r, addr)
 }
 
-func attributes(r *http.Request, behind headers.Proxies) map[string]string {
-	all := map[string]string{"method": r.Method, "route": headers.Path(r.URL.EscapedPath())}
-	if _, pattern, found := strings.Cut(r.Pattern, "/"); found { // without method and host
-		all["route"] = "/" + pattern
+func attributes(r *http.Request, client netip.Addr) map[string]string {
+	all := map[string]string{"method": r.Method}
+	if slash := strings.IndexByte(r.Pattern, '/'); slash >= 0 {
+		all["route"] = r.Pattern[slash:] // without method and host
+	} else {
+		all["route"] = headers.Path(r.URL.EscapedPath())
 	}
 	if r.Host != "" {
 		all["host"] = headers.Host(r.Host)
 	}
-	if addr, ok := clientAddr(r, behind); ok {
-		all["ip"] = addr.String()
+	if client.IsValid() {
+		all["ip"] = addressText(r, client)
 	}
 	return all
 }

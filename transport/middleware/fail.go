@@ -15,7 +15,7 @@ import (
 func fail(closed bool, log *slog.Logger) func(http.ResponseWriter, *http.Request, http.Handler, error) {
 	var failures, mistakes atomic.Uint64
 	return func(w http.ResponseWriter, r *http.Request, next http.Handler, err error) {
-		if undecided.IsMisconfigured(err) {
+		if _, noAddress := errors.AsType[noAddressError](err); noAddress || undecided.IsMisconfigured(err) {
 			if n := mistakes.Add(1); n&(n-1) == 0 {
 				loud := log
 				if loud == nil {

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/headers"
 	"github.com/drossel-dev/drossel/transport/internal/attributekey"
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
+	"github.com/drossel-dev/drossel/transport/internal/nested"
 	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
@@ -20,9 +22,11 @@ import (
 // If a limit in flight (in_flight) counts the request, it has its place there until the handler returns. The context of the request ends if the place is lost before.
 // A request waits in the queue of its policy (Options.MaxWait), and a policy with protect is told how it has ended (Options.Failed).
 //
+// Middlewares can be nested. The headers then report the tightest limit, and a bucket that an outer one
+// has charged for the request is not charged the same cost again.
+//
 // It panics if headers.Validate has something against Options.Headers, or if Options.InFlight is set and lim can't make reservations.
 func New(lim Checker, opt Options) func(http.Handler) http.Handler {
-	hidden := newHiddenClients(&opt)
 	opt = opt.withDefaults()
 	if err := headers.Validate(opt.Headers); err != nil {
 		panic(fmt.Errorf("middleware: Options.Headers: %w", err))
@@ -31,75 +35,101 @@ func New(lim Checker, opt Options) func(http.Handler) http.Handler {
 	if err != nil {
 		panic(fmt.Errorf("middleware: Options: %w", err))
 	}
-	keys := &attributekey.Finder{Logger: opt.Logger, Misspelt: opt.MisspeltAttributes}
+	l := &limiter{
+		lim: lim, opt: opt, guard: guard, layer: nested.NewLayer(lim, opt.Headers, opt.InFlight),
+		keys: attributekey.Finder{Logger: opt.Logger, Misspelt: opt.MisspeltAttributes},
+		warning: headers.ProxyWarning{
+			Proxies: opt.proxies(), Logger: opt.Logger,
+			Advice: "set TrustedNetworks or TrustedProxies of the middleware to include the proxy, and ClientIPHeader " +
+				"if it does not write X-Forwarded-For",
+		},
+	}
 	return func(next http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if opt.Skip != nil && opt.Skip(r) {
-				next.ServeHTTP(w, r)
-				return
-			}
-			hidden.look(r)
-			d, call, err := decide(guard, keys, &opt, r)
-			defer call.End(r.Context())
-			switch {
-			case err != nil && r.Context().Err() != nil:
-				w.WriteHeader(http.StatusServiceUnavailable) // nothing written at all would be an empty 200
-				return
-			case err != nil:
-				opt.OnError(w, r, next, err)
-				return
-			}
-			for _, f := range headers.Fields(opt.Headers, time.Now(), d) {
-				w.Header().Set(f.Name, f.Value)
-			}
-			switch {
-			case !d.Allowed:
-				inflight.Excuse(r.Context())
-				opt.OnDeny(w, r, d)
-			case d.Wait() > 0 && !await(r.Context(), d.Wait()):
-				w.WriteHeader(http.StatusServiceUnavailable)
-			case call != nil:
-				serve(call, opt.Failed, next, w, r)
-			default:
-				next.ServeHTTP(w, r)
-			}
-		})
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { l.limit(w, r, next) })
 	}
 }
 
-// decide asks about one request. call is not nil if a limit in flight counts it.
-func decide(
-	guard *inflight.Guard, keys *attributekey.Finder, opt *Options, r *http.Request,
-) (d policy.Decision, call *inflight.Call, err error) {
-	req := policy.Request{Policy: opt.PolicyFor(r), MaxWait: inflight.MaxWait(opt.MaxWait)}
-	switch {
-	case opt.Attributes != nil:
-		req.Attributes = opt.Attributes(r)
-	case req.Policy == "":
-		req.Attributes = attributes(r, opt.proxies())
+// A limiter is one middleware.
+type limiter struct {
+	lim     Checker
+	opt     Options // with defaults
+	guard   *inflight.Guard
+	layer   *nested.Layer
+	keys    attributekey.Finder
+	warning headers.ProxyWarning
+}
+
+func (l *limiter) limit(w http.ResponseWriter, r *http.Request, next http.Handler) {
+	if l.opt.Skip != nil && l.opt.Skip(r) {
+		next.ServeHTTP(w, r)
+		return
 	}
-	if req.Policy != "" && opt.Key != nil {
-		key, err := opt.Key(r)
-		if err != nil {
-			return d, nil, fmt.Errorf("key of the request: %w", err)
-		}
-		req.Key = key
-	}
-	if opt.Cost != nil {
-		req.Cost = opt.Cost(r)
-	}
-	if opt.Costs != nil {
-		req.Costs = opt.Costs(r)
-	}
-	req.CheckOnly = opt.CheckOnly != nil && opt.CheckOnly(r)
-	lim, call := guard.For(&req)
-	if req.Policy != "" && opt.Key == nil {
-		address, _ := addressKey(r, opt.proxies()) // "" if there is none, which does if the attributes make the key
-		d, err = keys.Check(r.Context(), lim, req, address)
+	var q query
+	if err := l.describe(r, &q); err != nil {
+		l.fail(w, r, next, err)
+	} else if outer := nested.Outer(r.Context()); outer != nil {
+		l.limitNested(w, r, next, outer, q)
 	} else {
-		d, err = lim.Check(r.Context(), req)
+		l.admit(w, r, next, nil, &q)
 	}
-	return d, call, undecided.Err(&d, err)
+}
+
+// limitNested makes those checks of q that outer middlewares have not made.
+func (l *limiter) limitNested(w http.ResponseWriter, r *http.Request, next http.Handler, outer *nested.Admission, q query) {
+	checks := l.layer.Remaining(outer, &q.Request)
+	if len(checks) == 0 {
+		p := new(passage)
+		p.Init(r.Context(), outer, l.layer, nil)
+		p.serve(w, r, next, nil, nil)
+		return
+	}
+	for _, c := range slices.Backward(checks) {
+		q, inner := q, next
+		q.Policy, q.hasSlot, q.findsKey = c.Policy, c.HasSlot, q.findsKey && c.Policy == q.Policy
+		next = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { l.admit(w, r, inner, nested.Last(r.Context()), &q) })
+	}
+	next.ServeHTTP(w, r)
+}
+
+// admit checks q, and then serves or denies the request.
+func (l *limiter) admit(w http.ResponseWriter, r *http.Request, next http.Handler, outer *nested.Admission, q *query) {
+	ctx, p := r.Context(), new(passage)
+	d := &p.Decision
+	lim, call := l.lim, (*inflight.Call)(nil)
+	if !q.hasSlot {
+		lim, call = l.guard.For(&q.Request)
+	}
+	defer call.End(ctx)
+	var err error
+	if q.findsKey {
+		*d, err = l.keys.Check(ctx, lim, q.Request, q.address)
+	} else {
+		*d, err = lim.Check(ctx, q.Request)
+	}
+	if err = undecided.Err(d, err); err != nil {
+		l.fail(w, r, next, l.explain(r, err))
+		return
+	}
+	nested.SetHeaders(w.Header(), outer, l.opt.Headers, time.Now, *d)
+	switch {
+	case !d.Allowed:
+		inflight.Excuse(ctx)
+		l.opt.OnDeny(w, r, *d)
+	case d.Wait() > 0 && !await(ctx, d.Wait()):
+		w.WriteHeader(http.StatusServiceUnavailable)
+	default:
+		p.Init(ctx, outer, l.layer, &q.Request)
+		p.serve(w, r, next, call, l.opt.Failed)
+	}
+}
+
+// fail handles a request that could not be decided.
+func (l *limiter) fail(w http.ResponseWriter, r *http.Request, next http.Handler, err error) {
+	if r.Context().Err() != nil {
+		w.WriteHeader(http.StatusServiceUnavailable) // nothing written at all would be an empty 200
+		return
+	}
+	l.opt.OnError(w, r, next, err)
 }
 
 // await waits for a turn; false if ctx ends before.

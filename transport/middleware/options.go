@@ -38,6 +38,10 @@ type Options struct {
 	// them, and clients that call the server directly can't choose their address. See headers.Proxies for how the client is found, and
 	// headers.PrivateNetworks for proxies in private networks. Default: none.
 	TrustedNetworks []netip.Prefix
+	// ClientIPHeader is the header in which the trusted proxies report the client's address, such as
+	// "Forwarded" or "X-Real-IP". No other is read, because proxies pass those on from the client.
+	// Default: X-Forwarded-For.
+	ClientIPHeader string
 	// Attributes are what policies may match, and make keys of. Default: none if a policy is named, else those of the function Attributes
 	// with these too. If the map contains a key attribute with an empty value, the request is refused.
 	Attributes func(*http.Request) map[string]string
@@ -72,13 +76,14 @@ type Options struct {
 	//
 	// Default: what the client is to blame for (ErrNoKey, policy.ErrInvalid) is answered 400, or leaving out a header
 	// would be a way around the limit. An error in these Options is answered 500, or a misspelt name would switch the limit off: the
-	// policy does not exist (policy.ErrUnknownPolicy) although others do, or it needs another kind of key or cost (policy.ErrMismatch). After any
+	// policy does not exist (policy.ErrUnknownPolicy) although others do, or it needs another kind of key or cost (policy.ErrMismatch). So is
+	// a request that needs the client's address and has none, as on a Unix socket without a trusted proxy. After any
 	// other error, which includes policy.ErrNoPolicies, the request is served, without rate limit fields, unless FailClosed. All errors are
 	// logged to Logger.
 	OnError func(w http.ResponseWriter, r *http.Request, next http.Handler, err error)
 	// Logger gets the errors of the default OnError: the 1st, 2nd, 4th, 8th and so on, so that an outage does not fill the log. Errors in
 	// these Options have level Error and are counted separately, others have level Warn. Default: errors in these Options are logged to
-	// slog.Default, others are dropped.
+	// slog.Default, others are dropped. It, or else slog.Default, is also warned once if a proxy is taken for the client.
 	Logger *slog.Logger
 	// MisspeltAttributes, if set, counts the requests that are keyed by address because Attributes returned other
 	// names than the policy's key attribute. The first one is also logged, to Logger or else slog.Default.
@@ -89,19 +94,10 @@ type Options struct {
 var ErrNoKey = errors.New("no key")
 
 func (o *Options) proxies() headers.Proxies {
-	return headers.Proxies{Number: o.TrustedProxies, Networks: o.TrustedNetworks}
+	return headers.Proxies{Number: o.TrustedProxies, Networks: o.TrustedNetworks, Header: o.ClientIPHeader}
 }
 
-// withDefaults returns the options with all functions set but Cost, Costs, CheckOnly and Skip, and one of Key and Attributes at least.
 func (o Options) withDefaults() Options {
-	if o.PolicyFor == nil {
-		name := o.Policy
-		o.PolicyFor = func(*http.Request) string { return name }
-	}
-	behind := o.proxies()
-	if o.Key == nil && o.Attributes == nil {
-		o.Key = func(r *http.Request) (string, error) { return addressKey(r, behind) }
-	}
 	if o.Headers == nil {
 		o.Headers = headers.Default()
 	}

@@ -11,9 +11,12 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
 )
 
-// serve has a request served that counts as in flight, and tells its call if the handler fails.
-func serve(call *inflight.Call, failed func(status int) bool, next http.Handler, w http.ResponseWriter, r *http.Request) {
-	a := &outcome{ResponseWriter: w, ctx: r.Context()}
+// serveInFlight serves a request that counts as in flight, and tells its call if the handler fails.
+// ctx is the context of the request without that of the call.
+func serveInFlight(
+	ctx context.Context, call *inflight.Call, failed func(status int) bool, next http.Handler, w http.ResponseWriter, r *http.Request,
+) {
+	a := &outcome{ResponseWriter: w, ctx: ctx}
 	returned := false
 	defer func() {
 		a.begin(http.StatusOK)
@@ -24,7 +27,7 @@ func serve(call *inflight.Call, failed func(status int) bool, next http.Handler,
 			call.Fail()
 		}
 	}()
-	next.ServeHTTP(a.writer(), r.WithContext(call.Begin(r.Context())))
+	next.ServeHTTP(a.writer(), r)
 	returned = true
 }
 

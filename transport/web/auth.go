@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -44,7 +45,7 @@ type AuthConfig struct {
 // Forwarded are the attributes that are read from headers if nothing else is said, and from which. The gateway has to set each of them
 // itself, or its clients choose what they say.
 //
-// Whatever the header, ip is by TrustedProxies, host is in one spelling (headers.Host), and route is the path of a URI in
+// The header of ip may be any that headers.Proxies reads, such as Forwarded or X-Real-IP. Whatever the header, ip is by TrustedProxies, host is in one spelling (headers.Host), and route is the path of a URI in
 // one spelling (headers.Path).
 func Forwarded() map[string]string {
 	return map[string]string{
@@ -69,29 +70,26 @@ func (s *server) auth(cfg AuthConfig) http.HandlerFunc {
 	if err := headers.Validate(cfg.Headers); err != nil {
 		panic(fmt.Errorf("web: AuthConfig.Headers: %w", err))
 	}
-	from := Forwarded()
-	for name, header := range cfg.Attributes {
-		if from[name] = header; header == "" {
-			delete(from, name)
-		}
-	}
+	forwarded := newAttributeReader(&cfg, s.log)
 	if cfg.Headers == nil {
 		cfg.Headers = headers.Default()
 	}
 	if cfg.Limiter == nil {
 		cfg.Limiter = s.lim
 	}
-	behind := headers.Proxies{Number: cfg.TrustedProxies, Networks: cfg.TrustedNetworks}
 	queues := door.QueuesOf(cfg.Limiter)
 	var mistakes atomic.Uint64
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength != 0 {
 			w.Header().Set("Connection", "close") // or the server would wait for the body
 		}
-		query := r.URL.Query()
+		var query url.Values
+		if r.URL.RawQuery != "" {
+			query = r.URL.Query()
+		}
 		asked := authAsk{deny403: query.Get("deny") == "403"}
 		noWait := query.Get("wait") == "0"
-		req := policy.Request{Policy: r.PathValue("policy"), Attributes: attributes(r.Header, from, behind), NoWait: noWait}
+		req := policy.Request{Policy: r.PathValue("policy"), Attributes: forwarded.read(r.Header), NoWait: noWait}
 		if !noWait {
 			req.MaxWait = policy.AnyWait
 			req.MaxWait = queues.LongestWait(&req)
@@ -104,9 +102,7 @@ func (s *server) auth(cfg AuthConfig) http.HandlerFunc {
 			d.Allowed = false
 		}
 		if err == nil {
-			for _, f := range headers.Fields(cfg.Headers, time.Now(), d) {
-				w.Header().Set(f.Name, f.Value)
-			}
+			headers.Set(w.Header(), cfg.Headers, time.Now, d)
 		}
 		switch {
 		case errors.Is(err, policy.ErrUnknownPolicy): // the gateway names it, or should: nothing that passes it is served
@@ -147,7 +143,7 @@ func (s *server) auth(cfg AuthConfig) http.HandlerFunc {
 type authAsk struct{ deny403 bool }
 
 func pass(w http.ResponseWriter) {
-	w.Header().Set("Cache-Control", "no-store")
+	w.Header()["Cache-Control"] = []string{"no-store"}
 	w.WriteHeader(http.StatusOK)
 }
 

@@ -87,9 +87,9 @@ func (p *Proxy) authenticate(r *http.Request) (c customer, no *refusal) {
 		return c, &refusal{http.StatusUnauthorized, badIdentity, "The request has no valid client certificate."}
 	}
 	c.key, c.keyHeader = keyOf(r)
-	c.addr, _ = headers.Address(r.RemoteAddr)
-	if p.trusts(c.addr) {
-		c.addr, _ = headers.Proxies{Networks: p.cfg.TrustedNetworks}.Client(r.RemoteAddr, r.Header["X-Forwarded-For"])
+	c.addr, _ = p.behind.Proxies.ClientOf(r)
+	p.behind.Check(c.addr, r.Header.Values)
+	if peer, _ := headers.Address(r.RemoteAddr); p.trusts(peer) {
 		if c.owner, no = p.cfg.IdentityHeaders.read(r.Header); c.owner != nil || no != nil {
 			return c, no
 		}

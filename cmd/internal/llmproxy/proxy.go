@@ -34,8 +34,10 @@ type Config struct {
 	Headers []headers.Style
 	// ForwardHeaders are request headers that reach the provider in addition to the built-in ones.
 	ForwardHeaders []string
-	// TrustedNetworks contain the proxies whose X-Forwarded-For and IdentityHeaders are believed.
+	// TrustedNetworks contain the proxies whose ClientIPHeader and IdentityHeaders are believed.
 	TrustedNetworks []netip.Prefix
+	// ClientIPHeader is where they report the client's address. Default: X-Forwarded-For.
+	ClientIPHeader  string
 	IdentityHeaders IdentityHeaders
 	// ClientCertificates makes a verified TLS client certificate a further requirement.
 	ClientCertificates bool
@@ -50,6 +52,7 @@ type Proxy struct {
 	targets   map[string]*target // by upstream name
 	transport *http.Transport
 	metrics   metrics
+	behind    headers.ProxyWarning
 
 	closing context.Context // the parent of all requests' contexts
 	cut     context.CancelFunc
@@ -81,6 +84,11 @@ func New(cfg Config) *Proxy {
 	p := &Proxy{cfg: cfg, keys: newKeyCache(cfg.Keys), targets: make(map[string]*target), transport: newTransport()}
 	p.closing, p.cut = context.WithCancel(context.Background())
 	p.metrics = newMetrics()
+	p.behind = headers.ProxyWarning{
+		Proxies: headers.Proxies{Networks: cfg.TrustedNetworks, Header: cfg.ClientIPHeader}, Logger: cfg.Logger,
+		Advice: "if policies or API keys use addresses, set --trusted-networks to include the proxy, and " +
+			"--llm-client-ip-header if it does not write X-Forwarded-For",
+	}
 	for _, u := range cfg.Upstreams {
 		t := &target{Upstream: u, gateway: &llm.Gateway{Limiter: authenticated{cfg.Limiter}, Options: llm.Options{
 			Policy: cfg.Policy, Headers: cfg.Headers, Logger: cfg.Logger, FailClosed: true,

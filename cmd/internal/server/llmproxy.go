@@ -44,6 +44,8 @@ func (f *llmFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&f.identityHeaders, "llm-identity-header", nil,
 		"`ATTRIBUTE=HEADER,...` by which a proxy in --trusted-networks names the customer instead of an API key, "+
 			"such as tenant=X-Tenant; the attributes are user, tenant and tier")
+	flags.StringVar(&f.cfg.ClientIPHeader, "llm-client-ip-header", "X-Forwarded-For",
+		"`HEADER` in which proxies in --trusted-networks report the client's address, such as Forwarded or X-Real-IP")
 	flags.StringSliceVar(&f.cfg.ForwardHeaders, "llm-forward-header", nil,
 		"`HEADERS` of requests to forward to providers, in addition to those that their SDKs need")
 	flags.StringVar(&f.cfg.Policy, "llm-policy", "",

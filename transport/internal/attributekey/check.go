@@ -57,7 +57,11 @@ func (f *Finder) keyFor(ctx context.Context, p *policy.Policy, req *policy.Reque
 	if len(p.Key) != 1 {
 		return ""
 	}
-	if names := strings.Split(p.Key[0], "|"); !contains(req.Attributes, names) {
+	names := p.Key
+	if strings.Contains(names[0], "|") {
+		names = strings.Split(names[0], "|")
+	}
+	if !contains(req.Attributes, names) {
 		if address != "" {
 			f.noteFallback(ctx, req, names)
 		}
@@ -75,26 +79,31 @@ func (f *Finder) keyFor(ctx context.Context, p *policy.Policy, req *policy.Reque
 // standard are attributes that programs set for tiers, conditions and weights, and not as a misspelt key.
 var standard = []string{policy.TierAttribute, "model", "method", "route", "host", "ip"}
 
+// MayHaveKey reports whether one of these attributes may be meant to identify the client.
+func MayHaveKey(attributes map[string]string) bool {
+	known := 0
+	for _, name := range standard {
+		if _, ok := attributes[name]; ok {
+			known++
+		}
+	}
+	return known < len(attributes)
+}
+
 // noteFallback is called when the address replaces a key attribute with one of the wanted names. That is
 // suspicious if the request has an attribute that may have been meant as the key.
 func (f *Finder) noteFallback(ctx context.Context, req *policy.Request, wanted []string) {
-	if len(wanted) == 1 && wanted[0] == "ip" {
+	if len(wanted) == 1 && wanted[0] == "ip" || !MayHaveKey(req.Attributes) {
 		return
 	}
-	for name := range req.Attributes {
-		if slices.Contains(standard, name) {
-			continue
-		}
-		if f.Misspelt != nil {
-			f.Misspelt.Add(1)
-		}
-		if f.warned.CompareAndSwap(false, true) {
-			cmp.Or(f.Logger, slog.Default()).WarnContext(ctx, "Options.Attributes lacks the policy's key attribute, so the "+
-				"client's address is the key, and all clients behind one address share a limit: correct the attribute's name, "+
-				"or set Options.Key if this is intended",
-				"policy", req.Policy, "want", strings.Join(wanted, "|"), "got", slices.Sorted(maps.Keys(req.Attributes)))
-		}
-		return
+	if f.Misspelt != nil {
+		f.Misspelt.Add(1)
+	}
+	if f.warned.CompareAndSwap(false, true) {
+		cmp.Or(f.Logger, slog.Default()).WarnContext(ctx, "Options.Attributes lacks the policy's key attribute, so the "+
+			"client's address is the key, and all clients behind one address share a limit: correct the attribute's name, "+
+			"or set Options.Key if this is intended",
+			"policy", req.Policy, "want", strings.Join(wanted, "|"), "got", slices.Sorted(maps.Keys(req.Attributes)))
 	}
 }
 

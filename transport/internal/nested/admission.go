@@ -1,0 +1,99 @@
+package nested
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/headers"
+)
+
+// An Admission is the context of a request that has passed a layer.
+type Admission struct {
+	context.Context
+	// Decision is the layer's decision.
+	Decision policy.Decision
+
+	layer     *Layer // nil if it has checked nothing
+	outer     *Admission
+	asked     asked
+	continued atomic.Bool
+}
+
+type admissionKey struct{}
+
+// Init makes a the child of ctx. outer is the result of Outer, or the previous Admission of the same
+// layer. req is what l has checked, or nil if everything was counted before.
+func (a *Admission) Init(ctx context.Context, outer *Admission, l *Layer, req *policy.Request) {
+	a.Context, a.outer = ctx, outer
+	if req != nil {
+		a.layer, a.asked = l, askedOf(req)
+	}
+}
+
+// Value implements context.Context.
+func (a *Admission) Value(key any) any {
+	if _, ok := key.(admissionKey); ok {
+		return a
+	}
+	return a.Context.Value(key)
+}
+
+// Last returns the innermost admission of ctx, or nil.
+func Last(ctx context.Context) *Admission {
+	a, _ := ctx.Value(admissionKey{}).(*Admission)
+	return a
+}
+
+// Outer is like Last, but returns each admission only once. A handler that dispatches further
+// requests under its own context, such as those of a batch, thus cannot get them past the limit.
+func Outer(ctx context.Context) *Admission {
+	if a := Last(ctx); a != nil && a.continued.CompareAndSwap(false, true) {
+		return a
+	}
+	return nil
+}
+
+// Reported returns the decisions of a and the admissions around it, outermost first, except for those
+// of layers that report nothing. a may be nil.
+func (a *Admission) Reported() (ds []policy.Decision) {
+	for ; a != nil; a = a.outer {
+		if a.reports() {
+			ds = append(ds, a.Decision)
+		}
+	}
+	slices.Reverse(ds)
+	return ds
+}
+
+func (a *Admission) reports() bool { return a.layer != nil && len(a.layer.styles) > 0 }
+
+// SetHeaders sets the rate limit fields for ds in the given styles. If there are outer admissions, it
+// replaces their fields too, so that all describe the tightest limit. outer may be nil.
+func SetHeaders(h http.Header, outer *Admission, styles []headers.Style, now func() time.Time, ds ...policy.Decision) {
+	if outer == nil {
+		headers.Set(h, styles, now, ds...)
+		return
+	}
+	if !slices.ContainsFunc(styles, func(s headers.Style) bool { return s != headers.None }) {
+		return
+	}
+	before, all := outer.Reported(), slices.Clone(styles)
+	for a := outer; a != nil; a = a.outer {
+		if !a.reports() {
+			continue
+		}
+		for _, f := range headers.Fields(a.layer.styles, time.Time{}, before...) {
+			h.Del(f.Name) // the tightest limit may lack it, as one without a window lacks a reset
+		}
+		for _, s := range a.layer.styles {
+			if !slices.Contains(all, s) && headers.Validate(append(all, s)) == nil {
+				all = append(all, s)
+			}
+		}
+	}
+	headers.Set(h, all, now, append(before, ds...)...)
+}

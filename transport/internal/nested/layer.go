@@ -1,0 +1,181 @@
+package nested
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/headers"
+)
+
+// hasPolicies is implemented by a node. A remote client does not know the policies.
+type hasPolicies interface{ Policies() *policy.Set }
+
+// A Layer is one middleware or interceptor, however often it is applied.
+type Layer struct {
+	limiter  any // equal for layers that share their buckets
+	policies hasPolicies
+	styles   []headers.Style
+	inFlight bool
+}
+
+// NewLayer returns a layer that asks limiter and reports in the given styles. inFlight is its
+// Options.InFlight.
+func NewLayer(limiter any, styles []headers.Style, inFlight bool) *Layer {
+	l := &Layer{limiter: limiter, inFlight: inFlight}
+	l.styles = slices.DeleteFunc(slices.Clone(styles), func(s headers.Style) bool { return s == headers.None })
+	l.policies, _ = limiter.(hasPolicies)
+	if !reflect.ValueOf(limiter).Comparable() {
+		l.limiter = l
+	}
+	return l
+}
+
+// asked is the part of a request that a layer sets, and that determines what is charged.
+type asked struct {
+	policy, key string
+	attributes  map[string]string
+	cost        int64
+	costs       map[string]int64
+	checkOnly   bool
+}
+
+func askedOf(req *policy.Request) asked {
+	return asked{req.Policy, req.Key, req.Attributes, max(req.Cost, 1), req.Costs, req.CheckOnly}
+}
+
+func (a *asked) request() *policy.Request {
+	return &policy.Request{Policy: a.policy, Key: a.key, Attributes: a.attributes}
+}
+
+// pays reports whether a has taken what b would, if both are for the same bucket.
+func (a *asked) pays(b *asked) bool {
+	return a.cost == b.cost && maps.Equal(a.costs, b.costs) && (!a.checkOnly || b.checkOnly)
+}
+
+// A Check is what remains to be asked of the limiter.
+type Check struct {
+	// Policy replaces the policy of the request.
+	Policy string
+	// HasSlot is set if the request has its concurrency slots already, and must not take others.
+	HasSlot bool
+}
+
+// Remaining returns the checks of req that outer and the admissions around it have not made.
+func (l *Layer) Remaining(outer *Admission, req *policy.Request) []Check {
+	var earlier []*Admission
+	for a := outer; a != nil; a = a.outer {
+		if a.layer != nil && a.layer.limiter == l.limiter {
+			earlier = append(earlier, a)
+		}
+	}
+	if l.policies != nil && len(earlier) > 0 {
+		// With API keys, only the limiter knows the user, and so the policies that match.
+		if set := l.policies.Policies(); set != nil && set.APIKeys() == nil {
+			if checks, ok := remainingByPolicy(set, earlier, req); ok {
+				return checks
+			}
+		}
+	}
+	check, now := Check{Policy: req.Policy}, askedOf(req)
+	for _, a := range earlier {
+		// Around a ServeMux the route is the path, and inside it the pattern.
+		if a.asked.policy != now.policy || a.asked.key != now.key || !sameAttributes(a.asked.attributes, now.attributes, a.layer == l) {
+			continue
+		}
+		if a.asked.pays(&now) && a.layer.inFlight == l.inFlight {
+			return nil
+		}
+		check.HasSlot = check.HasSlot || !a.asked.checkOnly && (a.layer.inFlight || l.policies != nil)
+	}
+	return []Check{check}
+}
+
+func sameAttributes(a, b map[string]string, anyRoute bool) bool {
+	for name, value := range a {
+		if other, ok := b[name]; !ok || other != value && (!anyRoute || name != "route") {
+			return false
+		}
+	}
+	return len(a) == len(b)
+}
+
+// remainingByPolicy is Remaining for known policies, of which some may have counted the request and
+// others not. It reports false if it cannot tell the buckets of req.
+func remainingByPolicy(set *policy.Set, earlier []*Admission, req *policy.Request) (checks []Check, ok bool) {
+	all, now := deciding(set, req), askedOf(req)
+	var unpaid []*policy.Policy
+	hasSlot := true
+	for _, p := range all {
+		c, ok := chargeOf(set, p, req)
+		if !ok && p.OnMissing != policy.MissingSkip {
+			return nil, false
+		}
+		paid, slot := !ok, !ok
+		for _, a := range earlier {
+			before := a.asked.request()
+			if b, ok := chargeOf(set, p, before); ok && b.key == c.key && slices.Contains(deciding(set, before), p) {
+				paid = paid || b == c && a.asked.pays(&now)
+				slot = slot || !a.asked.checkOnly && b.variant.InFlight() != nil
+			}
+		}
+		if !paid {
+			unpaid = append(unpaid, p)
+			hasSlot = hasSlot && (slot || c.variant.InFlight() == nil && c.variant.ShadowedInFlight() == nil)
+		}
+	}
+	if len(unpaid) == len(all) || len(unpaid) > 0 && req.Key != "" {
+		return []Check{{req.Policy, hasSlot}}, true
+	}
+	// A named policy includes those of its "with", so start with the one that has the most.
+	slices.SortStableFunc(unpaid, func(p, q *policy.Policy) int { return len(q.Together()) - len(p.Together()) })
+	var included []string
+	for _, p := range unpaid {
+		if !slices.Contains(included, p.Name) {
+			checks, included = append(checks, Check{p.Name, hasSlot}), append(included, p.Together()...)
+		}
+	}
+	return checks, true
+}
+
+// deciding returns the policies that decide req.
+func deciding(set *policy.Set, req *policy.Request) (all []*policy.Policy) {
+	if set.Exempt(req) {
+		return nil
+	}
+	if req.Policy == "" {
+		matched, _ := set.Match(req, nil) // the limiter reports the error
+		all = slices.DeleteFunc(slices.Clone(matched), func(p *policy.Policy) bool {
+			return slices.ContainsFunc(matched, func(q *policy.Policy) bool { return slices.Contains(q.Replaced(req), p.Name) })
+		})
+	} else if p, err := set.Policy(req.Policy); err == nil {
+		all = append(all, p)
+	}
+	for _, p := range all {
+		for _, name := range p.Together() {
+			if with, err := set.Policy(name); err == nil && !slices.Contains(all, with) {
+				all = append(all, with)
+			}
+		}
+	}
+	return all
+}
+
+// A charge identifies the buckets of one policy that a request takes from, and on which terms.
+type charge struct {
+	key     string
+	variant *policy.Policy
+	terms   policy.Terms
+}
+
+// chargeOf reports false if req lacks the key of p.
+func chargeOf(set *policy.Set, p *policy.Policy, req *policy.Request) (charge, bool) {
+	seen := *req
+	if named, err := set.Policy(req.Policy); err == nil && named != p {
+		seen = named.Besides(req)
+	}
+	key, err := p.AppendKey(nil, &seen)
+	variant := p.For(&seen)
+	return charge{string(key), variant, variant.Terms(&seen)}, err == nil
+}

@@ -1,0 +1,89 @@
+package middleware
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/internal/attributekey"
+	"github.com/drossel-dev/drossel/transport/internal/inflight"
+)
+
+// A query is what the limiter is asked about one request.
+type query struct {
+	policy.Request
+	findsKey bool   // the key is made of the attributes, or else it is the address
+	address  string // if findsKey
+	hasSlot  bool   // an outer middleware holds the request's concurrency slots
+}
+
+// describe fills in q for r.
+func (l *limiter) describe(r *http.Request, q *query) (err error) {
+	opt := &l.opt
+	if q.Policy, q.MaxWait = opt.Policy, inflight.MaxWait(opt.MaxWait); opt.PolicyFor != nil {
+		q.Policy = opt.PolicyFor(r)
+	}
+	if opt.Attributes != nil {
+		q.Attributes = opt.Attributes(r)
+		if ip := q.Attributes["ip"]; ip != "" {
+			if addr, ok := headers.Address(ip); ok {
+				l.checkProxy(r, addr)
+			}
+		}
+	}
+	switch {
+	case q.Policy == "" && opt.Attributes == nil:
+		q.Attributes = attributes(r, l.client(r))
+	case q.Policy == "":
+	case opt.Key != nil:
+		q.Key, err = opt.Key(r)
+	case opt.Attributes == nil:
+		q.Key, err = addressKey(r, l.client(r))
+	default:
+		q.findsKey = true
+		if addr, ok := l.warning.Proxies.ClientOf(r); ok {
+			if q.address, _ = addressKey(r, addr); q.Attributes["ip"] == "" && !attributekey.MayHaveKey(q.Attributes) {
+				l.checkProxy(r, addr)
+			}
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("key of the request: %w", err)
+	}
+	if opt.Cost != nil {
+		q.Cost = opt.Cost(r)
+	}
+	if opt.Costs != nil {
+		q.Costs = opt.Costs(r)
+	}
+	q.CheckOnly = opt.CheckOnly != nil && opt.CheckOnly(r)
+	return nil
+}
+
+// client returns the client's address, or the zero Addr.
+func (l *limiter) client(r *http.Request) netip.Addr {
+	addr, ok := l.warning.Proxies.ClientOf(r)
+	if ok {
+		l.checkProxy(r, addr)
+	}
+	return addr
+}
+
+// checkProxy warns if the address that tells clients apart is that of a proxy.
+func (l *limiter) checkProxy(r *http.Request, addr netip.Addr) {
+	l.warning.Check(addr, func(name string) []string { return r.Header[name] })
+}
+
+// explain adds the cause to an error of the limiter that is due to a connection without an address.
+func (l *limiter) explain(r *http.Request, err error) error {
+	if missing, ok := errors.AsType[*policy.MissingKeyError](err); ok && slices.Contains(missing.Attributes, "ip") {
+		if _, ok := l.warning.Proxies.ClientOf(r); !ok {
+			return fmt.Errorf("%w: %w", err, noAddressError{r.RemoteAddr})
+		}
+	}
+	return err
+}
