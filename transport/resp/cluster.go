@@ -1,43 +1,17 @@
 package resp
 
 import (
-	"cmp"
-	"context"
 	"fmt"
 	"net"
 	"strconv"
 	"strings"
-	"sync"
-	"time"
 )
 
-// Cluster clients are told that the doors of all members share the slots evenly. That spreads them, and lets them find another door when one is
-// gone. Each door answers for every key, so none ever says MOVED.
+// Cluster clients are told that the listeners of all members share the slots evenly. That spreads
+// them, and lets them find another listener when one is gone. Each listener answers for every key,
+// so MOVED serves only to make a client reload its map (redirect.go).
 
-const (
-	slots = 16384
-	// doorsFor is how long the addresses of the doors are kept, and doorsWithin how long members have to tell them.
-	doorsFor, doorsWithin = 500 * time.Millisecond, 250 * time.Millisecond
-)
-
-// knownDoors remembers Config.Doors, so that many clients cause few questions. The zero value is ready for use.
-type knownDoors struct {
-	mu    sync.Mutex
-	until time.Time
-	addrs []string
-}
-
-func (k *knownDoors) get(ctx context.Context, ask func(context.Context) []string) []string {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if ask != nil && !time.Now().Before(k.until) {
-		ctx, cancel := context.WithTimeout(ctx, doorsWithin)
-		defer cancel()
-		k.addrs = ask(ctx)
-		k.until = time.Now().Add(doorsFor)
-	}
-	return k.addrs
-}
+const slots = 16384
 
 // shard is a door with its slots.
 type shard struct {
@@ -46,11 +20,15 @@ type shard struct {
 	isSelf            bool
 }
 
-func (s *session) shards() (all []shard) {
-	own, addrs := s.conn.LocalAddr().String(), s.server.doors.get(s.server.closing, s.server.cfg.Doors)
-	if self := s.server.cfg.Self; self != nil {
-		own = cmp.Or(self(), own)
+// ownAddress returns the address by which Config.Doors lists this listener.
+func (s *session) ownAddress() string {
+	if self := s.server.cfg.Self; self != nil && self() != "" {
+		return self()
 	}
+	return s.conn.LocalAddr().String()
+}
+
+func shardsOf(addrs []string, own string) (all []shard) {
 	if len(addrs) == 0 {
 		addrs = []string{own}
 	}
@@ -71,7 +49,11 @@ func (s *session) cluster(a *args) {
 		a.unknownWord(word, "SLOTS, SHARDS, NODES and INFO")
 		return
 	}
-	s.say(func(w *writer) { write(w, s.shards()) })
+	if s.tracker != nil { // node-redis asks on a connection of its own, and then connects again
+		s.stopTracking()
+		s.server.discoveries.add(s.host())
+	}
+	s.say(func(w *writer) { write(w, shardsOf(s.server.currentDoors(), s.ownAddress())) })
 	s.flush() // the reply of a large cluster is long
 }
 

@@ -79,7 +79,8 @@ func init() { // COMMAND lists the commands, so they can't be the initial value
 // Commands returns the names of the commands that the door knows, in capitals and sorted.
 func Commands() []string { return slices.Sorted(maps.Keys(commands)) }
 
-func (s *session) dispatch(words [][]byte) {
+// dispatch runs a command. alone tells that no other has arrived with it.
+func (s *session) dispatch(words [][]byte, alone bool) {
 	name := capitalize(words[0])
 	c, known := commands[string(name)]
 	s.args = args{rest: words[1:]}
@@ -99,6 +100,7 @@ func (s *session) dispatch(words [][]byte) {
 		s.fail(s.refusalText())
 	case s.queued != nil && c.kind < endsMulti:
 		a.failf("a transaction can have only commands with keys")
+	case s.tracker != nil && s.redirect(c, words, alone):
 	default:
 		c.run(s, a)
 	}

@@ -29,6 +29,7 @@ func (s *Server) serve(c net.Conn) {
 	defer context.AfterFunc(s.closing, func() { c.Close() })()
 	defer context.AfterFunc(s.draining, func() { c.SetReadDeadline(time.Now()) })()
 	session := newSession(s, c)
+	defer session.stopTracking()
 	if secure, ok := c.(*tls.Conn); ok {
 		ctx, cancel := context.WithTimeout(s.draining, patience)
 		defer cancel()

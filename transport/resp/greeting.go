@@ -68,9 +68,12 @@ func (s *session) quit(*args) {
 }
 
 func (s *session) client(a *args) {
-	if word := a.word(); word != "SETNAME" && word != "SETINFO" {
+	switch word := a.word(); {
+	case word != "SETNAME" && word != "SETINFO":
 		a.unknownWord(word, "SETNAME and SETINFO")
 		return
+	case word == "SETINFO" && len(a.rest) == 2:
+		s.noteLibrary(a.word(), a.next())
 	}
 	s.say((*writer).ok)
 }

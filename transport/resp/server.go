@@ -32,9 +32,10 @@ type Config struct {
 
 // Server answers Redis clients. Its methods are safe for concurrent use.
 type Server struct {
-	cfg      Config
-	doors    knownDoors
-	refusals refusals
+	cfg         Config
+	doors       knownDoors
+	refusals    refusals
+	discoveries discoveries
 
 	// When draining ends, connections take no more commands. When closing ends, they are cut.
 	draining, closing context.Context

@@ -29,6 +29,9 @@ type session struct {
 	ctx     context.Context // as Authenticate has returned it for this pipeline
 	refusal error           // why it has not
 
+	isNodeRedis, isBefore6 bool         // by CLIENT SETINFO
+	tracker                *slotTracker // nil unless the client may need a redirection
+
 	db       uint8
 	words    [16][]byte
 	args     args // of the current command
@@ -81,7 +84,7 @@ func (s *session) feed(b []byte) []byte {
 			break
 		}
 		if b = rest; len(words) > 0 {
-			s.dispatch(words)
+			s.dispatch(words, len(rest) == 0 && len(s.pending.steps) == 0)
 		}
 		if s.queued == nil {
 			s.finished++
