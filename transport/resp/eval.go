@@ -19,7 +19,8 @@ type Script struct {
 	// Differs says in what the door answers otherwise than Redis. It is empty if it does not.
 	Differs string `json:"differs,omitempty"`
 
-	run runner
+	fingerprint string
+	run         runner
 }
 
 // runner does what a script does.
@@ -44,7 +45,7 @@ func withKey(read operation) runner { return withKeys(1, 0, read) }
 func Scripts() (all []Script) {
 	for _, l := range libraries {
 		for _, v := range l.scripts {
-			all = append(all, Script{v.sha1, l.name, v.versions, l.refused, l.differs, v.run})
+			all = append(all, Script{v.sha1, l.name, v.versions, l.refused, l.differs, fingerprints[v.sha1], v.run})
 		}
 	}
 	return all
@@ -58,14 +59,33 @@ var scriptsBySHA1 = sync.OnceValue(func() map[string]*Script {
 	return all
 })
 
+var (
+	scriptsByFingerprint = indexScripts(func(s *Script) string { return s.fingerprint })
+	scriptsByNumber      = indexScripts((*Script).number)
+)
+
+// indexScripts returns a function that returns the served scripts by a key.
+func indexScripts[K comparable](key func(*Script) K) func() map[K]*Script {
+	return sync.OnceValue(func() map[K]*Script {
+		all := make(map[K]*Script)
+		for _, s := range Scripts() {
+			if s.run != nil {
+				all[key(&s)] = &s
+			}
+		}
+		return all
+	})
+}
+
 func sha1Of(text []byte) string {
 	sum := sha1.Sum(text)
 	return hex.EncodeToString(sum[:])
 }
 
-// served returns the script with a hash, or replies why it is not served. code is that of the error if it is unknown.
-func (s *session) served(sha []byte, code string) *Script {
-	switch script := scriptsBySHA1()[string(sha)]; {
+// served returns script, or replies why it is not served. If it is nil, the error has the given
+// code and names sha.
+func (s *session) served(script *Script, sha []byte, code string) *Script {
+	switch {
 	case script == nil:
 		s.noteRefusal("script", strings.ToLower(printable(sha)), "it is unknown")
 		var known []string
@@ -85,9 +105,15 @@ func (s *session) served(sha []byte, code string) *Script {
 	return nil
 }
 
-func (s *session) eval(a *args) { s.runScript(s.served([]byte(sha1Of(a.next())), "ERR"), a) }
+func (s *session) eval(a *args) {
+	script, sha := s.scriptOfText(a.next())
+	s.runScript(s.served(script, []byte(sha), "ERR"), a)
+}
 
-func (s *session) evalSHA(a *args) { s.runScript(s.served(a.next(), "NOSCRIPT"), a) }
+func (s *session) evalSHA(a *args) {
+	sha := a.next()
+	s.runScript(s.served(s.scriptOfHash(sha), sha, "NOSCRIPT"), a)
+}
 
 func (s *session) runScript(script *Script, a *args) {
 	if script == nil {
@@ -104,13 +130,16 @@ func (s *session) runScript(script *Script, a *args) {
 func (s *session) script(a *args) {
 	switch word := a.word(); word {
 	case "LOAD":
-		if script := s.served([]byte(sha1Of(a.next())), "ERR"); script != nil {
-			s.say(func(w *writer) { w.text(script.SHA1) })
+		if script, sha := s.scriptOfText(a.next()); s.served(script, []byte(sha), "ERR") != nil {
+			s.say(func(w *writer) { w.text(sha) })
 		}
 	case "EXISTS":
 		var served []bool
-		for _, sha := range a.rest {
-			script := scriptsBySHA1()[string(sha)]
+		for i, sha := range a.rest {
+			script := s.cached(sha)
+			if i < maxPending { // each may cost a call to another node
+				script = s.scriptOfHash(sha)
+			}
 			served = append(served, script != nil && script.run != nil)
 		}
 		s.say(func(w *writer) {

@@ -63,6 +63,15 @@ func (r *refusals) add(what, reason string) (first bool) {
 	return first
 }
 
+// withdraw removes an entry from the list, and reports whether it was there.
+func (r *refusals) withdraw(what string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before := len(r.all)
+	r.all = slices.DeleteFunc(r.all, func(f Refusal) bool { return f.What == what })
+	return len(r.all) < before
+}
+
 // Refusals returns what the server has refused to authenticated clients, the most frequent first, and
 // the number of all such refusals.
 func (s *Server) Refusals() (all []Refusal, total uint64) {

@@ -15,6 +15,9 @@ import (
 type Config struct {
 	// Cells keeps the counts. A *node.Node does.
 	Cells door.Cells
+	// ScriptCells keeps the hashes of known scripts that clients have sent with other white space.
+	// Set it if Cells restricts which keys a client may use. Default: Cells.
+	ScriptCells door.Cells
 	// Authenticate is asked for each pipeline, with the method door.Redis and the password of AUTH as the header X-Drossel-Token. Default:
 	// everybody may ask.
 	Authenticate door.Authenticate
@@ -36,6 +39,7 @@ type Server struct {
 	doors       knownDoors
 	refusals    refusals
 	discoveries discoveries
+	variants    variants
 
 	// When draining ends, connections take no more commands. When closing ends, they are cut.
 	draining, closing context.Context

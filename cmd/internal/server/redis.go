@@ -103,6 +103,7 @@ func (o *Options) setUpRedis(ls *listeners, n *node.Node) error {
 	ls.redisAddr, ls.counts[door.Redis] = l.Addr().String(), new(door.Counts)
 	ls.redis = resp.NewServer(resp.Config{
 		Cells:        access.Cells(ls.counts[door.Redis].OfCells(fairCounters{n}), n, n.Policies),
+		ScriptCells:  n,
 		Authenticate: ls.shares.hook(o.access.hook(ls.redisAddr)),
 		Doors:        n.RedisDoors,
 		Self: func() string {

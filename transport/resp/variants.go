@@ -1,0 +1,118 @@
+package resp
+
+import (
+	"context"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/cell"
+)
+
+// A variant is a known script with other white space or comments, and so with another SHA1. It is
+// recognized by its fingerprint when its text arrives. Its SHA1 is then stored in a cell, whose
+// value names the script, so that EVALSHA finds it at every node and after a restart.
+
+const (
+	// variantPrefix begins the key of a variant's cell. variantLife is how long the cell is kept.
+	// After that, clients get NOSCRIPT and send the text again.
+	variantPrefix, variantLife = "\x00drossel:script:", 365 * 24 * time.Hour
+	// variantWithin bounds the wait for the owner of that cell.
+	variantWithin = time.Second
+	// maxVariants is the size at which a server clears its cache of variants.
+	maxVariants = 1024
+)
+
+var isSHA1 = regexp.MustCompile(`^[0-9a-f]{40}$`)
+
+// variants caches the scripts of variants that are stored, by SHA1. The zero value is ready.
+type variants struct {
+	mu  sync.RWMutex
+	all map[string]*Script
+}
+
+func (v *variants) get(sha []byte) *Script {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return v.all[string(sha)]
+}
+
+func (v *variants) put(sha string, script *Script) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.all == nil || len(v.all) >= maxVariants {
+		v.all = make(map[string]*Script)
+	}
+	v.all[sha] = script
+}
+
+// number returns the first 48 bits of the script's SHA1, which fit into a cell.
+func (s *Script) number() int64 {
+	n, _ := strconv.ParseInt(s.SHA1[:12], 16, 64) // the hashes are constants
+	return n
+}
+
+// cached returns the script with a SHA1 without asking another node, or nil.
+func (s *session) cached(sha []byte) *Script {
+	if script := scriptsBySHA1()[string(sha)]; script != nil {
+		return script
+	}
+	return s.server.variants.get(sha)
+}
+
+// scriptOfHash returns the script that has a SHA1 or a variant with it, or nil.
+func (s *session) scriptOfHash(sha []byte) *Script {
+	if script := s.cached(sha); script != nil {
+		return script
+	}
+	lower := strings.ToLower(string(sha))
+	if !isSHA1.MatchString(lower) {
+		return nil
+	}
+	script := s.cached([]byte(lower))
+	if script == nil {
+		stored, _ := s.applyToVariant(lower, cell.Op{Verb: cell.Read})
+		if script = scriptsByNumber()[stored.Value]; script != nil {
+			s.server.variants.put(lower, script)
+		}
+	}
+	return script
+}
+
+// scriptOfText returns the script with a text, or nil, and the SHA1 by which all nodes know it.
+// That is the text's own, unless the variant could not be stored.
+func (s *session) scriptOfText(text []byte) (script *Script, sha string) {
+	sha = sha1Of(text)
+	if script = s.cached([]byte(sha)); script != nil {
+		return script, sha
+	}
+	if script = scriptsByFingerprint()[fingerprint(text)]; script == nil {
+		return nil, sha
+	}
+	if s.server.refusals.withdraw("script "+sha) && s.server.cfg.Logger != nil {
+		s.server.cfg.Logger.Info("the Redis listener now serves a script that it has refused: "+
+			"it is a known script with other white space", "what", "script "+sha, "library", script.Library)
+	}
+	if _, ok := s.applyToVariant(sha, cell.Op{Verb: cell.Set, Amount: script.number(), Life: variantLife}); !ok {
+		return script, script.SHA1
+	}
+	s.server.variants.put(sha, script)
+	return script, sha
+}
+
+// applyToVariant applies op to the cell of a variant, and returns the cell unless that fails.
+func (s *session) applyToVariant(sha string, op cell.Op) (_ cell.Cell, ok bool) {
+	store := s.server.cfg.ScriptCells
+	if store == nil {
+		store = s.server.cfg.Cells
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, variantWithin)
+	defer cancel()
+	calls := []cell.Call{{Key: variantPrefix + sha, Op: op}}
+	if store.ApplyCells(ctx, calls); calls[0].Err != nil {
+		return cell.Cell{}, false
+	}
+	return calls[0].Outcome.Cells[0], true
+}
