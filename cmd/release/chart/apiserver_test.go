@@ -3,9 +3,11 @@ package chart
 import (
 	"bytes"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"io"
 	"net"
@@ -18,7 +20,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drossel-dev/drossel/test/authority"
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
@@ -45,9 +46,12 @@ func startControlPlane(t *testing.T) *controlPlane {
 	}
 	port, etcd, etcdPeer := freePort(t), "http://127.0.0.1:"+freePort(t), "http://127.0.0.1:"+freePort(t)
 	c := &controlPlane{url: "https://127.0.0.1:" + port, token: rand.Text(), folder: t.TempDir()}
-	_, signingKey := authority.New(t, "service accounts").Issue(t, time.Now().Add(time.Hour))
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		t.Fatal(err)
+	}
 	write(t, c.folder, map[string][]byte{
-		"signing.key": signingKey,
+		"signing.key": pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)}),
 		"tokens.csv":  []byte(c.token + ",admin,admin,system:masters\n"),
 		"kubeconfig": fmt.Appendf(nil, `{apiVersion: v1, kind: Config, current-context: test,
   clusters: [{name: test, cluster: {server: %q, certificate-authority: certs/apiserver.crt}}],
