@@ -152,6 +152,9 @@ func runRandom(t *testing.T, seed uint64, faults, zones bool) (story string) {
 			strings.Join(told, ", "), took, f.checks.Load(), f.degraded.Load())
 		f.judge(faults)
 		f.judgeStored()
+		if zones {
+			zoned.judge(f)
+		}
 		most := int64(0)
 		for _, g := range f.groups {
 			most = max(most, g.over())

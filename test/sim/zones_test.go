@@ -225,7 +225,7 @@ func TestZonesOnDisk(t *testing.T) {
 	}{
 		{[]string{"b1", "b2", "c1", "c2"}, nil, true},
 		{[]string{"a2", "b2", "c1", "c2"}, nil, false},
-		{[]string{"a2", "b2", "c1", "c2"}, map[string]string{"a2": "d", "b2": "d", "c1": "a", "c2": "b"}, false},
+		{[]string{"b1", "b2", "c1", "c2"}, map[string]string{"b1": "a", "b2": "a", "c1": "a", "c2": "a"}, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			z := newZoned(t, sixNodes, nil, true)
@@ -318,6 +318,22 @@ func (z *randomZones) lose(f *fleet, zone string, cut bool, away time.Duration) 
 	time.Sleep(away)
 	for _, name := range names {
 		f.start(name)
+	}
+}
+
+// judge wants every replica of an owner with a zone in another zone, if there is one.
+func (z *randomZones) judge(f *fleet) {
+	living := f.living()
+	for _, m := range living {
+		elsewhere := func(name string) bool { return z.of[name] != "" && z.of[name] != z.of[m.name] }
+		if z.of[m.name] == "" || !slices.ContainsFunc(living, func(o *member) bool { return elsewhere(o.name) }) {
+			continue
+		}
+		for _, p := range m.Partitions() {
+			if p.Here == "open" && !elsewhere(p.CopyAt) {
+				f.t.Errorf("partition %d of %s has its replica at %q; the zones are %v", p.Partition, m.name, p.CopyAt, z.of)
+			}
+		}
 	}
 }
 
