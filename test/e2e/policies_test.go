@@ -202,8 +202,9 @@ func TestPolicyEtcd(t *testing.T) {
 	}
 	waitFor(t, "etcd to take a key", func() bool { return put(burstOf(4)) })
 	var all []*daemon
-	for range 2 {
-		all = append(all, start(t, "--policy-etcd", "/drossel/policies", "--etcd", client))
+	disks := []string{t.TempDir(), t.TempDir()}
+	for _, disk := range disks {
+		all = append(all, start(t, "--policy-etcd", "/drossel/policies", "--etcd", client, "--data-dir", disk))
 	}
 	for _, d := range all {
 		goesBy(t, d, 4)
@@ -218,6 +219,8 @@ func TestPolicyEtcd(t *testing.T) {
 	put("version: 2\n")
 	waitFor(t, "a bad change to be explained", func() bool { return strings.Contains(all[1].stderr.String(), "version") })
 	goesBy(t, all[1], 6)
+	all[1].kill(t) // a restart uses the last good policies
+	goesBy(t, startSwift(t, "--policy-etcd", "/drossel/policies", "--etcd", client, "--data-dir", disks[1]), 6)
 }
 
 // TestPolicyFlags: what can't be is refused, and why.

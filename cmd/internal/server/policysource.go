@@ -178,7 +178,7 @@ type policyWatcher struct {
 	log     *slog.Logger
 	invalid error // why the latest text was rejected, or nil
 	once    sync.Once
-	first   chan struct{} // closed once valid policies have been applied
+	first   chan struct{} // closed once the node has policies, from the source or the last good ones
 }
 
 // follow watches src, which may be nil, until ctx is done or a signal arrives, and reports whether
@@ -203,7 +203,15 @@ func (w *policyWatcher) follow(ctx context.Context, src source.Source, reload <-
 	}
 }
 
+// announce closes w.first if the node has policies.
+func (w *policyWatcher) announce() {
+	if w.node.PolicyStatus().Digest != "" {
+		w.once.Do(func() { close(w.first) })
+	}
+}
+
 func (w *policyWatcher) found(f source.Found) {
+	defer w.announce()
 	set, err := policy.Parse(f.Name, f.Text)
 	if err == nil {
 		err = w.node.SetPolicies(set, node.Source{Kind: w.kind, Name: f.Name, Revision: f.Revision})
@@ -220,10 +228,10 @@ func (w *policyWatcher) found(f source.Found) {
 		w.log.Warn("the policies are surely not meant so; they apply as written until you correct them",
 			"at", warning.String())
 	}
-	w.once.Do(func() { close(w.first) })
 }
 
 func (w *policyWatcher) failed(err error) {
+	defer w.announce()
 	if err == nil { // the source has recovered, with the same text as before
 		w.node.PoliciesFailed(w.invalid)
 		return
