@@ -12,11 +12,11 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
-	"github.com/drossel-dev/drossel/cmd/internal/server"
+	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
 )
 
 // shown asks a node for policies: an edition by number, or what applies for 0.
-func shown(ctx context.Context, addr string, number uint64) (p server.PolicyResponse, err error) {
+func shown(ctx context.Context, addr string, number uint64) (p nodeapi.PolicyResponse, err error) {
 	path := "/v1/policies"
 	if number > 0 {
 		path += "?number=" + strconv.FormatUint(number, 10)
@@ -26,7 +26,7 @@ func shown(ctx context.Context, addr string, number uint64) (p server.PolicyResp
 }
 
 // policyTitle describes where the policies in p come from.
-func policyTitle(p *server.PolicyResponse) string {
+func policyTitle(p *nodeapi.PolicyResponse) string {
 	switch {
 	case p.Of != nil && p.Of.Withdrawn:
 		return fmt.Sprintf("edition %v, withdrawn", p.Of)

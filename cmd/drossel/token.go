@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
-	"github.com/drossel-dev/drossel/cmd/internal/server"
+	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/transport/access"
 )
@@ -71,7 +71,7 @@ not know it yet, or none answers.`,
 			if lasts != 0 {
 				in["lasts"] = lasts.String()
 			}
-			var made server.TokenResponse
+			var made nodeapi.TokenResponse
 			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/tokens", in, &made); err != nil {
 				return err
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/keyfiles"
 	"github.com/drossel-dev/drossel/transport/access"
@@ -25,7 +26,7 @@ type accessFlags struct {
 	free      []string      // roles that need no token
 	own       []access.Hash // hash of the token in tokenFile at startup
 	tls       tlsFlags
-	hosts     hostCheck
+	hosts     nodeapi.HostCheck
 	lockout   lockout
 	admin     string        // separate address for everything but checks
 	guard     *access.Guard // set by setUpGuard
@@ -39,7 +40,7 @@ func (f *accessFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringVar(&f.tokenFile, "admin-token-file", "",
 		"`FILE` with a token that may do everything at this node, beside those of drossel token; with it no door off "+
 			"loopback is ever open to everybody. It is read again when it changes. Give it to all nodes")
-	flags.StringSliceVar(&f.hosts.allowed, "allowed-hosts", nil,
+	flags.StringSliceVar(&f.hosts.Allowed, "allowed-hosts", nil,
 		"further host `NAMES` of this node, such as that of a reverse proxy or *.example.com. Without a token, other "+
 			"public names are refused on loopback and from web pages, against DNS rebinding")
 	flags.StringSliceVar(&f.free, "no-token-for", nil,
@@ -152,7 +153,7 @@ func (f *accessFlags) endpoint(addr string) access.Door {
 				return err
 			}
 		}
-		return f.hosts.check(c, needed, loopback)
+		return f.hosts.Check(c, needed, loopback)
 	}
 	for _, role := range f.free {
 		at.Free = append(at.Free, access.Role(role))

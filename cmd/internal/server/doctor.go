@@ -113,17 +113,6 @@ func (o *Options) fetchPolicies(ctx context.Context) error {
 	return cmp.Or(err, result)
 }
 
-// examineCluster returns the handler of /v1/doctor.
-func examineCluster(n *node.Node) func(context.Context) (any, error) {
-	return func(ctx context.Context) (any, error) {
-		members, err := n.Examine(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return doctor.OfCluster(members), nil
-	}
-}
-
 // hostFacts returns the function for node.Config.HostFacts.
 func (o *Options) hostFacts(strictClient *strict.Client) func(context.Context, *policy.Set) any {
 	p := o.probe(strictClient)

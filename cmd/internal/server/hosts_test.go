@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
 	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/door"
 )
@@ -76,7 +77,7 @@ func TestWebPagesAreRefused(t *testing.T) {
 
 func TestAllowedHostsAreValidated(t *testing.T) {
 	for _, name := range []string{"", "http://a.example", "a.*.example", "*example.com"} {
-		if err := (&hostCheck{allowed: []string{name}}).prepare(); err == nil {
+		if err := (&nodeapi.HostCheck{Allowed: []string{name}}).Prepare("--allowed-hosts"); err == nil {
 			t.Errorf("%q was accepted", name)
 		}
 	}

@@ -1,22 +1,15 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"strings"
-	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/spf13/pflag"
 
-	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
 	"github.com/drossel-dev/drossel/node"
-	"github.com/drossel-dev/drossel/node/metrics"
-	"github.com/drossel-dev/drossel/node/page"
 	"github.com/drossel-dev/drossel/node/strict"
 	"github.com/drossel-dev/drossel/transport/door"
 	"github.com/drossel-dev/drossel/transport/headers"
@@ -38,9 +31,8 @@ func (o *Options) newHTTPServer(
 
 // webConfig connects all HTTP routes other than checks to the node.
 func (o *Options) webConfig(ls *listeners, n *node.Node, strictClient *strict.Client) web.Config {
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(metrics.NewCollector(n), ls.counts, collectors.NewGoCollector(),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	cfg, registry := nodeapi.Routes(n, len(o.access.own) > 0)
+	registry.MustRegister(ls.counts)
 	registry.MustRegister(o.access.metrics(ls)...)
 	registry.MustRegister(ls.shares.metrics()...)
 	registry.MustRegister(o.redisListener.metric())
@@ -53,45 +45,9 @@ func (o *Options) webConfig(ls *listeners, n *node.Node, strictClient *strict.Cl
 	if strictClient != nil {
 		registry.MustRegister(strictClient)
 	}
-	cfg := web.Config{
-		Logger:  o.node.Logger,
-		Ready:   ls.ready(n),
-		Waits:   func() string { return n.Status().Waits },
-		Metrics: promhttp.HandlerFor(registry, promhttp.HandlerOpts{EnableOpenMetrics: true}),
-		Members: func() any { return n.Members(context.Background()) },
-		Ring:    func() any { return n.Ring() },
-		Leases:  func() any { return n.Leases(context.Background()) },
-
-		Usage:       func(ctx context.Context, req policy.Request) (any, error) { return n.Usage(ctx, req) },
-		Differences: func() any { return ls.envoyOld.report(n.Name()) },
-
-		Partitions: func() any { return n.Partitions() },
-		Doctor:     examineCluster(n),
-		Policies:   policyAPI{n},
-		Limits:     n,
-		Page:       page.Handler(n),
-		APIKeys:    n,
-		Breakers:   breakerAPI{n},
-		Upgrade:    upgradeAPI{n},
-		Tokens:     tokenAPI{n, len(o.access.own) > 0},
-
-		Reservations: ls.reservations(door.HTTP, n, n),
-		ForgetKey: func(ctx context.Context, k web.KeyToForget) (any, error) {
-			return n.ForgetKey(ctx, node.KeyToForget(k))
-		},
-		Why: func(ctx context.Context, id policy.DenialID, tenant string) (any, error) {
-			r, err := n.Why(ctx, id, tenant)
-			if errors.Is(err, node.ErrUnknownDenial) {
-				err = fmt.Errorf("%w: %w", web.ErrNotFound, err)
-			}
-			return r, err
-		},
-		Audit: func(ctx context.Context, after time.Time, limit int) any { return n.Audit(ctx, after, limit) },
-		ForgetMember: func(ctx context.Context, member string) (known bool, err error) {
-			err = n.ForgetMemberContext(ctx, member)
-			return !errors.Is(err, node.ErrNotMember), err
-		},
-	}
+	cfg.Logger, cfg.Ready = o.node.Logger, ls.ready(n)
+	cfg.Differences = func() any { return ls.envoyOld.report(n.Name()) }
+	cfg.Reservations = ls.reservations(door.HTTP, n, n)
 	if lim := ls.limiter(door.Auth, n); lim != nil {
 		cfg.Auth = o.auth.config(lim, ls.styles)
 	}

@@ -148,7 +148,7 @@ func (o *Options) prepare() (err error) {
 	if secretErr == nil {
 		secretErr = errors.Join(o.peerTLS.apply(&o.node), o.node.Validate())
 	}
-	hostsErr := o.access.hosts.prepare(append([]string{
+	hostsErr := o.access.hosts.Prepare("--allowed-hosts", append([]string{
 		o.http, o.grpc, o.access.admin, o.node.Name, o.node.Gossip, o.node.GossipAdvertise, o.node.Peer,
 		o.node.PeerAdvertise,
 	}, o.node.Join...)...)

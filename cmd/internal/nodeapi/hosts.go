@@ -1,4 +1,4 @@
-package server
+package nodeapi
 
 import (
 	"context"
@@ -16,20 +16,24 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// hostCheck keeps web pages from using the access that their visitor has without a token. A page can
+// HostCheck keeps web pages from using the access that their visitor has without a token. A page can
 // send a cross-origin request, or point its own name at the node (DNS rebinding).
-type hostCheck struct {
-	allowed []string // --allowed-hosts
-	own     []string // names of the node in other flags, and that of the machine
+type HostCheck struct {
+	Allowed []string // further names of the node, which may start with "*."
+
+	setting string   // what users call Allowed
+	own     []string // names of the node in other settings, and that of the machine
 	origins http.CrossOriginProtection
 }
 
-// prepare validates --allowed-hosts and records the node's own names, given as names or addresses.
-func (h *hostCheck) prepare(own ...string) error {
-	for i, name := range h.allowed {
-		h.allowed[i] = hostName(name)
+// Prepare validates Allowed, which errors call setting, and records the node's own names, given as names
+// or addresses.
+func (h *HostCheck) Prepare(setting string, own ...string) error {
+	h.setting = setting
+	for i, name := range h.Allowed {
+		h.Allowed[i] = hostName(name)
 		if rest := strings.TrimPrefix(name, "*."); name != "*" && (rest == "" || strings.ContainsAny(rest, "*/ ")) {
-			return fmt.Errorf("--allowed-hosts has %q, want a name such as drossel.example.com or *.example.com", name)
+			return fmt.Errorf("%s has %q, want a name such as drossel.example.com or *.example.com", setting, name)
 		}
 	}
 	machine, _ := os.Hostname() // without one, the other names remain
@@ -39,8 +43,8 @@ func (h *hostCheck) prepare(own ...string) error {
 	return nil
 }
 
-// check returns an error if a call without a token may come from a foreign web page.
-func (h *hostCheck) check(c *door.Caller, needed access.Role, loopback bool) error {
+// Check returns an error if a call without a token may come from a foreign web page.
+func (h *HostCheck) Check(c *door.Caller, needed access.Role, loopback bool) error {
 	verb, path, isHTTP := strings.Cut(c.Method, " ")
 	if !isHTTP {
 		return nil
@@ -52,7 +56,7 @@ func (h *hostCheck) check(c *door.Caller, needed access.Role, loopback bool) err
 	_, originHost, _ := strings.Cut(origin, "://")
 	if h.origins.Check(&r) != nil && !h.isAllowed(hostName(originHost)) {
 		return fmt.Errorf("%w: a web page from %.100q may not call this node without a token: send a token, or add "+
-			"the page's host name to --allowed-hosts", door.ErrForbidden, origin)
+			"the page's host name to %s", door.ErrForbidden, origin, h.setting)
 	}
 
 	// Browsers send Origin with all requests but reads, and a rebound name has no valid certificate. Reads
@@ -63,11 +67,11 @@ func (h *hostCheck) check(c *door.Caller, needed access.Role, loopback bool) err
 		return nil
 	}
 	return fmt.Errorf("%w: %.100q is not a known name of this node: use its IP address, send a token, or add the name "+
-		"to --allowed-hosts", door.ErrForbidden, hostName(c.Host))
+		"to %s", door.ErrForbidden, hostName(c.Host), h.setting)
 }
 
-func (h *hostCheck) isAllowed(name string) bool {
-	return slices.ContainsFunc(h.allowed, func(pattern string) bool {
+func (h *HostCheck) isAllowed(name string) bool {
+	return slices.ContainsFunc(h.Allowed, func(pattern string) bool {
 		suffix, wildcard := strings.CutPrefix(pattern, "*")
 		return name == pattern || wildcard && strings.HasSuffix(name, suffix)
 	})
@@ -77,7 +81,7 @@ func (h *hostCheck) isAllowed(name string) bool {
 var privateSuffixes = []string{".localhost", ".local", ".localdomain", ".internal", ".home.arpa", ".svc", ".consul"}
 
 // isOwn reports whether a name was configured for the node, or cannot belong to a stranger.
-func (h *hostCheck) isOwn(name string) bool {
+func (h *HostCheck) isOwn(name string) bool {
 	if _, err := netip.ParseAddr(name); err == nil || !strings.Contains(name, ".") {
 		return true
 	}

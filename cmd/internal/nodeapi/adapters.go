@@ -1,4 +1,4 @@
-package server
+package nodeapi
 
 import (
 	"context"
@@ -84,7 +84,7 @@ func policyError(err error) error {
 // tokenAPI adapts a node to the access token routes of the HTTP API.
 type tokenAPI struct {
 	node          *node.Node
-	hasAdminToken bool // --admin-token-file is set, so administrators cannot be locked out
+	hasAdminToken bool // the node has a token of its own, so administrators cannot be locked out
 }
 
 // TokenResponse is the response to POST /v1/tokens. No other response contains the token's text.

@@ -1,0 +1,74 @@
+package nodeapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/doctor"
+	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/metrics"
+	"github.com/drossel-dev/drossel/node/page"
+	"github.com/drossel-dev/drossel/transport/web"
+)
+
+// Routes connects the HTTP routes other than checks to a node. The caller may add collectors to the
+// registry behind /metrics. hasOwnToken says that the node has an admin token beside those of the cluster.
+func Routes(n *node.Node, hasOwnToken bool) (web.Config, *prometheus.Registry) {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(metrics.NewCollector(n), collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	return web.Config{
+		Ready:   n.Ready,
+		Waits:   func() string { return n.Status().Waits },
+		Metrics: promhttp.HandlerFor(registry, promhttp.HandlerOpts{EnableOpenMetrics: true}),
+		Members: func() any { return n.Members(context.Background()) },
+		Ring:    func() any { return n.Ring() },
+		Leases:  func() any { return n.Leases(context.Background()) },
+
+		Usage: func(ctx context.Context, req policy.Request) (any, error) { return n.Usage(ctx, req) },
+
+		Partitions: func() any { return n.Partitions() },
+		Doctor:     examine(n),
+		Policies:   policyAPI{n},
+		Limits:     n,
+		Page:       page.Handler(n),
+		APIKeys:    n,
+		Breakers:   breakerAPI{n},
+		Upgrade:    upgradeAPI{n},
+		Tokens:     tokenAPI{n, hasOwnToken},
+
+		ForgetKey: func(ctx context.Context, k web.KeyToForget) (any, error) {
+			return n.ForgetKey(ctx, node.KeyToForget(k))
+		},
+		Why: func(ctx context.Context, id policy.DenialID, tenant string) (any, error) {
+			r, err := n.Why(ctx, id, tenant)
+			if errors.Is(err, node.ErrUnknownDenial) {
+				err = fmt.Errorf("%w: %w", web.ErrNotFound, err)
+			}
+			return r, err
+		},
+		Audit: func(ctx context.Context, after time.Time, limit int) any { return n.Audit(ctx, after, limit) },
+		ForgetMember: func(ctx context.Context, member string) (known bool, err error) {
+			err = n.ForgetMemberContext(ctx, member)
+			return !errors.Is(err, node.ErrNotMember), err
+		},
+	}, registry
+}
+
+// examine returns the handler of /v1/doctor.
+func examine(n *node.Node) func(context.Context) (any, error) {
+	return func(ctx context.Context) (any, error) {
+		members, err := n.Examine(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return doctor.OfCluster(members), nil
+	}
+}
