@@ -21,6 +21,7 @@
 // This node is alone. To form a cluster, set Gossip, Join and Secret in [Config], and call [Node.Leave]
 // before [Node.Close]. If a cost is known only afterwards, use [Node.Reserve] and [Node.Settle].
 //
-// The package does not serve HTTP or gRPC: see transport/middleware and transport/interceptor. For a
-// single process, package node/single makes the same decisions with fewer dependencies.
+// The package does not serve HTTP or gRPC: see transport/middleware and transport/interceptor, or package
+// node/limit, which sets up a node and the middleware in one call. For a single process, package
+// node/single makes the same decisions with fewer dependencies.
 package node

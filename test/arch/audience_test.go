@@ -36,6 +36,7 @@ var audiences = map[string]audience{
 	"bucket/wire":             implementation,
 	"node":                    forUsers,
 	"node/keyfiles":           implementation,
+	"node/limit":              forUsers,
 	"node/logflood":           forUsers,
 	"node/meter":              forUsers,
 	"node/meter/billing":      forUsers,

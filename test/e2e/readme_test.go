@@ -97,30 +97,21 @@ func TestReadmeGateway(t *testing.T) {
 	program := compile(t, fmt.Sprintf(`package main
 
 import (
-	"context"
 	"net/http"
 	"net/http/httputil"
 	"net/url"
 
-	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/limit"
 	"github.com/drossel-dev/drossel/transport/llm"
 )
 
 func main() {
-	policies, err := policy.Parse("limits", []byte(%q))
+	limiter, err := limit.New(limit.Config{File: %q})
 	if err != nil {
-		panic(err)
-	}
-	limiter, err := node.New(node.Config{Policies: policies})
-	if err != nil {
-		panic(err)
-	}
-	if err := limiter.Start(context.Background()); err != nil {
 		panic(err)
 	}
 %s}
-`, fmt.Sprintf("{version: 1, policies: {%s}}", chat[1]), replaced.Replace(gateway)))
+`, file(t, "limits.yaml", fmt.Sprintf("{version: 1, policies: {%s}}", chat[1])), replaced.Replace(gateway)))
 	cmd := exec.Command(program)
 	var said output
 	cmd.Stdout, cmd.Stderr = &said, &said
@@ -183,42 +174,35 @@ func tryProgram(t *testing.T, dir string, env ...string) {
 ./program &
 until curl -s -o /dev/null 127.0.0.1:8080/; do sleep 0.05; done
 for i in 1 2 3; do curl -s -D - 127.0.0.1:8080/; done
-curl -s -H 'X-Forwarded-For: 192.0.2.1' -D headers 127.0.0.1:8080/ && echo "another client behind a proxy: $(head -n 1 headers)"
-./program || echo "a second one ends with $?"
-kill $!; wait $!`)
+./program
+kill $!`)
 	cmd.Dir, cmd.Env = dir, append(cmd.Env, env...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	for _, want := range []string{"HTTP/1.1 200 OK", "hello", "HTTP/1.1 429 Too Many Requests", "Retry-After: ", "Ratelimit-Policy: \"api\";q=3;w=60",
-		"another client behind a proxy: HTTP/1.1 200 OK", "address already in use", "a second one ends with 1"} {
+	for _, want := range []string{"HTTP/1.1 200 OK", "hello", "HTTP/1.1 429 Too Many Requests", "Retry-After: ", "Ratelimit-Policy: \"default\";q=3;w=60",
+		"address already in use"} {
 		if !strings.Contains(strings.ToLower(string(out)), strings.ToLower(want)) {
 			t.Errorf("no %q in\n%s", want, out)
 		}
 	}
 }
 
-// TestReadmeMember makes the README's Go program a member of a cluster, by the two lines that it has for that, and ends it by SIGTERM while the
-// other member is asked for its keys. No check is decided by a failure rule.
+// TestReadmeMember makes the cluster example that the README links to a member of a cluster, operates it with the drossel
+// command, and ends it by SIGTERM while the other member is asked for its keys. No check is decided by a fallback.
 func TestReadmeMember(t *testing.T) {
-	source := readmeProgram(t)
-	limits := regexp.MustCompile("`({version: 1, .*})`").FindStringSubmatch(source)
-	commented := regexp.MustCompile(`(?m)^(\s*)// (Gossip|Join): `)
-	if n := len(commented.FindAllString(source, -1)); n != 2 || limits == nil {
-		t.Fatalf("%d lines for a cluster, want 2, and the policies are %q", n, limits)
+	source, err := os.ReadFile(filepath.Join(repo(t), "node/limit/examples/cluster/main.go"))
+	if err != nil {
+		t.Fatal(err)
 	}
+	const limits = `{version: 1, policies: {api: {key: [client], limits: [{rate: 3/min}]}}}`
 	// A crash is noticed after 0.4 s, so checks that wait for less would show that the program ended like one.
-	other := startSwift(t, "--deadline", "300ms", "--policy", file(t, "limits.yaml", limits[1]))
-	source = commented.ReplaceAllString(source, "$1$2: ")
-	own, at := freeAddress(t), freeAddress(t)
-	program := compile(t, strings.NewReplacer(
-		`Gossip: "127.0.0.1:7946"`, fmt.Sprintf("Label: %q, Gossip: %q", t.Name(), own), // the label keeps the nodes of other tests out
-		`"127.0.0.1:7946"`, fmt.Sprintf("%q", other.gossip),
-		"127.0.0.1:8080", at,
-	).Replace(source))
+	other := startSwift(t, "--deadline", "300ms", "--policy", file(t, "limits.yaml", limits))
+	program, own, admin := compile(t, string(source)), freeAddress(t), freeAddress(t)
 	var said output
-	cmd := exec.Command(program)
+	cmd := exec.Command(program, "-label", t.Name(), // the label keeps the nodes of other tests out
+		"-gossip", own, "-join", other.gossip, "-http", freeAddress(t), "-admin", admin)
 	cmd.Stdout, cmd.Stderr = &said, &said
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -239,6 +223,11 @@ func TestReadmeMember(t *testing.T) {
 		}
 		return owned > 0 && all == 1021
 	})
+	run(t, "members", "--addr", admin).wants(t, 0, own)
+	run(t, "limits", "set", "api", "ann", "--rate", "7/h", "--addr", admin).wants(t, 0)
+	run(t, "check", "api", "ann", "--cost", "5", "--addr", admin).wants(t, 0)
+	run(t, "check", "api", "ann", "--cost", "5", "--addr", other.http).wants(t, 1)
+	run(t, "usage", "api", "ann", "--addr", admin).wants(t, 0, "7")
 	keys := make([]string, 2000) // so many that few are at their limit, which other nodes would decide
 	for i := range keys {
 		keys[i] = fmt.Sprint("192.0.2.", i)

@@ -16,10 +16,14 @@ import (
 // networkCode matches packages that a program with a node has, and one with package single has not.
 var networkCode = regexp.MustCompile(`(?m)^(google\.golang\.org/(grpc|protobuf)|github\.com/hashicorp/memberlist|github\.com/miekg/dns)\b`)
 
-// TestReadmeSingle: the README's Go program limits in the same way with package single, and without network code, if its import and the line that makes the
+// TestSingleProgram: a program written with packages node and middleware limits in the same way with package single, and without network code, if its import and the line that makes the
 // limiter are changed. With -v the test says how large both programs are.
-func TestReadmeSingle(t *testing.T) {
-	source := readmeProgram(t)
+func TestSingleProgram(t *testing.T) {
+	text, err := os.ReadFile("testdata/service.go.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	source := string(text)
 	single := strings.NewReplacer(`drossel/node"`, `drossel/node/single"`, "node.New(node.Config{", "single.New(single.Config{").Replace(source)
 	for _, tt := range []struct {
 		name, source string

@@ -1,0 +1,87 @@
+package admin
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
+	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/transport/access"
+	"github.com/drossel-dev/drossel/transport/door"
+	"github.com/drossel-dev/drossel/transport/web"
+)
+
+// Config configures Handler. The zero value is valid.
+type Config struct {
+	// Token may do everything at this node, like the daemon's --admin-token-file. It has at least 16
+	// characters. The cluster's own tokens work with or without it.
+	Token string
+	// AllowedHosts lists further host names of this node, such as "*.example.com". Requests without a token
+	// are refused for other public names, to prevent DNS rebinding.
+	AllowedHosts []string
+	// Logger receives server errors and refused callers. The default is slog.Default.
+	Logger *slog.Logger
+}
+
+var errNoToken = fmt.Errorf("%w: callers from other machines need a token, and this cluster has none: run drossel "+
+	"token new on this machine, or set admin.Config.Token", door.ErrUnauthenticated)
+
+// Handler returns the handler for n. The error says what is wrong with cfg.
+func Handler(n *node.Node, cfg Config) (http.Handler, error) {
+	if n == nil {
+		return nil, errors.New("there is no node in this process: the daemons serve their own dashboard")
+	}
+	hosts := &nodeapi.HostCheck{Allowed: slices.Clone(cfg.AllowedHosts)}
+	if err := hosts.Prepare("admin.Config.AllowedHosts", n.Name()); err != nil {
+		return nil, err
+	}
+	var own []access.Hash
+	if cfg.Token != "" {
+		token, err := cli.ParseToken("admin.Config.Token", []byte(cfg.Token))
+		if err != nil {
+			return nil, err
+		}
+		own = append(own, access.HashOf(token))
+	}
+	routes, _ := nodeapi.Routes(n, own != nil)
+	routes.Logger = cmp.Or(cfg.Logger, slog.Default())
+	api := web.Handler(access.Limiter(n, n), routes)
+
+	guard := access.New(access.Config{Now: time.Now, Book: n.Tokens, Learned: n.KnowsTokens, Own: own, Logger: routes.Logger})
+	protected := func(loopback bool) http.Handler {
+		return door.Handler(guard.Hook(access.Door{Loopback: loopback, Anonymous: func(c *door.Caller, needed access.Role) error {
+			if !loopback && (node.OffLoopback(c.Address) || isForwarded(c.Header)) {
+				return errNoToken
+			}
+			return hosts.Check(c, needed, true) // the caller is on this machine
+		}}), api)
+	}
+	onLoopback, exposed := protected(true), protected(false)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if listensOnLoopback(r) && !isForwarded(r.Header.Values) {
+			onLoopback.ServeHTTP(w, r)
+		} else {
+			exposed.ServeHTTP(w, r)
+		}
+	}), nil
+}
+
+// listensOnLoopback reports whether r arrived at a loopback address, and its server names no other one.
+func listensOnLoopback(r *http.Request) bool {
+	server, _ := r.Context().Value(http.ServerContextKey).(*http.Server)
+	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	return server != nil && local != nil && local.IP.IsLoopback() && (server.Addr == "" || !node.OffLoopback(server.Addr))
+}
+
+func isForwarded(header func(name string) []string) bool {
+	return slices.ContainsFunc([]string{"Forwarded", "X-Forwarded-For", "X-Real-Ip", "Via"}, func(name string) bool {
+		return len(header(name)) > 0
+	})
+}

@@ -1,0 +1,126 @@
+package limit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/transport/api"
+)
+
+type (
+	// A Request asks whether a key may spend a cost.
+	Request = policy.Request
+	// A Decision is the answer to a Request.
+	Decision = policy.Decision
+	// Cluster configures the node in this process. Gossip, Join and Secret make it a member of a cluster.
+	Cluster = node.Config
+	// Remote configures a client of daemons. Only Endpoints is required.
+	Remote = api.ClientConfig
+	// BearerToken is an access token for Remote.Token.
+	BearerToken = api.BearerToken
+)
+
+// A Backend decides requests. *single.Limiter, *node.Node and *api.Client implement it.
+type Backend interface {
+	Check(ctx context.Context, req Request) (Decision, error)
+	Allow(ctx context.Context, policy, key string) (bool, error)
+}
+
+// Config configures a Limiter. It needs Rate or File, unless the policies are those of daemons or of a
+// Backend.
+type Config struct {
+	// Rate is the limit of each key, such as "100/min", "5/s" or "1M/month". A month or a year follows
+	// the calendar in UTC, and is not available with Remote or Using.
+	Rate string
+	// Burst is how many requests a key may send at once. The default is the count of Rate.
+	Burst int64
+	// File names a policy file, in place of Rate. Changes of the file apply at once and keep the counts.
+	// An invalid change is logged and ignored.
+	File string
+	// Policy names the policy that applies. By default Handler applies all policies that match a request,
+	// and Allow the only policy of File.
+	//
+	// With Rate it names the limit in headers and metrics. The default is "default", or the text of Rate
+	// with Remote or Using. Limiters that ask the same backend share the buckets of the same name.
+	Policy string
+
+	// Header makes Handler key by this request header instead of the client's address. A request without it
+	// gets status 400. Clients choose their headers, so use one that has been authenticated.
+	Header string
+	// TrustedNetworks lists the networks of your proxies, such as "10.0.0.0/8" or "private". Handler reads
+	// the client's address from X-Forwarded-For only for requests from these.
+	TrustedNetworks []string
+	// Attributes returns what Handler tells the policies beside method, host, route and ip, for example
+	// "user" and "tier".
+	Attributes func(*http.Request) map[string]string
+	// FailClosed denies requests that cannot be decided, because a node or the daemons are unreachable. By
+	// default a cluster admits its local share of the limit, and a client of daemons admits everything. In
+	// a policy file, on_unreachable says what a cluster does.
+	FailClosed bool
+
+	// Cluster shares the limits with other processes. By default they hold for this process alone.
+	Cluster Cluster
+	// Remote has daemons decide, instead of a node in this process.
+	Remote Remote
+	// Using has a backend decide that you start and close yourself.
+	Using Backend
+
+	// Logger receives messages about the cluster and about mistakes. The default is slog.Default.
+	Logger *slog.Logger
+}
+
+// ErrConfig is wrapped by the error for an invalid Config.
+var ErrConfig = node.ErrConfig
+
+func (c *Config) isEmbedded() bool { return c.Using == nil && len(c.Remote.Endpoints) == 0 }
+
+// validate reports the fields that contradict each other.
+func (c *Config) validate() error {
+	hasCluster := c.Cluster.Gossip != "" || len(c.Cluster.Join) > 0
+	var errs []error
+	for _, rule := range []struct {
+		broken bool
+		advice string
+	}{
+		{c.Rate != "" && c.File != "", "set either Rate or File"},
+		{c.Cluster.Policies != nil && c.Rate+c.File != "", "set either Cluster.Policies, Rate or File"},
+		{c.isEmbedded() && c.Rate+c.File == "" && c.Cluster.Policies == nil, `set Rate, such as "100/min", or File`},
+		{c.Burst != 0 && c.Rate == "", "Burst needs Rate"},
+		{c.Attributes != nil && c.Rate != "", "Rate does not read Attributes: write a policy, and set File"},
+		{c.File != "" && !c.isEmbedded(), "File cannot be used with Remote or Using: give the file to what they name"},
+		{
+			hasCluster && !c.isEmbedded() || c.Using != nil && len(c.Remote.Endpoints) > 0,
+			"set only one of Cluster, Remote and Using",
+		},
+	} {
+		if rule.broken {
+			errs = append(errs, errors.New(rule.advice))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// limit returns the limit that Rate and Burst describe.
+func (c *Config) limit() (bucket.Limit, error) {
+	l, err := policy.ParseRate(c.Rate)
+	if err == nil {
+		if c.Burst != 0 {
+			l.Burst = c.Burst
+		}
+		return l, l.Validate()
+	}
+	l, quotaErr := policy.ParseQuota(c.Rate)
+	switch {
+	case quotaErr != nil:
+		return l, fmt.Errorf("field Rate: %w", err)
+	case c.Burst != 0:
+		return l, fmt.Errorf("%s is a calendar quota, which has no Burst", c.Rate)
+	}
+	return l, nil
+}

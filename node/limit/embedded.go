@@ -1,0 +1,113 @@
+package limit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/source"
+	"github.com/drossel-dev/drossel/node/source/file"
+)
+
+// leaveTimeout is shorter than the 30 s that Kubernetes gives a pod to end.
+const leaveTimeout = 20 * time.Second
+
+// embed starts a node in this process as the backend.
+func (l *Limiter) embed(cfg *Config) (err error) {
+	nc := cfg.Cluster
+	if nc.Gossip != "" { // a node that is alone has nothing to report
+		nc.Logger = cmp.Or(nc.Logger, cfg.Logger)
+	}
+	switch {
+	case cfg.Rate != "":
+		nc.Policies, err = policyOfRate(cfg)
+	case cfg.File != "":
+		nc.Policies, err = readPolicies(cfg.File)
+		nc.PolicySource = node.Source{Kind: node.SourceFile, Name: cfg.File}
+	}
+	if err == nil && l.policy != "" {
+		_, err = nc.Policies.Policy(l.policy)
+	}
+	if err != nil {
+		return invalid(err)
+	}
+	if names := nc.Policies.Names(); len(names) == 1 {
+		l.policy = names[0]
+	}
+
+	n, err := node.New(nc)
+	if err != nil {
+		return err
+	}
+	l.backend, l.node = n, n
+	l.closers = append(l.closers, func() error {
+		ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
+		defer cancel()
+		return errors.Join(n.Leave(ctx), n.Close())
+	})
+	if err := n.Start(context.Background()); err != nil || cfg.File == "" {
+		return err
+	}
+	return l.watch(cfg.File, cfg.Logger)
+}
+
+func policyOfRate(cfg *Config) (*policy.Set, error) {
+	rate, err := cfg.limit()
+	if err != nil {
+		return nil, err
+	}
+	limit := policy.Limit{Limit: rate}
+	if cfg.FailClosed {
+		limit.OnUnreachable = policy.UnreachableDeny
+	}
+	return policy.NewSet(policy.Policy{
+		Name: cmp.Or(cfg.Policy, "default"), Key: []string{"client"}, Limits: []policy.Limit{limit},
+	})
+}
+
+func readPolicies(name string) (*policy.Set, error) {
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return nil, err
+	}
+	return policy.Parse(name, text)
+}
+
+// watch applies the changes of a policy file until the Limiter is closed.
+func (l *Limiter) watch(name string, log *slog.Logger) error {
+	src, err := file.New(file.Config{Path: name})
+	if err != nil {
+		return err
+	}
+	var rejected error // why the latest text was not applied
+	report := func(err error) {
+		if l.node.PoliciesFailed(err); err != nil {
+			log.Error("the policy file was not applied, and the previous policies stay in force", "error", err)
+		}
+	}
+	found := func(f source.Found) {
+		var set *policy.Set
+		if set, rejected = policy.Parse(f.Name, f.Text); rejected == nil && l.named {
+			_, rejected = set.Policy(l.policy)
+		}
+		if rejected == nil {
+			rejected = l.node.SetPolicies(set, node.Source{Kind: node.SourceFile, Name: f.Name, Revision: f.Revision})
+		}
+		report(rejected)
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	var watching sync.WaitGroup
+	watching.Go(func() { report(src.Watch(ctx, found, func(err error) { report(cmp.Or(err, rejected)) })) })
+	l.closers = append(l.closers, func() error {
+		stop()
+		watching.Wait()
+		return nil
+	})
+	return nil
+}

@@ -1,0 +1,27 @@
+// Chi limits a router of go-chi/chi to 3 requests a minute for each client address.
+package main
+
+import (
+	"log"
+	"net/http"
+
+	"github.com/go-chi/chi/v5"
+
+	"github.com/drossel-dev/drossel/node/limit"
+)
+
+func main() {
+	limiter, err := limit.New(limit.Config{Rate: "3/min"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer limiter.Close()
+	log.Print(http.ListenAndServe("127.0.0.1:8080", routes(limiter)))
+}
+
+func routes(limiter *limit.Limiter) http.Handler {
+	r := chi.NewRouter()
+	r.Use(limiter.Handler)
+	r.Get("/", func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("hello\n")) })
+	return r
+}

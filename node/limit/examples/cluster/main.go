@@ -1,0 +1,73 @@
+// Cluster is a service whose instances share one limit, and hand their counts over when they end. Start
+// three on one machine:
+//
+//	for i in 0 1 2; do
+//	  go run ./cluster -gossip 127.0.0.1:79${i}6 -join 127.0.0.1:7906 -http 127.0.0.1:808$i -admin 127.0.0.1:708$i &
+//	done
+//
+// Then run drossel members, or open http://127.0.0.1:7080/ui. On several machines, give all instances the
+// same DROSSEL_SECRET.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log"
+	"net/http"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/drossel-dev/drossel/cmd/drossel/admin"
+	"github.com/drossel-dev/drossel/node/limit"
+)
+
+var (
+	label     = flag.String("label", "drossel", "name of the cluster")
+	gossip    = flag.String("gossip", "127.0.0.1:7946", "address at which the other instances reach this one")
+	join      = flag.String("join", "127.0.0.1:7946", "gossip addresses of some instances, separated by commas")
+	httpAddr  = flag.String("http", "127.0.0.1:8080", "address of the service")
+	adminAddr = flag.String("admin", "127.0.0.1:7080", "address of the dashboard, metrics and admin API")
+)
+
+func main() {
+	flag.Parse()
+	if err := run(); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run() error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	limiter, err := limit.New(limit.Config{Rate: "3/min", Policy: "api", Cluster: limit.Cluster{
+		Label: *label, Gossip: *gossip, Join: strings.Split(*join, ","), Secret: []byte(os.Getenv("DROSSEL_SECRET")),
+		KeepDenials: time.Hour, // for the dashboard and drossel why
+	}})
+	if err != nil {
+		return err
+	}
+	defer limiter.Close()
+	dashboard, err := admin.Handler(limiter.Node(), admin.Config{})
+	if err != nil {
+		return err
+	}
+
+	hello := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "hello") })
+	server := &http.Server{Addr: *httpAddr, Handler: limiter.Handler(hello)}
+	failed := make(chan error, 2)
+	go func() { failed <- server.ListenAndServe() }()
+	go func() { failed <- http.ListenAndServe(*adminAddr, dashboard) }()
+	select {
+	case err = <-failed:
+	case <-ctx.Done():
+	}
+
+	ending, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	return errors.Join(err, server.Shutdown(ending), limiter.Close())
+}

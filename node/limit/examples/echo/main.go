@@ -1,0 +1,27 @@
+// Echo limits a router of labstack/echo to 3 requests a minute for each client address.
+package main
+
+import (
+	"log"
+	"net/http"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/drossel-dev/drossel/node/limit"
+)
+
+func main() {
+	limiter, err := limit.New(limit.Config{Rate: "3/min"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer limiter.Close()
+	log.Print(http.ListenAndServe("127.0.0.1:8080", routes(limiter)))
+}
+
+func routes(limiter *limit.Limiter) http.Handler {
+	e := echo.New()
+	e.Use(echo.WrapMiddleware(limiter.Handler))
+	e.GET("/", func(c echo.Context) error { return c.String(http.StatusOK, "hello\n") })
+	return e
+}

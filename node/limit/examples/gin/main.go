@@ -1,0 +1,38 @@
+// Gin limits a router of gin-gonic/gin to 3 requests a minute for each client address.
+package main
+
+import (
+	"log"
+	"net/http"
+
+	"github.com/gin-gonic/gin"
+
+	"github.com/drossel-dev/drossel/node/limit"
+)
+
+func main() {
+	limiter, err := limit.New(limit.Config{Rate: "3/min"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer limiter.Close()
+	log.Print(http.ListenAndServe("127.0.0.1:8080", routes(limiter)))
+}
+
+func routes(limiter *limit.Limiter) http.Handler {
+	r := gin.New()
+	r.Use(limited(limiter))
+	r.GET("/", func(c *gin.Context) { c.String(http.StatusOK, "hello\n") })
+	return r
+}
+
+// limited adapts the limiter to gin, which continues with the next handler unless it is told to abort.
+func limited(limiter *limit.Limiter) gin.HandlerFunc {
+	return func(c *gin.Context) {
+		limiter.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			c.Request = r
+			c.Next()
+		})).ServeHTTP(c.Writer, c.Request)
+		c.Abort()
+	}
+}

@@ -1,0 +1,110 @@
+package limit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/middleware"
+)
+
+// A Limiter limits requests. Create it with New. All methods are safe for concurrent use.
+type Limiter struct {
+	backend    Backend
+	node       *node.Node // nil unless the backend runs in this process and is ours
+	policy     string     // for Allow, and for a Check by key; may be ""
+	named      bool       // Config names the policy, so that no others are matched
+	middleware func(http.Handler) http.Handler
+	closers    []func() error
+}
+
+// New returns a Limiter that is ready for requests. In a cluster it first waits for the other members,
+// for at most Cluster.JoinTimeout. If cfg is invalid, the error wraps ErrConfig.
+func New(cfg Config) (*Limiter, error) {
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
+	networks, err := headers.ParseNetworks(cfg.TrustedNetworks)
+	if err = errors.Join(cfg.validate(), err); err != nil {
+		return nil, invalid(err)
+	}
+	l := &Limiter{policy: cfg.Policy, named: cfg.Policy != "" || cfg.Rate != ""}
+	if cfg.isEmbedded() {
+		err = l.embed(&cfg)
+	} else {
+		err = l.connect(&cfg)
+	}
+	if err == nil && cfg.Header != "" && l.policy == "" {
+		err = invalid(errors.New("set Policy to the policy whose key is in Header"))
+	}
+	if err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+
+	opt := middleware.Options{
+		TrustedNetworks: networks, FailClosed: cfg.FailClosed, Logger: cfg.Logger,
+	}
+	if l.named || cfg.Header != "" {
+		opt.Policy = l.policy
+	}
+	if cfg.Header != "" {
+		opt.Key = middleware.HeaderKey(cfg.Header)
+	}
+	if cfg.Attributes != nil {
+		opt.Attributes = func(r *http.Request) map[string]string {
+			all := middleware.AttributesBehind(r, networks)
+			maps.Copy(all, cfg.Attributes(r))
+			return all
+		}
+	}
+	l.middleware = middleware.New(l.backend, opt)
+	return l, nil
+}
+
+func invalid(err error) error { return fmt.Errorf("%w: %w", ErrConfig, err) }
+
+// Handler returns a handler that passes admitted requests to next, and answers the others with status 429
+// and Retry-After. Responses carry rate limit headers. Its signature is that of middleware in chi and
+// most other routers.
+func (l *Limiter) Handler(next http.Handler) http.Handler { return l.middleware(next) }
+
+var errNoPolicy = fmt.Errorf("%w: set Config.Policy to the policy that the key belongs to", policy.ErrInvalid)
+
+// Allow reports whether one request for a key may proceed now, and counts it if so. An unreachable node
+// is not an error: see Config.FailClosed. The error says that the key is empty or the policy unknown, that
+// the Limiter is closed, or that ctx has ended.
+func (l *Limiter) Allow(ctx context.Context, key string) (bool, error) {
+	if l.policy == "" {
+		return false, errNoPolicy
+	}
+	return l.backend.Allow(ctx, l.policy, key)
+}
+
+// Check is Allow for a request with a cost or attributes, or if you need to know what remains and when to
+// retry. If the request names no policy, Config.Policy applies.
+func (l *Limiter) Check(ctx context.Context, req Request) (Decision, error) {
+	if req.Policy == "" && (req.Key != "" || req.Parts != nil || l.named) {
+		req.Policy = l.policy
+	}
+	return l.backend.Check(ctx, req)
+}
+
+// Node returns the node in this process, or nil with Remote or Using. Pass it to package
+// cmd/drossel/admin to serve the dashboard, metrics and the admin API.
+func (l *Limiter) Node() *node.Node { return l.node }
+
+// Close hands this process's counts to the other members, which takes at most 20 s, and stops the Limiter.
+// Call it before the program ends, or the others treat the end as a crash. It may be called more than
+// once, and does not close Config.Using.
+func (l *Limiter) Close() (err error) {
+	for _, closer := range slices.Backward(l.closers) {
+		err = errors.Join(err, closer())
+	}
+	return err
+}
