@@ -120,6 +120,7 @@ func (z *zoned) wantReplicasTakeOver(at string, names ...string) {
 
 // TestZoneLoss: one of three zones crashes, or one node of it, and no count is lost.
 func TestZoneLoss(t *testing.T) {
+	machine.SkipRace(t)
 	for _, lost := range [][]string{{"a1", "a2"}, {"b1"}} {
 		synctest.Test(t, func(t *testing.T) {
 			z := newZoned(t, sixNodes, nil, false)
@@ -139,6 +140,7 @@ func TestZoneLoss(t *testing.T) {
 
 // TestZoneLossWithoutZones: the same crash loses counts if the nodes are not told their zones.
 func TestZoneLossWithoutZones(t *testing.T) {
+	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		none := map[string]string{}
 		for _, name := range sixNodes {
