@@ -86,7 +86,7 @@ func Example_cluster() {
 		log.Fatal(err)
 	}
 	defer limiter.Close()
-	log.Print(http.ListenAndServe(":8080", limiter.Handler(hello)))
+	log.Print(http.ListenAndServe(os.Getenv("ADDR"), limiter.Handler(hello)))
 }
 
 // The daemons need no policy for a Rate. To apply one of theirs, set Policy instead.
@@ -96,7 +96,7 @@ func Example_daemons() {
 		log.Fatal(err)
 	}
 	defer limiter.Close()
-	log.Print(http.ListenAndServe(":8080", limiter.Handler(hello)))
+	log.Print(http.ListenAndServe(os.Getenv("ADDR"), limiter.Handler(hello)))
 }
 
 func ExampleLimiter_Allow() {

@@ -80,7 +80,8 @@ func publicDocs(files []source) map[string]string {
 	docs := make(map[string]string)
 	for _, s := range files {
 		dir := s.dir()
-		if s.isTest() || under(dir, "cmd") || under(dir, "test") || strings.Contains("/"+dir+"/", "/internal/") {
+		if s.isTest() || s.file.Name.Name == "main" || under(dir, "cmd") || under(dir, "test") ||
+			strings.Contains("/"+dir+"/", "/internal/") {
 			continue
 		}
 		if path.Base(s.name) == "doc.go" {

@@ -1,4 +1,5 @@
 // Chi limits a router of go-chi/chi to 3 requests a minute for each client address.
+// It does not share the limit with other processes: see the example cluster.
 package main
 
 import (

@@ -6,7 +6,7 @@
 //	done
 //
 // Then run drossel members, or open http://127.0.0.1:7080/ui. On several machines, give all instances the
-// same DROSSEL_SECRET.
+// same DROSSEL_SECRET. The example does not persist its counts.
 package main
 
 import (

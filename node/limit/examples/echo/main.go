@@ -1,4 +1,5 @@
 // Echo limits a router of labstack/echo to 3 requests a minute for each client address.
+// It does not share the limit with other processes: see the example cluster.
 package main
 
 import (

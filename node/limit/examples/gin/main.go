@@ -1,4 +1,5 @@
 // Gin limits a router of gin-gonic/gin to 3 requests a minute for each client address.
+// It does not share the limit with other processes: see the example cluster.
 package main
 
 import (
