@@ -107,7 +107,8 @@ type Policy struct {
 	// The parts of the variant; nil if there are no such limits: those that are enforced and those in shadow mode, each of these without those in
 	// flight, and only with them.
 	reals, shadows, slots, shadowSlots *Policy
-	shadow, inFlight                   bool // which of these parts it is
+	shadow, inFlight                   bool    // which of these parts it is
+	noSlots                            *Policy // see LackedInFlight
 
 	queue    *queueing
 	hasQueue bool

@@ -136,6 +136,9 @@ func (p *Policy) prepare(kinds map[string]Attribute, known, order []string) {
 		v.readyLimits()
 		v.reals, v.shadows = v.only(rates, false, false), v.only(shadowed, true, false)
 		v.slots, v.shadowSlots = v.only(slots, false, true), v.only(shadowSlots, true, true)
+		if v.noSlots = nil; v.slots == nil && v.reals != nil && len(slots) > 0 {
+			v.noSlots = v.lackingAll(slots)
+		}
 		v.hasQueue = v.reals.HasQueue() || v.slots.HasQueue() || v.shadowSlots.HasQueue()
 	}
 }
@@ -235,6 +238,18 @@ func (p *Policy) only(union []Limit, shadow, inFlight bool) *Policy {
 	v.readyLimits()
 	return &v
 }
+
+// lackingAll returns the part in flight of a variant that has none of these limits in flight.
+func (p *Policy) lackingAll(union []Limit) *Policy {
+	v := *p
+	v.Limits, v.inFlight, v.hasQueue, v.lacks = union, true, false, slices.Repeat([]bool{true}, len(union))
+	v.readyLimits()
+	return &v
+}
+
+// LackedInFlight returns the limits in flight of the other variants, if this one has enforced limits but none in
+// flight, and nil otherwise. The result Lacks them all. Pass it to StoredInFlight: a single key may still have them.
+func (p *Policy) LackedInFlight() *Policy { return p.noSlots }
 
 // union returns the limits that this part of any variant has, each name once.
 func (p *Policy) union(shadow, inFlight bool) (all []Limit) {

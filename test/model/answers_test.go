@@ -40,11 +40,11 @@ func (r *runner) difference(got policy.Decision, want Answer) string {
 		return "Degraded"
 	case got.Allowed != want.Allowed:
 		return "Allowed"
-	case len(want.Limits) == 0:
+	case len(want.Limits) == 0 || r.hasLeases(): // see followLeases
 		return ""
 	case got.Never != want.Never:
 		return "Never"
-	case got.RetryAfter < want.RetryAfter || got.RetryAfter > want.LatestRetry:
+	case got.RetryAfter < want.RetryAfter || got.RetryAfter > want.LatestRetry+r.commitDelay(want.Limits...):
 		return "RetryAfter"
 	}
 	i := slices.IndexFunc(want.Limits, func(d demand) bool { return d.id.policy == got.Policy && d.id.name == got.LimitName })
@@ -58,7 +58,7 @@ func (r *runner) difference(got policy.Decision, want Answer) string {
 		return "Limit"
 	case got.Remaining > d.remaining(d.least) || got.Remaining < d.remaining(d.most):
 		return "Remaining"
-	case got.ResetAfter < d.timeUntil(d.least, 0) || got.ResetAfter > d.timeUntil(d.most, 0):
+	case got.ResetAfter < d.timeUntil(d.least, 0) || got.ResetAfter > d.timeUntil(d.most, 0)+r.commitDelay(d):
 		return "ResetAfter"
 	case !want.Allowed && !d.denies,
 		want.Allowed && !want.Repeated && d.cost > 0 && slices.ContainsFunc(want.Limits, isTighter):

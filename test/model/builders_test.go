@@ -29,15 +29,15 @@ func atEveryNode(steps func(via int) []step) (all []step) {
 func tokenRate(name, rate string) Limit { return Limit{Name: name, Unit: Tokens, Rate: rate} }
 
 func tokenQuota(name string, count int) Limit {
-	return Limit{Name: name, Unit: Tokens, Quota: fmt.Sprint(count, "/month")}
+	return Limit{Name: name, Unit: Tokens, Quota: fmt.Sprint(count, "/month"), Starts: ByRequest}
 }
 
 func requestQuota(name string, count int) Limit {
-	return Limit{Name: name, Quota: fmt.Sprint(count, "/month")}
+	return Limit{Name: name, Quota: fmt.Sprint(count, "/month"), Starts: ByRequest}
 }
 
 func storeQuota(name string, count int) override {
-	return override{User: "ann", Layer: Layer{Limits: []Limit{requestQuota(name, count)}}}
+	return override{User: "ann", Layer: Layer{Limits: []Limit{{Name: name, Quota: fmt.Sprint(count, "/month")}}}}
 }
 
 func userPolicy(limits ...Limit) Config {

@@ -14,6 +14,7 @@ type admittedCheck struct {
 	at       time.Time
 	refunded time.Time // zero if it was not
 	refundID string
+	otherKey string // of the refund
 }
 
 // issuedID is the request ID that stands for an ID of the sequence.
@@ -37,9 +38,21 @@ func (r *runner) request(c call) Request {
 	}
 	if c.ID != "" {
 		if id, ok := r.ids[c.ID]; !ok || r.model.now.Sub(id.at) > repeatWithin {
-			r.ids[c.ID] = issuedID{fmt.Sprint(c.ID, "@", r.model.now.Unix()), r.model.now}
+			r.ids[c.ID] = issuedID{cmp.Or(id.text, c.ID) + "+", r.model.now}
 		}
 		req.ID = r.ids[c.ID].text
+	}
+	return req
+}
+
+// otherKey names the policy that decides a request besides its own. The rules do not say whether a check
+// or a refund is a repetition if only some of its keys are the same, so an ID is never sent with two.
+func (r *runner) otherKey(req Request) string { return r.history.current.find(req.Policy).With }
+
+func (r *runner) checkRequest(s check) Request {
+	req := r.request(call(s))
+	if req.ID != "" && r.otherKey(req) != r.seq.Config.policy(s.Policy).With {
+		req.ID += r.otherKey(req)
 	}
 	return req
 }
@@ -49,15 +62,12 @@ func (s look) run(r *runner) {
 	asked := productRequest(req)
 	asked.CheckOnly = true
 	got, err := r.product.via(s.Via).Check(r.ctx, asked)
-	if want := r.model.Look(req); r.hasLeases() {
-		r.compareLeased(req, got, err, want)
-	} else {
-		r.compare(got, err, want)
-	}
+	r.followLeases(got)
+	r.compare(got, err, r.model.Look(req))
 }
 
 func (s check) run(r *runner) {
-	req := r.request(call(s))
+	req := r.checkRequest(s)
 	got, err := r.product.via(s.Via).Check(r.ctx, productRequest(req))
 	r.checked(s.Label, req, got, err)
 }
@@ -66,7 +76,7 @@ func (s batch) run(r *runner) {
 	var requests []Request
 	var asked []policy.Request
 	for i, c := range s.Checks {
-		requests = append(requests, r.request(call(c)))
+		requests = append(requests, r.checkRequest(c))
 		asked = append(asked, productRequest(requests[i]))
 	}
 	for i, result := range r.product.via(s.Via).CheckBatch(r.ctx, asked) {
@@ -76,25 +86,28 @@ func (s batch) run(r *runner) {
 
 // checked runs a check in the model, and compares the answer that the product has given.
 func (r *runner) checked(label int, req Request, got policy.Decision, err error) {
-	if r.hasLeases() {
-		if r.compareLeased(req, got, err, r.model.Look(req)); got.Allowed {
-			r.model.Check(req)
-		}
-		return
-	}
-	// With a full memory the product may decline to remember a new ID, if it marks the answer.
-	if identified, _ := r.model.identify(req); r.flooded && got.Degraded && req.ID != "" {
-		if _, known := r.model.admitted[r.model.requestID("check", identified)]; !known {
-			req.ID, got.Degraded = "", false
-		}
-	}
+	r.followLeases(got)
+	r.allowUnremembered("check", &req, &got)
 	want := r.model.Check(req)
 	if r.seq.Config.Policies[0].After {
 		want = anyLimit(want)
 	}
 	r.compare(got, err, want)
+	if want.Allowed && r.seq.RunningClock && len(r.history.current.split(req)) > 1 {
+		r.commits = append(r.commits, commit{r.model.now, want.Limits})
+	}
 	if want.Allowed && !want.Repeated && label != 0 {
 		r.checks[label] = &admittedCheck{request: req, at: r.model.now}
+	}
+}
+
+// allowUnremembered drops a new request ID that the product has declined to remember. It may do that
+// once its memory is full, if it marks the answer.
+func (r *runner) allowUnremembered(operation string, req *Request, got *policy.Decision) {
+	identified, _ := r.model.identify(*req)
+	_, known := r.model.admitted[r.model.requestID(operation, identified)]
+	if r.flooded && got.Degraded && req.ID != "" && !known {
+		req.ID, got.Degraded = "", false
 	}
 }
 
@@ -104,10 +117,10 @@ func (s refund) run(r *runner) {
 	case c == nil || len(r.history.current.split(c.request)) == 0:
 		return
 	case c.refunded.IsZero():
-		if c.refunded = r.model.now; s.WithID {
+		if c.refunded, c.otherKey = r.model.now, r.otherKey(c.request); s.WithID {
 			c.refundID = cmp.Or(c.request.ID, fmt.Sprint("refund-", s.Of))
 		}
-	case c.refundID == "" || r.model.now.Sub(c.refunded) > repeatWithin:
+	case c.refundID == "" || r.model.now.Sub(c.refunded) > repeatWithin || c.otherKey != r.otherKey(c.request):
 		return
 	}
 	req, ago := c.request, r.model.now.Sub(c.at)
@@ -115,7 +128,10 @@ func (s refund) run(r *runner) {
 	asked := productRequest(req)
 	asked.Refund, asked.Ago = true, ago
 	got, err := r.product.via(s.Via).Check(r.ctx, asked)
-	r.compare(got, err, anyLimit(r.model.Refund(req, ago)))
+	if r.allowUnremembered("refund", &req, &got); req.ID == "" {
+		c.refundID = ""
+	}
+	r.compare(got, err, anyLimit(r.model.Refund(req, ago, r.model.now.Sub(r.product.via(s.Via).started))))
 }
 
 // anyLimit accepts an answer that describes any of the limits. A refund and a charge after the fact

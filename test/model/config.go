@@ -39,7 +39,7 @@ type Limit struct {
 	Burst    int64  // of a token bucket; default: the count of Rate
 	Sliding  bool
 	Quota    string // "100/day" or "100/month", in UTC
-	Starts   int    // first day of a monthly quota, up to 28; default: the request's billing day, or 1
+	Starts   int    // first day of a monthly quota: up to 28, or ByRequest; default 1
 	InFlight int64
 }
 
@@ -49,6 +49,9 @@ type Layer struct {
 	Limits  []Limit
 	Replace bool // Limits replace all limits, instead of changing fields of those that they name
 }
+
+// ByRequest makes a month start on the billing day of the request.
+const ByRequest = -1
 
 // Units of limits and of the bill. A price is in billionths.
 const Requests, Tokens, Price = "requests", "tokens", "price"
@@ -70,16 +73,30 @@ func index(limits []Limit, name string) int {
 func (p Policy) limitsFor(key, tier string, stored Layer) []Limit {
 	override := p.Overrides[key]
 	if layer, exists := p.Tiers[stored.Tier]; exists {
-		isNamed := func(l Limit) bool { return index(layer.Limits, l.Name) >= 0 }
+		isNamed := func(l Limit) bool { return layer.Replace || index(layer.Limits, l.Name) >= 0 }
 		tier, override.Limits = stored.Tier, slices.DeleteFunc(slices.Clone(override.Limits), isNamed)
 	}
-	return stored.over(override.over(p.Tiers[tier].over(p.Limits)))
+	limits := p.Limits
+	for _, layer := range []Layer{p.Tiers[tier], override, stored} {
+		for _, l := range p.Limits { // a count for a limit that the tier lacks brings it back
+			if i := index(layer.Limits, l.Name); i >= 0 && index(limits, l.Name) < 0 && layer.Limits[i].capacity() > 0 {
+				limits = append(limits, l)
+			}
+		}
+		limits = layer.over(limits)
+		for i, l := range limits {
+			if l.kind() != "month" { // it has no day for the next layer to inherit
+				limits[i].Starts = 0
+			}
+		}
+	}
+	return limits
 }
 
 // over applies the layer to limits, field by field. A rate without a burst resets the burst.
 func (layer Layer) over(limits []Limit) (result []Limit) {
 	if layer.Replace {
-		return layer.Limits
+		return slices.Clone(layer.Limits)
 	}
 	for _, l := range limits {
 		if i := index(layer.Limits, l.Name); i >= 0 {

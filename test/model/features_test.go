@@ -63,15 +63,12 @@ const (
 	bearerSpellings feature = "bearerSpellings"
 
 	// Deployment.
-	backToBack feature = "backToBack" // see sequence.BackToBack
-	joins      feature = "joins"
-	leaves     feature = "leaves"
-	restarts   feature = "restarts"
-	exports    feature = "exports" // a node restarts from an export of its data
-
-	// Targets. They restrict an entry of outOfScope, and are not drawn.
-	inCluster feature = "inCluster"
-	alone     feature = "alone"
+	backToBack   feature = "backToBack"   // see sequence.BackToBack
+	runningClock feature = "runningClock" // see sequence.RunningClock
+	joins        feature = "joins"
+	leaves       feature = "leaves"
+	restarts     feature = "restarts"
+	exports      feature = "exports" // a node restarts from an export of its data
 )
 
 var allFeatures = []feature{
@@ -80,7 +77,7 @@ var allFeatures = []feature{
 	reservations, extensions, abandoning, slots,
 	resize, reshape, addLimits, removeLimits, reorderLimits, renameLimits, renamePolicies, rollbacks, revisions,
 	tiers, tierWindows, tierLists, billingDays, fileOverrides, storedOverrides, storedTiers, storedFields, apiKeys,
-	bearerSpellings, backToBack, joins, leaves, restarts, exports,
+	bearerSpellings, backToBack, runningClock, joins, leaves, restarts, exports,
 }
 
 // requires lists the features that come with a feature.
@@ -90,7 +87,7 @@ var requires = map[feature][]feature{
 	addLimits: {severalLimits}, removeLimits: {severalLimits}, reorderLimits: {severalLimits},
 	tierWindows: {tiers}, tierLists: {tiers, severalLimits},
 	storedTiers: {tiers, storedOverrides}, storedFields: {storedOverrides},
-	bearerSpellings: {apiKeys}, exports: {restarts},
+	bearerSpellings: {apiKeys}, exports: {restarts}, runningClock: {backToBack, severalKeys, passingTime},
 }
 
 // unsupported lists what a target does not offer, or what is too slow there.
@@ -98,46 +95,11 @@ var unsupported = map[target][]feature{
 	onSingle:  {abandoning, billing, revisions, storedOverrides, backToBack, joins, leaves, restarts},
 	onNode:    {backToBack, joins, leaves},
 	onCluster: {idFlood, abandoning},
-	onMemory:  {slots, leases, idFlood, storedOverrides, joins, leaves},
-	onRedis:   {slots, leases, idFlood, storedOverrides, joins, leaves},
-}
-
-// outOfScope lists combinations for which there is no exact answer to compare with.
-var outOfScope = [][]feature{
-	// The bounds of leases are documented for checks.
-	{inCluster, leases, refunds}, {inCluster, leases, reservations}, {inCluster, leases, requestIDs},
-	{inCluster, leases, chargeAfter},
-	// Load does not reach a large limit, and replaying so many charges makes the model slow.
-	{inCluster, leases, largeLimits},
-	// Reservations and request IDs are not on disk, so they do not outlive the only node.
-	{alone, restarts, reservations}, {alone, restarts, requestIDs}, {alone, restarts, refundIDs},
-	// A node must not leave for good while its meter still waits for the outcome of a request.
-	{leaves, billing, reservations}, {leaves, billing, requestIDs}, {leaves, billing, refundIDs},
-	// After a flood, the runner accepts an unremembered ID only for a check.
-	{idFlood, reservations}, {idFlood, refundIDs},
-	// The rules do not say whether a request is repeated if only some of its keys are the same.
-	{severalKeys, renamePolicies, requestIDs}, {severalKeys, renamePolicies, refundIDs},
-	// Nor do they say which tier applies to a repeated reservation if its API key has another by then.
-	{apiKeys, tiers, requestIDs, reservations},
-	// Nor what an override means for a limit that the tier lacks, or counts by another algorithm.
-	{tierLists, fileOverrides}, {tierLists, storedOverrides},
-	{tierWindows, fileOverrides}, {tierWindows, storedOverrides},
-	// A limit that is no longer monthly does not name the attribute that has the billing day.
-	{billingDays, storedOverrides, reshape},
-	// So a reservation may lack the billing day that its repetition has.
-	{billingDays, reservations, requestIDs, reshape}, {billingDays, reservations, requestIDs, rollbacks},
-	// A stored rate of a large limit would become a sliding window that is not exact.
-	{largeLimits, slidingWindows, storedOverrides, reshape},
-	// A policy with cost: {after: true} is for callers that cannot reserve.
-	{chargeAfter, reservations},
+	onMemory:  {runningClock, slots, leases, idFlood, storedOverrides, joins, leaves},
+	onRedis:   {runningClock, slots, leases, idFlood, storedOverrides, joins, leaves},
 }
 
 type featureSet map[feature]bool
-
-// targetFeatures returns the features that describe a target.
-func targetFeatures(t target) featureSet {
-	return featureSet{inCluster: t == onCluster, alone: t != onCluster}
-}
 
 // with returns the set with more features, and those that they require.
 func (s featureSet) with(more ...feature) featureSet {
@@ -151,14 +113,9 @@ func (s featureSet) with(more ...feature) featureSet {
 	return s
 }
 
-func (s featureSet) hasAll(features []feature) bool {
-	return !slices.ContainsFunc(features, func(f feature) bool { return !s[f] })
-}
-
 // isComparable reports whether sequences with these features can be compared on a target.
 func (s featureSet) isComparable(t target) bool {
-	return !slices.ContainsFunc(unsupported[t], func(f feature) bool { return s[f] }) &&
-		!slices.ContainsFunc(outOfScope, s.hasAll)
+	return !slices.ContainsFunc(unsupported[t], func(f feature) bool { return s[f] })
 }
 
 func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }

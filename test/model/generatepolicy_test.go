@@ -70,6 +70,9 @@ func (g *generator) limit(name, unit string) Limit {
 	default:
 		l.Quota = pick(g, "1/day", "1/month", "1/month")
 	}
+	if l.kind() == "month" && g.sometimes(billingDays, 90) {
+		l.Starts = ByRequest
+	}
 	return g.resized(l)
 }
 
@@ -105,7 +108,10 @@ func (g *generator) layer(l Limit, otherWindow bool) Layer {
 		l = Limit{Name: l.Name, Quota: pick(g, "1/day", "1/month")}
 		l = g.resized(l)
 	}
-	l.Unit, l.Sliding = "", false // inherited
+	l.Unit, l.Sliding, l.Starts = "", false, 0 // inherited
+	if l.kind() == "month" && g.sometimes(billingDays, 40) {
+		l.Starts = ByRequest
+	}
 	return Layer{Limits: []Limit{l}}
 }
 
@@ -122,6 +128,8 @@ func (g *generator) override() step {
 		s.Layer.Limits = []Limit{{Name: l.Name, Starts: 17}}
 	case l.isBucket() && g.sometimes(storedFields, 60):
 		s.Layer.Limits = []Limit{{Name: l.Name, Burst: 30}}
+	case l.isBucket() && g.on[largeLimits] && g.on[reshape] && g.on[slidingWindows]:
+		return nil // the rate might become that of a sliding window, which is approximate above 1,000
 	default:
 		s.Layer = g.layer(l, false)
 	}

@@ -20,7 +20,7 @@ type generated struct {
 // the others. Small subsets make rare interactions likely, and large ones combine many features.
 func sequences(t target, forced []feature) *rapid.Generator[generated] {
 	return rapid.Custom(func(rt *rapid.T) generated {
-		g := &generator{t: rt, target: t, on: targetFeatures(t).with(forced...)}
+		g := &generator{t: rt, target: t, on: featureSet{}.with(forced...)}
 		percent := pick(g, 15, 30, 50, 80)
 		for _, f := range rapid.Permutation(allFeatures).Draw(rt, "features") {
 			if rare := slowFeatures[f]; !g.chance(percent) || rare > 0 && !g.chance(rare) {
@@ -90,8 +90,8 @@ func (g *generator) hasLeases() bool { return g.on[leases] && g.target == onClus
 
 func (g *generator) sequence() sequence {
 	seq := sequence{
-		Target: g.target, Leased: g.on[leases], BackToBack: g.on[backToBack], Revisions: g.on[revisions],
-		Config: g.config(),
+		Target: g.target, Leased: g.on[leases], BackToBack: g.on[backToBack], RunningClock: g.on[runningClock],
+		Revisions: g.on[revisions], Config: g.config(),
 	}
 	g.history = history{seq.Config, seq.Config}
 	operations := g.operations()

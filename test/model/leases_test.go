@@ -10,30 +10,28 @@ import (
 
 func (r *runner) hasLeases() bool { return r.seq.Leased && r.seq.Target == onCluster }
 
-// compareLeased checks the two promises of leased keys against a look at the model, which has been
-// charged what the product has admitted: nothing extra is admitted, and a denial is early only
-// while some limit has little left.
-func (r *runner) compareLeased(req Request, got policy.Decision, err error, want Answer) {
-	if !r.compareError(err, want) {
+// followLeases makes the model decide its next operation as the product has. It checks the two
+// promises of leased keys: nothing extra is admitted, and a denial is early only while some limit has
+// little left.
+func (r *runner) followLeases(got policy.Decision) {
+	if !r.hasLeases() {
 		return
 	}
 	if got.DecidedBy == policy.Lease {
 		r.leased++
 	}
-	req, _ = r.model.identify(req)
-	demands := r.model.demands(r.model.config.split(req), false)
 	isLow := func(d demand) bool {
-		return d.limit.capacity()-ceil(d.least) <= earlyDenialLevel(d.limit, d.cost)
+		return d.limit.InFlight == 0 && d.remaining(d.most) <= earlyDenialLevel(d.limit, d.cost)
 	}
-	changing := r.limitsAreChanging(demands)
-	switch {
-	case got.Degraded:
-		r.fail(fmt.Errorf("a fallback has decided: %s", describe(got)))
-	case changing && (!got.Allowed || got.DecidedBy == policy.Lease):
-	case got.Allowed && !want.Allowed:
-		r.fail(fmt.Errorf("admitted above the limit: got %s, want %+v", describe(got), want))
-	case !got.Allowed && want.Allowed && !slices.ContainsFunc(demands, isLow):
-		r.fail(fmt.Errorf("denied too early: got %s, want %+v", describe(got), want))
+	r.model.Overrule = func(want Answer) bool {
+		switch changing := r.limitsAreChanging(want.Limits); {
+		case changing && (!got.Allowed || got.DecidedBy == policy.Lease):
+		case got.Allowed && !want.Allowed:
+			r.fail(fmt.Errorf("admitted above the limit: got %s, want %+v", describe(got), want))
+		case !got.Allowed && want.Allowed && !slices.ContainsFunc(want.Limits, isLow):
+			r.fail(fmt.Errorf("denied too early: got %s, want %+v", describe(got), want))
+		}
+		return got.Allowed
 	}
 }
 

@@ -10,9 +10,10 @@ import (
 
 // A Model holds the configuration, all usage and the bill. Its time passes only in Advance.
 type Model struct {
-	Tick   time.Duration  // the resolution of the product's clock
-	Choose func() bool    // picks the lower usage or the higher, where the rules allow both
-	Bill   map[Item]int64 // admitted checks plus settlements, minus refunds
+	Tick     time.Duration     // the resolution of the product's clock
+	Choose   func() bool       // picks the lower usage or the higher, where the rules allow both
+	Overrule func(Answer) bool // if set, admits or denies in place of the model, as a lease may
+	Bill     map[Item]int64    // admitted checks plus settlements, minus refunds
 
 	now          time.Time
 	config       Config
@@ -135,7 +136,7 @@ func (m *Model) Look(r Request) Answer {
 			demands[i].cost = max(d.cost, 1) // the cost is not known yet, so something must be left
 		}
 	}
-	return decide(valid, demands)
+	return m.decide(valid, demands)
 }
 
 // Check charges and bills a request if it fits all limits of all its keys.
@@ -146,7 +147,7 @@ func (m *Model) Check(r Request) Answer {
 		return Answer{Allowed: true, Repeated: true, Limits: demands}
 	}
 	mustFit := slices.DeleteFunc(slices.Clone(demands), func(d demand) bool { return d.after })
-	if a := decide(valid, mustFit); !a.Allowed {
+	if a := m.decide(valid, mustFit); !a.Allowed {
 		return a
 	}
 	for _, d := range demands {
@@ -158,8 +159,9 @@ func (m *Model) Check(r Request) Answer {
 }
 
 // Refund undoes a check that was admitted some time ago, on the bill and in the limits that the request
-// has had since then, in the same window. Their other windows keep an earlier charge. It is never denied.
-func (m *Model) Refund(r Request, ago time.Duration) Answer {
+// has had since then, in the same window. Their other windows keep an earlier charge. The node that is
+// asked knows only the revisions within its uptime. A refund is never denied.
+func (m *Model) Refund(r Request, ago, uptime time.Duration) Answer {
 	r, _ = m.identify(r)
 	demands, at := m.demands(m.config.split(r), false), m.now.Add(-ago)
 	if _, repeated := m.admitted[m.requestID("refund", r)]; repeated {
@@ -169,7 +171,7 @@ func (m *Model) Refund(r Request, ago time.Duration) Answer {
 		lacked := func(rev revision) bool {
 			limits := m.limits(rev.find(d.id.policy), r)
 			i := index(limits, d.id.name)
-			return rev.until.After(at) && (i < 0 || !limits[i].sameWindow(d.limit))
+			return m.now.Sub(rev.until) < min(ago, uptime) && (i < 0 || !limits[i].sameWindow(d.limit))
 		}
 		if ago == 0 {
 			m.refund(d.id, d.cost, at)
@@ -244,16 +246,17 @@ func (m *Model) demands(parts []Request, slots bool) (all []demand) {
 func (m *Model) limits(p Policy, r Request) (all []Limit) {
 	k := p.keyOf(r)
 	for _, l := range p.limitsFor(k.value, r.Tier, m.stored[k]) {
-		if l.Starts = cmp.Or(l.Starts, r.BillingDay, 1); l.kind() != "month" {
-			l.Starts = 0
+		if l.Starts == ByRequest {
+			l.Starts = r.BillingDay
 		}
+		l.Starts = max(l.Starts, 1)
 		all = append(all, l)
 	}
 	return all
 }
 
 // decide admits a valid request if usage plus cost fits every limit of which something is asked.
-func decide(valid bool, demands []demand) Answer {
+func (m *Model) decide(valid bool, demands []demand) Answer {
 	a := Answer{Allowed: valid, Limits: demands}
 	for i, d := range demands {
 		room := d.limit.capacity() - d.cost
@@ -270,6 +273,9 @@ func decide(valid bool, demands []demand) Answer {
 			a.RetryAfter = max(a.RetryAfter, d.timeUntil(d.least, room))
 			a.LatestRetry = max(a.LatestRetry, d.timeUntil(d.most, room))
 		}
+	}
+	if m.Overrule != nil && valid {
+		a.Allowed = m.Overrule(a)
 	}
 	return a
 }

@@ -39,7 +39,6 @@ func policyFile(c Config, consistency string, durable bool) string {
 			all := object{}
 			for name, layer := range layers {
 				all[name], out[field] = layerObject(layer), all
-				addBillingDay(all[name].(object), layer, p.Limits)
 			}
 		}
 		policies[p.Name] = out
@@ -68,9 +67,6 @@ func limitList(limits []Limit) (list []object) {
 	for _, l := range limits {
 		fields := limitFields(l)
 		fields["name"], fields["unit"] = l.Name, l.Unit
-		if l.kind() == "month" && l.Starts == 0 {
-			fields["starts"] = "billing_day"
-		}
 		list = append(list, withoutZeros(fields))
 	}
 	return list
@@ -78,6 +74,9 @@ func limitList(limits []Limit) (list []object) {
 
 func limitFields(l Limit) object {
 	fields := object{"rate": l.Rate, "burst": l.Burst, "quota": l.Quota, "starts": l.Starts, "in_flight": l.InFlight}
+	if l.Starts == ByRequest {
+		fields["starts"] = "billing_day"
+	}
 	if l.Sliding {
 		fields["algorithm"] = "sliding_window"
 	}
@@ -94,17 +93,6 @@ func layerObject(layer Layer) object {
 		out["limits"] = limitList(layer.Limits)
 	}
 	return out
-}
-
-// addBillingDay makes a monthly quota of a layer follow the billing day, if it cannot inherit that
-// from the policy's limit.
-func addBillingDay(out object, layer Layer, limits []Limit) {
-	for _, l := range layer.Limits {
-		i := index(limits, l.Name)
-		if !layer.Replace && l.kind() == "month" && l.Starts == 0 && i >= 0 && limits[i].kind() != "month" {
-			out["limits"].(object)[l.Name].(object)["starts"] = "billing_day"
-		}
-	}
 }
 
 func withoutZeros(o object) object {

@@ -56,6 +56,7 @@ type limiter interface {
 type process struct {
 	limiter
 	name, dataDir string
+	started       time.Time
 	meter         *meter.Meter
 	store         *store.Store
 }
@@ -96,7 +97,7 @@ func newProduct(t *testing.T, seq sequence, server *redisServer) *product {
 		t: t, seq: seq, clock: &clock{at: startTime}, revision: 1,
 		revisions: map[string]uint64{}, events: map[string]meter.Event{},
 	}
-	if seq.BackToBack {
+	if seq.BackToBack && !seq.RunningClock {
 		p.clock.lag = 4 * maxLatency
 	}
 	switch seq.Target {
@@ -205,6 +206,7 @@ func (p *product) join() error {
 
 // start starts a process. It has a disk and a meter only if the sequence needs them, for speed.
 func (p *product) start(pr *process) (err error) {
+	pr.started = p.clock.time()
 	cfg := node.Config{
 		Name: pr.name, Policies: p.policies, PolicySource: policy.Source{Revision: p.revision}, Clock: p.clock,
 		Strict: p.strict, Deadline: time.Second, Ring: ring.Params{Partitions: 13}, Settle: 100 * time.Millisecond,
@@ -330,10 +332,8 @@ func (p *product) close() (err error) {
 	return err
 }
 
-// isMetering reports whether a meter still waits for the outcome of a request.
-func (p *product) isMetering() bool {
-	return slices.ContainsFunc(p.running, func(pr *process) bool { return pr.meter.Stats().Waiting > 0 })
-}
+// isMetering reports whether the meter still waits for the outcome of a request.
+func (pr *process) isMetering() bool { return pr.meter != nil && pr.meter.Stats().Waiting > 0 }
 
 // Send implements meter.Sink.
 func (p *product) Send(_ context.Context, events []meter.Event) ([]meter.Refusal, error) {

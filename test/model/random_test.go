@@ -42,7 +42,7 @@ func TestRandomSequences(t *testing.T) {
 	} {
 		t.Run(run.name, func(t *testing.T) {
 			forced := slices.Concat(forced, run.features)
-			if base := targetFeatures(run.target).with(forced...); !base.isComparable(run.target) {
+			if !(featureSet{}).with(forced...).isComparable(run.target) {
 				t.Skip("the target does not support these features")
 			}
 			first, count := *seedFlag, machine.Some(t, run.count/4, run.count/10, run.count)
@@ -133,5 +133,25 @@ func TestMonthEnds(t *testing.T) {
 				pass{31 * time.Second}, check{User: "ann", Tokens: 80},
 			}})
 		})
+	}
+}
+
+// uncertain lowers the least usage of all buckets to zero, as a late refund may.
+type uncertain struct{}
+
+func (uncertain) run(r *runner) {
+	for _, counters := range r.model.usage {
+		counters[0].least = rat(0)
+	}
+}
+
+func TestSequenceContinuesAfterTwoOutcomes(t *testing.T) {
+	h, config := &harness{t: t}, userPolicy(tokenRate("a", "10/d"))
+	denied := []step{tokens(10), uncertain{}, tokens(5)}
+	if o := h.run(on(onSingle, config, denied...)); o.err != nil || len(o.choices) == 0 || o.choices[0] {
+		t.Errorf("got %+v, want agreement with the higher usage", o)
+	}
+	if o := h.run(on(onSingle, config, append(denied, modelOnly{"bob"})...)); o.err == nil {
+		t.Error("a later difference was not noticed")
 	}
 }

@@ -66,3 +66,9 @@ func TestRefundCreatesNoQuota(t *testing.T) {
 		}
 	}
 }
+
+func TestRepeatAfterSlotHasExpired(t *testing.T) {
+	again := reserve{Label: 1, User: "ann", Tokens: 1, ID: "id", Life: 10 * time.Second, Begin: true}
+	replay(t, on(onSingle, userPolicy(tokenQuota("a", 100), Limit{Name: "slots", InFlight: 1}),
+		renamePolicy{To: "other"}, again, pass{15 * time.Second}, reserve{Label: 2, User: "ann"}, again))
+}

@@ -53,15 +53,15 @@ func (m *Model) Reserve(stated Request, o ReserveOptions) (*Reservation, Answer)
 	}
 	r = &Reservation{request: stated, config: m.config, life: o.Life}
 	for _, part := range m.config.split(stated) {
-		demands, weight := m.demands([]Request{part}, true), m.config.find(part.Policy).weight(part)
-		for _, d := range demands {
+		weight := m.config.find(part.Policy).weight(part)
+		for _, d := range m.demands([]Request{part}, true) {
 			r.held = append(r.held, &holding{id: d.id, limit: d.limit})
 			if d.limit.Unit == Tokens && !o.Known {
 				r.request.Tokens = min(r.request.Tokens, max(d.limit.capacity()/weight, 1))
 			}
 		}
-		if !slices.ContainsFunc(demands, func(d demand) bool { return d.limit.Starts > 0 }) {
-			part.BillingDay = 0 // only a monthly quota names the attribute that has it
+		if !m.usesBillingDay(part) {
+			part.BillingDay = 0 // nothing names the attribute that has it
 		}
 		r.parts = append(r.parts, part)
 	}
@@ -72,6 +72,12 @@ func (m *Model) Reserve(stated Request, o ReserveOptions) (*Reservation, Answer)
 		m.remember("reserve", stated, r)
 	}
 	return r, a
+}
+
+func (m *Model) usesBillingDay(r Request) bool {
+	p := m.config.find(r.Policy)
+	limits := p.limitsFor(p.keyOf(r).value, r.Tier, m.stored[p.keyOf(r)])
+	return slices.ContainsFunc(limits, func(l Limit) bool { return l.Starts == ByRequest })
 }
 
 // Extend marks the request as sent, renews its life, and raises the reserved tokens to a total. What
@@ -100,7 +106,7 @@ func (m *Model) hold(r *Reservation, requests, tokens int64, begin bool) Answer 
 			demands[i].cost = max(r.lacks(held[d.id], requests, tokens), 0)
 		}
 	}
-	if a := decide(true, demands); !a.Allowed {
+	if a := m.decide(true, demands); !a.Allowed {
 		return a
 	}
 	for _, d := range demands {

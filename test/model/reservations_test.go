@@ -20,9 +20,13 @@ type reserved struct {
 
 func (s reserve) run(r *runner) {
 	req, life := r.request(call(s)), cmp.Or(s.Life, 10*time.Minute)
+	if r.isUndefinedRepetition(req) {
+		return
+	}
 	got, err := r.product.via(s.Via).Reserve(r.ctx, policy.ReserveRequest{
 		Request: productRequest(req), Life: life, Begin: s.Begin,
 	})
+	r.followLeases(got.Decision)
 	res, want := r.model.Reserve(req, ReserveOptions{Life: life, Begin: s.Begin})
 	if r.compare(got.Decision, err, want); !want.Allowed {
 		return
@@ -39,8 +43,35 @@ func (s reserve) run(r *runner) {
 		maps.DeleteFunc(r.reservations, func(_ int, old *reserved) bool {
 			return old.stated == req && req.ID != ""
 		})
+		if old := r.reservations[s.Label]; old != nil { // no step refers to it any more, but it has to be settled
+			r.reservations[-len(r.model.reservations)] = old
+		}
 		r.reservations[s.Label] = &reserved{res, req, r.model.now, got.ID, got.ID}
 	}
+}
+
+// isUndefinedRepetition reports whether a request repeats a reservation, but has another tier or billing
+// day than that remembers. The rules do not say which of the two applies. It is also true for an exception
+// in node/ACCOUNTING.md: the slot has expired, and a recent revision has added it.
+func (r *runner) isUndefinedRepetition(req Request) bool {
+	m := r.model
+	req, _ = m.identify(req)
+	res := m.admitted[m.requestID("reserve", req)].reservation
+	if res == nil {
+		return false
+	}
+	isSlot := func(l Limit) bool { return l.InFlight > 0 }
+	lostSlot := res.begun && slices.ContainsFunc(res.held, func(h *holding) bool { return isSlot(h.limit) && h.total == 0 })
+	return slices.ContainsFunc(res.parts, func(part Request) bool {
+		has := m.limits(m.config.find(part.Policy), part)
+		addedSlot := func(rev revision) bool {
+			had := m.limits(rev.find(part.Policy), part)
+			return m.now.Sub(rev.until) <= rememberFor && slices.ContainsFunc(has, isSlot) &&
+				!slices.ContainsFunc(had, isSlot) && (len(had) > 0 || len(has) == 1)
+		}
+		return part.Tier != req.Tier || part.BillingDay != req.BillingDay && m.usesBillingDay(part) ||
+			lostSlot && slices.ContainsFunc(m.earlier, addedSlot)
+	})
 }
 
 // holdsAll reports whether an answer has all limits of a reservation. Otherwise a repetition may not
@@ -71,6 +102,7 @@ func (r *runner) reservation(label int) *reserved {
 func (s begin) run(r *runner) {
 	if res := r.reservation(s.Of); res != nil && !res.closed {
 		got, err := r.product.via(s.Via).Begin(r.ctx, res.id)
+		r.followLeases(got.Decision)
 		r.renewed(res, got, err, r.model.Extend(res.Reservation, 0))
 	}
 }
@@ -78,6 +110,7 @@ func (s begin) run(r *runner) {
 func (s extend) run(r *runner) {
 	if res := r.reservation(s.Of); res != nil && !res.closed {
 		got, err := r.product.via(s.Via).Extend(r.ctx, res.id, map[string]int64{Tokens: s.Tokens})
+		r.followLeases(got.Decision)
 		want := r.model.Extend(res.Reservation, s.Tokens)
 		r.renewed(res, got, err, want)
 	}
@@ -121,7 +154,7 @@ func (r *runner) completeBill() {
 		}
 	}
 	const poll = 2 * time.Second
-	for waited := time.Duration(0); waited < longestTimer && r.product.isMetering(); waited += poll {
+	for waited := time.Duration(0); waited < longestTimer && slices.ContainsFunc(r.product.running, (*process).isMetering); waited += poll {
 		r.advance(poll)
 		r.model.Advance(poll)
 	}

@@ -246,8 +246,8 @@ func TestCombinedFeatures(t *testing.T) {
 			e.wantLeft(e.take(10), 90)
 			e.wantLeft(e.take(10), 90)
 			e.wantLeft(e.take(30), 60)
-			e.wantLeft(e.Refund(e.request, 0), 70)
-			e.wantLeft(e.Refund(e.request, 0), 70)
+			e.wantLeft(e.Refund(e.request, 0, 0), 70)
+			e.wantLeft(e.Refund(e.request, 0, 0), 70)
 			e.wantBill(map[Item]int64{{"api", "ann", Requests, false}: 30})
 		},
 	})

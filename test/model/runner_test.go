@@ -28,6 +28,7 @@ type runner struct {
 	lastLimits   map[limitID]limitSince
 	edited       time.Time // when the policies last changed
 	denied       bool      // in the current step
+	commits      []commit
 	flooded      bool
 
 	err      error // the first difference
@@ -221,19 +222,18 @@ const expiryMargin = 3 * time.Second
 // reservation's life, where either answer would be right.
 func (r *runner) catchUp() {
 	clock := r.product.clock
-	for slices.ContainsFunc(r.model.reservations, func(res *Reservation) bool {
+	for r.isCommitExpiring() || slices.ContainsFunc(r.model.reservations, func(res *Reservation) bool {
 		return !res.closed && clock.time().Sub(res.ends).Abs() < expiryMargin
 	}) {
 		r.advance(expiryMargin)
 	}
+	r.allowForCommits(clock.time().Sub(r.model.now))
 	r.model.Advance(clock.time().Sub(r.model.now))
 }
 
 func (r *runner) changeMembers(change func() error) {
 	r.fail(r.product.changeMembers(change))
 	r.catchUp()
-	// A refund can leave out only those new limits that its node saw being added.
-	maps.DeleteFunc(r.checks, func(_ int, c *admittedCheck) bool { return c.at.Before(r.edited) })
 }
 
 func (join) run(r *runner) {
@@ -242,12 +242,35 @@ func (join) run(r *runner) {
 	}
 }
 
+// run follows the procedure for removing a node: it waits until the meter has counted everything.
 func (s leave) run(r *runner) {
-	if len(r.product.running) > 2 {
-		r.changeMembers(func() error { return r.product.stop(r.product.via(s.Node), true) })
+	if len(r.product.running) <= 2 {
+		return
+	}
+	pr := r.product.via(s.Node)
+	for waited := 0; pr.isMetering(); waited++ {
+		if waited == 5 { // for an open reservation, which may take minutes
+			return
+		}
+		pass{2 * time.Second}.run(r)
+	}
+	r.changeMembers(func() error { return r.product.stop(pr, true) })
+}
+
+// loseSlots is for when no node is left running: a concurrency limit cannot be durable.
+func (r *runner) loseSlots() {
+	for _, res := range r.model.reservations {
+		for _, h := range res.held {
+			if h.limit.InFlight > 0 {
+				r.model.release(h, h.total)
+			}
+		}
 	}
 }
 
 func (s restart) run(r *runner) {
+	if r.seq.Target == onNode {
+		r.loseSlots()
+	}
 	r.changeMembers(func() error { return r.product.restart(r.product.via(s.Node), s.Export) })
 }

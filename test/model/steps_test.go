@@ -17,6 +17,9 @@ type sequence struct {
 	// BackToBack starts each operation as soon as the previous one is answered. Otherwise messages
 	// that are still on their way arrive first, and cached denials of strict limits expire.
 	BackToBack bool
+	// RunningClock lets time pass while commits are on their way. Otherwise they arrive first, so that
+	// their keys can be compared to the nanosecond.
+	RunningClock bool
 	// Revisions changes policies by Node.Apply and Node.Rollback, instead of SetPolicies.
 	Revisions bool
 	Config    Config

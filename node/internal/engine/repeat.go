@@ -14,7 +14,7 @@ import (
 // It returns legs for the keys that the reservation has, and that are missing at present. They are not booked
 // again, but its ID has to name them, because they may be restored.
 func (e *Engine) matchOriginal(ctx context.Context, ls legs, req *policy.Request, number uint64) (missing legs) {
-	added := make(map[bucket.ID]bool)
+	var added [][]*leg // for each set, the legs that it lacks
 	for set := range e.Rules.Recent {
 		former := e.legsUnder(ctx, set, req)
 		for i := range former {
@@ -22,10 +22,14 @@ func (e *Engine) matchOriginal(ctx context.Context, ls legs, req *policy.Request
 				missing = append(missing, former[i])
 			}
 		}
+		var lacked []*leg
 		for i := range ls {
 			if l := &ls[i]; !former.has(l.ID) && !l.Plan.Protects && !l.isFormerSlot {
-				added[l.ID] = true
+				lacked = append(lacked, l)
 			}
+		}
+		if lacked != nil {
+			added = append(added, lacked)
 		}
 	}
 	isBooked := func(l leg) bool { return !l.Plan.Protects && e.Reservations.Knows(ctx, l.Key, number, 0) }
@@ -33,9 +37,12 @@ func (e *Engine) matchOriginal(ctx context.Context, ls legs, req *policy.Request
 	if len(added) == 0 || len(missing) == 0 && !slices.ContainsFunc(ls, isBooked) {
 		return missing
 	}
-	for i := range ls {
-		if l := &ls[i]; added[l.ID] && !isBooked(*l) {
-			e.leaveOut(l)
+	for _, lacked := range added {
+		// If one of them is booked, the reservation is newer than that set, and has only lost its slot.
+		if !slices.ContainsFunc(lacked, func(l *leg) bool { return isBooked(*l) }) {
+			for _, l := range lacked {
+				e.leaveOut(l)
+			}
 		}
 	}
 	return missing

@@ -122,6 +122,7 @@ func (e *Manager) serveRemains(_ transport.Hello, queries []remainsQuery) (repli
 			if err != nil {
 				continue
 			}
+			batches = slices.DeleteFunc(batches, table.Batch.HasReservations) // they may be outdated
 			reply.Disk = slices.DeleteFunc(withAges(batches), func(s transport.Saved) bool {
 				return s.Ago >= q.DiskAge || s.Ago <= q.Age // later batches may stem from the takeover itself
 			})

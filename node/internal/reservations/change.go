@@ -2,6 +2,7 @@ package reservations
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -27,9 +28,10 @@ type intent struct {
 type change struct {
 	Update
 	intent intent
-	key    Key         // in the order of the limits of plan
-	stated *Key        // as the ID has it
-	plan   *rules.Plan // nil if the key's limits no longer exist
+	key    Key           // in the order of the limits of plan
+	stated *Key          // as the ID has it
+	plan   *rules.Plan   // nil if the key's limits no longer exist
+	life   time.Duration // of the reservation
 	answer transport.Answer
 	local  bool // a lease paid, or the key is unlimited: no owner needs the update
 }
@@ -54,7 +56,7 @@ func (m *Manager) changesOf(id *ID, in intent) []change {
 	set, changes, valid := m.cfg.Rules.Load(), make([]change, 0, len(id.Keys)), id.term().Left()
 	for i := range id.Keys {
 		k := &id.Keys[i]
-		c := change{intent: in, key: *k, stated: k}
+		c := change{intent: in, key: *k, stated: k, life: id.Life}
 		c.ID, c.Partition = k.ID, m.cl.PartitionOf(k.ID)
 		c.Verb, c.Number, c.Valid, c.InFlight = in.verb, id.Number^k.ID.Lo, valid, k.Part >= rules.InFlight
 		if in.verb == booking.Ask {
@@ -64,7 +66,7 @@ func (m *Manager) changesOf(id *ID, in intent) []change {
 		}
 		switch pl := set.PlanOf(k.Policy, k.Part, k.Variant, m.cl); {
 		case pl == nil && (in.verb == booking.Settle || m.cl.Finalized(cluster.ExactAccounting)):
-			c.withoutLimits(m.noLimits(), id.Life) // an older owner would forget what is booked if it were asked
+			c.withoutLimits(m.noLimits()) // an older owner would forget what is booked if it were asked
 		case pl != nil && !pl.Protects:
 			c.price(pl)
 		}
@@ -93,11 +95,11 @@ func (m *Manager) noLimits() *table.Group {
 // withoutLimits prepares the change of a key whose limits no longer exist, but may be restored. It
 // begins, renews or ends the reservation, and leaves the usage as it is. Nobody renews such a slot, so it
 // is kept for a whole life.
-func (c *change) withoutLimits(placeholder *table.Group, life time.Duration) {
+func (c *change) withoutLimits(placeholder *table.Group) {
 	if c.Group, c.key.Cost, c.key.Each = placeholder, 0, nil; c.Verb == booking.Settle {
 		c.Keep = 1
 	} else {
-		c.Granted, c.Life = true, life
+		c.Granted, c.Life = true, c.life
 	}
 	if r := c.key.Redis; r.Policy != "" {
 		c.Store = central.NoLimits(r.Policy, r.Shards)
@@ -126,6 +128,13 @@ func (c *change) price(pl *rules.Plan) {
 	default:
 		c.Each, _ = pl.Policy.UsedCosts(k.Terms, in.tokens)
 		c.Cost, c.Each = k.raise(c.Each, k.Terms.Limits)
+	}
+	for i := range pl.Limits {
+		if in.verb == booking.Ask && pl.Policy.Lacks(i) { // the key does not have it now, so it must not deny
+			c.Each = slices.Clone(pl.AllCosts(c.Cost, c.Each))
+			c.Each[i] = 0
+			c.Cost = slices.Max(c.Each)
+		}
 	}
 }
 
@@ -159,11 +168,16 @@ func (m *Manager) sendChange(ctx context.Context, c *change, home uint32, ends i
 			c.price(override.OnDay(c.key.Variant.Day))
 		}
 	case base != nil && c.Verb == booking.Ask && c.key.Override != (bucket.ID{}): // the slot's owner does not know it
-		override := m.cfg.SlotPlan(ctx, base, c.key.Override)
-		if c.local = override == nil; c.local {
+		switch override := m.cfg.SlotPlan(ctx, base, c.key.Override); {
+		case override != nil:
+			c.price(override)
+		case base.LacksAll() && m.noLimits() != nil:
+			c.plan = nil
+			c.withoutLimits(m.noLimits())
+		default:
+			c.local = true
 			return
 		}
-		c.price(override)
 	}
 	c.Charge = c.Verb == booking.Settle && base != nil && !c.InFlight
 	defer func() { c.Charge = false }() // nobody waits for a retry

@@ -39,6 +39,10 @@ func (s *Set) Lists(
 		if of.InFlight != nil && !reserves {
 			r.TellPlain(&one)
 		}
+		if reserves && r.InFlight && of.InFlight == nil && of.Enforced != nil && of.Enforced.Policy.Applies(&one) {
+			variant, _ := of.Enforced.Policy.Variant()
+			of.InFlight = r.slotless(variant)
+		}
 		for i, pl := range of.all() {
 			part := Part(i)
 			if pl == nil || part >= InFlight && !reserves || !pl.Policy.Applies(&one) {

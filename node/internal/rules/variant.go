@@ -34,15 +34,20 @@ type selectors struct {
 	byHash map[uint64]string
 }
 
-// PlanOf returns the plan with a part of a policy, or nil if the variant has none. If only a label is
-// known and that is gone, it is the plan of another variant: all have the same limits, by name.
+// PlanOf returns the plan with a part of a policy, or nil if the variant has none. A plan of concurrency
+// limits may lack them all. If only a label is known and that is gone, it is the plan of another variant: all
+// have the same limits, by name.
 func (s *Set) PlanOf(policy uint32, part Part, v Variant, h Hasher) *Plan {
 	r := s.byHash[policy]
 	if r == nil || part > ShadowInFlight {
 		return nil
 	}
-	if p := r.plans[r.numberOf(v, h)].all()[part]; p != nil {
+	number := r.numberOf(v, h)
+	if p := r.plans[number].all()[part]; p != nil {
 		return p.OnDay(v.Day)
+	}
+	if part == InFlight && v.Key != 0 {
+		return r.slotless(number)
 	}
 	for _, of := range r.plans {
 		if p := of.all()[part]; p != nil && v.Key == 0 {

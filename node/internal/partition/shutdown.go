@@ -1,0 +1,40 @@
+package partition
+
+import (
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/table"
+)
+
+// A node that stops without handing over a partition writes its reservations and request IDs after its
+// groups. They are valid only as long as no group of the partition is written later, on any disk:
+// otherwise a reservation that has ended since would return its tokens a second time.
+
+// SaveReservations writes the open reservations of durable limits, and request IDs. Call it
+// after Flush, and only in a finalized cluster: older releases would read them even when they are outdated.
+func (e *Manager) SaveReservations() {
+	if e.cfg.Disk == nil || e.writer.failed || !e.cfg.Limits.Durable() {
+		return
+	}
+	_, err := e.writeBatches(func(yield func(table.Batch) bool) {
+		for part := range e.cfg.Partitions {
+			if !e.isOwned(part) {
+				continue
+			}
+			if b := e.owned.SnapshotReservations(part, e.clock.Now(), time.Now()); b.HasReservations() && !yield(b) {
+				return
+			}
+		}
+	})
+	if err != nil {
+		e.log.Error("open reservations and request IDs are not on disk: after the restart they may be charged twice; "+
+			"check the free space and the health of the disk", "error", err)
+	}
+}
+
+// withoutOutdated returns the sorted batches of a partition without reservations, unless these come last.
+func withoutOutdated(batches []table.Batch) []table.Batch {
+	last := max(len(batches)-1, 0)
+	return append(slices.DeleteFunc(slices.Clone(batches[:last]), table.Batch.HasReservations), batches[last:]...)
+}
