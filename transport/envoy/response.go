@@ -17,7 +17,7 @@ func statuses(descriptors int, a asked, ds []policy.Decision) (all []*rls.RateLi
 	all = make([]*rls.RateLimitResponse_DescriptorStatus, descriptors)
 	overall = rls.RateLimitResponse_OK
 	for i := range ds {
-		s := statusOf(&ds[i])
+		s := statusOf(&ds[i], a.reqs[i].Limit != nil)
 		if a.reqs[i].Refund { // what gives back is never refused
 			s.Code = rls.RateLimitResponse_OK
 		}
@@ -34,8 +34,8 @@ func statuses(descriptors int, a asked, ds []policy.Decision) (all []*rls.RateLi
 	return all, overall
 }
 
-// statusOf is what is told of one descriptor.
-func statusOf(d *policy.Decision) *rls.RateLimitResponse_DescriptorStatus {
+// statusOf returns the status of one descriptor. ownLimit tells that it has brought its limit.
+func statusOf(d *policy.Decision, ownLimit bool) *rls.RateLimitResponse_DescriptorStatus {
 	s := &rls.RateLimitResponse_DescriptorStatus{Code: rls.RateLimitResponse_OVER_LIMIT}
 	if d.Allowed {
 		s.Code = rls.RateLimitResponse_OK
@@ -45,6 +45,11 @@ func statusOf(d *policy.Decision) *rls.RateLimitResponse_DescriptorStatus {
 		s.LimitRemaining = math.MaxUint32
 	case d.LimitName != "":
 		unit, times := unitOf(d.Window)
+		if times != nil && !ownLimit {
+			// An Envoy that does not know unit_multiplier would announce 5 per 30 s as 5 per second.
+			// Without a unit it announces no window. Only one that has sent the field surely knows it.
+			unit, times = rls.RateLimitResponse_RateLimit_UNKNOWN, nil
+		}
 		s.CurrentLimit = &rls.RateLimitResponse_RateLimit{
 			Name: d.LimitName, RequestsPerUnit: saturated(d.Limit), Unit: unit, UnitMultiplier: times,
 		}

@@ -99,7 +99,7 @@ func TestAnswer(t *testing.T) {
 			"overallCode": "OVER_LIMIT",
 			"statuses": [{"code": "OK"}, {
 				"code": "OVER_LIMIT", "durationUntilReset": "2s",
-				"currentLimit": {"name": "burst", "requestsPerUnit": 5, "unit": "SECOND", "unitMultiplier": 30}
+				"currentLimit": {"name": "burst", "requestsPerUnit": 5}
 			}],
 			"responseHeadersToAdd": [
 				{"key": "X-RateLimit-Limit", "value": "5"}, {"key": "X-RateLimit-Remaining", "value": "0"}, {"key": "X-RateLimit-Reset", "value": "30"},
@@ -114,7 +114,7 @@ func TestAnswer(t *testing.T) {
 			"overallCode": "OVER_LIMIT",
 			"statuses": [{
 				"code": "OVER_LIMIT", "durationUntilReset": "30s",
-				"currentLimit": {"name": "burst", "requestsPerUnit": 5, "unit": "SECOND", "unitMultiplier": 30}
+				"currentLimit": {"name": "burst", "requestsPerUnit": 5}
 			}],
 			"dynamicMetadata": {
 				"domain": "edge",

@@ -48,3 +48,16 @@ func TestUnitOf(t *testing.T) {
 		}
 	}
 }
+
+// Older Envoys ignore unit_multiplier, so the unit alone must never name a wrong window.
+func TestUnitWithoutMultiplier(t *testing.T) {
+	for rate, want := range map[string]string{"5/30s": "UNKNOWN", "5/2h": "UNKNOWN", "5/min, burst: 10": "UNKNOWN", "5/60s": "MINUTE"} {
+		onNode(t, "  p: {key: [user], limits: [{rate: "+rate+"}]}\n", func(t *testing.T, s *Service) {
+			out, err := s.ShouldRateLimit(t.Context(), call("ann"))
+			got := out.GetStatuses()[0].GetCurrentLimit()
+			if err != nil || got.GetUnit().String() != want || got.GetUnitMultiplier() != nil || got.GetRequestsPerUnit() == 0 {
+				t.Errorf("%s: got %v and %v, want the unit %s and no multiplier", rate, got, err, want)
+			}
+		})
+	}
+}
