@@ -21,7 +21,7 @@ const notAttribute = "not"
 // name that is taken gets a number, so the second "user" is "user#2". Taken from the start are domain, descriptor and not.
 func AttributeNames(keys []string) []string {
 	names := make([]string, len(keys))
-	taken := reserved(make(map[string]string, len(keys)+3))
+	taken := map[string]string{DomainAttribute: "", DescriptorAttribute: ""}
 	for i, key := range keys {
 		names[i] = fresh(escaped(key), taken)
 		taken[names[i]] = ""
@@ -35,9 +35,9 @@ func DescriptorText(keys []string) string {
 	if len(keys) == 1 {
 		return escaped(keys[0])
 	}
-	all := make([]string, len(keys))
-	for i, key := range keys {
-		all[i] = escaped(key)
+	all := make([]string, 0, 8) // on the stack
+	for _, key := range keys {
+		all = append(all, escaped(key))
 	}
 	return strings.Join(all, ",")
 }
@@ -51,14 +51,9 @@ func AttributeValue(value string) string {
 	return value
 }
 
-func reserved(attributes map[string]string) map[string]string {
-	attributes[DomainAttribute], attributes[DescriptorAttribute], attributes[notAttribute] = "", "", ""
-	return attributes
-}
-
 // fresh returns the name, with a number if it is taken.
 func fresh(name string, taken map[string]string) string {
-	if _, is := taken[name]; !is {
+	if _, is := taken[name]; !is && name != notAttribute {
 		return name
 	}
 	for n := 2; ; n++ {
@@ -71,7 +66,13 @@ func fresh(name string, taken map[string]string) string {
 
 // stands says whether a byte stands for itself in a name. What does not is no part of a name, or has a meaning: "|" in the key of a
 // policy, "*" in a pattern, "," in the text of a descriptor, "#" and "%" here.
-func stands(c byte) bool { return c > ' ' && c <= '~' && strings.IndexByte("\"'`\\|*,#%", c) < 0 }
+func stands(c byte) bool {
+	switch c {
+	case '"', '\'', '`', '\\', '|', '*', ',', '#', '%':
+		return false
+	}
+	return c > ' ' && c <= '~'
+}
 
 func escaped(key string) string {
 	plain := true

@@ -17,46 +17,78 @@ import (
 // limits has the descriptors that some policy was for. descriptor is the place of one in the request, from 0; degraded: true is there if a
 // failure rule decided, denial has the ID of a denial, and refusal and waited (in seconds) are those of the decision.
 func metadata(domain string, a asked, ds []policy.Decision) *structpb.Struct {
-	var limits []*structpb.Value
-	shadowDenied := false
+	m := new(struct { // one allocation for what every answer has
+		all          structpb.Struct
+		domain       stringValue
+		limits       structpb.Value
+		limitsKind   structpb.Value_ListValue
+		list         structpb.ListValue
+		firstEntries [4]*structpb.Value
+	})
+	m.all.Fields = map[string]*structpb.Value{"domain": m.domain.set(domain)}
+	m.list.Values = m.firstEntries[:0]
 	for i := range ds {
-		d := &ds[i]
-		shadowDenied = shadowDenied || d.ShadowDenied
-		if d.Policy == "" {
-			continue
+		if ds[i].ShadowDenied {
+			m.all.Fields["shadow_denied"] = structpb.NewBoolValue(true)
 		}
-		one := map[string]*structpb.Value{
-			"descriptor": structpb.NewNumberValue(float64(a.places[i])),
-			"policy":     structpb.NewStringValue(d.Policy),
-			"allowed":    structpb.NewBoolValue(d.Allowed),
-			"decided_by": structpb.NewStringValue(d.DecidedBy.String()),
+		if ds[i].Policy != "" {
+			m.list.Values = append(m.list.Values, limitEntry(a.places[i], &ds[i]))
 		}
-		if d.LimitName != "" {
-			one["limit"] = structpb.NewStringValue(d.LimitName)
-		}
-		if d.ShadowDenied {
-			one["shadow_denied"] = structpb.NewBoolValue(true)
-		}
-		if id := d.Denial.String(); id != "" {
-			one["denial"] = structpb.NewStringValue(id)
-		}
-		if d.Refusal != policy.NoRefusal {
-			one["refusal"] = structpb.NewStringValue(d.Refusal.String())
-		}
-		if d.Waited > 0 {
-			one["waited"] = structpb.NewNumberValue(d.Waited.Seconds())
-		}
-		if d.Degraded {
-			one["degraded"] = structpb.NewBoolValue(true)
-		}
-		limits = append(limits, structpb.NewStructValue(&structpb.Struct{Fields: one}))
 	}
-	all := map[string]*structpb.Value{"domain": structpb.NewStringValue(domain)}
-	if len(limits) > 0 {
-		all["limits"] = structpb.NewListValue(&structpb.ListValue{Values: limits})
+	if len(m.list.Values) > 0 {
+		m.limits.Kind, m.limitsKind.ListValue = &m.limitsKind, &m.list
+		m.all.Fields["limits"] = &m.limits
 	}
-	if shadowDenied {
-		all["shadow_denied"] = structpb.NewBoolValue(true)
+	return &m.all
+}
+
+// limitEntry returns the entry of "limits" for the decision on a descriptor.
+func limitEntry(descriptor int, d *policy.Decision) *structpb.Value {
+	m := new(struct { // one allocation for what every entry has
+		entry, descriptor, allowed structpb.Value
+		entryKind                  structpb.Value_StructValue
+		descriptorKind             structpb.Value_NumberValue
+		allowedKind                structpb.Value_BoolValue
+		policy, decidedBy, limit   stringValue
+		fields                     structpb.Struct
+	})
+	m.descriptor.Kind, m.descriptorKind.NumberValue = &m.descriptorKind, float64(descriptor)
+	m.allowed.Kind, m.allowedKind.BoolValue = &m.allowedKind, d.Allowed
+	fields := map[string]*structpb.Value{
+		"descriptor": &m.descriptor,
+		"policy":     m.policy.set(d.Policy),
+		"allowed":    &m.allowed,
+		"decided_by": m.decidedBy.set(d.DecidedBy.String()),
 	}
-	return &structpb.Struct{Fields: all}
+	if d.LimitName != "" {
+		fields["limit"] = m.limit.set(d.LimitName)
+	}
+	if d.ShadowDenied {
+		fields["shadow_denied"] = structpb.NewBoolValue(true)
+	}
+	if id := d.Denial.String(); id != "" {
+		fields["denial"] = new(stringValue).set(id)
+	}
+	if d.Refusal != policy.NoRefusal {
+		fields["refusal"] = new(stringValue).set(d.Refusal.String())
+	}
+	if d.Waited > 0 {
+		fields["waited"] = structpb.NewNumberValue(d.Waited.Seconds())
+	}
+	if d.Degraded {
+		fields["degraded"] = structpb.NewBoolValue(true)
+	}
+	m.entry.Kind, m.entryKind.StructValue, m.fields.Fields = &m.entryKind, &m.fields, fields
+	return &m.entry
+}
+
+// stringValue holds both parts of a string Value, which structpb.NewStringValue allocates apart.
+type stringValue struct {
+	value structpb.Value
+	kind  structpb.Value_StringValue
+}
+
+func (v *stringValue) set(text string) *structpb.Value {
+	v.value.Kind, v.kind.StringValue = &v.kind, text
+	return &v.value
 }

@@ -3,6 +3,7 @@ package envoy
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 	"math"
 	"time"
@@ -37,12 +38,12 @@ func override(req *policy.Request, domain string, d *common.RateLimitDescriptor)
 	if err != nil {
 		return fmt.Errorf("limit: %w", err)
 	}
-	var text []byte
+	text := make([]byte, 0, 256) // on the stack
 	for _, e := range d.GetEntries() {
 		text = appendText(appendText(text, e.GetKey()), valueOf(e))
 	}
 	entries := sha256.Sum256(text)
-	req.Policy, req.Limit, req.Parts = overrides, &limit, []string{domain, policy.FormatRate(limit), fmt.Sprintf("%x", entries[:16])}
+	req.Policy, req.Limit, req.Parts = overrides, &limit, []string{domain, policy.FormatRate(limit), hex.EncodeToString(entries[:16])}
 	return nil
 }
 

@@ -119,11 +119,10 @@ func Attributes(domain string, entries []*common.RateLimitDescriptor_Entry) map[
 	for _, e := range entries {
 		keys = append(keys, e.GetKey())
 	}
-	all := reserved(make(map[string]string, len(entries)+3))
+	all := make(map[string]string, len(entries)+2)
+	all[DomainAttribute], all[DescriptorAttribute] = domain, DescriptorText(keys)
 	for _, e := range entries {
 		all[fresh(escaped(e.GetKey()), all)] = AttributeValue(valueOf(e))
 	}
-	all[DomainAttribute], all[DescriptorAttribute] = domain, DescriptorText(keys)
-	delete(all, notAttribute)
 	return all
 }

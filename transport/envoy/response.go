@@ -16,8 +16,9 @@ import (
 func statuses(descriptors int, a asked, ds []policy.Decision) (all []*rls.RateLimitResponse_DescriptorStatus, overall rls.RateLimitResponse_Code) {
 	all = make([]*rls.RateLimitResponse_DescriptorStatus, descriptors)
 	overall = rls.RateLimitResponse_OK
+	messages := make([]statusMessages, len(ds))
 	for i := range ds {
-		s := statusOf(&ds[i], a.reqs[i].Limit != nil)
+		s := messages[i].fill(&ds[i], a.reqs[i].Limit != nil)
 		if a.reqs[i].Refund { // what gives back is never refused
 			s.Code = rls.RateLimitResponse_OK
 		}
@@ -34,9 +35,17 @@ func statuses(descriptors int, a asked, ds []policy.Decision) (all []*rls.RateLi
 	return all, overall
 }
 
-// statusOf returns the status of one descriptor. ownLimit tells that it has brought its limit.
-func statusOf(d *policy.Decision, ownLimit bool) *rls.RateLimitResponse_DescriptorStatus {
-	s := &rls.RateLimitResponse_DescriptorStatus{Code: rls.RateLimitResponse_OVER_LIMIT}
+// statusMessages holds the messages of one status, so that they take one allocation.
+type statusMessages struct {
+	status rls.RateLimitResponse_DescriptorStatus
+	limit  rls.RateLimitResponse_RateLimit
+	reset  durationpb.Duration
+}
+
+// fill returns the status of one descriptor. ownLimit tells that it has brought its limit.
+func (m *statusMessages) fill(d *policy.Decision, ownLimit bool) *rls.RateLimitResponse_DescriptorStatus {
+	s := &m.status
+	s.Code = rls.RateLimitResponse_OVER_LIMIT
 	if d.Allowed {
 		s.Code = rls.RateLimitResponse_OK
 	}
@@ -50,11 +59,9 @@ func statusOf(d *policy.Decision, ownLimit bool) *rls.RateLimitResponse_Descript
 			// Without a unit it announces no window. Only one that has sent the field surely knows it.
 			unit, times = rls.RateLimitResponse_RateLimit_UNKNOWN, nil
 		}
-		s.CurrentLimit = &rls.RateLimitResponse_RateLimit{
-			Name: d.LimitName, RequestsPerUnit: saturated(d.Limit), Unit: unit, UnitMultiplier: times,
-		}
-		s.LimitRemaining = saturated(d.Remaining)
-		s.DurationUntilReset = wholeSeconds(untilReset(d))
+		m.limit.Name, m.limit.RequestsPerUnit, m.limit.Unit, m.limit.UnitMultiplier = d.LimitName, saturated(d.Limit), unit, times
+		m.reset.Seconds = wholeSeconds(untilReset(d))
+		s.CurrentLimit, s.LimitRemaining, s.DurationUntilReset = &m.limit, saturated(d.Remaining), &m.reset
 	}
 	return s
 }
@@ -72,22 +79,26 @@ func untilReset(d *policy.Decision) time.Duration {
 }
 
 // wholeSeconds rounds up: Envoy cuts off what is more precise, and its clients would come too early.
-func wholeSeconds(d time.Duration) *durationpb.Duration {
+func wholeSeconds(d time.Duration) int64 {
 	n := int64(d / time.Second)
 	if d%time.Second > 0 {
 		n++
 	}
-	return &durationpb.Duration{Seconds: n}
+	return n
 }
 
 func saturated(n int64) uint32 { return uint32(min(max(n, 0), math.MaxUint32)) }
 
 // fields are what the gateway adds to its answer to the client.
-func fields(styles []headers.Style, now time.Time, denied bool, ds []policy.Decision) []*core.HeaderValue {
-	set := headers.Fields(styles, now, ds...)
+func fields(styles []headers.Style, now func() time.Time, denied bool, ds []policy.Decision) []*core.HeaderValue {
+	var room [8]headers.Field
+	set := room[:0]
+	if len(styles) > 0 {
+		set = append(set, headers.Fields(styles, now(), ds...)...)
+	}
 	if denied {
-		d := headers.Deny(ds...)
-		for _, f := range []headers.Field{{Name: "Retry-After", Value: d.RetryAfter}, {Name: headers.DenialField, Value: d.ID}} {
+		retry, id := headers.DenialValues(ds...)
+		for _, f := range []headers.Field{{Name: "Retry-After", Value: retry}, {Name: headers.DenialField, Value: id}} {
 			if f.Value != "" {
 				set = append(set, f)
 			}
@@ -96,9 +107,10 @@ func fields(styles []headers.Style, now time.Time, denied bool, ds []policy.Deci
 	if len(set) == 0 {
 		return nil
 	}
-	all := make([]*core.HeaderValue, len(set))
+	all, messages := make([]*core.HeaderValue, len(set)), make([]core.HeaderValue, len(set))
 	for i, f := range set {
-		all[i] = &core.HeaderValue{Key: f.Name, Value: f.Value}
+		all[i] = &messages[i]
+		all[i].Key, all[i].Value = f.Name, f.Value
 	}
 	return all
 }

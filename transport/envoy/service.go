@@ -90,7 +90,7 @@ func (s *Service) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest)
 	out := new(rls.RateLimitResponse)
 	out.Statuses, out.OverallCode = statuses(len(in.GetDescriptors()), a, ds)
 	denied := out.OverallCode == rls.RateLimitResponse_OVER_LIMIT
-	out.ResponseHeadersToAdd = fields(s.opt.Headers, time.Now(), denied, ds)
+	out.ResponseHeadersToAdd = fields(s.opt.Headers, time.Now, denied, ds)
 	out.DynamicMetadata = metadata(in.GetDomain(), a, ds)
 	s.counts.add(denied, ds)
 	return out, nil

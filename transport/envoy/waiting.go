@@ -2,7 +2,6 @@ package envoy
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -35,11 +34,14 @@ func maxWait(ctx context.Context) time.Duration {
 
 // allowWaiting gives all requests the same MaxWait if one of them has a queue.
 func (s *Service) allowWaiting(ctx context.Context, reqs []policy.Request) {
-	longest := maxWait(ctx)
-	if !slices.ContainsFunc(reqs, func(r policy.Request) bool { r.MaxWait = longest; return s.queues.LongestWait(&r) > 0 }) {
-		longest = 0
-	}
+	longest, hasQueue := maxWait(ctx), false
 	for i := range reqs {
 		reqs[i].MaxWait = longest
+		hasQueue = hasQueue || s.queues.LongestWait(&reqs[i]) > 0
+	}
+	if !hasQueue {
+		for i := range reqs {
+			reqs[i].MaxWait = 0
+		}
 	}
 }

@@ -74,15 +74,13 @@ func Deny(ds ...policy.Decision) Denial {
 		p.Denial = one.Denial.String()
 		p.setRefusal(one.Refusal)
 	}
-	out := Denial{Status: p.Status, RetryAfter: "1", ID: p.Denial}
+	out := Denial{Status: p.Status, RetryAfter: retryAfter(one), ID: p.Denial}
 	switch {
 	case one == nil:
 	case one.DecidedBy == policy.MissingKey:
-		p.Detail, out.RetryAfter = "The request lacks what its quota is counted by, and waiting does not help.", ""
+		p.Detail = "The request lacks what its quota is counted by, and waiting does not help."
 	case one.Never:
-		p.Detail, out.RetryAfter = "The quota does not cover this request, and waiting does not help.", ""
-	default:
-		out.RetryAfter = decimal(max(1, wholeSeconds(one.RetryAfter)))
+		p.Detail = "The quota does not cover this request, and waiting does not help."
 	}
 	body, err := json.Marshal(p)
 	if err != nil { // strings and a number can always be encoded
@@ -90,6 +88,35 @@ func Deny(ds ...policy.Decision) Denial {
 	}
 	out.Body = body
 	return out
+}
+
+// DenialValues returns the RetryAfter and ID of Deny, for callers that send no body.
+func DenialValues(ds ...policy.Decision) (retry, id string) {
+	var one *policy.Decision
+	for i := range ds {
+		switch d := &ds[i]; {
+		case d.Allowed:
+		case d.DecidedBy == policy.InvalidAPIKey:
+			return "", d.Denial.String()
+		case one == nil || presses(d, one):
+			one = d
+		}
+	}
+	if one != nil {
+		id = one.Denial.String()
+	}
+	return retryAfter(one), id
+}
+
+// retryAfter returns the value of Retry-After for the most pressing denial, which may be nil.
+func retryAfter(d *policy.Decision) string {
+	switch {
+	case d == nil:
+		return "1"
+	case d.DecidedBy == policy.MissingKey || d.Never:
+		return ""
+	}
+	return decimal(max(1, wholeSeconds(d.RetryAfter)))
 }
 
 func (p *problem) setUnavailable() {
