@@ -108,7 +108,11 @@ func (g *group) findLegs(ctx context.Context) (which int, err error) {
 			for j := range ls {
 				ls[j].onlyRedis = onlyRedis
 			}
-			g.legs = append(g.legs, ls...)
+			if g.legs == nil { // legs are large, and most groups have one request
+				g.legs = ls
+			} else {
+				g.legs = append(g.legs, ls...)
+			}
 		}
 		g.ends[i] = len(g.legs)
 	}
