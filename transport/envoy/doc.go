@@ -45,6 +45,9 @@
 //	    cost: {after: true}
 //	    limits: [{rate: 100_000/day}]
 //
+// A status names a unit only if the limit's window is one unit long, because older Envoys ignore
+// unit_multiplier. Only a descriptor that has brought a multiplier gets one back.
+//
 // Limits in flight (in_flight) count nothing here: the service is not told when a request has ended.
 //
 // It does not decide anything, read Envoy's configuration or that of its reference service (drossel policy import does), or listen. It does
