@@ -31,6 +31,9 @@ func Fields(chosen []Style, now time.Time, ds ...policy.Decision) []Field {
 // Set sets the Fields of these decisions in h, with two allocations. It calls now only for a style
 // with dates.
 func Set(h http.Header, chosen []Style, now func() time.Time, ds ...policy.Decision) {
+	if len(ds) == 1 && len(chosen) == 2 && chosen[0] == Draft11 && chosen[1] == XRateLimit && setUsual(h, &ds[0]) {
+		return
+	}
 	w := format(chosen, now, ds)
 	if len(w.fields) > 0 {
 		text, values := string(w.text), make([]string, len(w.fields))

@@ -56,6 +56,7 @@ func FuzzForwarded(f *testing.F) {
 func FuzzShortcuts(f *testing.F) {
 	for _, text := range []string{
 		"", "*", "/", "/a/b.c/", "/a/./b", "/a/..", "//a", "a/../b", "http://a/b", "/%61", "/;a", "/a?b", "/a#b", "/a/.b",
+		"0.0.0.0", "255.255.255.255:65535", "1.2.3.256", "01.2.3.4", "1.2.3", "1.2.3.", "1..3.4", "1.2.3.4.5", "1.2.3.4:65536", "1.2.3.4:8x",
 		"1.2.3.4:80", "1.2.3.4:", "[::1]:80", "[::1]", "::1", "::ffff:1.2.3.4", "[fe80::1%a:b]:80", "fe80::1%]:80", ":80",
 	} {
 		f.Add(text)
@@ -63,6 +64,12 @@ func FuzzShortcuts(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		if got, want := Path(text), cleanPath(text); got != want {
 			t.Errorf("Path(%q) = %q, want %q", text, got, want)
+		}
+		if got, ok := ipv4(text); ok {
+			withPort, _ := netip.ParseAddrPort(text)
+			if alone, _ := netip.ParseAddr(text); got != alone && got != withPort.Addr() {
+				t.Errorf("ipv4(%q) = %v, which package netip does not read", text, got)
+			}
 		}
 		if want, err := netip.ParseAddrPort(text); err == nil {
 			if got, ok := Address(text); !ok || got != want.Addr().WithZone("").Unmap() {

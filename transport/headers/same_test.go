@@ -32,6 +32,16 @@ func TestSameAsReference(t *testing.T) {
 	now := time.Unix(1_800_000_000, 5)
 	rapid.Check(t, func(t *rapid.T) {
 		ds := decisions.Draw(t, "decisions")
+		for _, d := range ds { // the usual case has its own code
+			d.Allowed, d.ShadowDenied, d.Unit = true, false, ""
+			want, got := http.Header{}, http.Header{}
+			for _, f := range referenceFields(headers.Default(), now, d) {
+				want.Set(f.Name, f.Value)
+			}
+			if headers.Set(got, headers.Default(), nil, d); !reflect.DeepEqual(got, want) {
+				t.Fatalf("%+v:\nSet  %q\nwant %q", d, got, want)
+			}
+		}
 		for n := range len(ds) + 1 {
 			for s := headers.None; s <= headers.Draft12; s++ {
 				for _, styles := range [][]headers.Style{{s}, {s, headers.OpenAI}, {headers.Draft11, s}} {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"log/slog"
 	"net/netip"
+	"slices"
+	"sync"
 	"sync/atomic"
 )
 
@@ -17,11 +19,25 @@ type ProxyWarning struct {
 	// Logger gets the warning. Default: slog.Default.
 	Logger *slog.Logger
 
-	logged atomic.Bool
+	logged       atomic.Bool
+	once         sync.Once
+	trustsPublic bool // a proxy may have a public address
 }
 
 // sharedSpace is the address space of RFC 6598, which some load balancers and clusters use.
 var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
+
+// isInternal reports whether addr is anything but a public address.
+func isInternal(addr netip.Addr) bool {
+	if addr.Is4() {
+		switch addr.As4()[0] {
+		case 0, 10, 100, 127, 169, 172, 192:
+		default:
+			return false
+		}
+	}
+	return !addr.IsGlobalUnicast() || addr.IsPrivate() || sharedSpace.Contains(addr)
+}
 
 // Check logs the warning if client is likely a proxy, and a header names somebody else. client is the
 // address that was found for a request, or the zero Addr. header returns the values of one of the
@@ -30,8 +46,12 @@ var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
 // An untrusted public address is never reported: any client can send such headers.
 func (w *ProxyWarning) Check(client netip.Addr, header func(name string) []string) {
 	p := &w.Proxies
-	internal := !client.IsGlobalUnicast() || client.IsPrivate() || sharedSpace.Contains(client)
-	if !internal && (!p.trustsAny() || len(header(p.HeaderName())) > 0) || w.logged.Load() {
+	w.once.Do(func() {
+		w.trustsPublic = len(p.Networks) == 0 && p.Number > 0 ||
+			slices.ContainsFunc(p.Networks, func(n netip.Prefix) bool { return n.Bits() < 7 || !isInternal(n.Addr().Unmap()) })
+	})
+	internal := isInternal(client)
+	if !internal && (!w.trustsPublic || len(header(p.HeaderName())) > 0) || w.logged.Load() {
 		return
 	}
 	for _, name := range [...]string{p.HeaderName(), forwardedFor, forwarded, "X-Real-Ip"} {

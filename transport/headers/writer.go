@@ -61,10 +61,15 @@ func (w *writer) seconds(parameter string, d time.Duration) {
 	}
 }
 
-// quoted writes a structured-field String (RFC 9651, section 3.3.3): printable ASCII with quotes and
-// backslashes escaped. Any other character becomes "?", or the client would drop the whole field.
 func (w *writer) quoted(text string) *writer {
-	b := append(w.text, '"')
+	w.text = appendQuoted(w.text, text)
+	return w
+}
+
+// appendQuoted appends a structured-field String (RFC 9651, section 3.3.3): printable ASCII with quotes and
+// backslashes escaped. Any other character becomes "?", or the client would drop the whole field.
+func appendQuoted(b []byte, text string) []byte {
+	b = append(b, '"')
 	for _, r := range text {
 		switch {
 		case r < ' ' || r > '~':
@@ -74,8 +79,7 @@ func (w *writer) quoted(text string) *writer {
 		}
 		b = append(b, byte(r))
 	}
-	w.text = append(b, '"')
-	return w
+	return append(b, '"')
 }
 
 // list writes one item for each limit. Of limits that are the same it writes the most pressing.

@@ -1,0 +1,43 @@
+package headers
+
+import (
+	"net/http"
+	"strconv"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+// setUsual is Set for nearly every response: the Default styles, and one admission by a rate of
+// requests. It formats each number once, and reports false for any other decision.
+func setUsual(h http.Header, d *policy.Decision) bool {
+	if !d.Allowed || d.ShadowDenied || d.Window <= 0 || max(d.Limit, d.Remaining) > maxInteger || countsTokens(d) || !isOfLimit(d) {
+		return false
+	}
+	var buf [160]byte
+	b := appendQuoted(buf[:0], limitName(d))
+	nameEnd := len(b)
+	b = strconv.AppendInt(append(b, ";q="...), d.Limit, 10)
+	limitEnd := len(b)
+	b = strconv.AppendInt(append(b, ";w="...), wholeSeconds(d.Window), 10)
+	policyEnd := len(b)
+
+	b = append(append(b, b[:nameEnd]...), ";r="...)
+	remaining := len(b)
+	b = strconv.AppendInt(b, d.Remaining, 10)
+	remainingEnd := len(b)
+	if more := untilMore(d); more > 0 {
+		b = strconv.AppendInt(append(b, ";t="...), wholeSeconds(more), 10)
+	}
+	reset := len(b)
+
+	text := string(strconv.AppendInt(b, wholeSeconds(d.ResetAfter), 10))
+	values := &[...]string{
+		text[:policyEnd], text[policyEnd:reset], text[nameEnd+len(";q=") : limitEnd], text[remaining:remainingEnd], text[reset:],
+	}
+	h[policyField.canonical] = values[0:1:1]
+	h[rateLimitField.canonical] = values[1:2:2]
+	h[xFields.limit.canonical] = values[2:3:3]
+	h[xFields.remaining.canonical] = values[3:4:4]
+	h[xFields.reset.canonical] = values[4:5:5]
+	return true
+}
