@@ -21,9 +21,10 @@ import (
 
 // limiter asks about calls. Its options have their defaults.
 type limiter struct {
-	guard *inflight.Guard
-	keys  *attributekey.Finder
-	opt   Options
+	guard     *inflight.Guard
+	keys      *attributekey.Finder
+	opt       Options
+	addresses *addressWatch
 }
 
 // newLimiter panics if Options.InFlight is set and lim can't make reservations.
@@ -32,7 +33,7 @@ func newLimiter(lim Checker, opt Options) *limiter {
 	if err != nil {
 		panic(fmt.Errorf("interceptor: Options: %w", err))
 	}
-	return &limiter{guard, &attributekey.Finder{Logger: opt.Logger, Misspelt: opt.MisspeltAttributes}, opt.withDefaults()}
+	return &limiter{guard, &attributekey.Finder{Logger: opt.Logger, Misspelt: opt.MisspeltAttributes}, opt.withDefaults(), newAddressWatch(&opt)}
 }
 
 // admitCall returns a nil error when a call may go on: at once, or when it is its turn. The error is
@@ -126,6 +127,9 @@ func (l *limiter) request(ctx context.Context, method string, message any, req *
 		req.Key, err = o.Key(ctx, method, md)
 	case named && o.Attributes == nil:
 		req.Key, err = callerKey(ctx, o.proxies())
+	}
+	if (!named || o.Key == nil) && l.addresses.isDue() {
+		l.addresses.check(ctx, o, req)
 	}
 	if err != nil {
 		return fmt.Errorf("key of the call: %w", err)

@@ -1,6 +1,7 @@
 package interceptor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -39,7 +40,7 @@ func callerAddr(ctx context.Context, behind headers.Proxies) (netip.Addr, bool) 
 		if len(behind.Networks) > 0 { // a number of proxies does not depend on it
 			from = p.Addr.String()
 		}
-		if addr, ok := behind.Client(from, metadata.ValueFromIncomingContext(ctx, "x-forwarded-for")); ok {
+		if addr, ok := behind.Client(from, metadata.ValueFromIncomingContext(ctx, cmp.Or(behind.Header, "x-forwarded-for"))); ok {
 			return addr, true
 		}
 	}

@@ -39,6 +39,9 @@ type Options struct {
 	TrustedNetworks []netip.Prefix
 	// TrustedProxies is how many such proxies each call passes, if TrustedNetworks is empty. Too many lets callers choose their address. Default: 0.
 	TrustedProxies int
+	// ClientIPHeader is the metadata in which the trusted proxies report the caller's address, such as
+	// "forwarded" or "x-real-ip". No other is read. Default: x-forwarded-for.
+	ClientIPHeader string
 	// Attributes are what policies may match, and make keys of. Default: none if a policy is named, else those of the function Attributes. If
 	// the map contains a key attribute with an empty value, the call is refused.
 	Attributes func(ctx context.Context, method string, md metadata.MD) map[string]string
@@ -95,7 +98,7 @@ var ErrNoKey = errors.New("no key")
 func Health(method string) bool { return strings.HasPrefix(method, "/grpc.health.v1.Health/") }
 
 func (o *Options) proxies() headers.Proxies {
-	return headers.Proxies{Number: o.TrustedProxies, Networks: o.TrustedNetworks}
+	return headers.Proxies{Number: o.TrustedProxies, Networks: o.TrustedNetworks, Header: o.ClientIPHeader}
 }
 
 // withDefaults returns the options with all functions set but Key, Attributes, Cost, Costs and CheckOnly.
