@@ -31,7 +31,10 @@ type limiter struct {
 }
 
 // alone is Drossel on a node without others.
-type alone struct{ handle *node.Handle }
+type alone struct {
+	node   *node.Node
+	handle *node.Handle
+}
 
 func newAlone(tb testing.TB) alone {
 	tb.Helper()
@@ -55,7 +58,7 @@ func newAlone(tb testing.TB) alone {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return alone{h}
+	return alone{n, h}
 }
 
 func (a alone) allow(key string) bool {
@@ -116,6 +119,13 @@ type locals struct {
 func newLocals(tb testing.TB, keys int) *locals {
 	tb.Helper()
 	l := &locals{makeKeys(0, keys), slices.Concat([]limiter{{"drossel", newAlone(tb).allow}}, otherLimiters(tb), []limiter{floor(keys)})}
+	l.warmUp(tb)
+	return l
+}
+
+// warmUp shows every key to every system.
+func (l *locals) warmUp(tb testing.TB) {
+	tb.Helper()
 	for _, s := range l.systems {
 		for _, k := range l.keys {
 			if !s.allow(k) {
@@ -124,7 +134,6 @@ func newLocals(tb testing.TB, keys int) *locals {
 		}
 	}
 	runtime.GC()
-	return l
 }
 
 // checks makes n checks in the order given and returns how many were denied.

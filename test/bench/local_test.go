@@ -12,6 +12,8 @@ import (
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
+var keyCounts = map[int]string{1: "one key", 100_000: "100,000 keys", 1_000_000: "a million keys"}
+
 // BenchmarkRatio times a check that is decided where it is made. The systems take turns of a twentieth of a second, and one operation is a round.
 func BenchmarkRatio(b *testing.B) {
 	for _, keys := range []int{1, 100_000, 1_000_000} {
@@ -44,7 +46,7 @@ func (l *locals) ratio(b *testing.B, goroutines int) {
 			fastest = i
 		}
 	}
-	work := "embedded, " + map[int]string{1: "one key", 100_000: "100,000 keys", 1_000_000: "a million keys"}[len(l.keys)]
+	work := "embedded, " + keyCounts[len(l.keys)]
 	if goroutines > 1 {
 		work = fmt.Sprintf("the same in %d goroutines", goroutines)
 	}

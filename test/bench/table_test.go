@@ -63,7 +63,7 @@ func writeTable() error {
 		find(`v=(\S+)`, output("redis-server", "--version")))
 	for _, m := range [][2]string{
 		{".", "golang.org/x/time"}, {".", "github.com/sethvargo/go-limiter"}, {".", "github.com/throttled/throttled/v2"}, {".", "github.com/ulule/limiter/v3"},
-		{".", "google.golang.org/grpc"}, {"gubernator", "github.com/gubernator-io/gubernator/v2"}, {"ratelimit", "github.com/envoyproxy/ratelimit"},
+		{".", "github.com/go-chi/httprate"}, {".", "google.golang.org/grpc"}, {"gubernator", "github.com/gubernator-io/gubernator/v2"}, {"ratelimit", "github.com/envoyproxy/ratelimit"},
 	} {
 		fmt.Fprintf(&b, "- `%s`\n", output("go", "list", "-C", m[0], "-m", m[1]))
 	}

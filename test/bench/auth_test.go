@@ -1,0 +1,96 @@
+package bench
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/drossel-dev/drossel/test/bench/internal/web"
+)
+
+// bareAuthVariable, if set, makes this binary an HTTP server that writes the five rate limit headers,
+// and decides nothing.
+const bareAuthVariable = "DROSSEL_BENCH_BARE_AUTH"
+
+func serveBareAuth(addr string) error {
+	return http.ListenAndServe(addr, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		h := w.Header()
+		h.Set("RateLimit-Policy", `"anonymous";q=100000000;w=60`)
+		h.Set("RateLimit", `"anonymous";r=99999999;t=1`)
+		h.Set("X-RateLimit-Limit", "100000000")
+		h.Set("X-RateLimit-Remaining", "99999999")
+		h.Set("X-RateLimit-Reset", "1")
+	}))
+}
+
+// askAuth asks as a gateway does. The keys are whole requests: the callers write and read bytes, so
+// that they leave the cores to the server.
+func askAuth(tb testing.TB, c *cluster) contender {
+	type connection struct {
+		net.Conn
+		answers *bufio.Reader
+	}
+	free := make(chan connection, clients)
+	waitFor(tb, c.name+" to accept connections", func() bool {
+		for len(free) < clients {
+			conn, err := net.Dial("tcp", c.http[0])
+			if err != nil {
+				return false
+			}
+			tb.Cleanup(func() { conn.Close() })
+			free <- connection{conn, bufio.NewReader(conn)}
+		}
+		return true
+	})
+	return contender{name: c.name, cpu: c.cpu, check: func(request string) error {
+		conn := <-free
+		defer func() { free <- conn }()
+		_, err := conn.Write([]byte(request))
+		admitted, limited := false, false
+		for line := []byte(nil); err == nil && string(line) != "\r\n"; {
+			line, err = conn.answers.ReadSlice('\n')
+			admitted = admitted || bytes.HasPrefix(line, []byte("HTTP/1.1 200"))
+			limited = limited || bytes.HasPrefix(line, []byte(`Ratelimit: "anonymous";r=`))
+		}
+		if err == nil && (!admitted || !limited) {
+			err = fmt.Errorf("%s: admitted %v, with rate limit headers %v", c.name, admitted, limited)
+		}
+		return err
+	}}
+}
+
+// BenchmarkAuth compares the CPU time that a daemon uses for a request to /v1/auth with that of a bare
+// net/http handler.
+func BenchmarkAuth(b *testing.B) {
+	self, err := os.Executable()
+	if err != nil {
+		b.Fatal(err)
+	}
+	bare := &cluster{name: "bare", http: freeAddrs(b, 1)}
+	bare.daemons = append(bare.daemons, start(b, self, []string{bareAuthVariable + "=" + bare.http[0]}))
+	requests := make([]string, web.Clients)
+	for i := range requests {
+		requests[i] = "GET /v1/auth HTTP/1.1\r\nHost: a.example\r\nX-Forwarded-For: " + web.Address(i) +
+			"\r\nX-Forwarded-Uri: /v1/items/7\r\nX-Forwarded-Method: GET\r\n\r\n"
+	}
+	var systems []timed
+	for _, c := range []*cluster{startBuild(b, build(b, "../..", "./cmd/drossel"), 1, 0, web.PublicAPI), bare} {
+		system := askAuth(b, c)
+		systems = append(systems, timed{c.name, func() (float64, error) {
+			s := system.serve(b, clients, requests, time.Second) // CPU time has ticks of 10 ms
+			return float64(s.cpu) / float64(s.checks), nil
+		}})
+	}
+	times := alternate(b, systems)
+	for _, rounds := range times {
+		for i := range rounds {
+			rounds[i] /= 1e3
+		}
+	}
+	b.ReportMetric(1/median(record("`/v1/auth`, CPU for a request", "net/http with five headers", " µs", false, times[0], times[1])), "drossel/bare")
+}

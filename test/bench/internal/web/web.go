@@ -1,0 +1,102 @@
+// Package web is the workload of the middleware benchmarks. It uses only what older releases of
+// Drossel have too, so that it can be built with them.
+package web
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node"
+)
+
+const (
+	// Clients is the number of client addresses.
+	Clients = 1000
+	// PerMinute is the limit of each, which none reaches.
+	PerMinute = 100_000_000
+	// OnePolicy limits by address.
+	OnePolicy = "{version: 1, policies: {api: {key: [ip], limits: [{rate: 100000000/min}]}}}"
+	// PublicAPI has policies with conditions, of which the requests match one.
+	PublicAPI = `version: 1
+attributes: {ip: {ipv4: 32, ipv6: 64}}
+exempt: [{route: [/healthz, /readyz]}]
+policies:
+  anonymous: {when: {user: absent}, key: [ip], limits: [{rate: 100000000/min}]}
+  user: {when: {user: present}, key: [user], limits: [{name: second, rate: 5/s}, {name: day, quota: 5000/day}]}
+  login: {when: {route: [/v1/login, "/v1/login.*"]}, key: [ip], limits: [{rate: 5/min, algorithm: sliding_window}]}
+`
+)
+
+// Start starts a node that is alone.
+func Start(policies string) (*node.Node, error) {
+	set, err := policy.Parse("policies", []byte(policies))
+	if err != nil {
+		return nil, err
+	}
+	n, err := node.New(node.Config{Policies: set})
+	if err != nil {
+		return nil, err
+	}
+	return n, n.Start(context.Background())
+}
+
+// Address returns the address of a client.
+func Address(client int) string { return fmt.Sprintf("203.0.%d.%d", client/250, client%250) }
+
+// Time repeats an operation for 50 ms, and returns the nanoseconds of one.
+func Time(operation func() error) (float64, error) {
+	const batch = 256 // operations between two looks at the clock
+	begun, n := time.Now(), 0
+	for ; time.Since(begun) < 50*time.Millisecond; n += batch {
+		for range batch {
+			if err := operation(); err != nil {
+				return 0, err
+			}
+		}
+	}
+	return float64(time.Since(begun)) / float64(n), nil
+}
+
+// A Load sends requests through a middleware to an empty handler, without a network.
+type Load struct {
+	handler  http.Handler
+	requests []*http.Request
+	next     int
+}
+
+// NewLoad returns the load for a middleware.
+func NewLoad(wrap func(http.Handler) http.Handler) *Load {
+	l := &Load{handler: wrap(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }))}
+	for i := range Clients {
+		r := httptest.NewRequest(http.MethodGet, "/v1/items/7", nil)
+		r.RemoteAddr = Address(i) + ":4711"
+		l.requests = append(l.requests, r)
+	}
+	return l
+}
+
+// Request sends the request of the next client. It fails unless that is served with rate limit headers.
+func (l *Load) Request() error {
+	w := &response{header: http.Header{}}
+	l.next = (l.next + 1) % Clients
+	if l.handler.ServeHTTP(w, l.requests[l.next]); w.status != http.StatusOK || len(w.header) < 3 {
+		return fmt.Errorf("status %d, headers %v", w.status, w.header)
+	}
+	return nil
+}
+
+// Turn is Time for Request.
+func (l *Load) Turn() (float64, error) { return Time(l.Request) }
+
+type response struct {
+	header http.Header
+	status int
+}
+
+func (r *response) Header() http.Header       { return r.header }
+func (*response) Write(p []byte) (int, error) { return len(p), nil }
+func (r *response) WriteHeader(status int)    { r.status = status }
