@@ -138,6 +138,13 @@ func (g *Group) Exhaust(i int, now Instant) {
 	}
 }
 
+// LowerTo takes from one limit, which has been brought up to now, what it has more than that of other.
+func (g *Group) LowerTo(i int, other *Group, now Instant) {
+	if excess := g.look(i, now, 0).Remaining - other.look(i, now, 0).Remaining; excess > 0 {
+		g.charge(i, excess)
+	}
+}
+
 // Renew gives one limit back all that was taken from it, but for what is out.
 func (g *Group) Renew(i int, now Instant, out int64) {
 	if g.Limits[i].IsLogged() {

@@ -45,6 +45,25 @@ func (o *loss) refill(s *bucket.Group, g *Group, now bucket.Instant) {
 	}
 }
 
+// covers reports whether a slot has not been used since the reserve ended. The lost owner may then have
+// known newer limits for it.
+func (o *loss) covers(w []uint64) bool { return o.known && load(w, 0).Last <= o.ends() }
+
+// emptyAgain lowers a slot that has just got the limits of g to what a key that was never seen has. The
+// takeover emptied it only to its former capacity, and the lost owner may have admitted the difference.
+func (t *Table) emptyAgain(p *partition, w []uint64, g *Group, now bucket.Instant) {
+	var room, freshRoom [MaxStates]bucket.State
+	fresh := t.start(p, g, &freshRoom, now)
+	defer fresh.Drop()
+	s := t.take(p, w, g, &room)
+	for i := range g.limits {
+		if startsEmpty(&g.limits[i]) {
+			s.LowerTo(i, &fresh, now)
+		}
+	}
+	put(w, s.States)
+}
+
 // endReserve gives the reserve up when its time has come. Every group is brought up to that instant first: had the room
 // been there before, time would count in which what was lent may have been spent. Groups with a lender have it in
 // their ledgers. Until then refill keeps it, whatever the time.

@@ -112,6 +112,29 @@ func TestTakenOverByRule(t *testing.T) {
 	l.has(idOf(8), 20*second, 100, 100, 200)
 }
 
+// The lost owner may have admitted up to a raised limit that its replica never saw. A key that has been in
+// use since then gains from a raise as usual.
+func TestLimitRaisedBeforeLoss(t *testing.T) {
+	for _, algorithm := range []bucket.Algorithm{bucket.TokenBucket, bucket.FixedWindow, bucket.SlidingWindow} {
+		limit := func(n int64) bucket.Limit {
+			return ruled(bucket.Limit{Algorithm: algorithm, Count: n, Per: 1000 * time.Hour, Burst: n}, bucket.LossEmpty)
+		}
+		for usedSince, want := range map[bool]int64{false: 0, true: 200} {
+			l := takenOver(t, 30, limit(100))
+			if usedSince {
+				l.tb.Take(1, l.id, l.g, 10*second, 1)
+			}
+			raised, err := l.tb.limits.InternAs([]bucket.Limit{limit(300)}, 1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if d, _, err := l.tb.Look(1, l.id, raised, 11*second, 0); err != nil || d.Remaining != want {
+				t.Errorf("%v, used since the loss: %v: %d remain, want %d; %v", algorithm, usedSince, d.Remaining, want, err)
+			}
+		}
+	}
+}
+
 // TestReserveAfterLoss: for two seconds a quarter is kept free for leases that may be out, and time in which they were
 // in the way does not count afterwards, even if nobody looked meanwhile.
 func TestReserveAfterLoss(t *testing.T) {

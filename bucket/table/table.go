@@ -174,13 +174,18 @@ func (t *Table) findFor(
 	if old == of {
 		return w, of, nil
 	}
-	if !old.continues(of) {
-		return t.rearrange(p, s, w, old, of, now)
+	lost := of.startsEmpty && p.loss.covers(w)
+	if old.continues(of) {
+		of = t.limits.derive(of, (&bucket.Group{Limits: old.limits}).Draining(of.limits))
+		defer of.Release() // the slot keeps it
+		t.adopt(p, w, old, of, now)
+	} else {
+		w, of, err = t.rearrange(p, s, w, old, of, now)
 	}
-	of = t.limits.derive(of, (&bucket.Group{Limits: old.limits}).Draining(of.limits))
-	defer of.Release() // the slot keeps it
-	t.adopt(p, w, old, of, now)
-	return w, of, nil
+	if lost && err == nil {
+		t.emptyAgain(p, w, of, now)
+	}
+	return w, of, err
 }
 
 // Look answers what Take would, and takes nothing: no slot is made. Like a take, it applies a change

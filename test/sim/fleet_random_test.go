@@ -128,9 +128,7 @@ func runRandom(t *testing.T, seed uint64, faults, zones bool) (story string) {
 		}
 		f.settle()
 		f.load()
-		if !zones { // a limit that is raised just before its owner is lost is emptied only to its former burst
-			f.newPolicies(rand.New(rand.NewPCG(seed, 12)))
-		}
+		f.newPolicies(rand.New(rand.NewPCG(seed, 12)))
 		f.newLimits(rand.New(rand.NewPCG(seed, 13)))
 		time.Sleep(2 * time.Second)
 		var told []string
