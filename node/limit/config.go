@@ -56,6 +56,9 @@ type Config struct {
 	// TrustedNetworks lists the networks of your proxies, such as "10.0.0.0/8" or "private". Handler reads
 	// the client's address from X-Forwarded-For only for requests from these.
 	TrustedNetworks []string
+	// ClientIPHeader replaces X-Forwarded-For if your proxies write another header, such as "Forwarded" or
+	// "X-Real-IP".
+	ClientIPHeader string
 	// Attributes returns what Handler tells the policies beside method, host, route and ip, for example
 	// "user" and "tier".
 	Attributes func(*http.Request) map[string]string

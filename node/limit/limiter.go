@@ -48,7 +48,7 @@ func New(cfg Config) (*Limiter, error) {
 	}
 
 	opt := middleware.Options{
-		TrustedNetworks: networks, FailClosed: cfg.FailClosed, Logger: cfg.Logger,
+		TrustedNetworks: networks, ClientIPHeader: cfg.ClientIPHeader, FailClosed: cfg.FailClosed, Logger: cfg.Logger,
 	}
 	if l.named || cfg.Header != "" {
 		opt.Policy = l.policy
@@ -58,7 +58,10 @@ func New(cfg Config) (*Limiter, error) {
 	}
 	if cfg.Attributes != nil {
 		opt.Attributes = func(r *http.Request) map[string]string {
-			all := middleware.AttributesBehind(r, networks)
+			all := middleware.Attributes(r, 0)
+			if addr, ok := (headers.Proxies{Networks: networks, Header: cfg.ClientIPHeader}).ClientOf(r); ok {
+				all["ip"] = addr.String()
+			}
 			maps.Copy(all, cfg.Attributes(r))
 			return all
 		}
