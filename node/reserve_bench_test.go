@@ -22,8 +22,8 @@ func TestReserveAndSettleAllocations(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	if t.Logf("%v allocations", allocs); allocs > 12 {
-		t.Errorf("a reservation and its settlement allocate %v times, want at most 12", allocs)
+	if t.Logf("%v allocations", allocs); allocs > 11 {
+		t.Errorf("a reservation and its settlement allocate %v times, want at most 11", allocs)
 	}
 }
 

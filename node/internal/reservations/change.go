@@ -53,10 +53,16 @@ func (m *Manager) read(ctx context.Context, text string) (ID, error) {
 
 // changesOf returns a change for each key of a reservation.
 func (m *Manager) changesOf(id *ID, in intent) []change {
-	set, changes, valid := m.cfg.Rules.Load(), make([]change, 0, len(id.Keys)), id.term().Left()
+	return m.appendChanges(make([]change, 0, len(id.Keys)), id, in)
+}
+
+// appendChanges is changesOf with memory of the caller.
+func (m *Manager) appendChanges(changes []change, id *ID, in intent) []change {
+	set, valid := m.cfg.Rules.Load(), id.term().Left()
 	for i := range id.Keys {
 		k := &id.Keys[i]
-		c := change{intent: in, key: *k, stated: k, life: id.Life}
+		changes = append(changes, change{intent: in, stated: k, life: id.Life})
+		c := &changes[len(changes)-1]
 		c.ID, c.Partition = k.ID, m.cl.PartitionOf(k.ID)
 		c.Verb, c.Number, c.Valid, c.InFlight = in.verb, id.Number^k.ID.Lo, valid, k.Part >= rules.InFlight
 		if in.verb == booking.Ask {
@@ -70,8 +76,8 @@ func (m *Manager) changesOf(id *ID, in intent) []change {
 		case pl != nil && !pl.Protects:
 			c.price(pl)
 		}
-		if c.Group != nil {
-			changes = append(changes, c)
+		if c.Group == nil {
+			changes = changes[:len(changes)-1]
 		}
 	}
 	return changes
@@ -96,6 +102,7 @@ func (m *Manager) noLimits() *table.Group {
 // begins, renews or ends the reservation, and leaves the usage as it is. Nobody renews such a slot, so it
 // is kept for a whole life.
 func (c *change) withoutLimits(placeholder *table.Group) {
+	c.key = *c.stated
 	if c.Group, c.key.Cost, c.key.Each = placeholder, 0, nil; c.Verb == booking.Settle {
 		c.Keep = 1
 	} else {
@@ -108,7 +115,11 @@ func (c *change) withoutLimits(placeholder *table.Group) {
 
 // price sets the costs of the change for the limits of pl.
 func (c *change) price(pl *rules.Plan) {
-	c.key, c.plan, c.Group, c.Store = c.stated.under(pl), pl, pl.Group, pl.Central
+	c.key, c.plan, c.Group, c.Store = *c.stated, pl, pl.Group, pl.Central
+	fits := c.key.fits(pl)
+	if !fits {
+		c.key = c.key.under(pl)
+	}
 	k, in := &c.key, &c.intent
 	switch settles := in.verb == booking.Settle; {
 	case in.cancel, settles && c.InFlight: // a slot has no usage
@@ -122,7 +133,7 @@ func (c *change) price(pl *rules.Plan) {
 		// charges what was reserved.
 		c.Each, c.Keep = pl.Policy.ServedCosts(k.Terms, in.tokens, &in.served)
 		c.Cost, c.Each = k.raise(c.Each, c.Keep)
-		if !c.stated.fits(pl) { // another ID of the reservation may have booked more limits
+		if !fits { // another ID of the reservation may have booked more limits
 			c.Keep |= ^k.Terms.Limits & (1<<len(pl.Limits) - 1)
 		}
 	default:
@@ -147,11 +158,13 @@ func (m *Manager) sendAll(ctx context.Context, id *ID, changes []change) error {
 	home, ends := id.Home, id.Ends
 	if len(changes) > 1 {
 		var wg sync.WaitGroup
-		for i := 1; i < len(changes); i++ {
-			wg.Go(func() { m.sendChange(ctx, &changes[i], home, ends, until) })
+		others := slices.Clone(changes[1:]) // so that changes may be on the stack
+		for i := range others {
+			wg.Go(func() { m.sendChange(ctx, &others[i], home, ends, until) })
 		}
 		m.sendChange(ctx, &changes[0], home, ends, until)
 		wg.Wait()
+		copy(changes[1:], others)
 	} else {
 		m.sendChange(ctx, &changes[0], home, ends, until)
 	}

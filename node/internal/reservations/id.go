@@ -87,7 +87,7 @@ func (r *ID) Text(secret [2]uint64) string {
 			b = binary.AppendUvarint(b, uint64(cost))
 		}
 		if version == byName {
-			b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, k.Variant.Key), k.Variant.Tier)
+			b = binary.AppendUvarint(binary.BigEndian.AppendUint64(b, k.Variant.Key), k.Variant.Tier)
 			b = append(b, k.Names.count)
 			for _, name := range k.Names.list() {
 				b = binary.AppendUvarint(b, uint64(name))
@@ -157,7 +157,7 @@ func ReadID(text string, secret [2]uint64, now int64) (r ID, err error) {
 			k.Each = append(k.Each, in.UpTo(bucket.MaxTokens))
 		}
 		if version == byName {
-			k.Variant.Key, k.Variant.Tier = in.Uint64(), in.Uint64()
+			k.Variant.Key, k.Variant.Tier = in.Uint64(), in.Uvarint()
 			k.Names.count = uint8(in.Count(policy.MaxLimits, 1))
 			for j := range k.Names.count {
 				k.Names.hashes[j] = uint32(in.UpTo(math.MaxUint32))

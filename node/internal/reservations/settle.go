@@ -74,7 +74,8 @@ func (m *Manager) settle(ctx context.Context, id *ID, text string, used map[stri
 	if home := m.relay.homeOf(id); home != nil {
 		return m.settleAtHome(ctx, home, relayRequest{relaySettle, text, used, served})
 	}
-	changes := m.changesOf(id, intent{verb: booking.Settle, tokens: used, served: served})
+	var room [1]change
+	changes := m.appendChanges(room[:0], id, intent{verb: booking.Settle, tokens: used, served: served})
 	if s = m.settleKeys(ctx, id, changes); s.Repeated {
 		return s, nil
 	}

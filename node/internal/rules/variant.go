@@ -12,7 +12,7 @@ type Variant struct {
 	// Label is a hash of the name of the tier or override that the request has got. It applies only if Key is 0.
 	Label uint32
 	// Key and Tier are the hashed policy.Policy.Selectors, so they also find a tier or an override that is
-	// added later.
+	// added later. Tier is 0 if the request has none.
 	Key, Tier uint64
 	Day       uint8
 }
@@ -25,7 +25,11 @@ type Hasher interface{ RequestNumber(string) uint64 }
 func (p *Plan) VariantFor(base *Plan, req *policy.Request, h Hasher) Variant {
 	base = cmp.Or(base, p)
 	key, tier := base.Policy.Selectors(req)
-	return Variant{base.label, h.RequestNumber(key), h.RequestNumber(tier), p.Policy.BillingDay(req)}
+	v := Variant{Label: base.label, Key: h.RequestNumber(key), Day: p.Policy.BillingDay(req)}
+	if tier != "" {
+		v.Tier = h.RequestNumber(tier)
+	}
+	return v
 }
 
 // selectors finds the selectors of a rule by their hashes.
