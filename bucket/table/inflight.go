@@ -1,6 +1,7 @@
 package table
 
 import (
+	"slices"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -30,6 +31,7 @@ func (bs *bookings) place(id bucket.ID, g *Group, b *booked, cost int64, each []
 		has = b.allIn(of)
 	}
 	d = bucket.Decision{Allowed: true, Remaining: bucket.MaxTokens}
+	wantsNone := slices.Max(wants) == 0 // as a repetition after a rename: any limit may describe it
 	for i := range of.limits {
 		more := max(wants[i]-has[i], 0)
 		left := of.limits[i].Burst - count[i] - more
@@ -38,7 +40,7 @@ func (bs *bookings) place(id bucket.ID, g *Group, b *booked, cost int64, each []
 				d.RetryAfter = booking.CallRetry
 			}
 		}
-		if left = max(left, 0); wants[i] > 0 && left < d.Remaining {
+		if left = max(left, 0); (wants[i] > 0 || wantsNone) && left < d.Remaining {
 			d.Remaining, which = left, i
 		}
 	}

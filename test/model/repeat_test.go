@@ -72,3 +72,8 @@ func TestRepeatAfterSlotHasExpired(t *testing.T) {
 	replay(t, on(onSingle, userPolicy(tokenQuota("a", 100), Limit{Name: "slots", InFlight: 1}),
 		renamePolicy{To: "other"}, again, pass{15 * time.Second}, reserve{Label: 2, User: "ann"}, again))
 }
+
+func TestRepeatAfterSlotsWereRenamed(t *testing.T) {
+	again := reserve{Label: 1, User: "ann", Tokens: 1, ID: "id"}
+	replay(t, on(onSingle, userPolicy(Limit{Name: "slots", InFlight: 2}), again, renameLimit{Name: "slots", To: "other"}, again))
+}

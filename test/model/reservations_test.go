@@ -52,7 +52,7 @@ func (s reserve) run(r *runner) {
 
 // isUndefinedRepetition reports whether a request repeats a reservation, but has another tier or billing
 // day than that remembers. The rules do not say which of the two applies. It is also true for an exception
-// in node/ACCOUNTING.md: the slot has expired, and a recent revision has added it.
+// in node/ACCOUNTING.md: the slot has expired, and a recent revision has added or renamed it.
 func (r *runner) isUndefinedRepetition(req Request) bool {
 	m := r.model
 	req, _ = m.identify(req)
@@ -66,8 +66,8 @@ func (r *runner) isUndefinedRepetition(req Request) bool {
 		has := m.limits(m.config.find(part.Policy), part)
 		addedSlot := func(rev revision) bool {
 			had := m.limits(rev.find(part.Policy), part)
-			return m.now.Sub(rev.until) <= rememberFor && slices.ContainsFunc(has, isSlot) &&
-				!slices.ContainsFunc(had, isSlot) && (len(had) > 0 || len(has) == 1)
+			isNewSlot := func(l Limit) bool { return isSlot(l) && index(had, l.Name) < 0 }
+			return m.now.Sub(rev.until) <= rememberFor && slices.ContainsFunc(has, isNewSlot) && (len(had) > 0 || len(has) == 1)
 		}
 		return part.Tier != req.Tier || part.BillingDay != req.BillingDay && m.usesBillingDay(part) ||
 			lostSlot && slices.ContainsFunc(m.earlier, addedSlot)
