@@ -17,6 +17,9 @@ const EntriesVersion = 9
 // Deprecated: every version from MinVersion on has them.
 const RefundsVersion = 10
 
+// MergeLogVersion is the first version in which copies of a partition carry its pending merges.
+const MergeLogVersion = 13
+
 // Version returns the frame version that two nodes use who have accepted each other: the highest that both speak.
 func Version(own, other Hello) uint8 { return min(own.MaxVersion, other.MaxVersion) }
 

@@ -48,6 +48,11 @@ func (t *Table) BookFor(
 	if r.IsCheck() && !r.Granted && !bs.hasRoomForID() && !bs.knows(r.Number, now) {
 		return a, cmp.Or(p.rightful(id, g), ErrFull)
 	}
+	if r.Verb != booking.Drop && !r.InFlight && bs.wasMerged(id, g, r.Number, now) {
+		if cost, each = g.unmerged(bs.find(r.Number, now), cost, each); r.Verb == booking.Ask && r.Paid == nil {
+			return bs.askMerged(id, g, now, *r, cost, each)
+		}
+	}
 	if r.Paid != nil {
 		if a, more, err := bs.paid(id, g, now, r); err != nil || !more {
 			return a, err

@@ -63,6 +63,17 @@ type cellKey struct {
 	group *Group   // of the slot
 }
 
+func (t *Table) cellKey(p *partition, id bucket.ID, now bucket.Instant) cellKey {
+	k := cellKey{table: t, p: p, id: id, now: now}
+	if s := p.slab(2); s != nil {
+		k.slot = s.find(id)
+	}
+	if k.slot != nil {
+		k.group, k.now = t.limits.at(unpack(k.slot[2])), max(now, load(k.slot, 0).Last)
+	}
+	return k
+}
+
 // Apply applies valid operations to the cells of one key at now, with nothing between them, and writes an outcome for each. The id is used for
 // nothing but cells. The error is ErrClosed, and nothing was applied then.
 func (t *Table) Apply(part int, id bucket.ID, now bucket.Instant, ops []cell.Op, outcomes []cell.Outcome) error {
@@ -72,13 +83,7 @@ func (t *Table) Apply(part int, id bucket.ID, now bucket.Instant, ops []cell.Op,
 	if err := t.enter(p, now); err != nil {
 		return err
 	}
-	k := cellKey{table: t, p: p, id: id, now: now}
-	if s := p.slab(2); s != nil {
-		k.slot = s.find(id)
-	}
-	if k.slot != nil {
-		k.group, k.now = t.limits.at(unpack(k.slot[2])), max(now, load(k.slot, 0).Last)
-	}
+	k := t.cellKey(p, id, now)
 	for i := range ops {
 		if o := &ops[i]; o.Verb == cell.Log || k.hasLog() {
 			outcomes[i] = k.applyToLog(o)
@@ -108,9 +113,14 @@ func (k *cellKey) apply(o *cell.Op) cell.Outcome {
 	pair := k.pair()
 	before := pair
 	out := pair.Apply(o, int64(k.now)+k.table.wall.Load())
-	if pair == before {
-		return out
+	if pair != before && !k.set(pair) {
+		return cell.Outcome{Fault: cell.NoRoom}
 	}
+	return out
+}
+
+// set stores the cells of the key. It is false if there is no room.
+func (k *cellKey) set(pair cell.Pair) bool {
 	window := k.window()
 	if max(pair[0].Life, pair[1].Life) >= shortCells {
 		window = longCells
@@ -119,14 +129,14 @@ func (k *cellKey) apply(o *cell.Op) cell.Outcome {
 		g := k.table.limits.cells(window)
 		defer g.Release()
 		if !k.use(g) {
-			return cell.Outcome{Fault: cell.NoRoom}
+			return false
 		}
 	}
 	for i, c := range pair {
 		store(k.slot, i, stateOf(c, window, k.now))
 	}
 	k.p.touch(k.slot)
-	return out
+	return true
 }
 
 // use gives the key a slot with these limits, whose states the caller writes. It is false if there is no room.

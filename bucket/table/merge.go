@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"slices"
@@ -18,7 +19,10 @@ func (t *Table) SnapshotDurable(part int, now bucket.Instant, wall time.Time) []
 	if !t.limits.Durable() {
 		return nil
 	}
-	ids := t.IDs(part, nil)
+	return t.snapshotDurable(part, t.IDs(part, nil), now, wall)
+}
+
+func (t *Table) snapshotDurable(part int, ids []bucket.ID, now bucket.Instant, wall time.Time) []Batch {
 	groups, _, count := t.ExportDurable(part, ids, now, nil, math.MaxInt)
 	if count == 0 {
 		return nil
@@ -50,12 +54,37 @@ type Correction struct {
 	Limits         []bucket.Limit
 	Version, Entry uint64
 	Keys           []KeyCorrection
+	// Numbers are those of the operations that the corrections of a Diff include, for whichever keys.
+	Numbers []MergedNumber
 }
 
-// A KeyCorrection has the usage to add to each limit of a key. A negative cost is a refund.
+// A KeyCorrection has the usage to add to each limit of a key. A negative cost is a refund. A
+// counter has Cells instead, and the cost of a flag or total is its least value.
 type KeyCorrection struct {
 	ID    bucket.ID
 	Costs []int64
+	Cells *CellChange
+}
+
+// Cancel takes the costs of r out of the usage that k, one of the keys of c, adds. It lowers both in place,
+// and neither below zero.
+func (c *Correction) Cancel(k KeyCorrection, r Repeat) {
+	for j := range k.Costs {
+		if i := continued(r.Limits, &c.Limits[j], j); i >= 0 {
+			both := max(0, min(k.Costs[j], r.Costs[i]))
+			k.Costs[j], r.Costs[i] = k.Costs[j]-both, r.Costs[i]-both
+		}
+	}
+}
+
+// continued returns which of limits is continued by l, which has index j in its own group, or -1.
+func continued(limits []bucket.Limit, l *bucket.Limit, j int) int {
+	for i := range limits {
+		if limits[i].Tag == l.Tag && (l.Tag != 0 || i == j) && limits[i].IsKindOf(l) {
+			return i
+		}
+	}
+	return -1
 }
 
 // A Repeat is a numbered operation that the new owner has applied. The former owner may have applied it
@@ -71,43 +100,92 @@ type Divergence struct {
 	Before, After []Batch
 	// Repeats, by number, are counted only once.
 	Repeats map[uint64]Repeat
-	// Shortfalls, by key, have what refunds at the new owner could not return (Table.Shortfall).
-	Shortfalls map[bucket.ID]Repeat
 	// OwnerLost leaves out the limits that TakenOver has refilled or emptied.
 	OwnerLost bool
 }
 
 // Diff returns by how much the usage of durable limits at now is higher in d.After than in d.Before.
-// It uses the table's limits and wall clock, and none of its groups. Records are left out (isRecord).
+// It uses the table's limits and wall clock, and none of its groups.
 func (t *Table) Diff(d Divergence, now bucket.Instant, wall time.Time) ([]Correction, error) {
-	both, err := New(2, math.MaxInt64/2, t.limits, Lending{})
+	both, err := t.scratch(now, wall, d.Before, d.After)
 	if err != nil {
 		return nil, err
 	}
-	both.SetWall(t.wall.Load())
-	for part, batches := range [][]Batch{d.Before, d.After} {
-		defer both.Clear(part)
-		for _, b := range batches {
-			if err := both.Import(part, b.Blob, now-bucket.Instant(max(0, wall.Sub(b.Wall)))); err != nil {
-				return nil, err
-			}
-		}
-	}
+	defer both.clearAll()
 	before, after := &both.parts[0], &both.parts[1]
 	sums := make(usageSums)
 	sums.addSlots(both, after, now, 1)
 	sums.addSlots(both, before, now, -1)
 	sums.omitReservations(before.bookings(), after.bookings(), d.Repeats, now)
-	for id, r := range d.Shortfalls {
-		if sum := sums[id]; sum != nil {
-			missed := slices.Clone(sum.costs)
-			sums.add(id, r.Limits, r.Costs, -1)
-			for i := range missed { // a shortfall cancels only usage that was missed
-				sum.costs[i] = max(sum.costs[i], min(missed[i], 0))
+	all := sums.corrections(d.OwnerLost)
+	var age time.Duration
+	if len(d.After) > 0 {
+		age = max(0, wall.Sub(d.After[len(d.After)-1].Wall))
+	}
+	if cells := both.cellChanges(before, after, now, age); len(cells.Keys) > 0 {
+		all = append(all, cells)
+	}
+	if numbers := mergedNumbers(before.bookings(), after.bookings(), d.Repeats, now); len(numbers) > 0 {
+		all = append(all, Correction{Numbers: numbers})
+	}
+	return all, nil
+}
+
+// Amend returns a state with corrections applied, as SnapshotDurable would at now. Like Diff it uses none
+// of the table's groups.
+func (t *Table) Amend(state []Batch, corrections []Correction, now bucket.Instant, wall time.Time) ([]Batch, error) {
+	one, err := t.scratch(now, wall, state)
+	if err != nil {
+		return nil, err
+	}
+	defer one.clearAll()
+	for _, c := range corrections {
+		err = errors.Join(err, one.Correct(0, c, now))
+	}
+	return one.SnapshotDurable(0, now, wall), err
+}
+
+// Without returns a state without some keys and their open reservations, as SnapshotDurable would at now.
+// A state that cannot be read is returned as it is.
+func (t *Table) Without(state []Batch, ids []bucket.ID, now bucket.Instant, wall time.Time) []Batch {
+	one, err := t.scratch(now, wall, state)
+	if err != nil {
+		return state
+	}
+	defer one.clearAll()
+	gone := make(map[bucket.ID]bool)
+	for _, id := range ids {
+		gone[id] = true
+	}
+	bs := one.parts[0].bookings()
+	return one.snapshotDurable(0, slices.DeleteFunc(one.IDs(0, nil), func(id bucket.ID) bool {
+		b := bs.opened(id.Lo)
+		return gone[id] || IsBooking(id) && b != nil && gone[b.id]
+	}), now, wall)
+}
+
+// scratch returns an unbounded table with one partition for each state. The caller clears it.
+func (t *Table) scratch(now bucket.Instant, wall time.Time, states ...[]Batch) (*Table, error) {
+	s, err := New(len(states), math.MaxInt64/2, t.limits, Lending{})
+	if err != nil {
+		return nil, err
+	}
+	s.SetWall(t.wall.Load())
+	for part, batches := range states {
+		for _, b := range batches {
+			if err := s.Import(part, b.Blob, now-bucket.Instant(max(0, wall.Sub(b.Wall)))); err != nil {
+				s.clearAll()
+				return nil, err
 			}
 		}
 	}
-	return sums.corrections(d.OwnerLost), nil
+	return s, nil
+}
+
+func (t *Table) clearAll() {
+	for part := range t.parts {
+		t.Clear(part)
+	}
 }
 
 // Shortfall returns by how much a refund at now would exceed the usage of each limit of g, or nil if by
@@ -138,20 +216,13 @@ func (t *Table) Shortfall(part int, id bucket.ID, g *Group, now bucket.Instant, 
 	return short
 }
 
-// isRecord reports whether a group stores a value rather than usage, so that two states of it do not add
-// up: the counters of the Redis listener, and the untagged first-hit windows in which nodes keep a flag
-// or a total.
-func (g *Group) isRecord() bool {
-	l := &g.limits[0]
-	return g.isCells() || !g.tagged && l.Algorithm == bucket.FirstHitWindow && (l.Burst == 1 || l.Burst == bucket.MaxTokens)
-}
-
 // usageSums adds up usage by key.
 type usageSums map[bucket.ID]*usageSum
 
 type usageSum struct {
 	group  *Group
 	costs  []int64 // by limit of group
+	value  int64   // of a record in the later state
 	leased bool    // tokens were out in the earlier state
 }
 
@@ -159,7 +230,7 @@ type usageSum struct {
 func (s usageSums) addSlots(t *Table, p *partition, now bucket.Instant, sign int64) {
 	p.eachSlot(func(w []uint64) {
 		g, id := t.limits.at(unpack(w[2])), idOfSlot(w)
-		if !g.durable || g.isRecord() {
+		if !g.durable || g.isCells() && g.logs == 0 {
 			return
 		}
 		if s[id] == nil {
@@ -171,7 +242,10 @@ func (s usageSums) addSlots(t *Table, p *partition, now bucket.Instant, sign int
 		states := t.take(p, w, g, &room)
 		states.Refill(now, 0)
 		put(w, states.States)
-		s.add(id, g.limits, states.Usage(now), sign)
+		usage := states.Usage(now)
+		if s.add(id, g.limits, usage, sign); sign > 0 {
+			s[id].value = usage[0]
+		}
 	})
 }
 
@@ -182,12 +256,8 @@ func (s usageSums) add(id bucket.ID, limits []bucket.Limit, costs []int64, sign 
 		return
 	}
 	for j := range sum.costs {
-		l := &sum.group.limits[j]
-		for i := range limits {
-			if limits[i].Tag == l.Tag && (l.Tag != 0 || i == j) && limits[i].IsKindOf(l) {
-				sum.costs[j] += sign * costs[i]
-				break
-			}
+		if i := continued(limits, &sum.group.limits[j], j); i >= 0 {
+			sum.costs[j] += sign * costs[i]
 		}
 	}
 }
@@ -218,7 +288,7 @@ func (s usageSums) omitReservations(before, after *bookings, repeats map[uint64]
 		}
 	}
 	for number, r := range repeats {
-		if after != nil && after.opened(number) == nil && after.done[number] != 0 && (before == nil || before.done[number] == 0) {
+		if after.opened(number) == nil && after.includes(number) && !before.includes(number) {
 			s.add(r.ID, r.Limits, r.Costs, -1)
 		}
 	}
@@ -232,6 +302,8 @@ func (s usageSums) corrections(ownerLost bool) (all []Correction) {
 			switch l := &g.limits[i]; {
 			case !l.IsDurable(), ownerLost && l.OwnerLoss != bucket.LossReplica:
 				cost = 0
+			case g.isRecord():
+				cost = sum.value * int64(btoi(cost > 0))
 			case cost < 0 && sum.leased: // the holder may have returned its lease to both owners
 				cost = 0
 			case cost < 0 && l.Algorithm <= bucket.Pacer: // usage is rounded up
@@ -246,7 +318,7 @@ func (s usageSums) corrections(ownerLost bool) (all []Correction) {
 			index[g] = len(all)
 			all = append(all, Correction{Limits: g.limits, Version: g.Version(), Entry: g.entry})
 		}
-		all[index[g]].Keys = append(all[index[g]].Keys, KeyCorrection{id, sum.costs})
+		all[index[g]].Keys = append(all[index[g]].Keys, KeyCorrection{ID: id, Costs: sum.costs})
 	}
 	return all
 }
@@ -254,18 +326,32 @@ func (s usageSums) corrections(ownerLost bool) (all []Correction) {
 // Correct applies a correction to a partition, open or closed. Usage is charged in full, even beyond the
 // limit. If some keys fail, the others are still corrected.
 func (t *Table) Correct(part int, c Correction, now bucket.Instant) (failed error) {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, n := range c.Numbers {
+		t.bookingsIn(p).rememberMerged(n, now)
+	}
+	if len(c.Keys) == 0 {
+		return nil
+	}
 	g, err := t.limits.InternFor(c.Limits, c.Version, c.Entry)
 	if err != nil {
 		return err
 	}
 	defer g.Release()
-	p := &t.parts[part]
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	t.endReserve(p, now)
 	for _, k := range c.Keys {
+		if g.isCells() {
+			failed = cmp.Or(t.correctCells(p, k, g, now), failed)
+			continue
+		}
 		if len(k.Costs) != len(g.limits) {
 			failed = errors.New("a correction needs one cost for each limit")
+			continue
+		}
+		if g.isRecord() {
+			failed = cmp.Or(t.raiseRecord(p, k.ID, g, now, min(k.Costs[0], g.limits[0].Burst)), failed)
 			continue
 		}
 		charges, refunds := make([]int64, len(k.Costs)), make([]int64, len(k.Costs))

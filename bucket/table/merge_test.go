@@ -1,10 +1,12 @@
 package table
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
 )
 
 // TestDiffAndCorrect: for every algorithm, what the former owner took or refunded after the last copy is
@@ -56,6 +58,110 @@ func TestDiffAndCorrect(t *testing.T) {
 			if got := s.Usage(now); got[0] != want || got[1] != c.copied+c.own {
 				t.Errorf("%s, %+v: usage is %v, want %d and %d", name, c, got, want, c.copied+c.own)
 			}
+		}
+	}
+}
+
+// owners is a former owner and its heir, which has started from nothing.
+type owners struct {
+	t            *testing.T
+	limits       *Limits
+	former, heir *Table
+}
+
+const mergeNow = bucket.Instant(time.Hour)
+
+var mergeKey = bucket.ID{Hi: 1, Lo: 2}
+
+func newOwners(t *testing.T) *owners {
+	o := &owners{t: t, limits: NewLimits(10)}
+	o.former, _ = New(1, 1<<20, o.limits, Lending{})
+	o.heir, _ = New(1, 1<<20, o.limits, Lending{})
+	return o
+}
+
+func (o *owners) group(limits ...bucket.Limit) *Group {
+	g, err := o.limits.Intern(limits)
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	return g
+}
+
+func (o *owners) book(at *Table, g *Group, verb booking.Verb, number uint64, cost int64) bucket.Decision {
+	o.t.Helper()
+	r := booking.Request{Verb: verb, State: booking.Settled, Number: number, Try: ^number, Valid: time.Minute}
+	b, err := at.Book(0, mergeKey, g, mergeNow, &r, cost)
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	return b.Decision
+}
+
+func (o *owners) merge() {
+	o.t.Helper()
+	wall := time.Unix(3600, 0)
+	corrections, err := o.heir.Diff(Divergence{After: o.former.SnapshotDurable(0, mergeNow, wall)}, mergeNow, wall)
+	for _, c := range corrections {
+		err = errors.Join(err, o.heir.Correct(0, c, mergeNow))
+	}
+	if err != nil {
+		o.t.Fatal(err)
+	}
+}
+
+// TestMergedNumbers: a request that arrives again after the merge is admitted, although the quota is
+// overdrawn by then, and is charged once to each limit.
+func TestMergedNumbers(t *testing.T) {
+	for _, verb := range []booking.Verb{booking.Ask, booking.Settle} {
+		o := newOwners(t)
+		g := o.group(bucket.Limit{Algorithm: bucket.FixedWindow, Count: 100, Per: 24 * time.Hour, Burst: 100, Tag: 1},
+			bucket.Limit{Count: 1000, Per: time.Minute, Burst: 1000, Tag: 2})
+		o.book(o.former, g, verb, 7, 60)
+		o.book(o.heir, g, booking.Ask, 8, 50)
+		o.merge()
+		for range 2 {
+			if d := o.book(o.heir, g, verb, 7, 60); verb == booking.Ask && d.Remaining > 0 {
+				t.Errorf("the repetition is answered with %+v", d)
+			}
+		}
+		var room [MaxStates]bucket.State
+		s, _, _ := o.heir.peek(&o.heir.parts[0], mergeKey, g, mergeNow, &room)
+		if got := s.Usage(mergeNow); got[0] != 110 || got[1] != 110 {
+			t.Errorf("verb %d: usage is %v, want 110 of both limits", verb, got)
+		}
+	}
+}
+
+// TestMergeFlags: a flag that the former owner has set is set, and exactly one attempt is its first.
+func TestMergeFlags(t *testing.T) {
+	const there, here, late = 7, 8, 9
+	for _, first := range []uint64{there, here} {
+		o := newOwners(t)
+		g := o.group(bucket.Limit{Algorithm: bucket.FirstHitWindow, Count: 1, Burst: 1, Per: time.Minute, Durable: true})
+		o.book(o.former, g, booking.Ask, there, 1)
+		if first == here {
+			o.book(o.heir, g, booking.Ask, here, 1)
+		}
+		o.merge()
+		for _, attempt := range []uint64{late, here, there, there} {
+			if d := o.book(o.heir, g, booking.Ask, attempt, 1); d.Allowed != (attempt == first) {
+				t.Errorf("attempt %d was first, and %d gets %+v", first, attempt, d)
+			}
+		}
+	}
+}
+
+// TestMergeTotals: of two totals the higher one stands.
+func TestMergeTotals(t *testing.T) {
+	for _, c := range []struct{ there, here, want int64 }{{500, 0, 500}, {500, 300, 500}, {500, 800, 800}} {
+		o := newOwners(t)
+		g := o.group(bucket.Limit{Algorithm: bucket.FirstHitWindow, Count: bucket.MaxTokens, Burst: bucket.MaxTokens, Per: 2 * time.Hour})
+		o.book(o.former, g, booking.Settle, 7, c.there)
+		o.book(o.heir, g, booking.Settle, 8, c.here)
+		o.merge()
+		if got := bucket.MaxTokens - o.book(o.heir, g, booking.Settle, 9, 0).Remaining; got != c.want {
+			t.Errorf("%+v: the total is %d", c, got)
 		}
 	}
 }

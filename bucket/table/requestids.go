@@ -79,6 +79,9 @@ func (t *Table) RefundOnce(
 	if !bs.hasRoomForID() {
 		return d, 0, ErrFull
 	}
+	if bs.wasMerged(id, g, number, now) {
+		tokens, each = g.unmerged(nil, tokens, each)
+	}
 	if d, which, err = t.refundCheck(p, id, g, now, taken, tokens, each); err == nil {
 		bs.addID(number)
 		bs.remember(number, now+bucket.Instant(booking.IDWindow))

@@ -19,6 +19,9 @@ type Stats struct {
 // Refused returns Stats().Refused, without locking.
 func (t *Table) Refused() uint64 { return t.refused.Load() }
 
+// MaxBytes returns the memory bound that New was given.
+func (t *Table) MaxBytes() int64 { return t.max }
+
 // Wall returns the value of the last SetWall.
 func (t *Table) Wall() int64 { return t.wall.Load() }
 

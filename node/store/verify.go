@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"os"
 	"path/filepath"
 	"time"
@@ -62,6 +63,9 @@ func look(dir string) (s *Store, sum Summary, err error) {
 	for _, n := range numbers {
 		name := s.journalName(n)
 		_, _, err := readJournal(name, func(b node.Batch) error {
+			if b.Partition > math.MaxUint16 { // no partition has that number: the batch is of a pending merge
+				return nil
+			}
 			parts[b.Partition] = true
 			if sum.Batches++; b.Wall.After(sum.Newest) {
 				sum.Newest = b.Wall

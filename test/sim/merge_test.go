@@ -34,18 +34,27 @@ var fiveNodes = []string{"n1", "n2", "n3", "n4", "n5"}
 // newQuotas starts five nodes, and uses 100 of each key's quota.
 func newQuotas(t *testing.T, seed uint64, disks bool) *lives {
 	t.Helper()
+	return newQuotasAt(t, seed, fiveNodes, func(c *node.Config) {
+		if c.Heal = quotaHeal; !disks {
+			c.Groups = nil
+		}
+	})
+}
+
+// newQuotasAt starts nodes with disks, and uses 100 of each key's quota.
+func newQuotasAt(t *testing.T, seed uint64, names []string, change func(*node.Config)) *lives {
+	t.Helper()
 	set, err := policy.Parse("limits.yaml", []byte(quotasYAML))
 	if err != nil {
 		t.Fatal(err)
 	}
 	l := &lives{disks: map[string]*groupDisk{}}
 	l.fleet = newFleet(t, seed, nil, func(c *node.Config) {
-		c.Policies, c.PolicySource, c.Expect, c.Heal = set, node.Source{}, l.expect, quotaHeal
-		if c.Deadline = 100 * time.Millisecond; disks {
-			c.Groups = l.disks[c.Name]
-		}
+		c.Policies, c.PolicySource, c.Expect, c.Heal = set, node.Source{}, l.expect, time.Hour
+		c.Deadline, c.Groups = 100*time.Millisecond, l.disks[c.Name]
+		change(c)
 	})
-	l.begin(fiveNodes...)
+	l.begin(names...)
 	time.Sleep(2 * time.Second)
 	l.useAll("n1", "open", 100)
 	l.useAll("n1", "closed", 100)

@@ -126,7 +126,7 @@ func (s *Store) askOwners(ctx context.Context, b *batch) {
 			case k.done:
 			case !v.Owns(k.part):
 				s.send(b, k, v.Link(k.part), begun, min(begun+attemptTimeout, until))
-			case s.cl.HasAuthority(now) && s.engine.Owner.Table.Apply(k.part, k.id, now, k.ops, k.outcomes) == nil:
+			case s.cl.HasAuthority(now) && s.engine.Owner.ApplyCells(k.part, k.id, now, k.ops, k.outcomes) == nil:
 				k.done, k.err = true, nil
 			}
 		}

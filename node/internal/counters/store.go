@@ -100,10 +100,9 @@ func (s *Store) Delete(ctx context.Context, db uint8, prefix string) (keys int64
 }
 
 func (s *Store) serveDelete(_ transport.Hello, prefix uint64) (r deleted, _ error) {
-	hasPrefix := func(id bucket.ID) bool { return id.Hi&prefixMask == prefix }
 	for part := range s.cl.Partitions {
 		if now := s.cl.Now(); s.cl.MayDecide(part, now) {
-			if keys, err := s.engine.Owner.Table.DeleteCells(part, now, hasPrefix); err == nil {
+			if keys, err := s.engine.Owner.DeleteCells(part, now, prefixMask, prefix); err == nil {
 				r.Keys, r.Partitions = r.Keys+keys, append(r.Partitions, part)
 			}
 		}

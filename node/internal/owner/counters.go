@@ -17,6 +17,29 @@ type counterBuffers struct {
 
 var counterPool = sync.Pool{New: func() any { return new(counterBuffers) }}
 
+// ApplyCells is Table.Apply. No later merge undoes what it deletes or sets.
+func (o *Owner) ApplyCells(part int, id bucket.ID, now bucket.Instant, ops []cell.Op, outcomes []cell.Outcome) error {
+	if !o.merger.Enter(part) {
+		return o.Table.Apply(part, id, now, ops, outcomes)
+	}
+	defer o.merger.Leave(part)
+	err := o.Table.Apply(part, id, now, ops, outcomes)
+	if err == nil {
+		o.merger.NoteCells(part, id, ops, outcomes)
+	}
+	return err
+}
+
+// DeleteCells deletes the counters of a partition whose ID.Hi, masked, is prefix, and returns how many there
+// were. The error is table.ErrClosed.
+func (o *Owner) DeleteCells(part int, now bucket.Instant, mask, prefix uint64) (keys int64, err error) {
+	if o.merger.Enter(part) {
+		defer o.merger.Leave(part)
+		o.merger.NotePrefix(part, mask, prefix)
+	}
+	return o.Table.DeleteCells(part, now, func(id bucket.ID) bool { return id.Hi&mask == prefix })
+}
+
 // applyCounters applies the operations on a Redis counter that another node has sent.
 func (o *Owner) applyCounters(c *transport.Check, part int, now bucket.Instant) transport.Answer {
 	b := counterPool.Get().(*counterBuffers)
@@ -27,7 +50,7 @@ func (o *Owner) applyCounters(c *transport.Check, part int, now bucket.Instant) 
 		return transport.Answer{Status: transport.Applied} // missing outcomes are an error to the sender
 	}
 	b.outcomes = slices.Grow(b.outcomes[:0], len(b.ops))[:len(b.ops)]
-	if o.Table.Apply(part, c.ID, now, b.ops, b.outcomes) != nil {
+	if o.ApplyCells(part, c.ID, now, b.ops, b.outcomes) != nil {
 		return transport.Answer{Status: transport.NotOwner}
 	}
 	b.bytes = b.bytes[:0]

@@ -14,6 +14,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/internal/clock"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/merge"
 	"github.com/drossel-dev/drossel/node/internal/partition"
 	"github.com/drossel-dev/drossel/node/internal/queues"
 	"github.com/drossel-dev/drossel/node/internal/rules"
@@ -29,6 +30,7 @@ type Owner struct {
 	cl         *cluster.Cluster
 	limits     *table.Limits
 	partitions *partition.Manager // nil in a process without peers
+	merger     *merge.Merger      // likewise
 
 	mu      sync.Mutex
 	streams map[string]*stream // the latest stream of each peer
@@ -61,7 +63,7 @@ func New(cl *cluster.Cluster, limits *table.Limits, tableBytes int64) (*Owner, *
 }
 
 // Attach connects the partition manager, which is built on Table. Call it before the node starts.
-func (o *Owner) Attach(m *partition.Manager) { o.partitions = m }
+func (o *Owner) Attach(m *partition.Manager) { o.partitions, o.merger = m, m.Merger() }
 
 // Apply executes one operation on the buckets of a key. The status is transport.NotOwner if this node
 // may not decide for the partition. The answer has no Number.
@@ -72,8 +74,12 @@ func (o *Owner) Apply(
 	if !o.cl.MayDecide(part, now) || o.Withholds(part, g) && (c.Booking == nil || c.Booking.Verb == booking.Ask && !c.Booking.Granted) {
 		return transport.Answer{Status: transport.NotOwner}
 	}
-	if c.Refund && o.partitions != nil {
-		o.partitions.NoteRefund(part, g, c)
+	noted := (c.Refund || c.Booking != nil) && c.Cells == "" && o.merger.Enter(part)
+	if noted {
+		defer o.merger.Leave(part)
+		if c.Refund {
+			o.merger.NoteRefund(part, g, c)
+		}
 	}
 	var a lease.Answered
 	var err error
@@ -83,13 +89,13 @@ func (o *Owner) Apply(
 	case c.Hold != lease.HoldID{}:
 		return o.hold(c, part, g, who, now)
 	case c.Booking != nil:
-		return o.book(c, part, g, who, now)
+		return o.book(c, part, g, who, now, noted)
 	case c.Look:
 		a.Decision, a.Which, err = o.Table.Look(part, c.ID, g, now, c.Cost, c.Costs...)
 	case c.Refund && c.Once != 0:
 		a.Decision, a.Which, err = o.Table.RefundOnce(part, c.ID, g, now, now-bucket.Instant(c.Ago), c.Once, c.Cost, c.Costs...)
-		if err == nil && o.partitions != nil {
-			o.partitions.NoteRepeat(part, c.ID, g, c.Once, -1, c.Cost, c.Costs)
+		if err == nil && noted {
+			o.merger.NoteRepeat(part, g, c)
 		}
 		o.Queues.Freed(c.ID)
 	case c.Refund:
@@ -110,7 +116,7 @@ func (o *Owner) Apply(
 
 // Withholds reports whether the limits of g fail closed because the state of their partition is missing.
 func (o *Owner) Withholds(part int, g *table.Group) bool {
-	return o.partitions != nil && o.partitions.Withholds(part, g)
+	return o.merger.Withholds(part, g)
 }
 
 // TakeForClient takes the cost of a key for a client, and also says when that client should ask again.
@@ -157,8 +163,10 @@ func (o *Owner) EndHold(part int, end transport.HoldEnd, now bucket.Instant) {
 	o.Queues.Freed(end.ID)
 }
 
-// book applies an update of a reservation.
-func (o *Owner) book(c *transport.Check, part int, g *table.Group, who table.Asker, now bucket.Instant) transport.Answer {
+// book applies an update of a reservation. If noted, the partition has a pending merge.
+func (o *Owner) book(
+	c *transport.Check, part int, g *table.Group, who table.Asker, now bucket.Instant, noted bool,
+) transport.Answer {
 	// A sender that waits for the answer has to use the key's override, also if it repeats a request.
 	// Updates that report past usage are accepted under any limits.
 	if r := c.Booking; r.Charge || r.Verb == booking.Ask && !r.Granted && r.Paid == nil {
@@ -184,12 +192,8 @@ func (o *Owner) book(c *transport.Check, part int, g *table.Group, who table.Ask
 	case b.Decision.Allowed:
 		o.Queues.Took(c.ID, c.Booking.Try)
 	}
-	if r := c.Booking; a.Decision.Allowed && !b.Gone && !b.Aliased && o.partitions != nil {
-		sign := int64(1)
-		if r.Verb == booking.Drop {
-			sign = 0
-		}
-		o.partitions.NoteRepeat(part, c.ID, g, r.Number, sign, c.Cost, c.Costs)
+	if noted && a.Decision.Allowed && !b.Gone && !b.Aliased {
+		o.merger.NoteRepeat(part, g, c)
 	}
 	return a
 }

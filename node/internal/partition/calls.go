@@ -15,13 +15,6 @@ var (
 	getSavedCall  = cluster.Call[[]byte, []byte]{Method: transport.GetSaved, Slow: true}
 )
 
-// The calls that merge usage after a takeover are JSON.
-var (
-	getRemainsCall = cluster.Call[[]remainsQuery, []remainsReply]{Method: transport.GetRemains, Slow: true}
-	mergeCall      = cluster.Call[mergeRequest, bool]{Method: transport.MergeUsage}
-	abandonCall    = cluster.Call[string, bool]{Method: transport.AbandonState}
-)
-
 var errFixed = errors.New("this node's members never change: it has nothing to do with ownership")
 
 type handler = func(from transport.Hello, body []byte) ([]byte, error)
@@ -31,9 +24,6 @@ func (e *Manager) registerCalls(mux *cluster.Mux) {
 	getGroupsCall.Handle(mux, e.requireOwnership(e.serveGetGroups))
 	billsCall.Handle(mux, e.requireOwnership(e.serveBills))
 	getSavedCall.Handle(mux, e.serveGetSaved)
-	getRemainsCall.Handle(mux, e.serveRemains)
-	mergeCall.Handle(mux, e.serveMerge)
-	abandonCall.Handle(mux, e.serveAbandon)
 }
 
 // requireOwnership wraps a handler that needs the ownership machine, which a static cluster lacks.

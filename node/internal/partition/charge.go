@@ -53,7 +53,7 @@ func (e *Manager) ChargeBill(debtor string, b *transport.Bill) bool {
 	if !e.decides(b.Partition) {
 		return false
 	}
-	if !e.tables[owned].bills[b.Partition].apply(debtor, b.Seq) {
+	if !e.tables[owned].Ledgers[b.Partition].Bills.Apply(debtor, b.Seq) {
 		return true
 	}
 	groups := make(map[uint32]*table.Group)
@@ -64,13 +64,16 @@ func (e *Manager) ChargeBill(debtor string, b *transport.Bill) bool {
 		}
 	}
 	now := e.clock.Now()
+	var charged []table.Repeat
 	for _, d := range b.Debts {
 		if group := groups[d.Limits]; group != nil && len(d.Costs) == len(group.Limits()) {
+			charged = append(charged, table.Repeat{ID: d.ID, Limits: group.Limits(), Costs: d.Costs})
 			if err := e.owned.Debit(b.Partition, d.ID, group, now, slices.Max(d.Costs), d.Costs...); err != nil {
 				e.log.Warn("usage that another node has admitted by a failure rule could not be charged to its bucket; "+
 					"if the table is full, raise TableBytes (--table-bytes)", "error", err)
 			}
 		}
 	}
+	e.merger.NoteBill(b.Partition, debtor, b.Seq, charged)
 	return true
 }

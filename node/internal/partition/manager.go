@@ -10,6 +10,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/internal/clock"
+	"github.com/drossel-dev/drossel/node/internal/merge"
 	"github.com/drossel-dev/drossel/node/ownership"
 	"github.com/drossel-dev/drossel/transport"
 )
@@ -23,6 +24,7 @@ type Manager struct {
 	timer    *clock.Machine
 	owned    *table.Table
 	replicas *table.Table
+	merger   *merge.Merger
 
 	authority atomic.Int64 // this node may decide until then, by the timer
 	outcast   atomic.Bool
@@ -33,21 +35,11 @@ type Manager struct {
 	disk     diskCache
 	recovers chan struct{} // some partition waits for recovery
 	unrest   clock.Wake    // the machine or a pending check needs every tick
-	mergeDue clock.Wake    // there are forks, remains or resets
-
-	incomplete   []atomic.Int64 // by partition: the Unix time in ms since which it is incomplete, or 0
-	forked       atomic.Bool    // some partition has a fork
-	repeatsUntil atomic.Int64   // until when NoteRepeat has work, by the timer, or 0
 
 	mu            sync.Mutex         // guards the machine and all fields below except life and tasks
 	machine       *ownership.Machine // nil where members never change; set before Run
 	partitions    []*state
 	tables        tables
-	history       []history               // by partition
-	line          uint64                  // of the member list, after the last step
-	resets        map[bucket.ID]time.Time // when keys were last reset
-	resetsSwept   time.Time
-	abandoned     map[string]time.Time    // when an operator last declared nodes gone
 	incomingFrom  map[int]ownership.Claim // by partition: whose buckets the incoming table has
 	partial       map[int]*partialReplica // by partition
 	round         uint64                  // of replication
@@ -69,13 +61,14 @@ type Manager struct {
 
 // state is what the manager knows about one partition. It begins anew when the partition is taken over, received or handed off.
 type state struct {
-	cancel       context.CancelFunc // ends the task of the partition; nil if there is none
-	open         bool               // this node may decide, if it has authority
-	tracked      bool               // the table notes which groups change
-	changed      changes
-	claim        ownership.Claim // by which this node holds the partition
-	fork         *fork           // of a takeover, until it is first opened
-	marksChanged bool            // since the last snapshot that the successor has confirmed
+	cancel  context.CancelFunc // ends the task of the partition; nil if there is none
+	open    bool               // this node may decide, if it has authority
+	tracked bool               // the table notes which groups change
+	changed changes
+	// ledgerChanged is set if the ledger has changed since the last snapshot that the successor has confirmed.
+	ledgerChanged bool
+	// logSent says how much of the ledger's log the successor and the next owner have got.
+	logSent struct{ replica, handoff merge.Cursor }
 
 	replicating  bool           // a snapshot is on its way to the successor
 	round        uint64         // the last round of replication that looked at the partition
@@ -92,13 +85,12 @@ const tickInterval = 10 * time.Millisecond
 func New(cfg Config) *Manager {
 	e := &Manager{
 		cfg: cfg, log: cfg.Logger, clock: cfg.Clock, timer: cfg.Timer, owned: cfg.Owned, replicas: cfg.Replicas,
-		tables:     newTables(cfg),
-		recovers:   make(chan struct{}, 1),
-		unrest:     make(clock.Wake, 1),
-		mergeDue:   make(clock.Wake, 1),
-		incomplete: make([]atomic.Int64, cfg.Partitions),
-		writer:     snapshotWriter{complete: make([]bool, cfg.Partitions)},
+		tables:   newTables(cfg),
+		recovers: make(chan struct{}, 1),
+		unrest:   make(clock.Wake, 1),
+		writer:   snapshotWriter{complete: make([]bool, cfg.Partitions), logs: make([]merge.Cursor, cfg.Partitions)},
 	}
+	e.merger = e.newMerger()
 	e.registerCalls(cfg.Mux)
 	return e
 }
@@ -110,7 +102,6 @@ func (e *Manager) EnableOwnership(ctx context.Context) {
 	e.life = ctx
 	e.partitions, e.incomingFrom = make([]*state, e.cfg.Partitions), make(map[int]ownership.Claim)
 	e.partial, e.sending, e.succeeds = make(map[int]*partialReplica), make(map[string]bool), make(map[string][]int)
-	e.history, e.resets, e.abandoned = make([]history, e.cfg.Partitions), make(map[bucket.ID]time.Time), make(map[string]time.Time)
 	former := e.formerMembers()
 	e.machine = ownership.New(ownership.Config{
 		Self: ownership.Member{ID: e.cfg.Name, Incarnation: e.cfg.Boot}, Partitions: e.cfg.Partitions, Place: e.cfg.Place,
@@ -118,6 +109,7 @@ func (e *Manager) EnableOwnership(ctx context.Context) {
 		FailureTimeout: e.cfg.FailureTimeout, Former: former.Members, Lost: former.Lost, Apart: former.Apart,
 		Zone: e.cfg.Zone, FormerZones: former.Zones,
 	}, e.timer.Now())
+	e.merger.Enable(e.machine)
 	for part := range e.partitions {
 		e.partitions[part] = new(state)
 		e.owned.Close(part)
@@ -131,7 +123,7 @@ func (e *Manager) Run(ctx context.Context) {
 	if e.machine != nil {
 		loops.Go(func() { e.tick(ctx) })
 		loops.Go(func() { e.replicate(ctx) })
-		loops.Go(func() { e.merge(ctx) })
+		loops.Go(func() { e.merger.Run(ctx) })
 		if e.cfg.Disk != nil {
 			loops.Go(func() { e.recoverPartitions(ctx) })
 		}
@@ -246,7 +238,7 @@ func (e *Manager) step(do func(now bucket.Instant)) {
 		out.Send = append(out.Send, more.Send...)
 		out.Acts = more.Acts
 	}
-	e.line = e.machine.Line()
+	e.merger.Stepped()
 	e.part.Store(e.machine.IsPart(now)) // before there is authority by a new list
 	until := e.machine.Authority()
 	if before := e.authority.Swap(int64(until)); now >= bucket.Instant(before) && now < until {

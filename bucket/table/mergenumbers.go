@@ -1,0 +1,98 @@
+package table
+
+import (
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
+)
+
+// A merge adds what numbered operations have charged at the former owner, but only to durable limits. So the
+// new owner remembers their numbers under a mark. If one of them arrives again, it is admitted, and charged
+// to the other limits alone.
+
+// A MergedNumber is that of an operation whose usage a correction includes.
+type MergedNumber struct {
+	Number uint64
+	For    time.Duration // how much longer it may arrive again
+}
+
+// mergedMark is what is remembered of a merged number. The mark of a mark is itself, so it stays the same
+// through a chain of takeovers.
+func mergedMark(number uint64) uint64 {
+	const tag, tagMask, odd = 0x6d67, 0xffff, 0x9e3779b97f4a7c15
+	if number&tagMask == tag {
+		return number
+	}
+	return (number^number>>32)*odd&^tagMask | tag
+}
+
+// includes reports whether the usage of a finished operation is in a state. bs may be nil.
+func (bs *bookings) includes(number uint64) bool {
+	return bs != nil && (bs.done[number] != 0 || bs.done[mergedMark(number)] != 0)
+}
+
+// mergedNumbers returns the operations whose usage after has and before lacks, except for repeats. Either
+// state may be nil.
+func mergedNumbers(before, after *bookings, repeats map[uint64]Repeat, now bucket.Instant) (all []MergedNumber) {
+	if after == nil {
+		return nil
+	}
+	add := func(number uint64, left time.Duration) {
+		if _, repeated := repeats[number]; left > 0 && !repeated && !before.includes(number) {
+			all = append(all, MergedNumber{number, left})
+		}
+	}
+	for number, until := range after.done {
+		add(number, time.Duration(int32(until-secondOf(now)))*time.Second)
+	}
+	for number, b := range after.open {
+		if b.isCheck && before.opened(number) == nil {
+			add(number, time.Duration(b.until-now)+clockSlack)
+		}
+	}
+	return all
+}
+
+func (bs *bookings) rememberMerged(n MergedNumber, now bucket.Instant) {
+	mark := mergedMark(n.Number)
+	if bs.mayBeID(n.For) {
+		bs.addID(mark)
+	}
+	bs.remember(mark, now+bucket.Instant(n.For-clockSlack))
+}
+
+// wasMerged reports whether a merge has charged an operation on a key, and the operation itself has not
+// been applied here.
+func (bs *bookings) wasMerged(id bucket.ID, g *Group, number uint64, now bucket.Instant) bool {
+	return g.durable && bs.isDone(mergedMark(number), now) && !bs.isDone(number, now) &&
+		(!g.isFlag() || bs.isDone(mergedMark(id.Lo), now)) // else another attempt has set the flag first
+}
+
+// unmerged returns the costs of a merged operation that are still due. The merged limits keep what b has
+// booked. b may be nil.
+func (g *Group) unmerged(b *booked, cost int64, each []int64) (int64, []int64) {
+	all, kept := allOf(g, cost, each), make([]int64, len(g.limits))
+	if b != nil {
+		kept = b.allIn(g)
+	}
+	for i := range all {
+		if l := &g.limits[i]; l.IsDurable() && l.OwnerLoss == bucket.LossReplica {
+			all[i] = kept[i]
+		}
+	}
+	return slices.Max(all), all
+}
+
+// askMerged is ask for a request that the former owner has admitted.
+func (bs *bookings) askMerged(
+	id bucket.ID, g *Group, now bucket.Instant, r booking.Request, cost int64, each []int64,
+) (a Booked, err error) {
+	r.Granted = true
+	if a, err = bs.ask(id, g, now, Asker{}, &r, cost, each); err == nil && a.Decision.Allowed {
+		a.Decision, a.Which = bs.table.look(bs.part, id, g, now, 0, nil)
+		a.Decision.Allowed, a.Decision.RetryAfter = true, 0
+	}
+	return a, err
+}

@@ -1,0 +1,211 @@
+package merge
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/ownership"
+)
+
+// diskLag is how much later than it arose a state may be written.
+const diskLag = time.Second
+
+// A state is a partition as it was before a takeover.
+type state struct {
+	version
+	fromDisk bool
+	batches  []table.Batch
+	bills    Bills
+	history
+}
+
+// A round applies answers to the history of one partition. Buckets and history change under one lock, so
+// every copy of the partition has either both changes or neither.
+type round struct {
+	history
+	table *table.Table
+	part  int
+	now   bucket.Instant
+	bills []ownership.Settlement // to be applied: those of merged states, and cleared marks
+	err   error
+}
+
+// advance merges what other nodes have answered into a partition, unless that has moved or its forks have
+// changed. Then they are asked again.
+func (m *Merger) advance(part int, answers []answer) {
+	p := &m.parts[part]
+	p.gate.Lock()
+	defer p.gate.Unlock()
+	m.cfg.Lock.Lock()
+	defer m.cfg.Lock.Unlock()
+	if !m.cfg.Decides(part) || m.cfg.Owned.Ledgers[part].Log.id != answers[0].query.logID {
+		return
+	}
+	r := round{history: m.load(part), table: m.cfg.Owned.Table, part: part, now: m.cfg.Now()}
+	asked := slices.Clone(r.forks)
+	for i, f := range slices.Backward(asked) {
+		// A later fork may have replaced this one by its copy in another state.
+		if at := slices.Index(r.forks, f); at >= 0 {
+			r.answer(at, slices.DeleteFunc(slices.Clone(answers), func(a answer) bool { return a.query.fork != i }))
+		}
+	}
+	if r.err != nil {
+		m.cfg.Logger.Warn("usage from before a takeover could not be merged; check the disks, and raise TableBytes "+
+			"(--table-bytes) if the table is full", "partition", part, "error", r.err)
+	}
+	m.applyMarks(part, r.bills)
+	m.store(part, r.history)
+}
+
+// answer applies the answers to fork i.
+func (r *round) answer(i int, answers []answer) {
+	f, complete := r.forks[i], false
+	slices.SortFunc(answers, func(a, b answer) int { return compareCopies(b.Copy, a.Copy) })
+	for _, a := range answers {
+		v, isPredecessor := version{Copy: a.Copy, AsOf: a.received.Add(-a.Age)}, a.Copy.Claim.Term+2 >= f.Claim.Term
+		if !f.Known.Less(a.Copy) || f.FromDisk && !isPredecessor && !v.AsOf.After(f.Known.AsOf.Add(-diskLag)) ||
+			f.FromDisk && v.AsOf.Before(f.Floor) {
+			continue
+		}
+		h, err := (&Log{data: a.Log}).history()
+		r.err, complete = errors.Join(r.err, err), isPredecessor
+		r.replace(f, state{version: v, batches: withWallTimes(a.Memory, a.received), bills: a.Bills, history: h})
+	}
+	disks := make(map[string][]table.Batch)
+	for _, a := range answers {
+		if f.takesDiskOf(a.node) {
+			complete = complete || len(a.Disk) > 0 && slices.Contains(f.Holders, a.node)
+			disks[a.node] = slices.DeleteFunc(withWallTimes(a.Disk, a.received), func(b table.Batch) bool {
+				return !b.Wall.After(f.Known.AsOf)
+			})
+		}
+		delete(f.Waiting, a.node)
+		r.bills = append(r.bills, f.clearMarks(a.node)...)
+	}
+	r.addDisks(f, CombineDisks(disks))
+	if complete {
+		r.bills = append(r.bills, f.clearMarks(f.Marked...)...)
+	}
+}
+
+func compareCopies(a, b ownership.Copy) int {
+	switch {
+	case a.Less(b):
+		return -1
+	case b.Less(a):
+		return 1
+	}
+	return 0
+}
+
+// addDisks advances a fork by batches that are newer than its base. They have only the groups that changed.
+func (r *round) addDisks(f *fork, disks DiskState) {
+	if disks.asOf().IsZero() {
+		return
+	}
+	s := state{version: f.Known, fromDisk: true, batches: slices.Concat(f.base, disks.Batches), history: disks.history}
+	s.AsOf = disks.asOf()
+	if disks.logged.IsZero() { // the earlier forks are those of the base, and what they have added stays
+		corrections := r.diff(f, f.base, s)
+		if f.base, f.Known, f.FromDisk = s.batches, s.version, true; f.Amended {
+			r.amend(f, corrections)
+		}
+		r.correct(f, corrections, nil)
+		return
+	}
+	if disks.history.latest.After(f.Known.AsOf) { // there was a takeover since, after which all groups were written
+		s.batches = disks.Batches
+	}
+	r.replace(f, s)
+}
+
+// replace makes s the base of a fork. The forks of s replace the earlier ones, because they say what s
+// includes. So what those have added is taken back, or is found in s, and is never counted twice.
+func (r *round) replace(f *fork, s state) {
+	i := slices.Index(r.forks, f)
+	former := append(slices.Clone(r.forks[:i]), new(*f))
+	r.correct(f, r.diff(f, f.included(), s), s.bills)
+	f.base, f.amended, f.Amended, f.Known, f.FromDisk, f.Floor = s.batches, nil, false, s.version, s.fromDisk, s.latest
+	r.forks, r.bills = slices.Concat(s.forks, r.forks[i:]), append(r.bills, s.bills...)
+	for _, dropped := range former[:i] {
+		if !slices.ContainsFunc(s.forks, dropped.is) {
+			r.bills = append(r.bills, dropped.clearMarks(dropped.Marked...)...)
+		}
+	}
+	// The former bases may be what the forks of s still wait for.
+	for _, adopted := range slices.Backward(s.forks) {
+		for j, had := range slices.Backward(former) {
+			if had.hasNewerBaseThan(adopted) {
+				forks := slices.DeleteFunc(slices.Clone(former[:j]), func(f *fork) bool { return f.Began.After(adopted.Began) })
+				r.replace(adopted, state{had.Known, had.FromDisk, had.included(), nil, history{had.Floor, forks}})
+				if had.is(adopted) {
+					r.bills = append(r.bills, adopted.keepWaitingAs(had)...)
+				}
+				return
+			}
+		}
+	}
+}
+
+// hasNewerBaseThan reports whether the base of f is a state that other would take.
+func (f *fork) hasNewerBaseThan(other *fork) bool {
+	if f.is(other) {
+		return other.Known.Less(f.Known.Copy) || f.Known.Copy == other.Known.Copy && f.FromDisk && f.Known.AsOf.After(other.Known.AsOf)
+	}
+	return !other.FromDisk && !other.Restored && !f.Restored && other.Known.Less(f.Known.Copy) && f.Known.Claim.Less(other.Claim)
+}
+
+// keepWaitingAs stops waiting for the nodes that have answered another copy of the fork, and returns the
+// marks that say so.
+func (f *fork) keepWaitingAs(other *fork) (marks []ownership.Settlement) {
+	for node := range f.Waiting {
+		if _, waits := other.Waiting[node]; !waits {
+			delete(f.Waiting, node)
+			marks = append(marks, f.clearMarks(node)...)
+		}
+	}
+	return marks
+}
+
+// diff returns what s has beyond before, without the operations that were repeated since a fork.
+func (r *round) diff(f *fork, before []table.Batch, s state) []table.Correction {
+	d := table.Divergence{Before: before, After: s.batches, Repeats: make(map[uint64]table.Repeat), OwnerLost: !f.Founding}
+	for _, since := range r.forks[slices.Index(r.forks, f):] {
+		for _, n := range since.notes {
+			if n.kind == noteRepeat {
+				d.Repeats[n.number] = n.Repeat
+			}
+		}
+	}
+	corrections, err := r.table.Diff(d, r.now, time.Now())
+	r.err = errors.Join(r.err, err)
+	return corrections
+}
+
+// correct passes corrections from a fork through all later ones to the partition. bills are those that the
+// corrections may include.
+func (r *round) correct(from *fork, corrections []table.Correction, bills Bills) {
+	for _, f := range r.forks[slices.Index(r.forks, from):] {
+		if f != from {
+			r.amend(f, corrections)
+		}
+		f.filter(corrections, bills)
+	}
+	for _, c := range corrections {
+		r.err = errors.Join(r.err, r.table.Correct(r.part, c, r.now))
+	}
+}
+
+// amend records that a fork's base has got corrections.
+func (r *round) amend(f *fork, corrections []table.Correction) {
+	if len(corrections) == 0 {
+		return
+	}
+	amended, err := r.table.Amend(f.included(), corrections, r.now, time.Now())
+	if r.err = errors.Join(r.err, err); err == nil {
+		f.amended, f.Amended = amended, true
+	}
+}

@@ -1,0 +1,184 @@
+package merge
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/bucket/wire"
+	"github.com/drossel-dev/drossel/node/ownership"
+)
+
+const (
+	// forkLife is how long a takeover waits for missing nodes, and maxForks how many of one partition do.
+	forkLife = 24 * time.Hour
+	maxForks = 32
+)
+
+// A history has the takeovers of a partition that still matter, oldest first.
+type history struct {
+	// latest is the time of the last takeover. A history without forks is kept until forkLife after that,
+	// so that it supersedes the older ones on other disks.
+	latest time.Time
+	forks  []*fork
+}
+
+// A fork is a takeover whose predecessor's last state may still turn up. Its exported fields are encoded as JSON.
+type fork struct {
+	Claim    ownership.Claim
+	Began    time.Time
+	Line     uint64
+	Minority bool     `json:",omitzero"` // this side of a network partition went on without a quorum
+	Founding bool     `json:",omitzero"` // no owner was lost
+	Lost     string   `json:",omitzero"` // the former owner, if known
+	Holders  []string `json:",omitzero"` // the former owner and its successor, as far as they can be told
+	// Restored is set once the fork has been read from disk. Terms may have begun again since.
+	Restored bool `json:",omitzero"`
+
+	Known    version   // of base
+	FromDisk bool      `json:",omitzero"` // base has batches from a disk, of which the newest is as of Known.AsOf
+	Floor    time.Time `json:",omitzero"` // base descends from a takeover at that time
+
+	Waiting map[string]bool `json:",omitzero"` // nodes that have not answered; true if their disks are wanted too
+	Marked  []string        `json:",omitzero"` // nodes without whose state the partition is incomplete
+
+	// base is the newest state of the predecessor that the partition includes.
+	base []table.Batch
+	// amended is base with what earlier forks have added since, if Amended is set.
+	amended []table.Batch
+	Amended bool `json:",omitzero"`
+	// notes are about the time from this takeover to the next.
+	notes []note
+}
+
+// included returns all that the partition has from before the takeover.
+func (f *fork) included() []table.Batch {
+	if f.Amended {
+		return f.amended
+	}
+	return f.base
+}
+
+// is reports whether two forks are of the same takeover.
+func (f *fork) is(other *fork) bool { return f.Claim == other.Claim && f.Began.Equal(other.Began) }
+
+// compact drops the forks that are over. One that waits for nobody stays while others wait: earlier forks
+// need its notes, and later ones may fall back to its base.
+func (h history) compact(now time.Time) history {
+	h.forks = slices.DeleteFunc(h.forks, func(f *fork) bool { return now.Sub(f.Began) > forkLife })
+	if !slices.ContainsFunc(h.forks, func(f *fork) bool { return len(f.Waiting) > 0 }) {
+		h.forks = nil
+	}
+	for len(h.forks) > maxForks {
+		i := max(0, slices.IndexFunc(h.forks[:maxForks], func(f *fork) bool { return len(f.Waiting) == 0 }))
+		if i > 0 {
+			h.forks[i-1].notes = append(h.forks[i-1].notes, h.forks[i].notes...)
+		}
+		h.forks = slices.Delete(h.forks, i, i+1)
+	}
+	return h
+}
+
+// A log begins with logVersion and the time of the last takeover, in 8 bytes of Unix nanoseconds. Entries
+// follow: a kind, a length as a varint, and a body. Those after a fork belong to it.
+const (
+	logVersion = 1
+	headBytes  = 9
+)
+
+const (
+	entryFork    byte = iota // JSON
+	entryBase                // a batch: its wall time in 8 bytes, and its blob
+	entryAmended             // the same
+	entryNote                // as note.append writes it
+)
+
+var errLog = errors.New("malformed log of takeovers")
+
+func appendEntry(b []byte, kind byte, body []byte) []byte {
+	return append(binary.AppendUvarint(append(b, kind), uint64(len(body))), body...)
+}
+
+func appendTime(b []byte, t time.Time) []byte {
+	return binary.BigEndian.AppendUint64(b, uint64(t.UnixNano()))
+}
+
+// log encodes the history.
+func (h history) log() Log {
+	if h.latest.IsZero() {
+		return Log{}
+	}
+	b := appendTime([]byte{logVersion}, h.latest)
+	for _, f := range h.forks {
+		head, _ := json.Marshal(f) // its fields cannot fail
+		b = appendEntry(b, entryFork, head)
+		for _, batch := range f.base {
+			b = appendEntry(b, entryBase, append(appendTime(nil, batch.Wall), batch.Blob...))
+		}
+		for _, batch := range f.amended {
+			b = appendEntry(b, entryAmended, append(appendTime(nil, batch.Wall), batch.Blob...))
+		}
+		for _, n := range f.notes {
+			b = appendEntry(b, entryNote, n.append(nil))
+		}
+	}
+	return Log{id: rand.Uint64() | 1, data: slices.Clone(b)}
+}
+
+// latest returns the time of the last takeover, or the zero Time.
+func (l *Log) latest() time.Time {
+	if len(l.data) < headBytes {
+		return time.Time{}
+	}
+	return time.Unix(0, int64(binary.BigEndian.Uint64(l.data[1:])))
+}
+
+// history decodes the log. Its batches share the log's bytes.
+func (l *Log) history() (history, error) {
+	if len(l.data) == 0 {
+		return history{}, nil
+	}
+	r, h := wire.New(l.data, errLog), history{latest: l.latest()}
+	if version, _ := r.Byte(), r.Uint64(); version != logVersion {
+		r.Fail("version %d, want %d", version, logVersion)
+	}
+	for r.Err() == nil && r.Left() > 0 {
+		if kind, body := r.Byte(), r.Field(math.MaxInt32); r.Err() == nil {
+			if err := h.add(kind, body); err != nil {
+				return history{}, err
+			}
+		}
+	}
+	if r.Err() != nil {
+		return history{}, r.Err()
+	}
+	return h, nil
+}
+
+// add decodes one entry.
+func (h *history) add(kind byte, body []byte) error {
+	if kind == entryFork {
+		h.forks = append(h.forks, new(fork))
+		return json.Unmarshal(body, h.forks[len(h.forks)-1])
+	}
+	if len(h.forks) == 0 || kind > entryNote {
+		return errLog
+	}
+	f, r := h.forks[len(h.forks)-1], wire.New(body, errLog)
+	if kind == entryNote {
+		f.notes = append(f.notes, readNote(&r))
+		return r.End()
+	}
+	batch := table.Batch{Wall: time.Unix(0, int64(r.Uint64()))}
+	if batch.Blob = r.Rest(); kind == entryBase {
+		f.base = append(f.base, batch)
+	} else {
+		f.amended = append(f.amended, batch)
+	}
+	return r.Err()
+}

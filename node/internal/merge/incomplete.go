@@ -1,0 +1,192 @@
+package merge
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/ownership"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// A partition that was recovered from neither its owner nor its replica is incomplete: its limits that fail
+// closed admit nothing. It has one mark for each node that may have its state. Marks are stored among the
+// applied bills, so they move with the partition, also through older releases, and the higher number wins.
+// The debtor is "missing TIME NODE". The number is twice that Unix time of the takeover, in milliseconds,
+// plus one once the mark is cleared.
+
+const (
+	markPrefix = "missing "
+	// maxMarks bounds the marks of one takeover, which share their room with the bills.
+	maxMarks = 16
+)
+
+func (f *fork) mark(node string) ownership.Settlement {
+	return ownership.Settlement{Debtor: fmt.Sprint(markPrefix, f.Began.UnixMilli(), " ", node), Seq: 2 * uint64(f.Began.UnixMilli())}
+}
+
+// parseMark returns the missing node and the time of the takeover. node is "" if s is a bill.
+func parseMark(s ownership.Settlement) (node string, since time.Time, cleared bool) {
+	if rest, ok := strings.CutPrefix(s.Debtor, markPrefix); ok && s.Seq >= 1<<40 { // no bill has such a number
+		_, node, _ = strings.Cut(rest, " ")
+	}
+	return node, time.UnixMilli(int64(s.Seq / 2)), s.Seq%2 == 1
+}
+
+// markIncomplete makes a partition wait for the state of some nodes.
+func (m *Merger) markIncomplete(part int, f *fork, nodes []string) {
+	var marks []ownership.Settlement
+	for _, node := range nodes {
+		if !slices.Contains(f.Marked, node) && len(f.Marked) < maxMarks {
+			f.Marked, marks = append(f.Marked, node), append(marks, f.mark(node))
+		}
+	}
+	m.applyMarks(part, marks)
+}
+
+// clearMarks stops waiting for some nodes, and returns the marks that say so.
+func (f *fork) clearMarks(nodes ...string) (marks []ownership.Settlement) {
+	f.Marked = slices.DeleteFunc(slices.Clone(f.Marked), func(node string) bool {
+		if !slices.Contains(nodes, node) {
+			return false
+		}
+		mark := f.mark(node)
+		mark.Seq++
+		marks = append(marks, mark)
+		return true
+	})
+	return marks
+}
+
+// applyMarks adds marks and other bills to an owned partition, drops the marks that have expired, and
+// publishes whether it is incomplete.
+func (m *Merger) applyMarks(part int, marks []ownership.Settlement) {
+	bills := &m.cfg.Owned.Ledgers[part].Bills
+	for _, mark := range marks {
+		if bills.Apply(mark.Debtor, mark.Seq) {
+			m.cfg.Changed(part)
+		}
+	}
+	var latest int64
+	*bills = slices.DeleteFunc(*bills, func(s ownership.Settlement) bool {
+		node, since, cleared := parseMark(s)
+		if node == "" {
+			return false
+		}
+		if cleared = cleared || m.abandoned[node].After(since); !cleared && !m.hasHealed(since) {
+			latest = max(latest, since.UnixMilli())
+		}
+		return (cleared || m.hasHealed(since)) && time.Since(since) > remainsLife
+	})
+	m.setIncomplete(part, latest)
+}
+
+// setIncomplete publishes since when a partition is incomplete, or 0.
+func (m *Merger) setIncomplete(part int, since int64) {
+	switch was := m.parts[part].incomplete.Swap(since); {
+	case was == 0 && since != 0:
+		m.cfg.Owned.Withhold(part, func(g *table.Group) bool { return m.Withholds(part, g) })
+		m.due.Send()
+	case was != 0 && since == 0:
+		m.cfg.Owned.Withhold(part, nil)
+	}
+}
+
+// hasHealed reports whether Config.Heal has passed since a takeover.
+func (m *Merger) hasHealed(takeover time.Time) bool {
+	return m.cfg.Heal > 0 && time.Since(takeover) >= m.cfg.Heal
+}
+
+// Withholds reports whether the limits of g fail closed because their partition is incomplete. It takes
+// no lock. m may be nil.
+func (m *Merger) Withholds(part int, g *table.Group) bool {
+	if m == nil {
+		return false
+	}
+	since := m.parts[part].incomplete.Load()
+	return since != 0 && m.withholds(time.UnixMilli(since), g)
+}
+
+func (m *Merger) withholds(takeover time.Time, g *table.Group) bool {
+	closes := func(l bucket.Limit) bool { return m.cfg.FailsClosed(l.Tag) }
+	// After its window, the missing state of a limit would count no more.
+	counts := func(l bucket.Limit) bool { return l.IsDurable() || time.Since(takeover) < l.Window() }
+	return !m.hasHealed(takeover) && slices.ContainsFunc(g.Limits(), closes) && slices.ContainsFunc(g.Limits(), counts)
+}
+
+// Missing returns the nodes for which owned partitions wait, and counts those. The lock is held.
+func (m *Merger) Missing() (nodes []string, partitions int) {
+	for _, l := range m.cfg.Owned.Ledgers {
+		before := len(nodes)
+		for _, s := range l.Bills {
+			if node, since, cleared := parseMark(s); node != "" && !cleared && !m.hasHealed(since) && !m.abandoned[node].After(since) {
+				nodes = append(nodes, node)
+			}
+		}
+		if len(nodes) > before {
+			partitions++
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(nodes))), partitions
+}
+
+// Abandon opens the partitions of this node that are closed for lack of a node's state, because an operator
+// has declared it gone. It reports whether there were any.
+func (m *Merger) Abandon(node string) bool {
+	waited, _ := m.serveAbandon(transport.Hello{}, node)
+	return waited
+}
+
+// AbandonAtPeers is Abandon at the other nodes. It waits up to a second for them.
+func (m *Merger) AbandonAtPeers(ctx context.Context, node string) (waited bool) {
+	ctx, cancel := context.WithTimeout(ctx, cluster.GatherTimeout)
+	defer cancel()
+	replies, _ := cluster.FanOut(slices.Collect(m.cfg.Peers.IDs()), func(id string) (bool, error) {
+		return abandonCall.Ask(ctx, m.cfg.Peers, id, node)
+	})
+	for _, reply := range replies {
+		waited = waited || reply
+	}
+	return waited
+}
+
+// serveAbandon answers a transport.AbandonState call. The reply says whether a partition was waiting.
+func (m *Merger) serveAbandon(_ transport.Hello, node string) (bool, error) {
+	if m.machine == nil {
+		return false, errFixed
+	}
+	m.cfg.Lock.Lock()
+	defer m.cfg.Lock.Unlock()
+	missing, _ := m.Missing()
+	if len(m.abandoned) >= maxDebtors {
+		clear(m.abandoned)
+	}
+	m.abandoned[node] = time.Now() // for partitions that are on their way here
+	for part := range m.parts {
+		m.clearAllMarks(part, node)
+		if slices.ContainsFunc(m.waits(part), func(f *fork) bool { return slices.Contains(f.Marked, node) }) {
+			h := m.load(part)
+			for _, f := range h.forks {
+				f.clearMarks(node)
+			}
+			m.store(part, h)
+		}
+	}
+	return slices.Contains(missing, node), nil
+}
+
+// clearAllMarks clears the marks for one node in an owned partition, of whichever takeover.
+func (m *Merger) clearAllMarks(part int, node string) {
+	var marks []ownership.Settlement
+	for _, s := range m.cfg.Owned.Ledgers[part].Bills {
+		if of, _, _ := parseMark(s); of == node {
+			marks = append(marks, ownership.Settlement{Debtor: s.Debtor, Seq: s.Seq | 1})
+		}
+	}
+	m.applyMarks(part, marks)
+}

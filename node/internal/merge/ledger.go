@@ -1,0 +1,110 @@
+package merge
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/bucket/wire"
+	"github.com/drossel-dev/drossel/node/ownership"
+)
+
+// A Ledger says what the buckets of a partition include. It goes wherever they go.
+type Ledger struct {
+	Bills Bills
+	Log   Log
+}
+
+// Bills has the number of the last bill of each debtor that was charged in a partition, so that no bill is
+// charged twice. The debtor that was charged last stands at the end.
+type Bills []ownership.Settlement
+
+// maxDebtors bounds the debtors that are remembered for a partition. A new one replaces the one that was
+// charged longest ago.
+const maxDebtors = 256
+
+// Apply records that a bill is charged. It is false if the bill was charged before.
+func (b *Bills) Apply(debtor string, number uint64) bool {
+	i := slices.IndexFunc(*b, func(last ownership.Settlement) bool { return last.Debtor == debtor })
+	if i >= 0 {
+		if number <= (*b)[i].Seq {
+			return false
+		}
+		*b = slices.Delete(*b, i, i+1)
+	} else if len(*b) == maxDebtors {
+		*b = slices.Delete(*b, 0, 1)
+	}
+	*b = append(*b, ownership.Settlement{Debtor: debtor, Seq: number})
+	return true
+}
+
+// has reports whether a bill was charged.
+func (b Bills) has(debtor string, number uint64) bool {
+	return slices.ContainsFunc(b, func(last ownership.Settlement) bool { return last.Debtor == debtor && number <= last.Seq })
+}
+
+// A Log is the encoded history of a partition. It only grows, until it is replaced by a log with another
+// ID. So a copy is kept up to date by sending it the new bytes. The zero Log is empty.
+type Log struct {
+	id   uint64
+	data []byte
+}
+
+// ID identifies the log. It is 0 for the zero Log.
+func (l Log) ID() uint64 { return l.id }
+
+// A Cursor says how much of which log a receiver has. The zero Cursor has nothing.
+type Cursor struct {
+	id     uint64
+	offset int
+}
+
+// A log travels in pieces, in place of blobs of groups: pieceMark, the log's ID in 8 bytes, the offset of the
+// piece as a varint, and its bytes.
+const (
+	pieceMark  = 0xff // no blob of groups has that version
+	pieceBytes = ownership.MaxPutBlob - 32
+)
+
+// IsPiece reports whether a blob is a piece of a log.
+func IsPiece(blob []byte) bool { return len(blob) > 0 && blob[0] == pieceMark }
+
+// Pieces returns what a receiver lacks, and advances its cursor.
+func (l Log) Pieces(c *Cursor) (pieces [][]byte) {
+	if c.id != l.id || c.offset > len(l.data) {
+		*c = Cursor{id: l.id}
+	}
+	for data := range slices.Chunk(l.data[c.offset:], pieceBytes) {
+		piece := binary.BigEndian.AppendUint64([]byte{pieceMark}, l.id)
+		piece = binary.AppendUvarint(piece, uint64(c.offset))
+		pieces, c.offset = append(pieces, append(piece, data...)), c.offset+len(data)
+	}
+	return pieces
+}
+
+// add adds a piece. Pieces may be repeated. One that does not continue the log is ignored.
+func (l *Log) add(piece []byte) error {
+	r := wire.New(piece[1:], table.ErrBlob)
+	id, offset := r.Uint64(), r.Int63()
+	if r.Err() != nil {
+		return r.Err()
+	}
+	if id != l.id && offset == 0 {
+		*l = Log{id: id}
+	}
+	if known := int64(len(l.data)) - offset; id == l.id && 0 <= known && known < int64(r.Left()) {
+		l.data = append(l.data, r.Rest()[known:]...)
+	}
+	return nil
+}
+
+// clone returns a copy that shares the bytes.
+func (l *Log) clone() Log { return Log{l.id, slices.Clip(l.data)} }
+
+// AddPiece adds a piece that another node has sent to a log. The error wraps table.ErrBlob. The lock is held.
+func (m *Merger) AddPiece(l *Log, piece []byte) error {
+	before := len(l.data)
+	err := l.add(piece)
+	m.grew(len(l.data) - before)
+	return err
+}

@@ -1,0 +1,245 @@
+package merge
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
+	"github.com/drossel-dev/drossel/bucket/cell"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/bucket/wire"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// repeatsTime is how long after a takeover a client may repeat what the former owner has applied.
+const repeatsTime = booking.IDWindow + 10*time.Second
+
+// A note is an operation since a takeover that changes what a merge adds.
+type note struct {
+	kind   noteKind
+	number uint64
+	debtor string
+	table.Repeat
+}
+
+type noteKind byte
+
+const (
+	noteRepeat    noteKind = iota // the numbered operation may have been applied before the takeover too
+	noteBill                      // the same of one key of a debtor's bill
+	noteShortfall                 // a refund found less usage than it returns
+	noteReset                     // the key was reset; number is 1 once the bases have no usage of it
+	noteCell                      // the counter of the key whose index is number was deleted or set
+	notePrefix                    // the counters were deleted whose ID.Hi, masked by number, is that of the note
+)
+
+func (n *note) append(b []byte) []byte {
+	id := n.ID.Bytes()
+	b = append(binary.BigEndian.AppendUint64(append(b, byte(n.kind)), n.number), id[:]...)
+	b = append(binary.AppendUvarint(b, uint64(len(n.debtor))), n.debtor...)
+	for i, l := range n.Limits {
+		b = binary.AppendVarint(l.Append(b), n.Costs[i])
+	}
+	return b
+}
+
+func readNote(r *wire.Reader) (n note) {
+	n.kind, n.number, n.ID = noteKind(r.Byte()), r.Uint64(), bucket.ID{Hi: r.Uint64(), Lo: r.Uint64()}
+	n.debtor = string(r.Field(r.Left()))
+	for r.Err() == nil && r.Left() > 0 {
+		l, rest, err := bucket.ReadLimit(r.Rest())
+		if r.Resume(rest); err != nil {
+			r.Fail("%w", err)
+		}
+		n.Limits, n.Costs = append(n.Limits, l), append(n.Costs, r.Varint())
+	}
+	return n
+}
+
+// filter takes out of corrections what the notes of a fork cancel, and uses these notes up as far as they do.
+// bills are those that the corrections may include.
+func (f *fork) filter(corrections []table.Correction, bills Bills) {
+	byKey := make(map[bucket.ID][]*note)
+	var prefixes []*note
+	for i := range f.notes {
+		if n := &f.notes[i]; n.kind == notePrefix {
+			prefixes = append(prefixes, n)
+		} else if n.kind != noteRepeat && (n.kind != noteBill || bills.has(n.debtor, n.number)) {
+			byKey[n.ID] = append(byKey[n.ID], n)
+		}
+	}
+	for i := range corrections {
+		c := &corrections[i]
+		c.Keys = slices.DeleteFunc(c.Keys, func(k table.KeyCorrection) (reset bool) {
+			for _, n := range byKey[k.ID] {
+				switch {
+				case n.kind == noteReset, n.kind == noteCell && k.Cells == nil:
+					return true
+				case n.kind == noteCell:
+					k.Cells.Before[n.number&1], k.Cells.After[n.number&1] = cell.Cell{}, cell.Cell{}
+				default:
+					c.Cancel(k, n.Repeat)
+				}
+			}
+			return slices.ContainsFunc(prefixes, func(n *note) bool { return k.ID.Hi&n.number == n.ID.Hi })
+		})
+	}
+	f.notes = slices.DeleteFunc(f.notes, func(n note) bool { return n.kind == noteBill && bills.has(n.debtor, n.number) })
+}
+
+// note adds a note to the last fork of a partition, if there is one. Only resets are worth dropping other
+// state for. The lock is held.
+func (m *Merger) note(part int, n note) {
+	if len(m.waits(part)) == 0 || n.kind < noteReset && m.used >= m.cfg.MaxBytes-m.cfg.MaxBytes/spareShare {
+		return
+	}
+	l := &m.cfg.Owned.Ledgers[part].Log
+	before := len(l.data)
+	l.data = appendEntry(l.data, entryNote, n.append(nil))
+	m.cfg.Changed(part)
+	m.grew(len(l.data) - before)
+}
+
+// Enter reports whether operations in a partition have to be noted. If so, no merge happens there until
+// Leave is called, so that none sees an operation without its note. Else Enter takes no lock. m may be nil.
+func (m *Merger) Enter(part int) bool {
+	if m == nil || !m.parts[part].forked.Load() {
+		return false
+	}
+	m.parts[part].gate.RLock()
+	return true
+}
+
+// Leave follows an Enter that has returned true.
+func (m *Merger) Leave(part int) { m.parts[part].gate.RUnlock() }
+
+func hasDurable(g *table.Group) bool { return slices.ContainsFunc(g.Limits(), bucket.Limit.IsDurable) }
+
+// NoteRepeat records a numbered operation that this node has applied, so that a merge does not count it
+// again. Call it between Enter and Leave.
+func (m *Merger) NoteRepeat(part int, g *table.Group, c *transport.Check) {
+	if !hasDurable(g) {
+		return
+	}
+	n := note{kind: noteRepeat, number: c.Once, Repeat: table.Repeat{ID: c.ID, Limits: g.Limits()}}
+	sign, replayed := int64(-1), false
+	if r := c.Booking; r != nil {
+		if n.number, sign, replayed = r.Number, 1, r.Granted; r.Verb == booking.Drop {
+			sign = 0
+		}
+	}
+	for i := range n.Limits {
+		if n.Costs = append(n.Costs, sign*c.Cost); i < len(c.Costs) {
+			n.Costs[i] = sign * c.Costs[i]
+		}
+	}
+	m.cfg.Lock.Lock()
+	defer m.cfg.Lock.Unlock()
+	if replayed || time.Since(m.cfg.Owned.Ledgers[part].Log.latest()) <= repeatsTime {
+		m.note(part, n)
+	}
+}
+
+// NoteRefund comes before this node applies a refund. If the refund is for usage that a takeover has
+// missed, the merge leaves that usage out. Call it between Enter and Leave.
+func (m *Merger) NoteRefund(part int, g *table.Group, c *transport.Check) {
+	if !hasDurable(g) {
+		return
+	}
+	m.cfg.Lock.Lock()
+	defer m.cfg.Lock.Unlock()
+	owned, now := m.cfg.Owned, m.cfg.Now()
+	if !m.cfg.Decides(part) || owned.VerifyLimits(part, c.ID, g) != nil || c.Once != 0 && owned.IsBooked(part, c.Once, now) {
+		return
+	}
+	if short := owned.Shortfall(part, c.ID, g, now, c.Ago, c.Cost, c.Costs); short != nil {
+		m.note(part, note{kind: noteShortfall, Repeat: table.Repeat{ID: c.ID, Limits: g.Limits(), Costs: short}})
+	}
+}
+
+// NoteBill records what a bill has charged, if the former owner may have charged it too: a debtor sends a
+// bill until it is confirmed, and only then the next. The lock is held.
+func (m *Merger) NoteBill(part int, debtor string, number uint64, charged []table.Repeat) {
+	p := &m.parts[part]
+	if len(m.waits(part)) == 0 || p.billed[debtor] {
+		return
+	}
+	if p.billed == nil || len(p.billed) == maxDebtors {
+		p.billed = make(map[string]bool)
+	}
+	p.billed[debtor] = true
+	for _, r := range charged {
+		if slices.ContainsFunc(r.Limits, bucket.Limit.IsDurable) {
+			m.note(part, note{noteBill, number, debtor, r})
+		}
+	}
+}
+
+// NoteReset records that the usage of a key is reset, so that no merge brings it back. All nodes are told.
+func (m *Merger) NoteReset(part int, id bucket.ID) {
+	if m.machine == nil {
+		return
+	}
+	m.cfg.Lock.Lock()
+	defer m.cfg.Lock.Unlock()
+	m.note(part, note{kind: noteReset, Repeat: table.Repeat{ID: id}})
+	m.parts[part].unerased = true
+	m.resets.add(id)
+	m.due.Send()
+}
+
+func (n note) isUnerased() bool { return n.kind == noteReset && n.number == 0 }
+
+// eraseResetKeys removes the usage of keys that were reset from the bases of owned partitions, so that it
+// does not stay on disk.
+func (m *Merger) eraseResetKeys() {
+	m.cfg.Lock.Lock()
+	defer m.cfg.Lock.Unlock()
+	for part := range m.parts {
+		if p := &m.parts[part]; p.unerased && m.cfg.Decides(part) {
+			if p.unerased = false; len(m.waits(part)) > 0 {
+				m.store(part, m.load(part).withoutResetKeys(m.cfg.Owned.Table, m.cfg.Now()))
+			}
+			m.cfg.Lock.Unlock() // let the machine run
+			m.cfg.Lock.Lock()
+		}
+	}
+}
+
+func (h history) withoutResetKeys(t *table.Table, now bucket.Instant) history {
+	var ids []bucket.ID
+	for _, f := range slices.Backward(h.forks) {
+		for i, n := range f.notes {
+			if n.isUnerased() {
+				ids, f.notes[i].number = append(ids, n.ID), 1
+			}
+		}
+		if len(ids) > 0 && !f.Minority { // else the difference to its base carries the reset to the other side
+			f.base, f.amended = t.Without(f.base, ids, now, time.Now()), t.Without(f.amended, ids, now, time.Now())
+		}
+	}
+	return h
+}
+
+// NoteCells records those of the operations on a counter that have replaced its value. Call it between
+// Enter and Leave.
+func (m *Merger) NoteCells(part int, id bucket.ID, ops []cell.Op, outcomes []cell.Outcome) {
+	for i, o := range ops {
+		isSet := o.Verb == cell.Set && o.Flags&cell.IfAbsent == 0 && outcomes[i].Fault == 0
+		if isSet || o.Verb == cell.Delete || o.Verb == cell.Expire && o.Life == 0 {
+			m.cfg.Lock.Lock()
+			m.note(part, note{kind: noteCell, number: uint64(o.Index()), Repeat: table.Repeat{ID: id}})
+			m.cfg.Lock.Unlock()
+		}
+	}
+}
+
+// NotePrefix records that the counters whose ID.Hi, masked, is prefix are deleted. Call it between Enter
+// and Leave.
+func (m *Merger) NotePrefix(part int, mask, prefix uint64) {
+	m.cfg.Lock.Lock()
+	defer m.cfg.Lock.Unlock()
+	m.note(part, note{kind: notePrefix, number: mask, Repeat: table.Repeat{ID: bucket.ID{Hi: prefix}}})
+}

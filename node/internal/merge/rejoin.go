@@ -1,0 +1,174 @@
+package merge
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// After a network partition that outlasted Heal, one side drops its partitions. The other side has no forks
+// for those that it has owned all along. So the side that gives up sends the difference between its last
+// states and the bases of its own takeovers. These corrections are numbered like bills.
+
+const (
+	// maxKeys bounds the keys of one call.
+	maxKeys = 256
+	// maxResets bounds the resets that are remembered for these corrections.
+	maxResets = 1 << 16
+)
+
+type correctRequest struct {
+	Partition  int
+	Seq        uint64
+	Age        time.Duration // of the takeover
+	Correction table.Correction
+
+	began time.Time // of the takeover
+}
+
+// An outbox has the corrections that are not confirmed yet.
+type outbox struct {
+	abandoned []remains                // whose corrections are not computed yet
+	queues    map[int][]correctRequest // by partition, in order; only the goroutine of Run uses it
+	seq       uint64
+}
+
+// resets says when keys were last reset.
+type resets struct {
+	at    map[bucket.ID]time.Time
+	swept time.Time
+}
+
+func (r *resets) add(id bucket.ID) {
+	if len(r.at) < maxResets {
+		r.at[id] = time.Now()
+	}
+}
+
+func (r *resets) sweep(now, oldest time.Time) {
+	if now.Sub(r.swept) > time.Minute {
+		r.swept = now
+		maps.DeleteFunc(r.at, func(_ bucket.ID, at time.Time) bool { return at.Before(oldest) })
+	}
+}
+
+// Renewed reports that this node continues as a new incarnation. The lock is held.
+func (m *Merger) Renewed() {
+	if m.machine.Line() == m.line {
+		return
+	}
+	clear(m.resets.at) // they are part of this side's last states
+	for _, part := range m.shut {
+		if all := m.parts[part].remains; len(all) > 0 && all[len(all)-1].Seq == finalSeq && all[len(all)-1].Line == m.line {
+			m.outbox.abandoned = append(m.outbox.abandoned, all[len(all)-1])
+		}
+	}
+	m.due.Send()
+}
+
+// enqueue queues what a last state has beyond the base of its first takeover without a quorum.
+func (m *Merger) enqueue(last remains) error {
+	h, err := last.ledger.Log.history()
+	i := slices.IndexFunc(h.forks, func(f *fork) bool { return f.Minority && !f.Founding && f.Line == last.Line })
+	if i < 0 {
+		return err
+	}
+	d := table.Divergence{Before: h.forks[i].included(), After: last.batches, OwnerLost: true}
+	corrections, err := m.cfg.Owned.Diff(d, m.cfg.Now(), time.Now())
+	o, part := &m.outbox, last.Partition
+	for _, c := range corrections {
+		for c.Keys = range slices.Chunk(c.Keys, maxKeys) {
+			o.seq++
+			o.queues[part] = append(o.queues[part], correctRequest{Partition: part, Seq: o.seq, Correction: c, began: h.forks[i].Began})
+		}
+	}
+	return err
+}
+
+// deliver sends the corrections of abandoned partitions to their owners.
+func (m *Merger) deliver(ctx context.Context) {
+	o, parts := &m.outbox, make(map[string][]int)
+	m.cfg.Lock.Lock()
+	abandoned := o.abandoned
+	o.abandoned = nil
+	for part := range o.queues {
+		if owner, _ := m.machine.Decider(m.cfg.Timer.Now(), part); owner != "" && m.machine.Member() {
+			parts[owner] = append(parts[owner], part)
+		}
+	}
+	m.cfg.Lock.Unlock()
+	for _, last := range abandoned {
+		if err := m.enqueue(last); err != nil {
+			m.cfg.Logger.Error("usage that was admitted without a majority cannot be read, and is not counted; check the disks",
+				"partition", last.Partition, "error", err)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	applied, _ := cluster.FanOut(slices.Collect(maps.Keys(parts)), func(owner string) (map[int]int, error) {
+		count := make(map[int]int)
+		for _, part := range parts[owner] {
+			for _, r := range o.queues[part] {
+				if !m.send(ctx, owner, r) {
+					break
+				}
+				count[part]++
+			}
+		}
+		return count, nil
+	})
+	for _, count := range applied {
+		for part, n := range count {
+			o.queues[part] = o.queues[part][n:]
+		}
+	}
+	maps.DeleteFunc(o.queues, func(_ int, queue []correctRequest) bool {
+		return len(queue) == 0 || time.Since(queue[len(queue)-1].began) > forkLife
+	})
+}
+
+// send reports whether a request is known to be applied.
+func (m *Merger) send(ctx context.Context, owner string, r correctRequest) (applied bool) {
+	if r.Age = time.Since(r.began); owner == m.cfg.Name {
+		applied, _ = m.serveCorrect(transport.Hello{ID: owner, Boot: m.cfg.Boot}, r)
+	} else {
+		applied, _ = correctCall.Ask(ctx, m.cfg.Peers, owner, r)
+	}
+	return applied
+}
+
+// serveCorrect answers a transport.MergeUsage call. The reply is true if the request is applied, now or
+// before, and false if this node does not decide for the partition.
+func (m *Merger) serveCorrect(from transport.Hello, r correctRequest) (bool, error) {
+	if m.machine == nil {
+		return false, errFixed
+	}
+	m.cfg.Lock.Lock()
+	defer m.cfg.Lock.Unlock()
+	if r.Partition < 0 || r.Partition >= len(m.parts) || !m.cfg.Decides(r.Partition) {
+		return false, nil
+	}
+	c, debtor, takeover := r.Correction, "merge "+cluster.ProcessName(from.ID, from.Boot), time.Now().Add(-r.Age)
+	if !m.cfg.Owned.Ledgers[r.Partition].Bills.Apply(debtor, r.Seq) {
+		return true, nil
+	}
+	c.Keys = slices.DeleteFunc(slices.Clone(c.Keys), func(k table.KeyCorrection) bool { return m.resets.at[k.ID].After(takeover) })
+	if err := m.cfg.Owned.Correct(r.Partition, c, m.cfg.Now()); err != nil {
+		m.cfg.Logger.Warn("usage from before a takeover could not be merged; if the table is full, raise TableBytes (--table-bytes)",
+			"partition", r.Partition, "error", err)
+	}
+	var charged []table.Repeat
+	for _, k := range c.Keys {
+		if len(k.Costs) == len(c.Limits) {
+			charged = append(charged, table.Repeat{ID: k.ID, Limits: c.Limits, Costs: k.Costs})
+		}
+	}
+	m.NoteBill(r.Partition, debtor, r.Seq, charged)
+	return true, nil
+}

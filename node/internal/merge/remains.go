@@ -1,0 +1,296 @@
+package merge
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/ownership"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// A node that learns of a takeover may have a newer state of the partition than the new owner. It keeps
+// the durable part of that, its remains, until the new owner has had time to ask for it.
+
+const (
+	// remainsLife is how long remains are kept, and maxRemains how many of one partition.
+	remainsLife = 15 * time.Minute
+	maxRemains  = 32
+	// maxQueries bounds the queries of one call, and at replyBytes a reply leaves the rest to the next call.
+	maxQueries, replyBytes = 512, 4 << 20
+	// finalSeq is the sequence number of an owner's last state.
+	finalSeq = math.MaxUint64
+)
+
+// A version identifies a state of a partition. The zero version is no state, or one from disk.
+type version struct {
+	ownership.Copy
+	Line uint64    // of the member list; claims of different lines are unrelated
+	AsOf time.Time // the state has what its owner admitted until about then
+}
+
+func (v version) isZero() bool { return v.Claim.Owner == "" }
+
+type remains struct {
+	version
+	saved   time.Time
+	batches []table.Batch
+	ledger  Ledger
+}
+
+func (p *partition) dropRemains(savedBefore time.Time) {
+	p.remains = slices.DeleteFunc(p.remains, func(r remains) bool { return r.saved.Before(savedBefore) })
+}
+
+// Released comes before an owned partition becomes this node's replica of it. The node has had no authority
+// for the given time. The lock is held.
+func (m *Merger) Released(part int, fenced time.Duration) {
+	p := &m.parts[part]
+	p.replica = version{ownership.Copy{Partition: part, Claim: p.claim, Seq: finalSeq}, m.line, time.Now().Add(-fenced)}
+	if p.unopened != nil { // it is still what it was taken from
+		p.replica, p.unopened = p.unopened.Known, nil
+	}
+	m.setIncomplete(part, 0)
+}
+
+// Shut follows Released if the partition was not handed over. The lock is held.
+func (m *Merger) Shut(part int) {
+	m.KeepRemains(part)
+	m.shut = append(m.shut, part)
+}
+
+// UpdateReplica calls update, which makes the replica of a partition the given copy, and returns its
+// result. The lock is held.
+func (m *Merger) UpdateReplica(c ownership.Copy, update func() bool) bool {
+	p := &m.parts[c.Partition]
+	was := p.replica
+	if was.Claim != c.Claim {
+		m.RetireReplica(c.Partition, c.Claim)
+	}
+	ok := update()
+	if p.replica = was; ok {
+		p.replica = version{c, m.line, time.Now()}
+	}
+	return ok
+}
+
+// KeepRemains saves the replica of a partition, unless it was saved before. The lock is held.
+func (m *Merger) KeepRemains(part int) {
+	p := &m.parts[part]
+	if p.replica.isZero() || !m.cfg.Limits.Durable() ||
+		slices.ContainsFunc(p.remains, func(r remains) bool { return r.Copy == p.replica.Copy && r.Line == p.replica.Line }) {
+		return
+	}
+	if len(p.remains) == maxRemains {
+		p.remains = slices.Delete(p.remains, 0, 1)
+	}
+	l := &m.cfg.Replicas.Ledgers[part]
+	r := remains{p.replica, time.Now(), m.snapshot(m.cfg.Replicas, part), Ledger{slices.Clone(l.Bills), l.Log.clone()}}
+	p.remains = append(p.remains, r)
+	m.grew(r.bytes())
+}
+
+// RetireReplica comes before a replica is dropped or replaced in favor of the state of claim next. A handoff
+// raises the term by one and loses nothing; after anything else the replica is saved. The lock is held.
+func (m *Merger) RetireReplica(part int, next ownership.Claim) {
+	p := &m.parts[part]
+	if next.Term > p.replica.Claim.Term+1 || p.replica.Line != m.machine.Line() || m.machine.IsPart(m.cfg.Timer.Now()) {
+		m.KeepRemains(part)
+	}
+	p.replica = version{}
+}
+
+// A query asks for the newest state of a partition from before a takeover.
+type query struct {
+	Partition int
+	Line      uint64          // of the asker
+	Owner     ownership.Claim // of the asker
+	Claim     ownership.Claim // of the takeover
+	Age       time.Duration   // of the takeover
+	Restored  bool            // as in fork
+	Known     ownership.Copy  // only newer states are wanted
+	// DiskAge, if positive, asks for the batches on disk that are younger than that.
+	DiskAge time.Duration
+
+	logID uint64 // of the log that has the fork
+	fork  int    // its index there
+}
+
+// A reply answers one query. Queries that cannot be answered yet get no reply.
+type reply struct {
+	Query  int            // its index
+	Copy   ownership.Copy // of Memory; zero if there is nothing newer in memory
+	Age    time.Duration  // of the version
+	Memory []transport.Saved
+	Bills  Bills
+	Log    []byte
+	Disk   []transport.Saved
+}
+
+// An answer is the reply of one node to a query.
+type answer struct {
+	reply
+	query    query
+	node     string
+	received time.Time
+}
+
+// queries returns what the partitions of this node ask of each reachable node.
+func (m *Merger) queries() map[string][]query {
+	m.cfg.Lock.Lock()
+	defer m.cfg.Lock.Unlock()
+	all, now := make(map[string][]query), m.cfg.Timer.Now()
+	for part := range m.parts {
+		waits, p := m.waits(part), &m.parts[part]
+		if len(waits) == 0 || !m.cfg.Decides(part) {
+			continue
+		}
+		for i, f := range waits {
+			for id, wantsDisk := range f.Waiting {
+				if id != m.cfg.Name && !m.machine.Hears(now, id) || len(all[id]) == maxQueries {
+					continue
+				}
+				q := query{
+					Partition: part, Line: m.machine.Line(), Owner: p.claim, Claim: f.Claim, Age: time.Since(f.Began),
+					Restored: f.Restored, Known: f.Known.Copy, logID: p.logID, fork: i,
+				}
+				if wantsDisk {
+					q.DiskAge = time.Since(f.Known.AsOf) // the longest duration for the zero Time
+				}
+				all[id] = append(all[id], q)
+			}
+		}
+	}
+	return all
+}
+
+// collect asks all reachable nodes that forks wait for, and returns their answers by partition.
+func (m *Merger) collect(ctx context.Context) map[int][]answer {
+	queries := m.queries()
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	byNode, _ := cluster.FanOut(slices.Collect(maps.Keys(queries)), func(id string) (all []answer, err error) {
+		var replies []reply
+		if id == m.cfg.Name {
+			replies, err = m.serveRemains(transport.Hello{}, queries[id])
+		} else if replies, err = getRemainsCall.Ask(ctx, m.cfg.Peers, id, queries[id]); errors.Is(err, cluster.ErrUnknownCall) {
+			for i := range queries[id] { // an older release keeps no remains
+				replies, err = append(replies, reply{Query: i}), nil
+			}
+		}
+		for _, r := range replies {
+			if r.Query >= 0 && r.Query < len(queries[id]) {
+				all = append(all, answer{r, queries[id][r.Query], id, time.Now()})
+			}
+		}
+		return all, err
+	})
+	answers := make(map[int][]answer)
+	for _, some := range byNode {
+		for _, a := range some {
+			answers[a.query.Partition] = append(answers[a.query.Partition], a)
+		}
+	}
+	return answers
+}
+
+// serveRemains answers a transport.GetRemains call.
+func (m *Merger) serveRemains(_ transport.Hello, queries []query) (replies []reply, err error) {
+	if m.machine == nil {
+		return nil, errFixed
+	}
+	size := 0
+	for i, q := range queries {
+		if q.Partition < 0 || q.Partition >= len(m.parts) || size >= replyBytes {
+			continue
+		}
+		r, ok := m.newestRemains(q)
+		if !ok {
+			continue
+		}
+		found := reply{Query: i, Copy: r.Copy, Memory: WithAges(r.batches), Bills: r.ledger.Bills, Log: r.ledger.Log.data}
+		if !r.isZero() {
+			found.Age = time.Since(r.AsOf)
+		}
+		if q.DiskAge > 0 && m.cfg.ReadDisk != nil {
+			batches, err := m.cfg.ReadDisk(q.Partition)
+			if err != nil {
+				continue
+			}
+			found.Disk = WithAges(q.wantedOf(batches))
+		}
+		size += r.bytes()
+		for _, s := range found.Disk {
+			size += len(s.Blob)
+		}
+		replies = append(replies, found)
+	}
+	return replies, nil
+}
+
+// wantedOf returns those batches of a disk that are newer than the base and older than the takeover. Later
+// ones may stem from the takeover itself.
+func (q *query) wantedOf(batches []table.Batch) []table.Batch {
+	batches = slices.DeleteFunc(batches, func(b table.Batch) bool { return time.Since(b.Wall) <= q.Age })
+	l, written := logIn(batches)
+	batches = slices.DeleteFunc(batches, func(b table.Batch) bool {
+		return IsPiece(b.Blob) || b.HasReservations() // these may be outdated
+	})
+	for _, piece := range l.Pieces(new(Cursor)) {
+		batches = append(batches, table.Batch{Partition: q.Partition, Wall: written, Blob: piece})
+	}
+	return slices.DeleteFunc(batches, func(b table.Batch) bool { return time.Since(b.Wall) >= q.DiskAge })
+}
+
+// newestRemains returns the remains that a query asks for, if there are any. ok is false until this node
+// knows of the asker's claim: before that, it may still change the partition or take it over itself.
+func (m *Merger) newestRemains(q query) (newest remains, ok bool) {
+	m.cfg.Lock.Lock()
+	defer m.cfg.Lock.Unlock()
+	if m.machine.Line() != q.Line || m.machine.Known(q.Partition).Less(q.Owner) {
+		return newest, false
+	}
+	p := &m.parts[q.Partition]
+	wanted := func(v version, saved time.Time) bool {
+		switch {
+		case !q.Known.Less(v.Copy), q.Restored && time.Since(v.AsOf) < q.Age:
+			return false
+		case v.Line != q.Line: // the other side's own takeovers have the same term, and merge by themselves
+			return v.Claim.Term < q.Claim.Term && time.Since(saved) <= q.Age
+		}
+		return v.Claim.Less(q.Claim)
+	}
+	if wanted(p.replica, time.Now()) {
+		m.KeepRemains(q.Partition)
+	}
+	for _, r := range p.remains {
+		if wanted(r.version, r.saved) && newest.Less(r.Copy) {
+			newest = r
+		}
+	}
+	return newest, true
+}
+
+// WithAges prepares batches for another node, whose wall clock may differ.
+func WithAges(batches []table.Batch) []transport.Saved {
+	now := time.Now()
+	saved := make([]transport.Saved, len(batches))
+	for i, b := range batches {
+		saved[i] = transport.Saved{Partition: b.Partition, Ago: max(0, now.Sub(b.Wall)), Blob: b.Blob}
+	}
+	return saved
+}
+
+// withWallTimes reverses WithAges.
+func withWallTimes(saved []transport.Saved, now time.Time) []table.Batch {
+	batches := make([]table.Batch, len(saved))
+	for i, s := range saved {
+		batches[i] = table.Batch{Partition: s.Partition, Wall: now.Add(-s.Ago), Blob: s.Blob}
+	}
+	return batches
+}

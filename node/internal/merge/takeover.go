@@ -1,0 +1,148 @@
+package merge
+
+import (
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/ownership"
+)
+
+// snapshot exports the durable groups of a partition.
+func (m *Merger) snapshot(of Copies, part int) []table.Batch {
+	return of.SnapshotDurable(part, m.cfg.Now(), time.Now())
+}
+
+// TakeOver records what a takeover starts from. move is called to put that into the owned table. The lock
+// is held.
+func (m *Merger) TakeOver(a *ownership.Mint, move func()) {
+	p := &m.parts[a.Partition]
+	f := &fork{
+		Claim: a.Claim, Began: time.Now(), Line: m.machine.Line(), Minority: m.machine.Apart() != nil,
+		Founding: a.Founding, Lost: a.Lost.ID, Known: p.replica, Waiting: make(map[string]bool),
+	}
+	m.RetireReplica(a.Partition, a.Claim)
+	move()
+	if p.unopened = f; a.From == ownership.Nothing {
+		f.Known = version{}
+	} else {
+		f.base = m.snapshot(m.cfg.Owned, a.Partition)
+	}
+	members, hasDisk := m.machine.List().Members(), m.cfg.ReadDisk != nil
+	if !f.Founding || hasDisk {
+		for _, id := range slices.Concat(members, m.machine.Apart()) {
+			// The disk of a replica is no newer than its memory, but may have been written later.
+			f.Waiting[id] = f.Known.isZero()
+		}
+	}
+	if f.Lost != "" {
+		f.Waiting[f.Lost] = true
+	}
+	if a.From == ownership.Nothing && !f.Founding {
+		m.markIncomplete(a.Partition, f, slices.DeleteFunc(a.Silent(), func(id string) bool { return !slices.Contains(members, id) }))
+	}
+	if a.From == ownership.Nothing && hasDisk {
+		// Until the disks are read, in case another node takes over from this one before that.
+		m.markIncomplete(a.Partition, f, []string{m.cfg.Name})
+	}
+}
+
+// Unopened reports whether a partition was taken over and has not been opened since. The lock is held.
+func (m *Merger) Unopened(part int) bool { return m.parts[part].unopened != nil }
+
+// Installed reports that a partition is about to be handed over to this node. The lock is held.
+func (m *Merger) Installed(part int, claim ownership.Claim) {
+	m.parts[part].claim, m.parts[part].unopened = claim, nil
+	m.RetireReplica(part, claim)
+}
+
+// Claimed starts to wait for the predecessor's state when the machine first opens a takeover. One that is
+// never opened has changed nothing, and the next one waits in its place. The lock is held.
+func (m *Merger) Claimed(part int, claim ownership.Claim) {
+	p := &m.parts[part]
+	f := p.unopened
+	if p.claim, p.unopened = claim, nil; f == nil || len(f.Waiting) == 0 || !m.cfg.Limits.Durable() && len(f.Marked) == 0 {
+		return
+	}
+	h := m.load(part)
+	f.Claim, f.Floor = claim, h.latest
+	m.store(part, history{f.Began, append(h.forks, f)})
+}
+
+// Opening comes before this node decides for a partition. The lock is held.
+func (m *Merger) Opening(part int) {
+	m.applyMarks(part, nil)
+	if len(m.waits(part)) > 0 {
+		m.due.Send()
+	}
+}
+
+// Recovered reports that the owned table has the state of a partition that was found on the disks of the
+// nodes in read. missing are the former members that have not answered. The lock is held.
+func (m *Merger) Recovered(part int, found DiskState, read, missing []string) {
+	h, f := found.history, m.parts[part].unopened
+	if forks := m.load(part).forks; f == nil && len(forks) > 0 {
+		f = forks[len(forks)-1]
+	} else if f == nil { // it was dropped to save memory
+		m.clearAllMarks(part, m.cfg.Name)
+		return
+	}
+	for _, restored := range h.forks {
+		for _, node := range restored.Marked { // marks are not on disk
+			m.applyMarks(part, []ownership.Settlement{restored.mark(node)})
+		}
+	}
+	if f.FromDisk = len(found.Batches) > 0; f.FromDisk {
+		f.base, f.Known.AsOf = m.snapshot(m.cfg.Owned, part), found.asOf()
+	}
+	wasRead := func(id string) bool { return slices.Contains(read, id) }
+	for id := range f.Waiting {
+		f.Waiting[id] = !wasRead(id)
+	}
+	for _, id := range missing {
+		f.Waiting[id] = true
+	}
+	m.applyMarks(part, f.clearMarks(m.cfg.Name))
+	f.Holders, f.Floor = m.holders(part, f.Lost, slices.Concat(read, missing)), h.latest
+	switch {
+	case slices.ContainsFunc(f.Holders, wasRead) && (f.FromDisk || f.Lost == "") || f.Lost != "" && wasRead(f.Lost):
+		m.applyMarks(part, f.clearMarks(f.Marked...))
+	case f.Lost == "":
+		m.markIncomplete(part, f, slices.DeleteFunc(slices.Clone(f.Holders), func(id string) bool { return !m.machine.List().Has(id) }))
+	}
+	if f.Founding && !f.FromDisk && len(h.forks) == 0 && !f.wantsDisks() { // a new cluster has nothing to wait for
+		m.applyMarks(part, f.clearMarks(f.Marked...))
+		f.Waiting = nil
+	} else if !m.Unopened(part) {
+		h = history{f.Began, append(h.forks, f)}
+	}
+	m.store(part, h)
+}
+
+func (f *fork) wantsDisks() bool {
+	for _, disk := range f.Waiting {
+		if disk {
+			return true
+		}
+	}
+	return false
+}
+
+// holders returns the former owner of a partition among nodes, and the successor of that.
+func (m *Merger) holders(part int, lost string, nodes []string) (holders []string) {
+	nodes = slices.Compact(slices.Sorted(slices.Values(slices.Concat(nodes, m.machine.List().Members()))))
+	if lost != "" {
+		holders = append(holders, lost)
+	}
+	for len(holders) < 2 {
+		if len(holders) == 1 {
+			nodes = m.machine.Keepers(holders[0], nodes, lost == "")
+		}
+		owners := m.machine.Placement(nodes)
+		if owners == nil {
+			break
+		}
+		holders = append(holders, nodes[owners[part]])
+	}
+	return holders
+}
