@@ -13,6 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/single"
+	"github.com/drossel-dev/drossel/ring"
 	"github.com/drossel-dev/drossel/transport/api"
 	"github.com/drossel-dev/drossel/transport/llm"
 	"github.com/drossel-dev/drossel/transport/middleware"
@@ -70,7 +71,7 @@ func start(t *testing.T, l interface {
 }
 
 func startNode(t *testing.T, policies string) backend {
-	n, err := node.New(node.Config{Policies: parse(t, policies)})
+	n, err := node.New(node.Config{Policies: parse(t, policies), Ring: ring.Params{Partitions: 4}})
 	return start(t, n, err)
 }
 

@@ -1,7 +1,11 @@
 package adapters
 
 import (
+	"bufio"
 	"context"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,6 +17,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/api"
 	"github.com/drossel-dev/drossel/transport/interceptor"
+	"github.com/drossel-dev/drossel/transport/middleware"
 )
 
 // byWait is an adapter for the limiters that have Wait.
@@ -116,7 +121,7 @@ func TestIdleStreamsLeaveProtectedBackend(t *testing.T) {
 							})
 							time.Sleep(idle.every)
 						}
-						time.Sleep(time.Minute) // several renewals
+						time.Sleep(11 * time.Second) // past a renewal
 					}
 					if openStreams(streams); open.Load() != streams {
 						t.Fatalf("%d of %d streams are open", open.Load(), streams)
@@ -139,5 +144,40 @@ func TestIdleStreamsLeaveProtectedBackend(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+type hijacker struct{ *httptest.ResponseRecorder }
+
+func (hijacker) Hijack() (net.Conn, *bufio.ReadWriter, error) { return nil, nil, nil }
+
+func TestIdleHTTPStreamsLeaveProtectedBackend(t *testing.T) {
+	for kind, begin := range map[string]func(http.ResponseWriter){
+		"WebSocket": func(w http.ResponseWriter) { http.NewResponseController(w).Hijack() },
+		"server-sent events": func(w http.ResponseWriter) {
+			w.Header().Set("Content-Type", "text/event-stream; charset=utf-8")
+			http.NewResponseController(w).Flush()
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var open atomic.Int32
+			b := startNode(t, "api: {key: [], protect: true}")
+			h := middleware.New(b.limiter, middleware.Options{})(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				open.Add(1)
+				begin(w)
+				<-r.Context().Done()
+			}))
+			ctx, cancel := context.WithCancel(t.Context())
+			var wg sync.WaitGroup
+			defer wg.Wait()
+			defer cancel()
+			for range 100 {
+				wg.Go(func() { h.ServeHTTP(hijacker{httptest.NewRecorder()}, chat(ctx)) })
+				time.Sleep(time.Millisecond)
+			}
+			if time.Sleep(time.Second); open.Load() != 100 {
+				t.Errorf("%s: %d of 100 are open", kind, open.Load())
+			}
+		})
 	}
 }

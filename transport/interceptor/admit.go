@@ -16,6 +16,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/internal/attributekey"
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
+	"github.com/drossel-dev/drossel/transport/internal/nested"
 	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
@@ -23,6 +24,7 @@ import (
 type limiter struct {
 	guard     *inflight.Guard
 	keys      *attributekey.Finder
+	layer     *nested.Layer
 	opt       Options
 	addresses *addressWatch
 }
@@ -33,26 +35,50 @@ func newLimiter(lim Checker, opt Options) *limiter {
 	if err != nil {
 		panic(fmt.Errorf("interceptor: Options: %w", err))
 	}
-	return &limiter{guard, &attributekey.Finder{Logger: opt.Logger, Misspelt: opt.MisspeltAttributes}, opt.withDefaults(), newAddressWatch(&opt)}
+	return &limiter{
+		guard: guard, layer: nested.NewLayer(lim, nil, opt.InFlight), opt: opt.withDefaults(),
+		keys: &attributekey.Finder{Logger: opt.Logger, Misspelt: opt.MisspeltAttributes}, addresses: newAddressWatch(&opt),
+	}
 }
 
 // admitCall returns a nil error when a call may go on: at once, or when it is its turn. The error is
-// for the caller. The result is not nil if a concurrency limit counts the call.
-func (l *limiter) admitCall(rpc *scope, message any) (*inflight.Call, error) {
+// for the caller. held are the call's reservations in concurrency limits, usually at most one.
+func (l *limiter) admitCall(rpc *scope, message any) (held []*inflight.Call, err error) {
+	ctx := rpc.Context // the limiter may keep it, and rpc still changes
 	var req policy.Request
-	if err := l.request(rpc, rpc.method, message, &req); err != nil {
-		return nil, l.failed(rpc, rpc.method, err)
+	if err := l.request(ctx, rpc.method, message, &req); err != nil {
+		return nil, l.failed(ctx, rpc.method, err)
 	}
-	lim, call := l.guard.For(&req)
-	d, err := l.decide(rpc, lim, &req)
-	if err == nil {
-		rpc.add(&d)
+	named, charged := req.Policy, true
+	checks := []nested.Check{{Policy: named}}
+	if rpc.outer != nil {
+		checks = l.layer.Remaining(rpc.outerAdmission(), &req)
 	}
-	if err = l.enforce(rpc, rpc.method, &d, err); err != nil {
-		call.End(rpc)
-		return nil, err
+	for _, c := range checks {
+		req.Policy = c.Policy
+		lim, call := l.guard.Plain(), (*inflight.Call)(nil)
+		if !c.HasSlot {
+			lim, call = l.guard.For(&req)
+		}
+		if call != nil {
+			held = append(held, call)
+		}
+		d, err := l.decide(ctx, lim, &req, named)
+		if err = undecided.Err(&d, err); err == nil {
+			rpc.add(&d)
+		}
+		charged = charged && err == nil
+		if err = l.enforce(ctx, rpc.method, &d, err); err != nil {
+			for _, call := range held {
+				call.End(ctx)
+			}
+			return nil, err
+		}
 	}
-	return call, nil
+	if req.Policy = named; charged {
+		rpc.Init(ctx, rpc.outerAdmission(), l.layer, &req)
+	}
+	return held, nil
 }
 
 // admitMessage is admitCall for a message of a stream, which needs no slot of its own.
@@ -61,8 +87,8 @@ func (l *limiter) admitMessage(ctx context.Context, rpc *scope, message any) err
 	if err := l.request(ctx, rpc.method, message, &req); err != nil {
 		return l.failed(ctx, rpc.method, err)
 	}
-	d, err := l.decide(ctx, l.guard.Plain(), &req)
-	if err == nil && !d.Allowed {
+	d, err := l.decide(ctx, l.guard.Plain(), &req, req.Policy)
+	if err = undecided.Err(&d, err); err == nil && !d.Allowed {
 		rpc.add(&d)
 	}
 	return l.enforce(ctx, rpc.method, &d, err)
@@ -70,7 +96,7 @@ func (l *limiter) admitMessage(ctx context.Context, rpc *scope, message any) err
 
 // enforce acts on the result of a check.
 func (l *limiter) enforce(ctx context.Context, method string, d *policy.Decision, err error) error {
-	switch err = undecided.Err(d, err); {
+	switch {
 	case err != nil:
 		return l.failed(ctx, method, err)
 	case !d.Allowed:
@@ -144,9 +170,9 @@ func (l *limiter) request(ctx context.Context, method string, message any, req *
 	return nil
 }
 
-// decide asks lim.
-func (l *limiter) decide(ctx context.Context, lim Checker, req *policy.Request) (policy.Decision, error) {
-	if req.Policy != "" && l.opt.Key == nil && l.opt.Attributes != nil {
+// decide asks lim. named is the policy that the Options name for the call.
+func (l *limiter) decide(ctx context.Context, lim Checker, req *policy.Request, named string) (policy.Decision, error) {
+	if named != "" && req.Policy == named && l.opt.Key == nil && l.opt.Attributes != nil {
 		address, _ := callerKey(ctx, l.opt.proxies()) // "" if there is none, which does if the attributes make the key
 		return l.keys.Check(ctx, lim, *req, address)
 	}

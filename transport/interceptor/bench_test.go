@@ -64,3 +64,10 @@ func BenchmarkUnary(b *testing.B) {
 		})
 	}
 }
+
+func TestAllocations(t *testing.T) {
+	// It makes 7. The race detector adds some, because it empties pools.
+	if n := testing.AllocsPerRun(1000, unaryCalls(t, interceptor.Options{Policy: "calls"})); n > 13 {
+		t.Errorf("%v allocations for a call that is keyed by address", n)
+	}
+}

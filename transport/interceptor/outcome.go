@@ -17,9 +17,13 @@ import (
 // errLost tells a caller that his call has ended because it lost its place in flight. He may try again.
 var errLost = status.Error(codes.Unavailable, "the call does not count as in flight any more, and was ended")
 
-// serve has a call served that counts as in flight, and reports how it has ended. next says whether it has sent a message.
-func (l *limiter) serve(ctx context.Context, call *inflight.Call, next func(context.Context) (answered bool, err error)) error {
-	failed := true // if it panics
+// serve serves a call under its reservations, and reports to them how it has ended. next and serve
+// report whether the call has sent a message.
+func (l *limiter) serve(ctx context.Context, held []*inflight.Call, next func(context.Context) (answered bool, err error)) (bool, error) {
+	if len(held) == 0 {
+		return next(ctx)
+	}
+	call, failed := held[0], true // if it panics
 	defer func() {
 		if failed {
 			call.Fail()
@@ -27,15 +31,15 @@ func (l *limiter) serve(ctx context.Context, call *inflight.Call, next func(cont
 		call.End(ctx)
 	}()
 	running := call.Begin(ctx)
-	answered, err := next(running)
+	answered, err := l.serve(running, held[1:], next)
 	left := ctx.Err() != nil // which is the usual end of many streams
 	if failed = !left && err != nil && l.opt.Failed(err); left && !answered {
 		call.Abandon()
 	}
 	if err != nil && errors.Is(context.Cause(running), inflight.ErrLost) {
-		return errLost
+		return answered, errLost
 	}
-	return err
+	return answered, err
 }
 
 func isFailure(err error) bool {
@@ -57,14 +61,16 @@ const (
 type watched struct {
 	grpc.ServerStream
 	ctx         context.Context
-	call        *inflight.Call
+	held        []*inflight.Call
 	answered    atomic.Bool
 	established atomic.Bool
 }
 
 func (s *watched) establish() {
 	if !s.established.Swap(true) {
-		s.call.Establish()
+		for _, call := range s.held {
+			call.Establish()
+		}
 	}
 }
 

@@ -11,22 +11,25 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/internal/nested"
 )
 
 // A scope is the context of a call inside one interceptor. Chained interceptors find each other by it,
 // and the outermost reports all their decisions.
 type scope struct {
-	context.Context
+	nested.Admission
 	by     *limiter
 	method string
-	outer  *scope // nil in the outermost
 	root   *scope // the outermost
+	// outer is the scope whose charges count for this one, or nil. It is only that of the first call
+	// of its handler, which therefore cannot dispatch more calls past the limit.
+	outer *scope
 
 	// Only the root uses these.
-	mu        sync.Mutex
-	reported  bool
-	decisions []policy.Decision
-	first     [1]policy.Decision // backs decisions
+	mu       sync.Mutex
+	reported bool
+	decided  bool              // Decision is set
+	further  []policy.Decision // after Decision
 }
 
 type scopeKey struct{}
@@ -36,28 +39,43 @@ func (s *scope) Value(key any) any {
 	if key == (scopeKey{}) {
 		return s
 	}
-	return s.Context.Value(key)
+	return s.Admission.Value(key)
 }
 
-// enter returns the scope of a call, or nil if l has admitted it already.
+// enter returns the scope of a call.
 func (l *limiter) enter(ctx context.Context, method string) *scope {
-	outer, _ := ctx.Value(scopeKey{}).(*scope)
-	if outer == nil || outer.method != method { // a handler may pass its context to another call in the process
-		s := &scope{Context: ctx, by: l, method: method}
-		s.root, s.decisions = s, s.first[:0]
-		return s
-	}
-	for s := outer; s != nil; s = s.outer {
-		if s.by == l {
-			return nil
+	s := &scope{by: l, method: method}
+	s.root = s
+	// A handler may pass its context to another call in the process.
+	if outer, _ := ctx.Value(scopeKey{}).(*scope); outer != nil && outer.method == method {
+		if s.root = outer.root; nested.Outer(ctx) == &outer.Admission {
+			s.outer = outer
 		}
 	}
-	return &scope{Context: ctx, by: l, method: method, outer: outer, root: outer.root}
+	s.Init(ctx, s.outerAdmission(), nil, nil)
+	return s
+}
+
+func (s *scope) outerAdmission() *nested.Admission {
+	if s.outer == nil {
+		return nil
+	}
+	return &s.outer.Admission
+}
+
+// isRepeated reports whether the same interceptor has seen the call already.
+func (s *scope) isRepeated() bool {
+	for outer := s.outer; outer != nil; outer = outer.outer {
+		if outer.by == s.by {
+			return true
+		}
+	}
+	return false
 }
 
 // leave ends a scope whose call returns err.
 func (s *scope) leave(err error) {
-	if s.outer == nil {
+	if s == s.root {
 		s.report(err == nil)
 	}
 }
@@ -67,8 +85,12 @@ func (s *scope) add(d *policy.Decision) {
 	s = s.root
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.reported {
-		s.decisions = append(s.decisions, *d)
+	switch {
+	case s.reported:
+	case s.decided:
+		s.further = append(s.further, *d)
+	default:
+		s.Decision, s.decided = *d, true
 	}
 }
 
@@ -81,8 +103,11 @@ func (s *scope) report(inHeader bool) {
 	if s.reported {
 		return
 	}
-	s.reported = true
-	if md := metadataOf(s.decisions); md != nil && (!inHeader || grpc.SetHeader(s.Context, md) != nil) {
+	if s.reported = true; !s.decided {
+		return
+	}
+	all := append([]policy.Decision{s.Decision}, s.further...)
+	if md := metadataOf(all); md != nil && (!inHeader || grpc.SetHeader(s.Context, md) != nil) {
 		_ = grpc.SetTrailer(s.Context, md) // it fails if the caller has left
 	}
 }

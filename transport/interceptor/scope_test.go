@@ -2,6 +2,7 @@ package interceptor_test
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/interceptor"
 )
 
@@ -81,12 +83,13 @@ func TestMetadataAfterSendHeader(t *testing.T) {
 	}
 }
 
-// chained serves behind the interceptors of some policies. Equal names are the same interceptor.
+// chained serves behind the interceptors of some policies. Equal names are the same interceptor,
+// unless one ends in an apostrophe.
 func chained(t *testing.T, lim interceptor.Checker, policies ...string) *grpc.ClientConn {
 	made := map[string][]grpc.ServerOption{}
 	var all []grpc.ServerOption
 	for _, name := range policies {
-		if opt := (interceptor.Options{Policy: name, Key: byKey.Key}); made[name] == nil {
+		if opt := (interceptor.Options{Policy: strings.TrimSuffix(name, "'"), Key: byKey.Key}); made[name] == nil {
 			made[name] = []grpc.ServerOption{
 				grpc.ChainUnaryInterceptor(interceptor.Unary(lim, opt)), grpc.ChainStreamInterceptor(interceptor.Stream(lim, opt)),
 			}
@@ -100,7 +103,9 @@ func TestChainReportsTightestLimitOnce(t *testing.T) {
 	const policies = `{version: 1, policies: {wide: {key: [api_key], limits: [{rate: 100/h}]},
 		tight: {key: [api_key], limits: [{rate: 2/h}, {in_flight: 1}]}}}`
 	for kind, call := range kinds {
-		for _, chain := range [][]string{{"wide", "tight"}, {"tight", "wide"}, {"tight", "tight"}, {"tight", "wide", "tight"}} {
+		for _, chain := range [][]string{
+			{"wide", "tight"}, {"tight", "wide"}, {"tight", "tight", "tight"}, {"tight", "wide", "tight"}, {"tight", "tight'"},
+		} {
 			synctest.Test(t, func(t *testing.T) {
 				c := chained(t, limiter(t, policies), chain...)
 				for i, want := range []codes.Code{codes.OK, codes.OK, codes.ResourceExhausted} {
@@ -112,5 +117,42 @@ func TestChainReportsTightestLimitOnce(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// TestChainChargesMatchedPoliciesOnce puts an interceptor for all matching policies inside one that names one of them.
+func TestChainChargesMatchedPoliciesOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := limiter(t, `{version: 1, policies: {a: {key: [route], limits: [{rate: 9/h}, {in_flight: 1}]},
+			b: {key: [route], limits: [{rate: 9/h}, {in_flight: 1}]}, c: {key: [route], limits: [{rate: 9/h}, {in_flight: 1}]}}}`)
+		c := connect(t, service{}, grpc.NewServer(grpc.ChainUnaryInterceptor(
+			interceptor.Unary(n, interceptor.Options{Policy: "a", Attributes: interceptor.Attributes}),
+			interceptor.Unary(n, interceptor.Options{}))))
+		for range 2 {
+			if _, err := call(t, c, ""); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, name := range []string{"a", "b", "c"} {
+			d, err := n.Check(t.Context(), policy.Request{Policy: name, Key: grpc_testing.TestService_UnaryCall_FullMethodName})
+			if err != nil || d.Remaining != 6 {
+				t.Errorf("policy %s: %d of 9 left after three requests, %v", name, d.Remaining, err)
+			}
+		}
+	})
+}
+
+// TestDispatchedCallsAreCharged has a handler make further calls under its own context.
+func TestDispatchedCallsAreCharged(t *testing.T) {
+	n := limiter(t, "{version: 1, policies: {calls: {key: [route], limits: [{rate: 3/h}]}}}")
+	intercept, info, served := interceptor.Unary(n, interceptor.Options{}), &grpc.UnaryServerInfo{FullMethod: "/a.B/C"}, 0
+	intercept(t.Context(), nil, info, func(ctx context.Context, _ any) (any, error) {
+		for range 10 {
+			intercept(ctx, nil, info, func(context.Context, any) (any, error) { served++; return nil, nil })
+		}
+		return nil, nil
+	})
+	if served != 3 {
+		t.Errorf("%d calls served under a limit of 3", served)
 	}
 }

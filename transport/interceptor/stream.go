@@ -23,24 +23,25 @@ func Stream(lim Checker, opt Options) grpc.StreamServerInterceptor {
 			return next(srv, s)
 		}
 		rpc := l.enter(s.Context(), info.FullMethod)
-		if rpc == nil {
-			return next(srv, s)
+		if rpc.isRepeated() {
+			return next(srv, &reporting{s, rpc})
 		}
 		defer func() { rpc.leave(err) }()
-		call, err := l.admitCall(rpc, nil)
+		held, err := l.admitCall(rpc, nil)
 		if err != nil {
 			return err
 		}
 		s = &reporting{s, rpc}
-		if call == nil {
+		if held == nil {
 			return l.stream(srv, s, rpc, next)
 		}
-		return l.serve(rpc, call, func(ctx context.Context) (bool, error) {
-			w := &watched{ServerStream: s, ctx: ctx, call: call}
+		_, err = l.serve(rpc, held, func(ctx context.Context) (bool, error) {
+			w := &watched{ServerStream: s, ctx: ctx, held: held}
 			defer time.AfterFunc(establishedIfSilent, w.establish).Stop()
 			err := l.stream(srv, w, rpc, next)
 			return w.answered.Load(), err
 		})
+		return err
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 // trailer, because gRPC clients never retry a call once they have a header. It is there too if the handler
 // calls grpc.SendHeader. A denial also has the trailer grpc-retry-pushback-ms, for gRPC's retries.
 //
-// Chained interceptors report the tightest of their limits. The same interceptor counts a call once,
-// however often it is in the chain.
+// Chained interceptors report the tightest of their limits. A bucket that an outer one has charged for
+// the call is not charged the same cost again, so the same interceptor counts once.
 //
 // If a limit in flight (in_flight) counts the call, it has its place there until its handler returns. The context of the call ends if the place is lost before.
 //
@@ -28,18 +28,18 @@ func Unary(lim Checker, opt Options) grpc.UnaryServerInterceptor {
 			return next(ctx, req)
 		}
 		rpc := l.enter(ctx, info.FullMethod)
-		if rpc == nil {
-			return next(ctx, req)
+		if rpc.isRepeated() {
+			return next(rpc, req)
 		}
 		defer func() { rpc.leave(err) }()
-		call, err := l.admitCall(rpc, req)
+		held, err := l.admitCall(rpc, req)
 		if err != nil {
 			return nil, err
 		}
-		if call == nil {
+		if held == nil {
 			return next(rpc, req)
 		}
-		err = l.serve(rpc, call, func(ctx context.Context) (_ bool, err error) {
+		_, err = l.serve(rpc, held, func(ctx context.Context) (_ bool, err error) {
 			answer, err = next(ctx, req)
 			return false, err
 		})

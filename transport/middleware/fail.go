@@ -8,6 +8,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/internal/inflight"
 	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
@@ -36,6 +37,7 @@ func fail(closed bool, log *slog.Logger) func(http.ResponseWriter, *http.Request
 		case refused:
 			http.Error(w, http.StatusText(http.StatusBadRequest), http.StatusBadRequest)
 		case closed:
+			inflight.Excuse(r.Context())
 			headers.Deny(policy.Decision{DecidedBy: policy.Timeout}).Write(w, 0)
 		default:
 			next.ServeHTTP(w, r)

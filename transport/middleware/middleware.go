@@ -36,7 +36,7 @@ func New(lim Checker, opt Options) func(http.Handler) http.Handler {
 		panic(fmt.Errorf("middleware: Options: %w", err))
 	}
 	l := &limiter{
-		lim: lim, opt: opt, guard: guard, layer: nested.NewLayer(lim, opt.Headers, opt.InFlight),
+		opt: opt, guard: guard, layer: nested.NewLayer(lim, opt.Headers, opt.InFlight),
 		keys: attributekey.Finder{Logger: opt.Logger, Misspelt: opt.MisspeltAttributes},
 		warning: headers.ProxyWarning{
 			Proxies: opt.proxies(), Logger: opt.Logger,
@@ -51,7 +51,6 @@ func New(lim Checker, opt Options) func(http.Handler) http.Handler {
 
 // A limiter is one middleware.
 type limiter struct {
-	lim     Checker
 	opt     Options // with defaults
 	guard   *inflight.Guard
 	layer   *nested.Layer
@@ -95,7 +94,7 @@ func (l *limiter) limitNested(w http.ResponseWriter, r *http.Request, next http.
 func (l *limiter) admit(w http.ResponseWriter, r *http.Request, next http.Handler, outer *nested.Admission, q *query) {
 	ctx, p := r.Context(), new(passage)
 	d := &p.Decision
-	lim, call := l.lim, (*inflight.Call)(nil)
+	lim, call := l.guard.Plain(), (*inflight.Call)(nil)
 	if !q.hasSlot {
 		lim, call = l.guard.For(&q.Request)
 	}

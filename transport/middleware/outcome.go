@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"sync/atomic"
 
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
@@ -16,7 +17,7 @@ import (
 func serveInFlight(
 	ctx context.Context, call *inflight.Call, failed func(status int) bool, next http.Handler, w http.ResponseWriter, r *http.Request,
 ) {
-	a := &outcome{ResponseWriter: w, ctx: ctx}
+	a := &outcome{ResponseWriter: w, ctx: ctx, call: call}
 	returned := false
 	defer func() {
 		a.begin(http.StatusOK)
@@ -38,6 +39,7 @@ const tooLate = -1
 type outcome struct {
 	http.ResponseWriter
 	ctx    context.Context
+	call   *inflight.Call
 	status atomic.Int64 // 0 until then
 }
 
@@ -78,6 +80,9 @@ func (a *outcome) Flush() { a.FlushError() }
 
 func (a *outcome) FlushError() error {
 	a.begin(http.StatusOK)
+	if a.status.Load() == http.StatusOK && strings.HasPrefix(a.Header().Get("Content-Type"), "text/event-stream") {
+		a.call.Establish()
+	}
 	return http.NewResponseController(a.ResponseWriter).Flush()
 }
 
@@ -94,6 +99,8 @@ func (a *outcome) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 type hijackable struct{ *outcome }
 
 func (h hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	h.begin(http.StatusSwitchingProtocols)
+	if h.begin(http.StatusSwitchingProtocols); h.status.Load() == http.StatusSwitchingProtocols {
+		h.call.Establish()
+	}
 	return h.ResponseWriter.(http.Hijacker).Hijack()
 }

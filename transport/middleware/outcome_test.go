@@ -32,6 +32,10 @@ func (w *witness) Reserve(context.Context, policy.ReserveRequest) (policy.Reserv
 	return policy.Reservation{Decision: policy.Decision{Allowed: true}, ID: "r1"}, nil
 }
 
+func (w *witness) Begin(context.Context, string) (policy.Reservation, error) {
+	return policy.Reservation{Decision: policy.Decision{Allowed: true}}, nil
+}
+
 func (w *witness) Settle(ctx context.Context, _ string, _ map[string]int64) (policy.Settlement, error) {
 	w.abandoned = policy.IsAbandoned(ctx)
 	w.failed <- policy.HasFailure(ctx)

@@ -50,7 +50,7 @@ func TestResumesAtItsOwnRate(t *testing.T) {
 						t.Fatalf("%s, pause of %s s: sent at %v, want 200 ms apart", name, pause, s.sent)
 					}
 				}
-				time.Sleep(time.Minute)
+				time.Sleep(time.Second)
 				r, err := n.Reserve(t.Context(), policy.ReserveRequest{
 					Request: policy.Request{Policy: "out", Key: "http://a.example"}, ReportLimits: true,
 				})
