@@ -143,7 +143,7 @@ func (w *answerWriter) begin() {
 		w.header.Del("Content-Length")
 	}
 	hideProviderLimits(w.header, w.outer)
-	nested.SetHeaders(w.header, nested.Last(w.c.request.Context()), w.c.opt.styles(), time.Now, w.c.limits...)
+	nested.SetHeaders(w.header, nested.Last(w.c.request.Context(), w.ResponseWriter.Header()), w.c.opt.styles(), time.Now, w.c.limits...)
 	w.c.begins(w.status, hides)
 	w.setHeader()
 	w.header = w.ResponseWriter.Header() // for trailers, which follow

@@ -1,10 +1,12 @@
 package middleware
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -45,17 +47,19 @@ func New(lim Checker, opt Options) func(http.Handler) http.Handler {
 		},
 	}
 	return func(next http.Handler) http.Handler {
+		l.handlers.Add(1)
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { l.limit(w, r, next) })
 	}
 }
 
 // A limiter is one middleware.
 type limiter struct {
-	opt     Options // with defaults
-	guard   *inflight.Guard
-	layer   *nested.Layer
-	keys    attributekey.Finder
-	warning headers.ProxyWarning
+	opt      Options // with defaults
+	guard    *inflight.Guard
+	layer    *nested.Layer
+	keys     attributekey.Finder
+	warning  headers.ProxyWarning
+	handlers atomic.Int64 // how often it was applied
 }
 
 func (l *limiter) limit(w http.ResponseWriter, r *http.Request, next http.Handler) {
@@ -66,7 +70,7 @@ func (l *limiter) limit(w http.ResponseWriter, r *http.Request, next http.Handle
 	var q query
 	if err := l.describe(r, &q); err != nil {
 		l.fail(w, r, next, err)
-	} else if outer := nested.Outer(r.Context()); outer != nil {
+	} else if outer := nested.OuterHTTP(r.Context(), w.Header()); outer != nil {
 		l.limitNested(w, r, next, outer, q)
 	} else {
 		l.admit(w, r, next, nil, &q)
@@ -82,41 +86,53 @@ func (l *limiter) limitNested(w http.ResponseWriter, r *http.Request, next http.
 		p.serve(w, r, next, nil, nil)
 		return
 	}
-	for _, c := range slices.Backward(checks) {
+	for i, c := range slices.Backward(checks) {
 		q, inner := q, next
 		q.Policy, q.hasSlot, q.findsKey = c.Policy, c.HasSlot, q.findsKey && c.Policy == q.Policy
-		next = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { l.admit(w, r, inner, nested.Last(r.Context()), &q) })
+		next = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			previous := outer
+			if i > 0 {
+				previous = cmp.Or(nested.Last(r.Context(), w.Header()), outer)
+			}
+			l.admit(w, r, inner, previous, &q)
+		})
 	}
 	next.ServeHTTP(w, r)
 }
 
 // admit checks q, and then serves or denies the request.
 func (l *limiter) admit(w http.ResponseWriter, r *http.Request, next http.Handler, outer *nested.Admission, q *query) {
-	ctx, p := r.Context(), new(passage)
-	d := &p.Decision
+	ctx := r.Context()
 	lim, call := l.guard.Plain(), (*inflight.Call)(nil)
 	if !q.hasSlot {
 		lim, call = l.guard.For(&q.Request)
 	}
 	defer call.End(ctx)
+	var d policy.Decision
 	var err error
 	if q.findsKey {
-		*d, err = l.keys.Check(ctx, lim, q.Request, q.address)
+		d, err = l.keys.Check(ctx, lim, q.Request, q.address)
 	} else {
-		*d, err = lim.Check(ctx, q.Request)
+		d, err = lim.Check(ctx, q.Request)
 	}
-	if err = undecided.Err(d, err); err != nil {
+	if err = undecided.Err(&d, err); err != nil {
 		l.fail(w, r, next, l.explain(r, err))
 		return
 	}
-	nested.SetHeaders(w.Header(), outer, l.opt.Headers, time.Now, *d)
+	header := w.Header()
+	nested.SetHeaders(header, outer, l.opt.Headers, time.Now, d)
 	switch {
 	case !d.Allowed:
 		inflight.Excuse(ctx)
-		l.opt.OnDeny(w, r, *d)
+		l.opt.OnDeny(w, r, d)
 	case d.Wait() > 0 && !await(ctx, d.Wait()):
 		w.WriteHeader(http.StatusServiceUnavailable)
-	default:
+	case outer == nil && call == nil && header != nil && l.handlers.Load() == 1:
+		defer nested.Register(header, l.layer, &q.Request, &d).Remove()
+		next.ServeHTTP(w, r)
+	default: // only a context also reaches past a handler that buffers the response
+		p := new(passage)
+		p.Decision = d
 		p.Init(ctx, outer, l.layer, &q.Request)
 		p.serve(w, r, next, call, l.opt.Failed)
 	}

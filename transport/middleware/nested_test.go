@@ -28,15 +28,21 @@ func route(pattern string, h http.Handler) *http.ServeMux {
 	return mux
 }
 
+// cloning passes on a copy of the request, and a wrapper of the response.
+func cloning(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		next.ServeHTTP(struct{ http.ResponseWriter }{w}, r.Clone(r.Context()))
+	})
+}
+
 func TestNestedHeaders(t *testing.T) {
 	const policies = "policies: {tight: {key: [ip], limits: [{rate: 2/h}]}, loose: {key: [ip], limits: [{rate: 100/h}]}}"
-	timeout := func(h http.Handler) http.Handler { return http.TimeoutHandler(h, time.Hour, "") }
 	for _, order := range [][2]string{{"tight", "loose"}, {"loose", "tight"}} {
 		outer := middleware.New(limiterAt(t, policies, new(clock)), middleware.Options{
 			Policy: order[0], Headers: []headers.Style{headers.OpenAI, headers.GitHub},
 		})
 		inner := middleware.New(limiterAt(t, policies, new(clock)), middleware.Options{Policy: order[1]})
-		h := send(outer(timeout(inner(hello))), nil).Header()
+		h := send(outer(cloning(inner(hello))), nil).Header()
 		if h.Get("X-RateLimit-Limit") != "2" || h.Get("X-RateLimit-Remaining") != "1" || h.Get("X-RateLimit-Remaining-Requests") != "1" ||
 			!strings.Contains(h.Get("RateLimit"), `"tight";r=1`) || !strings.Contains(h.Get("RateLimit"), `"loose";r=99`) {
 			t.Errorf("%s around %s: %v", order[0], order[1], h)
@@ -61,7 +67,7 @@ func TestNestedCountsOnce(t *testing.T) {
 			}{
 				"one middleware, three times": {func(mw func(int64) func(http.Handler) http.Handler) http.Handler {
 					one := mw(1)
-					return one(one(route("GET /a/{id}", one(hello))))
+					return one(http.TimeoutHandler(one(route("GET /a/{id}", one(hello))), time.Hour, ""))
 				}, 12},
 				"two alike": {func(mw func(int64) func(http.Handler) http.Handler) http.Handler { return mw(1)(mw(1)(hello)) }, 12},
 				"another cost": {func(mw func(int64) func(http.Handler) http.Handler) http.Handler {
@@ -129,6 +135,7 @@ func TestBatchIsCounted(t *testing.T) {
 // from metrics around the middleware, nor its form from the server that cleans up after it.
 func TestOuterHandlersSeeResults(t *testing.T) {
 	limited := middleware.New(limiterAt(t, "policies: {api: {key: [ip], limits: [{rate: 5/day}]}}", new(clock)), middleware.Options{})
+	limited(hello) // applied once, it would pass the request itself
 	parse := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { r.FormValue("a") })
 	for want, next := range map[string]http.Handler{"1": route("POST /a/{id}", parse), "": parse} {
 		r := httptest.NewRequestWithContext(t.Context(), "POST", "/a/1",

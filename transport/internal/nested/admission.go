@@ -42,16 +42,10 @@ func (a *Admission) Value(key any) any {
 	return a.Context.Value(key)
 }
 
-// Last returns the innermost admission of ctx, or nil.
-func Last(ctx context.Context) *Admission {
-	a, _ := ctx.Value(admissionKey{}).(*Admission)
-	return a
-}
-
-// Outer is like Last, but returns each admission only once. A handler that dispatches further
-// requests under its own context, such as those of a batch, thus cannot get them past the limit.
+// Outer returns the innermost admission of ctx, or nil. It returns each only once, so a handler that
+// dispatches further requests under its own context, as for a batch, cannot get them past the limit.
 func Outer(ctx context.Context) *Admission {
-	if a := Last(ctx); a != nil && a.continued.CompareAndSwap(false, true) {
+	if a, ok := ctx.Value(admissionKey{}).(*Admission); ok && !a.continued.Swap(true) {
 		return a
 	}
 	return nil

@@ -1,0 +1,99 @@
+package nested
+
+import (
+	"context"
+	"net/http"
+	"reflect"
+	"sync"
+	"sync/atomic"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+// A new context needs a copy of the http.Request, which costs more than the check. Few requests meet a
+// second layer, so the outermost one registers its admission here instead, for as long as its handler
+// runs. The key is the identity of the response's header map, which every wrapper of a ResponseWriter
+// passes on unless it buffers the response.
+
+// An Entry is an admission in the registry.
+type Entry struct {
+	key       uintptr
+	header    http.Header // keeps the key from being reused
+	next      *Entry
+	layer     *Layer
+	asked     asked
+	decision  policy.Decision
+	continued bool
+}
+
+type shard struct {
+	mu    sync.Mutex // guards the list and its entries
+	first atomic.Pointer[Entry]
+}
+
+const shardBits = 10
+
+var (
+	registry [1 << shardBits]shard
+	entries  = sync.Pool{New: func() any { return new(Entry) }}
+)
+
+func keyOf(h http.Header) uintptr { return reflect.ValueOf(h).Pointer() }
+
+func shardOf(key uintptr) *shard { return &registry[uint64(key)*0x9e3779b97f4a7c15>>(64-shardBits)] }
+
+// Register records that l has admitted req, whose response has the non-nil header h. The caller must
+// call Remove when its handler returns.
+func Register(h http.Header, l *Layer, req *policy.Request, d *policy.Decision) *Entry {
+	e := entries.Get().(*Entry)
+	e.key, e.header, e.layer, e.asked, e.decision, e.continued = keyOf(h), h, l, askedOf(req), *d, false
+	s := shardOf(e.key)
+	s.mu.Lock()
+	e.next = s.first.Swap(e)
+	s.mu.Unlock()
+	return e
+}
+
+// Remove takes e out of the registry.
+func (e *Entry) Remove() {
+	s := shardOf(e.key)
+	s.mu.Lock()
+	if !s.first.CompareAndSwap(e, e.next) {
+		before := s.first.Load()
+		for before.next != e {
+			before = before.next
+		}
+		before.next = e.next
+	}
+	s.mu.Unlock()
+	entries.Put(e)
+}
+
+// Last returns the innermost admission of a request, or nil. h is the header of its response.
+func Last(ctx context.Context, h http.Header) *Admission { return find(ctx, h, false) }
+
+// OuterHTTP is Outer for a request whose response has the header h. It also searches the registry.
+func OuterHTTP(ctx context.Context, h http.Header) *Admission { return find(ctx, h, true) }
+
+func find(ctx context.Context, h http.Header, once bool) *Admission {
+	if a, ok := ctx.Value(admissionKey{}).(*Admission); ok {
+		if once {
+			return Outer(a)
+		}
+		return a
+	}
+	key := keyOf(h)
+	s := shardOf(key)
+	if s.first.Load() == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for e := s.first.Load(); e != nil; e = e.next {
+		if e.key == key && !(once && e.continued) {
+			e.continued = e.continued || once
+			return &Admission{Context: ctx, Decision: e.decision, layer: e.layer, asked: e.asked}
+		}
+	}
+	return nil
+}
