@@ -13,13 +13,13 @@ const maxTurnMargin = 50 * time.Millisecond
 // remaining time, or the last 50 ms if that is less, because the request needs time to be served.
 //
 // It is for callers that sleep for Wait themselves. They should then refund the check or cancel the
-// reservation, so that another request gets the turn.
-func (d *Decision) DenyIfLate(ctx context.Context) bool {
+// reservation, so that another request gets the turn. now is time.Now, and is called only if there is a wait.
+func (d *Decision) DenyIfLate(ctx context.Context, now func() time.Time) bool {
 	if d.Wait() <= 0 {
 		return false
 	}
 	deadline, ok := ctx.Deadline()
-	if left := time.Until(deadline); !ok || d.Wait() <= left-min(left/10, maxTurnMargin) {
+	if left := deadline.Sub(now()); !ok || d.Wait() <= left-min(left/10, maxTurnMargin) {
 		return false
 	}
 	d.Allowed, d.Refusal, d.Remaining = false, WaitTooLong, 0

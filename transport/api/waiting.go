@@ -27,7 +27,7 @@ func (c *Client) Wait(ctx context.Context, req policy.Request) (policy.Decision,
 	if err != nil || d.Wait() <= 0 || !req.IsTake() {
 		return d, err
 	}
-	if d.DenyIfLate(ctx) {
+	if d.DenyIfLate(ctx, time.Now) {
 		c.returnTurn(ctx, req, &d)
 		return d, nil
 	}

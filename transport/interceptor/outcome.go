@@ -60,24 +60,15 @@ const (
 // watched is a stream that counts as in flight.
 type watched struct {
 	grpc.ServerStream
-	ctx         context.Context
-	held        []*inflight.Call
-	answered    atomic.Bool
-	established atomic.Bool
-}
-
-func (s *watched) establish() {
-	if !s.established.Swap(true) {
-		for _, call := range s.held {
-			call.Establish()
-		}
-	}
+	ctx      context.Context
+	stream   inflight.Stream
+	answered atomic.Bool
 }
 
 func (s *watched) Context() context.Context { return s.ctx }
 
 func (s *watched) SendHeader(md metadata.MD) error {
-	s.establish()
+	s.stream.Establish()
 	return s.ServerStream.SendHeader(md)
 }
 
@@ -85,16 +76,14 @@ func (s *watched) SendMsg(m any) error {
 	err := s.ServerStream.SendMsg(m)
 	if err == nil {
 		s.answered.Store(true)
-		s.establish()
+		s.stream.Establish()
 	}
 	return err
 }
 
 // RecvMsg keeps a message that is too large or malformed from counting against the backend.
 func (s *watched) RecvMsg(m any) error {
-	if !s.established.Load() {
-		defer time.AfterFunc(establishedIfReceiving, s.establish).Stop()
-	}
+	defer s.stream.EstablishAfter(establishedIfReceiving)()
 	err := s.ServerStream.RecvMsg(m)
 	if code := status.Code(err); code == codes.ResourceExhausted || code == codes.Internal {
 		inflight.Excuse(s.ctx)

@@ -3,10 +3,11 @@ package interceptor
 import (
 	"context"
 	"errors"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
+
+	"github.com/drossel-dev/drossel/transport/internal/inflight"
 )
 
 // Stream returns an interceptor that asks lim before each stream is opened, and with Options.PerMessage for each message that it receives. A
@@ -36,8 +37,8 @@ func Stream(lim Checker, opt Options) grpc.StreamServerInterceptor {
 			return l.stream(srv, s, rpc, next)
 		}
 		_, err = l.serve(rpc, held, func(ctx context.Context) (bool, error) {
-			w := &watched{ServerStream: s, ctx: ctx, held: held}
-			defer time.AfterFunc(establishedIfSilent, w.establish).Stop()
+			w := &watched{ServerStream: s, ctx: ctx, stream: inflight.Stream{Calls: held}}
+			defer w.stream.EstablishAfter(establishedIfSilent)()
 			err := l.stream(srv, w, rpc, next)
 			return w.answered.Load(), err
 		})

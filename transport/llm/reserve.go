@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -34,7 +35,7 @@ func (c *call) reserve(ctx context.Context) *refusal {
 		if r.DecidedBy != policy.Unknown {
 			c.limits = append([]policy.Decision{r.Decision}, r.Limits...)
 		}
-		if late = r.DenyIfLate(ctx); !late && await(ctx, r.Wait()) {
+		if late = r.DenyIfLate(ctx, time.Now); !late && await(ctx, r.Wait()) {
 			r, err = c.lim.Begin(ctx, c.id)
 			err = undecided.Err(&r.Decision, err)
 		}

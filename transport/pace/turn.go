@@ -109,7 +109,7 @@ func (o *Options) ask(
 				return taken, 0, fmt.Errorf("request not sent, its own limit could not be checked: %w", err)
 			}
 			return taken, 0, nil
-		case d.Wait() > room, d.DenyIfLate(ctx):
+		case d.Wait() > room, d.DenyIfLate(ctx, time.Now):
 			return taken, 0, &LimitedError{Decision: d}
 		case d.Allowed:
 			return taken, d.Wait(), nil // a pacer has spread its turns already

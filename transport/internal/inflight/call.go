@@ -89,7 +89,7 @@ func (c *Call) Check(ctx context.Context, req policy.Request) (policy.Decision, 
 	r, err := c.at.Reserve(ctx, policy.ReserveRequest{Request: req, Begin: true, Life: Life})
 	switch {
 	case err != nil:
-	case r.DenyIfLate(ctx):
+	case r.DenyIfLate(ctx, time.Now):
 		c.returnTurn(ctx, r.ID)
 	case r.Allowed:
 		c.made, c.costs = r, req.Costs

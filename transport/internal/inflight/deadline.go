@@ -2,6 +2,7 @@ package inflight
 
 import (
 	"context"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
@@ -12,7 +13,7 @@ type punctual struct{ lim Checker }
 
 func (p *punctual) Check(ctx context.Context, req policy.Request) (d policy.Decision, err error) {
 	d, err = p.lim.Check(ctx, req)
-	if err == nil && d.DenyIfLate(ctx) && req.IsTake() && !d.Degraded {
+	if err == nil && d.DenyIfLate(ctx, time.Now) && req.IsTake() && !d.Degraded {
 		req.Refund = true
 		_, _ = p.lim.Check(context.WithoutCancel(ctx), req) // a failure only admits less later
 	}
