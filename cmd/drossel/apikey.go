@@ -45,7 +45,7 @@ All nodes know of a change in less than a second.`,
 }
 
 func apiKeyHashCommand() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "hash",
 		Short: "Print the hash of each key on the standard input",
 		Long: `Hash reads keys, one a line, and prints the SHA-256 of each in hex. Spaces around a key
@@ -61,7 +61,8 @@ and "Bearer " before it do not count. It asks no node. A key should be random, w
 					continue
 				}
 				none = false
-				if _, err := fmt.Fprintln(cmd.OutOrStdout(), policy.HashKey(key)); err != nil {
+				hash := policy.HashKey(key).String()
+				if err := printResult(cmd, map[string]string{"hash": hash}, "%s\n", hash); err != nil {
 					return err
 				}
 			}
@@ -74,6 +75,8 @@ and "Bearer " before it do not count. It asks no node. A key should be random, w
 			return nil
 		},
 	}
+	addExplicitJSON(cmd)
+	return cmd
 }
 
 // apiKeyChange is what is sent of one key.
@@ -96,8 +99,8 @@ func (c client) sendAPIKeys(cmd *cobra.Command, keys []apiKeyChange) ([]keyStore
 	return out.Results, err
 }
 
-// changeAPIKey sends one key, and reports the result to out.
-func changeAPIKey(cmd *cobra.Command, out io.Writer, addr string, k apiKeyChange, done string) error {
+// changeAPIKey sends one key and prints the result. plain is the key itself if it is new.
+func changeAPIKey(cmd *cobra.Command, addr string, k apiKeyChange, plain, done string) error {
 	all, err := client{addr}.sendAPIKeys(cmd, []apiKeyChange{k})
 	if err != nil {
 		return err
@@ -124,8 +127,17 @@ func changeAPIKey(cmd *cobra.Command, out io.Writer, addr string, k apiKeyChange
 	if !all[0].Kept && !all[0].Copied {
 		fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: only in the memory of %s (no --data-dir, no other node): it is lost with that\n", all[0].Owner)
 	}
-	_, err = fmt.Fprintf(out, "%s at %s%s\n", done, all[0].Owner, all[0].safe())
-	return err
+	result := struct {
+		Key  string `json:"key,omitempty"`
+		Hash string `json:"hash"`
+		keyStored
+	}{plain, k.Hash, all[0]}
+	text := fmt.Sprintf("%s at %s%s", done, all[0].Owner, all[0].safe())
+	if plain != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), text)
+		text = plain
+	}
+	return printResult(cmd, result, "%s\n", text)
 }
 
 func apiKeySetCommand() *cobra.Command {
@@ -140,11 +152,11 @@ The exit code is 0 if it is set, 1 if it is wrong, 2 if no node could be asked.`
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			k.Hash = args[0]
-			return changeAPIKey(cmd, cmd.OutOrStdout(), addr, k, "set")
+			return changeAPIKey(cmd, addr, k, "", "set")
 		},
 	}
 	addOwnerFlags(cmd, &k)
-	addAddr(cmd, &addr)
+	addChangeFlags(cmd, &addr)
 	return cmd
 }
 
@@ -168,10 +180,10 @@ there is no such key, or if the key still works: the policy file lists it, or th
 policies do not enforce api_keys.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return changeAPIKey(cmd, cmd.OutOrStdout(), addr, apiKeyChange{Hash: args[0], Revoke: true}, "revoked")
+			return changeAPIKey(cmd, addr, apiKeyChange{Hash: args[0], Revoke: true}, "", "revoked")
 		},
 	}
-	addAddr(cmd, &addr)
+	addChangeFlags(cmd, &addr)
 	return cmd
 }
 
@@ -224,7 +236,9 @@ each key is a line of its own.`,
 		},
 	}
 	cmd.Flags().StringVar(&tenant, "tenant", "", "`TEXT` that the tenant begins with")
-	addFlags(cmd, &addr, &asJSON)
+	addAddr(cmd, &addr)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	addIgnoredWide(cmd)
 	return cmd
 }
 
@@ -255,10 +269,12 @@ be asked.`,
 			im := apiKeyImport{cmd: cmd, client: client{addr}, turns: make(chan struct{}, importers)}
 			err = im.read(in)
 			im.sending.Wait()
-			fmt.Fprintf(cmd.OutOrStdout(), "%s\n", counted(im.set, "key is set", "keys are set"))
+			text := counted(im.set, "key is set", "keys are set") + "\n"
 			if im.unchanged > 0 {
-				fmt.Fprintf(cmd.OutOrStdout(), "%s nothing\n", counted(im.unchanged, "line changed", "lines changed"))
+				text += counted(im.unchanged, "line changed", "lines changed") + " nothing\n"
 			}
+			counts := map[string]int{"set": im.set, "unchanged": im.unchanged, "refused": im.refused}
+			err = errors.Join(err, printResult(cmd, counts, "%s", text))
 			if im.warning != "" {
 				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", printable(im.warning))
 			}
@@ -268,7 +284,7 @@ be asked.`,
 			return err
 		},
 	}
-	addAddr(cmd, &addr)
+	addChangeFlags(cmd, &addr)
 	return cmd
 }
 

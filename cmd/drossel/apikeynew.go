@@ -3,7 +3,6 @@ package main
 import (
 	"crypto/rand"
 	"errors"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -33,14 +32,10 @@ The exit code is 0 if the key works, 1 if a flag is wrong, 2 if no node could be
 			}
 			key := apiKeyPrefix + rand.Text()
 			k.Hash = policy.HashKey(key).String()
-			if err := changeAPIKey(cmd, cmd.ErrOrStderr(), addr, k, "hash "+k.Hash+" set"); err != nil {
-				return err
-			}
-			_, err := fmt.Fprintln(cmd.OutOrStdout(), key)
-			return err
+			return changeAPIKey(cmd, addr, k, key, "hash "+k.Hash+" set")
 		},
 	}
 	addOwnerFlags(cmd, &k)
-	addAddr(cmd, &addr)
+	addChangeFlags(cmd, &addr)
 	return cmd
 }

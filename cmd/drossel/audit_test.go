@@ -68,7 +68,7 @@ func TestCommandOfALaterVersion(t *testing.T) {
 	server := httptest.NewServer(web.Handler(nil, web.Config{}))
 	defer server.Close()
 	for _, command := range []string{"audit", "forget-key api ann"} {
-		if s := drossel(t, "", append(strings.Fields(command), "--addr", server.URL)...); s.code != cli.ExitUnknown || !strings.Contains(s.errors, "of an earlier version") {
+		if s := drossel(t, "", append(strings.Fields(command), "--addr", server.URL)...); s.code != cli.ExitUnknown || !strings.Contains(s.errors, "runs an older version") {
 			t.Errorf("%s: %+v", command, s)
 		}
 	}

@@ -27,8 +27,6 @@ It outlasts changes of the policies, and with --data-dir a restart of all nodes.
 A policy with protect also has an automatic breaker for each backend. Status shows
 those that are open, and close closes them until calls fail again.`,
 		Example: "  drossel breaker open search --reason \"the index is rebuilt\"\n  drossel breaker status\n  drossel breaker close search",
-		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(
 		breakerChangeCommand("open", "Deny all requests of a policy, at all nodes"),
@@ -39,7 +37,6 @@ those that are open, and close closes them until calls fail again.`,
 
 func breakerChangeCommand(verb, short string) *cobra.Command {
 	var addr string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   verb + " POLICY",
 		Short: short,
@@ -58,26 +55,27 @@ have not answered or are too old: they are named, and the others go by it.`,
 			if !s.Kept && anyOpen(&s) {
 				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning: this node does not have the breaker on disk (--data-dir), so a restart of all nodes may close it")
 			}
-			if s.Unchanged && !asJSON {
+			if s.Unchanged && !wantsJSON(cmd) {
 				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: the breaker was in this state already: only its time and reason changed")
 			}
-			err := showBreakers(cmd.OutOrStdout(), &s, asJSON, automaticClosed)
+			err := showBreakers(cmd.OutOrStdout(), &s, wantsJSON(cmd), automaticClosed)
 			if anyOpen(&s) != (verb == "open") {
 				return errors.New("another change of the breaker has won over this one: run the command again if you still want it")
 			}
 			return err
 		},
 	}
-	addFlags(cmd, &addr, &asJSON)
+	addChangeFlags(cmd, &addr)
+	addIgnoredWide(cmd)
 	return cmd
 }
 
 func breakerStatusCommand() *cobra.Command {
 	var addr string
-	var asJSON bool
 	cmd := &cobra.Command{
-		Use:   "status [POLICY]",
-		Short: "Show which breakers are open, since when, by whom and why",
+		Aliases: []string{"status", "get"},
+		Use:     "list [POLICY]",
+		Short:   "Show which breakers are open, since when, by whom and why",
 		Long: `Status shows the breaker of a policy, or all that were ever opened by hand.
 It also shows the automatic breakers of protected backends that are open.
 It needs the role read.
@@ -91,10 +89,12 @@ some nodes have not answered or are too old: they are named.`,
 			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/breakers?"+url.Values{"policy": args}.Encode(), nil, &s); err != nil {
 				return err
 			}
-			return showBreakers(cmd.OutOrStdout(), &s, asJSON, automaticOpen)
+			return showBreakers(cmd.OutOrStdout(), &s, wantsJSON(cmd), automaticOpen)
 		},
 	}
-	addFlags(cmd, &addr, &asJSON)
+	addAddr(cmd, &addr)
+	addJSON(cmd)
+	addIgnoredWide(cmd)
 	return cmd
 }
 

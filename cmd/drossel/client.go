@@ -73,7 +73,10 @@ func (c client) askWithin(ctx context.Context, timeout time.Duration, method, pa
 	return nil
 }
 
-// refusal is the error that a node answered with.
+// errUnsupported is wrapped by the error for a route that the node does not have.
+var errUnsupported = errors.New("runs an older version that does not support this command")
+
+// refusal converts a node's error response.
 func refusal(addr string, status int, text []byte) error {
 	var answer struct {
 		Error struct{ Code, Message string }
@@ -85,7 +88,7 @@ func refusal(addr string, status int, text []byte) error {
 		return cli.Unknown(fmt.Errorf("%s answers %d and not like a node: is it the --http address?", addr, status))
 	}
 	if status == http.StatusNotFound && strings.HasPrefix(answer.Error.Message, "no such path") {
-		return cli.Unknown(fmt.Errorf("the node at %s does not know this command: it is of an earlier version, so update it or ask another node", addr))
+		return cli.Unknown(fmt.Errorf("the node at %s %w: upgrade it, or use another node", addr, errUnsupported))
 	}
 	err := errors.New(answer.Error.Message)
 	switch status {

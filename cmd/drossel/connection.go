@@ -13,9 +13,9 @@ import (
 	"unicode"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/settings"
 	"github.com/drossel-dev/drossel/node/keyfiles"
 	"github.com/drossel-dev/drossel/transport/access"
 )
@@ -30,15 +30,26 @@ type connection struct {
 
 type connectionKey struct{}
 
-// addConnection adds the flags that say so.
-func addConnection(flags *pflag.FlagSet) {
-	flags.String("token", "", "`TOKEN` that the node asks for; others on this machine see the command line, so set DROSSEL_TOKEN instead, or use --token-file")
-	flags.String("token-file", "", "`FILE` with that token")
-	flags.String("reason", "", "`TEXT` that says why you change something, for the record that drossel audit shows")
-	flags.String("tls-ca", "", "`FILE` with the authorities, in PEM, that the certificate of the node is by (default: those of the machine); with a flag of TLS --addr stands for https")
-	flags.String("tls-name", "", "`NAME` that this certificate is for, if it is not that of --addr")
-	flags.String("tls-cert", "", "`FILE` with a certificate to show, if the node asks for one")
-	flags.String("tls-key", "", "`FILE` with its private key (default: that of --tls-cert)")
+// addConnection adds the flags that setConnection reads.
+func addConnection(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.String("token", "",
+		"access `TOKEN`; prefer DROSSEL_TOKEN or --token-file, because other users can see the command line")
+	flags.String("token-file", "", "read the access token from `FILE`")
+	flags.String("tls-ca", "",
+		"CA bundle `FILE` (PEM) used to verify the node's certificate; any TLS flag implies https (default: the "+
+			"system's CAs)")
+	flags.String("tls-server-name", "",
+		"server `NAME` to expect in the node's certificate (default: the host of --addr)")
+	flags.String("tls-cert", "", "client certificate `FILE` (PEM) for mutual TLS")
+	flags.String("tls-key", "", "private key `FILE` for --tls-cert (default: the certificate file)")
+	settings.Alias(flags, "tls-server-name", "tls-name")
+	cli.GroupFlags(cmd, "Connection flags", "addr", "token", "token-file", "tls-ca", "tls-server-name", "tls-cert",
+		"tls-key")
+
+	// Read-only commands accept --reason because earlier releases did. See addChangeFlags.
+	flags.String("reason", "", "`TEXT` to record in the audit log as the reason for this change")
+	flags.Lookup("reason").Hidden = true
 }
 
 // setConnection has a command ask nodes as its flags say.
@@ -62,7 +73,7 @@ func setConnection(cmd *cobra.Command) error {
 			tokenErr = fmt.Errorf("--token-file: %w", tokenErr)
 		}
 	}
-	config, err := clientTLS(text("tls-ca"), text("tls-name"), text("tls-cert"), text("tls-key"))
+	config, err := clientTLS(text("tls-ca"), text("tls-server-name"), text("tls-cert"), text("tls-key"))
 	if err = errors.Join(tokenErr, err); err != nil {
 		return err
 	}

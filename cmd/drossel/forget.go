@@ -1,17 +1,17 @@
 package main
 
 import (
-	"fmt"
 	"net/http"
 
 	"github.com/spf13/cobra"
 )
 
-func forgetCommand() *cobra.Command {
+func membersRemoveCommand() *cobra.Command {
 	var addr string
 	cmd := &cobra.Command{
-		Use:   "forget NAME",
-		Short: "Drop a member that is gone for good",
+		Aliases: []string{"forget"},
+		Use:     "rm NAME",
+		Short:   "Drop a member that is gone for good",
 		Long: `Forget has the node at --addr drop a member from the list whose majority counts,
 without asking for a majority: that is for when there is none, because too many
 are gone at once. The other members hear of it from that node. A member that is
@@ -32,14 +32,15 @@ node that was asked, 2 if the node did not answer.`,
 			in := struct {
 				Member string `json:"member"`
 			}{args[0]}
-			var out struct{ Forgotten string }
+			var out struct {
+				Forgotten string `json:"forgotten"`
+			}
 			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/members/forget", in, &out); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s is forgotten\n", out.Forgotten)
-			return err
+			return printResult(cmd, out, "%s is forgotten\n", out.Forgotten)
 		},
 	}
-	addAddr(cmd, &addr)
+	addChangeFlags(cmd, &addr)
 	return cmd
 }

@@ -18,7 +18,7 @@ import (
 
 func forgetKeyCommand() *cobra.Command {
 	var addr, attribute string
-	var asJSON, dry, keep bool
+	var dry, keep bool
 	cmd := &cobra.Command{
 		Use:   "forget-key POLICY PART...",
 		Short: "Remove what is kept about a customer",
@@ -57,7 +57,7 @@ reached: try again then.`,
 			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/keys/forget", in, &f); err != nil {
 				return err
 			}
-			if asJSON {
+			if wantsJSON(cmd) {
 				if err := json.NewEncoder(cmd.OutOrStdout()).Encode(f); err != nil {
 					return err
 				}
@@ -71,8 +71,7 @@ reached: try again then.`,
 	flags.StringVar(&attribute, "attr", "", "`NAME=VALUE` of an attribute, such as user=ann: all keys with it, in all policies")
 	flags.BoolVar(&dry, "dry-run", false, "only say what would be removed")
 	flags.BoolVar(&keep, "keep-counts", false, "leave what was counted until the limits are full again, so that the customer has no full limit at once")
-	flags.BoolVar(&asJSON, "json", false, "print as JSON")
-	addAddr(cmd, &addr)
+	addChangeFlags(cmd, &addr)
 	return cmd
 }
 

@@ -12,10 +12,11 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-func limitsCommand() *cobra.Command {
+func overrideCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "limits",
-		Short: "Give single keys limits of their own",
+		Aliases: []string{"limits", "overrides"},
+		Use:     "override",
+		Short:   "Give single keys limits of their own",
 		Long: `Limits reads and writes the limits store: what a key of a policy has in place of
 what its policy would give it, a tier of the policy, limits of its own, or none.
 It lies at the key's owner, has a copy at another node, and is on disk where nodes
@@ -33,7 +34,8 @@ A limit has the name of one of the policy, if the policy has several, and what i
 said of it (its unit, say) is as it is there. The other limits of the key stay as they
 are, unless --only is given. So a key with a rate of its own keeps its daily quota.`,
 	}
-	cmd.AddCommand(limitsSetCommand(), limitsGetCommand(), limitsRemoveCommand(), limitsListCommand(), limitsImportCommand())
+	cmd.AddCommand(limitsListCommand(), limitsGetCommand(), limitsSetCommand(), limitsRemoveCommand(),
+		limitsImportCommand())
 	return cmd
 }
 
@@ -138,7 +140,7 @@ The exit code is 0 if it is set, 1 if it is wrong, 2 if no node could be asked.`
 	flags.StringVar(&k.limits, "limits", "", "`LIST` of limits as in a policy, such as '[{name: in, rate: 1M/min}]'")
 	flags.BoolVar(&k.unlimited, "unlimited", false, "nothing limits the key")
 	flags.BoolVar(&only, "only", false, "the key has no other limits than these")
-	addAddr(cmd, &addr)
+	addChangeFlags(cmd, &addr)
 	return cmd
 }
 
@@ -152,19 +154,20 @@ func limitsRemoveCommand() *cobra.Command {
 			return limitsChange(cmd, addr, http.MethodDelete, args, nil)
 		},
 	}
-	addAddr(cmd, &addr)
+	addChangeFlags(cmd, &addr)
 	return cmd
 }
 
 // keyStored is what a node says of one key.
 type keyStored struct {
-	Number       uint64
-	Owner        string
-	Kept, Copied bool
-	Dropped      []string
-	Unchanged    bool
-	Warning      string
-	Error        *struct{ Code, Message string }
+	Number    uint64                          `json:"number"`
+	Owner     string                          `json:"owner"`
+	Kept      bool                            `json:"kept"`
+	Copied    bool                            `json:"copied"`
+	Dropped   []string                        `json:"dropped,omitempty"`
+	Unchanged bool                            `json:"unchanged"`
+	Warning   string                          `json:"warning,omitempty"`
+	Error     *struct{ Code, Message string } `json:"error,omitempty"`
 }
 
 const alreadySet = "nothing changed: already set"
@@ -185,14 +188,13 @@ func limitsChange(cmd *cobra.Command, addr, method string, args []string, in any
 	done := "set"
 	switch {
 	case method == http.MethodDelete && out.Unchanged:
-		_, err := fmt.Fprintln(cmd.OutOrStdout(), "nothing changed: the key has no stored override")
-		return err
+		return printResult(cmd, out, "nothing changed: the key has no stored override\n")
 	case method == http.MethodDelete:
 		done = "removed"
 	case out.Unchanged:
 		done = alreadySet
 	}
-	if _, err := fmt.Fprintf(cmd.OutOrStdout(), "%s at %s%s\n", done, out.Owner, out.safe()); err != nil {
+	if err := printResult(cmd, out, "%s at %s%s\n", done, out.Owner, out.safe()); err != nil {
 		return err
 	}
 	if len(out.Dropped) > 0 {
@@ -233,5 +235,6 @@ nothing, or there is no such policy, 2 if no node could be asked.`,
 		},
 	}
 	addAddr(cmd, &addr)
+	addJSON(cmd) // the output is always JSON
 	return cmd
 }

@@ -68,7 +68,12 @@ be asked.`,
 			}
 			defer in.Close()
 			err = im.run(cmd.Context(), in)
-			im.report(cmd.OutOrStdout(), cmd.ErrOrStderr())
+			if wantsJSON(cmd) {
+				im.report(io.Discard, cmd.ErrOrStderr())
+				err = errors.Join(err, printJSON(cmd.OutOrStdout(), im.counts()))
+			} else {
+				im.report(cmd.OutOrStdout(), cmd.ErrOrStderr())
+			}
 			if err == nil && im.refused > 0 {
 				err = fmt.Errorf("%s refused", counted(im.refused, "line was", "lines were"))
 			}
@@ -79,7 +84,7 @@ be asked.`,
 	flags.StringVar(&im.policy, "policy", "", "`NAME` of the policy of all lines")
 	flags.BoolVar(&im.only, "only", false, "limits replace all that a key has, also those that the line does not name")
 	flags.BoolVar(&im.dryRun, "dry-run", false, "say what would change, and change nothing")
-	addAddr(cmd, &addr)
+	addChangeFlags(cmd, &addr)
 	return cmd
 }
 

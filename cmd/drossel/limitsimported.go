@@ -95,6 +95,14 @@ func (im *importer) note(line int, r *importResult) {
 	im.changes = noted(im.changes, lineError{line, text})
 }
 
+// counts returns the summary for --json.
+func (im *importer) counts() map[string]int {
+	if im.dryRun {
+		return map[string]int{"new": im.fresh, "changed": im.changed, "unchanged": im.same, "refused": im.refused}
+	}
+	return map[string]int{"set": im.set, "refused": im.refused}
+}
+
 // report says what has become of the file.
 func (im *importer) report(out, notes io.Writer) {
 	if len(im.ignored) > 0 {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/settings"
 )
 
 func limitsListCommand() *cobra.Command {
@@ -37,7 +38,7 @@ node could be asked.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if l.most < 0 {
-				return fmt.Errorf("--most is %d, want 1 or more, or 0 for all", l.most)
+				return fmt.Errorf("--max-results is %d, want 1 or more, or 0 for all", l.most)
 			}
 			return l.run(cmd)
 		},
@@ -46,7 +47,8 @@ node could be asked.`,
 	flags.StringVar(&l.policy, "policy", "", "`NAME` of the policy whose keys are listed (default: all)")
 	flags.StringVar(&l.prefix, "prefix", "", "`TEXT` that keys begin with")
 	flags.StringVar(&l.after, "after", "", "`PLACE` to go on from, as the last list said")
-	flags.IntVar(&l.most, "most", 0, "`NUMBER` of keys to list at the most; 0 for all")
+	flags.IntVar(&l.most, "max-results", 0, "`NUMBER` of keys to list at the most; 0 for all")
+	settings.Alias(flags, "max-results", "most")
 	addFlags(cmd, &l.addr, &l.asJSON)
 	return cmd
 }

@@ -1,8 +1,5 @@
-// Command drossel limits rates for a fleet without a central store: it runs a node of a cluster (serve), asks one
-// (check, reserve, settle, cancel, members, ring, leases, differences), writes, tests and applies policies (policy), gives keys limits of their own
-// (limits), says who may ask (token), shows who changed what (audit), replaces the secret of a cluster (secret), backs up what nodes have on
-// disk (state), finds what to mend (doctor), stops the requests of a policy (breaker), finalizes an upgrade (upgrade),
-// replays a web log against limits (replay), and shows itself (demo).
+// Command drossel runs a node of a Drossel cluster, and is the client that queries and manages
+// one. Run "drossel --help" for its commands, or see docs/reference/cli.md.
 package main
 
 import (
@@ -21,7 +18,7 @@ import (
 )
 
 func main() {
-	// The first signal ends what runs politely, the second ends it.
+	// The first signal starts a graceful shutdown, and the second kills the process.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	collectLessOften()
@@ -31,6 +28,9 @@ func main() {
 // execute runs a command, prints its error, and returns its exit code.
 func execute(ctx context.Context, cmd *cobra.Command) int {
 	ran, err := cmd.ExecuteContextC(ctx)
+	if err == nil {
+		err = unknownSubcommand(ran) // with --help, cobra does not validate arguments
+	}
 	if err == nil {
 		return cli.ExitYes
 	}
@@ -46,40 +46,35 @@ func execute(ctx context.Context, cmd *cobra.Command) int {
 	return cli.ExitNo
 }
 
-// decides marks a command whose ExitNo is a decision. What is wrong with its flags or arguments must not look like one.
+// decides annotates a command whose ExitNo is a decision, so invalid input must exit with ExitUnknown.
 const decides = "decides"
 
 func root() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drossel",
-		Short: "A rate limiter that a fleet runs on itself",
-		Long: `Drossel limits rates for a fleet of services without a central store. Its nodes
-find each other by gossip, each owns a part of the keys, and a check is decided
-where it is asked for or one hop away. What a node owned that is lost is taken over
-from a copy.
+		Short: "Rate-limit a fleet of services without a central store",
+		Long: `Drossel's nodes discover each other by gossip and partition the keys among themselves. A
+check is decided on the node that receives it, or one hop away. If a node fails, a
+replica takes over its keys.
 
-  drossel demo                           see three nodes decide together
-  drossel serve                          run a node, alone on loopback
-  drossel check api ann --limit 3/min    ask it, with a limit of your own
-  drossel policy init --for api          begin a file of policies
-  drossel replay access.log              see who a limit would have denied
+Flags can also be set in a YAML file (--config or DROSSEL_CONFIG) under the same name,
+and in the environment: --data-dir is DROSSEL_DATA_DIR. The command line overrides the
+environment, which overrides the file.
 
-Every flag can also be set in a YAML file (--config, or DROSSEL_CONFIG) under its
-own name, and as an environment variable: --table-bytes is DROSSEL_TABLE_BYTES.
-The command line wins over the environment, and that over the file.
-
-Exit codes: 0 yes, 1 no, denied or invalid, 2 could not tell. For check, reserve, settle
-and cancel, what is invalid is 2.`,
+Exit codes: 0 for success, 1 for denied, unhealthy or invalid input, and 2 if there is
+no answer. The commands check, reserve, settle and cancel exit with 2 on invalid input.`,
+		Example: `  drossel demo                           # watch three nodes survive a crash
+  drossel serve                          # run a single node on loopback
+  drossel check api ann --limit 3/min    # check a request against an inline limit
+  drossel policy init --for api          # create a policy file`,
 		Version:           version(),
 		SilenceUsage:      true,
 		SilenceErrors:     true,
 		PersistentPreRunE: applySettings,
 	}
 	cmd.SetVersionTemplate("{{.Version}}\n")
-	cmd.PersistentFlags().String("config", "", "YAML `FILE` with values for flags, by their names")
-	cmd.AddCommand(serveCommand(), checkCommand(), reserveCommand(), settleCommand(), cancelCommand(),
-		membersCommand(), ringCommand(), leasesCommand(), whyCommand(), topCommand(), usageCommand(), meterCommand(), differencesCommand(), policyCommand(), limitsCommand(), apiKeyCommand(), tokenCommand(), auditCommand(), forgetKeyCommand(), secretCommand(), stateCommand(),
-		replayCommand(), demoCommand(), doctorCommand(), breakerCommand(), redisCommand(), upgradeCommand(), versionCommand())
+	cmd.PersistentFlags().String("config", "", "read flag values from a YAML `FILE`")
+	addCommands(cmd)
 	return cmd
 }
 
@@ -88,7 +83,7 @@ const onCommandLine = "on the command line"
 
 // applySettings fills in the flags that the command line has not set.
 func applySettings(cmd *cobra.Command, _ []string) error {
-	if cmd.Root() != cmd && cmd.RunE == nil { // help and completion are cobra's own, and have no settings
+	if _, skip := cmd.Annotations[withoutSettings]; skip || cmd.RunE == nil { // cobra's help command has no RunE
 		return nil
 	}
 	cmd.Flags().Visit(func(f *pflag.Flag) {
@@ -116,7 +111,7 @@ func applySettings(cmd *cobra.Command, _ []string) error {
 	return setConnection(cmd)
 }
 
-// given says whether the command line has set a flag.
+// given reports whether the command line has set a flag.
 func given(cmd *cobra.Command, name string) bool {
 	_, ok := cmd.Flags().Lookup(name).Annotations[onCommandLine]
 	return ok
@@ -124,13 +119,8 @@ func given(cmd *cobra.Command, name string) bool {
 
 // elsewhere lists the flags of all other commands: one environment, and one file, serve all.
 func elsewhere(cmd *cobra.Command) (names []string) {
-	var visit func(of *cobra.Command)
-	visit = func(of *cobra.Command) {
-		for _, other := range of.Commands() {
-			other.LocalFlags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-			visit(other)
-		}
-	}
-	visit(cmd.Root())
+	walk(cmd.Root(), func(other *cobra.Command) {
+		other.LocalFlags().VisitAll(func(f *pflag.Flag) { names = append(append(names, f.Name), settings.Aliases(f)...) })
+	})
 	return names
 }

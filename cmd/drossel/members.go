@@ -14,12 +14,22 @@ import (
 	"github.com/drossel-dev/drossel/node"
 )
 
+// membersCommand lists the members if it is called without a subcommand.
 func membersCommand() *cobra.Command {
+	cmd := membersListCommand()
+	cmd.Use, cmd.Aliases = "members", []string{"member"}
+	cmd.Short, cmd.Long = "List and remove cluster members", "Without a command, this is drossel members list."
+	cmd.Example = "  drossel members\n  drossel members rm n2"
+	cmd.AddCommand(membersListCommand(), membersRemoveCommand())
+	return cmd
+}
+
+func membersListCommand() *cobra.Command {
 	var addr string
 	var asJSON bool
 	var expect int
 	cmd := &cobra.Command{
-		Use:   "members",
+		Use:   "list",
 		Short: "Show who counts, who is alive, and what they wait for",
 		Long: `Members asks a node for its list of members, those whose majority counts, and for
 guests, and has it ask each of them.
@@ -61,7 +71,7 @@ an owner, so that a script can wait for a cluster to be whole.`,
 			if err := show(tableOut(cmd), members); err != nil {
 				return err
 			}
-			if wrong := unwell(members, expect); wrong != "" {
+			if wrong := unhealthy(members, expect); wrong != "" {
 				return &cli.ExitError{Code: cli.ExitNo, Err: fmt.Errorf("%s", wrong)}
 			}
 			return nil
@@ -69,23 +79,11 @@ an owner, so that a script can wait for a cluster to be whole.`,
 	}
 	addFlags(cmd, &addr, &asJSON)
 	cmd.Flags().IntVar(&expect, "expect", 0, "the `NUMBER` of members there must be; 0 for any")
-	cmd.AddCommand(forgetCommand())
 	return cmd
 }
 
-func addFlags(cmd *cobra.Command, addr *string, asJSON *bool) {
-	addAddr(cmd, addr)
-	cmd.Flags().BoolVar(asJSON, "json", false, "print as JSON")
-	addWide(cmd)
-}
-
-func addAddr(cmd *cobra.Command, addr *string) {
-	cmd.Flags().StringVar(addr, "addr", "127.0.0.1:7080", "`HOST:PORT` of a node's JSON API")
-	addConnection(cmd.Flags())
-}
-
-// unwell says why a cluster is not as it should be; empty if it is.
-func unwell(members []node.MemberStatus, expect int) string {
+// unhealthy says why a cluster is not as it should be; empty if it is.
+func unhealthy(members []node.MemberStatus, expect int) string {
 	if len(members) == 0 {
 		return "the node has not started yet"
 	}
@@ -134,9 +132,7 @@ func printMembers(out io.Writer, members []node.MemberStatus) error {
 			link = "(asked)"
 		}
 		fmt.Fprintf(w, "%s\t%s%s\t%s%s\t%s\t", m.ID, zone(m.Zone), m.State, rare(dash(m.Peer)), dash(link), span(m.HeardSecs))
-		if m.Unknown != "" {
-			warnings = append(warnings, fmt.Sprintf("%s %s in the policies of the node that was asked, and decides by others: update it", m.ID, m.Unknown))
-		}
+		warnings = append(warnings, policyWarnings(&m)...)
 		s := m.Status
 		if s == nil {
 			fmt.Fprintf(w, "no answer: %s\n", m.Error)
@@ -156,9 +152,6 @@ func printMembers(out io.Writer, members []node.MemberStatus) error {
 			warnings = append(warnings, m.ID+" "+s.Waits)
 			told = told || m.Self
 		}
-		if s.PolicyError != "" {
-			warnings = append(warnings, fmt.Sprintf("%s has trouble with its policies: %s", m.ID, s.PolicyError))
-		}
 	}
 	if !told {
 		warnings = append(warnings, mute...)
@@ -168,6 +161,18 @@ func printMembers(out io.Writer, members []node.MemberStatus) error {
 	}
 	_, err := fmt.Fprintf(out, "\nwarning: %s\n", strings.Join(warnings, "\nwarning: "))
 	return err
+}
+
+// policyWarnings explains why a member may not use the intended policies.
+func policyWarnings(m *node.MemberStatus) (warnings []string) {
+	if m.Unknown != "" {
+		warnings = append(warnings, fmt.Sprintf("%s %s in the queried node's policies, and uses others: upgrade it", m.ID,
+			m.Unknown))
+	}
+	if m.Status != nil && m.Status.PolicyError != "" {
+		warnings = append(warnings, fmt.Sprintf("%s cannot load its policies: %s", m.ID, m.Status.PolicyError))
+	}
+	return warnings
 }
 
 // zoneColumn returns a function that formats a cell of the column of zones, which is left out if no row has one.

@@ -46,10 +46,10 @@ func TestUnwell(t *testing.T) {
 		{"no owner", 3, func(a []node.MemberStatus) []node.MemberStatus { a[1].Status.Partitions = 0; return a },
 			"", "681 of 1021 partitions have an owner (yet)"},
 	} {
-		if got := unwell(tt.change(whole()), 0); got != tt.want {
+		if got := unhealthy(tt.change(whole()), 0); got != tt.want {
 			t.Errorf("%s: %q, want %q", tt.name, got, tt.want)
 		}
-		if got := unwell(tt.change(whole()), tt.expect); got != tt.expects {
+		if got := unhealthy(tt.change(whole()), tt.expect); got != tt.expects {
 			t.Errorf("%s, with --expect: %q, want %q", tt.name, got, tt.expects)
 		}
 	}
@@ -75,7 +75,7 @@ func TestPrintMembers(t *testing.T) {
 	if err := printMembers(&out, all); err != nil {
 		t.Fatal(err)
 	}
-	const unknown = "\nwarning: n2 does not know in_flight (line 7) in the policies of the node that was asked, and decides by others: update it\n"
+	const unknown = "\nwarning: n2 does not know in_flight (line 7) in the queried node's policies, and uses others: upgrade it\n"
 	if !strings.Contains(out.String(), unknown) {
 		t.Errorf("%q is missing in\n%s", unknown, out.String())
 	}

@@ -21,8 +21,6 @@ func meterCommand() *cobra.Command {
 		Use:   "meter",
 		Short: "Work with usage events",
 		Long:  "Nodes write usage events for policies with usage: true. These commands need no node.",
-		Args:  noSubcommand,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(meterVerifyCommand())
 	return cmd

@@ -1,9 +1,6 @@
 package main
 
 import (
-	"fmt"
-	"strings"
-
 	"github.com/spf13/cobra"
 )
 
@@ -22,24 +19,10 @@ given by --policy, or a cluster by drossel policy apply. These need no node:
   drossel policy schema > drossel.json    have an editor complete and check it
   drossel policy import envoy config.yaml > limits.yaml
                                           begin with what Envoy's service is configured with`,
-		Args: noSubcommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(policyInitCommand(), policyValidateCommand(), policyExplainCommand(), policyTestCommand(), policySchemaCommand(),
-		policyImportCommand())
-	cmd.AddCommand(policyLiveCommands()...)
+	addGroup(cmd, "Work with policy files (no node needed)", policyInitCommand(), policyValidateCommand(),
+		policyTestCommand(), policyExplainCommand(), policyImportCommand(), policySchemaCommand())
+	addGroup(cmd, "Manage the cluster's policies", policyListCommand(), policyShowCommand(), policyDiffCommand(),
+		policyApplyCommand(), policyHistoryCommand(), policyRollbackCommand(), policyWithdrawCommand())
 	return cmd
-}
-
-// noSubcommand refuses what is none of the commands of a group.
-func noSubcommand(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return nil
-	}
-	hint := ""
-	cmd.SuggestionsMinimumDistance = 2
-	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
-		hint = ": did you mean " + strings.Join(near, " or ") + "?"
-	}
-	return fmt.Errorf("unknown command %q for %q%s", args[0], cmd.CommandPath(), hint)
 }

@@ -101,7 +101,7 @@ bad.yaml:3:39: policy "api": limit 1: rate "10/minuts", byte 4: unknown unit "mi
 			`warning: doubtful.yaml:4:15: policy "all": key: "ip" is taken byte for byte: whoever has one IPv6 address has 2^64 of them, and a bucket ` +
 			"for each: write attributes: {ip: {ipv4: 32, ipv6: 64}} above the policies\n",
 	})
-	drossel(t, "", "policy", "validate").wants(t, said{cli.ExitNo, "", "drossel: requires at least 1 arg(s), only received 0\n"})
+	drossel(t, "", "policy", "validate").wants(t, said{cli.ExitNo, "", "drossel: wrong number of arguments (0)\nUsage: drossel policy validate FILE... [flags]\n"})
 }
 
 // TestPolicySaved: what a node gets of a file is what validate has read of it.
@@ -153,7 +153,7 @@ func TestPolicyInit(t *testing.T) {
 	for _, name := range starter.Names() {
 		out := name + "-limits.yaml"
 		drossel(t, "", "policy", "init", "--for", name, "--out", out).wants(t, said{cli.ExitYes, strings.ReplaceAll(
-			`FILE.yaml has the policies, FILE_test.yaml tests of them: change both, then
+			`Created FILE.yaml (policies) and FILE_test.yaml (tests). Edit both, then run:
 
   drossel policy validate FILE.yaml
   drossel policy test FILE_test.yaml
@@ -247,7 +247,7 @@ keys applies: when {api_key: present}
 		{"good.yaml --cost 0", cli.ExitNo, "--cost is 0, want 1 or more: nothing is taken anyway"},
 		{"bad.yaml", cli.ExitNo, "bad.yaml:3:14: "},
 		{"no.yaml", cli.ExitUnknown, "open no.yaml: no such file"},
-		{"good.yaml bad.yaml", cli.ExitNo, "accepts at most 1 arg(s), received 2"},
+		{"good.yaml bad.yaml", cli.ExitNo, "wrong number of arguments (2)"},
 	} {
 		s := drossel(t, "", append([]string{"policy", "explain"}, strings.Fields(c.args)...)...)
 		if s.code != c.code || s.out != "" || !strings.HasPrefix(s.errors, "drossel: "+c.says) {
@@ -312,5 +312,6 @@ func TestPolicyCommand(t *testing.T) {
 		}
 	}
 	drossel(t, "", "policy", "vaildate").wants(t, said{cli.ExitNo, "", "drossel: unknown command \"vaildate\" for \"drossel policy\": did you mean validate?\n"})
-	drossel(t, "", "policy", "zzzzzzzz").wants(t, said{cli.ExitNo, "", "drossel: unknown command \"zzzzzzzz\" for \"drossel policy\"\n"})
+	drossel(t, "", "policy", "zzzzzzzz").wants(t, said{cli.ExitNo, "", "drossel: unknown command \"zzzzzzzz\" for \"drossel policy\"\n" +
+		"Run \"drossel policy --help\" for its commands\n"})
 }

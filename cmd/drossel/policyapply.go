@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"time"
 
@@ -13,13 +14,6 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/node"
 )
-
-// policyLiveCommands are those that ask a node.
-func policyLiveCommands() []*cobra.Command {
-	return []*cobra.Command{
-		policyApplyCommand(), policyShowCommand(), policyDiffCommand(), policyHistoryCommand(), policyRollbackCommand(), policyWithdrawCommand(),
-	}
-}
 
 func policyApplyCommand() *cobra.Command {
 	var addr string
@@ -61,7 +55,7 @@ answers.`,
 			return ofNodeWithout(set.WordsAfter(1), args[0], err)
 		},
 	}
-	addAddr(cmd, &addr)
+	addChangeFlags(cmd, &addr)
 	addForce(cmd, &force)
 	return cmd
 }
@@ -94,7 +88,7 @@ codes are those of apply, and so is --force.`,
 		},
 	}
 	cmd.Flags().Uint64Var(&to, "to", 0, "`NUMBER` of the edition (default: the one before the present one)")
-	addAddr(cmd, &addr)
+	addChangeFlags(cmd, &addr)
 	addForce(cmd, &force)
 	return cmd
 }
@@ -111,7 +105,7 @@ key again, if it has any. The exit codes are those of apply.`,
 			return order(cmd, addr, "/v1/policies/withdraw", struct{}{})
 		},
 	}
-	addAddr(cmd, &addr)
+	addChangeFlags(cmd, &addr)
 	return cmd
 }
 
@@ -122,6 +116,12 @@ func order(cmd *cobra.Command, addr, path string, in any) error {
 		return ofOlderNode(err)
 	}
 	out := cmd.OutOrStdout()
+	if wantsJSON(cmd) {
+		if err := printJSON(out, a); err != nil {
+			return err
+		}
+		out = io.Discard
+	}
 	switch {
 	case a.Winner != nil:
 		fmt.Fprintf(out, "edition %v was applied\n", &a.Edition)
@@ -194,9 +194,8 @@ func policyHistoryCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if len(h.Editions) == 0 {
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s knows of none: nothing was applied\n", h.Node)
-				return err
+			if len(h.Editions) == 0 || wantsJSON(cmd) {
+				return printResult(cmd, h, "%s knows of none: nothing was applied\n", h.Node)
 			}
 			rows := newTable(tableOut(cmd))
 			fmt.Fprintln(rows, "EDITION\tDIGEST\tAPPLIED\tAT\tFILE")
@@ -213,7 +212,6 @@ func policyHistoryCommand() *cobra.Command {
 			return rows.Flush()
 		},
 	}
-	addAddr(cmd, &addr)
-	addWide(cmd)
+	addFlags(cmd, &addr, new(bool))
 	return cmd
 }

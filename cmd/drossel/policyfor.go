@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"regexp"
 	"strconv"
 	"strings"
@@ -62,18 +61,11 @@ func levelOfCommit(text string) (level int, known bool) {
 	return 0, false
 }
 
-// worksFor prints which words of a set a language level does not know, and says whether it knows all. The error is that of the writer.
-func worksFor(out io.Writer, name string, set *policy.Set, level int) (works bool, err error) {
-	words := set.WordsAfter(level)
-	if len(words) == 0 {
-		_, err = fmt.Fprintf(out, "%s: works with %s %d\n", name, languageLevel, level)
-		return true, err
+// unsupportedAt returns a problem for each field of set that the language level lacks.
+func unsupportedAt(level int, name string, set *policy.Set) (problems []policy.Problem) {
+	for _, w := range set.WordsAfter(level) {
+		text := fmt.Sprintf("%s is not known before %s %d", w.Text, languageLevel, w.Level)
+		problems = append(problems, policy.Problem{File: name, Line: w.Line, Column: w.Column, Text: text})
 	}
-	for _, w := range words {
-		p := policy.Problem{File: name, Line: w.Line, Column: w.Column, Text: fmt.Sprintf("%s is not known before %s %d", w.Text, languageLevel, w.Level)}
-		if _, err := fmt.Fprintln(out, p); err != nil {
-			return false, err
-		}
-	}
-	return false, nil
+	return problems
 }

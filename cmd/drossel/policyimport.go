@@ -67,6 +67,7 @@ others, 2 if a file can't be read.`,
 		},
 	}
 	cmd.Flags().BoolVar(&lossy, "lossy", false, "write the policies also if they decide otherwise in what is said on stderr")
+	addExplicitJSON(cmd)
 	return cmd
 }
 
@@ -101,6 +102,5 @@ func importEnvoy(cmd *cobra.Command, files []envoyimport.File, lossy bool) error
 	if others > 0 && !lossy {
 		return fmt.Errorf("nothing is written, for decisions would be others (%d of the lines above): change them, or say --lossy to have the rest", others)
 	}
-	_, err = cmd.OutOrStdout().Write(res.Policies)
-	return err
+	return printYAML(cmd, res.Policies)
 }

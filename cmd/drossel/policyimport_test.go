@@ -42,7 +42,7 @@ func TestPolicyImportEnvoy(t *testing.T) {
 		{"", []string{"bad.yaml"}, cli.ExitNo, "", `bad.yaml:3:34: "user": rate_limit: unknown unit "minuts": did you mean "minute"?`},
 		{"", []string{"absent.yaml"}, cli.ExitUnknown, "", "absent.yaml"},
 		{strings.Repeat("#", 1<<20+1), []string{"-"}, cli.ExitNo, "", "more than 1048576 bytes"},
-		{"", nil, cli.ExitNo, "", "requires at least 1 arg"},
+		{"", nil, cli.ExitNo, "", "wrong number of arguments"},
 	} {
 		got := drossel(t, tt.stdin, append([]string{"policy", "import", "envoy"}, tt.args...)...)
 		if got.code != tt.code || !strings.Contains(got.errors, tt.err) || !strings.Contains(got.out, tt.out) || tt.out == "" && got.out != "" {

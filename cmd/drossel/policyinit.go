@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 
@@ -33,18 +32,18 @@ It overwrites nothing. With --out - the policies alone go to stdout.`,
 				return fmt.Errorf("--for: %w", err)
 			}
 			if out == "-" {
-				_, err := cmd.OutOrStdout().Write(s.Policies("limits.yaml"))
-				return err
+				return printYAML(cmd, s.Policies("limits.yaml"))
 			}
 			tests := starter.TestsOf(out)
 			if err := writeNew(map[string][]byte{out: s.Policies(out), tests: s.Tests(out)}, out, tests); err != nil {
 				return err
 			}
-			return printBegun(cmd.OutOrStdout(), out, tests)
+			return printResult(cmd, map[string]string{"policies": out, "tests": tests}, nextSteps, out, tests)
 		},
 	}
 	cmd.Flags().StringVar(&of, "for", "", "what is to be limited: `"+strings.Join(starter.Names(), ", ")+"`")
 	cmd.Flags().StringVar(&out, "out", "limits.yaml", "the `FILE` to write; its tests go into FILE with _test")
+	addExplicitJSON(cmd)
 	cli.Complete(cmd, "for", starter.Names()...)
 	return cmd
 }
@@ -72,12 +71,14 @@ func writeNew(texts map[string][]byte, names ...string) error {
 	return nil
 }
 
-func printBegun(out io.Writer, policies, tests string) error {
-	_, err := fmt.Fprintf(out, `%s has the policies, %s tests of them: change both, then
+const nextSteps = `Created %[1]s (policies) and %[2]s (tests). Edit both, then run:
 
-  drossel policy validate %s
-  drossel policy test %s
-  drossel serve --policy %s
-`, policies, tests, policies, tests, policies)
-	return err
+  drossel policy validate %[1]s
+  drossel policy test %[2]s
+  drossel serve --policy %[1]s
+`
+
+// printYAML prints generated policies, with --json as the field "yaml" of an object.
+func printYAML(cmd *cobra.Command, text []byte) error {
+	return printResult(cmd, map[string]string{"yaml": string(text)}, "%s", text)
 }

@@ -58,12 +58,12 @@ read.`,
 			}
 			fmt.Fprintf(cmd.ErrOrStderr(), "Models imported: %d. Any other model costs the highest price in the file, "+
 				"unless you set input_tokens and output_tokens under \"default\".\n", res.Models)
-			_, err = cmd.OutOrStdout().Write(res.YAML)
-			return err
+			return printYAML(cmd, res.YAML)
 		},
 	}
 	cmd.Flags().StringSliceVar(&providers, "provider", nil,
 		"import only the models of these `PROVIDERS`, without their prefix; the first one with a name wins")
+	addExplicitJSON(cmd)
 	return cmd
 }
 

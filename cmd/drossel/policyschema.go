@@ -7,7 +7,7 @@ import (
 )
 
 func policySchemaCommand() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "schema",
 		Short: "Print a JSON Schema of the language of policies, for editors",
 		Long: `Schema prints a JSON Schema (draft 2020-12) of the language of policies. An editor
@@ -23,4 +23,6 @@ that is found by drossel policy validate.`,
 			return err
 		},
 	}
+	addJSON(cmd) // the output is always JSON
+	return cmd
 }

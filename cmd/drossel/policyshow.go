@@ -41,8 +41,9 @@ func policyTitle(p *nodeapi.PolicyResponse) string {
 func policyShowCommand() *cobra.Command {
 	var addr string
 	cmd := &cobra.Command{
-		Use:   "show [NUMBER]",
-		Short: "Show the policies that a node applies, or an edition",
+		Aliases: []string{"show"},
+		Use:     "get [REVISION]",
+		Short:   "Show the policies that a node applies, or an edition",
 		Long: `Show prints the text of the policies that the node at --addr applies, or of the
 edition of that number. Where they come from is said on the standard error, with
 what is wrong with the node's own source, if anything is.`,
@@ -67,10 +68,10 @@ what is wrong with the node's own source, if anything is.`,
 			if number == 0 && p.Error != "" {
 				fmt.Fprintf(notes, "its own source: %s\n", p.Error)
 			}
-			_, err = fmt.Fprint(cmd.OutOrStdout(), p.Text)
-			return err
+			return printResult(cmd, p, "%s", p.Text)
 		},
 	}
+	addExplicitJSON(cmd)
 	addAddr(cmd, &addr)
 	return cmd
 }
@@ -103,21 +104,32 @@ does, 2 if the node did not answer.`,
 			if err != nil {
 				return err
 			}
-			if was.text == is.text {
-				return nil
-			}
-			if _, err := fmt.Fprint(cmd.OutOrStdout(), udiff.Unified(was.name, is.name, was.text, is.text)); err != nil {
+			d := diffOf(was, is)
+			if err := printResult(cmd, d, "%s", d.Diff); err != nil || !d.Changed {
 				return err
 			}
 			return &cli.ExitError{Code: cli.ExitNo}
 		},
 	}
+	addJSON(cmd)
 	addAddr(cmd, &addr)
 	return cmd
 }
 
 // namedText is a text with what it is called.
 type namedText struct{ name, text string }
+
+// policyDiff is a unified diff of two policy texts.
+type policyDiff struct {
+	From    string `json:"from"`
+	To      string `json:"to"`
+	Changed bool   `json:"changed"`
+	Diff    string `json:"diff"`
+}
+
+func diffOf(from, to namedText) policyDiff {
+	return policyDiff{from.name, to.name, from.text != to.text, udiff.Unified(from.name, to.name, from.text, to.text)}
+}
 
 // compared returns the two texts that diff is about.
 func compared(cmd *cobra.Command, addr string, args []string) (was, is namedText, err error) {

@@ -48,11 +48,14 @@ version, or begin to update a cluster, whether its nodes can read the file.`,
 					unread = append(unread, err)
 					continue
 				}
-				valid, err := validate(cmd.OutOrStdout(), cmd.ErrOrStderr(), name, text, level)
+				v, err := validate(name, text, level)
+				if err == nil {
+					err = v.print(cmd)
+				}
 				if err != nil {
 					return err
 				}
-				invalid = invalid || !valid
+				invalid = invalid || !v.Valid
 			}
 			if invalid { // which is certain, whatever is in those that could not be read
 				return &cli.ExitError{Code: cli.ExitNo, Err: errors.Join(unread...)}
@@ -61,32 +64,68 @@ version, or begin to update a cluster, whether its nodes can read the file.`,
 		},
 	}
 	cmd.Flags().StringVar(&version, "for", "", "`VERSION` that has to know all words as well: all that drossel version prints there, the policy language level in that, or a released commit such as 5ffbfd2")
+	addJSON(cmd)
 	return cmd
 }
 
-// validate prints what there is to say of one text of policies, and says whether it is valid, and for a language level above 0 whether that knows all its
-// words. The error is that of the writers.
-func validate(out, warnings io.Writer, name string, text []byte, level int) (valid bool, err error) {
+// validation is the result for one file.
+type validation struct {
+	File     string    `json:"file"`
+	Valid    bool      `json:"valid"`
+	Errors   []problem `json:"errors"`
+	Warnings []problem `json:"warnings"`
+
+	summary string // the lines of text before the errors
+}
+
+// problem is policy.Problem with the field names of our JSON output.
+type problem struct {
+	File   string `json:"-"`
+	Line   int    `json:"line"`
+	Column int    `json:"column"`
+	Text   string `json:"message"`
+}
+
+func problemsOf(all []policy.Problem) []problem {
+	converted := make([]problem, len(all))
+	for i, p := range all {
+		converted[i] = problem(p)
+	}
+	return converted
+}
+
+// validate checks the policies in text. If level is not 0, that language level must support them.
+func validate(name string, text []byte, level int) (*validation, error) {
 	set, err := policy.Parse(name, text)
-	var bad *policy.ParseError
-	if errors.As(err, &bad) {
-		for _, p := range bad.Problems {
-			if _, err := fmt.Fprintln(out, p); err != nil {
-				return false, err
-			}
+	if bad, ok := errors.AsType[*policy.ParseError](err); ok {
+		return &validation{File: name, Errors: problemsOf(bad.Problems), Warnings: []problem{}}, nil
+	} else if err != nil {
+		return nil, err
+	}
+	v := &validation{File: name, Valid: true, Errors: []problem{}, Warnings: problemsOf(review.Doubts(name, text, set))}
+	v.summary = fmt.Sprintf("%s: %s\n", name, review.Count(set))
+	if level > 0 {
+		v.Errors = problemsOf(unsupportedAt(level, name, set))
+		if v.Valid = len(v.Errors) == 0; v.Valid {
+			v.summary += fmt.Sprintf("%s: works with %s %d\n", name, languageLevel, level)
 		}
-		return false, nil
 	}
-	if err != nil {
-		return false, err
+	return v, nil
+}
+
+func (v *validation) print(cmd *cobra.Command) error {
+	if wantsJSON(cmd) {
+		return printJSON(cmd.OutOrStdout(), v)
 	}
-	if err := warn(warnings, name, text, set); err != nil {
-		return true, err
+	for _, p := range v.Warnings {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", policy.Problem(p))
 	}
-	if _, err = fmt.Fprintf(out, "%s: %s\n", name, review.Count(set)); err != nil || level == 0 {
-		return true, err
+	text := []byte(v.summary)
+	for _, p := range v.Errors {
+		text = fmt.Appendln(text, policy.Problem(p))
 	}
-	return worksFor(out, name, set, level)
+	_, err := cmd.OutOrStdout().Write(text)
+	return err
 }
 
 // warn prints what is legal in a set of policies and still surely a mistake.

@@ -25,8 +25,6 @@ A node with --redis-door answers the scripts of the common libraries as Redis wo
 
   drossel redis inspect redis://cache:6379    say what would work
   drossel serve --redis-door 127.0.0.1:6380   then give your library this address`,
-		Args: noSubcommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(redisInspectCommand(), redisScriptsCommand())
 	return cmd

@@ -124,7 +124,7 @@ func TestReplayOfUnknown(t *testing.T) {
 		{[]string{"access.log", "--format", "squid"}, cli.ExitNo, []string{`--format: unknown log format "squid": want one of combined, `}},
 		{[]string{"access.log", "--client", "me"}, cli.ExitNo, []string{"--client me: want auto, peer or forwarded"}},
 		{[]string{"absent.log", "access.log"}, cli.ExitUnknown, []string{"absent.log"}},
-		{nil, cli.ExitNo, []string{"at least 1 arg"}},
+		{nil, cli.ExitNo, []string{"wrong number of arguments"}},
 	} {
 		got := drossel(t, "", append([]string{"replay"}, tt.args...)...)
 		for _, part := range tt.errors {

@@ -90,12 +90,13 @@ could be asked, or what was asked for is wrong.`,
 	addWait(cmd, &wait)
 	flags.StringSliceVar(&costs, "cost", nil, "what the request may use at most, `UNIT=COUNT,...` (default: what such requests usually use)")
 	flags.BoolVar(&begin, "begin", false, "the request is sent at once: what is reserved counts until it is settled")
-	flags.DurationVar(&life, "life", 0, "how long the tokens are held for a request that does not begin, up to 1h (default: 30s)")
+	flags.DurationVar(&life, "ttl", 0, "how long the tokens are held for a request that does not begin, up to 1h (default: 30s)")
 	flags.StringArrayVar(&attrs, "attr", nil, "an attribute, `NAME=VALUE`; may be repeated")
 	flags.StringVar(&requestID, "request-id", "", "`TEXT` that names the request, to reserve once however often this is called")
 	flags.StringVar(&limit, "limit", "", "a `RATE` of your own instead of the policy's limits, such as 10/min")
 	flags.StringVar(&burst, "burst", "", "the burst of --limit, a `COUNT` (default: the count of the rate)")
 	flags.BoolVar(&asJSON, "json", false, "print the reservation as JSON")
+	settings.Alias(flags, "ttl", "life")
 	settings.CommandLineOnly(flags, "cost", "request-id") // the cost of check is a number
 	return cmd
 }

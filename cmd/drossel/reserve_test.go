@@ -75,7 +75,7 @@ func TestReserveCommands(t *testing.T) {
 		{"reserve tokens acme --json", till{made: made}, cli.ExitYes, `"id":"AbC-_","costs":{"out":812},"life":"30s"}` + "\n", "", request(policy.Request{Policy: "tokens", Parts: []string{"acme"}})},
 		{"reserve toke acme", till{err: policy.ErrUnknownPolicy}, cli.ExitUnknown, "", "unknown policy", request(policy.Request{Policy: "toke", Parts: []string{"acme"}})},
 		{"reserve tokens acme --cost out=many", till{}, cli.ExitUnknown, "", `--cost has "out=many", want unit=count`, nil},
-		{"reserve", till{}, cli.ExitUnknown, "", "requires at least 1 arg", nil},
+		{"reserve", till{}, cli.ExitUnknown, "", "wrong number of arguments", nil},
 		{"settle AbC-_ --used out=97,in=0", till{settled: policy.Settlement{Used: map[string]int64{"out": 97, "in": 0}}}, cli.ExitYes, "settled: in=0,out=97\n", "", map[string]int64{"out": 97, "in": 0}},
 		{"settle AbC-_", till{settled: policy.Settlement{Used: out(812), Estimated: true}}, cli.ExitYes, "settled: out=812 (of what", "", map[string]int64(nil)},
 		{"settle AbC-_ --used out=97", till{settled: policy.Settlement{Repeated: true}}, cli.ExitYes, "it was settled before", "", out(97)},
@@ -83,7 +83,7 @@ func TestReserveCommands(t *testing.T) {
 		{"settle old", till{err: fmt.Errorf("%w: the time of this id is over", policy.ErrInvalid)}, cli.ExitUnknown, "", "the time of this id is over", map[string]int64(nil)},
 		{"cancel AbC-_", till{}, cli.ExitYes, "cancelled\n", "", "AbC-_"},
 		{"cancel AbC-_ --json", till{}, cli.ExitYes, "{}\n", "", "AbC-_"},
-		{"cancel", till{}, cli.ExitUnknown, "", "accepts 1 arg", nil},
+		{"cancel", till{}, cli.ExitUnknown, "", "wrong number of arguments", nil},
 	} {
 		server := httptest.NewServer(web.Handler(nil, web.Config{Reservations: &tt.till}))
 		s := drossel(t, "", append(strings.Fields(tt.args), "--addr", server.Listener.Addr().String())...)
@@ -97,7 +97,7 @@ func TestReserveCommands(t *testing.T) {
 	}
 	old := httptest.NewServer(web.Handler(nil, web.Config{}))
 	defer old.Close()
-	if s := drossel(t, "", "settle", "AbC", "--addr", old.Listener.Addr().String()); s.code != cli.ExitUnknown || !strings.Contains(s.errors, "of an earlier version") {
+	if s := drossel(t, "", "settle", "AbC", "--addr", old.Listener.Addr().String()); s.code != cli.ExitUnknown || !strings.Contains(s.errors, "runs an older version") {
 		t.Errorf("an older node: %+v", s)
 	}
 }

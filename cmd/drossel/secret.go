@@ -30,7 +30,7 @@ var secretSteps = []secretStep{
 		"the new secret is used, and the old one is still accepted", "drossel_secret_step is 2 on every node, drossel secret remove %s",
 	},
 	{
-		"remove", "Have nodes accept the new secret only", secret.Set.Remove,
+		"rm", "Have nodes accept the new secret only", secret.Set.Remove,
 		"there is one secret, which is used", "drossel_secret_step is 0 on every node, the old secret is worth nothing",
 	},
 }
@@ -51,10 +51,12 @@ A step that is done already changes nothing. All nodes have to run a version tha
 this command before the first step. Limits and what is on disk stay as they are.`,
 	}
 	for _, step := range secretSteps {
-		cmd.AddCommand(&cobra.Command{
+		sub := &cobra.Command{
 			Use: step.name + " FILE", Short: step.short, Args: cobra.ExactArgs(1),
 			RunE: func(cmd *cobra.Command, args []string) error { return step.run(cmd, args[0]) },
-		})
+		}
+		addJSON(sub)
+		cmd.AddCommand(sub)
 	}
 	return cmd
 }
@@ -74,11 +76,11 @@ func (s secretStep) run(cmd *cobra.Command, name string) error {
 		}
 	}
 	next := s.next
-	if s.name != "remove" {
+	if s.name != "rm" {
 		next = fmt.Sprintf(next, name)
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: %s\nCopy the file to all nodes. When %s.\n", name, s.done, next)
-	return err
+	result := map[string]any{"file": name, "step": after.Step(), "changed": after.Step() != before.Step()}
+	return printResult(cmd, result, "%s: %s\nCopy the file to all nodes. When %s.\n", name, s.done, next)
 }
 
 // replaceFile puts another text into a file, which at any moment has one or the other. A link stays one.

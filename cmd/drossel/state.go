@@ -92,7 +92,7 @@ func warnOfMissingNodes(cmd *cobra.Command, advice string, exports ...store.Summ
 }
 
 func stateExportCommand() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "export DIR FILE",
 		Short: "Write the state in a directory to one file",
 		Args:  cobra.ExactArgs(2),
@@ -112,15 +112,17 @@ func stateExportCommand() *cobra.Command {
 			if err != nil {
 				return cli.Unknown(errors.Join(err, os.Remove(temporary)))
 			}
-			_, err = io.WriteString(cmd.OutOrStdout(), summed(sum))
+			err = printResult(cmd, sum, "%s", summed(sum))
 			warnOfMissingNodes(cmd, "export those too", sum)
 			return err
 		},
 	}
+	addJSON(cmd)
+	return cmd
 }
 
 func stateImportCommand() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "import FILE... DIR",
 		Short: "Add what exported files have to a directory",
 		Args:  cobra.MinimumNArgs(2),
@@ -137,7 +139,11 @@ func stateImportCommand() *cobra.Command {
 				if err != nil {
 					return cli.Unknown(fmt.Errorf("%s: %w", name, err))
 				}
-				if _, err := fmt.Fprintf(cmd.OutOrStdout(), "%s\n%s", name, summed(sum)); err != nil {
+				result := struct {
+					File string `json:"file"`
+					store.Summary
+				}{name, sum}
+				if err := printResult(cmd, result, "%s\n%s", name, summed(sum)); err != nil {
 					return err
 				}
 				imported = append(imported, sum)
@@ -146,4 +152,6 @@ func stateImportCommand() *cobra.Command {
 			return nil
 		},
 	}
+	addJSON(cmd)
+	return cmd
 }

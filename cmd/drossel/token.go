@@ -15,6 +15,7 @@ import (
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
+	"github.com/drossel-dev/drossel/cmd/internal/settings"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/transport/access"
 )
@@ -47,7 +48,6 @@ func tokenNewCommand() *cobra.Command {
 	var addr, role, rate string
 	var policies, networks []string
 	var lasts time.Duration
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "new NAME",
 		Short: "Make a token, and print it this once",
@@ -76,7 +76,7 @@ not know it yet, or none answers.`,
 				return err
 			}
 			out := cmd.OutOrStdout()
-			if asJSON {
+			if wantsJSON(cmd) {
 				if err := json.NewEncoder(out).Encode(made); err != nil {
 					return err
 				}
@@ -95,10 +95,10 @@ not know it yet, or none answers.`,
 	flags.StringSliceVar(&policies, "policies", nil, "`NAMES` of the policies that it may ask for, in which * stands for any text (default: all)")
 	flags.StringSliceVar(&networks, "from", nil, "`NETWORKS` that it may be used from, such as 10.0.0.0/8, or private (default: anywhere)")
 	flags.StringVar(&rate, "rate", "", "the `RATE` of checks that it has in the whole cluster, such as 5000/s (default: any)")
-	flags.DurationVar(&lasts, "for", 0, "`TIME` after which it does not count any more, such as 720h (default: never)")
-	flags.BoolVar(&asJSON, "json", false, "print as JSON")
+	flags.DurationVar(&lasts, "expires-in", 0, "`TIME` after which it does not count any more, such as 720h (default: never)")
+	settings.Alias(flags, "expires-in", "for")
 	cli.Complete(cmd, "role", "check", "read", "admin", "tenant")
-	addAddr(cmd, &addr)
+	addChangeFlags(cmd, &addr)
 	return cmd
 }
 
@@ -176,8 +176,9 @@ func tokenRevokeCommand() *cobra.Command {
 	var addr string
 	var force bool
 	cmd := &cobra.Command{
-		Use:   "revoke NAME",
-		Short: "Have a token count no more",
+		Aliases: []string{"revoke"},
+		Use:     "rm NAME",
+		Short:   "Have a token count no more",
 		Long: `Revoke has all nodes refuse a token, which is named by its name or the ID that list
 shows. It can't be undone. Doors stay closed when the last token is revoked.
 
@@ -189,27 +190,34 @@ do not know it yet, or none answers.`,
 			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/tokens/revoke", map[string]any{"name": args[0], "force": force}, &c); err != nil {
 				return err
 			}
+			var text []byte
 			for _, t := range c.Tokens {
-				fmt.Fprintf(cmd.OutOrStdout(), "revoked %s (%s)\n", printable(t.Name), t.ID)
+				text = fmt.Appendf(text, "revoked %s (%s)\n", printable(t.Name), t.ID)
+			}
+			if err := printResult(cmd, c, "%s", text); err != nil {
+				return err
 			}
 			return spreadTo(cmd.ErrOrStderr(), &c)
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "also the last one with the role admin")
-	addAddr(cmd, &addr)
+	addChangeFlags(cmd, &addr)
 	return cmd
 }
 
 func tokenTextCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "text",
-		Short: "Print a text for serve --admin-token-file",
+	cmd := &cobra.Command{
+		Aliases: []string{"text"},
+		Use:     "generate",
+		Short:   "Print a text for serve --admin-token-file",
 		Long: `Text prints a new random token and asks no node. It counts at nodes that are given it
 in a file: drossel serve --admin-token-file FILE.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := fmt.Fprintln(cmd.OutOrStdout(), access.NewText())
-			return err
+			token := access.NewText()
+			return printResult(cmd, map[string]string{"token": token}, "%s\n", token)
 		},
 	}
+	addExplicitJSON(cmd)
+	return cmd
 }

@@ -21,8 +21,6 @@ func upgradeCommand() *cobra.Command {
 you can roll it back. Features that need new formats are off until you finalize the
 upgrade. A newly founded cluster is finalized from the start.`,
 		Example: "  drossel upgrade status\n  drossel upgrade finalize",
-		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(upgradeStatusCommand(), upgradeFinalizeCommand())
 	return cmd
@@ -30,7 +28,6 @@ upgrade. A newly founded cluster is finalized from the start.`,
 
 func upgradeStatusCommand() *cobra.Command {
 	var addr string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the cluster version, and what finalizing would enable",
@@ -45,16 +42,17 @@ The exit code is 0 if all members have replied, and 2 otherwise.`,
 			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/upgrade", nil, &s); err != nil {
 				return err
 			}
-			return showUpgrade(cmd.OutOrStdout(), s, upgradeText(s), asJSON)
+			return showUpgrade(cmd.OutOrStdout(), s, upgradeText(s), wantsJSON(cmd))
 		},
 	}
-	addFlags(cmd, &addr, &asJSON)
+	addAddr(cmd, &addr)
+	addJSON(cmd)
+	addIgnoredWide(cmd)
 	return cmd
 }
 
 func upgradeFinalizeCommand() *cobra.Command {
 	var addr string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "finalize",
 		Short: "Enable the new formats and give up rolling back",
@@ -77,10 +75,11 @@ the outcome is unknown at some member: run the command again.`,
 			if s.Changed {
 				text = fmt.Sprintf("finalized the cluster at version %d\n", s.Version)
 			}
-			return showUpgrade(cmd.OutOrStdout(), s, text, asJSON)
+			return showUpgrade(cmd.OutOrStdout(), s, text, wantsJSON(cmd))
 		},
 	}
-	addFlags(cmd, &addr, &asJSON)
+	addChangeFlags(cmd, &addr)
+	addIgnoredWide(cmd)
 	return cmd
 }
 

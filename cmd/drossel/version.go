@@ -11,22 +11,33 @@ import (
 )
 
 func versionCommand() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version, the frame versions spoken between nodes, and the level of the policy language",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := fmt.Fprintln(cmd.OutOrStdout(), version())
-			return err
+			release, goVersion := buildVersions()
+			return printResult(cmd, map[string]any{
+				"version": release, "go_version": goVersion, "policy_language_level": policy.LanguageLevel(),
+				"min_frame_version": transport.MinVersion, "max_frame_version": transport.MaxVersion,
+			}, "%s\n", version())
 		},
 	}
+	addExplicitJSON(cmd)
+	return cmd
 }
 
-// version is what --version prints, too.
-func version() string {
-	version, goVersion := "(devel)", ""
+func buildVersions() (release, goVersion string) {
 	if b, ok := debug.ReadBuildInfo(); ok {
-		version, goVersion = b.Main.Version, b.GoVersion
+		return b.Main.Version, b.GoVersion
 	}
-	return fmt.Sprintf("drossel %s %s, frames %d to %d, %s %d", version, goVersion, transport.MinVersion, transport.MaxVersion, languageLevel, policy.LanguageLevel())
+	return "(devel)", ""
+}
+
+// version returns the line that drossel version and --version print. levelFor parses it, in older
+// releases too.
+func version() string {
+	release, goVersion := buildVersions()
+	return fmt.Sprintf("drossel %s %s, frames %d to %d, %s %d", release, goVersion, transport.MinVersion,
+		transport.MaxVersion, languageLevel, policy.LanguageLevel())
 }

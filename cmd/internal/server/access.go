@@ -34,18 +34,17 @@ type accessFlags struct {
 
 func (f *accessFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringVar(&f.admin, "admin", "",
-		"`HOST:PORT` for all but checks, over HTTP and gRPC: policies, members, limits of keys, tokens and metrics; "+
-			"--grpc and --http then serve only checks and health (default: they serve all)")
+		"`HOST:PORT` of a separate listener for administration and metrics, over HTTP and gRPC; --http and --grpc"+
+			" then serve only checks and health")
 	f.tls.addTo(flags)
 	flags.StringVar(&f.tokenFile, "admin-token-file", "",
-		"`FILE` with a token that may do everything at this node, beside those of drossel token; with it no door off "+
-			"loopback is ever open to everybody. It is read again when it changes. Give it to all nodes")
+		"`FILE` with an admin access token for this node, reloaded when it changes. With it, non-loopback "+
+			"listeners require a token from the start. Give it to all nodes")
 	flags.StringSliceVar(&f.hosts.Allowed, "allowed-hosts", nil,
-		"further host `NAMES` of this node, such as that of a reverse proxy or *.example.com. Without a token, other "+
-			"public names are refused on loopback and from web pages, against DNS rebinding")
-	flags.StringSliceVar(&f.free, "no-token-for", nil,
-		"`ROLES` for which callers need no token though there are some: check, or check and read, while callers are "+
-			"given theirs one after the other")
+		"additional host `NAMES` of this node, such as that of a reverse proxy or *.example.com. To prevent DNS "+
+			"rebinding, requests without a token for other public names are rejected on loopback and from web pages")
+	flags.StringSliceVar(&f.free, "anonymous-roles", nil,
+		"`ROLES` granted to callers without an access token while you roll tokens out: check, or check,read")
 }
 
 // prepare validates the flags and reads the admin token and the certificate.
@@ -56,7 +55,7 @@ func (f *accessFlags) prepare(log *slog.Logger) error {
 func (f *accessFlags) prepareTokens() error {
 	for _, role := range f.free {
 		if role != string(access.Check) && role != string(access.Read) {
-			return fmt.Errorf("--no-token-for has %q, want check or read", role)
+			return fmt.Errorf("--anonymous-roles has %q, want check or read", role)
 		}
 	}
 	if f.tokenFile == "" {
@@ -200,7 +199,7 @@ func (f *accessFlags) metrics(ls *listeners) []prometheus.Collector {
 		}, func() float64 { return float64(f.guard.Refused()) }),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "drossel_callers_without_token_total",
-			Help: "Calls without a token that were let in because of --no-token-for.",
+			Help: "Calls without a token that were let in because of --anonymous-roles.",
 		}, func() float64 { return float64(f.guard.WithoutToken()) }),
 	)
 }

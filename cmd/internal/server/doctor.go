@@ -84,7 +84,7 @@ func (o *Options) ports() []doctor.Port {
 		{Flag: "--grpc", Network: "tcp", Addr: o.grpc},
 		{Flag: "--http", Network: "tcp", Addr: o.http},
 		{Flag: "--admin", Network: "tcp", Addr: o.access.admin},
-		{Flag: "--redis-door", Network: "tcp", Addr: o.redisListener.addr},
+		{Flag: "--redis-listen", Network: "tcp", Addr: o.redisListener.addr},
 		{Flag: "--llm-proxy", Network: "tcp", Addr: o.llm.addr},
 	}
 	return slices.DeleteFunc(all, func(p doctor.Port) bool {

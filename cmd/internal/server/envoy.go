@@ -42,17 +42,15 @@ type envoyOldFlags struct {
 func (f *envoyOldFlags) addTo(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.addr, "envoy-old", "",
-		"`HOST:PORT` of the rate limit service that Envoy asked before, to move from it: Envoy still gets its "+
-			"answers, and drossel differences shows where Drossel decides otherwise. With https:// before it over TLS")
+		"`HOST:PORT` of the rate limit service that you are migrating from (https://HOST:PORT for TLS). Both "+
+			"services decide each request, and drossel differences compares them")
 	flags.StringVar(&f.answers, "envoy-answers", "",
-		"whose answers Envoy gets if there is an --envoy-old: old, or drossel; the other one is asked too (default: "+
-			"old)")
+		"`SERVICE` whose decisions Envoy gets with --envoy-old: old or drossel (default: old)")
 	flags.StringVar(&f.ca, "envoy-old-ca", "",
-		"`FILE` with the authorities, in PEM, that the certificate of --envoy-old is by (default: those of the "+
-			"machine)")
-	flags.StringVar(&f.cert, "envoy-old-cert", "",
-		"`FILE` with a certificate to show to --envoy-old, if it asks for one")
-	flags.StringVar(&f.key, "envoy-old-key", "", "`FILE` with its private key (default: that of --envoy-old-cert)")
+		"CA bundle `FILE` (PEM) used to verify --envoy-old (default: the system's CAs)")
+	flags.StringVar(&f.cert, "envoy-old-cert", "", "client certificate `FILE` (PEM) for --envoy-old")
+	flags.StringVar(&f.key, "envoy-old-key", "",
+		"private key `FILE` for --envoy-old-cert (default: the certificate file)")
 	cli.Complete(cmd, "envoy-answers", AnswersOld, AnswersDrossel)
 }
 
@@ -89,7 +87,7 @@ func (f *envoyOldFlags) validate(envoyEnabled bool) (err error) {
 		err = errors.Join(err, fmt.Errorf("--envoy-old is %q, want HOST:PORT, or https://HOST:PORT for TLS", f.addr))
 	}
 	if !envoyEnabled {
-		err = errors.Join(err, errors.New("--envoy-old needs --grpc, and the door envoy in --doors"))
+		err = errors.Join(err, errors.New("--envoy-old needs --grpc, and envoy in --apis"))
 	}
 	if !isTLS && f.ca+f.cert+f.key != "" {
 		err = errors.Join(err, errors.New("--envoy-old-ca, --envoy-old-cert and --envoy-old-key are for TLS: write "+

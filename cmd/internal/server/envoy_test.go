@@ -27,7 +27,7 @@ func TestEnvoyOldFlags(t *testing.T) {
 		{f: envoyOldFlags{addr: "redis://ratelimit:8081"}, want: "want HOST:PORT"},
 		{f: envoyOldFlags{addr: "http://ratelimit:8081", ca: "ca.pem"}, want: "write --envoy-old as https://"},
 		{f: envoyOldFlags{addr: "https://ratelimit:8081", key: "key.pem"}, want: "needs --envoy-old-cert"},
-		{f: envoyOldFlags{addr: "ratelimit:8081"}, noEnvoy: true, want: "the door envoy"},
+		{f: envoyOldFlags{addr: "ratelimit:8081"}, noEnvoy: true, want: "envoy in --apis"},
 	} {
 		err := tt.f.validate(!tt.noEnvoy)
 		if tt.want == "" && err != nil || tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)) {

@@ -64,15 +64,15 @@ type forwardAuthFlags struct {
 
 func (f *forwardAuthFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&f.attributes, "auth-attribute", nil,
-		"`NAME=HEADER,...`: attributes that /v1/auth reads from headers, beside method, host, route and ip; NAME= "+
-			"reads one of these no more")
+		"attributes that /v1/auth reads from headers, as `NAME=HEADER,...`, in addition to method, host, route "+
+			"and ip; NAME= disables one of those")
 	flags.IntVar(&f.proxies, "trusted-proxies", 1,
-		"`NUMBER` of proxies of your own, the gateway that asks /v1/auth among them, that append to X-Forwarded-For")
+		"`NUMBER` of your proxies that append to X-Forwarded-For, including the gateway that calls /v1/auth")
 	flags.StringSliceVar(&f.networks, "trusted-networks", nil,
-		"`NETWORK,...` of proxies of your own, such as 10.0.0.0/8, or private: in place of --trusted-proxies, where "+
-			"requests do not all pass the same number. --llm-proxy believes only these")
+		"`NETWORKS` of your proxies, such as 10.0.0.0/8 or private. Use it instead of --trusted-proxies if the "+
+			"number of hops varies. --llm-proxy trusts only these")
 	flags.StringVar(&f.fail, "auth-fail", "open",
-		"what /v1/auth answers if a request could not be decided: open lets it pass, closed refuses it with 503")
+		"failure `MODE` of /v1/auth if a request cannot be decided: open admits it, closed returns 503")
 }
 
 func (f *forwardAuthFlags) validate() (err error) {

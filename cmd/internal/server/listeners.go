@@ -25,7 +25,7 @@ import (
 	"github.com/drossel-dev/drossel/transport/resp"
 )
 
-// apiNames lists the APIs for checks that --doors can enable.
+// apiNames lists the APIs for checks that --apis can enable.
 var apiNames = []string{door.GRPC, door.HTTP, door.Auth, door.Envoy}
 
 // listeners holds the client-facing sockets and servers of a node. Servers that the flags disable
@@ -58,7 +58,7 @@ type listeners struct {
 func (o *Options) validateListeners() (err error) {
 	for _, name := range o.apis {
 		if !slices.Contains(apiNames, name) {
-			err = errors.Join(err, fmt.Errorf("--doors: there is no door %q, want some of %q", name, apiNames))
+			err = errors.Join(err, fmt.Errorf("--apis: unknown API %q, want some of %q", name, apiNames))
 		}
 	}
 	if _, parseErr := headers.ParseStyles(o.headers); parseErr != nil {
@@ -73,7 +73,7 @@ func (o *Options) validateListeners() (err error) {
 	}
 	err = errors.Join(err, o.envoyOld.prepare(o.grpc != "" && slices.Contains(o.apis, door.Envoy)))
 	for _, a := range []struct{ flag, addr string }{
-		{"--grpc", o.grpc}, {"--http", o.http}, {"--admin", o.access.admin}, {"--redis-door", o.redisListener.addr},
+		{"--grpc", o.grpc}, {"--http", o.http}, {"--admin", o.access.admin}, {"--redis-listen", o.redisListener.addr},
 	} {
 		if _, _, parseErr := net.SplitHostPort(a.addr); a.addr != "" && parseErr != nil {
 			err = errors.Join(err, fmt.Errorf("%s is %q, want HOST:PORT, or nothing for none: %w",

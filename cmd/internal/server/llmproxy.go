@@ -31,23 +31,24 @@ type llmFlags struct {
 
 func (f *llmFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringVar(&f.addr, "llm-proxy", "",
-		"`HOST:PORT` of a proxy that limits and meters your customers' calls to language models (default: none)")
+		"`HOST:PORT` of the proxy that limits and meters your customers' calls to language models")
 	flags.StringSliceVar(&f.upstreams, "llm-upstream", nil,
-		"`NAME=URL,...` of providers, such as openai=https://api.openai.com; customers reach each under /NAME")
+		"providers as `NAME=URL,...`, such as openai=https://api.openai.com; each is served under /NAME")
 	flags.StringSliceVar(&f.credentialFiles, "llm-credential-file", nil,
-		"`NAME=FILE,...` with the API key for each upstream; reloaded when it changes")
+		"files with the upstreams' API keys, as `NAME=FILE,...`; reloaded when they change")
 	flags.StringSliceVar(&f.credentialHeaders, "llm-credential-header", nil,
-		"`NAME=HEADER,...` in which an upstream expects its API key (default: the header that the customer's SDK uses)")
+		"headers in which upstreams expect their API keys, as `NAME=HEADER,...` (default: the header that the "+
+			"customer's SDK uses)")
 	flags.StringSliceVar(&f.allowed, "llm-allow", nil,
 		"`ROUTES` to forward although they are unknown, cannot be metered or expose the provider account, such as "+
 			"/openai/v1/files or \"GET /openai/v1/batches\"; each includes the paths below it")
 	flags.StringSliceVar(&f.identityHeaders, "llm-identity-header", nil,
-		"`ATTRIBUTE=HEADER,...` by which a proxy in --trusted-networks names the customer instead of an API key, "+
-			"such as tenant=X-Tenant; the attributes are user, tenant and tier")
+		"headers by which a proxy in --trusted-networks identifies the customer instead of an API key, as "+
+			"`ATTRIBUTE=HEADER,...`; the attributes are user, tenant and tier")
 	flags.StringVar(&f.cfg.ClientIPHeader, "llm-client-ip-header", "X-Forwarded-For",
 		"`HEADER` in which proxies in --trusted-networks report the client's address, such as Forwarded or X-Real-IP")
 	flags.StringSliceVar(&f.cfg.ForwardHeaders, "llm-forward-header", nil,
-		"`HEADERS` of requests to forward to providers, in addition to those that their SDKs need")
+		"request `HEADERS` to forward to providers, in addition to those that their SDKs need")
 	flags.StringVar(&f.cfg.Policy, "llm-policy", "",
 		"`NAME` of the policy for calls through --llm-proxy (default: all that match)")
 	flags.DurationVar(&f.drainTimeout, "llm-drain-timeout", 10*time.Minute,

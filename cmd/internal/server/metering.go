@@ -33,23 +33,23 @@ const flushTimeout = 2 * time.Second
 
 func (f *meteringFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringVar(&f.meter.Dir, "usage-dir", "",
-		"`DIR` in which the usage of policies with usage: true waits for delivery (default: the folder usage in "+
-			"--data-dir)")
+		"`DIR` that spools usage events until they are delivered (default: usage in --data-dir)")
 	flags.StringVar(&f.sink, "usage-sink", "file",
-		"`WHERE` usage events go: file (the folder events in --usage-dir), file:DIR, stdout, an http:// or https:// "+
-			"URL, kafka://HOST:PORT/TOPIC or kafkas://")
+		"`SINK` for usage events: file (events in --usage-dir), file:DIR, stdout, an http:// or https:// URL, "+
+			"kafka://HOST:PORT/TOPIC or kafkas://")
 	flags.StringVar(&f.format, "usage-format", string(billing.CloudEvents),
-		"`FORM` of the events for a URL of HTTP: cloudevents, lago or stripe")
+		"`FORMAT` of events for an HTTP sink: cloudevents, lago or stripe")
 	flags.StringVar(&f.tokenFile, "usage-token-file", "",
-		"`FILE` with the bearer token for a sink of HTTP, or with the password for Kafka")
+		"`FILE` with the bearer token of an HTTP sink, or the Kafka password")
 	flags.StringVar(&f.ca, "usage-ca", "",
-		"`FILE` with the CA bundle (PEM) that verifies the sink's certificate (default: the system's)")
+		"CA bundle `FILE` (PEM) used to verify the sink (default: the system's CAs)")
 	flags.DurationVar(&f.meter.Interval, "usage-interval", time.Minute,
-		"how long usage is summed up before it becomes events")
-	flags.Int64Var(&f.meter.SpoolBytes, "usage-spool-bytes", 1<<30,
-		"bound for usage events that wait on disk, in `BYTES`")
+		"how long usage is aggregated before events are written")
+	f.meter.SpoolBytes = 1 << 30
+	flags.Var((*cli.Size)(&f.meter.SpoolBytes), "usage-spool-bytes",
+		"maximum `SIZE` of undelivered usage events on disk")
 	flags.StringVar(&f.whenFull, "usage-when-full", "admit",
-		"`CHOICE` for metered requests while the spool is full: admit, or deny")
+		"`ACTION` for metered requests while the spool is full: admit or deny")
 }
 
 // config returns the meter's configuration. The caller must close its sink. An empty Dir means that

@@ -50,29 +50,31 @@ func (o *Options) AddFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	o.flags = flags
 	flags.StringVar(&o.node.Name, "name", "",
-		"stable `ID` of the node, different for each (default: that of --data-dir, else \"HOSTNAME:GOSSIP-PORT\", on "+
-			"loopback \"IP:GOSSIP-PORT\")")
-	flags.StringVar(&o.node.Label, "label", "drossel", "`NAME` of the cluster; others are refused")
+		"unique, stable `ID` of this node (default: the name stored in --data-dir, else HOSTNAME:GOSSIP-PORT, or "+
+			"IP:GOSSIP-PORT on loopback)")
+	flags.StringVar(&o.node.Label, "cluster-name", "drossel",
+		"`NAME` of the cluster; nodes with another name are rejected")
 	flags.StringVar(&o.node.Zone, "zone", "",
-		"`NAME` of the node's availability zone; replicas of its keys are kept in another zone")
-	flags.StringVar(&o.node.Gossip, "gossip", "127.0.0.1:7946", "`IP:PORT` for membership, TCP and UDP")
+		"`NAME` of this node's availability zone; its keys are replicated to another zone")
+	flags.StringVar(&o.node.Gossip, "gossip", "127.0.0.1:7946", "`IP:PORT` to listen on for gossip, TCP and UDP")
 	flags.StringVar(&o.node.GossipAdvertise, "gossip-advertise", "",
-		"`IP:PORT` at which others reach --gossip (default: its ip, or the source address towards the first seed)")
+		"`IP:PORT` at which other nodes reach --gossip (default: its IP, or the source address of the route to "+
+			"the first seed)")
 	flags.StringVar(&o.node.Peer, "peer", "",
-		"`IP:PORT` for checks from other nodes (default: that of --gossip plus 1)")
-	flags.StringVar(&o.node.PeerAdvertise, "peer-advertise", "", "`HOST:PORT` at which others reach --peer")
+		"`IP:PORT` to listen on for requests from other nodes (default: the port after --gossip)")
+	flags.StringVar(&o.node.PeerAdvertise, "peer-advertise", "", "`HOST:PORT` at which other nodes reach --peer")
 	flags.StringSliceVar(&o.node.Join, "join", nil,
-		"`SEEDS`: gossip addresses of other nodes, or dns:///name:port for all of a name; may contain this node")
-	flags.StringVar(&o.grpc, "grpc", "127.0.0.1:7070", "`HOST:PORT` of the gRPC API; empty for none")
+		"gossip addresses of `SEEDS` to join, or dns:///NAME:PORT for all addresses of a name; may include this "+
+			"node")
+	flags.StringVar(&o.grpc, "grpc", "127.0.0.1:7070", "`HOST:PORT` of the gRPC API; empty disables it")
 	flags.StringVar(&o.http, "http", "127.0.0.1:7080",
-		"`HOST:PORT` of the JSON API, health and metrics; empty for none, that of --grpc to share it")
-	flags.StringSliceVar(&o.apis, "doors", apiNames,
-		"`NAMES` of the doors for checks that are open: grpc and auth and so on; what is not named is closed")
+		"`HOST:PORT` of the HTTP API, dashboard, health checks and metrics; may equal --grpc; empty disables it")
+	flags.StringSliceVar(&o.apis, "apis", apiNames, "`NAMES` of the APIs for checks to enable")
 	flags.StringSliceVar(&o.headers, "headers", []string{"draft-11", "x-ratelimit"},
-		"`STYLES` of rate limit header fields that gateways are given: draft-12, draft-11, draft-07, draft-06, "+
+		"`STYLES` of rate limit headers to return to gateways: draft-12, draft-11, draft-07, draft-06, "+
 			"x-ratelimit, github, envoy-draft-03, openai or none")
 	flags.StringSliceVar(&o.envoyHeaders, "envoy-headers", []string{"none"},
-		"`STYLES` of fields that Envoy is told to add to responses, as in --headers; it can add its own "+
+		"`STYLES` of headers for Envoy to add to responses, as in --headers; Envoy can also add its own "+
 			"(enable_x_ratelimit_headers)")
 	o.envoyOld.addTo(cmd)
 	o.auth.addTo(flags)
@@ -81,58 +83,60 @@ func (o *Options) AddFlags(cmd *cobra.Command) {
 	o.peerTLS.addTo(cmd)
 	o.access.addTo(flags)
 	flags.Int64Var(&o.connections, "max-connections", 0,
-		"`NUMBER` of connections of all callers together, of which one address, or one token, gets half at most "+
-			"(default: 65536, or three quarters of the files that the process may open)")
+		"maximum `NUMBER` of client connections; one address or access token may use half of them (default: "+
+			"65536, or three quarters of the open file limit)")
 	o.policies.addTo(flags)
 	o.metering.addTo(flags)
 	flags.StringVar(&o.dataDir, "data-dir", "",
-		"`DIR` for what has to outlive the node: its name, policies that were applied, limits of single keys, and "+
-			"what was taken of limits with windows of an hour or more. Without it a node takes these from the others. "+
-			"Give it to all nodes, one each")
-	flags.DurationVar(&o.node.KeepAudit, "audit-keep", 90*24*time.Hour,
-		"how long the record of who changed what through this node is kept, for drossel audit; without --data-dir it "+
-			"ends with the node")
-	flags.DurationVar(&o.node.KeepDenials, "denials-keep", time.Hour,
-		"how long drossel why can explain a denial; 0: denials have no ID, and nothing is remembered of them")
+		"`DIR` that persists the node's name, applied policies, overrides, and the counters of limits with "+
+			"windows of an hour or more. Give every node its own. Without it, a node gets this state from its peers")
+	flags.DurationVar(&o.node.KeepAudit, "audit-retention", 90*24*time.Hour,
+		"how long to keep the audit log; without --data-dir it is lost on exit")
+	flags.DurationVar(&o.node.KeepDenials, "denial-retention", time.Hour,
+		"how long drossel why can explain a denial; 0 disables denial IDs")
 	flags.StringSliceVar(&o.redis, "redis", nil,
-		"`URLS` of the Redis that decides strict limits: redis://USER:PASSWORD@HOST:PORT, rediss:// for TLS, "+
-			"?addr=HOST:PORT for more nodes of a cluster, ?master_set=NAME for sentinels; several are independent "+
-			"servers, the same on all nodes")
+		"`URLS` of the Redis that decides strict limits: redis://USER:PASSWORD@HOST:PORT, or rediss:// for TLS. "+
+			"Add ?addr=HOST:PORT for more nodes of a Redis Cluster, or ?master_set=NAME for Sentinel. Several URLs "+
+			"are independent servers, and must be the same on all nodes")
 	flags.StringVar(&o.redisCA, "redis-ca", "",
-		"`FILE` with the authorities, in PEM, that certificates of --redis over TLS are by (default: those of the "+
-			"machine)")
+		"CA bundle `FILE` (PEM) used to verify --redis (default: the system's CAs)")
 	flags.StringVar(&o.secretFile, "secret-file", "",
-		"`FILE` with the cluster's secret, at least 16 bytes; a trailing newline does not count. It is read again "+
-			"when drossel secret has changed it")
-	flags.BoolVar(&o.node.Insecure, "insecure", false, "listen off loopback without a secret")
+		"`FILE` with the cluster secret, at least 16 bytes without a trailing newline; reloaded when drossel "+
+			"secret changes it")
+	flags.BoolVar(&o.node.Insecure, "insecure", false,
+		"allow listening on non-loopback addresses without a cluster secret")
 	flags.IntVar(&o.node.Ring.Partitions, "partitions", 1021,
-		"`NUMBER` of partitions, the same on all nodes for the cluster's whole life")
-	flags.Int64Var(&o.node.TableBytes, "table-bytes", 1<<30,
-		"memory bound for buckets, in `BYTES`; the default is lowered to fit the memory limit of a container or service")
+		"`NUMBER` of partitions; must be the same on all nodes, and can never change")
+	o.node.TableBytes = 1 << 30
+	flags.Var((*cli.Size)(&o.node.TableBytes), "table-bytes",
+		"maximum `SIZE` of the bucket table, such as 512MiB; the default is lowered to fit the memory limit of a "+
+			"container or service")
 	flags.IntVar(&o.node.Expect, "expect", 0,
-		"`NUMBER` of new nodes that found a cluster as soon as they have met; without it they do once all seeds "+
-			"have answered or after --join-timeout, and a node whose seeds are only itself at once")
+		"bootstrap a new cluster as soon as this `NUMBER` of nodes have met (default: once all seeds have replied"+
+			" or --join-timeout has passed, and at once if the only seed is this node)")
 	flags.BoolVar(&o.node.Unfinalized, "unfinalized", false,
-		"keep a newly founded cluster compatible with the previous release until drossel upgrade finalize, so that "+
-			"it can be rolled back")
+		"keep a new cluster compatible with the previous release until drossel upgrade finalize, so that it can "+
+			"be rolled back")
 	flags.DurationVar(&o.node.JoinTimeout, "join-timeout", 10*time.Second,
-		"how long a node looks for its cluster before it serves as a guest, by failure rules, and goes on looking")
+		"how long to look for the cluster before serving fallback decisions as a non-voting member; the node "+
+			"keeps looking")
 	flags.DurationVar(&o.node.FailureTimeout, "failure-timeout", 400*time.Millisecond,
-		"how long a member may be silent before the others take over its keys; at least 400ms")
-	flags.DurationVar(&o.node.Forget, "forget", time.Minute,
-		"how long a member may be silent before the others drop it from their list")
-	flags.DurationVar(&o.node.Heal, "heal", 5*time.Minute,
-		"how long members without a majority wait for the others before they go on without them; -1s: for ever")
+		"how long a member may be unreachable before others take over its keys; at least 400ms")
+	flags.DurationVar(&o.node.Forget, "remove-after", time.Minute,
+		"how long a member may be unreachable before it is removed from the cluster")
+	flags.DurationVar(&o.node.Heal, "recover-after", 5*time.Minute,
+		"how long members without quorum wait before they continue without the missing members; -1s waits forever")
 	flags.DurationVar(&o.drainTimeout, "drain-timeout", 10*time.Second,
-		"how long handing over and finishing what is under way may take after SIGTERM")
+		"how long handing over keys and finishing requests may take after SIGTERM")
 	flags.DurationVar(&o.node.Deadline, "deadline", 250*time.Millisecond,
-		"how long a check waits for another node; given alone it bounds checks by strict limits too")
+		"how long a check waits for another node before the fallback decides")
 	flags.DurationVar(&o.node.StrictDeadline, "strict-deadline", 0,
-		"how long a check by a strict limit waits for Redis, and then for its failure rule (default: --deadline if "+
-			"that is given, else 250ms)")
-	flags.StringVar(&o.logLevel, "log-level", "info", "debug, info, warn or error")
-	flags.BoolVar(&o.logJSON, "log-json", false, "log as JSON")
+		"how long a check of a strict limit waits for Redis, and then for its fallback (default: --deadline if "+
+			"set, else 250ms)")
+	flags.StringVar(&o.logLevel, "log-level", "info", "log `LEVEL`: debug, info, warn or error")
+	flags.BoolVar(&o.logJSON, "log-json", false, "write logs as JSON")
 	cli.Complete(cmd, "log-level", "debug", "info", "warn", "error")
+	organizeFlags(cmd)
 }
 
 // prepare validates the flags, reads the files that they name and completes the node's

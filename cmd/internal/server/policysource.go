@@ -42,18 +42,18 @@ type policyFlags struct {
 
 func (f *policyFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringVar(&f.file, "policy", "",
-		"YAML `FILE` with the policies, watched: a change applies to this node at once, unless drossel policy apply "+
-			"has put others before it")
-	flags.StringVar(&f.etcdKey, "policy-etcd", "", "`KEY` of etcd with the policies, watched")
+		"policy `FILE` (YAML), reloaded when it changes; policies from drossel policy apply take precedence")
+	flags.StringVar(&f.etcdKey, "policy-etcd", "", "etcd `KEY` to watch for policies")
 	flags.StringSliceVar(&f.etcdEndpoints, "etcd", []string{"127.0.0.1:2379"},
-		"`ENDPOINTS` of etcd, each HOST:PORT or https://HOST:PORT")
-	flags.StringVar(&f.etcdUser, "etcd-user", "", "`NAME` of a user of etcd who may read the key")
-	flags.StringVar(&f.etcdPasswordFile, "etcd-password-file", "", "`FILE` with that user's password")
-	flags.StringVar(&f.consulKey, "policy-consul", "", "`KEY` of Consul with the policies, watched")
+		"etcd `ENDPOINTS`, each HOST:PORT or https://HOST:PORT")
+	flags.StringVar(&f.etcdUser, "etcd-user", "", "`NAME` of an etcd user who may read the key")
+	flags.StringVar(&f.etcdPasswordFile, "etcd-password-file", "", "`FILE` with the password of --etcd-user")
+	flags.StringVar(&f.consulKey, "policy-consul", "", "Consul `KEY` to watch for policies")
 	flags.StringVar(&f.consulAddress, "consul", "http://127.0.0.1:8500", "`URL` of a Consul agent or server")
-	flags.StringVar(&f.consulTokenFile, "consul-token-file", "", "`FILE` with an ACL token that may read the key")
+	flags.StringVar(&f.consulTokenFile, "consul-token-file", "",
+		"`FILE` with a Consul ACL token that may read the key")
 	flags.StringVar(&f.datacenter, "consul-datacenter", "",
-		"`NAME` of the datacenter whose key it is (default: the agent's)")
+		"`NAME` of the Consul datacenter (default: the agent's)")
 }
 
 // prepare validates the flags and creates the source. A file is read immediately, and the node

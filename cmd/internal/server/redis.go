@@ -43,12 +43,12 @@ func (f *redisListenerFlags) metric() prometheus.Collector {
 }
 
 func (f *redisListenerFlags) addTo(flags *pflag.FlagSet) {
-	flags.StringVar(&f.addr, "redis-door", "",
-		"`HOST:PORT` at which the node answers limiter libraries as Redis would; see drossel redis --help (default: "+
-			"none)")
-	flags.StringVar(&f.advertise, "redis-door-advertise", "",
-		"`HOST:PORT` at which cluster clients reach --redis-door (default: that address, with the host of "+
-			"--peer-advertise in place of 0.0.0.0)")
+	flags.StringVar(&f.addr, "redis-listen", "",
+		"`HOST:PORT` of the Redis listener, which serves rate limiting libraries written for Redis; see drossel "+
+			"redis --help")
+	flags.StringVar(&f.advertise, "redis-advertise", "",
+		"`HOST:PORT` at which Redis Cluster clients reach --redis-listen (default: that address, with the host of"+
+			" --peer-advertise in place of 0.0.0.0)")
 }
 
 func (f *redisListenerFlags) validate() error {
@@ -57,7 +57,7 @@ func (f *redisListenerFlags) validate() error {
 	}
 	host, port, _ := net.SplitHostPort(f.advertise)
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || host == "" || f.addr == "" {
-		return fmt.Errorf("--redis-door-advertise is %q, want HOST:PORT, and --redis-door with it", f.advertise)
+		return fmt.Errorf("--redis-advertise is %q, want HOST:PORT, and --redis-listen with it", f.advertise)
 	}
 	return nil
 }
@@ -91,12 +91,12 @@ func (o *Options) announceRedis(ls *listeners, n *node.Node) {
 	n.AnnounceRedisDoor(addr)
 }
 
-// setUpRedis binds --redis-door and creates its server, if the flag is set.
+// setUpRedis binds --redis-listen and creates its server, if the flag is set.
 func (o *Options) setUpRedis(ls *listeners, n *node.Node) error {
 	if o.redisListener.addr == "" {
 		return nil
 	}
-	l, err := ls.bind("--redis-door", o.redisListener.addr)
+	l, err := ls.bind("--redis-listen", o.redisListener.addr)
 	if err != nil {
 		return err
 	}

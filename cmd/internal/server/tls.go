@@ -33,11 +33,12 @@ type tlsFlags struct {
 
 func (f *tlsFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringVar(&f.files.Cert, "tls-cert", "",
-		"`FILE` with the certificate of this node's doors, in PEM, followed by those of the authorities between; "+
-			"with it all of them speak TLS. It is read again when it changes")
-	flags.StringVar(&f.files.Key, "tls-key", "", "`FILE` with its private key (default: that of --tls-cert)")
+		"certificate chain `FILE` (PEM) that enables TLS on the client listeners; reloaded when it changes")
+	flags.StringVar(&f.files.Key, "tls-key", "",
+		"private key `FILE` for --tls-cert (default: the certificate file)")
 	flags.StringVar(&f.files.ClientCA, "tls-client-ca", "",
-		"`FILE` with authorities: callers have to show a certificate by one of them, but for health checks")
+		"CA bundle `FILE` (PEM) that enables mutual TLS: clients need a certificate that it verifies, except for "+
+			"health checks")
 }
 
 // prepare validates the flags and loads the certificate.
@@ -173,15 +174,15 @@ type peerTLSFlags struct {
 func (f *peerTLSFlags) addTo(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.mode, "peer-tls", "auto",
-		"`MODE` of TLS between nodes, which needs only --secret-file: auto also speaks with nodes of versions "+
-			"without it, required refuses them; set it when all nodes are updated")
+		"TLS `MODE` between nodes, which needs only --secret-file: auto also accepts older nodes without TLS, and"+
+			" required rejects them")
 	flags.StringVar(&f.cert, "peer-cert", "",
-		"`FILE` with this node's certificate for other nodes, in PEM, if you have an authority of your own; read "+
-			"again when it changes, as are the next two")
-	flags.StringVar(&f.key, "peer-key", "", "`FILE` with the key of --peer-cert (default: the same file)")
+		"certificate `FILE` (PEM) from your own CA for connections between nodes; reloaded when it changes, like "+
+			"--peer-key and --peer-ca")
+	flags.StringVar(&f.key, "peer-key", "", "private key `FILE` for --peer-cert (default: the certificate file)")
 	flags.StringVar(&f.ca, "peer-ca", "",
-		"`FILE` with the authorities that certificates of other nodes are by; with --peer-tls auto nodes without "+
-			"such a certificate are accepted by the secret")
+		"CA bundle `FILE` (PEM) used to verify other nodes; with --peer-tls auto, nodes without a certificate are"+
+			" authenticated by the cluster secret")
 	cli.Complete(cmd, "peer-tls", "auto", "required")
 }
 

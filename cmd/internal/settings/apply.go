@@ -95,6 +95,26 @@ func CommandLineOnly(flags *pflag.FlagSet, names ...string) {
 	}
 }
 
+const aliasKey = "alias"
+
+// Alias makes old another name of the flag called name: on the command line, in the settings file
+// and in the environment. Help does not show it. Alias panics if there is no such flag.
+func Alias(flags *pflag.FlagSet, name, old string) {
+	if err := flags.SetAnnotation(name, aliasKey, []string{old}); err != nil {
+		panic(err)
+	}
+	next := flags.GetNormalizeFunc()
+	flags.SetNormalizeFunc(func(flags *pflag.FlagSet, given string) pflag.NormalizedName {
+		if given == old {
+			given = name
+		}
+		return next(flags, given)
+	})
+}
+
+// Aliases returns the other names of f.
+func Aliases(f *pflag.Flag) []string { return f.Annotations[aliasKey] }
+
 // variable returns the environment variable of a flag.
 func variable(name string) string {
 	return Prefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))

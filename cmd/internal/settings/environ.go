@@ -15,6 +15,9 @@ func applyEnviron(flags *pflag.FlagSet, environ, elsewhere []string) (warnings [
 	for _, name := range settable(flags) {
 		byVariable[variable(name)] = flags.Lookup(name)
 		variables = append(variables, variable(name))
+		for _, old := range Aliases(flags.Lookup(name)) {
+			byVariable[variable(old)] = flags.Lookup(name)
+		}
 	}
 	quiet := map[string]bool{variable("config"): true}
 	for _, name := range elsewhere {
@@ -33,6 +36,10 @@ func applyEnviron(flags *pflag.FlagSet, environ, elsewhere []string) (warnings [
 			}
 			continue
 		}
+		if preferred := variable(f.Name); name != preferred && isSet(environ, preferred) {
+			warnings = append(warnings, fmt.Sprintf("%s is ignored, because %s is set", name, preferred))
+			continue
+		}
 		values, err := items(f, text)
 		if err == nil {
 			err = set(f, values)
@@ -42,6 +49,14 @@ func applyEnviron(flags *pflag.FlagSet, environ, elsewhere []string) (warnings [
 		}
 	}
 	return warnings, mistakes
+}
+
+// isSet reports whether environ has a non-empty value for name.
+func isSet(environ []string, name string) bool {
+	return slices.ContainsFunc(environ, func(pair string) bool {
+		value, ok := strings.CutPrefix(pair, name+"=")
+		return ok && value != ""
+	})
 }
 
 // isServiceLink tells variables that Kubernetes sets in every pod beside a service called drossel or drossel-something,

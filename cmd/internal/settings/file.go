@@ -68,6 +68,9 @@ func (r *reader) setting(key, value *yaml.Node) {
 		return
 	}
 	name := key.Value
+	if f := r.flags.Lookup(name); f != nil && slices.Contains(r.names, f.Name) {
+		name = f.Name // resolves an alias
+	}
 	if slices.Contains(reserved, name) {
 		r.wrong(key, "%s can't be set in a file; give --%s on the command line", name, name)
 		return

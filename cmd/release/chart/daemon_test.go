@@ -78,8 +78,8 @@ func run(t *testing.T, args ...string) (out string, code int) {
 // accepted checks that drossel serve has nothing against its arguments. One more that is wrong keeps it from opening a port.
 func accepted(t *testing.T, args []string) {
 	t.Helper()
-	out, code := run(t, append(args, "--doors=none")...)
-	if code != 1 || strings.Count(out, "\n") != 1 || !strings.HasPrefix(out, `drossel: --doors: there is no door "none"`) {
+	out, code := run(t, append(args, "--apis=none")...)
+	if code != 1 || strings.Count(out, "\n") != 1 || !strings.HasPrefix(out, `drossel: --apis: unknown API "none"`) {
 		t.Errorf("drossel %s: exit code %d\n%s", strings.Join(args, " "), code, out)
 	}
 }

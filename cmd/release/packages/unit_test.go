@@ -67,7 +67,7 @@ func TestSupervision(t *testing.T) {
 	}
 }
 
-var drainTimeout = regexp.MustCompile(`(?s)--drain-timeout .*?\(default (\w+)\)`)
+var drainTimeout = regexp.MustCompile(`(?s)\n  --drain-timeout .*?\(default:\s+(\w+)\)`)
 
 // TestTimeToLeave: systemd waits longer than the node takes to hand over.
 func TestTimeToLeave(t *testing.T) {

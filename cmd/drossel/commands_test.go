@@ -1,0 +1,173 @@
+package main
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/settings"
+)
+
+func TestReleasedCommandsAndFlagsStillWork(t *testing.T) {
+	text, err := os.ReadFile("testdata/released-commands.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		if strings.HasPrefix(line, "#") {
+			continue
+		}
+		path, flags, _ := strings.Cut(line, ":")
+		cmd, rest, err := root().Find(strings.Fields(path)[1:])
+		if err != nil || len(rest) > 0 {
+			t.Errorf("%s is not a command: %v", path, err)
+			continue
+		}
+		cmd.InitDefaultVersionFlag()
+		for flag := range strings.FieldsSeq(flags) {
+			name, takesValue := strings.CutSuffix(flag, "=")
+			args := []string{"--" + name}
+			if takesValue {
+				args = append(args, "1")
+			}
+			if f := cmd.Flag(name); f != nil && takesValue && f.Value.Type() == "duration" {
+				args[1] = "1s"
+			}
+			if err := cmd.ParseFlags(args); err != nil || cmd.Flags().NArg() > 0 {
+				t.Errorf("%s %s: %v, with the arguments %q left over", path, args, err, cmd.Flags().Args())
+			}
+		}
+	}
+}
+
+func TestFormerCommandNames(t *testing.T) {
+	for old, current := range map[string]string{
+		"limits set": "override set", "limits rm": "override rm", "token revoke": "token rm",
+		"token text": "token generate", "policy show": "policy get", "breaker status": "breaker list",
+		"members forget": "members rm", "secret remove": "secret rm", "token ls": "token list",
+	} {
+		cmd, _, _ := root().Find(strings.Fields(old))
+		if cmd.CommandPath() != "drossel "+current {
+			t.Errorf("%q runs %q, want %q", old, cmd.CommandPath(), current)
+		}
+	}
+}
+
+func TestFormerFlagNames(t *testing.T) {
+	for _, c := range []struct{ command, old, current, value string }{
+		{"serve", "doors", "apis", "auth"},
+		{"serve", "redis-door", "redis-listen", "127.0.0.1:1"},
+		{"serve", "redis-door-advertise", "redis-advertise", "127.0.0.1:1"},
+		{"serve", "label", "cluster-name", "east"},
+		{"serve", "heal", "recover-after", "7s"},
+		{"serve", "forget", "remove-after", "7s"},
+		{"serve", "audit-keep", "audit-retention", "7s"},
+		{"serve", "denials-keep", "denial-retention", "7s"},
+		{"doctor serve", "no-token-for", "anonymous-roles", "check"},
+		{"check", "tls-name", "tls-server-name", "node"},
+		{"reserve", "life", "ttl", "7s"},
+		{"limits list", "most", "max-results", "7"},
+		{"token new", "for", "expires-in", "7s"},
+	} {
+		for _, name := range []string{c.old, c.current} {
+			variable := settings.Prefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+			for source, s := range map[string]struct {
+				args []string
+				from settings.Sources
+			}{
+				"command line": {args: []string{"--" + name, c.value}},
+				"environment":  {from: settings.Sources{Environ: []string{variable + "=" + c.value}}},
+				"file":         {from: settings.Sources{Text: []byte(name + ": " + c.value)}},
+			} {
+				cmd, _, _ := root().Find(strings.Fields(c.command))
+				if err := cmd.ParseFlags(s.args); err != nil {
+					t.Fatal(err)
+				}
+				warnings, err := settings.Apply(cmd.Flags(), s.from)
+				got := strings.Trim(cmd.Flag(c.current).Value.String(), "[]")
+				if got != c.value || err != nil || warnings != nil {
+					t.Errorf("%s, %s in the %s: %q, %q, %v", c.command, name, source, got, warnings, err)
+				}
+			}
+		}
+		if help := drossel(t, "", strings.Fields(c.command+" --help")...).out; strings.Contains(help, "\n  --"+c.old+" ") {
+			t.Errorf("the help of %s lists --%s", c.command, c.old)
+		}
+	}
+}
+
+func TestBothNamesOfAFlag(t *testing.T) {
+	cmd := serveCommand()
+	warnings, err := settings.Apply(cmd.Flags(), settings.Sources{
+		Environ: []string{"DROSSEL_APIS=auth", "DROSSEL_DOORS=grpc"},
+	})
+	if got := cmd.Flag("apis").Value.String(); got != "[auth]" || len(warnings) != 1 || err != nil {
+		t.Errorf("in the environment: %s, %q, %v", got, warnings, err)
+	}
+	_, err = settings.Apply(serveCommand().Flags(), settings.Sources{Text: []byte("doors: auth\napis: grpc")})
+	if err == nil || !strings.Contains(err.Error(), "apis is set twice") {
+		t.Errorf("in a file: %v", err)
+	}
+	// One file serves all commands.
+	folder(t, map[string]string{"old.yaml": "redis-door: ':6380'\ntable-bytes: 1GiB\n"})
+	drossel(t, "", "version", "--config", "old.yaml").wants(t, said{out: version() + "\n"})
+}
+
+func TestUnknownSubcommandFails(t *testing.T) {
+	walk(root(), func(cmd *cobra.Command) {
+		if !cmd.HasSubCommands() {
+			return
+		}
+		path := strings.TrimPrefix(cmd.CommandPath(), "drossel")
+		for _, line := range []string{
+			path + " nosuch", path + " nosuch x", path + " nosuch --help", path + " nosuch --tenant a", "help" + path + " nosuch",
+		} {
+			s := drossel(t, "", strings.Fields(line)...)
+			if s.code != cli.ExitNo || s.out != "" || !strings.Contains(s.errors, `unknown command "nosuch"`) {
+				t.Errorf("%s: %+v", line, s)
+			}
+		}
+		if s := drossel(t, "", strings.Fields("help"+path)...); s.code != cli.ExitYes || !strings.HasPrefix(s.out, cmd.Short) {
+			t.Errorf("help%s: %+v", path, s)
+		}
+	})
+}
+
+func TestServeFlagsAreGrouped(t *testing.T) {
+	if first := cli.FlagGroups(serveCommand())[0]; first.Title == "Flags" {
+		t.Errorf("--%s has no group: add it to organizeFlags in the package server", first.Flags[0].Name)
+	}
+}
+
+func TestEveryCommandHasJSON(t *testing.T) {
+	walk(root(), func(cmd *cobra.Command) {
+		path := cmd.CommandPath()
+		_, isGroup := cmd.Annotations[withoutSettings]
+		if isGroup || path == "drossel serve" || path == "drossel help" || strings.HasPrefix(path, "drossel completion") {
+			return
+		}
+		if cmd.Flag("json") == nil {
+			t.Errorf("%s has no --json", path)
+		}
+	})
+}
+
+func TestOnlyChangesOfferReason(t *testing.T) {
+	var offering []string
+	walk(root(), func(cmd *cobra.Command) {
+		if strings.Contains(cli.Help(cmd), "\n  --reason ") {
+			offering = append(offering, strings.TrimPrefix(cmd.CommandPath(), "drossel "))
+		}
+	})
+	slices.Sort(offering)
+	want := "api-key import, api-key new, api-key rm, api-key set, breaker close, breaker open, forget-key, " +
+		"members rm, override import, override rm, override set, policy apply, policy rollback, policy withdraw, " +
+		"token new, token rm, upgrade finalize"
+	if got := strings.Join(offering, ", "); got != want {
+		t.Errorf("--reason is offered by %s", got)
+	}
+}

@@ -1,0 +1,50 @@
+package server
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/settings"
+)
+
+// formerNames maps flags to the names that they had in earlier releases, which still work.
+var formerNames = map[string]string{
+	"anonymous-roles":  "no-token-for",
+	"apis":             "doors",
+	"audit-retention":  "audit-keep",
+	"cluster-name":     "label",
+	"denial-retention": "denials-keep",
+	"recover-after":    "heal",
+	"redis-advertise":  "redis-door-advertise",
+	"redis-listen":     "redis-door",
+	"remove-after":     "forget",
+}
+
+// organizeFlags groups the server's flags by topic, and registers their former names.
+func organizeFlags(cmd *cobra.Command) {
+	for name, old := range formerNames {
+		settings.Alias(cmd.Flags(), name, old)
+	}
+	cli.GroupFlags(cmd, "Node flags", "name", "policy", "data-dir", "table-bytes", "log-level", "log-json",
+		"audit-retention", "denial-retention")
+	cli.GroupFlags(cmd, "Listener flags", "http", "grpc", "admin", "apis", "max-connections", "redis-listen",
+		"redis-advertise")
+	cli.GroupFlags(cmd, "Cluster flags", "join", "gossip", "gossip-advertise", "peer", "peer-advertise",
+		"cluster-name", "zone", "expect", "partitions", "unfinalized")
+	cli.GroupFlags(cmd, "Timeout flags", "deadline", "join-timeout", "failure-timeout", "remove-after",
+		"recover-after", "drain-timeout")
+	cli.GroupFlags(cmd, "Security flags", "secret-file", "insecure", "admin-token-file", "anonymous-roles",
+		"allowed-hosts", "tls-cert", "tls-key", "tls-client-ca", "peer-tls", "peer-cert", "peer-key", "peer-ca")
+	cli.GroupFlags(cmd, "Gateway flags", "headers", "auth-attribute", "auth-fail", "trusted-proxies",
+		"trusted-networks", "envoy-headers")
+	cli.GroupFlags(cmd, "LLM proxy flags", "llm-proxy", "llm-upstream", "llm-credential-file",
+		"llm-credential-header", "llm-policy", "llm-allow", "llm-forward-header", "llm-identity-header",
+		"llm-client-ip-header", "llm-drain-timeout")
+	cli.GroupFlags(cmd, "Usage metering flags", "usage-sink", "usage-format", "usage-token-file", "usage-ca",
+		"usage-interval", "usage-dir", "usage-spool-bytes", "usage-when-full")
+	cli.GroupFlags(cmd, "Strict limit flags", "redis", "redis-ca", "strict-deadline")
+	cli.GroupFlags(cmd, "Policy source flags (etcd and Consul)", "policy-etcd", "etcd", "etcd-user",
+		"etcd-password-file", "policy-consul", "consul", "consul-token-file", "consul-datacenter")
+	cli.GroupFlags(cmd, "Envoy migration flags", "envoy-old", "envoy-answers", "envoy-old-ca", "envoy-old-cert",
+		"envoy-old-key")
+}
