@@ -1,5 +1,5 @@
 // Command matched times the middleware with matched policies. For each line of its input it takes one
-// turn, and prints the nanoseconds of a request.
+// turn, and prints the nanoseconds of a request. It does not compare: BenchmarkMatchedBefore does.
 package main
 
 import (

@@ -1,5 +1,3 @@
-// Package web is the workload of the middleware benchmarks. It uses only what older releases of
-// Drossel have too, so that it can be built with them.
 package web
 
 import (
