@@ -1,0 +1,52 @@
+package e2e
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestWalkthroughs follows pages of the manual as a reader does: all blocks of commands in one shell,
+// in an empty directory. The output must match the page's claims, in order.
+func TestWalkthroughs(t *testing.T) {
+	notShort(t)
+	for page, claims := range map[string][]string{
+		"start/daemons.md": {
+			`(?m)^n0 `, `(?m)^n1 `, `(?m)^n2 `,
+			`"allowed":true.*"remaining":7,`, `"allowed":true.*"remaining":4,`, `"allowed":true.*"remaining":1,`,
+			`"allowed":false.*"retry_after`, `\b1 of 10 left`, `\b10 of 10 left`,
+		},
+		"guides/customer-gets-429.md": {
+			`"allowed":false.*"denial":"`, `hourly`, `route +/export`, `caller +ann`, `hourly +10 `, `\b9 of 20 left`,
+		},
+		"guides/backup.md": {`\b3 of 5 left`, `\b2 of 5 left`},
+	} {
+		t.Run(page, func(t *testing.T) {
+			var script strings.Builder
+			for _, b := range blocksOf(t, "sh", "cmd/drossel/docs/"+page) {
+				script.WriteString(b.text)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+			defer cancel()
+			cmd := apart(ctx, t, script.String())
+			cmd.Dir = t.TempDir()
+			cmd.Env = append(cmd.Env, "PATH="+filepath.Dir(swift)+string(filepath.ListSeparator)+os.Getenv("PATH"))
+			out, err := cmd.CombinedOutput()
+			t.Logf("%s", out)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, claim := range claims {
+				at := regexp.MustCompile(claim).FindIndex(out)
+				if at == nil {
+					t.Fatalf("the output does not continue with %s", claim)
+				}
+				out = out[at[1]:]
+			}
+		})
+	}
+}
