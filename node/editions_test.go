@@ -142,9 +142,6 @@ func TestApply(t *testing.T) {
 				t.Errorf("%+v, %v, want the text of edition %d", back, err, first)
 			}
 		}
-		if _, err := nodes[4].Rollback(t.Context(), 0); !errors.Is(err, ErrNoEdition) {
-			t.Errorf("%v, want that there is none before the first", err)
-		}
 		if _, err := nodes[4].Rollback(t.Context(), 17); !errors.Is(err, ErrNoEdition) {
 			t.Errorf("%v, want ErrNoEdition", err)
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -20,16 +21,17 @@ import (
 
 func demoCommand() *cobra.Command {
 	var duration time.Duration
-	var asJSON bool
+	var asJSON, verbose bool
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "See three nodes decide together, one die, and nothing over-admitted",
-		Long: fmt.Sprintf(`Demo starts three real nodes in this process, on free ports of loopback. At each,
-%d callers ask for %d keys of %s, and %d more for a hot one of
-%s, all the time: its owner lends it. Half-way that owner is killed, and the others take
-over. Then it holds what was admitted against what may be: the exit code is 1 if more was,
-or if a check got no answer.`,
-			demo.CallersPerNode, demo.Keys, limitText(demo.Limit), demo.HotCallersPerNode, limitText(demo.HotLimit)),
+		Short: "Run three nodes under load, kill one, and check the limits",
+		Long: `Starts three real nodes in this process, on free loopback ports, and sends them more
+requests than the limits allow. Halfway through, it kills the node that owns the busiest
+key. At the end it compares what was admitted with the limits.
+
+Exit codes: 0 the limits held, 1 requests were over-admitted or got no answer.`,
+		Example: `  drossel demo
+  drossel demo --duration 20s --verbose`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			p := newProgress(os.Stderr)
@@ -46,23 +48,56 @@ or if a check got no answer.`,
 			if asJSON {
 				err = json.NewEncoder(cmd.OutOrStdout()).Encode(r)
 			} else {
-				err = printDemo(cmd.OutOrStdout(), r)
+				err = printStory(cmd.OutOrStdout(), r)
+				if err == nil && verbose {
+					err = printDemoTable(cmd.OutOrStdout(), r)
+				}
 			}
 			if err == nil && !r.Kept() {
-				err = errors.New("a promise was broken")
+				err = errors.New("the demo failed: requests were over-admitted, or checks got no answer")
 			}
 			return err
 		},
 	}
-	cmd.Flags().DurationVar(&duration, "duration", 6*time.Second, "how long the load lasts")
+	cmd.Flags().DurationVar(&duration, "duration", 6*time.Second, "how long to send requests")
+	cmd.Flags().BoolVar(&verbose, "verbose", false, "also print a table of all measurements")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
 	return cmd
 }
 
-func printDemo(out io.Writer, r *demo.Report) error {
+// printStory tells what happened in plain words.
+func printStory(out io.Writer, r *demo.Report) error {
+	var b strings.Builder
+	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
+	line("Started %d nodes that share their rate limits, without a central store.", r.Nodes)
+	line("Limited %d customers to %s each, and one busy customer to %s.", demo.Keys,
+		policy.FormatRate(demo.Limit), policy.FormatRate(demo.HotLimit))
+	line("Sent %s requests in %.1f s, spread over all nodes.", thousands(r.Checks), r.Seconds)
+	line("Halfway through, killed node %s, which was counting for %d of these customers.", r.Killed, r.Lost)
+	line("The other nodes took over from their replicas after %s, and kept answering meanwhile.",
+		lasted(r.OwnerlessSecs))
+	line("")
+	line("Admitted:       %s requests; the limits allow %s", thousands(r.Admitted),
+		thousands(r.Bound-r.AllowanceCrash-r.AllowanceRule))
+	line("Crash margin:   %s requests briefly exceeded a limit; a crash may cause up to %s",
+		thousands(r.AllowanceUsed), thousands(r.AllowanceCrash+r.AllowanceRule))
+	line("Over-admitted:  %s beyond that margin", thousands(r.OverAdmitted))
+	line("Unanswered:     %s", thousands(r.Errors))
+	line("Latency:        %s median, %s at the 99th percentile", micros(r.P50), micros(r.P99))
+	if r.FirstError != "" {
+		line("First error:    %s", r.FirstError)
+	}
+	if r.Disturbed > 0 {
+		line("This machine was too slow for the heartbeats: a running node was presumed dead %s.",
+			counted(int(r.Disturbed), "time", "times"))
+	}
+	_, err := io.WriteString(out, b.String())
+	return err
+}
+
+func printDemoTable(out io.Writer, r *demo.Report) error {
+	fmt.Fprintf(out, "\n%d keys of %s, and a hot key of %s\n\n", demo.Keys, limitText(demo.Limit), limitText(demo.HotLimit))
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', tabwriter.AlignRight)
-	fmt.Fprintf(out, "%d nodes, %s killed after half of %.1f s; %d keys of %s, and a hot one of %s\n\n",
-		r.Nodes, r.Killed, r.Seconds, demo.Keys, limitText(demo.Limit), limitText(demo.HotLimit))
 	row := func(name string, of func(*demo.Sums) any) {
 		fmt.Fprintf(w, "%s\t%v\t%v\t\n", name, of(&r.Others), of(&r.Hot))
 	}
@@ -71,11 +106,11 @@ func printDemo(out io.Writer, r *demo.Report) error {
 	row("admitted", func(s *demo.Sums) any { return s.Admitted })
 	row("bound", func(s *demo.Sums) any { return s.Bound })
 	row("over-admitted", func(s *demo.Sums) any { return s.OverAdmitted })
-	row("allowed for the crash", func(s *demo.Sums) any { return s.AllowanceCrash })
-	row("admitted by rule", func(s *demo.Sums) any { return s.AllowanceRule })
-	row("used of both", func(s *demo.Sums) any { return s.AllowanceUsed })
+	row("margin for the crash", func(s *demo.Sums) any { return s.AllowanceCrash })
+	row("admitted by fallback", func(s *demo.Sums) any { return s.AllowanceRule })
+	row("margin used", func(s *demo.Sums) any { return s.AllowanceUsed })
 	row("degraded", func(s *demo.Sums) any { return s.Decided.Rule })
-	row("decided where asked", func(s *demo.Sums) any { return fmt.Sprintf("%.1f %%", 100*s.LocalShare) })
+	row("decided locally", func(s *demo.Sums) any { return fmt.Sprintf("%.1f %%", 100*s.LocalShare) })
 	row("by the owner", func(s *demo.Sums) any { return s.Decided.Own })
 	row("by lease", func(s *demo.Sums) any { return s.Decided.Lease })
 	row("by deny lease", func(s *demo.Sums) any { return s.Decided.DenyLease })
@@ -85,26 +120,15 @@ func printDemo(out io.Writer, r *demo.Report) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "\nerrors: %d\n", r.Errors)
-	if r.FirstError != "" {
-		fmt.Fprintf(out, "one of them: %s\n", r.FirstError)
-	}
-	if r.Disturbed > 0 {
-		fmt.Fprintf(out, "\nTimes that another node was taken for lost as well: %d. This machine was too slow for its heartbeats.\n",
-			r.Disturbed)
-	}
 	_, err := fmt.Fprintf(out, `
-%s owned %d of the keys, the hot one among them, and died without a word. After %.0f ms each partition
-had an owner again, which went on from a copy; meanwhile failure rules decided, each node by its share.
-Near the end %d of %d tokens of the hot key that may be lent were out: %s.
-%d messages about leases of any key were sent, %.2f for each admitted check, many to a frame.
-
-The bound is burst + rate x time for each key, leases included: what is lent has left the bucket before.
-Beside it there is an allowance: what the dead node may have debited since its last copy, a tenth of a
-second ago or so, and what failure rules admitted. It is used in full only where a key got more than
-burst + rate x time, in any span of time, by as much.
-`, r.Killed, r.Lost, 1000*r.OwnerlessSecs,
-		r.HotLeases.Out, r.HotLeases.Lendable, cmp.Or(holders(&r.HotLeases), "to nobody"),
+Near the end, %d of the hot key's %d leasable tokens were leased: %s.
+The nodes sent %d lease messages, %.2f per admitted check, in batches.
+The bound is burst + rate x time for each key, including leases, plus a margin: what the
+killed node may have admitted since it last replicated (about 0.1 s), and what fallbacks
+admitted. The margin counts as used where a key got more than burst + rate x time in any
+interval.
+`,
+		r.HotLeases.Out, r.HotLeases.Lendable, cmp.Or(holders(&r.HotLeases), "no holders"),
 		r.LeaseMessages, float64(r.LeaseMessages)/float64(max(r.Admitted, 1)))
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,7 +18,7 @@ import (
 
 func policyApplyCommand() *cobra.Command {
 	var addr string
-	var force bool
+	var force, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "apply FILE",
 		Short: "Apply policies to the whole cluster",
@@ -51,13 +52,34 @@ answers.`,
 					return err
 				}
 			}
+			if dryRun {
+				if wrong != nil {
+					return wrong
+				}
+				return previewApply(cmd, addr, namedText{args[0], set.Text()})
+			}
 			err = order(cmd, addr, "/v1/policies/apply", withForce(map[string]any{"name": args[0], "text": string(text)}, force))
 			return ofNodeWithout(set.WordsAfter(1), args[0], err)
 		},
 	}
 	addChangeFlags(cmd, &addr)
 	addForce(cmd, &force)
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "validate the file and show the difference, without applying it")
 	return cmd
+}
+
+// previewApply prints how the policies in effect would change.
+func previewApply(cmd *cobra.Command, addr string, file namedText) error {
+	current, err := shown(cmd.Context(), addr, 0)
+	if err != nil {
+		return err
+	}
+	d := diffOf(namedText{policyTitle(&current), current.Text}, file)
+	outcome := "the policies would change as shown"
+	if !d.Changed {
+		outcome = "the same policies are already in effect"
+	}
+	return printResult(cmd, d, "%sdry run, nothing was applied: %s\n", d.Diff, outcome)
 }
 
 func addForce(cmd *cobra.Command, force *bool) {
@@ -84,7 +106,11 @@ or of --to. It becomes a new edition, so that every node takes it over. The exit
 codes are those of apply, and so is --force.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return order(cmd, addr, "/v1/policies/rollback", withForce(map[string]any{"number": to}, force))
+			err := order(cmd, addr, "/v1/policies/rollback", withForce(map[string]any{"number": to}, force))
+			if err != nil && strings.Contains(err.Error(), "no such edition before") { // from an older node
+				err = fmt.Errorf("%w\nTo return to the nodes' own policies, run drossel policy withdraw", err)
+			}
+			return err
 		},
 	}
 	cmd.Flags().Uint64Var(&to, "to", 0, "`NUMBER` of the edition (default: the one before the present one)")

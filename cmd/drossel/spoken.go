@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"time"
 )
@@ -12,11 +13,24 @@ var spokenUnits = []struct {
 	name   string
 }{{24 * time.Hour, "d"}, {time.Hour, "h"}, {time.Minute, "min"}, {time.Second, "s"}}
 
-// spoken writes a wait as a person would say it: "7 d 15 h", "2.5 s". It rounds up, so that who waits that long has waited long enough.
+// longestSpoken leaves room to round up. Longer times are those that saturate a Duration.
+const longestSpoken = math.MaxInt64 - 48*time.Hour
+
+// durationOf converts seconds to a Duration, and saturates instead of overflowing.
+func durationOf(seconds float64) time.Duration {
+	if seconds > longestSpoken.Seconds() {
+		return math.MaxInt64
+	}
+	return time.Duration(seconds * float64(time.Second))
+}
+
+// spoken formats a wait, such as "7 d 15 h" or "2.5 s". It rounds up, so that waiting that long suffices.
 func spoken(d time.Duration) string {
 	switch {
 	case d <= 0:
 		return "0 s"
+	case d > longestSpoken:
+		return "more than 292 years"
 	case d <= time.Second-time.Millisecond:
 		return fmt.Sprintf("%d ms", roundUp(d, time.Millisecond)/time.Millisecond)
 	case d <= 10*time.Second:
@@ -41,7 +55,7 @@ func roundUp(d, to time.Duration) time.Duration { return (d + to - 1) / to * to 
 
 // lasted writes how long something took, or how long ago it was, in seconds. It rounds to the nearest unit, and shows tenths below 10 ms.
 func lasted(seconds float64) string {
-	d := time.Duration(seconds * float64(time.Second))
+	d := durationOf(seconds)
 	switch {
 	case d <= 0:
 		return "0 s"

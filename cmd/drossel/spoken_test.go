@@ -38,3 +38,19 @@ func TestCounts(t *testing.T) {
 		}
 	}
 }
+
+// Nodes report the longest Duration for any time that is longer.
+func TestVeryLongTimes(t *testing.T) {
+	const want = "more than 292 years"
+	for _, got := range []string{
+		spoken(math.MaxInt64), spoken(math.MaxInt64 - time.Second), inWords("9223372036.854775807s"),
+		spoken(durationOf(time.Duration(math.MaxInt64).Seconds())), lasted(1e18), lasted(math.Inf(1)),
+	} {
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	if got := spoken(292 * 365 * 24 * time.Hour); got != "106580 d" {
+		t.Errorf("292 years are %q", got)
+	}
+}

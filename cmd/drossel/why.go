@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/node"
 )
 
@@ -42,6 +44,10 @@ The exit code is 0 if the denial is known, 1 if not, and 2 if no node answers.`,
 				r, err = client{addr}.findReason(cmd.Context(), args[0], false)
 			} else {
 				err = client{addr}.ask(cmd.Context(), http.MethodGet, "/v1/why?"+query.Encode(), nil, &r)
+			}
+			if _, unreachable := errors.AsType[*cli.ExitError](err); err != nil && !byKey && !unreachable {
+				// Some keys, such as "customer", are also well-formed IDs.
+				return fmt.Errorf("%w\nIf %q is a key or a tenant, add --latest to explain its latest denial", err, args[0])
 			}
 			if err != nil {
 				return err
@@ -77,7 +83,7 @@ func printReason(out io.Writer, r *node.Reason) error {
 	if l := r.Level; l != nil && r.DecidedBy != policy.Timeout.String() {
 		wait := "no wait could help"
 		if !r.Never {
-			wait = "room again after " + spoken(time.Duration(l.RetryAfterSeconds*float64(time.Second)))
+			wait = "room again after " + spoken(durationOf(l.RetryAfterSeconds))
 		}
 		row("level", fmt.Sprintf("%s of %s %s left", thousands(l.Remaining), thousands(l.Limit), l.Unit), l.Cost.String()+" asked for", wait)
 	}

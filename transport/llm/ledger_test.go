@@ -1,6 +1,7 @@
 package llm_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +32,8 @@ type ledger struct {
 	slow     chan struct{} // if not nil, Settle waits for it
 	turn     time.Duration
 	lost     chan struct{} // of all reservations
+
+	retryAfter time.Duration // of a denial; 0 means 1.5 s
 }
 
 type state int
@@ -86,7 +89,7 @@ func (l *ledger) Reserve(ctx context.Context, r policy.ReserveRequest) (policy.R
 		}
 		if l.taken[unit]+booked[unit] > limit {
 			d := l.decision(false)
-			d.RetryAfter = 1500 * time.Millisecond
+			d.RetryAfter = cmp.Or(l.retryAfter, 1500*time.Millisecond)
 			return policy.Reservation{Decision: d}, nil
 		}
 	}

@@ -113,7 +113,11 @@ func (c *call) deny(d policy.Decision) *refusal {
 	}
 	if !never {
 		r.header.Set("Retry-After", as.RetryAfter)
-		r.header.Set("Retry-After-Ms", strconv.FormatInt(int64((wait+time.Millisecond-1)/time.Millisecond), 10)) // which the same SDKs prefer
+		ms := wait.Milliseconds()
+		if wait%time.Millisecond > 0 { // rounds up without overflowing
+			ms++
+		}
+		r.header.Set("Retry-After-Ms", strconv.FormatInt(ms, 10)) // which the same SDKs prefer
 	}
 	if as.ID != "" {
 		r.header.Set(headers.DenialField, as.ID)

@@ -1,5 +1,6 @@
-// Package demo runs three real nodes in one process over the real transport on loopback, puts load on them, much of it
-// on one key that is lent, kills that key's owner half-way, and holds what was admitted against what was promised.
+// Package demo runs three real nodes in one process on loopback, and puts them under load, much of
+// it on one hot key. Halfway through it kills that key's owner, and at the end it compares what was
+// admitted with the guaranteed bound.
 //
-// What it does not do: print (cmd/drossel does).
+// It does not print: cmd/drossel formats the Report.
 package demo

@@ -33,8 +33,10 @@ func (s *Syncer) Withdraw(ctx context.Context) (policy.Applied, error) {
 	return s.apply(ctx, policy.Edition{Withdrawn: true}, nil, true)
 }
 
-// Rollback applies the text of an earlier revision as a new one. For number 0 that is the revision before the present one; calls in a row
-// go back further each time. The error wraps ErrNoEdition if the node does not know the revision. force is that of Apply.
+// Rollback applies the text of an earlier revision as a new one. Number 0 selects the revision before
+// the current one, and consecutive calls go back further each time. The last step, from the first
+// revision, returns to the nodes' own policies, if this node has any. The error wraps ErrNoEdition if
+// there is nothing to go back to. force is as for Apply.
 func (s *Syncer) Rollback(ctx context.Context, number uint64, force bool) (policy.Applied, error) {
 	old, err := s.State().before(number)
 	if err != nil {
@@ -43,8 +45,17 @@ func (s *Syncer) Rollback(ctx context.Context, number uint64, force bool) (polic
 	return s.apply(ctx, policy.Edition{Name: old.Name, Text: old.Text, Withdrawn: old.Withdrawn, Back: origin(&old)}, nil, force)
 }
 
+// beforeFirst is the name of a withdrawal that rolls back the first revision. It has the origin 0, so
+// that one more rollback does not bring that revision back.
+const beforeFirst = "own policies"
+
 // origin returns the number of the revision that introduced the text of e.
-func origin(e *policy.Edition) uint64 { return cmp.Or(e.Back, e.Number) }
+func origin(e *policy.Edition) uint64 {
+	if e.Withdrawn && e.Name == beforeFirst {
+		return 0
+	}
+	return cmp.Or(e.Back, e.Number)
+}
 
 // before returns the revision with a number, or for 0 the newest one whose text was introduced before that of the present one.
 func (s *State) before(number uint64) (policy.Edition, error) {
@@ -53,7 +64,22 @@ func (s *State) before(number uint64) (policy.Edition, error) {
 			return e, nil
 		}
 	}
-	return policy.Edition{}, fmt.Errorf("%w before %v: this node remembers the last %d that it has heard of", ErrNoEdition, s.Newest, MaxEditions)
+	var why string
+	switch {
+	case s.Newest == nil:
+		why = "no policies have been applied; to undo a change of a node's policy file, restore that file"
+	case number == 0 && s.Newest.Withdrawn && origin(s.Newest) <= 1:
+		why = "the nodes already use their own policies, as before the first revision"
+	case number == 0 && origin(s.Newest) == 1 && s.Own.Set.Len() > 0:
+		return policy.Edition{Name: beforeFirst, Withdrawn: true}, nil
+	case number == 0 && origin(s.Newest) == 1:
+		why = "this is the first revision, and this node has no policies of its own to return to. To remove it and " +
+			"limit nothing, run drossel policy withdraw"
+	default:
+		why = fmt.Sprintf("drossel policy history lists the last %d revisions, and drossel policy withdraw returns to "+
+			"the nodes' own policies", MaxEditions)
+	}
+	return policy.Edition{}, fmt.Errorf("%w to roll back to: %s", ErrNoEdition, why)
 }
 
 // apply makes e the newest revision. set holds its policies, or is nil if they are not parsed yet.
