@@ -20,7 +20,7 @@ import (
 // their own, where nobody else has them.
 
 // pages are those for users that the README leads to.
-var pages = []string{"bucket/policy/README.md", "bucket/redis/README.md", "node/README.md", "node/meter/README.md", "transport/README.md", "test/README.md"}
+var pages = []string{"bucket/policy/README.md", "bucket/redis/README.md", "node/README.md", "node/meter/README.md", "cmd/drossel/docs/reference/redis-listener.md", "test/README.md"}
 
 // block is a fenced one of a page.
 type block struct{ page, text string }

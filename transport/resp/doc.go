@@ -1,7 +1,8 @@
 // Package resp is a door that speaks the Redis protocol, so that services which limit rates through Redis can use Drossel by changing an address.
 //
 // It knows the scripts of limiter libraries by their SHA1, turns each call into an operation of package cell, and answers as the script would.
-// README.md is the manual, and DESIGN.md has the reasons. A command meets the files in this order:
+// The manual is cmd/drossel/docs/reference/redis-listener.md, and DESIGN.md has the reasons.
+// A command meets the files in this order:
 //
 //	server.go, conn.go                    connections, and their bounds
 //	session.go, commands.go, args.go      pipelines and transactions; which commands there are

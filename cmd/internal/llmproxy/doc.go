@@ -1,5 +1,6 @@
 // Package llmproxy is the daemon's proxy for language model APIs. It holds the providers'
-// credentials, and lets customers use them within their limits. README.md is its manual.
+// credentials, and lets customers use them within their limits. Its manual is
+// cmd/drossel/docs/reference/llm-proxy.md.
 //
 // A request passes these stages, and reaches the provider only if none of them refuses it:
 //
