@@ -12,6 +12,7 @@ import (
 var roles = map[string]Role{
 	"/livez":                  anybody,
 	"/readyz":                 anybody,
+	"/openapi.json":           anybody, // the same for all nodes of a version
 	"/grpc.health.v1.Health/": anybody,
 
 	"/ui":      anybody, // the files of the page, which asks for a token

@@ -8,6 +8,7 @@
 //	ANY  /v1/auth          one check for a gateway, about what it says in headers; /v1/auth/POLICY by one policy
 //	GET  /livez, /readyz   health of this process, and whether it takes checks
 //	GET  /metrics          metrics, if there are any to serve
+//	GET  /openapi.json     the OpenAPI description of all routes, if there is one to serve
 //
 // What a node knows of its cluster:
 //

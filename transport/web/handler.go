@@ -45,6 +45,8 @@ type Config struct {
 	Waits func() string
 	// Metrics answers /metrics. Default: 404.
 	Metrics http.Handler
+	// OpenAPI answers /openapi.json. Default: 404.
+	OpenAPI http.Handler
 	// Page answers /ui and all below it. Default: 404.
 	Page http.Handler
 	// Members returns what /v1/members shows, as a value for encoding/json. Default: 404.
@@ -151,6 +153,9 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routes) {
 	route(http.MethodGet, "/readyz", s.health(cfg.Ready, cfg.Waits))
 	if cfg.Metrics != nil {
 		route(http.MethodGet, "/metrics", cfg.Metrics.ServeHTTP)
+	}
+	if cfg.OpenAPI != nil {
+		route(http.MethodGet, "/openapi.json", cfg.OpenAPI.ServeHTTP)
 	}
 	if cfg.Page != nil {
 		mux.handle("/ui", cfg.Page)

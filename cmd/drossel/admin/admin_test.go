@@ -29,7 +29,7 @@ func ExampleHandler() {
 	server := httptest.NewServer(handler) // in a program: go http.ListenAndServe("127.0.0.1:7080", handler)
 	defer server.Close()
 
-	for _, path := range []string{"/ui/", "/metrics", "/v1/members", "/v1/doctor"} {
+	for _, path := range []string{"/ui/", "/metrics", "/v1/members", "/v1/doctor", "/openapi.json"} {
 		resp, err := http.Get(server.URL + path)
 		if err != nil {
 			log.Fatal(err)
@@ -42,6 +42,7 @@ func ExampleHandler() {
 	// /metrics 200 OK
 	// /v1/members 200 OK
 	// /v1/doctor 200 OK
+	// /openapi.json 200 OK
 }
 
 // A caller is where a request comes from, and the address that the server listens on.

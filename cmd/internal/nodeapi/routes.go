@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/doctor"
+	"github.com/drossel-dev/drossel/cmd/internal/openapi"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/metrics"
 	"github.com/drossel-dev/drossel/node/page"
@@ -38,6 +40,7 @@ func Routes(n *node.Node, hasOwnToken bool) (web.Config, *prometheus.Registry) {
 		Doctor:     examine(n),
 		Policies:   policyAPI{n},
 		Limits:     n,
+		OpenAPI:    http.HandlerFunc(openapi.Serve),
 		Page:       page.Handler(n),
 		APIKeys:    n,
 		Breakers:   breakerAPI{n},

@@ -1,0 +1,559 @@
+# The routes of the HTTP API; see doc.go. The generator adds roles, and the errors of access control.
+# {$ref: ~Name} refers to a schema in schemas.yaml.
+
+info:
+  title: Drossel HTTP API
+  version: v1
+  description: |
+    Drossel is a distributed rate limiter. Any node of a cluster serves this API.
+
+    A denial is a normal response with status 200, except at `/v1/auth`. Errors have the body `ErrorResponse`.
+    An unknown path returns 404, and an unsupported method 405 with an `Allow` header.
+
+    Request bodies under `/v1/` are parsed strictly: unknown or duplicate fields, invalid UTF-8 and trailing data are
+    errors. `null` means that a field is absent, and integers may be sent as strings. Checks and reservations ignore
+    the `Content-Type`. All other requests with a body need `application/json`.
+
+    Newer versions may add response fields and enumeration values, so ignore those that you do not know.
+
+    Each operation names the roles that may call it. No access token is needed on a loopback listener, or while
+    the daemon has no tokens. With `--admin`, that address serves the operations of the roles `read` and `admin`,
+    and `--http` those of the role `check`.
+
+tags:
+  - {name: Checks, description: Decide whether a request may proceed.}
+  - {name: Reservations, description: Limit requests whose cost is known only when they end.}
+  - {name: Policies, description: Inspect and change the policies of the cluster.}
+  - {name: Overrides, description: Give single keys other limits than their policy does.}
+  - {name: Customers, description: "Manage API keys, inspect usage and denials, and erase customer data."}
+  - {name: Breakers, description: Deny all requests of a policy.}
+  - {name: Access, description: Manage access tokens and read the audit log.}
+  - {name: Cluster, description: Inspect and operate the cluster.}
+  - {name: Monitoring, description: "Health checks, metrics and this description."}
+  - {name: Dashboard, description: The dashboard and its data. These routes may change with any version.}
+
+security_schemes:
+  bearer: {type: http, scheme: bearer, description: "An access token, which starts with `drossel_`."}
+  header:
+    type: apiKey
+    in: header
+    name: X-Drossel-Token
+    description: The same token, for gateways that forward the `Authorization` header of their clients.
+
+errors:
+  400: "`invalid_argument`: the request is invalid. The message names the problem."
+  401: "`unauthenticated`: the access token is missing, unknown, expired or revoked."
+  403: "`permission_denied`: the token or the listener does not permit this request."
+  404: "`not_found`: the policy or other named object does not exist."
+  409: "`conflict`: the state of the cluster does not permit the change."
+  413: "`too_large`: the body exceeds the size limit."
+  415: "`unsupported_media_type`: the `Content-Type` is not `application/json`."
+  500: "`internal`: an unexpected error. The node's log has the details."
+  503: "`unavailable`, `deadline_exceeded` or `cancelled`: the node cannot answer now. Try another node."
+
+shared:
+  - &reason
+    name: X-Drossel-Reason
+    in: header
+    description: The reason for the change, for the audit log. It is truncated to 500 bytes.
+    schema: {type: string}
+  - &policy {name: policy, in: path, required: true, description: The policy name., schema: {type: string}}
+  - &key
+    name: key
+    in: path
+    required: true
+    description: The percent-encoded key. For a key with several parts, append one path segment per further part.
+    schema: {type: string}
+  - &after {name: after, in: query, description: The `next` value of the previous page., schema: {type: string}}
+  - &most {name: most, in: query, description: The page size., schema: {type: integer, minimum: 1, maximum: 1000}}
+  - &deny
+    name: deny
+    in: query
+    description: Respond with 403 to every denial, for nginx. `X-RateLimit-Status` has the original status.
+    schema: {type: integer, enum: [403]}
+  - &wait
+    name: wait
+    in: query
+    description: Deny a request instead of holding it in a queue or pacer.
+    schema: {type: integer, enum: [0]}
+  - &method {name: X-Forwarded-Method, in: header, description: The attribute `method`., schema: {type: string}}
+  - &host {name: X-Forwarded-Host, in: header, description: The attribute `host`., schema: {type: string}}
+  - &uri {name: X-Forwarded-Uri, in: header, description: Its path is the attribute `route`., schema: {type: string}}
+  - &for
+    name: X-Forwarded-For
+    in: header
+    description: The source of the attribute `ip`. See `--trusted-proxies` and `--trusted-networks`.
+    schema: {type: string}
+  - &limitHeaders
+    RateLimit: {description: The remaining quota. `--headers` selects these fields., schema: {type: string}}
+    RateLimit-Policy: {description: The quota and its window., schema: {type: string}}
+    X-RateLimit-Limit: {description: The size of the limit., schema: {type: integer}}
+    X-RateLimit-Remaining: {description: The remaining tokens., schema: {type: integer}}
+    X-RateLimit-Reset: {description: Seconds until the limit has refilled., schema: {type: integer}}
+  - &denialHeaders
+    <<: *limitHeaders
+    Retry-After: {description: Seconds to wait. Absent if waiting cannot help., schema: {type: integer}}
+    X-RateLimit-Denial: {description: The ID for `/v1/why`., schema: {type: string}}
+  - &problem {application/problem+json: {schema: {$ref: ~Problem}}}
+  - &authResponses
+    "200":
+      description: The request is allowed, or could not be decided and `--auth-fail` is `open`.
+      headers:
+        <<: *limitHeaders
+        X-Drossel-Refused:
+          description: Why the gateway's own access token was rejected. No limit was applied.
+          schema: {type: string}
+    "400": {description: An attribute of the key is missing or malformed., content: *problem}
+    "401": {description: The client's API key is not valid., headers: *denialHeaders, content: *problem}
+    "403":
+      description: A denial or error with `deny=403`. With `application/json`, this listener does not serve checks.
+      headers:
+        <<: *denialHeaders
+        X-RateLimit-Status: {description: The status that the client should get., schema: {type: integer}}
+      content: &problemOrError {<<: *problem, application/json: {schema: {$ref: ~ErrorResponse}}}
+    "404": {description: The policy does not exist., content: *problem}
+    "429": {description: A limit or a queue denied the request., headers: *denialHeaders, content: *problem}
+    "503":
+      description: A breaker or a protected backend denied the request, or there was no decision and it fails closed.
+      headers: *denialHeaders
+      content: *problemOrError
+  - &text {schema: {type: string}}
+
+operations:
+  POST /v1/check:
+    id: check
+    tag: Checks
+    summary: Check a request
+    description: Decides one request, and consumes its cost if it is allowed. The body may have up to 64 KiB.
+    body: CheckRequest
+    returns: Decision
+    errors: [400, 404, 413]
+  POST /v1/wait:
+    id: wait
+    tag: Checks
+    summary: Check a request, waiting in its queue
+    description: Like `/v1/check`, but without `max_wait` the request waits as long as its policies allow.
+    body: CheckRequest
+    returns: Decision
+    errors: [400, 404, 413]
+  POST /v1/check_batch:
+    id: checkBatch
+    tag: Checks
+    summary: Check several requests
+    description: Decides each check independently, and responds when all are decided. The body may have up to 1 MiB.
+    body: BatchRequest
+    returns: BatchResponse
+    errors: [400, 413]
+  GET /v1/auth:
+    id: auth
+    tag: Checks
+    summary: Check a request for a gateway
+    description: >-
+      Forward authentication for nginx, Caddy, HAProxy and Traefik. All matching policies apply. Every HTTP method is
+      accepted, and the body is ignored. `--auth-attribute` reads further attributes from headers.
+    daemon_only: true
+    parameters: [*deny, *wait, *method, *host, *uri, *for]
+    responses: *authResponses
+  GET /v1/auth/{policy}:
+    id: authByPolicy
+    tag: Checks
+    summary: Check a request for a gateway against one policy
+    description: Like `/v1/auth`, but the named policy applies.
+    daemon_only: true
+    parameters: [*policy, *deny, *wait, *method, *host, *uri, *for]
+    responses: *authResponses
+
+  POST /v1/reserve:
+    id: reserve
+    tag: Reservations
+    summary: Reserve tokens
+    description: Holds tokens and concurrency slots for a request. It is idempotent only with a `request_id`.
+    daemon_only: true
+    body: ReserveRequest
+    returns: Reservation
+    errors: [400, 404, 413]
+  POST /v1/begin:
+    id: begin
+    tag: Reservations
+    summary: Begin a reserved request
+    description: >-
+      Reports that the request is sent to its backend. Do not send it if the response is a denial. Idempotent.
+    daemon_only: true
+    body: BeginRequest
+    returns: Reservation
+    errors: [400, 404, 413]
+  POST /v1/extend:
+    id: extend
+    tag: Reservations
+    summary: Extend a reservation
+    description: Raises the reserved amounts to new totals. Idempotent.
+    daemon_only: true
+    body: ExtendRequest
+    returns: Reservation
+    errors: [400, 404, 413]
+  POST /v1/settle:
+    id: settle
+    tag: Reservations
+    summary: Settle a reservation
+    description: Charges the actual usage and releases the rest. Idempotent.
+    daemon_only: true
+    body: SettleRequest
+    returns: Settlement
+    errors: [400, 404, 413]
+  POST /v1/cancel:
+    id: cancel
+    tag: Reservations
+    summary: Cancel a reservation
+    description: Releases everything that was reserved. Idempotent.
+    daemon_only: true
+    body: CancelRequest
+    returns: Empty
+    errors: [400, 404, 413]
+
+  GET /v1/policies:
+    id: getPolicies
+    tag: Policies
+    summary: Get the policies
+    parameters:
+      - name: number
+        in: query
+        description: A policy revision. The default is the policies in force.
+        schema: {type: integer, minimum: 1}
+    returns: PolicyResponse
+    errors: [400, 404]
+  GET /v1/policies/history:
+    id: listPolicyRevisions
+    tag: Policies
+    summary: List the policy revisions
+    returns: PolicyHistory
+  POST /v1/policies/explain:
+    id: explain
+    tag: Policies
+    summary: Explain which policies apply to a request
+    description: Consumes nothing.
+    body: CheckRequest
+    returns: Explanation
+    errors: [400, 404, 413, 415]
+  POST /v1/policies/apply:
+    id: applyPolicies
+    tag: Policies
+    summary: Apply policies to the cluster
+    description: >-
+      Creates a policy revision. Returns 409 if a member does not support one of its fields. The body may have up to
+      8 MiB.
+    parameters: [*reason]
+    body: ApplyRequest
+    returns: Applied
+    errors: [400, 409, 413, 415]
+  POST /v1/policies/rollback:
+    id: rollBackPolicies
+    tag: Policies
+    summary: Roll back the policies
+    description: Applies the text of an older revision as a new one.
+    parameters: [*reason]
+    body: RollbackRequest
+    returns: Applied
+    errors: [400, 404, 409, 413, 415]
+  POST /v1/policies/withdraw:
+    id: withdrawPolicies
+    tag: Policies
+    summary: Withdraw the applied policies
+    description: Each node returns to the policies of its own source, such as its file.
+    parameters: [*reason]
+    body: Empty
+    returns: Applied
+    errors: [400, 413, 415]
+
+  GET /v1/limits:
+    id: listOverrides
+    tag: Overrides
+    summary: List overrides
+    parameters:
+      - {name: policy, in: query, description: List only the keys of this policy., schema: {type: string}}
+      - {name: prefix, in: query, description: A prefix of the key's first part., schema: {type: string}}
+      - *after
+      - *most
+    returns: OverridePage
+    errors: [400, 404]
+  POST /v1/limits:
+    id: setOverrides
+    tag: Overrides
+    summary: Set or remove several overrides
+    description: Each item succeeds or fails independently. The body may have up to 4 MiB.
+    parameters: [*reason]
+    body: OverridesRequest
+    returns: OverridesResponse
+    errors: [400, 413, 415]
+  GET /v1/limits/{policy}/{key}: &getOverride
+    id: getOverride
+    tag: Overrides
+    summary: Get the override of a key
+    description: Returns 404 if there is no override.
+    parameters: [*policy, *key]
+    returns: StoredOverride
+    errors: [400, 404]
+  PUT /v1/limits/{policy}/{key}: &setOverride
+    id: setOverride
+    tag: Overrides
+    summary: Set the override of a key
+    parameters: [*policy, *key, *reason]
+    body: Override
+    returns: KeyResult
+    errors: [400, 404, 413]
+  DELETE /v1/limits/{policy}/{key}: &removeOverride
+    id: removeOverride
+    tag: Overrides
+    summary: Remove the override of a key
+    parameters: [*policy, *key, *reason]
+    returns: KeyResult
+    errors: [400, 404]
+  GET /v1/limits/{policy}:
+    <<: *getOverride
+    id: getKeylessOverride
+    summary: Get the override of a policy without a key
+    parameters: [*policy]
+  PUT /v1/limits/{policy}:
+    <<: *setOverride
+    id: setKeylessOverride
+    summary: Set the override of a policy without a key
+    parameters: [*policy, *reason]
+  DELETE /v1/limits/{policy}:
+    <<: *removeOverride
+    id: removeKeylessOverride
+    summary: Remove the override of a policy without a key
+    parameters: [*policy, *reason]
+
+  GET /v1/api-keys:
+    id: listAPIKeys
+    tag: Customers
+    summary: List API keys
+    parameters:
+      - {name: tenant, in: query, description: A prefix of the tenant., schema: {type: string}}
+      - *after
+      - *most
+    returns: APIKeyPage
+    errors: [400]
+  POST /v1/api-keys:
+    id: setAPIKeys
+    tag: Customers
+    summary: Register or revoke API keys
+    description: Each item succeeds or fails independently. The body may have up to 4 MiB.
+    parameters: [*reason]
+    body: APIKeysRequest
+    returns: APIKeysResponse
+    errors: [400, 413, 415]
+  GET /v1/usage:
+    id: getUsage
+    tag: Customers
+    summary: Get the usage of a key
+    parameters:
+      - {name: policy, in: query, required: true, description: The policy name., schema: {type: string}}
+      - name: key
+        in: query
+        description: The key. Repeat the parameter for each of its parts.
+        schema: {type: array, items: {type: string}}
+      - name: attr
+        in: query
+        description: An attribute that selects the limits, such as `tier=pro`. Repeat it for each attribute.
+        schema: {type: array, items: {type: string, pattern: "="}}
+    returns: KeyUsage
+    errors: [400, 404]
+  GET /v1/why:
+    id: explainDenial
+    tag: Customers
+    summary: Explain a denial
+    description: A token with the role `tenant` sees only the denials of its own tenant.
+    tenant: true
+    parameters:
+      - {name: id, in: query, required: true, description: "The denial ID, such as `7QK2-M9TD`.", schema: {type: string}}
+      - name: tenant
+        in: query
+        description: Return only what this tenant may see.
+        schema: {type: string, minLength: 1}
+    returns: DenialReason
+    errors: [400, 404]
+  POST /v1/keys/forget:
+    id: forgetKey
+    tag: Customers
+    summary: Erase a customer's data
+    description: Removes overrides, API keys, usage counters, and the key from audit records.
+    parameters: [*reason]
+    body: ForgetKeyRequest
+    returns: ForgottenKeys
+    errors: [400, 404, 413, 415]
+
+  GET /v1/breakers:
+    id: listBreakers
+    tag: Breakers
+    summary: List breakers
+    parameters:
+      - {name: policy, in: query, description: Return only the breaker of this policy., schema: {type: string}}
+    returns: BreakerStatus
+    errors: [404]
+  POST /v1/breakers/open: &breaker
+    id: openBreaker
+    tag: Breakers
+    summary: Open a breaker
+    description: All nodes deny the checks and new reservations of the policy until the breaker is closed.
+    parameters: [*reason]
+    body: BreakerRequest
+    returns: BreakerStatus
+    errors: [400, 404, 413, 415]
+  POST /v1/breakers/close:
+    <<: *breaker
+    id: closeBreaker
+    summary: Close a breaker
+    description: The policy's limits apply again.
+
+  GET /v1/tokens:
+    id: listTokens
+    tag: Access
+    summary: List access tokens
+    returns: TokenList
+  POST /v1/tokens:
+    id: createToken
+    tag: Access
+    summary: Create an access token
+    description: >-
+      The token's secret is returned only once. Unless the node has an admin token of its own, the cluster's first
+      token must be an unrestricted `admin` token, and be created on the machine of a node.
+    parameters: [*reason]
+    body: TokenRequest
+    returns: TokenResponse
+    errors: [400, 409, 413, 415]
+  POST /v1/tokens/revoke:
+    id: revokeToken
+    tag: Access
+    summary: Revoke an access token
+    parameters: [*reason]
+    body: RevokeRequest
+    returns: TokenChange
+    errors: [400, 404, 409, 413, 415]
+  GET /v1/audit:
+    id: getAuditLog
+    tag: Access
+    summary: Read the audit log
+    description: Returns the records of all members, oldest first.
+    parameters:
+      - {name: after, in: query, description: Return records after this time., schema: {type: string, format: date-time}}
+      - {name: most, in: query, description: "The page size, capped at 1,000.", schema: {type: integer, minimum: 1}}
+    returns: AuditPage
+    errors: [400]
+
+  GET /v1/members: {id: listMembers, tag: Cluster, summary: List the members, returns: MemberList}
+  POST /v1/members/forget:
+    id: forgetMember
+    tag: Cluster
+    summary: Remove a lost member
+    description: Removes a member that is permanently gone, so that it no longer counts for the quorum.
+    parameters: [*reason]
+    body: ForgetMemberRequest
+    returns: ForgottenMember
+    errors: [400, 404, 409, 413, 415]
+  GET /v1/doctor: {id: diagnose, tag: Cluster, summary: Diagnose the cluster, returns: DoctorReport}
+  GET /v1/ring: {id: getRing, tag: Cluster, summary: Get each member's share of the partitions, returns: RingStatus}
+  GET /v1/ring/partitions: {id: listPartitions, tag: Cluster, summary: List the partitions, returns: PartitionList}
+  GET /v1/leases: {id: listLeases, tag: Cluster, summary: List the leased keys, returns: LeasesStatus}
+  GET /v1/upgrade: {id: getUpgrade, tag: Cluster, summary: Get the cluster version, returns: UpgradeStatus}
+  POST /v1/upgrade/finalize:
+    id: finalizeUpgrade
+    tag: Cluster
+    summary: Finalize an upgrade
+    description: Raises the cluster version. Returns 409 while a member is older or unreachable.
+    parameters: [*reason]
+    body: Empty
+    returns: UpgradeStatus
+    errors: [400, 409, 413, 415]
+  GET /v1/differences:
+    id: getDifferences
+    tag: Cluster
+    summary: Compare decisions with Envoy's previous rate limit service
+    description: Reports the requests of this node only. See `--envoy-old`.
+    daemon_only: true
+    returns: Differences
+
+  GET /livez: {id: live, tag: Monitoring, summary: Check liveness, returns: Health}
+  GET /readyz:
+    id: ready
+    tag: Monitoring
+    summary: Check readiness
+    description: Returns 503 if the node does not accept checks.
+    returns: Health
+    errors: [503]
+  GET /metrics:
+    id: getMetrics
+    tag: Monitoring
+    summary: Get Prometheus metrics
+    responses:
+      "200":
+        description: The metrics of this node, in the format that the `Accept` header selects.
+        content: {text/plain: *text, application/openmetrics-text: *text, application/vnd.google.protobuf: {}}
+  GET /openapi.json:
+    id: getOpenAPI
+    tag: Monitoring
+    summary: Get this description
+    responses:
+      "200": {description: An OpenAPI 3.1 document., content: {application/json: {schema: {type: object}}}}
+
+  GET /ui:
+    id: redirectToDashboard
+    tag: Dashboard
+    summary: Redirect to the dashboard
+    responses:
+      "302": {description: A redirect., headers: {Location: {description: "`ui/`", schema: {type: string}}}}
+  GET /ui/:
+    id: getDashboard
+    tag: Dashboard
+    summary: Get the dashboard
+    responses:
+      "200": {description: The HTML page., content: {text/html: *text}}
+  GET /ui/{file}:
+    id: getDashboardFile
+    tag: Dashboard
+    summary: Get a static file of the dashboard
+    parameters:
+      - {name: file, in: path, required: true, description: The file name., schema: {type: string}}
+    responses:
+      "200":
+        description: The file.
+        content: {text/html: *text, text/css: *text, text/javascript: *text, image/svg+xml: *text}
+      "404": {description: The file does not exist., content: {text/plain: *text}}
+  GET /ui/api/overview:
+    id: getOverview
+    tag: Dashboard
+    summary: Get an overview of the cluster
+    description: The response is cached for about a second.
+    parameters:
+      - {name: policy, in: query, description: Show only this policy., schema: {type: string}}
+      - {name: hide, in: query, description: "If present, keys are replaced by hashes.", schema: {type: string}}
+    returns: Overview
+    errors: [404]
+  GET /ui/api/leases:
+    id: listTopLeases
+    tag: Dashboard
+    summary: List the keys with the most leased tokens
+    returns: LeasedGroupList
+  GET /ui/api/policies: {id: listPolicySummaries, tag: Dashboard, summary: List the policies, returns: PolicySummaries}
+  GET /ui/api/policy:
+    id: getPolicyText
+    tag: Dashboard
+    summary: Get the YAML of one policy
+    parameters:
+      - {name: name, in: query, required: true, description: The policy name., schema: {type: string}}
+    returns: PolicyText
+    errors: [404]
+  POST /ui/api/why:
+    id: findDenial
+    tag: Dashboard
+    summary: Explain a denial by its ID or key
+    tenant: true
+    body: FindDenialRequest
+    returns: FindDenialResponse
+    errors: [400]
+  POST /ui/api/try:
+    id: tryRequest
+    tag: Dashboard
+    summary: Try a request without consuming tokens
+    body: TryRequest
+    returns: TryResponse
+    errors: [400, 404]

@@ -1,0 +1,815 @@
+# The schemas of the HTTP API; see doc.go. {$ref: ~Name} refers to another schema.
+
+# JSON Schemas of requests, and of responses whose Go types are not exported. x-extends adds the
+# properties of another schema.
+written:
+  Duration: {type: string, description: A duration in seconds., pattern: '^-?[0-9]+(\.[0-9]+)?s$', examples: [12.5s]}
+  DurationInput: {type: string, description: A duration in Go syntax., examples: [250ms, 2s, 1h30m]}
+  Amounts:
+    type: object
+    description: Amounts by unit.
+    additionalProperties: {type: integer, format: int64}
+    examples: [{output_tokens: 97}]
+  Attributes:
+    type: object
+    description: What is known about the request. Policies match on attributes and build keys from them.
+    additionalProperties: {type: string}
+    maxProperties: 1000
+    examples: [{user: ann}]
+  KeyParts:
+    type: array
+    description: The parts of a key, in the order of the policy's key attributes.
+    items: {type: string}
+    maxItems: 16
+  Empty: {type: object, additionalProperties: false}
+  Error:
+    type: object
+    required: [code, message]
+    properties:
+      code:
+        type: string
+        enum: [invalid_argument, unauthenticated, permission_denied, not_found, method_not_allowed, conflict,
+               too_large, unsupported_media_type, internal, unavailable, deadline_exceeded, cancelled]
+      message: {type: string, description: The problem and its remedy. Do not parse it.}
+  ErrorResponse: {type: object, required: [error], properties: {error: {$ref: ~Error}}}
+  Problem:
+    type: object
+    description: Problem details (RFC 9457), which a gateway may pass to its client.
+    required: [title, status, detail]
+    properties:
+      type: {type: string}
+      title: {type: string}
+      status: {type: integer, description: The status that the client should get.}
+      detail: {type: string}
+      violated-policies: {type: array, items: {type: string}, description: The limits that denied the request.}
+      refusal: {$ref: ~Refusal}
+      denial: &denial {type: string, description: The ID of the denial for `/v1/why`.}
+  Health:
+    type: object
+    required: [status]
+    properties:
+      status: {type: string, enum: [ok]}
+      waits: {type: string, description: What keeps the node from working fully although it accepts checks.}
+
+  CheckRequest:
+    type: object
+    description: A request to decide. Give at most one of `key`, `key_base64` and `parts`.
+    additionalProperties: false
+    examples: [{policy: api, key: ann, cost: 3}]
+    properties:
+      <<: &request
+        policy: {type: string, description: The policy to apply. By default all matching policies apply.}
+        key: {type: string, description: The key of a policy with one key attribute.}
+        key_base64: {type: string, contentEncoding: base64, description: A key that is not valid UTF-8.}
+        parts: {$ref: ~KeyParts}
+        attributes: {$ref: ~Attributes}
+        cost:
+          type: integer
+          format: int64
+          minimum: 0
+          default: 1
+          description: The cost for limits that count requests. 0 means `check_only`.
+        costs: {$ref: ~Amounts, description: The costs for limits that count other units.}
+        limit: {$ref: ~InlineLimit}
+        priority: {type: integer, format: int32, deprecated: true, description: Has no effect.}
+        request_id: {type: string, description: An idempotency key of up to 256 bytes. Retries are charged once.}
+        max_wait: {$ref: ~DurationInput, description: How long the request may wait in a queue.}
+      check_only: {type: boolean, description: Decide without consuming tokens.}
+      refund: {type: boolean, description: Refund the cost of an earlier check instead of consuming it.}
+      ago: {$ref: ~DurationInput, description: How long ago the refunded check was sent. The default is 0.}
+  InlineLimit:
+    type: object
+    description: A limit that applies instead of a policy's. `policy` is then only a namespace for the key.
+    additionalProperties: false
+    required: [rate]
+    properties:
+      rate: {type: string, examples: [10/min]}
+      burst: {type: integer, format: int64, description: The bucket size. The default is the count of the rate.}
+  DecidedBy:
+    type: string
+    description: What made the decision. `local` and `timeout` are fallbacks.
+    enum: [unknown, owner, lease, deny_lease, redis, local, timeout, exempt, no_policy, shadow, sample, missing_key,
+           invalid_api_key, breaker]
+  Refusal:
+    type: string
+    description: Why a queue, a protected backend or a breaker denied the request.
+    enum: [wait_too_long, queue_full, kept_back, backend_full, backend_fails, breaker_by_hand, unknown]
+  Decision:
+    type: object
+    description: The result of a check. The numbers are those of the limit that denied it, or is closest to doing so.
+    required: [allowed, limit, remaining, reset_after, never, limit_name, policy, decided_by, degraded, node, window,
+               overage, unit, shadow_denied]
+    properties:
+      allowed: {type: boolean, description: Whether the request may proceed.}
+      limit: {type: integer, format: int64, description: The burst of a rate limit or the size of a quota.}
+      remaining: {type: integer, format: int64, description: The remaining tokens. An estimate for a leased key.}
+      retry_after: {$ref: ~Duration, description: When to retry. Absent if allowed or if waiting cannot help.}
+      reset_after: {$ref: ~Duration, description: The time until the limit has refilled.}
+      never: {type: boolean, description: "Waiting cannot help, for example because the cost exceeds the burst."}
+      policy: {type: string, description: The policy of the limit.}
+      limit_name: {type: string, description: The name of the limit.}
+      unit: {type: string, description: "What the limit counts, such as `requests`. Empty if no limit applied."}
+      window: {$ref: ~Duration, description: The window of the limit or the time in which an empty bucket refills.}
+      decided_by: {$ref: ~DecidedBy}
+      degraded: {type: boolean, description: A fallback decided or the idempotency key could not be stored.}
+      node: {type: string, description: The node that decided.}
+      wait: {$ref: ~Duration, description: How long the caller must delay the allowed request for a pacer.}
+      waited: {$ref: ~Duration, description: How long the request has waited in a queue.}
+      overage: {type: boolean, description: A quota allowed the request as overage.}
+      shadow_denied: {type: boolean, description: A limit in shadow mode would have denied the request.}
+      denial: *denial
+      refusal: {$ref: ~Refusal}
+  BatchRequest:
+    type: object
+    additionalProperties: false
+    required: [checks]
+    properties:
+      checks: {type: array, items: {$ref: ~CheckRequest}, maxItems: 1000}
+  BatchResponse:
+    type: object
+    required: [results]
+    properties:
+      results: {type: array, items: {$ref: ~BatchResult}, description: &inOrder One result per item in the same order.}
+  BatchResult:
+    type: object
+    description: Either a decision or an error.
+    minProperties: 1
+    maxProperties: 1
+    properties: {decision: {$ref: ~Decision}, error: {$ref: ~Error}}
+
+  ReserveRequest:
+    type: object
+    description: A check whose `costs` are the most that the request may use.
+    additionalProperties: false
+    properties:
+      <<: *request
+      known: {$ref: ~Amounts, description: Costs that are known in advance and reserved in full.}
+      begin: {type: boolean, description: Begin the request at once. This saves a call of `/v1/begin`.}
+      life: {$ref: ~DurationInput, description: "When the reservation expires unless it begins. Default 30s, at most 1h."}
+  Reservation:
+    type: object
+    description: A decision, and what was reserved if it is allowed.
+    x-extends: Decision
+    required: []
+    properties:
+      id: &id {type: string, description: The reservation ID. Anyone who has it can settle the reservation.}
+      costs: {$ref: ~Amounts, description: The reserved amounts.}
+      life: {$ref: ~Duration, description: How long they are held.}
+  BeginRequest: {type: object, additionalProperties: false, required: [id], properties: {id: *id}}
+  ExtendRequest:
+    type: object
+    additionalProperties: false
+    required: [id]
+    properties:
+      id: *id
+      costs: {$ref: ~Amounts, description: The total amounts to reserve.}
+  CancelRequest:
+    type: object
+    additionalProperties: false
+    required: [id]
+    properties: &outcome
+      id: *id
+      failed: {type: boolean, description: The backend failed. Policies with `protect` learn from this.}
+      abandoned: {type: boolean, description: The caller gave up before the backend responded.}
+  SettleRequest:
+    type: object
+    additionalProperties: false
+    required: [id]
+    properties:
+      <<: *outcome
+      used: {$ref: ~Amounts, description: The actual usage. A missing unit is charged as reserved.}
+      estimated: {type: boolean, description: Marks the usage as an estimate.}
+      served: {$ref: ~Served}
+  Served:
+    type: object
+    description: How a model provider served the call. It affects only the price.
+    additionalProperties: false
+    properties:
+      model: {type: string, description: The model that responded.}
+      service_tier: {type: string, description: The provider's service tier.}
+      cache_read: {type: integer, format: int64, description: The input tokens that were read from the cache.}
+      cache_write: {type: integer, format: int64, description: The input tokens that were written to the cache.}
+      cache_write_1h: {type: integer, format: int64, description: The part of `cache_write` that is kept for an hour.}
+      prompt_tokens: {type: integer, format: int64, description: The prompt length if it is not `input_tokens`.}
+  Settlement:
+    type: object
+    required: [used, estimated, repeated]
+    properties:
+      used: {$ref: ~Amounts, description: The amounts that were charged.}
+      estimated: {type: boolean, description: Some amount is an estimate.}
+      repeated: {type: boolean, description: The reservation was already settled and nothing changed.}
+
+  ApplyRequest:
+    type: object
+    additionalProperties: false
+    required: [text]
+    properties:
+      text: {type: string, description: The policy file in YAML or JSON.}
+      name: {type: string, default: policies, description: The file name to use in messages.}
+      force: &force {type: boolean, description: Apply even if some members do not support all fields.}
+  RollbackRequest:
+    type: object
+    additionalProperties: false
+    properties:
+      number: {type: integer, format: int64, minimum: 0, description: The revision. The default is the previous one.}
+      force: *force
+  PolicyHistory:
+    type: object
+    required: [node, editions]
+    properties:
+      node: {type: string, description: The node that responded.}
+      editions: {type: [array, "null"], items: {$ref: ~PolicyRevision}, description: Oldest first and without text.}
+
+  Override:
+    type: object
+    description: The limits of one key, in at most 2 KiB.
+    additionalProperties: false
+    examples: [{tier: gold}, {limits: [{rate: 500/s}]}, {unlimited: true}]
+    properties:
+      tier: {type: string, description: A tier of the policy.}
+      limits: {type: [array, object], description: A list or map of limits in the policy language.}
+      unlimited: {type: boolean, description: Apply no limit.}
+      keep_others:
+        type: boolean
+        description: Keep the limits that `limits` does not name. The default is true for a map and false for a list.
+  OverrideText:
+    description: An override. It is a string if it was stored as YAML.
+    anyOf: [{$ref: ~Override}, {type: string}]
+  StoredOverride:
+    type: object
+    required: [limits, number, owner]
+    properties:
+      limits: {$ref: ~OverrideText}
+      number: &number {type: integer, format: int64, description: Orders the changes of the key. The highest wins.}
+      owner: &owner {type: string, description: The node that stores the entry.}
+  KeyResult:
+    type: object
+    description: The result of changing an override or an API key.
+    required: [number, owner, kept, copied]
+    properties:
+      number: *number
+      owner: *owner
+      kept: {type: boolean, description: The entry is persisted on the owner's disk.}
+      copied: {type: boolean, description: Another node has a replica in memory.}
+      dropped: &dropped {type: array, items: {type: string}, description: Limits that no longer apply to the key.}
+      unchanged: {type: boolean, description: The key was already in this state.}
+      warning: {type: string, description: Why the change has no effect under the current policies.}
+  OverridesRequest:
+    type: object
+    additionalProperties: false
+    required: [keys]
+    properties:
+      dry_run: &dryRun {type: boolean, description: Only report what would change.}
+      keys:
+        type: array
+        maxItems: 1000
+        items: {$ref: ~OverrideItem}
+  OverrideItem:
+    type: object
+    additionalProperties: false
+    required: [policy, limits]
+    properties:
+      policy: {type: string}
+      key: {type: string, description: A key with one part. Use `parts` otherwise.}
+      parts: {$ref: ~KeyParts}
+      limits: {anyOf: [{$ref: ~Override}, {type: "null"}], description: "`null` removes the override."}
+  OverridesResponse:
+    type: object
+    required: [results]
+    properties:
+      results:
+        type: array
+        description: *inOrder
+        items: {oneOf: [{$ref: ~KeyResult}, {$ref: ~OverrideChange}, {$ref: ~ErrorResponse}]}
+  OverrideChange:
+    type: object
+    description: The result of a dry run. `null` stands for no override.
+    required: [was, limits]
+    properties:
+      was: {anyOf: [{$ref: ~OverrideText}, {type: "null"}], description: The current override.}
+      limits: {anyOf: [{$ref: ~OverrideText}, {type: "null"}], description: The override after the change.}
+      dropped: *dropped
+  OverridePage:
+    type: object
+    required: [keys]
+    properties:
+      next: &next {type: string, description: The `after` parameter for the next page. Absent on the last one.}
+      unnamed: {type: integer, description: The number of overrides whose keys cannot be listed.}
+      keys:
+        type: array
+        items: {$ref: ~ListedOverride}
+  ListedOverride:
+    type: object
+    required: [policy, parts, limits, number]
+    properties:
+      policy: {type: string}
+      parts: {type: array, items: {type: [string, "null"]}, description: The key. Secret parts are `null`.}
+      parts_base64:
+        type: array
+        items: {type: string, contentEncoding: base64}
+        description: The parts again if one is not valid UTF-8.
+      limits: {$ref: ~OverrideText}
+      number: *number
+
+  APIKeyPage:
+    type: object
+    required: [keys]
+    properties: {keys: {type: array, items: {$ref: ~APIKey}}, next: *next}
+  APIKeysRequest:
+    type: object
+    additionalProperties: false
+    required: [keys]
+    properties:
+      keys:
+        type: array
+        maxItems: 1000
+        items: {$ref: ~APIKeyItem}
+  APIKeyItem:
+    type: object
+    additionalProperties: false
+    required: [hash]
+    properties:
+      hash: {type: string, description: The SHA-256 of the API key in hex. Never send the key itself.}
+      user: {type: string}
+      tenant: {type: string}
+      tier: {type: string}
+      addresses: {type: array, items: {type: string}, description: The networks from which the key is valid.}
+      revoke: {type: boolean, description: Revoke the key. Give only `hash` with it.}
+  APIKeysResponse:
+    type: object
+    required: [results]
+    properties:
+      results: {type: array, description: *inOrder, items: {oneOf: [{$ref: ~KeyResult}, {$ref: ~ErrorResponse}]}}
+  ForgetKeyRequest:
+    type: object
+    description: Selects one key by `policy` and `parts`, or all keys of a customer by `attribute` and `value`.
+    additionalProperties: false
+    examples: [{attribute: user, value: ann}]
+    properties:
+      policy: {type: string}
+      parts: {$ref: ~KeyParts}
+      attribute: {type: string}
+      value: {type: string}
+      dry_run: *dryRun
+      keep_counts: {type: boolean, description: Keep the usage counters until the limits have refilled.}
+
+  BreakerRequest:
+    type: object
+    additionalProperties: false
+    required: [policy]
+    properties:
+      policy: {type: string}
+      reason: {type: string, description: One line of up to 500 bytes. The default is `X-Drossel-Reason`.}
+  TokenRequest:
+    type: object
+    additionalProperties: false
+    required: [name, role]
+    properties:
+      name: {type: string, description: A name of up to 100 bytes. For the role `tenant` it is the tenant.}
+      role: {type: string, enum: [check, read, admin, tenant]}
+      policies:
+        type: array
+        items: {type: string}
+        maxItems: 20
+        description: The policies that a `check` token may use. `*` matches any text. The default is all.
+      networks:
+        type: array
+        items: {type: string}
+        maxItems: 20
+        description: The networks from which the token is valid, such as `10.0.0.0/8`. The default is all.
+      rate: {type: string, description: A cluster-wide limit on the token's checks., examples: [1000/s]}
+      lasts: {$ref: ~DurationInput, description: The token's lifetime. By default it does not expire.}
+  RevokeRequest:
+    type: object
+    additionalProperties: false
+    required: [name]
+    properties:
+      name: {type: string, description: The name or ID of the token.}
+      force: {type: boolean, description: Revoke it even if it is the last admin token.}
+  TokenList: {type: [array, "null"], items: {$ref: ~AccessToken}}
+
+  MemberList: {type: [array, "null"], items: {$ref: ~MemberStatus}}
+  PartitionList: {type: [array, "null"], items: {$ref: ~PartitionStatus}}
+  ForgetMemberRequest:
+    type: object
+    additionalProperties: false
+    required: [member]
+    properties: {member: {type: string, description: The ID of the member.}}
+  ForgottenMember:
+    type: object
+    required: [forgotten]
+    properties: {forgotten: {type: string, description: The ID of the member.}}
+
+  LeasedGroupList: {type: [array, "null"], items: {$ref: ~LeasedGroup}}
+  PolicyText: {type: string, description: One policy in YAML. Empty if the policies have no source text.}
+  PolicySummaries:
+    type: array
+    items: {$ref: ~PolicySummary}
+  PolicySummary:
+    type: object
+    required: [name, key, limits]
+    properties:
+      name: {type: string}
+      key: {type: [array, "null"], items: {type: string}, description: The key attributes.}
+      limits: {type: [array, "null"], items: {type: string}, description: Each limit as text.}
+  FindDenialRequest:
+    type: object
+    properties:
+      text: {type: string, description: A denial ID or a key whose latest denial is wanted.}
+      hide: {type: boolean, description: Omit keys from the response.}
+  FindDenialResponse:
+    oneOf:
+      - $ref: ~FoundDenial
+      - {type: object, required: [unknown], properties: {unknown: {type: string, description: Why none was found.}}}
+  FoundDenial:
+    type: object
+    x-extends: DenialReason
+    required: [summary, for_customer]
+    properties:
+      summary: {type: string, description: An explanation for operators.}
+      for_customer: {type: string, description: An explanation to send to the customer.}
+  TryRequest:
+    type: object
+    properties: {policy: {type: string}, attributes: {$ref: ~Attributes}, costs: {$ref: ~Amounts}}
+  TryResponse:
+    type: object
+    required: [explained, decision]
+    properties:
+      explained: {$ref: ~Explanation}
+      decision: {$ref: ~DashboardDecision}
+      refused: {type: string, description: The error that a check would return.}
+
+# Names and descriptions for the schemas that are derived from Go types. The generator takes fields
+# and their types from the code.
+derived:
+  node.AuditPage:
+    about: A page of the audit log.
+    fields:
+      more: Further records follow. Pass the last record's time as `after`.
+      missing: The nodes whose records are not included, with the reason.
+  audit.Record:
+    name: AuditRecord
+    about: One change to the cluster.
+    fields:
+      node: The node through which the change was made.
+      action: What was done, such as `policy.apply`, `limits.set` or `token.revoke`.
+      outcome: "`done`, `partly` (some nodes did not have it yet) or `failed`."
+      detail: What is missing if the outcome is not `done`.
+      via: "`api`, `program`, or a policy source such as `file limits.yaml`."
+      token: The name of the caller's access token.
+      from: The caller's address.
+      reason: The reason that the caller gave.
+      name: The policy file, policy, access token or API key that was changed.
+      policies: The policies that were added, changed or deleted.
+      key: The key whose override was changed. Secret parts are `...`.
+      forgotten: The key and the reason were erased with the customer's data.
+      before: A summary of the previous state.
+      after: A summary of the new state.
+  node.BreakerStatus:
+    about: The requested breaker, or all that were ever opened or closed.
+    fields:
+      kept: &kept The state is persisted on this node's disk.
+      lack: &lack The members that may not have the change, with the reason.
+      unchanged: The breaker was already in the requested state.
+      automatic: The number of protected backends with an open automatic breaker, by policy.
+  breakers.Breaker:
+    about: The manual breaker of a policy.
+    fields:
+      time: When it was last opened or closed.
+      node: The node through which that was done.
+      by: The caller's access token and address, or `program`.
+      number: Orders the changes of the breaker.
+  nodeapi.TokenResponse:
+    about: A new access token.
+    fields: {token: The secret. It is not returned again.}
+  node.TokenChange:
+    about: The result of creating or revoking access tokens.
+    fields:
+      first: This is the cluster's first token. Callers on other machines now need one.
+      kept: *kept
+      lack: *lack
+  access.Listed:
+    name: AccessToken
+    about: An access token without its secret.
+    fields:
+      revoked: When it was revoked.
+      unknown: A newer version created it, and this node rejects it.
+  access.Token:
+    fields:
+      role: "`check`, `read`, `admin` or `tenant`."
+      policies: The policies that it may use. Absent means all.
+      networks: The networks from which it is valid. Absent means all.
+      rate: The cluster-wide limit on its checks.
+      ends: When it expires.
+      made: When it was created.
+      node: The node that created it.
+
+  nodeapi.PolicyResponse:
+    about: The policies of a node.
+    fields:
+      node: &responded The node that responded.
+      of: The revision that `text` belongs to.
+      text: The policy file.
+  overview.PolicyStatus:
+    fields:
+      source: "`given` (by a Go program), `file`, `shared` (etcd or Consul) or `applied` (a policy revision)."
+      name: The name of the file or key.
+      revision: The revision of the node's own source.
+      edition: The number of the policy revision in force.
+      digest: &digest The hash of the policy text.
+      policies: The number of policies.
+      overruled: &overruled The node's own policy source, if a policy revision overrides it.
+      unknown: The members that do not support some fields of these policies.
+      error: Why the node cannot load or apply its policies.
+  policy.Edition:
+    name: PolicyRevision
+    about: A version of the policies that was applied to the cluster.
+    fields:
+      digest: *digest
+      name: The file name.
+      node: The node through which it was applied.
+      back: The revision that this one restores.
+      withdrawn: Each node uses its own policy source again.
+  policy.Applied:
+    about: The result of changing the policies.
+    fields:
+      edition: The revision, without its text.
+      unchanged: The text was already in force.
+      kept: *kept
+      winner: A concurrent revision that replaced this one.
+  policy.NodeEdition:
+    name: NodeRevision
+    about: The policy revision of one node.
+    fields:
+      has: The node has the new revision or a later one.
+      lacks: Why the node cannot apply the policies as written.
+  policy.Explained:
+    name: Explanation
+    about: How the policies treat a request.
+    fields:
+      exempt: The condition that exempts the request from all limits.
+      api_key: The effect of the request's API key.
+  policy.ExplainedPolicy:
+    about: How one policy treats a request.
+    fields:
+      why: What the request consumes, or why the policy does not apply.
+      variant: "The source of the limits: the policy, a tier or an override."
+      with: The policies that are charged together with this one.
+      cost_after: Costs are charged after the response.
+      queue: How the request waits.
+      tier: The request's priority tier.
+      protect: How the backend is protected.
+      breaker: &breaker When, by whom and why the policy's breaker was opened.
+  policy.ExplainedLimit:
+    about: How one limit treats a request.
+    fields:
+      limit: The limit in the policy language.
+      cost: What the request consumes. A price is in billionths of the currency.
+      price: The cost as a decimal amount of money.
+      why: Why the limit does not apply.
+      shadow: &shadow The limit is in shadow mode and denies nothing.
+
+  policy.APIKey:
+    about: An API key of a customer.
+    fields:
+      hash: The SHA-256 of the key in hex.
+      addresses: The networks from which it is valid. Absent means all.
+  admin.ForgottenKeys:
+    about: What was erased, or would be in a dry run.
+    fields:
+      api_keys: The number of revoked API keys.
+      records: The number of audit records from which the key was removed.
+      missing: The nodes whose audit records were not reached, with the reason.
+      stays: What other data may remain, and how to remove it.
+  admin.ForgottenKey:
+    about: One erased key.
+    fields:
+      limits: The key had an override.
+      counted: The key had usage.
+      error: Why the override or the usage remains.
+  overview.KeyUsage:
+    about: The usage of one key.
+    fields: {assumptions: What was assumed because the query has no value for an attribute.}
+  overview.LimitUsage:
+    about: The usage of one limit.
+    fields:
+      limit: The included amount.
+      max_overage: How much is allowed beyond it.
+      used: Includes overage, reservations and leased tokens.
+      renews: When the quota's window ends, or the limit has refilled.
+  overview.Reason:
+    name: DenialReason
+    about: Why a request was denied.
+    fields:
+      denials: The number of denials with this ID.
+      node: The node that decided.
+      asked_at: The node that received the request.
+      breaker: *breaker
+      shared: The limit is shared with other tenants, so its details are omitted.
+      now: The current usage of the key's limits.
+      raise: A command that doubles the limit for this key.
+      missing: The nodes that did not reply.
+  overview.Level: {name: LimitState, about: The state of the limit at the time of the denial.}
+  overview.UsedUp:
+    name: Consumption
+    about: What consumed the limit before the denial.
+    fields: {taken: The total amount.}
+  overview.Taker: {name: Consumer, about: "The consumption of one route, model or caller."}
+  overview.Course: {name: DenialHistory, about: The denials of the same key and limit in steps of ten seconds.}
+
+  overview.MemberStatus:
+    about: A member as seen by the node that responded.
+    fields:
+      state: "`joining`, `active`, `leaving`, `guest` (non-voting), `silent` (not heard from) or `lost`."
+      peer: &peer Its address for other nodes.
+      self: It is the node that responded.
+      listed: &listed It counts for the quorum.
+      acknowledges: It acknowledges the node that responded.
+      heard_seconds: The time since its last message.
+      acknowledged_seconds: The time since its last acknowledgement.
+      link: "The connection to it: `connecting`, `up`, `down` or `closed`."
+      error: Why the connection is down or `status` is absent.
+      unknown: The fields of the policies that it does not support.
+  overview.Status:
+    name: NodeStatus
+    about: A node's report on itself.
+    fields:
+      boot: Changes with each restart.
+      incarnation: Increases when the node rejoins.
+      epoch: &epoch Identifies the member list.
+      members: The number of members.
+      partitions: &owned The number of partitions that it owns.
+      ring_partitions: &total The total number of partitions.
+      copies: &copies The number of partitions that it replicates.
+      authority_seconds: How much longer it may decide without hearing from another member.
+      waits: &waits What keeps it from working fully.
+      policies: The policies in force.
+      overruled: *overruled
+      language_level: Determines the policy fields that it supports.
+      groups: The number of bucket groups that it has in memory.
+      table_bytes: Their memory.
+  overview.RingStatus:
+    about: The distribution of partitions.
+    fields: {node: *responded, epoch: *epoch, partitions: *total, parameters: The placement settings.}
+  overview.RingShare:
+    about: One member's share of the partitions.
+    fields:
+      peer: *peer
+      partitions: *owned
+      share: Their fraction of all partitions, from 0 to 1.
+      placed: The number of partitions that it should own.
+      copies: How many of its partitions the responding node replicates.
+      fails_over: How many of its partitions each other member would take over.
+  overview.RingHere:
+    about: The numbers of partitions at the responding node, by state.
+    fields:
+      open: Owned and in service.
+      claimed: Owned, but not acknowledged by a quorum.
+      frozen: Being handed off.
+      copies: Replicated for other owners.
+      uncopied: Owned without a confirmed replica.
+      unclaimed: Without a known owner.
+  overview.RingMoves:
+    about: The numbers of partitions that moved to or from the responding node.
+    fields:
+      given: Handed off to another node.
+      received: Handed off by another node.
+      minted: Taken over from a lost owner.
+      blank: Taken over without a replica.
+      median_seconds: An upper bound on the median duration of a handoff.
+      max_seconds: An upper bound on the longest one.
+      last: The latest moves, newest first.
+  overview.PartitionMove:
+    about: A change of a partition's owner.
+    fields:
+      how: "`founded` (at bootstrap), `received`, `minted` (taken over from a lost owner) or `given`."
+      from: The other node.
+  overview.PartitionStatus:
+    about: One partition.
+    fields:
+      here: "Its state at the responding node: `open`, `claimed`, `frozen`, `copy` or `-`."
+      term: Increases with each change of owner.
+      placed: The member that should own it.
+      copy_at: A node with a replica.
+  overview.LeasesStatus:
+    about: The leases of the cluster.
+    fields:
+      node: *responded
+      groups: Those with the most leased tokens come first.
+      more: The number of omitted groups.
+  overview.MemberLeases:
+    about: The leases of one member.
+    fields:
+      hot: The number of its bucket groups that other nodes check often.
+      purses: The number of other nodes' groups for which it holds a lease.
+      error: &noReply Why it did not reply.
+  overview.LeasedGroup:
+    about: The buckets of one key, whose tokens are leased.
+    fields:
+      burst: The smallest burst of its limits.
+      lendable: How many tokens may be leased at once.
+      out: How many are leased now.
+  overview.LeaseHolder:
+    about: A node that holds a lease.
+    fields:
+      lent: The owner's upper bound on the node's remaining tokens.
+      left: The node's own count of them.
+      deny_seconds: How much longer the node denies checks locally.
+  overview.UpgradeStatus:
+    about: The cluster version.
+    fields:
+      version: &version The cluster version in use.
+      latest: &latest The highest version that the node supports.
+      changed: This call finalized the upgrade.
+      kept: *kept
+      pending: The features that are off until the upgrade is finalized.
+  overview.UpgradeMember:
+    about: The cluster version of one member.
+    fields: {version: *version, latest: *latest, error: *noReply}
+  doctor.Report:
+    name: DoctorReport
+    about: A diagnosis of the cluster.
+    fields: {well: There are no problems or warnings., findings: The most urgent come first.}
+  doctor.Finding:
+    about: An observation and its remedy.
+    fields:
+      level: "`problem`, `warning` or `note`."
+      check: The subject, such as `clocks`.
+      nodes: The affected nodes. Absent if it concerns the whole cluster.
+  server.Differences:
+    about: Where Drossel and Envoy's previous rate limit service disagree.
+    fields: {node: *responded}
+  beside.Report:
+    fields:
+      answers: Whose decisions Envoy gets, `old` or `drossel`. Empty without `--envoy-old`.
+      not_compared: The number of calls that could not be compared, by reason.
+  beside.PolicyReport:
+    name: PolicyDifferences
+    about: The comparison for one policy.
+    fields:
+      old_denied: &oldDenied Requests that only the previous service denied.
+      drossel_denied: &drosselDenied Requests that only Drossel denied.
+      keys: The keys with the most differences.
+  beside.KeyReport:
+    name: KeyDifferences
+    about: The comparison for one key.
+    fields: {old_denied: *oldDenied, drossel_denied: *drosselDenied}
+
+  overview.Overview:
+    about: The data of the dashboard.
+    fields:
+      asked_at: *responded
+      fullness: Which limits are exhausted.
+      health: Whether the cluster is healthy.
+      more_limits: The number of omitted limits.
+      keys: The keys with the most denials or the highest usage.
+      partitions: *total
+      unowned: The number of partitions whose owner is unknown or unreachable.
+      moves: How partitions have moved since the cluster was last healthy.
+      events: The latest changes, newest first.
+  overview.Answer: {name: OverviewSummary, about: A status in words with advice.}
+  overview.Breaker: {name: OverviewBreaker, about: A manually opened breaker.}
+  overview.History:
+    name: OverviewHistory
+    about: Checks per second over time.
+    fields: {by_rule: Decided by a fallback., denied_by_rule: Denied by a fallback.}
+  overview.Limit:
+    name: OverviewLimit
+    about: The state of one limit across all keys.
+    fields:
+      strict: Its keys are in Redis and are not counted.
+      shadow: *shadow
+      keys: The number of keys in each tenth of usage, followed by the exhausted ones.
+      denied: Denials per second.
+      minutes: The same for each of the last 30 minutes.
+      waiting: The number of queued requests.
+      learned: The sum of the concurrency limits of its protected backends.
+      failing: The number of backends with an open automatic breaker.
+  overview.Key:
+    name: OverviewKey
+    about: A key with denials or high usage.
+    fields:
+      used: The used fraction of the limit.
+      denied: The denials of the last five minutes.
+      denial: The ID of the latest denial.
+      since: When the denials began.
+  overview.Node:
+    name: OverviewNode
+    about: One node.
+    fields:
+      listed: *listed
+      heard: The time of its last message.
+      partitions: *owned
+      error: *noReply
+      older: It runs a version that cannot report these fields.
+      cut_off: No quorum acknowledges it.
+      waits: *waits
+      copies: *copies
+      checks: Checks per second.
+      forwarded: Checks per second that another node or Redis decides.
+      p99_seconds: An upper bound on the 99th percentile latency of forwarded checks.
+  overview.Move: {name: OverviewMove, about: The number of partitions that moved between two nodes.}
+  overview.Event: {name: OverviewEvent, about: A change in the cluster.}
+  policy.Decision:
+    name: DashboardDecision
+    about: A `Decision` with Go field names, numeric enumerations and durations in nanoseconds.

@@ -1,0 +1,84 @@
+package openapi_test
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"maps"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+// TestWrittenSchemas covers the types that are not exported, and so cannot be derived: some schema
+// must have all the fields of each one. Responses alone would not reveal a rare optional field.
+func TestWrittenSchemas(t *testing.T) {
+	all := slices.Collect(maps.Values(allSchemas(t)))
+	files := token.NewFileSet()
+	found := 0
+	for _, pattern := range []string{"transport/web/*.go", "node/page/*.go", "transport/headers/denial.go"} {
+		names, _ := filepath.Glob("../../../" + pattern)
+		for _, name := range slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
+			file, err := parser.ParseFile(files, name, nil, parser.SkipObjectResolution)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for n := range ast.Preorder(file) {
+				fields := jsonFields(n)
+				if len(fields) == 0 {
+					continue
+				}
+				found++
+				if !slices.ContainsFunc(all, func(s object) bool {
+					properties, _ := s["properties"].(object)
+					return !slices.ContainsFunc(fields, func(f string) bool { return properties[f] == nil })
+				}) {
+					t.Errorf("%s: no schema in schemas.yaml has all of the fields %q", files.Position(n.Pos()), fields)
+				}
+			}
+		}
+	}
+	if found < 30 {
+		t.Errorf("found only %d types", found)
+	}
+}
+
+// jsonFields returns the JSON names of a struct type, or the keys of a fields[T] literal, with which
+// package web decodes a request.
+func jsonFields(n ast.Node) (names []string) {
+	switch n := n.(type) {
+	case *ast.StructType:
+		for _, f := range n.Fields.List {
+			if f.Tag != nil {
+				name, _, _ := strings.Cut(reflect.StructTag(strings.Trim(f.Tag.Value, "`")).Get("json"), ",")
+				names = append(names, name)
+			}
+		}
+	case *ast.CompositeLit:
+		if generic, ok := n.Type.(*ast.IndexExpr); ok {
+			if name, ok := generic.X.(*ast.Ident); ok && name.Name == "fields" {
+				for _, e := range n.Elts {
+					names = append(names, strings.Trim(e.(*ast.KeyValueExpr).Key.(*ast.BasicLit).Value, `"`))
+				}
+			}
+		}
+	}
+	return names
+}
+
+func TestEnums(t *testing.T) {
+	all := allSchemas(t)
+	for i := range 256 {
+		for schema, value := range map[string]string{
+			"DecidedBy": policy.DecidedBy(i).String(), "Refusal": policy.Refusal(i).String(),
+		} {
+			if value != "" && !slices.Contains(all[schema]["enum"].([]any), any(value)) {
+				t.Fatalf("the schema %s is missing the value %q", schema, value)
+			}
+		}
+	}
+}
