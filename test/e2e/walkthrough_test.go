@@ -21,7 +21,7 @@ func TestWalkthroughs(t *testing.T) {
 			`"allowed":false.*"retry_after`, `\b1 of 10 left`, `\b10 of 10 left`,
 		},
 		"guides/customer-gets-429.md": {
-			`"allowed":false.*"denial":"`, `hourly`, `route +/export`, `caller +ann`, `hourly +10 `, `\b9 of 20 left`,
+			`"allowed":false.*"denial":"`, `hourly`, `route +/export`, `caller +ann`, `hourly +requests +10 +10 `, `\b9 of 20 left`,
 		},
 		"guides/backup.md": {`\b3 of 5 left`, `\b2 of 5 left`},
 	} {
