@@ -10,8 +10,8 @@ import (
 	"github.com/drossel-dev/drossel/node"
 )
 
-// A member of a cluster, from its start to its end. A program that gets SIGTERM does what stands below the check; the README has a whole one, with an
-// HTTP server.
+// This starts a cluster member and shuts it down gracefully. On SIGTERM, a program runs the code after
+// the check. For a complete HTTP server, see node/limit/examples/cluster.
 func ExampleNode_Leave() {
 	policies, err := policy.Parse("limits.yaml", []byte(`
 version: 1

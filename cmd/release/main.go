@@ -1,5 +1,6 @@
-// Command release builds all that a release of Drossel consists of: programs for every system, packages, a container image, manuals, the list of what is
-// inside, and checksums. README.md beside it says how. Two builds of one version with the same version of Go are equal.
+// Command release builds the files of a release: binaries, packages, a container image, man pages, an
+// SBOM and checksums. Builds are reproducible for a given version of Go. For its usage, see
+// cmd/drossel/docs/guides/install.md.
 //
 // It does not publish or sign anything.
 package main

@@ -59,8 +59,8 @@ func (r *runner) limitsAreChanging(demands []demand) bool {
 	return changing
 }
 
-// earlyDenialLevel is the bound U of "Leased keys" in node/README.md: the most that a limit may
-// have left when a check is denied.
+// earlyDenialLevel is the bound U in cmd/drossel/docs/concepts/guarantees.md#early-denials:
+// the most that a limit may have left when a check is denied.
 func earlyDenialLevel(l Limit, cost int64) int64 {
 	burst := l.capacity()
 	level := burst/2 + burst/20 + 2*cost

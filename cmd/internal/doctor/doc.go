@@ -1,7 +1,8 @@
-// Package doctor says what is wrong with a cluster, or with a machine on which a node is to run, and what to do about it. README.md lists the checks.
+// Package doctor diagnoses a cluster, or a machine on which a node is to run, and suggests remedies.
+// Its checks are listed in cmd/drossel/docs/reference/doctor.md.
 //
-// Facts and judgement are apart. The files probe*.go and node.Node.Examine find facts. OfCluster and OfMachine make a Report of them, and touch
-// neither network, disk nor clock.
+// The files probe*.go and node.Node.Examine collect facts. OfCluster and OfMachine turn them into a
+// Report, without using the network, disk or clock.
 //
-// What it does not do: mend anything.
+// It does not fix anything.
 package doctor
