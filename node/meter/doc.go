@@ -4,7 +4,8 @@
 //	Await --(Resolve)------/  in memory,                  on disk
 //	                          and its journal
 //
-// Open a Meter, give it to a node as node.Config.Meter, and close it after the node. README.md is the manual, and DESIGN.md has the reasons and formats.
+// Open a Meter, give it to a node as node.Config.Meter, and close it after the node.
+// cmd/drossel/docs/guides/billing.md is the manual, and DESIGN.md has the reasons and formats.
 //
 // The files, in the order in which usage meets them:
 //

@@ -12,11 +12,11 @@ import (
 // rights are the words that give a user of Redis the rights that the manual names, and no other.
 func rights(t *testing.T) []string {
 	t.Helper()
-	text, err := os.ReadFile("../../bucket/redis/README.md")
+	text, err := os.ReadFile("../../cmd/drossel/docs/guides/strict-limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, found := strings.Cut(string(text), "\n### Permissions of the Redis user\n")
+	_, section, found := strings.Cut(string(text), "\n### Redis ACL\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	words := []string{"ACL", "SETUSER", "limiter", "reset", "on", ">secret", "~drossel:*"}
 	for _, names := range regexp.MustCompile("`([A-Z| ]+)`").FindAllStringSubmatch(section, -1) {

@@ -1,4 +1,5 @@
-// Package model is a reference implementation of the accounting rules in node/ACCOUNTING.md: what
+// Package model is a reference implementation of the accounting rules in
+// cmd/drossel/docs/concepts/accounting.md: what
 // is admitted, what remains, and what is billed when features are combined.
 //
 // It is sequential, uses exact arithmetic, and imports nothing of the product. It does not know
