@@ -64,6 +64,10 @@ func (r *Request) IsCheck() bool { return r.Alias != 0 && r.Life == 0 && r.Verb 
 // is open already.
 func (r *Request) Repeats() bool { return r.Alias != 0 && r.Life != 0 && r.Verb == Ask }
 
+// Expired returns the number under which an owner remembers, for IDWindow, that the slot of a reservation
+// has expired after its request began.
+func Expired(number uint64) uint64 { return ^number }
+
 // IDWindow is how long an admitted request with an ID is remembered.
 const IDWindow = 2 * time.Minute
 

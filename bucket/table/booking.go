@@ -284,7 +284,7 @@ func (t *Table) endBookings(p *partition, now bucket.Instant) {
 	for number, b := range bs.open {
 		switch {
 		case b.gives() && b.ends <= now:
-			bs.undo(number, b, now)
+			bs.expire(number, b, now)
 		case b.until <= now: // it stays taken
 			bs.remove(number)
 			bs.changed(number)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
 )
 
 // bookings are the reservations of a partition. They have memory of their own, so that a flood of new keys can't push them out.
@@ -66,10 +67,18 @@ func (bs *bookings) changed(number uint64) {
 func (bs *bookings) find(number uint64, now bucket.Instant) *booked {
 	b := bs.open[number]
 	if b != nil && b.gives() && b.ends <= now {
-		bs.undo(number, b, now)
+		bs.expire(number, b, now)
 		return nil
 	}
 	return b
+}
+
+// expire ends a booking whose life is over. A request that has begun can still be repeated, and then needs
+// a slot only if it had one.
+func (bs *bookings) expire(number uint64, b *booked, now bucket.Instant) {
+	if bs.undo(number, b, now); b.inFlight && b.state == booking.Begun {
+		bs.remember(booking.Expired(number), now+bucket.Instant(booking.IDWindow))
+	}
 }
 
 func (bs *bookings) add(number uint64, b *booked) {

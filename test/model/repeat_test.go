@@ -69,8 +69,12 @@ func TestRefundCreatesNoQuota(t *testing.T) {
 
 func TestRepeatAfterSlotHasExpired(t *testing.T) {
 	again := reserve{Label: 1, User: "ann", Tokens: 1, ID: "id", Life: 10 * time.Second, Begin: true}
-	replay(t, on(onSingle, userPolicy(tokenQuota("a", 100), Limit{Name: "slots", InFlight: 1}),
-		renamePolicy{To: "other"}, again, pass{15 * time.Second}, reserve{Label: 2, User: "ann"}, again))
+	slot, expiry, other := Limit{Name: "slots", InFlight: 1}, pass{15 * time.Second}, reserve{Label: 2, User: "ann"}
+	replay(t, on(onSingle, userPolicy(tokenQuota("a", 100), slot), renamePolicy{To: "other"}, again, expiry, other, again))
+	for _, target := range []target{onSingle, onCluster} {
+		replay(t, on(target, userPolicy(tokenQuota("a", 100)), addLimit{Limit: slot}, again, expiry, other, again))
+		replay(t, on(target, userPolicy(tokenQuota("a", 100)), again, addLimit{Limit: slot}, expiry, other, again))
+	}
 }
 
 func TestRepeatAfterSlotsWereRenamed(t *testing.T) {

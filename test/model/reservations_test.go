@@ -51,8 +51,8 @@ func (s reserve) run(r *runner) {
 }
 
 // isUndefinedRepetition reports whether a request repeats a reservation, but has another tier or billing
-// day than that remembers. The rules do not say which of the two applies. It is also true for an exception
-// in node/ACCOUNTING.md: the slot has expired, and a recent revision has added or renamed it.
+// day than that remembers. The rules do not say which of the two applies. It is also true if the slot
+// has expired and its limit has another name by now, which the model's reservations cannot take on.
 func (r *runner) isUndefinedRepetition(req Request) bool {
 	m := r.model
 	req, _ = m.identify(req)
@@ -60,17 +60,14 @@ func (r *runner) isUndefinedRepetition(req Request) bool {
 	if res == nil {
 		return false
 	}
-	isSlot := func(l Limit) bool { return l.InFlight > 0 }
-	lostSlot := res.begun && slices.ContainsFunc(res.held, func(h *holding) bool { return isSlot(h.limit) && h.total == 0 })
 	return slices.ContainsFunc(res.parts, func(part Request) bool {
 		has := m.limits(m.config.find(part.Policy), part)
-		addedSlot := func(rev revision) bool {
-			had := m.limits(rev.find(part.Policy), part)
-			isNewSlot := func(l Limit) bool { return isSlot(l) && index(had, l.Name) < 0 }
-			return m.now.Sub(rev.until) <= rememberFor && slices.ContainsFunc(has, isNewSlot) && (len(had) > 0 || len(has) == 1)
+		isRenamed := func(h *holding) bool {
+			isOther := func(l Limit) bool { return l.InFlight > 0 && l.Name != h.id.name }
+			return h.limit.InFlight > 0 && h.total == 0 && h.id.policy == part.Policy && slices.ContainsFunc(has, isOther)
 		}
 		return part.Tier != req.Tier || part.BillingDay != req.BillingDay && m.usesBillingDay(part) ||
-			lostSlot && slices.ContainsFunc(m.earlier, addedSlot)
+			res.begun && slices.ContainsFunc(res.held, isRenamed)
 	})
 }
 

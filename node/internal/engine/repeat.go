@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/rules"
 )
 
 // A repeated reservation has the keys of the original, also if a revision has given its request others.
@@ -32,13 +34,16 @@ func (e *Engine) matchOriginal(ctx context.Context, ls legs, req *policy.Request
 			added = append(added, lacked)
 		}
 	}
-	isBooked := func(l leg) bool { return !l.Plan.Protects && e.Reservations.Knows(ctx, l.Key, number, 0) }
+	isBooked := func(l leg) bool {
+		return !l.Plan.Protects && (e.Reservations.Knows(ctx, l.Key, number, 0) ||
+			l.part >= rules.InFlight && e.Reservations.Knows(ctx, l.Key, booking.Expired(number), 0))
+	}
 	missing = slices.DeleteFunc(missing, func(l leg) bool { return !isBooked(l) })
 	if len(added) == 0 || len(missing) == 0 && !slices.ContainsFunc(ls, isBooked) {
 		return missing
 	}
 	for _, lacked := range added {
-		// If one of them is booked, the reservation is newer than that set, and has only lost its slot.
+		// If one of them is booked, the reservation is newer than that set.
 		if !slices.ContainsFunc(lacked, func(l *leg) bool { return isBooked(*l) }) {
 			for _, l := range lacked {
 				e.leaveOut(l)
