@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"testing"
@@ -105,6 +106,59 @@ func TestReservationIsRepeatedAcrossFinalizing(t *testing.T) {
 		}
 		time.Sleep(100 * time.Second) // the excess is charged to the former bucket
 		c.wantLeft(name, 85)
+	})
+}
+
+func TestReservationIsOpenWhileFinalizing(t *testing.T) {
+	names := []string{"quota", "bucket", "sliding", "both", "strict", "sharded"}
+	forSpelled(t, names, func(c spelledCluster, name string) {
+		open := func(cost int64, begin bool) string {
+			req := policy.ReserveRequest{Request: bearerRequest(name, "", cost), Begin: begin}
+			return reserve(c.t, c.nodes[0], req).ID
+		}
+		settled, cancelled := open(8, true), open(8, true)
+		open(8, false) // it expires
+		c.finalize()
+		look := bearerRequest(name, "", 1)
+		look.CheckOnly = true
+		if d := c.send(1, look); d.Remaining != 76 && name != "sharded" {
+			c.t.Errorf("%d remain, want the open estimates to count", d.Remaining)
+		}
+		_, err := c.nodes[1].Settle(c.t.Context(), settled, map[string]int64{policy.Requests: 3})
+		if err = errors.Join(err, c.nodes[2].Cancel(c.t.Context(), cancelled)); err != nil {
+			c.t.Fatal(err)
+		}
+		time.Sleep(100 * time.Second)
+		if name == "bucket" {
+			c.wantLeft(name, 96) // a token is kept for rounding
+		} else {
+			c.wantLeft(name, 97)
+		}
+	})
+}
+
+// A day after finalizing, the former bucket and its ledger are erased.
+func TestFormerBucketIsErasedInTheEnd(t *testing.T) {
+	forSpelled(t, []string{"quota", "strict"}, func(c spelledCluster, name string) {
+		r := reserve(c.t, c.nodes[0], policy.ReserveRequest{Request: bearerRequest(name, "", 10), Begin: true})
+		c.finalize()
+		c.wantLeft(name, 90)
+		if _, err := c.nodes[1].Settle(c.t.Context(), r.ID, map[string]int64{policy.Requests: 3}); err != nil {
+			c.t.Fatal(err)
+		}
+		time.Sleep(100 * time.Second)
+		c.wantLeft(name, 97)
+		for _, n := range c.nodes {
+			n.cl.SetFinalizedAt(time.Now().Add(-25 * time.Hour).Unix())
+		}
+		for range 2 {
+			time.Sleep(100 * time.Second)
+			c.wantLeft(name, 97)
+		}
+		c.nodes[0].cl.SetVersion(cluster.Base) // so that it asks the former bucket
+		if d := c.check(0, name, "Bearer k", 1); d.Remaining != 99 {
+			c.t.Errorf("the former bucket: %+v", d)
+		}
 	})
 }
 

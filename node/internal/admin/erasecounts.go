@@ -85,14 +85,22 @@ func (c *countEraser) locate(set *rules.Set, req *policy.Request) (loc locations
 	keys, err := apikeys.Spellings(rule.Policy, req)
 	for _, key := range keys {
 		ids := c.bucketsOf(key)
-		loc.buckets = append(loc.buckets, ids...)
-		for i, shadow := range []bool{false, true} { // the order of policy.AllKeys
-			for _, limits := range rule.Central(shadow) {
-				loc.redis = append(loc.redis, redisGroup{ids[i], limits})
-			}
+		loc.add(rule, ids)
+		if rule.Policy.HasAPIKey() && !c.cl.FinalizedAt().IsZero() {
+			loc.add(rule, []bucket.ID{apikeys.LedgerID(c.cl, ids[0]), apikeys.LedgerID(c.cl, ids[1])})
 		}
 	}
 	return loc, err
+}
+
+// add adds the buckets of one spelling, in the order of policy.AllKeys.
+func (loc *locations) add(rule *rules.Rule, ids []bucket.ID) {
+	loc.buckets = append(loc.buckets, ids...)
+	for i, shadow := range []bool{false, true} {
+		for _, limits := range rule.Central(shadow) {
+			loc.redis = append(loc.redis, redisGroup{ids[i], limits})
+		}
+	}
 }
 
 func (c *countEraser) bucketsOf(key []byte) (ids []bucket.ID) {

@@ -54,3 +54,7 @@ func Spellings(p *policy.Policy, req *policy.Request) ([][]byte, error) {
 	}
 	return all, nil
 }
+
+// LedgerID returns the bucket that counts how much of the usage of a former bucket has been moved. If only
+// one of the two were lost, their difference would be charged or refunded, so they share a partition.
+func LedgerID(cl *cluster.Cluster, former bucket.ID) bucket.ID { return cl.Sibling(former, 0) }

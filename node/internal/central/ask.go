@@ -147,13 +147,8 @@ func (c *Central) ask(ctx context.Context, l *Limits, r *Request, s shard, costs
 
 // refund gives the cost back, to one shard if the key has several. A refund that is not answered is not repeated: it may have been done.
 func (c *Central) refund(ctx context.Context, l *Limits, r *Request, s shard) (Result, error) {
-	if l.how.Approximate {
-		return Result{}, fmt.Errorf("%w: policy %s counts approximately (store: approximate), and can't give back", policy.ErrInvalid, l.policy)
-	}
-	isWindow := func(l bucket.Limit) bool { return l.Algorithm != bucket.TokenBucket }
-	if l.how.Prefetch > 1 && slices.ContainsFunc(s.limits, isWindow) { // prefetched tokens of a window would come back twice
-		return Result{}, fmt.Errorf("%w: policy %s has prefetch and a window, and the store does not record which tokens of a window were "+
-			"prefetched: it can't give back", policy.ErrInvalid, l.policy)
+	if err := l.CheckRefund(); err != nil {
+		return Result{}, err
 	}
 	defer c.denials.drop(r.ID)
 	defer c.denials.drop(s.id)
@@ -165,4 +160,17 @@ func (c *Central) refund(ctx context.Context, l *Limits, r *Request, s shard) (R
 		return Result{}, &Unanswered{limits: l, shard: s}
 	}
 	return Result{Decision: a.Decision, Which: a.Which, Forgotten: a.Forgotten}, nil
+}
+
+// CheckRefund returns an error that wraps policy.ErrInvalid if the limits have no refunds.
+func (l *Limits) CheckRefund() error {
+	if l.how.Approximate {
+		return fmt.Errorf("%w: policy %s counts approximately (store: approximate), and can't give back", policy.ErrInvalid, l.policy)
+	}
+	isWindow := func(l bucket.Limit) bool { return l.Algorithm != bucket.TokenBucket }
+	if l.how.Prefetch > 1 && slices.ContainsFunc(l.all, isWindow) { // prefetched tokens of a window would come back twice
+		return fmt.Errorf("%w: policy %s has prefetch and a window, and the store does not record which tokens of a window were "+
+			"prefetched: it can't give back", policy.ErrInvalid, l.policy)
+	}
+	return nil
 }

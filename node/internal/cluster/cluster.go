@@ -120,6 +120,17 @@ func (c *Cluster) RequestNumber(id string) uint64 {
 // PartitionOf returns the partition of a bucket.
 func (c *Cluster) PartitionOf(id bucket.ID) int { return c.partitioner.Partition(id.Bytes()) }
 
+// Sibling returns another ID in the partition of id: always the same for one tag. It tries about as many IDs
+// as there are partitions.
+func (c *Cluster) Sibling(id bucket.ID, tag uint64) bucket.ID {
+	part := c.PartitionOf(id)
+	for id.Lo ^= tag; ; {
+		if id.Hi++; c.PartitionOf(id) == part {
+			return id
+		}
+	}
+}
+
 // Now reads the decision clock, by which buckets refill and leases expire.
 func (c *Cluster) Now() bucket.Instant {
 	if c.Clock != nil {

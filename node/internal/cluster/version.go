@@ -61,3 +61,12 @@ func (c *Cluster) FinalizedWithin(d time.Duration) bool {
 
 // SetFinalizedAt sets the Unix time at which an operator has finalized the upgrade. Call it before SetVersion.
 func (c *Cluster) SetFinalizedAt(unix int64) { c.finalizedAt.Store(unix) }
+
+// FinalizedAt returns when an operator has finalized the upgrade, rounded down to a second. It is zero if the
+// cluster was founded with its version.
+func (c *Cluster) FinalizedAt() time.Time {
+	if at := c.finalizedAt.Load(); at != 0 {
+		return time.Unix(at, 0)
+	}
+	return time.Time{}
+}

@@ -8,12 +8,10 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
-	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/apikeys"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/keylimits"
-	"github.com/drossel-dev/drossel/node/internal/reservations"
 	"github.com/drossel-dev/drossel/node/internal/rules"
 	"github.com/drossel-dev/drossel/node/internal/shardmap"
 	"github.com/drossel-dev/drossel/transport"
@@ -120,13 +118,22 @@ func (s *spellings) move(ctx context.Context, pl *rules.Plan, to bucket.ID, req 
 
 // moveShard is move for one shard. Only strict keys may have several.
 func (s *spellings) moveShard(ctx context.Context, pl *rules.Plan, req policy.Request, from, to bucket.ID, shard int) error {
-	part, id := pl.Shard(from, shard)
-	if empty, err := s.isEmpty(ctx, part, id); empty || err != nil { // nearly always
+	var m usageMove
+	var part *rules.Plan
+	part, m.from = pl.Shard(from, shard)
+	empty, err := s.isEmpty(ctx, part, m.from)
+	hasLedger := !s.e.cl.FinalizedAt().IsZero()
+	if empty && !hasLedger || err != nil { // nearly always
 		return err
+	}
+	if _, m.ledger = pl.Shard(apikeys.LedgerID(s.e.cl, from), shard); hasLedger {
+		if unused, err := s.isEmpty(ctx, part, m.ledger); empty && unused || err != nil {
+			return err
+		}
 	}
 	ctx, cancel := context.WithTimeout(s.e.cl.Life(), levelTimeout)
 	defer cancel()
-	pl, err := s.moveOverride(ctx, pl, &req)
+	pl, err = s.moveOverride(ctx, pl, &req)
 	if pl == nil || err != nil {
 		return err
 	}
@@ -134,13 +141,9 @@ func (s *spellings) moveShard(ctx context.Context, pl *rules.Plan, req policy.Re
 	if err != nil {
 		return err
 	}
-	uncapped, from = uncapped.Shard(from, shard)
-	used, err := s.usage(ctx, uncapped, from)
-	if err != nil || slices.Max(used) == 0 {
-		return err
-	}
-	pl, to = pl.Shard(to, shard)
-	return s.moveUsage(ctx, pl, from, to, used)
+	uncapped, _ = uncapped.Shard(from, shard)
+	pl, m.to = pl.Shard(to, shard)
+	return s.moveUsage(ctx, pl, uncapped, m)
 }
 
 // isEmpty reports whether a bucket has neither usage nor an override.
@@ -176,65 +179,4 @@ func (s *spellings) moveOverride(ctx context.Context, pl *rules.Plan, req *polic
 		pl, err = pl.Rule.Override(override.Text, pl)
 	}
 	return pl.For(req), err
-}
-
-// moveUsage charges the usage of from to the bucket to, and then erases it. Nodes that do so at the same
-// time send the same number, so the owner applies one of their charges, and only that node erases.
-func (s *spellings) moveUsage(ctx context.Context, pl *rules.Plan, from, to bucket.ID, used []int64) error {
-	k := key{Key: s.keyOf(pl, to, used), shadow: true, until: s.e.cl.Elapsed() + levelTimeout}
-	k.booking = &booking.Request{Verb: booking.Settle, Number: from.Lo, Valid: moveValid, Charge: true}
-	if pl.IsStrict() {
-		b := reservations.NewUpdate(&k.Key, k.booking).ForRedis()
-		b.Patience = levelTimeout
-		booked, err := s.e.Central.Book(ctx, pl.Central, b)
-		if err != nil || booked.Gone {
-			return err
-		}
-		return s.eraseInRedis(ctx, s.keyOf(pl, from, used))
-	}
-	switch _, err := s.e.askAside(ctx, &k); {
-	case err != nil || k.settled:
-		return err
-	case k.switched:
-		return errMoveRefused
-	}
-	if owner := s.e.cl.View().Link(s.e.cl.PartitionOf(from)); owner != nil {
-		_, err := eraseBucket.Ask(ctx, s.e.cl.Peers, owner.Member.ID, from)
-		return err
-	}
-	return s.eraseHere(from)
-}
-
-// eraseInRedis refunds the usage of a key. Deleting the key would also lose its reservations and request
-// IDs, so that is only done if its policy has no refunds.
-func (s *spellings) eraseInRedis(ctx context.Context, used rules.Key) error {
-	_, err := s.e.askAside(ctx, &key{Key: used, refund: true, shadow: true, until: s.e.cl.Elapsed() + levelTimeout})
-	if errors.Is(err, policy.ErrInvalid) {
-		_, err = s.e.Central.ForgetStored(ctx, used.Plan.Central, used.ID, false)
-		s.e.Central.Forget(used.ID)
-	}
-	return err
-}
-
-// usage returns what a bucket has used of each limit, including what exceeds the limit.
-func (s *spellings) usage(ctx context.Context, uncapped *rules.Plan, id bucket.ID) ([]int64, error) {
-	used := make([]int64, len(uncapped.Limits))
-	for i := range used {
-		d, err := s.e.level(ctx, s.keyOf(uncapped, id, used), i)
-		if err != nil {
-			return nil, err
-		}
-		used[i] = uncapped.Capacity(i) - d.Remaining
-	}
-	return used, nil
-}
-
-func (s *spellings) eraseHere(id bucket.ID) error {
-	cl := s.e.cl
-	part, now := cl.PartitionOf(id), cl.Now()
-	if !cl.MayDecide(part, now) {
-		return errMoveRefused
-	}
-	_, err := s.e.Owner.Table.Forget(part, id, now)
-	return err
 }

@@ -1,0 +1,161 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
+	"github.com/drossel-dev/drossel/node/internal/reservations"
+	"github.com/drossel-dev/drossel/node/internal/rules"
+)
+
+// Reservations from before finalizing name the former bucket, so they are settled and expire there. While
+// some may be open, that bucket keeps its usage, and a ledger counts how much of it has been moved. The
+// ledger is a bucket with the same limits, so both drain alike, and each move passes on their difference.
+
+// keepFormerFor is how long after finalizing a former bucket keeps its usage. It exceeds the life of a
+// reservation, because that can be extended.
+const keepFormerFor = 24 * time.Hour
+
+// A usageMove names the buckets of one API key, or of one of its shards.
+type usageMove struct{ from, ledger, to bucket.ID }
+
+// moveUsage brings m.to up to date with the former bucket. Nodes that do so at the same time send the same
+// number, so the owner applies one of their charges, and only that node continues. If a later step fails,
+// the key is charged too much, and never too little.
+func (s *spellings) moveUsage(ctx context.Context, pl, uncapped *rules.Plan, m usageMove) error {
+	used, err := s.usage(ctx, uncapped, m.from)
+	if err != nil {
+		return err
+	}
+	moved, err := s.usage(ctx, uncapped, m.ledger)
+	if err != nil {
+		return err
+	}
+	more, less := differences(pl, used, moved)
+	keep := s.e.cl.FinalizedWithin(keepFormerFor) && (!pl.IsStrict() || pl.Central.CheckRefund() == nil)
+	if isZero(more) && isZero(less) && (keep || isZero(used)) {
+		return nil
+	}
+	if first, err := s.charge(ctx, pl, m.to, more, m.from.Lo); !first || err != nil {
+		return err
+	}
+	if !keep {
+		if err = s.erase(ctx, uncapped, m.ledger, moved); err == nil {
+			err = s.erase(ctx, pl, m.from, used)
+		}
+	} else if _, err = s.charge(ctx, uncapped, m.ledger, more, newCharge().Number); err == nil {
+		err = s.refund(ctx, uncapped, m.ledger, less, 0)
+	}
+	if err != nil {
+		return err
+	}
+	// Windows get back only what they have counted since before finalizing. What is left in a token bucket
+	// has been drained already.
+	inWindows := slices.Clone(less)
+	for i := range less {
+		if drains(pl, i) {
+			inWindows[i] = 0
+		} else {
+			less[i] = 0
+		}
+	}
+	return errors.Join(s.refund(ctx, pl, m.to, less, 0), s.refund(ctx, pl, m.to, inWindows, time.Since(s.e.cl.FinalizedAt())))
+}
+
+// differences returns by how much each limit has more usage than was moved, and by how much less.
+func differences(pl *rules.Plan, used, moved []int64) (more, less []int64) {
+	more, less = make([]int64, len(used)), make([]int64, len(used))
+	for i := range used {
+		more[i], less[i] = max(used[i]-moved[i], 0), max(moved[i]-used[i], 0)
+		if drains(pl, i) { // both are rounded up
+			less[i] = max(less[i]-1, 0)
+		}
+	}
+	return more, less
+}
+
+func drains(pl *rules.Plan, limit int) bool {
+	return pl.Limits[limit].Algorithm == bucket.TokenBucket || pl.Limits[limit].Algorithm == bucket.Pacer
+}
+
+func isZero(costs []int64) bool { return slices.Max(costs) == 0 }
+
+// charge charges a bucket whatever its limits say, and reports whether the number was new to it.
+func (s *spellings) charge(ctx context.Context, pl *rules.Plan, id bucket.ID, costs []int64, number uint64) (bool, error) {
+	k := key{Key: s.keyOf(pl, id, costs), shadow: true, until: s.e.cl.Elapsed() + levelTimeout}
+	k.booking = &booking.Request{Verb: booking.Settle, Number: number, Valid: moveValid, Charge: true}
+	if pl.IsStrict() {
+		b := reservations.NewUpdate(&k.Key, k.booking).ForRedis()
+		b.Patience = levelTimeout
+		booked, err := s.e.Central.Book(ctx, pl.Central, b)
+		return !booked.Gone, err
+	}
+	d, err := s.e.askAside(ctx, &k)
+	if err == nil && !k.settled && (k.switched || d.Degraded) {
+		err = errMoveRefused
+	}
+	return !k.settled, err
+}
+
+// refund returns costs that were charged some time ago.
+func (s *spellings) refund(ctx context.Context, pl *rules.Plan, id bucket.ID, costs []int64, ago time.Duration) error {
+	if isZero(costs) {
+		return nil
+	}
+	k := key{Key: s.keyOf(pl, id, costs), refund: true, shadow: true, until: s.e.cl.Elapsed() + levelTimeout}
+	k.hasAgo, k.takenAt = ago > 0, s.e.cl.Now()-bucket.Instant(min(ago, rules.MaxAgo))
+	d, err := s.e.askAside(ctx, &k)
+	if err == nil && d.Degraded {
+		err = errMoveRefused
+	}
+	return err
+}
+
+// erase removes the usage of a bucket. Deleting a key in Redis would also lose its reservations and request
+// IDs, so that is only done if its policy has no refunds.
+func (s *spellings) erase(ctx context.Context, pl *rules.Plan, id bucket.ID, used []int64) error {
+	cl := s.e.cl
+	if isZero(used) {
+		return nil
+	}
+	if pl.IsStrict() {
+		if pl.Central.CheckRefund() == nil {
+			return s.refund(ctx, pl, id, used, 0)
+		}
+		_, err := s.e.Central.ForgetStored(ctx, pl.Central, id, false)
+		s.e.Central.Forget(id)
+		return err
+	}
+	if owner := cl.View().Link(cl.PartitionOf(id)); owner != nil {
+		_, err := eraseBucket.Ask(ctx, cl.Peers, owner.Member.ID, id)
+		return err
+	}
+	return s.eraseHere(id)
+}
+
+// usage returns what a bucket has used of each limit, including what exceeds the limit.
+func (s *spellings) usage(ctx context.Context, uncapped *rules.Plan, id bucket.ID) ([]int64, error) {
+	used := make([]int64, len(uncapped.Limits))
+	for i := range used {
+		d, err := s.e.level(ctx, s.keyOf(uncapped, id, used), i)
+		if err != nil {
+			return nil, err
+		}
+		used[i] = uncapped.Capacity(i) - d.Remaining
+	}
+	return used, nil
+}
+
+func (s *spellings) eraseHere(id bucket.ID) error {
+	cl := s.e.cl
+	part, now := cl.PartitionOf(id), cl.Now()
+	if !cl.MayDecide(part, now) {
+		return errMoveRefused
+	}
+	_, err := s.e.Owner.Table.Forget(part, id, now)
+	return err
+}
