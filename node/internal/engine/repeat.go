@@ -26,7 +26,7 @@ func (e *Engine) matchOriginal(ctx context.Context, ls legs, req *policy.Request
 		}
 		var lacked []*leg
 		for i := range ls {
-			if l := &ls[i]; !former.has(l.ID) && !l.Plan.Protects && !l.isFormerSlot {
+			if l := &ls[i]; !former.limits(l) && !l.Plan.Protects && !l.isFormerSlot {
 				lacked = append(lacked, l)
 			}
 		}
@@ -58,6 +58,12 @@ func (e *Engine) leaveOut(l *leg) {
 	l.unlimited = true
 	l.d = policy.Decision{Allowed: true, DecidedBy: policy.Exempt, Policy: l.Plan.Name, Node: e.cl.Name}
 	l.yieldIfUnlimited()
+}
+
+// limits reports whether ls has the key of l. The placeholder of a tier without concurrency limits does
+// not stand for a leg that has some.
+func (ls legs) limits(l *leg) bool {
+	return ls.any(func(other *leg) bool { return other.ID == l.ID && (!other.Plan.LacksAll() || l.Plan.LacksAll()) })
 }
 
 func (ls legs) has(id bucket.ID) bool {
