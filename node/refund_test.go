@@ -95,3 +95,66 @@ func TestStrictLateRefund(t *testing.T) {
 		}
 	})
 }
+
+// TestRefundAfterKeyHasChanged refunds 20 tokens after an override or the tier of an API key has changed,
+// and 30 more were taken.
+func TestRefundAfterKeyHasChanged(t *testing.T) {
+	const policies = `api_keys: {required: true}
+policies:
+  p:
+    key: [user]
+    limits: [{name: a, rate: 100/s}]
+    tiers: {quota: {limits: [{name: a, quota: 100/year}]}, fast: {limits: [{name: a, rate: 200/s}]}}`
+	override := func(text string) func(*testing.T, *Node) {
+		return func(t *testing.T, n *Node) {
+			if err := n.SetLimits(t.Context(), []policy.KeyLimits{{Policy: "p", Key: "ann", Text: text}})[0].Err; err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	store := func(tier string) func(*testing.T, *Node) {
+		return func(t *testing.T, n *Node) {
+			keys := []policy.APIKey{{Hash: policy.HashKey("stored"), User: "ann", Tier: tier}}
+			if err := n.SetAPIKeys(t.Context(), keys)[0].Err; err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	nothing := func(*testing.T, *Node) {}
+	for name, test := range map[string]struct {
+		before, after func(*testing.T, *Node)
+		want          int64
+	}{
+		"an override changes the window": {store("fast"), override(quotaOf(100)), 70},
+		"an override raises the limit": {func(t *testing.T, n *Node) {
+			store("fast")(t, n)
+			override(quotaOf(100))(t, n)
+		}, override(quotaOf(200)), 170},
+		"an override is removed": {func(t *testing.T, n *Node) {
+			store("quota")(t, n)
+			override(`{"tier": "fast"}`)(t, n)
+		}, override(""), 70},
+		"a stored key gets another tier": {store("fast"), store("quota"), 70},
+		"a stored key stays":             {store("quota"), nothing, 70},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				nodes := togetherCluster(t, 3, set(t, policies), time.Millisecond)
+				n, req := nodes[0], policy.Request{Policy: "p", Cost: 20, Attributes: map[string]string{"api_key": "stored"}}
+				test.before(t, nodes[1])
+				time.Sleep(2 * time.Second)
+				refund, checked := req, time.Now()
+				check(t, n, req)
+				time.Sleep(2 * time.Second)
+				test.after(t, n)
+				time.Sleep(2 * time.Second)
+				req.Cost = 30
+				check(t, n, req)
+				refund.Refund, refund.Ago = true, time.Since(checked)
+				if d := check(t, n, refund); d.Remaining != test.want {
+					t.Errorf("got %+v, want %d remaining", d, test.want)
+				}
+			})
+		})
+	}
+}

@@ -19,6 +19,7 @@ type Model struct {
 	config       Config
 	earlier      []revision
 	stored       map[key]Layer          // overrides
+	gained       map[limitID]time.Time  // when an override last gave a key a limit, or another window of it
 	usage        map[limitID][]*counter // the one that was checked last comes first
 	admitted     map[requestID]admission
 	reservations []*Reservation
@@ -88,7 +89,7 @@ type Item struct {
 func New(now time.Time, c Config) *Model {
 	return &Model{
 		Tick: time.Nanosecond, Choose: func() bool { return true }, Bill: map[Item]int64{},
-		now: now, config: c, stored: map[key]Layer{},
+		now: now, config: c, stored: map[key]Layer{}, gained: map[limitID]time.Time{},
 		usage: map[limitID][]*counter{}, admitted: map[requestID]admission{},
 	}
 }
@@ -108,6 +109,15 @@ func (m *Model) Store(policy, value string, layer Layer) {
 		layer.Limits = append(layer.over(old.Limits), slices.DeleteFunc(slices.Clone(layer.Limits), isStored)...)
 		if _, exists := m.config.find(policy).Tiers[old.Tier]; exists {
 			layer.Tier = old.Tier
+		}
+	}
+	p := m.config.find(policy)
+	for _, tier := range p.tierNames() {
+		before := p.limitsFor(value, tier, m.stored[key{policy, value}])
+		for _, l := range p.limitsFor(value, tier, layer) {
+			if !hasWindow(before, l) {
+				m.gained[limitID{policy, l.Name, value}] = m.now
+			}
 		}
 	}
 	m.stored[key{policy, value}] = layer
@@ -159,29 +169,46 @@ func (m *Model) Check(r Request) Answer {
 }
 
 // Refund undoes a check that was admitted some time ago, on the bill and in the limits that the request
-// has had since then, in the same window. Their other windows keep an earlier charge. The node that is
-// asked knows only the revisions within its uptime. A refund is never denied.
+// has had since then, in the same window. Their other windows keep an earlier charge. After a change
+// of its API key, the request may have had any tier. The node that is asked knows only the revisions
+// within its uptime. A refund is never denied.
 func (m *Model) Refund(r Request, ago, uptime time.Duration) Answer {
 	r, _ = m.identify(r)
 	demands, at := m.demands(m.config.split(r), false), m.now.Add(-ago)
 	if _, repeated := m.admitted[m.requestID("refund", r)]; repeated {
 		return Answer{Allowed: true, Repeated: true, Limits: demands}
 	}
+	configs, retiered := []Config{m.config}, false
+	for _, rev := range m.earlier {
+		if m.now.Sub(rev.until) < min(ago, uptime) {
+			configs, retiered = append(configs, rev.Config), retiered || rev.APIKeys[r.APIKey] != m.config.APIKeys[r.APIKey]
+		}
+	}
 	for _, d := range demands {
-		lacked := func(rev revision) bool {
-			limits := m.limits(rev.find(d.id.policy), r)
-			i := index(limits, d.id.name)
-			return m.now.Sub(rev.until) < min(ago, uptime) && (i < 0 || !limits[i].sameWindow(d.limit))
+		lacked := func(c Config) bool {
+			p, as := c.find(d.id.policy), r
+			return slices.ContainsFunc(append(p.tierNames(), r.Tier), func(tier string) bool {
+				as.Tier = tier
+				return (retiered || tier == r.Tier) && !hasWindow(m.limits(p, as), d.limit)
+			})
 		}
 		if ago == 0 {
 			m.refund(d.id, d.cost, at)
-		} else if !slices.ContainsFunc(m.earlier, lacked) {
+		} else if !slices.ContainsFunc(configs, lacked) && !m.gained[d.id].After(at) {
 			d.refund(d.cost, at)
 		}
 	}
 	m.remember("refund", r, nil)
 	m.book(m.config, r, -1, false)
 	return Answer{Allowed: true, Limits: demands}
+}
+
+func (p Policy) tierNames() []string { return append(slices.Collect(maps.Keys(p.Tiers)), "") }
+
+func hasWindow(limits []Limit, l Limit) bool {
+	return slices.ContainsFunc(limits, func(other Limit) bool {
+		return other.Name == l.Name && other.kind() == l.kind() && cmp.Or(other.Starts, 1) == cmp.Or(l.Starts, 1)
+	})
 }
 
 var scheme = regexp.MustCompile(`(?i)^bearer +`)

@@ -50,11 +50,16 @@ func TestRefundCreatesNoQuota(t *testing.T) {
 	withTier := func(layer Layer, limits ...Limit) Config {
 		return with(userPolicy(limits...), func(p *Policy) { p.Tiers = map[string]Layer{"pro": layer} })
 	}
+	withKey := func(c Config) Config { c.APIKeys = map[string]Identity{apiKeyOf("ann"): {User: "ann"}}; return c }
+	replay(t, on(onCluster, userPolicy(tokenRate("a", "100/s")),
+		first, pass{time.Second}, storeQuota("a", 100), later, refund{Of: 1}))
 	daily := Limit{Name: "a", Quota: "25/day"}
 	for _, target := range everyStore {
 		for name, s := range map[string]sequence{
 			"a revision changes the window": on(target, userPolicy(tokenRate("a", "100/s")),
 				first, pass{time.Second}, setLimit{Limit: tokenQuota("a", 100)}, later, refund{Of: 1}),
+			"the API key gets another tier": on(target, withKey(withTier(Layer{Limits: []Limit{tokenQuota("a", 100)}},
+				tokenRate("a", "100/s"))), first, pass{time.Second}, setAPIKey{User: "ann", Tier: "pro"}, later, refund{Of: 1}),
 			"the tier gains a limit": on(target,
 				withTier(Layer{Replace: true, Limits: []Limit{tokenQuota("a", 200)}}, tokenQuota("a", 100), tokenQuota("b", 50)),
 				inTier(first), renameLimit{Name: "a", To: "c"}, inTier(later), refund{Of: 1}),

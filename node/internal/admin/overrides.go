@@ -20,7 +20,7 @@ import (
 
 const (
 	// previousTimeout bounds how long a change waits for the previous overrides, which it needs
-	// only for its audit records and for KeyResult.Unchanged.
+	// only for its audit records, its stamps and KeyResult.Unchanged.
 	previousTimeout = time.Second
 	// maxAuditText bounds the text of an override in an audit record, in bytes.
 	maxAuditText = 300
@@ -42,7 +42,7 @@ type Overrides struct {
 func (o *Overrides) Set(ctx context.Context, keys []policy.KeyLimits) []policy.KeyResult {
 	b := o.prepare(ctx, keys)
 	previous := previousEntries(ctx, o.store, b.entries)
-	results := o.write(ctx, b)
+	results := o.write(ctx, b, o.stamps(keys, b, previous)...)
 	records := make([]audit.Record, len(b.entries))
 	for i, e := range b.entries {
 		// The key of a deleted policy has no name here, because only the policy tells which parts are secret.
@@ -85,9 +85,26 @@ func (o *Overrides) prepare(ctx context.Context, keys []policy.KeyLimits) *overr
 	return b
 }
 
+// stamps returns a keylimits.Stamp for each limit that a key gains by a batch, or may gain.
+func (o *Overrides) stamps(
+	keys []policy.KeyLimits, b *overrideBatch, previous map[bucket.ID]transport.Entry,
+) (stamps []transport.Entry) {
+	set := o.rules.Load()
+	for i, e := range b.entries {
+		k := &keys[b.indexes[i]]
+		if r, err := set.Rule(k.Policy); err == nil {
+			was, known := previous[e.ID]
+			for _, tag := range r.Gains(requestFor(k), was.Text, e.Text, known) {
+				stamps = append(stamps, keylimits.Stamp(o.cl.Sibling(e.ID, tag)))
+			}
+		}
+	}
+	return stamps
+}
+
 // write stores a batch without audit records, and returns its completed results.
-func (o *Overrides) write(ctx context.Context, b *overrideBatch) []policy.KeyResult {
-	for i, r := range o.store.SetNamed(ctx, b.entries, b.names) {
+func (o *Overrides) write(ctx context.Context, b *overrideBatch, stamps ...transport.Entry) []policy.KeyResult {
+	for i, r := range o.store.SetNamed(ctx, b.entries, b.names, stamps...) {
 		r.Dropped = b.results[b.indexes[i]].Dropped
 		b.results[b.indexes[i]] = r
 	}

@@ -89,11 +89,26 @@ func (a *apiKeys) identify(ctx context.Context, set *rules.Set, req *policy.Requ
 	if a.count(req, v); keys.Shadow {
 		return false
 	}
-	req.Identify(k)
+	if req.Identify(k); req.Ago > 0 && k != nil && set.Policies.HasTiers() && set.Policies.APIKey(k.Hash) == nil {
+		a.noteStored(ctx, set, k.Hash, req.Ago)
+	}
 	if decided = keys.Denies(v) && !set.Exempts(req); decided {
 		a.deny(v, req, d)
 	}
 	return decided
+}
+
+// noteStored tells the rules if an API key was stored again after the check of a refund, or so shortly
+// before it that a node may still have used its former tier. That is assumed if its owner does not answer.
+func (a *apiKeys) noteStored(ctx context.Context, set *rules.Set, h policy.KeyHash, checkedAgo time.Duration) {
+	id := a.storeID(h)
+	ctx, cancel := context.WithTimeout(ctx, a.cl.LookupTimeout(ctx, a.cl.PartitionOf(id))/2)
+	defer cancel()
+	if e, _, err := a.store.Get(ctx, id); err != nil {
+		set.NoteStoredKey(h, 0)
+	} else if ago := time.Since(time.UnixMicro(int64(e.Number))) - apikeys.UsableFor; ago < checkedAgo {
+		set.NoteStoredKey(h, ago)
+	}
 }
 
 // denyMissing denies a request without attributes if an API key is required, and reports whether it did.

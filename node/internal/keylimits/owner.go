@@ -53,7 +53,9 @@ func (l *Limits) set(o *transport.Entry) transport.EntryResult {
 		return transport.EntryResult{Status: transport.EntryNotOwner}
 	}
 	override := table.Entry{ID: o.ID, Number: o.Number, Text: o.Text}
-	if override.Number == 0 {
+	if override.Number == stampNow && override.Text == "" { // by the clock that refunds use
+		override.Number = uint64(max(int64(now)+l.cfg.Owned.Wall(), 0) / 1000)
+	} else if override.Number == 0 {
 		previous, _, err := l.cfg.Owned.EntryOf(part, o.ID)
 		if err != nil {
 			return transport.EntryResult{Status: transport.EntryNotOwner}

@@ -69,14 +69,27 @@ func (l *Limits) Set(ctx context.Context, all []transport.Entry) []policy.KeyRes
 	return b.results
 }
 
-// SetNamed does what Set does, and keeps the names of the keys for List. They have the order of all.
-func (l *Limits) SetNamed(ctx context.Context, all []transport.Entry, keys []policy.ListedKey) []policy.KeyResult {
-	both := make([]transport.Entry, 0, 2*len(all))
+// stampNow is the number of a stamp that its owner has yet to replace by the time. Older owners keep it, so
+// the stamp has no effect there.
+const stampNow = 1
+
+// Stamp returns an entry that records when an override gave a key a limit, or another window of it. Refunds
+// of earlier checks leave that limit out. id is the cluster.Sibling of the key for the limit's tag. A stamp
+// has the form of a removed override, so it is copied, stored and forgotten like one.
+func Stamp(id bucket.ID) transport.Entry { return transport.Entry{ID: id, Number: stampNow} }
+
+// SetNamed does what Set does, and keeps the names of the keys for List. They have the order of all. The
+// stamps are set after the overrides.
+func (l *Limits) SetNamed(
+	ctx context.Context, all []transport.Entry, keys []policy.ListedKey, stamps ...transport.Entry,
+) []policy.KeyResult {
+	both := make([]transport.Entry, 0, 2*len(all)+len(stamps))
 	for i, o := range all {
 		both = append(both, o, l.nameEntry(o, &keys[i]))
 	}
 	results := make([]policy.KeyResult, len(all))
-	for i, r := range l.Set(ctx, both) {
+	both = append(both, stamps...)
+	for i, r := range l.Set(ctx, both)[:2*len(all)] {
 		if i%2 == 0 { // a key without a name is set all the same
 			results[i/2], all[i/2].Number = r, both[i].Number
 		}
@@ -252,7 +265,7 @@ func (l *Limits) nameOf(to target) string {
 
 // note records the answer of an owner.
 func (b batch) note(i int, owner string, answer *transport.EntryResult) {
-	if b.overrides[i].Number == 0 {
+	if o := &b.overrides[i]; o.Number == 0 || *o == Stamp(o.ID) {
 		b.overrides[i].Number = answer.Number // so that sending it again does not make it newer than a change by somebody else
 	}
 	r := &b.results[i]

@@ -74,6 +74,9 @@ func (o *Owner) Apply(
 	if !o.cl.MayDecide(part, now) || o.Withholds(part, g) && (c.Booking == nil || c.Booking.Verb == booking.Ask && !c.Booking.Granted) {
 		return transport.Answer{Status: transport.NotOwner}
 	}
+	if c.Refund && c.Ago > 0 {
+		o.leaveOutGained(c, part, g, now)
+	}
 	noted := (c.Refund || c.Booking != nil) && c.Cells == "" && o.merger.Enter(part)
 	if noted {
 		defer o.merger.Leave(part)

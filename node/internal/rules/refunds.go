@@ -3,7 +3,6 @@ package rules
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -35,6 +34,7 @@ func (b *Builder) noteReplaced(previous, next *Set) {
 		return
 	}
 	h, now := history{}, b.Now()
+	b.retiered.noteListed(previous.Policies, next.Policies, now)
 	for name, r := range next.rules {
 		list := earlier[name]
 		switch was := previous.rules[name]; {
@@ -55,7 +55,10 @@ func (b *Builder) noteReplaced(previous, next *Set) {
 
 // ForgetAdded makes all limits in force count as having always been there. Call it if they are new
 // only to this node, which has just started.
-func (b *Builder) ForgetAdded() { b.history.Store(&history{}) }
+func (b *Builder) ForgetAdded() {
+	b.history.Store(&history{})
+	b.retiered.clear()
+}
 
 // gainsLimits reports whether next gives any request a limit or a window that was does not give it.
 func gainsLimits(was, next *policy.Policy) bool {
@@ -73,14 +76,50 @@ func gainsLimits(was, next *policy.Policy) bool {
 				continue
 			}
 			for i := range v.Limits {
-				l := &v.Limits[i]
-				if old := limitLike(before, l); !v.Lacks(i) && (old == nil || old.StartsBy != l.StartsBy || !old.IsKindOf(&l.Limit)) {
+				if isGained(before, v, i) {
 					return true
 				}
 			}
 		}
 	}
 	return false
+}
+
+// isGained reports whether v has limit i, and before, which may be nil, lacks it or has another window.
+func isGained(before, v *policy.Policy, i int) bool {
+	l := &v.Limits[i]
+	old := limitLike(before, l)
+	return !v.Lacks(i) && (old == nil || old.StartsBy != l.StartsBy || !old.IsKindOf(&l.Limit))
+}
+
+// Gains returns the tags of the limits that a key gains in some tier, or gets in another window, if the text
+// of its override changes from was to next. Unless was is known, these are all its limits.
+func (r *Rule) Gains(key *policy.Request, was, next string, known bool) (tags []uint64) {
+	with := func(text string, pl *Plan) *Plan {
+		if text != "" {
+			pl, _ = r.Override(text, pl) // without a plan, nothing is charged
+		}
+		return pl
+	}
+	for _, tier := range tierNames(r.Policy) {
+		req := inTier(key, tier)
+		base := r.Plans(&req).Enforced
+		if base == nil || base.IsStrict() {
+			continue
+		}
+		var before *policy.Policy
+		if pl := with(was, base); pl != nil && known {
+			before = pl.Policy
+		}
+		if pl := with(next, base); pl != nil {
+			for i, l := range pl.Group.Limits() {
+				if isGained(before, pl.Policy, i) && !slices.Contains(tags, l.Tag) {
+					tags = append(tags, l.Tag)
+				}
+			}
+		}
+	}
+	return tags
 }
 
 // limitLike returns the limit of a variant that has the name, unit and mode of l, or nil. v may be nil.
@@ -101,16 +140,12 @@ func limitLike(v *policy.Policy, l *policy.Limit) *policy.Limit {
 // refundable returns the costs of a refund without those of the limits that the request has not had, in
 // the same window, at all times since its check.
 func (p *Plan) refundable(req *policy.Request, cost int64, each []int64) (int64, []int64) {
-	h := p.builder.history.Load()
-	if h == nil {
+	b := p.builder
+	if b.Now == nil {
 		return cost, each
 	}
-	now := p.builder.Now()
-	for _, r := range (*h)[p.Name] {
-		if time.Duration(now-r.until) >= req.Ago {
-			continue
-		}
-		v := p.variantUnder(r.policy, req)
+	compare := func(revision *policy.Policy, as *policy.Request) {
+		v := p.variantUnder(revision, as)
 		each = p.AllCosts(cost, each)
 		for i := range p.Limits {
 			l := &p.Limits[i]
@@ -119,6 +154,24 @@ func (p *Plan) refundable(req *policy.Request, cost int64, each []int64) (int64,
 			}
 		}
 		cost = slices.Max(each)
+	}
+	checked := b.Now() - bucket.Instant(min(req.Ago, MaxAgo))
+	var revisions []*policy.Policy
+	if h := b.history.Load(); h != nil {
+		for _, r := range (*h)[p.Name] {
+			if r.until > checked {
+				revisions = append(revisions, r.policy)
+				compare(r.policy, req)
+			}
+		}
+	}
+	if req.User != nil && p.Rule != nil && b.retiered.since(req.User.Hash, checked) {
+		for _, revision := range append(revisions, p.Rule.Policy) {
+			for _, tier := range tierNames(revision) {
+				as := inTier(req, tier)
+				compare(revision, &as)
+			}
+		}
 	}
 	return cost, each
 }

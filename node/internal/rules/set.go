@@ -25,7 +25,8 @@ type Builder struct {
 	// Now is the clock by which refunds leave out limits that are newer than their checks.
 	Now func() bucket.Instant
 
-	history atomic.Pointer[history]
+	history  atomic.Pointer[history]
+	retiered retiered
 }
 
 // Set is a set of policies as a node applies it. It is immutable, but for what was logged, and replaced as a whole by the next.
