@@ -34,7 +34,7 @@ policies:
 				t.Fatal(err)
 			}
 			l, denied := o.Limits[0], o.History.Denied[overview.Steps-2]
-			if o.Fullness.Headline != "api:day is full for acme." || !strings.Contains(o.Fullness.Detail, "near-9, 95 % of api:day") || o.Health.Alarm ||
+			if o.Fullness.Headline != "api:day is exhausted for acme." || !strings.Contains(o.Fullness.Detail, "near-9, 95 % of api:day") || o.Health.Alarm ||
 				l.Keys != [11]int{1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1} || o.Keys[0].Denied != 250 || denied < 9.5 || denied > 10.5 {
 				t.Errorf("%s says %+v", n.Name(), o)
 			}
@@ -83,4 +83,36 @@ func BenchmarkOverview(b *testing.B) {
 			b.Fatal(o, err)
 		}
 	}
+}
+
+// TestOverviewNamesTiers checks that a limit's label has the numbers of each tier whose keys it counts.
+func TestOverviewNamesTiers(t *testing.T) {
+	const policies = `policies:
+  api:
+    key: [tenant]
+    limits: [{name: day, quota: 100/day}]
+    tiers:
+      free: {limits: [{name: day, quota: 100/day}]}
+      pro: {limits: [{name: day, quota: 900/day}, {name: month, quota: 5000/month}]}
+      staff: {unlimited: true}
+    overrides:
+      acme: {limits: [{name: day, quota: 7/day}]}`
+	explaining(t, policies, func(t *testing.T, nodes []*Node) {
+		o, err := nodes[0].Overview(t.Context(), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := map[string]string{
+			"api:day":   "quota 100/day, each tenant; tier pro: quota 900/day; tier staff: no limit",
+			"api:month": "tier pro: quota 5k/month, each tenant",
+		}
+		if len(o.Limits) != len(want) {
+			t.Fatalf("limits: %+v", o.Limits)
+		}
+		for _, l := range o.Limits {
+			if l.Text != want[l.Name] {
+				t.Errorf("%s is labelled %q, want %q", l.Name, l.Text, want[l.Name])
+			}
+		}
+	})
 }

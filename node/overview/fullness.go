@@ -12,7 +12,7 @@ func (o *Overview) fullness() Answer {
 			Command: "drossel policy init --for api && drossel policy apply limits.yaml",
 		}
 	}
-	a := Answer{Headline: "No limit is full."}
+	a := Answer{Headline: "No limit is exhausted."}
 	var others int
 	for i := range o.Limits {
 		switch l := &o.Limits[i]; {
@@ -24,7 +24,7 @@ func (o *Overview) fullness() Answer {
 		}
 	}
 	if others > 0 {
-		a.Detail = counted(others, "other limit is", "other limits are") + " full for some keys too."
+		a.Detail = counted(others, "other limit is", "other limits are") + " exhausted for some keys too."
 	}
 	var nearest Key
 	for _, k := range o.Keys {
@@ -34,9 +34,9 @@ func (o *Overview) fullness() Answer {
 	}
 	switch {
 	case nearest.Used > 0:
-		a.Detail = sentences(a.Detail, fmt.Sprintf("Nearest to full: %s, %d %% of %s.", nearest.Key, int(100*nearest.Used+1e-9), nearest.Limit))
+		a.Detail = sentences(a.Detail, fmt.Sprintf("Closest to its limit: %s, %d %% of %s.", nearest.Key, int(100*nearest.Used+1e-9), nearest.Limit))
 	case others == 0 && a.Alarm:
-		a.Detail = "No other limit is full."
+		a.Detail = "No other limit is exhausted."
 	case len(o.Keys) == 0 && !a.Alarm && !slices.ContainsFunc(o.Limits, func(l Limit) bool { return l.Strict }):
 		a.Detail = "No key has used more than half of a limit."
 	}
@@ -45,14 +45,14 @@ func (o *Overview) fullness() Answer {
 
 func (o *Overview) fullFor(l *Limit) string {
 	if l.Failing > 0 {
-		return "A backend of " + l.Policy + " fails, and its breaker has opened."
+		return "A backend of " + l.Policy + " is failing, and its breaker has opened."
 	}
 	full := slices.DeleteFunc(slices.Clone(o.Keys), func(k Key) bool { return k.Limit != l.Name || k.Used < 1 })
 	if len(full) == 0 {
 		return l.Name + " denies requests."
 	}
 	if more := max(len(full), l.Full()) - 1; more > 0 {
-		return fmt.Sprintf("%s is full for %s and %s.", l.Name, full[0].Key, counted(more, "more key", "more keys"))
+		return fmt.Sprintf("%s is exhausted for %s and %s.", l.Name, full[0].Key, counted(more, "more key", "more keys"))
 	}
-	return fmt.Sprintf("%s is full for %s.", l.Name, full[0].Key)
+	return fmt.Sprintf("%s is exhausted for %s.", l.Name, full[0].Key)
 }

@@ -12,48 +12,48 @@ func (o *Overview) health() Answer {
 	if self := o.nodes(func(n *Node) bool { return n.Name == o.AskedAt && n.CutOff }); len(self) > 0 {
 		return Answer{
 			Alarm: true, Headline: "This node is cut off. That is a cause.",
-			Detail: "It has no majority, so failure rules decide its checks. The figures are of the nodes that it hears.",
-			Advice: "Start the missing nodes, or mend the network between them. To see what it waits for:", Command: "drossel members",
+			Detail: "It has no quorum, so fallbacks decide its checks. The data covers only the nodes that it can reach.",
+			Advice: "Start the missing nodes, or fix the network between them. To see what it waits for:", Command: "drossel members",
 		}
 	}
 	if away := o.nodes((*Node).IsAway); len(away) > 0 {
 		return o.without(away)
 	}
-	a := Answer{Alarm: true, Advice: "To find what to mend:", Command: "drossel doctor"}
+	a := Answer{Alarm: true, Advice: "To find the cause:", Command: "drossel doctor"}
 	byRule := lastMinute(o.History.DeniedByRule) > 0
 	switch unwell := o.nodes(func(n *Node) bool { return n.Listed && (n.CutOff || n.Error != "" && !n.Older) }); {
 	case len(unwell) > 0:
-		a.Headline, a.Detail = names(unwell)+" can't be reached by all.", "It may be a cause."
+		a.Headline, a.Detail = names(unwell)+" can't be reached by some nodes.", "It may be a cause."
 	case byRule:
-		a.Headline = "All nodes answer, but failure rules denied."
-		a.Detail = "That is a cause: in the last minute an owner or Redis did not answer in time, or had no memory."
+		a.Headline = "All nodes respond, but fallbacks denied checks."
+		a.Detail = "That is a cause: in the last minute an owner or Redis timed out, or ran out of memory."
 	case o.policiesDiffer():
-		a.Headline, a.Detail = "The nodes apply different policies.", "That may be a cause: the verdict depends on the node that is asked."
+		a.Headline, a.Detail = "The nodes apply different policies.", "That may be a cause: the decision depends on the node that receives the check."
 	case o.Unowned > 0:
 		a.Headline, a.Detail = "Some keys have no owner.", "That may be a cause. It takes a moment while nodes come and go."
 	case len(o.Nodes) == 1:
 		return Answer{
-			Headline: "One node, and it is well.", Detail: "Nobody has a copy of its counts. " + o.asWritten(),
+			Headline: "The only node is healthy.", Detail: "Its counters have no replica. " + o.asWritten(),
 			Advice: "To survive the loss of a node, run three.",
 		}
 	default:
-		return Answer{Headline: fmt.Sprintf("All %d nodes are well.", len(o.Nodes)), Detail: sentences(o.mayFail(), o.asWritten())}
+		return Answer{Headline: fmt.Sprintf("All %d nodes are healthy.", len(o.Nodes)), Detail: sentences(o.mayFail(), o.asWritten())}
 	}
 	return a
 }
 
-// without is the health of a cluster of which some nodes are away.
+// without is the health of a cluster of which some nodes are unreachable.
 func (o *Overview) without(away []Node) Answer {
 	first := slices.MinFunc(away, func(a, b Node) int { return a.Heard.Compare(b.Heard) })
-	a := Answer{Alarm: true, Headline: first.Name + " is " + first.State + ".", Advice: "Start " + names(away) + " again. Keys move back by themselves."}
+	a := Answer{Alarm: true, Headline: first.Name + " is " + first.State + ".", Advice: "Start " + names(away) + " again. Keys move back automatically."}
 	if len(away) > 1 {
-		a.Headline = names(away) + " are away."
+		a.Headline = names(away) + " are unreachable."
 	}
 	if !first.Heard.IsZero() {
-		a.Detail = fmt.Sprintf("Last heard %v ago.", o.Time.Sub(first.Heard).Round(time.Second))
+		a.Detail = fmt.Sprintf("Last seen %v ago.", o.Time.Sub(first.Heard).Round(time.Second))
 	}
 	if first.Listed {
-		a.Advice += " If a node is gone for good, the others drop it after a while. You can say so now, but never while it still runs somewhere:"
+		a.Advice += " A node that stays down is removed after a while. You can remove it now, but never while it is still running:"
 		a.Command = Command("drossel members forget", first.Name)
 	}
 	var doubts []string
@@ -61,7 +61,7 @@ func (o *Overview) without(away []Node) Answer {
 		doubts = append(doubts, counted(o.Unowned, "partition has", "partitions have")+" no owner.")
 	}
 	if lastMinute(o.History.DeniedByRule) > 0 {
-		doubts = append(doubts, "Failure rules denied checks in the last minute.")
+		doubts = append(doubts, "Fallbacks denied checks in the last minute.")
 	}
 	if o.denialsRoseSince(first.Heard) {
 		doubts = append(doubts, "Denials have risen since about that time.")
@@ -76,7 +76,7 @@ func (o *Overview) without(away []Node) Answer {
 	return a
 }
 
-// denialsRoseSince compares shares and not rates, because the history lacks the checks of nodes that are away. The step just before the time counts
+// denialsRoseSince compares shares and not rates, because the history lacks the checks of nodes that are unreachable. The step just before the time counts
 // by itself too, so that a rise shortly before a loss is not put down to the loss.
 func (o *Overview) denialsRoseSince(t time.Time) bool {
 	h := &o.History
@@ -103,9 +103,9 @@ func (o *Overview) mayFail() string {
 
 func (o *Overview) asWritten() string {
 	if lastMinute(o.History.ByRule) > 0 {
-		return "Failure rules admitted checks in the last minute, and denied none."
+		return "Fallbacks admitted checks in the last minute, and denied none."
 	}
-	return "Limits decide as they are written."
+	return "Limits are enforced normally."
 }
 
 func (o *Overview) policiesDiffer() bool {

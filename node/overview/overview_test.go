@@ -18,18 +18,18 @@ func TestHealth(t *testing.T) {
 		change func(o *Overview)
 		want   string
 	}{
-		{func(o *Overview) {}, "All 5 nodes are well. 2 nodes may fail."},
-		{func(o *Overview) { o.Nodes = o.Nodes[:1] }, "Nobody has a copy"},
-		{func(o *Overview) { o.Nodes[1].Error, o.Nodes[1].Older, o.Nodes[1].Digest = "older", true, "" }, "All 5 nodes are well."},
+		{func(o *Overview) {}, "All 5 nodes are healthy. 2 nodes may fail."},
+		{func(o *Overview) { o.Nodes = o.Nodes[:1] }, "have no replica"},
+		{func(o *Overview) { o.Nodes[1].Error, o.Nodes[1].Older, o.Nodes[1].Digest = "older", true, "" }, "All 5 nodes are healthy."},
 		{func(o *Overview) { o.Nodes[1].Digest = "other" }, "different policies"},
-		{func(o *Overview) { o.Nodes[1].CutOff = true }, "n1 can't be reached by all."},
+		{func(o *Overview) { o.Nodes[1].CutOff = true }, "n1 can't be reached by some nodes."},
 		{func(o *Overview) { o.Nodes[0].CutOff = true }, "This node is cut off. That is a cause."},
-		{func(o *Overview) { o.History.DeniedByRule[Steps-6] = 0.1 }, "failure rules denied"},
-		{lose, "n4 is lost. It is not the cause. Last heard 40s ago. Every key has an owner. 1 node may fail."},
+		{func(o *Overview) { o.History.DeniedByRule[Steps-6] = 0.1 }, "fallbacks denied"},
+		{lose, "n4 is lost. It is not the cause. Last seen 40s ago. Every key has an owner. 1 node may fail."},
 		{func(o *Overview) { lose(o); rise(o, 6) }, "It is not the cause."},
-		{func(o *Overview) { lose(o); rise(o, 4) }, "It may be a cause. Last heard 40s ago. Denials have risen"},
-		{func(o *Overview) { lose(o); o.Unowned = 7 }, "It may be a cause. Last heard 40s ago. 7 partitions have no owner."},
-		{func(o *Overview) { lose(o); o.History.DeniedByRule[Steps-5] = 1 }, "It may be a cause. Last heard 40s ago. Failure rules denied"},
+		{func(o *Overview) { lose(o); rise(o, 4) }, "It may be a cause. Last seen 40s ago. Denials have risen"},
+		{func(o *Overview) { lose(o); o.Unowned = 7 }, "It may be a cause. Last seen 40s ago. 7 partitions have no owner."},
+		{func(o *Overview) { lose(o); o.History.DeniedByRule[Steps-5] = 1 }, "It may be a cause. Last seen 40s ago. Fallbacks denied"},
 		{func(o *Overview) { lose(o); o.History.DeniedByRule[Steps-9] = 1 }, "It is not the cause."},
 	} {
 		flat := func(rate float64) []float64 { return slices.Repeat([]float64{rate}, Steps) }
@@ -40,6 +40,28 @@ func TestHealth(t *testing.T) {
 		c.change(o)
 		if o.Conclude(); !strings.Contains(o.Health.Headline+" "+o.Health.Detail, c.want) {
 			t.Errorf("%+v, want %q", o.Health, c.want)
+		}
+	}
+}
+
+func TestForCustomer(t *testing.T) {
+	for _, c := range []struct {
+		change func(r *Reason)
+		want   string
+	}{
+		{func(*Reason) {}, `your limit "day" of 5000 input_tokens was used up. You can retry from 2030-01-02 00:00:00 UTC.`},
+		{func(r *Reason) { r.LimitName = r.Policy }, "because your limit of 5000 input_tokens was used up."},
+		{func(r *Reason) { r.Level.Unit = "price" }, `your spending limit "day" was used up.`},
+		{func(r *Reason) { r.Never = true }, `it was larger than your limit "day" of 5000 input_tokens. Please send`},
+		{func(r *Reason) { r.Key = "" }, "shared by all customers was used up. You can retry from 2030-01-02 00:00:00 UTC."},
+		{func(r *Reason) { r.Shared, r.Level = true, nil }, "shared by all customers was used up. Please try again later."},
+	} {
+		r := Reason{
+			Time: time.Date(2030, 1, 1, 23, 0, 0, 1e8, time.UTC), Policy: "internal-name", LimitName: "day", Key: "acme",
+			Level: &Level{Unit: "input_tokens", Limit: 5000, RetryAfterSeconds: 3599.5},
+		}
+		if c.change(&r); !strings.Contains(r.ForCustomer(), c.want) || strings.Contains(r.ForCustomer(), r.Policy) {
+			t.Errorf("got %q, want %q and no policy name", r.ForCustomer(), c.want)
 		}
 	}
 }

@@ -104,11 +104,11 @@ func (r *Reason) Summary() string {
 	case r.Shared:
 		return "A limit was used up that is not the tenant's own."
 	case r.Level == nil && r.Policy == "":
-		return "A failure was the cause: the node that knows the API key could not be asked."
+		return "A failure was the cause: the node that stores the API key was unreachable."
 	case r.Level == nil:
-		return "A failure was the cause: the usage of the request could not be kept for the bill."
+		return "A failure was the cause: the usage of the request could not be recorded for billing."
 	case r.Degraded:
-		return "A failure was involved: the counts of " + limit + " could not be reached, and its failure rule denied."
+		return "A failure was involved: the counts of " + limit + " could not be reached, and its fallback denied the request."
 	case r.Never:
 		return "The request cost more than " + limit + " ever admits."
 	case r.Refusal == policy.BackendFails.String():
@@ -116,7 +116,7 @@ func (r *Reason) Summary() string {
 	case r.Refusal == policy.BackendFull.String():
 		return fmt.Sprintf("The backend of %s had the %d calls that it takes at once.", r.Policy, r.Level.Limit)
 	case r.Refusal == policy.KeptBack.String():
-		return "What was left of " + limit + " was kept for better tiers."
+		return "What was left of " + limit + " was reserved for higher tiers."
 	}
 	text := fmt.Sprintf("%s had used up %s.", cmp.Or(r.Key, "Requests"), limit)
 	switch r.Refusal {
@@ -135,24 +135,51 @@ func (r *Reason) Summary() string {
 
 // ForCustomer returns a message for the caller who was denied. It names no node, policy or other caller.
 func (r *Reason) ForCustomer() string {
-	why := "the limit that applies to it was used up. Please spread your requests over more time, or ask us for a higher limit."
+	var why string
 	switch {
 	case r.DecidedBy == policy.InvalidAPIKey.String():
 		why = "it had no valid API key."
 	case r.DecidedBy == policy.Breaker.String():
 		why = "we had paused this service. Please try again later."
 	case r.DecidedBy == policy.MissingKey.String():
-		why = "it did not say whom it was from."
+		why = "it did not identify its sender."
 	case r.Degraded || r.Level == nil && !r.Shared:
 		why = "of a failure on our side. Please try again."
 	case r.Never:
-		why = "it was larger than the limit ever admits. Please send smaller requests."
+		why = "it was larger than " + r.customerLimit() + ". Please send smaller requests."
 	case r.Refusal == policy.BackendFull.String() || r.Refusal == policy.BackendFails.String():
-		why = "our service could not take more. Please try again later."
+		why = "our service was overloaded. Please try again later."
 	case r.Shared || r.Key == "":
-		why = "a limit shared by all was used up. Please try again later."
+		why = "a limit shared by all customers was used up. " + r.retryAdvice()
+	default:
+		why = r.customerLimit() + " was used up. " + r.retryAdvice() + " If you need more, ask us for a higher limit."
 	}
 	return fmt.Sprintf("Your request at %s UTC was refused because %s Reference: %s.", r.Time.Format(time.DateTime), why, r.ID)
+}
+
+// customerLimit describes the denying limit without naming its policy.
+func (r *Reason) customerLimit() string {
+	if r.Level == nil || r.Key == "" {
+		return "a limit shared by all customers"
+	}
+	var name string
+	if r.LimitName != r.Policy {
+		name = fmt.Sprintf(" %q", r.LimitName)
+	}
+	if r.Level.Unit == policy.Price { // the currency is not known
+		return "your spending limit" + name
+	}
+	return fmt.Sprintf("your limit%s of %d %s", name, r.Level.Limit, r.Level.Unit)
+}
+
+// retryAdvice says when the limit has renewed enough for the request, rounded up to a second.
+func (r *Reason) retryAdvice() string {
+	if r.Level == nil || r.Level.RetryAfterSeconds <= 0 {
+		return "Please try again later."
+	}
+	at := r.Time.Add(time.Duration(r.Level.RetryAfterSeconds * float64(time.Second)))
+	at = at.Round(time.Millisecond).Add(time.Second - 1).Truncate(time.Second)
+	return "You can retry from " + at.Format(time.DateTime) + " UTC."
 }
 
 // WithoutKeys returns a copy for shared screens, with the key, callers and routes redacted.

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/transport/access"
 )
@@ -40,6 +41,23 @@ func TestRoutes(t *testing.T) {
 		if role, _ := access.RoleOf(c.method + " " + r.URL.Path); role != c.role || w.Code != c.status || !strings.Contains(w.Body.String(), c.want) {
 			t.Errorf("%s needs the role %q, and answers %d %.200s", c.path, role, w.Code, w.Body)
 		}
+	}
+}
+
+func TestPoliciesListTiers(t *testing.T) {
+	set, err := policy.Parse("limits.yaml", []byte(`{version: 1, policies: {api: {key: [user], limits: [{rate: 1/s}],
+  tiers: {pro: {limits: [{rate: 9/s}]}, staff: {unlimited: true}}, overrides: {ann: {unlimited: true}}}}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	n, err := node.New(node.Config{Policies: set})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	got, err := (&api{node: n}).policies(nil)
+	if want := `"limits":["1/s, burst 1","tier pro: 9/s, burst 9","tier staff: unlimited"]`; !strings.Contains(string(got), want) {
+		t.Errorf("got %s, %v; want %s", got, err, want)
 	}
 }
 

@@ -1,14 +1,17 @@
 package page
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// policies lists the names of all policies, with their keys.
+// policies lists the names of all policies, with their keys and the limits of each tier.
 func (a *api) policies(*http.Request) ([]byte, error) {
 	type listed struct {
 		Name   string   `json:"name"`
@@ -18,15 +21,25 @@ func (a *api) policies(*http.Request) ([]byte, error) {
 	all, set := []listed{}, a.node.Policies()
 	for _, name := range set.Names() {
 		p, _ := set.Policy(name) // it is one of the set
-		l := listed{Name: name, Key: p.Key}
-		for i := range p.Limits {
-			if !p.Lacks(i) {
-				l.Limits = append(l.Limits, p.LimitText(i))
+		l := listed{Name: name, Key: p.Key, Limits: []string{limitsText(p)}}
+		for _, v := range p.Variants() {
+			if _, label := v.Variant(); strings.HasPrefix(label, "tier ") { // overrides would name keys
+				l.Limits = append(l.Limits, label+": "+limitsText(v))
 			}
 		}
 		all = append(all, l)
 	}
 	return json.Marshal(all)
+}
+
+func limitsText(p *policy.Policy) string {
+	var texts []string
+	for i := range p.Limits {
+		if !p.Lacks(i) {
+			texts = append(texts, p.LimitText(i))
+		}
+	}
+	return cmp.Or(strings.Join(texts, "; "), "unlimited")
 }
 
 // policy returns the text of one policy.

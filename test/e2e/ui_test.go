@@ -56,10 +56,10 @@ func TestPage(t *testing.T) {
 	b := newBrowser(t)
 	nodes := cluster(t, 3, "--deadline", "5s")
 	b.open("http://" + nodes[0].http + "/ui")
-	b.shows("Nothing is limited.", "drossel policy init", "All 3 nodes are well.")
+	b.shows("Nothing is limited.", "drossel policy init", "All 3 nodes are healthy.")
 	run(t, "policy", "apply", file(t, "limits.yaml", shownPolicies), "--addr", nodes[0].http).wants(t, 0)
 	traffic(t, nodes[:2]...)
-	b.shows("tenant:minute is full for wrenwood and 1 more key.", markup, "Policies in force: edition 1")
+	b.shows("tenant:minute is exhausted for wrenwood and 1 more key.", markup, "Policies in force: edition 1")
 	b.fits("overview")
 	b.focus(".chart")
 	b.press("Home", "")
@@ -67,7 +67,7 @@ func TestPage(t *testing.T) {
 
 	b.press("/", "/")
 	b.enter("wrenwood") // which looks like an ID
-	b.shows("wrenwood had used up tenant:minute.", "were /import.", "nightly", "Reference: ", "tenant:day")
+	b.shows("wrenwood had used up tenant:minute.", "were /import.", "nightly", `your limit "minute" of 120 requests`, "Reference: ", "tenant:day")
 	b.fits("why")
 	if address := b.eval("location.href + document.title"); strings.Contains(address, "wrenwood") || !strings.Contains(address, "#/why/") {
 		t.Errorf("address and title are %s", address)
@@ -76,18 +76,18 @@ func TestPage(t *testing.T) {
 	run(t, "usage", "tenant", "wrenwood", "--addr", nodes[1].http).wants(t, 0, "240", "day")
 
 	b.click("Hide keys")
-	for _, step := range [][2]string{{"", "The key had used up"}, {"tenant:minute", "Hidden, because"}, {"Overview", "A key got limits of its own"}, {"Cluster", "Lent tokens"}} {
+	for _, step := range [][2]string{{"", "The key had used up"}, {"tenant:minute", "Hidden, because"}, {"Overview", "A key got an override"}, {"Cluster", "Leased tokens"}} {
 		if step[0] != "" {
 			b.click(step[0])
 		}
-		if b.shows(step[1], "asked at n1"); strings.Contains(b.eval("document.body.innerHTML"), "wrenwood") {
+		if b.shows(step[1], "via n1"); strings.Contains(b.eval("document.body.innerHTML"), "wrenwood") {
 			t.Errorf("keys are hidden, but not in %s", b.text())
 		}
 	}
 	b.click("Show keys")
 	b.press("/", "/")
 	b.enter("ZZZZ-ZZZZ")
-	b.shows("No such denial is known.", "IDs are kept for")
+	b.shows("Denial not found.", "IDs are kept for")
 
 	b.click("Policies")
 	b.shows("3 policies are in force.")
@@ -100,19 +100,19 @@ func TestPage(t *testing.T) {
 	b.focus("textarea")
 	b.enter("tenant = new")
 	b.click("Try")
-	b.shows("It would be admitted.", "has 120 of 120 requests left", "Policies that leave it alone")
+	b.shows("It would be admitted.", "has 120 of 120 requests left", "Policies that do not apply")
 	b.fits("try")
 
 	b.click("Cluster")
-	b.shows("All 3 nodes are well.", "1 node may fail.", "all callers ceiling")
+	b.shows("All 3 nodes are healthy.", "1 node may fail.", "all callers ceiling")
 	killed := time.Now()
 	nodes[2].kill(t)
 	b.shows("n3 is ")
 	t.Logf("the page shows the death of a node after %v", time.Since(killed).Round(time.Millisecond))
-	b.shows("n3 is lost.", "No further node may fail.", "before, and now", "drossel members forget n3")
+	b.shows("n3 is lost.", "No further node may fail.", "before and now", "drossel members forget n3")
 	b.fits("cluster")
 	r := run(t, "top", "--addr", nodes[1].http)
-	r.wants(t, 0, "n3 is lost.", "tenant:minute is full for wrenwood")
+	r.wants(t, 0, "n3 is lost.", "tenant:minute is exhausted for wrenwood")
 	t.Log("\n" + r.stdout)
 	nodes[1].kill(t)
 	b.shows("This node is cut off. That is a cause.")
@@ -120,7 +120,7 @@ func TestPage(t *testing.T) {
 		t.Errorf("the console has %s", b.errors)
 	}
 	nodes[0].kill(t)
-	b.shows("This node does not answer")
+	b.shows("This node does not respond")
 }
 
 // TestPageTokens: the page shows nothing to a wrong token, a tenant its own denials, and a reader everything.
@@ -142,12 +142,12 @@ func TestPageTokens(t *testing.T) {
 		b.enter(strings.TrimSpace(run(t, "token", "new", name, "--role", role, "--addr", n.http).stdout))
 	}
 	b.open("http://" + n.http + "/ui/")
-	b.shows("One node, and it is well.")
+	b.shows("The only node is healthy.")
 	b.eval("sessionStorage.token = 'wrong'") // on loopback none is needed, but one that is shown counts
 	b.shows("does not know the token")
 	use("acme", "tenant")
 	b.shows("has the role tenant")
-	for _, ask := range [][2]string{{denials["acme"], "acme had used up"}, {"bolt", "the ID of a denial, such as"}, {denials["bolt"], "No such denial is known."}} {
+	for _, ask := range [][2]string{{denials["acme"], "acme had used up"}, {"bolt", "the ID of a denial, such as"}, {denials["bolt"], "Denial not found."}} {
 		b.focus("#find")
 		b.enter(ask[0])
 		if b.shows(ask[1]); strings.Contains(b.text(), "bolt") {
@@ -156,6 +156,16 @@ func TestPageTokens(t *testing.T) {
 	}
 	use("on-call", "read")
 	b.shows("bolt")
+
+	// A key that two limits deny has two rows in the table, and the headline counts both.
+	for _, name := range []string{"tenant", "tenant", "login", "login", "login"} {
+		check := object{"policy": name, "key": "192.0.2.1", "cost": 121}
+		if _, err := client.post(t.Context(), "http://"+n.http+"/v1/check", check, new(object)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b.click("Overview")
+	b.shows("Most denied: 192.0.2.1, 5 times")
 }
 
 // TestViewers measures what ten viewers of the page cost three nodes under load.

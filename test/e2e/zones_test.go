@@ -152,7 +152,7 @@ func TestZonesOfDeployment(t *testing.T) {
 	diagnosed(t, nodes[0], 1, "warning: zones", "All members are in zone eu-west-1a")
 	b := newBrowser(t)
 	b.open("http://" + nodes[0].http + "/ui")
-	b.shows("All 3 nodes are well.")
+	b.shows("All 3 nodes are healthy.")
 	b.click("Cluster")
 	b.shows("eu-west-1a")
 	b.fits("cluster")

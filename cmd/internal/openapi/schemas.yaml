@@ -411,7 +411,7 @@ written:
     properties:
       name: {type: string}
       key: {type: [array, "null"], items: {type: string}, description: The key attributes.}
-      limits: {type: [array, "null"], items: {type: string}, description: Each limit as text.}
+      limits: {type: array, items: {type: string}, description: The default limits and those of each tier as text.}
   FindDenialRequest:
     type: object
     properties:

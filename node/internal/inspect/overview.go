@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -59,7 +60,7 @@ func (ov *Overviews) Gather(ctx context.Context, policyName string) (*overview.O
 	o := &overview.Overview{Cluster: ov.cfg.Label, AskedAt: ov.cl.Name, Time: time.Now().UTC(), Policy: policyName}
 	for _, l := range set.Limits() {
 		if policyName == "" || l.Policy.Name == policyName {
-			o.Limits = append(o.Limits, describeLimit(&l))
+			o.Limits = append(o.Limits, describeLimit(set.Policies, &l))
 		}
 	}
 	owners, nodes := ov.owners(), ov.nodes(o.Time)
@@ -148,18 +149,51 @@ func (ov *Overviews) addBreakers(o *overview.Overview) {
 	}
 }
 
-func describeLimit(l *rules.Limit) overview.Limit {
-	text := l.Text
+func describeLimit(policies *policy.Set, l *rules.Limit) overview.Limit {
+	var texts []string
+	if p, err := policies.Policy(l.Policy.Name); err == nil && l.Name != rules.LibraryLimit {
+		texts = textsByTier(p, l.Name)
+	}
+	if texts == nil { // only overrides have the limit, or a library sets it
+		texts = []string{l.Text}
+	}
 	if l.Unit != "" && l.Unit != policy.Requests {
-		text += ", in " + l.Unit
+		texts[0] += ", in " + l.Unit
 	}
 	if len(l.Policy.Key) > 0 {
-		text += ", each " + strings.Join(l.Policy.Key, " and ")
+		texts[0] += ", each " + strings.Join(l.Policy.Key, " and ")
 	}
 	return overview.Limit{
-		Policy: l.Policy.Name, Name: overview.LimitName(l.Policy.Name, l.Name), Text: text,
+		Policy: l.Policy.Name, Name: overview.LimitName(l.Policy.Name, l.Name), Text: strings.Join(texts, "; "),
 		Strict: l.Consistency == policy.Strict, Shadow: l.Shadow,
 	}
+}
+
+// textsByTier describes a limit by default and in each tier that differs, because its keys are counted
+// across all tiers. Overrides are left out, because their keys may have to be hidden.
+func textsByTier(p *policy.Policy, limit string) (texts []string) {
+	const none, maxTexts = "no limit", 5
+	textIn := func(v *policy.Policy) string {
+		for i := range v.Limits {
+			if v.Limits[i].Name == limit && !v.Lacks(i) {
+				return v.LimitText(i)
+			}
+		}
+		return none
+	}
+	byDefault := textIn(p)
+	if byDefault != none {
+		texts = append(texts, byDefault)
+	}
+	for _, v := range p.Variants() {
+		if _, label := v.Variant(); strings.HasPrefix(label, "tier ") && textIn(v) != byDefault {
+			texts = append(texts, label+": "+textIn(v))
+		}
+	}
+	if len(texts) > maxTexts+1 {
+		texts = append(texts[:maxTexts], fmt.Sprintf("%d more tiers", len(texts)-maxTexts))
+	}
+	return texts
 }
 
 // owners returns the name of each partition's owner, or "" if it has none.

@@ -180,7 +180,7 @@ func (r *reporter) overrideEvents(now time.Time) (events []overview.Event) {
 	const maxRecords, maxEvents = 50, 5
 	records, _ := r.Audit(now.Add(-overview.Steps*overview.Step), maxRecords) // drossel audit reports the error
 	texts := map[string]string{
-		audit.LimitsSet: "got limits of its own in ", audit.LimitsRemove: "lost its own limits in ",
+		audit.LimitsSet: "got an override in ", audit.LimitsRemove: "lost its override in ",
 	}
 	for _, rec := range slices.Backward(records) {
 		if text := texts[rec.Action]; text != "" && rec.Outcome != audit.Failed && len(events) < maxEvents {

@@ -41,17 +41,17 @@ export function timeChart(from, panels, mark) {
   const marked = mark && (Date.parse(mark.time) - from) / span, at = Math.min(cursor.at ?? steps, steps - 1);
   if (marked > 0) drawn.push(upright(marked), svg('text', {class: 'strong', x: across(Math.max(marked, 0.5)), y: 15, 'text-anchor': 'end'}, mark.text));
   if (cursor.at !== null) drawn.push(upright((at + 0.5) / steps));
-  const meaning = panels.map(p => `${p.name}: at most ${rate(Math.max(...p.values))} a second.`).join(' ');
+  const meaning = panels.map(p => `${p.name}: at most ${rate(Math.max(...p.values))} per second.`).join(' ');
   return h('div', {class: 'chart', tabindex: 0, role: 'group', 'aria-label': `${meaning} Arrow keys read the chart.`, 'data-steps': steps},
     svg('svg', {height: bottom + 26, 'aria-hidden': true}, drawn),
     h('small', {'aria-live': cursor.at === null ? 'off' : 'polite'},
-      `${clock(from + at * step)}: ${panels.map(p => `${rate(p.values[at])} ${p.name.toLowerCase()}`).join(', ')} a second`));
+      `${clock(from + at * step)}: ${panels.map(p => `${rate(p.values[at])} ${p.name.toLowerCase()}`).join(', ')} per second`));
 }
 
-// distribution draws keys by their used share. Heights are logarithmic, or one bar would hide the rest.
+// distribution draws keys by their usage. Heights are logarithmic, or one bar would hide the rest.
 export function distribution(keys) {
   const top = Math.log2(1 + Math.max(...keys, 3));
-  const says = i => `${number(keys[i])} ${i < 10 ? `from ${10 * i} %` : 'full'}`;
+  const says = i => `${number(keys[i])} ${i < 10 ? `from ${10 * i} %` : 'exhausted'}`;
   const meaning = keys.flatMap((n, i) => n ? says(i) : []).join(', ') || 'none';
   return svg('svg', {width: 132, height: 27, role: 'img', 'aria-label': `Keys: ${meaning}`},
     svg('line', {x2: 132, y1: 26.5, y2: 26.5}),
@@ -63,7 +63,7 @@ export function distribution(keys) {
 
 export function sparkline(values) {
   const top = Math.max(0, ...values);
-  return svg('svg', {width: 120, height: 27, role: 'img', 'aria-label': `At most ${rate(top)} denials a second`},
+  return svg('svg', {width: 120, height: 27, role: 'img', 'aria-label': `At most ${rate(top)} denials per second`},
     svg('line', {x2: 120, y1: 26.5, y2: 26.5}), top > 0 && area(values, top, 'denied', 0, 26));
 }
 
@@ -86,14 +86,14 @@ export function flows(moves, away) {
     const own = moves.filter(m => m[side] === name), n = sum(own.map(m => m.partitions)), red = !name || away.includes(name);
     return svg('svg', {x: across(Math.min(...own.map(m => start.get(m))) / all), width: across(n / all)},
       svg('rect', {class: red ? 'denied' : 'plain', y, width: '100%', height: 12}, svg('title', {}, `${name}: ${n}`)),
-      n > all / 12 && svg('text', {class: red ? 'red' : 'strong', x: 2, y: textY}, `${name || 'nobody'}: ${n}`));
+      n > all / 12 && svg('text', {class: red ? 'red' : 'strong', x: 2, y: textY}, `${name || 'no owner'}: ${n}`));
   });
   const band = m => {
     const a = upper.get(m), b = lower.get(m), n = m.partitions;
     return svg('path', {class: m.from === m.to ? 'track' : 'admitted', d: `M${a} 0C${a} 1 ${b} 1 ${b} 2h${n}C${b + n} 1 ${a + n} 1 ${a + n} 0`});
   };
   const moved = moves.filter(m => m.from !== m.to), stayed = moves.filter(m => m.from === m.to);
-  const meaning = moved.slice(0, 10).map(m => `${m.partitions} partitions of ${m.from || 'nobody'} went to ${m.to || 'nobody'}.`).join(' ');
+  const meaning = moved.slice(0, 10).map(m => `${m.partitions} partitions of ${m.from || 'no owner'} went to ${m.to || 'no owner'}.`).join(' ');
   return svg('svg', {class: 'parted', width: '100%', height: meaning ? 150 : 34, role: 'img', 'aria-label': meaning || 'No partition was taken over.'},
     owners('from', upper, 20, 13),
     meaning && [svg('svg', {y: 32, height: 86, viewBox: `0 0 ${all} 2`, preserveAspectRatio: 'none'}, [...stayed, ...moved].map(band)), owners('to', lower, 118, 145)]);

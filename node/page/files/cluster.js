@@ -1,4 +1,4 @@
-// The view Cluster: who decides what, the nodes, and lent tokens.
+// The view Cluster: partition owners, nodes, and leased tokens.
 
 import {h} from './dom.js';
 import {bar, flows} from './charts.js';
@@ -10,7 +10,7 @@ export function cluster({overview: o, detail: leases, hide}) {
   return [
     heading(o.health.headline, o.health.alarm), note(o.health.detail),
     h('div', {class: 'beside'},
-      section(o.moves.some(m => m.from !== m.to) ? 'Who decides: before, and now' : 'Who decides', counted(o.partitions, 'partition', 'partitions'),
+      section(o.moves.some(m => m.from !== m.to) ? 'Partition owners, before and now' : 'Partition owners', counted(o.partitions, 'partition', 'partitions'),
         flows(o.moves, o.nodes.filter(isAway).map(n => n.name))),
       section('What to do', '', o.health.advice ? advice(o.health) : note('Nothing.'))),
     nodes(o),
@@ -32,16 +32,16 @@ function nodes(o) {
       ['Node', '', n => h('b', {}, n.name)],
       ...o.nodes.some(n => n.zone) ? [['Zone', '', n => n.zone]] : [],
       ['State', 'state', n => [h('span', {class: isAway(n) && 'red'}, n.state), h('small', {}, n.error ?? n.waits)]],
-      ['Heard', 'number wide', n => n.heard && duration((Date.parse(o.time) - Date.parse(n.heard)) / 1000)],
+      ['Last seen', 'number wide', n => n.heard && duration((Date.parse(o.time) - Date.parse(n.heard)) / 1000)],
       ['Partitions', 'number', n => number(n.partitions)],
-      ['Copies', 'number wide', reported(n => number(n.copies))],
+      ['Replicas', 'number wide', reported(n => number(n.copies))],
       ['Checks', 'number', reported(n => `${rate(n.checks)}/s`)],
-      ['Decided where asked', 'number wide', n => n.checks > 0 && percent(Math.max(0, 1 - n.forwarded / n.checks))],
+      ['Decided locally', 'number wide', n => n.checks > 0 && percent(Math.max(0, 1 - n.forwarded / n.checks))],
       ['Forwarded, p99', 'number wide', n => n.p99_seconds > 0 && duration(n.p99_seconds)],
       ['Reservations', 'number wide', reported(n => number(n.reservations))],
       ['Policies and version', 'wide state', n => [h('small', {}, n.policies), h('small', {}, n.version)]],
     ]),
-    others.length > 0 && note(`${counted(others.length, 'other node is', 'other nodes are')} well: ${range('partitions')} partitions, ${range('checks')} checks a second.`));
+    others.length > 0 && note(`${counted(others.length, 'other node is', 'other nodes are')} healthy: ${range('partitions')} partitions, ${range('checks')} checks per second.`));
 }
 
 const namedHolders = 8;
@@ -56,5 +56,5 @@ function lent(groups, hide) {
       h('small', {}, holders.map(holder => `${holder.node}: ${number(holder.lent)}`).join(', ')),
     ];
   });
-  return section('Lent tokens: who holds how much', 'a full bar is the most that may be lent', drawn.length > 0 ? drawn : note('Nothing is lent.'));
+  return section('Leased tokens by node', 'a full bar is the most that can be leased', drawn.length > 0 ? drawn : note('No tokens are leased.'));
 }

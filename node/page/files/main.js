@@ -35,7 +35,7 @@ async function ask(path, body) {
     response = await fetch(`api/${path}`, {headers, signal: AbortSignal.timeout(5000), ...body && {method: 'POST', body: JSON.stringify(body)}});
     answer = await response.json();
   } catch {
-    throw new Error('this node does not answer, so the figures stand still. Open the page at another node');
+    throw new Error('this node does not respond, so the data is stale. Open the dashboard at another node');
   }
   if (!response.ok) throw Object.assign(new Error(answer.error?.message ?? `error ${response.status}`), {status: response.status});
   return answer;
@@ -72,9 +72,9 @@ function notice() {
   if (!isKeptOut(failure)) return failure && h('p', {class: 'alarm'}, sentence(failure.message));
   if (state.detail?.id) return null; // a tenant reads about its denial
   return h('div', {},
-    h('p', {}, failure.status === 401 && !sessionStorage.token ? 'This page needs a token with the role read. The tab keeps it until it is closed.' : sentence(failure.message)),
+    h('p', {}, failure.status === 401 && !sessionStorage.token ? 'The dashboard needs an access token with the role read. It is kept until you close this tab.' : sentence(failure.message)),
     h('form', {class: 'find', 'data-action': 'token'},
-      h('input', {name: 'token', type: 'password', placeholder: 'Token', 'aria-label': 'Token', autocomplete: 'off', pattern: '[ -~]+'}), h('button', {}, 'Use')));
+      h('input', {name: 'token', type: 'password', placeholder: 'Access token', 'aria-label': 'Access token', autocomplete: 'off', pattern: '[ -~]+'}), h('button', {}, 'Sign in')));
 }
 
 function draw() {
@@ -84,9 +84,9 @@ function draw() {
     h('b', {}, h('img', {src: 'icon.svg', width: 20, role: 'presentation'}), 'Drossel'),
     h('nav', {}, views.filter(v => v.tab).map(v => h('a', {href: `#/${v.name}`, 'aria-current': v.tab === tab && 'page'}, v.tab))),
     content.querySelector('#find') ? h('span', {hidden: true}) : findField(),
-    h('div', {class: 'tools'}, h('span', {}, o && `${o.cluster}, asked at ${o.asked_at}`), h('span', {id: 'clock'}, o && `${clock(o.time)} UTC`),
+    h('div', {class: 'tools'}, h('span', {}, o && `${o.cluster}, via ${o.asked_at}`), h('span', {id: 'clock'}, o && `${clock(o.time)} UTC`),
       h('button', {class: 'link', 'data-action': 'hide'}, state.hide ? 'Show keys' : 'Hide keys'),
-      h('button', {class: 'link', 'data-action': 'pause'}, state.paused ? 'Go on' : 'Pause')));
+      h('button', {class: 'link', 'data-action': 'pause'}, state.paused ? 'Resume' : 'Pause')));
   show(document.querySelector('#notice'), notice());
   show(document.querySelector('main'), content);
   document.title = `${tab} · Drossel`;

@@ -6,19 +6,26 @@ import {advice, checks, events, findField, heading, keyLink, keys, limits, note,
 
 function answer(id, question, a, more) {
   return h('div', {id}, h('h2', {}, question),
-    a ? [h('p', {class: a.alarm ? 'headline alarm' : 'headline'}, a.headline), note(a.detail), more] : note('No answer yet.'));
+    a ? [h('p', {class: a.alarm ? 'headline alarm' : 'headline'}, a.headline), note(a.detail), more] : note('No data yet.'));
+}
+
+// mostDenied returns the key with the most denials. The table has a row for each limit that denied it.
+function mostDenied(rows) {
+  const totals = new Map();
+  for (const k of rows) totals.set(k.key, {...k, ...totals.get(k.key), denied: k.denied + (totals.get(k.key)?.denied ?? 0)});
+  return [...totals.values()].sort((a, b) => b.denied - a.denied)[0];
 }
 
 export function overview({overview: o}) {
-  const most = o?.keys?.[0];
+  const most = mostDenied(o?.keys ?? []);
   return [
     h('div', {class: 'unseen'}, heading('Overview')),
     h('div', {class: 'answers'},
       h('div', {}, h('h2', {}, 'Why was a customer denied?'), findField(),
-        note('The ID is in the answer that the customer got.',
+        note('The ID is in the response that the customer received.',
           most?.denied > 0 && [' Most denied: ', keyLink(most), `, ${counted(most.denied, 'time', 'times')} in 5 minutes.`])),
-      answer('fullness', 'Which limit is full, and for whom?', o?.fullness, o && advice(o.fullness)),
-      answer('health', 'Is the cluster whole, and is it the cause?', o?.health, o?.health.alarm && h('a', {href: '#/cluster'}, 'What to do'))),
+      answer('fullness', 'Which limits are exhausted, and for whom?', o?.fullness, o && advice(o.fullness)),
+      answer('health', 'Is the cluster healthy?', o?.health, o?.health.alarm && h('a', {href: '#/cluster'}, 'What to do'))),
     o && [h('div', {class: 'beside'}, checks(o), events(o, 5)), limits(o), keys(o)],
   ];
 }
@@ -34,8 +41,8 @@ export function policies({overview: o, detail: all, filter}) {
     h('div', {class: 'find'}, h('input', {id: 'filter', type: 'search', placeholder: 'Find a policy', 'aria-label': 'Find a policy'})),
     section('By name', '', table(found.slice(0, listed), [
       ['Policy', '', p => h('b', {}, policyLink(p.name))],
-      ['Key', '', p => p.key?.join(', ') || 'one bucket for all'],
-      ['Limits', '', p => p.limits?.join('; ') ?? 'unlimited'],
+      ['Key', '', p => p.key?.join(', ') || 'none (shared by all callers)'],
+      ['Limits', '', p => p.limits.map(line => h('div', {}, line))],
     ])),
     found.length > listed && note(`${counted(found.length - listed, 'more policy matches', 'more policies match')}.`),
   ];
@@ -46,7 +53,7 @@ export function policy({overview: o, detail: text, argument: name, hide}) {
   return [
     note(`Policy ${name}`), heading(o.fullness.headline, o.fullness.alarm), note(o.fullness.detail),
     h('div', {class: 'beside'}, checks(o),
-      text && section('As written', '', hide ? note('Hidden, because it may name keys.') : h('div', {class: 'box'}, h('pre', {}, text)))),
+      text && section('Definition', '', hide ? note('Hidden, because it may name keys.') : h('div', {class: 'box'}, h('pre', {}, text)))),
     limits(o), keys(o),
   ];
 }

@@ -44,15 +44,15 @@ function calm(o, list, name) {
 export function checks(o) {
   const {admitted, denied, by_rule} = o.history, away = o.nodes.find(isAway);
   const panels = [{name: 'Admitted', kind: 'admitted', values: admitted, height: 110}, {name: 'Denied', kind: 'denied', values: denied, height: 64}];
-  if (sum(by_rule) > 0) panels.push({name: 'By failure rules', kind: 'strong', values: by_rule, height: 36});
+  if (sum(by_rule) > 0) panels.push({name: 'Decided by a fallback', kind: 'strong', values: by_rule, height: 36});
   const from = (Math.floor(Date.parse(o.time) / step) + 1 - admitted.length) * step;
-  return section('Checks a second', `last 30 minutes, ${o.nodes.some(n => n.error) ? 'the nodes that answer' : 'all nodes'}`,
+  return section('Checks per second', `last 30 minutes, ${o.nodes.some(n => n.error) ? 'reachable nodes' : 'all nodes'}`,
     timeChart(from, panels, away?.heard && {time: away.heard, text: `${away.name} ${away.state}`}));
 }
 
 export function events(o, most) {
   const when = time => Date.parse(o.time) - Date.parse(time) < 86_400_000 ? clock(time) : time.slice(0, 10);
-  return section('What changed', '', facts((o.events ?? []).slice(0, most).map(e => [when(e.time), [e.key && [h('bdi', {}, e.key), ' '], e.text]])));
+  return section('Recent events', '', facts((o.events ?? []).slice(0, most).map(e => [when(e.time), [e.key && [h('bdi', {}, e.key), ' '], e.text]])));
 }
 
 export function limits(o) {
@@ -60,13 +60,13 @@ export function limits(o) {
     const [k] = (o.keys ?? []).filter(k => k.limit === l.name && k.used).sort((a, b) => b.used - a.used);
     return k && [keyLink(k), h('small', {}, k.used === 1 && k.since ? `since ${clock(k.since)}` : percent(k.used))];
   };
-  return o.limits?.length > 0 && section('Limits, those that deny most first', 'Bars count the keys that have used 0 to 100 %; the last one, those that are full.',
+  return o.limits?.length > 0 && section('Limits by denials', 'Bars count keys by usage from 0 to 100 %. The last bar counts exhausted keys.',
     table(calm(o, 'limits', l => l.name), [
       ['Limit', '', l => [h('b', {}, policyLink(l.policy, l.name)), h('small', {}, l.text, l.shadow && ', in shadow mode')]],
-      ['Keys by used share', '', l => [!l.strict && !l.learned && distribution(l.keys), h('small', {class: l.failing && 'red'}, l.strict ? 'counted in Redis' : l.queue)]],
-      ['From 80 %', 'number wide', l => !l.strict && number(sum(l.keys.slice(8)))],
-      ['Full', 'number wide', l => !l.strict && h('span', {class: l.keys[10] > 0 && 'red'}, number(l.keys[10]))],
-      ['Fullest key', 'wide', fullest],
+      ['Keys by usage', '', l => [!l.strict && !l.learned && distribution(l.keys), h('small', {class: l.failing && 'red'}, l.strict ? 'counted in Redis' : l.queue)]],
+      ['At least 80 %', 'number wide', l => !l.strict && number(sum(l.keys.slice(8)))],
+      ['Exhausted', 'number wide', l => !l.strict && h('span', {class: l.keys[10] > 0 && 'red'}, number(l.keys[10]))],
+      ['Top key', 'wide', fullest],
       ['Denied, 30 min', 'wide', l => sparkline(l.minutes ?? [])],
       ['Denied', 'number', l => `${rate(l.denied)}/s`],
     ]),
@@ -74,10 +74,10 @@ export function limits(o) {
 }
 
 export function keys(o) {
-  return o.keys && section('Keys, the most denied and the fullest', '', table(calm(o, 'keys', k => k.limit + k.hash), [
+  return o.keys && section('Top keys by denials and usage', '', table(calm(o, 'keys', k => k.limit + k.hash), [
     ['Key', '', keyLink],
     ['Limit', '', k => policyLink(k.policy, k.limit)],
-    ['Used', 'number', k => k.used === 1 ? h('span', {class: 'red'}, 'full') : k.used > 0 && percent(k.used)],
+    ['Used', 'number', k => k.used === 1 ? h('span', {class: 'red'}, 'exhausted') : k.used > 0 && percent(k.used)],
     ['Denied, 5 min', 'number', k => number(k.denied)],
     ['Since', 'number wide', k => k.since && clock(k.since)],
     ['Latest denial', 'number wide', k => k.denial],

@@ -1,4 +1,4 @@
-// The view Try: which policies are for a request, and whether it would pass now.
+// The view Try: which policies match a request, and whether it would pass now.
 
 import {h} from './dom.js';
 import {duration, limitName, number, sentence} from './format.js';
@@ -13,7 +13,7 @@ function pairs(text, read) {
 }
 
 function wholeNumber(text) {
-  if (!/^\d{1,15}$/.test(text)) throw new Error(`the cost "${text}" is no whole number: write one such as 1200`);
+  if (!/^\d{1,15}$/.test(text)) throw new Error(`the cost "${text}" is not an integer: write one such as 1200`);
   return Number(text);
 }
 
@@ -23,22 +23,22 @@ export const requestOf = form => ({policy: form.policy.value.trim(), attributes:
 export function tryOut({detail: result, hide}) {
   const field = (title, tag, attributes) => h('label', {}, title, h(tag, {spellcheck: 'false', autocomplete: 'off', ...attributes}));
   return [
-    heading('Would this request pass now?'), note('Trying takes no tokens.'),
+    heading('Would this request pass now?'), note('This consumes no tokens.'),
     h('div', {class: 'halves'},
-      section('The request', '', h('form', {'data-action': 'try'},
-        field('Attributes, one in each line', 'textarea', {name: 'known', rows: 5, placeholder: 'tenant=acme\nroute=/v1/orders'}),
-        field('Costs, unless it is one request', 'textarea', {name: 'costs', rows: 2, placeholder: 'input_tokens=1200'}),
-        field('Policy, if the request names one', 'input', {name: 'policy'}),
+      section('Request', '', h('form', {'data-action': 'try'},
+        field('Attributes, one per line', 'textarea', {name: 'known', rows: 5, placeholder: 'tenant=acme\nroute=/v1/orders'}),
+        field('Costs (default: one request)', 'textarea', {name: 'costs', rows: 2, placeholder: 'input_tokens=1200'}),
+        field('Policy (optional)', 'input', {name: 'policy'}),
         h('button', {}, 'Try'))),
       h('div', {'aria-live': 'polite'}, result && [verdict(result), policies(result.explained, hide)])),
   ];
 }
 
 function verdict({decision: d, refused}) {
-  const headline = refused ? 'It would be refused.' : d.Allowed ? 'It would be admitted.' : 'It would be denied.';
-  return section('The answer', '', h('p', {class: d.Allowed ? 'headline' : 'headline alarm'}, headline),
+  const headline = refused ? 'It is invalid.' : d.Allowed ? 'It would be admitted.' : 'It would be denied.';
+  return section('Result', '', h('p', {class: d.Allowed ? 'headline' : 'headline alarm'}, headline),
     note(refused && sentence(refused), d.LimitName && `${limitName(d.Policy, d.LimitName)} has ${number(d.Remaining)} of ${number(d.Limit)} ${d.Unit} left.`,
-      !d.Allowed && d.LimitName && d.RetryAfter > 0 && ` There is room after ${duration(d.RetryAfter / 1e9)}.`, d.Degraded && ' A failure rule decided.',
+      !d.Allowed && d.LimitName && d.RetryAfter > 0 && ` Retry after ${duration(d.RetryAfter / 1e9)}.`, d.Degraded && ' A fallback decided.',
       d.Denial && [' ', h('a', {href: `#/why/${d.Denial}`}, 'Why?')]));
 }
 
@@ -55,6 +55,6 @@ function policies(x, hide) {
   const all = x.policies ?? [];
   return [
     !hide && facts([['Exempt', x.exempt], ['API key', x.api_key]]),
-    list('Policies for it', all.filter(p => p.applies)), list('Policies that leave it alone', all.filter(p => !p.applies)),
+    list('Policies that apply', all.filter(p => p.applies)), list('Policies that do not apply', all.filter(p => !p.applies)),
   ];
 }
