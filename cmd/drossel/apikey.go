@@ -22,21 +22,16 @@ import (
 func apiKeyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "api-key",
-		Short: "Manage the API keys of your customers",
-		Long: `Manage the API keys of end users in the limits store, which can hold millions. Checks
-verify them if the policies have a section api_keys: {}, and the LLM proxy always does.
-They are not the access tokens of the services that call the nodes (drossel token).
+		Short: "Manage your customers' API keys",
+		Long: `API keys identify your end users. Checks verify them if the policies have a section
+"api_keys: {}", and the LLM proxy always does. They differ from the access tokens with
+which your services call the nodes (drossel token).
 
-Only the SHA-256 of a key is sent and kept:
-
-  drossel api-key new --tenant acme > key.txt
-  drossel api-key hash < key.txt
-  drossel api-key set HASH --user ann --tenant acme --tier paid --from 192.0.2.0/24
-  drossel api-key rm HASH
-  drossel api-key import keys.csv
+The cluster can hold millions of keys, and stores only their SHA-256 hashes. A change
+reaches all nodes within a second.`,
+		Example: `  drossel api-key new --tenant acme > key.txt
   drossel api-key list --tenant acme
-
-All nodes know of a change in less than a second.`,
+  drossel api-key rm "$(drossel api-key hash < key.txt)"`,
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(apiKeyNewCommand(), apiKeyHashCommand(), apiKeySetCommand(), apiKeyRemoveCommand(),
@@ -47,11 +42,12 @@ All nodes know of a change in less than a second.`,
 func apiKeyHashCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "hash",
-		Short: "Print the hash of each key on the standard input",
-		Long: `Hash reads keys, one a line, and prints the SHA-256 of each in hex. Spaces around a key
-and "Bearer " before it do not count. It asks no node. A key should be random, with
-128 bits or more: of a shorter one the hash tells the key.`,
-		Args: cobra.NoArgs,
+		Short: "Print the hashes of the keys on stdin",
+		Long: `Reads one key per line and prints its SHA-256 in hex, without contacting a node.
+Surrounding spaces and a "Bearer " prefix are ignored. Keys should have at least 128
+random bits, because a shorter key can be recovered from its hash.`,
+		Example: "  drossel api-key hash < key.txt",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			lines := bufio.NewScanner(cmd.InOrStdin())
 			none := true
@@ -70,7 +66,7 @@ and "Bearer " before it do not count. It asks no node. A key should be random, w
 				return cli.Unknown(err)
 			}
 			if none {
-				return errors.New("there is no key on the standard input: drossel api-key hash < key.txt")
+				return errors.New("no key on stdin: run drossel api-key hash < key.txt")
 			}
 			return nil
 		},
@@ -94,7 +90,7 @@ func (c client) sendAPIKeys(cmd *cobra.Command, keys []apiKeyChange) ([]keyStore
 	var out struct{ Results []keyStored }
 	err := c.ask(cmd.Context(), http.MethodPost, "/v1/api-keys", map[string]any{"keys": keys}, &out)
 	if err == nil && len(out.Results) != len(keys) {
-		err = cli.Unknown(fmt.Errorf("the node at %s has answered about %d of %d keys", c.addr, len(out.Results), len(keys)))
+		err = cli.Unknown(fmt.Errorf("the node at %s returned results for %d of %d keys", c.addr, len(out.Results), len(keys)))
 	}
 	return out.Results, err
 }
@@ -125,7 +121,7 @@ func changeAPIKey(cmd *cobra.Command, addr string, k apiKeyChange, plain, done s
 		fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", printable(all[0].Warning))
 	}
 	if !all[0].Kept && !all[0].Copied {
-		fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: only in the memory of %s (no --data-dir, no other node): it is lost with that\n", all[0].Owner)
+		fmt.Fprintf(cmd.ErrOrStderr(), notDurable, all[0].Owner)
 	}
 	result := struct {
 		Key  string `json:"key,omitempty"`
@@ -146,10 +142,11 @@ func apiKeySetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "set HASH",
 		Short: "Assign an existing key to a user, tenant or tier",
-		Long: `Set says who the key with a hash belongs to, in place of what was said before.
+		Long: `Replaces all attributes of the key with this hash.
 
-The exit code is 0 if it is set, 1 if it is wrong, 2 if no node could be asked.`,
-		Args: cobra.ExactArgs(1),
+Exit codes: 0 set, 1 invalid input, 2 no node answered.`,
+		Example: "  drossel api-key set \"$(drossel api-key hash < key.txt)\" --tenant acme --tier paid",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			k.Hash = args[0]
 			return changeAPIKey(cmd, addr, k, "", "set")
@@ -162,10 +159,11 @@ The exit code is 0 if it is set, 1 if it is wrong, 2 if no node could be asked.`
 
 func addOwnerFlags(cmd *cobra.Command, k *apiKeyChange) {
 	flags := cmd.Flags()
-	flags.StringVar(&k.User, "user", "", "`NAME` of the user, the attribute user")
-	flags.StringVar(&k.Tenant, "tenant", "", "`NAME` of the tenant, the attribute tenant")
-	flags.StringVar(&k.Tier, "tier", "", "`NAME` of the tier, the attribute tier")
-	flags.StringSliceVar(&k.Addresses, "from", nil, "`NETWORKS` that the key may be used from, such as 192.0.2.0/24 (default: anywhere)")
+	flags.StringVar(&k.User, "user", "", "`NAME` for the attribute user")
+	flags.StringVar(&k.Tenant, "tenant", "", "`NAME` for the attribute tenant")
+	flags.StringVar(&k.Tier, "tier", "", "`NAME` for the attribute tier")
+	flags.StringSliceVar(&k.Addresses, "from", nil,
+		"`NETWORKS` from which the key may be used, such as 192.0.2.0/24 (default: anywhere)")
 }
 
 func apiKeyRemoveCommand() *cobra.Command {
@@ -173,12 +171,12 @@ func apiKeyRemoveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rm HASH",
 		Short: "Revoke a key",
-		Long: `Revoke the API key with a hash. All nodes refuse it within a second.
+		Long: `All nodes reject the key within a second.
 
-The exit code is 0 if the key was revoked, and 2 if no node could be asked. It is 1 if
-there is no such key, or if the key still works: the policy file lists it, or the
-policies do not enforce api_keys.`,
-		Args: cobra.ExactArgs(1),
+Exit codes: 0 revoked, 2 no node answered. The code is 1 if there is no such key, or if
+it still works because the policy file lists it or the policies do not enforce api_keys.`,
+		Example: "  drossel api-key rm \"$(drossel api-key hash < key.txt)\"",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return changeAPIKey(cmd, addr, apiKeyChange{Hash: args[0], Revoke: true}, "", "revoked")
 		},
@@ -191,13 +189,13 @@ func apiKeyListCommand() *cobra.Command {
 	var addr, tenant string
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "List who keys belong to, by their hashes",
-		Long: `List asks the cluster for all API keys in the limits store, page by page. With --json
-each key is a line of its own.`,
-		Args: cobra.NoArgs,
+		Use:     "list",
+		Short:   "List API keys by their hashes",
+		Long:    "With --json, prints one object per line.",
+		Example: "  drossel api-key list --tenant acme",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			out := wideOut{cmd.OutOrStdout()} // half a hash is good for nothing
+			out := wideOut{cmd.OutOrStdout()} // a shortened hash is useless
 			rows := newTable(out)
 			if !asJSON {
 				fmt.Fprintln(rows, "HASH\tUSER\tTENANT\tTIER\tFROM")
@@ -235,7 +233,7 @@ each key is a line of its own.`,
 			}
 		},
 	}
-	cmd.Flags().StringVar(&tenant, "tenant", "", "`TEXT` that the tenant begins with")
+	cmd.Flags().StringVar(&tenant, "tenant", "", "list only tenants that start with `PREFIX`")
 	addAddr(cmd, &addr)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
 	addIgnoredWide(cmd)
@@ -249,17 +247,15 @@ func apiKeyImportCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "import FILE.csv",
 		Short: "Import API keys from a CSV file",
-		Long: `Import reads a table and sets what each line says. One of its first lines names the
-columns: hash, user, tenant, tier, addresses (several with spaces between them) and
-revoke (true). Other columns are left alone.
+		Long: `A header row near the top names the columns: hash, user, tenant, tier, addresses
+(separated by spaces) and revoke (true). Other columns are ignored.
 
-FILE is a table as a spreadsheet saves it, with commas, semicolons or tabs, as UTF-8
-or UTF-16, or - for the standard input. Lines that are refused are shown, and the
-others are set: importing again changes nothing that is so already.
+The file may use commas, semicolons or tabs, in UTF-8 or UTF-16; - reads stdin. Rejected
+lines are reported and the others are imported. Importing is idempotent.
 
-The exit code is 0 if all are set, 1 if a line was refused, 2 if a node could not
-be asked.`,
-		Args: cobra.ExactArgs(1),
+Exit codes: 0 all lines imported, 1 a line was rejected, 2 no node answered.`,
+		Example: "  drossel api-key import keys.csv",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			in, err := again(cmd.InOrStdin(), args[0])
 			if err != nil {
@@ -306,7 +302,7 @@ type apiKeyImport struct {
 func (im *apiKeyImport) read(in io.Reader) error {
 	table, err := sheet.Open(in, func(name string) bool { return slices.Contains(apiKeyColumns, columnName(name)) })
 	if errors.Is(err, sheet.ErrNoColumns) {
-		return fmt.Errorf("%w: want one with %s", err, strings.Join(apiKeyColumns, ", "))
+		return fmt.Errorf("%w: want a header row with some of %s", err, strings.Join(apiKeyColumns, ", "))
 	}
 	if err != nil {
 		return cli.Unknown(err)

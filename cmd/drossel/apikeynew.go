@@ -18,17 +18,15 @@ func apiKeyNewCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "new",
 		Short: "Generate a key for a user or tenant, and print it once",
-		Long: `Generate a random API key, assign it to a user, tenant or tier, and print it. The
-nodes receive only its hash, so the key cannot be shown again. Standard output has the
-key alone, and standard error has the hash, which drossel api-key rm takes.
+		Long: `The nodes receive only the key's hash, so it cannot be shown again. The key goes to
+stdout, and its hash, which drossel api-key rm takes, to stderr.
 
-  drossel api-key new --tenant acme --tier paid > acme.key
-
-The exit code is 0 if the key works, 1 if a flag is wrong, 2 if no node could be asked.`,
-		Args: cobra.NoArgs,
+Exit codes: 0 the key works, 1 invalid input, 2 no node answered.`,
+		Example: "  drossel api-key new --tenant acme --tier paid > acme.key",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if k.User == "" && k.Tenant == "" && k.Tier == "" {
-				return errors.New("say whose key it is: give --user, --tenant or --tier")
+				return errors.New("the key needs an owner: set --user, --tenant or --tier")
 			}
 			key := apiKeyPrefix + rand.Text()
 			k.Hash = policy.HashKey(key).String()

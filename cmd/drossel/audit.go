@@ -32,20 +32,20 @@ func auditCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "audit",
 		Short: "Show who changed what, when and from where",
-		Long: `Audit asks all nodes which policies, limits of single keys, breakers and tokens were
-changed through them, and by whom. Each node keeps that for --audit-keep, on disk if it
-has a --data-dir. It needs a token with the role read.
+		Long: `Collects the changes to policies, overrides, breakers and access tokens from all nodes.
+Each node keeps its records for --audit-retention, on disk if it has a --data-dir. Nodes
+also log them as the message "audit", without customers' keys. Requires the role read.
 
-  WHO    the name of the caller's token and his address; "program" for the one that a
-         node is part of, or the file or key from which a node takes its policies
-  WHAT   what was changed, from what to what, and the --reason that he gave
+  WHO    the caller's token and address, "program" for an embedding program, or the
+         source of the node's policies
+  WHAT   the old and new values, and the caller's --reason
 
-With --json each line is one change, for other systems. Nodes write the same to their
-own log too, as the message "audit", without the keys of customers.
+With --json, prints one change per line.
 
-The exit code is 0 if all nodes have answered, 2 if some have not: they are named.`,
-		Example: "  drossel audit --since 30d --json > changes.jsonl",
-		Args:    cobra.NoArgs,
+Exit codes: 0 all nodes answered, 2 some did not, and are listed.`,
+		Example: `  drossel audit --since 30d --json > changes.jsonl
+  drossel audit --follow`,
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			since, err := readSince(f.since, time.Now())
 			if err != nil {
@@ -55,8 +55,10 @@ The exit code is 0 if all nodes have answered, 2 if some have not: they are name
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.since, "since", "7d", "`TIME` from when on: how long ago, such as 12h or 30d, or a date, such as 2026-01-31 or 2026-01-31T08:00:00Z")
-	flags.BoolVar(&f.follow, "follow", false, "go on, and show changes as they come")
+	flags.StringVar(&f.since, "since", "7d",
+		"show changes since this `TIME`: an age such as 12h or 30d, or a date such as 2026-01-31 or "+
+			"2026-01-31T08:00:00Z")
+	flags.BoolVar(&f.follow, "follow", false, "keep running, and print new changes")
 	addFlags(cmd, &f.addr, &f.asJSON)
 	return cmd
 }
@@ -167,7 +169,7 @@ func notAsked(missing map[string]string) error {
 	for _, id := range slices.Sorted(maps.Keys(missing)) {
 		lines = append(lines, id+": "+missing[id])
 	}
-	return cli.Unknown(errors.New("what was changed through these nodes is not shown: " + printable(strings.Join(lines, "; "))))
+	return cli.Unknown(errors.New("changes made through these nodes are missing: " + printable(strings.Join(lines, "; "))))
 }
 
 func jsonChanges(out io.Writer, records []node.AuditRecord) error {

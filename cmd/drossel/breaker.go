@@ -19,18 +19,20 @@ import (
 func breakerCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "breaker",
-		Short: "Deny all requests of a policy at once, and let them through again",
-		Long: `While the breaker of a policy is open, all nodes deny its checks and reservations.
-Exempt requests pass, and requests under way can end. The breaker never closes itself.
-It outlasts changes of the policies, and with --data-dir a restart of all nodes.
+		Short: "Stop and resume all requests of a policy",
+		Long: `While a policy's circuit breaker is open, all nodes deny its checks and reservations.
+Exempt requests pass, and requests in flight can finish. The breaker stays open until
+you close it, across policy changes and, with --data-dir, across a restart of all nodes.
 
-A policy with protect also has an automatic breaker for each backend. Status shows
-those that are open, and close closes them until calls fail again.`,
-		Example: "  drossel breaker open search --reason \"the index is rebuilt\"\n  drossel breaker status\n  drossel breaker close search",
+A policy with protect also has an automatic breaker for each backend. The command list
+shows those that are open, and close closes them until calls fail again.`,
+		Example: `  drossel breaker open search --reason "rebuilding the index"
+  drossel breaker list
+  drossel breaker close search`,
 	}
 	cmd.AddCommand(
-		breakerChangeCommand("open", "Deny all requests of a policy, at all nodes"),
-		breakerChangeCommand("close", "Let the limits of a policy decide again, at all nodes"),
+		breakerChangeCommand("open", "Deny all requests of a policy on all nodes"),
+		breakerChangeCommand("close", "Resume the requests of a policy on all nodes"),
 		breakerStatusCommand())
 	return cmd
 }
@@ -40,11 +42,10 @@ func breakerChangeCommand(verb, short string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   verb + " POLICY",
 		Short: short,
-		Long: short + `.
-It needs the role admin. Say why with --reason: operators see that, clients do not.
+		Long: `Requires the role admin. Operators can see the --reason, but clients cannot.
 
-The exit code is 0 if all nodes go by the change, 1 if it was refused, and 2 if some
-have not answered or are too old: they are named, and the others go by it.`,
+Exit codes: 0 all nodes applied the change, 1 it was rejected, 2 some nodes did not
+answer or are too old. Those are listed, and the others applied it.`,
 		Example: "  drossel breaker " + verb + " search --reason \"incident 4711\"",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -53,14 +54,14 @@ have not answered or are too old: they are named, and the others go by it.`,
 				return err
 			}
 			if !s.Kept && anyOpen(&s) {
-				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning: this node does not have the breaker on disk (--data-dir), so a restart of all nodes may close it")
+				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning: the breaker is not on disk (no --data-dir), so restarting all nodes may close it")
 			}
 			if s.Unchanged && !wantsJSON(cmd) {
 				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: the breaker was in this state already: only its time and reason changed")
 			}
 			err := showBreakers(cmd.OutOrStdout(), &s, wantsJSON(cmd), automaticClosed)
 			if anyOpen(&s) != (verb == "open") {
-				return errors.New("another change of the breaker has won over this one: run the command again if you still want it")
+				return errors.New("a concurrent change of the breaker took precedence: run the command again to override it")
 			}
 			return err
 		},
@@ -75,15 +76,15 @@ func breakerStatusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Aliases: []string{"status", "get"},
 		Use:     "list [POLICY]",
-		Short:   "Show which breakers are open, since when, by whom and why",
-		Long: `Status shows the breaker of a policy, or all that were ever opened by hand.
-It also shows the automatic breakers of protected backends that are open.
-It needs the role read.
+		Short:   "List breakers, with who opened them, when and why",
+		Long: `Shows one policy's breaker, or all that were ever opened manually, and the open
+automatic breakers of protected backends. Requires the role read.
 
-The exit code is 0 if all nodes have answered, 1 if the policy is unknown, and 2 if
-some nodes have not answered or are too old: they are named.`,
-		Example: "  drossel breaker status search --json",
-		Args:    cobra.MaximumNArgs(1),
+Exit codes: 0 all nodes answered, 1 unknown policy, 2 some nodes did not answer or are
+too old, and are listed.`,
+		Example: `  drossel breaker list
+  drossel breaker list search --json`,
+		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var s node.BreakerStatus
 			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/breakers?"+url.Values{"policy": args}.Encode(), nil, &s); err != nil {
@@ -128,7 +129,7 @@ func showBreakers(out io.Writer, s *node.BreakerStatus, asJSON bool, automatic s
 	if err != nil || len(s.Lack) == 0 {
 		return err
 	}
-	text := "these nodes may not go by that:"
+	text := "these nodes may not have this state:"
 	for _, id := range slices.Sorted(maps.Keys(s.Lack)) {
 		text += "\n  " + printable(id+": "+s.Lack[id])
 	}

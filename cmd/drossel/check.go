@@ -23,19 +23,18 @@ func checkCommand() *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "check [POLICY [KEY]]",
-		Short: "Ask a node for one decision",
-		Long: `Check takes a cost from the bucket of a key and says whether it was allowed: the
-exit code is 0 if so, 1 if denied, and 2 if nothing was decided: no node could be asked,
-or what was asked for is wrong, such as a policy that does not exist.
+		Short: "Check a request against its limits",
+		Long: `Consumes tokens from a key's limits, and prints whether the request is allowed. KEY is
+for policies with one key attribute; otherwise use --attr.
 
-  drossel check api ann                              one token of ann's
-  drossel check api ann --cost 0                     look, take nothing
-  drossel check api ann --wait                       wait, if the policy has a max_wait
-  drossel check --attr user=ann --attr route=/v1/chat    by all policies that match
-  drossel check llm --attr tenant=acme --attr model=large --costs input_tokens=800,output_tokens=90
-  drossel check jobs nightly --limit 10/min --burst 5    a limit of your own, no policy needed
-
-KEY is for policies with one key attribute; others are given by --attr.`,
+Exit codes: 0 allowed, 1 denied, 2 no decision, because no node answered or the request
+is invalid, such as for an unknown policy.`,
+		Example: `  drossel check api ann                                  # consume one token
+  drossel check api ann --cost 0                         # peek without consuming
+  drossel check api ann --wait                           # queue, if the policy has max_wait
+  drossel check --attr user=ann --attr route=/v1/chat    # use all matching policies
+  drossel check jobs nightly --limit 10/min --burst 5    # use an inline limit
+  drossel check llm acme --costs input_tokens=800,output_tokens=90`,
 		Args:        cobra.MaximumNArgs(2),
 		Annotations: map[string]string{decides: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -44,7 +43,7 @@ KEY is for policies with one key attribute; others are given by --attr.`,
 			case len(args) > 0:
 				req["policy"] = args[0]
 			case len(attrs) == 0:
-				return errors.New("name a POLICY, or give --attr NAME=VALUE to be decided by all policies that match")
+				return errors.New("name a POLICY, or give --attr NAME=VALUE to use all matching policies")
 			}
 			byUnit, err := amountsOf("costs", costs)
 			if err != nil {
@@ -88,7 +87,7 @@ KEY is for policies with one key attribute; others are given by --attr.`,
 				if how == policy.Price { // which follows from others
 					how = "output_tokens"
 				}
-				fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: limit %s counts %s, and this took none: say what it used, as with --costs %s=COUNT\n",
+				fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: limit %s counts %s, but this check consumed none: add --costs %s=COUNT\n",
 					d.LimitName, d.Unit, how)
 			}
 			if !d.Allowed {
@@ -103,18 +102,18 @@ KEY is for policies with one key attribute; others are given by --attr.`,
 	flags := cmd.Flags()
 	addAddr(cmd, &addr)
 	addWait(cmd, &wait)
-	flags.Int64Var(&cost, "cost", 1, "tokens to take of limits that count requests; 0 looks")
-	flags.StringSliceVar(&costs, "costs", nil, "costs by unit, `UNIT=COUNT,...`, for limits that count other units")
-	flags.StringArrayVar(&attrs, "attr", nil, "an attribute, `NAME=VALUE`; may be repeated")
-	flags.StringVar(&limit, "limit", "", "a `RATE` of your own instead of the policy's limits, such as 10/min")
-	flags.StringVar(&burst, "burst", "", "the burst of --limit, a `COUNT` (default: the count of the rate)")
-	flags.StringVar(&requestID, "request-id", "", "`TEXT` that names the request, to charge it once however often this is called")
+	flags.Int64Var(&cost, "cost", 1, "`COUNT` of tokens to consume from limits that count requests; 0 only peeks")
+	flags.StringSliceVar(&costs, "costs", nil, "costs for limits that count other units, as `UNIT=COUNT,...`")
+	flags.StringArrayVar(&attrs, "attr", nil, "request attribute, as `NAME=VALUE`; may be repeated")
+	flags.StringVar(&limit, "limit", "", "inline `RATE` to use instead of the policy's limits, such as 10/min")
+	flags.StringVar(&burst, "burst", "", "burst `COUNT` for --limit (default: the count of the rate)")
+	flags.StringVar(&requestID, "request-id", "", "idempotency `KEY`: repeated checks with it are charged once")
 	flags.BoolVar(&asJSON, "json", false, "print the decision as JSON")
 	settings.CommandLineOnly(flags, "request-id")
 	return cmd
 }
 
-// tookNone says whether a limit that counts a unit has nothing to do with the given costs.
+// tookNone reports whether costs consume nothing from a limit that counts unit.
 func tookNone(unit string, costs map[string]int64) bool {
 	switch unit {
 	case "", policy.Requests:
@@ -180,7 +179,7 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 	verdict, when := "allowed", ""
 	switch {
 	case d.Never:
-		verdict, when = "denied", ", and no wait can help"
+		verdict, when = "denied", ", and waiting does not help"
 	case !d.Allowed:
 		verdict, when = "denied", ", retry after "+inWords(d.RetryAfter)
 	case d.Wait != "":
@@ -199,13 +198,13 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 	switch by {
 	case "exempt", "no_policy", "missing_key", "invalid_api_key":
 		_, err := fmt.Fprintf(out, "%s: %s\n", verdict, map[string]string{
-			"exempt": "nothing limits this request", "no_policy": "no policy is for this request", "missing_key": "it lacks the key of " + d.Policy,
-			"invalid_api_key": "it has no valid API key",
+			"exempt": "nothing limits this request", "no_policy": "no policy matches this request", "missing_key": "the request is missing the key of " + d.Policy,
+			"invalid_api_key": "the request has no valid API key",
 		}[by])
 		return err
 	}
 	if d.Degraded {
-		by += " (degraded: the owner was not reached)"
+		by += " (degraded: the owner is unreachable)"
 	}
 	why := ""
 	if d.Denial != "" {

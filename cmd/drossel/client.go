@@ -62,13 +62,13 @@ func (c client) askWithin(ctx context.Context, timeout time.Duration, method, pa
 	defer res.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(res.Body, maxAnswer))
 	if err != nil {
-		return cli.Unknown(fmt.Errorf("the answer of %s: %w", c.addr, err))
+		return cli.Unknown(fmt.Errorf("read the response of %s: %w", c.addr, err))
 	}
 	if res.StatusCode != http.StatusOK {
 		return refusal(c.addr, res.StatusCode, text)
 	}
 	if err := json.Unmarshal(text, out); err != nil {
-		return cli.Unknown(fmt.Errorf("%s does not answer like a node: %w", c.addr, err))
+		return cli.Unknown(fmt.Errorf("%s is not a Drossel node: %w", c.addr, err))
 	}
 	return nil
 }
@@ -82,10 +82,10 @@ func refusal(addr string, status int, text []byte) error {
 		Error struct{ Code, Message string }
 	}
 	if status == http.StatusBadRequest && bytes.Contains(text, []byte("HTTP request to an HTTPS server")) {
-		return cli.Unknown(fmt.Errorf("%s speaks TLS: give --addr https://%s, and with --tls-ca the authority of its certificate", addr, addr))
+		return cli.Unknown(fmt.Errorf("%s requires TLS: use --addr https://%s, with --tls-ca for a private CA", addr, addr))
 	}
 	if json.Unmarshal(text, &answer) != nil || answer.Error.Message == "" {
-		return cli.Unknown(fmt.Errorf("%s answers %d and not like a node: is it the --http address?", addr, status))
+		return cli.Unknown(fmt.Errorf("unexpected response from %s (HTTP %d): is it the --http address of a node?", addr, status))
 	}
 	if status == http.StatusNotFound && strings.HasPrefix(answer.Error.Message, "no such path") {
 		return cli.Unknown(fmt.Errorf("the node at %s %w: upgrade it, or use another node", addr, errUnsupported))
@@ -93,7 +93,7 @@ func refusal(addr string, status int, text []byte) error {
 	err := errors.New(answer.Error.Message)
 	switch status {
 	case http.StatusUnauthorized:
-		err = fmt.Errorf("%w (this program sends what --token-file or DROSSEL_TOKEN says)", err)
+		err = fmt.Errorf("%w (set the access token with --token-file or DROSSEL_TOKEN)", err)
 	case http.StatusBadRequest, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge:
 		return err
 	}

@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 	"unicode"
 
@@ -16,7 +14,6 @@ import (
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
-	"github.com/drossel-dev/drossel/node/keyfiles"
 	"github.com/drossel-dev/drossel/transport/access"
 )
 
@@ -65,7 +62,7 @@ func setConnection(cmd *cobra.Command) error {
 	c := connection{token: strings.TrimSpace(text("token")), client: http.DefaultClient}
 	c.reason = strings.Join(strings.Fields(text("reason")), " ") // a header has one line
 	if strings.ContainsFunc(c.reason, unicode.IsControl) {
-		return errors.New("--reason has a control character: leave it out")
+		return errors.New("--reason must not contain control characters")
 	}
 	var tokenErr error
 	if name := text("token-file"); name != "" && (c.token == "" || given(cmd, "token-file")) {
@@ -92,15 +89,9 @@ func clientTLS(ca, name, cert, key string) (*tls.Config, error) {
 		return nil, nil
 	}
 	config := &tls.Config{ServerName: name}
-	if ca != "" {
-		text, err := os.ReadFile(ca)
-		if err != nil {
-			return nil, cli.Unknown(fmt.Errorf("--tls-ca: %w", err))
-		}
-		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM(keyfiles.PEM(text)) {
-			return nil, fmt.Errorf("--tls-ca: %s has no certificate in PEM", ca)
-		}
+	var err error
+	if config.RootCAs, err = cli.ReadCABundle("tls-ca", ca); err != nil {
+		return nil, err
 	}
 	if cert == "" {
 		return config, nil

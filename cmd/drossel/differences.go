@@ -24,21 +24,21 @@ func differencesCommand() *cobra.Command {
 	var top int
 	cmd := &cobra.Command{
 		Use:   "differences",
-		Short: "Show where Envoy's old rate limit service decides otherwise",
-		Long: `Differences asks a node how the rate limit service that Envoy asked before
-(--envoy-old of drossel serve) and Drossel have decided the same requests since the
-node started. Each node knows what it was asked itself.
+		Short: "Compare decisions with Envoy's previous rate limit service",
+		Long: `Shows how Drossel and the service at --envoy-old (a flag of drossel serve) have decided
+the same requests since the node started. Each node reports only the requests that it
+received. Keys are shown as clients sent them. Requires the role read.
 
-  AGREED           both have admitted, or both have denied
-  OLD DENIED       only the old service has denied
-  DROSSEL DENIED   only Drossel has denied
-  NOT COMPARED     only Drossel has decided
+  AGREED           both admitted, or both denied
+  OLD DENIED       only the old service denied
+  DROSSEL DENIED   only Drossel denied
+  NOT COMPARED     only Drossel decided
 
-The policy (none) has the descriptors that no policy is for. The keys that this shows
-are what clients sent. It needs a token with the role read.
+Descriptors that match no policy are listed under "(none)".
 
-The exit code is 0 if all decisions agree, 1 if some differ, 2 if that is not known.`,
-		Args: cobra.NoArgs,
+Exit codes: 0 all decisions agree, 1 some differ, 2 unknown.`,
+		Example: "  drossel differences --top 50",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if top < 0 {
 				return cli.Unknown(fmt.Errorf("--top is %d, want 0 or more", top))
@@ -48,13 +48,13 @@ The exit code is 0 if all decisions agree, 1 if some differ, 2 if that is not kn
 				return cli.Unknown(err)
 			}
 			if d.Answers == "" {
-				return cli.Unknown(errors.New("this node asks no old rate limit service: start it with --envoy-old HOST:PORT"))
+				return cli.Unknown(errors.New("this node has no old rate limit service to compare with: start it with --envoy-old HOST:PORT"))
 			}
 			return showDifferences(tableOut(cmd), &d, top, asJSON)
 		},
 	}
 	addFlags(cmd, &addr, &asJSON)
-	cmd.Flags().IntVar(&top, "top", 20, "how many `KEYS` to list, those that differ most; with --json all that are known")
+	cmd.Flags().IntVar(&top, "top", 20, "`NUMBER` of keys to list, by most differences; --json lists all")
 	return cmd
 }
 

@@ -19,28 +19,28 @@ func doctorCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Find what is wrong with a cluster, and say what to mend",
-		Long: `Doctor has one node examine all members: ports, seeds, clocks, versions, policies,
-the secret, certificates, Redis, disks and the ring. Each finding is a fact and
-what to do about it:
+		Short: "Diagnose problems in a cluster",
+		Long: `Has one node examine all members: ports, seeds, clocks, versions, policies, the cluster
+secret, certificates, Redis, disks and the ring. Each finding comes with a fix, and has
+a level:
 
-  problem  something does not work now
-  warning  something will go wrong, or would at the next failure
-  note     it may well be meant so
+  problem   something is broken now
+  warning   something will break, or would at the next failure
+  note      unusual, but possibly intended
 
 If a node does not start or join, run drossel doctor serve on its machine.
 
-The exit code is 0 if there is no problem and no warning, 1 if there is one, and 2
-if the node that was asked can't tell.`,
-		Example: "  drossel doctor --addr 10.0.0.7:7080\n  drossel doctor serve --config /etc/drossel/drossel.yaml",
-		Args:    cobra.NoArgs,
+Exit codes: 0 no problems or warnings, 1 at least one, 2 the node could not tell.`,
+		Example: `  drossel doctor --addr 10.0.0.7:7080
+  drossel doctor serve --config /etc/drossel/drossel.yaml`,
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var r doctor.Report
 			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/doctor", nil, &r); err != nil {
 				return cli.Unknown(fmt.Errorf("%w\nIf a node does not start or join, run drossel doctor serve with its settings on its machine", err))
 			}
 			if r.Summary == "" {
-				return cli.Unknown(fmt.Errorf("%s does not answer like a node: is it the --http address?", addr))
+				return cli.Unknown(fmt.Errorf("unexpected response from %s: is it the --http address of a node?", addr))
 			}
 			return showFindings(cmd, r, asJSON)
 		},
@@ -56,16 +56,14 @@ func doctorServeCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "serve",
-		Short: "Find why a node on this machine would not start or join",
-		Long: `Doctor serve takes the flags, the --config file and the environment of drossel
-serve, and tries what that would do: it reads policies and certificates, opens the
-ports for a moment, writes to the directories, and asks Redis, the seeds and their
-members. It starts no node, and does not join the cluster.
+		Short: "Diagnose why a node on this machine cannot start or join",
+		Long: `Takes the flags, --config file and environment of drossel serve, and tests them: it
+reads policies and certificates, briefly binds the ports, writes to the directories, and
+contacts Redis, the seeds and their members. It does not start a node or join the
+cluster. Run it as the node's user.
 
-Run it as the user that the node runs as.
-
-The exit code is 0 if there is no problem and no warning, 1 if there is one, and 2
-if the --config file can't be read.`,
+Exit codes: 0 no problems or warnings, 1 at least one, 2 the --config file is
+unreadable.`,
 		Example: "  sudo -u drossel drossel doctor serve --config /etc/drossel/drossel.yaml",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

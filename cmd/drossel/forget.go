@@ -11,22 +11,21 @@ func membersRemoveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Aliases: []string{"forget"},
 		Use:     "rm NAME",
-		Short:   "Drop a member that is gone for good",
-		Long: `Forget has the node at --addr drop a member from the list whose majority counts,
-without asking for a majority: that is for when there is none, because too many
-are gone at once. The other members hear of it from that node. A member that is
-silent for --forget is dropped without this wherever a majority is left.
+		Short:   "Remove a member that is permanently gone",
+		Long: `Has the node at --addr remove a voting member without a quorum, and notify the others.
+Use it when so many members are gone that no quorum is left. With a quorum, an
+unreachable member is removed automatically after --remove-after.
 
-Members without a majority go on by themselves after --heal, but limits with
-on_unreachable: deny stay closed until you forget the members that are gone. The
-same holds for keys whose owner and replica are both missing, until --heal is over.
+Members without a quorum continue on their own after --recover-after, but limits with
+"on_unreachable: deny" stay closed until you remove the missing members. So do keys
+whose owner and replica are both missing, until --recover-after has passed.
 
-Never forget a member that still runs but is cut off: both sides would decide, and
-admit up to twice what may be.
+Never remove a member that is still running behind a network partition: both sides would
+decide, and admit up to twice the limit.
 
-The exit code is 0 if it is forgotten, 1 if there is no such member, or it is the
-node that was asked, 2 if the node did not answer.`,
-		Example: "  drossel members forget n2 --addr 127.0.0.1:7082",
+Exit codes: 0 removed, 1 no such member or it is the node at --addr, 2 the node did not
+answer.`,
+		Example: "  drossel members rm n2 --addr 127.0.0.1:7082",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			in := struct {
@@ -38,7 +37,7 @@ node that was asked, 2 if the node did not answer.`,
 			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/members/forget", in, &out); err != nil {
 				return err
 			}
-			return printResult(cmd, out, "%s is forgotten\n", out.Forgotten)
+			return printResult(cmd, out, "removed %s\n", out.Forgotten)
 		},
 	}
 	addChangeFlags(cmd, &addr)

@@ -20,23 +20,22 @@ func forgetKeyCommand() *cobra.Command {
 	var addr, attribute string
 	var dry, keep bool
 	cmd := &cobra.Command{
-		Use:   "forget-key POLICY PART...",
-		Short: "Remove what is kept about a customer",
-		Long: `Forget-key removes what all nodes and Redis keep about a customer: limits of his own,
-his key in the record that drossel audit shows, and what was counted of him. With --attr
-it does so in all policies that have this attribute in their keys, and revokes his API
-keys.
+		Use:   "forget-key [POLICY KEY...]",
+		Short: "Erase a customer's data",
+		Long: `Removes a customer's overrides, their counters and their key in the audit log from all
+nodes and from Redis. With --attr, it does so in every policy whose key has that
+attribute, and revokes the customer's API keys.
 
-The customer then has a full limit at once. With --keep-counts what was counted stays
-until the limits are full again. It lies under a hash of the key, which only a node can
-make.
+The customer's limits reset at once. With --keep-counts, the counters stay until the
+limits have refilled, under a hash of the key that only a node can compute.
 
-The command says what it removed, what it could not reach, and what else there may be.
+The command reports what it removed, what was unreachable, and what may remain
+elsewhere.
 
-The exit code is 0 if all is removed, 1 if the key is invalid, 2 if something was not
-reached: try again then.`,
-		Example: "  drossel forget-key --attr user=ann --dry-run\n  drossel forget-key api ann",
-		Args:    cobra.ArbitraryArgs,
+Exit codes: 0 all removed, 1 invalid key, 2 something was unreachable, so try again.`,
+		Example: `  drossel forget-key --attr user=ann --dry-run
+  drossel forget-key api ann`,
+		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			in := map[string]any{"dry_run": dry}
 			if keep { // nodes of earlier versions do not know the word, and keep them anyway
@@ -68,9 +67,10 @@ reached: try again then.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&attribute, "attr", "", "`NAME=VALUE` of an attribute, such as user=ann: all keys with it, in all policies")
-	flags.BoolVar(&dry, "dry-run", false, "only say what would be removed")
-	flags.BoolVar(&keep, "keep-counts", false, "leave what was counted until the limits are full again, so that the customer has no full limit at once")
+	flags.StringVar(&attribute, "attr", "", "erase all keys with this attribute in all policies, as `NAME=VALUE`")
+	flags.BoolVar(&dry, "dry-run", false, "only print what would be removed")
+	flags.BoolVar(&keep, "keep-counts", false,
+		"keep the counters until the limits have refilled, so that the customer's limits do not reset")
 	addChangeFlags(cmd, &addr)
 	return cmd
 }
@@ -88,21 +88,21 @@ func printForgotten(out io.Writer, f *node.ForgottenKeys, dry bool) {
 		key := dash(strings.Join(k.Parts, " "))
 		if k.Limits {
 			limits++
-			say(out, "%s: limits of the key %s of policy %s\n", done, key, k.Policy)
+			say(out, "%s: the override for the key %s of policy %s\n", done, key, k.Policy)
 		}
 		if k.Counted {
-			say(out, "%s: what was counted of the key %s of policy %s\n", done, key, k.Policy)
+			say(out, "%s: the counters for the key %s of policy %s\n", done, key, k.Policy)
 		}
 	}
 	if limits == 0 {
-		say(out, "no key had limits of its own\n")
+		say(out, "no overrides found\n")
 	}
 	if f.APIKeys > 0 {
-		say(out, "%s: %d API keys, which do not count any more\n", done, f.APIKeys)
+		say(out, "%s: %d API keys\n", done, f.APIKeys)
 	}
-	say(out, "%s: the key in %d records of changes\n", done, f.Records)
+	say(out, "%s: the key in %d audit records\n", done, f.Records)
 	for _, what := range f.Stays {
-		say(out, "stays: %s\n", what)
+		say(out, "remains: %s\n", what)
 	}
 }
 
@@ -115,10 +115,10 @@ func notForgotten(f *node.ForgottenKeys) error {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(f.Missing)) {
-		lines = append(lines, fmt.Sprintf("records of changes at %s: %s", id, f.Missing[id]))
+		lines = append(lines, fmt.Sprintf("audit records at %s: %s", id, f.Missing[id]))
 	}
 	if lines == nil {
 		return nil
 	}
-	return cli.Unknown(errors.New("not all was reached, so try again later: " + printable(strings.Join(lines, "; "))))
+	return cli.Unknown(errors.New("some data was unreachable, so try again later: " + printable(strings.Join(lines, "; "))))
 }

@@ -68,26 +68,26 @@ func newImportFile(names []string, policy string, only bool) (*importFile, error
 		name := columnName(text)
 		if isColumn(text) {
 			if slices.Contains(f.columns, name) {
-				return nil, fmt.Errorf("column %q is there twice", text)
+				return nil, fmt.Errorf("column %q appears twice", text)
 			}
 			f.columns[i] = name
 			continue
 		}
 		if near := misspelt(name); near != "" {
-			return nil, fmt.Errorf("column %q is not known: did you mean %q? A column of your own needs another name", text, near)
+			return nil, fmt.Errorf("unknown column %q: did you mean %q? If it is unrelated, rename it", text, near)
 		}
 		f.ignored = append(f.ignored, strconv.Quote(text))
 	}
 	for _, name := range f.columns {
 		if part := partOf(name); part > 1 && !slices.Contains(f.columns, keyColumn(part-1)) {
-			return nil, fmt.Errorf("there is a column %q and none %q: name the parts of the key in their order", name, keyColumn(part-1))
+			return nil, fmt.Errorf("column %q needs a column %q: number the parts of the key consecutively", name, keyColumn(part-1))
 		}
 	}
 	switch has := slices.Contains(f.columns, "policy"); {
 	case policy == "" && !has:
-		return nil, errors.New("there is no column policy: add it, or say --policy")
+		return nil, errors.New("no column policy: add it, or use --policy")
 	case policy != "" && has:
-		return nil, errors.New("there is a column policy, and --policy is given: leave one out")
+		return nil, errors.New("the column policy conflicts with --policy: remove one of them")
 	}
 	return f, nil
 }
@@ -144,7 +144,7 @@ func (f *importFile) read(row sheet.Row) (l importLine, err error) {
 		case "true", "yes":
 			said[name] = true
 		default:
-			return l, fmt.Errorf("%s is %q, want true, or nothing", name, values[name])
+			return l, fmt.Errorf("%s is %q, want true or an empty cell", name, values[name])
 		}
 	}
 	k := keyLimits{
@@ -153,7 +153,7 @@ func (f *importFile) read(row sheet.Row) (l importLine, err error) {
 	}
 	if said["remove"] {
 		if k != (keyLimits{}) {
-			return l, errors.New("remove, and something else: leave one out")
+			return l, errors.New("remove cannot be combined with other values")
 		}
 		l.Limits = json.RawMessage("null")
 		return l, nil
@@ -176,13 +176,13 @@ func (f *importFile) values(row []string) (map[string]string, error) {
 		case !utf8.ValidString(value):
 			return nil, fmt.Errorf("%s is not UTF-8: save the file as CSV UTF-8", name)
 		case strings.Contains(value, "\n") && name != "limits":
-			return nil, fmt.Errorf("%s goes on for %d lines: is there a quote that does not end?", name, 1+strings.Count(value, "\n"))
+			return nil, fmt.Errorf("%s spans %d lines: is a closing quote missing?", name, 1+strings.Count(value, "\n"))
 		default:
 			values[name] = value
 		}
 	}
 	if more := len(row) - len(f.columns); more > 0 {
-		return nil, fmt.Errorf("%d values, want %d: is there a separator in a value? Put it in quotes", len(row), len(f.columns))
+		return nil, fmt.Errorf("%d values, want %d: put values that contain a separator in quotes", len(row), len(f.columns))
 	}
 	return values, nil
 }
@@ -195,7 +195,7 @@ func wrongKey(part string) string {
 	for _, r := range part {
 		switch {
 		case unicode.IsControl(r), r == '\ufeff', r == '\u200b', r == '\u2060':
-			return fmt.Sprintf("has the invisible character %U, which no program sends: type it anew", r)
+			return fmt.Sprintf("contains the invisible character %U: retype it", r)
 		}
 	}
 	return ""

@@ -20,23 +20,22 @@ func leasesCommand() *cobra.Command {
 	var top int
 	cmd := &cobra.Command{
 		Use:   "leases",
-		Short: "Show the hot keys, and who was lent how much of them",
-		Long: `Leases asks a node to gather from all members what they lend and what they were
-lent, for each key that is asked for often at nodes that do not own it.
+		Short: "Show hot keys and their leases",
+		Long: `Collects the leases of all members. A key's owner leases tokens to other nodes that
+often receive checks for it.
 
-  OUT         tokens that are lent now, and not reported as spent
-  LENDABLE    the most that may be: a quarter of BURST, nothing of a small one
-  RENEWALS/S  requests about leases that the owner answers
-  HOLDERS     nodes and what they may have; "denies" is by the owner's word that
-              there is nothing for a while
+  OUT          leased tokens that have not been reported as spent
+  LEASABLE     the maximum: a quarter of BURST, or none of a small burst
+  RENEWALS/S   lease requests that the owner answers per second
+  HOLDERS      nodes and their tokens; "denies" means that the owner has told the
+               node to deny for a while
 
-The keys that this shows are what clients sent. An owner knows only ids: if no
-holder names a key, its id is shown. It takes a quarter of a second, and two more
-if a member is silent.
+Keys are shown as clients sent them, or by ID if no holder knows the key. The command
+takes a quarter of a second, and two more seconds if a member is unreachable.
 
-The exit code is 0 if every member answered, 1 if not, 2 if the node did not
-answer.`,
-		Args: cobra.NoArgs,
+Exit codes: 0 all members answered, 1 some did not, 2 the node did not answer.`,
+		Example: "  drossel leases --top 5",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if top < 1 {
 				return fmt.Errorf("--top is %d, want 1 or more", top)
@@ -55,24 +54,24 @@ answer.`,
 			}
 			for _, m := range s.Members {
 				if m.Error != "" {
-					return &cli.ExitError{Code: cli.ExitNo, Err: fmt.Errorf("%s did not answer, so that something may be missing: %s", m.ID, m.Error)}
+					return &cli.ExitError{Code: cli.ExitNo, Err: fmt.Errorf("%s did not answer, so the list may be incomplete: %s", m.ID, m.Error)}
 				}
 			}
 			return nil
 		},
 	}
 	addFlags(cmd, &addr, &asJSON)
-	cmd.Flags().IntVar(&top, "top", 20, "how many `GROUPS` to list, those with the most tokens out")
+	cmd.Flags().IntVar(&top, "top", 20, "`NUMBER` of keys to list, by most leased tokens")
 	return cmd
 }
 
 func printLeases(out io.Writer, s *node.LeasesStatus) error {
 	if len(s.Groups) == 0 {
-		_, err := fmt.Fprintf(out, "nothing is lent, as %s sees it\n", s.Node)
+		_, err := fmt.Fprintf(out, "no leases, as seen by %s\n", s.Node)
 		return err
 	}
 	w := newTable(out)
-	fmt.Fprintln(w, "POLICY\tKEY\tOWNER\tOUT\tLENDABLE\tBURST\tRENEWALS/S\tHOLDERS")
+	fmt.Fprintln(w, "POLICY\tKEY\tOWNER\tOUT\tLEASABLE\tBURST\tRENEWALS/S\tHOLDERS")
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		key := printable(g.Key)

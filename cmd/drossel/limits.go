@@ -16,23 +16,18 @@ func overrideCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Aliases: []string{"limits", "overrides"},
 		Use:     "override",
-		Short:   "Give single keys limits of their own",
-		Long: `Limits reads and writes the limits store: what a key of a policy has in place of
-what its policy would give it, a tier of the policy, limits of its own, or none.
-It lies at the key's owner, has a copy at another node, and is on disk where nodes
-have a --data-dir. A change counts at all nodes at once.
+		Short:   "Manage per-key overrides",
+		Long: `An override gives one key a tier of its policy, its own limits, or no limits. It is
+stored on the key's owner and a replica, on disk if they have a --data-dir, and takes
+effect on all nodes at once.
 
-  drossel limits set api acme --tier gold
-  drossel limits set api acme --rate 500/s --burst 1000
-  drossel limits set llm acme gpt-x --limits '[{name: in, rate: 1M/min}]'
-  drossel limits get api acme
-  drossel limits rm api acme
-  drossel limits list --policy api
-  drossel limits import customers.csv --policy api
-
-A limit has the name of one of the policy, if the policy has several, and what is not
-said of it (its unit, say) is as it is there. The other limits of the key stay as they
-are, unless --only is given. So a key with a rate of its own keeps its daily quota.`,
+If the policy has several limits, name the one to change. It inherits the fields that
+you omit, such as its unit. The key's other limits stay unless you use --only, so a key
+with its own rate keeps its daily quota.`,
+		Example: `  drossel override set api acme --tier gold
+  drossel override get api acme
+  drossel override list --policy api
+  drossel override rm api acme`,
 	}
 	cmd.AddCommand(limitsListCommand(), limitsGetCommand(), limitsSetCommand(), limitsRemoveCommand(),
 		limitsImportCommand())
@@ -67,7 +62,7 @@ func (k keyLimits) json() (json.RawMessage, error) {
 	case ways != 1 || k.rate != "" && k.quota != "":
 		return nil, errors.New("want one of tier, unlimited, rate, quota and limits")
 	case k.rate == "" && k.burst != "" || k.rate == "" && k.quota == "" && k.name != "":
-		return nil, errors.New("burst and name belong to a rate or quota, of which name is the limit: leave them out")
+		return nil, errors.New("burst needs a rate, and name needs a rate or a quota")
 	case k.tier != "":
 		return json.Marshal(map[string]string{"tier": k.tier})
 	case k.unlimited:
@@ -112,15 +107,17 @@ func limitsSetCommand() *cobra.Command {
 	var only bool
 	cmd := &cobra.Command{
 		Use:   "set POLICY KEY...",
-		Short: "Give a key a tier, limits of its own, or none",
-		Long: `Set gives one key of a policy a tier of the policy (--tier), a limit of its own
-(--rate or --quota), several (--limits, as in a policy), or none (--unlimited). The
-key has as many parts as the policy has key attributes.
+		Short: "Give a key a tier, its own limits, or no limits",
+		Long: `Use one of --tier, --rate, --quota, --limits and --unlimited. Give one KEY argument for
+each key attribute of the policy.
 
-Limits change those of the same name, and the others stay as they are: those that the
-key has of its own, of a tier, or of the policy. With --only the key has no others.
+A limit replaces the one with the same name. The key keeps its other limits, whether
+from an override, a tier or the policy, unless you use --only.
 
-The exit code is 0 if it is set, 1 if it is wrong, 2 if no node could be asked.`,
+Exit codes: 0 set, 1 invalid input, 2 no node answered.`,
+		Example: `  drossel override set api acme --tier gold
+  drossel override set api acme --rate 500/s --burst 1000
+  drossel override set llm acme gpt-x --limits '[{name: in, rate: 1M/min}]'`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			k.keepOthers = !only
@@ -133,13 +130,14 @@ The exit code is 0 if it is set, 1 if it is wrong, 2 if no node could be asked.`
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&k.tier, "tier", "", "`NAME` of a tier of the policy")
-	flags.StringVar(&k.rate, "rate", "", "`COUNT/PERIOD`, such as 500/s")
-	flags.StringVar(&k.burst, "burst", "", "`COUNT` that may come at once (default: the count of the rate)")
-	flags.StringVar(&k.quota, "quota", "", "`COUNT/PERIOD` of the calendar, such as 10k/month")
-	flags.StringVar(&k.name, "name", "", "`NAME` of the limit, if the policy has several")
-	flags.StringVar(&k.limits, "limits", "", "`LIST` of limits as in a policy, such as '[{name: in, rate: 1M/min}]'")
-	flags.BoolVar(&k.unlimited, "unlimited", false, "nothing limits the key")
-	flags.BoolVar(&only, "only", false, "the key has no other limits than these")
+	flags.StringVar(&k.rate, "rate", "", "rate limit as `COUNT/PERIOD`, such as 500/s")
+	flags.StringVar(&k.burst, "burst", "", "burst `COUNT` for --rate (default: the count of the rate)")
+	flags.StringVar(&k.quota, "quota", "", "calendar quota as `COUNT/PERIOD`, such as 10k/month")
+	flags.StringVar(&k.name, "name", "", "`NAME` of the limit to change, if the policy has several")
+	flags.StringVar(&k.limits, "limits", "",
+		"`LIST` of limits in policy syntax, such as '[{name: in, rate: 1M/min}]'")
+	flags.BoolVar(&k.unlimited, "unlimited", false, "exempt the key from all limits")
+	flags.BoolVar(&only, "only", false, "remove the key's other limits")
 	addChangeFlags(cmd, &addr)
 	return cmd
 }
@@ -147,9 +145,10 @@ The exit code is 0 if it is set, 1 if it is wrong, 2 if no node could be asked.`
 func limitsRemoveCommand() *cobra.Command {
 	var addr string
 	cmd := &cobra.Command{
-		Use:   "rm POLICY KEY...",
-		Short: "Have a key get what its policy gives it again",
-		Args:  cobra.MinimumNArgs(1),
+		Use:     "rm POLICY KEY...",
+		Short:   "Remove a key's override, so that its policy's limits apply",
+		Example: "  drossel override rm api acme",
+		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return limitsChange(cmd, addr, http.MethodDelete, args, nil)
 		},
@@ -170,7 +169,10 @@ type keyStored struct {
 	Error     *struct{ Code, Message string } `json:"error,omitempty"`
 }
 
-const alreadySet = "nothing changed: already set"
+const (
+	alreadySet = "nothing changed: already set"
+	notDurable = "drossel: warning: stored only in the memory of %s (no --data-dir, no replica): a restart loses it\n"
+)
 
 // limitsChange has a node change what a key has. It does not repeat the key, which may be a secret.
 func limitsChange(cmd *cobra.Command, addr, method string, args []string, in any) error {
@@ -201,18 +203,18 @@ func limitsChange(cmd *cobra.Command, addr, method string, args []string, in any
 		fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: the key is not limited by: %s\n", printable(strings.Join(out.Dropped, ", ")))
 	}
 	if !out.Kept && !out.Copied {
-		fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: only in the memory of %s (no --data-dir, no other node): it is lost with that\n", out.Owner)
+		fmt.Fprintf(cmd.ErrOrStderr(), notDurable, out.Owner)
 	}
 	return nil
 }
 
-// safe says where it is beside.
+// safe describes how durable the change is.
 func (k *keyStored) safe() (text string) {
 	if k.Kept {
 		text += ", on its disk"
 	}
 	if k.Copied {
-		text += ", with a copy at another node"
+		text += ", with a replica on another node"
 	}
 	return text
 }
@@ -220,11 +222,11 @@ func (k *keyStored) safe() (text string) {
 func limitsGetCommand() *cobra.Command {
 	var addr string
 	cmd := &cobra.Command{
-		Use:   "get POLICY KEY...",
-		Short: "Show what a key has of its own",
-		Long: `Get prints what a key has of its own, as JSON. The exit code is 1 if it has
-nothing, or there is no such policy, 2 if no node could be asked.`,
-		Args: cobra.MinimumNArgs(1),
+		Use:     "get POLICY KEY...",
+		Short:   "Print a key's override as JSON",
+		Long:    "Exit codes: 0 found, 1 no such override or policy, 2 no node answered.",
+		Example: "  drossel override get api acme",
+		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var out struct{ Limits json.RawMessage }
 			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, keyPath(args), nil, &out); err != nil {

@@ -34,32 +34,31 @@ func limitsImportCommand() *cobra.Command {
 	var addr string
 	cmd := &cobra.Command{
 		Use:   "import FILE.csv",
-		Short: "Give many keys limits of their own",
-		Long: `Import reads a table and sets what each line says. One of its first lines names the
-columns, in capitals or not:
+		Short: "Import overrides from a CSV file",
+		Long: `A header row near the top names the columns, in any case:
 
-  policy      of which policy, if --policy does not say it for all
-  key         the key; key2, key3 ... further parts, where it has several
-  tier        a tier of the policy
-  rate burst  a limit of its own; quota in place of rate
-  name        of that limit, if the policy has several
-  limits      several limits, as in a policy
-  unlimited   true: nothing limits the key
-  remove      true: what its policy gives it
+  policy        the policy, unless --policy is given
+  key           the key; key2, key3 and so on are its further parts
+  tier          a tier of the policy
+  rate, burst   a rate limit
+  quota         a calendar quota
+  name          the name of that limit, if the policy has several
+  limits        several limits, in policy syntax
+  unlimited     true exempts the key from all limits
+  remove        true removes the key's override
 
-Each line has one of tier, rate, quota, limits, unlimited and remove. A limit changes
-only the one of that name, as with limits set; --only replaces all that the key has.
-Other columns are left alone, and so are empty rows and spaces around values.
+Each line sets one of tier, rate, quota, limits, unlimited and remove. A limit replaces
+only the one with the same name, unless you use --only. Other columns, empty rows and
+spaces around values are ignored.
 
-FILE is a table as a spreadsheet saves it, with commas, semicolons or tabs, as UTF-8
-or UTF-16, or - for the standard input. Lines that are refused are shown, and the
-others are set: importing again changes nothing that is so already. A key that is
-there twice with different limits is refused in both lines.
+The file may use commas, semicolons or tabs, in UTF-8 or UTF-16; - reads stdin. Rejected
+lines are reported and the others are imported. If two lines give a key different
+limits, both are rejected. Importing is idempotent.
 
-The exit code is 0 if all are set, 1 if a line was refused, 2 if a node could not
-be asked.`,
-		Example: "  drossel limits import customers.csv --policy api --dry-run\n  drossel limits import customers.csv --policy api",
-		Args:    cobra.ExactArgs(1),
+Exit codes: 0 all lines imported, 1 a line was rejected, 2 no node answered.`,
+		Example: `  drossel override import customers.csv --policy api --dry-run
+  drossel override import customers.csv --policy api`,
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			im.client, im.name = client{addr}, args[0]
 			in, err := again(cmd.InOrStdin(), args[0])
@@ -81,9 +80,9 @@ be asked.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&im.policy, "policy", "", "`NAME` of the policy of all lines")
-	flags.BoolVar(&im.only, "only", false, "limits replace all that a key has, also those that the line does not name")
-	flags.BoolVar(&im.dryRun, "dry-run", false, "say what would change, and change nothing")
+	flags.StringVar(&im.policy, "policy", "", "`NAME` of the policy for all lines")
+	flags.BoolVar(&im.only, "only", false, "also remove each key's limits that its line does not name")
+	flags.BoolVar(&im.dryRun, "dry-run", false, "only print what would change")
 	addChangeFlags(cmd, &addr)
 	return cmd
 }
@@ -174,11 +173,11 @@ func (im *importer) each(in io.Reader, do func(l importLine, err error) error) e
 	raw := bufio.NewReader(in)
 	begins, _ := raw.Peek(4) // what can't be read will be tried again
 	if string(begins) == "PK\x03\x04" {
-		return fmt.Errorf("%s: this is a workbook and not a table of text: save it as CSV UTF-8", im.name)
+		return fmt.Errorf("%s: this is a spreadsheet workbook: save it as CSV UTF-8", im.name)
 	}
 	table, err := sheet.Open(raw, isColumn)
 	if errors.Is(err, sheet.ErrNoColumns) {
-		return fmt.Errorf("%s: %w: want one with %s", im.name, err, strings.Join(importColumns, ", "))
+		return fmt.Errorf("%s: %w: want a header row with some of %s", im.name, err, strings.Join(importColumns, ", "))
 	}
 	if err != nil {
 		return cli.Unknown(fmt.Errorf("%s: %w", im.name, err))
@@ -278,7 +277,7 @@ func (im *importer) contradicts(l *importLine) error {
 	if other == l.line {
 		other = is.other
 	}
-	return fmt.Errorf("line %d has the same key with other limits: leave one out, or write both limits into a column limits", other)
+	return fmt.Errorf("line %d has the same key with different limits: remove one line, or put both in the column limits", other)
 }
 
 // importResult is what a node says of one line: keyStored, or of a dry run what would change.
@@ -301,7 +300,7 @@ func (im *importer) send(ctx context.Context, batch []importLine) error {
 		return ofOlderNode(err)
 	}
 	if len(out.Results) != len(batch) {
-		return cli.Unknown(fmt.Errorf("%s answers about %d of %d keys", im.client.addr, len(out.Results), len(batch)))
+		return cli.Unknown(fmt.Errorf("%s returned results for %d of %d keys", im.client.addr, len(out.Results), len(batch)))
 	}
 	var again []importLine
 	for i := range out.Results {

@@ -106,14 +106,13 @@ func (im *importer) counts() map[string]int {
 // report says what has become of the file.
 func (im *importer) report(out, notes io.Writer) {
 	if len(im.ignored) > 0 {
-		fmt.Fprintf(notes, "%s: not read: column %s\n", im.name, strings.Join(im.ignored, ", "))
+		fmt.Fprintf(notes, "%s: ignored column %s\n", im.name, strings.Join(im.ignored, ", "))
 	}
 	if im.composed.count > 0 {
-		fmt.Fprintf(notes, "%s: %s: accents are stored apart from their letters there, as macOS does: the keys are taken as programs send them, "+
-			"each letter with its accent\n", im.name, &im.composed)
+		fmt.Fprintf(notes, "%s: %s: keys with decomposed accents (NFD) were normalized to NFC\n", im.name, &im.composed)
 	}
 	if im.repeated.count > 0 {
-		fmt.Fprintf(notes, "%s: %s: the same as a line before\n", im.name, &im.repeated)
+		fmt.Fprintf(notes, "%s: %s: duplicate of an earlier line\n", im.name, &im.repeated)
 	}
 	show := func(to io.Writer, lines []lineError, all int) {
 		for _, e := range lines {
@@ -125,7 +124,7 @@ func (im *importer) report(out, notes io.Writer) {
 	}
 	if im.dryRun {
 		show(out, im.changes, im.fresh+im.changed)
-		fmt.Fprintf(out, "%d new, %d changed, %d the same, %d refused: a dry run changes nothing\n", im.fresh, im.changed, im.same, im.refused)
+		fmt.Fprintf(out, "%d new, %d changed, %d unchanged, %d refused: a dry run changes nothing\n", im.fresh, im.changed, im.same, im.refused)
 	} else {
 		fmt.Fprintf(out, "%d set, %d refused\n", im.set, im.refused)
 	}
@@ -134,6 +133,6 @@ func (im *importer) report(out, notes io.Writer) {
 		fmt.Fprintf(notes, "drossel: warning: %s not limited by: %s\n", counted(im.dropped[limits], "key is", "keys are"), printable(limits))
 	}
 	if im.unsafe > 0 {
-		fmt.Fprintf(notes, "drossel: warning: %d are only in the memory of one node (no --data-dir, no other node)\n", im.unsafe)
+		fmt.Fprintf(notes, "drossel: warning: %d are only in the memory of one node (no --data-dir, no replica)\n", im.unsafe)
 	}
 }

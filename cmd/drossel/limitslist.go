@@ -23,19 +23,15 @@ func limitsListCommand() *cobra.Command {
 	var l lister
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the keys that have limits of their own",
-		Long: `List asks the cluster for all keys that have limits of their own, page by page, so that
-there may be millions. The keys of a page are in the order of their names; the pages
-follow each other in an order of their own. Of keys that are secrets only dots are
-shown.
+		Short: "List overrides",
+		Long: `Fetches the overrides page by page, so it works for millions. Keys are sorted only
+within a page, and secret keys are shown as dots. With --json, prints one object per
+line.
 
-With --most it stops after so many keys and says with which --after to go on. With
---json each key is a line of its own.
-
-The exit code is 0, also if there is none, 1 if what was asked for is wrong, 2 if no
-node could be asked.`,
-		Example: "  drossel limits list --policy api --prefix acme\n  drossel limits list --json > keys.jsonl",
-		Args:    cobra.NoArgs,
+Exit codes: 0 listed, even if there are none, 1 invalid input, 2 no node answered.`,
+		Example: `  drossel override list --policy api --prefix acme
+  drossel override list --json > overrides.jsonl`,
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if l.most < 0 {
 				return fmt.Errorf("--max-results is %d, want 1 or more, or 0 for all", l.most)
@@ -44,10 +40,11 @@ node could be asked.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&l.policy, "policy", "", "`NAME` of the policy whose keys are listed (default: all)")
-	flags.StringVar(&l.prefix, "prefix", "", "`TEXT` that keys begin with")
-	flags.StringVar(&l.after, "after", "", "`PLACE` to go on from, as the last list said")
-	flags.IntVar(&l.most, "max-results", 0, "`NUMBER` of keys to list at the most; 0 for all")
+	flags.StringVar(&l.policy, "policy", "", "list only the policy with this `NAME`")
+	flags.StringVar(&l.prefix, "prefix", "", "list only keys that start with `PREFIX`")
+	flags.StringVar(&l.after, "after", "", "continue from the `CURSOR` that the previous call printed")
+	flags.IntVar(&l.most, "max-results", 0,
+		"stop after this `NUMBER` of keys, and print a cursor for --after (default: all)")
 	settings.Alias(flags, "max-results", "most")
 	addFlags(cmd, &l.addr, &l.asJSON)
 	return cmd
@@ -91,7 +88,7 @@ func (l *lister) run(cmd *cobra.Command) error {
 		var page listedPage
 		if err := (client{l.addr}).ask(cmd.Context(), http.MethodGet, "/v1/limits?"+query.Encode(), nil, &page); err != nil {
 			if strings.Contains(err.Error(), "this path wants POST") {
-				err = cli.Unknown(fmt.Errorf("the node at %s is of an earlier version, which can't list keys: update it", l.addr))
+				err = cli.Unknown(fmt.Errorf("the node at %s runs an older version that cannot list overrides: upgrade it", l.addr))
 			}
 			return err
 		}
@@ -105,14 +102,14 @@ func (l *lister) run(cmd *cobra.Command) error {
 	}
 	notes := cmd.ErrOrStderr()
 	if listed == 0 && !l.asJSON {
-		fmt.Fprintln(notes, "no key has limits of its own that is asked for")
+		fmt.Fprintln(notes, "no overrides found")
 	}
 	if unnamed > 0 {
-		fmt.Fprintf(notes, "drossel: warning: %s limits of their own and can't be listed: an earlier version set them, without their names. "+
-			"Set them again, as by limits import\n", counted(unnamed, "more key has", "more keys have"))
+		fmt.Fprintf(notes, "drossel: warning: %s cannot be listed, because an older version did not store key names. "+
+			"Set them again with drossel override import\n", counted(unnamed, "more override", "more overrides"))
 	}
 	if l.after != "" {
-		fmt.Fprintf(notes, "there may be more: go on with --after %s\n", l.after)
+		fmt.Fprintf(notes, "there may be more: continue with --after %s\n", l.after)
 	}
 	return nil
 }
@@ -131,7 +128,7 @@ func (l *lister) print(out io.Writer, keys []json.RawMessage, first bool) error 
 	for i, raw := range keys {
 		var k listedKey
 		if err := json.Unmarshal(raw, &k); err != nil {
-			return cli.Unknown(fmt.Errorf("%s does not answer like a node: %w", l.addr, err))
+			return cli.Unknown(fmt.Errorf("unexpected response from %s: %w", l.addr, err))
 		}
 		rows[i] = [3]string{k.Policy, k.text(), spokenLimits(k.Limits)}
 	}
@@ -200,9 +197,9 @@ func spokenLimits(text json.RawMessage) string {
 	case has.Tier != "" && all == nil:
 		return "tier " + has.Tier
 	case has.Tier != "":
-		all = append(all, "others of tier "+has.Tier)
+		all = append(all, "others from tier "+has.Tier)
 	case has.KeepOthers:
-		all = append(all, "others of the policy")
+		all = append(all, "others from the policy")
 	}
 	return strings.Join(all, ", ")
 }

@@ -122,16 +122,16 @@ func TestCustomers(t *testing.T) {
 			}
 			s := limits("", args...)
 			for _, want := range []string{
-				"customers.csv: not read: column \"Notes\"\n",
-				"customers.csv:3: line 5 has the same key with other limits", "customers.csv:5: line 3 has the same key with other limits",
-				"customers.csv: line 6: accents are stored apart from their letters", "customers.csv:7: ", "this may be 1000/s or 1/s",
-				"customers.csv: line 8: the same as a line before\n",
+				"customers.csv: ignored column \"Notes\"\n",
+				"customers.csv:3: line 5 has the same key with different limits", "customers.csv:5: line 3 has the same key with different limits",
+				"customers.csv: line 6: keys with decomposed accents", "customers.csv:7: ", "this may be 1000/s or 1/s",
+				"customers.csv: line 8: duplicate of an earlier line\n",
 			} {
 				if !strings.Contains(s.errors, want) {
 					t.Errorf("%s: %q is missing in\n%s", what, want, s.errors)
 				}
 			}
-			if s.code != 1 || !strings.Contains(s.out, want) || dry && !strings.Contains(s.out, "2 new, 0 changed, 0 the same, 3 refused: a dry run changes nothing") {
+			if s.code != 1 || !strings.Contains(s.out, want) || dry && !strings.Contains(s.out, "2 new, 0 changed, 0 unchanged, 3 refused: a dry run changes nothing") {
 				t.Errorf("%s: %+v, want %s", what, s, want)
 			}
 			for key, text := range map[string]string{"ann": `{"tier":"gold"}`, composed: `{"keep_others":true,"limits":[{"name":"minute","rate":"5/s"}]}`, "bob": "", "eve": "", decomposed: ""} {
@@ -145,7 +145,7 @@ func TestCustomers(t *testing.T) {
 		}
 		s := limits("key,tier,rate\nann,,8/s\n"+composed+",,5/s\nzoe,gold,\n", "import", "-", "--policy", "api", "--dry-run")
 		for _, want := range []string{
-			`-:2: changed: {"limits":[{"name":"minute","rate":"8/s"}],"tier":"gold"}, was {"tier":"gold"}`, "1 new, 1 changed, 1 the same, 0 refused",
+			`-:2: changed: {"limits":[{"name":"minute","rate":"8/s"}],"tier":"gold"}, was {"tier":"gold"}`, "1 new, 1 changed, 1 unchanged, 0 refused",
 		} {
 			if s.code != 0 || !strings.Contains(s.out, want) {
 				t.Errorf("%s: %+v, want %s", what, s, want)
@@ -169,7 +169,7 @@ func TestLimitsList(t *testing.T) {
 	}
 	all := limits("", "list")
 	if lines := strings.Count(all.out, "\n"); all.code != 0 || lines != 2503 || strings.Contains(all.out, "s3cret") || strings.Contains(all.out, "\x1b") ||
-		!strings.Contains(all.out, `"zoe\x1b[2J"`) || !strings.Contains(all.out, "minute 5/s burst 2000000, others of the policy\n") || !strings.Contains(all.out, "...") {
+		!strings.Contains(all.out, `"zoe\x1b[2J"`) || !strings.Contains(all.out, "minute 5/s burst 2000000, others from the policy\n") || !strings.Contains(all.out, "...") {
 		t.Errorf("%d lines: %.900s", lines, all.out)
 	}
 	if s := limits("", "list", "--json", "--policy", "tokens"); s.code != 0 || !strings.HasPrefix(s.out, `{"policy":"tokens","parts":[null],"limits":{"keep_others":true,"limits":[{"rate":"5/s"}]},"number":`) {
@@ -178,7 +178,7 @@ func TestLimitsList(t *testing.T) {
 	if s := limits("", "list", "--prefix", "user-000"); s.code != 0 || !strings.HasPrefix(s.out, "POLICY  KEY        LIMITS\napi     user-0000  tier gold\napi     user-0001  tier gold\n") {
 		t.Error(s)
 	}
-	if s := limits("", "list", "--prefix", "nobody"); s.code != 0 || s.out != "" || !strings.Contains(s.errors, "no key") {
+	if s := limits("", "list", "--prefix", "nobody"); s.code != 0 || s.out != "" || !strings.Contains(s.errors, "no overrides found") {
 		t.Error(s)
 	}
 	seen, after := 0, ""
@@ -228,11 +228,11 @@ func TestLimitsAtOlderNode(t *testing.T) {
 		want        string // that is set, or said
 	}{
 		{"", "set api bob --rate 7/h", 0, `{"limits":[{"name":"minute","rate":"7/h"}]}`},
-		{"", "set both bob --rate 7/h --name minute", 2, "the node is of an earlier version: it can't change one limit of a key"},
+		{"", "set both bob --rate 7/h --name minute", 2, "the node runs an older version: it cannot change one limit of a key"},
 		{"", "set both bob --rate 7/h --name minute --only", 0, `{"limits":[{"name":"minute","rate":"7/h"}]}`},
 		{"key,rate\nbob,7/h\n", "import - --policy api", 0, `"limits":{"limits":[{"name":"minute","rate":"7/h"}]}`},
-		{"key,rate,name\nbob,7/h,day\n", "import - --policy both", 2, "the node is of an earlier version"},
-		{"key,tier\nbob,gold\n", "import - --policy api --dry-run", 2, "it can't say what would change"},
+		{"key,rate,name\nbob,7/h,day\n", "import - --policy both", 2, "the node runs an older version"},
+		{"key,tier\nbob,gold\n", "import - --policy api --dry-run", 2, "it does not support --dry-run"},
 	} {
 		set = nil
 		s := drossel(t, c.stdin, append(append([]string{"limits"}, strings.Fields(c.args)...), "--addr", server.URL)...)

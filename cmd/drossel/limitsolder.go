@@ -15,9 +15,9 @@ import (
 // ofOlderNode returns the error of a node that is of a version before a field of its API that this program sends, and others as they are.
 func ofOlderNode(err error) error {
 	for field, text := range map[string]string{
-		"keep_others": "it can't change one limit of a key and leave the others: update it, or replace all with --only",
-		"dry_run":     "it can't say what would change: update it",
-		"force":       "it refuses nothing for what other nodes know: leave --force out, or update it",
+		"keep_others": "it cannot change one limit of a key and keep the others: upgrade it, or replace all with --only",
+		"dry_run":     "it does not support --dry-run: upgrade it",
+		"force":       "it does not support or need --force: omit it",
 	} {
 		if strings.Contains(err.Error(), "unknown field "+strconv.Quote(field)) {
 			return &olderNodeError{field, text}
@@ -33,7 +33,7 @@ func ofNodeWithout(words []policy.Word, file string, err error) error {
 	}
 	for _, w := range words {
 		if strings.Contains(err.Error(), fmt.Sprintf("%s:%d:", file, w.Line)) {
-			return fmt.Errorf("%w\nthe node that was asked is of an earlier version, which does not know %s: update it, or ask another", err, w.Text)
+			return fmt.Errorf("%w\nthe node runs an older version that does not support %s: upgrade it, or use another node", err, w.Text)
 		}
 	}
 	return err
@@ -42,7 +42,7 @@ func ofNodeWithout(words []policy.Word, file string, err error) error {
 // olderNodeError says that a node does not know a field of the API.
 type olderNodeError struct{ field, text string }
 
-func (e *olderNodeError) Error() string { return "the node is of an earlier version: " + e.text }
+func (e *olderNodeError) Error() string { return "the node runs an older version: " + e.text }
 
 // Unwrap has the command exit as if the node had not answered.
 func (e *olderNodeError) Unwrap() error { return cli.Unknown(errors.New(e.text)) }

@@ -30,31 +30,33 @@ func membersListCommand() *cobra.Command {
 	var expect int
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "Show who counts, who is alive, and what they wait for",
-		Long: `Members asks a node for its list of members, those whose majority counts, and for
-guests, and has it ask each of them.
+		Short: "List the members and their state",
+		Long: `Lists voting and non-voting members, and queries each of them. A warning below the table
+explains each member that is waiting for something.
 
-  ZONE        its availability zone; shown if any member has one
-  STATE       joining, active, leaving; guest if it is not on the list, silent if it
-              was not heard for as long as authority lasts, lost if it is given up
-  HEARD       how long ago the node that was asked heard it
-  PARTITIONS  how many it owns, COPIES of how many of others it keeps a copy
-  POLICIES    which it goes by; "not its own" if what drossel policy apply has brought
-              goes before its own file or key, until drossel policy withdraw
+  ZONE          availability zone, if any member has one
+  STATE         joining, active, leaving, guest (non-voting), silent (not heard for
+                as long as its authority lasts) or lost (presumed dead)
+  HEARD         time since the queried node last heard from it
+  PARTITIONS    partitions that it owns
+  REPLICAS      partitions of other members that it replicates
+  POLICIES      the policies that it uses; "not local" if applied policies
+                take precedence over its own source
 
-and with --wide
+With --wide:
 
-  ACKS        how long ago it has acknowledged the node that was asked
-  AUTHORITY   how long it may decide without hearing from anybody
-  PEER, GROUPS, EPOCH and INCARNATION: its address, the buckets that it has, and
-              which list of members and which start of it these are
+  PEER          its address for other nodes
+  ACKS          time since it last acknowledged the queried node
+  AUTHORITY     how long it may decide without hearing from others
+  GROUPS        groups of buckets that it holds
+  EPOCH         version of its member list
+  INCARNATION   identifies this run of its process
 
-Below, a line for each that waits for something says what for, and what to do.
-
-The exit code is 0 if every member answered, all have the same list and none waits
-for anything, 1 if not, 2 if the node did not answer. With --expect N there must be
-that many members too, each acknowledging the others, and every partition must have
-an owner, so that a script can wait for a cluster to be whole.`,
+Exit codes: 0 all members answer, agree on the list and wait for nothing, 1 otherwise, 2
+the node did not answer. With --expect N, success also requires N members that
+acknowledge each other and an owner for every partition, so scripts can wait for it.`,
+		Example: `  drossel members list
+  until drossel members list --expect 3; do sleep 1; done`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if expect < 0 {
@@ -78,11 +80,11 @@ an owner, so that a script can wait for a cluster to be whole.`,
 		},
 	}
 	addFlags(cmd, &addr, &asJSON)
-	cmd.Flags().IntVar(&expect, "expect", 0, "the `NUMBER` of members there must be; 0 for any")
+	cmd.Flags().IntVar(&expect, "expect", 0, "fail unless the cluster is healthy with this `NUMBER` of members")
 	return cmd
 }
 
-// unhealthy says why a cluster is not as it should be; empty if it is.
+// unhealthy returns why the cluster is unhealthy, or "".
 func unhealthy(members []node.MemberStatus, expect int) string {
 	if len(members) == 0 {
 		return "the node has not started yet"
@@ -98,9 +100,9 @@ func unhealthy(members []node.MemberStatus, expect int) string {
 		case s.Waits != "":
 			return fmt.Sprintf("%s %s", m.ID, s.Waits)
 		case members[0].Status == nil || s.Epoch != members[0].Status.Epoch:
-			return "not all members have the same list (yet)"
+			return "the members disagree on the member list"
 		case expect > 0 && !m.Acknowledges:
-			return fmt.Sprintf("%s does not acknowledge the node that was asked (yet)", m.ID)
+			return fmt.Sprintf("%s does not acknowledge the queried node (yet)", m.ID)
 		}
 		owned += s.Partitions
 	}
@@ -122,7 +124,7 @@ func printMembers(out io.Writer, members []node.MemberStatus) error {
 		return strings.Join(cells, "\t") + "\t"
 	}
 	zone := zoneColumn(members, func(m node.MemberStatus) string { return m.Zone })
-	fmt.Fprintf(w, "MEMBER\t%sSTATE\t%sLINK\tHEARD\t%sPARTITIONS\tCOPIES\t%sUP\tPOLICIES\n", zone("ZONE"), rare("PEER"),
+	fmt.Fprintf(w, "MEMBER\t%sSTATE\t%sLINK\tHEARD\t%sPARTITIONS\tREPLICAS\t%sUP\tPOLICIES\n", zone("ZONE"), rare("PEER"),
 		rare("ACKS", "AUTHORITY"), rare("GROUPS", "EPOCH", "INCARNATION"))
 	var warnings, mute []string
 	told := false // the node that was asked says itself who is silent
@@ -137,14 +139,14 @@ func printMembers(out io.Writer, members []node.MemberStatus) error {
 		if s == nil {
 			fmt.Fprintf(w, "no answer: %s\n", m.Error)
 			if m.Listed {
-				mute = append(mute, fmt.Sprintf("%s is on the list and does not answer: start it; it is dropped when it has been "+
-					"silent for --forget, and `drossel members forget %s` does so at once", m.ID, m.ID))
+				mute = append(mute, fmt.Sprintf("%s does not answer: start it. It is removed after --remove-after, "+
+					"or at once by `drossel members rm %s`", m.ID, m.ID))
 			}
 			continue
 		}
-		policies := s.Policies
+		policies := policiesLabel(s.Policies)
 		if s.Overruled != "" {
-			policies += ", not its own"
+			policies += ", not local"
 		}
 		fmt.Fprintf(w, "%s%d\t%d\t%s%s\t%s\n", rare(span(m.AcknowledgedSecs), span(s.AuthoritySecs)), s.Partitions, s.Copies,
 			rare(shortCount(int64(s.Groups)), s.Epoch, fmt.Sprint(s.Incarnation)), lasted(s.UptimeSecs), policies)
@@ -161,6 +163,14 @@ func printMembers(out io.Writer, members []node.MemberStatus) error {
 	}
 	_, err := fmt.Fprintf(out, "\nwarning: %s\n", strings.Join(warnings, "\nwarning: "))
 	return err
+}
+
+// policiesLabel returns a member's description of its policies, with the term that the commands use.
+func policiesLabel(described string) string {
+	if revision, ok := strings.CutPrefix(described, "edition "); ok {
+		return "revision " + revision
+	}
+	return described
 }
 
 // policyWarnings explains why a member may not use the intended policies.

@@ -40,9 +40,9 @@ func TestUnwell(t *testing.T) {
 		{"waits", 3, func(a []node.MemberStatus) []node.MemberStatus { a[1].Status.Waits = "has met nobody"; return a },
 			"n2 has met nobody", "n2 has met nobody"},
 		{"lists differ", 3, func(a []node.MemberStatus) []node.MemberStatus { a[1].Status.Epoch = "e2"; return a },
-			"not all members have the same list (yet)", "not all members have the same list (yet)"},
+			"the members disagree on the member list", "the members disagree on the member list"},
 		{"not acknowledged", 3, func(a []node.MemberStatus) []node.MemberStatus { a[1].Acknowledges = false; return a },
-			"", "n2 does not acknowledge the node that was asked (yet)"},
+			"", "n2 does not acknowledge the queried node (yet)"},
 		{"no owner", 3, func(a []node.MemberStatus) []node.MemberStatus { a[1].Status.Partitions = 0; return a },
 			"", "681 of 1021 partitions have an owner (yet)"},
 	} {
@@ -64,7 +64,7 @@ func TestPrintMembers(t *testing.T) {
 	}
 	for _, want := range []string{
 		"n1      active  (asked)  -       340", "n2      active  -        250 ms  340",
-		"no answer: not connected", "\nwarning: n3 is on the list and does not answer: start it",
+		"no answer: not connected", "\nwarning: n3 does not answer: start it",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing in\n%s", want, out.String())
@@ -101,7 +101,7 @@ func TestPrintRing(t *testing.T) {
 	if err := printRing(&out, &r); err != nil {
 		t.Fatal(err)
 	}
-	if text := out.String(); !strings.HasSuffix(text, "n1      50    49.5 %  51      7       30 to n2, 21 to n3\n") {
+	if text := out.String(); !strings.HasSuffix(text, "n1      50    49.5 %  51      7         30 to n2, 21 to n3\n") {
 		t.Errorf("where members never change:\n%s", text)
 	}
 	r.Here = &node.RingHere{Open: 1, Claimed: 2, Frozen: 3, Copies: 4, Uncopied: 5, Unclaimed: 6, LowestTerm: 7, HighestTerm: 8}
@@ -115,10 +115,10 @@ func TestPrintRing(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"n2 decides 1, waits for others to acknowledge 2, is giving away 3, and keeps copies of 4.\n",
-		"5 have no copy elsewhere, and 6 no owner", "Terms are 7 to 8.",
-		"9 were given away (median 4.1 ms, at most 500 ms), 10 came, 11 were taken over, 12 of them without a\ncopy.",
-		"13  given to n3 1.2 s ago\n14  minted from n4 1 min 1 s ago\n15  founded 1 h 2 min ago\n",
+		"n2 decides 1, awaits acknowledgement for 2, is handing over 3, and replicates 4.\n",
+		"5 have no replica, and 6 no known owner", "Terms are 7 to 8.",
+		"9 were handed over (median 4.1 ms, max 500 ms), 10 received, and 11 taken over, 12 of them without a\nreplica.",
+		"13  handed over to n3 1.2 s ago\n14  taken over from n4 1 min 1 s ago\n15  founded 1 h 2 min ago\n",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing in\n%s", want, out.String())
@@ -133,9 +133,9 @@ func TestPrintPartitions(t *testing.T) {
 			Last: &node.PartitionMove{How: "received", From: "n2", AgoSecs: 2}},
 		{Partition: 1},
 	})
-	want := "PARTITION  HERE  OWNER  TERM  SHOULD  COPY  LAST\n" +
-		"0          open  n1     3     n1      n2    received from n2 2 s ago\n" +
-		"1          -     -      0     -       -     -\n"
+	want := "PARTITION  HERE  OWNER  TERM  TARGET  REPLICA  LAST\n" +
+		"0          open  n1     3     n1      n2       received from n2 2 s ago\n" +
+		"1          -     -      0     -       -        -\n"
 	if err != nil || out.String() != want {
 		t.Errorf("%v:\n%s\nwant\n%s", err, out.String(), want)
 	}

@@ -18,9 +18,10 @@ import (
 
 func meterCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "meter",
-		Short: "Work with usage events",
-		Long:  "Nodes write usage events for policies with usage: true. These commands need no node.",
+		Use:     "meter",
+		Short:   "Work with usage events",
+		Long:    "Nodes write usage events for policies with \"usage: true\". These commands need no node.",
+		Example: "  drossel meter verify data/usage/events/*.jsonl",
 	}
 	cmd.AddCommand(meterVerifyCommand())
 	return cmd
@@ -31,14 +32,13 @@ func meterVerifyCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "verify FILE...",
-		Short: "Find repeats and gaps in usage events, and sum them by customer",
-		Long: `Verify reads usage events, one on each line, from the files of all nodes in any
-order. Files may be compressed, and - is standard input. An event that comes twice is
-summed once. Events that are missing, and usage that a node has reported as lost, are
-listed below the totals.
+		Short: "Total usage events by customer, and find duplicates and gaps",
+		Long: `Reads events, one per line, from the files of all nodes in any order. Files may be
+compressed, and - reads stdin. Duplicates are counted once. Missing events, and usage
+that a node reported as lost, are listed below the totals.
 
-The exit code is 0 if the totals are complete, 1 if something is missing, lost or
-changed, and 2 if a file can't be read.`,
+Exit codes: 0 the totals are complete, 1 events are missing, lost or changed, 2 a file
+is unreadable.`,
 		Example:     "  drossel meter verify data/usage/events/*.jsonl --from 2026-11-01 --until 2026-12-01",
 		Args:        cobra.MinimumNArgs(1),
 		Annotations: map[string]string{decides: ""},
@@ -59,8 +59,9 @@ changed, and 2 if a file can't be read.`,
 			return &cli.ExitError{Code: cli.ExitNo}
 		},
 	}
-	cmd.Flags().StringVar(&from, "from", "", "sum only events from this `TIME` on: 2026-11-01 in UTC, or 2026-11-01T00:00:00+01:00")
-	cmd.Flags().StringVar(&until, "until", "", "sum only events before this `TIME`")
+	cmd.Flags().StringVar(&from, "from", "",
+		"count only events from this `TIME` on: 2026-11-01 (UTC), or 2026-11-01T00:00:00+01:00")
+	cmd.Flags().StringVar(&until, "until", "", "count only events before this `TIME`")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
 	return cmd
 }
@@ -118,9 +119,9 @@ func printReport(out io.Writer, r *meter.Report, asJSON bool) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	text := fmt.Appendf(nil, "\nevents: %d; repeats, which are not summed: %d\n", r.Events, r.Repeats)
+	text := fmt.Appendf(nil, "\nevents: %d; duplicates ignored: %d\n", r.Events, r.Repeats)
 	for _, id := range r.Conflicts {
-		text = fmt.Appendf(text, "changed: two events have the ID %s, and the first is summed\n", id)
+		text = fmt.Appendf(text, "changed: two events have the ID %s, and the first is counted\n", id)
 	}
 	for _, what := range r.Missing {
 		text = fmt.Appendf(text, "missing: %s\n", what)

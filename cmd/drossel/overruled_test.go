@@ -18,7 +18,7 @@ func TestMembersOverruled(t *testing.T) {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(out.String()) {
-		if got, want := strings.Contains(line, "edition 3 (4f1c09ab), not its own"), strings.HasPrefix(line, "n2 "); got != want {
+		if got, want := strings.Contains(line, "revision 3 (4f1c09ab), not local"), strings.HasPrefix(line, "n2 "); got != want {
 			t.Errorf("%s", line)
 		}
 	}

@@ -117,7 +117,7 @@ func TestPolicySaved(t *testing.T) {
 	}))
 	defer node.Close()
 	addr := node.Listener.Addr().String()
-	drossel(t, "", "policy", "apply", "chat.yaml", "--addr", addr).wants(t, said{cli.ExitYes, "edition 1 (01234567) applies\n", ""})
+	drossel(t, "", "policy", "apply", "chat.yaml", "--addr", addr).wants(t, said{cli.ExitYes, "revision 1 (01234567) is in effect\n", ""})
 	if sent.Text != "\n"+goodPolicies+"\n" {
 		t.Errorf("the node got %q", sent.Text)
 	}
@@ -144,7 +144,7 @@ warning: never.yaml:4:67: policy "api": a burst of 0 denies every request, whate
 	}))
 	defer node.Close()
 	drossel(t, "", "policy", "apply", "never.yaml", "--addr", node.Listener.Addr().String()).wants(t,
-		said{cli.ExitYes, "edition 1 (01234567) applies\na  has it\n", warnings})
+		said{cli.ExitYes, "revision 1 (01234567) is in effect\na  up to date\n", warnings})
 }
 
 func TestPolicyInit(t *testing.T) {
@@ -178,9 +178,9 @@ func TestPolicyInit(t *testing.T) {
 func TestPolicyInitOverwritesNothing(t *testing.T) {
 	folder(t, map[string]string{"a.yaml": "mine", "b_test.yaml": "mine"})
 	drossel(t, "", "policy", "init", "--for", "api", "--out", "a.yaml").wants(t,
-		said{cli.ExitNo, "", "drossel: a.yaml is there already, and is left as it is: name another by --out\n"})
+		said{cli.ExitNo, "", "drossel: a.yaml already exists: choose another file with --out\n"})
 	drossel(t, "", "policy", "init", "--for", "api", "--out", "b.yaml").wants(t,
-		said{cli.ExitNo, "", "drossel: b_test.yaml is there already, and is left as it is: name another by --out\n"})
+		said{cli.ExitNo, "", "drossel: b_test.yaml already exists: choose another file with --out\n"})
 	drossel(t, "", "policy", "init", "--for", "web").wants(t,
 		said{cli.ExitNo, "", "drossel: --for: there is nothing to begin with for \"web\", want api, llm, b2b\n"})
 	drossel(t, "", "policy", "init").wants(t, said{cli.ExitNo, "", "drossel: --for is missing, want api, llm, b2b\n"})
@@ -244,7 +244,7 @@ keys applies: when {api_key: present}
 		{"good.yaml --key ann", cli.ExitNo, "invalid request: it has a key and names no policy: name one, or give attributes instead of the key"},
 		{"good.yaml --attr ann", cli.ExitNo, `--attr is "ann", want name=value`},
 		{"good.yaml --costs tokens", cli.ExitNo, `--costs has "tokens", want unit=count`},
-		{"good.yaml --cost 0", cli.ExitNo, "--cost is 0, want 1 or more: nothing is taken anyway"},
+		{"good.yaml --cost 0", cli.ExitNo, "--cost is 0, want 1 or more: explain never consumes tokens"},
 		{"bad.yaml", cli.ExitNo, "bad.yaml:3:14: "},
 		{"no.yaml", cli.ExitUnknown, "open no.yaml: no such file"},
 		{"good.yaml bad.yaml", cli.ExitNo, "wrong number of arguments (2)"},
@@ -306,7 +306,7 @@ etc/bad.yaml:3:39: policy "api": limit 1: rate "10/minuts", byte 4: unknown unit
 
 func TestPolicyCommand(t *testing.T) {
 	s := drossel(t, "", "policy")
-	for _, want := range []string{"init", "validate", "explain", "test", "schema", "need no node"} {
+	for _, want := range []string{"init", "validate", "explain", "test", "schema", "no node needed"} {
 		if s.code != cli.ExitYes || !strings.Contains(s.out, want) {
 			t.Errorf("%q is missing: %+v", want, s)
 		}

@@ -21,23 +21,24 @@ func policyApplyCommand() *cobra.Command {
 	var force, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "apply FILE",
-		Short: "Apply policies to the whole cluster",
-		Long: `Apply sends a file of policies to the node at --addr, which checks it, numbers it
-and brings it to all nodes. It returns when all that can be reached have it, and
-says who has. From then on it goes before what nodes have of their own (--policy,
---policy-etcd, --policy-consul), and nodes that join later have it before they
-are ready. Counts survive.
+		Short: "Apply a policy file to the whole cluster",
+		Long: `The node at --addr validates the file, makes it a new revision, and distributes it. The
+command returns when all reachable nodes have it. Counters are kept. Applied policies
+take precedence over each node's own source (--policy, --policy-etcd or
+--policy-consul), and nodes that join later receive them before they are ready.
 
-A node of an earlier version may not know a word of the file. It would go on with the
-policies that it has, and admit by them. So apply refuses such a file, and names the
-node, the word and its line: update that node first. It also refuses if a node that may
-be of an earlier version does not answer. --force applies the file all the same.
+A node that does not support a field of the file would keep enforcing its previous
+policies. So the file is rejected if it uses such a field, or if a node that may be too
+old does not answer. Upgrade that node, or use --force.
 
-The exit code is 0 if all nodes have it, 1 if the file is wrong, or another that
-was applied at the same time wins, 2 if some nodes do not have it yet, or none
-answers.`,
-		Example: "  drossel policy apply limits.yaml --addr 127.0.0.1:7080",
-		Args:    cobra.ExactArgs(1),
+--dry-run validates the file with this program and compares it with the policies in
+effect. It does not check the members' versions or settings, such as --redis.
+
+Exit codes: 0 all nodes have it, 1 the file is invalid or a concurrent change won, 2
+some nodes do not have it yet, or none answered.`,
+		Example: `  drossel policy apply limits.yaml --dry-run
+  drossel policy apply limits.yaml --reason "raise the free tier"`,
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			text, err := readText(args[0], cmd.InOrStdin())
 			if err != nil {
@@ -83,7 +84,8 @@ func previewApply(cmd *cobra.Command, addr string, file namedText) error {
 }
 
 func addForce(cmd *cobra.Command, force *bool) {
-	cmd.Flags().BoolVar(force, "force", false, "apply the policies also if nodes do not know all of their words, and decide by others until they are updated")
+	cmd.Flags().BoolVar(force, "force", false,
+		"apply even if some nodes do not support all fields; they keep their previous policies until upgraded")
 }
 
 // withForce adds to an order that it is forced. Nodes of earlier versions do not know the field, so it is only there if it is needed.
@@ -100,10 +102,14 @@ func policyRollbackCommand() *cobra.Command {
 	var to uint64
 	cmd := &cobra.Command{
 		Use:   "rollback",
-		Short: "Apply the policies of before again",
-		Long: `Rollback applies the text of an edition before: of the one before the present one,
-or of --to. It becomes a new edition, so that every node takes it over. The exit
-codes are those of apply, and so is --force.`,
+		Short: "Return to earlier policies",
+		Long: `Applies the text of an earlier revision as a new revision. Each call goes one step
+further back. From the first revision, it returns to the nodes' own policies, like
+drossel policy withdraw, unless the node at --addr has none.
+
+The exit codes and --force are those of drossel policy apply.`,
+		Example: `  drossel policy rollback
+  drossel policy rollback --to 3`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			err := order(cmd, addr, "/v1/policies/rollback", withForce(map[string]any{"number": to}, force))
@@ -113,7 +119,7 @@ codes are those of apply, and so is --force.`,
 			return err
 		},
 	}
-	cmd.Flags().Uint64Var(&to, "to", 0, "`NUMBER` of the edition (default: the one before the present one)")
+	cmd.Flags().Uint64Var(&to, "to", 0, "`REVISION` to restore (default: the previous one)")
 	addChangeFlags(cmd, &addr)
 	addForce(cmd, &force)
 	return cmd
@@ -123,10 +129,13 @@ func policyWithdrawCommand() *cobra.Command {
 	var addr string
 	cmd := &cobra.Command{
 		Use:   "withdraw",
-		Short: "Have nodes go by their own policies again",
-		Long: `Withdraw ends what apply began: every node goes by the policies of its own file or
-key again, if it has any. The exit codes are those of apply.`,
-		Args: cobra.NoArgs,
+		Short: "Return all nodes to their own policy sources",
+		Long: `Undoes drossel policy apply: each node uses its own policy file or key again. A node
+without one has no policies afterwards.
+
+The exit codes are those of drossel policy apply.`,
+		Example: "  drossel policy withdraw",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return order(cmd, addr, "/v1/policies/withdraw", struct{}{})
 		},
@@ -150,16 +159,16 @@ func order(cmd *cobra.Command, addr, path string, in any) error {
 	}
 	switch {
 	case a.Winner != nil:
-		fmt.Fprintf(out, "edition %v was applied\n", &a.Edition)
+		fmt.Fprintf(out, "revision %v was applied\n", &a.Edition)
 	case a.Unchanged:
-		fmt.Fprintf(out, "edition %v applies already\n", &a.Edition)
+		fmt.Fprintf(out, "revision %v is already in effect\n", &a.Edition)
 	case a.Edition.Withdrawn:
-		fmt.Fprintf(out, "edition %v: nodes go by their own policies\n", &a.Edition)
+		fmt.Fprintf(out, "revision %v: nodes use their own policies\n", &a.Edition)
 	default:
-		fmt.Fprintf(out, "edition %v applies\n", &a.Edition)
+		fmt.Fprintf(out, "revision %v is in effect\n", &a.Edition)
 	}
 	if a.Edition.Back != 0 {
-		fmt.Fprintf(out, "it has the text of edition %d\n", a.Edition.Back)
+		fmt.Fprintf(out, "it restores revision %d\n", a.Edition.Back)
 	}
 	if !a.Kept && !a.Unchanged {
 		fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: %s keeps it in memory only (no --data-dir): it is lost if all nodes are down at once\n", a.Edition.Node)
@@ -167,17 +176,17 @@ func order(cmd *cobra.Command, addr, path string, in any) error {
 	missing, old := 0, 0
 	rows := newTable(out)
 	for _, o := range a.Nodes {
-		state := "has it"
+		state := "up to date"
 		switch {
 		case o.Error != "":
-			state = "not reached: " + o.Error
+			state = "unreachable: " + o.Error
 		case !o.Has && o.Lacks != "":
 			state = "still has " + o.Edition + ", " + o.Lacks
 			old++
 		case !o.Has:
 			state = "still has " + o.Edition
 		case o.Lacks != "":
-			state += ", but can't go by it: " + o.Lacks
+			state += ", but cannot enforce it: " + o.Lacks
 		}
 		if !o.Has {
 			missing++
@@ -189,11 +198,11 @@ func order(cmd *cobra.Command, addr, path string, in any) error {
 	}
 	switch {
 	case a.Winner != nil:
-		return fmt.Errorf("edition %v of %s was applied at the same time, and wins", a.Winner, a.Winner.Node)
+		return fmt.Errorf("revision %v was applied concurrently at %s, and takes precedence", a.Winner, a.Winner.Node)
 	case missing > 0 && missing == old:
-		return cli.Unknown(fmt.Errorf("%d of %d nodes do not have it, and take it over as soon as they are updated", missing, len(a.Nodes)))
+		return cli.Unknown(fmt.Errorf("%d of %d nodes do not have it, and will adopt it once they are upgraded", missing, len(a.Nodes)))
 	case missing > 0:
-		return cli.Unknown(fmt.Errorf("%d of %d nodes do not have it yet; they take it over as soon as they are reached", missing, len(a.Nodes)))
+		return cli.Unknown(fmt.Errorf("%d of %d nodes do not have it yet; they will receive it once they are reachable", missing, len(a.Nodes)))
 	}
 	return nil
 }
@@ -212,19 +221,20 @@ func history(ctx context.Context, addr string) (h editionsKnown, err error) {
 func policyHistoryCommand() *cobra.Command {
 	var addr string
 	cmd := &cobra.Command{
-		Use:   "history",
-		Short: "List the editions that a node knows",
-		Args:  cobra.NoArgs,
+		Use:     "history",
+		Short:   "List policy revisions",
+		Example: "  drossel policy history",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			h, err := history(cmd.Context(), addr)
 			if err != nil {
 				return err
 			}
 			if len(h.Editions) == 0 || wantsJSON(cmd) {
-				return printResult(cmd, h, "%s knows of none: nothing was applied\n", h.Node)
+				return printResult(cmd, h, "no revisions found at %s: nothing has been applied\n", h.Node)
 			}
 			rows := newTable(tableOut(cmd))
-			fmt.Fprintln(rows, "EDITION\tDIGEST\tAPPLIED\tAT\tFILE")
+			fmt.Fprintln(rows, "REVISION\tDIGEST\tAPPLIED\tNODE\tFILE")
 			for _, e := range h.Editions {
 				name := e.Name
 				switch {

@@ -33,8 +33,8 @@ func TestPolicyForce(t *testing.T) {
 	addr := node.Listener.Addr().String()
 	s := drossel(t, "", "policy", "apply", "new.yaml", "--force", "--addr", addr)
 	s.wants(t, said{
-		cli.ExitUnknown, "edition 2 (01234567) applies\nn1  has it\nn2  still has 1 (8a), it does not know api_keys (line 2): update it\n",
-		"drossel: 1 of 2 nodes do not have it, and take it over as soon as they are updated\n",
+		cli.ExitUnknown, "revision 2 (01234567) is in effect\nn1  up to date\nn2  still has 1 (8a), it does not know api_keys (line 2): update it\n",
+		"drossel: 1 of 2 nodes do not have it, and will adopt it once they are upgraded\n",
 	})
 	if !strings.Contains(sent, `"force":true`) {
 		t.Errorf("the node got %s", sent)
@@ -45,12 +45,12 @@ func TestPolicyForce(t *testing.T) {
 	}
 	refusal = `invalid request: unknown field "force"`
 	s = drossel(t, "", "policy", "apply", "new.yaml", "--force", "--addr", addr)
-	if s.code != cli.ExitUnknown || !strings.Contains(s.errors, "leave --force out, or update it") {
+	if s.code != cli.ExitUnknown || !strings.Contains(s.errors, "does not support or need --force") {
 		t.Errorf("%+v", s)
 	}
 	refusal = `new.yaml:2:1: unknown field "api_keys": want version`
 	s = drossel(t, "", "policy", "apply", "new.yaml", "--addr", addr)
-	if s.code != cli.ExitNo || !strings.Contains(s.errors, "is of an earlier version, which does not know api_keys: update it") || strings.Contains(sent, "force") {
+	if s.code != cli.ExitNo || !strings.Contains(s.errors, "runs an older version that does not support api_keys: upgrade it") || strings.Contains(sent, "force") {
 		t.Errorf("%+v, and the node got %s", s, sent)
 	}
 }

@@ -15,13 +15,12 @@ func policyTestCommand() *cobra.Command {
 	var verbose, asJSON bool
 	cmd := &cobra.Command{
 		Use:   "test FILE...",
-		Short: "Run test cases of policies, in virtual time",
-		Long: `Test runs the cases in YAML files (- is stdin) against the policies that they name, and
-prints a line for each step that is not as expected, and one that counts. Each case
-begins with nothing taken, and is decided by a node that runs in this process, whose
-clock says what the case says: a month takes no time.
+		Short: "Run policy test cases in virtual time",
+		Long: `Runs the cases in YAML files (- reads stdin) against the policies that they name, and
+prints the steps that fail. Each case starts with full limits, on an in-process node
+with a virtual clock, so a month takes no time.
 
-  policies: limits.yaml              # beside this file
+  policies: limits.yaml              # relative to this file
   start: 2026-03-01T00:00:00Z        # optional
   cases:
     - name: a free user gets five a second
@@ -31,15 +30,19 @@ clock says what the case says: a month takes no time.
         - {expect: {allowed: false, limit: api, retry_after: 200ms}}
         - {at: 1s, times: 8, expect: {allowed: 5, remaining: 0}}
 
-A step has at (a time since the start, or an instant; by default that of the step
-before), policy, key, attributes, cost (0 looks), costs, times (all at once, or one
-every so often), and expect: allowed (true, false, or how many of the times), policy,
-limit, remaining, retry_after, reset_after, wait, never, overage, shadow_denied,
-decided_by, of the last of the times; or refused, with a part of the reason.
+A step has these fields:
 
-The exit code is 0 if all is as expected, 1 if not or if a file is invalid, 2 if one
-can't be read.`,
-		Args: cobra.MinimumNArgs(1),
+  at       time since the start, or an instant (default: that of the previous step)
+  policy, key, attributes, cost, costs
+           the request; a cost of 0 only peeks
+  times    number of requests, sent at once, or spaced by the field every
+  expect   allowed (true, false, or a number of requests); and for the last request
+           policy, limit, remaining, retry_after, reset_after, wait, never, overage,
+           shadow_denied and decided_by; or refused, with a part of the error
+
+Exit codes: 0 all passed, 1 a step failed or a file is invalid, 2 a file is unreadable.`,
+		Example: "  drossel policy test limits_test.yaml",
+		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var report cases.Report
 			var unread []error
@@ -61,7 +64,7 @@ can't be read.`,
 			return errors.Join(unread...)
 		},
 	}
-	cmd.Flags().BoolVar(&verbose, "verbose", false, "print the steps that are as expected too")
+	cmd.Flags().BoolVar(&verbose, "verbose", false, "also print the steps that pass")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON, with all steps")
 	return cmd
 }

@@ -26,19 +26,14 @@ func policyExplainCommand() *cobra.Command {
 	var f explainFlags
 	cmd := &cobra.Command{
 		Use:   "explain [FILE]",
-		Short: "Say which policies are for a request, and why",
-		Long: `Explain says of each policy of a file (- is stdin) whether it applies to a request, and
-why: by which condition, on which key, whose limits, and what the request takes of
-each. Without a file it asks the node at --addr, which also knows what keys have of
-their own (drossel limits). It takes nothing. Values of attributes with "hash: true"
-are not shown.
-
-  drossel policy explain limits.yaml --attr user=ann --attr route=/v1/things
+		Short: "Explain which policies apply to a request, and why",
+		Long: `Shows for each policy in FILE (- reads stdin) whether it matches, which key and limits
+it uses, and what the request would cost. Without FILE, it queries the node at --addr,
+which also knows the overrides. It consumes no tokens, and hides the values of
+attributes with "hash: true".`,
+		Example: `  drossel policy explain limits.yaml --attr user=ann --attr route=/v1/things
   drossel policy explain limits.yaml --policy llm --key acme --costs input_tokens=900
-  drossel policy explain --policy api --key acme --addr 127.0.0.1:7080
-
-With --policy the request names a policy, and then only that one and those that it is
-decided with apply. --key is for policies with one key attribute.`,
+  drossel policy explain --policy api --key acme --addr 127.0.0.1:7080`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req, err := f.request(cmd)
@@ -68,11 +63,13 @@ decided with apply. --key is for policies with one key attribute.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringArrayVar(&f.attrs, "attr", nil, "an attribute, `NAME=VALUE`; may be repeated")
-	flags.StringVar(&f.policy, "policy", "", "the `NAME` of the policy that the request names; default none: all that match apply")
-	flags.StringVar(&f.key, "key", "", "the `KEY`, instead of the attribute that it is made of")
-	flags.Int64Var(&f.cost, "cost", 1, "tokens that the request takes")
-	flags.StringSliceVar(&f.costs, "costs", nil, "costs by unit, `UNIT=COUNT,...`, for limits that count other units")
+	flags.StringArrayVar(&f.attrs, "attr", nil, "request attribute, as `NAME=VALUE`; may be repeated")
+	flags.StringVar(&f.policy, "policy", "",
+		"`NAME` of the policy that the request names; only it and those in its \"with\" apply (default: all that "+
+			"match)")
+	flags.StringVar(&f.key, "key", "", "`KEY` for a policy with one key attribute, instead of that attribute")
+	flags.Int64Var(&f.cost, "cost", 1, "`COUNT` of tokens that the request costs")
+	flags.StringSliceVar(&f.costs, "costs", nil, "costs for limits that count other units, as `UNIT=COUNT,...`")
 	flags.BoolVar(&f.asJSON, "json", false, "print as JSON")
 	addAddr(cmd, &f.addr)
 	// --policy is a file for serve and replay, and --key a list of attributes.
@@ -91,7 +88,7 @@ func (f *explainFlags) request(cmd *cobra.Command) (req policy.Request, err erro
 	if req.Costs != nil && !given(cmd, "cost") {
 		req.Cost = 0
 	} else if req.Cost < 1 {
-		return req, fmt.Errorf("--cost is %d, want 1 or more: nothing is taken anyway", req.Cost)
+		return req, fmt.Errorf("--cost is %d, want 1 or more: explain never consumes tokens", req.Cost)
 	}
 	return req, nil
 }

@@ -40,11 +40,11 @@ func levelFor(version string) (level int, err error) {
 	}
 	switch own := policy.LanguageLevel(); {
 	case !known:
-		return 0, cli.Unknown(fmt.Errorf("--for is %q, and this program does not know what that version knows: run drossel version of that version, and give all that it prints", version))
+		return 0, cli.Unknown(fmt.Errorf("--for: unknown version %q: give the full output of that release's drossel version", version))
 	case level < 1:
 		return 0, cli.Unknown(fmt.Errorf("--for is %d, want a language level of 1 to %d", level, own))
 	case level > own:
-		return 0, cli.Unknown(fmt.Errorf("--for is a version that knows more words than this program (language level %d, and this has %d): have that version validate the file", level, own))
+		return 0, cli.Unknown(fmt.Errorf("--for is newer than this program (language level %d, not %d): validate the file with that version", level, own))
 	}
 	return level, nil
 }
@@ -64,7 +64,7 @@ func levelOfCommit(text string) (level int, known bool) {
 // unsupportedAt returns a problem for each field of set that the language level lacks.
 func unsupportedAt(level int, name string, set *policy.Set) (problems []policy.Problem) {
 	for _, w := range set.WordsAfter(level) {
-		text := fmt.Sprintf("%s is not known before %s %d", w.Text, languageLevel, w.Level)
+		text := fmt.Sprintf("%s is not supported before %s %d", w.Text, languageLevel, w.Level)
 		problems = append(problems, policy.Problem{File: name, Line: w.Line, Column: w.Column, Text: text})
 	}
 	return problems

@@ -16,8 +16,8 @@ func TestPolicyValidateFor(t *testing.T) {
 	})
 	const good = "old.yaml: 2 policies, 5 limits, 2 tiers, 1 override\n"
 	const found = "new.yaml: 1 policy, 1 limit, 0 tiers, 0 overrides\n"
-	const keys = "new.yaml:2:1: api_keys is not known before policy language level 3\n"
-	const minute = "new.yaml:4:38: 10 per minute is not known before policy language level 2\n"
+	const keys = "new.yaml:2:1: api_keys is not supported before policy language level 3\n"
+	const minute = "new.yaml:4:38: 10 per minute is not supported before policy language level 2\n"
 	validate := func(version, file string) said { return drossel(t, "", "policy", "validate", "--for", version, file) }
 	validate("5ffbfd2", "old.yaml").wants(t, said{cli.ExitYes, good + "old.yaml: works with policy language level 1\n", ""})
 	validate("5ffbfd2", "new.yaml").wants(t, said{cli.ExitNo, found + keys + minute, ""})
@@ -26,7 +26,7 @@ func TestPolicyValidateFor(t *testing.T) {
 	if s := validate("5ffbfd2", "bad.yaml"); s.code != cli.ExitNo || strings.Contains(s.out, "works") {
 		t.Errorf("%+v", s)
 	}
-	if s := validate("v9.9.9", "old.yaml"); s.code != cli.ExitUnknown || !strings.Contains(s.errors, "run drossel version of that version") || s.out != "" {
+	if s := validate("v9.9.9", "old.yaml"); s.code != cli.ExitUnknown || !strings.Contains(s.errors, "give the full output of that release") || s.out != "" {
 		t.Errorf("%+v", s)
 	}
 }

@@ -15,10 +15,8 @@ func policyImportCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "import",
 		Short: "Convert another tool's configuration or prices",
-		Long: `Convert another rate limiter's configuration to policies, or a price list to the prices
-of a policy file, and write the result to stdout:
-
-  drossel policy import envoy config.yaml > limits.yaml
+		Long:  "Writes policies, or the prices of a policy file, to stdout.",
+		Example: `  drossel policy import envoy config.yaml > limits.yaml
   drossel policy import prices model_prices_and_context_window.json >> limits.yaml`,
 	}
 	cmd.AddCommand(policyImportEnvoyCommand(), policyImportPricesCommand())
@@ -29,21 +27,19 @@ func policyImportEnvoyCommand() *cobra.Command {
 	var lossy bool
 	cmd := &cobra.Command{
 		Use:   "envoy FILE...",
-		Short: "Make policies of the files of Envoy's rate limit service",
-		Long: `Envoy reads the files of Envoy's reference rate limit service (envoyproxy/ratelimit;
-- is stdin), one or several for a domain, and writes one file of policies that decide
-the same for the descriptors that Envoy sends. Each rule becomes a policy, with the
-line that it is from above it. They are also found in ConfigMaps of Kubernetes (one, a
-list, or among other objects) and in the values of a Helm chart.
+		Short: "Convert the configuration of Envoy's rate limit service to policies",
+		Long: `Reads configuration files of envoyproxy/ratelimit (- reads stdin), also from Kubernetes
+ConfigMaps and Helm values, and writes one policy file that makes the same decisions.
+Each rule becomes a policy, with its source line in a comment.
 
-What can't be carried over is said on stderr, with file and line, why, and what to do
-instead. If decisions would be others without it, nothing is written, unless --lossy.
-A warning says what the files do not tell, because it depends on what Envoy asks. To
-have costs charged that are known when a response has ended, as of language models,
-name Envoy's own configuration too, or a dump of it.
+Anything that cannot be converted is reported on stderr, with its file, line and an
+alternative. If that would change decisions, nothing is written unless you use --lossy.
+Warnings point out behaviour that depends on what Envoy sends. To convert costs that are
+charged after the response, as for language models, also pass Envoy's own configuration
+or a dump of it.
 
-The exit code is 0 if policies were written, 1 if a file is wrong or decisions would be
-others, 2 if a file can't be read.`,
+Exit codes: 0 policies were written, 1 a file is invalid or decisions would differ, 2 a
+file is unreadable.`,
 		Example: `  drossel policy import envoy config/*.yaml > limits.yaml
   drossel policy import envoy config.yaml envoy.yaml > limits.yaml
   kubectl get configmap ratelimit-config -o yaml | drossel policy import envoy - > limits.yaml`,
@@ -66,7 +62,7 @@ others, 2 if a file can't be read.`,
 			return importEnvoy(cmd, files, lossy)
 		},
 	}
-	cmd.Flags().BoolVar(&lossy, "lossy", false, "write the policies also if they decide otherwise in what is said on stderr")
+	cmd.Flags().BoolVar(&lossy, "lossy", false, "write the policies even if some decisions would differ")
 	addExplicitJSON(cmd)
 	return cmd
 }
@@ -88,7 +84,7 @@ func importEnvoy(cmd *cobra.Command, files []envoyimport.File, lossy bool) error
 	for _, n := range res.Notes {
 		how := "note: "
 		if n.Decides {
-			others, how = others+1, "other decisions: "
+			others, how = others+1, "decisions differ: "
 		}
 		if _, err := fmt.Fprintln(cmd.ErrOrStderr(), how+n.String()); err != nil {
 			return cli.Unknown(err)
@@ -100,7 +96,7 @@ func importEnvoy(cmd *cobra.Command, files []envoyimport.File, lossy bool) error
 		}
 	}
 	if others > 0 && !lossy {
-		return fmt.Errorf("nothing is written, for decisions would be others (%d of the lines above): change them, or say --lossy to have the rest", others)
+		return fmt.Errorf("nothing was written, because decisions would differ (%d of the lines above): fix them, or use --lossy", others)
 	}
 	return printYAML(cmd, res.Policies)
 }

@@ -35,9 +35,9 @@ func TestPolicyImportEnvoy(t *testing.T) {
 		out   string // a part of it; "" if there is none
 		err   string
 	}{
-		{"", []string{"edge.yaml", "mesh.yaml"}, cli.ExitNo, "", "other decisions: mesh.yaml:3: quota_mode: "},
-		{"", []string{"mesh.yaml"}, cli.ExitNo, "", "drossel: nothing is written, for decisions would be others (1 of"},
-		{"", []string{"mesh.yaml", "edge.yaml", "--lossy"}, cli.ExitYes, "mesh.user:", "other decisions: mesh.yaml:3: quota_mode: "},
+		{"", []string{"edge.yaml", "mesh.yaml"}, cli.ExitNo, "", "decisions differ: mesh.yaml:3: quota_mode: "},
+		{"", []string{"mesh.yaml"}, cli.ExitNo, "", "drossel: nothing was written, because decisions would differ (1 of"},
+		{"", []string{"mesh.yaml", "edge.yaml", "--lossy"}, cli.ExitYes, "mesh.user:", "decisions differ: mesh.yaml:3: quota_mode: "},
 		{"domain: stdin\ndescriptors: [{key: a, rate_limit: {unlimited: true}}]", []string{"-"}, cli.ExitYes, "# stdin:2\n", ""},
 		{"", []string{"bad.yaml"}, cli.ExitNo, "", `bad.yaml:3:34: "user": rate_limit: unknown unit "minuts": did you mean "minute"?`},
 		{"", []string{"absent.yaml"}, cli.ExitUnknown, "", "absent.yaml"},

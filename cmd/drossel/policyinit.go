@@ -16,12 +16,13 @@ func policyInitCommand() *cobra.Command {
 	var of, out string
 	cmd := &cobra.Command{
 		Use:   "init --for " + strings.Join(starter.Names(), "|"),
-		Short: "Begin a file of policies, and tests of it",
-		Long: `Init writes a file of policies to begin with, in which every line is explained, and
-beside it a file of tests that pass: change both together.
+		Short: "Create a policy file and its tests from a template",
+		Long: `Writes a commented policy file, and next to it a file of tests that pass. It never
+overwrites a file. The templates are:
 
-` + starter.Table() + `
-It overwrites nothing. With --out - the policies alone go to stdout.`,
+` + starter.Table() + ``,
+		Example: `  drossel policy init --for api
+  drossel policy init --for llm --out -`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if of == "" {
@@ -41,8 +42,9 @@ It overwrites nothing. With --out - the policies alone go to stdout.`,
 			return printResult(cmd, map[string]string{"policies": out, "tests": tests}, nextSteps, out, tests)
 		},
 	}
-	cmd.Flags().StringVar(&of, "for", "", "what is to be limited: `"+strings.Join(starter.Names(), ", ")+"`")
-	cmd.Flags().StringVar(&out, "out", "limits.yaml", "the `FILE` to write; its tests go into FILE with _test")
+	cmd.Flags().StringVar(&of, "for", "", "`TEMPLATE` to start from: "+strings.Join(starter.Names(), ", "))
+	cmd.Flags().StringVar(&out, "out", "limits.yaml",
+		"`FILE` to write, with its tests in a file named with _test; - prints only the policies")
 	addExplicitJSON(cmd)
 	cli.Complete(cmd, "for", starter.Names()...)
 	return cmd
@@ -64,7 +66,7 @@ func writeNew(texts map[string][]byte, names ...string) error {
 			err = errors.Join(err, os.Remove(written))
 		}
 		if errors.Is(err, os.ErrExist) {
-			return fmt.Errorf("%s is there already, and is left as it is: name another by --out", name)
+			return fmt.Errorf("%s already exists: choose another file with --out", name)
 		}
 		return cli.Unknown(err)
 	}

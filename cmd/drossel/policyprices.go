@@ -19,8 +19,8 @@ func policyImportPricesCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "prices FILE",
 		Short: "Convert LiteLLM's price file to the prices of a policy file",
-		Long: `Convert LiteLLM's model_prices_and_context_window.json (- is stdin) to the section
-"prices" of a policy file, and write it to stdout. Download the file yourself.
+		Long: `Reads LiteLLM's model_prices_and_context_window.json (- reads stdin), which you download
+yourself, and writes the section "prices" to stdout.
 
 Prices per token and per request are imported, including those for cache reads and
 writes, long prompts and service tiers. Skipped models and other prices, such as those
@@ -29,8 +29,7 @@ for audio or web search, are listed on stderr.
 Models keep LiteLLM's names, such as gemini/NAME. If your requests use the provider's
 own names, give --provider: it selects that provider's models and removes the prefix.
 
-The exit code is 0 if prices were written, 1 if the file is wrong, and 2 if it can't be
-read.`,
+Exit codes: 0 prices were written, 1 the file is invalid, 2 it is unreadable.`,
 		Example: `  drossel policy import prices model_prices_and_context_window.json >> limits.yaml
   drossel policy import prices --provider openai,anthropic,gemini prices.json >> limits.yaml`,
 		Args: cobra.ExactArgs(1),

@@ -9,15 +9,16 @@ import (
 func policySchemaCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "schema",
-		Short: "Print a JSON Schema of the language of policies, for editors",
-		Long: `Schema prints a JSON Schema (draft 2020-12) of the language of policies. An editor
-with a YAML language server completes and explains fields by it, in a file that says
+		Short: "Print the JSON Schema of policy files, for editors",
+		Long: `With this schema (draft 2020-12), a YAML language server completes and documents the
+fields in a file that starts with:
 
   # yaml-language-server: $schema=drossel.json
 
-It refuses nothing that a node reads, and finds most of what a node refuses: all of
-that is found by drossel policy validate.`,
-		Args: cobra.NoArgs,
+The schema accepts every valid file and finds most errors. To find all of them, run
+drossel policy validate.`,
+		Example: "  drossel policy schema > drossel.json",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			_, err := cmd.OutOrStdout().Write(schema.Text())
 			return err

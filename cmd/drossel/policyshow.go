@@ -29,9 +29,9 @@ func shown(ctx context.Context, addr string, number uint64) (p nodeapi.PolicyRes
 func policyTitle(p *nodeapi.PolicyResponse) string {
 	switch {
 	case p.Of != nil && p.Of.Withdrawn:
-		return fmt.Sprintf("edition %v, withdrawn", p.Of)
+		return fmt.Sprintf("revision %v, withdrawn", p.Of)
 	case p.Of != nil:
-		return fmt.Sprintf("edition %v of %s, applied at %s", p.Of, p.Of.Name, p.Of.Node)
+		return fmt.Sprintf("revision %v of %s, applied at %s", p.Of, p.Of.Name, p.Of.Node)
 	case p.Policies == 0:
 		return "no policies"
 	}
@@ -43,10 +43,11 @@ func policyShowCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Aliases: []string{"show"},
 		Use:     "get [REVISION]",
-		Short:   "Show the policies that a node applies, or an edition",
-		Long: `Show prints the text of the policies that the node at --addr applies, or of the
-edition of that number. Where they come from is said on the standard error, with
-what is wrong with the node's own source, if anything is.`,
+		Short:   "Print the policies in effect, or a revision",
+		Long: `Prints the policy text to stdout. Its origin, and any error in the node's own policy
+source, go to stderr.`,
+		Example: `  drossel policy get > limits.yaml
+  drossel policy get 3`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			number, err := numberOf(args)
@@ -60,10 +61,10 @@ what is wrong with the node's own source, if anything is.`,
 			notes := cmd.ErrOrStderr()
 			fmt.Fprintf(notes, "%s: %s\n", p.Node, policyTitle(&p))
 			if number == 0 && p.Overruled != "" {
-				fmt.Fprintf(notes, "its own source, %s, does not count until drossel policy withdraw\n", p.Overruled)
+				fmt.Fprintf(notes, "its own source, %s, is ignored until drossel policy withdraw\n", p.Overruled)
 			}
 			if number == 0 && p.Unknown != "" {
-				fmt.Fprintf(notes, "not all members go by them: %s: update them\n", p.Unknown)
+				fmt.Fprintf(notes, "some members cannot use them: %s: upgrade them\n", p.Unknown)
 			}
 			if number == 0 && p.Error != "" {
 				fmt.Fprintf(notes, "its own source: %s\n", p.Error)
@@ -82,7 +83,7 @@ func numberOf(args []string) (uint64, error) {
 	}
 	n, err := strconv.ParseUint(args[0], 10, 64)
 	if err != nil || n == 0 {
-		return 0, fmt.Errorf("%q is no number of an edition: drossel policy history lists them", args[0])
+		return 0, fmt.Errorf("%q is not a revision number: drossel policy history lists them", args[0])
 	}
 	return n, nil
 }
@@ -90,12 +91,11 @@ func numberOf(args []string) (uint64, error) {
 func policyDiffCommand() *cobra.Command {
 	var addr string
 	cmd := &cobra.Command{
-		Use:   "diff FILE|NUMBER [NUMBER]",
-		Short: "Compare policies with those that apply, or two editions",
-		Long: `Diff prints what would change if FILE, or the edition of that number, were applied
-to what the node at --addr applies now; with two numbers, what has changed from
-the first to the second. The exit code is 0 if nothing differs, 1 if something
-does, 2 if the node did not answer.`,
+		Use:   "diff FILE|REVISION [REVISION]",
+		Short: "Compare a file or revision with the policies in effect",
+		Long: `With two revisions, shows the changes from the first to the second.
+
+Exit codes: 0 no difference, 1 they differ, 2 the node did not answer.`,
 		Example: `  drossel policy diff limits.yaml
   drossel policy diff 3 4`,
 		Args: cobra.RangeArgs(1, 2),

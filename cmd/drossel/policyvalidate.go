@@ -16,21 +16,18 @@ func policyValidateCommand() *cobra.Command {
 	var version string
 	cmd := &cobra.Command{
 		Use:   "validate FILE...",
-		Short: "Say all that is wrong with files of policies",
-		Long: `Validate reads files of policies as a node does (- is stdin), and says all that is
-wrong with them, each with line and column. Of a file with which nothing is wrong it
-says what is in it; limits count those of tiers and overrides.
+		Short: "Check policy files for errors",
+		Long: `Parses the files as a node would (- reads stdin), and reports every error with its line
+and column. For a valid file, it prints a summary. Likely mistakes, such as a policy
+that never applies or admits nothing, are warnings on stderr, and do not affect the exit
+code. With --json, prints one object per file.
 
-What is legal and still surely a mistake is said on stderr, as a warning: a policy that
-never applies, or one that admits nothing. It does not change the exit code, which is 0
-if all files can be used, 1 if one can not, 2 if one can't be read.
+Use --for before an upgrade or a rollback, to find fields that an older version does not
+support.
 
-With --for it also says which words an earlier version does not know, each with its
-line, and the exit code is 1 if there are any. So you know before you go back to that
-version, or begin to update a cluster, whether its nodes can read the file.`,
+Exit codes: 0 all files are valid, 1 one is invalid or unsupported, 2 one is unreadable.`,
 		Example: `  drossel policy validate limits.yaml
-  drossel policy validate --for 5ffbfd2 limits.yaml
-  drossel policy validate --for "$(drossel-before version)" limits.yaml`,
+  drossel policy validate --for "$(./drossel-old version)" limits.yaml`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			level := 0
@@ -63,7 +60,9 @@ version, or begin to update a cluster, whether its nodes can read the file.`,
 			return errors.Join(unread...)
 		},
 	}
-	cmd.Flags().StringVar(&version, "for", "", "`VERSION` that has to know all words as well: all that drossel version prints there, the policy language level in that, or a released commit such as 5ffbfd2")
+	cmd.Flags().StringVar(&version, "for", "",
+		"also require support by an older `VERSION`: the output of its drossel version, its policy language "+
+			"level, or the commit of its release")
 	addJSON(cmd)
 	return cmd
 }

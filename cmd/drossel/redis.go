@@ -19,39 +19,37 @@ import (
 func redisCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "redis",
-		Short: "Move a limiter from Redis to Drossel",
-		Long: `A service that limits rates through Redis can use Drossel without a change of code.
-A node with --redis-door answers the scripts of the common libraries as Redis would.
-
-  drossel redis inspect redis://cache:6379    say what would work
-  drossel serve --redis-door 127.0.0.1:6380   then give your library this address`,
+		Short: "Migrate a rate limiter from Redis",
+		Long: `A service that limits rates through Redis can use Drossel without code changes. A node
+with --redis-listen answers the scripts of common libraries as Redis would.`,
+		Example: `  drossel redis inspect redis://cache:6379       # see what would work
+  drossel serve --redis-listen 127.0.0.1:6380    # then point your library here`,
 	}
 	cmd.AddCommand(redisInspectCommand(), redisScriptsCommand())
 	return cmd
 }
 
-// surveyPatience is how long all servers of a Redis have to answer.
-const surveyPatience = 30 * time.Second
+// surveyTimeout is how long all servers of a Redis have to answer.
+const surveyTimeout = 30 * time.Second
 
 func redisInspectCommand() *cobra.Command {
-	var url, authorities string
+	var url, caFile string
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "inspect [URL]",
-		Short: "Say which users of a Redis could move",
-		Long: `Inspect asks a running Redis which scripts and commands it has run, by SCRIPT EXISTS
-and INFO. It says what would work at Drossel, what would differ, and what would be
-refused. It reads no key and writes nothing.
+		Short: "Check whether the clients of a Redis would work with Drossel",
+		Long: `Asks a running Redis which scripts and commands it has run (SCRIPT EXISTS and INFO), and
+reports which would work, differ or be rejected. It reads no keys and writes nothing.
 
-The URL is HOST:PORT or redis://USER:PASSWORD@HOST:PORT, with rediss:// for TLS and
-?master_set=NAME for sentinels. Of a cluster all servers are asked.
+URL is HOST:PORT or redis://USER:PASSWORD@HOST:PORT, with rediss:// for TLS and
+?master_set=NAME for Sentinel. All servers of a Redis Cluster are inspected.
 
-Exit codes: 0 all would work, 1 something would be refused, 2 could not tell.`,
+Exit codes: 0 everything would work, 1 something would be rejected, 2 unknown.`,
 		Example:     "  drossel redis inspect redis://cache:6379",
 		Args:        cobra.MaximumNArgs(1),
 		Annotations: map[string]string{decides: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			report, err := inspectRedis(cmd.Context(), append(args, url)[0], authorities)
+			report, err := inspectRedis(cmd.Context(), append(args, url)[0], caFile)
 			if err != nil {
 				return err
 			}
@@ -69,28 +67,30 @@ Exit codes: 0 all would work, 1 something would be refused, 2 could not tell.`,
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&url, "redis-url", "", "the `URL`; as DROSSEL_REDIS_URL it keeps a password off the command line")
-	cmd.Flags().StringVar(&authorities, "redis-ca", "", "`FILE` with the authorities of its certificate, in PEM (default: those of the machine)")
+	cmd.Flags().StringVar(&url, "redis-url", "",
+		"`URL` of the Redis; set DROSSEL_REDIS_URL to keep a password off the command line")
+	cmd.Flags().StringVar(&caFile, "redis-ca", "",
+		"CA bundle `FILE` (PEM) used to verify the server (default: the system's CAs)")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
 	return cmd
 }
 
-func inspectRedis(ctx context.Context, url, authorities string) (*redismove.Report, error) {
+func inspectRedis(ctx context.Context, url, caFile string) (*redismove.Report, error) {
 	if url == "" {
-		return nil, errors.New("say which Redis to ask, as in: drossel redis inspect redis://cache:6379")
+		return nil, errors.New("give the URL of a Redis, as in: drossel redis inspect redis://cache:6379")
 	}
 	if !strings.Contains(url, "://") {
 		url = "redis://" + url
 	}
-	roots, err := cli.ReadCABundle("redis-ca", authorities)
+	roots, err := cli.ReadCABundle("redis-ca", caFile)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, surveyPatience)
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	servers, err := strict.Survey(ctx, url, roots, redismove.Hashes())
 	if err != nil {
-		return nil, fmt.Errorf("could not ask Redis: %w; check the address, the user and the password", err)
+		return nil, fmt.Errorf("cannot query Redis: %w; check the address, the user and the password", err)
 	}
 	return redismove.Of(servers), nil
 }
@@ -98,10 +98,11 @@ func inspectRedis(ctx context.Context, url, authorities string) (*redismove.Repo
 func redisScriptsCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use:   "scripts",
-		Short: "List the libraries and versions whose scripts are known",
-		Long:  "Scripts lists the scripts that the Redis door knows. With --json it also says what\ndiffers, and why some are refused.",
-		Args:  cobra.NoArgs,
+		Use:     "scripts",
+		Short:   "List the libraries and versions that the Redis listener knows",
+		Long:    "With --json, also shows how each script differs, or why it is rejected.",
+		Example: "  drossel redis scripts --wide",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(resp.Scripts())

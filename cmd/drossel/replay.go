@@ -33,41 +33,43 @@ func replayCommand() *cobra.Command {
 	f := replayFlags{}
 	cmd := &cobra.Command{
 		Use:   "replay FILE...",
-		Short: "Play web logs against a limit, and see who would have been denied",
-		Long: `Replay reads the logs of web servers, proxies and load balancers, puts them in order
-of time, and plays them through the nodes of a cluster in this process with the log's
-own time as the clock. Nothing is sent anywhere. Every check is decided by the owner of
-its key, whatever the policy says of leases and sampling. Requests that a server has
-logged late find their place among 65,536 others; memory does not grow with the log.
+		Short: "Replay access logs against limits, and see who would be denied",
+		Long: `Reads logs of web servers, proxies and load balancers, and replays them in time order
+through an in-process cluster that uses the log's time as its clock. Nothing is sent
+anywhere. Every check is decided exactly, without leases or sampling. Entries may be out
+of order by up to 65,536 requests, and memory use does not grow with the log.
 
-  drossel replay access.log* --rate 100/h --burst 20           rotated and packed ones too
-  docker compose logs web | drossel replay - --rate 10/min --key user
-  drossel replay access.log --policy limits.yaml               by all policies that match
-  drossel replay access.log --policy limits.yaml --use api     by that one
-  drossel replay access.log --rate 10/min --html report.html   with charts, beside other rates
+Files may be plain, gzip or zstd; - reads stdin. These formats are detected line by
+line, also behind the prefixes of docker, kubectl, journalctl and syslog:
 
-Files may be plain or packed by gzip or zstd; - is standard input. The format of each line
-is recognised, also behind what docker, kubectl, journalctl and syslog put before it:
   ` + strings.Join(weblog.FormatTitles(), "\n  ") + `
 
-For another, give the format string of nginx or Apache, as it stands in their settings:
-  drossel replay app.log --format '$remote_addr [$time_iso8601] "$request" $status'
+For any other, pass the nginx or Apache format string as --format. Lines that cannot be
+parsed are counted, and the first five are shown.
 
-The key is made of attributes of the log: ` + strings.Join(weblog.AttributeNames(), ", ") + `.
-Lines that can't be understood are counted, and the first five are shown.`,
+Keys can use these attributes: ` + strings.Join(weblog.AttributeNames(), ", ") + `.`,
+		Example: `  drossel replay access.log* --rate 100/h --burst 20
+  drossel replay access.log --policy limits.yaml --html report.html
+  docker compose logs web | drossel replay - --rate 10/min --key user
+  drossel replay app.log --format '$remote_addr [$time_iso8601] "$request" $status'`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, args) },
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&f.rate, "rate", "10/min", "`RATE` of the limit, such as 100/h")
-	flags.StringVar(&f.burst, "burst", "", "burst of the limit, a `COUNT` (default: the count of the rate)")
-	flags.StringSliceVar(&f.key, "key", []string{"ip"}, "`ATTRIBUTES` that make the key, or by which denials are listed if several policies apply")
-	flags.StringVar(&f.policyFile, "policy", "", "YAML `FILE` of policies, instead of --rate and --burst")
-	flags.StringVar(&f.use, "use", "", "`NAME` of the one policy to replay, of those of --policy")
+	flags.StringVar(&f.burst, "burst", "", "burst `COUNT` of the limit (default: the count of the rate)")
+	flags.StringSliceVar(&f.key, "key", []string{"ip"},
+		"`ATTRIBUTES` that form the key, or that group the denials if several policies apply")
+	flags.StringVar(&f.policyFile, "policy", "", "policy `FILE` to use instead of --rate and --burst")
+	flags.StringVar(&f.use, "use", "", "replay only the policy with this `NAME` from --policy")
 	flags.StringVar(&f.format, "format", "auto", "`NAME` of the log's format, or its format string: "+strings.Join(weblog.FormatNames(), ", "))
-	flags.StringVar(&f.client, "client", "auto", "whose address counts where a log has X-Forwarded-For too: `WHO` is peer, forwarded, or auto, which is forwarded if the peer's address is private")
-	flags.IntVar(&f.nodes, "nodes", 3, "`NUMBER` of nodes, but one where several policies or shadow limits apply; the result does not depend on it")
-	flags.IntVar(&f.top, "top", 10, "how many denied keys to list")
+	flags.StringVar(&f.client, "client", "auto",
+		"`SOURCE` of the client address if the log has X-Forwarded-For: peer, forwarded, or auto (forwarded if "+
+			"the peer's address is private)")
+	flags.IntVar(&f.nodes, "nodes", 3,
+		"`NUMBER` of nodes, which does not affect the result; one is used if several policies or shadow limits "+
+			"apply")
+	flags.IntVar(&f.top, "top", 10, "`NUMBER` of denied keys to list")
 	flags.BoolVar(&f.asJSON, "json", false, "print the result as JSON")
 	f.page.register(cmd)
 	cli.Complete(cmd, "key", weblog.AttributeNames()...)
@@ -81,10 +83,10 @@ func (f *replayFlags) policies(cmd *cobra.Command) (set *policy.Set, opt replay.
 	rate := given(cmd, "rate") || given(cmd, "burst")
 	switch {
 	case rate && given(cmd, "policy"):
-		return nil, opt, errors.New("--policy and --rate or --burst say the same thing twice: give one of them")
+		return nil, opt, errors.New("--policy conflicts with --rate and --burst: give one of them")
 	case rate || f.policyFile == "" || given(cmd, "key") && !given(cmd, "policy"): // the command line wins over a --policy from elsewhere
 		if f.use != "" && given(cmd, "use") {
-			return nil, opt, errors.New("--use chooses from --policy: give that too")
+			return nil, opt, errors.New("--use requires --policy")
 		}
 		l, err := policy.ParseRate(f.rate)
 		if err != nil {
@@ -104,7 +106,7 @@ func (f *replayFlags) policies(cmd *cobra.Command) (set *policy.Set, opt replay.
 		return set, replay.Options{Key: f.key}, nil
 	}
 	if given(cmd, "key") {
-		return nil, opt, errors.New("--key says by which attributes denials are listed where all policies of --policy apply; with --use they are listed by the policy's key: leave it out")
+		return nil, opt, errors.New("--key conflicts with --use, which groups denials by the policy's key: omit it")
 	}
 	p, err := set.Policy(use)
 	if err != nil {
@@ -220,7 +222,7 @@ const manyPart = 5
 // notUnderstood returns an error if no line of a log was understood. If many were not, or none of one of its files, it
 // says so on w.
 func notUnderstood(w io.Writer, log weblog.Summary) error {
-	const help = "Give its format string by --format, as nginx or Apache has it, or the name of its format"
+	const help = "Set --format to the name of the log's format, or to its nginx or Apache format string"
 	if log.Entries == 0 && log.Skipped > 0 {
 		first := log.Bad[0]
 		return fmt.Errorf("no line was understood as a request (lines: %d). The first, %s: %s\n  %s\nFormats that are recognised:\n  %s\n%s",

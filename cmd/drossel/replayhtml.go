@@ -36,9 +36,13 @@ type replayPageFlags struct {
 
 func (p *replayPageFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&p.file, "html", "", "also write a report with charts to `FILE`; - prints it in place of the text")
-	flags.StringArrayVar(&p.compare, "compare", nil, "`OTHER` limits to replay for --html: a factor such as 3x, a rate, or a file of policies; up to four times (default: 0.5x and 2x)")
-	flags.BoolVar(&p.hideKeys, "hide-keys", false, "number the keys in the report of --html, and leave out their routes and user agents")
+	flags.StringVar(&p.file, "html", "",
+		"also write a report with charts to `FILE`; - prints it instead of the text")
+	flags.StringArrayVar(&p.compare, "compare", nil,
+		"other `LIMITS` to compare in the HTML report: a factor such as 3x, a rate, or a policy file; up to four "+
+			"times (default: 0.5x and 2x)")
+	flags.BoolVar(&p.hideKeys, "hide-keys", false,
+		"anonymize the keys in the HTML report, and omit their routes and user agents")
 }
 
 // preparePage finds mistakes in the flags before a long log is read, and returns the variants to compare.
@@ -74,7 +78,7 @@ func (f *replayFlags) preparePage(cmd *cobra.Command, logs []string, set *policy
 func usualVariants(cmd *cobra.Command, base replay.Variant) (all []replay.Variant) {
 	add := func(v replay.Variant, err error) {
 		if err != nil {
-			fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: the report lacks %q; give --compare a file of policies instead: %v\n", v.Name, err)
+			fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: the report omits %q; give --compare a policy file instead: %v\n", v.Name, err)
 		} else if v.Set != nil {
 			all = append(all, v)
 		}
@@ -113,7 +117,7 @@ func (f *replayFlags) variant(cmd *cobra.Command, text string, base replay.Varia
 		return replay.Variant{Name: policy.FormatRate(l), Set: set, Policy: "replay"}, err
 	}
 	if _, err := os.Stat(text); errors.Is(err, fs.ErrNotExist) {
-		return v, errors.New("want a factor such as 1.5x, a rate such as 30/min, or a file of policies that exists")
+		return v, errors.New("want a factor such as 1.5x, a rate such as 30/min, or an existing policy file")
 	}
 	v.Name = text
 	if filepath.IsAbs(text) {
@@ -143,7 +147,7 @@ func (p *replayPageFlags) checkFile(inputs []string) error {
 	case err != nil:
 		return err
 	case !info.Mode().IsRegular():
-		return errors.New("this is no regular file: name one, or - for standard output")
+		return errors.New("not a regular file: name one, or - for standard output")
 	case info.Size() > 0 && suffix != ".html" && suffix != ".htm":
 		return errors.New("this file exists, and only one that ends in .html is replaced: choose another name")
 	}

@@ -87,7 +87,7 @@ func TestReplayHTMLKeepsFiles(t *testing.T) {
 		"--html new.html -":                      "no request was decided",
 		"--html old.html old.html":               "reads this file",
 		"--html a.log cut.gz":                    "this file exists",
-		"--html . a.log":                         "no regular file",
+		"--html . a.log":                         "not a regular file",
 		"--html none/new.html a.log":             "--html none/new.html",
 		"--html old.html a.log --compare 0x":     "above 0",
 		"--html old.html a.log --compare 5/moon": "such as 30/min",

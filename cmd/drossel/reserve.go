@@ -26,21 +26,20 @@ func reserveCommand() *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "reserve POLICY [KEY...]",
-		Short: "Reserve tokens for a request whose cost is not known yet",
-		Long: `Reserve takes tokens for a request before it is known what it costs, and prints the id
-of the reservation. When the request has ended, drossel settle books what it has used.
+		Short: "Reserve tokens for a request whose cost is not yet known",
+		Long: `Prints the ID of the reservation. When the request has ended, report its actual usage
+with drossel settle.
 
-  id=$(drossel reserve llm acme --cost output_tokens=4096 --begin) || exit
-  drossel settle "$id" --used output_tokens=97
+--cost is an upper bound: less is reserved if such requests usually use less. The tokens
+are refunded after --ttl, unless you use --begin: then the request counts as started,
+and the reserved amount is charged if it is never settled.
 
---cost says how much it may use at most; less is reserved if such requests usually use
-less. Tokens are held for --life, and then given back. With --begin the request is sent
-at once: if nobody settles, what was reserved counts.
+Give one KEY argument for each key attribute of the policy, or use --attr.
 
-KEY has as many parts as the policy has key attributes; or give these by --attr.
-
-The exit code is 0 if it is reserved, 1 if denied, and 2 if nothing was decided: no node
-could be asked, or what was asked for is wrong.`,
+Exit codes: 0 reserved, 1 denied, 2 no decision, because no node answered or the request
+is invalid.`,
+		Example: `  id=$(drossel reserve llm acme --cost output_tokens=4096 --begin) || exit
+  drossel settle "$id" --used output_tokens=97`,
 		Args:        cobra.MinimumNArgs(1),
 		Annotations: map[string]string{decides: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -88,13 +87,15 @@ could be asked, or what was asked for is wrong.`,
 	flags := cmd.Flags()
 	addAddr(cmd, &addr)
 	addWait(cmd, &wait)
-	flags.StringSliceVar(&costs, "cost", nil, "what the request may use at most, `UNIT=COUNT,...` (default: what such requests usually use)")
-	flags.BoolVar(&begin, "begin", false, "the request is sent at once: what is reserved counts until it is settled")
-	flags.DurationVar(&life, "ttl", 0, "how long the tokens are held for a request that does not begin, up to 1h (default: 30s)")
-	flags.StringArrayVar(&attrs, "attr", nil, "an attribute, `NAME=VALUE`; may be repeated")
-	flags.StringVar(&requestID, "request-id", "", "`TEXT` that names the request, to reserve once however often this is called")
-	flags.StringVar(&limit, "limit", "", "a `RATE` of your own instead of the policy's limits, such as 10/min")
-	flags.StringVar(&burst, "burst", "", "the burst of --limit, a `COUNT` (default: the count of the rate)")
+	flags.StringSliceVar(&costs, "cost", nil,
+		"maximum usage of the request, as `UNIT=COUNT,...` (default: the usual usage of such requests)")
+	flags.BoolVar(&begin, "begin", false, "start the request now: the reserved amount counts until it is settled")
+	flags.DurationVar(&life, "ttl", 0,
+		"how long to hold the tokens of a request that has not begun, up to 1h (default: 30s)")
+	flags.StringArrayVar(&attrs, "attr", nil, "request attribute, as `NAME=VALUE`; may be repeated")
+	flags.StringVar(&requestID, "request-id", "", "idempotency `KEY`: repeated calls with it reserve once")
+	flags.StringVar(&limit, "limit", "", "inline `RATE` to use instead of the policy's limits, such as 10/min")
+	flags.StringVar(&burst, "burst", "", "burst `COUNT` for --limit (default: the count of the rate)")
 	flags.BoolVar(&asJSON, "json", false, "print the reservation as JSON")
 	settings.Alias(flags, "ttl", "life")
 	settings.CommandLineOnly(flags, "cost", "request-id") // the cost of check is a number
@@ -108,7 +109,7 @@ func addKey(req map[string]any, parts []string) error {
 	case len(parts) == 1:
 		req["key_base64"] = base64.StdEncoding.EncodeToString([]byte(parts[0]))
 	case slices.ContainsFunc(parts, func(p string) bool { return !utf8.ValidString(p) }):
-		return errors.New("a part of the key is not UTF-8, which only a key of one part can be")
+		return errors.New("a part of the key is not UTF-8: only single-part keys may be binary")
 	default:
 		req["parts"] = parts
 	}

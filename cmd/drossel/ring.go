@@ -19,16 +19,16 @@ func ringCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "ring",
-		Short: "Show who owns how much, where it would go, and what has moved",
-		Long: `Ring asks a node who owns how many partitions, as far as it knows:
+		Short: "Show how partitions are distributed and have moved",
+		Long: `Shows partition ownership as one node sees it, followed by that node's own partitions
+and the moves since it started.
 
-  OWNS    partitions that the member holds
-  SHOULD  how many it should hold; where that differs some are on their way
-  COPIES  of how many of them the node that was asked keeps a copy
-  IF LOST who would own them next if that member were lost
-
-Below it says what the node itself has, and what has come to it and gone since it
-started. Drossel ring partitions lists each partition.`,
+  OWNS       partitions that the member owns
+  TARGET     partitions that it should own; a difference means that some are moving
+  REPLICAS   how many of them the queried node replicates
+  IF LOST    who would take them over if the member failed`,
+		Example: `  drossel ring
+  drossel ring partitions`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var r node.RingStatus
@@ -47,9 +47,9 @@ started. Drossel ring partitions lists each partition.`,
 }
 
 func printRing(out io.Writer, r *node.RingStatus) error {
-	say(out, "epoch %s as %s sees it: %s\n\n", r.Epoch, r.Node, r.Parameters)
+	say(out, "epoch %s as seen by %s: %s\n\n", r.Epoch, r.Node, r.Parameters)
 	w := newTable(out)
-	fmt.Fprintln(w, "MEMBER\tOWNS\tSHARE\tSHOULD\tCOPIES\tIF LOST")
+	fmt.Fprintln(w, "MEMBER\tOWNS\tSHARE\tTARGET\tREPLICAS\tIF LOST")
 	for _, m := range r.Members {
 		var next []string
 		for _, id := range slices.Sorted(maps.Keys(m.FailsOver)) {
@@ -62,15 +62,15 @@ func printRing(out io.Writer, r *node.RingStatus) error {
 		return err
 	}
 	h, m := r.Here, r.Moves
-	say(out, "\n%s decides %d, waits for others to acknowledge %d, is giving away %d, and keeps copies of %d.\n"+
-		"%d have no copy elsewhere, and %d no owner that it knows of. Terms are %d to %d.\n",
+	say(out, "\n%s decides %d, awaits acknowledgement for %d, is handing over %d, and replicates %d.\n"+
+		"%d have no replica, and %d no known owner. Terms are %d to %d.\n",
 		r.Node, h.Open, h.Claimed, h.Frozen, h.Copies, h.Uncopied, h.Unclaimed, h.LowestTerm, h.HighestTerm)
-	say(out, "%d were given away (median %s, at most %s), %d came, %d were taken over, %d of them without a copy.\n",
+	say(out, "%d were handed over (median %s, max %s), %d received, and %d taken over, %d of them without a replica.\n",
 		m.Given, lasted(m.MedianSecs), lasted(m.MaxSecs), m.Received, m.Minted, m.Blank)
 	if len(m.Last) == 0 {
 		return nil
 	}
-	fmt.Fprint(out, "\nthe last ones:\n")
+	fmt.Fprint(out, "\nrecent moves:\n")
 	w = newTable(out)
 	for i := range m.Last {
 		fmt.Fprintf(w, "%d\t%s\n", m.Last[i].Partition, moved(&m.Last[i]))
@@ -81,9 +81,12 @@ func printRing(out io.Writer, r *node.RingStatus) error {
 // moved says how a partition came or went, and when.
 func moved(m *node.PartitionMove) string {
 	text := m.How
-	switch {
-	case m.From == "":
-	case m.How == "given":
+	if standard, ok := map[string]string{"given": "handed over", "minted": "taken over"}[text]; ok {
+text = standard
+}
+switch {
+case m.From == "":
+case m.How == "given":
 		text += " to " + m.From
 	default:
 		text += " from " + m.From
@@ -96,16 +99,18 @@ func partitionsCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "partitions",
-		Short: "List each partition",
-		Long: `Partitions asks a node for each partition, as far as it knows:
+		Short: "List all partitions",
+		Long: `Shows each partition as one node sees it.
 
-  HERE    what the node has of it: open (it decides), claimed (others have yet to
-          acknowledge that), frozen (on its way out), copy, or nothing
-  OWNER   who has claimed it, with TERM, which rises with every move
-  SHOULD  who should own it
-  COPY    who keeps a copy, as far as the node knows: of its own, and itself
-  LAST    when it last came to the node, or went`,
-		Args: cobra.NoArgs,
+  HERE      its state on that node: open (the node decides), claimed (awaiting
+            acknowledgement), frozen (being handed over), copy (a replica) or -
+  OWNER     the member that has claimed it
+  TERM      increases with every move
+  TARGET    the member that should own it
+  REPLICA   the member that replicates it, if the node is its owner or replica
+  LAST      when it last moved to or from the node`,
+		Example: "  drossel ring partitions --json",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var all []node.PartitionStatus
 			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/ring/partitions", nil, &all); err != nil {
@@ -123,7 +128,7 @@ func partitionsCommand() *cobra.Command {
 
 func printPartitions(out io.Writer, all []node.PartitionStatus) error {
 	w := newTable(out)
-	fmt.Fprintln(w, "PARTITION\tHERE\tOWNER\tTERM\tSHOULD\tCOPY\tLAST")
+	fmt.Fprintln(w, "PARTITION\tHERE\tOWNER\tTERM\tTARGET\tREPLICA\tLAST")
 	for i := range all {
 		p := &all[i]
 		last := "-"

@@ -22,38 +22,38 @@ type secretStep struct {
 
 var secretSteps = []secretStep{
 	{
-		"add", "Add a new secret, which nodes accept and do not use yet", secret.Set.Add,
-		"a new secret is added", "drossel_secret_step is 1 on every node, drossel secret use %s",
+		"add", "Add a new secret, which nodes accept but do not use yet (step 1)", secret.Set.Add,
+		"a new secret is added", "drossel_secret_step is 1 on every node, run drossel secret use %s",
 	},
 	{
-		"use", "Have nodes use the new secret, and still accept the old one", secret.Set.Use,
-		"the new secret is used, and the old one is still accepted", "drossel_secret_step is 2 on every node, drossel secret remove %s",
+		"use", "Use the new secret, and still accept the old one (step 2)", secret.Set.Use,
+		"the new secret is used, and the old one is still accepted", "drossel_secret_step is 2 on every node, run drossel secret rm %s",
 	},
 	{
-		"rm", "Have nodes accept the new secret only", secret.Set.Remove,
-		"there is one secret, which is used", "drossel_secret_step is 0 on every node, the old secret is worth nothing",
+		"rm", "Remove the old secret (step 3)", secret.Set.Remove,
+		"the old secret is removed", "drossel_secret_step is 0 on every node, the old secret no longer works",
 	},
 }
 
 func secretCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "secret",
-		Short: "Replace the secret of a cluster while it runs",
-		Long: `Secret replaces what is in a --secret-file, in three steps. After each step copy the
-file to all nodes, in any order; they read it again within seconds, and no check is
-lost. Do the next step when all nodes have it: the metric drossel_secret_step says so.
+		Short: "Rotate the cluster secret without downtime",
+		Long: `Rotation takes three steps, each of which edits a --secret-file. After each step, copy
+the file to all nodes, in any order. They reload it within seconds, and no check is
+lost. Continue when the metric drossel_secret_step shows that all nodes have it.
 
-  drossel secret add FILE       nodes accept a new secret, and use the old one
-  drossel secret use FILE       nodes use the new secret, and accept the old one
-  drossel secret remove FILE    nodes accept the new secret only
-
-A step that is done already changes nothing. All nodes have to run a version that has
-this command before the first step. Limits and what is on disk stay as they are.`,
+Repeating a step changes nothing. Counters and stored data are not affected. All nodes
+must run a version that has this command.`,
+		Example: `  drossel secret add secret    # nodes accept a new secret, and use the old one
+  drossel secret use secret    # nodes use the new secret, and accept the old one
+  drossel secret rm secret     # nodes accept only the new secret`,
 	}
 	for _, step := range secretSteps {
 		sub := &cobra.Command{
 			Use: step.name + " FILE", Short: step.short, Args: cobra.ExactArgs(1),
-			RunE: func(cmd *cobra.Command, args []string) error { return step.run(cmd, args[0]) },
+			Example: "  drossel secret " + step.name + " /etc/drossel/secret",
+			RunE:    func(cmd *cobra.Command, args []string) error { return step.run(cmd, args[0]) },
 		}
 		addJSON(sub)
 		cmd.AddCommand(sub)
@@ -72,7 +72,7 @@ func (s secretStep) run(cmd *cobra.Command, name string) error {
 	}
 	if after.Step() != before.Step() {
 		if err := replaceFile(name, after.Text()); err != nil {
-			return cli.Unknown(fmt.Errorf("%s is as it was: %w", name, err))
+			return cli.Unknown(fmt.Errorf("%s is unchanged: %w", name, err))
 		}
 	}
 	next := s.next

@@ -19,15 +19,13 @@ func settleCommand() *cobra.Command {
 	var served policy.Served
 	cmd := &cobra.Command{
 		Use:   "settle ID",
-		Short: "Book what a request with a reservation has used",
-		Long: `Settle books what a request has used for which drossel reserve has reserved tokens:
-what was too much is given back, and what was too little is taken now. Of a unit that
---used does not name, what was reserved counts.
+		Short: "Report the actual usage of a reservation",
+		Long: `Refunds what was reserved but not used, and charges what was used beyond that. For a
+unit that --used omits, the reserved amount is charged. The first settlement is final,
+so the command is idempotent.
 
-The first settlement is final, so it does no harm to call it again.
-
-The exit code is 0 if it is settled, now or before, and 2 if not.`,
-		Example:     `  drossel settle "$id" --used input_tokens=812,output_tokens=97`,
+Exit codes: 0 settled, now or earlier, 2 otherwise.`,
+		Example:     "  drossel settle \"$id\" --used input_tokens=812,output_tokens=97",
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{decides: ""}, // so that exitNo is for what was refused
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -51,8 +49,9 @@ The exit code is 0 if it is settled, now or before, and 2 if not.`,
 	}
 	flags := cmd.Flags()
 	addAddr(cmd, &addr)
-	flags.StringSliceVar(&used, "used", nil, "what was used, `UNIT=COUNT,...`")
-	flags.BoolVar(&failed, "failed", false, "the backend has failed or was too slow; a policy with protect learns from that")
+	flags.StringSliceVar(&used, "used", nil, "actual usage, as `UNIT=COUNT,...`")
+	flags.BoolVar(&failed, "failed", false,
+		"report that the backend failed or timed out, for a policy with protect")
 	flags.StringVar(&served.Model, "model", "", "`NAME` of the model that answered, for its prices")
 	flags.StringVar(&served.ServiceTier, "service-tier", "", "`NAME` of the provider's service tier, for its prices")
 	flags.Int64Var(&served.CacheRead, "cache-read", 0, "`COUNT` of the input_tokens that were read from the provider's cache")
@@ -68,11 +67,11 @@ func cancelCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "cancel ID",
-		Short: "Give back the tokens of a reservation",
-		Long: `Cancel gives back all tokens that drossel reserve has reserved for a request, because
-that was not sent or came to nothing.
+		Short: "Cancel a reservation and refund its tokens",
+		Long: `Use it if the request was never sent, or used nothing.
 
-The exit code is 0 if it is done, and 2 if not.`,
+Exit codes: 0 cancelled, 2 otherwise.`,
+		Example:     "  drossel cancel \"$id\"",
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{decides: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -107,9 +106,9 @@ func (s *settlement) print(out io.Writer, asJSON bool) error {
 	text := "settled: " + amounts(s.Used)
 	switch {
 	case s.Repeated:
-		text = "it was settled before, and that counts"
+		text = "already settled: the first settlement is final"
 	case s.Estimated:
-		text += " (of what --used does not name, what was reserved counts)"
+		text += " (units missing from --used are charged as reserved)"
 	}
 	_, err := fmt.Fprintln(out, text)
 	return err

@@ -19,17 +19,16 @@ import (
 func stateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "state",
-		Short: "Back up, move and check what a node has on disk",
-		Long: `Work with the data directory of a node (--data-dir): its policy revisions, access tokens,
-overrides, API keys and durable counts. Stop the node first, or use a copy of its directory.
+		Short: "Back up, restore and verify a node's data directory",
+		Long: `A data directory (--data-dir) holds policy revisions, access tokens, overrides, API keys
+and durable counters. Stop the node first, or use a copy of its directory.
 
-  drossel state verify DIR            show its contents, and any damage
-  drossel state export DIR FILE       write its state to one file
-  drossel state import FILE... DIR    merge files into a directory, which may be new
-
-Export every node: each override and count is on two nodes only. An export lacks the audit
-log, open breakers and undelivered usage events, and says so. Restore with the same
---secret-file and --partitions.`,
+Export every node: each override and counter is on only two nodes. An export omits the
+audit log, open breakers and undelivered usage events, and says so. Restore with the
+same --secret-file and --partitions.`,
+		Example: `  drossel state verify /var/lib/drossel
+  drossel state export /var/lib/drossel n1.backup
+  drossel state import n1.backup n2.backup n3.backup /var/lib/drossel`,
 	}
 	cmd.AddCommand(stateVerifyCommand(), stateExportCommand(), stateImportCommand())
 	return cmd
@@ -39,10 +38,12 @@ func stateVerifyCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "verify DIR",
-		Short: "Say what there is in a directory, and what is damaged",
-		Long: `Verify reads all that is in a directory and changes nothing. The exit code is 0 if
-all is whole, 1 if something is damaged, 2 if it can't be read.`,
-		Args: cobra.ExactArgs(1),
+		Short: "Show the contents of a data directory, and check it for damage",
+		Long: `Reads the whole directory and changes nothing.
+
+Exit codes: 0 intact, 1 damaged, 2 unreadable.`,
+		Example: "  drossel state verify /var/lib/drossel",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			sum, err := store.Verify(args[0])
 			if err != nil {
@@ -59,7 +60,7 @@ all is whole, 1 if something is damaged, 2 if it can't be read.`,
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
 	return cmd
 }
 
@@ -67,14 +68,14 @@ all is whole, 1 if something is damaged, 2 if it can't be read.`,
 func summed(s store.Summary) string {
 	var b strings.Builder
 	if s.Name != "" {
-		fmt.Fprintf(&b, "node      %s, of %s\n", s.Name, strings.Join(s.Members, ", "))
+		fmt.Fprintf(&b, "node      %s, in a cluster of %s\n", s.Name, strings.Join(s.Members, ", "))
 	}
 	fmt.Fprintf(&b, "cluster   version %d\n", s.ClusterVersion)
-	fmt.Fprintf(&b, "policies  %s\nlimits    of %s\n", counted(s.Editions, "edition", "editions"), counted(s.Limits, "key", "keys"))
+	fmt.Fprintf(&b, "policies  %s\noverrides for %s\n", counted(s.Editions, "revision", "revisions"), counted(s.Limits, "key", "keys"))
 	if s.Batches == 0 {
 		b.WriteString("durable   nothing\n")
 	} else {
-		fmt.Fprintf(&b, "durable   %s of %s, the last one of %s\n", counted(s.Batches, "batch", "batches"),
+		fmt.Fprintf(&b, "durable   %s of %s, the latest from %s\n", counted(s.Batches, "batch", "batches"),
 			counted(s.Partitions, "partition", "partitions"), s.Newest.UTC().Format(time.RFC3339))
 	}
 	for _, what := range s.Omitted {
@@ -93,9 +94,10 @@ func warnOfMissingNodes(cmd *cobra.Command, advice string, exports ...store.Summ
 
 func stateExportCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "export DIR FILE",
-		Short: "Write the state in a directory to one file",
-		Args:  cobra.ExactArgs(2),
+		Use:     "export DIR FILE",
+		Short:   "Export a data directory to one file",
+		Example: "  drossel state export /var/lib/drossel n1.backup",
+		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			temporary := args[1] + ".new"
 			f, err := os.OpenFile(temporary, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
@@ -123,9 +125,10 @@ func stateExportCommand() *cobra.Command {
 
 func stateImportCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "import FILE... DIR",
-		Short: "Add what exported files have to a directory",
-		Args:  cobra.MinimumNArgs(2),
+		Use:     "import FILE... DIR",
+		Short:   "Merge exported files into a data directory, which may be new",
+		Example: "  drossel state import n1.backup n2.backup n3.backup /var/lib/drossel",
+		Args:    cobra.MinimumNArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir, log := args[len(args)-1], slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
 			var imported []store.Summary

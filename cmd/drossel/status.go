@@ -88,7 +88,7 @@ func (c client) status(cmd *cobra.Command) (*clusterStatus, error) {
 	for _, m := range members {
 		s.Members[m.State]++
 		if m.Status != nil {
-			s.Policies[m.Status.Policies]++
+			s.Policies[policiesLabel(m.Status.Policies)]++
 		}
 		s.Warnings = append(s.Warnings, policyWarnings(&m)...)
 	}

@@ -24,7 +24,7 @@ type wideOut struct{ io.Writer }
 
 // addWide adds the flag by which nothing of a table is left out.
 func addWide(cmd *cobra.Command) {
-	cmd.Flags().Bool("wide", false, "leave nothing out, however wide the table gets")
+	cmd.Flags().Bool("wide", false, "show all columns, and do not shorten values")
 }
 
 // tableOut returns the output of a command for tables.

@@ -23,21 +23,19 @@ import (
 func tokenCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "token",
-		Short: "Say who may ask the nodes, and for what",
-		Long: `Token makes, lists and revokes the tokens by which nodes know their callers. As
-soon as there is one, every door off loopback asks each caller for his own; doors on
-127.0.0.1 ask nobody. All nodes know of a change when the command returns.
+		Short: "Manage the access tokens of services and operators",
+		Long: `Once the cluster has an access token, every non-loopback listener requires one. Loopback
+listeners never do. A change has reached all nodes when the command returns.
 
-  drossel token new ops --role admin > ops.token         the first one, on the machine of a node
+Clients send "Authorization: Bearer TOKEN". Gateways that forward their own clients'
+Authorization header use X-Drossel-Token instead. This program reads --token-file or
+DROSSEL_TOKEN.
+
+If you lose the last admin token, restart one node with --http 127.0.0.1:7080, and
+create another there.`,
+		Example: `  drossel token new ops --role admin > ops.token    # the first one, on a node's machine
   drossel token new shop --addr 10.0.0.1:7080 --token-file ops.token
-  drossel token revoke shop --addr 10.0.0.1:7080 --token-file ops.token
-
-Callers send it as "Authorization: Bearer TOKEN", and the commands of this program
-with --token-file or DROSSEL_TOKEN. Gateways that pass on what their own clients
-send as Authorization use the header X-Drossel-Token.
-
-Who has lost the last token with the role admin makes another one through a door on
-loopback: restart one node with --http 127.0.0.1:7080.`,
+  drossel token rm shop --addr 10.0.0.1:7080 --token-file ops.token`,
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(tokenNewCommand(), tokenListCommand(), tokenRevokeCommand(), tokenTextCommand())
@@ -50,17 +48,16 @@ func tokenNewCommand() *cobra.Command {
 	var lasts time.Duration
 	cmd := &cobra.Command{
 		Use:   "new NAME",
-		Short: "Make a token, and print it this once",
-		Long: `New makes a token for the whole cluster and prints it. Nodes keep only a hash of it,
-so it can't be shown again.
+		Short: "Create an access token, and print it once",
+		Long: `Nodes store only the token's hash, so it cannot be shown again. The roles are:
 
-  check   may ask for checks
-  read    may see policies, members, limits of keys, leases and metrics
-  admin   may do all that, and change it
-  tenant  may ask why requests of the tenant NAME were denied
+  check    may check and reserve
+  read     may view policies, members, overrides, leases and metrics
+  admin    may do all of that, and make changes
+  tenant   may ask why requests of the tenant NAME were denied
 
-The exit code is 0 if all nodes know it, 1 if it can't be made, 2 if some nodes do
-not know it yet, or none answers.`,
+Exit codes: 0 all nodes have it, 1 it was not created, 2 some nodes do not have it yet,
+or none answered.`,
 		Example: "  drossel token new shop --policies 'shop-*' --from 10.0.0.0/8 --rate 5000/s > shop.token",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -81,21 +78,24 @@ not know it yet, or none answers.`,
 					return err
 				}
 			} else if _, err := fmt.Fprintln(out, made.Token); err != nil {
-				return fmt.Errorf("the token was made, and could not be printed: revoke it: %w", err)
+				return fmt.Errorf("the token was created but could not be printed: revoke it: %w", err)
 			}
 			if made.First {
-				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: this is the first token: from now on each caller of a node that listens off loopback needs one "+
-					"(nodes with --no-token-for check,read give them time)")
+				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: this is the first token: non-loopback listeners now require one "+
+					"(use --anonymous-roles check,read while you roll tokens out)")
 			}
 			return spreadTo(cmd.ErrOrStderr(), &made.TokenChange)
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&role, "role", string(access.Check), "what it is for: check, read, admin or tenant")
-	flags.StringSliceVar(&policies, "policies", nil, "`NAMES` of the policies that it may ask for, in which * stands for any text (default: all)")
-	flags.StringSliceVar(&networks, "from", nil, "`NETWORKS` that it may be used from, such as 10.0.0.0/8, or private (default: anywhere)")
-	flags.StringVar(&rate, "rate", "", "the `RATE` of checks that it has in the whole cluster, such as 5000/s (default: any)")
-	flags.DurationVar(&lasts, "expires-in", 0, "`TIME` after which it does not count any more, such as 720h (default: never)")
+	flags.StringVar(&role, "role", string(access.Check), "`ROLE` of the token: check, read, admin or tenant")
+	flags.StringSliceVar(&policies, "policies", nil,
+		"`NAMES` of the policies that the token may use; * is a wildcard (default: all)")
+	flags.StringSliceVar(&networks, "from", nil,
+		"`NETWORKS` from which the token may be used, such as 10.0.0.0/8 or private (default: anywhere)")
+	flags.StringVar(&rate, "rate", "",
+		"maximum `RATE` of the token's checks across the cluster, such as 5000/s (default: unlimited)")
+	flags.DurationVar(&lasts, "expires-in", 0, "lifetime of the token, such as 720h (default: unlimited)")
 	settings.Alias(flags, "expires-in", "for")
 	cli.Complete(cmd, "role", "check", "read", "admin", "tenant")
 	addChangeFlags(cmd, &addr)
@@ -114,17 +114,17 @@ func spreadTo(out io.Writer, c *node.TokenChange) error {
 	for _, id := range slices.Sorted(maps.Keys(c.Lack)) {
 		lines = append(lines, id+": "+c.Lack[id])
 	}
-	return cli.Unknown(errors.New("some nodes do not know it yet; they learn it as soon as they are reached: " + printable(strings.Join(lines, "; "))))
+	return cli.Unknown(errors.New("some nodes will receive the change once they are reachable: " + printable(strings.Join(lines, "; "))))
 }
 
 func tokenListCommand() *cobra.Command {
 	var addr string
 	var asJSON, all bool
 	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "List the tokens there are",
-		Long:  `List shows what the tokens of the cluster may do. The tokens themselves are not known to anybody but those who have them.`,
-		Args:  cobra.NoArgs,
+		Use:     "list",
+		Short:   "List access tokens and their permissions",
+		Example: "  drossel token list --all",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var list []access.Listed
 			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/tokens", nil, &list); err != nil {
@@ -132,7 +132,7 @@ func tokenListCommand() *cobra.Command {
 			}
 			out := tableOut(cmd)
 			if len(list) == 0 && !asJSON {
-				_, err := fmt.Fprintln(out, "there are none: whoever reaches a node may ask for everything, unless it has an --admin-token-file")
+				_, err := fmt.Fprintln(out, "no tokens found: anyone who can reach a node has full access, unless it has an --admin-token-file")
 				return err
 			}
 			if !all {
@@ -144,14 +144,14 @@ func tokenListCommand() *cobra.Command {
 			return printTokens(out, list)
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "with those that were revoked")
+	cmd.Flags().BoolVar(&all, "all", false, "include revoked tokens")
 	addFlags(cmd, &addr, &asJSON)
 	return cmd
 }
 
 func printTokens(out io.Writer, list []access.Listed) error {
 	rows := newTable(out)
-	fmt.Fprintln(rows, "NAME\tID\tROLE\tPOLICIES\tFROM\tRATE\tMADE\tENDS")
+	fmt.Fprintln(rows, "NAME\tID\tROLE\tPOLICIES\tFROM\tRATE\tCREATED\tEXPIRES")
 	for _, t := range list {
 		var networks []string
 		for _, n := range t.Networks {
@@ -162,7 +162,7 @@ func printTokens(out io.Writer, list []access.Listed) error {
 		case !t.Revoked.IsZero():
 			ends = "revoked " + t.Revoked.Local().Format(time.DateTime)
 		case t.Unknown:
-			ends = "made by a later version"
+			ends = "created by a newer version"
 		case !t.Ends.IsZero():
 			ends = t.Ends.Local().Format(time.DateTime)
 		}
@@ -178,13 +178,14 @@ func tokenRevokeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Aliases: []string{"revoke"},
 		Use:     "rm NAME",
-		Short:   "Have a token count no more",
-		Long: `Revoke has all nodes refuse a token, which is named by its name or the ID that list
-shows. It can't be undone. Doors stay closed when the last token is revoked.
+		Short:   "Revoke an access token",
+		Long: `Takes the token's name, or its ID from drossel token list. This cannot be undone.
+Listeners keep requiring a token after the last one is revoked.
 
-The exit code is 0 if all nodes know it, 1 if there is no such token, 2 if some nodes
-do not know it yet, or none answers.`,
-		Args: cobra.ExactArgs(1),
+Exit codes: 0 all nodes reject it, 1 no such token, 2 some nodes do not know yet, or
+none answered.`,
+		Example: "  drossel token rm shop",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var c node.TokenChange
 			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/tokens/revoke", map[string]any{"name": args[0], "force": force}, &c); err != nil {
@@ -200,7 +201,7 @@ do not know it yet, or none answers.`,
 			return spreadTo(cmd.ErrOrStderr(), &c)
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "also the last one with the role admin")
+	cmd.Flags().BoolVar(&force, "force", false, "allow revoking the last admin token")
 	addChangeFlags(cmd, &addr)
 	return cmd
 }
@@ -209,10 +210,10 @@ func tokenTextCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Aliases: []string{"text"},
 		Use:     "generate",
-		Short:   "Print a text for serve --admin-token-file",
-		Long: `Text prints a new random token and asks no node. It counts at nodes that are given it
-in a file: drossel serve --admin-token-file FILE.`,
-		Args: cobra.NoArgs,
+		Short:   "Generate a token for --admin-token-file, without a node",
+		Long:    "The token works only on nodes that are started with drossel serve --admin-token-file.",
+		Example: "  drossel token generate > admin.token",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			token := access.NewText()
 			return printResult(cmd, map[string]string{"token": token}, "%s\n", token)

@@ -26,11 +26,12 @@ func topCommand() *cobra.Command {
 	var s topScreen
 	cmd := &cobra.Command{
 		Use:   "top [POLICY]",
-		Short: "Watch which limits are full, for whom, and whether the cluster is whole",
-		Long: `Top shows the whole cluster, from any node, once a second. It has the same figures as
-the page at /ui. The last line names the keys to press.
-
-Unless it runs in a terminal, it prints the figures once.`,
+		Short: "Watch limits, denied keys and cluster health",
+		Long: `Shows the same figures as the dashboard at /ui, for the whole cluster, refreshed every
+second. The bottom line lists the keyboard shortcuts. Without a terminal, it prints the
+figures once.`,
+		Example: `  drossel top
+  drossel top api --once`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s.policy = strings.Join(args, "")
@@ -49,8 +50,8 @@ Unless it runs in a terminal, it prints the figures once.`,
 		},
 	}
 	addFlags(cmd, &addr, &asJSON)
-	cmd.Flags().BoolVar(&once, "once", false, "print the figures once, and end")
-	cmd.Flags().BoolVar(&s.hide, "hide-keys", false, "show hashes in place of keys, for a shared screen")
+	cmd.Flags().BoolVar(&once, "once", false, "print the figures once and exit")
+	cmd.Flags().BoolVar(&s.hide, "hide-keys", false, "show hashes instead of keys, for screen sharing")
 	return cmd
 }
 
@@ -92,7 +93,7 @@ const (
 func (s *topScreen) runInTerminal(ctx context.Context, c client) error {
 	before, err := term.MakeRaw(int(os.Stdin.Fd()))
 	if err != nil {
-		return fmt.Errorf("this terminal can't be used, so try --once: %w", err)
+		return fmt.Errorf("cannot use this terminal, so try --once: %w", err)
 	}
 	defer term.Restore(int(os.Stdin.Fd()), before)
 	obeySequences(os.Stdout)

@@ -101,14 +101,14 @@ func (s *topScreen) writeAnswers(out io.Writer, width int) {
 
 func (s *topScreen) writeChecks(t io.Writer) {
 	h := &s.overview.History
-	fmt.Fprintln(t, "CHECKS A SECOND\t30 MINUTES\tNOW")
+	fmt.Fprintln(t, "CHECKS PER SECOND\t30 MINUTES\tNOW")
 	for i, rates := range [][]float64{h.Admitted, h.Denied, h.ByRule} {
 		var peaks []float64
 		var now float64
 		for some := range slices.Chunk(rates, 4) {
 			peaks, now = append(peaks, slices.Max(some)), some[len(some)-1]
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\n", [...]string{"admitted", "denied", "by failure rules"}[i], blocks(peaks), perSecond(now))
+		fmt.Fprintf(t, "%s\t%s\t%s\n", [...]string{"admitted", "denied", "by fallback"}[i], blocks(peaks), perSecond(now))
 	}
 }
 
@@ -152,7 +152,7 @@ func (s *topScreen) writeNodes(t io.Writer) {
 			n.State = "! " + n.State
 		}
 		fmt.Fprintf(t, "%s\t%s%s\t%s\t%d\t%s\n", printable(n.Name), zone(n.Zone), n.State,
-			printable(cmp.Or(n.Policies, "no answer")), n.Partitions, perSecond(n.Checks))
+			printable(cmp.Or(policiesLabel(n.Policies), "no answer")), n.Partitions, perSecond(n.Checks))
 	}
 }
 

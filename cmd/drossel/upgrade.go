@@ -16,7 +16,7 @@ import (
 func upgradeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade",
-		Short: "Show and finalize the upgrade of a cluster",
+		Short: "Inspect and finalize a rolling upgrade",
 		Long: `After a rolling upgrade, a cluster stays compatible with the previous release, so that
 you can roll it back. Features that need new formats are off until you finalize the
 upgrade. A newly founded cluster is finalized from the start.`,
@@ -31,12 +31,13 @@ func upgradeStatusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the cluster version, and what finalizing would enable",
-		Long: `Show the cluster version at each member, the features that are off until the upgrade
-is finalized, and the members that prevent finalizing. It needs the role read.
+		Long: `Shows each member's cluster version, the features that are off until the upgrade is
+finalized, and the members that prevent finalizing. Requires the role read.
 
-The exit code is 0 if all members have replied, and 2 otherwise.`,
-		Example: "  drossel upgrade status\n  drossel upgrade status --json | jq .finalized",
-		Args:    cobra.NoArgs,
+Exit codes: 0 all members answered, 2 otherwise.`,
+		Example: `  drossel upgrade status
+  drossel upgrade status --json | jq .finalized`,
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var s node.UpgradeStatus
 			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/upgrade", nil, &s); err != nil {
@@ -56,13 +57,12 @@ func upgradeFinalizeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "finalize",
 		Short: "Enable the new formats and give up rolling back",
-		Long: `Raise the cluster version on all members, which enables the features that
-drossel upgrade status lists. This cannot be undone: afterwards, older releases can
-neither join the cluster nor open its data directories. It needs the role admin.
+		Long: `Raises the cluster version on all members, which enables the features that drossel
+upgrade status lists. This cannot be undone: afterwards, older releases can neither join
+the cluster nor open its data directories. Requires the role admin.
 
-The exit code is 0 if the cluster is finalized, also if it was before. It is 1 if a
-member runs an older release or is unreachable, and nothing has changed. It is 2 if
-the outcome is unknown at some member: run the command again.`,
+Exit codes: 0 finalized, now or earlier, 1 nothing changed because a member is too old
+or unreachable, 2 the outcome is unknown on some member, so run the command again.`,
 		Example: "  drossel upgrade finalize --reason \"stable for a week\"",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

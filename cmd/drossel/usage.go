@@ -18,14 +18,14 @@ func usageCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "usage POLICY [KEY...]",
-		Short: "Show how much a customer has used of his limits",
-		Long: `Usage shows, for each limit of a key, what is used, what is included, the overage,
-and when the limit renews. It takes nothing. Give a KEY for each part of the key, and
-with --attr what else chooses the limits of the customer's requests, such as the tier.
-If the tier or the billing day matters and is missing, a note says what was assumed.
+		Short: "Show how much of their limits a customer has used",
+		Long: `Shows the usage, allowance, overage and renewal time of each of a key's limits, without
+consuming tokens. Give one KEY argument for each key attribute, and use --attr for other
+attributes that select limits, such as the tier. If a relevant tier or billing day is
+missing, a note says what was assumed.
 
-Tokens that are reserved, or that other nodes have on lease, count as used. For a
-bill, sum up the usage events: see drossel meter verify.`,
+Reserved and leased tokens count as used. For billing, total the usage events with
+drossel meter verify instead.`,
 		Example: "  drossel usage spend acme --attr tier=pro --attr billing_day=17",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -49,14 +49,14 @@ bill, sum up the usage events: see drossel meter verify.`,
 	}
 	addAddr(cmd, &addr)
 	addWide(cmd)
-	cmd.Flags().StringArrayVar(&attributes, "attr", nil, "an attribute, `NAME=VALUE`; may be repeated")
+	cmd.Flags().StringArrayVar(&attributes, "attr", nil, "request attribute, as `NAME=VALUE`; may be repeated")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
 	return cmd
 }
 
 func printUsage(out io.Writer, u node.KeyUsage) error {
 	if len(u.Limits) == 0 {
-		_, err := fmt.Fprintln(out, "nothing limits this key, so no limit counts what it uses")
+		_, err := fmt.Fprintln(out, "this key is unlimited, so its usage is not counted")
 		return err
 	}
 	t := newTable(out)

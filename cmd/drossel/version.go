@@ -12,9 +12,10 @@ import (
 
 func versionCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "version",
-		Short: "Print the version, the frame versions spoken between nodes, and the level of the policy language",
-		Args:  cobra.NoArgs,
+		Use:     "version",
+		Short:   "Print the version, peer protocol versions and policy language level",
+		Example: "  drossel version",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			release, goVersion := buildVersions()
 			return printResult(cmd, map[string]any{

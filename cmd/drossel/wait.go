@@ -16,7 +16,7 @@ import (
 // addWait adds the flag --wait[=DURATION].
 func addWait(cmd *cobra.Command, wait *time.Duration) {
 	flags := cmd.Flags()
-	flags.DurationVar(wait, "wait", 0, "wait for the request's turn as long as the policy allows, or with --wait=`DURATION` at most so long")
+	flags.DurationVar(wait, "wait", 0, "wait in the queue as long as the policy allows, or at most `DURATION`")
 	flags.Lookup("wait").NoOptDefVal = policy.AnyWait.String()
 	settings.CommandLineOnly(flags, "wait")
 }

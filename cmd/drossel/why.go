@@ -23,16 +23,16 @@ func whyCommand() *cobra.Command {
 	var asJSON, byKey bool
 	cmd := &cobra.Command{
 		Use:   "why ID",
-		Short: "Say why a request was denied, and who had used up the limit",
-		Long: `Why explains a denial by its ID, which the client finds in the header
-X-RateLimit-Denial. It says which limit denied, how much was left, and which routes,
-models and callers had used it up. Any node answers, for an hour (--denials-keep).
+		Short: "Explain why a request was denied",
+		Long: `Takes the ID from the response header X-RateLimit-Denial, or with --latest a key or
+tenant. Shows which limit denied the request, how much was left, and which routes,
+models and callers used it up. Any node can answer, for an hour by default
+(--denial-retention). For a key's current state, run drossel usage.
 
-To see a key as it is now, run drossel usage.
-
-The exit code is 0 if the denial is known, 1 if not, and 2 if no node answers.`,
-		Example: "  drossel why 7QK2-M9TD\n  drossel why --latest acme",
-		Args:    cobra.ExactArgs(1),
+Exit codes: 0 found, 1 unknown denial, 2 no node answered.`,
+		Example: `  drossel why 7QK2-M9TD
+  drossel why --latest acme`,
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			query := url.Values{"id": args}
 			if cmd.Flags().Changed("tenant") {
@@ -59,8 +59,9 @@ The exit code is 0 if the denial is known, 1 if not, and 2 if no node answers.`,
 		},
 	}
 	addFlags(cmd, &addr, &asJSON)
-	cmd.Flags().StringVar(&tenant, "tenant", "", "show only what the tenant of this `NAME` may see")
-	cmd.Flags().BoolVar(&byKey, "latest", false, "take the argument for a key or a tenant, and explain its latest denial")
+	cmd.Flags().StringVar(&tenant, "tenant", "", "show only what the tenant with this `NAME` may see")
+	cmd.Flags().BoolVar(&byKey, "latest", false,
+		"treat the argument as a key or tenant, and explain its latest denial")
 	cmd.MarkFlagsMutuallyExclusive("latest", "tenant")
 	return cmd
 }
@@ -68,7 +69,7 @@ The exit code is 0 if the denial is known, 1 if not, and 2 if no node answers.`,
 func printReason(out io.Writer, r *node.Reason) error {
 	fmt.Fprintln(out, printable(r.Summary()))
 	if !r.Degraded && r.DecidedBy != policy.Breaker.String() {
-		fmt.Fprintln(out, "It was denied as the policies are written; no failure was involved.")
+		fmt.Fprintln(out, "The policies denied it; no failure was involved.")
 	}
 	fmt.Fprintln(out)
 	t := newTable(out)
@@ -81,11 +82,11 @@ func printReason(out io.Writer, r *node.Reason) error {
 	row("breaker", r.Breaker)
 	row("request", r.Route, r.Model, r.Caller)
 	if l := r.Level; l != nil && r.DecidedBy != policy.Timeout.String() {
-		wait := "no wait could help"
+		wait := "waiting would not help"
 		if !r.Never {
-			wait = "room again after " + spoken(durationOf(l.RetryAfterSeconds))
+			wait = "retry after " + spoken(durationOf(l.RetryAfterSeconds))
 		}
-		row("level", fmt.Sprintf("%s of %s %s left", thousands(l.Remaining), thousands(l.Limit), l.Unit), l.Cost.String()+" asked for", wait)
+		row("remaining", fmt.Sprintf("%s of %s %s left", thousands(l.Remaining), thousands(l.Limit), l.Unit), l.Cost.String()+" requested", wait)
 	}
 	if r.WaitedSeconds > 0 {
 		row("waited", lasted(r.WaitedSeconds))
@@ -102,14 +103,14 @@ func printReason(out io.Writer, r *node.Reason) error {
 		err = printUsedUp(out, r.UsedUp)
 	}
 	if r.Raise != "" {
-		fmt.Fprintf(out, "\nto give it twice as much, and keep its other limits:\n  %s\n", r.Raise)
+		fmt.Fprintf(out, "\nto double this limit and keep the others:\n  %s\n", r.Raise)
 	}
 	return err
 }
 
 func printUsedUp(out io.Writer, u *node.UsedUp) error {
 	t := newTable(out)
-	fmt.Fprintf(out, "\nwho used it up, of %s taken beyond its half, from %s to %s UTC\n", u.Taken, u.From.Format(time.DateTime), u.Until.Format(time.DateTime))
+	fmt.Fprintf(out, "\nwho used it up, of %s consumed after it was half used, from %s to %s UTC\n", u.Taken, u.From.Format(time.DateTime), u.Until.Format(time.DateTime))
 	for i, takers := range [][]node.Taker{u.Routes, u.Models, u.Callers} {
 		for _, by := range takers {
 			fmt.Fprintf(t, "  %s\t%s\t%s\t%d %%\n", [...]string{"route", "model", "caller"}[i], printable(by.Name), by.Taken, by.Percent)

@@ -30,7 +30,7 @@ func TestCheckCommand(t *testing.T) {
 		{"look again", []string{"api", "ann", "--cost", "0"}, 0, []string{"allowed: 1 of 10 left"}},
 		// Almost 6 min are to wait, and the test takes some.
 		{"denied", []string{"api", "ann", "--cost", "2"}, 1, []string{"denied: 1 of 10 left", "retry after ", " min"}},
-		{"never", []string{"api", "ann", "--cost", "11"}, 1, []string{"denied: 1 of 10 left", "no wait can help"}},
+		{"never", []string{"api", "ann", "--cost", "11"}, 1, []string{"denied: 1 of 10 left", "waiting does not help"}},
 		{"a denial takes nothing", []string{"api", "ann"}, 0, []string{"allowed: 0 of 10 left"}},
 		{"a look at nothing", []string{"api", "ann", "--cost", "0"}, 1, []string{"denied: 0 of 10 left", "retry after ", " min"}},
 		{"negative cost", []string{"api", "ann", "--cost", "-1"}, 2, []string{"drossel: ", "cost is -1"}},
@@ -48,7 +48,7 @@ func TestCheckCommand(t *testing.T) {
 		{"own limit without burst", []string{"jobs", "daily", "--limit", "7/h"}, 0, []string{"allowed: 6 of 7 left"}},
 		{"own limit of a policy", []string{"api", "ann", "--limit", "3/h"}, 0, []string{"allowed: 2 of 3 left"}},
 		{"own limit without refill", []string{"jobs", "once", "--limit", "0/h", "--burst", "0"}, 1,
-			[]string{"no wait can help"}},
+			[]string{"waiting does not help"}},
 		{"rate", []string{"jobs", "x", "--limit", "10/minuts"}, 2,
 			[]string{`unknown unit "minuts"`, "want ns, us, ms, s, min"}},
 		{"burst", []string{"jobs", "x", "--limit", "10/min", "--burst", "1.5"}, 2,
@@ -95,8 +95,8 @@ func TestCheckCommandCosts(t *testing.T) {
 	}{
 		{"tpm red --cost 90", 2, `cost is 90 requests, and policy "tpm" counts only output_tokens: write --costs output_tokens=90`},
 		{"--attr team=red --cost 90", 2, "write --costs output_tokens=90"},
-		{"tpm red", 0, "warning: limit tpm counts output_tokens, and this took none: say what it used, as with --costs output_tokens=COUNT"},
-		{"spend ann", 0, "warning: limit price counts price, and this took none: say what it used, as with --costs output_tokens=COUNT"},
+		{"tpm red", 0, "warning: limit tpm counts output_tokens, but this check consumed none: add --costs output_tokens=COUNT"},
+		{"spend ann", 0, "warning: limit price counts price, but this check consumed none: add --costs output_tokens=COUNT"},
 		{"tpm red --costs output_tokens=90", 0, "allowed: 10 of 100 left"},
 		{"tpm red --costs output_tokens=90", 1, "denied: 10 of 100 left"},
 	} {

@@ -113,9 +113,9 @@ policies:
 	if got := (command{}).replay(t, smallLog, "--policy", limits); got.Admitted != 1 || got.Requests != want.Requests {
 		t.Errorf("by all policies that match: %+v, want one admitted, as one of them has it", got)
 	}
-	run(t, "replay", smallLog, "--policy", limits, "--use", "web", "--key", "ip").wants(t, 1, "leave it out")
+	run(t, "replay", smallLog, "--policy", limits, "--use", "web", "--key", "ip").wants(t, 1, "--key conflicts with --use")
 	run(t, "replay", smallLog, "--policy", limits, "--use", "wep").wants(t, 1, `did you mean "web"?`)
-	run(t, "replay", smallLog, "--policy", limits, "--rate", "1/s").wants(t, 1, "say the same thing twice")
+	run(t, "replay", smallLog, "--policy", limits, "--rate", "1/s").wants(t, 1, "--policy conflicts with --rate")
 	run(t, "replay", smallLog+".no").wants(t, 2, smallLog+".no")
 	run(t, "replay", smallLog, "--rate", "5/fortnight").wants(t, 1, "--rate", `unknown unit "fortnight"`)
 	run(t, "replay", smallLog, "--key", "colour").wants(t, 1, `"colour"`, "not in an access log")
@@ -192,8 +192,8 @@ func TestRing(t *testing.T) {
 		t.Errorf("%+v", ring)
 	}
 	run(t, "ring", "--addr", nodes[1].http).wants(t, 0,
-		"as n2 sees it: partitions=101 ", "IF LOST", fmt.Sprintf("%d to n2", a.Partitions),
-		fmt.Sprintf("n2 decides %d,", b.Partitions), fmt.Sprintf("%d came", b.Partitions), "received from n1")
+		"as seen by n2: partitions=101 ", "IF LOST", fmt.Sprintf("%d to n2", a.Partitions),
+		fmt.Sprintf("n2 decides %d,", b.Partitions), fmt.Sprintf("%d received", b.Partitions), "received from n1")
 	run(t, "ring", "partitions", "--addr", nodes[1].http).wants(t, 0, "PARTITION", "100 ", "copy ", "open ", "received from n1")
 	r = run(t, "ring", "partitions", "--addr", nodes[1].http, "--json")
 	var all []struct {
@@ -229,7 +229,7 @@ func TestForget(t *testing.T) {
 	run(t, "members", "--addr", alive.http).wants(t, 1, "\nwarning: "+why, "`drossel members forget n2` if it is gone for good",
 		"no answer: ")
 	alive.logged(t, "level=WARN", "this node has no authority: 1 of 2 members acknowledges it")
-	forget("n2").wants(t, 0, "n2 is forgotten")
+	forget("n2").wants(t, 0, "removed n2")
 	forget("n2").wants(t, 1, `has ["n1"]`)
 	waitFor(t, "n1 to have everything", func() bool {
 		return run(t, "members", "--addr", alive.http, "--expect", "1").code == 0

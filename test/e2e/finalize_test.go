@@ -214,7 +214,7 @@ func TestReleasesAreKeptOut(t *testing.T) {
 
 			old.run(t, "serve", "--data-dir", dir, "--gossip", "127.0.0.1:0", "--grpc", "", "--http", "127.0.0.1:0").
 				wants(t, 1, "cannot be rolled back: run a newer release")
-			run(t, "state", "export", dir, export).wants(t, 0, "cluster   version 1", "policies  0 editions")
+			run(t, "state", "export", dir, export).wants(t, 0, "cluster   version 1", "policies  0 revisions")
 			old.run(t, "state", "import", export, t.TempDir()).wants(t, 2, "use the program that has written it")
 		})
 	}

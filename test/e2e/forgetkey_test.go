@@ -28,9 +28,9 @@ policies:
 	}
 	use("ann", 1)
 	use("bob", 1)
-	run(t, "forget-key", "--attr", "user=ann", "--dry-run", "--addr", d.http).wants(t, 0, "would be removed: what was counted of the key ann of policy split")
+	run(t, "forget-key", "--attr", "user=ann", "--dry-run", "--addr", d.http).wants(t, 0, "would be removed: the counters for the key ann of policy split")
 	r := run(t, "forget-key", "--attr", "user=ann", "--addr", d.http)
-	r.wants(t, 0, "removed: what was counted of the key ann of policy month", "of policy shared", "of policy split")
+	r.wants(t, 0, "removed: the counters for the key ann of policy month", "of policy shared", "of policy split")
 	if strings.Contains(r.stdout, "what was counted, under a hash") {
 		t.Errorf("%s says that something stays which is removed", r.stdout)
 	}

@@ -78,7 +78,7 @@ func TestLostMajority(t *testing.T) {
 					}
 				}
 				for _, name := range []string{"n2", "n3"} {
-					run(t, "members", "forget", name, "--addr", nodes[1].http).wants(t, 0, name+" is forgotten")
+					run(t, "members", "forget", name, "--addr", nodes[1].http).wants(t, 0, "removed "+name)
 				}
 			}
 			for _, d := range nodes {

@@ -40,7 +40,7 @@ func TestLeases(t *testing.T) {
 	notShort(t)
 	limits := file(t, "limits.yaml", "{version: 1, policies: {api: {key: [user], limits: [{rate: 100k/s}]}}}")
 	nodes := cluster(t, 3, append(patient, "--policy", limits)...)
-	run(t, "leases", "--addr", nodes[0].http).wants(t, 0, "nothing is lent, as n1 sees it")
+	run(t, "leases", "--addr", nodes[0].http).wants(t, 0, "no leases, as seen by n1")
 	client := newWeb(t)
 	owner := client.check(t, nodes[0], look("hot")).Node
 	l := startLoad(t, 12, []string{"hot"}, nodes...)
@@ -72,7 +72,7 @@ func TestLeases(t *testing.T) {
 			t.Errorf("%+v", last)
 		}
 	}
-	run(t, "leases", "--addr", nodes[1].http).wants(t, 0, "LENDABLE", "hot", owner, "25000")
+	run(t, "leases", "--addr", nodes[1].http).wants(t, 0, "LEASABLE", "hot", owner, "25000")
 	t.Run("metrics", func(t *testing.T) { leaseMetrics(t, client, nodes, owner) })
 	run(t, "leases", "--addr", nodes[1].http, "--top", "0").wants(t, 1, "--top is 0, want 1 or more")
 	for _, s := range l.stop() {

@@ -106,7 +106,7 @@ policies:
 		{"first a --cost 3", 0, "allowed: 0 of 3 left"},
 		{"first a", 1, "denied: 0 of 3 left"},
 		{"fixed a --cost 3", 0, "allowed: 0 of 3 left"},
-		{"fixed a --cost 4", 1, "no wait can help"},
+		{"fixed a --cost 4", 1, "waiting does not help"},
 		{"monthly a --cost 4", 0, "allowed: 2 of 6 left"},
 		{"monthly a", 0, "allowed, as overage: 1 of 6 left"},
 		{"monthly a --cost 2", 1, "denied: 1 of 6 left"},

@@ -148,10 +148,18 @@ func (p mixedPair) status(t *testing.T) {
 	p.caller.run(t, "doctor").wants(t, 1, "warning: disk, at new and old")
 }
 
+// wording returns the text that the node's own version of the commands prints.
+func (n mixedNode) wording(released, current string) string {
+	if n.name == "new" {
+		return current
+	}
+	return released
+}
+
 func (p mixedPair) policies(t *testing.T) {
 	added := "from_" + p.caller.name
 	text := mixedPolicies + "  " + added + ": {key: [user], limits: [{rate: 7/d}]}\n"
-	p.caller.run(t, "policy", "apply", file(t, "limits.yaml", text)).wants(t, 0, p.peer.name, "has it")
+	p.caller.run(t, "policy", "apply", file(t, "limits.yaml", text)).wants(t, 0, p.peer.name, p.caller.wording("has it", "up to date"))
 	if a := p.client.check(t, p.peer.daemon, object{"policy": added, "key": "ann"}); a.Limit != 7 || a.Degraded {
 		t.Errorf("%s decides %+v, want the limit 7 of the new policy", p.peer.name, a)
 	}
@@ -190,7 +198,8 @@ func (p mixedPair) forgetOverride(t *testing.T) {
 	key := p.key(t, "small", p.peer)
 	p.peer.run(t, "limits", "set", "small", key, "--rate", "1/d", "--burst", "3").wants(t, 0)
 	p.caller.run(t, "audit", "--json").wants(t, 0, fmt.Sprintf(`"node":%q,"action":"limits.set"`, p.peer.name), key)
-	p.caller.run(t, "forget-key", "small", key).wants(t, 0, "removed: limits of the key "+key, "the key in 1 record")
+	p.caller.run(t, "forget-key", "small", key).wants(t, 0,
+		"removed: "+p.caller.wording("limits of", "the override for")+" the key "+key, "the key in 1 record")
 	p.peer.run(t, "limits", "get", "small", key).wants(t, 1)
 	if records := strings.Join(auditOf(t, p.peer), ""); strings.Contains(records, key) {
 		t.Errorf("the audit log still has %s:\n%s", key, records)
@@ -200,7 +209,8 @@ func (p mixedPair) forgetOverride(t *testing.T) {
 func (p mixedPair) forgetCounts(t *testing.T) {
 	key := p.key(t, "small", p.peer)
 	p.peer.run(t, "check", "small", key, "--cost", "8").wants(t, 0, "0 of 8 left")
-	p.caller.run(t, "forget-key", "small", key).wants(t, 0, "removed: what was counted of the key "+key)
+	p.caller.run(t, "forget-key", "small", key).wants(t, 0,
+		"removed: "+p.caller.wording("what was counted of", "the counters for")+" the key "+key)
 	p.peer.run(t, "check", "small", key).wants(t, 0, "7 of 8 left")
 }
 

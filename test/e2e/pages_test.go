@@ -112,7 +112,7 @@ var says = map[string][]string{
 	"drossel state verify data": {"2 of 5 left"},
 	"limits import":             {"99 of 100 left", "2 set, 0 refused"},
 	"policy explain llm":        {" 0 failed", "takes 0.00375 price"},
-	"policy rollback":           {"edition 3 (", "1 of 5 left"},
+	"policy rollback":           {"revision 3 (", "1 of 5 left"},
 }
 
 // try runs a block of commands.

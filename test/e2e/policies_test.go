@@ -58,7 +58,7 @@ func TestApply(t *testing.T) {
 	}
 	second := file(t, "second.yaml", burstOf(20))
 	begun := time.Now()
-	run(t, "policy", "apply", second, "--addr", all[1].http).wants(t, 0, "edition 1 (", "applies", "n1", "n2", "n3", "has it")
+	run(t, "policy", "apply", second, "--addr", all[1].http).wants(t, 0, "revision 1 (", "is in effect", "n1", "n2", "n3", "up to date")
 	t.Logf("applied at three nodes after %.2f s", time.Since(begun).Seconds())
 	for _, d := range all {
 		goesBy(t, d, 20)
@@ -66,21 +66,21 @@ func TestApply(t *testing.T) {
 	if a := client.check(t, all[2], look("ann")); a.Remaining != 16 {
 		t.Errorf("%d are left, want 16: raising a limit grants the difference", a.Remaining)
 	}
-	run(t, "policy", "apply", second, "--addr", all[2].http).wants(t, 0, "applies already")
+	run(t, "policy", "apply", second, "--addr", all[2].http).wants(t, 0, "is already in effect")
 	bad := file(t, "bad.yaml", "version: 1\npolicies:\n  api: {key: [user], limits: [{rate: 10/0s}]}\n")
 	run(t, "policy", "apply", bad, "--addr", all[0].http).wants(t, 1, "bad.yaml:3:", "want a period above zero")
 	third := file(t, "third.yaml", burstOf(5))
 	run(t, "policy", "diff", third, "--addr", all[0].http).wants(t, 1, "-policies: {api: {key: [user], limits: [{rate: 1/h, burst: 20}]}}", "burst: 5")
-	run(t, "policy", "apply", third, "--addr", all[0].http).wants(t, 0, "edition 2 (")
+	run(t, "policy", "apply", third, "--addr", all[0].http).wants(t, 0, "revision 2 (")
 	if a := client.check(t, all[1], look("ann")); a.Remaining != 1 || a.Limit != 5 {
 		t.Errorf("%+v, want 1 of 5 left: lowering a limit takes effect at once", a)
 	}
-	run(t, "policy", "history", "--addr", all[2].http).wants(t, 0, "EDITION", "second.yaml", "third.yaml")
-	run(t, "policy", "show", "--addr", all[2].http).wants(t, 0, burstOf(5), "edition 2 (", "its own source, file")
+	run(t, "policy", "history", "--addr", all[2].http).wants(t, 0, "REVISION", "second.yaml", "third.yaml")
+	run(t, "policy", "show", "--addr", all[2].http).wants(t, 0, burstOf(5), "revision 2 (", "its own source, file")
 	run(t, "policy", "show", "1", "--addr", all[2].http).wants(t, 0, burstOf(20))
 	run(t, "policy", "show", "9", "--addr", all[2].http).wants(t, 1, "no such edition")
 	run(t, "policy", "diff", "1", "2", "--addr", all[2].http).wants(t, 1, "+policies")
-	run(t, "policy", "rollback", "--addr", all[2].http).wants(t, 0, "edition 3 (")
+	run(t, "policy", "rollback", "--addr", all[2].http).wants(t, 0, "revision 3 (")
 	all = append(all, begin(3, all[0].gossip))
 	if status, body := client.get(t, all[3], "/v1/policies"); status != http.StatusOK || !strings.Contains(body, "burst: 20") {
 		t.Errorf("a node that has joined has %d, %s", status, body)
@@ -91,7 +91,7 @@ func TestApply(t *testing.T) {
 	again := begin(2, "")
 	goesBy(t, again, 20)
 	run(t, "policy", "history", "--addr", again.http).wants(t, 0, "back to 1")
-	run(t, "policy", "withdraw", "--addr", again.http).wants(t, 0, "go by their own policies")
+	run(t, "policy", "withdraw", "--addr", again.http).wants(t, 0, "use their own policies")
 	goesBy(t, again, 10)
 }
 

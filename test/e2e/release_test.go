@@ -129,7 +129,7 @@ func dataOutlives(t *testing.T, program string, killed bool, next [3]string) {
 		}
 	}
 	for i, dir := range x.dirs {
-		run(t, "state", "verify", dir).wants(t, 0, "node      "+ids[i], "policies  2 editions", "durable ")
+		run(t, "state", "verify", dir).wants(t, 0, "node      "+ids[i], "policies  2 revisions", "durable ")
 	}
 
 	x.programs = next
@@ -198,7 +198,7 @@ func worksBeside(t *testing.T, program string) {
 	t.Run("policies", func(t *testing.T) {
 		for i, text := range []string{burstOf(20), releasePolicies} { // applied at an old node, then at the new one
 			run(t, "policy", "apply", file(t, "limits.yaml", text), "--addr", nodes[i].http).
-				wants(t, 0, fmt.Sprintf("edition %d (", i+1), "n1", "n2", "n3", "has it")
+				wants(t, 0, fmt.Sprintf("revision %d (", i+1), "n1", "n2", "n3", "up to date")
 		}
 	})
 	t.Run("doctor", func(t *testing.T) { examinedBeside(t, nodes) })

@@ -50,7 +50,7 @@ func TestLimitsStore(t *testing.T) {
 		t.Logf("%s: %s everywhere after %.2f s", what, key, time.Since(begun).Seconds())
 	}
 	run(t, "limits", "set", "api", "acme", "--tier", "gold", "--addr", all[0].http).
-		wants(t, 0, "set at n", "on its disk", "with a copy at another node")
+		wants(t, 0, "set at n", "on its disk", "with a replica on another node")
 	for _, d := range all { // at once
 		if !at(d, "acme", 1000) {
 			t.Errorf("%s does not know of it", d.name)
@@ -71,7 +71,7 @@ func TestLimitsStore(t *testing.T) {
 	lines.WriteString("gone,gold,,,\ngone,,,,true\nbad,glod,,,\n")
 	customers := file(t, "customers.csv", lines.String())
 	run(t, "limits", "import", customers, "--policy", "api", "--addr", all[2].http).
-		wants(t, 1, "3000 set, 3 refused", "customers.csv:3004: ", `did you mean "gold"`, "customers.csv:3002: line 3003 has the same key with other limits")
+		wants(t, 1, "3000 set, 3 refused", "customers.csv:3004: ", `did you mean "gold"`, "customers.csv:3002: line 3003 has the same key with different limits")
 	everywhere("imported", "customer-2999", 3099)
 	everywhere("imported", "gone", 10)
 

@@ -156,7 +156,7 @@ func TestNothingIsReadable(t *testing.T) {
 			run(t, "policy", "apply", "--addr", nodes[0].http, file(t, "limits.yaml", `version: 1
 policies:
   hiddenpolicy: {key: [api_token], limits: [{rate: 10/h}], tiers: {hiddentier: {limits: [{rate: 20/h}]}}}
-`)).wants(t, 0, "edition 1 (", "n3")
+`)).wants(t, 0, "revision 1 (", "n3")
 			client := newWeb(t)
 			for i, d := range nodes {
 				for k := range 12 {

@@ -95,7 +95,7 @@ func TestTLS(t *testing.T) {
 		}
 		c.Close()
 	}
-	run(t, "members", "--addr", apart.http).wants(t, 2, "speaks TLS")
+	run(t, "members", "--addr", apart.http).wants(t, 2, "requires TLS")
 	if err := os.WriteFile(cert, []byte(by.pair(t, "two")), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -181,7 +181,7 @@ func TestMeterVerify(t *testing.T) {
 		return run(t, append([]string{"meter", "verify", file(t, "events.jsonl", text)}, flags...)...)
 	}
 	whole := "\ufeff" + event(2, 1, 1, "0.1") + "\r\n" + event(1, 2, 2, "0.2") + event(1, 1, 2, "-0.05") + event(2, 1, 1, "0.1")
-	verify(whole).wants(t, 0, "0.250000000", "events: 3; repeats, which are not summed: 1")
+	verify(whole).wants(t, 0, "0.250000000", "events: 3; duplicates ignored: 1")
 	verify(whole, "--until", "2026-11-02").wants(t, 0, "0.150000000")
 	verify(whole, "--from", "2026-11-02").wants(t, 0, "0.100000000")
 	verify(whole+event(2, 1, 1, "7")+event(5, 1, 3, "1")).wants(t, 1, "changed: two events have the ID 1.a.b.2.1", "between batch 2 and batch 5", "2 of 3 events of batch 5")

@@ -54,7 +54,7 @@ func upgradeAndBack(t *testing.T, old command, hasTLS bool) {
 	}
 
 	roll(this, "upgrade")
-	run(t, "policy", "apply", file(t, "new.yaml", releasePolicies), "--addr", r.now[0].http).wants(t, 0, "edition 1 (")
+	run(t, "policy", "apply", file(t, "new.yaml", releasePolicies), "--addr", r.now[0].http).wants(t, 0, "revision 1 (")
 	customers := names("customer-", 12)
 	for i, key := range customers {
 		run(t, "limits", "set", "spend", key, "--tier", "gold", "--only", "--addr", r.now[i%3].http).wants(t, 0, "on its disk")

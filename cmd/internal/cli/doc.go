@@ -1,5 +1,5 @@
 // Package cli holds what the commands of drossel share with the server: exit codes, the layout of
 // help texts, flag types and completion, and readers for the files that flags name.
 //
-// It defines no commands or flags.
+// It does not define commands or flags.
 package cli

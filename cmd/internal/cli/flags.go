@@ -46,7 +46,7 @@ func ReadCABundle(flag, name string) (*x509.CertPool, error) {
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(keyfiles.PEM(text)) {
-		return nil, fmt.Errorf("--%s: %s has no certificate in PEM", flag, name)
+		return nil, fmt.Errorf("--%s: %s contains no PEM certificate", flag, name)
 	}
 	return roots, nil
 }
@@ -58,8 +58,8 @@ const minTokenLength = 22
 func ReadToken(name string) (string, error) {
 	b, err := os.ReadFile(name)
 	if errors.Is(err, os.ErrNotExist) {
-		return "", Unknown(fmt.Errorf("there is no file %s: drossel token new makes a token, "+
-			"and for --admin-token-file drossel token text", name))
+		return "", Unknown(fmt.Errorf("%s does not exist: create a token with drossel token new, "+
+			"or for --admin-token-file with drossel token generate", name))
 	}
 	if err != nil {
 		return "", Unknown(err)
@@ -76,7 +76,7 @@ func ParseToken(name string, b []byte) (string, error) {
 	text := strings.TrimSpace(strings.TrimPrefix(string(b), "\ufeff"))
 	if len(text) < minTokenLength || strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return "", fmt.Errorf("%s has no token: want one line of at least %d letters and digits, "+
-			"as drossel token new and drossel token text print them", name, minTokenLength)
+			"as printed by drossel token new or drossel token generate", name, minTokenLength)
 	}
 	return text, nil
 }

@@ -80,7 +80,7 @@ func (o *Options) validateListeners() (err error) {
 				a.flag, a.addr, parseErr))
 		} else if a.addr != "" && len(o.node.Secret) == 0 && !o.node.Insecure && node.OffLoopback(a.addr) {
 			err = errors.Join(err, fmt.Errorf("%s is %s, off loopback, and there is no secret: listen on 127.0.0.1, "+
-				"give all nodes one --secret-file, or say --insecure", a.flag, a.addr))
+				"give all nodes one --secret-file, or use --insecure", a.flag, a.addr))
 		}
 	}
 	if admin := o.access.admin; admin != "" && !isAnyPort(admin) && (admin == o.grpc || admin == o.http) {

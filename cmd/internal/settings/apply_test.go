@@ -267,8 +267,8 @@ func TestWarnings(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{
-		`DROSSEL_GOSIP is ignored: no setting goes by it, did you mean "DROSSEL_GOSSIP"?`,
-		`DROSSEL_HELP is ignored: no setting goes by it`,
+		`DROSSEL_GOSIP is ignored: unknown setting, did you mean "DROSSEL_GOSSIP"?`,
+		`DROSSEL_HELP is ignored: unknown setting`,
 	}
 	if !slices.Equal(warnings, want) {
 		t.Errorf("warnings are %q, want %q", warnings, want)
