@@ -20,7 +20,15 @@ import (
 // their own, where nobody else has them.
 
 // pages are those for users that the README leads to.
-var pages = []string{"bucket/policy/README.md", "bucket/redis/README.md", "node/README.md", "node/meter/README.md", "cmd/drossel/docs/reference/redis-listener.md", "test/README.md"}
+var pages = []string{
+	"cmd/drossel/docs/guides/write-policies.md",
+	"cmd/drossel/docs/guides/overrides.md",
+	"cmd/drossel/docs/guides/billing.md",
+	"cmd/drossel/docs/guides/strict-limits.md",
+	"node/README.md",
+	"cmd/drossel/docs/reference/redis-listener.md",
+	"test/README.md",
+}
 
 // block is a fenced one of a page.
 type block struct{ page, text string }
@@ -110,7 +118,7 @@ var says = map[string][]string{
 	"drossel usage chat acme":   {`"completion_tokens":30`, "output_tokens  30 "},
 	"drossel replay access.log": {"denied at least once"},
 	"drossel state verify data": {"2 of 5 left"},
-	"limits import":             {"99 of 100 left", "2 set, 0 refused"},
+	"override import":           {"99 of 100 left", "2 set, 0 refused"},
 	"policy explain llm":        {" 0 failed", "takes 0.00375 price"},
 	"policy rollback":           {"revision 3 (", "1 of 5 left"},
 }
