@@ -86,3 +86,11 @@ func TestRepeatAfterSlotsWereRenamed(t *testing.T) {
 	again := reserve{Label: 1, User: "ann", Tokens: 1, ID: "id"}
 	replay(t, on(onSingle, userPolicy(Limit{Name: "slots", InFlight: 2}), again, renameLimit{Name: "slots", To: "other"}, again))
 }
+
+func TestRepetitionIsBilledUnderRenamedPolicy(t *testing.T) {
+	again := reserve{Label: 1, User: "ann", Tokens: 3, ID: "id", Begin: true}
+	for _, limit := range []Limit{{Name: "slots", InFlight: 1}, tokenQuota("a", 100)} {
+		config := with(withOrg(userPolicy(limit), limit), func(p *Policy) { p.Billed = true })
+		replay(t, on(onNode, config, again, renamePolicy{Policy: 1, To: "other"}, again))
+	}
+}

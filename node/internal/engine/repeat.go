@@ -14,14 +14,20 @@ import (
 
 // matchOriginal makes legs stand aside whose keys were added after the reservation with a number was made.
 // It returns legs for the keys that the reservation has, and that are missing at present. They are not booked
-// again, but its ID has to name them, because they may be restored.
-func (e *Engine) matchOriginal(ctx context.Context, ls legs, req *policy.Request, number uint64) (missing legs) {
-	var added [][]*leg // for each set, the legs that it lacks
+// again, but its ID has to name them, because they may be restored. If one of their policies is gone, original
+// is the latest set that had it, under which the reservation is billed.
+func (e *Engine) matchOriginal(
+	ctx context.Context, ls legs, req *policy.Request, number uint64,
+) (missing legs, original *rules.Set) {
+	var added [][]*leg                       // for each set, the legs that it lacks
+	latest := make(map[bucket.ID]*rules.Set) // that has a missing key
 	for set := range e.Rules.Recent {
 		former := e.legsUnder(ctx, set, req)
 		for i := range former {
-			if id := former[i].ID; !ls.has(id) && !missing.has(id) {
-				missing = append(missing, former[i])
+			if id := former[i].ID; !ls.has(id) {
+				if latest[id] = set; !missing.has(id) {
+					missing = append(missing, former[i])
+				}
 			}
 		}
 		var lacked []*leg
@@ -39,8 +45,13 @@ func (e *Engine) matchOriginal(ctx context.Context, ls legs, req *policy.Request
 			l.part >= rules.InFlight && e.Reservations.Knows(ctx, l.Key, booking.Expired(number), 0))
 	}
 	missing = slices.DeleteFunc(missing, func(l leg) bool { return !isBooked(l) })
+	for i := range missing {
+		if _, err := e.Rules.Load().Rule(missing[i].Plan.Name); err != nil {
+			original = latest[missing[i].ID]
+		}
+	}
 	if len(added) == 0 || len(missing) == 0 && !slices.ContainsFunc(ls, isBooked) {
-		return missing
+		return missing, original
 	}
 	for _, lacked := range added {
 		// If one of them is booked, the reservation is newer than that set.
@@ -50,7 +61,7 @@ func (e *Engine) matchOriginal(ctx context.Context, ls legs, req *policy.Request
 			}
 		}
 	}
-	return missing
+	return missing, original
 }
 
 // leaveOut makes a leg admit without being booked.
