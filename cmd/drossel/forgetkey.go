@@ -98,9 +98,9 @@ func printForgotten(out io.Writer, f *node.ForgottenKeys, dry bool) {
 		say(out, "no overrides found\n")
 	}
 	if f.APIKeys > 0 {
-		say(out, "%s: %d API keys\n", done, f.APIKeys)
+		say(out, "%s: %s\n", done, counted(f.APIKeys, "API key", "API keys"))
 	}
-	say(out, "%s: the key in %d audit records\n", done, f.Records)
+	say(out, "%s: the key in %s\n", done, counted(f.Records, "audit record", "audit records"))
 	for _, what := range f.Stays {
 		say(out, "remains: %s\n", what)
 	}

@@ -152,11 +152,15 @@ func TestJSONOutput(t *testing.T) {
 	hash := policy.HashKey("k").String()
 	for name, text := range map[string]string{
 		"overrides.csv": "policy,key,rate\napi,bob,5/s\n", "keys.csv": "hash,user\n" + hash + ",ann\n",
-		"secret": strings.Repeat("s", 32),
+		"secret":     strings.Repeat("s", 32),
+		"envoy.yaml": "domain: d\ndescriptors: [{key: k, rate_limit: {unit: second, requests_per_unit: 5}}]\n",
 	} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
+	}
+	if s := drossel(t, "k\n", "api-key", "hash", "--json"); s.out != `{"hash":"`+hash+"\"}\n" {
+		t.Errorf("api-key hash: %+v", s)
 	}
 	for _, c := range []struct {
 		line string
@@ -168,6 +172,7 @@ func TestJSONOutput(t *testing.T) {
 		{"policy init --for api --out -", 0, `{"yaml":"`},
 		{"policy validate six.yaml", 0, `"valid":true`},
 		{"policy validate bad.yaml", 1, `"errors":[{"line":3,`},
+		{"policy import envoy envoy.yaml", 0, `{"yaml":"`},
 		{"policy schema", 0, `"$schema"`},
 		{"policy diff six.yaml", 1, `"changed":true`},
 		{"policy apply six.yaml --dry-run", 0, `"changed":true`},

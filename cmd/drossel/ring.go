@@ -82,11 +82,11 @@ func printRing(out io.Writer, r *node.RingStatus) error {
 func moved(m *node.PartitionMove) string {
 	text := m.How
 	if standard, ok := map[string]string{"given": "handed over", "minted": "taken over"}[text]; ok {
-text = standard
-}
-switch {
-case m.From == "":
-case m.How == "given":
+		text = standard
+	}
+	switch {
+	case m.From == "":
+	case m.How == "given":
 		text += " to " + m.From
 	default:
 		text += " from " + m.From

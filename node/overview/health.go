@@ -54,7 +54,7 @@ func (o *Overview) without(away []Node) Answer {
 	}
 	if first.Listed {
 		a.Advice += " A node that stays down is removed after a while. You can remove it now, but never while it is still running:"
-		a.Command = Command("drossel members forget", first.Name)
+		a.Command = Command("drossel members rm", first.Name)
 	}
 	var doubts []string
 	if o.Unowned > 0 {

@@ -32,7 +32,7 @@ type UpgradeMember struct {
 func (s UpgradeStatus) Obstacles() (texts []string) {
 	for _, m := range s.Members {
 		if m.Error != "" {
-			texts = append(texts, m.ID+" is unreachable (start it, or remove it with drossel members forget)")
+			texts = append(texts, m.ID+" is unreachable (start it, or remove it with drossel members rm)")
 		} else if m.Latest < s.Latest {
 			texts = append(texts, m.ID+" runs an older release (upgrade it)")
 		}

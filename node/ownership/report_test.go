@@ -114,9 +114,9 @@ func TestWaitsForAuthority(t *testing.T) {
 		want  string
 	}{
 		{2, []string{"n001"}, "has no authority: 1 of 2 members acknowledges it, a majority is 2; n001 has been silent for 2s: " +
-			"start it, or `drossel members forget n001` if it is gone for good"},
+			"start it, or `drossel members rm n001` if it is gone for good"},
 		{3, []string{"n001", "n002"}, "has no authority: 1 of 3 members acknowledges it, a majority is 2; n001 and n002 have been " +
-			"silent for 2s or more: start them, or `drossel members forget` those that are gone for good"},
+			"silent for 2s or more: start them, or `drossel members rm` those that are gone for good"},
 	} {
 		w := calm(tt.nodes)
 		for _, id := range tt.dead {

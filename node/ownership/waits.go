@@ -146,10 +146,10 @@ func (m *Machine) silence(now bucket.Instant) string {
 	switch len(silent) {
 	case 0:
 	case 1:
-		fmt.Fprintf(&text, "; %s has been silent for %v: start it, or `drossel members forget %s` if it is gone for good",
+		fmt.Fprintf(&text, "; %s has been silent for %v: start it, or `drossel members rm %s` if it is gone for good",
 			silent[0], lasts, silent[0])
 	default:
-		fmt.Fprintf(&text, "; %s have been silent for %v or more: start them, or `drossel members forget` those that are gone "+
+		fmt.Fprintf(&text, "; %s have been silent for %v or more: start them, or `drossel members rm` those that are gone "+
 			"for good", names(silent), lasts)
 	}
 	if deaf != nil && m.joined {
@@ -183,7 +183,7 @@ func (m *Machine) Closed() string {
 	}
 	missing = slices.DeleteFunc(missing, m.list.Has)
 	return fmt.Sprintf("goes on without %s, who may be cut off and decide as well, so limits with on_unreachable: deny admit nothing: start them, or "+
-		"`drossel members forget` those that are gone for good", names(missing))
+		"`drossel members rm` those that are gone for good", names(missing))
 }
 
 // names lists ids.

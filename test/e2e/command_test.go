@@ -226,7 +226,7 @@ func TestForget(t *testing.T) {
 	waitFor(t, "n1 to wait", func() bool {
 		return strings.Contains(run(t, "members", "--addr", alive.http).stdout, why)
 	})
-	run(t, "members", "--addr", alive.http).wants(t, 1, "\nwarning: "+why, "`drossel members forget n2` if it is gone for good",
+	run(t, "members", "--addr", alive.http).wants(t, 1, "\nwarning: "+why, "`drossel members rm n2` if it is gone for good",
 		"no answer: ")
 	alive.logged(t, "level=WARN", "this node has no authority: 1 of 2 members acknowledges it")
 	forget("n2").wants(t, 0, "removed n2")

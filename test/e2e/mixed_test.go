@@ -199,7 +199,7 @@ func (p mixedPair) forgetOverride(t *testing.T) {
 	p.peer.run(t, "limits", "set", "small", key, "--rate", "1/d", "--burst", "3").wants(t, 0)
 	p.caller.run(t, "audit", "--json").wants(t, 0, fmt.Sprintf(`"node":%q,"action":"limits.set"`, p.peer.name), key)
 	p.caller.run(t, "forget-key", "small", key).wants(t, 0,
-		"removed: "+p.caller.wording("limits of", "the override for")+" the key "+key, "the key in 1 record")
+		"removed: "+p.caller.wording("limits of", "the override for")+" the key "+key, "the key in 1 ")
 	p.peer.run(t, "limits", "get", "small", key).wants(t, 1)
 	if records := strings.Join(auditOf(t, p.peer), ""); strings.Contains(records, key) {
 		t.Errorf("the audit log still has %s:\n%s", key, records)

@@ -109,7 +109,7 @@ func TestPage(t *testing.T) {
 	nodes[2].kill(t)
 	b.shows("n3 is ")
 	t.Logf("the page shows the death of a node after %v", time.Since(killed).Round(time.Millisecond))
-	b.shows("n3 is lost.", "No further node may fail.", "before and now", "drossel members forget n3")
+	b.shows("n3 is lost.", "No further node may fail.", "before and now", "drossel members rm n3")
 	b.fits("cluster")
 	r := run(t, "top", "--addr", nodes[1].http)
 	r.wants(t, 0, "n3 is lost.", "tenant:minute is exhausted for wrenwood")

@@ -45,7 +45,7 @@ func (c *Client) noteRefusal(e *endpoint, err error, results []*drosselv1.Result
 	switch code {
 	case codes.Unauthenticated, codes.PermissionDenied:
 	case codes.Unimplemented:
-		what = "a node does not know what it is asked: it is of an earlier version, or its door for gRPC is closed; update it, or add grpc to its --doors"
+		what = "a node does not know what it is asked: it is of an earlier version, or its gRPC API is disabled; upgrade it, or add grpc to its --apis"
 	default:
 		return
 	}

@@ -66,7 +66,7 @@ func (f *findings) policies(answering, told []member) {
 var secretSteps = map[secret.Step]struct{ state, next string }{
 	secret.Whole: {"one secret", ""},
 	secret.Added: {"a new secret is added", "drossel secret use"},
-	secret.Used:  {"the new secret is used", "drossel secret remove"},
+	secret.Used:  {"the new secret is used", "drossel secret rm"},
 }
 
 // secrets advises the next step only if all members are known: it would lock out one that is behind.

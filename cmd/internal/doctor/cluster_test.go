@@ -116,7 +116,7 @@ func TestOfCluster(t *testing.T) {
 		"no policies":    {each(func(m member) { m.Status.Policies = "none" }), "note policies: policy init"},
 		"secret steps":   {func(n nodes) { n[1].Facts.SecretStep, n[1].Facts.SecretHash = 1, "x" }, "warning secret: added at n2"},
 		"secret files":   {func(n nodes) { n[1].Facts.SecretHash = "x" }, "problem secret: variant 2 at n2"},
-		"secret is used": {each(func(m member) { m.Facts.SecretStep = 2 }), "warning secret: drossel secret remove"},
+		"secret is used": {each(func(m member) { m.Facts.SecretStep = 2 }), "warning secret: drossel secret rm"},
 		"secret, one is down": {func(n nodes) {
 			n[0].Facts.SecretStep, n[1].Facts.SecretStep, n[2].Status, n[2].Facts = 1, 1, nil, nil
 		}, "problem members n3: does not answer\nwarning secret: Wait with the next step"},

@@ -18,7 +18,7 @@ func (f *findings) network(all, told []member) {
 			f.add(Warning, "members", m.ID, "The node runs, but was not examined: it does not answer the node that was asked.", "Run drossel doctor with the --addr of this node.")
 		case m.Listed:
 			f.add(Problem, "members", m.ID, "The node does not answer: it has ended, hangs or is cut off.",
-				"Start it, or run drossel doctor serve on its machine. Only if it is gone for good, remove it with drossel members forget.")
+				"Start it, or run drossel doctor serve on its machine. Only if it is gone for good, remove it with drossel members rm.")
 		}
 	}
 	for _, m := range told {
@@ -99,7 +99,7 @@ func trouble(a gossip.Answer, ifSilent string) (what, remedy string) {
 	case gossip.Unresolved:
 		return fmt.Sprintf("has no address (%s)", lastCause(a.Detail)), "Correct the name in --join, or publish it in DNS."
 	case gossip.Refused:
-		return "hangs up, as a node of another cluster does", "Give all nodes the same --label and --secret-file, and see that this is the address of --gossip."
+		return "hangs up, as a node of another cluster does", "Give all nodes the same --cluster-name and --secret-file, and see that this is the address of --gossip."
 	case gossip.OtherParameters:
 		parameters, _, _ := strings.Cut(a.Detail, " secret=")
 		return fmt.Sprintf("has another ring (%s)", parameters), "Give all nodes the same --partitions."

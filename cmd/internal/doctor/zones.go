@@ -36,7 +36,7 @@ func (f *findings) zones(all []member) {
 				"Spread the nodes over three zones, or start them without --zone.")
 		case 2*n >= len(listed):
 			f.add(Warning, "zones", "", fmt.Sprintf("Zone %s has %d of %d members. Without it the others have no quorum, and fallbacks "+
-				"decide all checks until --heal is over.", zone, n, len(listed)), "Spread the nodes evenly over three zones or more.")
+				"decide all checks until --recover-after is over.", zone, n, len(listed)), "Spread the nodes evenly over three zones or more.")
 		}
 	}
 }

@@ -76,7 +76,7 @@ func (r *Rule) override(text string, as *Plan, inFlight bool, stored storedFunc)
 	}
 	if err != nil {
 		r.Set.builder.Logger.Warn("limits that are stored for keys of a policy don't fit it any more, and what does not fit has no effect; "+
-			"find them with drossel limits list, and set them again or remove them", "policy",
+			"find them with drossel override list, and set them again or remove them", "policy",
 			r.Policy.Name, "limits", text, "error", err)
 		of = planFor{text, as, inFlight}
 	}
