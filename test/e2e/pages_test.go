@@ -25,7 +25,7 @@ var pages = []string{
 	"cmd/drossel/docs/guides/overrides.md",
 	"cmd/drossel/docs/guides/billing.md",
 	"cmd/drossel/docs/guides/strict-limits.md",
-	"node/README.md",
+	"cmd/drossel/docs/guides/backup.md",
 	"cmd/drossel/docs/reference/redis-listener.md",
 	"test/README.md",
 }

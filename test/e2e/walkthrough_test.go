@@ -23,7 +23,6 @@ func TestWalkthroughs(t *testing.T) {
 		"guides/customer-gets-429.md": {
 			`"allowed":false.*"denial":"`, `hourly`, `route +/export`, `caller +ann`, `hourly +requests +10 +10 `, `\b9 of 20 left`,
 		},
-		"guides/backup.md": {`\b3 of 5 left`, `\b2 of 5 left`},
 	} {
 		t.Run(page, func(t *testing.T) {
 			var script strings.Builder
