@@ -42,7 +42,7 @@ func TestOpenAPI(t *testing.T) {
 	if err := os.WriteFile(file, []byte(apiPolicies), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	o, n, ls := startNode(t, "--policy", file, "--data-dir", t.TempDir())
+	o, n, ls := startNode(t, "--policy", file, "--data-dir", t.TempDir(), "--partitions=7")
 	ls.markStarted()
 	c := newContract(t, ls.http.Handler)
 	cfg := o.webConfig(ls, n, nil)
