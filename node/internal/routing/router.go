@@ -92,7 +92,7 @@ func (r *Router) Join(ctx context.Context, m Membership) {
 	ctx, cancel := context.WithTimeout(ctx, firstJoin)
 	defer cancel()
 	seeds := seeds{r}
-	found := seeds.ask(ctx)
+	found := seeds.ask(ctx, false)
 	if !r.cl.Dynamic() {
 		r.setState(ring.Active)
 	}

@@ -37,14 +37,15 @@ func (s seeds) rejoin(ctx context.Context, found bool) {
 			if found {
 				since = s.cl.Elapsed()
 			}
-			found = s.ask(ctx)
+			// Seeds are away for a while in every rolling restart.
+			found = s.ask(ctx, len(s.membership.Members()) > 1 && s.cl.Elapsed()-since < maxRejoin)
 		}
 	}
 }
 
 // ask asks the seeds once, and reports whether it found another node. A node that is still joining needs
-// an answer from every seed.
-func (s seeds) ask(ctx context.Context) (found bool) {
+// an answer from every seed. Unless quiet is set, it warns if none has answered.
+func (s seeds) ask(ctx context.Context, quiet bool) (found bool) {
 	others, err := s.membership.Join(ctx)
 	s.joined.seeds.Store(&err)
 	if err == nil && s.cl.Dynamic() && s.areComplete() {
@@ -57,7 +58,7 @@ func (s seeds) ask(ctx context.Context) (found bool) {
 		})
 	}
 	_ = s.Joined() // the answers may complete the join
-	if err != nil && others == 0 && ctx.Err() == nil {
+	if err != nil && others == 0 && !quiet && ctx.Err() == nil {
 		s.cl.Log.Warn("no seed answered; serving with the members known, and trying again; "+
 			"if other nodes should be up, check Join (--join) and their gossip ports", "error", err)
 	}
