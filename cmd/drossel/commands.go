@@ -90,6 +90,9 @@ func standardize(cmd *cobra.Command) {
 			if validate(cmd, args) == nil {
 				return nil
 			}
+			if len(args) > 0 && validate(cmd, nil) == nil && validate(cmd, args[:1]) != nil { // it takes none
+				return fmt.Errorf("unexpected argument %.8q\nUsage: %s", args[0], cli.Synopsis(cmd)) // it may be a key
+			}
 			return fmt.Errorf("wrong number of arguments (%d)\nUsage: %s", len(args), cli.Synopsis(cmd))
 		}
 	}
