@@ -42,6 +42,7 @@ type (
 	admission struct {
 		at          time.Time
 		reservation *Reservation // nil for a check or a refund
+		counted     bool         // some limit has counted the check; if not, the first that can counts its repetition
 	}
 )
 
@@ -153,7 +154,8 @@ func (m *Model) Look(r Request) Answer {
 func (m *Model) Check(r Request) Answer {
 	r, valid := m.identify(r)
 	demands := m.demands(m.config.split(r), false)
-	if _, repeated := m.admitted[m.requestID("check", r)]; repeated {
+	first, repeated := m.admitted[m.requestID("check", r)]
+	if repeated && (first.counted || len(demands) == 0) {
 		return Answer{Allowed: true, Repeated: true, Limits: demands}
 	}
 	mustFit := slices.DeleteFunc(slices.Clone(demands), func(d demand) bool { return d.after })
@@ -163,8 +165,9 @@ func (m *Model) Check(r Request) Answer {
 	for _, d := range demands {
 		m.charge(d.id, d.cost)
 	}
-	m.remember("check", r, nil)
-	m.book(m.config, r, 1, false)
+	if m.remember("check", r, admission{counted: len(demands) > 0}); !repeated {
+		m.book(m.config, r, 1, false)
+	}
 	return Answer{Allowed: true, Limits: demands}
 }
 
@@ -198,7 +201,7 @@ func (m *Model) Refund(r Request, ago, uptime time.Duration) Answer {
 			d.refund(d.cost, at)
 		}
 	}
-	m.remember("refund", r, nil)
+	m.remember("refund", r, admission{})
 	m.book(m.config, r, -1, false)
 	return Answer{Allowed: true, Limits: demands}
 }
@@ -311,9 +314,9 @@ func (m *Model) requestID(operation string, r Request) requestID {
 	return requestID{m.config.find(r.Policy).keyOf(r), r.ID, operation, r.Requests, r.Tokens}
 }
 
-func (m *Model) remember(operation string, r Request, reservation *Reservation) {
-	if r.ID != "" {
-		m.admitted[m.requestID(operation, r)] = admission{m.now, reservation}
+func (m *Model) remember(operation string, r Request, a admission) {
+	if a.at = m.now; r.ID != "" {
+		m.admitted[m.requestID(operation, r)] = a
 	}
 }
 

@@ -69,7 +69,7 @@ func (m *Model) Reserve(stated Request, o ReserveOptions) (*Reservation, Answer)
 	a := m.hold(r, stated.Requests, r.first, o.Begin)
 	if a.Allowed {
 		m.reservations = append(m.reservations, r)
-		m.remember("reserve", stated, r)
+		m.remember("reserve", stated, admission{reservation: r})
 	}
 	return r, a
 }

@@ -1,6 +1,9 @@
 package model
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 // TestRepeatAfterTierGainedSlots repeats a reservation whose tier had no concurrency limit. The rename
 // removes the tier.
@@ -9,4 +12,20 @@ func TestRepeatAfterTierGainedSlots(t *testing.T) {
 	config.Policies[0].Tiers = map[string]Layer{"free": {Limits: []Limit{requestQuota("a", 8)}, Replace: true}}
 	again := reserve{Label: 1, User: "ann", Tier: "free", Tokens: 1, ID: "id"}
 	replay(t, on(onSingle, config, again, renameLimit{Name: "a", To: "b"}, again))
+}
+
+// TestRepeatAfterRenameRenewsNoSlot lets the node renew the slot of a repetition after in_flight was renamed.
+func TestRepeatAfterRenameRenewsNoSlot(t *testing.T) {
+	again := reserve{Label: 1, User: "ann", Tokens: 1, ID: "id"}
+	replay(t, on(onSingle, userPolicy(Limit{Name: "slots", InFlight: 1}), again, renameLimit{Name: "slots", To: "calls"},
+		again, extend{Of: 1, Tokens: 8}, pass{7 * time.Second}, reserve{Label: 2, User: "ann"}))
+}
+
+// TestRepeatOfUncountedCheck repeats a check that no limit counted, after one was added.
+func TestRepeatOfUncountedCheck(t *testing.T) {
+	config := with(userPolicy(Limit{Name: "slots", InFlight: 2}), func(p *Policy) { p.Billed = true })
+	again := check{Label: 1, User: "ann", Tokens: 1, ID: "id"}
+	for _, target := range []target{onNode, onCluster} {
+		replay(t, on(target, config, again, again, addLimit{Limit: requestQuota("a", 20)}, again, again))
+	}
 }

@@ -71,6 +71,13 @@ func (e *Engine) leaveOut(l *leg) {
 	l.yieldIfUnlimited()
 }
 
+// hasOnlyOthers reports whether a repeated reservation has nothing of the leg's current limits, because its
+// own were renamed or removed. Renewing its slot would take one of these.
+func (l *leg) hasOnlyOthers() bool {
+	own, others := l.has.Split(len(l.Plan.Limits))
+	return len(others) > 0 && slices.Max(own) == 0
+}
+
 // limits reports whether ls has the key of l. The placeholder of a tier without concurrency limits does
 // not stand for a leg that has some.
 func (ls legs) limits(l *leg) bool {
