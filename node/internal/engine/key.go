@@ -29,8 +29,9 @@ type key struct {
 	refund  bool             // the cost is returned
 	hasAgo  bool             // the refund says when the cost was taken
 
-	shadow bool // the answer is reported but not enforced
-	queued bool // it came through the key's queue, so it must not use a lease
+	shadow      bool // the answer is reported but not enforced
+	verdictOnly bool // of an admission, nobody reads more than Decision.Allowed
+	queued      bool // it came through the key's queue, so it must not use a lease
 
 	// Progress.
 	done         bool          // the decision is made
@@ -207,7 +208,11 @@ func (k *key) decide(d *policy.Decision, a bucket.Decision, limit int, by policy
 	if k.refund || k.isCharge() {
 		a.Allowed, a.RetryAfter = true, 0
 	}
-	k.Plan.Describe(d, a, limit, by, node)
+	if k.verdictOnly && a.Allowed {
+		d.Allowed = true
+	} else {
+		k.Plan.Describe(d, a, limit, by, node)
+	}
 	if k.done = true; k.takes() && !k.shadow && !k.withoutRedis { // nearly always
 		k.Plan.Counts.Add(k.Partition, a.Allowed, counted)
 	} else {

@@ -74,7 +74,7 @@ func (g *group) decide(ctx context.Context) (which int, err error) {
 		return 0, nil
 	case g.legs.isSimple(): // nothing needs to be held
 		i := slices.Index(g.ends, 1)
-		return i, g.checkKey(ctx, g.legs[0].Plan, &g.legs[0].req, &g.results[i].Decision)
+		return i, g.checkKey(ctx, g.legs[0].Plan, &g.legs[0].req, &g.results[i].Decision, false)
 	}
 	out, err := g.checkLegs(ctx, g.legs)
 	if err != nil {
