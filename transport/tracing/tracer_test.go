@@ -84,8 +84,8 @@ func testMiddleware(t *testing.T) {
 	limited := middleware.New(tracing.New(provider, tracing.Options{}).Node(limiter), middleware.Options{Policy: "busy"})
 	ctx, parent := provider.Tracer("test").Start(t.Context(), "request")
 	second := httptest.NewRecorder()
-	limited(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		limited(http.NotFoundHandler()).ServeHTTP(second, r)
+	limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		limited(http.NotFoundHandler()).ServeHTTP(second, httptest.NewRequestWithContext(ctx, "GET", "/", nil))
 	})).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, "GET", "/", nil))
 	var names []string
 	for _, s := range spans.Ended() {
