@@ -29,3 +29,10 @@ func TestRepeatOfUncountedCheck(t *testing.T) {
 		replay(t, on(target, config, again, again, addLimit{Limit: requestQuota("a", 20)}, again, again))
 	}
 }
+
+// TestRepeatJustAfterExpiry repeats a reservation that has expired, while its owner still knows its slot.
+func TestRepeatJustAfterExpiry(t *testing.T) {
+	config := withOrg(userPolicy(Limit{Name: "slots", InFlight: 2}), requestQuota("b", 300))
+	again := reserve{Label: 1, User: "ann", Tokens: 5, ID: "id", Life: 10 * time.Second}
+	replay(t, on(onSingle, config, again, renamePolicy{Policy: 1, To: "other"}, pass{10 * time.Second}, again))
+}

@@ -19,7 +19,11 @@ import (
 func (e *Engine) matchOriginal(
 	ctx context.Context, ls legs, req *policy.Request, number uint64,
 ) (missing legs, original *rules.Set) {
-	var added [][]*leg                       // for each set, the legs that it lacks
+	type revision struct {
+		lacked  []*leg // the legs that its set lacks
+		counted legs   // its own, without slots
+	}
+	var added []revision
 	latest := make(map[bucket.ID]*rules.Set) // that has a missing key
 	for set := range e.Rules.Recent {
 		former := e.legsUnder(ctx, set, req)
@@ -37,7 +41,7 @@ func (e *Engine) matchOriginal(
 			}
 		}
 		if lacked != nil {
-			added = append(added, lacked)
+			added = append(added, revision{lacked, slices.DeleteFunc(former, func(l leg) bool { return l.part >= rules.InFlight })})
 		}
 	}
 	isBooked := func(l leg) bool {
@@ -53,10 +57,14 @@ func (e *Engine) matchOriginal(
 	if len(added) == 0 || len(missing) == 0 && !slices.ContainsFunc(ls, isBooked) {
 		return missing, original
 	}
-	for _, lacked := range added {
+	for _, r := range added {
+		// A slot is known for some seconds after its reservation has expired, so the other keys decide.
+		if len(r.counted) > 0 && !slices.ContainsFunc(r.counted, isBooked) {
+			continue
+		}
 		// If one of them is booked, the reservation is newer than that set.
-		if !slices.ContainsFunc(lacked, func(l *leg) bool { return isBooked(*l) }) {
-			for _, l := range lacked {
+		if !slices.ContainsFunc(r.lacked, func(l *leg) bool { return isBooked(*l) }) {
+			for _, l := range r.lacked {
 				e.leaveOut(l)
 			}
 		}
