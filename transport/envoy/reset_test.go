@@ -13,14 +13,14 @@ import (
 func TestTimeUntilMoreQuota(t *testing.T) {
 	for _, tt := range []struct {
 		limit string
-		want  []string // for four requests, an hour apart
+		want  []string // for four requests, 10 s apart
 		reset int64    // duration_until_reset of the third, which leaves nothing
 	}{
-		{"rate: 3/day", []string{"r=2;t=28800", "r=1;t=25200", "r=0;t=21600", "r=0;t=18000"}, 21600},
-		{"rate: 3/day, algorithm: fixed_window", []string{"r=2;t=86400", "r=1;t=82800", "r=0;t=79200", "r=0;t=75600"}, 79200},
+		{"rate: 3/day", []string{"r=2;t=28800", "r=1;t=28790", "r=0;t=28780", "r=0;t=28770"}, 28780},
+		{"rate: 3/min, algorithm: fixed_window", []string{"r=2;t=60", "r=1;t=50", "r=0;t=40", "r=0;t=30"}, 40},
 	} {
 		onNode(t, "  p: {key: [user], limits: [{name: l, "+tt.limit+"}]}\n", func(t *testing.T, s *Service) {
-			later(time.Until(time.Now().Truncate(day).Add(day)))
+			later(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute)))
 			in := &rls.RateLimitRequest{Domain: "edge", Descriptors: []*common.RateLimitDescriptor{
 				{Entries: []*common.RateLimitDescriptor_Entry{{Key: "user", Value: "ann"}}},
 			}}
@@ -38,7 +38,7 @@ func TestTimeUntilMoreQuota(t *testing.T) {
 				if reset := out.GetStatuses()[0].GetDurationUntilReset().GetSeconds(); i == 2 && reset != tt.reset {
 					t.Errorf("%s: duration_until_reset is %d s, want %d s", tt.limit, reset, tt.reset)
 				}
-				later(time.Hour)
+				later(10 * time.Second)
 			}
 			if !slices.Equal(got, tt.want) {
 				t.Errorf("%s: got %q, want %q", tt.limit, got, tt.want)
