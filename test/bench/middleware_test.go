@@ -110,6 +110,7 @@ func BenchmarkMiddleware(b *testing.B) {
 	}{
 		{"drossel", middleware.New(startNode(b, web.OnePolicy), middleware.Options{Policy: "api", TrustedNetworks: headers.PrivateNetworks()})},
 		{"matched", middleware.New(startNode(b, web.PublicAPI), middleware.Options{})},
+		//lint:ignore SA1019 The requests pass no proxy, and the other libraries key by the peer's address too.
 		{"httprate", httprate.LimitByIP(web.PerMinute, time.Minute)},
 		{"go-limiter", goLimiter.Handle},
 		{"ulule", stdlib.NewMiddleware(counters).Handler},
