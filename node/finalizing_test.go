@@ -110,7 +110,7 @@ func TestReservationIsRepeatedAcrossFinalizing(t *testing.T) {
 }
 
 func TestReservationIsOpenWhileFinalizing(t *testing.T) {
-	names := []string{"quota", "bucket", "sliding", "both", "strict", "sharded"}
+	names := []string{"quota", "bucket", "sliding", "first", "both", "strict", "sharded"}
 	forSpelled(t, names, func(c spelledCluster, name string) {
 		open := func(cost int64, begin bool) string {
 			req := policy.ReserveRequest{Request: bearerRequest(name, "", cost), Begin: begin}
@@ -119,6 +119,7 @@ func TestReservationIsOpenWhileFinalizing(t *testing.T) {
 		settled, cancelled := open(8, true), open(8, true)
 		open(8, false) // it expires
 		c.finalize()
+		time.Sleep(3 * time.Second)
 		look := bearerRequest(name, "", 1)
 		look.CheckOnly = true
 		if d := c.send(1, look); d.Remaining != 76 && name != "sharded" {
@@ -130,7 +131,7 @@ func TestReservationIsOpenWhileFinalizing(t *testing.T) {
 		}
 		time.Sleep(100 * time.Second)
 		if name == "bucket" {
-			c.wantLeft(name, 96) // a token is kept for rounding
+			c.wantLeft(name, 96) // its usage is rounded up
 		} else {
 			c.wantLeft(name, 97)
 		}

@@ -26,6 +26,7 @@ policies:
   quota: {key: [api_key], limits: [{name: a, quota: 100/year}]}
   bucket: {key: [api_key], limits: [{name: a, rate: 100/365d}]}
   sliding: {key: [api_key], limits: [{name: a, rate: 100/d, algorithm: sliding_window}]}
+  first: {key: [api_key], limits: [{name: a, rate: 100/d, algorithm: first_hit_window}]}
   parts: {key: [route, api_key], limits: [{name: a, quota: 100/year}, {name: b, quota: 500/year}]}
   strict: {key: [api_key], consistency: strict, limits: [{name: a, quota: 100/year}]}
   sharded: {key: [api_key], consistency: strict, strict: {shards: 4}, limits: [{name: a, quota: 100/year}]}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/booking"
+	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/reservations"
 	"github.com/drossel-dev/drossel/node/internal/rules"
 )
@@ -27,7 +28,7 @@ type usageMove struct{ from, ledger, to bucket.ID }
 // number, so the owner applies one of their charges, and only that node continues. If a later step fails,
 // the key is charged too much, and never too little.
 func (s *spellings) moveUsage(ctx context.Context, pl, uncapped *rules.Plan, m usageMove) error {
-	used, err := s.usage(ctx, uncapped, m.from)
+	former, err := s.usage(ctx, uncapped, m.from)
 	if err != nil {
 		return err
 	}
@@ -35,17 +36,17 @@ func (s *spellings) moveUsage(ctx context.Context, pl, uncapped *rules.Plan, m u
 	if err != nil {
 		return err
 	}
-	more, less := differences(pl, used, moved)
+	more, less := differences(pl, former.tokens, moved.tokens)
 	keep := s.e.cl.FinalizedWithin(keepFormerFor) && (!pl.IsStrict() || pl.Central.CheckRefund() == nil)
-	if isZero(more) && isZero(less) && (keep || isZero(used)) {
+	if isZero(more) && isZero(less) && (keep || isZero(former.tokens)) {
 		return nil
 	}
 	if first, err := s.charge(ctx, pl, m.to, more, m.from.Lo); !first || err != nil {
 		return err
 	}
 	if !keep {
-		if err = s.erase(ctx, uncapped, m.ledger, moved); err == nil {
-			err = s.erase(ctx, pl, m.from, used)
+		if err = s.erase(ctx, uncapped, m.ledger, moved.tokens); err == nil {
+			err = s.erase(ctx, pl, m.from, former.tokens)
 		}
 	} else if _, err = s.charge(ctx, uncapped, m.ledger, more, newCharge().Number); err == nil {
 		err = s.refund(ctx, uncapped, m.ledger, less, 0)
@@ -53,17 +54,24 @@ func (s *spellings) moveUsage(ctx context.Context, pl, uncapped *rules.Plan, m u
 	if err != nil {
 		return err
 	}
-	// Windows get back only what they have counted since before finalizing. What is left in a token bucket
-	// has been drained already.
-	inWindows := slices.Clone(less)
-	for i := range less {
-		if drains(pl, i) {
-			inWindows[i] = 0
-		} else {
-			less[i] = 0
-		}
+	for i, tokens := range less {
+		costs := make([]int64, len(less))
+		costs[i] = tokens
+		err = errors.Join(err, s.refund(ctx, pl, m.to, costs, s.ageOfMove(&pl.Limits[i], moved.resetAfter[i])))
 	}
-	return errors.Join(s.refund(ctx, pl, m.to, less, 0), s.refund(ctx, pl, m.to, inWindows, time.Since(s.e.cl.FinalizedAt())))
+	return err
+}
+
+// ageOfMove returns the age to state in a refund of moved usage, so that a window which began after
+// the move is not refunded. resetAfter is that of the limit in the ledger.
+func (s *spellings) ageOfMove(l *policy.Limit, resetAfter time.Duration) time.Duration {
+	switch {
+	case drains(l): // the ledger has drained too
+		return 0
+	case l.Algorithm == bucket.FirstHitWindow: // the ledger's window began with the move
+		return l.Per - resetAfter
+	}
+	return time.Since(s.e.cl.FinalizedAt())
 }
 
 // differences returns by how much each limit has more usage than was moved, and by how much less.
@@ -71,15 +79,15 @@ func differences(pl *rules.Plan, used, moved []int64) (more, less []int64) {
 	more, less = make([]int64, len(used)), make([]int64, len(used))
 	for i := range used {
 		more[i], less[i] = max(used[i]-moved[i], 0), max(moved[i]-used[i], 0)
-		if drains(pl, i) { // both are rounded up
+		if drains(&pl.Limits[i]) { // both are rounded up, so the last token may be only a fraction
 			less[i] = max(less[i]-1, 0)
 		}
 	}
 	return more, less
 }
 
-func drains(pl *rules.Plan, limit int) bool {
-	return pl.Limits[limit].Algorithm == bucket.TokenBucket || pl.Limits[limit].Algorithm == bucket.Pacer
+func drains(l *policy.Limit) bool {
+	return l.Algorithm == bucket.TokenBucket || l.Algorithm == bucket.Pacer
 }
 
 func isZero(costs []int64) bool { return slices.Max(costs) == 0 }
@@ -137,17 +145,23 @@ func (s *spellings) erase(ctx context.Context, pl *rules.Plan, id bucket.ID, use
 	return s.eraseHere(id)
 }
 
-// usage returns what a bucket has used of each limit, including what exceeds the limit.
-func (s *spellings) usage(ctx context.Context, uncapped *rules.Plan, id bucket.ID) ([]int64, error) {
-	used := make([]int64, len(uncapped.Limits))
-	for i := range used {
-		d, err := s.e.level(ctx, s.keyOf(uncapped, id, used), i)
+// A bucketUsage has an element for each limit of a bucket.
+type bucketUsage struct {
+	tokens     []int64         // rounded up, including what exceeds the limit
+	resetAfter []time.Duration // until the limit has no usage
+}
+
+func (s *spellings) usage(ctx context.Context, uncapped *rules.Plan, id bucket.ID) (bucketUsage, error) {
+	n := len(uncapped.Limits)
+	u := bucketUsage{make([]int64, n), make([]time.Duration, n)}
+	for i := range n {
+		d, err := s.e.level(ctx, s.keyOf(uncapped, id, u.tokens), i)
 		if err != nil {
-			return nil, err
+			return u, err
 		}
-		used[i] = uncapped.Capacity(i) - d.Remaining
+		u.tokens[i], u.resetAfter[i] = uncapped.Capacity(i)-d.Remaining, d.ResetAfter
 	}
-	return used, nil
+	return u, nil
 }
 
 func (s *spellings) eraseHere(id bucket.ID) error {
