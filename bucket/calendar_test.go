@@ -87,7 +87,6 @@ func TestCalendarWindows(t *testing.T) {
 	}
 }
 
-// TestCalendarCases: C83, C85, C86 and C88.
 func TestCalendarCases(t *testing.T) {
 	for _, c := range []struct {
 		period bucket.Calendar
@@ -166,8 +165,8 @@ func TestCalendarModel(t *testing.T) {
 	})
 }
 
-// TestWindowsFollow: windows leave no instant out, have none twice, and their indexes rise.
-func TestWindowsFollow(t *testing.T) {
+// TestWindowsAreContiguous: windows leave no instant out, have none twice, and their indexes rise.
+func TestWindowsAreContiguous(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		z, err := time.LoadLocation(rapid.SampledFrom(zones).Draw(t, "zone"))
 		if err != nil {

@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// Adopt changes the limits of a group to as many others at now, and keeps its usage: a smaller
-// limit applies at once, and a larger one grants the difference. See Limit.Draining for the rate
-// of a token bucket or pacer that is lowered.
+// Adopt replaces the group's limits at now with the same number of new ones, and keeps its usage: a
+// smaller limit applies at once, and a larger one grants the difference. See Limit.Draining for the
+// rate of a token bucket or pacer that is lowered.
 //
-// A limit of another algorithm, or of windows of another length, takes over what was taken, as if that had been at now, up to all
-// that it admits.
+// If the algorithm or the window changes, the usage is carried over as if it had been consumed at
+// now, up to the new capacity.
 func (g *Group) Adopt(limits []Limit, now Instant) {
 	g.Refill(now, 0)
 	for i := range limits {
@@ -39,17 +39,18 @@ func (g *Group) adopt(i int, l *Limit, now Instant) {
 	}
 }
 
-// Rearranged returns a group whose state j is that of limit from[j], each once at the most, or a new one of limits[j] if that is
-// negative; what is not named is dropped. Its limits are those that the states had, so Adopt follows. The states are made in room, which
-// is not that of the group.
-func (g *Group) Rearranged(from []int, limits []Limit, room []State, now Instant) Group {
-	out := Group{Limits: make([]Limit, len(limits)), States: room[:len(limits)], Wall: g.Wall, Log: g.Log}
+// Rearranged returns a group whose limit and state j are those of g at index from[j]. If from[j] is
+// negative, it has limits[j] and a new state instead. No index may appear twice, and states that do
+// not appear are dropped. The caller follows up with Adopt(limits). The new states are stored in
+// buf, which must not overlap g.States.
+func (g *Group) Rearranged(from []int, limits []Limit, buf []State, now Instant) Group {
+	outstanding := Group{Limits: make([]Limit, len(limits)), States: buf[:len(limits)], Wall: g.Wall, Log: g.Log}
 	for j, i := range from {
 		if i >= 0 {
-			out.Limits[j], out.States[j] = g.Limits[i], g.States[i]
+			outstanding.Limits[j], outstanding.States[j] = g.Limits[i], g.States[i]
 		} else {
-			out.Limits[j] = limits[j]
-			out.start(j, now)
+			outstanding.Limits[j] = limits[j]
+			outstanding.start(j, now)
 		}
 	}
 	for i := range g.States {
@@ -57,21 +58,20 @@ func (g *Group) Rearranged(from []int, limits []Limit, room []State, now Instant
 			g.Log.drop(&g.States[i])
 		}
 	}
-	return out
+	return outstanding
 }
 
-// used is what a limit counts as taken, rounded up, of a state that has been brought up to now.
+// used returns the usage of limit i, rounded up. The state must be up to date.
 func (g *Group) used(i int, now Instant) int64 {
 	l, s := &g.Limits[i], g.States[i]
-	switch {
-	case l.Algorithm == Pacer:
+	if l.Algorithm == Pacer {
 		return -s.Tokens
 	}
 	return l.Burst - s.Tokens
 }
 
-// IsKindOf says whether another limit can take over from this one without counting what was taken anew: it has the same algorithm, and the
-// same windows if it has any.
+// IsKindOf reports whether next can continue the state of l without converting its usage. That
+// requires the same algorithm and, for windows, the same boundaries.
 func (l *Limit) IsKindOf(next *Limit) bool {
 	return l.Algorithm == next.Algorithm && (l.Algorithm <= Pacer || l.sameWindows(next) || l.sharesLog(next))
 }
@@ -81,13 +81,13 @@ func (l *Limit) sharesLog(next *Limit) bool {
 	return l.IsLogged() && next.IsLogged() && l.Per == next.Per
 }
 
-// sameWindows says whether two limits count in the same windows.
+// sameWindows reports whether both limits reset at the same boundaries.
 func (l *Limit) sameWindows(m *Limit) bool {
-	return l.Algorithm > SlidingWindow && l.Algorithm == m.Algorithm && l.Per == m.Per && l.Calendar == m.Calendar && l.Zone == m.Zone &&
-		l.Starts == m.Starts
+	return l.Algorithm > SlidingWindow && l.Algorithm == m.Algorithm && l.Per == m.Per &&
+		l.Calendar == m.Calendar && l.Zone == m.Zone && l.Starts == m.Starts
 }
 
-// rescale counts what has come of the next token in the parts of another limit, rounded down.
+// rescale converts the fractional token from the units of old to those of l, rounding down.
 func (s *State) rescale(old, l *Limit) {
 	if s.Frac != 0 && old.Per != l.Per {
 		hi, lo := bits.Mul64(s.Frac, uint64(l.Per))
@@ -95,16 +95,17 @@ func (s *State) rescale(old, l *Limit) {
 	}
 }
 
-// Debit takes tokens, 0 to MaxTokens, from every limit at now, whether they are there or not: they were admitted where this group
-// could not be asked. No limit goes further below nothing than by what it admits at a time. costs are those of each limit, if they
-// differ, or there are none.
+// Debit consumes tokens, from 0 to MaxTokens, from every limit at now, even if they are not
+// available. It accounts for requests that were admitted while the group was unreachable. A limit's
+// debt does not grow beyond its capacity. If costs is not empty, it gives the amount for each
+// limit.
 func (g *Group) Debit(now Instant, tokens int64, costs []int64) {
 	g.Refill(now, 0)
 	for i := range g.States {
 		if len(costs) > 0 {
 			tokens = costs[i]
 		}
-		g.charge(i, max(min(tokens, g.bottom(i)), 0))
+		g.charge(i, max(min(tokens, g.maxDebit(i)), 0))
 	}
 }
 
@@ -120,17 +121,16 @@ func (g *Group) Charge(now Instant, tokens int64, costs []int64) {
 	}
 }
 
-// bottom is how much may still be taken from a limit whether it is there or not.
-func (g *Group) bottom(i int) int64 {
+// maxDebit returns how much Debit may still consume from limit i.
+func (g *Group) maxDebit(i int) int64 {
 	l, s := &g.Limits[i], &g.States[i]
-	switch {
-	case l.Algorithm == Pacer:
+	if l.Algorithm == Pacer {
 		return s.Tokens + 2*l.Capacity()
 	}
 	return s.Tokens + l.Burst
 }
 
-// Exhaust takes from one limit, which has been brought up to now, all that there is.
+// Exhaust consumes all remaining tokens of limit i, which must be up to date.
 func (g *Group) Exhaust(i int, now Instant) {
 	g.charge(i, g.look(i, now, 0).Remaining)
 	if s := &g.States[i]; g.Limits[i].Algorithm == TokenBucket && s.Tokens == 0 {
@@ -138,25 +138,26 @@ func (g *Group) Exhaust(i int, now Instant) {
 	}
 }
 
-// LowerTo takes from one limit, which has been brought up to now, what it has more than that of other.
+// LowerTo consumes tokens from limit i, which must be up to date, until it has no more left than
+// limit i of other.
 func (g *Group) LowerTo(i int, other *Group, now Instant) {
 	if excess := g.look(i, now, 0).Remaining - other.look(i, now, 0).Remaining; excess > 0 {
 		g.charge(i, excess)
 	}
 }
 
-// Renew gives one limit back all that was taken from it, but for what is out.
-func (g *Group) Renew(i int, now Instant, out int64) {
+// Renew resets the usage of limit i. Outstanding tokens still count against a leasable limit.
+func (g *Group) Renew(i int, now Instant, outstanding int64) {
 	if g.Limits[i].IsLogged() {
 		g.Log.drop(&g.States[i])
 	}
 	g.start(i, now)
 	if g.Limits[i].Algorithm.Lends() {
-		g.States[i].Tokens -= out
+		g.States[i].Tokens -= outstanding
 	}
 }
 
-// charge takes tokens from a state that has been brought up to now.
+// charge consumes tokens from limit i unconditionally. The state must be up to date.
 func (g *Group) charge(i int, tokens int64) {
 	l, s := &g.Limits[i], &g.States[i]
 	switch {

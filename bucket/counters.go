@@ -6,39 +6,40 @@ import (
 	"math/bits"
 )
 
-// counters are a sliding window above MaxLogged as earlier versions keep it, and as it is on disk and on its way to other nodes: what was admitted
-// in the period that began at an instant, and in the one before, of which it is assumed that it came evenly.
+// counters approximates a sliding window by the usage of the current period, which began at start,
+// and of the previous one, which is assumed to be evenly spread. Windows above MaxLogged have this
+// form on disk and on the wire, and older versions also use it in memory.
 //
-// A log that becomes counters, and counters that become a log, may count for longer than before, up to a window, but never less. What comes
-// evenly loses less than a tenth of the limit by it.
+// Converting between a log and counters never reduces usage, but may delay its expiry by up to a
+// window. For evenly spread traffic this costs less than a tenth of the limit.
 type counters struct {
-	now, before int64
-	begun       Instant
+	current, previous int64
+	start             Instant
 }
 
 func (c counters) append(b []byte, now Instant) []byte {
-	b = binary.AppendUvarint(b, uint64(c.now))
-	b = binary.AppendUvarint(b, uint64(c.before))
-	return binary.AppendUvarint(b, ago(c.begun, now))
+	b = binary.AppendUvarint(b, uint64(c.current))
+	b = binary.AppendUvarint(b, uint64(c.previous))
+	return binary.AppendUvarint(b, ago(c.start, now))
 }
 
-// used is how much counts at an instant if nothing more is admitted, rounded up.
+// used returns the usage that still counts at the given instant, rounded up.
 func (c counters) used(l *Limit, at Instant) int64 {
-	gone, per := uint64(0), uint64(l.Per)
-	if at > c.begun {
-		gone = uint64(at) - uint64(c.begun)
+	elapsed, per := uint64(0), uint64(l.Per)
+	if at > c.start {
+		elapsed = uint64(at) - uint64(c.start)
 	}
 	switch {
-	case gone < per:
-		return c.now + partOf(c.before, per-gone, per)
-	case gone-per < per:
-		return partOf(c.now, per-(gone-per), per)
+	case elapsed < per:
+		return c.current + fractionOf(c.previous, per-elapsed, per)
+	case elapsed-per < per:
+		return fractionOf(c.current, per-(elapsed-per), per)
 	}
 	return 0
 }
 
-// partOf is part/whole of some tokens, rounded up.
-func partOf(tokens int64, part, whole uint64) int64 {
+// fractionOf returns tokens*part/whole, rounded up.
+func fractionOf(tokens int64, part, whole uint64) int64 {
 	hi, lo := bits.Mul64(uint64(tokens), part)
 	q, r := bits.Div64(hi, lo, whole) // part <= whole, so the quotient is at most tokens
 	if r != 0 {
@@ -47,23 +48,23 @@ func partOf(tokens int64, part, whole uint64) int64 {
 	return int64(q)
 }
 
-// addCounters adds entries to an empty window that count as much as counters, or more. After a window from now nothing counts: all of it was
-// admitted before.
+// addCounters fills an empty window with entries whose usage is never below that of c. All of them
+// expire within one window from now, because all usage in c was admitted before now.
 func (g *Log) addCounters(l *Limit, s *State, c counters, now Instant) {
 	used := c.used(l, now)
 	for i := int64(1); i <= entriesInWindow && used > 0; i++ {
 		ends := Instant(l.Per)/entriesInWindow*Instant(i) + Instant(l.Per)%entriesInWindow*Instant(i)/entriesInWindow
 		left := int64(0)
 		if i < entriesInWindow {
-			left = c.used(l, saturated(now, ends))
+			left = c.used(l, addInstant(now, ends))
 		}
-		g.add(s, saturated(now, ends-Instant(l.Per)), used-left)
+		g.add(s, addInstant(now, ends-Instant(l.Per)), used-left)
 		used = left
 	}
 }
 
-// saturated adds to an instant.
-func saturated(at, by Instant) Instant {
+// addInstant returns at+by, saturating on overflow.
+func addInstant(at, by Instant) Instant {
 	switch sum := at + by; {
 	case by > 0 && sum < at:
 		return math.MaxInt64
@@ -74,20 +75,21 @@ func saturated(at, by Instant) Instant {
 	}
 }
 
-// counters returns counters that begin at now and count at every later instant as much as the log does, or more. There are many such: those are
-// chosen that count the least.
+// counters converts a log to counters that start at now, and whose usage is never below that of the
+// log. Among the candidates it picks the one with the least usage over time.
 func (g *Log) counters(l *Limit, s State, now Instant) counters {
-	best, least := counters{begun: now}, uint64(math.MaxUint64)
-	all := l.Burst - s.Tokens
+	best, lowest := counters{start: now}, uint64(math.MaxUint64)
+	total := l.Burst - s.Tokens
 	try := func(c int64) {
-		before, ok := g.before(l, s, now, c)
-		// What is in the first counter counts for a window and then fades for another one, what is in the second fades at once.
-		if sum := 3*uint64(c) + uint64(before); ok && sum < least {
-			best.now, best.before, least = c, before, sum
+		previous, ok := g.minPrevious(l, s, now, c)
+		// The current counter applies in full for one window and fades during the next. The
+		// previous counter only fades, so it weighs a third as much.
+		if sum := 3*uint64(c) + uint64(previous); ok && sum < lowest {
+			best.current, best.previous, lowest = c, previous, sum
 		}
 	}
 	try(0)
-	left := all
+	left := total
 	for _, tokens := range g.all(s) {
 		try(left)
 		left -= tokens
@@ -95,15 +97,16 @@ func (g *Log) counters(l *Limit, s State, now Instant) counters {
 	return best
 }
 
-// before returns how much the second counter has to have if the first has so much. It is false if that is more than it can.
-func (g *Log) before(l *Limit, s State, now Instant, first int64) (most int64, ok bool) {
+// minPrevious returns the smallest previous counter that covers the log together with the given
+// current counter. It returns false if no value in range does.
+func (g *Log) minPrevious(l *Limit, s State, now Instant, current int64) (previous int64, ok bool) {
 	left := l.Burst - s.Tokens
 	for at, tokens := range g.all(s) {
-		if left <= first {
+		if left <= current {
 			break
 		}
-		ends := min(until(l, at, now), l.Per) // it was admitted by now
-		hi, lo := bits.Mul64(uint64(left-first), uint64(l.Per))
+		ends := min(untilExpiry(l, at, now), l.Per) // the entry was admitted no later than now
+		hi, lo := bits.Mul64(uint64(left-current), uint64(l.Per))
 		if hi >= uint64(l.Per-ends) {
 			return 0, false
 		}
@@ -114,8 +117,8 @@ func (g *Log) before(l *Limit, s State, now Instant, first int64) (most int64, o
 		if q > 2*MaxTokens {
 			return 0, false
 		}
-		most = max(most, int64(q))
+		previous = max(previous, int64(q))
 		left -= tokens
 	}
-	return most, true
+	return previous, true
 }

@@ -2,20 +2,23 @@ package bucket
 
 import "time"
 
-// Decision is the answer of one limit to one check. It is pure: the same state, limit, instant and cost give the same
-// Decision anywhere. It is kept to four words, so that it travels in registers.
+// A Decision is the result of checking one limit. It depends only on the state, limit, instant and
+// cost. It is kept to four machine words so that it is passed in registers.
 type Decision struct {
-	// Allowed says that the bucket held the cost.
+	// Allowed reports whether the cost was available.
 	Allowed bool
-	// Remaining is the number of whole tokens held, at least 0; after a take, what is left.
+	// Remaining is the number of whole tokens left, never negative.
 	Remaining int64
-	// RetryAfter is how long until the same cost fits if nobody else takes: waiting exactly this long succeeds, one
-	// nanosecond less does not. 0 if allowed or never. It saturates at about 292 years. Like ResetAfter it counts from the
-	// latest instant seen, should the clock have stepped back.
+	// RetryAfter is the exact time until the same cost fits, if nothing else consumes tokens. It is
+	// 0 if the cost never fits. For an allowed request it is the wait that a pacer imposes, and
+	// otherwise 0. It saturates at about 292 years. If the clock has stepped back, RetryAfter and
+	// ResetAfter count from the latest instant seen.
 	RetryAfter time.Duration
-	// ResetAfter is how long until the bucket is full if nobody takes. 0 if it is full or does not refill.
+	// ResetAfter is the time until the bucket is full, if nothing consumes tokens. It is 0 if the
+	// bucket is full or does not refill.
 	ResetAfter time.Duration
 }
 
-// Never says that no wait can help: the cost is above the burst, or the bucket does not refill.
+// Never reports whether d is a denial that waiting cannot resolve, because the cost exceeds the
+// burst or the bucket does not refill.
 func (d Decision) Never() bool { return !d.Allowed && d.RetryAfter == 0 }

@@ -1,13 +1,19 @@
-// Package bucket is the arithmetic of limits: token buckets, pacers, sliding, fixed, first-hit and calendar windows, and groups of
-// them that are taken from all together or not at all. All are exact but for large sliding windows, whose error is stated.
+// Package bucket implements the arithmetic of rate limits: token buckets, pacers, and sliding,
+// fixed, first-hit and calendar windows. A [Group] combines the limits of one key, and charges all
+// of them or none. Every algorithm is exact, except for sliding windows above [MaxLogged].
 //
-// Everything here is pure. The instant is an argument, and what the wall clock is ahead of it; integers decide, and no goroutine,
-// clock or lock is involved, so each rule can be read as a table of instants. Rates reach from one token in years to a billion a
-// second, costs and bursts to 2^53; nothing drifts, overflows or rounds in the caller's favour.
+// The package is pure. The current time is an argument, all arithmetic is in integers, and no
+// goroutine, clock or lock is involved. Rates range from one token in years to a billion per
+// second, and costs and bursts up to 2^53. Nothing drifts, overflows or rounds in the caller's
+// favour.
 //
-// A State is a bucket by itself: a token bucket has methods of its own, and everything else is asked as a Group. How each algorithm
-// uses the three words of a State stands where it is: state.go, pacer.go, log.go (sliding windows up to MaxLogged), sliding.go (larger
-// ones) and counted.go (the other windows).
+// A [State] holds the level of one limit. Its methods implement a token bucket, and the other
+// algorithms are used through a Group. Each algorithm describes how it uses the fields of a State
+// in its own file: state.go, pacer.go, log.go and sliding.go, and window.go for the other windows.
 //
-// What it does not do: find the bucket of a key (bucket/table), name limits (bucket/policy), or know of other nodes.
+// Tokens are called outstanding while they are leased to another node or held for a check of
+// several keys. They have left the bucket but may still be spent, so they count against its burst.
+//
+// The package does not look up the bucket of a key (see bucket/table), name limits (see
+// bucket/policy), or communicate with other nodes.
 package bucket

@@ -13,15 +13,15 @@ import (
 // That is l with the rate of old if both are token buckets or pacers and old is faster, and
 // otherwise l. Group.Charging ends it.
 func (l Limit) Draining(old *Limit) Limit {
-	if l.Algorithm != old.Algorithm || !l.flows() || !old.isFaster(&l) {
+	if l.Algorithm != old.Algorithm || !l.refills() || !old.isFaster(&l) {
 		return l
 	}
-	l.Durable = l.IsDurable() || old.IsDurable() // the window of the result says nothing
+	l.Durable = l.IsDurable() || old.IsDurable() // the result's window does not reflect either limit
 	if l.Algorithm == Pacer {
 		if l.Count == 0 {
 			return l
 		}
-		l.Burst, _ = l.queue() // the faster rate must not lengthen the queue
+		l.Burst, _ = l.maxBacklog() // the faster rate must not lengthen the queue
 	}
 	l.Count, l.Per = old.Count, old.Per
 	return l
@@ -45,11 +45,11 @@ func (g *Group) Charging(asked []Limit, now Instant, cost int64, costs []int64) 
 			cost = costs[i]
 		}
 		l := &g.Limits[i]
-		if cost == 0 || !l.flows() || *l == asked[i] || asked[i].Skipped {
+		if cost == 0 || !l.refills() || *l == asked[i] || asked[i].Skipped {
 			continue
 		}
-		lacks := g.States[i].upTo(l, l.brim(0), now).lacks(l.brim(0))
-		if (State{Tokens: -l.Capacity()}).isBelow(lacks) { // usage is below the burst
+		deficit := g.States[i].refilledTo(l, l.ceiling(0), now).deficit(l.ceiling(0))
+		if (State{Tokens: -l.Capacity()}).isBelow(deficit) { // usage is below the burst
 			if next == nil {
 				next = slices.Clone(g.Limits)
 			}
@@ -68,11 +68,11 @@ func (g *Group) Draining(next []Limit) []Limit {
 	return limits
 }
 
-// ResumeDraining undoes Charging after the charge has been returned, as when another key denied the
-// request. before is the group just before the charge, brought up to that instant, and nothing of g
-// is out. A limit that was charged by anything else meanwhile keeps its rate.
+// ResumeDraining undoes Charging after the charge has been refunded, as when another key denied the
+// request. before is the group as it was at the time of the charge, and g has no outstanding
+// tokens. A limit that was charged by anything else in the meantime keeps its rate.
 //
-// It changes the states of g and returns their limits, or nil if nothing changes.
+// It updates the states of g and returns their limits, or nil if nothing changes.
 func (g *Group) ResumeDraining(before *Group, now Instant) (next []Limit) {
 	for i := range min(len(g.Limits), len(before.Limits)) {
 		l, old := &g.Limits[i], before.Limits[i]
@@ -81,13 +81,13 @@ func (g *Group) ResumeDraining(before *Group, now Instant) (next []Limit) {
 		}
 		uncharged := before.States[i]
 		uncharged.rescale(&old, l)
-		if uncharged.upTo(l, l.brim(0), now) != g.States[i].upTo(l, l.brim(0), now) {
+		if uncharged.refilledTo(l, l.ceiling(0), now) != g.States[i].refilledTo(l, l.ceiling(0), now) {
 			continue
 		}
 		if next == nil {
 			next = slices.Clone(g.Limits)
 		}
-		next[i], g.States[i] = old, before.States[i].upTo(&old, old.brim(0), now)
+		next[i], g.States[i] = old, before.States[i].refilledTo(&old, old.ceiling(0), now)
 	}
 	return next
 }

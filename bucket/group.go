@@ -6,18 +6,19 @@ import (
 	"time"
 )
 
-// Group is all limits on one key and their states, by index, with what some algorithms need beside the instant. It is only as good
-// as its parts: whoever holds the states serializes its use.
+// A Group is the limits of one key and their states, in parallel slices. It is not safe for
+// concurrent use.
 type Group struct {
 	Limits []Limit
 	States []State
-	// Wall is by how many nanoseconds Unix time is ahead of the instants. Only fixed and calendar windows go by it.
+	// Wall is Unix time minus the Instant, in nanoseconds. Only fixed and calendar windows use it.
 	Wall int64
-	// Log is where the sliding windows of the group keep what they have admitted; nil if there are none.
+	// Log stores the entries of the group's sliding windows. It may be nil if there are none.
 	Log *Log
 }
 
-// Start makes every state what that of a new key is: nothing was taken. It looks at no state that was there before.
+// Start initializes every state to that of a new key, without usage. It ignores the previous
+// states.
 func (g *Group) Start(now Instant) {
 	for i := range g.States {
 		g.start(i, now)
@@ -36,7 +37,8 @@ func (g *Group) start(i int, now Instant) {
 	g.States[i] = s
 }
 
-// Drop forgets what the states have in the log. Whoever forgets a group that has one calls it before.
+// Drop frees the group's log entries. It must be called before a group with sliding windows is
+// discarded.
 func (g *Group) Drop() {
 	for i := range g.States {
 		if g.Limits[i].IsLogged() {
@@ -45,18 +47,21 @@ func (g *Group) Drop() {
 	}
 }
 
-// Take asks every limit for the same cost at now, 0 to MaxTokens, and takes it from all or from none. The answer is that of one
-// limit, which is named: the limit that denied, of several the one with the longest wait; else a quota that counts it as overage, or
-// the one that would be the first to deny if the same came again and again. An admission says how long the request has to wait for
-// the pacers of the group.
+// Take consumes cost, from 0 to MaxTokens, from all limits at now, or from none if any limit denies
+// it.
+//
+// It returns the decision and index of the most restrictive limit. For a denial, that is the limit
+// with the longest wait. For an admission, it is a quota that counts the request as overage, or
+// else the limit that would be the first to deny repetitions of the request. RetryAfter of an
+// admission is the longest wait that a pacer of the group imposes.
 func (g *Group) Take(now Instant, cost int64) (d Decision, which int) {
 	return g.TakeEach(now, cost, nil)
 }
 
-// Look answers what Take would, and takes nothing: the numbers are those before a take.
-// Skipped limits are asked for nothing.
+// Look is like Take but consumes nothing, so the decision describes the group as it is. Skipped
+// limits are checked with a cost of 0.
 func (g *Group) Look(now Instant, cost int64) (d Decision, which int) {
-	var all answer
+	var all verdict
 	for i := range g.States {
 		c := cost
 		if g.Limits[i].Skipped {
@@ -64,32 +69,32 @@ func (g *Group) Look(now Instant, cost int64) (d Decision, which int) {
 		}
 		g.lookInto(&all, i, now, c)
 	}
-	return all.said()
+	return all.result()
 }
 
-// TakeEach is Take with a cost for each limit, or, if there are none, the same for all. A limit that is asked for nothing does not
-// speak unless all are.
+// TakeEach is like Take with a separate cost for each limit. If costs is empty, cost applies to
+// all. A limit with a cost of 0 is reported only if all costs are 0.
 func (g *Group) TakeEach(now Instant, cost int64, costs []int64) (d Decision, which int) {
-	if len(costs) == 0 && g.areBuckets() { // nearly all
+	if len(costs) == 0 && g.allTokenBuckets() { // the common case
 		return g.takeBuckets(now, cost)
 	}
-	g.Refill(now, 0) // whatever the answer, the time has been seen
+	g.Refill(now, 0) // a denial also advances Last
 	if d, which = g.LookEach(now, cost, costs); !d.Allowed {
 		return d, which
 	}
-	var all answer
+	var all verdict
 	for i := range g.States {
 		c := cost
 		if len(costs) > 0 {
 			c = costs[i]
 		}
 		d := g.take(i, now, c)
-		all.hear(i, &g.Limits[i], c, d, g.Limits[i].IsOverage(d.Remaining))
+		all.add(i, &g.Limits[i], c, d, g.Limits[i].IsOverage(d.Remaining))
 	}
-	return all.said()
+	return all.result()
 }
 
-func (g *Group) areBuckets() bool {
+func (g *Group) allTokenBuckets() bool {
 	for i := range g.Limits {
 		if g.Limits[i].Algorithm != TokenBucket {
 			return false
@@ -98,12 +103,13 @@ func (g *Group) areBuckets() bool {
 	return true
 }
 
-// takeBuckets is Take for token buckets. Only that one is asked for all numbers which speaks.
+// takeBuckets is the fast path of Take for token buckets. It computes a Decision only for the
+// reported limit.
 func (g *Group) takeBuckets(now Instant, cost int64) (d Decision, which int) {
 	admits := true
 	for i := range g.States {
 		s := &g.States[i]
-		*s = s.upTo(&g.Limits[i], g.Limits[i].Burst, now)
+		*s = s.refilledTo(&g.Limits[i], g.Limits[i].Burst, now)
 		admits = admits && (cost <= s.Tokens || cost == 0)
 	}
 	if !admits {
@@ -118,9 +124,10 @@ func (g *Group) takeBuckets(now Instant, cost int64) (d Decision, which int) {
 	return Decision{Allowed: true, Remaining: max(s.Tokens, 0), ResetAfter: s.untilFull(&g.Limits[which])}, which
 }
 
-// LookEach is Look with a cost for each limit, or, if there are none, the same for all.
+// LookEach is like Look with a separate cost for each limit. If costs is empty, cost applies to
+// all.
 func (g *Group) LookEach(now Instant, cost int64, costs []int64) (d Decision, which int) {
-	var all answer
+	var all verdict
 	for i := range g.States {
 		c := cost
 		if len(costs) > 0 {
@@ -128,44 +135,49 @@ func (g *Group) LookEach(now Instant, cost int64, costs []int64) (d Decision, wh
 		}
 		g.lookInto(&all, i, now, c)
 	}
-	return all.said()
+	return all.result()
 }
 
-func (g *Group) lookInto(all *answer, i int, now Instant, cost int64) {
+// lookInto checks limit i without consuming, and adds its decision to all.
+func (g *Group) lookInto(all *verdict, i int, now Instant, cost int64) {
 	l, d := &g.Limits[i], g.look(i, now, cost)
-	all.hear(i, l, cost, d, d.Allowed && max(d.Remaining-cost, 0) < l.Overage())
+	all.add(i, l, cost, d, d.Allowed && max(d.Remaining-cost, 0) < l.Overage())
 }
 
-// answer is that of a group, as far as its limits have been heard. The zero answer has heard none.
-type answer struct {
+// A verdict combines the decisions of a group's limits by keeping the most restrictive one. The
+// zero value is ready to use.
+type verdict struct {
 	Decision
-	cost  int64
-	wait  time.Duration // of an admission
-	over  bool          // the one that speaks is admitted as overage
-	idle  bool          // the one that speaks is skipped, and asked for nothing
-	which int           // limit speaks, plus one
+	cost    int64
+	wait    time.Duration // longest wait of any admission
+	overage bool          // the chosen limit admits the cost as overage
+	skipped bool          // the chosen limit is skipped and has no cost
+	which   int           // index of the chosen limit plus one
 }
 
-func (a *answer) hear(i int, l *Limit, cost int64, d Decision, over bool) {
+// add includes the decision d of limit i.
+func (a *verdict) add(i int, l *Limit, cost int64, d Decision, overage bool) {
 	if d.Allowed {
 		a.wait = max(a.wait, d.RetryAfter)
 	}
-	if idle := l.Skipped && cost == 0; a.which == 0 || !idle && (a.idle || d.speaksFor(cost, over, a)) {
-		a.Decision, a.cost, a.over, a.idle, a.which = d, cost, over, idle, i+1
+	if skipped := l.Skipped && cost == 0; a.which == 0 || !skipped && (a.skipped || d.outranks(cost, overage, a)) {
+		a.Decision, a.cost, a.overage, a.skipped, a.which = d, cost, overage, skipped, i+1
 	}
 }
 
-func (a *answer) said() (Decision, int) {
+// result returns the group's decision and the index of the limit that it describes.
+func (a *verdict) result() (Decision, int) {
 	if a.Allowed {
 		a.RetryAfter = a.wait
 	}
 	return a.Decision, a.which - 1
 }
 
-// speaksFor says whether d, for a cost, rather than a is the answer of all. A denial beats an admission; of denials the one that
-// lasts longer, so that waiting for it is waiting for all; of admissions that of a limit which is asked for something, then one that
-// counts it as overage, then the one nearest to denying.
-func (d *Decision) speaksFor(cost int64, over bool, a *answer) bool {
+// outranks reports whether d, the decision for cost, is more restrictive than a. A denial outranks
+// an admission. Among denials the longer wait wins, because it satisfies all limits. Among
+// admissions a nonzero cost wins, then overage, and then the smaller ratio of remaining tokens to
+// cost.
+func (d *Decision) outranks(cost int64, overage bool, a *verdict) bool {
 	switch {
 	case d.Allowed != a.Allowed:
 		return a.Allowed
@@ -175,79 +187,81 @@ func (d *Decision) speaksFor(cost int64, over bool, a *answer) bool {
 		return d.RetryAfter > a.RetryAfter
 	case (cost == 0) != (a.cost == 0):
 		return a.cost == 0
-	case over != a.over:
-		return over
+	case overage != a.overage:
+		return overage
 	case cost == a.cost:
 		return d.Remaining < a.Remaining
 	}
 	hi, lo := bits.Mul64(uint64(d.Remaining), uint64(a.cost))
-	hisHi, hisLo := bits.Mul64(uint64(a.Remaining), uint64(cost))
-	return hi < hisHi || hi == hisHi && lo < hisLo
+	otherHi, otherLo := bits.Mul64(uint64(a.Remaining), uint64(cost))
+	return hi < otherHi || hi == otherHi && lo < otherLo
 }
 
-// take takes a cost that there is.
+// take consumes cost from limit i. The caller has checked that it is available.
 func (g *Group) take(i int, now Instant, cost int64) (d Decision) {
 	l, s := &g.Limits[i], &g.States[i]
 	switch l.Algorithm {
 	case TokenBucket:
-		*s, d = s.taken(l, now, cost)
+		*s, d = s.afterTake(l, now, cost)
 	case Pacer:
-		*s, d = s.paced(l, now, cost)
+		*s, d = s.takePaced(l, now, cost)
 	case SlidingWindow:
 		g.charge(i, cost)
 		d = g.look(i, now, 0)
 	default:
 		var left time.Duration
-		*s, left = s.rolled(l, l.Burst, now, g.Wall)
+		*s, left = s.advanceWindow(l, l.Burst, now, g.Wall)
 		s.spend(l, cost)
-		d = Decision{Allowed: true, Remaining: max(s.Tokens, 0), ResetAfter: s.untilAnew(l, left)}
+		d = Decision{Allowed: true, Remaining: max(s.Tokens, 0), ResetAfter: s.untilReset(l, left)}
 	}
 	return d
 }
 
+// look returns the decision of limit i for cost, without changing its state.
 func (g *Group) look(i int, now Instant, cost int64) (d Decision) {
 	l, s := &g.Limits[i], g.States[i]
 	switch l.Algorithm {
 	case TokenBucket:
 		d = s.Look(l, now, cost)
 	case Pacer:
-		s = s.upTo(l, 0, now)
-		d = s.pace(l, cost)
+		s = s.refilledTo(l, 0, now)
+		d = s.decidePaced(l, cost)
 		d.ResetAfter = l.timeFor(uint64(-s.Tokens), s.Frac)
 	case SlidingWindow:
 		d = g.Log.look(l, s, now, cost)
 	default:
-		s, left := s.rolled(l, l.Burst, now, g.Wall)
-		d = s.count(l, left, cost)
-		d.ResetAfter = s.untilAnew(l, left)
+		s, left := s.advanceWindow(l, l.Burst, now, g.Wall)
+		d = s.decideWindow(l, left, cost)
+		d.ResetAfter = s.untilReset(l, left)
 	}
 	return d
 }
 
-// Refill brings every state up to now, but none higher than to what is not out. It never lowers a level.
-func (g *Group) Refill(now Instant, out int64) {
+// Refill advances every state to now. A level rises to at most the burst minus the outstanding
+// tokens, and is never lowered.
+func (g *Group) Refill(now Instant, outstanding int64) {
 	for i := range g.States {
-		g.RefillOne(i, now, out)
+		g.RefillOne(i, now, outstanding)
 	}
 }
 
 // RefillOne is Refill for one limit.
-func (g *Group) RefillOne(i int, now Instant, out int64) {
+func (g *Group) RefillOne(i int, now Instant, outstanding int64) {
 	l, s := &g.Limits[i], &g.States[i]
 	switch l.Algorithm {
 	case TokenBucket:
-		*s = s.upTo(l, l.Burst-out, now)
-	case Pacer: // what is held has not gone yet, and is ahead of everybody
-		*s = s.upTo(l, -out, now)
+		*s = s.refilledTo(l, l.Burst-outstanding, now)
+	case Pacer: // held tokens stay at the head of the queue
+		*s = s.refilledTo(l, -outstanding, now)
 	case SlidingWindow:
 		g.Log.expire(l, s, now)
 	default:
-		*s, _ = s.rolled(l, l.Burst-out, now, g.Wall)
+		*s, _ = s.advanceWindow(l, l.Burst-outstanding, now, g.Wall)
 	}
 }
 
-// IsNew says whether every state is at now what Start would make it, and has seen no later instant: then the group is no
-// different from one that was never used.
+// IsNew reports whether the group has no usage at now and has seen no later instant. Such a group
+// is equivalent to an unused one.
 func (g *Group) IsNew(now Instant) bool {
 	for i := range g.States {
 		if g.States[i].Last > now || !g.isNew(i, now) {
@@ -263,16 +277,16 @@ func (g *Group) isNew(i int, now Instant) bool {
 	case l.Algorithm == TokenBucket:
 		return s.IsFull(l, now)
 	case l.Algorithm == Pacer:
-		return s.upTo(l, 0, now).Tokens == 0
+		return s.refilledTo(l, 0, now).Tokens == 0
 	case l.IsLogged():
 		return g.Log.untilEmpty(l, s, now) == 0
 	default:
-		s, _ = s.rolled(l, l.Burst, now, g.Wall)
+		s, _ = s.advanceWindow(l, l.Burst, now, g.Wall)
 		return s.Tokens >= l.Burst
 	}
 }
 
-// Clone returns a group of its own that is the same, to see what would become of it.
+// Clone returns a copy of g with its own states and log, for trying out changes.
 func (g *Group) Clone() Group {
 	c := Group{Limits: g.Limits, States: slices.Clone(g.States), Wall: g.Wall, Log: new(Log)}
 	for i := range c.States {

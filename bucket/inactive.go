@@ -2,23 +2,23 @@ package bucket
 
 import "slices"
 
-// Inactive keeps the usage of limits that a key is not checked against at present: those that were
-// removed, and other algorithms or windows of its current limits, as of another tier or billing day.
-// That usage drains or expires as usual, and applies again when the key returns to the limit.
+// Inactive keeps the usage of limits that a key is not currently checked against. These are limits
+// that were removed, and other algorithms or windows of its current limits, such as those of
+// another tier or billing day. The usage drains or expires as usual, and applies again when the key
+// returns to the limit.
 //
-// Limits are matched by Tag, and those without one are not kept. Every charge of a tag also goes
-// to its inactive limits, so that alternating between windows gains nothing. The inactive limits
-// of a tag are forgotten once no limit with that tag has any usage.
+// Limits are matched by Tag, and untagged limits are not kept. Every charge to a tag also goes to
+// its inactive limits, so that alternating between windows gains nothing. The inactive limits of a
+// tag are dropped once no limit with that tag has any usage.
 //
-// The zero Inactive is empty. Its Group lists the limit that was active last at the end, and has a
-// Log of its own.
+// The zero Inactive is empty. Its Group is ordered by time of deactivation, and has its own Log.
 type Inactive struct{ Group }
 
-// maxInactive bounds the limits of an Inactive. Those that were inactive longest make room.
+// maxInactive bounds the number of limits in an Inactive. The oldest are evicted first.
 const maxInactive = 16
 
-// Tidy brings the inactive limits up to now, and forgets those that no longer matter. active is the
-// key's group. Call it before that is charged.
+// Tidy advances the inactive limits to now, and drops those whose tag has no usage. active is the
+// key's group. Call Tidy before charging it.
 func (in *Inactive) Tidy(active *Group, now Instant) {
 	in.Wall = active.Wall
 	in.Refill(now, 0)
@@ -63,8 +63,8 @@ func (in *Inactive) Add(g *Group, i int) {
 }
 
 // Resume gives g the inactive usage of the limits in next. g is the result of Group.Rearranged with
-// from, and adopts next afterwards. out is how many tokens are lent or held.
-func (in *Inactive) Resume(g *Group, next []Limit, from []int, out int64) {
+// from, and adopts next afterwards. outstanding is the number of leased or held tokens.
+func (in *Inactive) Resume(g *Group, next []Limit, from []int, outstanding int64) {
 	for j := range next {
 		i := indexOfKind(in.Limits, &next[j])
 		same := i >= 0
@@ -84,7 +84,7 @@ func (in *Inactive) Resume(g *Group, next []Limit, from []int, out int64) {
 		}
 		g.Limits[j], g.States[j] = in.Limits[i], in.copyState(i, g.Log)
 		if from[j] < 0 {
-			g.charge(j, out) // it may be spent or come back, and was not taken from this limit
+			g.charge(j, outstanding) // they may be spent or returned, and were not yet charged to this limit
 		}
 		if same {
 			in.remove(i)
@@ -95,8 +95,8 @@ func (in *Inactive) Resume(g *Group, next []Limit, from []int, out int64) {
 	}
 }
 
-// Follow charges the inactive limits what those with the same tags in limits were charged at now.
-// A negative cost is what has just come back.
+// Follow charges each inactive limit the cost that the limit with the same tag in limits was
+// charged at now. A negative cost is a refund.
 func (in *Inactive) Follow(limits []Limit, costs []int64, now Instant) {
 	in.Refill(now, 0)
 	for i, cost := range in.costs(limits, costs) {
@@ -118,11 +118,12 @@ func (in *Inactive) FollowRefund(limits []Limit, costs []int64, now, taken Insta
 	in.RefundTaken(now, taken, 0, 0, in.costs(limits, costs), nil)
 }
 
-// costs returns the costs of limits in the order of the inactive ones.
+// costs maps the costs of limits to the inactive limits, by tag.
 func (in *Inactive) costs(limits []Limit, costs []int64) []int64 {
 	own := make([]int64, len(in.Limits))
 	for i := range own {
-		if j := slices.IndexFunc(limits, func(l Limit) bool { return l.Tag == in.Limits[i].Tag }); j >= 0 && j < len(costs) {
+		j := slices.IndexFunc(limits, func(l Limit) bool { return l.Tag == in.Limits[i].Tag })
+		if j >= 0 && j < len(costs) {
 			own[i] = costs[j]
 		}
 	}
@@ -153,11 +154,42 @@ func (g *Group) copyState(i int, to *Log) State {
 	return s
 }
 
-// Usage returns the usage of each limit, rounded up, of a group that has been brought up to now.
+// Usage returns the usage of each limit, rounded up. The group must be up to date at now.
 func (g *Group) Usage(now Instant) []int64 {
 	all := make([]int64, len(g.Limits))
 	for i := range all {
 		all[i] = g.used(i, now)
 	}
 	return all
+}
+
+// Skipping returns the limits that a key has after it is checked against asked. Each skipped limit
+// is replaced by the key's current limit with the same tag, so that its usage drains or expires as
+// before. current lists the key's active limits, and then its inactive ones. If nothing is
+// replaced, the result is asked itself.
+func Skipping(asked []Limit, current ...[]Limit) []Limit {
+	limits := asked
+	for i := range asked {
+		if !asked[i].Skipped {
+			continue
+		}
+		kept, ok := lastWithTag(asked[i].Tag, current)
+		if kept.Skipped = true; ok && kept != asked[i] {
+			limits = slices.Clone(limits)
+			limits[i] = kept
+		}
+	}
+	return limits
+}
+
+// lastWithTag returns the last limit with a tag in the first list that has one.
+func lastWithTag(tag uint64, lists [][]Limit) (Limit, bool) {
+	for _, limits := range lists {
+		for i := len(limits) - 1; i >= 0; i-- {
+			if limits[i].Tag == tag {
+				return limits[i], true
+			}
+		}
+	}
+	return Limit{}, false
 }

@@ -8,62 +8,67 @@ import (
 	"time"
 )
 
-// MaxTokens bounds every count, burst and cost: 2^53, the largest range of whole numbers that JSON, Lua and every
-// client language carry without rounding.
+// MaxTokens bounds every count, burst and cost. It is 2^53, up to which JSON, Lua and all client
+// languages represent integers exactly.
 const MaxTokens = 1 << 53
 
 // ErrInvalidLimit is wrapped by every error of Limit.Validate.
 var ErrInvalidLimit = errors.New("invalid limit")
 
-// Instant is a point in time: nanoseconds on whatever clock the caller reads. Only differences count, so the clock may
-// start anywhere; it should not step, but if it steps back no tokens are added and none are lost.
+// Instant is a point in time, in nanoseconds on the caller's clock. Only differences matter, so the
+// clock may have any origin. It should be monotonic, but a step backwards neither adds nor loses
+// tokens.
 type Instant int64
 
-// MaxLogged is the largest Burst of a sliding window that is exact. What a larger one has admitted counts for up to a sixteenth of the window
-// too long: never more is admitted, and up to 1/17 less.
+// MaxLogged is the largest Burst for which a sliding window is exact. In a larger window, usage
+// expires up to a sixteenth of the window late. It never admits too much, but may admit up to 1/17
+// less.
 const MaxLogged = 1000
 
-// Limit is how much is admitted, and by which algorithm: in short, Count per Per. A rate is the exact ratio of the two; it is
-// never turned into a float.
+// A Limit describes how much is admitted, and by which algorithm. Its rate is the exact ratio
+// Count/Per, which is never converted to floating point.
 //
-// The zero Limit is a token bucket without rate and burst and so blocks everything. A Limit is a value: copy it freely, use it
-// from any goroutine.
+// The zero Limit is a token bucket with no rate and no burst, which denies everything. A Limit is a
+// plain value that may be copied and read concurrently.
 type Limit struct {
-	// Algorithm says what the numbers mean.
+	// Algorithm determines the meaning of the other fields.
 	Algorithm Algorithm
-	// Count is, for a token bucket or a pacer, the number of tokens that arrive in each Per, 0 to MaxTokens; 0 means never. For
-	// a calendar window it is how much is admitted without being marked as overage, 0 to Burst. Else it is Burst.
+	// Count is the number of tokens that a token bucket or pacer gains per Per, from 0 (no refill)
+	// to MaxTokens. For a calendar window it is the usage above which admissions are marked as
+	// overage, from 0 to Burst. For other windows it equals Burst.
 	Count int64
-	// Per is the time in which Count tokens arrive, or the length of a window, at least 1 ns. It is 0 for a calendar window, and
-	// may be if Count is.
+	// Per is the time in which Count tokens refill, or the length of a window. It is at least 1 ns,
+	// except that it is 0 for a calendar window and may be 0 for a limit that does not refill.
 	Per time.Duration
-	// Burst is the capacity, 0 to MaxTokens: what a token bucket holds when new or rested, what a window admits. 0 blocks all; a
-	// cost above it is never admitted. For a pacer it is how much may be ahead of a request that has to wait; 0 lets none wait.
+	// Burst is the capacity of a token bucket or window, from 0 to MaxTokens. A cost above it is
+	// never admitted, so 0 denies everything. For a pacer it is the total cost that may be queued
+	// ahead of a request, and 0 means that no request waits.
 	Burst int64
-	// MaxWait is the longest that a pacer tells a request to wait, at least 0. It is 0 for all others.
+	// MaxWait is the longest wait that a pacer assigns to a request. It is not negative, and is 0
+	// for other algorithms.
 	MaxWait time.Duration
-	// Calendar is the period of a calendar window, and NoCalendar for all others.
+	// Calendar is the period of a calendar window, and NoCalendar for other algorithms.
 	Calendar Calendar
-	// OwnerLoss says what a bucket holds whose owner was lost. It changes no arithmetic: it travels with the limit to
-	// whoever has to know.
+	// OwnerLoss selects the bucket's level after a failover. This package only stores it.
 	OwnerLoss OwnerLoss
-	// Durable says that what was taken is kept on disk, however short the window is: see IsDurable. It changes no arithmetic.
+	// Durable requests that usage be persisted even if the window is short. See IsDurable.
 	Durable bool
-	// Starts is the day, up to 31, on which the windows of a Month begin; in a shorter month they begin on its last day. 0 is the first.
+	// Starts is the day of the month, up to 31, on which a Month window starts. In a shorter month
+	// it starts on the last day. 0 means the first.
 	Starts uint8
-	// Skipped marks a limit that a request is not checked against, such as one that its tier lacks. It
-	// only holds the place of its Tag: the key keeps the limit that it has there (see Skipping), and
-	// decisions describe the other limits.
+	// Skipped marks a limit that a request is not checked against, such as one that its tier does
+	// not have. It is only a placeholder for its Tag: the key keeps its current limit with that tag
+	// (see Skipping), and decisions describe the other limits.
 	Skipped bool
-	// Zone is the time zone of a calendar window, by its name in the IANA database, such as "Europe/Berlin". "" is UTC.
+	// Zone is the IANA time zone of a calendar window, such as "Europe/Berlin". Empty means UTC.
 	Zone string
-	// Tag tells the limit from others of its group, now and when the group has other limits: what was taken stays with the tag. 0 is
-	// none; limits without one are told by their place. It changes no arithmetic.
+	// Tag identifies the limit within its group, also across changes of the group: usage follows
+	// the tag. Limits whose Tag is 0 are identified by position.
 	Tag uint64
 }
 
-// Validate says whether the limit is one that the arithmetic is exact for. The error wraps ErrInvalidLimit and names
-// the field and its range.
+// Validate checks that l is within the ranges for which the arithmetic is exact. The error wraps
+// ErrInvalidLimit and names the field and its range.
 func (l Limit) Validate() error {
 	switch {
 	case l.Algorithm > CalendarWindow:
@@ -73,19 +78,22 @@ func (l Limit) Validate() error {
 	case l.Burst < 0 || l.Burst > MaxTokens:
 		return fmt.Errorf("%w: burst %d, want 0 to %d", ErrInvalidLimit, l.Burst, int64(MaxTokens))
 	case l.OwnerLoss > LossFull:
-		return fmt.Errorf("%w: rule %d for the loss of an owner, want 0 to %d", ErrInvalidLimit, l.OwnerLoss, LossFull)
+		return fmt.Errorf("%w: owner loss rule %d, want 0 to %d", ErrInvalidLimit, l.OwnerLoss, LossFull)
 	case l.Starts > 31 || l.Starts != 0 && l.Calendar != Month:
-		return fmt.Errorf("%w: it starts on day %d, want 1 to 31, and a quota by the month", ErrInvalidLimit, l.Starts)
+		return fmt.Errorf("%w: start day %d, want 1 to 31 and a monthly quota", ErrInvalidLimit, l.Starts)
 	case l.Algorithm == CalendarWindow:
 		return l.validateCalendar()
 	case l.Calendar != NoCalendar || l.Zone != "":
-		return fmt.Errorf("%w: a %v with a %v of the calendar in zone %q, want none", ErrInvalidLimit, l.Algorithm, l.Calendar, l.Zone)
+		return fmt.Errorf("%w: %v with calendar period %v and time zone %q, want neither",
+			ErrInvalidLimit, l.Algorithm, l.Calendar, l.Zone)
 	case l.Per < 0 || l.Per == 0 && (l.Count != 0 || l.isWindow()):
 		return fmt.Errorf("%w: %d tokens per %v, want a period above zero", ErrInvalidLimit, l.Count, l.Per)
 	case l.MaxWait < 0 || l.MaxWait > 0 && l.Algorithm != Pacer:
-		return fmt.Errorf("%w: a %v with a wait of %v, want 0 or more for a pacer, else 0", ErrInvalidLimit, l.Algorithm, l.MaxWait)
+		return fmt.Errorf("%w: %v with a maximum wait of %v, want 0 or more for a pacer and 0 otherwise",
+			ErrInvalidLimit, l.Algorithm, l.MaxWait)
 	case l.isWindow() && l.Count != l.Burst:
-		return fmt.Errorf("%w: a %v with count %d and burst %d, want the same", ErrInvalidLimit, l.Algorithm, l.Count, l.Burst)
+		return fmt.Errorf("%w: %v with count %d and burst %d, want them equal",
+			ErrInvalidLimit, l.Algorithm, l.Count, l.Burst)
 	}
 	return nil
 }
@@ -95,17 +103,18 @@ func (l *Limit) validateCalendar() error {
 	case l.Calendar == NoCalendar || l.Calendar > Year:
 		return fmt.Errorf("%w: calendar period %d, want %d to %d", ErrInvalidLimit, l.Calendar, Minute, Year)
 	case l.Per != 0 || l.MaxWait != 0:
-		return fmt.Errorf("%w: a %v with a period of %v and a wait of %v, want 0", ErrInvalidLimit, l.Algorithm, l.Per, l.MaxWait)
+		return fmt.Errorf("%w: %v with a period of %v and a maximum wait of %v, want 0 for both",
+			ErrInvalidLimit, l.Algorithm, l.Per, l.MaxWait)
 	case l.Count > l.Burst:
-		return fmt.Errorf("%w: a quota of %d and at most %d, want no less", ErrInvalidLimit, l.Count, l.Burst)
+		return fmt.Errorf("%w: quota %d exceeds its hard limit %d", ErrInvalidLimit, l.Count, l.Burst)
 	}
-	if _, err := zoned(l.Zone); err != nil {
+	if _, err := zoneCache(l.Zone); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalidLimit, err)
 	}
 	return nil
 }
 
-// Overage is how much of a quota is admitted and marked; 0 for all but calendar windows.
+// Overage returns how much a calendar window admits beyond its quota. It is 0 for other algorithms.
 func (l *Limit) Overage() int64 {
 	if l.Algorithm != CalendarWindow {
 		return 0
@@ -113,21 +122,21 @@ func (l *Limit) Overage() int64 {
 	return l.Burst - l.Count
 }
 
-// IsOverage says whether a quota of which so much remains after an admission counts that as overage.
+// IsOverage reports whether an admission that leaves remaining tokens counts as overage.
 func (l *Limit) IsOverage(remaining int64) bool {
 	return remaining < l.Overage()
 }
 
-// isWindow says whether Burst is what a window of one length admits.
+// isWindow reports whether l is a window of constant length, which excludes calendar windows.
 func (l *Limit) isWindow() bool {
 	return l.Algorithm == SlidingWindow || l.Algorithm == FixedWindow || l.Algorithm == FirstHitWindow
 }
 
-// IsLogged says whether the limit keeps a log of what it has admitted, as every sliding window does.
+// IsLogged reports whether l records its admissions in a Log, as all sliding windows do.
 func (l *Limit) IsLogged() bool { return l.Algorithm == SlidingWindow }
 
-// Reduced returns the same limit with the smallest numbers that say the same: of a token bucket, 600 per minute becomes 1 per
-// 100 ms. Equal limits are equal values afterwards, which is how limits are interned.
+// Reduced returns l in canonical form. For example, a token bucket of 600 per minute becomes 1 per
+// 100 ms. Equivalent limits reduce to equal values, so they can be interned.
 func (l Limit) Reduced() Limit {
 	switch {
 	case l.Algorithm == CalendarWindow:
@@ -152,8 +161,8 @@ func (l Limit) Reduced() Limit {
 	return l
 }
 
-// Capacity is the most that can be admitted at one instant, in checks of cost 1: the burst, or of a pacer all that may have to
-// wait and the one that goes at once. It is at most MaxTokens.
+// Capacity returns how many requests of cost 1 can be admitted at one instant, at most MaxTokens.
+// That is the burst, or for a pacer a full queue plus the request that proceeds at once.
 func (l Limit) Capacity() int64 {
 	if l.Algorithm != Pacer {
 		return l.Burst
@@ -161,12 +170,12 @@ func (l Limit) Capacity() int64 {
 	if l.Count == 0 {
 		return 0
 	}
-	queue, _ := l.queue()
+	queue, _ := l.maxBacklog()
 	return min(queue+1, MaxTokens)
 }
 
-// Most is the largest cost that is ever admitted: the burst, or for a pacer any that there is, for the next request waits until it
-// has been paid for.
+// Most returns the largest cost that l can ever admit, which is normally the burst. A pacer admits
+// any cost, and delays the following requests accordingly.
 func (l Limit) Most() int64 {
 	if l.Algorithm == Pacer && l.Count > 0 {
 		return MaxTokens
@@ -174,16 +183,17 @@ func (l Limit) Most() int64 {
 	return l.Burst
 }
 
-// DurableWindow is how long a window is of which it matters to forget what was taken when all nodes end at once.
+// DurableWindow is the window length from which usage is worth keeping across a restart of the
+// whole cluster.
 const DurableWindow = time.Hour
 
-// IsDurable says whether what was taken is to be kept on disk, where there is one: because the limit says so, or because its window is
-// DurableWindow or longer.
+// IsDurable reports whether usage is persisted on nodes that have a disk: either Durable is set, or
+// the window is at least DurableWindow.
 func (l Limit) IsDurable() bool { return l.Durable || l.Window() >= DurableWindow }
 
-// Window is what RateLimit-Policy calls the window of a quota: the length of a window, of a month 31 days and of a year 366.
-// Of a token bucket it is the time in which an empty one becomes full, burst / rate, and of a pacer that in which a full queue
-// gets empty, rounded up; 0 if it never does.
+// Window returns the window that the RateLimit-Policy header reports. A month counts as 31 days and
+// a year as 366. For a token bucket it is the time to refill from empty, and for a pacer the time
+// to drain a full queue. Both are rounded up, and are 0 if the limit has no rate.
 func (l Limit) Window() time.Duration {
 	switch l.Algorithm {
 	case TokenBucket:
@@ -197,9 +207,9 @@ func (l Limit) Window() time.Duration {
 	}
 }
 
-// timeFor returns the shortest time after which tokens*Per - frac sub-tokens have arrived, rounded up to whole
-// nanoseconds and saturating at the longest Duration, about 292 years. The caller sees to it that the difference is
-// not negative. 0 if the limit has no rate: the caller asks never before it asks when.
+// timeFor returns the time needed to refill tokens - frac/Per tokens, which must not be negative.
+// The result is rounded up to whole nanoseconds and saturates at about 292 years. It is 0 if l has
+// no rate, so callers must handle that case first.
 func (l *Limit) timeFor(tokens, frac uint64) time.Duration {
 	if l.Count == 0 {
 		return 0
@@ -210,7 +220,7 @@ func (l *Limit) timeFor(tokens, frac uint64) time.Duration {
 	if hi >= uint64(l.Count) {
 		return math.MaxInt64
 	}
-	if l.Count == 1 { // as for most limits, reduced
+	if l.Count == 1 { // true of most reduced limits
 		return time.Duration(min(lo, math.MaxInt64))
 	}
 	q, r := bits.Div64(hi, lo, uint64(l.Count))

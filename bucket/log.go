@@ -6,42 +6,44 @@ import (
 	"time"
 )
 
-// Log is where sliding windows keep what they have admitted, and when: many of them in one array, without a pointer for the garbage
-// collector to follow. The zero Log is empty. It has no lock.
+// A Log stores the admissions of many sliding windows in one array, which has no pointers for the
+// garbage collector to scan. The zero Log is empty. It is not safe for concurrent use.
 //
-// Of the State of such a window, Tokens is what may still be admitted as of Last, and Frac where in the log its newest entry is,
-// plus one; 0 is none. Such a State belongs to its Log: whoever forgets it calls Group.Drop,
-// and of copies only one may be used further.
+// In the State of a sliding window, Tokens is what the window can still admit as of Last, and Frac
+// is the 1-based index of its newest entry, or 0 if it has none. The State owns its entries: call
+// Group.Drop before discarding it, and do not use more than one copy of it.
 type Log struct {
-	// Bounded says that a window above MaxLogged makes do with the entries that it has when all are in use: what it admits then counts for longer.
-	// Without it the Log grows.
+	// Bounded keeps a full Log from growing for windows above MaxLogged. Such a window then adds to
+	// its newest entry, whose tokens expire later as a result.
 	Bounded bool
 
-	entries []logged
-	free    uint32 // a free entry, plus one
+	entries []logEntry
+	free    uint32 // 1-based head of the free list
 	used    int
-	high    map[uint32]uint32 // by place, the upper halves of costs that need more than 32 bits
+	high    map[uint32]uint32 // upper halves of costs that exceed 32 bits, by entry index
 }
 
-// logged is one entry. Those of a window are a ring: the newest says where the oldest is.
-type logged struct {
-	at   Instant // the latest instant at which something of it may have been admitted
-	cost uint32  // the lower half
-	next uint32  // the place of the next newer one, or of a free one, plus one
+// A logEntry records admissions of one window. The entries of a window form a circular list, in
+// which the newest links to the oldest.
+type logEntry struct {
+	at   Instant // latest instant that the entry covers
+	cost uint32  // lower 32 bits
+	next uint32  // 1-based index of the next newer entry, or of the next free one
 }
 
-// LogEntryBytes is the memory that an entry of a Log takes.
+// LogEntryBytes is the size of a Log entry in memory.
 const LogEntryBytes = 16
 
-// Used returns how many entries are in use. One of 2^32 tokens or more takes the memory of two, and counts as that.
+// Used returns the number of entries in use. An entry of 2^32 tokens or more needs twice the
+// memory, and counts twice.
 func (g *Log) Used() int { return g.used + len(g.high) }
 
-// Size returns how many entries there is memory for.
+// Size returns the number of allocated entries.
 func (g *Log) Size() int { return len(g.entries) + len(g.high) }
 
-// Grow makes memory for more entries. Without it as much is made as is needed.
+// Grow allocates additional entries. A Log also grows by itself when it is full.
 func (g *Log) Grow(entries int) {
-	grown := make([]logged, len(g.entries)+entries)
+	grown := make([]logEntry, len(g.entries)+entries)
 	copy(grown, g.entries)
 	for i := len(g.entries); i < len(grown); i++ {
 		grown[i].next, g.free = g.free, uint32(i)+1
@@ -49,14 +51,14 @@ func (g *Log) Grow(entries int) {
 	g.entries = grown
 }
 
-// put notes that a window has admitted so many tokens, 0 to 2*MaxTokens, at an instant that is not before any earlier one. They join the newest
-// entry if that is not over yet.
+// put records the admission of tokens, from 0 to 2*MaxTokens, at now, which must not precede
+// earlier calls. The tokens are added to the newest entry if it still covers now.
 func (g *Log) put(l *Limit, s *State, now Instant, tokens int64) {
 	newest := uint32(s.Frac)
 	switch {
 	case tokens == 0:
 		return
-	case newest == 0 || g.entries[newest-1].at < now && !g.mustJoin(l):
+	case newest == 0 || g.entries[newest-1].at < now && !g.mustCoalesce(l):
 		g.add(s, l.entryEnd(now), tokens)
 		return
 	}
@@ -68,9 +70,12 @@ func (g *Log) put(l *Limit, s *State, now Instant, tokens int64) {
 	g.setCost(newest, g.cost(newest)+tokens)
 }
 
-func (g *Log) mustJoin(l *Limit) bool { return g.free == 0 && g.Bounded && l.Burst > MaxLogged }
+// mustCoalesce reports whether a window of limit l must reuse its newest entry because the Log is
+// full.
+func (g *Log) mustCoalesce(l *Limit) bool { return g.free == 0 && g.Bounded && l.Burst > MaxLogged }
 
-// CanJoin says whether all sliding windows of a group can note what they admit without one more entry.
+// CanJoin reports whether all sliding windows of the group can record an admission without a new
+// log entry.
 func (g *Group) CanJoin() bool {
 	for i := range g.Limits {
 		if l := &g.Limits[i]; l.IsLogged() && (l.Burst <= MaxLogged || g.States[i].Frac == 0) {
@@ -80,7 +85,7 @@ func (g *Group) CanJoin() bool {
 	return true
 }
 
-// add adds an entry, which is no older than the newest.
+// add appends an entry to a window. at must not precede the window's newest entry.
 func (g *Log) add(s *State, at Instant, tokens int64) {
 	if tokens == 0 {
 		return
@@ -94,7 +99,7 @@ func (g *Log) add(s *State, at Instant, tokens int64) {
 	e := &g.entries[i-1]
 	g.free = e.next
 	g.used++
-	*e = logged{at: at, next: i}
+	*e = logEntry{at: at, next: i}
 	g.setCost(i, tokens)
 	if newest != 0 {
 		e.next, g.entries[newest-1].next = g.entries[newest-1].next, i
@@ -102,7 +107,7 @@ func (g *Log) add(s *State, at Instant, tokens int64) {
 	s.Frac = uint64(i)
 }
 
-// cost returns that of an entry.
+// cost returns the tokens recorded in entry i.
 func (g *Log) cost(i uint32) int64 {
 	low := int64(g.entries[i-1].cost)
 	if len(g.high) == 0 {
@@ -124,7 +129,7 @@ func (g *Log) setCost(i uint32, cost int64) {
 	}
 }
 
-// all returns what a window has admitted, the oldest first.
+// all iterates over a window's entries, oldest first.
 func (g *Log) all(s State) iter.Seq2[Instant, int64] {
 	return func(yield func(Instant, int64) bool) {
 		newest := uint32(s.Frac)
@@ -148,86 +153,87 @@ func (g *Log) pop(s *State) {
 	g.unlink(s, newest, oldest)
 }
 
-// restore takes tokens off the entry that has what was admitted at an instant, if it is still there.
+// restore removes tokens from the entry that covers at, unless that entry has expired.
 func (g *Log) restore(l *Limit, s *State, tokens int64, at Instant) {
 	newest := uint32(s.Frac)
 	if newest == 0 {
 		return
 	}
-	for before := newest; ; {
-		i := g.entries[before-1].next
+	for prev := newest; ; {
+		i := g.entries[prev-1].next
 		if end := g.entries[i-1].at; end >= at {
 			if end <= l.entryEnd(at) {
-				g.take(s, before, i, min(tokens, g.cost(i)))
+				g.subtract(s, prev, i, min(tokens, g.cost(i)))
 			}
 			return
 		}
-		if before = i; i == newest {
+		if prev = i; i == newest {
 			return
 		}
 	}
 }
 
-// take takes tokens off an entry, given the one before it, and says whether it has some left.
-func (g *Log) take(s *State, before, i uint32, tokens int64) bool {
+// subtract removes tokens from entry i, whose predecessor is prev. It frees the entry if that
+// empties it, and reports whether the entry remains.
+func (g *Log) subtract(s *State, prev, i uint32, tokens int64) bool {
 	s.Tokens += tokens
 	left := g.cost(i) - tokens
 	if left == 0 {
-		g.unlink(s, before, i)
+		g.unlink(s, prev, i)
 		return false
 	}
 	g.setCost(i, left)
 	return true
 }
 
-// unlink frees an entry, given the one before it.
-func (g *Log) unlink(s *State, before, i uint32) {
+// unlink frees entry i, whose predecessor is prev.
+func (g *Log) unlink(s *State, prev, i uint32) {
 	e := &g.entries[i-1]
 	switch {
-	case before == i:
+	case prev == i:
 		s.Frac = 0
 	case uint64(i) == s.Frac:
-		s.Frac = uint64(before)
+		s.Frac = uint64(prev)
 		fallthrough
 	default:
-		g.entries[before-1].next = e.next
+		g.entries[prev-1].next = e.next
 	}
 	g.setCost(i, 0)
-	*e = logged{next: g.free}
+	*e = logEntry{next: g.free}
 	g.free = i
 	g.used--
 }
 
-// drop forgets what a window has admitted.
+// drop frees all entries of a window.
 func (g *Log) drop(s *State) {
 	for s.Frac != 0 {
 		g.pop(s)
 	}
 }
 
-// past says whether what was admitted at an instant counts no more at now.
-func past(l *Limit, at, now Instant) bool {
+// expired reports whether tokens admitted at at have left the window by now.
+func expired(l *Limit, at, now Instant) bool {
 	return at <= now && uint64(now)-uint64(at) >= uint64(l.Per)
 }
 
-// expire drops what counts no more.
+// expire advances a window to now, and frees its expired entries.
 func (g *Log) expire(l *Limit, s *State, now Instant) {
 	s.Last = max(s.Last, now)
-	for s.Frac != 0 && past(l, g.oldest(*s), s.Last) {
+	for s.Frac != 0 && expired(l, g.oldest(*s), s.Last) {
 		g.pop(s)
 	}
 }
 
 func (g *Log) oldest(s State) Instant { return g.entries[g.entries[s.Frac-1].next-1].at }
 
-// look answers for a log as it is at now, and changes nothing. It goes through what has ended by now, and if the cost does not
-// fit, on to what has to end for it.
+// look returns the decision of a window at now without changing it. It skips the expired entries.
+// If the cost does not fit, it continues to the entry whose expiry makes enough room.
 func (g *Log) look(l *Limit, s State, now Instant, cost int64) (d Decision) {
 	now = max(now, s.Last)
 	left, freed := s.Tokens, s.Tokens
 	for at, tokens := range g.all(s) {
 		freed += tokens
-		if past(l, at, now) {
+		if expired(l, at, now) {
 			left = freed
 			continue
 		}
@@ -235,7 +241,7 @@ func (g *Log) look(l *Limit, s State, now Instant, cost int64) (d Decision) {
 			break
 		}
 		if freed >= cost {
-			d.RetryAfter = until(l, at, now)
+			d.RetryAfter = untilExpiry(l, at, now)
 			break
 		}
 	}
@@ -245,28 +251,28 @@ func (g *Log) look(l *Limit, s State, now Instant, cost int64) (d Decision) {
 	return d
 }
 
-// untilEmpty is how long it takes until nothing that was admitted counts any more.
+// untilEmpty returns the time until all entries of a window have expired.
 func (g *Log) untilEmpty(l *Limit, s State, now Instant) time.Duration {
 	if s.Frac == 0 {
 		return 0
 	}
 	newest := g.entries[s.Frac-1].at
-	if past(l, newest, now) {
+	if expired(l, newest, now) {
 		return 0
 	}
-	return until(l, newest, now)
+	return untilExpiry(l, newest, now)
 }
 
-// until is how long it takes until what was admitted at an instant counts no more.
-func until(l *Limit, at, now Instant) time.Duration {
+// untilExpiry returns the time until tokens admitted at at leave the window.
+func untilExpiry(l *Limit, at, now Instant) time.Duration {
 	if at > now {
-		return later(l.Per, time.Duration(min(uint64(at)-uint64(now), math.MaxInt64)))
+		return addDuration(l.Per, time.Duration(min(uint64(at)-uint64(now), math.MaxInt64)))
 	}
 	return l.Per - time.Duration(uint64(now)-uint64(at))
 }
 
-// later adds durations, and saturates.
-func later(a, b time.Duration) time.Duration {
+// addDuration returns a+b, saturating on overflow. b must not be negative.
+func addDuration(a, b time.Duration) time.Duration {
 	if sum := a + b; sum >= a {
 		return sum
 	}

@@ -372,8 +372,8 @@ func TestReduced(t *testing.T) {
 	})
 }
 
-// TestRefillBesideWhatIsOut: what is out makes a bucket smaller, and no slower.
-func TestRefillBesideWhatIsOut(t *testing.T) {
+// TestRefillWithOutstandingTokens checks that outstanding tokens lower the ceiling but not the rate.
+func TestRefillWithOutstandingTokens(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := limits.Draw(t, "limit")
 		g := bucket.Group{Limits: []bucket.Limit{l}, States: []bucket.State{bucket.Full(&l, 0)}}

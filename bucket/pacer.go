@@ -2,12 +2,13 @@ package bucket
 
 import "math/bits"
 
-// A pacer's State is a token bucket that is full at 0: its level is the cost that has been admitted and not yet been paid for by
-// the time that has passed, below zero. A request goes when what is ahead of it has been paid for.
+// A pacer's State is a token bucket with a capacity of 0. Its negative level is the backlog: the
+// cost that has been admitted but has not yet drained at the pacer's rate. A request may proceed
+// once the backlog ahead of it has drained.
 
-// queue returns with how much ahead of it a request is still admitted: whole tokens, at most Burst, and Per-ths of one. The
-// limit has a rate.
-func (l *Limit) queue() (tokens int64, frac uint64) {
+// maxBacklog returns the largest backlog behind which a request is still admitted, as whole tokens
+// (at most Burst) plus a fraction in units of 1/Per. l must have a rate.
+func (l *Limit) maxBacklog() (tokens int64, frac uint64) {
 	hi, lo := bits.Mul64(uint64(l.MaxWait), uint64(l.Count))
 	per := uint64(l.Per)
 	if hi >= per {
@@ -20,46 +21,48 @@ func (l *Limit) queue() (tokens int64, frac uint64) {
 	return int64(q), r
 }
 
-// spare is how much the queue has room for beside a request of any cost, which is admitted if this is not below zero: whole
-// tokens, rounded down, and the Per-ths on top of it, which may be more than a token.
-func (s State) spare(l *Limit) (tokens int64, frac uint64) {
-	queue, part := l.queue()
+// queueRoom returns maxBacklog minus the current backlog, as whole tokens plus a fraction in units
+// of 1/Per, which may exceed one token. A request of any cost is admitted if the sum is not
+// negative.
+func (s State) queueRoom(l *Limit) (tokens int64, frac uint64) {
+	queue, part := l.maxBacklog()
 	return queue + s.Tokens, s.Frac + part
 }
 
-func (s State) paced(l *Limit, now Instant, cost int64) (State, Decision) {
-	s = s.upTo(l, 0, now)
-	d := s.pace(l, cost)
+// takePaced is afterTake for a pacer.
+func (s State) takePaced(l *Limit, now Instant, cost int64) (State, Decision) {
+	s = s.refilledTo(l, 0, now)
+	d := s.decidePaced(l, cost)
 	if d.Allowed {
 		s.Tokens -= cost
-		d.Remaining = s.pacedMore(l)
+		d.Remaining = s.pacerRemaining(l)
 	}
 	d.ResetAfter = l.timeFor(uint64(-s.Tokens), s.Frac)
 	return s, d
 }
 
-// pace answers for a pacer that is brought up to the instant already. An admitted request may have to wait: RetryAfter says how
-// long.
-func (s State) pace(l *Limit, cost int64) Decision {
+// decidePaced returns the decision of an up-to-date pacer. For an admitted request, RetryAfter is
+// how long it must wait.
+func (s State) decidePaced(l *Limit, cost int64) Decision {
 	switch {
 	case cost == 0:
-		return Decision{Allowed: true, Remaining: s.pacedMore(l)}
+		return Decision{Allowed: true, Remaining: s.pacerRemaining(l)}
 	case l.Count == 0:
 		return Decision{}
 	}
-	tokens, frac := s.spare(l)
+	tokens, frac := s.queueRoom(l)
 	if tokens >= 0 || tokens == -1 && frac >= uint64(l.Per) {
-		return Decision{Allowed: true, Remaining: s.pacedMore(l), RetryAfter: l.timeFor(uint64(-s.Tokens), s.Frac)}
+		return Decision{Allowed: true, Remaining: s.pacerRemaining(l), RetryAfter: l.timeFor(uint64(-s.Tokens), s.Frac)}
 	}
 	return Decision{RetryAfter: l.timeFor(uint64(-tokens), frac)}
 }
 
-// pacedMore is how many requests of cost 1 would be admitted at this instant.
-func (s State) pacedMore(l *Limit) int64 {
+// pacerRemaining returns how many requests of cost 1 an up-to-date pacer would admit.
+func (s State) pacerRemaining(l *Limit) int64 {
 	if l.Count == 0 {
 		return 0
 	}
-	tokens, frac := s.spare(l)
+	tokens, frac := s.queueRoom(l)
 	if frac >= uint64(l.Per) {
 		tokens++
 	}

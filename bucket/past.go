@@ -5,28 +5,33 @@ import (
 	"unsafe"
 )
 
-// Past is what refunds need to know about the past of a group: the least free room since some instants, for each token bucket and pacer.
-// Only groups that see refunds need one. The zero Past is ready for use.
+// Past is the history that makes late refunds accurate. For each token bucket and pacer of a group,
+// it records the smallest deficit (the distance from a full bucket) since each of several instants.
+// Only groups that receive refunds need one. The zero Past is ready to use.
 //
-// The caller keeps it beside the group. It calls Note before tokens are taken, lent or held. It drops the Past when the limits change, and
-// when tokens that were out have been given up: nobody knows when they were spent.
+// The caller stores it with the group, and calls Note before tokens are consumed, leased or held.
+// The caller must discard it when the limits change, and when outstanding tokens are written off,
+// because it is unknown when those were spent.
 type Past struct {
-	limits []steps // by limit
+	limits []steps // indexed like Group.Limits
 }
 
-// steps are instants at which tokens were taken, and the least free room since each, which is larger for later ones. A step is the State of a
-// bucket that is full at 0: its level is minus the room, and Last is the instant. If there are too many steps, the two that differ least
-// become one, with the smaller room.
+// steps is the history of one limit, oldest first. Each step is a State whose Last is an instant at
+// which tokens were consumed, and whose level is the negated smallest deficit since then. Later
+// steps have larger deficits. At maxSteps, the two closest steps are merged, keeping the smaller
+// deficit.
 type steps []State
 
-// maxSteps bounds the steps of a limit.
+// maxSteps bounds the length of a limit's history.
 const maxSteps = 32
 
-// unknown is the level of the newest step, lower than any other: no time has passed since.
-const unknown = -1 << 62
+// unknownLevel is the level of the newest step, for which no deficit has been observed yet. It is
+// below every real level.
+const unknownLevel = -1 << 62
 
-// Note notes the free room at now, while so many tokens are out.
-func (p *Past) Note(g *Group, now Instant, out int64) {
+// Note records the group's deficits at now, given the number of outstanding tokens. It does nothing
+// if p is nil.
+func (p *Past) Note(g *Group, now Instant, outstanding int64) {
 	if p == nil {
 		return
 	}
@@ -34,13 +39,14 @@ func (p *Past) Note(g *Group, now Instant, out int64) {
 		p.limits = make([]steps, len(g.Limits))
 	}
 	for i := range g.Limits {
-		if l := &g.Limits[i]; l.flows() {
-			p.limits[i].note(g.States[i].upTo(l, l.brim(out), now).lacks(l.brim(out)), now)
+		if l := &g.Limits[i]; l.refills() {
+			ceiling := l.ceiling(outstanding)
+			p.limits[i].record(g.States[i].refilledTo(l, ceiling, now).deficit(ceiling), now)
 		}
 	}
 }
 
-// Bytes is the memory that it takes.
+// Bytes returns the memory that p uses.
 func (p *Past) Bytes() int64 {
 	n := int64(unsafe.Sizeof(*p))
 	for _, s := range p.limits {
@@ -56,49 +62,51 @@ func (p *Past) steps(i int) *steps {
 	return &p.limits[i]
 }
 
-func (s *steps) note(lacks State, now Instant) {
+// record lowers the steps to the deficit observed at now, and starts a new step.
+func (s *steps) record(deficit State, now Instant) {
 	all := *s
 	if n := len(all); n > 0 && all[n-1].Last >= now {
-		return // nothing has flowed in since
+		return // nothing has refilled since the last step
 	}
-	if i := slices.IndexFunc(all, func(step State) bool { return !lacks.isBelow(step) }); i >= 0 {
-		lacks.Last = all[i].Last
-		all = append(all[:i], lacks)
+	if i := slices.IndexFunc(all, func(step State) bool { return !deficit.isBelow(step) }); i >= 0 {
+		deficit.Last = all[i].Last
+		all = append(all[:i], deficit)
 	}
 	if len(all) == maxSteps {
-		least := 1
+		closest := 1
 		for i := 2; i < len(all); i++ {
-			if all[i-1].Tokens-all[i].Tokens < all[least-1].Tokens-all[least].Tokens {
-				least = i
+			if all[i-1].Tokens-all[i].Tokens < all[closest-1].Tokens-all[closest].Tokens {
+				closest = i
 			}
 		}
-		all = slices.Delete(all, least, least+1)
+		all = slices.Delete(all, closest, closest+1)
 	}
-	*s = append(all, State{Tokens: unknown, Last: now})
+	*s = append(all, State{Tokens: unknownLevel, Last: now})
 }
 
-// back is how much of tokens that were taken at an instant, or after it, can safely come back. Each step gives an answer: what had not flowed
-// in again by then, and was free ever since. The largest counts.
-func (s *steps) back(l *Limit, tokens int64, taken Instant) (most State) {
+// refundable returns, as a negative level, how much of the tokens consumed at or after taken can
+// safely be refunded. Each step yields a safe amount: the part that had not refilled by that step,
+// capped by the smallest deficit since. The result is the largest of them.
+func (s *steps) refundable(l *Limit, tokens int64, taken Instant) (best State) {
 	for _, step := range *s {
-		most = lower(most, higher(step, stillLacks(l, tokens, taken, step.Last)))
+		best = lower(best, higher(step, remainingDeficit(l, tokens, taken, step.Last)))
 	}
-	return most
+	return best
 }
 
-// refunded notes that tokens have come back that were taken at an instant, or after it: the room since then is smaller by as many. The room
-// since earlier instants is not larger than that.
-func (s *steps) refunded(l *Limit, back State, taken Instant) {
+// refunded updates the history after a refund of tokens that were consumed at or after taken. The
+// deficits since then shrink by the refund, and those of earlier steps are capped to match.
+func (s *steps) refunded(l *Limit, refund State, taken Instant) {
 	all := *s
 	from := 0
 	for taken != justNow && from+1 < len(all) && all[from+1].Last <= taken {
 		from++
 	}
 	for i := from; i < len(all); i++ {
-		if all[i].Tokens == unknown {
+		if all[i].Tokens == unknownLevel {
 			continue
 		}
-		if all[i] = all[i].minus(l, back); all[i].Tokens >= 0 {
+		if all[i] = all[i].minus(l, refund); all[i].Tokens >= 0 {
 			all[i] = State{Last: all[i].Last}
 		}
 	}
@@ -109,32 +117,33 @@ func (s *steps) refunded(l *Limit, back State, taken Instant) {
 	}
 }
 
-// flows says whether tokens flow in all the time.
-func (l *Limit) flows() bool { return l.Algorithm <= Pacer }
+// refills reports whether l refills continuously, as token buckets and pacers do.
+func (l *Limit) refills() bool { return l.Algorithm <= Pacer }
 
-// brim is the level above which nothing flows in while so many tokens are out.
-func (l *Limit) brim(out int64) int64 {
+// ceiling returns the level at which refill stops, given the number of outstanding tokens.
+func (l *Limit) ceiling(outstanding int64) int64 {
 	if l.Algorithm == Pacer {
-		return -out
+		return -outstanding
 	}
-	return l.Burst - out
+	return l.Burst - outstanding
 }
 
-// stillLacks is what a bucket still lacks at an instant that was full when tokens were taken from it.
-func stillLacks(l *Limit, tokens int64, taken, at Instant) State {
-	return State{Tokens: -tokens, Last: taken}.upTo(l, 0, at)
+// remainingDeficit returns the deficit at instant at of a bucket that was full until tokens were
+// consumed from it at taken.
+func remainingDeficit(l *Limit, tokens int64, taken, at Instant) State {
+	return State{Tokens: -tokens, Last: taken}.refilledTo(l, 0, at)
 }
 
-// lacks is what a bucket lacks that is full at most: the level of one that is full at 0.
-func (s State) lacks(most int64) State {
-	if s.Tokens >= most {
+// deficit returns how far s is below ceiling, as a level that is negative or zero.
+func (s State) deficit(ceiling int64) State {
+	if s.Tokens >= ceiling {
 		return State{}
 	}
-	s.Tokens -= most
+	s.Tokens -= ceiling
 	return s
 }
 
-// minus returns the state with the difference of two levels.
+// minus returns s with the level of t subtracted.
 func (s State) minus(l *Limit, t State) State {
 	s.Tokens -= t.Tokens
 	if s.Frac < t.Frac {
@@ -145,7 +154,7 @@ func (s State) minus(l *Limit, t State) State {
 	return s
 }
 
-// isBelow compares levels.
+// isBelow reports whether s has a lower level than t.
 func (s State) isBelow(t State) bool {
 	return s.Tokens < t.Tokens || s.Tokens == t.Tokens && s.Frac < t.Frac
 }

@@ -5,22 +5,25 @@ import (
 	"time"
 )
 
-// A sliding window is a Log of what it has admitted. Up to MaxLogged tokens there is an entry for each instant, and the window is exact.
+// A sliding window records its admissions in a Log. Up to a limit of MaxLogged, each instant has
+// its own entry and the window is exact.
 //
-// A larger one has entries that each take in what is admitted for a sixteenth of the window, from the first of it on. An entry counts until the
-// end of that time has left the window. So no window of that length, wherever it begins, has more than the limit, and each token counts for a
-// sixteenth of the window too long at the most: who asks for more than there is gets 16/17 of the limit in the long run, or more. A key has up
-// to 17 entries, however large its limit is.
+// In a larger window, an entry collects all admissions for a sixteenth of the window, starting with
+// its first. It expires one window after the end of that interval. So no interval of the window's
+// length exceeds the limit, and a token expires at most a sixteenth of the window late. A client
+// that is always at the limit gets at least 16/17 of it in the long run. A key has at most 17
+// entries, regardless of its limit.
 
-// entriesInWindow is in how many entries a large window is divided.
+// entriesInWindow is the number of intervals into which a large window is divided.
 const entriesInWindow = 16
 
-// entryEnd returns until when an entry that begins now takes in more.
+// entryEnd returns the last instant that an entry created at now covers.
 func (l *Limit) entryEnd(now Instant) Instant {
 	if l.Burst <= MaxLogged {
 		return now
 	}
-	// Whole microseconds, as the clock of Redis has, so that windows that are decided there are the same.
+	// Truncate to microseconds, the resolution of the Redis clock, so that Redis decides
+	// identically.
 	if end := now + Instant((l.Per / entriesInWindow).Truncate(time.Microsecond)); end >= now {
 		return end
 	}

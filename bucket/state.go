@@ -5,36 +5,41 @@ import (
 	"time"
 )
 
-// State is one bucket: what it holds, and as of when. This is what the words of a token bucket mean; other algorithms use them
-// otherwise, and are asked by way of a Group. It carries no pointer and no copy of its limit, so very many of
-// them lie side by side in plain memory. The caller passes the same Limit each time, and Adopt when it changed: it is only
-// read, and nothing keeps the pointer.
+// State is the level of one limit at some instant. The fields are documented for a token bucket,
+// whose level is exactly Tokens + Frac/Limit.Per. Other algorithms use the fields differently, and
+// are accessed through a Group.
 //
-// A level is Tokens + Frac/Limit.Per, exactly. The zero State is empty as of instant 0; a new key starts with Full.
-// A State has no lock: whoever holds it serializes its use.
+// A State contains neither pointers nor its limit, so that many can be packed into a flat array.
+// The caller passes the same Limit to every method, and calls Adopt when the limit changes. Methods
+// neither modify nor retain the Limit.
+//
+// The zero State is empty at instant 0. Use Full for a new key. A State is not safe for concurrent
+// use.
 type State struct {
 	// Tokens is the whole part of the level. It is at most the burst.
 	Tokens int64
-	// Frac is the part of the next token that has arrived, in Per-ths of a token: each nanosecond adds Count of them.
-	// 0 <= Frac < Per, and 0 while the bucket is full.
+	// Frac is the fractional part of the level, in units of 1/Per tokens. It grows by Count per
+	// nanosecond. It is less than Per, and 0 while the bucket is full.
 	Frac uint64
-	// Last is the latest instant seen. Refill counts from it, so time that runs back adds nothing.
+	// Last is the latest instant seen. Refill starts from it, so a clock that steps back adds no
+	// tokens.
 	Last Instant
 }
 
-// Full returns a bucket of limit l that is full at now, as every new key is.
+// Full returns the state of a new key: a bucket that is full at now.
 func Full(l *Limit, now Instant) State { return State{Tokens: l.Burst, Last: now} }
 
-// Take asks for cost tokens at now: if the bucket holds them they are taken, else nothing changes but the time seen.
-// cost is 0 to MaxTokens; 0 takes nothing and is always allowed. The numbers of the answer are those after the take.
+// Take consumes cost tokens at now if the bucket holds them. A denial only advances Last. The cost
+// ranges from 0, which is always allowed, to MaxTokens. The Decision describes the bucket after the
+// call.
 func (s *State) Take(l *Limit, now Instant, cost int64) (d Decision) {
-	*s, d = s.taken(l, now, cost)
+	*s, d = s.afterTake(l, now, cost)
 	return d
 }
 
-// taken is Take by value, so that state and answer stay in registers.
-func (s State) taken(l *Limit, now Instant, cost int64) (State, Decision) {
-	s = s.at(l, now)
+// afterTake is Take by value, so that the state and the decision stay in registers.
+func (s State) afterTake(l *Limit, now Instant, cost int64) (State, Decision) {
+	s = s.refilled(l, now)
 	d := s.decide(l, cost)
 	if d.Allowed {
 		s.Tokens -= cost
@@ -44,21 +49,22 @@ func (s State) taken(l *Limit, now Instant, cost int64) (State, Decision) {
 	return s, d
 }
 
-// Look answers what Take would, and takes nothing: Remaining and ResetAfter are those before a take.
+// Look is like Take but consumes nothing. Remaining and ResetAfter describe the bucket as it is.
 func (s State) Look(l *Limit, now Instant, cost int64) Decision {
-	s = s.at(l, now)
+	s = s.refilled(l, now)
 	d := s.decide(l, cost)
 	d.ResetAfter = s.untilFull(l)
 	return d
 }
 
-// Refill brings the level up to now. It never lowers a level, not even one above the burst.
-func (s *State) Refill(l *Limit, now Instant) { *s = s.at(l, now) }
+// Refill advances the bucket to now. It never lowers the level, even if that is above the burst.
+func (s *State) Refill(l *Limit, now Instant) { *s = s.refilled(l, now) }
 
-// at returns the bucket as it is at now.
-func (s State) at(l *Limit, now Instant) State { return s.upTo(l, l.Burst, now) }
+// refilled returns the bucket advanced to now.
+func (s State) refilled(l *Limit, now Instant) State { return s.refilledTo(l, l.Burst, now) }
 
-func (s State) upTo(l *Limit, capacity int64, now Instant) State {
+// refilledTo returns the bucket advanced to now, refilling no further than capacity.
+func (s State) refilledTo(l *Limit, capacity int64, now Instant) State {
 	if now <= s.Last {
 		return s
 	}
@@ -70,17 +76,17 @@ func (s State) upTo(l *Limit, capacity int64, now Instant) State {
 	hi, lo := bits.Mul64(elapsed, uint64(l.Count))
 	lo, carry := bits.Add64(lo, s.Frac, 0)
 	hi += carry
-	per, room := uint64(l.Per), uint64(capacity-s.Tokens)
-	arrived, frac := room, uint64(0) // what fits, if more than 2^64 whole tokens have come
+	per, headroom := uint64(l.Per), uint64(capacity-s.Tokens)
+	arrived, frac := headroom, uint64(0) // stands if more than 2^64 tokens have arrived
 	switch {
-	case hi == 0 && lo < per: // divisions are dear, and a busy bucket seldom needs one
+	case hi == 0 && lo < per: // division is slow, and a busy bucket seldom needs it
 		arrived, frac = 0, lo
 	case hi == 0:
 		arrived, frac = lo/per, lo%per
 	case hi < per:
 		arrived, frac = bits.Div64(hi, lo, per)
 	}
-	if arrived >= room {
+	if arrived >= headroom {
 		s.Tokens, s.Frac = capacity, 0
 		return s
 	}
@@ -89,9 +95,9 @@ func (s State) upTo(l *Limit, capacity int64, now Instant) State {
 	return s
 }
 
-// Adopt changes the bucket from an old limit to a new one at now, and keeps its usage: a larger
-// burst grants the difference, and a smaller one can leave the level below zero. The part of a
-// token is kept, rounded down.
+// Adopt switches the bucket from limit old to l at now, and keeps its usage: a larger burst grants
+// the difference, and a smaller one can leave the level below zero. The fractional token is rounded
+// down.
 func (s *State) Adopt(old, l *Limit, now Instant) {
 	s.Refill(old, now)
 	if s.Tokens >= old.Burst {
@@ -102,20 +108,21 @@ func (s *State) Adopt(old, l *Limit, now Instant) {
 	s.rescale(old, l)
 }
 
-// IsFull says whether the bucket is full at now and has seen no later instant: then it is no different from one that
-// was never used.
+// IsFull reports whether the bucket is full at now and has seen no later instant. Such a bucket is
+// equivalent to an unused one.
 func (s State) IsFull(l *Limit, now Instant) bool {
-	s = s.at(l, now)
+	s = s.refilled(l, now)
 	return s.Tokens >= l.Burst && s.Last <= now
 }
 
-// decide answers for a bucket that is refilled already. ResetAfter is left to the caller, who knows if cost is taken.
+// decide returns the decision for a bucket that is already refilled. The caller sets ResetAfter,
+// which depends on whether the cost is consumed.
 func (s State) decide(l *Limit, cost int64) Decision {
 	d := Decision{Remaining: max(s.Tokens, 0)}
 	switch {
 	case cost <= s.Tokens || cost == 0:
 		d.Allowed = true
-	case cost <= l.Burst && l.Count != 0: // else never: there is no such time
+	case cost <= l.Burst && l.Count != 0: // otherwise the cost never fits
 		d.RetryAfter = l.timeFor(uint64(cost-s.Tokens), s.Frac)
 	}
 	return d
@@ -128,21 +135,21 @@ func (s State) untilFull(l *Limit) time.Duration {
 	return l.timeFor(uint64(l.Burst-s.Tokens), s.Frac)
 }
 
-// StateFrom rebuilds the bucket that a Decision of Look, or of a take, has told of, as it was at now. Of the next token
-// it may lack what arrives in a nanosecond, for ResetAfter is rounded up.
+// StateFrom reconstructs a token bucket from a Decision that Look or Take returned at now. Because
+// ResetAfter is rounded up, the level may be too low by one nanosecond of refill.
 func StateFrom(l *Limit, d Decision, now Instant) State {
 	s := State{Tokens: d.Remaining, Last: now}
 	if s.Tokens >= l.Burst || l.Count == 0 {
 		return s
 	}
 	hi, lo := bits.Mul64(uint64(l.Burst-s.Tokens), uint64(l.Per))
-	goneHi, goneLo := bits.Mul64(uint64(max(d.ResetAfter, 0)), uint64(l.Count))
-	lo, borrow := bits.Sub64(lo, goneLo, 0)
-	hi, borrow = bits.Sub64(hi, goneHi, borrow)
+	refillHi, refillLo := bits.Mul64(uint64(max(d.ResetAfter, 0)), uint64(l.Count))
+	lo, borrow := bits.Sub64(lo, refillLo, 0)
+	hi, borrow = bits.Sub64(hi, refillHi, borrow)
 	per := uint64(l.Per)
 	switch {
-	case borrow != 0 && s.Tokens > 0: // rounded up to the nanosecond
-	case borrow != 0: // below zero, which Remaining does not say
+	case borrow != 0 && s.Tokens > 0: // ResetAfter was rounded up
+	case borrow != 0: // the bucket is in debt, which Remaining does not show
 		lo, borrow = bits.Sub64(0, lo, 0)
 		hi, _ = bits.Sub64(0, hi, borrow)
 		if hi < per {
@@ -150,12 +157,12 @@ func StateFrom(l *Limit, d Decision, now Instant) State {
 			if part != 0 {
 				debt, s.Frac = debt+1, per-part
 			}
-			if debt > MaxTokens { // no bucket is lower
+			if debt > MaxTokens { // the largest possible debt
 				debt, s.Frac = MaxTokens, 0
 			}
 			s.Tokens = -int64(debt)
 		}
-	case hi != 0 || lo >= per: // not an answer of this limit
+	case hi != 0 || lo >= per: // d does not belong to this limit
 	default:
 		s.Frac = lo
 	}

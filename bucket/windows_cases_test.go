@@ -65,7 +65,7 @@ func playOn(t *testing.T, g *bucket.Group, steps ...step) {
 	}
 }
 
-// TestWindowCases holds what users of rate limiters have met with windows, pacers and quotas, each under its number in our list.
+// TestWindowCases covers problems that users of other rate limiters have had with windows, pacers and quotas.
 func TestWindowCases(t *testing.T) {
 	const day = 24 * time.Hour
 	date := func(zone string, y int, m time.Month, d, hour, minute, second int) int64 {
@@ -82,62 +82,62 @@ func TestWindowCases(t *testing.T) {
 		limit bucket.Limit
 		steps []step
 	}{
-		{"C16 cost above the limit", 0, sliding(10, 60*sec), []step{
+		{"cost above the limit", 0, sliding(10, 60*sec), []step{
 			take(0, 11, never(10, 0)),
 			take(0, 10, yes(0, 60*sec)),
 		}},
-		{"C22 weighted costs", 0, sliding(10, 60*sec), []step{
+		{"weighted costs", 0, sliding(10, 60*sec), []step{
 			take(0, 5, yes(5, 60*sec)),
 			take(0, 5, yes(0, 60*sec)),
 			take(0, 5, no(0, 60*sec, 60*sec)),
 		}},
-		{"C25 a step back is waited for no longer than a window", 1000 * int64(sec), fixed(5, 60*sec), []step{
+		{"a step back is waited for no longer than a window", 1000 * int64(sec), fixed(5, 60*sec), []step{
 			take(20*sec, 5, yes(0, 60*sec)), // the window from 1020 on
 			take(-320*sec, 1, no(0, 60*sec, 60*sec)),
 		}},
-		{"C28 time asleep counts", 0, firstHit(5, time.Hour), []step{
+		{"time asleep counts", 0, firstHit(5, time.Hour), []step{
 			take(0, 5, yes(0, time.Hour)),
 			take(36_000*sec, 1, yes(4, time.Hour)),
 		}},
-		{"C31 a window ends within a second", 0, firstHit(1, 2*sec), []step{
+		{"a window ends within a second", 0, firstHit(1, 2*sec), []step{
 			take(900*ms, 1, yes(0, 2*sec)),
 			take(2800*ms, 1, no(0, 100*ms, 100*ms)),
 			take(2900*ms, 1, yes(0, 2*sec)),
 		}},
-		{"C38 pacing above a thousand a second", 0, pacer(3000, 0, 0), []step{
+		{"pacing above a thousand a second", 0, pacer(3000, 0, 0), []step{
 			take(0, 1, yes(0, 333_334)),
 			take(0, 1, no(0, 333_334, 333_334)).times(9),
 			take(333_333, 1, no(0, 1, 1)),
 			take(333_334, 1, yes(0, 333_334)),
 		}},
-		{"C49 a limit of nothing", 0, pacer(0, 0, 0), []step{
+		{"a limit of nothing", 0, pacer(0, 0, 0), []step{
 			take(0, 1, never(0, 0)), take(0, 0, yes(0, 0)), take(sec, 1, never(0, 0)), take(sec, 0, yes(0, 0)),
 		}},
-		{"C55 retry is not always the whole window", 0, sliding(3, 60*sec), []step{
+		{"retry is not always the whole window", 0, sliding(3, 60*sec), []step{
 			take(0, 1, yes(2, 60*sec)), take(2*sec, 1, yes(1, 60*sec)), take(4*sec, 1, yes(0, 60*sec)),
 			take(20*sec, 1, no(0, 40*sec, 44*sec)),
 		}},
-		{"C56 retry is no epoch time", 1_700_000_018 * int64(sec), fixed(1, 60*sec), []step{ // windows begin at 40 s
+		{"retry is no epoch time", 1_700_000_018 * int64(sec), fixed(1, 60*sec), []step{ // windows begin at 40 s
 			take(0, 1, yes(0, 22*sec)),
 			take(0, 1, no(0, 22*sec, 22*sec)),
 		}},
-		{"C59 reset of a window that is used up", 0, firstHit(2, 60*sec), []step{
+		{"reset of a window that is used up", 0, firstHit(2, 60*sec), []step{
 			take(0, 1, yes(1, 60*sec)), take(sec, 1, yes(0, 59*sec)), take(10*sec, 1, no(0, 50*sec, 50*sec)),
 		}},
-		{"C65 remaining", 0, fixed(2, 60*sec), []step{
+		{"remaining", 0, fixed(2, 60*sec), []step{
 			take(0, 1, yes(1, 60*sec)), take(0, 1, yes(0, 60*sec)), take(0, 1, no(0, 60*sec, 60*sec)),
 		}},
-		{"C68 a fixed window at its edge", 0, fixed(5, 60*sec), []step{
+		{"a fixed window at its edge", 0, fixed(5, 60*sec), []step{
 			take(59_900*ms, 5, yes(0, 100*ms)), take(60*sec, 5, yes(0, 60*sec)), take(60*sec, 1, no(0, 60*sec, 60*sec)),
 		}},
-		{"C68 a sliding window at no edge", 0, sliding(5, 60*sec), []step{
+		{"a sliding window at no edge", 0, sliding(5, 60*sec), []step{
 			take(59_900*ms, 5, yes(0, 60*sec)), take(60*sec, 1, no(0, 59_900*ms, 59_900*ms)),
 		}},
-		{"C70 no idle credit in a sliding window", 0, sliding(10, sec), []step{
+		{"no idle credit in a sliding window", 0, sliding(10, sec), []step{
 			take(0, 10, yes(0, sec)),
 			take(100*ms, 1, no(0, 900*ms, 900*ms)), take(500*ms, 1, no(0, 500*ms, 500*ms)), take(900*ms, 1, no(0, 100*ms, 100*ms)),
 		}},
-		{"C71 retry of a large window", 0, sliding(60_000, 60*sec), []step{
+		{"retry of a large window", 0, sliding(60_000, 60*sec), []step{
 			take(0, 50_000, yes(10_000, 63_750*ms)),
 			take(3750*ms, 5000, yes(5000, 60*sec)), // of the same sixteenth
 			take(3750*ms+1, 5000, yes(0, 63_750*ms)),
@@ -145,44 +145,44 @@ func TestWindowCases(t *testing.T) {
 			take(63_750*ms-1, 1000, no(0, 1, 3750*ms+2)),
 			take(63_750*ms, 1000, yes(54_000, 63_750*ms)),
 		}},
-		{"C73 retry is when the oldest ends", 0, sliding(2, 60*sec), []step{
+		{"retry is when the oldest ends", 0, sliding(2, 60*sec), []step{
 			take(0, 1, yes(1, 60*sec)), take(10*sec, 1, yes(0, 60*sec)),
 			take(20*sec, 1, no(0, 40*sec, 50*sec)), take(60*sec, 1, yes(0, 60*sec)),
 		}},
-		{"C74 what has ended is dropped before counting", 0, sliding(3, 10*sec), []step{
+		{"what has ended is dropped before counting", 0, sliding(3, 10*sec), []step{
 			take(0, 3, yes(0, 10*sec)), take(10*sec, 1, yes(2, 10*sec)),
 		}},
-		{"C79 remaining of a large window", 0, sliding(5000, sec), []step{
+		{"remaining of a large window", 0, sliding(5000, sec), []step{
 			take(0, 4000, yes(1000, 1062*ms+500*time.Microsecond)),
 			look(sec, 1, yes(1000, 62*ms+500*time.Microsecond)),
 			take(1100*ms, 0, yes(5000, 0)),
 		}},
-		{"C83 a month", date("UTC", 2026, 1, 31, 23, 59, 59), quota(9, bucket.Month, ""), []step{
+		{"a month", date("UTC", 2026, 1, 31, 23, 59, 59), quota(9, bucket.Month, ""), []step{
 			take(0, 1, yes(8, sec)), take(sec, 1, yes(8, 28*day)),
 		}},
-		{"C83 a February of 29 days", date("UTC", 2028, 2, 1, 0, 0, 0), quota(9, bucket.Month, ""), []step{
+		{"a February of 29 days", date("UTC", 2028, 2, 1, 0, 0, 0), quota(9, bucket.Month, ""), []step{
 			take(0, 1, yes(8, 29*day)),
 		}},
-		{"C85 a day of 25 hours", date(newYork, 2026, 11, 1, 0, 30, 0), quota(9, bucket.Day, newYork), []step{
+		{"a day of 25 hours", date(newYork, 2026, 11, 1, 0, 30, 0), quota(9, bucket.Day, newYork), []step{
 			take(0, 1, yes(8, 88_200*sec)),
 		}},
-		{"C85 a day of 23 hours", date(newYork, 2026, 3, 8, 0, 30, 0), quota(9, bucket.Day, newYork), []step{
+		{"a day of 23 hours", date(newYork, 2026, 3, 8, 0, 30, 0), quota(9, bucket.Day, newYork), []step{
 			take(0, 1, yes(8, 81_000*sec)),
 		}},
-		{"C86 a day in its zone", date("Asia/Shanghai", 2026, 9, 9, 7, 47, 0), quota(9, bucket.Day, "Asia/Shanghai"), []step{
+		{"a day in its zone", date("Asia/Shanghai", 2026, 9, 9, 7, 47, 0), quota(9, bucket.Day, "Asia/Shanghai"), []step{
 			take(0, 1, yes(8, 58_380*sec)),
 		}},
-		{"C88 a whole hour, whenever it was first used", date("UTC", 2026, 5, 1, 0, 20, 0), fixed(100, time.Hour), []step{
+		{"a whole hour, whenever it was first used", date("UTC", 2026, 5, 1, 0, 20, 0), fixed(100, time.Hour), []step{
 			take(5*time.Minute, 100, yes(0, 35*time.Minute)),
 			take(39*time.Minute+59*sec, 1, no(0, sec, sec)),
 			take(40*time.Minute, 1, yes(99, time.Hour)),
 		}},
-		{"C92 an hour is an hour", 0, firstHit(5, time.Hour), []step{
+		{"an hour is an hour", 0, firstHit(5, time.Hour), []step{
 			take(0, 5, yes(0, time.Hour)), take(301*sec, 1, no(0, 3299*sec, 3299*sec)), take(time.Hour, 1, yes(4, time.Hour)),
 		}},
-		{"C119 the first counts once", 0, fixed(5, 60*sec), []step{take(0, 1, yes(4, 60*sec))}},
-		{"C143 a limit of one admits one", 0, sliding(1, sec), []step{take(0, 1, yes(0, sec)), take(0, 1, no(0, sec, sec))}},
-		{"C151 each that waits is told another time", 0, pacer(5, 10, sec), []step{
+		{"the first counts once", 0, fixed(5, 60*sec), []step{take(0, 1, yes(4, 60*sec))}},
+		{"a limit of one admits one", 0, sliding(1, sec), []step{take(0, 1, yes(0, sec)), take(0, 1, no(0, sec, sec))}},
+		{"each that waits is told another time", 0, pacer(5, 10, sec), []step{
 			take(0, 1, yes(5, 200*ms)),
 			take(0, 1, goIn(200*ms, 4, 400*ms)), take(0, 1, goIn(400*ms, 3, 600*ms)),
 			take(0, 1, goIn(600*ms, 2, 800*ms)), take(0, 1, goIn(800*ms, 1, sec)),
@@ -200,7 +200,7 @@ func TestWindowCases(t *testing.T) {
 	}
 }
 
-// TestDeniedAreNotCounted: who keeps trying is let in as often as who waits (C76, C77, C91).
+// TestDeniedAreNotCounted checks that a client that keeps retrying is admitted as often as one that waits.
 func TestDeniedAreNotCounted(t *testing.T) {
 	for _, c := range []struct {
 		name         string
@@ -208,11 +208,11 @@ func TestDeniedAreNotCounted(t *testing.T) {
 		every        time.Duration
 		takes, admit int
 	}{
-		{"C76", sliding(1, 5*sec), sec, 21, 5},
-		{"C77", sliding(2, 6*sec), 5 * sec, 13, 13},
-		{"C91", fixed(10, 60*sec), sec, 180, 30},
-		{"C91 from the first request", firstHit(10, 60*sec), sec, 180, 30},
-		{"C146", firstHit(10, 60*sec), 5 * sec, 12, 10},
+		{"sliding window, frequent retries", sliding(1, 5*sec), sec, 21, 5},
+		{"sliding window, client below the limit", sliding(2, 6*sec), 5 * sec, 13, 13},
+		{"fixed window", fixed(10, 60*sec), sec, 180, 30},
+		{"first-hit window", firstHit(10, 60*sec), sec, 180, 30},
+		{"first-hit window, slow client", firstHit(10, 60*sec), 5 * sec, 12, 10},
 	} {
 		g := play(t, 0, []bucket.Limit{c.limit})
 		admitted := 0
@@ -227,22 +227,22 @@ func TestDeniedAreNotCounted(t *testing.T) {
 	}
 }
 
-// TestChangedWindows: what was taken stays taken when a limit is changed (C121, C124, C125).
+// TestChangedWindows: what was taken stays taken when a limit is changed.
 func TestChangedWindows(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		limits []bucket.Limit // one after the other
 		steps  [][]step       // under each
 	}{
-		{"C121 a lower limit", []bucket.Limit{fixed(10, sec), fixed(5, sec)}, [][]step{
+		{"a lower limit", []bucket.Limit{fixed(10, sec), fixed(5, sec)}, [][]step{
 			{take(0, 3, yes(7, sec))},
 			{take(0, 1, yes(1, sec)), take(0, 1, yes(0, sec)), take(0, 1, no(0, sec, sec))},
 		}},
-		{"C124 a shorter window", []bucket.Limit{fixed(10, time.Hour), fixed(10, time.Minute)}, [][]step{
+		{"a shorter window", []bucket.Limit{fixed(10, time.Hour), fixed(10, time.Minute)}, [][]step{
 			{take(0, 10, yes(0, time.Hour))},
 			{take(0, 1, no(0, time.Minute, time.Minute)), take(time.Minute, 1, yes(9, time.Minute))},
 		}},
-		{"C125 lower, and higher again", []bucket.Limit{fixed(1000, sec), fixed(100, sec), fixed(500, sec)}, [][]step{
+		{"lower, and higher again", []bucket.Limit{fixed(1000, sec), fixed(100, sec), fixed(500, sec)}, [][]step{
 			{take(0, 400, yes(600, sec))},
 			{take(0, 1, no(0, sec, sec))},
 			{look(0, 1, yes(100, sec))},
@@ -266,8 +266,8 @@ func TestChangedWindows(t *testing.T) {
 	}
 }
 
-// TestTiers: all limits of a group admit, or none is charged (C130).
-func TestTiers(t *testing.T) {
+// TestAllLimitsChargedOrNone: all limits of a group admit, or none is charged.
+func TestAllLimitsChargedOrNone(t *testing.T) {
 	minute := func(n int64) bucket.Limit { return bucket.Limit{Count: n, Per: time.Minute, Burst: n} }
 	g := play(t, 0, []bucket.Limit{minute(10), minute(2)})
 	for i := range 5 {
@@ -296,7 +296,7 @@ func TestTiers(t *testing.T) {
 	}
 }
 
-// TestTwoLimitsOfOneKey: each counts for itself (C104).
+// TestTwoLimitsOfOneKey: each counts for itself.
 func TestTwoLimitsOfOneKey(t *testing.T) {
 	g := play(t, 0, []bucket.Limit{fixed(3, time.Minute), fixed(30, 24*time.Hour)})
 	admitted := 0

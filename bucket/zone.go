@@ -5,42 +5,43 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-	_ "time/tzdata" // all nodes have to know the same zones, whatever is installed where
+	_ "time/tzdata" // all nodes need the same zones, whatever their hosts have installed
 )
 
-// almanac gives the windows of one time zone. The last one asked for of each period is kept, for finding it takes a
-// microsecond, and everybody asks for the one that is now.
-type almanac struct {
-	zone *time.Location
-	last [Year + 1]atomic.Pointer[Window]
-	from [32]atomic.Pointer[Window] // months, by the day on which they begin
+// A windowCache remembers the most recently used window of each period in one time zone. Computing
+// a window takes a microsecond, and nearly every caller wants the current one.
+type windowCache struct {
+	zone   *time.Location
+	last   [Year + 1]atomic.Pointer[Window]
+	months [32]atomic.Pointer[Window] // indexed by Limit.Starts
 }
 
-var almanacs sync.Map // by name
+var windowCaches sync.Map // zone name to *windowCache
 
-// utc is the almanac of most limits, and is found without a lookup.
-var utc = &almanac{zone: time.UTC}
+// utc is the cache that most limits use. It needs no map lookup.
+var utc = &windowCache{zone: time.UTC}
 
-// zoned returns the almanac of a zone.
-func zoned(name string) (*almanac, error) {
+// zoneCache returns the cache of the named time zone, and loads the zone on first use.
+func zoneCache(name string) (*windowCache, error) {
 	if name == "" || name == "UTC" {
 		return utc, nil
 	}
-	if a, ok := almanacs.Load(name); ok {
-		return a.(*almanac), nil
+	if a, ok := windowCaches.Load(name); ok {
+		return a.(*windowCache), nil
 	}
-	if name == "Local" { // which is another one on every machine
+	if name == "Local" { // differs from machine to machine
 		return nil, fmt.Errorf("time zone %q, want a name such as Europe/Berlin", name)
 	}
 	zone, err := time.LoadLocation(name)
 	if err != nil {
-		return nil, fmt.Errorf("time zone %.64q is not known, want a name such as Europe/Berlin", name)
+		return nil, fmt.Errorf("unknown time zone %.64q, want a name such as Europe/Berlin", name)
 	}
-	a, _ := almanacs.LoadOrStore(name, &almanac{zone: zone})
-	return a.(*almanac), nil
+	a, _ := windowCaches.LoadOrStore(name, &windowCache{zone: zone})
+	return a.(*windowCache), nil
 }
 
-func (a *almanac) window(c Calendar, unix int64) Window {
+// window is a cached Calendar.Window.
+func (a *windowCache) window(c Calendar, unix int64) Window {
 	last := &a.last[c]
 	if w := last.Load(); w != nil && w.Start <= unix && unix < w.End {
 		return *w
@@ -50,12 +51,12 @@ func (a *almanac) window(c Calendar, unix int64) Window {
 	return w
 }
 
-// month is window for months that begin on another day than the first.
-func (a *almanac) month(day uint8, unix int64) Window {
-	if w := a.from[day].Load(); w != nil && w.Start <= unix && unix < w.End {
+// month is a cached monthFrom.
+func (a *windowCache) month(day uint8, unix int64) Window {
+	if w := a.months[day].Load(); w != nil && w.Start <= unix && unix < w.End {
 		return *w
 	}
 	w := monthFrom(int(day), unix, a.zone)
-	a.from[day].Store(&w)
+	a.months[day].Store(&w)
 	return w
 }

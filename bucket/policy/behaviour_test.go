@@ -369,7 +369,7 @@ func TestBehavioursInGo(t *testing.T) {
 	_, err := policy.NewSet(few, less, odd, both)
 	want := strings.Join([]string{
 		`invalid policy: policy "few": sample: one check in 1001, want one in 1 to 1000`,
-		`invalid policy: policy "less": limit 1: invalid limit: rule 3 for the loss of an owner, want 0 to 2`,
+		`invalid policy: policy "less": limit 1: invalid limit: owner loss rule 3, want 0 to 2`,
 		`invalid policy: policy "less": sample: one check in -1, want one in 1 to 1000`,
 		`invalid policy: policy "odd": limit 1: consistency 9, want Leased, Direct or Strict`,
 		`invalid policy: policy "odd": limit 1: on_unreachable 3, ` +

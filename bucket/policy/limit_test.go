@@ -98,7 +98,7 @@ func TestParseAlgorithmsRefuses(t *testing.T) {
 		{"quota: 10", `want COUNT/PERIOD, such as "10k/month"`},
 		{"quota: 1/fortnight", `quota "1/fortnight", byte 3: want minute, hour, day, week, month or year: for other periods write a rate`},
 		{"quota: x/day", `want a whole number`},
-		{"quota: 1/day, zone: Europe/Brelin", `time zone "Europe/Brelin" is not known, want a name such as Europe/Berlin`},
+		{"quota: 1/day, zone: Europe/Brelin", `unknown time zone "Europe/Brelin", want a name such as Europe/Berlin`},
 		{"quota: 1/day, zone: Local", `time zone "Local", want a name such as Europe/Berlin`},
 		{"quota: 1/day, overage: 20", `overage "20": want a percentage of the quota, such as 20%, in whole percents up to 1000%`},
 		{"quota: 1/day, overage: 1001%", `in whole percents up to 1000%`},

@@ -8,21 +8,22 @@ import (
 	"github.com/drossel-dev/drossel/bucket/wire"
 )
 
-// A state goes from node to node as bytes. Every node has a clock of its own, so instants are written as how long ago they are,
-// and what counts down goes on at the reader from when it reads: a little later, which is the safe side.
+// Nodes do not share a clock, so instants are encoded as ages. The reader counts them from the time
+// of decoding, which is slightly later and so errs on the side of denying.
 
-// ErrState is wrapped by the errors of ReadState: the bytes are no state of such a limit.
+// ErrState is wrapped by the error of ReadState if the input is not a valid state of the limit.
 var ErrState = errors.New("malformed state")
 
-// AppendState appends state i as of now, up to which it has been brought: some bytes, or, of a sliding window of up to MaxLogged, some for each
-// entry of its log. Of a larger one it writes two counters, which is all that earlier versions read: see counters.
+// AppendState appends the encoding of state i, which must be up to date at now. A sliding window of
+// up to MaxLogged is encoded as its log entries. A larger one is encoded as two counters, the only
+// form that older versions read.
 func (g *Group) AppendState(b []byte, i int, now Instant) []byte {
 	l, s := &g.Limits[i], &g.States[i]
 	switch {
 	case l.IsLogged() && l.Burst > MaxLogged:
 		return g.Log.counters(l, *s, now).append(b, now)
 	case l.IsLogged():
-		return g.Log.appendAfter(b, 0, *s, max(-s.Tokens-maxWrittenDebt, 0), now)
+		return g.Log.appendEntries(b, 0, *s, max(-s.Tokens-maxWrittenDebt, 0), now)
 	}
 	b = binary.AppendVarint(b, s.Tokens)
 	switch l.Algorithm {
@@ -34,20 +35,21 @@ func (g *Group) AppendState(b []byte, i int, now Instant) []byte {
 	return binary.AppendUvarint(b, s.Frac)
 }
 
-// maxWrittenDebt is the most debt of a sliding window of up to MaxLogged that earlier versions read.
-// The oldest usage beyond it is not written. It would expire while the rest still exceeds the limit,
-// so the reader decides the same.
+// maxWrittenDebt is the largest debt that older versions accept in a sliding window of up to
+// MaxLogged. The oldest usage beyond it is not written. It would expire while the rest still
+// exceeds the limit, so the reader decides the same.
 const maxWrittenDebt = 4 * MaxLogged
 
-// appendAfter appends n plus the number of entries, and then the entries without the oldest skip tokens.
-func (g *Log) appendAfter(b []byte, n uint64, s State, skip int64, now Instant) []byte {
+// appendEntries appends header plus the number of entries, and then the entries without the oldest
+// skip tokens.
+func (g *Log) appendEntries(b []byte, header uint64, s State, skip int64, now Instant) []byte {
 	sum := int64(0)
 	for _, tokens := range g.all(s) {
 		if sum += tokens; sum > skip {
-			n++
+			header++
 		}
 	}
-	b, sum = binary.AppendUvarint(b, n), 0
+	b, sum = binary.AppendUvarint(b, header), 0
 	for at, tokens := range g.all(s) {
 		if sum += tokens; sum > skip {
 			b = binary.AppendUvarint(b, ago(at, now))
@@ -57,7 +59,7 @@ func (g *Log) appendAfter(b []byte, n uint64, s State, skip int64, now Instant) 
 	return b
 }
 
-// ago is how long ago an instant was, 0 if it is still to come.
+// ago returns the age of at, or 0 if at is in the future.
 func ago(at, now Instant) uint64 {
 	if at >= now {
 		return 0
@@ -65,9 +67,9 @@ func ago(at, now Instant) uint64 {
 	return min(uint64(now)-uint64(at), math.MaxInt64)
 }
 
-// ReadState makes state i what AppendState has written of it, as of now, and returns the bytes that follow. It holds no more than
-// its limit allows. It looks at no state that was there before. The error
-// wraps ErrState; the state may then have something in the log.
+// ReadState decodes the output of AppendState into state i as of now, and returns the rest of b. It
+// ignores the previous state, and clamps the level to the limit. An error wraps ErrState, and may
+// leave entries in the log that the caller must drop.
 func (g *Group) ReadState(b []byte, i int, now Instant) (rest []byte, err error) {
 	g.start(i, now)
 	r := wire.New(b, ErrState)
@@ -81,49 +83,50 @@ func (g *Group) ReadState(b []byte, i int, now Instant) (rest []byte, err error)
 		s.Tokens = r.Varint()
 		switch l.Algorithm {
 		case FirstHitWindow:
-			s.Frac = uint64(before(&r, now))
+			s.Frac = uint64(readInstant(&r, now))
 		case FixedWindow, CalendarWindow:
 			s.Frac = uint64(r.Varint())
 		default:
 			if s.Frac = r.Uvarint(); s.Frac != 0 && s.Frac >= uint64(l.Per) {
-				r.Fail("%d parts of a token that has %d", s.Frac, l.Per)
+				r.Fail("token fraction %d/%d is not below 1", s.Frac, l.Per)
 			}
 		}
-		s.within(l)
+		s.clamp(l)
 	}
 	g.States[i] = s
 	return r.Rest(), r.Err()
 }
 
-// before reads when something was, as long before now as it was for the writer.
-func before(r *wire.Reader, now Instant) Instant { return Instant(r.Before(int64(now))) }
+// readInstant reads an age and returns the instant that long before now.
+func readInstant(r *wire.Reader, now Instant) Instant { return Instant(r.Before(int64(now))) }
 
-// within keeps a level to what there can be. It may be lower than a Debit makes it, by a dear cost or since the limit was lowered.
-func (s *State) within(l *Limit) {
-	most := l.Burst
+// clamp restricts the level to its possible range. A large cost or a lowered limit can leave a
+// larger debt than Debit does.
+func (s *State) clamp(l *Limit) {
+	ceiling := l.Burst
 	if l.Algorithm == Pacer {
-		most = 0
+		ceiling = 0
 	}
 	s.Tokens = max(s.Tokens, -2*MaxTokens)
-	if s.Tokens >= most {
-		s.Tokens = most
+	if s.Tokens >= ceiling {
+		s.Tokens = ceiling
 		if l.Algorithm <= Pacer {
 			s.Frac = 0
 		}
 	}
 }
 
-// EntriesFollow is added to the number of entries of a sliding window above MaxLogged, to tell it from the first of two counters, which is no
-// larger than this.
+// EntriesFollow is added to the entry count of an encoded sliding window above MaxLogged. That
+// distinguishes it from the first of two counters, which is never that large.
 const EntriesFollow = 4 * MaxTokens
 
-// AppendEntries is AppendState for a sliding window above MaxLogged with all that is known of it, an entry of its log after the other. Versions
-// before this one don't read that.
+// AppendEntries is like AppendState, but encodes a sliding window above MaxLogged losslessly, as
+// its log entries. Older versions cannot read this form.
 func (g *Group) AppendEntries(b []byte, i int, now Instant) []byte {
-	return g.Log.appendAfter(b, EntriesFollow, g.States[i], 0, now)
+	return g.Log.appendEntries(b, EntriesFollow, g.States[i], 0, now)
 }
 
-// readWindow reads a sliding window.
+// readWindow decodes a sliding window in any of its encodings.
 func (g *Group) readWindow(r *wire.Reader, i int, now Instant) {
 	l := &g.Limits[i]
 	first := r.Uvarint()
@@ -133,24 +136,24 @@ func (g *Group) readWindow(r *wire.Reader, i int, now Instant) {
 	case l.Burst <= MaxLogged:
 		g.readLog(r, i, first, maxWrittenDebt, now)
 	default:
-		c := counters{min(int64(first), 2*MaxTokens), min(r.Int63(), 2*MaxTokens), before(r, now)}
+		c := counters{min(int64(first), 2*MaxTokens), min(r.Int63(), 2*MaxTokens), readInstant(r, now)}
 		if r.Err() == nil {
 			g.Log.addCounters(l, &g.States[i], c, now)
 		}
 	}
 }
 
-// readLog reads so many entries. most is more than they ever have together.
-func (g *Group) readLog(r *wire.Reader, i int, entries uint64, most int64, now Instant) {
+// readLog decodes the given number of entries. Their sum may exceed the limit by at most maxDebt.
+func (g *Group) readLog(r *wire.Reader, i int, entries uint64, maxDebt int64, now Instant) {
 	if entries > uint64(r.Left()/2) {
 		r.Fail("%d entries in %d bytes", entries, r.Left())
 		return
 	}
 	s, newest := &g.States[i], Instant(math.MinInt64)
 	for range entries {
-		at, tokens := before(r, now), r.Int63()
-		if at < newest || tokens < 1 || tokens > s.Tokens+most {
-			r.Fail("entries of a log in no order, or too many tokens")
+		at, tokens := readInstant(r, now), r.Int63()
+		if at < newest || tokens < 1 || tokens > s.Tokens+maxDebt {
+			r.Fail("log entries are out of order or have an invalid token count")
 			return
 		}
 		g.Log.add(s, at, tokens)
@@ -158,17 +161,17 @@ func (g *Group) readLog(r *wire.Reader, i int, entries uint64, most int64, now I
 	}
 }
 
-// Append appends a limit. Two limits have the same bytes if and only if they are equal apart from
-// Skipped, which describes a request and is not stored.
+// Append appends the encoding of l. Two limits have the same encoding if and only if they are equal
+// apart from Skipped, which describes a request and is not stored.
 func (l Limit) Append(b []byte) []byte {
-	loss := byte(l.OwnerLoss)
+	flags := byte(l.OwnerLoss)
 	if l.Tag != 0 {
-		loss |= hasTag
+		flags |= hasTag
 	}
 	if l.Durable {
-		loss |= isDurable
+		flags |= isDurable
 	}
-	b = append(b, byte(l.Algorithm), loss)
+	b = append(b, byte(l.Algorithm), flags)
 	if l.Tag != 0 {
 		b = binary.AppendUvarint(b, l.Tag)
 	}
@@ -190,28 +193,28 @@ func (l Limit) Append(b []byte) []byte {
 	return b
 }
 
-// These are bits beside the rule for the loss of an owner.
+// Flags that share a byte with the OwnerLoss of an encoded limit.
 const (
 	hasTag    = 0x80
 	isDurable = 0x40
 )
 
-// calendarBits are those of a Calendar. The rest of its byte has Limit.Starts.
+// calendarBits is the width of an encoded Calendar. The rest of its byte holds Limit.Starts.
 const calendarBits = 3
 
-// maxZone bounds the name of a time zone.
+// maxZone is the maximum length of a time zone name.
 const maxZone = 64
 
-// ReadLimit returns the limit that Append has written, and the bytes that follow. The error wraps ErrInvalidLimit, and says what is
-// wrong with the limit or that the bytes are none.
+// ReadLimit decodes the output of Limit.Append, and returns the rest of b. If the input is
+// malformed or the limit is invalid, the error wraps ErrInvalidLimit.
 func ReadLimit(b []byte) (l Limit, rest []byte, err error) {
 	r := wire.New(b, ErrInvalidLimit)
-	var loss byte
-	l.Algorithm, loss = Algorithm(r.Byte()), r.Byte()
-	l.Durable = loss&isDurable != 0
-	if l.OwnerLoss = OwnerLoss(loss &^ (hasTag | isDurable)); loss&hasTag != 0 {
+	var flags byte
+	l.Algorithm, flags = Algorithm(r.Byte()), r.Byte()
+	l.Durable = flags&isDurable != 0
+	if l.OwnerLoss = OwnerLoss(flags &^ (hasTag | isDurable)); flags&hasTag != 0 {
 		if l.Tag = r.Uvarint(); l.Tag == 0 {
-			r.Fail("a tag that is none")
+			r.Fail("tag is 0")
 		}
 	}
 	l.Burst = r.Int63()
