@@ -99,7 +99,7 @@ func TestAppendAllocatesNothing(t *testing.T) {
 }
 
 // The densest frames of every small length: a slice that has just grown holds the most for its length.
-func TestWhatASmallFrameHoldsIsBounded(t *testing.T) {
+func TestSmallFrameDecodesToBoundedSize(t *testing.T) {
 	frame := []byte{byte(typeAnswers), 0}
 	worst := 0
 	for len(frame) < 4096 {

@@ -10,60 +10,68 @@ import (
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
-// Status says whether a check was decided.
+// Status is the outcome of a Check.
 type Status uint8
 
 const (
-	// Decided: the decision is the owner's.
+	// Decided means that the answer carries the owner's decision.
 	Decided Status = iota
-	// NotOwner: the node that was asked does not decide for the key, and does not pass the check on. By names who does, if
-	// it knows.
+	// NotOwner means that the receiver neither owns the key nor relays the check. Answer.By may
+	// name the owner.
 	NotOwner
-	// Full: the owner has no memory left for a new key.
+	// Full means that the owner has no memory left for a new key.
 	Full
-	// Unreachable: the node that was asked forwarded the check and had no answer in time.
+	// Unreachable means that the receiver relayed the check and got no answer in time.
 	Unreachable
-	// OtherLimits: the key has limits of its own, or none any more, and the check did not come with these.
+	// OtherLimits means that the check carried stale limits, because the key's override was set,
+	// changed or removed.
 	OtherLimits
-	// Gone: the reservation was settled before, or the attempt was dropped. Only checks with a Booking are answered so.
+	// Gone means that the reservation is already settled or the attempt was dropped. Only a check
+	// with a Booking gets this status.
 	Gone
-	// Applied: the operations on cells were applied.
+	// Applied means that the counter operations in Check.Cells were applied.
 	Applied
-	// Aliased: nothing was done, because the owner knows the request by the Alias of its Booking.
+	// Aliased means that nothing was done, because the owner knows the request by the Alias of its
+	// Booking.
 	Aliased
-	statuses
+	numStatuses
 )
 
 // Answer is the answer to one Check.
 type Answer struct {
-	// Number is that of the check.
+	// Number is the Number of the check being answered.
 	Number uint64
 	Status Status
-	// Which limit of the group spoke, 0 to 15.
+	// Which is the index, 0 to 15, of the limit that determined the decision.
 	Which uint8
-	// Offer says that the owner would lend: ask it. It and Deny are sent if Status is Decided.
+	// Offer invites the sender to request a lease. Offer and Deny are sent only if Status is
+	// Decided.
 	Offer bool
-	// Decision holds if Status is Decided.
+	// Decision is valid if Status is Decided.
 	Decision bucket.Decision
-	// Deny is a deny lease; For is at most an hour, Cost 0 to bucket.MaxTokens. One for no time is not sent.
+	// Deny is a deny lease. Its For is at most an hour and its Cost is 0 to bucket.MaxTokens. It is
+	// omitted if For is zero.
 	Deny lease.Deny
-	// Life is for how long from when it was first asked for a hold may be committed, at most an hour; 0 if nothing is held. It is sent
-	// if Status is Decided.
+	// Life is how long the hold may be committed, measured from when it was first requested. It is
+	// at most an hour, and 0 if nothing is held. It is sent only if Status is Decided.
 	Life time.Duration
-	// Entry is the text of the key's entry in the limits store, at most MaxEntryBytes, if Status is OtherLimits; "" if it has none.
+	// Entry is the text of the key's override if Status is OtherLimits, or "" if the key has no
+	// override. It is at most MaxEntryBytes long.
 	Entry string
-	// Cells are the outcomes of package cell, as bytes, if Status is Applied. If it is Decided, the field
-	// has the booking.Amounts of a repeated reservation instead, which keeps answers small. Those only
-	// answer a Booking with an Alias, so older peers never get them.
+	// Cells holds the encoded results of the counter operations (see package cell) if Status is
+	// Applied. If Status is Decided, the field is reused for the booking.Amounts of a repeated
+	// reservation, which keeps Answer small. Amounts are only sent in response to a Booking with an
+	// Alias, so older peers never receive them.
 	Cells string
-	// By is the stable id of the node that decided if it is not the one that was asked; with NotOwner, a hint at the one
-	// that would. It may come with any Status.
+	// By is the stable ID of the node that decided, if the check was relayed. With NotOwner it is a
+	// hint at the owner. It may accompany any Status.
 	By string
 }
 
-// AnswersFrame is one frame of answers. Decoding reuses its slice.
+// AnswersFrame is a batch of answers. Decoding reuses its slice.
 type AnswersFrame struct {
-	// Dequeued counts the frames of checks taken off this stream so far: each lets the sender send another.
+	// Dequeued is the number of checks frames read from this stream so far. It provides flow
+	// control: each increment lets the sender send another frame.
 	Dequeued uint64
 	Answers  []Answer
 }
@@ -75,11 +83,11 @@ const (
 	flagOffer    byte = 1 << 5
 	flagDeny     byte = 1 << 6
 	flagHeld     byte = 1 << 7
-	flagBooked   byte = 1 << 7 // beside Which
+	flagAmounts  byte = 1 << 7 // set in the byte that holds Which, not in the flags
 	maxNameBytes      = 255
 )
 
-// AppendAnswers appends the frame to b.
+// AppendAnswers appends the encoding of f to b.
 func AppendAnswers(b []byte, f *AnswersFrame) []byte {
 	b = append(b, byte(typeAnswers))
 	b = binary.AppendUvarint(b, f.Dequeued)
@@ -110,7 +118,7 @@ func AppendAnswers(b []byte, f *AnswersFrame) []byte {
 			if a.Cells == "" {
 				b = append(b, a.Which)
 			} else {
-				b = appendCosts(append(b, a.Which|flagBooked), booking.Amounts(a.Cells).List())
+				b = appendCosts(append(b, a.Which|flagAmounts), booking.Amounts(a.Cells).List())
 			}
 			b = binary.AppendUvarint(b, uint64(a.Decision.Remaining))
 			b = binary.AppendUvarint(b, uint64(a.Decision.RetryAfter))
@@ -132,9 +140,9 @@ func AppendAnswers(b []byte, f *AnswersFrame) []byte {
 	return b
 }
 
-// DecodeAnswers reads a frame of answers into f. The error wraps ErrFrame; f is of no use then.
+// DecodeAnswers decodes an answers frame into f. Any error wraps ErrFrame and leaves f invalid.
 func DecodeAnswers(frame []byte, f *AnswersFrame) error {
-	r := open(frame, typeAnswers)
+	r := newReader(frame, typeAnswers)
 	f.Dequeued = r.Uvarint()
 	f.Answers = f.Answers[:0]
 	for r.Left() > 0 {
@@ -144,8 +152,8 @@ func DecodeAnswers(frame []byte, f *AnswersFrame) error {
 			a.By = string(r.Field(maxNameBytes))
 		}
 		if a.Status == Decided {
-			if a.Which, a.Offer = r.Byte(), flags&flagOffer != 0; a.Which&flagBooked != 0 {
-				a.Which, a.Cells = a.Which&^flagBooked, string(r.amounts())
+			if a.Which, a.Offer = r.Byte(), flags&flagOffer != 0; a.Which&flagAmounts != 0 {
+				a.Which, a.Cells = a.Which&^flagAmounts, string(r.amounts())
 			}
 			a.Decision = bucket.Decision{
 				Allowed:    flags&flagAllowed != 0,
@@ -157,7 +165,7 @@ func DecodeAnswers(frame []byte, f *AnswersFrame) error {
 				a.Deny = r.deny()
 			}
 			if flags&flagHeld != 0 {
-				a.Life = r.term()
+				a.Life = r.leaseDuration()
 			}
 		}
 		if a.Status == OtherLimits {
@@ -166,22 +174,22 @@ func DecodeAnswers(frame []byte, f *AnswersFrame) error {
 		if a.Status == Applied {
 			a.Cells = string(r.Field(cell.MaxBytes))
 		}
-		if a.Status >= statuses || a.Which >= maxStates {
-			r.Fail("an answer is out of range")
+		if a.Status >= numStatuses || a.Which >= maxGroupLimits {
+			r.Fail("answer status or limit index out of range")
 		}
 		f.Answers = append(f.Answers, a)
 	}
 	return r.End()
 }
 
-// amounts reads what appendCosts has written of booking.Amounts.
+// amounts reads a booking.Amounts that was encoded by appendCosts.
 func (r *reader) amounts() booking.Amounts {
-	all := make([]int64, r.Count(maxStates+2*booking.MaxOthers, 1))
-	if len(all) == 0 {
-		r.Fail("amounts of no limit")
+	amounts := make([]int64, r.Count(maxGroupLimits+2*booking.MaxOthers, 1))
+	if len(amounts) == 0 {
+		r.Fail("empty list of reserved amounts")
 	}
-	for i := range all {
-		all[i] = r.UpTo(bucket.MaxTokens)
+	for i := range amounts {
+		amounts[i] = r.UpTo(bucket.MaxTokens)
 	}
-	return booking.AmountsOf(all)
+	return booking.AmountsOf(amounts)
 }

@@ -7,27 +7,28 @@ import (
 	"github.com/drossel-dev/drossel/bucket/wire"
 )
 
-// Bill is what a node has admitted by its own shares of limits in one partition, to be charged to their buckets where
-// those are decided.
+// A Bill reports the usage that a node admitted in one partition under the local-share fallback, so
+// that the partition's owner can charge it to the buckets.
 type Bill struct {
 	// Partition is below 65,536.
 	Partition int
-	// Seq rises with each bill of a node for a partition, so that none is charged twice.
+	// Seq increases with each of a node's bills for a partition, so that no bill is charged twice.
 	Seq uint64
-	// Limits are the groups of limits that Debts name.
+	// Limits holds the limit groups that Debts refer to.
 	Limits []LimitsBody
 	Debts  []Debt
 }
 
-// Debt is what one bucket is owed.
+// A Debt is the usage to be charged to one bucket.
 type Debt struct {
 	ID     bucket.ID
-	Limits uint32 // the Ref of a group of limits
-	// Costs are how many tokens of each of them, 0 to bucket.MaxTokens.
+	Limits uint32 // the Ref of one of Bill.Limits
+	// Costs holds the tokens owed to each limit, 0 to bucket.MaxTokens.
 	Costs []int64
 }
 
-// MaxDebts is how many debts fit into a call whatever they hold, each with a group of limits of its own.
+// MaxDebts is the number of debts that always fit into one call, even if each has its own limit
+// group.
 const MaxDebts = 448
 
 // AppendBill appends a bill to the body of a Settle call.
@@ -43,7 +44,7 @@ func AppendBill(b []byte, bill *Bill) []byte {
 	return b
 }
 
-// DecodeBills reads the body of a Settle call. The error wraps ErrFrame.
+// DecodeBills decodes the body of a Settle call. Any error wraps ErrFrame.
 func DecodeBills(body []byte) (bills []Bill, err error) {
 	r := reader{wire.New(body, ErrFrame)}
 	for r.Left() > 0 && r.Err() == nil {

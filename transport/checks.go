@@ -10,44 +10,48 @@ import (
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
-// Check asks the owner of a group for tokens.
+// A Check asks the owner of a bucket group for tokens.
 type Check struct {
-	// Number names the check on its stream; the answer carries it. The sender chooses.
+	// Number identifies the check on its stream. The sender chooses it and the answer echoes it.
 	Number uint64
 	ID     bucket.ID
-	// Limits names a group of limits that this frame or an earlier one of the stream has carried.
+	// Limits is the Ref of a LimitsBody sent in this frame or earlier on the stream.
 	Limits uint32
-	// Cost is 0 to bucket.MaxTokens: that of every limit, or the largest.
+	// Cost is the cost for every limit, or the largest of Costs. It is 0 to bucket.MaxTokens.
 	Cost int64
-	// Costs are those of each limit, 0 to bucket.MaxTokens, if they differ; else nil.
+	// Costs holds one cost per limit, each 0 to bucket.MaxTokens. It is nil if all costs are equal.
 	Costs []int64
-	// Hold, unless zero, has the cost taken aside for a check of several keys, for Life: at most an hour.
+	// Hold, if non-zero, asks the owner to hold the cost for a multi-key check instead of charging
+	// it. The hold lasts for Life, which is at most an hour.
 	Hold lease.HoldID
 	Life time.Duration
-	// Within is how long the sender waits for the answer, from when it sent the frame.
+	// Within is the sender's timeout, measured from when it sent the frame.
 	Within time.Duration
-	// Look takes nothing.
+	// Look requests a decision without consuming tokens.
 	Look bool
-	// Refund gives the cost back instead of taking it. Ago is how long ago that was taken, rounded up to microseconds; 0 is just now.
+	// Refund returns the cost to the bucket instead of consuming it. Ago is the time since the cost
+	// was consumed, rounded up to microseconds. Zero means just now.
 	Refund bool
 	Ago    time.Duration
-	// Once, unless 0, numbers a Refund that is applied only once. Peers know it from RequestIDsVersion on.
+	// Once, if non-zero, is an idempotency key for a Refund. It requires RequestIDsVersion.
 	Once uint64
-	// Booking, unless nil, says something of a reservation, with Cost and Costs. Nothing else is asked then. Peers know it from BookingsVersion on.
+	// Booking, if non-nil, turns the check into an operation on a reservation, which uses Cost and
+	// Costs. It requires BookingsVersion.
 	Booking *booking.Request
-	// Cells, unless empty, are operations of package cell, as bytes. Nothing else is asked then. Peers know them from CellsVersion on.
+	// Cells, if non-empty, turns the check into a list of encoded counter operations (see package
+	// cell). It requires CellsVersion.
 	Cells string
-	// Hop counts the nodes that have passed the check on: 0 from the node that was asked. At most MaxHop; more is sent as
-	// MaxHop.
+	// Hop is the number of nodes that have relayed the check. It is capped at MaxHop when encoded.
 	Hop uint8
-	// Leases says that the sender takes leases and deny leases for the group.
+	// Leases reports that the sender accepts leases and deny leases for the group.
 	Leases bool
-	// Demand is what the sender is asked for in the group, to a thousandth and up to 1e12; what is below is 0, what is
-	// above is cut. The zero Demand is not sent, nor that of a Refund.
+	// Demand is the sender's request rate for the group. It is rounded to thousandths and capped at
+	// 1e12. It is omitted if it is zero or the check is a Refund.
 	Demand lease.Demand
 }
 
-// ChecksFrame is one frame of checks. Decoding reuses its slices, so one value serves a whole stream.
+// ChecksFrame is a batch of checks. Decoding reuses its slices, so one value can serve a whole
+// stream.
 type ChecksFrame struct {
 	// Epoch is the sender's ring epoch.
 	Epoch  uint64
@@ -58,7 +62,7 @@ type ChecksFrame struct {
 // MaxHop is the largest Hop that a check can have.
 const MaxHop = 3
 
-// The flags of a check. Its hop is two bits of them.
+// The bits of a check's flags byte. The hop count takes two of them.
 const (
 	flagLook   byte = 1 << 0
 	hopShift        = 1
@@ -69,16 +73,20 @@ const (
 	flagRefund byte = 1 << 7
 )
 
-// AppendChecks appends the frame to b.
+// counterOpsMarker replaces the first byte of a reservation request if counter operations follow
+// instead. No reservation request starts with this byte, because its verb is never 0.
+const counterOpsMarker byte = 0
+
+// AppendChecks appends the encoding of f to b.
 func AppendChecks(b []byte, f *ChecksFrame) []byte {
 	b = append(b, byte(typeChecks))
 	b = binary.BigEndian.AppendUint64(b, f.Epoch)
 	b = appendLimits(b, f.Limits)
 	for i := range f.Checks {
 		c := &f.Checks[i]
-		demand := demandOf(c.Demand)
+		demand := toWireDemand(c.Demand)
 		if c.Refund {
-			demand = agoAsDemand(c.Ago)
+			demand = ageAsDemand(c.Ago)
 			demand.checks = c.Once
 		}
 		flags := min(c.Hop, MaxHop) << hopShift
@@ -91,7 +99,7 @@ func AppendChecks(b []byte, f *ChecksFrame) []byte {
 		if c.Leases {
 			flags |= flagLeases
 		}
-		if demand != (sentDemand{}) {
+		if demand != (wireDemand{}) {
 			flags |= flagDemand
 		}
 		if c.Booking != nil || c.Cells != "" {
@@ -121,15 +129,15 @@ func AppendChecks(b []byte, f *ChecksFrame) []byte {
 		if c.Booking != nil {
 			b = appendBooking(b, c.Booking)
 		} else if c.Cells != "" {
-			b = appendBytes(append(b, cellsFollow), c.Cells)
+			b = appendBytes(append(b, counterOpsMarker), c.Cells)
 		}
 	}
 	return b
 }
 
-// DecodeChecks reads a frame of checks into f. The error wraps ErrFrame; f is of no use then.
+// DecodeChecks decodes a checks frame into f. Any error wraps ErrFrame and leaves f invalid.
 func DecodeChecks(frame []byte, f *ChecksFrame) error {
-	r := open(frame, typeChecks)
+	r := newReader(frame, typeChecks)
 	f.Epoch = r.Uint64()
 	f.Limits, f.Checks = r.limits(f.Limits[:0]), f.Checks[:0]
 	for r.Left() > 0 {
@@ -143,12 +151,12 @@ func DecodeChecks(frame []byte, f *ChecksFrame) error {
 			Number: r.Uvarint(),
 			Limits: r.ref(),
 			Cost:   r.UpTo(bucket.MaxTokens),
-			Within: min(time.Duration(min(r.Uvarint(), maxWithin))*time.Microsecond, time.Hour),
+			Within: min(time.Duration(min(r.Uvarint(), maxTimeoutMicros))*time.Microsecond, time.Hour),
 		}
 		switch {
 		case flags&flagDemand == 0:
 		case c.Refund && !c.Look:
-			c.Ago, c.Once = r.ago(), r.Uvarint()
+			c.Ago, c.Once = r.refundAge(), r.Uvarint()
 		default:
 			c.Demand = r.demand()
 		}
@@ -156,16 +164,16 @@ func DecodeChecks(frame []byte, f *ChecksFrame) error {
 			c.Costs = r.costs()
 		}
 		if flags&flagHold != 0 {
-			if c.Hold, c.Life = r.holdID(), r.term(); c.Hold == (lease.HoldID{}) {
-				r.Fail("a hold without a name")
+			if c.Hold, c.Life = r.holdID(), r.leaseDuration(); c.Hold == (lease.HoldID{}) {
+				r.Fail("hold has no ID")
 			}
 		}
 		if flags&flagBooking == flagBooking {
 			c.Look, c.Refund, c.Ago = false, false, 0
-			if head := r.Byte(); head != cellsFollow {
+			if head := r.Byte(); head != counterOpsMarker {
 				c.Booking = r.booking(head)
 			} else if c.Cells = string(r.Field(cell.MaxBytes)); c.Cells == "" {
-				r.Fail("no operation on cells")
+				r.Fail("empty list of counter operations")
 			}
 		}
 		f.Checks = append(f.Checks, c)
@@ -173,21 +181,21 @@ func DecodeChecks(frame []byte, f *ChecksFrame) error {
 	return r.End()
 }
 
-// agoAsDemand writes how long ago something was taken where other checks have their demand: refunds have none, and nodes that don't know of
-// this look for none in them.
-func agoAsDemand(ago time.Duration) (d sentDemand) {
+// ageAsDemand encodes the age of a refund in the demand field. Refunds have no demand, so older
+// nodes ignore the field.
+func ageAsDemand(ago time.Duration) (d wireDemand) {
 	if ago > 0 {
-		d.tokens = min(uint64(ago-1)/uint64(time.Microsecond)+1, uint64(maxAgo/time.Microsecond))
+		d.tokens = min(uint64(ago-1)/uint64(time.Microsecond)+1, uint64(maxRefundAge/time.Microsecond))
 	}
 	return d
 }
 
-func (r *reader) ago() time.Duration {
-	return time.Duration(r.UpTo(int64(maxAgo/time.Microsecond))) * time.Microsecond
+func (r *reader) refundAge() time.Duration {
+	return time.Duration(r.UpTo(int64(maxRefundAge/time.Microsecond))) * time.Microsecond
 }
 
-// maxAgo is longer than any window.
-const maxAgo = 400 * 24 * time.Hour
+// maxRefundAge is longer than any window.
+const maxRefundAge = 400 * 24 * time.Hour
 
 func appendCosts(b []byte, costs []int64) []byte {
 	b = append(b, byte(len(costs)))
@@ -197,18 +205,18 @@ func appendCosts(b []byte, costs []int64) []byte {
 	return b
 }
 
-// costs reads those of the limits of a group.
+// costs reads one cost for each limit of a group.
 func (r *reader) costs() []int64 {
 	n := int(r.Byte())
-	if n < 1 || n > maxStates {
-		r.Fail("costs of %d limits", n)
+	if n < 1 || n > maxGroupLimits {
+		r.Fail("invalid number of costs: %d", n)
 		return nil
 	}
-	all := make([]int64, n)
-	for i := range all {
-		all[i] = r.UpTo(bucket.MaxTokens)
+	costs := make([]int64, n)
+	for i := range costs {
+		costs[i] = r.UpTo(bucket.MaxTokens)
 	}
-	return all
+	return costs
 }
 
-const maxWithin = uint64(time.Hour / time.Microsecond)
+const maxTimeoutMicros = uint64(time.Hour / time.Microsecond)

@@ -67,13 +67,13 @@ func TestCallReplyRoundTrip(t *testing.T) {
 func TestHelloRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := anyHello().Draw(t, "hello")
-		if got, err := decodeHello(appendHello(nil, want, nonce())); err != nil || got != want {
+		if got, err := decodeHello(appendHello(nil, want, newNonce())); err != nil || got != want {
 			t.Fatal(err, show(got, want))
 		}
 	})
 }
 
-func TestWordRoundTrip(t *testing.T) {
+func TestOwnershipMessageRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := rapid.SliceOf(rapid.Byte()).Draw(t, "payload")
 		frame := AppendWord(nil, want)
@@ -116,7 +116,7 @@ func TestLargestBodyFillsAFrame(t *testing.T) {
 }
 
 // Append functions add to what is there: frames are built in buffers that are reused.
-func TestAppendKeepsWhatIsThere(t *testing.T) {
+func TestAppendPreservesPrefix(t *testing.T) {
 	for name, appended := range map[string]func(b []byte) []byte{
 		"checks":  func(b []byte) []byte { return AppendChecks(b, hundredChecks()) },
 		"answers": func(b []byte) []byte { return AppendAnswers(b, hundredAnswers()) },
@@ -133,7 +133,7 @@ func TestAppendKeepsWhatIsThere(t *testing.T) {
 }
 
 // A frame cut at any byte is refused, but where an item ends: there it is a shorter frame of the same kind.
-func TestCutChecks(t *testing.T) {
+func TestTruncatedChecks(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		whole := anyChecksFrame().Draw(t, "frame")
 		frame := AppendChecks(nil, &whole)
@@ -157,7 +157,7 @@ func TestCutChecks(t *testing.T) {
 	})
 }
 
-func TestCutAnswers(t *testing.T) {
+func TestTruncatedAnswers(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		whole := anyAnswersFrame().Draw(t, "frame")
 		frame := AppendAnswers(nil, &whole)
@@ -181,7 +181,7 @@ func TestCutAnswers(t *testing.T) {
 	})
 }
 
-func TestCutOrExtendedFrames(t *testing.T) {
+func TestTruncatedOrExtendedFrames(t *testing.T) {
 	decodeCall := func(b []byte) error { _, err := DecodeCall(b); return err }
 	decodeReply := func(b []byte) error { _, err := DecodeReply(b); return err }
 	for name, c := range map[string]struct {
@@ -191,7 +191,7 @@ func TestCutOrExtendedFrames(t *testing.T) {
 		"call":    {AppendCall(nil, Call{Number: 1 << 40, Method: PutGroups, Body: make([]byte, 200)}), decodeCall},
 		"word":    {AppendWord(nil, make([]byte, 200)), func(b []byte) error { return second(DecodeWord(b)) }},
 		"reply":   {AppendReply(nil, Reply{Number: 300, Body: bytes.Repeat([]byte("x"), 200)}), decodeReply},
-		"refusal": {appendBytes([]byte{byte(typeRefusal)}, "no"), refusal},
+		"refusal": {appendBytes([]byte{byte(typeRefusal)}, "no"), decodeRefusal},
 	} {
 		for n := 1; n < len(c.frame); n++ {
 			if err := c.decode(c.frame[:n]); !errors.Is(err, ErrFrame) {
@@ -205,9 +205,9 @@ func TestCutOrExtendedFrames(t *testing.T) {
 }
 
 // A hello cut anywhere is malformed; what a later version adds behind it is skipped.
-func TestCutOrExtendedHello(t *testing.T) {
+func TestTruncatedOrExtendedHello(t *testing.T) {
 	want := Hello{ID: "n1x", Boot: 9, Label: "test", Fingerprint: "fp", MinVersion: 3, MaxVersion: 5, Kind: Bulk}
-	frame := appendHello(nil, want, nonce())
+	frame := appendHello(nil, want, newNonce())
 	for n := range frame {
 		if _, err := decodeHello(frame[:n]); !errors.Is(err, ErrFrame) {
 			t.Errorf("cut to %d of %d bytes: %v, want ErrFrame", n, len(frame), err)
@@ -239,7 +239,7 @@ func TestOutOfRange(t *testing.T) {
 		"negative per":           group(1, bucket.Limit{Count: 1, Per: -1}),
 		"burst above MaxTokens":  group(1, bucket.Limit{Burst: bucket.MaxTokens + 1}),
 		"more groups than there": DecodeChecks([]byte{byte(typeChecks), 0, 0, 0, 0, 0, 0, 0, 0, 200}, new(ChecksFrame)),
-		"which above 15":         answers(Answer{Which: maxStates}),
+		"which above 15":         answers(Answer{Which: maxGroupLimits}),
 		"negative remaining":     answers(Answer{Decision: bucket.Decision{Remaining: -1}}),
 		"negative retry after":   answers(Answer{Decision: bucket.Decision{RetryAfter: -1}}),
 		"negative reset after":   answers(Answer{Decision: bucket.Decision{ResetAfter: -1}}),
@@ -263,21 +263,21 @@ func TestOtherTypes(t *testing.T) {
 	for kind := range 256 {
 		frame := []byte{byte(kind), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}
 		for want, err := range map[frameType]error{
-			typeChecks:  DecodeChecks(frame, new(ChecksFrame)),
-			typeAnswers: DecodeAnswers(frame, new(AnswersFrame)),
-			typeLeases:  DecodeLeases(frame, new(LeasesFrame)),
-			typeGrants:  DecodeGrants(frame, new(GrantsFrame)),
-			typeCall:    second(DecodeCall(frame)),
-			typeReply:   second(DecodeReply(frame)),
-			typeWord:    second(DecodeWord(frame)),
-			typeHello:   second(decodeHello(frame)),
+			typeChecks:    DecodeChecks(frame, new(ChecksFrame)),
+			typeAnswers:   DecodeAnswers(frame, new(AnswersFrame)),
+			typeLeases:    DecodeLeases(frame, new(LeasesFrame)),
+			typeGrants:    DecodeGrants(frame, new(GrantsFrame)),
+			typeCall:      second(DecodeCall(frame)),
+			typeReply:     second(DecodeReply(frame)),
+			typeOwnership: second(DecodeWord(frame)),
+			typeHello:     second(decodeHello(frame)),
 		} {
 			if frameType(kind) != want && !errors.Is(err, ErrFrame) {
 				t.Errorf("type %d read as %d: %v, want ErrFrame", kind, want, err)
 			}
 		}
 		if IsLeases(frame) != (kind == int(typeLeases)) || IsGrants(frame) != (kind == int(typeGrants)) ||
-			IsWord(frame) != (kind == int(typeWord)) {
+			IsWord(frame) != (kind == int(typeOwnership)) {
 			t.Errorf("type %d: leases %t, grants %t, word %t", kind, IsLeases(frame), IsGrants(frame), IsWord(frame))
 		}
 	}

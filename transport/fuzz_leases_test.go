@@ -37,7 +37,7 @@ func FuzzDecodeLeases(f *testing.F) {
 		}
 		for _, q := range got.Requests {
 			if q.Spent < 0 || q.Left < 0 || q.Left > bucket.MaxTokens || q.Limits >= MaxLimitsRefs ||
-				q.Number.Incarnation != 0 || len(q.Under) > maxStates {
+				q.Number.Incarnation != 0 || len(q.Under) > maxGroupLimits {
 				t.Errorf("%+v is out of range", q)
 			}
 			for _, u := range q.Under {
@@ -77,7 +77,7 @@ func FuzzDecodeGrants(f *testing.F) {
 		for _, g := range got.Grants {
 			if min(g.Tokens, int64(g.TTL), int64(g.Next), g.Level.Remaining, int64(g.Level.ResetAfter)) < 0 ||
 				max(g.Tokens, g.Level.Remaining) > bucket.MaxTokens || max(g.TTL, g.Next) > time.Hour ||
-				g.Level.Which >= maxStates || g.Number.Incarnation != 0 {
+				g.Level.Which >= maxGroupLimits || g.Number.Incarnation != 0 {
 				t.Errorf("%+v is out of range", g)
 			}
 			denyInRange(t, g.Deny)

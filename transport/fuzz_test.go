@@ -57,7 +57,7 @@ func FuzzDecodeChecks(f *testing.F) {
 func limitsInRange(t *testing.T, bodies []LimitsBody) {
 	t.Helper()
 	for _, l := range bodies {
-		if len(l.Limits) < 1 || len(l.Limits) > maxStates || l.Ref >= MaxLimitsRefs {
+		if len(l.Limits) < 1 || len(l.Limits) > maxGroupLimits || l.Ref >= MaxLimitsRefs {
 			t.Errorf("%+v is out of range", l)
 		}
 		for _, l := range l.Limits {
@@ -100,7 +100,7 @@ func FuzzDecodeAnswers(f *testing.F) {
 		}
 		for _, a := range got.Answers {
 			lowest := min(a.Decision.Remaining, int64(a.Decision.RetryAfter), int64(a.Decision.ResetAfter))
-			if a.Status >= statuses || a.Which >= maxStates || lowest < 0 {
+			if a.Status >= numStatuses || a.Which >= maxGroupLimits || lowest < 0 {
 				t.Errorf("%+v is out of range", a)
 			}
 			denyInRange(t, a.Deny)

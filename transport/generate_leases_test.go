@@ -21,7 +21,7 @@ func anyDemand() *rapid.Generator[lease.Demand] {
 }
 
 func anyTerm() *rapid.Generator[time.Duration] {
-	return rapid.Map(numbers(int64(maxTerm)), func(n int64) time.Duration { return time.Duration(n) })
+	return rapid.Map(numbers(int64(maxLeaseDuration)), func(n int64) time.Duration { return time.Duration(n) })
 }
 
 func anyDeny() *rapid.Generator[lease.Deny] {
@@ -51,7 +51,7 @@ func anyLeasesFrame() *rapid.Generator[LeasesFrame] {
 				Number: lease.Number{Seq: rapid.Uint64().Draw(t, "seq")},
 				Lease:  anyLeaseID().Draw(t, "lease"),
 				Spent:  numbers(math.MaxInt64).Draw(t, "spent"),
-				Under:  rapid.SliceOfN(numbers(math.MaxInt64), 0, maxStates).Draw(t, "under"),
+				Under:  rapid.SliceOfN(numbers(math.MaxInt64), 0, maxGroupLimits).Draw(t, "under"),
 				Left:   numbers(bucket.MaxTokens).Draw(t, "left"),
 				Close:  rapid.Bool().Draw(t, "close"),
 				Demand: anyDemand().Draw(t, "demand"),
@@ -79,7 +79,7 @@ func anyGrantsFrame() *rapid.Generator[GrantsFrame] {
 				Deny:   anyDeny().Draw(t, "deny"),
 				Recall: rapid.Bool().Draw(t, "recall"),
 				Level: lease.Level{
-					Which:      uint8(rapid.IntRange(0, maxStates-1).Draw(t, "which")),
+					Which:      uint8(rapid.IntRange(0, maxGroupLimits-1).Draw(t, "which")),
 					Remaining:  numbers(bucket.MaxTokens).Draw(t, "remaining"),
 					ResetAfter: time.Duration(numbers(math.MaxInt64).Draw(t, "reset after")),
 				},

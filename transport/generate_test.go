@@ -61,7 +61,7 @@ func anyLimits() *rapid.Generator[[]LimitsBody] {
 		return LimitsBody{
 			Ref: anyRef().Draw(t, "ref"), Version: rapid.Uint64().Draw(t, "version"),
 			Entry:  rapid.SampledFrom([]uint64{0, 0, 1, math.MaxUint64}).Draw(t, "entry"),
-			Limits: rapid.SliceOfN(anyLimit(), 1, maxStates).Draw(t, "limits"),
+			Limits: rapid.SliceOfN(anyLimit(), 1, maxGroupLimits).Draw(t, "limits"),
 		}
 	}), 0, 4)
 }
@@ -74,13 +74,15 @@ func anyID() *rapid.Generator[bucket.ID] {
 
 func anyBooking() *rapid.Generator[*booking.Request] {
 	return rapid.Custom(func(t *rapid.T) *booking.Request {
-		term := func(what string) time.Duration { return time.Duration(numbers(int64(maxBookingTerm)).Draw(t, what)) }
+		term := func(what string) time.Duration {
+			return time.Duration(numbers(int64(maxReservationDuration)).Draw(t, what))
+		}
 		r := &booking.Request{
 			Verb: booking.Verb(rapid.IntRange(int(booking.Ask), int(booking.Drop)).Draw(t, "verb")), Number: rapid.Uint64().Draw(t, "booked"), Valid: term("valid"),
 			InFlight: rapid.Bool().Draw(t, "in flight"), Granted: rapid.Bool().Draw(t, "granted"),
 		}
 		if rapid.Bool().Draw(t, "paid") {
-			r.Paid, r.PaidAgo = rapid.SliceOfN(numbers(bucket.MaxTokens), 1, maxStates).Draw(t, "paid tokens"), term("paid ago")
+			r.Paid, r.PaidAgo = rapid.SliceOfN(numbers(bucket.MaxTokens), 1, maxGroupLimits).Draw(t, "paid tokens"), term("paid ago")
 		}
 		switch r.Verb {
 		case booking.Ask:
@@ -98,7 +100,7 @@ func anyChecksFrame() *rapid.Generator[ChecksFrame] {
 	check := rapid.Custom(func(t *rapid.T) Check {
 		var costs []int64
 		if rapid.Bool().Draw(t, "each") {
-			costs = rapid.SliceOfN(numbers(bucket.MaxTokens), 1, maxStates).Draw(t, "costs")
+			costs = rapid.SliceOfN(numbers(bucket.MaxTokens), 1, maxGroupLimits).Draw(t, "costs")
 		}
 		var hold lease.HoldID
 		var life time.Duration
@@ -113,7 +115,7 @@ func anyChecksFrame() *rapid.Generator[ChecksFrame] {
 			ID:     anyID().Draw(t, "id"),
 			Limits: anyRef().Draw(t, "limits"),
 			Cost:   numbers(bucket.MaxTokens).Draw(t, "cost"),
-			Within: time.Duration(numbers(int64(maxWithin)).Draw(t, "within")) * time.Microsecond,
+			Within: time.Duration(numbers(int64(maxTimeoutMicros)).Draw(t, "within")) * time.Microsecond,
 			Look:   rapid.Bool().Draw(t, "look"),
 			Refund: rapid.Bool().Draw(t, "refund"),
 			Hop:    uint8(rapid.IntRange(0, MaxHop).Draw(t, "hop")),
@@ -125,7 +127,7 @@ func anyChecksFrame() *rapid.Generator[ChecksFrame] {
 			c.Booking.Charge = c.Booking.Verb == booking.Settle && rapid.Bool().Draw(t, "charge")
 		}
 		if c.Refund {
-			c.Demand, c.Ago = lease.Demand{}, time.Duration(numbers(int64(maxAgo/time.Microsecond)).Draw(t, "ago"))*time.Microsecond
+			c.Demand, c.Ago = lease.Demand{}, time.Duration(numbers(int64(maxRefundAge/time.Microsecond)).Draw(t, "ago"))*time.Microsecond
 		}
 		return c
 	})
@@ -142,11 +144,11 @@ func anyAnswersFrame() *rapid.Generator[AnswersFrame] {
 	answer := rapid.Custom(func(t *rapid.T) Answer {
 		a := Answer{
 			Number: rapid.Uint64().Draw(t, "number"),
-			Status: Status(rapid.IntRange(0, int(statuses)-1).Draw(t, "status")),
+			Status: Status(rapid.IntRange(0, int(numStatuses)-1).Draw(t, "status")),
 			By:     rapid.StringN(0, 40, maxNameBytes).Draw(t, "by"),
 		}
 		if a.Status == Decided {
-			a.Which = uint8(rapid.IntRange(0, maxStates-1).Draw(t, "which"))
+			a.Which = uint8(rapid.IntRange(0, maxGroupLimits-1).Draw(t, "which"))
 			a.Decision = bucket.Decision{
 				Allowed:    rapid.Bool().Draw(t, "allowed"),
 				Remaining:  numbers(bucket.MaxTokens).Draw(t, "remaining"),

@@ -54,7 +54,7 @@ func TestGoldenBytes(t *testing.T) {
 			golden: `02 02 6e6f`,
 			got:    appendBytes([]byte{byte(typeRefusal)}, "no"),
 			decodes: func(b []byte) bool {
-				err := refusal(b)
+				err := decodeRefusal(b)
 				return err != nil && strings.HasSuffix(err.Error(), ": no")
 			},
 		},

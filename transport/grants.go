@@ -7,22 +7,25 @@ import (
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
-// Grant is what the owner of a group says to a holder.
+// A Grant is a message from the owner of a bucket group to a lease holder.
 type Grant struct {
 	ID bucket.ID
-	// Answer is to the request of its Number, or to none if that is zero: then it is a recall that nobody asked for.
-	// Number.Incarnation is not sent, for the stream is of one boot of the holder: decoding leaves it 0. Tokens and
-	// Level.Remaining are 0 to bucket.MaxTokens, Level.Which 0 to 15, TTL, Next and Deny.For at most an hour. What is
-	// zero is not sent, nor is a Deny for no time.
+	// Answer responds to the request with the same Number. A zero Number marks an unsolicited
+	// recall. Number.Incarnation is not sent and decodes as 0, because a stream belongs to one
+	// incarnation of the holder.
+	//
+	// Tokens and Level.Remaining are 0 to bucket.MaxTokens, and Level.Which is 0 to 15. TTL, Next
+	// and Deny.For are at most an hour. Zero fields are omitted, and so is a Deny whose For is
+	// zero.
 	lease.Answer
 }
 
-// GrantsFrame is one frame of grants, from the side that was dialed. Decoding reuses its slice.
+// GrantsFrame is a batch of grants, sent by the accepting side. Decoding reuses its slice.
 type GrantsFrame struct {
 	Grants []Grant
 }
 
-// MaxGrants is how many grants fit into a frame whatever they hold. More go into the next frame.
+// MaxGrants is the number of grants that always fit into one frame.
 const MaxGrants = 4096
 
 // The flags of a grant.
@@ -57,7 +60,7 @@ func (g *Grant) flags() (flags byte) {
 	return flags
 }
 
-// AppendGrants appends the frame to b.
+// AppendGrants appends the encoding of f to b.
 func AppendGrants(b []byte, f *GrantsFrame) []byte {
 	b = append(b, byte(typeGrants))
 	for i := range f.Grants {
@@ -90,12 +93,12 @@ func AppendGrants(b []byte, f *GrantsFrame) []byte {
 	return b
 }
 
-// IsGrants says whether a frame that came is one of grants. Where answers are due, it is that or answers.
+// IsGrants reports whether frame is a grants frame. These are interleaved with answers frames.
 func IsGrants(frame []byte) bool { return len(frame) > 0 && frameType(frame[0]) == typeGrants }
 
-// DecodeGrants reads a frame of grants into f. The error wraps ErrFrame; f is of no use then.
+// DecodeGrants decodes a grants frame into f. Any error wraps ErrFrame and leaves f invalid.
 func DecodeGrants(frame []byte, f *GrantsFrame) error {
-	r := open(frame, typeGrants)
+	r := newReader(frame, typeGrants)
 	f.Grants = f.Grants[:0]
 	for r.Left() > 0 {
 		flags := r.Byte()
@@ -108,10 +111,10 @@ func DecodeGrants(frame []byte, f *GrantsFrame) error {
 			g.Tokens = r.UpTo(bucket.MaxTokens)
 		}
 		if flags&grantTTL != 0 {
-			g.TTL = r.term()
+			g.TTL = r.leaseDuration()
 		}
 		if flags&grantNext != 0 {
-			g.Next = r.term()
+			g.Next = r.leaseDuration()
 		}
 		if flags&grantDeny != 0 {
 			g.Deny = r.deny()
@@ -119,8 +122,8 @@ func DecodeGrants(frame []byte, f *GrantsFrame) error {
 		if flags&grantLevel != 0 {
 			g.Level = lease.Level{Which: r.Byte(), Remaining: r.UpTo(bucket.MaxTokens), ResetAfter: r.Duration()}
 		}
-		if flags >= grantUnknown || g.Level.Which >= maxStates {
-			r.Fail("a grant is out of range")
+		if flags >= grantUnknown || g.Level.Which >= maxGroupLimits {
+			r.Fail("grant flags or limit index out of range")
 		}
 		f.Grants = append(f.Grants, g)
 	}

@@ -7,23 +7,24 @@ import (
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
-// HoldEnd ends a hold that a Check has asked for.
+// A HoldEnd commits or releases a hold that a Check created.
 type HoldEnd struct {
 	ID   bucket.ID
 	Hold lease.HoldID
-	// Commit spends what is held; else it is put back.
+	// Commit consumes the held tokens. If it is false, they return to the bucket.
 	Commit bool
 }
 
-// HoldsFrame is one frame of ends of holds, from the side that dialed. There is no answer. Decoding reuses its slice.
+// HoldsFrame is a batch of HoldEnds, sent by the dialing side. It is not acknowledged. Decoding
+// reuses its slice.
 type HoldsFrame struct {
 	Ends []HoldEnd
 }
 
-// MaxHoldEnds is how many ends of holds fit into a frame whatever they are. More go into the next frame.
+// MaxHoldEnds is the number of HoldEnds that always fit into one frame.
 const MaxHoldEnds = 8192
 
-// AppendHolds appends the frame to b.
+// AppendHolds appends the encoding of f to b.
 func AppendHolds(b []byte, f *HoldsFrame) []byte {
 	b = append(b, byte(typeHolds))
 	for i := range f.Ends {
@@ -37,24 +38,24 @@ func AppendHolds(b []byte, f *HoldsFrame) []byte {
 	return b
 }
 
-// IsHolds says whether a frame that came is one of ends of holds. Where checks are due, it may come as well.
+// IsHolds reports whether frame is a holds frame. These are interleaved with checks frames.
 func IsHolds(frame []byte) bool { return len(frame) > 0 && frameType(frame[0]) == typeHolds }
 
-// DecodeHolds reads a frame of ends of holds into f. The error wraps ErrFrame; f is of no use then.
+// DecodeHolds decodes a holds frame into f. Any error wraps ErrFrame and leaves f invalid.
 func DecodeHolds(frame []byte, f *HoldsFrame) error {
-	r := open(frame, typeHolds)
+	r := newReader(frame, typeHolds)
 	f.Ends = f.Ends[:0]
 	for r.Left() > 0 {
 		commit := r.Byte()
 		if commit > 1 {
-			r.Fail("an end of a hold that is neither commit nor the other")
+			r.Fail("hold is neither committed nor released")
 		}
 		f.Ends = append(f.Ends, HoldEnd{Commit: commit == 1, ID: r.id(), Hold: r.holdID()})
 	}
 	return r.End()
 }
 
-// appendHoldID appends the name of a hold. Its node is as long as any hash, so it is not shortened.
+// appendHoldID appends a hold ID. Node is a hash, so a varint would not make it shorter.
 func appendHoldID(b []byte, h lease.HoldID) []byte {
 	return binary.AppendUvarint(binary.BigEndian.AppendUint64(b, h.Node), h.Number)
 }

@@ -7,26 +7,27 @@ import (
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
-// LeaseRequest is what a holder of leases, or of none yet, says to the owner of a group.
+// A LeaseRequest asks the owner of a bucket group to grant, renew or close a lease.
 type LeaseRequest struct {
 	ID bucket.ID
-	// Limits names a group of limits as in a Check; the numbers are those of the stream's checks.
+	// Limits is the Ref of a LimitsBody. Checks and lease requests on a stream share these numbers.
 	Limits uint32
-	// Request is sent but for Number.Incarnation, which is the sender's boot and so is known from its hello: decoding
-	// leaves it 0. Spent and Under are never negative, Left is 0 to bucket.MaxTokens, Under has at most 16 states,
-	// Demand is as in a Check.
+	// Request is sent without Number.Incarnation, which decodes as 0: the receiver has it from the
+	// Boot of the sender's Hello. Spent and Under are never negative, Left is 0 to
+	// bucket.MaxTokens, and Under has at most 16 elements. Demand is encoded as in a Check.
 	lease.Request
 }
 
-// LeasesFrame is one frame of lease requests, from the side that dialed. Decoding reuses its slices, so one value
-// serves a whole stream; the limits and each Under are the receiver's to keep.
+// LeasesFrame is a batch of lease requests, sent by the dialing side. Decoding reuses its slices,
+// so one value can serve a whole stream. The decoded limits and Under slices are newly allocated,
+// and the receiver may retain them.
 type LeasesFrame struct {
 	Limits   []LimitsBody
 	Requests []LeaseRequest
 }
 
-// MaxLeaseRequests is how many requests fit into a frame whatever they hold, each with a group of limits that is new to
-// the stream. More go into the next frame.
+// MaxLeaseRequests is the number of requests that always fit into one frame, even if each
+// introduces a new limit group.
 const MaxLeaseRequests = 448
 
 // The flags of a lease request.
@@ -38,13 +39,13 @@ const (
 	requestUnknown
 )
 
-// AppendLeases appends the frame to b.
+// AppendLeases appends the encoding of f to b.
 func AppendLeases(b []byte, f *LeasesFrame) []byte {
 	b = append(b, byte(typeLeases))
 	b = appendLimits(b, f.Limits)
 	for i := range f.Requests {
 		q := &f.Requests[i]
-		demand := demandOf(q.Demand)
+		demand := toWireDemand(q.Demand)
 		var flags byte
 		if q.Lease != (lease.ID{}) {
 			flags |= requestLease
@@ -55,7 +56,7 @@ func AppendLeases(b []byte, f *LeasesFrame) []byte {
 		if q.Close {
 			flags |= requestClose
 		}
-		if demand != (sentDemand{}) {
+		if demand != (wireDemand{}) {
 			flags |= requestDemand
 		}
 		b = append(b, flags)
@@ -80,12 +81,12 @@ func AppendLeases(b []byte, f *LeasesFrame) []byte {
 	return b
 }
 
-// IsLeases says whether a frame that came is one of lease requests. Where checks are due, it is that or checks.
+// IsLeases reports whether frame is a leases frame. These are interleaved with checks frames.
 func IsLeases(frame []byte) bool { return len(frame) > 0 && frameType(frame[0]) == typeLeases }
 
-// DecodeLeases reads a frame of lease requests into f. The error wraps ErrFrame; f is of no use then.
+// DecodeLeases decodes a leases frame into f. Any error wraps ErrFrame and leaves f invalid.
 func DecodeLeases(frame []byte, f *LeasesFrame) error {
-	r := open(frame, typeLeases)
+	r := newReader(frame, typeLeases)
 	f.Limits, f.Requests = r.limits(f.Limits[:0]), f.Requests[:0]
 	for r.Left() > 0 {
 		flags := r.Byte()
@@ -112,8 +113,8 @@ func DecodeLeases(frame []byte, f *LeasesFrame) error {
 
 func (r *reader) under() []int64 {
 	k := int(r.Byte())
-	if k < 1 || k > maxStates {
-		r.Fail("a lease of %d states", k)
+	if k < 1 || k > maxGroupLimits {
+		r.Fail("invalid number of states in a lease: %d", k)
 		return nil
 	}
 	under := make([]int64, k)

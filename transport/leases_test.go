@@ -40,7 +40,7 @@ func TestGrantsRoundTrip(t *testing.T) {
 }
 
 // A frame cut at any byte is refused, but where a request or grant ends.
-func TestCutLeases(t *testing.T) {
+func TestTruncatedLeases(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		whole := anyLeasesFrame().Draw(t, "frame")
 		frame := AppendLeases(nil, &whole)
@@ -63,7 +63,7 @@ func TestCutLeases(t *testing.T) {
 	})
 }
 
-func TestCutGrants(t *testing.T) {
+func TestTruncatedGrants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		whole := anyGrantsFrame().Draw(t, "frame")
 		frame := AppendGrants(nil, &whole)
@@ -87,7 +87,7 @@ func TestCutGrants(t *testing.T) {
 }
 
 // What the receiver keeps is not overwritten by the next frame.
-func TestUnderIsTheReceivers(t *testing.T) {
+func TestDecodedUnderIsNotReused(t *testing.T) {
 	send := func(under ...int64) []byte {
 		return AppendLeases(nil, &LeasesFrame{Requests: []LeaseRequest{{Request: lease.Request{Under: under}}}})
 	}
@@ -105,7 +105,7 @@ func TestUnderIsTheReceivers(t *testing.T) {
 }
 
 // The boot of a holder is in its hello and does not cross again.
-func TestIncarnationStaysHome(t *testing.T) {
+func TestIncarnationIsNotSent(t *testing.T) {
 	n := lease.Number{Incarnation: 42, Seq: 7}
 	leases := LeasesFrame{Requests: []LeaseRequest{{Request: lease.Request{Number: n}}}}
 	grants := GrantsFrame{Grants: []Grant{{Answer: lease.Answer{Number: n}}}}
@@ -148,7 +148,7 @@ func TestDemand(t *testing.T) {
 }
 
 // Nothing of leases takes no byte: what is zero, or rounds to it, is not sent.
-func TestNothingOfLeasesTakesNoByte(t *testing.T) {
+func TestZeroLeaseFieldsAreOmitted(t *testing.T) {
 	small := lease.Demand{Tokens: 0.0001, Checks: 0.0004}
 	plain := AppendChecks(nil, &ChecksFrame{Checks: []Check{{}}})
 	if b := AppendChecks(nil, &ChecksFrame{Checks: []Check{{Demand: small}}}); string(b) != string(plain) {
@@ -172,8 +172,8 @@ func TestLargestLeasesAndGrantsFit(t *testing.T) {
 	id := lease.ID{Epoch: math.MaxUint64, Number: math.MaxUint64}
 	number := lease.Number{Seq: math.MaxUint64}
 	var leases LeasesFrame
-	limits, under := make([]bucket.Limit, maxStates), make([]int64, maxStates)
-	for i := range maxStates {
+	limits, under := make([]bucket.Limit, maxGroupLimits), make([]int64, maxGroupLimits)
+	for i := range maxGroupLimits {
 		limits[i] = bucket.Limit{
 			Algorithm: bucket.CalendarWindow, Count: bucket.MaxTokens, Burst: bucket.MaxTokens, OwnerLoss: bucket.LossFull,
 			Calendar: bucket.Year, Zone: "America/Argentina/ComodRivadavia", // none is longer
@@ -190,9 +190,9 @@ func TestLargestLeasesAndGrantsFit(t *testing.T) {
 	var grants GrantsFrame
 	for range MaxGrants {
 		grants.Grants = append(grants.Grants, Grant{Answer: lease.Answer{
-			Number: number, Lease: id, Tokens: bucket.MaxTokens, TTL: maxTerm, Next: maxTerm, Recall: true,
-			Deny:  lease.Deny{For: maxTerm, Cost: bucket.MaxTokens},
-			Level: lease.Level{Which: maxStates - 1, Remaining: bucket.MaxTokens, ResetAfter: math.MaxInt64},
+			Number: number, Lease: id, Tokens: bucket.MaxTokens, TTL: maxLeaseDuration, Next: maxLeaseDuration, Recall: true,
+			Deny:  lease.Deny{For: maxLeaseDuration, Cost: bucket.MaxTokens},
+			Level: lease.Level{Which: maxGroupLimits - 1, Remaining: bucket.MaxTokens, ResetAfter: math.MaxInt64},
 		}})
 	}
 	l, g := AppendLeases(nil, &leases), AppendGrants(nil, &grants)

@@ -6,34 +6,36 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// LimitsBody carries the limits of a group across a stream, once: checks and lease requests name it by Ref from then
-// on.
+// A LimitsBody defines a limit group on a stream. It is sent once, and later checks and lease
+// requests refer to it by Ref.
 type LimitsBody struct {
-	// Version is that of the policies that have these limits, or had them last; 0 if they have none.
+	// Version is the latest policy version that contains these limits, or 0 if there is none.
 	Version uint64
-	// Entry names the entry of the limits store that these limits are by, as table.NameOf does; 0 if they are not.
+	// Entry identifies the override that these limits come from (see table.NameOf). It is 0 for the
+	// limits of a policy.
 	Entry uint64
-	// Ref is a small number that the sender chooses; below MaxLimitsRefs. Sending it again replaces the group.
+	// Ref is a small number below MaxLimitsRefs, chosen by the sender. Reusing a Ref replaces its
+	// group.
 	Ref    uint32
 	Limits []bucket.Limit // 1 to 16
-	// Skips sends Limit.Skipped along, which peers read from SkippedVersion on.
+	// Skips includes Limit.Skipped in the encoding. It requires SkippedVersion.
 	Skips bool
 }
 
 // SkippedVersion is the first version with LimitsBody.Skips.
 const SkippedVersion = 13
 
-// MaxLimitsRefs bounds how many groups of limits a stream names at a time.
+// MaxLimitsRefs is the maximum number of limit groups defined on a stream at one time.
 const MaxLimitsRefs = 1 << 16
 
-// byEntry is set in the count of limits that are by an entry, whose name follows.
-const byEntry = 0x80
+// flagOverride is set in a group's count byte if LimitsBody.Entry follows.
+const flagOverride = 0x80
 
-// withSkips is set in the count of limits that are followed by a bit mask of the skipped ones.
-const withSkips = 0x40
+// flagSkipMask is set in a group's count byte if a bit mask of skipped limits follows the limits.
+const flagSkipMask = 0x40
 
-// maxStates is the largest group, as in bucket/table.
-const maxStates = 16
+// maxGroupLimits is the maximum number of limits in a group. It matches the limit in bucket/table.
+const maxGroupLimits = 16
 
 func appendLimits(b []byte, bodies []LimitsBody) []byte {
 	b = binary.AppendUvarint(b, uint64(len(bodies)))
@@ -43,12 +45,12 @@ func appendLimits(b []byte, bodies []LimitsBody) []byte {
 		b = binary.AppendUvarint(b, body.Version)
 		count, skipped := byte(len(body.Limits)), uint64(0)
 		if body.Skips {
-			count |= withSkips
+			count |= flagSkipMask
 		}
 		if body.Entry == 0 {
 			b = append(b, count)
 		} else {
-			b = binary.BigEndian.AppendUint64(append(b, count|byEntry), body.Entry)
+			b = binary.BigEndian.AppendUint64(append(b, count|flagOverride), body.Entry)
 		}
 		for j, l := range body.Limits {
 			if b = l.Append(b); l.Skipped {
@@ -62,20 +64,21 @@ func appendLimits(b []byte, bodies []LimitsBody) []byte {
 	return b
 }
 
-// limits appends the groups that are due to bodies. Each has limits of its own, for the receiver keeps them.
+// limits reads limit groups and appends them to bodies. Each Limits slice is newly allocated,
+// because the receiver retains it.
 func (r *reader) limits(bodies []LimitsBody) []LimitsBody {
 	for n := r.Uvarint(); n > 0 && r.Err() == nil; n-- {
 		body := LimitsBody{Ref: r.ref(), Version: r.Uvarint()}
 		k := int(r.Byte())
-		body.Skips, k = k&withSkips != 0, k&^withSkips
-		if k&byEntry != 0 {
-			k &^= byEntry
+		body.Skips, k = k&flagSkipMask != 0, k&^flagSkipMask
+		if k&flagOverride != 0 {
+			k &^= flagOverride
 			if body.Entry = r.Uint64(); body.Entry == 0 {
-				r.Fail("limits %d are by an entry without a name", body.Ref)
+				r.Fail("limit group %d has a zero override ID", body.Ref)
 			}
 		}
-		if k < 1 || k > maxStates {
-			r.Fail("limits %d of %d", body.Ref, k)
+		if k < 1 || k > maxGroupLimits {
+			r.Fail("limit group %d has an invalid size: %d", body.Ref, k)
 			break
 		}
 		for range k {
@@ -98,5 +101,5 @@ func (r *reader) limits(bodies []LimitsBody) []LimitsBody {
 	return bodies
 }
 
-// ref reads the number of a group of limits.
+// ref reads the Ref of a limit group.
 func (r *reader) ref() uint32 { return uint32(r.UpTo(MaxLimitsRefs - 1)) }

@@ -95,7 +95,7 @@ func TestLimitsOutOfRange(t *testing.T) {
 
 // The largest bill that the constants allow fits into a call.
 func TestLargestBillFits(t *testing.T) {
-	limits, costs := make([]bucket.Limit, maxStates), make([]int64, maxStates)
+	limits, costs := make([]bucket.Limit, maxGroupLimits), make([]int64, maxGroupLimits)
 	for i := range limits {
 		limits[i] = bucket.Limit{
 			Algorithm: bucket.CalendarWindow, Count: bucket.MaxTokens, Burst: bucket.MaxTokens,

@@ -31,7 +31,7 @@ func stranger(t *testing.T, proof func(hello, answer, accepted []byte) []byte) e
 	t.Helper()
 	a, b := pair()
 	accepted := side(Accept, b, hello("n2x"), "secret")
-	sent := appendHello(nil, hello("n1x"), nonce())
+	sent := appendHello(nil, hello("n1x"), newNonce())
 	a.Send(sent)
 	answer, err := a.Recv()
 	if err != nil {

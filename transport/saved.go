@@ -8,19 +8,19 @@ import (
 	"github.com/drossel-dev/drossel/bucket/wire"
 )
 
-// Saved is a batch of groups of a partition, as a node has it on disk.
+// Saved is a batch of a partition's bucket groups, as persisted on a node's disk.
 type Saved struct {
 	Partition int
-	// Ago is how long ago they were like that, at least 0.
+	// Ago is the age of the snapshot. It is never negative.
 	Ago time.Duration
-	// Blob has the groups.
+	// Blob holds the encoded groups.
 	Blob []byte
 }
 
-// maxPartition bounds what is taken for a partition.
+// maxPartition is the largest partition number that is decoded.
 const maxPartition = 1 << 24
 
-// AppendParts appends numbers of partitions to b.
+// AppendParts appends partition numbers to b.
 func AppendParts(b []byte, parts []int) []byte {
 	for _, part := range parts {
 		b = binary.AppendUvarint(b, uint64(part))
@@ -28,7 +28,7 @@ func AppendParts(b []byte, parts []int) []byte {
 	return b
 }
 
-// DecodeParts reads what AppendParts has written. The error wraps ErrFrame.
+// DecodeParts decodes the output of AppendParts. Any error wraps ErrFrame.
 func DecodeParts(b []byte) (parts []int, err error) {
 	r := reader{wire.New(b, ErrFrame)}
 	for r.Left() > 0 {
@@ -38,9 +38,9 @@ func DecodeParts(b []byte) (parts []int, err error) {
 }
 
 // AppendSaved appends batches to b.
-func AppendSaved(b []byte, all []Saved) []byte {
-	for i := range all {
-		s := &all[i]
+func AppendSaved(b []byte, batches []Saved) []byte {
+	for i := range batches {
+		s := &batches[i]
 		b = binary.AppendUvarint(b, uint64(s.Partition))
 		b = binary.AppendUvarint(b, uint64(s.Ago))
 		b = binary.AppendUvarint(b, uint64(len(s.Blob)))
@@ -49,11 +49,11 @@ func AppendSaved(b []byte, all []Saved) []byte {
 	return b
 }
 
-// DecodeSaved reads what AppendSaved has written. The blobs share b. The error wraps ErrFrame.
-func DecodeSaved(b []byte) (all []Saved, err error) {
+// DecodeSaved decodes the output of AppendSaved. The blobs alias b. Any error wraps ErrFrame.
+func DecodeSaved(b []byte) (batches []Saved, err error) {
 	r := reader{wire.New(b, ErrFrame)}
 	for r.Left() > 0 {
-		all = append(all, Saved{int(r.UpTo(maxPartition)), r.Duration(), r.Field(math.MaxInt)})
+		batches = append(batches, Saved{int(r.UpTo(maxPartition)), r.Duration(), r.Field(math.MaxInt)})
 	}
-	return all, r.End()
+	return batches, r.End()
 }

@@ -8,20 +8,21 @@ type Stream interface {
 	// Send sends one frame of at most MaxFrameBytes. It may block while the peer reads slowly. The caller may reuse
 	// the frame when it returns.
 	Send(frame []byte) error
-	// Recv blocks for the next frame, which is valid until the next Recv. The error is io.EOF after an orderly end.
+	// Recv blocks until the next frame arrives. The frame is valid until the next Recv. The error
+	// is io.EOF after a clean shutdown.
 	Recv() ([]byte, error)
 }
 
-// MaxFrameBytes bounds one frame: what is larger is sent in chunks.
+// MaxFrameBytes is the maximum size of a frame. Larger payloads are sent in chunks.
 const MaxFrameBytes = 512 << 10
 
-// Kind says what a stream carries.
+// Kind distinguishes the two streams of a connection.
 type Kind uint8
 
 const (
-	// Checks carries checks and their answers: small frames that wait for nothing but each other.
+	// Checks carries checks, their answers, and other small, latency-sensitive frames.
 	Checks Kind = 1
-	// Bulk carries calls with large answers, so that they never hold up a check.
+	// Bulk carries calls, so that their large replies never delay a check.
 	Bulk Kind = 2
 )
 
@@ -36,20 +37,21 @@ func (k Kind) String() string {
 	return "unknown"
 }
 
-// Peer is a connection to another node that has shown that it belongs to the same cluster.
+// A Peer is an authenticated connection to another node of the cluster.
 type Peer interface {
-	// Hello is what the other node said of itself.
+	// Hello returns the Hello that the other node sent.
 	Hello() Hello
-	// Version is the frame version that the two nodes use.
+	// Version returns the negotiated frame version.
 	Version() uint8
 	Checks() Stream
 	Bulk() Stream
-	// Close ends both streams; whoever is blocked on them returns. It is idempotent.
+	// Close ends both streams and unblocks pending calls on them. It is idempotent.
 	Close() error
 }
 
-// Handler is what a node offers to those who dial it. Serve is called once for each stream that passed the handshake,
-// in a goroutine of its own, and the stream ends when it returns. ctx ends with the connection.
+// A Handler serves incoming streams. Serve is called in its own goroutine for each stream that
+// passes the handshake, and the stream ends when Serve returns. ctx is cancelled when the
+// connection closes.
 type Handler interface {
 	Serve(ctx context.Context, from Hello, kind Kind, s Stream) error
 }

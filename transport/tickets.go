@@ -9,36 +9,36 @@ import (
 	"github.com/drossel-dev/drossel/bucket/protect"
 )
 
-// QueuesVersion is the first version with tickets and turns.
+// QueuesVersion is the first frame version with queue requests (Ticket) and queue replies (Turn).
 const QueuesVersion = 12
 
-// TicketVerb is what a Ticket says.
+// TicketVerb is the operation of a Ticket.
 type TicketVerb uint8
 
-// The verbs. Only the first two have a TicketBody.
+// The queue operations. Only TicketWaits and TicketRuns carry a TicketBody.
 const (
-	TicketWaits     TicketVerb = iota // the request wants its turn
-	TicketRuns                        // its call of a protected backend is under way
-	TicketLeaves                      // it has not used its turn, or wants none any more
-	TicketDone                        // it has taken its cost, or its call has succeeded
-	TicketFailed                      // its call has failed
+	TicketWaits     TicketVerb = iota // the request is waiting for a grant
+	TicketRuns                        // its call to a protected backend is in flight
+	TicketLeaves                      // it did not use its grant, or stopped waiting
+	TicketDone                        // it consumed its cost, or its call succeeded
+	TicketFailed                      // its call failed
 	TicketAbandoned                   // its caller gave up before any answer
 )
 
 // AbandonedVersion is the first version of the frames that has TicketAbandoned.
 const AbandonedVersion = 13
 
-// QueueKind says what a queue waits for.
+// QueueKind is the resource that a queue waits for.
 type QueueKind uint8
 
-// The kinds, in the order in which a request stands in them.
+// The queue kinds, in the order in which a request passes through them.
 const (
-	ForTokens  QueueKind = iota
-	ForPlace             // in limits in flight
-	ForBackend           // a place in the learned limit of a protected backend
+	ForTokens  QueueKind = iota // tokens of a rate limit
+	ForPlace                    // a slot of a concurrency limit
+	ForBackend                  // a slot of the adaptive limit of a protected backend
 )
 
-// Ticket is what a node tells the owner of a key about one request in the key's queue.
+// A Ticket is a queue request: it reports the state of one queued request to the key's owner.
 type Ticket struct {
 	Verb   TicketVerb
 	ID     bucket.ID
@@ -46,65 +46,74 @@ type Ticket struct {
 	TicketBody
 }
 
-// TicketBody describes a request. No number is negative.
+// TicketBody describes a queued request. None of its numbers is negative.
 type TicketBody struct {
 	Kind QueueKind
-	// Limits names a group of limits as in a Check, and Costs has a cost for each of them.
+	// Limits is the Ref of a LimitsBody, and Costs has one cost for each of its limits.
 	Limits uint32
 	Costs  []int64
-	// Booking is the number of its reservation at this key, or 0.
+	// Booking is the number of the request's reservation on this key, or 0.
 	Booking uint64
 
-	// Tier, Weight, KeepBack and Shared are those of policy.Standing. Flow is a hash of whom it takes turns for.
+	// Tier, Weight, KeepBack and Shared are copied from policy.Standing. Flow is a hash that
+	// identifies the request's flow for fair queuing.
 	Tier             uint8
 	Weight, KeepBack float64
 	Shared           bool
 	Flow             uint64
 
-	// Waited is how long it has waited, and Patience how much longer it may. Life is how long its turn or call lasts if nothing more is said.
+	// Waited is the time spent waiting so far, and Patience is the remaining timeout. Life is how
+	// long the grant or call lasts unless another ticket renews it.
 	Waited, Patience, Life time.Duration
 
-	// The rest is for a backend. In Shadow mode the turn is given at once, with the Refusal that there would be.
-	// Learned is what the sender has last heard, for a new owner.
-	// Refused counts the requests that the sender has refused by itself since its last ticket.
+	// The remaining fields apply only to ForBackend. In Shadow mode the owner grants at once, and
+	// reports the Refusal that it would have returned. Learned is the last backend state that the
+	// sender received, which seeds a new owner. Refused counts the requests that the sender has
+	// rejected locally since its last ticket.
 	Shadow          bool
 	Errors, Breaker float64
 	Learned         protect.Learned
 	Refused         int64
 }
 
-// TicketsFrame is one frame of tickets, from the side that dialed. Decoding reuses its slices, but not those of costs.
+// TicketsFrame is a batch of tickets, sent by the dialing side. Decoding reuses its slices, but
+// allocates new Costs.
 type TicketsFrame struct {
 	Limits  []LimitsBody
 	Tickets []Ticket
 }
 
-// MaxTickets is how many tickets, or turns, fit into a frame whatever they hold.
+// MaxTickets is the number of tickets, or turns, that always fit into one frame.
 const MaxTickets = 256
 
-// AppendTickets appends the frame to b.
+// AppendTickets appends the encoding of f to b.
 func AppendTickets(b []byte, f *TicketsFrame) []byte {
 	b = appendLimits(append(b, byte(typeTickets)), f.Limits)
 	for i := range f.Tickets {
 		t := &f.Tickets[i]
-		if b = binary.BigEndian.AppendUint64(appendID(append(b, byte(t.Verb)), t.ID), t.Number); t.Verb > TicketRuns {
+		b = appendID(append(b, byte(t.Verb)), t.ID)
+		b = binary.BigEndian.AppendUint64(b, t.Number)
+		if t.Verb > TicketRuns {
 			continue
 		}
-		b = appendCosts(appendNumbers(append(b, byte(t.Kind), t.Tier, bit(t.Shared)), uint64(t.Limits), t.Booking, t.Flow), t.Costs)
+		b = append(b, byte(t.Kind), t.Tier, bit(t.Shared))
+		b = appendNumbers(b, uint64(t.Limits), t.Booking, t.Flow)
+		b = appendCosts(b, t.Costs)
 		b = appendNumbers(appendFloats(b, t.Weight, t.KeepBack), t.Waited, t.Patience, t.Life)
 		if t.Kind == ForBackend {
-			b = appendNumbers(appendLearned(appendFloats(append(b, bit(t.Shadow)), t.Errors, t.Breaker), &t.Learned), t.Refused)
+			b = appendFloats(append(b, bit(t.Shadow)), t.Errors, t.Breaker)
+			b = appendNumbers(appendLearned(b, &t.Learned), t.Refused)
 		}
 	}
 	return b
 }
 
-// IsTickets says whether a frame that came is one of tickets. It may come where checks are due.
+// IsTickets reports whether frame is a tickets frame. These are interleaved with checks frames.
 func IsTickets(frame []byte) bool { return len(frame) > 0 && frameType(frame[0]) == typeTickets }
 
-// DecodeTickets reads a frame of tickets into f. The error wraps ErrFrame; f is of no use then.
+// DecodeTickets decodes a tickets frame into f. Any error wraps ErrFrame and leaves f invalid.
 func DecodeTickets(frame []byte, f *TicketsFrame) error {
-	r := open(frame, typeTickets)
+	r := newReader(frame, typeTickets)
 	f.Limits, f.Tickets = r.limits(f.Limits[:0]), f.Tickets[:0]
 	for r.Left() > 0 {
 		t := Ticket{Verb: TicketVerb(r.UpTo(int64(TicketAbandoned))), ID: r.id(), Number: r.Uint64()}
@@ -112,7 +121,7 @@ func DecodeTickets(frame []byte, f *TicketsFrame) error {
 			t.TicketBody = r.ticketBody()
 		}
 		if t.Verb == TicketRuns && t.Kind != ForBackend {
-			r.Fail("a call runs without a backend")
+			r.Fail("running ticket is not for a protected backend")
 		}
 		f.Tickets = append(f.Tickets, t)
 	}
@@ -121,11 +130,14 @@ func DecodeTickets(frame []byte, f *TicketsFrame) error {
 
 func (r *reader) ticketBody() TicketBody {
 	t := TicketBody{
-		Kind: QueueKind(r.UpTo(int64(ForBackend))), Tier: r.Byte(), Shared: r.bit(), Limits: r.ref(), Booking: r.Uvarint(), Flow: r.Uvarint(), Costs: r.costs(),
-		Weight: r.float(1e-30, 1e30), KeepBack: r.float(0, 1), Waited: r.bookingTerm(), Patience: r.bookingTerm(), Life: r.bookingTerm(),
+		Kind: QueueKind(r.UpTo(int64(ForBackend))), Tier: r.Byte(), Shared: r.bit(),
+		Limits: r.ref(), Booking: r.Uvarint(), Flow: r.Uvarint(), Costs: r.costs(),
+		Weight: r.float(1e-30, 1e30), KeepBack: r.float(0, 1),
+		Waited: r.reservationDuration(), Patience: r.reservationDuration(), Life: r.reservationDuration(),
 	}
 	if t.Kind == ForBackend {
-		t.Shadow, t.Errors, t.Breaker, t.Learned, t.Refused = r.bit(), r.float(0, 1), r.float(0, 1), r.learned(), r.Int63()
+		t.Shadow, t.Errors, t.Breaker = r.bit(), r.float(0, 1), r.float(0, 1)
+		t.Learned, t.Refused = r.learned(), r.Int63()
 	}
 	return t
 }
@@ -152,10 +164,10 @@ func appendFloats(b []byte, floats ...float64) []byte {
 	return b
 }
 
-func (r *reader) float(least, most float64) float64 {
+func (r *reader) float(lo, hi float64) float64 {
 	f := math.Float64frombits(r.Uint64())
-	if !(least <= f && f <= most) {
-		r.Fail("%v is not from %v to %v", f, least, most)
+	if !(lo <= f && f <= hi) {
+		r.Fail("%v is not between %v and %v", f, lo, hi)
 	}
 	return f
 }

@@ -7,56 +7,63 @@ import (
 	"github.com/drossel-dev/drossel/bucket/protect"
 )
 
-// TurnVerdict is what a Turn says.
+// TurnVerdict is the outcome that a Turn reports.
 type TurnVerdict uint8
 
 // The verdicts.
 const (
-	TurnGiven   TurnVerdict = iota // the request may ask for its cost now, or call its backend
-	TurnRefused                    // it is denied
-	TurnMoved                      // the node does not decide for the key
-	TurnEnded                      // another node has said that the call is over, or goes on with it
-	TurnsNeeded                    // it answers no ticket: all requests of the key whose ID.Hi is Number have to take turns for now
+	TurnGiven   TurnVerdict = iota // granted: the request may now consume its cost or call its backend
+	TurnRefused                    // the request is denied
+	TurnMoved                      // the node does not own the key
+	TurnEnded                      // another node ended the call, or took it over
+	TurnsNeeded                    // unsolicited: requests for the key whose ID.Hi is Number must queue for now
 )
 
-// Turn answers the Ticket with the same Number. No number is negative.
+// A Turn is a queue reply. It answers the Ticket with the same Number. None of its numbers is
+// negative.
 type Turn struct {
 	Verdict TurnVerdict
 	Number  uint64
-	// Queued says that the request has had to wait, and Crowded that others still do.
+	// Queued reports that the request had to wait, and Crowded that other requests are still
+	// waiting.
 	Queued, Crowded bool
-	// Refusal is a policy.Refusal. Which limit is in the way, and Remaining, RetryAfter and ResetAfter are those of its decision.
+	// Refusal is a policy.Refusal. Which is the index of the limit that denied the request, and
+	// Remaining, RetryAfter and ResetAfter come from that limit's decision.
 	Refusal, Which         uint8
 	Remaining              int64
 	RetryAfter, ResetAfter time.Duration
-	// Quiet is for how long such requests of the same flow may be refused without asking.
+	// Quiet is how long the receiver may reject similar requests of the same flow without asking
+	// the owner.
 	Quiet time.Duration
-	// Learned is what the owner knows of a protected backend.
+	// Learned is the owner's current state of a protected backend.
 	Learned protect.Learned
 }
 
-// AppendTurns appends a frame of at most MaxTickets turns to b. The side that was dialed sends it.
+// AppendTurns appends a frame of at most MaxTickets turns to b. The accepting side sends it.
 func AppendTurns(b []byte, turns []Turn) []byte {
 	b = append(b, byte(typeTurns))
 	for i := range turns {
 		t := &turns[i]
-		b = binary.BigEndian.AppendUint64(append(b, byte(t.Verdict), bit(t.Queued), bit(t.Crowded), t.Refusal, t.Which), t.Number)
+		b = append(b, byte(t.Verdict), bit(t.Queued), bit(t.Crowded), t.Refusal, t.Which)
+		b = binary.BigEndian.AppendUint64(b, t.Number)
 		b = appendLearned(appendNumbers(appendNumbers(b, t.Remaining), t.RetryAfter, t.ResetAfter, t.Quiet), &t.Learned)
 	}
 	return b
 }
 
-// IsTurns says whether a frame that came is one of turns. It may come where answers are due.
+// IsTurns reports whether frame is a turns frame. These are interleaved with answers frames.
 func IsTurns(frame []byte) bool { return len(frame) > 0 && frameType(frame[0]) == typeTurns }
 
-// DecodeTurns appends the turns of a frame to into. The error wraps ErrFrame.
-func DecodeTurns(frame []byte, into []Turn) ([]Turn, error) {
-	r := open(frame, typeTurns)
+// DecodeTurns decodes a turns frame and appends its turns to dst. Any error wraps ErrFrame.
+func DecodeTurns(frame []byte, dst []Turn) ([]Turn, error) {
+	r := newReader(frame, typeTurns)
 	for r.Left() > 0 {
-		into = append(into, Turn{
-			Verdict: TurnVerdict(r.UpTo(int64(TurnsNeeded))), Queued: r.bit(), Crowded: r.bit(), Refusal: r.Byte(), Which: r.Byte(), Number: r.Uint64(),
-			Remaining: r.Int63(), RetryAfter: r.Duration(), ResetAfter: r.Duration(), Quiet: r.bookingTerm(), Learned: r.learned(),
+		dst = append(dst, Turn{
+			Verdict: TurnVerdict(r.UpTo(int64(TurnsNeeded))), Queued: r.bit(), Crowded: r.bit(),
+			Refusal: r.Byte(), Which: r.Byte(), Number: r.Uint64(),
+			Remaining: r.Int63(), RetryAfter: r.Duration(), ResetAfter: r.Duration(),
+			Quiet: r.reservationDuration(), Learned: r.learned(),
 		})
 	}
-	return into, r.End()
+	return dst, r.End()
 }

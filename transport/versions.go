@@ -1,15 +1,15 @@
 package transport
 
-// The frame versions that this build speaks. Two nodes use the highest version that both speak. A node that speaks none of these
-// versions is refused.
+// The range of frame versions that this build supports. Two nodes use the highest version that both
+// support. A peer that supports none of these versions is refused.
 const (
 	MinVersion = 10
 	MaxVersion = 13
 )
 
-// EntriesVersion is the first version with the limits store.
+// EntriesVersion is the first frame version with per-key overrides.
 //
-// Deprecated: every version from MinVersion on has it.
+// Deprecated: every version from MinVersion on has them.
 const EntriesVersion = 9
 
 // RefundsVersion is the first version with refunds.
@@ -17,13 +17,18 @@ const EntriesVersion = 9
 // Deprecated: every version from MinVersion on has them.
 const RefundsVersion = 10
 
-// MergeLogVersion is the first version in which copies of a partition carry its pending merges.
+// CellsVersion is the first frame version with counter operations (Check.Cells).
+const CellsVersion = 12
+
+// MergeLogVersion is the first frame version in which replicas of a partition carry its pending merges.
 const MergeLogVersion = 13
 
-// Version returns the frame version that two nodes use who have accepted each other: the highest that both speak.
-func Version(own, other Hello) uint8 { return min(own.MaxVersion, other.MaxVersion) }
+// Version returns the frame version that two nodes use after a successful handshake: the highest
+// that both support.
+func Version(local, remote Hello) uint8 { return min(local.MaxVersion, remote.MaxVersion) }
 
-// WithVersions returns the same hello with the frame versions of this build in place of those that are zero.
+// WithVersions returns a copy of h in which a zero MinVersion or MaxVersion is set to this build's
+// value.
 func (h Hello) WithVersions() Hello {
 	if h.MinVersion == 0 {
 		h.MinVersion = MinVersion

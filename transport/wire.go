@@ -8,38 +8,40 @@ import (
 	"github.com/drossel-dev/drossel/bucket/wire"
 )
 
-// ErrFrame is wrapped when a frame cannot be decoded: it was cut, or its sender does not speak this protocol. The
-// stream is of no further use.
+// ErrFrame is wrapped when a frame is truncated or does not follow this protocol. The stream must
+// then be closed.
 var ErrFrame = errors.New("malformed frame")
 
 // frameType is the first byte of every frame.
 type frameType byte
 
 const (
-	typeHello   frameType = 1
-	typeRefusal frameType = 2
-	typeProof   frameType = 3
-	typeChecks  frameType = 4
-	typeAnswers frameType = 5
-	typeCall    frameType = 6
-	typeReply   frameType = 7
-	typeLeases  frameType = 8
-	typeGrants  frameType = 9
-	typeWord    frameType = 10
-	typeHolds   frameType = 11
-	typeTickets frameType = 12
-	typeTurns   frameType = 13
+	typeHello     frameType = 1
+	typeRefusal   frameType = 2
+	typeProof     frameType = 3
+	typeChecks    frameType = 4
+	typeAnswers   frameType = 5
+	typeCall      frameType = 6
+	typeReply     frameType = 7
+	typeLeases    frameType = 8
+	typeGrants    frameType = 9
+	typeOwnership frameType = 10
+	typeHolds     frameType = 11
+	typeTickets   frameType = 12
+	typeTurns     frameType = 13
 )
 
-// reader reads a frame.
+// reader decodes the fields of a frame.
 type reader struct{ wire.Reader }
 
-func open(frame []byte, want frameType) reader {
+// newReader returns a reader positioned after the type byte. The reader fails if the type is not
+// want.
+func newReader(frame []byte, want frameType) reader {
 	r := reader{wire.New(frame, ErrFrame)}
 	if len(frame) == 0 {
 		r.Fail("empty")
 	} else if got := frameType(r.Byte()); got != want {
-		r.Fail("type %d where %d was due", got, want)
+		r.Fail("got frame type %d, want %d", got, want)
 	}
 	return r
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestCellsGolden(t *testing.T) {
+func TestGoldenCounterOperations(t *testing.T) {
 	checks, answers := ChecksFrame{Checks: []Check{{Number: 5, Cells: "ab"}}}, AnswersFrame{1, []Answer{{Number: 5, Status: Applied, Cells: "cd"}}}
 	sent, back := AppendChecks(nil, &checks), AppendAnswers(nil, &answers)
 	const want = "04" + "0000000000000000" + "00" + "81" + "00000000000000000000000000000000" + "05000000" + "00026162" + " " + "0501" + "0605026364"

@@ -7,20 +7,22 @@ import (
 	"github.com/drossel-dev/drossel/bucket/wire"
 )
 
-// Entry is an entry of the limits store on its way: what a key has in place of the limits of its policy.
+// An Entry is a per-key override in transit. An override replaces the limits of the key's policy.
 type Entry struct {
 	ID bucket.ID
-	// Number orders the entries of a key. In SetEntries 0 is an order to be numbered by the owner. In GetEntries, and of a key that has
-	// none in the reply, there is neither number nor text.
+	// Number is the version of the key's override. In a SetEntries call, 0 asks the owner to assign
+	// the next version. Number and Text are both empty in a GetEntries call, and in the reply for a
+	// key without an override.
 	Number uint64
-	// Text is at most MaxEntryBytes; "" if the entry was removed.
+	// Text is the encoded override, at most MaxEntryBytes long, or "" if the override was removed.
 	Text string
 }
 
-// MaxEntryBytes bounds the text of an entry, as in bucket/table.
+// MaxEntryBytes is the maximum length of Entry.Text. It matches the limit in bucket/table.
 const MaxEntryBytes = 2 << 10
 
-// FitEntries says how many of the first entries fit into a call: at least one, unless there are none.
+// FitEntries returns how many of the leading entries fit into one call. The result is at least 1
+// unless entries is empty.
 func FitEntries(entries []Entry) (n int) {
 	const head = 16 + binary.MaxVarintLen64 + binary.MaxVarintLen16
 	for size := 0; n < len(entries); n++ {
@@ -41,7 +43,7 @@ func AppendEntries(b []byte, entries []Entry) []byte {
 	return b
 }
 
-// DecodeEntries reads all entries of a body. The error wraps ErrFrame.
+// DecodeEntries decodes the entries in the body of a call or reply. Any error wraps ErrFrame.
 func DecodeEntries(body []byte) (entries []Entry, err error) {
 	r := reader{wire.New(body, ErrFrame)}
 	for r.Left() > 0 && r.Err() == nil {
@@ -50,26 +52,27 @@ func DecodeEntries(body []byte) (entries []Entry, err error) {
 	return entries, r.End()
 }
 
-// EntryResult is what has become of an entry at the node that it was sent to.
+// EntryResult is the outcome of sending one Entry in a SetEntries call.
 type EntryResult struct {
-	// Number is that of the entry that counts, now or since before; 0 if Status is not EntrySet.
+	// Number is the version of the override now in effect, or 0 if Status is not EntrySet.
 	Number uint64
 	Status EntryStatus
-	// Kept says that it will outlive the node, and Copied that another node has a copy.
+	// Kept reports that the override is persisted, and Copied that it is replicated to another
+	// node.
 	Kept, Copied bool
 }
 
-// EntryStatus says whether a node has taken an entry.
+// EntryStatus reports whether a node accepted an Entry.
 type EntryStatus uint8
 
 const (
-	// EntrySet: it counts, or a newer one does.
+	// EntrySet means that the override, or a newer one, is in effect.
 	EntrySet EntryStatus = iota
-	// EntryNotOwner: the node does not decide for the key.
+	// EntryNotOwner means that the node does not own the key.
 	EntryNotOwner
-	// EntryFull: there is no memory for one more.
+	// EntryFull means that the node has no memory for another override.
 	EntryFull
-	entryStatuses
+	numEntryStatuses
 )
 
 const (
@@ -92,7 +95,7 @@ func AppendEntryResults(b []byte, results []EntryResult) []byte {
 	return b
 }
 
-// DecodeEntryResults reads all results of a body. The error wraps ErrFrame.
+// DecodeEntryResults decodes the reply to a SetEntries call. Any error wraps ErrFrame.
 func DecodeEntryResults(body []byte) (results []EntryResult, err error) {
 	r := reader{wire.New(body, ErrFrame)}
 	for r.Left() > 0 && r.Err() == nil {
@@ -101,8 +104,8 @@ func DecodeEntryResults(body []byte) (results []EntryResult, err error) {
 			Number: r.Uvarint(), Status: EntryStatus(flags &^ (entryKept | entryCopied)),
 			Kept: flags&entryKept != 0, Copied: flags&entryCopied != 0,
 		}
-		if e.Status >= entryStatuses {
-			r.Fail("the result of an entry is out of range")
+		if e.Status >= numEntryStatuses {
+			r.Fail("override status out of range")
 		}
 		results = append(results, e)
 	}

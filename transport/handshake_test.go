@@ -221,7 +221,7 @@ func TestHandshakeRefusesUnknownKind(t *testing.T) {
 	// The side that was dialed repeats the kind; if it says another, the dialer refuses it.
 	answer := hello("n2x")
 	answer.Kind = Bulk
-	s := &script{frames: [][]byte{appendHello(nil, answer, nonce())}}
+	s := &script{frames: [][]byte{appendHello(nil, answer, newNonce())}}
 	_, err := Open(s, hello("n1x"), []byte("secret"))
 	if !errors.Is(err, ErrRefused) ||
 		!strings.Contains(err.Error(), "checks") || !strings.Contains(err.Error(), "bulk") {

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestEntriesRoundTrip(t *testing.T) {
+func TestOverridesRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := rapid.SliceOf(rapid.Custom(func(t *rapid.T) Entry {
 			return Entry{anyID().Draw(t, "id"), rapid.Uint64().Draw(t, "number"), rapid.StringN(0, 100, MaxEntryBytes).Draw(t, "text")}
@@ -21,7 +21,7 @@ func TestEntriesRoundTrip(t *testing.T) {
 		}
 		results := rapid.SliceOf(rapid.Custom(func(t *rapid.T) EntryResult {
 			return EntryResult{
-				rapid.Uint64().Draw(t, "number"), EntryStatus(rapid.IntRange(0, int(entryStatuses)-1).Draw(t, "status")),
+				rapid.Uint64().Draw(t, "number"), EntryStatus(rapid.IntRange(0, int(numEntryStatuses)-1).Draw(t, "status")),
 				rapid.Bool().Draw(t, "kept"), rapid.Bool().Draw(t, "copied"),
 			}
 		})).Draw(t, "results")
@@ -32,7 +32,7 @@ func TestEntriesRoundTrip(t *testing.T) {
 	})
 }
 
-func TestEntriesMalformed(t *testing.T) {
+func TestOverridesMalformed(t *testing.T) {
 	long := Entry{Text: strings.Repeat("x", MaxEntryBytes+1)}
 	for name, body := range map[string][]byte{
 		"ends in an id":   make([]byte, 15),

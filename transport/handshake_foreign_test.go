@@ -11,8 +11,8 @@ type handshake func(Stream, Hello, []byte) (Hello, error)
 var bothSides = map[string]handshake{"open": Open, "accept": Accept}
 
 // Whoever speaks another protocol is turned away by the first frame.
-func TestHandshakeWithAStranger(t *testing.T) {
-	whole := appendHello(nil, hello("n3x"), nonce())
+func TestHandshakeWithForeignProtocol(t *testing.T) {
+	whole := appendHello(nil, hello("n3x"), newNonce())
 	for name, first := range map[string][]byte{
 		"nothing":          {},
 		"HTTP/2":           []byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"),
@@ -42,7 +42,7 @@ func TestHandshakeWithALaterHello(t *testing.T) {
 	later := hello("n1x")
 	later.MaxVersion = MaxVersion + 1
 	accepted := side(Accept, b, hello("n2x"), "secret")
-	sent := append(appendHello(nil, later, nonce()), "a field of a later version"...)
+	sent := append(appendHello(nil, later, newNonce()), "a field of a later version"...)
 	a.Send(sent)
 	answer, err := a.Recv()
 	if err != nil {
