@@ -153,8 +153,8 @@ var anyDecision = rapid.Custom(func(t *rapid.T) policy.Decision {
 	return d
 })
 
-// TestClientCarriesAll: a request arrives as it was asked, and its decision comes back as it was made.
-func TestClientCarriesAll(t *testing.T) {
+// TestClientSendsAllFields: a request arrives as it was asked, and its decision comes back as it was made.
+func TestClientSendsAllFields(t *testing.T) {
 	s := newStation(t, "127.0.0.1:0", "n1")
 	c := dialed(t, api.ClientConfig{Endpoints: []string{s.addr}, Deadline: time.Minute})
 	rapid.Check(t, func(t *rapid.T) {
@@ -182,7 +182,7 @@ func TestClientCarriesAll(t *testing.T) {
 		t.Error("the request was changed")
 	}
 	for text, req := range map[string]policy.Request{
-		"write it into a policy": {Limit: &bucket.Limit{Algorithm: bucket.FixedWindow, Count: 1, Per: 1, Burst: 1}},
+		"define it in a policy":  {Limit: &bucket.Limit{Algorithm: bucket.FixedWindow, Count: 1, Per: 1, Burst: 1}},
 		`attribute "\xff"`:       {Attributes: map[string]string{"\xff": "a"}},
 		"Policy is not UTF-8":    {Policy: "\xff"},
 		`unit "\xff"`:            {Costs: map[string]int64{"\xff": 1}},
@@ -321,8 +321,8 @@ func (plainToken) GetRequestMetadata(context.Context, ...string) (map[string]str
 }
 func (plainToken) RequireTransportSecurity() bool { return true }
 
-// TestClientSpreads: nodes are asked in turn; one that ends, or takes no checks, is asked no more, and again when it does.
-func TestClientSpreads(t *testing.T) {
+// TestClientBalancesChecks: nodes are asked in turn; one that ends, or takes no checks, is asked no more, and again when it does.
+func TestClientBalancesChecks(t *testing.T) {
 	a, b := newStation(t, "127.0.0.1:0", "a"), newStation(t, "127.0.0.1:0", "b")
 	c := dialed(t, api.ClientConfig{Endpoints: []string{a.addr, b.addr}, Deadline: 10 * time.Second, Fallback: api.FallbackError})
 	ready(t, c, 2)
@@ -411,8 +411,8 @@ func TestClientFallback(t *testing.T) {
 	}
 }
 
-// TestClientNotTwice: a check whose answer was lost is not asked of another node: it may have been charged.
-func TestClientNotTwice(t *testing.T) {
+// TestClientDoesNotRetryLostChecks: a check whose answer was lost is not asked of another node: it may have been charged.
+func TestClientDoesNotRetryLostChecks(t *testing.T) {
 	a, b := newStation(t, "127.0.0.1:0", "a"), newStation(t, "127.0.0.1:0", "b")
 	hang := make(chan struct{})
 	for _, s := range []*station{a, b} {
@@ -468,8 +468,8 @@ func TestClientGivesUp(t *testing.T) {
 	}
 }
 
-// TestClientByName: a name stands for all its addresses.
-func TestClientByName(t *testing.T) {
+// TestClientResolvesDNS: a name stands for all its addresses.
+func TestClientResolvesDNS(t *testing.T) {
 	s := newStation(t, "127.0.0.1:0", "n1")
 	_, port, _ := net.SplitHostPort(s.addr)
 	c := dialed(t, api.ClientConfig{Endpoints: []string{"dns:///localhost:" + port}, Deadline: time.Minute})

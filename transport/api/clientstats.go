@@ -2,28 +2,36 @@ package api
 
 import "sync/atomic"
 
-// ClientStats are what a Client has done so far.
+// ClientStats holds the cumulative counters of a Client.
 type ClientStats struct {
-	// Checks are all, Batches the calls that they went in.
+	// Checks counts all checks, and Batches the calls that carried them.
 	Checks, Batches uint64
-	// ByLease are the checks that the client has decided itself, and LeaseCalls its calls about leases.
+	// ByLease counts the checks that the client decided locally, and LeaseCalls its calls to manage
+	// leases.
 	ByLease, LeaseCalls uint64
-	// Reservations are the calls about reservations, and Repeats how often one of them was made again, at the same node or another.
+	// Reservations counts reservation calls, and Repeats their retries at the same or another node.
 	Reservations, Repeats uint64
-	// ByFallback are the checks and reservations that no node has decided, and Errors the calls without an answer: wrong ones, and those whose caller left.
+	// ByFallback counts the checks and reservations that no node decided. Errors counts the calls
+	// that failed, because they were invalid or the caller gave up.
 	ByFallback, Errors uint64
-	// Endpoints are the nodes that are known, and Ready those of them that can be asked now.
+	// Endpoints is the number of known nodes, and Ready the number that are connected and serving.
 	Endpoints, Ready int
 }
 
-type clientCounts struct{ checks, batches, byLease, leaseCalls, reservations, repeats, byRule, errors atomic.Uint64 }
+type clientCounts struct {
+	checks, batches, byLease, leaseCalls atomic.Uint64
+	reservations, repeats                atomic.Uint64
+	byFallback, errors                   atomic.Uint64
+}
 
-// Stats returns the counts so far.
+// Stats returns a snapshot of the client's counters.
 func (c *Client) Stats() ClientStats {
 	n := &c.counts
 	s := ClientStats{
-		Checks: n.checks.Load(), Batches: n.batches.Load(), Reservations: n.reservations.Load(), Repeats: n.repeats.Load(),
-		ByFallback: n.byRule.Load(), Errors: n.errors.Load(), ByLease: n.byLease.Load(), LeaseCalls: n.leaseCalls.Load(),
+		Checks: n.checks.Load(), Batches: n.batches.Load(),
+		ByLease: n.byLease.Load(), LeaseCalls: n.leaseCalls.Load(),
+		Reservations: n.reservations.Load(), Repeats: n.repeats.Load(),
+		ByFallback: n.byFallback.Load(), Errors: n.errors.Load(),
 	}
 	s.Checks += s.ByLease
 	c.mu.Lock()

@@ -18,10 +18,11 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// message returns the message that asks for a request, and shares nothing with it. The error wraps policy.ErrInvalid: of what a node would
-// take, only limits other than token buckets, names that are not UTF-8, and priorities of more than 32 bits can't be sent. Values of attributes
-// are sent as door.Text has them.
-func message(req *policy.Request) (*drosselv1.CheckRequest, error) {
+// requestToProto converts req to a message that shares no memory with it. Attribute values are
+// escaped with door.Text. Three things that a node accepts cannot be sent: an inline limit that is
+// not a token bucket, a name that is not UTF-8, and a priority beyond 32 bits. The error for these
+// wraps policy.ErrInvalid.
+func requestToProto(req *policy.Request) (*drosselv1.CheckRequest, error) {
 	if !utf8.ValidString(req.Policy) {
 		return nil, fmt.Errorf("%w: Policy is not UTF-8", policy.ErrInvalid)
 	}
@@ -38,7 +39,8 @@ func message(req *policy.Request) (*drosselv1.CheckRequest, error) {
 		}
 	}
 	if req.Priority != int(int32(req.Priority)) {
-		return nil, fmt.Errorf("%w: Priority is %d, want %d to %d", policy.ErrInvalid, req.Priority, math.MinInt32, math.MaxInt32)
+		return nil, fmt.Errorf("%w: Priority is %d, want %d to %d",
+			policy.ErrInvalid, req.Priority, math.MinInt32, math.MaxInt32)
 	}
 	out := &drosselv1.CheckRequest{
 		Policy: req.Policy, Attributes: attributes, Costs: maps.Clone(req.Costs), Priority: int32(req.Priority),
@@ -68,35 +70,38 @@ func message(req *policy.Request) (*drosselv1.CheckRequest, error) {
 	}
 	if l := req.Limit; l != nil {
 		if l.Algorithm != bucket.TokenBucket {
-			return nil, fmt.Errorf("%w: a %v in Limit can't be sent: write it into a policy", policy.ErrInvalid, l.Algorithm)
+			return nil, fmt.Errorf("%w: a %v in Limit cannot be sent: define it in a policy",
+				policy.ErrInvalid, l.Algorithm)
 		}
 		out.Limit = &drosselv1.Limit{Rate: policy.FormatRate(*l), Burst: proto.Int64(l.Burst)}
 	}
 	return out, nil
 }
 
-// sizeOf returns how much of a call a message takes. The error, which wraps policy.ErrInvalid, is that it is too large for any.
-func sizeOf(msg *drosselv1.CheckRequest) (int, error) {
-	size := proto.Size(msg) + 8 // its tag and length
-	if size > maxCall {
-		return 0, fmt.Errorf("%w: the request has %d bytes, want at most %d", policy.ErrInvalid, size, maxCall)
+// sizeInBatch returns the number of bytes that msg adds to a batch. The error wraps
+// policy.ErrInvalid if msg is too large for any call.
+func sizeInBatch(msg *drosselv1.CheckRequest) (int, error) {
+	size := proto.Size(msg) + 8 // allow for the field's tag and length
+	if size > maxCallBytes {
+		return 0, fmt.Errorf("%w: the request has %d bytes, want at most %d", policy.ErrInvalid, size, maxCallBytes)
 	}
 	return size, nil
 }
 
-// read returns what a node has answered to one check.
-func read(r *drosselv1.Result) (policy.Decision, error) {
+// resultFromProto converts one result of a batch.
+func resultFromProto(r *drosselv1.Result) (policy.Decision, error) {
 	if e := r.GetError(); e != nil {
-		return policy.Decision{}, refusal(codes.Code(e.GetCode()), e.GetMessage())
+		return policy.Decision{}, errorFromStatus(codes.Code(e.GetCode()), e.GetMessage())
 	}
 	if r.GetDecision() == nil {
 		return policy.Decision{}, errUndecided
 	}
-	return decided(r.GetDecision())
+	return decisionFromProto(r.GetDecision())
 }
 
-// refusal returns the error that a node has answered with. If the node itself is to blame, it is errUndecided.
-func refusal(code codes.Code, message string) error {
+// errorFromStatus converts a node's gRPC status to an error of package policy. It returns
+// errUndecided for other codes, such as an internal error of the node.
+func errorFromStatus(code codes.Code, message string) error {
 	switch code {
 	case codes.InvalidArgument:
 		return policy.ErrorFromText(policy.ErrInvalid, message)
@@ -108,11 +113,12 @@ func refusal(code codes.Code, message string) error {
 	return errUndecided
 }
 
-// errAnswer is wrapped by the error about an answer that no node gives.
-var errAnswer = errors.New("not the answer of a node")
+// errMalformed is wrapped by errors about a response that a correct node never sends.
+var errMalformed = errors.New("malformed response")
 
-// decided reads a decision. An error wraps errUndecided, for nobody knows what was meant.
-func decided(in *drosselv1.Decision) (policy.Decision, error) {
+// decisionFromProto converts and validates a decision. Any error wraps errUndecided, so the
+// Fallback applies.
+func decisionFromProto(in *drosselv1.Decision) (policy.Decision, error) {
 	d := policy.Decision{
 		Allowed:      in.GetAllowed(),
 		Degraded:     in.GetDegraded(),
@@ -128,27 +134,145 @@ func decided(in *drosselv1.Decision) (policy.Decision, error) {
 		Node:         in.GetNode(),
 	}
 	if by := in.GetDecidedBy(); drosselv1.DecidedBy_name[int32(by)] != "" {
-		d.DecidedBy = policy.DecidedBy(by) // the numbers are the same
+		d.DecidedBy = policy.DecidedBy(by) // the enums have the same values
 	}
 	if r := in.GetRefusal(); r != 0 && drosselv1.Refusal_name[int32(r)] != "" {
 		d.Refusal = policy.Refusal(r)
 	}
-	_ = d.Denial.UnmarshalText([]byte(in.GetDenial())) // the decision counts without it
+	_ = d.Denial.UnmarshalText([]byte(in.GetDenial())) // the decision is valid without a denial ID
 	wait := in.GetRetryAfter()
 	if d.Allowed {
 		wait = in.GetWait()
 	}
-	for _, of := range []struct {
+	for _, field := range []struct {
 		into *time.Duration
 		from *durationpb.Duration
-	}{{&d.RetryAfter, wait}, {&d.ResetAfter, in.GetResetAfter()}, {&d.Window, in.GetWindow()}, {&d.Waited, in.GetWaited()}} {
-		if of.from != nil && (of.from.CheckValid() != nil || of.from.AsDuration() < 0) {
-			return policy.Decision{}, fmt.Errorf("%w: %w: a time of %v", errUndecided, errAnswer, of.from)
+	}{
+		{&d.RetryAfter, wait}, {&d.ResetAfter, in.GetResetAfter()},
+		{&d.Window, in.GetWindow()}, {&d.Waited, in.GetWaited()},
+	} {
+		if field.from != nil && (field.from.CheckValid() != nil || field.from.AsDuration() < 0) {
+			return policy.Decision{}, fmt.Errorf("%w: %w: invalid duration %v", errUndecided, errMalformed, field.from)
 		}
-		*of.into = of.from.AsDuration()
+		*field.into = field.from.AsDuration()
 	}
 	if d.Limit < 0 || d.Remaining < 0 {
-		return policy.Decision{}, fmt.Errorf("%w: %w: %d of %d are left", errUndecided, errAnswer, d.Remaining, d.Limit)
+		return policy.Decision{}, fmt.Errorf("%w: %w: remaining is %d of %d",
+			errUndecided, errMalformed, d.Remaining, d.Limit)
 	}
 	return d, nil
+}
+
+// requestFromProto converts and validates a check request. The result shares the message's maps.
+// The error wraps policy.ErrInvalid and names the field.
+func requestFromProto(in *drosselv1.CheckRequest) (policy.Request, error) {
+	req := policy.Request{
+		Policy:     in.GetPolicy(),
+		Attributes: in.GetAttributes(),
+		Cost:       in.GetCost(),
+		Costs:      in.GetCosts(),
+		Priority:   int(in.GetPriority()),
+		CheckOnly:  in.GetCheckOnly(),
+		Refund:     in.GetRefund(),
+		ID:         string(in.GetRequestId()),
+	}
+	if err := door.Bounded(req.Attributes); err != nil {
+		return policy.Request{}, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
+	}
+	if ago := in.GetAgo(); ago != nil {
+		if err := ago.CheckValid(); err != nil {
+			return policy.Request{}, fmt.Errorf("%w: ago: %w", policy.ErrInvalid, err)
+		}
+		req.Ago = ago.AsDuration()
+	}
+	if wait := in.GetMaxWait(); wait != nil {
+		err := wait.CheckValid()
+		if err != nil {
+			return policy.Request{}, fmt.Errorf("%w: max_wait: %w", policy.ErrInvalid, err)
+		}
+		if req.MaxWait, err = door.MaxWait(wait.AsDuration()); err != nil {
+			return policy.Request{}, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
+		}
+	}
+	if in.GetKey() != nil { // use Parts, where an empty key differs from an absent one
+		req.Parts = []string{string(in.GetKey())}
+	}
+	if len(in.GetParts()) > 0 {
+		if req.Parts != nil {
+			return policy.Request{}, fmt.Errorf("%w: key and parts are mutually exclusive", policy.ErrInvalid)
+		}
+		for _, part := range in.GetParts() {
+			req.Parts = append(req.Parts, string(part))
+		}
+	}
+	if in != nil && in.Cost != nil && *in.Cost == 0 {
+		req.CheckOnly = true
+	}
+	if l := in.GetLimit(); l != nil {
+		limit, err := limitFromProto(l)
+		if err != nil {
+			return policy.Request{}, err
+		}
+		req.Limit = &limit
+	}
+	return req, nil
+}
+
+// limitFromProto converts and validates an inline limit.
+func limitFromProto(in *drosselv1.Limit) (bucket.Limit, error) {
+	limit, err := policy.ParseRate(in.GetRate())
+	if err != nil {
+		return bucket.Limit{}, fmt.Errorf("%w: limit.rate: %w", policy.ErrInvalid, err)
+	}
+	if in.Burst != nil {
+		limit.Burst = in.GetBurst()
+	}
+	if err := limit.Validate(); err != nil {
+		return bucket.Limit{}, fmt.Errorf("%w: limit.burst: %w", policy.ErrInvalid, err)
+	}
+	return limit, nil
+}
+
+// decisionToProto converts d to its message.
+func decisionToProto(d policy.Decision) *drosselv1.Decision {
+	alloc := new(struct { // one allocation for the message and the durations that are always set
+		drosselv1.Decision
+		resetAfter, window durationpb.Duration
+	})
+	out := &alloc.Decision
+	*out = drosselv1.Decision{
+		Allowed:    d.Allowed,
+		Limit:      d.Limit,
+		Remaining:  d.Remaining,
+		ResetAfter: setDuration(&alloc.resetAfter, d.ResetAfter),
+		Never:      d.Never,
+		Refills:    d.Refills,
+		LimitName:  d.LimitName,
+		Policy:     d.Policy,
+		DecidedBy:  drosselv1.DecidedBy(d.DecidedBy), // the enums have the same values
+		Degraded:   d.Degraded,
+		Node:       d.Node,
+		Window:     setDuration(&alloc.window, d.Window),
+		Overage:    d.Overage,
+		Unit:       d.Unit,
+		Denial:     d.Denial.String(),
+		Refusal:    drosselv1.Refusal(d.Refusal),
+
+		ShadowDenied: d.ShadowDenied,
+	}
+	if !d.Allowed && !d.Never {
+		out.RetryAfter = durationpb.New(d.RetryAfter)
+	}
+	if d.Wait() > 0 {
+		out.Wait = durationpb.New(d.Wait())
+	}
+	if d.Waited > 0 {
+		out.Waited = durationpb.New(d.Waited)
+	}
+	return out
+}
+
+func setDuration(in *durationpb.Duration, d time.Duration) *durationpb.Duration {
+	in.Seconds, in.Nanos = int64(d/time.Second), int32(d%time.Second)
+	return in
 }

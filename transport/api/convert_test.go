@@ -18,7 +18,7 @@ func TestMessageIsACopy(t *testing.T) {
 		Attributes: map[string]string{"a": "1"}, Costs: map[string]int64{"tokens": 1}, Cost: 3,
 		Limit: &bucket.Limit{Count: 1, Per: time.Second, Burst: 5},
 	}
-	got, err := message(&req)
+	got, err := requestToProto(&req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestErrorsArrive(t *testing.T) {
 		{none, policy.ErrUnknownPolicy}, {none, policy.ErrNoPolicies}, {missing, policy.ErrInvalid}, {missing, policy.ErrMissingKey},
 		{parts, policy.ErrMismatch}, {policy.ErrUnavailable, policy.ErrUnavailable},
 	} {
-		if _, err := read(failed(tt.err)); !errors.Is(err, tt.wraps) || err.Error() != tt.err.Error() {
+		if _, err := resultFromProto(errorResult(tt.err)); !errors.Is(err, tt.wraps) || err.Error() != tt.err.Error() {
 			t.Errorf("%v arrives as %v, which does not wrap %q", tt.err, err, tt.wraps)
 		}
 	}
@@ -64,7 +64,7 @@ func FuzzReadAnswer(f *testing.F) {
 		if proto.Unmarshal(b, &in) != nil {
 			return
 		}
-		d, err := read(&in)
+		d, err := resultFromProto(&in)
 		if err != nil {
 			if !errors.Is(err, errUndecided) && !errors.Is(err, policy.ErrInvalid) && !errors.Is(err, policy.ErrUnknownPolicy) &&
 				!errors.Is(err, policy.ErrUnavailable) {

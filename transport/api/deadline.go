@@ -6,14 +6,14 @@ import (
 )
 
 const (
-	// defaultDeadline is above that of the nodes, so that the policy's on_unreachable decides when an
-	// owner is slow, and not the client's Fallback.
+	// defaultDeadline exceeds the nodes' deadline, so that a slow owner triggers the policy's
+	// on_unreachable and not the client's Fallback.
 	defaultDeadline = 300 * time.Millisecond
 	// defaultDownDeadline keeps an outage of the limiter from slowing down every request.
 	defaultDownDeadline = 20 * time.Millisecond
 )
 
-// deadline returns how long a call that begins now waits for a node.
+// deadline returns the timeout for a call that starts now.
 func (c *Client) deadline() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -28,10 +28,10 @@ func (c *Client) deadlineLocked(now time.Time) time.Duration {
 	return c.downDeadline
 }
 
-// isDown reports whether no answer is expected of the endpoint now.
+// isDown reports whether the endpoint has failed to connect or is backing off.
 func (e *endpoint) isDown(now time.Time) bool {
 	if !e.ready {
 		return !now.Before(e.readyBy)
 	}
-	return e.rest > 0 && now.Before(e.restsTo)
+	return e.backoff > 0 && now.Before(e.backoffUntil)
 }

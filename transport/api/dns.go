@@ -7,18 +7,19 @@ import (
 	"time"
 )
 
-// How often a name is looked up depends on how many of its nodes answer: they may have been replaced.
+// A name is resolved more often while its nodes are down, because they may have been replaced.
 const (
 	lookUpIfAllUp    = 30 * time.Second
 	lookUpIfSomeDown = 5 * time.Second
 	lookUpIfAllDown  = time.Second
 )
 
-// follow keeps the endpoints of name, a HOST:PORT, equal to its addresses until the client is closed.
-func (c *Client) follow(name string, lookUp func(ctx context.Context, host string) ([]string, error)) {
-	host, port, _ := net.SplitHostPort(name) // target has validated it
+// watchDNS keeps the endpoints of name, a HOST:PORT, in sync with its DNS records until the client
+// is closed.
+func (c *Client) watchDNS(name string, lookUp func(ctx context.Context, host string) ([]string, error)) {
+	host, port, _ := net.SplitHostPort(name) // validated by parseTarget
 	for failing := false; ; {
-		ctx, cancel := context.WithTimeout(c.life, lookUpIfAllUp)
+		ctx, cancel := context.WithTimeout(c.ctx, lookUpIfAllUp)
 		ips, err := lookUp(ctx, host)
 		cancel()
 		if err == nil {
@@ -26,15 +27,15 @@ func (c *Client) follow(name string, lookUp func(ctx context.Context, host strin
 			for _, ip := range ips {
 				addrs = append(addrs, net.JoinHostPort(ip, port))
 			}
-			c.change(name, addrs)
-		} else if !failing && c.life.Err() == nil {
-			c.cfg.Logger.Warn("the name of the nodes could not be looked up, so the known addresses stay in use; "+
+			c.setAddresses(name, addrs)
+		} else if !failing && c.ctx.Err() == nil {
+			c.cfg.Logger.Warn("DNS lookup failed, keeping the known node addresses; "+
 				"check the name and the DNS server", "name", host, "err", err)
 		}
 		failing = err != nil
 		for waited := time.Duration(0); waited < c.lookUpInterval(name); waited += lookUpIfAllDown {
 			select {
-			case <-c.life.Done():
+			case <-c.ctx.Done():
 				return
 			case <-time.After(lookUpIfAllDown):
 			}
@@ -48,7 +49,7 @@ func (c *Client) lookUpInterval(name string) time.Duration {
 	var up, down bool
 	for _, e := range c.endpoints {
 		if e.name == name {
-			up, down = up || e.isWell(), down || !e.isWell()
+			up, down = up || e.isHealthy(), down || !e.isHealthy()
 		}
 	}
 	switch {
@@ -60,32 +61,33 @@ func (c *Client) lookUpInterval(name string) time.Duration {
 	return lookUpIfAllUp
 }
 
-// change replaces the endpoints of a name with those of addrs.
-func (c *Client) change(name string, addrs []string) {
+// setAddresses replaces the endpoints of name with addrs. A removed endpoint is closed once its
+// calls have finished.
+func (c *Client) setAddresses(name string, addrs []string) {
 	var idle []*endpoint
-	known := map[string]bool{}
+	seen := map[string]bool{}
 	c.mu.Lock()
 	c.endpoints = slices.DeleteFunc(c.endpoints, func(e *endpoint) bool {
 		if e.name != name {
 			return false
 		}
-		known[e.addr] = true
-		if e.leaves = !slices.Contains(addrs, e.addr); e.closes() {
+		seen[e.addr] = true
+		if e.removed = !slices.Contains(addrs, e.addr); e.isDrained() {
 			idle = append(idle, e)
 		}
-		return e.leaves
+		return e.removed
 	})
 	c.mu.Unlock()
 	for _, e := range idle {
 		e.close()
 	}
 	for _, addr := range addrs {
-		if known[addr] {
+		if seen[addr] {
 			continue
 		}
-		known[addr] = true
-		if err := c.add(addr, name); err != nil {
-			c.cfg.Logger.Warn("a node can't be asked; check its address", "endpoint", addr, "err", err)
+		seen[addr] = true
+		if err := c.addEndpoint(addr, name); err != nil {
+			c.cfg.Logger.Warn("cannot connect to a node; check its address", "endpoint", addr, "err", err)
 		}
 	}
 }

@@ -1,13 +1,16 @@
-// Package api serves the native API, drossel.v1.RateLimiter, over gRPC, and asks for it: Register is for nodes, and Dial for programs that are
-// none.
+// Package api implements the server and the client of the native gRPC API, drossel.v1. Nodes serve
+// it with Register, and programs outside the cluster call it with Dial.
 //
-// The server turns messages into requests and decisions into messages, and errors into status codes; the messages themselves
-// are in drosselv1. A denial is an answer, never an RPC error. Messages are received up to gRPC's default of 4 MiB,
-// unless the server is made with another limit: room for 1,000 checks whose keys are all of the largest size. The client does the reverse,
-// over as many nodes as it is told of, with what it has to ask in as few calls as there may be.
+// The server converts between the messages of package drosselv1 and the types of package policy,
+// and maps errors to status codes. A denial is a response, never an RPC error. Unless the
+// grpc.Server sets another limit, it receives messages of up to 4 MiB, which is enough for 1,000
+// checks with keys of the maximum size.
 //
-// With ClientConfig.Leases the client decides its hot checks with tokens that owners lend it: keys.go finds these checks, holding.go decides one of
-// them, and leasing.go talks to the nodes.
+// The client balances checks over the configured nodes and batches them into as few calls as
+// possible. With ClientConfig.Leases it decides hot checks locally, with tokens leased from their
+// owners: hints.go detects hot checks, leaseentry.go decides them, and leasecache.go manages the
+// leases.
 //
-// It does not know policies, listen, or terminate TLS: whoever makes the grpc.Server does.
+// The package does not interpret policies. It leaves listening and TLS termination to the code that
+// creates the grpc.Server.
 package api

@@ -10,80 +10,92 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
-	_ "google.golang.org/grpc/health" // has a connection be ready only while the node says that it takes checks
+	_ "google.golang.org/grpc/health" // a connection is ready only while the node reports SERVING
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 )
 
-// endpoint is a node, as a client sees it.
+// An endpoint is the client's connection to one node, and its view of that node's health.
 type endpoint struct {
 	addr         string
-	name         string // HOST:PORT that stands for it; "" if it is configured by its address
+	name         string // the DNS name (HOST:PORT) that resolved to addr, or ""
 	conn         *grpc.ClientConn
 	checks       drosselv1.RateLimiterClient
 	reservations drosselv1.ReservationsClient
-	lines        lines
+	pool         connPool
 
-	// The client's lock guards:
-	number    uint16    // by which keys know it
-	node      string    // the name in its last answer
-	askedAt   time.Time // when the last call with checks was sent
-	fills     bool      // a call is about to leave, and takes along what waits then
-	underWay  int       // calls with checks
-	reserving int       // calls about reservations, and calls that wait
-	leaves    bool      // it is not asked any more, and closed when nothing is under way
-	ready     bool
-	readyBy   time.Time     // while it is not ready: until when it may still be connecting
-	rest      time.Duration // the last one
-	restsTo   time.Time
+	// The fields below are guarded by Client.mu.
+	number          uint16        // identifies the endpoint in key hints and lease entries
+	node            string        // node name from the last response
+	lastSentAt      time.Time     // when the last batch was sent
+	filling         bool          // a batch is about to be sent, and will pick up newly queued checks
+	batchesInFlight int           // batches in flight
+	callsInFlight   int           // reservation calls and queued calls in flight
+	removed         bool          // gone from DNS: gets no new calls, and is closed once idle
+	ready           bool          // connected and serving
+	readyBy         time.Time     // if not ready, it counts as connecting instead of down until then
+	backoff         time.Duration // current backoff, or 0 if the last call was answered
+	backoffUntil    time.Time
 }
 
 const (
-	// A node that has not answered in time is not asked for minRest, and each time for twice as long, up to maxRest.
-	minRest, maxRest = 100 * time.Millisecond, 5 * time.Second
-	// pingEvery is after how long a silent connection is pinged; one whose end has gone is noticed then.
-	pingEvery, pingTimeout = 20 * time.Second, 5 * time.Second
-	// minPing is how often a server lets clients ping.
-	minPing = 10 * time.Second
+	// An endpoint that times out is avoided for minBackoff. The backoff doubles with each further
+	// failure, up to maxBackoff.
+	minBackoff, maxBackoff = 100 * time.Millisecond, 5 * time.Second
+	// An idle connection is pinged every pingInterval to detect a dead peer.
+	pingInterval, pingTimeout = 20 * time.Second, 5 * time.Second
+	// minPingInterval is the shortest ping interval that a server permits.
+	minPingInterval = 10 * time.Second
 )
 
-// reconnect has a client try again within seconds to reach a node, however long that was away. By default gRPC waits up to two minutes.
-var reconnect = grpc.ConnectParams{
-	Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 2 * time.Second},
+// connectParams makes the client reconnect within seconds, however long a node was down. By default
+// gRPC backs off for up to two minutes.
+var connectParams = grpc.ConnectParams{
+	Backoff: backoff.Config{
+		BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 2 * time.Second,
+	},
 	MinConnectTimeout: 5 * time.Second,
 }
 
-// AllowPings is an option that a gRPC server needs if clients made by Dial ask it: they ping a silent connection, and by default gRPC ends
-// connections that are pinged more often than every five minutes.
+// AllowPings returns an option that a gRPC server needs in order to serve a Client. The client
+// pings idle connections, and by default gRPC closes a connection that is pinged more often than
+// every five minutes.
 func AllowPings() grpc.ServerOption {
-	return grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPing, PermitWithoutStream: true})
+	return grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: true})
 }
 
-// service has gRPC ask a node's health, which takes a balancer even where there is one address. A call whose fate is unknown is not repeated.
-const service = `{"loadBalancingConfig": [{"round_robin": {}}], "healthCheckConfig": {"serviceName": "drossel.v1.RateLimiter"}}`
+// serviceConfig enables health checking, which requires a load balancer even for a single address.
+// It sets no retry policy, because a call with an unknown outcome must not be repeated.
+const serviceConfig = `{"loadBalancingConfig": [{"round_robin": {}}], ` +
+	`"healthCheckConfig": {"serviceName": "drossel.v1.RateLimiter"}}`
 
-// target reads an endpoint as it is configured: an address, or a name that stands for several.
-func target(text string) (addr string, isName bool, err error) {
+// parseTarget parses an element of ClientConfig.Endpoints. isName reports whether it is a DNS name
+// to be expanded.
+func parseTarget(text string) (addr string, isName bool, err error) {
 	addr, isName = strings.CutPrefix(text, "dns:///")
 	_, _, err = net.SplitHostPort(addr)
 	return addr, isName, err
 }
 
-// add connects to one more node, which a name may stand for. It is the name that its certificate is for then.
-func (c *Client) add(addr, name string) error {
+// addEndpoint starts connecting to the node at addr. If addr was resolved from a DNS name, the
+// node's certificate is verified against that name.
+func (c *Client) addEndpoint(addr, name string) error {
 	creds := c.cfg.TLS
 	if creds == nil {
 		creds = insecure.NewCredentials()
 	}
 	options := []grpc.DialOption{
-		grpc.WithTransportCredentials(creds), grpc.WithDefaultServiceConfig(service), grpc.WithDisableServiceConfig(), grpc.WithDisableRetry(),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingEvery, Timeout: pingTimeout, PermitWithoutStream: true}),
-		grpc.WithConnectParams(reconnect), grpc.WithUserAgent("drossel-client"), grpc.WithIdleTimeout(0),
-		// With windows that adapt, gRPC sends a ping after nearly every answer.
-		grpc.WithStaticStreamWindowSize(maxCall), grpc.WithStaticConnWindowSize(maxCall),
+		grpc.WithTransportCredentials(creds),
+		grpc.WithDefaultServiceConfig(serviceConfig), grpc.WithDisableServiceConfig(), grpc.WithDisableRetry(),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{
+			Time: pingInterval, Timeout: pingTimeout, PermitWithoutStream: true,
+		}),
+		grpc.WithConnectParams(connectParams), grpc.WithUserAgent("drossel-client"), grpc.WithIdleTimeout(0),
+		// With dynamic flow-control windows, gRPC sends a ping after nearly every response.
+		grpc.WithStaticStreamWindowSize(maxCallBytes), grpc.WithStaticConnWindowSize(maxCallBytes),
 	}
-	//lint:ignore SA1019 who has set a name in the credentials still means it
+	//lint:ignore SA1019 a server name set in the credentials must still be honored
 	if name != "" && creds.Info().ServerName == "" {
 		options = append(options, grpc.WithAuthority(name))
 	}
@@ -97,11 +109,14 @@ func (c *Client) add(addr, name string) error {
 	if err != nil {
 		return err
 	}
-	e := &endpoint{addr: addr, name: name, conn: conn, checks: drosselv1.NewRateLimiterClient(conn), reservations: drosselv1.NewReservationsClient(conn)}
+	e := &endpoint{
+		addr: addr, name: name, conn: conn,
+		checks: drosselv1.NewRateLimiterClient(conn), reservations: drosselv1.NewReservationsClient(conn),
+	}
 	e.readyBy = time.Now().Add(c.cfg.Deadline)
-	e.lines.all = []*line{{conn: conn}}
-	e.lines.dial = func() (*grpc.ClientConn, error) {
-		return grpc.NewClient(conn.Target(), append(slices.Clip(options), grpc.WithIdleTimeout(idleLine))...)
+	e.pool.conns = []*pooledConn{{conn: conn}}
+	e.pool.dial = func() (*grpc.ClientConn, error) {
+		return grpc.NewClient(conn.Target(), append(slices.Clip(options), grpc.WithIdleTimeout(extraConnIdleTimeout))...)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -109,14 +124,14 @@ func (c *Client) add(addr, name string) error {
 		return conn.Close()
 	}
 	c.endpoints = append(c.endpoints, e)
-	c.numberLocked(e)
+	c.assignNumberLocked(e)
 	conn.Connect()
-	c.work.Go(func() { c.watch(e) }) // ends when the connection is closed
+	c.wg.Go(func() { c.watchState(e) }) // returns when the connection is closed
 	return nil
 }
 
-// watch notes if an endpoint can be asked.
-func (c *Client) watch(e *endpoint) {
+// watchState tracks the connection state of e, and reconnects if the connection goes idle.
+func (c *Client) watchState(e *endpoint) {
 	for state := e.conn.GetState(); state != connectivity.Shutdown; state = e.conn.GetState() {
 		ready := state == connectivity.Ready
 		c.mu.Lock()
@@ -131,40 +146,43 @@ func (c *Client) watch(e *endpoint) {
 		}
 		c.mu.Unlock()
 		if changed {
-			c.cfg.Logger.Info("a node can be asked, or no more", "endpoint", e.addr, "ready", ready)
+			c.cfg.Logger.Info("node readiness changed", "endpoint", e.addr, "ready", ready)
 		}
 		if state == connectivity.Idle {
 			e.conn.Connect()
 		}
-		if !e.conn.WaitForStateChange(c.life, state) {
+		if !e.conn.WaitForStateChange(c.ctx, state) {
 			return
 		}
 	}
 }
 
-// takes says whether an endpoint can be asked. After a rest it is asked once, to find out, and during it if it has to be.
-func (e *endpoint) takes(now time.Time, anyhow bool) bool {
+// canSend reports whether e can take another batch. After a backoff, e gets one call at a time as a
+// probe. lastResort allows that probe during the backoff too.
+func (e *endpoint) canSend(now time.Time, lastResort bool) bool {
 	switch {
 	case !e.ready:
 		return false
-	case e.rest == 0:
-		return e.underWay < window
+	case e.backoff == 0:
+		return e.batchesInFlight < maxBatchesInFlight
 	}
-	return e.underWay == 0 && (anyhow || !now.Before(e.restsTo))
+	return e.batchesInFlight == 0 && (lastResort || !now.Before(e.backoffUntil))
 }
 
-// rests notes how a call went, and says whether the endpoint is not asked for a while.
-func (e *endpoint) rests(now time.Time, err error, refused bool) bool {
-	if !refused && !isLate(err) {
-		e.rest = 0
+// updateBackoff records the outcome of a call, and reports whether e is now backing off.
+func (e *endpoint) updateBackoff(now time.Time, err error, refused bool) bool {
+	if !refused && !isTimeout(err) {
+		e.backoff = 0
 		return false
 	}
-	e.rest = min(max(minRest, 2*e.rest), maxRest)
-	e.restsTo = now.Add(e.rest)
+	e.backoff = min(max(minBackoff, 2*e.backoff), maxBackoff)
+	e.backoffUntil = now.Add(e.backoff)
 	return true
 }
 
-// closes says whether an endpoint that leaves has nothing under way any more.
-func (e *endpoint) closes() bool { return e.leaves && e.underWay == 0 && e.reserving == 0 }
+// isDrained reports whether e was removed and has no calls in flight, so that it can be closed.
+func (e *endpoint) isDrained() bool {
+	return e.removed && e.batchesInFlight == 0 && e.callsInFlight == 0
+}
 
-func (e *endpoint) close() { e.lines.close() }
+func (e *endpoint) close() { e.pool.close() }

@@ -30,14 +30,14 @@ func (s slow) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Re
 
 // TestConnections: clients come back to a node within seconds, and servers let them ping as often as they do.
 func TestConnections(t *testing.T) {
-	if longest := reconnect.Backoff.MaxDelay; longest > 3*time.Second || minPing >= pingEvery {
-		t.Errorf("a client may wait %v, and pings every %v where %v is allowed", longest, pingEvery, minPing)
+	if longest := connectParams.Backoff.MaxDelay; longest > 3*time.Second || minPingInterval >= pingInterval {
+		t.Errorf("a client may wait %v, and pings every %v where %v is allowed", longest, pingInterval, minPingInterval)
 	}
 }
 
-// TestNameChanges: a node that a name stands for no more is asked no more, but what it was asked is answered; one that is configured
+// TestDNSRecordsChange: a node that a name stands for no more is asked no more, but what it was asked is answered; one that is configured
 // by the same address stays.
-func TestNameChanges(t *testing.T) {
+func TestDNSRecordsChange(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -53,7 +53,7 @@ func TestNameChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.change("nodes:1", []string{addr, addr, "127.0.0.1:1"})
+	c.setAddresses("nodes:1", []string{addr, addr, "127.0.0.1:1"})
 	if n := c.Stats().Endpoints; n != 3 {
 		t.Errorf("%d endpoints, want 3", n)
 	}
@@ -66,7 +66,7 @@ func TestNameChanges(t *testing.T) {
 	c.mu.Lock()
 	e := c.endpoints[1]
 	c.mu.Unlock()
-	c.change("nodes:1", nil)
+	c.setAddresses("nodes:1", nil)
 	if st := c.Stats(); st.Endpoints != 1 {
 		t.Errorf("%+v, want the one that is configured", st)
 	}

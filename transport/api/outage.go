@@ -10,21 +10,21 @@ import (
 // outageLogInterval is the minimum time between two reports of an outage, for nodes that flap.
 const outageLogInterval = time.Minute
 
-// outageLog logs when the Fallback begins to decide, and when nodes decide again.
+// outageLog logs when the Fallback starts to decide, and when nodes answer again.
 type outageLog struct {
 	log       *slog.Logger
 	endpoints []string
 	fallback  Fallback
 
-	reported atomic.Bool // the beginning is logged, and the end is not
+	reported atomic.Bool // the start of an outage has been logged, but not its end
 
 	mu         sync.Mutex
 	reportedAt time.Time
-	checks     uint64 // decided by the Fallback since the last end that was logged
+	checks     uint64 // decided by the Fallback since the last logged recovery
 }
 
-// fellBack notes a check that no node has decided.
-func (o *outageLog) fellBack() {
+// recordFallback records a check that no node decided.
+func (o *outageLog) recordFallback() {
 	if o.fallback == FallbackError { // the caller gets an error
 		return
 	}
@@ -44,8 +44,8 @@ func (o *outageLog) fellBack() {
 		"endpoints", o.endpoints)
 }
 
-// answered notes that a node has decided.
-func (o *outageLog) answered() {
+// recordSuccess records that a node decided a check.
+func (o *outageLog) recordSuccess() {
 	if !o.reported.Load() {
 		return
 	}

@@ -130,7 +130,7 @@ func TestReplacedNodesAreFoundPromptly(t *testing.T) {
 				f.start("new")
 				f.publish(append(c.others, "old")...)
 				client := f.dial(ClientConfig{Logger: slog.New(slog.DiscardHandler)})
-				client.work.Go(func() { client.follow("nodes:1", f.lookUp) })
+				client.wg.Go(func() { client.watchDNS("nodes:1", f.lookUp) })
 				time.Sleep(65 * time.Second)
 				if n := f.publish(append(c.others, "new")...); n != 3 {
 					t.Errorf("%d lookups in 65 s while all nodes are up, want 3", n)

@@ -10,13 +10,13 @@ import (
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 )
 
-// reserveMessage returns the message that asks for a reservation. The error is that of message.
-func reserveMessage(r *policy.ReserveRequest) (*drosselv1.ReserveRequest, error) {
-	in, err := message(&r.Request)
+// reserveRequestToProto converts r to its message. The error wraps policy.ErrInvalid.
+func reserveRequestToProto(r *policy.ReserveRequest) (*drosselv1.ReserveRequest, error) {
+	in, err := requestToProto(&r.Request)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := sizeOf(in); err != nil {
+	if _, err := sizeInBatch(in); err != nil {
 		return nil, err
 	}
 	out := &drosselv1.ReserveRequest{
@@ -28,29 +28,30 @@ func reserveMessage(r *policy.ReserveRequest) (*drosselv1.ReserveRequest, error)
 	return out, nil
 }
 
-// readReservation reads what a node has answered. An error wraps errUndecided, for nobody knows what was meant.
-func readReservation(in *drosselv1.Reservation) (policy.Reservation, error) {
+// reservationFromProto converts and validates a node's response. Any error wraps errUndecided, so
+// the Fallback applies.
+func reservationFromProto(in *drosselv1.Reservation) (policy.Reservation, error) {
 	if in.GetDecision() == nil {
-		return policy.Reservation{}, fmt.Errorf("%w: %w: no decision", errUndecided, errAnswer)
+		return policy.Reservation{}, fmt.Errorf("%w: %w: no decision", errUndecided, errMalformed)
 	}
-	d, err := decided(in.GetDecision())
+	d, err := decisionFromProto(in.GetDecision())
 	if err != nil {
 		return policy.Reservation{}, err
 	}
 	var life time.Duration
 	if l := in.GetLife(); l != nil {
 		if life = l.AsDuration(); l.CheckValid() != nil || life < 0 {
-			return policy.Reservation{}, fmt.Errorf("%w: %w: a life of %v", errUndecided, errAnswer, l)
+			return policy.Reservation{}, fmt.Errorf("%w: %w: invalid life %v", errUndecided, errMalformed, l)
 		}
 	}
 	for unit, n := range in.GetCosts() {
 		if n < 0 {
-			return policy.Reservation{}, fmt.Errorf("%w: %w: %d %s are reserved", errUndecided, errAnswer, n, unit)
+			return policy.Reservation{}, fmt.Errorf("%w: %w: negative cost: %d %s", errUndecided, errMalformed, n, unit)
 		}
 	}
 	r := policy.Reservation{Decision: d, ID: in.GetId(), Costs: in.GetCosts(), Life: life}
 	for _, limit := range in.GetLimits() {
-		if d, err = decided(limit); err != nil {
+		if d, err = decisionFromProto(limit); err != nil {
 			return policy.Reservation{}, err
 		}
 		r.Limits = append(r.Limits, d)

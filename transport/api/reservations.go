@@ -13,76 +13,84 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// RegisterReservations serves reservations on s, as Register serves checks.
+// RegisterReservations registers the Reservations service on s. log is as for Register.
 func RegisterReservations(s grpc.ServiceRegistrar, r door.Reservations, log *slog.Logger) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	drosselv1.RegisterReservationsServer(door.AnyText(s), &reservationsServer{of: r, common: server{log: log, queues: door.QueuesOf(r)}})
+	srv := &reservationsServer{impl: r, common: server{log: log, queues: door.QueuesOf(r)}}
+	drosselv1.RegisterReservationsServer(door.AnyText(s), srv)
 }
 
 type reservationsServer struct {
 	drosselv1.UnimplementedReservationsServer
-	of     door.Reservations
+	impl   door.Reservations
 	common server
 }
 
-// Reserve serves the call of that name.
-func (s *reservationsServer) Reserve(ctx context.Context, in *drosselv1.ReserveRequest) (*drosselv1.Reservation, error) {
-	req, err := reserveRequest(in)
+// Reserve implements drosselv1.ReservationsServer.
+func (s *reservationsServer) Reserve(
+	ctx context.Context, in *drosselv1.ReserveRequest,
+) (*drosselv1.Reservation, error) {
+	req, err := reserveRequestFromProto(in)
 	if err != nil {
 		return nil, s.common.status(ctx, err)
 	}
 	if in.GetDeferWaits() {
-		if later := s.common.deferWait(&req.Request); later != nil {
-			return &drosselv1.Reservation{Deferred: later}, nil
+		if deferred := s.common.deferWait(&req.Request); deferred != nil {
+			return &drosselv1.Reservation{Deferred: deferred}, nil
 		}
 	}
-	r, err := s.of.Reserve(ctx, req)
-	return answered(ctx, s, r, err, reservation)
+	r, err := s.impl.Reserve(ctx, req)
+	return respond(ctx, s, r, err, reservationToProto)
 }
 
-// Begin serves the call of that name.
+// Begin implements drosselv1.ReservationsServer.
 func (s *reservationsServer) Begin(ctx context.Context, in *drosselv1.BeginRequest) (*drosselv1.Reservation, error) {
 	if in.GetEstablished() {
 		ctx = policy.AsEstablished(ctx)
 	}
-	r, err := s.of.Begin(ctx, in.GetId())
-	return answered(ctx, s, r, err, reservation)
+	r, err := s.impl.Begin(ctx, in.GetId())
+	return respond(ctx, s, r, err, reservationToProto)
 }
 
-// Extend serves the call of that name.
+// Extend implements drosselv1.ReservationsServer.
 func (s *reservationsServer) Extend(ctx context.Context, in *drosselv1.ExtendRequest) (*drosselv1.Reservation, error) {
-	r, err := s.of.Extend(ctx, in.GetId(), in.GetCosts())
-	return answered(ctx, s, r, err, reservation)
+	r, err := s.impl.Extend(ctx, in.GetId(), in.GetCosts())
+	return respond(ctx, s, r, err, reservationToProto)
 }
 
-// Settle serves the call of that name.
+// Settle implements drosselv1.ReservationsServer.
 func (s *reservationsServer) Settle(ctx context.Context, in *drosselv1.SettleRequest) (*drosselv1.Settlement, error) {
 	if in.GetEstimated() {
 		ctx = policy.AsEstimate(ctx)
 	}
 	ctx = withOutcome(ctx, in.GetFailed(), in.GetAbandoned())
-	if as := in.GetServed(); as != nil {
+	if served := in.GetServed(); served != nil {
 		ctx = policy.WithServed(ctx, policy.Served{
-			Model: as.Model, ServiceTier: as.ServiceTier, CacheRead: as.CacheRead, CacheWrite: as.CacheWrite,
-			CacheWrite1h: as.CacheWrite_1H, PromptTokens: as.PromptTokens,
+			Model: served.Model, ServiceTier: served.ServiceTier,
+			CacheRead: served.CacheRead, CacheWrite: served.CacheWrite,
+			CacheWrite1h: served.CacheWrite_1H, PromptTokens: served.PromptTokens,
 		})
 	}
-	r, err := s.of.Settle(ctx, in.GetId(), in.GetUsed())
-	return answered(ctx, s, r, err, func(r policy.Settlement) *drosselv1.Settlement {
+	r, err := s.impl.Settle(ctx, in.GetId(), in.GetUsed())
+	return respond(ctx, s, r, err, func(r policy.Settlement) *drosselv1.Settlement {
 		return &drosselv1.Settlement{Used: r.Used, Estimated: r.Estimated, Repeated: r.Repeated}
 	})
 }
 
-// Cancel serves the call of that name.
-func (s *reservationsServer) Cancel(ctx context.Context, in *drosselv1.CancelRequest) (*drosselv1.CancelResponse, error) {
+// Cancel implements drosselv1.ReservationsServer.
+func (s *reservationsServer) Cancel(
+	ctx context.Context, in *drosselv1.CancelRequest,
+) (*drosselv1.CancelResponse, error) {
 	ctx = withOutcome(ctx, in.GetFailed(), in.GetAbandoned())
-	err := s.of.Cancel(ctx, in.GetId())
-	return answered(ctx, s, struct{}{}, err, func(struct{}) *drosselv1.CancelResponse { return new(drosselv1.CancelResponse) })
+	err := s.impl.Cancel(ctx, in.GetId())
+	return respond(ctx, s, struct{}{}, err, func(struct{}) *drosselv1.CancelResponse {
+		return new(drosselv1.CancelResponse)
+	})
 }
 
-// withOutcome returns a context that says how the call of the backend has ended.
+// withOutcome returns a context that carries the outcome of the backend call.
 func withOutcome(ctx context.Context, failed, abandoned bool) context.Context {
 	switch {
 	case abandoned:
@@ -93,17 +101,21 @@ func withOutcome(ctx context.Context, failed, abandoned bool) context.Context {
 	return ctx
 }
 
-// answered returns an answer as its message, or the RPC error of its error.
-func answered[T, M any](ctx context.Context, s *reservationsServer, answer T, err error, message func(T) *M) (*M, error) {
+// respond returns the status error for err if it is non-nil, and otherwise converts answer with
+// toProto.
+func respond[T, M any](
+	ctx context.Context, s *reservationsServer, answer T, err error, toProto func(T) *M,
+) (*M, error) {
 	if err != nil {
 		return nil, s.common.status(ctx, err)
 	}
-	return message(answer), nil
+	return toProto(answer), nil
 }
 
-// reserveRequest returns the request that a message asks for. The error wraps policy.ErrInvalid.
-func reserveRequest(in *drosselv1.ReserveRequest) (policy.ReserveRequest, error) {
-	req, err := request(in.GetRequest())
+// reserveRequestFromProto converts and validates a reserve request. The error wraps
+// policy.ErrInvalid.
+func reserveRequestFromProto(in *drosselv1.ReserveRequest) (policy.ReserveRequest, error) {
+	req, err := requestFromProto(in.GetRequest())
 	if err != nil {
 		return policy.ReserveRequest{}, err
 	}
@@ -121,11 +133,11 @@ func reserveRequest(in *drosselv1.ReserveRequest) (policy.ReserveRequest, error)
 	}, nil
 }
 
-// reservation returns the message of a reservation.
-func reservation(r policy.Reservation) *drosselv1.Reservation {
-	out := &drosselv1.Reservation{Decision: decision(r.Decision), Id: r.ID, Costs: r.Costs}
+// reservationToProto converts r to its message.
+func reservationToProto(r policy.Reservation) *drosselv1.Reservation {
+	out := &drosselv1.Reservation{Decision: decisionToProto(r.Decision), Id: r.ID, Costs: r.Costs}
 	for _, d := range r.Limits {
-		out.Limits = append(out.Limits, decision(d))
+		out.Limits = append(out.Limits, decisionToProto(d))
 	}
 	if r.Life != 0 {
 		out.Life = durationpb.New(r.Life)

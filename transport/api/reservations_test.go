@@ -132,7 +132,7 @@ func TestReservationErrors(t *testing.T) {
 func FuzzReadReservation(f *testing.F) {
 	for _, r := range []*drosselv1.Reservation{
 		{}, {Decision: &drosselv1.Decision{Allowed: true}, Id: "a", Costs: map[string]int64{"out": -1}}, {Decision: &drosselv1.Decision{}, Life: durationpb.New(-1)},
-		reservation(policy.Reservation{Decision: policy.Decision{Allowed: true}, ID: "a", Costs: map[string]int64{"out": 1}, Life: time.Second}),
+		reservationToProto(policy.Reservation{Decision: policy.Decision{Allowed: true}, ID: "a", Costs: map[string]int64{"out": 1}, Life: time.Second}),
 	} {
 		b, err := proto.Marshal(r)
 		if err != nil {
@@ -145,7 +145,7 @@ func FuzzReadReservation(f *testing.F) {
 		if proto.Unmarshal(b, &in) != nil {
 			return
 		}
-		r, err := readReservation(&in)
+		r, err := reservationFromProto(&in)
 		if err != nil {
 			if !errors.Is(err, errUndecided) {
 				t.Errorf("%v: %v", &in, err)

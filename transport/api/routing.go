@@ -7,68 +7,73 @@ import (
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 )
 
-// A check that goes straight to the owner of its key saves a hop. But a busy key is better spread over all nodes, which then decide it with
-// leases. A key may be busy because of other clients, so a few checks go to any node, to find out.
+// Sending a check straight to the owner of its key saves a hop. A hot key, however, is better
+// spread over all nodes, which then decide it with leases. A key may be hot because of other
+// clients, so a few checks are sent to an arbitrary node as probes.
 
-// Of each strayEvery checks the last strays go to any node. They follow each other, so that few calls have to wait for a hop.
-const strays, strayEvery = 32, 4096
+// The last probeCount of every probeInterval checks are probes. They are consecutive, so that few
+// batches are delayed by a hop.
+const probeCount, probeInterval = 32, 4096
 
-// route says which endpoint the nth check of the client should go to, and returns what is known of the check.
-func (c *Client) route(a *asking, n uint64, now time.Time) slot {
-	s := c.keys.count(a.hash, now)
-	if !s.isHot() && n%strayEvery < strayEvery-strays {
-		a.owner = s.owner
+// route sets the preferred endpoint of pc, which is the client's nth check, and returns its key
+// hint.
+func (c *Client) route(pc *pendingCheck, n uint64, now time.Time) keyHint {
+	s := c.hints.count(pc.hash, now)
+	if !s.isHot() && n%probeInterval < probeInterval-probeCount {
+		pc.owner = s.owner
 	}
-	if a.holding != nil { // one node, or each would take a share of the key for this client
-		if number, ok := a.holding.endpoint(); ok {
-			a.owner = number
+	if pc.entry != nil { // stick to one node, or each would lease a share of the key for this client
+		if number, ok := pc.entry.endpoint(); ok {
+			pc.owner = number
 		}
 	}
 	return s
 }
 
-// waitsForOwnerLocked says whether a check is left for another endpoint than e: the owner of its key, if that is well.
-func (c *Client) waitsForOwnerLocked(a *asking, e *endpoint, now time.Time) bool {
-	if a.owner == 0 || a.owner == e.number || len(a.refused) > 0 {
+// waitsForOwnerLocked reports whether pc should stay queued for its owner instead of going to e. It
+// does if the owner is healthy, unless the owner's window is full and its calls are slow.
+func (c *Client) waitsForOwnerLocked(pc *pendingCheck, e *endpoint, now time.Time) bool {
+	if pc.owner == 0 || pc.owner == e.number || len(pc.tried) > 0 {
 		return false
 	}
-	o := c.numbered[a.owner]
-	if o == nil || !o.isWell() {
+	owner := c.byNumber[pc.owner]
+	if owner == nil || !owner.isHealthy() {
 		return false
 	}
-	patience := min(c.cfg.Deadline/4, a.until.Sub(now)/2)
-	if o.underWay >= window && now.Sub(o.askedAt) >= patience {
+	maxWait := min(c.cfg.Deadline/4, pc.deadline.Sub(now)/2)
+	if owner.batchesInFlight >= maxBatchesInFlight && now.Sub(owner.lastSentAt) >= maxWait {
 		return false
 	}
-	if o.underWay >= window && !c.reroutes {
-		c.reroutes = true
-		time.AfterFunc(patience, c.reroute)
+	if owner.batchesInFlight >= maxBatchesInFlight && !c.reroutePending {
+		c.reroutePending = true
+		time.AfterFunc(maxWait, c.reroute)
 	}
 	return true
 }
 
-// reroute gives checks to other nodes if their owner has stopped answering.
+// reroute sends queued checks to other nodes if their owner has stopped answering.
 func (c *Client) reroute() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.reroutes = false
+	c.reroutePending = false
 	c.sendLocked()
 }
 
-func (e *endpoint) isWell() bool { return e.ready && e.rest == 0 && !e.leaves }
+func (e *endpoint) isHealthy() bool { return e.ready && e.backoff == 0 && !e.removed }
 
-// numberLocked gives a new endpoint the lowest number that is free.
-func (c *Client) numberLocked(e *endpoint) {
+// assignNumberLocked gives a new endpoint the lowest free number.
+func (c *Client) assignNumberLocked(e *endpoint) {
 	for e.number = 1; e.number != 0; e.number++ {
-		if other := c.numbered[e.number]; other == nil || other.leaves {
-			c.numbered[e.number] = e
+		if other := c.byNumber[e.number]; other == nil || other.removed {
+			c.byNumber[e.number] = e
 			return
 		}
 	}
 }
 
-// numberOfLocked returns the number of the endpoint that has last answered as a node, or 0.
-func (c *Client) numberOfLocked(node string) uint16 {
+// endpointNumberLocked returns the number of the endpoint whose last response came from the named
+// node, or 0.
+func (c *Client) endpointNumberLocked(node string) uint16 {
 	for _, e := range c.endpoints {
 		if e.node == node && node != "" {
 			return e.number
@@ -77,15 +82,15 @@ func (c *Client) numberOfLocked(node string) uint16 {
 	return 0
 }
 
-// learnOwnersLocked takes in who has decided the checks of a call.
-func (c *Client) learnOwnersLocked(e *endpoint, batch []*asking, out *drosselv1.CheckBatchResponse) {
+// learnOwnersLocked updates the owner hints from the response to a batch.
+func (c *Client) learnOwnersLocked(e *endpoint, batch []*pendingCheck, out *drosselv1.CheckBatchResponse) {
 	e.node = out.GetNode()
-	for i, a := range batch {
+	for i, pc := range batch {
 		switch d := out.GetResults()[i].GetDecision(); {
 		case policy.DecidedBy(d.GetDecidedBy()) != policy.Owner || d.GetDegraded():
-			c.keys.setOwner(a.hash, 0)
-		case d.GetNode() != e.node: // it took a hop
-			c.keys.setOwner(a.hash, c.numberOfLocked(d.GetNode()))
+			c.hints.setOwner(pc.hash, 0)
+		case d.GetNode() != e.node: // the check was forwarded
+			c.hints.setOwner(pc.hash, c.endpointNumberLocked(d.GetNode()))
 		}
 	}
 }

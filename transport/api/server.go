@@ -19,19 +19,21 @@ import (
 // MaxBatch is the largest number of checks in one CheckBatch.
 const MaxBatch = 1000
 
-// Limiter decides what this package carries. Both methods are called from many goroutines at once.
+// A Limiter decides the checks that the server receives. Its methods must be safe for concurrent
+// use.
 type Limiter interface {
-	// Check decides one request. The error wraps one of the sentinels of package policy or of the context; any other is
-	// taken for a fault of the server.
+	// Check decides one request. An error that wraps neither a sentinel of package policy nor a
+	// context error is treated as an internal error.
 	Check(ctx context.Context, req policy.Request) (policy.Decision, error)
-	// CheckBatch decides the requests and returns as many results, in the same order.
+	// CheckBatch decides the requests and returns one result for each, in the same order.
 	CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result
 }
 
-// Register serves the native API of lim on s. Faults of the server are logged to log and told to the caller only as
-// INTERNAL; a nil log drops them. Call it before s serves.
+// Register registers the RateLimiter service for lim on s. It must be called before s starts
+// serving. Internal errors are logged to log, if it is non-nil, and callers see only the code
+// INTERNAL.
 //
-// Requests of a Client wait in queues only if lim has the method Policies of a node.
+// A Client's requests can wait in queues only if lim has a Policies method, as a node does.
 func Register(s grpc.ServiceRegistrar, lim Limiter, log *slog.Logger) {
 	RegisterLending(s, lim, nil, log)
 }
@@ -39,15 +41,15 @@ func Register(s grpc.ServiceRegistrar, lim Limiter, log *slog.Logger) {
 type server struct {
 	drosselv1.UnimplementedRateLimiterServer
 	lim    Limiter
-	lender lending.Lender // or nil
-	name   string         // of the lender
+	lender lending.Lender // nil if leases are disabled
+	name   string         // the lender's node name
 	queues door.Queues
 	log    *slog.Logger
 }
 
-// Check serves the call of that name.
+// Check implements drosselv1.RateLimiterServer.
 func (s *server) Check(ctx context.Context, in *drosselv1.CheckRequest) (*drosselv1.Decision, error) {
-	req, err := request(in)
+	req, err := requestFromProto(in)
 	if err != nil {
 		return nil, s.status(ctx, err)
 	}
@@ -55,10 +57,11 @@ func (s *server) Check(ctx context.Context, in *drosselv1.CheckRequest) (*drosse
 	if err != nil {
 		return nil, s.status(ctx, err)
 	}
-	return decision(d), nil
+	return decisionToProto(d), nil
 }
 
-// CheckBatch serves the call of that name. Items that cannot be read get their error here, the others go on together.
+// CheckBatch implements drosselv1.RateLimiterServer. An invalid check gets an error result, and the
+// valid ones go to the limiter in one batch.
 func (s *server) CheckBatch(
 	ctx context.Context, in *drosselv1.CheckBatchRequest,
 ) (*drosselv1.CheckBatchResponse, error) {
@@ -68,54 +71,59 @@ func (s *server) CheckBatch(
 			len(checks), MaxBatch)
 	}
 	out := make([]*drosselv1.Result, len(checks))
-	grants, err := s.lend(ctx, in.GetLeases(), out)
+	grants, err := s.serveLeases(ctx, in.GetLeases(), out)
 	if err != nil {
 		return nil, s.status(ctx, err)
 	}
 	reqs := make([]policy.Request, 0, len(checks))
-	places := make([]int, 0, len(checks)) // of each request, in out
+	indexes := make([]int, 0, len(checks)) // index in out of each element of reqs
 	for i, c := range checks {
 		if out[i] != nil {
 			continue
 		}
-		req, err := request(c)
+		req, err := requestFromProto(c)
 		if err != nil {
-			out[i] = failed(err)
+			out[i] = errorResult(err)
 			continue
 		}
 		if in.GetDeferWaits() {
-			if later := s.deferWait(&req); later != nil {
-				out[i] = &drosselv1.Result{Result: &drosselv1.Result_Deferred{Deferred: later}}
+			if deferred := s.deferWait(&req); deferred != nil {
+				out[i] = &drosselv1.Result{Result: &drosselv1.Result_Deferred{Deferred: deferred}}
 				continue
 			}
 		}
 		reqs = append(reqs, req)
-		places = append(places, i)
+		indexes = append(indexes, i)
 	}
 	results := s.decide(ctx, reqs)
 	if len(results) != len(reqs) {
 		err := fmt.Errorf("the limiter answered %d of %d checks", len(results), len(reqs))
 		return nil, s.status(ctx, err)
 	}
-	var faults []error
+	var internalErrs []error
 	for i, r := range results {
 		if r.Err != nil {
 			if door.Code(r.Err) == codes.Internal {
-				faults = append(faults, r.Err)
+				internalErrs = append(internalErrs, r.Err)
 			}
-			out[places[i]] = failed(r.Err)
+			out[indexes[i]] = errorResult(r.Err)
 			continue
 		}
-		out[places[i]] = &drosselv1.Result{Result: &drosselv1.Result_Decision{Decision: decision(r.Decision)}}
+		out[indexes[i]] = decisionResult(r.Decision)
 	}
-	if len(faults) > 0 { // one line for a batch, however many items failed
-		s.log.ErrorContext(ctx, "checks failed; "+
-			"the fault is this node's: run drossel doctor, and report a bug if that finds nothing", "items", len(faults), "first", faults[0])
+	if len(internalErrs) > 0 { // log once per batch, however many checks failed
+		s.log.ErrorContext(ctx, "checks failed; "+internalErrorAdvice, "items", len(internalErrs), "first", internalErrs[0])
 	}
 	return &drosselv1.CheckBatchResponse{Results: out, Grants: grants, Node: s.name}, nil
 }
 
-// deferWait returns the answer to a request that might wait. For any other it returns nil, and makes sure that it does not: policies may change.
+func decisionResult(d policy.Decision) *drosselv1.Result {
+	return &drosselv1.Result{Result: &drosselv1.Result_Decision{Decision: decisionToProto(d)}}
+}
+
+// deferWait returns a Deferred response if req might have to wait in a queue. Otherwise it returns
+// nil and clears req.MaxWait, so that req cannot block even if the policies change before it is
+// decided.
 func (s *server) deferWait(req *policy.Request) *drosselv1.Deferred {
 	if longest := s.queues.LongestWait(req); longest > 0 && s.queues.Known() {
 		return &drosselv1.Deferred{LongestWait: durationpb.New(longest)}
@@ -124,10 +132,29 @@ func (s *server) deferWait(req *policy.Request) *drosselv1.Deferred {
 	return nil
 }
 
-// decide asks the limiter, unless there is nothing to ask.
+// decide passes reqs to the limiter, unless reqs is empty.
 func (s *server) decide(ctx context.Context, reqs []policy.Request) []policy.Result {
 	if len(reqs) == 0 {
 		return nil
 	}
 	return s.lim.CheckBatch(ctx, reqs)
+}
+
+// internalErrorAdvice ends the log message about an internal error.
+const internalErrorAdvice = "internal error on this node: run drossel doctor, and report a bug if it finds nothing"
+
+// status converts err to a gRPC status error, and logs it if it is an internal error.
+func (s *server) status(ctx context.Context, err error) error {
+	c := door.Code(err)
+	if c == codes.Internal {
+		s.log.ErrorContext(ctx, "check failed; "+internalErrorAdvice, "err", err)
+	}
+	return status.Error(c, door.Message(c, err))
+}
+
+// errorResult returns the result of a batch item that failed with err.
+func errorResult(err error) *drosselv1.Result {
+	c := door.Code(err)
+	e := &drosselv1.Error{Code: int32(c), Message: door.Message(c, err)}
+	return &drosselv1.Result{Result: &drosselv1.Result_Error{Error: e}}
 }

@@ -132,7 +132,7 @@ func TestRequestRefused(t *testing.T) {
 		{&drosselv1.Limit{Rate: "10/min", Burst: proto.Int64(bucket.MaxTokens + 1)}, "limit.burst"},
 	}
 	for _, tt := range tests {
-		_, err := request(&drosselv1.CheckRequest{Limit: tt.limit})
+		_, err := requestFromProto(&drosselv1.CheckRequest{Limit: tt.limit})
 		if !errors.Is(err, policy.ErrInvalid) || !errors.Is(err, bucket.ErrInvalidLimit) ||
 			!strings.Contains(err.Error(), tt.field) {
 			t.Errorf("request(limit %v) = %v, want ErrInvalid that names %s", tt.limit, err, tt.field)

@@ -16,11 +16,13 @@ import (
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 )
 
-// Wait is Check for a caller that would rather wait than be denied, as at a node: a MaxWait of 0 means policy.AnyWait, and it sleeps for the
-// delay of a pacer. If the decision is Allowed the request may go at once. A caller whose ctx ends leaves the queue.
-// A request whose turn would come after the deadline of ctx is denied at once.
+// Wait is like Check, but waits instead of being denied where it can, like a node's Wait. A MaxWait
+// of 0 means policy.AnyWait, and Wait sleeps for a pacer's delay, so an allowed request may proceed
+// at once. When ctx is done, the request leaves the queue. A request whose turn would come after
+// the deadline of ctx is denied at once.
 //
-// The request is first sent like any other. If one of its policies has a queue the node hands it back undecided, and it waits in a call of its own.
+// The request is first sent in a normal batch. If one of its policies has a queue, the node defers
+// it, and the client resends it in a separate call that can block.
 func (c *Client) Wait(ctx context.Context, req policy.Request) (policy.Decision, error) {
 	req.MaxWait = cmp.Or(req.MaxWait, policy.AnyWait)
 	d, err := c.Check(ctx, req)
@@ -28,7 +30,7 @@ func (c *Client) Wait(ctx context.Context, req policy.Request) (policy.Decision,
 		return d, err
 	}
 	if d.DenyIfLate(ctx, time.Now) {
-		c.returnTurn(ctx, req, &d)
+		c.refundPacerSlot(ctx, req, &d)
 		return d, nil
 	}
 	select {
@@ -37,21 +39,22 @@ func (c *Client) Wait(ctx context.Context, req policy.Request) (policy.Decision,
 		return d, nil
 	case <-ctx.Done():
 		return policy.Decision{}, ctx.Err()
-	case <-c.life.Done():
+	case <-c.ctx.Done():
 		return policy.Decision{}, errClosed
 	}
 }
 
-// returnTurn refunds a check whose caller cannot wait for its turn at a pacer. With an ID, the turn
-// stays taken for the repetition.
-func (c *Client) returnTurn(ctx context.Context, req policy.Request, d *policy.Decision) {
+// refundPacerSlot refunds a check whose caller cannot wait for the pacer's delay. A request with an
+// ID keeps its slot, so that a retry can use it.
+func (c *Client) refundPacerSlot(ctx context.Context, req policy.Request, d *policy.Decision) {
 	if req.IsTake() && req.ID == "" && !d.Degraded {
 		req.Refund, req.NoWait = true, false
-		_, _ = c.Check(context.WithoutCancel(ctx), req) // a failure only admits less later
+		_, _ = c.Check(context.WithoutCancel(ctx), req) // a failed refund only admits less later
 	}
 }
 
-// deferral is the answer of a node that a request might wait.
+// A deferral is a node's response that a request might have to wait, and must be resent in a
+// separate call.
 type deferral struct {
 	from    *endpoint
 	longest time.Duration
@@ -62,114 +65,135 @@ func newDeferral(from *endpoint, in *drosselv1.Deferred) *deferral {
 }
 
 var (
-	errDeferred = errors.New("the request might wait")
-	errCrowded  = errors.New("too many requests wait")
+	errDeferred  = errors.New("the request might wait")
+	errQueueFull = errors.New("too many requests are waiting")
 )
 
-// crowded is the decision of a request beyond MaxWaiting. The Fallback would admit it, just when the backend has too much to do.
-func crowded(named string) policy.Decision {
-	return policy.Decision{DecidedBy: policy.Local, Refusal: policy.QueueFull, Policy: named, RetryAfter: time.Second}
+// queueFullDecision denies a request beyond MaxWaiting. The Fallback is not used, because it could
+// admit the request just when the backend is overloaded.
+func queueFullDecision(policyName string) policy.Decision {
+	return policy.Decision{DecidedBy: policy.Local, Refusal: policy.QueueFull, Policy: policyName, RetryAfter: time.Second}
 }
 
-// checkWaiting sends a deferred check. It is a batch of one, because the error of an item says that nothing was charged, and that of a call does not.
-func (c *Client) checkWaiting(ctx context.Context, msg *drosselv1.CheckRequest, later *deferral) (d policy.Decision, err error) {
-	before, err := c.waitAt(ctx, msg, later, func(ctx context.Context, conn *grpc.ClientConn, msg *drosselv1.CheckRequest) error {
+// checkWaiting resends a deferred check. It uses a batch of one, because an error of a batch item
+// guarantees that nothing was charged, whereas an RPC error does not.
+func (c *Client) checkWaiting(
+	ctx context.Context, msg *drosselv1.CheckRequest, deferred *deferral,
+) (d policy.Decision, err error) {
+	call := func(ctx context.Context, conn *grpc.ClientConn, msg *drosselv1.CheckRequest) error {
 		c.counts.batches.Add(1)
-		out, err := drosselv1.NewRateLimiterClient(conn).CheckBatch(ctx, &drosselv1.CheckBatchRequest{Checks: []*drosselv1.CheckRequest{msg}})
+		in := &drosselv1.CheckBatchRequest{Checks: []*drosselv1.CheckRequest{msg}}
+		out, err := drosselv1.NewRateLimiterClient(conn).CheckBatch(ctx, in)
 		switch {
 		case err != nil && len(msg.GetRequestId()) > 0:
 			return policy.ErrUnavailable
 		case err != nil || len(out.GetResults()) != 1:
 			return errUndecided
 		}
-		c.noteRefusal(later.from, nil, out.GetResults())
-		d, err = read(out.GetResults()[0])
+		c.logRejection(deferred.from, nil, out.GetResults())
+		d, err = resultFromProto(out.GetResults()[0])
 		return err
-	})
-	if errors.Is(err, errCrowded) {
-		return crowded(msg.GetPolicy()), nil
+	}
+	before, err := c.waitInQueue(ctx, msg, deferred, call)
+	if errors.Is(err, errQueueFull) {
+		return queueFullDecision(msg.GetPolicy()), nil
 	}
 	d.Waited += before
 	return d, err
 }
 
-// reserveWaiting sends a deferred reservation. It has an ID, so it may be sent again.
-func (c *Client) reserveWaiting(ctx context.Context, in *drosselv1.ReserveRequest, later *deferral) (r policy.Reservation, err error) {
-	before, err := c.waitAt(ctx, in.GetRequest(), later, func(ctx context.Context, conn *grpc.ClientConn, msg *drosselv1.CheckRequest) error {
+// reserveWaiting resends a deferred reservation. The reservation has a request ID, so it is safe to
+// retry.
+func (c *Client) reserveWaiting(
+	ctx context.Context, in *drosselv1.ReserveRequest, deferred *deferral,
+) (r policy.Reservation, err error) {
+	call := func(ctx context.Context, conn *grpc.ClientConn, msg *drosselv1.CheckRequest) error {
 		out, err := drosselv1.NewReservationsClient(conn).Reserve(ctx, &drosselv1.ReserveRequest{
-			Request: msg, Begin: in.GetBegin(), Life: in.GetLife(), Known: in.GetKnown(), ReportLimits: in.GetReportLimits(),
+			Request: msg, Begin: in.GetBegin(), Life: in.GetLife(), Known: in.GetKnown(),
+			ReportLimits: in.GetReportLimits(),
 		})
 		if err != nil {
-			c.noteRefusal(later.from, err, nil)
-			return refusal(status.Code(err), status.Convert(err).Message())
+			c.logRejection(deferred.from, err, nil)
+			return errorFromStatus(status.Code(err), status.Convert(err).Message())
 		}
-		r, err = readReservation(out)
+		r, err = reservationFromProto(out)
 		return err
-	})
-	if errors.Is(err, errCrowded) {
-		return policy.Reservation{Decision: crowded(in.GetRequest().GetPolicy())}, nil
+	}
+	before, err := c.waitInQueue(ctx, in.GetRequest(), deferred, call)
+	if errors.Is(err, errQueueFull) {
+		return policy.Reservation{Decision: queueFullDecision(in.GetRequest().GetPolicy())}, nil
 	}
 	r.Waited += before
 	return r, err
 }
 
-// waitingCall sends a request that may wait. Its error wraps policy.ErrUnavailable if another node may be asked.
+// A waitingCall sends a request that may wait in a queue. Its error wraps policy.ErrUnavailable if
+// it is safe to retry at another node.
 type waitingCall func(context.Context, *grpc.ClientConn, *drosselv1.CheckRequest) error
 
-// lateAnswer is how long an answer may take after the longest wait, beside the Deadline. Queues are long when machines are busy, and a
-// refusal that is a little late must not become an admission by the Fallback.
-const lateAnswer = time.Second
+// waitGrace is how long, on top of Deadline, a response may take after the longest wait. Queues are
+// long when machines are busy, and a slightly late denial must not turn into an admission by the
+// Fallback.
+const waitGrace = time.Second
 
-// waitAt has a request wait at the node that deferred it, and for the rest of its time at others if that stops. before is how long it has waited
-// at nodes that did not answer.
-func (c *Client) waitAt(ctx context.Context, msg *drosselv1.CheckRequest, later *deferral, call waitingCall) (before time.Duration, err error) {
-	waiting, cancel := context.WithCancel(ctx) // no deadline but the caller's: protect derives the wait from it
+// waitInQueue runs call on the node that deferred the request. If that node becomes unavailable, it
+// fails over to other nodes for the remaining time. before is the time spent at nodes that did not
+// answer.
+func (c *Client) waitInQueue(
+	ctx context.Context, msg *drosselv1.CheckRequest, deferred *deferral, call waitingCall,
+) (before time.Duration, err error) {
+	// Use a timer instead of a context deadline. A policy with protect derives the wait from the
+	// deadline, so the node must see only the caller's.
+	callCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer time.AfterFunc(later.longest+c.cfg.Deadline+lateAnswer, cancel).Stop()
+	defer time.AfterFunc(deferred.longest+c.cfg.Deadline+waitGrace, cancel).Stop()
 	began := time.Now()
-	for asked := []*endpoint(nil); ; before = time.Since(began) {
-		e, err := c.beginWaiting(later.from, asked)
+	for tried := []*endpoint(nil); ; before = time.Since(began) {
+		e, err := c.beginWaiting(deferred.from, tried)
 		if err != nil {
 			return 0, err
 		}
-		asked, later.from = append(asked, e), e
-		rest := proto.CloneOf(msg)
-		rest.MaxWait = durationpb.New(max(0, later.longest-before))
-		err = e.lines.use(func(conn *grpc.ClientConn) error { return call(waiting, conn, rest) })
+		tried, deferred.from = append(tried, e), e
+		attempt := proto.CloneOf(msg)
+		attempt.MaxWait = durationpb.New(max(0, deferred.longest-before))
+		err = e.pool.use(func(conn *grpc.ClientConn) error { return call(callCtx, conn, attempt) })
 		c.endWaiting(e)
 		switch {
 		case err == nil:
 			return before, nil
-		case hasEnded(ctx) || waiting.Err() != nil || c.life.Err() != nil:
-			return 0, c.unanswered(ctx, later.longest, nil)
+		case isDone(ctx) || callCtx.Err() != nil || c.ctx.Err() != nil:
+			return 0, c.timeoutError(ctx, deferred.longest, nil)
 		case !errors.Is(err, policy.ErrUnavailable):
 			return 0, err
 		}
 	}
 }
 
-// hasEnded says whether ctx has ended. A node may notice its deadline before the timer here does.
-func hasEnded(ctx context.Context) bool {
+// isDone reports whether ctx is done. If its deadline has passed, isDone waits for ctx to notice,
+// because a node may report the deadline before the local timer fires.
+func isDone(ctx context.Context) bool {
 	if at, ok := ctx.Deadline(); ok && !time.Now().Before(at) {
 		<-ctx.Done()
 	}
 	return ctx.Err() != nil
 }
 
-// beginWaiting returns an endpoint that was not asked yet: the preferred one, else one that does not rest if there is one.
-func (c *Client) beginWaiting(preferred *endpoint, asked []*endpoint) (*endpoint, error) {
+// beginWaiting registers a waiting call and returns a ready endpoint that is not in tried. It picks
+// preferred if possible, and otherwise the endpoint with the shortest backoff.
+func (c *Client) beginWaiting(preferred *endpoint, tried []*endpoint) (*endpoint, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.closed:
 		return nil, errClosed
 	case c.waiting >= c.cfg.MaxWaiting:
-		return nil, errCrowded
+		return nil, errQueueFull
 	}
 	var best *endpoint
 	for i := range c.endpoints {
-		e := c.endpoints[(c.turn+i)%len(c.endpoints)]
-		if e.ready && !slices.Contains(asked, e) && (best == nil || e == preferred || best != preferred && e.rest < best.rest) {
+		e := c.endpoints[(c.next+i)%len(c.endpoints)]
+		if e.ready && !slices.Contains(tried, e) &&
+			(best == nil || e == preferred || best != preferred && e.backoff < best.backoff) {
 			best = e
 		}
 	}
@@ -177,14 +201,15 @@ func (c *Client) beginWaiting(preferred *endpoint, asked []*endpoint) (*endpoint
 		return nil, errUndecided
 	}
 	c.waiting++
-	best.reserving++
+	best.callsInFlight++
 	return best, nil
 }
 
-// endWaiting ends a call that might wait. How long it took says nothing about the health of the node.
+// endWaiting unregisters a waiting call. It leaves the backoff alone, because the call's duration
+// says nothing about the node's health.
 func (c *Client) endWaiting(e *endpoint) {
 	c.mu.Lock()
 	c.waiting--
-	e.reserving--
-	c.endLocked(e, nil, false)
+	e.callsInFlight--
+	c.endCallAndUnlock(e, nil, false)
 }

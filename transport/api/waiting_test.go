@@ -88,8 +88,8 @@ func (h *hall) Cancel(ctx context.Context, _ string) error {
 
 var patient = policy.Request{Policy: "queue", MaxWait: policy.AnyWait}
 
-// TestWaitersHoldUpNobody: more requests wait than one connection carries. Others are decided meanwhile, once and by one call.
-func TestWaitersHoldUpNobody(t *testing.T) {
+// TestWaitersDoNotBlockOtherChecks: more requests wait than one connection carries. Others are decided meanwhile, once and by one call.
+func TestWaitersDoNotBlockOtherChecks(t *testing.T) {
 	const waiters = 1100
 	h := newHall(t)
 	c := dialed(t, api.ClientConfig{Endpoints: []string{h.addr}, Deadline: time.Minute, MaxWaiting: waiters})

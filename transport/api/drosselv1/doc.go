@@ -1,5 +1,5 @@
-// Package drosselv1 is the native gRPC API as generated code: messages, client and server of drossel.v1.RateLimiter.
+// Package drosselv1 contains the generated messages, clients and servers of the native gRPC API.
 //
-// Everything but this file and generate.go is made from drossel.proto. It does not decide, validate or convert
-// anything; package api serves it.
+// All files except this one and generate.go are generated from drossel.proto. The package does not
+// decide, validate or convert anything. Package api implements the services.
 package drosselv1

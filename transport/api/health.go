@@ -12,15 +12,19 @@ import (
 const (
 	// envoyService is the service that package envoy registers.
 	envoyService = "envoy.service.ratelimit.v3.RateLimitService"
-	// envoyHealth is the name by which Envoy's reference service serves its health, and which Envoy clusters ask for.
+	// envoyHealth is the health service name of Envoy's reference rate limit service, which
+	// existing Envoy configurations check.
 	envoyHealth = "ratelimit"
 )
 
-// RegisterHealth serves gRPC health v1 on s: for the whole server (""), for the native API, and for every other service that is registered on s
-// already, each by its name. If Envoy's rate limit service is among them, its health is also that of "ratelimit", as at the reference service.
-// All are NOT_SERVING until Resume is called on the result, and after Shutdown is. Its methods are safe for concurrent use.
+// RegisterHealth registers gRPC health v1 on s. It reports the health of the whole server (""), of
+// the native API, and of every service already registered on s. If Envoy's rate limit service is
+// registered, it also reports on "ratelimit", like the reference service. All report NOT_SERVING
+// until Resume is called on the result, and again after Shutdown. The result is safe for concurrent
+// use.
 //
-// Only the node's own state belongs there: a peer or a client in trouble must not take a node out of service.
+// Health must reflect only the node's own state: a failing peer or client must not take a node out
+// of service.
 func RegisterHealth(s grpc.ServiceRegistrar) *health.Server {
 	names := []string{drosselv1.RateLimiter_ServiceDesc.ServiceName}
 	if server, ok := s.(reflection.ServiceInfoProvider); ok {
@@ -34,11 +38,11 @@ func RegisterHealth(s grpc.ServiceRegistrar) *health.Server {
 	for _, name := range names {
 		h.SetServingStatus(name, grpc_health_v1.HealthCheckResponse_NOT_SERVING)
 	}
-	h.Shutdown() // until Resume: "" would be SERVING
+	h.Shutdown() // otherwise "" would report SERVING before Resume
 	grpc_health_v1.RegisterHealthServer(s, h)
 	return h
 }
 
-// RegisterReflection serves reflection on s, so that tools such as grpcurl need no .proto file. What is registered
-// later is listed too.
+// RegisterReflection registers server reflection on s, so that tools such as grpcurl need no .proto
+// file. Services that are registered later are listed too.
 func RegisterReflection(s reflection.GRPCServer) { reflection.Register(s) }

@@ -160,8 +160,8 @@ func TestClientReserves(t *testing.T) {
 	}
 }
 
-// TestClientRepeats: a call whose answer is lost, late or refused by a node is asked of another one, as the same.
-func TestClientRepeats(t *testing.T) {
+// TestClientRetriesReservations: a call whose answer is lost, late or refused by a node is asked of another one, as the same.
+func TestClientRetriesReservations(t *testing.T) {
 	a, b := newCounter(t, "127.0.0.1:0"), newCounter(t, "127.0.0.1:0")
 	c := dialed(t, api.ClientConfig{Endpoints: []string{a.addr, b.addr}, Deadline: 3 * time.Second, Fallback: api.FallbackError})
 	for what, fails := range map[string]func(ctx context.Context, of *counter) error{
@@ -243,7 +243,7 @@ func TestClientReservationByFallback(t *testing.T) {
 				t.Errorf("%+v, %+v, %+v, %v", begun, extended, settled, err)
 			}
 		}
-		if _, err := c.Settle(t.Context(), "AbC", nil); !errors.Is(err, policy.ErrUnavailable) || !strings.Contains(err.Error(), "call it again") {
+		if _, err := c.Settle(t.Context(), "AbC", nil); !errors.Is(err, policy.ErrUnavailable) || !strings.Contains(err.Error(), "retry later") {
 			t.Errorf("a settlement that nobody took: %v", err)
 		}
 	}
@@ -368,8 +368,8 @@ func (l *ledger) answer(_ context.Context, c counterCall) (policy.Reservation, e
 	return policy.Reservation{Decision: policy.Decision{Allowed: true}, ID: id}, nil
 }
 
-// TestClientBooksOnce: whatever is lost, each request has one reservation, with what it has used.
-func TestClientBooksOnce(t *testing.T) {
+// TestClientChargesOnce: whatever is lost, each request has one reservation, with what it has used.
+func TestClientChargesOnce(t *testing.T) {
 	l := &ledger{random: machine.Rand(t, 1), booked: map[string]string{}, settled: map[string]int64{}}
 	var nodes []string
 	for range 3 {
@@ -404,8 +404,8 @@ func TestClientBooksOnce(t *testing.T) {
 	}
 }
 
-// TestClientRepeatsNamedChecks: a check whose answer was lost is asked of another node if it has an ID, for then it counts once.
-func TestClientRepeatsNamedChecks(t *testing.T) {
+// TestClientRetriesChecksWithID: a check whose answer was lost is asked of another node if it has an ID, for then it counts once.
+func TestClientRetriesChecksWithID(t *testing.T) {
 	for _, id := range []string{"", "r1"} {
 		a, b := newStation(t, "127.0.0.1:0", "a"), newStation(t, "127.0.0.1:0", "b")
 		var asked atomic.Int64

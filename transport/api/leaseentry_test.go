@@ -14,18 +14,18 @@ import (
 	"github.com/drossel-dev/drossel/transport/lending"
 )
 
-// TestHoldingAfterSleep: a lease is not spent after the machine has slept, even if its answer was on the way, or the wall clock was set back before.
-func TestHoldingAfterSleep(t *testing.T) {
+// TestLeaseEntryAfterSuspend: a lease is not spent after the machine has slept, even if its answer was on the way, or the wall clock was set back before.
+func TestLeaseEntryAfterSuspend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, slept := range []time.Duration{0, time.Second} {
-			h, limits := new(holding), []bucket.Limit{{Count: 100, Per: time.Second, Burst: 100}}
-			h.request()
-			h.answered(&lending.Grant{Confirmed: true, Terms: &lending.Terms{ID: 1, Limits: limits, Decisions: make([]policy.Decision, 1)}}, 0)
+			h, limits := new(leaseEntry), []bucket.Limit{{Count: 100, Per: time.Second, Burst: 100}}
+			h.nextRequest()
+			h.handleGrant(&lending.Grant{Confirmed: true, Terms: &lending.Terms{ID: 1, Limits: limits, Decisions: make([]policy.Decision, 1)}}, 0)
 			h.due = lease.Renewal
-			number := lease.Number{Seq: h.request().GetPurse().GetNumber()}
+			number := lease.Number{Seq: h.nextRequest().GetPurse().GetNumber()}
 			h.clock.advance(0, -time.Hour)
 			h.clock.advance(0, slept)
-			h.answered(&lending.Grant{Confirmed: true, Lease: &lease.Answer{Number: number, Lease: lease.ID{Number: 1}, Tokens: 9, TTL: lease.TTL}}, 0)
+			h.handleGrant(&lending.Grant{Confirmed: true, Lease: &lease.Answer{Number: number, Lease: lease.ID{Number: 1}, Tokens: 9, TTL: lease.TTL}}, 0)
 			if ok, _ := h.decide(1, new(policy.Decision)); ok != (slept == 0) {
 				t.Errorf("after a sleep of %v it decides: %v", slept, ok)
 			}
@@ -35,7 +35,7 @@ func TestHoldingAfterSleep(t *testing.T) {
 
 func TestMalformedLeases(t *testing.T) {
 	for _, p := range []*drosselv1.LeaseRequest_Purse{{Left: -1}, {Left: math.MaxInt64}, {Spent: -1}, {TokensPerSecond: math.NaN()}, {ChecksPerSecond: -1}} {
-		if _, err := readLeaseRequest(&drosselv1.LeaseRequest{Purse: p}); !errors.Is(err, policy.ErrInvalid) {
+		if _, err := leaseRequestFromProto(&drosselv1.LeaseRequest{Purse: p}); !errors.Is(err, policy.ErrInvalid) {
 			t.Errorf("%v: %v", p, err)
 		}
 	}
@@ -46,15 +46,15 @@ func TestMalformedLeases(t *testing.T) {
 		{Turn: &drosselv1.LeaseRequest_Turn{Check: 1}}, // of a batch with one check
 	} {
 		s := server{lender: struct{ lending.Lender }{}} // which must not be asked
-		if _, err := s.lend(t.Context(), []*drosselv1.LeaseRequest{in}, make([]*drosselv1.Result, 1)); !errors.Is(err, policy.ErrInvalid) {
+		if _, err := s.serveLeases(t.Context(), []*drosselv1.LeaseRequest{in}, make([]*drosselv1.Result, 1)); !errors.Is(err, policy.ErrInvalid) {
 			t.Errorf("%v: %v", in, err)
 		}
 	}
-	r, err := readLeaseRequest(&drosselv1.LeaseRequest{Purse: &drosselv1.LeaseRequest_Purse{TokensPerSecond: math.Inf(1)}})
+	r, err := leaseRequestFromProto(&drosselv1.LeaseRequest{Purse: &drosselv1.LeaseRequest_Purse{TokensPerSecond: math.Inf(1)}})
 	if err != nil || r.Lease.Demand.Tokens != maxDemand {
 		t.Errorf("an endless demand: %+v, %v", r.Lease, err)
 	}
-	if readTerms(&drosselv1.LeaseGrant_Terms{Id: 1, Limits: []*drosselv1.LeaseGrant_Limit{{Count: 1, Burst: 1}}}) != nil {
+	if termsFromProto(&drosselv1.LeaseGrant_Terms{Id: 1, Limits: []*drosselv1.LeaseGrant_Limit{{Count: 1, Burst: 1}}}) != nil {
 		t.Error("a rate without a period is accepted")
 	}
 }

@@ -1,0 +1,192 @@
+package api
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/api/drosselv1"
+)
+
+// fallbackID is the reservation ID of a request that the Fallback admitted. Nodes never issue this
+// ID.
+const fallbackID = "fallback"
+
+// defaultLife matches the default of policy.ReserveRequest.Life.
+const defaultLife = 30 * time.Second
+
+// Reserve holds tokens for a request whose cost is not yet known, like a node's Reserve. It retries
+// at other nodes until one answers. The request is charged only once, because it is given a random
+// ID if it has none. With a MaxWait it may wait in a queue, as Check does.
+//
+// If no node answers before the deadline, the Fallback decides. A request that the Fallback admits
+// is not charged, and gets a reservation ID that only the methods of a Client accept.
+//
+// All reservation methods return the same errors as Check. A call that is in flight when ctx is
+// done or the deadline passes may still take effect: tokens that it reserved expire by themselves,
+// and a reservation that it began stays charged.
+func (c *Client) Reserve(ctx context.Context, r policy.ReserveRequest) (policy.Reservation, error) {
+	if r.ID == "" {
+		r.ID = rand.Text()
+	}
+	in, err := reserveRequestToProto(&r)
+	if err != nil {
+		c.counts.errors.Add(1)
+		return policy.Reservation{}, err
+	}
+	placeholder := policy.Reservation{
+		Decision: policy.Decision{Policy: r.Policy}, ID: fallbackID, Costs: r.Costs, Life: r.Life,
+	}
+	if placeholder.Life == 0 {
+		placeholder.Life = defaultLife
+	}
+	res, err := c.reserve(ctx, in)
+	return c.orFallback(res, err, placeholder)
+}
+
+// reserve requests a reservation. If a node defers it, reserve resends it to wait in the queue.
+func (c *Client) reserve(ctx context.Context, in *drosselv1.ReserveRequest) (policy.Reservation, error) {
+	type answer struct {
+		made  policy.Reservation
+		later *deferral
+	}
+	a, err := hedge(ctx, c, c.deadline(), func(ctx context.Context, e *endpoint) (a answer, err error) {
+		out, err := e.reservations.Reserve(ctx, in)
+		if out.GetDeferred() != nil {
+			a.later = newDeferral(e, out.GetDeferred())
+		} else if err == nil {
+			a.made, err = reservationFromProto(out)
+		}
+		return a, err
+	}, func(a answer) bool { return a.made.Allowed || a.later != nil })
+	if a.later != nil {
+		return c.reserveWaiting(ctx, in, a.later)
+	}
+	return a.made, err
+}
+
+// Begin reports that the request is being sent to its backend, like a node's Begin. If no node
+// answers before the deadline, the Fallback decides.
+func (c *Client) Begin(ctx context.Context, id string) (policy.Reservation, error) {
+	placeholder := policy.Reservation{ID: id}
+	if id == fallbackID {
+		return c.fallbackReservation(placeholder)
+	}
+	in := &drosselv1.BeginRequest{Id: id, Established: policy.IsEstablished(ctx)}
+	return c.updateReservation(ctx, placeholder, func(ctx context.Context, e *endpoint) (*drosselv1.Reservation, error) {
+		return e.reservations.Begin(ctx, in)
+	})
+}
+
+// Extend raises the reserved amounts, like a node's Extend. If no node answers before the deadline,
+// the Fallback decides.
+func (c *Client) Extend(ctx context.Context, id string, to map[string]int64) (policy.Reservation, error) {
+	placeholder := policy.Reservation{ID: id, Costs: to}
+	if id == fallbackID {
+		return c.fallbackReservation(placeholder)
+	}
+	in := &drosselv1.ExtendRequest{Id: id, Costs: maps.Clone(to)}
+	return c.updateReservation(ctx, placeholder, func(ctx context.Context, e *endpoint) (*drosselv1.Reservation, error) {
+		return e.reservations.Extend(ctx, in)
+	})
+}
+
+// Settle ends the reservation and charges the actual usage, like a node's Settle. It retries until
+// a node answers or SettleDeadline passes. In the latter case the error wraps
+// policy.ErrUnavailable, and it is safe to call Settle again later.
+func (c *Client) Settle(ctx context.Context, id string, used map[string]int64) (policy.Settlement, error) {
+	if id == fallbackID {
+		return policy.Settlement{Used: maps.Clone(used)}, nil
+	}
+	in := &drosselv1.SettleRequest{
+		Id: id, Used: maps.Clone(used), Estimated: policy.IsEstimate(ctx),
+		Failed: policy.HasFailure(ctx), Abandoned: policy.IsAbandoned(ctx),
+	}
+	if served := policy.ServedOf(ctx); served != (policy.Served{}) {
+		in.Served = &drosselv1.Served{ // a string that is not UTF-8 would fail the whole call
+			Model:       strings.ToValidUTF8(served.Model, "\ufffd"),
+			ServiceTier: strings.ToValidUTF8(served.ServiceTier, "\ufffd"),
+			CacheRead:   served.CacheRead, CacheWrite: served.CacheWrite, CacheWrite_1H: served.CacheWrite1h,
+			PromptTokens: served.PromptTokens,
+		}
+	}
+	return retrySettlement(ctx, c, func(ctx context.Context, e *endpoint) (policy.Settlement, error) {
+		out, err := e.reservations.Settle(ctx, in)
+		return policy.Settlement{Used: out.GetUsed(), Estimated: out.GetEstimated(), Repeated: out.GetRepeated()}, err
+	})
+}
+
+// Cancel ends the reservation and refunds all its tokens, like a node's Cancel. It retries as
+// Settle does.
+func (c *Client) Cancel(ctx context.Context, id string) error {
+	if id == fallbackID {
+		return nil
+	}
+	in := &drosselv1.CancelRequest{Id: id, Failed: policy.HasFailure(ctx), Abandoned: policy.IsAbandoned(ctx)}
+	_, err := retrySettlement(ctx, c, func(ctx context.Context, e *endpoint) (struct{}, error) {
+		_, err := e.reservations.Cancel(ctx, in)
+		return struct{}{}, err
+	})
+	return err
+}
+
+// updateReservation runs a Begin or Extend call with retries. If no node answers before the
+// deadline, it returns placeholder with the Fallback's decision.
+func (c *Client) updateReservation(
+	ctx context.Context, placeholder policy.Reservation,
+	call func(context.Context, *endpoint) (*drosselv1.Reservation, error),
+) (policy.Reservation, error) {
+	r, err := hedge(ctx, c, c.deadline(), func(ctx context.Context, e *endpoint) (policy.Reservation, error) {
+		out, err := call(ctx, e)
+		if err != nil {
+			return policy.Reservation{}, err
+		}
+		return reservationFromProto(out)
+	}, func(r policy.Reservation) bool { return r.Allowed })
+	return c.orFallback(r, err, placeholder)
+}
+
+// orFallback returns r and err, unless err means that no node decided. In that case it applies the
+// Fallback to placeholder.
+func (c *Client) orFallback(
+	r policy.Reservation, err error, placeholder policy.Reservation,
+) (policy.Reservation, error) {
+	switch {
+	case errors.Is(err, errUndecided):
+		c.outage.recordFallback()
+		return c.fallbackReservation(placeholder)
+	case err != nil:
+		c.counts.errors.Add(1)
+	default:
+		c.outage.recordSuccess()
+	}
+	return r, err
+}
+
+// fallbackReservation returns r with the Fallback's decision, or only the decision if that is a
+// denial.
+func (c *Client) fallbackReservation(r policy.Reservation) (policy.Reservation, error) {
+	d, err := c.fallback(r.Policy)
+	if err != nil || !d.Allowed {
+		return policy.Reservation{Decision: d}, err
+	}
+	r.Decision, r.Costs = d, maps.Clone(r.Costs)
+	return r, nil
+}
+
+// retrySettlement runs a Settle or Cancel call, and retries it until SettleDeadline.
+func retrySettlement[T any](ctx context.Context, c *Client, call func(context.Context, *endpoint) (T, error)) (T, error) {
+	out, err := hedge(ctx, c, c.cfg.SettleDeadline, call, func(T) bool { return true })
+	if errors.Is(err, errUndecided) {
+		err = fmt.Errorf("%w: %w: retry later", policy.ErrUnavailable, err)
+	}
+	if err != nil {
+		c.counts.errors.Add(1)
+	}
+	return out, err
+}

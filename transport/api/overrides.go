@@ -1,0 +1,144 @@
+package api
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/api/drosselv1"
+	"github.com/drossel-dev/drossel/transport/door"
+)
+
+// A LimitsStore stores per-key overrides, which replace the limits of a key's policy. Its methods
+// must be safe for concurrent use. Errors that are the caller's fault wrap a sentinel of package
+// policy.
+type LimitsStore interface {
+	// SetLimits sets or removes the overrides of keys. It returns one result per key, in the same
+	// order.
+	SetLimits(ctx context.Context, keys []policy.KeyLimits) []policy.KeyResult
+	// Limits returns the key with its override in the Text field.
+	Limits(ctx context.Context, key policy.KeyLimits) (policy.KeyLimits, policy.KeyResult, error)
+}
+
+// RegisterLimits registers the LimitsStore service on s, and LimitsList too if store is a
+// LimitsLister. log is as for Register.
+func RegisterLimits(s grpc.ServiceRegistrar, store LimitsStore, log *slog.Logger) {
+	if log == nil {
+		log = slog.New(slog.DiscardHandler)
+	}
+	drosselv1.RegisterLimitsStoreServer(s, &limitsServer{store: store, common: server{log: log}})
+	if lister, ok := store.(LimitsLister); ok {
+		drosselv1.RegisterLimitsListServer(s, &listServer{lister: lister, common: server{log: log}})
+	}
+}
+
+type limitsServer struct {
+	drosselv1.UnimplementedLimitsStoreServer
+	store  LimitsStore
+	common server // converts and logs errors
+}
+
+// SetLimits implements drosselv1.LimitsStoreServer.
+func (s *limitsServer) SetLimits(
+	ctx context.Context, in *drosselv1.SetLimitsRequest,
+) (*drosselv1.SetLimitsResponse, error) {
+	if n := len(in.GetKeys()); n > MaxBatch {
+		return nil, status.Errorf(codes.InvalidArgument, "%d keys in one call, want at most %d: send several calls",
+			n, MaxBatch)
+	}
+	keys := make([]policy.KeyLimits, len(in.GetKeys()))
+	for i, k := range in.GetKeys() {
+		keys[i] = keyFromProto(k.GetKey())
+		keys[i].Text = k.GetLimits()
+	}
+	out := &drosselv1.SetLimitsResponse{Results: make([]*drosselv1.KeyResult, 0, len(keys))}
+	for _, r := range s.store.SetLimits(ctx, keys) {
+		result := &drosselv1.KeyResult{}
+		if r.Err != nil {
+			c := door.Code(r.Err)
+			if c == codes.Internal {
+				s.common.log.ErrorContext(ctx, "setting an override failed; "+internalErrorAdvice, "err", r.Err)
+			}
+			result.Result = &drosselv1.KeyResult_Error{
+				Error: &drosselv1.Error{Code: int32(c), Message: door.Message(c, r.Err)},
+			}
+		} else {
+			result.Result = &drosselv1.KeyResult_Stored{
+				Stored: &drosselv1.Stored{
+					Number: r.Number, Owner: r.Owner, Kept: r.Kept, Copied: r.Copied,
+					Dropped: strings.Fields(r.Dropped),
+				},
+			}
+		}
+		out.Results = append(out.Results, result)
+	}
+	return out, nil
+}
+
+// GetLimits implements drosselv1.LimitsStoreServer.
+func (s *limitsServer) GetLimits(
+	ctx context.Context, in *drosselv1.GetLimitsRequest,
+) (*drosselv1.GetLimitsResponse, error) {
+	k, result, err := s.store.Limits(ctx, keyFromProto(in.GetKey()))
+	switch {
+	case err != nil:
+		return nil, s.common.status(ctx, err)
+	case k.Text == "":
+		return nil, status.Errorf(codes.NotFound, "the key has no override: the limits of policy %s apply", k.Policy)
+	}
+	return &drosselv1.GetLimitsResponse{Limits: k.Text, Number: result.Number, Owner: result.Owner}, nil
+}
+
+func keyFromProto(k *drosselv1.LimitsKey) policy.KeyLimits {
+	out := policy.KeyLimits{Policy: k.GetPolicy(), Parts: make([]string, len(k.GetParts()))}
+	for i, part := range k.GetParts() {
+		out.Parts[i] = string(part)
+	}
+	return out
+}
+
+// A LimitsLister is a LimitsStore that can list its overrides. RegisterLimits registers the
+// LimitsList service for such a store.
+type LimitsLister interface {
+	// ListLimits returns one page of the keys that have overrides.
+	ListLimits(ctx context.Context, q policy.KeyQuery) (policy.KeyPage, error)
+}
+
+type listServer struct {
+	drosselv1.UnimplementedLimitsListServer
+	lister LimitsLister
+	common server // converts and logs errors
+}
+
+// ListLimits implements drosselv1.LimitsListServer.
+func (s *listServer) ListLimits(
+	ctx context.Context, in *drosselv1.ListLimitsRequest,
+) (*drosselv1.ListLimitsResponse, error) {
+	page, err := s.lister.ListLimits(ctx, policy.KeyQuery{
+		Policy: in.GetPolicy(), Prefix: string(in.GetPrefix()), After: in.GetAfter(), Most: int(in.GetMost()),
+	})
+	if err != nil {
+		return nil, s.common.status(ctx, err)
+	}
+	out := &drosselv1.ListLimitsResponse{Next: page.Next, Unnamed: int64(page.Unnamed)}
+	for i := range page.Keys {
+		out.Keys = append(out.Keys, listedKeyToProto(&page.Keys[i]))
+	}
+	return out, nil
+}
+
+func listedKeyToProto(k *policy.ListedKey) *drosselv1.ListedKey {
+	out := &drosselv1.ListedKey{Policy: k.Policy, Limits: k.Text, Number: k.Number}
+	for i, part := range k.Parts {
+		out.Parts = append(out.Parts, []byte(part))
+		if k.Secret != nil && k.Secret[i] {
+			out.Secret = append(out.Secret, int32(i))
+		}
+	}
+	return out
+}

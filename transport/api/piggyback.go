@@ -1,0 +1,159 @@
+package api
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/lease"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/api/drosselv1"
+	"github.com/drossel-dev/drossel/transport/lending"
+)
+
+// When a lease entry cannot decide a check, a lease request is piggybacked on the forwarded check.
+// This identifies the client to the owner, which schedules the client's next turn, and it spares a
+// slow client any separate lease calls. A node other than the owner decides the check as usual.
+
+// piggybackBytes is an upper bound on the size of a piggybacked request, excluding its check.
+const piggybackBytes = 512
+
+// addPiggybacks adds the lease requests for the checks in batch to in, and returns the checks that
+// got one.
+func addPiggybacks(in *drosselv1.CheckBatchRequest, batch []*pendingCheck) (checks []*pendingCheck) {
+	for i, pc := range batch {
+		if pc.entry == nil {
+			continue
+		}
+		if r := pc.entry.piggybackRequest(pc); r != nil {
+			r.Turn.Check = uint32(i)
+			in.Leases, checks = append(in.Leases, r), append(checks, pc)
+		}
+	}
+	return checks
+}
+
+// piggybackRequest returns the lease request to send with pc, or nil if the entry has ended.
+func (h *leaseEntry) piggybackRequest(pc *pendingCheck) *drosselv1.LeaseRequest {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.ended {
+		return nil
+	}
+	pc.sentAt = h.clock.now()
+	demand := h.borrower.Demand(pc.sentAt)
+	out := h.reportLocked(pc.sentAt)
+	out.Check = pc.msg
+	out.Turn = &drosselv1.LeaseRequest_Turn{
+		TokensPerSecond: demand.Tokens, ChecksPerSecond: demand.Checks, Home: h.home.name,
+	}
+	return out
+}
+
+// deliverPiggybackGrants passes the grants in out to the lease entries of checks, which is the
+// result of addPiggybacks.
+func (c *Client) deliverPiggybackGrants(
+	e *endpoint, checks []*pendingCheck, in *drosselv1.CheckBatchRequest, out *drosselv1.CheckBatchResponse,
+) {
+	for i, pc := range checks {
+		var g lending.Grant // a node without leases sends no grants, which counts as a refusal
+		if len(out.GetGrants()) == len(checks) {
+			g = grantFromProto(out.GetGrants()[i])
+		}
+		c.mu.Lock()
+		e.node = out.GetNode()
+		owner, nextHome := c.endpointNumberLocked(g.Owner), c.pickHomeLocked(g.Owner)
+		c.mu.Unlock()
+		d, _ := resultFromProto(out.GetResults()[in.Leases[i].Turn.Check]) // on error d is zero, and is ignored
+		pc.entry.handlePiggybackGrant(pc, &g, &d, owner, nextHome)
+	}
+}
+
+// A homeNode is the node that a client uses for a key while the key's owner is overloaded with
+// calls. The zero value means none.
+type homeNode struct {
+	name     string
+	endpoint uint16
+}
+
+// pickHomeLocked returns a random healthy node other than the owner.
+func (c *Client) pickHomeLocked(owner string) (found homeNode) {
+	n := 0
+	for _, e := range c.endpoints {
+		if e.isHealthy() && e.node != "" && e.node != owner {
+			if n++; rand.IntN(n) == 0 {
+				found = homeNode{e.node, e.number}
+			}
+		}
+	}
+	return found
+}
+
+// handlePiggybackGrant processes the decision of a forwarded check, and the grant for its
+// piggybacked request. next is the home node to offer with the next request.
+func (h *leaseEntry) handlePiggybackGrant(
+	pc *pendingCheck, g *lending.Grant, d *policy.Decision, owner uint16, next homeNode,
+) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	now := h.clock.now()
+	if h.ended {
+		return
+	}
+	if !g.Confirmed || !h.updateTermsLocked(now, pc.sentAt, g) {
+		h.ended, h.quietUntil = true, now+refusalBackoff
+		return
+	}
+	if g.Turn != nil || h.borrower.Lease(now) == (lease.ID{}) { // only the owner can confirm a lease
+		h.confirmedAt = max(h.confirmedAt, pc.sentAt)
+	}
+	if g.Turn != nil && g.Turn.Away > 0 {
+		h.awayUntil = now + bucket.Instant(min(g.Turn.Away, lease.AwayMax))
+	} else if now >= h.awayUntil {
+		h.home = next
+	}
+	h.owner.Store(uint32(owner))
+	h.observeDecisionLocked(now, max(pc.msg.GetCost(), 1), d, g.Turn)
+}
+
+// endpoint returns the number of the endpoint for the entry's checks, or 0 for any. If ok is false,
+// the entry has no preference and normal routing applies.
+func (h *leaseEntry) endpoint() (number uint16, ok bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.clock.now() < h.awayUntil {
+		return h.home.endpoint, !h.ended
+	}
+	return uint16(h.owner.Load()), !h.ended && h.terms != nil
+}
+
+// maxDenialCache is the longest time that a denial is repeated locally if the owner has not
+// scheduled a turn. It is short because a refund may free tokens before RetryAfter.
+const maxDenialCache = 100 * time.Millisecond
+
+// observeDecisionLocked updates the entry with a node's decision of its check. turn may be nil.
+func (h *leaseEntry) observeDecisionLocked(now bucket.Instant, cost int64, d *policy.Decision, turn *lending.NextTurn) {
+	if d.Degraded || d.DecidedBy != policy.Owner && d.DecidedBy != policy.Lease && d.DecidedBy != policy.DenyLease {
+		return
+	}
+	which := slices.IndexFunc(h.terms.Decisions, func(limit policy.Decision) bool {
+		return limit.Policy == d.Policy && limit.LimitName == d.LimitName && limit.Limit == d.Limit
+	})
+	if which < 0 {
+		return
+	}
+	var deny lease.Deny
+	if !d.Allowed && !d.Never {
+		deny = lease.Deny{For: min(d.RetryAfter-h.roundTrip, maxDenialCache), Cost: cost}
+		h.denial, h.denialExpiry = d.Denial, now+denialIDTTL
+	}
+	if turn != nil && !d.Never {
+		deny, h.nextTurnAt = turn.Deny, now+bucket.Instant(turn.Deny.For)
+		if now < h.denialExpiry { // keep the denial ID until the turn
+			h.denialExpiry = max(h.denialExpiry, h.nextTurnAt)
+		}
+	}
+	observed := bucket.Decision{Allowed: d.Allowed, Remaining: d.Remaining, ResetAfter: d.ResetAfter}
+	h.borrower.Told(now, h.terms.Limits, cost, observed, which, deny)
+}
