@@ -188,7 +188,7 @@ func startedModel(g *Group, now bucket.Instant, wall int64) bucket.Group {
 func logged(t *rapid.T, tb *Table) {
 	p := &tb.parts[0]
 	bytes, entries := int64(0), 0
-	p.each(func(s *slab) { bytes += int64(len(s.words)) * wordBytes })
+	p.eachSlab(func(s *slab) { bytes += int64(len(s.words)) * wordBytes })
 	for _, in := range p.inactive {
 		bytes += in.bytes
 	}
@@ -202,7 +202,7 @@ func logged(t *rapid.T, tb *Table) {
 	p.eachSlot(func(w []uint64) {
 		g := tb.limits.at(unpack(w[2]))
 		var room [MaxStates]bucket.State
-		s := tb.take(p, w, g, &room)
+		s := tb.loadGroup(p, w, g, &room)
 		if g.logs > 0 {
 			c := s.Clone()
 			entries += c.Log.Used()
@@ -302,8 +302,8 @@ func TestLargeWindowsWithoutRoom(t *testing.T) {
 	}
 }
 
-// TestWhatIsNeverHot: tokens of a pacer or a sliding window are not lent, whoever asks.
-func TestWhatIsNeverHot(t *testing.T) {
+// TestPacersAndSlidingWindowsAreNeverHot: tokens of a pacer or a sliding window are not lent, whoever asks.
+func TestPacersAndSlidingWindowsAreNeverHot(t *testing.T) {
 	for _, a := range []bucket.Algorithm{bucket.Pacer, bucket.SlidingWindow, bucket.FirstHitWindow} {
 		tb, ls := newTable(t, 1, 1<<20)
 		g := intern(t, ls, tenPerHour, bucket.Limit{Algorithm: a, Count: 1 << 20, Per: time.Hour, Burst: 1 << 20})

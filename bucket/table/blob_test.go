@@ -133,8 +133,8 @@ func TestImportReplaces(t *testing.T) {
 	if d, _, _ := l.tb.Look(1, l.id, mine, now, 1); d.Remaining != 6 {
 		t.Errorf("%+v", d)
 	}
-	if s := l.tb.Stats(); s.Groups != 1 || s.Leases.Hot != 0 || l.tb.hot.Load() != 0 || l.g.refs.Load() != 1 || mine.refs.Load() != 2 {
-		t.Errorf("%+v, %d hot, %d and %d users of the limits", s, l.tb.hot.Load(), l.g.refs.Load(), mine.refs.Load())
+	if s := l.tb.Stats(); s.Groups != 1 || s.Leases.Hot != 0 || l.tb.hotCount.Load() != 0 || l.g.refs.Load() != 1 || mine.refs.Load() != 2 {
+		t.Errorf("%+v, %d hot, %d and %d users of the limits", s, l.tb.hotCount.Load(), l.g.refs.Load(), mine.refs.Load())
 	}
 	if d, _, err := l.tb.Take(1, l.id, mine, now, 7); err != nil || d.Allowed {
 		t.Errorf("%+v %v", d, err)
@@ -161,12 +161,12 @@ func TestImportIsHotBeyondTheBound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	to.hot.Store(maxHot)
+	to.hotCount.Store(maxHot)
 	if err := to.Import(1, blob, now); err != nil {
 		t.Fatal(err)
 	}
-	if s := to.Stats().Leases; s.Hot != 1 || s.Out != out || to.hot.Load() != maxHot+1 {
-		t.Errorf("%+v, %d counted, want the lease of %d", s, to.hot.Load(), out)
+	if s := to.Stats().Leases; s.Hot != 1 || s.Out != out || to.hotCount.Load() != maxHot+1 {
+		t.Errorf("%+v, %d counted, want the lease of %d", s, to.hotCount.Load(), out)
 	}
 }
 
@@ -212,7 +212,7 @@ func TestImportClamps(t *testing.T) {
 		if err := tb.Import(0, blob, second); err != nil {
 			t.Fatal(err)
 		}
-		if got := load(tb.parts[0].one.find(bucket.ID{}), 0); got != (bucket.State{Tokens: want, Last: second}) {
+		if got := load(tb.parts[0].single.find(bucket.ID{}), 0); got != (bucket.State{Tokens: want, Last: second}) {
 			t.Errorf("level %d is taken as %+v, want %d", level, got, want)
 		}
 	}
@@ -305,7 +305,7 @@ func FuzzImport(f *testing.F) {
 		p.eachSlot(func(w []uint64) {
 			g, out := ls.at(unpack(w[2])), int64(0)
 			if isHot(w[2]) {
-				out = p.hot.at[place(w[2])].Out()
+				out = p.extras.lenders[lenderIndex(w[2])].Out()
 			}
 			for i, l := range g.limits {
 				s := load(w, i)

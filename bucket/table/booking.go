@@ -10,30 +10,33 @@ import (
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
-// Booked is the answer about a reservation.
+// Booked is the result of Book.
 type Booked struct {
 	Decision bucket.Decision
-	Which    int // limit of the group has spoken
-	// Gone says that nothing was done, because the reservation was settled before, or this attempt was dropped.
+	Which    int // index of the limit that Decision describes
+	// Gone reports that nothing was done, because the reservation was already settled or this
+	// attempt was dropped.
 	Gone bool
 	// Aliased reports that nothing was done, because the request is known by its alias.
 	Aliased bool
-	// Has is what a repeated reservation has of each limit.
+	// Has is what a repeated reservation has already booked of each limit.
 	Has booking.Amounts
-	// Offer and Deny are the owner's word about leases for the node that has asked.
+	// Offer and Deny are the lease offer and the deny lease for the requesting node.
 	Offer bool
 	Deny  lease.Deny
 }
 
-// Book does what is said of a reservation in group g at now. The tokens are the same for each limit, or what each says. The error is ErrClosed, ErrFull, an
-// OtherLimits or nil.
-func (t *Table) Book(part int, id bucket.ID, g *Group, now bucket.Instant, r *booking.Request, cost int64, each ...int64) (a Booked, err error) {
-	return t.BookFor(part, id, g, now, Asker{}, r, cost, each...)
+// Book applies the reservation update r to a key at now. The amount is cost for every limit of g,
+// unless perLimit gives one for each. The error is ErrClosed, ErrFull or an *OtherLimits.
+func (t *Table) Book(
+	part int, id bucket.ID, g *Group, now bucket.Instant, r *booking.Request, cost int64, perLimit ...int64,
+) (a Booked, err error) {
+	return t.BookFor(part, id, g, now, Asker{}, r, cost, perLimit...)
 }
 
-// BookFor is Book for another node.
+// BookFor is like Book for an update from another node.
 func (t *Table) BookFor(
-	part int, id bucket.ID, g *Group, now bucket.Instant, who Asker, r *booking.Request, cost int64, each ...int64,
+	part int, id bucket.ID, g *Group, now bucket.Instant, who Asker, r *booking.Request, cost int64, perLimit ...int64,
 ) (a Booked, err error) {
 	p := &t.parts[part]
 	p.mu.Lock()
@@ -41,28 +44,28 @@ func (t *Table) BookFor(
 	if err := t.enter(p, now); err != nil {
 		return a, err
 	}
-	bs := t.bookingsIn(p)
+	bs := t.ensureBookings(p)
 	if bs.isAliased(r, now) {
 		return Booked{Gone: r.Granted, Aliased: !r.Granted}, nil // nobody waits for a granted request
 	}
 	if r.IsCheck() && !r.Granted && !bs.hasRoomForID() && !bs.knows(r.Number, now) {
-		return a, cmp.Or(p.rightful(id, g), ErrFull)
+		return a, cmp.Or(p.checkOverride(id, g), ErrFull)
 	}
 	if r.Verb != booking.Drop && !r.InFlight && bs.wasMerged(id, g, r.Number, now) {
-		if cost, each = g.unmerged(bs.find(r.Number, now), cost, each); r.Verb == booking.Ask && r.Paid == nil {
-			return bs.askMerged(id, g, now, *r, cost, each)
+		if cost, perLimit = g.unmerged(bs.find(r.Number, now), cost, perLimit); r.Verb == booking.Ask && r.Paid == nil {
+			return bs.reserveMerged(id, g, now, *r, cost, perLimit)
 		}
 	}
 	if r.Paid != nil {
-		if a, more, err := bs.paid(id, g, now, r); err != nil || !more {
+		if a, more, err := bs.applyPaid(id, g, now, r); err != nil || !more {
 			return a, err
 		}
 	}
 	switch r.Verb {
 	case booking.Ask:
-		return bs.ask(id, g, now, who, r, cost, each)
+		return bs.reserve(id, g, now, who, r, cost, perLimit)
 	case booking.Settle:
-		if err := bs.settleFor(id, g, now, r, cost, each, &a); err != nil {
+		if err := bs.settle(id, g, now, r, cost, perLimit, &a); err != nil {
 			return a, err
 		}
 		if int(r.Keep) == 1<<len(g.limits)-1 { // g may stand for limits that no longer exist
@@ -77,7 +80,7 @@ func (t *Table) BookFor(
 	return a, nil
 }
 
-// IsBooked says whether a reservation is open, or is remembered as settled.
+// IsBooked reports whether a reservation is open, or is remembered as settled.
 func (t *Table) IsBooked(part int, number uint64, now bucket.Instant) bool {
 	p := &t.parts[part]
 	p.mu.Lock()
@@ -89,9 +92,10 @@ func (t *Table) IsBooked(part int, number uint64, now bucket.Instant) bool {
 	return bs != nil && bs.knows(number, now)
 }
 
-// ask books at least a cost. All or nothing is taken.
-func (bs *bookings) ask(
-	id bucket.ID, g *Group, now bucket.Instant, who Asker, r *booking.Request, cost int64, each []int64,
+// reserve handles booking.Ask: it raises the reservation to at least cost, in all limits or in
+// none.
+func (bs *bookings) reserve(
+	id bucket.ID, g *Group, now bucket.Instant, who Asker, r *booking.Request, cost int64, perLimit []int64,
 ) (a Booked, err error) {
 	t, p := bs.table, bs.part
 	b, done := bs.find(r.Number, now), bs.isDone(r.Number, now)
@@ -100,16 +104,16 @@ func (bs *bookings) ask(
 	granted := r.Granted && (quiet || !r.InFlight)
 	switch {
 	case done && r.State == booking.Settled: // it was admitted before
-		if !r.Granted { // a replay has the limits of its time
-			t.apply(p, id, g, now)
+		if !r.Granted { // a replay carries the limits of its original time
+			t.applyLimits(p, id, g, now)
 		}
 		a.Decision, a.Which = t.look(p, id, g, now, 0, nil)
 		return a, nil
 	case done, bs.isDone(r.Try, now):
 		a.Gone = true
 		return a, nil
-	case b == nil && !r.Granted && p.rightful(id, g) != nil:
-		return a, p.rightful(id, g)
+	case b == nil && !r.Granted && p.checkOverride(id, g) != nil:
+		return a, p.checkOverride(id, g)
 	case b == nil && quiet && !granted:
 		a.Decision.RetryAfter = time.Duration(p.loss.at + bucket.Instant(booking.CallQuiet) - now)
 		return a, nil
@@ -118,22 +122,22 @@ func (bs *bookings) ask(
 		return a, ErrFull
 	}
 	if b != nil && !r.Granted && !r.InFlight {
-		t.apply(p, id, g, now) // also if nothing more is taken
+		t.applyLimits(p, id, g, now) // even if nothing more is consumed
 	}
 	switch {
 	case b != nil && r.IsCheck():
-		cost, each = b.withoutNewLimits(g, cost, each)
+		cost, perLimit = b.withoutNewLimits(g, cost, perLimit)
 	case b != nil && r.Repeats():
-		cost, each = b.in(g)
+		cost, perLimit = b.costIn(g)
 	}
 	if r.InFlight {
-		a.Decision, a.Which = bs.place(id, g, b, cost, each)
+		a.Decision, a.Which = bs.checkInFlight(id, g, b, cost, perLimit)
 		a.Decision.Allowed = a.Decision.Allowed || granted
 	} else {
 		if !granted {
 			t.noteBooking(p, id, g, now, r.Try)
 		}
-		a, err = bs.takeFor(id, g, now, who, b, granted, cost, each)
+		a, err = bs.takeMissing(id, g, now, who, b, granted, cost, perLimit)
 	}
 	if err != nil || !a.Decision.Allowed {
 		return a, err
@@ -146,75 +150,82 @@ func (bs *bookings) ask(
 		return a, nil
 	}
 	if b == nil {
-		b = &booked{id: id, taken: now, inFlight: r.InFlight, isCheck: asID}
-		b.put(g, cost, each)
+		b = &reservation{id: id, taken: now, inFlight: r.InFlight, isCheck: asID}
+		b.bookAtLeast(g, cost, perLimit)
 		bs.add(r.Number, b)
 	} else {
-		b.noteRaise(g, now, r, cost, each)
-		bs.more(b, g, cost, each)
+		b.noteRaise(g, now, r, cost, perLimit)
+		bs.increase(b, g, cost, perLimit)
 	}
-	b.ask(r, now)
-	bs.due(b)
-	bs.changed(r.Number)
+	b.extend(r, now)
+	bs.schedule(b)
+	bs.markChanged(r.Number)
 	return a, nil
 }
 
-// take takes what is reserved. Another node that asks often gets leases for it, as for checks.
-func (bs *bookings) take(id bucket.ID, g *Group, now bucket.Instant, who Asker, cost int64, each []int64, a *Booked) (err error) {
+// take consumes tokens for a reservation. As with checks, a node that asks often is offered a
+// lease.
+func (bs *bookings) take(
+	id bucket.ID, g *Group, now bucket.Instant, who Asker, cost int64, perLimit []int64, a *Booked,
+) (err error) {
 	if who.Name == "" {
-		a.Decision, a.Which, err = bs.table.takeSeldom(bs.part, id, g, now, cost, each)
+		a.Decision, a.Which, err = bs.table.takeSlow(bs.part, id, g, now, cost, perLimit)
 		return err
 	}
-	took, err := bs.table.takeFor(bs.part, id, g, now, who, cost, each)
-	a.Decision, a.Which, a.Offer, a.Deny = took.Decision, took.Which, took.Offer, took.Deny
+	answer, err := bs.table.takeFor(bs.part, id, g, now, who, cost, perLimit)
+	a.Decision, a.Which, a.Offer, a.Deny = answer.Decision, answer.Which, answer.Offer, answer.Deny
 	return err
 }
 
-// takeFor takes from the bucket what a reservation lacks: b is what is booked for it, or nil.
-func (bs *bookings) takeFor(
-	id bucket.ID, g *Group, now bucket.Instant, who Asker, b *booked, granted bool, cost int64, each []int64,
+// takeMissing consumes the part of the cost that is not yet booked in b, which is nil for a new
+// reservation.
+func (bs *bookings) takeMissing(
+	id bucket.ID, g *Group, now bucket.Instant, who Asker, b *reservation, granted bool, cost int64, perLimit []int64,
 ) (a Booked, err error) {
 	t, p := bs.table, bs.part
 	if b != nil {
-		cost, each, _, _ = b.compare(g, cost, each)
+		cost, perLimit, _, _ = b.diff(g, cost, perLimit)
 	}
 	switch {
 	case granted:
 		a.Decision.Allowed = true
-		err = t.charge(p, id, g, now, cost, each, upToOneBurst)
+		err = t.charge(p, id, g, now, cost, perLimit, upToOneBurst)
 	case cost > 0 || b == nil:
-		err = bs.take(id, g, now, who, cost, each, &a)
+		err = bs.take(id, g, now, who, cost, perLimit, &a)
 	default:
 		a.Decision, a.Which = t.look(p, id, g, now, 0, nil)
 	}
 	return a, err
 }
 
-// settleFor books what was really used, for good, whether it fits or not: into debt if need be.
-func (bs *bookings) settleFor(id bucket.ID, g *Group, now bucket.Instant, r *booking.Request, cost int64, each []int64, a *Booked) error {
+// settle handles booking.Settle: it makes the actual cost final, by refunding or charging the
+// difference. The charge may put the key into debt.
+func (bs *bookings) settle(
+	id bucket.ID, g *Group, now bucket.Instant, r *booking.Request, cost int64, perLimit []int64, a *Booked,
+) error {
 	t, p := bs.table, bs.part
 	b := bs.find(r.Number, now)
 	if a.Gone = bs.isDone(r.Number, now); !a.Gone && b != nil && !b.inFlight {
 		if r.Keep != 0 {
-			cost, each = b.keep(g, r.Keep, cost, each)
+			cost, perLimit = b.keep(g, r.Keep, cost, perLimit)
 		}
 		var less int64
 		var lessEach []int64
-		cost, each, less, lessEach = b.compare(g, cost, each)
+		cost, perLimit, less, lessEach = b.diff(g, cost, perLimit)
 		bs.refundLatest(b, g, now, less, lessEach) // first, because a change of limits may cap the usage
 		if less > 0 && cost > 0 {
-			b.reduce(g, less, lessEach) // the charge may fail, and be sent again
+			b.reduce(g, less, lessEach) // the charge below may fail and be retried
 		}
 	}
-	isReplay := a.Gone && r.Granted                               // it has the limits of its time
+	isReplay := a.Gone && r.Granted                               // a replay carries the limits of its original time
 	if r.Charge && !isReplay || b == nil && !a.Gone && cost > 0 { // older nodes do not mark their charges
-		t.apply(p, id, g, now)
+		t.applyLimits(p, id, g, now)
 	}
 	if a.Gone {
 		return nil
 	}
-	if b == nil || !b.inFlight { // a slot is free, whatever its request has used
-		if err := t.debit(p, id, g, now, cost, each); err != nil {
+	if b == nil || !b.inFlight { // an in-flight slot is just freed, whatever the cost
+		if err := t.debit(p, id, g, now, cost, perLimit); err != nil {
 			return err
 		}
 	}
@@ -222,29 +233,31 @@ func (bs *bookings) settleFor(id bucket.ID, g *Group, now bucket.Instant, r *boo
 	return nil
 }
 
-// drop undoes one attempt. If no other relies on the reservation, all comes back.
+// drop handles booking.Drop: it undoes one attempt. If no other attempt relies on the reservation,
+// everything is refunded.
 func (bs *bookings) drop(now bucket.Instant, r *booking.Request) {
-	bs.remember(r.Try, now+bucket.Instant(droppedFor)) // it may still arrive
+	bs.remember(r.Try, now+bucket.Instant(droppedTTL)) // the attempt itself may still arrive
 	b := bs.find(r.Number, now)
 	if b == nil {
 		return
 	}
 	if b.tries = slices.DeleteFunc(b.tries, func(try uint64) bool { return try == r.Try }); len(b.tries) > 0 {
 		bs.dropRaise(b, r.Try, now)
-		bs.changed(r.Number)
+		bs.markChanged(r.Number)
 		return
 	}
 	bs.undo(r.Number, b, now)
 }
 
-// droppedFor is how long it is remembered that an attempt was dropped, as long as one may be under way.
-const droppedFor = time.Minute
+// droppedTTL is how long a dropped attempt is remembered. It covers the time that the attempt may
+// be in transit.
+const droppedTTL = time.Minute
 
-// end ends a reservation for good.
+// end removes a reservation, and remembers it as settled.
 func (bs *bookings) end(r *booking.Request, now bucket.Instant) {
 	until := now + bucket.Instant(r.Valid)
 	if b := bs.open[r.Number]; b != nil {
-		until = max(until, b.until) // a newer ID of the reservation is valid for longer
+		until = max(until, b.validUntil) // a newer ID of the reservation is valid for longer
 	}
 	bs.remove(r.Number)
 	if bs.fitsAsID(r) {
@@ -253,14 +266,16 @@ func (bs *bookings) end(r *booking.Request, now bucket.Instant) {
 	bs.remember(r.Number, until)
 }
 
-// undo gives back all that is booked.
-func (bs *bookings) undo(number uint64, b *booked, now bucket.Instant) {
-	bs.refundLatest(b, b.group, now, b.cost, allOf(b.group, b.cost, b.each)) // the key may have more limits by now
+// undo refunds a reservation in full, and removes it.
+func (bs *bookings) undo(number uint64, b *reservation, now bucket.Instant) {
+	// Name every limit, because the key may have more limits by now.
+	bs.refundLatest(b, b.group, now, b.cost, expandCosts(b.group, b.cost, b.perLimit))
 	bs.remove(number)
-	bs.changed(number)
+	bs.markChanged(number)
 }
 
-// EndBookings ends all reservations that are due by now: what is held gives itself back, and what has begun stays taken.
+// EndBookings ends all reservations that have expired by now. Held reservations are refunded, and
+// those whose request has begun stay charged.
 func (t *Table) EndBookings(now bucket.Instant) {
 	for i := range t.parts {
 		if !t.HasBookings() {
@@ -270,37 +285,40 @@ func (t *Table) EndBookings(now bucket.Instant) {
 	}
 }
 
-// HasBookings says whether EndBookings may have anything to do.
-func (t *Table) HasBookings() bool { return t.booked.Load() != 0 || t.idBytes.Load() != 0 }
+// HasBookings reports whether EndBookings may have anything to do.
+func (t *Table) HasBookings() bool { return t.reservationBytes.Load() != 0 || t.idBytes.Load() != 0 }
 
 func (t *Table) endBookings(p *partition, now bucket.Instant) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	bs := p.bookings()
-	if bs == nil || bs.soonest > now || t.enter(p, now) != nil {
+	if bs == nil || bs.nextDeadline > now || t.enter(p, now) != nil {
 		return
 	}
-	bs.soonest = lastInstant
+	bs.nextDeadline = lastInstant
 	for number, b := range bs.open {
 		switch {
-		case b.gives() && b.ends <= now:
+		case b.autoRefunds() && b.expires <= now:
 			bs.expire(number, b, now)
-		case b.until <= now: // it stays taken
+		case b.validUntil <= now: // never settled, so the estimate stays charged
 			bs.remove(number)
-			bs.changed(number)
+			bs.markChanged(number)
 		default:
-			bs.due(b)
+			bs.schedule(b)
 		}
 	}
 }
 
-// takesBack is settles for tokens that come back, which need none of the limits that the slot lacks.
-func (g *Group) takesBack(said *Group) bool { return g.accounts(said) || g != said && g.tagged }
+// keptOnRefund is keptOnCharge for a refund, which has no use for limits that the slot does not
+// have.
+func (g *Group) keptOnRefund(other *Group) bool {
+	return g.keptOnLease(other) || g != other && g.tagged
+}
 
-// giveBack gives back a part of what is booked, in the limits of g.
-func (bs *bookings) giveBack(b *booked, g *Group, now bucket.Instant, tokens int64, each []int64) {
+// refund returns a part of b to the bucket. The amounts refer to the limits of g.
+func (bs *bookings) refund(b *reservation, g *Group, now bucket.Instant, tokens int64, perLimit []int64) {
 	if tokens > 0 && !b.inFlight {
 		// An error means that the key has no usage.
-		_, _, _ = bs.table.refund(bs.part, b.id, g, now, b.taken, tokens, each, (*Group).takesBack, true)
+		_, _, _ = bs.table.refund(bs.part, b.id, g, now, b.taken, tokens, perLimit, (*Group).keptOnRefund, true)
 	}
 }

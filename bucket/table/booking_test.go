@@ -103,12 +103,12 @@ func TestBookingsEnd(t *testing.T) {
 	}
 	b.now += bucket.Instant(time.Hour)
 	b.tb.EndBookings(b.now)
-	if b.left() != 65 || b.tb.booked.Load() != doneBytes {
-		t.Errorf("%d left, %d bytes, want what has begun to stay, and no reservation", b.left(), b.tb.booked.Load())
+	if b.left() != 65 || b.tb.reservationBytes.Load() != doneBytes {
+		t.Errorf("%d left, %d bytes, want what has begun to stay, and no reservation", b.left(), b.tb.reservationBytes.Load())
 	}
 	b.tb.Sweep(0, b.now)
-	if b.tb.booked.Load() != 0 {
-		t.Errorf("%d bytes are still there", b.tb.booked.Load())
+	if b.tb.reservationBytes.Load() != 0 {
+		t.Errorf("%d bytes are still there", b.tb.reservationBytes.Load())
 	}
 }
 
@@ -167,8 +167,8 @@ func TestBookingOfWindow(t *testing.T) {
 	}
 }
 
-// TestOnce: a request with an ID is charged once.
-func TestOnce(t *testing.T) {
+// TestRequestIDIsChargedOnce: a request with an ID is charged once.
+func TestRequestIDIsChargedOnce(t *testing.T) {
 	b := newBooker(t, perSecond(0, 10))
 	for range 3 {
 		if a := b.ask(1, booking.Settled, 6); !a.Decision.Allowed || b.left() != 4 {
@@ -223,7 +223,7 @@ func TestInFlightChanges(t *testing.T) {
 	call(1)
 	call(2)
 	call(3)
-	few, many := intern(t, b.g.home, perSecond(0, 2)), intern(t, b.g.home, perSecond(0, 5))
+	few, many := intern(t, b.g.interner, perSecond(0, 2)), intern(t, b.g.interner, perSecond(0, 5))
 	if b.g = few; call(4) {
 		t.Error("3 are under way, and another begins where 2 may be")
 	}
@@ -242,8 +242,8 @@ func TestInFlightChanges(t *testing.T) {
 	}
 }
 
-// TestInFlightOfLessThanRun: where a limit was lowered, and the owner is lost, each request that ends still gives back one place, and none too many.
-func TestInFlightOfLessThanRun(t *testing.T) {
+// TestInFlightAboveLoweredLimit: where a limit was lowered, and the owner is lost, each request that ends still gives back one place, and none too many.
+func TestInFlightAboveLoweredLimit(t *testing.T) {
 	b := newBooker(t, perSecond(0, 10))
 	call := func(number uint64, granted bool) bool {
 		t.Helper()
@@ -252,7 +252,7 @@ func TestInFlightOfLessThanRun(t *testing.T) {
 	for i := range uint64(10) {
 		call(i, false)
 	}
-	b.g = intern(t, b.g.home, perSecond(0, 2))
+	b.g = intern(t, b.g.interner, perSecond(0, 2))
 	b.tb.TakenOver(0, b.now)
 	if !call(10, true) || !call(11, true) {
 		t.Error("what was admitted before is refused")
@@ -269,8 +269,8 @@ func TestInFlightOfLessThanRun(t *testing.T) {
 	}
 }
 
-// TestInFlightOfSome: a limit in flight may count some requests only. A place is free when its request ends, whatever is said of its cost.
-func TestInFlightOfSome(t *testing.T) {
+// TestInFlightCountsSomeRequests: a limit in flight may count some requests only. A place is free when its request ends, whatever is said of its cost.
+func TestInFlightCountsSomeRequests(t *testing.T) {
 	b := newBooker(t, perSecond(0, 3), perSecond(0, 1))
 	call := func(number uint64, each ...int64) Booked {
 		t.Helper()
@@ -293,8 +293,8 @@ func TestInFlightOfSome(t *testing.T) {
 	}
 }
 
-// TestInFlightTravels: how many are under way goes where the partition goes, and a copy that has more of a key than of its requests, or less, is as good.
-func TestInFlightTravels(t *testing.T) {
+// TestInFlightIsReplicated: how many are under way goes where the partition goes, and a copy that has more of a key than of its requests, or less, is as good.
+func TestInFlightIsReplicated(t *testing.T) {
 	b := newBooker(t, perSecond(0, 3))
 	ask := booking.Request{Verb: booking.Ask, State: booking.Begun, InFlight: true, Life: time.Minute}
 	for ask.Number = range uint64(3) {
@@ -303,7 +303,7 @@ func TestInFlightTravels(t *testing.T) {
 	blob, _ := b.tb.Export(0, b.tb.IDs(0, nil), b.now, nil, 1<<20)
 	b.settle(1, 0)
 	changes, _ := b.tb.Export(0, []bucket.ID{bookingID(1)}, b.now, nil, 1<<20)
-	copied, err := New(1, 1<<20, b.g.home, Lending{})
+	copied, err := New(1, 1<<20, b.g.interner, Lending{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -312,7 +312,7 @@ func TestInFlightTravels(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	moved, err := New(1, 1<<20, b.g.home, Lending{})
+	moved, err := New(1, 1<<20, b.g.interner, Lending{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -333,8 +333,8 @@ func TestInFlightTravels(t *testing.T) {
 	}
 }
 
-// TestBookingsTravel: reservations go where their partition goes, by blobs and whole.
-func TestBookingsTravel(t *testing.T) {
+// TestBookingsAreReplicated: reservations go where their partition goes, by blobs and whole.
+func TestBookingsAreReplicated(t *testing.T) {
 	b := newBooker(t, perSecond(0, 100), perSecond(0, 50))
 	b.tb.Track(0, true)
 	b.ask(1, booking.Begun, 30)
@@ -349,14 +349,14 @@ func TestBookingsTravel(t *testing.T) {
 	blob, _ := b.tb.Export(0, ids, b.now, nil, 1<<20)
 	whole, _ := b.tb.Export(0, b.tb.IDs(0, nil), b.now, nil, 1<<20)
 	for what, blob := range map[string][]byte{"changes": blob, "all": whole} {
-		copied, err := New(1, 1<<20, b.g.home, Lending{})
+		copied, err := New(1, 1<<20, b.g.interner, Lending{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := copied.Import(0, blob, 5); err != nil {
 			t.Fatal(err)
 		}
-		moved, err := New(1, 1<<20, b.g.home, Lending{})
+		moved, err := New(1, 1<<20, b.g.interner, Lending{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -373,8 +373,8 @@ func TestBookingsTravel(t *testing.T) {
 		if err != nil || d.Remaining != 39 {
 			t.Errorf("%s: %d left of the smaller limit, want 39; %v", what, d.Remaining, err)
 		}
-		if copied.booked.Load() != 0 {
-			t.Errorf("%s: %d bytes of reservations stay behind", what, copied.booked.Load())
+		if copied.reservationBytes.Load() != 0 {
+			t.Errorf("%s: %d bytes of reservations stay behind", what, copied.reservationBytes.Load())
 		}
 	}
 	b.settle(1, 30)
@@ -390,7 +390,7 @@ func TestBookingMemory(t *testing.T) {
 	for i := range uint64(20_000) {
 		b.ask(i, booking.Settled, 1)
 	}
-	if is := b.tb.booked.Load(); is > 1<<20/bookedShare+doneBytes {
+	if is := b.tb.reservationBytes.Load(); is > 1<<20/reservationShare+doneBytes {
 		t.Errorf("%d bytes", is)
 	}
 	before := b.left()

@@ -11,101 +11,108 @@ import (
 	"github.com/drossel-dev/drossel/bucket/booking"
 )
 
-// bookings are the reservations of a partition. They have memory of their own, so that a flood of new keys can't push them out.
+// bookings holds the reservations of a partition. They have their own memory budget, so that a
+// flood of new keys cannot displace them.
 type bookings struct {
-	table   *Table     // whose memory they take
-	part    *partition // where they are
-	open    map[uint64]*booked
-	soonest bucket.Instant // when the first of them ends, or before
-	// inFlight are those of them that limits in flight count, by key.
+	table        *Table // accounts for their memory
+	part         *partition
+	open         map[uint64]*reservation
+	nextDeadline bucket.Instant // no reservation ends before this
+	// inFlight sums the open reservations of in-flight limits, by key.
 	inFlight map[bucket.ID]*inFlight
-	// done are the numbers of what was settled, and of attempts that were dropped, with the second until which that is remembered.
+	// done maps the numbers of settled reservations and dropped attempts to the second at which
+	// they may be forgotten.
 	done  map[uint64]uint32
-	order []uint64 // the same numbers as they came, except request IDs: if there is no room the oldest go
-	// openChecks counts those of open that take the memory for request IDs.
+	order []uint64 // keys of done in eviction order, excluding request IDs
+	// openChecks counts the entries of open that use the memory budget for request IDs.
 	openChecks int
 }
 
 const (
-	// bookedShare is the part of the memory bound that reservations may take beside it.
-	bookedShare = 8
-	openBytes   = 256 // about, of one that is open
-	doneBytes   = 40  // about, of a number that is remembered
-	// clockSlack is how much longer than it is valid a reservation is remembered: the clocks of those who judge that may differ.
+	// Reservations may use 1/reservationShare of the memory bound, in addition to it.
+	reservationShare = 8
+	openBytes        = 256 // approximate size of an entry of bookings.open
+	doneBytes        = 40  // approximate size of an entry of bookings.done
+	// clockSlack is how long a reservation is remembered beyond its validity, because nodes judge
+	// that by different clocks.
 	clockSlack = time.Minute
 
 	lastInstant = bucket.Instant(math.MaxInt64)
 )
 
-// bookings returns the reservations of a partition, nil if there never was one.
+// bookings returns the reservations of a partition, or nil if it never had any.
 func (p *partition) bookings() *bookings {
-	if p.hot == nil {
+	if p.extras == nil {
 		return nil
 	}
-	return p.hot.booked
+	return p.extras.bookings
 }
 
-// bookingsIn is bookings where there may be the first.
-func (t *Table) bookingsIn(p *partition) *bookings {
-	if p.hot == nil {
-		p.hot = new(lenders)
+// ensureBookings returns the reservations of a partition, and allocates them on first use.
+func (t *Table) ensureBookings(p *partition) *bookings {
+	if p.extras == nil {
+		p.extras = new(extras)
 	}
-	if p.hot.booked == nil {
-		p.hot.booked = &bookings{table: t, part: p, open: make(map[uint64]*booked), done: make(map[uint64]uint32), soonest: lastInstant}
+	if p.extras.bookings == nil {
+		p.extras.bookings = &bookings{
+			table: t, part: p, nextDeadline: lastInstant,
+			open: make(map[uint64]*reservation), done: make(map[uint64]uint32),
+		}
 	}
-	return p.hot.booked
+	return p.extras.bookings
 }
 
-// changed notes that a reservation has changed, for those who have a copy.
-func (bs *bookings) changed(number uint64) {
+// markChanged queues a reservation for replication.
+func (bs *bookings) markChanged(number uint64) {
 	if bs.part.tracked {
 		bs.part.changed.add(bookingID(number))
 	}
 }
 
-// find returns a reservation that is open at now, or nil. One that has ended gives itself back first.
-func (bs *bookings) find(number uint64, now bucket.Instant) *booked {
+// find returns the reservation if it is open at now, or nil. It expires a reservation that is
+// overdue.
+func (bs *bookings) find(number uint64, now bucket.Instant) *reservation {
 	b := bs.open[number]
-	if b != nil && b.gives() && b.ends <= now {
+	if b != nil && b.autoRefunds() && b.expires <= now {
 		bs.expire(number, b, now)
 		return nil
 	}
 	return b
 }
 
-// expire ends a booking whose life is over. A request that has begun can still be repeated, and then needs
-// a slot only if it had one.
-func (bs *bookings) expire(number uint64, b *booked, now bucket.Instant) {
+// expire refunds and removes a reservation whose life is over. An in-flight request that had begun
+// is remembered, because a repetition needs a new slot only if the original had one.
+func (bs *bookings) expire(number uint64, b *reservation, now bucket.Instant) {
 	if bs.undo(number, b, now); b.inFlight && b.state == booking.Begun {
 		bs.remember(booking.Expired(number), now+bucket.Instant(booking.IDWindow))
 	}
 }
 
-func (bs *bookings) add(number uint64, b *booked) {
+func (bs *bookings) add(number uint64, b *reservation) {
 	bs.open[number] = b
-	bs.count(b, 1)
-	bs.countOpen(b, 1)
+	bs.countInFlight(b, 1)
+	bs.accountOpen(b, 1)
 }
 
 func (bs *bookings) remove(number uint64) {
 	if b := bs.open[number]; b != nil {
 		delete(bs.open, number)
-		bs.count(b, -1)
+		bs.countInFlight(b, -1)
 		b.group.Release()
-		bs.countOpen(b, -1)
+		bs.accountOpen(b, -1)
 	}
 }
 
-// due notes when a reservation ends.
-func (bs *bookings) due(b *booked) {
-	ends := b.until
-	if b.gives() {
-		ends = min(ends, b.ends)
+// schedule makes sure that EndBookings visits b when it ends.
+func (bs *bookings) schedule(b *reservation) {
+	ends := b.validUntil
+	if b.autoRefunds() {
+		ends = min(ends, b.expires)
 	}
-	bs.soonest = min(bs.soonest, ends)
+	bs.nextDeadline = min(bs.nextDeadline, ends)
 }
 
-// remember remembers that a number is done with.
+// remember records a number as done until the given instant, if there is memory for it.
 func (bs *bookings) remember(number uint64, until bucket.Instant) {
 	before, known := bs.done[number]
 	if !known {
@@ -113,10 +120,10 @@ func (bs *bookings) remember(number uint64, until bucket.Instant) {
 			return
 		}
 		bs.order = append(bs.order, number)
-		bs.table.booked.Add(doneBytes)
+		bs.table.reservationBytes.Add(doneBytes)
 	}
 	bs.done[number] = max(before, secondOf(until+bucket.Instant(clockSlack)))
-	bs.changed(number)
+	bs.markChanged(number)
 }
 
 func (bs *bookings) isDone(number uint64, now bucket.Instant) bool {
@@ -124,79 +131,81 @@ func (bs *bookings) isDone(number uint64, now bucket.Instant) bool {
 	return known && until >= secondOf(now)
 }
 
-// secondOf is the second of an instant, which may count from anywhere.
+// secondOf truncates an instant to seconds, for compact storage.
 func secondOf(at bucket.Instant) uint32 { return uint32(uint64(at) / uint64(time.Second)) }
 
-// hasRoom says whether there is memory for one more. If need be it forgets what was settled longest ago.
+// hasRoom reports whether there is memory for one more reservation. It evicts the oldest done
+// numbers if necessary.
 func (bs *bookings) hasRoom() bool {
-	is, most := &bs.table.booked, bs.table.max/bookedShare
-	for is.Load() >= most && len(bs.order) > 0 {
-		bs.forget(min(len(bs.order), 64))
+	used, limit := &bs.table.reservationBytes, bs.table.maxBytes/reservationShare
+	for used.Load() >= limit && len(bs.order) > 0 {
+		bs.evictDone(min(len(bs.order), 64))
 	}
-	return is.Load() < most
+	return used.Load() < limit
 }
 
-func (bs *bookings) forget(oldest int) {
+func (bs *bookings) evictDone(oldest int) {
 	for _, number := range bs.order[:oldest] {
 		delete(bs.done, number)
 	}
 	bs.order = bs.order[oldest:]
-	bs.table.booked.Add(int64(-doneBytes * oldest))
+	bs.table.reservationBytes.Add(int64(-doneBytes * oldest))
 }
 
-// tidy forgets what need not be remembered any more.
-func (bs *bookings) tidy(now bucket.Instant) {
+// expireDone forgets the done numbers that have expired. bs may be nil.
+func (bs *bookings) expireDone(now bucket.Instant) {
 	if bs == nil {
 		return
 	}
 	before, others := len(bs.done), len(bs.order)
-	if maps.DeleteFunc(bs.done, func(_ uint64, until uint32) bool { return until < secondOf(now) }); len(bs.done) == before {
+	maps.DeleteFunc(bs.done, func(_ uint64, until uint32) bool { return until < secondOf(now) })
+	if len(bs.done) == before {
 		return
 	}
 	bs.order = slices.DeleteFunc(bs.order, func(number uint64) bool { _, known := bs.done[number]; return !known })
 	others -= len(bs.order)
-	bs.table.booked.Add(int64(-doneBytes * others))
+	bs.table.reservationBytes.Add(int64(-doneBytes * others))
 	bs.table.idBytes.Add(int64(-doneBytes * (before - len(bs.done) - others)))
 }
 
-// takeBookings takes the reservations out of a partition.
-func (p *partition) takeBookings() *bookings {
+// detachBookings removes the reservations from a partition, and returns them.
+func (p *partition) detachBookings() *bookings {
 	bs := p.bookings()
 	if bs != nil {
-		p.hot.booked = nil
-		bs.countAll(-1)
+		p.extras.bookings = nil
+		bs.accountAll(-1)
 	}
 	return bs
 }
 
-// giveBookings puts reservations into a partition that has none.
-func (t *Table) giveBookings(p *partition, bs *bookings) {
+// attachBookings gives reservations to a partition that has none.
+func (t *Table) attachBookings(p *partition, bs *bookings) {
 	if bs == nil {
 		return
 	}
-	if p.hot == nil {
-		p.hot = new(lenders)
+	if p.extras == nil {
+		p.extras = new(extras)
 	}
-	bs.table, bs.part, p.hot.booked = t, p, bs
-	bs.countAll(1)
+	bs.table, bs.part, p.extras.bookings = t, p, bs
+	bs.accountAll(1)
 }
 
-// countAll adds the memory of all bookings to that of their table, or with sign -1 subtracts it.
-func (bs *bookings) countAll(sign int) {
-	bs.table.booked.Add(int64(sign * ((len(bs.open)-bs.openChecks)*openBytes + len(bs.order)*doneBytes)))
+// accountAll adds the memory of all reservations to their table's, or subtracts it if sign is -1.
+func (bs *bookings) accountAll(sign int) {
+	bs.table.reservationBytes.Add(int64(sign * ((len(bs.open)-bs.openChecks)*openBytes + len(bs.order)*doneBytes)))
 	bs.table.idBytes.Add(int64(sign * (bs.openChecks*openBytes + (len(bs.done)-len(bs.order))*doneBytes)))
 }
 
-// countOpen is countAll for one open booking.
-func (bs *bookings) countOpen(b *booked, sign int) {
-	memory := &bs.table.booked
+// accountOpen is accountAll for one open reservation.
+func (bs *bookings) accountOpen(b *reservation, sign int) {
+	memory := &bs.table.reservationBytes
 	if b.isCheck {
 		memory, bs.openChecks = &bs.table.idBytes, bs.openChecks+sign
 	}
 	memory.Add(int64(sign * openBytes))
 }
 
-// release gives the limits back that they are about.
+// release unpins the groups that the reservations refer to. bs may be nil.
 func (bs *bookings) release() {
 	if bs == nil {
 		return
@@ -209,13 +218,13 @@ func (bs *bookings) release() {
 	}
 }
 
-// A reservation that has changed is told by Changed, and exported, under an ID of its own. No key has one that begins like that: they are random.
-
+// bookingMark is the upper half of the ID under which a reservation is tracked and exported. The
+// IDs of keys are hashes, so in practice none has this value.
 const bookingMark = math.MaxUint64
 
 func bookingID(number uint64) bucket.ID { return bucket.ID{Hi: bookingMark, Lo: number} }
 
-// ids appends those of all reservations, and of what is done with.
+// ids appends the IDs of all open reservations and done numbers. bs may be nil.
 func (bs *bookings) ids(ids []bucket.ID) []bucket.ID {
 	if bs == nil {
 		return ids
@@ -229,10 +238,11 @@ func (bs *bookings) ids(ids []bucket.ID) []bucket.ID {
 	return ids
 }
 
-// IsBooking says whether an ID that Changed or IDs has returned is that of a reservation, and not of a key.
+// IsBooking reports whether an ID from Changed or IDs identifies a reservation rather than a key.
 func IsBooking(id bucket.ID) bool { return id.Hi == bookingMark }
 
-// SortBookings puts reservations behind keys. A copy that has less of a reservation than of its key is on the safe side.
+// SortBookings moves reservations after keys, so that they are replicated last. A replica whose
+// reservation is older than its key can only admit less.
 func SortBookings(ids []bucket.ID) {
 	slices.SortStableFunc(ids, func(a, b bucket.ID) int {
 		return cmp.Compare(btoi(IsBooking(a)), btoi(IsBooking(b)))

@@ -7,16 +7,19 @@ import (
 	"github.com/drossel-dev/drossel/bucket/cell"
 )
 
-// A pair of cells is stored as a group of two first-hit windows. A window ends when its cell does, and what it counts is the cell's value, shifted
-// so that it is above zero. So sweeps, copies, hand-offs and the disk need not know of cells, in this version or an earlier one.
+// A pair of counters (see package cell) is stored as a group of two first-hit windows. Each window
+// ends when its counter expires, and its usage is the counter's value plus an offset that makes it
+// positive. So sweeping, replication, handoff and persistence need no special case for counters,
+// even in older versions.
 
-// The windows in which cells are kept. A key that has needed a long one keeps it, so that its record on disk never outlives a later change.
+// The window lengths that store counters. Only the long one is durable. A key that has needed it
+// keeps it, so that its record on disk never outlives a later change.
 const (
 	shortCells = bucket.DurableWindow - 1
 	longCells  = 2 * cell.MaxLife
 )
 
-// zeroCell is the level of a window whose cell has the value 0.
+// zeroCell is the level of a window whose counter is 0.
 const zeroCell = bucket.MaxTokens - cell.MaxValue - 1
 
 func cellLimit(window time.Duration) bucket.Limit {
@@ -27,14 +30,17 @@ func (g *Group) isCells() bool {
 	return len(g.limits) == 2 && (g.limits[1] == cellLimit(shortCells) || g.limits[1] == cellLimit(longCells))
 }
 
-// Cells returns the limits that a check names which carries operations on cells. The caller releases them.
+// Cells returns the pinned group that identifies a check as carrying counter operations. The caller
+// must release it.
 func (ls *Limits) Cells() *Group { return ls.cells(shortCells) }
 
 func (ls *Limits) cells(window time.Duration) *Group {
-	g, _ := ls.intern([]bucket.Limit{cellLimit(window), cellLimit(window)}, 0, origin{}) // they are valid, and not bounded
+	// This cannot fail: the limits are valid and not bounded.
+	g, _ := ls.intern([]bucket.Limit{cellLimit(window), cellLimit(window)}, 0, origin{})
 	return g
 }
 
+// cellOf decodes a counter from the state of its window.
 func cellOf(s bucket.State, window time.Duration, now bucket.Instant) cell.Cell {
 	life := window - 1 - time.Duration(now-bucket.Instant(s.Frac))
 	switch {
@@ -46,6 +52,7 @@ func cellOf(s bucket.State, window time.Duration, now bucket.Instant) cell.Cell 
 	return cell.Cell{Exists: true, Value: zeroCell - s.Tokens, Life: life}
 }
 
+// stateOf is the inverse of cellOf.
 func stateOf(c cell.Cell, window time.Duration, now bucket.Instant) bucket.State {
 	if !c.Exists {
 		return bucket.State{Tokens: bucket.MaxTokens, Frac: uint64(now), Last: now}
@@ -53,7 +60,7 @@ func stateOf(c cell.Cell, window time.Duration, now bucket.Instant) bucket.State
 	return bucket.State{Tokens: zeroCell - c.Value, Frac: uint64(now - bucket.Instant(max(window-1-c.Life, 0))), Last: now}
 }
 
-// cellKey is a key whose cells are being changed. Its partition is locked.
+// A cellKey gives access to the counters of one key while its partition is locked.
 type cellKey struct {
 	table *Table
 	p     *partition
@@ -69,13 +76,14 @@ func (t *Table) cellKey(p *partition, id bucket.ID, now bucket.Instant) cellKey 
 		k.slot = s.find(id)
 	}
 	if k.slot != nil {
-		k.group, k.now = t.limits.at(unpack(k.slot[2])), max(now, load(k.slot, 0).Last)
+		k.group, k.now = t.groupOf(k.slot), max(now, load(k.slot, 0).Last)
 	}
 	return k
 }
 
-// Apply applies valid operations to the cells of one key at now, with nothing between them, and writes an outcome for each. The id is used for
-// nothing but cells. The error is ErrClosed, and nothing was applied then.
+// Apply applies ops, which must be valid, atomically to the counters of one key, and stores the
+// result of each in outcomes. The ID must not be used for anything but counters. If the error is
+// ErrClosed, nothing was applied.
 func (t *Table) Apply(part int, id bucket.ID, now bucket.Instant, ops []cell.Op, outcomes []cell.Outcome) error {
 	p := &t.parts[part]
 	p.mu.Lock()
@@ -101,7 +109,7 @@ func (k *cellKey) pair() (p cell.Pair) {
 	return p
 }
 
-// window returns the shortest window in which the key may be kept.
+// window returns the shortest window length that the key may use.
 func (k *cellKey) window() time.Duration {
 	if k.slot != nil && k.group.durable {
 		return longCells
@@ -119,7 +127,7 @@ func (k *cellKey) apply(o *cell.Op) cell.Outcome {
 	return out
 }
 
-// set stores the cells of the key. It is false if there is no room.
+// set stores the key's counters. It returns false if there is no room.
 func (k *cellKey) set(pair cell.Pair) bool {
 	window := k.window()
 	if max(pair[0].Life, pair[1].Life) >= shortCells {
@@ -139,7 +147,8 @@ func (k *cellKey) set(pair cell.Pair) bool {
 	return true
 }
 
-// use gives the key a slot with these limits, whose states the caller writes. It is false if there is no room.
+// use gives the key a slot with the limits of g, whose states the caller must write. It returns
+// false if there is no room.
 func (k *cellKey) use(g *Group) bool {
 	if k.slot != nil {
 		relabel(k.slot, k.group, g)
@@ -150,7 +159,8 @@ func (k *cellKey) use(g *Group) bool {
 	return k.slot != nil
 }
 
-// DeleteCells deletes the cells of the keys in a partition that are wanted, and returns how many keys had any. The error is ErrClosed.
+// DeleteCells deletes the counters of the keys in a partition for which wanted returns true, and
+// returns how many of them had any. The error is ErrClosed.
 func (t *Table) DeleteCells(part int, now bucket.Instant, wanted func(bucket.ID) bool) (keys int64, err error) {
 	p := &t.parts[part]
 	p.mu.Lock()
@@ -158,9 +168,9 @@ func (t *Table) DeleteCells(part int, now bucket.Instant, wanted func(bucket.ID)
 	if err := t.enter(p, now); err != nil {
 		return 0, err
 	}
-	p.eachSlot(func(w []uint64) {
-		if wanted(bucket.ID{Hi: w[0], Lo: w[1]}) && t.limits.at(unpack(w[2])).isCells() && t.slotCounts(p, w, now) {
-			t.beginAnew(p, w, now)
+	p.eachSlot(func(slot []uint64) {
+		if wanted(idOfSlot(slot)) && t.groupOf(slot).isCells() && t.hasUsage(p, slot, now) {
+			t.resetSlot(p, slot, now)
 			keys++
 		}
 	})

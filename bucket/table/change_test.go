@@ -80,8 +80,8 @@ func TestLimitsChangeByTag(t *testing.T) {
 	}
 }
 
-// TestNewLimitCountsWhatIsOut: of a limit that is new as much is taken as is out on lease, for that is spent from it as well.
-func TestNewLimitCountsWhatIsOut(t *testing.T) {
+// TestNewLimitCountsOutstandingTokens: of a limit that is new as much is taken as is out on lease, for that is spent from it as well.
+func TestNewLimitCountsOutstandingTokens(t *testing.T) {
 	old := perSecond(1000, 1000)
 	old.Tag = 1
 	l := newLending(t, old)
@@ -268,7 +268,7 @@ func TestChangesNeverAdmitMore(t *testing.T) {
 }
 
 func sameTags(a, b *Group) bool {
-	return len(a.limits) == len(b.limits) && !slices.Contains(a.from(b), -1)
+	return len(a.limits) == len(b.limits) && !slices.Contains(a.sourceIndexes(b), -1)
 }
 
 // TestReturnOfOldLease: what comes back of leases under old limits, or is charged under them, does not bring these back, nor forget what
@@ -308,8 +308,8 @@ func TestReturnOfOldLease(t *testing.T) {
 	}
 }
 
-// TestNewWindowCountsWhatIsOut: so does a limit that is not lent from.
-func TestNewWindowCountsWhatIsOut(t *testing.T) {
+// TestNewWindowCountsOutstandingTokens: so does a limit that is not lent from.
+func TestNewWindowCountsOutstandingTokens(t *testing.T) {
 	for _, algorithm := range []bucket.Algorithm{bucket.SlidingWindow, bucket.FirstHitWindow, bucket.FixedWindow} {
 		old := perSecond(1000, 1000)
 		old.Tag = 1
@@ -350,8 +350,8 @@ func TestNewLimitAfterLoss(t *testing.T) {
 	}
 }
 
-// TestImportKeepsWhatHasNoRoom: a group that comes under more limits, for which there is no memory, stays as it was.
-func TestImportKeepsWhatHasNoRoom(t *testing.T) {
+// TestImportWithoutRoomKeepsOldSlot: a group that comes under more limits, for which there is no memory, stays as it was.
+func TestImportWithoutRoomKeepsOldSlot(t *testing.T) {
 	from, ls := newTable(t, 1, 1<<20)
 	one, two := intern(t, ls, tagged(1, 0, 10)), intern(t, ls, tagged(1, 0, 10), tagged(2, 0, 10))
 	if _, _, err := from.Take(0, idOf(1), two, second, 5); err != nil {

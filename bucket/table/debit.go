@@ -2,68 +2,73 @@ package table
 
 import "github.com/drossel-dev/drossel/bucket"
 
-// Debit takes tokens, 0 to bucket.MaxTokens, from every limit of group g at now, or as many as each says, whether they are there or not: they
-// were admitted elsewhere while this partition could not be asked. A bucket goes no lower than its burst below zero; it
-// fills from there and denies until then. The error is ErrClosed, ErrFull if the group has no slot and there is no room
-// for one, or nil.
-func (t *Table) Debit(part int, id bucket.ID, g *Group, now bucket.Instant, tokens int64, each ...int64) error {
+// Debit consumes tokens, from 0 to bucket.MaxTokens, from every limit of g, even if they are not
+// available. It accounts for requests that a fallback admitted while the partition was unreachable.
+// If perLimit is not empty, it gives the amount for each limit.
+//
+// A bucket goes at most one burst into debt, and denies checks until it has refilled. The error is
+// ErrClosed, or ErrFull if there is no room for the key.
+func (t *Table) Debit(part int, id bucket.ID, g *Group, now bucket.Instant, tokens int64, perLimit ...int64) error {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := t.enter(p, now); err != nil {
 		return err
 	}
-	return t.charge(p, id, g, now, tokens, each, upToOneBurst)
+	return t.charge(p, id, g, now, tokens, perLimit, upToOneBurst)
 }
 
 // debit charges usage that is known only afterwards.
-func (t *Table) debit(p *partition, id bucket.ID, g *Group, now bucket.Instant, tokens int64, each []int64) error {
-	return t.charge(p, id, g, now, tokens, each, inFull)
+func (t *Table) debit(p *partition, id bucket.ID, g *Group, now bucket.Instant, tokens int64, perLimit []int64) error {
+	return t.charge(p, id, g, now, tokens, perLimit, inFull)
 }
 
 // debt bounds how far a charge may overdraw a limit.
 type debt bool
 
 const (
-	upToOneBurst debt = false // what a fallback has admitted
+	upToOneBurst debt = false // for requests that a fallback admitted
 	inFull       debt = true
 )
 
-func (t *Table) charge(p *partition, id bucket.ID, g *Group, now bucket.Instant, tokens int64, each []int64, how debt) error {
+// charge consumes tokens unconditionally, and creates a slot if the key has none.
+func (t *Table) charge(
+	p *partition, id bucket.ID, g *Group, now bucket.Instant, tokens int64, perLimit []int64, how debt,
+) error {
 	if tokens <= 0 {
 		return nil
 	}
-	w, of, err := t.findFor(p, id, g, now, (*Group).settles)
+	slot, cur, err := t.resolveWith(p, id, g, now, (*Group).keptOnCharge)
 	if err != nil {
 		return err
 	}
-	if w == nil {
-		if p.rightful(id, g) != nil {
-			of = t.limits.by(g, NameOf(p.entryText(id)))
-			defer of.Release()
+	if slot == nil {
+		if p.checkOverride(id, g) != nil {
+			cur = t.limits.withOverride(g, NameOf(p.entryText(id)))
+			defer cur.Release()
 		}
-		if w, err = t.freshSlot(p, id, of, now); err != nil {
+		if slot, err = t.freshSlot(p, id, cur, now); err != nil {
 			return err
 		}
 	}
-	if how == inFull && !of.IsLike(g) { // a settlement is charged only to the limits that it names
-		each = allOf(g, tokens, each)
+	if how == inFull && !cur.IsLike(g) { // a settlement is charged only to the limits that it names
+		perLimit = expandCosts(g, tokens, perLimit)
 	}
-	t.refill(p, w, of, now) // whatever is out is in the way, so that Debit does not fill it up
-	if in := t.tidyInactive(p, w, now); in != nil && how == inFull {
-		in.Follow(g.limits, allOf(g, tokens, each), now)
+	t.refill(p, slot, cur, now) // first, so that Debit does not refill over outstanding tokens
+	if in := t.tidyInactive(p, slot, now); in != nil && how == inFull {
+		in.Follow(g.limits, expandCosts(g, tokens, perLimit), now)
 	} else if in != nil {
-		in.FollowDebit(g.limits, allOf(g, tokens, each), now)
+		in.FollowDebit(g.limits, expandCosts(g, tokens, perLimit), now)
 	}
-	of = t.beforeCharge(p, w, of, g, now, tokens, each)
-	var room [MaxStates]bucket.State
-	s := t.take(p, w, of, &room)
+	cur = t.beforeCharge(p, slot, cur, g, now, tokens, perLimit)
+	var buf [MaxStates]bucket.State
+	s := t.loadGroup(p, slot, cur, &buf)
 	if how == inFull {
-		s.Charge(now, tokens, of.costs(g, each))
+		s.Charge(now, tokens, cur.mapCosts(g, perLimit))
 	} else {
-		s.Debit(now, tokens, of.costs(g, each))
+		s.Debit(now, tokens, cur.mapCosts(g, perLimit))
 	}
-	put(w, s.States)
-	p.touch(w)
+	storeStates(slot, s.States)
+	p.touch(slot)
 	return nil
 }

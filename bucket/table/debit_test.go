@@ -77,7 +77,7 @@ func TestDebitWhileLent(t *testing.T) {
 	}
 	l.g = intern(t, l.tb.limits, perSecond(1, 100))
 	l.tb.Take(1, l.id, l.g, now, 0)
-	w := l.tb.parts[1].one.find(l.id)
+	w := l.tb.parts[1].single.find(l.id)
 	before := load(w, 0).Tokens
 	if err := l.tb.Debit(1, l.id, l.g, now, 5); err != nil || load(w, 0).Tokens != before || before > -500 {
 		t.Errorf("%d, was %d: a level below the lowest is not changed; %v", load(w, 0).Tokens, before, err)

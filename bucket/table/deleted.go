@@ -6,31 +6,33 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Groups whose limits belong to no policy any more stay as long as there is room: a policy that comes back goes on with its counts. If a key needs
-// room and there is none, they make it, full or not.
+// Groups of deleted policies stay as long as there is room, so that a restored policy keeps its
+// usage. When a key needs room and there is none, they are evicted, even if they have usage.
 //
-// A table knows keys as hashes, and tells policies by the tags of their limits. If none of a group's tags is that of a limit in force, all limits of
-// its key would begin anew at the next take anyway.
+// The table sees keys only as hashes, so it recognizes policies by the tags of their limits. If
+// none of a group's tags belongs to a current policy, the next check of its key would start with
+// new limits anyway.
 
-// inForce are the limits of the policies that are in force.
-type inForce struct {
+// activePolicies holds the tags of the limits of the current policy revision.
+type activePolicies struct {
 	version uint64
 	tags    map[uint64]bool
-	former  map[uint64]bool // of policies before, and of none now
+	former  map[uint64]bool // tags of earlier revisions that are no longer in use
 }
 
-// InForce says which limits the policies have from now on, by their tags, and of which version these are. Groups of other limits make room when
-// there is none, if their limits are of a lower version or were in force here before. Others may be those of newer policies, which another node
-// has heard of first.
+// InForce sets the current policy revision and the tags of its limits. Groups without any of these
+// tags may be evicted if their revision is lower, or if all their tags were once in force here.
+// Other groups are kept, because they may belong to a newer revision that another node received
+// first.
 func (ls *Limits) InForce(version uint64, tags iter.Seq[uint64]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	next := &inForce{version: version, tags: make(map[uint64]bool), former: make(map[uint64]bool)}
+	next := &activePolicies{version: version, tags: make(map[uint64]bool), former: make(map[uint64]bool)}
 	for tag := range tags {
 		next.tags[tag] = true
 	}
-	if was := ls.inForce; was != nil {
-		for _, known := range []map[uint64]bool{was.tags, was.former} {
+	if old := ls.active; old != nil {
+		for _, known := range []map[uint64]bool{old.tags, old.former} {
 			for tag := range known {
 				if !next.tags[tag] {
 					next.former[tag] = true
@@ -38,7 +40,7 @@ func (ls *Limits) InForce(version uint64, tags iter.Seq[uint64]) {
 			}
 		}
 	}
-	ls.inForce = next
+	ls.active = next
 	for _, g := range ls.groups {
 		if g != nil {
 			ls.markLocked(g)
@@ -58,21 +60,22 @@ func (ls *Limits) mark(g *Group) {
 	}
 }
 
-// markLocked notes whether the policies of a group's limits are deleted.
+// markLocked updates g.deleted and the count of deleted groups.
 func (ls *Limits) markLocked(g *Group) {
-	is := ls.inForce != nil && ls.inForce.lacks(g)
-	if was := g.deleted.Swap(is); was == is {
+	deleted := ls.active != nil && ls.active.isDeleted(g)
+	if old := g.deleted.Swap(deleted); old == deleted {
 		return
 	}
-	if is {
+	if deleted {
 		ls.deleted.Add(1)
 	} else {
 		ls.deleted.Add(-1)
 	}
 }
 
-// lacks says whether limits were those of policies that are deleted. Limits that a key has by an entry may have any tags, and stay.
-func (f *inForce) lacks(g *Group) bool {
+// isDeleted reports whether g belongs to a deleted policy. The limits of an override may have any
+// tags, and never count as deleted.
+func (f *activePolicies) isDeleted(g *Group) bool {
 	if !g.tagged || g.entry != 0 {
 		return false
 	}
@@ -87,23 +90,24 @@ func (f *inForce) lacks(g *Group) bool {
 	return known || g.Version() < f.version
 }
 
-// spareSlots is which part of a slab groups of deleted policies leave free at a time: as many as make room for a while.
-const spareSlots = 4
+// An eviction frees slots until 1/evictShare of the slab is empty, which lasts for a while.
+const evictShare = 4
 
-// replaceDeleted makes room for a key where the memory bound allows no more, and says whether groups of deleted policies have gone. Those in the slab
-// that needs room go first, a part of them, and only if there are none those in the other slabs of the partition, which then give memory back. s is
-// nil if there is no slab yet. A slab without such groups is not searched again for a while.
-func (t *Table) replaceDeleted(p *partition, s *slab, id bucket.ID, now bucket.Instant) (done bool) {
+// evictDeleted makes room for a key at the memory bound by evicting groups of deleted policies, and
+// reports whether it evicted any. It first tries s, the slab that needs room, which is nil if it
+// does not exist yet. Only if s has none does it evict all such groups from the partition's other
+// slabs, and shrink those. A slab without such groups is not searched again for sweepInterval.
+func (t *Table) evictDeleted(p *partition, s *slab, id bucket.ID, now bucket.Instant) (done bool) {
 	if t.limits.deleted.Load() == 0 {
 		return false
 	}
 	if s != nil && s.mayHaveDeleted(now) {
-		if t.dropDeleted(p, s, id, s.slots-s.slots/spareSlots) > 0 {
+		if t.dropDeleted(p, s, id, s.slots-s.slots/evictShare) > 0 {
 			return true
 		}
 		s.culled = now
 	}
-	p.each(func(other *slab) {
+	p.eachSlab(func(other *slab) {
 		if other == s || !other.mayHaveDeleted(now) {
 			return
 		}
@@ -117,58 +121,58 @@ func (t *Table) replaceDeleted(p *partition, s *slab, id bucket.ID, now bucket.I
 }
 
 func (s *slab) mayHaveDeleted(now bucket.Instant) bool {
-	return s.culled == 0 || now-s.culled >= sweepAgain
+	return s.culled == 0 || now-s.culled >= sweepInterval
 }
 
-// dropDeleted drops groups of deleted policies until a slab has no more groups than most. Those of the key that needs room stay, and those of which
-// something is out.
-func (t *Table) dropDeleted(p *partition, s *slab, id bucket.ID, most int) (dropped int) {
-	for i := 0; i < s.slots && s.used > most; {
-		w := s.at(i)
-		g := t.deletedGroup(w)
-		if g == nil || w[0] == id.Hi && w[1] == id.Lo {
+// dropDeleted evicts groups of deleted policies until s has at most target groups. It keeps the
+// groups of the key id, and those that are hot or have holds.
+func (t *Table) dropDeleted(p *partition, s *slab, id bucket.ID, target int) (dropped int) {
+	for i := 0; i < s.slots && s.used > target; {
+		slot := s.at(i)
+		g := t.deletedGroup(slot)
+		if g == nil || slot[0] == id.Hi && slot[1] == id.Lo {
 			i++
 			continue
 		}
-		t.dropLog(p, w, g)
-		t.forgetPast(p, w)
-		t.dropInactive(p, w)
-		s.remove(i) // another slot may have moved here: look again
+		t.dropLog(p, slot, g)
+		t.dropHistory(p, slot)
+		t.dropInactive(p, slot)
+		s.remove(i) // another slot may have shifted to i, so do not advance
 		g.Release()
 		dropped++
 	}
 	return dropped
 }
 
-// deletedGroup returns the limits of a slot that may make room, or nil.
-func (t *Table) deletedGroup(w []uint64) *Group {
-	if w[2] == 0 || w[2]&(hotFlag|heldFlag) != 0 {
+// deletedGroup returns the limits of a slot that may be evicted, or nil.
+func (t *Table) deletedGroup(slot []uint64) *Group {
+	if slot[metaWord] == 0 || slot[metaWord]&(hotFlag|heldFlag) != 0 {
 		return nil
 	}
-	if g := t.limits.at(unpack(w[2])); g.deleted.Load() {
+	if g := t.groupOf(slot); g.deleted.Load() {
 		return g
 	}
 	return nil
 }
 
-// dropDeletedLogs forgets what sliding windows of deleted policies have admitted. Their slots stay where they are.
+// dropDeletedLogs frees the log entries of deleted policies. It does not move or remove slots.
 func (t *Table) dropDeletedLogs(p *partition) {
 	if t.limits.deleted.Load() == 0 {
 		return
 	}
-	p.eachSlot(func(w []uint64) {
-		if g := t.deletedGroup(w); g != nil {
-			t.dropLog(p, w, g)
+	p.eachSlot(func(slot []uint64) {
+		if g := t.deletedGroup(slot); g != nil {
+			t.dropLog(p, slot, g)
 		}
 	})
 }
 
-func (t *Table) dropLog(p *partition, w []uint64, g *Group) {
+func (t *Table) dropLog(p *partition, slot []uint64, g *Group) {
 	if g.logs == 0 {
 		return
 	}
-	var room [MaxStates]bucket.State
-	s := t.take(p, w, g, &room)
+	var buf [MaxStates]bucket.State
+	s := t.loadGroup(p, slot, g, &buf)
 	s.Drop()
-	put(w, s.States)
+	storeStates(slot, s.States)
 }

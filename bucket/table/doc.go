@@ -1,23 +1,28 @@
 // Package table is an implementation detail of Drossel: it is the in-memory hash table that holds a
 // node's buckets.
 //
-// A group is all limits of one policy on one key: its states lie side by side in one slot and are taken together, all
-// or none. Slots stand in open-addressed arrays of machine words, one array per partition and group size, so the
-// garbage collector has nothing to walk, growing stops one partition for microseconds, and a partition can be moved
-// whole. The limits themselves are interned: a slot names them by a 32-bit index.
+// A group is all limits of one policy on one key. Its states share one slot, and are charged all
+// together or not at all. Slots are stored in open-addressed arrays of machine words, one per
+// partition and group size. So the garbage collector has nothing to scan, growing blocks one
+// partition for microseconds, and a partition can be moved as a whole. The limits themselves are
+// interned, and a slot refers to them by index.
 //
-// A group whose buckets are all full is no different from one that was never seen; sweeping removes such groups, and
-// nothing else ever is. When the memory bound is reached a new key is refused rather than an exhausted one forgotten.
-// While memory is short, groups that were used in the last minute stay as well, so that a flood of new keys does not take their slots.
+// A group without usage is equivalent to one that was never seen, and [Table.Sweep] removes it. At
+// the memory bound the table refuses new keys instead of evicting usage, unless that belongs to a
+// deleted policy. While memory is short, groups that were used in the last minute also keep their
+// slots, so that a flood of new keys cannot displace them.
 //
-// A group that other nodes ask for often is hot: it has a lender (bucket/lease), and all takes go through that.
+// A group that other nodes check often is hot. It has a lender (see bucket/lease), through which
+// all its checks go. Tokens that are leased, or held for a check of several keys, are called
+// outstanding.
 //
-// Book keeps what is booked for requests whose cost is known when they have ended (bucket/booking). Forget makes a key one that was never seen.
+// [Table.Book] maintains reservations, for requests whose cost is known only when they end (see
+// bucket/booking).
 //
-// A partition can be closed, and is then only kept: to be handed over, or as a copy of one that another node decides.
-// Export writes groups down and Import reads them, leases and all; Track and Changed say which have changed since;
-// TakenOver goes on from a copy when the owner was lost; Move gives a partition to another table of this node.
+// A closed partition is stored but decides nothing: it is being handed off, or it is a replica.
+// [Table.Export] and [Table.Import] copy groups together with their leases, and [Table.Track] and
+// [Table.Changed] report what to copy next. [Table.TakenOver] promotes a replica after its owner
+// has failed. [Table.Move] transfers a partition to another table in the same process.
 //
-// What it does not do: hash keys, know who owns a partition or how it gets from node to node, or read a clock (instants
-// are arguments).
+// The package does not hash keys, know who owns a partition, send anything, or read a clock.
 package table

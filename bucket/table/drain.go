@@ -7,12 +7,12 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// A slot whose token buckets or pacers were lowered names a derived group: the new limits with the
-// old rates (bucket.Limit.Draining). All such slots share it, so it takes no memory per key, and
-// it is exported like any other group.
+// A slot whose token buckets or pacers were lowered refers to a derived group, which has the new
+// limits with the old rates (see bucket.Limit.Draining). All such slots share that group, so it
+// takes no memory per key, and it is exported like any other group.
 
-// drainsInto returns the limits that a slot with the limits of g gets when it is charged, or nil
-// if it keeps them. An imported group has no target, and is recognized by the limits that are asked.
+// drainsInto returns the limits that a slot with the limits of g gets when it is charged, or nil if
+// it keeps them. An imported group has no target, and is recognized by comparing it with asked.
 func (g *Group) drainsInto(asked *Group) *Group {
 	if g.target != nil || g == asked {
 		return g.target
@@ -24,7 +24,7 @@ func (g *Group) drainsInto(asked *Group) *Group {
 	return nil
 }
 
-// derive returns the pinned group of limits that stand in for those of g. It is distinct from a
+// derive returns a pinned group with the given limits that stands in for g. It is distinct from a
 // policy's group with the same numbers, whose version must not rise.
 func (ls *Limits) derive(g *Group, limits []bucket.Limit) *Group {
 	if slices.Equal(limits, g.limits) {
@@ -38,35 +38,39 @@ func (ls *Limits) derive(g *Group, limits []bucket.Limit) *Group {
 	return derived
 }
 
-// beforeTake ends the draining of a slot if a take under the limits of g is about to be admitted.
-// of are the limits that the slot has, and the result those that it has afterwards.
-func (t *Table) beforeTake(p *partition, w []uint64, of, g *Group, now bucket.Instant, cost int64, each []int64) *Group {
-	if of.drainsInto(g) == nil || len(each) > 0 && len(each) != len(g.limits) {
-		return of
+// beforeTake ends the draining of a slot if a check against g is about to be admitted. cur is the
+// slot's limits, and the result is its limits afterwards.
+func (t *Table) beforeTake(
+	p *partition, slot []uint64, cur, g *Group, now bucket.Instant, cost int64, perLimit []int64,
+) *Group {
+	if cur.drainsInto(g) == nil || len(perLimit) > 0 && len(perLimit) != len(g.limits) {
+		return cur
 	}
-	t.refill(p, w, of, now)
-	var room [MaxStates]bucket.State
-	s := t.take(p, w, of, &room)
-	if d, _ := s.LookEach(now, cost, of.costs(g, each)); !d.Allowed {
-		return of
+	t.refill(p, slot, cur, now)
+	var buf [MaxStates]bucket.State
+	s := t.loadGroup(p, slot, cur, &buf)
+	if d, _ := s.LookEach(now, cost, cur.mapCosts(g, perLimit)); !d.Allowed {
+		return cur
 	}
-	return t.beforeCharge(p, w, of, g, now, cost, each)
+	return t.beforeCharge(p, slot, cur, g, now, cost, perLimit)
 }
 
 // beforeCharge is beforeTake for a charge that cannot be denied. The slot has been refilled.
-func (t *Table) beforeCharge(p *partition, w []uint64, of, g *Group, now bucket.Instant, cost int64, each []int64) *Group {
-	target := of.drainsInto(g)
+func (t *Table) beforeCharge(
+	p *partition, slot []uint64, cur, g *Group, now bucket.Instant, cost int64, perLimit []int64,
+) *Group {
+	target := cur.drainsInto(g)
 	if target == nil {
-		return of
+		return cur
 	}
-	var room [MaxStates]bucket.State
-	s := t.take(p, w, of, &room)
-	limits := s.Charging(target.limits, now, cost, of.costs(g, each))
+	var buf [MaxStates]bucket.State
+	s := t.loadGroup(p, slot, cur, &buf)
+	limits := s.Charging(target.limits, now, cost, cur.mapCosts(g, perLimit))
 	if limits == nil {
-		return of
+		return cur
 	}
 	next := t.limits.derive(target, limits)
 	defer next.Release()
-	t.adopt(p, w, of, next, now)
+	t.adopt(p, slot, cur, next, now)
 	return next
 }

@@ -38,7 +38,7 @@ func TestLoweredLimitDrainsAtItsOldRate(t *testing.T) {
 			if d, _, _ := tb.Take(0, idOf(1), slow, 0, 1); d.Allowed || d.RetryAfter != time.Second {
 				t.Errorf("%+v, want a retry in 1 s", d)
 			}
-			if !ls.at(unpack(tb.parts[0].one.find(idOf(1))[2])).durable {
+			if !ls.at(unpack(tb.parts[0].single.find(idOf(1))[2])).durable {
 				t.Error("a limit by the day is not durable while it drains")
 			}
 			tb = copyOf(t, tb, 0)
@@ -64,7 +64,7 @@ func TestLeaseEndsDraining(t *testing.T) {
 	if a.Tokens == 0 {
 		t.Fatal("nothing was lent")
 	}
-	if got := ls.at(unpack(tb.parts[0].one.find(idOf(1))[2])); got != slow {
+	if got := ls.at(unpack(tb.parts[0].single.find(idOf(1))[2])); got != slow {
 		t.Errorf("lent under %+v", got.limits)
 	}
 }

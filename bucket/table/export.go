@@ -6,79 +6,93 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// A blob is some groups of a partition as bytes, as of one instant and without a word about the instant itself:
+// A blob encodes some groups of a partition as of one instant. It contains only relative times.
 //
-//	version, 4
-//	0, or 1 and how long ago the partition's owner was lost, in ns
-//	and for each entry of the limits store, before the group of its key
-//		4n + 2; n counts the different texts of the blob, as they first come
-//		the first time: the text, after its length
-//		id, 16 bytes, and the entry's number
-//	and for each group
-//		its limits: 4n, or 4n + 1 if the group is hot, or something of it is held; n counts the different ones of the blob, as they first come
-//		the first time: of which version of the policies they are, by which entry, how many, and each as bucket.Limit.Append writes it
-//		id, 16 bytes
-//		the state of each limit, as bucket.Group.AppendState writes it
-//		of a hot group its ledger, as lease.AppendLedger writes it
-//	and for each reservation, as openBooking writes it
-//		4n + 3: n is 0 if there is none any more, 1 if it was settled, else its limits have the number n - 2, and follow as above
-//		its number, 8 bytes
+//	header:
+//		version byte, 4
+//		byte 0, or byte 1 and the nanoseconds since the partition's owner was lost
+//	per-key override, before the group of its key:
+//		4n + 2, where n numbers the blob's distinct texts in order of appearance
+//		on first appearance: the text's length, and the text
+//		ID (16 bytes), and Entry.Number
+//	group:
+//		4n, or 4n + 1 if it has a ledger, where n numbers the distinct lists of limits
+//		on first appearance: their policy revision, override name and count (1 byte),
+//			and each limit (bucket.Limit.Append)
+//		ID (16 bytes)
+//		the state of each limit (bucket.Group.AppendState)
+//		the ledger, if the group is hot or has holds (lease.Ledger.AppendLedger)
+//	reservation:
+//		4n + 3, where n is 0 if it is gone, 1 if it is done, or else 2 plus the number
+//			of its limits, which follow as for a group
+//		its number (8 bytes), and the rest as in writeBooking
 //
-// The inactive usage of a key is a group just before its own, with inactiveMark in its id.
-//
-// Numbers are varints but for version, flag and counts below 256, which are bytes.
+// The inactive usage of a key is a group just before its own, with inactiveMark in its ID. Numbers
+// without a stated size are varints.
 const blobVersion = 4
 
-// What comes next in a blob, in the lowest bits of the number that it begins with.
+// The kinds of record in a blob, stored in the low bits of a record's first number.
 const (
 	blobGroup uint64 = 0
 	blobLent  uint64 = 1 // with a ledger
 	blobEntry uint64 = 2
-	// blobBooking is a reservation. Earlier versions do not know it: whoever sends them a blob leaves out the ids of IsBooking.
+	// blobBooking is a reservation. Older versions cannot read it, so a sender must omit the IDs
+	// for which IsBooking is true.
 	blobBooking uint64 = 3
 
 	kindBits = 2
 )
 
-// exportAtOnce is how many groups are written under one lock: takes wait for some 10 µs at most.
+// exportAtOnce is how many groups are written before the lock is released, so that checks wait
+// about 10 µs at most.
 const exportAtOnce = 64
 
-// Export appends a blob of some groups of a partition, and entries, as of now, for Import, and says how many of the ids are done;
-// unknown ones are passed over. The blob ends before a group with which it would exceed maxBytes, but has one at least:
-// a group of one limit takes 20 to 40 bytes, its limits about 10 once, and a hot one about 40 for each lease. Ids that
-// are not done have to be exported again. Without ids the blob just says if the partition's owner was lost, which an
-// importer has to know of an empty partition too.
+// Export appends to b a blob with the groups, overrides and reservations of the given IDs as of
+// now, for Import. It skips unknown IDs. It stops before exceeding maxBytes, but always handles at
+// least one ID. taken is the number of IDs handled, and the caller must export the rest with
+// another call. A group of one limit takes 20 to 40 bytes, plus about 10 once for its limits and 40
+// per lease.
 //
-// Groups that are full are written like others: Sweep first if they are many. The partition is locked for a moment at a
-// time; to have all groups as of one instant, Close it first.
+// Even without IDs, the blob records whether the partition's owner was lost, which the importer of
+// an empty partition also needs to know.
+//
+// Groups without usage are written too, so call Sweep first if there are many. Export releases the
+// lock periodically. Close the partition first to get a consistent snapshot.
 func (t *Table) Export(part int, ids []bucket.ID, now bucket.Instant, b []byte, maxBytes int) (blob []byte, taken int) {
 	return t.export(part, ids, now, b, maxBytes, exporter{})
 }
 
-// ExportDurable is Export of those groups of which some limit is durable (bucket.Limit.IsDurable), without entries. groups is how many the
-// blob has.
-func (t *Table) ExportDurable(part int, ids []bucket.ID, now bucket.Instant, b []byte, maxBytes int) (blob []byte, taken, groups int) {
+// ExportDurable is like Export, but writes only groups with a durable limit (see
+// bucket.Limit.IsDurable), and no overrides or reservations. groups is the number of groups
+// written.
+func (t *Table) ExportDurable(
+	part int, ids []bucket.ID, now bucket.Instant, b []byte, maxBytes int,
+) (blob []byte, taken, groups int) {
 	x := exporter{durable: true, groups: &groups}
 	blob, taken = t.export(part, ids, now, b, maxBytes, x)
 	return blob, taken, groups
 }
 
-// ExportWithoutEntries is Export without the entries of the limits store.
+// ExportWithoutEntries is like Export, but writes no overrides or reservations.
 //
 // Deprecated: Every node reads entries. Use Export.
-func (t *Table) ExportWithoutEntries(part int, ids []bucket.ID, now bucket.Instant, b []byte, maxBytes int) (blob []byte, taken int) {
-	return t.export(part, ids, now, b, maxBytes, exporter{bare: true})
+func (t *Table) ExportWithoutEntries(
+	part int, ids []bucket.ID, now bucket.Instant, b []byte, maxBytes int,
+) (blob []byte, taken int) {
+	return t.export(part, ids, now, b, maxBytes, exporter{groupsOnly: true})
 }
 
-func (t *Table) export(part int, ids []bucket.ID, now bucket.Instant, b []byte, maxBytes int, x exporter) (blob []byte, taken int) {
+func (t *Table) export(
+	part int, ids []bucket.ID, now bucket.Instant, b []byte, maxBytes int, x exporter,
+) (blob []byte, taken int) {
 	p := &t.parts[part]
 	x.table, x.now, x.blob, x.refs, x.texts = t, now, b, make(map[*Group]uint64), make(map[string]uint64)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	x.begin(p)
+	x.writeHeader(p)
 	for _, id := range ids {
 		end := len(x.blob)
-		x.add(p, id)
+		x.writeID(p, id)
 		if taken > 0 && len(x.blob)-len(b) > maxBytes {
 			return x.blob[:end], taken
 		}
@@ -92,17 +106,17 @@ func (t *Table) export(part int, ids []bucket.ID, now bucket.Instant, b []byte, 
 
 // exporter writes one blob.
 type exporter struct {
-	table   *Table
-	now     bucket.Instant
-	blob    []byte
-	refs    map[*Group]uint64
-	texts   map[string]uint64
-	durable bool // only what is
-	bare    bool // without entries
-	groups  *int // if not nil, counts
+	table      *Table
+	now        bucket.Instant
+	blob       []byte
+	refs       map[*Group]uint64
+	texts      map[string]uint64
+	durable    bool // write only durable groups
+	groupsOnly bool // omit overrides and reservations
+	groups     *int // if not nil, counts the groups written
 }
 
-func (x *exporter) begin(p *partition) {
+func (x *exporter) writeHeader(p *partition) {
 	x.blob = append(x.blob, blobVersion)
 	if !p.loss.known {
 		x.blob = append(x.blob, 0)
@@ -112,58 +126,59 @@ func (x *exporter) begin(p *partition) {
 	x.blob = binary.AppendUvarint(x.blob, uint64(max(0, x.now-p.loss.at)))
 }
 
-// add writes the entry of an id and its group, if there are such: more than one if its limits have no tags and were more or fewer before.
-func (x *exporter) add(p *partition, id bucket.ID) {
+// writeID writes the reservation with the given ID, or the key's override and groups. A key has
+// several groups if the number of its untagged limits has changed.
+func (x *exporter) writeID(p *partition, id bucket.ID) {
 	if IsBooking(id) {
-		if !x.durable && !x.bare {
-			x.booking(p.bookings(), id.Lo)
+		if !x.durable && !x.groupsOnly {
+			x.writeBooking(p.bookings(), id.Lo)
 		}
 		return
 	}
-	if p.stored != nil && !x.durable && !x.bare {
-		if e, ok := p.stored.by[id]; ok {
-			x.entry(id, e)
+	if p.overrides != nil && !x.durable && !x.groupsOnly {
+		if e, ok := p.overrides.byID[id]; ok {
+			x.writeEntry(id, e)
 		}
 	}
-	p.each(func(s *slab) {
-		if w := s.find(id); w != nil {
-			x.slot(p, w)
+	p.eachSlab(func(s *slab) {
+		if slot := s.find(id); slot != nil {
+			x.writeSlot(p, slot)
 		}
 	})
 }
 
-func (x *exporter) slot(p *partition, w []uint64) {
-	g := x.table.limits.at(unpack(w[2]))
-	in := p.inactiveOf(w)
+func (x *exporter) writeSlot(p *partition, slot []uint64) {
+	g := x.table.groupOf(slot)
+	in := p.inactiveOf(slot)
 	if x.durable && !g.durable && (in == nil || !in.group.durable) {
 		return
 	}
 	if in != nil {
-		x.inactive(w, in)
+		x.writeInactive(slot, in)
 	}
 	if x.groups != nil {
 		*x.groups++
 	}
-	x.table.refill(p, w, g, x.now)
-	lent := w[2]&(hotFlag|heldFlag) != 0
-	x.limits(g, lent)
-	id := bucket.ID{Hi: w[0], Lo: w[1]}.Bytes()
+	x.table.refill(p, slot, g, x.now)
+	lent := slot[metaWord]&(hotFlag|heldFlag) != 0
+	x.writeGroupHead(g, lent)
+	id := idOfSlot(slot).Bytes()
 	x.blob = append(x.blob, id[:]...)
-	var room [MaxStates]bucket.State
-	s := x.table.take(p, w, g, &room)
+	var buf [MaxStates]bucket.State
+	s := x.table.loadGroup(p, slot, g, &buf)
 	if !lent {
 		s.Refill(x.now, 0)
-		put(w, s.States)
+		storeStates(slot, s.States)
 	}
 	for i := range g.limits {
 		x.blob = s.AppendState(x.blob, i, x.now)
 	}
 	if lent {
-		x.blob = p.ledger(w).AppendLedger(x.blob, x.now)
+		x.blob = p.ledger(slot).AppendLedger(x.blob, x.now)
 	}
 }
 
-func (x *exporter) entry(id bucket.ID, e entry) {
+func (x *exporter) writeEntry(id bucket.ID, e entry) {
 	n, known := x.texts[e.text]
 	if !known {
 		n = uint64(len(x.texts))
@@ -179,16 +194,17 @@ func (x *exporter) entry(id bucket.ID, e entry) {
 	x.blob = binary.AppendUvarint(x.blob, e.number)
 }
 
-func (x *exporter) limits(g *Group, hot bool) {
+func (x *exporter) writeGroupHead(g *Group, hot bool) {
 	if hot {
-		x.named(g, blobLent, 0)
+		x.writeHead(g, blobLent, 0)
 	} else {
-		x.named(g, blobGroup, 0)
+		x.writeHead(g, blobGroup, 0)
 	}
 }
 
-// named writes the head of something that has limits, whose numbers count from an offset, and the limits if they come for the first time.
-func (x *exporter) named(g *Group, kind, offset uint64) {
+// writeHead starts a record of the given kind that refers to g, and writes the limits on their
+// first appearance. offset is added to their number.
+func (x *exporter) writeHead(g *Group, kind, offset uint64) {
 	n, known := x.refs[g]
 	if !known {
 		n = uint64(len(x.refs))

@@ -6,7 +6,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Counts says whether something that was taken of a key still counts at now. The error is ErrClosed.
+// Counts reports whether a key has any usage at now. The error is ErrClosed.
 func (t *Table) Counts(part int, id bucket.ID, now bucket.Instant) (counts bool, err error) {
 	p := &t.parts[part]
 	p.mu.Lock()
@@ -14,18 +14,19 @@ func (t *Table) Counts(part int, id bucket.ID, now bucket.Instant) (counts bool,
 	if err := t.enter(p, now); err != nil {
 		return false, err
 	}
-	p.each(func(s *slab) {
-		if w := s.find(id); w != nil {
-			counts = counts || t.slotCounts(p, w, now)
+	p.eachSlab(func(s *slab) {
+		if slot := s.find(id); slot != nil {
+			counts = counts || t.hasUsage(p, slot, now)
 		}
 	})
 	return counts, nil
 }
 
-// Forget makes a key one that was never seen, and says whether something that was taken of it did count. The error is ErrClosed.
+// Forget resets a key to the state of a new key, and reports whether it had any usage. The error is
+// ErrClosed.
 //
-// What is lent or held may still be spent, so it counts as taken. Holders of leases are asked to give back what they have not spent. The slot stays
-// until the next sweep after Changed, so that copies hear of it.
+// Outstanding tokens may still be spent, so they continue to count, and leases are recalled. The
+// slot stays until the first sweep after Changed, so that the reset is replicated.
 func (t *Table) Forget(part int, id bucket.ID, now bucket.Instant) (counted bool, err error) {
 	p := &t.parts[part]
 	p.mu.Lock()
@@ -33,44 +34,44 @@ func (t *Table) Forget(part int, id bucket.ID, now bucket.Instant) (counted bool
 	if err := t.enter(p, now); err != nil {
 		return false, err
 	}
-	p.each(func(s *slab) {
-		if w := s.find(id); w != nil {
-			counted = t.slotCounts(p, w, now) || counted
-			t.beginAnew(p, w, now)
+	p.eachSlab(func(s *slab) {
+		if slot := s.find(id); slot != nil {
+			counted = t.hasUsage(p, slot, now) || counted
+			t.resetSlot(p, slot, now)
 		}
 	})
 	return counted, nil
 }
 
-func (t *Table) slotCounts(p *partition, w []uint64, now bucket.Instant) bool {
-	g := t.limits.at(unpack(w[2]))
-	t.refill(p, w, g, now)
-	if p.out(w) > 0 || t.usesInactive(p, w, now) {
+func (t *Table) hasUsage(p *partition, slot []uint64, now bucket.Instant) bool {
+	g := t.groupOf(slot)
+	t.refill(p, slot, g, now)
+	if p.outstanding(slot) > 0 || t.usesInactive(p, slot, now) {
 		return true
 	}
-	var room [MaxStates]bucket.State
-	s := t.take(p, w, g, &room)
-	return !t.asNew(p, g, &s, now)
+	var buf [MaxStates]bucket.State
+	s := t.loadGroup(p, slot, g, &buf)
+	return !t.isUnused(p, g, &s, now)
 }
 
-// beginAnew makes a slot what that of a new key is, but for what is out.
-func (t *Table) beginAnew(p *partition, w []uint64, now bucket.Instant) {
-	g := t.limits.at(unpack(w[2]))
-	t.forgetPast(p, w)
-	t.dropInactive(p, w)
-	var room, next [MaxStates]bucket.State
-	was := t.take(p, w, g, &room)
-	if isHot(w[2]) {
-		l := p.hot.at[place(w[2])].Lender
-		l.TakeBack(&was, now)
+// resetSlot clears the usage of a slot, except for outstanding tokens.
+func (t *Table) resetSlot(p *partition, slot []uint64, now bucket.Instant) {
+	g := t.groupOf(slot)
+	t.dropHistory(p, slot)
+	t.dropInactive(p, slot)
+	var buf, nextBuf [MaxStates]bucket.State
+	before := t.loadGroup(p, slot, g, &buf)
+	if isHot(slot[metaWord]) {
+		l := p.extras.lenders[lenderIndex(slot[metaWord])].Lender
+		l.TakeBack(&before, now)
 		if t.lending.Recall != nil && l.Out() > 0 {
-			t.lending.Recall(bucket.ID{Hi: w[0], Lo: w[1]}, l.Holders())
+			t.lending.Recall(idOfSlot(slot), l.Holders())
 		}
 	}
 	none := slices.Repeat([]int{-1}, len(g.limits))
-	is := was.Rearranged(none, g.limits, next[:], now)
-	p.begin(&is, g, none, p.out(w), now)
-	p.capOut(w, &is, nil)
-	put(w, is.States)
-	p.touch(w)
+	after := before.Rearranged(none, g.limits, nextBuf[:], now)
+	p.initAdded(&after, g, none, p.outstanding(slot), now)
+	p.capOutstanding(slot, &after, nil)
+	storeStates(slot, after.States)
+	p.touch(slot)
 }

@@ -8,32 +8,38 @@ import (
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
-// A group of which something is held, and that is not hot, has a ledger for as long as that lasts: what is held counts against its
-// capacity. Its slot has heldFlag, so that takes go by the ledger.
+// A check of several keys is a two-phase commit: it first holds its cost at every key, and then
+// commits or releases the holds. Held tokens count against the burst, so they are recorded in a
+// ledger. A hot group uses its lender's ledger. Any other group gets one for as long as it has
+// holds, and its slot has heldFlag.
 
-// heldID names a ledger: an id, and how many limits its group has, for there may be two of the id if limits without tags changed.
-type heldID struct {
+// A slotKey identifies a slot. The ID alone does not, because a key whose untagged limits have
+// changed may have slots of several sizes.
+type slotKey struct {
 	id     bucket.ID
 	states int
 }
 
-func heldIDOf(w []uint64) heldID {
-	return heldID{bucket.ID{Hi: w[0], Lo: w[1]}, (len(w) - headWords) / stateWords}
+func keyOfSlot(slot []uint64) slotKey {
+	return slotKey{idOfSlot(slot), (len(slot) - headWords) / stateWords}
 }
 
-// Held is the answer to a Hold.
+// Held is the result of Hold.
 type Held struct {
-	Decision bucket.Decision // an admission says that the cost is held
-	Which    int             // limit of the group has spoken
-	// Life is for how long from when it was first asked for the coordinator may commit.
+	Decision bucket.Decision // if Allowed, the cost is held
+	Which    int             // index of the limit that Decision describes
+	// Life is how long the coordinator may commit, counted from when it first sent the request.
 	Life time.Duration
-	// Offer says that the asker would get a lease if it asked.
+	// Offer reports whether the asker would be granted a lease.
 	Offer bool
 }
 
-// Hold takes costs, one for each limit of group g, aside at now for a check of several keys, which its coordinator names h: all or
-// none. who is the node that asks, or zero for this one. It lasts for life, or until a window ends, and lease.TTL at the most; then
-// what is held is spent. Asked again with the same h it holds no more. The error is ErrClosed, ErrFull or nil.
+// Hold sets aside costs, one for each limit of g, for a check of several keys. It holds all of them
+// or none. h is the coordinator's ID for the hold, and repeating it holds nothing more. who is the
+// requesting node, or zero for this node.
+//
+// The hold expires after life, at the end of a window, or after lease.TTL, whichever comes first.
+// An expired hold is committed. Hold returns the same errors as Take.
 func (t *Table) Hold(
 	part int, id bucket.ID, g *Group, now bucket.Instant, who Asker, h lease.HoldID, life time.Duration, costs []int64,
 ) (held Held, err error) {
@@ -41,90 +47,91 @@ func (t *Table) Hold(
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := cmp.Or(t.enter(p, now), p.rightful(id, g)); err != nil {
+	if err := cmp.Or(t.enter(p, now), p.checkOverride(id, g)); err != nil {
 		return held, err
 	}
-	w, of, err := t.find(p, id, g, now)
+	slot, cur, err := t.resolve(p, id, g, now)
 	if err != nil {
 		return held, err
 	}
-	if w != nil {
-		if w[2]&inactiveFlag != 0 {
-			defer t.follow(p, w, now)()
+	if slot != nil {
+		if slot[metaWord]&inactiveFlag != 0 {
+			defer t.followInactive(p, slot, now)()
 		}
-		t.noteAttempt(p, w, g, now, h)
-		of = t.beforeTake(p, w, of, g, now, 0, costs)
+		t.noteAttempt(p, slot, g, now, h)
+		cur = t.beforeTake(p, slot, cur, g, now, 0, costs)
 	}
-	costs = of.costs(g, costs)
-	if w == nil || !isHot(w[2]) {
-		held, err = t.holdCold(p, w, id, of, now, who, h, life, costs)
-		held.Which = of.place(g, held.Which)
+	costs = cur.mapCosts(g, costs)
+	if slot == nil || !isHot(slot[metaWord]) {
+		held, err = t.holdCold(p, slot, id, cur, now, who, h, life, costs)
+		held.Which = cur.indexIn(g, held.Which)
 		return held, err
 	}
-	var room [MaxStates]bucket.State
-	hot := t.open(p, w, of, &room)
+	var buf [MaxStates]bucket.State
+	hot := t.loadHot(p, slot, cur, &buf)
 	held.Life = lease.HoldLife(&hot.Group, now, life)
 	a := hot.lender.Hold(&hot.Group, now, who.Name, who.Demand, h, held.Life, costs)
-	hot.used = true
-	p.close(w, &hot)
-	t.tellHolders(id, hot.lender, a)
-	held.Decision, held.Which, held.Offer = a.Decision, of.place(g, a.Which), a.Offer
+	hot.changed = true
+	p.storeHot(slot, &hot)
+	t.recallIfNeeded(id, hot.lender, a)
+	held.Decision, held.Which, held.Offer = a.Decision, cur.indexIn(g, a.Which), a.Offer
 	return held, nil
 }
 
-// holdCold holds in a group that is not hot, and perhaps has no slot: w is nil then. A denial makes none.
+// holdCold is Hold for a group that is not hot. slot is nil if the key has none, and a denial does
+// not create one.
 func (t *Table) holdCold(
-	p *partition, w []uint64, id bucket.ID, g *Group, now bucket.Instant, who Asker, h lease.HoldID, life time.Duration, costs []int64,
+	p *partition, slot []uint64, id bucket.ID, g *Group, now bucket.Instant, who Asker,
+	h lease.HoldID, life time.Duration, costs []int64,
 ) (held Held, err error) {
-	var room [MaxStates]bucket.State
+	var buf [MaxStates]bucket.State
 	var s bucket.Group
 	var l *lease.Ledger
-	if w == nil {
-		s = t.start(p, g, &room, now)
+	if slot == nil {
+		s = t.initialStates(p, g, &buf, now)
 	} else {
-		s, l = t.take(p, w, g, &room), p.holds[heldIDOf(w)]
+		s, l = t.loadGroup(p, slot, g, &buf), p.holds[keyOfSlot(slot)]
 	}
 	if l == nil {
 		l = new(lease.Ledger)
 		if p.loss.reserved {
-			l.Reserve(g.reserve, p.loss.ends())
+			l.Reserve(g.reserve, p.loss.reserveEnd())
 		}
 	}
 	held.Life = lease.HoldLife(&s, now, life)
 	held.Decision, held.Which = l.Hold(&s, now, h, held.Life, costs)
 	switch {
-	case w != nil:
+	case slot != nil:
 	case !held.Decision.Allowed:
 		s.Drop()
 		return held, nil
 	default:
-		if w, err = t.newSlot(p, id, g, now); err != nil {
+		if slot, err = t.newSlot(p, id, g, now); err != nil {
 			s.Drop()
 			return Held{}, err
 		}
 	}
-	put(w, s.States)
+	storeStates(slot, s.States)
 	if held.Decision.Allowed {
-		if w[2]&heldFlag == 0 {
+		if slot[metaWord]&heldFlag == 0 {
 			if p.holds == nil {
-				p.holds = make(map[heldID]*lease.Ledger)
+				p.holds = make(map[slotKey]*lease.Ledger)
 			}
-			w[2] |= heldFlag
-			p.holds[heldIDOf(w)] = l
+			slot[metaWord] |= heldFlag
+			p.holds[keyOfSlot(slot)] = l
 		}
-		p.touch(w)
+		p.touch(slot)
 	}
 	if who.Leases {
 		var hot bool
-		if w[2], hot = counted(w[2], now); hot {
-			t.heat(p, w, g, now)
+		if slot[metaWord], hot = countRemoteCheck(slot[metaWord], now); hot {
+			t.makeHot(p, slot, g, now)
 		}
 	}
 	return held, nil
 }
 
-// EndHold ends a hold of a group at now: spends it for good, or puts it back. One that is not known, which has ended already, is
-// ignored.
+// EndHold commits or releases a hold. It ignores a hold that is unknown or has already ended.
 func (t *Table) EndHold(part int, id bucket.ID, now bucket.Instant, h lease.HoldID, commit bool) {
 	p := &t.parts[part]
 	p.mu.Lock()
@@ -132,12 +139,12 @@ func (t *Table) EndHold(part int, id bucket.ID, now bucket.Instant, h lease.Hold
 	if t.enter(p, now) != nil {
 		return
 	}
-	p.each(func(s *slab) {
-		if w := s.find(id); w != nil && w[2]&(hotFlag|heldFlag) != 0 {
-			if w[2]&inactiveFlag != 0 {
-				defer t.follow(p, w, now)()
+	p.eachSlab(func(s *slab) {
+		if slot := s.find(id); slot != nil && slot[metaWord]&(hotFlag|heldFlag) != 0 {
+			if slot[metaWord]&inactiveFlag != 0 {
+				defer t.followInactive(p, slot, now)()
 			}
-			t.endHold(p, w, now, h, commit)
+			t.endHold(p, slot, now, h, commit)
 		}
 	})
 	if !commit {
@@ -145,82 +152,85 @@ func (t *Table) EndHold(part int, id bucket.ID, now bucket.Instant, h lease.Hold
 	}
 }
 
-func (t *Table) endHold(p *partition, w []uint64, now bucket.Instant, h lease.HoldID, commit bool) {
-	g := t.limits.at(unpack(w[2]))
-	t.note(p, w, g, now)
-	if w[2]&(hotFlag|heldFlag) == 0 { // it has ended
+func (t *Table) endHold(p *partition, slot []uint64, now bucket.Instant, h lease.HoldID, commit bool) {
+	g := t.groupOf(slot)
+	t.recordHistory(p, slot, g, now)
+	if slot[metaWord]&(hotFlag|heldFlag) == 0 { // the hold expired in recordHistory
 		return
 	}
-	var room [MaxStates]bucket.State
-	s := t.take(p, w, g, &room)
-	l := p.ledger(w)
+	var buf [MaxStates]bucket.State
+	s := t.loadGroup(p, slot, g, &buf)
+	l := p.ledger(slot)
 	if commit {
 		l.Commit(&s, now, h)
 	} else {
 		l.PutBack(&s, now, h)
 	}
-	put(w, s.States)
-	p.touch(w)
-	p.unheld(w, l, now)
+	storeStates(slot, s.States)
+	p.touch(slot)
+	p.dropIdleLedger(slot, l, now)
 }
 
-// ledger is that of a slot which is hot, or of which something is held.
-func (p *partition) ledger(w []uint64) *lease.Ledger {
-	if isHot(w[2]) {
-		return &p.hot.at[place(w[2])].Ledger
+// ledger returns the ledger of a slot that is hot or has holds.
+func (p *partition) ledger(slot []uint64) *lease.Ledger {
+	if isHot(slot[metaWord]) {
+		return &p.extras.lenders[lenderIndex(slot[metaWord])].Ledger
 	}
-	return p.holds[heldIDOf(w)]
+	return p.holds[keyOfSlot(slot)]
 }
 
-// out is what is out of a slot's group.
-func (p *partition) out(w []uint64) int64 {
-	if w[2]&(hotFlag|heldFlag) == 0 {
+// outstanding returns the leased and held tokens of a slot.
+func (p *partition) outstanding(slot []uint64) int64 {
+	if slot[metaWord]&(hotFlag|heldFlag) == 0 {
 		return 0
 	}
-	return p.ledger(w).Out()
+	return p.ledger(slot).Out()
 }
 
-// lent is what is out of a slot's group in leases, without holds.
-func (p *partition) lent(w []uint64) int64 {
-	if w[2]&(hotFlag|heldFlag) == 0 {
+// leased returns the outstanding tokens of a slot, excluding holds.
+func (p *partition) leased(slot []uint64) int64 {
+	if slot[metaWord]&(hotFlag|heldFlag) == 0 {
 		return 0
 	}
-	return p.ledger(w).Lent()
+	return p.ledger(slot).Lent()
 }
 
-// outOf is what is out of one limit of a slot's group.
-func (p *partition) outOf(w []uint64, limit int) int64 {
-	if w[2]&(hotFlag|heldFlag) == 0 {
+// outstandingOf returns the outstanding tokens of one limit of a slot.
+func (p *partition) outstandingOf(slot []uint64, limit int) int64 {
+	if slot[metaWord]&(hotFlag|heldFlag) == 0 {
 		return 0
 	}
-	return p.ledger(w).OutOf(limit)
+	return p.ledger(slot).OutOf(limit)
 }
 
-// capOut lowers each limit of s to what is not out of a slot. from maps the limits of s to those of
-// the slot, as Group.from does; it is nil if they are in the same order.
-func (p *partition) capOut(w []uint64, s *bucket.Group, from []int) {
+// capOutstanding lowers each limit of s to at most its burst minus the slot's outstanding tokens.
+// from maps the limits of s to those of the slot (see sourceIndexes), and is nil if they have the
+// same order.
+func (p *partition) capOutstanding(slot []uint64, s *bucket.Group, from []int) {
 	for j := range s.States {
 		switch {
 		case from == nil:
-			s.CapOne(j, p.outOf(w, j))
+			s.CapOne(j, p.outstandingOf(slot, j))
 		case from[j] >= 0:
-			s.CapOne(j, p.outOf(w, from[j]))
+			s.CapOne(j, p.outstandingOf(slot, from[j]))
 		default:
-			s.CapOne(j, p.lent(w))
+			s.CapOne(j, p.leased(slot))
 		}
 	}
 }
 
-// unheld drops the ledger of a slot if nothing is held any more.
-func (p *partition) unheld(w []uint64, l *lease.Ledger, now bucket.Instant) {
-	if !isHot(w[2]) && w[2]&heldFlag != 0 && l.Idle(now) {
-		w[2] &^= heldFlag
-		delete(p.holds, heldIDOf(w))
+// dropIdleLedger removes the ledger of a slot that is not hot and has no more holds.
+func (p *partition) dropIdleLedger(slot []uint64, l *lease.Ledger, now bucket.Instant) {
+	if !isHot(slot[metaWord]) && slot[metaWord]&heldFlag != 0 && l.Idle(now) {
+		slot[metaWord] &^= heldFlag
+		delete(p.holds, keyOfSlot(slot))
 	}
 }
 
-// askHeld is ask for a group of which something is held.
-func (t *Table) askHeld(p *partition, w []uint64, g *Group, now bucket.Instant, cost int64, each []int64) (d bucket.Decision, which int) {
-	t.refill(p, w, g, now)
-	return t.askAll(p, w, g, now, cost, each)
+// takeHeld is takeSlot for a group with holds.
+func (t *Table) takeHeld(
+	p *partition, slot []uint64, g *Group, now bucket.Instant, cost int64, perLimit []int64,
+) (d bucket.Decision, which int) {
+	t.refill(p, slot, g, now)
+	return t.takeStates(p, slot, g, now, cost, perLimit)
 }

@@ -252,10 +252,10 @@ func slidingOf(n int64) bucket.Limit {
 	return bucket.Limit{Algorithm: bucket.SlidingWindow, Count: n, Per: time.Minute, Burst: n}
 }
 
-// TestExpiryLeavesWhatIsHeld: looking through a log for what has ended fills nothing up that is held.
-func TestExpiryLeavesWhatIsHeld(t *testing.T) {
+// TestLogExpiryKeepsHeldTokens: looking through a log for what has ended fills nothing up that is held.
+func TestLogExpiryKeepsHeldTokens(t *testing.T) {
 	tb, g, h := holding(t, 10, slidingOf(10), perSecond(10, 10))
-	tb.expire(&tb.parts[0], second+second/2)
+	tb.expireLog(&tb.parts[0], second+second/2)
 	tb.EndHold(0, idOf(1), second+second/2, h, false)
 	if got := load(tb.parts[0].slotOfOne(g), 1).Tokens; got != 10 {
 		t.Errorf("a burst of 10 holds %d", got)
@@ -318,8 +318,8 @@ func TestHeldAtAnOlderInstant(t *testing.T) {
 	}
 }
 
-// TestAskedWithOthers: a key that is asked for with others only becomes hot, and a lease is offered.
-func TestAskedWithOthers(t *testing.T) {
+// TestHoldsMakeKeyHot: a key that is asked for with others only becomes hot, and a lease is offered.
+func TestHoldsMakeKeyHot(t *testing.T) {
 	tb, ls := newTable(t, 1, 1<<20)
 	g := intern(t, ls, perSecond(1000, 10_000))
 	offered := false
@@ -338,8 +338,8 @@ func TestAskedWithOthers(t *testing.T) {
 	}
 }
 
-// TestHeldIsInTheWay: nothing flows in where something is held, whoever looks meanwhile, and from its end on it does again.
-func TestHeldIsInTheWay(t *testing.T) {
+// TestHeldTokensLowerTheCeiling: nothing flows in where something is held, whoever looks meanwhile, and from its end on it does again.
+func TestHeldTokensLowerTheCeiling(t *testing.T) {
 	for _, commit := range []bool{false, true} {
 		tb, g, h := holding(t, 7, perSecond(10, 10))
 		half := second + second/2

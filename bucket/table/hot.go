@@ -8,134 +8,144 @@ import (
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
-// The upper half of a slot's meta word says how often other nodes ask for the group. While that is seldom it is a count
-// and the window of time it is of; from lease.HotChecks a second on the group is hot, and it is the place of its
-// lender:
+// The upper half of a slot's meta word tracks how often other nodes check the group. It holds a
+// count of checks and the time window of that count. From lease.HotChecks per second the group is
+// hot, and the same bits hold the index of its lender:
 //
 //	63  62  61  60  59 ... 48  47 ... 32        63  62  61  60  59 ... 32
-//	 0   c   h   p   window     count            1   c   0   p   index of the lender
+//	 0   c   h   r   window     count            1   c   0   r   index of the lender
 //
-// c is the changed bit, of track.go, h the held one, of hold.go, and p says that the group has a past: past.go.
+// c is changedFlag (track.go), h is heldFlag (hold.go), and r is historyFlag (history.go).
 const (
 	hotFlag     = 1 << 63
 	changedFlag = 1 << 62
 	heldFlag    = 1 << 61
-	pastFlag    = 1 << 60
+	historyFlag = 1 << 60
 	windowShift = 48
 	windowMask  = 1<<12 - 1
 	countShift  = 32
 	countMask   = 1<<16 - 1
-	placeMask   = 1<<28 - 1
-	// windowBits of an instant are within one window, of 0.54 s.
+	lenderMask  = 1<<28 - 1
+	// A counting window lasts 2^windowBits ns, about 0.54 s.
 	windowBits   = 29
 	hotPerWindow = lease.HotChecks * (1 << windowBits) / int64(time.Second)
-	// maxHot bounds the hot groups of a table, some kilobytes each: the others are forwarded as ever.
+	// maxHot bounds the hot groups of a table, which take a few kilobytes each. Checks of further
+	// groups continue to be forwarded.
 	maxHot = 1 << 14
 )
 
 func isHot(meta uint64) bool { return meta&hotFlag != 0 }
 
-// counted adds one to the count of a slot that is not hot, and says whether it should be.
-func counted(meta uint64, now bucket.Instant) (uint64, bool) {
+// countRemoteCheck counts a check in the meta word of a slot that is not hot. It returns the new
+// word, and whether the group should become hot.
+func countRemoteCheck(meta uint64, now bucket.Instant) (uint64, bool) {
 	window := uint64(now>>windowBits) & windowMask
 	count := meta >> countShift & countMask
 	if meta>>windowShift&windowMask != window {
 		count = 0
 	}
 	count = min(count+1, countMask)
-	return meta&(changedFlag|heldFlag|pastFlag|limitsMask) | window<<windowShift | count<<countShift, int64(count) >= hotPerWindow
+	meta &= changedFlag | heldFlag | historyFlag | limitsMask
+	return meta | window<<windowShift | count<<countShift, int64(count) >= hotPerWindow
 }
 
-// Lending says how a table lends.
+// Lending configures the leases of a table.
 type Lending struct {
-	// Epoch goes into the ids of leases, until Open says another: higher than that of any earlier table of the same owner,
-	// or holders that know that one ignore what this one lends.
+	// Epoch goes into lease IDs until Open sets another. It must be higher than that of any earlier
+	// table of the same owner, because holders ignore leases from an older epoch.
 	Epoch uint64
-	// Recall is called when the holders of a group have to be asked to give everything back. It must not block, nor call
-	// the table: a partition is locked.
+	// Recall is called to ask the holders of a group to return their leases. It runs with a
+	// partition locked, so it must not block or call the table.
 	Recall func(id bucket.ID, holders []string)
 }
 
-// Asker is another node that has forwarded a check, or a client (lease.ClientName).
+// An Asker is the node that forwarded a check, or a client (see lease.ClientName).
 type Asker struct {
 	Name string // not empty
-	// Leases says that it keeps leases and deny leases. If not, it is offered none, and does not make a group hot.
+	// Leases reports whether the asker supports leases and deny leases. If not, it is offered none,
+	// and its checks do not make a group hot.
 	Leases bool
-	// Demand is what it reports, or zero.
+	// Demand is the demand that the asker reports, if any.
 	Demand lease.Demand
-	// Home is the node that a client can be sent to, or "".
+	// Home is the node to which a client can be redirected, or "".
 	Home string
 }
 
-// TakeFor is Take for another node. The error is ErrClosed, ErrFull or nil.
-func (t *Table) TakeFor(part int, id bucket.ID, g *Group, now bucket.Instant, who Asker, cost int64, each ...int64) (a lease.Answered, err error) {
+// TakeFor is like Take for a check from another node or a client. The answer may offer a lease or
+// carry a deny lease.
+func (t *Table) TakeFor(
+	part int, id bucket.ID, g *Group, now bucket.Instant, who Asker, cost int64, perLimit ...int64,
+) (a lease.Answered, err error) {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return t.takeFor(p, id, g, now, who, cost, each)
+	return t.takeFor(p, id, g, now, who, cost, perLimit)
 }
 
-func (t *Table) takeFor(p *partition, id bucket.ID, g *Group, now bucket.Instant, who Asker, cost int64, each []int64) (a lease.Answered, err error) {
-	if err := cmp.Or(t.enter(p, now), p.rightful(id, g)); err != nil {
+func (t *Table) takeFor(
+	p *partition, id bucket.ID, g *Group, now bucket.Instant, who Asker, cost int64, perLimit []int64,
+) (a lease.Answered, err error) {
+	if err := cmp.Or(t.enter(p, now), p.checkOverride(id, g)); err != nil {
 		return a, err
 	}
-	w, of, err := t.find(p, id, g, now)
+	slot, cur, err := t.resolve(p, id, g, now)
 	if err != nil {
 		return a, err
 	}
-	if w == nil {
-		a.Decision, a.Which, err = t.first(p, id, g, now, cost, each)
-		a.Deny = denyFor(a.Decision, cost, each)
+	if slot == nil {
+		a.Decision, a.Which, err = t.takeNew(p, id, g, now, cost, perLimit)
+		a.Deny = denyFor(a.Decision, cost, perLimit)
 		return a, err
 	}
-	if w[2]&inactiveFlag != 0 {
-		defer t.follow(p, w, now)()
+	if slot[metaWord]&inactiveFlag != 0 {
+		defer t.followInactive(p, slot, now)()
 	}
-	of = t.beforeTake(p, w, of, g, now, cost, each)
-	each = of.costs(g, each)
-	if isHot(w[2]) {
-		var room [MaxStates]bucket.State
-		h := t.open(p, w, of, &room)
-		a = h.lender.Check(&h.Group, now, who.Name, who.Demand, cost, each...)
+	cur = t.beforeTake(p, slot, cur, g, now, cost, perLimit)
+	perLimit = cur.mapCosts(g, perLimit)
+	if isHot(slot[metaWord]) {
+		var buf [MaxStates]bucket.State
+		h := t.loadHot(p, slot, cur, &buf)
+		a = h.lender.Check(&h.Group, now, who.Name, who.Demand, cost, perLimit...)
 		if who.Home != "" {
 			a.Away = h.lender.SendAway(now, who.Name, who.Home)
 		}
-		h.used = true
-		p.close(w, &h)
-		t.tellHolders(id, h.lender, a)
-		a.Which = of.place(g, a.Which)
+		h.changed = true
+		p.storeHot(slot, &h)
+		t.recallIfNeeded(id, h.lender, a)
+		a.Which = cur.indexIn(g, a.Which)
 		return a, nil
 	}
-	held := w[2]&heldFlag != 0
+	held := slot[metaWord]&heldFlag != 0
 	if held {
-		a.Decision, a.Which = t.askHeld(p, w, of, now, cost, each)
+		a.Decision, a.Which = t.takeHeld(p, slot, cur, now, cost, perLimit)
 	} else {
-		a.Decision, a.Which = t.ask(p, w, of, now, cost, each)
+		a.Decision, a.Which = t.takeSlot(p, slot, cur, now, cost, perLimit)
 	}
-	a.Which = of.place(g, a.Which)
-	p.took(w, a.Decision, cost)
-	if a.Deny = denyFor(a.Decision, cost, each); held { // which may be put back
+	a.Which = cur.indexIn(g, a.Which)
+	p.touchIfTaken(slot, a.Decision, cost)
+	if a.Deny = denyFor(a.Decision, cost, perLimit); held { // the held tokens may be released soon
 		a.Deny.For = min(a.Deny.For, lease.HeldDeny)
 	}
 	if who.Leases {
 		var hot bool
-		if w[2], hot = counted(w[2], now); hot {
-			t.heat(p, w, of, now)
+		if slot[metaWord], hot = countRemoteCheck(slot[metaWord], now); hot {
+			t.makeHot(p, slot, cur, now)
 		}
 	}
 	return a, nil
 }
 
-func (t *Table) tellHolders(id bucket.ID, l *lease.Lender, a lease.Answered) {
+func (t *Table) recallIfNeeded(id bucket.ID, l *lease.Lender, a lease.Answered) {
 	if a.Recall && t.lending.Recall != nil {
 		t.lending.Recall(id, l.Holders())
 	}
 }
 
-// denyFor is the deny lease of a group that is not lent from: until the cost fits, for nothing but time brings tokens.
-func denyFor(d bucket.Decision, cost int64, each []int64) (deny lease.Deny) {
+// denyFor returns the deny lease for a group without leases. It lasts until the cost fits, because
+// only refill adds tokens to such a group.
+func denyFor(d bucket.Decision, cost int64, perLimit []int64) (deny lease.Deny) {
 	switch {
-	case d.Allowed || len(each) > 0: // other costs may fit though one of them is higher
+	case d.Allowed || len(perLimit) > 0: // a Deny has one cost, and cannot describe per-limit costs
 	case d.Never():
 		deny = lease.Deny{For: lease.DenyMax, Cost: cost}
 	case d.RetryAfter >= minDeny:
@@ -144,49 +154,51 @@ func denyFor(d bucket.Decision, cost int64, each []int64) (deny lease.Deny) {
 	return deny
 }
 
-// minDeny is the shortest time for which a denial is worth remembering.
+// minDeny is the shortest deny lease that is worth sending.
 const minDeny = 2 * time.Millisecond
 
-// Lend takes what a holder says about its lease of a group, and answers it; false means that there is no answer. The
-// error is ErrClosed or nil.
-func (t *Table) Lend(part int, id bucket.ID, g *Group, now bucket.Instant, who string, r lease.Request) (a lease.Answer, ok bool, err error) {
+// Lend handles a holder's request to open, renew or close its lease on a group. ok is false if
+// there is no answer to send. The error is ErrClosed.
+func (t *Table) Lend(
+	part int, id bucket.ID, g *Group, now bucket.Instant, holder string, r lease.Request,
+) (a lease.Answer, ok bool, err error) {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := t.enter(p, now); err != nil {
 		return a, false, err
 	}
-	w, of, err := t.findFor(p, id, g, now, (*Group).accounts)
-	old := p.rightful(id, g) != nil // what it has is of limits that are no more
+	slot, cur, err := t.resolveWith(p, id, g, now, (*Group).keptOnLease)
+	stale := p.checkOverride(id, g) != nil // the holder's limits predate a change of the key's override
 	switch {
-	case err != nil || old && !r.Close && (w == nil || !isHot(w[2])):
+	case err != nil || stale && !r.Close && (slot == nil || !isHot(slot[metaWord])):
 		return lease.Answer{Number: r.Number}, true, nil
-	case r.Close && (w == nil || !isHot(w[2])):
+	case r.Close && (slot == nil || !isHot(slot[metaWord])):
 		return a, false, nil
-	case w == nil:
-		if w, err = t.freshSlot(p, id, g, now); err != nil {
+	case slot == nil:
+		if slot, err = t.freshSlot(p, id, g, now); err != nil {
 			return lease.Answer{Number: r.Number}, true, nil
 		}
 	}
-	if !isHot(w[2]) && !t.heat(p, w, of, now) {
+	if !isHot(slot[metaWord]) && !t.makeHot(p, slot, cur, now) {
 		return lease.Answer{Number: r.Number}, true, nil
 	}
-	if w[2]&inactiveFlag != 0 {
-		defer t.follow(p, w, now)()
+	if slot[metaWord]&inactiveFlag != 0 {
+		defer t.followInactive(p, slot, now)()
 	}
-	if !old && !r.Close { // a lease is a charge
-		of = t.beforeTake(p, w, of, g, now, 1, nil)
+	if !stale && !r.Close { // a lease is a charge
+		cur = t.beforeTake(p, slot, cur, g, now, 1, nil)
 	}
-	r.Under = of.costs(g, r.Under)
-	var room [MaxStates]bucket.State
-	h := t.open(p, w, of, &room)
-	if old {
-		a, ok = h.lender.Wind(&h.Group, now, who, r)
+	r.Under = cur.mapCosts(g, r.Under)
+	var buf [MaxStates]bucket.State
+	h := t.loadHot(p, slot, cur, &buf)
+	if stale {
+		a, ok = h.lender.Wind(&h.Group, now, holder, r)
 	} else {
-		a, ok = h.lender.Renew(&h.Group, now, who, r)
+		a, ok = h.lender.Renew(&h.Group, now, holder, r)
 	}
-	a.Level.Which = uint8(of.place(g, int(a.Level.Which)))
-	h.used = true
-	p.close(w, &h)
+	a.Level.Which = uint8(cur.indexIn(g, int(a.Level.Which)))
+	h.changed = true
+	p.storeHot(slot, &h)
 	return a, ok, nil
 }

@@ -67,7 +67,7 @@ func (l *lending) borrow(name string, seq uint64, now bucket.Instant) lease.Answ
 	return a
 }
 
-func TestOftenAskedBecomesHot(t *testing.T) {
+func TestBusyKeyBecomesHot(t *testing.T) {
 	l := newLending(t, perSecond(1000, 1000))
 	now := second
 	for range hotPerWindow - 1 {
@@ -89,7 +89,7 @@ func TestOftenAskedBecomesHot(t *testing.T) {
 	}
 }
 
-func TestWhoKeepsNoLeasesMakesNothingHot(t *testing.T) {
+func TestAskerWithoutLeasesMakesNothingHot(t *testing.T) {
 	l := newLending(t, perSecond(1000, 1000))
 	for range 10 * hotPerWindow {
 		a, err := l.tb.TakeFor(1, l.id, l.g, second, Asker{Name: "b"}, 1)
@@ -206,7 +206,7 @@ func TestGroupIsLentWhole(t *testing.T) {
 }
 
 // Holders are told when somebody waits for what only all tokens together can pay.
-func TestRecallIsTold(t *testing.T) {
+func TestRecallIsReported(t *testing.T) {
 	var told []string
 	interned := NewLimits(10)
 	tb, err := New(4, 1<<20, interned, Lending{Epoch: 1, Recall: func(_ bucket.ID, holders []string) { told = append(told, holders...) }})

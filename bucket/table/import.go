@@ -1,6 +1,7 @@
 package table
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -8,27 +9,29 @@ import (
 	"github.com/drossel-dev/drossel/bucket/wire"
 )
 
-// Import puts the groups and entries of a blob that Export has written into a partition as of now, in place of those that are
-// there, but for entries that are older: closed, as a rule. Time counts from now, so what flowed in while the blob travelled is lost, and leases end
-// later than at the exporter by as long; both are on the safe side. A hot group is hot here as well, whatever bound
-// there is for those. No bucket gets more than its limit allows beside what is out.
+// Import loads a blob from Export into a partition, which is normally closed. It replaces existing
+// groups, and overrides unless they are newer.
 //
-// The error wraps ErrBlob if the bytes are no blob: what came before is in the partition then, and the rest is not. It
-// wraps ErrFull or ErrTooManyLimits if some groups found no room, and says how many; all others are in. A group that is
-// missing is one that was never seen, with its leases unknown: what was taken from it, and is out, may be admitted once
-// more.
+// Times in the blob count from now. So refill during transit is lost and leases expire
+// correspondingly later, both of which can only admit less. Hot groups stay hot even beyond the
+// bound on their number. Levels are capped to the burst minus the outstanding tokens.
+//
+// If the blob is malformed, the error wraps ErrBlob, and only the records before the defect are
+// imported. If some groups do not fit, the error counts them and wraps ErrFull or ErrTooManyLimits,
+// and all others are imported. A missing group is treated as new, so its usage and leases may be
+// admitted again.
 func (t *Table) Import(part int, blob []byte, now bucket.Instant) error {
 	in := importer{table: t, p: &t.parts[part], now: now, reader: reader{wire.New(blob, ErrBlob)}}
 	defer in.release()
-	in.begin()
+	in.readHeader()
 	for in.Left() > 0 {
-		in.one()
+		in.readRecord()
 	}
 	switch {
 	case in.Err() != nil:
 		return in.Err()
 	case in.missing > 0:
-		return fmt.Errorf("%d of %d groups are missing: %w", in.missing, in.groups, in.why)
+		return fmt.Errorf("%d of %d groups are missing: %w", in.missing, in.groups, in.missingErr)
 	}
 	return nil
 }
@@ -39,22 +42,22 @@ type importer struct {
 	table *Table
 	p     *partition
 	now   bucket.Instant
-	known []named  // limits, in the order in which they came
-	texts []string // of entries, in the order in which they came
+	known []limitsRef // in order of appearance
+	texts []string    // texts of overrides, in order of appearance
 
 	inactive   *inactive // just read, for the group that follows
 	inactiveLo uint64    // the lower half of that group's ID
 	raises     []raise   // just read, for the reservation that follows
 
 	groups, missing int
-	why             error
+	missingErr      error
 }
 
-// named are limits that later groups of the blob name by number.
-type named struct {
+// A limitsRef is a list of limits that later records of the blob refer to by number.
+type limitsRef struct {
 	limits []bucket.Limit
-	group  *Group // nil if there is no room for it
-	why    error  // then
+	group  *Group // nil if the limits could not be interned
+	err    error  // the reason why group is nil
 }
 
 func (in *importer) release() {
@@ -65,7 +68,7 @@ func (in *importer) release() {
 	}
 }
 
-func (in *importer) begin() {
+func (in *importer) readHeader() {
 	if version := in.Byte(); version != blobVersion && in.Err() == nil {
 		in.Fail("version %d, want %d: update the older node", version, blobVersion)
 	}
@@ -75,40 +78,40 @@ func (in *importer) begin() {
 		ago := bucket.Instant(in.Int63())
 		if in.Err() == nil {
 			in.p.mu.Lock()
-			in.p.learn(in.now-ago, in.now)
+			in.p.importLoss(in.now-ago, in.now)
 			in.p.mu.Unlock()
 		}
 	default:
-		in.Fail("no word if an owner was lost")
+		in.Fail("invalid owner loss flag")
 	}
 }
 
-// one reads a group, or an entry, and puts it in.
-func (in *importer) one() {
+// readRecord reads the next group, override or reservation, and applies it.
+func (in *importer) readRecord() {
 	n := in.Uvarint()
 	kind := n & (1<<kindBits - 1)
 	switch n >>= kindBits; kind {
 	case blobGroup, blobLent:
 	case blobEntry:
-		in.entry(n)
+		in.readEntry(n)
 		return
 	case blobBooking:
-		in.booking(n)
+		in.readBooking(n)
 		return
 	default:
-		in.Fail("something of kind %d", kind)
+		in.Fail("unknown record kind %d", kind)
 		return
 	}
-	limits := in.named(n)
+	limits := in.readLimitsRef(n)
 	id := in.id()
 	if in.Err() != nil {
 		return
 	}
 	in.p.mu.Lock()
 	defer in.p.mu.Unlock()
-	defer in.table.countLog(in.p)
-	var room [MaxStates]bucket.State
-	s := in.states(limits, &room)
+	defer in.table.accountLog(in.p)
+	var buf [MaxStates]bucket.State
+	s := in.readStates(limits, &buf)
 	var lender *lease.Lender
 	if kind == blobLent && in.Err() == nil {
 		l, rest, err := lease.LenderFrom(limits.limits, in.Rest(), in.table.leaseIDs(in.p), in.now)
@@ -127,20 +130,20 @@ func (in *importer) one() {
 	}
 	defer func() { in.inactive = nil }()
 	in.groups++
-	if err := in.put(id, limits, &s, lender); err != nil {
+	if err := in.install(id, limits, &s, lender); err != nil {
 		s.Drop()
-		in.missing, in.why = in.missing+1, err
+		in.missing, in.missingErr = in.missing+1, err
 	}
 }
 
-// entry reads an entry with the text of a number, which follows if it has not come yet, and puts it in. One that is older than what is
-// known stays out.
-func (in *importer) entry(n uint64) {
+// readEntry reads an override with text number n, and applies it unless the partition has a newer
+// one.
+func (in *importer) readEntry(n uint64) {
 	if n == uint64(len(in.texts)) {
 		in.texts = append(in.texts, string(in.Field(MaxEntryBytes)))
 	}
 	if in.Err() == nil && n >= uint64(len(in.texts)) {
-		in.Fail("text %d, of which there are %d", n, len(in.texts))
+		in.Fail("reference to text %d, but only %d are defined", n, len(in.texts))
 	}
 	e := Entry{ID: in.id(), Number: in.Uvarint()}
 	if in.Err() != nil {
@@ -151,16 +154,18 @@ func (in *importer) entry(n uint64) {
 	defer in.p.mu.Unlock()
 	in.groups++
 	if err := in.table.setEntry(in.p, e, false); err != nil {
-		in.missing, in.why = in.missing+1, err
+		in.missing, in.missingErr = in.missing+1, err
 	}
 }
 
-// states reads those of a group. They may be in the log.
-func (in *importer) states(limits named, room *[MaxStates]bucket.State) bucket.Group {
-	s := bucket.Group{Limits: limits.limits, States: room[:len(limits.limits)], Wall: in.table.wall.Load(), Log: new(bucket.Log)}
+// readStates reads the states of a group into buf. The caller must store or Drop them.
+func (in *importer) readStates(limits limitsRef, buf *[MaxStates]bucket.State) bucket.Group {
+	s := bucket.Group{
+		Limits: limits.limits, States: buf[:len(limits.limits)], Wall: in.table.wall.Load(), Log: new(bucket.Log),
+	}
 	if limits.group != nil {
-		in.p.logged(limits.group)
-		s.Log = in.p.entries()
+		in.p.ensureLog(limits.group)
+		s.Log = in.p.windowLog()
 	}
 	s.Start(in.now)
 	for i := range s.States {
@@ -173,103 +178,131 @@ func (in *importer) states(limits named, room *[MaxStates]bucket.State) bucket.G
 	return s
 }
 
-// named returns limits by number; if none have come with it, they follow.
-func (in *importer) named(n uint64) (l named) {
+// readLimitsRef returns the limits with number n, and reads them if this is their first appearance.
+func (in *importer) readLimitsRef(n uint64) (l limitsRef) {
 	switch {
 	case n < uint64(len(in.known)):
 		return in.known[n]
 	case n > uint64(len(in.known)):
-		in.Fail("limits %d, of which there are %d", n, len(in.known))
+		in.Fail("reference to limits %d, but only %d are defined", n, len(in.known))
 		return l
 	}
 	version, entry := in.Uvarint(), in.Uvarint()
 	if l.limits = in.limits(); in.Err() != nil {
 		return l
 	}
-	l.group, l.why = in.table.limits.InternFor(l.limits, version, entry)
+	l.group, l.err = in.table.limits.InternFor(l.limits, version, entry)
 	in.known = append(in.known, l)
 	return l
 }
 
-// put makes a slot what was read of it. The partition is locked.
-func (in *importer) put(id bucket.ID, limits named, from *bucket.Group, lender *lease.Lender) error {
+// install stores a decoded group in the partition, which must be locked.
+func (in *importer) install(id bucket.ID, limits limitsRef, from *bucket.Group, lender *lease.Lender) error {
 	g, p, out := limits.group, in.p, int64(0)
 	switch {
 	case g == nil:
-		return limits.why
-	case g.logs > 0 && in.table.bytes.Load() > in.table.max:
+		return limits.err
+	case g.logs > 0 && in.table.bytes.Load() > in.table.maxBytes:
 		in.table.refused.Add(1)
 		return ErrFull
 	}
-	if name := NameOf(p.entryText(id)); g.entry != name { // the exporter's is older than what is known here
-		g = in.table.limits.by(g, name)
+	if name := NameOf(p.entryText(id)); g.entry != name { // this partition has a newer override than the exporter
+		g = in.table.limits.withOverride(g, name)
 		defer g.Release()
 	}
 	if lender != nil {
 		out = lender.Out()
 	}
 	for i := range g.limits {
-		if !p.loss.reserved || startsEmpty(&g.limits[i]) { // else the reserve may be in out, and was not taken from this limit
+		// During a reserve, out may include it, and it applies only to limits that start empty.
+		if !p.loss.reserved || startsEmpty(&g.limits[i]) {
 			from.CapOne(i, out)
 		}
 	}
 	s := p.slab(len(g.limits))
-	var at []uint64
+	var slot []uint64
 	if s != nil {
-		at = s.find(id)
+		slot = s.find(id)
 	}
 	hasInactive := in.inactive != nil && in.inactiveLo == id.Lo
 	switch {
-	case at == nil && lender == nil && !hasInactive && in.table.asNew(p, g, from, in.now):
+	case slot == nil && lender == nil && !hasInactive && in.table.isUnused(p, g, from, in.now):
 		in.vacate(id, g)
 		from.Drop()
 		return nil
-	case at == nil:
+	case slot == nil:
 		var ok bool
-		if s, ok = in.table.room(p, id, len(g.limits), in.now); !ok {
+		if s, ok = in.table.slabWithRoom(p, id, len(g.limits), in.now); !ok {
 			in.table.refused.Add(1)
 			return ErrFull
 		}
 		in.vacate(id, g)
-		at = p.insert(s, id, g)
+		slot = p.insert(s, id, g)
 	default:
 		in.vacate(id, g)
-		relabel(at, in.empty(at), g)
-		at[2] &= changedFlag | limitsMask
-		p.touch(at)
+		relabel(slot, in.detach(slot), g)
+		slot[metaWord] &= changedFlag | limitsMask
+		p.touch(slot)
 	}
-	put(at, from.States)
+	storeStates(slot, from.States)
 	if hasInactive {
-		in.table.keepInactive(p, at, in.inactive)
+		in.table.storeInactive(p, slot, in.inactive)
 	}
 	if lender != nil {
-		in.table.hot.Add(1)
-		p.seat(at, g, lender)
+		in.table.hotCount.Add(1)
+		p.attachLender(slot, g, lender)
 	}
 	return nil
 }
 
-// empty forgets all that belongs to a slot and is not in it, and returns the limits that it had.
-func (in *importer) empty(at []uint64) *Group {
+// detach frees a slot's lender, holds, inactive usage and log entries, and returns its limits.
+func (in *importer) detach(slot []uint64) *Group {
 	p := in.p
-	if isHot(at[2]) {
-		in.table.unseat(p, at)
+	if isHot(slot[metaWord]) {
+		in.table.detachLender(p, slot)
 	}
-	delete(p.holds, heldIDOf(at))
-	in.table.dropInactive(p, at)
-	old := in.table.limits.at(unpack(at[2]))
+	delete(p.holds, keyOfSlot(slot))
+	in.table.dropInactive(p, slot)
+	old := in.table.groupOf(slot)
 	if old.logs > 0 {
-		var room [MaxStates]bucket.State
-		was := in.table.take(p, at, old, &room)
-		was.Drop()
+		var buf [MaxStates]bucket.State
+		states := in.table.loadGroup(p, slot, old, &buf)
+		states.Drop()
 	}
 	return old
 }
 
-// vacate removes the slot of a key that is under another number of limits than it has now.
+// vacate removes the key's slot if it has a different number of limits than g.
 func (in *importer) vacate(id bucket.ID, g *Group) {
-	if s, at := in.p.elsewhere(id, g); at != nil {
-		in.empty(at).Release()
+	if s, slot := in.p.locateOtherSize(id, g); slot != nil {
+		in.detach(slot).Release()
 		s.remove(s.index(id))
 	}
+}
+
+// ErrBlob is wrapped by the error of Import if the input is malformed or has an unknown version.
+var ErrBlob = errors.New("malformed blob of groups")
+
+// reader reads a blob.
+type reader struct{ wire.Reader }
+
+func (r *reader) id() bucket.ID { return bucket.ID{Hi: r.Uint64(), Lo: r.Uint64()} }
+
+// limits reads the limits of a group. They must be in reduced form, because fractional tokens are
+// encoded in units that depend on Per.
+func (r *reader) limits() (all []bucket.Limit) {
+	n := int(r.Byte())
+	if r.Err() == nil && (n < 1 || n > MaxStates) {
+		r.Fail("a group of %d limits, want 1 to %d", n, MaxStates)
+	}
+	for ; n > 0 && r.Err() == nil; n-- {
+		l, rest, err := bucket.ReadLimit(r.Rest())
+		if r.Resume(rest); err != nil {
+			r.Fail("%w", err)
+		} else if l != l.Reduced() {
+			r.Fail("rate of %d tokens per %d ns is not in lowest terms", l.Count, l.Per)
+		}
+		all = append(all, l)
+	}
+	return all
 }

@@ -7,46 +7,45 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// A key that has usage under limits which it is not checked against at present keeps that beside
-// its slot (bucket.Inactive). The slot has inactiveFlag, which sends its checks the slow way.
+// Usage of limits that a key is not currently checked against is stored outside its slot (see
+// bucket.Inactive). The slot then has inactiveFlag, which sends its checks to the slow path.
 
 // inactiveFlag is in the lower half of a meta word, above the index of the limits.
 const inactiveFlag = 1 << 31
 
 // inactiveMark is the upper half of the ID under which inactive usage is exported, as an ordinary
-// group just before that of its key. Earlier versions store such a group and never use it.
+// group just before that of its key. Older versions store such a group and never use it.
 const inactiveMark = 0x696e616374697665
 
 // inactive is the inactive usage of one key.
 type inactive struct {
 	bucket.Inactive
 	group *Group // its limits, pinned, so that Limits.Durable counts them
-	bytes int64  // that count as memory
+	bytes int64  // memory accounted in Table.bytes
 }
 
-// inactiveBytes is about what inactive usage takes beside its limits and entries.
+// inactiveBytes is the approximate size of an inactive, excluding its limits and log entries.
 const inactiveBytes = 256
 
-func idOfSlot(w []uint64) bucket.ID { return bucket.ID{Hi: w[0], Lo: w[1]} }
-
 // inactiveOf returns the inactive usage of a slot's key, or nil.
-func (p *partition) inactiveOf(w []uint64) *inactive {
-	if w[2]&inactiveFlag == 0 {
+func (p *partition) inactiveOf(slot []uint64) *inactive {
+	if slot[metaWord]&inactiveFlag == 0 {
 		return nil
 	}
-	return p.inactive[idOfSlot(w)]
+	return p.inactive[idOfSlot(slot)]
 }
 
-// keepInactive stores the inactive usage of a slot's key after it has changed.
-func (t *Table) keepInactive(p *partition, w []uint64, in *inactive) {
+// storeInactive saves the inactive usage of a slot's key after a change, and accounts for its
+// memory.
+func (t *Table) storeInactive(p *partition, slot []uint64, in *inactive) {
 	if len(in.Limits) == 0 {
-		t.dropInactive(p, w)
+		t.dropInactive(p, slot)
 		return
 	}
-	if was := in.group; was == nil || !slices.Equal(was.limits, in.Limits) {
-		in.group, _ = t.limits.intern(in.Limits, 0, origin{}) // they are valid, and not bounded
-		if was != nil {
-			was.Release()
+	if old := in.group; old == nil || !slices.Equal(old.limits, in.Limits) {
+		in.group, _ = t.limits.intern(in.Limits, 0, origin{}) // cannot fail: valid and not bounded
+		if old != nil {
+			old.Release()
 		}
 	}
 	const limitBytes = int64(unsafe.Sizeof(bucket.Limit{}) + unsafe.Sizeof(bucket.State{}))
@@ -56,23 +55,23 @@ func (t *Table) keepInactive(p *partition, w []uint64, in *inactive) {
 	if p.inactive == nil {
 		p.inactive = make(map[bucket.ID]*inactive)
 	}
-	p.inactive[idOfSlot(w)] = in
-	w[2] |= inactiveFlag
+	p.inactive[idOfSlot(slot)] = in
+	slot[metaWord] |= inactiveFlag
 }
 
 // dropInactive forgets the inactive usage of a slot's key, if it has any.
-func (t *Table) dropInactive(p *partition, w []uint64) {
-	if in := p.inactiveOf(w); in != nil {
+func (t *Table) dropInactive(p *partition, slot []uint64) {
+	if in := p.inactiveOf(slot); in != nil {
 		t.bytes.Add(-in.bytes)
 		in.group.Release()
-		delete(p.inactive, idOfSlot(w))
+		delete(p.inactive, idOfSlot(slot))
 	}
-	w[2] &^= inactiveFlag
+	slot[metaWord] &^= inactiveFlag
 }
 
 // usesInactive reports whether a slot's key has inactive usage at now.
-func (t *Table) usesInactive(p *partition, w []uint64, now bucket.Instant) bool {
-	in := p.inactiveOf(w)
+func (t *Table) usesInactive(p *partition, slot []uint64, now bucket.Instant) bool {
+	in := p.inactiveOf(slot)
 	if in == nil {
 		return false
 	}
@@ -80,33 +79,34 @@ func (t *Table) usesInactive(p *partition, w []uint64, now bucket.Instant) bool 
 	return !in.IsNew(now)
 }
 
-// tidyInactive prepares the inactive usage of a slot for a charge or a refund, and returns it if any is left.
-func (t *Table) tidyInactive(p *partition, w []uint64, now bucket.Instant) *inactive {
-	in := p.inactiveOf(w)
+// tidyInactive prepares the inactive usage of a slot for a charge or a refund, and returns it if
+// any is left.
+func (t *Table) tidyInactive(p *partition, slot []uint64, now bucket.Instant) *inactive {
+	in := p.inactiveOf(slot)
 	if in == nil {
 		return nil
 	}
-	var room [MaxStates]bucket.State
-	s := t.take(p, w, t.limits.at(unpack(w[2])), &room)
+	var buf [MaxStates]bucket.State
+	s := t.loadGroup(p, slot, t.groupOf(slot), &buf)
 	in.Tidy(&s, now)
-	t.keepInactive(p, w, in)
-	return p.inactiveOf(w)
+	t.storeInactive(p, slot, in)
+	return p.inactiveOf(slot)
 }
 
-// follow returns a function that passes on to the inactive limits of a slot whatever has been
-// taken, held, lent or returned in between. The slot must not move meanwhile.
-func (t *Table) follow(p *partition, w []uint64, now bucket.Instant) (done func()) {
+// followInactive returns a function that applies to a slot's inactive limits any change of usage
+// between the two calls. The slot must not move in between.
+func (t *Table) followInactive(p *partition, slot []uint64, now bucket.Instant) (done func()) {
 	usage := func() ([]bucket.Limit, []int64) {
-		g := t.limits.at(unpack(w[2]))
-		t.refill(p, w, g, now)
-		var room [MaxStates]bucket.State
-		s := t.take(p, w, g, &room)
+		g := t.groupOf(slot)
+		t.refill(p, slot, g, now)
+		var buf [MaxStates]bucket.State
+		s := t.loadGroup(p, slot, g, &buf)
 		s.Refill(now, 0)
-		put(w, s.States)
+		storeStates(slot, s.States)
 		return g.limits, s.Usage(now)
 	}
 	_, before := usage()
-	in := t.tidyInactive(p, w, now)
+	in := t.tidyInactive(p, slot, now)
 	if in == nil {
 		return func() {}
 	}
@@ -116,14 +116,14 @@ func (t *Table) follow(p *partition, w []uint64, now bucket.Instant) (done func(
 			costs[i] -= before[i]
 		}
 		in.Follow(limits, costs, now)
-		t.keepInactive(p, w, in)
+		t.storeInactive(p, slot, in)
 	}
 }
 
-// inactive writes the inactive usage of the key whose group follows.
-func (x *exporter) inactive(w []uint64, in *inactive) {
-	x.limits(in.group, false)
-	id := bucket.ID{Hi: inactiveMark, Lo: w[1]}.Bytes()
+// writeInactive writes the inactive usage of the key whose group is written next.
+func (x *exporter) writeInactive(slot []uint64, in *inactive) {
+	x.writeGroupHead(in.group, false)
+	id := bucket.ID{Hi: inactiveMark, Lo: slot[1]}.Bytes()
 	x.blob = append(x.blob, id[:]...)
 	in.Wall = x.table.wall.Load()
 	in.Refill(x.now, 0)
@@ -132,7 +132,7 @@ func (x *exporter) inactive(w []uint64, in *inactive) {
 	}
 }
 
-// readInactive keeps a group that has inactiveMark for the group that follows it.
+// readInactive saves a group with inactiveMark for the group that follows it.
 func (in *importer) readInactive(id bucket.ID, s *bucket.Group) {
 	in.inactive, in.inactiveLo = new(inactive), id.Lo
 	for i := range s.Limits {

@@ -8,35 +8,38 @@ import (
 	"github.com/drossel-dev/drossel/bucket/booking"
 )
 
-// Limits in flight have no buckets. How many requests of a key are under way is the sum of its open reservations, and nothing else: so a copy that
-// is a moment old can neither give a place twice nor lose one for good.
+// In-flight limits have no buckets. A key's number of requests in flight is always the sum of its
+// open reservations, so a slightly stale replica can neither grant a slot twice nor leak one.
 
-// inFlight has the requests of one key that are under way.
+// inFlight counts the requests of one key that are in flight.
 type inFlight struct {
-	group *Group  // the newest limits that were asked for; pinned
-	count []int64 // requests that count, for each limit
+	group *Group  // the newest limits that the key was checked against; pinned
+	count []int64 // requests in flight, per limit
 	open  int     // reservations
 }
 
-// place says whether a request fits beside those that are under way. b is its reservation if it is one of them, and nil if not.
-func (bs *bookings) place(id bucket.ID, g *Group, b *booked, cost int64, each []int64) (d bucket.Decision, which int) {
-	of, count := g, make([]int64, len(g.limits))
+// checkInFlight decides whether a request fits within the in-flight limits of a key. b is the
+// request's reservation if it is already counted, or nil.
+func (bs *bookings) checkInFlight(
+	id bucket.ID, g *Group, b *reservation, cost int64, perLimit []int64,
+) (d bucket.Decision, which int) {
+	cur, count := g, make([]int64, len(g.limits))
 	if k := bs.inFlight[id]; k != nil {
-		bs.follow(id, k, g)
-		of, count = k.group, k.count
+		bs.adoptInFlight(id, k, g)
+		cur, count = k.group, k.count
 	}
-	wants := of.inOrderOf(g, allOf(g, cost, each))
+	wants := cur.costsFrom(g, expandCosts(g, cost, perLimit))
 	has := make([]int64, len(wants))
 	if b != nil {
-		has = b.allIn(of)
+		has = b.costsIn(cur)
 	}
 	d = bucket.Decision{Allowed: true, Remaining: bucket.MaxTokens}
-	wantsNone := slices.Max(wants) == 0 // as a repetition after a rename: any limit may describe it
-	for i := range of.limits {
+	wantsNone := slices.Max(wants) == 0 // as for a repetition after a rename; any limit may be reported
+	for i := range cur.limits {
 		more := max(wants[i]-has[i], 0)
-		left := of.limits[i].Burst - count[i] - more
+		left := cur.limits[i].Burst - count[i] - more
 		if more > 0 && left < 0 {
-			if d.Allowed = false; more <= of.limits[i].Burst { // else there never is a place
+			if d.Allowed = false; more <= cur.limits[i].Burst { // otherwise it never fits
 				d.RetryAfter = booking.CallRetry
 			}
 		}
@@ -44,11 +47,14 @@ func (bs *bookings) place(id bucket.ID, g *Group, b *booked, cost int64, each []
 			d.Remaining, which = left, i
 		}
 	}
-	return d, of.place(g, which)
+	return d, cur.indexIn(g, which)
 }
 
-// LookInFlight answers whether so many more requests fit beside those that are under way, for each limit. The error is ErrClosed or nil.
-func (t *Table) LookInFlight(part int, id bucket.ID, g *Group, now bucket.Instant, requests []int64) (d bucket.Decision, which int, err error) {
+// LookInFlight decides whether the given number of additional requests, one for each limit, fits
+// within a key's in-flight limits. It reserves nothing. The error is ErrClosed.
+func (t *Table) LookInFlight(
+	part int, id bucket.ID, g *Group, now bucket.Instant, requests []int64,
+) (d bucket.Decision, which int, err error) {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -58,19 +64,19 @@ func (t *Table) LookInFlight(part int, id bucket.ID, g *Group, now bucket.Instan
 	if quiet := p.loss.at + bucket.Instant(booking.CallQuiet) - now; p.loss.known && quiet > 0 {
 		return bucket.Decision{RetryAfter: time.Duration(quiet)}, 0, nil
 	}
-	d, which = t.bookingsIn(p).place(id, g, nil, 0, requests)
+	d, which = t.ensureBookings(p).checkInFlight(id, g, nil, 0, requests)
 	return d, which, nil
 }
 
-// follow has the requests of a key count for the limits of g, unless those that it has are newer.
-func (bs *bookings) follow(id bucket.ID, k *inFlight, g *Group) {
+// adoptInFlight switches a key's counts to the limits of g, unless its own limits are newer.
+func (bs *bookings) adoptInFlight(id bucket.ID, k *inFlight, g *Group) {
 	old := k.group
-	if old == g || old.overrules(g) {
+	if old == g || old.isNewerThan(g) {
 		return
 	}
 	g.Pin()
 	k.group = g
-	if len(old.limits) != len(g.limits) || !old.inOrder(g) {
+	if len(old.limits) != len(g.limits) || !old.sameOrder(g) {
 		k.count = make([]int64, len(g.limits))
 		for _, b := range bs.open {
 			if b.inFlight && b.id == id {
@@ -81,20 +87,20 @@ func (bs *bookings) follow(id bucket.ID, k *inFlight, g *Group) {
 	old.Release()
 }
 
-// more notes that at least a cost is booked for a reservation that is open.
-func (bs *bookings) more(b *booked, g *Group, cost int64, each []int64) {
+// increase raises an open reservation to at least the given cost, and updates the in-flight counts.
+func (bs *bookings) increase(b *reservation, g *Group, cost int64, perLimit []int64) {
 	if !b.inFlight {
-		b.put(g, cost, each)
+		b.bookAtLeast(g, cost, perLimit)
 		return
 	}
 	k := bs.inFlight[b.id]
 	k.add(b, -1)
-	b.put(g, cost, each)
+	b.bookAtLeast(g, cost, perLimit)
 	k.add(b, 1)
 }
 
-// count has a reservation count in flight, or no more, if by is -1.
-func (bs *bookings) count(b *booked, by int) {
+// countInFlight adds a reservation to its key's in-flight counts, or removes it if sign is -1.
+func (bs *bookings) countInFlight(b *reservation, sign int) {
 	if !b.inFlight {
 		return
 	}
@@ -107,15 +113,15 @@ func (bs *bookings) count(b *booked, by int) {
 		}
 		bs.inFlight[b.id] = k
 	}
-	k.add(b, int64(by))
-	if k.open += by; k.open == 0 {
+	k.add(b, int64(sign))
+	if k.open += sign; k.open == 0 {
 		k.group.Release()
 		delete(bs.inFlight, b.id)
 	}
 }
 
-func (k *inFlight) add(b *booked, times int64) {
-	for i, cost := range b.allIn(k.group) {
+func (k *inFlight) add(b *reservation, times int64) {
+	for i, cost := range b.costsIn(k.group) {
 		k.count[i] += times * cost
 	}
 }

@@ -7,104 +7,106 @@ import (
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
-// lenders are those of a partition's hot groups, with what else only few groups have.
-type lenders struct {
-	at              []hotSlot        // by the place that a slot names
-	burned, recalls int64            // of those that are gone
-	pasts           map[heldID]*past // of the slots that have pastFlag
-	booked          *bookings        // nil before the first
+// extras holds the parts of a partition that few groups need.
+type extras struct {
+	lenders         []lenderEntry        // indexed by lenderIndex
+	burned, recalls int64                // totals of lenders that were removed
+	histories       map[slotKey]*history // for slots that have historyFlag
+	bookings        *bookings            // nil until needed
 }
 
-// hotSlot says whose a lender is. The zero hotSlot is free.
-type hotSlot struct {
+// A lenderEntry is a lender and the slot that it belongs to. The zero value is a free entry.
+type lenderEntry struct {
 	*lease.Lender
 	id     bucket.ID
 	states int
 }
 
-// heat gives a group a lender, if there is room for one more.
-func (t *Table) heat(p *partition, w []uint64, g *Group, now bucket.Instant) bool {
+// makeHot gives a group a lender, and reports whether it did. It fails if the limits cannot be
+// leased or the table has maxHot lenders.
+func (t *Table) makeHot(p *partition, slot []uint64, g *Group, now bucket.Instant) bool {
 	if !bucket.Lends(g.limits) {
 		return false
 	}
-	if t.hot.Add(1) > maxHot {
-		t.hot.Add(-1)
+	if t.hotCount.Add(1) > maxHot {
+		t.hotCount.Add(-1)
 		return false
 	}
 	l := lease.NewLender(g.limits, t.leaseIDs(p), now)
-	if held := p.holds[heldIDOf(w)]; held != nil {
+	if held := p.holds[keyOfSlot(slot)]; held != nil {
 		held.Last = l.Last
 		l.Ledger = *held
-		delete(p.holds, heldIDOf(w))
+		delete(p.holds, keyOfSlot(slot))
 	} else if p.loss.reserved {
-		l.Reserve(g.reserve, p.loss.ends())
+		l.Reserve(g.reserve, p.loss.reserveEnd())
 	}
-	p.seat(w, g, l)
+	p.attachLender(slot, g, l)
 	return true
 }
 
-// leaseIDs returns where ids of a lender's leases begin: each has 2^32 of its own, so that none is used twice though a
-// group is hot again and again.
+// leaseIDs returns the start of a new range of 2^32 lease IDs. Each lender has its own range, so no
+// ID is reused when a group becomes hot again.
 func (t *Table) leaseIDs(p *partition) lease.ID {
-	return lease.ID{Epoch: p.epoch, Number: t.heated.Add(1) << 32}
+	return lease.ID{Epoch: p.epoch, Number: t.lendersCreated.Add(1) << 32}
 }
 
-// seat makes a group hot that was not.
-func (p *partition) seat(w []uint64, g *Group, l *lease.Lender) {
-	if p.hot == nil {
-		p.hot = new(lenders)
+// attachLender marks a slot as hot, with l as its lender.
+func (p *partition) attachLender(slot []uint64, g *Group, l *lease.Lender) {
+	if p.extras == nil {
+		p.extras = new(extras)
 	}
-	at := slices.IndexFunc(p.hot.at, func(s hotSlot) bool { return s.Lender == nil })
+	at := slices.IndexFunc(p.extras.lenders, func(s lenderEntry) bool { return s.Lender == nil })
 	if at < 0 {
-		at = len(p.hot.at)
-		p.hot.at = append(p.hot.at, hotSlot{})
+		at = len(p.extras.lenders)
+		p.extras.lenders = append(p.extras.lenders, lenderEntry{})
 	}
-	p.hot.at[at] = hotSlot{l, bucket.ID{Hi: w[0], Lo: w[1]}, len(g.limits)}
-	w[2] = w[2]&(changedFlag|pastFlag|limitsMask) | hotFlag | uint64(at)<<countShift
+	p.extras.lenders[at] = lenderEntry{l, idOfSlot(slot), len(g.limits)}
+	slot[metaWord] = slot[metaWord]&(changedFlag|historyFlag|limitsMask) | hotFlag | uint64(at)<<countShift
 }
 
-// unseat takes the lender of a group away.
-func (t *Table) unseat(p *partition, w []uint64) {
-	s := &p.hot.at[place(w[2])]
-	p.hot.burned += s.Burned()
-	p.hot.recalls += s.Recalls()
-	*s = hotSlot{}
-	w[2] &= changedFlag | pastFlag | limitsMask
-	t.hot.Add(-1)
+// detachLender removes the lender of a hot slot.
+func (t *Table) detachLender(p *partition, slot []uint64) {
+	s := &p.extras.lenders[lenderIndex(slot[metaWord])]
+	p.extras.burned += s.Burned()
+	p.extras.recalls += s.Recalls()
+	*s = lenderEntry{}
+	slot[metaWord] &= changedFlag | historyFlag | limitsMask
+	t.hotCount.Add(-1)
 }
 
-// cool takes the lender of a group away again, if it has nothing out and is not worth having.
-func (t *Table) cool(p *partition, w []uint64, g *Group, now bucket.Instant) {
-	t.refill(p, w, g, now)
-	if p.hot.at[place(w[2])].Cold(now) {
-		t.unseat(p, w)
+// coolIfIdle removes a group's lender if it has no outstanding tokens and little demand.
+func (t *Table) coolIfIdle(p *partition, slot []uint64, g *Group, now bucket.Instant) {
+	t.refill(p, slot, g, now)
+	if p.extras.lenders[lenderIndex(slot[metaWord])].Cold(now) {
+		t.detachLender(p, slot)
 	}
 }
 
-// eachHot calls for every hot group of a partition with its slot and limits.
-func (t *Table) eachHot(p *partition, do func(w []uint64, g *Group)) {
-	if p.hot == nil {
+// eachHot calls do with the slot and limits of every hot group of a partition.
+func (t *Table) eachHot(p *partition, do func(slot []uint64, g *Group)) {
+	if p.extras == nil {
 		return
 	}
-	for _, s := range p.hot.at {
+	for _, s := range p.extras.lenders {
 		if s.Lender != nil {
-			w := p.slab(s.states).find(s.id)
-			do(w, t.limits.at(unpack(w[2])))
+			slot := p.slab(s.states).find(s.id)
+			do(slot, t.groupOf(slot))
 		}
 	}
 }
 
-// Cool takes away the lenders of one partition that have nothing out and are not worth having any more, so that other
-// groups can have them. What was held for too long is spent.
+// Cool removes the lenders of a partition that have no outstanding tokens and little demand, so
+// that other groups can become hot. It also commits expired holds.
 func (t *Table) Cool(part int, now bucket.Instant) {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	t.eachHot(p, func(w []uint64, g *Group) { t.cool(p, w, g, now) })
+	t.eachHot(p, func(slot []uint64, g *Group) { t.coolIfIdle(p, slot, g, now) })
 	for h := range p.holds {
-		w := p.slab(h.states).find(h.id)
-		t.refill(p, w, t.limits.at(unpack(w[2])), now)
+		slot := p.slab(h.states).find(h.id)
+		t.refill(p, slot, t.groupOf(slot), now)
 	}
 }
 
-func place(meta uint64) int { return int(meta >> countShift & placeMask) }
+// lenderIndex returns the index in extras.lenders that the meta word of a hot slot holds.
+func lenderIndex(meta uint64) int { return int(meta >> countShift & lenderMask) }

@@ -15,73 +15,75 @@ import (
 // MaxStates is the largest number of limits in one group.
 const MaxStates = 16
 
-// ErrTooManyLimits is returned by Intern when as many different groups of limits are in use as the table of limits may
-// hold: inline limits are a client's to choose, so their number is bounded.
+// ErrTooManyLimits is returned by Intern when the maximum number of distinct groups is in use. The
+// number is bounded because clients choose inline limits freely.
 var ErrTooManyLimits = errors.New("too many different limits in use")
 
-// Limits interns groups of limits, so that a slot names its limits by a small number and equal limits are compared as
-// such. An entry lives while anybody has it pinned or any slot uses it. Safe for concurrent use.
+// Limits interns groups of limits, so that a slot can refer to its limits by a small index, and
+// equal groups are equal pointers. A group lives as long as it is pinned or used by a slot. Limits
+// is safe for concurrent use.
 type Limits struct {
 	mu      sync.RWMutex
-	byText  map[string]*Group
+	byKey   map[string]*Group
 	groups  []*Group // by index; nil where free
 	free    []uint32
 	max     int
-	durable atomic.Int64 // of them, groups that are
-	counted int          // of them, groups that count towards max
-	inForce *inForce     // nil until InForce is called
-	deleted atomic.Int64 // of them, groups whose policies are deleted
+	durable atomic.Int64    // number of durable groups
+	counted int             // number of groups that count towards max
+	active  *activePolicies // nil until InForce is called
+	deleted atomic.Int64    // number of groups of deleted policies
 
-	sharing sync.Mutex // guards:
+	textsMu sync.Mutex
 	texts   map[string]string
 }
 
-// Group is one interned group of limits, in reduced form. It is immutable; whoever got it from Intern calls Release
-// once.
+// A Group is an interned, immutable list of limits in reduced form. Each call of Intern or Pin must
+// be matched by a call of Release.
 type Group struct {
-	limits []bucket.Limit
-	home   *Limits
-	text   string
-	index  uint32
-	refs   atomic.Int64 // pins and slots
-	plain  bool         // one token bucket
-	tagged bool         // its limits are told by their tags
-	skips  bool         // some limit is skipped
+	limits   []bucket.Limit
+	interner *Limits
+	key      string
+	index    uint32
+	refs     atomic.Int64 // pins and slots
+	plain    bool         // a single token bucket
+	tagged   bool         // its limits are identified by tag, not by position
+	skips    bool         // some limit is skipped
 	// counted is set while the group counts towards Limits.max. Limits.mu guards it.
 	counted bool
-	// version is the highest one of the policies that are known to have had these limits.
+	// version is the highest policy revision known to contain these limits.
 	version atomic.Uint64
 	// target is set in a derived group: the pinned group that it stands in for. See drain.go.
 	target *Group
-	// entry names the text of the limits store that these limits are by; 0 if they are not.
+	// entry is the NameOf the per-key override that defines these limits, or 0.
 	entry uint64
-	logs  int // sliding windows that are kept as a log
-	// startsEmpty says that some limit does when its owner is lost, and reserve is then how much of the group that may have lent at
-	// the most.
+	logs  int // number of sliding windows
+	// startsEmpty is set if some limit has bucket.LossEmpty. reserve is then the most that a lost
+	// owner can have leased from the group.
 	startsEmpty bool
 	reserve     int64
-	durable     bool        // some limit is
-	deleted     atomic.Bool // no policy has any of these limits any more
+	durable     bool        // some limit is durable
+	deleted     atomic.Bool // no current policy has any of these limits
 }
 
-// NewLimits returns a table for at most max different groups that clients choose. Limits of policies, which
-// have tags, and of the limits store are not counted, so that no client can crowd them out.
+// NewLimits returns an empty Limits that accepts at most max distinct groups chosen by clients. The
+// limits of policies, which have tags, and of per-key overrides are not counted, so that no client
+// can crowd them out.
 func NewLimits(max int) *Limits {
-	return &Limits{byText: make(map[string]*Group), max: max}
+	return &Limits{byKey: make(map[string]*Group), max: max}
 }
 
-// Intern returns the group of these limits, 1 to MaxStates valid ones, and pins it. The slice is copied. The error
-// wraps bucket.ErrInvalidLimit or is ErrTooManyLimits.
+// Intern returns the pinned group for 1 to MaxStates valid limits. It copies the slice. The error
+// wraps bucket.ErrInvalidLimit or ErrTooManyLimits.
 func (ls *Limits) Intern(limits []bucket.Limit) (*Group, error) { return ls.InternAs(limits, 0) }
 
-// InternAs is Intern for limits that policies of a version have. Once a slot has limits of some version those of a lower one do not
-// take their place.
+// InternAs is like Intern for limits of the given policy revision. A slot never switches to the
+// limits of a lower revision.
 func (ls *Limits) InternAs(limits []bucket.Limit, version uint64) (*Group, error) {
 	return ls.InternFor(limits, version, 0)
 }
 
-// InternFor is InternAs for limits that are those of a key by an entry of the limits store: of the name that NameOf returns, or 0.
-// Limits by different entries are different groups.
+// InternFor is like InternAs for limits that a per-key override defines. entry is the NameOf the
+// override's text, or 0 for none. Equal limits from different overrides are different groups.
 func (ls *Limits) InternFor(limits []bucket.Limit, version, entry uint64) (*Group, error) {
 	g, err := ls.intern(limits, entry, origin{bounded: true})
 	for err == nil {
@@ -107,25 +109,26 @@ func (ls *Limits) InternTransient(limits []bucket.Limit) (g *Group, storable boo
 	return g, false, err
 }
 
-// An origin identifies the source of limits. The zero value stands for an interned group.
+// An origin identifies the source of limits. The zero value is for limits taken from interned
+// groups.
 type origin struct {
-	bounded   bool   // a caller, so that Limits.max applies
-	transient bool   // a caller beyond that bound
-	target    *Group // the group that they are derived from
+	bounded   bool   // from a caller, so Limits.max applies
+	transient bool   // from a caller, beyond Limits.max
+	target    *Group // the group from which they are derived
 }
 
-// Version returns the highest version of policies that are known to have had these limits; 0 if none was said.
+// Version returns the highest policy revision known to contain these limits, or 0.
 func (g *Group) Version() uint64 { return cmp.Or(g.target, g).version.Load() }
 
-// Entry returns the name of the entry that these limits are by; 0 if they are not by one.
+// Entry returns the NameOf the per-key override that defines these limits, or 0.
 func (g *Group) Entry() uint64 { return g.entry }
 
 func (ls *Limits) intern(limits []bucket.Limit, entry uint64, from origin) (*Group, error) {
 	if len(limits) == 0 || len(limits) > MaxStates {
 		return nil, fmt.Errorf("%w: a group of %d limits, want 1 to %d", bucket.ErrInvalidLimit, len(limits), MaxStates)
 	}
-	var room [8 + MaxStates*48]byte
-	text := binary.BigEndian.AppendUint64(room[:0], entry)
+	var buf [8 + MaxStates*48]byte
+	key := binary.BigEndian.AppendUint64(buf[:0], entry)
 	counts := entry == 0 && !from.transient
 	for _, l := range limits {
 		counts = counts && l.Tag == 0
@@ -133,16 +136,16 @@ func (ls *Limits) intern(limits []bucket.Limit, entry uint64, from origin) (*Gro
 			return nil, err
 		}
 		if l.Skipped {
-			text = append(text, 0xfe) // no limit begins with 0xfe
+			key = append(key, 0xfe) // no limit begins with 0xfe
 		}
-		text = l.Reduced().Append(text)
+		key = l.Reduced().Append(key)
 	}
 	if from.target != nil {
-		text = binary.AppendUvarint(append(text, 0xff), uint64(from.target.index)) // no limit begins with 0xff
+		key = binary.AppendUvarint(append(key, 0xff), uint64(from.target.index)) // no limit begins with 0xff
 	}
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	g := ls.byText[string(text)]
+	g := ls.byKey[string(key)]
 	if counts && (g == nil || !g.counted) {
 		if from.bounded && ls.counted >= ls.max {
 			return nil, fmt.Errorf("%w (%d): use fewer inline limits, or policies", ErrTooManyLimits, ls.max)
@@ -160,7 +163,7 @@ func (ls *Limits) intern(limits []bucket.Limit, entry uint64, from origin) (*Gro
 	} else {
 		ls.groups = append(ls.groups, nil)
 	}
-	g = &Group{limits: make([]bucket.Limit, len(limits)), home: ls, text: string(text), index: index, entry: entry}
+	g = &Group{limits: make([]bucket.Limit, len(limits)), interner: ls, key: string(key), index: index, entry: entry}
 	g.counted = counts
 	if g.target = from.target; g.target != nil {
 		g.target.Pin()
@@ -184,7 +187,7 @@ func (ls *Limits) intern(limits []bucket.Limit, entry uint64, from origin) (*Gro
 	}
 	g.refs.Store(1)
 	ls.groups[index] = g
-	ls.byText[g.text] = g
+	ls.byKey[g.key] = g
 	ls.markLocked(g)
 	return g, nil
 }
@@ -193,39 +196,39 @@ func (ls *Limits) intern(limits []bucket.Limit, entry uint64, from origin) (*Gro
 func (ls *Limits) Len() int {
 	ls.mu.RLock()
 	defer ls.mu.RUnlock()
-	return len(ls.byText)
+	return len(ls.byKey)
 }
 
-// Durable says whether any groups in use have a limit that is durable.
+// Durable reports whether any group in use has a durable limit.
 func (ls *Limits) Durable() bool { return ls.durable.Load() > 0 }
 
-// at returns the group that a slot names. The slot's own reference keeps it in place.
+// at returns the group with the given index. The caller's slot keeps it alive.
 func (ls *Limits) at(index uint32) *Group {
 	ls.mu.RLock()
 	defer ls.mu.RUnlock()
 	return ls.groups[index]
 }
 
-// Limits returns the limits, reduced. The caller must not change them.
+// Limits returns the reduced limits. The caller must not modify them.
 func (g *Group) Limits() []bucket.Limit { return g.limits }
 
-// Release gives back one pin.
+// Release drops one reference to g.
 func (g *Group) Release() {
-	if g.refs.Add(-1) == 0 && g.home.remove(g) && g.target != nil {
+	if g.refs.Add(-1) == 0 && g.interner.remove(g) && g.target != nil {
 		g.target.Release()
 	}
 }
 
-// remove reports whether it has removed a group that nobody uses.
+// remove deletes g if it is still unreferenced, and reports whether it did.
 func (ls *Limits) remove(g *Group) bool {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	// Between the count reaching zero and this lock somebody may have interned the group again, or have released it
-	// again and come first.
+	// Since the count reached zero, another goroutine may have interned the group again, and may
+	// even have released and removed it.
 	if g.refs.Load() == 0 && ls.groups[g.index] == g {
 		ls.groups[g.index] = nil
 		ls.free = append(ls.free, g.index)
-		delete(ls.byText, g.text)
+		delete(ls.byKey, g.key)
 		if g.durable {
 			ls.durable.Add(-1)
 		}
@@ -240,5 +243,5 @@ func (ls *Limits) remove(g *Group) bool {
 	return false
 }
 
-// Pin counts one more user, who calls Release in turn. The caller has a pin of its own or uses a slot.
+// Pin adds a reference to g. The caller must already have one, directly or through a slot.
 func (g *Group) Pin() { g.refs.Add(1) }

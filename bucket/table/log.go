@@ -6,17 +6,18 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// The sliding windows of a partition keep what they have admitted in one log, which grows and counts as the slabs do.
+// All sliding windows of a partition share one log. Like the slabs, it grows on demand and counts
+// against the memory bound.
 
 // slotLog is the log of a partition.
 type slotLog struct {
 	bucket.Log
-	counted int            // entries that count as memory
-	expired bucket.Instant // when it was last looked through
+	counted    int            // entries accounted in Table.bytes
+	lastExpiry bucket.Instant // time of the last expireLog
 }
 
-// entries is the log of a partition as its groups have it, or nil.
-func (p *partition) entries() *bucket.Log {
+// windowLog returns the partition's log, or nil.
+func (p *partition) windowLog() *bucket.Log {
 	if p.log == nil {
 		return nil
 	}
@@ -25,13 +26,13 @@ func (p *partition) entries() *bucket.Log {
 
 const (
 	minLog = 64 // entries
-	// A log that may not grow is looked through for what has ended after this time again.
-	expireAgain = bucket.Instant(100 * time.Millisecond)
+	// expiryInterval is the minimum time between scans of a full log for expired entries.
+	expiryInterval = bucket.Instant(100 * time.Millisecond)
 )
 
-// logRoom says whether there is room for an entry of each limit of a group that needs one, and makes it if the memory bound
-// allows, or if something has ended.
-func (t *Table) logRoom(p *partition, g *Group, now bucket.Instant) bool {
+// ensureLogRoom reports whether the log has a free entry for each sliding window of g. If necessary
+// it grows the log, or at the memory bound frees expired entries.
+func (t *Table) ensureLogRoom(p *partition, g *Group, now bucket.Instant) bool {
 	if g.logs == 0 {
 		return true
 	}
@@ -42,57 +43,59 @@ func (t *Table) logRoom(p *partition, g *Group, now bucket.Instant) bool {
 		return true
 	}
 	more := max(minLog, p.log.Size()/2)
-	if t.bytes.Add(int64(more)*bucket.LogEntryBytes) <= t.max {
+	if t.bytes.Add(int64(more)*bucket.LogEntryBytes) <= t.maxBytes {
 		p.log.Grow(more)
 		p.log.counted += more
 		return true
 	}
 	t.bytes.Add(-int64(more) * bucket.LogEntryBytes)
-	if now-p.log.expired >= expireAgain {
-		if t.expire(p, now); p.log.Size()-p.log.Used() < g.logs {
+	if now-p.log.lastExpiry >= expiryInterval {
+		if t.expireLog(p, now); p.log.Size()-p.log.Used() < g.logs {
 			t.dropDeletedLogs(p)
 		}
 	}
 	return p.log.Size()-p.log.Used() >= g.logs
 }
 
-// canJoin says whether a slot's group can do without one more entry, if there is no room for it.
-func (t *Table) canJoin(p *partition, w []uint64, g *Group) bool {
-	if w == nil || p.log == nil {
+// canJoin reports whether a slot's sliding windows can admit a request without a new log entry.
+func (t *Table) canJoin(p *partition, slot []uint64, g *Group) bool {
+	if slot == nil || p.log == nil {
 		return false
 	}
-	var room [MaxStates]bucket.State
-	s := t.take(p, w, g, &room)
+	var buf [MaxStates]bucket.State
+	s := t.loadGroup(p, slot, g, &buf)
 	return s.CanJoin()
 }
 
-// expire drops from the log of a partition what has ended by now.
-func (t *Table) expire(p *partition, now bucket.Instant) {
-	p.log.expired = now
-	p.eachSlot(func(w []uint64) {
-		g := t.limits.at(unpack(w[2]))
+// expireLog frees the expired entries of a partition's log.
+func (t *Table) expireLog(p *partition, now bucket.Instant) {
+	p.log.lastExpiry = now
+	p.eachSlot(func(slot []uint64) {
+		g := t.groupOf(slot)
 		switch {
 		case g.logs == 0:
-		case w[2]&(hotFlag|heldFlag) != 0: // what is out is in the way
-			t.refill(p, w, g, now)
+		case slot[metaWord]&(hotFlag|heldFlag) != 0: // the ledger must account for outstanding tokens
+			t.refill(p, slot, g, now)
 		default:
-			var room [MaxStates]bucket.State
-			s := t.take(p, w, g, &room)
+			var buf [MaxStates]bucket.State
+			s := t.loadGroup(p, slot, g, &buf)
 			s.Refill(now, 0)
-			put(w, s.States)
+			storeStates(slot, s.States)
 		}
 	})
 }
 
-// logged makes a log if a group needs one. What it then grows by counts once countLog is called, above the bound if need be.
-func (p *partition) logged(g *Group) {
+// ensureLog creates the partition's log if g needs one. If the log then grows by itself, accountLog
+// counts that memory later, even beyond the bound.
+func (p *partition) ensureLog(g *Group) {
 	if g.logs > 0 && p.log == nil {
 		p.log = &slotLog{Log: bucket.Log{Bounded: true}}
 	}
 }
 
-// countLog brings the memory that counts up to what the log of a partition takes, and gives an empty one back.
-func (t *Table) countLog(p *partition) {
+// accountLog updates the table's memory use to the size of a partition's log, and frees an empty
+// log.
+func (t *Table) accountLog(p *partition) {
 	if p.log == nil {
 		return
 	}

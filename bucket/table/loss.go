@@ -5,22 +5,24 @@ import (
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
-// loss is what a partition remembers of the time when it was taken over without its owner. The zero loss is none.
-type loss struct {
+// ownerLoss records when a partition was taken over from a failed owner. The zero value means
+// never.
+type ownerLoss struct {
 	at    bucket.Instant
-	known bool // that there was one
-	// reserved says that leases of the lost owner may still be out, of which nobody here knows.
+	known bool // at is valid
+	// reserved is set while the lost owner may still have unknown leases. Limits that start empty
+	// then treat Group.reserve tokens as outstanding.
 	reserved bool
 }
 
-// ends returns when every lease of the lost owner has ended.
-func (o *loss) ends() bucket.Instant { return o.at + bucket.Instant(lease.Burn) }
+// reserveEnd returns the time by which every lease of the lost owner has expired.
+func (o *ownerLoss) reserveEnd() bucket.Instant { return o.at + bucket.Instant(lease.Burn) }
 
 func startsEmpty(l *bucket.Limit) bool { return l.OwnerLoss == bucket.LossEmpty }
 
-// start makes a group what it is that was never seen. Where an owner was lost nobody can know if it was used, and limits that
-// start empty then hold what has come since.
-func (o *loss) start(s *bucket.Group, g *Group, now bucket.Instant) {
+// start initializes s to the states of a new key. After a takeover it is unknown whether the key
+// was used before, so limits that start empty get only the refill since the takeover.
+func (o *ownerLoss) start(s *bucket.Group, g *Group, now bucket.Instant) {
 	if !o.known || !g.startsEmpty {
 		s.Start(now)
 		return
@@ -35,98 +37,103 @@ func (o *loss) start(s *bucket.Group, g *Group, now bucket.Instant) {
 	s.Refill(now, 0)
 }
 
-// refill brings the limits of a group that start empty up to now, or to the end of the reserve, leaving room for that. Others keep
-// no reserve.
-func (o *loss) refill(s *bucket.Group, g *Group, now bucket.Instant) {
+// refill advances the limits that start empty to now, or to the end of the reserve if that is
+// earlier, with the reserve counted as outstanding. Other limits have no reserve.
+func (o *ownerLoss) refill(s *bucket.Group, g *Group, now bucket.Instant) {
 	for i := range s.Limits {
 		if startsEmpty(&s.Limits[i]) {
-			s.RefillOne(i, min(now, o.ends()), g.reserve)
+			s.RefillOne(i, min(now, o.reserveEnd()), g.reserve)
 		}
 	}
 }
 
 // covers reports whether a slot has not been used since the reserve ended. The lost owner may then have
 // known newer limits for it.
-func (o *loss) covers(w []uint64) bool { return o.known && load(w, 0).Last <= o.ends() }
+func (o *ownerLoss) covers(slot []uint64) bool {
+	return o.known && load(slot, 0).Last <= o.reserveEnd()
+}
 
-// emptyAgain lowers a slot that has just got the limits of g to what a key that was never seen has. The
-// takeover emptied it only to its former capacity, and the lost owner may have admitted the difference.
-func (t *Table) emptyAgain(p *partition, w []uint64, g *Group, now bucket.Instant) {
-	var room, freshRoom [MaxStates]bucket.State
-	fresh := t.start(p, g, &freshRoom, now)
+// reapplyLoss lowers a slot that has just switched to g to the level of a new key. The takeover
+// emptied it only by its former capacity, and the lost owner may have admitted the difference.
+func (t *Table) reapplyLoss(p *partition, slot []uint64, g *Group, now bucket.Instant) {
+	var buf, freshBuf [MaxStates]bucket.State
+	fresh := t.initialStates(p, g, &freshBuf, now)
 	defer fresh.Drop()
-	s := t.take(p, w, g, &room)
+	s := t.loadGroup(p, slot, g, &buf)
 	for i := range g.limits {
 		if startsEmpty(&g.limits[i]) {
 			s.LowerTo(i, &fresh, now)
 		}
 	}
-	put(w, s.States)
+	storeStates(slot, s.States)
 }
 
-// endReserve gives the reserve up when its time has come. Every group is brought up to that instant first: had the room
-// been there before, time would count in which what was lent may have been spent. Groups with a lender have it in
-// their ledgers. Until then refill keeps it, whatever the time.
+// endReserve releases the reserve once it is due. It first advances every group to the end of the
+// reserve. Otherwise a group would later refill to its full burst for a period in which unknown
+// leases could still be spent. Groups with a ledger track the reserve there. Until endReserve runs,
+// refill applies the reserve regardless of the time.
 func (t *Table) endReserve(p *partition, now bucket.Instant) {
-	if !p.loss.reserved || now < p.loss.ends() {
+	if !p.loss.reserved || now < p.loss.reserveEnd() {
 		return
 	}
-	p.eachSlot(func(w []uint64) {
-		if g := t.limits.at(unpack(w[2])); g.reserve > 0 && w[2]&(hotFlag|heldFlag) == 0 {
-			var room [MaxStates]bucket.State
-			s := t.take(p, w, g, &room)
+	p.eachSlot(func(slot []uint64) {
+		if g := t.groupOf(slot); g.reserve > 0 && slot[metaWord]&(hotFlag|heldFlag) == 0 {
+			var buf [MaxStates]bucket.State
+			s := t.loadGroup(p, slot, g, &buf)
 			p.loss.refill(&s, g, now)
-			put(w, s.States)
+			storeStates(slot, s.States)
 		}
 	})
 	p.loss.reserved = false
-	p.settle()
+	p.updateReady()
 }
 
-// TakenOver applies each limit's rule for the loss of its owner to what is in a partition, which is the newest copy
-// there is: the caller is about to Open it. Buckets by bucket.LossReplica stay as they are. By LossFull they are full
-// but for what is out. By LossEmpty they have nothing, and for lease.Burn as much as an owner may lend counts as out,
-// for this copy may not know of it.
+// TakenOver applies each limit's OwnerLoss rule to a partition, which holds the newest available
+// replica and is about to be opened. With bucket.LossReplica a bucket is unchanged. With LossFull
+// it is refilled, except for outstanding tokens. With LossEmpty it is emptied, and for lease.Burn
+// the most that an owner can lease counts as outstanding, because the replica may not know of all
+// leases.
 //
-// That the owner was lost is remembered until Clear or Move: a group that is seen for the first time afterwards starts,
-// by LossEmpty, with what has come since, and not full. Copies by Export know it too.
+// The partition remembers the takeover until Clear or Move, and Export includes it. With LossEmpty,
+// a key that is first seen later starts with only the refill since the takeover.
 func (t *Table) TakenOver(part int, now bucket.Instant) {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	took := loss{at: now, known: true, reserved: true}
-	p.eachSlot(func(w []uint64) {
-		g := t.limits.at(unpack(w[2]))
-		t.refill(p, w, g, now)
-		out := p.out(w)
-		if w[2]&(hotFlag|heldFlag) != 0 {
-			p.ledger(w).Reserve(g.reserve, took.ends())
+	newLoss := ownerLoss{at: now, known: true, reserved: true}
+	p.eachSlot(func(slot []uint64) {
+		g := t.groupOf(slot)
+		t.refill(p, slot, g, now)
+		out := p.outstanding(slot)
+		if slot[metaWord]&(hotFlag|heldFlag) != 0 {
+			p.ledger(slot).Reserve(g.reserve, newLoss.reserveEnd())
 		}
-		var room [MaxStates]bucket.State
-		s := t.take(p, w, g, &room)
-		if out == 0 { // else its lender has brought it up to now
+		var buf [MaxStates]bucket.State
+		s := t.loadGroup(p, slot, g, &buf)
+		if out == 0 { // otherwise the ledger has already refilled it
 			s.Refill(now, 0)
 		}
 		for i := range g.limits {
-			switch g.limits[i].OwnerLoss { // a debt stays one
+			switch g.limits[i].OwnerLoss { // Exhaust leaves a debt unchanged
 			case bucket.LossFull:
 				s.Renew(i, now, out)
 			case bucket.LossEmpty:
 				s.Exhaust(i, now)
 			}
 		}
-		put(w, s.States)
-		p.touch(w)
+		storeStates(slot, s.States)
+		p.touch(slot)
 	})
-	p.loss = took
-	p.settle()
+	p.loss = newLoss
+	p.updateReady()
 }
 
-// learn takes in from a copy that the owner was lost at that time. Of several the latest counts: it is the safe one.
-func (p *partition) learn(at, now bucket.Instant) {
+// importLoss records a takeover that a blob reports. The latest takeover wins, because it admits
+// the least.
+func (p *partition) importLoss(at, now bucket.Instant) {
 	if p.loss.known && at <= p.loss.at {
 		return
 	}
-	p.loss = loss{at: at, known: true, reserved: now < at+bucket.Instant(lease.Burn)}
-	p.settle()
+	p.loss = ownerLoss{at: at, known: true, reserved: now < at+bucket.Instant(lease.Burn)}
+	p.updateReady()
 }

@@ -236,7 +236,7 @@ func TestSweepAfterLoss(t *testing.T) {
 	l := takenOver(t, 0, ruled(perSecond(10, 100), bucket.LossEmpty))
 	l.tb.TakenOver(1, 6*second) // once more, so that what was known is
 	l.tb.Take(1, idOf(9), l.g, 6*second+second/2, 5)
-	w := l.tb.parts[1].one.find(idOf(9))
+	w := l.tb.parts[1].single.find(idOf(9))
 	store(w, 0, bucket.Full(&l.g.limits[0], 7*second)) // as if what was lent had come back
 	if removed := l.tb.Sweep(1, 15*second); removed != 0 {
 		t.Errorf("%d forgotten that would have 90 of 100 if seen again", removed)

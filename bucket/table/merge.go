@@ -10,8 +10,9 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// A partition that is taken over continues from a copy. If a newer state of the former owner turns up
-// later, the difference between that state and the copy is what the takeover has missed.
+// After a takeover, a partition continues from its replica. If a newer state of the former owner
+// becomes available later, its difference from that replica is the usage that the takeover missed.
+// Diff computes this difference, and Correct applies it.
 
 // SnapshotDurable returns the durable groups of a partition and their reservations, for Diff. It
 // returns nil if there are no durable groups. wall is the wall time of now.
@@ -33,7 +34,7 @@ func (t *Table) snapshotDurable(part int, ids []bucket.ID, now bucket.Instant, w
 		if !IsBooking(id) {
 			return true
 		}
-		b := p.bookings().opened(id.Lo)
+		b := p.bookings().lookup(id.Lo)
 		return b != nil && !b.group.durable
 	})
 	p.mu.Unlock()
@@ -41,8 +42,8 @@ func (t *Table) snapshotDurable(part int, ids []bucket.ID, now bucket.Instant, w
 	return []Batch{{part, wall, slices.Clone(groups)}, {part, wall, reservations}}
 }
 
-// opened returns an open reservation, or nil. bs may be nil.
-func (bs *bookings) opened(number uint64) *booked {
+// lookup returns an open reservation without expiring it, or nil. bs may be nil.
+func (bs *bookings) lookup(number uint64) *reservation {
 	if bs == nil {
 		return nil
 	}
@@ -54,31 +55,33 @@ type Correction struct {
 	Limits         []bucket.Limit
 	Version, Entry uint64
 	Keys           []KeyCorrection
-	// Numbers are those of the operations that the corrections of a Diff include, for whichever keys.
+	// Numbers identifies the operations whose usage the corrections of a Diff include, across all
+	// keys.
 	Numbers []MergedNumber
 }
 
-// A KeyCorrection has the usage to add to each limit of a key. A negative cost is a refund. A
-// counter has Cells instead, and the cost of a flag or total is its least value.
+// A KeyCorrection has the usage to add to each limit of a key. A negative cost is a refund. For a
+// counter, Cells is set instead. For a flag or total, the cost is its minimum value.
 type KeyCorrection struct {
 	ID    bucket.ID
 	Costs []int64
 	Cells *CellChange
 }
 
-// Cancel takes the costs of r out of the usage that k, one of the keys of c, adds. It lowers both in place,
-// and neither below zero.
+// Cancel offsets the costs of r against the usage that k, one of the keys of c, adds. It lowers
+// both in place, and neither below zero.
 func (c *Correction) Cancel(k KeyCorrection, r Repeat) {
 	for j := range k.Costs {
-		if i := continued(r.Limits, &c.Limits[j], j); i >= 0 {
+		if i := predecessor(r.Limits, &c.Limits[j], j); i >= 0 {
 			both := max(0, min(k.Costs[j], r.Costs[i]))
 			k.Costs[j], r.Costs[i] = k.Costs[j]-both, r.Costs[i]-both
 		}
 	}
 }
 
-// continued returns which of limits is continued by l, which has index j in its own group, or -1.
-func continued(limits []bucket.Limit, l *bucket.Limit, j int) int {
+// predecessor returns the index in limits of the limit whose usage l continues, or -1. j is the
+// index of l in its own group.
+func predecessor(limits []bucket.Limit, l *bucket.Limit, j int) int {
 	for i := range limits {
 		if limits[i].Tag == l.Tag && (l.Tag != 0 || i == j) && limits[i].IsKindOf(l) {
 			return i
@@ -95,10 +98,10 @@ type Repeat struct {
 	Costs  []int64 // the total of each limit, negative for a refund
 }
 
-// A Divergence is two states of a partition, each as batches in the order of their wall times.
+// A Divergence is two snapshots of a partition, each a list of batches in order of wall time.
 type Divergence struct {
 	Before, After []Batch
-	// Repeats, by number, are counted only once.
+	// Repeats holds, by number, the operations that must be counted only once.
 	Repeats map[uint64]Repeat
 	// OwnerLost leaves out the limits that TakenOver has refilled or emptied.
 	OwnerLost bool
@@ -131,40 +134,41 @@ func (t *Table) Diff(d Divergence, now bucket.Instant, wall time.Time) ([]Correc
 	return all, nil
 }
 
-// Amend returns a state with corrections applied, as SnapshotDurable would at now. Like Diff it uses none
-// of the table's groups.
+// Amend applies corrections to a snapshot, and returns the result as SnapshotDurable would at now.
+// Like Diff, it uses none of the table's groups.
 func (t *Table) Amend(state []Batch, corrections []Correction, now bucket.Instant, wall time.Time) ([]Batch, error) {
-	one, err := t.scratch(now, wall, state)
+	scratch, err := t.scratch(now, wall, state)
 	if err != nil {
 		return nil, err
 	}
-	defer one.clearAll()
+	defer scratch.clearAll()
 	for _, c := range corrections {
-		err = errors.Join(err, one.Correct(0, c, now))
+		err = errors.Join(err, scratch.Correct(0, c, now))
 	}
-	return one.SnapshotDurable(0, now, wall), err
+	return scratch.SnapshotDurable(0, now, wall), err
 }
 
-// Without returns a state without some keys and their open reservations, as SnapshotDurable would at now.
-// A state that cannot be read is returned as it is.
+// Without removes some keys and their open reservations from a snapshot, and returns the result as
+// SnapshotDurable would at now. An unreadable snapshot is returned unchanged.
 func (t *Table) Without(state []Batch, ids []bucket.ID, now bucket.Instant, wall time.Time) []Batch {
-	one, err := t.scratch(now, wall, state)
+	scratch, err := t.scratch(now, wall, state)
 	if err != nil {
 		return state
 	}
-	defer one.clearAll()
+	defer scratch.clearAll()
 	gone := make(map[bucket.ID]bool)
 	for _, id := range ids {
 		gone[id] = true
 	}
-	bs := one.parts[0].bookings()
-	return one.snapshotDurable(0, slices.DeleteFunc(one.IDs(0, nil), func(id bucket.ID) bool {
-		b := bs.opened(id.Lo)
+	bs := scratch.parts[0].bookings()
+	return scratch.snapshotDurable(0, slices.DeleteFunc(scratch.IDs(0, nil), func(id bucket.ID) bool {
+		b := bs.lookup(id.Lo)
 		return gone[id] || IsBooking(id) && b != nil && gone[b.id]
 	}), now, wall)
 }
 
-// scratch returns an unbounded table with one partition for each state. The caller clears it.
+// scratch returns an unbounded table with one partition for each snapshot. The caller must clear
+// it.
 func (t *Table) scratch(now bucket.Instant, wall time.Time, states ...[]Batch) (*Table, error) {
 	s, err := New(len(states), math.MaxInt64/2, t.limits, Lending{})
 	if err != nil {
@@ -188,25 +192,29 @@ func (t *Table) clearAll() {
 	}
 }
 
-// Shortfall returns by how much a refund at now would exceed the usage of each limit of g, or nil if by
-// nothing. Tokens that were taken in an earlier window, ago before now, do not count.
-func (t *Table) Shortfall(part int, id bucket.ID, g *Group, now bucket.Instant, ago time.Duration, tokens int64, each []int64) []int64 {
+// Shortfall returns by how much a refund at now would exceed the usage of each limit of g, or nil
+// if it exceeds none. ago is the age of the tokens. Tokens from an earlier window have no
+// shortfall.
+func (t *Table) Shortfall(
+	part int, id bucket.ID, g *Group, now bucket.Instant, ago time.Duration, tokens int64, perLimit []int64,
+) []int64 {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var room [MaxStates]bucket.State
-	s, of, mine := t.peek(p, id, g, now, &room)
+	var buf [MaxStates]bucket.State
+	s, cur, temporary := t.peek(p, id, g, now, &buf)
 	clone := s.Clone()
-	if mine {
+	if temporary {
 		s.Drop()
 	}
 	clone.Refill(now, 0)
-	usage, short := g.inOrderOf(of, clone.Usage(now)), allOf(g, tokens, each)
+	usage, short := g.costsFrom(cur, clone.Usage(now)), expandCosts(g, tokens, perLimit)
 	unix := int64(now) + t.wall.Load()
 	for i := range short {
 		l := &g.limits[i]
 		onClock := l.Algorithm == bucket.FixedWindow || l.Calendar != bucket.NoCalendar
-		if short[i] = max(0, short[i]-usage[i]); ago >= l.Window() || onClock && l.WindowAt(unix) != l.WindowAt(unix-int64(ago)) {
+		short[i] = max(0, short[i]-usage[i])
+		if ago >= l.Window() || onClock && l.WindowAt(unix) != l.WindowAt(unix-int64(ago)) {
 			short[i] = 0
 		}
 	}
@@ -222,26 +230,27 @@ type usageSums map[bucket.ID]*usageSum
 type usageSum struct {
 	group  *Group
 	costs  []int64 // by limit of group
-	value  int64   // of a record in the later state
-	leased bool    // tokens were out in the earlier state
+	value  int64   // for a record, its value in the later snapshot
+	leased bool    // the earlier snapshot has outstanding tokens
 }
 
-// addSlots adds the usage of all durable groups, times sign. Nobody else uses the table.
+// addSlots adds the usage of all durable groups, times sign. t is a scratch table, so no lock is
+// needed.
 func (s usageSums) addSlots(t *Table, p *partition, now bucket.Instant, sign int64) {
-	p.eachSlot(func(w []uint64) {
-		g, id := t.limits.at(unpack(w[2])), idOfSlot(w)
+	p.eachSlot(func(slot []uint64) {
+		g, id := t.groupOf(slot), idOfSlot(slot)
 		if !g.durable || g.isCells() && g.logs == 0 {
 			return
 		}
 		if s[id] == nil {
 			s[id] = &usageSum{group: g, costs: make([]int64, len(g.limits))}
 		}
-		s[id].leased = sign < 0 && p.out(w) > 0
-		t.refill(p, w, g, now)
-		var room [MaxStates]bucket.State
-		states := t.take(p, w, g, &room)
+		s[id].leased = sign < 0 && p.outstanding(slot) > 0
+		t.refill(p, slot, g, now)
+		var buf [MaxStates]bucket.State
+		states := t.loadGroup(p, slot, g, &buf)
 		states.Refill(now, 0)
-		put(w, states.States)
+		storeStates(slot, states.States)
 		usage := states.Usage(now)
 		if s.add(id, g.limits, usage, sign); sign > 0 {
 			s[id].value = usage[0]
@@ -256,44 +265,46 @@ func (s usageSums) add(id bucket.ID, limits []bucket.Limit, costs []int64, sign 
 		return
 	}
 	for j := range sum.costs {
-		if i := continued(limits, &sum.group.limits[j], j); i >= 0 {
+		if i := predecessor(limits, &sum.group.limits[j], j); i >= 0 {
 			sum.costs[j] += sign * costs[i]
 		}
 	}
 }
 
-// omitReservations takes out what reaches the new owner by another way: open reservations, which it
-// charges in full when they are replayed or settled, and repeats. Either of before and after may be nil.
+// omitReservations subtracts the usage that reaches the new owner in another way: repeats, and open
+// reservations, which it charges in full when they are replayed or settled. before and after may be
+// nil.
 func (s usageSums) omitReservations(before, after *bookings, repeats map[uint64]Repeat, now bucket.Instant) {
-	add := func(b *booked, sign int64) {
+	add := func(b *reservation, sign int64) {
 		if b != nil {
-			s.add(b.id, b.group.limits, b.allIn(b.group), sign)
+			s.add(b.id, b.group.limits, b.costsIn(b.group), sign)
 		}
 	}
 	if after != nil {
 		for number, b := range after.open {
 			if _, repeated := repeats[number]; repeated || !b.isCheck { // a check is never settled
 				add(b, -1)
-				add(before.opened(number), 1)
+				add(before.lookup(number), 1)
 			}
 		}
 	}
 	if before != nil {
 		for number, b := range before.open {
 			_, repeated := repeats[number]
-			expired := b.gives() && b.ends <= now // the new owner has returned it
-			if after.opened(number) == nil && (repeated || expired) {
+			expired := b.autoRefunds() && b.expires <= now // the new owner has refunded it
+			if after.lookup(number) == nil && (repeated || expired) {
 				add(b, 1)
 			}
 		}
 	}
 	for number, r := range repeats {
-		if after.opened(number) == nil && after.includes(number) && !before.includes(number) {
+		if after.lookup(number) == nil && after.includes(number) && !before.includes(number) {
 			s.add(r.ID, r.Limits, r.Costs, -1)
 		}
 	}
 }
 
+// corrections converts the sums into one Correction per group of limits.
 func (s usageSums) corrections(ownerLost bool) (all []Correction) {
 	index := make(map[*Group]int)
 	for id, sum := range s {
@@ -330,7 +341,7 @@ func (t *Table) Correct(part int, c Correction, now bucket.Instant) (failed erro
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, n := range c.Numbers {
-		t.bookingsIn(p).rememberMerged(n, now)
+		t.ensureBookings(p).rememberMerged(n, now)
 	}
 	if len(c.Keys) == 0 {
 		return nil
@@ -362,8 +373,8 @@ func (t *Table) Correct(part int, c Correction, now bucket.Instant) (failed erro
 		if err := t.debit(p, k.ID, g, now, slices.Max(charges), charges); err != nil {
 			failed = err
 		}
-		if most := slices.Max(refunds); most > 0 {
-			if _, _, err := t.refund(p, k.ID, g, now, now, most, refunds, (*Group).settles, true); err != nil {
+		if largest := slices.Max(refunds); largest > 0 {
+			if _, _, err := t.refund(p, k.ID, g, now, now, largest, refunds, (*Group).keptOnCharge, true); err != nil {
 				failed = err
 			}
 		}

@@ -8,18 +8,18 @@ import (
 	"github.com/drossel-dev/drossel/bucket/booking"
 )
 
-// A merge adds what numbered operations have charged at the former owner, but only to durable limits. So the
-// new owner remembers their numbers under a mark. If one of them arrives again, it is admitted, and charged
-// to the other limits alone.
+// A merge adds what numbered operations charged at the former owner, but only to durable limits. So
+// the new owner remembers their numbers under a mark. If such an operation arrives again, it is
+// admitted, and charged only to the other limits.
 
-// A MergedNumber is that of an operation whose usage a correction includes.
+// A MergedNumber identifies an operation whose usage a correction includes.
 type MergedNumber struct {
 	Number uint64
 	For    time.Duration // how much longer it may arrive again
 }
 
-// mergedMark is what is remembered of a merged number. The mark of a mark is itself, so it stays the same
-// through a chain of takeovers.
+// mergedMark returns the number under which a merged operation is remembered. It is idempotent, so
+// a mark survives a chain of takeovers.
 func mergedMark(number uint64) uint64 {
 	const tag, tagMask, odd = 0x6d67, 0xffff, 0x9e3779b97f4a7c15
 	if number&tagMask == tag {
@@ -28,13 +28,13 @@ func mergedMark(number uint64) uint64 {
 	return (number^number>>32)*odd&^tagMask | tag
 }
 
-// includes reports whether the usage of a finished operation is in a state. bs may be nil.
+// includes reports whether a snapshot contains the usage of a finished operation. bs may be nil.
 func (bs *bookings) includes(number uint64) bool {
 	return bs != nil && (bs.done[number] != 0 || bs.done[mergedMark(number)] != 0)
 }
 
-// mergedNumbers returns the operations whose usage after has and before lacks, except for repeats. Either
-// state may be nil.
+// mergedNumbers returns the operations that are in after but not in before, except for repeats.
+// Either snapshot may be nil.
 func mergedNumbers(before, after *bookings, repeats map[uint64]Repeat, now bucket.Instant) (all []MergedNumber) {
 	if after == nil {
 		return nil
@@ -48,8 +48,8 @@ func mergedNumbers(before, after *bookings, repeats map[uint64]Repeat, now bucke
 		add(number, time.Duration(int32(until-secondOf(now)))*time.Second)
 	}
 	for number, b := range after.open {
-		if b.isCheck && before.opened(number) == nil {
-			add(number, time.Duration(b.until-now)+clockSlack)
+		if b.isCheck && before.lookup(number) == nil {
+			add(number, time.Duration(b.validUntil-now)+clockSlack)
 		}
 	}
 	return all
@@ -67,15 +67,15 @@ func (bs *bookings) rememberMerged(n MergedNumber, now bucket.Instant) {
 // been applied here.
 func (bs *bookings) wasMerged(id bucket.ID, g *Group, number uint64, now bucket.Instant) bool {
 	return g.durable && bs.isDone(mergedMark(number), now) && !bs.isDone(number, now) &&
-		(!g.isFlag() || bs.isDone(mergedMark(id.Lo), now)) // else another attempt has set the flag first
+		(!g.isFlag() || bs.isDone(mergedMark(id.Lo), now)) // otherwise another attempt set the flag first
 }
 
 // unmerged returns the costs of a merged operation that are still due. The merged limits keep what b has
 // booked. b may be nil.
-func (g *Group) unmerged(b *booked, cost int64, each []int64) (int64, []int64) {
-	all, kept := allOf(g, cost, each), make([]int64, len(g.limits))
+func (g *Group) unmerged(b *reservation, cost int64, perLimit []int64) (int64, []int64) {
+	all, kept := expandCosts(g, cost, perLimit), make([]int64, len(g.limits))
 	if b != nil {
-		kept = b.allIn(g)
+		kept = b.costsIn(g)
 	}
 	for i := range all {
 		if l := &g.limits[i]; l.IsDurable() && l.OwnerLoss == bucket.LossReplica {
@@ -85,12 +85,12 @@ func (g *Group) unmerged(b *booked, cost int64, each []int64) (int64, []int64) {
 	return slices.Max(all), all
 }
 
-// askMerged is ask for a request that the former owner has admitted.
-func (bs *bookings) askMerged(
-	id bucket.ID, g *Group, now bucket.Instant, r booking.Request, cost int64, each []int64,
+// reserveMerged is reserve for a request that the former owner has admitted.
+func (bs *bookings) reserveMerged(
+	id bucket.ID, g *Group, now bucket.Instant, r booking.Request, cost int64, perLimit []int64,
 ) (a Booked, err error) {
 	r.Granted = true
-	if a, err = bs.ask(id, g, now, Asker{}, &r, cost, each); err == nil && a.Decision.Allowed {
+	if a, err = bs.reserve(id, g, now, Asker{}, &r, cost, perLimit); err == nil && a.Decision.Allowed {
 		a.Decision, a.Which = bs.table.look(bs.part, id, g, now, 0, nil)
 		a.Decision.Allowed, a.Decision.RetryAfter = true, 0
 	}

@@ -10,35 +10,36 @@ import (
 
 // Some groups store a value rather than usage, and have their own rules for merging.
 
-// isRecord reports whether a group is an untagged first-hit window in which nodes keep a flag or a total.
-// Of two states the higher one stands.
+// isRecord reports whether g is an untagged first-hit window that nodes use to store a flag or a
+// total. A merge keeps the higher value.
 func (g *Group) isRecord() bool {
 	l := &g.limits[0]
-	return len(g.limits) == 1 && !g.tagged && l.Algorithm == bucket.FirstHitWindow && (l.Burst == 1 || l.Burst == bucket.MaxTokens)
+	return len(g.limits) == 1 && !g.tagged && l.Algorithm == bucket.FirstHitWindow &&
+		(l.Burst == 1 || l.Burst == bucket.MaxTokens)
 }
 
 func (g *Group) isFlag() bool { return g.isRecord() && g.limits[0].Burst == 1 }
 
-// raiseRecord makes the value of a record at least the given one. The partition is locked.
+// raiseRecord raises a record to at least value. The partition must be locked.
 func (t *Table) raiseRecord(p *partition, id bucket.ID, g *Group, now bucket.Instant, value int64) error {
 	d, _ := t.look(p, id, g, now, 0, nil)
-	lacks := value - (g.limits[0].Burst - d.Remaining)
-	if lacks > 0 && g.isFlag() { // the attempt that has set it at the former owner stays the first one
-		t.bookingsIn(p).rememberMerged(MergedNumber{id.Lo, g.limits[0].Per}, now)
+	missing := value - (g.limits[0].Burst - d.Remaining)
+	if missing > 0 && g.isFlag() { // the attempt that set the flag at the former owner remains the first
+		t.ensureBookings(p).rememberMerged(MergedNumber{id.Lo, g.limits[0].Per}, now)
 	}
-	return t.debit(p, id, g, now, lacks, nil)
+	return t.debit(p, id, g, now, missing, nil)
 }
 
 // A CellChange is two states of a counter, for cell.Pair.Merge.
 type CellChange struct{ Before, After cell.Pair }
 
-// cellChanges returns the durable counters that differ in two partitions. They are compared as of the time
-// of after, which is age before now. Nobody else uses the table.
+// cellChanges returns the durable counters that differ between two partitions of a scratch table.
+// It compares them as of the time of after, which is age before now.
 func (t *Table) cellChanges(before, after *partition, now bucket.Instant, age time.Duration) Correction {
 	changes := make(map[bucket.ID]*CellChange)
 	for _, p := range []*partition{before, after} {
-		p.eachSlot(func(w []uint64) {
-			g, id := t.limits.at(unpack(w[2])), idOfSlot(w)
+		p.eachSlot(func(slot []uint64) {
+			g, id := t.groupOf(slot), idOfSlot(slot)
 			if !g.durable || !g.isCells() || g.logs > 0 {
 				return
 			}
@@ -50,7 +51,8 @@ func (t *Table) cellChanges(before, after *partition, now bucket.Instant, age ti
 				pair = &changes[id].After
 			}
 			for i := range pair {
-				if pair[i] = cellOf(load(w, i), longCells, now-bucket.Instant(age)); pair[i].Exists && pair[i].Life != cell.Forever {
+				pair[i] = cellOf(load(slot, i), longCells, now-bucket.Instant(age))
+				if pair[i].Exists && pair[i].Life != cell.Forever {
 					pair[i].Life -= age
 				}
 			}
@@ -68,8 +70,9 @@ func (t *Table) cellChanges(before, after *partition, now bucket.Instant, age ti
 	return c
 }
 
-// correctCells applies a correction to a counter. g has a sliding window if it is that of a cell.Log. A key
-// that is of the other kind by now stays as it is. The partition is locked.
+// correctCells applies a correction to a pair of counters or, if g has a sliding window, to a
+// cell.Log. A key that has since changed between the two kinds is left alone. The partition must be
+// locked.
 func (t *Table) correctCells(p *partition, c KeyCorrection, g *Group, now bucket.Instant) error {
 	k := t.cellKey(p, c.ID, now)
 	switch {
@@ -83,7 +86,8 @@ func (t *Table) correctCells(p *partition, c KeyCorrection, g *Group, now bucket
 		if k.hasLog() {
 			l = &k.group.limits[0]
 		}
-		hits := cell.Op{Verb: cell.Log, Amount: min(c.Costs[0], l.Burst-k.logAsCells()[0].Value), Limit: l.Burst, Life: l.Per - 1}
+		amount := min(c.Costs[0], l.Burst-k.logAsCells()[0].Value)
+		hits := cell.Op{Verb: cell.Log, Amount: amount, Limit: l.Burst, Life: l.Per - 1}
 		if k.applyToLog(&hits).Fault == cell.NoRoom {
 			return ErrFull
 		}

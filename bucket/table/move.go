@@ -7,8 +7,8 @@ import (
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
-// Clear drops all groups of a partition and gives their memory back, with the leases that are out, and forgets that an
-// owner was lost. Whether the partition is open, and tracked, stays as it is.
+// Clear drops the contents of a partition, including its leases and the record of a lost owner, and
+// frees the memory. It does not change whether the partition is open or tracked.
 func (t *Table) Clear(part int) {
 	p := &t.parts[part]
 	p.mu.Lock()
@@ -17,30 +17,30 @@ func (t *Table) Clear(part int) {
 }
 
 func (t *Table) clear(p *partition) {
-	t.forgetPasts(p, 0, true)
-	t.eachHot(p, func(w []uint64, _ *Group) { t.unseat(p, w) })
-	p.eachSlot(func(w []uint64) {
-		t.dropInactive(p, w)
-		t.limits.at(unpack(w[2])).Release()
+	t.pruneHistories(p, 0, true)
+	t.eachHot(p, func(slot []uint64, _ *Group) { t.detachLender(p, slot) })
+	p.eachSlot(func(slot []uint64) {
+		t.dropInactive(p, slot)
+		t.groupOf(slot).Release()
 	})
 	t.bytes.Add(-p.bytes())
-	if p.hot != nil {
-		p.hot.at = nil
+	if p.extras != nil {
+		p.extras.lenders = nil
 	}
-	p.one, p.more, p.loss = nil, nil, loss{}
+	p.single, p.multi, p.loss = nil, nil, ownerLoss{}
 	p.changed.clear(0)
-	p.log, p.holds, p.stored = nil, nil, nil
-	p.takeBookings().release()
-	p.settle()
+	p.log, p.holds, p.overrides = nil, nil, nil
+	p.detachBookings().release()
+	p.updateReady()
 }
 
 func (p *partition) bytes() (n int64) {
-	p.each(func(s *slab) { n += int64(len(s.words)) * wordBytes })
+	p.eachSlab(func(s *slab) { n += int64(len(s.words)) * wordBytes })
 	if p.log != nil {
 		n += int64(p.log.counted) * bucket.LogEntryBytes
 	}
-	if p.stored != nil {
-		n += p.stored.bytes
+	if p.overrides != nil {
+		n += p.overrides.bytes
 	}
 	for _, in := range p.inactive {
 		n += in.bytes
@@ -48,81 +48,83 @@ func (p *partition) bytes() (n int64) {
 	return n
 }
 
-// Move gives everything in a partition to the same partition of another table, where it replaces what was there. It
-// copies no group. Each table's partition stays open or closed, and neither is tracked any more. Leases lent from now
-// on are numbered by the receiving table. The receiving table may exceed its memory bound by this; then nothing grows
-// in it until it no longer does. The two are locked one after the other.
+// Move transfers the contents of a partition to the same partition of another table, replacing what
+// was there. It moves pointers and copies no groups. Each partition stays open or closed, and
+// neither is tracked afterwards. The receiving table numbers all new leases. It may end up above
+// its memory bound, and then does not grow until it is below again. The two partitions are locked
+// one after the other.
 //
-// The error says that the tables have not the same Limits or as many partitions, or are one; then nothing is moved.
+// Move fails, and moves nothing, unless the tables are distinct, share their Limits, and have the
+// same number of partitions.
 func (t *Table) Move(part int, to *Table) error {
 	if t == to || t.limits != to.limits || len(t.parts) != len(to.parts) {
-		return fmt.Errorf("partition %d cannot move: want another table with the same limits and as many partitions", part)
+		return fmt.Errorf("cannot move partition %d: want another table with the same limits and partition count", part)
 	}
-	given, hot := t.giveAway(part)
+	moved, hot := t.detachAll(part)
 	p := &to.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	to.clear(p)
 	p.tracked = false
-	p.one, p.more, p.log, p.holds, p.loss, p.stored = given.one, given.more, given.log, given.holds, given.loss, given.stored
-	p.inactive = given.inactive
-	p.settle()
+	p.single, p.multi, p.log, p.holds = moved.single, moved.multi, moved.log, moved.holds
+	p.loss, p.overrides, p.inactive = moved.loss, moved.overrides, moved.inactive
+	p.updateReady()
 	to.bytes.Add(p.bytes())
-	to.giveBookings(p, given.booked)
+	to.attachBookings(p, moved.bookings)
 	if len(hot) == 0 {
 		return nil
 	}
-	if p.hot == nil {
-		p.hot = new(lenders)
+	if p.extras == nil {
+		p.extras = new(extras)
 	}
-	p.hot.at = hot
+	p.extras.lenders = hot
 	for _, s := range hot {
 		if s.Lender != nil {
-			to.hot.Add(1)
-			p.hot.burned -= s.Burned() // which the other table has counted
-			p.hot.recalls -= s.Recalls()
+			to.hotCount.Add(1)
+			p.extras.burned -= s.Burned() // already counted by the source table
+			p.extras.recalls -= s.Recalls()
 		}
 	}
 	to.renumber(p)
 	return nil
 }
 
-// given is what is in a partition, but for its lenders.
-type given struct {
-	one    *slab
-	more   []*slab
-	log    *slotLog
-	holds  map[heldID]*lease.Ledger
-	loss   loss
-	stored *entries
-	booked *bookings
+// contents is everything that Move transfers, except for the lenders.
+type contents struct {
+	single    *slab
+	multi     []*slab
+	log       *slotLog
+	holds     map[slotKey]*lease.Ledger
+	loss      ownerLoss
+	overrides *overrideSet
+	bookings  *bookings
 
 	inactive map[bucket.ID]*inactive
 }
 
-// giveAway takes everything out of a partition.
-func (t *Table) giveAway(part int) (all given, hot []hotSlot) {
+// detachAll empties a partition, and returns its contents and lenders.
+func (t *Table) detachAll(part int) (all contents, hot []lenderEntry) {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	t.countLog(p)
-	t.forgetPasts(p, 0, true)
-	if p.hot != nil {
-		hot, p.hot.at = p.hot.at, nil
+	t.accountLog(p)
+	t.pruneHistories(p, 0, true)
+	if p.extras != nil {
+		hot, p.extras.lenders = p.extras.lenders, nil
 	}
 	for _, s := range hot {
 		if s.Lender != nil {
-			t.hot.Add(-1)
-			p.hot.burned += s.Burned() // these stay counted here
-			p.hot.recalls += s.Recalls()
+			t.hotCount.Add(-1)
+			p.extras.burned += s.Burned() // these stay counted here
+			p.extras.recalls += s.Recalls()
 		}
 	}
 	t.bytes.Add(-p.bytes())
-	all = given{p.one, p.more, p.log, p.holds, p.loss, p.stored, p.takeBookings(), p.inactive}
+	all = contents{p.single, p.multi, p.log, p.holds, p.loss, p.overrides, p.detachBookings(), p.inactive}
 	p.inactive = nil
-	p.one, p.more, p.tracked, p.loss = nil, nil, false, loss{}
+	p.single, p.multi, p.tracked, p.loss = nil, nil, false, ownerLoss{}
 	p.changed.clear(0)
-	p.log, p.holds, p.stored = nil, nil, nil
-	p.settle()
+	p.log, p.holds, p.overrides = nil, nil, nil
+	p.updateReady()
 	return all, hot
 }

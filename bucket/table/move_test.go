@@ -45,7 +45,7 @@ func TestMove(t *testing.T) {
 		t.Errorf("%d and %d bytes, of %d", left.Bytes, got.Bytes, before.Bytes)
 	}
 	for _, tb := range []*Table{l.tb, to} {
-		if hot := tb.hot.Load(); hot != int64(tb.Stats().Leases.Hot) {
+		if hot := tb.hotCount.Load(); hot != int64(tb.Stats().Leases.Hot) {
 			t.Errorf("%d hot groups are counted, there are %d", hot, tb.Stats().Leases.Hot)
 		}
 	}
@@ -101,7 +101,7 @@ func TestMoveKeepsCounts(t *testing.T) {
 	}
 }
 
-func TestMoveOnlyBetweenLikes(t *testing.T) {
+func TestMoveNeedsCompatibleTables(t *testing.T) {
 	l := newLending(t, perSecond(1000, 1000))
 	l.tb.Take(1, l.id, l.g, second, 1)
 	fewer, err := New(2, 1<<20, l.tb.limits, Lending{})
@@ -130,8 +130,8 @@ func TestClear(t *testing.T) {
 		l.tb.Take(1, idOf(k), pair, now, 3)
 	}
 	l.tb.Clear(1)
-	if s := l.tb.Stats(); s.Groups != 0 || s.Bytes != 0 || s.Leases != (LeaseStats{Burned: lent}) || l.tb.hot.Load() != 0 {
-		t.Errorf("%+v, %d hot; want only that %d burned once", s, l.tb.hot.Load(), lent)
+	if s := l.tb.Stats(); s.Groups != 0 || s.Bytes != 0 || s.Leases != (LeaseStats{Burned: lent}) || l.tb.hotCount.Load() != 0 {
+		t.Errorf("%+v, %d hot; want only that %d burned once", s, l.tb.hotCount.Load(), lent)
 	}
 	if n := pair.refs.Load(); n != 1 {
 		t.Errorf("%d users of the limits", n)

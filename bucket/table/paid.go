@@ -7,14 +7,16 @@ import (
 	"github.com/drossel-dev/drossel/bucket/booking"
 )
 
-// A node may pay for a reservation with tokens that it has on lease. If that lasts for long, it makes the reservation over to the owner. The tokens have left the bucket
-// when they were lent, so nothing is taken for the entry. The node may say so again and again until it has an answer, so it is remembered that it was heard.
+// A node may pay for a reservation with leased tokens. If the reservation lasts long, the node
+// transfers it to the owner. The tokens left the bucket when they were leased, so the transfer
+// consumes nothing. The node retries until it gets an answer, so the owner remembers each transfer.
 
-// paidMark is what is remembered of a reservation that was made over.
+// paidMark returns the number under which the transfer of a reservation is remembered.
 func paidMark(number uint64) uint64 { return ^number }
 
-// takeOver makes an entry of a reservation that lent tokens have paid. It is false if somebody has booked it here by other means: then the tokens are not needed.
-func (bs *bookings) takeOver(id bucket.ID, g *Group, now bucket.Instant, r *booking.Request) (ok bool, err error) {
+// adoptPaid records a lease-backed reservation. It returns false if the reservation was already
+// booked here by other means, so that the leased tokens are not needed.
+func (bs *bookings) adoptPaid(id bucket.ID, g *Group, now bucket.Instant, r *booking.Request) (ok bool, err error) {
 	switch {
 	case bs.isDone(paidMark(r.Number), now):
 		return true, nil
@@ -24,33 +26,36 @@ func (bs *bookings) takeOver(id bucket.ID, g *Group, now bucket.Instant, r *book
 		bs.table.refused.Add(1)
 		return false, ErrFull
 	}
-	b := &booked{id: id, taken: now - bucket.Instant(r.PaidAgo)}
+	b := &reservation{id: id, taken: now - bucket.Instant(r.PaidAgo)}
 	bs.add(r.Number, b)
-	b.ask(r, now)
-	if most := slices.Max(r.Paid); most == slices.Min(r.Paid) {
-		b.put(g, most, nil)
+	b.extend(r, now)
+	if cost := slices.Max(r.Paid); cost == slices.Min(r.Paid) {
+		b.bookAtLeast(g, cost, nil)
 	} else {
-		b.put(g, most, r.Paid)
+		b.bookAtLeast(g, cost, r.Paid)
 	}
-	bs.due(b)
-	bs.changed(r.Number)
+	bs.schedule(b)
+	bs.markChanged(r.Number)
 	bs.remember(paidMark(r.Number), now+bucket.Instant(r.Valid))
 	return true, nil
 }
 
-// paid does what is said of a reservation that lent tokens have paid, as far as that differs from others. more says that the rest is to be done as with those.
-func (bs *bookings) paid(id bucket.ID, g *Group, now bucket.Instant, r *booking.Request) (a Booked, more bool, err error) {
-	ok, err := bs.takeOver(id, g, now, r)
+// applyPaid handles the transfer in an update of a lease-backed reservation. more reports whether
+// the update must then also be applied like any other.
+func (bs *bookings) applyPaid(
+	id bucket.ID, g *Group, now bucket.Instant, r *booking.Request,
+) (a Booked, more bool, err error) {
+	ok, err := bs.adoptPaid(id, g, now, r)
 	if err != nil {
 		return a, false, err
 	}
-	if b := bs.find(r.Number, now); ok && b != nil && r.Verb == booking.Ask { // it may have begun since it was said first
-		b.ask(r, now)
-		bs.due(b)
-		bs.changed(r.Number)
+	if b := bs.find(r.Number, now); ok && b != nil && r.Verb == booking.Ask { // it may have begun since the transfer
+		b.extend(r, now)
+		bs.schedule(b)
+		bs.markChanged(r.Number)
 	}
 	a.Decision, a.Which = bs.table.look(bs.part, id, g, now, 0, nil)
 	a.Decision.Allowed, a.Gone = ok, !ok
-	said := r.Verb == booking.Ask && !r.Granted || bs.isDone(r.Number, now) // nothing beyond what is there, or was
-	return a, ok && !said, nil
+	other := r.Verb == booking.Ask && !r.Granted || bs.isDone(r.Number, now) // nothing is left to apply
+	return a, ok && !other, nil
 }

@@ -7,150 +7,155 @@ import (
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
-// partition is two cache lines: what every take needs is in the first, and two cores at work on neighbours do not slow
-// each other.
+// A partition occupies exactly two cache lines, so neighbours do not share one. The first holds
+// everything that the fast path of Take reads.
 type partition struct {
 	mu        sync.Mutex
-	one       *slab    // groups of one limit, nearly all
-	more      []*slab  // groups of 2 to MaxStates, by size-2
-	hot       *lenders // nil before the first
-	ready     bool     // open, without a reserve, and nothing is withheld: a take may go straight to the buckets
+	single    *slab   // groups of one limit, the common case
+	multi     []*slab // groups of 2 to MaxStates limits, indexed by size-2
+	extras    *extras // nil until needed
+	ready     bool    // Take may use the fast path; see updateReady
 	closed    bool
 	tracked   bool
 	withholds bool // see Table.Withhold
 	_         [4]byte
-	log       *slotLog // of sliding windows; nil if there is nothing in it
+	log       *slotLog // entries of sliding windows; nil if there are none
 
-	epoch    uint64                  // of the leases lent from now on
-	changed  *changeList             // while tracked, the slots that have the changed bit
-	inactive map[bucket.ID]*inactive // of the slots that have inactiveFlag
-	attempts *[]attempt              // nil before the first
-	loss     loss
-	holds    map[heldID]*lease.Ledger // of the slots that have heldFlag
-	stored   *entries                 // entries of the limits store; nil before the first
+	epoch     uint64                  // goes into the IDs of new leases
+	changed   *changeList             // while tracked, the slots that have changedFlag
+	inactive  map[bucket.ID]*inactive // for slots that have inactiveFlag
+	attempts  *[]attempt              // nil until needed
+	loss      ownerLoss
+	holds     map[slotKey]*lease.Ledger // for slots that have heldFlag
+	overrides *overrideSet              // nil until needed
 }
 
-// settle keeps ready true to what it stands for.
-func (p *partition) settle() { p.ready = !p.closed && !p.loss.reserved && !p.withholds }
+// updateReady must be called after any change of the fields that ready depends on.
+func (p *partition) updateReady() { p.ready = !p.closed && !p.loss.reserved && !p.withholds }
 
+// slab returns the slab for groups with that number of states, or nil.
 func (p *partition) slab(states int) *slab {
 	if states == 1 {
-		return p.one
+		return p.single
 	}
-	if states-2 < len(p.more) {
-		return p.more[states-2]
+	if states-2 < len(p.multi) {
+		return p.multi[states-2]
 	}
 	return nil
 }
 
-func (p *partition) each(do func(*slab)) {
-	if p.one != nil {
-		do(p.one)
+func (p *partition) eachSlab(do func(*slab)) {
+	if p.single != nil {
+		do(p.single)
 	}
-	for _, s := range p.more {
+	for _, s := range p.multi {
 		if s != nil {
 			do(s)
 		}
 	}
 }
 
-// eachSlot calls for every group.
-func (p *partition) eachSlot(do func(w []uint64)) {
-	p.each(func(s *slab) {
+// eachSlot calls do for every occupied slot.
+func (p *partition) eachSlot(do func(slot []uint64)) {
+	p.eachSlab(func(s *slab) {
 		for i := range s.slots {
-			if w := s.at(i); w[2] != 0 {
-				do(w)
+			if slot := s.at(i); slot[metaWord] != 0 {
+				do(slot)
 			}
 		}
 	})
 }
 
-// start returns the states of a group that was never seen, in room. They may be in the log.
-func (t *Table) start(p *partition, g *Group, room *[MaxStates]bucket.State, now bucket.Instant) bucket.Group {
-	p.logged(g)
-	s := bucket.Group{Limits: g.limits, States: room[:len(g.limits)], Wall: t.wall.Load(), Log: p.entries()}
+// initialStates returns the states of a new key, stored in buf. They may own log entries, so the
+// caller must store or Drop them.
+func (t *Table) initialStates(p *partition, g *Group, buf *[MaxStates]bucket.State, now bucket.Instant) bucket.Group {
+	p.ensureLog(g)
+	s := bucket.Group{Limits: g.limits, States: buf[:len(g.limits)], Wall: t.wall.Load(), Log: p.windowLog()}
 	p.loss.start(&s, g, now)
 	return s
 }
 
-// asNew says whether a group that is not hot is no different from one that was never seen.
-func (t *Table) asNew(p *partition, g *Group, s *bucket.Group, now bucket.Instant) bool {
+// isUnused reports whether s, the states of a group that is not hot, are equivalent to those of a
+// new key.
+func (t *Table) isUnused(p *partition, g *Group, s *bucket.Group, now bucket.Instant) bool {
 	if !s.IsNew(now) {
 		return false
 	}
 	if !p.loss.known {
 		return true
 	}
-	var room [MaxStates]bucket.State
-	fresh := t.start(p, g, &room, now)
+	var buf [MaxStates]bucket.State
+	fresh := t.initialStates(p, g, &buf, now)
 	defer fresh.Drop()
 	return fresh.IsNew(now)
 }
 
-// refill brings a slot up to now as far as something stands in the way of its filling up: what is out, or may be. The
-// rest happens when the slot is used.
-func (t *Table) refill(p *partition, w []uint64, g *Group, now bucket.Instant) {
+// refill advances a slot to now if outstanding tokens, or the reserve after a takeover, lower its
+// ceiling. It must be called before anything else refills the slot. Other slots are left alone, and
+// refill when they are used.
+func (t *Table) refill(p *partition, slot []uint64, g *Group, now bucket.Instant) {
 	switch {
-	case isHot(w[2]):
-		var room [MaxStates]bucket.State
-		h := t.open(p, w, g, &room)
+	case isHot(slot[metaWord]):
+		var buf [MaxStates]bucket.State
+		h := t.loadHot(p, slot, g, &buf)
 		h.refill(now)
-		if h.lender.Out() != h.out { // something has ended, and nobody knows how much was free before
-			t.forgetPast(p, w)
+		if h.lender.Out() != h.initialOut { // a lease or hold has expired, which invalidates the history
+			t.dropHistory(p, slot)
 		}
-		p.close(w, &h)
-	case w[2]&heldFlag != 0:
-		var room [MaxStates]bucket.State
-		s := t.take(p, w, g, &room)
-		l := p.ledger(w)
+		p.storeHot(slot, &h)
+	case slot[metaWord]&heldFlag != 0:
+		var buf [MaxStates]bucket.State
+		s := t.loadGroup(p, slot, g, &buf)
+		l := p.ledger(slot)
 		out := l.Out()
 		if l.Refill(&s, now); l.Out() != out {
-			t.forgetPast(p, w)
+			t.dropHistory(p, slot)
 		}
-		put(w, s.States)
-		p.unheld(w, l, now)
+		storeStates(slot, s.States)
+		p.dropIdleLedger(slot, l, now)
 	case p.loss.reserved:
-		var room [MaxStates]bucket.State
-		s := t.take(p, w, g, &room)
+		var buf [MaxStates]bucket.State
+		s := t.loadGroup(p, slot, g, &buf)
 		p.loss.refill(&s, g, now)
-		put(w, s.States)
+		storeStates(slot, s.States)
 	}
 }
 
-// insert makes a slot for a group that has none.
+// insert adds a slot to s, which must have room, and pins g for it.
 func (p *partition) insert(s *slab, id bucket.ID, g *Group) []uint64 {
 	g.Pin()
-	w := s.insert(id, pack(g.index))
-	p.touch(w)
-	return w
+	slot := s.insert(id, pack(g.index))
+	p.touch(slot)
+	return slot
 }
 
-// took notes the change, if there is one, after a take from buckets.
-func (p *partition) took(w []uint64, d bucket.Decision, cost int64) {
+// touchIfTaken marks a slot as changed if the decision consumed tokens.
+func (p *partition) touchIfTaken(slot []uint64, d bucket.Decision, cost int64) {
 	if d.Allowed && cost > 0 {
-		p.touch(w)
+		p.touch(slot)
 	}
 }
 
-// hotGroup is a hot group taken out of its slot.
+// A hotGroup is a working copy of a hot group's states, from loadHot until storeHot.
 type hotGroup struct {
 	bucket.Group
-	lender *lease.Lender
-	out    int64 // when it was taken out
-	used   bool  // by more than time
+	lender     *lease.Lender
+	initialOut int64 // outstanding tokens at the time of loadHot
+	changed    bool  // by more than the passage of time
 }
 
-func (t *Table) open(p *partition, w []uint64, g *Group, room *[MaxStates]bucket.State) hotGroup {
-	l := p.hot.at[place(w[2])].Lender
-	return hotGroup{Group: t.take(p, w, g, room), lender: l, out: l.Out()}
+func (t *Table) loadHot(p *partition, slot []uint64, g *Group, buf *[MaxStates]bucket.State) hotGroup {
+	l := p.extras.lenders[lenderIndex(slot[metaWord])].Lender
+	return hotGroup{Group: t.loadGroup(p, slot, g, buf), lender: l, initialOut: l.Out()}
 }
 
-// refill brings the group up to now. What burns on the way is a change, and what flows in is none.
+// refill advances the group to now. An expired lease counts as a change, and refill alone does not.
 func (h *hotGroup) refill(now bucket.Instant) { h.lender.Refill(&h.Group, now) }
 
-func (p *partition) close(w []uint64, h *hotGroup) {
-	put(w, h.States)
-	if h.used || h.lender.Out() != h.out {
-		p.touch(w)
+// storeHot writes the states back, and marks the slot if they have changed.
+func (p *partition) storeHot(slot []uint64, h *hotGroup) {
+	storeStates(slot, h.States)
+	if h.changed || h.lender.Out() != h.initialOut {
+		p.touch(slot)
 	}
 }

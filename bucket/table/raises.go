@@ -7,70 +7,74 @@ import (
 	"github.com/drossel-dev/drossel/bucket/booking"
 )
 
-// A raise is a later request for an open reservation. It is remembered so that it can be undone if
-// another key denies it, and so that its tokens are refunded as of the time at which they were taken.
+// A raise is a later request for an open reservation. It is recorded so that it can be undone if
+// another key denies it, and so that its tokens are refunded as of the time they were consumed.
 //
-// Older nodes ignore the raises in a copy. Without them, the tokens stay booked until the settlement, and
-// count as taken with the first ones. That only admits less.
+// Older nodes ignore the raises in a replica. Without them, the tokens stay booked until the
+// settlement, and count as consumed with the first ones. That only admits less.
 type raise struct {
 	try    uint64
 	at     bucket.Instant
-	before booked // its group is not pinned: only the tags of its limits are read
+	before reservation // its group is not pinned: only the tags of its limits are read
 }
 
 const (
 	// maxRaises bounds the raises of a reservation. The oldest are forgotten.
 	maxRaises = 8
-	// maxDistinctTries is how many attempts of a reservation are told apart. Further ones count as
-	// attempt 0, which is never dropped.
+	// maxDistinctTries is how many attempts of a reservation are tracked individually. Further ones
+	// count as attempt 0, which is never dropped.
 	maxDistinctTries = 30
 )
 
 // noteRaise remembers the state of a reservation before r is applied to it.
-func (b *booked) noteRaise(g *Group, now bucket.Instant, r *booking.Request, cost int64, each []int64) {
-	more, _, _, _ := b.compare(g, cost, each)
+func (b *reservation) noteRaise(g *Group, now bucket.Instant, r *booking.Request, cost int64, perLimit []int64) {
+	more, _, _, _ := b.diff(g, cost, perLimit)
 	if b.inFlight || more == 0 && (r.Try == 0 || slices.Contains(b.tries, r.Try)) {
 		return
 	}
 	if n := len(b.raises); n > 0 {
-		if last := &b.raises[n-1]; slices.Equal(last.before.allIn(b.group), b.allIn(b.group)) { // it took nothing
+		// it consumed nothing
+		if last := &b.raises[n-1]; slices.Equal(last.before.costsIn(b.group), b.costsIn(b.group)) {
 			b.raises = b.raises[:n-1]
 		} else if n == maxRaises {
 			b.raises = slices.Delete(b.raises, 0, 1)
 		}
 	}
-	before := booked{group: b.group, cost: b.cost, each: b.each, state: b.state, ends: b.ends}
+	before := reservation{group: b.group, cost: b.cost, perLimit: b.perLimit, state: b.state, expires: b.expires}
 	b.raises = append(b.raises, raise{r.Try, now, before})
 }
 
-// dropRaise undoes an attempt if it was the last one. An earlier one stays: later ones rely on it.
-func (bs *bookings) dropRaise(b *booked, try uint64, now bucket.Instant) {
+// dropRaise undoes an attempt if it was the last one. An earlier attempt stays, because later ones
+// rely on it.
+func (bs *bookings) dropRaise(b *reservation, try uint64, now bucket.Instant) {
 	n := len(b.raises)
 	if n == 0 || b.raises[n-1].try != try {
 		return
 	}
 	before := b.raises[n-1].before
-	each := before.allIn(b.group)
-	_, _, less, lessEach := b.compare(b.group, slices.Max(each), each)
+	perLimit := before.costsIn(b.group)
+	_, _, less, lessEach := b.diff(b.group, slices.Max(perLimit), perLimit)
 	bs.refundLatest(b, b.group, now, less, lessEach)
-	b.cost, b.each, b.state, b.ends, b.raises = slices.Max(each), each, before.state, before.ends, b.raises[:n-1]
-	bs.due(b)
+	b.cost, b.perLimit = slices.Max(perLimit), perLimit
+	b.state, b.expires, b.raises = before.state, before.expires, b.raises[:n-1]
+	bs.schedule(b)
 }
 
-// refundLatest gives back a part of what is booked, in the limits of g, the latest tokens first.
-func (bs *bookings) refundLatest(b *booked, g *Group, now bucket.Instant, tokens int64, each []int64) {
+// refundLatest refunds a part of b, starting with the most recent raise. The amounts refer to the
+// limits of g.
+func (bs *bookings) refundLatest(b *reservation, g *Group, now bucket.Instant, tokens int64, perLimit []int64) {
 	if tokens > 0 && len(b.raises) > 0 {
-		each = allOf(g, tokens, each)
-		left := b.allIn(g)
+		perLimit = expandCosts(g, tokens, perLimit)
+		left := b.costsIn(g)
 		for _, r := range slices.Backward(b.raises) {
-			part := r.before.allIn(g)
+			part := r.before.costsIn(g)
 			for i, before := range part {
-				part[i] = min(each[i], max(left[i]-before, 0))
-				each[i], left[i] = each[i]-part[i], left[i]-part[i]
+				part[i] = min(perLimit[i], max(left[i]-before, 0))
+				perLimit[i], left[i] = perLimit[i]-part[i], left[i]-part[i]
 			}
-			bs.giveBack(&booked{id: b.id, taken: r.at}, g, now, slices.Max(part), part)
+			bs.refund(&reservation{id: b.id, taken: r.at}, g, now, slices.Max(part), part)
 		}
-		tokens = slices.Max(each)
+		tokens = slices.Max(perLimit)
 	}
-	bs.giveBack(b, g, now, tokens, each)
+	bs.refund(b, g, now, tokens, perLimit)
 }

@@ -6,80 +6,86 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Refund gives tokens back that were taken just now: RefundTaken says when.
-func (t *Table) Refund(part int, id bucket.ID, g *Group, now bucket.Instant, tokens int64, each ...int64) (d bucket.Decision, which int, err error) {
-	return t.RefundTaken(part, id, g, now, now, tokens, each...)
+// Refund is RefundTaken for tokens that were consumed just now.
+func (t *Table) Refund(
+	part int, id bucket.ID, g *Group, now bucket.Instant, tokens int64, perLimit ...int64,
+) (d bucket.Decision, which int, err error) {
+	return t.RefundTaken(part, id, g, now, now, tokens, perLimit...)
 }
 
-// RefundTaken gives tokens back, 0 to bucket.MaxTokens, to every limit of group g at now, or as many as each says, that were taken at an
-// instant, as bucket.Group.RefundTaken does: what one bucket would have now, had they never been taken, and nothing that is lent. An instant that
-// is too early gives back less, one at now or later is that of a request which has ended at once. It answers what a look at one token would
-// afterwards. The error is ErrClosed, an OtherLimits, ErrFull or nil.
+// RefundTaken returns tokens, from 0 to bucket.MaxTokens, that were consumed from every limit of g
+// at taken. If perLimit is not empty, it gives the amount for each limit. As in
+// bucket.Group.RefundTaken, the bucket ends up as if the tokens had never been consumed, and leased
+// tokens are not refunded. If taken is too early, the refund is smaller. If it is not before now,
+// the tokens count as consumed just now.
+//
+// The result is that of a Look with cost 1 after the refund. The error is ErrClosed, ErrFull or an
+// *OtherLimits.
 func (t *Table) RefundTaken(
-	part int, id bucket.ID, g *Group, now, taken bucket.Instant, tokens int64, each ...int64,
+	part int, id bucket.ID, g *Group, now, taken bucket.Instant, tokens int64, perLimit ...int64,
 ) (d bucket.Decision, which int, err error) {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := cmp.Or(t.enter(p, now), p.rightful(id, g)); err != nil {
+	if err := cmp.Or(t.enter(p, now), p.checkOverride(id, g)); err != nil {
 		return d, 0, err
 	}
-	return t.refundCheck(p, id, g, now, taken, tokens, each)
+	return t.refundCheck(p, id, g, now, taken, tokens, perLimit)
 }
 
-// refundCheck refunds a check. Other windows of its limits keep the cost of an earlier check: they may
-// have begun after it, with less of it or none.
+// refundCheck refunds a check. Inactive limits keep the cost of an earlier check, because their
+// windows may have started after it and counted only part of it, or none.
 func (t *Table) refundCheck(
-	p *partition, id bucket.ID, g *Group, now, taken bucket.Instant, tokens int64, each []int64,
+	p *partition, id bucket.ID, g *Group, now, taken bucket.Instant, tokens int64, perLimit []int64,
 ) (d bucket.Decision, which int, err error) {
-	return t.refund(p, id, g, now, taken, tokens, each, (*Group).overrules, taken >= now)
+	return t.refund(p, id, g, now, taken, tokens, perLimit, (*Group).isNewerThan, taken >= now)
 }
 
 // refund returns tokens. keeps reports whether the slot's limits stay. With inactiveToo, the inactive
 // limits get the tokens back as well.
 func (t *Table) refund(
-	p *partition, id bucket.ID, g *Group, now, taken bucket.Instant, tokens int64, each []int64,
+	p *partition, id bucket.ID, g *Group, now, taken bucket.Instant, tokens int64, perLimit []int64,
 	keeps func(old, g *Group) bool, inactiveToo bool,
 ) (d bucket.Decision, which int, err error) {
-	w, of, err := t.findFor(p, id, g, now, keeps)
+	slot, cur, err := t.resolveWith(p, id, g, now, keeps)
 	if err != nil {
 		return d, 0, err
 	}
-	var room [MaxStates]bucket.State
-	if w == nil { // nothing counts as taken
-		s := t.start(p, g, &room, now)
+	var buf [MaxStates]bucket.State
+	if slot == nil { // the key has no usage
+		s := t.initialStates(p, g, &buf, now)
 		d, which = s.Look(now, 1)
 		s.Drop()
 		return d, which, nil
 	}
-	t.refill(p, w, of, now)
-	if in := t.tidyInactive(p, w, now); in != nil && inactiveToo {
-		in.FollowRefund(g.limits, allOf(g, tokens, each), now, taken)
+	t.refill(p, slot, cur, now)
+	if in := t.tidyInactive(p, slot, now); in != nil && inactiveToo {
+		in.FollowRefund(g.limits, expandCosts(g, tokens, perLimit), now, taken)
 	}
-	past := t.pastFor(p, w, of, now, taken)
-	s := t.take(p, w, of, &room)
-	out := p.lent(w)
+	hist := t.historyForRefund(p, slot, cur, now, taken)
+	s := t.loadGroup(p, slot, cur, &buf)
+	out := p.leased(slot)
 	if p.loss.reserved {
-		out = max(out, of.reserve)
+		out = max(out, cur.reserve)
 	}
-	if !of.IsLike(g) { // nothing comes back to the limits that g lacks
-		each = allOf(g, tokens, each)
+	if !cur.IsLike(g) { // limits that g does not have get no refund
+		perLimit = expandCosts(g, tokens, perLimit)
 	}
 	refund := func() {
-		if costs := of.costs(g, each); past != nil {
-			s.RefundTaken(now, taken, out, tokens, costs, &past.Past)
-			t.countPast(past)
+		if costs := cur.mapCosts(g, perLimit); hist != nil {
+			s.RefundTaken(now, taken, out, tokens, costs, &hist.Past)
+			t.accountHistory(hist)
 		} else {
 			s.RefundTaken(now, taken, out, tokens, costs, nil)
 		}
 	}
-	if w[2]&(hotFlag|heldFlag) != 0 {
-		p.ledger(w).Refund(&s, now, out, refund)
+	if slot[metaWord]&(hotFlag|heldFlag) != 0 {
+		p.ledger(slot).Refund(&s, now, out, refund)
 	} else {
 		refund()
 	}
 	d, which = s.Look(now, 1)
-	put(w, s.States)
-	p.touch(w)
-	return d, of.place(g, which), nil
+	storeStates(slot, s.States)
+	p.touch(slot)
+	return d, cur.indexIn(g, which), nil
 }

@@ -97,8 +97,8 @@ func TestLateRefund(t *testing.T) {
 	if admitted != 100 {
 		t.Errorf("%d are admitted at one instant, want 100", admitted)
 	}
-	if st := tb.Stats(); len(tb.parts[0].hot.pasts) != 1 || st.Bytes <= minSlots*(headWords+stateWords)*wordBytes {
-		t.Errorf("%d pasts, %d bytes, want one, and that it counts", len(tb.parts[0].hot.pasts), st.Bytes)
+	if st := tb.Stats(); len(tb.parts[0].extras.histories) != 1 || st.Bytes <= minSlots*(headWords+stateWords)*wordBytes {
+		t.Errorf("%d pasts, %d bytes, want one, and that it counts", len(tb.parts[0].extras.histories), st.Bytes)
 	}
 	for range 100 { // busy from now on: 1 in 10 ms
 		now += second / 100
@@ -107,8 +107,8 @@ func TestLateRefund(t *testing.T) {
 	if left := refund(now, now-second/2, 1); left != 1 {
 		t.Errorf("%d left of a busy bucket after a refund of 1, want 1", left)
 	}
-	tb.Sweep(0, now+pastKept)
-	if n := len(tb.parts[0].hot.pasts); n != 0 {
+	tb.Sweep(0, now+historyTTL)
+	if n := len(tb.parts[0].extras.histories); n != 0 {
 		t.Errorf("%d pasts are left", n)
 	}
 	tb.Clear(0)
@@ -224,8 +224,8 @@ func TestRefundsAsIfNeverTaken(t *testing.T) {
 	})
 }
 
-// TestRefundAfterWhatWasOut: a bucket that was full beside what was out has no room for what was taken before, also once that is spent.
-func TestRefundAfterWhatWasOut(t *testing.T) {
+// TestRefundAfterLeaseOrHold: a bucket that was full beside what was out has no room for what was taken before, also once that is spent.
+func TestRefundAfterLeaseOrHold(t *testing.T) {
 	hold := lease.HoldID{Node: 7, Number: 1}
 	var lent lease.Answer
 	for _, c := range []struct {

@@ -9,13 +9,13 @@ import (
 	"github.com/drossel-dev/drossel/bucket/booking"
 )
 
-// Request IDs have memory of their own, so they never crowd out reservations. They are never dropped
-// early either: while their memory is full, new ones are refused with ErrFull.
+// Request IDs have their own memory budget, so they never crowd out reservations. They are never
+// evicted early: while the budget is used up, new IDs are refused with ErrFull.
 
-// idShare is the memory bound divided by what request IDs may take beside it.
+// Request IDs may use 1/idShare of the memory bound, in addition to it.
 const idShare = 8
 
-func (bs *bookings) hasRoomForID() bool { return bs.table.idBytes.Load() < bs.table.max/idShare }
+func (bs *bookings) hasRoomForID() bool { return bs.table.idBytes.Load() < bs.table.maxBytes/idShare }
 
 // fitsAsID reports whether r is stored in the memory for request IDs. A granted check cannot be refused,
 // so it is stored like a reservation if that memory is full.
@@ -31,8 +31,8 @@ func (bs *bookings) addID(number uint64) {
 	}
 }
 
-// mayBeID reports whether an imported booking that is kept for so much longer is stored as a request ID.
-// Copies do not say what is one, but reservations are kept for much longer.
+// mayBeID reports whether an imported booking with this remaining lifetime is stored as a request
+// ID. Blobs do not distinguish the two, but reservations live much longer.
 func (bs *bookings) mayBeID(left time.Duration) bool {
 	return left <= booking.IDWindow+clockSlack+time.Second && bs.hasRoomForID()
 }
@@ -49,9 +49,9 @@ func (bs *bookings) isAliased(r *booking.Request, now bucket.Instant) bool {
 
 // withoutNewLimits returns the costs of a repeated check, which is not charged to limits that were added
 // after it was admitted.
-func (b *booked) withoutNewLimits(g *Group, cost int64, each []int64) (int64, []int64) {
-	all := allOf(g, cost, each)
-	for j, booked := range b.allIn(g) {
+func (b *reservation) withoutNewLimits(g *Group, cost int64, perLimit []int64) (int64, []int64) {
+	all := expandCosts(g, cost, perLimit)
+	for j, booked := range b.costsIn(g) {
 		if booked == 0 {
 			all[j] = 0
 		}
@@ -62,17 +62,17 @@ func (b *booked) withoutNewLimits(g *Group, cost int64, each []int64) (int64, []
 // RefundOnce is RefundTaken for a refund that may be repeated. It is applied only if its number has not
 // been seen within booking.IDWindow. The error is also ErrFull if the number cannot be remembered.
 func (t *Table) RefundOnce(
-	part int, id bucket.ID, g *Group, now, taken bucket.Instant, number uint64, tokens int64, each ...int64,
+	part int, id bucket.ID, g *Group, now, taken bucket.Instant, number uint64, tokens int64, perLimit ...int64,
 ) (d bucket.Decision, which int, err error) {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := cmp.Or(t.enter(p, now), p.rightful(id, g)); err != nil {
+	if err := cmp.Or(t.enter(p, now), p.checkOverride(id, g)); err != nil {
 		return d, 0, err
 	}
-	bs := t.bookingsIn(p)
+	bs := t.ensureBookings(p)
 	if bs.isDone(number, now) {
-		t.apply(p, id, g, now)
+		t.applyLimits(p, id, g, now)
 		d, which = t.look(p, id, g, now, 1, nil)
 		return d, which, nil
 	}
@@ -80,9 +80,9 @@ func (t *Table) RefundOnce(
 		return d, 0, ErrFull
 	}
 	if bs.wasMerged(id, g, number, now) {
-		tokens, each = g.unmerged(nil, tokens, each)
+		tokens, perLimit = g.unmerged(nil, tokens, perLimit)
 	}
-	if d, which, err = t.refundCheck(p, id, g, now, taken, tokens, each); err == nil {
+	if d, which, err = t.refundCheck(p, id, g, now, taken, tokens, perLimit); err == nil {
 		bs.addID(number)
 		bs.remember(number, now+bucket.Instant(booking.IDWindow))
 	}

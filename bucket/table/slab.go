@@ -6,39 +6,46 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// A slot is head words, then stateWords for each state.
+// A slot is a []uint64 of headWords words, followed by stateWords words for each state.
 const (
 	headWords  = 3 // id.Hi, id.Lo, meta
 	stateWords = 3 // Tokens, Frac, Last
 	wordBytes  = 8
+
+	metaWord = 2 // index of the meta word; see pack
 )
 
-// limitsMask is the lower half of a meta word.
+// limitsMask selects the lower half of a meta word.
 const limitsMask = 1<<32 - 1
 
-// slab is an open-addressed array of slots of one size: linear probing, home position by the id's low half scaled to
-// the capacity, holes closed by shifting back. It has no pointers in it and no lock.
+// A slab is an open-addressed hash table of slots of one size, with linear probing and
+// backward-shift deletion. The home position of an ID is its low half scaled to the capacity. The
+// array contains no pointers, and the partition's lock guards it.
 //
-// The capacity is not a power of two: growing by half keeps the array between 53 and 80 % full, where doubling would
-// leave it as empty as 40 %.
+// The capacity is not a power of two. Growing by half keeps the load between 53 and 80%, whereas
+// doubling would let it fall to 40%.
 type slab struct {
-	words  []uint64
-	stride int // words per slot
-	slots  int // capacity
-	used   int
-	tries  int            // inserts that found no room since the last sweep
-	swept  bucket.Instant // when that was
-	culled bucket.Instant // when it had no groups of deleted policies any more; 0 is never
+	words         []uint64
+	stride        int // words per slot
+	slots         int // capacity
+	used          int
+	failedInserts int            // inserts that found no room since the last sweep
+	swept         bucket.Instant // time of the last sweep
+	culled        bucket.Instant // when a search last left no groups of deleted policies; 0 if never
 }
 
-// meta is 0 in an empty slot. Its lower half is the index of the group's limits plus one; what the upper half is for
-// stands in hot.go.
-func pack(limits uint32) uint64   { return uint64(limits) + 1 }
-func unpack(meta uint64) uint32   { return uint32(meta&^inactiveFlag - 1) }
+// pack returns the meta word for the interned limits with the given index. The lower half of a meta
+// word is that index plus one, so 0 marks an empty slot. See hot.go for the upper half.
+func pack(limits uint32) uint64 { return uint64(limits) + 1 }
+
+// unpack returns the index of the interned limits in a meta word.
+func unpack(meta uint64) uint32 { return uint32(meta&^inactiveFlag - 1) }
+
+// at returns slot i.
 func (s *slab) at(i int) []uint64 { return s.words[i*s.stride : (i+1)*s.stride : (i+1)*s.stride] }
 
-// states is how many limits its groups have.
-func (s *slab) states() int { return (s.stride - headWords) / stateWords }
+// groupSize returns the number of states in each slot.
+func (s *slab) groupSize() int { return (s.stride - headWords) / stateWords }
 
 func (s *slab) home(lo uint64) int {
 	h, _ := bits.Mul64(lo, uint64(s.slots))
@@ -51,11 +58,11 @@ func (s *slab) find(id bucket.ID) []uint64 {
 		return nil
 	}
 	for i := s.home(id.Lo); ; {
-		w := s.at(i)
-		if w[1] == id.Lo && w[0] == id.Hi && w[2] != 0 {
-			return w
+		slot := s.at(i)
+		if slot[1] == id.Lo && slot[0] == id.Hi && slot[metaWord] != 0 {
+			return slot
 		}
-		if w[2] == 0 {
+		if slot[metaWord] == 0 {
 			return nil
 		}
 		if i++; i == s.slots {
@@ -64,10 +71,10 @@ func (s *slab) find(id bucket.ID) []uint64 {
 	}
 }
 
-// index returns the number of the slot of an id that is there.
+// index returns the position of id, which must be present.
 func (s *slab) index(id bucket.ID) int {
 	for i := s.home(id.Lo); ; {
-		if w := s.at(i); w[1] == id.Lo && w[0] == id.Hi && w[2] != 0 {
+		if slot := s.at(i); slot[1] == id.Lo && slot[0] == id.Hi && slot[metaWord] != 0 {
 			return i
 		}
 		if i++; i == s.slots {
@@ -76,21 +83,22 @@ func (s *slab) index(id bucket.ID) int {
 	}
 }
 
-// insert returns a new slot for id, which must not be there yet. There must be room, and one slot stays empty always.
+// insert returns a new slot for id, which must not be present. At least one other slot must remain
+// empty, so that every search ends.
 func (s *slab) insert(id bucket.ID, meta uint64) []uint64 {
 	i := s.home(id.Lo)
-	for s.at(i)[2] != 0 {
+	for s.at(i)[metaWord] != 0 {
 		if i++; i == s.slots {
 			i = 0
 		}
 	}
-	w := s.at(i)
-	w[0], w[1], w[2] = id.Hi, id.Lo, meta
+	slot := s.at(i)
+	slot[0], slot[1], slot[metaWord] = id.Hi, id.Lo, meta
 	s.used++
-	return w
+	return slot
 }
 
-// remove empties slot i and closes the hole: whatever probed past it moves back.
+// remove empties slot i, and shifts back the slots that had probed past it.
 func (s *slab) remove(i int) {
 	s.used--
 	hole := i
@@ -98,38 +106,40 @@ func (s *slab) remove(i int) {
 		if j++; j == s.slots {
 			j = 0
 		}
-		w := s.at(j)
-		if w[2] == 0 {
+		slot := s.at(j)
+		if slot[metaWord] == 0 {
 			break
 		}
-		// The slot at j may fill the hole unless its home lies behind the hole, cyclically in (hole, j].
-		h := s.home(w[1])
+		// Slot j may fill the hole unless its home is cyclically in (hole, j].
+		h := s.home(slot[1])
 		if hole <= j && hole < h && h <= j || hole > j && (hole < h || h <= j) {
 			continue
 		}
-		copy(s.at(hole), w)
+		copy(s.at(hole), slot)
 		hole = j
 	}
-	s.at(hole)[2] = 0
+	s.at(hole)[metaWord] = 0
 }
 
-// resized returns a slab of another capacity with the same slots in it.
+// resized returns a copy of s with another capacity.
 func (s *slab) resized(slots int) slab {
 	n := slab{words: make([]uint64, slots*s.stride), stride: s.stride, slots: slots}
 	for i := range s.slots {
-		if w := s.at(i); w[2] != 0 {
-			copy(n.insert(bucket.ID{Hi: w[0], Lo: w[1]}, w[2])[headWords:], w[headWords:])
+		if slot := s.at(i); slot[metaWord] != 0 {
+			copy(n.insert(idOfSlot(slot), slot[metaWord])[headWords:], slot[headWords:])
 		}
 	}
 	return n
 }
 
-func load(w []uint64, i int) bucket.State {
-	w = w[headWords+i*stateWords:][:stateWords]
-	return bucket.State{Tokens: int64(w[0]), Frac: w[1], Last: bucket.Instant(w[2])}
+// load returns state i of a slot.
+func load(slot []uint64, i int) bucket.State {
+	slot = slot[headWords+i*stateWords:][:stateWords]
+	return bucket.State{Tokens: int64(slot[0]), Frac: slot[1], Last: bucket.Instant(slot[2])}
 }
 
-func store(w []uint64, i int, s bucket.State) {
-	w = w[headWords+i*stateWords:][:stateWords]
-	w[0], w[1], w[2] = uint64(s.Tokens), s.Frac, uint64(s.Last)
+// store sets state i of a slot.
+func store(slot []uint64, i int, s bucket.State) {
+	slot = slot[headWords+i*stateWords:][:stateWords]
+	slot[0], slot[1], slot[2] = uint64(s.Tokens), s.Frac, uint64(s.Last)
 }

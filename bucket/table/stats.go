@@ -1,15 +1,21 @@
 package table
 
-// Stats is what a table holds.
+import (
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/lease"
+)
+
+// Stats describes the contents of a table.
 type Stats struct {
 	Groups  int    // in all partitions
-	Entries int    // of the limits store
-	Bytes   int64  // of all arrays and entries
-	Refused uint64 // takes that got ErrFull
-	Closed  int    // partitions that are
-	Changed int    // groups that wait for Changed
-	Held    int    // groups of which something is held for checks of several keys, but for hot ones
-	// Reservations are those that are not settled, and BookedBytes the memory of all that is remembered of reservations and request IDs, beside Bytes.
+	Entries int    // per-key overrides
+	Bytes   int64  // memory that counts against the bound
+	Refused uint64 // operations that failed with ErrFull
+	Closed  int    // closed partitions
+	Changed int    // groups that Changed has yet to report
+	Held    int    // groups with holds, excluding hot groups
+	// Reservations counts unsettled reservations. BookedBytes is the memory used by reservations
+	// and request IDs, which is not included in Bytes.
 	Reservations int
 	BookedBytes  int64
 
@@ -20,29 +26,112 @@ type Stats struct {
 func (t *Table) Refused() uint64 { return t.refused.Load() }
 
 // MaxBytes returns the memory bound that New was given.
-func (t *Table) MaxBytes() int64 { return t.max }
+func (t *Table) MaxBytes() int64 { return t.maxBytes }
 
 // Wall returns the value of the last SetWall.
 func (t *Table) Wall() int64 { return t.wall.Load() }
 
-// Stats counts. It locks each partition in turn, for a moment.
+// Stats returns current statistics. It briefly locks each partition in turn.
 func (t *Table) Stats() Stats {
-	st := Stats{Bytes: t.bytes.Load(), Refused: t.refused.Load(), BookedBytes: t.booked.Load() + t.idBytes.Load()}
+	st := Stats{Bytes: t.bytes.Load(), Refused: t.refused.Load(), BookedBytes: t.reservationBytes.Load() + t.idBytes.Load()}
 	for i := range t.parts {
 		p := &t.parts[i]
 		p.mu.Lock()
-		p.each(func(s *slab) { st.Groups += s.used })
-		st.Entries += p.stored.len()
+		p.eachSlab(func(s *slab) { st.Groups += s.used })
+		st.Entries += p.overrides.len()
 		if p.closed {
 			st.Closed++
 		}
 		st.Changed += len(p.changed.ids)
 		st.Held += len(p.holds)
-		st.Leases.add(p.hot)
+		st.Leases.add(p.extras)
 		if bs := p.bookings(); bs != nil {
 			st.Reservations += len(bs.open)
 		}
 		p.mu.Unlock()
 	}
 	return st
+}
+
+// Lent describes the leases of one hot group.
+type Lent struct {
+	ID       bucket.ID
+	Limits   []bucket.Limit
+	Out      int64
+	Lendable int64
+	Renewals int64 // since it became hot
+	Holdings []lease.Holding
+}
+
+// Lent returns all hot groups as of now. It locks each partition in turn.
+func (t *Table) Lent(now bucket.Instant) (all []Lent) {
+	for i := range t.parts {
+		p := &t.parts[i]
+		p.mu.Lock()
+		t.eachHot(p, func(slot []uint64, g *Group) {
+			t.refill(p, slot, g, now)
+			var buf [MaxStates]bucket.State
+			h := t.loadHot(p, slot, g, &buf)
+			all = append(all, Lent{
+				ID: idOfSlot(slot), Limits: g.limits, Out: h.lender.Out(),
+				Lendable: h.lender.Lendable(), Renewals: h.lender.Renewals(), Holdings: h.lender.Holdings(now),
+			})
+		})
+		p.mu.Unlock()
+	}
+	return all
+}
+
+// LeaseStats summarizes the leases of a table.
+type LeaseStats struct {
+	// Hot is the number of hot groups. Out is their outstanding tokens, and Lendable the most that
+	// may be outstanding.
+	Hot           int
+	Out, Lendable int64
+	// Burned counts leased tokens that were written off, because they were neither reported as
+	// spent nor returned in time. Recalls counts requests to all holders of a group to return their
+	// leases. Both are totals since the table was created.
+	Burned, Recalls int64
+}
+
+// add includes the lenders of one partition. ls may be nil.
+func (st *LeaseStats) add(ls *extras) {
+	if ls == nil {
+		return
+	}
+	st.Burned += ls.burned
+	st.Recalls += ls.recalls
+	for _, l := range ls.lenders {
+		if l.Lender == nil {
+			continue
+		}
+		st.Hot++
+		st.Out += l.Out()
+		st.Lendable += l.Lendable()
+		st.Burned += l.Burned()
+		st.Recalls += l.Recalls()
+	}
+}
+
+// Levels calls do with the remaining tokens at now of every limit of every group in a partition,
+// unless the partition is closed. It changes nothing. do runs with the partition locked, so it must
+// be quick and must not call the table.
+func (t *Table) Levels(part int, now bucket.Instant, do func(id bucket.ID, l *bucket.Limit, left int64)) {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		return
+	}
+	var state [1]bucket.State
+	p.eachSlot(func(slot []uint64) {
+		g := t.groupOf(slot)
+		p.ensureLog(g)
+		for i := range g.limits {
+			state[0] = load(slot, i)
+			one := bucket.Group{Limits: g.limits[i : i+1], States: state[:], Wall: t.wall.Load(), Log: p.windowLog()}
+			d, _ := one.Look(now, 1)
+			do(idOfSlot(slot), &g.limits[i], d.Remaining)
+		}
+	})
 }

@@ -9,46 +9,47 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// ErrFull is returned for a key that has no slot yet when the memory bound is reached and no full group could make
-// room. Keys that have a slot are decided as ever, but when the number of their limits changes, which takes another slot.
+// ErrFull is returned when a key needs more memory, the table has reached its bound, and nothing
+// can be removed. Keys that already have a slot are decided as usual, unless their number of limits
+// changes, which needs a new slot.
 var ErrFull = errors.New("the table of buckets has reached its memory bound")
 
-// MinBytesPerPartition is the least bound that lets every partition hold a few groups.
+// MinBytesPerPartition is the smallest memory bound that lets every partition hold a few groups.
 const MinBytesPerPartition = minSlots * (headWords + stateWords) * wordBytes
 
 const minSlots = 8
 
-// Table holds groups by partition and id. Each partition has a lock of its own; all methods are safe for concurrent
-// use.
+// A Table stores groups by partition and ID. Each partition has its own lock, and all methods are
+// safe for concurrent use.
 type Table struct {
-	limits  *Limits
-	parts   []partition
-	max     int64
-	bytes   atomic.Int64 // of all arrays
-	wall    atomic.Int64
-	booked  atomic.Int64 // of all reservations
-	idBytes atomic.Int64 // of all request IDs
-	refused atomic.Uint64
-	changed atomic.Int64 // partitions whose changeList is not empty
-	saves   bool         // which entries come is noted
+	limits           *Limits
+	parts            []partition
+	maxBytes         int64
+	bytes            atomic.Int64 // memory that counts against maxBytes
+	wall             atomic.Int64
+	reservationBytes atomic.Int64 // memory of all reservations
+	idBytes          atomic.Int64 // memory of all request IDs
+	refused          atomic.Uint64
+	changed          atomic.Int64 // partitions whose changeList is not empty
+	tracksUnsaved    bool         // see SaveEntries
 
-	withheld []func(*Group) bool // by partition, under its lock
+	withheld []func(*Group) bool // indexed by partition, and guarded by its lock
 
-	lending Lending
-	heated  atomic.Uint64 // groups that became hot, ever
-	hot     atomic.Int64  // groups that are
+	lending        Lending
+	lendersCreated atomic.Uint64
+	hotCount       atomic.Int64 // groups that are hot now
 }
 
-// New returns an empty table of that many partitions, all open, whose arrays take maxBytes at most, at least
-// MinBytesPerPartition for each partition. While one partition grows, its old array stands beside the new one for a
-// moment and is not counted. Groups of limits are interned in limits, which several tables may share. The zero
-// Lending serves a table that never lends.
+// New returns an empty table whose partitions are all open. maxBytes bounds its memory, and must be
+// at least MinBytesPerPartition per partition. The old array of a growing partition briefly exists
+// beside the new one, and is not counted. Several tables may share limits. A table that never
+// leases can pass the zero Lending.
 func New(partitions int, maxBytes int64, limits *Limits, lending Lending) (*Table, error) {
-	if least := int64(partitions) * MinBytesPerPartition; partitions < 1 || maxBytes < least {
+	if minBytes := int64(partitions) * MinBytesPerPartition; partitions < 1 || maxBytes < minBytes {
 		return nil, fmt.Errorf("table of %d partitions in %d bytes: want at least 1 partition and %d bytes",
-			partitions, maxBytes, least)
+			partitions, maxBytes, minBytes)
 	}
-	t := &Table{limits: limits, parts: make([]partition, partitions), max: maxBytes, lending: lending}
+	t := &Table{limits: limits, parts: make([]partition, partitions), maxBytes: maxBytes, lending: lending}
 	t.withheld = make([]func(*Group) bool, partitions)
 	lists := make([]changeList, partitions)
 	for i := range t.parts {
@@ -58,229 +59,246 @@ func New(partitions int, maxBytes int64, limits *Limits, lending Lending) (*Tabl
 	return t, nil
 }
 
-// SetWall says by how many nanoseconds Unix time is ahead of the instants that the table is given: 0 until it is called. Windows
-// of the clock and the calendar go by that.
+// SetWall sets the offset of Unix time from the table's instants, in nanoseconds. Fixed and
+// calendar windows depend on it. It is initially 0.
 func (t *Table) SetWall(ahead int64) { t.wall.Store(ahead) }
 
-// Take asks every limit of group g for cost (0 to bucket.MaxTokens) at now, and takes it from all or from none. A key
-// not seen before starts full, unless the partition's owner was lost (TakenOver). A group that was last used under other
-// limits keeps its usage. The error is ErrClosed, ErrFull or nil.
+// Take consumes cost, from 0 to bucket.MaxTokens, from all limits of g at now, or from none. Like
+// bucket.Group.Take, it returns the decision and index of the most restrictive limit.
 //
-// The answer is that of one limit of the group, and says which, as bucket.Group.Take does.
-func (t *Table) Take(part int, id bucket.ID, g *Group, now bucket.Instant, cost int64) (d bucket.Decision, which int, err error) {
+// A new key starts full, unless the partition's owner was lost (see TakenOver). A key that was last
+// used with other limits keeps its usage. The error is ErrClosed, ErrFull or an *OtherLimits.
+func (t *Table) Take(
+	part int, id bucket.ID, g *Group, now bucket.Instant, cost int64,
+) (d bucket.Decision, which int, err error) {
 	p := &t.parts[part]
 	p.mu.Lock()
 	if s := p.slab(len(g.limits)); s != nil {
-		w := s.find(id)
-		// Nearly always:
-		if w != nil && p.ready && g.logs == 0 && w[2]&(hotFlag|changedFlag|heldFlag|pastFlag|limitsMask) == changedFlag|pack(g.index) {
+		slot := s.find(id)
+		// Fast path: the slot has the caller's limits and needs no bookkeeping.
+		const checked = hotFlag | changedFlag | heldFlag | historyFlag | limitsMask
+		if slot != nil && p.ready && g.logs == 0 && slot[metaWord]&checked == changedFlag|pack(g.index) {
 			if g.plain {
-				d = g.takePlain(w, now, cost)
+				d = g.takePlain(slot, now, cost)
 			} else {
-				d, which = t.askAll(p, w, g, now, cost, nil)
+				d, which = t.takeStates(p, slot, g, now, cost, nil)
 			}
 			p.mu.Unlock()
 			return d, which, nil
 		}
 	}
-	if err = t.withhold(part, g); err == nil {
-		d, which, err = t.takeSeldom(p, id, g, now, cost, nil)
+	if err = t.checkWithheld(part, g); err == nil {
+		d, which, err = t.takeSlow(p, id, g, now, cost, nil)
 	}
 	p.mu.Unlock()
 	return d, which, err
 }
 
-// TakeEach is Take with a cost for each limit, of which cost is the largest. Without any it is the same for all.
-func (t *Table) TakeEach(part int, id bucket.ID, g *Group, now bucket.Instant, cost int64, each []int64) (d bucket.Decision, which int, err error) {
+// TakeEach is like Take with a separate cost for each limit, of which cost must be the largest. If
+// perLimit is empty, cost applies to all limits.
+func (t *Table) TakeEach(
+	part int, id bucket.ID, g *Group, now bucket.Instant, cost int64, perLimit []int64,
+) (d bucket.Decision, which int, err error) {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := t.withhold(part, g); err != nil {
+	if err := t.checkWithheld(part, g); err != nil {
 		return d, 0, err
 	}
-	return t.takeSeldom(p, id, g, now, cost, each)
+	return t.takeSlow(p, id, g, now, cost, perLimit)
 }
 
-// takeSeldom takes from a group that costs differ for, or that is new, hot, the first to change since changes were collected, or was last used
-// under other limits, and in partitions that are not ready.
-func (t *Table) takeSeldom(p *partition, id bucket.ID, g *Group, now bucket.Instant, cost int64, each []int64) (d bucket.Decision, which int, err error) {
-	if err := cmp.Or(t.enter(p, now), p.rightful(id, g)); err != nil {
+// takeSlow is the slow path of Take. It handles per-limit costs, partitions that are not ready, and
+// groups that are new, hot, held, not yet marked as changed, or stored with other limits.
+func (t *Table) takeSlow(
+	p *partition, id bucket.ID, g *Group, now bucket.Instant, cost int64, perLimit []int64,
+) (d bucket.Decision, which int, err error) {
+	if err := cmp.Or(t.enter(p, now), p.checkOverride(id, g)); err != nil {
 		return d, 0, err
 	}
-	w, of, err := t.find(p, id, g, now)
+	slot, cur, err := t.resolve(p, id, g, now)
 	if err != nil {
 		return d, 0, err
 	}
-	if w == nil {
-		return t.first(p, id, g, now, cost, each)
+	if slot == nil {
+		return t.takeNew(p, id, g, now, cost, perLimit)
 	}
-	if w[2]&inactiveFlag != 0 {
-		defer t.follow(p, w, now)()
+	if slot[metaWord]&inactiveFlag != 0 {
+		defer t.followInactive(p, slot, now)()
 	}
-	of = t.beforeTake(p, w, of, g, now, cost, each)
-	each = of.costs(g, each)
+	cur = t.beforeTake(p, slot, cur, g, now, cost, perLimit)
+	perLimit = cur.mapCosts(g, perLimit)
 	switch {
-	case isHot(w[2]):
-		var room [MaxStates]bucket.State
-		h := t.open(p, w, of, &room)
-		a := h.lender.Local(&h.Group, now, cost, each...)
-		h.used = true
-		p.close(w, &h)
-		t.tellHolders(id, h.lender, a)
-		return a.Decision, of.place(g, a.Which), nil
-	case w[2]&heldFlag != 0:
-		d, which = t.askHeld(p, w, of, now, cost, each)
+	case isHot(slot[metaWord]):
+		var buf [MaxStates]bucket.State
+		h := t.loadHot(p, slot, cur, &buf)
+		a := h.lender.Local(&h.Group, now, cost, perLimit...)
+		h.changed = true
+		p.storeHot(slot, &h)
+		t.recallIfNeeded(id, h.lender, a)
+		return a.Decision, cur.indexIn(g, a.Which), nil
+	case slot[metaWord]&heldFlag != 0:
+		d, which = t.takeHeld(p, slot, cur, now, cost, perLimit)
 	default:
-		d, which = t.ask(p, w, of, now, cost, each)
+		d, which = t.takeSlot(p, slot, cur, now, cost, perLimit)
 	}
-	p.took(w, d, cost)
-	return d, of.place(g, which), nil
+	p.touchIfTaken(slot, d, cost)
+	return d, cur.indexIn(g, which), nil
 }
 
-// find returns the slot of a group, or nil, and what limits it has: those of g, or of policies that are newer. If the group is not hot
-// it may be taken from. The error is ErrFull if there is no memory for what a sliding window has to remember, or for other limits.
-func (t *Table) find(p *partition, id bucket.ID, g *Group, now bucket.Instant) (w []uint64, of *Group, err error) {
-	return t.findFor(p, id, g, now, (*Group).overrules)
+// resolve finds the slot of a key and switches it to the limits of g, unless its own are newer. It
+// returns the slot, or nil if there is none, and the limits that now apply. The caller may consume
+// from the slot directly unless it is hot. The error is ErrFull if there is no memory for a sliding
+// window's log entry or for a slot of another size.
+func (t *Table) resolve(
+	p *partition, id bucket.ID, g *Group, now bucket.Instant,
+) (slot []uint64, cur *Group, err error) {
+	return t.resolveWith(p, id, g, now, (*Group).isNewerThan)
 }
 
-// findFor is find where keeps says whether the slot's limits stay.
-func (t *Table) findFor(
+// resolveWith is like resolve, but keeps reports whether the slot keeps its old limits.
+func (t *Table) resolveWith(
 	p *partition, id bucket.ID, g *Group, now bucket.Instant, keeps func(old, g *Group) bool,
-) (w []uint64, of *Group, err error) {
-	s, w := p.locate(id, g)
+) (slot []uint64, cur *Group, err error) {
+	s, slot := p.locate(id, g)
 	old := g
-	if w != nil && uint32(w[2]) != uint32(pack(g.index)) {
-		old = t.limits.at(unpack(w[2]))
+	if slot != nil && uint32(slot[metaWord]) != uint32(pack(g.index)) {
+		old = t.groupOf(slot)
 	}
-	if w != nil && w[2]&pastFlag != 0 { // seldom, so it is not left to note
-		t.note(p, w, old, now)
+	if slot != nil && slot[metaWord]&historyFlag != 0 { // checked here too, to save a call in the common case
+		t.recordHistory(p, slot, old, now)
 	}
-	if of = g; keeps(old, g) || old.target == g {
-		of = old
+	if cur = g; keeps(old, g) || old.target == g {
+		cur = old
 	} else if g.skips && old != g {
-		of = t.skipping(p, w, old, g)
-		defer of.Release()
+		cur = t.skipping(p, slot, old, g)
+		defer cur.Release()
 	}
-	if !t.logRoom(p, of, now) && (of != old || !t.canJoin(p, w, of)) {
+	if !t.ensureLogRoom(p, cur, now) && (cur != old || !t.canJoin(p, slot, cur)) {
 		t.refused.Add(1)
 		return nil, g, ErrFull
 	}
-	if w == nil {
+	if slot == nil {
 		return nil, g, nil
 	}
-	if p.loss.reserved && !isHot(w[2]) { // a lender sees to it itself
-		t.refill(p, w, old, now)
+	if p.loss.reserved && !isHot(slot[metaWord]) { // a lender maintains the reserve itself
+		t.refill(p, slot, old, now)
 	}
-	if old == of {
-		return w, of, nil
+	if old == cur {
+		return slot, cur, nil
 	}
-	lost := of.startsEmpty && p.loss.covers(w)
-	if old.continues(of) {
-		of = t.limits.derive(of, (&bucket.Group{Limits: old.limits}).Draining(of.limits))
-		defer of.Release() // the slot keeps it
-		t.adopt(p, w, old, of, now)
+	lost := cur.startsEmpty && p.loss.covers(slot)
+	if old.continues(cur) {
+		cur = t.limits.derive(cur, (&bucket.Group{Limits: old.limits}).Draining(cur.limits))
+		defer cur.Release() // the slot keeps it
+		t.adopt(p, slot, old, cur, now)
 	} else {
-		w, of, err = t.rearrange(p, s, w, old, of, now)
+		slot, cur, err = t.rearrange(p, s, slot, old, cur, now)
 	}
 	if lost && err == nil {
-		t.emptyAgain(p, w, of, now)
+		t.reapplyLoss(p, slot, cur, now)
 	}
-	return w, of, err
+	return slot, cur, err
 }
 
-// Look answers what Take would, and takes nothing: no slot is made. Like a take, it applies a change
-// of limits to the key, if there is memory for that. The error is ErrClosed or nil.
-func (t *Table) Look(part int, id bucket.ID, g *Group, now bucket.Instant, cost int64, each ...int64) (d bucket.Decision, which int, err error) {
+// Look is like Take, but consumes nothing and never creates a slot. It does apply a change of
+// limits to the key, if there is memory for that. The error is ErrClosed or an *OtherLimits.
+func (t *Table) Look(
+	part int, id bucket.ID, g *Group, now bucket.Instant, cost int64, perLimit ...int64,
+) (d bucket.Decision, which int, err error) {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err = cmp.Or(t.enter(p, now), p.rightful(id, g)); err != nil {
+	if err = cmp.Or(t.enter(p, now), p.checkOverride(id, g)); err != nil {
 		return d, 0, err
 	}
-	t.apply(p, id, g, now)
-	d, which = t.look(p, id, g, now, cost, each)
+	t.applyLimits(p, id, g, now)
+	d, which = t.look(p, id, g, now, cost, perLimit)
 	return d, which, nil
 }
 
-func (t *Table) look(p *partition, id bucket.ID, g *Group, now bucket.Instant, cost int64, each []int64) (d bucket.Decision, which int) {
-	var room [MaxStates]bucket.State
-	s, of, mine := t.peek(p, id, g, now, &room)
-	if len(each) == 0 {
+func (t *Table) look(
+	p *partition, id bucket.ID, g *Group, now bucket.Instant, cost int64, perLimit []int64,
+) (d bucket.Decision, which int) {
+	var buf [MaxStates]bucket.State
+	s, cur, temporary := t.peek(p, id, g, now, &buf)
+	if len(perLimit) == 0 {
 		d, which = s.Look(now, cost)
 	} else {
-		d, which = s.LookEach(now, cost, of.costs(g, each))
+		d, which = s.LookEach(now, cost, cur.mapCosts(g, perLimit))
 	}
-	if mine {
+	if temporary {
 		s.Drop()
 	}
-	return d, of.place(g, which)
+	return d, cur.indexIn(g, which)
 }
 
-// peek takes the states of a group out under the limits that find returns, to look at and not to store. Of one that has no slot they
-// are the caller's, who drops them.
+// peek loads a key's states for reading, as they would be after resolve. They must not be stored.
+// If the key has no slot, temporary is true and the caller must Drop the states.
 func (t *Table) peek(
-	p *partition, id bucket.ID, g *Group, now bucket.Instant, room *[MaxStates]bucket.State,
-) (s bucket.Group, of *Group, mine bool) {
-	_, w := p.locate(id, g)
-	if w == nil {
-		return t.start(p, g, room, now), g, true
+	p *partition, id bucket.ID, g *Group, now bucket.Instant, buf *[MaxStates]bucket.State,
+) (s bucket.Group, cur *Group, temporary bool) {
+	_, slot := p.locate(id, g)
+	if slot == nil {
+		return t.initialStates(p, g, buf, now), g, true
 	}
-	old := t.limits.at(unpack(w[2]))
-	t.refill(p, w, old, now)
-	s = t.take(p, w, old, room)
-	if old == g || old.overrules(g) || old.target == g {
+	old := t.groupOf(slot)
+	t.refill(p, slot, old, now)
+	s = t.loadGroup(p, slot, old, buf)
+	if old == g || old.isNewerThan(g) || old.target == g {
 		return s, old, false
 	}
 	s = s.Clone()
 	var from []int
-	if len(old.limits) != len(g.limits) || !old.inOrder(g) {
+	if len(old.limits) != len(g.limits) || !old.sameOrder(g) {
 		if s.Log == nil {
 			s.Log = new(bucket.Log)
 		}
-		from = old.from(g)
+		from = old.sourceIndexes(g)
 		s = s.Rearranged(from, g.limits, make([]bucket.State, len(g.limits)), now)
-		p.begin(&s, g, from, p.lent(w), now)
+		p.initAdded(&s, g, from, p.leased(slot), now)
 	}
 	s.Adopt(s.Draining(g.limits), now)
-	p.capOut(w, &s, from)
+	p.capOutstanding(slot, &s, from)
 	return s, g, false
 }
 
-// first decides for a group that has no slot, and makes one if something was taken: a denial, or a look, leaves the
-// group as full as it was.
-func (t *Table) first(p *partition, id bucket.ID, g *Group, now bucket.Instant, cost int64, each []int64) (d bucket.Decision, which int, err error) {
-	if g.plain && !p.loss.known { // without more than it needs
+// takeNew decides for a key without a slot, and creates one only if tokens were consumed.
+func (t *Table) takeNew(
+	p *partition, id bucket.ID, g *Group, now bucket.Instant, cost int64, perLimit []int64,
+) (d bucket.Decision, which int, err error) {
+	if g.plain && !p.loss.known { // shortcut for a single token bucket
 		l := &g.limits[0]
 		s := bucket.Full(l, now)
 		if d = s.Take(l, now, cost); !d.Allowed || cost == 0 {
 			return d, 0, nil
 		}
-		w, err := t.newSlot(p, id, g, now)
+		slot, err := t.newSlot(p, id, g, now)
 		if err != nil {
 			return bucket.Decision{}, 0, err
 		}
-		store(w, 0, s)
+		store(slot, 0, s)
 		return d, 0, nil
 	}
-	var room [MaxStates]bucket.State
-	s := t.start(p, g, &room, now)
-	d, which = s.TakeEach(now, cost, each)
+	var buf [MaxStates]bucket.State
+	s := t.initialStates(p, g, &buf, now)
+	d, which = s.TakeEach(now, cost, perLimit)
 	if !d.Allowed || cost == 0 {
 		s.Drop()
 		return d, which, nil
 	}
-	w, err := t.newSlot(p, id, g, now)
+	slot, err := t.newSlot(p, id, g, now)
 	if err != nil {
 		s.Drop()
 		return bucket.Decision{}, 0, err
 	}
-	put(w, s.States)
+	storeStates(slot, s.States)
 	return d, which, nil
 }
 
-// newSlot makes a slot for a group that has none. The error is ErrFull.
+// newSlot creates a slot whose states the caller must initialize. The error is ErrFull.
 func (t *Table) newSlot(p *partition, id bucket.ID, g *Group, now bucket.Instant) ([]uint64, error) {
-	s, ok := t.room(p, id, len(g.limits), now)
+	s, ok := t.slabWithRoom(p, id, len(g.limits), now)
 	if !ok {
 		t.refused.Add(1)
 		return nil, ErrFull
@@ -288,43 +306,43 @@ func (t *Table) newSlot(p *partition, id bucket.ID, g *Group, now bucket.Instant
 	return p.insert(s, id, g), nil
 }
 
-// freshSlot makes a slot of a group that was never seen. The error is ErrFull.
+// freshSlot creates a slot with the states of a new key. The error is ErrFull.
 func (t *Table) freshSlot(p *partition, id bucket.ID, g *Group, now bucket.Instant) ([]uint64, error) {
-	w, err := t.newSlot(p, id, g, now)
+	slot, err := t.newSlot(p, id, g, now)
 	if err != nil {
 		return nil, err
 	}
-	var room [MaxStates]bucket.State
-	s := t.start(p, g, &room, now)
-	put(w, s.States)
-	return w, nil
+	var buf [MaxStates]bucket.State
+	s := t.initialStates(p, g, &buf, now)
+	storeStates(slot, s.States)
+	return slot, nil
 }
 
-// adopt turns a slot over to other limits of the same number.
-func (t *Table) adopt(p *partition, w []uint64, old, g *Group, now bucket.Instant) {
-	if isHot(w[2]) {
-		var room [MaxStates]bucket.State
-		h := t.open(p, w, old, &room)
+// adopt switches a slot from old to g, which has the same number of limits, and keeps its usage.
+func (t *Table) adopt(p *partition, slot []uint64, old, g *Group, now bucket.Instant) {
+	if isHot(slot[metaWord]) {
+		var buf [MaxStates]bucket.State
+		h := t.loadHot(p, slot, old, &buf)
 		h.lender.Adopt(&h.Group, g.limits, now)
-		p.close(w, &h)
+		p.storeHot(slot, &h)
 	} else {
-		var room [MaxStates]bucket.State
-		p.logged(g)
-		s := t.take(p, w, old, &room)
-		if l := p.holds[heldIDOf(w)]; l != nil {
+		var buf [MaxStates]bucket.State
+		p.ensureLog(g)
+		s := t.loadGroup(p, slot, old, &buf)
+		if l := p.holds[keyOfSlot(slot)]; l != nil {
 			l.Adopt(&s, g.limits, now)
 		} else {
 			s.Adopt(g.limits, now)
 		}
-		put(w, s.States)
+		storeStates(slot, s.States)
 	}
-	p.touch(w)
-	relabel(w, old, g)
+	p.touch(slot)
+	relabel(slot, old, g)
 }
 
-// relabel makes a slot one of other limits.
-func relabel(w []uint64, old, g *Group) {
+// relabel makes a slot refer to g instead of old, without changing its states.
+func relabel(slot []uint64, old, g *Group) {
 	g.Pin()
-	w[2] = w[2]&^limitsMask | w[2]&inactiveFlag | pack(g.index)
+	slot[metaWord] = slot[metaWord]&^limitsMask | slot[metaWord]&inactiveFlag | pack(g.index)
 	old.Release()
 }

@@ -184,7 +184,7 @@ func TestAgainstModel(t *testing.T) {
 	})
 }
 
-// TestGroupAllOrNone is the two-window example of C130: a denial by one limit charges none.
+// TestGroupAllOrNone checks that a denial by one limit charges none.
 func TestGroupAllOrNone(t *testing.T) {
 	tb, ls := newTable(t, 1, 1<<20)
 	g := intern(t, ls, bucket.Limit{Count: 10, Per: time.Minute, Burst: 10}, bucket.Limit{Count: 2, Per: time.Minute, Burst: 2})
@@ -209,8 +209,8 @@ func TestGroupAllOrNone(t *testing.T) {
 	}
 }
 
-// TestC116 keeps an exhausted key through a flood of new ones: it is never silently refilled.
-func TestC116(t *testing.T) {
+// TestFloodKeepsExhaustedKey keeps an exhausted key through a flood of new ones: it is never silently refilled.
+func TestFloodKeepsExhaustedKey(t *testing.T) {
 	limit := bucket.Limit{Count: 1, Per: time.Hour, Burst: 1}
 	tb, ls := newTable(t, 1, 1000*int64(slotBytes(1)))
 	g := intern(t, ls, limit)
@@ -243,8 +243,8 @@ func TestC116(t *testing.T) {
 	}
 }
 
-// TestC115 lets a million one-shot keys pass through a bounded table, and sees it empty once they have rested.
-func TestC115(t *testing.T) {
+// TestOneShotKeysAreSwept lets a million one-shot keys pass through a bounded table, and sees it empty once they have rested.
+func TestOneShotKeysAreSwept(t *testing.T) {
 	machine.Heavy(t)
 	limit := bucket.Limit{Count: 5, Per: time.Second, Burst: 5}
 	const bound = 100_000 * 48

@@ -6,12 +6,11 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// The changed bit of a slot's meta word says that a group has changed since somebody asked. While a partition is
-// tracked a slot has the bit if, and only if, the group's id stands in the partition's list. Else the bit means
-// nothing; slots are made with it, so that takes go the fast way, and one that has lost it gets it back at the next
-// take.
+// changedFlag in a slot's meta word is a dirty bit. While a partition is tracked, a slot has the
+// bit if and only if its ID is in the partition's changeList. Otherwise the bit only enables the
+// fast path of Take: new slots have it, and the next charge restores it in the others.
 
-// changeList has the IDs of a partition's changed groups. The lock of the partition guards it.
+// A changeList holds the IDs of a partition's changed groups. The partition's lock guards it.
 type changeList struct {
 	ids []bucket.ID
 	all *atomic.Int64 // counts the lists of the table that are not empty
@@ -34,45 +33,48 @@ func (l *changeList) clear(keep int) {
 	}
 }
 
-// touch notes that a group has changed by more than time.
-func (p *partition) touch(w []uint64) {
-	if w[2]&changedFlag != 0 {
+// touch marks a slot as changed by more than the passage of time.
+func (p *partition) touch(slot []uint64) {
+	if slot[metaWord]&changedFlag != 0 {
 		return
 	}
-	w[2] |= changedFlag
+	slot[metaWord] |= changedFlag
 	if p.tracked {
-		p.changed.add(bucket.ID{Hi: w[0], Lo: w[1]})
+		p.changed.add(idOfSlot(slot))
 	}
 }
 
-// listed says whether a group waits to be collected. It is not removed before, full as it may be: whoever has a copy
-// from when it was not would never hear of it.
-func (p *partition) listed(w []uint64) bool { return p.tracked && w[2]&changedFlag != 0 }
+// hasPendingChange reports whether a slot is waiting for Changed. Until then it must not be swept,
+// even without usage, or the replica would keep its older state.
+func (p *partition) hasPendingChange(slot []uint64) bool {
+	return p.tracked && slot[metaWord]&changedFlag != 0
+}
 
-// Track begins, or ends, to note which groups of a partition change, for Changed. To copy a partition that is in use:
-// Track, then IDs and Export all of them, then Changed and Export those, again and again. Beginning again, or ending
-// again, does nothing; was is how it was before.
+// Track turns change tracking for a partition on or off, and returns the previous setting.
+// Repeating the current setting has no effect. To replicate a live partition, call Track, export
+// all its IDs, and then repeatedly export what Changed returns.
 //
-// While it is on, the first take from a group after each Changed costs some 20 ns more, and a group that has changed is
-// not removed before Changed was called: whoever tracks has to collect often, or to stop.
-func (t *Table) Track(part int, on bool) (was bool) {
+// While tracking is on, the first charge of a group after each Changed takes about 20 ns longer,
+// and changed groups are not swept. So the caller must call Changed often, or turn tracking off.
+func (t *Table) Track(part int, on bool) (wasOn bool) {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if was = p.tracked; was == on {
-		return was
+	if wasOn = p.tracked; wasOn == on {
+		return wasOn
 	}
 	p.tracked = on
 	p.changed.clear(0)
 	if on {
-		p.eachSlot(func(w []uint64) { w[2] &^= changedFlag })
+		p.eachSlot(func(slot []uint64) { slot[metaWord] &^= changedFlag })
 	}
-	return was
+	return wasOn
 }
 
-// Changed appends the ids of the groups whose levels, limits, leases or entries have changed since the last call, or since Track
-// began, and those of reservations (IsBooking), and forgets them. That time has passed is no change, nor is that a group was removed because it was full. They
-// come in no order, and one twice if there are two groups of it, as after a change of limits without tags, or if its entry has changed too.
+// Changed appends the IDs of the keys and reservations (see IsBooking) that have changed since the
+// last call, or since tracking began. A key changes with its levels, limits, leases or override,
+// but not by refill or by being swept. The IDs are in no particular order. One appears twice if the
+// key has two groups, or if both its group and its override have changed.
 func (t *Table) Changed(part int, ids []bucket.ID) []bucket.ID {
 	p := &t.parts[part]
 	p.mu.Lock()
@@ -82,9 +84,9 @@ func (t *Table) Changed(part int, ids []bucket.ID) []bucket.ID {
 		if IsBooking(id) {
 			continue
 		}
-		p.each(func(s *slab) {
-			if w := s.find(id); w != nil {
-				w[2] &^= changedFlag
+		p.eachSlab(func(s *slab) {
+			if slot := s.find(id); slot != nil {
+				slot[metaWord] &^= changedFlag
 			}
 		})
 	}
@@ -92,28 +94,29 @@ func (t *Table) Changed(part int, ids []bucket.ID) []bucket.ID {
 	return ids
 }
 
-// HasChanged says whether Changed would return anything for some partition.
+// HasChanged reports whether Changed would return anything for some partition.
 func (t *Table) HasChanged() bool { return t.changed.Load() > 0 }
 
-// keepChanged is how long a list may be and not be given back when it is empty.
+// keepChanged is the largest capacity of an emptied changeList that is kept for reuse.
 const keepChanged = 1024
 
-// IDs appends the ids of all groups and entries of a partition, each once, in no order, and then those of its reservations.
+// IDs appends the IDs of all keys of a partition that have a group or an override, once each and in
+// no particular order, followed by the IDs of its reservations.
 func (t *Table) IDs(part int, ids []bucket.ID) []bucket.ID {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.each(func(s *slab) {
+	p.eachSlab(func(s *slab) {
 		for i := range s.slots {
-			w := s.at(i)
-			if id := (bucket.ID{Hi: w[0], Lo: w[1]}); w[2] != 0 && !p.smaller(id, s.states()) {
+			slot := s.at(i)
+			if id := idOfSlot(slot); slot[metaWord] != 0 && !p.hasSmallerGroup(id, s.groupSize()) {
 				ids = append(ids, id)
 			}
 		}
 	})
-	if p.stored != nil {
-		for id := range p.stored.by {
-			if !p.smaller(id, MaxStates+1) {
+	if p.overrides != nil {
+		for id := range p.overrides.byID {
+			if !p.hasSmallerGroup(id, MaxStates+1) {
 				ids = append(ids, id)
 			}
 		}
@@ -121,8 +124,8 @@ func (t *Table) IDs(part int, ids []bucket.ID) []bucket.ID {
 	return p.bookings().ids(ids)
 }
 
-// smaller says whether there is also a group of this id with fewer limits than so many, as after a change of limits without tags.
-func (p *partition) smaller(id bucket.ID, states int) bool {
+// hasSmallerGroup reports whether the key has a group with fewer than the given number of states.
+func (p *partition) hasSmallerGroup(id bucket.ID, states int) bool {
 	for n := 1; n < states; n++ {
 		if s := p.slab(n); s != nil && s.find(id) != nil {
 			return true

@@ -129,7 +129,7 @@ func TestChangedStaysUntilCollected(t *testing.T) {
 	now := l.heat("b")
 	a := l.borrow("b", 1, now)
 	l.tb.Track(1, true)
-	w := l.tb.parts[1].one.find(l.id)
+	w := l.tb.parts[1].single.find(l.id)
 	store(w, 0, bucket.State{Tokens: 1000 - a.Tokens, Last: now}) // as if nothing had been taken
 	l.tb.Lend(1, l.id, l.g, now, "b", lease.Request{Lease: a.Lease, Left: a.Tokens, Close: true})
 	now += 10 * second

@@ -80,16 +80,16 @@ func (c *cluster) contents(at *Table, key int) string {
 	at.refill(p, w, g, c.now)
 	ledger := ""
 	if isHot(w[2]) {
-		if l := p.hot.at[place(w[2])]; !l.Idle(c.now) {
+		if l := p.extras.lenders[lenderIndex(w[2])]; !l.Idle(c.now) {
 			ledger = fmt.Sprintf(", ledger %x", l.AppendLedger(nil, c.now))
 		}
 	}
 	var room [MaxStates]bucket.State
-	all := at.take(p, w, g, &room)
+	all := at.loadGroup(p, w, g, &room)
 	if ledger == "" {
 		all.Refill(c.now, 0)
-		put(w, all.States)
-		if at.asNew(p, g, &all, c.now) {
+		storeStates(w, all.States)
+		if at.isUnused(p, g, &all, c.now) {
 			return "nothing"
 		}
 	}

@@ -251,9 +251,9 @@ func TestExportWithoutEntries(t *testing.T) {
 	}
 }
 
-// TestEntriesTravel: whatever happens to two tables, the highest entry is at both in the end, a slot's limits are always by the entry of
+// TestEntriesAreReplicated: whatever happens to two tables, the highest entry is at both in the end, a slot's limits are always by the entry of
 // its key, and only what was not returned by Unsaved is new.
-func TestEntriesTravel(t *testing.T) {
+func TestEntriesAreReplicated(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		ls := NewLimits(1000)
 		var tables []*Table

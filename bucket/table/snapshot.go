@@ -9,23 +9,24 @@ import (
 	"github.com/drossel-dev/drossel/bucket/wire"
 )
 
-// Batch is some groups of a partition, as they were at a time.
+// A Batch is a snapshot of some groups of a partition.
 type Batch struct {
-	// Partition is theirs.
+	// Partition is the partition that the groups belong to.
 	Partition int
-	// Wall is that time, by the wall clock of the node that has written it.
+	// Wall is the time of the snapshot, on the wall clock of the node that took it.
 	Wall time.Time
-	// Blob has the groups, for Import. A group that is in two batches is that of the later one.
+	// Blob contains the groups, in the format of Export. If a group is in two batches, the later
+	// one applies.
 	Blob []byte
 }
 
-// SnapshotReservations returns the request IDs of a partition, and the reservations of its durable groups.
-// wall is the wall time of now.
+// SnapshotReservations returns the request IDs of a partition, and the reservations of its durable
+// groups. wall is the wall time of now.
 func (t *Table) SnapshotReservations(part int, now bucket.Instant, wall time.Time) Batch {
 	p := &t.parts[part]
 	p.mu.Lock()
 	ids := slices.DeleteFunc(p.bookings().ids(nil), func(id bucket.ID) bool {
-		b := p.bookings().opened(id.Lo)
+		b := p.bookings().lookup(id.Lo)
 		return b != nil && !b.group.durable
 	})
 	p.mu.Unlock()
@@ -33,7 +34,7 @@ func (t *Table) SnapshotReservations(part int, now bucket.Instant, wall time.Tim
 	return Batch{part, wall, blob}
 }
 
-// HasReservations reports whether the batch is one of SnapshotReservations, and not empty.
+// HasReservations reports whether b is a non-empty result of SnapshotReservations.
 func (b Batch) HasReservations() bool {
 	r := wire.New(b.Blob, ErrBlob)
 	if r.Byte(); r.Byte() == 1 {

@@ -1,0 +1,161 @@
+package table
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
+)
+
+// The kinds of reservation record in a blob. A value of bookingOpen or more also refers to the
+// reservation's limits.
+const (
+	bookingGone uint64 = iota // the reservation no longer exists
+	bookingDone               // it was settled, or an attempt was dropped
+	bookingOpen
+)
+
+const bookingInFlight byte = 1 << 7 // flag in the state byte
+
+// maxTries bounds the attempts of an imported reservation.
+const maxTries = 1 << 10
+
+// writeBooking writes the current state of a reservation number.
+func (x *exporter) writeBooking(bs *bookings, number uint64) {
+	if bs == nil {
+		return
+	}
+	b, until := bs.open[number], bs.done[number]
+	switch {
+	case b != nil:
+		for _, r := range b.raises {
+			x.writeRaise(number, b, &r)
+		}
+		x.writeOpenBooking(number, b)
+	case until >= secondOf(x.now):
+		x.writeBookingHead(bookingDone, number)
+		x.blob = binary.AppendUvarint(x.blob, uint64(until-secondOf(x.now)))
+	default:
+		x.writeBookingHead(bookingGone, number)
+	}
+}
+
+// raiseMark is the number, and the upper half of the key, under which a raise is exported. A raise
+// is written as a reservation with the amounts from before it, just ahead of the real one. Older
+// nodes see an expired reservation of a key that does not exist.
+const raiseMark = 0x7261697365730000
+
+func (x *exporter) writeRaise(number uint64, b *reservation, r *raise) {
+	before := r.before
+	before.cost, before.perLimit = before.costIn(b.group)
+	before.id, before.group = bucket.ID{Hi: raiseMark, Lo: number}, b.group
+	before.taken, before.validUntil, before.tries = r.at, x.now, []uint64{r.try}
+	x.writeOpenBooking(raiseMark, &before)
+}
+
+func (x *exporter) writeBookingHead(kind, number uint64) {
+	x.blob = binary.AppendUvarint(x.blob, kind<<kindBits|blobBooking)
+	x.blob = binary.BigEndian.AppendUint64(x.blob, number)
+}
+
+func (x *exporter) writeOpenBooking(number uint64, b *reservation) {
+	x.writeHead(b.group, blobBooking, bookingOpen)
+	x.blob = binary.BigEndian.AppendUint64(x.blob, number)
+	id := b.id.Bytes()
+	x.blob = append(x.blob, id[:]...)
+	state := byte(b.state)
+	if b.inFlight {
+		state |= bookingInFlight
+	}
+	x.blob = append(x.blob, state, byte(len(b.perLimit)))
+	x.blob = binary.AppendUvarint(x.blob, uint64(b.cost))
+	for _, cost := range b.perLimit {
+		x.blob = binary.AppendUvarint(x.blob, uint64(cost))
+	}
+	for _, d := range [...]bucket.Instant{x.now - b.taken, b.expires - x.now, b.validUntil - x.now} {
+		x.blob = binary.AppendUvarint(x.blob, uint64(max(d, 0)))
+	}
+	x.blob = binary.AppendUvarint(x.blob, uint64(len(b.tries)))
+	for _, try := range b.tries {
+		x.blob = binary.BigEndian.AppendUint64(x.blob, try)
+	}
+}
+
+// readBooking reads a reservation record and applies it.
+func (in *importer) readBooking(kind uint64) {
+	switch kind {
+	case bookingGone, bookingDone:
+		number, until := in.Uint64(), uint64(0)
+		if kind == bookingDone {
+			until = min(in.Uvarint(), maxRemembered)
+		}
+		if in.Err() != nil {
+			return
+		}
+		in.p.mu.Lock()
+		defer in.p.mu.Unlock()
+		bs := in.table.ensureBookings(in.p)
+		if bs.remove(number); kind == bookingDone {
+			if bs.mayBeID(time.Duration(until) * time.Second) {
+				bs.addID(number)
+			}
+			bs.remember(number, in.now+bucket.Instant(until)*bucket.Instant(time.Second)-bucket.Instant(clockSlack))
+		}
+	default:
+		in.readOpenBooking(kind - bookingOpen)
+	}
+}
+
+// maxRemembered bounds how many seconds an imported done number is remembered.
+const maxRemembered = 1 << 20
+
+func (in *importer) readOpenBooking(limits uint64) {
+	ref := in.readLimitsRef(limits)
+	number := in.Uint64()
+	b := &reservation{id: in.id(), group: ref.group}
+	state, numCosts := in.Byte(), int(in.Byte())
+	b.state, b.inFlight = booking.State(state&^bookingInFlight), state&bookingInFlight != 0
+	validState := b.state >= booking.Held && b.state <= booking.Begun
+	if in.Err() == nil && (!validState || numCosts != 0 && numCosts != len(ref.limits)) {
+		in.Fail("invalid reservation with state %d and %d costs", state, numCosts)
+	}
+	b.cost = in.UpTo(bucket.MaxTokens)
+	for ; numCosts > 0 && in.Err() == nil; numCosts-- {
+		b.perLimit = append(b.perLimit, in.UpTo(bucket.MaxTokens))
+	}
+	now := int64(in.now)
+	b.taken = bucket.Instant(in.Before(now))
+	b.expires, b.validUntil = bucket.Instant(in.After(now)), bucket.Instant(in.After(now))
+	tries := in.UpTo(maxTries)
+	for ; tries > 0 && in.Err() == nil; tries-- {
+		b.tries = append(b.tries, in.Uint64())
+	}
+	if in.Err() != nil {
+		return
+	}
+	if number == raiseMark && b.id.Hi == raiseMark {
+		if len(b.tries) == 1 && len(in.raises) < maxRaises {
+			in.raises = append(in.raises, raise{b.tries[0], b.taken, *b})
+		}
+		return
+	}
+	b.raises = slices.DeleteFunc(in.raises, func(r raise) bool {
+		return r.before.id.Lo != number || r.before.group != b.group
+	})
+	in.raises = nil
+	in.groups++
+	in.p.mu.Lock()
+	defer in.p.mu.Unlock()
+	bs := in.table.ensureBookings(in.p)
+	bs.remove(number)
+	b.isCheck = b.expires <= in.now && !b.autoRefunds() && bs.mayBeID(time.Duration(b.validUntil-in.now))
+	if ref.group == nil || !b.isCheck && !bs.hasRoom() {
+		in.missing, in.missingErr = in.missing+1, ErrFull
+		return
+	}
+	b.group.Pin()
+	bs.add(number, b)
+	bs.schedule(b)
+}

@@ -1,0 +1,180 @@
+package table
+
+import (
+	"slices"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
+)
+
+// A reservation records what has been consumed from one group for one request.
+type reservation struct {
+	id         bucket.ID // of the key
+	group      *Group    // the limits that the amounts refer to; pinned
+	cost       int64     // tokens booked; the maximum of perLimit, if that is set
+	perLimit   []int64   // tokens booked per limit; nil if cost applies to all
+	state      booking.State
+	inFlight   bool
+	isCheck    bool           // an idempotent check of several keys, which uses the memory for request IDs
+	tries      []uint64       // attempts that rely on it
+	raises     []raise        // the most recent increases
+	taken      bucket.Instant // when it was first booked
+	expires    bucket.Instant // when it is refunded, if autoRefunds
+	validUntil bucket.Instant // when it can no longer be settled
+}
+
+// autoRefunds reports whether the reservation is refunded when it expires.
+func (b *reservation) autoRefunds() bool { return b.state == booking.Held || b.inFlight }
+
+// extend applies the state, deadlines and attempt of r, but not its cost.
+func (b *reservation) extend(r *booking.Request, now bucket.Instant) {
+	b.state = max(b.state, r.State)
+	b.expires = max(b.expires, now+bucket.Instant(r.Life))
+	b.validUntil = max(b.validUntil, now+bucket.Instant(r.Valid))
+	try := r.Try
+	if len(b.tries) >= maxDistinctTries && !slices.Contains(b.tries, try) {
+		try = 0
+	}
+	if !slices.Contains(b.tries, try) {
+		b.tries = append(b.tries, try)
+	}
+}
+
+// bookAtLeast raises the booked amounts to at least the given cost, which refers to the limits of
+// g.
+func (b *reservation) bookAtLeast(g *Group, cost int64, perLimit []int64) {
+	switch old := b.group; {
+	case old == nil:
+		g.Pin()
+		b.group = g
+	case old != g:
+		next := b.groupWith(g, cost, perLimit)
+		if b.cost, b.perLimit = b.costIn(next); next != g {
+			g, perLimit = next, next.costsFrom(g, expandCosts(g, cost, perLimit))
+		}
+		b.group = next
+		old.Release()
+	}
+	if b.perLimit == nil && len(perLimit) == 0 {
+		b.cost = max(b.cost, cost)
+		return
+	}
+	all := expandCosts(g, b.cost, b.perLimit)
+	for i, cost := range expandCosts(g, cost, perLimit) {
+		all[i] = max(all[i], cost)
+	}
+	b.cost, b.perLimit = slices.Max(all), all
+}
+
+// groupWith returns a pinned group that can hold both the booked amounts and a cost for g. That is
+// g, unless tokens are booked for a limit that g does not have. Such a limit may be restored, and
+// must not be charged again then.
+func (b *reservation) groupWith(g *Group, cost int64, perLimit []int64) *Group {
+	var limits []bucket.Limit
+	for i, j := range g.sourceIndexes(b.group) {
+		if j < 0 && g.tagged && (b.perLimit == nil && b.cost > 0 || b.perLimit != nil && b.perLimit[i] > 0) {
+			limits = append(limits, b.group.limits[i])
+		}
+	}
+	if limits == nil {
+		g.Pin()
+		return g
+	}
+	booked := b.costsIn(g)
+	for j, cost := range expandCosts(g, cost, perLimit) {
+		if cost > 0 || booked[j] > 0 {
+			limits = append(limits, g.limits[j])
+		}
+	}
+	both, err := g.interner.intern(limits[max(len(limits)-MaxStates, 0):], g.entry, origin{})
+	if err != nil {
+		panic(err) // they were interned before
+	}
+	return both
+}
+
+// costIn returns the booked amounts in the order of the limits of g.
+func (b *reservation) costIn(g *Group) (cost int64, perLimit []int64) {
+	if b.group == g || b.group.sameOrder(g) && len(b.group.limits) == len(g.limits) {
+		return b.cost, b.perLimit
+	}
+	all := b.costsIn(g)
+	return slices.Max(all), all
+}
+
+// costsIn returns a new slice with the booked amount for each limit of g.
+func (b *reservation) costsIn(g *Group) []int64 {
+	return g.costsFrom(b.group, expandCosts(b.group, b.cost, b.perLimit))
+}
+
+// amounts returns the booked amounts for the limits of g, followed by those for other limits.
+func (b *reservation) amounts(g *Group) booking.Amounts {
+	others, booked := make(map[uint64]int64), b.costsIn(b.group)
+	for i, j := range g.sourceIndexes(b.group) {
+		if j < 0 {
+			others[b.group.limits[i].Tag] = booked[i]
+		}
+	}
+	return booking.AmountsWith(b.costsIn(g), others)
+}
+
+// costsFrom converts costs for the limits of src into exactly one cost for each limit of g. The
+// result may alias the argument.
+func (g *Group) costsFrom(src *Group, perLimit []int64) []int64 {
+	perLimit = g.mapCosts(src, perLimit)
+	if len(perLimit) == len(g.limits) {
+		return perLimit
+	}
+	all := make([]int64, len(g.limits)) // untagged limits correspond by position
+	copy(all, perLimit)
+	return all
+}
+
+// expandCosts returns a new slice with one cost for each limit of g.
+func expandCosts(g *Group, cost int64, perLimit []int64) []int64 {
+	if len(perLimit) > 0 {
+		return slices.Clone(perLimit)
+	}
+	return slices.Repeat([]int64{cost}, len(g.limits))
+}
+
+// diff returns by how much a cost exceeds the booked amounts, and by how much it falls short of
+// them.
+func (b *reservation) diff(
+	g *Group, cost int64, perLimit []int64,
+) (more int64, moreEach []int64, less int64, lessEach []int64) {
+	booked, bookedEach := b.costIn(g)
+	if len(perLimit) == 1 && len(g.limits) == 1 { // avoid allocating
+		cost, perLimit = perLimit[0], nil
+	}
+	if len(perLimit) == 0 && bookedEach == nil {
+		return max(cost-booked, 0), nil, max(booked-cost, 0), nil
+	}
+	moreEach, lessEach = expandCosts(g, cost, perLimit), expandCosts(g, booked, bookedEach)
+	for i, old := range lessEach {
+		moreEach[i], lessEach[i] = max(moreEach[i]-old, 0), max(old-moreEach[i], 0)
+	}
+	return slices.Max(moreEach), moreEach, slices.Max(lessEach), lessEach
+}
+
+// reduce records that a part of the booked amounts has been refunded.
+func (b *reservation) reduce(g *Group, less int64, perLimit []int64) {
+	all := b.costsIn(b.group)
+	for i, less := range b.group.costsFrom(g, expandCosts(g, less, perLimit)) {
+		all[i] -= less
+	}
+	b.cost, b.perLimit = slices.Max(all), all
+}
+
+// keep returns the given costs, with the booked amount substituted for each limit whose bit is set
+// in mask.
+func (b *reservation) keep(g *Group, mask uint16, cost int64, perLimit []int64) (int64, []int64) {
+	all := expandCosts(g, cost, perLimit)
+	booked, bookedEach := b.costIn(g)
+	for i, cost := range expandCosts(g, booked, bookedEach) {
+		if mask&(1<<i) != 0 {
+			all[i] = cost
+		}
+	}
+	return slices.Max(all), all
+}

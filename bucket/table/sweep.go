@@ -1,0 +1,157 @@
+package table
+
+import (
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+)
+
+// slabWithRoom returns the slab for groups with that number of states, and whether it has room for
+// the key id. It grows the slab while the memory bound allows. After that it sweeps unused groups,
+// fills the slab beyond its usual load, and finally evicts groups of deleted policies. It may move
+// other slots, which invalidates slices that refer to them.
+func (t *Table) slabWithRoom(p *partition, id bucket.ID, states int, now bucket.Instant) (*slab, bool) {
+	s := p.slab(states)
+	if s == nil {
+		return t.newSlab(p, id, states, now)
+	}
+	if (s.used+1)*5 <= s.slots*4 || t.grow(s) {
+		return s, true
+	}
+	if s.failedInserts++; s.failedInserts > s.slots/sweepShare || now-s.swept >= sweepInterval {
+		t.sweep(p, s, now)
+	}
+	return s, s.hasRoom() || t.evictDeleted(p, s, id, now) && (s.hasRoom() || t.grow(s))
+}
+
+// hasRoom reports whether one more slot fits into a slab that cannot grow.
+func (s *slab) hasRoom() bool { return (s.used+1)*16 <= s.slots*15 }
+
+func (t *Table) grow(s *slab) bool { return t.resize(s, s.slots+max(s.slots/2, minSlots)) }
+
+// newSlab creates the slab for groups with that number of states, if the memory bound allows.
+func (t *Table) newSlab(p *partition, id bucket.ID, states int, now bucket.Instant) (*slab, bool) {
+	s := &slab{stride: headWords + states*stateWords}
+	if !t.resize(s, minSlots) {
+		if !t.evictDeleted(p, nil, id, now) || !t.resize(s, minSlots) {
+			return nil, false
+		}
+	}
+	if states == 1 {
+		p.single = s
+		return s, true
+	}
+	for len(p.multi) < states-1 {
+		p.multi = append(p.multi, nil)
+	}
+	p.multi[states-2] = s
+	return s, true
+}
+
+// A slab that cannot grow is swept after inserts into 1/sweepShare of its slots were attempted, or
+// after sweepInterval. In a flood of new keys, each key then pays for visiting sweepShare slots
+// rather than for a whole sweep.
+const (
+	sweepShare    = 8
+	sweepInterval = bucket.Instant(time.Second)
+)
+
+// resize changes the capacity of a slab, and reports whether the memory bound allowed it.
+func (t *Table) resize(s *slab, slots int) bool {
+	delta := int64(slots-s.slots) * int64(s.stride) * wordBytes
+	if t.bytes.Add(delta) > t.maxBytes && delta > 0 {
+		t.bytes.Add(-delta)
+		return false
+	}
+	*s = s.resized(slots)
+	return true
+}
+
+// sweep removes the groups of s that have no usage at now, except for those in their grace period.
+func (t *Table) sweep(p *partition, s *slab, now bucket.Instant) (removed int) {
+	s.failedInserts, s.swept = 0, now
+	grace := t.currentGrace()
+	removed, kept := t.sweepUnused(p, s, now, grace)
+	shorter := kept.cutoff(s.slots / graceShare)
+	if s.used-kept.total() < s.slots/2 { // returning keys will find room, so no grace is needed
+		shorter = 0
+	}
+	if shorter < grace {
+		more, _ := t.sweepUnused(p, s, now, shorter)
+		removed += more
+	}
+	return removed
+}
+
+// sweepUnused removes the groups of s that have no usage at now and were not used within grace.
+func (t *Table) sweepUnused(p *partition, s *slab, now, grace bucket.Instant) (removed int, kept ageHistogram) {
+	for i := 0; i < s.slots; {
+		slot := s.at(i)
+		if slot[metaWord] != 0 {
+			g := t.groupOf(slot)
+			if isHot(slot[metaWord]) {
+				t.coolIfIdle(p, slot, g, now)
+			}
+			if !isHot(slot[metaWord]) && !p.hasPendingChange(slot) && !t.usesInactive(p, slot, now) &&
+				!t.inGrace(p, slot, g, now, grace, &kept) && t.dropIfNew(p, slot, g, now) {
+				t.dropInactive(p, slot)
+				s.remove(i) // another slot may have shifted to i, so do not advance
+				g.Release()
+				removed++
+				continue
+			}
+		}
+		i++
+	}
+	return removed, kept
+}
+
+// dropIfNew reports whether a group is equivalent to a new one, and if so frees all its log
+// entries. Otherwise it frees only the expired ones.
+func (t *Table) dropIfNew(p *partition, slot []uint64, g *Group, now bucket.Instant) bool {
+	if slot[metaWord]&heldFlag != 0 {
+		if t.refill(p, slot, g, now); slot[metaWord]&heldFlag != 0 {
+			return false
+		}
+	}
+	if g.plain && !p.loss.known { // the common case
+		return load(slot, 0).IsFull(&g.limits[0], now)
+	}
+	var buf [MaxStates]bucket.State
+	s := t.loadGroup(p, slot, g, &buf)
+	if t.isUnused(p, g, &s, now) {
+		s.Drop()
+		return true
+	}
+	if g.logs > 0 {
+		s.Refill(now, 0)
+		storeStates(slot, s.States)
+	}
+	return false
+}
+
+// Sweep removes the groups that have no usage at now from a partition, open or closed, and returns
+// their number. It also shrinks sparse slabs. It holds the partition's lock for about 10 ns per
+// slot.
+func (t *Table) Sweep(part int, now bucket.Instant) (removed int) {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	removed = t.shrink(p, now)
+	t.accountLog(p)
+	t.pruneHistories(p, now, false)
+	p.bookings().expireDone(now)
+	t.expireTombstones(p, now)
+	return removed
+}
+
+// shrink sweeps all slabs of a partition, and shrinks those that are less than a quarter full.
+func (t *Table) shrink(p *partition, now bucket.Instant) (removed int) {
+	p.eachSlab(func(s *slab) {
+		removed += t.sweep(p, s, now)
+		if s.slots > minSlots && s.used*4 < s.slots {
+			t.resize(s, max(minSlots, s.used*2))
+		}
+	})
+	return removed
+}
