@@ -13,13 +13,13 @@ import (
 	"github.com/drossel-dev/drossel/bucket/booking"
 )
 
-// verbs are what is said of a reservation as the script calls it.
-var verbs = map[booking.Verb]string{booking.Ask: "ask", booking.Settle: "settle", booking.Drop: "drop"}
+// verbNames maps reservation verbs to their names in the script.
+var verbNames = map[booking.Verb]string{booking.Ask: "ask", booking.Settle: "settle", booking.Drop: "drop"}
 
-// asks says whether a Book takes only what fits.
-func (a *Ask) asks() bool { return a.Booking.Verb == booking.Ask && !a.Booking.Granted }
+// isConditional reports whether a Book consumes its costs only if they fit.
+func (a *Ask) isConditional() bool { return a.Booking.Verb == booking.Ask && !a.Booking.Granted }
 
-// appendBooking appends what the script has to know of a reservation.
+// appendBooking appends the script arguments that describe a.Booking.
 func (a *Ask) appendBooking(args []string) []string {
 	b := &a.Booking
 	granted, keep := "0", make([]byte, len(a.Limits))
@@ -29,13 +29,13 @@ func (a *Ask) appendBooking(args []string) []string {
 	for i := range keep {
 		keep[i] = '0' + byte(b.Keep>>i&1)
 	}
-	verb := verbs[b.Verb]
+	verb := verbNames[b.Verb]
 	if b.Verb == booking.Settle && b.Charge {
 		verb = "charge"
 	}
-	whole := func(d time.Duration) string { return strconv.FormatInt(int64(d/time.Microsecond), 10) }
-	return append(args, verb, fmt.Sprintf("%016x", b.Number), fmt.Sprintf("%016x", b.Try), strconv.Itoa(int(b.State)), whole(b.Life), whole(b.Valid),
-		granted, string(keep), optionalNumber(b.Alias))
+	formatMicros := func(d time.Duration) string { return strconv.FormatInt(int64(d/time.Microsecond), 10) }
+	return append(args, verb, fmt.Sprintf("%016x", b.Number), fmt.Sprintf("%016x", b.Try), strconv.Itoa(int(b.State)),
+		formatMicros(b.Life), formatMicros(b.Valid), granted, string(keep), optionalNumber(b.Alias))
 }
 
 // optionalNumber formats the number of a request for the script. 0 is the empty string.
@@ -47,28 +47,30 @@ func optionalNumber(number uint64) string {
 }
 
 const (
-	// numberSlack is for how much longer than it is valid a number is known, because clocks differ.
+	// numberSlack is how long a reservation number is remembered beyond its validity, to allow for
+	// clock skew.
 	numberSlack = time.Minute
-	// droppedFor is for how long it is known that an attempt was dropped.
-	droppedFor = time.Minute
-	// mostTries is how many attempts for a reservation are told apart. With more it is not undone.
-	mostTries = 30
+	// droppedTTL is how long a dropped attempt is remembered.
+	droppedTTL = time.Minute
+	// maxTries bounds the attempts tracked per reservation. A reservation with more cannot be
+	// undone.
+	maxTries = 30
 	// mostRaises bounds the raises of a reservation. The oldest are forgotten.
-	mostRaises = 8
+	maxRaises = 8
 )
 
-// booked is what a Memory knows of the number of a reservation, or of an attempt.
-type booked struct {
-	number uint64
-	state  booking.State
-	till   bucket.Instant // when it is forgotten
-	ends   bucket.Instant // when it comes back if it is still held
-	taken  bucket.Instant
-	tries  []uint64
-	costs  map[uint64]int64 // by the tags of limits
-	raises []raise          // oldest first
+// A reservation is a Memory's record of a reservation number, or of a dropped attempt.
+type reservation struct {
+	number   uint64
+	state    booking.State
+	expires  bucket.Instant // when the record is deleted
+	holdEnds bucket.Instant // when the tokens are refunded, if they are still only held
+	taken    bucket.Instant
+	tries    []uint64
+	costs    map[uint64]int64 // by limit tag
+	raises   []raise          // oldest first
 	// before is the reservation before its last attempt, lastTry. It is nil if there is no attempt to undo.
-	before  *booked
+	before  *reservation
 	lastTry uint64
 }
 
@@ -78,36 +80,37 @@ type raise struct {
 	before map[uint64]int64 // the costs until then
 }
 
-// withStoredLimits completes a Book without limits. It returns nil if the group does not exist.
+// withStoredLimits returns a copy of a Book without limits that uses the stored limits. It returns
+// nil if the group does not exist.
 func (m *Memory) withStoredLimits(a *Ask) *Ask {
-	k := m.groups[a.Key()]
-	if k == nil {
+	g := m.groups[a.Key()]
+	if g == nil {
 		return nil
 	}
 	with := *a
-	with.Limits, with.Costs, with.Booking.Keep = k.Limits, make([]int64, len(k.Limits)), math.MaxUint16
+	with.Limits, with.Costs, with.Booking.Keep = g.Limits, make([]int64, len(g.Limits)), math.MaxUint16
 	return &with
 }
 
-// lower refunds what a reservation has above some costs, the latest tokens first. That includes limits
-// that are inactive.
-func (k *kept) lower(now bucket.Instant, b *booked, to map[uint64]int64) {
+// lower reduces a reservation to the given costs by tag, and refunds the excess, newest tokens
+// first. It also refunds inactive limits.
+func (g *groupState) lower(now bucket.Instant, b *reservation, to map[uint64]int64) {
 	for _, r := range slices.Backward(append([]raise{{at: b.taken}}, b.raises...)) {
-		back := make(map[uint64]int64)
+		refunds := make(map[uint64]int64)
 		for tag, cost := range b.costs {
 			b.costs[tag] = min(cost, max(to[tag], r.before[tag]))
-			back[tag] = cost - b.costs[tag]
+			refunds[tag] = cost - b.costs[tag]
 		}
-		if costs := costsOf(k.inactive.Limits, back); len(costs) > 0 && slices.Max(costs) > 0 {
-			k.inactive.FollowRefund(k.inactive.Limits, costs, now, r.at)
+		if costs := costsOf(g.inactive.Limits, refunds); len(costs) > 0 && slices.Max(costs) > 0 {
+			g.inactive.FollowRefund(g.inactive.Limits, costs, now, r.at)
 		}
-		if costs := costsOf(k.Limits, back); slices.Max(costs) > 0 {
-			k.giveBackActive(now, r.at, costs)
+		if costs := costsOf(g.Limits, refunds); slices.Max(costs) > 0 {
+			g.refundActive(now, r.at, costs)
 		}
 	}
 }
 
-// costsOf returns costs by tag in the order of some limits.
+// costsOf returns the costs in byTag in the order of limits.
 func costsOf(limits []bucket.Limit, byTag map[uint64]int64) []int64 {
 	costs := make([]int64, len(limits))
 	for i := range costs {
@@ -116,84 +119,87 @@ func costsOf(limits []bucket.Limit, byTag map[uint64]int64) []int64 {
 	return costs
 }
 
-// secondAfter rounds an instant up to a whole second.
+// secondAfter returns at+life, rounded up to a whole second.
 func secondAfter(at bucket.Instant, life time.Duration) bucket.Instant {
 	const second = bucket.Instant(time.Second)
 	return (at + bucket.Instant(life.Truncate(time.Microsecond)) + second - 1) / second * second
 }
 
-// endBookings gives back what was held until now, and forgets the numbers whose time is over. It says whether something came back.
-func (k *kept) endBookings(now bucket.Instant) bool {
-	if k.soonest > now {
+// expireReservations refunds expired holds and deletes expired records. It reports whether a hold
+// has expired.
+func (g *groupState) expireReservations(now bucket.Instant) bool {
+	if g.nextExpiry > now {
 		return false
 	}
-	var over []*booked
-	k.soonest = lastInstant
-	for number, b := range k.booked {
-		next := b.till
+	var expired []*reservation
+	g.nextExpiry = lastInstant
+	for number, b := range g.reservations {
+		next := b.expires
 		if b.state == booking.Held {
-			next = min(next, b.ends)
+			next = min(next, b.holdEnds)
 		}
 		if next > now {
-			k.soonest = min(k.soonest, next)
+			g.nextExpiry = min(g.nextExpiry, next)
 			continue
 		}
-		if delete(k.booked, number); b.state == booking.Held && b.ends <= now {
-			over = append(over, b)
+		if delete(g.reservations, number); b.state == booking.Held && b.holdEnds <= now {
+			expired = append(expired, b)
 		}
 	}
-	slices.SortFunc(over, func(a, b *booked) int { return cmp.Or(cmp.Compare(a.taken, b.taken), cmp.Compare(a.number, b.number)) })
-	for _, b := range over {
-		k.lower(now, b, nil)
+	slices.SortFunc(expired, func(a, b *reservation) int {
+		return cmp.Or(cmp.Compare(a.taken, b.taken), cmp.Compare(a.number, b.number))
+	})
+	for _, b := range expired {
+		g.lower(now, b, nil)
 	}
-	return len(over) > 0
+	return len(expired) > 0
 }
 
 const lastInstant = bucket.Instant(math.MaxInt64)
 
-// bookedOf returns what a reservation has of each limit.
-func (k *kept) bookedOf(b *booked) []int64 {
+// bookedCosts returns the amount that b has reserved of each limit. b may be nil.
+func (g *groupState) bookedCosts(b *reservation) []int64 {
 	if b == nil {
-		return make([]int64, len(k.Limits))
+		return make([]int64, len(g.Limits))
 	}
-	return costsOf(k.Limits, b.costs)
+	return costsOf(g.Limits, b.costs)
 }
 
-// book does what is said of a reservation, and says whether something has changed.
-func (k *kept) book(now bucket.Instant, a *Ask, r *Reply) bool {
-	how := &a.Booking
-	b := k.booked[how.Number]
-	isDone := b != nil && b.state == booking.Settled
+// book applies a.Booking and reports whether the group has changed.
+func (g *groupState) book(now bucket.Instant, a *Ask, r *Reply) bool {
+	req := &a.Booking
+	b := g.reservations[req.Number]
+	settled := b != nil && b.state == booking.Settled
 	switch {
-	case how.Verb == booking.Drop:
-		k.drop(now, how, b)
-		k.refill(now)
-		k.resumeDraining(now, how.Try)
+	case req.Verb == booking.Drop:
+		g.drop(now, req, b)
+		g.refill(now)
+		g.resumeDraining(now, req.Try)
 		r.Decision.Allowed = true
 		return true
-	case b == nil && how.Alias != 0 && k.booked[how.Alias] != nil:
+	case b == nil && req.Alias != 0 && g.reservations[req.Alias] != nil:
 		r.Aliased = true
 		return false
-	case isDone && how.Verb == booking.Ask && how.State == booking.Settled: // it was admitted before
-		if r.Decision.Allowed = true; a.asks() {
-			k.refill(now)
-			r.Decision, r.Which = k.LookEach(now, 0, make([]int64, len(k.Limits)))
+	case settled && req.Verb == booking.Ask && req.State == booking.Settled: // a retry of an admitted request
+		if r.Decision.Allowed = true; a.isConditional() {
+			g.refill(now)
+			r.Decision, r.Which = g.LookEach(now, 0, make([]int64, len(g.Limits)))
 		}
 		return false
-	case isDone, how.Verb == booking.Ask && k.booked[how.Try] != nil:
+	case settled, req.Verb == booking.Ask && g.reservations[req.Try] != nil:
 		r.Gone = true
 		return false
-	case how.Verb == booking.Settle:
-		k.settle(now, a, b)
+	case req.Verb == booking.Settle:
+		g.settle(now, a, b)
 		r.Decision.Allowed = true
 		return true
 	}
-	return k.ask(now, a, b, r)
+	return g.reserve(now, a, b, r)
 }
 
-// refundUnused refunds what a reservation has above the costs of its settlement.
-func (k *kept) refundUnused(now bucket.Instant, a *Ask) {
-	b := k.booked[a.Booking.Number]
+// refundUnused refunds the part of a reservation that exceeds the costs of its settlement.
+func (g *groupState) refundUnused(now bucket.Instant, a *Ask) {
+	b := g.reservations[a.Booking.Number]
 	if b == nil || b.state == booking.Settled {
 		return
 	}
@@ -203,110 +209,112 @@ func (k *kept) refundUnused(now bucket.Instant, a *Ask) {
 			to[l.Tag] = a.Costs[j]
 		}
 	}
-	k.lower(now, b, to)
+	g.lower(now, b, to)
 }
 
-// settle has exactly the costs booked, for good.
-func (k *kept) settle(now bucket.Instant, a *Ask, b *booked) {
-	k.refundUnused(now, a)
-	more := k.costs(a)
-	for i, is := range k.bookedOf(b) {
-		j := slices.IndexFunc(a.Limits, func(l bucket.Limit) bool { return l.Tag == k.Limits[i].Tag })
-		if more[i] = max(more[i]-is, 0); b != nil && j >= 0 && a.Booking.Keep&(1<<j) != 0 {
-			more[i] = 0
+// settle makes a.Costs the final costs of a reservation, refunding or charging the difference.
+func (g *groupState) settle(now bucket.Instant, a *Ask, b *reservation) {
+	g.refundUnused(now, a)
+	extra := g.costs(a)
+	for i, have := range g.bookedCosts(b) {
+		j := slices.IndexFunc(a.Limits, func(l bucket.Limit) bool { return l.Tag == g.Limits[i].Tag })
+		if extra[i] = max(extra[i]-have, 0); b != nil && j >= 0 && a.Booking.Keep&(1<<j) != 0 {
+			extra[i] = 0
 		}
 	}
-	k.refill(now)
-	if slices.Max(more) > 0 {
-		k.beforeCharge(now, a, more)
-		k.free(now)
-		k.Charge(now, 0, more)
+	g.refill(now)
+	if slices.Max(extra) > 0 {
+		g.beforeCharge(now, a, extra)
+		g.recordHeadroom(now)
+		g.Charge(now, 0, extra)
 	}
-	k.finish(now, b, a.Booking.Number, a.Booking.Valid)
+	g.finish(now, b, a.Booking.Number, a.Booking.Valid)
 }
 
-// drop undoes one attempt. If no other relies on the reservation, all comes back.
-func (k *kept) drop(now bucket.Instant, how *booking.Request, b *booked) {
-	k.finish(now, k.booked[how.Try], how.Try, droppedFor)
+// drop undoes one attempt. If no other attempt relies on the reservation, it is refunded in full.
+func (g *groupState) drop(now bucket.Instant, req *booking.Request, b *reservation) {
+	g.finish(now, g.reservations[req.Try], req.Try, droppedTTL)
 	if b == nil || b.state == booking.Settled {
 		return
 	}
-	if b.tries = slices.DeleteFunc(b.tries, func(try uint64) bool { return try == how.Try }); len(b.tries) == 0 {
-		delete(k.booked, b.number)
-		k.lower(now, b, nil)
-	} else if was := b.before; was != nil && b.lastTry == how.Try {
-		k.lower(now, b, was.costs)
-		b.costs, b.state, b.ends, b.before = was.costs, was.state, was.ends, nil
-		k.soonest = min(k.soonest, b.ends)
+	if b.tries = slices.DeleteFunc(b.tries, func(try uint64) bool { return try == req.Try }); len(b.tries) == 0 {
+		delete(g.reservations, b.number)
+		g.lower(now, b, nil)
+	} else if prev := b.before; prev != nil && b.lastTry == req.Try {
+		g.lower(now, b, prev.costs)
+		b.costs, b.state, b.holdEnds, b.before = prev.costs, prev.state, prev.holdEnds, nil
+		g.nextExpiry = min(g.nextExpiry, b.holdEnds)
 	}
 }
 
-// ask has at least the costs booked. All that is missing is taken, or nothing.
-func (k *kept) ask(now bucket.Instant, a *Ask, b *booked, r *Reply) bool {
-	how, asked := &a.Booking, k.costs(a)
-	if b != nil && how.IsCheck() { // its repetition is not charged to limits that were added meanwhile
+// reserve raises a reservation to at least a.Costs. It consumes either the whole difference or
+// nothing, and reports whether the group has changed.
+func (g *groupState) reserve(now bucket.Instant, a *Ask, b *reservation, r *Reply) bool {
+	req, asked := &a.Booking, g.costs(a)
+	if b != nil && req.IsCheck() { // a retry is not charged to limits that were added meanwhile
 		for i := range asked {
-			if b.costs[k.Limits[i].Tag] == 0 {
+			if b.costs[g.Limits[i].Tag] == 0 {
 				asked[i] = 0
 			}
 		}
 	}
-	if b != nil && how.Repeats() {
-		if asked = k.bookedOf(b); a.asks() {
+	if b != nil && req.Repeats() {
+		if asked = g.bookedCosts(b); a.isConditional() {
 			others := maps.Clone(b.costs)
-			for _, l := range k.Limits {
+			for _, l := range g.Limits {
 				delete(others, l.Tag)
 			}
 			r.Has = booking.AmountsWith(asked, others)
 		}
 	}
-	more := slices.Clone(asked)
-	for i, is := range k.bookedOf(b) {
-		more[i] = max(more[i]-is, 0)
+	extra := slices.Clone(asked)
+	for i, have := range g.bookedCosts(b) {
+		extra[i] = max(extra[i]-have, 0)
 	}
-	most := slices.Max(more)
-	k.refill(now)
-	if r.Decision.Allowed = true; a.asks() {
-		r.Decision, r.Which = k.LookEach(now, most, more)
+	maxCost := slices.Max(extra)
+	g.refill(now)
+	if r.Decision.Allowed = true; a.isConditional() {
+		r.Decision, r.Which = g.LookEach(now, maxCost, extra)
 	}
 	if !r.Decision.Allowed {
 		return false
 	}
-	if most > 0 {
-		k.beforeCharge(now, a, more)
-		if k.free(now); how.State < booking.Settled && k.flowing(more) > 0 { // refunds of it are exact if it is known what was free since now
-			k.notePast(now)
-			k.refunded = now
+	if maxCost > 0 {
+		g.beforeCharge(now, a, extra)
+		// An exact refund needs the history of the headroom from now on.
+		if g.recordHeadroom(now); req.State < booking.Settled && g.maxRefillingCost(extra) > 0 {
+			g.startPast(now)
+			g.lastRefund = now
 		}
-		if a.asks() {
-			r.Decision, r.Which = k.TakeEach(now, most, more)
+		if a.isConditional() {
+			r.Decision, r.Which = g.TakeEach(now, maxCost, extra)
 		} else {
-			k.Debit(now, most, more)
+			g.Debit(now, maxCost, extra)
 		}
 	}
 	switch {
-	case how.State == booking.Settled:
-		k.finish(now, b, how.Number, how.Valid)
+	case req.State == booking.Settled:
+		g.finish(now, b, req.Number, req.Valid)
 		return true
-	case b == nil && most == 0: // nothing is booked, as for a number that is not known
+	case b == nil && maxCost == 0: // an empty reservation needs no record
 		return false
 	case b == nil:
-		b = &booked{taken: now, costs: make(map[uint64]int64)}
-		k.know(b, how.Number)
-	case how.Try != 0 && !slices.Contains(b.tries, how.Try):
-		b.before, b.lastTry = &booked{costs: maps.Clone(b.costs), state: b.state, ends: b.ends}, how.Try
-	case most > 0:
+		b = &reservation{taken: now, costs: make(map[uint64]int64)}
+		g.addReservation(b, req.Number)
+	case req.Try != 0 && !slices.Contains(b.tries, req.Try):
+		b.before, b.lastTry = &reservation{costs: maps.Clone(b.costs), state: b.state, holdEnds: b.holdEnds}, req.Try
+	case maxCost > 0:
 		b.before = nil
 	}
-	if n := len(b.raises); most > 0 && now > b.taken && (n == 0 || now > b.raises[n-1].at) {
-		b.raises = append(b.raises[max(n+1-mostRaises, 0):], raise{now, maps.Clone(b.costs)})
+	if n := len(b.raises); maxCost > 0 && now > b.taken && (n == 0 || now > b.raises[n-1].at) {
+		b.raises = append(b.raises[max(n+1-maxRaises, 0):], raise{now, maps.Clone(b.costs)})
 	}
-	b.state = max(b.state, how.State)
-	b.ends = max(b.ends, secondAfter(now, how.Life))
-	b.till = max(b.till, secondAfter(now, how.Valid)+bucket.Instant(numberSlack))
-	if !slices.Contains(b.tries, how.Try) {
-		try := how.Try
-		if len(b.tries) >= mostTries {
+	b.state = max(b.state, req.State)
+	b.holdEnds = max(b.holdEnds, secondAfter(now, req.Life))
+	b.expires = max(b.expires, secondAfter(now, req.Valid)+bucket.Instant(numberSlack))
+	if !slices.Contains(b.tries, req.Try) {
+		try := req.Try
+		if len(b.tries) >= maxTries {
 			try = 0
 		}
 		if !slices.Contains(b.tries, try) {
@@ -314,26 +322,26 @@ func (k *kept) ask(now bucket.Instant, a *Ask, b *booked, r *Reply) bool {
 		}
 	}
 	for i, cost := range asked {
-		tag := k.Limits[i].Tag
+		tag := g.Limits[i].Tag
 		b.costs[tag] = max(b.costs[tag], cost)
 	}
-	k.soonest = min(k.soonest, b.ends, b.till)
+	g.nextExpiry = min(g.nextExpiry, b.holdEnds, b.expires)
 	return true
 }
 
-// finish remembers that a number is done with.
-func (k *kept) finish(now bucket.Instant, b *booked, number uint64, life time.Duration) {
+// finish marks a number as settled, and remembers it for at least life. b may be nil.
+func (g *groupState) finish(now bucket.Instant, b *reservation, number uint64, life time.Duration) {
 	if b == nil {
-		b = new(booked)
-		k.know(b, number)
+		b = new(reservation)
+		g.addReservation(b, number)
 	}
-	b.state, b.till = booking.Settled, max(b.till, secondAfter(now, life)+bucket.Instant(numberSlack))
-	k.soonest = min(k.soonest, b.till)
+	b.state, b.expires = booking.Settled, max(b.expires, secondAfter(now, life)+bucket.Instant(numberSlack))
+	g.nextExpiry = min(g.nextExpiry, b.expires)
 }
 
-func (k *kept) know(b *booked, number uint64) {
-	if k.booked == nil {
-		k.booked, k.soonest = make(map[uint64]*booked), lastInstant
+func (g *groupState) addReservation(b *reservation, number uint64) {
+	if g.reservations == nil {
+		g.reservations, g.nextExpiry = make(map[uint64]*reservation), lastInstant
 	}
-	b.number, k.booked[number] = number, b
+	b.number, g.reservations[number] = number, b
 }

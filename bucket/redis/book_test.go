@@ -164,11 +164,11 @@ func TestBookKeepsKey(t *testing.T) {
 // left of all of them.
 func TestBookIsBounded(t *testing.T) {
 	s := newStore(t)
-	const most = "MOST_DONE = 65536"
+	const most = "MAX_DONE = 65536"
 	if !strings.Contains(Script, most) {
 		t.Fatal("the script has another bound")
 	}
-	s.script = rueidis.NewLuaScript(strings.Replace(Script, most, "MOST_DONE = 500", 1))
+	s.script = rueidis.NewLuaScript(strings.Replace(Script, most, "MAX_DONE = 500", 1))
 	l := bucket.Limit{Algorithm: bucket.CalendarWindow, Calendar: bucket.Year, Count: 1 << 40, Burst: 1 << 40, Tag: 1}
 	const last = 1200
 	for number := uint64(1); number <= last; number++ {
@@ -195,14 +195,14 @@ func TestBookIsBounded(t *testing.T) {
 	}
 }
 
-// TestBookLittleAtOnce: what is due is looked at in several calls if it is much, and nothing is lost or comes back twice.
-func TestBookLittleAtOnce(t *testing.T) {
+// Many due reservations expire over several calls, and each is refunded exactly once.
+func TestBookExpiresInBatches(t *testing.T) {
 	s := newStore(t)
-	const atOnce = "AT_ONCE = 1000"
+	const atOnce = "BATCH = 1000"
 	if !strings.Contains(Script, atOnce) {
 		t.Fatal("the script looks at another number")
 	}
-	s.script = rueidis.NewLuaScript(strings.Replace(Script, atOnce, "AT_ONCE = 10", 1))
+	s.script = rueidis.NewLuaScript(strings.Replace(Script, atOnce, "BATCH = 10", 1))
 	l := bucket.Limit{Algorithm: bucket.CalendarWindow, Calendar: bucket.Year, Count: 1000, Burst: 1000, Tag: 1}
 	ask := func(state booking.State) booking.Request {
 		return booking.Request{Verb: booking.Ask, State: state, Life: 5 * time.Second, Valid: time.Minute}

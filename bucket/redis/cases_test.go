@@ -60,8 +60,8 @@ func (s *store) number(args ...string) int64 {
 	return n
 }
 
-// TestC89: nothing is there for ever, whatever was there before, and however many come first.
-func TestC89(t *testing.T) {
+// Every key gets an expiry, whatever it held before and however many callers create it at once.
+func TestKeysAlwaysExpire(t *testing.T) {
 	s := newStore(t)
 	l := bucket.Limit{Algorithm: bucket.FixedWindow, Count: 10, Per: time.Minute, Burst: 10}
 	var all sync.WaitGroup
@@ -119,8 +119,7 @@ func TestKeysEndWhenFull(t *testing.T) {
 	}
 }
 
-// TestC43: what would be there for longer than can be said is there for as long as can be.
-func TestC43(t *testing.T) {
+func TestExpiryIsCapped(t *testing.T) {
 	s := newStore(t)
 	l := bucket.Limit{Count: 1, Per: time.Second, Burst: 3_000_000_000}
 	for cost, want := range map[int64]int64{2_000_000_001: 2_000_000_001_000, 2_500_000_001: maxMicros / 1000} {
@@ -134,8 +133,7 @@ func TestC43(t *testing.T) {
 	}
 }
 
-// TestC53: what is there for a minute is there for 60,000 milliseconds.
-func TestC53(t *testing.T) {
+func TestExpiryIsInMilliseconds(t *testing.T) {
 	s := newStore(t)
 	s.ask("k", Take, bucket.Limit{Algorithm: bucket.FirstHitWindow, Count: 60, Per: time.Minute, Burst: 60}, 1, -1)
 	if ttl := s.number("PTTL", "k"); ttl < 50_000 || ttl > 60_002 {
@@ -143,8 +141,9 @@ func TestC53(t *testing.T) {
 	}
 }
 
-// TestOnce: of a take and a debit of one number, however often and in which order they come, one is done.
-func TestOnce(t *testing.T) {
+// Of a take and a debit with the same number, exactly one is applied, however often and in whichever
+// order they arrive.
+func TestTakeAndDebitApplyOnce(t *testing.T) {
 	s := newStore(t)
 	l := []bucket.Limit{{Count: 1, Per: 24 * time.Hour, Burst: 100, Tag: 1}}
 	do := func(what Do, cost int64, asker string, number, floor uint64, want error, left int64) {
@@ -208,8 +207,8 @@ func TestChunk(t *testing.T) {
 	}
 }
 
-// TestAskersGo: who has not asked for an hour is forgotten when another comes.
-func TestAskersGo(t *testing.T) {
+// A client that has been idle for an hour is removed when a new one appears.
+func TestIdleClientsAreRemoved(t *testing.T) {
 	s := newStore(t)
 	l := []bucket.Limit{{Count: 1, Per: 24 * time.Hour, Burst: 100, Tag: 13*36 + 3}} // "d3"
 	for i, second := range []int64{0, 1800, 3700} {
@@ -249,8 +248,7 @@ func (s *store) give(key string, l bucket.Limit, cost int64, taken, second float
 	}
 }
 
-// TestC05: what comes back never makes more than there is room for.
-func TestC05(t *testing.T) {
+func TestGiveNeverExceedsBurst(t *testing.T) {
 	s := newStore(t)
 	for _, l := range []bucket.Limit{
 		{Count: 1, Per: 1000 * time.Hour, Burst: 10}, {Algorithm: bucket.FixedWindow, Count: 10, Per: time.Hour, Burst: 10},
@@ -267,8 +265,7 @@ func TestC05(t *testing.T) {
 	}
 }
 
-// TestC07: what comes back after its window has ended does not count in the next.
-func TestC07(t *testing.T) {
+func TestGiveAfterWindowIsIgnored(t *testing.T) {
 	s := newStore(t)
 	for _, a := range []bucket.Algorithm{bucket.FixedWindow, bucket.FirstHitWindow, bucket.SlidingWindow} {
 		l := bucket.Limit{Algorithm: a, Count: 5, Per: time.Minute, Burst: 5}
@@ -287,8 +284,7 @@ func TestC07(t *testing.T) {
 	}
 }
 
-// TestC08: what comes back is there though nothing was left.
-func TestC08(t *testing.T) {
+func TestGiveToEmptyLimit(t *testing.T) {
 	s := newStore(t)
 	for _, a := range []bucket.Algorithm{bucket.TokenBucket, bucket.FixedWindow, bucket.FirstHitWindow, bucket.SlidingWindow} {
 		l := bucket.Limit{Algorithm: a, Count: 10, Per: time.Hour, Burst: 10}
@@ -303,8 +299,9 @@ func TestC08(t *testing.T) {
 	}
 }
 
-// TestGivenBackLate: what flows in while something is out is not there twice when it comes back, however late it does.
-func TestGivenBackLate(t *testing.T) {
+// Tokens that were refilled while a chunk was outstanding do not count twice when it is returned,
+// however late.
+func TestLateGiveDoesNotCountTwice(t *testing.T) {
 	s := newStore(t)
 	for _, l := range []bucket.Limit{
 		{Count: 1000, Per: time.Second, Burst: 1000}, {Algorithm: bucket.Pacer, Count: 1000, Per: time.Second, Burst: 999, MaxWait: time.Second},
@@ -324,8 +321,7 @@ func TestGivenBackLate(t *testing.T) {
 	}
 }
 
-// TestC91: a window ends though it is used all the time.
-func TestC91(t *testing.T) {
+func TestWindowEndsUnderConstantUse(t *testing.T) {
 	s := newStore(t)
 	for _, a := range []bucket.Algorithm{bucket.FixedWindow, bucket.FirstHitWindow} {
 		l, allowed := bucket.Limit{Algorithm: a, Count: 10, Per: time.Minute, Burst: 10}, 0
@@ -340,8 +336,7 @@ func TestC91(t *testing.T) {
 	}
 }
 
-// TestC92: nothing is forgotten before its window ends.
-func TestC92(t *testing.T) {
+func TestKeyOutlastsWindow(t *testing.T) {
 	s := newStore(t)
 	l := bucket.Limit{Algorithm: bucket.FirstHitWindow, Count: 5, Per: time.Hour, Burst: 5}
 	s.ask("k", Take, l, 5, -1)
@@ -377,8 +372,8 @@ func slot(key string) int {
 	return int(crc % 16384)
 }
 
-// TestC94: the part of a key that says where it is in a cluster is the same for a group whatever its policy is called, and never empty.
-func TestC94(t *testing.T) {
+// The hash tag of a group is never empty, and does not depend on the policy's name.
+func TestHashTagIsIndependentOfPolicy(t *testing.T) {
 	if got := slot("123456789"); got != 0x31C3 {
 		t.Fatalf("the slot of the specification's example is %x", got)
 	}
@@ -390,8 +385,7 @@ func TestC94(t *testing.T) {
 	}
 }
 
-// TestC95: and it spreads.
-func TestC95(t *testing.T) {
+func TestHashTagsSpread(t *testing.T) {
 	slots := map[int]bool{}
 	for i := range uint64(10_000) {
 		slots[slot((&Ask{Policy: "api", ID: bucket.ID{Hi: i, Lo: i * i}}).Key())] = true
@@ -401,8 +395,7 @@ func TestC95(t *testing.T) {
 	}
 }
 
-// TestC98: the script touches no key that it was not given.
-func TestC98(t *testing.T) {
+func TestScriptTouchesOnlyItsKey(t *testing.T) {
 	for _, line := range strings.Split(Script, "\n") {
 		code, _, _ := strings.Cut(line, "--")
 		if strings.Contains(code, "call(") && !strings.Contains(code, `"TIME"`) && !strings.Contains(code, "KEYS[1]") {
@@ -417,8 +410,8 @@ func TestC98(t *testing.T) {
 	}
 }
 
-// TestExactly: of many callers at once exactly as many are admitted as there may be, though the server forgets the script time and again.
-func TestExactly(t *testing.T) {
+// Concurrent callers get exactly the limit, even if the script cache is flushed repeatedly.
+func TestConcurrentTakesAreExact(t *testing.T) {
 	s := newStore(t)
 	l := bucket.Limit{Count: 1, Per: 24 * time.Hour, Burst: 1000}
 	var allowed [64]int
@@ -458,8 +451,8 @@ func TestClockSetBack(t *testing.T) {
 	}
 }
 
-// TestChange: limits that change keep what was taken, as bucket.Group.Adopt says.
-func TestChange(t *testing.T) {
+// Changed limits keep their usage, as in bucket.Group.Adopt.
+func TestChangedLimitsKeepUsage(t *testing.T) {
 	s := newStore(t)
 	bucketOf := func(burst int64) bucket.Limit { return bucket.Limit{Count: 1, Per: time.Hour, Burst: burst} }
 	windowOf := func(a bucket.Algorithm, burst int64) bucket.Limit {
@@ -523,8 +516,8 @@ func TestOwedByOldLimits(t *testing.T) {
 	}
 }
 
-// TestTagsStay: what was taken stays with the tag of a limit, wherever it stands; a new one begins full.
-func TestTagsStay(t *testing.T) {
+// Usage follows the tag of a limit, not its position. A new limit starts full.
+func TestUsageFollowsTag(t *testing.T) {
 	s := newStore(t)
 	limits := func(tags ...uint64) (all []bucket.Limit) {
 		for _, tag := range tags {
@@ -557,7 +550,7 @@ func TestWhyNot(t *testing.T) {
 		{bucket.Limit{Count: 1, Per: time.Nanosecond, Burst: 1}, ""},
 		{bucket.Limit{Count: 999_983, Per: 365 * 24 * time.Hour, Burst: 1_000_000}, ""},
 		{bucket.Limit{Burst: 0}, ""},
-		{bucket.Limit{Burst: 5}, "for ever"},
+		{bucket.Limit{Burst: 5}, "forever"},
 		{bucket.Limit{Count: 1, Per: time.Second, Burst: bucket.MaxTokens}, "at a time"},
 		{bucket.Limit{Algorithm: bucket.FixedWindow, Count: 1, Per: time.Microsecond + 1, Burst: 1}, "microseconds"},
 		{bucket.Limit{Algorithm: bucket.SlidingWindow, Count: 1, Per: 80 * 365 * 24 * time.Hour, Burst: 1}, "71 years"},

@@ -5,19 +5,20 @@ import (
 	"time"
 )
 
-// Counter is the counter of one limit in the window of an instant, for who asks approximately: by counters, which are no more than what was
-// taken. Only windows of the clock and of the calendar have them.
+// A Counter is a plain Redis counter that holds the usage of one limit in one window. Approximate
+// requests use counters instead of the script. Only fixed and calendar windows have them.
 type Counter struct {
 	Key  string
 	Cost int64
-	// Life is for how long the counter has to be kept, at the least: a clock that is behind may ask for it after its window.
+	// Life is the minimum time to live. It outlasts the window, because a node whose clock is
+	// behind may still use the counter.
 	Life time.Duration
 }
 
-// counterGrace is for how much longer a counter is kept than its window is, by the clock of who asks.
+// counterGrace is how long a counter is kept after its window ends on the caller's clock.
 const counterGrace = time.Second
 
-// Counters returns that of each limit at an instant of Unix time.
+// Counters returns the counter of each limit at the given Unix time in nanoseconds.
 func (a *Ask) Counters(unix int64) []Counter {
 	all := make([]Counter, len(a.Limits))
 	for i := range a.Limits {
@@ -31,7 +32,7 @@ func (a *Ask) Counters(unix int64) []Counter {
 	return all
 }
 
-// Counted returns what counters say that were before the costs were added.
+// Counted computes the reply from the values that the counters had before the costs were added.
 func (a *Ask) Counted(unix int64, before []int64) (Reply, error) {
 	now := unix / int64(time.Microsecond)
 	reply := []int64{1, now}

@@ -1,44 +1,77 @@
--- One group of limits on one key, decided by the clock of Redis: all or none. KEYS[1] is a hash with the state of each limit, by its tag,
--- t@, the latest instant seen, o@, which chunks are out, r@, what refunds have to know, and of each asker, by @ and his name, what was done for him; it is there until
--- u@ at least. n@ is the number of limits, unless that is 1, p@ has the inactive ones, and d@ those
--- whose draining the last attempt has ended. What there is of reservations is said where they begin. All numbers are whole and below 2^53, which is as far as those of Lua are exact; instants are
--- microseconds of Unix time.
+-- Decides one group of limits atomically, on the clock of Redis: all limits are charged, or none.
 --
--- ARGV: what to do (take, look, debit, give, refund or book), the instant (0: now; for another nothing expires), how many limits, and for each
---   its tag, its algorithm, its cost (-1: it is skipped, as in bucket.Skipping), and
---   bucket, pacer: tokens per period (C/P, reduced), the most it holds (of a pacer how much may be ahead), and of a pacer parts on top
---   log, counters, fixed, first: the window and what it admits
---   calendar: what it admits, a number that names period and zone, how many windows follow, and each as index, begin and end
--- and after these, to take or debit, who asks, the number that he gives it and up to which number he will not ask any more; to take for how
--- long it is a chunk, which may be spent or given back until then (0: it is spent now), and for how long it is held, so that it may be
--- undone; and to give, the instant at which it was taken, and these two times; and to refund, how long ago it was taken (0: just now), its number if it is to be done once, else "", and for how long that
--- is known; and to book, what is said of a reservation (ask, settle, charge or drop), its number
--- and that of the attempt, in 16 digits, its state (1: held, 2: begun, 3: done with), for how long it is held, for how long it may be settled, whether it was
--- granted elsewhere (1: take it whether it fits or not), and for each limit a digit, 1 to leave what is booked, and the alias of the number, or "".
--- A charge is a settlement that applies its limits, as a check does. A booking without limits uses those that are stored, and changes no costs.
+-- All numbers are integers below 2^53, up to which Lua is exact. Instants are Unix time in
+-- microseconds.
 --
--- While a chunk is out a bucket does not fill up the room that it has left: else a full bucket and the chunk could be spent at one moment.
--- What comes back later than that stays away.
--- Returns 1 or 0 (2 more if there is no room for the request ID), the instant, and of each limit its state before the take: how many numbers, and these, followed by the rate of one that still drains; to book also how much each limit was asked for, and of a repeated reservation its booking.Amounts. Nothing was
--- done if it returns -1 and the instant, for a calendar without the window of that, -2 and the instant, of a take whose number was done before, or -3 and the
--- instant, of a reservation that is done with, or -4 and the instant, of one that is known only by its alias.
+-- KEYS[1] is a hash with these fields:
+--   TAG      the limit with that tag, and its state
+--   t@       the instant of the last write
+--   u@       the instant before which the key must not expire
+--   n@       the number of limits, unless that is 1
+--   o@       the outstanding chunks
+--   r@       the headroom history, for refunds
+--   p@       the inactive limits
+--   d@       the limits whose draining the last attempt has ended
+--   @CLIENT  the operations applied for a client
+--   b@, b@N, e@S, i@  reservations, described where their code begins
+--
+-- ARGV has:
+--   1. The action: take, look, debit, give, refund or book.
+--   2. The instant, or 0 for the server's time. With an explicit instant, the key gets no expiry.
+--   3. The number of limits.
+--   4. For each limit its tag, algorithm and cost (-1: skipped, as in bucket.Skipping), and its parameters:
+--        bucket    count and period in lowest terms, burst
+--        pacer     count and period in lowest terms, queue length in tokens, extra fraction of a token
+--        log, counters, fixed, first
+--                  window, burst
+--        calendar  burst, a number that encodes period and zone, the number of windows, and the index,
+--                  start and end of each
+--   5. The arguments of the action:
+--        debit   client, operation number, the number up to which the client will not retry
+--        take    as for debit, then the chunk's lifetime (0: spent at once) and the hold time
+--        give    instant of the take, its chunk's lifetime, its hold time
+--        refund  time since the charge (0: just now), idempotency key or "", how long that is remembered
+--        book    verb (ask, settle, charge or drop), reservation and attempt number in 16 hex digits,
+--                state (1: held, 2: begun, 3: settled), hold time, how long it may be settled,
+--                1 if it was granted elsewhere and is charged unconditionally,
+--                one digit per limit (1: keep the booked cost), alias of the number or ""
+--
+-- The verb charge is a settlement that applies its limits, as a check does. A booking without limits
+-- uses the stored limits, and changes no costs.
+--
+-- A chunk is a batch of prefetched tokens. Until it ends, it counts against the burst. Otherwise a
+-- full bucket and the chunk could be spent at the same moment. Tokens returned after its end are
+-- ignored.
+--
+-- The reply starts with a status and the instant:
+--    0, 1  denied, admitted; 2 is added if there is no room for the request ID
+--   -1     none of a calendar limit's windows contains the instant
+--   -2     the operation number of a take was already applied
+--   -3     the reservation is already settled, or the attempt was dropped
+--   -4     the request is already recorded under its alias
+-- A negative status means that the action was not applied, and nothing follows. Otherwise each limit's
+-- state before the charge follows, preceded by its length. The state of a draining limit ends with its
+-- rate. For book, the reply ends with the cost requested of each limit and, for a repeated
+-- reservation, its booking.Amounts.
 
--- What is used often is looked up once.
-local call, ARGV, tonumber, format, match, gmatch, sub = redis.call, ARGV, tonumber, string.format, string.match, string.gmatch, string.sub
+-- Cache frequently used globals in locals.
+local call, ARGV, tonumber = redis.call, ARGV, tonumber
+local format, match, gmatch, sub = string.format, string.match, string.gmatch, string.sub
 local max, min, ceil, floor = math.max, math.min, math.ceil, math.floor
 
-local BIG = 9007199254740992
-local KEEP = 2251799813685248 -- 2^51 microseconds are 71 years
-local KNOWN = 60000000 -- for how long it is known at the least what was debited
-local GONE = 3600000000 -- after which time without a word an asker is forgotten
-local SLOT = 62500 -- chunks that end within one count as one
-local LOG_DEBT = 4000 -- the most debt of a small sliding window that earlier versions read
-local PAST = 600000000 -- for how long after a refund the next is prepared for
+local MAX_EXACT = 9007199254740992
+local MAX_TTL = 2251799813685248 -- 2^51 microseconds, or 71 years
+local DEBIT_TTL = 60000000 -- how long a debit is remembered at least
+local CLIENT_TTL = 3600000000 -- how long an idle client is remembered
+local SLOT = 62500 -- chunks that end in the same slot are merged
+local LOG_DEBT = 4000 -- the largest debt of a small sliding window that older versions can read
+local HISTORY_TTL = 600000000 -- how long the headroom history is maintained after a refund
 
--- a * b + c in parts of d: quotient and remainder. b and d are below 2^51, c is below d, and a quotient above 2^53 is returned as that.
+-- Returns the quotient and remainder of (a * b + c) / d, exactly. b and d must be below 2^51, and c
+-- below d. The quotient is capped at 2^53.
 local function divide(a, b, c, d)
 	local sum = a * b + c
-	if sum < BIG then
+	if sum < MAX_EXACT then
 		local r = sum % d
 		return (sum - r) / d, r
 	end
@@ -52,7 +85,7 @@ local function divide(a, b, c, d)
 		end
 		local rest = r % d
 		q, r = q * 2 + (r - rest) / d, rest
-		if q >= BIG then return BIG, 0 end
+		if q >= MAX_EXACT then return MAX_EXACT, 0 end
 		bit = bit / 2
 	end
 	r = r + c
@@ -62,16 +95,17 @@ local function divide(a, b, c, d)
 	return q, r
 end
 
--- How long it takes until so many tokens have come, less the parts of one that are there, rounded up.
+-- Returns the time needed to refill the given tokens, rounded up. parts is the fraction of a token
+-- that is already there, in units of 1/per.
 local function time_for(tokens, parts, count, per)
 	local q, r = divide(tokens, per, 0, count)
-	if q >= KEEP then return KEEP end
+	if q >= MAX_TTL then return MAX_TTL end
 	return q + ceil((r - parts) / count)
 end
 
 local now
-local chunks = {} -- that may still have been spent since the latest instant: when each ends, and how much it is
-local changed = false -- some limit has other numbers than were stored
+local chunks = {} -- {end, tokens} of each chunk that was unexpired at the last write
+local changed = false -- whether a limit differs from its stored version
 local at = 4
 
 local function next_arg()
@@ -92,26 +126,38 @@ local function refill(s, cap, from, to)
 	end
 end
 
--- Fills up to what chunks leave room for, from the end of one to that of the next.
-local function refill_around(s, most, from)
-	local out = 0
-	for i = 1, #chunks do out = out + chunks[i][2] end
+-- Refills from the end of one chunk to the end of the next. Unexpired chunks count against the burst.
+local function refill_around(s, burst, from)
+	local outstanding = 0
+	for i = 1, #chunks do outstanding = outstanding + chunks[i][2] end
 	for i = 1, #chunks do
 		local c = chunks[i]
 		if c[1] >= now then break end
-		refill(s, most - out, from, c[1])
-		out, from = out - c[2], max(from, c[1])
+		refill(s, burst - outstanding, from, c[1])
+		outstanding, from = outstanding - c[2], max(from, c[1])
 	end
-	refill(s, most - out, from, now)
+	refill(s, burst - outstanding, from, now)
 end
 
--- Each kind reads its limit, starts a state, writes it as numbers and takes those up again, brings it to the instant, says if a cost fits,
--- takes it, how long it takes to be as new, and what was taken of it. It is made when it is asked for: to make all of them would take as
--- long as everything else.
-local makers, kinds = {}, {}
+-- A kind implements one algorithm. In its functions, l is a limit and s its state:
+--   limit          reads the limit's parameters from ARGV
+--   start          returns a full state
+--   pack, unpack   convert a state to and from a list of numbers
+--   refill         advances a state to now
+--   fits, take     test and consume a cost
+--   give, refund   return unused tokens, and refund spent ones
+--   time_to_full   returns the time until the state needs no storage
+--   used           returns the usage
+--   max_debit      returns the most that a debit may consume
+--   capacity       returns the most that is admitted at once
+--   ceiling        returns the level at which refilling stops (only if refills is set)
+--   summary        shortens the state for the reply (optional)
+-- Kinds are constructed on demand, because constructing all of them would double the script's run
+-- time.
+local constructors, kinds = {}, {}
 
 local function kind_of(name)
-	if not kinds[name] then kinds[name] = makers[name]() end
+	if not kinds[name] then kinds[name] = constructors[name]() end
 	return kinds[name]
 end
 
@@ -119,50 +165,50 @@ local function pack_level(s) return {s.tokens, s.parts} end
 local function unpack_level(n) return {tokens = n[1], parts = n[2]} end
 local function fits(s, _, cost) return cost <= s.tokens end
 local function take(s, _, cost) s.tokens = s.tokens - cost end
-local function used(s, l) return l.most - s.tokens end
-local function bottom(s, l) return s.tokens + l.most end
-local function most_of(l) return l.most end
+local function used(s, l) return l.burst - s.tokens end
+local function max_debit(s, l) return s.tokens + l.burst end
+local function burst_of(l) return l.burst end
 
-function makers.bucket()
+function constructors.bucket()
 	return {
-		flows = true,
+		refills = true,
 		limit = function(l)
 			l.raw = ARGV[at] .. " " .. ARGV[at + 1] .. " " .. ARGV[at + 2]
-			l.count, l.per, l.most = number(), number(), number()
+			l.count, l.per, l.burst = number(), number(), number()
 		end,
-		start = function(l) return {tokens = l.most, parts = 0} end,
+		start = function(l) return {tokens = l.burst, parts = 0} end,
 		pack = pack_level,
 		unpack = unpack_level,
 		refill = function(s, l, from)
 			s.count, s.per = l.count, l.per
-			refill_around(s, l.most, from)
+			refill_around(s, l.burst, from)
 		end,
 		fits = fits,
 		take = take,
-		rest = function(s, l)
-			if s.tokens >= l.most or l.most == 0 then return 0 end
-			if l.count == 0 then return KEEP end
-			return time_for(l.most - s.tokens, s.parts, l.count, l.per)
+		time_to_full = function(s, l)
+			if s.tokens >= l.burst or l.burst == 0 then return 0 end
+			if l.count == 0 then return MAX_TTL end
+			return time_for(l.burst - s.tokens, s.parts, l.count, l.per)
 		end,
 		used = used,
-		bottom = bottom,
+		max_debit = max_debit,
 		give = function(s, l, cost)
 			s.tokens = s.tokens + cost
-			if s.tokens >= l.most then
-				s.tokens, s.parts = l.most, 0
+			if s.tokens >= l.burst then
+				s.tokens, s.parts = l.burst, 0
 			end
 		end,
-		brim = function(l, out) return l.most - out end,
-		capacity = most_of,
+		ceiling = function(l, outstanding) return l.burst - outstanding end,
+		capacity = burst_of,
 	}
 end
 
-function makers.pacer()
+function constructors.pacer()
 	return {
-		flows = true,
+		refills = true,
 		limit = function(l)
 			l.raw = ARGV[at] .. " " .. ARGV[at + 1] .. " " .. ARGV[at + 2]
-			l.count, l.per, l.most, l.more = number(), number(), number(), number()
+			l.count, l.per, l.burst, l.fraction = number(), number(), number(), number()
 		end,
 		start = function() return {tokens = 0, parts = 0} end,
 		pack = pack_level,
@@ -172,33 +218,33 @@ function makers.pacer()
 			refill_around(s, 0, from)
 		end,
 		fits = function(s, l, _)
-			local spare = s.tokens + l.most
-			return l.count > 0 and (spare >= 0 or spare == -1 and s.parts + l.more >= l.per)
+			local spare = s.tokens + l.burst
+			return l.count > 0 and (spare >= 0 or spare == -1 and s.parts + l.fraction >= l.per)
 		end,
 		take = take,
-		rest = function(s, l)
+		time_to_full = function(s, l)
 			if s.tokens >= 0 then return 0 end
 			return time_for(-s.tokens, s.parts, l.count, l.per)
 		end,
 		used = function(s) return -s.tokens end,
-		bottom = function(s, l) return s.tokens + 2 * (l.most + 1) end,
+		max_debit = function(s, l) return s.tokens + 2 * (l.burst + 1) end,
 		give = function(s, _, cost)
 			s.tokens = s.tokens + cost
 			if s.tokens >= 0 then
 				s.tokens, s.parts = 0, 0
 			end
 		end,
-		brim = function(_, out) return -out end,
-		capacity = function(l) return l.most + 1 end,
+		ceiling = function(_, outstanding) return -outstanding end,
+		capacity = function(l) return l.burst + 1 end,
 	}
 end
 
 local function window(l)
 	l.raw = "0 " .. ARGV[at] .. " " .. ARGV[at + 1]
-	l.per, l.most, l.span = number(), number(), 0
+	l.per, l.burst, l.span = number(), number(), 0
 end
 
-function makers.log()
+function constructors.log()
 	return {
 		limit = window,
 		start = function() return {sum = 0} end,
@@ -209,17 +255,17 @@ function makers.log()
 			return n
 		end,
 		refill = function(s, l)
-			local gone = 0
-			while s[gone + 1] and now - s[gone + 1] >= l.per do
-				s.sum = s.sum - s[gone + 2]
-				gone = gone + 2
+			local dropped = 0
+			while s[dropped + 1] and now - s[dropped + 1] >= l.per do
+				s.sum = s.sum - s[dropped + 2]
+				dropped = dropped + 2
 			end
-			if gone > 0 then
+			if dropped > 0 then
 				local n = #s
-				for i = 1, n do s[i] = s[i + gone] end
+				for i = 1, n do s[i] = s[i + dropped] end
 			end
 		end,
-		fits = function(s, l, cost) return cost <= l.most - s.sum end,
+		fits = function(s, l, cost) return cost <= l.burst - s.sum end,
 		take = function(s, l, cost)
 			s.sum = s.sum + cost
 			local n = #s
@@ -229,12 +275,12 @@ function makers.log()
 				s[n + 1], s[n + 2] = now + l.span, cost
 			end
 		end,
-		rest = function(s, l)
+		time_to_full = function(s, l)
 			if #s == 0 then return 0 end
 			return l.per - (now - s[#s - 1])
 		end,
 		used = function(s) return s.sum end,
-		bottom = function(s, l) return 2 * l.most - s.sum end,
+		max_debit = function(s, l) return 2 * l.burst - s.sum end,
 		give = function(s, l, cost, taken)
 			local i = 1
 			while s[i] and s[i] < taken do i = i + 2 end
@@ -246,7 +292,8 @@ function makers.log()
 				table.remove(s, i)
 			end
 		end,
-		-- It comes off the oldest entries since it was taken, and then off the newest before.
+		-- Refunds from the oldest entries since the charge, and then from the newest entries before
+		-- it.
 		refund = function(s, l, cost, taken)
 			if now - taken >= l.per then return end
 			cost = min(cost, s.sum)
@@ -269,12 +316,13 @@ function makers.log()
 				end
 			end
 		end,
-		-- Of the entries it is enough to know which makes room for the cost, and the newest.
-		told = function(s, l, cost)
+		-- The caller needs only two entries: the one whose expiry makes room for the cost, and the
+		-- newest.
+		summary = function(s, l, cost)
 			local n = #s
 			if n == 0 then return {} end
-			local freed, i = l.most - s.sum, 1
-			if cost <= freed or cost > l.most then
+			local freed, i = l.burst - s.sum, 1
+			if cost <= freed or cost > l.burst then
 				return {s[n - 1], s.sum}
 			end
 			local sum = 0
@@ -285,32 +333,33 @@ function makers.log()
 			if i > n then return {s[n - 1], sum} end
 			return {s[i - 2], sum, s[n - 1], s.sum - sum}
 		end,
-		capacity = most_of,
+		capacity = burst_of,
 	}
 end
 
--- A large window is a log whose entries each take in what comes within a sixteenth of it. Before them stand two counters, of this window and of the
--- one before, and a 1: earlier versions of this script know only the counters, and leave nothing else when they take.
-function makers.counters()
+-- A large sliding window is a log whose entries each cover a sixteenth of the window. For older
+-- versions of this script, the entries are preceded by the counters of the current and the previous
+-- window, and a 1. Those versions read only the counters, and drop the entries when they write.
+function constructors.counters()
 	local log, large = kind_of("log"), {}
 	for name, f in pairs(log) do large[name] = f end
 
-	-- What the counters make of an instant.
+	-- Returns the usage at the given instant, estimated from the counters.
 	local function counted(s, l, at)
-		local gone, q, r = max(0, at - s.begun), 0, 0
-		if gone < l.per then
-			q, r = divide(s.before, l.per - gone, 0, l.per)
+		local elapsed, q, r = max(0, at - s.begun), 0, 0
+		if elapsed < l.per then
+			q, r = divide(s.before, l.per - elapsed, 0, l.per)
 			q = q + s.count
-		elseif gone - l.per < l.per then
-			q, r = divide(s.count, l.per - (gone - l.per), 0, l.per)
+		elseif elapsed - l.per < l.per then
+			q, r = divide(s.count, l.per - (elapsed - l.per), 0, l.per)
 		end
 		return r > 0 and q + 1 or q
 	end
 
-	-- Makes entries that count as much as the counters, or more, for a window from now.
+	-- Builds entries that count at least as much as the counters throughout the next window.
 	local function fill(s, l)
 		local n = counted(s, l, now)
-		s.sum, s.bare = n, nil
+		s.sum, s.counters_only = n, nil
 		for i = 15, 0, -1 do
 			local ends = l.per - i * l.span
 			local left = i > 0 and counted(s, l, now + ends) or 0
@@ -330,16 +379,16 @@ function makers.counters()
 		return n
 	end
 	large.unpack = function(n)
-		local s = {sum = 0, count = n[1], before = n[2], begun = n[3], bare = #n == 3}
+		local s = {sum = 0, count = n[1], before = n[2], begun = n[3], counters_only = #n == 3}
 		for i = 5, #n, 2 do s[i - 4], s[i - 3], s.sum = n[i], n[i + 1], s.sum + n[i + 1] end
 		return s
 	end
 	large.refill = function(s, l)
-		if s.bare then fill(s, l) else log.refill(s, l) end
-		local gone = now - s.begun
-		if s.count == 0 and s.before == 0 or gone >= 2 * l.per then
+		if s.counters_only then fill(s, l) else log.refill(s, l) end
+		local elapsed = now - s.begun
+		if s.count == 0 and s.before == 0 or elapsed >= 2 * l.per then
 			s.count, s.before, s.begun = 0, 0, now
-		elseif gone >= l.per then
+		elseif elapsed >= l.per then
 			s.before, s.count, s.begun = s.count, 0, s.begun + l.per
 		end
 	end
@@ -347,11 +396,11 @@ function makers.counters()
 		s.count = s.count + cost
 		log.take(s, l, cost)
 	end
-	-- What goes off the entries goes off the counters.
-	local function less(of)
+	-- Wraps a refund of the log, so that it also reduces the counters.
+	local function with_counters(base)
 		return function(s, l, cost, taken)
 			local back = s.sum
-			of(s, l, cost, taken)
+			base(s, l, cost, taken)
 			back = back - s.sum
 			if taken < s.begun then
 				local before = min(back, s.before)
@@ -360,79 +409,83 @@ function makers.counters()
 			s.count = max(0, s.count - back)
 		end
 	end
-	large.give, large.refund = less(log.give), less(log.refund)
+	large.give, large.refund = with_counters(log.give), with_counters(log.refund)
 	return large
 end
 
--- Windows that count anew at an edge.
-local function edged(of)
-	of.pack = function(s) return {s.tokens, s.index} end
-	of.unpack = function(n) return {tokens = n[1], index = n[2]} end
-	of.fits = fits
-	of.take = take
-	of.used = used
-	of.bottom = bottom
-	of.capacity = most_of
-	of.give = function(s, l, cost, taken)
-		if of.begins(s, l, taken) then s.tokens = min(l.most, s.tokens + cost) end
+-- Completes a kind whose count resets at the end of each window.
+local function resetting_window(base)
+	base.pack = function(s) return {s.tokens, s.index} end
+	base.unpack = function(n) return {tokens = n[1], index = n[2]} end
+	base.fits = fits
+	base.take = take
+	base.used = used
+	base.max_debit = max_debit
+	base.capacity = burst_of
+	base.give = function(s, l, cost, taken)
+		if base.begins(s, l, taken) then s.tokens = min(l.burst, s.tokens + cost) end
 	end
-	of.refund = function(s, l, cost, taken)
-		if s.tokens < l.most and (taken == BIG or of.began(s, l, taken)) then s.tokens = min(l.most, s.tokens + cost) end
+	base.refund = function(s, l, cost, taken)
+		if s.tokens < l.burst and (taken == MAX_EXACT or base.began(s, l, taken)) then
+			s.tokens = min(l.burst, s.tokens + cost)
+		end
 	end
-	of.began = of.begins
-	of.rest = function(s, l)
-		if s.tokens >= l.most then return 0 end
+	base.began = base.begins
+	base.time_to_full = function(s, l)
+		if s.tokens >= l.burst then return 0 end
 		return s.left
 	end
-	return of
+	return base
 end
 
--- A state in the window after the one that is now stays there: the clock was set back.
-local function roll(s, l, index, left, next_index, next_left)
+-- Moves a state to the current window. A state in the next window stays there, because the clock was
+-- set back.
+local function advance_window(s, l, index, left, next_index, next_left)
 	if s.index > index and s.index == next_index then
 		s.left = next_left
 		return
 	end
-	if s.index < index then s.tokens = l.most end
+	if s.index < index then s.tokens = l.burst end
 	s.index, s.left = index, left
 end
 
-function makers.fixed()
-	return edged({
+function constructors.fixed()
+	return resetting_window({
 		limit = window,
-		start = function(l) return {tokens = l.most, index = floor(now / l.per), left = l.per - now % l.per} end,
+		start = function(l) return {tokens = l.burst, index = floor(now / l.per), left = l.per - now % l.per} end,
 		refill = function(s, l)
 			local index, left = floor(now / l.per), l.per - now % l.per
-			roll(s, l, index, left, index + 1, left + l.per)
+			advance_window(s, l, index, left, index + 1, left + l.per)
 		end,
 		begins = function(s, l, taken) return floor(taken / l.per) == s.index end,
 	})
 end
 
-function makers.first()
-	local first = edged({
+function constructors.first()
+	local first = resetting_window({
 		limit = window,
-		start = function(l) return {tokens = l.most, index = now, left = l.per} end,
+		start = function(l) return {tokens = l.burst, index = now, left = l.per} end,
 		refill = function(s, l)
 			s.left = l.per
-			if s.tokens >= l.most then return end
+			if s.tokens >= l.burst then return end
 			if now - s.index >= l.per then
-				s.tokens = l.most
+				s.tokens = l.burst
 			else
 				s.left = l.per - max(0, now - s.index)
 			end
 		end,
 		begins = function(s, _, taken) return s.index <= taken end,
 	})
-	first.began = function(s, l, taken) return s.index - taken <= min(floor(l.per / 64), 1000000) end -- it may have been the first
+	-- the charge may have opened the window
+	first.began = function(s, l, taken) return s.index - taken <= min(floor(l.per / 64), 1000000) end
 	first.take = function(s, l, cost)
-		if cost > 0 and s.tokens >= l.most then s.index = now end
+		if cost > 0 and s.tokens >= l.burst then s.index = now end
 		s.tokens = s.tokens - cost
 	end
 	return first
 end
 
--- When a chunk ends, in slots, so that there are few.
+-- Returns when a chunk ends, rounded up to a slot so that the chunks of a busy key merge.
 local function end_of(taken, life) return ceil((taken + life) / SLOT) * SLOT end
 
 local function find(l, instant)
@@ -441,23 +494,23 @@ local function find(l, instant)
 	end
 end
 
-function makers.calendar()
-	return edged({
+function constructors.calendar()
+	return resetting_window({
 		limit = function(l)
 			l.raw = "0 " .. ARGV[at + 1] .. " " .. ARGV[at]
-			l.most, l.per, l.windows = number(), number(), {}
+			l.burst, l.per, l.windows = number(), number(), {}
 			for i = 1, number() do l.windows[i] = {index = number(), begin = number(), ends = number()} end
 		end,
 		start = function(l)
 			local w = find(l, now)
-			return {tokens = l.most, index = w.index, left = w.ends - now}
+			return {tokens = l.burst, index = w.index, left = w.ends - now}
 		end,
 		refill = function(s, l)
 			local w, after = find(l, now)
 			if after then
-				roll(s, l, w.index, w.ends - now, after.index, after.ends - now)
+				advance_window(s, l, w.index, w.ends - now, after.index, after.ends - now)
 			else
-				roll(s, l, w.index, w.ends - now, nil, nil)
+				advance_window(s, l, w.index, w.ends - now, nil, nil)
 			end
 		end,
 		begins = function(s, l, taken)
@@ -473,16 +526,16 @@ local function text(numbers)
 	return table.concat(all, " ")
 end
 
-local function numbers(of)
+local function numbers(encoded)
 	local all = {}
-	for v in gmatch(of, "%S+") do all[#all + 1] = tonumber(v) end
+	for v in gmatch(encoded, "%S+") do all[#all + 1] = tonumber(v) end
 	return all
 end
 
--- What is stored of a limit: kind, count, per, most, and then the state.
+-- Encodes a limit for storage: kind, count, per, burst, and then the state.
 local function store(l, s)
-	if l.name == "log" and s.sum > l.most + LOG_DEBT then -- earlier versions read so much only of a large window
-		return format("counters 0 %.0f %.0f %.0f 0 %.0f 1 ", l.per, l.most, s.sum, now) .. text(s)
+	if l.name == "log" and s.sum > l.burst + LOG_DEBT then -- older versions accept this much only in a large window
+		return format("counters 0 %.0f %.0f %.0f 0 %.0f 1 ", l.per, l.burst, s.sum, now) .. text(s)
 	end
 	local n = l.kind.pack(s)
 	if #n == 2 then return format("%s %.0f %.0f", l.raw, n[1], n[2]) end
@@ -491,8 +544,8 @@ end
 
 local function is_log(name) return name == "log" or name == "counters" end
 
--- A new state of which so much was used.
-local function used_anew(l, used)
+-- Returns a new state with the given usage.
+local function state_with_usage(l, used)
 	local s = l.kind.start(l)
 	used = min(used, l.kind.capacity(l))
 	if used > 0 then l.kind.take(s, l, used) end
@@ -501,15 +554,16 @@ end
 
 local limits = {}
 
--- The calendar, for a stored limit whose windows the caller has not sent. It is made when it is asked for.
+-- Computes calendar windows for a stored limit that the caller has sent none for. It is constructed on
+-- demand.
 local function calendar()
 	local DAY, MICRO, WESTMOST = 86400, 1000000, -12 * 3600
-	-- The day on which a month begins. Months count from the year 0, and days from 1970.
+	-- Returns the first day of a month. Months count from the year 0, and days from 1970.
 	local function first_day(month)
 		local y, m = floor((month - 2) / 12), (month - 2) % 12
 		return y * 365 + floor(y / 4) - floor(y / 100) + floor(y / 400) + floor((153 * m + 2) / 5) - 719468
 	end
-	-- The second at which a window of a day or longer begins in UTC.
+	-- Returns the Unix second at which a window of a day or longer begins in UTC.
 	local function begins(per, index)
 		local period, starts = floor(per / 2 ^ 32) % 8, max(floor(per / 2 ^ 35), 1)
 		if period == 3 then return index * DAY end
@@ -517,8 +571,9 @@ local function calendar()
 		if period == 6 then return first_day(index * 12) * DAY end
 		return min(first_day(index) + starts, first_day(index + 1)) * DAY - DAY
 	end
-	-- How far a zone is ahead of UTC. If no limit that is asked for tells, its windows end as late as they can.
-	local function ahead(per)
+	-- Returns a zone's offset from UTC, derived from a requested limit in the same zone. Without one
+	-- it assumes UTC-12, so that no window ends early.
+	local function utc_offset(per)
 		if per % 2 ^ 32 == 0 then return 0 end
 		for _, l in ipairs(limits) do
 			if l.name == "calendar" and l.per % 2 ^ 32 == per % 2 ^ 32 and floor(l.per / 2 ^ 32) % 8 > 2 then
@@ -527,7 +582,7 @@ local function calendar()
 		end
 		return WESTMOST
 	end
-	-- Returns the window of now and the next, given the index of any window.
+	-- Returns the current and the next window, given the index of any window.
 	return function(per, index)
 		local period, second = floor(per / 2 ^ 32) % 8, floor(now / MICRO)
 		local step, at
@@ -535,7 +590,7 @@ local function calendar()
 			step, at = period == 1 and 60 or 3600, function(i) return i end
 			index = second - (second - index) % step
 		else
-			local offset = ahead(per)
+			local offset = utc_offset(per)
 			step, at = 1, function(i) return begins(per, i) - offset end
 			index = index + floor((second - at(index)) / (({1, 7, 31, 366})[period - 2] * DAY))
 			while at(index) > second do index = index - 1 end
@@ -546,11 +601,14 @@ local function calendar()
 	end
 end
 
--- Reads a stored limit and its state, and brings that to the instant.
+-- Decodes a stored limit and its state, and advances the state to now.
 local function load_stored(stored, from)
 	local name, rest = match(stored, "^(%S+) (.*)$")
 	local n = numbers(rest)
-	local l = {name = name, kind = kind_of(name), count = n[1], per = n[2], most = n[3], span = name == "counters" and floor(n[2] / 16) or 0}
+	local l = {
+		name = name, kind = kind_of(name), count = n[1], per = n[2], burst = n[3],
+		span = name == "counters" and floor(n[2] / 16) or 0,
+	}
 	l.raw = match(stored, "^%S+ %S+ %S+ %S+")
 	local state = {}
 	for i = 4, #n do state[i - 3] = n[i] end
@@ -565,18 +623,19 @@ local function load_stored(stored, from)
 	return l, s
 end
 
--- Whether two limits have the same algorithm and windows.
+-- Reports whether two limits have the same algorithm and windows.
 local function same_kind(a, b)
 	if is_log(a.name) then return is_log(b.name) and a.per == b.per end
-	return a.name == b.name and (a.kind.flows or a.per == b.per)
+	return a.name == b.name and (a.kind.refills or a.per == b.per)
 end
 
--- A lowered bucket or pacer drains at its earlier rate, as in bucket.Limit.Draining. The rate that was asked for waits in l.lowered.
+-- Makes a lowered bucket or pacer drain at its previous rate, as in bucket.Limit.Draining. The
+-- requested rate is saved in l.lowered.
 local function drain_at(l, count, per)
 	if count / per <= l.count / l.per or l.name == "pacer" and l.count == 0 then return end
-	l.lowered = {count = l.count, per = l.per, more = l.more, raw = l.raw}
-	l.count, l.per, l.more = count, per, 0
-	l.raw = format("%s %.0f %.0f %.0f", l.name, count, per, l.most)
+	l.lowered = {count = l.count, per = l.per, fraction = l.fraction, raw = l.raw}
+	l.count, l.per, l.fraction = count, per, 0
+	l.raw = format("%s %.0f %.0f %.0f", l.name, count, per, l.burst)
 end
 
 -- Applies the lowered rate to a limit that is about to be charged, if its usage is below its burst.
@@ -585,11 +644,11 @@ local function end_draining(s, l)
 	if room < 0 or room == 0 and s.parts == 0 then return false end
 	local to = l.lowered
 	s.parts = (divide(s.parts, to.per, 0, l.per))
-	l.count, l.per, l.more, l.raw, l.lowered = to.count, to.per, to.more, to.raw, nil
+	l.count, l.per, l.fraction, l.raw, l.lowered = to.count, to.per, to.fraction, to.raw, nil
 	return true
 end
 
--- The state of a limit as it was stored, which may have been under other numbers, or for another algorithm.
+-- Returns the state of l from its stored text, which may have other parameters or another algorithm.
 local function restore(l, stored, from)
 	if not stored then return l.kind.start(l) end
 	if sub(stored, 1, #l.raw + 1) == l.raw .. " " then
@@ -600,10 +659,10 @@ local function restore(l, stored, from)
 	end
 	local old, s = load_stored(stored, from)
 	local name = old.name
-	if name == l.name and l.kind.flows then drain_at(l, old.count, old.per) end
+	if name == l.name and l.kind.refills then drain_at(l, old.count, old.per) end
 	changed = changed or sub(stored, 1, #l.raw + 1) ~= l.raw .. " "
-	if name == l.name and l.kind.flows then
-		if name == "bucket" then s.tokens = l.most - max(old.most - s.tokens, 0) end
+	if name == l.name and l.kind.refills then
+		if name == "bucket" then s.tokens = l.burst - max(old.burst - s.tokens, 0) end
 		if old.per ~= l.per then s.parts = (divide(s.parts, l.per, 0, old.per)) end
 		return s
 	elseif is_log(name) and is_log(l.name) and old.per == l.per then
@@ -611,68 +670,74 @@ local function restore(l, stored, from)
 		l.kind.refill(s, l, from)
 		return s
 	elseif name == l.name and old.per == l.per then
-		if s.tokens then s.tokens = s.tokens + l.most - old.most end
+		if s.tokens then s.tokens = s.tokens + l.burst - old.burst end
 		l.kind.refill(s, l, from)
 		return s
 	end
-	return used_anew(l, old.kind.used(s, old))
+	return state_with_usage(l, old.kind.used(s, old))
 end
 
--- What refunds of limits that flow have to know, as bucket.Past has it: of each, by its tag, the instants at which something was taken, and what was
--- free at the least since then, as the level of a bucket that is full at 0. It is made when it is asked for.
+-- Implements exact refunds for buckets and pacers, as bucket.Past does. The headroom history of a
+-- limit is a list of steps: the instant of a charge, and the least headroom since then, expressed as
+-- the level of a bucket that is full at 0. The module is constructed on demand.
 local function refunds()
-	local UNKNOWN, MOST = -BIG, 32
-	local all = {}
+	local UNKNOWN, MAX_STEPS = -MAX_EXACT, 32
+	local M = {}
 	local function below(a, b) return a.tokens < b.tokens or a.tokens == b.tokens and a.parts < b.parts end
 	local function lower(a, b) if below(b, a) then return b end return a end
 	local function higher(a, b) if below(a, b) then return b end return a end
-	local function subtract(s, of, l)
-		s.tokens, s.parts = s.tokens - of.tokens, s.parts - of.parts
+	local function subtract(s, amount, l)
+		s.tokens, s.parts = s.tokens - amount.tokens, s.parts - amount.parts
 		if s.parts < 0 then s.tokens, s.parts = s.tokens - 1, s.parts + l.per end
 	end
-	local function lacks(s, most)
-		if s.tokens >= most then return {tokens = 0, parts = 0} end
-		return {tokens = s.tokens - most, parts = s.parts}
+	local function deficit(s, burst)
+		if s.tokens >= burst then return {tokens = 0, parts = 0} end
+		return {tokens = s.tokens - burst, parts = s.parts}
 	end
-	local function still_lacks(l, cost, taken, at)
+	local function unrefilled(l, cost, taken, at)
 		local s = {tokens = -cost, parts = 0, count = l.count, per = l.per}
 		refill(s, 0, taken, at)
 		return s
 	end
 
-	-- Reads what was stored after the latest instant and after the last refund.
-	function all.read(of)
-		local past = {}
-		for tag, list in gmatch(of, "(%w+)=([^;]*);") do
+	-- Decodes the histories in r@, which follow the instants of the last write and the last refund.
+	function M.read(encoded)
+		local history = {}
+		for tag, list in gmatch(encoded, "(%w+)=([^;]*);") do
 			local steps = {}
-			for was, at, tokens, parts in gmatch(list, "((%S+) (%S+) (%S+))") do
-				steps[#steps + 1] = {at = tonumber(at), tokens = tonumber(tokens), parts = tonumber(parts), text = was}
+			for step_text, at, tokens, parts in gmatch(list, "((%S+) (%S+) (%S+))") do
+				steps[#steps + 1] = {
+					at = tonumber(at), tokens = tonumber(tokens), parts = tonumber(parts), text = step_text,
+				}
 			end
-			past[tag] = steps
+			history[tag] = steps
 		end
-		return past
+		return history
 	end
 
-	function all.text(past, limits)
-		local of = {}
+	function M.text(history, limits)
+		local pieces = {}
 		for _, l in ipairs(limits) do
-			if past[l.tag] then
+			if history[l.tag] then
 				local steps = {}
-				for i, s in ipairs(past[l.tag]) do steps[i] = s.text or format("%.0f %.0f %.0f", s.at, s.tokens, s.parts) end
-				of[#of + 1] = l.tag .. "=" .. table.concat(steps, " ") .. ";"
+				for i, s in ipairs(history[l.tag]) do
+					steps[i] = s.text or format("%.0f %.0f %.0f", s.at, s.tokens, s.parts)
+				end
+				pieces[#pieces + 1] = l.tag .. "=" .. table.concat(steps, " ") .. ";"
 			end
 		end
-		return table.concat(of)
+		return table.concat(pieces)
 	end
 
-	-- Notes what is free before something changes; false if nothing is missing anywhere, and so nothing has to be known.
-	function all.note(past, limits, states, out)
+	-- Records the headroom before a level changes. Returns false if all limits are full, so that no
+	-- history is needed.
+	function M.note(history, limits, states, outstanding)
 		local missing = false
 		for i, l in ipairs(limits) do
-			if l.kind.flows then
-				local steps = past[l.tag] or {}
-				past[l.tag] = steps
-				local free = lacks(states[i], l.kind.brim(l, out))
+			if l.kind.refills then
+				local steps = history[l.tag] or {}
+				history[l.tag] = steps
+				local free = deficit(states[i], l.kind.ceiling(l, outstanding))
 				missing = missing or free.tokens < 0
 				if #steps == 0 or steps[#steps].at < now then
 					for j = 1, #steps do
@@ -683,10 +748,12 @@ local function refunds()
 							break
 						end
 					end
-					if #steps == MOST then
+					if #steps == MAX_STEPS then
 						local least = 2
-						for j = 3, MOST do
-							if steps[j - 1].tokens - steps[j].tokens < steps[least - 1].tokens - steps[least].tokens then least = j end
+						for j = 3, MAX_STEPS do
+							if steps[j - 1].tokens - steps[j].tokens < steps[least - 1].tokens - steps[least].tokens then
+								least = j
+							end
 						end
 						table.remove(steps, least)
 					end
@@ -697,20 +764,20 @@ local function refunds()
 		return missing
 	end
 
-	function all.refund(s, l, cost, out, taken, seen, steps)
-		local free = lacks(s, l.kind.brim(l, out))
-		local back = higher(free, still_lacks(l, cost, taken, seen))
+	function M.refund(s, l, cost, outstanding, taken, seen, steps)
+		local free = deficit(s, l.kind.ceiling(l, outstanding))
+		local back = higher(free, unrefilled(l, cost, taken, seen))
 		if steps then
 			local known = {tokens = 0, parts = 0}
 			for _, step in ipairs(steps) do
-				local still = still_lacks(l, cost, taken, step.at)
+				local still = unrefilled(l, cost, taken, step.at)
 				known = lower(known, higher(step, still))
-				if not below(still, step) then break end -- later there was more room, and less is lacking
+				if not below(still, step) then break end -- later steps have more headroom, and less to refund
 			end
 			back = lower(back, higher(free, known))
-			back = {tokens = back.tokens, parts = back.parts} -- it may be one of the steps
+			back = {tokens = back.tokens, parts = back.parts} -- copy, because it may alias a step
 			local first = 1
-			while taken < BIG and first < #steps and steps[first + 1].at <= taken do first = first + 1 end
+			while taken < MAX_EXACT and first < #steps and steps[first + 1].at <= taken do first = first + 1 end
 			for i = first, #steps do
 				local step = steps[i]
 				if step.tokens > UNKNOWN and (back.tokens ~= 0 or back.parts ~= 0) then
@@ -720,18 +787,21 @@ local function refunds()
 				end
 			end
 			for i = 1, first - 1 do
-				if below(steps[i], steps[first]) then steps[i] = {at = steps[i].at, tokens = steps[first].tokens, parts = steps[first].parts} end
+				if below(steps[i], steps[first]) then
+					steps[i] = {at = steps[i].at, tokens = steps[first].tokens, parts = steps[first].parts}
+				end
 			end
 		end
 		subtract(s, back, l)
 	end
-	return all
+	return M
 end
 
-local what, n = ARGV[1], tonumber(ARGV[3])
+-- The main program starts here. It parses the arguments, loads the hash, decides, and writes the hash back.
+local action, n = ARGV[1], tonumber(ARGV[3])
 now = tonumber(ARGV[2])
-local own = now == 0
-if own then
+local server_clock = now == 0
+if server_clock then
 	local t = call("TIME")
 	now = t[1] * 1000000 + t[2]
 end
@@ -739,12 +809,16 @@ end
 local fields = {"t@", "u@", "o@", "r@", "b@"}
 for i = 1, n do
 	local tag, name, cost = next_arg(), next_arg(), number()
-	local l = {tag = tag, name = name, cost = max(cost, 0), skipped = cost < 0, kind = kind_of(name), raw = "", count = 0, per = 0, most = 0} -- as large as it will be
+	-- presize the table
+	local l = {
+		tag = tag, name = name, cost = max(cost, 0), skipped = cost < 0, kind = kind_of(name), raw = "", count = 0,
+		per = 0, burst = 0,
+	}
 	l.kind.limit(l)
 	l.raw = name .. " " .. l.raw
 	limits[i], fields[i + 5] = l, tag
 end
-local texts -- the tag and the text of all stored limits. They are read when they are asked for.
+local texts -- the tag and text of all stored limits, read on demand
 local function stored_limits()
 	if not texts then
 		texts = {}
@@ -762,37 +836,40 @@ if n == 0 then
 	if n == 0 then return {1, now} end
 end
 local chunk, hold = 0, 0
-local asker, op, below, taken_at -- op is a text
-local said -- of a reservation
-local once -- the number of a refund that is done once, and for how long it is known
-if what == "take" or what == "debit" then
-	asker, op, below = "@" .. next_arg(), next_arg(), number()
-	if what == "take" then chunk, hold = number(), number() end
-	if asker == "@" then asker = nil else fields[n + 6] = asker end
-elseif what == "give" then
+local client, op, op_floor, taken_at -- op is a string
+local booking -- the reservation update
+local once -- the idempotency key of a refund, and how long it is remembered
+if action == "take" or action == "debit" then
+	client, op, op_floor = "@" .. next_arg(), next_arg(), number()
+	if action == "take" then chunk, hold = number(), number() end
+	if client == "@" then client = nil else fields[n + 6] = client end
+elseif action == "give" then
 	taken_at, chunk, hold = number(), number(), number()
-elseif what == "refund" then
+elseif action == "refund" then
 	taken_at, once = number(), {number = next_arg(), valid = number()}
 	if once.number == "" then once = nil end
-elseif what == "book" then
-	said = {verb = next_arg(), number = next_arg(), try = next_arg(), state = number(), life = number(), valid = number(), granted = next_arg() == "1", keep = next_arg()}
-	if said.verb == "charge" then said.verb, said.charge = "settle", true end
-	said.asks = said.verb == "ask" and not said.granted
-	fields[n + 6], fields[n + 7] = "b@" .. said.number, "b@" .. said.try
-	said.alias = next_arg()
-	if said.alias == "" then said.alias = nil else fields[n + 8] = "b@" .. said.alias end
-	said.is_check = said.alias and said.life == 0
+elseif action == "book" then
+	booking = {
+		verb = next_arg(), number = next_arg(), try = next_arg(), state = number(), life = number(),
+		valid = number(), granted = next_arg() == "1", keep = next_arg(),
+	}
+	if booking.verb == "charge" then booking.verb, booking.charge = "settle", true end
+	booking.asks = booking.verb == "ask" and not booking.granted
+	fields[n + 6], fields[n + 7] = "b@" .. booking.number, "b@" .. booking.try
+	booking.alias = next_arg()
+	if booking.alias == "" then booking.alias = nil else fields[n + 8] = "b@" .. booking.alias end
+	booking.is_check = booking.alias and booking.life == 0
 end
 local COUNT, INACTIVE, UNDO, IDS = #fields + 1, #fields + 2, #fields + 3, #fields + 4
 fields[COUNT], fields[INACTIVE], fields[UNDO], fields[IDS] = "n@", "p@", "d@", "i@"
 local stored = redis.pcall("HMGET", KEYS[1], unpack(fields))
-if stored.err then -- something else has the name, and would be there for ever
+if stored.err then -- the key has the wrong type, and might never expire
 	call("DEL", KEYS[1])
 	stored = {}
 end
 local from = tonumber(stored[1] or "0")
 now = max(now, from)
-local seen = from -- since when nothing was taken or has ended
+local seen = from -- the last write, or now if a chunk has ended since
 if stored[3] then
 	local known = numbers(stored[3])
 	for i = 1, #known, 2 do
@@ -808,58 +885,62 @@ for i = 1, n do
 	if l.windows and not find(l, now) then return {-1, now} end
 end
 
--- What was done for the asker, as text: when last, up to which number everything, and which numbers above that, each between spaces.
+-- A client's field has the time of its last write, the number up to which all operations are applied,
+-- and the applied numbers above that, each between spaces.
 local done, list = 0, " "
-if asker and stored[n + 6] then
+if client and stored[n + 6] then
 	local up_to, rest = match(stored[n + 6], "^%S+ (%S+)( .*)$")
 	done, list = tonumber(up_to), rest
 end
-local again = asker and (tonumber(op) <= done or string.find(list, " " .. op .. " ", 1, true))
-if again and what == "take" then return {-2, now} end
--- What comes back, or is owed, may be by limits that are no more: it goes by those that are.
--- A settlement without a reservation is a charge, unless it has no limits.
-local checks = not (what == "debit" or what == "give" or said and not said.asks and not said.charge and
-	(said.verb ~= "settle" or stored[n + 6] or limits[1].keeps))
--- Replaces a limit that is asked for by the one that is stored.
-local function keep_stored(l, of)
-	local name, count, per, most = match(of, "^(%S+) (%S+) (%S+) (%S+) ")
+local duplicate = client and (tonumber(op) <= done or string.find(list, " " .. op .. " ", 1, true))
+if duplicate and action == "take" then return {-2, now} end
+-- Only checks apply their limits. Returns and debits may name obsolete limits, so they use the stored
+-- ones. A settlement without a reservation counts as a check, unless it has no limits.
+local checks = not (action == "debit" or action == "give" or booking and not booking.asks and not booking.charge and
+	(booking.verb ~= "settle" or stored[n + 6] or limits[1].keeps))
+-- Replaces a requested limit by the stored one.
+local function keep_stored(l, encoded)
+	local name, count, per, burst = match(encoded, "^(%S+) (%S+) (%S+) (%S+) ")
 	if not name then return end
-	if name == l.name and l.kind.flows and tonumber(most) == l.most and not l.skipped then drain_at(l, tonumber(count), tonumber(per)) end
-	if name == "calendar" then l.windows = load_stored(of, from).windows end
+	if name == l.name and l.kind.refills and tonumber(burst) == l.burst and not l.skipped then
+		drain_at(l, tonumber(count), tonumber(per))
+	end
+	if name == "calendar" then l.windows = load_stored(encoded, from).windows end
 	l.span = name == "counters" and floor(per / 16) or 0
-	l.name, l.kind, l.raw = name, kind_of(name), name .. " " .. count .. " " .. per .. " " .. most
-	l.count, l.per, l.most, l.more = tonumber(count), tonumber(per), tonumber(most), l.more or 0
+	l.name, l.kind, l.raw = name, kind_of(name), name .. " " .. count .. " " .. per .. " " .. burst
+	l.count, l.per, l.burst, l.fraction = tonumber(count), tonumber(per), tonumber(burst), l.fraction or 0
 end
 for i = 1, n do
 	if stored[i + 5] and (not checks or limits[i].skipped) then keep_stored(limits[i], stored[i + 5]) end
 end
-local states, admits, spends, out = {}, 1, false, 0
+local states, admits, spends, outstanding = {}, 1, false, 0
 for i = 1, #chunks do
-	if chunks[i][1] > now then out = out + chunks[i][2] end
+	if chunks[i][1] > now then outstanding = outstanding + chunks[i][2] end
 end
 
--- The usage of limits that the key is not checked against at present, as in bucket.Inactive. p@ has the instant, and then the tag and the
--- stored text of each. It is made when it is asked for.
+-- Tracks the usage of limits that the key is not currently checked against, as bucket.Inactive does.
+-- p@ has an instant, followed by the tag and stored text of each limit. The module is constructed on
+-- demand.
 local function inactives()
-	local MOST = 16
-	local all, list, removed = {}, {}, {}
+	local MAX_INACTIVE = 16
+	local M, list, removed = {}, {}, {}
 	local function usage(e) return e.l.kind.used(e.s, e.l) end
 	local function index_of(tag, l)
 		for i, e in ipairs(list) do
 			if e.tag == tag and same_kind(e.l, l) then return i end
 		end
 	end
-	-- Of two states of one limit, which scripts of earlier versions can leave, the one with more usage counts.
+	-- Older scripts can leave two states of one limit. The state with more usage wins.
 	local function add(tag, l, s)
 		local e, twin = {tag = tag, l = l, s = s}, index_of(tag, l)
 		twin = twin and table.remove(list, twin)
 		list[#list + 1] = twin and usage(twin) > usage(e) and twin or e
 	end
 	local since, rest = match(stored[INACTIVE] or "", "^(%S+) (.*)$")
-	for tag, of in gmatch(rest or "", "(%w+)=([^;]*);") do add(tag, load_stored(of, tonumber(since))) end
+	for tag, encoded in gmatch(rest or "", "(%w+)=([^;]*);") do add(tag, load_stored(encoded, tonumber(since))) end
 
-	-- Keeps the limits that are stored, and are not asked for.
-	function all.keep_removed()
+	-- Deactivates the stored limits that are not requested.
+	function M.keep_removed()
 		local asked = {}
 		for i = 1, n do asked[limits[i].tag] = true end
 		for _, e in ipairs(stored_limits()) do
@@ -870,18 +951,18 @@ local function inactives()
 		end
 	end
 
-	-- Returns the state of a limit that is checked against, and keeps the one that it replaces.
-	function all.resume(l, of)
-		if of then
-			local old, s = load_stored(of, from)
-			if same_kind(old, l) and not index_of(l.tag, l) then return restore(l, of, from) end
+	-- Returns the state of a requested limit, and deactivates the limit that it replaces.
+	function M.resume(l, encoded)
+		if encoded then
+			local old, s = load_stored(encoded, from)
+			if same_kind(old, l) and not index_of(l.tag, l) then return restore(l, encoded, from) end
 			add(l.tag, old, s)
 		end
 		local same, e = index_of(l.tag, l), nil
 		for _, other in ipairs(list) do
 			if other.tag == l.tag then e = other end
 		end
-		if e and l.skipped and not of then
+		if e and l.skipped and not encoded then
 			keep_stored(l, store(e.l, e.s))
 			same = index_of(l.tag, l)
 		end
@@ -890,27 +971,27 @@ local function inactives()
 		return restore(l, e and store(e.l, e.s), now)
 	end
 
-	-- Forgets the limits of tags that have no usage anywhere.
-	function all.tidy()
+	-- Drops the inactive limits of tags without any usage.
+	function M.tidy()
 		local in_use = {}
 		for i, l in ipairs(limits) do in_use[l.tag] = l.kind.used(states[i], l) > 0 end
 		for _, e in ipairs(list) do in_use[e.tag] = in_use[e.tag] or usage(e) > 0 end
 		for i = #list, 1, -1 do
 			if not in_use[list[i].tag] then table.remove(list, i) end
 		end
-		while #list > MOST do table.remove(list, 1) end
+		while #list > MAX_INACTIVE do table.remove(list, 1) end
 	end
 
-	function all.charge(tag, cost, capped)
+	function M.charge(tag, cost, capped)
 		for _, e in ipairs(list) do
-			local taken = min(cost, capped and e.l.kind.bottom(e.s, e.l) or BIG - usage(e))
+			local taken = min(cost, capped and e.l.kind.max_debit(e.s, e.l) or MAX_EXACT - usage(e))
 			if e.tag == tag and taken > 0 then e.l.kind.take(e.s, e.l, taken) end
 		end
 	end
 
-	function all.refund(tag, cost, taken)
+	function M.refund(tag, cost, taken)
 		for _, e in ipairs(list) do
-			if e.tag == tag and e.l.kind.flows then
+			if e.tag == tag and e.l.kind.refills then
 				refunds().refund(e.s, e.l, cost, 0, taken, tonumber(since) or now)
 			elseif e.tag == tag then
 				e.l.kind.refund(e.s, e.l, cost, taken)
@@ -918,58 +999,61 @@ local function inactives()
 		end
 	end
 
-	-- How long it takes until all are as new.
-	function all.rest()
+	-- Returns the time until all inactive limits are full.
+	function M.time_to_full()
 		local longest = 0
-		for _, e in ipairs(list) do longest = max(longest, e.l.kind.rest(e.s, e.l)) end
+		for _, e in ipairs(list) do longest = max(longest, e.l.kind.time_to_full(e.s, e.l)) end
 		return longest
 	end
 
 	-- Appends p@, and deletes the fields that it replaces.
-	function all.write(fresh)
-		local of = {format("%.0f ", now)}
-		for _, e in ipairs(list) do of[#of + 1] = e.tag .. "=" .. store(e.l, e.s) .. ";" end
+	function M.write(updates)
+		local pieces = {format("%.0f ", now)}
+		for _, e in ipairs(list) do pieces[#pieces + 1] = e.tag .. "=" .. store(e.l, e.s) .. ";" end
 		if #list > 0 then
-			fresh[#fresh + 1], fresh[#fresh + 2] = "p@", table.concat(of)
+			updates[#updates + 1], updates[#updates + 2] = "p@", table.concat(pieces)
 		elseif stored[INACTIVE] then
 			removed[#removed + 1] = "p@"
 		end
 		if #removed > 0 then call("HDEL", KEYS[1], unpack(removed)) end
 	end
-	return all
+	return M
 end
 
-local whole, missing, other = true, false, false -- all limits were there before, as they are; some were not; some differ
+-- unchanged: all limits are stored as requested. missing: some are not stored. other: some differ.
+local unchanged, missing, other = true, false, false
 for i = 1, n do
-	local of, raw = stored[i + 5], limits[i].raw
-	missing, other = missing or not of, other or of and sub(of, 1, #raw + 1) ~= raw .. " "
+	local encoded, raw = stored[i + 5], limits[i].raw
+	missing, other = missing or not encoded, other or encoded and sub(encoded, 1, #raw + 1) ~= raw .. " "
 end
 local count = tonumber(stored[COUNT] or "1")
 local inactive
 if stored[INACTIVE] or checks and stored[1] and (missing or other or count ~= n) then inactive = inactives() end
 
--- What is known for refunds counts if it was noted at the latest instant, or else somebody has taken something who knows nothing of it.
-local past, refunded, of_refunds
+-- The history is valid only if it was saved by the last write. Otherwise an older script has charged
+-- the key without updating it.
+local history, refunded, refunder
 if stored[4] and stored[4] ~= "" then
-	of_refunds = refunds()
+	refunder = refunds()
 	local at, last, rest = match(stored[4], "^(%S+) (%S+) (.*)$")
-	if at and tonumber(at) == from and (seen == from or from == now) and now - tonumber(last) < PAST then
-		past, refunded = of_refunds.read(rest), tonumber(last)
+	if at and tonumber(at) == from and (seen == from or from == now) and now - tonumber(last) < HISTORY_TTL then
+		history, refunded = refunder.read(rest), tonumber(last)
 	end
 end
 
--- Gives back what was taken at an instant, or just now: of each limit as much as costs say. With only_active, its other windows keep that.
+-- Refunds the given cost of each limit, as charged at the instant taken. With only_active, inactive
+-- limits keep the charge.
 local function refund(taken, costs, only_active)
-	if taken >= now then taken = BIG end
-	of_refunds = of_refunds or refunds()
-	if past or taken < BIG then
-		past, refunded = past or {}, now
-		if not of_refunds.note(past, limits, states, out) then past = nil end
+	if taken >= now then taken = MAX_EXACT end
+	refunder = refunder or refunds()
+	if history or taken < MAX_EXACT then
+		history, refunded = history or {}, now
+		if not refunder.note(history, limits, states, outstanding) then history = nil end
 	end
 	for i = 1, n do
 		local l, s = limits[i], states[i]
-		if l.kind.flows then
-			of_refunds.refund(s, l, costs[i], out, taken, seen, past and past[l.tag])
+		if l.kind.refills then
+			refunder.refund(s, l, costs[i], outstanding, taken, seen, history and history[l.tag])
 		else
 			l.kind.refund(s, l, costs[i], taken)
 		end
@@ -978,43 +1062,50 @@ local function refund(taken, costs, only_active)
 	seen = now
 end
 
--- Reservations, as package table has them. b@N is what is known of the number N of one, or of an attempt: whether it is held (1), has begun (2) or is done with (3),
--- up to which second that is known, and in whose list it is. Of what is held or has begun follow the second in which it comes back if it is still held, when it was
--- taken, by which attempts, and how much of each limit, by its tag. e@S lists the numbers to look at in second S. b@ has the first and the last such second, and
--- how many numbers are done with. Those of request IDs end in "id", and i@ counts them.
+-- Reservations follow the rules of package table. They use these fields:
+--   b@N  the record of reservation or attempt N: its state (1: held, 2: begun, 3: settled), the second in
+--        which it expires, and the second whose list contains it. An unsettled record continues with the
+--        second in which its hold expires, the instant of the charge, its attempts, and its cost by tag.
+--        The record of a request ID ends in "id".
+--   e@S  the numbers to examine in second S
+--   b@   the first and the last such second, and the count of settled records
+--   i@   the count of request IDs
 local HELD, DONE = 1, 3
 local SECOND = 1000000
-local SLACK = 60 -- for how many seconds longer than it is valid a number is known, because clocks differ
-local DROPPED = 60000000 -- for how long it is known that an attempt was dropped
-local MOST_DONE = 65536 -- other numbers that are done with are known at a time: above that the first go early
-local MOST_IDS = 65536 -- request IDs are known at a time. They never go early, so further ones are not remembered.
-local MOST_TRIES = 30 -- are told apart: with more a reservation is not undone
-local MOST_RAISES = 8 -- later charges of a reservation are refunded as of their own time: the oldest are forgotten
-local MOST_OTHERS = 16 -- limits of a repeated reservation are reported beside those that are asked for
-local AT_ONCE = 1000 -- numbers are looked at in one call, so that Redis has time for others
-local first, final, finished = BIG, 0, 0
+local SLACK = 60 -- seconds that a number is remembered beyond its validity, for clock skew
+local DROPPED_TTL = 60000000 -- how long a dropped attempt is remembered
+local MAX_DONE = 65536 -- settled records other than request IDs; above that, the oldest are evicted
+local MAX_IDS = 65536 -- request IDs; they are never evicted, so further ones are not remembered
+local MAX_TRIES = 30 -- attempts tracked per reservation; with more, it cannot be undone
+local MAX_RAISES = 8 -- later charges that are refunded as of their own time; the oldest are forgotten
+local MAX_OTHERS = 16 -- unrequested limits reported for a repeated reservation
+local BATCH = 1000 -- numbers examined per call, so that the script does not block Redis
+local first, final, finished = MAX_EXACT, 0, 0
 if stored[5] then
 	first, final, finished = match(stored[5], "^(%d+) (%d+) (%d+)$")
 	first, final, finished = tonumber(first), tonumber(final), tonumber(finished)
 end
-local ids = min(tonumber(stored[IDS] or "0"), finished) -- earlier scripts forget IDs without counting that
-local gone, booked, came_back, forgotten = false, false, false, false
+local ids = min(tonumber(stored[IDS] or "0"), finished) -- older scripts delete IDs without updating i@
+local gone, booked, hold_expired, forgotten = false, false, false, false
 
 local function reservations()
-	local all = {}
-	local lists = {} -- numbers that are new in them, by second
-	local over = {} -- what was held until now
+	local M = {}
+	local lists = {} -- numbers to append to the expiry lists, by second
+	local expired = {} -- reservations whose hold has expired
 	local changed = false
-	local this, asked -- the reservation, and how much it is to have of each limit
+	local reservation, asked -- the record being updated, and the requested cost of each limit
 
-	local known = {} -- numbers that were read, or false
-	local written = {} -- those of them that are to be written
+	local known = {} -- records read so far, by number; false if there is none
+	local written = {} -- records to write
 
 	local function parse(number, text)
 		if not text then return false end
 		local w = {}
 		for v in gmatch(text, "%S+") do w[#w + 1] = v end
-		local b = {number = number, state = tonumber(w[1]), till = tonumber(w[2]), at = tonumber(w[3]), tries = w[6], costs = {}, raises = {}}
+		local b = {
+			number = number, state = tonumber(w[1]), expires = tonumber(w[2]), at = tonumber(w[3]), tries = w[6],
+			costs = {}, raises = {},
+		}
 		if b.state < DONE then b.ends, b.taken = tonumber(w[4]), tonumber(w[5]) end
 		b.id = w[4] == "id"
 		local raised = {}
@@ -1037,9 +1128,10 @@ local function reservations()
 		return b
 	end
 
-	if said then
-		known[said.number], known[said.try] = parse(said.number, stored[n + 6]), parse(said.try, stored[n + 7])
-		if said.alias then known[said.alias] = parse(said.alias, stored[n + 8]) end
+	if booking then
+		known[booking.number] = parse(booking.number, stored[n + 6])
+		known[booking.try] = parse(booking.try, stored[n + 7])
+		if booking.alias then known[booking.alias] = parse(booking.alias, stored[n + 8]) end
 	end
 
 	local function read(number)
@@ -1049,15 +1141,16 @@ local function reservations()
 
 	local function write(b)
 		known[b.number], written[b.number] = b, b
-		final, changed = max(final, b.till), true
+		final, changed = max(final, b.expires), true
 	end
 
 	local function text_of(b)
-		local w = {format("%d %.0f %.0f", b.state, b.till, b.at), b.id and "id" or nil}
+		local w = {format("%d %.0f %.0f", b.state, b.expires, b.at), b.id and "id" or nil}
 		if b.state < DONE then
 			w[2] = format("%.0f %.0f %s", b.ends, b.taken, b.tries)
 			for tag, cost in pairs(b.costs) do w[#w + 1] = format("%s %.0f", tag, cost) end
-			-- The reservation before its last attempt, and its costs before each raise. Older scripts keep these pairs as costs of unknown limits.
+			-- The reservation before its last attempt, and its costs before each raise. Older scripts
+			-- keep these pairs as costs of unknown limits.
 			for name, n in pairs(b.before or {}) do w[#w + 1] = format("<%s %.0f", name, n) end
 			for _, r in ipairs(b.raises) do
 				for tag, cost in pairs(r.before) do w[#w + 1] = format(">%.0f:%s %.0f", r.at, tag, cost) end
@@ -1066,7 +1159,7 @@ local function reservations()
 		return table.concat(w, " ")
 	end
 
-	-- Has a number looked at in a second.
+	-- Schedules a record to be examined in the given second.
 	local function list(b, at)
 		b.at = at
 		lists[at] = (lists[at] or "") .. b.number .. " "
@@ -1081,31 +1174,34 @@ local function reservations()
 	end
 
 	local function finish(b, number, life, is_id)
-		local till = ceil((now + life) / SECOND) + SLACK
-		if is_id and ids >= MOST_IDS then
+		local expires = ceil((now + life) / SECOND) + SLACK
+		if is_id and ids >= MAX_IDS then
 			forgotten, is_id = true, false
-			if not b and (once or said.asks) then return end -- what is delivered until it is answered must be recognized
+			-- An update that is retried until it is acknowledged must still be recorded.
+			if not b and (once or booking.asks) then return end
 		end
-		b = b or {number = number, till = till}
+		b = b or {number = number, expires = expires}
 		if is_id then b.id, ids = true, ids + 1 end
-		if not b.at then list(b, till) end
+		if not b.at then list(b, expires) end
 		if b.state ~= DONE then finished = finished + 1 end
-		b.state, b.till = DONE, max(b.till, till)
+		b.state, b.expires = DONE, max(b.expires, expires)
 		write(b)
 	end
 
-	-- Forgets a number if it is time, or early if it is done with.
-	local function is_over(b, early)
+	-- Deletes a record if it has expired, and reports whether it did. With early, it also evicts a
+	-- settled record.
+	local function expire_if_due(b, early)
 		if b.state == HELD and b.ends * SECOND <= now then
-			over[#over + 1] = b
-		elseif b.till * SECOND > now and not (early and b.state == DONE and not b.id) then
+			expired[#expired + 1] = b
+		elseif b.expires * SECOND > now and not (early and b.state == DONE and not b.id) then
 			return false
 		end
 		forget(b)
 		return true
 	end
 
-	-- Refunds what a reservation has above some costs by tag, the latest tokens first. That includes limits that are inactive.
+	-- Reduces a reservation to the given costs by tag, and refunds the excess, newest tokens first. It
+	-- also refunds inactive limits.
 	local function lower(b, to)
 		for r = #b.raises, 0, -1 do
 			local raise, back, costs, some = b.raises[r] or {at = b.taken, before = {}}, {}, {}, false
@@ -1118,37 +1214,38 @@ local function reservations()
 				some = some or costs[i] > 0
 			end
 			for tag, cost in pairs(back) do
-				if inactive and cost > 0 then inactive.refund(tag, cost, raise.at < now and raise.at or BIG) end
+				if inactive and cost > 0 then inactive.refund(tag, cost, raise.at < now and raise.at or MAX_EXACT) end
 			end
 			if some then refund(raise.at, costs) end
 		end
 	end
 
-	-- Gives back all that was held until now.
-	local function give_back()
-		table.sort(over, function(a, b) return a.taken < b.taken or a.taken == b.taken and a.number < b.number end)
-		for _, b in ipairs(over) do
+	-- Refunds all expired holds.
+	local function refund_expired()
+		table.sort(expired, function(a, b) return a.taken < b.taken or a.taken == b.taken and a.number < b.number end)
+		for _, b in ipairs(expired) do
 			lower(b, {})
-			came_back = true
+			hold_expired = true
 		end
-		over = {}
+		expired = {}
 	end
 
-	-- Looks at the numbers whose time has come, and at more if too many are done with.
-	function all.look()
+	-- Examines the records that are due, and further ones if too many are settled.
+	function M.expire()
 		local looked = 0
-		while first <= final and looked < AT_ONCE and (first * SECOND <= now or finished - ids > MOST_DONE) do
+		while first <= final and looked < BATCH and (first * SECOND <= now or finished - ids > MAX_DONE) do
 			local early, field = first * SECOND > now, "e@" .. first
 			local listed = call("HMGET", KEYS[1], field)[1]
 			if listed then
-				if type(redis.pcall("HDEL", KEYS[1], field)) == "table" then break end -- a server that refuses to write can still deny
+				-- a read-only server can still deny
+				if type(redis.pcall("HDEL", KEYS[1], field)) == "table" then break end
 				changed = true
-				local later = sub(listed, AT_ONCE * 17 + 1)
-				for number in gmatch(sub(listed, 1, AT_ONCE * 17), "%x+") do
+				local later = sub(listed, BATCH * 17 + 1)
+				for number in gmatch(sub(listed, 1, BATCH * 17), "%x+") do
 					looked = looked + 1
 					local b = read(number)
-					if b and b.at == first and not is_over(b, early) then
-						local at = b.state == HELD and min(b.ends, b.till) or b.till
+					if b and b.at == first and not expire_if_due(b, early) then
+						local at = b.state == HELD and min(b.ends, b.expires) or b.expires
 						list(b, max(at, first + 1, early and final or 0))
 						write(b)
 					end
@@ -1160,153 +1257,165 @@ local function reservations()
 			end
 			first = first + 1
 		end
-		if first > final then first = BIG end -- else the next number would make all idle seconds be looked at
-		give_back()
+		if first > final then first = MAX_EXACT end -- or the next record would cause a scan of all idle seconds
+		refund_expired()
 	end
 
-	-- Refunds what the reservation has above the costs of a settlement. asked_for are the limits of that.
-	function all.refund_unused(asked_for)
-		local b, to = read(said.number), {}
+	-- Refunds the part of the reservation that exceeds its settlement, whose limits are asked_for.
+	function M.refund_unused(asked_for)
+		local b, to = read(booking.number), {}
 		if not b or b.state == DONE then return end
 		for tag, cost in pairs(b.costs) do to[tag] = cost end
 		for i, l in ipairs(asked_for) do
-			if not l.keeps and sub(said.keep, i, i) ~= "1" then to[l.tag] = l.cost end
+			if not l.keeps and sub(booking.keep, i, i) ~= "1" then to[l.tag] = l.cost end
 		end
 		lower(b, to)
 	end
 
-	-- Returns what a reservation has of limits that are not asked for, as in booking.Amounts.
+	-- Returns the amounts reserved of limits that are not requested, as in booking.Amounts.
 	local function others_of(b)
-		local own, names, by_name, others = {}, {}, {}, {}
-		for i = 1, n do own[limits[i].tag] = true end
+		local server_clock, names, by_name, others = {}, {}, {}, {}
+		for i = 1, n do server_clock[limits[i].tag] = true end
 		for tag, cost in pairs(b.costs) do
-			if cost > 0 and not own[tag] then
+			if cost > 0 and not server_clock[tag] then
 				local name = 0
 				for digit in gmatch(tag, ".") do name = (name * 36 + tonumber(digit, 36)) % 4294967296 end
 				names[#names + 1], by_name[name] = name, cost
 			end
 		end
 		table.sort(names)
-		for i = 1, min(#names, MOST_OTHERS) do others[2 * i - 1], others[2 * i] = names[i], by_name[names[i]] end
+		for i = 1, min(#names, MAX_OTHERS) do others[2 * i - 1], others[2 * i] = names[i], by_name[names[i]] end
 		return others
 	end
 
-	-- Does what is said of a reservation, but for what has to be taken: the costs of the limits are that then.
-	function all.say()
-		local b = read(said.number)
-		if b and is_over(b) then -- there was too much to look at
-			give_back()
+	-- Applies the reservation update, except for the charge. It sets each limit's cost to the amount
+	-- still to be charged.
+	function M.apply()
+		local b = read(booking.number)
+		if b and expire_if_due(b) then -- expire may not have reached it yet
+			refund_expired()
 			b = nil
 		end
-		this, asked = b, {}
+		reservation, asked = b, {}
 		for i = 1, n do asked[i] = limits[i].cost end
 		local is_done = b and b.state == DONE
-		if said.verb == "drop" then
-			finish(read(said.try), said.try, DROPPED)
+		if booking.verb == "drop" then
+			finish(read(booking.try), booking.try, DROPPED_TTL)
 			booked = true
 			for i = 1, n do limits[i].cost = 0 end
 			if b and not is_done then
-				b.tries = string.gsub(b.tries, said.try .. ",", "")
+				b.tries = string.gsub(b.tries, booking.try .. ",", "")
 				if b.tries == "," then
 					forget(b)
-					over = {b}
-					give_back()
+					expired = {b}
+					refund_expired()
 				else
-					local was = b.before
-					if was and was["@" .. said.try] then -- the last attempt is undone
-						lower(b, was)
-						for tag in pairs(b.costs) do b.costs[tag] = was[tag] end
-						b.state, b.ends, b.before = was["@state"], was["@ends"], nil
+					local prev = b.before
+					if prev and prev["@" .. booking.try] then -- the last attempt is undone
+						lower(b, prev)
+						for tag in pairs(b.costs) do b.costs[tag] = prev[tag] end
+						b.state, b.ends, b.before = prev["@state"], prev["@ends"], nil
 						if b.state == HELD and b.ends < b.at then list(b, b.ends) end
 					end
 					write(b)
 				end
 			end
-		elseif not b and said.alias and read(said.alias) then
-			said.aliased = true
+		elseif not b and booking.alias and read(booking.alias) then
+			booking.aliased = true
 			for i = 1, n do limits[i].cost = 0 end
-		elseif is_done or said.verb == "ask" and read(said.try) then
-			gone = not (is_done and said.verb == "ask" and said.state == DONE) -- else it was admitted before
+		elseif is_done or booking.verb == "ask" and read(booking.try) then
+			-- otherwise it is a retry of an admitted request
+			gone = not (is_done and booking.verb == "ask" and booking.state == DONE)
 			for i = 1, n do limits[i].cost = 0 end
 		else
-			if said.verb == "settle" then all.refund_unused(limits) end
-			if b and said.alias and said.asks and said.life > 0 then said.has, said.others = asked, others_of(b) end
+			if booking.verb == "settle" then M.refund_unused(limits) end
+			if b and booking.alias and booking.asks and booking.life > 0 then
+				booking.has, booking.others = asked, others_of(b)
+			end
 			for i = 1, n do
-				local l, is = limits[i], b and b.costs[limits[i].tag] or 0
-				-- A repeated reservation takes nothing, and a repeated check is not charged to limits that were added meanwhile.
-				if b and said.alias and said.verb == "ask" and (said.life > 0 or is == 0) then l.cost, asked[i] = is, is end
-				if b and said.verb == "settle" and (l.keeps or sub(said.keep, i, i) == "1") then l.cost = is end
-				l.cost = max(l.cost - is, 0)
+				local l, have = limits[i], b and b.costs[limits[i].tag] or 0
+				-- A repeated reservation takes nothing, and a repeated check is not charged to limits
+				-- that were added meanwhile.
+				if b and booking.alias and booking.verb == "ask" and (booking.life > 0 or have == 0) then
+					l.cost, asked[i] = have, have
+				end
+				if b and booking.verb == "settle" and (l.keeps or sub(booking.keep, i, i) == "1") then l.cost = have end
+				l.cost = max(l.cost - have, 0)
 			end
 			booked = true
-			if said.verb == "settle" then finish(b, said.number, said.valid, said.is_check) end
+			if booking.verb == "settle" then finish(b, booking.number, booking.valid, booking.is_check) end
 		end
 	end
 
-	-- Remembers the number of a refund, and returns whether it is new.
-	function all.is_first()
+	-- Records the idempotency key of a refund, and reports whether it is new.
+	function M.is_first()
 		local b = read(once.number)
-		if b and not is_over(b) then return false end
+		if b and not expire_if_due(b) then return false end
 		finish(nil, once.number, once.valid, true)
 		booked = true
 		return true
 	end
 
-	-- Notes what was asked for, and admitted.
-	function all.keep()
-		local b = this
-		if said.state == DONE then return finish(b, said.number, said.valid, said.is_check) end
+	-- Records an admitted reservation.
+	function M.keep()
+		local b = reservation
+		if booking.state == DONE then return finish(b, booking.number, booking.valid, booking.is_check) end
 		if not b then
-			if not spends then -- nothing is booked, as for a number that is not known
+			if not spends then -- an empty reservation needs no record
 				booked = false
 				return
 			end
-			b = {number = said.number, state = 0, till = 0, ends = 0, taken = now, tries = ",", costs = {}, raises = {}}
-		elseif string.find(said.try, "[^0]") and not string.find(b.tries, said.try, 1, true) then
-			b.before = {["@" .. said.try] = now, ["@state"] = b.state, ["@ends"] = b.ends}
+			b = {
+				number = booking.number, state = 0, expires = 0, ends = 0, taken = now, tries = ",", costs = {},
+				raises = {},
+			}
+		elseif string.find(booking.try, "[^0]") and not string.find(b.tries, booking.try, 1, true) then
+			b.before = {["@" .. booking.try] = now, ["@state"] = b.state, ["@ends"] = b.ends}
 			for tag, cost in pairs(b.costs) do b.before[tag] = cost end
 		elseif spends then
 			b.before = nil
 		end
 		if spends and now > (b.raises[#b.raises] or {at = b.taken}).at then
-			if #b.raises == MOST_RAISES then table.remove(b.raises, 1) end
+			if #b.raises == MAX_RAISES then table.remove(b.raises, 1) end
 			local before = {}
 			for tag, cost in pairs(b.costs) do before[tag] = cost end
 			b.raises[#b.raises + 1] = {at = now, before = before}
 		end
-		b.state = max(b.state, said.state)
-		b.ends = max(b.ends, ceil((now + said.life) / SECOND))
-		b.till = max(b.till, ceil((now + said.valid) / SECOND) + SLACK)
-		local try = #b.tries <= MOST_TRIES * 17 and said.try or "*"
-		if not string.find(b.tries, said.try, 1, true) and not string.find(b.tries, try, 1, true) then
+		b.state = max(b.state, booking.state)
+		b.ends = max(b.ends, ceil((now + booking.life) / SECOND))
+		b.expires = max(b.expires, ceil((now + booking.valid) / SECOND) + SLACK)
+		local try = #b.tries <= MAX_TRIES * 17 and booking.try or "*"
+		if not string.find(b.tries, booking.try, 1, true) and not string.find(b.tries, try, 1, true) then
 			b.tries = b.tries .. try .. ","
 		end
 		for i = 1, n do b.costs[limits[i].tag] = max(b.costs[limits[i].tag] or 0, asked[i]) end
-		if not b.at then list(b, b.state == HELD and min(b.ends, b.till) or b.till) end
+		if not b.at then list(b, b.state == HELD and min(b.ends, b.expires) or b.expires) end
 		write(b)
 	end
 
 	-- Appends the fields that have changed.
-	function all.append(fresh)
+	function M.append(updates)
 		if not changed then return end
-		for number, b in pairs(written) do fresh[#fresh + 1], fresh[#fresh + 2] = "b@" .. number, text_of(b) end
+		for number, b in pairs(written) do updates[#updates + 1], updates[#updates + 2] = "b@" .. number, text_of(b) end
 		for at, added in pairs(lists) do
-			fresh[#fresh + 1], fresh[#fresh + 2] = "e@" .. at, (call("HMGET", KEYS[1], "e@" .. at)[1] or "") .. added
+			updates[#updates + 1], updates[#updates + 2] = "e@" .. at,
+				(call("HMGET", KEYS[1], "e@" .. at)[1] or "") .. added
 		end
 		if first <= final then
-			fresh[#fresh + 1], fresh[#fresh + 2] = "b@", format("%.0f %.0f %.0f", first, final, finished)
-			if ids > 0 or stored[IDS] then fresh[#fresh + 1], fresh[#fresh + 2] = "i@", ids end
+			updates[#updates + 1], updates[#updates + 2] = "b@", format("%.0f %.0f %.0f", first, final, finished)
+			if ids > 0 or stored[IDS] then updates[#updates + 1], updates[#updates + 2] = "i@", ids end
 		else
 			call("HDEL", KEYS[1], "b@", "i@")
 			final = 0
 		end
 	end
-	return all
+	return M
 end
 
-local reserved = (said or once or first * SECOND <= now) and reservations()
+local reserved = (booking or once or first * SECOND <= now) and reservations()
 
--- What has expired, and what a settlement leaves, comes back under the stored limits before these are changed.
+-- Refunds expired holds and the unused part of a settlement under the stored limits, before these
+-- change.
 local function refund_before_change()
 	local asked, asked_n = limits, n
 	if not missing and count == n then
@@ -1320,8 +1429,8 @@ local function refund_before_change()
 	end
 	limits, n = old, #old
 	inactive.tidy()
-	reserved.look()
-	if said and said.verb == "settle" then reserved.refund_unused(asked) end
+	reserved.expire()
+	if booking and booking.verb == "settle" then reserved.refund_unused(asked) end
 	limits, n, from = asked, asked_n, now
 	for i, e in ipairs(texts) do
 		e.text = store(old[i], states[i])
@@ -1336,39 +1445,42 @@ if checks and stored[1] and (missing or other or count ~= n) then
 	if missing or count ~= n then inactive.keep_removed() end
 end
 for i = 1, n do
-	states[i] = inactive and checks and inactive.resume(limits[i], stored[i + 5]) or restore(limits[i], stored[i + 5], from)
-	whole = whole and stored[i + 5] and not changed
+	states[i] = inactive and checks and inactive.resume(limits[i], stored[i + 5]) or
+		restore(limits[i], stored[i + 5], from)
+	unchanged = unchanged and stored[i + 5] and not changed
 end
 if inactive then inactive.tidy() end
-if not whole then past = nil end
+if not unchanged then history = nil end
 if reserved then
-	reserved.look()
-	if said then reserved.say() end
+	reserved.expire()
+	if booking then reserved.apply() end
 end
-if once and not reserved.is_first() then what = "look" end
-local releases = what == "give" and hold > 0
-if what == "refund" or releases then
+if once and not reserved.is_first() then action = "look" end
+local releases = action == "give" and hold > 0
+if action == "refund" or releases then
 	local costs = {}
 	for i = 1, n do costs[i] = limits[i].cost end
 	refund(releases and taken_at or now - taken_at, costs, not releases and taken_at > 0)
 end
 
--- A hold or a booking ends the draining of a lowered bucket. If another key denies the request, the bucket drains again, as in
--- bucket.Group.ResumeDraining. d@ has the attempt, its instant, and the tag and the stored text of each such limit before it.
-local attempt = hold > 0 and format("%.0f", taken_at or now) or said and (said.asks or said.verb == "drop") and said.try
+-- A hold or a booking ends the draining of a lowered bucket. If another key denies the request, the
+-- bucket drains again, as in bucket.Group.ResumeDraining. d@ has the attempt, its instant, and the tag
+-- and the stored text of each such limit before it.
+local attempt = hold > 0 and format("%.0f", taken_at or now) or booking and (booking.asks or
+	booking.verb == "drop") and booking.try
 local undo = stored[UNDO]
-if undo and (releases or said and said.verb == "drop") and out == 0 and match(undo, "^%S+") == attempt then
+if undo and (releases or booking and booking.verb == "drop") and outstanding == 0 and match(undo, "^%S+") == attempt then
 	local since = tonumber(match(undo, "^%S+ (%S+)"))
 	for i = 1, n do
-		local l, of = limits[i], match(undo, ";" .. limits[i].tag .. "=([^;]*)")
-		if of then
-			local old, s = load_stored(of, now)
-			if old.name == l.name and old.most == l.most and old.count / old.per > l.count / l.per then
+		local l, encoded = limits[i], match(undo, ";" .. limits[i].tag .. "=([^;]*)")
+		if encoded then
+			local old, s = load_stored(encoded, now)
+			if old.name == l.name and old.burst == l.burst and old.count / old.per > l.count / l.per then
 				s.parts = (divide(s.parts, l.per, 0, old.per))
 				l.kind.refill(s, l, since)
 				if s.tokens == states[i].tokens and s.parts == states[i].parts then
-					keep_stored(l, of)
-					states[i], past = select(2, load_stored(of, since)), nil
+					keep_stored(l, encoded)
+					states[i], history = select(2, load_stored(encoded, since)), nil
 				end
 			end
 		end
@@ -1380,83 +1492,88 @@ for i = 1, n do
 	spends = spends or l.cost > 0
 	if l.cost > 0 and not l.kind.fits(states[i], l, l.cost) then admits = 0 end
 end
-local forced = what == "debit" and not again or said and not said.asks -- it is taken whether it is there or not
+local forced = action == "debit" and not duplicate or booking and not booking.asks -- charged even if it does not fit
 if forced then admits = 1 end
-local takes = forced or (what == "take" or said) and admits == 1
+local takes = forced or (action == "take" or booking) and admits == 1
 if takes and spends then undo = nil end
 for i = 1, n do
 	local l = limits[i]
 	if l.lowered and takes and l.cost > 0 then
 		local before = store(l, states[i])
 		if end_draining(states[i], l) then
-			past, undo = nil, attempt and (undo or format("%s %.0f ", attempt, now)) .. ";" .. l.tag .. "=" .. before
+			history, undo = nil, attempt and (undo or format("%s %.0f ", attempt, now)) .. ";" .. l.tag .. "=" .. before
 		end
 	end
 end
-if past and (takes and (spends or not said) or what == "give") and not of_refunds.note(past, limits, states, out) then past = nil end
+if history and (takes and (spends or not booking) or action == "give") and not refunder.note(history, limits, states, outstanding) then
+	history = nil
+end
 
-local most = 0 -- of the costs, if a limit flows
+local highest = 0 -- the highest cost among buckets and pacers
 for i = 1, n do
-	if limits[i].kind.flows then most = max(most, limits[i].cost) end
+	if limits[i].kind.refills then highest = max(highest, limits[i].cost) end
 end
-local reserves = said and said.verb == "ask" and admits == 1 and booked
+local reserves = booking and booking.verb == "ask" and admits == 1 and booked
 if reserves then reserved.keep() end
-if most > 0 and (reserves and said.state < DONE or takes and hold > 0) then -- refunds of it are exact if it is known what was free since now
-	of_refunds = of_refunds or refunds()
-	if not past then
-		past, refunded = {}, 0
-		of_refunds.note(past, limits, states, out)
+-- An exact refund needs the history of the headroom from now on.
+if highest > 0 and (reserves and booking.state < DONE or takes and hold > 0) then
+	refunder = refunder or refunds()
+	if not history then
+		history, refunded = {}, 0
+		refunder.note(history, limits, states, outstanding)
 	end
-	refunded = max(refunded, reserves and now or now - PAST + hold)
+	refunded = max(refunded, reserves and now or now - HISTORY_TTL + hold)
 end
-local back -- the chunk that it comes back from
-if what == "give" and chunk > 0 then
+local back -- the chunk that the tokens are returned from
+if action == "give" and chunk > 0 then
 	local ends = end_of(taken_at, chunk)
 	for i = 1, #chunks do
 		local c = chunks[i]
-		if c[1] == ends and ends > now and c[2] >= most then back = c end
+		if c[1] == ends and ends > now and c[2] >= highest then back = c end
 	end
 end
 
 local reply = {forgotten and admits + 2 or admits, now}
-local last = 0
-local fresh = {"t@", format("%.0f", now)}
+local ttl = 0
+local updates = {"t@", format("%.0f", now)}
 for i = 1, n do
 	local l, s = limits[i], states[i]
 	local kind = l.kind
-	local told = kind.told and kind.told(s, l, l.cost) or kind.pack(s)
-	if l.lowered then told[3], told[4] = l.count, l.per end
+	local summary = kind.summary and kind.summary(s, l, l.cost) or kind.pack(s)
+	if l.lowered then summary[3], summary[4] = l.count, l.per end
 	local at = #reply + 1
-	reply[at] = #told
-	for j = 1, #told do reply[at + j] = told[j] end
+	reply[at] = #summary
+	for j = 1, #summary do reply[at + j] = summary[j] end
 	local taken = 0
-	if forced and said and said.verb == "settle" then
-		taken = min(l.cost, BIG - kind.used(s, l))
+	if forced and booking and booking.verb == "settle" then
+		taken = min(l.cost, MAX_EXACT - kind.used(s, l))
 	elseif forced then
-		taken = min(l.cost, kind.bottom(s, l))
+		taken = min(l.cost, kind.max_debit(s, l))
 	elseif takes then
 		taken = l.cost
-	elseif what == "give" and not releases and stored[i + 5] and (back or not kind.flows) then
+	elseif action == "give" and not releases and stored[i + 5] and (back or not kind.refills) then
 		kind.give(s, l, l.cost, taken_at)
 	end
 	if taken > 0 then kind.take(s, l, taken) end
-	if inactive and takes then inactive.charge(l.tag, l.cost, forced and not (said and said.verb == "settle")) end
-	if inactive and what == "give" and not releases then inactive.refund(l.tag, l.cost, taken_at < now and taken_at or BIG) end
-	last = max(last, kind.rest(s, l))
-	fresh[#fresh + 1], fresh[#fresh + 2] = l.tag, store(l, s)
+	if inactive and takes then inactive.charge(l.tag, l.cost, forced and not (booking and booking.verb == "settle")) end
+	if inactive and action == "give" and not releases then
+		inactive.refund(l.tag, l.cost, taken_at < now and taken_at or MAX_EXACT)
+	end
+	ttl = max(ttl, kind.time_to_full(s, l))
+	updates[#updates + 1], updates[#updates + 2] = l.tag, store(l, s)
 end
 if back then
-	back[2] = back[2] - most
-elseif what == "take" and admits == 1 and chunk > 0 and most > 0 then
+	back[2] = back[2] - highest
+elseif action == "take" and admits == 1 and chunk > 0 and highest > 0 then
 	local ends = end_of(now, chunk)
 	local same
 	for i = 1, #chunks do
 		if chunks[i][1] == ends then same = chunks[i] end
 	end
 	if same then
-		same[2] = same[2] + most
+		same[2] = same[2] + highest
 	else
-		chunks[#chunks + 1] = {ends, most}
+		chunks[#chunks + 1] = {ends, highest}
 	end
 end
 if stored[3] or #chunks > 0 then
@@ -1464,17 +1581,18 @@ if stored[3] or #chunks > 0 then
 	for _, c in ipairs(chunks) do
 		if c[1] > now and c[2] > 0 then
 			left[#left + 1], left[#left + 2] = c[1], c[2]
-			last = max(last, c[1] - now)
+			ttl = max(ttl, c[1] - now)
 		end
 	end
-	fresh[#fresh + 1], fresh[#fresh + 2] = "o@", text(left)
+	updates[#updates + 1], updates[#updates + 2] = "o@", text(left)
 end
-if past or stored[4] then
-	fresh[#fresh + 1], fresh[#fresh + 2] = "r@", past and format("%.0f %.0f ", now, refunded) .. of_refunds.text(past, limits) or ""
+if history or stored[4] then
+	updates[#updates + 1], updates[#updates + 2] = "r@", history and format("%.0f %.0f ", now, refunded) ..
+		refunder.text(history, limits) or ""
 end
-if asker then
-	if below > done then
-		done = below
+if client then
+	if op_floor > done then
+		done = op_floor
 		local first, rest = match(list, "^ (%S+)( .*)$")
 		while first and tonumber(first) <= done do
 			list = rest
@@ -1482,45 +1600,52 @@ if asker then
 		end
 	end
 	if takes then list = list .. op .. " " end
-	fresh[#fresh + 1], fresh[#fresh + 2] = asker, format("%.0f %.0f", now, done) .. list
+	updates[#updates + 1], updates[#updates + 2] = client, format("%.0f %.0f", now, done) .. list
 end
-local of_reserved = {} -- is written in any case
-if reserved then reserved.append(of_reserved) end
-local needed = tonumber(stored[2] or "0")
-local longer = max(needed, final * SECOND, what == "debit" and now + KNOWN or 0)
-if longer > needed then fresh[#fresh + 1], fresh[#fresh + 2] = "u@", format("%.0f", longer) end
-last = max(last, longer - now, inactive and inactive.rest() or 0)
-local counted = (checks or not stored[1]) and n or missing and 0 or count -- 0 has the next check look for other limits
-if counted ~= count then fresh[#fresh + 1], fresh[#fresh + 2] = "n@", counted end
-if what == "take" and admits == 1 and spends or stored[1] and changed and checks or what == "debit" and spends and not again or
-	(what == "give" or what == "refund") and stored[1] or came_back or booked and (once or admits == 1) then
-	if last == 0 then
+local booking_updates = {} -- written even if the limits are not
+if reserved then reserved.append(booking_updates) end
+local min_expiry = tonumber(stored[2] or "0")
+local new_min_expiry = max(min_expiry, final * SECOND, action == "debit" and now + DEBIT_TTL or 0)
+if new_min_expiry > min_expiry then
+	updates[#updates + 1], updates[#updates + 2] = "u@", format("%.0f", new_min_expiry)
+end
+ttl = max(ttl, new_min_expiry - now, inactive and inactive.time_to_full() or 0)
+-- 0 makes the next check search for other limits
+local counted = (checks or not stored[1]) and n or missing and 0 or count
+if counted ~= count then updates[#updates + 1], updates[#updates + 2] = "n@", counted end
+if action == "take" and admits == 1 and spends or stored[1] and changed and checks or
+	action == "debit" and spends and not duplicate or
+	(action == "give" or action == "refund") and stored[1] or hold_expired or booked and (once or admits == 1) then
+	if ttl == 0 then
 		call("DEL", KEYS[1])
 	else
-		if asker and stored[1] and not stored[n + 6] and finished < AT_ONCE then -- he is new: those that have gone are forgotten
+		-- A new client triggers the removal of idle ones.
+		if client and stored[1] and not stored[n + 6] and finished < BATCH then
 			local all = call("HGETALL", KEYS[1])
 			for i = 1, #all, 2 do
-				if sub(all[i], 1, 1) == "@" and now - numbers(all[i + 1])[1] > GONE then call("HDEL", KEYS[1], all[i]) end
+				if sub(all[i], 1, 1) == "@" and now - numbers(all[i + 1])[1] > CLIENT_TTL then
+					call("HDEL", KEYS[1], all[i])
+				end
 			end
 		end
-		for i = 1, #of_reserved do fresh[#fresh + 1] = of_reserved[i] end
-		if inactive then inactive.write(fresh) end
+		for i = 1, #booking_updates do updates[#updates + 1] = booking_updates[i] end
+		if inactive then inactive.write(updates) end
 		if undo then
-			fresh[#fresh + 1], fresh[#fresh + 2] = "d@", undo
+			updates[#updates + 1], updates[#updates + 2] = "d@", undo
 		elseif stored[UNDO] then
 			call("HDEL", KEYS[1], "d@")
 		end
-		call("HSET", KEYS[1], unpack(fresh))
-		if own then call("PEXPIRE", KEYS[1], format("%.0f", ceil(last / 1000) + 1)) end
+		call("HSET", KEYS[1], unpack(updates))
+		if server_clock then call("PEXPIRE", KEYS[1], format("%.0f", ceil(ttl / 1000) + 1)) end
 	end
-elseif #of_reserved > 0 then
-	call("HSET", KEYS[1], unpack(of_reserved))
+elseif #booking_updates > 0 then
+	call("HSET", KEYS[1], unpack(booking_updates))
 end
 if gone then return {-3, now} end
-if said and said.aliased then return {-4, now} end
-if said then
+if booking and booking.aliased then return {-4, now} end
+if booking then
 	for i = 1, n do reply[#reply + 1] = limits[i].cost end
-	for _, cost in ipairs(said.has or {}) do reply[#reply + 1] = cost end
-	for _, v in ipairs(said.others or {}) do reply[#reply + 1] = v end
+	for _, cost in ipairs(booking.has or {}) do reply[#reply + 1] = cost end
+	for _, v in ipairs(booking.others or {}) do reply[#reply + 1] = v end
 end
 return reply

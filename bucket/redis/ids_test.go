@@ -13,7 +13,7 @@ import (
 
 func TestRequestIDsAreNeverDroppedEarly(t *testing.T) {
 	s := newStore(t)
-	small := strings.NewReplacer("MOST_IDS = 65536", "MOST_IDS = 10", "MOST_DONE = 65536", "MOST_DONE = 10")
+	small := strings.NewReplacer("MAX_IDS = 65536", "MAX_IDS = 10", "MAX_DONE = 65536", "MAX_DONE = 10")
 	s.script = rueidis.NewLuaScript(small.Replace(Script))
 	l := bucket.Limit{Algorithm: bucket.CalendarWindow, Calendar: bucket.Year, Count: 1000, Burst: 1000, Tag: 1}
 	check := func(id uint64, second float64) Reply {

@@ -6,16 +6,18 @@ import (
 	"time"
 )
 
-// Key returns the key of the group: "drossel:{id}:policy", with the id of the group in hexadecimal. In a cluster the id alone says where it
-// is: it is never empty and has no braces in it, whatever the key of the policy is, so that keys spread and all that one group ever needs is
-// in one place.
+// Key returns the Redis key of the group, "drossel:{id}:policy", with the group's ID in
+// hexadecimal. The ID is the hash tag that selects the slot in Redis Cluster. Unlike the user's
+// key, it is never empty and contains no braces, so groups spread evenly and all keys of a group
+// share a slot.
 func (a *Ask) Key() string {
 	b := a.ID.Bytes()
 	return "drossel:{" + hex.EncodeToString(b[:]) + "}:" + a.Policy
 }
 
-// Keys returns all keys that Redis may have for the group at an instant of Unix time. If it is asked approximately, these are those of its counters in the
-// windows there may be by the clocks of all who ask.
+// Keys returns all keys that Redis may hold for the group at the given Unix time in nanoseconds.
+// For an approximate request, these are the counters of every window that a node may be using,
+// allowing for clock skew.
 func (a *Ask) Keys(unix int64) (keys []string) {
 	if !a.Approximate {
 		return []string{a.Key()}
@@ -30,5 +32,5 @@ func (a *Ask) Keys(unix int64) (keys []string) {
 	return keys
 }
 
-// ProbeKey is a key that no group has, for who wants to know if a server takes writes.
+// ProbeKey is a key that no group uses. Write it to test whether a server accepts writes.
 const ProbeKey = "drossel:probe"

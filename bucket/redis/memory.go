@@ -10,72 +10,77 @@ import (
 	"github.com/drossel-dev/drossel/bucket/booking"
 )
 
-// Memory does what the script does, in this process: for playing traffic against strict limits where there is no Redis. It keeps
-// all groups, and of each the limits that were asked for last. The zero value is empty. Safe for concurrent use.
+// Memory is an in-process implementation of the script, for replaying traffic against strict limits
+// without Redis. It never expires a group, and keeps each with the limits that were last requested.
+// The zero value is ready for use. It is safe for concurrent use.
 type Memory struct {
 	mu     sync.Mutex
-	groups map[string]*kept
+	groups map[string]*groupState
 }
 
-// kept is a group of a Memory, and what was done for askers.
-type kept struct {
+// groupState is the state of one group in a Memory. It corresponds to the script's hash.
+type groupState struct {
 	bucket.Group
 	inactive bucket.Inactive
-	done     map[string]*done
-	out      []chunk
-	// pasts are what refunds have to know, of each limit, and refunded is when the last one was; nil if there were none of late.
-	pasts    []*bucket.Past
-	refunded bucket.Instant
-	// booked is what is known of reservations, by number, and soonest is when one of them has to be looked at.
-	booked  map[uint64]*booked
-	soonest bucket.Instant
-	// undo is the group before the last hold or booking, if that has ended a draining.
+	clients  map[string]*appliedOps // by Op.Asker
+	chunks   []chunk
+	// pasts has each limit's headroom history, which exact refunds need. It is nil if there was no
+	// recent refund.
+	pasts      []*bucket.Past
+	lastRefund bucket.Instant
+	// reservations are indexed by number. None of them expires before nextExpiry.
+	reservations map[uint64]*reservation
+	nextExpiry   bucket.Instant
+	// undo has the group as it was before the last hold or booking, if that ended the draining of a
+	// lowered limit.
 	undo *attempt
 }
 
 // An attempt is a hold or a booking that another key may still deny.
 type attempt struct {
-	name   uint64 // the instant of a hold, or Try of a booking
+	id     uint64 // the instant of a hold, or Try of a booking
 	before bucket.Group
 }
 
-// pastKept is for how long after a refund the next is prepared for.
-const pastKept = bucket.Instant(10 * time.Minute)
+// pastTTL is how long the headroom history is maintained after a refund.
+const pastTTL = bucket.Instant(10 * time.Minute)
 
-// chunk was taken to be spent until it ends.
+// A chunk is a batch of prefetched tokens that a node may spend or return until the chunk ends.
 type chunk struct {
 	ends bucket.Instant
 	cost int64
 }
 
-// endOf is when a chunk ends, in slots, so that there are few.
-func endOf(taken bucket.Instant, life time.Duration) bucket.Instant {
+// chunkEnd returns when a chunk ends. It rounds up to 1/16 s, so that the chunks of a busy key
+// merge.
+func chunkEnd(taken bucket.Instant, life time.Duration) bucket.Instant {
 	const slot = bucket.Instant(62500 * time.Microsecond)
 	return (taken + bucket.Instant(life.Truncate(time.Microsecond)) + slot - 1) / slot * slot
 }
 
-// flowing is the highest of the costs of limits into which something flows all the time.
-func (k *kept) flowing(costs []int64) (most int64) {
+// maxRefillingCost returns the highest cost among the limits that refill continuously.
+func (g *groupState) maxRefillingCost(costs []int64) (highest int64) {
 	for i, c := range costs {
-		if k.flows(i) {
-			most = max(most, c)
+		if g.refills(i) {
+			highest = max(highest, c)
 		}
 	}
-	return most
+	return highest
 }
 
-func (k *kept) flows(i int) bool {
-	a := k.Limits[i].Algorithm
+// refills reports whether limit i refills continuously, as opposed to counting in windows.
+func (g *groupState) refills(i int) bool {
+	a := g.Limits[i].Algorithm
 	return a == bucket.TokenBucket || a == bucket.Pacer
 }
 
-// done is up to which number everything was done for an asker, and which numbers above that.
-type done struct {
+// appliedOps records one client's applied operations: all numbers up to floor, and those in above.
+type appliedOps struct {
 	floor uint64
 	above []uint64
 }
 
-// Ask does what is asked, at an instant of Unix time. The error is ErrDone.
+// Ask applies a at the Unix time now. The only possible error is ErrDone.
 func (m *Memory) Ask(now bucket.Instant, a *Ask) (r Reply, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -86,59 +91,61 @@ func (m *Memory) Ask(now bucket.Instant, a *Ask) (r Reply, err error) {
 			return r, nil
 		}
 	}
-	k := m.group(a, now)
-	again := a.Op.Asker != "" && (a.Do == Take || a.Do == Debit) && k.isDone(&a.Op)
-	if again && a.Do == Take {
+	g := m.group(a, now)
+	duplicate := a.Op.Asker != "" && (a.Do == Take || a.Do == Debit) && g.isApplied(&a.Op)
+	if duplicate && a.Do == Take {
 		return r, ErrDone
 	}
-	before, out := slices.Clone(k.States), slices.Clone(k.out)
-	changes := k.prepare(now, a)
+	before, chunks := slices.Clone(g.States), slices.Clone(g.chunks)
+	changed := g.prepare(now, a)
 	switch a.Do {
 	case Take:
-		changes = k.take(now, a, &r) || changes
+		changed = g.take(now, a, &r) || changed
 	case Book:
-		changes = k.book(now, a, &r) || changes
+		changed = g.book(now, a, &r) || changed
 	case Debit:
-		if costs := k.costs(a); !again {
-			k.beforeCharge(now, a, costs)
-			k.free(now)
-			k.Debit(now, slices.Max(costs), costs)
-			k.note(&a.Op)
-			changes = changes || slices.Max(costs) > 0
+		if costs := g.costs(a); !duplicate {
+			g.beforeCharge(now, a, costs)
+			g.recordHeadroom(now)
+			g.Debit(now, slices.Max(costs), costs)
+			g.markApplied(&a.Op)
+			changed = changed || slices.Max(costs) > 0
 		}
 	case Give:
-		if changes = true; a.isHold() {
-			k.giveBack(now, a.Taken, k.costs(a))
-			k.resumeDraining(now, uint64(a.Taken))
+		if changed = true; a.isHold() {
+			g.refundAll(now, a.Taken, g.costs(a))
+			g.resumeDraining(now, uint64(a.Taken))
 		} else {
-			k.free(now)
-			k.give(now, a)
+			g.recordHeadroom(now)
+			g.give(now, a)
 		}
 	case Refund:
-		if a.Once != 0 && k.booked[a.Once] != nil {
-			k.refill(now)
+		if a.Once != 0 && g.reservations[a.Once] != nil {
+			g.refill(now)
 		} else {
-			k.refund(now, a)
-			if changes = true; a.Once != 0 {
-				k.finish(now, nil, a.Once, booking.IDWindow)
+			g.refund(now, a)
+			if changed = true; a.Once != 0 {
+				g.finish(now, nil, a.Once, booking.IDWindow)
 			}
 		}
 		fallthrough
 	default:
-		r.Decision, r.Which = k.LookEach(now, slices.Max(a.Costs), a.Costs)
+		r.Decision, r.Which = g.LookEach(now, slices.Max(a.Costs), a.Costs)
 	}
-	if !changes { // then no time has been seen to pass: refunds go by when something was taken last
-		for i := range k.States {
-			if k.flows(i) {
-				k.States[i] = before[i]
+	// Undo the refill, as the script does by not writing. Refunds depend on the time of the last
+	// charge.
+	if !changed {
+		for i := range g.States {
+			if g.refills(i) {
+				g.States[i] = before[i]
 			}
 		}
-		k.out = out
+		g.chunks = chunks
 	}
 	return r, nil
 }
 
-// Forget removes a group, and says whether there was one. With dryRun it only looks.
+// Forget deletes a group and reports whether it existed. With dryRun, it deletes nothing.
 func (m *Memory) Forget(a *Ask, dryRun bool) (counted bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -149,297 +156,311 @@ func (m *Memory) Forget(a *Ask, dryRun bool) (counted bool) {
 	return counted
 }
 
-// prepare brings the states to an instant, but those that flow only if nothing is to come back, and forgets what it has to if a chunk has ended meanwhile: nobody
-// knows how much was free before. It says whether something was held until now, and has come back.
-func (k *kept) prepare(now bucket.Instant, a *Ask) (cameBack bool) {
-	ended := slices.ContainsFunc(k.out, func(c chunk) bool { return c.ends <= now && c.cost > 0 })
-	if ended || now-k.refunded >= pastKept {
-		k.pasts = nil
+// prepare expires reservations and refills the limits up to now. It skips the refill if a may
+// refund, because refunds need the time of the last charge. If a chunk has ended, it discards the
+// headroom history, which does not cover that. It reports whether an expired hold was refunded.
+func (g *groupState) prepare(now bucket.Instant, a *Ask) (refunded bool) {
+	ended := slices.ContainsFunc(g.chunks, func(c chunk) bool { return c.ends <= now && c.cost > 0 })
+	if ended || now-g.lastRefund >= pastTTL {
+		g.pasts = nil
 	}
 	if ended {
-		k.refill(now)
+		g.refill(now)
 	}
-	cameBack = k.endBookings(now)
+	refunded = g.expireReservations(now)
 	if a.Do != Refund && a.Do != Book && !(a.Do == Give && a.isHold()) {
-		k.refill(now)
+		g.refill(now)
 	}
-	return cameBack
+	return refunded
 }
 
-// brim is the level above which nothing flows into a limit.
-func (k *kept) brim(i int) int64 {
-	if k.Limits[i].Algorithm == bucket.Pacer {
-		return -k.outOf(i)
+// ceiling returns the level up to which limit i refills.
+func (g *groupState) ceiling(i int) int64 {
+	if g.Limits[i].Algorithm == bucket.Pacer {
+		return -g.outstanding(i)
 	}
-	return k.Limits[i].Burst - k.outOf(i)
+	return g.Limits[i].Burst - g.outstanding(i)
 }
 
-// free notes what is free at an instant, before something changes, if refunds have to know. If nothing is missing they need not.
-func (k *kept) free(now bucket.Instant) {
-	if k.pasts == nil {
+// recordHeadroom adds the current headroom to the history, if there is one. It must be called
+// before a level changes. If all limits are full, it discards the history, which is no longer
+// needed.
+func (g *groupState) recordHeadroom(now bucket.Instant) {
+	if g.pasts == nil {
 		return
 	}
 	missing := false
-	for i, past := range k.pasts {
-		if one := k.one(i); k.flows(i) {
-			past.Note(&one, now, k.outOf(i))
+	for i, past := range g.pasts {
+		if one := g.single(i); g.refills(i) {
+			past.Note(&one, now, g.outstanding(i))
 			s := slices.Clone(one.States)
 			one.States = s
-			one.RefillOne(0, now, k.outOf(i))
-			missing = missing || s[0].Tokens < k.brim(i)
+			one.RefillOne(0, now, g.outstanding(i))
+			missing = missing || s[0].Tokens < g.ceiling(i)
 		}
 	}
 	if !missing {
-		k.pasts = nil
+		g.pasts = nil
 	}
 }
 
-// outOf is what is out of a limit: chunks are in the way of what flows alone.
-func (k *kept) outOf(i int) (out int64) {
-	if k.flows(i) {
-		for _, c := range k.out {
+// outstanding returns the tokens of limit i that are in chunks. Chunks do not affect windows.
+func (g *groupState) outstanding(i int) (out int64) {
+	if g.refills(i) {
+		for _, c := range g.chunks {
 			out += c.cost
 		}
 	}
 	return out
 }
 
-// one is the group of one limit.
-func (k *kept) one(i int) bucket.Group {
-	return bucket.Group{Limits: k.Limits[i : i+1], States: k.States[i : i+1], Wall: k.Wall, Log: k.Log}
+// single returns a view of limit i as a group of its own.
+func (g *groupState) single(i int) bucket.Group {
+	return bucket.Group{Limits: g.Limits[i : i+1], States: g.States[i : i+1], Wall: g.Wall, Log: g.Log}
 }
 
 // refund refunds a check. Other windows of its limits keep the cost of an earlier check.
-func (k *kept) refund(now bucket.Instant, a *Ask) {
-	if taken := now - bucket.Instant(a.ago())*bucket.Instant(time.Microsecond); taken < now {
-		k.giveBackActive(now, taken, a.Costs)
+func (g *groupState) refund(now bucket.Instant, a *Ask) {
+	if taken := now - bucket.Instant(a.agoMicros())*bucket.Instant(time.Microsecond); taken < now {
+		g.refundActive(now, taken, a.Costs)
 	} else {
-		k.giveBack(now, now, a.Costs)
+		g.refundAll(now, now, a.Costs)
 	}
 }
 
-// giveBack gives back what was taken at an instant.
-func (k *kept) giveBack(now, taken bucket.Instant, costs []int64) {
-	k.inactive.FollowRefund(k.Limits, costs, now, taken)
-	k.giveBackActive(now, taken, costs)
+// refundAll refunds costs that were charged at the instant taken, to active and inactive limits.
+func (g *groupState) refundAll(now, taken bucket.Instant, costs []int64) {
+	g.inactive.FollowRefund(g.Limits, costs, now, taken)
+	g.refundActive(now, taken, costs)
 }
 
-// giveBackActive is giveBack without the inactive limits.
-func (k *kept) giveBackActive(now, taken bucket.Instant, costs []int64) {
-	if taken < now && k.pasts == nil {
-		k.newPasts()
+// refundActive is like refundAll, but leaves the inactive limits alone.
+func (g *groupState) refundActive(now, taken bucket.Instant, costs []int64) {
+	if taken < now && g.pasts == nil {
+		g.newPasts()
 	}
-	k.refunded = now
-	k.free(now)
+	g.lastRefund = now
+	g.recordHeadroom(now)
 	for i, c := range costs {
 		var past *bucket.Past
-		if k.pasts != nil {
-			past = k.pasts[i]
+		if g.pasts != nil {
+			past = g.pasts[i]
 		}
-		one := k.one(i)
-		one.RefundTaken(now, taken, k.outOf(i), c, nil, past)
+		one := g.single(i)
+		one.RefundTaken(now, taken, g.outstanding(i), c, nil, past)
 	}
 }
 
-func (k *kept) newPasts() {
-	k.pasts = make([]*bucket.Past, len(k.Limits))
-	for i := range k.pasts {
-		k.pasts[i] = new(bucket.Past)
+func (g *groupState) newPasts() {
+	g.pasts = make([]*bucket.Past, len(g.Limits))
+	for i := range g.pasts {
+		g.pasts[i] = new(bucket.Past)
 	}
 }
 
-// notePast notes what is free at an instant even if nothing is missing.
-func (k *kept) notePast(now bucket.Instant) {
-	if k.pasts != nil {
+// startPast starts the headroom history if there is none, even if all limits are full.
+func (g *groupState) startPast(now bucket.Instant) {
+	if g.pasts != nil {
 		return
 	}
-	k.newPasts()
-	for i, past := range k.pasts {
-		if one := k.one(i); k.flows(i) {
-			past.Note(&one, now, k.outOf(i))
+	g.newPasts()
+	for i, past := range g.pasts {
+		if one := g.single(i); g.refills(i) {
+			past.Note(&one, now, g.outstanding(i))
 		}
 	}
 }
 
-// take says whether something was taken.
-func (k *kept) take(now bucket.Instant, a *Ask, r *Reply) bool {
-	if r.Decision, r.Which = k.LookEach(now, slices.Max(a.Costs), a.Costs); r.Decision.Allowed {
-		k.beforeCharge(now, a, a.Costs)
-		if k.free(now); a.isHold() && k.flowing(a.Costs) > 0 { // so that all of it can come back
-			if k.pasts == nil {
-				k.refunded = 0
+// take consumes the costs if all limits admit them, and reports whether it consumed anything.
+func (g *groupState) take(now bucket.Instant, a *Ask, r *Reply) bool {
+	if r.Decision, r.Which = g.LookEach(now, slices.Max(a.Costs), a.Costs); r.Decision.Allowed {
+		g.beforeCharge(now, a, a.Costs)
+		// so that the hold can be refunded in full
+		if g.recordHeadroom(now); a.isHold() && g.maxRefillingCost(a.Costs) > 0 {
+			if g.pasts == nil {
+				g.lastRefund = 0
 			}
-			k.notePast(now)
-			k.refunded = max(k.refunded, now-pastKept+bucket.Instant(a.Hold.Truncate(time.Microsecond)))
+			g.startPast(now)
+			g.lastRefund = max(g.lastRefund, now-pastTTL+bucket.Instant(a.Hold.Truncate(time.Microsecond)))
 		}
 	}
-	r.Decision, r.Which = k.TakeEach(now, slices.Max(a.Costs), a.Costs)
+	r.Decision, r.Which = g.TakeEach(now, slices.Max(a.Costs), a.Costs)
 	if !r.Decision.Allowed {
 		return false
 	}
-	k.note(&a.Op)
-	if most := k.flowing(a.Costs); a.Chunk >= time.Microsecond && most > 0 {
-		k.lend(chunk{endOf(now, a.Chunk), most})
+	g.markApplied(&a.Op)
+	if cost := g.maxRefillingCost(a.Costs); a.Chunk >= time.Microsecond && cost > 0 {
+		g.addChunk(chunk{chunkEnd(now, a.Chunk), cost})
 	}
 	return slices.Max(a.Costs) > 0
 }
 
-// costs are those of the limits that are, by tag: what comes back, or is owed, may be by others that are no more.
-func (k *kept) costs(a *Ask) []int64 {
-	costs := make([]int64, len(k.Limits))
-	for i := range k.Limits {
-		if j := slices.IndexFunc(a.Limits, func(l bucket.Limit) bool { return l.Tag == k.Limits[i].Tag }); j >= 0 {
+// costs returns a.Costs in the order of the stored limits, matched by tag. A Give or a Debit may
+// name limits that no longer exist.
+func (g *groupState) costs(a *Ask) []int64 {
+	costs := make([]int64, len(g.Limits))
+	for i := range g.Limits {
+		if j := slices.IndexFunc(a.Limits, func(l bucket.Limit) bool { return l.Tag == g.Limits[i].Tag }); j >= 0 {
 			costs[i] = a.Costs[j]
 		}
 	}
 	return costs
 }
 
-// group returns the group, to take or look with the limits that are asked for.
-func (m *Memory) group(a *Ask, now bucket.Instant) *kept {
+// group returns the state of a's group, creating it if necessary. If a is a check, it also applies
+// a's limits.
+func (m *Memory) group(a *Ask, now bucket.Instant) *groupState {
 	key := a.Key()
-	k := m.groups[key]
-	if k == nil {
+	g := m.groups[key]
+	if g == nil {
 		if m.groups == nil {
-			m.groups = make(map[string]*kept)
+			m.groups = make(map[string]*groupState)
 		}
-		k = &kept{Group: bucket.Group{Limits: a.Limits, States: make([]bucket.State, len(a.Limits)), Log: new(bucket.Log)}, done: make(map[string]*done)}
-		k.Start(now)
-		m.groups[key] = k
+		g = &groupState{
+			Group:   bucket.Group{Limits: a.Limits, States: make([]bucket.State, len(a.Limits)), Log: new(bucket.Log)},
+			clients: make(map[string]*appliedOps),
+		}
+		g.Start(now)
+		m.groups[key] = g
 	}
-	isCharge := a.Booking.Verb == booking.Settle && (a.Booking.Charge || k.booked[a.Booking.Number] == nil) // a check
-	if a.Do != Debit && a.Do != Give && (a.Do != Book || a.asks() || isCharge) && !slices.Equal(k.Limits, a.Limits) {
-		k.prepare(now, &Ask{Do: Book}) // what comes back is refunded under the limits that it was taken of
+	// Such a settlement counts as a check.
+	isCharge := a.Booking.Verb == booking.Settle && (a.Booking.Charge || g.reservations[a.Booking.Number] == nil)
+	if a.Do != Debit && a.Do != Give && (a.Do != Book || a.isConditional() || isCharge) &&
+		!slices.Equal(g.Limits, a.Limits) {
+		g.prepare(now, &Ask{Do: Book}) // refund under the limits that were charged
 		if a.Do == Book && a.Booking.Verb == booking.Settle {
-			k.refundUnused(now, a)
+			g.refundUnused(now, a)
 		}
-		k.change(a.Limits, now)
+		g.applyLimits(a.Limits, now)
 	}
-	return k
+	return g
 }
 
-// change applies the limits that a group is checked against.
-func (k *kept) change(asked []bucket.Limit, now bucket.Instant) {
-	asked = bucket.Skipping(asked, k.Limits, k.inactive.Limits)
-	if slices.EqualFunc(k.Limits, asked, func(l, next bucket.Limit) bool {
+// applyLimits replaces the group's limits and carries their usage over.
+func (g *groupState) applyLimits(limits []bucket.Limit, now bucket.Instant) {
+	limits = bucket.Skipping(limits, g.Limits, g.inactive.Limits)
+	if slices.EqualFunc(g.Limits, limits, func(l, next bucket.Limit) bool {
 		l.Skipped = next.Skipped
 		return l == next.Draining(&l)
 	}) {
-		k.Limits = k.Draining(asked)
+		g.Limits = g.Draining(limits)
 		return
 	}
-	from := make([]int, len(asked))
-	for i, l := range asked {
-		from[i] = slices.IndexFunc(k.Limits, func(old bucket.Limit) bool { return old.Tag == l.Tag })
+	from := make([]int, len(limits))
+	for i, l := range limits {
+		from[i] = slices.IndexFunc(g.Limits, func(old bucket.Limit) bool { return old.Tag == l.Tag })
 	}
-	k.refill(now)
-	k.inactive.Keep(&k.Group, asked, now)
-	k.Group = k.Rearranged(from, asked, make([]bucket.State, len(asked)), now)
-	k.inactive.Resume(&k.Group, asked, from, 0)
-	k.Adopt(k.Draining(asked), now)
-	k.pasts = nil
+	g.refill(now)
+	g.inactive.Keep(&g.Group, limits, now)
+	g.Group = g.Rearranged(from, limits, make([]bucket.State, len(limits)), now)
+	g.inactive.Resume(&g.Group, limits, from, 0)
+	g.Adopt(g.Draining(limits), now)
+	g.pasts = nil
 }
 
 // beforeCharge ends the draining of the limits that are about to be charged, and charges the inactive ones.
-func (k *kept) beforeCharge(now bucket.Instant, a *Ask, costs []int64) {
-	if k.inactive.Tidy(&k.Group, now); a.Do == Debit || a.Do == Book && a.Booking.Verb == booking.Ask && !a.asks() {
-		k.inactive.FollowDebit(k.Limits, costs, now)
+func (g *groupState) beforeCharge(now bucket.Instant, a *Ask, costs []int64) {
+	g.inactive.Tidy(&g.Group, now)
+	if a.Do == Debit || a.Do == Book && a.Booking.Verb == booking.Ask && !a.isConditional() {
+		g.inactive.FollowDebit(g.Limits, costs, now)
 	} else {
-		k.inactive.Follow(k.Limits, costs, now)
+		g.inactive.Follow(g.Limits, costs, now)
 	}
-	asked := slices.Clone(k.Limits)
+	asked := slices.Clone(g.Limits)
 	for i := range asked {
 		for _, l := range a.Limits {
-			if l.Draining(&k.Limits[i]) == k.Limits[i] {
+			if l.Draining(&g.Limits[i]) == g.Limits[i] {
 				asked[i] = l
 			}
 		}
 	}
-	limits := k.Charging(asked, now, 0, costs)
-	if k.undo = nil; limits == nil {
+	limits := g.Charging(asked, now, 0, costs)
+	if g.undo = nil; limits == nil {
 		return
 	}
-	before := bucket.Group{Limits: k.Limits, States: slices.Clone(k.States)}
+	before := bucket.Group{Limits: g.Limits, States: slices.Clone(g.States)}
 	if a.isHold() {
-		k.undo = &attempt{uint64(now), before}
-	} else if a.Do == Book && a.asks() {
-		k.undo = &attempt{a.Booking.Try, before}
+		g.undo = &attempt{uint64(now), before}
+	} else if a.Do == Book && a.isConditional() {
+		g.undo = &attempt{a.Booking.Try, before}
 	}
-	k.Adopt(limits, now)
-	k.pasts = nil
+	g.Adopt(limits, now)
+	g.pasts = nil
 }
 
-// resumeDraining resumes the draining that an attempt has ended. Its cost has been returned.
-func (k *kept) resumeDraining(now bucket.Instant, name uint64) {
-	if k.undo == nil || k.undo.name != name || len(k.out) > 0 {
+// resumeDraining resumes the draining that the attempt with the given ID has ended. The attempt's
+// cost must already be refunded.
+func (g *groupState) resumeDraining(now bucket.Instant, id uint64) {
+	if g.undo == nil || g.undo.id != id || len(g.chunks) > 0 {
 		return
 	}
-	if limits := k.ResumeDraining(&k.undo.before, now); limits != nil {
-		k.Limits, k.pasts = limits, nil
+	if limits := g.ResumeDraining(&g.undo.before, now); limits != nil {
+		g.Limits, g.pasts = limits, nil
 	}
-	k.undo = nil
+	g.undo = nil
 }
 
-func (k *kept) isDone(op *Op) bool {
-	d := k.done[op.Asker]
+func (g *groupState) isApplied(op *Op) bool {
+	d := g.clients[op.Asker]
 	return d != nil && (op.Number <= d.floor || slices.Contains(d.above, op.Number))
 }
 
-func (k *kept) note(op *Op) {
+func (g *groupState) markApplied(op *Op) {
 	if op.Asker == "" {
 		return
 	}
-	d := k.done[op.Asker]
+	d := g.clients[op.Asker]
 	if d == nil {
-		d = new(done)
-		k.done[op.Asker] = d
+		d = new(appliedOps)
+		g.clients[op.Asker] = d
 	}
 	d.floor = max(d.floor, op.Floor)
 	d.above = slices.DeleteFunc(append(d.above, op.Number), func(n uint64) bool { return n <= d.floor })
 }
 
-// refill brings the states to an instant. What flows does not fill up the room that chunks have left which are out.
-func (k *kept) refill(now bucket.Instant) {
-	slices.SortFunc(k.out, func(a, b chunk) int { return cmp.Compare(a.ends, b.ends) })
+// refill advances the states to now. Tokens in unexpired chunks count against the burst.
+func (g *groupState) refill(now bucket.Instant) {
+	slices.SortFunc(g.chunks, func(a, b chunk) int { return cmp.Compare(a.ends, b.ends) })
 	out := int64(0)
-	for _, c := range k.out {
+	for _, c := range g.chunks {
 		out += c.cost
 	}
 	refill := func(at bucket.Instant) {
-		for i := range k.Limits {
-			if k.flows(i) {
-				k.RefillOne(i, at, out)
+		for i := range g.Limits {
+			if g.refills(i) {
+				g.RefillOne(i, at, out)
 			}
 		}
 	}
-	for len(k.out) > 0 && k.out[0].ends <= now {
-		refill(k.out[0].ends)
-		out -= k.out[0].cost
-		k.out = k.out[1:]
+	for len(g.chunks) > 0 && g.chunks[0].ends <= now {
+		refill(g.chunks[0].ends)
+		out -= g.chunks[0].cost
+		g.chunks = g.chunks[1:]
 	}
 	refill(now)
-	for i := range k.Limits {
-		if !k.flows(i) {
-			k.RefillOne(i, now, 0)
+	for i := range g.Limits {
+		if !g.refills(i) {
+			g.RefillOne(i, now, 0)
 		}
 	}
 }
 
-// lend notes a chunk.
-func (k *kept) lend(c chunk) {
-	for i := range k.out {
-		if k.out[i].ends == c.ends {
-			k.out[i].cost += c.cost
+// addChunk records c, merging it with a chunk that ends at the same time.
+func (g *groupState) addChunk(c chunk) {
+	for i := range g.chunks {
+		if g.chunks[i].ends == c.ends {
+			g.chunks[i].cost += c.cost
 			return
 		}
 	}
-	k.out = append(k.out, c)
+	g.chunks = append(g.chunks, c)
 }
 
-// returned takes a chunk back, or a part of it; false if it is out no more.
-func (k *kept) returned(now, ends bucket.Instant, cost int64) bool {
-	for i := range k.out {
-		if c := &k.out[i]; c.ends == ends && ends > now && c.cost >= cost {
+// reduceChunk removes cost tokens from the chunk that ends at the given time. It reports false if
+// the chunk has expired or has fewer tokens.
+func (g *groupState) reduceChunk(now, ends bucket.Instant, cost int64) bool {
+	for i := range g.chunks {
+		if c := &g.chunks[i]; c.ends == ends && ends > now && c.cost >= cost {
 			c.cost -= cost
 			return true
 		}
@@ -447,30 +468,30 @@ func (k *kept) returned(now, ends bucket.Instant, cost int64) bool {
 	return false
 }
 
-// give gives back what was taken at an instant.
-func (k *kept) give(now bucket.Instant, a *Ask) {
-	costs := k.costs(a)
-	k.inactive.FollowRefund(k.Limits, costs, now, a.Taken)
-	back := a.Chunk >= time.Microsecond && k.returned(now, endOf(a.Taken, a.Chunk), k.flowing(costs))
+// give returns unused tokens that were taken at a.Taken.
+func (g *groupState) give(now bucket.Instant, a *Ask) {
+	costs := g.costs(a)
+	g.inactive.FollowRefund(g.Limits, costs, now, a.Taken)
+	inChunk := a.Chunk >= time.Microsecond && g.reduceChunk(now, chunkEnd(a.Taken, a.Chunk), g.maxRefillingCost(costs))
 	for i, c := range costs {
-		s := &k.States[i]
-		if k.flows(i) && !back {
+		s := &g.States[i]
+		if g.refills(i) && !inChunk {
 			continue
 		}
-		switch l := &k.Limits[i]; l.Algorithm {
+		switch l := &g.Limits[i]; l.Algorithm {
 		case bucket.FixedWindow, bucket.CalendarWindow:
 			if uint64(l.WindowAt(int64(a.Taken)).Index) != s.Frac {
-				continue // it has ended since
+				continue // the window has ended
 			}
 		case bucket.FirstHitWindow:
 			if bucket.Instant(s.Frac) > a.Taken {
 				continue
 			}
 		}
-		k.Restore(i, c, a.Taken)
-		if k.Limits[i].Algorithm == bucket.FirstHitWindow {
-			s.Tokens = min(s.Tokens, k.Limits[i].Burst)
+		g.Restore(i, c, a.Taken)
+		if g.Limits[i].Algorithm == bucket.FirstHitWindow {
+			s.Tokens = min(s.Tokens, g.Limits[i].Burst)
 		}
-		k.CapOne(i, 0)
+		g.CapOne(i, 0)
 	}
 }

@@ -1,7 +1,7 @@
 package redis
 
 import (
-	_ "embed" // of the script
+	_ "embed" // for Script
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -16,100 +16,113 @@ import (
 	"github.com/drossel-dev/drossel/bucket/booking"
 )
 
-// Script is the text of the script. It has one key.
+// Script is the source of the Lua script. It takes one key.
 //
 //go:embed group.lua
 var Script string
 
-// Do is what the script does with a group.
+// Do is an operation on a group of limits.
 type Do string
 
-// What there is to do.
+// The operations of the script.
 const (
-	// Take takes the costs if all limits admit.
+	// Take consumes the costs if all limits admit them.
 	Take Do = "take"
-	// Look takes nothing.
+	// Look decides without consuming anything.
 	Look Do = "look"
-	// Debit takes the costs whether they are there or not, of what somebody has admitted elsewhere, and no limit further below nothing
-	// than by what it admits at a time.
+	// Debit unconditionally consumes the costs of requests that were admitted elsewhere. It puts a
+	// limit into debt by at most one burst.
 	Debit Do = "debit"
-	// Give gives back what was taken and not used. What no window counts any more does not come back.
+	// Give returns tokens that were taken and not used. Tokens of a window that has ended are not
+	// returned.
 	Give Do = "give"
-	// Refund gives back what was taken and spent, as bucket.Group.RefundTaken does, and looks.
+	// Refund refunds spent tokens, as bucket.Group.RefundTaken does, and then acts as Look.
 	Refund Do = "refund"
-	// Book does what Ask.Booking says of a reservation. It may be repeated, and come in any order.
+	// Book applies Ask.Booking to a reservation. Bookings are idempotent and may arrive in any
+	// order.
 	Book Do = "book"
 )
 
-// Ask is what is asked of a group of limits.
+// An Ask is a request for one operation on a group of limits.
 type Ask struct {
 	Do     Do
 	Policy string
 	ID     bucket.ID
-	// Limits are such that WhyNot has nothing against them, each with a tag of its own. Costs are 0 to bucket.MaxTokens, one for each.
-	// A Book that is granted or settles may have none, if they no longer exist. It then changes no costs.
+	// Limits must pass WhyNot and have distinct tags. Costs has one entry per limit, from 0 to
+	// bucket.MaxTokens. A Book that is already granted or that settles may have no limits, if they
+	// no longer exist. It then changes no costs.
 	Limits []bucket.Limit
 	Costs  []int64
-	// Op says which it is of those of an asker, if it is a Take or a Debit. The zero value is one that nobody asks about again.
+	// Op makes a Take or a Debit idempotent. With the zero value, the request must not be retried.
 	Op Op
-	// Chunk is for how long what a Take takes may be spent, or given back: while it may, a token bucket or a pacer does not fill up the room
-	// that it has left. Less than a microsecond is a take that is spent at once. A Give has that of its Take: what flows does not come
-	// back without one, or later.
+	// Chunk is how long the tokens of a Take may be spent or returned. During that time they count
+	// against the burst of a token bucket or pacer. Below a microsecond, the tokens count as spent
+	// at once. A Give must have the Chunk of its Take: a token bucket or pacer takes nothing back
+	// without a chunk, or after the chunk has expired.
 	Chunk time.Duration
-	// Hold is for how long a Take may be undone, because another key may still deny the request. Unlike
-	// a chunk, it counts as spent at once. A Give with a Hold undoes it as a Refund would.
+	// Hold is how long a Take may be undone, because another key may still deny the request. Unlike
+	// a chunk, it counts as spent at once. A Give with a Hold undoes the Take as a Refund would.
 	Hold time.Duration
-	// Approximate asks counters instead of the script: see Counter. Neither Op nor Chunk have a meaning then.
+	// Approximate uses plain counters instead of the script (see Counter). Op and Chunk are then
+	// ignored.
 	Approximate bool
-	// Replicas is how many replicas must have heard of it, of a Take or Debit; else it counts as not answered.
+	// Replicas is how many Redis replicas must acknowledge a Take, Debit or Book. With fewer, the
+	// request counts as unanswered.
 	Replicas int
-	// Hasty says that whoever asks has less time than usual, so that no answer in time says nothing of the server.
+	// Hasty is set if the caller's deadline is shorter than usual, so that a timeout is not the
+	// server's fault.
 	Hasty bool
-	// Patience is how long the server has to answer before it counts as silent. A caller who leaves earlier says nothing of the server then. 0
-	// is as long as the caller waits.
+	// Patience is the timeout after which the server counts as unresponsive, even if the caller
+	// stops waiting earlier. If it is 0, the caller's deadline applies.
 	Patience time.Duration
-	// Taken is the instant at the server (Reply.At) at which that was taken which a Give gives back.
+	// Taken is, for a Give, the server's time (Reply.At) at which the tokens were taken.
 	Taken bucket.Instant
-	// Ago is how long ago that was taken which a Refund gives back, or longer; 0 is just now.
+	// Ago is, for a Refund, an upper bound on the time since the tokens were taken. 0 means just
+	// now.
 	Ago time.Duration
-	// Once, unless 0, numbers a Refund that is applied only once within booking.IDWindow.
+	// Once, unless 0, is the idempotency key of a Refund, which is remembered for booking.IDWindow.
 	Once uint64
-	// Booking is what a Book says of a reservation, as package table has it, but that nothing is in flight here. Costs are what it is to have, or has used.
+	// Booking is the reservation update of a Book. It follows the rules of package table, without
+	// in-flight slots. Costs are the amounts to reserve or, in a settlement, the amounts used.
 	Booking booking.Request
 }
 
 func (a *Ask) isHold() bool { return a.Hold >= time.Microsecond }
 
-// ago is Ago in microseconds, rounded up, and no more than the script counts with.
-func (a *Ask) ago() int64 { return min(micros(int64(max(a.Ago, 0))), maxMicros) }
+// agoMicros returns Ago in microseconds, rounded up and capped at maxMicros.
+func (a *Ask) agoMicros() int64 { return min(micros(int64(max(a.Ago, 0))), maxMicros) }
 
-// Op numbers what an asker wants done with a group, so that it is done once: a Take that was not answered may be charged by a Debit of the
-// same number, which does nothing if the take was done after all; and if it comes after that, it does nothing. A debit that was not
-// answered may be sent again. What was debited is remembered for a minute, what was taken until the group is full again.
+// An Op identifies a Take or a Debit, so that it is applied at most once.
+//
+// If a Take is not answered, the caller may send a Debit with the same number. Whichever arrives
+// second does nothing. An unanswered Debit may be retried. Redis remembers a Debit for a minute,
+// and a Take until the group is full again.
 type Op struct {
-	// Asker is a name without spaces, of one process.
+	// Asker identifies the calling process. It contains no spaces.
 	Asker string
-	// Number is 1 to 2^53, higher than all before of the same asker and group, and Floor is below those that he may ask about again.
+	// Number is between 1 and 2^53, and increases with each operation of an Asker on a group. The
+	// Asker promises not to retry numbers up to Floor.
 	Number, Floor uint64
 }
 
-// names are the algorithms as the script calls them.
-var names = map[bucket.Algorithm]string{
+// algorithmNames maps algorithms to their names in the script.
+var algorithmNames = map[bucket.Algorithm]string{
 	bucket.TokenBucket: "bucket", bucket.Pacer: "pacer", bucket.FixedWindow: "fixed", bucket.FirstHitWindow: "first",
 	bucket.CalendarWindow: "calendar",
 }
 
-// AppendArgs appends the arguments of the script. unix is about what time it is, in nanoseconds of Unix time: the windows of the calendar
-// that it is in are sent along.
+// AppendArgs appends the script's arguments to args. unix is the approximate Unix time in
+// nanoseconds, which selects the calendar windows that are sent along.
 func (a *Ask) AppendArgs(args []string, unix int64) []string { return a.appendArgs(args, unix, 0) }
 
-// appendArgs is AppendArgs for an instant of the caller's choice, in microseconds; 0 is that of the server.
+// appendArgs is like AppendArgs, but makes the script run at the Unix time at, in microseconds. If
+// at is 0, the script uses the server's clock.
 func (a *Ask) appendArgs(args []string, unix, at int64) []string {
 	number := func(n int64) string { return strconv.FormatInt(n, 10) }
 	args = append(args, string(a.Do), number(at), number(int64(len(a.Limits))))
 	for i := range a.Limits {
 		l := &a.Limits[i]
-		args = append(args, strconv.FormatUint(l.Tag, 36), nameOf(l), number(a.Costs[i]))
+		args = append(args, strconv.FormatUint(l.Tag, 36), algorithmName(l), number(a.Costs[i]))
 		if a.skips(i) {
 			args[len(args)-1] = "-1"
 		}
@@ -119,8 +132,8 @@ func (a *Ask) appendArgs(args []string, unix, at int64) []string {
 			args = append(args, number(count), number(per), number(l.Burst))
 		case bucket.Pacer:
 			count, per := perMicro(l)
-			queue, more := queueOf(l, count, per)
-			args = append(args, number(count), number(per), number(queue), number(more))
+			queue, extra := pacerQueue(l, count, per)
+			args = append(args, number(count), number(per), number(queue), number(extra))
 		case bucket.CalendarWindow:
 			kind := int64(l.Starts)<<35 | int64(l.Calendar)<<32 | int64(crc32.ChecksumIEEE([]byte(l.Zone)))
 			args = append(args, number(l.Burst), number(kind), number(calendarWindows))
@@ -136,7 +149,7 @@ func (a *Ask) appendArgs(args []string, unix, at int64) []string {
 			args = append(args, number(a.Chunk.Microseconds()), number(a.Hold.Microseconds()))
 		}
 	case Refund:
-		args = append(args, number(a.ago()), optionalNumber(a.Once), number(booking.IDWindow.Microseconds()))
+		args = append(args, number(a.agoMicros()), optionalNumber(a.Once), number(booking.IDWindow.Microseconds()))
 	case Give:
 		args = append(args, number(int64(a.Taken)/int64(time.Microsecond)), number(a.Chunk.Microseconds()),
 			number(a.Hold.Microseconds()))
@@ -146,38 +159,41 @@ func (a *Ask) appendArgs(args []string, unix, at int64) []string {
 	return args
 }
 
-// skips reports whether the key keeps the limit that it has in the place of limit i.
+// skips reports whether limit i is skipped, so that the key keeps its stored limit with that tag.
 func (a *Ask) skips(i int) bool { return a.Limits[i].Skipped && a.Costs[i] == 0 }
 
-func nameOf(l *bucket.Limit) string {
+func algorithmName(l *bucket.Limit) string {
 	switch {
 	case l.Algorithm != bucket.SlidingWindow:
-		return names[l.Algorithm]
+		return algorithmNames[l.Algorithm]
 	case l.Burst <= bucket.MaxLogged:
 		return "log"
 	}
 	return "counters"
 }
 
-// queueOf returns how much may be ahead of a request: whole tokens, and parts of one on top, as the script counts them.
-func queueOf(l *bucket.Limit, count, per int64) (queue, more int64) {
+// pacerQueue returns how much may be queued ahead of a request: whole tokens, plus a fraction of a
+// token in units of 1/per.
+func pacerQueue(l *bucket.Limit, count, per int64) (queue, extra int64) {
 	if count == 0 {
 		return 0, 0
 	}
-	// In MaxWait as much flows in as MaxWait/1000 * count/per; of the parts of a token only whole ones matter, for there are only such.
+	// MaxWait/1000 * count/per tokens drain within MaxWait. Rounding the fraction down loses
+	// nothing, because the script counts only whole units of 1/per.
 	hi, lo := bits.Mul64(uint64(l.MaxWait), uint64(count))
-	whole := uint64(per) * uint64(time.Microsecond)
-	if hi >= whole {
+	divisor := uint64(per) * uint64(time.Microsecond)
+	if hi >= divisor {
 		return l.Burst, 0
 	}
-	q, r := bits.Div64(hi, lo, whole)
+	q, r := bits.Div64(hi, lo, divisor)
 	if q >= uint64(l.Burst) {
 		return l.Burst, 0
 	}
 	return int64(q), int64(r / uint64(time.Microsecond))
 }
 
-// calendarWindows is how many windows of a calendar limit are sent: the one that is now, by the caller's clock, and the one after.
+// calendarWindows is how many windows of a calendar limit are sent: the current one on the caller's
+// clock, and the next.
 const calendarWindows = 2
 
 func appendWindows(args []string, l *bucket.Limit, unix int64) []string {
@@ -191,7 +207,7 @@ func appendWindows(args []string, l *bucket.Limit, unix int64) []string {
 	return args
 }
 
-// micros rounds nanoseconds up to microseconds: an edge between two of them belongs to what comes after.
+// micros converts nanoseconds to microseconds. It rounds up, so that a window never starts early.
 func micros(ns int64) int64 {
 	us := ns / int64(time.Microsecond)
 	if ns%int64(time.Microsecond) > 0 {
@@ -200,39 +216,44 @@ func micros(ns int64) int64 {
 	return us
 }
 
-// ErrNotDone is wrapped by errors that say that nothing was taken, debited or given back.
-var ErrNotDone = errors.New("redis has done nothing")
+// ErrNotDone is wrapped by errors that guarantee that the operation was not applied.
+var ErrNotDone = errors.New("redis did not apply the operation")
 
-// ErrOtherTime is the error about a limit of the calendar if the server's clock shows a time in another window, as it may at an edge; ask
-// again with windows around the time of the server, which is returned with it. It wraps ErrNotDone.
-var ErrOtherTime = fmt.Errorf("%w: its clock shows a time in another window", ErrNotDone)
+// ErrOtherTime means that the server's clock is in none of the calendar windows that were sent,
+// which can happen at a window boundary. Retry with the server's time, which is in Reply.At. It
+// wraps ErrNotDone.
+var ErrOtherTime = fmt.Errorf("%w: its clock is in a different calendar window", ErrNotDone)
 
-// ErrDone is the error of a take whose number was debited before. It wraps ErrNotDone.
-var ErrDone = fmt.Errorf("%w: this was debited before", ErrNotDone)
+// ErrDone is returned for a Take whose number was already debited. It wraps ErrNotDone.
+var ErrDone = fmt.Errorf("%w: the request was already debited", ErrNotDone)
 
-// ErrReply is wrapped by errors about a reply that is none of the script.
-var ErrReply = errors.New("a reply that the script does not give")
+// ErrReply is wrapped by errors about a malformed reply.
+var ErrReply = errors.New("malformed script reply")
 
-// Reply is what the script has answered.
+// A Reply is the script's answer to an Ask.
 type Reply struct {
-	// Decision is that of the group, and Which limit has spoken, as bucket.Group.TakeEach has it, or LookEach; of a Debit or a Give there
-	// is none. Of a Book that takes whether it fits or not it only says that it is allowed.
+	// Decision is the group's decision and Which the index of the deciding limit, as returned by
+	// bucket.Group.TakeEach or LookEach. A Debit or a Give has no decision. An unconditional Book
+	// sets only Decision.Allowed.
 	Decision bucket.Decision
 	Which    int
-	// At is the instant at the server, in nanoseconds of Unix time.
+	// At is the server's Unix time in nanoseconds.
 	At bucket.Instant
-	// Gone says that a Book has done nothing, because the reservation was settled before, or the attempt was dropped.
+	// Gone reports that a Book did nothing, because the reservation was already settled or the
+	// attempt was dropped.
 	Gone bool
-	// Aliased reports that a Book has done nothing, because the request is known by its alias.
+	// Aliased reports that a Book did nothing, because the request is already recorded under its
+	// alias.
 	Aliased bool
 	// Forgotten reports that the key has no room for another request ID. The request was decided as
-	// usual, and its repetition may be applied again.
+	// usual, but a retry may be applied again.
 	Forgotten bool
-	// Has is what a repeated reservation has of each limit.
+	// Has is, for a repeated reservation, the amount already reserved of each limit.
 	Has booking.Amounts
 }
 
-// Read reads the numbers that the script has returned. The error wraps ErrReply, or is ErrOtherTime or ErrDone.
+// Read decodes the numbers that the script returned. The error is ErrOtherTime or ErrDone, or wraps
+// ErrReply.
 func (a *Ask) Read(reply []int64) (r Reply, err error) {
 	limits, costs := a.Limits, a.Costs
 	if len(reply) < 2 || reply[1] > math.MaxInt64/int64(time.Microsecond) {
@@ -251,39 +272,43 @@ func (a *Ask) Read(reply []int64) (r Reply, err error) {
 		return r, nil
 	case reply[0] < 0:
 		return r, ErrOtherTime
-	case a.Do == Debit || a.Do == Give: // nobody wants the numbers, which may be those of other limits
+	case a.Do == Debit || a.Do == Give: // the states are not needed, and may belong to other limits
 		return r, nil
-	case a.Do == Book && !a.asks():
+	case a.Do == Book && !a.isConditional():
 		r.Decision.Allowed = true
 		return r, nil
 	}
-	g := bucket.Group{Limits: make([]bucket.Limit, len(limits)), States: make([]bucket.State, len(limits)), Log: new(bucket.Log)}
+	g := bucket.Group{
+		Limits: make([]bucket.Limit, len(limits)),
+		States: make([]bucket.State, len(limits)),
+		Log:    new(bucket.Log),
+	}
 	for i := range limits {
 		g.Limits[i] = limits[i].Reduced()
 	}
 	rest := reply[2:]
 	for i := range limits {
 		if len(rest) == 0 || rest[0] < 0 || int(rest[0]) >= len(rest) {
-			return r, fmt.Errorf("%w: it ends in limit %d of %d", ErrReply, i+1, len(limits))
+			return r, fmt.Errorf("%w: truncated at limit %d of %d", ErrReply, i+1, len(limits))
 		}
 		state := rest[1 : 1+rest[0]]
 		rest = rest[1+rest[0]:]
-		if a.skips(i) { // the state may be that of another limit, and is not described
+		if a.skips(i) { // the state may belong to another limit, so it is ignored
 			g.Renew(i, r.At, 0)
 			continue
 		}
 		limit := limits[i]
-		if limit.Algorithm <= bucket.Pacer && len(state) == 4 { // it still drains at an earlier rate
-			was := limit
-			was.Count, was.Per = state[2], time.Duration(state[3])*time.Microsecond
-			if was.Validate() != nil || was.Count == 0 {
+		if limit.Algorithm <= bucket.Pacer && len(state) == 4 { // a lowered limit still drains at its previous rate
+			previous := limit
+			previous.Count, previous.Per = state[2], time.Duration(state[3])*time.Microsecond
+			if previous.Validate() != nil || previous.Count == 0 {
 				return r, fmt.Errorf("%w: limit %d drains at %d per %d microseconds", ErrReply, i+1, state[2], state[3])
 			}
-			limit, state = limit.Draining(&was), state[:2]
+			limit, state = limit.Draining(&previous), state[:2]
 			g.Limits[i] = limit.Reduced()
 		}
 		at := r.At
-		if limit.IsLogged() { // the newest entry of a window that is or was large may still take in more
+		if limit.IsLogged() { // the newest entry of a large window may be dated in the future
 			at += bucket.Instant(limits[i].Per)
 		}
 		b, err := stateBytes(&limit, state, int64(at)/int64(time.Microsecond))
@@ -295,7 +320,7 @@ func (a *Ask) Read(reply []int64) (r Reply, err error) {
 			return r, fmt.Errorf("%w: limit %d: %w", ErrReply, i+1, err)
 		}
 	}
-	if a.Do == Book { // a part may be booked already
+	if a.Do == Book { // the reply ends with the costs that were not booked yet
 		if others := len(rest) - 2*len(limits); others >= 0 && others%2 == 0 && slices.Min(rest) >= 0 {
 			rest, r.Has = rest[:len(limits)], booking.AmountsOf(rest[len(limits):])
 		}
@@ -313,23 +338,23 @@ func (a *Ask) Read(reply []int64) (r Reply, err error) {
 		r.Decision, r.Which = g.LookEach(r.At, cost, costs)
 	}
 	if r.Decision.Allowed != (reply[0]%2 == 1) {
-		return r, fmt.Errorf("%w: it says %d of what is %+v", ErrReply, reply[0], r.Decision)
+		return r, fmt.Errorf("%w: status %d contradicts the decision %+v", ErrReply, reply[0], r.Decision)
 	}
 	return r, nil
 }
 
-// stateBytes writes the numbers of a state as bucket.Group.ReadState reads them.
+// stateBytes converts a state from the script's numbers to the encoding of bucket.Group.ReadState.
 func stateBytes(l *bucket.Limit, n []int64, now int64) (b []byte, err error) {
-	want := map[string]int{"bucket": 2, "pacer": 2, "fixed": 2, "first": 2, "calendar": 2}[nameOf(l)]
+	want := map[string]int{"bucket": 2, "pacer": 2, "fixed": 2, "first": 2, "calendar": 2}[algorithmName(l)]
 	if want > 0 && len(n) != want || len(n)%2 != 0 {
-		return nil, fmt.Errorf("%d numbers of a %s", len(n), nameOf(l))
+		return nil, fmt.Errorf("%d numbers in a %s state", len(n), algorithmName(l))
 	}
 	ago := func(at int64) uint64 { return uint64(max(0, now-at)) * uint64(time.Microsecond) }
-	switch nameOf(l) {
+	switch algorithmName(l) {
 	case "bucket", "pacer":
 		_, per := perMicro(l)
 		r := l.Reduced()
-		parts := int64(0) // of those of package bucket
+		parts := int64(0) // the fraction of a token, in the units of package bucket
 		if r.Per > 0 {
 			parts = n[1] * (int64(r.Per) / per)
 		}
