@@ -18,33 +18,38 @@ import (
 	"github.com/drossel-dev/drossel/bucket/redis"
 )
 
-// Config says where Redis is.
+// Config configures a Client.
 type Config struct {
-	// URLs are one or several independent servers, among which groups are spread by rendezvous hashing: the same on all nodes, in any
-	// order. Each is "redis://USER:PASSWORD@HOST:PORT/DB"; "rediss://" is TLS. "?addr=HOST:PORT" names further nodes of a cluster;
-	// "?master_set=NAME" says that these are sentinels, which may watch over several of the masters.
+	// URLs lists one or more independent servers. Groups are spread over them by rendezvous
+	// hashing, so all nodes must have the same URLs, in any order.
+	//
+	// The format is "redis://USER:PASSWORD@HOST:PORT/DB", or "rediss://" for TLS. "?addr=HOST:PORT"
+	// adds further nodes of a cluster. With "?master_set=NAME" the addresses are sentinels. Several
+	// URLs may share their sentinels.
 	URLs []string
-	// RootCAs are the authorities that the certificates of servers over TLS are by. Nil means those of the machine.
+	// RootCAs verifies the servers' TLS certificates. If it is nil, the system roots are used.
 	RootCAs *x509.CertPool
-	// Logger is told when a server does not answer, and when it does again. Nil means no log.
+	// Logger receives a message when a server fails and when it recovers. If it is nil, nothing is
+	// logged.
 	Logger *slog.Logger
 }
 
-// Client asks Redis. All methods are safe for concurrent use.
+// A Client sends requests for strict limits to Redis. It is safe for concurrent use.
 type Client struct {
 	endpoints []*endpoint
 	script    *rueidis.Lua
-	end       context.CancelFunc
-	watching  sync.WaitGroup
+	cancel    context.CancelFunc
+	watchers  sync.WaitGroup
 }
 
-// Open returns a client at once: servers that are not reached are tried again and again. The error says what is wrong with a URL.
+// Open returns a client without waiting for connections. Unreachable servers are retried in the
+// background. Open fails only if the URLs are invalid.
 func Open(cfg Config) (*Client, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	if len(cfg.URLs) == 0 {
-		return nil, errors.New("no URL of a Redis server")
+		return nil, errors.New("no Redis URL given")
 	}
 	c := &Client{script: rueidis.NewLuaScript(redis.Script)}
 	var options []rueidis.ClientOption
@@ -55,24 +60,25 @@ func Open(cfg Config) (*Client, error) {
 		}
 		options = append(options, option)
 	}
-	names, err := namesOf(options)
+	names, err := serverNames(options)
 	if err != nil {
 		return nil, err
 	}
 	for i, name := range names {
 		c.endpoints = append(c.endpoints, newEndpoint(name, options[i], cfg.Logger))
 	}
-	ctx, end := context.WithCancel(context.Background())
-	c.end = end
+	ctx, cancel := context.WithCancel(context.Background())
+	c.cancel = cancel
 	for _, e := range c.endpoints {
-		c.watching.Go(func() { e.watch(ctx) })
+		c.watchers.Go(func() { e.watch(ctx) })
 	}
 	return c, nil
 }
 
-// namesOf returns a name for each server: its first address. Masters with the same first sentinel have their own name behind it. Groups are
-// placed by these names, so they must not change.
-func namesOf(options []rueidis.ClientOption) ([]string, error) {
+// serverNames returns a name for each server: its first address, followed by the master set if
+// several masters have the same first sentinel. The names determine the placement of groups, so
+// their format must not change.
+func serverNames(options []rueidis.ClientOption) ([]string, error) {
 	var names []string
 	for i := range options {
 		first := options[i].InitAddress[0]
@@ -83,62 +89,63 @@ func namesOf(options []rueidis.ClientOption) ([]string, error) {
 			}
 		}
 		if slices.Contains(names, name) {
-			return nil, fmt.Errorf("the Redis server %s is named twice", name)
+			return nil, fmt.Errorf("the Redis server %s is listed twice", name)
 		}
 		names = append(names, name)
 	}
 	return names, nil
 }
 
-// Close ends all connections.
+// Close closes all connections.
 func (c *Client) Close() error {
-	c.end()
-	c.watching.Wait()
+	c.cancel()
+	c.watchers.Wait()
 	for _, e := range c.endpoints {
 		e.close()
 	}
 	return nil
 }
 
-// endpoint returns the server that has a group.
+// endpoint selects the server of a group by rendezvous hashing.
 func (c *Client) endpoint(id bucket.ID) *endpoint {
-	best, most := c.endpoints[0], uint64(0)
+	best, bestWeight := c.endpoints[0], uint64(0)
 	if len(c.endpoints) == 1 {
 		return best
 	}
 	key := id.Bytes()
-	var room [128]byte
+	var buf [128]byte
 	for _, e := range c.endpoints {
-		if w := xxhash.Sum64(append(append(room[:0], key[:]...), e.name...)); w >= most {
-			best, most = e, w
+		if w := xxhash.Sum64(append(append(buf[:0], key[:]...), e.name...)); w >= bestWeight {
+			best, bestWeight = e, w
 		}
 	}
 	return best
 }
 
-// Ask has the script do what is asked of a group, by one call, within ctx. After an error that does not wrap redis.ErrNotDone nobody knows
-// if it was done; only what has an Op may be asked for again.
+// Ask sends a to the group's server, and waits for the reply until ctx ends. After an error that
+// does not wrap redis.ErrNotDone, the outcome is unknown, and only a request with an Op may be
+// retried.
 func (c *Client) Ask(ctx context.Context, a *redis.Ask) (r redis.Reply, err error) {
 	e := c.endpoint(a.ID)
-	begun := time.Now()
+	start := time.Now()
 	if err := ctx.Err(); err != nil {
 		e.counts.add(0, err)
 		return r, fmt.Errorf("%w: redis %s: %w", redis.ErrNotDone, e.name, err)
 	}
-	r, err = e.within(ctx, a, func(ctx context.Context, until time.Time) (r redis.Reply, err error) {
-		unix := begun.UnixNano()
+	r, err = e.runDetached(ctx, a, func(ctx context.Context, deadline time.Time) (r redis.Reply, err error) {
+		unix := start.UnixNano()
 		for range 2 {
-			r, err = e.ask(ctx, until, c.script, a, unix)
+			r, err = e.ask(ctx, deadline, c.script, a, unix)
 			if !errors.Is(err, redis.ErrOtherTime) {
 				break
 			}
-			unix = int64(r.At) // the windows around the time that it is there
+			unix = int64(r.At) // retry with the calendar windows of the server's time
 		}
 		return r, err
 	})
-	e.counts.add(time.Since(begun), err)
+	e.counts.add(time.Since(start), err)
 	if err != nil {
-		if isUndone(err) {
+		if isNotApplied(err) {
 			return r, fmt.Errorf("%w: redis %s: %w", redis.ErrNotDone, e.name, err)
 		}
 		return r, fmt.Errorf("redis %s: %w", e.name, err)
@@ -146,19 +153,20 @@ func (c *Client) Ask(ctx context.Context, a *redis.Ask) (r redis.Reply, err erro
 	return r, nil
 }
 
-// Stats is what a client knows of one server.
+// Stats holds a client's statistics for one server.
 type Stats struct {
 	Server string
-	// Open says that it is not asked, because it did not answer.
+	// Open reports that the server is not called, because it was never reached or its circuit
+	// breaker is open.
 	Open bool
-	// Calls were made, of which Errors failed, by kind; those that were not made are among the errors.
+	// Calls is the number of calls made. Errors counts failed and skipped calls by kind.
 	Calls  uint64
 	Errors map[Kind]uint64
-	// Took is the time of all calls together.
+	// Took is the total duration of all calls.
 	Took time.Duration
 }
 
-// Stats returns what is known of each server, in the order of the URLs.
+// Stats returns the statistics of each server, in the order of Config.URLs.
 func (c *Client) Stats() (all []Stats) {
 	for _, e := range c.endpoints {
 		s := e.counts.snapshot()
@@ -167,4 +175,27 @@ func (c *Client) Stats() (all []Stats) {
 		all = append(all, s)
 	}
 	return all
+}
+
+// Forget deletes a group's keys from Redis and reports whether any existed. With dryRun, it deletes
+// nothing.
+func (c *Client) Forget(ctx context.Context, a *redis.Ask, dryRun bool) (counted bool, err error) {
+	e := c.endpoint(a.ID)
+	client := e.client.Load()
+	if client == nil || e.breaker.State() != gobreaker.StateClosed {
+		return false, fmt.Errorf("%w: %s is down and is being probed", ErrUnavailable, e.name)
+	}
+	start := time.Now()
+	keys := a.Keys(start.UnixNano())
+	var found int64
+	if dryRun {
+		found, err = (*client).Do(ctx, (*client).B().Exists().Key(keys...).Build()).AsInt64()
+	} else {
+		found, err = (*client).Do(ctx, (*client).B().Del().Key(keys...).Build()).AsInt64()
+	}
+	e.counts.add(time.Since(start), err)
+	if err != nil {
+		return false, fmt.Errorf("redis %s: %w", e.name, err)
+	}
+	return found > 0, nil
 }

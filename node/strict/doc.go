@@ -1,7 +1,9 @@
-// Package strict asks Redis for decisions on groups of limits: it keeps the connections, spreads groups over several servers, notices when one
-// is slow or gone and when it is back, and counts.
+// Package strict is the Redis client for strict limits. It manages connections, spreads groups of
+// limits over several servers, and stops calling a slow or unreachable server until it has
+// recovered.
 //
-// Its metrics are those of a prometheus.Collector, which a Client is.
+// A [Client] is a prometheus.Collector of its own metrics.
 //
-// What it does not do: decide anything itself, retry, or know what becomes of a check that Redis can't be asked.
+// The package does not decide checks itself, retry failed calls, or provide a fallback if Redis is
+// unreachable.
 package strict

@@ -16,65 +16,71 @@ import (
 	"github.com/drossel-dev/drossel/bucket/redis"
 )
 
-// endpoint is one server, or one cluster, or what sentinels say is the master.
+// An endpoint is the target of one URL: a single server, a cluster, or a master found through
+// sentinels.
 type endpoint struct {
-	name    string
-	option  rueidis.ClientOption
-	client  atomic.Pointer[rueidis.Client] // nil before it was reached for the first time
-	breaker *gobreaker.TwoStepCircuitBreaker[any]
-	log     *slog.Logger
-	counts  counts
-	silence silence
-	missing missing
-	// trouble is the last error of a call or a probe, for the log.
-	trouble atomic.Pointer[error]
-	// patience is the longest that a call has had to be answered, in nanoseconds: a probe has as much.
-	patience atomic.Int64
+	name     string
+	option   rueidis.ClientOption
+	client   atomic.Pointer[rueidis.Client] // nil until the first successful connection
+	breaker  *gobreaker.TwoStepCircuitBreaker[any]
+	log      *slog.Logger
+	counts   callStats
+	silence  silenceTracker
+	replicas replicaTracker
+	// lastErr is the last error of a call or a probe, for the log.
+	lastErr atomic.Pointer[error]
+	// maxTimeout is the longest timeout of any call so far, in nanoseconds. Probes get at least as
+	// long.
+	maxTimeout atomic.Int64
 }
 
 const (
-	// tripAfter failures one after the other the endpoint is not asked any more; or when half of at least tripOf calls in tripWithin fail.
-	tripAfter  = 5
-	tripOf     = 20
-	tripWithin = time.Second
-	// probeAgain is how long it is left alone before it is probed, and how often; a probe may take probePatience, or as long as calls may.
-	probeAgain    = 200 * time.Millisecond
-	probePatience = 100 * time.Millisecond
-	dialPatience  = time.Second
-	// clusterAgain is how often a cluster is looked at though nothing seems to have moved.
-	clusterAgain = 10 * time.Second
-	// writePatience is after which time without an answer a connection is given up.
-	writePatience = time.Second
+	// The circuit breaker opens after tripConsecutive failures in a row, or when half of at least
+	// tripMinRequests calls within tripInterval fail.
+	tripConsecutive = 5
+	tripMinRequests = 20
+	tripInterval    = time.Second
+	// probeInterval is the delay before the first probe and between probes. probeTimeout is the
+	// minimum timeout of a probe.
+	probeInterval = 200 * time.Millisecond
+	probeTimeout  = 100 * time.Millisecond
+	dialTimeout   = time.Second
+	// clusterRefreshInterval is how often a cluster's topology is refreshed in the absence of
+	// redirects.
+	clusterRefreshInterval = 10 * time.Second
+	// writeTimeout is how long a connection may be unresponsive before it is closed.
+	writeTimeout = time.Second
 )
 
-// parse reads the URL of a server.
-func parse(of string, cfg *Config) (option rueidis.ClientOption, err error) {
-	option, err = rueidis.ParseURL(of)
+// parse converts a Redis URL to client options. Its errors never contain the password.
+func parse(rawURL string, cfg *Config) (option rueidis.ClientOption, err error) {
+	option, err = rueidis.ParseURL(rawURL)
 	if err != nil {
-		if bad, ok := errors.AsType[*url.Error](err); ok { // which would repeat the password
-			err = bad.Err
+		if urlErr, ok := errors.AsType[*url.Error](err); ok { // its text quotes the password
+			err = urlErr.Err
 		}
-		if hasCutPassword(of) { // the error would quote a part of it, as a port or a path
-			err = errors.New("the URL can't be read; in a password write / ? # as %2F %3F %23")
+		if hasUnescapedPassword(rawURL) { // the error would quote part of the password as a port or a path
+			err = errors.New("invalid URL; in a password, escape / ? # as %2F %3F %23")
 		}
-		return option, fmt.Errorf("%w: want redis://USER:PASSWORD@HOST:PORT, rediss:// for TLS, with ?addr=HOST:PORT for further nodes of a "+
-			"cluster, and ?master_set=NAME for sentinels", err)
+		return option, fmt.Errorf("%w: want redis://USER:PASSWORD@HOST:PORT, rediss:// for TLS, "+
+			"with ?addr=HOST:PORT for further nodes of a cluster, and ?master_set=NAME for sentinels", err)
 	}
 	option.DisableCache, option.DisableRetry = true, true
 	option.ClientName = "drossel"
-	if option.TLSConfig != nil { // for each server the certificate must have its name
+	if option.TLSConfig != nil { // verify each server's certificate against its own host name
 		option.TLSConfig.RootCAs, option.TLSConfig.ServerName = cfg.RootCAs, ""
 		option.Sentinel.TLSConfig = option.TLSConfig.Clone()
 	}
 	option.Sentinel.Dialer = option.Dialer
-	option.ClusterOption.ShardsRefreshInterval = clusterAgain
-	option.Dialer.Timeout = dialPatience
-	option.ConnWriteTimeout = writePatience
+	option.ClusterOption.ShardsRefreshInterval = clusterRefreshInterval
+	option.Dialer.Timeout = dialTimeout
+	option.ConnWriteTimeout = writeTimeout
 	return option, nil
 }
 
-// hasCutPassword says whether a character before the last @ of a URL ends its host.
-func hasCutPassword(url string) bool {
+// hasUnescapedPassword reports whether a character that ends the host part of a URL precedes its
+// last @.
+func hasUnescapedPassword(url string) bool {
 	_, rest, _ := strings.Cut(url, "://")
 	return strings.ContainsAny(rest[:max(strings.LastIndexByte(rest, '@'), 0)], "/?#")
 }
@@ -83,56 +89,58 @@ func newEndpoint(name string, option rueidis.ClientOption, log *slog.Logger) *en
 	e := &endpoint{name: name, option: option, log: log.With("redis", name)}
 	e.counts.latency = newLatency(e.name)
 	e.breaker = gobreaker.NewTwoStepCircuitBreaker[any](gobreaker.Settings{
-		Name: e.name, MaxRequests: 1, Interval: tripWithin, Timeout: probeAgain,
+		Name: e.name, MaxRequests: 1, Interval: tripInterval, Timeout: probeInterval,
 		ReadyToTrip: func(c gobreaker.Counts) bool {
-			return c.ConsecutiveFailures >= tripAfter || c.Requests >= tripOf && 2*c.TotalFailures >= c.Requests
+			return c.ConsecutiveFailures >= tripConsecutive ||
+				c.Requests >= tripMinRequests && 2*c.TotalFailures >= c.Requests
 		},
 		IsExcluded: func(err error) bool { return errors.Is(err, context.Canceled) },
 		OnStateChange: func(_ string, from, to gobreaker.State) {
 			switch {
 			case from == gobreaker.StateClosed:
-				err := *e.trouble.Load()
-				e.log.Warn("redis does not answer as it should: strict limits are decided by their rules for failures until it does; "+
+				err := *e.lastErr.Load()
+				e.log.Warn("redis is failing: strict limits use their fallbacks until it recovers; "+
 					"check its load, its log and the network to it",
 					"kind", KindOf(err).String(), "error", err)
 			case to == gobreaker.StateClosed:
-				e.log.Info("redis answers again")
+				e.log.Info("redis has recovered")
 			}
 		},
 	})
 	return e
 }
 
-// within has something done that may take longer than the caller waits, and is left alone then: a connection that is being made is waited for by
-// all who need it, and an answer that comes late shows that the server is there. What is done gets a context of its own, and until when it is
-// waited for.
-func (e *endpoint) within(
-	ctx context.Context, a *redis.Ask, do func(ctx context.Context, until time.Time) (redis.Reply, error),
+// runDetached runs do in a goroutine, and waits for it until ctx ends. The call may outlive the
+// caller, for two reasons: dialing ignores the context and is shared with other calls, and a late
+// reply proves that the server is alive. do receives the context for the call and the caller's
+// deadline.
+func (e *endpoint) runDetached(
+	ctx context.Context, a *redis.Ask, do func(ctx context.Context, deadline time.Time) (redis.Reply, error),
 ) (redis.Reply, error) {
 	type result struct {
 		reply redis.Reply
 		err   error
 	}
 	c := e.client.Load()
-	doing, end := ctx, context.CancelFunc(func() {})
+	callCtx, cancel := ctx, context.CancelFunc(func() {})
 	if a.Patience > 0 && c != nil {
-		if p := int64(a.Patience); p > e.patience.Load() {
-			e.patience.Store(p)
+		if p := int64(a.Patience); p > e.maxTimeout.Load() {
+			e.maxTimeout.Store(p)
 		}
-		doing, end = context.WithTimeout(context.WithoutCancel(ctx), a.Patience)
-		if e.silence.has(*c, a) {
+		callCtx, cancel = context.WithTimeout(context.WithoutCancel(ctx), a.Patience)
+		if e.silence.isSilent(*c, a) {
 			var stop context.CancelFunc
-			ctx, stop = context.WithTimeout(ctx, hurried)
+			ctx, stop = context.WithTimeout(ctx, shortTimeout)
 			defer stop()
 		}
 	}
-	until, _ := ctx.Deadline()
+	deadline, _ := ctx.Deadline()
 	done := make(chan result, 1)
-	go func() { // ends when the client closes, at the latest
-		defer end()
-		r, err := do(doing, until)
+	go func() { // ends at the latest when the client is closed
+		defer cancel()
+		r, err := do(callCtx, deadline)
 		if a.Patience > 0 && c != nil && !errors.Is(err, ErrUnavailable) {
-			e.silence.learn(*c, a, errors.Is(err, context.DeadlineExceeded))
+			e.silence.record(*c, a, errors.Is(err, context.DeadlineExceeded))
 		}
 		done <- result{r, err}
 	}()
@@ -144,55 +152,59 @@ func (e *endpoint) within(
 	}
 }
 
-// ask does what is asked, once, for a caller who waits until then; the zero time is for ever. It is asked only while the breaker is closed: what
-// it is probed with is no check.
-func (e *endpoint) ask(ctx context.Context, until time.Time, script *rueidis.Lua, a *redis.Ask, unix int64) (r redis.Reply, err error) {
+// ask makes one call for a caller that waits until deadline, or indefinitely if that is zero. It
+// calls Redis only while the circuit breaker is closed, so that a user's check never serves as a
+// probe.
+func (e *endpoint) ask(
+	ctx context.Context, deadline time.Time, script *rueidis.Lua, a *redis.Ask, unix int64,
+) (r redis.Reply, err error) {
 	c := e.client.Load()
 	if c == nil || e.breaker.State() != gobreaker.StateClosed {
-		return r, fmt.Errorf("%w: %s does not answer, and is probed", ErrUnavailable, e.name)
+		return r, fmt.Errorf("%w: %s is down and is being probed", ErrUnavailable, e.name)
 	}
 	done, err := e.breaker.Allow()
 	if err != nil {
 		return r, fmt.Errorf("%w: %s: %w", ErrUnavailable, e.name, err)
 	}
-	say := func(err error) {
+	report := func(err error) {
 		if a.Hasty && a.Patience == 0 && errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errReplicas) {
-			err = context.Canceled // it says nothing of the server
+			err = context.Canceled // not the server's fault, so the breaker ignores it
 		}
 		if err != nil && !errors.Is(err, context.Canceled) {
-			e.trouble.Store(&err)
+			e.lastErr.Store(&err)
 		}
 		done(err)
 	}
 	if a.Approximate {
-		r, err = count(ctx, *c, a, unix)
-		say(err)
+		r, err = askCounters(ctx, *c, a, unix)
+		report(err)
 		return r, err
 	}
 	var reply []int64
 	if a.Replicas > 0 && (a.Do == redis.Take || a.Do == redis.Debit || a.Do == redis.Book) {
-		reply, err = e.runReplicated(ctx, until, *c, a, unix)
+		reply, err = e.runReplicated(ctx, deadline, *c, a, unix)
 	} else {
 		reply, err = script.Exec(ctx, *c, []string{a.Key()}, a.AppendArgs(nil, unix)).AsIntSlice()
 	}
-	if say(err); err != nil {
+	if report(err); err != nil {
 		return r, err
 	}
 	return a.Read(reply)
 }
 
-// watch connects, and probes the endpoint while it is not asked, until ctx ends.
+// watch establishes the first connection, and then probes the endpoint whenever its circuit breaker
+// is half-open. It returns when ctx ends.
 func (e *endpoint) watch(ctx context.Context) {
-	ticks := time.NewTicker(probeAgain)
-	defer ticks.Stop()
-	for said := false; ; {
+	ticker := time.NewTicker(probeInterval)
+	defer ticker.Stop()
+	for warned := false; ; {
 		if e.client.Load() == nil {
-			if err := e.connect(); err != nil && !said {
-				said = true
-				e.log.Warn("redis is not reached: strict limits are decided by their rules for failures; it is tried again and again; "+
-					"check that it runs, and its URL (--redis)", "error", err)
-			} else if err == nil && said {
-				e.log.Info("redis is reached")
+			if err := e.connect(); err != nil && !warned {
+				warned = true
+				e.log.Warn("cannot connect to redis, retrying: strict limits use their fallbacks meanwhile; "+
+					"check that it is running, and its URL (--redis)", "error", err)
+			} else if err == nil && warned {
+				e.log.Info("connected to redis")
 			}
 		} else if e.breaker.State() == gobreaker.StateHalfOpen {
 			e.probe(ctx)
@@ -200,7 +212,7 @@ func (e *endpoint) watch(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticks.C:
+		case <-ticker.C:
 		}
 	}
 }
@@ -213,22 +225,23 @@ func (e *endpoint) connect() error {
 	return err
 }
 
-// probe asks if the endpoint can decide: that it is there is not enough.
+// probe tests whether the endpoint can decide checks again, and reports the result to the circuit
+// breaker.
 func (e *endpoint) probe(ctx context.Context) {
 	done, err := e.breaker.Allow()
 	if err != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, max(probePatience, time.Duration(e.patience.Load())))
+	ctx, cancel := context.WithTimeout(ctx, max(probeTimeout, time.Duration(e.maxTimeout.Load())))
 	defer cancel()
 	c := *e.client.Load()
-	begun := time.Now()
-	// It writes, as a replica refuses to, and one without memory.
+	start := time.Now()
+	// Probe with a write: a replica or a server that is out of memory would still answer a PING.
 	err = c.Do(ctx, c.B().Set().Key(redis.ProbeKey).Value("1").Ex(time.Minute).Build()).Error()
 	if err != nil {
-		e.counts.add(time.Since(begun), err) // so that what is wrong can be seen for as long as it is
-		if was := *e.trouble.Swap(&err); KindOf(err) != KindOf(was) {
-			e.log.Warn("redis does not answer as it should, for another reason; "+
+		e.counts.add(time.Since(start), err) // keeps the cause visible in the metrics
+		if prev := *e.lastErr.Swap(&err); KindOf(err) != KindOf(prev) {
+			e.log.Warn("redis is still failing, with a different error; "+
 				"check its load, its log and the network to it", "kind", KindOf(err).String(), "error", err)
 		}
 	}

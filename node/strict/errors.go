@@ -11,51 +11,52 @@ import (
 	"github.com/drossel-dev/drossel/bucket/redis"
 )
 
-// ErrUnavailable is wrapped by the error of what Redis was not asked for, because it is known not to answer.
-var ErrUnavailable = errors.New("redis can't be asked")
+// ErrUnavailable is wrapped by the error of a call that was skipped because the server is known to
+// be down.
+var ErrUnavailable = errors.New("redis is unavailable")
 
-// Kind says what an error of Client.Ask was, for what is counted.
+// Kind classifies the errors of Client.Ask for metrics.
 type Kind uint8
 
-// The kinds of errors there are. Of the first three, of Replicas and of Other, nobody knows as a rule if what was asked for has been done; the others
-// say that it was not.
+// The kinds of errors. After Timeout, Connection, Script, Replicas and Other, the outcome of the
+// operation is usually unknown. After the others, it was not applied.
 const (
-	Timeout    Kind = iota // there was no answer in time
-	Connection             // the connection broke, or there was none
-	Script                 // the script failed, or its answer is none
-	Down                   // it was not asked: see ErrUnavailable
-	ReadOnly               // the server is a replica, as in a failover
-	Loading                // it has started and reads its data, or is a replica that has lost its master
-	Memory                 // it has none left
-	Login                  // name, password or rights are wrong
-	Replicas               // too few of them have heard of it in time; it was done
-	Cluster                // the cluster is down, or a slot is on its way
-	Clock                  // it shows another time than this node
-	Late                   // a take was debited before it came
-	Other                  // what else Redis says
-	Disk                   // it can't write to its disk, and refuses writes (MISCONF)
-	NoReplicas             // it has fewer replicas than it wants for writes (NOREPLICAS, min-replicas-to-write)
-	Busy                   // a script or a module keeps it busy (BUSY)
-	Clients                // it has as many clients as it takes (maxclients)
-	kinds
+	Timeout    Kind = iota // no reply in time
+	Connection             // the connection failed or could not be established
+	Script                 // the script failed, or its reply is malformed
+	Down                   // the call was skipped: see ErrUnavailable
+	ReadOnly               // the server is a replica, as during a failover
+	Loading                // the server is loading its data, or is a replica that has lost its master
+	Memory                 // the server is out of memory
+	Login                  // wrong user name, password or permissions
+	Replicas               // the master applied the operation, but too few replicas acknowledged it in time
+	Cluster                // the cluster is down, or a slot is migrating
+	Clock                  // the server's clock disagrees with this node's
+	Late                   // a Take arrived after the Debit that replaced it
+	Other                  // any other Redis error
+	Disk                   // the server refuses writes because it cannot write to disk (MISCONF)
+	NoReplicas             // the server has too few replicas to accept writes (NOREPLICAS, min-replicas-to-write)
+	Busy                   // a script or a module blocks the server (BUSY)
+	Clients                // the server has reached maxclients
+	numKinds
 )
 
-// String returns the word used in metrics.
+// String returns the label value used in metrics.
 func (k Kind) String() string {
 	return [...]string{
-		"timeout", "connection", "script", "down", "readonly", "loading", "memory", "login", "replicas", "cluster", "clock", "late", "other", "disk",
-		"noreplicas", "busy", "clients",
+		"timeout", "connection", "script", "down", "readonly", "loading", "memory", "login", "replicas", "cluster",
+		"clock", "late", "other", "disk", "noreplicas", "busy", "clients",
 	}[k]
 }
 
-// isUndone says of an error that what was asked for was not done.
-func isUndone(err error) bool {
+// isNotApplied reports whether err guarantees that the operation was not applied.
+func isNotApplied(err error) bool {
 	switch KindOf(err) {
 	case Timeout, Script, Replicas, Other:
 		return false
-	case Login: // a right that only a later command of the script needs is missed after the first has written
-		said, ok := errors.AsType[*rueidis.RedisError](err)
-		return !ok || !lacksRightInScript(said.Error())
+	case Login: // a script may have written before one of its commands is denied
+		redisErr, ok := errors.AsType[*rueidis.RedisError](err)
+		return !ok || !isScriptACLError(redisErr.Error())
 	case Connection:
 		op, ok := errors.AsType[*net.OpError](err)
 		return ok && op.Op == "dial"
@@ -63,7 +64,7 @@ func isUndone(err error) bool {
 	return true
 }
 
-// KindOf returns what an error of Client.Ask was.
+// KindOf classifies an error of Client.Ask.
 func KindOf(err error) Kind {
 	switch {
 	case errors.Is(err, ErrUnavailable):
@@ -72,7 +73,7 @@ func KindOf(err error) Kind {
 		return Clock
 	case errors.Is(err, errReplicas):
 		return Replicas
-	case errors.Is(err, errPartly):
+	case errors.Is(err, errPartialUpdate):
 		return Other
 	case errors.Is(err, redis.ErrDone):
 		return Late
@@ -81,36 +82,41 @@ func KindOf(err error) Kind {
 	case errors.Is(err, context.DeadlineExceeded):
 		return Timeout
 	}
-	said, ok := errors.AsType[*rueidis.RedisError](err)
+	redisErr, ok := errors.AsType[*rueidis.RedisError](err)
 	if !ok {
 		return Connection
 	}
-	return kindOfText(said.Error())
+	return kindOfText(redisErr.Error())
 }
 
-// refusals are what Redis says instead of doing something, by how it begins. All of them come before anything is written: what a command is
-// refused for, the first command that writes in a script is refused for too, and a script that has written is not refused any more.
+// refusals lists the prefixes of errors with which Redis rejects a command before anything is
+// written. That also holds for scripts: Redis rejects the first write of a script, and never a
+// later one.
 var refusals = []struct {
-	begins string
+	prefix string
 	kind   Kind
 }{
-	{"READONLY", ReadOnly}, {"LOADING", Loading}, {"MASTERDOWN", Loading}, {"OOM", Memory}, {"MISCONF", Disk}, {"NOREPLICAS", NoReplicas}, {"BUSY ", Busy},
-	{"NOAUTH", Login}, {"WRONGPASS", Login}, {"NOPERM", Login}, {"DENIED", Login}, {"MOVED", Cluster}, {"ASK", Cluster}, {"TRYAGAIN", Cluster},
-	{"CLUSTERDOWN", Cluster}, {"CROSSSLOT", Cluster},
+	{"READONLY", ReadOnly}, {"LOADING", Loading}, {"MASTERDOWN", Loading}, {"OOM", Memory}, {"MISCONF", Disk},
+	{"NOREPLICAS", NoReplicas}, {"BUSY ", Busy},
+	{"NOAUTH", Login}, {"WRONGPASS", Login}, {"NOPERM", Login}, {"DENIED", Login},
+	{"MOVED", Cluster}, {"ASK", Cluster}, {"TRYAGAIN", Cluster}, {"CLUSTERDOWN", Cluster}, {"CROSSSLOT", Cluster},
 }
 
-// phrases are in refusals that have no such word: the first is for a connection, the others are for scripts.
+// phrases identifies refusals without such a prefix. The first rejects a connection, the others a
+// script.
 var phrases = []struct {
 	has  string
 	kind Kind
 }{
-	{"max number of clients", Clients}, {"on a stale replica", Loading}, {"while the cluster is down", Cluster}, {"a slot not served", Cluster}, {"a non local key in a cluster", Cluster},
+	{"max number of clients", Clients}, {"on a stale replica", Loading}, {"while the cluster is down", Cluster},
+	{"a slot not served", Cluster}, {"a non local key in a cluster", Cluster},
 }
 
-// kindOfText returns what Redis means by an error.
+// kindOfText classifies a Redis error message.
 func kindOfText(text string) Kind {
 	for _, r := range refusals {
-		if strings.HasPrefix(text, r.begins) || strings.Contains(text, ": -"+r.begins) { // as Redis 6 tells the error of a command in a script
+		// Redis 6 embeds the error of a command in the error of its script.
+		if strings.HasPrefix(text, r.prefix) || strings.Contains(text, ": -"+r.prefix) {
 			return r.kind
 		}
 	}
@@ -120,7 +126,7 @@ func kindOfText(text string) Kind {
 		}
 	}
 	switch {
-	case lacksRightInScript(text):
+	case isScriptACLError(text):
 		return Login
 	case strings.Contains(text, "script"):
 		return Script
@@ -128,7 +134,7 @@ func kindOfText(text string) Kind {
 	return Other
 }
 
-// lacksRightInScript says whether the user may run scripts, but not all that this one does.
-func lacksRightInScript(text string) bool {
+// isScriptACLError reports whether the user may run scripts, but not one of the script's commands.
+func isScriptACLError(text string) bool {
 	return strings.Contains(text, "ACL failure in script") || strings.Contains(text, "The user executing the script")
 }

@@ -13,36 +13,42 @@ import (
 	"github.com/drossel-dev/drossel/bucket/redis"
 )
 
-// Inspection is what Inspect has found out about one server.
+// An Inspection is the result of Inspect for one server.
 type Inspection struct {
 	Server   string `json:"server"`
 	Database int    `json:"database"`
-	// Error says why the server can't decide, and Kind is the word for its Kind. Nothing else is known then.
+	// Error explains why the server cannot decide checks, and Kind is the name of the error's Kind.
+	// If they are set, the fields below are empty.
 	Error string `json:"error,omitempty"`
 	Kind  string `json:"kind,omitempty"`
-	// Ahead is by how much its clock is ahead of this machine's, give or take Doubt.
+	// Ahead is the offset of the server's clock from the local clock, and Doubt is its margin of
+	// error.
 	Ahead time.Duration `json:"ahead_ns"`
 	Doubt time.Duration `json:"doubt_ns"`
-	// InfoError says why INFO has failed, from which the rest comes.
+	// InfoError is set if the INFO command failed. The fields below come from INFO.
 	InfoError string `json:"info_error,omitempty"`
-	// Process is its run_id, by which it is recognised under any address; of a cluster the highest.
+	// Process is the server's run_id, which identifies it under any address. For a cluster it is
+	// the highest run_id.
 	Process string `json:"process,omitempty"`
-	// Eviction is its maxmemory-policy if it may drop keys. MemoryShare is the used share of its maxmemory; of a cluster the highest.
+	// Eviction is the maxmemory-policy, if the server may evict keys. MemoryShare is the fraction
+	// of maxmemory in use. For a cluster it is the highest fraction.
 	Eviction    string  `json:"eviction,omitempty"`
 	MemoryShare float64 `json:"memory_share"`
 }
 
-// inspectScript needs what every decision needs: to run a script, to write, and to read the clock.
+// inspectScript needs the same capabilities as a decision: running a script, writing, and reading
+// the clock.
 const inspectScript = `redis.call('SET', KEYS[1], '1', 'EX', 60) return redis.call('TIME')`
 
-// Inspect tries each server over a new connection, until ctx ends. It writes redis.ProbeKey, and changes neither Stats nor which servers are asked.
+// Inspect tests each server over a new connection, and waits for the results until ctx ends. It
+// writes redis.ProbeKey. It affects neither Stats nor the circuit breakers.
 func (c *Client) Inspect(ctx context.Context) []Inspection {
 	out := make([]Inspection, len(c.endpoints))
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, e := range c.endpoints {
 		done := make(chan Inspection, 1)
-		go func() { done <- e.inspect(ctx) }() // connecting knows no context, and ends by its own timeouts
-		all.Go(func() {
+		go func() { done <- e.inspect(ctx) }() // dialing ignores ctx, but has its own timeouts
+		wg.Go(func() {
 			select {
 			case out[i] = <-done:
 			case <-ctx.Done():
@@ -51,7 +57,7 @@ func (c *Client) Inspect(ctx context.Context) []Inspection {
 			out[i].Server, out[i].Database = e.name, e.option.SelectDB
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	return out
 }
 
@@ -65,7 +71,7 @@ func (e *endpoint) inspect(ctx context.Context) (found Inspection) {
 		return failedInspection(err)
 	}
 	defer c.Close()
-	begun := time.Now()
+	start := time.Now()
 	clock, err := c.Do(ctx, c.B().Eval().Script(inspectScript).Numkeys(1).Key(redis.ProbeKey).Build()).AsIntSlice()
 	if err == nil && len(clock) != 2 {
 		err = fmt.Errorf("%w: TIME has %d parts", redis.ErrReply, len(clock))
@@ -73,8 +79,8 @@ func (e *endpoint) inspect(ctx context.Context) (found Inspection) {
 	if err != nil {
 		return failedInspection(err)
 	}
-	found.Doubt = time.Since(begun) / 2
-	found.Ahead = time.Unix(clock[0], clock[1]*1000).Sub(begun) - found.Doubt
+	found.Doubt = time.Since(start) / 2
+	found.Ahead = time.Unix(clock[0], clock[1]*1000).Sub(start) - found.Doubt
 	for _, node := range c.Nodes() {
 		text, err := node.Do(ctx, node.B().Info().Build()).ToString()
 		if err != nil {
@@ -86,7 +92,7 @@ func (e *endpoint) inspect(ctx context.Context) (found Inspection) {
 	return found
 }
 
-// addInfo takes in the reply to INFO.
+// addInfo merges one server's INFO reply into i.
 func (i *Inspection) addInfo(text string) {
 	fields := make(map[string]string)
 	for line := range strings.Lines(text) {
@@ -94,11 +100,12 @@ func (i *Inspection) addInfo(text string) {
 		fields[name] = value
 	}
 	i.Process = max(i.Process, fields["run_id"])
-	if p := fields["maxmemory_policy"]; p != "noeviction" && fields["maxmemory"] != "0" { // without a bound nothing is dropped
+	// Without a memory limit, nothing is evicted.
+	if p := fields["maxmemory_policy"]; p != "noeviction" && fields["maxmemory"] != "0" {
 		i.Eviction = max(i.Eviction, p)
 	}
 	used, _ := strconv.ParseUint(fields["used_memory"], 10, 64)
-	if most, _ := strconv.ParseUint(fields["maxmemory"], 10, 64); most > 0 {
-		i.MemoryShare = max(i.MemoryShare, float64(used)/float64(most))
+	if limit, _ := strconv.ParseUint(fields["maxmemory"], 10, 64); limit > 0 {
+		i.MemoryShare = max(i.MemoryShare, float64(used)/float64(limit))
 	}
 }

@@ -20,7 +20,7 @@ func named(t *testing.T, urls ...string) ([]string, error) {
 		}
 		options = append(options, option)
 	}
-	return namesOf(options)
+	return serverNames(options)
 }
 
 // TestPlacement: where groups are does not change, whatever the version, and whatever the order of the servers.

@@ -10,79 +10,82 @@ import (
 	"github.com/drossel-dev/drossel/bucket/redis"
 )
 
-// hurried is how long a call waits whose server has not answered the last one at all. It is enough for a server that is well again.
-const hurried = 8 * time.Millisecond
+// shortTimeout is the timeout of a call whose server did not answer the previous one. It is long
+// enough for a server that has recovered.
+const shortTimeout = 8 * time.Millisecond
 
-// silence knows which servers have not answered a call for all the time that it had, and nothing since: only the first calls wait long for a
-// server that is gone. The breaker can't do that alone: it needs several failures in a short time, and takes a cluster for one server. The
-// zero value is ready for use.
-type silence struct {
-	parts [1 << 8]atomic.Bool
-	some  atomic.Int32 // how many parts are silent
+// A silenceTracker records the slot ranges whose last call timed out, so that only the first calls
+// to a dead server wait for the full timeout. The circuit breaker is not enough: it needs several
+// failures in a short time, and treats a cluster as one server. The zero value is ready for use.
+type silenceTracker struct {
+	ranges [1 << 8]atomic.Bool
+	count  atomic.Int32 // number of silent ranges
 }
 
-// partOf returns the part that answers for a group. In a cluster that is one of 256 ranges of slots, which mostly have one master.
-func partOf(c rueidis.Client, a *redis.Ask) int {
+// slotRange returns which of 256 ranges contains the cluster slot of a group. Most ranges have a
+// single master.
+func slotRange(c rueidis.Client, a *redis.Ask) int {
 	const slots = 1 << 14
 	command := c.B().Exists().Key(a.Key()).Build()
 	if slot := int(command.Slot()); slot < slots {
-		return slot / (slots / len(silence{}.parts))
+		return slot / (slots / len(silenceTracker{}.ranges))
 	}
-	return 0 // no cluster
+	return 0 // not a cluster
 }
 
-// has says whether the server of a group is silent.
-func (s *silence) has(c rueidis.Client, a *redis.Ask) bool {
-	return s.some.Load() > 0 && s.parts[partOf(c, a)].Load()
+// isSilent reports whether the last call to the group's slot range timed out.
+func (s *silenceTracker) isSilent(c rueidis.Client, a *redis.Ask) bool {
+	return s.count.Load() > 0 && s.ranges[slotRange(c, a)].Load()
 }
 
-// learn notes how a call has ended that had all the time that there is.
-func (s *silence) learn(c rueidis.Client, a *redis.Ask, silent bool) {
-	if !silent && s.some.Load() == 0 { // nearly always
+// record stores whether a call that had the full timeout remained unanswered.
+func (s *silenceTracker) record(c rueidis.Client, a *redis.Ask, silent bool) {
+	if !silent && s.count.Load() == 0 { // fast path
 		return
 	}
-	if !s.parts[partOf(c, a)].CompareAndSwap(!silent, silent) {
+	if !s.ranges[slotRange(c, a)].CompareAndSwap(!silent, silent) {
 		return
 	}
 	if silent {
-		s.some.Add(1)
+		s.count.Add(1)
 	} else {
-		s.some.Add(-1)
+		s.count.Add(-1)
 	}
 }
 
-// missing knows how many replicas were waited for in vain, so that not every take waits long for a replica that is gone. The zero value is
-// ready for use.
-type missing struct {
+// A replicaTracker records the replica counts that WAIT failed to reach, so that not every call
+// waits the full timeout for a dead replica. The zero value is ready for use.
+type replicaTracker struct {
 	mu    sync.Mutex
-	since map[int]time.Time // the last long wait, by the number of replicas that were wanted
+	since map[int]time.Time // start of the last full wait, by required replica count
 }
 
-// lookAgain is how often one take waits long again.
-const lookAgain = time.Second
+// fullWaitInterval is how often one call waits the full timeout for a missing replica again.
+const fullWaitInterval = time.Second
 
-// patience returns how long a take waits for so many replicas, if it has that much time.
-func (m *missing) patience(replicas int, most time.Duration) time.Duration {
+// timeout returns how much of the available time a call should wait for the given number of
+// replicas.
+func (m *replicaTracker) timeout(replicas int, available time.Duration) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	since, ok := m.since[replicas]
 	if !ok {
-		return most
+		return available
 	}
-	if time.Since(since) < lookAgain {
-		return min(most, hurried)
+	if time.Since(since) < fullWaitInterval {
+		return min(available, shortTimeout)
 	}
 	m.since[replicas] = time.Now()
-	return most
+	return available
 }
 
-// learn notes whether so many replicas have answered a take.
-func (m *missing) learn(replicas int, heard bool, waited time.Duration) {
+// record stores whether the given number of replicas acknowledged a call.
+func (m *replicaTracker) record(replicas int, acked bool, waited time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if heard {
+	if acked {
 		delete(m.since, replicas)
-	} else if _, known := m.since[replicas]; !known && waited > hurried {
+	} else if _, known := m.since[replicas]; !known && waited > shortTimeout {
 		if m.since == nil {
 			m.since = make(map[int]time.Time)
 		}

@@ -93,8 +93,7 @@ func TestPaused(t *testing.T) {
 	}
 }
 
-// TestC97: what was asked for and not answered is not asked for again.
-func TestC97(t *testing.T) {
+func TestUnansweredCallIsNotRetried(t *testing.T) {
 	s := newServer(t).start()
 	s.admin()
 	p := newProxy(t, s)
@@ -156,8 +155,8 @@ func TestServerTrouble(t *testing.T) {
 	}
 }
 
-// TestForgetful: a server that forgets its scripts is told them again; one that forgets everything has every bucket full.
-func TestForgetful(t *testing.T) {
+// A server that has lost its scripts gets them again. After losing its data, all buckets are full.
+func TestFlushedServer(t *testing.T) {
 	s := newServer(t).start()
 	admin := s.admin()
 	c := open(t, s.url())
@@ -339,8 +338,8 @@ func TestApproximate(t *testing.T) {
 	}
 }
 
-// TestInTime: no call takes longer than it may, though a connection that never comes is waited for, on which others wait as well.
-func TestInTime(t *testing.T) {
+// No call exceeds its deadline, even while it waits with others for a connection that never comes.
+func TestCallsMeetDeadline(t *testing.T) {
 	s := newServer(t).start()
 	p := newProxy(t, s)
 	c := open(t, p.url())

@@ -12,18 +12,20 @@ import (
 	"github.com/redis/rueidis"
 )
 
-// Use is what one server of a Redis is used for, since it was started.
+// Use describes how one Redis server has been used since it started.
 type Use struct {
 	Server string
-	// Scripts are the hashes that it has cached, of those asked for. Cached is how many it has in all, or -1 if it does not say.
+	// Scripts lists the requested script hashes that the server has cached. Cached is its total
+	// number of cached scripts, or -1 if that is unknown.
 	Scripts []string
 	Cached  int
-	// Commands counts the calls of each command by its name in capitals, also those by scripts. It is empty if the server does not say.
+	// Commands counts calls by upper-case command name, including calls from scripts. It is empty
+	// if the server does not report them.
 	Commands map[string]int64
 }
 
-// Survey asks each server of the Redis at a URL which of some scripts it has, and which commands it has run. It reads no key and writes nothing. The URL
-// and roots are as in Config.
+// Survey asks each server behind url which of the given scripts it has cached, and which commands
+// it has run. It neither reads nor writes keys. url and roots are as in Config.
 func Survey(ctx context.Context, url string, roots *x509.CertPool, hashes []string) (all []Use, err error) {
 	option, err := parse(url, &Config{RootCAs: roots})
 	if err != nil {
@@ -46,7 +48,7 @@ func Survey(ctx context.Context, url string, roots *x509.CertPool, hashes []stri
 				use.Scripts = append(use.Scripts, hashes[i])
 			}
 		}
-		info, _ := node.Do(ctx, node.B().Info().Section("all").Build()).ToString() // some users may not ask for it
+		info, _ := node.Do(ctx, node.B().Info().Section("all").Build()).ToString() // INFO may be forbidden
 		use.addInfo(info)
 		all = append(all, use)
 	}
@@ -60,7 +62,7 @@ func (u *Use) addInfo(text string) {
 			u.Cached = n
 		}
 		var calls int64
-		if command, is := strings.CutPrefix(name, "cmdstat_"); is {
+		if command, ok := strings.CutPrefix(name, "cmdstat_"); ok {
 			command, _, _ = strings.Cut(command, "|")
 			if fmt.Sscanf(value, "calls=%d", &calls); calls > 0 {
 				u.Commands[strings.ToUpper(command)] += calls

@@ -269,7 +269,7 @@ func TestStrictPaused(t *testing.T) {
 	r := newRedis(t)
 	all := strictNodes(t, r, 2)
 	for _, d := range all {
-		if n := strings.Count(d.stderr.String(), "redis is not reached"); n != 1 {
+		if n := strings.Count(d.stderr.String(), "cannot connect to redis"); n != 1 {
 			t.Errorf("%s has said %d times that Redis is not reached", d.name, n)
 		}
 	}
