@@ -151,7 +151,7 @@ func (c *countEraser) eraseInRedis(ctx context.Context, all []locations, f *Forg
 			defer func() { <-slots }()
 			for _, g := range loc.redis {
 				switch counted, err := c.central.ForgetStored(ctx, g.limits, g.id, dryRun); {
-				case errors.Is(err, central.ErrKeeps):
+				case errors.Is(err, central.ErrCannotForget):
 					unsupported.Do(func() { f.Stays = append(f.Stays, err.Error()) })
 				case err != nil:
 					f.Keys[i].fail(fmt.Errorf("what was counted in Redis is still there: %w", err))

@@ -77,7 +77,7 @@ func (s *testStore) calls() int {
 func run(t *testing.T) (*Central, *testStore) {
 	t.Helper()
 	s := new(testStore)
-	c := New(Config{Name: "n1", Store: s, Clock: wallClock{}, Patience: 8 * time.Millisecond, Logger: slog.New(slog.DiscardHandler)})
+	c := New(Config{Name: "n1", Store: s, Clock: wallClock{}, Timeout: 8 * time.Millisecond, Logger: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() {
@@ -102,7 +102,7 @@ func limitsOf(how policy.Strictness, limits ...bucket.Limit) *Limits {
 	return NewLimits("api", limits, how)
 }
 
-func request(cost int64) *Request { return &Request{ID: key, Cost: cost, Patience: time.Second} }
+func request(cost int64) *Request { return &Request{ID: key, Cost: cost, Timeout: time.Second} }
 
 // decide decides as a node does.
 func decide(t *testing.T, c *Central, l *Limits, r *Request) (res Result) {
@@ -190,7 +190,7 @@ func TestDenialsAreBounded(t *testing.T) {
 	var ds denials
 	l := limitsOf(policy.Strictness{}, perYear(10, 1))
 	for i := range uint64(3 * maxDenials) {
-		ds.learn(l, bucket.ID{Hi: key.Hi, Lo: i}, 1, nil, bucket.Instant(i), bucket.Decision{RetryAfter: time.Hour}, 0)
+		ds.add(l, bucket.ID{Hi: key.Hi, Lo: i}, 1, nil, bucket.Instant(i), bucket.Decision{RetryAfter: time.Hour}, 0)
 	}
 	if n := len(ds.Shard(key).ByID); n != maxDenials {
 		t.Errorf("%d denials in a shard, want %d", n, maxDenials)
@@ -257,7 +257,7 @@ func TestDropped(t *testing.T) {
 			t.Errorf("%v, %d open", err, c.OpenRequests())
 		}
 		impatient := request(5)
-		impatient.Patience = 0
+		impatient.Timeout = 0
 		if s.calls(); unanswered(t, c, l, impatient) == nil || s.calls() != 0 {
 			t.Error("the store is asked though there is no time")
 		}
@@ -290,11 +290,11 @@ func TestBacklogIsBounded(t *testing.T) {
 		c, s := run(t)
 		l := limitsOf(policy.Strictness{}, perYear(10_000, 1))
 		s.set(slow)
-		for range maxLost + 10 {
+		for range maxUnanswered + 10 {
 			c.Charge(&Unanswered{l, shard{key, l.all}, c.requests.begin(key).Number}, []int64{1})
 		}
-		if open := c.OpenRequests(); open != maxLost {
-			t.Errorf("%d requests open, want %d", open, maxLost)
+		if open := c.OpenRequests(); open != maxUnanswered {
+			t.Errorf("%d requests open, want %d", open, maxUnanswered)
 		}
 		c.backlog.groups.Add(maxUncharged)
 		c.Charge(&Unanswered{limits: l, shard: shard{bucket.ID{Hi: 1}, l.all}}, []int64{1})
@@ -304,7 +304,7 @@ func TestBacklogIsBounded(t *testing.T) {
 		}
 		s.set(works)
 		settled(t, c)
-		if left := remaining(t, s, l); left != 10_000-maxLost-10 {
+		if left := remaining(t, s, l); left != 10_000-maxUnanswered-10 {
 			t.Errorf("%d are left", left)
 		}
 	})
@@ -355,7 +355,7 @@ func TestPrefetch(t *testing.T) {
 			t.Errorf("%+v", res)
 		}
 		window := limitsOf(policy.Strictness{Prefetch: 50}, bucket.Limit{Algorithm: bucket.FixedWindow, Count: 9, Per: time.Hour, Burst: 9, Tag: 1})
-		if _, err := c.Decide(t.Context(), window, &Request{ID: key, Cost: 1, Refund: true, Patience: time.Second}); !errors.Is(err, policy.ErrInvalid) {
+		if _, err := c.Decide(t.Context(), window, &Request{ID: key, Cost: 1, Refund: true, Timeout: time.Second}); !errors.Is(err, policy.ErrInvalid) {
 			t.Errorf("a refund of prefetched windows: %v", err)
 		}
 	})
@@ -381,7 +381,7 @@ func TestHolds(t *testing.T) {
 		for range 2 * maxReturns { // it does not block
 			c.Return(used.Hold)
 		}
-		if waiting := c.returns.open.Load(); waiting > maxReturns+returners {
+		if waiting := c.returns.pending.Load(); waiting > maxReturns+returnWorkers {
 			t.Errorf("%d wait to be returned", waiting)
 		}
 		s.set(works)
@@ -393,7 +393,7 @@ func TestShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, s := run(t)
 		l := limitsOf(policy.Strictness{Shards: 4}, perYear(42, 1))
-		if res := decide(t, c, l, &Request{ID: key, Look: true, Patience: time.Second}); !res.Allowed || res.Remaining != 42 {
+		if res := decide(t, c, l, &Request{ID: key, Look: true, Timeout: time.Second}); !res.Allowed || res.Remaining != 42 {
 			t.Errorf("%+v", res)
 		}
 		for i := range 42 {
@@ -415,7 +415,7 @@ func TestShards(t *testing.T) {
 }
 
 func TestRequestNumbers(t *testing.T) {
-	rs := requests{asker: "n1"}
+	rs := requests{client: "n1"}
 	other := bucket.ID{Hi: 7}
 	for i, want := range []redis.Op{{Asker: "n1", Number: 1, Floor: 0}, {Asker: "n1", Number: 2, Floor: 0}, {Asker: "n1", Number: 3, Floor: 0}} {
 		if got := rs.begin(key); got != want {
@@ -427,7 +427,7 @@ func TestRequestNumbers(t *testing.T) {
 	}
 	rs.end(key, 2)
 	rs.end(key, 1)
-	if got, want := rs.again(key, 3), (redis.Op{Asker: "n1", Number: 3, Floor: 2}); got != want {
+	if got, want := rs.retry(key, 3), (redis.Op{Asker: "n1", Number: 3, Floor: 2}); got != want {
 		t.Errorf("again: %+v, want %+v", got, want)
 	}
 	rs.end(key, 3)

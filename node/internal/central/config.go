@@ -12,30 +12,32 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/clock"
 )
 
-// Config is what a node gives to its Central.
+// Config configures a Central.
 type Config struct {
-	// Name tells this process from all others that use the store, earlier ones of the same node included. It has no spaces.
+	// Name identifies this process among all users of the store, including earlier runs of the same
+	// node. It contains no spaces.
 	Name string
-	// Store decides. If it is nil every request is unanswered.
+	// Store decides requests. If it is nil, every request is unanswered.
 	Store Store
 	// Clock is the decision clock.
 	Clock Clock
-	// Patience is how long Decide waits for the store at most.
-	Patience time.Duration
-	Logger   *slog.Logger
+	// Timeout is the longest that Decide waits for the store.
+	Timeout time.Duration
+	Logger  *slog.Logger
 }
 
 // Store decides groups of limits for all nodes.
 type Store interface {
-	// Ask does what is asked, within ctx. After an error that does not wrap redis.ErrNotDone it is unknown whether it was done. Safe for
-	// concurrent use.
+	// Ask executes a, and waits for the reply until ctx ends. After an error that does not wrap
+	// redis.ErrNotDone, the outcome is unknown. Ask must be safe for concurrent use.
 	Ask(ctx context.Context, a *redis.Ask) (redis.Reply, error)
 }
 
 // Clock is the decision clock.
 type Clock interface{ Now() bucket.Instant }
 
-// Central decides requests by a central store. Make it with New. All methods are safe for concurrent use.
+// A Central decides requests with a central store. Create it with New. It is safe for concurrent
+// use.
 type Central struct {
 	cfg   Config
 	store Store
@@ -45,8 +47,8 @@ type Central struct {
 	denials    denials
 	prefetched prefetched
 	backlog    backlog
-	returns    returns
-	tellings   tellings
+	returns    returnQueue
+	bookings   bookingQueue
 
 	charged, dropped atomic.Uint64
 }
@@ -54,41 +56,47 @@ type Central struct {
 // New returns a Central. It starts nothing: see Run.
 func New(cfg Config) *Central {
 	return &Central{
-		cfg: cfg, store: cfg.Store, clock: cfg.Clock, requests: requests{asker: cfg.Name},
-		returns: returns{waiting: make(chan returning, maxReturns)}, tellings: tellings{waiting: make(chan telling, maxTellings)},
+		cfg:      cfg,
+		store:    cfg.Store,
+		clock:    cfg.Clock,
+		requests: requests{client: cfg.Name},
+		returns:  returnQueue{queue: make(chan queuedReturn, maxReturns)},
+		bookings: bookingQueue{queue: make(chan queuedBooking, maxQueuedBookings)},
 	}
 }
 
-// Run charges what fallbacks have admitted and returns what was not used, until ctx ends. It returns when all its goroutines have.
+// Run charges the backlog, returns unused tokens and sends queued bookings until ctx ends. It waits
+// for its goroutines before it returns.
 func (c *Central) Run(ctx context.Context) {
-	var all sync.WaitGroup
-	all.Go(func() { clock.Poll(ctx, chargeInterval, func() { c.chargeAll(ctx) }) })
-	all.Go(func() { clock.Poll(ctx, prefetchSweep, func() { c.returnPrefetched(c.clock.Now()) }) })
-	for range returners {
-		all.Go(func() { c.runReturns(ctx) })
+	var wg sync.WaitGroup
+	wg.Go(func() { clock.Poll(ctx, chargeInterval, func() { c.chargeAll(ctx) }) })
+	wg.Go(func() { clock.Poll(ctx, prefetchSweepInterval, func() { c.returnPrefetched(c.clock.Now()) }) })
+	for range returnWorkers {
+		wg.Go(func() { c.runReturns(ctx) })
 	}
-	for range tellers {
-		all.Go(func() { c.runTellings(ctx) })
+	for range bookingWorkers {
+		wg.Go(func() { c.runBookings(ctx) })
 	}
-	all.Wait()
+	wg.Wait()
 }
 
-// Stats says how a Central stands, and what it has counted.
+// Stats holds the statistics of a Central.
 type Stats struct {
 	// Uncharged is the number of groups with usage that is not charged yet.
 	Uncharged int
-	// Charged counts the charges that the store has confirmed; Dropped the admitted requests that are never charged, because too many
-	// groups had uncharged usage.
+	// Charged counts the charges that the store has confirmed. Dropped counts admitted requests
+	// that will never be charged, because the backlog was full.
 	Charged, Dropped uint64
 }
 
-// Stats returns the counts.
+// Stats returns the current statistics.
 func (c *Central) Stats() Stats {
 	return Stats{Uncharged: int(c.backlog.groups.Load()), Charged: c.charged.Load(), Dropped: c.dropped.Load()}
 }
 
-// IsIdle says that nothing waits to be charged or returned.
-func (c *Central) IsIdle() bool { return c.backlog.groups.Load() == 0 && c.returns.open.Load() <= 0 }
+// IsIdle reports whether no usage is waiting to be charged and no tokens are waiting to be
+// returned.
+func (c *Central) IsIdle() bool { return c.backlog.groups.Load() == 0 && c.returns.pending.Load() <= 0 }
 
-// requestTimeout bounds requests to the store that no check waits for.
+// requestTimeout is the timeout of background requests to the store.
 const requestTimeout = time.Second

@@ -1,31 +1,32 @@
-// Package central decides limits that all nodes keep in one store (Redis). It asks the store, and avoids that where it can: it repeats recent
-// denials by itself, and spends tokens that it has prefetched. It also makes up for times without the store: what a fallback admits meanwhile
-// is charged later, exactly once.
+// Package central decides strict limits, which all nodes keep in one central store (Redis). It
+// saves calls by caching recent denials and by prefetching tokens. Usage that a fallback admits
+// while the store is unreachable is charged later, exactly once.
 //
-// It does not decide in place of the store. If that has not answered, Decide returns an *Unanswered error, and the caller needs a fallback:
+// The package does not provide the fallback. If the store does not answer, Decide returns an
+// *Unanswered error, and the caller decides:
 //
 //	if c.Cached(limits, &request, &res) {
-//		return res // no call of the store
+//		return res // decided without calling the store
 //	}
 //	res, err := c.Decide(ctx, limits, &request)
-//	if lost, ok := errors.AsType[*central.Unanswered](err); ok {
+//	if unanswered, ok := errors.AsType[*central.Unanswered](err); ok {
 //		if fallbackAdmits() {
-//			c.Charge(lost, costs)
+//			c.Charge(unanswered, costs)
 //		} else {
-//			c.Drop(lost)
+//			c.Drop(unanswered)
 //		}
 //	}
 //
-// In the order in which a request meets them:
+// The files, in the order in which a request passes through them:
 //
-//	limits.go    the limits of a plan, and requests
-//	denials.go   what the store has denied within the last second
-//	ask.go       Decide: asking the store
-//	shards.go    keys that are divided among several groups in the store
-//	prefetch.go  tokens that are taken in advance
-//	requests.go  numbers of requests, by which the store does each of them once
+//	limits.go    limits, requests and results
+//	denials.go   the cache of recent denials
+//	decide.go    calls to the store
+//	shards.go    keys that are split over several groups in the store
+//	prefetch.go  tokens taken in advance
+//	requests.go  request numbers, which make charges idempotent
 //	backlog.go   usage that is not charged yet
-//	return.go    tokens that were taken and not used
-//	book.go      reservations, and requests that may be sent again
-//	forget.go    keys of which nothing is to be counted any more
+//	return.go    returning unused tokens
+//	book.go      reservations and idempotent requests
+//	forget.go    deleting the state of a key
 package central

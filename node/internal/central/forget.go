@@ -9,16 +9,18 @@ import (
 	"github.com/drossel-dev/drossel/bucket/redis"
 )
 
-// Forgetter is a Store that can forget what it has counted.
+// A Forgetter is a Store that can delete the state of a group.
 type Forgetter interface {
-	// Forget removes what was counted of a group, and says whether there was something. With dryRun it only looks. Safe for concurrent use.
+	// Forget deletes a group and reports whether it existed. With dryRun, it deletes nothing. It
+	// must be safe for concurrent use.
 	Forget(ctx context.Context, a *redis.Ask, dryRun bool) (counted bool, err error)
 }
 
-// ErrKeeps is the error of ForgetStored if the store is no Forgetter.
-var ErrKeeps = errors.New("the store of strict limits can't forget keys, so they stay there until their limits are full again")
+// ErrCannotForget is returned by ForgetStored if the store is not a Forgetter.
+var ErrCannotForget = errors.New(
+	"the store of strict limits cannot delete keys, so they remain until their limits are full again")
 
-// Shards returns the IDs of all groups that the store may have of a key.
+// Shards returns the IDs of all groups that the store may hold for a key.
 func (l *Limits) Shards(id bucket.ID) (all []bucket.ID) {
 	for i := range max(1, len(l.shards)) {
 		all = append(all, l.shard(id, i).id)
@@ -26,18 +28,20 @@ func (l *Limits) Shards(id bucket.ID) (all []bucket.ID) {
 	return all
 }
 
-// ForgetStored has the store forget a key, and says whether it had counted something. With dryRun it only looks.
+// ForgetStored deletes a key from the store and reports whether it existed. With dryRun, it deletes
+// nothing.
 func (c *Central) ForgetStored(ctx context.Context, l *Limits, id bucket.ID, dryRun bool) (counted bool, err error) {
 	store, ok := c.store.(Forgetter)
 	if !ok {
-		return false, ErrKeeps
+		return false, ErrCannotForget
 	}
-	ctx, done := context.WithTimeout(ctx, requestTimeout)
-	defer done()
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	for i := range max(1, len(l.shards)) {
 		s := l.shard(id, i)
 		had, err := store.Forget(ctx, &redis.Ask{
-			Policy: l.policy, ID: s.id, Limits: s.limits, Costs: make([]int64, len(s.limits)), Approximate: l.how.Approximate,
+			Policy: l.policy, ID: s.id, Limits: s.limits, Costs: make([]int64, len(s.limits)),
+			Approximate: l.strictness.Approximate,
 		}, dryRun)
 		if err != nil {
 			return counted, fmt.Errorf("policy %s: %w", l.policy, err)
@@ -47,8 +51,9 @@ func (c *Central) ForgetStored(ctx context.Context, l *Limits, id bucket.ID, dry
 	return counted, nil
 }
 
-// Forget drops what this node has of a group in the store: a recent denial, prefetched tokens, and usage that is to be charged. The numbers of open
-// charges stay, so that the store does nothing twice, and charge nothing.
+// Forget discards this node's state of a group: its cached denial, prefetched tokens and uncharged
+// usage. Open charges keep their numbers, so that the store applies nothing twice, but their costs
+// become zero.
 func (c *Central) Forget(id bucket.ID) {
 	c.denials.drop(id)
 
@@ -66,10 +71,10 @@ func (c *Central) Forget(id bucket.ID) {
 	if u == nil {
 		return
 	}
-	nothing := make([]int64, len(u.sum)) // in place of the slices, which a request under way may read
+	zero := make([]int64, len(u.sum)) // replace the slices, because a request in flight may be reading them
 	u.sum = make([]int64, len(u.sum))
-	u.sent.costs = nothing
-	for i := range u.lost {
-		u.lost[i].costs = nothing
+	u.sent.costs = zero
+	for i := range u.unanswered {
+		u.unanswered[i].costs = zero
 	}
 }

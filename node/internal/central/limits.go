@@ -9,61 +9,66 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Limits are the limits of one plan, ready for use. They are immutable. What was prefetched for one Limits is not used for another.
+// Limits holds the limits of one plan, prepared for the store. It is immutable. Tokens prefetched
+// for one Limits are never spent for another.
 type Limits struct {
-	policy string
-	all    []bucket.Limit
-	shards [][]bucket.Limit // the limits of each shard; nil if keys have one group
-	how    policy.Strictness
+	policy     string
+	all        []bucket.Limit
+	shards     [][]bucket.Limit // the limits of each shard; nil if keys are not sharded
+	strictness policy.Strictness
 
-	most  []int64 // the highest cost that a group can ever admit, by limit
-	least int64   // the lowest of these
+	maxCosts   []int64 // per limit, the highest cost that a group can ever admit
+	minMaxCost int64   // the minimum of maxCosts
 }
 
-// NewLimits returns the limits of a policy. Each has a tag of its own, and the slice must not change. Limits that are made of the same slice again,
-// as when policies are replaced by equal ones, share their denials.
-func NewLimits(name string, limits []bucket.Limit, how policy.Strictness) *Limits {
-	l := &Limits{policy: name, all: limits, how: how, most: make([]int64, len(limits)), least: math.MaxInt64}
-	n := int64(how.Shards)
-	if n > 1 {
-		l.shards = divided(limits, how.Shards)
+// NewLimits prepares the limits of the named policy. The limits must have distinct tags, and the
+// slice must not change afterwards. Limits created from the same slice, as when an unchanged policy
+// is reloaded, share their cached denials.
+func NewLimits(name string, limits []bucket.Limit, strictness policy.Strictness) *Limits {
+	l := &Limits{
+		policy: name, all: limits, strictness: strictness,
+		maxCosts: make([]int64, len(limits)), minMaxCost: math.MaxInt64,
 	}
-	for i, one := range limits {
-		if l.most[i] = one.Most(); n > 1 {
-			l.most[i] = (one.Burst + n - 1) / n
+	n := int64(strictness.Shards)
+	if n > 1 {
+		l.shards = divideLimits(limits, strictness.Shards)
+	}
+	for i, limit := range limits {
+		if l.maxCosts[i] = limit.Most(); n > 1 {
+			l.maxCosts[i] = (limit.Burst + n - 1) / n
 		}
-		l.least = min(l.least, l.most[i])
+		l.minMaxCost = min(l.minMaxCost, l.maxCosts[i])
 	}
 	return l
 }
 
-// equals says whether two Limits are made of the same slice.
+// equals reports whether l and other were created from the same slice.
 func (l *Limits) equals(other *Limits) bool { return l == other || &l.all[0] == &other.all[0] }
 
-// Request is a check as the store sees it.
+// A Request is a check of one key.
 type Request struct {
 	ID bucket.ID
 	// Cost is the cost for every limit, or the highest of Costs.
 	Cost int64
 	// Costs has the cost for each limit if they differ, else it is empty.
 	Costs []int64
-	// Look takes nothing. Refund gives the cost back; it can't be combined with Look.
+	// Look decides without consuming. Refund refunds the cost. At most one of them may be set.
 	Look, Refund bool
-	// Ago is how long ago the cost of a Refund was taken; 0 is just now.
+	// Ago is how long ago the cost of a Refund was charged. 0 means just now.
 	Ago time.Duration
-	// Once, unless 0, numbers a Refund that is applied only once.
+	// Once, unless 0, is the idempotency key of a Refund.
 	Once uint64
-	// Hold is for how long the caller may still return what is taken; 0 if it is used at once.
+	// Hold is how long the caller may still return the tokens. It is 0 if they are spent at once.
 	Hold time.Duration
-	// MayPrefetch allows to take more than the cost. A node that is about to leave does not do that.
+	// MayPrefetch permits taking more than the cost. A node that is about to leave does not set it.
 	MayPrefetch bool
-	// Patience is how long the caller can wait for a decision.
-	Patience time.Duration
+	// Timeout is how long the caller can wait for a decision.
+	Timeout time.Duration
 }
 
-// spends says whether the request may be decided by prefetched tokens.
-func (r *Request) spends(l *Limits) bool {
-	return l.how.Prefetch > 1 && r.Hold == 0 && !r.Look && !r.Refund && len(r.Costs) == 0
+// usesPrefetch reports whether prefetched tokens may pay for the request.
+func (r *Request) usesPrefetch(l *Limits) bool {
+	return l.strictness.Prefetch > 1 && r.Hold == 0 && !r.Look && !r.Refund && len(r.Costs) == 0
 }
 
 // costs returns the cost for each limit.
@@ -74,32 +79,33 @@ func (r *Request) costs(l *Limits) []int64 {
 	return slices.Repeat([]int64{r.Cost}, len(l.all))
 }
 
-// neverFits says whether a request costs more than a group can ever have.
+// neverFits reports whether r costs more than a group can ever admit.
 func (l *Limits) neverFits(r *Request) bool {
 	if len(r.Costs) == 0 {
-		return r.Cost > l.least
+		return r.Cost > l.minMaxCost
 	}
 	for i, cost := range r.Costs {
-		if cost > l.most[i] {
+		if cost > l.maxCosts[i] {
 			return true
 		}
 	}
 	return false
 }
 
-// Result is a decision.
+// A Result is the outcome of a Request.
 type Result struct {
 	bucket.Decision
-	// Which is the index of the limit that the decision is about.
+	// Which is the index of the deciding limit.
 	Which int
 	By    By
-	// Hold is what was taken, if the request has a Hold and was allowed.
+	// Hold is non-nil if the request had a Hold and was allowed. Pass it to Return to undo the
+	// charge.
 	Hold *Hold
 	// Forgotten reports that the store has no room for the request ID.
 	Forgotten bool
 }
 
-// By says how a decision came about.
+// By identifies the source of a decision.
 type By uint8
 
 const (

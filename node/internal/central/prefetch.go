@@ -11,31 +11,32 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/shardmap"
 )
 
-// prefetched are tokens that this node has taken from the store in advance, by group, to decide requests by itself. They may be spent for a
-// short time, in which the store does not refill the room that they have left. What is left after that is returned. The zero value is ready
-// for use.
-type prefetched struct{ shardmap.Map[*tokens] }
+// prefetched holds, by group, the tokens that this node has taken from the store in advance. They
+// may be spent for a short time, during which they count against the burst in the store. The
+// remainder is then returned. The zero value is ready for use.
+type prefetched struct{ shardmap.Map[*prefetch] }
 
-type tokens struct {
+// A prefetch is the current batch of prefetched tokens of one group.
+type prefetch struct {
 	limits   *Limits
 	shard    shard
-	left     int64          // of each limit
-	until    bucket.Instant // they must not be spent from then on
-	taken    bucket.Instant // when, by the clock of the store
+	left     int64          // remaining tokens, the same for each limit
+	until    bucket.Instant // when spending must stop
+	taken    bucket.Instant // on the store's clock
 	decision bucket.Decision
 	which    int
-	fetching chan struct{} // closed when the fetch that is under way ends; nil if none is
+	fetching chan struct{} // closed when the fetch in flight ends; nil if there is none
 }
 
 const (
-	// prefetchLife is how long prefetched tokens are out as the store sees it, and prefetchUse how long they are spent here: what is left has
-	// to come back before they end in the store.
-	prefetchLife  = time.Second
-	prefetchUse   = 800 * time.Millisecond
-	prefetchSweep = 50 * time.Millisecond
+	// prefetchTTL is how long the store accepts the return of prefetched tokens. The node spends
+	// them only for prefetchSpendTime, which leaves time to return the remainder.
+	prefetchTTL           = time.Second
+	prefetchSpendTime     = 800 * time.Millisecond
+	prefetchSweepInterval = 50 * time.Millisecond
 )
 
-// spend decides a request with prefetched tokens, if there are enough.
+// spend allows a request with prefetched tokens, and reports whether there were enough.
 func (c *Central) spend(l *Limits, r *Request, res *Result) bool {
 	id := r.ID
 	if n := len(l.shards); n > 1 {
@@ -48,8 +49,9 @@ func (c *Central) spend(l *Limits, r *Request, res *Result) bool {
 	return ok
 }
 
-// spend takes a cost off the tokens, which may be nil. The shard is locked.
-func (t *tokens) spend(l *Limits, cost int64, now bucket.Instant, res *Result) bool {
+// spend deducts cost from t and reports whether it could. t may be nil. The caller holds the map
+// shard's lock.
+func (t *prefetch) spend(l *Limits, cost int64, now bucket.Instant, res *Result) bool {
 	if t == nil || t.limits != l || now >= t.until || t.left < cost {
 		return false
 	}
@@ -59,8 +61,9 @@ func (t *tokens) spend(l *Limits, cost int64, now bucket.Instant, res *Result) b
 	return true
 }
 
-// spendOrFetch decides a request with prefetched tokens, or fetches some. One caller fetches, and the others wait for it. It returns false if
-// the store has to be asked for the cost alone, or when ctx ends.
+// spendOrFetch allows a request with prefetched tokens, and fetches more if necessary. One caller
+// fetches while the others wait. It returns false if the store must be asked for the request's own
+// cost, or if ctx ends.
 func (c *Central) spendOrFetch(ctx context.Context, l *Limits, r *Request, sh shard, res *Result) bool {
 	s := c.prefetched.Shard(sh.id)
 	for ctx.Err() == nil {
@@ -68,7 +71,7 @@ func (c *Central) spendOrFetch(ctx context.Context, l *Limits, r *Request, sh sh
 		s.Lock()
 		t := s.ByID[sh.id]
 		if t == nil {
-			t = &tokens{limits: l, shard: sh}
+			t = &prefetch{limits: l, shard: sh}
 			s.Put(sh.id, t)
 		}
 		if t.spend(l, r.Cost, now, res) {
@@ -95,16 +98,21 @@ func (c *Central) spendOrFetch(ctx context.Context, l *Limits, r *Request, sh sh
 	return false
 }
 
-// worthFetching says whether the store has that many tokens, as far as this node knows.
+// worthFetching reports whether a batch would exceed the request's cost and was not recently
+// denied.
 func (c *Central) worthFetching(l *Limits, r *Request, sh shard, now bucket.Instant) bool {
-	return r.Cost < l.how.Prefetch && !c.denials.find(l, sh.id, l.how.Prefetch, nil, now, new(Result))
+	return r.Cost < l.strictness.Prefetch &&
+		!c.denials.find(l, sh.id, l.strictness.Prefetch, nil, now, new(Result))
 }
 
-// fetch fetches tokens, and decides a request with them. What was left of the ones before is returned.
-func (c *Central) fetch(ctx context.Context, l *Limits, r *Request, s *shardmap.Shard[*tokens], t *tokens, sh shard, res *Result) bool {
-	costs := slices.Repeat([]int64{l.how.Prefetch}, len(sh.limits))
-	a, number, err := c.ask(ctx, l, r, sh, costs, prefetchLife, true)
-	c.requests.end(sh.id, number) // if it was done after all, nobody spends the tokens
+// fetch prefetches a new batch and pays for the request from it. The rest of the previous batch is
+// returned.
+func (c *Central) fetch(
+	ctx context.Context, l *Limits, r *Request, s *shardmap.Shard[*prefetch], t *prefetch, sh shard, res *Result,
+) bool {
+	costs := slices.Repeat([]int64{l.strictness.Prefetch}, len(sh.limits))
+	a, number, err := c.ask(ctx, l, r, sh, costs, prefetchTTL, true)
+	c.requests.end(sh.id, number) // if an unanswered fetch was applied, its tokens are lost
 	s.Lock()
 	close(t.fetching)
 	t.fetching = nil
@@ -113,20 +121,21 @@ func (c *Central) fetch(ctx context.Context, l *Limits, r *Request, s *shardmap.
 		return false
 	}
 	old := *t
-	*t = tokens{
-		limits: l, shard: sh, left: l.how.Prefetch, until: a.sent + bucket.Instant(usable(sh.limits, a.At)), taken: a.At,
-		decision: a.Decision, which: a.Which,
+	*t = prefetch{
+		limits: l, shard: sh, left: l.strictness.Prefetch, until: a.sent + bucket.Instant(spendTime(sh.limits, a.At)),
+		taken: a.At, decision: a.Decision, which: a.Which,
 	}
-	ok := t.spend(l, r.Cost, c.clock.Now(), res) // not if the answer took too long: then all of them are returned
+	ok := t.spend(l, r.Cost, c.clock.Now(), res) // fails if the reply came too late; the batch is then returned
 	s.Unlock()
 	res.By = ByStore
 	c.returnTokens(&old)
 	return ok
 }
 
-// usable returns for how long tokens may be spent that were taken at an instant of Unix time: not beyond the end of their window.
-func usable(limits []bucket.Limit, taken bucket.Instant) time.Duration {
-	life := prefetchUse
+// spendTime returns how long tokens taken at the given Unix time may be spent. They never outlast
+// their window.
+func spendTime(limits []bucket.Limit, taken bucket.Instant) time.Duration {
+	life := prefetchSpendTime
 	for i := range limits {
 		if l := &limits[i]; l.Algorithm == bucket.FixedWindow || l.Algorithm == bucket.CalendarWindow {
 			life = min(life, time.Duration(l.WindowAt(int64(taken)).End-int64(taken)))
@@ -135,10 +144,11 @@ func usable(limits []bucket.Limit, taken bucket.Instant) time.Duration {
 	return life
 }
 
-// ReturnPrefetched returns all prefetched tokens to the store. Run has to be running; IsIdle says when it is done.
+// ReturnPrefetched returns all prefetched tokens to the store. Run must be running. IsIdle reports
+// completion.
 func (c *Central) ReturnPrefetched() { c.returnPrefetched(math.MaxInt64) }
 
-// returnPrefetched returns the tokens that must not be spent any more at now.
+// returnPrefetched returns the batches that have expired at now.
 func (c *Central) returnPrefetched(now bucket.Instant) {
 	for _, s := range c.prefetched.All() {
 		s.Lock()
@@ -152,8 +162,9 @@ func (c *Central) returnPrefetched(now bucket.Instant) {
 	}
 }
 
-func (c *Central) returnTokens(t *tokens) {
+func (c *Central) returnTokens(t *prefetch) {
 	if t.left > 0 {
-		c.Return(&Hold{limits: t.limits, shard: t.shard, costs: slices.Repeat([]int64{t.left}, len(t.shard.limits)), taken: t.taken, life: prefetchLife})
+		costs := slices.Repeat([]int64{t.left}, len(t.shard.limits))
+		c.Return(&Hold{limits: t.limits, shard: t.shard, costs: costs, taken: t.taken, chunk: prefetchTTL})
 	}
 }

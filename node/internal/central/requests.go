@@ -9,16 +9,17 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/shardmap"
 )
 
-// requests numbers what is asked of the store, so that the store does each request once. For each group it knows the open numbers: those that
-// are not answered yet, and those whose outcome is unknown, which will be sent again as charges. The store refuses all numbers below the
-// lowest open one, and need not remember them.
+// requests assigns numbers to requests, so that the store applies each at most once. For each group
+// it tracks the open numbers: requests in flight, and requests with an unknown outcome that will be
+// resent as charges. The store rejects all numbers below the lowest open one, so it need not
+// remember them individually.
 type requests struct {
-	asker string
-	last  atomic.Uint64
-	open  shardmap.Map[[]uint64] // by group, ascending
+	client string
+	last   atomic.Uint64
+	open   shardmap.Map[[]uint64] // by group, ascending
 }
 
-// begin opens a number.
+// begin opens a new number for a group.
 func (rs *requests) begin(id bucket.ID) redis.Op {
 	s := rs.open.Shard(id)
 	s.Lock()
@@ -26,18 +27,18 @@ func (rs *requests) begin(id bucket.ID) redis.Op {
 	number := rs.last.Add(1) // with the lock held, so that the numbers of a group ascend
 	open := append(s.ByID[id], number)
 	s.Put(id, open)
-	return redis.Op{Asker: rs.asker, Number: number, Floor: open[0] - 1}
+	return redis.Op{Asker: rs.client, Number: number, Floor: open[0] - 1}
 }
 
-// again returns an open number, to be sent once more.
-func (rs *requests) again(id bucket.ID, number uint64) redis.Op {
+// retry returns the Op with which to resend an open number.
+func (rs *requests) retry(id bucket.ID, number uint64) redis.Op {
 	s := rs.open.Shard(id)
 	s.Lock()
 	defer s.Unlock()
-	return redis.Op{Asker: rs.asker, Number: number, Floor: s.ByID[id][0] - 1}
+	return redis.Op{Asker: rs.client, Number: number, Floor: s.ByID[id][0] - 1}
 }
 
-// end closes a number; 0 is none.
+// end closes a number. It ignores 0.
 func (rs *requests) end(id bucket.ID, number uint64) {
 	if number == 0 {
 		return
@@ -56,7 +57,7 @@ func (rs *requests) end(id bucket.ID, number uint64) {
 	}
 }
 
-// OpenRequests returns how many requests to the store are under way or have an unknown outcome.
+// OpenRequests returns how many requests to the store are in flight or have an unknown outcome.
 func (c *Central) OpenRequests() (n int) {
 	for _, s := range c.requests.open.All() {
 		s.Lock()

@@ -9,66 +9,67 @@ import (
 	"github.com/drossel-dev/drossel/bucket/redis"
 )
 
-// Hold is what the store has taken for a request and may still take back.
+// A Hold describes tokens that were taken from the store and may still be returned.
 type Hold struct {
 	limits *Limits
 	shard  shard
 	costs  []int64
-	taken  bucket.Instant // by the clock of the store
-	// One of these is set: life for prefetched tokens, and hold for a check of several keys.
-	life, hold time.Duration
-	// Until is when the store counts it as used, by the decision clock.
+	taken  bucket.Instant // on the store's clock
+	// Exactly one is set: chunk for prefetched tokens, hold for a check of several keys.
+	chunk, hold time.Duration
+	// Until is when the tokens can no longer be returned, on the decision clock.
 	Until bucket.Instant
 }
 
-// returns is what waits to be returned to the store.
-type returns struct {
-	waiting chan returning
-	open    atomic.Int64 // waiting, or under way
+// returnQueue holds the returns that are waiting to be sent to the store.
+type returnQueue struct {
+	queue   chan queuedReturn
+	pending atomic.Int64 // queued or in flight
 }
 
-type returning struct {
+type queuedReturn struct {
 	ask  *redis.Ask
 	done chan struct{}
 }
 
 const (
-	maxReturns = 4096
-	returners  = 3
+	maxReturns    = 4096
+	returnWorkers = 3
 )
 
-// Return gives back what was taken and not used. It does not block: with too much waiting to be returned already, the tokens count as used.
-// The channel is closed when the attempt has ended.
+// Return returns unused tokens to the store without blocking. If the queue is full, the tokens
+// count as spent. The channel is closed when the attempt has finished.
 func (c *Central) Return(h *Hold) <-chan struct{} {
 	a := &redis.Ask{
-		Do: redis.Give, Policy: h.limits.policy, ID: h.shard.id, Limits: h.shard.limits, Costs: h.costs, Taken: h.taken, Chunk: h.life,
-		Hold: h.hold, Approximate: h.limits.how.Approximate,
+		Do: redis.Give, Policy: h.limits.policy, ID: h.shard.id, Limits: h.shard.limits, Costs: h.costs,
+		Taken: h.taken, Chunk: h.chunk, Hold: h.hold, Approximate: h.limits.strictness.Approximate,
 	}
-	c.returns.open.Add(1)
+	c.returns.pending.Add(1)
 	done := make(chan struct{})
 	select {
-	case c.returns.waiting <- returning{a, done}:
+	case c.returns.queue <- queuedReturn{a, done}:
 	default:
-		c.returns.open.Add(-1)
+		c.returns.pending.Add(-1)
 		close(done)
 	}
 	return done
 }
 
-// runReturns sends what is to be returned, until ctx ends. Each is sent once: sent again it might come back twice.
+// runReturns sends queued returns until ctx ends. It never retries, because returns are not
+// idempotent.
 func (c *Central) runReturns(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case r := <-c.returns.waiting:
+		case r := <-c.returns.queue:
 			a := r.ask
-			asking, done := context.WithTimeout(ctx, requestTimeout)
-			if _, err := c.store.Ask(asking, a); err != nil {
-				c.cfg.Logger.Debug("tokens that a check has not used were not returned to redis", "policy", a.Policy, "error", err)
+			askCtx, cancel := context.WithTimeout(ctx, requestTimeout)
+			if _, err := c.store.Ask(askCtx, a); err != nil {
+				c.cfg.Logger.Debug("cannot return unused tokens to redis", "policy", a.Policy, "error", err)
 			}
-			done()
-			c.returns.open.Add(-1)
+			cancel()
+			c.returns.pending.Add(-1)
 			close(r.done)
 		}
 	}

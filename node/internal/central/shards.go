@@ -9,15 +9,16 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/divide"
 )
 
-// shard is one group in the store that decides a part of a key. Most keys have one shard, with all of each limit. A policy may divide its keys
-// among several, so that a hot key does not burden a single server of a Redis cluster.
+// A shard is one group in the store, which holds part of a key's limits. Most keys have a single
+// shard. A policy may split its keys into several, so that a hot key does not overload one server
+// of a Redis cluster.
 type shard struct {
 	id     bucket.ID
 	limits []bucket.Limit
 }
 
-// divided returns the limits of each of n shards.
-func divided(limits []bucket.Limit, n int) (all [][]bucket.Limit) {
+// divideLimits returns the limits of each of n shards.
+func divideLimits(limits []bucket.Limit, n int) (all [][]bucket.Limit) {
 	for i := range n {
 		one := make([]bucket.Limit, len(limits))
 		for j := range limits {
@@ -28,7 +29,8 @@ func divided(limits []bucket.Limit, n int) (all [][]bucket.Limit) {
 	return all
 }
 
-// shard returns shard i of a key, or i modulo their number. Each has its own ID, and with it its own place in a cluster.
+// shard returns shard i of a key, modulo the number of shards. Each has its own ID, and so its own
+// cluster slot.
 func (l *Limits) shard(id bucket.ID, i int) shard {
 	if len(l.shards) == 0 {
 		return shard{id, l.all}
@@ -43,19 +45,19 @@ func (l *Limits) shard(id bucket.ID, i int) shard {
 	return shard{bucket.ID{Hi: xxhash.Sum64(b[:]), Lo: lo}, l.shards[i]}
 }
 
-// ShardOf returns the shard in which a key books the request with a number.
+// ShardOf returns the index of the shard that books the request with the given number.
 func (l *Limits) ShardOf(number uint64) int { return int(number % uint64(max(1, len(l.shards)))) }
 
-// Shard returns the limits and the ID of one shard of a key, as those of a key that is not divided.
+// Shard returns shard i of a key as an unsharded key, with its own limits and ID.
 func (l *Limits) Shard(id bucket.ID, i int) (*Limits, bucket.ID) {
-	s, how := l.shard(id, i), l.how
-	how.Shards = 0
-	return NewLimits(l.policy, s.limits, how), s.id
+	s, strictness := l.shard(id, i), l.strictness
+	strictness.Shards = 0
+	return NewLimits(l.policy, s.limits, strictness), s.id
 }
 
-// inAll returns the decision of a shard that has allowed a request, with an estimate of what remains in all shards: in those that were not
-// asked as much as in this one.
-func (l *Limits) inAll(a answer) bucket.Decision {
+// extrapolate returns the decision of a shard that has allowed a request. It estimates Remaining
+// for the whole key by assuming that all shards have as many tokens as this one.
+func (l *Limits) extrapolate(a answer) bucket.Decision {
 	d := a.Decision
 	if n := int64(len(l.shards)); n > 1 {
 		d.Remaining = min(d.Remaining*n, l.all[a.Which].Capacity())
@@ -63,20 +65,20 @@ func (l *Limits) inAll(a answer) bucket.Decision {
 	return d
 }
 
-// shardSum combines the answers of several shards of a key. The zero value has none.
+// shardSum combines the answers of several shards of a key. The zero value is empty.
 type shardSum struct {
 	decision bucket.Decision
 	which    int
-	some     bool
-	sent     bucket.Instant // when the first of them was asked
+	nonEmpty bool
+	sent     bucket.Instant // when the earliest request was sent
 }
 
-// add adds the answer of a shard that has denied the request, or was only looked at. What remains is added up, and the shard that admits as much
-// first determines the time to wait.
+// add adds the answer of a shard that has denied the request or answered a Look. Remaining tokens
+// are summed, and the shard that can admit the request soonest determines RetryAfter.
 func (s *shardSum) add(a answer) {
 	d := a.Decision
-	if !s.some {
-		s.decision, s.which, s.some, s.sent = d, a.Which, true, a.sent
+	if !s.nonEmpty {
+		s.decision, s.which, s.nonEmpty, s.sent = d, a.Which, true, a.sent
 		return
 	}
 	s.sent = min(s.sent, a.sent)

@@ -98,7 +98,7 @@ func (s *spellings) charge(ctx context.Context, pl *rules.Plan, id bucket.ID, co
 	k.booking = &booking.Request{Verb: booking.Settle, Number: number, Valid: moveValid, Charge: true}
 	if pl.IsStrict() {
 		b := reservations.NewUpdate(&k.Key, k.booking).ForRedis()
-		b.Patience = levelTimeout
+		b.Timeout = levelTimeout
 		booked, err := s.e.Central.Book(ctx, pl.Central, b)
 		return !booked.Gone, err
 	}

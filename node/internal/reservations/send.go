@@ -26,7 +26,7 @@ func (s *sender) send(ctx context.Context, u *Update, until time.Duration) (a tr
 	if u.Store != nil {
 		until, _ := s.cl.UntilStrict(ctx)
 		b := u.ForRedis()
-		b.Patience = s.cl.RedisTimeout(until - s.cl.Elapsed())
+		b.Timeout = s.cl.RedisTimeout(until - s.cl.Elapsed())
 		return redisAnswer(s.central.Book(ctx, u.Store, b))
 	}
 	answered := s.cl.AtOwner(ctx, u.Partition, until, func(v *cluster.View) bool {
@@ -47,7 +47,7 @@ func (s *sender) send(ctx context.Context, u *Update, until time.Duration) (a tr
 func (s *sender) post(u *Update, done func(result)) {
 	switch v := s.cl.View(); {
 	case u.Store != nil:
-		s.central.Tell(u.Store, u.ForRedis(), func(b central.Booked, err error) { done(resultOf(redisAnswer(b, err))) })
+		s.central.BookAsync(u.Store, u.ForRedis(), func(b central.Booked, err error) { done(resultOf(redisAnswer(b, err))) })
 	case v.Owns(u.Partition):
 		done(resultOf(s.applyHere(u)))
 	default:
