@@ -12,43 +12,48 @@ import (
 	"unicode"
 )
 
-// APIKeys say by which attribute requests bring the API keys of end users, and what becomes of requests whose key does not count. They are not the
-// tokens of those who ask for checks.
+// APIKeys configures the verification of end users' API keys: which attribute carries the key, and
+// what happens to requests without a valid one. API keys are unrelated to the access tokens of
+// Drossel's own callers.
 //
-// The attributes user, tenant and tier of a request are then those of its key, and absent if it has none: what was sent in them does not count.
+// With APIKeys, the attributes user, tenant and tier come from the request's key, and are absent if
+// it has none. Values that the request sends for them are ignored.
 type APIKeys struct {
-	// Attribute has the text of the key, with or without "Bearer " before it. It is a secret, as with Attribute.Hash. Default: api_key.
+	// Attribute names the attribute that carries the key, with or without a "Bearer " prefix. It is
+	// treated as a secret, as with Attribute.Hash. Default: api_key.
 	Attribute string
-	// Required has requests without a key denied. Else the policies say what becomes of them.
+	// Required denies requests without a key. Otherwise the policies decide them.
 	Required bool
-	// Shadow only counts what would be denied. It changes no request and no decision.
+	// Shadow only counts the requests that would be denied. It changes neither requests nor
+	// decisions.
 	Shadow bool
-	// Keys are known beside those of the limits store, and go before them.
+	// Keys are accepted in addition to the keys in the limits store, and take precedence over them.
 	Keys []APIKey
 }
 
-// APIKey says who a key belongs to.
+// An APIKey maps the hash of a key to its owner.
 type APIKey struct {
 	Hash   KeyHash `json:"hash"`
 	User   string  `json:"user,omitempty"`
 	Tenant string  `json:"tenant,omitempty"`
 	Tier   string  `json:"tier,omitempty"`
-	// Addresses are where the key counts, by the attribute ip. Default: anywhere.
+	// Addresses restricts the key to requests whose attribute ip is in one of these networks.
+	// Default: no restriction.
 	Addresses []netip.Prefix `json:"addresses,omitempty"`
 }
 
-// KeyHash is the SHA-256 of the text of an API key. A fast hash is enough for texts that are random and have 128 bits or more: nobody can try all
-// there are.
+// KeyHash is the SHA-256 of an API key. A fast hash is enough, because a random key of 128 bits or
+// more cannot be brute-forced.
 type KeyHash [sha256.Size]byte
 
-// APIKeyPage is a part of the API keys in the limits store. Pages are as those of KeyPage.
+// APIKeyPage is one page of the API keys in the limits store. Paging works as for KeyPage.
 type APIKeyPage struct {
 	Keys []APIKey
-	// Next is what the query for the next page has as After; "" if this is the last.
+	// Next is the cursor to pass as After for the next page, or "" on the last page.
 	Next string
 }
 
-// Attributes that come from the key.
+// Attributes that are involved in verifying an API key.
 const (
 	apiKeyAttribute  = "api_key"
 	userAttribute    = "user"
@@ -57,15 +62,16 @@ const (
 )
 
 const (
-	bearer          = "bearer "
-	maxOwnerBytes   = 200 // of a user, tenant or tier
-	maxKeyAddresses = 20
+	bearer           = "bearer "
+	maxIdentityBytes = 200 // of a user, tenant or tier
+	maxKeyAddresses  = 20
 )
 
-// HashKey returns the hash of a key as a request brings it: "Bearer " and spaces around it do not count.
+// HashKey returns the hash of a key as sent in a request, ignoring a "Bearer " prefix and
+// surrounding spaces.
 func HashKey(text string) KeyHash { return sha256.Sum256([]byte(BareKey(text))) }
 
-// BareKey returns the text of a key without "Bearer " and spaces around it.
+// BareKey strips a "Bearer " prefix and surrounding spaces from a key.
 func BareKey(text string) string {
 	text = strings.TrimSpace(text)
 	if len(text) > len(bearer) && strings.EqualFold(text[:len(bearer)], bearer) {
@@ -74,7 +80,7 @@ func BareKey(text string) string {
 	return text
 }
 
-// AppendID appends the text that the ID of the key in the limits store is hashed from.
+// AppendID appends the bytes that are hashed to form the key's ID in the limits store.
 func (h KeyHash) AppendID(dst []byte) []byte { return append(append(dst, apiKeySpace), h[:]...) }
 
 // String returns the hash in hex, as drossel api-key hash prints it.
@@ -83,9 +89,10 @@ func (h KeyHash) String() string { return hex.EncodeToString(h[:]) }
 // MarshalText implements encoding.TextMarshaler.
 func (h KeyHash) MarshalText() ([]byte, error) { return []byte(h.String()), nil }
 
-var errKeyHash = errors.New("want the SHA-256 of the key, 64 characters in hex, as sha256sum prints it")
+var errKeyHash = errors.New("want the SHA-256 of the key as 64 hex digits, as printed by sha256sum")
 
-// UnmarshalText implements encoding.TextUnmarshaler. The error does not have the text, which may be the key itself.
+// UnmarshalText implements encoding.TextUnmarshaler. The error does not quote the input, which may
+// be the key itself.
 func (h *KeyHash) UnmarshalText(text []byte) error {
 	b, err := hex.DecodeString(strings.TrimSpace(string(text)))
 	if err != nil || len(b) != len(h) {
@@ -95,27 +102,29 @@ func (h *KeyHash) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Validate says what is wrong with who a key belongs to. The error wraps ErrInvalid.
+// Validate checks the key's hash, owner and addresses. The error wraps ErrInvalid.
 func (k *APIKey) Validate() error {
-	if wrong := k.wrong(); wrong != "" {
-		return fmt.Errorf("%w: %s", ErrInvalid, wrong)
+	if problem := k.problem(); problem != "" {
+		return fmt.Errorf("%w: %s", ErrInvalid, problem)
 	}
 	return nil
 }
 
-func (k *APIKey) wrong() string {
-	for _, of := range [...]struct{ name, value string }{{userAttribute, k.User}, {tenantAttribute, k.Tenant}, {TierAttribute, k.Tier}} {
-		if len(of.value) > maxOwnerBytes || strings.ContainsFunc(of.value, func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }) {
-			return fmt.Sprintf("%s: want a text of at most %d bytes", of.name, maxOwnerBytes)
+// problem describes what is wrong with k, or returns "".
+func (k *APIKey) problem() string {
+	isUnprintable := func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }
+	for _, attr := range k.identity() {
+		if len(attr.value) > maxIdentityBytes || strings.ContainsFunc(attr.value, isUnprintable) {
+			return fmt.Sprintf("%s: want printable text of at most %d bytes", attr.name, maxIdentityBytes)
 		}
 	}
 	switch {
 	case k.Hash == KeyHash{}:
 		return "hash is missing: " + errKeyHash.Error()
 	case k.User == "" && k.Tenant == "" && k.Tier == "":
-		return "it says nothing about who has the key: want user, tenant or tier"
+		return "the key has no owner: set user, tenant or tier"
 	case len(k.Addresses) > maxKeyAddresses:
-		return fmt.Sprintf("addresses: %d, want at most %d", len(k.Addresses), maxKeyAddresses)
+		return fmt.Sprintf("addresses: %d entries, want at most %d", len(k.Addresses), maxKeyAddresses)
 	}
 	for _, a := range k.Addresses {
 		if !a.IsValid() {
@@ -125,12 +134,13 @@ func (k *APIKey) wrong() string {
 	return ""
 }
 
-// IsFor says whether the key counts where a request comes from. A key for some addresses counts nowhere else, so not for a request without one.
+// IsFor reports whether the key may be used from the request's address. A key that is restricted to
+// some addresses is not valid for a request without an address.
 func (k *APIKey) IsFor(req *Request) bool {
 	if len(k.Addresses) == 0 {
 		return true
 	}
-	from, ok := sentAddress(req.Attributes[addressAttribute])
+	from, ok := parseClientAddress(req.Attributes[addressAttribute])
 	if !ok {
 		return false
 	}
@@ -142,44 +152,48 @@ func (k *APIKey) IsFor(req *Request) bool {
 	return false
 }
 
-// KeyVerdict says what is found out about the API key of a request.
+// KeyVerdict is the result of verifying a request's API key.
 type KeyVerdict uint8
 
 // The verdicts.
 const (
-	KeyValid     KeyVerdict = iota // it counts
-	KeyMissing                     // the request has none
-	KeyUnknown                     // nobody has it
-	KeyRevoked                     // somebody had it not long ago
-	KeyMisplaced                   // it does not count at the address of the request
-	KeyUnchecked                   // the node that knows it can't be asked
+	KeyValid     KeyVerdict = iota // the key is valid
+	KeyMissing                     // the request has no key
+	KeyUnknown                     // the key is not registered
+	KeyRevoked                     // the key was revoked recently
+	KeyMisplaced                   // the key is not allowed from the request's address
+	KeyUnchecked                   // the node that stores the key is unreachable
 	keyVerdicts
 )
 
 var keyVerdictNames = [keyVerdicts]string{"valid", "missing", "unknown", "revoked", "misplaced", "unchecked"}
 
-// KeyVerdicts are all verdicts.
+// KeyVerdicts returns all verdicts.
 func KeyVerdicts() []KeyVerdict {
 	return []KeyVerdict{KeyValid, KeyMissing, KeyUnknown, KeyRevoked, KeyMisplaced, KeyUnchecked}
 }
 
-// String returns the name that metrics and JSON have.
+// String returns the name used in metrics and JSON.
 func (v KeyVerdict) String() string { return keyVerdictNames[min(v, keyVerdicts-1)] }
 
-// Denies says whether a request with the verdict is denied. One that is exempt never is.
+// Denies reports whether a request with verdict v is denied, unless the request is exempt. a may be
+// nil.
 func (a *APIKeys) Denies(v KeyVerdict) bool {
 	return a != nil && !a.Shadow && v != KeyValid && (v != KeyMissing || a.Required)
 }
 
-// IsRequired says whether requests without a key are counted as missing one, and denied but for Shadow. a may be nil.
+// IsRequired reports whether requests without a key are counted as KeyMissing and, unless Shadow is
+// set, denied. a may be nil.
 func (a *APIKeys) IsRequired() bool { return a != nil && a.Required }
 
-// FindKey returns who a key belongs to that the policies do not list. The verdict is KeyValid, KeyUnknown, KeyRevoked or KeyUnchecked.
+// FindKey looks up a key that the policies do not list. The verdict is KeyValid, KeyUnknown,
+// KeyRevoked or KeyUnchecked.
 type FindKey func(h KeyHash) (*APIKey, KeyVerdict)
 
-// JudgeKey finds out whose API key a request has, if the set has APIKeys. find may be nil.
+// JudgeKey verifies the request's API key and returns its owner. The set must have APIKeys. find
+// may be nil.
 func (s *Set) JudgeKey(req *Request, find FindKey) (k *APIKey, v KeyVerdict) {
-	text := req.Attributes[s.made.APIKeys.Attribute]
+	text := req.Attributes[s.def.APIKeys.Attribute]
 	if text == "" {
 		return nil, KeyMissing
 	}
@@ -198,40 +212,48 @@ func (s *Set) JudgeKey(req *Request, find FindKey) (k *APIKey, v KeyVerdict) {
 	return k, KeyValid
 }
 
-// Identify returns the attributes of a request with user, tenant and tier as the key has them. k is nil if no key counts: then there are none.
+// Identify returns a copy of attributes with user, tenant and tier taken from the key. If k is nil,
+// meaning that there is no valid key, the three are removed.
 func (k *APIKey) Identify(attributes map[string]string) map[string]string {
 	all := maps.Clone(attributes)
 	if k == nil {
-		k = nobody
+		k = anonymous
 	}
-	k.put(all)
+	k.setAttributes(all)
 	return all
 }
 
-// put writes who has the key into attributes.
-func (k *APIKey) put(attributes map[string]string) {
-	for _, of := range [...]struct{ name, value string }{{userAttribute, k.User}, {tenantAttribute, k.Tenant}, {TierAttribute, k.Tier}} {
-		if of.value == "" {
-			delete(attributes, of.name)
+type attributePair struct{ name, value string }
+
+// identity returns the attributes that the key determines.
+func (k *APIKey) identity() [3]attributePair {
+	return [...]attributePair{{userAttribute, k.User}, {tenantAttribute, k.Tenant}, {TierAttribute, k.Tier}}
+}
+
+// setAttributes writes the key's user, tenant and tier to attributes, and deletes the empty ones.
+func (k *APIKey) setAttributes(attributes map[string]string) {
+	for _, attr := range k.identity() {
+		if attr.value == "" {
+			delete(attributes, attr.name)
 		} else {
-			attributes[of.name] = of.value
+			attributes[attr.name] = attr.value
 		}
 	}
 }
 
-// APIKeys returns what the set says of API keys, nil if nothing. It is shared and must not be changed.
+// APIKeys returns the set's API key configuration, or nil. It is shared and must not be modified.
 func (s *Set) APIKeys() *APIKeys {
 	if s == nil {
 		return nil
 	}
-	return s.made.APIKeys
+	return s.def.APIKeys
 }
 
-// APIKey returns who a key belongs to by the set itself, nil if it does not know the key.
+// APIKey returns the key with hash h if the set itself lists it, or nil.
 func (s *Set) APIKey(h KeyHash) *APIKey { return s.apiKeys[h] }
 
-// ready returns a copy with the defaults.
-func (a *APIKeys) ready() *APIKeys {
+// withDefaults returns a copy of a with the defaults filled in.
+func (a *APIKeys) withDefaults() *APIKeys {
 	if a == nil {
 		return nil
 	}
@@ -251,68 +273,71 @@ func (a *APIKeys) byHash() map[KeyHash]*APIKey {
 	return all
 }
 
-// secret returns the attributes of a set, in which that of the key is a secret.
-func (a *APIKeys) secret(kinds map[string]Attribute) map[string]Attribute {
+// markSecret returns a copy of attrs in which the API key's attribute is a secret.
+func (a *APIKeys) markSecret(attrs map[string]Attribute) map[string]Attribute {
 	if a == nil {
-		return kinds
+		return attrs
 	}
-	all := make(map[string]Attribute, len(kinds)+1)
-	maps.Copy(all, kinds)
+	all := make(map[string]Attribute, len(attrs)+1)
+	maps.Copy(all, attrs)
 	all[a.Attribute] = Attribute{Hash: true}
 	return all
 }
 
-// wrong says all that is wrong, and with which key; -1 is with none.
-func (a *APIKeys) wrong(kinds map[string]Attribute, say func(key int, text string)) {
+// validate calls report for each problem, with the index of the key, or -1 if it concerns no key.
+func (a *APIKeys) validate(attrs map[string]Attribute, report func(key int, text string)) {
 	if a == nil {
 		return
 	}
 	name := cmp.Or(a.Attribute, apiKeyAttribute)
-	if wrong := wrongName(name); wrong != "" {
-		say(-1, "attribute: "+wrong)
+	if problem := nameProblem(name); problem != "" {
+		report(-1, "attribute: "+problem)
 	}
 	switch name {
 	case userAttribute, tenantAttribute, TierAttribute, addressAttribute:
-		say(-1, fmt.Sprintf("attribute: %s is known by the key, or where it comes from: want another one, such as %s", name, apiKeyAttribute))
+		report(-1, fmt.Sprintf("attribute: %s is reserved for the key's owner or the client's address: "+
+			"use another attribute, such as %s", name, apiKeyAttribute))
 	}
-	if kinds[name].isAddress() {
-		say(-1, fmt.Sprintf("attribute: %s is an address by attributes: want that of the key", name))
+	if attrs[name].isAddress() {
+		report(-1, fmt.Sprintf("attribute: %s is declared as an address in attributes: "+
+			"name the attribute that carries the API key", name))
 	}
 	seen := make(map[KeyHash]int, len(a.Keys))
 	for i := range a.Keys {
 		k := &a.Keys[i]
-		if wrong := k.wrong(); wrong != "" {
-			say(i, wrong)
-		} else if first, twice := seen[k.Hash]; twice {
-			say(i, fmt.Sprintf("its hash is that of key %d: leave one out", first+1))
+		if problem := k.problem(); problem != "" {
+			report(i, problem)
+		} else if first, duplicate := seen[k.Hash]; duplicate {
+			report(i, fmt.Sprintf("same hash as key %d: remove one", first+1))
 		} else {
 			seen[k.Hash] = i
 		}
 	}
 }
 
-// explainKey says what the API key of a request does, and returns the request as the policies see it.
+// explainKey describes the effect of the request's API key, and returns the request as the policies
+// see it.
 func (s *Set) explainKey(req *Request, find FindKey) (*Request, string) {
-	a := s.made.APIKeys
+	a := s.def.APIKeys
 	if a == nil {
 		return req, ""
 	}
 	k, v := s.JudgeKey(req, find)
 	text := v.String()
 	if k != nil {
-		for _, of := range [...]struct{ name, value string }{{userAttribute, k.User}, {tenantAttribute, k.Tenant}, {TierAttribute, k.Tier}} {
-			if of.value != "" {
-				text += ", " + of.name + " " + quoted(of.value)
+		for _, attr := range k.identity() {
+			if attr.value != "" {
+				text += ", " + attr.name + " " + quoted(attr.value)
 			}
 		}
 	}
 	if a.Shadow {
-		return req, text + ", in shadow mode: the request stays as it is"
+		return req, text + ", in shadow mode: the request is not changed"
 	}
-	one := *req
-	one.Identify(k)
-	if a.Denies(v) && !s.Exempt(&one) {
+	identified := *req
+	identified.Identify(k)
+	if a.Denies(v) && !s.Exempt(&identified) {
 		text += ": the request is denied"
 	}
-	return &one, text
+	return &identified, text
 }

@@ -38,17 +38,17 @@ func TestAPIKeysText(t *testing.T) {
 	}
 	h := hashOf("k1")
 	for section, want := range map[string]string{
-		"{keys: [{hash: secret-text, user: ann}]}":                         "f:2:26: api_keys: key 1: hash: want the SHA-256 of the key, 64 characters in hex",
+		"{keys: [{hash: secret-text, user: ann}]}":                         "f:2:26: api_keys: key 1: hash: want the SHA-256 of the key as 64 hex digits",
 		"{keys: [{user: ann}]}":                                            `api_keys: key 1: field "hash" is missing`,
-		"{keys: [{hash: " + h + "}]}":                                      "it says nothing about who has the key",
-		"{keys: [{hash: " + h + ", user: a}, {hash: " + h + ", user: b}]}": "its hash is that of key 1",
+		"{keys: [{hash: " + h + "}]}":                                      "the key has no owner",
+		"{keys: [{hash: " + h + ", user: a}, {hash: " + h + ", user: b}]}": "same hash as key 1",
 		"{keys: [{hash: " + h + ", user: a, addresses: [here]}]}":          "addresses: ",
-		"{keys: [{hash: " + h + ", user: a, addresses: []}]}":              "it counts nowhere",
-		"{attribute: user}":                                                "attribute: user is known by the key",
+		"{keys: [{hash: " + h + ", user: a, addresses: []}]}":              "an empty list allows no address",
+		"{attribute: user}":                                                "attribute: user is reserved for the key's owner",
 		"{require: true}":                                                  `did you mean "required"?`,
-		"{keys: [{hash: " + h + ", user: \"a\\nb\"}]}":                     "user: want a text",
-		"{attribute: ip2}\nattributes: {ip2: {ipv4: 32}}":                  "is an address by attributes",
-		"{keys: {" + h + ": {user: ann}}}":                                 "a mapping here: want a list of keys",
+		"{keys: [{hash: " + h + ", user: \"a\\nb\"}]}":                     "user: want printable text",
+		"{attribute: ip2}\nattributes: {ip2: {ipv4: 32}}":                  "is declared as an address",
+		"{keys: {" + h + ": {user: ann}}}":                                 "found a mapping: want a list of keys",
 	} {
 		_, err := policy.Parse("f", []byte("version: 1\napi_keys: "+section+oneLimit))
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret-text") {

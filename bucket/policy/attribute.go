@@ -5,41 +5,45 @@ import (
 	"net/netip"
 )
 
-// Attribute says how the values of an attribute become parts of keys. The zero Attribute takes them byte for byte.
+// Attribute configures how an attribute's values become parts of keys. The zero Attribute uses them
+// verbatim.
 type Attribute struct {
-	// IPv4 and IPv6 are not both 0 if the values are addresses: so many of their leading bits count, 1 to 32 and 1 to 128, and clients
-	// that share them share a bucket. 0 is then all bits of an IPv4 address, and 64 of an IPv6 one: who has one of these has 2^64 of
-	// them. IPv4 addresses that are mapped into IPv6 are IPv4 addresses, and zones do not count.
+	// IPv4 and IPv6 are prefix lengths, 1 to 32 and 1 to 128. Setting either declares the values to
+	// be IP addresses, and clients with the same prefix share a bucket. If only one is set, IPv4
+	// defaults to 32 and IPv6 to 64, because one IPv6 client usually controls a whole /64.
+	// IPv4-mapped IPv6 addresses count as IPv4, and zones are ignored.
 	IPv4, IPv6 int
-	// Hash says that the values are secrets: they are never shown, nor stored.
+	// Hash marks the values as secrets, which are never shown or stored.
 	Hash bool
 }
 
 func (a Attribute) isAddress() bool { return a.IPv4 != 0 || a.IPv6 != 0 }
 
-// wrong says what is wrong with it, or "".
-func (a Attribute) wrong() string {
+// problem describes what is wrong with a, or returns "".
+func (a Attribute) problem() string {
 	switch {
 	case a.IPv4 < 0 || a.IPv4 > 32:
 		return fmt.Sprintf("ipv4 is %d, want 1 to 32 bits", a.IPv4)
 	case a.IPv6 < 0 || a.IPv6 > 128:
 		return fmt.Sprintf("ipv6 is %d, want 1 to 128 bits", a.IPv6)
 	case a.isAddress() && a.Hash:
-		return "an address that is a secret as well: leave hash out, or ipv4 and ipv6"
+		return "an attribute cannot be both an address and a secret: remove either hash, or ipv4 and ipv6"
 	}
 	return ""
 }
 
-// appendAddress appends the part of an address that counts. That itself may be given too, as it is shown: 10.1.2.0/24.
+// appendAddress appends an address, masked to the attribute's prefix length. It also accepts its
+// own output, such as 10.1.2.0/24.
 func (a Attribute) appendAddress(dst []byte, value string) ([]byte, error) {
 	addr, err := netip.ParseAddr(value)
 	if err != nil {
-		network, not := netip.ParsePrefix(value)
-		if not != nil {
-			return dst, fmt.Errorf("%s is no address", quoted(value))
+		network, prefixErr := netip.ParsePrefix(value)
+		if prefixErr != nil {
+			return dst, fmt.Errorf("%s is not an IP address", quoted(value))
 		}
 		if addr = network.Addr(); network.Bits() != a.bits(addr) {
-			return dst, fmt.Errorf("%s has %d bits, and of an address %d count here", quoted(value), network.Bits(), a.bits(addr))
+			return dst, fmt.Errorf("%s has a prefix length of %d, but this attribute uses %d",
+				quoted(value), network.Bits(), a.bits(addr))
 		}
 	}
 	addr = addr.Unmap().WithZone("")
@@ -50,33 +54,33 @@ func (a Attribute) appendAddress(dst []byte, value string) ([]byte, error) {
 	return netip.PrefixFrom(addr, bits).Masked().AppendTo(dst), nil
 }
 
-// appendTo appends the part of a key that is an address. strict says that the key was given outright: then the error says what is wrong
-// with it.
+// appendTo appends an address as part of a key. strict is set for an explicit key, in which an
+// invalid address is an error.
 func (a Attribute) appendTo(dst []byte, value string, strict bool) ([]byte, error) {
 	if strict {
 		return a.appendAddress(dst, value)
 	}
-	return a.appendSent(dst, value), nil
+	return a.appendLenient(dst, value), nil
 }
 
-// appendSent appends what counts of an attribute's value, which a client may have chosen. Gateways that mask addresses send networks: one
-// that is wider than what counts of an address counts as itself. A value that is no address appends nothing, so that all such values share
-// one key.
-func (a Attribute) appendSent(dst []byte, value string) []byte {
-	sent, ok := sentAddress(value)
+// appendLenient is like appendAddress for a value that a client may have chosen, and never fails.
+// Gateways that mask addresses send networks; a network wider than the attribute's prefix is kept
+// as it is. An invalid address appends nothing, so that all invalid addresses share one key.
+func (a Attribute) appendLenient(dst []byte, value string) []byte {
+	client, ok := parseClientAddress(value)
 	if !ok {
 		return dst
 	}
-	bits := min(a.bits(sent.Addr()), sent.Bits())
-	if bits == sent.Addr().BitLen() {
-		return sent.Addr().AppendTo(dst)
+	bits := min(a.bits(client.Addr()), client.Bits())
+	if bits == client.Addr().BitLen() {
+		return client.Addr().AppendTo(dst)
 	}
-	return netip.PrefixFrom(sent.Addr(), bits).Masked().AppendTo(dst)
+	return netip.PrefixFrom(client.Addr(), bits).Masked().AppendTo(dst)
 }
 
-// sentAddress reads an address as requests have it: alone, with a port, or as a network.
-func sentAddress(value string) (netip.Prefix, bool) {
-	if n, err := network(value); err == nil {
+// parseClientAddress parses an address, an address with a port, or a network.
+func parseClientAddress(value string) (netip.Prefix, bool) {
+	if n, err := parseNetwork(value); err == nil {
 		return n, true
 	}
 	a, err := netip.ParseAddrPort(value)
@@ -87,7 +91,7 @@ func sentAddress(value string) (netip.Prefix, bool) {
 	return netip.PrefixFrom(addr, addr.BitLen()), true
 }
 
-// bits returns how many bits of an address count.
+// bits returns the prefix length that applies to addr.
 func (a Attribute) bits(addr netip.Addr) int {
 	switch {
 	case addr.Is4() && a.IPv4 != 0:

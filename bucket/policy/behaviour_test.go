@@ -89,8 +89,8 @@ policies:
     limits: [{rate: 5/min, on_unreachable: local}, {rate: 6/min, on_unreachable: deny, on_owner_loss: replica}]
 `
 
-// TestParseTruth: YAML has several words for yes and no, and each says the same.
-func TestParseTruth(t *testing.T) {
+// TestParseBooleans: YAML has several words for yes and no, and each says the same.
+func TestParseBooleans(t *testing.T) {
 	for word, want := range map[string]bool{"true": true, "True": true, "TRUE": true, "false": false, "False": false} {
 		s, err := policy.Parse("f", []byte("version: 1\npolicies: {a: {key: [], shadow: "+word+", limits: [{rate: 1/s}]}}"))
 		if err != nil {
@@ -102,7 +102,7 @@ func TestParseTruth(t *testing.T) {
 	}
 }
 
-func TestParseFailureRules(t *testing.T) {
+func TestParseFallbacks(t *testing.T) {
 	s, err := policy.Parse("f", []byte(failureRules))
 	if err != nil {
 		t.Fatal(err)
@@ -169,41 +169,41 @@ func parsed(fields string) (*policy.Policy, error) {
 	return s.Policy("api")
 }
 
-// TestParseRefusesBehaviours gives policies in which one thing is wrong, and the whole of its error without the file.
-func TestParseRefusesBehaviours(t *testing.T) {
+// TestParseRejectsInvalidSettings gives policies in which one thing is wrong, and the whole of its error without the file.
+func TestParseRejectsInvalidSettings(t *testing.T) {
 	const wantPercentage = "want a percentage of the checks, such as 10%"
 	for _, c := range []struct{ fields, want string }{
 		{"key: [], limits: [{rate: 1/s, consistency: strict}, {rate: 1/min}]",
-			`3:3: policy "api": consistency: some of its limits are strict and others are not: write it once, for the policy, or make two of ` +
-				`it and decide the one with the other`},
+			`3:3: policy "api": consistency: strict and non-strict limits cannot be mixed: set it once, on the policy, ` +
+				`or split the policy in two and link them using with`},
 		{"key: [], consistency: strict, limits: [{rate: 1/s}], tiers: {a: {limits: [{rate: 2/s, consistency: direct}]}}",
-			`3:3: policy "api": consistency: some of its limits are strict and others are not: write it once, for the policy, or make two of ` +
-				`it and decide the one with the other`},
+			`3:3: policy "api": consistency: strict and non-strict limits cannot be mixed: set it once, on the policy, ` +
+				`or split the policy in two and link them using with`},
 		{"key: [], limits: [{rate: 1/s, burst: 3_000_000_000_000_000, consistency: strict}]",
 			`3:27: policy "api": limit 1 can't be strict: it admits 3000000000000000 at a time, want at most 2251799813685248`},
 		{"key: [], strict: {shards: 2}, limits: [{rate: 5/s}]",
-			`3:26: policy "api": strict: its limits are not strict: add consistency: strict, or leave it out`},
+			`3:26: policy "api": strict: the policy's limits are not strict: add consistency: strict, or remove this section`},
 		{"key: [], consistency: strict, strict: {shards: 65}, limits: [{rate: 500/s}]",
 			`3:56: policy "api": strict: shards: 65, want 1 to 64`},
 		{"key: [], consistency: strict, strict: {shards: 8}, limits: [{rate: 7/s}]",
-			`3:47: policy "api": strict: limit 1 admits 7 at a time, which is not one for each of 8 shards`},
+			`3:47: policy "api": strict: limit 1 admits 7 at once, which is less than one for each of 8 shards`},
 		{"key: [], consistency: strict, strict: {shards: 2}, limits: [{rate: 7/s, algorithm: pacer, max_queue: 3}]",
-			`3:47: policy "api": strict: limit 1 is a pacer, and what it spaces would come from 2 at once: leave shards out`},
+			`3:47: policy "api": strict: limit 1 is a pacer, and 2 shards would release requests at the same time: remove shards`},
 		{"key: [], consistency: strict, strict: {shards: 2}, limits: [{rate: 7/s, algorithm: first_hit_window}]",
-			`3:47: policy "api": strict: limit 1 is a first_hit_window, and each shard would begin its own: leave shards out`},
+			`3:47: policy "api": strict: limit 1 is a first_hit_window, and each shard would start its own window: remove shards`},
 		{"key: [], consistency: strict, strict: {prefetch: 5}, limits: [{rate: 7/s, algorithm: sliding_window}]",
-			`3:47: policy "api": strict: limit 1 is a sliding_window, which counts when each request came: leave prefetch out`},
+			`3:47: policy "api": strict: limit 1 is a sliding_window, which depends on the time of each request: remove prefetch`},
 		{"key: [], consistency: strict, strict: {prefetch: 5, shards: 2}, limits: [{rate: 8/s}]",
-			`3:47: policy "api": strict: prefetch takes 5 at a time, and limit 1 admits 4 at a time in each shard`},
+			`3:47: policy "api": strict: prefetch is 5, but limit 1 admits only 4 at once per shard`},
 		{"key: [], consistency: strict, strict: {store: approximate, wait_replicas: 1}, limits: [{quota: 8/day}]",
-			`3:47: policy "api": strict: an approximate store has neither prefetch nor wait_replicas: leave them out`},
+			`3:47: policy "api": strict: an approximate store supports neither prefetch nor wait_replicas: remove them`},
 		{"key: [], consistency: strict, strict: {store: approximate}, limits: [{rate: 8/s}]",
-			`3:47: policy "api": strict: limit 1 is a token_bucket, and an approximate store has counters for windows of the clock and the calendar ` +
-				`only: make it a fixed_window or a quota, or leave store out`},
+			`3:47: policy "api": strict: limit 1 is a token_bucket, but an approximate store supports only fixed and calendar ` +
+				`windows: make it a fixed_window or a quota, or remove store`},
 		{"key: [], consistency: strict, strict: {stor: exact}, limits: [{rate: 8/s}]",
 			`3:48: policy "api": strict: unknown field "stor": did you mean "store"?`},
 		{"key: [], consistency: strict, sample: 50%, limits: [{rate: 2/s}]",
-			`3:47: policy "api": sample: one check in 2, but limit 1 is strict, so that each is decided: leave one of the two out`},
+			`3:47: policy "api": sample: one check in 2, but limit 1 is strict, which must decide every check: remove one of the two`},
 		{"key: [], consistency: drect, limits: [{rate: 1/s}]",
 			`3:31: policy "api": unknown consistency "drect": did you mean "direct"?`},
 		{"key: [], limits: [{rate: 1/s, consistency: Leased}]",
@@ -211,24 +211,24 @@ func TestParseRefusesBehaviours(t *testing.T) {
 		{"key: [], consistency: eventual, limits: [{rate: 1/s}]",
 			`3:31: policy "api": unknown consistency "eventual": want "leased", "direct", "strict"`},
 		{"key: [], consistency: [direct], limits: [{rate: 1/s}]",
-			`3:31: policy "api": consistency: a list here: want "leased", "direct", "strict"`},
+			`3:31: policy "api": consistency: found a list: want "leased", "direct", "strict"`},
 		{"key: [], limits: [{rate: 1/s, consistency: }]",
-			`3:52: policy "api": limit 1: consistency: nothing here: want "leased", "direct", "strict"`},
+			`3:52: policy "api": limit 1: consistency: no value: want "leased", "direct", "strict"`},
 		{"key: [], consistancy: direct, limits: [{rate: 1/s}]",
 			`3:18: policy "api": unknown field "consistancy": did you mean "consistency"?`},
 		{"key: [], samples: 10%, limits: [{rate: 1/s}]",
 			`3:18: policy "api": unknown field "samples": did you mean "sample"?`},
 		{"key: [], consistency: direct, consistency: direct, limits: [{rate: 1/s}]",
-			`3:39: policy "api": field "consistency" is there twice, first at line 3: leave one out`},
+			`3:39: policy "api": field "consistency" appears twice, first at line 3: remove one`},
 
 		{"key: [], on_unreachable: closed, limits: [{rate: 1/s}]",
 			`3:34: policy "api": unknown on_unreachable "closed": want "local", "deny", "allow"`},
 		{"key: [], limits: [{rate: 1/s, on_unreachable: alow}]",
 			`3:55: policy "api": limit 1: unknown on_unreachable "alow": did you mean "allow"?`},
 		{"key: [], on_unreachable: {deny: 1s}, limits: [{rate: 1/s}]",
-			`3:34: policy "api": on_unreachable: a mapping here: want "local", "deny", "allow"`},
+			`3:34: policy "api": on_unreachable: found a mapping: want "local", "deny", "allow"`},
 		{"key: [], limits: [{rate: 1/s, on_unreachable: }]",
-			`3:55: policy "api": limit 1: on_unreachable: nothing here: want "local", "deny", "allow"`},
+			`3:55: policy "api": limit 1: on_unreachable: no value: want "local", "deny", "allow"`},
 		{"key: [], on_unreachble: deny, limits: [{rate: 1/s}]",
 			`3:18: policy "api": unknown field "on_unreachble": did you mean "on_unreachable"?`},
 		{"key: [], on_owner_loss: restore, limits: [{rate: 1/s}]",
@@ -236,12 +236,12 @@ func TestParseRefusesBehaviours(t *testing.T) {
 		{"key: [], limits: [{rate: 1/s}, {rate: 2/s, on_owner_loss: ful}]",
 			`3:67: policy "api": limit 2: unknown on_owner_loss "ful": did you mean "full"?`},
 		{"key: [], on_owner_loss: [], limits: [{rate: 1/s}]",
-			`3:33: policy "api": on_owner_loss: a list here: want "replica", "empty", "full"`},
+			`3:33: policy "api": on_owner_loss: found a list: want "replica", "empty", "full"`},
 		{"key: [], limits: [{rate: 60/min, on_owner_loss: full}, {rate: 1/s, burst: 60, on_unreachable: deny}]",
-			`3:64: policy "api": limit 2 is the same as limit 1 (60/min, burst 60): leave one out`},
+			`3:64: policy "api": limit 2 is the same as limit 1 (60/min, burst 60): remove one`},
 
-		{"key: [], sample: , limits: [{rate: 1/s}]", `3:26: policy "api": sample: nothing here: ` + wantPercentage},
-		{"key: [], sample: {}, limits: [{rate: 1/s}]", `3:26: policy "api": sample: a mapping here: ` + wantPercentage},
+		{"key: [], sample: , limits: [{rate: 1/s}]", `3:26: policy "api": sample: no value: ` + wantPercentage},
+		{"key: [], sample: {}, limits: [{rate: 1/s}]", `3:26: policy "api": sample: found a mapping: ` + wantPercentage},
 		{"key: [], sample: 10, limits: [{rate: 1/s}]", `3:26: policy "api": sample "10": ` + wantPercentage},
 		{"key: [], sample: 0.1, limits: [{rate: 1/s}]", `3:26: policy "api": sample "0.1": ` + wantPercentage},
 		{"key: [], sample: -5%, limits: [{rate: 1/s}]", `3:26: policy "api": sample "-5%": ` + wantPercentage},
@@ -258,41 +258,41 @@ func TestParseRefusesBehaviours(t *testing.T) {
 		{"key: [], sample: 999999.999999%, limits: [{rate: 1/s}]",
 			`3:26: policy "api": sample "999999.999999%": want at most 100%, which is every check`},
 		{"key: [], sample: 30%, limits: [{rate: 1/s}]", `3:26: policy "api": sample "30%": ` +
-			`want one check in a whole number, such as 33% (one in 3) or 25% (one in 4)`},
+			`want one check in N for a whole number N, such as 33% (one in 3) or 25% (one in 4)`},
 		{"key: [], sample: 98%, limits: [{rate: 1/s}]", `3:26: policy "api": sample "98%": ` +
-			`want one check in a whole number, such as 100% (one in 1) or 50% (one in 2)`},
+			`want one check in N for a whole number N, such as 100% (one in 1) or 50% (one in 2)`},
 		{"key: [], sample: 14%, limits: [{rate: 1/s}]", `3:26: policy "api": sample "14%": ` +
-			`want one check in a whole number, such as 14.3% (one in 7) or 12.5% (one in 8)`},
+			`want one check in N for a whole number N, such as 14.3% (one in 7) or 12.5% (one in 8)`},
 		{"key: [], limits: [{rate: 1/s, sample: 30%}]", `3:47: policy "api": limit 1: sample "30%": ` +
-			`want one check in a whole number, such as 33% (one in 3) or 25% (one in 4)`},
+			`want one check in N for a whole number N, such as 33% (one in 3) or 25% (one in 4)`},
 
 		{"key: [], limits: [{rate: 10/s, sample: 10%}, {rate: 20/s, sample: 50%}]",
 			`3:75: policy "api": sample is 10% for limit 1 but 50% for limit 2: ` +
-				`one check decides all limits of a policy, so write it once, for the policy`},
+				`all limits of a policy are decided together, so set it once, on the policy`},
 		{"key: [], limits: [{rate: 10/s, sample: 10%}, {rate: 20/s}]",
 			`3:48: policy "api": sample is 10% for limit 1 but 100% for limit 2: ` +
-				`one check decides all limits of a policy, so write it once, for the policy`},
+				`all limits of a policy are decided together, so set it once, on the policy`},
 		{"key: [], limits: [{rate: 10/s}, {rate: 20/s}, {rate: 30/s, sample: 10%}]",
 			`3:76: policy "api": sample is 100% for limit 1 but 10% for limit 3: ` +
-				`one check decides all limits of a policy, so write it once, for the policy`},
+				`all limits of a policy are decided together, so set it once, on the policy`},
 		{"key: [], sample: 20%, limits: [{rate: 10/s, sample: 10%}, {rate: 20/s}]",
 			`3:61: policy "api": sample is 10% for limit 1 but 20% for limit 2: ` +
-				`one check decides all limits of a policy, so write it once, for the policy`},
+				`all limits of a policy are decided together, so set it once, on the policy`},
 		{"key: [], sample: 20%, limits: [{rate: 10/s}, {rate: 20/s, sample: 100%}]",
 			`3:75: policy "api": sample is 20% for limit 1 but 100% for limit 2: ` +
-				`one check decides all limits of a policy, so write it once, for the policy`},
+				`all limits of a policy are decided together, so set it once, on the policy`},
 
 		{"key: [], sample: 10%, consistency: direct, limits: [{rate: 10/s}]",
-			`3:26: policy "api": sample: one check in 10, but limit 1 is direct, so that each is decided: ` +
-				`leave one of the two out`},
+			`3:26: policy "api": sample: one check in 10, but limit 1 is direct, which must decide every check: ` +
+				`remove one of the two`},
 		{"key: [], limits: [{rate: 10/s, sample: 10%}, {rate: 20/s, sample: 10%, consistency: direct}]",
-			`3:48: policy "api": sample: one check in 10, but limit 2 is direct, so that each is decided: ` +
-				`leave one of the two out`},
+			`3:48: policy "api": sample: one check in 10, but limit 2 is direct, which must decide every check: ` +
+				`remove one of the two`},
 		{"key: [], sample: 10%, limits: [{rate: 10/s}, {rate: 20/s, burst: 7}, {rate: 9/s}]",
-			`3:26: policy "api": sample: the one check in 10 that is decided takes up to 10 tokens, ` +
+			`3:26: policy "api": sample: at one check in 10, a decided check consumes up to 10 tokens, ` +
 				`more than the burst 7 of limit 2: lower it to one in 7 (14.3%), or raise the burst`},
 		{"key: [], limits: [{rate: 10/s, burst: 0, sample: 50%}]",
-			`3:58: policy "api": sample: the one check in 2 that is decided takes up to 2 tokens, ` +
+			`3:58: policy "api": sample: at one check in 2, a decided check consumes up to 2 tokens, ` +
 				`more than the burst 0 of limit 1: lower it to one in 1 (100%), or raise the burst`},
 	} {
 		p, err := parsed(c.fields)
@@ -306,9 +306,9 @@ func TestParseRefusesBehaviours(t *testing.T) {
 	}
 }
 
-// TestParseBehavioursSaysAllAtOnce: what is wrong is said of each field, and not again because of a field that could
+// TestParseReportsAllSettingErrors: what is wrong is said of each field, and not again because of a field that could
 // not be read.
-func TestParseBehavioursSaysAllAtOnce(t *testing.T) {
+func TestParseReportsAllSettingErrors(t *testing.T) {
 	const text = `version: 1
 policies:
   a:
@@ -326,15 +326,15 @@ policies:
       - {rate: 5/s, consistency: leased}
 `
 	const want = `f:4:5: policy "a": field "limits" is missing: want a list of limits, such as [{rate: 10/min}]
-f:5:13: policy "a": sample "30%": want one check in a whole number, such as 33% (one in 3) or 25% (one in 4)
+f:5:13: policy "a": sample "30%": want one check in N for a whole number N, such as 33% (one in 3) or 25% (one in 4)
 f:6:18: policy "a": unknown consistency "stict": did you mean "strict"?
-f:10:13: policy "b": sample: one check in 10, but limit 1 is direct, so that each is decided: leave one of the two out
-f:10:13: policy "b": sample: the one check in 10 that is decided takes up to 10 tokens, ` +
+f:10:13: policy "b": sample: one check in 10, but limit 1 is direct, which must decide every check: remove one of the two
+f:10:13: policy "b": sample: at one check in 10, a decided check consumes up to 10 tokens, ` +
 		`more than the burst 5 of limit 4: lower it to one in 5 (20%), or raise the burst
 f:12:17: policy "b": limit 1: rate "x", byte 2: want COUNT/PERIOD, such as "10/min"
 f:13:34: policy "b": limit 2: unknown consistency "drect": did you mean "direct"?
 f:13:49: policy "b": limit 2: sample "0%": want at least 0.1%
-f:14:9: policy "b": limit 3: a single value here: ` +
+f:14:9: policy "b": limit 3: found a single value: ` +
 		`want fields: name, unit, rate, burst, quota, zone, starts, overage, in_flight, algorithm, max_wait, max_queue, when, shadow, consistency, sample, on_unreachable, on_owner_loss, durable`
 	_, err := policy.Parse("f", []byte(text))
 	if err == nil {
@@ -374,11 +374,11 @@ func TestBehavioursInGo(t *testing.T) {
 		`invalid policy: policy "odd": limit 1: consistency 9, want Leased, Direct or Strict`,
 		`invalid policy: policy "odd": limit 1: on_unreachable 3, ` +
 			`want UnreachableLocal, UnreachableDeny or UnreachableAllow`,
-		`invalid policy: policy "odd": sample: the one check in 6 that is decided takes up to 6 tokens, ` +
+		`invalid policy: policy "odd": sample: at one check in 6, a decided check consumes up to 6 tokens, ` +
 			`more than the burst 5 of limit 1: lower it to one in 5 (20%), or raise the burst`,
-		`invalid policy: policy "both": sample: one check in 2, but limit 1 is direct, so that each is decided: ` +
-			`leave one of the two out`,
-		`invalid policy: policy "both": sample: the one check in 2 that is decided takes up to 2 tokens, ` +
+		`invalid policy: policy "both": sample: one check in 2, but limit 1 is direct, which must decide every check: ` +
+			`remove one of the two`,
+		`invalid policy: policy "both": sample: at one check in 2, a decided check consumes up to 2 tokens, ` +
 			`more than the burst 1 of limit 1: lower it to one in 1 (100%), or raise the burst`,
 	}, "\n")
 	if !errors.Is(err, policy.ErrInvalidPolicy) || err.Error() != want {
@@ -386,8 +386,8 @@ func TestBehavioursInGo(t *testing.T) {
 	}
 }
 
-// TestSampleAdviceHolds: the share that a message advises is read as the number that it names.
-func TestSampleAdviceHolds(t *testing.T) {
+// TestSuggestedSampleIsValid: the share that a message advises is read as the number that it names.
+func TestSuggestedSampleIsValid(t *testing.T) {
 	for n := 1; n < policy.MaxSample; n++ {
 		p := perSecond("api", int64(n))
 		p.Sample = policy.MaxSample

@@ -8,60 +8,65 @@ import (
 	"strings"
 )
 
-// Condition is what must hold of the attributes of a request, by name, all of it. The zero Condition always holds. An attribute that
-// is empty is absent.
+// A Condition maps attribute names to tests, all of which must pass. The zero Condition matches
+// every request. An empty attribute counts as absent.
 //
-// Clients choose how they spell a host or a path. So the attribute "host" is compared as Host returns it. The attribute "route" is compared as it is, and
-// as Route returns it: a limit of /login is for /Login/ too. But what frees requests of a limit is for the route as it is written alone: the conditions of
-// Definition.Exempt and of Policy.Not, and that of a policy which replaces others. There may be a server for which the other route is another one.
+// Clients choose how they spell a host or a path, so these are normalized. The attribute "host" is
+// compared as Host returns it. The attribute "route" is compared both verbatim and as Route returns
+// it, so a limit on /login also covers /Login/. Conditions that free a request from a limit compare
+// only the verbatim route, because some servers treat the other spelling as a different route.
+// These are Definition.Exempt, Policy.Not, and the When of a policy that replaces others.
 //
-// Likewise, a limit of the "method" GET also applies to HEAD, but an exemption of GET does not.
+// Likewise, a limit on the "method" GET also applies to HEAD, but an exemption of GET does not.
 type Condition map[string]Test
 
-// Test is what must hold of one attribute. The zero Test holds if it is present.
+// A Test is a requirement on one attribute. The zero Test passes if the attribute is present.
 type Test struct {
-	// Absent says that the attribute must be absent; then OneOf is empty.
+	// Absent requires the attribute to be absent. OneOf must then be empty.
 	Absent bool
-	// OneOf are patterns, of which the value must match one: text in which each "*" stands for any text. Of an attribute that is an
-	// address they are addresses, or networks such as 10.0.0.0/8; of one that is a secret they have a "*".
+	// OneOf lists patterns, one of which the value must match. A "*" matches any text. For an
+	// address attribute, the patterns are addresses or networks such as 10.0.0.0/8. For a secret,
+	// each must contain a "*".
 	OneOf []string
 }
 
-// MaxPatterns bounds the patterns of one test.
+// MaxPatterns is the maximum number of patterns in a Test.
 const MaxPatterns = 10_000
 
-// wrong says what is wrong with the condition, if attributes are of these kinds, or nothing.
-func (c Condition) wrong(kinds map[string]Attribute) (wrong []string) {
+// problems describes everything that is wrong with c, given the declared attributes.
+func (c Condition) problems(attrs map[string]Attribute) (problems []string) {
 	for _, name := range slices.Sorted(maps.Keys(c)) {
 		t := c[name]
-		if text := wrongName(name); text != "" {
-			wrong = append(wrong, "attribute "+text)
+		if text := nameProblem(name); text != "" {
+			problems = append(problems, "attribute "+text)
 			continue
 		}
 		switch {
 		case t.Absent && len(t.OneOf) > 0:
-			wrong = append(wrong, fmt.Sprintf("%s: absent, and one of %s: leave one of the two out", name, listed(t.OneOf)))
+			problems = append(problems, fmt.Sprintf("%s: cannot be both absent and one of %s: remove one of the two",
+				name, listed(t.OneOf)))
 		case len(t.OneOf) > MaxPatterns:
-			wrong = append(wrong, fmt.Sprintf("%s: %d values, want at most %d", name, len(t.OneOf), MaxPatterns))
+			problems = append(problems, fmt.Sprintf("%s: %d values, want at most %d", name, len(t.OneOf), MaxPatterns))
 		}
 		for _, text := range t.OneOf {
 			if text == "" {
-				wrong = append(wrong, fmt.Sprintf(`%s: "" never matches, for what is empty is absent: write absent`, name))
-			} else if kinds[name].Hash && !strings.Contains(text, "*") {
-				wrong = append(wrong, fmt.Sprintf("%s: its values are secrets, and must not be written here: ask for present, or for a beginning that "+
-					"tells nothing, such as sk-test-*", name))
+				problems = append(problems,
+					fmt.Sprintf(`%s: "" never matches, because an empty attribute counts as absent: write absent`, name))
+			} else if attrs[name].Hash && !strings.Contains(text, "*") {
+				problems = append(problems, fmt.Sprintf("%s: its values are secrets and must not appear here: "+
+					"match on present, or on a prefix that reveals nothing, such as sk-test-*", name))
 				break
-			} else if _, err := network(text); kinds[name].isAddress() && err != nil {
-				wrong = append(wrong, fmt.Sprintf("%s: %s is neither an address nor a network: want 192.0.2.1, 10.0.0.0/8 or 2001:db8::/32",
-					name, quoted(text)))
+			} else if _, err := parseNetwork(text); attrs[name].isAddress() && err != nil {
+				problems = append(problems, fmt.Sprintf("%s: %s is neither an address nor a network: "+
+					"want 192.0.2.1, 10.0.0.0/8 or 2001:db8::/32", name, quoted(text)))
 			}
 		}
 	}
-	return wrong
+	return problems
 }
 
-// network reads an address, or a network of them.
-func network(text string) (netip.Prefix, error) {
+// parseNetwork parses an address or a network in CIDR notation.
+func parseNetwork(text string) (netip.Prefix, error) {
 	if a, err := netip.ParseAddr(text); err == nil {
 		a = a.Unmap().WithZone("")
 		return netip.PrefixFrom(a, a.BitLen()), nil
@@ -76,21 +81,22 @@ func network(text string) (netip.Prefix, error) {
 	return p.Masked(), nil
 }
 
-// condition is a Condition made ready.
+// condition is a compiled Condition.
 type condition []test
 
+// test is a compiled Test.
 type test struct {
 	attribute  string
 	absent     bool
 	address    bool
-	secret     bool // its values are
-	patternSet      // if one of them is enough
+	secret     bool // the attribute's values must not be shown
+	patternSet      // the patterns as written; empty if any value passes
 	networks   []netip.Prefix
-	spelling   spelling
-	alike      patternSet // the texts in the spelling
+	normalizer normalizer
+	normalized patternSet // the patterns in normalized form
 }
 
-// patternSet is a set of values, and of patterns for them.
+// patternSet is a set of literal values and wildcard patterns.
 type patternSet struct {
 	values   map[string]bool
 	patterns []string
@@ -111,24 +117,24 @@ func (s *patternSet) match(value string) bool {
 	return s.values[value] || slices.ContainsFunc(s.patterns, func(p string) bool { return matches(p, value) })
 }
 
-// ready makes the condition ready. frees says that a request of which it holds is free of some limit.
-func (c Condition) ready(kinds map[string]Attribute, frees bool) condition {
+// compile prepares c for matching. exempting is set if a match frees the request from a limit.
+func (c Condition) compile(attrs map[string]Attribute, exempting bool) condition {
 	var all condition
 	for _, name := range slices.Sorted(maps.Keys(c)) {
 		t := test{
-			attribute: name, absent: c[name].Absent, address: kinds[name].isAddress(), secret: kinds[name].Hash,
-			spelling: spellingOf(name, kinds[name], frees),
+			attribute: name, absent: c[name].Absent, address: attrs[name].isAddress(), secret: attrs[name].Hash,
+			normalizer: normalizerFor(name, attrs[name], exempting),
 		}
 		for _, text := range c[name].OneOf {
 			if t.address {
-				if n, err := network(text); err == nil {
+				if n, err := parseNetwork(text); err == nil {
 					t.networks = append(t.networks, n)
 				}
 				continue
 			}
 			t.add(text)
-			if alike := t.spelling.pattern(text); alike != "" {
-				t.alike.add(alike)
+			if alike := t.normalizer.pattern(text); alike != "" {
+				t.normalized.add(alike)
 			}
 		}
 		all = append(all, t)
@@ -136,7 +142,8 @@ func (c Condition) ready(kinds map[string]Attribute, frees bool) condition {
 	return all
 }
 
-// holds says whether all of it holds of a request, which may be one for a policy.
+// holds reports whether req passes all tests. p supplies the attributes of an explicit key, and may
+// be nil.
 func (c condition) holds(p *Policy, req *Request) bool {
 	for i := range c {
 		if !c[i].holds(p.value(req, c[i].attribute)) {
@@ -153,23 +160,25 @@ func (t *test) holds(value string) bool {
 	case t.absent:
 		return false
 	case t.address && len(t.networks) > 0:
-		sent, ok := sentAddress(value)
-		return ok && slices.ContainsFunc(t.networks, func(n netip.Prefix) bool { return n.Bits() <= sent.Bits() && n.Contains(sent.Addr()) })
+		client, ok := parseClientAddress(value)
+		return ok && slices.ContainsFunc(t.networks, func(n netip.Prefix) bool {
+			return n.Bits() <= client.Bits() && n.Contains(client.Addr())
+		})
 	case t.values == nil && t.patterns == nil:
 		return true
 	}
 	if t.match(value) {
 		return true
 	}
-	if t.spelling == verbatim {
+	if t.normalizer == verbatim {
 		return false
 	}
-	whole, trimmed := t.spelling.forms(value)
-	return t.alike.match(whole) || trimmed != whole && t.alike.match(trimmed)
+	whole, trimmed := t.normalizer.forms(value)
+	return t.normalized.match(whole) || trimmed != whole && t.normalized.match(trimmed)
 }
 
-// failing says what does not hold of a request, for people, or "".
-func (c condition) failing(p *Policy, req *Request) string {
+// whyNot describes the first test that req fails, or returns "".
+func (c condition) whyNot(p *Policy, req *Request) string {
 	for i := range c {
 		t := &c[i]
 		value := p.value(req, t.attribute)
@@ -182,26 +191,26 @@ func (c condition) failing(p *Policy, req *Request) string {
 		case value == "":
 			return t.attribute + " is absent"
 		case t.secret:
-			return t.attribute + " is another secret"
+			return t.attribute + " has a different secret value"
 		}
 		return fmt.Sprintf("%s is %s", t.attribute, quoted(value))
 	}
 	return ""
 }
 
-// Any is a list of conditions of which one must hold. The zero Any never holds.
+// Any matches a request if at least one of its conditions does. The zero Any never matches.
 type Any []Condition
 
-// ready makes conditions ready, each of which frees requests of some limit.
-func (a Any) ready(kinds map[string]Attribute) (all []condition) {
+// compile prepares the conditions for matching. They are all exempting.
+func (a Any) compile(attrs map[string]Attribute) (all []condition) {
 	for _, c := range a {
-		all = append(all, c.ready(kinds, true))
+		all = append(all, c.compile(attrs, true))
 	}
 	return all
 }
 
-// one returns the first of these that holds, or -1.
-func one(all []condition, p *Policy, req *Request) int {
+// firstMatch returns the index of the first condition that matches req, or -1.
+func firstMatch(all []condition, p *Policy, req *Request) int {
 	for i, c := range all {
 		if c.holds(p, req) {
 			return i
@@ -213,3 +222,6 @@ func one(all []condition, p *Policy, req *Request) int {
 func (c Condition) equal(d Condition) bool {
 	return maps.EqualFunc(c, d, func(a, b Test) bool { return a.Absent == b.Absent && slices.Equal(a.OneOf, b.OneOf) })
 }
+
+// Matches reports whether text matches pattern, in which "*" matches any text, as in a Condition.
+func Matches(pattern, text string) bool { return matches(pattern, text) }

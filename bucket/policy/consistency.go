@@ -2,24 +2,25 @@ package policy
 
 import "slices"
 
-// Consistency says who may decide the checks of a limit.
+// Consistency selects who may decide a limit's checks.
 type Consistency uint8
 
 const (
-	// Leased lets the owner of a key lend tokens to the nodes that are asked for it most, which then decide by
-	// themselves. What is lent has left the owner's bucket, so there is no more of it than with Direct, but what is
-	// lent and not spent is not there for others meanwhile.
+	// Leased lets a key's owner lease tokens to the nodes that check the key most, which then
+	// decide locally. Leased tokens have left the owner's bucket, so no more is admitted than with
+	// Direct. But unspent leased tokens are unavailable to other nodes.
 	Leased Consistency = iota
-	// Direct lends nothing: the owner of the key decides every check, which costs a round trip wherever else it is
-	// asked.
+	// Direct disables leases. The key's owner decides every check, which costs other nodes a round
+	// trip.
 	Direct
-	// Strict has each check decided by Redis, which all nodes ask: exact whatever becomes of nodes, for a round trip to Redis.
+	// Strict has Redis decide every check. It stays exact when nodes fail, and costs a round trip
+	// to Redis.
 	Strict
 )
 
 var consistencies = []string{"leased", "direct", "strict"}
 
-// String returns the word used in YAML, and "unknown" for a value that is none of the constants.
+// String returns the name used in YAML, or "unknown" for an invalid value.
 func (c Consistency) String() string {
 	if int(c) < len(consistencies) {
 		return consistencies[c]
@@ -27,36 +28,41 @@ func (c Consistency) String() string {
 	return "unknown"
 }
 
-// Leased says whether the buckets of a key may be lent. They are lent whole, so it is false if any limit is not Leased, or can't be lent:
-// a pacer, a sliding window, a first-hit one or a limit in flight. It does not allocate.
+// Leased reports whether the policy's keys can be leased. A lease covers all limits of a key, so
+// every limit must be Leased, and none may be a pacer, a sliding window, a first-hit window or a
+// concurrency limit. It does not allocate.
 func (p *Policy) Leased() bool {
-	return !slices.ContainsFunc(p.Limits, func(l Limit) bool { return l.Consistency != Leased || !l.Algorithm.Lends() || l.InFlight })
+	return !slices.ContainsFunc(p.Limits, func(l Limit) bool {
+		return l.Consistency != Leased || !l.Algorithm.Lends() || l.InFlight
+	})
 }
 
-// IsStrict says whether the policy's limits are Strict: all are, in shadow mode or not, or none is. It does not allocate.
+// IsStrict reports whether the policy's limits are Strict. Either all are, including shadow limits,
+// or none is. It does not allocate.
 func (p *Policy) IsStrict() bool { return len(p.Limits) > 0 && p.Limits[0].Consistency == Strict }
 
-// strictly says whether a policy, or one of its tiers and overrides, has limits that are strict, and such that are not.
-func (p *Policy) strictly() (some, others bool) {
-	look := func(limits []Limit) {
+// strictness reports whether the policy, including its tiers and overrides, has strict limits, and
+// whether it has other limits.
+func (p *Policy) strictness() (hasStrict, hasOther bool) {
+	scan := func(limits []Limit) {
 		for _, l := range limits {
-			some, others = some || l.Consistency == Strict, others || l.Consistency != Strict
+			hasStrict, hasOther = hasStrict || l.Consistency == Strict, hasOther || l.Consistency != Strict
 		}
 	}
-	look(p.Limits)
-	for _, of := range p.plans() {
-		for _, plan := range of.plans {
-			look(plan.Limits)
+	scan(p.Limits)
+	for _, group := range p.plans() {
+		for _, plan := range group.plans {
+			scan(plan.Limits)
 		}
 	}
-	return some, others
+	return hasStrict, hasOther
 }
 
-// wrongStrict says what is wrong with the consistency of the policy, or "".
-func (p *Policy) wrongStrict() string {
-	if some, others := p.strictly(); some && others {
-		return "consistency: some of its limits are strict and others are not: write it once, for the policy, or make two of it and decide the one " +
-			"with the other"
+// mixedStrictProblem returns a message if the policy mixes strict and other limits, or "".
+func (p *Policy) mixedStrictProblem() string {
+	if some, others := p.strictness(); some && others {
+		return "consistency: strict and non-strict limits cannot be mixed: set it once, on the policy, " +
+			"or split the policy in two and link them using with"
 	}
 	return ""
 }

@@ -10,73 +10,75 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Requests is the unit of a limit that does not name one: each request costs 1 of it, unless it says otherwise.
+// Requests is the default unit of a limit. A request costs 1 unless it specifies a cost.
 const Requests = "requests"
 
-// Weights multiply what a request costs, in one unit, by a weight that goes by the value of an attribute: a dear model consumes more
-// than a cheap one. The zero Weights multiply nothing.
+// Weights multiplies a request's cost in one unit by a factor that depends on an attribute, so that
+// an expensive model consumes more than a cheap one. The zero value applies no weights.
 type Weights struct {
-	// Unit is the unit that is weighed; "" is Requests.
+	// Unit is the weighted unit. "" means Requests.
 	Unit string
-	// By is the attribute. If it is absent, its value is "".
+	// By names the attribute that selects the weight. An absent attribute has the value "".
 	By string
-	// Weights are 1 to bucket.MaxTokens, by pattern of the value, in which each "*" stands for any text. Of several patterns that
-	// match the one with the most other characters counts.
+	// Weights maps patterns to weights, 1 to bucket.MaxTokens. A "*" matches any text. If several
+	// patterns match, the one with the most literal characters wins.
 	Weights map[string]int64
-	// Default is the weight where no pattern matches; 0 means 1.
+	// Default is the weight if no pattern matches. 0 means 1.
 	Default int64
 }
 
-// wrongWeights says what is wrong with the weights of the policy, or nothing.
-func (p *Policy) wrongWeights() (wrong []string) {
+// weightProblems describes everything that is wrong with p.Weights.
+func (p *Policy) weightProblems() (problems []string) {
 	w := &p.Weights
 	if w.By == "" {
 		if w.Unit != "" || len(w.Weights) > 0 || w.Default != 0 {
-			wrong = append(wrong, `cost: without "by" nothing is weighed: name an attribute, or leave it out`)
+			problems = append(problems, `cost: weights need "by": name an attribute, or remove the weights`)
 		}
-		return wrong
+		return problems
 	}
-	if text := wrongName(w.By); text != "" {
-		wrong = append(wrong, "cost: by: "+text)
+	if text := nameProblem(w.By); text != "" {
+		problems = append(problems, "cost: by: "+text)
 	}
 	if w.Unit == Price && p.priced {
-		return append(wrong, "cost: unit: a price follows from the prices, and has no weights: leave them out")
+		return append(problems, "cost: unit: the price is computed from prices and cannot be weighted: remove the weights")
 	}
-	least, unit := int64(-1), unitOf(w.Unit)
+	capacity, unit := int64(-1), unitOf(w.Unit)
 	for _, l := range p.Limits {
-		if l.counts() == unit && l.Validate() == nil && l.Burst > 0 && (least < 0 || l.Most() < least) {
-			least = l.Most()
+		if l.countedUnit() == unit && l.Validate() == nil && l.Burst > 0 && (capacity < 0 || l.Most() < capacity) {
+			capacity = l.Most()
 		}
 	}
 	if !p.counts(unit) {
-		wrong = append(wrong, fmt.Sprintf("cost: %s %s: want one that some limit has", noSuchUnit, quoted(unit)))
+		problems = append(problems,
+			fmt.Sprintf("cost: %s %s: name the unit of one of its limits", noSuchUnit, quoted(unit)))
 	}
-	check := func(of string, weight, from int64) {
+	check := func(what string, weight, lowest int64) {
 		switch {
-		case weight < from || weight > bucket.MaxTokens:
-			wrong = append(wrong, fmt.Sprintf("cost: %s is %d, want 1 to %d", of, weight, int64(bucket.MaxTokens)))
-		case least >= 0 && weight > least:
-			wrong = append(wrong, fmt.Sprintf("cost: %s is %d, more than the %d that a limit of unit %s ever admits at a time: "+
-				"lower it, or raise the limit", of, weight, least, quoted(unit)))
+		case weight < lowest || weight > bucket.MaxTokens:
+			problems = append(problems, fmt.Sprintf("cost: %s is %d, want 1 to %d", what, weight, int64(bucket.MaxTokens)))
+		case capacity >= 0 && weight > capacity:
+			problems = append(problems, fmt.Sprintf("cost: %s is %d, more than the %d that a limit of unit %s "+
+				"can admit at once: lower it, or raise the limit", what, weight, capacity, quoted(unit)))
 		}
 	}
 	for _, text := range slices.Sorted(maps.Keys(w.Weights)) {
 		if len(text) > MaxNameBytes {
-			wrong = append(wrong, fmt.Sprintf("cost: a pattern of %d bytes, want at most %d", len(text), MaxNameBytes))
+			problems = append(problems,
+				fmt.Sprintf("cost: a pattern of %d bytes, want at most %d", len(text), MaxNameBytes))
 		}
 		check("the weight of "+quoted(text), w.Weights[text], 1)
 	}
 	check("default", w.Default, 0)
-	return wrong
+	return problems
 }
 
-// counts says whether some limit of the policy counts a unit, also of a tier or an override.
+// counts reports whether any limit of the policy, its tiers or its overrides counts unit.
 func (p *Policy) counts(unit string) bool {
-	of := func(l Limit) bool { return l.counts() == unit }
-	found := slices.ContainsFunc(p.Limits, of)
+	countsUnit := func(l Limit) bool { return l.countedUnit() == unit }
+	found := slices.ContainsFunc(p.Limits, countsUnit)
 	for _, plans := range p.plans() {
 		for _, plan := range plans.plans {
-			found = found || slices.ContainsFunc(plan.Limits, of)
+			found = found || slices.ContainsFunc(plan.Limits, countsUnit)
 		}
 	}
 	return found
@@ -84,30 +86,32 @@ func (p *Policy) counts(unit string) bool {
 
 const noSuchUnit = "no limit of the policy counts unit"
 
-// weigher is Weights made ready.
+// weigher is a compiled Weights.
 type weigher struct {
-	unit, by string
-	patterns []pattern // the longest first
-	other    int64
-	spelling spelling
+	unit, by   string
+	patterns   []weightPattern // most specific first
+	fallback   int64
+	normalizer normalizer
 }
 
-type pattern struct {
-	text   string
-	alike  string // the text in the spelling, or ""
-	weight int64
+type weightPattern struct {
+	text       string
+	normalized string // text in normalized form, or ""
+	weight     int64
 }
 
-func newWeigher(w *Weights, kinds map[string]Attribute) *weigher {
+func newWeigher(w *Weights, attrs map[string]Attribute) *weigher {
 	if w.By == "" {
 		return nil
 	}
-	out := &weigher{unit: unitOf(w.Unit), by: w.By, other: max(w.Default, 1), spelling: spellingOf(w.By, kinds[w.By], false)}
-	for text, weight := range w.Weights {
-		out.patterns = append(out.patterns, pattern{text, out.spelling.pattern(text), weight})
+	out := &weigher{
+		unit: unitOf(w.Unit), by: w.By, fallback: max(w.Default, 1), normalizer: normalizerFor(w.By, attrs[w.By], false),
 	}
-	literal := func(p pattern) int { return len(p.text) - strings.Count(p.text, "*") }
-	slices.SortFunc(out.patterns, func(a, b pattern) int {
+	for text, weight := range w.Weights {
+		out.patterns = append(out.patterns, weightPattern{text, out.normalizer.pattern(text), weight})
+	}
+	literal := func(p weightPattern) int { return len(p.text) - strings.Count(p.text, "*") }
+	slices.SortFunc(out.patterns, func(a, b weightPattern) int {
 		if d := literal(b) - literal(a); d != 0 {
 			return d
 		}
@@ -117,16 +121,17 @@ func newWeigher(w *Weights, kinds map[string]Attribute) *weigher {
 }
 
 func (w *weigher) weight(value string) int64 {
-	whole, trimmed := w.spelling.forms(value)
+	whole, trimmed := w.normalizer.forms(value)
 	for _, p := range w.patterns {
-		if matches(p.text, value) || p.alike != "" && (matches(p.alike, whole) || matches(p.alike, trimmed)) {
+		if matches(p.text, value) ||
+			p.normalized != "" && (matches(p.normalized, whole) || matches(p.normalized, trimmed)) {
 			return p.weight
 		}
 	}
-	return w.other
+	return w.fallback
 }
 
-// matches says whether a text is of a pattern.
+// matches reports whether text matches pattern, in which "*" matches any text.
 func matches(pattern, text string) bool {
 	first, rest, found := strings.Cut(pattern, "*")
 	if !found {
@@ -153,51 +158,55 @@ func unitOf(unit string) string {
 	return unit
 }
 
-// Costs returns what a request costs the limits of the policy: each has the cost of every limit if they differ, and is else nil, and
-// cost is the largest. A unit that the request does not bring costs 0, but that of requests, of which there is 1; and so does a limit
-// whose condition does not hold. One that is unlimited costs nothing. The policy is one of a Set.
+// Costs returns what a request costs the policy's limits. If the limits can have different costs,
+// each has one per limit and cost is the largest; otherwise each is nil. A unit that the request
+// omits costs 0, except for Requests, which costs 1. The cost is also 0 for a limit whose condition
+// does not match, and for an unlimited policy. p must belong to a Set.
 //
-// The error wraps ErrInvalid and says what to do: if a cost is out of range, also when it is weighed, if Costs says that there are no
-// requests, or if Cost and Costs differ. It wraps ErrMismatch as well if Costs has a unit that no policy of the set knows, or if the
-// request has only a Cost, above 1, and no limit counts requests: no limit of the policy that it names and of those that are decided with
-// that, or no limit of the set if it names none.
+// The error wraps ErrInvalid if a cost is out of range before or after weighting, if Costs sets
+// requests to 0, or if Cost and Costs disagree. It also wraps ErrMismatch if Costs has a unit that
+// the set does not know, or if the request has only a Cost above 1 and no limit counts requests.
+// That check covers the named policy and those linked by With, or the whole set if the request
+// names no policy.
 func (p *Policy) Costs(req *Request) (cost int64, each []int64, err error) {
 	if err := p.checkCosts(req); err != nil || len(p.Limits) == 0 {
 		return 0, nil, err
 	}
-	if len(p.units) == 1 && p.applies == nil && p.lacks == nil {
+	if len(p.units) == 1 && p.limitConditions == nil && p.lacks == nil {
 		cost, err = p.costIn(p.units[0], req)
 		return cost, nil, err
 	}
 	each = make([]int64, len(p.Limits))
 	for i, l := range p.Limits {
-		if p.Lacks(i) || p.applies != nil && !p.applies[i].holds(p, req) {
+		if p.Lacks(i) || p.limitConditions != nil && !p.limitConditions[i].holds(p, req) {
 			continue
 		}
-		if each[i], err = p.costIn(l.counts(), req); err != nil {
+		if each[i], err = p.costIn(l.countedUnit(), req); err != nil {
 			return 0, nil, err
 		}
 	}
 	return slices.Max(each), each, nil
 }
 
-// IsConditional says whether some limit of the policy has a condition. The policy is one of a Set.
-func (p *Policy) IsConditional() bool { return p.applies != nil }
+// IsConditional reports whether any limit of the policy has a condition. p must belong to a Set.
+func (p *Policy) IsConditional() bool { return p.limitConditions != nil }
 
-// Applies says whether any limit of the policy has to do with a request, by its condition. The policy is one of a Set.
+// Applies reports whether the request matches the condition of at least one limit. A limit without
+// a condition matches every request. p must belong to a Set.
 func (p *Policy) Applies(req *Request) bool {
-	for i, c := range p.applies {
+	for i, c := range p.limitConditions {
 		if !p.Lacks(i) && c.holds(p, req) {
 			return true
 		}
 	}
-	return p.applies == nil
+	return p.limitConditions == nil
 }
 
-// Plain says whether a request that brings no costs by unit costs each limit what its Cost says. The policy is one of a Set.
+// Plain reports whether a request without Costs costs every limit exactly its Cost. p must belong
+// to a Set.
 func (p *Policy) Plain() bool { return p.plain }
 
-// costIn is what a request costs in a unit.
+// costIn returns the request's weighted cost in unit.
 func (p *Policy) costIn(unit string, req *Request) (cost int64, err error) {
 	switch unit {
 	case Requests:
@@ -217,26 +226,26 @@ func (p *Policy) costIn(unit string, req *Request) (cost int64, err error) {
 		weight := w.weight(by)
 		hi, lo := bits.Mul64(uint64(cost), uint64(weight))
 		if hi != 0 || lo > bucket.MaxTokens {
-			return 0, fmt.Errorf("%w: %d of unit %s, each weighed as %d by %s %s, is above %d (2^53)",
-				ErrInvalid, cost, unit, weight, w.by, p.shown(w.by, by), int64(bucket.MaxTokens))
+			return 0, fmt.Errorf("%w: %d of unit %s, weighted by %d for %s %s, exceeds %d (2^53)",
+				ErrInvalid, cost, unit, weight, w.by, p.display(w.by, by), int64(bucket.MaxTokens))
 		}
 		cost = int64(lo)
 	}
 	return cost, nil
 }
 
-// checkCosts says what is wrong with the costs that a request brings.
+// checkCosts validates the request's Cost, Costs and billing day.
 func (p *Policy) checkCosts(req *Request) error {
 	if err := checkCost("cost", req.Cost); err != nil {
 		return err
 	}
-	if req.Cost <= 1 && p.arePlain(req.Costs) { // nearly always
+	if req.Cost <= 1 && p.arePlain(req.Costs) { // fast path
 		return p.checkBillingDay(req)
 	}
 	if _, given := req.Costs[Price]; given && p.pricer != nil {
-		return givenPrice(p.pricer.units)
+		return explicitPriceError(p.pricer.units)
 	}
-	if err := checkUnits("costs: ", req.Costs, p.known); err != nil {
+	if err := checkUnits("costs: ", req.Costs, p.knownUnits); err != nil {
 		return err
 	}
 	if err := checkRequests(req); err != nil {
@@ -248,11 +257,12 @@ func (p *Policy) checkCosts(req *Request) error {
 	return p.checkCounted(req)
 }
 
-// arePlain reports whether all costs are in range and in known units other than requests and the price. It looks up the first few known units, which is
-// faster than ranging over a map. If it returns false, the costs may still be valid.
+// arePlain reports whether all costs are in range and in known units other than requests and the
+// price. It looks up the first few known units, which is faster than ranging over a map. If it
+// returns false, the costs may still be valid.
 func (p *Policy) arePlain(costs map[string]int64) bool {
 	left := len(costs)
-	for _, unit := range p.known[:min(len(p.known), 8)] {
+	for _, unit := range p.knownUnits[:min(len(p.knownUnits), 8)] {
 		if left == 0 {
 			break
 		}
@@ -263,7 +273,8 @@ func (p *Policy) arePlain(costs map[string]int64) bool {
 	return left == 0
 }
 
-// checkUnits says what is wrong with the first of some costs, by the name of its unit: a message must not vary.
+// checkUnits validates costs by unit. It reports the alphabetically first invalid unit, so that the
+// message is deterministic.
 func checkUnits(what string, costs map[string]int64, known []string) (err error) {
 	first := ""
 	for unit, cost := range costs {
@@ -280,14 +291,16 @@ func checkUnits(what string, costs map[string]int64, known []string) (err error)
 	return err
 }
 
-// checkCounted refuses a cost in requests if all limits count other units. It would take nothing, so the request would never be denied. A cost
-// of 1 is accepted, since every request has it, and so is one beside costs in other units.
+// checkCounted rejects a cost in requests if all limits count other units. Such a request would
+// consume nothing and never be denied. A cost of 1 is accepted, since every request has it, and so
+// is a cost that comes with costs in other units.
 func (p *Policy) checkCounted(req *Request) error {
 	cost := max(req.Cost, req.Costs[Requests])
-	if cost <= 1 || len(req.Costs) > 1 || len(req.Costs) == 1 && req.Costs[Requests] == 0 || slices.Contains(p.units, Requests) {
+	if cost <= 1 || len(req.Costs) > 1 || len(req.Costs) == 1 && req.Costs[Requests] == 0 ||
+		slices.Contains(p.units, Requests) {
 		return nil
 	}
-	units := p.counted[req.Policy]
+	units := p.countedUnits[req.Policy]
 	if len(units) == 0 || slices.Contains(units, Requests) {
 		return nil
 	}
@@ -303,15 +316,16 @@ func (p *Policy) checkCounted(req *Request) error {
 		ErrInvalid, cost, who, strings.Join(units, " and "), costsWanted, strings.Join(each, " or "))}
 }
 
-// checkRequests says what is wrong with how many requests a request says that it is.
+// checkRequests checks that Costs[Requests], if set, is not 0 and agrees with Cost.
 func checkRequests(req *Request) error {
 	cost, given := req.Costs[Requests]
 	switch {
 	case !given:
 	case cost == 0:
-		return fmt.Errorf("%w: costs: requests is 0, want 1 or more: to take nothing, check only", ErrInvalid)
+		return fmt.Errorf("%w: costs: requests is 0, want 1 or more: to consume nothing, send a check-only request",
+			ErrInvalid)
 	case req.Cost != 0 && req.Cost != cost:
-		return fmt.Errorf("%w: cost is %d but costs says %d: give one of them", ErrInvalid, req.Cost, cost)
+		return fmt.Errorf("%w: cost is %d but costs has %d: set only one of them", ErrInvalid, req.Cost, cost)
 	}
 	return nil
 }
@@ -319,7 +333,51 @@ func checkRequests(req *Request) error {
 func unknownUnit(unit string, known []string) error {
 	all := append([]string{Requests}, known...)
 	if near := nearest(unit, all); len(near) > 0 {
-		return mismatch{fmt.Errorf("%w: %s%s: did you mean %s?", ErrInvalid, noSuchCost, quoted(unit), strings.Join(near, " or "))}
+		return mismatch{fmt.Errorf("%w: %s%s: did you mean %s?",
+			ErrInvalid, noSuchCost, quoted(unit), strings.Join(near, " or "))}
 	}
 	return mismatch{fmt.Errorf("%w: %s%s, want %s", ErrInvalid, noSuchCost, quoted(unit), listed(all))}
+}
+
+// Tokens returns the cost of a request with an inline limit: Cost, or Costs["requests"], or 1 if
+// neither is set. The result is 1 to bucket.MaxTokens. The error wraps ErrInvalid if a cost is out
+// of range, if Costs has another unit or sets requests to 0, or if Cost and Costs disagree.
+func (r *Request) Tokens() (int64, error) {
+	if r.Costs == nil && 0 <= r.Cost && r.Cost <= bucket.MaxTokens { // fast path, small enough to inline
+		return max(r.Cost, 1), nil
+	}
+	return r.tokens()
+}
+
+func (r *Request) tokens() (int64, error) {
+	for unit := range r.Costs {
+		if unit != Requests {
+			return 0, unknownUnit(firstUnknownUnit(r.Costs), nil)
+		}
+	}
+	if err := checkCost("cost", r.Cost); err != nil {
+		return 0, err
+	}
+	cost, given := r.Costs[Requests]
+	if !given {
+		return max(r.Cost, 1), nil
+	}
+	if err := checkCost("costs: requests", cost); err != nil {
+		return 0, err
+	}
+	return cost, checkRequests(r)
+}
+
+func checkCost(field string, cost int64) error {
+	if cost < 0 || cost > bucket.MaxTokens {
+		return fmt.Errorf("%w: %s is %d, want 1 to %d (2^53)", ErrInvalid, field, cost, int64(bucket.MaxTokens))
+	}
+	return nil
+}
+
+// firstUnknownUnit returns the alphabetically first unit other than Requests, so that messages are
+// deterministic.
+func firstUnknownUnit(costs map[string]int64) string {
+	units := slices.Sorted(maps.Keys(costs))
+	return slices.DeleteFunc(units, func(unit string) bool { return unit == Requests })[0]
 }

@@ -63,7 +63,7 @@ func TestCosts(t *testing.T) {
 		{"llm", policy.Request{Costs: costs{"seconds": 1}}, 0, nil,
 			`costs: no limit counts unit "seconds", want "requests", "images", "input_tokens", "output_tokens"`},
 		{"llm", policy.Request{Costs: costs{"requests": 0}}, 0, nil, "costs: requests is 0, want 1 or more"},
-		{"llm", policy.Request{Cost: 2, Costs: costs{"requests": 1}}, 0, nil, "cost is 2 but costs says 1: give one of them"},
+		{"llm", policy.Request{Cost: 2, Costs: costs{"requests": 1}}, 0, nil, "cost is 2 but costs has 1: set only one of them"},
 		{"llm", policy.Request{Cost: -1}, 0, nil, "cost is -1"},
 		{"spend", policy.Request{}, 0, nil, ""},
 		{"spend", policy.Request{Attributes: model("large-1"), Costs: costs{"output_tokens": 7}}, 140, nil, ""},
@@ -73,8 +73,8 @@ func TestCosts(t *testing.T) {
 		{"spend", policy.Request{Costs: costs{"output_tokens": 7}}, 35, nil, ""},
 		{"spend", policy.Request{Attributes: model("large-2"), Costs: costs{"output_tokens": most / 30}}, most / 30 * 30, nil, ""},
 		{"spend", policy.Request{Attributes: model("large-2"), Costs: costs{"output_tokens": most/30 + 1}}, 0, nil,
-			`300239975158034 of unit output_tokens, each weighed as 30 by model "large-2", is above 9007199254740992 (2^53)`},
-		{"spend", policy.Request{Attributes: model("large-2"), Costs: costs{"output_tokens": most}}, 0, nil, "is above"},
+			`300239975158034 of unit output_tokens, weighted by 30 for model "large-2", exceeds 9007199254740992 (2^53)`},
+		{"spend", policy.Request{Attributes: model("large-2"), Costs: costs{"output_tokens": most}}, 0, nil, "exceeds"},
 		{"dear", policy.Request{}, 1, nil, ""},
 		{"dear", policy.Request{Cost: 4, Attributes: map[string]string{"route": "/search"}}, 40, nil, ""},
 		{"dear", policy.Request{Attributes: map[string]string{"route": "/search/x"}}, 1, nil, ""},
@@ -93,11 +93,11 @@ func TestCosts(t *testing.T) {
 	}
 }
 
-// TestCostsRefuses gives what is wrong with units and weights in a file, and what is said about it.
-func TestCostsRefuses(t *testing.T) {
+// TestInvalidWeights gives what is wrong with units and weights in a file, and what is said about it.
+func TestInvalidWeights(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
-		{"units: [requests, requests]\npolicies: {}", `units: "requests" is there twice: leave one out`},
-		{"units: requests\npolicies: {}", `units: a single value here: want a list of units, such as [requests, input_tokens]`},
+		{"units: [requests, requests]\npolicies: {}", `units: "requests" appears twice: remove one`},
+		{"units: requests\npolicies: {}", `units: found a single value: want a list of units, such as [requests, input_tokens]`},
 		{"units: [a b]\npolicies: {}", `units: "a b" has " " at byte 2`},
 		{"units: [input_tokens]\npolicies: {a: {key: [], limits: [{unit: input_token, rate: 1/s}]}}",
 			`limit 1: unknown unit "input_token": did you mean "input_tokens"?`},
@@ -109,12 +109,12 @@ func TestCostsRefuses(t *testing.T) {
 			`cost: weights: "y": 0, want a whole number above zero`},
 		{"policies: {a: {key: [], cost: {by: x, weights: {y: 1.5}}, limits: [{rate: 1/s}]}}", `want a whole number`},
 		{"policies: {a: {key: [], cost: {by: x, weights: {y: 6}}, limits: [{rate: 5/s}, {rate: 9/min}]}}",
-			`cost: the weight of "y" is 6, more than the 5 that a limit of unit "requests" ever admits at a time: lower it`},
+			`cost: the weight of "y" is 6, more than the 5 that a limit of unit "requests" can admit at once: lower it`},
 		{"policies: {a: {key: [], cost: {by: x, weights: {y: 2}, default: 6}, limits: [{rate: 5/s}]}}", `cost: default is 6, more than the 5`},
 		{"units: [t]\npolicies: {a: {key: [], cost: {unit: t, by: x, weights: {y: 2}}, limits: [{rate: 5/s}]}}",
-			`cost: no limit of the policy counts unit "t": want one that some limit has`},
+			`cost: no limit of the policy counts unit "t": name the unit of one of its limits`},
 		{"units: [t]\npolicies: {a: {key: [], sample: 10%, limits: [{rate: 50/s}, {unit: t, rate: 50/s}]}}",
-			`sample: one check in 10, but requests cost several units, are weighed, or limits have conditions or are in shadow mode: leave the sample out`},
+			`sample: one check in 10, but the limits count different units, are weighted, have conditions or are in shadow mode: remove sample`},
 	} {
 		_, err := policy.Parse("limits.yaml", []byte("version: 1\n"+c.text+"\n"))
 		if err == nil || !strings.Contains(err.Error(), c.want) {
@@ -123,15 +123,15 @@ func TestCostsRefuses(t *testing.T) {
 	}
 	_, err := policy.NewSet(policy.Policy{Name: "a", Limits: []policy.Limit{{Unit: "a b", Limit: bucket.Limit{Burst: 1}}},
 		Weights: policy.Weights{Unit: "x", Weights: map[string]int64{"y": 2}}})
-	for _, want := range []string{`limit 1: unit: "a b" has " "`, `cost: without "by" nothing is weighed`} {
+	for _, want := range []string{`limit 1: unit: "a b" has " "`, `cost: weights need "by"`} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
 }
 
-// TestCostForNothing: a cost in requests is refused where no limit counts them, and the text says what to write.
-func TestCostForNothing(t *testing.T) {
+// TestCostInUncountedUnit: a cost in requests is refused where no limit counts them, and the text says what to write.
+func TestCostInUncountedUnit(t *testing.T) {
 	set, err := policy.Parse("limits.yaml", []byte(`version: 1
 units: [in, out]
 policies:

@@ -2,23 +2,24 @@ package policy
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// ParseCount reads a whole number of tokens, 0 to bucket.MaxTokens: digits, with "_" between them where it helps the
-// eye, and an optional k (thousand) or M (million) at the end: "10_000", "10k", "1M". Signs, fractions, exponents and
-// leading zeros are refused. Every error wraps bucket.ErrInvalidLimit, says at which byte the text goes wrong, counted
-// from 1, and what is wanted there.
-func ParseCount(text string) (int64, error) { return counter(parseCount).read(text) }
+// ParseCount parses a whole number of tokens, 0 to bucket.MaxTokens. Digits may be separated by "_"
+// and followed by k (thousand) or M (million): "10_000", "10k", "1M". Signs, fractions, exponents
+// and leading zeros are rejected. The error wraps bucket.ErrInvalidLimit, and gives the 1-based
+// byte position and what was expected there.
+func ParseCount(text string) (int64, error) { return countParser(parseCount).parse(text) }
 
-// counter reads how much a limit admits, in what its buckets count.
-type counter func(text string) (int64, *misread)
+// A countParser parses a limit's amount: a number of tokens, or money in billionths.
+type countParser func(text string) (int64, *syntaxError)
 
-// read returns the error of a count, if there is one, as ParseCount does.
-func (c counter) read(text string) (int64, error) {
+// parse calls c and converts its error to the form that ParseCount returns.
+func (c countParser) parse(text string) (int64, error) {
 	n, bad := c(text)
 	if bad != nil {
 		return 0, &numberError{"count", text, bad.at, bad.want}
@@ -26,15 +27,15 @@ func (c counter) read(text string) (int64, error) {
 	return n, nil
 }
 
-// misread is what is wrong with a number: at which byte of the text, counted from 1, and what is wanted instead.
-type misread struct {
+// syntaxError is the 1-based byte position of a mistake in a number, and what was expected there.
+type syntaxError struct {
 	at   int
 	want string
 }
 
-func parseCount(text string) (int64, *misread) {
+func parseCount(text string) (int64, *syntaxError) {
 	const wantWhole = `want a whole number, such as "10", "10_000", "10k" or "1M"`
-	tooLarge := &misread{1, fmt.Sprintf("want at most %d (2^53)", int64(bucket.MaxTokens))}
+	tooLarge := &syntaxError{1, fmt.Sprintf("want at most %d (2^53)", int64(bucket.MaxTokens))}
 	digits := text
 	scale := int64(1)
 	if rest, ok := strings.CutSuffix(text, "k"); ok {
@@ -43,7 +44,7 @@ func parseCount(text string) (int64, *misread) {
 		digits, scale = rest, 1_000_000
 	}
 	if digits == "" {
-		return 0, &misread{1, wantWhole}
+		return 0, &syntaxError{1, wantWhole}
 	}
 	n := int64(0)
 	over := false
@@ -51,33 +52,33 @@ func parseCount(text string) (int64, *misread) {
 		c := digits[i]
 		switch {
 		case c == '-' && i == 0:
-			return 0, &misread{1, "want a number of at least 0"}
+			return 0, &syntaxError{1, "want a number of at least 0"}
 		case c == '_' && i > 0 && i < len(digits)-1 && digits[i-1] != '_':
 		case c < '0' || c > '9':
-			if marks := wrongMarks(digits); marks != "" && scale == 1 {
-				return 0, &misread{i + 1, marks}
+			if marks := separatorHint(digits); marks != "" && scale == 1 {
+				return 0, &syntaxError{i + 1, marks}
 			}
-			return 0, &misread{i + 1, wantWhole}
+			return 0, &syntaxError{i + 1, wantWhole}
 		case over || n > bucket.MaxTokens/10:
-			over = true // read on: a wrong character later is the better complaint
+			over = true // keep scanning: an invalid character is the more useful error
 		default:
 			n = n*10 + int64(c-'0')
 		}
 	}
 	switch {
 	case len(digits) > 1 && digits[0] == '0':
-		return 0, &misread{1, "want a number without leading zeros"} // YAML reads 010 as eight
+		return 0, &syntaxError{1, "want a number without leading zeros"} // YAML reads 010 as eight
 	case over || n > bucket.MaxTokens/scale:
 		return 0, tooLarge
 	}
 	return n * scale, nil
 }
 
-// numberError is the error of a rate or count.
+// numberError is the error for an invalid rate, count, quota, price or duration.
 type numberError struct {
-	what string // "rate" or "count"
+	what string // such as "rate" or "count"
 	text string
-	at   int // byte of text, counted from 1
+	at   int // 1-based byte position in text
 	want string
 }
 
@@ -87,11 +88,44 @@ func (e *numberError) Error() string {
 
 func (e *numberError) Unwrap() error { return bucket.ErrInvalidLimit }
 
-// quoted quotes text that came from outside for a message, and keeps the message short.
+// quoted quotes untrusted text for a message, and truncates it if it is long.
 func quoted(text string) string {
-	const most = 64
-	if len(text) > most {
-		return strconv.Quote(text[:most]) + "..."
+	const maxBytes = 64
+	if len(text) > maxBytes {
+		return strconv.Quote(text[:maxBytes]) + "..."
 	}
 	return strconv.Quote(text)
+}
+
+// groupedDigits matches a number with thousands separators: 1.000, 12,500,000, 1'000 or 1 000.
+var groupedDigits = regexp.MustCompile(`^[1-9][0-9]{0,2}(?:([.,'’ \x{a0}\x{202f}])[0-9]{3})+$`)
+
+// interpretations returns the possible values of a number with thousands separators. There are two
+// if the separator is a decimal point in some locales, and none if count is not such a number.
+func interpretations(count string) (all []string) {
+	match := groupedDigits.FindStringSubmatch(count)
+	if match == nil {
+		return nil
+	}
+	mark := match[1]
+	parts := strings.Split(count, mark)
+	if whole := strings.Join(parts, ""); strings.Trim(whole, "0123456789") == "" {
+		all = append(all, whole)
+	}
+	if all != nil && len(parts) == 2 && (mark == "." || mark == ",") {
+		all = append(all, strings.TrimRight(strings.TrimRight(parts[0]+"."+parts[1], "0"), "."))
+	}
+	return all
+}
+
+// separatorHint suggests how to rewrite a number with thousands separators. It returns "" for other
+// text.
+func separatorHint(count string) string {
+	switch all := interpretations(count); len(all) {
+	case 1:
+		return "want a whole number without separators: write " + all[0]
+	case 2:
+		return "this could mean " + all[0] + " or " + all[1] + ": write the one you mean"
+	}
+	return ""
 }

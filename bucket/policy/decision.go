@@ -1,59 +1,70 @@
 package policy
 
 import (
+	"context"
 	"math"
 	"math/bits"
 	"time"
 )
 
-// Decision is the whole answer to a Request: what the limits said, which of them spoke, and who decided.
+// A Decision is the answer to a Request: the verdict, the state of the limit that determined it,
+// and who decided.
 type Decision struct {
-	// Allowed says whether the request may go on. A denial took nothing.
+	// Allowed reports whether the request may proceed. A denied request consumes nothing.
 	Allowed bool
-	// Degraded says that a failure rule decided, because whoever should have decided could not be asked. It is also set
-	// if there was no memory for the ID of an admitted request, so that a repetition is charged again.
+	// Degraded reports that a fallback decided, because the owner or Redis was unreachable. It is
+	// also set if there was no memory to record an admitted request's ID, so that a retry is
+	// charged again.
 	Degraded bool
-	// Overage says that a quota admitted the request beyond its amount, as its overage allows.
+	// Overage reports that the request was admitted from a quota's overage.
 	Overage bool
-	// ShadowDenied says that a limit in shadow mode would have denied.
+	// ShadowDenied reports that a limit in shadow mode would have denied the request.
 	ShadowDenied bool
-	// Never says that no wait can help: the cost is above the burst, or the bucket does not refill.
+	// Never reports that waiting cannot help: the cost exceeds the burst, or the bucket does not
+	// refill.
 	Never bool
 	// Refills reports that the limit regains its tokens one by one, Limit of them per Window, as a
 	// token bucket and a pacer do. See MoreAfter.
 	Refills bool `json:",omitzero"`
-	// DecidedBy says what decided.
+	// DecidedBy identifies what made the decision.
 	DecidedBy DecidedBy
-	// Refusal says why a queue, a protected backend or a breaker has denied the request.
+	// Refusal is the reason if a queue, backend protection or a breaker denied the request.
 	Refusal Refusal `json:",omitzero"`
-	// Denial is the ID by which a node explains a denial later. It is zero if the request was allowed, or if the node keeps no denials.
+	// Denial is the ID under which a node can explain the denial later. It is zero if the request
+	// was allowed, or if the node does not record denials.
 	Denial DenialID `json:",omitzero"`
-	// Policy and LimitName name the limit whose numbers follow: the one that denied, else the one nearest to denying.
+	// Policy and LimitName identify the limit that the following fields describe: the one that
+	// denied, or else the one closest to denying.
 	Policy, LimitName string
-	// Unit is what that limit counts: Requests, or another unit of the policy; "" if no limit spoke.
+	// Unit is the unit that the limit counts, such as Requests. It is "" if no limit applied.
 	Unit string
-	// Limit is what that limit admits at one instant when nothing was taken, in tokens: its burst; of a quota, with its overage; of
-	// a pacer, how many requests of cost 1 may go or wait.
+	// Limit is the capacity in tokens: the burst, or a quota including its overage. For a pacer it
+	// is the number of requests of cost 1 that may proceed or wait.
 	Limit int64
-	// Remaining is what is left of it, in whole tokens. If DecidedBy is Lease or DenyLease the numbers are an estimate:
-	// the owner's last word, what has arrived since, and what is left at this node; if Sample, those of a moment ago; if
-	// Timeout, 0 if denied, else the whole burst, for nobody took anything.
+	// Remaining is the number of whole tokens left. Its accuracy depends on DecidedBy:
+	//   - Lease, DenyLease: an estimate from the owner's last report, the refill since, and this
+	//     node's leased tokens.
+	//   - Sample: the value from the last decided check.
+	//   - Timeout: 0 if denied, or else the full burst, because nothing was consumed.
 	Remaining int64
-	// Window is the length of its window, of a month 31 days and of a year 366. Of a token bucket it is the time in which an empty
-	// one becomes full, rounded up; 0 if it does not refill.
+	// Window is the length of the limit's window, counting a month as 31 days and a year as 366.
+	// For a token bucket it is the time to refill from empty, rounded up, or 0 if it does not
+	// refill.
 	Window time.Duration
-	// RetryAfter is how long until the same request fits if nobody else takes; 0 if Never. Of a leased key it is when to ask again,
-	// and no promise. If allowed, it is how long the request has to wait before it goes: 0 but for pacers.
+	// RetryAfter is the time until the same request would be admitted if nothing else is consumed,
+	// or 0 if Never is set. For a leased key it is only a hint. If the request is allowed, it is
+	// the delay before the request may proceed, which is 0 except for pacers.
 	RetryAfter time.Duration
-	// ResetAfter is how long until nothing counts as taken any more if nobody takes.
+	// ResetAfter is the time until the limit is full again if nothing else is consumed.
 	ResetAfter time.Duration
-	// Waited is how long the request has waited before this answer.
+	// Waited is how long the request was queued before this decision.
 	Waited time.Duration `json:",omitzero"`
-	// Node is the stable id of the node that decided; if DecidedBy is Sample, of the one that decided the check before.
+	// Node is the stable ID of the node that decided. If DecidedBy is Sample, it is the node of the
+	// last decided check.
 	Node string
 }
 
-// Wait is how long an admitted request has to wait before it goes, for a limit of the policy that is a pacer; else 0.
+// Wait returns how long a pacer requires an admitted request to wait before it proceeds, or 0.
 func (d *Decision) Wait() time.Duration {
 	if !d.Allowed {
 		return 0
@@ -61,9 +72,9 @@ func (d *Decision) Wait() time.Duration {
 	return d.RetryAfter
 }
 
-// MoreAfter returns how long until Remaining rises if nobody takes, or 0 if it never does. For a
-// limit that Refills, that is the arrival of the next token. For others it is ResetAfter, which is
-// an upper bound for a sliding window.
+// MoreAfter returns the time until Remaining rises if nothing is consumed, or 0 if it never does.
+// For a limit that Refills, that is the arrival of the next token. For others it is ResetAfter,
+// which is an upper bound for a sliding window.
 func (d *Decision) MoreAfter() time.Duration {
 	later := d.Limit - d.Remaining - 1 // tokens that arrive after the next one
 	if !d.Refills || later <= 0 || d.Remaining < 0 || d.Window <= 0 || d.Window == math.MaxInt64 {
@@ -78,41 +89,62 @@ func (d *Decision) MoreAfter() time.Duration {
 	return min(d.ResetAfter, max(1, d.Window/time.Duration(d.Limit)))
 }
 
-// Result is one answer of a batch: a decision, or the error of that item alone.
+// A Result is the outcome of one request in a batch: a decision or an error.
 type Result struct {
 	Decision Decision
 	Err      error
 }
 
-// DecidedBy says what made a decision. The numbers are those of the wire.
+// DecidedBy identifies what made a decision. The values are part of the wire format.
 type DecidedBy uint8
 
 const (
-	Unknown       DecidedBy = iota // nothing: the zero Decision
-	Owner                          // the owner of the key
-	Lease                          // tokens lent by the owner, where the check was made
-	DenyLease                      // the owner's word that the bucket is empty for a while, where the check was made
+	Unknown       DecidedBy = iota // the zero Decision
+	Owner                          // the key's owner
+	Lease                          // the receiving node, with leased tokens
+	DenyLease                      // the receiving node, because the owner declared the bucket empty for a while
 	Redis                          // Redis, for a strict limit
-	Local                          // this node's own share, as its failure rule says
-	Timeout                        // a failure rule that needs no bucket: always allow, or always deny
-	Exempt                         // a rule that exempts the request from limits, or a policy that does not limit it
+	Local                          // the fallback to this node's local share
+	Timeout                        // a fallback that fails open or closed
+	Exempt                         // an exemption, or an unlimited policy
 	NoPolicy                       // no policy matched
 	Shadow                         // a limit in shadow mode, which never denies
-	Sample                         // the verdict on this key a moment ago, for a policy that decides one check in so many
-	MissingKey                     // a policy that denies requests which lack a part of its key
-	InvalidAPIKey                  // the API key that the request has, or lacks
-	Breaker                        // the breaker of a policy, which somebody has opened
+	Sample                         // the key's most recent verdict, for a sampled policy
+	MissingKey                     // a policy that denies requests with an incomplete key
+	InvalidAPIKey                  // an invalid or missing API key
+	Breaker                        // a policy's circuit breaker, opened manually
 )
 
-var decidedBy = [...]string{
+var decidedByNames = [...]string{
 	"unknown", "owner", "lease", "deny_lease", "redis", "local", "timeout", "exempt", "no_policy", "shadow",
 	"sample", "missing_key", "invalid_api_key", "breaker",
 }
 
-// String returns the name used in JSON. Metrics have words of their own (node/metrics).
+// String returns the name used in JSON. Metrics use different names: see node/metrics.
 func (d DecidedBy) String() string {
-	if int(d) < len(decidedBy) {
-		return decidedBy[d]
+	if int(d) < len(decidedByNames) {
+		return decidedByNames[d]
 	}
-	return decidedBy[Unknown]
+	return decidedByNames[Unknown]
+}
+
+// maxTurnMargin bounds the time that is kept between a pacer's turn and the caller's deadline.
+const maxTurnMargin = 50 * time.Millisecond
+
+// DenyIfLate turns an admission into a denial with WaitTooLong if a pacer's turn would come too late
+// for the deadline of ctx, and reports whether it did. A turn is too late in the last tenth of the
+// remaining time, or the last 50 ms if that is less, because the request needs time to be served.
+//
+// It is for callers that sleep for Wait themselves. They should then refund the check or cancel the
+// reservation, so that another request gets the turn. now is time.Now, and is called only if there is a wait.
+func (d *Decision) DenyIfLate(ctx context.Context, now func() time.Time) bool {
+	if d.Wait() <= 0 {
+		return false
+	}
+	deadline, ok := ctx.Deadline()
+	if left := deadline.Sub(now()); !ok || d.Wait() <= left-min(left/10, maxTurnMargin) {
+		return false
+	}
+	d.Allowed, d.Refusal, d.Remaining = false, WaitTooLong, 0
+	return true
 }

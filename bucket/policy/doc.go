@@ -1,5 +1,5 @@
-// Package policy is the language of limits: it reads policies from YAML, says all that is wrong with them at once, and
-// turns a request into the key of the buckets that it draws on.
+// Package policy defines Drossel's policy language. It parses and validates policies, selects the
+// ones that apply to a request, and builds the key of the request's buckets.
 //
 //	version: 1
 //	attributes: {ip: {ipv4: 32, ipv6: 64}}
@@ -7,39 +7,51 @@
 //	policies:
 //	  anonymous: {when: {user: absent}, key: [ip], limits: [{rate: 30/min}]}
 //	  api:
-//	    when: {user: present, route: "/v1/*"} # which requests it is for that name no policy
+//	    when: {user: present, route: "/v1/*"} # matches requests that name no policy
 //	    key: [user]
 //	    limits: [{rate: 20/s, burst: 40}, {rate: 10_000/h}]
 //	    tiers: {gold: {limits: [{rate: 200/s}]}, staff: {unlimited: true}}
 //	  payments:
 //	    key: [user]
-//	    consistency: direct # every check is decided by the owner of its key
-//	    on_unreachable: deny # and none if that can't be asked
-//	    on_owner_loss: empty # nor twice because it was lost
+//	    consistency: direct # the key's owner decides every check
+//	    on_unreachable: deny # fail closed if the owner is unreachable
+//	    on_owner_loss: empty # start empty after a failover
 //	    limits: [{rate: 5/min}]
 //	  events:
 //	    key: [sensor]
 //	    sample: 10% # one check in ten is decided and charged for all ten
-//	    on_unreachable: allow # never in the way of an event because a node is down
+//	    on_unreachable: allow # fail open
 //	    limits: [{rate: 1k/s}]
 //	  mail:
 //	    key: [domain]
-//	    with: [customer] # and on that one's key, all or none
-//	    limits: [{algorithm: pacer, rate: 5/s, max_wait: 2s}] # "go in 400 ms"
+//	    with: [customer] # both policies are charged, or neither
+//	    limits: [{algorithm: pacer, rate: 5/s, max_wait: 2s}] # answers "proceed in 400 ms"
 //	  customer:
 //	    key: [customer]
 //	    limits: [{quota: 10k/month, zone: Europe/Berlin, overage: 20%}]
 //	  chat:
 //	    key: [customer]
-//	    limits: {output_tokens: 40k/min, in_flight: 50} # one for each unit, and how many requests may be under way at once
+//	    limits: {output_tokens: 40k/min, in_flight: 50} # a map of limits by unit
 //
-// A Definition is the same in Go. Match says which policies are for a request, For which of a policy's variants it gets (its own
-// limits, a tier's, an override's), and Explain both, in words.
+// [Parse] turns such a file into a [Set], and [Definition.Set] does the same for policies written in
+// Go. Both report all problems at once. [Set.Match] finds the policies for a request, [Policy.For]
+// selects the variant, and [Set.Explain] describes both steps in words.
 //
-// Everything here is pure: no file is opened, no clock read, nothing logged. A Set never changes, so it may be swapped
-// for another while requests are running.
+// # Terms
 //
-// What it does not do: the arithmetic of a limit (bucket), hashing a key or finding its bucket (bucket/table, node),
-// leasing, sampling or acting on failures, of which it only says whether and how (node), or watching where policies
-// come from.
+//   - A variant is a policy with the limits that one request gets: the policy's own, a tier's or an
+//     override's.
+//   - A part of a variant holds the limits that share a group of buckets. There are up to four:
+//     [Policy.Enforced], [Policy.Shadowed], [Policy.InFlight] and [Policy.ShadowedInFlight].
+//     Variants and their parts are themselves of type [Policy].
+//   - An explicit key is given in Request.Key or Request.Parts instead of being built from attributes.
+//   - A stored override is a per-key override that is set at runtime and kept in the cluster's limits
+//     store. See [Policy.Stored].
+//
+// The package is pure: it opens no files, reads no clock and logs nothing. A Set is immutable, so it
+// can be swapped while requests are in flight.
+//
+// It does not implement the arithmetic of limits (bucket), hash keys or locate buckets (bucket/table,
+// node), or watch policy sources. It configures leases, sampling and fallbacks, but package node
+// carries them out.
 package policy

@@ -7,41 +7,46 @@ import (
 )
 
 var (
-	// ErrInvalid is wrapped by every error that says the request itself is wrong: asking again cannot help.
+	// ErrInvalid is wrapped by all errors about an invalid request. Retrying does not help.
 	ErrInvalid = errors.New("invalid request")
-	// ErrMismatch is wrapped, beside ErrInvalid, if the request can't fit its policy, whatever the values in it: the policy has another number
-	// of key attributes, or no limit counts the unit of the cost. The error is in the program that asks, or in the policies, not in what a
-	// client has sent.
+	// ErrMismatch is wrapped, along with ErrInvalid, if the request's shape does not fit its
+	// policy: the key has the wrong number of parts, or no limit counts the cost's unit. It points
+	// to a bug in the calling program or the policies, not to bad input from an end user.
 	ErrMismatch = errors.New("the request does not fit the policy")
-	// ErrUnknownPolicy is wrapped when the request names a policy that does not exist. The text names near misses.
+	// ErrUnknownPolicy is wrapped if the request names a policy that does not exist. The message
+	// suggests similar names.
 	ErrUnknownPolicy = errors.New("unknown policy")
-	// ErrNoPolicies is wrapped, beside ErrUnknownPolicy, if no policies are defined at all, as at a node that still waits for its first ones.
+	// ErrNoPolicies is wrapped, along with ErrUnknownPolicy, if there are no policies at all, as on
+	// a node that is still waiting for its first ones.
 	ErrNoPolicies = errors.New("no policies are defined")
-	// ErrUnavailable is wrapped when the node that was asked takes no checks: it has not started, or has stopped.
+	// ErrUnavailable is wrapped if the node does not accept checks, because it has not started or
+	// has stopped.
 	ErrUnavailable = errors.New("not available")
-	// ErrMissingKey is wrapped, beside ErrInvalid, by a MissingKeyError.
+	// ErrMissingKey is wrapped, along with ErrInvalid, by a MissingKeyError.
 	ErrMissingKey = errors.New("a part of the key is missing")
 )
 
-// MissingKeyError is the error about a request that lacks a part of its policy's key. It wraps ErrInvalid and ErrMissingKey.
+// MissingKeyError reports that a request is missing part of its policy's key. It wraps ErrInvalid
+// and ErrMissingKey.
 type MissingKeyError struct {
 	// Attributes names the attributes that can form the missing part. The request needs a value for one of them.
 	Attributes []string
 	err        error
 }
 
-// Error names the policy, and what its key is made of.
+// Error returns a message that names the policy and its key attributes.
 func (e *MissingKeyError) Error() string { return e.err.Error() }
 
-// Unwrap returns what the error wraps.
+// Unwrap returns the underlying error and ErrMissingKey.
 func (e *MissingKeyError) Unwrap() []error { return []error{e.err, ErrMissingKey} }
 
-// mismatch adds ErrMismatch to what an error wraps. The text stays the same.
+// mismatch makes an error wrap ErrMismatch without changing its message.
 type mismatch struct{ error }
 
 func (e mismatch) Unwrap() []error { return []error{e.error, ErrMismatch} }
 
-// Parts of error texts, by which ErrorFromText recognises them.
+// ErrorFromText recognizes errors by these fragments. Released nodes and clients match them too, so
+// they must not change.
 const (
 	noSuchCost    = "costs: no limit counts unit "
 	noKeyWanted   = "leave the key out"
@@ -52,12 +57,15 @@ const (
 )
 
 var (
-	missingText  = regexp.MustCompile(`: attribute ("[^"]+"(?: or "[^"]+")*)` + absentOrEmpty + `( \(policy [^ ]+ is decided with [^ ]+\))?$`)
-	mismatchText = regexp.MustCompile(`: ` + noSuchCost + `|: (` + noKeyWanted + `|` + partsWanted + `|` + noPriceWanted + `|want \d+ parts, not \d+|` + costsWanted + `[^"]+)$`)
+	missingText = regexp.MustCompile(`: attribute ("[^"]+"(?: or "[^"]+")*)` + absentOrEmpty +
+		`( \(policy [^ ]+ is decided with [^ ]+\))?$`)
+	mismatchText = regexp.MustCompile(`: ` + noSuchCost + `|: (` + noKeyWanted + `|` + partsWanted + `|` +
+		noPriceWanted + `|want \d+ parts, not \d+|` + costsWanted + `[^"]+)$`)
 )
 
-// ErrorFromText returns an error of this package that came over the network as a text. kind is ErrInvalid, ErrUnknownPolicy or ErrUnavailable.
-// The result wraps kind, and ErrMismatch, ErrNoPolicies or ErrMissingKey if the original did.
+// ErrorFromText reconstructs an error of this package from a message received over the network.
+// kind is ErrInvalid, ErrUnknownPolicy or ErrUnavailable. The result wraps kind, and also
+// ErrMismatch, ErrNoPolicies or ErrMissingKey if the original did.
 func ErrorFromText(kind error, text string) error {
 	err := error(&remoteError{text, kind})
 	switch missing := missingText.FindStringSubmatch(text); {
@@ -72,7 +80,7 @@ func ErrorFromText(kind error, text string) error {
 	return err
 }
 
-// remoteError has the text of an error in another process.
+// remoteError is an error that was received from another process.
 type remoteError struct {
 	text  string
 	wraps error

@@ -38,7 +38,7 @@ func TestEstimate(t *testing.T) {
 			t.Errorf("%s%s, tier %q: %d for what is enforced, want %d", c.cost, c.unit, c.tier, got, c.want)
 		}
 	}
-	// C50: what is derived from a small limit is not rounded to nothing.
+	// What is derived from a small limit is not rounded to nothing.
 	if got := readPolicy(t, "", "key: [user], limits: {in: 3/min}").EstimateOf("in"); got != 1 {
 		t.Errorf("%d of a limit of 3, want 1", got)
 	}
@@ -52,7 +52,7 @@ func TestCostAfter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if x, err := set.Explain(&policy.Request{Policy: "p"}); err != nil || !strings.Contains(x.String(), "\n  cost    is charged when the request has ended, whether it fits or not\n") {
+	if x, err := set.Explain(&policy.Request{Policy: "p"}); err != nil || !strings.Contains(x.String(), "\n  cost    is charged after the request ends, even beyond the limit\n") {
 		t.Errorf("%v\n%s", err, x)
 	}
 	if p := readPolicy(t, "", "key: [user], cost: {after: false}, limits: {out: 3/min}"); p.CostAfter {
@@ -60,18 +60,18 @@ func TestCostAfter(t *testing.T) {
 	}
 }
 
-func TestCostRefuses(t *testing.T) {
+func TestInvalidCostSection(t *testing.T) {
 	for _, c := range []struct{ cost, want string }{
 		{"{}", `cost: field "by" is missing: want an attribute, such as model`},
 		{"{estimate: 5, unit: out}", `cost: field "by" is missing: want an attribute, such as model`},
 		{"{estimate: 0}", `cost: estimate: 0, want a whole number above zero`},
 		{"{estimate: 1.5}", `cost: estimate: count "1.5", byte 2: want a whole number, such as "10", "10_000", "10k" or "1M"`},
-		{"{estimate: {}}", `cost: estimate: no unit: want how much a reservation holds, such as 1000 or {output_tokens: 1000}`},
-		{"{estimate: [1]}", `cost: estimate: a list here: want how much a reservation holds, such as 1000 or {output_tokens: 1000}`},
+		{"{estimate: {}}", `cost: estimate: no units: want the amount to reserve, such as 1000 or {output_tokens: 1000}`},
+		{"{estimate: [1]}", `cost: estimate: found a list: want the amount to reserve, such as 1000 or {output_tokens: 1000}`},
 		{"{estimate: {outs: 1}}", `cost: estimate: unknown unit "outs": did you mean "out"?`},
 		{"{after: later}", `cost: after: "later", want true or false`},
 		{"{estimates: 5}", `cost: unknown field "estimates": did you mean "estimate"?`},
-		{"{after: true}, sample: 50%", `sample: one check in 2, but costs are charged afterwards, and each must be: leave the sample out`},
+		{"{after: true}, sample: 50%", `sample: one check in 2, but cost.after must charge every request: remove sample`},
 	} {
 		_, err := policy.Parse("f", []byte("version: 1\npolicies: {p: {key: [], limits: {out: 9/s}, cost: "+c.cost+"}}\n"))
 		first, _, _ := strings.Cut(fmt.Sprint(err), "\n")

@@ -8,75 +8,81 @@ import (
 	"strings"
 )
 
-// Explained says what the policies of a set have to do with a request, and why.
+// Explained describes which policies of a set apply to a request, and why.
 type Explained struct {
-	// Exempt says which condition exempts the request from all limits, "" if none does.
+	// Exempt describes the condition that exempts the request from all limits, or is "".
 	Exempt string `json:"exempt,omitempty"`
-	// APIKey says what the API key of the request does, "" if the set has no APIKeys. If the request is denied for it, the policies say what would be
-	// without that.
+	// APIKey describes the effect of the request's API key, or is "" if the set has no APIKeys. If
+	// the request is denied because of its key, Policies shows what would apply otherwise.
 	APIKey string `json:"api_key,omitempty"`
-	// Policies are all of the set by name, or the one that the request names and those that it is decided with. If the request is
-	// exempt they say what would be without that.
+	// Policies lists all policies of the set, sorted by name. If the request names a policy, it
+	// lists only that one and those linked by With. For an exempt request it shows what would apply
+	// otherwise.
 	Policies []ExplainedPolicy `json:"policies"`
 }
 
-// ExplainedPolicy says it of one policy.
+// ExplainedPolicy describes how one policy treats a request.
 type ExplainedPolicy struct {
 	Policy string `json:"policy"`
-	// Applies says that the request draws on buckets of the policy, is denied or refused by it, or is admitted by its being unlimited.
-	// Why says what it takes, or what is in the way.
+	// Applies reports whether the policy charges, denies or rejects the request, or admits it as
+	// unlimited. Why gives the reason in either case.
 	Applies bool   `json:"applies"`
 	Why     string `json:"why"`
-	// Key is the key as people may see it. Variant says whose limits they are: the policy's own, a tier's, an override's.
+	// Key is the key in displayable form. Variant names the source of the limits: the policy, a
+	// tier or an override.
 	Key     string           `json:"key,omitempty"`
 	Variant string           `json:"variant,omitempty"`
 	Limits  []ExplainedLimit `json:"limits,omitempty"`
-	// With are the policies that are decided with it.
+	// With lists the policies that are decided together with this one.
 	With []string `json:"with,omitempty"`
-	// CostAfter is that of the policy.
+	// CostAfter is Policy.CostAfter.
 	CostAfter bool `json:"cost_after,omitempty"`
-	// Queue says how the request waits, Tier which Standing it has, and Protect what is learned. Each is "" if there is nothing to say.
+	// Queue describes how the request waits, Tier its Standing, and Protect the backend protection.
+	// Each is "" if it does not apply.
 	Queue   string `json:"queue,omitempty"`
 	Tier    string `json:"tier,omitempty"`
 	Protect string `json:"protect,omitempty"`
-	// Breaker says since when the breaker of the policy is open, by whom and why; "" if it is closed. Only a node knows that.
+	// Breaker describes when, why and by whom the policy's circuit breaker was opened, or is "" if
+	// it is closed. Only a node fills it in.
 	Breaker string `json:"breaker,omitempty"`
 }
 
-// ExplainedLimit says it of one limit.
+// ExplainedLimit describes how one limit treats a request.
 type ExplainedLimit struct {
 	Name  string `json:"name"`
-	Limit string `json:"limit"` // in the words of YAML
+	Limit string `json:"limit"` // in the terms of the policy file
 	Unit  string `json:"unit"`
-	// Cost is what the request takes of it. It is 0 also if the limit's condition does not hold: Why says so then. Of the unit Price it is in billionths of
-	// the currency, and Price says the same as a decimal number.
+	// Cost is what the request consumes. If the limit's condition does not match, it is 0 and Why
+	// explains that. For the unit Price it is in billionths of the currency, and the field Price
+	// has the same amount as a decimal number.
 	Cost   int64  `json:"cost"`
 	Price  string `json:"price,omitempty"`
 	Why    string `json:"why,omitempty"`
 	Shadow bool   `json:"shadow,omitempty"`
 }
 
-// Explain says which policies of the set a request is decided by, and why the others leave it alone. It shows no value of an attribute
-// that is a secret. The error wraps ErrUnknownPolicy if the request names a policy that there is not, and ErrInvalid if it names none
-// and has a key outright.
+// Explain describes which policies decide a request, and why the others do not. It never shows the
+// value of a secret attribute. The error wraps ErrUnknownPolicy if the named policy does not exist,
+// and ErrInvalid if the request has an explicit key but names no policy.
 func (s *Set) Explain(req *Request) (x Explained, err error) { return s.ExplainWith(req, nil) }
 
-// Store returns what the limits store has for a key, of which it gets the text that Policy.AppendKey makes: a text as Policy.Stored reads
-// it, or "".
+// A Store looks up the stored override of a key, given as Policy.AppendKey encodes it. It returns
+// text for Policy.Stored, or "" if there is no override.
 type Store func(key []byte) (text string, err error)
 
-// ExplainWith is Explain where single keys have limits of their own. A nil Store has none.
-func (s *Set) ExplainWith(req *Request, has Store) (x Explained, err error) {
-	return s.ExplainAll(req, has, nil)
+// ExplainWith is like Explain, but also considers stored overrides. store may be nil.
+func (s *Set) ExplainWith(req *Request, store Store) (x Explained, err error) {
+	return s.ExplainAll(req, store, nil)
 }
 
-// ExplainAll is ExplainWith where API keys are known beside those of the set. A nil FindKey knows none.
-func (s *Set) ExplainAll(req *Request, has Store, find FindKey) (x Explained, err error) {
+// ExplainAll is like ExplainWith, but also looks up API keys that the set does not list. find may
+// be nil.
+func (s *Set) ExplainAll(req *Request, store Store, find FindKey) (x Explained, err error) {
 	if s == nil {
 		s = new(Set)
 	}
 	req, x.APIKey = s.explainKey(req, find)
-	if i := one(s.exempt, nil, req); i >= 0 {
+	if i := firstMatch(s.exempt, nil, req); i >= 0 {
 		x.Exempt = fmt.Sprintf("exempt %d (%s)", i+1, s.exempt[i])
 	}
 	if req.Policy != "" {
@@ -84,10 +90,10 @@ func (s *Set) ExplainAll(req *Request, has Store, find FindKey) (x Explained, er
 		if err != nil {
 			return x, err
 		}
-		x.Policies = append(x.Policies, p.explain(req, "named by the request", has))
+		x.Policies = append(x.Policies, p.explain(req, "named by the request", store))
 		other := p.Besides(req)
 		for _, name := range p.with {
-			x.Policies = append(x.Policies, s.byName[name].explain(&other, "decided with "+p.Name, has))
+			x.Policies = append(x.Policies, s.byName[name].explain(&other, "decided with "+p.Name, store))
 		}
 		return x, nil
 	}
@@ -103,7 +109,7 @@ func (s *Set) ExplainAll(req *Request, has Store, find FindKey) (x Explained, er
 	for _, p := range matched {
 		for _, name := range p.Replaced(req) {
 			if applies[name] != "" && replaced[name] == "" {
-				replaced[name] = fmt.Sprintf("%s, but %s takes its place", applies[name], p.Name)
+				replaced[name] = fmt.Sprintf("%s, but %s replaces it", applies[name], p.Name)
 			}
 		}
 	}
@@ -122,7 +128,7 @@ func (s *Set) ExplainAll(req *Request, has Store, find FindKey) (x Explained, er
 	}
 	for _, p := range s.sorted {
 		if why := applies[p.Name]; why != "" {
-			x.Policies = append(x.Policies, p.explain(req, why, has))
+			x.Policies = append(x.Policies, p.explain(req, why, store))
 		} else {
 			why := replaced[p.Name]
 			if why == "" {
@@ -134,13 +140,13 @@ func (s *Set) ExplainAll(req *Request, has Store, find FindKey) (x Explained, er
 	return x, nil
 }
 
-// explain says what a policy does with a request that it is for.
-func (p *Policy) explain(req *Request, why string, has Store) ExplainedPolicy {
+// explain describes how p treats a request that selects it. why is the reason for the selection.
+func (p *Policy) explain(req *Request, why string, store Store) ExplainedPolicy {
 	v := p.For(req)
-	if tier := req.Attribute(TierAttribute); v == p && tier != "" && !p.kinds[TierAttribute].Hash {
+	if tier := req.Attribute(TierAttribute); v == p && tier != "" && !p.attrs[TierAttribute].Hash {
 		for _, name := range slices.Sorted(maps.Keys(p.Tiers)) {
 			if foldedTier(name) == foldedTier(tier) {
-				why += fmt.Sprintf(", by its own limits, for tier %s is not %s", quoted(tier), quoted(name))
+				why += fmt.Sprintf(", with its own limits, because tier %s is not %s", quoted(tier), quoted(name))
 				break
 			}
 		}
@@ -149,22 +155,22 @@ func (p *Policy) explain(req *Request, why string, has Store) ExplainedPolicy {
 	key, err := p.AppendKey(nil, req)
 	if err == nil {
 		x.Key = p.KeyText(req)
-		if !v.Unlimited && has != nil {
-			v, x.Variant, why = p.stored(v, key, has, why)
+		if !v.Unlimited && store != nil {
+			v, x.Variant, why = p.explainStored(v, key, store, why)
 			x.Why = why
 		}
 	}
 	switch {
-	case v.Unlimited: // whatever the key, and if there is none
+	case v.Unlimited: // even if the key is missing or invalid
 		x.Why = why + ", and unlimited"
 		if v != p {
 			x.Why += " by " + v.label
 		}
 		return x
 	case !v.Applies(req):
-		x.Applies, x.Why = false, why+", but none of its limits is for this request"
+		x.Applies, x.Why = false, why+", but none of its limits matches this request"
 	case errors.Is(err, ErrMissingKey):
-		x.Applies, x.Why = v.missing(req, why)
+		x.Applies, x.Why = v.explainMissingKey(req, why)
 		return x
 	case err != nil:
 		x.Why = fmt.Sprintf("%s, but %v", why, err)
@@ -186,9 +192,9 @@ func (p *Policy) explain(req *Request, why string, has Store) ExplainedPolicy {
 		if v.IsPrice(i) {
 			e.Price = formatMoney(e.Cost)
 		}
-		if v.applies != nil {
-			if not := v.applies[i].failing(p, req); not != "" {
-				e.Why = fmt.Sprintf("it is for requests with %s, and %s", v.applies[i], not)
+		if v.limitConditions != nil {
+			if not := v.limitConditions[i].whyNot(p, req); not != "" {
+				e.Why = fmt.Sprintf("it requires %s, but %s", v.limitConditions[i], not)
 			}
 		}
 		x.Limits = append(x.Limits, e)
@@ -196,16 +202,17 @@ func (p *Policy) explain(req *Request, why string, has Store) ExplainedPolicy {
 	return x
 }
 
-// stored returns the variant by what the limits store has for a key, with the limits in shadow mode that v has.
-func (p *Policy) stored(v *Policy, key []byte, has Store, why string) (by *Policy, variant, whyNow string) {
-	text, err := has(key)
+// explainStored applies the key's stored override to the variant v, keeping v's shadow limits. It
+// returns the resulting variant, its label, and why with any failure appended.
+func (p *Policy) explainStored(v *Policy, key []byte, store Store, why string) (_ *Policy, variant, reason string) {
+	text, err := store(key)
 	switch {
 	case err != nil:
-		return v, v.label, fmt.Sprintf("%s, if the key has no limits of its own: %v", why, err)
+		return v, v.label, fmt.Sprintf("%s, unless the key has an override, which could not be read: %v", why, err)
 	case text == "":
 		return v, v.label, why
 	}
-	w := p.replaced(Plan{})
+	w := p.withPlan(Plan{})
 	rates, err := p.StoredFor(text, v.Enforced())
 	if err == nil {
 		var slots *Policy
@@ -213,30 +220,33 @@ func (p *Policy) stored(v *Policy, key []byte, has Store, why string) (by *Polic
 		w.Limits = append(rates.ownLimits(), slots.ownLimits()...)
 	}
 	if err != nil {
-		return v, v.label, fmt.Sprintf("%s; the key has limits of its own, without effect: %v", why, err)
+		return v, v.label, fmt.Sprintf("%s; the key has an override, which has no effect: %v", why, err)
 	}
-	label := "of the key alone: " + text
+	label := "per-key override: " + text
 	for _, l := range v.Limits {
 		if l.Shadow {
 			w.Limits = append(w.Limits, l)
 		}
 	}
 	w.Unlimited, w.label = len(w.Limits) == 0, label
-	w.readyLimits()
+	w.compileLimits()
 	return w, label, why
 }
 
-// missing says what becomes of a request that lacks a part of the key, and whether the policy has anything to do with that.
-func (p *Policy) missing(req *Request, why string) (applies bool, text string) {
-	lacks := fmt.Sprintf("%s, but the request lacks a part of the key (%s): ", why, strings.Join(p.Key, ", "))
-	applies = slices.ContainsFunc([]*Policy{p.Enforced(), p.InFlight()}, func(part *Policy) bool { return part != nil && part.Applies(req) })
+// explainMissingKey describes what happens to a request with an incomplete key, and reports whether
+// the policy affects it.
+func (p *Policy) explainMissingKey(req *Request, why string) (applies bool, text string) {
+	lacks := fmt.Sprintf("%s, but the request is missing part of the key (%s): ", why, strings.Join(p.Key, ", "))
+	applies = slices.ContainsFunc([]*Policy{p.Enforced(), p.InFlight()}, func(part *Policy) bool {
+		return part != nil && part.Applies(req)
+	})
 	switch {
 	case p.OnMissing == MissingRefuse:
-		return true, lacks + "it is refused"
+		return true, lacks + "it is rejected as invalid"
 	case p.OnMissing == MissingSkip:
-		return false, lacks + "the policy is left out, as on_missing says"
+		return false, lacks + "the policy is skipped (on_missing: skip)"
 	case !applies:
-		return false, lacks + "the policy is left out, for it is in shadow mode"
+		return false, lacks + "the policy is skipped, because it is in shadow mode"
 	}
-	return true, lacks + "it is denied, as on_missing says"
+	return true, lacks + "it is denied (on_missing: deny)"
 }

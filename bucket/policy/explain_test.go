@@ -55,13 +55,13 @@ ceiling applies: decided with api
   key     none, one bucket for all
   limits  its own limits
     ceiling: 50k/s, burst 50000, takes 1 request
-anonymous does not apply: it is for requests with {user: absent}, and user is present
-llm does not apply: it is for requests with {route: /v1/chat/*}, and route is "/v1/x"
-search does not apply: it is for requests with {route: /v1/search}, and route is "/v1/x"
-trial does not apply: it is for requests with {api_key: present}, and api_key is absent
+anonymous does not apply: it requires {user: absent}, but user is present
+llm does not apply: it requires {route: /v1/chat/*}, but route is "/v1/x"
+search does not apply: it requires {route: /v1/search}, but route is "/v1/x"
+trial does not apply: it requires {api_key: present}, but api_key is absent
 `},
 		{"a tier with a capital", whole, policy.Request{Policy: "api", Attributes: attributes{"user": "ann", "tier": "Free"}}, `
-api applies: named by the request, by its own limits, for tier "Free" is not "free"
+api applies: named by the request, with its own limits, because tier "Free" is not "free"
   key     ann
   limits  its own limits
     api: 20/s, burst 40, takes 1 request
@@ -74,7 +74,7 @@ ceiling applies: decided with api
 `},
 		{"exempt", whole, policy.Request{Policy: "search", Attributes: attributes{"route": "/healthz", "ip": "2001:db8::1"}}, `
 exempt 1 ({route: [/healthz, /readyz]}): nothing limits this request
-without that:
+without the exemption:
 search applies: named by the request
   key     2001:db8::/64
   limits  its own limits
@@ -88,13 +88,13 @@ llm applies: named by the request
   limits  its own limits
     in: 200k/min, burst 200000, takes 900 input_tokens
     out: 40k/min, burst 40000, takes 70 output_tokens
-    big: 5k/min, burst 5000, takes nothing: it is for requests with {model: large-*}, and model is "small"
+    big: 5k/min, burst 5000, takes nothing: it requires {model: large-*}, but model is "small"
 `},
 		{"denied", whole, policy.Request{Policy: "llm", Attributes: attributes{"tenant": "acme"}}, `
-llm applies: named by the request, but the request lacks a part of the key (tenant, model): it is denied, as on_missing says
+llm applies: named by the request, but the request is missing part of the key (tenant, model): it is denied (on_missing: deny)
 `},
 		{"refused", whole, policy.Request{Policy: "api"}, `
-api applies: named by the request, but the request lacks a part of the key (user): it is refused
+api applies: named by the request, but the request is missing part of the key (user): it is rejected as invalid
   with    ceiling
 ceiling applies: decided with api
   key     none, one bucket for all
@@ -102,7 +102,7 @@ ceiling applies: decided with api
     ceiling: 50k/s, burst 50000, takes 1 request
 `},
 		{"no address", whole, policy.Request{Policy: "anonymous", Key: "localhost"}, `
-anonymous applies: named by the request, but invalid request: policy "anonymous" is keyed by "ip": ip: "localhost" is no address
+anonymous applies: named by the request, but invalid request: policy "anonymous" is keyed by "ip": ip: "localhost" is not an IP address
 `},
 		{"too dear", whole, policy.Request{Policy: "ceiling", Costs: map[string]int64{"tokens": 1}}, `
 ceiling applies: named by the request, but invalid request: costs: no limit counts unit "tokens", want "requests", "input_tokens", "output_tokens"
@@ -119,11 +119,11 @@ policies:
   all: {when: {route: none}, key: [], limits: [{rate: 100/s}]}
 `, policy.Request{Attributes: attributes{"ip": "1.1.1.1", "user": "sue"}}, `
 no policy applies: this request is admitted
-all does not apply: it is for requests with {route: none}, and route is absent
-away does not apply: it is for requests with {user: absent}, and user is present
-everybody does not apply: for every request, but members takes its place
-members does not apply: when {user: present}, but staff takes its place
-staff does not apply: when {user: s*}, but members takes its place
+all does not apply: it requires {route: none}, but route is absent
+away does not apply: it requires {user: absent}, but user is present
+everybody does not apply: for every request, but members replaces it
+members does not apply: when {user: present}, but staff replaces it
+staff does not apply: when {user: s*}, but members replaces it
 `},
 		{"the key is that of the policy that is named", odd, policy.Request{Policy: "user", Key: "acme", Attributes: attributes{"tenant": "t"}}, `
 user applies: named by the request
@@ -144,7 +144,7 @@ denies applies: for every request
   key     root
   limits  its own limits
     denies: 5/s, burst 5, takes 1 request
-    denies-2: 1/s, burst 1, takes nothing, in shadow mode: it is for requests with {model: x}, and model is "large-1"
+    denies-2: 1/s, burst 1, takes nothing, in shadow mode: it requires {model: x}, but model is "large-1"
   with    user, tenant, all
 skips applies: for every request
   key     root
@@ -154,32 +154,32 @@ some applies: when {api_key: a secret}
   key     ...
   limits  its own limits
     some: 5/s, burst 5, takes 1 request
-tenant applies: decided with denies, but the request lacks a part of the key (tenant): it is refused
+tenant applies: decided with denies, but the request is missing part of the key (tenant): it is rejected as invalid
   with    user, all
 trial applies: for every request
   key     root
   limits  its own limits
     trial: 5/s, burst 5, takes 1 request, in shadow mode
-user applies: decided with denies, and unlimited by a tier that is a secret
+user applies: decided with denies, and unlimited by a secret tier
   with    tenant, all
-mail does not apply: it is for requests with {ip: 10.0.0.0/8}, and ip is absent
+mail does not apply: it requires {ip: 10.0.0.0/8}, but ip is absent
 `},
 		{"nothing", strings.Replace(odd, "with: [user]", "with: []", 1), policy.Request{Policy: "some", Key: "about"}, `
 no policy applies: this request is admitted
-some does not apply: named by the request, but none of its limits is for this request
-    some: 5/s, burst 5, takes nothing: it is for requests with {api_key: a secret, model: large-*}, and api_key is another secret
+some does not apply: named by the request, but none of its limits matches this request
+    some: 5/s, burst 5, takes nothing: it requires {api_key: a secret, model: large-*}, but api_key has a different secret value
 `},
 		{"left out", odd, policy.Request{Policy: "trial"}, `
 no policy applies: this request is admitted
-trial does not apply: named by the request, but the request lacks a part of the key (user): the policy is left out, for it is in shadow mode
+trial does not apply: named by the request, but the request is missing part of the key (user): the policy is skipped, because it is in shadow mode
 `},
 		{"skipped", odd, policy.Request{Policy: "skips"}, `
 no policy applies: this request is admitted
-skips does not apply: named by the request, but the request lacks a part of the key (user): the policy is left out, as on_missing says
+skips does not apply: named by the request, but the request is missing part of the key (user): the policy is skipped (on_missing: skip)
 `},
 		{"exempt by a secret", odd, policy.Request{Policy: "mail", Key: "10.0.0.1", Attributes: attributes{"api_key": "root-7"}}, `
 exempt 1 ({api_key: a secret}): nothing limits this request
-without that:
+without the exemption:
 mail applies: named by the request
   key     10.0.0.1
   limits  its own limits
@@ -205,10 +205,10 @@ func TestExplainWhyNot(t *testing.T) {
 		a      attributes
 		want   string
 	}{
-		{"user", attributes{"user": "root"}, "it is not for requests with {user: root}"},
-		{"user", attributes{"user": "ann", "route": "/c"}, "it is not for requests with {route: [/a, /b, /c, /d, /e, /f, /g, /h, /i, /j and 1 more]}"},
-		{"some", attributes{"api_key": "master☃"}, "it is for requests with {api_key: a secret}, and api_key is another secret"},
-		{"mail", attributes{"ip": "11.1.1.1"}, `it is for requests with {ip: 10.0.0.0/8}, and ip is "11.1.1.1"`},
+		{"user", attributes{"user": "root"}, "it excludes requests with {user: root}"},
+		{"user", attributes{"user": "ann", "route": "/c"}, "it excludes requests with {route: [/a, /b, /c, /d, /e, /f, /g, /h, /i, /j and 1 more]}"},
+		{"some", attributes{"api_key": "master☃"}, "it requires {api_key: a secret}, but api_key has a different secret value"},
+		{"mail", attributes{"ip": "11.1.1.1"}, `it requires {ip: 10.0.0.0/8}, but ip is "11.1.1.1"`},
 	} {
 		x, err := s.Explain(&policy.Request{Attributes: c.a})
 		if err != nil {
@@ -221,7 +221,7 @@ func TestExplainWhyNot(t *testing.T) {
 	}
 }
 
-func TestExplainRefuses(t *testing.T) {
+func TestExplainErrors(t *testing.T) {
 	s := read(t, whole)
 	if _, err := s.Explain(&policy.Request{Policy: "apj"}); !errors.Is(err, policy.ErrUnknownPolicy) {
 		t.Errorf("%v, want ErrUnknownPolicy", err)

@@ -3,6 +3,7 @@ package policy
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -13,18 +14,18 @@ func (p *Policy) whenText() string {
 	return "when " + p.when.String()
 }
 
-// whyNot says why a policy is not for a request.
+// whyNot explains why the policy does not match req.
 func (p *Policy) whyNot(req *Request) string {
 	if p.IsOnlyNamed() {
-		return "it is for its redis_keys, and for requests that name it"
+		return "it applies only to its redis_keys and to requests that name it"
 	}
-	if why := p.when.failing(nil, req); why != "" {
-		return fmt.Sprintf("it is for requests with %s, and %s", p.when, why)
+	if why := p.when.whyNot(nil, req); why != "" {
+		return fmt.Sprintf("it requires %s, but %s", p.when, why)
 	}
-	return "it is not for requests with " + p.not[max(one(p.not, nil, req), 0)].String()
+	return "it excludes requests with " + p.not[max(firstMatch(p.not, nil, req), 0)].String()
 }
 
-// String returns the condition in the words of YAML, without values that are secrets.
+// String formats the condition as YAML, hiding secret values.
 func (c condition) String() string {
 	var all []string
 	for i := range c {
@@ -39,10 +40,10 @@ func (c condition) String() string {
 		case len(values) == 1:
 			all = append(all, t.attribute+": "+values[0])
 		default:
-			const most = 10
-			text := strings.Join(values[:min(len(values), most)], ", ")
-			if len(values) > most {
-				text += fmt.Sprintf(" and %d more", len(values)-most)
+			const maxValues = 10
+			text := strings.Join(values[:min(len(values), maxValues)], ", ")
+			if len(values) > maxValues {
+				text += fmt.Sprintf(" and %d more", len(values)-maxValues)
 			}
 			all = append(all, t.attribute+": ["+text+"]")
 		}
@@ -50,7 +51,7 @@ func (c condition) String() string {
 	return "{" + strings.Join(all, ", ") + "}"
 }
 
-// texts returns the patterns of a test, sorted, each as it can be shown.
+// texts returns the test's patterns, sorted and quoted where necessary.
 func (t *test) texts() (all []string) {
 	for value := range t.values {
 		all = append(all, value)
@@ -60,7 +61,7 @@ func (t *test) texts() (all []string) {
 		all = append(all, n.String())
 	}
 	for i, text := range all {
-		if !plain(text) || len(text) > MaxNameBytes {
+		if !isPlainText(text) || len(text) > MaxNameBytes {
 			all[i] = quoted(text)
 		}
 	}
@@ -68,7 +69,7 @@ func (t *test) texts() (all []string) {
 	return all
 }
 
-// String returns a text of several lines for people to read: first what applies, then why the others do not.
+// String formats the explanation on several lines: first the policies that apply, then the others.
 func (x Explained) String() string {
 	var b strings.Builder
 	if x.APIKey != "" {
@@ -83,7 +84,7 @@ func (x Explained) String() string {
 		b.WriteString("there are no policies: every request is admitted\n")
 		return b.String()
 	case x.Exempt != "":
-		b.WriteString("without that:\n")
+		b.WriteString("without the exemption:\n")
 	case !slices.ContainsFunc(x.Policies, applies):
 		b.WriteString("no policy applies: this request is admitted\n")
 	}
@@ -101,13 +102,13 @@ func (x Explained) String() string {
 	return b.String()
 }
 
-// write writes what a policy that applies does with the request.
+// write formats a policy that applies.
 func (p *ExplainedPolicy) write(b *strings.Builder) {
 	fmt.Fprintf(b, "%s applies: %s\n", p.Policy, p.Why)
 	if p.Breaker != "" {
 		fmt.Fprintf(b, "  breaker denies the request: %s\n", p.Breaker)
 	}
-	if len(p.Limits) > 0 { // so the key could be read
+	if len(p.Limits) > 0 { // there are limits only if the key was valid
 		key := p.Key
 		if key == "" {
 			key = "none, one bucket for all"
@@ -115,7 +116,7 @@ func (p *ExplainedPolicy) write(b *strings.Builder) {
 		fmt.Fprintf(b, "  key     %s\n  limits  %s\n", key, p.Variant)
 		writeLimits(b, p.Limits)
 		if p.CostAfter {
-			b.WriteString("  cost    is charged when the request has ended, whether it fits or not\n")
+			b.WriteString("  cost    is charged after the request ends, even beyond the limit\n")
 		}
 	}
 	for _, row := range [][2]string{{"queue", p.Queue}, {"tier", p.Tier}, {"protect", p.Protect}} {
@@ -141,7 +142,7 @@ func writeLimits(b *strings.Builder, limits []ExplainedLimit) {
 	}
 }
 
-// takes says how much the request takes of a limit.
+// takes formats the request's cost with its unit.
 func (l *ExplainedLimit) takes() string {
 	switch {
 	case l.Cost == 0:
@@ -152,4 +153,71 @@ func (l *ExplainedLimit) takes() string {
 		return "1 request"
 	}
 	return fmt.Sprintf("%d %s", l.Cost, l.Unit)
+}
+
+// explainQueue fills in the queue fields of x for the variant p.
+func (p *Policy) explainQueue(req *Request, x *ExplainedPolicy) {
+	if !p.HasQueue() {
+		return
+	}
+	x.Queue, x.Tier, x.Protect = p.queueText(), p.standingText(req), p.Protect.text()
+}
+
+func (p *Policy) queueText() string {
+	var text string
+	switch {
+	case !p.enforcedRates.HasQueue() && !p.enforcedSlots.HasQueue():
+		return "no request waits, in shadow mode"
+	case p.MaxWait > 0:
+		text = "it may wait up to " + p.MaxWait.String()
+	case p.Protect != nil && !p.Protect.Shadow:
+		text = "it may wait briefly for the backend"
+	default:
+		return "no request waits, because the policy has no max_wait"
+	}
+	var by []string
+	for _, part := range p.queue.flow {
+		if len(part.names) > 0 {
+			by = append(by, strings.Join(part.names, "|"))
+		}
+	}
+	if by == nil {
+		return text
+	}
+	return text + "; requests take turns by " + strings.Join(by, ", ")
+}
+
+// standingText describes the request's Standing, or returns "" if the set does not rank tiers.
+func (p *Policy) standingText(req *Request) string {
+	order, s := p.queue.order, p.Standing(req)
+	if len(order) == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("%s (%d of %d), weight %s",
+		p.display(TierAttribute, order[s.Tier]), s.Tier+1, len(order), strconv.FormatFloat(s.Weight, 'f', -1, 64))
+	if p.value(req, TierAttribute) != order[s.Tier] {
+		text = "not listed in tiers, so it counts as " + text
+	}
+	if s.KeepBack > 0 {
+		text += "; " + formatShare(s.KeepBack) + " is reserved for higher tiers"
+		if !s.Shared {
+			text += " if they use the same key"
+		}
+	}
+	return text
+}
+
+// text describes the protection, or returns "" if p is nil.
+func (p *Protection) text() string {
+	if p == nil {
+		return ""
+	}
+	text := "learns how many concurrent reservations the backend can handle"
+	if p.Errors > 0 {
+		text += ", errors " + formatShare(p.Errors)
+	}
+	if p.Breaker > 0 {
+		text += ", breaker " + formatShare(p.Breaker)
+	}
+	return text
 }

@@ -9,24 +9,30 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// A limit in flight says how many requests may be under way at once. Each reservation takes one, whatever the request costs, and gives it back when it
-// ends. Such limits have buckets of their own, so that the rates beside them can be leased.
+// A concurrency limit (in_flight) caps the number of requests in flight. Each reservation takes one
+// slot, whatever its cost, and frees the slot when it ends. Concurrency limits have separate
+// buckets, so that the same policy's rate limits can still be leased.
 
-// inFlightField is the field that makes a limit one in flight, and its name in a map.
+// inFlightField is the field that declares a concurrency limit, and that limit's key in a limit
+// map.
 const inFlightField = "in_flight"
 
-// inFlightUnit is what limits in flight count, for code that compares units. No other unit has a space in its name.
+// inFlightUnit is the pseudo-unit of concurrency limits. It cannot collide with a real unit, whose
+// name has no spaces.
 const inFlightUnit = "requests in flight"
 
-// InFlight returns the variant with only the limits in flight that are enforced, nil if there are none. It has the limits of the other variants as well,
-// which it Lacks. A request costs each limit 1, and the keys are apart from those of the other limits.
-func (p *Policy) InFlight() *Policy { return p.slots }
+// InFlight returns the part of the variant with its enforced concurrency limits, or nil if it has
+// none. The part also contains the concurrency limits of other variants: see Lacks. A request costs
+// each limit 1. The part has its own key space.
+func (p *Policy) InFlight() *Policy { return p.enforcedSlots }
 
-// ShadowedInFlight returns the same of the limits in flight that are in shadow mode. Their keys are apart from all others.
+// ShadowedInFlight is like InFlight for concurrency limits in shadow mode. The part has its own key
+// space.
 func (p *Policy) ShadowedInFlight() *Policy { return p.shadowSlots }
 
-// CountsInFlight says whether a limit in flight counts a request: one of the policy that it names, or of those that match it, or of any that is decided with these. Such
-// a request has to be reserved and settled, because a plain check does not count there.
+// CountsInFlight reports whether the request falls under a concurrency limit, in the policies that
+// it names or matches or in those linked by With. Such a request must be reserved and settled,
+// because a plain check takes no slot.
 func (s *Set) CountsInFlight(req *Request) bool {
 	if s == nil || s.inFlight == nil {
 		return false
@@ -34,16 +40,17 @@ func (s *Set) CountsInFlight(req *Request) bool {
 	if req.Policy != "" {
 		return s.inFlight[req.Policy]
 	}
-	var room [8]*Policy
-	matching, _ := s.Match(req, room[:0]) // an error is reported when the request is decided
+	var buf [8]*Policy
+	matching, _ := s.Match(req, buf[:0]) // an error is reported when the request is decided
 	return slices.ContainsFunc(matching, func(p *Policy) bool { return s.inFlight[p.Name] })
 }
 
-// findInFlight notes which policies have limits in flight, once all are ready.
+// findInFlight fills in s.inFlight. All policies must already be prepared.
 func (s *Set) findInFlight() {
 	has := func(p *Policy) bool { return len(p.union(false, true))+len(p.union(true, true)) > 0 }
+	linkedHas := func(name string) bool { return s.byName[name] != nil && has(s.byName[name]) }
 	for _, p := range s.sorted {
-		if has(p) || slices.ContainsFunc(p.with, func(name string) bool { return s.byName[name] != nil && has(s.byName[name]) }) {
+		if has(p) || slices.ContainsFunc(p.with, linkedHas) {
 			if s.inFlight == nil {
 				s.inFlight = make(map[string]bool)
 			}
@@ -52,57 +59,61 @@ func (s *Set) findInFlight() {
 	}
 }
 
-// slotsFields are fields of a limit that say nothing of one in flight.
-var slotsFields = []string{"rate", "burst", "quota", "zone", "starts", "overage", "algorithm", "max_wait", "max_queue", "sample", "on_owner_loss", "durable"}
+// rateOnlyFields are the limit fields that a concurrency limit cannot have.
+var rateOnlyFields = []string{
+	"rate", "burst", "quota", "zone", "starts", "overage", "algorithm", "max_wait", "max_queue", "sample",
+	"on_owner_loss", "durable",
+}
 
-// inFlight reads a limit in flight. It is not said how the limits of its policy survive a failure, for what it counts ends with that.
+// inFlight reads a concurrency limit. It does not inherit on_owner_loss and durable from the
+// policy, because slots do not survive a failure.
 func (r *reader) inFlight(m *mapping, where string, l *Limit, b *behaviour) {
-	for _, name := range slotsFields {
+	for _, name := range rateOnlyFields {
 		if v := m.values[name]; v != nil {
-			r.wrong(v, "%s%s does not belong to in_flight, which is how many requests are under way at once: leave it out", where, name)
+			r.errorf(v, "%s%s cannot be combined with in_flight, which limits concurrent requests: remove it", where, name)
 		}
 	}
 	if v := m.values["unit"]; v != nil && unitOf(l.Unit) != Requests {
-		r.wrong(v, "%sin_flight counts requests, and not %s: leave the unit out", where, quoted(l.Unit))
+		r.errorf(v, "%sin_flight counts requests, not %s: remove the unit", where, quoted(l.Unit))
 	}
 	v := m.values[inFlightField]
-	if !r.is(v, yaml.ScalarNode, where+"in_flight: ", "how many requests may be under way at once, such as 50") {
+	if !r.expect(v, yaml.ScalarNode, where+"in_flight: ", "the maximum number of concurrent requests, such as 50") {
 		return
 	}
 	n, err := ParseCount(v.Value)
 	if err != nil {
-		r.number(v, where+"in_flight: ", err)
+		r.reportNumber(v, where+"in_flight: ", err)
 	}
 	l.InFlight, l.Unit, l.Limit = true, "", bucket.Limit{Burst: n}
 	b.onOwnerLoss, b.durable = 0, false
 }
 
-// wrongInFlight says what is wrong with a limit in flight, or "".
-func (l *Limit) wrongInFlight() string {
+// inFlightProblem describes what is wrong with a concurrency limit, or returns "".
+func (l *Limit) inFlightProblem() string {
 	switch {
 	case !l.InFlight:
 	case l.Consistency == Strict:
-		return "in_flight can't be strict: make a policy of its own of it, and decide the one with the other (with)"
+		return "in_flight can't be strict: move it to a separate policy, and link the two using with"
 	case unitOf(l.Unit) != Requests:
-		return fmt.Sprintf("in_flight counts requests, and not %s", quoted(l.Unit))
+		return fmt.Sprintf("in_flight counts requests, not %s", quoted(l.Unit))
 	case l.Limit != bucket.Limit{Burst: l.Burst}:
-		return "in_flight has nothing but a burst, which is how many requests may be under way at once"
+		return "an in_flight limit has only a burst, which is the maximum number of concurrent requests"
 	}
 	return ""
 }
 
-// counts returns the unit that the limit counts: one of its own for limits in flight.
-func (l *Limit) counts() string {
+// countedUnit returns the limit's unit, which is inFlightUnit for a concurrency limit.
+func (l *Limit) countedUnit() string {
 	if l.InFlight {
 		return inFlightUnit
 	}
 	return unitOf(l.Unit)
 }
 
-// isIn says whether the limit is in the part of a policy with the limits in shadow mode, or in flight.
+// isIn reports whether the limit belongs to the part of a variant that shadow and inFlight select.
 func (l *Limit) isIn(shadow, inFlight bool) bool { return l.Shadow == shadow && l.InFlight == inFlight }
 
-// enforced returns all limits of all variants that are not in shadow mode, without the learned one.
-func (p *Policy) enforced() []Limit {
-	return slices.Concat(p.union(false, false), stated(p.union(false, true)))
+// allEnforced returns the limits of all variants, except shadow limits and the learned limit.
+func (p *Policy) allEnforced() []Limit {
+	return slices.Concat(p.union(false, false), withoutLearned(p.union(false, true)))
 }

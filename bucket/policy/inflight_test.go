@@ -96,21 +96,21 @@ func TestInFlightCounted(t *testing.T) {
 	}
 }
 
-func TestInFlightRefuses(t *testing.T) {
+func TestInvalidInFlight(t *testing.T) {
 	for _, c := range []struct{ fields, want string }{
-		{"limits: [{in_flight: 5, rate: 5/s}]", `limit 1: rate does not belong to in_flight, which is how many requests are under way at once: leave it out`},
-		{"limits: [{in_flight: 5, burst: 5}]", `limit 1: burst does not belong to in_flight, which is how many requests are under way at once: leave it out`},
+		{"limits: [{in_flight: 5, rate: 5/s}]", `limit 1: rate cannot be combined with in_flight, which limits concurrent requests: remove it`},
+		{"limits: [{in_flight: 5, burst: 5}]", `limit 1: burst cannot be combined with in_flight, which limits concurrent requests: remove it`},
 		{"limits: {in_flight: {in_flight: 5, algorithm: pacer}}",
-			`limit "in_flight": algorithm does not belong to in_flight, which is how many requests are under way at once: leave it out`},
-		{"limits: {in_flight: 5, input_tokens: 5/s}, cost: {by: model, weights: {x: 2}}", `cost: no limit of the policy counts unit "requests": want one that some limit has`},
-		{"limits: [{in_flight: 5, unit: images}]", `limit 1: in_flight counts requests, and not "images": leave the unit out`},
-		{"limits: [{in_flight: 5}], consistency: strict", `limit 1: in_flight can't be strict: make a policy of its own of it, and decide the one with the other (with)`},
+			`limit "in_flight": algorithm cannot be combined with in_flight, which limits concurrent requests: remove it`},
+		{"limits: {in_flight: 5, input_tokens: 5/s}, cost: {by: model, weights: {x: 2}}", `cost: no limit of the policy counts unit "requests": name the unit of one of its limits`},
+		{"limits: [{in_flight: 5, unit: images}]", `limit 1: in_flight counts requests, not "images": remove the unit`},
+		{"limits: [{in_flight: 5}], consistency: strict", `limit 1: in_flight can't be strict: move it to a separate policy, and link the two using with`},
 		{"limits: {in_flight: 5/s}", `limit "in_flight": in_flight: count "5/s", byte 2: want a whole number, such as "10", "10_000", "10k" or "1M"`},
-		{"limits: {in_flight: -1}", `limit "in_flight": in_flight: count "-1", byte 1: want a number of at least 0`}, // C47
-		{"limits: {in_flight: }", `limit "in_flight": in_flight: nothing here: want how many requests may be under way at once, such as 50`},
+		{"limits: {in_flight: -1}", `limit "in_flight": in_flight: count "-1", byte 1: want a number of at least 0`},
+		{"limits: {in_flight: }", `limit "in_flight": in_flight: no value: want the maximum number of concurrent requests, such as 50`},
 		{"limits: {in_fligth: 5}", `limits: unknown unit "in_fligth": did you mean "in_flight"? If not, add it to the units of the file`},
-		{"limits: [{in_flight: 5}, {name: b, in_flight: 5}]", `limit 2 is the same as limit 1 (in_flight 5): leave one out`},
-		{"limits: {requests: 10/s, in_flight: 50}, sample: 50%", `sample: one check in 2, but limit 2 is in_flight, which counts each request: leave the sample out`},
+		{"limits: [{in_flight: 5}, {name: b, in_flight: 5}]", `limit 2 is the same as limit 1 (in_flight 5): remove one`},
+		{"limits: {requests: 10/s, in_flight: 50}, sample: 50%", `sample: one check in 2, but limit 2 is in_flight, which must count every request: remove sample`},
 	} {
 		text := "version: 1\nunits: [images]\npolicies: {p: {key: [], " + c.fields + "}}\n"
 		_, err := policy.Parse("f", []byte(text))
@@ -129,8 +129,8 @@ func TestInFlightRefuses(t *testing.T) {
 	}
 }
 
-// TestInFlightStays: what a policy says of how its limits survive failures is not said of its limits in flight; a unit that was called so is still one.
-func TestInFlightStays(t *testing.T) {
+// TestInFlightIgnoresDurability: what a policy says of how its limits survive failures is not said of its limits in flight; a unit that was called so is still one.
+func TestInFlightIgnoresDurability(t *testing.T) {
 	p := readPolicy(t, "", "key: [], durable: true, on_owner_loss: full, on_unreachable: deny, limits: {in_flight: 5, requests: 1/s}")
 	if l := p.Limits[0]; l.Durable || l.OwnerLoss != 0 || l.OnUnreachable != policy.UnreachableDeny || !p.Limits[1].Durable {
 		t.Errorf("%+v", p.Limits)

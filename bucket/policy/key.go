@@ -9,32 +9,33 @@ import (
 	"strings"
 )
 
-// The first byte of an encoded key says whose buckets it is among. These are part of the identity of every bucket.
+// The first byte of an encoded key selects its key space. These values are part of every bucket's
+// identity, and must not change.
 const (
 	policyKey = 1
 	inlineKey = 2
 	shadowKey = 3
-	// apiKeySpace has no buckets: it is that of API keys in the limits store.
+	// apiKeySpace identifies API keys in the limits store. It has no buckets.
 	apiKeySpace       = 4
 	inFlightKey       = 5
 	shadowInFlightKey = 6
 	redisKey          = 7
 )
 
-// part is one part of a policy's key, made ready.
-type part struct {
-	names   []string // of attributes: the first that is present counts
-	kinds   []Attribute
-	address bool   // one of them is
-	apiKey  string // the one of names that is the attribute of Definition.APIKeys, or ""
+// keyPart is one compiled element of Policy.Key, such as "user|ip".
+type keyPart struct {
+	names   []string // alternative attributes; the first one present is used
+	attrs   []Attribute
+	address bool   // at least one alternative is an address
+	apiKey  string // the alternative that is the attribute of Definition.APIKeys, or ""
 }
 
-func partsOf(key []string, kinds map[string]Attribute) (all []part) {
+func parseKeyParts(key []string, attrs map[string]Attribute) (all []keyPart) {
 	for _, text := range key {
-		p := part{names: strings.Split(text, "|")}
+		p := keyPart{names: strings.Split(text, "|")}
 		for _, name := range p.names {
-			kind := kinds[name]
-			p.kinds = append(p.kinds, kind)
+			kind := attrs[name]
+			p.attrs = append(p.attrs, kind)
 			p.address = p.address || kind.isAddress()
 		}
 		all = append(all, p)
@@ -42,19 +43,22 @@ func partsOf(key []string, kinds map[string]Attribute) (all []part) {
 	return all
 }
 
-// AppendKey appends the text that the id of a group of buckets is hashed from: the policy's name and the parts of the
-// key, each after its length, so that no two keys have the same text. The parts are taken byte for byte, but for addresses. It does
-// not allocate if dst has room.
+// AppendKey appends the encoded key, which is hashed to form the ID of a group of buckets. The
+// policy's name and each part of the key are prefixed with their length, so different keys never
+// have the same encoding. Addresses are masked, and other parts are used verbatim. It does not
+// allocate if dst has enough capacity. p must belong to a Set.
 //
-// No value of an attribute is an error, because clients may choose it. A long value is a key like any other, and all values that should be
-// an address and are none share one key.
+// No attribute value is an error, because end users may control it. A long value is a key like any
+// other, and all invalid addresses share one key.
 //
-// The error wraps ErrInvalid and dst is returned as it was: if a part of the key is absent, which is a *MissingKeyError (an
-// empty attribute counts as absent; an empty part of Parts does not), if Key is given and the policy has not exactly one key
-// attribute, or if the number of Parts is not that of the key attributes, which wrap ErrMismatch as well. Of Key and Parts it is also an error if
-// what should be an address is none, or if the parts have more than MaxKeyBytes together, not counting secrets. The policy is one of a Set.
+// On error, dst is returned unchanged and the error wraps ErrInvalid. The cases are:
+//   - An attribute of the key is absent or empty. The error is a *MissingKeyError. An empty element
+//     of Parts is valid.
+//   - Key or Parts does not fit the number of key attributes. The error also wraps ErrMismatch.
+//   - Key or Parts has an invalid address, or more than MaxKeyBytes in total, not counting secrets.
 func (p *Policy) AppendKey(dst []byte, req *Request) ([]byte, error) {
-	if key := p.SoleKey(req); key != "" && len(key) <= MaxKeyBytes && len(p.parts) == 1 && !p.parts[0].address { // nearly every request
+	// Fast path: a single part that is not an address.
+	if key := p.SoleKey(req); key != "" && len(key) <= MaxKeyBytes && len(p.parts) == 1 && !p.parts[0].address {
 		dst = append(dst, p.space())
 		dst = appendPart(dst, p.Name)
 		dst = append(dst, 1)
@@ -66,10 +70,10 @@ func (p *Policy) AppendKey(dst []byte, req *Request) ([]byte, error) {
 	return p.appendKey(dst, p.space(), req, nil)
 }
 
-// HasAPIKey reports whether a part of the key can be an API key that the policies verify. The policy is
-// one of a Set.
+// HasAPIKey reports whether a part of the key can be an API key that the policies verify. p must
+// belong to a Set.
 func (p *Policy) HasAPIKey() bool {
-	return slices.ContainsFunc(p.parts, func(part part) bool { return part.apiKey != "" })
+	return slices.ContainsFunc(p.parts, func(part keyPart) bool { return part.apiKey != "" })
 }
 
 // AppendKeyWithScheme is like AppendKey, but spells an API key as scheme followed by its BareKey, however
@@ -90,14 +94,16 @@ func (p *Policy) markAPIKey(keys *APIKeys) {
 	}
 }
 
-// SoleKey returns the text which, as Request.Key, names the same bucket as req does, or "" if that is not certain. The policy is one of a Set.
+// SoleKey returns a Request.Key that selects the same bucket as req, or "" if there is no safe
+// equivalent. p must belong to a Set.
 func (p *Policy) SoleKey(req *Request) string {
 	switch {
 	case len(req.Parts) == 1:
 		return req.Parts[0]
 	case req.Parts != nil:
 		return ""
-	case req.Key != "" || len(p.parts) != 1 || p.parts[0].address: // an attribute that is no address has a bucket, and such a Key has none
+	case req.Key != "" || len(p.parts) != 1 || p.parts[0].address:
+		// An invalid address has a bucket as an attribute, but is an error as a Key.
 		return req.Key
 	}
 	return req.Attribute(p.parts[0].names[0])
@@ -115,10 +121,12 @@ func (p *Policy) space() byte {
 	return policyKey
 }
 
-// AppendInlineKey does what AppendKey does for a request with a limit of its own, whose buckets are apart from those
-// of any policy. p is the policy that the request names, or nil if there is none: the key is then Parts or else Key,
-// attributes are not read, and the name is 1 to MaxNameBytes of any bytes. The limit is no part of the key: a request
-// with another limit changes the live bucket.
+// AppendInlineKey is like AppendKey for a request with an inline limit. Inline limits have their
+// own key space.
+//
+// p is the policy that the request names, or nil if it does not exist. In that case the key is
+// Parts or else Key, attributes are ignored, and the name may be any 1 to MaxNameBytes bytes. The
+// limit is not part of the key, so a request with a different limit changes the existing bucket.
 func AppendInlineKey(dst []byte, p *Policy, req *Request) ([]byte, error) {
 	if p != nil {
 		if err := p.checkKey(req); err != nil {
@@ -126,7 +134,7 @@ func AppendInlineKey(dst []byte, p *Policy, req *Request) ([]byte, error) {
 		}
 		return p.appendKey(dst, inlineKey, req, nil)
 	}
-	if err := checkFreeKey(req); err != nil {
+	if err := checkInlineKey(req); err != nil {
 		return dst, err
 	}
 	dst = append(dst, inlineKey)
@@ -142,8 +150,9 @@ func AppendInlineKey(dst []byte, p *Policy, req *Request) ([]byte, error) {
 	return dst, nil
 }
 
-// FormerKeys returns what AppendKey may have made of a key that is given outright, under a policy which is no more. Whether its parts were addresses
-// is not known any more, so there are two keys if they may be.
+// FormerKeys returns the encodings that AppendKey may have produced for an explicit key under a
+// policy that has been deleted. It is no longer known whether the parts were addresses, so there
+// are two candidates if that makes a difference.
 func FormerKeys(req *Request) (all [][]byte) {
 	parts := req.Parts
 	if parts == nil && req.Key != "" {
@@ -170,19 +179,20 @@ func FormerKeys(req *Request) (all [][]byte) {
 	return all
 }
 
-// AllKeys returns the texts of all buckets that there may be of a key, given one by AppendKey or FormerKeys: of its limits, of those in shadow mode, and of
-// requests that name the policy and bring a limit of their own.
+// AllKeys takes a key from AppendKey or FormerKeys, and returns its encoding in the key spaces of
+// enforced, shadow and inline limits.
 func AllKeys(key []byte) (all [][]byte) {
 	for _, space := range []byte{policyKey, shadowKey, inlineKey} {
-		one := slices.Clone(key)
-		one[0] = space
-		all = append(all, one)
+		other := slices.Clone(key)
+		other[0] = space
+		all = append(all, other)
 	}
 	return all
 }
 
-// OtherPart returns the request whose key has a value for an attribute that is not the first alternative of the policy's only part, and says whether there is
-// such a key.
+// OtherPart builds a request whose key is the value of a later alternative, such as ip in
+// "user|ip". ok is false unless the key has one part, attribute is one of its later alternatives,
+// and value is valid for it.
 func (p *Policy) OtherPart(attribute, value string) (req Request, ok bool) {
 	if len(p.parts) != 1 {
 		return req, false
@@ -191,37 +201,39 @@ func (p *Policy) OtherPart(attribute, value string) (req Request, ok bool) {
 	if at < 1 {
 		return req, false
 	}
-	if kind := p.parts[0].kinds[at]; kind.isAddress() {
-		if _, err := kind.appendAddress(nil, value); err != nil { // all that are none share a key
+	if kind := p.parts[0].attrs[at]; kind.isAddress() {
+		if _, err := kind.appendAddress(nil, value); err != nil { // all invalid addresses share one key
 			return req, false
 		}
 	}
 	return Request{Policy: p.Name, Attributes: map[string]string{attribute: value}}, true
 }
 
-// appendKey appends a key that has been checked. A part that is not the first of its alternatives says so at the end: user 192.0.2.1
-// is not address 192.0.2.1. If scheme is not nil, it replaces that of an API key.
+// appendKey appends a key that has passed checkKey. Parts that use a later alternative are recorded
+// in a suffix, so that the user "192.0.2.1" and the address 192.0.2.1 have different keys. If
+// scheme is not nil, it replaces the scheme of an API key.
 func (p *Policy) appendKey(dst []byte, space byte, req *Request, scheme *string) ([]byte, error) {
-	begun := len(dst)
+	start := len(dst)
 	dst = append(dst, space)
 	dst = appendPart(dst, p.Name)
 	dst = binary.AppendUvarint(dst, uint64(len(p.parts)))
 	others := make([]byte, 0, 2*MaxKeyParts)
 	for i := range p.parts {
-		value, of := p.part(req, i)
-		if of > 0 {
-			others = append(others, byte(i), byte(of))
+		value, alt := p.keyValue(req, i)
+		if alt > 0 {
+			others = append(others, byte(i), byte(alt))
 		}
-		if kind := p.parts[i].kinds[of]; kind.isAddress() {
-			var room [64]byte
-			b, err := kind.appendTo(room[:0], value, req.hasKey())
+		if kind := p.parts[i].attrs[alt]; kind.isAddress() {
+			var buf [64]byte
+			b, err := kind.appendTo(buf[:0], value, req.hasKey())
 			if err != nil {
-				return dst[:begun], fmt.Errorf("%w: policy %s %s: %s: %w", ErrInvalid, quoted(p.Name), p.keyedBy(), p.parts[i].names[of], err)
+				return dst[:start], fmt.Errorf("%w: policy %s %s: %s: %w",
+					ErrInvalid, quoted(p.Name), p.keyedBy(), p.parts[i].names[alt], err)
 			}
 			dst = append(binary.AppendUvarint(dst, uint64(len(b))), b...)
 			continue
 		}
-		if scheme != nil && p.parts[i].names[of] == p.parts[i].apiKey {
+		if scheme != nil && p.parts[i].names[alt] == p.parts[i].apiKey {
 			value = BareKey(value)
 			dst = append(append(binary.AppendUvarint(dst, uint64(len(*scheme)+len(value))), *scheme...), value...)
 			continue
@@ -235,8 +247,9 @@ func appendPart(dst []byte, part string) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(part))), part...)
 }
 
-// part returns part i of the key, and which of its alternatives it is. It is "" if it is absent.
-func (p *Policy) part(req *Request, i int) (value string, of int) {
+// keyValue returns the value of part i of the key, or "" if it is absent, and the index of the
+// alternative that supplied it.
+func (p *Policy) keyValue(req *Request, i int) (value string, alt int) {
 	switch {
 	case req.Parts != nil:
 		if i < len(req.Parts) {
@@ -246,37 +259,38 @@ func (p *Policy) part(req *Request, i int) (value string, of int) {
 	case req.Key != "":
 		return req.Key, 0
 	}
-	for of, name := range p.parts[i].names {
+	for alt, name := range p.parts[i].names {
 		if value := req.Attribute(name); value != "" {
-			return value, of
+			return value, alt
 		}
 	}
 	return "", 0
 }
 
-// value returns the value of an attribute of a request, which may be given as its key. p may be nil.
+// value returns an attribute of req, falling back to the corresponding part of an explicit key. p
+// may be nil.
 func (p *Policy) value(req *Request, name string) string {
 	if value := req.Attribute(name); value != "" || p == nil || !req.hasKey() {
 		return value
 	}
 	for i := range p.parts {
 		if p.parts[i].names[0] == name {
-			value, _ := p.part(req, i)
+			value, _ := p.keyValue(req, i)
 			return value
 		}
 	}
 	return ""
 }
 
-// HasSecret says whether a part of the key is a secret. The policy is one of a Set.
+// HasSecret reports whether a part of the key is a secret. p must belong to a Set.
 func (p *Policy) HasSecret() bool {
-	return slices.ContainsFunc(p.parts, func(part part) bool {
-		return slices.ContainsFunc(part.kinds, func(a Attribute) bool { return a.Hash })
+	return slices.ContainsFunc(p.parts, func(part keyPart) bool {
+		return slices.ContainsFunc(part.attrs, func(a Attribute) bool { return a.Hash })
 	})
 }
 
-// Besides returns a request that names this policy as the policies see it that are decided with it: without the key, which is this one's, but with the
-// attributes that it is made of.
+// Besides converts a request that names p into the request that the policies linked by With see. An
+// explicit key is only meaningful to p, so it is turned into attributes.
 func (p *Policy) Besides(req *Request) Request {
 	other := *req
 	other.Policy, other.Key, other.Parts = "", "", nil
@@ -286,18 +300,19 @@ func (p *Policy) Besides(req *Request) Request {
 	other.Attributes = make(map[string]string, len(req.Attributes)+len(p.parts))
 	maps.Copy(other.Attributes, req.Attributes)
 	if req.User != nil {
-		req.User.put(other.Attributes)
+		req.User.setAttributes(other.Attributes)
 		other.User = nil
 	}
 	p.EachPart(req, func(name, value string) { other.Attributes[name] = value })
 	return other
 }
 
-// EachPart calls for each part of a key that is given outright, with the attribute that it is the value of. The policy is one of a Set.
+// EachPart calls do with the attribute name and value of each non-empty part of an explicit key. p
+// must belong to a Set.
 func (p *Policy) EachPart(req *Request, do func(name, value string)) {
 	for i := range p.parts {
-		if value, of := p.part(req, i); value != "" {
-			do(p.parts[i].names[of], value)
+		if value, alt := p.keyValue(req, i); value != "" {
+			do(p.parts[i].names[alt], value)
 		}
 	}
 }
@@ -319,7 +334,7 @@ func (p *Policy) checkKey(req *Request) error {
 		}
 	default:
 		for i := range p.parts {
-			if value, _ := p.part(req, i); value == "" {
+			if value, _ := p.keyValue(req, i); value == "" {
 				return &MissingKeyError{p.parts[i].names, fmt.Errorf("%w: policy %s %s: attribute %s%s",
 					ErrInvalid, quoted(p.Name), p.keyedBy(), quotedAll(p.parts[i].names), absentOrEmpty)}
 			}
@@ -328,21 +343,22 @@ func (p *Policy) checkKey(req *Request) error {
 	}
 	size := 0
 	for i := range p.parts {
-		if value, of := p.part(req, i); !p.parts[i].kinds[of].Hash {
+		if value, alt := p.keyValue(req, i); !p.parts[i].attrs[alt].Hash {
 			size += len(value)
 		}
 	}
 	return checkKeyBytes(size)
 }
 
-// checkFreeKey checks the key of a request that names no known policy.
-func checkFreeKey(req *Request) error {
+// checkInlineKey validates the key of a request that names no known policy.
+func checkInlineKey(req *Request) error {
 	switch {
 	case req.Policy == "" || len(req.Policy) > MaxNameBytes:
-		return fmt.Errorf("%w: a policy name of %d bytes, want 1 to %d: it names the space of the key",
+		return fmt.Errorf("%w: a policy name of %d bytes, want 1 to %d: it is the key's namespace",
 			ErrInvalid, len(req.Policy), MaxNameBytes)
 	case req.Parts == nil && req.Key == "":
-		return fmt.Errorf("%w: no key: %s is not a known policy whose key attributes could be read, give key or parts",
+		return fmt.Errorf("%w: no key: %s is not a known policy, so the key cannot be built from attributes: "+
+			"set key or parts",
 			ErrInvalid, quoted(req.Policy))
 	case len(req.Parts) > MaxKeyParts:
 		return fmt.Errorf("%w: key of %d parts, want at most %d", ErrInvalid, len(req.Parts), MaxKeyParts)
@@ -359,13 +375,13 @@ func checkFreeKey(req *Request) error {
 
 func checkKeyBytes(size int) error {
 	if size > MaxKeyBytes {
-		return fmt.Errorf("%w: key of %d bytes, want at most %d: send a hash of what is longer",
+		return fmt.Errorf("%w: key of %d bytes, want at most %d: hash longer keys before you send them",
 			ErrInvalid, size, MaxKeyBytes)
 	}
 	return nil
 }
 
-// keyedBy says what the key is formed from.
+// keyedBy describes the policy's key for an error message.
 func (p *Policy) keyedBy() string {
 	if len(p.Key) == 0 {
 		return "has no key"
@@ -373,7 +389,7 @@ func (p *Policy) keyedBy() string {
 	return "is keyed by " + listed(p.Key)
 }
 
-// quotedAll quotes names, with "or" between them.
+// quotedAll quotes names and joins them with "or".
 func quotedAll(names []string) string {
 	all := make([]string, len(names))
 	for i, name := range names {

@@ -59,7 +59,7 @@ func TestAppendKeyBytes(t *testing.T) {
 	}
 }
 
-func TestAppendKeyRefuses(t *testing.T) {
+func TestAppendKeyErrors(t *testing.T) {
 	one, two, none := policyOf(t, perSecond("api", 1, "user")), policyOf(t, perSecond("llm", 1, "tenant", "model")),
 		policyOf(t, perSecond("all", 1))
 	for _, c := range []struct {
@@ -68,8 +68,8 @@ func TestAppendKeyRefuses(t *testing.T) {
 		req  policy.Request
 		want string
 	}{
-		{"C110 nothing", one, policy.Request{}, `policy "api" is keyed by "user": attribute "user" is absent or empty`},
-		{"C110 header is empty", one, policy.Request{Attributes: map[string]string{"user": ""}},
+		{"nothing", one, policy.Request{}, `policy "api" is keyed by "user": attribute "user" is absent or empty`},
+		{"header is empty", one, policy.Request{Attributes: map[string]string{"user": ""}},
 			`policy "api" is keyed by "user": attribute "user" is absent or empty`},
 		{"one of two", two, policy.Request{Attributes: map[string]string{"tenant": "acme"}},
 			`policy "llm" is keyed by "tenant", "model": attribute "model" is absent or empty`},
@@ -80,20 +80,20 @@ func TestAppendKeyRefuses(t *testing.T) {
 		{"too few parts", two, policy.Request{Parts: []string{"acme"}},
 			`policy "llm" is keyed by "tenant", "model": want 2 parts, not 1`},
 		{"no parts", one, policy.Request{Parts: []string{}}, `policy "api" is keyed by "user": want 1 parts, not 0`},
-		{"C109 too long", one, policy.Request{Key: strings.Repeat("é", policy.MaxKeyBytes/2) + "x"},
-			"key of 4097 bytes, want at most 4096: send a hash of what is longer"},
+		{"too long", one, policy.Request{Key: strings.Repeat("é", policy.MaxKeyBytes/2) + "x"},
+			"key of 4097 bytes, want at most 4096: hash longer keys before you send them"},
 		{"too long together", two, policy.Request{Parts: []string{strings.Repeat("a", 4000), strings.Repeat("b", 97)}},
-			"key of 4097 bytes, want at most 4096: send a hash of what is longer"},
+			"key of 4097 bytes, want at most 4096: hash longer keys before you send them"},
 		{"inline without key", nil, policy.Request{Policy: "x", Attributes: map[string]string{"user": "bob"}},
-			`no key: "x" is not a known policy whose key attributes could be read, give key or parts`},
+			`no key: "x" is not a known policy, so the key cannot be built from attributes: set key or parts`},
 		{"inline without name", nil, policy.Request{Key: "bob"},
-			"a policy name of 0 bytes, want 1 to 128: it names the space of the key"},
+			"a policy name of 0 bytes, want 1 to 128: it is the key's namespace"},
 		{"inline with long name", nil, policy.Request{Policy: strings.Repeat("x", 129), Key: "bob"},
-			"a policy name of 129 bytes, want 1 to 128: it names the space of the key"},
+			"a policy name of 129 bytes, want 1 to 128: it is the key's namespace"},
 		{"inline with many parts", nil, policy.Request{Policy: "x", Parts: make([]string, 17)},
 			"key of 17 parts, want at most 16"},
 		{"inline too long", nil, policy.Request{Policy: "x", Key: strings.Repeat("k", 4097)},
-			"key of 4097 bytes, want at most 4096: send a hash of what is longer"},
+			"key of 4097 bytes, want at most 4096: hash longer keys before you send them"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			check := func(got []byte, err error) {
@@ -110,8 +110,8 @@ func TestAppendKeyRefuses(t *testing.T) {
 	}
 }
 
-// TestNoValueIsWrong: whatever a client makes of an attribute, the request has a key, and is counted.
-func TestNoValueIsWrong(t *testing.T) {
+// TestAnyAttributeValueIsValid: whatever a client makes of an attribute, the request has a key, and is counted.
+func TestAnyAttributeValueIsValid(t *testing.T) {
 	set, err := policy.Definition{
 		Attributes: map[string]policy.Attribute{"ip": {IPv4: 24}, "api_key": {Hash: true}},
 		Policies:   []policy.Policy{perSecond("user", 1, "user"), perSecond("ip", 1, "ip"), perSecond("secret", 1, "api_key")},
@@ -177,17 +177,17 @@ func distinct(t *testing.T, p *policy.Policy, requests ...policy.Request) {
 	}
 }
 
-func TestKeysOfCases(t *testing.T) {
+func TestSimilarKeysAreDistinct(t *testing.T) {
 	two, one := policyOf(t, perSecond("p", 1, "a", "b")), policyOf(t, perSecond("p", 1, "user"))
-	t.Run("C103", func(t *testing.T) {
+	t.Run("boundaries of parts", func(t *testing.T) {
 		distinct(t, two, policy.Request{Parts: []string{"a", "bc"}}, policy.Request{Parts: []string{"ab", "c"}},
 			policy.Request{Parts: []string{"a:b", "c"}}, policy.Request{Parts: []string{"a", "b:c"}})
 	})
-	t.Run("C107", func(t *testing.T) {
+	t.Run("special characters", func(t *testing.T) {
 		distinct(t, one, policy.Request{Key: "john'doe"}, policy.Request{Key: "johndoe"}, policy.Request{Key: "john&#39;doe"},
 			policy.Request{Key: "ключ-é"}, policy.Request{Key: "ключ-e\u0301"}, policy.Request{Key: "ключ-\xe9"})
 	})
-	t.Run("C109", func(t *testing.T) {
+	t.Run("long keys", func(t *testing.T) {
 		distinct(t, one, policy.Request{Key: strings.Repeat("é", 200)}, policy.Request{Key: strings.Repeat("é", 199)},
 			policy.Request{Key: strings.Repeat("é", policy.MaxKeyBytes/2)})
 	})

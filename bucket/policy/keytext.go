@@ -6,66 +6,67 @@ import (
 	"unicode/utf8"
 )
 
-// KeyText returns the key for people to read: its parts joined with "|". A part that is empty, that is not printable
-// UTF-8, or that could be taken for more than one, is quoted as in Go; of an address it is what counts of it, and of a secret three
-// dots. p may be nil, as in AppendInlineKey. It checks nothing: an absent part is shown as "".
+// KeyText returns the key in displayable form, with its parts joined by "|". A part is quoted as in
+// Go if it is empty, is not printable UTF-8, or contains "|" or a quote. Addresses are masked, and
+// secrets are shown as "...". p may be nil, as in AppendInlineKey. The key is not validated: an
+// absent part is shown as "".
 func (p *Policy) KeyText(req *Request) string {
 	if p == nil {
-		return freeKeyText(req)
+		return inlineKeyText(req)
 	}
-	if p.parts == nil && len(p.Key) > 0 { // it is not one of a set
+	if p.parts == nil && len(p.Key) > 0 { // p does not belong to a Set
 		c := *p
-		c.parts, p = partsOf(p.Key, nil), &c
+		c.parts, p = parseKeyParts(p.Key, nil), &c
 	}
 	var text strings.Builder
 	for i := range p.parts {
 		if i > 0 {
 			text.WriteByte('|')
 		}
-		value, of := p.part(req, i)
-		text.WriteString(p.parts[i].kinds[of].text(value))
+		value, alt := p.keyValue(req, i)
+		text.WriteString(p.parts[i].attrs[alt].display(value))
 	}
 	return text.String()
 }
 
-func freeKeyText(req *Request) string {
+func inlineKeyText(req *Request) string {
 	parts := req.Parts
 	if parts == nil && req.Key != "" {
 		parts = []string{req.Key}
 	}
 	all := make([]string, len(parts))
 	for i, part := range parts {
-		all[i] = Attribute{}.text(part)
+		all[i] = Attribute{}.display(part)
 	}
 	return strings.Join(all, "|")
 }
 
-// text is a value as people may see it.
-func (a Attribute) text(value string) string {
+// display formats a value as part of KeyText.
+func (a Attribute) display(value string) string {
 	if a.isAddress() {
-		if b := a.appendSent(nil, value); len(b) > 0 {
+		if b := a.appendLenient(nil, value); len(b) > 0 {
 			return string(b)
 		}
 	}
 	switch {
 	case a.Hash:
 		return "..."
-	case plain(value):
+	case isPlainText(value):
 		return value
 	}
 	return strconv.Quote(value)
 }
 
-// shown is a value of an attribute as a message may have it.
-func (p *Policy) shown(name, value string) string {
-	if p != nil && p.kinds[name].Hash {
+// display formats an attribute's value for a message, hiding secrets.
+func (p *Policy) display(name, value string) string {
+	if p != nil && p.attrs[name].Hash {
 		return "a secret"
 	}
 	return quoted(value)
 }
 
-// plain says whether a part of a key can be shown as it is.
-func plain(part string) bool {
+// isPlainText reports whether part of a key can be shown without quotes.
+func isPlainText(part string) bool {
 	if part == "" || !utf8.ValidString(part) {
 		return false
 	}

@@ -65,7 +65,7 @@ func wordsOfSource(t *testing.T, source *ast.File) (words []string) {
 			}
 		case *ast.CallExpr:
 			called, ok := n.Fun.(*ast.SelectorExpr)
-			if ok && called.Sel.Name == "word" {
+			if ok && called.Sel.Name == "enum" {
 				field := literal(t, n.Args[2])
 				if values[field] == nil {
 					t.Errorf("the values of %s are words: add them to values in this test", field)
@@ -74,7 +74,7 @@ func wordsOfSource(t *testing.T, source *ast.File) (words []string) {
 					words = append(words, field+": "+value)
 				}
 			}
-			if l, isText := argument(n, 1).(*ast.BasicLit); ok && called.Sel.Name == "note" && isText {
+			if l, isText := argument(n, 1).(*ast.BasicLit); ok && called.Sel.Name == "recordWord" && isText {
 				words = append(words, literal(t, l))
 			}
 		}
@@ -96,16 +96,16 @@ func wordsOfGrammar(t *testing.T, g *ast.CompositeLit) (words []string) {
 	var known []string
 	for _, e := range g.Elts {
 		switch field := e.(*ast.KeyValueExpr); field.Key.(*ast.Ident).Name {
-		case "of":
+		case "name":
 			of = literal(t, field.Value)
-		case "known":
+		case "fields":
 			for _, name := range field.Value.(*ast.CompositeLit).Elts {
 				known = append(known, literal(t, name))
 			}
 		}
 	}
 	if of == "" {
-		t.Errorf("the grammar with %q has no name: say in of what the mapping is called in the table of the language", known)
+		t.Errorf("the grammar with %q has no name: set name to its name in the language table", known)
 	}
 	for _, name := range known {
 		words = append(words, of+"."+name)
@@ -209,8 +209,8 @@ func TestNestedWords(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, root := &reader{newer: map[*yaml.Node]Word{}}, documents[0].Content[0]
-	note := func(key *yaml.Node, level int) { r.newer[key] = Word{key.Value, level, key.Line, key.Column} }
+	r, root := &reader{newWords: map[*yaml.Node]Word{}}, documents[0].Content[0]
+	note := func(key *yaml.Node, level int) { r.newWords[key] = Word{key.Value, level, key.Line, key.Column} }
 	section, old := root.Content[1], root.Content[3]
 	note(root.Content[0], 4)
 	note(section.Content[0], 4)

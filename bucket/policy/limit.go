@@ -17,8 +17,8 @@ var algorithms = []string{
 	bucket.FirstHitWindow.String(), bucket.CalendarWindow.String(),
 }
 
-// fieldsOf are the fields of a limit that only some algorithm knows.
-var fieldsOf = []struct {
+// algorithmFields lists the limit fields that only one algorithm supports.
+var algorithmFields = []struct {
 	field string
 	of    bucket.Algorithm
 }{
@@ -28,116 +28,120 @@ var fieldsOf = []struct {
 	{"overage", bucket.CalendarWindow},
 }
 
-// numbers reads how much a limit admits, and by which algorithm.
-func (r *reader) numbers(m *mapping, where string, count counter) (l bucket.Limit) {
+// bucketLimit reads a limit's algorithm and numbers.
+func (r *reader) bucketLimit(m *mapping, where string, count countParser) (l bucket.Limit) {
 	rate, quota, algorithm := m.values["rate"], m.values["quota"], m.values["algorithm"]
 	if algorithm != nil {
-		l.Algorithm = bucket.Algorithm(r.word(algorithm, where, "algorithm", algorithms))
+		l.Algorithm = bucket.Algorithm(r.enum(algorithm, where, "algorithm", algorithms))
 	}
-	const wantRate, wantQuota = "COUNT/PERIOD, such as 10/min", "COUNT/PERIOD of the calendar, such as 10k/month"
+	const wantRate, wantQuota = "COUNT/PERIOD, such as 10/min", "COUNT/PERIOD with a calendar period, such as 10k/month"
 	switch {
 	case rate != nil && quota != nil:
-		r.wrong(quota, "%srate and quota: leave one out", where)
+		r.errorf(quota, "%sa limit cannot have both rate and quota: remove one", where)
 		return l
 	case l.Algorithm == bucket.CalendarWindow && rate != nil:
-		r.wrong(rate, "%sa calendar limit has no rate: write quota instead, such as quota: 10k/month", where)
+		r.errorf(rate, "%sa calendar limit has no rate: write quota instead, such as quota: 10k/month", where)
 		return l
 	case quota != nil && algorithm != nil && l.Algorithm != bucket.CalendarWindow:
-		r.wrong(quota, "%sa %v has no quota: write rate instead, or leave the algorithm out", where, l.Algorithm)
+		r.errorf(quota, "%sa %v has no quota: write rate instead, or remove the algorithm", where, l.Algorithm)
 		return l
 	}
 	var err error
 	switch {
 	case quota != nil:
 		l.Algorithm = bucket.CalendarWindow
-		if r.is(quota, yaml.ScalarNode, where+"quota: ", wantQuota) {
+		if r.expect(quota, yaml.ScalarNode, where+"quota: ", wantQuota) {
 			if l, err = parseQuota(quota.Value, count); err != nil {
-				r.number(quota, where, err)
+				r.reportNumber(quota, where, err)
 			}
-			r.noteTime(quota, firstCalendarUnits)
+			r.recordTimeSyntax(quota, level1CalendarUnits)
 		}
 	case l.Algorithm == bucket.CalendarWindow:
 		r.required(m, where, "quota", wantQuota)
 	default:
-		if rate = r.required(m, where, "rate", wantRate); rate != nil && r.is(rate, yaml.ScalarNode, where+"rate: ", wantRate) {
+		rate = r.required(m, where, "rate", wantRate)
+		if rate != nil && r.expect(rate, yaml.ScalarNode, where+"rate: ", wantRate) {
 			a := l.Algorithm
 			if l, err = parseRate(rate.Value, count); err != nil {
-				r.number(rate, where, err)
+				r.reportNumber(rate, where, err)
 			}
-			r.noteTime(rate, firstUnits)
+			r.recordTimeSyntax(rate, level1Units)
 			if l.Algorithm = a; a == bucket.Pacer {
 				l.Burst = 0
 			}
 		}
 	}
-	for _, f := range fieldsOf {
+	for _, f := range algorithmFields {
 		if v := m.values[f.field]; v != nil && l.Algorithm != f.of {
-			r.wrong(v, "%s%s belongs to a %v, and this is a %v: leave it out", where, f.field, f.of, l.Algorithm)
+			r.errorf(v, "%s%s applies only to a %v, but this limit is a %v: remove it", where, f.field, f.of, l.Algorithm)
 		}
 	}
 	r.burst(m, where, &l, count)
 	switch l.Algorithm {
 	case bucket.Pacer:
-		r.queue(m, where, &l, count)
+		r.pacerQueue(m, where, &l, count)
 	case bucket.CalendarWindow:
 		r.overage(m, where, &l)
-		if v := m.values["zone"]; v != nil && r.is(v, yaml.ScalarNode, where+"zone: ", "a time zone, such as Europe/Berlin") {
+		const wantZone = "a time zone, such as Europe/Berlin"
+		if v := m.values["zone"]; v != nil && r.expect(v, yaml.ScalarNode, where+"zone: ", wantZone) {
 			l.Zone = v.Value
 		}
 	}
 	return l
 }
 
-func (r *reader) burst(m *mapping, where string, l *bucket.Limit, count counter) {
+func (r *reader) burst(m *mapping, where string, l *bucket.Limit, count countParser) {
 	v := m.values["burst"]
-	if v == nil || !r.is(v, yaml.ScalarNode, where+"burst: ", "a count, or leave it out") {
+	if v == nil || !r.expect(v, yaml.ScalarNode, where+"burst: ", "a count, or remove the field") {
 		return
 	}
-	n, err := count.read(v.Value)
+	n, err := count.parse(v.Value)
 	switch {
 	case err != nil:
-		r.number(v, where+"burst: ", err)
+		r.reportNumber(v, where+"burst: ", err)
 	case l.Algorithm == bucket.TokenBucket:
 		l.Burst = n
-	case n == 0: // blocks all, whatever the algorithm
+	case n == 0: // a burst of 0 denies all requests, whatever the algorithm
 		l.Count, l.Burst, l.MaxWait = 0, 0, 0
 	default:
-		r.wrong(v, "%sburst belongs to a token_bucket, and this is a %v: leave it out, or write 0 to block all", where, l.Algorithm)
+		r.errorf(v, "%sburst applies only to a token_bucket, but this limit is a %v: "+
+			"remove it, or write 0 to deny all requests", where, l.Algorithm)
 	}
 }
 
-// queue reads how many may wait for a pacer, and how long. Of the two one may be left out, and does not bound then; without either
-// none may wait. The max_wait of the policy stands in for one that is left out.
-func (r *reader) queue(m *mapping, where string, l *bucket.Limit, count counter) {
+// pacerQueue reads a pacer's max_wait and max_queue. If only one is set, the other is unbounded. If
+// neither is set, no request may wait. An omitted max_wait is inherited from the policy, if that
+// has one.
+func (r *reader) pacerQueue(m *mapping, where string, l *bucket.Limit, count countParser) {
 	wait, queue := m.values["max_wait"], m.values["max_queue"]
-	if wait != nil && r.is(wait, yaml.ScalarNode, where+"max_wait: ", "a time, such as 250ms") {
+	if wait != nil && r.expect(wait, yaml.ScalarNode, where+"max_wait: ", "a duration, such as 250ms") {
 		d, err := parseWait(wait.Value)
 		if err != nil {
-			r.number(wait, where, err)
+			r.reportNumber(wait, where, err)
 		}
-		r.noteTime(wait, firstUnits)
+		r.recordTimeSyntax(wait, level1Units)
 		l.MaxWait, l.Burst = d, bucket.MaxTokens
 	}
-	if queue != nil && r.is(queue, yaml.ScalarNode, where+"max_queue: ", "a count") {
-		n, err := count.read(queue.Value)
+	if queue != nil && r.expect(queue, yaml.ScalarNode, where+"max_queue: ", "a count") {
+		n, err := count.parse(queue.Value)
 		if err != nil {
-			r.number(queue, where+"max_queue: ", err)
+			r.reportNumber(queue, where+"max_queue: ", err)
 		}
 		if l.Burst = n; wait == nil {
 			l.MaxWait = math.MaxInt64
 		}
 	}
 	if wait == nil {
-		pace(l, r.maxWait)
+		inheritMaxWait(l, r.maxWait)
 	} else if l.MaxWait == 0 && r.maxWait > 0 {
-		l.Burst = bucket.MaxTokens // none waits either way, and two zeros would stand for the policy's max_wait
+		l.Burst = bucket.MaxTokens // no request waits either way, but two zeros would inherit the policy's max_wait
 	}
 	if l.Count == 0 {
 		l.MaxWait, l.Burst = 0, 0
 	}
 }
 
-// parseWait reads a time as a period, or 0.
+// parseWait parses a duration, which is a period or 0.
 func parseWait(text string) (time.Duration, error) {
 	if text == "0" || text == "0s" {
 		return 0, nil
@@ -149,35 +153,38 @@ func parseWait(text string) (time.Duration, error) {
 	return d, nil
 }
 
-// maxOverage bounds an overage, in percent of its quota.
+// maxOverage is the largest overage, in percent of the quota.
 const maxOverage = 1000
 
-// overage reads how much of a quota is admitted beyond it, as a percentage.
+// overage reads the percentage by which a quota may be exceeded.
 func (r *reader) overage(m *mapping, where string, l *bucket.Limit) {
 	v := m.values["overage"]
 	const want = "a percentage of the quota, such as 20%"
-	if v == nil || !r.is(v, yaml.ScalarNode, where+"overage: ", want) {
+	if v == nil || !r.expect(v, yaml.ScalarNode, where+"overage: ", want) {
 		return
 	}
 	percent, ok := strings.CutSuffix(v.Value, "%")
 	n, bad := parseCount(percent)
 	switch {
 	case !ok || bad != nil || n > maxOverage:
-		r.wrong(v, "%soverage %s: want %s, in whole percents up to %d%%", where, quoted(v.Value), want, maxOverage)
+		r.errorf(v, "%soverage %s: want %s, as a whole number up to %d%%", where, quoted(v.Value), want, maxOverage)
 	case l.Count > bucket.MaxTokens/(100+n)*100:
-		r.wrong(v, "%soverage %s: with it the quota is above %d (2^53)", where, quoted(v.Value), int64(bucket.MaxTokens))
+		r.errorf(v, "%soverage %s: the quota with its overage exceeds %d (2^53)",
+			where, quoted(v.Value), int64(bucket.MaxTokens))
 	default:
 		l.Burst = l.Count + l.Count/100*n + l.Count%100*n/100
 	}
 }
 
-// calendarUnits are the periods of a quota by their names.
+// calendarUnits maps the names of quota periods to their values.
 var calendarUnits = func() map[string]bucket.Calendar {
-	all := map[string]bucket.Calendar{"month": bucket.Month, "months": bucket.Month, "year": bucket.Year, "years": bucket.Year}
+	all := map[string]bucket.Calendar{
+		"month": bucket.Month, "months": bucket.Month, "year": bucket.Year, "years": bucket.Year,
+	}
 	for per, c := range map[time.Duration]bucket.Calendar{
 		time.Minute: bucket.Minute, time.Hour: bucket.Hour, 24 * time.Hour: bucket.Day, 7 * 24 * time.Hour: bucket.Week,
 	} {
-		for name, of := range units {
+		for name, of := range timeUnits {
 			if of == per {
 				all[name] = c
 			}
@@ -186,12 +193,12 @@ var calendarUnits = func() map[string]bucket.Calendar {
 	return all
 }()
 
-// ParseQuota reads how much a period of the calendar admits, such as "10M/month": a count as ParseCount reads it, a slash or "per",
-// and minute, hour, day, week, month or year, or another name of one of these. The result has no overage, and its zone is UTC. Every error wraps
-// bucket.ErrInvalidLimit, says at which byte the text goes wrong, counted from 1, and what is wanted there.
+// ParseQuota parses a calendar quota such as "10M/month": a count as in ParseCount, a slash or
+// "per", and minute, hour, day, week, month or year, or a synonym. The result has no overage, and
+// its zone is UTC. Errors are as in ParseCount.
 func ParseQuota(text string) (bucket.Limit, error) { return parseQuota(text, parseCount) }
 
-func parseQuota(text string, count counter) (bucket.Limit, error) {
+func parseQuota(text string, count countParser) (bucket.Limit, error) {
 	parts, found := cutRate(text)
 	if !found {
 		return bucket.Limit{}, &numberError{"quota", text, len(text) + 1, `want COUNT/PERIOD, such as "10k/month"`}
@@ -200,20 +207,21 @@ func parseQuota(text string, count counter) (bucket.Limit, error) {
 	if bad != nil {
 		return bucket.Limit{}, &numberError{"quota", text, parts.countAt + bad.at, bad.want}
 	}
-	c, ok := calendarUnits[lowered(parts.period)]
+	c, ok := calendarUnits[lowerFirst(parts.period)]
 	if !ok {
-		return bucket.Limit{}, &numberError{"quota", text, parts.periodAt + 1, "want minute, hour, day, week, month or year: " +
-			"for other periods write a rate, and algorithm: fixed_window"}
+		return bucket.Limit{}, &numberError{"quota", text, parts.periodAt + 1,
+			"want minute, hour, day, week, month or year: for other periods write a rate, and algorithm: fixed_window"}
 	}
 	return bucket.Limit{Algorithm: bucket.CalendarWindow, Count: n, Burst: n, Calendar: c}, nil
 }
 
-// FormatLimit returns the numbers of a limit for people to read, in the words of YAML.
+// FormatLimit formats a limit for display, in the terms of the policy file.
 func FormatLimit(l bucket.Limit) string {
 	return formatLimit(l, formatCount, func(n int64) string { return strconv.FormatInt(n, 10) })
 }
 
-// formatLimit is FormatLimit with other numbers: of counts, and of what is admitted at once.
+// formatLimit is like FormatLimit, but formats counts with format, and bursts and queue sizes with
+// plain.
 func formatLimit(l bucket.Limit, format, plain func(int64) string) string {
 	switch l.Algorithm {
 	case bucket.TokenBucket:

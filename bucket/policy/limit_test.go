@@ -76,36 +76,36 @@ func TestParseAlgorithms(t *testing.T) {
 	}
 }
 
-// TestParseAlgorithmsRefuses gives each limit in which one thing is wrong, and what is said about it.
-func TestParseAlgorithmsRefuses(t *testing.T) {
+// TestParseInvalidAlgorithms gives each limit in which one thing is wrong, and what is said about it.
+func TestParseInvalidAlgorithms(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"algorithm: leaky, rate: 1/s", `2:52: policy "api": limit 1: unknown algorithm "leaky": want "token_bucket", "pacer", ` +
 			`"sliding_window", "fixed_window", "first_hit_window", "calendar"`},
 		{"algorithm: slidingwindow, rate: 1/s", `did you mean "sliding_window"?`},
-		{"rate: 1/s, quota: 1/day", `limit 1: rate and quota: leave one out`},
+		{"rate: 1/s, quota: 1/day", `limit 1: a limit cannot have both rate and quota: remove one`},
 		{"algorithm: calendar, rate: 1/s", `a calendar limit has no rate: write quota instead, such as quota: 10k/month`},
-		{"algorithm: calendar", `limit 1: field "quota" is missing: want COUNT/PERIOD of the calendar, such as 10k/month`},
-		{"algorithm: pacer, quota: 1/day", `a pacer has no quota: write rate instead, or leave the algorithm out`},
+		{"algorithm: calendar", `limit 1: field "quota" is missing: want COUNT/PERIOD with a calendar period, such as 10k/month`},
+		{"algorithm: pacer, quota: 1/day", `a pacer has no quota: write rate instead, or remove the algorithm`},
 		{"algorithm: pacer", `limit 1: field "rate" is missing: want COUNT/PERIOD, such as 10/min`},
-		{"rate: 1/s, max_wait: 1s", `max_wait belongs to a pacer, and this is a token_bucket: leave it out`},
-		{"quota: 1/day, max_queue: 1", `max_queue belongs to a pacer, and this is a calendar: leave it out`},
-		{"rate: 1/s, zone: Europe/Berlin", `zone belongs to a calendar, and this is a token_bucket: leave it out`},
-		{"algorithm: fixed_window, rate: 1/s, overage: 1%", `overage belongs to a calendar, and this is a fixed_window: leave it out`},
-		{"algorithm: pacer, rate: 1/s, burst: 2", `burst belongs to a token_bucket, and this is a pacer: leave it out, or write 0 to block all`},
+		{"rate: 1/s, max_wait: 1s", `max_wait applies only to a pacer, but this limit is a token_bucket: remove it`},
+		{"quota: 1/day, max_queue: 1", `max_queue applies only to a pacer, but this limit is a calendar: remove it`},
+		{"rate: 1/s, zone: Europe/Berlin", `zone applies only to a calendar, but this limit is a token_bucket: remove it`},
+		{"algorithm: fixed_window, rate: 1/s, overage: 1%", `overage applies only to a calendar, but this limit is a fixed_window: remove it`},
+		{"algorithm: pacer, rate: 1/s, burst: 2", `burst applies only to a token_bucket, but this limit is a pacer: remove it, or write 0 to deny all requests`},
 		{"algorithm: pacer, rate: 1/s, max_wait: 5", `want a unit after the number`},
-		{"algorithm: pacer, rate: 1/s, max_wait: [5s]", `max_wait: a list here: want a time, such as 250ms`},
+		{"algorithm: pacer, rate: 1/s, max_wait: [5s]", `max_wait: found a list: want a duration, such as 250ms`},
 		{"algorithm: pacer, rate: 1/s, max_queue: -1", `want a number of at least 0`},
 		{"quota: 10", `want COUNT/PERIOD, such as "10k/month"`},
 		{"quota: 1/fortnight", `quota "1/fortnight", byte 3: want minute, hour, day, week, month or year: for other periods write a rate`},
 		{"quota: x/day", `want a whole number`},
 		{"quota: 1/day, zone: Europe/Brelin", `unknown time zone "Europe/Brelin", want a name such as Europe/Berlin`},
 		{"quota: 1/day, zone: Local", `time zone "Local", want a name such as Europe/Berlin`},
-		{"quota: 1/day, overage: 20", `overage "20": want a percentage of the quota, such as 20%, in whole percents up to 1000%`},
-		{"quota: 1/day, overage: 1001%", `in whole percents up to 1000%`},
-		{"quota: 9007199254740992/day, overage: 1%", `with it the quota is above 9007199254740992 (2^53)`},
-		{"rate: 1/month", `a month or year is of the calendar: write quota instead of rate, or a span of days, such as 30d`},
-		{"algorithm: sliding_window, rate: 1/s, sample: 10%", `limit 1 is a sliding_window, which needs each to be decided: leave the sample out`},
-		{"quota: 1/day}, {quota: 1/day, zone: UTC", `limit 2 is the same as limit 1 (quota 1/day): leave one out`},
+		{"quota: 1/day, overage: 20", `overage "20": want a percentage of the quota, such as 20%, as a whole number up to 1000%`},
+		{"quota: 1/day, overage: 1001%", `as a whole number up to 1000%`},
+		{"quota: 9007199254740992/day, overage: 1%", `the quota with its overage exceeds 9007199254740992 (2^53)`},
+		{"rate: 1/month", `months and years are calendar periods: write quota instead of rate, or a number of days, such as 30d`},
+		{"algorithm: sliding_window, rate: 1/s, sample: 10%", `limit 1 is a sliding_window, which must decide every check: remove sample`},
+		{"quota: 1/day}, {quota: 1/day, zone: UTC", `limit 2 is the same as limit 1 (quota 1/day): remove one`},
 	} {
 		_, err := policy.Parse("limits.yaml", []byte("version: 1\npolicies: {api: {key: [user], limits: [{"+c.text+"}]}}\n"))
 		if err == nil || !strings.Contains(err.Error(), c.want) {

@@ -7,32 +7,35 @@ import (
 	"strings"
 )
 
-// Exempt says whether a request is one that is never limited.
+// Exempt reports whether the request is exempt from all limits.
 func (s *Set) Exempt(req *Request) bool {
-	return s != nil && s.exempt != nil && one(s.exempt, nil, req) >= 0
+	return s != nil && s.exempt != nil && firstMatch(s.exempt, nil, req) >= 0
 }
 
-// Exempts says whether any requests are never limited.
+// Exempts reports whether the set has any exemptions.
 func (s *Set) Exempts() bool { return s != nil && len(s.exempt) > 0 }
 
-// noKey refuses a key that is given outright though no policy is named: its parts are nothing by themselves.
-func noKey(req *Request) error {
+// rejectExplicitKey returns an error if req has an explicit key, which is meaningless without a
+// policy name.
+func rejectExplicitKey(req *Request) error {
 	if !req.hasKey() {
 		return nil
 	}
-	return fmt.Errorf("%w: it has a key and names no policy: name one, or give attributes instead of the key", ErrInvalid)
+	return fmt.Errorf("%w: the request has a key but names no policy: "+
+		"name a policy, or send attributes instead of the key", ErrInvalid)
 }
 
-// Match appends the policies that are for a request which names none, by name. It does not allocate if there is room for them, and
-// takes no longer for many policies than for few, if their conditions ask for different values of an attribute, or for values that
-// begin differently. A host or route that is not in its usual spelling (Host, Route) is an allocation more.
+// Match appends the policies that match a request without a policy name, sorted by name. The error
+// wraps ErrInvalid if the request has an explicit key.
 //
-// The error wraps ErrInvalid if the request has a key outright.
+// Match uses an index, so its running time does not grow with the number of policies as long as
+// their conditions require different values or prefixes of an attribute. It does not allocate if
+// into has enough capacity, except to normalize a host or route (see Host and Route).
 func (s *Set) Match(req *Request, into []*Policy) ([]*Policy, error) {
-	if err := noKey(req); err != nil || s == nil {
+	if err := rejectExplicitKey(req); err != nil || s == nil {
 		return into, err
 	}
-	begun := len(into)
+	start := len(into)
 	try := func(which []int32) {
 		for _, i := range which {
 			if p := s.sorted[i]; p.matches(req) {
@@ -41,32 +44,33 @@ func (s *Set) Match(req *Request, into []*Policy) ([]*Policy, error) {
 		}
 	}
 	try(s.match.always)
-	for i := range s.match.by {
-		m := &s.match.by[i]
+	for i := range s.match.byAttribute {
+		m := &s.match.byAttribute[i]
 		value := req.Attribute(m.attribute)
 		if value == "" {
 			continue
 		}
-		whole, trimmed := m.spelling.forms(value)
+		whole, trimmed := m.normalizer.forms(value)
 		for i, form := range [...]string{value, whole, trimmed} {
 			if i > 0 && form == value || i > 1 && form == whole {
 				continue
 			}
 			try(m.values[form])
-			for at := m.longest(form); at >= 0; at = m.prefixes[at].shorter {
+			for at := m.floor(form); at >= 0; at = m.prefixes[at].parent {
 				if p := &m.prefixes[at]; strings.HasPrefix(form, p.text) {
 					try(p.policies)
 				}
 			}
 		}
 	}
-	found := into[begun:]
+	found := into[start:]
 	slices.SortFunc(found, func(a, b *Policy) int { return a.index - b.index })
-	return into[:begun+len(slices.Compact(found))], nil
+	return into[:start+len(slices.Compact(found))], nil
 }
 
-// Replaced returns the names of the policies whose place this one takes for a request that it is for. There are none if the request's route is only
-// another spelling of one that the policy is for: then all count. The policy is one of a Set, and the slice is shared.
+// Replaced returns the names of the policies that p replaces for a request that it matches. It
+// returns nil if the request's route matches only after normalization, in which case all policies
+// apply. p must belong to a Set. The slice is shared.
 func (p *Policy) Replaced(req *Request) []string {
 	if len(p.Replaces) == 0 || !p.whenReplaces.holds(nil, req) {
 		return nil
@@ -74,93 +78,96 @@ func (p *Policy) Replaced(req *Request) []string {
 	return p.Replaces
 }
 
-// Replaces says whether any policy replaces another.
+// Replaces reports whether any policy replaces another.
 func (s *Set) Replaces() bool { return s != nil && s.replaces }
 
-// matches says whether the policy is for a request.
+// matches reports whether the policy applies to a request that names no policy.
 func (p *Policy) matches(req *Request) bool {
-	return !p.IsOnlyNamed() && p.when.holds(nil, req) && (p.not == nil || one(p.not, nil, req) < 0)
+	return !p.IsOnlyNamed() && p.when.holds(nil, req) && (p.not == nil || firstMatch(p.not, nil, req) < 0)
 }
 
-// matcher finds the policies whose conditions may hold.
+// matcher is an index that finds candidate policies for a request. Each policy is indexed by at
+// most one of its tests. Policies are identified by their position in Set.sorted.
 type matcher struct {
-	always []int32 // whatever the attributes
-	by     []attributeMatcher
+	always      []int32 // policies without an indexable test
+	byAttribute []attributeMatcher
 }
 
-// attributeMatcher finds those that ask for values of one attribute.
+// attributeMatcher indexes policies by the values and prefixes that they require of one attribute.
 type attributeMatcher struct {
-	attribute string
-	spelling  spelling
-	values    map[string][]int32
-	prefixes  []prefix // sorted
+	attribute  string
+	normalizer normalizer
+	values     map[string][]int32
+	prefixes   []prefix // sorted
 }
 
-// prefix is the beginning of values.
+// prefix is a pattern of the form "text*".
 type prefix struct {
 	text     string
-	shorter  int // the place of the longest other one that this begins with, or -1
+	parent   int // index of the longest other prefix that text starts with, or -1
 	policies []int32
 }
 
 func newMatcher(policies []*Policy) (m matcher) {
-	asks := make(map[asked]int)
+	counts := make(map[attributeValue]int)
 	for _, p := range policies {
 		for i := range p.when {
 			for text := range p.when[i].all() {
-				asks[asked{p.when[i].attribute, text}]++
+				counts[attributeValue{p.when[i].attribute, text}]++
 			}
 		}
 	}
 	for i, p := range policies {
-		t := p.when.distinct(asks)
+		t := p.when.mostSelective(counts)
 		if t == nil {
 			m.always = append(m.always, int32(i))
 			continue
 		}
-		a := m.of(t)
+		a := m.forAttribute(t)
 		for value := range t.values {
-			for _, text := range t.spelling.spellings(value) {
+			for _, text := range t.normalizer.spellings(value) {
 				a.values[text] = append(a.values[text], int32(i))
 			}
 		}
 		for _, pattern := range t.patterns {
-			for _, text := range t.spelling.spellings(pattern) {
+			for _, text := range t.normalizer.spellings(pattern) {
 				a.prefixes = append(a.prefixes, prefix{text: strings.TrimSuffix(text, "*"), policies: []int32{int32(i)}})
 			}
 		}
 	}
-	for i := range m.by {
-		m.by[i].order()
+	for i := range m.byAttribute {
+		m.byAttribute[i].sortPrefixes()
 	}
 	return m
 }
 
-// asked is a value of an attribute, or the beginning of one and a star, that conditions ask for.
-type asked struct{ attribute, text string }
+// attributeValue is a value or pattern that a condition requires of an attribute.
+type attributeValue struct{ attribute, text string }
 
-// distinct returns the test by which the condition is best told from others, or nil: that of which each text is asked for by the fewest.
-func (c condition) distinct(asks map[asked]int) (best *test) {
-	least := 0
+// mostSelective returns the test to index c by: the one whose most common value is required by the
+// fewest policies, according to counts. It returns nil if no test consists only of literals and
+// prefixes.
+func (c condition) mostSelective(counts map[attributeValue]int) (best *test) {
+	bestCount := 0
 	noPrefix := func(p string) bool { return strings.Index(p, "*") < max(1, len(p)-1) }
 	for i := range c {
 		t := &c[i]
 		if t.absent || t.address || t.values == nil && t.patterns == nil ||
-			slices.ContainsFunc(t.patterns, noPrefix) || slices.ContainsFunc(t.alike.patterns, noPrefix) {
+			slices.ContainsFunc(t.patterns, noPrefix) || slices.ContainsFunc(t.normalized.patterns, noPrefix) {
 			continue
 		}
-		most := 0
+		count := 0
 		for text := range t.all() {
-			most = max(most, asks[asked{t.attribute, text}])
+			count = max(count, counts[attributeValue{t.attribute, text}])
 		}
-		if best == nil || most < least {
-			best, least = t, most
+		if best == nil || count < bestCount {
+			best, bestCount = t, count
 		}
 	}
 	return best
 }
 
-// all are the values and patterns that a test asks for.
+// all yields the test's values and patterns.
 func (t *test) all() iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for text := range t.values {
@@ -176,18 +183,20 @@ func (t *test) all() iter.Seq[string] {
 	}
 }
 
-func (m *matcher) of(t *test) *attributeMatcher {
-	for i := range m.by {
-		if m.by[i].attribute == t.attribute {
-			return &m.by[i]
+func (m *matcher) forAttribute(t *test) *attributeMatcher {
+	for i := range m.byAttribute {
+		if m.byAttribute[i].attribute == t.attribute {
+			return &m.byAttribute[i]
 		}
 	}
-	m.by = append(m.by, attributeMatcher{attribute: t.attribute, spelling: t.spelling, values: map[string][]int32{}})
-	return &m.by[len(m.by)-1]
+	m.byAttribute = append(m.byAttribute, attributeMatcher{
+		attribute: t.attribute, normalizer: t.normalizer, values: map[string][]int32{},
+	})
+	return &m.byAttribute[len(m.byAttribute)-1]
 }
 
-// order sorts the prefixes, each once, and finds for each the one that it begins with.
-func (m *attributeMatcher) order() {
+// sortPrefixes sorts the prefixes, merges duplicates, and links each prefix to its parent.
+func (m *attributeMatcher) sortPrefixes() {
 	slices.SortStableFunc(m.prefixes, func(a, b prefix) int { return strings.Compare(a.text, b.text) })
 	once := m.prefixes[:0]
 	for _, p := range m.prefixes {
@@ -201,15 +210,16 @@ func (m *attributeMatcher) order() {
 	for i := range m.prefixes {
 		at := i - 1
 		for at >= 0 && !strings.HasPrefix(m.prefixes[i].text, m.prefixes[at].text) {
-			at = m.prefixes[at].shorter
+			at = m.prefixes[at].parent
 		}
-		m.prefixes[i].shorter = at
+		m.prefixes[i].parent = at
 	}
 }
 
-// longest returns the place of the last prefix that does not sort behind a value, or -1. All that the value begins with are that one,
-// or one that it begins with: whatever sorts between a beginning of the value and the value begins like it.
-func (m *attributeMatcher) longest(value string) int {
+// floor returns the index of the last prefix that is <= value, or -1. Every prefix of value is that
+// entry or one of its ancestors, because any string that sorts between value and a prefix of value
+// also starts with that prefix.
+func (m *attributeMatcher) floor(value string) int {
 	at, _ := slices.BinarySearchFunc(m.prefixes, value, func(p prefix, v string) int {
 		if p.text <= v {
 			return -1

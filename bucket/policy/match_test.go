@@ -181,8 +181,8 @@ func within(t *rapid.T, network, value string) bool {
 	return p.Contains(addr)
 }
 
-// TestMatchAsDefined compares Match with asking every policy by itself.
-func TestMatchAsDefined(t *testing.T) {
+// TestMatchAgainstModel compares Match with asking every policy by itself.
+func TestMatchAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := policy.Definition{Attributes: map[string]policy.Attribute{"ip": {IPv4: 32}}}
 		for i := range rapid.IntRange(0, 12).Draw(t, "policies") {
@@ -282,7 +282,7 @@ policies:
 	}
 }
 
-func TestShadowIsApart(t *testing.T) {
+func TestShadowHasSeparateKeys(t *testing.T) {
 	s := read(t, `version: 1
 policies:
   some: {key: [user], limits: [{rate: 10/s}, {rate: 5/s, shadow: true}]}
@@ -362,7 +362,7 @@ policies: {p: {key: [], limits: [{rate: 1/s, when: {model: "large-*"}}]}}
 	}
 }
 
-// TestAddresses: clients that share the bits that count share a key (C112, C113).
+// TestAddresses: clients that share the bits that count share a key.
 func TestAddresses(t *testing.T) {
 	s := read(t, whole)
 	p, err := s.Policy("anonymous")
@@ -395,14 +395,14 @@ func TestAddresses(t *testing.T) {
 		}
 	}
 	for _, ip := range []string{"1.2.3.4:80", "[::1]", "localhost", "1.2.3", " 1.2.3.4"} {
-		if _, err := p.AppendKey(nil, &policy.Request{Key: ip}); err == nil || !strings.Contains(err.Error(), "no address") {
+		if _, err := p.AppendKey(nil, &policy.Request{Key: ip}); err == nil || !strings.Contains(err.Error(), "not an IP address") {
 			t.Errorf("%q: %v", ip, err)
 		}
 	}
 }
 
-// TestFallbacks: of alternatives the first that is there is the key, and says which it is.
-func TestFallbacks(t *testing.T) {
+// TestKeyAlternatives: of alternatives the first that is there is the key, and says which it is.
+func TestKeyAlternatives(t *testing.T) {
 	s := read(t, whole+"  either: {key: [\"user|name\", route], limits: [{rate: 2/s}]}\n")
 	search, err := s.Policy("search")
 	if err != nil {
@@ -457,7 +457,7 @@ func TestSecretsAreNotShown(t *testing.T) {
 	distinct(t, p, policy.Request{Key: "sesame"}, policy.Request{Key: "sesam"})
 }
 
-func TestDefinitionRefuses(t *testing.T) {
+func TestInvalidDefinitions(t *testing.T) {
 	bad := func(change func(p *policy.Policy)) policy.Definition {
 		p := perSecond("p", 10, "k")
 		change(&p)
@@ -465,17 +465,17 @@ func TestDefinitionRefuses(t *testing.T) {
 	}
 	for want, d := range map[string]policy.Definition{
 		`when: ip: "x" is neither an address nor a network`: bad(func(p *policy.Policy) { p.When = policy.Condition{"ip": {OneOf: []string{"x"}}} }),
-		`when: a: absent, and one of "b"`:                   bad(func(p *policy.Policy) { p.When = policy.Condition{"a": {Absent: true, OneOf: []string{"b"}}} }),
-		`not 1: it always holds`:                            bad(func(p *policy.Policy) { p.Not = policy.Any{{}} }),
-		`tier "t": limits: none`:                            bad(func(p *policy.Policy) { p.Tiers = map[string]policy.Plan{"t": {}} }),
+		`when: a: cannot be both absent and one of "b"`:     bad(func(p *policy.Policy) { p.When = policy.Condition{"a": {Absent: true, OneOf: []string{"b"}}} }),
+		`not 1: an empty condition`:                         bad(func(p *policy.Policy) { p.Not = policy.Any{{}} }),
+		`tier "t": limits: empty`:                           bad(func(p *policy.Policy) { p.Tiers = map[string]policy.Plan{"t": {}} }),
 		`override "o": limit 1: when: "" never`: bad(func(p *policy.Policy) {
 			p.Overrides = map[string]policy.Plan{"o": {Limits: []policy.Limit{{Limit: p.Limits[0].Limit, When: policy.Condition{"a": {OneOf: []string{""}}}}}}}
 		}),
 		`on_missing 3`:                                bad(func(p *policy.Policy) { p.OnMissing = 3 }),
 		`attribute "a": ipv4 is -1`:                   {Attributes: map[string]policy.Attribute{"a": {IPv4: -1}}},
-		`exempt 1: it always holds`:                   {Exempt: policy.Any{{}}},
-		`limits: there are some, and it is unlimited`: bad(func(p *policy.Policy) { p.Unlimited = true }),
-		`key attribute 1: "a|a": "a" is named twice`:  bad(func(p *policy.Policy) { p.Key = []string{"a|a"} }),
+		`exempt 1: an empty condition`:                {Exempt: policy.Any{{}}},
+		`limits: cannot be combined with unlimited`:   bad(func(p *policy.Policy) { p.Unlimited = true }),
+		`key attribute 1: "a|a": "a" is listed twice`: bad(func(p *policy.Policy) { p.Key = []string{"a|a"} }),
 	} {
 		_, err := d.Set()
 		if want = strings.Replace(want, `when: "" never`, `when: a: "" never`, 1); err == nil || !strings.Contains(err.Error(), want) {

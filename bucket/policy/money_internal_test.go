@@ -20,13 +20,13 @@ func TestParseMoney(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"9007200": "1 want at most 9007199, for limits count billionths", "9007199.254740993": "1 want at most 9007199, for limits count billionths",
-		"10M": "1 want at most 9007199, for limits count billionths", "99999999999999999999": "1 want at most 9007199, for limits count billionths",
-		"0.0000000001": "3 want at most 9 digits behind the point, for a billionth is the least that is counted",
+		"9007200": "1 want at most 9007199, because limits count in billionths", "9007199.254740993": "1 want at most 9007199, because limits count in billionths",
+		"10M": "1 want at most 9007199, because limits count in billionths", "99999999999999999999": "1 want at most 9007199, because limits count in billionths",
+		"0.0000000001": "3 want at most 9 decimal places, because the smallest amount is a billionth",
 		"":             "1 want an amount, such as 2000, 2k or 0.25", "$3": "1 want an amount, such as 2000, 2k or 0.25", "3 EUR": "2 want an amount, such as 2000, 2k or 0.25",
 		"3.": "3 want an amount, such as 2000, 2k or 0.25", ".5": "1 want an amount, such as 2000, 2k or 0.25", "1.2.3": "4 want an amount, such as 2000, 2k or 0.25",
 		"1e3": "2 want an amount, such as 2000, 2k or 0.25", "-1": "1 want an amount of at least 0", "1_0.5_0": "6 want an amount, such as 2000, 2k or 0.25",
-		"12,500": "3 this may be 12500 or 12.5: write the one that is meant", "1'500": "2 want a whole number without marks: write 1500",
+		"12,500": "3 this could mean 12500 or 12.5: write the one you mean", "1'500": "2 want a whole number without separators: write 1500",
 		"007": "1 want a number without leading zeros", "NaN": "1 want an amount, such as 2000, 2k or 0.25",
 	} {
 		if got, bad := parseMoney(text); bad == nil || fmt.Sprint(bad.at, " ", bad.want) != want {
@@ -34,7 +34,7 @@ func TestParseMoney(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"1.500": "this may be 1500 or 1.5: write the one that is meant", "1.125": "this may be 1125 or 1.1250: write the one that is meant",
+		"1.500": "this could mean 1500 or 1.5: write the one you mean", "1.125": "this could mean 1125 or 1.1250: write the one you mean",
 	} {
 		if _, bad := parseBudget(text); bad == nil || bad.want != want {
 			t.Errorf("%s: %+v, want %s", text, bad, want)

@@ -9,43 +9,43 @@ import (
 	"github.com/agnivade/levenshtein"
 )
 
-// nearest returns up to three of the known names that a mistyped one may have meant, quoted, the nearest first. The
-// work is bounded: a client may send wrong names as fast as right ones.
+// nearest returns up to three known names that are similar to a mistyped name, quoted, closest
+// first. The work is bounded, because a client can send wrong names as fast as correct ones.
 func nearest(name string, known []string) []string {
 	const (
-		edits   = 2   // a swap of neighbours counts as two
-		most    = 3   // in the answer
-		weighed = 200 // of the known names, those of a length that could be near
+		maxEdits      = 2 // a transposition counts as two
+		maxResults    = 3
+		maxCandidates = 200 // known names of similar length that are compared
 	)
 	if len(name) > MaxNameBytes {
 		return nil
 	}
-	var near [edits + 1][]string
-	left := weighed
+	var near [maxEdits + 1][]string
+	left := maxCandidates
 	for _, k := range known {
-		if max(len(k)-len(name), len(name)-len(k)) > edits {
+		if max(len(k)-len(name), len(name)-len(k)) > maxEdits {
 			continue
 		}
 		if left--; left < 0 {
 			break
 		}
-		if d := levenshtein.ComputeDistance(name, k); d <= edits && d < min(len(k), len(name)) {
+		if d := levenshtein.ComputeDistance(name, k); d <= maxEdits && d < min(len(k), len(name)) {
 			near[d] = append(near[d], strconv.Quote(k))
 		}
 	}
 	all := slices.Concat(near[:]...)
-	return all[:min(len(all), most)]
+	return all[:min(len(all), maxResults)]
 }
 
-// listed returns the names quoted and joined, the first ten of them.
+// listed quotes and joins the first ten names, and counts the rest.
 func listed(names []string) string {
-	const most = 10
-	quotedNames := make([]string, 0, most)
-	for _, n := range names[:min(len(names), most)] {
+	const maxNames = 10
+	quotedNames := make([]string, 0, maxNames)
+	for _, n := range names[:min(len(names), maxNames)] {
 		quotedNames = append(quotedNames, strconv.Quote(n))
 	}
 	text := strings.Join(quotedNames, ", ")
-	if more := len(names) - most; more > 0 {
+	if more := len(names) - maxNames; more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
 	}
 	return text

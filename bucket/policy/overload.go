@@ -5,23 +5,27 @@ import (
 	"time"
 )
 
-// AnyWait is the Request.MaxWait of a caller that waits for as long as the policies and its context allow. No policy allows more.
+// AnyWait is the longest wait that a policy can allow. Use it as Request.MaxWait to wait as long as
+// the policies and the context permit.
 const AnyWait = 10 * time.Minute
 
-// Refusal says why a queue, a protected backend or a breaker has denied a request. The numbers are those of the wire.
+// Refusal is the reason why a queue, backend protection or a breaker denied a request. The values
+// are part of the wire format.
 type Refusal uint8
 
 const (
-	NoRefusal     Refusal = iota // it was allowed, or a limit has denied it as any other
-	WaitTooLong                  // its turn would not have come in time, or has not
-	QueueFull                    // too many wait
-	KeptBack                     // what is left is kept for better tiers
-	BackendFull                  // a protected backend has as many calls as it takes
-	BackendFails                 // nearly all calls of a protected backend fail, so its breaker has opened
-	BreakerByHand                // somebody has opened the breaker of the policy
+	NoRefusal     Refusal = iota // the request was allowed, or denied by an ordinary limit
+	WaitTooLong                  // the request's turn did not, or would not, come in time
+	QueueFull                    // too many requests are waiting
+	KeptBack                     // the remaining tokens are reserved for higher tiers
+	BackendFull                  // a protected backend is at its concurrency limit
+	BackendFails                 // a protected backend's breaker opened because nearly all calls fail
+	BreakerByHand                // the policy's breaker was opened manually
 )
 
-var refusals = [...]string{"", "wait_too_long", "queue_full", "kept_back", "backend_full", "backend_fails", "breaker_by_hand"}
+var refusals = [...]string{
+	"", "wait_too_long", "queue_full", "kept_back", "backend_full", "backend_fails", "breaker_by_hand",
+}
 
 // String returns the name used in JSON and in metrics, "" for NoRefusal.
 func (r Refusal) String() string {
@@ -33,13 +37,14 @@ func (r Refusal) String() string {
 
 type failureKey struct{}
 
-// WithFailure returns a context for Settle which says that the backend has failed: it was not reached, has not answered in time, or has answered
-// that it is broken or overloaded. A policy with Protect learns from that. A request that was wrong is no failure.
+// WithFailure returns a context for Settle that reports a backend failure: the backend was
+// unreachable, timed out, or answered that it is broken or overloaded. A policy with Protect learns
+// from failures. An invalid request is not a backend failure.
 func WithFailure(ctx context.Context) context.Context {
 	return context.WithValue(ctx, failureKey{}, true)
 }
 
-// HasFailure says whether a context comes from WithFailure.
+// HasFailure reports whether ctx comes from WithFailure.
 func HasFailure(ctx context.Context) bool { return ctx.Value(failureKey{}) != nil }
 
 // WithAbandonment is WithFailure for a call whose caller gave up or timed out before any answer. A

@@ -11,88 +11,95 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
 )
 
-// MaxTextBytes bounds the text that Parse reads.
+// MaxTextBytes is the maximum size of a policy file.
 const MaxTextBytes = 1 << 20
 
-// Parse reads a set of policies from YAML. name is the name of the file, and is only used in messages.
+// Parse parses a set of policies from YAML. name is the file name to use in messages.
 //
-// The text is one document: "version: 1", and "policies", which maps the name of each policy to its "key", a list of
-// attribute names or [], and its "limits", a list of at least one limit with a "rate" as ParseRate reads it, and a
-// "burst" and a "name" if need be. The burst is the rate's count if it is left out.
+// The text is a single document with these fields:
 //
-// A policy may have a "when", which says for which requests it is: a mapping of attributes to present, absent, a value, or a list of
-// values, in which each "*" stands for any text. Condition says how hosts and routes are compared. A "not" in it is such a mapping, or a
-// list of them, that must not hold. "on_missing" says what becomes of a request that lacks a part of the key: refuse (the default), deny
-// or skip. "tiers" are other "limits", or "unlimited: true", by the value of the attribute tier, and "overrides" by key. In place of
-// limits a policy may be "unlimited: true".
+//   - version: must be 1.
+//   - policies: the policies, by name.
+//   - attributes: declares attributes as addresses (ipv4 and ipv6, the prefix lengths) or as secrets
+//     (hash: true). See [Attribute].
+//   - exempt: a list of conditions for requests that are never limited.
+//   - units: the units that limits may count.
+//   - prices: the price per million of each unit, by the value of an attribute. Limits of the unit
+//     price then count money. A model may also have cache, above and service_tiers. See [Prices] and
+//     [PriceCard].
+//   - tiers: the ranking of tiers, highest first.
+//   - api_keys: enables the verification of end users' API keys, and may list their hashes. See
+//     [APIKeys].
 //
-// A policy, for all of its limits that do not say otherwise, or a limit may have a "consistency", leased (the default),
-// direct or strict, and a "sample", the share of checks that is decided: 100% (the default), 50%, 10%, 2.5% and so on down to
-// 0.1%, of which a whole number make 100% within one in a hundred. It must be the same for all limits of a policy. See
-// Consistency and Policy.Sample. One that is strict may have a "strict", with "shards", "prefetch", "wait_replicas" and "store", exact or
-// approximate: see Strictness. "shadow: true" has limits count and not deny.
+// A policy has these fields, of which key and limits are normally required:
 //
-// A limit may have an "algorithm", and the fields that belong to it: see bucket.Algorithm; or a "quota" with a "zone" and an
-// "overage" instead of a rate, as ParseQuota reads it. A limit may count a "unit" that "units", a list beside the policies, has, and
-// have a "when" as a policy has, without "not": of other requests it takes nothing. A policy may have a "cost", which weighs one unit:
-// see Weights. "estimate" in it is how much a reservation holds at first, of all units or of each, and "after: true" says that costs are charged when a
-// request has ended: see Policy.Estimate and Policy.CostAfter.
+//   - key: a list of attribute names, or [].
+//   - limits: a list of at least one limit, or a map with one limit per unit, such as
+//     {input_tokens: 200k/min, in_flight: 50}. Limits in a map are named after their units, which need
+//     not be listed in units. "unlimited: true" replaces limits.
+//   - when: a condition that selects requests. It maps attributes to present, absent, a value or a
+//     list of values, where "*" matches any text. Its field not excludes requests that match a
+//     condition, or any in a list. See [Condition].
+//   - on_missing: refuse (the default), deny or skip, for requests with an incomplete key.
+//   - tiers, overrides: other limits, or "unlimited: true", by the attribute tier and by key. Here a
+//     map changes only the limits that it names. A tier may have share and keep_back. See [Plan].
+//   - with, replaces: names of other policies. See Policy.With and Policy.Replaces.
+//   - cost: weights for one unit, the estimate for reservations, and "after: true" to charge when a
+//     request ends. See [Weights], Policy.Estimate and Policy.CostAfter.
+//   - strict: shards, prefetch, wait_replicas and store (exact or approximate). See [Strictness].
+//   - max_wait, fair_by, protect: queueing and backend protection. See Policy.MaxWait, [Protection]
+//     and [Standing].
+//   - usage: metering for billing. See [Usage].
+//   - redis_keys: a pattern for keys at the Redis listener, or a list of them. See Policy.RedisKeys.
 //
-// "limits" may be a map as well, such as {input_tokens: 200k/min, in_flight: 50}: one limit for each unit, named after it. Its units need not be in "units".
-// In a tier or an override a map changes the limits that it names, and keeps the others. "in_flight" is how many requests may be under way at once, and in a
-// list it stands in place of a rate: see Limit.InFlight.
+// A limit has one of rate, quota and in_flight, and optionally a name, a unit and a when without not:
 //
-// "prices" beside the policies say what a million of a unit costs, by the value of an attribute. Limits of the unit price then count money: see Prices.
-// Beside its units a model may have "cache", "above" and "service_tiers": see PriceCard.
+//   - rate: see [ParseRate]. burst defaults to the rate's count. For algorithm and its fields, see
+//     bucket.Algorithm.
+//   - quota: see [ParseQuota]. It may have a zone, starts and an overage.
+//   - in_flight: the maximum number of concurrent requests. See Limit.InFlight.
 //
-// Both may have rules for failures as well: "on_unreachable", local (the default), deny or allow, for when the owner of
-// a key cannot be asked, and "on_owner_loss", replica (the default), empty or full, for when it was lost and another
-// takes over. See Unreachable and bucket.OwnerLoss. "durable": true keeps what was taken on disk, as is done anyway with windows of an hour or
-// more: see bucket.Limit.IsDurable.
+// These fields may be set on a limit, or on a policy as the default for its limits:
 //
-// A policy may have a "with", the names of others that a request is decided by as well, see Policy.With, and "replaces", those of others whose
-// place it takes, see Policy.Replaces.
+//   - consistency: leased (the default), direct or strict. See [Consistency].
+//   - sample: the percentage of checks that are decided, from 100% (the default) down to 0.1%. It must
+//     be within 1% of 1/N for a whole number N, and the same for all limits. See Policy.Sample.
+//   - shadow: true to count without denying.
+//   - on_unreachable: local (the default), deny or allow. See [Unreachable].
+//   - on_owner_loss: replica (the default), empty or full. See bucket.OwnerLoss.
+//   - durable: true to persist usage, as is always done for windows of an hour or more. See
+//     bucket.Limit.IsDurable.
 //
-// Beside the policies "attributes" may say of an attribute that it is an address ("ipv4" and "ipv6": how many bits count) or a secret
-// ("hash: true"), see Attribute; and "exempt", a list of mappings as in "when", which requests are never limited.
+// Unknown and duplicate fields, anchors, aliases, tags and merge keys are errors. The text may be in
+// UTF-16, or wrapped in a Markdown code block: see package yamltext.
 //
-// "tiers" beside the policies is their order, best first. A policy may have "max_wait", "fair_by" and "protect", and each of its tiers "share" and
-// "keep_back": see Policy.MaxWait, Protection and Standing.
-//
-// "redis_keys" in a policy is a pattern of keys at the Redis door, or a list of them: see Policy.RedisKeys.
-//
-// "api_keys" says that requests bring API keys of end users, and may list their hashes: see APIKeys.
-//
-// Reading is strict: an unknown or repeated field, an anchor, alias, tag or merge key is an error. The text may be in UTF-16 as well, and a Markdown
-// code block: see package yamltext.
-//
-// The error is a *ParseError that holds all that is wrong, with line and column. Of text that is not YAML it holds the
-// first place only, for the rest cannot be read.
+// The error is a *[ParseError] with the line and column of every problem. For invalid YAML it has only
+// the first problem, because the rest cannot be parsed.
 func Parse(name string, text []byte) (*Set, error) {
 	r := &reader{file: name}
 	saved := text
 	text, err := yamltext.Plain(saved)
 	if err != nil {
-		r.notYAML(err)
+		r.reportSyntax(err)
 	} else if n := r.document(text, "version: 1 and policies, at least policies: {}"); n != nil {
-		r.top(n)
-		r.used = append(wordsOfForm(saved, text), r.words(n, 0)...)
+		r.root(n)
+		r.usedWords = append(encodingWords(saved, text), r.words(n, 0)...)
 		r.err.sort()
 		if len(r.err.Problems) > 0 {
-			r.blameSlips(text)
+			r.explainPitfalls(text)
 		}
 	}
 	if len(r.err.Problems) > 0 {
 		return nil, &r.err
 	}
-	s := &Set{byName: make(map[string]*Policy, len(r.policies)), text: string(text), words: r.used}
+	s := &Set{byName: make(map[string]*Policy, len(r.policies)), text: string(text), words: r.usedWords}
 	for _, p := range r.policies {
 		s.byName[p.Name] = p.named()
 	}
-	s.finish(r.Definition)
+	s.compile(r.Definition)
 	for i, p := range r.policies {
-		if at, text := s.wrongNames(s.byName[p.Name]); text != "" {
-			r.wrong(r.places[i][at], "policy %s: %s", quoted(p.Name), text)
+		if at, text := s.referenceProblem(s.byName[p.Name]); text != "" {
+			r.errorf(r.policyNodes[i][at], "policy %s: %s", quoted(p.Name), text)
 		}
 	}
 	if len(r.err.Problems) > 0 {
@@ -102,66 +109,72 @@ func Parse(name string, text []byte) (*Set, error) {
 	return s, nil
 }
 
-// reader holds what was read of one text, and what was wrong with it.
+// A reader converts the YAML nodes of one document to policies. It records problems and carries on,
+// so that all of them are reported at once.
+//
+// Many methods take a parameter where, which is the prefix of their messages, such as `policy
+// "api": `.
 type reader struct {
 	Definition
-	file     string
-	policies []*Policy
-	places   []map[place]*yaml.Node // where each policy has what
-	mapped   []string               // units that only maps of limits name
-	newer    map[*yaml.Node]Word    // words that came after level 1
-	used     []Word                 // the same in the order of the text
-	maxWait  time.Duration          // of the policy whose limits are being read
-	err      ParseError
+	file          string
+	policies      []*Policy
+	policyNodes   []map[fieldRef]*yaml.Node // the position of each policy's fields
+	implicitUnits []string                  // units that appear only in limit maps or prices
+	newWords      map[*yaml.Node]Word       // words that are newer than level 1
+	usedWords     []Word                    // newWords in source order
+	maxWait       time.Duration             // of the policy being read
+	err           ParseError
 
 	// For stored overrides.
-	partial bool // the entries of a map stay partial
+	partial bool // do not complete the entries of a limit map
 	purpose purpose
 }
 
-// wrong notes a problem at a node.
-func (r *reader) wrong(n *yaml.Node, format string, args ...any) {
-	r.wrongAt(n.Line, n.Column, format, args...)
+// errorf records a problem at n's position.
+func (r *reader) errorf(n *yaml.Node, format string, args ...any) {
+	r.errorAt(n.Line, n.Column, format, args...)
 }
 
-func (r *reader) wrongAt(line, column int, format string, args ...any) {
+func (r *reader) errorAt(line, column int, format string, args ...any) {
 	r.err.Problems = append(r.err.Problems, Problem{r.file, line, column, fmt.Sprintf(format, args...)})
 }
 
-// document reads the text as one document. It is nil if that can't be done. want says what should be in it.
+// document parses text as a single YAML document, or returns nil after an error. want describes the
+// expected content.
 func (r *reader) document(text []byte, want string) *yaml.Node {
 	if len(text) > MaxTextBytes {
-		r.wrongAt(1, 1, "the text has %d bytes, want at most %d", len(text), MaxTextBytes)
+		r.errorAt(1, 1, "the file has %d bytes, want at most %d", len(text), MaxTextBytes)
 		return nil
 	}
 	documents, err := yamltext.Documents(text)
 	if err != nil {
-		r.notYAML(err)
+		r.reportSyntax(err)
 		return nil
 	}
 	if len(documents) == 0 || isNull(documents[0].Content[0]) {
-		r.wrongAt(1, 1, "there is nothing in it: want %s", want)
+		r.errorAt(1, 1, "the document is empty: want %s", want)
 		return nil
 	}
 	if len(documents) > 1 {
-		r.wrong(documents[1], "a second document starts here: want one")
+		r.errorf(documents[1], "a second YAML document starts here: want only one")
 	}
-	r.plainOnly(documents[0].Content[0])
+	r.rejectIndirection(documents[0].Content[0])
 	return documents[0].Content[0]
 }
 
-// notYAML notes why a text can't be read.
-func (r *reader) notYAML(err error) {
+// reportSyntax records an encoding or YAML syntax error.
+func (r *reader) reportSyntax(err error) {
 	if e, ok := errors.AsType[*yamltext.Error](err); ok {
-		r.wrongAt(e.Line, e.Column, "%s", e.Text)
+		r.errorAt(e.Line, e.Column, "%s", e.Text)
 	} else {
-		r.wrongAt(1, 1, "%v", err)
+		r.errorAt(1, 1, "%v", err)
 	}
 }
 
-// blameSlips names the cause of problems on lines on which something does not mean what it looks like, such as typographic quotes. If that misleads about
-// the lines below, it is all that is reported.
-func (r *reader) blameSlips(text []byte) {
+// explainPitfalls replaces the problems on a line with their likely cause, if the line has a YAML
+// pitfall such as typographic quotes. If the pitfall also changes the meaning of later lines, it
+// becomes the only problem.
+func (r *reader) explainPitfalls(text []byte) {
 	slips := yamltext.Slips(text)
 	for i, p := range r.err.Problems {
 		switch slip := slips[p.Line]; {
@@ -176,19 +189,20 @@ func (r *reader) blameSlips(text []byte) {
 	r.err.Problems = slices.Compact(r.err.Problems)
 }
 
-// plainOnly refuses what makes one part of the text mean another, or other than it looks.
-func (r *reader) plainOnly(n *yaml.Node) {
+// rejectIndirection reports aliases, anchors and tags, which make a value differ from what is
+// written.
+func (r *reader) rejectIndirection(n *yaml.Node) {
 	switch {
 	case n.Kind == yaml.AliasNode:
-		r.wrong(n, "aliases (*%s) are refused: write the value out", n.Value)
-		return // what it stands for has been seen where it stands
+		r.errorf(n, "aliases (*%s) are not supported: repeat the value", n.Value)
+		return // the target is checked where it is defined
 	case n.Anchor != "":
-		r.wrong(n, "anchors (&%s) are refused: write the value out where it is needed", n.Anchor)
+		r.errorf(n, "anchors (&%s) are not supported: repeat the value where it is needed", n.Anchor)
 	case n.Style&yaml.TaggedStyle != 0:
-		r.wrong(n, "tags (%s) are refused: leave the tag out", n.Tag)
+		r.errorf(n, "tags (%s) are not supported: remove the tag", n.Tag)
 	}
 	for _, c := range n.Content {
-		r.plainOnly(c)
+		r.rejectIndirection(c)
 	}
 }
 

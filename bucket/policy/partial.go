@@ -30,13 +30,13 @@ func withoutFields(n *yaml.Node, drop func(name string, value *yaml.Node) bool) 
 	return &c
 }
 
-// cutPartial returns a limit of a list without its partialField, and reports whether that is true.
+// cutPartial removes partialField from a list item, and returns the field's value.
 func (r *reader) cutPartial(n *yaml.Node, where string) (_ *yaml.Node, partial bool) {
 	mark := field(n, partialField)
 	if mark == nil {
 		return n, false
 	}
-	partial = r.yes(mark, where+partialField+": ")
+	partial = r.boolean(mark, where+partialField+": ")
 	return withoutFields(n, func(name string, _ *yaml.Node) bool { return name == partialField }), partial
 }
 
@@ -48,7 +48,7 @@ func (r *reader) completed(n *yaml.Node, base *Limit) *yaml.Node {
 	return &c
 }
 
-// fits reports whether a whole limit is valid in place of base.
+// fits reports whether the complete limit n is a valid replacement for base.
 func (r *reader) fits(n *yaml.Node, base *Limit) bool {
 	trial := &reader{Definition: r.Definition, maxWait: r.maxWait}
 	l, _, ok := trial.limit(n, "", behaviour{}, base)
@@ -58,14 +58,15 @@ func (r *reader) fits(n *yaml.Node, base *Limit) bool {
 // fitsAnyVariant reports whether a partial limit is valid for the policy, one of its tiers or one of
 // its overrides.
 func (r *reader) fitsAnyVariant(n *yaml.Node, p *Policy, name string) bool {
-	return slices.ContainsFunc(p.all, func(v *Policy) bool {
+	return slices.ContainsFunc(p.allVariants, func(v *Policy) bool {
 		base := v.enforcedLimit(name)
 		return base != nil && r.fits(r.completed(n, base), base)
 	})
 }
 
-// layer returns the whole limit that a partial one makes of base, or nil if it cannot change base. Fields
-// that the resulting algorithm does not have are ignored, such as the billing day of a daily quota.
+// layer applies the partial limit n to base and returns the complete limit, or nil if that is
+// invalid. Fields that the resulting algorithm does not have are ignored, such as the billing day
+// of a daily quota.
 func (r *reader) layer(n *yaml.Node, base *Limit) *yaml.Node {
 	n = r.completed(n, base)
 	algorithm, monthly := bucket.TokenBucket.String(), false
@@ -75,7 +76,7 @@ func (r *reader) layer(n *yaml.Node, base *Limit) *yaml.Node {
 		algorithm = v.Value
 	}
 	n = withoutFields(n, func(name string, value *yaml.Node) bool {
-		for _, f := range fieldsOf {
+		for _, f := range algorithmFields {
 			if f.field == name {
 				return f.of.String() != algorithm
 			}
@@ -89,13 +90,14 @@ func (r *reader) layer(n *yaml.Node, base *Limit) *yaml.Node {
 	return n
 }
 
-// overTier layers the map of an override in the policy file over each tier. limits is what the map makes of
-// the policy's own limits. The result has only the tiers for which that differs.
-func (r *reader) overTier(n *yaml.Node, p *Policy, limits []Limit, among [][]Limit) (all map[string][]Limit) {
-	r = &reader{Definition: r.Definition, maxWait: r.maxWait, mapped: slices.Clone(r.mapped), partial: true}
-	list, _ := r.asList(n, "", among...)
+// layerOverTiers applies the limit map of an override in the policy file to each tier. limits is
+// the result of applying the map to the policy's own limits. Only tiers with a different result are
+// returned.
+func (r *reader) layerOverTiers(n *yaml.Node, p *Policy, limits []Limit, layers [][]Limit) (all map[string][]Limit) {
+	r = &reader{Definition: r.Definition, maxWait: r.maxWait, implicitUnits: slices.Clone(r.implicitUnits), partial: true}
+	list, _ := r.expandMap(n, "", layers...)
 	for name, tier := range p.Tiers {
-		below := namedLimits(p.Name, p.replaced(tier).Limits)
+		below := namedLimits(p.Name, p.withPlan(tier).Limits)
 		var layered []Limit
 		for i, l := range limits {
 			entry, _ := r.cutPartial(list.Content[i], "")
@@ -124,17 +126,17 @@ func (r *reader) overTier(n *yaml.Node, p *Policy, limits []Limit, among [][]Lim
 
 func isMonthly(quota string) bool {
 	parts, _ := cutRate(quota)
-	return calendarUnits[lowered(parts.period)] == bucket.Month
+	return calendarUnits[lowerFirst(parts.period)] == bucket.Month
 }
 
-// amountFields say how much a limit admits. A partial limit without any of them never adds a limit.
+// amountFields set how much a limit admits. A partial limit without any of them never adds a limit.
 var amountFields = []string{"rate", "quota", inFlightField}
 
 func hasAmount(n *yaml.Node) bool {
 	return slices.ContainsFunc(amountFields, func(name string) bool { return field(n, name) != nil })
 }
 
-// enforcedLimit returns the limit of a variant that has a name, or nil. p may be nil.
+// enforcedLimit returns the variant's enforced limit with the given name, or nil. p may be nil.
 func (p *Policy) enforcedLimit(name string) *Limit {
 	for _, l := range p.ownLimits() {
 		if l.Name == name && !l.Shadow {
@@ -150,32 +152,32 @@ func (l storedLimit) hasAmount() bool {
 	return slices.ContainsFunc(amountFields, func(name string) bool { return l.fields[name] != nil })
 }
 
-// over returns the limit that results if the partial limit l is set for a key that has was. It is
-// partial only if was is.
-func (l storedLimit) over(was storedLimit) storedLimit {
-	all := maps.Clone(was.fields)
+// mergeInto applies the partial limit l to the key's existing limit old. The result is partial only
+// if old is.
+func (l storedLimit) mergeInto(old storedLimit) storedLimit {
+	all := maps.Clone(old.fields)
 	drop := func(names ...string) {
 		for _, name := range names {
 			delete(all, name)
 		}
 	}
-	if l.fields["algorithm"] != nil && l.fields["algorithm"] != was.fields["algorithm"] {
+	if l.fields["algorithm"] != nil && l.fields["algorithm"] != old.fields["algorithm"] {
 		drop("burst", "max_wait", "max_queue")
 	}
 	quota, _ := l.fields["quota"].(string)
 	switch {
-	case l.fields["rate"] != nil && was.fields["quota"] != nil:
+	case l.fields["rate"] != nil && old.fields["quota"] != nil:
 		drop("quota", "burst", "algorithm", "zone", "overage")
 	case l.fields["rate"] != nil:
 		drop("burst")
 	case quota != "":
 		drop("rate", "burst", "algorithm", "max_wait", "max_queue")
 	}
-	if l.hasAmount() && !isMonthly(quota) && !was.isPartial() {
+	if l.hasAmount() && !isMonthly(quota) && !old.isPartial() {
 		drop("starts")
 	}
 	maps.Copy(all, l.fields)
-	if !was.isPartial() {
+	if !old.isPartial() {
 		drop(partialField)
 	}
 	return storedLimit{l.name, all}

@@ -112,14 +112,14 @@ func TestSettleFields(t *testing.T) {
 	}
 }
 
-func TestSettleFieldsRefuses(t *testing.T) {
+func TestSettleFieldsErrors(t *testing.T) {
 	p := apiOf(t, layeredPolicy)
 	for _, c := range []struct{ was, text, want string }{
-		{"", `{"limits":{"fast":{"starts":17}}}`, "starts belongs to a quota by the month"},
+		{"", `{"limits":{"fast":{"starts":17}}}`, "starts applies only to a monthly quota"},
 		{"", `{"limits":{"plan":{"brust":3}}}`, "unknown field"},
 		{"", `{"limits":[{"name":"gone","burst":3,"partial":true}],"keep_others":true}`, "no limit of that name"},
-		{"", `{"limits":[{"name":"plan","burst":3,"partial":true}],"keep_others":true}`, "burst belongs to a token_bucket"},
-		{"", `{"keep_others":true}`, "belongs to a list of limits or a tier"},
+		{"", `{"limits":[{"name":"plan","burst":3,"partial":true}],"keep_others":true}`, "burst applies only to a token_bucket"},
+		{"", `{"keep_others":true}`, "requires limits or a tier"},
 		{`{"unlimited":true}`, `{"limits":{"plan":{"starts":17}}}`, "does not apply to the key"},
 	} {
 		if s, err := p.SettleFields(c.was, c.text); err == nil || !strings.Contains(err.Error(), c.want) {

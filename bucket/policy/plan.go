@@ -2,34 +2,38 @@ package policy
 
 import "slices"
 
-// TierAttribute is the attribute that says which of the Tiers of a policy a request gets.
+// TierAttribute is the attribute that selects one of a policy's Tiers.
 const TierAttribute = "tier"
 
-// Plan is what some requests get in place of the limits of their policy.
+// A Plan holds the limits of a tier or an override, which apply instead of the policy's own.
 type Plan struct {
-	// Limits are 1 to MaxLimits.
+	// Limits has 1 to MaxLimits entries.
 	Limits []Limit
-	// Unlimited admits everything; there are no Limits then.
+	// Unlimited admits every request. Limits must then be empty.
 	Unlimited bool
-	// KeepOthers says that Limits only take the place of those that have their names. The others stay as they are: in a tier those of the policy, and in
-	// an override those that the request would get without it.
+	// KeepOthers makes Limits replace only the limits with the same names. A tier keeps the
+	// policy's other limits, and an override keeps the other limits that the request would get
+	// without it.
 	KeepOthers bool
-	// Share is the weight of a tier in the queue, and KeepBack the part of each limit that it leaves to better tiers, at least 0 and less than 1. With 0 and
-	// nil they follow from Definition.Tiers, which must have the tier: see Standing. A tier that states one of them and no Limits keeps those of the policy.
+	// Share is a tier's weight in the queue. KeepBack is the fraction of each limit, in [0, 1),
+	// that the tier leaves to higher tiers. Both require the tier to be in Definition.Tiers, and
+	// default to values derived from its rank: see Standing. A tier that sets either and has no
+	// Limits keeps the policy's limits.
 	Share    float64
 	KeepBack *float64
-	// overTier replaces Limits of an override with KeepOthers for requests of some tiers. Parse fills it in where
-	// a map sets only some fields of a limit, and the tier changes others.
-	overTier map[string][]Limit
+	// byTier replaces Limits, for requests of the given tiers, in an override with KeepOthers.
+	// Parse fills it in if a map sets some fields of a limit and the tier changes others.
+	byTier map[string][]Limit
 }
 
-// over returns what a request gets by the plan that would get other limits without it. All limits have names.
-func (by *Plan) over(others []Limit) []Limit {
-	if !by.KeepOthers || by.Unlimited {
-		return by.Limits
+// applyTo returns the limits of a request that would get others without the plan. All limits must
+// be named.
+func (plan *Plan) applyTo(others []Limit) []Limit {
+	if !plan.KeepOthers || plan.Unlimited {
+		return plan.Limits
 	}
 	all := slices.Clone(others)
-	for _, l := range by.Limits {
+	for _, l := range plan.Limits {
 		if i := slices.IndexFunc(all, func(o Limit) bool { return o.Name == l.Name }); i >= 0 {
 			all[i] = l
 		} else {
@@ -39,8 +43,10 @@ func (by *Plan) over(others []Limit) []Limit {
 	return all
 }
 
-// keepsAll says whether the plan only states the standing of its tier, and changes no limit.
-func (by *Plan) keepsAll() bool { return by.hasStanding() && len(by.Limits) == 0 && !by.Unlimited }
+// keepsAll reports whether the plan sets only its tier's standing, and changes no limit.
+func (plan *Plan) keepsAll() bool {
+	return plan.hasStanding() && len(plan.Limits) == 0 && !plan.Unlimited
+}
 
 // isLayer reports whether the plan keeps the limits that it does not name.
-func (by Plan) isLayer() bool { return by.KeepOthers || by.keepsAll() }
+func (plan Plan) isLayer() bool { return plan.KeepOthers || plan.keepsAll() }

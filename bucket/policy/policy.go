@@ -8,158 +8,205 @@ import (
 )
 
 const (
-	// MaxLimits bounds the limits of one policy.
+	// MaxLimits is the maximum number of limits in a policy.
 	MaxLimits = 16
-	// MaxWith bounds the policies that one is decided with.
+	// MaxWith is the maximum number of policies that one policy links by With, directly or
+	// indirectly.
 	MaxWith = 8
-	// MaxReplaces bounds the policies that one replaces.
+	// MaxReplaces is the maximum number of policies that one policy replaces.
 	MaxReplaces = 64
-	// MaxKeyParts bounds the attributes that form a key, and the parts of a key given outright.
+	// MaxKeyParts is the maximum number of parts in a key.
 	MaxKeyParts = 16
-	// MaxNameBytes bounds the names of policies, limits and attributes.
+	// MaxNameBytes is the maximum length of the name of a policy, limit or attribute.
 	MaxNameBytes = 128
 )
 
-// ErrInvalidPolicy is wrapped by every error about a policy, in Go or in a file. The text names the policy and field.
+// ErrInvalidPolicy is wrapped by all errors about an invalid policy, whether written in Go or in a
+// file. The message names the policy and the field.
 var ErrInvalidPolicy = errors.New("invalid policy")
 
-// Policy is a named list of limits that apply together to one key. The zero Policy is not valid.
+// A Policy is a named list of limits that apply together to one key. The zero Policy is not valid.
 //
-// A Policy that came from a Set is shared and must not be changed.
+// A Policy that belongs to a Set is shared and must not be modified.
 type Policy struct {
-	// Name names the policy: 1 to MaxNameBytes of printable ASCII without spaces, quotes and backslashes. It is part of
-	// the identity of every bucket of the policy.
+	// Name is 1 to MaxNameBytes of printable ASCII without spaces, quotes and backslashes. It is
+	// part of the identity of the policy's buckets.
 	Name string
-	// When says which requests the policy is for, those that name no policy, and Not which of them it is not for.
+	// When selects the requests that the policy applies to, among those that name no policy. Not
+	// excludes some of them.
 	When Condition
 	Not  Any
-	// Key names the attributes whose values form the key, in their order, at most MaxKeyParts; each is a name as above, or
-	// several with "|" between them, of which the first counts that the request has: "user|ip". Empty means that there is no key:
-	// one bucket for all.
+	// Key lists up to MaxKeyParts attributes whose values form the key. Their names follow the
+	// rules for Name. An element may list alternatives, as in "user|ip", of which the first one
+	// present is used. If Key is empty, all requests share one bucket.
 	Key []string
-	// OnMissing says what becomes of a request that lacks a part of the key.
+	// OnMissing selects what happens to a request with an incomplete key.
 	OnMissing OnMissing
-	// Limits must all admit, and none is charged if one denies: 1 to MaxLimits, no two of the same name, or the same in all
-	// but that. A policy with Protect needs none.
+	// Limits must all admit a request; if one denies it, none is charged. There are 1 to MaxLimits,
+	// and no two may have the same name or differ only in name. A policy with Protect needs none.
 	Limits []Limit
-	// Unlimited admits everything, in place of Limits.
+	// Unlimited admits every request. Limits must then be empty.
 	Unlimited bool
-	// Tiers are other limits for requests whose attribute TierAttribute has that value, and Overrides for those of that key, as
-	// KeyText shows it. An override goes before a tier. Each replaces the whole list of limits, or changes some of them: see Plan.
+	// Tiers has other limits by the value of TierAttribute, and Overrides by key, as formatted by
+	// KeyText. An override takes precedence over a tier. Each replaces all limits or changes some
+	// of them: see Plan.
 	Tiers, Overrides map[string]Plan
-	// With names other policies of the set that a request is decided by as well, each on its own key: all must admit, with those that
-	// they are decided with in turn, and none is charged if one denies. They are MaxWith in all at the most. Their keys are read from
-	// the request's attributes, or from its key where this policy has the attribute.
+	// With names other policies of the set that also decide the request, each with its own key. It
+	// is transitive, up to MaxWith policies in total. All must admit the request; if one denies it,
+	// none is charged. Their keys are built from the request's attributes, including those that an
+	// explicit key supplies.
 	With []string
-	// Replaces names other policies of the set whose place this one takes, MaxReplaces at the most: of requests that name no policy and that
-	// it is for, alone or decided together with others, those neither count nor deny. One that is itself replaced replaces others all the
-	// same. What is named by a request, or decided with such a policy, stays.
+	// Replaces names up to MaxReplaces other policies of the set. They neither count nor deny a
+	// request that names no policy and matches this one, whether it is decided alone or together
+	// with other requests. A policy that is itself replaced still replaces others. A policy that a
+	// request names, directly or through With, is never replaced.
 	Replaces []string
-	// Weights multiply what a request costs by the value of an attribute.
+	// Weights multiplies a request's cost by a factor that depends on an attribute.
 	Weights Weights
-	// Estimate is how much a reservation holds of each unit while nothing is known of what such requests cost; 0 is the default, 1,000 or a twentieth of
-	// the limit if that is less. Estimates say it of single units. See EstimateOf.
+	// Estimate is how much of each unit a reservation holds until typical costs are known. 0 means
+	// 1,000 or a twentieth of the limit, whichever is less. Estimates overrides it by unit. See
+	// EstimateOf.
 	Estimate  int64
 	Estimates map[string]int64
-	// CostAfter says that it is known what a request costs when it has ended. Then all of it is charged, whether it fits or not: into debt if need be, so
-	// that the next requests are denied until that is paid for.
+	// CostAfter charges a request's full cost when it ends, even if that puts the bucket into debt.
+	// Later requests are denied until the debt is repaid.
 	CostAfter bool
-	// Sample is how many checks of one key at one node share one decision, 2 to MaxSample, or 0 or 1 if each has its
-	// own. One check in so many is decided, and charged for those that followed the one before it; the others follow
-	// the last verdict, which is at most 100 ms old, and their decisions say so (DecidedBy Sample). What they admit is
-	// outside the promise: a busy key costs less, and its limits hold on average only. It must be no more than the
-	// smallest burst, or what a decided check takes would never fit, and all limits must be Leased.
+	// Sample is the number of checks, up to MaxSample, that share one decision per key and node. 0
+	// and 1 disable sampling. One check in Sample is decided, and is charged for all checks since
+	// the previous one. The others repeat the last verdict, which is at most 100 ms old, with
+	// DecidedBy set to Sample. This makes a busy key cheaper, but its limits hold only on average.
+	//
+	// All limits must be Leased, and Sample must not exceed the smallest burst, or the decided
+	// check could never be admitted.
 	Sample int
 
-	// Strict says how Redis decides, if the limits are Strict.
+	// Strict configures how Redis decides, if the limits are Strict.
 	Strict Strictness
-	// Usage says how admitted requests are metered. If it is nil they are not.
+	// Usage configures the metering of admitted requests. nil disables it.
 	Usage *Usage
 
-	// MaxWait is how long a request may wait for its turn, at most AnyWait. With 0 it is denied at once, unless the policy has Protect. A pacer without a
-	// MaxWait of its own takes this one. The policy can't be Strict, sampled or CostAfter then.
+	// MaxWait is how long a request may wait in the queue, at most AnyWait. If it is 0, requests
+	// are denied at once, unless the policy has Protect. Pacers without their own MaxWait inherit
+	// it. It cannot be combined with Strict, Sample or CostAfter.
 	MaxWait time.Duration
-	// FairBy names the attributes by whose values waiting requests take turns within a tier, written as in Key. Default: the first of tenant, caller, user
-	// and ip that the request has and that is not in Key.
+	// FairBy names the attributes, written as in Key, by which waiting requests take turns within a
+	// tier. Default: the first of tenant, caller, user and ip that the request has and that is not
+	// in Key.
 	FairBy []string
-	// Protect has the policy learn how many requests its backend takes at once. It has no other limit in flight then. Default (nil): nothing is learned.
+	// Protect makes the policy learn its backend's concurrency limit. The policy cannot have
+	// another concurrency limit. nil disables it.
 	Protect *Protection
 
-	// RedisKeys are patterns of the keys at the Redis door that the policy is for, at most 16. In a pattern * stands for any text, and <user> for
-	// text that is the value of the attribute user. Each has all attributes of Key. Of several that match a key, the one with the most text counts.
-	// Such a policy is for requests that name no policy only if it has a When.
+	// RedisKeys lists up to 16 patterns for keys at the Redis listener. In a pattern, * matches any
+	// text, and <user> captures the attribute user. Each pattern must capture all parts of Key. If
+	// several patterns match, the one with the most literal text wins. A policy with RedisKeys
+	// matches requests without a policy name only if it also has a When.
 	RedisKeys []string
 
-	// What follows is made by a Set.
-	when         condition
-	not          []condition
-	parts        []part // of the key
-	kinds        map[string]Attribute
-	index        int                // among the policies of the set, by name
-	variant      int                // among the policy's variants: 0 is its own limits
-	label        string             // of the variant, for people
-	tiers        map[string]*Policy // variants
-	keyed        map[string]*Policy // variants, by key
-	fileOverride *Policy            // the variant of the override that this one includes, without any tier; or nil
-	all          []*Policy          // variants, by number
-	applies      []condition        // of each limit, if any has one
-	lacks        []bool             // of each limit, if it is there for other variants only; nil if none is
-	// The parts of the variant; nil if there are no such limits: those that are enforced and those in shadow mode, each of these without those in
-	// flight, and only with them.
-	reals, shadows, slots, shadowSlots *Policy
-	shadow, inFlight                   bool    // which of these parts it is
-	noSlots                            *Policy // see LackedInFlight
+	// The remaining fields are computed by the Set.
+	when            condition
+	not             []condition
+	parts           []keyPart // the compiled Key
+	attrs           map[string]Attribute
+	index           int                // position in Set.sorted
+	variant         int                // position in allVariants; 0 is the policy itself
+	label           string             // the variant's display name
+	tiers           map[string]*Policy // variants by tier
+	overrides       map[string]*Policy // variants by key
+	fileOverride    *Policy            // the file override that this variant includes, without any tier, or nil
+	allVariants     []*Policy
+	limitConditions []condition // by limit; nil if no limit has a condition
+	lacks           []bool      // by limit, see Lacks; nil if all are false
+
+	// The four parts of the variant. Each is nil if the variant has no such limits.
+	enforcedRates, shadowRates *Policy
+	enforcedSlots, shadowSlots *Policy
+	shadow, inFlight           bool    // in a part: which of the four it is
+	noSlots                    *Policy // see LackedInFlight
 
 	queue    *queueing
 	hasQueue bool
 
 	metered  []string // the units of Usage
 	billsKey bool     // see BillsKey
-	startsBy string   // of the limits that have one
+	startsBy string   // the StartsBy that the limits share, or ""
 
 	priced bool    // the unit Price is money
-	pricer *pricer // nil if it is not
+	pricer *pricer // nil unless priced
 
-	plain   bool     // all limits count requests, and none is weighed or has a condition
-	units   []string // that the limits count, each once
-	known   []string // that limits of any policy count, or that may be counted, but for Requests
-	weigher *weigher // nil if nothing is weighed
-	with    []string // all policies that it is decided with
+	plain      bool     // see Plain
+	units      []string // the distinct units of the limits
+	knownUnits []string // all units that the set declares or counts, except Requests
+	weigher    *weigher // nil without Weights
+	with       []string // the transitive closure of With
 
-	// whenReplaces is when, for the routes as they are written alone. Only a policy that replaces others has it.
+	// whenReplaces is like when, but compares routes and methods verbatim. It is set only if
+	// Replaces is.
 	whenReplaces condition
-	// counted are the units that limits count: of each policy and those that it is decided with, and of all policies at "".
-	counted map[string][]string
+	// countedUnits maps each policy's name to the units that it and its linked policies count. The
+	// entry "" covers the whole set.
+	countedUnits map[string][]string
 }
 
 // Limit is one limit of a policy.
 type Limit struct {
-	// Name names the limit within its policy: a name as a policy has. If empty, NewSet gives one: the policy's name to
-	// the first unnamed limit, and that name with "-2", "-3" and so on to those after it.
+	// Name identifies the limit within its policy, and follows the rules for Policy.Name. NewSet
+	// names the first unnamed limit after the policy, and appends "-2", "-3" and so on for later
+	// ones.
 	Name string
 	bucket.Limit
-	// Unit is what the limit counts: a name as a policy has, or "" for Requests. A request says how many there are of it, and else it
-	// costs none. Of Price it follows from the Prices of the set, and the limit counts billionths of the currency.
+	// Unit is what the limit counts, named by the rules for Policy.Name. "" means Requests. A
+	// request that gives no cost in the unit costs 0. The cost in Price is computed from the set's
+	// Prices, in billionths of the currency.
 	Unit string
-	// When says of which requests of the policy the limit takes anything.
+	// When restricts the limit to matching requests. Other requests consume nothing from it.
 	When Condition
-	// Shadow has the limit count and never deny: a decision says that it would have. Its buckets are apart from those of the limits
-	// that are enforced, which see nothing of it, and it takes nothing of what these deny.
+	// Shadow makes the limit count but never deny; Decision.ShadowDenied reports that it would
+	// have. Shadow limits have separate buckets and do not affect enforced limits. Requests that an
+	// enforced limit denies are not charged to them.
 	Shadow bool
-	// Consistency says who may decide the checks of this limit. The zero value is Leased. One that is Direct makes the
-	// whole policy so, for the limits of a policy are decided together; and either all of them are Strict, those of tiers and overrides as
-	// well, or none is.
+	// Consistency selects who may decide the limit's checks. The zero value is Leased. A policy's
+	// limits are decided together, so one Direct limit makes the whole policy Direct. Either all
+	// limits are Strict, including those of tiers and overrides, or none is.
 	Consistency Consistency
-	// OnUnreachable says what becomes of a check that nobody can decide in time. The zero value is UnreachableLocal.
+	// OnUnreachable is the fallback for a check that cannot be decided in time. The zero value is
+	// UnreachableLocal.
 	OnUnreachable Unreachable
-	// InFlight says that the limit is how many requests may be under way at once, which is its Burst. All other numbers are 0, and so is the Unit. It
-	// counts reservations until they end, each as one. The owner of a key always decides, and the limit can't be Strict.
+	// InFlight makes this a concurrency limit, which allows Burst requests in flight. All other
+	// numbers must be 0, and Unit empty. Each reservation takes one slot until it ends. The key's
+	// owner always decides, and the limit cannot be Strict.
 	InFlight bool
-	// Learned marks the limit in flight that a Set makes of Policy.Protect. Its Burst bounds what is learned. A new Set drops such a limit, and makes its own.
+	// Learned marks the concurrency limit that a Set derives from Policy.Protect. Burst is the
+	// upper bound of the learned value. Building a new Set drops such a limit and derives it again.
 	Learned bool
-	// StartsBy names the attribute that says on which day the months of a quota begin, in place of Starts. It is the same for all limits that have one.
+	// StartsBy names the attribute that holds the first day of a monthly quota's period, instead of
+	// Starts. All limits of a policy that set it must use the same attribute.
 	StartsBy string
 }
 
-// Attribute says how the values of an attribute become parts of keys. The policy is one of a Set.
-func (p *Policy) Attribute(name string) Attribute { return p.kinds[name] }
+// Attribute returns the configuration of the named attribute. p must belong to a Set.
+func (p *Policy) Attribute(name string) Attribute { return p.attrs[name] }
+
+// OnMissing selects what happens to a request that is missing an attribute of the policy's key.
+type OnMissing uint8
+
+const (
+	// MissingRefuse rejects the request as invalid, so that the mistake is noticed. For a request
+	// with SkipMissing it acts like MissingSkip.
+	MissingRefuse OnMissing = iota
+	// MissingDeny denies the request, so that clients cannot evade a limit by omitting their
+	// identity. DecidedBy is MissingKey.
+	MissingDeny
+	// MissingSkip skips the policy.
+	MissingSkip
+)
+
+var onMissings = []string{"refuse", "deny", "skip"}
+
+// String returns the name used in YAML, or "unknown" for an invalid value.
+func (m OnMissing) String() string {
+	if int(m) < len(onMissings) {
+		return onMissings[m]
+	}
+	return "unknown"
+}

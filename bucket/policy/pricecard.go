@@ -34,8 +34,8 @@ type PriceCard struct {
 	// Cache has the prices of input tokens that were read from the provider's cache or written to it.
 	// CacheWrite1h defaults to CacheWrite, and the others to the price of InputTokens.
 	Cache map[string]int64 `json:",omitempty"`
-	// Above has the cards for prompts of more than so many tokens. They apply to the whole call, and
-	// have only Units and Cache.
+	// Above has the cards for prompts longer than the given number of tokens. They apply to the
+	// whole call, and have only Units and Cache.
 	Above map[int64]PriceCard `json:",omitempty"`
 	// ServiceTiers has cards by the provider's service tier. They have no ServiceTiers themselves.
 	ServiceTiers map[string]PriceCard `json:",omitempty"`
@@ -43,48 +43,48 @@ type PriceCard struct {
 
 var cacheKinds = [...]string{CacheRead, CacheWrite, CacheWrite1h}
 
-// wrong reports what is wrong with the card. priced reports whether some model has a price for a unit.
-func (c *PriceCard) wrong(where string, priced func(unit string) bool, say func(text string)) {
+// validate calls report for each problem. priced reports whether any model has a price for a unit.
+func (c *PriceCard) validate(where string, priced func(unit string) bool, report func(text string)) {
 	amount := func(name string, price int64) {
 		if price < 0 || price > bucket.MaxTokens {
-			say(fmt.Sprintf("%s%s is %d billionths, want 0 to %d", where, name, price, int64(bucket.MaxTokens)))
+			report(fmt.Sprintf("%s%s is %d billionths, want 0 to %d", where, name, price, int64(bucket.MaxTokens)))
 		}
 	}
 	for _, unit := range slices.Sorted(maps.Keys(c.Units)) {
 		if amount(unit, c.Units[unit]); !priced(unit) {
-			say(fmt.Sprintf("%s%s has no ordinary price: give the model one, or correct the name", where, quoted(unit)))
+			report(fmt.Sprintf("%s%s has no base price: add one to the model, or correct the name", where, quoted(unit)))
 		}
 	}
 	for _, kind := range slices.Sorted(maps.Keys(c.Cache)) {
 		if amount("cache: "+kind, c.Cache[kind]); !slices.Contains(cacheKinds[:], kind) {
-			say(fmt.Sprintf("%scache: unknown field %s: want %s", where, quoted(kind), listed(cacheKinds[:])))
+			report(fmt.Sprintf("%scache: unknown field %s: want %s", where, quoted(kind), listed(cacheKinds[:])))
 		}
 	}
 	if len(c.Cache)+len(c.Above) > 0 && !priced(InputTokens) {
-		say(where + "cache and above refer to the unit input_tokens, which has no price: add one")
+		report(where + "cache and above refer to the unit input_tokens, which has no price: add one")
 	}
 	if n := max(len(c.Above), len(c.ServiceTiers)); n > MaxPriceCards {
-		say(fmt.Sprintf("%s%d thresholds or service tiers, want at most %d of each", where, n, MaxPriceCards))
+		report(fmt.Sprintf("%s%d thresholds or service tiers, want at most %d of each", where, n, MaxPriceCards))
 		return
 	}
 	for _, tokens := range slices.Sorted(maps.Keys(c.Above)) {
 		switch above, where := c.Above[tokens], fmt.Sprintf("%sabove: %d: ", where, tokens); {
 		case tokens < 1:
-			say(where + "want a prompt length of at least 1")
+			report(where + "want a prompt length of at least 1")
 		case len(above.Above)+len(above.ServiceTiers) > 0:
-			say(where + "want only units and cache here: put above inside a service tier instead")
+			report(where + "want only units and cache here: put above inside a service tier instead")
 		default:
-			above.wrong(where, priced, say)
+			above.validate(where, priced, report)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.ServiceTiers)) {
 		switch tier, where := c.ServiceTiers[name], fmt.Sprintf("%sservice_tiers: %s: ", where, quoted(name)); {
-		case wrongName(name) != "":
-			say(where + wrongName(name))
+		case nameProblem(name) != "":
+			report(where + nameProblem(name))
 		case len(tier.ServiceTiers) > 0:
-			say(where + "service tiers can't be nested")
+			report(where + "service tiers can't be nested")
 		default:
-			tier.wrong(where, priced, say)
+			tier.validate(where, priced, report)
 		}
 	}
 }
@@ -93,12 +93,12 @@ func (c *PriceCard) wrong(where string, priced func(unit string) bool, say func(
 type schedule []step
 
 type step struct {
-	above  int64                  // it applies to longer prompts; the first step to all
+	above  int64                  // the step applies to longer prompts; the first step to all
 	prices []int64                // in the order of the priced units
 	cache  [len(cacheKinds)]int64 // -1 if there is no price
 }
 
-// schedule works out the card for a service tier. base has the ordinary prices of units. c may be nil.
+// schedule compiles the card for a service tier. base has the base prices of units. c may be nil.
 func (c *PriceCard) schedule(units []string, base []int64, tierName string) schedule {
 	at := step{prices: base, cache: [...]int64{-1, -1, -1}}
 	if c == nil {
@@ -116,6 +116,7 @@ func (c *PriceCard) schedule(units []string, base []int64, tierName string) sche
 	return all
 }
 
+// with returns a copy of s with the prices that c sets.
 func (s step) with(units []string, c PriceCard) step {
 	s.prices = slices.Clone(s.prices)
 	for i, unit := range units {

@@ -9,33 +9,36 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Price is the unit that Prices make: what a request costs in money. A limit of it counts billionths of the currency (PriceScale), and so does a request
-// cost it. In a set without Prices it is a unit like any other.
+// Price is the unit of money, counted in billionths of the currency (see PriceScale). A request's
+// cost in it is computed from Prices. In a set without Prices it is an ordinary unit.
 const Price = "price"
 
-// million is for how many of a unit a price is.
+// million is the quantity of a unit that a price refers to.
 const million = 1_000_000
 
-// Prices say what units cost, by the value of an attribute: of input tokens of one model, say. Each is for a million of the unit, in billionths of the
-// currency (PriceScale), 0 to bucket.MaxTokens. What a request costs is rounded up to a billionth once.
+// Prices sets the price of each unit by the value of an attribute, such as the price of input
+// tokens by model. A price is per million of the unit, in billionths of the currency, 0 to
+// bucket.MaxTokens. A request's total is rounded up to a billionth.
 //
-// Nothing is free by mistake. A unit that the prices of a value lack costs what Default says, or if that lacks it too, as much as the dearest.
+// Nothing is free by accident. If a pattern has no price for a unit, Default applies. If Default
+// has none either, the highest price of that unit applies.
 type Prices struct {
-	// By is the attribute; "" is "model". If a request lacks it, Default counts.
+	// By names the attribute that selects the prices. "" means "model". If it is absent, Default
+	// applies.
 	By string
-	// Of are prices by unit, by pattern of the value, in which each "*" stands for any text. Of several patterns that match the one with the most other
-	// characters counts.
+	// Of maps patterns to prices by unit. A "*" matches any text. If several patterns match, the
+	// one with the most literal characters wins.
 	Of map[string]map[string]int64
-	// Default are those where no pattern matches.
+	// Default has the prices by unit if no pattern matches.
 	Default map[string]int64
-	// Cards have the prices that depend on the call, by pattern of Of, or at "" for Default.
+	// Cards has the prices that depend on the call, by pattern of Of, or at "" for Default.
 	Cards map[string]PriceCard
 }
 
-// modelAttribute is the attribute that prices go by if they name none.
+// modelAttribute is the default of Prices.By.
 const modelAttribute = "model"
 
-// by returns the attribute that the prices go by.
+// by returns the attribute that selects the prices.
 func (p *Prices) by() string {
 	if p.By == "" {
 		return modelAttribute
@@ -43,33 +46,37 @@ func (p *Prices) by() string {
 	return p.By
 }
 
-// wrong says all that is wrong with the prices. of is the pattern, "" for the default, and unit that of the price, or "".
-func (p *Prices) wrong(say func(of, unit, text string)) {
+// validate calls report for each problem, with its pattern ("" for the default) and its unit, if
+// any.
+func (p *Prices) validate(report func(pattern, unit, text string)) {
 	if p == nil {
 		return
 	}
-	if wrong := wrongName(p.by()); wrong != "" {
-		say("", "", "by: "+wrong)
+	if problem := nameProblem(p.by()); problem != "" {
+		report("", "", "by: "+problem)
 	}
 	if len(p.Of) == 0 && len(p.Default) == 0 {
-		say("", "", `none, want some, such as {"large-*": {input_tokens: 3, output_tokens: 15}, default: {input_tokens: 0.2, output_tokens: 0.8}}`)
+		report("", "", `empty, want at least one price, such as {"large-*": {input_tokens: 3, output_tokens: 15}, `+
+			`default: {input_tokens: 0.2, output_tokens: 0.8}}`)
 	}
-	check := func(of string, prices map[string]int64) {
+	check := func(pattern string, prices map[string]int64) {
 		for _, unit := range slices.Sorted(maps.Keys(prices)) {
-			switch wrong := wrongName(unit); {
-			case wrong != "":
-				say(of, unit, wrong)
+			switch problem := nameProblem(unit); {
+			case problem != "":
+				report(pattern, unit, problem)
 			case unit == Price:
-				say(of, unit, "a price can't have a price itself: name what is counted, such as input_tokens")
+				report(pattern, unit, "the unit price can't have a price: "+
+					"name the unit that is billed, such as input_tokens")
 			case prices[unit] < 0 || prices[unit] > bucket.MaxTokens:
-				say(of, unit, fmt.Sprintf("%s is %d billionths, want 0 to %d", unit, prices[unit], int64(bucket.MaxTokens)))
+				report(pattern, unit, fmt.Sprintf("%s is %d billionths, want 0 to %d",
+					unit, prices[unit], int64(bucket.MaxTokens)))
 			}
 		}
 	}
 	check("", p.Default)
 	for _, pattern := range slices.Sorted(maps.Keys(p.Of)) {
 		if len(pattern) > MaxNameBytes {
-			say(pattern, "", fmt.Sprintf("a pattern of %d bytes, want at most %d", len(pattern), MaxNameBytes))
+			report(pattern, "", fmt.Sprintf("a pattern of %d bytes, want at most %d", len(pattern), MaxNameBytes))
 		}
 		check(pattern, p.Of[pattern])
 	}
@@ -77,29 +84,30 @@ func (p *Prices) wrong(say func(of, unit, text string)) {
 	priced := func(unit string) bool { _, ok := fallback[unit]; return ok }
 	for _, pattern := range slices.Sorted(maps.Keys(p.Cards)) {
 		if _, ok := p.Of[pattern]; !ok && pattern != "" {
-			say(pattern, "", "it has a card, but no ordinary prices: add these")
+			report(pattern, "", "it has a price card but no base prices: add them")
 		}
 		card, where := p.Cards[pattern], ""
 		if pattern == "" {
 			where = "default: "
 		}
-		card.wrong(where, priced, func(text string) { say(pattern, "", text) })
+		card.validate(where, priced, func(text string) { report(pattern, "", text) })
 	}
 }
 
-// fallback returns the price of each priced unit where a pattern lacks it.
+// fallback returns, for each priced unit, the price that applies if a pattern has none.
 func (p *Prices) fallback() map[string]int64 {
-	dearest := map[string]int64{}
+	highest := map[string]int64{}
 	for _, prices := range p.Of {
 		for unit, price := range prices {
-			dearest[unit] = max(dearest[unit], price)
+			highest[unit] = max(highest[unit], price)
 		}
 	}
-	maps.Copy(dearest, p.Default)
-	return dearest
+	maps.Copy(highest, p.Default)
+	return highest
 }
 
-// countedAs returns the units that a request has to bring for limits that count these: for a price those that have one.
+// countedAs returns the units that requests must supply for limits of the given units. It replaces
+// Price with the priced units.
 func (r *pricer) countedAs(units []string) []string {
 	if r == nil || !slices.Contains(units, Price) {
 		return units
@@ -109,10 +117,10 @@ func (r *pricer) countedAs(units []string) []string {
 	return slices.Compact(all)
 }
 
-// IsPrice says whether limit i counts money, in billionths of the currency.
+// IsPrice reports whether limit i counts money, in billionths of the currency.
 func (p *Policy) IsPrice(i int) bool { return p.priced && p.Limits[i].Unit == Price }
 
-// LimitText returns the numbers of limit i for people to read, in the words of YAML.
+// LimitText formats limit i for display, in the terms of the policy file.
 func (p *Policy) LimitText(i int) string {
 	l, starts := &p.Limits[i], ""
 	if l.StartsBy != "" {
@@ -130,7 +138,8 @@ func (p *Policy) LimitText(i int) string {
 	}
 }
 
-// givenPrice is the error about a request that says its price itself.
-func givenPrice(units []string) error {
-	return mismatch{fmt.Errorf("%w: costs: the price follows from the prices of the policies and the costs in %s: %s", ErrInvalid, strings.Join(units, ", "), noPriceWanted)}
+// explicitPriceError returns the error for a request that supplies its own price.
+func explicitPriceError(units []string) error {
+	return mismatch{fmt.Errorf("%w: costs: the price is computed from the configured prices and the costs in %s: %s",
+		ErrInvalid, strings.Join(units, ", "), noPriceWanted)}
 }

@@ -52,7 +52,7 @@ func TestPrices(t *testing.T) {
 	}
 }
 
-// TestPricesExact: the price is that of rational numbers, rounded up, or refused if no limit can count it (C40: a product must not wrap).
+// TestPricesExact: the price is that of rational numbers, rounded up, or refused if no limit can count it (a product must not wrap).
 func TestPricesExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := policy.Definition{Prices: &policy.Prices{Default: map[string]int64{}}, Policies: []policy.Policy{{Name: "p", Limits: []policy.Limit{
@@ -112,35 +112,35 @@ func TestPriceLimits(t *testing.T) {
 	}
 }
 
-// TestPriceStays: a unit that was called so before there were prices is still one like any other.
-func TestPriceStays(t *testing.T) {
+// TestPriceUnitWithoutPrices: a unit that was called so before there were prices is still one like any other.
+func TestPriceUnitWithoutPrices(t *testing.T) {
 	p := readPolicy(t, "units: [price]", "key: [tenant], limits: [{unit: price, rate: 5/s}]")
 	if cost, _, err := p.Costs(&policy.Request{Costs: map[string]int64{"price": 4}}); cost != 4 || err != nil || p.Limits[0].Count != 5 || p.IsPrice(0) {
 		t.Errorf("costs %d, %v, want 4", cost, err)
 	}
 }
 
-func TestPricesRefuse(t *testing.T) {
+func TestInvalidPrices(t *testing.T) {
 	const limits = "key: [], limits: {price: 5/day}"
 	for _, c := range []struct{ top, fields, want string }{
-		{"prices: {default: {a: 0.0000000001}}", limits, `prices: default: a: price "0.0000000001", byte 3: want at most 9 digits behind the point, for a billionth is the least that is counted`},
+		{"prices: {default: {a: 0.0000000001}}", limits, `prices: default: a: price "0.0000000001", byte 3: want at most 9 decimal places, because the smallest amount is a billionth`},
 		{"prices: {default: {a: -1}}", limits, `prices: default: a: price "-1", byte 1: want an amount of at least 0`},
-		{"prices: {default: {a: .nan}}", limits, `prices: default: a: price ".nan", byte 1: want an amount, such as 2000, 2k or 0.25`}, // C47
+		{"prices: {default: {a: .nan}}", limits, `prices: default: a: price ".nan", byte 1: want an amount, such as 2000, 2k or 0.25`},
 		{"prices: {x: {a: 3 EUR}}", limits, `prices: "x": a: price "3 EUR", byte 2: want an amount, such as 2000, 2k or 0.25`},
-		{"prices: {x: 3}", limits, `prices: "x": a single value here: want prices by unit, such as {input_tokens: 3, output_tokens: 15}`},
-		{"prices: {x: {}}", limits, `prices: "x": none, want prices by unit, such as {input_tokens: 3, output_tokens: 15}`},
-		{"prices: {x: {a: 1}, x: {a: 2}}", limits, `prices: "x" is there twice: leave one out`},
-		{"prices: {'': {a: 1}}", limits, `prices: "" is what is absent, and then default counts: want a value`},
-		{"prices: {x: {price: 1}}", limits, `prices: "x": a price can't have a price itself: name what is counted, such as input_tokens`},
+		{"prices: {x: 3}", limits, `prices: "x": found a single value: want prices by unit, such as {input_tokens: 3, output_tokens: 15}`},
+		{"prices: {x: {}}", limits, `prices: "x": empty, want prices by unit, such as {input_tokens: 3, output_tokens: 15}`},
+		{"prices: {x: {a: 1}, x: {a: 2}}", limits, `prices: "x" appears twice: remove one`},
+		{"prices: {'': {a: 1}}", limits, `prices: "" never matches, because default applies if the attribute is empty: want a value`},
+		{"prices: {x: {price: 1}}", limits, `prices: "x": the unit price can't have a price: name the unit that is billed, such as input_tokens`},
 		{"units: [tokens]\nprices: {x: {token: 1}}", limits, `prices: "x": unknown unit "token": did you mean "tokens"? If not, add it to the units of the file`},
-		{"units: [price]\nprices: {x: {a: 1}}", limits, `units: "price" follows from the prices: leave it out`},
-		{"", limits, `policy "p": limits: the file has no prices, from which a price follows: add them, such as prices: {default: {input_tokens: 0.2}}`},
-		{prices, "key: [], limits: {price: 9007200/month}", `policy "p": limit "price": quota "9007200/month", byte 1: want at most 9007199, for limits count billionths`},
+		{"units: [price]\nprices: {x: {a: 1}}", limits, `units: "price" is computed from prices and need not be listed: remove it`},
+		{"", limits, `policy "p": limits: a price limit needs prices, and the file has none: add them, such as prices: {default: {input_tokens: 0.2}}`},
+		{prices, "key: [], limits: {price: 9007200/month}", `policy "p": limit "price": quota "9007200/month", byte 1: want at most 9007199, because limits count in billionths`},
 		{prices, "key: [], limits: {price: 0.0000000001/month}",
-			`policy "p": limit "price": quota "0.0000000001/month", byte 3: want at most 9 digits behind the point, for a billionth is the least that is counted`},
-		{prices, "key: [], limits: {price: 1.500/month}", `policy "p": limit "price": quota "1.500/month", byte 1: this may be 1500 or 1.5: write the one that is meant`},
-		{prices, limits + ", cost: {unit: price, by: model, weights: {x: 2}}", `policy "p": cost: unit: a price follows from the prices, and has no weights: leave them out`},
-		{prices, limits + ", cost: {estimate: {price: 2}}", `policy "p": cost: estimate: a price follows from the prices and what is held of other units: leave it out`},
+			`policy "p": limit "price": quota "0.0000000001/month", byte 3: want at most 9 decimal places, because the smallest amount is a billionth`},
+		{prices, "key: [], limits: {price: 1.500/month}", `policy "p": limit "price": quota "1.500/month", byte 1: this could mean 1500 or 1.5: write the one you mean`},
+		{prices, limits + ", cost: {unit: price, by: model, weights: {x: 2}}", `policy "p": cost: unit: the price is computed from prices and cannot be weighted: remove the weights`},
+		{prices, limits + ", cost: {estimate: {price: 2}}", `policy "p": cost: estimate: the price is computed from the estimates of the other units: remove it`},
 	} {
 		_, err := policy.Parse("f", []byte("version: 1\n"+c.top+"\npolicies: {p: {"+c.fields+"}}\n"))
 		first, _, _ := strings.Cut(fmt.Sprint(err), "\n")
@@ -150,10 +150,10 @@ func TestPricesRefuse(t *testing.T) {
 	}
 	p := readPolicy(t, prices, "key: [tenant], limits: {price: 2000/month}")
 	for want, req := range map[string]policy.Request{
-		"leave the price out":                                              {Costs: map[string]int64{"price": 5}},
-		"write costs input_tokens=5 or output_tokens=5":                    {Cost: 5},
-		`no limit counts unit "input_token": did you mean "input_tokens"?`: {Costs: map[string]int64{"input_token": 5}},
-		`by the prices of model "large-1" they are above 9007199`:          {Costs: map[string]int64{"input_tokens": bucket.MaxTokens}, Attributes: map[string]string{"model": "large-1"}},
+		"leave the price out":                                                   {Costs: map[string]int64{"price": 5}},
+		"write costs input_tokens=5 or output_tokens=5":                         {Cost: 5},
+		`no limit counts unit "input_token": did you mean "input_tokens"?`:      {Costs: map[string]int64{"input_token": 5}},
+		`at the prices of model "large-1", the request costs more than 9007199`: {Costs: map[string]int64{"input_tokens": bucket.MaxTokens}, Attributes: map[string]string{"model": "large-1"}},
 	} {
 		req.Policy, req.Key = "p", "acme"
 		_, _, err := p.Costs(&req)

@@ -7,13 +7,13 @@ import (
 	"strings"
 )
 
-// Problem is one thing that is wrong with a text of policies, and where.
+// A Problem is one error in a policy file, with its position.
 type Problem struct {
-	// File is the name that Parse was given.
+	// File is the name that was passed to Parse.
 	File string
-	// Line and Column count from 1.
+	// Line and Column are 1-based.
 	Line, Column int
-	// Text says what is wrong and what to write instead.
+	// Text describes the error and how to fix it.
 	Text string
 }
 
@@ -22,17 +22,16 @@ func (p Problem) String() string {
 	return fmt.Sprintf("%s:%d:%d: %s", p.File, p.Line, p.Column, p.Text)
 }
 
-// ParseError is the error of Parse: all that is wrong with the text, in the order of the text. It wraps
-// ErrInvalidPolicy.
+// A ParseError lists all problems in a policy file, in source order. It wraps ErrInvalidPolicy.
 type ParseError struct{ Problems []Problem }
 
-// Error returns one line for each problem; beyond a hundred it only says how many there are.
+// Error returns one line for each of the first hundred problems, and counts the rest.
 func (e *ParseError) Error() string {
-	const most = 100
+	const maxProblems = 100
 	var text strings.Builder
 	for i, p := range e.Problems {
-		if i == most {
-			fmt.Fprintf(&text, "\nand %d more", len(e.Problems)-most)
+		if i == maxProblems {
+			fmt.Fprintf(&text, "\nand %d more", len(e.Problems)-maxProblems)
 			break
 		}
 		if i > 0 {
@@ -46,7 +45,7 @@ func (e *ParseError) Error() string {
 // Unwrap returns ErrInvalidPolicy.
 func (e *ParseError) Unwrap() error { return ErrInvalidPolicy }
 
-// sort puts the problems into the order of the text.
+// sort puts the problems in source order.
 func (e *ParseError) sort() {
 	slices.SortStableFunc(e.Problems, func(a, b Problem) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))

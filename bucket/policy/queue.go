@@ -12,50 +12,55 @@ import (
 )
 
 const (
-	// MaxTiers bounds the order of tiers.
+	// MaxTiers is the maximum length of Definition.Tiers.
 	MaxTiers = 16
 
-	// tierRatio is the weight of a tier over that of the next worse one, unless it has a share.
+	// tierRatio is the default ratio between the weights of a tier and the next lower tier.
 	tierRatio = 10
-	// usualKeepBack is what each tier but the best leaves of a limit, unless it says otherwise.
-	usualKeepBack = 0.1
+	// defaultKeepBack is the default KeepBack of all tiers except the highest.
+	defaultKeepBack = 0.1
 )
 
-// usualFlow are the attributes that tell whose a request is, if the policy has no FairBy.
-var usualFlow = []string{tenantAttribute, "caller", userAttribute, "ip"}
+// defaultFairBy lists the attributes that identify a request's sender if the policy has no FairBy.
+var defaultFairBy = []string{tenantAttribute, "caller", userAttribute, "ip"}
 
-// Standing is how the queue of a policy treats a request.
+// Standing is a request's priority in a policy's queue.
 type Standing struct {
-	// Tier is the place of the request's tier in the order of the set. 0 is the best, and that of all requests if there is no order. A tier that is
-	// missing or unknown counts as the worst.
+	// Tier is the index of the request's tier in Definition.Tiers, so 0 is the highest. A missing
+	// or unknown tier counts as the lowest. It is 0 for all requests if the set does not rank
+	// tiers.
 	Tier uint8
-	// Weight is the Share of the tier. By default it is 1 for the worst tier, and ten times as much for each better one.
+	// Weight is the tier's Share. By default it is 1 for the lowest tier, and grows tenfold with
+	// each rank.
 	Weight float64
-	// KeepBack is the part of a limit that the request leaves to better tiers. By default it is 0 for the best tier and 0.1 for the others.
+	// KeepBack is the fraction of a limit that the request leaves to higher tiers. By default it is
+	// 0 for the highest tier and 0.1 for the others.
 	KeepBack float64
-	// Shared says that several tiers are expected to draw on one bucket: the policy has no key, or has FairBy, or the tier states KeepBack.
+	// Shared reports that several tiers are expected to use the same bucket: the policy has no key
+	// or has FairBy, or the tier sets KeepBack.
 	Shared bool
 }
 
-// queueing is what a policy says about waiting, made ready. All its variants and parts share it.
+// queueing is a policy's compiled queue settings. All its variants and their parts share it.
 type queueing struct {
 	enforced  bool       // the enforced parts have a queue
-	order     []string   // of tiers
-	standings []Standing // in that order; one if there is no order
-	flow      []part
+	order     []string   // the ranked tiers, highest first
+	standings []Standing // by rank; a single entry if order is empty
+	flow      []keyPart
 }
 
-// prepareQueue makes ready what the policy says about waiting. It comes before the variants are made.
+// prepareQueue compiles the policy's queue settings. It must run before the variants are built.
 func (p *Policy) prepareQueue(order []string) {
 	q := &queueing{order: order, enforced: p.MaxWait > 0 || len(order) > 0 && len(p.Key) == 0 && p.whyNoQueue() == ""}
 	shared := len(p.Key) == 0 || len(p.FairBy) > 0
 	for i, name := range order {
 		plan := p.Tiers[name]
-		s := Standing{Tier: uint8(i), Weight: cmp.Or(plan.Share, math.Pow(tierRatio, float64(len(order)-1-i))), Shared: shared}
+		defaultWeight := math.Pow(tierRatio, float64(len(order)-1-i))
+		s := Standing{Tier: uint8(i), Weight: cmp.Or(plan.Share, defaultWeight), Shared: shared}
 		if plan.KeepBack != nil {
 			s.KeepBack, s.Shared, q.enforced = *plan.KeepBack, true, true
 		} else if i > 0 {
-			s.KeepBack = usualKeepBack
+			s.KeepBack = defaultKeepBack
 		}
 		q.standings = append(q.standings, s)
 	}
@@ -67,30 +72,32 @@ func (p *Policy) prepareQueue(order []string) {
 }
 
 // flowParts returns the attributes by which requests take turns. The default is one part with alternatives.
-func (p *Policy) flowParts() []part {
+func (p *Policy) flowParts() []keyPart {
 	if len(p.FairBy) > 0 {
-		return partsOf(p.FairBy, p.kinds)
+		return parseKeyParts(p.FairBy, p.attrs)
 	}
-	var usual part
-	for _, name := range usualFlow {
-		if !slices.ContainsFunc(p.parts, func(of part) bool { return slices.Contains(of.names, name) }) {
-			usual.names, usual.kinds = append(usual.names, name), append(usual.kinds, p.kinds[name])
+	var part keyPart
+	for _, name := range defaultFairBy {
+		if !slices.ContainsFunc(p.parts, func(key keyPart) bool { return slices.Contains(key.names, name) }) {
+			part.names, part.attrs = append(part.names, name), append(part.attrs, p.attrs[name])
 		}
 	}
-	return []part{usual}
+	return []keyPart{part}
 }
 
-// HasQueue says whether requests for a part of a policy go through a queue. Of a whole variant it says whether that is so for any of its parts. p may be nil.
+// HasQueue reports whether requests for a part of a variant go through a queue. For a whole
+// variant, it reports whether any part has a queue. p may be nil.
 //
-// The part with the learned limit always has a queue, and other parts in shadow mode never. The rest has one if the policy has MaxWait, if a tier states
-// KeepBack, or if the set has an order of tiers and the policy has no key and is neither strict, sampled nor CostAfter.
+// The part with the learned limit always has a queue. Other shadow parts never do. Enforced parts
+// have one if the policy has MaxWait, if a tier sets KeepBack, or if the set ranks tiers and the
+// policy has no key and is not strict, sampled or CostAfter.
 func (p *Policy) HasQueue() bool { return p != nil && p.hasQueue }
 
-// HasQueues says whether any part of any policy has a queue.
+// HasQueues reports whether any policy has a queue.
 func (s *Set) HasQueues() bool { return s != nil && s.queues }
 
-// Standing returns how the queue treats a request, by its attribute TierAttribute. The policy is one of a Set, or a variant or part of one. It does not
-// allocate.
+// Standing returns the request's priority, based on its TierAttribute. p must belong to a Set, and
+// may be a variant or a part of one. It does not allocate.
 func (p *Policy) Standing(req *Request) Standing {
 	q := p.queue
 	if i := slices.Index(q.order, p.value(req, TierAttribute)); i >= 0 {
@@ -99,18 +106,20 @@ func (p *Policy) Standing(req *Request) Standing {
 	return q.standings[len(q.standings)-1]
 }
 
-// AppendFlow appends bytes that are the same for requests which share their turns within a tier, and differ for all others. They are made of the
-// attributes in FairBy, as keys are. A missing attribute is empty. The bytes have no bound and may hold secrets, so hash them before they are kept or sent.
+// AppendFlow appends the identity of the request's flow. Flows take turns within a tier. The
+// identity is encoded from the FairBy attributes like a key, with missing attributes left empty. It
+// is unbounded and may contain secrets, so hash it before storing or sending it.
 //
-// The policy is one of a Set, or a variant or part of one. It does not allocate if b has room.
+// p must belong to a Set, and may be a variant or a part of one. It does not allocate if b has
+// enough capacity.
 func (p *Policy) AppendFlow(b []byte, req *Request) []byte {
 	for i := range p.queue.flow {
 		part := &p.queue.flow[i]
-		value, of := p.firstOf(req, part.names)
-		b = append(b, byte(of))
-		if value != "" && part.kinds[of].isAddress() {
-			var room [64]byte
-			address := part.kinds[of].appendSent(room[:0], value)
+		value, alt := p.firstOf(req, part.names)
+		b = append(b, byte(alt))
+		if value != "" && part.attrs[alt].isAddress() {
+			var buf [64]byte
+			address := part.attrs[alt].appendLenient(buf[:0], value)
 			b = append(binary.AppendUvarint(b, uint64(len(address))), address...)
 		} else {
 			b = appendPart(b, value)
@@ -119,41 +128,42 @@ func (p *Policy) AppendFlow(b []byte, req *Request) []byte {
 	return b
 }
 
-// firstOf returns the value of the first of some attributes that a request has, and which it is.
-func (p *Policy) firstOf(req *Request, names []string) (value string, of int) {
-	for of, name := range names {
+// firstOf returns the value and index of the first of the named attributes that req has.
+func (p *Policy) firstOf(req *Request, names []string) (value string, alt int) {
+	for alt, name := range names {
 		if value := p.value(req, name); value != "" {
-			return value, of
+			return value, alt
 		}
 	}
 	return "", 0
 }
 
-// asStated returns a copy of a policy from Go as a file would give it: without a learned limit, and with the policy's MaxWait in pacers that have none.
-func (p *Policy) asStated() *Policy {
+// normalized returns a copy of a policy written in Go, in the form that Parse would produce: it has
+// no learned limit, and its pacers have inherited MaxWait.
+func (p *Policy) normalized() *Policy {
 	c := *p
-	c.Limits = paced(stated(p.Limits), p.MaxWait)
+	c.Limits = withPacerWait(withoutLearned(p.Limits), p.MaxWait)
 	c.Tiers, c.Overrides = maps.Clone(p.Tiers), maps.Clone(p.Overrides)
-	for _, of := range c.plans() {
-		for value, plan := range of.plans {
-			plan.Limits = paced(stated(plan.Limits), p.MaxWait)
-			of.plans[value] = plan
+	for _, group := range c.plans() {
+		for value, plan := range group.plans {
+			plan.Limits = withPacerWait(withoutLearned(plan.Limits), p.MaxWait)
+			group.plans[value] = plan
 		}
 	}
 	return &c
 }
 
-// paced returns limits in which each pacer without a longest wait has this one.
-func paced(limits []Limit, maxWait time.Duration) []Limit {
+// withPacerWait returns a copy of limits in which pacers without a MaxWait have maxWait.
+func withPacerWait(limits []Limit, maxWait time.Duration) []Limit {
 	limits = slices.Clone(limits)
 	for i := range limits {
-		pace(&limits[i].Limit, maxWait)
+		inheritMaxWait(&limits[i].Limit, maxWait)
 	}
 	return limits
 }
 
-// pace gives the MaxWait of its policy to a pacer that has none.
-func pace(l *bucket.Limit, maxWait time.Duration) {
+// inheritMaxWait applies the policy's maxWait to l, if l is a pacer without its own.
+func inheritMaxWait(l *bucket.Limit, maxWait time.Duration) {
 	switch {
 	case maxWait <= 0 || l.Algorithm != bucket.Pacer || l.Count == 0:
 	case l.MaxWait == math.MaxInt64:
@@ -161,4 +171,42 @@ func pace(l *bucket.Limit, maxWait time.Duration) {
 	case l.MaxWait == 0 && l.Burst == 0:
 		l.MaxWait, l.Burst = maxWait, bucket.MaxTokens
 	}
+}
+
+// LongestWait returns an upper bound on the time that the request can spend in queues. It is at
+// most req.MaxWait, and 0 if none of the request's policies has a queue to wait in. s may be nil.
+func (s *Set) LongestWait(req *Request) time.Duration {
+	if req.MaxWait <= 0 || !s.HasQueues() || !req.IsTake() {
+		return 0
+	}
+	var buf [8]*Policy
+	deciding := buf[:0]
+	switch {
+	case req.Policy != "":
+		if p := s.byName[req.Policy]; p != nil {
+			deciding = append(deciding, p)
+		}
+	case s.APIKeys() != nil: // which policies match depends on the API key's owner
+		deciding = s.sorted
+	default:
+		deciding, _ = s.Match(req, deciding) // an error is reported when the request is decided
+	}
+	var longest time.Duration // waits do not add up: each is measured from the request's arrival
+	for _, p := range deciding {
+		longest = max(longest, p.longestWait())
+		for _, name := range p.with {
+			longest = max(longest, s.byName[name].longestWait())
+		}
+	}
+	return min(longest, req.MaxWait, AnyWait)
+}
+
+func (p *Policy) longestWait() time.Duration {
+	switch {
+	case p == nil:
+		return 0
+	case p.MaxWait == 0 && p.Protect != nil: // the wait is derived from the caller's deadline
+		return AnyWait
+	}
+	return p.MaxWait
 }

@@ -170,7 +170,7 @@ func TestProtectIsALearnedLimit(t *testing.T) {
 	})
 }
 
-func TestPacersTakeThePolicysWait(t *testing.T) {
+func TestPacersInheritMaxWait(t *testing.T) {
 	eachQueueSet(t, func(s *Set) {
 		for i, want := range []string{"max_wait 3s", "max_wait 3s, max_queue 4", "max_wait 1s", "max_wait 0s"} {
 			if got := s.byName["paced"].LimitText(i); !strings.HasSuffix(got, want) {
@@ -184,7 +184,7 @@ func TestPacersTakeThePolicysWait(t *testing.T) {
 	}
 }
 
-func TestWrongQueueWords(t *testing.T) {
+func TestInvalidQueueSettings(t *testing.T) {
 	refused := func(order, fields, want string) {
 		t.Helper()
 		_, err := Parse("f", []byte("version: 1\n"+order+"\npolicies: {a: {key: [user], "+fields+"}}"))
@@ -195,10 +195,10 @@ func TestWrongQueueWords(t *testing.T) {
 	const rate = "limits: {requests: 50/s}, "
 	for fields, want := range map[string]string{
 		rate + "max_wait: 11min":                                 "want 0 to 10min",
-		rate + "max_wait: 1s, consistency: strict":               "Redis keeps no queue",
-		rate + "max_wait: 1s, sample: 10%":                       "has a sample",
+		rate + "max_wait: 1s, consistency: strict":               "Redis has no queue",
+		rate + "max_wait: 1s, sample: 10%":                       "is sampled",
 		rate + "max_wait: 1s, cost: {after: true}":               "cost.after",
-		rate + "sample: 10%, tiers: {free: {keep_back: 5%}}":     "has a sample",
+		rate + "sample: 10%, tiers: {free: {keep_back: 5%}}":     "is sampled",
 		rate + "fair_by: tenant":                                 "want a list",
 		rate + "fair_by: [a, a]":                                 "twice",
 		rate + "tiers: {fre: {share: 1}}":                        `did you mean "free"`,
@@ -207,21 +207,21 @@ func TestWrongQueueWords(t *testing.T) {
 		rate + "tiers: {free: {keep_back: 100%}}":                "less than 100%",
 		rate + "tiers: {free: {keep_back: 0.3}}":                 "want a percentage",
 		rate + "tiers: {free: {share: 1, unlimited: true}}":      "never waits",
-		rate + "overrides: {ann: {share: 1}}":                    "belong to a tier",
+		rate + "overrides: {ann: {share: 1}}":                    "apply only to tiers",
 		"protect: false":                                         `"limits" is missing`,
 		"protect: 500":                                           "want true, or",
 		"protect: {in_flight: 0}":                                "at least 1",
 		"protect: {errors: 120%}":                                "at most 100%",
 		"protect: true, unlimited: true":                         "protects nothing",
-		"protect: true, consistency: strict":                     "a policy of its own",
-		"protect: true, sample: 10%":                             "a policy of its own",
-		"protect: true, limits: {in_flight: 5}":                  "use the in_flight of protect",
-		"protect: true, tiers: {free: {limits: {in_flight: 5}}}": "use the in_flight of protect",
-		"protect: true, limits: [{name: protect, rate: 1/s}]":    "another name",
+		"protect: true, consistency: strict":                     "a separate policy",
+		"protect: true, sample: 10%":                             "a separate policy",
+		"protect: true, limits: {in_flight: 5}":                  "set an upper bound in protect",
+		"protect: true, tiers: {free: {limits: {in_flight: 5}}}": "set an upper bound in protect",
+		"protect: true, limits: [{name: protect, rate: 1/s}]":    "rename this limit",
 	} {
 		refused("tiers: [paid, free]", fields, want)
 	}
-	refused("", rate+"tiers: {free: {share: 1}}", "add the order")
+	refused("", rate+"tiers: {free: {share: 1}}", "add that list")
 	refused("tiers: [a, a]", rate, "twice")
 	refused("tiers: [a,b,c,d,e,f,g,h,i,j,k,l,m,n,o,p,q]", rate, "at most 16")
 	for _, p := range []Policy{
@@ -239,8 +239,8 @@ func TestExplainQueues(t *testing.T) {
 	eachQueueSet(t, func(s *Set) {
 		for name, want := range map[string]string{
 			"chat":   "queue   it may wait up to 2s; requests take turns by caller|user|ip\n",
-			"kept":   `tier    not in the order, so it counts as "free" (3 of 3), weight 6; 30% is kept back for better tiers`,
-			"both":   "at once, errors 20%, breaker 95%\n",
+			"kept":   `tier    not listed in tiers, so it counts as "free" (3 of 3), weight 6; 30% is reserved for higher tiers`,
+			"both":   "can handle, errors 20%, breaker 95%\n",
 			"search": "protect: in_flight learned, takes 1 request\n",
 			"tried":  "no request waits, in shadow mode",
 		} {

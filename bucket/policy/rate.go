@@ -11,16 +11,17 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// ParseRate reads a rate such as "10/min", "10/250ms" or "10 per minute": a count as ParseCount reads it, a slash or "per", and a period. That is a unit by
-// any of its usual names, such as s, sec, second or seconds, with an optional whole number before it. There may be spaces between them.
-// The burst of the result is the count. A count of 0 is a rate that never refills.
+// ParseRate parses a rate such as "10/min", "10/250ms" or "10 per minute": a count as in
+// ParseCount, a slash or "per", and a period. The period is an optional whole number and a time
+// unit (see Unit). Spaces between the elements are allowed. The result's burst equals the count. A
+// rate with a count of 0 never refills.
 //
-// Days and weeks are spans of 24 hours and 7 of them; months and years are calendar limits and refused, as are
-// fractions and periods beyond the range of a Duration, about 292 years. Every error wraps bucket.ErrInvalidLimit, says
-// at which byte the text goes wrong, counted from 1, and what is wanted there.
+// A day is 24 hours, and a week is 7 days. Months and years are rejected, because they are calendar
+// periods. So are fractions, and periods that overflow a Duration (about 292 years). Errors are as
+// in ParseCount.
 func ParseRate(text string) (bucket.Limit, error) { return parseRate(text, parseCount) }
 
-func parseRate(text string, count counter) (bucket.Limit, error) {
+func parseRate(text string, count countParser) (bucket.Limit, error) {
 	parts, found := cutRate(text)
 	if !found {
 		return bucket.Limit{}, &numberError{"rate", text, len(text) + 1, `want COUNT/PERIOD, such as "10/min"`}
@@ -28,9 +29,9 @@ func parseRate(text string, count counter) (bucket.Limit, error) {
 	n, bad := count(parts.count)
 	if bad != nil {
 		hint := wholeRate(parts.count, parts.period)
-		switch marked := readings(parts.count); {
+		switch marked := interpretations(parts.count); {
 		case len(marked) == 2 && hint != "":
-			bad.want = fmt.Sprintf("this may be %s/%s or %s: write the one that is meant", marked[0], parts.period, hint)
+			bad.want = fmt.Sprintf("this could mean %s/%s or %s: write the one you mean", marked[0], parts.period, hint)
 		case len(marked) == 0 && hint != "" && parts.count[bad.at-1] == '.':
 			bad.want = fmt.Sprintf("want a whole number: write %s instead of %s", hint, text)
 		}
@@ -43,7 +44,8 @@ func parseRate(text string, count counter) (bucket.Limit, error) {
 	return bucket.Limit{Count: n, Per: per, Burst: n}, nil
 }
 
-// rateParts are the two parts of a rate or quota without spaces around them, and how many bytes are before each.
+// rateParts holds the count and period of a rate or quota, trimmed of spaces, and their byte
+// offsets.
 type rateParts struct {
 	count, period     string
 	countAt, periodAt int
@@ -51,7 +53,7 @@ type rateParts struct {
 
 var perWord = regexp.MustCompile(`^ *[^ /]* +(per) `)
 
-// cutRate cuts a text at its first slash, or at the word per.
+// cutRate splits text at its first slash, or else at the word "per".
 func cutRate(text string) (p rateParts, found bool) {
 	begin, end := strings.IndexByte(text, '/'), 0
 	if end = begin + 1; begin < 0 {
@@ -67,9 +69,9 @@ func cutRate(text string) (p rateParts, found bool) {
 	return p, true
 }
 
-// FormatRate returns the text of the limit's rate, without its burst: the count, with k or M where that is exact, over
-// the period in its longest whole unit. ParseRate reads the same Count and Per from it; a limit without rate is "0/s"
-// if it has no period.
+// FormatRate formats a limit's rate without its burst. The count uses k or M where that is exact,
+// and the period uses the longest unit that divides it. ParseRate returns the same Count and Per
+// for the result. A limit without a rate and period is "0/s".
 func FormatRate(l bucket.Limit) string { return formatRate(l, formatCount) }
 
 func formatRate(l bucket.Limit, format func(int64) string) string {
@@ -100,8 +102,8 @@ func formatCount(n int64) string {
 	return strconv.FormatInt(n, 10)
 }
 
-// wholeRate returns a rate without fractions that says what a rate with a decimal count meant, or "" if there is none
-// that is short enough to be a hint.
+// wholeRate converts a rate with a decimal count to an equivalent rate with a whole count, for use
+// as a hint. It returns "" if there is no reasonably short one.
 func wholeRate(count, period string) string {
 	whole, decimals, found := strings.Cut(count, ".")
 	if !found || len(whole) > 9 || len(decimals) == 0 || len(decimals) > 6 {

@@ -62,20 +62,20 @@ func TestParseRate(t *testing.T) {
 	}
 }
 
-func TestParseRateRefuses(t *testing.T) {
+func TestParseRateErrors(t *testing.T) {
 	const whole = `want a whole number, such as "10", "10_000", "10k" or "1M"`
 	const units = "ns, us, ms, s, min, h, d or week"
 	for _, c := range []struct{ name, text, want string }{
-		{"C35 fraction", "0.5/s", `byte 2: want a whole number: write 1/2s instead of 0.5/s`},
-		{"C35 day fraction", "0.25/12h", `byte 2: want a whole number: write 1/2d instead of 0.25/12h`},
-		{"C50 a third", "0.33/s", `byte 2: want a whole number: write 33/100s instead of 0.33/s`},
+		{"fraction", "0.5/s", `byte 2: want a whole number: write 1/2s instead of 0.5/s`},
+		{"day fraction", "0.25/12h", `byte 2: want a whole number: write 1/2d instead of 0.25/12h`},
+		{"a third", "0.33/s", `byte 2: want a whole number: write 33/100s instead of 0.33/s`},
 		{"no hint for a long fraction", "0.1234567/s", "byte 2: " + whole},
 		{"no hint beyond 292 years", "0.1/100000d", "byte 2: " + whole},
-		{"C47 zero period", "10/0s", `byte 4: want a period above zero`},
-		{"C47 NaN", "NaN/s", "byte 1: " + whole},
-		{"C47 negative", "-1/s", "byte 1: want a number of at least 0"},
-		{"C47 exponent", "1e400/s", "byte 2: " + whole},
-		{"C47 infinity", "Inf/s", "byte 1: " + whole},
+		{"zero period", "10/0s", `byte 4: want a period above zero`},
+		{"NaN", "NaN/s", "byte 1: " + whole},
+		{"negative", "-1/s", "byte 1: want a number of at least 0"},
+		{"exponent", "1e400/s", "byte 2: " + whole},
+		{"infinity", "Inf/s", "byte 1: " + whole},
 		{"plus", "+1/s", "byte 1: " + whole},
 		{"empty", "", `byte 1: want COUNT/PERIOD, such as "10/min"`},
 		{"no period", "10", `byte 3: want COUNT/PERIOD, such as "10/min"`},
@@ -89,9 +89,9 @@ func TestParseRateRefuses(t *testing.T) {
 		{"wrong behind spaces", " 5x / s", "byte 3: " + whole},
 		{"unknown unit behind spaces", "5 per  2 x", `byte 10: unknown unit "x", want ` + units},
 		{"a month or a minute", "5/M", `byte 3: unknown unit "M", want ` + units},
-		{"a comma at the end", "5/min,", "byte 6: want nothing behind the unit: leave out the ,"},
+		{"a comma at the end", "5/min,", "byte 6: want nothing after the unit: remove the ,"},
 		{"per nothing", "5 per ", `byte 7: want a period after the slash, such as "min" or "250ms"`},
-		{"Months", "10/Months", "byte 4: a month or year is of the calendar: write quota instead of rate, or a span of days, such as 30d"},
+		{"Months", "10/Months", "byte 4: months and years are calendar periods: write quota instead of rate, or a number of days, such as 30d"},
 		{"underscore first", "_1/s", "byte 1: " + whole},
 		{"underscore last", "1_/s", "byte 2: " + whole},
 		{"underscore twice", "1__0/s", "byte 3: " + whole},
@@ -102,8 +102,8 @@ func TestParseRateRefuses(t *testing.T) {
 		{"far too many", strings.Repeat("9", 40) + "/s", "byte 1: want at most 9007199254740992 (2^53)"},
 		{"wrong after too many", strings.Repeat("9", 40) + "x/s", "byte 41: " + whole},
 		{"unknown unit", "10/minuts", `byte 4: unknown unit "minuts", want ` + units},
-		{"month", "10/month", "byte 4: a month or year is of the calendar: write quota instead of rate, or a span of days, such as 30d"},
-		{"years", "10/2years", "byte 5: a month or year is of the calendar: write quota instead of rate, or a span of days, such as 30d"},
+		{"month", "10/month", "byte 4: months and years are calendar periods: write quota instead of rate, or a number of days, such as 30d"},
+		{"years", "10/2years", "byte 5: months and years are calendar periods: write quota instead of rate, or a number of days, such as 30d"},
 		{"no unit", "10/60", "byte 6: want a unit after the number: " + units},
 		{"fraction of a period", "10/0.5s",
 			"byte 5: want a whole number: write a smaller unit, such as 500ms instead of 0.5s"},
@@ -198,8 +198,8 @@ func TestRatesRoundTrip(t *testing.T) {
 	})
 }
 
-// TestHintsSayTheSameRate: the whole rate that is suggested for a decimal one is exactly that rate.
-func TestHintsSayTheSameRate(t *testing.T) {
+// TestRateHintsAreEquivalent: the whole rate that is suggested for a decimal one is exactly that rate.
+func TestRateHintsAreEquivalent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		count := rapid.StringMatching(`(0|[1-9][0-9]{0,5})\.[0-9]{0,3}[1-9]`).Draw(t, "count")
 		period := rapid.SampledFrom([]string{"s", "250ms", "min", "7d"}).Draw(t, "period")

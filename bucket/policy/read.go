@@ -10,10 +10,10 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// top reads the whole document.
-func (r *reader) top(n *yaml.Node) {
-	if v := field(n, "policies"); v != nil && r.isOutdented(n, v, func(name string, value *yaml.Node) bool {
-		return value.Kind == yaml.MappingNode && !slices.Contains(topGrammar.known, name)
+// root reads the top-level mapping of a policy file.
+func (r *reader) root(n *yaml.Node) {
+	if v := field(n, "policies"); v != nil && r.reportOutdented(n, v, func(name string, value *yaml.Node) bool {
+		return value.Kind == yaml.MappingNode && !slices.Contains(topGrammar.fields, name)
 	}) > 0 {
 		return
 	}
@@ -21,9 +21,9 @@ func (r *reader) top(n *yaml.Node) {
 	if m == nil {
 		return
 	}
-	if v := r.required(m, "", "version", "version: 1"); v != nil && r.is(v, yaml.ScalarNode, "version: ", "1") {
+	if v := r.required(m, "", "version", "version: 1"); v != nil && r.expect(v, yaml.ScalarNode, "version: ", "1") {
 		if v.Value != "1" || v.ShortTag() != "!!int" {
-			r.wrong(v, "version %s is not known to this version: want the number 1", quoted(v.Value))
+			r.errorf(v, "version %s is not supported: want the number 1", quoted(v.Value))
 		}
 	}
 	if v := m.values["attributes"]; v != nil {
@@ -42,27 +42,27 @@ func (r *reader) top(n *yaml.Node) {
 		r.exempt(v)
 	}
 	if v := m.values["tiers"]; v != nil {
-		r.order(v)
+		r.tierOrder(v)
 	}
 	const wantPolicies = "policies by name, such as {api: {key: [user], limits: [{rate: 10/min}]}}"
 	v := r.required(m, "", "policies", wantPolicies)
-	if v == nil || !r.is(v, yaml.MappingNode, "policies: ", wantPolicies) {
+	if v == nil || !r.expect(v, yaml.MappingNode, "policies: ", wantPolicies) {
 		return
 	}
-	r.unitsOfMaps(v)
+	r.collectMapUnits(v)
 	lines := map[string]int{}
 	for i := 0; i+1 < len(v.Content); i += 2 {
 		name := v.Content[i]
-		if !r.isName(name, "policies: ") {
+		if !r.expectName(name, "policies: ") {
 			continue
 		}
 		if line := lines[name.Value]; line > 0 {
-			r.wrong(name, "policy %s is defined twice, first at line %d: rename one", quoted(name.Value), line)
+			r.errorf(name, "policy %s is defined twice, first at line %d: rename one", quoted(name.Value), line)
 		} else {
 			lines[name.Value] = name.Line
 		}
-		if fields := r.isOutdented(v, v.Content[i+1], func(name string, value *yaml.Node) bool {
-			return value.Kind != yaml.MappingNode && slices.Contains(policyGrammar.known, name)
+		if fields := r.reportOutdented(v, v.Content[i+1], func(name string, value *yaml.Node) bool {
+			return value.Kind != yaml.MappingNode && slices.Contains(policyGrammar.fields, name)
 		}); fields > 0 {
 			i += 2 * fields
 			continue
@@ -71,9 +71,10 @@ func (r *reader) top(n *yaml.Node) {
 	}
 }
 
-// isOutdented notes that a value of a mapping is empty because what belongs to it is not indented deeper, and returns how many fields that are. belongs says
-// whether a field can only be one of them.
-func (r *reader) isOutdented(mapping, value *yaml.Node, belongs func(name string, value *yaml.Node) bool) (fields int) {
+// reportOutdented reports an error if value is empty because its fields were not indented, and so
+// became its siblings in mapping. It returns the number of such fields. belongs reports whether a
+// field can only be a child of value.
+func (r *reader) reportOutdented(mapping, value *yaml.Node, belongs func(name string, value *yaml.Node) bool) (fields int) {
 	if !isNull(value) || value.Value != "" {
 		return 0
 	}
@@ -83,13 +84,13 @@ func (r *reader) isOutdented(mapping, value *yaml.Node, belongs func(name string
 	}
 	if fields > 0 {
 		name, first := mapping.Content[at-1], mapping.Content[at+1]
-		r.wrong(first, "%s belongs to %s and is not indented deeper: put two more spaces before it, and before all that follows there",
+		r.errorf(first, "%s must be indented under %s: indent it, and the lines that go with it, by two more spaces",
 			quoted(first.Value), quoted(name.Value))
 	}
 	return fields
 }
 
-// policy reads one policy, and keeps it if nothing is wrong with it.
+// policy reads one policy, and adds it to r.policies if it is valid.
 func (r *reader) policy(name, n *yaml.Node) {
 	where := fmt.Sprintf("policy %s: ", quoted(name.Value))
 	before := len(r.err.Problems)
@@ -98,115 +99,117 @@ func (r *reader) policy(name, n *yaml.Node) {
 		return
 	}
 	p := &Policy{Name: name.Value, priced: r.Prices != nil}
-	places := map[place]*yaml.Node{{"name", -1}: name}
+	nodes := map[fieldRef]*yaml.Node{{"name", -1}: name}
 	const wantKey = "the attributes that form the key, such as [user], or [] for one bucket for all"
 	if v := r.required(m, where, "key", wantKey); v != nil {
-		r.key(v, where, p, places)
+		r.key(v, where, p, nodes)
 	}
 	if v := m.values["cost"]; v != nil {
-		places[place{"cost", -1}] = v
+		nodes[fieldRef{"cost", -1}] = v
 		r.cost(v, where+"cost: ", p)
 	}
 	if v := m.values["with"]; v != nil {
-		p.With = r.others(v, where, "with", "ceiling", places)
+		p.With = r.policyNames(v, where, "with", "ceiling", nodes)
 	}
 	if v := m.values["replaces"]; v != nil {
-		p.Replaces = r.others(v, where, "replaces", "everybody", places)
+		p.Replaces = r.policyNames(v, where, "replaces", "everybody", nodes)
 	}
 	if v := m.values["when"]; v != nil {
 		p.When, p.Not = r.when(v, where+"when: ", true)
 	}
 	if v := m.values["on_missing"]; v != nil {
-		p.OnMissing = OnMissing(r.word(v, where, "on_missing", onMissings))
+		p.OnMissing = OnMissing(r.enum(v, where, "on_missing", onMissings))
 	}
 	if v := m.values["strict"]; v != nil {
 		p.Strict = r.strictness(v, where+"strict: ")
 	}
 	if v := m.values["usage"]; v != nil {
-		places[place{"usage", -1}] = v
+		nodes[fieldRef{"usage", -1}] = v
 		p.Usage = r.usage(v, where+"usage: ")
 	}
 	if v := m.values["redis_keys"]; v != nil {
-		p.RedisKeys = r.redisKeys(v, where, places)
+		p.RedisKeys = r.redisKeys(v, where, nodes)
 	}
-	said := r.behaviour(m, where, behaviour{})
-	r.waiting(m, where, p, places, said)
-	r.plan(m, where, p, places, said)
+	defaults := r.behaviour(m, where, behaviour{})
+	r.queueSettings(m, where, p, nodes, defaults)
+	r.plan(m, where, p, nodes, defaults)
 	own := namedLimits(p.Name, p.Limits)
-	p.Tiers = r.plans(m.values["tiers"], where, "tier", p, said, own)
-	p.Overrides = r.plans(m.values["overrides"], where, "override", p, said, own, limitsOf(p.Name, p.Tiers))
-	r.complain(p.defects(), where, places)
-	if wrong := p.wrongOverrides(r.Attributes); wrong != "" {
-		r.wrong(m.values["overrides"], "%s%s", where, wrong)
+	p.Tiers = r.plans(m.values["tiers"], where, "tier", p, defaults, own)
+	p.Overrides = r.plans(m.values["overrides"], where, "override", p, defaults, own, limitsOf(p.Name, p.Tiers))
+	r.reportDefects(p.defects(), where, nodes)
+	if problem := p.overridesProblem(r.Attributes); problem != "" {
+		r.errorf(m.values["overrides"], "%s%s", where, problem)
 	}
-	if wrong := p.named().wrongUnion(); wrong != "" {
-		r.wrong(name, "%s%s", where, wrong)
+	if problem := p.named().unionProblem(); problem != "" {
+		r.errorf(name, "%s%s", where, problem)
 	}
 	if len(r.err.Problems) == before {
-		for _, wrong := range p.wrongStrictness() {
-			r.wrong(m.values["strict"], "%s%s", where, wrong)
+		for _, problem := range p.strictProblems() {
+			r.errorf(m.values["strict"], "%s%s", where, problem)
 		}
 	}
-	if wrong := p.wrongStrict(); wrong != "" && len(r.err.Problems) == before { // what could not be read is taken for leased
-		r.wrong(name, "%s%s", where, wrong)
+	// An invalid consistency is read as leased, which would cause a follow-up error here.
+	if problem := p.mixedStrictProblem(); problem != "" && len(r.err.Problems) == before {
+		r.errorf(name, "%s%s", where, problem)
 	}
 	if len(r.err.Problems) == before {
-		r.policies, r.places = append(r.policies, p), append(r.places, places)
+		r.policies, r.policyNodes = append(r.policies, p), append(r.policyNodes, nodes)
 	}
 }
 
-// complain notes what is wrong with a policy at its places. One that was not noted holds something that could not be read and has been
-// complained of.
-func (r *reader) complain(ds []defect, where string, places map[place]*yaml.Node) {
+// reportDefects records each defect at the position of its field. It skips fields that are not in
+// nodes: those could not be read, and have already been reported.
+func (r *reader) reportDefects(ds []defect, where string, nodes map[fieldRef]*yaml.Node) {
 	for _, d := range ds {
-		if n := places[place{d.field, d.index}]; n != nil {
-			r.wrong(n, "%s%s", where, d.text)
+		if n := nodes[fieldRef{d.field, d.index}]; n != nil {
+			r.errorf(n, "%s%s", where, d.message)
 		}
 	}
 }
 
-// others reads a list of other policies.
-func (r *reader) others(n *yaml.Node, where, field, example string, places map[place]*yaml.Node) (names []string) {
-	if where += field + ": "; !r.is(n, yaml.SequenceNode, where, "a list of policies, such as ["+example+"]") {
+// policyNames reads a list of names of other policies.
+func (r *reader) policyNames(n *yaml.Node, where, field, example string, nodes map[fieldRef]*yaml.Node) (names []string) {
+	if where += field + ": "; !r.expect(n, yaml.SequenceNode, where, "a list of policies, such as ["+example+"]") {
 		return nil
 	}
 	for _, name := range n.Content {
-		if r.isName(name, where) {
-			places[place{field, len(names)}] = name
+		if r.expectName(name, where) {
+			nodes[fieldRef{field, len(names)}] = name
 			names = append(names, name.Value)
 		}
 	}
 	return names
 }
 
-// place is a place in a policy, as a defect has it.
-type place struct {
+// A fieldRef identifies a policy's field, or one element of it. index is -1 for the whole field.
+type fieldRef struct {
 	field string
 	index int
 }
 
-func (r *reader) key(n *yaml.Node, where string, p *Policy, places map[place]*yaml.Node) {
+func (r *reader) key(n *yaml.Node, where string, p *Policy, nodes map[fieldRef]*yaml.Node) {
 	if n.Kind == yaml.ScalarNode && !isNull(n) {
-		r.wrong(n, "%skey: want a list: write [%s]", where, shortened(n.Value))
+		r.errorf(n, "%skey: want a list: write [%s]", where, shortened(n.Value))
 		return
 	}
-	if !r.is(n, yaml.SequenceNode, where+"key: ", "a list of attributes, such as [user], or []") {
+	if !r.expect(n, yaml.SequenceNode, where+"key: ", "a list of attributes, such as [user], or []") {
 		return
 	}
-	places[place{"key", -1}] = n
+	nodes[fieldRef{"key", -1}] = n
 	for _, attribute := range n.Content {
-		if r.isName(attribute, where+"key: ") {
-			places[place{"key", len(p.Key)}] = attribute
+		if r.expectName(attribute, where+"key: ") {
+			nodes[fieldRef{"key", len(p.Key)}] = attribute
 			p.Key = append(p.Key, attribute.Value)
 		}
 	}
 }
 
-// plan reads limits, or that there are none, into a policy or a variant of one. If they are a map it says that, and among has the limits which that may
-// change.
-func (r *reader) plan(m *mapping, where string, p *Policy, places map[place]*yaml.Node, said behaviour, among ...[]Limit) (isMap bool) {
+// plan reads the fields limits and unlimited into a policy or variant, and reports whether the
+// limits are a map. layers holds the limits that a map may change.
+func (r *reader) plan(m *mapping, where string, p *Policy, nodes map[fieldRef]*yaml.Node, defaults behaviour,
+	layers ...[]Limit) (isMap bool) {
 	if v := m.values["unlimited"]; v != nil {
-		p.Unlimited = r.yes(v, where+"unlimited: ")
+		p.Unlimited = r.boolean(v, where+"unlimited: ")
 	}
 	const want = "a list of limits, such as [{rate: 10/min}]"
 	v := m.values["limits"]
@@ -216,136 +219,143 @@ func (r *reader) plan(m *mapping, where string, p *Policy, places map[place]*yam
 	switch {
 	case v == nil:
 	case v.Kind == yaml.MappingNode && len(v.Content) == 0:
-		r.wrong(v, "%slimits: none, %s", where, mapWants)
+		r.errorf(v, "%slimits: empty, %s", where, wantLimitMap)
 	case v.Kind == yaml.MappingNode:
-		r.limits(v, where, p, places, said, among...)
+		r.limits(v, where, p, nodes, defaults, layers...)
 		return true
-	case r.is(v, yaml.SequenceNode, where+"limits: ", want):
-		r.limits(v, where, p, places, said)
+	case r.expect(v, yaml.SequenceNode, where+"limits: ", want):
+		r.limits(v, where, p, nodes, defaults)
 	}
 	return false
 }
 
-// plans reads the tiers of a policy, or its overrides. among has the limits that they may change.
-func (r *reader) plans(n *yaml.Node, where, of string, p *Policy, said behaviour, among ...[]Limit) map[string]Plan {
-	if n == nil || !r.is(n, yaml.MappingNode, where+of+"s: ", "limits by "+of+", such as {free: {limits: [{rate: 5/s}]}}") {
+// plans reads a policy's tiers or overrides. kind is "tier" or "override". layers holds the limits
+// that they may change.
+func (r *reader) plans(n *yaml.Node, where, kind string, p *Policy, defaults behaviour, layers ...[]Limit) map[string]Plan {
+	want := "limits by " + kind + ", such as {free: {limits: [{rate: 5/s}]}}"
+	if n == nil || !r.expect(n, yaml.MappingNode, where+kind+"s: ", want) {
 		return nil
 	}
 	all := make(map[string]Plan)
 	lines := map[string]int{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		value := n.Content[i]
-		if !r.is(value, yaml.ScalarNode, where+of+"s: ", "a value") {
+		if !r.expect(value, yaml.ScalarNode, where+kind+"s: ", "a value") {
 			continue
 		}
 		if value.Value == "" {
-			r.wrong(value, `%s%ss: "" is what is absent: want a value`, where, of)
+			r.errorf(value, `%s%ss: "" never matches, because an empty attribute counts as absent: want a value`,
+				where, kind)
 		}
-		in := fmt.Sprintf("%s%s %s: ", where, of, quoted(value.Value))
+		planWhere := fmt.Sprintf("%s%s %s: ", where, kind, quoted(value.Value))
 		if line := lines[value.Value]; line > 0 {
-			r.wrong(value, "%sis there twice, first at line %d: leave one out", in, line)
+			r.errorf(value, "%sappears twice, first at line %d: remove one", planWhere, line)
 			continue
 		}
 		lines[value.Value] = value.Line
-		m := r.mapping(n.Content[i+1], in, planGrammar)
+		m := r.mapping(n.Content[i+1], planWhere, planGrammar)
 		if m == nil {
 			continue
 		}
-		v := p.replaced(Plan{})
-		places := map[place]*yaml.Node{}
-		plan := Plan{KeepOthers: r.plan(m, in, v, places, said, among...)}
+		v := p.withPlan(Plan{})
+		nodes := map[fieldRef]*yaml.Node{}
+		plan := Plan{KeepOthers: r.plan(m, planWhere, v, nodes, defaults, layers...)}
 		plan.Limits, plan.Unlimited = v.Limits, v.Unlimited
-		r.standing(m, in, of, value, p, &plan)
+		r.standing(m, planWhere, kind, value, p, &plan)
 		if plan.KeepOthers {
-			v, places = p.changed(plan, places)
-			if of == "override" && len(r.err.Problems) == 0 {
-				plan.overTier = r.overTier(m.values["limits"], p, plan.Limits, among)
+			v, nodes = p.patchedVariant(plan, nodes)
+			if kind == "override" && len(r.err.Problems) == 0 {
+				plan.byTier = r.layerOverTiers(m.values["limits"], p, plan.Limits, layers)
 			}
 		}
-		r.complain(v.planDefects(), in, places)
+		r.reportDefects(v.planDefects(), planWhere, nodes)
 		all[value.Value] = plan
 	}
 	return all
 }
 
-// changed returns the variant that changes some limits of the policy, and where each of its limits is, of where the changes are. It has no places if
-// something is wrong with the policy itself, which would be said again.
-func (p *Policy) changed(by Plan, at map[place]*yaml.Node) (v *Policy, places map[place]*yaml.Node) {
-	v, places = p.replaced(by), map[place]*yaml.Node{}
+// patchedVariant returns the variant for a plan with KeepOthers, and translates the positions of
+// the plan's limits to positions of the variant's limits. If the policy's own limits are invalid it
+// returns no positions, so that their errors are not repeated.
+func (p *Policy) patchedVariant(plan Plan, planNodes map[fieldRef]*yaml.Node) (v *Policy, nodes map[fieldRef]*yaml.Node) {
+	v, nodes = p.withPlan(plan), map[fieldRef]*yaml.Node{}
 	if len(p.limitDefects()) > 0 {
-		return v, places
+		return v, nodes
 	}
-	whole := at[place{"limits", -1}]
-	places[place{"limits", -1}] = whole
-	names := namesOf(namedLimits(p.Name, by.Limits))
+	whole := planNodes[fieldRef{"limits", -1}]
+	nodes[fieldRef{"limits", -1}] = whole
+	names := namesOf(namedLimits(p.Name, plan.Limits))
 	for i, l := range v.Limits {
-		places[place{"limits", i}] = whole
+		nodes[fieldRef{"limits", i}] = whole
 		if change := slices.Index(names, l.Name); change >= 0 {
-			places[place{"limits", i}] = at[place{"limits", change}]
+			nodes[fieldRef{"limits", i}] = planNodes[fieldRef{"limits", change}]
 		}
 	}
-	return v, places
+	return v, nodes
 }
 
-// limits reads the limits of p: a list, or a map that may change those of among. said is what the policy says for those that do not.
-func (r *reader) limits(n *yaml.Node, where string, p *Policy, places map[place]*yaml.Node, said behaviour, among ...[]Limit) {
-	places[place{"limits", -1}] = n
-	changed := make([]*Limit, len(n.Content))
+// limits reads p's limits from a list, or from a map that may change the limits in layers. defaults
+// holds the policy's settings.
+func (r *reader) limits(n *yaml.Node, where string, p *Policy, nodes map[fieldRef]*yaml.Node, defaults behaviour,
+	layers ...[]Limit) {
+	nodes[fieldRef{"limits", -1}] = n
+	bases := make([]*Limit, len(n.Content))
 	isMap := n.Kind == yaml.MappingNode
 	if isMap {
-		n, changed = r.asList(n, where+"limits: ", among...)
+		n, bases = r.expandMap(n, where+"limits: ", layers...)
 	}
-	var of []behaviour
+	var perLimit []behaviour
 	for i, node := range n.Content {
-		in := fmt.Sprintf("%slimit %d: ", where, i+1)
+		limitWhere := fmt.Sprintf("%slimit %d: ", where, i+1)
 		if isMap && node != nil {
-			in = fmt.Sprintf("%slimit %s: ", where, quoted(field(node, "name").Value))
+			limitWhere = fmt.Sprintf("%slimit %s: ", where, quoted(field(node, "name").Value))
 		}
-		l, b, ok := r.limit(node, in, said, changed[i])
+		l, b, ok := r.limit(node, limitWhere, defaults, bases[i])
 		if ok {
-			places[place{"limits", i}] = node
+			nodes[fieldRef{"limits", i}] = node
 		} else {
-			l.Limit = bucket.Limit{Count: int64(-1 - i)} // holds the place, and is the same as no other
+			l.Limit = bucket.Limit{Count: int64(-1 - i)} // a placeholder that duplicates no other limit
 		}
-		p.Limits, of = append(p.Limits, l), append(of, b)
+		p.Limits, perLimit = append(p.Limits, l), append(perLimit, b)
 	}
-	r.oneSample(where, p, places, said, of)
+	r.setSample(where, p, nodes, defaults, perLimit)
 }
 
-// limit reads one limit, and how its checks are decided; false says that it could not be read. n is nil if that has been complained of. was is the
-// limit in whose place it comes, or nil: what it does not say of its unit, its condition and how checks are decided is as it is there.
-func (r *reader) limit(n *yaml.Node, where string, said behaviour, was *Limit) (l Limit, b behaviour, ok bool) {
+// limit reads one limit and its settings. ok is false after an error. n is nil if an error has
+// already been reported for it. base is the limit being replaced, or nil; its unit, condition and
+// settings are the defaults.
+func (r *reader) limit(n *yaml.Node, where string, defaults behaviour, base *Limit) (l Limit, b behaviour, ok bool) {
 	before := len(r.err.Problems)
 	var m *mapping
 	if n != nil {
 		m = r.mapping(n, where, limitGrammar)
 	}
 	if m == nil {
-		return l, behaviour{sample: unread}, false
+		return l, behaviour{sample: invalidSample}, false
 	}
-	if was != nil {
-		l.Unit, l.When, said = was.Unit, was.When, said.of(was)
+	if base != nil {
+		l.Unit, l.When, defaults = base.Unit, base.When, defaults.inherit(base)
 	}
-	if v := m.values["name"]; v != nil && r.isName(v, where+"name: ") {
+	if v := m.values["name"]; v != nil && r.expectName(v, where+"name: ") {
 		if l.Name = v.Value; l.Name == "" {
-			r.wrong(v, "%sname: nothing here: leave it out, or write a name", where)
+			r.errorf(v, "%sname is empty: write a name, or remove the field", where)
 		}
 	}
-	if v := m.values["unit"]; v != nil && r.isName(v, where+"unit: ") {
+	if v := m.values["unit"]; v != nil && r.expectName(v, where+"unit: ") {
 		l.Unit = r.unit(v, where)
 	}
 	if v := m.values["when"]; v != nil {
 		l.When, _ = r.when(v, where+"when: ", false)
 	}
-	b = r.behaviour(m, where, said)
+	b = r.behaviour(m, where, defaults)
 	if m.values[inFlightField] != nil {
 		r.inFlight(m, where, &l, &b)
 	} else {
-		l.Limit, l.InFlight = r.numbers(m, where, r.counterOf(l.Unit)), false
+		l.Limit, l.InFlight = r.bucketLimit(m, where, r.parserFor(l.Unit)), false
 		if v := m.values["starts"]; v != nil && len(r.err.Problems) == before {
 			r.starts(v, where, &l)
-		} else if was != nil && l.Calendar == bucket.Month { // another quota does not move the billing day
-			l.Starts, l.StartsBy = was.Starts, was.StartsBy
+		} else if base != nil && l.Calendar == bucket.Month { // changing the quota keeps the billing day
+			l.Starts, l.StartsBy = base.Starts, base.StartsBy
 		}
 	}
 	l.Consistency, l.OnUnreachable, l.OwnerLoss, l.Shadow = b.consistency, b.onUnreachable, b.onOwnerLoss, b.shadow
@@ -353,17 +363,18 @@ func (r *reader) limit(n *yaml.Node, where string, said behaviour, was *Limit) (
 	return l, b, len(r.err.Problems) == before
 }
 
-// number notes the error of a rate or count at the very character.
-func (r *reader) number(n *yaml.Node, where string, err error) {
+// reportNumber records the error of a rate or count at the column of the offending character.
+func (r *reader) reportNumber(n *yaml.Node, where string, err error) {
 	column := n.Column
 	var bad *numberError
 	if errors.As(err, &bad) && n.Style == 0 {
 		column += bad.at - 1
 	}
-	r.wrongAt(n.Line, column, "%s%v", where, err)
+	r.errorAt(n.Line, column, "%s%v", where, err)
 }
 
-// shortened returns text from outside, short enough for a message.
+// shortened returns untrusted text for a message: unchanged if it is short and needs no escapes, or
+// else quoted.
 func shortened(text string) string {
 	if q := quoted(text); len(q) != len(text)+2 {
 		return q

@@ -8,10 +8,10 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// unitIsPrice says what is wrong with a unit that is called like the one that prices make.
-const unitIsPrice = `"price" follows from the prices: leave it out`
+// unitIsPrice is the message for a set that has prices and also lists price in its units.
+const unitIsPrice = `"price" is computed from prices and need not be listed: remove it`
 
-// patternText is how messages begin that are about the prices of a pattern, or of the default.
+// patternText returns the prefix of messages about a pattern's prices. It is "" for the default.
 func patternText(pattern string) string {
 	if pattern == "" {
 		return ""
@@ -19,55 +19,58 @@ func patternText(pattern string) string {
 	return quoted(pattern) + ": "
 }
 
-// prices reads what units cost: by patterns, and by default. A single value at "by" is the attribute that they go by.
+// prices reads the prices section: prices by pattern, and the default. The key "by" names the
+// attribute if its value is a scalar, and is a pattern otherwise.
 func (r *reader) prices(n *yaml.Node) {
-	const want = `prices for a million, such as {"large-*": {input_tokens: 3, output_tokens: 15}, default: {input_tokens: 0.2, output_tokens: 0.8}}`
+	const want = `prices per million, such as {"large-*": {input_tokens: 3, output_tokens: 15}, ` +
+		`default: {input_tokens: 0.2, output_tokens: 0.8}}`
 	r.Prices = &Prices{Of: map[string]map[string]int64{}}
-	if !r.is(n, yaml.MappingNode, "prices: ", want) {
+	if !r.expect(n, yaml.MappingNode, "prices: ", want) {
 		return
 	}
 	if slices.Contains(r.Units, Price) {
-		r.wrong(n, "units: %s", unitIsPrice)
+		r.errorf(n, "units: %s", unitIsPrice)
 	}
 	before := len(r.err.Problems)
-	places := map[[2]string]*yaml.Node{{}: n}
+	nodes := map[[2]string]*yaml.Node{{}: n}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		name, value := n.Content[i], n.Content[i+1]
-		if !r.is(name, yaml.ScalarNode, "prices: ", "a value of the attribute, such as large-1") {
+		if !r.expect(name, yaml.ScalarNode, "prices: ", "a value of the attribute, such as large-1") {
 			continue
 		}
-		_, twice := r.Prices.Of[name.Value]
+		_, duplicate := r.Prices.Of[name.Value]
 		switch {
 		case name.Value == "":
-			r.wrong(name, `prices: "" is what is absent, and then default counts: want a value`)
+			r.errorf(name, `prices: "" never matches, because default applies if the attribute is empty: want a value`)
 		case name.Value == "by" && value.Kind == yaml.ScalarNode && r.Prices.By == "":
-			if r.isName(value, "prices: by: ") {
+			if r.expectName(value, "prices: by: ") {
 				r.Prices.By = value.Value
 			}
-		case twice || name.Value == "default" && r.Prices.Default != nil:
-			r.wrong(name, "prices: %s is there twice: leave one out", quoted(name.Value))
+		case duplicate || name.Value == "default" && r.Prices.Default != nil:
+			r.errorf(name, "prices: %s appears twice: remove one", quoted(name.Value))
 		case name.Value == "default":
-			r.Prices.Default = r.pricesOf(value, "", places)
+			r.Prices.Default = r.pricesOf(value, "", nodes)
 		default:
-			places[[2]string{name.Value}] = name
-			r.Prices.Of[name.Value] = r.pricesOf(value, name.Value, places)
+			nodes[[2]string{name.Value}] = name
+			r.Prices.Of[name.Value] = r.pricesOf(value, name.Value, nodes)
 		}
 	}
 	if len(r.err.Problems) > before {
 		return
 	}
-	r.Prices.wrong(func(of, unit, text string) {
-		r.wrong(cmp.Or(places[[2]string{of, unit}], n), "prices: %s%s", patternText(of), text)
+	r.Prices.validate(func(pattern, unit, text string) {
+		r.errorf(cmp.Or(nodes[[2]string{pattern, unit}], n), "prices: %s%s", patternText(pattern), text)
 	})
 }
 
-// pricesOf reads the prices for one pattern, or the default.
-func (r *reader) pricesOf(n *yaml.Node, pattern string, places map[[2]string]*yaml.Node) map[string]int64 {
+// pricesOf reads the prices of one pattern, or of the default. It returns the base prices and
+// stores any card.
+func (r *reader) pricesOf(n *yaml.Node, pattern string, nodes map[[2]string]*yaml.Node) map[string]int64 {
 	where := "prices: " + patternText(pattern)
 	if pattern == "" {
 		where += "default: "
 	}
-	card := r.priceCard(n, where, 0, func(unit *yaml.Node) { places[[2]string{pattern, unit.Value}] = unit })
+	card := r.priceCard(n, where, 0, func(unit *yaml.Node) { nodes[[2]string{pattern, unit.Value}] = unit })
 	units := card.Units
 	if card.Units = nil; len(card.Cache)+len(card.Above)+len(card.ServiceTiers) > 0 {
 		if r.Prices.Cards == nil {
@@ -78,27 +81,27 @@ func (r *reader) pricesOf(n *yaml.Node, pattern string, places map[[2]string]*ya
 	return units
 }
 
-var cacheGrammar = grammar{of: "cache", known: []string{"read", "write", "write_1h"}}
+var cacheGrammar = grammar{name: "cache", fields: []string{"read", "write", "write_1h"}}
 
 // priceCard reads prices by unit, and the fields cache, above and service_tiers. These are mappings, so
 // units of the same names remain possible. found is called with the name of each unit.
 func (r *reader) priceCard(n *yaml.Node, where string, depth int, found func(unit *yaml.Node)) PriceCard {
 	const want = "prices by unit, such as {input_tokens: 3, output_tokens: 15}"
 	card := PriceCard{Units: map[string]int64{}}
-	if !r.is(n, yaml.MappingNode, where, want) {
+	if !r.expect(n, yaml.MappingNode, where, want) {
 		return card
 	}
 	if len(n.Content) == 0 {
-		r.wrong(n, "%snone, want %s", where, want)
+		r.errorf(n, "%sempty, want %s", where, want)
 	}
 	seen := map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		name, value := n.Content[i], n.Content[i+1]
-		if !r.isName(name, where) {
+		if !r.expectName(name, where) {
 			continue
 		}
 		if seen[name.Value] {
-			r.wrong(name, "%s%s is there twice: leave one out", where, quoted(name.Value))
+			r.errorf(name, "%s%s appears twice: remove one", where, quoted(name.Value))
 		}
 		seen[name.Value] = true
 		switch inner := where + shortened(name.Value) + ": "; {
@@ -107,67 +110,69 @@ func (r *reader) priceCard(n *yaml.Node, where string, depth int, found func(uni
 			found(name)
 			card.Units[name.Value] = r.price(value, inner)
 		case len(value.Content) == 0:
-			r.wrong(value, "%snothing here: leave it out, or add prices", inner)
+			r.errorf(value, "%sempty: add prices, or remove the field", inner)
 		case name.Value == "cache":
-			r.note(name, "price.cache", name.Value)
+			r.recordWord(name, "price.cache", name.Value)
 			card.Cache = map[string]int64{}
 			m := r.mapping(value, inner, cacheGrammar)
-			for _, kind := range cacheGrammar.known {
+			for _, kind := range cacheGrammar.fields {
 				if v := m.values[kind]; v != nil {
 					card.Cache[kind] = r.price(v, inner+kind+": ")
 				}
 			}
 		case depth == 2:
-			r.wrong(name, "%swant only units and cache here", where)
+			r.errorf(name, "%swant only units and cache here", where)
 		case name.Value == "above":
-			r.note(name, "price.above", name.Value)
-			card.Above = nestedCards(r, value, inner, depth, func(tokens *yaml.Node) int64 { return r.weight(tokens, inner) })
+			r.recordWord(name, "price.above", name.Value)
+			card.Above = nestedCards(r, value, inner, depth, func(tokens *yaml.Node) int64 {
+				return r.positiveCount(tokens, inner)
+			})
 		case name.Value == "service_tiers":
-			r.note(name, "price.service_tiers", name.Value)
+			r.recordWord(name, "price.service_tiers", name.Value)
 			card.ServiceTiers = nestedCards(r, value, inner, depth, func(tier *yaml.Node) string {
-				r.isName(tier, inner)
+				r.expectName(tier, inner)
 				return tier.Value
 			})
 		default:
-			r.wrong(value, "%sa mapping here: want a price for a million, such as 0.25. Only cache, above and "+
-				"service_tiers have a mapping", inner)
+			r.errorf(value, "%sfound a mapping: want a price per million, such as 0.25. Only cache, above and "+
+				"service_tiers take a mapping", inner)
 		}
 	}
 	return card
 }
 
-// nestedCards reads a mapping of cards, whose keys are read by key.
+// nestedCards reads a mapping of cards. key parses the mapping's keys.
 func nestedCards[K comparable](r *reader, n *yaml.Node, where string, depth int, key func(*yaml.Node) K) map[K]PriceCard {
 	all := map[K]PriceCard{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		name := n.Content[i]
 		k := key(name)
-		if _, twice := all[k]; twice {
-			r.wrong(name, "%s%s is there twice: leave one out", where, quoted(name.Value))
+		if _, duplicate := all[k]; duplicate {
+			r.errorf(name, "%s%s appears twice: remove one", where, quoted(name.Value))
 		}
 		all[k] = r.priceCard(n.Content[i+1], where+shortened(name.Value)+": ", depth+1, func(*yaml.Node) {})
 	}
 	return all
 }
 
-// pricedUnit notes a unit that has a price.
+// pricedUnit declares a unit that has a price, and reports likely typos.
 func (r *reader) pricedUnit(unit *yaml.Node, where string) {
 	if unit.Value != Requests && !slices.Contains(r.Units, unit.Value) {
 		if near := nearest(unit.Value, append([]string{Requests}, r.Units...)); len(near) > 0 {
-			r.wrong(unit, "%sunknown unit %s: did you mean %s? If not, add it to the units of the file",
+			r.errorf(unit, "%sunknown unit %s: did you mean %s? If not, add it to the units of the file",
 				where, quoted(unit.Value), strings.Join(near, " or "))
 		}
 	}
-	r.countMapped(unit.Value)
+	r.addImplicitUnit(unit.Value)
 }
 
 func (r *reader) price(n *yaml.Node, where string) int64 {
-	if !r.is(n, yaml.ScalarNode, where, "a price for a million, such as 0.25") {
+	if !r.expect(n, yaml.ScalarNode, where, "a price per million, such as 0.25") {
 		return 0
 	}
 	price, bad := parseMoney(n.Value)
 	if bad != nil {
-		r.number(n, where, &numberError{"price", n.Value, bad.at, bad.want})
+		r.reportNumber(n, where, &numberError{"price", n.Value, bad.at, bad.want})
 	}
 	return price
 }

@@ -9,23 +9,25 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// maxRedisKeys bounds the patterns of a policy.
+// maxRedisKeys is the maximum number of patterns in a policy.
 const maxRedisKeys = 16
 
-// AppendRedisKey appends the text that the id of a key at the Redis door is hashed from. It ends with the key.
+// AppendRedisKey appends the bytes that are hashed to form the ID of a key at the Redis listener.
+// They end with the key.
 func AppendRedisKey(dst []byte, db uint8, key string) []byte {
 	return append(append(dst, redisKey, db), key...)
 }
 
-// redisPattern is one of Policy.RedisKeys: texts with a gap between each two.
+// redisPattern is a compiled element of Policy.RedisKeys: literals with a wildcard between each
+// pair.
 type redisPattern struct {
-	policy string
-	texts  []string
-	gaps   []string // the attribute that each is the value of; "" for a star
+	policy    string
+	literals  []string
+	wildcards []string // the attribute that each wildcard captures, or "" for *
 }
 
-// parseRedisPattern reads a pattern, or says what is wrong with it.
-func parseRedisPattern(text string) (p redisPattern, wrong string) {
+// parseRedisPattern compiles a pattern, or describes what is wrong with it.
+func parseRedisPattern(text string) (p redisPattern, problem string) {
 	if text == "" || len(text) > MaxKeyBytes {
 		return p, fmt.Sprintf("it has %d bytes, want 1 to %d", len(text), MaxKeyBytes)
 	}
@@ -33,34 +35,35 @@ func parseRedisPattern(text string) (p redisPattern, wrong string) {
 		at := strings.IndexAny(text, "*<")
 		switch {
 		case at < 0:
-			p.texts = append(p.texts, text)
+			p.literals = append(p.literals, text)
 			return p, ""
-		case at == 0 && len(p.gaps) > 0:
-			return p, "two gaps have no text between them: leave one out"
+		case at == 0 && len(p.wildcards) > 0:
+			return p, "two wildcards have no text between them: remove one"
 		}
 		name, rest := "", text[at+1:]
 		if text[at] == '<' {
 			var closed bool
-			if name, rest, closed = strings.Cut(rest, ">"); !closed || wrongName(name) != "" {
+			if name, rest, closed = strings.Cut(rest, ">"); !closed || nameProblem(name) != "" {
 				return p, "want the name of an attribute between < and >, as in rl:<user>"
 			}
-			if slices.Contains(p.gaps, name) {
-				return p, fmt.Sprintf("<%s> is there twice: write * for one of them", name)
+			if slices.Contains(p.wildcards, name) {
+				return p, fmt.Sprintf("<%s> appears twice: write * for one of them", name)
 			}
 		}
-		p.texts, p.gaps, text = append(p.texts, text[:at]), append(p.gaps, name), rest
+		p.literals, p.wildcards, text = append(p.literals, text[:at]), append(p.wildcards, name), rest
 	}
 }
 
-// match appends the values of the gaps in a key. Each has at least one byte, and is as short as it can be.
+// match matches key against p, and appends the text of each wildcard to values. Wildcards are
+// non-greedy and match at least one byte.
 func (p *redisPattern) match(key string, values []string) (_ []string, ok bool) {
-	if key, ok = strings.CutPrefix(key, p.texts[0]); !ok || len(p.gaps) == 0 {
+	if key, ok = strings.CutPrefix(key, p.literals[0]); !ok || len(p.wildcards) == 0 {
 		return values, ok && key == ""
 	}
-	if key, ok = strings.CutSuffix(key, p.texts[len(p.gaps)]); !ok {
+	if key, ok = strings.CutSuffix(key, p.literals[len(p.wildcards)]); !ok {
 		return nil, false
 	}
-	for _, text := range p.texts[1:len(p.gaps)] {
+	for _, text := range p.literals[1:len(p.wildcards)] {
 		end := strings.Index(key[min(len(key), 1):], text) + 1
 		if end == 0 {
 			return nil, false
@@ -70,7 +73,7 @@ func (p *redisPattern) match(key string, values []string) (_ []string, ok bool) 
 	return append(values, key), key != ""
 }
 
-// redisPatternsOf returns the patterns of sorted policies, those with the most text first.
+// redisPatternsOf returns the patterns of the sorted policies, with the most literal text first.
 func redisPatternsOf(policies []*Policy) (all []redisPattern) {
 	for _, p := range policies {
 		for _, text := range p.RedisKeys {
@@ -84,26 +87,31 @@ func redisPatternsOf(policies []*Policy) (all []redisPattern) {
 }
 
 func compareRedisPatterns(a, b redisPattern) int {
-	return cmp.Or(len(strings.Join(b.texts, ""))-len(strings.Join(a.texts, "")), slices.Compare(a.texts, b.texts))
+	return cmp.Or(
+		len(strings.Join(b.literals, ""))-len(strings.Join(a.literals, "")),
+		slices.Compare(a.literals, b.literals),
+	)
 }
 
-// IsOnlyNamed says that the policy is for its RedisKeys and for requests that name it, and for no others.
+// IsOnlyNamed reports whether the policy applies only to its RedisKeys and to requests that name
+// it.
 func (p *Policy) IsOnlyNamed() bool { return len(p.RedisKeys) > 0 && len(p.When)+len(p.Not) == 0 }
 
-// HasRedisKeys says whether any policy has RedisKeys.
+// HasRedisKeys reports whether any policy has RedisKeys.
 func (s *Set) HasRedisKeys() bool { return s != nil && len(s.redisKeys) > 0 }
 
-// RequestOfRedisKey returns the request that a hit of a key at the Redis door stands for. named is false if no policy has a pattern for the key.
+// RequestOfRedisKey returns the request for a hit on a key at the Redis listener. named is false if
+// no policy's pattern matches the key.
 func (s *Set) RequestOfRedisKey(key string) (req Request, named bool) {
-	var room [8]string
+	var buf [8]string
 	for i := 0; s != nil && i < len(s.redisKeys); i++ {
 		p := &s.redisKeys[i]
-		values, ok := p.match(key, room[:0])
+		values, ok := p.match(key, buf[:0])
 		if !ok {
 			continue
 		}
 		req = Request{Policy: p.policy, Attributes: make(map[string]string), NoWait: true}
-		for gap, name := range p.gaps {
+		for gap, name := range p.wildcards {
 			if name != "" {
 				req.Attributes[name] = values[gap]
 			}
@@ -118,42 +126,47 @@ func (p *Policy) redisKeyDefects() (ds []defect) {
 		return []defect{{"redis_keys", 0, fmt.Sprintf("redis_keys: %d patterns, want at most %d", n, maxRedisKeys)}}
 	}
 	for i, text := range p.RedisKeys {
-		pattern, wrong := parseRedisPattern(text)
-		if name := pattern.lacks(p.Key); wrong == "" && name != "" {
-			wrong = fmt.Sprintf("it lacks a part of the key: write <%s> where that is", name)
+		pattern, problem := parseRedisPattern(text)
+		if name := pattern.missingAttribute(p.Key); problem == "" && name != "" {
+			problem = fmt.Sprintf("part of the key is missing: add <%s> to the pattern", name)
 		}
-		if wrong != "" {
-			ds = append(ds, defect{"redis_keys", i, fmt.Sprintf("redis_keys: %s: %s", quoted(text), wrong)})
+		if problem != "" {
+			ds = append(ds, defect{"redis_keys", i, fmt.Sprintf("redis_keys: %s: %s", quoted(text), problem)})
 		}
 	}
 	return ds
 }
 
-// lacks returns an attribute of a key that the pattern does not have, or "".
-func (p *redisPattern) lacks(key []string) string {
+// missingAttribute returns an attribute of the first key part that p does not capture, or "".
+func (p *redisPattern) missingAttribute(key []string) string {
+	captures := func(name string) bool { return slices.Contains(p.wildcards, name) }
 	for _, part := range key {
-		if names := strings.Split(part, "|"); !slices.ContainsFunc(names, func(name string) bool { return slices.Contains(p.gaps, name) }) {
+		if names := strings.Split(part, "|"); !slices.ContainsFunc(names, captures) {
 			return names[0]
 		}
 	}
 	return ""
 }
 
-// wrongRedisKeys says what is wrong with the patterns of a policy beside the other policies, and with which of them, or "".
-func (s *Set) wrongRedisKeys(p *Policy) (which int, wrong string) {
+// redisKeysProblem checks p's patterns against the other policies. It returns the index of the
+// first invalid pattern and a message, or "".
+func (s *Set) redisKeysProblem(p *Policy) (which int, problem string) {
 	for i, text := range p.RedisKeys {
 		pattern, _ := parseRedisPattern(text)
 		at, _ := slices.BinarySearchFunc(s.redisKeys, pattern, compareRedisPatterns)
 		if first := s.redisKeys[at].policy; first != p.Name {
-			return i, fmt.Sprintf("redis_keys: %s: policy %s has the same keys: leave one out, and say with if both are to decide", quoted(text), quoted(first))
+			return i, fmt.Sprintf("redis_keys: %s: policy %s matches the same keys: remove one pattern, "+
+				"and link the policies using with if both should apply", quoted(text), quoted(first))
 		}
 		for _, with := range p.with {
 			other := s.byName[with]
-			if other == nil || other.OnMissing == MissingSkip || s.APIKeys() != nil && slices.Contains(pattern.gaps, s.APIKeys().Attribute) {
+			if other == nil || other.OnMissing == MissingSkip ||
+				s.APIKeys() != nil && slices.Contains(pattern.wildcards, s.APIKeys().Attribute) {
 				continue
 			}
-			if name := pattern.lacks(other.Key); name != "" {
-				return i, fmt.Sprintf("redis_keys: %s: it lacks a part of the key of policy %s: write <%s> where that is", quoted(text), quoted(with), name)
+			if name := pattern.missingAttribute(other.Key); name != "" {
+				return i, fmt.Sprintf("redis_keys: %s: part of the key of policy %s is missing: add <%s> to the pattern",
+					quoted(text), quoted(with), name)
 			}
 		}
 	}
@@ -161,15 +174,15 @@ func (s *Set) wrongRedisKeys(p *Policy) (which int, wrong string) {
 }
 
 // redisKeys reads one pattern, or a list of them.
-func (r *reader) redisKeys(n *yaml.Node, where string, places map[place]*yaml.Node) (patterns []string) {
+func (r *reader) redisKeys(n *yaml.Node, where string, nodes map[fieldRef]*yaml.Node) (patterns []string) {
 	all := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode && len(n.Content) > 0 {
 		all = n.Content
 	}
-	for _, one := range all {
-		if r.is(one, yaml.ScalarNode, where+"redis_keys: ", `a pattern in quotes, such as "rl:<user>"`) {
-			places[place{"redis_keys", len(patterns)}] = one
-			patterns = append(patterns, one.Value)
+	for _, item := range all {
+		if r.expect(item, yaml.ScalarNode, where+"redis_keys: ", `a pattern in quotes, such as "rl:<user>"`) {
+			nodes[fieldRef{"redis_keys", len(patterns)}] = item
+			patterns = append(patterns, item.Value)
 		}
 	}
 	return patterns

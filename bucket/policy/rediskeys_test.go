@@ -37,12 +37,12 @@ policies:
 	}
 }
 
-func TestRedisKeysRefused(t *testing.T) {
+func TestInvalidRedisKeys(t *testing.T) {
 	for text, want := range map[string]string{
-		`"rl:*"`: "write <user> where that is", `"rl:{user}"`: "write <user>", `"rl:<user"`: "between < and >", `"*<user>"`: "no text between",
+		`"rl:*"`: "add <user> to the pattern", `"rl:{user}"`: "add <user>", `"rl:<user"`: "between < and >", `"*<user>"`: "no text between",
 		`"<user>:<user>"`: "twice", `""`: "0 bytes", `[]`: "a pattern in quotes", `{a: b}`: "a pattern in quotes",
-		`"rl:<user>"}, a: {key: [], unlimited: true, redis_keys: "rl:*"`: `policy "a" has the same keys`,
-		`"rl:<user>", with: [a]}, a: {key: [tenant], unlimited: true`:    "write <tenant>",
+		`"rl:<user>"}, a: {key: [], unlimited: true, redis_keys: "rl:*"`: `policy "a" matches the same keys`,
+		`"rl:<user>", with: [a]}, a: {key: [tenant], unlimited: true`:    "add <tenant>",
 	} {
 		_, err := Parse("f", []byte("version: 1\npolicies: {p: {key: [user], unlimited: true, redis_keys: "+text+"}}"))
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "f:2:58") {
@@ -60,10 +60,10 @@ func matchesAsRegexp(t rapid.TB, text, key string) {
 	if strings.ContainsFunc(text+key, func(r rune) bool { return r > '~' }) { // a regexp knows no bytes
 		return
 	}
-	for i := range p.texts {
-		p.texts[i] = regexp.QuoteMeta(p.texts[i])
+	for i := range p.literals {
+		p.literals[i] = regexp.QuoteMeta(p.literals[i])
 	}
-	want := regexp.MustCompile("(?s)^" + strings.Join(p.texts, "(.+?)") + "$").FindStringSubmatch(key)
+	want := regexp.MustCompile("(?s)^" + strings.Join(p.literals, "(.+?)") + "$").FindStringSubmatch(key)
 	if ok != (want != nil) || ok && !slices.Equal(values, want[1:]) {
 		t.Fatalf("%q in %q: %q, %v, want %q", text, key, values, ok, want)
 	}

@@ -7,59 +7,60 @@ import (
 	"strconv"
 )
 
-// MaxSample bounds Policy.Sample.
+// MaxSample is the maximum of Policy.Sample.
 const MaxSample = 1000
 
 var percentage = regexp.MustCompile(`^(0|[1-9][0-9]{0,5})(?:\.([0-9]{1,6}))?%$`)
 
-// parseSample reads a share of the checks, such as "10%" or "2.5%", as one in n, n from 1 to MaxSample. If it cannot,
-// want says what to write instead.
+// parseSample parses a percentage such as "10%" or "2.5%" as one check in n, for n from 1 to
+// MaxSample. On failure, want describes a valid value.
 func parseSample(text string) (n int, want string) {
 	m := percentage.FindStringSubmatch(text)
 	if m == nil {
 		return 0, "want a percentage of the checks, such as 10%"
 	}
 	share, _ := strconv.ParseInt(m[1]+m[2], 10, 64) // at most twelve digits
-	all := int64(100)
+	total := int64(100)
 	for range m[2] {
-		all *= 10
+		total *= 10
 	}
-	if share > all {
+	if share > total {
 		return 0, "want at most 100%, which is every check"
 	}
-	if share == 0 || nearestSample(share, all) > MaxSample {
+	if share == 0 || nearestSample(share, total) > MaxSample {
 		return 0, "want at least " + formatSample(MaxSample)
 	}
-	if n := nearestSample(share, all); isSample(n, share, all) {
+	if n := nearestSample(share, total); isSample(n, share, total) {
 		return int(n), ""
 	}
-	below := int(all / share)
-	return 0, fmt.Sprintf("want one check in a whole number, such as %s (one in %d) or %s (one in %d)",
+	below := int(total / share)
+	return 0, fmt.Sprintf("want one check in N for a whole number N, such as %s (one in %d) or %s (one in %d)",
 		formatSample(below), below, formatSample(below+1), below+1)
 }
 
-// formatSample returns the shortest percentage that parseSample reads as one in n, n from 1 to MaxSample.
+// formatSample returns the shortest percentage that parseSample parses as n, for n from 1 to
+// MaxSample.
 func formatSample(n int) string {
 	for decimals, scale := 0, int64(1); ; decimals, scale = decimals+1, scale*10 {
-		all := 100 * scale
-		share := nearestSample(int64(n), all)
-		if share > 0 && nearestSample(share, all) == int64(n) && isSample(int64(n), share, all) {
+		total := 100 * scale
+		share := nearestSample(int64(n), total)
+		if share > 0 && nearestSample(share, total) == int64(n) && isSample(int64(n), share, total) {
 			return strconv.FormatFloat(float64(share)/float64(scale), 'f', decimals, 64) + "%"
 		}
 	}
 }
 
-// nearestSample returns all/share, rounded.
-func nearestSample(share, all int64) int64 { return (2*all + share) / (2 * share) }
+// nearestSample returns total/share, rounded to the nearest integer.
+func nearestSample(share, total int64) int64 { return (2*total + share) / (2 * share) }
 
-// isSample says whether n such shares are all of it, within 1%: 33% and 33.3% are both meant as a third.
-func isSample(n, share, all int64) bool {
-	off := all - n*share
-	return max(off, -off)*100 <= all
+// isSample reports whether n*share is within 1% of total, so that both 33% and 33.3% mean a third.
+func isSample(n, share, total int64) bool {
+	off := total - n*share
+	return max(off, -off)*100 <= total
 }
 
-// wrongSample says what is wrong with the sample of the policy, or nothing.
-func (p *Policy) wrongSample() []string {
+// sampleProblems describes everything that is wrong with p.Sample.
+func (p *Policy) sampleProblems() []string {
 	if p.Sample < 0 || p.Sample > MaxSample {
 		return []string{fmt.Sprintf("sample: one check in %d, want one in 1 to %d", p.Sample, MaxSample)}
 	}
@@ -67,49 +68,52 @@ func (p *Policy) wrongSample() []string {
 		return nil
 	}
 	if p.CostAfter {
-		return []string{fmt.Sprintf("sample: one check in %d, but costs are charged afterwards, and each must be: leave the sample out", p.Sample)}
+		return []string{fmt.Sprintf("sample: one check in %d, but cost.after must charge every request: remove sample",
+			p.Sample)}
 	}
-	var wrong []string
-	direct, unlent, least := -1, -1, -1
+	var problems []string
+	direct, unleasable, smallest := -1, -1, -1
 	for i, l := range p.Limits {
 		if l.InFlight {
-			return []string{fmt.Sprintf("sample: one check in %d, but limit %d is in_flight, which counts each request: leave the sample out", p.Sample, i+1)}
+			return []string{fmt.Sprintf("sample: one check in %d, but limit %d is in_flight, "+
+				"which must count every request: remove sample", p.Sample, i+1)}
 		}
 		if direct < 0 && (l.Consistency == Direct || l.Consistency == Strict) {
 			direct = i
 		}
-		if unlent < 0 && !l.Algorithm.Lends() {
-			unlent = i
+		if unleasable < 0 && !l.Algorithm.Lends() {
+			unleasable = i
 		}
-		// A limit that is not valid is complained of, and its burst may be none that somebody wrote.
-		if l.Validate() == nil && (least < 0 || l.Burst < p.Limits[least].Burst) {
-			least = i
+		// Skip invalid limits: they are reported elsewhere, and their burst may be a placeholder.
+		if l.Validate() == nil && (smallest < 0 || l.Burst < p.Limits[smallest].Burst) {
+			smallest = i
 		}
 	}
 	if direct >= 0 {
-		wrong = append(wrong, fmt.Sprintf("sample: one check in %d, but limit %d is %v, so that each is decided: "+
-			"leave one of the two out", p.Sample, direct+1, p.Limits[direct].Consistency))
+		problems = append(problems, fmt.Sprintf("sample: one check in %d, but limit %d is %v, "+
+			"which must decide every check: remove one of the two", p.Sample, direct+1, p.Limits[direct].Consistency))
 	}
-	if !p.alike() {
-		wrong = append(wrong, fmt.Sprintf("sample: one check in %d, but requests cost several units, are weighed, or "+
-			"limits have conditions or are in shadow mode: leave the sample out", p.Sample))
+	if !p.hasUniformCost() {
+		problems = append(problems, fmt.Sprintf("sample: one check in %d, but the limits count different units, "+
+			"are weighted, have conditions or are in shadow mode: remove sample", p.Sample))
 	}
-	if unlent >= 0 {
-		wrong = append(wrong, fmt.Sprintf("sample: one check in %d, but limit %d is a %v, which needs each to be decided: "+
-			"leave the sample out", p.Sample, unlent+1, p.Limits[unlent].Algorithm))
+	if unleasable >= 0 {
+		problems = append(problems, fmt.Sprintf("sample: one check in %d, but limit %d is a %v, "+
+			"which must decide every check: remove sample", p.Sample, unleasable+1, p.Limits[unleasable].Algorithm))
 	}
-	if least >= 0 && int64(p.Sample) > p.Limits[least].Burst {
-		fits := max(1, int(p.Limits[least].Burst))
-		wrong = append(wrong, fmt.Sprintf("sample: the one check in %d that is decided takes up to %d tokens, more than "+
-			"the burst %d of limit %d: lower it to one in %d (%s), or raise the burst",
-			p.Sample, p.Sample, p.Limits[least].Burst, least+1, fits, formatSample(fits)))
+	if smallest >= 0 && int64(p.Sample) > p.Limits[smallest].Burst {
+		fits := max(1, int(p.Limits[smallest].Burst))
+		problems = append(problems, fmt.Sprintf("sample: at one check in %d, a decided check consumes up to %d tokens, "+
+			"more than the burst %d of limit %d: lower it to one in %d (%s), or raise the burst",
+			p.Sample, p.Sample, p.Limits[smallest].Burst, smallest+1, fits, formatSample(fits)))
 	}
-	return wrong
+	return problems
 }
 
-// alike says whether each limit counts the same of all requests, and denies.
-func (p *Policy) alike() bool {
+// hasUniformCost reports whether all limits are enforced, unconditional and unweighted, and count
+// the same unit.
+func (p *Policy) hasUniformCost() bool {
 	return p.Weights.By == "" && !slices.ContainsFunc(p.Limits, func(l Limit) bool {
-		return l.counts() != p.Limits[0].counts() || l.Shadow || len(l.When) > 0
+		return l.countedUnit() != p.Limits[0].countedUnit() || l.Shadow || len(l.When) > 0
 	})
 }

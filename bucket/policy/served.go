@@ -7,10 +7,10 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Served says how a provider has served a call. It affects only the price of a settlement. All fields
-// are optional.
+// Served describes how a provider served a call. It affects only the price of a settlement. All
+// fields are optional.
 type Served struct {
-	// Model is the model that answered. Its prices apply if the Prices go by model and list it.
+	// Model is the model that answered. Its prices apply if Prices is keyed by model and lists it.
 	Model string `json:"model,omitempty"`
 	// ServiceTier selects one of PriceCard.ServiceTiers. Default: the request's attribute service_tier.
 	ServiceTier string `json:"service_tier,omitempty"`
@@ -19,7 +19,8 @@ type Served struct {
 	CacheRead    int64 `json:"cache_read,omitempty"`
 	CacheWrite   int64 `json:"cache_write,omitempty"`
 	CacheWrite1h int64 `json:"cache_write_1h,omitempty"`
-	// PromptTokens is the length that PriceCard.Above goes by. Default: the tokens of InputTokens.
+	// PromptTokens is the prompt length that is compared with PriceCard.Above. Default: the usage
+	// of InputTokens.
 	PromptTokens int64 `json:"prompt_tokens,omitempty"`
 }
 
@@ -36,25 +37,25 @@ func (s *Served) Validate(used map[string]int64) error {
 		max(s.CacheRead, s.CacheWrite, s.PromptTokens) > bucket.MaxTokens:
 		return fmt.Errorf("%w: served: want 0 to %d tokens", ErrInvalid, int64(bucket.MaxTokens))
 	case s.CacheWrite1h > s.CacheWrite:
-		return fmt.Errorf("%w: served: cache_write_1h is %d, but it is a part of cache_write, which is %d: add it there",
+		return fmt.Errorf("%w: served: cache_write_1h is %d, but must be included in cache_write, which is %d",
 			ErrInvalid, s.CacheWrite1h, s.CacheWrite)
 	case s.CacheRead+s.CacheWrite > 0 && !hasInput:
-		return fmt.Errorf("%w: served: cached tokens are a part of input_tokens: add that unit to used", ErrInvalid)
+		return fmt.Errorf("%w: served: cached tokens are part of input_tokens: add that unit to used", ErrInvalid)
 	case s.CacheRead+s.CacheWrite > max(input, 0):
-		return fmt.Errorf("%w: served: cache_read and cache_write are %d, but they are a part of input_tokens, "+
-			"which is %d: add them there", ErrInvalid, s.CacheRead+s.CacheWrite, input)
+		return fmt.Errorf("%w: served: cache_read and cache_write total %d, but must be included in input_tokens, "+
+			"which is %d", ErrInvalid, s.CacheRead+s.CacheWrite, input)
 	}
 	return nil
 }
 
 type servedKey struct{}
 
-// WithServed returns a context for Settle that says how the call was served.
+// WithServed returns a context for Settle that describes how the call was served.
 func WithServed(ctx context.Context, s Served) context.Context {
 	return context.WithValue(ctx, servedKey{}, s)
 }
 
-// ServedOf returns what WithServed has put into a context, or the zero Served.
+// ServedOf returns the value that WithServed stored in ctx, or the zero Served.
 func ServedOf(ctx context.Context) Served {
 	s, _ := ctx.Value(servedKey{}).(Served)
 	return s

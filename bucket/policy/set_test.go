@@ -38,7 +38,7 @@ func policyOf(t *testing.T, p policy.Policy) *policy.Policy {
 }
 
 // TestWith: policies that one is decided with are found, with those that they are decided with in turn, once each. One that is named
-// twice is refused, so that no request counts twice in one bucket (C134).
+// twice is refused, so that no request counts twice in one bucket.
 func TestWith(t *testing.T) {
 	with := func(p policy.Policy, names ...string) policy.Policy {
 		p.With = names
@@ -70,16 +70,16 @@ func TestWith(t *testing.T) {
 		policies []policy.Policy
 		want     string
 	}{
-		{[]policy.Policy{with(perSecond("a", 1), "b", "b"), perSecond("b", 1)}, `policy "a": with: "b" is named twice: leave one out`},
-		{[]policy.Policy{with(perSecond("a", 1), "a")}, `policy "a": with: "a" is the policy itself: leave it out`},
+		{[]policy.Policy{with(perSecond("a", 1), "b", "b"), perSecond("b", 1)}, `policy "a": with: "b" is listed twice: remove one`},
+		{[]policy.Policy{with(perSecond("a", 1), "a")}, `policy "a": with: "a" is the policy itself: remove it`},
 		{[]policy.Policy{with(perSecond("a", 1), "aa"), perSecond("ab", 1)}, `policy "a": with: unknown policy "aa": did you mean`},
-		{[]policy.Policy{replacing(perSecond("a", 1), "b", "b"), perSecond("b", 1)}, `policy "a": replaces: "b" is named twice: leave one out`},
-		{[]policy.Policy{replacing(perSecond("a", 1), "a")}, `policy "a": replaces: "a" is the policy itself: leave it out`},
+		{[]policy.Policy{replacing(perSecond("a", 1), "b", "b"), perSecond("b", 1)}, `policy "a": replaces: "b" is listed twice: remove one`},
+		{[]policy.Policy{replacing(perSecond("a", 1), "a")}, `policy "a": replaces: "a" is the policy itself: remove it`},
 		{[]policy.Policy{replacing(perSecond("a", 1), "aa"), perSecond("ab", 1)}, `policy "a": replaces: unknown policy "aa": did you mean`},
 		{[]policy.Policy{replacing(perSecond("a", 1), lots...)}, `policy "a": replaces: 65 policies, want at most 64`},
 		{append(many, with(perSecond("a", 1), names...)), `policy "a": with: 9 policies in all`},
 		{[]policy.Policy{{Name: "a", Sample: 2, With: []string{"b"}, Limits: perSecond("a", 9).Limits}, perSecond("b", 1)},
-			`policy "a": sample: one check in 2, but it is decided with other policies`},
+			`policy "a": sample: one check in 2, but a policy that uses with must decide every check`},
 	} {
 		if _, err := policy.NewSet(c.policies...); !errors.Is(err, policy.ErrInvalidPolicy) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%v, want %s", err, c.want)
@@ -87,10 +87,10 @@ func TestWith(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"with: [tenat]":     `limits.yaml:4:46: policy "a": with: unknown policy "tenat": did you mean "tenant"?`,
-		"with: tenant":      `with: a single value here: want a list of policies, such as [ceiling]`,
+		"with: tenant":      `with: found a single value: want a list of policies, such as [ceiling]`,
 		"replaces: [tenat]": `limits.yaml:4:50: policy "a": replaces: unknown policy "tenat": did you mean "tenant"?`,
-		"replaces: tenant":  `replaces: a single value here: want a list of policies, such as [everybody]`,
-		"with: [{a: b}]":    `with: a mapping here: want a name`,
+		"replaces: tenant":  `replaces: found a single value: want a list of policies, such as [everybody]`,
+		"with: [{a: b}]":    `with: found a mapping: want a name`,
 	} {
 		_, err := policy.Parse("limits.yaml", []byte("version: 1\npolicies:\n  tenant: {key: [], limits: [{rate: 1/s}]}\n"+
 			"  a: {key: [], limits: [{rate: 1/s}], "+text+"}\n"))
@@ -127,15 +127,15 @@ func TestSetPolicy(t *testing.T) {
 		{few, "apj", `unknown policy "apj": did you mean "api" or "app"?`},
 		{few, "appi", `unknown policy "appi": did you mean "api" or "app"?`},
 		{few, "lgoin", `unknown policy "lgoin": did you mean "login"?`},
-		{few, "payments", `unknown policy "payments": known are "api", "app", "login"`},
-		{setOf(t, perSecond("a", 1), perSecond("bc", 1)), "z", `unknown policy "z": known are "a", "bc"`},
-		{few, "", `unknown policy "": known are "api", "app", "login"`},
-		{few, "LOGIN", `unknown policy "LOGIN": known are "api", "app", "login"`},
+		{few, "payments", `unknown policy "payments": known policies are "api", "app", "login"`},
+		{setOf(t, perSecond("a", 1), perSecond("bc", 1)), "z", `unknown policy "z": known policies are "a", "bc"`},
+		{few, "", `unknown policy "": known policies are "api", "app", "login"`},
+		{few, "LOGIN", `unknown policy "LOGIN": known policies are "api", "app", "login"`},
 		{many, "policy-0", `unknown policy "policy-0": did you mean "policy-00" or "policy-01" or "policy-02"?`},
-		{many, "zzz", `unknown policy "zzz": known are "policy-00", "policy-01", "policy-02", "policy-03", "policy-04", ` +
+		{many, "zzz", `unknown policy "zzz": known policies are "policy-00", "policy-01", "policy-02", "policy-03", "policy-04", ` +
 			`"policy-05", "policy-06", "policy-07", "policy-08", "policy-09" and 5 more`},
 		{few, strings.Repeat("a", 5000),
-			`unknown policy "` + strings.Repeat("a", 64) + `"...: known are "api", "app", "login"`},
+			`unknown policy "` + strings.Repeat("a", 64) + `"...: known policies are "api", "app", "login"`},
 	} {
 		p, err := c.s.Policy(c.name)
 		if p != nil || !errors.Is(err, policy.ErrUnknownPolicy) || err.Error() != c.want {
@@ -158,7 +158,7 @@ func TestSetIsACopy(t *testing.T) {
 	}
 }
 
-func TestNewSetSaysAllAtOnce(t *testing.T) {
+func TestNewSetReportsAllErrors(t *testing.T) {
 	bad := perSecond("b c", 1, "user", "user")
 	bad.Limits = append(bad.Limits, bad.Limits[0], policy.Limit{Name: "x", Limit: bucket.Limit{Count: 1, Burst: 1}})
 	bad.Limits[1].Name = "né"
@@ -167,14 +167,14 @@ func TestNewSetSaysAllAtOnce(t *testing.T) {
 		`invalid policy: policy "a" is defined twice: rename one`,
 		`invalid policy: policy "` + strings.Repeat("n", 64) + `"...: name: 129 bytes, want 1 to 128`,
 		`invalid policy: policy "` + strings.Repeat("n", 64) + `"...: ` +
-			`limits: none, want at least one, such as {rate: 10/min}`,
+			`limits: empty, want at least one, such as {rate: 10/min}`,
 		`invalid policy: policy "b c": name: "b c" has " " at byte 2, ` +
 			`want printable ASCII without spaces, quotes and backslashes`,
-		`invalid policy: policy "b c": key attribute "user" is named twice: leave one out`,
+		`invalid policy: policy "b c": key attribute "user" is listed twice: remove one`,
 		`invalid policy: policy "b c": limit 2: name: "né" has "\xc3" at byte 2, ` +
 			`want printable ASCII without spaces, quotes and backslashes`,
 		`invalid policy: policy "b c": limit 3: invalid limit: 1 tokens per 0s, want a period above zero`,
-		`invalid policy: policy "b c": limit 2 is the same as limit 1 (1/s, burst 1): leave one out`,
+		`invalid policy: policy "b c": limit 2 is the same as limit 1 (1/s, burst 1): remove one`,
 	}
 	if s != nil || !errors.Is(err, policy.ErrInvalidPolicy) || err.Error() != strings.Join(want, "\n") {
 		t.Errorf("got\n%v\nwant\n%s", err, strings.Join(want, "\n"))
@@ -205,7 +205,7 @@ func TestValidate(t *testing.T) {
 }
 
 // The rows of policy language that are told as takes: what is written is what is admitted.
-func TestPoliciesAsTaken(t *testing.T) {
+func TestParsedRatesAdmitAsWritten(t *testing.T) {
 	load := func(t *testing.T, limit string) bucket.Limit {
 		t.Helper()
 		s, err := policy.Parse("f", []byte("version: 1\npolicies: {p: {key: [], limits: [{"+limit+"}]}}"))
@@ -228,10 +228,10 @@ func TestPoliciesAsTaken(t *testing.T) {
 		name, limit string
 		takes       []take
 	}{
-		{"C35", "rate: 1/24h", []take{
+		{"one a day", "rate: 1/24h", []take{
 			{0, 1, true, 0}, {86_399 * time.Second, 1, false, time.Second}, {86_400 * time.Second, 1, true, 0}}},
-		{"C50", "rate: 2/s", []take{{0, 2, true, 0}, {0, 1, false, 500 * time.Millisecond}}},
-		{"C52", "rate: 6/1m", []take{{0, 6, true, 0}, {0, 1, false, 10 * time.Second}}},
+		{"two a second", "rate: 2/s", []take{{0, 2, true, 0}, {0, 1, false, 500 * time.Millisecond}}},
+		{"six a minute", "rate: 6/1m", []take{{0, 6, true, 0}, {0, 1, false, 10 * time.Second}}},
 		{"burst 0 blocks all", "rate: 6/s, burst: 0", []take{{0, 1, false, 0}, {time.Hour, 1, false, 0}}},
 		{"rate 0", "rate: 0/s, burst: 2", []take{{0, 2, true, 0}, {time.Hour, 1, false, 0}}},
 		{"burst as text", `rate: 1/s, burst: "1k"`, []take{{0, 1000, true, 0}, {0, 1, false, time.Second}}},

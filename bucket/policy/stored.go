@@ -11,139 +11,149 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// KeyLimits are what one key of a policy has in place of what its policy would give it.
+// KeyLimits is the stored override of one key.
 type KeyLimits struct {
-	// Policy names the policy. Of Key and Parts there is one, as in Request; neither for a policy without a key.
+	// Policy names the policy. Set either Key or Parts, as in Request, or neither if the policy has
+	// no key.
 	Policy string
 	Key    string
 	Parts  []string
-	// Text is what the key has, as Policy.Stored reads it, at most MaxStoredBytes; "" if it has what the policy gives it.
+	// Text is the override in the format of Policy.Stored, at most MaxStoredBytes. "" means no
+	// override.
 	Text string
 }
 
-// KeyResult is what has become of a KeyLimits.
+// KeyResult is the result of setting a KeyLimits.
 type KeyResult struct {
-	// Number orders what was set for the key: the highest counts. It is the microsecond of Unix time at which that was, or more.
+	// Number is the override's version; the highest wins. It is the Unix time of the change in
+	// microseconds, or greater.
 	Number uint64
-	// Owner is the node that has it.
+	// Owner is the node that stores the override.
 	Owner string
-	// Kept says that the owner has it on disk, and Copied that another node has a copy in memory.
+	// Kept reports that the owner has persisted the override, and Copied that a replica has it in
+	// memory.
 	Kept, Copied bool
-	// Dropped names limits of the policy that do not apply to the key any more, with a space between them: those that its list leaves out.
+	// Dropped is a space-separated list of the policy's limits that no longer apply to the key,
+	// because the override's list omits them.
 	Dropped string
 	// Unchanged reports that the key had this state already, so that there was nothing to set or remove. It is
 	// false if the previous state could not be read.
 	Unchanged bool
-	// Warning says why a change that was stored has no effect under the current policies, or is "".
+	// Warning explains why the stored change has no effect under the current policies, or is "".
 	Warning string
-	// Err says what was wrong. It wraps ErrInvalid, ErrUnknownPolicy or ErrUnavailable.
+	// Err wraps ErrInvalid, ErrUnknownPolicy or ErrUnavailable if the change failed.
 	Err error
 }
 
-// KeyChange is what setting limits for a key would change.
+// KeyChange previews the effect of setting a KeyLimits.
 type KeyChange struct {
-	// Was is what the key has now, and Text what it would have, as Policy.Stored reads them; "" for what the policy gives it.
+	// Was is the current override and Text the new one, in the format of Policy.Stored. "" means no
+	// override.
 	Was, Text string
-	// Dropped is that of the KeyResult.
+	// Dropped is as in KeyResult.
 	Dropped string
-	// Err says what is wrong, as that of a KeyResult.
+	// Err is as in KeyResult.
 	Err error
 }
 
-// MaxStoredBytes bounds what the limits store has for one key.
+// MaxStoredBytes is the maximum size of a stored override.
 const MaxStoredBytes = 2 << 10
 
-var storedGrammar = grammar{known: []string{"tier", "limits", "unlimited", keepOthers}}
+var storedGrammar = grammar{fields: []string{"tier", "limits", "unlimited", keepOthers}}
 
 const wantStored = `one of {"tier": NAME}, {"limits": [{"rate": 10/min}]} and {"unlimited": true}`
 
-// keepOthers is the field by which limits change what a key has, in place of replacing it. It is false for a list that does not say it, and true for a
-// map.
+// keepOthers is the field that makes an override change only the limits that it names. It defaults
+// to false for a list, and to true for a map.
 const keepOthers = "keep_others"
 
-// Stored reads what the limits store has for one key of the policy, in place of its override, its tier or the policy's own limits: JSON,
-// or YAML, with one of "tier" (the name of a tier of the policy), "limits" (as a tier has) and "unlimited: true". The limits have names
-// that enforced limits of the policy or of its variants have; what is not said of one is as it is there. A single limit without a name is
-// the only one of the policy.
+// Stored parses a stored override, which takes precedence over the key's override in the policy
+// file, its tier and the policy's own limits. The text is JSON or YAML with "tier" (a tier of the
+// policy), "limits" (as in a tier) or "unlimited: true". Each limit must have the name of an
+// enforced limit of the policy or its variants, and inherits the settings that it omits from that
+// limit. The name may be omitted if the policy has only one limit.
 //
-// A list of limits replaces all that the key would have: limits that it does not name do not apply to the key. Two fields beside it leave the
-// others as they are: "keep_others: true" those that the request would get otherwise, and "tier" those of a tier. Policy.Settle combines such a
-// list with what the key has had before. Limits that are a map, such as {"input_tokens": "1M/min"}, keep the others unless "keep_others: false" is said.
+// A list replaces all of the key's limits, so limits that it omits do not apply. With "keep_others:
+// true" the omitted limits come from the request's variant instead, and with "tier" from that tier.
+// Policy.Settle merges such a list with the previous override. A map, such as {"input_tokens":
+// "1M/min"}, keeps the other limits unless "keep_others: false" is set.
 //
-// The entries of a map, and limits in a list with "partial: true", change only the fields that they have. A
-// partial limit in a list is ignored while it does not fit the policy. "tier" replaces the key's override in
-// the policy file; with "keep_others: true" it does so only in the limits that the tier names.
+// Map entries, and list items with "partial: true", change only the fields that they have. A
+// partial list item is ignored while it does not fit the policy. "tier" replaces the key's override
+// in the policy file; with "keep_others: true" it does so only for the limits that the tier names.
 //
-// The result is the variant of the policy with these limits, as Enforced; nil if nothing limits the key. The error is a *ParseError with
-// all that is wrong. The policy is one of a Set.
-func (p *Policy) Stored(text string) (*Policy, error) { return p.StoredFor(text, p.reals) }
+// The result is the Enforced part of the key's variant, or nil if the key is unlimited. The error
+// is a *ParseError with all problems. p must belong to a Set.
+func (p *Policy) Stored(text string) (*Policy, error) { return p.StoredFor(text, p.enforcedRates) }
 
-// StoredInFlight does what StoredFor does with the limits in flight: otherwise is InFlight of the variant that the request gets otherwise, and the result
-// is such a part. It is nil if the key has no limits in flight. No text changes or drops a learned limit.
-func (p *Policy) StoredInFlight(text string, otherwise *Policy) (*Policy, error) {
-	return p.storedPart(text, otherwise, true, toApply)
+// StoredInFlight is like StoredFor for concurrency limits: base and the result are InFlight parts.
+// The result is nil if the key has no concurrency limits. An override never changes or removes a
+// learned limit.
+func (p *Policy) StoredInFlight(text string, base *Policy) (*Policy, error) {
+	return p.storedPart(text, base, true, toApply)
 }
 
-// StoredFor does what Stored does for a request that gets a variant of the policy otherwise, as Enforced: that has the limits which
-// "keep_others: true" keeps. It is nil if nothing limits the request.
-func (p *Policy) StoredFor(text string, otherwise *Policy) (*Policy, error) {
-	return p.storedPart(text, otherwise, false, toApply)
+// StoredFor is like Stored for a request whose variant has the Enforced part base, which supplies
+// the limits that "keep_others: true" keeps. The result is nil if the request is unlimited.
+func (p *Policy) StoredFor(text string, base *Policy) (*Policy, error) {
+	return p.storedPart(text, base, false, toApply)
 }
 
-// definition is that of the set of the policy, as far as limits are read by it.
+// definition returns the parts of the set's Definition that are needed to read limits.
 func (p *Policy) definition() Definition {
-	d := Definition{Attributes: p.kinds, Units: p.known}
+	d := Definition{Attributes: p.attrs, Units: p.knownUnits}
 	if p.pricer != nil {
-		d.Prices = p.pricer.of
+		d.Prices = p.pricer.prices
 	}
 	return d
 }
 
-// A purpose says why the text of an override is read.
+// A purpose is the reason for parsing an override. It determines how strictly the text is checked.
 type purpose uint8
 
 const (
 	toApply    purpose = iota // partial limits that do not fit are ignored
-	toSet                     // they are errors
-	toSetWhole                // so is everything that older nodes cannot read
+	toSet                     // partial limits that do not fit are errors
+	toSetWhole                // anything that older nodes cannot read is an error too
 )
 
-func (p *Policy) storedPart(text string, otherwise *Policy, inFlight bool, why purpose) (*Policy, error) {
-	r := &reader{file: "limits", Definition: p.definition(), maxWait: p.MaxWait, partial: why != toSetWhole, purpose: why}
+func (p *Policy) storedPart(text string, base *Policy, inFlight bool, mode purpose) (*Policy, error) {
+	r := &reader{file: "limits", Definition: p.definition(), maxWait: p.MaxWait, partial: mode != toSetWhole, purpose: mode}
 	if len(text) > MaxStoredBytes {
-		r.wrongAt(1, 1, "%d bytes, want at most %d", len(text), MaxStoredBytes)
+		r.errorAt(1, 1, "%d bytes, want at most %d", len(text), MaxStoredBytes)
 		return nil, &r.err
 	}
-	if strict, _ := p.strictly(); strict {
-		r.wrongAt(1, 1, "policy %s is strict, and only limits of policies that are not can be set for single keys: give it tiers or overrides", quoted(p.Name))
+	if strict, _ := p.strictness(); strict {
+		r.errorAt(1, 1, "policy %s is strict, so its overrides cannot be set at runtime: "+
+			"add tiers or overrides to the policy file", quoted(p.Name))
 		return nil, &r.err
 	}
-	v := p.replaced(Plan{})
+	v := p.withPlan(Plan{})
 	v.label, v.inFlight = "stored limits", inFlight
-	if n := r.document([]byte(unescaped(text)), wantStored); n != nil {
-		v = r.stored(n, p, v, otherwise)
+	if n := r.document([]byte(unescapeSlashes(text)), wantStored); n != nil {
+		v = r.stored(n, p, v, base)
 	}
 	if len(r.err.Problems) > 0 {
 		r.err.sort()
 		return nil, &r.err
 	}
 	if inFlight && p.Protect != nil {
-		return cmp.Or(otherwise, p.slots), nil
+		return cmp.Or(base, p.enforcedSlots), nil
 	}
 	return v, nil
 }
 
-// unescaped is JSON without escapes of slashes, which YAML does not know.
-func unescaped(text string) string {
+// unescapeSlashes replaces the JSON escape \/, which the YAML parser does not support.
+func unescapeSlashes(text string) string {
 	if !strings.Contains(text, `\/`) || !json.Valid([]byte(text)) {
 		return text
 	}
 	return strings.NewReplacer(`\\`, `\\`, `\/`, `/`).Replace(text)
 }
 
-// stored reads into a variant of a policy, and returns what is enforced of it, or of the tier that is named: the part in flight, or the other one, as v
-// says.
-func (r *reader) stored(n *yaml.Node, p, v, otherwise *Policy) *Policy {
+// stored reads an override into the empty variant v. It returns the InFlight part of the result if
+// v.inFlight is set, and otherwise the Enforced part.
+func (r *reader) stored(n *yaml.Node, p, v, base *Policy) *Policy {
 	m := r.mapping(n, "", storedGrammar)
 	if m == nil {
 		return nil
@@ -151,29 +161,29 @@ func (r *reader) stored(n *yaml.Node, p, v, otherwise *Policy) *Policy {
 	tier, limits, unlimited, keep := m.values["tier"], m.values["limits"], m.values["unlimited"], m.values[keepOthers]
 	switch {
 	case keep != nil && limits == nil && tier == nil:
-		r.wrong(keep, "%s belongs to a list of limits or a tier: leave it out", keepOthers)
+		r.errorf(keep, "%s requires limits or a tier: remove it", keepOthers)
 		return nil
 	case keep != nil && tier != nil && r.purpose == toSetWhole:
-		r.wrong(keep, "%s belongs to a list of limits without a tier: leave it out. With a tier it %s", keepOthers, needsFinalizing)
+		r.errorf(keep, "%s cannot be combined with a tier yet: remove it. With a tier it %s", keepOthers, needsFinalizing)
 		return nil
 	case len(m.values) == 0 || len(m.values) > 1 && unlimited != nil:
-		if len(m.meant) == 0 {
-			r.wrong(n, "want %s", wantStored)
+		if len(m.suggested) == 0 {
+			r.errorf(n, "want %s", wantStored)
 		}
 		return nil
 	case unlimited != nil:
-		if !r.yes(unlimited, "unlimited: ") {
-			r.wrong(unlimited, "unlimited: want true, or leave it out")
+		if !r.boolean(unlimited, "unlimited: ") {
+			r.errorf(unlimited, "unlimited: want true, or remove the field")
 		}
 		return nil
 	}
 	keeps := tier == nil && limits.Kind == yaml.MappingNode
 	if keep != nil {
-		keeps = r.yes(keep, keepOthers+": ")
+		keeps = r.boolean(keep, keepOthers+": ")
 	}
-	var others *Policy // has the limits that the list leaves as they are
+	var others *Policy // supplies the limits that the list omits
 	if keeps {
-		others = otherwise
+		others = base
 	}
 	if tier != nil {
 		others = r.storedTier(tier, p, others, v.inFlight)
@@ -184,18 +194,19 @@ func (r *reader) stored(n *yaml.Node, p, v, otherwise *Policy) *Policy {
 	return r.storedLimits(limits, p, v, others, keeps || tier != nil)
 }
 
-// storedTier returns a part of the tier that n names. If kept is a part of an override in the policy file,
-// that applies to the limits which the tier does not name.
+// storedTier returns the Enforced or InFlight part of the tier that n names. If kept includes an
+// override from the policy file, that override still applies to the limits that the tier does not
+// name.
 func (r *reader) storedTier(n *yaml.Node, p, kept *Policy, inFlight bool) *Policy {
-	if !r.is(n, yaml.ScalarNode, "tier: ", "the name of one") {
+	if !r.expect(n, yaml.ScalarNode, "tier: ", "the name of a tier") {
 		return nil
 	}
 	switch v, plan := p.tiers[n.Value], p.Tiers[n.Value]; {
 	case v == nil:
 	case kept != nil && kept.fileOverride != nil && plan.isLayer():
-		both := kept.fileOverride.replaced(plan)
+		both := kept.fileOverride.withPlan(plan)
 		both.variant, both.label = v.variant, v.label
-		return both.only(p.union(false, inFlight), false, inFlight)
+		return both.part(p.union(false, inFlight), false, inFlight)
 	case inFlight:
 		return v.InFlight()
 	default:
@@ -208,46 +219,48 @@ func (r *reader) storedTier(n *yaml.Node, p, kept *Policy, inFlight bool) *Polic
 	slices.Sort(names)
 	switch near := nearest(n.Value, names); {
 	case len(names) == 0:
-		r.wrong(n, "tier %s: policy %s has no tiers", quoted(n.Value), quoted(p.Name))
+		r.errorf(n, "tier %s: policy %s has no tiers", quoted(n.Value), quoted(p.Name))
 	case len(near) > 0:
-		r.wrong(n, "unknown tier %s: did you mean %s?", quoted(n.Value), strings.Join(near, " or "))
+		r.errorf(n, "unknown tier %s: did you mean %s?", quoted(n.Value), strings.Join(near, " or "))
 	default:
-		r.wrong(n, "unknown tier %s: policy %s has %s", quoted(n.Value), quoted(p.Name), listed(names))
+		r.errorf(n, "unknown tier %s: policy %s has %s", quoted(n.Value), quoted(p.Name), listed(names))
 	}
 	return nil
 }
 
-// storedLimits reads the limits of an override into v. If layered is set, they change those of others,
-// which is nil if nothing else limits the key.
+// storedLimits reads the limits of an override into v. If layered is set, they are applied on top
+// of others, which is nil if nothing else limits the key.
 func (r *reader) storedLimits(n *yaml.Node, p, v, others *Policy, layered bool) *Policy {
 	if p.namesLearned(n) {
-		r.wrong(n, "limits: policy %s learns its limit in flight, which can't be set for single keys: change protect in the policy", quoted(p.Name))
+		r.errorf(n, "limits: policy %s learns its concurrency limit, which can't be overridden per key: "+
+			"change protect in the policy", quoted(p.Name))
 		return nil
 	}
 	mustFit := r.purpose != toApply || n.Kind == yaml.MappingNode
 	n = r.storedList(n, p)
-	if n == nil || !r.is(n, yaml.SequenceNode, "limits: ", "a list of limits, such as [{rate: 10/min}]") {
+	if n == nil || !r.expect(n, yaml.SequenceNode, "limits: ", "a list of limits, such as [{rate: 10/min}]") {
 		return nil
 	}
-	union := p.enforced()
-	places := map[place]*yaml.Node{{"limits", -1}: n}
+	union := p.allEnforced()
+	nodes := map[fieldRef]*yaml.Node{{"limits", -1}: n}
 	for i, name := range p.storedNames(n) {
 		where := fmt.Sprintf("limit %d: ", i+1)
 		node, partial := r.cutPartial(n.Content[i], where)
 		if r.purpose == toSetWhole && field(n.Content[i], partialField) != nil {
-			r.wrong(node, "%s%s %s", where, partialField, needsFinalizing)
+			r.errorf(node, "%s%s %s", where, partialField, needsFinalizing)
 		}
 		at := slices.IndexFunc(union, func(l Limit) bool { return l.Name == name })
 		if at < 0 && partial && layered && !mustFit {
 			continue
 		}
 		if at < 0 && name == p.Name && field(node, "name") == nil && len(union) > 1 {
-			r.wrong(node, "%spolicy %s has several limits: say by name which one it is: %s", where, quoted(p.Name), listed(namesOf(union)))
+			r.errorf(node, "%spolicy %s has several limits: name one of them: %s",
+				where, quoted(p.Name), listed(namesOf(union)))
 			continue
 		}
 		if at < 0 {
-			r.wrong(node, "%s%s: policy %s has no limit of that name: want %s, or add it to the policy first", where, quoted(name), quoted(p.Name),
-				listed(namesOf(union)))
+			r.errorf(node, "%s%s: policy %s has no limit of that name: want %s, or add it to the policy first",
+				where, quoted(name), quoted(p.Name), listed(namesOf(union)))
 			continue
 		}
 		base := &union[at]
@@ -268,26 +281,28 @@ func (r *reader) storedLimits(n *yaml.Node, p, v, others *Policy, layered bool) 
 			continue
 		}
 		if l.Name = name; b.shadow {
-			r.wrong(node, "%sshadow: limits in shadow mode are the policy's: leave it out", where)
+			r.errorf(node, "%sshadow: an override cannot set shadow mode: remove it", where)
 		}
 		if !slices.ContainsFunc(union, func(of Limit) bool { return of.Name == name && of.InFlight == l.InFlight }) {
-			r.wrong(node, "%s%s is %s in policy %s: give the limit the same fields", where, quoted(name), (&Policy{Limits: union, priced: p.priced}).LimitText(at), quoted(p.Name))
+			original := (&Policy{Limits: union, priced: p.priced}).LimitText(at)
+			r.errorf(node, "%s%s is %s in policy %s: an override cannot switch between a rate and in_flight",
+				where, quoted(name), original, quoted(p.Name))
 		}
 		if b.consistency == Strict {
-			r.wrong(node, "%sconsistency: the policy is not strict, so a key can't be: leave it out", where)
+			r.errorf(node, "%sconsistency: the policy is not strict, so an override can't be: remove it", where)
 		}
-		if b.sampleAt != nil {
-			r.wrong(b.sampleAt, "%ssample: every check of a key with limits of its own is decided: leave it out", where)
+		if b.sampleNode != nil {
+			r.errorf(b.sampleNode, "%ssample: a key with an override is never sampled: remove it", where)
 		}
-		places[place{"limits", len(v.Limits)}] = node
+		nodes[fieldRef{"limits", len(v.Limits)}] = node
 		v.Limits = append(v.Limits, l)
 	}
 	if len(r.err.Problems) > 0 {
 		return nil
 	}
-	v.Sample, v.Protect = 0, nil // an empty list is a mistake here, also beside a learned limit
+	v.Sample, v.Protect = 0, nil // clear Protect, so that an empty list is still an error
 	if len(v.Limits) > 0 || len(n.Content) == 0 {
-		r.complain(v.planDefects(), "", places)
+		r.reportDefects(v.planDefects(), "", nodes)
 	}
 	if len(r.err.Problems) > 0 {
 		return nil
@@ -300,42 +315,45 @@ func (r *reader) storedLimits(n *yaml.Node, p, v, others *Policy, layered bool) 
 			}
 		}
 	}
-	return v.only(p.union(false, v.inFlight), false, v.inFlight)
+	return v.part(p.union(false, v.inFlight), false, v.inFlight)
 }
 
-// namesLearned says whether the limits of a single key are meant to change the learned limit.
+// namesLearned reports whether an override's limits try to change the learned limit.
 func (p *Policy) namesLearned(limits *yaml.Node) bool {
 	if p.Protect == nil {
 		return false
 	}
-	return len(p.enforced()) == 0 || field(limits, learnedName) != nil || field(limits, inFlightField) != nil ||
+	return len(p.allEnforced()) == 0 || field(limits, learnedName) != nil || field(limits, inFlightField) != nil ||
 		slices.ContainsFunc(limits.Content, func(l *yaml.Node) bool { return field(l, inFlightField) != nil })
 }
 
-// storedList returns the list that limits of a single key stand for, if they are a map. It is nil if something is wrong with them.
+// storedList returns an override's limits as a list, expanding a map if necessary. It returns nil
+// after an error.
 func (r *reader) storedList(n *yaml.Node, p *Policy) *yaml.Node {
 	switch {
 	case n.Kind != yaml.MappingNode:
 		return n
 	case len(n.Content) == 0:
-		r.wrong(n, "limits: none, %s", mapWants)
+		r.errorf(n, "limits: empty, %s", wantLimitMap)
 		return nil
 	}
-	list, changed := r.asList(n, "limits: ", slices.DeleteFunc(slices.Clone(p.Limits), func(l Limit) bool { return l.Shadow || l.Learned }), p.enforced())
-	for i, of := range changed {
-		if of == nil && list.Content[i] != nil {
-			r.wrong(list.Content[i], "limits: policy %s has no limit %s: want %s, or add it to the policy first", quoted(p.Name), quoted(n.Content[2*i].Value),
-				listed(namesOf(p.enforced())))
+	own := slices.DeleteFunc(slices.Clone(p.Limits), func(l Limit) bool { return l.Shadow || l.Learned })
+	list, bases := r.expandMap(n, "limits: ", own, p.allEnforced())
+	for i, base := range bases {
+		if base == nil && list.Content[i] != nil {
+			r.errorf(list.Content[i], "limits: policy %s has no limit %s: want %s, or add it to the policy first",
+				quoted(p.Name), quoted(n.Content[2*i].Value), listed(namesOf(p.allEnforced())))
 		}
 	}
-	if slices.Contains(list.Content, nil) || slices.Contains(changed, nil) {
+	if slices.Contains(list.Content, nil) || slices.Contains(bases, nil) {
 		return nil
 	}
 	return list
 }
 
-// storedNames returns the names of a list of limits for single keys. One without a name has the name that the policy's own would have
-// without one, or if it is the only one in the list, and no limit is called so, that of the policy's only limit.
+// storedNames returns the names of the limits in an override's list. Unnamed limits get the same
+// default names as in a policy. If a single unnamed limit's default name does not exist and the
+// policy has only one limit, it gets that limit's name.
 func (p *Policy) storedNames(list *yaml.Node) []string {
 	limits := make([]Limit, len(list.Content))
 	for i, node := range list.Content {
@@ -344,7 +362,7 @@ func (p *Policy) storedNames(list *yaml.Node) []string {
 		}
 	}
 	names := namesOf(namedLimits(p.Name, limits))
-	if len(names) == 1 && limits[0].Name == "" && !slices.Contains(namesOf(p.enforced()), names[0]) {
+	if len(names) == 1 && limits[0].Name == "" && !slices.Contains(namesOf(p.allEnforced()), names[0]) {
 		if only := p.enforcedNames(); len(only) == 1 {
 			return only
 		}
@@ -352,7 +370,8 @@ func (p *Policy) storedNames(list *yaml.Node) []string {
 	return names
 }
 
-// enforcedNames names the enforced limits that the policy itself has, without its tiers and overrides.
+// enforcedNames returns the names of the policy's own enforced limits, ignoring tiers and
+// overrides.
 func (p *Policy) enforcedNames() (names []string) {
 	for _, l := range p.Limits {
 		if !l.Shadow && !l.Learned {
@@ -369,8 +388,8 @@ func namesOf(limits []Limit) (names []string) {
 	return names
 }
 
-// of is how checks of a limit are decided, to hold for another where that says nothing.
-func (b behaviour) of(l *Limit) behaviour {
+// inherit returns b with the settings of l, as the defaults for a limit that replaces l.
+func (b behaviour) inherit(l *Limit) behaviour {
 	b.consistency, b.onUnreachable, b.onOwnerLoss = l.Consistency, l.OnUnreachable, l.OwnerLoss
 	b.durable, b.shadow = l.Durable, l.Shadow
 	return b
@@ -389,7 +408,8 @@ func field(n *yaml.Node, name string) *yaml.Node {
 	return nil
 }
 
-// CompactStored returns a text for Stored without what has no meaning, so that what was written alike is the same text.
+// CompactStored removes insignificant whitespace from an override, so that overrides that differ
+// only in formatting compare equal.
 func CompactStored(text string) string {
 	var b bytes.Buffer
 	if json.Compact(&b, []byte(text)) == nil {

@@ -47,10 +47,10 @@ func TestStored(t *testing.T) {
 		{"api", `{"limits": {"day": "9/d"}, "tier": "gold"}`, "api 200/s, day 9/d"},
 		{"api", `limits: {day: {burst: 7}}`, "api 20/s, day 1k/d"},
 		{"llm", `{"limits": {"input_tokens": "2k/min"}}`, "in 2k/min"},
-		{"api", `{"limits": {"requests": "9/s"}}`, `several limits count requests: say by name which one it is: "api", "day"`},
+		{"api", `{"limits": {"requests": "9/s"}}`, `several limits count requests: name one of them: "api", "day"`},
 		{"api", `{"limits": {"images": "9/s"}}`, `policy "api" has no limit "images": want "api", "day"`},
 		{"api", `{"limits": {"dya": "9/s"}}`, `did you mean "day"?`},
-		{"api", `{"limits": {}}`, "limits: none, want limits by unit"},
+		{"api", `{"limits": {}}`, "limits: empty, want limits by unit"},
 		{"llm", `{"limits": {"dry": "7/s"}}`, `"dry"`},
 		{"api", `{"tier": "glod"}`, `did you mean "gold"?`},
 		{"api", `{"tier": "silver"}`, `policy "api" has "gold", "internal", "trial"`},
@@ -153,13 +153,13 @@ func TestExplainWith(t *testing.T) {
 		err               error
 		want, not         string
 	}{
-		{"api", "ann", "", `{"tier":"gold"}`, nil, "of the key alone: {\"tier\":\"gold\"}\n    api: 200/s", "day"},
+		{"api", "ann", "", `{"tier":"gold"}`, nil, "per-key override: {\"tier\":\"gold\"}\n    api: 200/s", "day"},
 		{"api", "ann", "", `{"limits":[{"name":"day","rate":"5/d"}]}`, nil, "day: 5/d", "api: "},
-		{"api", "ann", "", `{"unlimited":true}`, nil, "and unlimited by of the key alone", "day"},
-		{"api", "ann", "", `{"tier":"lead"}`, nil, "without effect", "alone"},
-		{"api", "ann", "", "", nil, "its own limits", "alone"},
-		{"api", "ann", "", "", policy.ErrUnavailable, "if the key has no limits of its own: " + policy.ErrUnavailable.Error(), "alone"},
-		{"api", "ann", "internal", `{"tier":"gold"}`, nil, "unlimited by tier internal", "alone"},
+		{"api", "ann", "", `{"unlimited":true}`, nil, "and unlimited by per-key override", "day"},
+		{"api", "ann", "", `{"tier":"lead"}`, nil, "has no effect", "per-key override"},
+		{"api", "ann", "", "", nil, "its own limits", "per-key override"},
+		{"api", "ann", "", "", policy.ErrUnavailable, "unless the key has an override, which could not be read: " + policy.ErrUnavailable.Error(), "per-key override"},
+		{"api", "ann", "internal", `{"tier":"gold"}`, nil, "unlimited by tier internal", "per-key override"},
 		{"llm", "acme", "", `{"limits":[{"name":"in","rate":"2k/min"}]}`, nil, "dry: 5/s", "1k/min"},
 	} {
 		req := policy.Request{Policy: c.policy, Key: c.key, Attributes: map[string]string{"tier": c.tier}}

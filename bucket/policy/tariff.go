@@ -6,27 +6,27 @@ import (
 	"slices"
 )
 
-// A Tariff is how a policy meters one request. It does not refer to the policy, so a reservation can
-// be billed by it after the policy has been changed or deleted.
+// A Tariff is a snapshot of how a policy meters one request. It does not refer to the policy, so a
+// reservation can still be billed after the policy has been changed or deleted.
 type Tariff struct {
 	// Units are the metered units.
 	Units []string
 	// Weighted is the unit that Bill.Weight multiplies, if any.
 	Weighted string `json:",omitempty"`
-	// Prices are for a million of each unit, in billionths of the currency. They are empty unless
-	// Price is metered as money.
+	// Prices has the price per million of each unit, in billionths of the currency. It is empty
+	// unless Price is metered as money.
 	Prices map[string]int64 `json:",omitempty"`
 	// Card and ServiceTier modify Prices.
 	Card        *PriceCard `json:",omitempty"`
 	ServiceTier string     `json:",omitempty"`
-	// Exact and PerRequest are those of the policy's Usage.
+	// Exact and PerRequest are copied from the policy's Usage.
 	Exact      bool `json:",omitempty"`
 	PerRequest bool `json:",omitempty"`
 
 	served Served // set by Set.Reprice
 }
 
-// Tariff returns the tariff of a bill. The policy is one of a Set, and has Usage.
+// Tariff returns the tariff of a bill. p must belong to a Set and have Usage.
 func (p *Policy) Tariff(b *Bill) Tariff {
 	t := Tariff{Units: p.metered, Exact: p.Usage.Exact, PerRequest: p.Usage.PerRequest}
 	if p.weigher != nil {
@@ -58,14 +58,14 @@ func (s *Set) Reprice(b *Bill, t *Tariff, served Served) {
 				t.setPrices(r.units, l)
 			}
 		}
-		b.Prices = cmp.Or(l, requested).in(cmp.Or(tier, requested.tier)).name // for a ticket without tariffs
+		b.Prices = cmp.Or(l, requested).forTier(cmp.Or(tier, requested.tier)).name // for a ticket without tariffs
 	}
 	t.ServiceTier, t.served = tier, served
 }
 
-// Amount is Policy.Amount by the tariff.
+// Amount is like Policy.Amount, but uses the tariff.
 func (t *Tariff) Amount(b *Bill, unit string, requests int64, tokens map[string]int64) (amount int64, money bool) {
-	of := func(unit string) int64 {
+	used := func(unit string) int64 {
 		if unit == Requests {
 			return requests
 		}
@@ -78,10 +78,10 @@ func (t *Tariff) Amount(b *Bill, unit string, requests int64, tokens map[string]
 		for i, unit := range units {
 			base[i] = t.Prices[unit]
 		}
-		amount, _ = t.Card.schedule(units, base, t.ServiceTier).sum(units, &t.served, of)
+		amount, _ = t.Card.schedule(units, base, t.ServiceTier).sum(units, &t.served, used)
 		return amount, true
 	case unit == t.Weighted:
-		return weighed(of(unit), max(b.Weight, 1)), false
+		return saturatingMul(used(unit), max(b.Weight, 1)), false
 	}
-	return of(unit), false
+	return used(unit), false
 }

@@ -6,10 +6,11 @@ import (
 	"strings"
 )
 
-// tierNames returns the tiers of the order and of all policies by name, and also by folded name unless that is a tier itself. It returns nil if there are no
-// tiers, or if they are secrets.
-func tierNames(policies []*Policy, order []string, kinds map[string]Attribute) map[string]string {
-	if kinds[TierAttribute].Hash {
+// tierNames maps the name of every ranked or defined tier to itself. It also maps the folded name
+// to the tier, unless the folded name is itself a tier. It returns nil if there are no tiers, or if
+// tiers are secret.
+func tierNames(policies []*Policy, order []string, attrs map[string]Attribute) map[string]string {
+	if attrs[TierAttribute].Hash {
 		return nil
 	}
 	all := slices.Clone(order)
@@ -31,15 +32,15 @@ func tierNames(policies []*Policy, order []string, kinds map[string]Attribute) m
 	return names
 }
 
-// foldedTier returns a tier in lower case and without spaces around it.
+// foldedTier converts a tier's name to lower case and trims spaces.
 func foldedTier(name string) string { return strings.ToLower(strings.TrimSpace(name)) }
 
 // HasTiers reports whether the set or one of its policies has tiers, unless they are secrets.
 func (s *Set) HasTiers() bool { return s != nil && s.tiers != nil }
 
-// MisspeltTier returns the tier that a request probably means. The tier of the request is not one of any policy, and differs from the result
-// only in upper and lower case, or in spaces around it. So the request does not get the limits of that tier. The result is "" if the tier is
-// correct, or similar to none.
+// MisspeltTier returns the tier that the request probably means, if the request's tier is unknown
+// and differs from a known one only in case or surrounding spaces. Such a request does not get that
+// tier's limits. The result is "" if the tier is correct or resembles none.
 func (s *Set) MisspeltTier(req *Request) string {
 	tier := req.Attribute(TierAttribute)
 	if tier == "" || !s.HasTiers() || s.tiers[tier] == tier || len(tier) > maxTierBytes {
@@ -48,21 +49,23 @@ func (s *Set) MisspeltTier(req *Request) string {
 	return s.tiers[foldedTier(tier)]
 }
 
-// TierOf returns the tier of a request, and reports whether the policy has it. The policy is one of a Set.
+// TierOf returns the request's tier, and reports whether the policy defines it. p must belong to a
+// Set.
 func (p *Policy) TierOf(req *Request) (tier string, known bool) {
 	tier = p.value(req, TierAttribute)
 	return tier, p.tiers[tier] != nil
 }
 
-// FollowsTier reports whether the request's tier can affect the limits of a key with a stored override,
-// which is "" if there is none. The policy is one of a Set.
+// FollowsTier reports whether the request's tier can affect the limits of a key with the given
+// stored override, which is "" if there is none. p must belong to a Set.
 func (p *Policy) FollowsTier(stored string) bool {
-	if _, misfit := p.Stored(stored); stored == "" || misfit != nil {
+	if _, invalid := p.Stored(stored); stored == "" || invalid != nil {
 		return true
 	}
 	s := p.readStored(stored, toApply)
 	return s.keep && s.tier == ""
 }
 
-// maxTierBytes bounds the tiers that are compared. A longer one is similar to none.
+// maxTierBytes is the maximum length of a ranked tier, and of a tier that is checked for
+// misspelling.
 const maxTierBytes = 256

@@ -10,28 +10,31 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Usage says how the requests that a policy admits are metered for billing. The zero value sums them up for each interval.
+// Usage configures how a policy's admitted requests are metered for billing. The zero value
+// aggregates them per interval.
 type Usage struct {
-	// PerRequest makes events of each request.
+	// PerRequest emits events for each request instead of aggregating.
 	PerRequest bool
-	// Exact has usage written to disk before the request is admitted, so that no crash loses it. While that fails, requests are denied.
+	// Exact writes usage to disk before the request is admitted, so that a crash cannot lose it.
+	// While writing fails, requests are denied.
 	Exact bool
-	// Subject is the attribute that names the customer. Default: the first part of the key.
+	// Subject is the attribute that identifies the customer. Default: the first part of the key.
 	Subject string
-	// Units are those that are metered. Default: Requests, all units that a request brings, and Price if the set has Prices.
+	// Units lists the metered units. Default: Requests, all units that a request supplies, and
+	// Price if the set has Prices.
 	Units []string
 }
 
 var (
-	usageGrammar = grammar{of: "usage", known: []string{"per", "exact", "subject", "units"}}
+	usageGrammar = grammar{name: "usage", fields: []string{"per", "exact", "subject", "units"}}
 	usagePers    = []string{"minute", "request"}
 )
 
-// usage reads true, false, or how a policy is metered.
+// usage reads a policy's usage field: true, false or a mapping.
 func (r *reader) usage(n *yaml.Node, where string) *Usage {
 	u := new(Usage)
 	if n.Kind == yaml.ScalarNode {
-		if !r.yes(n, where) {
+		if !r.boolean(n, where) {
 			return nil
 		}
 		return u
@@ -41,19 +44,20 @@ func (r *reader) usage(n *yaml.Node, where string) *Usage {
 		return nil
 	}
 	if v := m.values["per"]; v != nil {
-		u.PerRequest = r.word(v, where, "per", usagePers) == 1
+		u.PerRequest = r.enum(v, where, "per", usagePers) == 1
 	}
 	if v := m.values["exact"]; v != nil {
-		u.Exact = r.yes(v, where+"exact: ")
+		u.Exact = r.boolean(v, where+"exact: ")
 	}
-	if v := m.values["subject"]; v != nil && r.isName(v, where+"subject: ") {
+	if v := m.values["subject"]; v != nil && r.expectName(v, where+"subject: ") {
 		if u.Subject = v.Value; u.Subject == "" {
-			r.wrong(v, "%ssubject: nothing here: leave it out, or name an attribute", where)
+			r.errorf(v, "%ssubject is empty: name an attribute, or remove the field", where)
 		}
 	}
-	if v := m.values["units"]; v != nil && r.is(v, yaml.SequenceNode, where+"units: ", "a list of units, such as [output_tokens]") {
+	const wantUnits = "a list of units, such as [output_tokens]"
+	if v := m.values["units"]; v != nil && r.expect(v, yaml.SequenceNode, where+"units: ", wantUnits) {
 		for _, unit := range v.Content {
-			if r.isName(unit, where+"units: ") {
+			if r.expectName(unit, where+"units: ") {
 				u.Units = append(u.Units, unit.Value)
 			}
 		}
@@ -61,13 +65,13 @@ func (r *reader) usage(n *yaml.Node, where string) *Usage {
 	return u
 }
 
-// wrongUsage says what is wrong with how a policy of a set is metered, or "".
-func (p *Policy) wrongUsage() string {
+// usageProblem describes what is wrong with p.Usage, or returns "". p must belong to a Set.
+func (p *Policy) usageProblem() string {
 	u := p.Usage
 	if u == nil {
 		return ""
 	}
-	const want = "name the attribute that has the customer, as in usage: {subject: tenant}"
+	const want = "name the attribute that identifies the customer, as in usage: {subject: tenant}"
 	names := []string{u.Subject}
 	switch {
 	case u.Subject != "":
@@ -77,11 +81,12 @@ func (p *Policy) wrongUsage() string {
 		names = strings.Split(p.Key[0], "|")
 	}
 	for _, name := range names {
-		if wrong := wrongName(name); wrong != "" {
-			return "usage: subject: " + wrong
+		if problem := nameProblem(name); problem != "" {
+			return "usage: subject: " + problem
 		}
-		if p.kinds[name].Hash {
-			return fmt.Sprintf("usage: values of %s are secrets, and must not be in events: %s", quoted(name), want)
+		if p.attrs[name].Hash {
+			return fmt.Sprintf("usage: values of %s are secrets and must not appear in usage events: %s",
+				quoted(name), want)
 		}
 	}
 	for _, unit := range u.Units {
@@ -93,24 +98,27 @@ func (p *Policy) wrongUsage() string {
 }
 
 func (p *Policy) meterable() []string {
-	all := append([]string{Requests}, p.known...)
+	all := append([]string{Requests}, p.knownUnits...)
 	if p.priced && !slices.Contains(all, Price) {
 		all = append(all, Price)
 	}
 	return all
 }
 
-// prepareUsage works out what is metered.
+// prepareUsage computes p.metered and p.billsKey.
 func (p *Policy) prepareUsage() {
 	if p.metered, p.billsKey = nil, false; p.Usage == nil {
 		return
 	}
-	p.metered = slices.DeleteFunc(p.meterable(), func(unit string) bool { return len(p.Usage.Units) > 0 && !slices.Contains(p.Usage.Units, unit) })
-	p.billsKey = len(p.parts) == 1 && !p.parts[0].address && p.Usage.Subject == "" && p.Weights.By == "" && !p.priced && slices.Contains(p.metered, Requests) &&
+	p.metered = slices.DeleteFunc(p.meterable(), func(unit string) bool {
+		return len(p.Usage.Units) > 0 && !slices.Contains(p.Usage.Units, unit)
+	})
+	p.billsKey = len(p.parts) == 1 && !p.parts[0].address && p.Usage.Subject == "" &&
+		p.Weights.By == "" && !p.priced && slices.Contains(p.metered, Requests) &&
 		p.parts[0].names[0] != TierAttribute && p.parts[0].names[0] != modelAttribute
 }
 
-// Bill says whose usage a request is, and by which terms.
+// A Bill identifies the customer of a request, and the weight and prices that apply to it.
 type Bill struct {
 	Subject string
 	Tier    string `json:",omitempty"`
@@ -119,27 +127,30 @@ type Bill struct {
 	Prices  uint32 `json:",omitempty"`
 }
 
-// UnknownSubject is the subject of requests that do not name their customer.
+// UnknownSubject is the subject of requests that do not identify their customer.
 const UnknownSubject = "unknown"
 
-// BillsKey says that the whole usage of a request is its Cost in Requests, with its Key as the subject. The policy is one of a Set.
+// BillsKey reports whether metering the request needs only its Key as the subject and its Cost in
+// Requests. p must belong to a Set.
 func (p *Policy) BillsKey(req *Request) bool {
 	return p.billsKey && req.Key != "" && req.Parts == nil && req.Attributes == nil && req.Costs == nil && req.User == nil
 }
 
-// Bill returns that of a request, or false if the policy skips the request for want of a key. The policy is one of a Set, and has Usage.
+// Bill returns the request's bill. ok is false if the policy skips the request because its key is
+// incomplete. p must belong to a Set and have Usage.
 func (p *Policy) Bill(req *Request) (b Bill, ok bool) {
 	if (p.OnMissing == MissingSkip || req.SkipMissing) && p.checkKey(req) != nil {
 		return b, false
 	}
 	if p.Usage.Subject != "" {
 		b.Subject = p.value(req, p.Usage.Subject)
-	} else if value, of := p.part(req, 0); value != "" && p.parts[0].kinds[of].isAddress() {
-		b.Subject = p.parts[0].kinds[of].text(value)
+	} else if value, alt := p.keyValue(req, 0); value != "" && p.parts[0].attrs[alt].isAddress() {
+		b.Subject = p.parts[0].attrs[alt].display(value)
 	} else {
 		b.Subject = value
 	}
-	b.Subject, b.Tier, b.Model = cmp.Or(b.Subject, UnknownSubject), p.Public(req, TierAttribute), p.Public(req, modelAttribute)
+	b.Subject = cmp.Or(b.Subject, UnknownSubject)
+	b.Tier, b.Model = p.Public(req, TierAttribute), p.Public(req, modelAttribute)
 	if p.weigher != nil {
 		b.Weight = p.weigher.weight(p.value(req, p.weigher.by))
 	}
@@ -149,28 +160,31 @@ func (p *Policy) Bill(req *Request) (b Bill, ok bool) {
 	return b, true
 }
 
-// Public returns the value of an attribute, unless it is a secret.
+// Public returns an attribute's value, or "" if the attribute is a secret.
 func (p *Policy) Public(req *Request, name string) string {
-	if value := p.value(req, name); value != "" && !p.kinds[name].Hash {
+	if value := p.value(req, name); value != "" && !p.attrs[name].Hash {
 		return value
 	}
 	return ""
 }
 
-// MeteredUnits returns the units of the policy's usage. The slice is shared. The policy is one of a Set.
+// MeteredUnits returns the units that the policy meters. The slice is shared. p must belong to a
+// Set.
 func (p *Policy) MeteredUnits() []string { return p.metered }
 
-// BroughtUnits returns all units that a request may bring, but Requests. The policy is one of a Set.
+// BroughtUnits returns the units that a request may have in Costs, except Requests. p must belong
+// to a Set.
 func (p *Policy) BroughtUnits() []string {
-	return slices.DeleteFunc(slices.Clone(p.known), func(unit string) bool { return unit == Price && p.priced })
+	return slices.DeleteFunc(slices.Clone(p.knownUnits), func(unit string) bool { return unit == Price && p.priced })
 }
 
-// CheckCosts says what is wrong with the costs of a request, also if nothing limits it. The error is that of Costs.
+// CheckCosts validates the request's costs, even if no limit applies to it. Errors are as in Costs.
 func (p *Policy) CheckCosts(req *Request) error { return p.checkCosts(req) }
 
-// Amount returns the usage of a request in one unit, weighed and priced as limits count it. money says that it is billionths of the currency.
+// Amount returns a request's usage in one unit, weighted and priced as for limits. money reports
+// that the amount is in billionths of the currency.
 func (p *Policy) Amount(b *Bill, unit string, requests int64, tokens map[string]int64) (amount int64, money bool) {
-	of := func(unit string) int64 {
+	used := func(unit string) int64 {
 		if unit == Requests {
 			return requests
 		}
@@ -178,20 +192,21 @@ func (p *Policy) Amount(b *Bill, unit string, requests int64, tokens map[string]
 	}
 	switch {
 	case p.priced && unit == Price:
-		amount, _ = p.pricer.named(b.Prices).sum(p.pricer.units, &Served{}, of)
+		amount, _ = p.pricer.named(b.Prices).sum(p.pricer.units, &Served{}, used)
 		return amount, true
 	case p.weigher != nil && p.weigher.unit == unit:
-		return weighed(of(unit), max(b.Weight, 1)), false
+		return saturatingMul(used(unit), max(b.Weight, 1)), false
 	}
-	return of(unit), false
+	return used(unit), false
 }
 
 type estimateKey struct{}
 
-// AsEstimate returns a context for Settle that says that the numbers are an estimate, as of a stream that broke off. Usage events are marked so.
+// AsEstimate returns a context for Settle that marks the usage as an estimate, for example after an
+// interrupted stream. Usage events carry the mark.
 func AsEstimate(ctx context.Context) context.Context {
 	return context.WithValue(ctx, estimateKey{}, true)
 }
 
-// IsEstimate says whether a context comes from AsEstimate.
+// IsEstimate reports whether ctx comes from AsEstimate.
 func IsEstimate(ctx context.Context) bool { return ctx.Value(estimateKey{}) != nil }

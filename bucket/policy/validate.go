@@ -12,63 +12,66 @@ import (
 	"github.com/drossel-dev/drossel/bucket/redis"
 )
 
-// Validate returns nil if the policy can be used, else an error that says all that is wrong with it at once and wraps
-// ErrInvalidPolicy. Unnamed limits are no error.
-func (p *Policy) Validate() error { return p.asStated().validate(nil) }
+// Validate checks the policy. The error lists all problems at once and wraps ErrInvalidPolicy.
+// Unnamed limits are valid.
+func (p *Policy) Validate() error { return p.normalized().validate(nil) }
 
-// validate is Validate where attributes are of these kinds.
-func (p *Policy) validate(kinds map[string]Attribute) error {
+// validate is like Validate, given the declared attributes.
+func (p *Policy) validate(attrs map[string]Attribute) error {
 	var errs []error
-	say := func(text string) {
+	report := func(text string) {
 		errs = append(errs, fmt.Errorf("%w: policy %s: %s", ErrInvalidPolicy, quoted(p.Name), text))
 	}
 	for _, d := range p.defects() {
-		say(d.text)
+		report(d.message)
 	}
-	condition := func(of string, c Condition) {
-		for _, text := range c.wrong(kinds) {
-			say(of + text)
+	condition := func(group string, c Condition) {
+		for _, text := range c.problems(attrs) {
+			report(group + text)
 		}
 	}
 	condition("when: ", p.When)
 	for i, c := range p.Not {
 		if condition(fmt.Sprintf("not %d: ", i+1), c); len(c) == 0 {
-			say(fmt.Sprintf("not %d: it always holds, so the policy is for no request: leave it out", i+1))
+			report(fmt.Sprintf("not %d: an empty condition would exclude every request: remove it", i+1))
 		}
 	}
 	for i, l := range p.Limits {
 		condition(fmt.Sprintf("limit %d: when: ", i+1), l.When)
 	}
-	for _, of := range p.plans() {
-		for _, value := range slices.Sorted(maps.Keys(of.plans)) {
-			where := fmt.Sprintf("%s %s: ", of.name, quoted(value))
-			if wrong := p.wrongStanding(of.name, of.plans[value]); wrong != "" {
-				say(where + wrong)
+	for _, group := range p.plans() {
+		for _, value := range slices.Sorted(maps.Keys(group.plans)) {
+			where := fmt.Sprintf("%s %s: ", group.kind, quoted(value))
+			if problem := p.standingProblem(group.kind, group.plans[value]); problem != "" {
+				report(where + problem)
 			}
-			v := p.replaced(of.plans[value])
+			v := p.withPlan(group.plans[value])
 			for _, d := range v.planDefects() {
-				say(where + d.text)
+				report(where + d.message)
 			}
 			for i, l := range v.Limits {
 				condition(fmt.Sprintf("%slimit %d: when: ", where, i+1), l.When)
 			}
 		}
 	}
-	for _, text := range append([]string{p.wrongOverrides(kinds), p.named().wrongUnion(), p.wrongStrict()}, p.wrongStrictness()...) {
+	problems := []string{p.overridesProblem(attrs), p.named().unionProblem(), p.mixedStrictProblem()}
+	for _, text := range append(problems, p.strictProblems()...) {
 		if text != "" {
-			say(text)
+			report(text)
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// list is one of the lists of other policies that a policy has.
-type list struct {
+// policyList is a field that names other policies: with or replaces.
+type policyList struct {
 	field string
 	names []string
 }
 
-func (p *Policy) lists() [2]list { return [...]list{{"with", p.With}, {"replaces", p.Replaces}} }
+func (p *Policy) policyLists() [2]policyList {
+	return [...]policyList{{"with", p.With}, {"replaces", p.Replaces}}
+}
 
 // named returns a deep copy of p in which every limit has a name.
 func (p *Policy) named() *Policy {
@@ -95,6 +98,7 @@ func (p *Policy) named() *Policy {
 	return &c
 }
 
+// namedLimits returns a copy of limits in which unnamed limits have their default names.
 func namedLimits(policy string, limits []Limit) []Limit {
 	limits = slices.Clone(limits)
 	unnamed := 0
@@ -111,42 +115,43 @@ func namedLimits(policy string, limits []Limit) []Limit {
 	return limits
 }
 
-// defect is one thing that is wrong with a policy, and where: a field, and the place in it, or -1 for the whole field.
+// A defect is a validation error in a policy's field. index is the element, or -1 for the whole
+// field. The reader uses both to find the position in the file.
 type defect struct {
-	field string
-	index int
-	text  string
+	field   string
+	index   int
+	message string
 }
 
-// defects returns all that is wrong with the policy, in the order of its fields.
+// defects validates the policy's fields, in order.
 func (p *Policy) defects() []defect {
 	var ds []defect
 	add := func(field string, index int, format string, args ...any) {
 		ds = append(ds, defect{field, index, fmt.Sprintf(format, args...)})
 	}
-	if wrong := wrongName(p.Name); wrong != "" {
-		add("name", -1, "name: %s", wrong)
+	if problem := nameProblem(p.Name); problem != "" {
+		add("name", -1, "name: %s", problem)
 	}
 	if len(p.Key) > MaxKeyParts {
 		add("key", -1, "key: %d attributes, want at most %d", len(p.Key), MaxKeyParts)
 	}
 	for i, attribute := range p.Key {
-		if wrong := wrongPart(attribute); wrong != "" {
-			add("key", i, "key attribute %d: %s", i+1, wrong)
+		if problem := keyPartProblem(attribute); problem != "" {
+			add("key", i, "key attribute %d: %s", i+1, problem)
 		} else if slices.Contains(p.Key[:i], attribute) {
-			add("key", i, "key attribute %q is named twice: leave one out", attribute)
+			add("key", i, "key attribute %q is listed twice: remove one", attribute)
 		}
 	}
 	if p.OnMissing > MissingSkip {
 		add("on_missing", -1, "on_missing %d, want MissingRefuse, MissingDeny or MissingSkip", p.OnMissing)
 	}
-	for _, of := range p.lists() {
-		for i, name := range of.names {
+	for _, refs := range p.policyLists() {
+		for i, name := range refs.names {
 			switch {
 			case name == p.Name:
-				add(of.field, i, "%s: %s is the policy itself: leave it out", of.field, quoted(name))
-			case slices.Contains(of.names[:i], name):
-				add(of.field, i, "%s: %s is named twice: leave one out", of.field, quoted(name))
+				add(refs.field, i, "%s: %s is the policy itself: remove it", refs.field, quoted(name))
+			case slices.Contains(refs.names[:i], name):
+				add(refs.field, i, "%s: %s is listed twice: remove one", refs.field, quoted(name))
 			}
 		}
 	}
@@ -154,46 +159,47 @@ func (p *Policy) defects() []defect {
 		add("replaces", 0, "replaces: %d policies, want at most %d", n, MaxReplaces)
 	}
 	if len(p.With) > 0 && p.Sample > 1 {
-		add("sample", -1, "sample: one check in %d, but it is decided with other policies, for which each is: leave the sample out", p.Sample)
+		add("sample", -1, "sample: one check in %d, but a policy that uses with must decide every check: remove sample",
+			p.Sample)
 	}
-	for _, text := range slices.Concat(p.wrongWeights(), p.wrongEstimates()) {
+	for _, text := range slices.Concat(p.weightProblems(), p.estimateProblems()) {
 		add("cost", -1, "%s", text)
 	}
 	ds = append(ds, p.limitDefects()...)
-	for _, text := range p.wrongSample() {
+	for _, text := range p.sampleProblems() {
 		add("sample", -1, "%s", text)
 	}
 	return slices.Concat(ds, p.queueDefects(), p.redisKeyDefects())
 }
 
-// limitDefects returns all that is wrong with the limits of the policy.
+// limitDefects validates the policy's limits.
 func (p *Policy) limitDefects() (ds []defect) {
 	add := func(field string, index int, format string, args ...any) {
 		ds = append(ds, defect{field, index, fmt.Sprintf(format, args...)})
 	}
 	switch {
 	case p.Unlimited && len(p.Limits) > 0:
-		add("limits", -1, "limits: there are some, and it is unlimited: leave one of the two out")
+		add("limits", -1, "limits: cannot be combined with unlimited: remove one of the two")
 		return ds
 	case p.Unlimited:
 		return ds
 	case len(p.Limits) == 0 && p.Protect == nil:
-		add("limits", -1, "limits: none, want at least one, such as {rate: 10/min}")
+		add("limits", -1, "limits: empty, want at least one, such as {rate: 10/min}")
 	}
 	if len(p.Limits) > MaxLimits {
-		add("limits", -1, "limits: %d of them, want at most %d", len(p.Limits), MaxLimits)
+		add("limits", -1, "limits: %d entries, want at most %d", len(p.Limits), MaxLimits)
 	}
 	for i, l := range p.Limits {
-		if wrong := wrongName(l.Name); wrong != "" && l.Name != "" {
-			add("limits", i, "limit %d: name: %s", i+1, wrong)
+		if problem := nameProblem(l.Name); problem != "" && l.Name != "" {
+			add("limits", i, "limit %d: name: %s", i+1, problem)
 		}
-		if wrong := wrongName(l.Unit); wrong != "" && l.Unit != "" {
-			add("limits", i, "limit %d: unit: %s", i+1, wrong)
+		if problem := nameProblem(l.Unit); problem != "" && l.Unit != "" {
+			add("limits", i, "limit %d: unit: %s", i+1, problem)
 		}
 		if err := l.Validate(); err != nil {
 			add("limits", i, "limit %d: %v", i+1, err)
-		} else if wrong := cmp.Or(l.wrongInFlight(), p.wrongStarts(i)); wrong != "" {
-			add("limits", i, "limit %d: %s", i+1, wrong)
+		} else if problem := cmp.Or(l.inFlightProblem(), p.startsProblem(i)); problem != "" {
+			add("limits", i, "limit %d: %s", i+1, problem)
 		}
 		switch {
 		case l.Consistency > Strict:
@@ -210,54 +216,55 @@ func (p *Policy) limitDefects() (ds []defect) {
 	}
 	named := p.named()
 	for i := range named.Limits {
-		if text := named.repeats(i); text != "" {
+		if text := named.duplicateProblem(i); text != "" {
 			add("limits", i, "%s", text)
-		} else if text := named.wrongBesideProtect(i); text != "" {
+		} else if text := named.protectConflict(i); text != "" {
 			add("limits", i, "limit %d: %s", i+1, text)
 		}
 	}
 	return ds
 }
 
-// repeats says what limit i has in common with one before it that it must not, or "". The limits have names.
-func (p *Policy) repeats(i int) string {
+// duplicateProblem returns a message if limit i has the same name or the same effect as an earlier
+// limit, or "". All limits must be named.
+func (p *Policy) duplicateProblem(i int) string {
 	l := p.Limits[i]
-	unit := l.counts()
+	unit := l.countedUnit()
 	l.OwnerLoss, l.Durable = 0, false
 	for j, before := range p.Limits[:i] {
-		before.OwnerLoss, before.Durable = 0, false // two that differ in a rule for failures are the same limit twice
+		before.OwnerLoss, before.Durable = 0, false // limits that differ only in these settings are duplicates
 		switch {
 		case before.Name == l.Name:
-			return fmt.Sprintf("limit %d has the name %s of limit %d: give each its own", i+1, quoted(l.Name), j+1)
-		case before.Reduced() == l.Reduced() && before.counts() == unit && before.Shadow == l.Shadow && before.When.equal(l.When) &&
-			before.StartsBy == l.StartsBy:
-			return fmt.Sprintf("limit %d is the same as limit %d (%s): leave one out", i+1, j+1, p.LimitText(j))
+			return fmt.Sprintf("limit %d has the same name %s as limit %d: rename one", i+1, quoted(l.Name), j+1)
+		case before.Reduced() == l.Reduced() && before.countedUnit() == unit && before.Shadow == l.Shadow &&
+			before.When.equal(l.When) && before.StartsBy == l.StartsBy:
+			return fmt.Sprintf("limit %d is the same as limit %d (%s): remove one", i+1, j+1, p.LimitText(j))
 		}
 	}
 	return ""
 }
 
-// wrongPart says what is wrong with a part of a key, or "".
-func wrongPart(part string) string {
+// keyPartProblem describes what is wrong with an element of Policy.Key, or returns "".
+func keyPartProblem(part string) string {
 	names := strings.Split(part, "|")
 	if len(names) > MaxKeyParts {
 		return fmt.Sprintf("%s: %d alternatives, want at most %d", quoted(part), len(names), MaxKeyParts)
 	}
 	for i, name := range names {
-		switch wrong := wrongName(name); {
-		case wrong != "" && len(names) > 1:
-			return fmt.Sprintf("%s: %s", quoted(part), wrong)
-		case wrong != "":
-			return wrong
+		switch problem := nameProblem(name); {
+		case problem != "" && len(names) > 1:
+			return fmt.Sprintf("%s: %s", quoted(part), problem)
+		case problem != "":
+			return problem
 		case slices.Contains(names[:i], name):
-			return fmt.Sprintf("%s: %s is named twice: leave one out", quoted(part), quoted(name))
+			return fmt.Sprintf("%s: %s is listed twice: remove one", quoted(part), quoted(name))
 		}
 	}
 	return ""
 }
 
-// wrongName says what is wrong with a name, or "".
-func wrongName(name string) string {
+// nameProblem describes what is wrong with a name, or returns "".
+func nameProblem(name string) string {
 	if name == "" || len(name) > MaxNameBytes {
 		return fmt.Sprintf("%d bytes, want 1 to %d", len(name), MaxNameBytes)
 	}

@@ -3,37 +3,41 @@ package policy
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
 )
 
-// The variants of a policy are what requests get of it: its own limits, those of a tier, those of an override. They have the same name
-// and key, so a request draws on the same buckets whichever variant it gets, as far as limits have the same names.
+// A variant is a copy of a policy with the limits that some requests get: the policy's own, a
+// tier's or an override's. All variants have the same name and key, so limits with the same name
+// share a bucket across variants.
 
-// plansOf are the tiers of a policy, or its overrides.
-type plansOf struct {
-	name  string
+// planGroup holds a policy's tiers or its overrides.
+type planGroup struct {
+	kind  string
 	plans map[string]Plan
 }
 
-func (p *Policy) plans() [2]plansOf { return [2]plansOf{{"tier", p.Tiers}, {"override", p.Overrides}} }
+func (p *Policy) plans() [2]planGroup {
+	return [2]planGroup{{"tier", p.Tiers}, {"override", p.Overrides}}
+}
 
-// replaced returns the policy with other limits, as a variant.
-func (p *Policy) replaced(by Plan) *Policy {
+// withPlan returns a copy of p with the plan's limits, and without tiers and overrides.
+func (p *Policy) withPlan(plan Plan) *Policy {
 	v := *p
-	if by.keepsAll() {
-		by.Limits, by.Unlimited = p.Limits, p.Unlimited
-	} else if by.KeepOthers {
-		by.Limits = namedLimits(p.Name, by.Limits)
-		by.Limits = by.over(namedLimits(p.Name, p.Limits))
+	if plan.keepsAll() {
+		plan.Limits, plan.Unlimited = p.Limits, p.Unlimited
+	} else if plan.KeepOthers {
+		plan.Limits = namedLimits(p.Name, plan.Limits)
+		plan.Limits = plan.applyTo(namedLimits(p.Name, p.Limits))
 	}
-	v.Limits, v.Unlimited = by.Limits, by.Unlimited
-	v.Tiers, v.Overrides, v.tiers, v.keyed = nil, nil, nil, nil
+	v.Limits, v.Unlimited = plan.Limits, plan.Unlimited
+	v.Tiers, v.Overrides, v.tiers, v.overrides = nil, nil, nil, nil
 	return &v
 }
 
-// limitsOf returns the limits of all these plans of a policy, with names.
+// limitsOf returns the limits of all plans, named, keeping the first limit of each name.
 func limitsOf(policy string, plans map[string]Plan) (all []Limit) {
 	for _, value := range slices.Sorted(maps.Keys(plans)) {
 		for _, l := range namedLimits(policy, plans[value].Limits) {
@@ -45,65 +49,66 @@ func limitsOf(policy string, plans map[string]Plan) (all []Limit) {
 	return all
 }
 
-// planDefects returns all that is wrong with the limits of a variant.
+// planDefects validates a variant's limits.
 func (p *Policy) planDefects() []defect {
 	ds := p.limitDefects()
 	if p.Unlimited {
 		return ds
 	}
-	for _, text := range p.wrongSample() {
+	for _, text := range p.sampleProblems() {
 		ds = append(ds, defect{"limits", -1, text})
 	}
-	for _, text := range p.wrongWeights() {
-		if !strings.Contains(text, noSuchUnit) { // a tier need not count all that others do
+	for _, text := range p.weightProblems() {
+		if !strings.Contains(text, noSuchUnit) { // a tier need not have a limit for the weighted unit
 			ds = append(ds, defect{"limits", -1, text})
 		}
 	}
 	return ds
 }
 
-// wrongOverrides says what is wrong with the keys of overrides, if attributes are of these kinds, or "".
-func (p *Policy) wrongOverrides(kinds map[string]Attribute) string {
+// overridesProblem describes what is wrong with the keys of p.Overrides, or returns "".
+func (p *Policy) overridesProblem(attrs map[string]Attribute) string {
 	if len(p.Overrides) == 0 {
 		return ""
 	}
 	if len(p.Key) == 0 {
-		return "overrides: the policy has no key: leave them out"
+		return "overrides: the policy has no key: remove them"
 	}
-	parts := partsOf(p.Key, kinds)
+	parts := parseKeyParts(p.Key, attrs)
 	for _, part := range parts {
 		for i, name := range part.names {
-			if part.kinds[i].Hash {
-				return fmt.Sprintf("overrides: values of %s are secrets, and must not be written here: use tiers", quoted(name))
+			if part.attrs[i].Hash {
+				return fmt.Sprintf("overrides: values of %s are secrets and must not appear here: use tiers", quoted(name))
 			}
 		}
 	}
 	seen := map[string]string{}
 	for _, text := range slices.Sorted(maps.Keys(p.Overrides)) {
-		key, wrong := overrideOf(parts, text)
-		if wrong != "" {
-			return "overrides: " + wrong
+		key, problem := canonicalOverrideKey(parts, text)
+		if problem != "" {
+			return "overrides: " + problem
 		}
-		if other, twice := seen[key]; twice {
-			return fmt.Sprintf("overrides: %s and %s are the same key: leave one out", quoted(other), quoted(text))
+		if other, duplicate := seen[key]; duplicate {
+			return fmt.Sprintf("overrides: %s and %s are the same key: remove one", quoted(other), quoted(text))
 		}
 		seen[key] = text
 	}
 	return ""
 }
 
-// overrideOf returns the key of an override as KeyText has it: of an address what counts of it. If that can be no key, wrong says why.
-func overrideOf(parts []part, text string) (key, wrong string) {
-	if strings.Contains(text, `"`) { // written as KeyText quotes it
+// canonicalOverrideKey converts the key of an override to the form that KeyText returns, masking
+// addresses. If the key is invalid, problem describes why.
+func canonicalOverrideKey(parts []keyPart, text string) (key, problem string) {
+	if strings.Contains(text, `"`) { // already quoted as by KeyText
 		return text, ""
 	}
 	values := strings.Split(text, "|")
 	if len(values) != len(parts) {
-		return "", fmt.Sprintf("%s has %d parts, and the key has %d: write them with | between them, and a part "+
-			"that has one itself in quotes: '\"a|b\"'", quoted(text), len(values), len(parts))
+		return "", fmt.Sprintf("%s has %d parts, but the key has %d: separate the parts with |, and quote a part "+
+			"that contains one: '\"a|b\"'", quoted(text), len(values), len(parts))
 	}
 	for i, value := range values {
-		if kind := parts[i].kinds[0]; kind.isAddress() {
+		if kind := parts[i].attrs[0]; kind.isAddress() {
 			b, err := kind.appendAddress(nil, value)
 			if err != nil {
 				return "", fmt.Sprintf("%s: %v", quoted(text), err)
@@ -114,106 +119,114 @@ func overrideOf(parts []part, text string) (key, wrong string) {
 	return strings.Join(values, "|"), ""
 }
 
-// prepare makes a policy of a set ready, and all its variants. known are the units that may be counted, and order is that of tiers.
-func (p *Policy) prepare(kinds map[string]Attribute, known, order []string) {
-	p.kinds, p.known = kinds, known
-	p.when, p.not = p.When.ready(kinds, false), p.Not.ready(kinds)
+// prepare compiles the policy and builds its variants. known lists the set's units, and order its
+// ranked tiers.
+func (p *Policy) prepare(attrs map[string]Attribute, known, order []string) {
+	p.attrs, p.knownUnits = attrs, known
+	p.when, p.not = p.When.compile(attrs, false), p.Not.compile(attrs)
 	if len(p.Replaces) > 0 {
-		p.whenReplaces = p.When.ready(kinds, true)
+		p.whenReplaces = p.When.compile(attrs, true)
 	}
-	p.parts = partsOf(p.Key, kinds)
+	p.parts = parseKeyParts(p.Key, attrs)
 	p.prepareUsage()
 	p.prepareQueue(order)
-	p.label, p.all = "its own limits", []*Policy{p}
-	p.tiers = p.variants("tier", p.Tiers)
-	p.keyed = p.variants("override", p.Overrides)
-	for _, v := range p.all {
+	p.label, p.allVariants = "its own limits", []*Policy{p}
+	p.tiers = p.buildVariants("tier", p.Tiers)
+	p.overrides = p.buildVariants("override", p.Overrides)
+	for _, v := range p.allVariants {
 		v.addLearned()
 	}
 	rates, shadowed := p.union(false, false), p.union(true, false)
 	slots, shadowSlots := p.union(false, true), p.union(true, true)
-	for _, v := range p.all {
-		v.readyLimits()
-		v.reals, v.shadows = v.only(rates, false, false), v.only(shadowed, true, false)
-		v.slots, v.shadowSlots = v.only(slots, false, true), v.only(shadowSlots, true, true)
-		if v.noSlots = nil; v.slots == nil && v.reals != nil && len(slots) > 0 {
+	for _, v := range p.allVariants {
+		v.compileLimits()
+		v.enforcedRates, v.shadowRates = v.part(rates, false, false), v.part(shadowed, true, false)
+		v.enforcedSlots, v.shadowSlots = v.part(slots, false, true), v.part(shadowSlots, true, true)
+		if v.noSlots = nil; v.enforcedSlots == nil && v.enforcedRates != nil && len(slots) > 0 {
 			v.noSlots = v.lackingAll(slots)
 		}
-		v.hasQueue = v.reals.HasQueue() || v.slots.HasQueue() || v.shadowSlots.HasQueue()
+		v.hasQueue = v.enforcedRates.HasQueue() || v.enforcedSlots.HasQueue() || v.shadowSlots.HasQueue()
 	}
 }
 
-// variants makes those of tiers, or of overrides.
-func (p *Policy) variants(of string, plans map[string]Plan) map[string]*Policy {
+// buildVariants builds the variants for the policy's tiers or overrides, and appends them to
+// p.allVariants.
+func (p *Policy) buildVariants(kind string, plans map[string]Plan) map[string]*Policy {
 	if len(plans) == 0 {
 		return nil
 	}
 	all := make(map[string]*Policy, len(plans))
 	for _, value := range slices.Sorted(maps.Keys(plans)) {
 		plan := plans[value]
-		v := p.replaced(plan)
-		v.variant, v.label = len(p.all), of+" "+value
-		if of == "tier" && p.kinds[TierAttribute].Hash {
-			v.label = "a tier that is a secret"
+		v := p.withPlan(plan)
+		v.variant, v.label = len(p.allVariants), kind+" "+value
+		if kind == "tier" && p.attrs[TierAttribute].Hash {
+			v.label = "a secret tier"
 		}
-		p.all = append(p.all, v)
-		if of == "override" {
+		p.allVariants = append(p.allVariants, v)
+		if kind == "override" {
 			if v.fileOverride = v; plan.KeepOthers {
-				v.tiers = p.overTiers(plan, v)
+				v.tiers = p.buildTierVariants(plan, v)
 			}
-			value, _ = overrideOf(p.parts, value)
+			value, _ = canonicalOverrideKey(p.parts, value)
 		}
 		all[value] = v
 	}
 	return all
 }
 
-// overTiers makes the variants of an override that keeps other limits, by the tier whose limits these are.
-func (p *Policy) overTiers(by Plan, override *Policy) map[string]*Policy {
+// buildTierVariants builds one variant per tier for an override with KeepOthers, by applying the
+// override on top of the tier.
+func (p *Policy) buildTierVariants(overridePlan Plan, override *Policy) map[string]*Policy {
 	if len(p.tiers) == 0 {
 		return nil
 	}
 	all := make(map[string]*Policy, len(p.tiers))
 	for _, value := range slices.Sorted(maps.Keys(p.tiers)) {
 		tier := p.tiers[value]
-		plan := by
-		if limits, ok := by.overTier[value]; ok {
+		plan := overridePlan
+		if limits, ok := overridePlan.byTier[value]; ok {
 			plan.Limits, plan.Unlimited = limits, tier.Unlimited && len(limits) == 0
 		}
-		v := tier.replaced(plan)
-		v.variant, v.label, v.fileOverride = len(p.all), override.label+", over "+tier.label, override
-		p.all, all[value] = append(p.all, v), v
+		v := tier.withPlan(plan)
+		v.variant, v.label, v.fileOverride = len(p.allVariants), override.label+", over "+tier.label, override
+		p.allVariants, all[value] = append(p.allVariants, v), v
 	}
 	return all
 }
 
-// readyLimits makes ready what follows from the limits.
-func (p *Policy) readyLimits() {
-	p.units, p.applies, p.startsBy = nil, nil, ""
+// compileLimits computes the fields that are derived from p.Limits.
+func (p *Policy) compileLimits() {
+	p.units, p.limitConditions, p.startsBy = nil, nil, ""
 	conditional := false
 	for i, l := range p.Limits {
 		p.startsBy = cmp.Or(p.startsBy, l.StartsBy)
 		if p.Lacks(i) {
 			continue
 		}
-		if unit := l.counts(); !slices.Contains(p.units, unit) {
+		if unit := l.countedUnit(); !slices.Contains(p.units, unit) {
 			p.units = append(p.units, unit)
 		}
 		conditional = conditional || len(l.When) > 0
 	}
 	if conditional {
 		for _, l := range p.Limits {
-			p.applies = append(p.applies, l.When.ready(p.kinds, false))
+			p.limitConditions = append(p.limitConditions, l.When.compile(p.attrs, false))
 		}
 	}
-	p.weigher = newWeigher(&p.Weights, p.kinds)
-	p.plain = p.weigher == nil && p.startsBy == "" && !conditional && p.lacks == nil && len(p.units) == 1 && p.units[0] == Requests
+	p.weigher = newWeigher(&p.Weights, p.attrs)
+	p.plain = p.weigher == nil && p.startsBy == "" && !conditional && p.lacks == nil &&
+		len(p.units) == 1 && p.units[0] == Requests
 }
 
-// only returns the part of a variant that is or is not in shadow mode, and in flight; nil if it has no such limits. union are all limits that this part
-// of any variant has, and the part has them all in the same order: a key of which requests come in two tiers, or whose tier changes, has one group of
-// buckets, and keeps what was taken of a limit that a tier lacks. Of such a limit a request takes nothing.
-func (p *Policy) only(union []Limit, shadow, inFlight bool) *Policy {
+// part returns the part of the variant that shadow and inFlight select, or nil if the variant has
+// no such limits.
+//
+// union holds that part's limits across all variants. The result contains all of them in the same
+// order, and marks the ones that this variant does not have (see Lacks). A key therefore has a
+// single group of buckets even if its requests have different tiers, and keeps its usage of a limit
+// that the current tier does not have.
+func (p *Policy) part(union []Limit, shadow, inFlight bool) *Policy {
 	if len(union) == 0 {
 		return nil
 	}
@@ -235,25 +248,27 @@ func (p *Policy) only(union []Limit, shadow, inFlight bool) *Policy {
 	case own == len(union):
 		v.lacks = nil
 	}
-	v.readyLimits()
+	v.compileLimits()
 	return &v
 }
 
-// lackingAll returns the part in flight of a variant that has none of these limits in flight.
+// lackingAll returns an InFlight part that Lacks every limit of union.
 func (p *Policy) lackingAll(union []Limit) *Policy {
 	v := *p
 	v.Limits, v.inFlight, v.hasQueue, v.lacks = union, true, false, slices.Repeat([]bool{true}, len(union))
-	v.readyLimits()
+	v.compileLimits()
 	return &v
 }
 
-// LackedInFlight returns the limits in flight of the other variants, if this one has enforced limits but none in
-// flight, and nil otherwise. The result Lacks them all. Pass it to StoredInFlight: a single key may still have them.
+// LackedInFlight returns the concurrency limits of the other variants, if this one has enforced
+// limits but no concurrency limit, and nil otherwise. The result Lacks them all. Pass it to
+// StoredInFlight, because a stored override may still set them.
 func (p *Policy) LackedInFlight() *Policy { return p.noSlots }
 
-// union returns the limits that this part of any variant has, each name once.
+// union returns the limits of the selected part across all variants, keeping the first limit of
+// each name.
 func (p *Policy) union(shadow, inFlight bool) (all []Limit) {
-	for _, v := range p.all {
+	for _, v := range p.allVariants {
 		for _, l := range v.Limits {
 			if l.isIn(shadow, inFlight) && !slices.ContainsFunc(all, func(m Limit) bool { return m.Name == l.Name }) {
 				all = append(all, l)
@@ -263,15 +278,16 @@ func (p *Policy) union(shadow, inFlight bool) (all []Limit) {
 	return all
 }
 
-// wrongUnion says what is wrong with the limits of all variants together, or "". The limits have names.
-func (p *Policy) wrongUnion() string {
+// unionProblem describes what is wrong with the limits of all variants taken together, or returns
+// "". All limits must be named.
+func (p *Policy) unionProblem() string {
 	names, differ := map[string]bool{}, false
 	for _, l := range p.Limits {
 		names[l.Name] = true
 	}
 	own := len(names)
-	for _, of := range p.plans() {
-		for _, plan := range of.plans {
+	for _, group := range p.plans() {
+		for _, plan := range group.plans {
 			for _, l := range plan.Limits {
 				names[l.Name] = true
 			}
@@ -280,18 +296,20 @@ func (p *Policy) wrongUnion() string {
 	}
 	switch {
 	case len(names) > MaxLimits && len(p.Limits) <= MaxLimits:
-		return fmt.Sprintf("the policy, its tiers and its overrides have limits of %d names, want at most %d: give those that take each "+
-			"other's place the same name", len(names), MaxLimits)
+		return fmt.Sprintf("the policy, its tiers and its overrides use %d different limit names, want at most %d: "+
+			"give limits that replace each other the same name", len(names), MaxLimits)
 	case p.Sample > 1 && (differ || len(names) > own):
-		return fmt.Sprintf("sample: one check in %d, but tiers or overrides have other limits than the policy, by name: leave the sample out", p.Sample)
+		return fmt.Sprintf("sample: one check in %d, but tiers or overrides do not have the same limit names "+
+			"as the policy: remove sample", p.Sample)
 	}
 	return ""
 }
 
-// Lacks says whether limit i of an enforced or shadowed variant is there for other variants only. A request takes nothing of it.
+// Lacks reports whether limit i of a variant's part is only a placeholder for a limit of other
+// variants. Requests consume nothing from it.
 func (p *Policy) Lacks(i int) bool { return p.lacks != nil && p.lacks[i] }
 
-// ownLimits returns the limits of a part of a variant without those that it lacks. The part may be nil.
+// ownLimits returns the limits of a variant's part, without those that it Lacks. p may be nil.
 func (p *Policy) ownLimits() (all []Limit) {
 	if p == nil {
 		return nil
@@ -304,53 +322,92 @@ func (p *Policy) ownLimits() (all []Limit) {
 	return all
 }
 
-// Variants returns all that requests may get of a policy of a Set: first the policy itself, then one for each tier and each override,
-// with their limits. The slice is shared.
-func (p *Policy) Variants() []*Policy { return p.all }
+// Variants returns the policy itself, followed by the variants for its tiers and overrides. p must
+// belong to a Set. The slice is shared.
+func (p *Policy) Variants() []*Policy { return p.allVariants }
 
-// Variant returns the number of a variant among the Variants of its policy, and says in words which it is: "its own limits", "tier free".
+// Variant returns the variant's index in Variants, and a label such as "its own limits" or "tier
+// free".
 func (p *Policy) Variant() (number int, label string) { return p.variant, p.label }
 
-// Enforced returns the variant without the limits that are in shadow mode or InFlight, nil if all are. It has the limits of the other variants as
-// well, which it Lacks.
-func (p *Policy) Enforced() *Policy { return p.reals }
+// Enforced returns the part of the variant with its enforced rate limits and quotas, or nil if it
+// has none. The part also contains the limits of other variants: see Lacks.
+func (p *Policy) Enforced() *Policy { return p.enforcedRates }
 
-// Shadowed returns the variant with only the limits that are in shadow mode and not in flight, nil if none is, and those of others that it Lacks. Its keys are apart from those of the
-// enforced ones.
-func (p *Policy) Shadowed() *Policy { return p.shadows }
+// Shadowed is like Enforced for rate limits and quotas in shadow mode. The part has its own key
+// space.
+func (p *Policy) Shadowed() *Policy { return p.shadowRates }
 
-// For returns the variant that a request gets of a policy of a Set. It does not allocate but for an override of a key of several parts.
+// For returns the variant that applies to the request. p must belong to a Set. It does not
+// allocate, except to look up an override for a key with several parts.
 func (p *Policy) For(req *Request) *Policy {
 	v := p
-	if p.keyed != nil && p.isFirst(req) {
-		if by := p.keyed[p.overrideKey(req)]; by != nil {
-			v = by
+	if p.overrides != nil && p.usesFirstAlternatives(req) {
+		if override := p.overrides[p.overrideKey(req)]; override != nil {
+			v = override
 		}
 	}
 	if v.tiers != nil {
-		if of := v.tiers[p.value(req, TierAttribute)]; of != nil {
-			return of
+		if tier := v.tiers[p.value(req, TierAttribute)]; tier != nil {
+			return tier
 		}
 	}
 	return v
 }
 
-// isFirst says whether each part of the key is the first of its alternatives: of user|device a device must not pass for a user.
-func (p *Policy) isFirst(req *Request) bool {
+// usesFirstAlternatives reports whether every part of the key comes from its first alternative.
+// Overrides apply only then: with the key "user|device", a device must not get the override of a
+// user with the same name.
+func (p *Policy) usesFirstAlternatives(req *Request) bool {
 	for i := range p.parts {
-		if _, of := p.part(req, i); of > 0 {
+		if _, alt := p.keyValue(req, i); alt > 0 {
 			return false
 		}
 	}
 	return true
 }
 
-// overrideKey is KeyText, and what the request says if that is the same.
+// overrideKey is like KeyText, but does not allocate for a plain key with one part.
 func (p *Policy) overrideKey(req *Request) string {
 	if len(p.parts) == 1 && !p.parts[0].address {
-		if v, _ := p.part(req, 0); plain(v) {
+		if v, _ := p.keyValue(req, 0); isPlainText(v) {
 			return v
 		}
 	}
 	return p.KeyText(req)
+}
+
+// Selectors returns the values that select a request's variant: its key in Overrides, and its tier.
+// The policy need not have an entry for either. The key is empty if no entry can match. p must
+// belong to a Set, and may be a variant.
+func (p *Policy) Selectors(req *Request) (key, tier string) {
+	if !p.HasSecret() && p.usesFirstAlternatives(req) {
+		key = p.overrideKey(req)
+	}
+	return key, p.value(req, TierAttribute)
+}
+
+// Select is like For, but takes the results of Selectors.
+func (p *Policy) Select(key, tier string) *Policy {
+	v := p
+	if override := p.overrides[key]; override != nil {
+		v = override
+	}
+	if tiered := v.tiers[tier]; tiered != nil {
+		return tiered
+	}
+	return v
+}
+
+// SelectorValues yields all keys and tiers that select a variant. p must belong to a Set.
+func (p *Policy) SelectorValues() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, variants := range [...]map[string]*Policy{p.overrides, p.tiers} {
+			for value := range variants {
+				if !yield(value) {
+					return
+				}
+			}
+		}
+	}
 }

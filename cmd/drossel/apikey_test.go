@@ -50,7 +50,7 @@ func TestAPIKeyCommands(t *testing.T) {
 		want string
 	}{
 		{"set " + hashes[0] + " --user ann --tier paid", 0, "set at "},
-		{"set " + hashes[0], 1, "it says nothing about who has the key"},
+		{"set " + hashes[0], 1, "the key has no owner"},
 		{"set key1 --user ann", 1, "want the SHA-256 of the key"},
 		{"set " + hashes[0] + " --user ann --from here", 1, "addresses: "},
 		{"import " + file, 1, "line 4: "},

@@ -75,12 +75,12 @@ func TestLimitsSetOne(t *testing.T) {
 		want, says string
 	}{
 		{"set api bob --rate 7/h", 0, `{"keep_others":true,"limits":[{"name":"minute","rate":"7/h"}]}`, ""},
-		{"set both bob --rate 7/h", 1, "", `policy "both" has several limits: say by name which one it is: "minute", "day"`},
+		{"set both bob --rate 7/h", 1, "", `policy "both" has several limits: name one of them: "minute", "day"`},
 		{"set both bob --rate 7/h --name minute", 0, `{"keep_others":true,"limits":[{"name":"minute","rate":"7/h"}]}`, ""},
 		{"set both bob --quota 70/day --name day", 0, `{"keep_others":true,"limits":[{"name":"minute","rate":"7/h"},{"name":"day","quota":"70/day"}]}`, ""},
 		{"set both bob --rate 7/h --name minute --only", 0, `{"limits":[{"name":"minute","rate":"7/h"}]}`, lost},
 		{"set both bob --rate 8/h --name minute", 0, `{"limits":[{"name":"minute","rate":"8/h"}]}`, lost},
-		{"set both bob --rate 1.000/s --name minute", 1, `{"limits":[{"name":"minute","rate":"8/h"}]}`, "this may be 1000/s or 1/s"},
+		{"set both bob --rate 1.000/s --name minute", 1, `{"limits":[{"name":"minute","rate":"8/h"}]}`, "this could mean 1000/s or 1/s"},
 	} {
 		args := strings.Fields(c.args)
 		s := limits("", args...)
@@ -124,7 +124,7 @@ func TestCustomers(t *testing.T) {
 			for _, want := range []string{
 				"customers.csv: ignored column \"Notes\"\n",
 				"customers.csv:3: line 5 has the same key with different limits", "customers.csv:5: line 3 has the same key with different limits",
-				"customers.csv: line 6: keys with decomposed accents", "customers.csv:7: ", "this may be 1000/s or 1/s",
+				"customers.csv: line 6: keys with decomposed accents", "customers.csv:7: ", "this could mean 1000/s or 1/s",
 				"customers.csv: line 8: duplicate of an earlier line\n",
 			} {
 				if !strings.Contains(s.errors, want) {

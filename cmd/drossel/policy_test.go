@@ -121,7 +121,7 @@ func TestPolicySaved(t *testing.T) {
 	if sent.Text != "\n"+goodPolicies+"\n" {
 		t.Errorf("the node got %q", sent.Text)
 	}
-	const wrong = "latin.yaml:2:13: byte 0xFC is not UTF-8, so the text is in another encoding, such as Windows-1252: save it as UTF-8\n"
+	const wrong = "latin.yaml:2:13: byte 0xFC is not valid UTF-8, so the text is in another encoding, such as Windows-1252: save it as UTF-8\n"
 	drossel(t, "", "policy", "apply", "latin.yaml", "--addr", addr).wants(t, said{cli.ExitNo, "", "drossel: " + wrong})
 	drossel(t, "", "policy", "validate", "latin.yaml").wants(t, said{cli.ExitNo, wrong, ""})
 }
@@ -241,7 +241,7 @@ keys applies: when {api_key: present}
 		says string
 	}{
 		{"good.yaml --policy apj", cli.ExitNo, `unknown policy "apj": did you mean "api"?`},
-		{"good.yaml --key ann", cli.ExitNo, "invalid request: it has a key and names no policy: name one, or give attributes instead of the key"},
+		{"good.yaml --key ann", cli.ExitNo, "invalid request: the request has a key but names no policy: name a policy, or send attributes instead of the key"},
 		{"good.yaml --attr ann", cli.ExitNo, `--attr is "ann", want name=value`},
 		{"good.yaml --costs tokens", cli.ExitNo, `--costs has "tokens", want unit=count`},
 		{"good.yaml --cost 0", cli.ExitNo, "--cost is 0, want 1 or more: explain never consumes tokens"},

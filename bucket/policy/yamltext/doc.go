@@ -4,7 +4,8 @@
 //
 //	indented with a tab, which YAML does not allow: use spaces
 //
-// It reads a text in UTF-16, and one between the fences of a Markdown code block. It does not guess: a text in another encoding is an error.
+// It accepts UTF-8 and UTF-16, optionally wrapped in a Markdown code block. Other encodings are
+// errors, because they cannot be identified reliably.
 //
-// What it does not do: say what the text should have in it. That is for its callers.
+// It does not validate the content of a document. That is up to its callers.
 package yamltext

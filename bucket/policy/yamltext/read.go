@@ -11,8 +11,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Documents returns the documents of a text, which Plain has returned. The content of each is one node; that of an empty one is a null. The error is an
-// *Error, for the first place at which the text is not YAML.
+// Documents parses text, as returned by Plain, into YAML documents. Each document has one content
+// node, which is null if the document is empty. The error is an *Error for the first syntax error.
 func Documents(text []byte) (all []*yaml.Node, err error) {
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	for {
@@ -21,7 +21,7 @@ func Documents(text []byte) (all []*yaml.Node, err error) {
 		case errors.Is(err, io.EOF):
 			return all, nil
 		case err != nil:
-			return nil, explained(text, err)
+			return nil, explain(text, err)
 		}
 		all = append(all, n)
 	}
@@ -29,16 +29,16 @@ func Documents(text []byte) (all []*yaml.Node, err error) {
 
 var yamlLine = regexp.MustCompile(`^yaml: line (\d+): `)
 
-// explained returns an error of the YAML reader with its cause, if that can be found. The reader knows a line at best, at which or below which something is
-// wrong.
-func explained(text []byte, err error) *Error {
+// explain converts an error from the YAML parser to an *Error that names the cause, if diagnose
+// finds one. At best, the parser reports a line at or above the actual mistake.
+func explain(text []byte, err error) *Error {
 	line, what := 1, strings.TrimPrefix(err.Error(), "yaml: ")
 	if m := yamlLine.FindStringSubmatch(err.Error()); m != nil {
 		line, _ = strconv.Atoi(m[1]) // digits only
 		what = err.Error()[len(m[0]):]
 	}
-	if found := cause(string(text), line-1); found != nil {
+	if found := diagnose(string(text), line-1); found != nil {
 		return found
 	}
-	return &Error{Line: max(line, 1), Column: 1, Text: "not YAML, at this line or below: " + what}
+	return &Error{Line: max(line, 1), Column: 1, Text: "invalid YAML at or below this line: " + what}
 }

@@ -21,41 +21,41 @@ func read(text string) ([]*yaml.Node, error) {
 	return yamltext.Documents(plain)
 }
 
-func TestCauses(t *testing.T) {
+func TestSyntaxErrorMessages(t *testing.T) {
 	const begin = "version: 1\npolicies:\n  api:\n"
 	for _, c := range []struct{ name, text, want string }{
 		{"a tab", begin + "    key: []\n\t  limits: []\n", "5:1: indented with a tab, which YAML does not allow: use spaces"},
 		{"a tab behind spaces", begin + "  \tkey: []\n", "4:3: indented with a tab, which YAML does not allow: use spaces"},
-		{"a fence", "here it is:\n\n```yaml\nversion: 1\n```\n", "3:1: a fence of Markdown (```): leave it out, and all that is not between two of them"},
-		{"one fence", "```yaml\nversion: 1\n", "1:1: a fence of Markdown (```): leave it out, and all that is not between two of them"},
-		{"another fence", "version: 1\n~~~\n- a", "2:1: a fence of Markdown (~~~): leave it out, and all that is not between two of them"},
+		{"a fence", "here it is:\n\n```yaml\nversion: 1\n```\n", "3:1: Markdown code fence (```): remove the fences and everything outside them"},
+		{"one fence", "```yaml\nversion: 1\n", "1:1: Markdown code fence (```): remove the fences and everything outside them"},
+		{"another fence", "version: 1\n~~~\n- a", "2:1: Markdown code fence (~~~): remove the fences and everything outside them"},
 		{"a non-breaking space", "version:\u00a01\npolicies: {}\n",
-			"1:9: a non-breaking space (U+00A0), as web pages and word processors have: write a plain space"},
+			"1:9: a non-breaking space (U+00A0), probably from a web page or word processor: use a plain space"},
 		{"one above a comment", "version:\u00a01 # of this\n\n# Some\n# lines.\npolicies: {}\n",
-			"1:9: a non-breaking space (U+00A0), as web pages and word processors have: write a plain space"},
-		{"typographic quotes", begin + "    when: {route: “/v1: a”, b: ‘c, d’}\n", "4:19: “ is a typographic quote, which is a letter like others here: write \" or '"},
-		{"no space behind a colon", begin + "    key:[user]\n    limits: []\n", "4:9: there is no space behind the colon: write key: [user]"},
-		{"no space behind the last colon", begin + "    key: []\n    limits:[]\n", "5:12: there is no space behind the colon: write limits: []"},
-		{"no colon", "version: 1\npolicies\n  api: 1\n", "2:1: there is no colon behind policies: write policies: and a space"},
-		{"indented too deep", begin + "    key: [user]\n      limits: []\n", "5:7: indented deeper than the line above, which has a value already: indent both alike"},
-		{"indented too little", begin + "    key: [user]\n   limits: []\n", "5:4: indented by 3, and nothing above it is: want 0 or 2 or 4"},
-		{"an item indented too little", begin + "    limits:\n      - rate: 1/s\n     - rate: 2/s\n", "6:6: indented by 5, and nothing above it is: want 0 or 2 or 4 or 6 or 8"},
-		{"a bracket that is not closed", "version: 1\npolicies: {api: {key: [user], limits: [{rate: 1/s}]}\n", "2:11: this { is not closed: write } where it ends"},
-		{"another is closed", begin + "    limits: [{rate: 1/s]\n", "4:24: this ] closes the { of line 4, column 14: write } first"},
-		{"quotes that are not closed", "a: {b: \"x}\nc: 1\n", "1:8: the text that begins here with \" does not end: write another \" behind it"},
+			"1:9: a non-breaking space (U+00A0), probably from a web page or word processor: use a plain space"},
+		{"typographic quotes", begin + "    when: {route: “/v1: a”, b: ‘c, d’}\n", "4:19: “ is a typographic quote, which YAML treats as an ordinary character: write \" or '"},
+		{"no space behind a colon", begin + "    key:[user]\n    limits: []\n", "4:9: missing space after the colon: write key: [user]"},
+		{"no space behind the last colon", begin + "    key: []\n    limits:[]\n", "5:12: missing space after the colon: write limits: []"},
+		{"no colon", "version: 1\npolicies\n  api: 1\n", "2:1: missing colon after policies: write policies: and a space"},
+		{"indented too deep", begin + "    key: [user]\n      limits: []\n", "5:7: indented deeper than the line above, which already has a value: indent both lines equally"},
+		{"indented too little", begin + "    key: [user]\n   limits: []\n", "5:4: indented by 3, which matches no line above: want 0 or 2 or 4"},
+		{"an item indented too little", begin + "    limits:\n      - rate: 1/s\n     - rate: 2/s\n", "6:6: indented by 5, which matches no line above: want 0 or 2 or 4 or 6 or 8"},
+		{"a bracket that is not closed", "version: 1\npolicies: {api: {key: [user], limits: [{rate: 1/s}]}\n", "2:11: this { is not closed: add the matching }"},
+		{"another is closed", begin + "    limits: [{rate: 1/s]\n", "4:24: this ] does not match the { at line 4, column 14: add } first"},
+		{"quotes that are not closed", "a: {b: \"x}\nc: 1\n", "1:8: the string that starts here with \" is not closed: add another \" at its end"},
 		{"a star", "when:\n  host: *.example.com\n", "2:9: a value can't begin with *: put it in quotes"},
 		{"a percentage", "a: {b: %5}\n", "1:8: a value can't begin with %: put it in quotes"},
-		{"two colons", "a:\n  b: c: d\n", "2:7: a second colon in the line: put the value in quotes if it is a part of that, or begin a new line"},
-		{"no space behind a dash", "a:\n  -{b: c}\n  - {d: e}\n", "2:4: there is no space behind the -: write one, and the item of the list behind it"},
-		{"an equals sign", "version = 1\npolicies: {}\n", "1:1: a field has a colon, and no =: write version: 1"},
+		{"two colons", "a:\n  b: c: d\n", "2:7: a second colon in the line: quote the value if it contains the colon, or start a new line"},
+		{"no space behind a dash", "a:\n  -{b: c}\n  - {d: e}\n", "2:4: missing space after -: put a space before the list item"},
+		{"an equals sign", "version = 1\npolicies: {}\n", "1:1: a field needs a colon instead of =: write version: 1"},
 		{"a semicolon", "a: [{b: 5/s; c: 1}]\n",
-			"1:15: a second colon before the next comma: write a comma between two fields, or quotes around a value with a colon"},
+			"1:15: a second colon before the next comma: separate fields with a comma, or quote a value that contains a colon"},
 		{"no comma", "a: {b: [c]\n  d: {e: f}}\n",
-			"2:4: a second colon before the next comma: write a comma between two fields, or quotes around a value with a colon"},
-		{"text behind quotes", "a: \"b\" c\nd: 1\n", "1:7: there is more behind the text in quotes: put all of it in quotes"},
-		{"commas of JSON", "a: [b],\nc: [d]\n", "1:7: a comma behind the value: leave it out"},
-		{"Windows-1252", "version: 1\nname: Zo\xeb\n", "2:9: byte 0xEB is not UTF-8, so the text is in another encoding, such as Windows-1252: save it as UTF-8"},
-		{"half a character of UTF-16", "\xff\xfea\x00b", "1:1: the text is in UTF-16, and its last character is cut off: save it again, as UTF-8"},
+			"2:4: a second colon before the next comma: separate fields with a comma, or quote a value that contains a colon"},
+		{"text behind quotes", "a: \"b\" c\nd: 1\n", "1:7: unexpected text after the closing quote: quote the whole value"},
+		{"commas of JSON", "a: [b],\nc: [d]\n", "1:7: unexpected comma after the value: remove it"},
+		{"Windows-1252", "version: 1\nname: Zo\xeb\n", "2:9: byte 0xEB is not valid UTF-8, so the text is in another encoding, such as Windows-1252: save it as UTF-8"},
+		{"half a character of UTF-16", "\xff\xfea\x00b", "1:1: the text is UTF-16 and its last character is truncated: save it again as UTF-8"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			for _, text := range []string{c.text, strings.ReplaceAll(c.text, "\n", "\r\n")} {
@@ -74,18 +74,18 @@ func TestCauses(t *testing.T) {
 
 // TestSlips has texts that are YAML, and do not mean what they look like.
 func TestSlips(t *testing.T) {
-	const space = ": a non-breaking space (U+00A0), as web pages and word processors have: write a plain space"
+	const space = ": a non-breaking space (U+00A0), probably from a web page or word processor: use a plain space"
 	for text, want := range map[string]string{
 		"a:\n\u00a0\u00a0b: 1\n":    "2:1" + space + " (misleads)",
 		"a: {b:\u00a01}":            "1:7" + space,
 		"a: 5/s\u00a0\r\n":          "1:7" + space,
 		"a: [b\u00a0, c\u00a0d]":    "1:6" + space,
-		"a:\n  - \u200bb: 1":        "2:5: a space without width (U+200B), as web pages and word processors have: write a plain space",
-		"a: “b”":                    "1:4: “ is a typographic quote, which is a letter like others here: write \" or '",
-		"a: [x, {b: ‘c’}]":          "1:12: ‘ is a typographic quote, which is a letter like others here: write \" or '",
-		"a: [{rate:5/s, burst: 2}]": "1:11: there is no space behind the colon: write rate: 5/s",
-		"a: {user:present}":         "1:10: there is no space behind the colon: write user: present",
-		"a:\n  - rate:5/s":          "2:10: there is no space behind the colon: write rate: 5/s",
+		"a:\n  - \u200bb: 1":        "2:5: a zero-width space (U+200B), probably from a web page or word processor: use a plain space",
+		"a: “b”":                    "1:4: “ is a typographic quote, which YAML treats as an ordinary character: write \" or '",
+		"a: [x, {b: ‘c’}]":          "1:12: ‘ is a typographic quote, which YAML treats as an ordinary character: write \" or '",
+		"a: [{rate:5/s, burst: 2}]": "1:11: missing space after the colon: write rate: 5/s",
+		"a: {user:present}":         "1:10: missing space after the colon: write user: present",
+		"a:\n  - rate:5/s":          "2:10: missing space after the colon: write rate: 5/s",
 		"a:\n  - 2001:db8::1\n  - ::1\n  - http://b\n  - fe80:1::2":               "",
 		"a: \"“b”\u00a0\" # “c” \u00a0d\nb: it’s":                                 "",
 		"a: {b: c:d, \"e\":f, g: [h:i], j: http://k}\nl: |\n  “m”\n  n:o\np: q:r": "",
@@ -130,8 +130,8 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// TestLong: the time grows no faster than the text.
-func TestLong(t *testing.T) {
+// TestLongInputTakesLinearTime: the time grows no faster than the text.
+func TestLongInputTakesLinearTime(t *testing.T) {
 	for _, part := range []string{"[", "{a: ", "{a:b, ", "- ", "a:b ", "\"", "“", "\u00a0", "a: b: ", "- a:\n", "```\n", "#", ": ", "/:a", "a::", "\"a\" ", "a=", "[a:b]", "a\u00a0"} {
 		text := []byte(strings.Repeat(part, 1<<18/len(part)))
 		yamltext.Slips(text)
@@ -141,8 +141,8 @@ func TestLong(t *testing.T) {
 	}
 }
 
-// TestPlainIsTheSame: of what is plain already nothing is changed.
-func TestPlainIsTheSame(t *testing.T) {
+// TestPlainIsIdempotent: of what is plain already nothing is changed.
+func TestPlainIsIdempotent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.SliceOfN(rapid.SampledFrom([]string{"a: b\n", "```\n", "```yaml\n", "\uFEFF", "\n", " ", "# ``` x\n", "ë"}), 1, 8).Draw(t, "text")
 		saved := []byte(strings.Join(text, ""))

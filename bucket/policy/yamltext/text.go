@@ -9,31 +9,35 @@ import (
 	"unicode/utf8"
 )
 
-// Error says why a text can't be read, and where. Line and Column count from 1, in characters.
+// An Error describes a mistake in a text. Line and Column are 1-based, and columns count
+// characters.
 type Error struct {
 	Line, Column int
 	Text         string
-	// Misleads says that the lines below may mean something else than it looks like, as with an indentation that is none for YAML.
+	// Misleads reports that the mistake may also change the meaning of the following lines, as when
+	// a line is indented with special spaces.
 	Misleads bool
-	// Hint says that the text may be meant so: it is the cause if something else is wrong with the line, and nothing is wrong if not.
+	// Hint reports that the text may be intentional. It is the likely cause if the line has another
+	// error, and should be ignored otherwise.
 	Hint bool
 }
 
-// Error returns the line, the column and what is wrong.
+// Error returns "line:column: text".
 func (e *Error) Error() string { return fmt.Sprintf("%d:%d: %s", e.Line, e.Column, e.Text) }
 
-// Plain returns a text in UTF-8 and without the fences of a Markdown code block around it. Lines keep their numbers. Nearly every text is returned as
-// it is. The error is an *Error.
+// Plain converts text to UTF-8 and removes the fences of a surrounding Markdown code block,
+// preserving line numbers. Most input is returned unchanged. The error is an *Error.
 func Plain(text []byte) ([]byte, error) {
-	text, err := inUTF8(text)
+	text, err := toUTF8(text)
 	if err != nil {
 		return nil, err
 	}
 	return withoutFences(text), nil
 }
 
-// inUTF8 decodes UTF-16, which Windows calls Unicode, with or without a byte-order mark.
-func inUTF8(text []byte) ([]byte, error) {
+// toUTF8 decodes UTF-16, which Windows calls Unicode, with or without a byte-order mark. It returns
+// valid UTF-8 unchanged.
+func toUTF8(text []byte) ([]byte, error) {
 	var order binary.ByteOrder
 	switch {
 	case bytes.HasPrefix(text, []byte{0xFF, 0xFE}), len(text) > 1 && text[0] >= '\t' && text[1] == 0:
@@ -46,7 +50,8 @@ func inUTF8(text []byte) ([]byte, error) {
 		return nil, notUTF8(text)
 	}
 	if len(text)%2 != 0 {
-		return nil, &Error{Line: 1, Column: 1, Text: "the text is in UTF-16, and its last character is cut off: save it again, as UTF-8"}
+		return nil, &Error{Line: 1, Column: 1,
+			Text: "the text is UTF-16 and its last character is truncated: save it again as UTF-8"}
 	}
 	units := make([]uint16, len(text)/2)
 	for i := range units {
@@ -55,7 +60,8 @@ func inUTF8(text []byte) ([]byte, error) {
 	return []byte(strings.TrimPrefix(string(utf16.Decode(units)), "\uFEFF")), nil
 }
 
-// notUTF8 says where a text is not in UTF-8. Which encoding it has instead nobody can tell for certain.
+// notUTF8 returns an error for the first invalid byte. The actual encoding cannot be determined
+// reliably.
 func notUTF8(text []byte) error {
 	at := 0
 	for {
@@ -66,13 +72,17 @@ func notUTF8(text []byte) error {
 		at += size
 	}
 	begin := bytes.LastIndexByte(text[:at], '\n') + 1
-	return &Error{Line: bytes.Count(text[:at], []byte("\n")) + 1, Column: utf8.RuneCount(text[begin:at]) + 1, Text: fmt.Sprintf(
-		"byte 0x%X is not UTF-8, so the text is in another encoding, such as Windows-1252: save it as UTF-8", text[at])}
+	return &Error{
+		Line:   bytes.Count(text[:at], []byte("\n")) + 1,
+		Column: utf8.RuneCount(text[begin:at]) + 1,
+		Text: fmt.Sprintf("byte 0x%X is not valid UTF-8, so the text is in another encoding, such as Windows-1252: "+
+			"save it as UTF-8", text[at]),
+	}
 }
 
 const fence = "```"
 
-// withoutFences empties the first and the last line of a Markdown code block if there is nothing else around or in it.
+// withoutFences blanks the two fence lines if the whole text is a single Markdown code block.
 func withoutFences(text []byte) []byte {
 	if bytes.Count(text, []byte(fence)) != 2 {
 		return text

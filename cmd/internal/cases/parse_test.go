@@ -99,7 +99,7 @@ func TestParseRefuses(t *testing.T) {
 		{"empty", "", "1:1: there is nothing in it: want policies and cases"},
 		{"comment only", "# nothing\n", "1:1: there is nothing in it: want policies and cases"},
 		{"list", "- 1\n", "1:1: a list here: want fields: policies, start, cases"},
-		{"not YAML", "a:\n  - [1\n", "2:5: this [ is not closed: write ] where it ends"},
+		{"not YAML", "a:\n  - [1\n", "2:5: this [ is not closed: add the matching ]"},
 		{"second document", "policies: x\n---\ncases: []\n", "2:1: a second document starts here: want one"},
 		{"anchor", "policies: &x y\ncases: []\n", "1:11: anchors (&x) are refused: write the value out where it is needed"},
 		{"alias", "policies: &x y\ncases: *x\n", "1:11: anchors (&x) are refused: write the value out where it is needed\n" +

@@ -245,7 +245,7 @@ func TestNodeDoesWhatIsExplained(t *testing.T) {
 					t.Errorf("%q %v: %+v, but it says\n%s", name, req.Attributes, d, says)
 				}
 			case o.Refused != "" || d.DecidedBy == policy.MissingKey:
-				if !strings.Contains(says, "it is refused") && !strings.Contains(says, "it is denied") {
+				if !strings.Contains(says, "it is rejected as invalid") && !strings.Contains(says, "it is denied") {
 					t.Errorf("%q %v: %+v, but it says\n%s", name, req.Attributes, o, says)
 				}
 			case len(applies) == 0:

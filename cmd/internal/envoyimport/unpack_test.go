@@ -105,7 +105,7 @@ func TestUnpackWrong(t *testing.T) {
 		"policies":             {"version: 1\npolicies: {}\n", "f:1:1: " + none + "policies of Drossel"},
 		"something else":       {"a: 1\nb: [2]\n", "f:1:1: " + none + `fields "a", "b"`},
 		"a field in an entry":  {strings.Replace(configMap, "unit: minute", "unti: minute", 1), `f:9:21: "client": rate_limit: unit is missing: want second, minute, hour, day, week, month, year`},
-		"an entry not in YAML": {strings.Replace(configMap, "    descriptors: [", "    descriptors: [[", 1), "f:13:18: this [ is not closed: write ] where it ends"},
+		"an entry not in YAML": {strings.Replace(configMap, "    descriptors: [", "    descriptors: [[", 1), "f:13:18: this [ is not closed: add the matching ]"},
 		"two in an entry":      {strings.Replace(configMap, "  mesh.yaml: |-\n", "    ---\n", 1), "f:10:5: a second document starts here, which Envoy's service does not read: write an entry for each domain"},
 		"a template":           {"apiVersion: v1\nkind: ConfigMap\ndata:\n  {{- toYaml .Values.a | nindent 2 }}\n", "f:4:3: this is a template of Helm and no YAML yet: import what helm template writes"},
 	} {

@@ -118,7 +118,7 @@ f:6:28: client_ip: "2001:DB8::1" is never sent, for addresses are in their short
 f:7:14: policy "c": its when is for the one user "true", which is a part of the key: write user: present if any is meant`},
 		{"typographic quotes", `
 policies: {a: {when: {route: “/v1/*”}, key: [x], limits: [{rate: 5/min}]}}`, `
-f:3:30: “ is a typographic quote, which is a letter like others here: write " or '`},
+f:3:30: “ is a typographic quote, which YAML treats as an ordinary character: write " or '`},
 		{"values with colons", `
 policies:
   a:

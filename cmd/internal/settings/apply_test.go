@@ -214,7 +214,7 @@ func TestMistakes(t *testing.T) {
 		},
 		"no YAML": {
 			text: "nodes: [1\njoin: }",
-			want: []string{`d.yaml:2:7: this } closes the [ of line 1, column 8: write ] first`},
+			want: []string{`d.yaml:2:7: this } does not match the [ at line 1, column 8: add ] first`},
 		},
 		"tab": {
 			text: "nodes: 2\n---\n\tx: 1\n",

@@ -144,30 +144,30 @@ func TestMapInherits(t *testing.T) {
 	}
 }
 
-// TestMapRefuses gives maps of limits in which one thing is wrong, and the error without the beginning.
-func TestMapRefuses(t *testing.T) {
+// TestInvalidLimitMaps gives maps of limits in which one thing is wrong, and the error without the beginning.
+func TestInvalidLimitMaps(t *testing.T) {
 	for _, c := range []struct{ fields, want string }{
-		{"limits: {}", `limits: none, want limits by unit, such as {requests: 10/min}`},
-		{"limits: {rate: 20/s, burst: 40}", `limits: rate is a field of a limit, and a map has units: write a list, such as [{rate: 20/s, burst: 40}], or {requests: 20/s}`},
+		{"limits: {}", `limits: empty, want limits by unit, such as {requests: 10/min}`},
+		{"limits: {rate: 20/s, burst: 40}", `limits: rate is a field of a limit, but the keys of a map are units: write a list, such as [{rate: 20/s, burst: 40}], or {requests: 20/s}`},
 		{"limits: {request: 20/s}", `limits: unknown unit "request": did you mean "requests"? If not, add it to the units of the file`},
 		{"limits: {image: 20/s}", `limits: unknown unit "image": did you mean "images"? If not, add it to the units of the file`},
-		{"limits: {requests: 20}", `limit "requests": rate "20", byte 3: want COUNT/PERIOD, such as "10/min"`}, // C127
-		{"limits: {requests: 1/0s}", `limit "requests": rate "1/0s", byte 3: want a period above zero`},        // C47
-		{"limits: {requests: }", `limit "requests": rate: nothing here: want COUNT/PERIOD, such as 10/min`},
-		{"limits: {requests: [5/s]}", `limit "requests": rate: a list here: want COUNT/PERIOD, such as 10/min`},
+		{"limits: {requests: 20}", `limit "requests": rate "20", byte 3: want COUNT/PERIOD, such as "10/min"`},
+		{"limits: {requests: 1/0s}", `limit "requests": rate "1/0s", byte 3: want a period above zero`},
+		{"limits: {requests: }", `limit "requests": rate: no value: want COUNT/PERIOD, such as 10/min`},
+		{"limits: {requests: [5/s]}", `limit "requests": rate: found a list: want COUNT/PERIOD, such as 10/min`},
 		{"limits: {requests: {}}", `limit "requests": field "rate" is missing: want COUNT/PERIOD, such as 10/min`},
-		{"limits: {requests: {rate: 5/s, name: x}}", `limits: requests: its name follows from that: leave it out, or write a list of limits`},
-		{"limits: {requests: 5/s, requests: 6/s}", `limits: "requests" is there twice, first at line 3: leave one out`},
-		{"limits: {5: 5/s}", `limits: "5" is no name: write it in quotes if it is meant as one`},
+		{"limits: {requests: {rate: 5/s, name: x}}", `limits: requests: the map key already sets its name: remove it, or write a list of limits`},
+		{"limits: {requests: 5/s, requests: 6/s}", `limits: "requests" appears twice, first at line 3: remove one`},
+		{"limits: {5: 5/s}", `limits: "5" is not a string: put it in quotes to use it as a name`},
 		{"limits: {a b: 5/s}", `limits: "a b" has " " at byte 2, want printable ASCII without spaces, quotes and backslashes`},
 		{"limits: [{name: minute, rate: 5/s}, {name: day, rate: 9/d}], tiers: {t: {limits: {requests: 6/s}}}",
-			`tier "t": limits: several limits count requests: say by name which one it is: "minute", "day"`},
+			`tier "t": limits: several limits count requests: name one of them: "minute", "day"`},
 		{"limits: [{name: minute, rate: 5/s}], tiers: {t: {limits: {minutes: 6/s}}}",
 			`tier "t": limits: unknown unit "minutes": did you mean "minute"? If not, add it to the units of the file`},
-		{"limits: [{name: minute, rate: 5/s}], tiers: {t: {limits: {}}}", `tier "t": limits: none, want limits by unit, such as {requests: 10/min}`},
-		{"limits: [{name: a, rate: 5/s}, {name: b, rate: 6/s}], tiers: {t: {limits: {a: 6/s}}}", // C128
-			`tier "t": limit 2 is the same as limit 1 (6/s, burst 6): leave one out`},
-		{"limits: {requests: 5/s}, tiers: {t: {unlimited: true, limits: {requests: 6/s}}}", `tier "t": limits: there are some, and it is unlimited: leave one of the two out`},
+		{"limits: [{name: minute, rate: 5/s}], tiers: {t: {limits: {}}}", `tier "t": limits: empty, want limits by unit, such as {requests: 10/min}`},
+		{"limits: [{name: a, rate: 5/s}, {name: b, rate: 6/s}], tiers: {t: {limits: {a: 6/s}}}",
+			`tier "t": limit 2 is the same as limit 1 (6/s, burst 6): remove one`},
+		{"limits: {requests: 5/s}, tiers: {t: {unlimited: true, limits: {requests: 6/s}}}", `tier "t": limits: cannot be combined with unlimited: remove one of the two`},
 	} {
 		text := "version: 1\nunits: [images]\npolicies: {p: {key: [], " + c.fields + "}}\n"
 		_, err := policy.Parse("f", []byte(text))

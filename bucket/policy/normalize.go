@@ -7,15 +7,17 @@ import (
 	"golang.org/x/net/idna"
 )
 
-// Attributes whose values can be spelled in several ways for the same thing. Clients choose the spelling, so conditions compare the thing.
+// Clients can spell the values of these attributes in several equivalent ways, so conditions
+// normalize them.
 const (
 	hostAttribute   = "host"
 	routeAttribute  = "route"
 	methodAttribute = "method"
 )
 
-// Host returns a host in one spelling: in lower case, without a port and without dots at its end, an international name in ASCII as browsers send it,
-// and an IPv6 address in its shortest form, in brackets. Conditions on the attribute "host" compare hosts in this spelling.
+// Host normalizes a host. The result is in lower case, without a port or trailing dots. An
+// internationalized name is converted to ASCII as in browsers, and an IPv6 address to its shortest
+// form, in brackets. Conditions on the attribute "host" compare this form.
 func Host(text string) string {
 	host := text
 	if !isASCII(host) {
@@ -25,7 +27,8 @@ func Host(text string) string {
 	}
 	host = strings.TrimRight(strings.ToLower(host), ".")
 	if colon := strings.LastIndexByte(host, ':'); colon > strings.LastIndexByte(host, ']') {
-		if rest := host[:colon]; !strings.Contains(rest, ":") || strings.HasSuffix(rest, "]") { // else an address without brackets
+		// Strip the port, unless the colon is part of an IPv6 address without brackets.
+		if rest := host[:colon]; !strings.Contains(rest, ":") || strings.HasSuffix(rest, "]") {
 			host = strings.TrimRight(rest, ".")
 		}
 	}
@@ -37,7 +40,7 @@ func Host(text string) string {
 	return host
 }
 
-// international maps names as browsers do (UTS #46, not transitional), and has nothing against a "*" or "_" in them.
+// international maps names as browsers do (UTS #46, non-transitional), but allows "*" and "_".
 var international = idna.New(idna.MapForLookup(), idna.Transitional(false), idna.StrictDomainName(false))
 
 func isASCII(text string) bool {
@@ -49,16 +52,20 @@ func isASCII(text string) bool {
 	return true
 }
 
-// Route returns a path in one spelling for all that common servers take for the same: in lower case, without path parameters (";a=b"), and without a
-// slash at its end. What does not begin with a slash stays as it is. Policies compare the attribute "route" in this spelling too: see Condition.
+// Route normalizes a path, so that paths which common servers treat as equal compare equal. The
+// result is in lower case, without path parameters (";a=b") or a trailing slash. Text that does not
+// start with a slash is returned unchanged. Conditions on the attribute "route" also compare this
+// form: see Condition.
 //
-// Express and ASP.NET ignore the case, Express and Rails a slash at the end, and servlet containers path parameters.
+// Express and ASP.NET ignore case, Express and Rails ignore a trailing slash, and servlet
+// containers ignore path parameters.
 func Route(path string) string {
 	_, trimmed := routeForms(path)
 	return trimmed
 }
 
-// routeForms returns what Route does, and the same with the slash at the end, if there is one: "/a/*" is for "/A/", but not for "/a".
+// routeForms returns the normalized path with and without its trailing slash. Both are needed,
+// because "/a/*" matches "/A/" but not "/a".
 func routeForms(path string) (whole, trimmed string) {
 	if !strings.HasPrefix(path, "/") {
 		return path, path
@@ -70,7 +77,8 @@ func routeForms(path string) (whole, trimmed string) {
 	return whole, trimmed
 }
 
-// withoutParameters removes from each segment of a path what begins with a semicolon, and segments that are nothing else.
+// withoutParameters removes path parameters from each segment, and drops segments that are then
+// empty.
 func withoutParameters(path string) string {
 	if !strings.Contains(path, ";") {
 		return path
@@ -87,33 +95,34 @@ func withoutParameters(path string) string {
 	return b.String()
 }
 
-// spelling says how the values of an attribute are compared.
-type spelling int
+// A normalizer selects how an attribute's values are compared.
+type normalizer int
 
 const (
-	verbatim spelling = iota // byte for byte
+	verbatim normalizer = iota // byte for byte
 	asHost
 	asRoute
 	asMethod // HEAD is also GET, because servers run the same handler for both
 )
 
-// spellingOf returns the spelling of an attribute of this kind. Routes and methods are compared
-// verbatim where a condition frees requests of a limit.
-func spellingOf(name string, kind Attribute, frees bool) spelling {
+// normalizerFor returns an attribute's normalizer. Routes and methods are compared verbatim in
+// exempting conditions.
+func normalizerFor(name string, kind Attribute, exempting bool) normalizer {
 	switch {
 	case kind.isAddress() || kind.Hash:
 	case name == hostAttribute:
 		return asHost
-	case name == routeAttribute && !frees:
+	case name == routeAttribute && !exempting:
 		return asRoute
-	case name == methodAttribute && !frees:
+	case name == methodAttribute && !exempting:
 		return asMethod
 	}
 	return verbatim
 }
 
-// pattern returns a text of a condition as it is compared with what forms returns. It is "" if the text stands for its own spelling alone.
-func (s spelling) pattern(text string) string {
+// pattern normalizes a condition's pattern for comparison with the results of forms. It returns ""
+// if the pattern must only match verbatim.
+func (s normalizer) pattern(text string) string {
 	switch {
 	case s == asHost:
 		return Host(text)
@@ -121,7 +130,7 @@ func (s spelling) pattern(text string) string {
 		return text
 	case s != asRoute || strings.Contains(text, ";") || !strings.HasPrefix(text, "/") && !strings.HasPrefix(text, "*"):
 		return ""
-	case strings.HasSuffix(text, "*/"): // without the slash it would be for all that is below, too
+	case strings.HasSuffix(text, "*/"): // without the slash it would also match everything below
 		return strings.ToLower(text)
 	case strings.HasPrefix(text, "*"):
 		return strings.ToLower(strings.TrimRight(text, "/"))
@@ -129,16 +138,16 @@ func (s spelling) pattern(text string) string {
 	return Route(text)
 }
 
-// spellings returns a text of a condition, and what pattern returns if that is another one.
-func (s spelling) spellings(text string) []string {
+// spellings returns a pattern, and also its normalized form if that differs.
+func (s normalizer) spellings(text string) []string {
 	if alike := s.pattern(text); alike != "" && alike != text {
 		return []string{text, alike}
 	}
 	return []string{text}
 }
 
-// forms returns the spellings in which a value is compared, both the same if there is one.
-func (s spelling) forms(value string) (whole, trimmed string) {
+// forms returns a value's normalized forms. They differ only for a route with a trailing slash.
+func (s normalizer) forms(value string) (whole, trimmed string) {
 	switch s {
 	case asHost:
 		host := Host(value)

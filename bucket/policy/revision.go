@@ -7,26 +7,27 @@ import (
 	"time"
 )
 
-// Edition is a revision of the policies that was applied at one node for the whole cluster. If nodes have different editions, the one
-// with the higher number wins everywhere. Two that were applied at the same time may have the same number: then the higher digest wins.
+// An Edition is a policy revision, applied at one node for the whole cluster. If nodes have
+// different revisions, the higher number wins everywhere. Concurrent revisions can have the same
+// number, in which case the higher digest wins.
 type Edition struct {
-	// Number is one more than that of the previous edition.
+	// Number is the previous revision's number plus one.
 	Number uint64 `json:"number"`
 	// Digest is the digest of the text, in hex.
 	Digest string `json:"digest"`
 	// Name is the name of the file, for messages.
 	Name string `json:"name"`
-	// Node is the node at which the edition was applied, and Time the instant.
+	// Node and Time record where and when the revision was applied.
 	Node string    `json:"node"`
 	Time time.Time `json:"time"`
-	// Back is the number of the edition whose text this one restores, or 0 if the text is new.
+	// Back is the number of the revision that this one rolls back to, or 0 if the text is new.
 	Back uint64 `json:"back,omitempty"`
-	// Withdrawn editions have no text: each node applies the policies of its own source again.
+	// Withdrawn marks a revision without text, which returns each node to its own policy source.
 	Withdrawn bool   `json:"withdrawn,omitempty"`
 	Text      string `json:"text,omitempty"`
 }
 
-// After reports whether e wins over another edition. The other may be nil, which means that there is none.
+// After reports whether e supersedes other, which may be nil.
 func (e *Edition) After(other *Edition) bool {
 	return other == nil || cmp.Or(cmp.Compare(e.Number, other.Number), strings.Compare(e.Digest, other.Digest)) > 0
 }
@@ -39,20 +40,21 @@ func (e *Edition) String() string {
 	return fmt.Sprintf("%d (%.8s)", e.Number, e.Digest)
 }
 
-// SourceKind says who provides the policies of a node. If nodes have policies of different kinds, the higher kind wins.
+// SourceKind is the kind of source that a node's policies come from. If nodes have different kinds,
+// the higher one wins.
 type SourceKind uint8
 
 // The kinds of sources, lowest first.
 const (
 	SourceGiven   SourceKind = iota // the program that embeds the node
 	SourceFile                      // a file on the node's machine
-	SourceShared                    // a key of etcd or Consul that all nodes watch
-	SourceApplied                   // an Edition
+	SourceShared                    // an etcd or Consul key that all nodes watch
+	SourceApplied                   // an applied revision (Edition)
 )
 
 var sourceKinds = [...]string{"given", "file", "shared", "applied"}
 
-// String returns the word used in JSON.
+// String returns the name used in JSON.
 func (k SourceKind) String() string {
 	if int(k) < len(sourceKinds) {
 		return sourceKinds[k]
@@ -60,13 +62,13 @@ func (k SourceKind) String() string {
 	return sourceKinds[SourceGiven]
 }
 
-// Source says where a set of policies comes from.
+// Source describes where a set of policies comes from.
 type Source struct {
 	Kind SourceKind
 	// Name is the name of the file or key, for messages.
 	Name string
-	// Revision rises with each change at the source, and is the same at all nodes that have these policies; at most 2^62 - 1. 0 means that
-	// the source does not number its changes.
+	// Revision increases with each change at the source, and is the same on all nodes that have
+	// these policies. It is at most 2^62 - 1, and 0 if the source does not number its changes.
 	Revision uint64
 }
 
@@ -76,22 +78,22 @@ func (s Source) String() string { return strings.TrimSpace(s.Kind.String() + " "
 // Applied is the result of applying policies to a cluster.
 type Applied struct {
 	Edition Edition `json:"edition"` // without its text
-	// Unchanged says that the text was in force already, as this edition.
+	// Unchanged reports that the text was already in force, as this revision.
 	Unchanged bool `json:"unchanged,omitempty"`
-	// Kept says that the node at which the edition was applied has it on disk.
+	// Kept reports that the node where the revision was applied has persisted it.
 	Kept bool `json:"kept"`
-	// Nodes are the nodes that this node knows, itself included, and the edition that each of them has.
+	// Nodes lists every known node, including this one, with its revision.
 	Nodes []NodeEdition `json:"nodes"`
-	// Winner is another edition that was applied at the same time and wins over this one; usually nil.
+	// Winner is a concurrent revision that supersedes this one. It is usually nil.
 	Winner *Edition `json:"winner,omitempty"`
 }
 
-// NodeEdition says which edition a node has.
+// NodeEdition describes which policy revision a node has.
 type NodeEdition struct {
 	Node    string `json:"node"`
-	Has     bool   `json:"has"` // it has the edition that was applied, or a later one
+	Has     bool   `json:"has"` // the node has the applied revision or a later one
 	Edition string `json:"edition,omitempty"`
 	Error   string `json:"error,omitempty"`
-	// Lacks says why the node cannot apply the policies as they are written: it does not know where Redis is.
+	// Lacks explains why the node cannot enforce the policies as written: it has no Redis address.
 	Lacks string `json:"lacks,omitempty"`
 }

@@ -12,40 +12,45 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// starts reads the day on which the months of a quota begin, or the attribute that says it.
+// starts reads the billing day of a monthly quota: a day of the month, or the attribute that holds
+// it.
 func (r *reader) starts(n *yaml.Node, where string, l *Limit) {
-	const want = "a day of the month, 1 to 31, or the attribute that has it, such as billing_day"
-	if !r.is(n, yaml.ScalarNode, where+"starts: ", want) {
+	const want = "a day of the month, 1 to 31, or the attribute that holds the day, such as billing_day"
+	if !r.expect(n, yaml.ScalarNode, where+"starts: ", want) {
 		return
 	}
 	switch day, err := strconv.Atoi(n.Value); {
 	case l.Calendar != bucket.Month:
-		r.wrong(n, "%sstarts belongs to a quota by the month, such as quota: 10k/month: leave it out", where)
+		r.errorf(n, "%sstarts applies only to a monthly quota, such as quota: 10k/month: remove it", where)
 	case err == nil && day >= 1 && day <= 31:
 		l.Starts = uint8(day)
-	case wrongName(n.Value) != "" || strings.ContainsAny(n.Value[:1], "0123456789+-."):
-		r.wrong(n, "%sstarts %s: want %s", where, quoted(n.Value), want)
+	case nameProblem(n.Value) != "" || strings.ContainsAny(n.Value[:1], "0123456789+-."):
+		r.errorf(n, "%sstarts %s: want %s", where, quoted(n.Value), want)
 	default:
 		l.StartsBy = n.Value
 	}
 }
 
-// wrongStarts says what is wrong with StartsBy of limit i, or "".
-func (p *Policy) wrongStarts(i int) string {
+// startsProblem describes what is wrong with the StartsBy of limit i, or returns "".
+func (p *Policy) startsProblem(i int) string {
 	switch l := &p.Limits[i]; {
 	case l.StartsBy == "":
 	case l.Calendar != bucket.Month || l.Starts != 0:
-		return "starts by an attribute belongs to a quota by the month that has no day of its own"
+		return "starts with an attribute applies only to a monthly quota without a fixed start day"
 	case slices.ContainsFunc(p.Limits[:i], func(o Limit) bool { return o.StartsBy != "" && o.StartsBy != l.StartsBy }):
-		return fmt.Sprintf("starts: %s, and an earlier limit has another attribute: use one for all", quoted(l.StartsBy))
+		return fmt.Sprintf("starts: %s, but an earlier limit uses a different attribute: "+
+			"use the same one for all limits", quoted(l.StartsBy))
 	}
 	return ""
 }
 
-// StartsByRequest says whether requests say on which day the months of some limit begin. The policy is one of a Set.
+// StartsByRequest reports whether any limit takes its billing day from the request. p must belong
+// to a Set.
 func (p *Policy) StartsByRequest() bool { return p.startsBy != "" }
 
-// BillingDay returns that day: 1 if the request does not say it, and 0 if what it says is neither a day nor a date. The policy is one of a Set.
+// BillingDay returns the day of the month on which the request's monthly quotas start. It is 1 if
+// the request does not specify it, and 0 if the value is neither a day nor a date. p must belong to
+// a Set.
 func (p *Policy) BillingDay(req *Request) uint8 {
 	if p.startsBy == "" {
 		return 1
@@ -66,8 +71,8 @@ func (p *Policy) BillingDay(req *Request) uint8 {
 	return 0
 }
 
-// MissingBillingDay returns the attribute that has that day if the request lacks it, or else "". The policy
-// is one of a Set.
+// MissingBillingDay returns the name of the billing day's attribute if the request omits it, or
+// else "". p must belong to a Set.
 func (p *Policy) MissingBillingDay(req *Request) string {
 	if p.startsBy == "" || strings.TrimSpace(p.value(req, p.startsBy)) != "" {
 		return ""
@@ -80,5 +85,5 @@ func (p *Policy) checkBillingDay(req *Request) error {
 		return nil
 	}
 	return fmt.Errorf("%w: attribute %s is %s, want a day of the month, 1 to 31, or a date such as 2026-03-17",
-		ErrInvalid, p.startsBy, p.shown(p.startsBy, p.value(req, p.startsBy)))
+		ErrInvalid, p.startsBy, p.display(p.startsBy, p.value(req, p.startsBy)))
 }

@@ -126,8 +126,8 @@ policies: {p: {key: [], cost: {by: route, weights: {/export: 50, "/*": 2}}, limi
 	}
 }
 
-// TestRoutesAsDefined compares Match with what conditions on routes mean, said slowly. Whatever is for a route as it is written stays for it.
-func TestRoutesAsDefined(t *testing.T) {
+// TestRoutesAgainstModel compares Match with what conditions on routes mean, said slowly. Whatever is for a route as it is written stays for it.
+func TestRoutesAgainstModel(t *testing.T) {
 	like := func(pattern, text string) bool {
 		return regexp.MustCompile(`\A` + strings.ReplaceAll(regexp.QuoteMeta(pattern), `\*`, `(?s:.*)`) + `\z`).MatchString(text)
 	}

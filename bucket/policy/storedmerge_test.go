@@ -69,9 +69,9 @@ func TestSettle(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		`{"limits":[{"rate":"7/h"}],"keep_others":true}`:                                 `policy "api" has several limits: say by name which one it is: "minute", "day"`,
-		`{"tier":"gold","keep_others":true}`:                                             "keep_others belongs to a list of limits",
-		`{"limits":[{"name":"minute","rate":"1/h"}],"tier":"gold","keep_others":true}`:   "keep_others belongs to a list of limits",
+		`{"limits":[{"rate":"7/h"}],"keep_others":true}`:                                 `policy "api" has several limits: name one of them: "minute", "day"`,
+		`{"tier":"gold","keep_others":true}`:                                             "keep_others cannot be combined with a tier",
+		`{"limits":[{"name":"minute","rate":"1/h"}],"tier":"gold","keep_others":true}`:   "keep_others cannot be combined with a tier",
 		`{"limits":[{"name":"minute","rate":"1/h"}],"keep_others":"perhaps"}`:            "want true or false",
 		`{"limits":[{"name":"minute","rate":"1/h"}],"tier":"gold","unlimited":true}`:     "want one of",
 		`{"limits":[{"name":"minute","rate":"1/h"}],"tier":"gilt"}`:                      "unknown tier",

@@ -1,0 +1,280 @@
+package policy
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/drossel-dev/drossel/bucket"
+)
+
+// A limit map is a shorthand with one limit per unit, such as {input_tokens: 200k/min}. In a policy
+// it stands for a list of limits that are named after their units. In a tier or an override it
+// changes the limits that it names, and keeps the others. Either way, the reader expands the map to
+// the equivalent list and then reads that list.
+
+// wantLimitMap is the advice for an empty limit map.
+const wantLimitMap = "want limits by unit, such as {requests: 10/min}"
+
+// expandMap converts a limit map to the equivalent list. bases has, for each item, the existing
+// limit that the item changes, or nil. An item is nil if an error was reported for it. layers holds
+// the limits that the map may change, with earlier layers taking precedence.
+func (r *reader) expandMap(n *yaml.Node, where string, layers ...[]Limit) (list *yaml.Node, bases []*Limit) {
+	list = &yaml.Node{Kind: yaml.SequenceNode, Line: n.Line, Column: n.Column}
+	r.recordWord(n, "limits by unit", "limits as a map")
+	others := namesOf(slices.Concat(layers...))
+	slices.Sort(others)
+	others = slices.Compact(others)
+	lines, isLimit := map[string]int{}, false
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		key, value := n.Content[i], n.Content[i+1]
+		var l *yaml.Node
+		base, several := findBaseLimit(key.Value, layers)
+		switch {
+		case !r.expectName(key, where):
+		case lines[key.Value] > 0:
+			r.errorf(key, "%s%s appears twice, first at line %d: remove one", where, quoted(key.Value), lines[key.Value])
+		case len(several) > 0:
+			r.errorf(key, "%sseveral limits count %s: name one of them: %s", where, key.Value, listed(several))
+		case base == nil && key.Value != inFlightField && slices.Contains(limitGrammar.fields, key.Value):
+			if !isLimit {
+				r.errorf(key, "%s%s is a field of a limit, but the keys of a map are units: "+
+					"write a list, such as [{rate: 20/s, burst: 40}], or {requests: 20/s}", where, key.Value)
+			}
+			isLimit = true
+		case base != nil || r.checkNewUnit(key, where, others):
+			l = r.expandEntry(key, value, where, base)
+		}
+		lines[key.Value] = key.Line
+		list.Content, bases = append(list.Content, l), append(bases, base)
+	}
+	return list, bases
+}
+
+// mapName returns the key that refers to l in a limit map, if no other limit has the same unit.
+func (l *Limit) mapName() string {
+	if l.InFlight {
+		return inFlightField
+	}
+	return unitOf(l.Unit)
+}
+
+// findBaseLimit returns the limit that a map key refers to: the limit with that name, or else the
+// only limit with that unit. If several limits have the unit, it returns their names instead. All
+// limits must be named.
+func findBaseLimit(name string, layers [][]Limit) (base *Limit, several []string) {
+	for _, limits := range layers {
+		if i := slices.IndexFunc(limits, func(l Limit) bool { return l.Name == name }); i >= 0 {
+			return &limits[i], nil
+		}
+	}
+	for _, limits := range layers {
+		for i := range limits {
+			if limits[i].mapName() == name {
+				base, several = &limits[i], append(several, limits[i].Name)
+			}
+		}
+		switch len(several) {
+		case 0:
+		case 1:
+			return base, nil
+		default:
+			return nil, several
+		}
+	}
+	return nil, nil
+}
+
+// parserFor returns the parser for amounts of unit.
+func (r *reader) parserFor(unit string) countParser {
+	if unit == Price && r.Prices != nil {
+		return parseBudget
+	}
+	return parseCount
+}
+
+// checkNewUnit reports whether a map key that refers to no existing limit is acceptable as a unit,
+// and records an error if not. It rejects likely typos, because a limit on a misspelled unit would
+// limit nothing. others holds further names to suggest.
+func (r *reader) checkNewUnit(key *yaml.Node, where string, others []string) bool {
+	known := append([]string{Requests}, r.Units...)
+	near := nearest(key.Value, slices.Concat(known, []string{inFlightField, Price}, others))
+	switch problem := nameProblem(key.Value); {
+	case problem != "":
+		r.errorf(key, "%s%s", where, problem)
+	case slices.Contains(known, key.Value), key.Value == inFlightField, key.Value == Price && r.Prices != nil:
+		return true
+	case key.Value == Price:
+		r.errorf(key, "%sa price limit needs prices, and the file has none: "+
+			"add them, such as prices: {default: {input_tokens: 0.2}}", where)
+		return false
+	case len(near) > 0:
+		r.errorf(key, "%sunknown unit %s: did you mean %s? If not, add it to the units of the file",
+			where, quoted(key.Value), strings.Join(near, " or "))
+	default:
+		r.addImplicitUnit(key.Value)
+		return true
+	}
+	return false
+}
+
+// collectMapUnits declares the units of all policies' limit maps up front, so that any part of the
+// file can refer to them.
+func (r *reader) collectMapUnits(policies *yaml.Node) {
+	for i := 1; i < len(policies.Content); i += 2 {
+		limits := field(policies.Content[i], "limits")
+		for j := 0; limits != nil && limits.Kind == yaml.MappingNode && j < len(limits.Content); j += 2 {
+			if name := limits.Content[j].Value; nameProblem(name) == "" && !slices.Contains(limitGrammar.fields, name) {
+				r.addImplicitUnit(name)
+			}
+		}
+	}
+}
+
+// addImplicitUnit declares a unit that the file uses without listing it in units.
+func (r *reader) addImplicitUnit(unit string) {
+	if unit != Requests && unit != inFlightField && unit != Price &&
+		!slices.Contains(r.Units, unit) && !slices.Contains(r.implicitUnits, unit) {
+		r.implicitUnits = append(r.implicitUnits, unit)
+	}
+}
+
+// expandEntry converts one entry of a limit map to a list item. base is the limit that the entry
+// changes, or nil.
+func (r *reader) expandEntry(key, value *yaml.Node, where string, base *Limit) *yaml.Node {
+	l := &yaml.Node{Kind: yaml.MappingNode, Line: key.Line, Column: key.Column}
+	add := func(field string, v *yaml.Node) { l.Content = append(l.Content, textNode(field, key), v) }
+	switch {
+	case base != nil:
+		add("name", textNode(base.Name, key))
+	case key.Value == inFlightField:
+		add("name", key)
+	default:
+		add("name", key)
+		add("unit", key)
+	}
+	if value.Kind != yaml.MappingNode {
+		add(amountField(key, value, base), value)
+	}
+	for _, name := range []string{"name", "unit"} {
+		if field(value, name) != nil {
+			r.errorf(value, "%s%s: the map key already sets its %s: remove it, or write a list of limits",
+				where, key.Value, name)
+			return nil
+		}
+	}
+	if value.Kind == yaml.MappingNode {
+		l.Content = append(l.Content, value.Content...)
+	}
+	if r.partial {
+		add(partialField, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!bool", Value: "true"})
+	} else {
+		r.complete(l, base)
+	}
+	return l
+}
+
+// complete adds the numbers of base that entry omits. base may be nil.
+func (r *reader) complete(entry *yaml.Node, base *Limit) {
+	if base != nil && base.Validate() == nil {
+		c := limitPatch{entry, base, formatCount}
+		if r.Prices != nil && base.Unit == Price {
+			c.format = formatMoney
+		}
+		c.complete()
+	}
+}
+
+// amountField returns the field that a scalar in a limit map stands for: in_flight, quota or rate.
+// Months and years always mean a quota. Other calendar periods do so only if base is a quota.
+func amountField(key, value *yaml.Node, base *Limit) string {
+	if base == nil && key.Value == inFlightField || base != nil && base.InFlight {
+		return inFlightField
+	}
+	parts, _ := cutRate(value.Value)
+	period := lowerFirst(parts.period)
+	baseIsQuota := base != nil && base.Algorithm == bucket.CalendarWindow
+	if _, known := calendarUnits[period]; known && (timeUnits[period] == 0 || baseIsQuota) {
+		return "quota"
+	}
+	return "rate"
+}
+
+// textNode returns a string node with the position of at.
+func textNode(text string, at *yaml.Node) *yaml.Node {
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text, Line: at.Line, Column: at.Column}
+}
+
+// A limitPatch is an entry of a limit map that changes an existing limit, in the form of a list
+// item. Numbers that the entry omits keep their values from base, except for the burst, which
+// follows a new rate.
+type limitPatch struct {
+	node   *yaml.Node
+	base   *Limit
+	format func(int64) string // formats amounts in the limit's unit
+}
+
+func (c *limitPatch) has(name string) bool { return field(c.node, name) != nil }
+
+// keep adds a field unless the patch already has it.
+func (c *limitPatch) keep(name, text string) {
+	if !c.has(name) {
+		c.node.Content = append(c.node.Content, textNode(name, c.node), textNode(text, c.node))
+	}
+}
+
+// complete adds the numbers of base that the patch omits. If the patch changes the algorithm, only
+// the rate carries over.
+func (c *limitPatch) complete() {
+	quota := c.base.Algorithm == bucket.CalendarWindow
+	algorithm := field(c.node, "algorithm")
+	switch {
+	case c.base.InFlight:
+		c.keep(inFlightField, strconv.FormatInt(c.base.Burst, 10))
+	case c.has(inFlightField), quota && c.has("rate"), !quota && c.has("quota"):
+	case algorithm == nil || algorithm.Value == c.base.Algorithm.String():
+		if quota {
+			c.keepQuota()
+		} else {
+			c.keepRate()
+		}
+	case !quota:
+		c.keep("rate", formatRate(c.base.Limit, c.format))
+	}
+}
+
+func (c *limitPatch) keepQuota() {
+	c.keep("quota", c.format(c.base.Count)+"/"+c.base.Calendar.String())
+	if c.base.Zone != "" {
+		c.keep("zone", c.base.Zone)
+	}
+	if over := c.base.Overage(); over > 0 && c.base.Count > 0 {
+		percent := (over*100 + c.base.Count - 1) / c.base.Count // the overage was rounded down
+		c.keep("overage", strconv.FormatInt(min(maxOverage, percent), 10)+"%")
+	}
+}
+
+func (c *limitPatch) keepRate() {
+	if c.base.Algorithm != bucket.TokenBucket {
+		c.keep("algorithm", c.base.Algorithm.String())
+	}
+	if c.base.Algorithm == bucket.TokenBucket && !c.has("rate") {
+		c.keep("burst", c.format(c.base.Burst))
+	}
+	c.keep("rate", formatRate(c.base.Limit, c.format))
+	if c.base.Algorithm != bucket.Pacer || c.base.MaxWait == 0 && c.base.Burst == 0 {
+		return
+	}
+	switch c.base.MaxWait {
+	case 0:
+		c.keep("max_wait", "0")
+	case math.MaxInt64: // only the queue is bounded
+	default:
+		c.keep("max_wait", fmt.Sprintf("%dns", c.base.MaxWait))
+	}
+	c.keep("max_queue", c.format(c.base.Burst))
+}
