@@ -5,23 +5,28 @@ import (
 	"strings"
 )
 
-// Client returns the address of a client as the fields of X-Forwarded-For tell it, without zone, and an IPv4 address in IPv6 form
-// (::ffff:1.2.3.4) as the IPv4 address. proxies is how many proxies of your own a request passes, which each append whom they were called
-// by: the client is that many entries from the right, and what stands before is hearsay. It is false if there are fewer entries, if that one
-// is no address, or if proxies is not above 0. However long the fields are, no more of them is looked at.
+// Client returns the client's address from the values of X-Forwarded-For. proxies is the number of
+// your own proxies that a request passes. Each appends its peer's address, so the client is that
+// many entries from the right. Earlier entries are untrusted and are never parsed, however long the
+// header is. The zone is removed, and an IPv4-mapped address (::ffff:1.2.3.4) is returned as IPv4.
+//
+// Client returns false if there are too few entries, if the entry is not an address, or if proxies
+// is not positive.
 func Client(fields []string, proxies int) (netip.Addr, bool) {
 	return Proxies{Number: proxies}.Forwarded(fields)
 }
 
-// Address reads an address, with or without a port, an IPv6 address in brackets or not, as proxies write them. It returns it as Client does.
+// Address parses an address as proxies write it: with or without a port, and for IPv6 with or
+// without brackets. The result is normalized as by Client.
 func Address(text string) (netip.Addr, bool) {
-	if addr, ok := ipv4(text); ok {
+	if addr, ok := parseIPv4(text); ok {
 		return addr, true
 	}
-	// Parsing fails with an allocation, so look for a port first.
-	if colon := strings.LastIndexByte(text, ':'); colon > 0 && (text[colon-1] == ']' || strings.IndexByte(text, ':') == colon) {
+	// A failed parse allocates, so check for a port first.
+	colon := strings.LastIndexByte(text, ':')
+	if colon > 0 && (text[colon-1] == ']' || strings.IndexByte(text, ':') == colon) {
 		if ap, err := netip.ParseAddrPort(text); err == nil {
-			return plainAddr(ap.Addr()), true
+			return normalizeAddr(ap.Addr()), true
 		}
 	}
 	if inner, ok := strings.CutPrefix(text, "["); ok {
@@ -30,11 +35,12 @@ func Address(text string) (netip.Addr, bool) {
 		}
 	}
 	addr, err := netip.ParseAddr(text)
-	return plainAddr(addr), err == nil
+	return normalizeAddr(addr), err == nil
 }
 
-// ipv4 reads the usual address in one pass: dotted decimal, with or without a port.
-func ipv4(text string) (netip.Addr, bool) {
+// parseIPv4 is the fast path of Address. It parses dotted decimal with an optional port in one
+// pass.
+func parseIPv4(text string) (netip.Addr, bool) {
 	var octets [4]byte
 	field, value, digits := 0, uint(0), 0 // field 4 is the port
 	for i := range len(text) {
@@ -56,16 +62,16 @@ func ipv4(text string) (netip.Addr, bool) {
 	return netip.AddrFrom4(octets), digits > 0 && (field == 3 && value <= 255 || field == 4 && value <= 65535)
 }
 
-// AddressKey returns what a client with this address is told by if nothing else is said: an IPv4 address, or the /64 prefix of an IPv6 address,
-// since clients move freely within theirs.
+// AddressKey returns the default key for a client: its IPv4 address, or the /64 prefix of its IPv6
+// address, because a client can use any address in its prefix.
 func AddressKey(addr netip.Addr) string {
-	if addr = plainAddr(addr); addr.Is4() {
+	if addr = normalizeAddr(addr); addr.Is4() {
 		return addr.String()
 	}
 	return netip.PrefixFrom(addr, 64).Masked().String()
 }
 
-func plainAddr(addr netip.Addr) netip.Addr {
+func normalizeAddr(addr netip.Addr) netip.Addr {
 	if addr.Is4() {
 		return addr
 	}

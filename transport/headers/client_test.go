@@ -18,7 +18,7 @@ func TestClient(t *testing.T) {
 		{"forged entries", []string{"6.6.6.6, 7.7.7.7 ,1.1.1.1"}, 1, "1.1.1.1"},
 		{"two proxies, two lines", []string{"6.6.6.6,1.1.1.1", "10.0.0.2"}, 2, "1.1.1.1"},
 		{"fewer entries", []string{"6.6.6.6"}, 2, ""},
-		{"C113: mapped", []string{"::ffff:102:304"}, 1, "1.2.3.4"},
+		{"mapped", []string{"::ffff:102:304"}, 1, "1.2.3.4"},
 		{"zone and port", []string{"[fe80::1%eth0]:99"}, 1, "fe80::1"},
 		{"mapped with a zone", []string{"::ffff:1.2.3.4%eth0"}, 1, "1.2.3.4"},
 		{"no address", []string{"unknown"}, 1, ""},

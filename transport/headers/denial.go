@@ -8,7 +8,8 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// problem is the body of a denial: RFC 9457 with the types and the member of draft-ietf-httpapi-ratelimit-headers-11.
+// problem is the body of a denial: RFC 9457, with the problem types and the violated-policies
+// member of draft-ietf-httpapi-ratelimit-headers-11.
 type problem struct {
 	Type             string   `json:"type"`
 	Title            string   `json:"title"`
@@ -21,27 +22,30 @@ type problem struct {
 
 const problemTypes = "https://iana.org/assignments/http-problem-types#"
 
-// ContentType is that of the body of a denial.
+// ContentType is the media type of a denial's body.
 const ContentType = "application/problem+json"
 
-// DenialField has the ID of a denial, by which drossel why explains it.
+// DenialField is the header that carries the ID of a denial, which drossel why can explain.
 const DenialField = "X-RateLimit-Denial"
 
-// Denial is how a denied request is answered, beside the Fields.
+// A Denial is the response to a denied request, apart from the rate limit headers of Fields.
 type Denial struct {
-	// Status is 429; 401 if the request's API key does not count, or 503 if nobody could be asked or the backend takes no more: the client has done nothing wrong then.
+	// Status is normally 429. It is 401 for an invalid API key, and 503 if the client is not at
+	// fault because the limiter is unreachable or the backend is unavailable.
 	Status int
-	// RetryAfter is the field of that name: whole seconds, rounded up, at least 1; "" if no wait can help.
+	// RetryAfter is the value of Retry-After: seconds, rounded up and at least 1. It is empty if
+	// waiting cannot help.
 	RetryAfter string
-	// Authenticate is the field WWW-Authenticate, which a status of 401 needs; "" for another.
+	// Authenticate is the value of WWW-Authenticate, which status 401 requires. It is otherwise
+	// empty.
 	Authenticate string
-	// ID is the value of DenialField; "" if the decision has none.
+	// ID is the value of DenialField, or empty if the decision has no ID.
 	ID string
-	// Body is of ContentType. It names the limits that denied.
+	// Body is a problem document of type ContentType. It names the limits that denied the request.
 	Body []byte
 }
 
-// Deny returns the denial of a request, given what its limits said: one or several decisions of which at least one denies.
+// Deny returns the response for the decisions of one request, of which at least one is a denial.
 func Deny(ds ...policy.Decision) Denial {
 	p := problem{
 		Type:   problemTypes + "quota-exceeded",
@@ -50,36 +54,38 @@ func Deny(ds ...policy.Decision) Denial {
 		Detail: "The quota is used up for now.",
 	}
 	var denied []*policy.Decision
-	asked := false // somebody was
+	decided := false // some denial is not a fallback after a timeout
 	for i := range ds {
 		if d := &ds[i]; !d.Allowed {
 			denied = append(denied, d)
-			asked = asked || d.DecidedBy != policy.Timeout
+			decided = decided || d.DecidedBy != policy.Timeout
 		}
 	}
 	for _, d := range denied {
-		if name := limitName(d); d.DecidedBy != policy.Timeout && !IsUnavailable(d.Refusal) && !slices.Contains(p.ViolatedPolicies, name) {
+		name := limitName(d)
+		if d.DecidedBy != policy.Timeout && !IsUnavailable(d.Refusal) && !slices.Contains(p.ViolatedPolicies, name) {
 			p.ViolatedPolicies = append(p.ViolatedPolicies, name)
 		}
 	}
-	if i := slices.IndexFunc(denied, func(d *policy.Decision) bool { return d.DecidedBy == policy.InvalidAPIKey }); i >= 0 {
-		return denyKey(denied[i].Denial.String())
+	i := slices.IndexFunc(denied, func(d *policy.Decision) bool { return d.DecidedBy == policy.InvalidAPIKey })
+	if i >= 0 {
+		return denyAPIKey(denied[i].Denial.String())
 	}
-	if !asked {
+	if !decided {
 		p.setUnavailable()
-		p.Detail = "The quota cannot be looked up for now."
+		p.Detail = "The quota cannot be checked right now."
 	}
-	one := mostPressing(denied)
-	if one != nil {
-		p.Denial = one.Denial.String()
-		p.setRefusal(one.Refusal)
+	primary := tightest(denied)
+	if primary != nil {
+		p.Denial = primary.Denial.String()
+		p.setRefusal(primary.Refusal)
 	}
-	out := Denial{Status: p.Status, RetryAfter: retryAfter(one), ID: p.Denial}
+	out := Denial{Status: p.Status, RetryAfter: retryAfter(primary), ID: p.Denial}
 	switch {
-	case one == nil:
-	case one.DecidedBy == policy.MissingKey:
-		p.Detail = "The request lacks what its quota is counted by, and waiting does not help."
-	case one.Never:
+	case primary == nil:
+	case primary.DecidedBy == policy.MissingKey:
+		p.Detail = "The request is missing the key that its quota is counted by, and waiting does not help."
+	case primary.Never:
 		p.Detail = "The quota does not cover this request, and waiting does not help."
 	}
 	body, err := json.Marshal(p)
@@ -92,23 +98,23 @@ func Deny(ds ...policy.Decision) Denial {
 
 // DenialValues returns the RetryAfter and ID of Deny, for callers that send no body.
 func DenialValues(ds ...policy.Decision) (retry, id string) {
-	var one *policy.Decision
+	var primary *policy.Decision
 	for i := range ds {
 		switch d := &ds[i]; {
 		case d.Allowed:
 		case d.DecidedBy == policy.InvalidAPIKey:
 			return "", d.Denial.String()
-		case one == nil || presses(d, one):
-			one = d
+		case primary == nil || isTighter(d, primary):
+			primary = d
 		}
 	}
-	if one != nil {
-		id = one.Denial.String()
+	if primary != nil {
+		id = primary.Denial.String()
 	}
-	return retryAfter(one), id
+	return retryAfter(primary), id
 }
 
-// retryAfter returns the value of Retry-After for the most pressing denial, which may be nil.
+// retryAfter returns the value of Retry-After for the tightest denial, which may be nil.
 func retryAfter(d *policy.Decision) string {
 	switch {
 	case d == nil:
@@ -116,11 +122,12 @@ func retryAfter(d *policy.Decision) string {
 	case d.DecidedBy == policy.MissingKey || d.Never:
 		return ""
 	}
-	return decimal(max(1, wholeSeconds(d.RetryAfter)))
+	return decimal(max(1, ceilSeconds(d.RetryAfter)))
 }
 
 func (p *problem) setUnavailable() {
-	p.Type, p.Title, p.Status = problemTypes+"temporary-reduced-capacity", "Not enough capacity", http.StatusServiceUnavailable
+	p.Type = problemTypes + "temporary-reduced-capacity"
+	p.Title, p.Status = "Not enough capacity", http.StatusServiceUnavailable
 }
 
 func (p *problem) setRefusal(r policy.Refusal) {
@@ -132,14 +139,18 @@ func (p *problem) setRefusal(r policy.Refusal) {
 	}
 }
 
-// denyKey is the answer to a request whose API key does not count. It does not say why: who has found a key need not know that it counts elsewhere.
-func denyKey(id string) Denial {
-	p := problem{Type: "about:blank", Title: "Unauthorized", Status: http.StatusUnauthorized, Detail: "The request has no valid API key.", Denial: id}
+// denyAPIKey returns the response for an invalid API key. It gives no reason, so that someone who
+// has stolen a key does not learn that it works from another address.
+func denyAPIKey(id string) Denial {
+	p := problem{
+		Type: "about:blank", Title: "Unauthorized", Status: http.StatusUnauthorized,
+		Detail: "The request has no valid API key.", Denial: id,
+	}
 	body, _ := json.Marshal(p) // strings and a number can always be encoded
 	return Denial{Status: p.Status, Authenticate: `Bearer realm="api"`, ID: id, Body: body}
 }
 
-// Write sets the fields of a denial, and answers with its status, or with another if that is not 0, and its body.
+// Write writes the denial's headers, status and body. A non-zero status replaces d.Status.
 func (d Denial) Write(w http.ResponseWriter, status int) {
 	h := w.Header()
 	if d.RetryAfter != "" {
@@ -157,5 +168,24 @@ func (d Denial) Write(w http.ResponseWriter, status int) {
 		status = d.Status
 	}
 	w.WriteHeader(status)
-	_, _ = w.Write(d.Body) // it fails if the client has hung up, and then there is nobody to tell
+	_, _ = w.Write(d.Body) // fails only if the client has disconnected
+}
+
+var reasons = map[policy.Refusal]string{
+	policy.WaitTooLong:   "the wait would be too long",
+	policy.QueueFull:     "too many requests are waiting",
+	policy.KeptBack:      "the rest of the quota is reserved for higher tiers",
+	policy.BackendFull:   "the service is at its capacity",
+	policy.BackendFails:  "the service is failing and needs time to recover",
+	policy.BreakerByHand: "an operator has paused the service",
+}
+
+// Reason describes r for clients, as a lower-case clause. It returns "" for NoRefusal and for
+// refusals that only newer versions know.
+func Reason(r policy.Refusal) string { return reasons[r] }
+
+// IsUnavailable reports whether r is due to the state of the backend, and not to the client's
+// usage.
+func IsUnavailable(r policy.Refusal) bool {
+	return r == policy.BackendFull || r == policy.BackendFails || r == policy.BreakerByHand
 }

@@ -1,8 +1,12 @@
-// Package headers says in HTTP how a request stands with its limits: header fields in the styles that clients know, when a retry can succeed,
-// and the body of a denial. All doors that speak HTTP, or tell somebody who does, use it.
+// Package headers formats rate limit decisions for HTTP: the rate limit headers in the styles that
+// clients understand, Retry-After, and the body of a denial. Every endpoint that speaks HTTP, or
+// answers a gateway that does, uses it.
 //
-// One field name means different things to different clients, a span to one and a date to another, so the style is a choice, and several may
-// be chosen that do not contradict each other. What is said is what the decision says; a denial carries the numbers of the limit that denied.
+// Clients disagree about what some headers mean. X-RateLimit-Reset, for example, is a duration to
+// some and a timestamp to others. The style is therefore configurable, and styles that do not
+// conflict can be combined. The values always come from the decision, and a denial reports the
+// limit that denied.
 //
-// It also reads the client address, host and path of a request. It does not decide anything, and has no clock.
+// The package also extracts the client address, host and path from a request. It does not decide
+// requests or read the clock.
 package headers

@@ -35,5 +35,5 @@ func ExampleDeny() {
 func ExampleParseStyles() {
 	_, err := headers.ParseStyles([]string{"github", "x-ratelimit"})
 	fmt.Println(err)
-	// Output: header styles github and x-ratelimit both set X-RateLimit-Limit: leave one out
+	// Output: header styles github and x-ratelimit both set X-RateLimit-Limit: remove one
 }

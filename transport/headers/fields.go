@@ -11,10 +11,10 @@ import (
 // Field is one header field.
 type Field struct{ Name, Value string }
 
-// Fields returns the fields that report these decisions in the chosen styles. Only styles with dates
-// use now. Several decisions are those of several limits of one request: styles with room for one
-// report the one that denied, or else the one nearest to denying. There are no fields if no limit
-// applies to the client. Each name occurs once.
+// Fields returns the header fields that report ds in the chosen styles. Only styles with timestamps
+// use now. ds holds one decision per limit of a request. Styles with room for only one report the
+// limit that denied, or else the one closest to denying. The result is empty if no limit applies to
+// the client. Each name occurs once.
 func Fields(chosen []Style, now time.Time, ds ...policy.Decision) []Field {
 	w := format(chosen, func() time.Time { return now }, ds)
 	defer w.release()
@@ -23,15 +23,15 @@ func Fields(chosen []Style, now time.Time, ds ...policy.Decision) []Field {
 	}
 	text, fields := string(w.text), make([]Field, len(w.fields))
 	for i, f := range w.fields {
-		fields[i] = Field{f.name.usual, text[f.from:f.to]}
+		fields[i] = Field{f.name.spec, text[f.from:f.to]}
 	}
 	return fields
 }
 
-// Set sets the Fields of these decisions in h, with two allocations. It calls now only for a style
-// with dates.
+// Set stores the Fields of ds in h, with two allocations. It calls now only for styles with
+// timestamps.
 func Set(h http.Header, chosen []Style, now func() time.Time, ds ...policy.Decision) {
-	if len(ds) == 1 && len(chosen) == 2 && chosen[0] == Draft11 && chosen[1] == XRateLimit && setUsual(h, &ds[0]) {
+	if len(ds) == 1 && len(chosen) == 2 && chosen[0] == Draft11 && chosen[1] == XRateLimit && setDefault(h, &ds[0]) {
 		return
 	}
 	w := format(chosen, now, ds)
@@ -45,31 +45,35 @@ func Set(h http.Header, chosen []Style, now func() time.Time, ds ...policy.Decis
 	w.release()
 }
 
-// A fieldName has the spelling of its specification, and that of the keys of an http.Header.
-type fieldName struct{ usual, canonical string }
+// A fieldName holds a header's name as its specification spells it, and as a key of http.Header.
+type fieldName struct{ spec, canonical string }
 
-func named(usual string) *fieldName { return &fieldName{usual, http.CanonicalHeaderKey(usual)} }
+func newFieldName(spec string) *fieldName { return &fieldName{spec, http.CanonicalHeaderKey(spec)} }
 
-// A triple names the fields for a limit, its remainder and its reset.
-type triple struct{ limit, remaining, reset *fieldName }
+// A fieldTriple names the Limit, Remaining and Reset headers of a style.
+type fieldTriple struct{ limit, remaining, reset *fieldName }
 
-func tripleOf(prefix, suffix string) triple {
-	return triple{named(prefix + "Limit" + suffix), named(prefix + "Remaining" + suffix), named(prefix + "Reset" + suffix)}
+func newFieldTriple(prefix, suffix string) fieldTriple {
+	return fieldTriple{
+		newFieldName(prefix + "Limit" + suffix),
+		newFieldName(prefix + "Remaining" + suffix),
+		newFieldName(prefix + "Reset" + suffix),
+	}
 }
 
 var (
-	policyField       = named("RateLimit-Policy")
-	rateLimitField    = named("RateLimit")
-	usedField         = named("X-RateLimit-Used")
-	resourceField     = named("X-RateLimit-Resource")
-	shadowField       = named("X-RateLimit-Shadow")
-	retryAfterMsField = named("Retry-After-Ms")
-	shouldRetryField  = named("X-Should-Retry")
+	policyField       = newFieldName("RateLimit-Policy")
+	rateLimitField    = newFieldName("RateLimit")
+	usedField         = newFieldName("X-RateLimit-Used")
+	resourceField     = newFieldName("X-RateLimit-Resource")
+	shadowField       = newFieldName("X-RateLimit-Shadow")
+	retryAfterMsField = newFieldName("Retry-After-Ms")
+	shouldRetryField  = newFieldName("X-Should-Retry")
 
-	draftFields    = tripleOf("RateLimit-", "")
-	xFields        = tripleOf("X-RateLimit-", "")
-	requestsFields = tripleOf("X-RateLimit-", "-Requests")
-	tokensFields   = tripleOf("X-RateLimit-", "-Tokens")
+	draftFields    = newFieldTriple("RateLimit-", "")
+	xFields        = newFieldTriple("X-RateLimit-", "")
+	requestsFields = newFieldTriple("X-RateLimit-", "-Requests")
+	tokensFields   = newFieldTriple("X-RateLimit-", "-Tokens")
 )
 
 // format returns a writer with the fields of ds. The caller releases it.
@@ -83,88 +87,93 @@ func format(chosen []Style, now func() time.Time, ds []policy.Decision) *writer 
 	}
 	w.copies = append(w.copies, ds...)
 	w.limits = appendBinding(w.limits, w.copies)
-	one := mostPressing(w.limits)
-	if one == nil {
+	primary := tightest(w.limits)
+	if primary == nil {
 		return w
 	}
 	for _, s := range chosen {
 		switch s {
 		case Draft11:
 			w.list(w.limits, sameName, (*writer).quota).end(policyField)
-			w.list(w.limits, sameName, func(w *writer, d *policy.Decision) { w.serviceLimit(d, ";r=", ";t=") }).end(rateLimitField)
+			w.list(w.limits, sameName, func(w *writer, d *policy.Decision) { w.serviceLimit(d, ";r=", ";t=") }).
+				end(rateLimitField)
 		case Draft12:
 			w.list(w.limits, sameName, (*writer).quota).end(policyField)
-			w.list(w.limits, sameName, func(w *writer, d *policy.Decision) { w.serviceLimit(d, ";a=", ";w=") }).end(rateLimitField)
+			w.list(w.limits, sameName, func(w *writer, d *policy.Decision) { w.serviceLimit(d, ";a=", ";w=") }).
+				end(rateLimitField)
 		case Draft07, Draft06:
-			w.olderDraft(s, one)
+			w.olderDraft(s, primary)
 		case XRateLimit:
-			w.decimal(one.Limit).end(xFields.limit)
-			w.decimal(one.Remaining).end(xFields.remaining)
-			if one.Window > 0 {
-				w.decimal(wholeSeconds(one.ResetAfter)).end(xFields.reset)
+			w.decimal(primary.Limit).end(xFields.limit)
+			w.decimal(primary.Remaining).end(xFields.remaining)
+			if primary.Window > 0 {
+				w.decimal(ceilSeconds(primary.ResetAfter)).end(xFields.reset)
 			}
 		case GitHub:
-			w.decimal(one.Limit).end(xFields.limit)
-			w.decimal(one.Remaining).end(xFields.remaining)
-			w.decimal(max(0, one.Limit-one.Remaining)).end(usedField)
-			w.raw(plain(limitName(one))).end(resourceField)
-			if one.Window > 0 {
-				w.decimal(epoch(now(), effectiveWindow(one))).end(xFields.reset)
+			w.decimal(primary.Limit).end(xFields.limit)
+			w.decimal(primary.Remaining).end(xFields.remaining)
+			w.decimal(max(0, primary.Limit-primary.Remaining)).end(usedField)
+			w.raw(printableASCII(limitName(primary))).end(resourceField)
+			if primary.Window > 0 {
+				w.decimal(unixAfter(now(), effectiveWindow(primary))).end(xFields.reset)
 			}
 		case EnvoyDraft03:
-			w.integer(one.Limit)
+			w.integer(primary.Limit)
 			if windowed := w.filter(hasWindow); len(windowed) > 0 {
 				w.raw(", ").list(windowed, sameName, (*writer).namedWindow)
 			}
 			w.end(xFields.limit)
-			w.integer(one.Remaining).end(xFields.remaining)
-			w.integer(wholeSeconds(effectiveWindow(one))).end(xFields.reset)
+			w.integer(primary.Remaining).end(xFields.remaining)
+			w.integer(ceilSeconds(effectiveWindow(primary))).end(xFields.reset)
 		case OpenAI:
-			w.openAI(one)
+			w.openAI(primary)
 		}
 	}
 	return w
 }
 
 // olderDraft writes Draft06 or Draft07.
-func (w *writer) olderDraft(s Style, one *policy.Decision) {
+func (w *writer) olderDraft(s Style, primary *policy.Decision) {
 	if windowed := w.filter(hasWindow); len(windowed) > 0 {
 		w.list(windowed, sameLimit, (*writer).window).end(policyField)
 	}
-	switch reset := wholeSeconds(effectiveWindow(one)); {
-	case one.Never && one.ResetAfter <= 0: // a reset is required, and 0 would invite an immediate retry
+	switch reset := ceilSeconds(effectiveWindow(primary)); {
+	case primary.Never && primary.ResetAfter <= 0: // a reset is required, and 0 would invite an immediate retry
 	case s == Draft07:
-		w.raw("limit=").integer(one.Limit).raw(", remaining=").integer(one.Remaining).raw(", reset=").integer(reset)
+		w.raw("limit=").integer(primary.Limit).raw(", remaining=").integer(primary.Remaining)
+		w.raw(", reset=").integer(reset)
 		w.end(rateLimitField)
 	default:
-		w.integer(one.Limit).end(draftFields.limit)
-		w.integer(one.Remaining).end(draftFields.remaining)
+		w.integer(primary.Limit).end(draftFields.limit)
+		w.integer(primary.Remaining).end(draftFields.remaining)
 		w.integer(reset).end(draftFields.reset)
 	}
 }
 
-// openAI writes the fields of a limit of requests, and of one of another unit.
-func (w *writer) openAI(one *policy.Decision) {
+// openAI writes OpenAI's headers for the tightest request limit and the tightest token limit.
+func (w *writer) openAI(primary *policy.Decision) {
 	w.openAILimit(requestsFields, w.filter(func(d *policy.Decision) bool { return !countsTokens(d) }))
-	// Money stands in for tokens only if it has denied, or if no limit counts tokens.
-	tokens := w.filter(func(d *policy.Decision) bool { return countsTokens(d) && (d.Unit != policy.Price || !d.Allowed) })
+	// A spend limit is reported as tokens only if it denied, or if no limit counts tokens.
+	tokens := w.filter(func(d *policy.Decision) bool {
+		return countsTokens(d) && (d.Unit != policy.Price || !d.Allowed)
+	})
 	if len(tokens) == 0 {
 		tokens = w.filter(countsTokens)
 	}
 	w.openAILimit(tokensFields, tokens)
-	if !one.Allowed && !one.Never {
-		w.decimal(int64(max(time.Millisecond, wholeMillis(one.RetryAfter)) / time.Millisecond)).end(retryAfterMsField)
+	if !primary.Allowed && !primary.Never {
+		w.decimal(int64(max(time.Millisecond, ceilMillis(primary.RetryAfter)) / time.Millisecond)).end(retryAfterMsField)
 	}
-	if !one.Allowed && (one.Never || one.RetryAfter > time.Minute) {
-		w.raw("false").end(shouldRetryField) // or the SDKs for Node sleep until the limit is renewed
+	if !primary.Allowed && (primary.Never || primary.RetryAfter > time.Minute) {
+		w.raw("false").end(shouldRetryField) // or the Node.js SDKs sleep until the limit resets
 	}
 }
 
-func (w *writer) openAILimit(names triple, limits []*policy.Decision) {
-	if one := mostPressing(limits); one != nil {
-		w.decimal(one.Limit).end(names.limit)
-		w.decimal(one.Remaining).end(names.remaining)
-		w.raw(wholeMillis(effectiveWindow(one)).String()).end(names.reset)
+func (w *writer) openAILimit(names fieldTriple, limits []*policy.Decision) {
+	if primary := tightest(limits); primary != nil {
+		w.decimal(primary.Limit).end(names.limit)
+		w.decimal(primary.Remaining).end(names.remaining)
+		w.raw(ceilMillis(effectiveWindow(primary)).String()).end(names.reset)
 	}
 }
 
@@ -172,6 +181,7 @@ func countsTokens(d *policy.Decision) bool { return d.Unit != "" && d.Unit != po
 
 func hasWindow(d *policy.Decision) bool { return d.Window > 0 }
 
+// quota writes one item of RateLimit-Policy.
 func (w *writer) quota(d *policy.Decision) {
 	w.quoted(limitName(d)).raw(";q=").integer(d.Limit)
 	if countsTokens(d) {
@@ -180,8 +190,9 @@ func (w *writer) quota(d *policy.Decision) {
 	w.seconds(";w=", d.Window)
 }
 
-func (w *writer) serviceLimit(d *policy.Decision, left, within string) {
-	w.quoted(limitName(d)).raw(left).integer(d.Remaining).seconds(within, untilMore(d))
+// serviceLimit writes one item of RateLimit, with the parameter names of the draft.
+func (w *writer) serviceLimit(d *policy.Decision, remainingParam, resetParam string) {
+	w.quoted(limitName(d)).raw(remainingParam).integer(d.Remaining).seconds(resetParam, untilMore(d))
 }
 
 func (w *writer) window(d *policy.Decision) { w.integer(d.Limit).seconds(";w=", d.Window) }
@@ -209,7 +220,7 @@ func effectiveWindow(d *policy.Decision) time.Duration {
 	return d.ResetAfter
 }
 
-// limitName is the name that the limit goes by in fields and bodies.
+// limitName returns the name of d's limit for headers and bodies.
 func limitName(d *policy.Decision) string {
 	switch {
 	case d.LimitName != "":

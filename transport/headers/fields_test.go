@@ -31,16 +31,16 @@ func TestFields(t *testing.T) {
 		quota, left            string // Draft11
 		limit, remaining, full string // XRateLimit
 	}{
-		{"C67: burst", policy.Decision{Allowed: true, LimitName: "burst", Limit: 100, Window: time.Minute, Remaining: 50,
+		{"burst", policy.Decision{Allowed: true, LimitName: "burst", Limit: 100, Window: time.Minute, Remaining: 50,
 			ResetAfter: 30 * time.Second}, `"burst";q=100;w=60`, `"burst";r=50;t=30`, "100", "50", "30"},
-		{"C67: daily", policy.Decision{Allowed: true, LimitName: "daily", Limit: 1000, Window: 24 * time.Hour,
+		{"daily", policy.Decision{Allowed: true, LimitName: "daily", Limit: 1000, Window: 24 * time.Hour,
 			Remaining: 900, ResetAfter: 200 * time.Second}, `"daily";q=1000;w=86400`, `"daily";r=900;t=200`,
 			"1000", "900", "200"},
-		{"C67: escaped", policy.Decision{Allowed: true, LimitName: `a"b\c`, Limit: 1, Window: time.Second},
+		{"escaped", policy.Decision{Allowed: true, LimitName: `a"b\c`, Limit: 1, Window: time.Second},
 			`"a\"b\\c";q=1;w=1`, `"a\"b\\c";r=0`, "1", "0", "0"},
-		{"C67: not ASCII", policy.Decision{Allowed: true, LimitName: "ü\n\xff", Limit: 1, Window: time.Second},
+		{"not ASCII", policy.Decision{Allowed: true, LimitName: "ü\n\xff", Limit: 1, Window: time.Second},
 			`"???";q=1;w=1`, `"???";r=0`, "1", "0", "0"},
-		{"C61: retry and reset differ", policy.Decision{LimitName: "burst", Limit: 3, Window: time.Minute,
+		{"retry and reset differ", policy.Decision{LimitName: "burst", Limit: 3, Window: time.Minute,
 			RetryAfter: 20 * time.Second, ResetAfter: time.Minute}, `"burst";q=3;w=60`, `"burst";r=0;t=20`, "3", "0", "60"},
 		{"rounded up", policy.Decision{LimitName: "burst", Limit: 3, Window: time.Minute + 1,
 			RetryAfter: 19100 * time.Millisecond, ResetAfter: 1}, `"burst";q=3;w=61`, `"burst";r=0;t=20`, "3", "0", "1"},
@@ -55,7 +55,7 @@ func TestFields(t *testing.T) {
 			"9007199254740992", "9007199254740992", "0"},
 		{"no policy", policy.Decision{Allowed: true, DecidedBy: policy.NoPolicy}, "", "", "", "", ""},
 		{"exempt", policy.Decision{Allowed: true, DecidedBy: policy.Exempt}, "", "", "", "", ""},
-		{"C136: shadow", policy.Decision{Allowed: true, DecidedBy: policy.Shadow, LimitName: "trial", Limit: 2}, "", "",
+		{"shadow", policy.Decision{Allowed: true, DecidedBy: policy.Shadow, LimitName: "trial", Limit: 2}, "", "",
 			"", "", ""},
 		{"nobody could be asked", policy.Decision{DecidedBy: policy.Timeout, Limit: 2}, "", "", "", "", ""},
 	}
@@ -102,7 +102,7 @@ func TestStyles(t *testing.T) {
 		of    []policy.Decision
 		want  string
 	}{
-		{"C67: both policies in both fields", Draft11, []policy.Decision{burst, daily},
+		{"both policies in both fields", Draft11, []policy.Decision{burst, daily},
 			"RateLimit-Policy: \"burst\";q=100;w=60, \"daily\";q=1000;w=86400\nRateLimit: \"burst\";r=50;t=30, \"daily\";r=900;t=200\n"},
 		{"by other names", Draft12, []policy.Decision{burst, daily},
 			"RateLimit-Policy: \"burst\";q=100;w=60, \"daily\";q=1000;w=86400\nRateLimit: \"burst\";a=50;w=30, \"daily\";a=900;w=200\n"},
@@ -121,7 +121,7 @@ func TestStyles(t *testing.T) {
 			"RateLimit-Policy: 1000;w=86400, 100;w=60\nRateLimit-Limit: 100\nRateLimit-Remaining: 50\nRateLimit-Reset: 30\n"},
 		{"the one that denied", XRateLimit, []policy.Decision{burst, tokens, daily},
 			"X-RateLimit-Limit: 40000\nX-RateLimit-Remaining: 0\nX-RateLimit-Reset: 60\n"},
-		{"C56: a date where a date is meant", GitHub, []policy.Decision{burst},
+		{"a date where a date is meant", GitHub, []policy.Decision{burst},
 			"X-RateLimit-Limit: 100\nX-RateLimit-Remaining: 50\nX-RateLimit-Used: 50\nX-RateLimit-Resource: burst\nX-RateLimit-Reset: 1796083231\n"},
 		{"", EnvoyDraft03, []policy.Decision{burst, daily},
 			"X-RateLimit-Limit: 100, 100;w=60;name=\"burst\", 1000;w=86400;name=\"daily\"\nX-RateLimit-Remaining: 50\nX-RateLimit-Reset: 30\n"},
@@ -129,7 +129,7 @@ func TestStyles(t *testing.T) {
 		{"", OpenAI, []policy.Decision{daily, tokens}, "X-RateLimit-Limit-Requests: 1000\nX-RateLimit-Remaining-Requests: 900\n" +
 			"X-RateLimit-Reset-Requests: 3m20s\nX-RateLimit-Limit-Tokens: 40000\nX-RateLimit-Remaining-Tokens: 0\n" +
 			"X-RateLimit-Reset-Tokens: 120ms\nRetry-After-Ms: 120\n"},
-		{"C136: shadow", OpenAI, []policy.Decision{shadow}, "X-RateLimit-Shadow: denied\n"},
+		{"shadow", OpenAI, []policy.Decision{shadow}, "X-RateLimit-Shadow: denied\n"},
 		{"", None, []policy.Decision{burst, shadow}, ""},
 	} {
 		if got := told(Fields([]Style{tt.style}, now, tt.of...)); got != tt.want {
@@ -152,7 +152,7 @@ func TestParseStyles(t *testing.T) {
 		{[]string{"draft-12", "git"}, `"git" is unknown`},
 		{[]string{"draft-11", "draft-07"}, "draft-11 and draft-07 both set RateLimit"},
 		{[]string{"github", "openai", "x-ratelimit"}, "github and x-ratelimit both set X-RateLimit-Limit"},
-		{[]string{"github", "github"}, "github is there twice"},
+		{[]string{"github", "github"}, "github is listed twice"},
 	} {
 		got, err := ParseStyles(tt.names)
 		switch {
@@ -170,7 +170,7 @@ func TestParseStyles(t *testing.T) {
 	}
 }
 
-// C58: whoever waits as long as he was told has waited long enough, in every style.
+// Whoever waits as long as he was told has waited long enough, in every style.
 func TestWaitsAreRoundedUp(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		wait := time.Duration(rapid.Int64Range(1, 1<<50).Draw(t, "wait"))

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// hops yields the entries of an address header from the right, since only those at its end were
-// written by trusted proxies.
+// hops yields the entries of an address header from right to left, because only the last entries
+// were written by trusted proxies.
 func hops(header string, fields []string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		isForwarded := strings.EqualFold(header, forwarded)
@@ -29,8 +29,8 @@ func hops(header string, fields []string) iter.Seq[string] {
 	}
 }
 
-// forParameter returns the node that an element of Forwarded names in "for", without its port. It
-// returns "unknown" unless there is exactly one, and "" for an empty element.
+// forParameter returns the "for" parameter of an element of Forwarded, without an obfuscated port.
+// It returns "unknown" unless there is exactly one, and "" for an empty element.
 func forParameter(element string) string {
 	if strings.TrimSpace(element) == "" {
 		return ""

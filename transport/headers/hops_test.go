@@ -65,7 +65,7 @@ func FuzzShortcuts(f *testing.F) {
 		if got, want := Path(text), cleanPath(text); got != want {
 			t.Errorf("Path(%q) = %q, want %q", text, got, want)
 		}
-		if got, ok := ipv4(text); ok {
+		if got, ok := parseIPv4(text); ok {
 			withPort, _ := netip.ParseAddrPort(text)
 			if alone, _ := netip.ParseAddr(text); got != alone && got != withPort.Addr() {
 				t.Errorf("ipv4(%q) = %v, which package netip does not read", text, got)

@@ -4,14 +4,18 @@ import (
 	"net/url"
 	"path"
 	"strings"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Path returns the path of a URI, which may be a whole URL or what a request line has, in one spelling for all that services take for
-// the same: decoded, without dot segments (RFC 3986, sections 6.2.2 and 5.2.4), and with one slash for several. Otherwise a client would
-// get past a limit of /pages/* as /%70ages/1. An encoded slash is none, and stays %2F; an encoded % stays %25, so that both can be told apart.
+// Path returns the normalized path of an absolute URL or a request target. It decodes escapes,
+// removes dot segments (RFC 3986, sections 6.2.2 and 5.2.4) and collapses repeated slashes.
+// Otherwise a client could bypass a limit on /pages/* by requesting /%70ages/1. %2F is not a
+// separator and stays encoded, as does %25, which keeps the two distinct.
 //
-// Path parameters stay: /a;b is not /a for every service. But a segment that is empty or dots without them is one with them too, as /x/..;/a is /a to
-// servlet containers. What else is the same for some services only, such as /A and /a/, is for policy.Route to say.
+// Path parameters are kept, because not every service treats /a;b as /a. They are dropped from
+// empty and dot segments, because servlet containers resolve /x/..;/a to /a. Other equivalences
+// that only some services have, such as /A and /a/, are left to policy.Route.
 func Path(uri string) string {
 	if isClean(uri) {
 		return uri
@@ -19,7 +23,7 @@ func Path(uri string) string {
 	return cleanPath(uri)
 }
 
-// isClean reports whether uri is a path that cleanPath would certainly leave as it is.
+// isClean reports whether cleanPath would certainly leave uri unchanged.
 func isClean(uri string) bool {
 	for i := range len(uri) {
 		switch uri[i] {
@@ -54,15 +58,21 @@ func cleanPath(uri string) string {
 				s = name
 			}
 		}
-		if text, err := url.PathUnescape(s); err == nil { // else it stays as it is, which no sound path is decoded to
-			segments[i] = encoded.Replace(text)
+		// An invalid escape is kept. No valid path normalizes to the same text.
+		if text, err := url.PathUnescape(s); err == nil {
+			segments[i] = segmentEscaper.Replace(text)
 		}
 	}
 	clean := path.Clean(strings.Join(segments, "/"))
 	if last := segments[len(segments)-1]; clean != "/" && (last == "" || last == "." || last == "..") {
-		clean += "/" // as RFC 3986 has it, and not path.Clean
+		clean += "/" // RFC 3986 keeps the trailing slash, unlike path.Clean
 	}
 	return clean
 }
 
-var encoded = strings.NewReplacer("%", "%25", "/", "%2F")
+var segmentEscaper = strings.NewReplacer("%", "%25", "/", "%2F")
+
+// Host normalizes a Host header or an HTTP/2 :authority, which clients can spell in many ways. The
+// result is in lower case, without a port or a trailing dot. An IPv6 address keeps its brackets.
+// Host is the same as policy.Host.
+func Host(text string) string { return policy.Host(text) }

@@ -9,13 +9,13 @@ import (
 	"strings"
 )
 
-// Proxies are your own proxies that requests pass, such as a load balancer. Each appends the address
-// that it was called from to a header. The zero value trusts no proxy.
+// Proxies describes your own proxies that requests pass, such as a load balancer. Each appends its
+// peer's address to a header. The zero value trusts no proxy.
 type Proxies struct {
-	// Networks contain the addresses of the proxies. The client is the first address from the right
-	// that is in none of them, as in nginx with real_ip_recursive; entries before it are untrusted. If
-	// all are in Networks, the client is the leftmost. An entry that is no address ends the search at
-	// the proxy that wrote it.
+	// Networks contain the addresses of the proxies. The client is the rightmost address outside
+	// these networks, as in nginx with real_ip_recursive, and earlier entries are untrusted. If all
+	// addresses are in Networks, the client is the leftmost. An entry that is not an address ends
+	// the search at the proxy that wrote it.
 	Networks []netip.Prefix
 	// Number is how many proxies each request passes, if Networks is empty.
 	Number int
@@ -51,24 +51,24 @@ func (p Proxies) ClientOf(r *http.Request) (netip.Addr, bool) {
 	return Address(r.RemoteAddr)
 }
 
-// Client returns the address of a client in the form of the function Client, and false if it is
-// unknown. fields are the values of the header, and peer is the address that the request came from,
+// Client returns the client's address, normalized as by the function Client, or false if it is
+// unknown. fields are the values of the header, and peer is the remote address of the connection,
 // with or without a port. A peer without an IP address, such as a Unix socket, is trusted.
 func (p Proxies) Client(peer string, fields []string) (netip.Addr, bool) {
 	if len(p.Networks) == 0 {
 		return p.Forwarded(fields)
 	}
 	client, ok := Address(peer)
-	if len(fields) == 0 || ok && !p.has(client) {
+	if len(fields) == 0 || ok && !p.contains(client) {
 		return client, ok
 	}
-	return p.through(client, ok, fields)
+	return p.firstUntrusted(client, ok, fields)
 }
 
 // Forwarded is like Client, for fields that one of your proxies is known to have sent.
 func (p Proxies) Forwarded(fields []string) (netip.Addr, bool) {
 	if len(p.Networks) > 0 {
-		return p.through(netip.Addr{}, false, fields)
+		return p.firstUntrusted(netip.Addr{}, false, fields)
 	}
 	if n := p.Number; n > 0 {
 		for entry := range hops(p.Header, fields) {
@@ -80,25 +80,25 @@ func (p Proxies) Forwarded(fields []string) (netip.Addr, bool) {
 	return netip.Addr{}, false
 }
 
-// through returns the first address from the right that is no proxy. If ok, found is the proxy that
-// sent the fields.
-func (p Proxies) through(found netip.Addr, ok bool, fields []string) (netip.Addr, bool) {
+// firstUntrusted returns the rightmost address that is not a proxy. If ok is set, found is the
+// proxy that sent the fields.
+func (p Proxies) firstUntrusted(found netip.Addr, ok bool, fields []string) (netip.Addr, bool) {
 	for entry := range hops(p.Header, fields) {
 		if entry == "" {
 			continue
 		}
-		addr, is := Address(entry)
-		if !is {
+		addr, isAddr := Address(entry)
+		if !isAddr {
 			break
 		}
-		if found, ok = addr, true; !p.has(addr) {
+		if found, ok = addr, true; !p.contains(addr) {
 			break
 		}
 	}
 	return found, ok
 }
 
-func (p Proxies) has(addr netip.Addr) bool {
+func (p Proxies) contains(addr netip.Addr) bool {
 	return slices.ContainsFunc(p.Networks, func(n netip.Prefix) bool {
 		if n.Addr().Is4In6() && n.Bits() >= 96 {
 			n = netip.PrefixFrom(n.Addr().Unmap(), n.Bits()-96)
@@ -112,7 +112,8 @@ func (p Proxies) has(addr netip.Addr) bool {
 func PrivateNetworks() []netip.Prefix {
 	var all []netip.Prefix
 	for _, text := range []string{
-		"127.0.0.0/8", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "169.254.0.0/16", "::1/128", "fc00::/7", "fe80::/10",
+		"127.0.0.0/8", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "169.254.0.0/16",
+		"::1/128", "fc00::/7", "fe80::/10",
 	} {
 		all = append(all, netip.MustParsePrefix(text))
 	}
@@ -122,7 +123,8 @@ func PrivateNetworks() []netip.Prefix {
 // ErrNetwork is wrapped by the errors of ParseNetworks.
 var ErrNetwork = errors.New("not a network")
 
-// ParseNetworks reads networks such as 10.0.0.0/8, single addresses, and "private", which stands for PrivateNetworks.
+// ParseNetworks parses networks such as 10.0.0.0/8, single addresses, and "private", which stands
+// for PrivateNetworks.
 func ParseNetworks(texts []string) ([]netip.Prefix, error) {
 	var all []netip.Prefix
 	for _, text := range texts {

@@ -41,7 +41,7 @@ func TestProxies(t *testing.T) {
 	if got, ok := (Proxies{Number: 2}).Client("10.0.0.1:9", []string{"1.1.1.1, 2.2.2.2"}); !ok || got.String() != "1.1.1.1" {
 		t.Errorf("by number: %v, %v", got, ok)
 	}
-	if all, err := ParseNetworks([]string{"private"}); err != nil || !(Proxies{Networks: all}).has(netip.MustParseAddr("192.168.7.7")) {
+	if all, err := ParseNetworks([]string{"private"}); err != nil || !(Proxies{Networks: all}).contains(netip.MustParseAddr("192.168.7.7")) {
 		t.Errorf("%v, %v", all, err)
 	}
 	for _, text := range []string{"", "10.0.0.0/33", "balancer.internal", "10.0.0.0/8/8"} {
@@ -70,5 +70,5 @@ func FuzzProxies(f *testing.F) {
 
 func (p Proxies) hasText(text string) bool {
 	addr, ok := Address(strings.TrimSpace(text))
-	return ok && p.has(addr)
+	return ok && p.contains(addr)
 }

@@ -65,7 +65,7 @@ func number(t *rapid.T, item httpsfv.Item, name string) int64 {
 func TestEveryStyleParses(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		ds := rapid.SliceOfN(anyDecision, 1, 4).Draw(t, "decisions")
-		for s := range Style(len(styles)) {
+		for s := range Style(len(styleNames)) {
 			fields := Fields([]Style{s}, now, ds...)
 			h := header(fields)
 			if len(h) != len(fields) {
@@ -89,7 +89,7 @@ func TestHugeLimitsAreOneItem(t *testing.T) {
 	}
 }
 
-// limitsAndPolicies checks RateLimit and RateLimit-Policy (C67), where these are the parameters for what is left, and for how long.
+// limitsAndPolicies checks RateLimit and RateLimit-Policy, where these are the parameters for what is left, and for how long.
 func limitsAndPolicies(t *rapid.T, get func(string) (string, bool), remaining, within string) {
 	policies, _ := get("RateLimit-Policy")
 	limits, _ := get("RateLimit")
@@ -215,7 +215,7 @@ func wholes(t *rapid.T, get func(string) (string, bool), names ...string) {
 	}
 }
 
-// TestNamesSurvive: C67. A name that a policy may have is read as it is.
+// TestNamesSurvive: A name that a policy may have is read as it is.
 func TestNamesSurvive(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		name := rapid.StringMatching(`[ -~]{1,20}`).Draw(t, "name")

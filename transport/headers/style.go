@@ -6,76 +6,86 @@ import (
 	"slices"
 )
 
-// Style is a way to tell a client of its limits in header fields. With each but None, X-RateLimit-Shadow: denied says that a limit in
-// shadow mode would have denied. The zero Style is None.
+// A Style is a convention for reporting limits in HTTP headers. Every style except None also sets
+// "X-RateLimit-Shadow: denied" if a limit in shadow mode would have denied the request. The zero
+// Style is None.
 type Style uint8
 
 const (
-	// None sets nothing.
+	// None sets no headers.
 	None Style = iota
-	// Draft11 is draft-ietf-httpapi-ratelimit-headers-11, with all limits that spoke. w is the window, of a token bucket the time in which an
-	// empty one becomes full; t the time until more quota is available, after a denial the time until a retry can succeed, as in
-	// Retry-After; qu the unit, if that is not requests.
+	// Draft11 is draft-ietf-httpapi-ratelimit-headers-11, and lists every limit that applied. w is
+	// the window, or for a token bucket the time to refill from empty. t is the time until more
+	// quota is available, which after a denial equals Retry-After. qu is the unit, if it is not
+	// requests.
 	//
 	//	RateLimit-Policy: "burst";q=100;w=60
 	//	RateLimit: "burst";r=50;t=30
 	Draft11
-	// XRateLimit is X-RateLimit-Limit, -Remaining and -Reset. Reset is the time until the limit is as if nothing was taken, in seconds
-	// from now rounded up, and never a date; it is absent if nothing comes back.
+	// XRateLimit is X-RateLimit-Limit, -Remaining and -Reset. Reset is the time until the limit is
+	// full again, in seconds rounded up, and never a timestamp. It is absent if the limit never
+	// refills.
 	XRateLimit
-	// Draft07 is draft-ietf-httpapi-ratelimit-headers-07: one field for the limit that spoke, none after a denial by one of which nothing
-	// comes back, for a reset is required. The other lists all limits that have a window, which is required too, and of two of the same
-	// number one.
+	// Draft07 is draft-ietf-httpapi-ratelimit-headers-07. RateLimit reports the deciding limit.
+	// Because the draft requires a reset, it is omitted after a denial by a limit that never
+	// refills. RateLimit-Policy lists the limits that have a window, with one item per distinct
+	// number.
 	//
 	//	RateLimit: limit=100, remaining=50, reset=30
 	//	RateLimit-Policy: 100;w=60
 	Draft07
-	// Draft06 is draft-ietf-httpapi-ratelimit-headers-06: RateLimit-Limit, -Remaining and -Reset, and RateLimit-Policy as in Draft07.
+	// Draft06 is draft-ietf-httpapi-ratelimit-headers-06: RateLimit-Limit, -Remaining and -Reset,
+	// and RateLimit-Policy as in Draft07.
 	Draft06
-	// GitHub is that of api.github.com: X-RateLimit-Limit, -Remaining, -Used, -Resource, which is the limit's name, and -Reset, which is a
-	// date, in seconds of Unix time.
+	// GitHub is the style of api.github.com: X-RateLimit-Limit, -Remaining, -Used, -Resource (the
+	// limit's name) and -Reset (a Unix timestamp in seconds).
 	GitHub
-	// EnvoyDraft03 is what Envoy's own filter sets by DRAFT_VERSION_03: X-RateLimit-Limit with all policies that have a window behind the
-	// number, -Remaining, and -Reset in seconds from now.
+	// EnvoyDraft03 matches Envoy's own filter with DRAFT_VERSION_03: X-RateLimit-Limit, in which
+	// the limits that have a window follow the number, -Remaining, and -Reset in seconds from now.
 	//
 	//	X-RateLimit-Limit: 100, 100;w=60;name="burst"
 	EnvoyDraft03
-	// OpenAI is that of api.openai.com, which its client libraries wait by: X-RateLimit-Limit-Requests, -Remaining-Requests and
-	// -Reset-Requests, or -Tokens for a limit that counts another unit than requests, both if both spoke; resets as "6m0s" or "120ms"; and
-	// Retry-After-Ms with a denial, and X-Should-Retry: false if the wait is longer than a minute or cannot help.
+	// OpenAI is the style of api.openai.com, which its SDKs use to back off. It sets
+	// X-RateLimit-Limit-Requests, -Remaining-Requests and -Reset-Requests for a request limit, and
+	// the same with -Tokens for a limit in another unit. Resets look like "6m0s" or "120ms". A
+	// denial adds Retry-After-Ms, and "X-Should-Retry: false" if the wait exceeds a minute or
+	// cannot help.
 	OpenAI
-	// Draft12 is draft-ietf-httpapi-ratelimit-headers-12, which says the same as Draft11 by other names: a is what is available, and w the
-	// window in which no more than that can be used.
+	// Draft12 is draft-ietf-httpapi-ratelimit-headers-12, which is Draft11 with other parameter
+	// names: a is the available quota, and w the time within which no more than that can be used.
 	//
 	//	RateLimit-Policy: "burst";q=100;w=60
 	//	RateLimit: "burst";a=50;w=30
 	Draft12
 )
 
-var styles = []string{"none", "draft-11", "x-ratelimit", "draft-07", "draft-06", "github", "envoy-draft-03", "openai", "draft-12"}
+var styleNames = []string{
+	"none", "draft-11", "x-ratelimit", "draft-07", "draft-06", "github", "envoy-draft-03", "openai", "draft-12",
+}
 
-// String returns the name of the style as in a configuration, and "unknown" for a value that is none of the constants.
+// String returns the style's name as used in configuration, or "unknown" for an undefined value.
 func (s Style) String() string {
-	if int(s) < len(styles) {
-		return styles[s]
+	if int(s) < len(styleNames) {
+		return styleNames[s]
 	}
 	return "unknown"
 }
 
-// Default returns the styles of who has not chosen any: Draft11 and XRateLimit.
+// Default returns the default styles, Draft11 and XRateLimit.
 func Default() []Style { return []Style{Draft11, XRateLimit} }
 
-// ErrStyle is wrapped by errors about styles that do not exist, or contradict each other.
+// ErrStyle is wrapped by errors about unknown or conflicting styles.
 var ErrStyle = errors.New("header style")
 
-// ParseStyles returns the styles of these names, of no names none: that is not nil, by which others mean the Default. The error names all
-// that are wrong, and wraps ErrStyle.
+// ParseStyles returns the styles with the given names. Without names it returns an empty non-nil
+// slice, because nil selects Default in options. The error lists all invalid names and wraps
+// ErrStyle.
 func ParseStyles(names []string) (chosen []Style, err error) {
 	chosen = []Style{}
 	for _, name := range names {
-		i := slices.Index(styles, name)
+		i := slices.Index(styleNames, name)
 		if i < 0 {
-			err = errors.Join(err, fmt.Errorf("%w %q is unknown: want some of %q", ErrStyle, name, styles))
+			err = errors.Join(err, fmt.Errorf("%w %q is unknown: want some of %q", ErrStyle, name, styleNames))
 			continue
 		}
 		chosen = append(chosen, Style(i))
@@ -86,32 +96,38 @@ func ParseStyles(names []string) (chosen []Style, err error) {
 	return chosen, Validate(chosen)
 }
 
-// sets are the fields, or groups of fields, that styles have for themselves.
-var sets = map[Style][]string{
-	Draft12: {"RateLimit", "RateLimit-Policy"}, Draft11: {"RateLimit", "RateLimit-Policy"}, Draft07: {"RateLimit", "RateLimit-Policy"}, Draft06: {"RateLimit-Policy"},
-	XRateLimit: {"X-RateLimit-Limit"}, GitHub: {"X-RateLimit-Limit"}, EnvoyDraft03: {"X-RateLimit-Limit"},
+// exclusiveFields lists the headers, or groups of headers, that a style cannot share with another.
+var exclusiveFields = map[Style][]string{
+	Draft12:      {"RateLimit", "RateLimit-Policy"},
+	Draft11:      {"RateLimit", "RateLimit-Policy"},
+	Draft07:      {"RateLimit", "RateLimit-Policy"},
+	Draft06:      {"RateLimit-Policy"},
+	XRateLimit:   {"X-RateLimit-Limit"},
+	GitHub:       {"X-RateLimit-Limit"},
+	EnvoyDraft03: {"X-RateLimit-Limit"},
 }
 
-// Validate says which of the styles contradict each other, because they write the same field in different ways, or are there twice, or none of
-// those there are. The error wraps ErrStyle.
+// Validate returns an error that wraps ErrStyle if a style is unknown or repeated, or if two styles
+// write the same header in different ways.
 func Validate(chosen []Style) (err error) {
 	for i, s := range chosen {
-		if int(s) >= len(styles) {
+		if int(s) >= len(styleNames) {
 			err = errors.Join(err, fmt.Errorf("%w %d is unknown", ErrStyle, s))
 		}
 		for _, before := range chosen[:i] {
-			switch field := common(sets[s], sets[before]); {
+			switch field := firstCommon(exclusiveFields[s], exclusiveFields[before]); {
 			case s == before:
-				err = errors.Join(err, fmt.Errorf("%w %v is there twice", ErrStyle, s))
+				err = errors.Join(err, fmt.Errorf("%w %v is listed twice", ErrStyle, s))
 			case field != "":
-				err = errors.Join(err, fmt.Errorf("%ws %v and %v both set %s: leave one out", ErrStyle, before, s, field))
+				err = errors.Join(err, fmt.Errorf("%ws %v and %v both set %s: remove one",
+					ErrStyle, before, s, field))
 			}
 		}
 	}
 	return err
 }
 
-func common(a, b []string) string {
+func firstCommon(a, b []string) string {
 	for _, x := range a {
 		if slices.Contains(b, x) {
 			return x

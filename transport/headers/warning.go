@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 )
 
-// A ProxyWarning logs once that a proxy is taken for the client, so that all clients behind it share
-// one limit. It is safe for concurrent use, and must not be copied.
+// A ProxyWarning logs once if a proxy is mistaken for the client, which makes all clients behind it
+// share one limit. It is safe for concurrent use, and must not be copied.
 type ProxyWarning struct {
-	// Proxies are those by which the client's address is found.
+	// Proxies is the configuration with which the client's address was found.
 	Proxies Proxies
 	// Advice ends the message, and names the settings to correct.
 	Advice string
@@ -39,16 +39,18 @@ func isInternal(addr netip.Addr) bool {
 	return !addr.IsGlobalUnicast() || addr.IsPrivate() || sharedSpace.Contains(addr)
 }
 
-// Check logs the warning if client is likely a proxy, and a header names somebody else. client is the
-// address that was found for a request, or the zero Addr. header returns the values of one of the
-// request's headers, by its canonical name.
+// Check logs the warning if client is probably a proxy and a forwarding header names another
+// address. client is the address that was found for a request, or the zero Addr. header returns the
+// values of a request header by its canonical name.
 //
-// An untrusted public address is never reported: any client can send such headers.
+// An untrusted public address is never reported, because any client can send such headers.
 func (w *ProxyWarning) Check(client netip.Addr, header func(name string) []string) {
 	p := &w.Proxies
 	w.once.Do(func() {
 		w.trustsPublic = len(p.Networks) == 0 && p.Number > 0 ||
-			slices.ContainsFunc(p.Networks, func(n netip.Prefix) bool { return n.Bits() < 7 || !isInternal(n.Addr().Unmap()) })
+			slices.ContainsFunc(p.Networks, func(n netip.Prefix) bool {
+				return n.Bits() < 7 || !isInternal(n.Addr().Unmap())
+			})
 	})
 	internal := isInternal(client)
 	if !internal && (!w.trustsPublic || len(header(p.HeaderName())) > 0) || w.logged.Load() {
@@ -63,7 +65,7 @@ func (w *ProxyWarning) Check(client netip.Addr, header func(name string) []strin
 		for leftmost = range hops(name, fields[:1]) {
 		}
 		origin, ok := Address(leftmost)
-		if !ok || origin == client || !internal && len(p.Networks) > 0 && !p.has(client) {
+		if !ok || origin == client || !internal && len(p.Networks) > 0 && !p.contains(client) {
 			continue
 		}
 		if w.logged.CompareAndSwap(false, true) {
@@ -71,8 +73,8 @@ func (w *ProxyWarning) Check(client netip.Addr, header func(name string) []strin
 			if client.IsValid() {
 				proxy = client.String()
 			}
-			cmp.Or(w.Logger, slog.Default()).Warn("requests come through a proxy, which counts as their client, so that all "+
-				"clients behind it share one limit: "+w.Advice, "proxy", proxy, "ignored_header", name)
+			cmp.Or(w.Logger, slog.Default()).Warn("requests come through a proxy, which counts as their client, "+
+				"so that all clients behind it share one limit: "+w.Advice, "proxy", proxy, "ignored_header", name)
 		}
 		return
 	}

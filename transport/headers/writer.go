@@ -1,7 +1,9 @@
 package headers
 
 import (
+	"math"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,8 +17,8 @@ type writer struct {
 	fields []span
 	from   int // where the current value starts in text
 
-	copies   []policy.Decision  // of the caller's decisions, which can thus stay on its stack
-	limits   []*policy.Decision // those of copies that bind the client
+	copies   []policy.Decision  // copied so that the caller's decisions can stay on its stack
+	limits   []*policy.Decision // the elements of copies that apply to the client
 	filtered []*policy.Decision
 }
 
@@ -57,7 +59,7 @@ func (w *writer) integer(n int64) *writer { return w.decimal(min(n, maxInteger))
 // seconds writes a parameter with a duration, unless that is zero.
 func (w *writer) seconds(parameter string, d time.Duration) {
 	if d > 0 {
-		w.raw(parameter).integer(wholeSeconds(d))
+		w.raw(parameter).integer(ceilSeconds(d))
 	}
 }
 
@@ -82,7 +84,7 @@ func appendQuoted(b []byte, text string) []byte {
 	return append(b, '"')
 }
 
-// list writes one item for each limit. Of limits that are the same it writes the most pressing.
+// list writes one item per limit. Among limits for which same is true, it writes only the tightest.
 func (w *writer) list(
 	limits []*policy.Decision, same func(a, b *policy.Decision) bool, item func(*writer, *policy.Decision),
 ) *writer {
@@ -90,7 +92,7 @@ func (w *writer) list(
 next:
 	for i, d := range limits {
 		for j, other := range limits {
-			if i != j && same(other, d) && (presses(other, d) || !presses(d, other) && j < i) {
+			if i != j && same(other, d) && (isTighter(other, d) || !isTighter(d, other) && j < i) {
 				continue next
 			}
 		}
@@ -102,7 +104,7 @@ next:
 	return w
 }
 
-// filter returns some of the limits. The result is valid until the next call.
+// filter returns the limits for which keep is true. The result is valid until the next call.
 func (w *writer) filter(keep func(*policy.Decision) bool) []*policy.Decision {
 	w.filtered = w.filtered[:0]
 	for _, d := range w.limits {
@@ -111,4 +113,45 @@ func (w *writer) filter(keep func(*policy.Decision) bool) []*policy.Decision {
 		}
 	}
 	return w.filtered
+}
+
+// printableASCII replaces the characters that are unsafe in an unstructured header value with "?".
+func printableASCII(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r < ' ' || r > '~' {
+			return '?'
+		}
+		return r
+	}, text)
+}
+
+func decimal(n int64) string { return strconv.FormatInt(n, 10) }
+
+// maxInteger is the largest structured-field Integer (RFC 9651, section 3.3.1).
+const maxInteger = 999_999_999_999_999
+
+// ceilSeconds returns d in seconds, rounded up so that a client never retries too early.
+func ceilSeconds(d time.Duration) int64 {
+	n := int64(d / time.Second)
+	if d%time.Second > 0 {
+		n++
+	}
+	return n
+}
+
+// ceilMillis rounds d up to a whole number of milliseconds.
+func ceilMillis(d time.Duration) time.Duration {
+	if d > math.MaxInt64-time.Millisecond {
+		return d.Truncate(time.Millisecond)
+	}
+	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
+}
+
+// unixAfter returns now+after as a Unix timestamp in seconds, rounded up.
+func unixAfter(now time.Time, after time.Duration) int64 {
+	at := now.Unix() + int64(after/time.Second)
+	if rest := time.Duration(now.Nanosecond()) + after%time.Second; rest > 0 {
+		at += int64((rest + time.Second - 1) / time.Second)
+	}
+	return at
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
-// limiter asks about calls. Its options have their defaults.
+// A limiter is the state of one interceptor. Its options have their defaults applied.
 type limiter struct {
 	guard     *inflight.Guard
 	keys      *attributekey.Finder
@@ -29,7 +29,7 @@ type limiter struct {
 	addresses *addressWatch
 }
 
-// newLimiter panics if Options.InFlight is set and lim can't make reservations.
+// newLimiter panics if Options.InFlight is set and lim does not support reservations.
 func newLimiter(lim Checker, opt Options) *limiter {
 	guard, err := inflight.NewGuard(lim, opt.InFlight)
 	if err != nil {
@@ -37,17 +37,18 @@ func newLimiter(lim Checker, opt Options) *limiter {
 	}
 	return &limiter{
 		guard: guard, layer: nested.NewLayer(lim, nil, opt.InFlight), opt: opt.withDefaults(),
-		keys: &attributekey.Finder{Logger: opt.Logger, Misspelt: opt.MisspeltAttributes}, addresses: newAddressWatch(&opt),
+		keys:      &attributekey.Finder{Logger: opt.Logger, Misspelt: opt.MisspeltAttributes},
+		addresses: newAddressWatch(&opt),
 	}
 }
 
-// admitCall returns a nil error when a call may go on: at once, or when it is its turn. The error is
-// for the caller. held are the call's reservations in concurrency limits, usually at most one.
+// admitCall checks a call and waits until it may proceed. The error is for the gRPC caller. held
+// are the call's reservations in concurrency limits, usually at most one.
 func (l *limiter) admitCall(rpc *scope, message any) (held []*inflight.Call, err error) {
-	ctx := rpc.Context // the limiter may keep it, and rpc still changes
+	ctx := rpc.Context // not rpc itself, which still changes while the limiter may retain the context
 	var req policy.Request
 	if err := l.request(ctx, rpc.method, message, &req); err != nil {
-		return nil, l.failed(ctx, rpc.method, err)
+		return nil, l.handleError(ctx, rpc.method, err)
 	}
 	named, charged := req.Policy, true
 	checks := []nested.Check{{Policy: named}}
@@ -85,7 +86,7 @@ func (l *limiter) admitCall(rpc *scope, message any) (held []*inflight.Call, err
 func (l *limiter) admitMessage(ctx context.Context, rpc *scope, message any) error {
 	var req policy.Request
 	if err := l.request(ctx, rpc.method, message, &req); err != nil {
-		return l.failed(ctx, rpc.method, err)
+		return l.handleError(ctx, rpc.method, err)
 	}
 	d, err := l.decide(ctx, l.guard.Plain(), &req, req.Policy)
 	if err = undecided.Err(&d, err); err == nil && !d.Allowed {
@@ -98,7 +99,7 @@ func (l *limiter) admitMessage(ctx context.Context, rpc *scope, message any) err
 func (l *limiter) enforce(ctx context.Context, method string, d *policy.Decision, err error) error {
 	switch {
 	case err != nil:
-		return l.failed(ctx, method, err)
+		return l.handleError(ctx, method, err)
 	case !d.Allowed:
 		inflight.Excuse(ctx)
 		if d.DecidedBy != policy.InvalidAPIKey {
@@ -112,7 +113,7 @@ func (l *limiter) enforce(ctx context.Context, method string, d *policy.Decision
 }
 
 // failed handles a call or message that could not be decided.
-func (l *limiter) failed(ctx context.Context, method string, err error) error {
+func (l *limiter) handleError(ctx context.Context, method string, err error) error {
 	if ctx.Err() != nil {
 		return status.FromContextError(ctx.Err()).Err()
 	}
@@ -133,13 +134,13 @@ func (l *limiter) failed(ctx context.Context, method string, err error) error {
 	return err
 }
 
-// request fills in what is asked about one call.
+// request fills in the check for one call or message.
 func (l *limiter) request(ctx context.Context, method string, message any, req *policy.Request) (err error) {
 	o := &l.opt
 	req.Policy, req.MaxWait = o.PolicyFor(method), inflight.MaxWait(o.MaxWait)
 	named := req.Policy != ""
 	var md metadata.MD
-	if o.Attributes != nil || named && o.Key != nil { // it is a deep copy
+	if o.Attributes != nil || named && o.Key != nil { // only if needed, because it makes a deep copy
 		md, _ = metadata.FromIncomingContext(ctx)
 	}
 	switch {
@@ -170,10 +171,10 @@ func (l *limiter) request(ctx context.Context, method string, message any, req *
 	return nil
 }
 
-// decide asks lim. named is the policy that the Options name for the call.
+// decide runs the check. named is the policy that the Options select for the call.
 func (l *limiter) decide(ctx context.Context, lim Checker, req *policy.Request, named string) (policy.Decision, error) {
 	if named != "" && req.Policy == named && l.opt.Key == nil && l.opt.Attributes != nil {
-		address, _ := callerKey(ctx, l.opt.proxies()) // "" if there is none, which does if the attributes make the key
+		address, _ := callerKey(ctx, l.opt.proxies()) // An empty address is fine if the attributes form the key.
 		return l.keys.Check(ctx, lim, *req, address)
 	}
 	return lim.Check(ctx, *req)
@@ -188,10 +189,10 @@ func pushBack(ctx context.Context, wait time.Duration) {
 	_ = grpc.SetTrailer(ctx, metadata.MD{"grpc-retry-pushback-ms": {strconv.FormatInt(ms, 10)}})
 }
 
-// await waits for a turn. The error is for the caller, whose context ended before it.
-func await(ctx context.Context, turn time.Duration) error {
-	until, cancel := context.WithTimeout(ctx, turn)
+// await sleeps for d. If ctx ends first, it returns the status error for the caller.
+func await(ctx context.Context, d time.Duration) error {
+	timer, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
-	<-until.Done()
-	return status.FromContextError(ctx.Err()).Err() // nil if it was the turn that came
+	<-timer.Done()
+	return status.FromContextError(ctx.Err()).Err() // nil if only the timeout fired
 }

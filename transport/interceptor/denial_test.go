@@ -35,7 +35,7 @@ func TestDeny(t *testing.T) {
 	}{
 		{"exactly", policy.Decision{Policy: "api", LimitName: "burst", RetryAfter: 1500*time.Millisecond + 1, ResetAfter: time.Hour},
 			codes.ResourceExhausted, 1500*time.Millisecond + 1, `rate limit "burst" of policy "api" is used up`},
-		{"C58: no rounding", policy.Decision{Policy: "api", LimitName: "burst", RetryAfter: 19100 * time.Millisecond},
+		{"no rounding", policy.Decision{Policy: "api", LimitName: "burst", RetryAfter: 19100 * time.Millisecond},
 			codes.ResourceExhausted, 19100 * time.Millisecond, `rate limit "burst" of policy "api" is used up`},
 		{"nobody said when", policy.Decision{Policy: "api"}, codes.ResourceExhausted, time.Second, `rate limit of policy "api" is used up`},
 		{"never", policy.Decision{Policy: "api", LimitName: "burst", Never: true}, codes.ResourceExhausted, 0,

@@ -1,10 +1,13 @@
-// Package interceptor limits a gRPC server.
+// Package interceptor rate limits a gRPC server.
 //
-// Each call is checked before its handler sees it, by a policy that is named, on a key: the caller's address, unless the Options say what else;
-// or by all policies that match what is known about it; a stream when it opens, and if wanted again for every message that it receives. What a pacer admits later waits for its turn. A
-// denial is RESOURCE_EXHAUSTED with RetryInfo, which well-behaved clients wait by, and QuotaFailure, which names the limit. How the limit
-// stands goes into the header of a response, or the trailer of an error.
+// Each call is checked before its handler runs. A stream is checked when it opens, and optionally
+// for every received message. If Options names a policy, calls are checked against it, keyed by
+// default by the caller's address. Otherwise all policies that match the call's attributes apply.
 //
-// It does not decide anything: it asks a Checker, such as a node, and says what that said. It does not know who calls either: take a key
-// that somebody has checked.
+// A call that a pacer delays waits for its turn. A denial is RESOURCE_EXHAUSTED with RetryInfo,
+// which tells clients how long to wait, and QuotaFailure, which names the limit. The state of the
+// limit is reported in the header of a response, or in the trailer of an error.
+//
+// The package does not decide calls itself: it asks a Checker, such as a node. Nor does it
+// authenticate callers, so use a key that has already been verified.
 package interceptor

@@ -92,8 +92,8 @@ func (l *loser) Settle(context.Context, string, map[string]int64) (policy.Settle
 	return policy.Settlement{}, nil
 }
 
-// TestPlaceIsLost: a call ends when another may have its place, and its caller may try again.
-func TestPlaceIsLost(t *testing.T) {
+// TestLostSlotCancelsCall: a call ends when another may have its place, and its caller may try again.
+func TestLostSlotCancelsCall(t *testing.T) {
 	s := slow{begun: make(chan struct{}, 1), ends: make(chan struct{})}
 	lim := &loser{lost: make(chan struct{})}
 	client := grpc_testing.NewTestServiceClient(serve(t, s, lim, interceptor.Options{InFlight: true}))

@@ -146,8 +146,8 @@ func retryDelay(err error) (time.Duration, bool) {
 
 var byKey = interceptor.Options{Policy: "calls", Key: interceptor.MetadataKey("x-api-key")}
 
-// C110: who has no key is refused, and two of them are no one caller.
-func TestC110(t *testing.T) {
+// Who has no key is refused, and two of them are no one caller.
+func TestMissingKeyIsRejected(t *testing.T) {
 	c := serve(t, service{}, limiter(t, "{version: 1, policies: {calls: {key: [api_key], limits: [{rate: 1/h}]}}}"), byKey)
 	for i, want := range []struct {
 		key  string
@@ -217,8 +217,8 @@ func TestDenied(t *testing.T) {
 	}
 }
 
-// C136: a limit in shadow mode shows, and denies nobody.
-func TestC136(t *testing.T) {
+// A limit in shadow mode shows, and denies nobody.
+func TestShadowModeDeniesNothing(t *testing.T) {
 	c := serve(t, service{}, limiter(t, "{version: 1, policies: {calls: {key: [api_key], shadow: true, limits: [{rate: 2/h}]}}}"), byKey)
 	shadowed := 0
 	for range 5 {

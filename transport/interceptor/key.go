@@ -14,47 +14,51 @@ import (
 	"github.com/drossel-dev/drossel/transport/headers"
 )
 
-// PeerAddress returns the address at the other end of the connection as a key: an IPv4 address, or the /64 prefix of an IPv6 address, since
-// clients move freely within theirs. An IPv4 address in IPv6 form (::ffff:1.2.3.4) is the IPv4 address. ctx is that of a call.
+// PeerAddress returns the remote address of the call in ctx as a key: the IPv4 address, or the /64
+// prefix of an IPv6 address, because a client can use any address in its prefix. An IPv4-mapped
+// address (::ffff:1.2.3.4) counts as the IPv4 address.
 //
-// The error wraps ErrNoKey if the connection has no IP address, as over a Unix socket.
+// The error wraps ErrNoKey if the connection has no IP address, as on a Unix socket.
 func PeerAddress(ctx context.Context) (string, error) { return callerKey(ctx, headers.Proxies{}) }
 
-// callerKey is PeerAddress, but for calls that came through proxies.
-func callerKey(ctx context.Context, behind headers.Proxies) (string, error) {
-	addr, ok := callerAddr(ctx, behind)
+// callerKey is like PeerAddress, but looks through trusted proxies.
+func callerKey(ctx context.Context, proxies headers.Proxies) (string, error) {
+	addr, ok := callerAddr(ctx, proxies)
 	if !ok {
-		return "", fmt.Errorf("%w: the connection has no IP address: the server has to set Options.Key", ErrNoKey)
+		return "", fmt.Errorf("%w: the connection has no IP address: the server must set Options.Key", ErrNoKey)
 	}
 	return headers.AddressKey(addr), nil
 }
 
-// callerAddr returns the IP address of the caller, without zone and not in mapped form.
-func callerAddr(ctx context.Context, behind headers.Proxies) (netip.Addr, bool) {
+// callerAddr returns the caller's IP address, unmapped and without a zone.
+func callerAddr(ctx context.Context, proxies headers.Proxies) (netip.Addr, bool) {
 	p, ok := peer.FromContext(ctx)
 	if !ok || p.Addr == nil {
 		return netip.Addr{}, false
 	}
-	if behind.Number > 0 || len(behind.Networks) > 0 {
+	if proxies.Number > 0 || len(proxies.Networks) > 0 {
 		from := ""
-		if len(behind.Networks) > 0 { // a number of proxies does not depend on it
+		if len(proxies.Networks) > 0 { // with Number, the peer's address is not needed
 			from = p.Addr.String()
 		}
-		if addr, ok := behind.Client(from, metadata.ValueFromIncomingContext(ctx, cmp.Or(behind.Header, "x-forwarded-for"))); ok {
+		fields := metadata.ValueFromIncomingContext(ctx, cmp.Or(proxies.Header, "x-forwarded-for"))
+		if addr, ok := proxies.Client(from, fields); ok {
 			return addr, true
 		}
 	}
-	if tcp, ok := p.Addr.(*net.TCPAddr); ok && tcp != nil { // nearly always, and it needs no parsing
+	if tcp, ok := p.Addr.(*net.TCPAddr); ok && tcp != nil { // the common case, without parsing
 		addr, ok := netip.AddrFromSlice(tcp.IP)
 		return addr.Unmap(), ok
 	}
 	return headers.Address(p.Addr.String())
 }
 
-// MetadataKey returns an Options.Key that is the value of a metadata entry, such as an API key. A call without it, or with an empty one, has no
-// key: its caller is refused, and never shares one bucket with others. Of several values the first counts. The name may be in any case.
+// MetadataKey returns an Options.Key that uses the first value of a metadata entry, such as an API
+// key. The name is case-insensitive. Calls in which the entry is missing or empty are rejected;
+// they never share one bucket.
 //
-// Callers choose what metadata says: take it from an entry that somebody has checked before, or an attacker has a new bucket for each call.
+// Callers control their metadata. Use an entry that has already been authenticated, or an attacker
+// gets a new bucket with every call.
 func MetadataKey(name string) func(context.Context, string, metadata.MD) (string, error) {
 	name = strings.ToLower(name)
 	return func(_ context.Context, _ string, md metadata.MD) (string, error) {
@@ -65,18 +69,21 @@ func MetadataKey(name string) func(context.Context, string, metadata.MD) (string
 	}
 }
 
-// Attributes is what is known about any call: route, which is its full method, host, which is the authority that it names in one spelling
-// (headers.Host), and ip, the address at the other end of the connection, all of it: how many bits of it count is for policies to say. What is not known is absent.
+// Attributes returns the standard attributes of a call, omitting any that are unknown:
+//
+//   - route: the full method name
+//   - host: the :authority, normalized with headers.Host
+//   - ip: the remote address of the connection, in full, since policies choose the prefix length
 func Attributes(ctx context.Context, method string, md metadata.MD) map[string]string {
 	return attributes(ctx, method, md.Get(":authority"), headers.Proxies{})
 }
 
-func attributes(ctx context.Context, method string, authority []string, behind headers.Proxies) map[string]string {
+func attributes(ctx context.Context, method string, authority []string, proxies headers.Proxies) map[string]string {
 	all := map[string]string{"route": method}
 	if len(authority) > 0 && authority[0] != "" {
 		all["host"] = headers.Host(authority[0])
 	}
-	if addr, ok := callerAddr(ctx, behind); ok {
+	if addr, ok := callerAddr(ctx, proxies); ok {
 		all["ip"] = addr.String()
 	}
 	return all

@@ -30,13 +30,13 @@ func TestPeerAddress(t *testing.T) {
 		want string
 	}{
 		{"IPv4", &net.TCPAddr{IP: net.IPv4(1, 2, 3, 4), Port: 5678}, "1.2.3.4"},
-		{"C112: same prefix", place("[2001:db8:1:2::1]:80"), "2001:db8:1:2::/64"},
-		{"C112: same prefix", place("[2001:db8:1:2:ffff:ffff:ffff:ffff]:80"), "2001:db8:1:2::/64"},
-		{"C112: other prefix", place("[2001:db8:1:3::1]:80"), "2001:db8:1:3::/64"},
-		{"C113: mapped, dotted", place("[::ffff:1.2.3.4]:80"), "1.2.3.4"},
-		{"C113: mapped, hexadecimal", place("[::ffff:102:304]:80"), "1.2.3.4"},
-		{"C113: no mapping", place("[2001:db8:1234:5678::1.2.3.4]:80"), "2001:db8:1234:5678::/64"},
-		{"C113: another", place("[::ffff:9.9.9.9]:80"), "9.9.9.9"},
+		{"same prefix", place("[2001:db8:1:2::1]:80"), "2001:db8:1:2::/64"},
+		{"same prefix", place("[2001:db8:1:2:ffff:ffff:ffff:ffff]:80"), "2001:db8:1:2::/64"},
+		{"other prefix", place("[2001:db8:1:3::1]:80"), "2001:db8:1:3::/64"},
+		{"mapped, dotted", place("[::ffff:1.2.3.4]:80"), "1.2.3.4"},
+		{"mapped, hexadecimal", place("[::ffff:102:304]:80"), "1.2.3.4"},
+		{"no mapping", place("[2001:db8:1234:5678::1.2.3.4]:80"), "2001:db8:1234:5678::/64"},
+		{"another", place("[::ffff:9.9.9.9]:80"), "9.9.9.9"},
 		{"zone", &net.TCPAddr{IP: net.ParseIP("fe80::1"), Zone: "eth0", Port: 1}, "fe80::/64"},
 	}
 	for _, tt := range tests {

@@ -15,93 +15,114 @@ import (
 	"github.com/drossel-dev/drossel/transport/headers"
 )
 
-// Checker decides. It is called from many goroutines at once, with the context of the call that it decides.
+// A Checker decides calls. Check is called concurrently, with the context of the gRPC call.
 type Checker interface {
 	Check(ctx context.Context, req policy.Request) (policy.Decision, error)
 }
 
-// Options say what is limited. All have a default. Methods are full ones, such as "/shop.v1.Orders/Place". The functions are called from many
-// goroutines at once.
+// Options configures an interceptor. The zero value works. Methods are full names, such as
+// "/shop.v1.Orders/Place". The functions are called concurrently.
 type Options struct {
-	// Policy names the policy that applies. It should have one key attribute, or none if Key returns "", unless Attributes make the key.
-	// Default: all policies that match what is known about the call, which is Attributes.
+	// Policy names the policy to apply. Unless Attributes form the key, the policy should have one
+	// key attribute, or none if Key returns "". Default: all policies that match the call's
+	// Attributes.
 	Policy string
-	// PolicyFor names the policy of a method; "" is all that match. Default: Policy.
+	// PolicyFor selects the policy per method. "" selects all matching policies. Default: Policy.
 	PolicyFor func(method string) string
-	// Key returns the key of a call, for a policy that is named, from its context and its metadata, which it must not change. "" is no key
-	// at all, not one that all who have none share: a policy with a key attribute refuses it. An error wraps ErrNoKey if the caller is to
-	// blame, who is told its text. Default: Attributes form the policy's key. If Attributes is nil, or its map does not contain the key
-	// attribute, the key is the caller's address, by PeerAddress; behind a proxy that is the proxy's, unless TrustedNetworks or TrustedProxies is
-	// set. See also MetadataKey.
+	// Key returns the call's key for a named policy. It must not modify md. "" means no key, not a
+	// shared one, so a policy with a key attribute rejects the call. An error should wrap ErrNoKey
+	// if the caller is at fault; its text is then sent to the caller. See also MetadataKey.
+	//
+	// Default: Attributes form the policy's key. If Attributes is nil or omits the key attribute,
+	// the key is the caller's address, as by PeerAddress. Behind a proxy that is the proxy's
+	// address, unless TrustedNetworks or TrustedProxies is set.
 	Key func(ctx context.Context, method string, md metadata.MD) (string, error)
-	// TrustedNetworks have the addresses of your own proxies, each of which appends to the metadata x-forwarded-for whom it was called by, as Envoy
-	// and nginx do. See headers.Proxies for how the caller is found. Default: none, the metadata is not believed.
+	// TrustedNetworks contain the addresses of your own proxies, each of which appends its peer's
+	// address to the metadata x-forwarded-for, as Envoy and nginx do. See headers.Proxies for how
+	// the caller is found. By default the metadata is ignored.
 	TrustedNetworks []netip.Prefix
-	// TrustedProxies is how many such proxies each call passes, if TrustedNetworks is empty. Too many lets callers choose their address. Default: 0.
+	// TrustedProxies is the number of such proxies that each call passes. It is used if
+	// TrustedNetworks is empty. Too high a number lets callers forge their address.
 	TrustedProxies int
 	// ClientIPHeader is the metadata in which the trusted proxies report the caller's address, such as
 	// "forwarded" or "x-real-ip". No other is read. Default: x-forwarded-for.
 	ClientIPHeader string
-	// Attributes are what policies may match, and make keys of. Default: none if a policy is named, else those of the function Attributes. If
-	// the map contains a key attribute with an empty value, the call is refused.
+	// Attributes returns the values that policies match on and form keys from. A call with an empty
+	// key attribute is rejected. Default: none if a policy is named, and otherwise the result of
+	// the function Attributes.
 	Attributes func(ctx context.Context, method string, md metadata.MD) map[string]string
-	// Cost returns the tokens that a call takes of limits that count requests; 0 means 1. message is the request of a unary call, nil of a
-	// stream that opens, and with PerMessage a message that it received. Default: 1.
+	// Cost returns the call's cost for limits that count requests. 0 means 1, the default. message
+	// is the request of a unary call, nil when a stream opens, or with PerMessage a received
+	// message.
 	Cost func(ctx context.Context, method string, message any) int64
-	// Costs returns what a call takes of limits that count other units, by unit, such as output_tokens. message is that of Cost. Default:
-	// nothing.
+	// Costs returns the call's cost in other units, such as output_tokens. message is as for Cost.
+	// Default: none.
 	Costs func(ctx context.Context, method string, message any) map[string]int64
-	// CheckOnly says that the calls of a method take nothing, and are denied if they would be had they taken: for those that are charged when it
-	// is known what they cost. Default: every call takes.
+	// CheckOnly reports whether calls of a method are checked without consuming tokens. They are
+	// still denied if the tokens are not available. Use it for calls that are charged later, when
+	// their cost is known.
 	CheckOnly func(method string) bool
-	// InFlight has limits in flight (in_flight) count all calls, but for those with CheckOnly: each is reserved and settled, which takes two calls in place of one. Set it if the
-	// policies have such limits, or protect, and the Checker does not tell its policies, as an api.Client. A node does: with it such limits count without this. Default: false.
+	// InFlight reserves and settles every call except those with CheckOnly, which takes two calls
+	// to the limiter instead of one. Set it if the policies use in_flight or protect and the
+	// Checker does not expose its policies, like an api.Client. A node exposes them, and does not
+	// need this option.
 	InFlight bool
-	// MaxWait is how long a call or message may wait for its turn if a policy has a queue (max_wait or protect). Queues go by the Attributes "tier" and those
-	// of fair_by. It does not concern pacers. Default: as long as the policy says; negative: not at all.
+	// MaxWait is how long a call or message may wait in the queue of a policy with max_wait or
+	// protect. Queues are ordered by the attribute "tier" and those in fair_by. MaxWait does not
+	// affect pacers. Zero uses the policy's limit, and a negative value disables queueing.
 	MaxWait time.Duration
-	// Failed says whether an error of the handler is a failure, for policies with protect. A panic, and a call that ends before any answer, always
-	// are. Default: UNAVAILABLE, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED, INTERNAL, DATA_LOSS and UNKNOWN, which is any error without a status.
+	// Failed reports whether the handler's error counts as a failure for policies with protect. A
+	// panic, or a call that ends before any response, always counts. Default: UNAVAILABLE,
+	// DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED, INTERNAL, DATA_LOSS and UNKNOWN, which includes errors
+	// without a status.
 	Failed func(err error) bool
-	// PerMessage has every message that a stream receives cost as well, beside its opening. The handler gets a message when it is paid
-	// for. One that is denied ends the stream with the denial: the handler gets it from RecvMsg, its context is done, and whatever it
-	// returns the caller is told of the denial. A method with one request, such as a server stream, then costs two.
+	// PerMessage charges every message that a stream receives, in addition to opening the stream. A
+	// server-streaming call, which has one request, is then charged twice. The handler gets each
+	// message once it is allowed. A denial ends the stream: RecvMsg returns it, the handler's
+	// context is cancelled, and the caller gets the denial whatever the handler returns.
 	PerMessage bool
-	// Skip says that the calls of a method are not limited at all, and nobody is asked. Default: Health, since an orchestrator that is
-	// denied takes the server for ill. Reflection is limited like all else: it is open to anybody and not cheap.
+	// Skip reports whether calls of a method bypass the limiter. Default: Health, because an
+	// orchestrator would treat a denied health check as a failure. Reflection is not skipped, since
+	// it is expensive and open to anyone.
 	Skip func(method string) bool
-	// FailClosed has the default OnError refuse with UNAVAILABLE and RetryInfo where it would serve the call.
-	// It also overrides the FallbackAllow of an api.Client, which OnError sees as policy.ErrUnavailable.
+	// FailClosed makes the default OnError return UNAVAILABLE with RetryInfo instead of serving the
+	// call. It also overrides the FallbackAllow of an api.Client, which OnError sees as
+	// policy.ErrUnavailable.
 	FailClosed bool
-	// OnError says what becomes of a call, or a message, that could not be decided: it is served if OnError returns nil, else refused
-	// with that error, which should be one of package status. err is that of Key or of the Checker.
+	// OnError handles a call or message that could not be decided. err comes from Key or the
+	// Checker. If OnError returns nil, the call is served. Otherwise it fails with that error,
+	// which should be a status error. The default logs to Logger and acts as follows:
 	//
-	// Default: what the caller is to blame for (ErrNoKey, policy.ErrInvalid) is INVALID_ARGUMENT, or leaving out metadata would be a way
-	// around the limit, and not UNAUTHENTICATED, for which clients fetch a new token. An error in these Options is INTERNAL, or a misspelt name
-	// would switch the limit off: the policy does not exist (policy.ErrUnknownPolicy) although others do, or it needs another kind of key or cost
-	// (policy.ErrMismatch). After any other error, which includes policy.ErrNoPolicies, the call is served, without metadata about limits, unless
-	// FailClosed. All errors are logged to Logger.
+	//   - Caller errors (ErrNoKey, policy.ErrInvalid) are INVALID_ARGUMENT. Otherwise omitting
+	//     metadata would bypass the limit. UNAUTHENTICATED would make clients fetch a new access
+	//     token.
+	//   - Configuration errors are INTERNAL. Otherwise a misspelt name would disable the limit.
+	//     They are an unknown policy while others exist (policy.ErrUnknownPolicy), and a policy
+	//     that needs another kind of key or cost (policy.ErrMismatch).
+	//   - After any other error, including policy.ErrNoPolicies, the call is served without rate
+	//     limit metadata, unless FailClosed is set.
 	OnError func(ctx context.Context, method string, err error) error
-	// Logger gets the errors of the default OnError: the 1st, 2nd, 4th, 8th and so on, so that an outage does not fill the log. Errors in
-	// these Options have level Error and are counted separately, others have level Warn. Default: errors in these Options are logged to
-	// slog.Default, others are dropped.
+	// Logger receives the errors of the default OnError. Only the 1st, 2nd, 4th, 8th and so on are
+	// logged, so that an outage does not flood the log. Configuration errors are counted separately
+	// and have level Error; others have level Warn. If Logger is nil, configuration errors go to
+	// slog.Default and others are discarded.
 	Logger *slog.Logger
 	// MisspeltAttributes, if set, counts the calls that are keyed by address because Attributes returned other
 	// names than the policy's key attribute. The first one is also logged, to Logger or else slog.Default.
 	MisspeltAttributes *atomic.Uint64
 }
 
-// ErrNoKey is wrapped by the error of a Key that finds nothing to tell the caller by.
+// ErrNoKey is wrapped by the error of an Options.Key that cannot identify the caller.
 var ErrNoKey = errors.New("no key")
 
-// Health says whether a method is of gRPC's health service, grpc.health.v1.Health.
+// Health reports whether method belongs to gRPC's health service, grpc.health.v1.Health.
 func Health(method string) bool { return strings.HasPrefix(method, "/grpc.health.v1.Health/") }
 
 func (o *Options) proxies() headers.Proxies {
 	return headers.Proxies{Number: o.TrustedProxies, Networks: o.TrustedNetworks, Header: o.ClientIPHeader}
 }
 
-// withDefaults returns the options with all functions set but Key, Attributes, Cost, Costs and CheckOnly.
+// withDefaults sets all nil functions except Key, Attributes, Cost, Costs and CheckOnly.
 func (o Options) withDefaults() Options {
 	if o.PolicyFor == nil {
 		name := o.Policy
@@ -114,7 +135,7 @@ func (o Options) withDefaults() Options {
 		o.Skip = Health
 	}
 	if o.OnError == nil {
-		o.OnError = fail(o.FailClosed, o.Logger)
+		o.OnError = defaultOnError(o.FailClosed, o.Logger)
 	}
 	return o
 }

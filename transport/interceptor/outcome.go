@@ -14,16 +14,18 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
 )
 
-// errLost tells a caller that his call has ended because it lost its place in flight. He may try again.
-var errLost = status.Error(codes.Unavailable, "the call does not count as in flight any more, and was ended")
+// errSlotLost is returned for a call that was cancelled because it lost its concurrency slot. The
+// caller may retry.
+var errSlotLost = status.Error(codes.Unavailable, "the call lost its concurrency slot and was cancelled")
 
-// serve serves a call under its reservations, and reports to them how it has ended. next and serve
+// serve runs next under the held reservations, and reports the outcome to each. Both next and serve
 // report whether the call has sent a message.
-func (l *limiter) serve(ctx context.Context, held []*inflight.Call, next func(context.Context) (answered bool, err error)) (bool, error) {
+func (l *limiter) serve(ctx context.Context, held []*inflight.Call,
+	next func(context.Context) (answered bool, err error)) (bool, error) {
 	if len(held) == 0 {
 		return next(ctx)
 	}
-	call, failed := held[0], true // if it panics
+	call, failed := held[0], true // stays true if next panics
 	defer func() {
 		if failed {
 			call.Fail()
@@ -32,19 +34,20 @@ func (l *limiter) serve(ctx context.Context, held []*inflight.Call, next func(co
 	}()
 	running := call.Begin(ctx)
 	answered, err := l.serve(running, held[1:], next)
-	left := ctx.Err() != nil // which is the usual end of many streams
-	if failed = !left && err != nil && l.opt.Failed(err); left && !answered {
+	callerGone := ctx.Err() != nil // the normal end of many streams
+	if failed = !callerGone && err != nil && l.opt.Failed(err); callerGone && !answered {
 		call.Abandon()
 	}
 	if err != nil && errors.Is(context.Cause(running), inflight.ErrLost) {
-		return answered, errLost
+		return answered, errSlotLost
 	}
 	return answered, err
 }
 
 func isFailure(err error) bool {
 	switch status.Code(err) {
-	case codes.Unavailable, codes.DeadlineExceeded, codes.ResourceExhausted, codes.Internal, codes.DataLoss, codes.Unknown:
+	case codes.Unavailable, codes.DeadlineExceeded, codes.ResourceExhausted,
+		codes.Internal, codes.DataLoss, codes.Unknown:
 		return true
 	}
 	return false
@@ -57,22 +60,22 @@ const (
 	establishedIfSilent    = 2 * time.Second
 )
 
-// watched is a stream that counts as in flight.
-type watched struct {
+// An inFlightStream is a stream that holds concurrency slots.
+type inFlightStream struct {
 	grpc.ServerStream
 	ctx      context.Context
 	stream   inflight.Stream
 	answered atomic.Bool
 }
 
-func (s *watched) Context() context.Context { return s.ctx }
+func (s *inFlightStream) Context() context.Context { return s.ctx }
 
-func (s *watched) SendHeader(md metadata.MD) error {
+func (s *inFlightStream) SendHeader(md metadata.MD) error {
 	s.stream.Establish()
 	return s.ServerStream.SendHeader(md)
 }
 
-func (s *watched) SendMsg(m any) error {
+func (s *inFlightStream) SendMsg(m any) error {
 	err := s.ServerStream.SendMsg(m)
 	if err == nil {
 		s.answered.Store(true)
@@ -82,7 +85,7 @@ func (s *watched) SendMsg(m any) error {
 }
 
 // RecvMsg keeps a message that is too large or malformed from counting against the backend.
-func (s *watched) RecvMsg(m any) error {
+func (s *inFlightStream) RecvMsg(m any) error {
 	defer s.stream.EstablishAfter(establishedIfReceiving)()
 	err := s.ServerStream.RecvMsg(m)
 	if code := status.Code(err); code == codes.ResourceExhausted || code == codes.Internal {

@@ -14,22 +14,22 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/nested"
 )
 
-// A scope is the context of a call inside one interceptor. Chained interceptors find each other by it,
-// and the outermost reports all their decisions.
+// A scope is the context of a call inside one interceptor. Chained interceptors find each other
+// through their scopes, and the outermost one reports the decisions of all.
 type scope struct {
 	nested.Admission
-	by     *limiter
-	method string
-	root   *scope // the outermost
-	// outer is the scope whose charges count for this one, or nil. It is only that of the first call
-	// of its handler, which therefore cannot dispatch more calls past the limit.
+	limiter *limiter
+	method  string
+	root    *scope // the outermost
+	// outer is the enclosing scope whose charges also cover this one, or nil. Only the first call
+	// that a handler makes gets it, so a handler cannot dispatch further calls past the limit.
 	outer *scope
 
 	// Only the root uses these.
 	mu       sync.Mutex
 	reported bool
 	decided  bool              // Decision is set
-	further  []policy.Decision // after Decision
+	further  []policy.Decision // the decisions after the first
 }
 
 type scopeKey struct{}
@@ -44,7 +44,7 @@ func (s *scope) Value(key any) any {
 
 // enter returns the scope of a call.
 func (l *limiter) enter(ctx context.Context, method string) *scope {
-	s := &scope{by: l, method: method}
+	s := &scope{limiter: l, method: method}
 	s.root = s
 	// A handler may pass its context to another call in the process.
 	if outer, _ := ctx.Value(scopeKey{}).(*scope); outer != nil && outer.method == method {
@@ -66,7 +66,7 @@ func (s *scope) outerAdmission() *nested.Admission {
 // isRepeated reports whether the same interceptor has seen the call already.
 func (s *scope) isRepeated() bool {
 	for outer := s.outer; outer != nil; outer = outer.outer {
-		if outer.by == s.by {
+		if outer.limiter == s.limiter {
 			return true
 		}
 	}
@@ -80,7 +80,7 @@ func (s *scope) leave(err error) {
 	}
 }
 
-// add notes a decision for the report.
+// add records a decision for the report.
 func (s *scope) add(d *policy.Decision) {
 	s = s.root
 	s.mu.Lock()
@@ -108,7 +108,7 @@ func (s *scope) report(inHeader bool) {
 	}
 	all := append([]policy.Decision{s.Decision}, s.further...)
 	if md := metadataOf(all); md != nil && (!inHeader || grpc.SetHeader(s.Context, md) != nil) {
-		_ = grpc.SetTrailer(s.Context, md) // it fails if the caller has left
+		_ = grpc.SetTrailer(s.Context, md) // fails only if the caller has disconnected
 	}
 }
 

@@ -6,24 +6,27 @@ import (
 	"google.golang.org/grpc"
 )
 
-// Unary returns an interceptor that asks lim before each unary call. A call that is denied, or ends while it waits for its turn, does not reach
-// its handler; see Deny for what its caller is told.
+// Unary returns an interceptor that checks each unary call with lim. A call that is denied, or that
+// ends while it waits for its turn, does not reach its handler. See Deny for the error that the
+// caller gets.
 //
-// A call that was decided gets the metadata ratelimit-limit, ratelimit-remaining, ratelimit-reset (in
-// seconds, rounded up) and ratelimit-policy, and x-ratelimit-shadow: denied if a limit in shadow mode
-// would have denied. It is in the header of a response. If the call ends with an error, it is in the
-// trailer, because gRPC clients never retry a call once they have a header. It is there too if the handler
-// calls grpc.SendHeader. A denial also has the trailer grpc-retry-pushback-ms, for gRPC's retries.
+// A decided call gets the metadata ratelimit-limit, ratelimit-remaining, ratelimit-reset (in
+// seconds, rounded up) and ratelimit-policy, and "x-ratelimit-shadow: denied" if a limit in shadow
+// mode would have denied it. The metadata normally goes into the response header. It goes into the
+// trailer if the handler calls grpc.SendHeader, or if the call fails, because gRPC clients never
+// retry a call once they have a header. A denial also has the trailer grpc-retry-pushback-ms, for
+// gRPC's retries.
 //
-// Chained interceptors report the tightest of their limits. A bucket that an outer one has charged for
-// the call is not charged the same cost again, so the same interceptor counts once.
+// Chained interceptors report the tightest of their limits. A bucket that an outer one has charged
+// for the call is not charged the same cost again, so installing an interceptor twice counts once.
 //
-// If a limit in flight (in_flight) counts the call, it has its place there until its handler returns. The context of the call ends if the place is lost before.
+// Under a concurrency limit (in_flight), the call holds a slot until its handler returns, and its
+// context is cancelled if the slot is lost.
 //
-// It panics if Options.InFlight is set and lim can't make reservations.
+// Unary panics if Options.InFlight is set and lim does not support reservations.
 func Unary(lim Checker, opt Options) grpc.UnaryServerInterceptor {
 	l := newLimiter(lim, opt)
-	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (answer any, err error) {
+	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (resp any, err error) {
 		if l.opt.Skip(info.FullMethod) {
 			return next(ctx, req)
 		}
@@ -40,9 +43,9 @@ func Unary(lim Checker, opt Options) grpc.UnaryServerInterceptor {
 			return next(rpc, req)
 		}
 		_, err = l.serve(rpc, held, func(ctx context.Context) (_ bool, err error) {
-			answer, err = next(ctx, req)
+			resp, err = next(ctx, req)
 			return false, err
 		})
-		return answer, err
+		return resp, err
 	}
 }

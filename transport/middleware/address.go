@@ -8,29 +8,32 @@ import (
 	"github.com/drossel-dev/drossel/transport/headers"
 )
 
-// ClientAddress returns the address that a client is told by: an IPv4 address, or the /64 prefix of an IPv6 address,
-// since clients move freely within theirs. An IPv4 address in IPv6 form (::ffff:1.2.3.4) is the IPv4 address.
+// ClientAddress returns the key that identifies the client of r: its IPv4 address, or the /64
+// prefix of its IPv6 address, because a client can use any address in its prefix. An IPv4-mapped
+// address (::ffff:1.2.3.4) counts as the IPv4 address.
 //
-// trustedProxies is how many proxies of your own each request passes. Each of them appends the address it got the
-// request from to X-Forwarded-For, so the client is that many entries from the right; what stands before is hearsay. If
-// there are fewer entries, or that one is no address, it is the peer of the connection, as with 0 proxies.
+// trustedProxies is the number of your own proxies that each request passes. Each appends its
+// peer's address to X-Forwarded-For, so the client is that many entries from the right, and earlier
+// entries are untrusted. If there are too few entries, if the entry is not an address, or if
+// trustedProxies is 0, the peer of the connection is used.
 //
-// The error wraps ErrNoKey if the connection has no IP address either, as behind a Unix socket.
+// The error wraps ErrNoKey if the connection has no IP address either, as on a Unix socket.
 func ClientAddress(r *http.Request, trustedProxies int) (string, error) {
 	return clientKey(r, headers.Proxies{Number: trustedProxies})
 }
 
-// ClientAddressBehind does what ClientAddress does where proxies of your own are known by their networks (see headers.Proxies).
+// ClientAddressBehind is like ClientAddress, but identifies your proxies by their networks (see
+// headers.Proxies).
 func ClientAddressBehind(r *http.Request, trustedNetworks []netip.Prefix) (string, error) {
 	return clientKey(r, headers.Proxies{Networks: trustedNetworks})
 }
 
-func clientKey(r *http.Request, behind headers.Proxies) (string, error) {
-	addr, _ := behind.ClientOf(r)
+func clientKey(r *http.Request, proxies headers.Proxies) (string, error) {
+	addr, _ := proxies.ClientOf(r)
 	return addressKey(r, addr)
 }
 
-// addressKey returns the key of the client of r, whose address is addr or unknown.
+// addressKey returns the key for addr, the address of r's client. addr is the zero Addr if unknown.
 func addressKey(r *http.Request, addr netip.Addr) (string, error) {
 	switch {
 	case !addr.IsValid():
@@ -55,8 +58,9 @@ func addressText(r *http.Request, addr netip.Addr) string {
 type noAddressError struct{ peer string }
 
 func (e noAddressError) Error() string {
-	return fmt.Sprintf("%v: %q is no IP address: set Options.Key, TrustedNetworks or TrustedProxies; behind a Unix socket, "+
-		"the proxy must send the client's address in X-Forwarded-For, or in Options.ClientIPHeader", ErrNoKey, e.peer)
+	return fmt.Sprintf("%v: %q is not an IP address: set Options.Key, TrustedNetworks or TrustedProxies; "+
+		"behind a Unix socket, the proxy must send the client's address in X-Forwarded-For, "+
+		"or in Options.ClientIPHeader", ErrNoKey, e.peer)
 }
 
 func (noAddressError) Unwrap() error { return ErrNoKey }

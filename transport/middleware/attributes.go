@@ -9,10 +9,11 @@ import (
 	"github.com/drossel-dev/drossel/transport/headers"
 )
 
-// HeaderKey returns an Options.Key that is the value of a header, such as an API key. A request without it, or with an empty one, has
-// no key: its clients are refused, and never share one bucket. Of several values the first counts.
+// HeaderKey returns an Options.Key that uses the first value of a header, such as an API key.
+// Requests in which the header is missing or empty are rejected; they never share one bucket.
 //
-// Clients choose what a header says: take it from one that somebody has checked before, or an attacker has a new bucket for each request.
+// Clients control their headers. Use one that has already been authenticated, or an attacker gets a
+// new bucket with every request.
 func HeaderKey(name string) func(*http.Request) (string, error) {
 	return func(r *http.Request) (string, error) {
 		if value := r.Header.Get(name); value != "" {
@@ -22,34 +23,40 @@ func HeaderKey(name string) func(*http.Request) (string, error) {
 	}
 }
 
-// Attributes is what is known about any request: method; host, in one spelling (headers.Host); route, which is the path
-// pattern that http.ServeMux has found for it, or its path in one spelling (headers.Path); and ip, the client's address as ClientAddress
-// finds it, but all of it: how many bits of it count is for policies to say. What is not known is absent.
+// Attributes returns the standard attributes of a request, omitting any that are unknown:
 //
-// Behind the pattern "/" of a ServeMux every route is "/". For policies that go by the path, put the middleware around the ServeMux.
+//   - method
+//   - host, normalized with headers.Host
+//   - route: the http.ServeMux pattern that matched, or else the path normalized with headers.Path
+//   - ip: the address that ClientAddress finds, but in full, since policies choose the prefix
+//     length
+//
+// Behind the ServeMux pattern "/", every route is "/". If policies match on the path, wrap the
+// ServeMux in the middleware.
 func Attributes(r *http.Request, trustedProxies int) map[string]string {
 	addr, _ := headers.Proxies{Number: trustedProxies}.ClientOf(r)
 	return attributes(r, addr)
 }
 
-// AttributesBehind does what Attributes does where proxies of your own are known by their networks (see headers.Proxies).
+// AttributesBehind is like Attributes, but identifies your proxies by their networks (see
+// headers.Proxies).
 func AttributesBehind(r *http.Request, trustedNetworks []netip.Prefix) map[string]string {
 	addr, _ := headers.Proxies{Networks: trustedNetworks}.ClientOf(r)
 	return attributes(r, addr)
 }
 
 func attributes(r *http.Request, client netip.Addr) map[string]string {
-	all := map[string]string{"method": r.Method}
+	attrs := map[string]string{"method": r.Method}
 	if slash := strings.IndexByte(r.Pattern, '/'); slash >= 0 {
-		all["route"] = r.Pattern[slash:] // without method and host
+		attrs["route"] = r.Pattern[slash:] // without method and host
 	} else {
-		all["route"] = headers.Path(r.URL.EscapedPath())
+		attrs["route"] = headers.Path(r.URL.EscapedPath())
 	}
 	if r.Host != "" {
-		all["host"] = headers.Host(r.Host)
+		attrs["host"] = headers.Host(r.Host)
 	}
 	if client.IsValid() {
-		all["ip"] = addressText(r, client)
+		attrs["ip"] = addressText(r, client)
 	}
-	return all
+	return attrs
 }

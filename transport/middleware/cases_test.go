@@ -32,31 +32,31 @@ type request struct {
 	fields string // X-RateLimit-Remaining and -Reset
 }
 
-// TestCases: what others have told their clients wrong, as a client sees it of a node.
-func TestCases(t *testing.T) {
+// TestHeaderValues: what others have told their clients wrong, as a client sees it of a node.
+func TestHeaderValues(t *testing.T) {
 	for _, tt := range []struct {
 		id, limit string
 		requests  []request
 	}{
-		{"C55: not always the whole window", "{rate: 3/min, algorithm: sliding_window}", []request{
+		{"not always the whole window", "{rate: 3/min, algorithm: sliding_window}", []request{
 			{0, 200, "", "2 60"}, {2, 200, "", "1 60"}, {4, 200, "", "0 60"}, {20, 429, "40", "0 44"},
 		}},
-		{"C56: a span and no date", "{rate: 1/min, algorithm: fixed_window}", []request{
+		{"a span and no date", "{rate: 1/min, algorithm: fixed_window}", []request{
 			{1_700_000_018, 200, "", "0 22"}, {1_700_000_018, 429, "22", "0 22"}, {1_700_000_040, 200, "", "0 60"},
 		}},
-		{"C58: the obedient get in", "{rate: 3/min, burst: 1}", []request{
+		{"the obedient get in", "{rate: 3/min, burst: 1}", []request{
 			{0, 200, "", "0 20"}, {0.9, 429, "20", "0 20"}, {20.9, 200, "", "0 20"},
 		}},
-		{"C59: a reset when nothing is left", "{rate: 2/min, algorithm: first_hit_window}", []request{
+		{"a reset when nothing is left", "{rate: 2/min, algorithm: first_hit_window}", []request{
 			{0, 200, "", "1 60"}, {1, 200, "", "0 59"}, {10, 429, "50", "0 50"},
 		}},
-		{"C61: retry, reset and remaining", "{rate: 3/min, burst: 3}", []request{
+		{"retry, reset and remaining", "{rate: 3/min, burst: 3}", []request{
 			{0, 200, "", "2 20"}, {0, 200, "", "1 40"}, {0, 200, "", "0 60"}, {0, 429, "20", "0 60"},
 		}},
-		{"C64: the wait is for one token", "{rate: 1/s, burst: 4}", []request{
+		{"the wait is for one token", "{rate: 1/s, burst: 4}", []request{
 			{0, 200, "", "3 1"}, {0, 200, "", "2 2"}, {0, 200, "", "1 3"}, {0, 200, "", "0 4"}, {0, 429, "1", "0 4"},
 		}},
-		{"C65: remaining is what is left, and never negative", "{rate: 2/min, algorithm: fixed_window}", []request{
+		{"remaining is what is left, and never negative", "{rate: 2/min, algorithm: fixed_window}", []request{
 			{0, 200, "", "1 60"}, {0, 200, "", "0 60"}, {0, 429, "60", "0 60"}, {0, 429, "60", "0 60"},
 		}},
 	} {
@@ -93,8 +93,8 @@ func limiterAt(t *testing.T, text string, at *clock) *node.Node {
 	return n
 }
 
-// TestSpellings: a client gets no more logins by another spelling of the host or the route.
-func TestSpellings(t *testing.T) {
+// TestNormalizesPathAndHost: a client gets no more logins by another spelling of the host or the route.
+func TestNormalizesPathAndHost(t *testing.T) {
 	h := middleware.New(limiterAt(t, "policies: {login: {when: {route: /v1/login, host: a.example}, key: [ip], limits: [{rate: 1/h}]}}", new(clock)),
 		middleware.Options{})(hello)
 	for i, url := range []string{
@@ -109,8 +109,8 @@ func TestSpellings(t *testing.T) {
 	}
 }
 
-// TestC62: a look tells the wait, in all styles, and takes nothing.
-func TestC62(t *testing.T) {
+// TestCheckOnlyReportsWaitWithoutCharging: a look tells the wait, in all styles, and takes nothing.
+func TestCheckOnlyReportsWaitWithoutCharging(t *testing.T) {
 	now := new(clock)
 	n := limiterAt(t, "policies: {p: {key: [ip], limits: [{rate: 6/min, burst: 1}]}}", now)
 	h := middleware.New(n, middleware.Options{Policy: "p"})(hello)
@@ -143,7 +143,7 @@ func TestC62(t *testing.T) {
 	}
 }
 
-// TestFallBack: C110. Who has no key may be told by his address instead, if the application says so.
+// TestFallBack: Who has no key may be told by his address instead, if the application says so.
 func TestFallBack(t *testing.T) {
 	byHeader := middleware.HeaderKey("X-API-Key")
 	h := middleware.New(limiterAt(t, "policies: {p: {key: [client], limits: [{rate: 1/h}]}}", new(clock)), middleware.Options{
@@ -166,7 +166,7 @@ func TestFallBack(t *testing.T) {
 	}
 }
 
-// TestPrefix: C112. A client that moves within its /64 has one bucket.
+// TestPrefix: A client that moves within its /64 has one bucket.
 func TestPrefix(t *testing.T) {
 	h := middleware.New(limiterAt(t, "policies: {p: {key: [ip], limits: [{rate: 5/h}]}}", new(clock)), middleware.Options{Policy: "p"})(hello)
 	for i := range 7 {
@@ -183,7 +183,7 @@ func TestPrefix(t *testing.T) {
 	}
 }
 
-// TestShadow: C136. A limit in shadow mode shows, and denies nobody.
+// TestShadow: A limit in shadow mode shows, and denies nobody.
 func TestShadow(t *testing.T) {
 	n := limiterAt(t, "policies: {p: {key: [ip], limits: [{rate: 2/h, shadow: true}]}}", new(clock))
 	h := middleware.New(n, middleware.Options{Policy: "p"})(hello)

@@ -1,9 +1,11 @@
-// Package middleware limits an http.Handler.
+// Package middleware rate limits an http.Handler.
 //
-// Each request is checked by a policy that is named, on a key: the client's address, unless the Options say what else; or by all policies that
-// match what is known about it. What is allowed goes on to the next handler with its ResponseWriter untouched, so that streaming and hijacking work, at once or when a pacer says
-// that it is its turn; what is denied is answered 429 with Retry-After and a problem body. Both carry rate limit fields, in the styles of
-// Options.Headers.
+// If Options names a policy, each request is checked against it, keyed by default by the client's
+// address. Otherwise all policies that match the request's attributes apply.
 //
-// It does not decide anything: it asks a Checker, such as a node, and says what that said.
+// An allowed request goes to the next handler, after any delay that a pacer imposes. Streaming and
+// hijacking keep working. A denied request gets status 429, Retry-After and a problem body. Both
+// responses carry rate limit headers in the styles of Options.Headers.
+//
+// The package does not decide requests itself: it asks a Checker, such as a node.
 package middleware

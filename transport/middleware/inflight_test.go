@@ -92,8 +92,8 @@ func TestInFlight(t *testing.T) {
 	}
 }
 
-// TestPlaceIsLost: a request ends when another may have its place.
-func TestPlaceIsLost(t *testing.T) {
+// TestLostSlotCancelsRequest: a request ends when another may have its place.
+func TestLostSlotCancelsRequest(t *testing.T) {
 	lim := &loser{remote{limiter(t, "{version: 1, policies: {few: {key: [ip], limits: {in_flight: 1}}}}")}, make(chan struct{})}
 	ended := false
 	handler := middleware.New(lim, middleware.Options{InFlight: true})(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

@@ -17,17 +17,22 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
-// New returns a middleware that asks lim before each request. One that a pacer tells to wait waits for its turn before it is served, as long
-// as max_wait of its policy allows: beyond that the pacer has denied it. A request whose own context is done, because the client has hung up
-// or a timeout around it has struck, is not served: it is answered 503 with no body, for whoever still reads, and what it took stays taken.
+// New returns a middleware that checks each request with lim.
 //
-// If a limit in flight (in_flight) counts the request, it has its place there until the handler returns. The context of the request ends if the place is lost before.
-// A request waits in the queue of its policy (Options.MaxWait), and a policy with protect is told how it has ended (Options.Failed).
+// A request that a pacer delays is served when its turn comes; the pacer denies requests that would
+// wait longer than the policy's max_wait. If the request's context ends first, because the client
+// disconnected or a timeout fired, the response is 503 without a body and the tokens are not
+// refunded.
 //
-// Middlewares can be nested. The headers then report the tightest limit, and a bucket that an outer one
-// has charged for the request is not charged the same cost again.
+// Under a concurrency limit (in_flight), the request holds a slot until the handler returns, and
+// its context is cancelled if the slot is lost. Requests also wait in their policy's queue (see
+// Options.MaxWait), and report their outcome to policies with protect (see Options.Failed).
 //
-// It panics if headers.Validate has something against Options.Headers, or if Options.InFlight is set and lim can't make reservations.
+// Middlewares can be nested. The headers then report the tightest limit, and a bucket that an outer
+// middleware has charged for the request is not charged the same cost again.
+//
+// New panics if headers.Validate rejects Options.Headers, or if Options.InFlight is set and lim
+// does not support reservations.
 func New(lim Checker, opt Options) func(http.Handler) http.Handler {
 	opt = opt.withDefaults()
 	if err := headers.Validate(opt.Headers); err != nil {
@@ -52,14 +57,14 @@ func New(lim Checker, opt Options) func(http.Handler) http.Handler {
 	}
 }
 
-// A limiter is one middleware.
+// A limiter is the state of one middleware.
 type limiter struct {
 	opt      Options // with defaults
 	guard    *inflight.Guard
 	layer    *nested.Layer
 	keys     attributekey.Finder
 	warning  headers.ProxyWarning
-	handlers atomic.Int64 // how often it was applied
+	handlers atomic.Int64 // number of handlers that the middleware wraps
 }
 
 func (l *limiter) limit(w http.ResponseWriter, r *http.Request, next http.Handler) {
@@ -68,7 +73,7 @@ func (l *limiter) limit(w http.ResponseWriter, r *http.Request, next http.Handle
 		return
 	}
 	var q query
-	if err := l.describe(r, &q); err != nil {
+	if err := l.buildQuery(r, &q); err != nil {
 		l.fail(w, r, next, err)
 	} else if outer := nested.OuterHTTP(r.Context(), w.Header()); outer != nil {
 		l.limitNested(w, r, next, outer, q)
@@ -77,18 +82,19 @@ func (l *limiter) limit(w http.ResponseWriter, r *http.Request, next http.Handle
 	}
 }
 
-// limitNested makes those checks of q that outer middlewares have not made.
-func (l *limiter) limitNested(w http.ResponseWriter, r *http.Request, next http.Handler, outer *nested.Admission, q query) {
+// limitNested runs the checks of q that outer middlewares have not already run.
+func (l *limiter) limitNested(w http.ResponseWriter, r *http.Request, next http.Handler,
+	outer *nested.Admission, q query) {
 	checks := l.layer.Remaining(outer, &q.Request)
 	if len(checks) == 0 {
-		p := new(passage)
+		p := new(admittedRequest)
 		p.Init(r.Context(), outer, l.layer, nil)
 		p.serve(w, r, next, nil, nil)
 		return
 	}
 	for i, c := range slices.Backward(checks) {
 		q, inner := q, next
-		q.Policy, q.hasSlot, q.findsKey = c.Policy, c.HasSlot, q.findsKey && c.Policy == q.Policy
+		q.Policy, q.hasSlot, q.keyFromAttributes = c.Policy, c.HasSlot, q.keyFromAttributes && c.Policy == q.Policy
 		next = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			previous := outer
 			if i > 0 {
@@ -110,7 +116,7 @@ func (l *limiter) admit(w http.ResponseWriter, r *http.Request, next http.Handle
 	defer call.End(ctx)
 	var d policy.Decision
 	var err error
-	if q.findsKey {
+	if q.keyFromAttributes {
 		d, err = l.keys.Check(ctx, lim, q.Request, q.address)
 	} else {
 		d, err = lim.Check(ctx, q.Request)
@@ -128,10 +134,11 @@ func (l *limiter) admit(w http.ResponseWriter, r *http.Request, next http.Handle
 	case d.Wait() > 0 && !await(ctx, d.Wait()):
 		w.WriteHeader(http.StatusServiceUnavailable)
 	case outer == nil && call == nil && header != nil && l.handlers.Load() == 1:
+		// Fast path: the registry avoids copying the request for a new context.
 		defer nested.Register(header, l.layer, &q.Request, &d).Remove()
 		next.ServeHTTP(w, r)
-	default: // only a context also reaches past a handler that buffers the response
-		p := new(passage)
+	default: // unlike the registry, a context also works through a handler that buffers the response
+		p := new(admittedRequest)
 		p.Decision = d
 		p.Init(ctx, outer, l.layer, &q.Request)
 		p.serve(w, r, next, call, l.opt.Failed)
@@ -141,15 +148,15 @@ func (l *limiter) admit(w http.ResponseWriter, r *http.Request, next http.Handle
 // fail handles a request that could not be decided.
 func (l *limiter) fail(w http.ResponseWriter, r *http.Request, next http.Handler, err error) {
 	if r.Context().Err() != nil {
-		w.WriteHeader(http.StatusServiceUnavailable) // nothing written at all would be an empty 200
+		w.WriteHeader(http.StatusServiceUnavailable) // writing nothing would send an empty 200
 		return
 	}
 	l.opt.OnError(w, r, next, err)
 }
 
-// await waits for a turn; false if ctx ends before.
-func await(ctx context.Context, turn time.Duration) bool {
-	t := time.NewTimer(turn)
+// await sleeps for d. It returns false if ctx ends first.
+func await(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-t.C:
@@ -159,7 +166,10 @@ func await(ctx context.Context, turn time.Duration) bool {
 	}
 }
 
-// Deny answers a denied request: 429 with a problem body of type quota-exceeded that names the limit, and Retry-After
-// in whole seconds, rounded up and at least 1. A denial because nobody could be asked, or for the sake of the backend, is 503 of type
-// temporary-reduced-capacity: the client has done nothing wrong. One for the API key of the request is 401. If no wait can help there is no Retry-After.
+// Deny writes the default response to a denied request: status 429, a problem body of type
+// quota-exceeded that names the limit, and Retry-After in seconds, rounded up and at least 1.
+// Retry-After is omitted if waiting cannot help.
+//
+// If the limiter was unreachable or the backend is being protected, the client is not at fault, and
+// the response is 503 with type temporary-reduced-capacity. An invalid API key gets 401.
 func Deny(w http.ResponseWriter, _ *http.Request, d policy.Decision) { headers.Deny(d).Write(w, 0) }

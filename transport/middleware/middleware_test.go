@@ -94,10 +94,10 @@ func TestDeny(t *testing.T) {
 		retry  string
 		body   string
 	}{
-		{"C55: what is left of the window", policy.Decision{LimitName: "burst", RetryAfter: 40 * time.Second},
+		{"what is left of the window", policy.Decision{LimitName: "burst", RetryAfter: 40 * time.Second},
 			429, "40", exceeded},
-		{"C56: a span, not a date", policy.Decision{LimitName: "burst", RetryAfter: 42 * time.Second}, 429, "42", exceeded},
-		{"C58: rounded up", policy.Decision{LimitName: "burst", RetryAfter: 19100 * time.Millisecond}, 429, "20", exceeded},
+		{"a span, not a date", policy.Decision{LimitName: "burst", RetryAfter: 42 * time.Second}, 429, "42", exceeded},
+		{"rounded up", policy.Decision{LimitName: "burst", RetryAfter: 19100 * time.Millisecond}, 429, "20", exceeded},
 		{"rounded up from a nanosecond", policy.Decision{LimitName: "burst", RetryAfter: 2*time.Second + 1},
 			429, "3", exceeded},
 		{"at least 1", policy.Decision{LimitName: "burst", RetryAfter: 1}, 429, "1", exceeded},
@@ -108,7 +108,7 @@ func TestDeny(t *testing.T) {
 			`"violated-policies":["a\"b"]}`},
 		{"nobody could be asked", policy.Decision{LimitName: "burst", DecidedBy: policy.Timeout}, 503, "1",
 			types + `temporary-reduced-capacity","title":"Not enough capacity","status":503,` +
-				`"detail":"The quota cannot be looked up for now."}`},
+				`"detail":"The quota cannot be checked right now."}`},
 	}
 	for _, tt := range tests {
 		w := get(deciding(tt.in, nil), Options{})
@@ -170,8 +170,8 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-// TestMistakes: what the Options are to blame for can't be missed, whether there is a Logger or not.
-func TestMistakes(t *testing.T) {
+// TestConfigErrors: what the Options are to blame for can't be missed, whether there is a Logger or not.
+func TestConfigErrors(t *testing.T) {
 	var log bytes.Buffer
 	own := slog.New(slog.NewTextHandler(&log, nil))
 	before := slog.Default()
@@ -227,7 +227,7 @@ func TestOnError(t *testing.T) {
 }
 
 // A client that has hung up is not served, and an answer that cannot be read is not taken for a page.
-func TestHungUp(t *testing.T) {
+func TestClientDisconnects(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	opt := Options{OnError: func(_ http.ResponseWriter, _ *http.Request, _ http.Handler, err error) {

@@ -14,83 +14,102 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
 )
 
-// Checker decides. It is called from many goroutines at once, with the context of the request that it decides.
+// A Checker decides requests. Check is called concurrently, with the context of the HTTP request.
 type Checker interface {
 	Check(ctx context.Context, req policy.Request) (policy.Decision, error)
 }
 
-// Options say what is limited and how it shows. All have a default. The functions are called from many goroutines at once.
+// Options configures the middleware. The zero value works. The functions are called concurrently.
 type Options struct {
-	// Policy names the policy that applies. It should have one key attribute, or none if Key returns "", unless Attributes make the key.
-	// Default: all policies that match what is known about the request, which is Attributes.
+	// Policy names the policy to apply. Unless Attributes form the key, the policy should have one
+	// key attribute, or none if Key returns "". Default: all policies that match the request's
+	// Attributes.
 	Policy string
-	// PolicyFor names the policy of a request, for instance by its route; "" is all that match. Default: Policy.
+	// PolicyFor selects the policy per request, for example by route. "" selects all matching
+	// policies. Default: Policy.
 	PolicyFor func(*http.Request) string
-	// Key returns the key of a request, for a policy that is named. "" is no key at all, not one that all who have none share: a policy
-	// with a key attribute refuses it. An error wraps ErrNoKey if the client is to blame. Default: Attributes form the policy's key. If
-	// Attributes is nil, or its map does not contain the key attribute, the key is the client's address, by ClientAddress with
-	// TrustedProxies or TrustedNetworks. See also HeaderKey.
+	// Key returns the request's key for a named policy. "" means no key, not a shared one, so a
+	// policy with a key attribute rejects the request. An error should wrap ErrNoKey if the client
+	// is at fault. See also HeaderKey.
+	//
+	// Default: Attributes form the policy's key. If Attributes is nil or omits the key attribute,
+	// the key is the client's address, as found by ClientAddress with TrustedProxies or
+	// TrustedNetworks.
 	Key func(*http.Request) (string, error)
-	// TrustedProxies is how many proxies of your own each request passes, a load balancer among them. Default: 0, X-Forwarded-For is not
-	// believed. Too many lets clients choose their address. Too few takes a proxy for the client, so that all clients behind it count as one.
+	// TrustedProxies is the number of your own proxies that each request passes, including load
+	// balancers. Too high a number lets clients forge their address. Too low a number mistakes a
+	// proxy for the client, so that everyone behind it shares one limit. Default: 0, which ignores
+	// X-Forwarded-For.
 	TrustedProxies int
-	// TrustedNetworks have the addresses of your own proxies, and go in place of TrustedProxies: requests may then pass a different number of
-	// them, and clients that call the server directly can't choose their address. See headers.Proxies for how the client is found, and
-	// headers.PrivateNetworks for proxies in private networks. Default: none.
+	// TrustedNetworks contain the addresses of your own proxies, and replace TrustedProxies. The
+	// number of proxies may then vary, and clients that connect directly cannot forge their
+	// address. See headers.Proxies for how the client is found, and headers.PrivateNetworks for a
+	// common choice.
 	TrustedNetworks []netip.Prefix
 	// ClientIPHeader is the header in which the trusted proxies report the client's address, such as
 	// "Forwarded" or "X-Real-IP". No other is read, because proxies pass those on from the client.
 	// Default: X-Forwarded-For.
 	ClientIPHeader string
-	// Attributes are what policies may match, and make keys of. Default: none if a policy is named, else those of the function Attributes
-	// with these too. If the map contains a key attribute with an empty value, the request is refused.
+	// Attributes returns the values that policies match on and form keys from. A request with an
+	// empty key attribute is rejected. Default: none if a policy is named, and otherwise the result
+	// of the function Attributes, with the trusted proxies above.
 	Attributes func(*http.Request) map[string]string
-	// Cost returns the tokens that a request takes of limits that count requests; 0 means 1. Default: 1.
+	// Cost returns the request's cost for limits that count requests. 0 means 1, the default.
 	Cost func(*http.Request) int64
-	// Costs returns what a request takes of limits that count other units, by unit, such as output_tokens. Default: nothing.
+	// Costs returns the request's cost in other units, such as output_tokens. Default: none.
 	Costs func(*http.Request) map[string]int64
-	// CheckOnly says that a request takes nothing, and is denied if it would be had it taken: for one that is charged when it is known what it
-	// cost. Default: every request takes.
+	// CheckOnly reports whether the request is checked without consuming tokens. It is still denied
+	// if the tokens are not available. Use it for requests that are charged later, when their cost
+	// is known.
 	CheckOnly func(*http.Request) bool
-	// InFlight has limits in flight (in_flight) count all requests, but for those with CheckOnly: each is reserved and settled, which takes two calls in place of one. Set it if the
-	// policies have such limits, or protect, and the Checker does not tell its policies, as an api.Client. A node does: with it such limits count without this. Default: false.
+	// InFlight reserves and settles every request except those with CheckOnly, which takes two
+	// calls instead of one. Set it if the policies use in_flight or protect and the Checker does
+	// not expose its policies, like an api.Client. A node exposes them, and does not need this
+	// option.
 	InFlight bool
-	// MaxWait is how long a request may wait for its turn if a policy has a queue (max_wait or protect). Queues go by the Attributes "tier" and those
-	// of fair_by. It does not concern pacers. Default: as long as the policy says; negative: not at all.
+	// MaxWait is how long a request may wait in the queue of a policy with max_wait or protect.
+	// Queues are ordered by the attribute "tier" and those in fair_by. MaxWait does not affect
+	// pacers. Zero uses the policy's limit, and a negative value disables queueing.
 	MaxWait time.Duration
-	// Failed says whether a status of the handler is a failure, for policies with protect. A panic, and a request that ends before any answer,
-	// always are. Default: 429, and 5xx but for 501 and 505.
+	// Failed reports whether the handler's status counts as a failure for policies with protect. A
+	// panic, or a request that ends before the response starts, always counts. Default: 429, and
+	// 5xx except 501 and 505.
 	Failed func(status int) bool
-	// Skip says that a request is not limited at all, and nobody is asked. Default: none is.
+	// Skip reports whether a request bypasses the limiter.
 	Skip func(*http.Request) bool
-	// Headers are the styles in which answers tell of the limit, such that headers.Validate has nothing against them. Default (nil):
-	// headers.Default. An empty slice that is not nil is none.
+	// Headers selects the styles of the rate limit headers, and must pass headers.Validate. If nil,
+	// headers.Default is used. An empty non-nil slice disables the headers.
 	Headers []headers.Style
-	// OnDeny answers a denied request in place of Deny. The fields of Headers are set already.
+	// OnDeny responds to a denied request. The rate limit headers are already set. Default: Deny.
 	OnDeny func(w http.ResponseWriter, r *http.Request, d policy.Decision)
-	// FailClosed has the default OnError answer 503, with Retry-After and a problem body, where it would serve the request.
-	// It also overrides the FallbackAllow of an api.Client, which OnError sees as policy.ErrUnavailable.
+	// FailClosed makes the default OnError respond with 503, Retry-After and a problem body instead
+	// of serving the request. It also overrides the FallbackAllow of an api.Client, which OnError
+	// sees as policy.ErrUnavailable.
 	FailClosed bool
-	// OnError handles a request that could not be decided: it answers, or calls next. err is that of Key or of the
-	// Checker.
+	// OnError handles a request that could not be decided, by responding or by calling next. err
+	// comes from Key or the Checker. The default logs to Logger and acts as follows:
 	//
-	// Default: what the client is to blame for (ErrNoKey, policy.ErrInvalid) is answered 400, or leaving out a header
-	// would be a way around the limit. An error in these Options is answered 500, or a misspelt name would switch the limit off: the
-	// policy does not exist (policy.ErrUnknownPolicy) although others do, or it needs another kind of key or cost (policy.ErrMismatch). So is
-	// a request that needs the client's address and has none, as on a Unix socket without a trusted proxy. After any
-	// other error, which includes policy.ErrNoPolicies, the request is served, without rate limit fields, unless FailClosed. All errors are
-	// logged to Logger.
+	//   - Client errors (ErrNoKey, policy.ErrInvalid) get 400. Otherwise omitting a header would
+	//     bypass the limit.
+	//   - Configuration errors get 500. Otherwise a misspelt name would disable the limit. They are
+	//     an unknown policy while others exist (policy.ErrUnknownPolicy), a policy that needs
+	//     another kind of key or cost (policy.ErrMismatch), and a request that needs a client
+	//     address but has none, as on a Unix socket without a trusted proxy.
+	//   - After any other error, including policy.ErrNoPolicies, the request is served without rate
+	//     limit headers, unless FailClosed is set.
 	OnError func(w http.ResponseWriter, r *http.Request, next http.Handler, err error)
-	// Logger gets the errors of the default OnError: the 1st, 2nd, 4th, 8th and so on, so that an outage does not fill the log. Errors in
-	// these Options have level Error and are counted separately, others have level Warn. Default: errors in these Options are logged to
-	// slog.Default, others are dropped. It, or else slog.Default, is also warned once if a proxy is taken for the client.
+	// Logger receives the errors of the default OnError. Only the 1st, 2nd, 4th, 8th and so on are
+	// logged, so that an outage does not flood the log. Configuration errors are counted separately
+	// and have level Error; others have level Warn. Logger also gets one warning if a proxy is
+	// mistaken for the client. If it is nil, configuration errors and that warning go to
+	// slog.Default, and other errors are discarded.
 	Logger *slog.Logger
 	// MisspeltAttributes, if set, counts the requests that are keyed by address because Attributes returned other
 	// names than the policy's key attribute. The first one is also logged, to Logger or else slog.Default.
 	MisspeltAttributes *atomic.Uint64
 }
 
-// ErrNoKey is wrapped by the error of a Key that finds nothing to tell the client by.
+// ErrNoKey is wrapped by the error of an Options.Key that cannot identify the client.
 var ErrNoKey = errors.New("no key")
 
 func (o *Options) proxies() headers.Proxies {
@@ -108,7 +127,7 @@ func (o Options) withDefaults() Options {
 		o.OnDeny = Deny
 	}
 	if o.OnError == nil {
-		o.OnError = fail(o.FailClosed, o.Logger)
+		o.OnError = defaultOnError(o.FailClosed, o.Logger)
 	}
 	return o
 }

@@ -52,8 +52,8 @@ func withHeader(name, value string) func(*http.Request) {
 	return func(r *http.Request) { r.Header.Set(name, value) }
 }
 
-// C106: two routes that share a policy share its buckets.
-func TestC106(t *testing.T) {
+// Two routes that share a policy share its buckets.
+func TestRoutesSharePolicyBuckets(t *testing.T) {
 	n := limiter(t, "{version: 1, policies: {pages: {key: [ip], limits: [{rate: 10/h}]}}}")
 	a := middleware.New(n, middleware.Options{Policy: "pages"})(hello)
 	b := middleware.New(n, middleware.Options{Policy: "pages"})(hello)
@@ -70,8 +70,8 @@ func TestC106(t *testing.T) {
 	}
 }
 
-// C110: who has no key is refused, and two of them are no one client.
-func TestC110(t *testing.T) {
+// Who has no key is refused, and two of them are no one client.
+func TestMissingKeyIsRejected(t *testing.T) {
 	n := limiter(t, "{version: 1, policies: {keys: {key: [api_key], limits: [{rate: 1/h}]}}}")
 	h := middleware.New(n, middleware.Options{Policy: "keys", Key: middleware.HeaderKey("X-API-Key")})(hello)
 	for i, want := range []struct {

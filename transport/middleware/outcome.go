@@ -12,94 +12,100 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
 )
 
-// serveInFlight serves a request that counts as in flight, and tells its call if the handler fails.
-// ctx is the context of the request without that of the call.
+// serveInFlight serves a request that holds a concurrency slot, and reports the handler's outcome
+// to call. ctx is the request's original context, which losing the slot does not cancel.
 func serveInFlight(
-	ctx context.Context, call *inflight.Call, failed func(status int) bool, next http.Handler, w http.ResponseWriter, r *http.Request,
+	ctx context.Context, call *inflight.Call, failed func(status int) bool,
+	next http.Handler, w http.ResponseWriter, r *http.Request,
 ) {
-	a := &outcome{ResponseWriter: w, ctx: ctx, call: call}
+	rec := &statusRecorder{ResponseWriter: w, ctx: ctx, call: call}
 	returned := false
 	defer func() {
-		a.begin(http.StatusOK)
-		panicked := !returned && a.ctx.Err() == nil // a ReverseProxy also panics when its client leaves in the middle of an answer
-		if status := int(a.status.Load()); status == tooLate {
+		rec.record(http.StatusOK)
+		// A ReverseProxy also panics when its client disconnects mid-response, which is not a
+		// failure.
+		panicked := !returned && rec.ctx.Err() == nil
+		if status := int(rec.status.Load()); status == statusAbandoned {
 			call.Abandon()
 		} else if panicked || failed(status) {
 			call.Fail()
 		}
 	}()
-	next.ServeHTTP(a.writer(), r)
+	next.ServeHTTP(rec.writer(), r)
 	returned = true
 }
 
-// tooLate stands for the status of an answer that had not begun when its request ended.
-const tooLate = -1
+// statusAbandoned is recorded if the request's context ended before the response started.
+const statusAbandoned = -1
 
-// outcome notes how an answer begins. It is written by hand, so that the middleware needs no module that package node does not.
-type outcome struct {
+// A statusRecorder is a ResponseWriter that records the status of the response. It is not taken
+// from a library, so that the middleware adds no dependency to those of package node.
+type statusRecorder struct {
 	http.ResponseWriter
 	ctx    context.Context
 	call   *inflight.Call
-	status atomic.Int64 // 0 until then
+	status atomic.Int64 // 0 until the response starts
 }
 
-func (a *outcome) begin(status int) {
-	if a.status.Load() != 0 || status < http.StatusOK && status != http.StatusSwitchingProtocols {
+// record stores the first final status. It ignores informational responses other than 101.
+func (rec *statusRecorder) record(status int) {
+	if rec.status.Load() != 0 || status < http.StatusOK && status != http.StatusSwitchingProtocols {
 		return
 	}
-	if a.ctx.Err() != nil {
-		status = tooLate
+	if rec.ctx.Err() != nil {
+		status = statusAbandoned
 	}
-	a.status.Store(int64(status))
+	rec.status.Store(int64(status))
 }
 
-// writer can be hijacked if the original can.
-func (a *outcome) writer() http.ResponseWriter {
-	if _, ok := a.ResponseWriter.(http.Hijacker); ok {
-		return hijackable{a}
+// writer returns the recorder as a ResponseWriter that implements http.Hijacker if the original
+// does.
+func (rec *statusRecorder) writer() http.ResponseWriter {
+	if _, ok := rec.ResponseWriter.(http.Hijacker); ok {
+		return hijackable{rec}
 	}
-	return a
+	return rec
 }
 
-func (a *outcome) WriteHeader(status int) {
-	a.begin(status)
-	a.ResponseWriter.WriteHeader(status)
+func (rec *statusRecorder) WriteHeader(status int) {
+	rec.record(status)
+	rec.ResponseWriter.WriteHeader(status)
 }
 
-func (a *outcome) Write(p []byte) (int, error) {
-	a.begin(http.StatusOK)
-	return a.ResponseWriter.Write(p)
+func (rec *statusRecorder) Write(p []byte) (int, error) {
+	rec.record(http.StatusOK)
+	return rec.ResponseWriter.Write(p)
 }
 
-func (a *outcome) ReadFrom(from io.Reader) (int64, error) {
-	a.begin(http.StatusOK)
-	return io.Copy(a.ResponseWriter, from)
+func (rec *statusRecorder) ReadFrom(from io.Reader) (int64, error) {
+	rec.record(http.StatusOK)
+	return io.Copy(rec.ResponseWriter, from)
 }
 
-func (a *outcome) Flush() { a.FlushError() }
+func (rec *statusRecorder) Flush() { rec.FlushError() }
 
-func (a *outcome) FlushError() error {
-	a.begin(http.StatusOK)
-	if a.status.Load() == http.StatusOK && strings.HasPrefix(a.Header().Get("Content-Type"), "text/event-stream") {
-		a.call.Establish()
+func (rec *statusRecorder) FlushError() error {
+	rec.record(http.StatusOK)
+	if rec.status.Load() == http.StatusOK && strings.HasPrefix(rec.Header().Get("Content-Type"), "text/event-stream") {
+		rec.call.Establish()
 	}
-	return http.NewResponseController(a.ResponseWriter).Flush()
+	return http.NewResponseController(rec.ResponseWriter).Flush()
 }
 
-// CloseNotify is for frameworks that take it for granted.
-func (a *outcome) CloseNotify() <-chan bool {
-	if w, ok := a.ResponseWriter.(interface{ CloseNotify() <-chan bool }); ok {
+// CloseNotify exists for frameworks that assume http.CloseNotifier.
+func (rec *statusRecorder) CloseNotify() <-chan bool {
+	if w, ok := rec.ResponseWriter.(interface{ CloseNotify() <-chan bool }); ok {
 		return w.CloseNotify()
 	}
 	return nil
 }
 
-func (a *outcome) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (rec *statusRecorder) Unwrap() http.ResponseWriter { return rec.ResponseWriter }
 
-type hijackable struct{ *outcome }
+type hijackable struct{ *statusRecorder }
 
 func (h hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	if h.begin(http.StatusSwitchingProtocols); h.status.Load() == http.StatusSwitchingProtocols {
+	if h.record(http.StatusSwitchingProtocols); h.status.Load() == http.StatusSwitchingProtocols {
 		h.call.Establish()
 	}
 	return h.ResponseWriter.(http.Hijacker).Hijack()

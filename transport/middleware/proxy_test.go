@@ -14,7 +14,7 @@ import (
 
 // TestProxies: behind any proxy, clients either have their own buckets or the log says what to set.
 func TestProxies(t *testing.T) {
-	const warning, noAddress = "share one limit", "is no IP address"
+	const warning, noAddress = "share one limit", "is not an IP address"
 	private := headers.PrivateNetworks()
 	shared := append(headers.PrivateNetworks(), netip.MustParsePrefix("100.64.0.0/10"))
 	for _, c := range []struct {

@@ -13,16 +13,16 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
 )
 
-// A query is what the limiter is asked about one request.
+// A query is the check for one HTTP request.
 type query struct {
 	policy.Request
-	findsKey bool   // the key is made of the attributes, or else it is the address
-	address  string // if findsKey
-	hasSlot  bool   // an outer middleware holds the request's concurrency slots
+	keyFromAttributes bool   // the attributes form the key, with address as the fallback
+	address           string // the client's address as a key, if keyFromAttributes is set
+	hasSlot           bool   // an outer middleware holds the request's concurrency slots
 }
 
 // describe fills in q for r.
-func (l *limiter) describe(r *http.Request, q *query) (err error) {
+func (l *limiter) buildQuery(r *http.Request, q *query) (err error) {
 	opt := &l.opt
 	if q.Policy, q.MaxWait = opt.Policy, inflight.MaxWait(opt.MaxWait); opt.PolicyFor != nil {
 		q.Policy = opt.PolicyFor(r)
@@ -44,9 +44,10 @@ func (l *limiter) describe(r *http.Request, q *query) (err error) {
 	case opt.Attributes == nil:
 		q.Key, err = addressKey(r, l.client(r))
 	default:
-		q.findsKey = true
+		q.keyFromAttributes = true
 		if addr, ok := l.warning.Proxies.ClientOf(r); ok {
-			if q.address, _ = addressKey(r, addr); q.Attributes["ip"] == "" && !attributekey.MayHaveKey(q.Attributes) {
+			q.address, _ = addressKey(r, addr)
+			if q.Attributes["ip"] == "" && !attributekey.MayHaveKey(q.Attributes) {
 				l.checkProxy(r, addr)
 			}
 		}
@@ -73,12 +74,12 @@ func (l *limiter) client(r *http.Request) netip.Addr {
 	return addr
 }
 
-// checkProxy warns if the address that tells clients apart is that of a proxy.
+// checkProxy warns if addr, which identifies the client, appears to belong to a proxy.
 func (l *limiter) checkProxy(r *http.Request, addr netip.Addr) {
 	l.warning.Check(addr, func(name string) []string { return r.Header[name] })
 }
 
-// explain adds the cause to an error of the limiter that is due to a connection without an address.
+// explain adds the cause to a missing-key error if the connection has no IP address.
 func (l *limiter) explain(r *http.Request, err error) error {
 	if missing, ok := errors.AsType[*policy.MissingKeyError](err); ok && slices.Contains(missing.Attributes, "ip") {
 		if _, ok := l.warning.Proxies.ClientOf(r); !ok {

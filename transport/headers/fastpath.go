@@ -7,10 +7,11 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// setUsual is Set for nearly every response: the Default styles, and one admission by a rate of
-// requests. It formats each number once, and reports false for any other decision.
-func setUsual(h http.Header, d *policy.Decision) bool {
-	if !d.Allowed || d.ShadowDenied || d.Window <= 0 || max(d.Limit, d.Remaining) > maxInteger || countsTokens(d) || !isOfLimit(d) {
+// setDefault is the fast path of Set, for the Default styles and one allowed decision of a request
+// rate. It formats each number once. For any other decision it sets nothing and returns false.
+func setDefault(h http.Header, d *policy.Decision) bool {
+	if !d.Allowed || d.ShadowDenied || d.Window <= 0 || max(d.Limit, d.Remaining) > maxInteger ||
+		countsTokens(d) || !isBinding(d) {
 		return false
 	}
 	var buf [160]byte
@@ -18,7 +19,7 @@ func setUsual(h http.Header, d *policy.Decision) bool {
 	nameEnd := len(b)
 	b = strconv.AppendInt(append(b, ";q="...), d.Limit, 10)
 	limitEnd := len(b)
-	b = strconv.AppendInt(append(b, ";w="...), wholeSeconds(d.Window), 10)
+	b = strconv.AppendInt(append(b, ";w="...), ceilSeconds(d.Window), 10)
 	policyEnd := len(b)
 
 	b = append(append(b, b[:nameEnd]...), ";r="...)
@@ -26,13 +27,14 @@ func setUsual(h http.Header, d *policy.Decision) bool {
 	b = strconv.AppendInt(b, d.Remaining, 10)
 	remainingEnd := len(b)
 	if more := untilMore(d); more > 0 {
-		b = strconv.AppendInt(append(b, ";t="...), wholeSeconds(more), 10)
+		b = strconv.AppendInt(append(b, ";t="...), ceilSeconds(more), 10)
 	}
 	reset := len(b)
 
-	text := string(strconv.AppendInt(b, wholeSeconds(d.ResetAfter), 10))
+	text := string(strconv.AppendInt(b, ceilSeconds(d.ResetAfter), 10))
 	values := &[...]string{
-		text[:policyEnd], text[policyEnd:reset], text[nameEnd+len(";q=") : limitEnd], text[remaining:remainingEnd], text[reset:],
+		text[:policyEnd], text[policyEnd:reset], text[nameEnd+len(";q=") : limitEnd],
+		text[remaining:remainingEnd], text[reset:],
 	}
 	h[policyField.canonical] = values[0:1:1]
 	h[rateLimitField.canonical] = values[1:2:2]

@@ -15,7 +15,8 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/attributekey"
 )
 
-// An addressWatch logs if callers cannot be told apart by their addresses.
+// An addressWatch warns if addresses cannot distinguish callers, because they are a proxy's or
+// missing.
 type addressWatch struct {
 	proxy     headers.ProxyWarning
 	noAddress sync.Once
@@ -25,12 +26,13 @@ type addressWatch struct {
 func newAddressWatch(opt *Options) *addressWatch {
 	return &addressWatch{proxy: headers.ProxyWarning{
 		Proxies: opt.proxies(), Logger: cmp.Or(opt.Logger, slog.Default()),
-		Advice: "set TrustedNetworks or TrustedProxies of the interceptor to include the proxy, and ClientIPHeader if it " +
-			"does not write x-forwarded-for",
+		Advice: "set TrustedNetworks or TrustedProxies of the interceptor to include the proxy, " +
+			"and ClientIPHeader if it does not write x-forwarded-for",
 	}}
 }
 
-// isDue selects the first calls and a sample of the rest, because a search for absent metadata is slow.
+// isDue reports whether to examine this call. It selects the first calls and a sample of the rest,
+// because looking up absent metadata is slow.
 func (w *addressWatch) isDue() bool {
 	const first, oneIn = 1000, 256
 	return w.checked.Load() < first && w.checked.Add(1) <= first || rand.Uint32()%oneIn == 0
@@ -51,7 +53,7 @@ func (w *addressWatch) check(ctx context.Context, opt *Options, req *policy.Requ
 		return
 	}
 	w.noAddress.Do(func() {
-		w.proxy.Logger.WarnContext(ctx, "a call has no IP address, as on a Unix socket, so limits by address refuse it: set "+
-			"Options.Key of the interceptor, or TrustedProxies if a proxy sends the address")
+		w.proxy.Logger.WarnContext(ctx, "a call has no IP address, as on a Unix socket, so limits by address "+
+			"refuse it: set Options.Key of the interceptor, or TrustedProxies if a proxy sends the address")
 	})
 }

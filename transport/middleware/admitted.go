@@ -7,15 +7,16 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/nested"
 )
 
-// A passage is the context of an admitted request and the copy of the request that carries it, in one
-// allocation.
-type passage struct {
+// An admittedRequest holds the context of an admitted request and the copy of the request that
+// carries it, in one allocation.
+type admittedRequest struct {
 	nested.Admission
 	request http.Request
 }
 
 // serve passes r on to next. call is non-nil if a concurrency limit counts the request.
-func (p *passage) serve(w http.ResponseWriter, r *http.Request, next http.Handler, call *inflight.Call, failed func(int) bool) {
+func (p *admittedRequest) serve(w http.ResponseWriter, r *http.Request, next http.Handler,
+	call *inflight.Call, failed func(int) bool) {
 	p.request = *r.WithContext(call.Begin(&p.Admission))
 	defer copyResults(r, &p.request)
 	if call != nil {
@@ -29,7 +30,7 @@ func (p *passage) serve(w http.ResponseWriter, r *http.Request, next http.Handle
 // the pattern for their metrics, and the server removes the temporary files of the form.
 func copyResults(outer, inner *http.Request) {
 	if inner.Pattern != outer.Pattern {
-		trailer := outer.Trailer                     // which reading the body may have set
+		trailer := outer.Trailer                     // reading the body may have set it
 		*outer = *inner.WithContext(outer.Context()) // the only way to copy the path values
 		outer.Trailer = trailer
 	} else if inner.MultipartForm != outer.MultipartForm || outer.Form == nil && inner.Form != nil {
