@@ -59,8 +59,8 @@ func packing(t *testing.T, next http.Handler) http.Handler {
 	})
 }
 
-// TestPacked: who asks for an answer that is packed gets it so, in a way that can be read, and nothing is left behind by that.
-func TestPacked(t *testing.T) {
+// TestGzipResponse: who asks for an answer that is packed gets it so, in a way that can be read, and nothing is left behind by that.
+func TestGzipResponse(t *testing.T) {
 	for name, open := range doors {
 		t.Run(name, func(t *testing.T) {
 			before := goleak.IgnoreCurrent()
@@ -90,8 +90,8 @@ func TestPacked(t *testing.T) {
 	}
 }
 
-// TestNotBooked: if the limiter is away at the end, what was reserved counts, and that is told.
-func TestNotBooked(t *testing.T) {
+// TestSettlementFails: if the limiter is away at the end, what was reserved counts, and that is told.
+func TestSettlementFails(t *testing.T) {
 	for name, open := range doors {
 		lim, away := newLedger(1000, 10), errors.New("away")
 		api := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -109,8 +109,8 @@ func TestNotBooked(t *testing.T) {
 	}
 }
 
-// TestReadOnIsBounded: an answer too many is cancelled, while others are read on.
-func TestReadOnIsBounded(t *testing.T) {
+// TestDrainingIsBounded: an answer too many is cancelled, while others are read on.
+func TestDrainingIsBounded(t *testing.T) {
 	for name, open := range doors {
 		t.Run(name, func(t *testing.T) {
 			gates := map[string]gate{"0": make(gate), "1": make(gate)}

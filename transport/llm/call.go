@@ -11,55 +11,58 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
 )
 
-// How long things take at most.
 const (
-	readOnFor  = 10 * time.Minute       // an answer whose caller has hung up
-	lastBytes  = time.Second            // the end of one that is complete, so that its connection can be used again
-	askFor     = 5 * time.Second        // a question to the Limiter that the caller does not wait for
-	waitToBook = 100 * time.Millisecond // the end of an answer, for its usage to be booked
+	// drainTimeout bounds reading a response after its caller has disconnected.
+	drainTimeout = 10 * time.Minute
+	// tailTimeout bounds reading the last bytes of a complete response, which lets its connection be reused.
+	tailTimeout = time.Second
+	// limiterTimeout bounds a Limiter request that the caller does not wait for.
+	limiterTimeout = 5 * time.Second
+	// settleWait is how long the end of a response is delayed for its settlement.
+	settleWait = 100 * time.Millisecond
 )
 
-// call is one call of a model, from its reservation to its settlement.
+// A call is one request to a model, from its reservation to its settlement.
 type call struct {
-	meter     *meter
-	lim       Limiter
-	opt       *Options
-	request   *http.Request // of the caller
-	asked     asked
-	id        string          // of the reservation, as it was made; "" if there is none
-	place     *inflight.Place // keeps it while the call is under way; nil if there is none
-	requestID string
-	input     estimate
-	known     int64             // the input tokens that were reserved in full
-	reserved  map[string]int64  // by unit, before any extension
-	limits    []policy.Decision // for the header fields of the response
-	ctx       context.Context   // of what is sent to the API: the caller's may end before
-	cancelFor context.CancelCauseFunc
+	meter       *meter
+	lim         Limiter
+	opt         *Options
+	request     *http.Request // the caller's request
+	parsed      parsedRequest
+	id          string         // the reservation's original ID, or "" if there is none
+	slot        *inflight.Slot // renews the reservation during the call; may be nil
+	requestID   string         // the idempotency key from Options.ID
+	input       estimate
+	known       int64             // the input tokens that were reserved in full
+	reserved    map[string]int64  // by unit, before any extension
+	limits      []policy.Decision // for the rate limit headers of the response
+	ctx         context.Context   // of the upstream request, which can outlast the caller's
+	cancelCause context.CancelCauseFunc
 
-	extending sync.WaitGroup // a question to the Limiter that is under way
+	extending sync.WaitGroup // tracks a pending Extend
 
-	mu       sync.Mutex
-	booked   map[string]int64 // by unit
-	reader   Reader
-	hider    *hider // nil if the caller gets all
-	status   int    // of the answer; 0 before it begins
-	isSent   bool   // the API has the request, or is about to get it
-	bytes    int64  // of the answer so far
-	isAsking bool   // the Limiter, for more
-	hasGone  bool   // the caller
-	gaveUp   bool   // the caller, before any answer
-	isCut    bool   // the answer was cancelled for it
-	isOver   bool
-	timer    *time.Timer
-	isSlot   bool // the answer is one of those that are read on
+	mu           sync.Mutex
+	extended     map[string]int64 // reserved by unit, including extensions
+	reader       Reader
+	filter       *usageFilter // nil if the caller gets the whole response
+	status       int          // 0 until the response starts
+	isSent       bool         // the API has the request, or is about to get it
+	bytes        int64        // size of the response so far
+	isExtending  bool         // an Extend is pending
+	disconnected bool         // the caller has disconnected
+	abandoned    bool         // the caller disconnected before the response started
+	aborted      bool         // this package cancelled the upstream request
+	finished     bool         // finish has been called
+	timer        *time.Timer  // ends draining
+	isDraining   bool         // the call counts against Options.ReadOn
 }
 
-// await waits for the turn that a pacer has given; false if ctx ends before.
-func await(ctx context.Context, turn time.Duration) bool {
-	if turn <= 0 {
+// await sleeps for d. It returns false if ctx ends first.
+func await(ctx context.Context, d time.Duration) bool {
+	if d <= 0 {
 		return true
 	}
-	t := time.NewTimer(turn)
+	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-t.C:
@@ -69,40 +72,42 @@ func await(ctx context.Context, turn time.Duration) bool {
 	}
 }
 
-// ask asks the Limiter something for which the caller need not be there any more.
-func (c *call) ask(question func(context.Context)) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.request.Context()), askFor)
+// detached runs a Limiter request with a timeout, under a context that the caller cannot cancel.
+func (c *call) detached(do func(context.Context)) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.request.Context()), limiterTimeout)
 	defer cancel()
-	question(ctx)
+	do(ctx)
 }
 
-// begins is told when the answer begins.
-func (c *call) begins(status int, hides bool) {
+// startResponse records the status of the response. If hideUsage is set, the usage-only event is
+// removed from the stream.
+func (c *call) startResponse(status int, hideUsage bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.isCut { // it is what somebody between says of that
+	if c.aborted { // the status only comes from a proxy that reports the cancellation
 		return
 	}
 	c.status = status
-	if hides {
-		c.hider = new(hider)
+	if hideUsage {
+		c.filter = new(usageFilter)
 	}
 }
 
-// sent is told that the API gets the request now.
-func (c *call) sent() {
+// markSent records that the request is being sent to the API.
+func (c *call) markSent() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.isSent = true
 }
 
-// pass reads a part of the answer, and returns what of it the caller gets. That is valid until the next part.
-func (c *call) pass(p []byte) []byte {
+// feed parses a chunk of the response, and returns the bytes to forward to the caller. The result
+// is valid until the next call.
+func (c *call) feed(p []byte) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.bytes += int64(len(p))
-	if c.hider != nil {
-		p = c.hider.pass(&c.reader, p)
+	if c.filter != nil {
+		p = c.filter.feed(&c.reader, p)
 	} else {
 		_, _ = c.reader.Write(p) // it never fails
 	}
@@ -110,23 +115,25 @@ func (c *call) pass(p []byte) []byte {
 	return p
 }
 
-// rest returns what was held back, at the end of the answer.
-func (c *call) rest() []byte {
+// flush returns the bytes that are still buffered at the end of the response.
+func (c *call) flush() []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.hider == nil {
+	if c.filter == nil {
 		return nil
 	}
-	return c.hider.rest(&c.reader)
+	return c.filter.flush(&c.reader)
 }
 
-// extendLocked tells the Limiter if the answer has used more than was reserved, so that others do not get it meanwhile. It asks for half as much again, and so
-// seldom.
+// extendLocked extends the reservation in the background if the response has outgrown it, so that
+// other calls are not given those tokens. It asks for 50% more output than was used, to keep
+// extensions rare.
 func (c *call) extendLocked() {
 	u := c.reader.Usage()
 	u.Output = u.generated()
 	out := c.opt.outputUnit()
-	if c.id == "" || c.isAsking || u.Ended || c.status >= http.StatusBadRequest || !c.exceeds(c.opt.inputUnit(), u.Input) && !c.exceeds(out, u.Output) {
+	if c.id == "" || c.isExtending || u.Ended || c.status >= http.StatusBadRequest ||
+		!c.exceeds(c.opt.inputUnit(), u.Input) && !c.exceeds(out, u.Output) {
 		return
 	}
 	to := make(map[string]int64)
@@ -141,69 +148,73 @@ func (c *call) extendLocked() {
 	if len(to) == 0 {
 		return
 	}
-	c.isAsking = true
+	c.isExtending = true
 	c.extending.Go(func() {
-		c.ask(func(ctx context.Context) { _, _ = c.lim.Extend(ctx, c.place.ID(), to) }) // if it is refused, the answer goes on, and its usage is booked at the end
+		// If the extension is denied, the response continues and is charged in full at the end.
+		c.detached(func(ctx context.Context) { _, _ = c.lim.Extend(ctx, c.slot.ID(), to) })
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.isAsking = false
-		booked := make(map[string]int64)
-		for unit, n := range c.booked {
-			booked[unit] = max(n, to[unit])
+		c.isExtending = false
+		extended := make(map[string]int64)
+		for unit, n := range c.extended {
+			extended[unit] = max(n, to[unit])
 		}
-		c.booked = booked
+		c.extended = extended
 	})
 }
 
-// exceeds says whether more is used than was reserved, of a unit that some limit counts.
+// exceeds reports whether used is more than was reserved of unit. It is false for units that no
+// limit counts.
 func (c *call) exceeds(unit string, used int64) bool {
-	has, counts := c.booked[unit]
-	return counts && used > has
+	reserved, counted := c.extended[unit]
+	return counted && used > reserved
 }
 
-// hangUp is told that the caller does not want more. The answer is read to its end, or cancelled.
-func (c *call) hangUp() {
+// disconnect is called when the caller stops reading. The response is drained to learn its usage if
+// Options.ReadOn has room, and cancelled otherwise.
+func (c *call) disconnect() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.hasGone || c.isOver {
+	if c.disconnected || c.finished {
 		return
 	}
-	c.hasGone, c.gaveUp = true, c.status == 0
+	c.disconnected, c.abandoned = true, c.status == 0
 	switch {
 	case c.reader.Usage().Ended:
-		c.timer = time.AfterFunc(lastBytes, c.cancel)
-	case c.status < http.StatusBadRequest && c.meter.takeSlot(c.opt.readOn()):
-		c.isSlot = true
-		c.timer = time.AfterFunc(readOnFor, func() { c.cut(nil) })
+		c.timer = time.AfterFunc(tailTimeout, c.cancel)
+	case c.status < http.StatusBadRequest && c.meter.startDraining(c.opt.readOn()):
+		c.isDraining = true
+		c.timer = time.AfterFunc(drainTimeout, func() { c.abort(nil) })
 	default:
-		c.isCut = true
+		c.aborted = true
 		c.cancel()
 	}
 }
 
-// ErrLost is what the caller of a Transport gets if his call had to end because it lost its place in a limit in flight: somebody else may have that.
-var ErrLost = errors.New("the call does not count as in flight any more, and was ended")
+// ErrLost is returned to the caller of a Transport if the call was cancelled because it lost its
+// slot in a concurrency limit. Another call may now hold that slot.
+var ErrLost = errors.New("the call lost its concurrency slot and was cancelled")
 
-// cut cancels the answer, for a reason that its caller is told.
-func (c *call) cut(reason error) {
+// abort cancels the upstream request. The caller sees reason as the error.
+func (c *call) abort(reason error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.isCut = !c.isOver
-	c.cancelFor(reason)
+	c.aborted = !c.finished
+	c.cancelCause(reason)
 }
 
-func (c *call) cancel() { c.cancelFor(nil) }
+func (c *call) cancel() { c.cancelCause(nil) }
 
-func (c *call) gone() bool {
+func (c *call) isDisconnected() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.hasGone
+	return c.disconnected
 }
 
-// takeSlot says whether one more answer may be read on.
-func (m *meter) takeSlot(most int64) bool {
-	if m.readers.Add(1) > most {
-		m.readers.Add(-1)
+// startDraining reports whether another response may be drained, and if so counts it.
+func (m *meter) startDraining(limit int64) bool {
+	if m.draining.Add(1) > limit {
+		m.draining.Add(-1)
 		return false
 	}
 	m.counters.readOn.Add(1)

@@ -7,37 +7,37 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// count is one of the numbers by which APIs report usage.
+// A count is a kind of token count that APIs report.
 type count uint8
 
 const (
-	wholeInput   count = iota + 1 // including cached input
-	restOfInput                   // excluding it
-	toolInput                     // in addition to wholeInput
-	cacheRead                     // in addition to restOfInput
-	cacheWrite                    // in addition to restOfInput
-	cachedPart                    // of wholeInput
-	writtenPart                   // of wholeInput
-	writtenFor1h                  // of cacheWrite
-	output                        // with or without reasoning
-	thoughts                      // in addition to output
-	thoughtsPart                  // of output
-	total                         // of input and output
-	breakdown                     // a part of other counts that has no price of its own
-	unknown                       // the largest count of tokens whose name is not known
+	wholeInput    count = iota + 1 // including cached input
+	restOfInput                    // excluding it
+	toolInput                      // in addition to wholeInput
+	cacheRead                      // in addition to restOfInput
+	cacheWrite                     // in addition to restOfInput
+	cachedPart                     // of wholeInput
+	writtenPart                    // of wholeInput
+	writtenFor1h                   // of cacheWrite
+	output                         // with or without reasoning
+	reasoning                      // reasoning, in addition to output
+	reasoningPart                  // reasoning, as part of output
+	total                          // of input and output
+	breakdown                      // a part of other counts that has no price of its own
+	unknown                        // the largest token count with an unknown name
 	numCounts
 )
 
-// usages are the paths of the objects that have counts.
-var usages = []string{
+// usagePaths are the paths of the objects that contain counts.
+var usagePaths = []string{
 	"usage", "response.usage", "message.usage", "usageMetadata",
 	"interaction.usage", "metadata.total_usage", // Gemini's streamed interactions
 	"x_groq.usage",                     // Groq's earlier streams
 	"amazon-bedrock-invocationMetrics", // the end of a stream of Bedrock's invoke
 }
 
-// names are those of the counts in these objects.
-var names = map[string]count{
+// countNames maps the fields of a usage object to counts.
+var countNames = map[string]count{
 	"prompt_tokens":           wholeInput,
 	"promptTokenCount":        wholeInput,
 	"total_input_tokens":      wholeInput,
@@ -72,12 +72,12 @@ var names = map[string]count{
 	"outputTokenCount":     output,
 	"candidatesTokenCount": output,
 	"total_output_tokens":  output,
-	"thoughtsTokenCount":   thoughts,
-	"total_thought_tokens": thoughts,
+	"thoughtsTokenCount":   reasoning,
+	"total_thought_tokens": reasoning,
 
-	"completion_tokens_details.reasoning_tokens": thoughtsPart,
-	"output_tokens_details.reasoning_tokens":     thoughtsPart,
-	"output_tokens_details.thinking_tokens":      thoughtsPart,
+	"completion_tokens_details.reasoning_tokens": reasoningPart,
+	"output_tokens_details.reasoning_tokens":     reasoningPart,
+	"output_tokens_details.thinking_tokens":      reasoningPart,
 
 	"total_tokens":    total,
 	"totalTokens":     total,
@@ -91,8 +91,9 @@ func isUnknownCount(name []byte) bool {
 		!bytes.Contains(name, []byte("_by_modality")) && !bytes.Contains(name, []byte("_per_"))
 }
 
-// number reads a count. It returns false for null, and for what no limit could count.
-func number(text []byte) (int64, bool) {
+// parseCount parses a token count. It returns false for null and for values outside the range of
+// limits.
+func parseCount(text []byte) (int64, bool) {
 	n, err := strconv.ParseFloat(string(text), 64) // some servers write 12.0
 	if err != nil || !(n >= 0 && n <= bucket.MaxTokens) {
 		return 0, false
@@ -100,15 +101,16 @@ func number(text []byte) (int64, bool) {
 	return int64(n), true
 }
 
-// bounded keeps a sum within what limits can count.
-func bounded(n int64) int64 { return min(n, bucket.MaxTokens) }
+// clampTokens caps n at the largest amount that limits can count.
+func clampTokens(n int64) int64 { return min(n, bucket.MaxTokens) }
 
 type counts [numCounts]int64
 
-// update takes over the latest usage object of a response.
+// update merges the latest usage object of a response into c.
 //
-// Counts are cumulative, so the last object is right if it has the whole input. Other APIs split their
-// counts over several events, of which some gateways fill in only one: there the larger value is right.
+// Counts are cumulative, so an object that has the whole input replaces earlier ones. Other APIs
+// split their counts over several events, and some gateways fill in only one of them, so there the
+// larger value wins.
 func (c *counts) update(last counts) {
 	if last[wholeInput] > 0 {
 		*c = last
@@ -125,38 +127,39 @@ func (c *counts) raise(to counts) {
 
 func (c *counts) add(more counts) {
 	for i := range c {
-		c[i] = bounded(c[i] + more[i])
+		c[i] = clampTokens(c[i] + more[i])
 	}
 }
 
 // fill sets the totals of a usage, and their parts.
 func (c *counts) fill(u *Usage) {
 	// Some gateways write both kinds of names. Both sums are the same then.
-	u.Input = bounded(max(c[wholeInput]+c[toolInput], c[restOfInput]+c[cacheRead]+c[cacheWrite]))
-	u.Output = bounded(c[output] + c.thoughtsBeside())
+	u.Input = clampTokens(max(c[wholeInput]+c[toolInput], c[restOfInput]+c[cacheRead]+c[cacheWrite]))
+	u.Output = clampTokens(c[output] + c.extraReasoning())
 	u.CachedInput = min(u.Input, max(c[cachedPart], c[cacheRead]))
 	u.CacheWrite = min(u.Input, max(c[writtenPart], c[cacheWrite]))
 	u.CacheWrite1h = min(u.CacheWrite, c[writtenFor1h])
-	u.Reasoning = min(u.Output, max(c[thoughts], c[thoughtsPart]))
+	u.Reasoning = min(u.Output, max(c[reasoning], c[reasoningPart]))
 }
 
-// thoughtsBeside returns the reasoning tokens that the output does not include. Some servers, such as
-// xAI, differ in this from the API that they imitate. The total shows which way they count.
-func (c *counts) thoughtsBeside() int64 {
+// extraReasoning returns the reasoning tokens that the output count does not include. Some servers,
+// such as xAI, differ here from the API that they imitate. The total reveals which convention they
+// use.
+func (c *counts) extraReasoning() int64 {
 	without := max(c[wholeInput]+c[toolInput], c[restOfInput]) + c[output]
 	switch {
-	case c[thoughtsPart] > 0 && c[total] == without+c[thoughtsPart]:
-		return c[thoughtsPart]
+	case c[reasoningPart] > 0 && c[total] == without+c[reasoningPart]:
+		return c[reasoningPart]
 	case c[total] == without:
 		return 0
 	}
-	return c[thoughts]
+	return c[reasoning]
 }
 
-// iterations sums up Anthropic's usage.iterations. The counts beside that list leave out compactions,
-// advisors, and attempts that were declined before a fallback model answered.
+// iterations sums Anthropic's usage.iterations. The top-level counts omit compactions, advisors,
+// and attempts that were declined before a fallback model answered.
 type iterations struct {
-	now  counts // of the entry that is being read
+	cur  counts // of the current entry
 	kind iterationKind
 
 	messages, others counts
@@ -174,22 +177,22 @@ const (
 
 var iterationKinds = map[string]iterationKind{"message": messageIteration, "fallback_message": fallbackIteration}
 
-func (it *iterations) entryEnds() {
+func (it *iterations) endEntry() {
 	switch {
 	case it.kind == otherIteration:
-		it.others.add(it.now)
-	case it.kind == messageIteration && it.now[output] == 0:
-		it.silent.add(it.now)
+		it.others.add(it.cur)
+	case it.kind == messageIteration && it.cur[output] == 0:
+		it.silent.add(it.cur)
 	default:
-		it.messages.add(it.now)
+		it.messages.add(it.cur)
 	}
 	it.fellBack = it.fellBack || it.kind == fallbackIteration
-	it.now, it.kind = counts{}, otherIteration
+	it.cur, it.kind = counts{}, otherIteration
 }
 
-// sum returns the usage of the whole call. top are the counts beside the list, and earlier those of
-// previous events. exact is false if an attempt was declined before any output: that is left out,
-// although Anthropic charges it for some reasons of refusal.
+// sum returns the usage of the whole call. top are the top-level counts, and earlier the counts of
+// previous events. exact is false if an attempt was declined before any output. Such an attempt is
+// omitted, although Anthropic charges it for some refusal reasons.
 func (it *iterations) sum(top, earlier counts) (all counts, exact bool) {
 	if all = it.messages; !it.fellBack {
 		all.add(it.silent)

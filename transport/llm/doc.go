@@ -1,16 +1,19 @@
-// Package llm limits calls to language models by the tokens that they really use.
+// Package llm limits calls to language models by the tokens that they actually use.
 //
-// What a call costs is known when its answer has ended. So tokens are reserved before a call is sent, and the usage that the API reports is booked
-// after. Transport does that for programs that call such an API, and Gateway for an http.Handler that passes calls on. Both ask a Limiter, such as a node.
-// Reader reads the usage from an answer as it passes by, in the forms of OpenAI, Anthropic, Gemini, Bedrock and Ollama, and of the many servers that speak
-// like them.
+// The cost of a call is known only when its response has ended. Tokens are therefore reserved
+// before the call is sent, and the reservation is settled with the usage that the API reports.
+// Transport does this for programs that call such an API, and Gateway for an http.Handler that
+// proxies calls. Both use a Limiter, such as a node. Reader extracts the usage from a response as
+// it streams by, in the formats of OpenAI, Anthropic, Gemini, Bedrock, Ollama and the many
+// compatible servers.
 //
 //	Reserve ── denied ──► 429
 //	   │
-//	 Begin ──► the API ──► the answer passes by ──► Settle with its usage
+//	 Begin ──► the API ──► the response streams by ──► Settle with its usage
 //	                           │
-//	                 the caller hangs up ──► read on to the end, or cancel and settle with what was seen
+//	            the caller disconnects ──► drain the response, or cancel it and settle an estimate
 //
-// It has no tokenizer. It estimates the prompt from the request and reserves that in full, and it bills estimates where a
-// response reports no usage. It does not see WebSocket sessions, or batches whose results are fetched later: see Classify.
+// The package has no tokenizer. It estimates the prompt from the request and reserves that in full,
+// and it bills an estimate if a response reports no usage. It does not see WebSocket sessions, or
+// batches whose results are fetched later: see Classify.
 package llm

@@ -8,7 +8,7 @@ import (
 	"github.com/drossel-dev/drossel/transport/headers"
 )
 
-// Metering says whether an endpoint uses tokens, and whether its response reports them.
+// Metering describes whether an endpoint uses tokens, and whether its response reports them.
 type Metering uint8
 
 const (
@@ -204,14 +204,14 @@ func meteringOf(r *http.Request, route string) Metering {
 	return found
 }
 
-// unlimited has the ends of the paths whose requests no limit counts.
-var unlimited = strings.Fields(`/count_tokens /input_tokens :countTokens /count-tokens /tokenize /detokenize
+// unlimitedSuffixes are the path suffixes of requests that no limit counts.
+var unlimitedSuffixes = strings.Fields(`/count_tokens /input_tokens :countTokens /count-tokens /tokenize /detokenize
 	/moderations /files /uploads /parts /batches`)
 
 // countsAsRequest reports whether limits of requests apply to an endpoint that is not Metered.
 func countsAsRequest(r *http.Request, route string) bool {
 	return r.Method == http.MethodPost && r.Body != nil && r.Body != http.NoBody &&
-		!slices.ContainsFunc(unlimited, func(end string) bool { return strings.HasSuffix(route, end) })
+		!slices.ContainsFunc(unlimitedSuffixes, func(end string) bool { return strings.HasSuffix(route, end) })
 }
 
 // endsFreePath reports whether path[i] belongs to threads/ID/messages or uploads/ID/complete, which

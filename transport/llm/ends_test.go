@@ -102,8 +102,8 @@ func (g gate) pause(ctx context.Context) {
 	}
 }
 
-// TestHangUp: an answer whose caller has gone is read on if there is room, and its caller does not wait for that.
-func TestHangUp(t *testing.T) {
+// TestCallerDisconnects: an answer whose caller has gone is read on if there is room, and its caller does not wait for that.
+func TestCallerDisconnects(t *testing.T) {
 	for name, open := range doors {
 		for _, stream := range []bool{true, false} {
 			for _, readsOn := range []bool{true, false} {
@@ -261,8 +261,8 @@ func TestNoInput(t *testing.T) {
 	}
 }
 
-// TestLost: a call that has lost its place in a limit in flight ends, for somebody else may have it.
-func TestLost(t *testing.T) {
+// TestLostSlotCancelsCall: a call that has lost its place in a limit in flight ends, for somebody else may have it.
+func TestLostSlotCancelsCall(t *testing.T) {
 	for name, open := range doors {
 		t.Run(name, func(t *testing.T) {
 			g, lim := make(gate), newLedger(1000, 5)

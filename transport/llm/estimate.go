@@ -15,38 +15,39 @@ const (
 
 // An estimate is the number of input tokens that a prompt is expected to use.
 type estimate struct {
-	tokens int64
-	least  int64 // the prompt clearly cannot fit a limit below this
+	tokens     int64
+	lowerBound int64 // a lower bound: the prompt cannot fit a limit below this
 }
 
 // tokens returns the tokens of the prompt's text before any correction.
 func (p *prompt) tokens() float64 { return float64(p.text)/bytesPerToken + float64(p.numbers) }
 
-// estimate corrects the text of the prompt by the ratio of its model.
+// estimate returns the expected input tokens, with the text scaled by the model's learned ratio.
 func (p *prompt) estimate(ratio float64) estimate {
-	// Tokenizers differ most in scripts other than Latin. And the ratio comes from the prompts of all
-	// customers, so it must not get a prompt refused that is well within its limit.
-	least := (p.tokens() - float64(p.wide)/bytesPerToken/2) * min(ratio, 2) / tolerance
-	return estimate{tokens: max(1, int64(math.Ceil(p.tokens()*ratio))+p.media), least: max(1, int64(least))}
+	// The lower bound is conservative. Tokenizers differ most on non-Latin scripts, and the ratio
+	// is learned from all customers, so it must not cause the rejection of a prompt that is well
+	// within its limit.
+	lowerBound := (p.tokens() - float64(p.wide)/bytesPerToken/2) * min(ratio, 2) / tolerance
+	return estimate{tokens: max(1, int64(math.Ceil(p.tokens()*ratio))+p.media), lowerBound: max(1, int64(lowerBound))}
 }
 
 const (
-	maxModels = 1024 // whose ratios are remembered
+	maxModels = 1024 // number of models whose ratios are kept
 	// minSample is the size in tokens below which a prompt is mostly the provider's own framing. It is
 	// also the weight of the initial ratio of 1.
 	minSample = 128
-	maxRatio  = 4    // and its inverse is the least
-	fading    = 0.75 // the weight that earlier prompts keep with each new one
+	maxRatio  = 4    // a sample's ratio is clamped to [1/maxRatio, maxRatio]
+	decay     = 0.75 // the weight that earlier samples keep with each new one
 )
 
-// ratios learns for each model how the reported input tokens compare with prompt.tokens. Customers choose
-// the names of models, so it keeps only their hashes, and a bounded number. The zero value is ready to use.
+// ratios learns, per model, the ratio of reported input tokens to prompt.tokens. Clients choose
+// model names, so it stores only a bounded number of hashes. The zero value is ready to use.
 type ratios struct {
 	mu      sync.Mutex
 	byModel map[uint64]ratio
 }
 
-// A ratio is a pair of fading sums, so that long prompts weigh most.
+// A ratio is a pair of exponentially decaying sums, so that long prompts weigh most.
 type ratio struct{ reported, measured float64 }
 
 var modelSeed = maphash.MakeSeed()
@@ -59,10 +60,11 @@ func (r *ratios) of(model string) float64 {
 	return (sums.reported + minSample) / (sums.measured + minSample)
 }
 
-// learn records the input tokens that a provider has reported for a prompt, if it had only text.
+// learn records the input tokens that a provider reported for a prompt. It ignores prompts that are
+// short or not plain text.
 func (r *ratios) learn(model string, p *prompt, reported int64) {
 	measured := p.tokens()
-	if p.media > 0 || p.isOpen || measured < minSample {
+	if p.media > 0 || p.hasHiddenInput || measured < minSample {
 		return
 	}
 	key := maphash.String(modelSeed, model)
@@ -73,12 +75,12 @@ func (r *ratios) learn(model string, p *prompt, reported int64) {
 	}
 	sums, known := r.byModel[key]
 	if !known && len(r.byModel) >= maxModels {
-		for other := range r.byModel { // a random one
+		for other := range r.byModel { // evict a random entry
 			delete(r.byModel, other)
 			break
 		}
 	}
-	sums.reported = sums.reported*fading + min(max(float64(reported), measured/maxRatio), measured*maxRatio)
-	sums.measured = sums.measured*fading + measured
+	sums.reported = sums.reported*decay + min(max(float64(reported), measured/maxRatio), measured*maxRatio)
+	sums.measured = sums.measured*decay + measured
 	r.byModel[key] = sums
 }

@@ -7,119 +7,122 @@ import (
 	"hash/crc32"
 )
 
-// frames reads the binary stream of Bedrock, application/vnd.amazon.eventstream. A frame has its length, that of its headers and a checksum of both; then the
-// headers, JSON, and a checksum of all. Bedrock's converse puts its events there. Its invoke packs what the model's own API would stream into {"bytes": "…"}.
-type frames struct {
-	to     *answer
-	json   scanner
-	inside base64Reader
+// A frameParser parses Bedrock's binary stream, application/vnd.amazon.eventstream. A frame
+// consists of a prelude (total length, header length and their checksum), headers, a JSON payload
+// and a checksum. With converse the payload is the event. With invoke it is the model's native
+// event, wrapped as {"bytes": "BASE64"}.
+type frameParser struct {
+	resp    *responseState
+	json    scanner
+	wrapped base64Reader
 
-	in      frame
-	left    int // bytes of that part to come
-	payload int // bytes of JSON in this frame
-	kept    []byte
+	state   frameState
+	left    int // bytes left in the current section
+	payload int // size of this frame's payload
+	buf     []byte
 }
 
-// frame is what of a frame is read.
-type frame uint8
+// frameState is the section of a frame that is being read.
+type frameState uint8
 
 const (
-	inPrelude frame = iota
+	inPrelude frameState = iota
 	inHeaders
 	inPayload
 	inChecksum
-	broken // nothing that follows can be read
+	corrupt // the stream is corrupt, and the rest is ignored
 )
 
 const (
 	preludeBytes  = 12
 	checksumBytes = 4
-	maxHeaders    = 1024 // bytes of headers that are looked at
+	maxHeaders    = 1024 // header bytes that are examined
 )
 
-func newFrames(to *answer) *frames {
-	f := &frames{to: to, json: scanner{to: to}, inside: base64Reader{to: scanner{to: to}}, left: preludeBytes}
-	to.unpacked = f.inside.write
+func newFrameParser(resp *responseState) *frameParser {
+	f := &frameParser{resp: resp, left: preludeBytes}
+	f.json.handler, f.wrapped.json.handler = resp, resp
+	resp.invokeSink = f.wrapped.write
 	return f
 }
 
-func (f *frames) write(p []byte) {
-	for len(p) > 0 && f.in != broken {
+func (f *frameParser) write(p []byte) {
+	for len(p) > 0 && f.state != corrupt {
 		n := min(f.left, len(p))
-		switch f.in {
+		switch f.state {
 		case inPrelude, inHeaders:
-			f.kept = append(f.kept, p[:min(n, maxHeaders-len(f.kept))]...)
+			f.buf = append(f.buf, p[:min(n, maxHeaders-len(f.buf))]...)
 		case inPayload:
 			f.json.write(p[:n])
 		}
 		p = p[n:]
-		for f.left -= n; f.left == 0 && f.in != broken; { // a part may be empty
-			f.partEnds()
+		for f.left -= n; f.left == 0 && f.state != corrupt; { // a section may be empty
+			f.endSection()
 		}
 	}
 }
 
-func (f *frames) partEnds() {
-	switch f.in {
+func (f *frameParser) endSection() {
+	switch f.state {
 	case inPrelude:
-		f.preludeEnds()
+		f.endPrelude()
 	case inHeaders:
-		f.headersEnd()
-		f.in, f.left = inPayload, f.payload
+		f.endHeaders()
+		f.state, f.left = inPayload, f.payload
 	case inPayload:
 		f.json.reset()
-		f.inside.reset()
-		f.to.eventEnds()
-		f.in, f.left = inChecksum, checksumBytes
+		f.wrapped.reset()
+		f.resp.endEvent()
+		f.state, f.left = inChecksum, checksumBytes
 	case inChecksum:
-		f.in, f.left = inPrelude, preludeBytes
+		f.state, f.left = inPrelude, preludeBytes
 	}
-	f.kept = f.kept[:0]
+	f.buf = f.buf[:0]
 }
 
-func (f *frames) preludeEnds() {
-	all, head := binary.BigEndian.Uint32(f.kept), binary.BigEndian.Uint32(f.kept[4:])
+func (f *frameParser) endPrelude() {
+	all, head := binary.BigEndian.Uint32(f.buf), binary.BigEndian.Uint32(f.buf[4:])
 	rest := int64(all) - preludeBytes - int64(head) - checksumBytes
-	if rest < 0 || crc32.ChecksumIEEE(f.kept[:8]) != binary.BigEndian.Uint32(f.kept[8:]) {
-		f.in = broken
+	if rest < 0 || crc32.ChecksumIEEE(f.buf[:8]) != binary.BigEndian.Uint32(f.buf[8:]) {
+		f.state = corrupt
 		return
 	}
-	f.in, f.left, f.payload = inHeaders, int(head), int(rest)
+	f.state, f.left, f.payload = inHeaders, int(head), int(rest)
 }
 
-func (f *frames) headersEnd() {
-	if bytes.Contains(f.kept, []byte(":exception-type")) || bytes.Contains(f.kept, []byte(":error-code")) {
-		f.to.failed = true
+func (f *frameParser) endHeaders() {
+	if bytes.Contains(f.buf, []byte(":exception-type")) || bytes.Contains(f.buf, []byte(":error-code")) {
+		f.resp.failed = true
 	}
-	if !bytes.Contains(f.kept, []byte("chunk")) { // the events of invoke
-		f.to.foundForm(BedrockConverse)
+	if !bytes.Contains(f.buf, []byte("chunk")) { // invoke's events have the type "chunk"
+		f.resp.defaultForm(BedrockConverse)
 	}
 }
 
-// base64Reader reads JSON that is packed into base64.
+// A base64Reader decodes base64 incrementally and scans the result as JSON.
 type base64Reader struct {
-	to   scanner
-	four [4]byte
-	n    int
+	json    scanner
+	quantum [4]byte
+	n       int
 }
 
 func (b *base64Reader) reset() {
-	b.to.reset()
+	b.json.reset()
 	b.n = 0
 }
 
 func (b *base64Reader) write(p []byte) {
-	var three [3]byte
+	var decoded [3]byte
 	for _, c := range p {
 		if c == '\\' { // an escaped slash follows
 			continue
 		}
-		b.four[b.n] = c
-		if b.n++; b.n < len(b.four) {
+		b.quantum[b.n] = c
+		if b.n++; b.n < len(b.quantum) {
 			continue
 		}
 		b.n = 0
-		n, _ := base64.StdEncoding.Decode(three[:], b.four[:]) // of what is no base64 nothing is read
-		b.to.write(three[:n])
+		n, _ := base64.StdEncoding.Decode(decoded[:], b.quantum[:]) // invalid input yields no bytes
+		b.json.write(decoded[:n])
 	}
 }

@@ -11,30 +11,34 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/nested"
 )
 
-// Gateway limits an http.Handler that passes calls on to language models, such as an httputil.ReverseProxy. It asks Limiter before each call, and books what
-// its answer says that it has used. It must not be copied, and its fields must not change, once it is used. Safe for concurrent use.
+// A Gateway limits an http.Handler that proxies calls to language models, such as an
+// httputil.ReverseProxy. It reserves tokens before each call, and settles them with the usage in
+// the response. It is safe for concurrent use, and must not be copied or modified after first use.
 //
-// A call that its limits deny is answered 429 in the form of the API that it is for, which SDKs understand. The usage of a stream is asked for, and left out of
-// the answer, as by Transport. Do not use both for the same calls: each would be counted twice.
+// A denied call gets status 429 in the error format of its API, which SDKs understand. Like
+// Transport, a Gateway requests the usage of streams and hides it from clients that did not ask for
+// it. Do not use both for the same calls, or each call is counted twice.
 //
-// The context of the request that the handler gets does not end when the client hangs up, while the answer is read on (Options.ReadOn).
+// While a response is being drained (see Options.ReadOn), the context of the handler's request is
+// not cancelled by the client's disconnect.
 type Gateway struct {
-	// Limiter is asked.
+	// Limiter decides the calls.
 	Limiter Limiter
 	Options
 
 	meter meter
 }
 
-// Stats returns how many calls there were.
+// Stats returns the call counters.
 func (g *Gateway) Stats() Stats { return g.meter.stats() }
 
-// Wait returns when the usage of all calls is booked. Call it when the server has been shut down, before the program ends. If ctx ends first, answers that are
-// still read are cancelled, and booked as far as they have come; the error is that of ctx.
-func (g *Gateway) Wait(ctx context.Context) error { return g.meter.underway.wait(ctx) }
+// Wait blocks until all calls are settled. Call it after shutting down the server, before the
+// program exits. If ctx ends first, Wait cancels the remaining responses, settles what they have
+// used so far, and returns the error of ctx.
+func (g *Gateway) Wait(ctx context.Context) error { return g.meter.active.wait(ctx) }
 
-// Handler returns a handler that limits next. Its headers also cover the limits of a middleware
-// around it. It panics if headers.Validate has something against Options.Headers.
+// Handler returns a handler that limits next. Its headers also cover the limits of an enclosing
+// middleware. It panics if headers.Validate rejects Options.Headers.
 func (g *Gateway) Handler(next http.Handler) http.Handler {
 	if err := headers.Validate(g.styles()); err != nil {
 		panic("llm: Options.Headers: " + err.Error())
@@ -42,13 +46,14 @@ func (g *Gateway) Handler(next http.Handler) http.Handler {
 	g.meter.isGateway.Store(true)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if outer, ok := r.Context().Value(gatewayKey{g}).(*atomic.Bool); ok && outer.CompareAndSwap(false, true) {
-			next.ServeHTTP(w, r.WithContext(g.mark(r.Context()))) // g is applied twice, and has counted the call
+			// g is applied twice and has already counted the call.
+			next.ServeHTTP(w, r.WithContext(g.mark(r.Context())))
 			return
 		}
-		c, no := g.meter.begin(g.Limiter, &g.Options, r)
+		c, rejected := g.meter.begin(g.Limiter, &g.Options, r)
 		switch {
-		case no != nil:
-			no.write(w)
+		case rejected != nil:
+			rejected.write(w)
 		case c == nil && r.Header.Get("Upgrade") == "" && Classify(r.Method, r.URL.EscapedPath()).Metering != Unknown:
 			hiding := &unmeteredWriter{ResponseWriter: w, outer: limitFields(w.Header())}
 			next.ServeHTTP(hiding, r)
@@ -69,67 +74,69 @@ func (g *Gateway) mark(ctx context.Context) context.Context {
 	return context.WithValue(ctx, gatewayKey{g}, new(atomic.Bool))
 }
 
-// serve has a handler answer a call. If it panics, as a ReverseProxy does when an answer breaks off, the call is booked first.
+// serve runs the handler for a call, and retries without stream_options if the server rejects them.
+// The call is settled even if the handler panics, as a ReverseProxy does on a truncated response.
 func (c *call) serve(g *Gateway, next http.Handler, w http.ResponseWriter) {
 	defer c.cancel()
-	defer context.AfterFunc(c.request.Context(), c.hangUp)()
-	c.sent() // it can't be seen when that is
+	defer context.AfterFunc(c.request.Context(), c.disconnect)()
+	c.markSent() // the handler does not reveal when it sends the request
 	complete := false
-	defer func() { c.ends(!complete) }()
+	defer func() { c.finish(!complete) }()
 
-	asks, outer := c.asksUsage(), limitFields(w.Header())
-	answer := &answerWriter{ResponseWriter: w, c: c, header: w.Header().Clone(), outer: outer, asks: asks}
-	next.ServeHTTP(answer, c.incoming(g, asks))
-	if answer.isRefused() {
-		answer = &answerWriter{ResponseWriter: w, c: c, header: w.Header().Clone(), outer: outer}
-		next.ServeHTTP(answer, c.incoming(g, false))
-		c.acceptedWithout(answer.status)
+	addedUsage, outer := c.shouldAddUsage(), limitFields(w.Header())
+	mw := &meteringWriter{ResponseWriter: w, c: c, header: w.Header().Clone(), outer: outer, addedUsage: addedUsage}
+	next.ServeHTTP(mw, c.handlerRequest(g, addedUsage))
+	if mw.optionsRejected() {
+		mw = &meteringWriter{ResponseWriter: w, c: c, header: w.Header().Clone(), outer: outer}
+		next.ServeHTTP(mw, c.handlerRequest(g, false))
+		c.recordRetry(mw.status)
 	}
-	answer.end()
+	mw.end()
 	complete = true
 }
 
-// incoming is the request for the handler.
-func (c *call) incoming(g *Gateway, withUsage bool) *http.Request {
+// handlerRequest returns the request to pass to the handler.
+func (c *call) handlerRequest(g *Gateway, withUsage bool) *http.Request {
 	r := c.request.WithContext(g.mark(c.ctx))
 	c.prepare(r, withUsage)
 	return r
 }
 
-// answerWriter reads the answer to a call while a handler writes it.
-type answerWriter struct {
+// A meteringWriter parses the response of a call while the handler writes it.
+type meteringWriter struct {
 	http.ResponseWriter
-	c      *call
-	header http.Header // until the answer begins
-	outer  http.Header // the rate limits that were set before the gateway was called
-	asks   bool        // the usage was asked for, and the client has not asked
-	status int
-	kept   *bytes.Buffer // an error that may be about that; nil if there is none
+	c          *call
+	header     http.Header // private until the response starts
+	outer      http.Header // the rate limit headers that were set before the gateway ran
+	addedUsage bool        // the gateway added include_usage to the request
+	status     int
+	buffered   *bytes.Buffer // an error body that may be about stream_options, or nil
 }
 
-// Header returns the fields of the answer.
-func (w *answerWriter) Header() http.Header { return w.header }
+// Header implements http.ResponseWriter.
+func (w *meteringWriter) Header() http.Header { return w.header }
 
 // Unwrap is for http.ResponseController.
-func (w *answerWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w *meteringWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// WriteHeader begins the answer, or holds it back if it may be about what the client has not asked for.
-func (w *answerWriter) WriteHeader(status int) {
+// WriteHeader starts the response. It buffers the response instead if the status may be a rejection
+// of the added stream_options.
+func (w *meteringWriter) WriteHeader(status int) {
 	switch {
 	case status < http.StatusOK && status != http.StatusSwitchingProtocols:
-		w.setHeader()
+		w.copyHeader()
 		w.ResponseWriter.WriteHeader(status)
 	case w.status != 0:
-	case w.asks && mayRefuse(status):
-		w.status, w.kept = status, new(bytes.Buffer)
+	case w.addedUsage && mayRejectOptions(status):
+		w.status, w.buffered = status, new(bytes.Buffer)
 	default:
 		w.status = status
-		w.begin()
+		w.start()
 	}
 }
 
-// setHeader has the client get the fields that there are now.
-func (w *answerWriter) setHeader() {
+// copyHeader replaces the headers of the underlying writer with w.header.
+func (w *meteringWriter) copyHeader() {
 	to := w.ResponseWriter.Header()
 	clear(to)
 	for name, values := range w.header {
@@ -137,74 +144,80 @@ func (w *answerWriter) setHeader() {
 	}
 }
 
-func (w *answerWriter) begin() {
-	hides := w.asks && w.status < http.StatusBadRequest && w.header.Get("Content-Encoding") == ""
-	if hides {
+// start sends the status and the headers, with the gateway's rate limits in place of the
+// provider's.
+func (w *meteringWriter) start() {
+	hideUsage := w.addedUsage && w.status < http.StatusBadRequest && w.header.Get("Content-Encoding") == ""
+	if hideUsage {
 		w.header.Del("Content-Length")
 	}
 	hideProviderLimits(w.header, w.outer)
-	nested.SetHeaders(w.header, nested.Last(w.c.request.Context(), w.ResponseWriter.Header()), w.c.opt.styles(), time.Now, w.c.limits...)
-	w.c.begins(w.status, hides)
-	w.setHeader()
-	w.header = w.ResponseWriter.Header() // for trailers, which follow
-	if !w.c.gone() {
+	outer := nested.Last(w.c.request.Context(), w.ResponseWriter.Header())
+	nested.SetHeaders(w.header, outer, w.c.opt.styles(), time.Now, w.c.limits...)
+	w.c.startResponse(w.status, hideUsage)
+	w.copyHeader()
+	w.header = w.ResponseWriter.Header() // so that the handler can still set trailers
+	if !w.c.isDisconnected() {
 		w.ResponseWriter.WriteHeader(w.status)
 	}
 }
 
-// Write passes a part of the answer on. It does not fail if the client has hung up, so that the handler reads on.
-func (w *answerWriter) Write(p []byte) (int, error) {
+// Write forwards a chunk of the response. It succeeds even if the client has disconnected, so that
+// the handler keeps reading.
+func (w *meteringWriter) Write(p []byte) (int, error) {
 	if w.status == 0 {
 		w.WriteHeader(http.StatusOK)
 	}
-	if w.kept != nil {
-		w.kept.Write(p)
-		if w.kept.Len() > maxErrorBody {
+	if w.buffered != nil {
+		w.buffered.Write(p)
+		if w.buffered.Len() > maxErrorBody {
 			w.release()
 		}
 		return len(p), nil
 	}
-	w.write(w.c.pass(p))
+	w.write(w.c.feed(p))
 	return len(p), nil
 }
 
-func (w *answerWriter) write(p []byte) {
-	if len(p) == 0 || w.c.gone() {
+func (w *meteringWriter) write(p []byte) {
+	if len(p) == 0 || w.c.isDisconnected() {
 		return
 	}
 	if _, err := w.ResponseWriter.Write(p); err != nil {
-		w.c.hangUp()
+		w.c.disconnect()
 	}
 }
 
-// release lets go what was held back.
-func (w *answerWriter) release() {
-	kept := w.kept
-	w.kept = nil
-	w.begin()
-	w.write(w.c.pass(kept.Bytes()))
+// release sends the buffered response.
+func (w *meteringWriter) release() {
+	buffered := w.buffered
+	w.buffered = nil
+	w.start()
+	w.write(w.c.feed(buffered.Bytes()))
 }
 
-// isRefused says whether the answer is an error about what the client has not asked for.
-func (w *answerWriter) isRefused() bool { return w.kept != nil && isRefusal(w.kept.Bytes()) }
+// optionsRejected reports whether the response is an error about the added stream_options.
+func (w *meteringWriter) optionsRejected() bool {
+	return w.buffered != nil && mentionsOptions(w.buffered.Bytes())
+}
 
-func (w *answerWriter) end() {
+func (w *meteringWriter) end() {
 	switch {
-	case w.kept != nil:
+	case w.buffered != nil:
 		w.release()
 	case w.status == 0:
 		hideProviderLimits(w.header, w.outer)
-		w.setHeader() // the server answers 200 with it
+		w.copyHeader() // net/http sends it with an implicit 200
 	}
-	w.write(w.c.rest())
+	w.write(w.c.flush())
 }
 
-// Flush sends what was written.
-func (w *answerWriter) Flush() { _ = w.FlushError() }
+// Flush implements http.Flusher.
+func (w *meteringWriter) Flush() { _ = w.FlushError() }
 
-// FlushError sends what was written. http.ResponseController calls it.
-func (w *answerWriter) FlushError() error {
-	if w.kept != nil || w.c.gone() {
+// FlushError flushes the response, unless it is being buffered. http.ResponseController calls it.
+func (w *meteringWriter) FlushError() error {
+	if w.buffered != nil || w.c.isDisconnected() {
 		return nil
 	}
 	if w.status == 0 {

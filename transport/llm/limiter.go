@@ -6,18 +6,20 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Limiter reserves tokens for calls, and books what they have used. A node does, and so does its client. It is called from many goroutines at once.
+// A Limiter reserves tokens for calls and settles their usage. Nodes and their clients implement
+// it. It must be safe for concurrent use.
 type Limiter interface {
-	// Reserve asks for tokens for a call whose cost is not known yet. Costs of the answer have all units that some limit counts, also if nothing is reserved of
-	// them.
+	// Reserve reserves tokens for a call whose cost is not known yet. The Costs of the result list
+	// every unit that some limit counts, even if none of it was reserved.
 	Reserve(ctx context.Context, r policy.ReserveRequest) (policy.Reservation, error)
-	// Begin says that the call is about to be sent. If the answer is not Allowed, it must not be.
+	// Begin reports that the call is about to be sent. If the result is not Allowed, the call must
+	// not be sent.
 	Begin(ctx context.Context, id string) (policy.Reservation, error)
-	// Extend says that a call which has not ended has used so much already, by unit. If it is denied, the answer goes on all the same: what it uses is booked
-	// at its end.
+	// Extend raises the reservation of a running call to the given amounts, by unit. If it is
+	// denied, the response continues and is charged in full at the end.
 	Extend(ctx context.Context, id string, to map[string]int64) (policy.Reservation, error)
-	// Settle says what a call has used, by unit. Of a unit that is missing, what was reserved counts.
+	// Settle reports what a call has used, by unit. A missing unit is charged as reserved.
 	Settle(ctx context.Context, id string, used map[string]int64) (policy.Settlement, error)
-	// Cancel gives back all that was reserved.
+	// Cancel refunds the whole reservation.
 	Cancel(ctx context.Context, id string) error
 }

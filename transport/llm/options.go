@@ -10,80 +10,97 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
 )
 
-// The units in which tokens are counted unless Options say otherwise.
+// The default units in which tokens are counted.
 const (
 	InputTokens  = "input_tokens"
 	OutputTokens = "output_tokens"
 )
 
-// Options say what is limited, and what happens if something fails. All have a default. The functions are called from many goroutines at once.
+// Options configures a Transport or a Gateway. The zero value works. The functions are called
+// concurrently.
 //
-// POST requests with a body are limited, except those that count tokens, moderate, upload files or create
-// batches. If the endpoint is Free or Unmetered (see Classify), a request counts without tokens.
+// POST requests with a body are limited, except those that count tokens, moderate, upload files or
+// create batches. If the endpoint is Free or Unmetered (see Classify), a request counts without
+// tokens.
 type Options struct {
-	// Policy names the policy that applies. Default: all that match the attributes.
+	// Policy names the policy to apply. Default: all policies that match the attributes.
 	Policy string
-	// Attributes are what is known about a request beside its model and route, such as its user or tenant. Take them from what somebody has checked: who can
-	// choose his name has a new limit for each. They replace the model and route if they have these too. The body of the request has been read already.
-	// Default: none.
+	// Attributes returns further attributes of a request, such as its user or tenant. Use
+	// authenticated values only: a client that can choose its name gets a new limit for each name.
+	// The request's body has already been read.
 	//
-	// The attribute "model" is the model as the body names it, or the path, for Gemini, Bedrock and Azure. "route" is the path in one spelling (headers.Path).
+	// Two attributes are set automatically, unless Attributes overrides them. "model" comes from
+	// the body or, for Gemini, Bedrock and Azure, from the path. "route" is the path normalized
+	// with headers.Path.
 	Attributes func(*http.Request) map[string]string
-	// MaxWait is how long a call may wait for its turn if a policy has a queue (max_wait or protect). Queues go by the Attributes "tier" and those
-	// of fair_by. It does not concern pacers. Default: as long as the policy says; negative: not at all.
+	// MaxWait is how long a call may wait in the queue of a policy with max_wait or protect. Queues
+	// are ordered by the attribute "tier" and those in fair_by. MaxWait does not affect pacers.
+	// Zero uses the policy's limit, and a negative value disables queueing.
 	MaxWait time.Duration
-	// Skip says that a request is not limited. Default: all calls are.
+	// Skip reports whether a request bypasses the limiter.
 	Skip func(*http.Request) bool
-	// ID names a request that may be sent more than once, so that it is charged once (policy.Request.ID). After an error for which SDKs try again, its tokens
-	// stay reserved for the next attempt. Never take it from a client whom you do not trust. Default: each attempt is a call of its own.
+	// ID returns an idempotency key, so that a request is charged once however often it is sent
+	// (see policy.Request.ID). After an error that SDKs retry, the tokens stay reserved for the
+	// next attempt. Never take the key from an untrusted client. By default each attempt is a
+	// separate call.
 	//
-	// All attempts must reserve the same, so their prompt is estimated without the ratio learned for the model.
+	// All attempts must reserve the same amount, so their prompt is estimated without the ratio
+	// learned for the model.
 	ID func(*http.Request) string
 
-	// InputUnit and OutputUnit are the units of limits that count what goes in and what comes out. Default: InputTokens and OutputTokens.
+	// InputUnit and OutputUnit are the units in which limits count input and output tokens.
+	// Default: InputTokens and OutputTokens.
 	InputUnit, OutputUnit string
-	// CachedUnit is the unit of limits that count input from the provider's cache, which costs less. It is then no part of InputUnit. Default: it is.
+	// CachedUnit is a separate unit for input that is read from the provider's cache, which costs
+	// less. By default cached input counts in InputUnit.
 	CachedUnit string
-	// IgnoreMaxTokens reserves as much as such calls usually take, even if the client says that it wants less (max_tokens and the like). That is for servers
-	// that do not keep to it. Default: what the client says lowers what is reserved, and never what is booked.
+	// IgnoreMaxTokens reserves the usual output of such calls even if the client sets a lower
+	// maximum, such as max_tokens. Use it for servers that do not honor the maximum. By default the
+	// maximum lowers the reservation, but never the charge.
 	IgnoreMaxTokens bool
 
-	// ReadOn is how many answers at a time are read to their end after their callers have hung up, each for 10 minutes at most. Then their usage is known
-	// exactly, but the provider generates the rest, and charges it. All others are cancelled, and what was seen of them is booked as an estimate. Default: 64;
-	// negative: none.
+	// ReadOn is how many responses at a time are drained after their callers disconnect, each for
+	// at most 10 minutes. Draining yields the exact usage, but the provider generates and bills the
+	// rest of the response. Further responses are cancelled and charged as an estimate of what was
+	// seen. Default: 64. A negative value disables draining.
 	ReadOn int
-	// MaxBody is how large a request may be, in bytes, including a multipart form. It is in memory while it is sent. Default: 32 MiB.
+	// MaxBody is the maximum size of a request body in bytes, including multipart forms. The body
+	// is held in memory while it is sent. Default: 32 MiB.
 	MaxBody int64
-	// Life is for how long a call keeps its place in a limit in flight if this program dies. While the program lives, the call keeps it until it ends. At most an hour.
-	// Default: 30 s.
+	// Life is how long a call's concurrency slot stays taken if this process dies. While the
+	// process runs, the slot is renewed until the call ends. The maximum is one hour. Default: 30
+	// s.
 	Life time.Duration
 
-	// FailClosed refuses calls, with status 503, while the Limiter can't be asked. Default: they are sent, and nothing is booked.
+	// FailClosed rejects calls with status 503 while the Limiter is unavailable. By default they
+	// are sent and not charged.
 	FailClosed bool
-	// Headers are the styles in which answers tell of the limit: denials, and with Gateway all others too. Default (nil): headers.Default.
+	// Headers selects the styles of the rate limit headers on denials and, with Gateway, on all
+	// responses. If nil, headers.Default is used.
 	Headers []headers.Style
-	// Done is told of each call that has ended, when its usage is booked. It may be called after the caller has got the whole answer. Default: nobody is told.
+	// Done, if set, is called for each finished call after its settlement. That may be after the
+	// caller has received the whole response.
 	Done func(Call)
-	// Logger gets the errors of the Limiter: the 1st, 2nd, 4th, 8th and so on. Default: errors in these Options or in the policies are logged to slog.Default,
-	// others are dropped.
+	// Logger receives the 1st, 2nd, 4th, 8th and so on of the Limiter's errors. If it is nil,
+	// errors in these Options or in the policies go to slog.Default, and others are discarded.
 	Logger *slog.Logger
 }
 
-// Call is one that has ended.
+// A Call describes a finished call.
 type Call struct {
-	// Request is that of the caller. Its body has been read.
+	// Request is the caller's request. Its body has been read.
 	Request *http.Request
-	// Model is the model that was asked for.
+	// Model is the requested model.
 	Model string
-	// Status is that of the answer; 0 if there was none.
+	// Status is the status of the response, or 0 if there was none.
 	Status int
-	// Usage is what the answer has said.
+	// Usage is what the response reported.
 	Usage Usage
 	// Used is what is charged for the call, by unit, whether or not a limit counts that unit.
 	Used map[string]int64
-	// Estimated says that Used is not exact: the answer was broken off, or did not say what it has used.
+	// Estimated reports that Used is not exact, because the response was truncated or had no usage.
 	Estimated bool
-	// Err is why the usage could not be booked: then what was reserved counts.
+	// Err is set if the settlement failed. The call is then charged as reserved.
 	Err error
 }
 
@@ -94,7 +111,7 @@ const (
 
 func (o *Options) readOn() int64       { return int64(cmp.Or(o.ReadOn, defaultReadOn)) }
 func (o *Options) maxBody() int64      { return cmp.Or(o.MaxBody, defaultMaxBody) }
-func (o *Options) life() time.Duration { return cmp.Or(o.Life, inflight.Life) }
+func (o *Options) life() time.Duration { return cmp.Or(o.Life, inflight.SlotTTL) }
 func (o *Options) inputUnit() string   { return cmp.Or(o.InputUnit, InputTokens) }
 func (o *Options) outputUnit() string  { return cmp.Or(o.OutputUnit, OutputTokens) }
 func (o *Options) styles() []headers.Style {
@@ -104,7 +121,7 @@ func (o *Options) styles() []headers.Style {
 	return o.Headers
 }
 
-// units returns a usage by unit.
+// units converts u to amounts by unit.
 func (o *Options) units(u Usage) map[string]int64 {
 	used := map[string]int64{o.inputUnit(): u.Input}
 	if o.CachedUnit != "" {

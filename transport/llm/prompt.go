@@ -6,12 +6,12 @@ import "bytes"
 // names and strings are text, except for attachments, which count by their kind.
 type prompt struct {
 	text    int64 // bytes, in UTF-8
-	wide    int64 // those of them that are not ASCII
+	wide    int64 // the non-ASCII bytes among them
 	numbers int64 // each is a token, since prompts may be lists of token IDs
 	media   int64 // tokens
-	// isOpen reports that the provider adds input that the request does not show, such as a stored
-	// conversation or search results.
-	isOpen bool
+	// hasHiddenInput reports that the provider adds input that the request does not show, such as a
+	// stored conversation or search results.
+	hasHiddenInput bool
 }
 
 // medium is a kind of attachment.
@@ -52,7 +52,8 @@ func mediumOf(name []byte) medium {
 	return noMedium
 }
 
-// attachments are those of one object. Their kind may follow them, or be named by an enclosing object.
+// attachments collects the attachments of one JSON object. Their kind may be named later in the
+// object, or by an enclosing one.
 type attachments struct {
 	inline     int64 // in base64
 	size       int64 // their decoded bytes
@@ -68,7 +69,7 @@ func (p *prompt) addText(s jsonString) {
 func (p *prompt) addString(name []byte, s jsonString, in *attachments) {
 	switch string(name) {
 	case "type":
-		p.isOpen = p.isOpen || addsInput(s.raw)
+		p.hasHiddenInput = p.hasHiddenInput || addsInput(s.raw)
 		if in.kind == noMedium {
 			in.kind = mediumOf(s.raw)
 		}
@@ -79,7 +80,7 @@ func (p *prompt) addString(name []byte, s jsonString, in *attachments) {
 			return
 		}
 	case "encrypted_content", "encrypted_index":
-		if p.isOpen = true; isBase64(s) {
+		if p.hasHiddenInput = true; isBase64(s) {
 			return
 		}
 	case "url", "uri", "image_url", "audio_url", "video_url", "file_url", "file_id", "fileUri", "file_uri":
@@ -105,7 +106,8 @@ func (p *prompt) addString(name []byte, s jsonString, in *attachments) {
 
 // addsInput reports whether a type names a tool that the provider runs, or a stored item.
 func addsInput(kind []byte) bool {
-	for _, prefix := range [...]string{"web_", "file_search", "code_", "mcp", "item_reference", "google_search", "url_context"} {
+	prefixes := [...]string{"web_", "file_search", "code_", "mcp", "item_reference", "google_search", "url_context"}
+	for _, prefix := range prefixes {
 		if len(kind) >= len(prefix) && string(kind[:len(prefix)]) == prefix {
 			return true
 		}
@@ -133,9 +135,9 @@ func isBase64(s jsonString) bool {
 		bytes.IndexByte(s.raw, ' ') < 0
 }
 
-// objectEnds counts the attachments of an object, which is the value of the field name, or leaves them
-// to the enclosing object if their kind is still unknown.
-func (p *prompt) objectEnds(name []byte, own attachments, in *attachments) {
+// endObject counts the attachments of an object, which is the value of the field name. If their
+// kind is still unknown, it passes them to the enclosing object.
+func (p *prompt) endObject(name []byte, own attachments, in *attachments) {
 	if own.inline+own.references == 0 {
 		return
 	}
@@ -162,15 +164,15 @@ func (p *prompt) attach(a attachments, kind medium) {
 	}
 }
 
-// topFieldEnds takes a top-level field out of the prompt again if it is a setting. before is the prompt
-// without it.
-func (p *prompt) topFieldEnds(name, value []byte, before prompt) {
+// endTopField removes a top-level field from the prompt again if it is a setting and not content.
+// before is the prompt without the field.
+func (p *prompt) endTopField(name, value []byte, before prompt) {
 	switch string(name) {
 	case "previous_response_id", "conversation", "previous_interaction_id", "cachedContent", "cached_content",
 		"mcp_servers", "web_search_options", "agent", "assistant_id":
-		p.isOpen = p.isOpen || string(value) != "null"
+		p.hasHiddenInput = p.hasHiddenInput || string(value) != "null"
 	case "prompt":
-		p.isOpen = p.isOpen || value[0] == '{' // a stored template
+		p.hasHiddenInput = p.hasHiddenInput || value[0] == '{' // a stored template
 	case "model", "metadata", "labels", "user", "stream_options", "logit_bias", "safetySettings", "safety_settings":
 		*p = before
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func walk(body string) (prompt, bool) {
-	w := walker{body: []byte(body), top: func(_, _ span) {}}
+	w := walker{body: []byte(body), onTopField: func(_, _ span) {}}
 	ok := w.walk()
 	return w.prompt, ok
 }
@@ -90,7 +90,7 @@ func TestRatios(t *testing.T) {
 	text := prompt{text: 40_000}
 	r.learn("m", &text, 20_000)
 	r.learn("m", &prompt{text: 40_000, media: 1}, 1)
-	r.learn("m", &prompt{text: 40_000, isOpen: true}, 900_000)
+	r.learn("m", &prompt{text: 40_000, hasHiddenInput: true}, 900_000)
 	r.learn("m", &prompt{text: 8}, 500)
 	if got := r.of("m"); got < 1.95 || got > 2 || r.of("other") != 1 {
 		t.Errorf("the ratio is %v, want 2; and %v of another model", got, r.of("other"))
@@ -98,7 +98,7 @@ func TestRatios(t *testing.T) {
 	for range 100 {
 		r.learn("m", &text, 1<<50)
 	}
-	if e := text.estimate(r.of("m")); e.tokens > 10_000*maxRatio || e.least > 14_000 {
+	if e := text.estimate(r.of("m")); e.tokens > 10_000*maxRatio || e.lowerBound > 14_000 {
 		t.Errorf("extreme prompts have raised the estimate of 10,000 tokens to %+v", e)
 	}
 	for i := range 3 * maxModels {

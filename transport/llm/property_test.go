@@ -22,7 +22,7 @@ func TestReaderSplit(t *testing.T) {
 		}
 		events = append(events, fmt.Sprintf(`{"type":"message_delta","usage":{"output_tokens":%d}}`, begun+more), `{"type":"message_stop"}`)
 		u := read([]byte(write(t, events)), rapid.IntRange(1, 200).Draw(t, "size"))
-		u.text, u.pieces = 0, 0
+		u.textBytes, u.chunks = 0, 0
 		want := Usage{
 			Form: AnthropicMessages, Input: in + 1 + cached + written, CachedInput: cached, CacheWrite: written, Output: begun + more, Counted: true, Ended: true,
 		}
@@ -52,8 +52,8 @@ func write(t *rapid.T, events []string) string {
 	return b.String()
 }
 
-// TestHiderSplit: the caller gets all but the event with the usage, however the stream is cut.
-func TestHiderSplit(t *testing.T) {
+// TestUsageFilterSplit: the caller gets all but the event with the usage, however the stream is cut.
+func TestUsageFilterSplit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		end := rapid.SampledFrom([]string{"\n", "\r", "\r\n"}).Draw(t, "end")
 		event := rapid.SampledFrom([]string{
@@ -77,33 +77,33 @@ func TestHiderSplit(t *testing.T) {
 }
 
 func hidden(body string, size int) string {
-	var h hider
+	var h usageFilter
 	var r Reader
 	var got strings.Builder
 	for len(body) > 0 {
 		n := min(size, len(body))
-		got.Write(h.pass(&r, []byte(body[:n])))
+		got.Write(h.feed(&r, []byte(body[:n])))
 		body = body[n:]
 	}
-	got.Write(h.rest(&r))
+	got.Write(h.flush(&r))
 	_ = r.Close()
 	return got.String()
 }
 
-// TestHiderHoldsLittle: an event goes on as soon as it is known to have more than the usage.
-func TestHiderHoldsLittle(t *testing.T) {
-	var h hider
+// TestUsageFilterBuffersLittle: an event goes on as soon as it is known to have more than the usage.
+func TestUsageFilterBuffersLittle(t *testing.T) {
+	var h usageFilter
 	var r Reader
 	const begin = `data: {"object":"chat.completion.chunk","choices":[{`
-	if got := string(h.pass(&r, []byte(begin))); got != begin {
+	if got := string(h.feed(&r, []byte(begin))); got != begin {
 		t.Errorf("%q passed, want all of %q", got, begin)
 	}
-	if got := string(h.pass(&r, []byte(`"delta":{}}]}`))); got != `"delta":{}}]}` {
+	if got := string(h.feed(&r, []byte(`"delta":{}}]}`))); got != `"delta":{}}]}` {
 		t.Errorf("then %q passed", got)
 	}
-	h, r = hider{}, Reader{}
-	long := []byte(`data: {"id":"` + strings.Repeat("x", 2*maxHeld))
-	if got := h.pass(&r, long); len(got) != len(long) {
+	h, r = usageFilter{}, Reader{}
+	long := []byte(`data: {"id":"` + strings.Repeat("x", 2*maxBuffered))
+	if got := h.feed(&r, long); len(got) != len(long) {
 		t.Errorf("%d bytes of %d passed", len(got), len(long))
 	}
 }

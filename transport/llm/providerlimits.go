@@ -7,7 +7,8 @@ import (
 
 // isLimitField reports whether a header field describes a rate limit.
 func isLimitField(name string) bool {
-	for _, prefix := range [...]string{"X-Ratelimit", "Ratelimit", "Anthropic-Ratelimit-", "Anthropic-Priority-", "Anthropic-Fast-"} {
+	prefixes := [...]string{"X-Ratelimit", "Ratelimit", "Anthropic-Ratelimit-", "Anthropic-Priority-", "Anthropic-Fast-"}
+	for _, prefix := range prefixes {
 		if len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix) {
 			return true
 		}
@@ -16,20 +17,21 @@ func isLimitField(name string) bool {
 }
 
 // limitFields returns the fields of h that describe rate limits, or nil.
-func limitFields(h http.Header) (some http.Header) {
+func limitFields(h http.Header) (subset http.Header) {
 	for name, values := range h {
 		if isLimitField(name) {
-			if some == nil {
-				some = make(http.Header)
+			if subset == nil {
+				subset = make(http.Header)
 			}
-			some[name] = values
+			subset[name] = values
 		}
 	}
-	return some
+	return subset
 }
 
-// hideProviderLimits removes the provider's rate limits from a response: they are those of the operator's
-// account, and would mislead customers. outer are the fields that were set before the gateway was called.
+// hideProviderLimits removes the provider's rate limit headers from a response. They describe the
+// operator's account, and would mislead customers. It then restores outer, the headers that were
+// set before the gateway ran.
 func hideProviderLimits(h, outer http.Header) {
 	for name := range h {
 		if isLimitField(name) {

@@ -1,26 +1,29 @@
 package llm
 
-// Reader reads the usage from the answer of an API, plain or streamed, packed with gzip or not, while it passes by. Write the body of the answer to it, in
-// pieces of any size: it finds out the form by itself.
+// A Reader extracts the usage from an API response, which may be streamed and gzip-compressed.
+// Write the response body to it in chunks of any size. It detects the format itself.
 //
-// It keeps no part of the answer but names and numbers: about 1 KB, however long a line or an event is, and 100 KB more for one that is packed. What it can't
-// read is no error: then the answer has no usage. The zero Reader is ready to use, and must not be copied then. It is not safe for concurrent use.
+// A Reader retains only names and numbers: about 1 KB regardless of the length of lines and events,
+// plus 100 KB for gzip. Unparsable input is not an error, and simply yields no usage. The zero
+// Reader is ready to use. It must not be copied after first use, and is not safe for concurrent
+// use.
 type Reader struct {
-	answer answer
+	state  responseState
 	format format
 }
 
-// Write reads on. It never fails, and keeps nothing of p.
+// Write parses the next chunk. It never fails, and does not retain p.
 func (r *Reader) Write(p []byte) (int, error) {
-	r.format.to = &r.answer
+	r.format.resp = &r.state
 	r.format.write(p)
 	return len(p), nil
 }
 
 // Usage returns what is known so far.
-func (r *Reader) Usage() Usage { return r.answer.usage() }
+func (r *Reader) Usage() Usage { return r.state.usage() }
 
-// Close says that nothing more comes, and frees what an answer that is packed has needed. Usage then tells of all that was written. It returns nil.
+// Close ends the input and releases the gzip decoder, if any. Afterwards Usage covers everything
+// that was written. Close always returns nil.
 func (r *Reader) Close() error {
 	if r.format.gzip != nil {
 		r.format.gzip.close()
@@ -28,41 +31,42 @@ func (r *Reader) Close() error {
 	return nil
 }
 
-// format finds out how an answer is written, and has it read that way.
+// A format detects the encoding of a response and passes the bytes to the matching parser.
 type format struct {
-	to     *answer
-	reader interface{ write([]byte) } // nil until the first byte that matters
-	gzip   *unpacker
-	inside bool // what is read was packed
+	resp         *responseState
+	reader       interface{ write([]byte) } // nil until the first significant byte
+	gzip         *gzipDecoder
+	decompressed bool // the input is already the output of a gzip decoder
 }
 
 func (f *format) write(p []byte) {
 	if f.reader == nil {
-		p = f.recognise(p)
+		p = f.detect(p)
 	}
 	if len(p) > 0 {
 		f.reader.write(p)
 	}
 }
 
-// recognise chooses the reader by the first byte that is no byte order mark and no space, and returns the answer from there on. Content-Type is often wrong.
-func (f *format) recognise(p []byte) []byte {
+// detect chooses the parser by the first byte that is not white space or a byte order mark, and
+// returns p from that byte on. Content-Type is not used, because it is often wrong.
+func (f *format) detect(p []byte) []byte {
 	const gzip, frame = 0x1f, 0x00
 	for i, c := range p {
 		switch {
-		case c == 0xef, c == 0xbb, c == 0xbf, c == ' ', c == '\t', c == '\r', c == '\n': // DeepSeek sends empty lines while a caller waits
-			continue
-		case c == gzip && !f.inside:
-			f.gzip = newUnpacker((&format{to: f.to, inside: true}).write)
+		case c == 0xef, c == 0xbb, c == 0xbf, c == ' ', c == '\t', c == '\r', c == '\n':
+			continue // DeepSeek sends empty lines as a keep-alive
+		case c == gzip && !f.decompressed:
+			f.gzip = newGzipDecoder((&format{resp: f.resp, decompressed: true}).write)
 			f.reader = f.gzip
 		case c == frame:
-			f.to.isStream = true
-			f.reader = newFrames(f.to)
+			f.resp.isStream = true
+			f.reader = newFrameParser(f.resp)
 		case c == '{', c == '[':
-			f.reader = &scanner{to: f.to}
+			f.reader = &scanner{handler: f.resp}
 		default:
-			f.to.isStream = true
-			f.reader = &events{to: f.to, json: scanner{to: f.to}}
+			f.resp.isStream = true
+			f.reader = &sseParser{resp: f.resp, json: scanner{handler: f.resp}}
 		}
 		return p[i:]
 	}

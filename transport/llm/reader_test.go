@@ -233,7 +233,7 @@ func TestReader(t *testing.T) {
 			for _, body := range []string{a.body, packed(a.body)} {
 				for _, size := range []int{1, 2, 3, 7, 50, max(1, len(body))} {
 					got := read([]byte(body), size)
-					got.text, got.pieces = 0, 0
+					got.textBytes, got.chunks = 0, 0
 					if got != a.want {
 						t.Errorf("in pieces of %d:\n%+v, want\n%+v", size, got, a.want)
 					}

@@ -16,66 +16,68 @@ import (
 	"github.com/drossel-dev/drossel/transport/headers"
 )
 
-// asked is what a request asks for, as far as it matters here.
-type asked struct {
+// A parsedRequest holds the parts of a request that matter for metering.
+type parsedRequest struct {
 	api       api
-	route     string // the path in one spelling
+	route     string // the normalized path
 	model     string
 	twoModels bool
-	tokenless bool // it counts only as a request, so its body is not read
+	tokenless bool // the request uses no tokens, so its body is not read
 	body      []byte
 	prompt    prompt
-	// most is what the client says may be generated at most; 0 if it says nothing.
-	most int64
-	// stream says that the answer is to be streamed, and options are its stream_options.
+	// maxOutput is the client's limit on generated tokens, or 0 if it sets none.
+	maxOutput int64
+	// stream reports that the client wants a streamed response, and options are its stream_options.
 	stream  bool
 	options gjson.Result
-	signed  bool // by AWS, so that the body must stay as it is
+	signed  bool // has an AWS signature, so the body must not be changed
 }
 
-// maxModelName bounds the name of a model, in bytes. An ARN of Bedrock may be this long.
+// maxModelName is the maximum length of a model name, in bytes. A Bedrock ARN can be this long.
 const maxModelName = 2048
 
-// readAsked reads the body of a request. If that cannot be passed on, it returns a status and the reason.
-func readAsked(r *http.Request, metering Metering, maxBody int64) (a asked, status int, reason string) {
-	a.route = headers.Path(r.URL.EscapedPath())
-	a.api = apiOf(a.route)
-	if a.tokenless = metering != Metered; a.tokenless {
-		a.model = modelInPath(a.route, a.api)
-		return a, 0, ""
+// parseRequest reads and parses a request. If the request must be rejected, it returns a non-zero
+// status and a message for the client.
+func parseRequest(r *http.Request, metering Metering, maxBody int64) (pr parsedRequest, status int, reason string) {
+	pr.route = headers.Path(r.URL.EscapedPath())
+	pr.api = apiOf(pr.route)
+	if pr.tokenless = metering != Metered; pr.tokenless {
+		pr.model = modelInPath(pr.route, pr.api)
+		return pr, 0, ""
 	}
-	a.signed = strings.HasPrefix(r.Header.Get("Authorization"), "AWS4-")
-	if packed := r.Header.Get("Content-Encoding"); packed != "" && !strings.EqualFold(packed, "identity") {
-		return a, http.StatusUnsupportedMediaType, "The body of the request is compressed, so its model can't be read: send it without Content-Encoding."
+	pr.signed = strings.HasPrefix(r.Header.Get("Authorization"), "AWS4-")
+	if encoding := r.Header.Get("Content-Encoding"); encoding != "" && !strings.EqualFold(encoding, "identity") {
+		return pr, http.StatusUnsupportedMediaType,
+			"The body of the request is compressed, so its model cannot be read: send it without Content-Encoding."
 	}
-	if a.body, status, reason = readRequestBody(r, maxBody); status != 0 {
-		return a, status, reason
+	if pr.body, status, reason = readRequestBody(r, maxBody); status != 0 {
+		return pr, status, reason
 	}
-	if boundary := formBoundary(r.Header.Get("Content-Type"), a.body); boundary != "" {
-		reason = a.readForm(boundary)
+	if boundary := formBoundary(r.Header.Get("Content-Type"), pr.body); boundary != "" {
+		reason = pr.readForm(boundary)
 	} else {
-		reason = a.readJSON()
+		reason = pr.readJSON()
 	}
-	if a.api == gemini {
-		a.model = strings.TrimPrefix(a.model, "models/")
+	if pr.api == gemini {
+		pr.model = strings.TrimPrefix(pr.model, "models/")
 	}
-	switch a.model = cmp.Or(modelInPath(a.route, a.api), a.model); {
+	switch pr.model = cmp.Or(modelInPath(pr.route, pr.api), pr.model); {
 	case reason != "":
-	case a.twoModels: // servers would choose one or the other
+	case pr.twoModels: // servers differ in which one they use
 		reason = "The request names two models."
-	case len(a.model) > maxModelName:
+	case len(pr.model) > maxModelName:
 		reason = fmt.Sprintf("The name of the model is longer than %d bytes.", maxModelName)
 	default:
-		return a, 0, ""
+		return pr, 0, ""
 	}
-	return a, http.StatusBadRequest, reason
+	return pr, http.StatusBadRequest, reason
 }
 
 func readRequestBody(r *http.Request, maxBody int64) (body []byte, status int, reason string) {
 	defer r.Body.Close()
 	var err error
 	if r.ContentLength <= maxBody {
-		// A client that only announces a large body must not get memory for it.
+		// Do not trust Content-Length with a large allocation.
 		b := bytes.NewBuffer(make([]byte, 0, min(max(r.ContentLength, 0), 256<<10)+bytes.MinRead))
 		_, err = b.ReadFrom(io.LimitReader(r.Body, maxBody+1))
 		body = b.Bytes()
@@ -90,50 +92,53 @@ func readRequestBody(r *http.Request, maxBody int64) (body []byte, status int, r
 	return body, 0, ""
 }
 
-func (a *asked) nameModel(model string) {
-	a.twoModels = a.twoModels || a.model != "" && a.model != model
-	a.model = model
+func (pr *parsedRequest) setModel(model string) {
+	pr.twoModels = pr.twoModels || pr.model != "" && pr.model != model
+	pr.model = model
 }
 
-// readJSON reads the fields that matter, and measures the prompt. It returns what is wrong with the body, or "".
-func (a *asked) readJSON() (problem string) {
-	a.body = bytes.TrimPrefix(a.body, []byte("\ufeff"))
-	fields, times := claims(a.route), int64(1)
-	w := walker{body: a.body, top: func(name, at span) {
-		key := gjson.ParseBytes(a.body[name.begin:name.end]).Str
-		value := func() gjson.Result { return gjson.ParseBytes(a.body[at.begin:at.end]) } // a copy
+// readJSON extracts the relevant fields and measures the prompt. It returns an error message for
+// the client, or "".
+func (pr *parsedRequest) readJSON() (problem string) {
+	pr.body = bytes.TrimPrefix(pr.body, []byte("\ufeff"))
+	fields, candidates := maxOutputFields(pr.route), int64(1)
+	w := walker{body: pr.body, onTopField: func(name, at span) {
+		key := gjson.ParseBytes(pr.body[name.begin:name.end]).Str
+		// value makes a copy, so it is called only for the fields that matter.
+		value := func() gjson.Result { return gjson.ParseBytes(pr.body[at.begin:at.end]) }
 		switch {
-		case strings.EqualFold(key, "model"): // as servers written in Go read it
-			a.nameModel(value().Str)
+		case strings.EqualFold(key, "model"): // servers written in Go ignore case
+			pr.setModel(value().Str)
 		case key == "stream":
-			a.stream = a.body[at.begin] == 't'
+			pr.stream = pr.body[at.begin] == 't'
 		case key == "stream_options":
-			a.options = value()
-			a.options.Index = at.begin
+			pr.options = value()
+			pr.options.Index = at.begin
 		case key == "n", key == "best_of":
-			times = max(times, value().Int())
+			candidates = max(candidates, value().Int())
 		case key == "generationConfig", key == "generation_config":
 			config := value()
-			times = max(times, config.Get("candidateCount").Int(), config.Get("candidate_count").Int())
+			candidates = max(candidates, config.Get("candidateCount").Int(), config.Get("candidate_count").Int())
 		}
 		for _, f := range fields {
 			if top, inner, nested := strings.Cut(f, "."); top == key && nested {
-				a.most = max(a.most, value().Get(inner).Int())
+				pr.maxOutput = max(pr.maxOutput, value().Get(inner).Int())
 			} else if f == key {
-				a.most = max(a.most, value().Int())
+				pr.maxOutput = max(pr.maxOutput, value().Int())
 			}
 		}
 	}}
-	if !w.walk() { // a server might read it nevertheless, and find a model that was not seen here
+	if !w.walk() { // a lenient server might accept it, and use a model that was not seen here
 		return "The body of the request is not valid JSON in UTF-8."
 	}
-	times = min(times, bucket.MaxTokens)
-	a.prompt, a.most = w.prompt, min(a.most, bucket.MaxTokens/times)*times
+	candidates = min(candidates, bucket.MaxTokens)
+	pr.prompt, pr.maxOutput = w.prompt, min(pr.maxOutput, bucket.MaxTokens/candidates)*candidates
 	return ""
 }
 
-// claims returns the fields in which clients say how many tokens may be generated at most. An API ignores the fields of others: so they must not count here.
-func claims(route string) []string {
+// maxOutputFields returns the fields that limit the output at this endpoint. An API ignores the
+// fields of other APIs, so those must not lower the reservation.
+func maxOutputFields(route string) []string {
 	last := route[strings.LastIndexByte(route, '/')+1:]
 	_, method, _ := strings.Cut(last, ":")
 	switch {
@@ -150,24 +155,32 @@ func claims(route string) []string {
 	case strings.HasPrefix(last, "converse"):
 		return []string{"inferenceConfig.maxTokens"}
 	case strings.HasSuffix(method, "enerateContent"):
-		return []string{"generationConfig.maxOutputTokens", "generation_config.max_output_tokens", "generationConfig.max_output_tokens"}
+		return []string{
+			"generationConfig.maxOutputTokens", "generation_config.max_output_tokens",
+			"generationConfig.max_output_tokens",
+		}
 	}
 	return nil
 }
 
 // generates reports whether output tokens are expected. Speech has some only if its response says so.
-func (a *asked) generates() bool {
-	return !a.tokenless && !slices.ContainsFunc(withoutText, func(end string) bool { return strings.HasSuffix(a.route, end) })
+func (pr *parsedRequest) generates() bool {
+	return !pr.tokenless &&
+		!slices.ContainsFunc(nonGeneratingSuffixes, func(end string) bool { return strings.HasSuffix(pr.route, end) })
 }
 
-var withoutText = []string{"/embeddings", "/embed", "mbedContent", "mbedContents", "/cachedContents", "/rerank", "/audio/speech"}
+// nonGeneratingSuffixes are the path suffixes of endpoints that generate no text.
+var nonGeneratingSuffixes = []string{
+	"/embeddings", "/embed", "mbedContent", "mbedContents", "/cachedContents", "/rerank", "/audio/speech",
+}
 
 const includeUsage = "include_usage"
 
-// includesUsage returns what stream_options say of the usage. If they do so twice, servers go by the last.
-func (a *asked) includesUsage() (last gjson.Result) {
-	if a.options.IsObject() {
-		a.options.ForEach(func(key, value gjson.Result) bool {
+// includeUsageValue returns stream_options.include_usage. If the field is repeated, servers use the
+// last.
+func (pr *parsedRequest) includeUsageValue() (last gjson.Result) {
+	if pr.options.IsObject() {
+		pr.options.ForEach(func(key, value gjson.Result) bool {
 			if key.Str == includeUsage {
 				last = value
 			}
@@ -177,29 +190,31 @@ func (a *asked) includesUsage() (last gjson.Result) {
 	return last
 }
 
-// lacksUsage says whether the stream has its usage only if it is asked for, and the client has not asked. Others tell it in any case.
-func (a *asked) lacksUsage() bool {
-	return a.stream && a.api == openAI && strings.HasSuffix(a.route, "/completions") && !a.signed && a.includesUsage().Type != gjson.True
+// needsUsageOption reports whether the stream would have no usage unless include_usage is added,
+// and the body may be changed. Other APIs always report the usage.
+func (pr *parsedRequest) needsUsageOption() bool {
+	return pr.stream && pr.api == openAI && strings.HasSuffix(pr.route, "/completions") &&
+		!pr.signed && pr.includeUsageValue().Type != gjson.True
 }
 
-// withUsage returns the body with a stream option that asks for the usage. All else in it stays as it is.
-func (a *asked) withUsage() []byte {
+// withUsage returns the body with stream_options.include_usage set. All other bytes are unchanged.
+func (pr *parsedRequest) withUsage() []byte {
 	const yes = `{"` + includeUsage + `":true}`
-	switch old := a.includesUsage(); {
-	case !a.options.Exists():
-		end := bytes.LastIndexByte(a.body, '}')
-		return splice(a.body, end, end, `,"stream_options":`+yes)
-	case !a.options.IsObject():
-		return splice(a.body, a.options.Index, a.options.Index+len(a.options.Raw), yes)
+	switch old := pr.includeUsageValue(); {
+	case !pr.options.Exists():
+		end := bytes.LastIndexByte(pr.body, '}')
+		return splice(pr.body, end, end, `,"stream_options":`+yes)
+	case !pr.options.IsObject():
+		return splice(pr.body, pr.options.Index, pr.options.Index+len(pr.options.Raw), yes)
 	case old.Exists():
-		return splice(a.body, old.Index, old.Index+len(old.Raw), "true")
-	case len(a.options.Map()) == 0:
-		return splice(a.body, a.options.Index, a.options.Index+len(a.options.Raw), yes)
+		return splice(pr.body, old.Index, old.Index+len(old.Raw), "true")
+	case len(pr.options.Map()) == 0:
+		return splice(pr.body, pr.options.Index, pr.options.Index+len(pr.options.Raw), yes)
 	}
-	return splice(a.body, a.options.Index+1, a.options.Index+1, `"`+includeUsage+`":true,`)
+	return splice(pr.body, pr.options.Index+1, pr.options.Index+1, `"`+includeUsage+`":true,`)
 }
 
-// splice returns a copy of text with another text in place of that from begin to end.
+// splice returns a copy of text in which text[begin:end] is replaced.
 func splice(text []byte, begin, end int, with string) []byte {
 	return slices.Concat(text[:begin], []byte(with), text[end:])
 }

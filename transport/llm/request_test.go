@@ -10,12 +10,12 @@ import (
 	"pgregory.net/rapid"
 )
 
-func readBody(t interface{ Fatal(...any) }, body string) (asked, int) {
+func readBody(t interface{ Fatal(...any) }, body string) (parsedRequest, int) {
 	r, err := http.NewRequest("POST", "/v1/chat/completions", strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, status, _ := readAsked(r, Metered, 1<<20)
+	a, status, _ := parseRequest(r, Metered, 1<<20)
 	return a, status
 }
 
@@ -32,15 +32,15 @@ func TestWithUsage(t *testing.T) {
 		`{"stream\u005foptions":{"include_usage":null},"stream":true,"a":1}`:        `{"stream\u005foptions":{"include_usage":true},"stream":true,"a":1}`,
 	} {
 		a, status := readBody(t, body)
-		if status != 0 || !a.lacksUsage() {
-			t.Errorf("%s: status %d, the usage is missing: %v", body, status, a.lacksUsage())
+		if status != 0 || !a.needsUsageOption() {
+			t.Errorf("%s: status %d, the usage is missing: %v", body, status, a.needsUsageOption())
 		}
 		if got := string(a.withUsage()); got != want {
 			t.Errorf("%s became\n%s, want\n%s", body, got, want)
 		}
 	}
 	for _, body := range []string{`{}`, `{"stream":false}`, `{"stream":true,"stream_options":{"include_usage":true}}`, `{"stream":true,"stream":false}`, `[]`} {
-		if a, _ := readBody(t, body); a.lacksUsage() {
+		if a, _ := readBody(t, body); a.needsUsageOption() {
 			t.Errorf("%s: the usage would be asked for", body)
 		}
 	}
@@ -103,10 +103,10 @@ func FuzzRequest(f *testing.F) {
 		if status != 0 {
 			return
 		}
-		if a.most < 0 || a.most > 1<<53 {
-			t.Errorf("%s may generate %d tokens", body, a.most)
+		if a.maxOutput < 0 || a.maxOutput > 1<<53 {
+			t.Errorf("%s may generate %d tokens", body, a.maxOutput)
 		}
-		if a.lacksUsage() && !json.Valid(a.withUsage()) {
+		if a.needsUsageOption() && !json.Valid(a.withUsage()) {
 			t.Errorf("%s became %s", body, a.withUsage())
 		}
 	})

@@ -1,75 +1,79 @@
 package llm
 
-// Bounds of what a scanner keeps. What is longer or deeper is passed over: no API has anything there that counts.
+// Limits of a scanner. Longer or deeper data is skipped, since no API reports usage there.
 const (
-	maxPath   = 128 // bytes of the names down to a value
-	maxLevels = 10  // objects and lists within each other
-	maxValue  = 256 // bytes of a value
+	maxPath   = 128 // bytes in a path
+	maxLevels = 10  // nesting depth of objects and arrays
+	maxValue  = 256 // bytes retained of a value
 )
 
-// kind is what a scanner has found.
-type kind uint8
+// A tokenKind is a kind of JSON token that a scanner reports.
+type tokenKind uint8
 
 const (
-	objectBegins kind = iota
-	objectEnds
-	listBegins // one that is no part of anything else
-	listEnds
-	aText    // of which there are the first bytes
-	aLiteral // a number, true, false or null
+	tokObjectStart tokenKind = iota
+	tokObjectEnd
+	tokArrayStart // reported only for a top-level array
+	tokArrayEnd
+	tokString  // truncated to maxValue
+	tokLiteral // a number, true, false or null
 )
 
-// finder is told what a scanner finds, and where. A path has the names that lead there with dots between, such as usage.prompt_tokens; lists do not show in it.
-// It must not keep what it is given.
-type finder interface {
-	found(what kind, path, value []byte)
-	// sink returns what takes the bytes of a text while they pass, as they are written in JSON, or nil.
+// A tokenHandler receives the tokens of a scanner. A path is the field names leading to the token,
+// joined by dots, such as usage.prompt_tokens. Arrays do not appear in it. The handler must not
+// retain its arguments.
+type tokenHandler interface {
+	onToken(tok tokenKind, path, value []byte)
+	// sink returns a function that receives the raw bytes of the string at path as they arrive, or
+	// nil.
 	sink(path []byte) func([]byte)
 }
 
-// scanner reads JSON in pieces, however they are cut, and says what it finds. It keeps about 500 bytes, whatever it reads: texts, and so lines, may have any
-// length. What is no JSON is no error: something is found in it, or nothing. The zero value lacks only its finder.
+// A scanner is a streaming JSON tokenizer that accepts input split at any byte. It uses about 500
+// bytes of state, so strings can be of any length. It does not validate: invalid input yields
+// arbitrary tokens or none. Only the handler must be set before use.
 //
-// A list at the top is no level, so that the objects of a growing list are found like those of a stream.
+// A top-level array does not count as a level, so that its elements are reported like the events of
+// a stream.
 type scanner struct {
-	to finder
+	handler tokenHandler
 
 	path  [maxPath]byte
-	end   int            // of the path of the value that is read
-	base  [maxLevels]int // by level, the end of the path of what contains it
+	end   int            // length of the current value's path
+	base  [maxLevels]int // per level, the length of the container's path
 	level int
 
 	value    [maxValue]byte
 	n        int // bytes in value
-	in       position
-	isNamed  bool // a colon has just passed: what comes has a name
-	isList   bool // there is a list at the top
+	state    scanState
+	isNamed  bool // a colon was just read, so the next token is a field's value
+	inArray  bool // inside a top-level array
 	consumer func([]byte)
 }
 
-type position uint8
+type scanState uint8
 
 const (
-	between position = iota
-	inText
-	escaped // after a backslash in a text
+	betweenTokens scanState = iota
+	inString
+	escaped // after a backslash in a string
 	inLiteral
 )
 
-// reset forgets what was read, for instance half an object.
+// reset discards all state, such as an unfinished object.
 func (s *scanner) reset() {
-	*s = scanner{to: s.to}
+	*s = scanner{handler: s.handler}
 }
 
 func (s *scanner) write(p []byte) {
 	for len(p) > 0 {
 		n := 1
-		switch s.in {
-		case inText:
-			n = s.readText(p)
+		switch s.state {
+		case inString:
+			n = s.readString(p)
 		case escaped:
 			s.keep(p[:1])
-			s.in = inText
+			s.state = inString
 		case inLiteral:
 			n = s.readLiteral(p)
 		default:
@@ -79,22 +83,23 @@ func (s *scanner) write(p []byte) {
 	}
 }
 
-// readText reads up to the end of a text, or to the next backslash in it.
-func (s *scanner) readText(p []byte) int {
+// readString consumes p up to the end of the string or the next backslash, and returns the number
+// of bytes consumed.
+func (s *scanner) readString(p []byte) int {
 	for i, c := range p {
 		if c != '"' && c != '\\' {
 			continue
 		}
 		if c == '\\' {
 			s.keep(p[:i+1])
-			s.in = escaped
+			s.state = escaped
 			return i + 1
 		}
 		s.keep(p[:i])
-		s.in, s.consumer = between, nil
+		s.state, s.consumer = betweenTokens, nil
 		if s.isNamed {
-			s.tell(aText)
-		} // else it may be a name, if a colon follows
+			s.emit(tokString)
+		} // otherwise it may be a field name, if a colon follows
 		return i + 1
 	}
 	s.keep(p)
@@ -106,9 +111,9 @@ func (s *scanner) readLiteral(p []byte) int {
 		switch c {
 		case ',', '}', ']', ' ', '\t', '\r', '\n':
 			s.keep(p[:i])
-			s.in = between
-			if s.isNamed || s.level == 0 { // others are numbers in a list, of which embeddings have thousands
-				s.tell(aLiteral)
+			s.state = betweenTokens
+			if s.isNamed || s.level == 0 { // skip array elements, of which embeddings have thousands
+				s.emit(tokLiteral)
 			}
 			return i
 		}
@@ -121,12 +126,12 @@ func (s *scanner) readBetween(p []byte) {
 	switch c := p[0]; c {
 	case ' ', '\t', '\r', '\n':
 	case '"':
-		s.n, s.in = 0, inText
+		s.n, s.state = 0, inString
 		if s.isNamed && s.level < maxLevels {
-			s.consumer = s.to.sink(s.path[:s.end])
+			s.consumer = s.handler.sink(s.path[:s.end])
 		}
 	case ':':
-		s.name()
+		s.pushName()
 	case ',':
 		s.isNamed = false
 		s.end = s.containerEnd()
@@ -135,12 +140,12 @@ func (s *scanner) readBetween(p []byte) {
 	case '}', ']':
 		s.close(c)
 	default:
-		s.n, s.in = 0, inLiteral
+		s.n, s.state = 0, inLiteral
 		s.keep(p[:1])
 	}
 }
 
-// keep takes bytes of a text or literal.
+// keep appends bytes to the current string or literal.
 func (s *scanner) keep(p []byte) {
 	s.n += copy(s.value[s.n:], p)
 	if s.consumer != nil && len(p) > 0 {
@@ -148,10 +153,10 @@ func (s *scanner) keep(p []byte) {
 	}
 }
 
-func (s *scanner) tell(what kind) {
+func (s *scanner) emit(tok tokenKind) {
 	s.isNamed = false
 	if s.level < maxLevels {
-		s.to.found(what, s.path[:s.end], s.value[:s.n])
+		s.handler.onToken(tok, s.path[:s.end], s.value[:s.n])
 	}
 }
 
@@ -162,8 +167,8 @@ func (s *scanner) containerEnd() int {
 	return 0
 }
 
-// name makes the text that was read the name of what follows.
-func (s *scanner) name() {
+// pushName makes the string that was just read the last element of the path.
+func (s *scanner) pushName() {
 	s.isNamed = true
 	if s.level >= maxLevels {
 		return
@@ -173,7 +178,7 @@ func (s *scanner) name() {
 		s.path[s.end] = '.'
 		s.end++
 	}
-	if s.n == maxValue || s.end+s.n > maxPath { // it may be cut off, and must not be taken for another
+	if s.n == maxValue || s.end+s.n > maxPath { // a truncated name must not match another one
 		s.n = copy(s.value[:], "?")
 	}
 	s.end += copy(s.path[s.end:], s.value[:s.n])
@@ -182,12 +187,12 @@ func (s *scanner) name() {
 func (s *scanner) open(c byte) {
 	s.isNamed = false
 	if c == '[' && s.level == 0 {
-		s.isList, s.n = true, 0
-		s.tell(listBegins)
+		s.inArray, s.n = true, 0
+		s.emit(tokArrayStart)
 		return
 	}
 	if s.n = 0; c == '{' {
-		s.tell(objectBegins)
+		s.emit(tokObjectStart)
 	}
 	if s.level++; s.level < maxLevels {
 		s.base[s.level] = s.end
@@ -197,15 +202,15 @@ func (s *scanner) open(c byte) {
 func (s *scanner) close(c byte) {
 	s.isNamed, s.n = false, 0
 	if s.level == 0 {
-		if c == ']' && s.isList {
-			s.isList = false
-			s.tell(listEnds)
+		if c == ']' && s.inArray {
+			s.inArray = false
+			s.emit(tokArrayEnd)
 		}
 		return
 	}
 	s.end = s.containerEnd()
 	s.level--
-	if c == '}' && s.level+1 < maxLevels { // the path of what is deeper is not known
-		s.tell(objectEnds)
+	if c == '}' && s.level+1 < maxLevels { // deeper objects have no known path
+		s.emit(tokObjectEnd)
 	}
 }

@@ -9,47 +9,52 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
 )
 
-// ends books what the call has used. broken says that the answer was broken off, or never came. It returns when the usage is booked, or after a moment: then
-// that goes on.
-func (c *call) ends(broken bool) {
+// finish settles the call. broken reports that the response was truncated or never arrived. finish
+// waits up to settleWait, after which the settlement continues in the background.
+func (c *call) finish(broken bool) {
 	c.mu.Lock()
-	c.isOver = true
+	c.finished = true
 	if c.timer != nil {
 		c.timer.Stop()
 	}
-	if c.isSlot {
-		c.meter.readers.Add(-1)
+	if c.isDraining {
+		c.meter.draining.Add(-1)
 	}
-	_ = c.reader.Close() // it returns nil
+	_ = c.reader.Close() // it never fails
 	out := c.outcomeLocked(broken)
 	out.failed = c.failedLocked(broken)
-	gaveUp := c.gaveUp
+	abandoned := c.abandoned
 	status, usage := c.status, c.reader.Usage()
 	c.mu.Unlock()
 
-	booked := make(chan struct{})
+	settled := make(chan struct{})
 	go func() {
-		defer close(booked)
-		defer c.meter.underway.leave(c)
-		c.extending.Wait() // nothing is asked about a call that has ended
-		c.settle(out, gaveUp, Call{Request: c.request, Model: c.asked.model, Status: status, Usage: usage, Used: out.used, Estimated: out.estimated})
+		defer close(settled)
+		defer c.meter.active.remove(c)
+		c.extending.Wait() // an Extend must not arrive after the settlement
+		c.settle(out, abandoned, Call{
+			Request: c.request, Model: c.parsed.model, Status: status, Usage: usage,
+			Used: out.used, Estimated: out.estimated,
+		})
 	}()
 	select {
-	case <-booked:
-	case <-time.After(waitToBook):
+	case <-settled:
+	case <-time.After(settleWait):
 	}
 }
 
-// failedLocked says whether the backend has failed, for policies with protect. An answer that was ended here has not.
+// failedLocked reports whether the backend failed, for policies with protect. A response that this
+// package cancelled is not a failure.
 func (c *call) failedLocked(broken bool) bool {
 	if c.status >= http.StatusBadRequest {
 		return inflight.IsFailure(c.status) || c.status == http.StatusRequestTimeout
 	}
 	u := c.reader.Usage()
-	return u.Failed || broken && !u.Ended && !c.isCut
+	return u.Failed || broken && !u.Ended && !c.aborted
 }
 
-// isTransient says whether the error is none of the client's. SDKs repeat such calls by themselves.
+// isTransient reports whether status is an error that is not the client's fault, and that SDKs
+// retry automatically.
 func isTransient(status int) bool {
 	switch status {
 	case http.StatusRequestTimeout, http.StatusConflict, http.StatusTooManyRequests:
@@ -58,22 +63,23 @@ func isTransient(status int) bool {
 	return status >= http.StatusInternalServerError
 }
 
-// settle tells the Limiter, and whoever wants to know.
-func (c *call) settle(out outcome, gaveUp bool, done Call) {
+// settle reports the outcome to the Limiter and to Options.Done.
+func (c *call) settle(out outcome, abandoned bool, done Call) {
 	if out.estimated {
 		c.meter.counters.estimated.Add(1)
 	}
 	if c.id != "" {
-		id := c.place.End()
-		c.ask(func(ctx context.Context) {
-			if gaveUp {
+		id := c.slot.End()
+		c.detached(func(ctx context.Context) {
+			if abandoned {
 				ctx = policy.WithAbandonment(ctx)
 			} else if out.failed {
 				ctx = policy.WithFailure(ctx)
 			}
 			switch {
-			case out.isNothing && c.requestID != "": // the next attempt has the same reservation, and what is settled is final
-			case out.isNothing:
+			case out.noEffect && c.requestID != "":
+				// Leave the reservation open for the next attempt, since a settlement is final.
+			case out.noEffect:
 				done.Err = c.lim.Cancel(ctx, id)
 			default:
 				if out.estimated {
@@ -85,27 +91,50 @@ func (c *call) settle(out outcome, gaveUp bool, done Call) {
 		})
 	}
 	if done.Err != nil {
-		c.notBooked(done.Err)
+		c.settleFailed(done.Err)
 	}
 	if c.opt.Done != nil {
 		c.opt.Done(done)
 	}
 }
 
-// counted returns the tokens of the units that some limit counts. A Limiter does not know others.
+// counted returns the entries of used whose units some limit counts. The Limiter would reject
+// others.
 func (c *call) counted(used map[string]int64) map[string]int64 {
-	some := make(map[string]int64, len(used))
+	subset := make(map[string]int64, len(used))
 	for unit, n := range used {
-		if _, counts := c.booked[unit]; counts {
-			some[unit] = n
+		if _, ok := c.extended[unit]; ok {
+			subset[unit] = n
 		}
 	}
-	return some
+	return subset
 }
 
-func (c *call) notBooked(err error) {
+func (c *call) settleFailed(err error) {
 	if n := c.meter.counters.notBooked.Add(1); n&(n-1) == 0 && c.opt.Logger != nil {
-		c.opt.Logger.Warn("the usage of a call is not booked: what was reserved counts; "+
-			"check that the limiter runs and can be reached", "err", err, "calls", n)
+		c.opt.Logger.Warn("could not settle the usage of a call, so it is charged as reserved; "+
+			"check that the limiter is running and reachable", "err", err, "calls", n)
 	}
+}
+
+// served returns the details that affect a call's price, besides the settled tokens. The result is
+// valid whatever the provider reported, because an invalid value would fail the settlement.
+func (o *Options) served(u Usage, used map[string]int64) policy.Served {
+	var s policy.Served
+	if max(len(u.Model), len(u.ServiceTier)) <= policy.MaxServedBytes {
+		s.Model, s.ServiceTier = u.Model, u.ServiceTier
+	}
+	input, ok := used[policy.InputTokens]
+	if !ok || o.inputUnit() != policy.InputTokens {
+		return s
+	}
+	if o.CachedUnit == "" {
+		s.CacheRead = min(u.CachedInput, input)
+	}
+	if o.CachedUnit != "" || o.outputUnit() == o.inputUnit() { // then input is not the prompt's length
+		s.PromptTokens = clampTokens(u.Input)
+	}
+	s.CacheWrite = min(u.CacheWrite, input-s.CacheRead)
+	s.CacheWrite1h = min(u.CacheWrite1h, s.CacheWrite)
+	return s
 }

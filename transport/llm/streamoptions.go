@@ -8,38 +8,39 @@ import (
 	"time"
 )
 
-// Some servers refuse requests with stream_options, though they tell the usage without it. They are remembered by host and model, because a gateway may have
-// several behind it.
+// Some servers reject requests with stream_options, although they report the usage without it. They
+// are remembered by host and model, because one gateway may front several servers.
 const (
 	rememberFor  = time.Hour
-	maxRefusers  = 1024
-	maxErrorBody = 64 << 10 // bytes of an error in which stream_options are looked for
+	maxUpstreams = 1024
+	maxErrorBody = 64 << 10 // bytes of an error body that are searched for "stream_options"
 )
 
-type refuser struct{ host, model string }
+type upstream struct{ host, model string }
 
-// refusers are the servers that are remembered. The zero value has none.
-type refusers struct {
+// An upstreamSet remembers the upstreams that reject stream_options. The zero value is empty.
+type upstreamSet struct {
 	mu    sync.Mutex
-	until map[refuser]time.Time
+	until map[upstream]time.Time
 }
 
-func (r *refusers) has(one refuser) bool {
+func (r *upstreamSet) has(u upstream) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return time.Now().Before(r.until[one])
+	return time.Now().Before(r.until[u])
 }
 
-func (r *refusers) add(one refuser) {
+func (r *upstreamSet) add(u upstream) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.until == nil || len(r.until) >= maxRefusers { // clients choose the names of models: then all are asked once more
-		r.until = make(map[refuser]time.Time)
+	// Clients choose model names, so bound the map by starting over.
+	if r.until == nil || len(r.until) >= maxUpstreams {
+		r.until = make(map[upstream]time.Time)
 	}
-	r.until[one] = time.Now().Add(rememberFor)
+	r.until[u] = time.Now().Add(rememberFor)
 }
 
-// hostOf is where a request goes.
+// hostOf returns the destination host of r.
 func hostOf(r *http.Request) string {
 	if r.URL.Host != "" {
 		return r.URL.Host
@@ -47,48 +48,55 @@ func hostOf(r *http.Request) string {
 	return r.Host
 }
 
-func (c *call) refuser() refuser { return refuser{hostOf(c.request), c.asked.model} }
+func (c *call) upstream() upstream { return upstream{hostOf(c.request), c.parsed.model} }
 
-// asksUsage says whether the usage of a stream has to be asked for on behalf of the caller.
-func (c *call) asksUsage() bool { return c.asked.lacksUsage() && !c.meter.refusers.has(c.refuser()) }
+// shouldAddUsage reports whether to add include_usage to the request.
+func (c *call) shouldAddUsage() bool {
+	return c.parsed.needsUsageOption() && !c.meter.rejectsOptions.has(c.upstream())
+}
 
-// acceptedWithout is told the status that a request had without stream_options, after it was refused with them. Only if that made the difference are they to
-// blame: a client could have an error name them otherwise, and so switch off the counting of others.
-func (c *call) acceptedWithout(status int) {
+// recordRetry records the status of a retry without stream_options. The upstream is remembered only
+// if the retry succeeded. Otherwise a client could provoke an error that mentions stream_options,
+// and so turn off usage reporting for others.
+func (c *call) recordRetry(status int) {
 	if status < http.StatusBadRequest {
-		c.meter.refusers.add(c.refuser())
+		c.meter.rejectsOptions.add(c.upstream())
 	}
 }
 
-// mayRefuse says whether a status may be about stream_options, and isRefusal whether the body that comes with it is.
-func mayRefuse(status int) bool {
+// mayRejectOptions reports whether status may be a rejection of stream_options.
+func mayRejectOptions(status int) bool {
 	return status == http.StatusBadRequest || status == http.StatusUnprocessableEntity
 }
-func isRefusal(body []byte) bool { return bytes.Contains(body, []byte("stream_options")) }
 
-// prepare sets the body and header fields of a request to the API.
+// mentionsOptions reports whether an error body is about stream_options.
+func mentionsOptions(body []byte) bool { return bytes.Contains(body, []byte("stream_options")) }
+
+// prepare sets the body and headers of an upstream request. It limits Accept-Encoding to what
+// Reader can decode.
 func (c *call) prepare(r *http.Request, withUsage bool) {
-	if r.Header = r.Header.Clone(); c.asked.tokenless {
+	if r.Header = r.Header.Clone(); c.parsed.tokenless {
 		return
 	}
-	body := c.asked.body
+	body := c.parsed.body
 	if withUsage {
-		body = c.asked.withUsage()
+		body = c.parsed.withUsage()
 	}
 	setBody(r, body)
-	switch gzip, others := accepted(r.Header.Values("Accept-Encoding")); {
-	case withUsage, others && !gzip: // nothing can be left out of a compressed response
+	switch gzip, others := acceptedEncodings(r.Header.Values("Accept-Encoding")); {
+	case withUsage, others && !gzip: // the usage event cannot be removed from a compressed stream
 		r.Header.Del("Accept-Encoding")
 	case others:
 		r.Header.Set("Accept-Encoding", "gzip")
 	}
 }
 
-// accepted reports whether Accept-Encoding fields name gzip, and codings that Reader cannot decode.
-func accepted(fields []string) (gzip, others bool) {
+// acceptedEncodings reports whether Accept-Encoding allows gzip, and whether it names codings that
+// Reader cannot decode.
+func acceptedEncodings(fields []string) (gzip, others bool) {
 	for _, list := range fields {
-		for one := range strings.SplitSeq(list, ",") {
-			name, weight, _ := strings.Cut(one, ";")
+		for item := range strings.SplitSeq(list, ",") {
+			name, weight, _ := strings.Cut(item, ";")
 			switch strings.ToLower(strings.TrimSpace(name)) {
 			case "gzip":
 				gzip = weight == "" || strings.Trim(weight, " qQ=0.") != ""

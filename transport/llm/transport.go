@@ -9,31 +9,34 @@ import (
 	"strconv"
 )
 
-// Transport is an http.RoundTripper for programs that call language models. It asks Limiter before each call, and books what its answer says that it has used.
-// It must not be copied, and its fields must not change, once it is used. Safe for concurrent use.
+// A Transport is an http.RoundTripper for programs that call language models. It reserves tokens
+// before each call, and settles them with the usage in the response. It is safe for concurrent use,
+// and must not be copied or modified after first use.
 //
-// A call that its limits deny is not sent. Its response is an error 429 in the form of that API, so that SDKs wait as long as they are told, and try again. For
-// them each attempt is a call of its own.
+// A denied call is not sent. It gets a 429 response in the error format of its API, so that SDKs
+// wait for the indicated time and retry. Each retry is a separate call.
 //
-// It asks OpenAI and the like for the usage of a stream, and leaves that out of the answer if the program has not asked for it. All else passes as it comes.
+// For OpenAI and compatible APIs, the Transport requests the usage of streams, and removes it from
+// the response if the program did not ask for it. Everything else passes unchanged.
 type Transport struct {
 	// Base sends the requests. Default: http.DefaultTransport.
 	Base http.RoundTripper
-	// Limiter is asked.
+	// Limiter decides the calls.
 	Limiter Limiter
 	Options
 
 	meter meter
 }
 
-// Stats returns how many calls there were.
+// Stats returns the call counters.
 func (t *Transport) Stats() Stats { return t.meter.stats() }
 
-// Wait returns when the usage of all calls is booked. Call it before the program ends. If ctx ends first, answers that are still read are cancelled, and booked
-// as far as they have come; the error is that of ctx.
-func (t *Transport) Wait(ctx context.Context) error { return t.meter.underway.wait(ctx) }
+// Wait blocks until all calls are settled. Call it before the program exits. If ctx ends first,
+// Wait cancels the remaining responses, settles what they have used so far, and returns the error
+// of ctx.
+func (t *Transport) Wait(ctx context.Context) error { return t.meter.active.wait(ctx) }
 
-// CloseIdleConnections closes those of Base, if it has such a method.
+// CloseIdleConnections closes the idle connections of Base, if it supports that.
 func (t *Transport) CloseIdleConnections() {
 	if c, ok := t.base().(interface{ CloseIdleConnections() }); ok {
 		c.CloseIdleConnections()
@@ -47,112 +50,117 @@ func (t *Transport) base() http.RoundTripper {
 	return t.Base
 }
 
-// RoundTrip sends a request if its limits admit it. Its answer is read beside the caller, so that it can be read to its end if he hangs up.
+// RoundTrip sends a request if its limits allow it. A separate goroutine reads the response, so
+// that it can be drained if the caller disconnects.
 func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
-	c, no := t.meter.begin(t.Limiter, &t.Options, req)
-	if no != nil {
+	c, rejected := t.meter.begin(t.Limiter, &t.Options, req)
+	if rejected != nil {
 		if req.Body != nil {
-			_ = req.Body.Close() // a RoundTripper does in any case
+			_ = req.Body.Close() // a RoundTripper must always close the body
 		}
-		if no.err != nil {
-			return nil, no.err
+		if rejected.err != nil {
+			return nil, rejected.err
 		}
-		return no.response(req), nil
+		return rejected.response(req), nil
 	}
 	if c == nil {
 		return t.base().RoundTrip(req)
 	}
 	in, out := io.Pipe()
 	stop := context.AfterFunc(req.Context(), func() {
-		_ = out.CloseWithError(context.Cause(req.Context())) // which is what the caller reads; it returns nil
-		c.hangUp()
+		_ = out.CloseWithError(context.Cause(req.Context())) // the caller's next Read returns this error
+		c.disconnect()
 	})
-	context.AfterFunc(c.ctx, func() { _ = out.CloseWithError(context.Cause(c.ctx)) }) // nothing if the answer has ended
-	answers := make(chan answered, 1)
+	// This has no effect if the response has already ended.
+	context.AfterFunc(c.ctx, func() { _ = out.CloseWithError(context.Cause(c.ctx)) })
+	results := make(chan roundTripResult, 1)
 	go func() {
 		defer c.cancel()
 		defer stop()
-		t.carry(c, answers, in, out)
+		t.run(c, results, in, out)
 	}()
 	select {
-	case a := <-answers:
-		return a.response, a.err
+	case result := <-results:
+		return result.response, result.err
 	case <-req.Context().Done():
 		return nil, context.Cause(req.Context())
 	}
 }
 
-// answered is what RoundTrip returns.
-type answered struct {
+// roundTripResult is the result of RoundTrip.
+type roundTripResult struct {
 	response *http.Response
 	err      error
 }
 
-// carry sends a call, and carries its answer to the caller.
-func (t *Transport) carry(c *call, answers chan<- answered, in *io.PipeReader, out *io.PipeWriter) {
+// run sends a call, pipes its response to the caller, and settles it.
+func (t *Transport) run(c *call, results chan<- roundTripResult, in *io.PipeReader, out *io.PipeWriter) {
 	resp, err := t.exchange(c)
 	if err != nil {
-		c.ends(true)
-		answers <- answered{nil, err}
+		c.finish(true)
+		results <- roundTripResult{nil, err}
 		return
 	}
-	c.asked.body = nil // it may be large, and the answer long
+	c.parsed.body = nil // free the body, since the response may take long
 	from := resp.Body
-	resp.Body, resp.Request = &body{in, c}, c.request
-	answers <- answered{resp, nil}
+	resp.Body, resp.Request = &callerBody{in, c}, c.request
+	results <- roundTripResult{resp, nil}
 	err = c.copy(out, from)
 	_ = from.Close() // all that matters was read
-	c.ends(err != nil)
-	_ = out.CloseWithError(err) // it returns nil; without an error the caller gets io.EOF
+	c.finish(err != nil)
+	_ = out.CloseWithError(err) // if err is nil, the caller gets io.EOF
 }
 
-// exchange sends a call, once more without stream_options if the server does not know them.
+// exchange sends a call, and retries without stream_options if the server rejects them.
 func (t *Transport) exchange(c *call) (*http.Response, error) {
-	asks := c.asksUsage()
-	resp, err := t.base().RoundTrip(c.outgoing(asks))
+	addedUsage := c.shouldAddUsage()
+	resp, err := t.base().RoundTrip(c.upstreamRequest(addedUsage))
 	if err != nil {
 		return nil, err
 	}
-	if asks && mayRefuse(resp.StatusCode) {
-		start, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBody)) // the caller meets the error when he reads on
-		if isRefusal(start) {
-			_ = resp.Body.Close() // another answer counts
-			if resp, err = t.base().RoundTrip(c.outgoing(false)); err != nil {
+	if addedUsage && mayRejectOptions(resp.StatusCode) {
+		// A read error recurs when the caller reads the rest.
+		start, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBody))
+		if mentionsOptions(start) {
+			_ = resp.Body.Close() // the retry's response replaces it
+			if resp, err = t.base().RoundTrip(c.upstreamRequest(false)); err != nil {
 				return nil, err
 			}
-			c.acceptedWithout(resp.StatusCode)
-			asks = false
+			c.recordRetry(resp.StatusCode)
+			addedUsage = false
 		} else {
-			resp.Body = &rejoined{io.MultiReader(bytes.NewReader(start), resp.Body), resp.Body}
+			resp.Body = &rejoinedBody{io.MultiReader(bytes.NewReader(start), resp.Body), resp.Body}
 		}
 	}
-	hides := asks && resp.Header.Get("Content-Encoding") == ""
-	if hides && resp.StatusCode < http.StatusBadRequest {
+	hideUsage := addedUsage && resp.Header.Get("Content-Encoding") == ""
+	if hideUsage && resp.StatusCode < http.StatusBadRequest {
 		resp.Header.Del("Content-Length")
 		resp.ContentLength = -1
 	}
-	c.begins(resp.StatusCode, hides)
+	c.startResponse(resp.StatusCode, hideUsage)
 	return resp, nil
 }
 
-// rejoined is a body of which something was read.
-type rejoined struct {
+// A rejoinedBody is a body with its already read prefix put back.
+type rejoinedBody struct {
 	io.Reader
 	io.Closer
 }
 
-// outgoing is the request as it is sent. It does not end with that of the caller.
-func (c *call) outgoing(withUsage bool) *http.Request {
+// upstreamRequest returns the request to send. Its context is independent of the caller's.
+func (c *call) upstreamRequest(withUsage bool) *http.Request {
 	r := c.request
 	out := &http.Request{ // without Cancel, which http.Client closes
-		Method: r.Method, URL: r.URL, Proto: r.Proto, ProtoMajor: r.ProtoMajor, ProtoMinor: r.ProtoMinor, Header: r.Header, Body: r.Body, GetBody: r.GetBody,
-		ContentLength: r.ContentLength, TransferEncoding: r.TransferEncoding, Close: r.Close, Host: r.Host, Trailer: r.Trailer,
+		Method: r.Method, URL: r.URL, Proto: r.Proto, ProtoMajor: r.ProtoMajor, ProtoMinor: r.ProtoMinor,
+		Header: r.Header, Body: r.Body, GetBody: r.GetBody, ContentLength: r.ContentLength,
+		TransferEncoding: r.TransferEncoding, Close: r.Close, Host: r.Host, Trailer: r.Trailer,
 	}
 	c.prepare(out, withUsage)
-	return out.WithContext(httptrace.WithClientTrace(c.ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { c.sent() }}))
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { c.markSent() }}
+	return out.WithContext(httptrace.WithClientTrace(c.ctx, trace))
 }
 
-// setBody gives a request a body that can be sent again.
+// setBody gives r a body that can be replayed.
 func setBody(r *http.Request, text []byte) {
 	r.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(text)), nil }
 	r.Body, _ = r.GetBody() // there is no error
@@ -162,20 +170,20 @@ func setBody(r *http.Request, text []byte) {
 	}
 }
 
-// copy reads an answer to its end, and writes it for the caller as long as he reads.
+// copy reads the response to its end, and forwards it for as long as the caller keeps reading.
 func (c *call) copy(to io.Writer, from io.Reader) error {
-	part, reads := make([]byte, 16<<10), true
+	buf, callerReading := make([]byte, 16<<10), true
 	write := func(p []byte) {
-		if reads && len(p) > 0 {
+		if callerReading && len(p) > 0 {
 			_, err := to.Write(p)
-			reads = err == nil
+			callerReading = err == nil
 		}
 	}
 	for {
-		n, err := from.Read(part)
-		write(c.pass(part[:n]))
+		n, err := from.Read(buf)
+		write(c.feed(buf[:n]))
 		if err != nil {
-			write(c.rest())
+			write(c.flush())
 		}
 		if err == io.EOF {
 			return nil
@@ -185,15 +193,15 @@ func (c *call) copy(to io.Writer, from io.Reader) error {
 	}
 }
 
-// body is that of the response for the caller.
-type body struct {
+// A callerBody is the response body that the caller gets.
+type callerBody struct {
 	*io.PipeReader
 	c *call
 }
 
-// Close says that the caller does not want more.
-func (b *body) Close() error {
-	_ = b.PipeReader.Close() // it returns nil
-	b.c.hangUp()
+// Close stops forwarding the response, which is then drained or cancelled.
+func (b *callerBody) Close() error {
+	_ = b.PipeReader.Close() // it never fails
+	b.c.disconnect()
 	return nil
 }

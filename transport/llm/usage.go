@@ -1,11 +1,12 @@
 package llm
 
-// Form is the way in which an API writes its answers.
+// A Form is the response format of an API.
 type Form string
 
-// The forms that Reader knows.
+// The forms that Reader recognizes. vLLM, Ollama, llama.cpp, Mistral, DeepSeek, Groq and others
+// also use OpenAIChat.
 const (
-	OpenAIChat         Form = "openai-chat"         // /v1/chat/completions, also of vLLM, Ollama, llama.cpp, Mistral, DeepSeek, Groq and others
+	OpenAIChat         Form = "openai-chat"         // /v1/chat/completions
 	OpenAICompletions  Form = "openai-completions"  // /v1/completions
 	OpenAIResponses    Form = "openai-responses"    // /v1/responses
 	OpenAIEmbeddings   Form = "openai-embeddings"   // /v1/embeddings
@@ -16,9 +17,10 @@ const (
 	Ollama             Form = "ollama"              // /api/chat and /api/generate
 )
 
-// Usage is what an answer says that it has used, in tokens. The parts are contained in the totals, whichever way the API counts.
+// Usage is the token usage that a response reports. The totals always include their parts,
+// whichever convention the API uses.
 type Usage struct {
-	// Form is that of the answer; "" if nothing has shown it yet.
+	// Form is the format of the response, or "" if it is not known yet.
 	Form Form
 	// Input is the whole prompt, and Output all that was generated.
 	Input, Output int64
@@ -26,16 +28,19 @@ type Usage struct {
 	CachedInput, CacheWrite int64
 	// CacheWrite1h is the part of CacheWrite that Anthropic keeps for an hour. It keeps the rest for 5 minutes.
 	CacheWrite1h int64
-	// Reasoning is the part of Output that the model has thought.
+	// Reasoning is the part of Output that the model spent on reasoning.
 	Reasoning int64
-	// Counted says that the answer has said the above. If it has not Ended, they are a lower bound.
+	// Counted reports that the response contained the counts above. Until Ended, they are lower
+	// bounds.
 	Counted bool
 	// Partial reports that the counts above may be too low although the response is complete: its usage has a
 	// shape that Reader understands only in part, or the work goes on in the background.
 	Partial bool
-	// Ended says that the answer is complete. If it is not, it still goes on, or was broken off.
+	// Ended reports that the response is complete. Otherwise it is still in progress, or was
+	// truncated.
 	Ended bool
-	// Failed says that the answer is an error, or was broken off by one. That may come after status 200.
+	// Failed reports that the response is an error or was interrupted by one, which can happen
+	// after status 200.
 	Failed bool
 
 	// Model is the model that answered, as the response names it; "" if it names none.
@@ -45,12 +50,12 @@ type Usage struct {
 	// fast mode is "fast".
 	ServiceTier string
 
-	text   int64 // bytes of generated text that have passed
-	pieces int64 // in so many pieces
+	textBytes int64 // bytes of generated text seen so far
+	chunks    int64 // number of strings that the text came in
 }
 
-// generated is what has been generated at least: what was counted, or, if that is more, a guess from the text. A token has about four bytes. Streams send at
-// least a token in each piece.
+// generated returns a lower bound of the output: the reported count or, if larger, an estimate from
+// the text. A token has about four bytes, and each chunk of a stream has at least one token.
 func (u *Usage) generated() int64 {
-	return max(u.Output, (u.text+3)/4, u.pieces)
+	return max(u.Output, (u.textBytes+3)/4, u.chunks)
 }

@@ -14,11 +14,12 @@ const maxDepth = 10_000
 // the prompt, and reports the top-level fields.
 type walker struct {
 	body   []byte
-	at     int
+	pos    int
 	depth  int
 	prompt prompt
-	// top is called with the span of each top-level name, including its quotes, and of its value.
-	top func(name, value span)
+	// onTopField is called with the span of each top-level name, including its quotes, and of its
+	// value.
+	onTopField func(name, value span)
 }
 
 type span struct{ begin, end int }
@@ -28,13 +29,13 @@ func (w *walker) walk() bool {
 	var loose attachments
 	ok := w.value(nil, &loose)
 	w.prompt.attach(loose, noMedium)
-	return ok && w.next() == 0 && w.at == len(w.body)
+	return ok && w.next() == 0 && w.pos == len(w.body)
 }
 
 // next skips white space and returns the next byte, or 0 at the end.
 func (w *walker) next() byte {
-	for ; w.at < len(w.body); w.at++ {
-		if c := w.body[w.at]; c != ' ' && c != '\n' && c != '\t' && c != '\r' {
+	for ; w.pos < len(w.body); w.pos++ {
+		if c := w.body[w.pos]; c != ' ' && c != '\n' && c != '\t' && c != '\r' {
 			return c
 		}
 	}
@@ -43,8 +44,8 @@ func (w *walker) next() byte {
 
 // take consumes c if it comes next, without skipping white space.
 func (w *walker) take(c byte) bool {
-	if w.at < len(w.body) && w.body[w.at] == c {
-		w.at++
+	if w.pos < len(w.body) && w.body[w.pos] == c {
+		w.pos++
 		return true
 	}
 	return false
@@ -61,7 +62,7 @@ func (w *walker) value(name []byte, in *attachments) bool {
 		if w.depth++; w.depth > maxDepth {
 			return false
 		}
-		w.at++
+		w.pos++
 		ok := c == '{' && w.object(name, in) || c == '[' && w.list(name, in)
 		w.depth--
 		return ok
@@ -92,7 +93,7 @@ func (w *walker) object(name []byte, in *attachments) bool {
 			return false
 		}
 	}
-	w.prompt.objectEnds(name, own, in)
+	w.prompt.endObject(name, own, in)
 	return w.take('}')
 }
 
@@ -100,31 +101,31 @@ func (w *walker) field(in *attachments) bool {
 	if w.next() != '"' {
 		return false
 	}
-	key := span{begin: w.at}
+	key := span{begin: w.pos}
 	name, ok := w.text()
-	if key.end = w.at; !ok || w.next() != ':' {
+	if key.end = w.pos; !ok || w.next() != ':' {
 		return false
 	}
-	w.at++
+	w.pos++
 	if w.depth > 1 {
 		w.prompt.addText(name)
 		return w.value(name.raw, in)
 	}
 	w.next()
-	begin, before := w.at, w.prompt
+	begin, before := w.pos, w.prompt
 	if !w.value(name.raw, in) {
 		return false
 	}
-	w.prompt.topFieldEnds(name.raw, w.body[begin:w.at], before)
-	w.top(key, span{begin, w.at})
+	w.prompt.endTopField(name.raw, w.body[begin:w.pos], before)
+	w.onTopField(key, span{begin, w.pos})
 	return true
 }
 
 func (w *walker) literal(want string) bool {
-	if len(w.body)-w.at < len(want) || string(w.body[w.at:w.at+len(want)]) != want {
+	if len(w.body)-w.pos < len(want) || string(w.body[w.pos:w.pos+len(want)]) != want {
 		return false
 	}
-	w.at += len(want)
+	w.pos += len(want)
 	return true
 }
 
@@ -141,24 +142,24 @@ func (w *walker) number() bool {
 }
 
 func (w *walker) digits() bool {
-	begin := w.at
-	for w.at < len(w.body) && '0' <= w.body[w.at] && w.body[w.at] <= '9' {
-		w.at++
+	begin := w.pos
+	for w.pos < len(w.body) && '0' <= w.body[w.pos] && w.body[w.pos] <= '9' {
+		w.pos++
 	}
-	return w.at > begin
+	return w.pos > begin
 }
 
 // A jsonString is a string of a request.
 type jsonString struct {
 	raw  []byte // between the quotes
 	size int    // in UTF-8, without escapes
-	wide int    // the bytes of size that are not ASCII
+	wide int    // the non-ASCII bytes among them
 }
 
 // text reads a string from its opening quote.
 func (w *walker) text() (s jsonString, ok bool) {
 	b, saved := w.body, 0
-	for i := w.at + 1; i < len(b); {
+	for i := w.pos + 1; i < len(b); {
 		if i+8 <= len(b) {
 			n, wide := plainBytes(binary.LittleEndian.Uint64(b[i:]))
 			if i, s.wide = i+n, s.wide+wide; n == 8 {
@@ -167,7 +168,7 @@ func (w *walker) text() (s jsonString, ok bool) {
 		}
 		switch c := b[i]; {
 		case c == '"':
-			s.raw, w.at = b[w.at+1:i], i+1
+			s.raw, w.pos = b[w.pos+1:i], i+1
 			s.size = len(s.raw) - saved
 			return s, true
 		case c == '\\':
@@ -196,8 +197,8 @@ func plainBytes(x uint64) (n, wide int) {
 	return bits.TrailingZeros64(stops) / 8, bits.OnesCount64(x & highs & (stops - 1))
 }
 
-// escape returns the length of the escape that b begins with, or 0 if it is invalid, and the size in
-// UTF-8 of what it stands for.
+// escape returns the length of the escape at the start of b, or 0 if it is invalid, and the UTF-8
+// size of the character that it encodes.
 func escape(b []byte) (n, size int) {
 	if len(b) < 2 {
 		return 0, 0

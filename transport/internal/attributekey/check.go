@@ -14,12 +14,12 @@ import (
 	"github.com/drossel-dev/drossel/transport/headers"
 )
 
-// Checker decides.
+// A Checker decides requests.
 type Checker interface {
 	Check(ctx context.Context, req policy.Request) (policy.Decision, error)
 }
 
-// hasPolicies is implemented by a node. A client of nodes does not know their policies.
+// hasPolicies is implemented by a node. A remote client does not know the policies.
 type hasPolicies interface{ Policies() *policy.Set }
 
 // A Finder finds the keys of requests. The zero value is ready for use, and safe for concurrent use.
@@ -32,8 +32,8 @@ type Finder struct {
 	warned atomic.Bool
 }
 
-// Check decides a request that names a policy and has attributes, but no key. address is the key made of the client's address, or "" if that is
-// not known.
+// Check decides a request that names a policy and has attributes, but no key. address is the
+// client's address as a key, or "" if it is unknown.
 func (f *Finder) Check(ctx context.Context, lim Checker, req policy.Request, address string) (policy.Decision, error) {
 	if n, ok := lim.(hasPolicies); ok {
 		if p, err := n.Policies().Policy(req.Policy); err == nil {
@@ -41,12 +41,14 @@ func (f *Finder) Check(ctx context.Context, lim Checker, req policy.Request, add
 		}
 		return lim.Check(ctx, req)
 	}
+	// The policies are unknown: try the attributes, and retry with the address if the key is missing.
 	d, err := lim.Check(ctx, req)
-	if missing, ok := errors.AsType[*policy.MissingKeyError](err); ok && address != "" && !contains(req.Attributes, missing.Attributes) {
+	missing, ok := errors.AsType[*policy.MissingKeyError](err)
+	if ok && address != "" && !containsAny(req.Attributes, missing.Attributes) {
 		req.Key = address
-		if d, again := lim.Check(ctx, req); !errors.Is(again, policy.ErrMismatch) {
+		if d, retryErr := lim.Check(ctx, req); !errors.Is(retryErr, policy.ErrMismatch) {
 			f.noteFallback(ctx, &req, missing.Attributes)
-			return d, again
+			return d, retryErr
 		}
 	}
 	return d, err
@@ -61,13 +63,14 @@ func (f *Finder) keyFor(ctx context.Context, p *policy.Policy, req *policy.Reque
 	if strings.Contains(names[0], "|") {
 		names = strings.Split(names[0], "|")
 	}
-	if !contains(req.Attributes, names) {
+	if !containsAny(req.Attributes, names) {
 		if address != "" {
 			f.noteFallback(ctx, req, names)
 		}
 		return address
 	}
-	// A client with one IPv6 address usually has 2^64 of them. Without a declaration of "ip" the policy would use all bits of it.
+	// An IPv6 client usually controls a whole /64. If the policy does not declare "ip", it would
+	// key by the full address.
 	if p.Key[0] == "ip" && p.Attribute("ip") == (policy.Attribute{}) {
 		if addr, ok := headers.Address(req.Attributes["ip"]); ok {
 			return headers.AddressKey(addr)
@@ -76,13 +79,14 @@ func (f *Finder) keyFor(ctx context.Context, p *policy.Policy, req *policy.Reque
 	return ""
 }
 
-// standard are attributes that programs set for tiers, conditions and weights, and not as a misspelt key.
-var standard = []string{policy.TierAttribute, "model", "method", "route", "host", "ip"}
+// standardAttributes are commonly set for tiers, conditions and weights, so they are not misspelt
+// keys.
+var standardAttributes = []string{policy.TierAttribute, "model", "method", "route", "host", "ip"}
 
 // MayHaveKey reports whether one of these attributes may be meant to identify the client.
 func MayHaveKey(attributes map[string]string) bool {
 	known := 0
-	for _, name := range standard {
+	for _, name := range standardAttributes {
 		if _, ok := attributes[name]; ok {
 			known++
 		}
@@ -100,14 +104,14 @@ func (f *Finder) noteFallback(ctx context.Context, req *policy.Request, wanted [
 		f.Misspelt.Add(1)
 	}
 	if f.warned.CompareAndSwap(false, true) {
-		cmp.Or(f.Logger, slog.Default()).WarnContext(ctx, "Options.Attributes lacks the policy's key attribute, so the "+
-			"client's address is the key, and all clients behind one address share a limit: correct the attribute's name, "+
-			"or set Options.Key if this is intended",
+		cmp.Or(f.Logger, slog.Default()).WarnContext(ctx, "Options.Attributes is missing the policy's key attribute, "+
+			"so the client's address is the key, and all clients behind one address share a limit: "+
+			"correct the attribute's name, or set Options.Key if this is intended",
 			"policy", req.Policy, "want", strings.Join(wanted, "|"), "got", slices.Sorted(maps.Keys(req.Attributes)))
 	}
 }
 
-// contains reports whether attributes contain one of these names, perhaps with an empty value.
-func contains(attributes map[string]string, names []string) bool {
-	return slices.ContainsFunc(names, func(name string) bool { _, there := attributes[name]; return there })
+// containsAny reports whether attributes has one of the names, even with an empty value.
+func containsAny(attributes map[string]string, names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { _, ok := attributes[name]; return ok })
 }

@@ -9,55 +9,59 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Checker decides.
+// A Checker decides requests.
 type Checker interface {
 	Check(ctx context.Context, req policy.Request) (policy.Decision, error)
 }
 
-// Reserver is a Checker that makes reservations as well: a node, and its clients.
+// A Reserver is a Checker that also makes reservations. Nodes and their clients implement it.
 type Reserver interface {
 	Checker
-	Limiter
+	Renewer
 	Reserve(ctx context.Context, r policy.ReserveRequest) (policy.Reservation, error)
 	Settle(ctx context.Context, id string, used map[string]int64) (policy.Settlement, error)
 }
 
-// hasPolicies is implemented by a node. A client of nodes does not know their policies.
+// hasPolicies is implemented by a node. A remote client does not know the policies.
 type hasPolicies interface{ Policies() *policy.Set }
 
-// Guard finds the requests that limits in flight count.
+// A Guard chooses between a plain check and a reservation for each request, depending on whether a
+// concurrency limit applies.
 type Guard struct {
-	lim      Checker
-	reserver Reserver    // the same; nil if it makes no reservations
-	policies hasPolicies // the same; nil if it does not tell them
-	all      bool
+	lim        Checker
+	reserver   Reserver    // the limiter, if it makes reservations
+	policies   hasPolicies // the limiter, if it exposes its policies
+	reserveAll bool        // reserve for every request
 }
 
-// ErrNoReserver is the error of a Checker that can't count what is in flight.
-var ErrNoReserver = errors.New("InFlight needs a Checker that makes reservations, as a node and a client of nodes do")
+// ErrNoReserver is returned by NewGuard if reservations are required and the Checker has none.
+var ErrNoReserver = errors.New("InFlight needs a Checker that makes reservations, such as a node or an api.Client")
 
-// NewGuard returns the Guard of a Checker. all says that all requests are counted; otherwise those are whose policies say so, if lim tells these.
-func NewGuard(lim Checker, all bool) (*Guard, error) {
-	g := &Guard{lim: &punctual{lim}, all: all}
+// NewGuard returns a Guard for lim. If reserveAll is set, every request is reserved. Otherwise only
+// requests whose policies need it are, provided that lim exposes its policies.
+func NewGuard(lim Checker, reserveAll bool) (*Guard, error) {
+	g := &Guard{lim: &deadlineChecker{lim}, reserveAll: reserveAll}
 	g.reserver, _ = lim.(Reserver)
 	if g.policies, _ = lim.(hasPolicies); g.policies != nil {
-		g.lim = knowing{g.lim, g.policies}
+		g.lim = checkerWithPolicies{g.lim, g.policies}
 	}
-	if all && g.reserver == nil {
+	if reserveAll && g.reserver == nil {
 		return nil, ErrNoReserver
 	}
 	return g, nil
 }
 
-// For returns who decides a request. If a limit in flight counts it, that is the call, which is nil otherwise. All methods of a nil Call do nothing.
-// Either denies a request whose turn at a pacer would come after the deadline of its context.
+// For returns the Checker for req. If req needs a concurrency slot, it also returns the Call that
+// the Checker reserves with. Otherwise the Call is nil, which is safe to Begin and End. Either
+// Checker denies a request that a pacer would delay past the deadline of its context.
 func (g *Guard) For(req *policy.Request) (Checker, *Call) {
-	if g.reserver == nil || req.CheckOnly || !g.all && (g.policies == nil || !g.policies.Policies().CountsInFlight(req)) {
+	if g.reserver == nil || req.CheckOnly ||
+		!g.reserveAll && (g.policies == nil || !g.policies.Policies().CountsInFlight(req)) {
 		return g.lim, nil
 	}
-	c := &Call{at: g.reserver}
+	c := &Call{reserver: g.reserver}
 	if g.policies != nil {
-		return knowing{c, g.policies}, c
+		return checkerWithPolicies{c, g.policies}, c
 	}
 	return c, c
 }
@@ -65,75 +69,77 @@ func (g *Guard) For(req *policy.Request) (Checker, *Call) {
 // Plain returns the Checker that For returns for requests which take no slot.
 func (g *Guard) Plain() Checker { return g.lim }
 
-// knowing adds the policies of a limiter to a Checker that asks it.
-type knowing struct {
+// checkerWithPolicies exposes the limiter's policies through a Checker that wraps it.
+type checkerWithPolicies struct {
 	Checker
 	hasPolicies
 }
 
-// Call is a request that limits in flight count from when it is admitted until End.
+// A Call is a request that holds a concurrency slot from its admission until End.
 type Call struct {
-	at    Reserver
-	costs map[string]int64
-	made  policy.Reservation
-	place *Place
-	end   context.CancelCauseFunc
+	reserver    Reserver
+	costs       map[string]int64
+	reservation policy.Reservation
+	slot        *Slot
+	cancel      context.CancelCauseFunc
 
-	outer   *Call                                 // of a middleware or interceptor further out; nil if there is none
+	outer   *Call                                 // the Call of an enclosing middleware or interceptor, or nil
 	outcome func(context.Context) context.Context // marks the settlement; nil after a success
 	excused atomic.Bool
 }
 
 // Check reserves for the request, and returns the decision.
 func (c *Call) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
-	r, err := c.at.Reserve(ctx, policy.ReserveRequest{Request: req, Begin: true, Life: Life})
+	r, err := c.reserver.Reserve(ctx, policy.ReserveRequest{Request: req, Begin: true, Life: SlotTTL})
 	switch {
 	case err != nil:
 	case r.DenyIfLate(ctx, time.Now):
-		c.returnTurn(ctx, r.ID)
+		c.cancelLate(ctx, r.ID)
 	case r.Allowed:
-		c.made, c.costs = r, req.Costs
+		c.reservation, c.costs = r, req.Costs
 	}
 	return r.Decision, err
 }
 
-// ErrLost is why the context of a request has ended that does not count as in flight any more.
-var ErrLost = errors.New("the request does not count as in flight any more, and another may have its place")
+// ErrLost is the cause with which a request's context is cancelled if its slot is lost.
+var ErrLost = errors.New("the request lost its concurrency slot")
 
-// Begin returns the context for the request. It ends when the request has lost its place.
+// Begin starts renewing the slot, and returns a context that is cancelled if the slot is lost.
 func (c *Call) Begin(ctx context.Context) context.Context {
-	if c == nil || c.made.ID == "" {
+	if c == nil || c.reservation.ID == "" {
 		return ctx
 	}
 	c.outer, _ = ctx.Value(callKey{}).(*Call)
-	ctx, c.end = context.WithCancelCause(context.WithValue(ctx, callKey{}, c))
-	c.place = Keep(c.at, &c.made, func() {
+	ctx, c.cancel = context.WithCancelCause(context.WithValue(ctx, callKey{}, c))
+	c.slot = Hold(c.reserver, &c.reservation, func() {
 		Excuse(ctx)
-		c.end(ErrLost)
+		c.cancel(ErrLost)
 	})
 	return ctx
 }
 
 const (
-	// settleFor is how long the end of a request may take to be told. After that its place ends by itself.
-	settleFor = 5 * time.Second
-	// waitToSettle is how long a request waits for that, so that the next one of the same caller finds the place free.
-	waitToSettle = 100 * time.Millisecond
+	// settleTimeout bounds the settlement. If it fails, the slot expires.
+	settleTimeout = 5 * time.Second
+	// settleWait is how long End waits for the settlement, so that the caller's next request finds
+	// the slot free.
+	settleWait = 100 * time.Millisecond
 )
 
-// End says that the request has ended, and that it has used what it said that it costs. ctx may have ended.
+// End releases the slot and settles the reservation at the request's declared costs. ctx may
+// already be done.
 func (c *Call) End(ctx context.Context) {
-	if c == nil || c.made.ID == "" {
+	if c == nil || c.reservation.ID == "" {
 		return
 	}
-	id := c.made.ID
-	if c.place != nil {
-		id = c.place.End()
-		c.end(nil)
+	id := c.reservation.ID
+	if c.slot != nil {
+		id = c.slot.End()
+		c.cancel(nil)
 	}
-	used := make(map[string]int64, len(c.made.Costs))
-	for unit := range c.made.Costs {
-		if unit != policy.Requests { // what it does not bring costs nothing, as with a check
+	used := make(map[string]int64, len(c.reservation.Costs))
+	for unit := range c.reservation.Costs {
+		if unit != policy.Requests { // as in a check, a unit without a declared cost costs nothing
 			used[unit] = c.costs[unit]
 		}
 	}
@@ -143,12 +149,12 @@ func (c *Call) End(ctx context.Context) {
 	settled := make(chan struct{})
 	go func() {
 		defer close(settled)
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleFor)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 		defer cancel()
-		_, _ = c.at.Settle(ctx, id, used) // if it fails, the place ends by itself, and what was reserved counts
+		_, _ = c.reserver.Settle(ctx, id, used) // on failure the slot expires, and the reserved amounts are charged
 	}()
 	select {
 	case <-settled:
-	case <-time.After(waitToSettle):
+	case <-time.After(settleWait):
 	}
 }

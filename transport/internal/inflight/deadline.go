@@ -7,15 +7,15 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// punctual is a Checker that denies a request whose turn at a pacer would come after its deadline,
-// and returns the turn. Otherwise an overloaded pacer gives all turns to callers that have left by then.
-type punctual struct{ lim Checker }
+// A deadlineChecker denies a request that a pacer would delay past its deadline, and refunds it.
+// Otherwise an overloaded pacer would give all its turns to callers that have already given up.
+type deadlineChecker struct{ lim Checker }
 
-func (p *punctual) Check(ctx context.Context, req policy.Request) (d policy.Decision, err error) {
-	d, err = p.lim.Check(ctx, req)
+func (s *deadlineChecker) Check(ctx context.Context, req policy.Request) (d policy.Decision, err error) {
+	d, err = s.lim.Check(ctx, req)
 	if err == nil && d.DenyIfLate(ctx, time.Now) && req.IsTake() && !d.Degraded {
 		req.Refund = true
-		_, _ = p.lim.Check(context.WithoutCancel(ctx), req) // a failure only admits less later
+		_, _ = s.lim.Check(context.WithoutCancel(ctx), req) // a failed refund only admits less later
 	}
 	return d, err
 }
@@ -24,13 +24,14 @@ type canceller interface {
 	Cancel(ctx context.Context, id string) error
 }
 
-// returnTurn cancels a reservation that was denied for its deadline. If that fails, its slot expires.
-func (c *Call) returnTurn(ctx context.Context, id string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), waitToSettle)
+// cancelLate cancels a reservation that was denied for its deadline. If that fails, its slot
+// expires.
+func (c *Call) cancelLate(ctx context.Context, id string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleWait)
 	defer cancel()
-	if at, ok := c.at.(canceller); ok {
-		_ = at.Cancel(ctx, id)
+	if canceller, ok := c.reserver.(canceller); ok {
+		_ = canceller.Cancel(ctx, id)
 	} else {
-		_, _ = c.at.Settle(ctx, id, nil)
+		_, _ = c.reserver.Settle(ctx, id, nil)
 	}
 }

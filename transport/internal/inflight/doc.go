@@ -1,10 +1,11 @@
-// Package inflight has requests count in limits in flight (in_flight) for as long as they last: for middleware, interceptor and llm.
+// Package inflight holds a slot in a concurrency limit (in_flight) for the duration of a request.
+// The packages middleware, interceptor and llm share it.
 //
 //	Guard.For ──► Call.Check reserves ──► Call.Begin ──► the request ──► Call.End settles
 //	                                          │
-//	                                      Place: renewed, or lost, and then the context of the request ends
+//	                                      Slot: renewed; if it is lost, the request is cancelled
 //
-// End also tells a policy with protect whether the backend has failed.
+// End also reports backend failures to policies with protect.
 //
-// It does not read requests of any protocol, and answers none.
+// The package does not parse or answer requests of any protocol.
 package inflight

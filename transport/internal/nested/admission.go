@@ -17,20 +17,21 @@ type Admission struct {
 	// Decision is the layer's decision.
 	Decision policy.Decision
 
-	layer     *Layer // nil if it has checked nothing
-	outer     *Admission
-	asked     asked
-	continued atomic.Bool
+	layer   *Layer // nil if the layer checked nothing
+	outer   *Admission
+	params  checkParams
+	claimed atomic.Bool // set once Outer has returned this admission
 }
 
 type admissionKey struct{}
 
-// Init makes a the child of ctx. outer is the result of Outer, or the previous Admission of the same
-// layer. req is what l has checked, or nil if everything was counted before.
+// Init makes a the child of ctx. outer is the result of Outer, or the previous Admission of the
+// same layer. req is the request that l checked, or nil if outer layers had already charged
+// everything.
 func (a *Admission) Init(ctx context.Context, outer *Admission, l *Layer, req *policy.Request) {
 	a.Context, a.outer = ctx, outer
 	if req != nil {
-		a.layer, a.asked = l, askedOf(req)
+		a.layer, a.params = l, paramsOf(req)
 	}
 }
 
@@ -45,7 +46,7 @@ func (a *Admission) Value(key any) any {
 // Outer returns the innermost admission of ctx, or nil. It returns each only once, so a handler that
 // dispatches further requests under its own context, as for a batch, cannot get them past the limit.
 func Outer(ctx context.Context) *Admission {
-	if a, ok := ctx.Value(admissionKey{}).(*Admission); ok && !a.continued.Swap(true) {
+	if a, ok := ctx.Value(admissionKey{}).(*Admission); ok && !a.claimed.Swap(true) {
 		return a
 	}
 	return nil
@@ -67,9 +68,9 @@ func (a *Admission) reports() bool { return a.layer != nil && len(a.layer.styles
 
 // SetHeaders sets the rate limit fields for ds in the given styles. If there are outer admissions, it
 // replaces their fields too, so that all describe the tightest limit. outer may be nil.
-func SetHeaders(h http.Header, outer *Admission, styles []headers.Style, now func() time.Time, ds ...policy.Decision) {
+func SetHeaders(h http.Header, outer *Admission, styles []headers.Style, cur func() time.Time, ds ...policy.Decision) {
 	if outer == nil {
-		headers.Set(h, styles, now, ds...)
+		headers.Set(h, styles, cur, ds...)
 		return
 	}
 	if !slices.ContainsFunc(styles, func(s headers.Style) bool { return s != headers.None }) {
@@ -81,7 +82,7 @@ func SetHeaders(h http.Header, outer *Admission, styles []headers.Style, now fun
 			continue
 		}
 		for _, f := range headers.Fields(a.layer.styles, time.Time{}, before...) {
-			h.Del(f.Name) // the tightest limit may lack it, as one without a window lacks a reset
+			h.Del(f.Name) // the tightest limit may not set it: without a window, there is no reset
 		}
 		for _, s := range a.layer.styles {
 			if !slices.Contains(all, s) && headers.Validate(append(all, s)) == nil {
@@ -89,5 +90,5 @@ func SetHeaders(h http.Header, outer *Admission, styles []headers.Style, now fun
 			}
 		}
 	}
-	headers.Set(h, all, now, append(before, ds...)...)
+	headers.Set(h, all, cur, append(before, ds...)...)
 }

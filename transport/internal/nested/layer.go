@@ -32,8 +32,8 @@ func NewLayer(limiter any, styles []headers.Style, inFlight bool) *Layer {
 	return l
 }
 
-// asked is the part of a request that a layer sets, and that determines what is charged.
-type asked struct {
+// checkParams are the fields of a request that a layer sets and that determine what is charged.
+type checkParams struct {
 	policy, key string
 	attributes  map[string]string
 	cost        int64
@@ -41,20 +41,20 @@ type asked struct {
 	checkOnly   bool
 }
 
-func askedOf(req *policy.Request) asked {
-	return asked{req.Policy, req.Key, req.Attributes, max(req.Cost, 1), req.Costs, req.CheckOnly}
+func paramsOf(req *policy.Request) checkParams {
+	return checkParams{req.Policy, req.Key, req.Attributes, max(req.Cost, 1), req.Costs, req.CheckOnly}
 }
 
-func (a *asked) request() *policy.Request {
+func (a *checkParams) request() *policy.Request {
 	return &policy.Request{Policy: a.policy, Key: a.key, Attributes: a.attributes}
 }
 
-// pays reports whether a has taken what b would, if both are for the same bucket.
-func (a *asked) pays(b *asked) bool {
+// covers reports whether a has already consumed what b would, given that both use the same bucket.
+func (a *checkParams) covers(b *checkParams) bool {
 	return a.cost == b.cost && maps.Equal(a.costs, b.costs) && (!a.checkOnly || b.checkOnly)
 }
 
-// A Check is what remains to be asked of the limiter.
+// A Check is a check that a layer still has to run.
 type Check struct {
 	// Policy replaces the policy of the request.
 	Policy string
@@ -62,7 +62,7 @@ type Check struct {
 	HasSlot bool
 }
 
-// Remaining returns the checks of req that outer and the admissions around it have not made.
+// Remaining returns the checks of req that outer and its enclosing admissions have not already run.
 func (l *Layer) Remaining(outer *Admission, req *policy.Request) []Check {
 	var earlier []*Admission
 	for a := outer; a != nil; a = a.outer {
@@ -78,16 +78,17 @@ func (l *Layer) Remaining(outer *Admission, req *policy.Request) []Check {
 			}
 		}
 	}
-	check, now := Check{Policy: req.Policy}, askedOf(req)
+	check, cur := Check{Policy: req.Policy}, paramsOf(req)
 	for _, a := range earlier {
 		// Around a ServeMux the route is the path, and inside it the pattern.
-		if a.asked.policy != now.policy || a.asked.key != now.key || !sameAttributes(a.asked.attributes, now.attributes, a.layer == l) {
+		if a.params.policy != cur.policy || a.params.key != cur.key ||
+			!sameAttributes(a.params.attributes, cur.attributes, a.layer == l) {
 			continue
 		}
-		if a.asked.pays(&now) && a.layer.inFlight == l.inFlight {
+		if a.params.covers(&cur) && a.layer.inFlight == l.inFlight {
 			return nil
 		}
-		check.HasSlot = check.HasSlot || !a.asked.checkOnly && (a.layer.inFlight || l.policies != nil)
+		check.HasSlot = check.HasSlot || !a.params.checkOnly && (a.layer.inFlight || l.policies != nil)
 	}
 	return []Check{check}
 }
@@ -101,37 +102,38 @@ func sameAttributes(a, b map[string]string, anyRoute bool) bool {
 	return len(a) == len(b)
 }
 
-// remainingByPolicy is Remaining for known policies, of which some may have counted the request and
-// others not. It reports false if it cannot tell the buckets of req.
+// remainingByPolicy is Remaining for a limiter whose policies are known, so that each policy can be
+// skipped separately. It returns false if it cannot determine the buckets of req.
 func remainingByPolicy(set *policy.Set, earlier []*Admission, req *policy.Request) (checks []Check, ok bool) {
-	all, now := deciding(set, req), askedOf(req)
-	var unpaid []*policy.Policy
+	all, cur := decidingPolicies(set, req), paramsOf(req)
+	var uncharged []*policy.Policy
 	hasSlot := true
 	for _, p := range all {
 		c, ok := chargeOf(set, p, req)
 		if !ok && p.OnMissing != policy.MissingSkip {
 			return nil, false
 		}
-		paid, slot := !ok, !ok
+		charged, slot := !ok, !ok
 		for _, a := range earlier {
-			before := a.asked.request()
-			if b, ok := chargeOf(set, p, before); ok && b.key == c.key && slices.Contains(deciding(set, before), p) {
-				paid = paid || b == c && a.asked.pays(&now)
-				slot = slot || !a.asked.checkOnly && b.variant.InFlight() != nil
+			before := a.params.request()
+			b, ok := chargeOf(set, p, before)
+			if ok && b.key == c.key && slices.Contains(decidingPolicies(set, before), p) {
+				charged = charged || b == c && a.params.covers(&cur)
+				slot = slot || !a.params.checkOnly && b.variant.InFlight() != nil
 			}
 		}
-		if !paid {
-			unpaid = append(unpaid, p)
+		if !charged {
+			uncharged = append(uncharged, p)
 			hasSlot = hasSlot && (slot || c.variant.InFlight() == nil && c.variant.ShadowedInFlight() == nil)
 		}
 	}
-	if len(unpaid) == len(all) || len(unpaid) > 0 && req.Key != "" {
+	if len(uncharged) == len(all) || len(uncharged) > 0 && req.Key != "" {
 		return []Check{{req.Policy, hasSlot}}, true
 	}
 	// A named policy includes those of its "with", so start with the one that has the most.
-	slices.SortStableFunc(unpaid, func(p, q *policy.Policy) int { return len(q.Together()) - len(p.Together()) })
+	slices.SortStableFunc(uncharged, func(p, q *policy.Policy) int { return len(q.Together()) - len(p.Together()) })
 	var included []string
-	for _, p := range unpaid {
+	for _, p := range uncharged {
 		if !slices.Contains(included, p.Name) {
 			checks, included = append(checks, Check{p.Name, hasSlot}), append(included, p.Together()...)
 		}
@@ -139,15 +141,17 @@ func remainingByPolicy(set *policy.Set, earlier []*Admission, req *policy.Reques
 	return checks, true
 }
 
-// deciding returns the policies that decide req.
-func deciding(set *policy.Set, req *policy.Request) (all []*policy.Policy) {
+// decidingPolicies returns the policies that decide req.
+func decidingPolicies(set *policy.Set, req *policy.Request) (all []*policy.Policy) {
 	if set.Exempt(req) {
 		return nil
 	}
 	if req.Policy == "" {
 		matched, _ := set.Match(req, nil) // the limiter reports the error
 		all = slices.DeleteFunc(slices.Clone(matched), func(p *policy.Policy) bool {
-			return slices.ContainsFunc(matched, func(q *policy.Policy) bool { return slices.Contains(q.Replaced(req), p.Name) })
+			return slices.ContainsFunc(matched, func(q *policy.Policy) bool {
+				return slices.Contains(q.Replaced(req), p.Name)
+			})
 		})
 	} else if p, err := set.Policy(req.Policy); err == nil {
 		all = append(all, p)
@@ -162,14 +166,14 @@ func deciding(set *policy.Set, req *policy.Request) (all []*policy.Policy) {
 	return all
 }
 
-// A charge identifies the buckets of one policy that a request takes from, and on which terms.
+// A charge identifies the buckets of one policy that a request consumes from, and their limits.
 type charge struct {
 	key     string
 	variant *policy.Policy
 	terms   policy.Terms
 }
 
-// chargeOf reports false if req lacks the key of p.
+// chargeOf returns the charge of req under p, or false if req has no key for p.
 func chargeOf(set *policy.Set, p *policy.Policy, req *policy.Request) (charge, bool) {
 	seen := *req
 	if named, err := set.Policy(req.Policy); err == nil && named != p {

@@ -17,13 +17,13 @@ import (
 
 // An Entry is an admission in the registry.
 type Entry struct {
-	key       uintptr
-	header    http.Header // keeps the key from being reused
-	next      *Entry
-	layer     *Layer
-	asked     asked
-	decision  policy.Decision
-	continued bool
+	key      uintptr
+	header   http.Header // keeps the key from being reused
+	next     *Entry
+	layer    *Layer
+	params   checkParams
+	decision policy.Decision
+	claimed  bool // set once OuterHTTP has returned this entry
 }
 
 type shard struct {
@@ -46,7 +46,7 @@ func shardOf(key uintptr) *shard { return &registry[uint64(key)*0x9e3779b97f4a7c
 // call Remove when its handler returns.
 func Register(h http.Header, l *Layer, req *policy.Request, d *policy.Decision) *Entry {
 	e := entries.Get().(*Entry)
-	e.key, e.header, e.layer, e.asked, e.decision, e.continued = keyOf(h), h, l, askedOf(req), *d, false
+	e.key, e.header, e.layer, e.params, e.decision, e.claimed = keyOf(h), h, l, paramsOf(req), *d, false
 	s := shardOf(e.key)
 	s.mu.Lock()
 	e.next = s.first.Swap(e)
@@ -75,9 +75,10 @@ func Last(ctx context.Context, h http.Header) *Admission { return find(ctx, h, f
 // OuterHTTP is Outer for a request whose response has the header h. It also searches the registry.
 func OuterHTTP(ctx context.Context, h http.Header) *Admission { return find(ctx, h, true) }
 
-func find(ctx context.Context, h http.Header, once bool) *Admission {
+// find looks in ctx and then in the registry. If claim is set, it returns each admission only once.
+func find(ctx context.Context, h http.Header, claim bool) *Admission {
 	if a, ok := ctx.Value(admissionKey{}).(*Admission); ok {
-		if once {
+		if claim {
 			return Outer(a)
 		}
 		return a
@@ -90,9 +91,9 @@ func find(ctx context.Context, h http.Header, once bool) *Admission {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for e := s.first.Load(); e != nil; e = e.next {
-		if e.key == key && !(once && e.continued) {
-			e.continued = e.continued || once
-			return &Admission{Context: ctx, Decision: e.decision, layer: e.layer, asked: e.asked}
+		if e.key == key && !(claim && e.claimed) {
+			e.claimed = e.claimed || claim
+			return &Admission{Context: ctx, Decision: e.decision, layer: e.layer, params: e.params}
 		}
 	}
 	return nil

@@ -7,7 +7,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-var errNoNode = fmt.Errorf("%w: the client has no answer from any node", policy.ErrUnavailable)
+var errNoNode = fmt.Errorf("%w: no node responded to the client", policy.ErrUnavailable)
 
 // Err returns the error of a check that returned d and err. An admission by the Fallback of a remote
 // client counts as policy.ErrUnavailable, so that the caller's own FailClosed or OnError applies.
@@ -21,8 +21,8 @@ func Err(d *policy.Decision, err error) error {
 	return err
 }
 
-// IsMisconfigured reports whether err calls for a change of the caller's options or of the policies.
-// Failing open would then switch the limit off permanently.
+// IsMisconfigured reports whether err can only be fixed by changing the caller's options or the
+// policies. Failing open on such an error would disable the limit permanently.
 func IsMisconfigured(err error) bool {
 	return errors.Is(err, policy.ErrMismatch) ||
 		errors.Is(err, policy.ErrUnknownPolicy) && !errors.Is(err, policy.ErrNoPolicies)

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// formBoundary returns the boundary of a multipart form, or "" if the body is none. Some servers read
-// JSON whatever Content-Type says, so a form has to begin with its boundary.
+// formBoundary returns the boundary of a multipart form, or "" if the body is not one. Some servers
+// parse JSON regardless of Content-Type, so the body must actually start with the boundary.
 func formBoundary(contentType string, body []byte) string {
 	start := bytes.TrimLeft(body, "\r\n")
 	if !bytes.HasPrefix(start, []byte("--")) {
@@ -23,10 +23,11 @@ func formBoundary(contentType string, body []byte) string {
 	return params["boundary"]
 }
 
-// readForm reads the model and the prompt from a multipart form. It returns what is wrong with it, or "".
-func (a *asked) readForm(boundary string) (problem string) {
+// readForm reads the model and the prompt from a multipart form. It returns an error message for
+// the client, or "".
+func (pr *parsedRequest) readForm(boundary string) (problem string) {
 	const malformed = "The body of the request is not a valid multipart form."
-	form := multipart.NewReader(bytes.NewReader(a.body), boundary)
+	form := multipart.NewReader(bytes.NewReader(pr.body), boundary)
 	for {
 		part, err := form.NextPart()
 		if err == io.EOF {
@@ -40,16 +41,16 @@ func (a *asked) readForm(boundary string) (problem string) {
 			if err != nil || strings.EqualFold(part.Header.Get("Content-Transfer-Encoding"), "base64") {
 				return malformed
 			}
-			a.nameModel(string(model))
+			pr.setModel(string(model))
 		case name == "prompt":
 			n, _ := io.Copy(io.Discard, part) // NextPart reports the error
-			a.prompt.text += n
-		case name == "file" && a.transcribes():
-			a.prompt.media += mediaTokens[audio]
+			pr.prompt.text += n
+		case name == "file" && pr.transcribes():
+			pr.prompt.media += mediaTokens[audio]
 		case strings.HasPrefix(name, "image"), name == "mask":
-			a.prompt.media += mediaTokens[image]
+			pr.prompt.media += mediaTokens[image]
 		case part.FileName() != "":
-			a.prompt.media += mediaTokens[cmp.Or(mediumOf([]byte(part.Header.Get("Content-Type"))), file)]
+			pr.prompt.media += mediaTokens[cmp.Or(mediumOf([]byte(part.Header.Get("Content-Type"))), file)]
 		}
 	}
 }

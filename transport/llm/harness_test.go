@@ -131,8 +131,8 @@ func (q question) ask(t *testing.T, d *door) (*http.Response, string) {
 	return resp, string(text)
 }
 
-// TestBooked: what is booked is what the provider charges, but for what is marked as an estimate.
-func TestBooked(t *testing.T) {
+// TestChargedUsage: what is booked is what the provider charges, but for what is marked as an estimate.
+func TestChargedUsage(t *testing.T) {
 	const estimate = 40
 	for name, open := range doors {
 		for _, path := range []string{chat, messages} {

@@ -70,8 +70,8 @@ func (h hopeless) Reserve(context.Context, policy.ReserveRequest) (policy.Reserv
 	return policy.Reservation{Decision: policy.Decision{Never: true, DecidedBy: policy.Owner}}, nil
 }
 
-// TestDeniedForGood: SDKs repeat a call after 429 unless they are told that it is no use.
-func TestDeniedForGood(t *testing.T) {
+// TestDeniedPermanently: SDKs repeat a call after 429 unless they are told that it is no use.
+func TestDeniedPermanently(t *testing.T) {
 	d := byTransport(t, never(t), hopeless{newLedger(1, 1)}, llm.Options{})
 	resp, _ := question{path: chat}.ask(t, d)
 	if resp.StatusCode != http.StatusTooManyRequests || resp.Header.Get("X-Should-Retry") != "false" || resp.Header.Get("Retry-After") != "" {

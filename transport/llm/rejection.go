@@ -1,0 +1,178 @@
+package llm
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/headers"
+)
+
+// A rejection is the response to a call that is not sent, in the error format of its API.
+type rejection struct {
+	status int
+	header http.Header
+	body   []byte
+	err    error // set instead if the caller's context has ended
+}
+
+// errorNames are the error types and codes that the APIs use for one status.
+type errorNames struct{ openAI, code, anthropic, gemini, bedrock string }
+
+var errorsByStatus = map[int]errorNames{
+	http.StatusBadRequest: {
+		"invalid_request_error", "", "invalid_request_error", "INVALID_ARGUMENT", "ValidationException",
+	},
+	http.StatusUnauthorized: {
+		"invalid_request_error", "invalid_api_key", "authentication_error", "UNAUTHENTICATED", "AccessDeniedException",
+	},
+	http.StatusForbidden: {
+		"invalid_request_error", "", "permission_error", "PERMISSION_DENIED", "AccessDeniedException",
+	},
+	http.StatusNotFound: {
+		"invalid_request_error", "", "not_found_error", "NOT_FOUND", "ResourceNotFoundException",
+	},
+	http.StatusRequestEntityTooLarge: {
+		"invalid_request_error", "", "request_too_large", "INVALID_ARGUMENT", "ValidationException",
+	},
+	http.StatusUnsupportedMediaType: {
+		"invalid_request_error", "", "invalid_request_error", "INVALID_ARGUMENT", "ValidationException",
+	},
+	http.StatusTooManyRequests: {
+		"rate_limit_exceeded", "rate_limit_exceeded", "rate_limit_error", "RESOURCE_EXHAUSTED", "ThrottlingException",
+	},
+	http.StatusInternalServerError: {"server_error", "", "api_error", "INTERNAL", "InternalServerException"},
+	http.StatusBadGateway:          {"server_error", "", "api_error", "UNAVAILABLE", "ServiceUnavailableException"},
+	http.StatusServiceUnavailable:  {"server_error", "", "api_error", "UNAVAILABLE", "ServiceUnavailableException"},
+}
+
+// WriteError answers with an error in the format of the API that path belongs to, so that SDKs show
+// the message. It is for handlers around a Gateway, such as one that authenticates. The status is
+// 400, 401, 403, 404, 413, 415, 429, 500, 502 or 503.
+func WriteError(w http.ResponseWriter, path string, status int, message string) {
+	reject(apiOf(headers.Path(path)), status, message, 0).write(w)
+}
+
+// reject returns an error in the format of API a. retry is how long to wait before retrying, or 0
+// if unknown.
+func reject(a api, status int, text string, retry time.Duration) *rejection {
+	names := errorsByStatus[status]
+	r := &rejection{
+		status: status,
+		header: http.Header{"Content-Type": {"application/json"}, "Cache-Control": {"no-store"}},
+	}
+	type fields = map[string]any
+	var body fields
+	switch a {
+	case anthropic:
+		body = fields{"type": "error", "error": fields{"type": names.anthropic, "message": text}}
+	case gemini:
+		problem := fields{"code": status, "message": text, "status": names.gemini}
+		if retry > 0 {
+			problem["details"] = []fields{{
+				"@type":      "type.googleapis.com/google.rpc.RetryInfo",
+				"retryDelay": strconv.FormatFloat(retry.Seconds(), 'f', -1, 64) + "s",
+			}}
+		}
+		body = fields{"error": problem}
+	case bedrock:
+		r.header.Set("X-Amzn-Errortype", names.bedrock)
+		body = fields{"message": text}
+	default:
+		problem := fields{"message": text, "type": names.openAI, "param": nil, "code": nil}
+		if names.code != "" {
+			problem["code"] = names.code
+		}
+		body = fields{"error": problem}
+	}
+	r.body, _ = json.Marshal(body) // strings and numbers can always be encoded
+	return r
+}
+
+// longWait is the longest Retry-After for which SDKs are allowed to retry. The Node.js SDKs of
+// OpenAI and Anthropic would otherwise sleep silently for days, until a monthly budget resets.
+const longWait = time.Minute
+
+// deny returns the response to a call that its limits deny.
+func (c *call) deny(d policy.Decision) *rejection {
+	denial := headers.Deny(d)
+	never := denial.RetryAfter == ""
+	wait := max(d.RetryAfter, time.Millisecond)
+	text := "The limit cannot be checked right now. Try again later."
+	switch {
+	case denial.Status == http.StatusUnauthorized:
+		text, never = "The request has no valid API key.", true
+	case headers.Reason(d.Refusal) != "" && !never:
+		text = fmt.Sprintf("The request is refused: %s. Try again in %s s.", headers.Reason(d.Refusal), denial.RetryAfter)
+	case denial.Status != http.StatusTooManyRequests:
+	case d.DecidedBy == policy.MissingKey:
+		text = fmt.Sprintf("The request is missing a key attribute of the policy %q. Waiting does not help.", d.Policy)
+	case c.isTooLarge(d) && c.known > 1 && (d.Limit > 0 || d.Unit == policy.Price):
+		text = fmt.Sprintf("The prompt has about %d tokens, more than the limit %q ever admits. "+
+			"Shorten it: waiting does not help.", c.input.tokens, limitName(d))
+	case never:
+		text = fmt.Sprintf("The limit %q does not cover this request. Waiting does not help.", limitName(d))
+	default:
+		text = fmt.Sprintf("The limit %q is used up for now. Try again in %s s.", limitName(d), denial.RetryAfter)
+	}
+	if never {
+		wait = 0
+	}
+	r := reject(c.parsed.api, denial.Status, text, wait)
+	for _, f := range headers.Fields(c.opt.styles(), time.Now(), d) {
+		r.header.Set(f.Name, f.Value)
+	}
+	if never || wait > longWait {
+		r.header.Set("X-Should-Retry", "false") // otherwise the SDKs of OpenAI and Anthropic retry any 429
+	}
+	if !never {
+		r.header.Set("Retry-After", denial.RetryAfter)
+		ms := wait.Milliseconds()
+		if wait%time.Millisecond > 0 { // rounds up without overflowing
+			ms++
+		}
+		r.header.Set("Retry-After-Ms", strconv.FormatInt(ms, 10)) // which the same SDKs prefer
+	}
+	if denial.ID != "" {
+		r.header.Set(headers.DenialField, denial.ID)
+	}
+	if denial.Authenticate != "" {
+		r.header.Set("WWW-Authenticate", denial.Authenticate)
+	}
+	return r
+}
+
+func limitName(d policy.Decision) string {
+	if d.LimitName != "" {
+		return d.LimitName
+	}
+	return d.Policy
+}
+
+// response returns the rejection as a Transport's response.
+func (r *rejection) response(req *http.Request) *http.Response {
+	return &http.Response{
+		Status: strconv.Itoa(r.status) + " " + http.StatusText(r.status), StatusCode: r.status,
+		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
+		Header: r.header, Body: io.NopCloser(bytes.NewReader(r.body)), ContentLength: int64(len(r.body)), Request: req,
+	}
+}
+
+// write sends the rejection. If the caller's context has ended it still writes a status, or an
+// intermediate proxy would see an empty 200.
+func (r *rejection) write(w http.ResponseWriter) {
+	if r.err != nil {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
+	for name, values := range r.header {
+		w.Header()[name] = values
+	}
+	w.WriteHeader(r.status)
+	_, _ = w.Write(r.body) // fails only if the client has disconnected
+}
