@@ -1,11 +1,16 @@
-// Package pace is the client's side of rate limits: an http.RoundTripper and gRPC interceptors that send no more than they may.
+// Package pace is the client side of rate limiting: an http.RoundTripper and gRPC interceptors that
+// avoid sending requests which would be denied.
 //
-// They obey a server that has said when to come back, by Retry-After and the like of 429, 503 and 403, or RetryInfo of RESOURCE_EXHAUSTED and
-// UNAVAILABLE: until then nothing more goes to that place, from any goroutine. They ask a limiter of one's own before each request, if there is one, for
-// instance a node that the whole fleet shares. A request that must wait does, if that is not too long; else it fails at once, unsent, with
-// ErrLimited. A denied request is sent again if Options.MaxAttempts says so. Who waited for the same instant does not return in it, but a
-// little spread. Requests that a pause has held back ask the limiter again, so they resume at its rate.
+// They honor a server's request to back off: Retry-After and similar headers with status 429, 503
+// or 403, or RetryInfo with RESOURCE_EXHAUSTED or UNAVAILABLE. Until that time has passed, the
+// destination is paused for all goroutines. They can also check each request with your own limiter,
+// such as a node that the whole fleet shares.
 //
-// It does not guess: a server that says no and not when is not waited for, and failures of other kinds are left to whoever retries those. It
-// does not know what a server's limits are before that has said no.
+// A request waits if the delay is short enough, and otherwise fails at once with ErrLimited,
+// without being sent. A request that the server denies is retried according to Options.MaxAttempts.
+// Waits are jittered to avoid a thundering herd. Requests that a pause has held back are checked
+// with the limiter again, so they resume at its rate.
+//
+// The package does not guess. It does not back off after a denial that names no time, does not
+// retry other failures, and knows nothing of a server's limits before the first denial.
 package pace

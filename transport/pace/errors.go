@@ -12,34 +12,36 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// ErrLimited is wrapped by the error of every request that was not sent because it would have had to wait too long. It is a *LimitedError.
+// ErrLimited is wrapped by the *LimitedError of a request that was not sent because it would have
+// had to wait too long.
 var ErrLimited = errors.New("rate limited, and not sent")
 
-// LimitedError says why a request was not sent.
+// A LimitedError explains why a request was not sent.
 type LimitedError struct {
-	// Decision is that of Options.Limiter: a denial, or a pacer's turn that is too late. If ByServer is set it has only RetryAfter.
+	// Decision comes from Options.Limiter, and is a denial or a pacer's delay that is too long. If
+	// ByServer is set, only RetryAfter is filled in.
 	Decision policy.Decision
-	// ByServer says that the server has asked for this wait, after an earlier request.
+	// ByServer reports that the server requested the wait, in response to an earlier request.
 	ByServer bool
 }
 
-// Error says who limits, and when to come back.
+// Error names the limit and the time to wait.
 func (e *LimitedError) Error() string {
-	who := fmt.Sprintf("limit %q of policy %q", e.Decision.LimitName, e.Decision.Policy)
+	cause := fmt.Sprintf("limit %q of policy %q", e.Decision.LimitName, e.Decision.Policy)
 	if e.ByServer {
-		who = "the server has asked to wait"
+		cause = "the server has asked to wait"
 	}
 	if e.Decision.Never {
-		return fmt.Sprintf("%v: %s does not cover it, and waiting does not help", ErrLimited, who)
+		return fmt.Sprintf("%v: %s does not cover it, and waiting does not help", ErrLimited, cause)
 	}
-	return fmt.Sprintf("%v: %s: retry in %v", ErrLimited, who, e.Decision.RetryAfter)
+	return fmt.Sprintf("%v: %s: retry in %v", ErrLimited, cause, e.Decision.RetryAfter)
 }
 
 // Unwrap returns ErrLimited.
 func (e *LimitedError) Unwrap() error { return ErrLimited }
 
-// GRPCStatus is RESOURCE_EXHAUSTED, with google.rpc.RetryInfo unless no wait can help: what callers of gRPC expect of a limit, be it the
-// server's or their own.
+// GRPCStatus returns RESOURCE_EXHAUSTED, with google.rpc.RetryInfo unless waiting cannot help. To a
+// gRPC caller, a local denial thus looks like one from the server.
 func (e *LimitedError) GRPCStatus() *status.Status {
 	st := status.New(codes.ResourceExhausted, e.Error())
 	if e.Decision.Never {

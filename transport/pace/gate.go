@@ -5,79 +5,81 @@ import (
 	"time"
 )
 
-// maxPlaces bounds how many places a gate remembers, and how long it looks for one to forget.
-const maxPlaces = 1024
+// maxPaused bounds the destinations that a gate remembers, and so the time that an eviction takes.
+const maxPaused = 1024
 
-// gate remembers until when places are closed: the servers there have asked that nothing be sent before. All others are open. It knows no
-// clock. The zero value is open everywhere. Safe for concurrent use.
+// A gate remembers which destinations are paused at their servers' request, and until when. It does
+// not read the clock. The zero value has no pauses. It is safe for concurrent use.
 type gate struct {
-	mu     sync.Mutex
-	closed map[string]time.Time // place: when it opens
-	closes chan struct{}        // see nextClose; nil if nobody has asked for it
+	mu      sync.Mutex
+	paused  map[string]time.Time // end of the pause, by destination
+	changed chan struct{}        // see nextPause; nil if nobody is waiting
 }
 
-// opens returns when a place opens, the zero time if it is open now.
-func (g *gate) opens(place string, now time.Time) time.Time {
+// pausedUntil returns the end of dest's pause, or the zero time if it is not paused.
+func (g *gate) pausedUntil(dest string, now time.Time) time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	at, known := g.closed[place]
+	at, known := g.paused[dest]
 	if known && !at.After(now) {
-		delete(g.closed, place)
+		delete(g.paused, dest)
 		return time.Time{}
 	}
 	return at
 }
 
-// close closes a place until an instant after now. Of two such words the later instant counts: a server of many replicas may have several
-// opinions, and the last to speak need not be the last to open.
-func (g *gate) close(place string, until, now time.Time) {
+// pause pauses dest until the given time, which must be after now. It never shortens a pause,
+// because the replicas of a server may disagree, and the latest response need not have the longest
+// wait.
+func (g *gate) pause(dest string, until, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	at, known := g.closed[place]
+	at, known := g.paused[dest]
 	switch {
 	case known && !until.After(at):
 		return
-	case !known && len(g.closed) >= maxPlaces && !g.makeRoomLocked(until, now):
+	case !known && len(g.paused) >= maxPaused && !g.makeRoomLocked(until, now):
 		return
 	}
-	if g.closed == nil {
-		g.closed = make(map[string]time.Time)
+	if g.paused == nil {
+		g.paused = make(map[string]time.Time)
 	}
-	g.closed[place] = until
-	if g.closes != nil {
-		close(g.closes)
-		g.closes = nil
+	g.paused[dest] = until
+	if g.changed != nil {
+		close(g.changed)
+		g.changed = nil
 	}
 }
 
-// nextClose returns a channel that is closed when any place closes next.
-func (g *gate) nextClose() <-chan struct{} {
+// nextPause returns a channel that is closed when any destination is next paused.
+func (g *gate) nextPause() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.closes == nil {
-		g.closes = make(chan struct{})
+	if g.changed == nil {
+		g.changed = make(chan struct{})
 	}
-	return g.closes
+	return g.changed
 }
 
-// makeRoomLocked forgets what is open by now, else the place that opens first, which is the least loss. It returns false if that would be one
-// which is not in yet and opens at until.
+// makeRoomLocked makes room for a pause that ends at until. It evicts the expired pauses or,
+// failing that, the pause that ends first. It returns false if the new pause would itself end
+// first.
 func (g *gate) makeRoomLocked(until, now time.Time) bool {
-	first, opens := "", until
-	for place, at := range g.closed {
+	first, resumeAt := "", until
+	for dest, at := range g.paused {
 		switch {
 		case !at.After(now):
-			delete(g.closed, place)
-		case at.Before(opens):
-			first, opens = place, at
+			delete(g.paused, dest)
+		case at.Before(resumeAt):
+			first, resumeAt = dest, at
 		}
 	}
-	if len(g.closed) < maxPlaces {
+	if len(g.paused) < maxPaused {
 		return true
 	}
-	if !opens.Before(until) {
+	if !resumeAt.Before(until) {
 		return false
 	}
-	delete(g.closed, first)
+	delete(g.paused, first)
 	return true
 }

@@ -16,10 +16,10 @@ func at(seconds int) time.Time { return start.Add(time.Duration(seconds) * time.
 func TestGate(t *testing.T) {
 	var g gate
 	steps := []struct {
-		now   int
-		place string
-		until int // close it until then; 0: look only
-		opens int // what opens says afterwards; 0: it is open
+		now         int
+		destination string
+		until       int // close it until then; 0: look only
+		opens       int // what opens says afterwards; 0: it is open
 	}{
 		{0, "a", 0, 0},
 		{0, "a", 10, 10},
@@ -33,15 +33,15 @@ func TestGate(t *testing.T) {
 	}
 	for i, s := range steps {
 		if s.until > 0 {
-			g.close(s.place, at(s.until), at(s.now))
+			g.pause(s.destination, at(s.until), at(s.now))
 		}
-		got := g.opens(s.place, at(s.now))
+		got := g.pausedUntil(s.destination, at(s.now))
 		if want := at(s.opens); got != want && !(s.opens == 0 && got.IsZero()) {
-			t.Errorf("step %d: %s opens at %v, want %v", i, s.place, got, want)
+			t.Errorf("step %d: %s opens at %v, want %v", i, s.destination, got, want)
 		}
 	}
-	if len(g.closed) != 0 {
-		t.Errorf("%d places are remembered though all are open", len(g.closed))
+	if len(g.paused) != 0 {
+		t.Errorf("%d places are remembered though all are open", len(g.paused))
 	}
 }
 
@@ -55,10 +55,10 @@ func TestGateAgainstModel(t *testing.T) {
 			now += rapid.IntRange(0, 3).Draw(t, "later")
 			place := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "place")
 			if wait := rapid.IntRange(0, 9).Draw(t, "wait"); wait > 0 {
-				g.close(place, at(now+wait), at(now))
+				g.pause(place, at(now+wait), at(now))
 				model[place] = max(model[place], now+wait)
 			}
-			got := g.opens(place, at(now))
+			got := g.pausedUntil(place, at(now))
 			if want := model[place]; want > now && got != at(want) || want <= now && !got.IsZero() {
 				t.Fatalf("at %d %s opens at %v, want %d", now, place, got, want)
 			}
@@ -66,40 +66,40 @@ func TestGateAgainstModel(t *testing.T) {
 	})
 }
 
-// C115, C116: places are bounded, and what is still closed is not forgotten for what opens sooner.
+// Places are bounded, and what is still closed is not forgotten for what opens sooner.
 func TestGateIsBounded(t *testing.T) {
 	var g gate
-	g.close("long", at(1000), start)
-	for i := range 3 * maxPlaces {
-		g.close(fmt.Sprint(i), at(10), start)
-		if len(g.closed) > maxPlaces {
-			t.Fatalf("%d places are remembered", len(g.closed))
+	g.pause("long", at(1000), start)
+	for i := range 3 * maxPaused {
+		g.pause(fmt.Sprint(i), at(10), start)
+		if len(g.paused) > maxPaused {
+			t.Fatalf("%d places are remembered", len(g.paused))
 		}
 	}
-	if got := g.opens("long", at(1)); got != at(1000) {
+	if got := g.pausedUntil("long", at(1)); got != at(1000) {
 		t.Errorf("after a flood the place opens at %v, want %v", got, at(1000))
 	}
-	g.close("longer", at(20), at(1))
-	if got := g.opens("longer", at(1)); got != at(20) || len(g.closed) != maxPlaces {
-		t.Errorf("a place that opens later than most opens at %v with %d remembered", got, len(g.closed))
+	g.pause("longer", at(20), at(1))
+	if got := g.pausedUntil("longer", at(1)); got != at(20) || len(g.paused) != maxPaused {
+		t.Errorf("a place that opens later than most opens at %v with %d remembered", got, len(g.paused))
 	}
-	g.close("after", at(2000), at(20))
-	if got := len(g.closed); got != 2 {
+	g.pause("after", at(2000), at(20))
+	if got := len(g.paused); got != 2 {
 		t.Errorf("%d places are remembered when all but two have opened", got)
 	}
 }
 
-func TestSpread(t *testing.T) {
+func TestJitter(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		wait := time.Duration(rapid.Int64Range(0, int64(time.Hour)).Draw(t, "wait"))
 		room := wait + time.Duration(rapid.Int64Range(0, int64(time.Hour)).Draw(t, "room"))
 		random := rapid.Float64Range(0, 0.999999).Draw(t, "random")
-		got := spread(wait, room, random)
+		got := jitter(wait, room, random)
 		if got < wait || got > room || got > wait+wait/4 {
 			t.Fatalf("spread(%v, %v, %v) = %v", wait, room, random, got)
 		}
 	})
-	if a, b := spread(time.Second, time.Minute, 0), spread(time.Second, time.Minute, 0.5); a != time.Second || b != 1125*time.Millisecond {
+	if a, b := jitter(time.Second, time.Minute, 0), jitter(time.Second, time.Minute, 0.5); a != time.Second || b != 1125*time.Millisecond {
 		t.Errorf("a second becomes %v and %v, want 1 s and 1.125 s", a, b)
 	}
 }

@@ -9,33 +9,36 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
-// Checker decides. It is called from many goroutines at once.
+// A Checker decides requests. It must be safe for concurrent use.
 type Checker interface {
 	Check(ctx context.Context, req policy.Request) (policy.Decision, error)
 }
 
-// Options say how long to wait, whether to try again, and what limit of one's own there is. The zero value obeys servers, waits up to 10 s, and
-// sends each request once.
+// Options configures waiting, retries and an optional client-side limit. The zero value honors
+// servers' pauses, waits up to 10 s, and does not retry.
 type Options struct {
-	// Limiter is asked before each request that goes out, and again once its denial is over: the fleet's own limit, so that the
-	// server need not say no at all. Default: nil, none is asked.
+	// Limiter, if set, checks each outgoing request, and checks it again after a denial's wait. It
+	// enforces the fleet's own limit, so that the server need not deny anything.
 	Limiter Checker
-	// Policy names the policy of Limiter that applies, under the key of the place that the request goes to.
+	// Policy names the policy of Limiter to apply. The key is the request's destination.
 	Policy string
-	// Attributes returns what else Limiter is told about the request with this context, such as the tier and tenant by which a queue orders it.
-	// Default: nothing.
+	// Attributes returns further attributes for Limiter from the request's context, such as the
+	// tier and tenant by which a queue orders it.
 	Attributes func(ctx context.Context) map[string]string
-	// MaxWait is how long after its beginning a request may still be held back. One that would have to wait longer, or beyond the deadline of
-	// its context, fails at once with ErrLimited and is not sent. More keeps callers waiting, less has them fail. Default: 10 s; negative:
-	// none waits. What Limiter has taken for a request that is not sent is given back (policy.Request.Refund), and so is a turn at a pacer
-	// that is too far away; but others have been told to wait behind it, so let its max_wait be no longer.
-	// If the policy has a queue, the request waits there.
+	// MaxWait is how long a request may be delayed in total, including time in the policy's queue.
+	// A request that would have to wait longer, or past its context's deadline, is not sent and
+	// fails at once with ErrLimited. Default: 10 s. A negative value disables waiting.
+	//
+	// Tokens consumed for a request that is not sent are refunded (see policy.Request.Refund), as
+	// is a pacer's turn that is too far away. Other requests may already be scheduled behind that
+	// turn, so the pacer's max_wait should not exceed MaxWait.
 	MaxWait time.Duration
-	// MaxClosed is how long a server is believed. One that says longer, which is more often a fault than meant, such as a date where a span
-	// should be, gets a request after this time, and may say it again. Default: 1 h.
+	// MaxClosed caps the pause that a server can request. A longer pause is usually a mistake, such
+	// as a timestamp in place of a duration. After MaxClosed the server gets another request, and
+	// can ask for a new pause. Default: 1 h.
 	MaxClosed time.Duration
-	// MaxAttempts is how often a request is sent in all if the server denies it and says when to come back. Default, as 0 and 1: once, and
-	// the denial is the answer.
+	// MaxAttempts is the total number of attempts for a request that the server denies with a time
+	// to retry. 0 and 1 mean no retries: the denial is returned.
 	MaxAttempts int
 	// FailClosed makes the default OnError fail a request that it would otherwise send. It also
 	// overrides the FallbackAllow of an api.Client, which OnError sees as policy.ErrUnavailable.
@@ -52,29 +55,29 @@ const (
 	defaultMaxClosed = time.Hour
 )
 
-// last returns the instant up to which a request that begins now may wait.
-func (o *Options) last(ctx context.Context, now time.Time) time.Time {
+// deadline returns the latest time until which a request that starts now may wait.
+func (o *Options) deadline(ctx context.Context, now time.Time) time.Time {
 	wait := o.MaxWait
 	if wait == 0 {
 		wait = defaultMaxWait
 	}
-	last := now.Add(max(0, wait))
-	if deadline, ok := ctx.Deadline(); ok && deadline.Before(last) {
-		return deadline
+	deadline := now.Add(max(0, wait))
+	if ctxDeadline, ok := ctx.Deadline(); ok && ctxDeadline.Before(deadline) {
+		return ctxDeadline
 	}
-	return last
+	return deadline
 }
 
-// believed returns for how long a place is closed whose server asks for a wait.
-func (o *Options) believed(wait time.Duration) time.Duration {
-	most := o.MaxClosed
-	if most <= 0 {
-		most = defaultMaxClosed
+// clampPause limits a pause that a server requested to between minWait and MaxClosed.
+func (o *Options) clampPause(wait time.Duration) time.Duration {
+	limit := o.MaxClosed
+	if limit <= 0 {
+		limit = defaultMaxClosed
 	}
-	return min(max(wait, least), max(most, least))
+	return min(max(wait, minWait), max(limit, minWait))
 }
 
-// onError returns what becomes of a request after an error of Limiter.
+// onError handles an error of Limiter. It returns nil to send the request anyway.
 func (o *Options) onError(ctx context.Context, err error) error {
 	switch {
 	case o.OnError != nil:

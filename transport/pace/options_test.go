@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestLast(t *testing.T) {
+func TestDeadline(t *testing.T) {
 	tests := []struct {
 		name     string
 		maxWait  time.Duration
@@ -27,23 +27,23 @@ func TestLast(t *testing.T) {
 			ctx, cancel = context.WithDeadline(ctx, at(tt.deadline))
 			defer cancel()
 		}
-		if got := (&Options{MaxWait: tt.maxWait}).last(ctx, start); !got.Equal(tt.want) {
+		if got := (&Options{MaxWait: tt.maxWait}).deadline(ctx, start); !got.Equal(tt.want) {
 			t.Errorf("%s: %v, want %v", tt.name, got, tt.want)
 		}
 	}
 }
 
-func TestBelieved(t *testing.T) {
+func TestClampPause(t *testing.T) {
 	tests := []struct{ most, wait, want time.Duration }{
 		{0, time.Minute, time.Minute},
-		{0, 0, least},
+		{0, 0, minWait},
 		{0, math.MaxInt64, time.Hour},
 		{time.Minute, math.MaxInt64, time.Minute},
 		{24 * time.Hour, 12 * time.Hour, 12 * time.Hour},
-		{1, time.Second, least},
+		{1, time.Second, minWait},
 	}
 	for _, tt := range tests {
-		if got := (&Options{MaxClosed: tt.most}).believed(tt.wait); got != tt.want {
+		if got := (&Options{MaxClosed: tt.most}).clampPause(tt.wait); got != tt.want {
 			t.Errorf("at most %v: %v is believed as %v, want %v", tt.most, tt.wait, got, tt.want)
 		}
 	}

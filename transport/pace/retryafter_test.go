@@ -19,7 +19,7 @@ func header(pairs ...string) http.Header {
 	return h
 }
 
-func TestTold(t *testing.T) {
+func TestRequestedPause(t *testing.T) {
 	const forever = time.Duration(math.MaxInt64)
 	none := time.Duration(-1)
 	tests := []struct {
@@ -43,7 +43,7 @@ func TestTold(t *testing.T) {
 		{"list", 429, header("Retry-After", "1, 2"), none},
 		{"hexadecimal", 429, header("Retry-After", "0x10"), none},
 		{"word", 429, header("Retry-After", "soon"), none},
-		{"C56: an epoch", 429, header("Retry-After", "1700000060"), 1700000060 * time.Second},
+		{"an epoch", 429, header("Retry-After", "1700000060"), 1700000060 * time.Second},
 		{"1e18", 429, header("Retry-After", "1000000000000000000"), forever},
 		{"more than an integer holds", 429, header("Retry-After", strings.Repeat("9", 400)), forever},
 		{"date", 429, header("Retry-After", "Tue, 01 Dec 2026 00:00:42 GMT"), 42 * time.Second},
@@ -56,9 +56,9 @@ func TestTold(t *testing.T) {
 		{"broken milliseconds", 429, header("Retry-After-Ms", "1e3", "Retry-After", "1"), time.Second},
 		{"RateLimit", 429, header("RateLimit", `"burst";r=0;t=30`), 30 * time.Second},
 		{"RateLimit after Retry-After", 429, header("Retry-After", "5", "RateLimit", `"burst";r=0;t=30`), 5 * time.Second},
-		{"C67: two limits, one with something left", 429, header("RateLimit", `"burst";r=50;t=30, "daily";r=0;t=200`), 200 * time.Second},
+		{"two limits, one with something left", 429, header("RateLimit", `"burst";r=50;t=30, "daily";r=0;t=200`), 200 * time.Second},
 		{"the longer of two fields", 429, header("RateLimit", `"a";r=0;t=30`, "RateLimit", `"b";t=60;r=0;pk=:Cg==:`), time.Minute},
-		{"C67: a name with separators", 429, header("RateLimit", `"a\";r=0;t=9,\\";r=1;t=3`), none},
+		{"a name with separators", 429, header("RateLimit", `"a\";r=0;t=9,\\";r=1;t=3`), none},
 		{"something left", 429, header("RateLimit", `"burst";r=1;t=30`), none},
 		{"no t", 429, header("RateLimit", `"burst";r=0`), none},
 		{"the form of draft 07", 429, header("RateLimit", `limit=100, remaining=0, reset=30`), 30 * time.Second},
@@ -94,7 +94,7 @@ func TestTold(t *testing.T) {
 		{"a reset for ever", 429, header("X-RateLimit-Remaining", "0", "X-RateLimit-Reset", strings.Repeat("9", 400)), forever},
 	}
 	for _, tt := range tests {
-		got, ok := told(&http.Response{StatusCode: tt.status, Header: tt.h}, start)
+		got, ok := requestedPause(&http.Response{StatusCode: tt.status, Header: tt.h}, start)
 		if !ok {
 			got = none
 		}
@@ -115,7 +115,7 @@ func TestOwnFields(t *testing.T) {
 		for _, f := range headers.Fields([]headers.Style{style}, start, d) {
 			h.Set(f.Name, f.Value)
 		}
-		if got, ok := told(&http.Response{StatusCode: 429, Header: h}, start); !ok || got != want {
+		if got, ok := requestedPause(&http.Response{StatusCode: 429, Header: h}, start); !ok || got != want {
 			t.Errorf("%v: %v says %v, %t, want %v", style, h, got, ok, want)
 		}
 	}
@@ -127,14 +127,14 @@ func FuzzRetryAfter(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, field, date string) {
 		h := header("Retry-After", field, "Date", date)
-		wait, ok := told(&http.Response{StatusCode: 429, Header: h}, start)
+		wait, ok := requestedPause(&http.Response{StatusCode: 429, Header: h}, start)
 		if wait < 0 || !ok && wait != 0 {
 			t.Errorf("%q with date %q: %v, %t", field, date, wait, ok)
 		}
-		if again, ok := told(&http.Response{StatusCode: 403, Header: header("X-RateLimit-Remaining", "0", "X-RateLimit-Reset", field)}, start); again < 0 || !ok && again != 0 {
+		if again, ok := requestedPause(&http.Response{StatusCode: 403, Header: header("X-RateLimit-Remaining", "0", "X-RateLimit-Reset", field)}, start); again < 0 || !ok && again != 0 {
 			t.Errorf("a reset of %q: %v, %t", field, again, ok)
 		}
-		if closed := new(Options).believed(wait); closed < least || closed > defaultMaxClosed {
+		if closed := new(Options).clampPause(wait); closed < minWait || closed > defaultMaxClosed {
 			t.Errorf("%q closes a place for %v", field, closed)
 		}
 	})
@@ -145,12 +145,12 @@ func FuzzRateLimit(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, field string) {
-		wait, ok := nothingLeft([]string{field})
+		wait, ok := waitFromRateLimit([]string{field})
 		if wait < 0 || !ok && wait != 0 {
 			t.Errorf("%q: %v, %t", field, wait, ok)
 		}
 		// One more field that says nothing changes nothing, even if this one leaves a quote open.
-		if more, _ := nothingLeft([]string{field, `"other";r=1;t=999999`}); more != wait {
+		if more, _ := waitFromRateLimit([]string{field, `"other";r=1;t=999999`}); more != wait {
 			t.Errorf("%q: %v, with another field %v", field, wait, more)
 		}
 	})

@@ -7,45 +7,49 @@ import (
 	"time"
 )
 
-// Transport is an http.RoundTripper that paces the requests of a client. The zero value is ready to use. Its fields must not change once it is
-// used; a Transport must not be copied then. Safe for concurrent use.
+// A Transport is an http.RoundTripper that paces a client's requests. The zero value is ready to
+// use. It is safe for concurrent use, and must not be copied or modified after first use.
 //
-// A host that answers 429, 503 or 403 and says when to come back gets nothing more before. It may say so by Retry-After, by RateLimit (drafts 07 to
-// 12), or as GitHub, GitLab, OpenAI, Anthropic and others do: that nothing remains of a limit, and when there is more. A 403 that says none of it is
-// a right that is missing. Up to 1024 such hosts are remembered, each until it opens; of more, those that open first are forgotten.
+// A host is paused if it responds with 429, 503 or 403 and a time to retry. The time may come from
+// Retry-After, from RateLimit (drafts 07 to 12), or from the remaining and reset headers of GitHub,
+// GitLab, OpenAI, Anthropic and others. A 403 without these is an ordinary permission error. Up to
+// 1024 pauses are remembered; beyond that, those that end first are evicted.
 type Transport struct {
 	// Base sends the requests. Default: http.DefaultTransport.
 	Base http.RoundTripper
-	// Key returns the place that a request goes to: what is closed when its server says so, and the key under which Limiter is asked. It
-	// is called once for each request, which it must not change. Default: scheme and host, such as "https://api.example.com".
+	// Key returns the destination of a request, which is the unit that a server pauses and the key
+	// for Limiter. It is called once per request, and must not modify it. Default: the scheme and
+	// host, such as "https://api.example.com".
 	Key func(*http.Request) string
 	Options
 
 	gate gate
 }
 
-// RoundTrip sends a request when it may go. It blocks up to MaxWait for that, beside the time that Base takes. A request that would have to wait
-// longer is not sent: the error is a *LimitedError, which wraps ErrLimited. It wraps the error of the request's context if that ends first.
+// RoundTrip delays a request for up to MaxWait until it may be sent, and then sends it with Base. A
+// request that would have to wait longer is not sent, and fails with a *LimitedError, which wraps
+// ErrLimited. If the request's context ends first, the error wraps the context's error.
 //
-// With MaxAttempts, a request that was denied is sent again when the server has said, if that is within MaxWait and its body can be had again
-// (there is none, or GetBody is set). After a 429 (RFC 6585, section 4) or 403 that goes for all methods, since who counts requests refuses one
-// before anything is done for it; after a 503, which may come from halfway, only for those that are idempotent (RFC 9110, section 9.2.2), or
-// that carry an Idempotency-Key. Otherwise the denial is the response.
+// With MaxAttempts, a denied request is retried at the time that the server named, if that is
+// within MaxWait and the body is absent or has GetBody. After a 429 (RFC 6585, section 4) or 403,
+// any method is retried, because rate limiters reject a request before processing it. A 503 may
+// follow partial processing, so only idempotent methods (RFC 9110, section 9.2.2) and requests with
+// an Idempotency-Key are retried. Otherwise the denial is returned.
 func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
-	place := t.place(req)
+	dest := t.destination(req)
 	ctx := req.Context()
-	last := t.last(ctx, time.Now())
+	deadline := t.deadline(ctx, time.Now())
 	next := req
 	for attempt := 1; ; attempt++ {
-		if err := t.turn(ctx, &t.gate, place, last); err != nil {
+		if err := t.waitToSend(ctx, &t.gate, dest, deadline); err != nil {
 			if attempt == 1 && req.Body != nil {
-				_ = req.Body.Close() // a RoundTripper does in any case, and nobody has read it
+				_ = req.Body.Close() // a RoundTripper must always close the body
 			}
 			return nil, err
 		}
 		if attempt > 1 {
 			var err error
-			if next, err = again(req); err != nil {
+			if next, err = rewind(req); err != nil {
 				return nil, err
 			}
 		}
@@ -54,20 +58,20 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 		now := time.Now()
-		wait, closed := told(resp, now)
-		if !closed {
+		wait, paused := requestedPause(resp, now)
+		if !paused {
 			return resp, nil
 		}
-		opens := now.Add(t.believed(wait))
-		t.gate.close(place, opens, now)
-		if attempt >= t.MaxAttempts || opens.After(last) || !repeatable(req, resp.StatusCode) {
+		resumeAt := now.Add(t.clampPause(wait))
+		t.gate.pause(dest, resumeAt, now)
+		if attempt >= t.MaxAttempts || resumeAt.After(deadline) || !canRetry(req, resp.StatusCode) {
 			return resp, nil
 		}
 		discard(resp)
 	}
 }
 
-// CloseIdleConnections closes those of Base, if it has such a method.
+// CloseIdleConnections closes the idle connections of Base, if it supports that.
 func (t *Transport) CloseIdleConnections() {
 	if c, ok := t.base().(interface{ CloseIdleConnections() }); ok {
 		c.CloseIdleConnections()
@@ -81,15 +85,15 @@ func (t *Transport) base() http.RoundTripper {
 	return t.Base
 }
 
-func (t *Transport) place(req *http.Request) string {
+func (t *Transport) destination(req *http.Request) string {
 	if t.Key != nil {
 		return t.Key(req)
 	}
 	return strings.ToLower(req.URL.Scheme + "://" + req.URL.Host)
 }
 
-// repeatable says whether a request may be sent again after a denial of this status.
-func repeatable(req *http.Request, status int) bool {
+// canRetry reports whether req may be sent again after a denial with this status.
+func canRetry(req *http.Request, status int) bool {
 	if req.Body != nil && req.Body != http.NoBody && req.GetBody == nil {
 		return false
 	}
@@ -103,8 +107,8 @@ func repeatable(req *http.Request, status int) bool {
 	return req.Header.Get("Idempotency-Key") != ""
 }
 
-// again returns the same request with its body from the start.
-func again(req *http.Request) (*http.Request, error) {
+// rewind returns a copy of req with a fresh body.
+func rewind(req *http.Request) (*http.Request, error) {
 	next := req.Clone(req.Context())
 	if req.GetBody == nil {
 		return next, nil
@@ -114,8 +118,8 @@ func again(req *http.Request) (*http.Request, error) {
 	return next, err
 }
 
-// discard reads what is left of a response, so that its connection can be used again, unless that is much.
+// discard drains a short response body, so that its connection can be reused, and closes it.
 func discard(resp *http.Response) {
-	_, _ = io.CopyN(io.Discard, resp.Body, 64<<10) // whatever fails here, the connection is closed for it
+	_, _ = io.CopyN(io.Discard, resp.Body, 64<<10) // on failure the connection is just not reused
 	_ = resp.Body.Close()
 }

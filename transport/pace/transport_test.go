@@ -106,8 +106,8 @@ func send(tr *Transport, req *http.Request) (int, error) {
 // between says whether a wait is what was asked for, or up to a quarter more.
 func between(got, asked time.Duration) bool { return got >= asked && got <= asked+asked/4 }
 
-// TestObeys: after a denial nothing goes to that host before it said, and everything to others.
-func TestObeys(t *testing.T) {
+// TestHonorsPause: after a denial nothing goes to that host before it said, and everything to others.
+func TestHonorsPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := denying(429, 1, "8")
 		tr := &Transport{Base: s}
@@ -128,8 +128,8 @@ func TestObeys(t *testing.T) {
 	})
 }
 
-// TestObeysAll: whatever a server says it by, of five requests one is sent.
-func TestObeysAll(t *testing.T) {
+// TestPauseAppliesToAllRequests: whatever a server says it by, of five requests one is sent.
+func TestPauseAppliesToAllRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		soon := fmt.Sprint(time.Now().Unix() + 30)
 		for name, a := range map[string]answer{
@@ -209,8 +209,8 @@ type closing struct {
 
 func (c *closing) Close() error { *c.closed = true; return nil }
 
-// TestBelievedForAnHour: a server that asks for an eternity gets a request after an hour.
-func TestBelievedForAnHour(t *testing.T) {
+// TestPauseIsCappedAtOneHour: a server that asks for an eternity gets a request after an hour.
+func TestPauseIsCappedAtOneHour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := denying(429, 1, strings.Repeat("9", 30))
 		tr := &Transport{Base: s}
@@ -226,8 +226,8 @@ func TestBelievedForAnHour(t *testing.T) {
 	})
 }
 
-// TestAgain: which denied requests are sent again.
-func TestAgain(t *testing.T) {
+// TestRetry: which denied requests are sent again.
+func TestRetry(t *testing.T) {
 	key := http.Header{"Idempotency-Key": {"1"}}
 	tests := []struct {
 		name   string
@@ -287,8 +287,8 @@ func TestAgain(t *testing.T) {
 	}
 }
 
-// TestAgainTooLate: a retry that would be beyond MaxWait is not waited for, and the denial is the answer.
-func TestAgainTooLate(t *testing.T) {
+// TestRetryTooLate: a retry that would be beyond MaxWait is not waited for, and the denial is the answer.
+func TestRetryTooLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := denying(429, 9, "4")
 		tr := &Transport{Base: s, Options: Options{MaxAttempts: 9, MaxWait: 10 * time.Second}}
@@ -304,14 +304,14 @@ func TestAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := denying(429, 3, "0")
 		got, err := send(&Transport{Base: s, Options: Options{MaxAttempts: 4}}, request(t, "GET", "http://a.example/", ""))
-		if got != 200 || err != nil || len(s.sent) != 4 || s.sent[3] < 3*least {
+		if got != 200 || err != nil || len(s.sent) != 4 || s.sent[3] < 3*minWait {
 			t.Errorf("%d, %v, sent after %v", got, err, s.sent)
 		}
 	})
 }
 
-// TestGone: who waits is free as soon as its context is done.
-func TestGone(t *testing.T) {
+// TestCallerGone: who waits is free as soon as its context is done.
+func TestCallerGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := denying(429, 1, "8")
 		tr := &Transport{Base: s}
@@ -326,7 +326,7 @@ func TestGone(t *testing.T) {
 	})
 }
 
-// C151: those who were told the same instant do not return in it.
+// Those who were told the same instant do not return in it.
 func TestNoHerd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := denying(429, 1, "8")
@@ -394,8 +394,8 @@ func TestLimiter(t *testing.T) {
 	})
 }
 
-// C20: what can never go fails at once. C10: nobody is asked for a request whose caller has gone.
-func TestNotAskedInVain(t *testing.T) {
+// What can never go fails at once. Nobody is asked for a request whose caller has gone.
+func TestLimiterNotCalledNeedlessly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		asked := 0
 		s := &server{begun: time.Now()}
@@ -405,13 +405,13 @@ func TestNotAskedInVain(t *testing.T) {
 		})}}
 		_, err := send(tr, request(t, "GET", "http://a.example/", ""))
 		if !errors.Is(err, ErrLimited) || time.Since(s.begun) != 0 || len(s.sent) != 0 || !strings.Contains(err.Error(), "does not help") {
-			t.Errorf("C20: %v after %v", err, time.Since(s.begun))
+			t.Errorf("%v after %v", err, time.Since(s.begun))
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		_, err = send(tr, request(t, "GET", "http://a.example/", "").WithContext(ctx))
 		if !errors.Is(err, context.Canceled) || asked != 1 || len(s.sent) != 0 {
-			t.Errorf("C10: %v, asked %d times", err, asked)
+			t.Errorf("%v, asked %d times", err, asked)
 		}
 	})
 }
@@ -433,22 +433,22 @@ func TestPacerTurn(t *testing.T) {
 	})
 }
 
-// TestClosedMeanwhile: a place that closes while a request waits for its own limit holds it back as well.
-func TestClosedMeanwhile(t *testing.T) {
+// TestPausedWhileWaiting: a place that closes while a request waits for its own limit holds it back as well.
+func TestPausedWhileWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &server{begun: time.Now()}
 		tr := &Transport{Base: s, Options: Options{Limiter: checker(func(context.Context, policy.Request) (policy.Decision, error) {
 			return policy.Decision{Allowed: true, RetryAfter: 3 * time.Second}, nil
 		})}}
-		time.AfterFunc(time.Second, func() { tr.gate.close("http://a.example", s.begun.Add(5*time.Second), time.Now()) })
+		time.AfterFunc(time.Second, func() { tr.gate.pause("http://a.example", s.begun.Add(5*time.Second), time.Now()) })
 		if got, err := send(tr, request(t, "GET", "http://a.example/", "")); got != 200 || !between(s.sent[0]-3*time.Second, 5*time.Second) {
 			t.Errorf("%d, %v, sent after %v, want 5 s and a new turn", got, err, s.sent)
 		}
 	})
 }
 
-// TestGivesBack: what was taken for a request that is not sent is given back, once; what was admitted by rule is not.
-func TestGivesBack(t *testing.T) {
+// TestRefundsUnsentRequest: what was taken for a request that is not sent is given back, once; what was admitted by rule is not.
+func TestRefundsUnsentRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, refunds, ago := policy.Decision{Allowed: true, RetryAfter: 3 * time.Second}, 0, time.Duration(0)
 		tr := &Transport{Base: &server{begun: time.Now()}, Options: Options{MaxWait: 4 * time.Second, Policy: "out", Limiter: checker(
@@ -473,7 +473,7 @@ func TestGivesBack(t *testing.T) {
 			{"too far away, by rule", 5 * time.Second, func(func()) {}, true, 0, 0},
 			{"left", 3 * time.Second, func(cancel func()) { time.AfterFunc(time.Second, cancel) }, false, 1, time.Second},
 			{"closed meanwhile", 3 * time.Second, func(func()) {
-				time.AfterFunc(time.Second, func() { tr.gate.close("http://a.example", time.Now().Add(time.Minute), time.Now()) })
+				time.AfterFunc(time.Second, func() { tr.gate.pause("http://a.example", time.Now().Add(time.Minute), time.Now()) })
 			}, false, 1, time.Second},
 		} {
 			refunds, ago, d.RetryAfter, d.Degraded = 0, tt.ago, tt.wait, tt.by

@@ -128,8 +128,8 @@ func TestUnaryClient(t *testing.T) {
 	}
 }
 
-// TestMethodIsClosed: until a method has said, it gets no call, and others do.
-func TestMethodIsClosed(t *testing.T) {
+// TestMethodIsPaused: until a method has said, it gets no call, and others do.
+func TestMethodIsPaused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &callee{begun: time.Now(), errs: []error{refused(t, codes.ResourceExhausted, time.Minute)}}
 		through := UnaryClient(CallOptions{})
