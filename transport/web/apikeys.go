@@ -11,48 +11,50 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// APIKeyStore knows who API keys of end users belong to. Its methods are called from many goroutines at once, and their errors wrap sentinels of
-// package policy if the caller is to blame.
+// An APIKeyStore maps the API keys of end users to their owners. It must be safe for concurrent
+// use. Errors caused by the caller wrap a sentinel of package policy.
 type APIKeyStore interface {
-	// SetAPIKeys says who keys belong to, or, of a key without user, tenant and tier, that it is revoked. The results have the order of the keys.
+	// SetAPIKeys registers the keys and returns one result for each, in order. A key without user,
+	// tenant and tier is revoked.
 	SetAPIKeys(ctx context.Context, keys []policy.APIKey) []policy.KeyResult
-	// ListAPIKeys returns a page of the keys. Prefix is how the tenant begins, and Policy is not read.
+	// ListAPIKeys returns a page of keys. q.Prefix filters by tenant, and q.Policy is ignored.
 	ListAPIKeys(ctx context.Context, q policy.KeyQuery) (policy.APIKeyPage, error)
 }
 
 const apiKeysPath = "/v1/api-keys"
 
-// apiKeysOrder is the body of POST /v1/api-keys.
-type apiKeysOrder struct{ keys []json.RawMessage }
+// apiKeysBody is the body of POST /v1/api-keys.
+type apiKeysBody struct{ keys []json.RawMessage }
 
-var apiKeysFields = fields[apiKeysOrder]{
-	"keys": func(w walk, at string, o *apiKeysOrder) (err error) {
-		o.keys, err = w.array(at, MaxLimitsBatch)
+var apiKeysFields = fields[apiKeysBody]{
+	"keys": func(p parser, at string, o *apiKeysBody) (err error) {
+		o.keys, err = p.array(at, MaxLimitsBatch)
 		return
 	},
 }
 
-// apiKeyOrder is one of the keys.
-type apiKeyOrder struct {
+// apiKeyItem is one element of apiKeysBody.keys.
+type apiKeyItem struct {
 	hash, user, tenant, tier *string
 	addresses                []json.RawMessage
 	revoke                   *bool
 }
 
-var apiKeyFields = fields[apiKeyOrder]{
-	"hash":   func(w walk, at string, k *apiKeyOrder) (err error) { k.hash, err = w.text(at); return },
-	"user":   func(w walk, at string, k *apiKeyOrder) (err error) { k.user, err = w.text(at); return },
-	"tenant": func(w walk, at string, k *apiKeyOrder) (err error) { k.tenant, err = w.text(at); return },
-	"tier":   func(w walk, at string, k *apiKeyOrder) (err error) { k.tier, err = w.text(at); return },
-	"addresses": func(w walk, at string, k *apiKeyOrder) (err error) {
-		k.addresses, err = w.array(at, MaxLimitsBatch)
+var apiKeyFields = fields[apiKeyItem]{
+	"hash":   func(p parser, at string, k *apiKeyItem) (err error) { k.hash, err = p.text(at); return },
+	"user":   func(p parser, at string, k *apiKeyItem) (err error) { k.user, err = p.text(at); return },
+	"tenant": func(p parser, at string, k *apiKeyItem) (err error) { k.tenant, err = p.text(at); return },
+	"tier":   func(p parser, at string, k *apiKeyItem) (err error) { k.tier, err = p.text(at); return },
+	"addresses": func(p parser, at string, k *apiKeyItem) (err error) {
+		k.addresses, err = p.array(at, MaxLimitsBatch)
 		return
 	},
-	"revoke": func(w walk, at string, k *apiKeyOrder) (err error) { k.revoke, err = w.truth(at); return },
+	"revoke": func(p parser, at string, k *apiKeyItem) (err error) { k.revoke, err = p.boolean(at); return },
 }
 
-// apiKeys adds the routes.
-func (s *server) apiKeys(mux *routes, store APIKeyStore) {
+// apiKeys registers the routes of /v1/api-keys.
+func (s *server) apiKeys(mux *routeMux, store APIKeyStore) {
+	set := func(w http.ResponseWriter, r *http.Request, in *apiKeysBody) { s.setAPIKeys(w, r, store, in) }
 	mux.add(apiKeysPath, map[string]http.HandlerFunc{
 		http.MethodGet: func(w http.ResponseWriter, r *http.Request) {
 			q, err := apiKeyQuery(r)
@@ -69,40 +71,40 @@ func (s *server) apiKeys(mux *routes, store APIKeyStore) {
 				Next string          `json:"next,omitempty"`
 			}{page.Keys, page.Next}, err)
 		},
-		http.MethodPost: order(s, limitsBatchBytes, apiKeysFields, func(w http.ResponseWriter, r *http.Request, in *apiKeysOrder) {
-			if in.keys == nil {
-				s.fail(w, r, fmt.Errorf(`%w: want {"keys": [{"hash", "user", "tenant", "tier", "addresses"}]}`, policy.ErrInvalid))
-				return
-			}
-			s.setAPIKeys(w, r, store, in)
-		}),
+		http.MethodPost: jsonHandler(s, maxLimitsBatchBytes, apiKeysFields, set),
 	})
 }
 
-// setAPIKeys sets many keys. A bad one never fails the others.
-func (s *server) setAPIKeys(w http.ResponseWriter, r *http.Request, store APIKeyStore, in *apiKeysOrder) {
+// setAPIKeys registers a batch of keys. An invalid item does not fail the others.
+func (s *server) setAPIKeys(w http.ResponseWriter, r *http.Request, store APIKeyStore, in *apiKeysBody) {
+	if in.keys == nil {
+		s.fail(w, r, fmt.Errorf(`%w: want {"keys": [{"hash", "user", "tenant", "tier", "addresses"}]}`,
+			policy.ErrInvalid))
+		return
+	}
 	out := make([]any, len(in.keys))
 	var keys []policy.APIKey
-	var places []int
+	var indexes []int
 	for i, raw := range in.keys {
 		k, err := decodeAPIKey(raw)
 		if err != nil {
-			out[i] = itemError{failed(fmt.Errorf("%w: %w", policy.ErrInvalid, err))}
+			out[i] = itemError{newErrorJSON(fmt.Errorf("%w: %w", policy.ErrInvalid, err))}
 			continue
 		}
-		keys, places = append(keys, k), append(places, i)
+		keys, indexes = append(keys, k), append(indexes, i)
 	}
-	for i, got := range store.SetAPIKeys(r.Context(), keys) {
-		if out[places[i]] = resultOf(&got); got.Err != nil {
-			out[places[i]] = itemError{failed(got.Err)}
+	for i, res := range store.SetAPIKeys(r.Context(), keys) {
+		if out[indexes[i]] = newKeyResult(&res); res.Err != nil {
+			out[indexes[i]] = itemError{newErrorJSON(res.Err)}
 		}
 	}
-	s.answer(w, r, struct {
+	s.writeOK(w, r, struct {
 		Results []any `json:"results"`
 	}{out})
 }
 
-// decodeAPIKey reads one key. No error has the text of what should be a hash: it may be the key itself.
+// decodeAPIKey decodes one item. Errors never quote the hash field, because the caller may have put
+// the API key itself there by mistake.
 func decodeAPIKey(raw json.RawMessage) (k policy.APIKey, err error) {
 	in, err := decode(raw, apiKeyFields)
 	if err != nil {
@@ -112,7 +114,7 @@ func decodeAPIKey(raw json.RawMessage) (k policy.APIKey, err error) {
 		return k, fmt.Errorf("hash: %w", err)
 	}
 	k.User, k.Tenant, k.Tier = value(in.user), value(in.tenant), value(in.tier)
-	addresses, err := texts("addresses", in.addresses)
+	addresses, err := stringList("addresses", in.addresses)
 	if err == nil {
 		k.Addresses, err = policy.ParseAddresses(addresses)
 	}
@@ -120,7 +122,7 @@ func decodeAPIKey(raw json.RawMessage) (k policy.APIKey, err error) {
 	case err != nil:
 		return k, err
 	case revoke && (k.User != "" || k.Tenant != "" || k.Tier != "" || k.Addresses != nil):
-		return k, errors.New("revoke, and who the key belongs to: leave one out")
+		return k, errors.New("revoke cannot be combined with user, tenant, tier or addresses")
 	case !revoke:
 		return k, k.Validate()
 	}
@@ -140,7 +142,8 @@ func apiKeyQuery(r *http.Request) (q policy.KeyQuery, err error) {
 				return q, fmt.Errorf("%w: most is %.40q, want 1 to %d", policy.ErrInvalid, value, policy.MaxListed)
 			}
 		default:
-			return q, fmt.Errorf("%w: unknown parameter %.40q: want tenant, after and most", policy.ErrInvalid, name)
+			return q, fmt.Errorf("%w: unknown parameter %.40q: want tenant, after and most",
+				policy.ErrInvalid, name)
 		}
 	}
 	return q, nil

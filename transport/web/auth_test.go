@@ -78,7 +78,7 @@ func TestAuthReads(t *testing.T) {
 		{"nothing", AuthConfig{TrustedProxies: 1}, "/v1/auth", http.Header{}, policy.Request{Attributes: map[string]string{}}},
 		{"by network", AuthConfig{TrustedProxies: 1, TrustedNetworks: headers.PrivateNetworks()}, "/v1/auth",
 			http.Header{"X-Forwarded-For": {"6.6.6.6, 9.9.9.9", "10.0.0.1, [fd00::1]:80"}}, policy.Request{Attributes: map[string]string{"ip": "9.9.9.9"}}},
-		{"C112: two proxies", AuthConfig{TrustedProxies: 2}, "/v1/auth", http.Header{"X-Forwarded-For": {"9.9.9.9, 2001:db8::1", "10.0.0.1"}},
+		{"two proxies", AuthConfig{TrustedProxies: 2}, "/v1/auth", http.Header{"X-Forwarded-For": {"9.9.9.9, 2001:db8::1", "10.0.0.1"}},
 			policy.Request{Attributes: map[string]string{"ip": "2001:db8::1"}}},
 	} {
 		a := &answers{d: policy.Decision{Allowed: true}}
@@ -110,7 +110,7 @@ func TestAuthAnswers(t *testing.T) {
 			map[string]string{"Retry-After": "2", "X-RateLimit-Status": "429", "RateLimit": `"burst";r=0;t=2`}, "quota-exceeded"},
 		{"by a rule", AuthConfig{}, "?deny=403", answers{d: policy.Decision{DecidedBy: policy.Timeout, RetryAfter: time.Second}}, 403,
 			map[string]string{"X-RateLimit-Status": "503", "Retry-After": "1"}, "temporary-reduced-capacity"},
-		{"C136: shadow", AuthConfig{}, "", answers{d: policy.Decision{Allowed: true, DecidedBy: policy.Shadow, ShadowDenied: true}}, 200,
+		{"shadow", AuthConfig{}, "", answers{d: policy.Decision{Allowed: true, DecidedBy: policy.Shadow, ShadowDenied: true}}, 200,
 			map[string]string{"X-RateLimit-Shadow": "denied", "Retry-After": "", "RateLimit": ""}, ""},
 		{"fail open", AuthConfig{}, "", answers{err: policy.ErrUnavailable}, 200, nil, ""},
 		{"fail closed", AuthConfig{FailClosed: true}, "", answers{err: errors.New("secret")}, 503, map[string]string{"Retry-After": "1"}, "capacity"},
@@ -120,7 +120,7 @@ func TestAuthAnswers(t *testing.T) {
 		{"no key", AuthConfig{}, "", answers{err: policyErr(t)}, 400, nil, "user"},
 		{"no key, for nginx", AuthConfig{}, "?deny=403", answers{err: policyErr(t)}, 403, map[string]string{"X-RateLimit-Status": "400"}, "user"},
 		{"a key that is too long", AuthConfig{}, "", answers{err: fmt.Errorf("%w: key secret", policy.ErrInvalid)}, 400,
-			map[string]string{"Content-Type": "application/problem+json"}, "wrong form"},
+			map[string]string{"Content-Type": "application/problem+json"}, "invalid value"},
 		{"unknown policy", AuthConfig{}, "", answers{err: policy.ErrUnknownPolicy}, 404, map[string]string{"RateLimit": "", "Content-Type": "application/problem+json"}, "policy"},
 	} {
 		w := authorize(tt.cfg, &tt.a, "GET", "/v1/auth"+tt.query, http.Header{})

@@ -11,9 +11,10 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
+// server holds what the route handlers share.
 type server struct {
-	lim Limiter
-	log *slog.Logger
+	limiter Limiter
+	log     *slog.Logger
 }
 
 // check serves POST /v1/check.
@@ -22,36 +23,39 @@ func (s *server) check(w http.ResponseWriter, r *http.Request) { s.checkOne(w, r
 // wait serves POST /v1/wait.
 func (s *server) wait(w http.ResponseWriter, r *http.Request) { s.checkOne(w, r, policy.AnyWait) }
 
+// checkOne serves a single check. defaultWait applies if the body has no max_wait.
 func (s *server) checkOne(w http.ResponseWriter, r *http.Request, defaultWait time.Duration) {
-	body, err := read(w, r, checkBytes)
+	body, err := readBody(w, r, maxCheckBytes)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	req, err := decodeWaiting(body, defaultWait)
+	req, err := decodeCheckWithWait(body, defaultWait)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
 	beginWait(w, req.MaxWait)
-	d, err := s.lim.Check(r.Context(), req)
+	d, err := s.limiter.Check(r.Context(), req)
 	endWait(w, req.MaxWait)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	s.answer(w, r, newDecision(d))
+	s.writeOK(w, r, newDecision(d))
 }
 
-// result is the JSON of one answer of a batch: a decision, or the error of that item alone.
-type result struct {
-	Decision *decision `json:"decision,omitempty"`
-	Error    *failure  `json:"error,omitempty"`
+// batchResult is the JSON form of one result of a batch: a decision, or an error for that item
+// alone.
+type batchResult struct {
+	Decision *decisionJSON `json:"decision,omitempty"`
+	Error    *errorJSON    `json:"error,omitempty"`
 }
 
-// checkBatch serves POST /v1/check_batch. Items that cannot be read get their error here, the others go on together.
+// checkBatch serves POST /v1/check_batch. Malformed items get an error each, and the rest are
+// decided as one batch.
 func (s *server) checkBatch(w http.ResponseWriter, r *http.Request) {
-	body, err := read(w, r, batchBytes)
+	body, err := readBody(w, r, maxBatchBytes)
 	if err != nil {
 		s.fail(w, r, err)
 		return
@@ -61,69 +65,69 @@ func (s *server) checkBatch(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
-	out := make([]result, len(checks))
+	out := make([]batchResult, len(checks))
 	reqs := make([]policy.Request, 0, len(checks))
-	places := make([]int, 0, len(checks)) // of each request, in out
+	indexes := make([]int, 0, len(checks)) // position in out of each element of reqs
 	for i, raw := range checks {
 		req, err := decodeCheck(raw)
 		if err != nil {
-			f := failed(err)
+			f := newErrorJSON(err)
 			out[i].Error = &f
 			continue
 		}
 		reqs = append(reqs, req)
-		places = append(places, i)
+		indexes = append(indexes, i)
 	}
-	results := s.decide(w, r, reqs)
+	results := s.decideBatch(w, r, reqs)
 	if len(results) != len(reqs) {
 		s.fail(w, r, fmt.Errorf("the limiter answered %d of %d checks", len(results), len(reqs)))
 		return
 	}
-	var faults []error
+	var internalErrs []error
 	for i, res := range results {
 		if res.Err != nil {
-			f := failed(res.Err)
+			f := newErrorJSON(res.Err)
 			if f.Code == "internal" {
-				faults = append(faults, res.Err)
+				internalErrs = append(internalErrs, res.Err)
 			}
-			out[places[i]].Error = &f
+			out[indexes[i]].Error = &f
 			continue
 		}
 		d := newDecision(res.Decision)
-		out[places[i]].Decision = &d
+		out[indexes[i]].Decision = &d
 	}
-	if len(faults) > 0 { // one line for a batch, however many items failed
-		s.log.ErrorContext(r.Context(), "checks failed; "+
-			"the fault is this node's: run drossel doctor, and report a bug if that finds nothing", "items", len(faults), "first", faults[0])
+	if len(internalErrs) > 0 { // log once per batch
+		s.log.ErrorContext(r.Context(), "checks failed"+internalErrorAdvice,
+			"items", len(internalErrs), "first", internalErrs[0])
 	}
-	s.answer(w, r, struct {
-		Results []result `json:"results"`
+	s.writeOK(w, r, struct {
+		Results []batchResult `json:"results"`
 	}{out})
 }
 
-// decide asks the limiter, unless there is nothing to ask.
-func (s *server) decide(w http.ResponseWriter, r *http.Request, reqs []policy.Request) []policy.Result {
+// decideBatch calls the limiter, with the write deadline extended by the longest max_wait.
+func (s *server) decideBatch(w http.ResponseWriter, r *http.Request, reqs []policy.Request) []policy.Result {
 	if len(reqs) == 0 {
 		return nil
 	}
-	var longest time.Duration
+	var maxWait time.Duration
 	for i := range reqs {
-		longest = max(longest, reqs[i].MaxWait)
+		maxWait = max(maxWait, reqs[i].MaxWait)
 	}
-	beginWait(w, longest)
-	defer endWait(w, longest)
-	return s.lim.CheckBatch(r.Context(), reqs)
+	beginWait(w, maxWait)
+	defer endWait(w, maxWait)
+	return s.limiter.CheckBatch(r.Context(), reqs)
 }
 
-// read returns the body of a request, of at most so many bytes.
-func read(w http.ResponseWriter, r *http.Request, most int64) ([]byte, error) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, most))
+// readBody reads the request body, which must not exceed limit bytes.
+func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &large):
-		return nil, fmt.Errorf("%w: want at most %d bytes", errTooLarge, most)
+		return nil, fmt.Errorf("%w: want at most %d bytes", errTooLarge, limit)
 	case err != nil:
-		return nil, fmt.Errorf("%w: the body ends early: %w", policy.ErrInvalid, err)
+		return nil, fmt.Errorf("%w: cannot read the whole body: %w", policy.ErrInvalid, err)
 	}
 	return body, nil
 }

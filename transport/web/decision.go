@@ -8,8 +8,8 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// decision is the JSON of a policy.Decision: every field always there, but for RetryAfter, Wait, Denial, Refusal and Waited.
-type decision struct {
+// decisionJSON is the JSON form of a policy.Decision.
+type decisionJSON struct {
 	Allowed    bool     `json:"allowed"`
 	Limit      int64    `json:"limit"`
 	Remaining  int64    `json:"remaining"`
@@ -22,9 +22,9 @@ type decision struct {
 	Degraded   bool     `json:"degraded"`
 	Node       string   `json:"node"`
 	Window     seconds  `json:"window"`
-	Wait       *seconds `json:"wait,omitempty"` // before it goes; nil if it need not
+	Wait       *seconds `json:"wait,omitempty"` // delay before the request may proceed
 	Overage    bool     `json:"overage"`
-	Unit       string   `json:"unit"` // that the limit counts; "" if none spoke
+	Unit       string   `json:"unit"` // unit of the deciding limit; "" if there is none
 	Denial     string   `json:"denial,omitempty"`
 	Refusal    string   `json:"refusal,omitempty"`
 	Waited     seconds  `json:"waited,omitzero"`
@@ -32,8 +32,8 @@ type decision struct {
 	ShadowDenied bool `json:"shadow_denied"`
 }
 
-func newDecision(d policy.Decision) decision {
-	out := decision{
+func newDecision(d policy.Decision) decisionJSON {
+	out := decisionJSON{
 		Allowed:    d.Allowed,
 		Limit:      d.Limit,
 		Remaining:  d.Remaining,
@@ -64,11 +64,11 @@ func newDecision(d policy.Decision) decision {
 	return out
 }
 
-// seconds is a duration as protobuf's JSON has it: seconds only, exact to the nanosecond, with no zeros at the end:
-// "12.5s", "90s".
+// seconds is a duration in protobuf's JSON format: seconds with up to nine decimals and no trailing
+// zeros, such as "12.5s" or "90s".
 type seconds time.Duration
 
-// MarshalText returns the text. It never fails.
+// MarshalText implements encoding.TextMarshaler. It never fails.
 func (s seconds) MarshalText() ([]byte, error) {
 	text, n := make([]byte, 0, 24), uint64(s)
 	if s < 0 {
@@ -76,7 +76,8 @@ func (s seconds) MarshalText() ([]byte, error) {
 	}
 	text = strconv.AppendUint(text, n/1e9, 10)
 	if frac, point := n%1e9, len(text); frac != 0 {
-		text = bytes.TrimRight(strconv.AppendUint(text, 1e9+frac, 10), "0") // with the zeros in front
+		// Adding 1e9 preserves the leading zeros. The decimal point then overwrites the 1.
+		text = bytes.TrimRight(strconv.AppendUint(text, 1e9+frac, 10), "0")
 		text[point] = '.'
 	}
 	return append(text, 's'), nil

@@ -16,125 +16,132 @@ import (
 // MaxBatch is the largest number of checks in one /v1/check_batch.
 const MaxBatch = 1000
 
-// The largest bodies that are read.
+// Size limits of request bodies.
 const (
-	checkBytes  = 64 << 10
-	batchBytes  = 1 << 20
-	forgetBytes = 4 << 10
-	applyBytes  = 8 << 20 // a text of policies, most of it escaped
+	maxCheckBytes  = 64 << 10
+	maxBatchBytes  = 1 << 20
+	maxForgetBytes = 4 << 10
+	maxApplyBytes  = 8 << 20 // a policy file, allowing for JSON escapes
 )
 
-// Limiter decides what this package carries. Both methods are called from many goroutines at once.
+// A Limiter decides the checks that the handler receives. It must be safe for concurrent use.
 type Limiter interface {
-	// Check decides one request. The error wraps one of the sentinels of package policy or of the context; any other is
-	// taken for a fault of the server.
+	// Check decides one request. An error that wraps neither a sentinel of package policy nor a
+	// context error is treated as an internal server error.
 	Check(ctx context.Context, req policy.Request) (policy.Decision, error)
-	// CheckBatch decides the requests and returns as many results, in the same order.
+	// CheckBatch decides the requests and returns one result for each, in order.
 	CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result
 }
 
-// Config says what is served beside checks. The zero Config serves checks and health. The functions are called from
-// many goroutines at once.
+// Config selects the routes that are served in addition to checks. The zero Config serves checks
+// and health only: the routes of a nil field respond with 404. Values of type any are encoded with
+// encoding/json. All functions are called concurrently.
 type Config struct {
-	// Logger gets the faults of the server, which callers are not told in detail. Default: they are dropped.
+	// Logger receives internal errors, whose details are hidden from callers. Default: no logging.
 	Logger *slog.Logger
-	// Ready returns nil if this node takes checks, else the reason. It should not depend on peers or clients. Default:
-	// always ready.
+	// Ready returns nil if this node accepts checks, and otherwise the reason. It should not depend
+	// on peers or clients. Default: always ready.
 	Ready func() error
-	// Waits returns what keeps this node from doing its part though it takes checks, for the text of /readyz; "" if all is well. Default: it is not told.
+	// Waits describes what a ready node is still waiting for, or returns "" if it is fully
+	// operational. The text appears in the response of /readyz. Optional.
 	Waits func() string
-	// Metrics answers /metrics. Default: 404.
+	// Metrics serves /metrics.
 	Metrics http.Handler
-	// OpenAPI answers /openapi.json. Default: 404.
+	// OpenAPI serves /openapi.json.
 	OpenAPI http.Handler
-	// Page answers /ui and all below it. Default: 404.
+	// Page serves the dashboard at /ui and below.
 	Page http.Handler
-	// Members returns what /v1/members shows, as a value for encoding/json. Default: 404.
+	// Members returns the response of /v1/members.
 	Members func() any
-	// Doctor returns what /v1/doctor shows, as a value for encoding/json. Default: 404.
+	// Doctor returns the response of /v1/doctor.
 	Doctor func(ctx context.Context) (any, error)
-	// Ring returns what /v1/ring shows, as a value for encoding/json. Default: 404.
+	// Ring returns the response of /v1/ring.
 	Ring func() any
-	// Partitions returns what /v1/ring/partitions shows, as a value for encoding/json. Default: 404.
+	// Partitions returns the response of /v1/ring/partitions.
 	Partitions func() any
-	// Forget drops a member from the cluster's list, for POST /v1/members/forget. The caller is told the text of the error:
-	// known says that there is such a member, so that something else is in the way. Default: 404.
+	// Forget is like ForgetMember, without a context.
 	//
-	// Deprecated: Use ForgetMember, which is told who asks.
+	// Deprecated: Use ForgetMember, whose context identifies the caller.
 	Forget func(member string) (known bool, err error)
-	// ForgetMember is Forget with the context of the call, which says who asks (access.WhoOf). It goes before Forget.
+	// ForgetMember removes a member from the cluster, for POST /v1/members/forget. The context
+	// identifies the caller (see access.WhoOf). The text of an error is sent to the caller, with
+	// status 409 if the member is known and 404 otherwise. ForgetMember takes precedence over
+	// Forget.
 	ForgetMember func(ctx context.Context, member string) (known bool, err error)
-	// Policies are what is served below /v1/policies. Default: 404.
+	// Policies backs /v1/policies and the routes below it.
 	Policies Policies
-	// Limits is what is served below /v1/limits. Default: 404.
+	// Limits backs /v1/limits, the per-key overrides.
 	Limits LimitsStore
-	// APIKeys is what is served at /v1/api-keys. Default: 404.
+	// APIKeys backs /v1/api-keys.
 	APIKeys APIKeyStore
-	// Auth is how gateways are answered at /v1/auth. Default: 404.
+	// Auth configures /v1/auth, the endpoint for gateways.
 	Auth *AuthConfig
-	// Leases returns what /v1/leases shows, as a value for encoding/json. Default: 404.
+	// Leases returns the response of /v1/leases.
 	Leases func() any
-	// Usage returns what /v1/usage shows of the key of a request, as a value for encoding/json. Default: 404.
+	// Usage returns the response of /v1/usage for the key of req.
 	Usage func(ctx context.Context, req policy.Request) (any, error)
-	// Why returns what /v1/why shows of a denial, as a value for encoding/json: to a tenant, unless that is empty. Default: 404.
+	// Why returns the response of /v1/why for a denial. If tenant is not empty, the response must
+	// be limited to what that tenant may see.
 	Why func(ctx context.Context, id policy.DenialID, tenant string) (any, error)
-	// Differences returns what /v1/differences shows, as a value for encoding/json. Default: 404.
+	// Differences returns the response of /v1/differences.
 	Differences func() any
-	// Audit returns what /v1/audit shows: the first most changes after a time, 0 for as many as it likes, as a value for encoding/json. Default: 404.
-	Audit func(ctx context.Context, after time.Time, most int) any
-	// ForgetKey removes what is kept about a customer, for POST /v1/keys/forget, and returns what that was, as a value for encoding/json: about
-	// one key of a policy, or about all keys with a value of an attribute. Default: 404.
+	// Audit returns the response of /v1/audit: the first limit entries after the given time. A
+	// limit of 0 leaves the number to Audit.
+	Audit func(ctx context.Context, after time.Time, limit int) any
+	// ForgetKey erases the stored data of a customer, for POST /v1/keys/forget, and returns a
+	// report of what it erased.
 	ForgetKey func(ctx context.Context, k KeyToForget) (any, error)
-	// Tokens are what is served below /v1/tokens. Default: 404.
+	// Tokens backs /v1/tokens, the access tokens.
 	Tokens Tokens
-	// Breakers are what is served at /v1/breakers and below. Default: 404.
+	// Breakers backs /v1/breakers and the routes below it.
 	Breakers Breakers
-	// Upgrade is served at /v1/upgrade and below. Default: 404.
+	// Upgrade backs /v1/upgrade and the route below it.
 	Upgrade Upgrade
-	// Reservations are what is served at /v1/reserve, /v1/begin, /v1/extend, /v1/settle and /v1/cancel. Default: 404.
+	// Reservations backs /v1/reserve, /v1/begin, /v1/extend, /v1/settle and /v1/cancel.
 	Reservations door.Reservations
 }
 
-// Handler returns the handler of all routes, which is safe for concurrent use. Without a limiter it serves no checks. It panics if
-// headers.Validate has something against the Headers of Auth.
+// Handler returns the handler for all routes. It is safe for concurrent use. If lim is nil, checks
+// are not served. Handler panics if headers.Validate rejects cfg.Auth.Headers.
 func Handler(lim Limiter, cfg Config) http.Handler {
 	h, _ := newHandler(lim, cfg)
 	return h
 }
 
-// Routes returns what Handler serves, as patterns of net/http without methods, so that a program can say who may ask for each.
+// Routes returns the paths that Handler serves, as net/http patterns without methods, so that a
+// program can assign access rules to each.
 func Routes(lim Limiter, cfg Config) []string {
 	_, mux := newHandler(lim, cfg)
 	return mux.paths
 }
 
-// routes is a mux that knows its paths.
-type routes struct {
+// A routeMux is a ServeMux that records its paths.
+type routeMux struct {
 	http.ServeMux
 	paths []string
 }
 
-// handle adds a handler for a path, whatever the method.
-func (m *routes) handle(path string, h http.Handler) {
+// handle registers h for all methods of path.
+func (m *routeMux) handle(path string, h http.Handler) {
 	m.Handle(path, h)
 	m.paths = append(m.paths, path)
 }
 
-// add adds a handler for each method of a path, and an answer for all others.
-func (m *routes) add(path string, byMethod map[string]http.HandlerFunc) {
+// add registers one handler per method of path. Other methods get a 405 response.
+func (m *routeMux) add(path string, byMethod map[string]http.HandlerFunc) {
 	for method, h := range byMethod {
 		m.Handle(method+" "+path, h)
 	}
-	m.handle(path, refuseMethod(slices.Sorted(maps.Keys(byMethod))...))
+	m.handle(path, methodNotAllowed(slices.Sorted(maps.Keys(byMethod))...))
 }
 
-func newHandler(lim Limiter, cfg Config) (http.Handler, *routes) {
-	s := &server{lim: lim, log: cfg.Logger}
+func newHandler(lim Limiter, cfg Config) (http.Handler, *routeMux) {
+	s := &server{limiter: lim, log: cfg.Logger}
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
-	mux := new(routes)
-	var keyed http.Handler
+	mux := new(routeMux)
+	var overrides http.Handler
 	route := func(method, path string, h http.HandlerFunc) { mux.add(path, map[string]http.HandlerFunc{method: h}) }
 	if lim != nil {
 		route(http.MethodPost, "/v1/check", s.check)
@@ -177,13 +184,13 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routes) {
 		cfg.ForgetMember = func(_ context.Context, member string) (bool, error) { return cfg.Forget(member) }
 	}
 	if cfg.ForgetMember != nil {
-		route(http.MethodPost, "/v1/members/forget", s.forget(cfg.ForgetMember))
+		route(http.MethodPost, "/v1/members/forget", s.forgetMember(cfg.ForgetMember))
 	}
 	if cfg.Policies != nil {
 		s.policies(route, cfg.Policies)
 	}
 	if cfg.Limits != nil {
-		keyed = s.limits(mux, cfg.Limits)
+		overrides = s.limits(mux, cfg.Limits)
 		mux.paths = append(mux.paths, limitsPath)
 	}
 	if cfg.APIKeys != nil {
@@ -214,28 +221,30 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routes) {
 		s.upgrade(route, cfg.Upgrade)
 	}
 	if cfg.Tokens != nil {
-		s.tokens(route, mux.add, cfg.Tokens)
+		s.tokens(mux, cfg.Tokens)
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-		refuse(w, http.StatusNotFound, "not_found", "no such path: checks go to POST /v1/check")
+		writeError(w, http.StatusNotFound, "not_found", "no such path: checks go to POST /v1/check")
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if keyed != nil && strings.HasPrefix(r.URL.EscapedPath(), limitsPath) {
-			keyed.ServeHTTP(w, r) // the mux would take keys for directories
+		if overrides != nil && strings.HasPrefix(r.URL.EscapedPath(), limitsPath) {
+			overrides.ServeHTTP(w, r) // bypass the mux, which would clean keys such as ".." out of the path
 			return
 		}
 		mux.ServeHTTP(w, r)
 	}), mux
 }
 
-// refuseMethod returns a handler for the methods that a path does not have.
-func refuseMethod(methods ...string) http.Handler {
+// methodNotAllowed returns a handler that responds with 405 and lists the allowed methods. Released
+// clients match the text of the message.
+func methodNotAllowed(methods ...string) http.Handler {
 	allowed := strings.Join(methods, ", ")
 	if slices.Contains(methods, http.MethodGet) {
 		allowed = strings.Replace(allowed, http.MethodGet, "GET, HEAD", 1)
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Allow", allowed)
-		refuse(w, http.StatusMethodNotAllowed, "method_not_allowed", "this path wants "+strings.Join(methods, " or "))
+		writeError(w, http.StatusMethodNotAllowed, "method_not_allowed",
+			"this path wants "+strings.Join(methods, " or "))
 	})
 }

@@ -127,7 +127,7 @@ func TestErrors(t *testing.T) {
 		var log bytes.Buffer
 		h := Handler(deciding(policy.Decision{}, tt.err), Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		w := ask(h, "POST", "/v1/check", `{}`)
-		var one struct{ Error failure }
+		var one struct{ Error errorJSON }
 		if err := json.Unmarshal(w.Body.Bytes(), &one); err != nil {
 			t.Fatalf("%v: %v in %s", tt.err, err, w.Body)
 		}
@@ -160,7 +160,7 @@ func TestBatch(t *testing.T) {
 	var out struct {
 		Results []struct {
 			Decision *struct{ Policy string }
-			Error    *failure
+			Error    *errorJSON
 		}
 	}
 	if err := json.Unmarshal(w.Body.Bytes(), &out); err != nil || w.Code != http.StatusOK {
@@ -203,7 +203,7 @@ func TestBatchRefused(t *testing.T) {
 		`{"checks":[{}]} x`:        400,
 		`{"checks":[{}],"more":1}`: 400,
 		`{"checks":[{},]}`:         400,
-		`{"checks":"` + strings.Repeat("x", batchBytes) + `"}`: 413,
+		`{"checks":"` + strings.Repeat("x", maxBatchBytes) + `"}`: 413,
 	} {
 		l := deciding(policy.Decision{}, nil)
 		if w := ask(Handler(l, Config{}), "POST", "/v1/check_batch", body); w.Code != status {
@@ -224,7 +224,7 @@ func TestRoutes(t *testing.T) {
 
 		Partitions: func() any { return []int{8} },
 	}
-	large := `{"policy":"` + strings.Repeat("x", checkBytes) + `"}`
+	large := `{"policy":"` + strings.Repeat("x", maxCheckBytes) + `"}`
 	tests := []struct {
 		method, path, body string
 		cfg                Config

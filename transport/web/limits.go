@@ -13,12 +13,13 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// LimitsStore has limits for single keys, in place of those of their policies. Its methods are called from many goroutines at once, and
-// their errors wrap sentinels of package policy if the caller is to blame.
+// A LimitsStore holds per-key overrides, which replace the limits of the key's policy. It must be
+// safe for concurrent use. Errors caused by the caller wrap a sentinel of package policy.
 type LimitsStore interface {
-	// SetLimits has keys get limits of their own, or those of their policies again, and returns as many results, in the same order.
+	// SetLimits sets the overrides of the keys, or removes those whose Text is empty. It returns
+	// one result per key, in order.
 	SetLimits(ctx context.Context, keys []policy.KeyLimits) []policy.KeyResult
-	// Limits returns what a key has, as Text.
+	// Limits returns the key with its override in Text, which is empty if there is none.
 	Limits(ctx context.Context, key policy.KeyLimits) (policy.KeyLimits, policy.KeyResult, error)
 }
 
@@ -26,20 +27,22 @@ type LimitsStore interface {
 const MaxLimitsBatch = 1000
 
 const (
-	limitsBytes = 2*policy.MaxStoredBytes + 1<<10
-	// limitsBatchBytes is for what is sent: most keys have little.
-	limitsBatchBytes = 4 << 20
-	limitsPath       = "/v1/limits/"
+	maxLimitsBytes = 2*policy.MaxStoredBytes + 1<<10
+	// maxLimitsBatchBytes is far less than MaxLimitsBatch times maxLimitsBytes, because most
+	// overrides are small.
+	maxLimitsBatchBytes = 4 << 20
+	limitsPath          = "/v1/limits/"
 )
 
-// keyResult is the JSON of what has become of one key.
+// keyResult is the JSON form of the result of changing one key.
 type keyResult struct {
 	Number uint64 `json:"number"`
 	Owner  string `json:"owner"`
-	// Kept is on the owner's disk, copied in another node's memory.
+	// Kept means that the change is on the owner's disk, and Copied that it is in a replica's
+	// memory.
 	Kept   bool `json:"kept"`
 	Copied bool `json:"copied"`
-	// Dropped names limits of the policy that do not apply to the key any more.
+	// Dropped names the limits of the policy that no longer apply to the key.
 	Dropped []string `json:"dropped,omitempty"`
 	// Unchanged means that the key had this state already.
 	Unchanged bool `json:"unchanged,omitempty"`
@@ -47,18 +50,19 @@ type keyResult struct {
 	Warning string `json:"warning,omitempty"`
 }
 
-// keyLimits is the JSON of what a key has.
+// keyLimits is the JSON form of a key's override.
 type keyLimits struct {
 	Limits json.RawMessage `json:"limits"`
 	Number uint64          `json:"number"`
 	Owner  string          `json:"owner"`
 }
 
-// limits adds the routes for many keys, and returns the handler of those below limitsPath.
-func (s *server) limits(mux *routes, store LimitsStore) http.Handler {
-	one := func(do func(w http.ResponseWriter, r *http.Request, k policy.KeyLimits)) http.HandlerFunc {
+// limits registers the routes of /v1/limits, and returns the handler for the single keys below
+// limitsPath.
+func (s *server) limits(mux *routeMux, store LimitsStore) http.Handler {
+	withKey := func(do func(w http.ResponseWriter, r *http.Request, k policy.KeyLimits)) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
-			k, err := keyOf(r.URL)
+			k, err := parseKeyPath(r.URL)
 			if err != nil {
 				s.fail(w, r, err)
 				return
@@ -67,11 +71,11 @@ func (s *server) limits(mux *routes, store LimitsStore) http.Handler {
 		}
 	}
 	set := func(w http.ResponseWriter, r *http.Request, k policy.KeyLimits) {
-		got := store.SetLimits(r.Context(), []policy.KeyLimits{k})[0]
-		s.reply(w, r, resultOf(&got), got.Err)
+		res := store.SetLimits(r.Context(), []policy.KeyLimits{k})[0]
+		s.reply(w, r, newKeyResult(&res), res.Err)
 	}
-	put := one(func(w http.ResponseWriter, r *http.Request, k policy.KeyLimits) {
-		body, err := readJSON(w, r, limitsBytes)
+	put := withKey(func(w http.ResponseWriter, r *http.Request, k policy.KeyLimits) {
+		body, err := readJSON(w, r, maxLimitsBytes)
 		if err != nil {
 			s.fail(w, r, err)
 			return
@@ -79,93 +83,97 @@ func (s *server) limits(mux *routes, store LimitsStore) http.Handler {
 		k.Text = body
 		set(w, r, k)
 	})
-	get := one(func(w http.ResponseWriter, r *http.Request, k policy.KeyLimits) {
-		got, at, err := store.Limits(r.Context(), k)
-		if err == nil && got.Text == "" {
-			err = fmt.Errorf("%w: the key has no limits of its own: it gets those of policy %s", ErrNotFound, k.Policy)
+	get := withKey(func(w http.ResponseWriter, r *http.Request, k policy.KeyLimits) {
+		res, meta, err := store.Limits(r.Context(), k)
+		if err == nil && res.Text == "" {
+			err = fmt.Errorf("%w: the key has no override: the limits of policy %s apply", ErrNotFound, k.Policy)
 		}
-		s.reply(w, r, keyLimits{rawJSON(got.Text), at.Number, at.Owner}, err)
+		s.reply(w, r, keyLimits{rawJSON(res.Text), meta.Number, meta.Owner}, err)
 	})
-	many, methods := strings.TrimSuffix(limitsPath, "/"), http.MethodPost
-	mux.HandleFunc(http.MethodPost+" "+many, order(s, limitsBatchBytes, limitsBatchFields,
-		func(w http.ResponseWriter, r *http.Request, in *limitsBatch) {
+	batchPath, methods := strings.TrimSuffix(limitsPath, "/"), http.MethodPost
+	mux.HandleFunc(http.MethodPost+" "+batchPath, jsonHandler(s, maxLimitsBatchBytes, limitsBatchFields,
+		func(w http.ResponseWriter, r *http.Request, in *limitsBatchBody) {
 			if in.keys == nil {
 				s.fail(w, r, fmt.Errorf(`%w: want {"keys": [{"policy", "key", "limits"}]}`, policy.ErrInvalid))
 				return
 			}
-			s.setMany(w, r, store, in)
+			s.setOverrides(w, r, store, in)
 		}))
 	if lister, ok := store.(LimitsLister); ok {
-		mux.HandleFunc(http.MethodGet+" "+many, s.listLimits(lister))
+		mux.HandleFunc(http.MethodGet+" "+batchPath, s.listLimits(lister))
 		methods = "GET, HEAD, POST"
 	}
-	mux.handle(many, refuseMethod(methods))
+	mux.handle(batchPath, methodNotAllowed(methods))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.Method {
 		case http.MethodPut:
 			put(w, r)
 		case http.MethodDelete:
-			one(set)(w, r)
+			withKey(set)(w, r)
 		case http.MethodGet, http.MethodHead:
 			get(w, r)
 		default:
 			w.Header().Set("Allow", "GET, HEAD, PUT, DELETE")
-			refuse(w, http.StatusMethodNotAllowed, "method_not_allowed", "this path wants GET, PUT or DELETE")
+			writeError(w, http.StatusMethodNotAllowed, "method_not_allowed", "this path wants GET, PUT or DELETE")
 		}
 	})
 }
 
-// setMany sets the limits of many keys, or says what that would change. A bad one never fails the others.
-func (s *server) setMany(w http.ResponseWriter, r *http.Request, store LimitsStore, in *limitsBatch) {
+// setOverrides sets a batch of overrides or, in a dry run, reports what would change. An invalid
+// item does not fail the others.
+func (s *server) setOverrides(w http.ResponseWriter, r *http.Request, store LimitsStore, in *limitsBatchBody) {
 	out := make([]any, len(in.keys))
 	var keys []policy.KeyLimits
-	var places []int
+	var indexes []int
 	for i, raw := range in.keys {
-		k, err := decodeKey(raw)
+		k, err := decodeOverride(raw)
 		if err != nil {
-			out[i] = itemError{failed(err)}
+			out[i] = itemError{newErrorJSON(err)}
 			continue
 		}
-		keys, places = append(keys, k), append(places, i)
+		keys, indexes = append(keys, k), append(indexes, i)
 	}
-	note := func(i int, result any, err error) {
-		if out[places[i]] = result; err == nil {
+	setResult := func(i int, result any, err error) {
+		if err == nil {
+			out[indexes[i]] = result
 			return
 		}
-		if out[places[i]] = (itemError{failed(err)}); failed(err).Code == "internal" {
-			s.log.ErrorContext(r.Context(), "limits of a key were not set; "+
-				"the fault is this node's: run drossel doctor, and report a bug if that finds nothing", "err", err)
+		e := newErrorJSON(err)
+		out[indexes[i]] = itemError{e}
+		if e.Code == "internal" {
+			s.log.ErrorContext(r.Context(), "setting an override failed"+internalErrorAdvice, "err", err)
 		}
 	}
 	if in.dryRun != nil && *in.dryRun {
 		planner, ok := store.(LimitsPlanner)
 		if !ok {
-			s.fail(w, r, fmt.Errorf("%w: dry_run: this server can't say what would change", policy.ErrInvalid))
+			s.fail(w, r, fmt.Errorf("%w: dry_run: this server does not support dry runs", policy.ErrInvalid))
 			return
 		}
-		texts := storedJSON{}
+		texts := overrideCache{}
 		for i, c := range planner.PlanLimits(r.Context(), keys) {
-			note(i, texts.change(&c), c.Err)
+			setResult(i, texts.change(&c), c.Err)
 		}
 	} else {
-		for i, got := range store.SetLimits(r.Context(), keys) {
-			note(i, resultOf(&got), got.Err)
+		for i, res := range store.SetLimits(r.Context(), keys) {
+			setResult(i, newKeyResult(&res), res.Err)
 		}
 	}
-	s.answer(w, r, struct {
+	s.writeOK(w, r, struct {
 		Results []any `json:"results"`
 	}{out})
 }
 
+// itemError is the result of a failed item of a batch.
 type itemError struct {
-	Error failure `json:"error"`
+	Error errorJSON `json:"error"`
 }
 
-func resultOf(r *policy.KeyResult) keyResult {
+func newKeyResult(r *policy.KeyResult) keyResult {
 	return keyResult{r.Number, r.Owner, r.Kept, r.Copied, strings.Fields(r.Dropped), r.Unchanged, r.Warning}
 }
 
-// rawJSON is a text as JSON: itself, or a string if it is something else.
+// rawJSON returns text unchanged if it is valid JSON, and otherwise as a JSON string.
 func rawJSON(text string) json.RawMessage {
 	if json.Valid([]byte(text)) {
 		return json.RawMessage(text)
@@ -177,69 +185,78 @@ func rawJSON(text string) json.RawMessage {
 	return b
 }
 
-// keyOf reads a policy and the parts of a key from a path. The error wraps policy.ErrInvalid.
-func keyOf(u *url.URL) (k policy.KeyLimits, err error) {
+// parseKeyPath parses a policy name and the parts of a key from the path of u. The error wraps
+// policy.ErrInvalid.
+func parseKeyPath(u *url.URL) (k policy.KeyLimits, err error) {
 	rest := strings.TrimPrefix(u.EscapedPath(), limitsPath)
-	all := strings.Split(rest, "/")
-	for i, text := range all {
-		if all[i], err = url.PathUnescape(text); err != nil || text == "" {
-			return k, fmt.Errorf("%w: part %d of the path is empty, or has a wrong %%: want %s followed by a policy and the parts of a key, each with a "+
-				"slash before it", policy.ErrInvalid, i+1, limitsPath) // and the key, which may be a secret, is not repeated
+	segments := strings.Split(rest, "/")
+	for i, text := range segments {
+		if segments[i], err = url.PathUnescape(text); err != nil || text == "" {
+			// The message does not quote the key, which may be a secret.
+			return k, fmt.Errorf("%w: path segment %d is empty or has an invalid %% escape: "+
+				"want %sPOLICY/KEY, with one segment per key part", policy.ErrInvalid, i+1, limitsPath)
 		}
 	}
-	return policy.KeyLimits{Policy: all[0], Parts: all[1:]}, nil
+	return policy.KeyLimits{Policy: segments[0], Parts: segments[1:]}, nil
 }
 
-// readJSON reads a body of JSON. The error wraps policy.ErrInvalid or errTooLarge.
-func readJSON(w http.ResponseWriter, r *http.Request, most int64) (string, error) {
-	if kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err == nil && kind != "application/json" {
-		return "", fmt.Errorf("%w: Content-Type is %.60q, want application/json", policy.ErrInvalid, kind)
+// readJSON reads a body and checks that it is valid JSON. The error wraps policy.ErrInvalid or
+// errTooLarge.
+func readJSON(w http.ResponseWriter, r *http.Request, limit int64) (string, error) {
+	mediaType, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	if err == nil && mediaType != "application/json" {
+		return "", fmt.Errorf("%w: Content-Type is %.60q, want application/json", policy.ErrInvalid, mediaType)
 	}
-	body, err := read(w, r, most)
+	body, err := readBody(w, r, limit)
 	if err != nil {
 		return "", err
 	}
-	if err := wellFormed(body); err != nil {
-		return "", fmt.Errorf(`%w: %w; want {"tier": NAME}, {"limits": [...]} or {"unlimited": true}`, policy.ErrInvalid, err)
+	if err := validateJSON(body); err != nil {
+		return "", fmt.Errorf(`%w: %w; want {"tier": NAME}, {"limits": [...]} or {"unlimited": true}`,
+			policy.ErrInvalid, err)
 	}
 	return string(body), nil
 }
 
-// limitsBatch is the body of POST /v1/limits. Its items are read one by one.
-type limitsBatch struct {
+// limitsBatchBody is the body of POST /v1/limits. Its items are decoded separately.
+type limitsBatchBody struct {
 	keys   []json.RawMessage
 	dryRun *bool
 }
 
-var limitsBatchFields = fields[limitsBatch]{
-	"keys":    func(w walk, at string, b *limitsBatch) (err error) { b.keys, err = w.array(at, MaxLimitsBatch); return },
-	"dry_run": func(w walk, at string, b *limitsBatch) (err error) { b.dryRun, err = w.truth(at); return },
+var limitsBatchFields = fields[limitsBatchBody]{
+	"keys": func(p parser, at string, b *limitsBatchBody) (err error) {
+		b.keys, err = p.array(at, MaxLimitsBatch)
+		return
+	},
+	"dry_run": func(p parser, at string, b *limitsBatchBody) (err error) { b.dryRun, err = p.boolean(at); return },
 }
 
-// keyOrder is one of them; nil is absent.
-type keyOrder struct {
+// overrideItem is one element of limitsBatchBody.keys. Absent fields are nil.
+type overrideItem struct {
 	policy, key *string
 	parts       []json.RawMessage
 	limits      json.RawMessage
 }
 
-var keyOrderFields = fields[keyOrder]{
-	"policy": func(w walk, at string, k *keyOrder) (err error) { k.policy, err = w.text(at); return },
-	"key":    func(w walk, at string, k *keyOrder) (err error) { k.key, err = w.text(at); return },
-	"parts": func(w walk, at string, k *keyOrder) (err error) {
-		k.parts, err = w.array(at, policy.MaxKeyParts)
+var overrideFields = fields[overrideItem]{
+	"policy": func(p parser, at string, k *overrideItem) (err error) { k.policy, err = p.text(at); return },
+	"key":    func(p parser, at string, k *overrideItem) (err error) { k.key, err = p.text(at); return },
+	"parts": func(p parser, at string, k *overrideItem) (err error) {
+		k.parts, err = p.array(at, policy.MaxKeyParts)
 		return
 	},
-	"limits": func(w walk, _ string, k *keyOrder) (err error) { k.limits, err = w.raw(); return },
+	"limits": func(p parser, _ string, k *overrideItem) (err error) { k.limits, err = p.raw(); return },
 }
 
-func decodeKey(raw json.RawMessage) (k policy.KeyLimits, err error) {
-	in, err := decode(raw, keyOrderFields)
+func decodeOverride(raw json.RawMessage) (k policy.KeyLimits, err error) {
+	in, err := decode(raw, overrideFields)
 	switch {
 	case err != nil:
 		return k, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
 	case in.policy == nil || in.key != nil && in.parts != nil || in.limits == nil:
-		return k, fmt.Errorf(`%w: want "policy", "key" or "parts", and "limits", which are null for those of the policy`, policy.ErrInvalid)
+		return k, fmt.Errorf(`%w: want "policy", "key" or "parts", and "limits" (null removes the override)`,
+			policy.ErrInvalid)
 	}
 	k = policy.KeyLimits{Policy: *in.policy, Key: value(in.key)}
 	if in.key == nil {
@@ -247,7 +264,7 @@ func decodeKey(raw json.RawMessage) (k policy.KeyLimits, err error) {
 	}
 	for _, part := range in.parts {
 		var text *string
-		if text, err = newWalk(part).text("parts"); err == nil && text == nil {
+		if text, err = newParser(part).text("parts"); err == nil && text == nil {
 			err = errors.New("a part of the key is null")
 		}
 		if err != nil {

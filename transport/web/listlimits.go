@@ -13,30 +13,32 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// LimitsLister is a LimitsStore that can list its keys: GET /v1/limits.
+// LimitsLister is optionally implemented by a LimitsStore to support GET /v1/limits.
 type LimitsLister interface {
-	// ListLimits returns a page of the keys that have limits of their own.
+	// ListLimits returns a page of the keys that have overrides.
 	ListLimits(ctx context.Context, q policy.KeyQuery) (policy.KeyPage, error)
 }
 
-// LimitsPlanner is a LimitsStore that can say what SetLimits would change: POST /v1/limits with "dry_run": true.
+// LimitsPlanner is optionally implemented by a LimitsStore to support POST /v1/limits with
+// "dry_run": true.
 type LimitsPlanner interface {
-	// PlanLimits returns as many results, in the same order, and changes nothing.
+	// PlanLimits returns what SetLimits would change for each key, in order. It changes nothing.
 	PlanLimits(ctx context.Context, keys []policy.KeyLimits) []policy.KeyChange
 }
 
-// keyChange is the JSON of what would change for one key. Both are null for what the policy gives it.
+// keyChange is the JSON form of a planned change. Was and Limits are the old and the new override,
+// or null for none.
 type keyChange struct {
 	Was     json.RawMessage `json:"was"`
 	Limits  json.RawMessage `json:"limits"`
 	Dropped []string        `json:"dropped,omitempty"`
 }
 
-// storedJSON has texts of what keys have as JSON, with their fields in one order, so that texts that say the same are the same. Most keys of an answer
-// have the same few.
-type storedJSON map[string]json.RawMessage
+// An overrideCache maps the text of an override to its canonical JSON, in which equivalent
+// overrides are identical. Most keys of a response share a few texts.
+type overrideCache map[string]json.RawMessage
 
-func (s storedJSON) of(text string) json.RawMessage {
+func (s overrideCache) get(text string) json.RawMessage {
 	if text == "" {
 		return json.RawMessage("null")
 	}
@@ -46,11 +48,11 @@ func (s storedJSON) of(text string) json.RawMessage {
 	return s[text]
 }
 
-func (s storedJSON) change(c *policy.KeyChange) keyChange {
-	return keyChange{s.of(c.Was), s.of(c.Text), strings.Fields(c.Dropped)}
+func (s overrideCache) change(c *policy.KeyChange) keyChange {
+	return keyChange{s.get(c.Was), s.get(c.Text), strings.Fields(c.Dropped)}
 }
 
-// listedKeys is the JSON of a page of keys.
+// listedKeys is the JSON form of a page of keys.
 type listedKeys struct {
 	Keys    []listedKey `json:"keys"`
 	Next    string      `json:"next,omitempty"`
@@ -60,7 +62,7 @@ type listedKeys struct {
 type listedKey struct {
 	Policy string    `json:"policy"`
 	Parts  []*string `json:"parts"` // null for a secret
-	// Base64 are the parts if one of them is not UTF-8.
+	// Base64 repeats the parts if any of them is not valid UTF-8.
 	Base64 [][]byte        `json:"parts_base64,omitempty"`
 	Limits json.RawMessage `json:"limits"`
 	Number uint64          `json:"number"`
@@ -75,7 +77,7 @@ func (s *server) listLimits(lister LimitsLister) http.HandlerFunc {
 		}
 		page, err := lister.ListLimits(r.Context(), q)
 		out := listedKeys{Keys: make([]listedKey, len(page.Keys)), Next: page.Next, Unnamed: page.Unnamed}
-		texts := storedJSON{}
+		texts := overrideCache{}
 		for i := range page.Keys {
 			out.Keys[i] = texts.listed(&page.Keys[i])
 		}
@@ -83,8 +85,8 @@ func (s *server) listLimits(lister LimitsLister) http.HandlerFunc {
 	}
 }
 
-func (s storedJSON) listed(k *policy.ListedKey) listedKey {
-	out := listedKey{Policy: k.Policy, Parts: make([]*string, len(k.Parts)), Limits: s.of(k.Text), Number: k.Number}
+func (s overrideCache) listed(k *policy.ListedKey) listedKey {
+	out := listedKey{Policy: k.Policy, Parts: make([]*string, len(k.Parts)), Limits: s.get(k.Text), Number: k.Number}
 	for i := range k.Parts {
 		if k.Secret == nil || !k.Secret[i] {
 			out.Parts[i] = &k.Parts[i]
@@ -98,7 +100,7 @@ func (s storedJSON) listed(k *policy.ListedKey) listedKey {
 	return out
 }
 
-// keyQuery reads which keys are wanted.
+// keyQuery parses the query of GET /v1/limits.
 func keyQuery(r *http.Request) (q policy.KeyQuery, err error) {
 	for name, values := range r.URL.Query() {
 		value := values[len(values)-1]
@@ -114,7 +116,8 @@ func keyQuery(r *http.Request) (q policy.KeyQuery, err error) {
 				return q, fmt.Errorf("%w: most is %.40q, want 1 to %d", policy.ErrInvalid, value, policy.MaxListed)
 			}
 		default:
-			return q, fmt.Errorf("%w: unknown parameter %.40q: want policy, prefix, after and most", policy.ErrInvalid, name)
+			return q, fmt.Errorf("%w: unknown parameter %.40q: want policy, prefix, after and most",
+				policy.ErrInvalid, name)
 		}
 	}
 	return q, nil

@@ -9,106 +9,112 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Policies are those of a node, and of the cluster. What its methods return is shown as encoding/json has it. An error wraps
-// ErrNotFound, or policy.ErrInvalidPolicy, if the caller is to blame. They are called from many goroutines at once.
+// Policies manages the policies of a node and its cluster. Results are encoded with encoding/json.
+// Errors caused by the caller wrap ErrNotFound or policy.ErrInvalidPolicy. The methods are called
+// concurrently.
 type Policies interface {
-	// Show returns which policies apply, and their text: those of an edition by its number, or what applies now for 0.
+	// Show returns the policies and the text of a revision. Number 0 selects the active policies.
 	Show(number uint64) (any, error)
-	// History returns the editions that the node knows.
+	// History returns the revisions that the node knows.
 	History() any
-	// Apply applies a text, named for messages, at all nodes.
+	// Apply applies a policy file on all nodes. The name is used in messages.
 	Apply(ctx context.Context, name, text string) (any, error)
-	// Rollback applies the text of an edition again: of the one before the present one for 0.
+	// Rollback applies the text of an earlier revision again. Number 0 selects the previous
+	// revision.
 	Rollback(ctx context.Context, number uint64) (any, error)
-	// Withdraw has nodes go by their own policies again.
+	// Withdraw makes every node return to its locally configured policies.
 	Withdraw(ctx context.Context) (any, error)
-	// Explain says which policies have to do with a request, and why.
+	// Explain reports which policies match a request, and why.
 	Explain(ctx context.Context, req *policy.Request) (any, error)
 }
 
-// PoliciesForcer is implemented by Policies that refuse a text if some member of the cluster does not know all of its words, unless they are forced.
+// PoliciesForcer is implemented by Policies that normally reject a text with fields that some
+// member of the cluster does not support.
 type PoliciesForcer interface {
-	// ApplyForced and RollbackForced do what Apply and Rollback do, whatever members know.
+	// ApplyForced and RollbackForced are like Apply and Rollback, but skip that check.
 	ApplyForced(ctx context.Context, name, text string) (any, error)
 	RollbackForced(ctx context.Context, number uint64) (any, error)
 }
 
-// policyOrder is the body of what changes policies.
-type policyOrder struct {
+// policyBody is the body of the requests that change policies.
+type policyBody struct {
 	name, text *string
 	number     *int64
 	force      *bool
 }
 
-// readForce is a field of all orders that may be refused for what members know.
-func readForce(w walk, at string, p *policyOrder) (err error) {
-	p.force, err = w.truth(at)
+// readForce decodes the field "force", which apply and rollback share.
+func readForce(p parser, at string, b *policyBody) (err error) {
+	b.force, err = p.boolean(at)
 	return err
 }
 
-// forced returns the functions that obey an order.
-func (p *policyOrder) forced(of Policies) (apply func(ctx context.Context, name, text string) (any, error), rollback func(ctx context.Context, number uint64) (any, error)) {
-	if forcer, ok := of.(PoliciesForcer); ok && value(p.force) {
+// operations returns the apply and rollback functions to call: the forced variants if the request
+// asks for them and policies supports them.
+func (p *policyBody) operations(policies Policies) (
+	apply func(ctx context.Context, name, text string) (any, error),
+	rollback func(ctx context.Context, number uint64) (any, error),
+) {
+	if forcer, ok := policies.(PoliciesForcer); ok && value(p.force) {
 		return forcer.ApplyForced, forcer.RollbackForced
 	}
-	return of.Apply, of.Rollback
+	return policies.Apply, policies.Rollback
 }
 
 var (
-	applyFields = fields[policyOrder]{
-		"name":  func(w walk, at string, p *policyOrder) (err error) { p.name, err = w.text(at); return },
-		"text":  func(w walk, at string, p *policyOrder) (err error) { p.text, err = w.text(at); return },
+	applyFields = fields[policyBody]{
+		"name":  func(p parser, at string, b *policyBody) (err error) { b.name, err = p.text(at); return },
+		"text":  func(p parser, at string, b *policyBody) (err error) { b.text, err = p.text(at); return },
 		"force": readForce,
 	}
-	rollbackFields = fields[policyOrder]{
-		"number": func(w walk, at string, p *policyOrder) (err error) { p.number, err = w.integer(at, 64); return },
+	rollbackFields = fields[policyBody]{
+		"number": func(p parser, at string, b *policyBody) (err error) { b.number, err = p.integer(at, 64); return },
 		"force":  readForce,
 	}
-	withdrawFields = fields[policyOrder]{}
+	withdrawFields = fields[policyBody]{}
 )
 
-// policies adds the routes.
+// policies registers the routes of /v1/policies.
 func (s *server) policies(route func(method, path string, h http.HandlerFunc), p Policies) {
-	route(http.MethodGet, "/v1/policies", func(w http.ResponseWriter, r *http.Request) {
+	show := func(w http.ResponseWriter, r *http.Request) {
 		number := uint64(0)
 		if text := r.URL.Query().Get("number"); text != "" {
 			var err error
 			if number, err = strconv.ParseUint(text, 10, 64); err != nil || number == 0 {
-				s.fail(w, r, fmt.Errorf("%w: number is %.40q, want that of an edition", policy.ErrInvalid, text))
+				s.fail(w, r, fmt.Errorf("%w: number is %.40q, want a revision number", policy.ErrInvalid, text))
 				return
 			}
 		}
 		out, err := p.Show(number)
 		s.reply(w, r, out, err)
-	})
-	route(http.MethodGet, "/v1/policies/history", s.view(p.History))
-	route(http.MethodPost, "/v1/policies/apply", order(s, applyBytes, applyFields, func(w http.ResponseWriter, r *http.Request, in *policyOrder) {
+	}
+	apply := func(w http.ResponseWriter, r *http.Request, in *policyBody) {
 		if in.text == nil {
-			s.fail(w, r, fmt.Errorf(`%w: want {"name": of the file, "text": the policies}`, policy.ErrInvalid))
+			s.fail(w, r, fmt.Errorf(`%w: text is missing: want {"name": FILENAME, "text": POLICIES}`, policy.ErrInvalid))
 			return
 		}
 		name := value(in.name)
 		if name == "" {
 			name = "policies"
 		}
-		apply, _ := in.forced(p)
+		apply, _ := in.operations(p)
 		out, err := apply(r.Context(), name, *in.text)
 		s.reply(w, r, out, err)
-	}))
-	route(http.MethodPost, "/v1/policies/rollback", order(s, checkBytes, rollbackFields, func(w http.ResponseWriter, r *http.Request, in *policyOrder) {
+	}
+	rollback := func(w http.ResponseWriter, r *http.Request, in *policyBody) {
 		if value(in.number) < 0 {
-			s.fail(w, r, fmt.Errorf(`%w: want {"number": of an edition}, or {} for the one before`, policy.ErrInvalid))
+			s.fail(w, r, fmt.Errorf(`%w: want {"number": REVISION}, or {} for the previous one`, policy.ErrInvalid))
 			return
 		}
-		_, rollback := in.forced(p)
+		_, rollback := in.operations(p)
 		out, err := rollback(r.Context(), uint64(value(in.number)))
 		s.reply(w, r, out, err)
-	}))
-	route(http.MethodPost, "/v1/policies/withdraw", order(s, checkBytes, withdrawFields, func(w http.ResponseWriter, r *http.Request, _ *policyOrder) {
+	}
+	withdraw := func(w http.ResponseWriter, r *http.Request, _ *policyBody) {
 		out, err := p.Withdraw(r.Context())
 		s.reply(w, r, out, err)
-	}))
-	route(http.MethodPost, "/v1/policies/explain", order(s, checkBytes, checkFields, func(w http.ResponseWriter, r *http.Request, in *check) {
+	}
+	explain := func(w http.ResponseWriter, r *http.Request, in *checkBody) {
 		req, err := in.request()
 		if err != nil {
 			s.fail(w, r, fmt.Errorf("%w: %w", policy.ErrInvalid, err))
@@ -116,14 +122,11 @@ func (s *server) policies(route func(method, path string, h http.HandlerFunc), p
 		}
 		out, err := p.Explain(r.Context(), &req)
 		s.reply(w, r, out, err)
-	}))
-}
-
-// reply answers with a value or an error.
-func (s *server) reply(w http.ResponseWriter, r *http.Request, out any, err error) {
-	if err != nil {
-		s.fail(w, r, err)
-		return
 	}
-	s.answer(w, r, out)
+	route(http.MethodGet, "/v1/policies", show)
+	route(http.MethodGet, "/v1/policies/history", s.view(p.History))
+	route(http.MethodPost, "/v1/policies/apply", jsonHandler(s, maxApplyBytes, applyFields, apply))
+	route(http.MethodPost, "/v1/policies/rollback", jsonHandler(s, maxCheckBytes, rollbackFields, rollback))
+	route(http.MethodPost, "/v1/policies/withdraw", jsonHandler(s, maxCheckBytes, withdrawFields, withdraw))
+	route(http.MethodPost, "/v1/policies/explain", jsonHandler(s, maxCheckBytes, checkFields, explain))
 }

@@ -5,76 +5,83 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"mime"
+	"net/http"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// maxParts bounds the parts of a key.
+// maxParts is the maximum number of parts in a key.
 const maxParts = policy.MaxKeyParts
 
-// check is a request as its JSON has it; nil is absent.
-type check struct {
+// checkBody is the body of a check. Absent fields are nil.
+type checkBody struct {
 	policy, key, keyBase64 *string
 	attributes             map[string]string
 	cost                   *int64
 	costs                  map[string]int64
 	parts                  []json.RawMessage
-	limit                  *limit
+	limit                  *inlineLimit
 	priority               *int64
 	checkOnly, refund      *bool
 	ago, requestID         *string
 	maxWait                *string
 }
 
-type limit struct {
+type inlineLimit struct {
 	rate  *string
 	burst *int64
 }
 
-var limitFields = fields[limit]{
-	"rate":  func(w walk, at string, l *limit) (err error) { l.rate, err = w.text(at); return },
-	"burst": func(w walk, at string, l *limit) (err error) { l.burst, err = w.integer(at, 64); return },
+var inlineLimitFields = fields[inlineLimit]{
+	"rate":  func(p parser, at string, l *inlineLimit) (err error) { l.rate, err = p.text(at); return },
+	"burst": func(p parser, at string, l *inlineLimit) (err error) { l.burst, err = p.integer(at, 64); return },
 }
 
-var checkFields = fields[check]{
-	"policy":     func(w walk, at string, c *check) (err error) { c.policy, err = w.text(at); return },
-	"key":        func(w walk, at string, c *check) (err error) { c.key, err = w.text(at); return },
-	"key_base64": func(w walk, at string, c *check) (err error) { c.keyBase64, err = w.text(at); return },
-	"attributes": func(w walk, at string, c *check) (err error) {
-		c.attributes, err = table(w, at, walk.text)
+var checkFields = fields[checkBody]{
+	"policy":     func(p parser, at string, c *checkBody) (err error) { c.policy, err = p.text(at); return },
+	"key":        func(p parser, at string, c *checkBody) (err error) { c.key, err = p.text(at); return },
+	"key_base64": func(p parser, at string, c *checkBody) (err error) { c.keyBase64, err = p.text(at); return },
+	"attributes": func(p parser, at string, c *checkBody) (err error) {
+		c.attributes, err = objectMap(p, at, parser.text)
 		return
 	},
-	"parts":      func(w walk, at string, c *check) (err error) { c.parts, err = w.array(at, maxParts); return },
-	"cost":       func(w walk, at string, c *check) (err error) { c.cost, err = w.integer(at, 64); return },
-	"costs":      func(w walk, at string, c *check) (err error) { c.costs, err = numbers(w, at); return },
-	"limit":      func(w walk, at string, c *check) (err error) { c.limit, err = object(w, at, limitFields); return },
-	"priority":   func(w walk, at string, c *check) (err error) { c.priority, err = w.integer(at, 32); return },
-	"check_only": func(w walk, at string, c *check) (err error) { c.checkOnly, err = w.truth(at); return },
-	"refund":     func(w walk, at string, c *check) (err error) { c.refund, err = w.truth(at); return },
-	"ago":        func(w walk, at string, c *check) (err error) { c.ago, err = w.text(at); return },
-	"max_wait":   func(w walk, at string, c *check) (err error) { c.maxWait, err = w.text(at); return },
-	"request_id": func(w walk, at string, c *check) (err error) { c.requestID, err = w.text(at); return },
+	"parts": func(p parser, at string, c *checkBody) (err error) { c.parts, err = p.array(at, maxParts); return },
+	"cost":  func(p parser, at string, c *checkBody) (err error) { c.cost, err = p.integer(at, 64); return },
+	"costs": func(p parser, at string, c *checkBody) (err error) { c.costs, err = integerMap(p, at); return },
+	"limit": func(p parser, at string, c *checkBody) (err error) {
+		c.limit, err = object(p, at, inlineLimitFields)
+		return
+	},
+	"priority":   func(p parser, at string, c *checkBody) (err error) { c.priority, err = p.integer(at, 32); return },
+	"check_only": func(p parser, at string, c *checkBody) (err error) { c.checkOnly, err = p.boolean(at); return },
+	"refund":     func(p parser, at string, c *checkBody) (err error) { c.refund, err = p.boolean(at); return },
+	"ago":        func(p parser, at string, c *checkBody) (err error) { c.ago, err = p.text(at); return },
+	"max_wait":   func(p parser, at string, c *checkBody) (err error) { c.maxWait, err = p.text(at); return },
+	"request_id": func(p parser, at string, c *checkBody) (err error) { c.requestID, err = p.text(at); return },
 }
 
-// numbers reads whole numbers by names that the caller chose, such as costs by unit. It returns nil for null.
-func numbers(w walk, at string) (map[string]int64, error) {
-	return table(w, at, func(w walk, at string) (*int64, error) { return w.integer(at, 64) })
+// integerMap reads an object of integers with arbitrary names, such as costs by unit. It returns
+// nil for null.
+func integerMap(p parser, at string) (map[string]int64, error) {
+	return objectMap(p, at, func(p parser, at string) (*int64, error) { return p.integer(at, 64) })
 }
 
-// batch is the body of /v1/check_batch. Its items are read one by one: a bad one never fails the others.
-type batch struct{ checks []json.RawMessage }
+// batchBody is the body of /v1/check_batch. Its items are decoded separately, so that an invalid
+// item does not fail the others.
+type batchBody struct{ checks []json.RawMessage }
 
-var batchFields = fields[batch]{
-	"checks": func(w walk, at string, b *batch) (err error) { b.checks, err = w.array(at, MaxBatch); return },
+var batchFields = fields[batchBody]{
+	"checks": func(p parser, at string, b *batchBody) (err error) { b.checks, err = p.array(at, MaxBatch); return },
 }
 
-// decodeCheck reads one check. The error wraps policy.ErrInvalid and names the field.
-func decodeCheck(body []byte) (policy.Request, error) { return decodeWaiting(body, 0) }
+// decodeCheck decodes one check. The error wraps policy.ErrInvalid and names the field.
+func decodeCheck(body []byte) (policy.Request, error) { return decodeCheckWithWait(body, 0) }
 
-// decodeWaiting is decodeCheck with a default for max_wait.
-func decodeWaiting(body []byte, maxWait time.Duration) (policy.Request, error) {
+// decodeCheckWithWait is decodeCheck with a default for max_wait.
+func decodeCheckWithWait(body []byte, maxWait time.Duration) (policy.Request, error) {
 	c, err := decode(body, checkFields)
 	if err != nil {
 		return policy.Request{}, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
@@ -89,7 +96,8 @@ func decodeWaiting(body []byte, maxWait time.Duration) (policy.Request, error) {
 	return req, nil
 }
 
-// decodeBatch reads the body of a batch, but not its items. The error wraps policy.ErrInvalid.
+// decodeBatch splits the body of a batch into its items, without decoding them. The error wraps
+// policy.ErrInvalid.
 func decodeBatch(body []byte) ([]json.RawMessage, error) {
 	b, err := decode(body, batchFields)
 	if err == nil && b.checks == nil {
@@ -101,20 +109,20 @@ func decodeBatch(body []byte) ([]json.RawMessage, error) {
 	return b.checks, nil
 }
 
-// decode reads a body that is one object. The result is not nil if the error is.
+// decode decodes a body that consists of one object. The result is non-nil if the error is nil.
 func decode[T any](body []byte, known fields[T]) (*T, error) {
-	if err := wellFormed(body); err != nil {
+	if err := validateJSON(body); err != nil {
 		return nil, err
 	}
-	v, err := object(newWalk(body), "", known)
+	v, err := object(newParser(body), "", known)
 	if err == nil && v == nil {
 		err = errors.New("want an object, not null")
 	}
 	return v, err
 }
 
-// request returns the request that the JSON asks for.
-func (c *check) request() (policy.Request, error) {
+// request validates c and converts it to a policy.Request.
+func (c *checkBody) request() (policy.Request, error) {
 	req := policy.Request{
 		Policy:     value(c.policy),
 		Attributes: c.attributes,
@@ -129,10 +137,10 @@ func (c *check) request() (policy.Request, error) {
 		return req, err
 	}
 	var err error
-	if req.Ago, err = duration("ago", c.ago); err != nil {
+	if req.Ago, err = parseDuration("ago", c.ago); err != nil {
 		return req, err
 	}
-	if req.MaxWait, err = duration("max_wait", c.maxWait); err != nil {
+	if req.MaxWait, err = parseDuration("max_wait", c.maxWait); err != nil {
 		return req, err
 	}
 	if req.MaxWait, err = door.MaxWait(req.MaxWait); err != nil {
@@ -140,8 +148,8 @@ func (c *check) request() (policy.Request, error) {
 	}
 	switch {
 	case c.key != nil && c.keyBase64 != nil:
-		return req, errors.New("key and key_base64: want one of them")
-	case c.key != nil: // perhaps empty: a part is a value even then
+		return req, errors.New("key and key_base64 are mutually exclusive")
+	case c.key != nil: // use Parts, because an empty Key would mean no key
 		req.Parts = []string{*c.key}
 	case c.keyBase64 != nil:
 		key, err := base64.StdEncoding.Strict().DecodeString(*c.keyBase64)
@@ -152,11 +160,11 @@ func (c *check) request() (policy.Request, error) {
 	}
 	if c.parts != nil {
 		if req.Parts != nil {
-			return req, errors.New("parts, and key or key_base64: want one of them")
+			return req, errors.New("parts cannot be combined with key or key_base64")
 		}
 		req.Parts = make([]string, len(c.parts))
 		for i, raw := range c.parts {
-			part, err := newWalk(raw).text(fmt.Sprintf("parts[%d]", i))
+			part, err := newParser(raw).text(fmt.Sprintf("parts[%d]", i))
 			if err != nil {
 				return req, err
 			}
@@ -180,22 +188,47 @@ func (c *check) request() (policy.Request, error) {
 	return req, nil
 }
 
-// duration reads a time; 0 if it is absent.
-func duration(field string, text *string) (time.Duration, error) {
+// parseDuration parses the value of a duration field. It returns 0 if the field is absent.
+func parseDuration(field string, text *string) (time.Duration, error) {
 	if text == nil {
 		return 0, nil
 	}
 	d, err := time.ParseDuration(*text)
 	if err != nil {
-		return 0, fmt.Errorf(`%s: %s, want a time such as "12.5s"`, field, quoted(*text))
+		return 0, fmt.Errorf(`%s: %s, want a duration such as "12.5s"`, field, quoted(*text))
 	}
 	return d, nil
 }
 
-// value returns what p points at, or the zero value if it is absent.
+// value returns *p, or the zero value if p is nil.
 func value[T any](p *T) T {
 	if p == nil {
 		return *new(T)
 	}
 	return *p
+}
+
+// jsonHandler returns the handler for an administrative POST. It requires Content-Type
+// application/json, decodes a body of at most limit bytes into a T, and calls do.
+func jsonHandler[T any](s *server, limit int64, known fields[T],
+	do func(w http.ResponseWriter, r *http.Request, in *T)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		mediaType, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
+		if err != nil || mediaType != "application/json" {
+			writeError(w, http.StatusUnsupportedMediaType, "unsupported_media_type",
+				"want Content-Type: application/json, which protects against cross-site request forgery")
+			return
+		}
+		body, err := readBody(w, r, limit)
+		if err != nil {
+			s.fail(w, r, err)
+			return
+		}
+		in, err := decode(body, known)
+		if err != nil {
+			s.fail(w, r, fmt.Errorf("%w: %w", policy.ErrInvalid, err))
+			return
+		}
+		do(w, r, in)
+	}
 }

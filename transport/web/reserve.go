@@ -12,32 +12,33 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// reserve is the body of /v1/reserve: a check, and what only a reservation has.
-type reserve struct {
-	check
+// reserveBody is the body of /v1/reserve: a check plus the fields of a reservation.
+type reserveBody struct {
+	checkBody
 	begin *bool
 	life  *string
 	known map[string]int64
 }
 
-// onlyChecks are fields of a check that a reservation does not have.
-var onlyChecks = []string{"check_only", "refund", "ago"}
+// checkOnlyFields are the fields of a check that a reservation does not accept.
+var checkOnlyFields = []string{"check_only", "refund", "ago"}
 
-var reserveFields = func() fields[reserve] {
-	all := fields[reserve]{
-		"begin": func(w walk, at string, r *reserve) (err error) { r.begin, err = w.truth(at); return },
-		"life":  func(w walk, at string, r *reserve) (err error) { r.life, err = w.text(at); return },
-		"known": func(w walk, at string, r *reserve) (err error) { r.known, err = numbers(w, at); return },
+var reserveFields = func() fields[reserveBody] {
+	all := fields[reserveBody]{
+		"begin": func(p parser, at string, r *reserveBody) (err error) { r.begin, err = p.boolean(at); return },
+		"life":  func(p parser, at string, r *reserveBody) (err error) { r.life, err = p.text(at); return },
+		"known": func(p parser, at string, r *reserveBody) (err error) { r.known, err = integerMap(p, at); return },
 	}
 	for name, read := range checkFields {
-		if !slices.Contains(onlyChecks, name) {
-			all[name] = func(w walk, at string, r *reserve) error { return read(w, at, &r.check) }
+		if !slices.Contains(checkOnlyFields, name) {
+			all[name] = func(p parser, at string, r *reserveBody) error { return read(p, at, &r.checkBody) }
 		}
 	}
 	return all
 }()
 
-// decodeReserve reads the body of /v1/reserve. The error wraps policy.ErrInvalid and names the field.
+// decodeReserve decodes the body of /v1/reserve. The error wraps policy.ErrInvalid and names the
+// field.
 func decodeReserve(body []byte) (policy.ReserveRequest, error) {
 	r, err := decode(body, reserveFields)
 	if err != nil {
@@ -49,7 +50,7 @@ func decodeReserve(body []byte) (policy.ReserveRequest, error) {
 	}
 	var life time.Duration
 	if err == nil {
-		life, err = duration("life", r.life)
+		life, err = parseDuration("life", r.life)
 	}
 	if err != nil {
 		return policy.ReserveRequest{}, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
@@ -57,8 +58,8 @@ func decodeReserve(body []byte) (policy.ReserveRequest, error) {
 	return policy.ReserveRequest{Request: req, Begin: value(r.begin), Life: life, Known: r.known}, nil
 }
 
-// reserved is the body of a call about a reservation that was made.
-type reserved struct {
+// updateBody is the body of /v1/begin, /v1/extend, /v1/settle and /v1/cancel.
+type updateBody struct {
 	id        *string
 	units     map[string]int64
 	estimated *bool
@@ -67,8 +68,8 @@ type reserved struct {
 	served    *policy.Served
 }
 
-// outcome returns a context that says whether the backend has failed.
-func (r *reserved) outcome(ctx context.Context) context.Context {
+// withOutcome marks ctx if the body reports an abandoned request or a backend failure.
+func (r *updateBody) withOutcome(ctx context.Context) context.Context {
 	if value(r.abandoned) {
 		return policy.WithAbandonment(ctx)
 	}
@@ -78,31 +79,40 @@ func (r *reserved) outcome(ctx context.Context) context.Context {
 	return ctx
 }
 
-// reservedFields are the fields of such a body; units names the one that has numbers by unit, if there is one.
-func reservedFields(units string) fields[reserved] {
-	all := fields[reserved]{"id": func(w walk, at string, r *reserved) (err error) { r.id, err = w.text(at); return }}
+// updateFields returns the fields of an updateBody. units names the field that holds amounts by
+// unit, or is empty if there is none.
+func updateFields(units string) fields[updateBody] {
+	all := fields[updateBody]{
+		"id": func(p parser, at string, r *updateBody) (err error) { r.id, err = p.text(at); return },
+	}
 	if units != "" {
-		all[units] = func(w walk, at string, r *reserved) (err error) { r.units, err = numbers(w, at); return }
+		all[units] = func(p parser, at string, r *updateBody) (err error) { r.units, err = integerMap(p, at); return }
 	}
 	if units == "used" {
-		all["estimated"] = func(w walk, at string, r *reserved) (err error) { r.estimated, err = w.truth(at); return }
-		all["served"] = func(w walk, at string, r *reserved) (err error) { r.served, err = object(w, at, servedFields); return }
+		all["estimated"] = func(p parser, at string, r *updateBody) (err error) {
+			r.estimated, err = p.boolean(at)
+			return
+		}
+		all["served"] = func(p parser, at string, r *updateBody) (err error) {
+			r.served, err = object(p, at, servedFields)
+			return
+		}
 	}
 	return all
 }
 
 var servedFields = func() fields[policy.Served] {
-	type reader = func(walk, string, *policy.Served) error
+	type reader = func(parser, string, *policy.Served) error
 	text := func(field func(*policy.Served) *string) reader {
-		return func(w walk, at string, s *policy.Served) error {
-			v, err := w.text(at)
+		return func(p parser, at string, s *policy.Served) error {
+			v, err := p.text(at)
 			*field(s) = value(v)
 			return err
 		}
 	}
 	count := func(field func(*policy.Served) *int64) reader {
-		return func(w walk, at string, s *policy.Served) error {
-			v, err := w.integer(at, 64)
+		return func(p parser, at string, s *policy.Served) error {
+			v, err := p.integer(at, 64)
 			*field(s) = value(v)
 			return err
 		}
@@ -117,42 +127,43 @@ var servedFields = func() fields[policy.Served] {
 	}
 }()
 
-// withFailed adds the field of the calls that end a reservation.
-func withFailed(all fields[reserved]) fields[reserved] {
-	all["abandoned"] = func(w walk, at string, r *reserved) (err error) { r.abandoned, err = w.truth(at); return }
-	all["failed"] = func(w walk, at string, r *reserved) (err error) { r.failed, err = w.truth(at); return }
+// withOutcomeFields adds the fields that settle and cancel share.
+func withOutcomeFields(all fields[updateBody]) fields[updateBody] {
+	all["abandoned"] = func(p parser, at string, r *updateBody) (err error) { r.abandoned, err = p.boolean(at); return }
+	all["failed"] = func(p parser, at string, r *updateBody) (err error) { r.failed, err = p.boolean(at); return }
 	return all
 }
 
 var (
-	onlyID       = reservedFields("")
-	extendFields = reservedFields("costs")
-	settleFields = withFailed(reservedFields("used"))
-	cancelFields = withFailed(reservedFields(""))
+	beginFields  = updateFields("")
+	extendFields = updateFields("costs")
+	settleFields = withOutcomeFields(updateFields("used"))
+	cancelFields = withOutcomeFields(updateFields(""))
 )
 
-// decodeReserved reads the body of a call about a reservation. The error wraps policy.ErrInvalid and names the field.
-func decodeReserved(body []byte, known fields[reserved]) (id string, r *reserved, err error) {
+// decodeUpdate decodes an updateBody. The error wraps policy.ErrInvalid and names the field.
+func decodeUpdate(body []byte, known fields[updateBody]) (id string, r *updateBody, err error) {
 	r, err = decode(body, known)
 	if err == nil && value(r.id) == "" {
-		err = errors.New(`id: want that of the reservation, which the answer of /v1/reserve has`)
+		err = errors.New(`id: want the reservation ID that /v1/reserve returned`)
 	}
 	if err != nil {
-		return "", new(reserved), fmt.Errorf("%w: %w", policy.ErrInvalid, err)
+		return "", new(updateBody), fmt.Errorf("%w: %w", policy.ErrInvalid, err)
 	}
 	return *r.id, r, nil
 }
 
-// reservation is the JSON of a policy.Reservation. What only a reservation has is absent if nothing is reserved.
-type reservation struct {
-	decision
+// reservationJSON is the JSON form of a policy.Reservation. If nothing was reserved, only the
+// decision is present.
+type reservationJSON struct {
+	decisionJSON
 	ID    string           `json:"id,omitempty"`
 	Costs map[string]int64 `json:"costs,omitzero"`
 	Life  *seconds         `json:"life,omitempty"`
 }
 
-func newReservation(r policy.Reservation) reservation {
-	out := reservation{decision: newDecision(r.Decision), ID: r.ID, Costs: r.Costs}
+func newReservation(r policy.Reservation) reservationJSON {
+	out := reservationJSON{decisionJSON: newDecision(r.Decision), ID: r.ID, Costs: r.Costs}
 	if r.Allowed && out.Costs == nil {
 		out.Costs = map[string]int64{}
 	}
@@ -163,23 +174,24 @@ func newReservation(r policy.Reservation) reservation {
 	return out
 }
 
-// settlement is the JSON of a policy.Settlement: every field always there.
-type settlement struct {
+// settlementJSON is the JSON form of a policy.Settlement.
+type settlementJSON struct {
 	Used      map[string]int64 `json:"used"`
 	Estimated bool             `json:"estimated"`
 	Repeated  bool             `json:"repeated"`
 }
 
-func newSettlement(s policy.Settlement) settlement {
+func newSettlement(s policy.Settlement) settlementJSON {
 	if s.Used == nil {
 		s.Used = map[string]int64{}
 	}
-	return settlement{s.Used, s.Estimated, s.Repeated}
+	return settlementJSON{s.Used, s.Estimated, s.Repeated}
 }
 
-// reservations serves the routes of reservations.
+// reservations registers the reservation routes.
 func (s *server) reservations(route func(method, path string, h http.HandlerFunc), r door.Reservations) {
-	route(http.MethodPost, "/v1/reserve", s.about(func(ctx context.Context, w http.ResponseWriter, body []byte) (any, error) {
+	post := func(path string, do reservationFunc) { route(http.MethodPost, path, s.reservationHandler(do)) }
+	post("/v1/reserve", func(ctx context.Context, w http.ResponseWriter, body []byte) (any, error) {
 		req, err := decodeReserve(body)
 		if err != nil {
 			return nil, err
@@ -188,25 +200,25 @@ func (s *server) reservations(route func(method, path string, h http.HandlerFunc
 		defer endWait(w, req.MaxWait)
 		made, err := r.Reserve(ctx, req)
 		return newReservation(made), err
-	}))
-	route(http.MethodPost, "/v1/begin", s.about(func(ctx context.Context, _ http.ResponseWriter, body []byte) (any, error) {
-		id, _, err := decodeReserved(body, onlyID)
+	})
+	post("/v1/begin", func(ctx context.Context, _ http.ResponseWriter, body []byte) (any, error) {
+		id, _, err := decodeUpdate(body, beginFields)
 		if err != nil {
 			return nil, err
 		}
 		begun, err := r.Begin(ctx, id)
 		return newReservation(begun), err
-	}))
-	route(http.MethodPost, "/v1/extend", s.about(func(ctx context.Context, _ http.ResponseWriter, body []byte) (any, error) {
-		id, to, err := decodeReserved(body, extendFields)
+	})
+	post("/v1/extend", func(ctx context.Context, _ http.ResponseWriter, body []byte) (any, error) {
+		id, to, err := decodeUpdate(body, extendFields)
 		if err != nil {
 			return nil, err
 		}
 		extended, err := r.Extend(ctx, id, to.units)
 		return newReservation(extended), err
-	}))
-	route(http.MethodPost, "/v1/settle", s.about(func(ctx context.Context, _ http.ResponseWriter, body []byte) (any, error) {
-		id, used, err := decodeReserved(body, settleFields)
+	})
+	post("/v1/settle", func(ctx context.Context, _ http.ResponseWriter, body []byte) (any, error) {
+		id, used, err := decodeUpdate(body, settleFields)
 		if err != nil {
 			return nil, err
 		}
@@ -216,22 +228,25 @@ func (s *server) reservations(route func(method, path string, h http.HandlerFunc
 		if used.served != nil {
 			ctx = policy.WithServed(ctx, *used.served)
 		}
-		settled, err := r.Settle(used.outcome(ctx), id, used.units)
+		settled, err := r.Settle(used.withOutcome(ctx), id, used.units)
 		return newSettlement(settled), err
-	}))
-	route(http.MethodPost, "/v1/cancel", s.about(func(ctx context.Context, _ http.ResponseWriter, body []byte) (any, error) {
-		id, ended, err := decodeReserved(body, cancelFields)
+	})
+	post("/v1/cancel", func(ctx context.Context, _ http.ResponseWriter, body []byte) (any, error) {
+		id, ended, err := decodeUpdate(body, cancelFields)
 		if err != nil {
 			return nil, err
 		}
-		return struct{}{}, r.Cancel(ended.outcome(ctx), id)
-	}))
+		return struct{}{}, r.Cancel(ended.withOutcome(ctx), id)
+	})
 }
 
-// about serves a call with a body as small as that of a check.
-func (s *server) about(do func(ctx context.Context, w http.ResponseWriter, body []byte) (any, error)) http.HandlerFunc {
+// A reservationFunc decodes the body of a reservation call, performs the call and returns the response.
+type reservationFunc func(ctx context.Context, w http.ResponseWriter, body []byte) (any, error)
+
+// reservationHandler returns a handler that reads a body of at most maxCheckBytes and calls do.
+func (s *server) reservationHandler(do reservationFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		body, err := read(w, r, checkBytes)
+		body, err := readBody(w, r, maxCheckBytes)
 		if err != nil {
 			s.fail(w, r, err)
 			return
@@ -241,6 +256,6 @@ func (s *server) about(do func(ctx context.Context, w http.ResponseWriter, body 
 			s.fail(w, r, err)
 			return
 		}
-		s.answer(w, r, out)
+		s.writeOK(w, r, out)
 	}
 }

@@ -130,16 +130,16 @@ func TestReservationsRefused(t *testing.T) {
 		{"reserve", `{"cost": 0}`, 400, "can't only look"},
 		{"reserve", `{"started": true}`, 400, `unknown field \"started\"`},
 		{"reserve", `{"begin": 1}`, 400, "begin: want true or false, not 1"},
-		{"reserve", `{"life": "soon"}`, 400, `life: \"soon\", want a time such as \"12.5s\"`},
+		{"reserve", `{"life": "soon"}`, 400, `life: \"soon\", want a duration such as \"12.5s\"`},
 		{"reserve", `{"life": 30}`, 400, "life: want a string, not 30"},
-		{"reserve", `{"policy": "` + strings.Repeat("x", checkBytes) + `"}`, 413, "too_large"},
-		{"begin", `{}`, 400, "id: want that of the reservation"},
-		{"begin", `{"id": ""}`, 400, "id: want that of the reservation"},
+		{"reserve", `{"policy": "` + strings.Repeat("x", maxCheckBytes) + `"}`, 413, "too_large"},
+		{"begin", `{}`, 400, "id: want the reservation ID"},
+		{"begin", `{"id": ""}`, 400, "id: want the reservation ID"},
 		{"begin", `{"id": "a", "costs": {}}`, 400, `unknown field \"costs\"`},
 		{"extend", `{"id": "a", "cost": {"out": 1}}`, 400, `did you mean \"costs\"?`},
 		{"extend", `{"id": "a", "costs": {"out": 1.5}}`, 400, "costs.out: want a whole number"},
-		{"settle", `{"id": "a", "costs": {"out": 1}}`, 400, `unknown field \"costs\", known are abandoned, estimated, failed, id, served, used`},
-		{"settle", `{"id": "` + strings.Repeat("x", checkBytes) + `"}`, 413, "too_large"},
+		{"settle", `{"id": "a", "costs": {"out": 1}}`, 400, `unknown field \"costs\", known fields: abandoned, estimated, failed, id, served, used`},
+		{"settle", `{"id": "` + strings.Repeat("x", maxCheckBytes) + `"}`, 413, "too_large"},
 		{"settle", ``, 400, "empty"},
 		{"cancel", `{"id": 5}`, 400, "id: want a string, not 5"},
 	} {
@@ -207,7 +207,7 @@ func FuzzDecodeReserved(f *testing.F) {
 	f.Add([]byte(`{"id":"AbC","used":{"out":97,"in":"3"}}`))
 	f.Add([]byte(`{"id":"AbC","used":null}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		id, settled, err := decodeReserved(body, settleFields)
+		id, settled, err := decodeUpdate(body, settleFields)
 		used := settled.units
 		if err != nil {
 			if !errors.Is(err, policy.ErrInvalid) || id != "" || used != nil {

@@ -137,8 +137,8 @@ func FuzzRoles(f *testing.F) {
 	})
 }
 
-// TestWitness: the routes are reached, or the test above says nothing.
-func TestWitness(t *testing.T) {
+// TestRoleFuzzerReachesRoutes checks that the routes are reached. Otherwise FuzzRoles would prove nothing.
+func TestRoleFuzzerReachesRoutes(t *testing.T) {
 	for call, want := range map[string]access.Role{
 		"POST /v1/tokens": access.Admin, "POST /v1/tokens/revoke": access.Admin, "POST /v1/policies/apply": access.Admin, "GET /metrics": access.Read,
 		"POST /v1/check": access.Check, "POST /v1/check_batch": access.Check, "GET /v1/auth/api": access.Check, "PUT /v1/limits/a/b": access.Admin,

@@ -6,12 +6,13 @@ import (
 	"time"
 )
 
-// writeTimeout is how long an answer may take, and its turn at a pacer or in a queue besides.
+// writeTimeout is the time allowed for a response, not counting any wait for a pacer or in a queue.
 const writeTimeout = 30 * time.Second
 
-// Server returns a server for h whose callers cannot hold a connection open for long without saying anything: headers
-// within 5 s, a request within 15 s, an answer within 30 s (and what it waits for its turn), 2 min idle, headers of at most 64 KiB. What net/http has to
-// say goes to log at level Warn; a nil log drops it. The caller sets an address or serves its own listener.
+// Server returns a server for h with limits that keep slow clients from holding connections: 5 s
+// for the headers, 15 s for the request, 30 s for the response plus any time spent queueing, 2 min
+// idle, and 64 KiB of headers. Errors from net/http go to log at level Warn; a nil log discards
+// them. The caller sets Addr or supplies a listener.
 func Server(h http.Handler, log *slog.Logger) *http.Server {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -27,17 +28,20 @@ func Server(h http.Handler, log *slog.Logger) *http.Server {
 	}
 }
 
-// beginWait keeps the write timeout of the server from cutting a wait. Over HTTP/2 it would be too late to do so afterwards. The read timeout
-// does not concern a request whose body was read.
-func beginWait(w http.ResponseWriter, longest time.Duration) {
-	if longest > 0 {
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(longest + writeTimeout)) // a writer that can't has no deadline
+// beginWait extends the write deadline by maxWait. It must be called before the wait, because over
+// HTTP/2 an expired deadline cannot be extended. The read timeout no longer matters once the body
+// has been read.
+func beginWait(w http.ResponseWriter, maxWait time.Duration) {
+	if maxWait > 0 {
+		// This fails only for writers that have no deadline.
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(maxWait + writeTimeout))
 	}
 }
 
-// endWait leaves the usual time for the answer, so that a caller who reads slowly gains nothing by max_wait.
-func endWait(w http.ResponseWriter, longest time.Duration) {
-	if longest > 0 {
+// endWait restores the normal write timeout, so that a slow reader cannot use max_wait to hold the
+// connection longer.
+func endWait(w http.ResponseWriter, maxWait time.Duration) {
+	if maxWait > 0 {
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 	}
 }

@@ -6,19 +6,20 @@ import (
 	"io"
 )
 
-// tokenizer reads JSON that is known to be well formed. It gives the tokens of a json.Decoder with UseNumber, which checks every value once more,
-// and makes an error for each only to drop it.
+// A tokenizer splits JSON that has already been validated. It returns the same tokens as a
+// json.Decoder with UseNumber, but is faster: the decoder validates every value again, and
+// allocates an error for each only to discard it.
 type tokenizer struct{ rest []byte }
 
 func (t *tokenizer) skip() { t.rest = bytes.TrimLeft(t.rest, " \t\r\n,:") }
 
-// More says whether the object or array has another element.
+// More reports whether the current object or array has another element.
 func (t *tokenizer) More() bool {
 	t.skip()
 	return len(t.rest) > 0 && t.rest[0] != '}' && t.rest[0] != ']'
 }
 
-// next returns the text of the next token, which is empty at the end.
+// next returns the text of the next token, or nil at the end of the input.
 func (t *tokenizer) next() (text []byte) {
 	if t.skip(); len(t.rest) == 0 {
 		return nil
@@ -66,7 +67,7 @@ func (t *tokenizer) Token() (json.Token, error) {
 	return json.Number(text), nil
 }
 
-// Value returns the whole next value as it stands. There must be one.
+// Value returns the raw text of the next value, which must exist.
 func (t *tokenizer) Value() json.RawMessage {
 	t.skip()
 	for all, depth := t.rest, 0; ; {

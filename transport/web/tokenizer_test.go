@@ -12,7 +12,7 @@ func FuzzTokenizer(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if wellFormed(body) != nil {
+		if validateJSON(body) != nil {
 			return
 		}
 		if value := (&tokenizer{body}).Value(); !bytes.Equal(value, bytes.TrimSpace(body)) {

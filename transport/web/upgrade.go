@@ -23,5 +23,5 @@ func (s *server) upgrade(route func(method, path string, h http.HandlerFunc), u 
 		out, err := u.Finalize(r.Context())
 		s.reply(w, r, out, err)
 	}
-	route(http.MethodPost, "/v1/upgrade/finalize", order(s, checkBytes, fields[struct{}]{}, finalize))
+	route(http.MethodPost, "/v1/upgrade/finalize", jsonHandler(s, maxCheckBytes, fields[struct{}]{}, finalize))
 }

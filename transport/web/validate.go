@@ -10,18 +10,17 @@ import (
 	"unicode/utf8"
 )
 
-// wellFormed says what is wrong with a body as JSON: no value, a wrong character, something after the value, or text
-// that is not Unicode. The decoder would put the same replacement character for all broken text, and keys that differ
-// would share a bucket.
-func wellFormed(body []byte) error {
+// validateJSON checks that body is exactly one JSON value and valid Unicode. encoding/json would
+// replace all invalid text with U+FFFD, so that different keys would share a bucket.
+func validateJSON(body []byte) error {
 	if len(bytes.TrimSpace(body)) == 0 {
 		return errors.New("the body is empty: want a JSON object")
 	}
 	if !utf8.Valid(body) {
-		return errors.New("the body is not UTF-8: a key of other bytes goes into key_base64")
+		return errors.New("the body is not UTF-8: use key_base64 for a binary key")
 	}
 	if json.Valid(body) {
-		return paired(body)
+		return validateSurrogates(body)
 	}
 	err := json.Unmarshal(body, new(json.RawMessage))
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
@@ -30,16 +29,16 @@ func wellFormed(body []byte) error {
 	return fmt.Errorf("the body is not JSON: %w", err)
 }
 
-// paired refuses an escape that is half a character: \ud83d without its second half. The body is valid JSON, so a
-// backslash is within a string and begins a whole escape.
-func paired(body []byte) error {
+// validateSurrogates rejects unpaired surrogate escapes, such as a lone \ud83d. The body must be
+// valid JSON, so that every backslash starts a complete escape within a string.
+func validateSurrogates(body []byte) error {
 	for i := 0; i < len(body); i++ {
 		if body[i] != '\\' {
 			continue
 		}
-		first, ok := escaped(body[i:])
+		first, ok := unicodeEscape(body[i:])
 		if !ok {
-			i++ // a short escape
+			i++ // a two-character escape such as \n
 			continue
 		}
 		at := i
@@ -47,9 +46,9 @@ func paired(body []byte) error {
 		if !utf16.IsSurrogate(first) {
 			continue
 		}
-		second, ok := escaped(body[i+1:])
+		second, ok := unicodeEscape(body[i+1:])
 		if !ok || utf16.DecodeRune(first, second) == utf8.RuneError {
-			return fmt.Errorf("byte %d: %s is half a character: a key of other bytes goes into key_base64", at+1,
+			return fmt.Errorf("byte %d: %s is an unpaired surrogate: use key_base64 for a binary key", at+1,
 				body[at:at+6])
 		}
 		i += 6
@@ -57,8 +56,8 @@ func paired(body []byte) error {
 	return nil
 }
 
-// escaped returns the 16 bits of the escape \uXXXX that text begins with, if it does.
-func escaped(text []byte) (rune, bool) {
+// unicodeEscape returns the code unit of the \uXXXX escape at the start of text, if there is one.
+func unicodeEscape(text []byte) (rune, bool) {
 	if len(text) < 6 || text[0] != '\\' || text[1] != 'u' {
 		return 0, false
 	}

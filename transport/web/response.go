@@ -1,0 +1,130 @@
+package web
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/access"
+	"github.com/drossel-dev/drossel/transport/door"
+)
+
+// errorJSON is the JSON form of an error.
+type errorJSON struct {
+	Code    string `json:"code"`
+	Message string `json:"message"`
+}
+
+// ErrNotFound is wrapped by errors that the handler should report with status 404.
+var ErrNotFound = errors.New("not found")
+
+// ErrConflict is wrapped by errors for operations that the current state does not permit. The handler
+// reports them with status 409.
+var ErrConflict = errors.New("conflict")
+
+// errTooLarge is wrapped by the error for a body that exceeds its size limit.
+
+var errTooLarge = errors.New("body too large")
+
+// classify returns the HTTP status and the error code for err.
+func classify(err error) (status int, code string) {
+	switch {
+	case errors.Is(err, errTooLarge):
+		return http.StatusRequestEntityTooLarge, "too_large"
+	case errors.Is(err, policy.ErrInvalid), errors.Is(err, policy.ErrInvalidPolicy), errors.Is(err, access.ErrToken):
+		return http.StatusBadRequest, "invalid_argument"
+	case errors.Is(err, policy.ErrUnknownPolicy), errors.Is(err, ErrNotFound):
+		return http.StatusNotFound, "not_found"
+	case errors.Is(err, ErrConflict):
+		return http.StatusConflict, "conflict"
+	case errors.Is(err, door.ErrUnauthenticated):
+		return http.StatusUnauthorized, "unauthenticated"
+	case errors.Is(err, door.ErrForbidden):
+		return http.StatusForbidden, "permission_denied"
+	case errors.Is(err, policy.ErrUnavailable):
+		return http.StatusServiceUnavailable, "unavailable"
+	case errors.Is(err, context.DeadlineExceeded):
+		return http.StatusServiceUnavailable, "deadline_exceeded"
+	case errors.Is(err, context.Canceled):
+		// Either the caller has disconnected and reads nothing, or the server is shutting down and
+		// the caller must not mistake an empty 200 for a response.
+		return http.StatusServiceUnavailable, "cancelled"
+	}
+	return http.StatusInternalServerError, "internal"
+}
+
+// newErrorJSON converts err for the caller. It hides the text of an internal error, which may
+// contain private addresses and names.
+func newErrorJSON(err error) errorJSON {
+	_, code := classify(err)
+	if code == "internal" {
+		return errorJSON{code, "internal error: see the server log for details"}
+	}
+	return errorJSON{code, err.Error()}
+}
+
+// fail writes err as the response, and logs it if it is an internal error.
+func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
+	status, code := classify(err)
+	if code == "internal" {
+		s.log.ErrorContext(r.Context(), "request failed"+internalErrorAdvice, "path", r.URL.Path, "err", err)
+	}
+	writeError(w, status, code, newErrorJSON(err).Message)
+}
+
+// internalErrorAdvice ends the log message of an internal error.
+const internalErrorAdvice = " with an internal error: run drossel doctor, and report a bug if it finds nothing"
+
+// reply writes err if it is not nil, and otherwise out with status 200.
+func (s *server) reply(w http.ResponseWriter, r *http.Request, out any, err error) {
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	s.writeOK(w, r, out)
+}
+
+// writeOK writes value as JSON with status 200.
+func (s *server) writeOK(w http.ResponseWriter, r *http.Request, value any) {
+	body, err := encode(value)
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	writeBody(w, http.StatusOK, body)
+}
+
+// writeError writes an error response.
+func writeError(w http.ResponseWriter, status int, code, message string) {
+	body, err := encode(struct {
+		Error errorJSON `json:"error"`
+	}{errorJSON{code, message}})
+	if err != nil { // two strings can always be encoded
+		body = nil
+	}
+	writeBody(w, status, body)
+}
+
+// encode returns value as one line of JSON. HTML is not escaped, because the headers set by
+// writeBody keep browsers from rendering the body.
+func encode(value any) ([]byte, error) {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(value); err != nil {
+		return nil, err
+	}
+	return b.Bytes(), nil
+}
+
+func writeBody(w http.ResponseWriter, status int, body []byte) {
+	h := w.Header()
+	h.Set("Content-Type", "application/json")
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Cache-Control", "no-store") // a decision is valid for one request only
+	w.WriteHeader(status)
+	_, _ = w.Write(body) // fails only if the caller has disconnected
+}

@@ -1,0 +1,126 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/access"
+)
+
+// health returns a handler that responds with 503 and the reason if ready fails, and otherwise with
+// "ok" and the text of waits. Both functions may be nil.
+func (s *server) health(ready func() error, waits func() string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if ready != nil {
+			if err := ready(); err != nil {
+				writeError(w, http.StatusServiceUnavailable, "unavailable", err.Error())
+				return
+			}
+		}
+		ok := struct {
+			Status string `json:"status"`
+			Waits  string `json:"waits,omitempty"`
+		}{Status: "ok"}
+		if waits != nil {
+			ok.Waits = waits()
+		}
+		s.writeOK(w, r, ok)
+	}
+}
+
+// view returns a handler that responds with the result of value.
+func (s *server) view(value func() any) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) { s.writeOK(w, r, value()) }
+}
+
+// doctor serves GET /v1/doctor. It takes no parameters, so a caller cannot choose what is probed.
+func (s *server) doctor(examine func(ctx context.Context) (any, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		out, err := examine(r.Context())
+		s.reply(w, r, out, err)
+	}
+}
+
+// audit serves GET /v1/audit?after=TIME&most=NUMBER.
+func (s *server) audit(read func(ctx context.Context, after time.Time, limit int) any) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		after, limit, err := time.Time{}, 0, error(nil)
+		for name, values := range r.URL.Query() {
+			value := values[len(values)-1]
+			switch name {
+			case "after":
+				if after, err = time.Parse(time.RFC3339, value); err != nil {
+					err = fmt.Errorf("%w: after is %.60q, want a time such as 2026-01-31T00:00:00Z",
+						policy.ErrInvalid, value)
+				}
+			case "most":
+				if limit, err = strconv.Atoi(value); err != nil || limit < 1 {
+					err = fmt.Errorf("%w: most is %.40q, want a positive integer", policy.ErrInvalid, value)
+				}
+			default:
+				err = fmt.Errorf("%w: unknown parameter %.40q: want after and most", policy.ErrInvalid, name)
+			}
+			if err != nil {
+				s.fail(w, r, err)
+				return
+			}
+		}
+		s.writeOK(w, r, read(r.Context(), after, limit))
+	}
+}
+
+// usage serves GET /v1/usage.
+func (s *server) usage(lookup func(ctx context.Context, req policy.Request) (any, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		req, ok := usageQuery(r.URL.RawQuery)
+		if !ok {
+			s.fail(w, r, fmt.Errorf("%w: want ?policy=NAME&key=KEY, with one key parameter per key part "+
+				"and attr=NAME=VALUE for each attribute", policy.ErrInvalid))
+			return
+		}
+		out, err := lookup(r.Context(), req)
+		s.reply(w, r, out, err)
+	}
+}
+
+// usageQuery parses the query of GET /v1/usage, and reports whether it is valid.
+func usageQuery(text string) (req policy.Request, ok bool) {
+	query, err := url.ParseQuery(text)
+	req = policy.Request{Policy: query.Get("policy"), Parts: query["key"], Attributes: make(map[string]string)}
+	ok = err == nil && req.Policy != ""
+	for name := range query {
+		ok = ok && (name == "policy" || name == "key" || name == "attr")
+	}
+	for _, a := range query["attr"] {
+		name, value, found := strings.Cut(a, "=")
+		req.Attributes[name], ok = value, ok && found
+	}
+	return req, ok
+}
+
+// why serves GET /v1/why. The tenant of the caller's access token overrides the tenant in the
+// query.
+func (s *server) why(lookup func(ctx context.Context, id policy.DenialID, tenant string) (any, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var id policy.DenialID
+		query := r.URL.Query()
+		if err := id.UnmarshalText([]byte(cmp.Or(query.Get("id"), "missing"))); err != nil {
+			s.fail(w, r, err)
+			return
+		}
+		if query.Has("tenant") && query.Get("tenant") == "" { // an empty tenant would disable the filter
+			writeError(w, http.StatusBadRequest, "invalid_argument",
+				"tenant is empty: name a tenant or omit the parameter")
+			return
+		}
+		out, err := lookup(r.Context(), id, cmp.Or(access.TenantOf(r.Context()), query.Get("tenant")))
+		s.reply(w, r, out, err)
+	}
+}
