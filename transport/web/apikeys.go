@@ -93,10 +93,21 @@ func (s *server) setAPIKeys(w http.ResponseWriter, r *http.Request, store APIKey
 		}
 		keys, indexes = append(keys, k), append(indexes, i)
 	}
+	var internalErrs []error
 	for i, res := range store.SetAPIKeys(r.Context(), keys) {
-		if out[indexes[i]] = newKeyResult(&res); res.Err != nil {
-			out[indexes[i]] = itemError{newErrorJSON(res.Err)}
+		if res.Err == nil {
+			out[indexes[i]] = newKeyResult(&res)
+			continue
 		}
+		e := newErrorJSON(res.Err)
+		out[indexes[i]] = itemError{e}
+		if e.Code == "internal" {
+			internalErrs = append(internalErrs, res.Err)
+		}
+	}
+	if len(internalErrs) > 0 { // log once per batch
+		s.log.ErrorContext(r.Context(), "setting API keys failed"+internalErrorAdvice,
+			"items", len(internalErrs), "first", internalErrs[0])
 	}
 	s.writeOK(w, r, struct {
 		Results []any `json:"results"`

@@ -2,6 +2,8 @@ package web
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -46,5 +48,32 @@ func TestAPIKeys(t *testing.T) {
 	}
 	if w := ask("GET", "/v1/api-keys?user=ann", ""); w.Code != http.StatusBadRequest {
 		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}
+
+// failingKeyStore fails every key with an internal error.
+type failingKeyStore struct{ keyStore }
+
+func (*failingKeyStore) SetAPIKeys(_ context.Context, keys []policy.APIKey) []policy.KeyResult {
+	results := make([]policy.KeyResult, len(keys))
+	for i := range results {
+		results[i].Err = errors.New("disk of 10.0.0.9")
+	}
+	return results
+}
+
+func TestAPIKeysLogInternalErrors(t *testing.T) {
+	var log strings.Builder
+	h := Handler(nil, Config{APIKeys: new(failingKeyStore), Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	item := `{"hash": "` + policy.HashKey("k").String() + `", "user": "ann"}`
+	r := httptest.NewRequest("POST", "/v1/api-keys", strings.NewReader(`{"keys": [`+item+`,`+item+`]}`))
+	r.Header.Set("Content-Type", "application/json")
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, r)
+	if body := w.Body.String(); strings.Count(body, "see the server log") != 2 || strings.Contains(body, "10.0.0.9") {
+		t.Errorf("response %s, want two internal errors without details", body)
+	}
+	if strings.Count(log.String(), "disk of 10.0.0.9") != 1 {
+		t.Errorf("log %q, want the error once", log.String())
 	}
 }
