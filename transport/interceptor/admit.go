@@ -76,6 +76,7 @@ func (l *limiter) admitCall(rpc *scope, message any) (held []*inflight.Call, err
 			return nil, err
 		}
 	}
+	// Let inner interceptors skip this check, unless it failed open.
 	if req.Policy = named; charged {
 		rpc.Init(ctx, rpc.outerAdmission(), l.layer, &req)
 	}

@@ -201,6 +201,7 @@ func (w *meteringWriter) optionsRejected() bool {
 	return w.buffered != nil && mentionsOptions(w.buffered.Bytes())
 }
 
+// end sends whatever is still buffered when the handler returns.
 func (w *meteringWriter) end() {
 	switch {
 	case w.buffered != nil:

@@ -30,9 +30,13 @@ func (c *call) outcomeLocked(broken bool) outcome {
 	hasBegun := u.textBytes > 0 || u.Output > resp.initialOutput
 	switch {
 	case isTransient(c.status), c.status == 0 && !(c.aborted && c.isSent):
+		// A retryable error, or no response. Only a request that was cancelled here after it was sent
+		// may have used tokens without a response.
 		return outcome{used: c.opt.units(Usage{}), noEffect: true}
-	case c.parsed.tokenless, c.status >= http.StatusMultipleChoices, // counts as a request, but used no tokens
-		!c.aborted && !hasBegun && (u.Failed || c.bytes == 0 || broken && resp.isStream): // ended before the first token
+	case c.parsed.tokenless, c.status >= http.StatusMultipleChoices,
+		!c.aborted && !hasBegun && (u.Failed || c.bytes == 0 || broken && resp.isStream):
+		// The call counts as a request, but used no tokens: it needs none, was rejected, or ended
+		// before the first token.
 		return outcome{used: c.opt.units(Usage{})}
 	}
 	complete := u.Ended || !broken && !u.Failed // some servers send no last event
@@ -46,6 +50,7 @@ func (c *call) outcomeLocked(broken bool) outcome {
 	hasOutput := u.Output > 0 ||
 		u.textBytes == 0 && (resp.hasOutput || resp.sum[total] > 0 || u.Form == Gemini) || !c.parsed.generates()
 	if complete && u.Input > 0 && hasOutput && !u.Partial {
+		// The reported usage is exact.
 		if !resp.hasServerInput {
 			c.meter.ratios.learn(c.parsed.model, &c.parsed.prompt, u.Input)
 		}
@@ -68,20 +73,21 @@ func (c *call) estimated(u Usage, complete bool) Usage {
 		}
 	}
 	switch {
-	case !c.parsed.generates():
-	case resp.sum[total] > 0 && complete:
+	case !c.parsed.generates(): // there is no output to estimate
+	case resp.sum[total] > 0 && complete: // the rest of the total is output
 		u.Output += rest
-	case complete && u.Output > 0:
+	case complete && u.Output > 0: // the reported output stands
 	case !complete && !resp.isStream: // the provider has generated more than has arrived
 		u.Output = max(u.generated(), c.expectedOutput())
-	case u.generated() > 0:
+	case u.generated() > 0: // estimate from the text that was seen
 		u.Output = u.generated()
-	case !resp.hasOutput || !complete || u.Partial:
+	case !resp.hasOutput || !complete || u.Partial: // nothing is known about the output
 		u.Output = c.expectedOutput()
 	}
 	return u
 }
 
+// estimatedInput estimates the input of a call whose response did not report it.
 func (c *call) estimatedInput(u *Usage, complete bool) int64 {
 	seconds := c.reader.state.seconds
 	switch {

@@ -52,11 +52,11 @@ func (c *call) reserve(ctx context.Context) *rejection {
 		rejected = c.deny(r.Decision)
 	}
 	switch {
-	case c.id == "":
+	case c.id == "": // nothing was reserved
 	case late && c.requestID != "": // the next attempt gets this reservation again, unless it has expired
 	case rejected == nil:
 		c.slot = inflight.Hold(c.lim, &reserved, func() { c.abort(ErrLost) }) // until it is settled
-	default:
+	default: // rejected after reserving, so refund in the background
 		c.meter.active.add(c)
 		go func() {
 			defer c.meter.active.remove(c)

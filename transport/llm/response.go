@@ -13,6 +13,7 @@ type field struct {
 	count count
 }
 
+// A role is the meaning of a field.
 type role uint8
 
 const (
@@ -119,6 +120,7 @@ type event struct {
 // isUsageOnly reports whether the event has the usage and no content.
 func (e event) isUsageOnly() bool { return e.hasUsage && !e.hasChoice }
 
+// usage returns the usage that is known so far.
 func (s *responseState) usage() Usage {
 	u := Usage{Form: s.form, Ended: s.ended, Failed: s.failed, textBytes: s.textBytes, chunks: s.chunks}
 	u.Counted = s.hasSum || s.hasZeros && s.ended // zeros in an unfinished stream are placeholders
@@ -168,6 +170,7 @@ func (s *responseState) endEvent() {
 	s.events++
 }
 
+// sink implements tokenHandler. It measures the strings that contain generated text.
 func (s *responseState) sink(path []byte) func([]byte) {
 	if s.invokeSink != nil && string(path) == "bytes" {
 		return s.invokeSink
@@ -191,6 +194,7 @@ func (s *responseState) countText(p []byte) {
 	}
 }
 
+// onToken implements tokenHandler.
 func (s *responseState) onToken(tok tokenKind, path, value []byte) {
 	if f, ok := responseFields[string(path)]; ok {
 		s.onField(f, tok, path, value)
@@ -214,6 +218,7 @@ func (s *responseState) onToken(tok tokenKind, path, value []byte) {
 	}
 }
 
+// onField handles a token at one of the paths in responseFields.
 func (s *responseState) onField(f field, tok tokenKind, path, value []byte) {
 	switch {
 	case f.role == usageObject && tok == tokObjectStart:

@@ -160,6 +160,7 @@ func (s *scanner) emit(tok tokenKind) {
 	}
 }
 
+// containerEnd returns the length of the current container's path.
 func (s *scanner) containerEnd() int {
 	if s.level < maxLevels {
 		return s.base[s.level]

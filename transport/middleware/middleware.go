@@ -92,6 +92,7 @@ func (l *limiter) limitNested(w http.ResponseWriter, r *http.Request, next http.
 		p.serve(w, r, next, nil, nil)
 		return
 	}
+	// Chain one handler per check, from the innermost outwards.
 	for i, c := range slices.Backward(checks) {
 		q, inner := q, next
 		q.Policy, q.hasSlot, q.keyFromAttributes = c.Policy, c.HasSlot, q.keyFromAttributes && c.Policy == q.Policy
