@@ -21,7 +21,7 @@ func TestBreaker(t *testing.T) {
 	at(n1, "breaker", "status").wants(t, 0, "no breaker is open")
 	for _, verb := range []string{"open", "close"} {
 		at(n1, "breaker", verb, "serach").wants(t, 1, `did you mean "search"`)
-		at(n1, "breaker", verb, "").wants(t, 1, "no policy is named")
+		at(n1, "breaker", verb, "").wants(t, 1, "policy is missing")
 		at(n1, "breaker", verb, "search", "--token-file", reader).wants(t, 2, "has the role read")
 	}
 	at(n1, "breaker", "open", "search", "--reason", "new index", "--token-file", admin).wants(t, 0, "search: open since")
