@@ -7,71 +7,76 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Borrower is a holder's end of one group: the purse, what the owner said last, and when to ask it again. The zero
-// Borrower has nothing and forwards every check.
+// A Borrower is the holder's end of one group. It decides checks from its Purse and the owner's
+// last answer, and determines when to renew. The zero Borrower forwards every check.
 type Borrower struct {
 	Purse
 	Terms  Terms // of the group
 	demand meter
 
-	// Of these instants 0 is none.
-	denied bucket.Instant // a deny lease holds before
-	next   bucket.Instant // the share of this pace period is spent: costs as a lease has are denied before
-	quiet  bucket.Instant // the owner had nothing to say: it is not asked for a lease before
-	probe  bucket.Instant // a check has been sent to see if the bucket is still empty: the others wait until then at most
+	// These instants are 0 if unset.
+	deniedUntil bucket.Instant // end of the deny lease
+	paceEnd     bucket.Instant // end of the pace period; until then an empty purse denies
+	quietUntil  bucket.Instant // no lease is requested before this, because the last answer was empty
+	probeUntil  bucket.Instant // until then, checks are denied while one of them probes the owner
 
-	deny    int64          // for this cost and higher ones the deny lease is
-	size    int64          // of the last grant
-	renewed bucket.Instant // when the request was sent that the owner answered last
-	used    bucket.Instant // when the purse was last used
-	checked bucket.Instant // when the last check came
-	had     bool           // whether there ever was a lease
-	recall  bool           // everything has to be given back once the request that waits is answered
-	// patience is for how long an answer is waited for at least before the request is repeated again.
-	patience time.Duration
-	level    bucket.State   // of the limit that speaks, as the owner told it last
-	edge     bucket.Instant // when it counts anew, if it is a window
-	which    uint8
+	denyCost int64          // lowest cost that the deny lease covers
+	size     int64          // of the last grant
+	renewed  bucket.Instant // when the last answered request was sent
+	used     bucket.Instant // when the purse was last used
+	checked  bucket.Instant // when the last check arrived
+	hadLease bool           // whether there ever was a lease
+	recall   bool           // return the lease once the pending request is answered
+	// backoff is the minimum age of the pending request before it is resent again.
+	backoff   time.Duration
+	level     bucket.State   // last known state of the limit that the owner reported
+	windowEnd bucket.Instant // when that limit resets, if it is a window
+	which     uint8
 }
 
-// ClientBorrower returns the Borrower of a client outside the cluster.
+// ClientBorrower returns a Borrower for a client outside the cluster.
 func ClientBorrower() Borrower { return Borrower{demand: meter{client: true}} }
 
-// Verdict is what a borrower makes of a check.
+// A Verdict is a borrower's decision about a check.
 type Verdict uint8
 
 const (
-	Forward Verdict = iota // the owner has to be asked
-	Spent                  // admitted, from the purse
-	Denied                 // by the owner's word
+	Forward Verdict = iota // the check must be sent to the owner
+	Spent                  // admitted from the lease
+	Denied                 // denied by a deny lease, or because the share is used up
 )
 
-// Check decides a check at now if it can be decided here. roundTrip is how long an answer of the owner takes. If costs differ, each
-// has those of all limits, and cost is the largest of them.
-func (b *Borrower) Check(now bucket.Instant, cost int64, roundTrip time.Duration, each ...int64) Verdict {
+// Check decides a check locally if it can. roundTrip is the latency to the owner. If perLimit gives
+// a cost for each limit, cost must be the largest of them.
+func (b *Borrower) Check(now bucket.Instant, cost int64, roundTrip time.Duration, perLimit ...int64) Verdict {
 	b.demand.add(now, cost)
 	b.checked = now
-	if b.Spend(now, cost, each...) {
+	if b.Spend(now, cost, perLimit...) {
 		b.used = now
 		return Spent
 	}
-	if len(each) > 0 { // what the owner says of one cost says nothing of several
+	if len(perLimit) > 0 { // a deny lease does not apply to per-limit costs
 		return Forward
 	}
 	if b.denies(now, cost) {
 		return Denied
 	}
-	if b.denied != 0 && cost >= b.deny && !ahead(now, b.denied) && now-b.denied < bucket.Instant(b.Terms.Pace) { // later there may be many tokens
-		b.probe = now + bucket.Instant(2*roundTrip)
+	// Just after a deny lease, forward one check as a probe. Later there may be many tokens.
+	expired := b.deniedUntil != 0 && !ahead(now, b.deniedUntil)
+	if expired && cost >= b.denyCost && now-b.deniedUntil < bucket.Instant(b.Terms.Pace) {
+		b.probeUntil = now + bucket.Instant(2*roundTrip)
 	}
 	return Forward
 }
 
-// Count adds a check to the demand that is forwarded without a call of Check.
+// Count adds to the demand a check that is forwarded without calling Check.
 func (b *Borrower) Count(now bucket.Instant, cost int64) { b.demand.add(now, cost) }
 
-// HoldCheck is Check for a cost that is taken aside in the purse and not spent yet; costs has those of all limits.
-func (b *Borrower) HoldCheck(now bucket.Instant, cost int64, costs []int64, roundTrip time.Duration) (h Hold, v Verdict) {
+// HoldCheck is like Check, but holds the tokens instead of spending them. costs has one cost for
+// each limit.
+func (b *Borrower) HoldCheck(
+	now bucket.Instant, cost int64, costs []int64, roundTrip time.Duration,
+) (h Hold, v Verdict) {
 	b.demand.add(now, cost)
 	b.checked = now
 	h, ok := b.Hold(now, costs)
@@ -85,105 +90,110 @@ func (b *Borrower) HoldCheck(now bucket.Instant, cost int64, costs []int64, roun
 	return h, Forward
 }
 
-// denies says whether the owner's word denies a cost that the purse can't pay.
+// denies reports whether a cost that the purse cannot pay is denied locally.
 func (b *Borrower) denies(now bucket.Instant, cost int64) bool {
 	switch {
-	case ahead(now, b.next) && cost <= max(1, b.size):
+	case ahead(now, b.paceEnd) && cost <= max(1, b.size):
 		return true
-	case ahead(now, b.denied):
-		return cost >= b.deny
-	case ahead(now, b.probe):
-		return cost >= b.deny
+	case ahead(now, b.deniedUntil):
+		return cost >= b.denyCost
+	case ahead(now, b.probeUntil):
+		return cost >= b.denyCost
 	}
 	return false
 }
 
-// ahead says whether an instant is still to come.
+// ahead reports whether at is set and still in the future.
 func ahead(now, at bucket.Instant) bool { return at != 0 && now < at }
 
-// Told takes in the owner's answer to a forwarded check of this cost.
-func (b *Borrower) Told(now bucket.Instant, limits []bucket.Limit, cost int64, d bucket.Decision, which int, deny Deny) {
+// Told records the owner's answer to a forwarded check of the given cost.
+func (b *Borrower) Told(
+	now bucket.Instant, limits []bucket.Limit, cost int64, d bucket.Decision, which int, deny Deny,
+) {
 	b.checked = now
-	if cost >= b.deny {
-		b.probe = 0
-		if d.Allowed { // it is not empty any more: nobody has to wait for another probe
-			b.denied = 0
+	if cost >= b.denyCost {
+		b.probeUntil = 0
+		if d.Allowed { // the bucket has tokens again, so no further probe is needed
+			b.deniedUntil = 0
 		}
 	}
-	b.shut(now, deny)
-	b.see(limits, Level{uint8(which), d.Remaining, d.ResetAfter}, now)
+	b.applyDeny(now, deny)
+	b.applyLevel(limits, Level{uint8(which), d.Remaining, d.ResetAfter}, now)
 }
 
-// shut takes in a deny lease, unless one for a lower cost holds longer.
-func (b *Borrower) shut(now bucket.Instant, deny Deny) {
+// applyDeny records a deny lease, unless the current one already covers it.
+func (b *Borrower) applyDeny(now bucket.Instant, deny Deny) {
 	if deny.For <= 0 {
 		return
 	}
-	most := DenyMax
+	longest := DenyMax
 	if b.demand.client {
-		most = longDenyMax
+		longest = longDenyMax
 	}
-	until := now + bucket.Instant(min(deny.For, most))
-	if ahead(now, b.denied) && b.deny <= deny.Cost && until <= b.denied {
+	until := now + bucket.Instant(min(deny.For, longest))
+	if ahead(now, b.deniedUntil) && b.denyCost <= deny.Cost && until <= b.deniedUntil {
 		return
 	}
-	b.denied, b.deny = until, deny.Cost
+	b.deniedUntil, b.denyCost = until, deny.Cost
 }
 
-func (b *Borrower) see(limits []bucket.Limit, v Level, now bucket.Instant) {
+// applyLevel records the level that the owner reported.
+func (b *Borrower) applyLevel(limits []bucket.Limit, v Level, now bucket.Instant) {
 	if int(v.Which) < len(limits) {
 		l := &limits[v.Which]
-		b.which, b.edge = v.Which, now+bucket.Instant(v.ResetAfter)
+		b.which, b.windowEnd = v.Which, now+bucket.Instant(v.ResetAfter)
 		b.level = bucket.State{Tokens: v.Remaining, Last: now}
 		if l.Algorithm == bucket.TokenBucket {
-			b.level = v.of(l, now)
+			b.level = v.state(l, now)
 		}
 	}
 }
 
-// Answer takes in the answer to a request; false if it was not waited for. give says that everything has to be
-// returned: the caller closes the lease.
-func (b *Borrower) Answer(now bucket.Instant, limits []bucket.Limit, a *Answer, roundTrip time.Duration) (give, ok bool) {
+// Answer applies the answer to a request. ok is false if the answer was not expected. If recalled
+// is true, the caller must close the lease.
+func (b *Borrower) Answer(
+	now bucket.Instant, limits []bucket.Limit, a *Answer, roundTrip time.Duration,
+) (recalled, ok bool) {
 	sent, _ := b.Waiting()
 	if !b.Accept(now, a) {
 		return false, false
 	}
-	b.see(limits, a.Level, now)
+	b.applyLevel(limits, a.Level, now)
 	if a.Tokens > 0 {
-		b.size, b.used, b.had = a.Tokens, now, true
+		b.size, b.used, b.hadLease = a.Tokens, now, true
 	}
 	b.renewed = sent
 	if a.Next > 0 && (a.Tokens > 0 || b.Left(now) > 0) {
-		if !ahead(now, b.next) {
-			b.next = now
+		if !ahead(now, b.paceEnd) {
+			b.paceEnd = now
 		}
-		b.next += bucket.Instant(a.Next) // asked ahead of time, the period follows the last one
-		b.next = min(b.next, now+bucket.Instant(2*b.Terms.Pace))
+		b.paceEnd += bucket.Instant(a.Next) // after an early renewal, the new period follows the current one
+		b.paceEnd = min(b.paceEnd, now+bucket.Instant(2*b.Terms.Pace))
 	}
-	if a.Tokens == 0 && a.Deny.For == 0 && !ahead(now, b.next) {
-		b.quiet = now + bucket.Instant(max(b.Terms.Pace/4, 4*roundTrip))
+	if a.Tokens == 0 && a.Deny.For == 0 && !ahead(now, b.paceEnd) {
+		b.quietUntil = now + bucket.Instant(max(b.Terms.Pace/4, 4*roundTrip))
 	}
-	b.shut(now, a.Deny)
-	if give = a.Recall || b.recall; give {
+	b.applyDeny(now, a.Deny)
+	if recalled = a.Recall || b.recall; recalled {
 		b.Recalled()
 	}
-	return give, true
+	return recalled, true
 }
 
-// Recalled takes in that the owner wants everything back: the caller closes the lease. While a request waits that can't
-// be, and what comes with its answer goes back.
+// Recalled records that the owner has recalled the lease, which the caller must then close. If a
+// request is pending, closing fails, and Answer reports the recall again.
 func (b *Borrower) Recalled() {
-	b.next = 0
+	b.paceEnd = 0
 	_, b.recall = b.Waiting()
 }
 
-// DeniedFor returns for how long checks are denied here at now, by the owner's word; 0 while there is something to
-// spend.
+// DeniedFor returns for how long from now checks are denied locally. It is 0 while the lease has
+// tokens.
 func (b *Borrower) DeniedFor(now bucket.Instant) (d time.Duration) {
 	if b.Left(now) > 0 {
 		return 0
 	}
-	for _, until := range []bucket.Instant{b.denied, b.next} {
+	for _, until := range []bucket.Instant{b.deniedUntil, b.paceEnd} {
 		if ahead(now, until) {
 			d = max(d, time.Duration(until-now))
 		}
@@ -191,10 +201,11 @@ func (b *Borrower) DeniedFor(now bucket.Instant) (d time.Duration) {
 	return d
 }
 
-// Demand returns what the borrower is asked for, at now.
+// Demand returns the borrower's estimated demand at now.
 func (b *Borrower) Demand(now bucket.Instant) Demand { return b.demand.at(now) }
 
-// estimate is what a limit would answer for a cost if it were as its owner told last, with what has come since.
+// estimate returns the likely decision of limit l, from its last known level, the refill since, and
+// the local balance.
 func (b *Borrower) estimate(l *bucket.Limit, now bucket.Instant, cost int64) bucket.Decision {
 	s := b.level
 	if l.Algorithm == bucket.TokenBucket {
@@ -204,13 +215,13 @@ func (b *Borrower) estimate(l *bucket.Limit, now bucket.Instant, cost int64) buc
 		}
 		return s.Look(l, now, cost)
 	}
-	if now >= b.edge {
+	if now >= b.windowEnd {
 		s.Tokens = l.Burst
 	}
 	d := bucket.Decision{Remaining: max(0, min(s.Tokens+b.Left(now), l.Burst))}
 	d.Allowed = cost <= d.Remaining
 	if d.Remaining < l.Burst {
-		d.ResetAfter = time.Duration(b.edge - now)
+		d.ResetAfter = time.Duration(b.windowEnd - now)
 	}
 	if !d.Allowed && cost <= l.Burst {
 		d.RetryAfter = max(1, d.ResetAfter)
@@ -218,17 +229,20 @@ func (b *Borrower) estimate(l *bucket.Limit, now bucket.Instant, cost int64) buc
 	return d
 }
 
-// Decision gives the numbers of a decision made here: those of the limit that spoke last at the owner, as of then and
-// with what has arrived since, and the tokens left here on top.
-func (b *Borrower) Decision(limits []bucket.Limit, now bucket.Instant, cost int64, v Verdict) (d bucket.Decision, which int) {
+// Decision returns the estimated numbers for a check that was decided locally with verdict v. They
+// describe the limit that the owner last reported, including the refill since and the local
+// balance.
+func (b *Borrower) Decision(
+	limits []bucket.Limit, now bucket.Instant, cost int64, v Verdict,
+) (d bucket.Decision, which int) {
 	which = int(b.which)
 	if v == Spent {
 		return b.estimate(&limits[which], now, 0), which
 	}
 	d = b.estimate(&limits[which], now, cost)
-	if d.Allowed { // there would be enough, but it is not this node's turn
+	if d.Allowed { // the bucket has enough, but it is not this node's turn
 		d.Allowed = false
-		d.RetryAfter = max(1, time.Duration(max(b.denied, b.next, b.probe)-now))
+		d.RetryAfter = max(1, time.Duration(max(b.deniedUntil, b.paceEnd, b.probeUntil)-now))
 	}
 	return d, which
 }

@@ -9,42 +9,46 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Clients outside the cluster are requesters like nodes. But there may be thousands, a call of theirs costs more, and their word is not trusted.
+// Clients outside the cluster are requesters like nodes. But there may be thousands of them, their
+// calls cost more, and their reports are not trusted.
 
 const (
-	// minClientChecks is MinChecks for a client: 20 a second.
+	// minClientChecks is MinChecks for a client: 20 per second.
 	minClientChecks = 4
-	// clientParts is how many equal parts of what may be lent one client holds at most.
+	// A client holds at most clientParts equal shares of the leasable tokens.
 	clientParts = 4
-	// crowdedCalls is how many calls of clients an owner takes in a second for one group before it sends slow clients away.
+	// crowdedCalls is the rate of client calls per second for one group above which the owner
+	// redirects clients without leases.
 	crowdedCalls = 2000
-	// Where more than longWaiting clients wait, a denial may last longer than DenyMax, up to longDenyMax. So they make about as many calls a second.
+	// If more than longWaiting clients wait, deny leases grow beyond DenyMax, up to longDenyMax.
+	// That keeps their calls at about longWaiting per second.
 	longWaiting, longDenyMax = 1000, 10 * time.Second
-	// AwayMax bounds how long a client is sent to another node.
+	// AwayMax bounds how long a client is redirected to another node.
 	AwayMax = 10 * time.Second
 
 	clientPrefix = "client-"
 )
 
-// ClientName returns the name of a requester that is a client.
+// ClientName returns the requester name of the client with the given ID.
 func ClientName(id uint64) string { return fmt.Sprintf("%s%016x", clientPrefix, id) }
 
-// isClient says whether a name is one of ClientName. The name of a node may begin like that too.
+// isClient reports whether name is a result of ClientName. The prefix alone is not enough, because
+// a node's name may have it too.
 func isClient(name string) bool {
 	digits, ok := strings.CutPrefix(name, clientPrefix)
 	return ok && len(digits) == 16 && strings.Trim(digits, "0123456789abcdef") == ""
 }
 
-// client is what a lender knows of a requester that is a client.
+// client is the extra state of a requester that is a client.
 type client struct {
-	turn     bucket.Instant // before then it is denied, whatever the bucket holds; 0 is none
-	turnCost int64          // for this cost and higher ones
-	home     string         // the node that it was sent to, until it calls again
+	turn     bucket.Instant // until then it is denied even if there are tokens; 0 if unset
+	turnCost int64          // lowest cost that turn applies to
+	home     string         // the node that it is redirected to, until it calls again
 }
 
-// checkInTurn is check for a client.
+// checkInTurn is check for a client. It enforces the client's deny lease at the owner.
 func (l *Lender) checkInTurn(g *bucket.Group, now bucket.Instant, r *requester, cost int64, a *Answered) {
-	l.called(now, r)
+	l.countCall(now, r)
 	if l.isEarly(now, r, cost) {
 		l.Refill(g, now)
 		a.Deny = Deny{For: time.Duration(r.client.turn - now), Cost: r.client.turnCost}
@@ -56,27 +60,28 @@ func (l *Lender) checkInTurn(g *bucket.Group, now bucket.Instant, r *requester, 
 	if l.check(g, now, r, cost, nil, a); a.Decision.Allowed {
 		l.takeTurn(g, now, r, cost, a)
 	}
-	if a.Deny.For > 0 { // its clock may be faster
+	if a.Deny.For > 0 { // allow for a faster clock at the client
 		r.client.turn, r.client.turnCost = now+bucket.Instant(a.Deny.For-a.Deny.For/burnSlack), cost
 	}
-	r.patience = a.Deny.For + Idle // it may ask only once or twice a second
+	r.wait = a.Deny.For + Idle // it may ask only once or twice a second
 }
 
-// called counts a call of a client.
-func (l *Lender) called(now bucket.Instant, r *requester) {
+// countCall counts a call from a client, which ends its redirection.
+func (l *Lender) countCall(now bucket.Instant, r *requester) {
 	l.calls.add(now, 0)
 	r.client.home = ""
 }
 
-// isEarly says whether a client comes before its turn.
+// isEarly reports whether a client calls before its turn while others are waiting.
 func (l *Lender) isEarly(now bucket.Instant, r *requester, cost int64) bool {
-	return ahead(now, r.client.turn) && cost >= r.client.turnCost && !l.recall.on(now) && l.active(now, r) > 0
+	return ahead(now, r.client.turn) && cost >= r.client.turnCost && !l.recall.active(now) && l.competitors(now, r) > 0
 }
 
-// takeTurn tells a client that was served from a nearly empty bucket when its share has paid for that. Its lease is not paid for the same time.
+// takeTurn gives a client that was served from a nearly empty bucket a deny lease until its share
+// has paid for the cost. That time does not also count towards its next grant.
 func (l *Lender) takeTurn(g *bucket.Group, now bucket.Instant, r *requester, cost int64, a *Answered) {
-	rate := perSecond(g.Limits[a.Which])
-	if float64(a.Decision.Remaining) >= tokensIn(rate, l.terms.Pace) || l.active(now, r) == 0 {
+	rate := refillRate(g.Limits[a.Which])
+	if float64(a.Decision.Remaining) >= tokensIn(rate, l.terms.Pace) || l.competitors(now, r) == 0 {
 		return
 	}
 	seconds := min(float64(cost)/l.share(now, r, rate, math.Inf(1)), l.denyMax(r).Seconds())
@@ -87,7 +92,7 @@ func (l *Lender) takeTurn(g *bucket.Group, now bucket.Instant, r *requester, cos
 	}
 }
 
-// denyMax returns how long a denial of a requester may last.
+// denyMax returns the longest deny lease for a requester.
 func (l *Lender) denyMax(r *requester) time.Duration {
 	if r.client == nil || l.crowd == nil {
 		return DenyMax
@@ -95,23 +100,24 @@ func (l *Lender) denyMax(r *requester) time.Duration {
 	return min(max(DenyMax*time.Duration(len(l.crowd.demands))/longWaiting, DenyMax), longDenyMax)
 }
 
-// mayHold returns how many more tokens a client may have. It goes by the ledger, so a client that reports nothing gets nothing more.
+// mayHold returns how many more tokens a client may lease. It relies on the ledger, so a client
+// that reports no spending gets no more.
 func (l *Lender) mayHold(now bucket.Instant, r *requester) int64 {
-	most := clientParts*l.terms.Lendable()/int64(l.active(now, r)+1) + 1
-	return max(most-l.Held(r.name), 0)
+	limit := clientParts*l.terms.Lendable()/int64(l.competitors(now, r)+1) + 1
+	return max(limit-l.Held(r.name), 0)
 }
 
-// SendAway returns for how long a client is to ask the node home instead of the owner, or 0. Call it after Check. That node gets the client's share
-// meanwhile.
+// SendAway returns for how long a client should send its checks to the node home instead of the
+// owner, or 0. That node gets the client's share in the meantime. Call SendAway after Check.
 func (l *Lender) SendAway(now bucket.Instant, who, home string) time.Duration {
-	r := l.known(who)
-	if l.crowd == nil || r == nil || r.client == nil || l.worth(r) || l.calls.at(now).Checks <= crowdedCalls {
+	r := l.lookup(who)
+	if l.crowd == nil || r == nil || r.client == nil || l.qualifies(r) || l.calls.at(now).Checks <= crowdedCalls {
 		return 0
 	}
 	l.crowd.sent++
-	r.client.home, r.patience = home, AwayMax-scatter(l.crowd.sent, AwayMax/2)
-	return r.patience
+	r.client.home, r.wait = home, AwayMax-scatter(l.crowd.sent, AwayMax/2)
+	return r.wait
 }
 
-// worth says whether a requester gets leases.
-func (l *Lender) worth(r *requester) bool { return l.terms.worthFor(r.client != nil, r.demand) }
+// qualifies reports whether a requester gets leases.
+func (l *Lender) qualifies(r *requester) bool { return l.terms.qualifiesAs(r.client != nil, r.demand) }

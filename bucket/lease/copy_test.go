@@ -138,7 +138,7 @@ func TestReserve(t *testing.T) {
 		l.Reserve(10, 100*sec)
 		l = l.copied(t, sec, sec, ID{Epoch: 1})
 		now := l.shareWithOwner(sec)
-		l.giveBackLocal(&l.g, now)
+		l.returnLocal(&l.g, now)
 		l.Lender.Request(&l.g, now, localName, Request{Close: true, Left: 10}, TTL, nil)
 		if l.Held(localName) != 10 || l.Burned() != 0 || len(l.Holders()) != 0 {
 			t.Errorf("%d held by nobody, %d burned, held by %q", l.Held(localName), l.Burned(), l.Holders())
@@ -210,7 +210,7 @@ func TestCopyGolden(t *testing.T) {
 	// What has no name any more is told from the rest by that.
 	want := o.Ledger
 	want.settled = want.settled[:1]
-	want.entries[1] = unclaimed(6, want.entries[1].burns)
+	want.entries[1] = orphan(6, want.entries[1].expires)
 	if !sameLedger(&l.Ledger, &want) {
 		t.Errorf("read as %+v, want %+v", l.Ledger, want)
 	}

@@ -9,69 +9,71 @@ import (
 )
 
 const (
-	// few requesters are looked through for each answer. More are a crowd.
-	few = 64
-	// recountAfter is how long the sums of a crowd are used.
+	// crowdThreshold is the number of requesters up to which each answer scans them all.
+	crowdThreshold = 64
+	// recountAfter is how long the totals of a crowd are cached.
 	recountAfter = 10 * time.Millisecond
 )
 
-// crowd is an index of many requesters, and a recent count of their demands. With it the time for an answer hardly depends on their number.
+// A crowd is an index of many requesters, with cached totals of their demand. It makes the time per
+// answer nearly independent of their number.
 type crowd struct {
-	places  map[string]int // in Lender.requesters
-	counted bucket.Instant
-	checks  float64        // a second, of all that are present
-	demands []float64      // of those that want tokens, ascending
-	below   []float64      // below[i] is the sum of demands[:i]
-	behind  map[string]int // how many clients were sent to each node
-	denials uint64
-	sent    uint64 // clients, to other nodes
+	index      map[string]int // index in Lender.requesters, by name
+	counted    bucket.Instant
+	checks     float64        // per second, of all present requesters
+	demands    []float64      // positive demands, in ascending order
+	below      []float64      // below[i] is the sum of demands[:i]
+	redirected map[string]int // number of clients redirected to each node
+	denials    uint64
+	sent       uint64 // clients redirected so far
 }
 
-// regroup makes, updates or ends the crowd. It moves requesters, so nobody may have a pointer to one.
+// regroup creates, refreshes or removes the crowd. It moves requesters, which invalidates pointers
+// to them.
 func (l *Lender) regroup(now bucket.Instant) {
-	if len(l.requesters) <= few || l.crowd != nil && time.Duration(now-l.crowd.counted).Abs() < recountAfter {
+	if len(l.requesters) <= crowdThreshold || l.crowd != nil && time.Duration(now-l.crowd.counted).Abs() < recountAfter {
 		return
 	}
 	if l.crowd == nil {
-		l.crowd = &crowd{places: make(map[string]int), behind: make(map[string]int)}
+		l.crowd = &crowd{index: make(map[string]int), redirected: make(map[string]int)}
 		for i := range l.requesters {
-			l.crowd.places[l.requesters[i].name] = i
+			l.crowd.index[l.requesters[i].name] = i
 		}
 	}
 	for i := len(l.requesters) - 1; i >= 0; i-- {
 		if !l.requesters[i].present(now - bucket.Instant(Burn)) {
-			l.forget(i)
+			l.evict(i)
 		}
 	}
-	if len(l.requesters) <= few {
+	if len(l.requesters) <= crowdThreshold {
 		l.requesters, l.crowd = slices.Clone(l.requesters), nil
 		return
 	}
 	l.crowd.count(l.requesters, now)
 }
 
-// forget removes a requester of a crowd. Its lease stays in the ledger.
-func (l *Lender) forget(i int) {
+// evict removes requester i of a crowd. Its lease stays in the ledger.
+func (l *Lender) evict(i int) {
 	last := len(l.requesters) - 1
-	l.crowd.places[l.requesters[last].name] = i
-	delete(l.crowd.places, l.requesters[i].name)
+	l.crowd.index[l.requesters[last].name] = i
+	delete(l.crowd.index, l.requesters[i].name)
 	l.requesters[i] = l.requesters[last]
 	l.requesters = l.requesters[:last]
 }
 
 func (c *crowd) count(all []requester, now bucket.Instant) {
 	c.counted, c.checks, c.demands = now, 0, c.demands[:0]
-	clear(c.behind)
+	clear(c.redirected)
 	for i := range all {
 		r := &all[i]
 		if r.inCrowd = 0; !r.present(now) {
 			continue
 		}
 		if r.client != nil && r.client.home != "" {
-			c.behind[r.client.home]++
+			c.redirected[r.client.home]++
 		}
 		if c.checks += r.demand.Checks; r.demand.Tokens > 0 {
-			r.inCrowd = visible * r.demand.Tokens
+			r.inCrowd = demandHeadroom * r.demand.Tokens
 			c.demands = append(c.demands, r.inCrowd)
 		}
 	}
@@ -82,34 +84,35 @@ func (c *crowd) count(all []requester, now bucket.Instant) {
 	}
 }
 
-// others counts the requesters besides one that want tokens.
-func (c *crowd) others(but *requester) int {
-	if but.inCrowd > 0 {
+// others returns the number of requesters that want tokens, excluding except.
+func (c *crowd) others(except *requester) int {
+	if except.inCrowd > 0 {
 		return len(c.demands) - 1
 	}
 	return len(c.demands)
 }
 
-// most is the max-min share of a rate that a requester gets if it asks for all it can.
-func (c *crowd) most(of *requester, rate float64) float64 {
-	n, own := len(c.demands), of.inCrowd
-	served := sort.Search(n, func(i int) bool { // so many get all that they ask for
+// maxShare returns the max-min fair share of rate that a requester would get with unlimited demand.
+func (c *crowd) maxShare(self *requester, rate float64) float64 {
+	n, own := len(c.demands), self.inCrowd
+	served := sort.Search(n, func(i int) bool { // the number of demands that are met in full
 		d := c.demands[i]
 		return c.below[i]+d*float64(n-i+1)-min(own, d) >= rate
 	})
-	if served < n && own >= c.demands[served] { // it is counted among the rest
+	if served < n && own >= c.demands[served] { // the requester is among the rest
 		return (rate - c.below[served]) / float64(n-served)
 	}
 	return (rate - c.below[served] + own) / float64(n-served+1)
 }
 
-// stagger shortens a denial by up to a quarter. After denials of equal length a crowd comes back in step, and the same ones find nothing.
+// stagger shortens a deny lease by up to a quarter. With equal durations a crowd would return in
+// step, and the same requesters would always find nothing.
 func (c *crowd) stagger(wait time.Duration) time.Duration {
 	c.denials++
 	return wait - scatter(c.denials, wait/4)
 }
 
-// scatter returns the nth of a sequence of durations below span. Successive ones land far from each other.
+// scatter returns the nth element of a low-discrepancy sequence of durations below span.
 func scatter(n uint64, span time.Duration) time.Duration {
 	const golden = 0x9E3779B97F4A7C15 // 2^64 / the golden ratio
 	return time.Duration(uint64(span) * (n * golden >> 32) >> 32)

@@ -19,11 +19,11 @@ func TestCrowdShares(t *testing.T) {
 			l.requesters = append(l.requesters, requester{demand: Demand{Tokens: float64(d)}})
 		}
 		r, all, asks := &l.requesters[0], rapid.Float64Range(0, 5000).Draw(t, "rate"), rapid.Float64Range(0, 5000).Draw(t, "asks")
-		want, others := l.share(0, r, all, asks), l.active(0, r)
+		want, others := l.share(0, r, all, asks), l.competitors(0, r)
 		l.crowd = new(crowd)
 		l.crowd.count(l.requesters, 0)
-		if got := l.share(0, r, all, asks); math.Abs(got-want) > 1e-6 || l.active(0, r) != others {
-			t.Fatalf("a share of %v beside %d others, want %v beside %d", got, l.active(0, r), want, others)
+		if got := l.share(0, r, all, asks); math.Abs(got-want) > 1e-6 || l.competitors(0, r) != others {
+			t.Fatalf("a share of %v beside %d others, want %v beside %d", got, l.competitors(0, r), want, others)
 		}
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// cost is the mean cost of a check, at least 1.
+// cost returns the mean cost of a check, at least 1.
 func (d Demand) cost() float64 {
 	if d.Checks <= 0 {
 		return 1
@@ -15,21 +15,25 @@ func (d Demand) cost() float64 {
 	return max(1, d.Tokens/d.Checks)
 }
 
-// meter estimates a demand: a mean that forgets what is older than about 100 ms. The zero meter has seen nothing.
+// A meter estimates demand as an exponentially weighted moving average over about 100 ms. The zero
+// value is ready to use.
 //
-// Checks are added up and taken into the mean once in a while: an exponential for each would cost more than the check.
+// Checks are summed and folded into the average periodically, because an exponential per check
+// would cost more than the check itself.
 type meter struct {
 	mean   Demand
-	since  bucket.Instant // when the sums began
-	tokens int64          // since then
+	since  bucket.Instant // start of the current sums
+	tokens int64
 	checks int64
-	client bool // it remembers clientMemory checks even if they are older, for up to a second: a client may have only a few in that time
+	// client extends the average to about clientMemory checks, up to one second, because a client
+	// may have only a few checks in 100 ms.
+	client bool
 }
 
 const (
-	forgets      = 100 * time.Millisecond
+	meterWindow  = 100 * time.Millisecond
 	clientMemory = 20
-	meters       = time.Millisecond // how often sums are taken into the mean
+	foldInterval = time.Millisecond // how often the sums are folded into the average
 )
 
 // add counts one check at now.
@@ -39,25 +43,25 @@ func (m *meter) add(now bucket.Instant, cost int64) {
 	m.checks++
 }
 
-// at returns the mean at now.
+// at returns the average at now.
 func (m *meter) at(now bucket.Instant) Demand {
-	switch took := now - m.since; {
-	case took >= bucket.Instant(meters):
+	switch elapsed := now - m.since; {
+	case elapsed >= bucket.Instant(foldInterval):
 		m.fold(now)
-	case took < 0: // the clock has stepped back
+	case elapsed < 0: // the clock has stepped back
 		m.since = now
 	}
 	return m.mean
 }
 
 func (m *meter) fold(now bucket.Instant) {
-	took := time.Duration(now - m.since).Seconds()
-	memory := forgets.Seconds()
+	elapsed := time.Duration(now - m.since).Seconds()
+	memory := meterWindow.Seconds()
 	if m.client {
 		memory = max(memory, clientMemory/max(m.mean.Checks, clientMemory))
 	}
-	old := math.Exp(-took / memory)
-	fresh := (1 - old) / took
+	old := math.Exp(-elapsed / memory)
+	fresh := (1 - old) / elapsed
 	m.mean.Tokens = m.mean.Tokens*old + float64(m.tokens)*fresh
 	m.mean.Checks = m.mean.Checks*old + float64(m.checks)*fresh
 	m.since, m.tokens, m.checks = now, 0, 0

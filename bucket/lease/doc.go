@@ -1,16 +1,20 @@
 // Package lease is an implementation detail of Drossel: it leases the tokens of hot keys to the
 // nodes that request them, so that those nodes can decide locally.
 //
-// Both ends are step machines: time and messages go in, messages come out. The owner of a group has a [Lender], over a
-// [Ledger] that counts every token it has out against the capacity of the bucket; so whatever is lost, repeated, late
-// or crashes, no more is admitted than one bucket would. A holder has a [Borrower] for each group, over a [Purse] that
-// holds the tokens lent and what was spent of them. DESIGN.md says what must hold and why.
+// Both ends are state machines that take the time and messages as input, and return messages. The
+// owner of a group has a [Lender], which sizes leases, on top of a [Ledger], which accounts for
+// them. Leased tokens are outstanding: they count against the bucket's capacity until they are
+// reported as spent, returned, or burned (written off when the lease expires). So lost, duplicated
+// or delayed messages and crashed holders never cause over-admission. DESIGN.md has the invariants
+// and the proof.
 //
-// A group moves to another owner with its ledger: AppendLedger writes it, LenderFrom reads it.
+// A holder has a [Borrower] for each group, which decides when to renew, on top of a [Purse], which
+// holds the balance of the lease.
 //
-// Ledgers and purses can hold tokens for a check of several keys that is not decided yet, and purses for a reservation
-// until it is known what its request has used.
+// Ledgers and purses can also hold tokens for a check of several keys until it commits, and purses
+// for a reservation until its actual cost is known. When a group moves to another owner,
+// [Ledger.AppendLedger] and [LenderFrom] transfer its ledger.
 //
-// What it does not do: send, wait, look at a clock, lock, or keep the buckets themselves. The zero Ledger, Purse and
-// Borrower are ready for use, and a Lender is made by NewLender; none is safe for concurrent use.
+// The package does not send, wait, read a clock, lock, or store buckets. The zero Ledger, Purse and
+// Borrower are ready to use. No type is safe for concurrent use.
 package lease

@@ -42,7 +42,7 @@ func (e *encoder) mark(w *world) mark {
 		}
 		for _, h := range w.ledger.holds {
 			if h.id == checkID(i) {
-				b = put(b, 1, int64(h.ends-w.now))
+				b = put(b, 1, int64(h.expires-w.now))
 			}
 		}
 	}
@@ -72,7 +72,7 @@ func (w *world) block(b []byte, i int) []byte {
 	b = put(b, p.under...)
 	b = append(b, 0xff, yes(p.waiting), byte(h.asked), byte(h.number.Incarnation), byte(h.number.Seq))
 	for _, held := range h.holds {
-		b = append(put(b, int64(held.lease.Number)), yes(held.lapsed), yes(held.life == p.life))
+		b = append(put(b, int64(held.lease.Number)), yes(held.lapsed), yes(held.generation == p.generation))
 		b = put(b, held.costs...)
 	}
 	b = append(b, 0xff)
@@ -83,7 +83,7 @@ func (w *world) block(b []byte, i int) []byte {
 		}
 		e := &w.ledger.entries[at]
 		b = put(b, int64(e.lease.Number), int64(e.number.Incarnation), int64(e.number.Seq), e.left, e.spent,
-			w.ahead(e.burns), e.answer.Tokens, int64(e.answer.TTL))
+			w.ahead(e.expires), e.answer.Tokens, int64(e.answer.TTL))
 		b = put(b, e.under...)
 	}
 	b = append(b, 0xff)

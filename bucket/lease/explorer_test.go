@@ -96,7 +96,7 @@ func (w *world) String() string {
 	for j, s := range w.states {
 		fmt.Fprintf(&b, " b=%d ideal=%d", s.Tokens, w.ideal[j])
 	}
-	fmt.Fprintf(&b, " out=%d", w.ledger.out)
+	fmt.Fprintf(&b, " out=%d", w.ledger.outstanding)
 	for i := range w.holders {
 		p := &w.holders[i].purse
 		fmt.Fprintf(&b, " %s(lease %d: left %d held %d spent %d)", names[i], p.Lease(w.now).Number, p.left, p.held, p.spent)

@@ -7,24 +7,30 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// A check over several keys holds its cost at every owner first, and commits when all of them hold it. A hold is in O
-// until it is committed, put back, or its life has ended: then it burns, for it may have been committed.
+// A check of several keys is a two-phase commit: it holds its cost at every owner, and commits when
+// all have agreed. Held tokens are outstanding until the hold is committed, released or expired. An
+// expired hold counts as spent, because its commit may have been lost.
 
-// HoldID names a hold. The node that coordinates the check chooses it and never uses it twice.
+// HoldID identifies a hold. The node that coordinates the check chooses it, and never reuses it.
 type HoldID struct{ Node, Number uint64 }
 
 type hold struct {
-	id    HoldID
-	costs []int64 // by state
-	cost  int64   // the largest of them: what counts in O
-	taken bucket.Instant
-	ends  bucket.Instant
+	id      HoldID
+	costs   []int64 // per limit
+	cost    int64   // the largest of costs, which counts in Ledger.outstanding
+	taken   bucket.Instant
+	expires bucket.Instant
 }
 
-// Hold takes costs, one for each limit, aside for life; the answer is that of a take, which is an admission if they are held. Asked
-// again with the same id it holds nothing more, and says so again; for no time, or for other costs than there are limits, it holds
-// nothing. life is what the coordinator may count on from when it first sent: the caller has cut it at the edge of a window.
-func (l *Ledger) Hold(g *bucket.Group, now bucket.Instant, id HoldID, life time.Duration, costs []int64) (d bucket.Decision, which int) {
+// Hold sets aside costs, one for each limit, and returns the same decision as TakeEach would.
+// Repeating an id is allowed again, but holds nothing more. A life that is not positive, or invalid
+// costs, are denied.
+//
+// life is how long the coordinator may commit, counted from when it first sent the request. The
+// caller must have shortened it with HoldLife.
+func (l *Ledger) Hold(
+	g *bucket.Group, now bucket.Instant, id HoldID, life time.Duration, costs []int64,
+) (d bucket.Decision, which int) {
 	l.Refill(g, now)
 	if l.findHold(id) >= 0 {
 		return g.Look(now, 0)
@@ -35,34 +41,37 @@ func (l *Ledger) Hold(g *bucket.Group, now bucket.Instant, id HoldID, life time.
 	if d, which = g.TakeEach(now, 0, costs); !d.Allowed {
 		return d, which
 	}
-	h := hold{id: id, costs: slices.Clone(costs), cost: slices.Max(costs), taken: now, ends: now + burnAfter(life)}
-	for _, s := range g.States { // which may have seen a later instant, and count it as taken then
+	h := hold{id: id, costs: slices.Clone(costs), cost: slices.Max(costs), taken: now, expires: now + burnAfter(life)}
+	for _, s := range g.States { // a state that has seen a later instant records the cost then
 		h.taken = max(h.taken, s.Last)
 	}
-	l.out += h.cost
+	l.outstanding += h.cost
 	l.holds = append(l.holds, h)
-	l.burnsAt(h.ends)
+	l.noteExpiry(h.expires)
 	return d, which
 }
 
-// HoldLife is for how long a group can hold something at now that is asked for as long as life: it dies with the first window.
+// HoldLife shortens life so that a hold or lease from now expires and burns before the group's next
+// window boundary.
 func HoldLife(g *bucket.Group, now bucket.Instant, life time.Duration) time.Duration {
 	edge := g.Edge(now)
 	return min(life, edge-edge/(burnSlack+1)-1)
 }
 
-// Commit spends a hold for good. An unknown one, which was put back or has burned, is ignored: false.
+// Commit consumes the tokens of a hold. It returns false if the hold is unknown, as when it was
+// released or has expired.
 func (l *Ledger) Commit(g *bucket.Group, now bucket.Instant, id HoldID) bool {
 	l.Refill(g, now)
 	i := l.findHold(id)
 	if i < 0 {
 		return false
 	}
-	l.spend(g, now, i)
+	l.commitHold(g, now, i)
 	return true
 }
 
-// PutBack undoes a hold. An unknown one is ignored: false.
+// PutBack releases a hold, and returns its tokens to the bucket. It returns false if the hold is
+// unknown.
 func (l *Ledger) PutBack(g *bucket.Group, now bucket.Instant, id HoldID) bool {
 	l.Refill(g, now)
 	i := l.findHold(id)
@@ -72,39 +81,41 @@ func (l *Ledger) PutBack(g *bucket.Group, now bucket.Instant, id HoldID) bool {
 	for j, cost := range l.holds[i].costs {
 		g.Restore(j, cost, l.holds[i].taken)
 	}
-	l.drop(i)
+	l.removeHold(i)
 	return true
 }
 
-// Lent returns how many tokens are out in leases. Unlike a hold, a lease counts against every limit.
+// Lent returns the outstanding tokens of leases alone. Unlike a hold, a lease counts equally
+// against every limit.
 func (l *Ledger) Lent() int64 {
-	lent := l.out
+	lent := l.outstanding
 	for i := range l.holds {
 		lent -= l.holds[i].cost
 	}
 	return lent
 }
 
-// OutOf returns how much of limit j is lent or held. The limits of a group may count different units,
+// OutOf returns the outstanding tokens of limit j. The limits of a group may count different units,
 // so a hold counts against each with its cost for that limit.
 func (l *Ledger) OutOf(j int) int64 {
-	out := l.out
+	out := l.outstanding
 	for i := range l.holds {
 		out -= l.holds[i].cost - l.holds[i].costs[j]
 	}
 	return out
 }
 
-// Cap lowers each limit to what is not out of it.
+// Cap lowers each limit to at most its burst minus its outstanding tokens.
 func (l *Ledger) Cap(g *bucket.Group) {
 	for j := range g.States {
 		g.CapOne(j, l.OutOf(j))
 	}
 }
 
-// Refund calls refund, which returns tokens to g and treats what is held as used. A refund may overtake
-// the commit of its own check, so whatever it returns beyond the committed usage is taken off the
-// holds, oldest first. The group must be up to date. lent is what refund regards as out.
+// Refund calls refund, which returns tokens to g and treats held tokens as consumed. A refund may
+// overtake the commit of its own check, so whatever it returns beyond the committed usage is
+// subtracted from the holds, oldest first. The group must be up to date. lent is the number of
+// tokens that refund regards as outstanding.
 func (l *Ledger) Refund(g *bucket.Group, now bucket.Instant, lent int64, refund func()) {
 	if len(l.holds) == 0 {
 		refund()
@@ -127,15 +138,15 @@ func (l *Ledger) Refund(g *bucket.Group, now bucket.Instant, lent int64, refund 
 	}
 }
 
-// shrinkHolds takes tokens off what is held of limit j.
+// shrinkHolds subtracts tokens from the holds on limit j, oldest first.
 func (l *Ledger) shrinkHolds(j int, tokens int64) {
 	for i := 0; i < len(l.holds) && tokens > 0; i++ {
 		h := &l.holds[i]
 		less := min(tokens, h.costs[j])
 		h.costs[j] -= less
 		tokens -= less
-		most := slices.Max(h.costs)
-		l.out, h.cost = l.out-h.cost+most, most
+		largest := slices.Max(h.costs)
+		l.outstanding, h.cost = l.outstanding-h.cost+largest, largest
 	}
 }
 
@@ -143,49 +154,49 @@ func (l *Ledger) findHold(id HoldID) int {
 	return slices.IndexFunc(l.holds, func(h hold) bool { return h.id == id })
 }
 
-// spend ends a hold whose cost has been used, or may have been, until now.
-func (l *Ledger) spend(g *bucket.Group, now bucket.Instant, i int) {
+// commitHold removes hold i, and counts its cost as consumed at now.
+func (l *Ledger) commitHold(g *bucket.Group, now bucket.Instant, i int) {
 	for j, cost := range l.holds[i].costs {
 		g.Settle(j, cost, l.holds[i].taken, now)
 	}
-	l.drop(i)
+	l.removeHold(i)
 }
 
-func (l *Ledger) drop(i int) {
-	l.out -= l.holds[i].cost
+func (l *Ledger) removeHold(i int) {
+	l.outstanding -= l.holds[i].cost
 	l.holds = slices.Delete(l.holds, i, i+1)
 }
 
-// Pledge is a hold as its coordinator sees it.
+// A Pledge is the coordinator's view of a hold.
 type Pledge struct {
-	// Sent is when it was asked for, the first time.
+	// Sent is when the hold was first requested.
 	Sent bucket.Instant
-	// Life is what the owner granted.
+	// Life is the lifetime that the owner granted.
 	Life time.Duration
 }
 
-// Stands says whether the coordinator may still commit at now.
+// Stands reports whether the coordinator may still commit at now.
 func (p Pledge) Stands(now bucket.Instant) bool { return now < p.Sent+bucket.Instant(p.Life) }
 
-// settlement is one that was applied.
+// A settlement records an applied call of Settle, to make it idempotent.
 type settlement struct {
 	id      HoldID
-	forgets bucket.Instant
+	expires bucket.Instant
 }
 
-// Settle gives tokens back to every state, or takes them if negative, once for each id: the actual cost of a check that
-// was admitted at an estimate. What was reported as spent goes this way and never back into a purse. It is remembered
-// for keep; false means that it was applied before.
+// Settle corrects the estimated cost of an admitted check: it refunds tokens to every limit, or
+// charges them if negative. Tokens that were reported as spent come back only this way, never into
+// a purse. The id is remembered for keep, and Settle returns false if it was already applied.
 func (l *Ledger) Settle(g *bucket.Group, now bucket.Instant, id HoldID, tokens int64, keep time.Duration) bool {
 	l.Refill(g, now)
-	l.settled = slices.DeleteFunc(l.settled, func(s settlement) bool { return s.forgets <= now })
+	l.settled = slices.DeleteFunc(l.settled, func(s settlement) bool { return s.expires <= now })
 	if slices.ContainsFunc(l.settled, func(s settlement) bool { return s.id == id }) {
 		return false
 	}
 	l.settled = append(l.settled, settlement{id, now + bucket.Instant(keep)})
 	for j := range g.States {
 		s := &g.States[j]
-		if room := g.Limits[j].Burst - l.out - s.Tokens; tokens < room {
+		if room := g.Limits[j].Burst - l.outstanding - s.Tokens; tokens < room {
 			s.Tokens += tokens
 		} else if room >= 0 {
 			s.Tokens, s.Frac = s.Tokens+room, 0
@@ -194,6 +205,6 @@ func (l *Ledger) Settle(g *bucket.Group, now bucket.Instant, id HoldID, tokens i
 	return true
 }
 
-func (l *Ledger) settling(now bucket.Instant) bool {
-	return slices.ContainsFunc(l.settled, func(s settlement) bool { return s.forgets > now })
+func (l *Ledger) hasSettlements(now bucket.Instant) bool {
+	return slices.ContainsFunc(l.settled, func(s settlement) bool { return s.expires > now })
 }

@@ -34,8 +34,8 @@ func (w *world) brokenLedger() string {
 	for i := range l.holds {
 		out += l.holds[i].cost
 	}
-	if out != l.out {
-		return fmt.Sprintf("I1: %d is out, and %d is counted", out, l.out)
+	if out != l.outstanding {
+		return fmt.Sprintf("I1: %d is out, and %d is counted", out, l.outstanding)
 	}
 	for j, limit := range w.limits {
 		held := int64(0)
@@ -46,7 +46,7 @@ func (w *world) brokenLedger() string {
 			return fmt.Sprintf("I1: state %d and what is out are %d, above the capacity of %d", j, got, limit.Burst)
 		}
 	}
-	if len(l.entries)+len(l.holds) > 0 && l.soonest > l.nextBurn() {
+	if len(l.entries)+len(l.holds) > 0 && l.nextExpiry > l.earliestExpiry() {
 		return "I6: something burns before the ledger looks"
 	}
 	return ""

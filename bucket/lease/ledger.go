@@ -8,52 +8,54 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Ledger is the owner's account of what it has out of one group: a token is lent from all of its limits at once. The states of the group and the ledger change
-// together: whoever uses a ledger passes the same states each time, and lets nobody else refill them while anything is
-// out.
+// A Ledger is the owner's account of the outstanding tokens of one group, which are its leases and
+// holds. A leased token is taken from all limits at once. The ledger and the group's states change
+// together: the caller passes the same states to every method, and must not refill them in any
+// other way while tokens are outstanding.
 //
-// What is out counts against the capacity of the bucket, so that at all times b + O <= C for every state, where of a
-// hold with different costs each state counts its own. That, and that a token is in one place only, is why leases
-// cannot over-admit; DESIGN.md has the proof.
+// Outstanding tokens count against the capacity: for every limit, level + outstanding <= burst at
+// all times. Also, each token is in only one place. Together these invariants rule out
+// over-admission; see DESIGN.md for the proof.
 type Ledger struct {
-	// Last is the id of the newest lease. Set it once to where ids begin, so that no ledger of the group ever used a later
-	// one.
+	// Last is the ID of the newest lease. Initialize it to a value that no earlier ledger of the
+	// group has exceeded.
 	Last ID
 
-	out     int64 // O: what is left in all entries, and all holds
-	burned  int64
-	entries []entry
-	holds   []hold
-	settled []settlement
-	soonest bucket.Instant // nothing burns before; means nothing while there is nothing to
+	outstanding int64 // sum of all entries and holds
+	burned      int64
+	entries     []entry
+	holds       []hold
+	settled     []settlement
+	nextExpiry  bucket.Instant // nothing expires before this; meaningless without entries or holds
 }
 
-// entry is what one incarnation of a holder has. A holder that has started again knows nothing of what it had, and yet
-// the process before it may still be there and spend: each has an entry of its own, and the old one burns in its time.
+// An entry is the lease of one incarnation of a holder. A restarted holder does not know its former
+// lease, but its old process may still be spending it. So each incarnation has its own entry, and
+// the old one expires normally.
 type entry struct {
-	holder string
-	lease  ID
-	number Number // of the last request that was answered
-	answer Answer // to it
-	left   int64  // granted, and not reported as spent: at least what the holder has
-	spent  int64  // as last reported
-	under  []int64
-	burns  bucket.Instant // when left is given up for lost
+	holder  string
+	lease   ID
+	number  Number // of the last answered request
+	answer  Answer // to that request, for retries
+	left    int64  // granted and not reported as spent; an upper bound on the holder's balance
+	spent   int64  // as last reported
+	under   []int64
+	expires bucket.Instant // when left is written off
 }
 
-// Out returns how many tokens are out: an over-estimate of what holders can still spend.
-func (l *Ledger) Out() int64 { return l.out }
+// Out returns the outstanding tokens, an upper bound on what holders can still spend.
+func (l *Ledger) Out() int64 { return l.outstanding }
 
-// Burned returns how many tokens were lost since the ledger began: lent, and neither reported as spent nor given back
-// in time.
+// Burned returns the total of tokens that were written off, because they were neither reported as
+// spent nor returned in time.
 func (l *Ledger) Burned() int64 { return l.burned }
 
-// Idle says that nothing is out and nothing has to be remembered at now.
+// Idle reports whether the ledger has no leases, holds or unexpired settlements at now.
 func (l *Ledger) Idle(now bucket.Instant) bool {
-	return len(l.entries) == 0 && len(l.holds) == 0 && !l.settling(now)
+	return len(l.entries) == 0 && len(l.holds) == 0 && !l.hasSettlements(now)
 }
 
-// Held returns what a holder may have, at the most.
+// Held returns an upper bound on the tokens that a holder has.
 func (l *Ledger) Held(holder string) (tokens int64) {
 	for i := range l.entries {
 		if e := &l.entries[i]; e.holder == holder {
@@ -63,23 +65,25 @@ func (l *Ledger) Held(holder string) (tokens int64) {
 	return tokens
 }
 
-// Refill brings every state up to now, but only to what is not out. It never lowers one.
+// Refill advances every state to now, up to its burst minus the outstanding tokens. It never lowers
+// a level.
 //
-// What burns on the way is taken off at the instant it burns: a bucket looked at late would else have filled up where
-// what was lent, and may have been spent at the last moment, still stood in the way.
+// Leases and holds that have expired in the meantime are removed at their instant of expiry.
+// Removing them first would credit refill for a period in which their tokens could still be spent.
 func (l *Ledger) Refill(g *bucket.Group, now bucket.Instant) {
-	for len(l.entries)+len(l.holds) > 0 && l.soonest <= now {
-		if l.soonest = l.nextBurn(); l.soonest <= now {
-			l.fill(g, l.soonest)
-			l.burn(g, l.soonest)
+	for len(l.entries)+len(l.holds) > 0 && l.nextExpiry <= now {
+		if l.nextExpiry = l.earliestExpiry(); l.nextExpiry <= now {
+			l.fill(g, l.nextExpiry)
+			l.expire(g, l.nextExpiry)
 		}
 	}
 	l.fill(g, now)
 }
 
+// fill refills the states to now, without expiring anything.
 func (l *Ledger) fill(g *bucket.Group, now bucket.Instant) {
 	if len(l.holds) == 0 {
-		g.Refill(now, l.out)
+		g.Refill(now, l.outstanding)
 		return
 	}
 	for j := range g.States {
@@ -87,43 +91,44 @@ func (l *Ledger) fill(g *bucket.Group, now bucket.Instant) {
 	}
 }
 
-func (l *Ledger) nextBurn() bucket.Instant {
+func (l *Ledger) earliestExpiry() bucket.Instant {
 	at := bucket.Instant(math.MaxInt64)
 	for i := range l.entries {
-		at = min(at, l.entries[i].burns)
+		at = min(at, l.entries[i].expires)
 	}
 	for i := range l.holds {
-		at = min(at, l.holds[i].ends)
+		at = min(at, l.holds[i].expires)
 	}
 	return at
 }
 
-// burnsAt notes that something burns at an instant.
-func (l *Ledger) burnsAt(at bucket.Instant) {
+// noteExpiry updates nextExpiry for a new or extended lease or hold.
+func (l *Ledger) noteExpiry(at bucket.Instant) {
 	if len(l.entries)+len(l.holds) == 1 {
-		l.soonest = at
+		l.nextExpiry = at
 	}
-	l.soonest = min(l.soonest, at)
+	l.nextExpiry = min(l.nextExpiry, at)
 }
 
-// burn gives up what was due by now: its holder may have spent it, so it never comes back.
-func (l *Ledger) burn(g *bucket.Group, now bucket.Instant) {
+// expire writes off the leases and holds that are due by now. Their tokens may have been spent, so
+// they never return to the bucket.
+func (l *Ledger) expire(g *bucket.Group, now bucket.Instant) {
 	for i := len(l.entries) - 1; i >= 0; i-- {
-		if l.entries[i].burns <= now {
-			l.close(i)
+		if l.entries[i].expires <= now {
+			l.closeEntry(i)
 		}
 	}
 	for i := len(l.holds) - 1; i >= 0; i-- {
-		if l.holds[i].ends <= now {
+		if l.holds[i].expires <= now {
 			l.burned += l.holds[i].cost
-			l.spend(g, now, i)
+			l.commitHold(g, now, i)
 		}
 	}
 }
 
-// close ends a lease; what is left of it is burned.
-func (l *Ledger) close(i int) {
-	l.out -= l.entries[i].left
+// closeEntry removes lease i, and writes off its remaining tokens.
+func (l *Ledger) closeEntry(i int) {
+	l.outstanding -= l.entries[i].left
 	l.burned += l.entries[i].left
 	last := len(l.entries) - 1
 	l.entries[i] = l.entries[last]
@@ -132,7 +137,7 @@ func (l *Ledger) close(i int) {
 }
 
 func (l *Ledger) find(holder string, incarnation uint64) int {
-	for i := range l.entries { // there may be thousands, so none is copied
+	for i := range l.entries { // by index, because there may be thousands of large entries
 		if e := &l.entries[i]; e.number.Incarnation == incarnation && e.holder == holder {
 			return i
 		}
@@ -144,17 +149,22 @@ func (l *Ledger) findLease(holder string, id ID) int {
 	return slices.IndexFunc(l.entries, func(e entry) bool { return e.holder == holder && e.lease == id })
 }
 
-// Request takes what a holder says, and answers it; false means that there is no answer, for it has been overtaken or
-// closes its lease. size says how many tokens to lend once all that is known has been applied; as many are lent as
-// every state has, at most. The lease lives for ttl. In the answer only Number, Lease, Tokens and TTL are filled in.
+// Request applies a holder's request and returns the answer, with only Number, Lease, Tokens and
+// TTL set. It returns false if there is no answer, because the request is stale or closes the
+// lease.
 //
-// It may come late, twice, or after ones that were sent later: the same request gets the same answer, an older one
-// none.
-func (l *Ledger) Request(g *bucket.Group, now bucket.Instant, holder string, r Request, ttl time.Duration, size func() int64) (*Answer, bool) {
+// After applying the report, Request calls size for the number of tokens to grant, and caps that at
+// what every limit has. The lease lives for ttl.
+//
+// Requests may be delayed, duplicated or reordered. A duplicate gets the same answer, and an older
+// request gets none.
+func (l *Ledger) Request(
+	g *bucket.Group, now bucket.Instant, holder string, r Request, ttl time.Duration, size func() int64,
+) (*Answer, bool) {
 	l.Refill(g, now)
 	if r.Close {
 		if i := l.findLease(holder, r.Lease); i >= 0 {
-			l.giveBack(g, now, i, r)
+			l.applyReturn(g, now, i, r)
 		}
 		return nil, false
 	}
@@ -167,9 +177,9 @@ func (l *Ledger) Request(g *bucket.Group, now bucket.Instant, holder string, r R
 		case r.Number.before(e.number):
 			return nil, false
 		case r.Lease == e.lease:
-			l.report(g, now, e, r)
-		default: // it has lost this lease, or its answer never came: what is left burns
-			l.close(i)
+			l.applyReport(g, now, e, r)
+		default: // the holder has lost this lease, or never received it
+			l.closeEntry(i)
 			i = -1
 		}
 	}
@@ -179,7 +189,7 @@ func (l *Ledger) Request(g *bucket.Group, now bucket.Instant, holder string, r R
 			return &Answer{Number: r.Number}, true
 		}
 		l.Last.Number++
-		if l.Last == r.Lease { // a client may outlive all nodes, whose ids then begin anew
+		if l.Last == r.Lease { // a client may outlive a restart of all nodes, after which IDs repeat
 			l.Last.Number = r.Lease.Number + 1
 		}
 		i = len(l.entries)
@@ -188,31 +198,32 @@ func (l *Ledger) Request(g *bucket.Group, now bucket.Instant, holder string, r R
 	g.Lend(tokens)
 	e := &l.entries[i]
 	e.left += tokens
-	l.out += tokens
-	e.burns = max(e.burns, now+burnAfter(ttl))
-	l.burnsAt(e.burns)
+	l.outstanding += tokens
+	e.expires = max(e.expires, now+burnAfter(ttl))
+	l.noteExpiry(e.expires)
 	e.number = r.Number
 	e.answer = Answer{Number: r.Number, Lease: e.lease, Tokens: tokens, TTL: ttl}
 	return &e.answer, true
 }
 
-// burnAfter is how long an owner waits for a lease that lives for ttl: the holder counts from when it sent the request,
-// so it ends first even if its clock is slow by more than clocks are.
+// burnAfter returns how long the owner keeps a lease with the given ttl. The holder counts from
+// when it sent the request, so the lease expires there first, even with a slow clock.
 func burnAfter(ttl time.Duration) bucket.Instant { return bucket.Instant(ttl + ttl/burnSlack) }
 
-// burnSlack is the part of its life that a lease is waited for in addition: 3.1 %, where two clocks of a hundredth each
-// may differ by 2.1 %.
+// The owner keeps a lease for 1/burnSlack (3.1%) longer than its TTL. Two clocks that are each off
+// by 1% differ by at most 2.1%.
 const burnSlack = 32
 
-// report takes in what was spent. Reports are cumulative, so a repeated or late one says nothing new.
-func (l *Ledger) report(g *bucket.Group, now bucket.Instant, e *entry, r Request) {
+// applyReport subtracts reported spending from a lease. Reports are cumulative, so a duplicate or
+// late one has no effect.
+func (l *Ledger) applyReport(g *bucket.Group, now bucket.Instant, e *entry, r Request) {
 	spent := r.Spent - e.spent
 	if spent <= 0 {
 		return
 	}
-	spent = min(spent, e.left) // more can't be: never believe it
+	spent = min(spent, e.left) // never trust a report of more than was granted
 	e.left -= spent
-	l.out -= spent
+	l.outstanding -= spent
 	e.spent = r.Spent
 	for j := range min(len(r.Under), len(g.States)) {
 		if e.under == nil {
@@ -225,30 +236,31 @@ func (l *Ledger) report(g *bucket.Group, now bucket.Instant, e *entry, r Request
 	}
 }
 
-// giveBack closes a lease whose holder has sent the rest. b + O does not rise: no more comes back than was counted.
-func (l *Ledger) giveBack(g *bucket.Group, now bucket.Instant, i int, r Request) {
+// applyReturn closes lease i and returns its balance to the bucket. It never returns more than was
+// outstanding.
+func (l *Ledger) applyReturn(g *bucket.Group, now bucket.Instant, i int, r Request) {
 	e := &l.entries[i]
-	l.report(g, now, e, r)
-	if back := r.Left; back > 0 && back <= e.left {
-		e.left -= back
-		l.out -= back
+	l.applyReport(g, now, e, r)
+	if returned := r.Left; returned > 0 && returned <= e.left {
+		e.left -= returned
+		l.outstanding -= returned
 		for j := range g.States {
-			l.restore(g, now, j, back)
+			l.restore(g, now, j, returned)
 		}
 	}
-	l.close(i)
+	l.closeEntry(i)
 }
 
-// restore gives a state back what was lent. One that is not lent from any more, since its limit has another algorithm, counts that
-// as taken.
+// restore returns leased tokens to limit j. If the limit has since changed to an algorithm that
+// cannot be leased, the tokens stay consumed.
 func (l *Ledger) restore(g *bucket.Group, now bucket.Instant, j int, tokens int64) {
 	if g.Limits[j].Algorithm.Lends() {
 		g.Restore(j, tokens, now)
 	}
 }
 
-// Rearrange follows a group whose limits have been put in another order, as bucket.Group.Rearranged does: of a new one nothing is out,
-// but all that is counts against it.
+// Rearrange follows a call of bucket.Group.Rearranged with the same from. Existing holds do not
+// count against an added limit, but existing leases do.
 func (l *Ledger) Rearrange(from []int) {
 	for i := range l.entries {
 		if e := &l.entries[i]; e.under != nil {
@@ -270,16 +282,17 @@ func rearranged(tokens []int64, from []int) []int64 {
 	return out
 }
 
-// Adopt changes a ledger's group to as many other limits at now, as bucket.Group.Adopt does. What
-// is out counts as usage until it comes back. What is held of a limit whose algorithm or windows
-// change is spent. What is lent is added to its capped usage, so that a return does not undercut the cap.
+// Adopt is bucket.Group.Adopt for a group with a ledger. Outstanding tokens count as usage until
+// they are returned. If a limit changes its algorithm or window, all holds are committed, and
+// leased tokens are added on top of its capped usage, so that their return does not undercut the
+// cap.
 func (l *Ledger) Adopt(g *bucket.Group, limits []bucket.Limit, now bucket.Instant) {
 	l.Refill(g, now)
 	for j := range limits {
 		if !g.Limits[j].IsKindOf(&limits[j]) {
 			for len(l.holds) > 0 {
 				l.burned += l.holds[0].cost
-				l.spend(g, now, 0)
+				l.commitHold(g, now, 0)
 			}
 		}
 	}
@@ -290,8 +303,8 @@ func (l *Ledger) Adopt(g *bucket.Group, limits []bucket.Limit, now bucket.Instan
 	l.Cap(g)
 }
 
-// lentBeyondCap returns how many lent tokens each limit would forget when it adopts another algorithm or
-// window, which caps its usage. It returns nil if none would.
+// lentBeyondCap returns how many leased tokens each limit would forget when a change of algorithm
+// or window caps its usage. It returns nil if no limit changes that way.
 func (l *Ledger) lentBeyondCap(g *bucket.Group, limits []bucket.Limit, now bucket.Instant) (beyond []int64) {
 	for j := range limits {
 		if l.Lent() == 0 || g.Limits[j].IsKindOf(&limits[j]) || !limits[j].Algorithm.Lends() {
@@ -303,4 +316,25 @@ func (l *Ledger) lentBeyondCap(g *bucket.Group, limits []bucket.Limit, now bucke
 		beyond[j] = min(l.Lent(), max(g.Usage(now)[j]-limits[j].Capacity(), 0))
 	}
 	return beyond
+}
+
+// orphanID is an epoch that no owner reaches, and an incarnation that no holder reaches.
+const orphanID = math.MaxUint64
+
+// orphan returns an entry that no request can refer to, so it lasts until it expires.
+func orphan(tokens int64, expires bucket.Instant) entry {
+	return entry{lease: ID{Epoch: orphanID}, number: Number{Incarnation: orphanID}, left: tokens, expires: expires}
+}
+
+// Reserve counts tokens as outstanding until the given instant, without a holder. They stand for
+// leases that a failed owner may have granted after its last replication. Reserve changes no level,
+// and only limits refill. The tokens are burned at the end. It does nothing unless tokens is
+// positive.
+func (l *Ledger) Reserve(tokens int64, until bucket.Instant) {
+	if tokens <= 0 {
+		return
+	}
+	l.entries = append(l.entries, orphan(tokens, until))
+	l.outstanding += tokens
+	l.noteExpiry(until)
 }

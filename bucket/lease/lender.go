@@ -8,8 +8,8 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Lender is the owner's end of a group that is asked for at several nodes: the ledger, and who wants how much of it.
-// Make it with NewLender.
+// A Lender is the owner's end of a hot group. It tracks the demand of each requester, and sizes the
+// leases that its Ledger accounts for. Create one with NewLender.
 type Lender struct {
 	Ledger
 	terms      Terms
@@ -18,47 +18,49 @@ type Lender struct {
 	recall     recall
 	local      Borrower // for checks made at the owner itself
 	localSeq   uint64
-	busy       bucket.Instant // when it was last worth having a lender
+	lastBusy   bucket.Instant // when demand last justified a lender
 	renewals   int64
-	calls      meter // of clients
+	calls      meter // from clients
 }
 
-// requester is what is known of one node that asks.
+// A requester is a node or client that checks the group.
 type requester struct {
 	name     string
-	demand   Demand // as it says itself, or as counted
-	counted  meter  // checks that came here, while it says nothing
-	heard    bucket.Instant
-	patience time.Duration  // how much longer than usual it may be silent: it was told to wait
-	granted  bucket.Instant // when it last was considered for tokens
-	size     int64          // what it had after that
-	unpaid   time.Duration  // how much of its time since then it was not paid for
-	factor   float64        // of the usual size: less after much came back unused
+	demand   Demand // as reported, or else as counted
+	counted  meter  // forwarded checks, while it reports no demand
+	lastSeen bucket.Instant
+	wait     time.Duration  // how long it was told to wait, and so may be silent
+	granted  bucket.Instant // when it was last considered for a grant
+	size     int64          // its balance after that grant
+	owed     time.Duration  // time for which its share is still owed
+	factor   float64        // scales its grants; lower after unused tokens
 	inCrowd  float64        // its entry in crowd.demands, or 0
 	client   *client        // nil for a node
 }
 
 const (
-	// MaxRequesters is how many nodes a lender of the first release knew.
+	// MaxRequesters is the number of nodes that a lender tracked in the first release.
 	//
-	// Deprecated: a lender knows more. Nothing depends on this number.
+	// Deprecated: A lender tracks more. Nothing depends on this number.
 	MaxRequesters = 64
-	// mostRequesters bounds the nodes and clients that a lender knows; the one not heard of for longest makes room.
-	mostRequesters = 8192
-	// HotChecks is how many forwarded checks a second make a group worth a lender.
+	// requesterLimit bounds the nodes and clients that a lender tracks. The one that has been
+	// silent longest is evicted.
+	requesterLimit = 8192
+	// HotChecks is the number of forwarded checks per second from which a group gets a lender.
 	HotChecks = 50
-	coolAfter = 2 * time.Second // with less than half of it
+	coolAfter = 2 * time.Second // time below HotChecks/2 until a lender is cold
 	minFactor = 0.125
 )
 
-// NewLender returns a lender at now. The ids of its leases come after one that no lender of the group has reached.
+// NewLender returns a lender whose lease IDs follow after. No earlier lender of the group may have
+// exceeded that ID.
 func NewLender(limits []bucket.Limit, after ID, now bucket.Instant) *Lender {
-	return &Lender{Ledger: Ledger{Last: after}, terms: TermsOf(limits), busy: now}
+	return &Lender{Ledger: Ledger{Last: after}, terms: TermsOf(limits), lastBusy: now}
 }
 
-// Adopt is Ledger.Adopt for a group that is lent from.
+// Adopt is like Ledger.Adopt, and also updates the terms.
 func (l *Lender) Adopt(g *bucket.Group, limits []bucket.Limit, now bucket.Instant) {
-	l.giveBackLocal(g, now) // the owner's own callers see the change at once
+	l.returnLocal(g, now) // the owner's own callers see the change at once
 	l.local = Borrower{demand: l.local.demand}
 	l.Ledger.Adopt(g, limits, now)
 	l.terms = TermsOf(limits)
@@ -69,101 +71,110 @@ func (l *Lender) Adopt(g *bucket.Group, limits []bucket.Limit, now bucket.Instan
 	}
 }
 
-// Answered is what an owner says to a forwarded check, beside its decision.
+// Answered is the owner's reply to a forwarded check.
 type Answered struct {
 	Decision bucket.Decision
-	Which    int // limit of the group has spoken
-	// Offer says that the requester would get a lease if it asked.
+	Which    int // index of the limit that Decision describes
+	// Offer reports whether the requester would be granted a lease.
 	Offer bool
 	Deny  Deny
-	// Recall says that every holder must be asked to give back.
+	// Recall reports that the caller must ask all holders to return their leases.
 	Recall bool
 	// Away is the result of SendAway.
 	Away time.Duration
 }
 
-// Check decides a check that a requester has forwarded. d is the demand it reports, zero if it does not keep one. If costs differ,
-// each has those of all limits, and cost is the largest of them.
-func (l *Lender) Check(g *bucket.Group, now bucket.Instant, who string, d Demand, cost int64, each ...int64) (a Answered) {
-	a.Offer = l.hear(now, who, d, cost)
-	l.tidyLocal(g, now)
-	if r := l.requester(now, who); r.client != nil && len(each) == 0 {
+// Check decides a check that the requester who has forwarded. d is the demand that it reports, or
+// zero. If perLimit gives a cost for each limit, cost must be the largest of them.
+func (l *Lender) Check(
+	g *bucket.Group, now bucket.Instant, who string, d Demand, cost int64, perLimit ...int64,
+) (a Answered) {
+	a.Offer = l.observe(now, who, d, cost)
+	l.returnIdleLocal(g, now)
+	if r := l.requester(now, who); r.client != nil && len(perLimit) == 0 {
 		l.checkInTurn(g, now, r, cost, &a)
 	} else {
-		l.check(g, now, r, cost, each, &a)
+		l.check(g, now, r, cost, perLimit, &a)
 	}
 	return a
 }
 
-func (l *Lender) check(g *bucket.Group, now bucket.Instant, r *requester, cost int64, each []int64, a *Answered) {
+// check decides from the bucket itself. A denial may carry a deny lease, and may start a recall.
+func (l *Lender) check(g *bucket.Group, now bucket.Instant, r *requester, cost int64, perLimit []int64, a *Answered) {
 	l.Refill(g, now)
-	l.recall.watch(now)
-	a.Decision, a.Which = g.TakeEach(now, cost, each)
-	r.patience = 0
+	l.recall.expire(now)
+	a.Decision, a.Which = g.TakeEach(now, cost, perLimit)
+	r.wait = 0
 	if a.Decision.Allowed {
-		l.recall.passed(now, cost)
+		l.recall.admitted(now, cost)
 		return
 	}
-	if len(each) > 0 { // other costs may fit though one of them is higher
+	if len(perLimit) > 0 { // a Deny has one cost, and cannot describe per-limit costs
 		return
 	}
 	a.Deny = Deny{For: l.denyFor(g, now, r, a.Which, a.Decision, cost), Cost: cost}
-	if len(l.holds) > 0 { // any of which may be put back
+	if len(l.holds) > 0 { // the held tokens may be released soon
 		a.Deny.For = min(a.Deny.For, HeldDeny)
 	}
-	r.patience = a.Deny.For
-	if a.Recall = l.wanted(g, now, cost); a.Recall {
-		l.giveBackLocal(g, now)
+	r.wait = a.Deny.For
+	if a.Recall = l.maybeRecall(g, now, cost); a.Recall {
+		l.returnLocal(g, now)
 	}
-	if l.recall.on(now) && l.terms.dear(cost) {
+	if l.recall.active(now) && l.terms.isExpensive(cost) {
 		a.Decision.RetryAfter = min(a.Decision.RetryAfter, TTL)
 	}
 }
 
-// denyFor is how long a requester whose check was denied need not ask again: until the cost may fit, and not before its
-// share has paid for it, so that all who wait do not come at once and one who asks often does not get all. The share is
-// what it would get if it asked for all it can: who asks for less does not have to wait for longer.
-func (l *Lender) denyFor(g *bucket.Group, now bucket.Instant, r *requester, which int, d bucket.Decision, cost int64) time.Duration {
+// denyFor returns the duration of the deny lease for a denied check. It lasts until the cost may
+// fit, and at least until the requester's share has paid for it. So waiting requesters do not all
+// return at once, and the most frequent one does not get every token. The share is that for
+// unlimited demand, so a lower demand never means a longer wait.
+func (l *Lender) denyFor(
+	g *bucket.Group, now bucket.Instant, r *requester, which int, d bucket.Decision, cost int64,
+) time.Duration {
 	if d.Never() {
 		return DenyMax
 	}
-	wait, most := d.RetryAfter, l.denyMax(r)
-	if g.Limits[which].Algorithm != bucket.TokenBucket { // nothing flows into a window
-		return min(wait, most)
+	wait, longest := d.RetryAfter, l.denyMax(r)
+	if g.Limits[which].Algorithm != bucket.TokenBucket { // a window does not refill
+		return min(wait, longest)
 	}
-	if share := l.share(now, r, perSecond(g.Limits[which]), math.Inf(1)); share*most.Seconds() <= float64(cost) {
-		wait = most
+	if share := l.share(now, r, refillRate(g.Limits[which]), math.Inf(1)); share*longest.Seconds() <= float64(cost) {
+		wait = longest
 	} else {
 		wait = max(wait, time.Duration(float64(cost)/share*float64(time.Second)))
 	}
-	if l.worth(r) {
+	if l.qualifies(r) {
 		wait = max(wait, l.terms.Pace)
 	}
 	if l.crowd != nil {
-		wait = max(d.RetryAfter, l.crowd.stagger(min(wait, most)))
+		wait = max(d.RetryAfter, l.crowd.stagger(min(wait, longest)))
 	}
-	return min(wait, most)
+	return min(wait, longest)
 }
 
-// Renew answers what a holder says about its lease, or that it wants one; false means that there is no answer.
+// Renew handles a request to open, renew or close a lease. ok is false if there is no answer.
 func (l *Lender) Renew(g *bucket.Group, now bucket.Instant, who string, req Request) (a Answer, ok bool) {
 	return l.renew(g, now, who, req, false)
 }
 
-// Wind is Renew for a lease of limits that are not those of the group any more: the holder gets no more, and is asked for what it has.
+// Wind is like Renew for a lease whose limits are no longer those of the group. It winds the lease
+// down: it grants nothing, and recalls the balance.
 func (l *Lender) Wind(g *bucket.Group, now bucket.Instant, who string, req Request) (a Answer, ok bool) {
 	return l.renew(g, now, who, req, true)
 }
 
-func (l *Lender) renew(g *bucket.Group, now bucket.Instant, who string, req Request, winds bool) (a Answer, ok bool) {
+func (l *Lender) renew(
+	g *bucket.Group, now bucket.Instant, who string, req Request, windDown bool,
+) (a Answer, ok bool) {
 	r := l.requester(now, who)
 	if r.demand = req.Demand; r.client != nil {
-		l.called(now, r)
+		l.countCall(now, r)
 	}
-	l.heard(now, r)
-	l.recall.watch(now)
+	l.markSeen(now, r)
+	l.recall.expire(now)
 	if who != localName {
-		l.tidyLocal(g, now)
+		l.returnIdleLocal(g, now)
 	}
 	var next time.Duration
 	var saturated bool
@@ -171,7 +182,7 @@ func (l *Lender) renew(g *bucket.Group, now bucket.Instant, who string, req Requ
 	life := l.life(g, now)
 	answer, ok := l.Request(g, now, who, req, life, func() (tokens int64) {
 		fresh = true
-		if life < minLife || winds {
+		if life < minLife || windDown {
 			return 0
 		}
 		if tokens, saturated = l.size(g, now, r, req.Left); r.client != nil {
@@ -183,72 +194,73 @@ func (l *Lender) renew(g *bucket.Group, now bucket.Instant, who string, req Requ
 		return a, false
 	}
 	l.renewals++
-	if fresh { // else it is an old answer, said again
-		if r.size = req.Left + answer.Tokens; r.client == nil || r.granted <= now { // else its share still pays for a turn
-			r.granted = now - bucket.Instant(min(r.unpaid, l.terms.Pace))
+	if fresh { // otherwise it is a duplicate, and keeps its answer
+		r.size = req.Left + answer.Tokens
+		if r.client == nil || r.granted <= now { // otherwise its share is still paying for a turn
+			r.granted = now - bucket.Instant(min(r.owed, l.terms.Pace))
 		}
 		if saturated {
-			next = l.spread(l.terms.Pace)
+			next = l.jitter(l.terms.Pace)
 		}
 		answer.Next = next
 		answer.Deny = l.denyRenewal(g, now, r, req, answer)
-		answer.Recall = winds || l.recall.on(now)
-		r.patience = max(next, answer.Deny.For)
+		answer.Recall = windDown || l.recall.active(now)
+		r.wait = max(next, answer.Deny.For)
 	}
 	a = *answer
 	a.Level = l.level(g, now)
 	return a, true
 }
 
-// life is how long a lease lives: it dies with the first window of the group, and burns before that ends, so that nothing of it is
-// left in the next one.
+// life returns the TTL of a lease granted at now. The lease expires and burns before the group's
+// next window boundary, so that none of its tokens carry over.
 func (l *Lender) life(g *bucket.Group, now bucket.Instant) time.Duration {
 	return HoldLife(g, now, TTL)
 }
 
-// Hold is Ledger.Hold for a group that is lent from, for a requester as in Check, or, if who is "", for the owner's own callers. What
-// these have on lease comes back for it, and what others have is asked for.
+// Hold is Ledger.Hold for a requester as in Check, or for the owner's own callers if who is "". If
+// the costs do not fit, it takes back the owner's own lease, and may start a recall of the others.
 func (l *Lender) Hold(
 	g *bucket.Group, now bucket.Instant, who string, d Demand, id HoldID, life time.Duration, costs []int64,
 ) (a Answered) {
 	if who != "" && len(costs) > 0 {
-		a.Offer = l.hear(now, who, d, slices.Max(costs))
+		a.Offer = l.observe(now, who, d, slices.Max(costs))
 	}
 	a.Decision, a.Which = l.Ledger.Hold(g, now, id, life, costs)
 	if !a.Decision.Allowed && l.local.Left(now) > 0 {
-		l.giveBackLocal(g, now)
+		l.returnLocal(g, now)
 		a.Decision, a.Which = l.Ledger.Hold(g, now, id, life, costs)
 	}
-	if l.recall.watch(now); !a.Decision.Allowed && len(costs) > 0 {
-		a.Recall = l.wanted(g, now, slices.Max(costs))
+	if l.recall.expire(now); !a.Decision.Allowed && len(costs) > 0 {
+		a.Recall = l.maybeRecall(g, now, slices.Max(costs))
 	}
 	return a
 }
 
-// hear takes in what a requester asks for, and says whether it is to be offered a lease.
-func (l *Lender) hear(now bucket.Instant, who string, d Demand, cost int64) (offer bool) {
+// observe records a forwarded check, and reports whether to offer the requester a lease.
+func (l *Lender) observe(now bucket.Instant, who string, d Demand, cost int64) (offer bool) {
 	r := l.requester(now, who)
 	if d.Checks > 0 {
 		r.demand = d
 	} else {
 		r.counted.add(now, cost)
 		r.demand = r.counted.at(now)
-		offer = l.worth(r)
+		offer = l.qualifies(r)
 	}
-	l.heard(now, r)
+	l.markSeen(now, r)
 	return offer
 }
 
-// spread varies a pace period by an eighth, so that holders whose renewals have come to arrive together, where the last
-// of them finds nothing left time and again, come apart.
-func (l *Lender) spread(pace time.Duration) time.Duration {
+// jitter varies a pace period by up to an eighth. Otherwise renewals drift into step, and the same
+// holder always arrives last and finds nothing.
+func (l *Lender) jitter(pace time.Duration) time.Duration {
 	return pace - pace/8 + scatter(uint64(l.renewals), pace/4)
 }
 
-// denyRenewal is the deny lease beside an answer without tokens, if there are none: not if merely no more may be lent,
-// for then forwarded checks are still admitted.
+// denyRenewal returns the deny lease for an answer without tokens. There is one only if the bucket
+// is empty. If just the bound on leased tokens is reached, forwarded checks are still admitted.
 func (l *Lender) denyRenewal(g *bucket.Group, now bucket.Instant, r *requester, req Request, a *Answer) (deny Deny) {
-	if a.Tokens > 0 || req.Left > 0 || !l.terms.lends(r.demand) {
+	if a.Tokens > 0 || req.Left > 0 || !l.terms.canLease(r.demand) {
 		return deny
 	}
 	if d, which := g.Look(now, 1); !d.Allowed {

@@ -135,8 +135,8 @@ func TestDeny(t *testing.T) {
 	})
 }
 
-// TestAgain: a request that comes twice gets the same answer, and changes nothing.
-func TestAgain(t *testing.T) {
+// TestDuplicateRequest: a request that comes twice gets the same answer, and changes nothing.
+func TestDuplicateRequest(t *testing.T) {
 	l := lendsAt(sec, thousand)
 	l.drain(sec, 100)
 	r := Request{Number: number(1), Demand: rate(500)}

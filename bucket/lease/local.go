@@ -2,45 +2,45 @@ package lease
 
 import "github.com/drossel-dev/drossel/bucket"
 
-// The owner's own callers are one requester among the others: if they took from the bucket whenever there is a token,
-// no other node would ever get one.
+// The owner's own callers are a requester like any other. If they could consume each token as it
+// refills, other nodes would never get one.
 
-// localName is the owner as a holder of its own.
+// localName is the requester name of the owner's own callers.
 const localName = ""
 
-// Local decides a check that was made at the owner itself, at costs as for Check.
-func (l *Lender) Local(g *bucket.Group, now bucket.Instant, cost int64, each ...int64) (a Answered) {
+// Local decides a check that was made at the owner itself. The costs are as for Check.
+func (l *Lender) Local(g *bucket.Group, now bucket.Instant, cost int64, perLimit ...int64) (a Answered) {
 	b := &l.local
 	b.Terms = l.terms
 	r := l.requester(now, localName)
-	r.heard, r.patience = now, 0
-	l.recall.watch(now)
-	if l.active(now, r) == 0 || l.recall.on(now) { // nobody else wants any, or may have any: as with any bucket
+	r.lastSeen, r.wait = now, 0
+	l.recall.expire(now)
+	if l.competitors(now, r) == 0 || l.recall.active(now) { // no competition, or no leases: use the bucket directly
 		b.demand.add(now, cost)
 		r.demand = b.demand.at(now)
-		l.giveBackLocal(g, now)
-		l.check(g, now, r, cost, each, &a)
+		l.returnLocal(g, now)
+		l.check(g, now, r, cost, perLimit, &a)
 		return a
 	}
-	v := b.Check(now, cost, 0, each...)
+	v := b.Check(now, cost, 0, perLimit...)
 	r.demand = b.demand.at(now)
 	if v != Spent && b.Due(now, 0, v == Forward) == Renewal {
 		l.renewLocal(g, now)
-		if b.Spend(now, cost, each...) {
+		if b.Spend(now, cost, perLimit...) {
 			b.used, v = now, Spent
 		}
 	}
 	switch v {
 	case Forward:
-		l.check(g, now, r, cost, each, &a)
+		l.check(g, now, r, cost, perLimit, &a)
 		b.Told(now, g.Limits, cost, a.Decision, a.Which, a.Deny)
 	default:
 		l.Refill(g, now)
-		b.see(g.Limits, l.level(g, now), now)
+		b.applyLevel(g.Limits, l.level(g, now), now)
 		a.Decision, a.Which = b.Decision(g.Limits, now, cost, v)
 		if v == Denied {
-			if a.Recall = l.wanted(g, now, cost); a.Recall {
-				l.giveBackLocal(g, now)
+			if a.Recall = l.maybeRecall(g, now, cost); a.Recall {
+				l.returnLocal(g, now)
 			}
 		}
 	}
@@ -55,19 +55,19 @@ func (l *Lender) renewLocal(g *bucket.Group, now bucket.Instant) {
 	}
 }
 
-// tidyLocal ends the owner's own lease if nobody uses it.
-func (l *Lender) tidyLocal(g *bucket.Group, now bucket.Instant) {
+// returnIdleLocal returns the owner's own lease if it is idle.
+func (l *Lender) returnIdleLocal(g *bucket.Group, now bucket.Instant) {
 	if l.local.Due(now, 0, false) == Return {
-		l.giveBackLocal(g, now)
+		l.returnLocal(g, now)
 	}
 }
 
-// TakeBack ends the owner's own lease at now: the group is about to move, and nobody spends from it here any more.
-func (l *Lender) TakeBack(g *bucket.Group, now bucket.Instant) { l.giveBackLocal(g, now) }
+// TakeBack returns the owner's own lease to the bucket, for example before the group moves.
+func (l *Lender) TakeBack(g *bucket.Group, now bucket.Instant) { l.returnLocal(g, now) }
 
-// giveBackLocal ends the owner's own lease.
-func (l *Lender) giveBackLocal(g *bucket.Group, now bucket.Instant) {
-	if back, ok := l.local.Close(now); ok {
-		l.Request(g, now, localName, back, TTL, nil)
+// returnLocal returns the owner's own lease, if it can be closed.
+func (l *Lender) returnLocal(g *bucket.Group, now bucket.Instant) {
+	if req, ok := l.local.Close(now); ok {
+		l.Request(g, now, localName, req, TTL, nil)
 	}
 }

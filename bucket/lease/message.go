@@ -6,15 +6,15 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// ID names a lease. The owner chooses it and never uses it twice: an epoch of its own, and a number in it. The zero ID
-// is no lease.
+// ID identifies a lease. The owner chooses it from its own epoch, and never reuses it. The zero ID
+// means no lease.
 type ID struct{ Epoch, Number uint64 }
 
-// Number names a request. The holder chooses it, and later requests of a holder have higher ones.
+// Number identifies a request. The holder chooses it, in increasing order.
 type Number struct {
-	// Incarnation is higher after each restart of the holder.
+	// Incarnation increases with each restart of the holder.
 	Incarnation uint64
-	// Seq rises with each request of an incarnation, over all its purses. 1 is the first.
+	// Seq increases with each request of an incarnation, across all its groups. It starts at 1.
 	Seq uint64
 }
 
@@ -22,64 +22,72 @@ func (n Number) before(m Number) bool {
 	return n.Incarnation < m.Incarnation || n.Incarnation == m.Incarnation && n.Seq < m.Seq
 }
 
-// Demand is what a requester is asked for, admitted or not. It sizes leases and decides nothing, so it may be a float.
+// Demand is the load on a requester, including denied checks. It is used only for sizing, so it may
+// be floating point.
 type Demand struct {
 	Tokens float64 // per second
 	Checks float64 // per second
 }
 
-// Request is what a holder says to an owner about one group: what it has spent, and that it wants more, or gives back.
+// A Request is a holder's message to the owner of a group. It reports spending, and either asks for
+// more tokens or returns the lease.
 type Request struct {
 	Number Number
-	// Lease is the lease held; zero asks for a new one.
+	// Lease is the holder's current lease. The zero ID asks for a new one.
 	Lease ID
-	// Spent is all that was spent of the lease since it began, in tokens: of each check the largest of its costs.
+	// Spent is the cumulative spending from the lease. A check with per-limit costs counts as its
+	// largest cost.
 	Spent int64
-	// Under says for each state how much less than Spent was spent of it; nil if no costs differed.
+	// Under is, for each limit, how much less than Spent was spent of it. It is nil if no costs
+	// differed.
 	Under []int64
-	// Left is what the purse holds, or, with Close, what comes back.
+	// Left is the holder's balance. With Close, these tokens are returned.
 	Left int64
-	// Close ends the lease. There is no answer.
+	// Close ends the lease. The owner does not answer.
 	Close bool
-	// Demand is that of the requester.
+	// Demand is the holder's current demand.
 	Demand Demand
 }
 
-// Answer is what an owner says to a Request that does not close.
+// An Answer is the owner's reply to a Request.
 type Answer struct {
-	// Number is that of the request.
+	// Number is the number of the request.
 	Number Number
-	// Lease is the lease that Tokens were added to; zero if the holder has none.
+	// Lease is the lease that Tokens were added to, or zero if the holder has none.
 	Lease ID
-	// Tokens may be spent, on top of what is left.
+	// Tokens is the grant, which adds to the holder's balance.
 	Tokens int64
-	// TTL is how long the lease lives, counted from when the request was first sent.
+	// TTL is the lifetime of the lease, counted from when the request was first sent.
 	TTL time.Duration
-	// Next is how long no more tokens are to be had, counted from receipt: the holder got its share. 0 is no such word.
+	// Next, if not 0, means that the holder has received its share and gets no more tokens for this
+	// long after receipt.
 	Next time.Duration
-	// Deny is the owner's word that the bucket is empty for a while.
+	// Deny is a deny lease, if the bucket is empty.
 	Deny Deny
-	// Recall asks for everything back: somebody waits for a cost that only all tokens together can pay.
+	// Recall asks the holder to return the lease, because a check needs more tokens than the bucket
+	// has without it.
 	Recall bool
-	// Level is the state of the bucket, for the numbers in decisions.
+	// Level is the state of the bucket, from which the holder estimates the numbers in its
+	// decisions.
 	Level Level
 }
 
-// Deny is a deny lease: for a while, counted from receipt, no check of this cost or a higher one fits. The zero Deny
-// denies nothing.
+// Deny is a deny lease: its receiver may deny checks of Cost or more locally for the duration For,
+// counted from receipt. The zero Deny denies nothing.
 type Deny struct {
 	For  time.Duration // at most DenyMax
 	Cost int64
 }
 
-// Level is what one limit of a group held when its owner spoke.
+// Level describes one limit of a group at the time of the owner's answer.
 type Level struct {
-	Which      uint8 // of the group's limits
+	Which      uint8 // index of the limit
 	Remaining  int64
 	ResetAfter time.Duration
 }
 
-// of rebuilds the token bucket that a level was told of, received at now. Less than a nanosecond's refill is lost.
-func (v Level) of(l *bucket.Limit, now bucket.Instant) bucket.State {
+// state reconstructs the token bucket from a level received at now. It loses less than one
+// nanosecond of refill.
+func (v Level) state(l *bucket.Limit, now bucket.Instant) bucket.State {
 	return bucket.StateFrom(l, bucket.Decision{Remaining: v.Remaining, ResetAfter: v.ResetAfter}, now)
 }

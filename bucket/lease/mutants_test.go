@@ -2,32 +2,32 @@ package lease
 
 const (
 	model      = "TestModel/"
-	refillLoop = "			l.fill(g, l.soonest)\n			l.burn(g, l.soonest)\n"
+	refillLoop = "			l.fill(g, l.nextExpiry)\n			l.expire(g, l.nextExpiry)\n"
 	closes     = "!p.alive(now) || p.held != 0 || p.waiting"
 	commits    = "func (p *Purse) Commit(now bucket.Instant, h Hold) bool {\n"
 	burns      = "return bucket.Instant(ttl + ttl/burnSlack)"
 )
 
-// mutants are the rules broken one by one. Those of the accounting are told in words by DESIGN.md.
+// mutants break one rule each. DESIGN.md describes the accounting rules.
 var mutants = []mutant{
 	{"a lease outlives its window", "TestWindowEdge", []edit{
 		{"lender.go", "return HoldLife(g, now, TTL)", "return TTL"},
 	}},
 	// The ledger.
 	{"naive refill cap", model + "lease", []edit{
-		{"ledger.go", "g.Refill(now, l.out)", "g.Refill(now, 0)"},
+		{"ledger.go", "g.Refill(now, l.outstanding)", "g.Refill(now, 0)"},
 	}},
 	{"refund at expiry", model + "lease", []edit{
-		{"ledger.go", refillLoop, `			l.fill(g, l.soonest)
-			before := l.out
-			l.burn(g, l.soonest)
+		{"ledger.go", refillLoop, `			l.fill(g, l.nextExpiry)
+			before := l.outstanding
+			l.expire(g, l.nextExpiry)
 			for j := range g.States {
-				g.States[j].Tokens += before - l.out
+				g.States[j].Tokens += before - l.outstanding
 			}
 `},
 	}},
 	{"refill looked at late", model + "late", []edit{
-		{"ledger.go", refillLoop, "			l.burn(g, l.soonest)\n"},
+		{"ledger.go", refillLoop, "			l.expire(g, l.nextExpiry)\n"},
 	}},
 	{"expiry before the holder's deadline", model + "lease", []edit{
 		{"ledger.go", burns, "return bucket.Instant(ttl - ttl/3)"},
@@ -36,15 +36,15 @@ var mutants = []mutant{
 		{"ledger.go", burns, "return bucket.Instant(ttl)"},
 	}},
 	{"a renewal that the ledger does not extend", model + "lease", []edit{
-		{"ledger.go", "e.burns = max(e.burns, now+burnAfter(ttl))", `if e.burns == 0 {
-		e.burns = now + burnAfter(ttl)
+		{"ledger.go", "e.expires = max(e.expires, now+burnAfter(ttl))", `if e.expires == 0 {
+		e.expires = now + burnAfter(ttl)
 	}`},
 	}},
 	{"return without ledger check", model + "lease", []edit{
 		{"ledger.go", "e.holder == holder && e.lease == id", "e.holder == holder"},
 	}},
 	{"return of more than was lent", "TestLedger/I5", []edit{
-		{"ledger.go", "back > 0 && back <= e.left", "back > 0"},
+		{"ledger.go", "returned > 0 && returned <= e.left", "returned > 0"},
 	}},
 	{"grant not idempotent at the owner", model + "lease", []edit{
 		{"ledger.go", "		case r.Number == e.number:\n			return &e.answer, true\n", ""},
@@ -84,7 +84,7 @@ var mutants = []mutant{
 		{"purse.go", "	case now >= p.deadline:", "	case false:"},
 	}},
 	{"a hold that outlives its lease", model + "purse", []edit{
-		{"purse.go", "	p.left, p.held = 0, 0\n	p.life++\n", "	p.left, p.held = 0, 0\n"},
+		{"purse.go", "	p.left, p.held = 0, 0\n	p.generation++\n", "	p.left, p.held = 0, 0\n"},
 	}},
 	{"accept lower epoch", "TestPurse/I7", []edit{
 		{"purse.go", "|| a.Lease.Epoch < p.epoch && a.Lease != (ID{})", ""},
@@ -107,8 +107,8 @@ var mutants = []mutant{
 
 	// Holds at the owner, and settlements.
 	{"hold not in O", model + "several", []edit{
-		{"hold.go", "	l.out += h.cost\n", ""},
-		{"hold.go", "	l.out -= l.holds[i].cost\n", ""},
+		{"hold.go", "	l.outstanding += h.cost\n", ""},
+		{"hold.go", "	l.outstanding -= l.holds[i].cost\n", ""},
 	}},
 	{"an owner's hold takes the first of the costs from all states", model + "vectors", []edit{
 		{"hold.go", "g.TakeEach(now, 0, costs)", "g.Take(now, costs[0])"},
@@ -130,39 +130,39 @@ var mutants = []mutant{
 		{"hold.go", "func(s settlement) bool { return s.id == id }", "func(s settlement) bool { return false }"},
 	}},
 	{"a settlement above the capacity", model + "settle", []edit{
-		{"hold.go", "g.Limits[j].Burst - l.out - s.Tokens", "g.Limits[j].Burst - s.Tokens"},
+		{"hold.go", "g.Limits[j].Burst - l.outstanding - s.Tokens", "g.Limits[j].Burst - s.Tokens"},
 	}},
 
 	// A group that moves.
 	{"a lease left behind when the group moves", model + "moved", []edit{
-		{"copy.go", "		l.entries = append(l.entries, e)\n", ""},
+		{"encode.go", "		l.entries = append(l.entries, e)\n", ""},
 	}},
 	{"a hold left behind when the group moves", model + "moved-checks", []edit{
-		{"copy.go", "		l.holds = append(l.holds, h)\n", ""},
+		{"encode.go", "		l.holds = append(l.holds, h)\n", ""},
 	}},
 	{"a settlement forgotten when the group moves", model + "moved-checks", []edit{
-		{"copy.go", "		l.settled = append(l.settled, settlement{", "		_ = append(l.settled, settlement{"},
+		{"encode.go", "		l.settled = append(l.settled, settlement{", "		_ = append(l.settled, settlement{"},
 	}},
 	{"a lease that burns at once when the group moves", model + "moved", []edit{
-		{"copy.go", "	l.soonest = l.nextBurn()\n", "	for i := range l.entries {\n		l.entries[i].burns = now\n	}\n"},
+		{"encode.go", "	l.nextExpiry = l.earliestExpiry()\n", "	for i := range l.entries {\n		l.entries[i].expires = now\n	}\n"},
 	}},
 	{"an answer forgotten when the group moves", model + "moved", []edit{
-		{"reader.go", "	e.answer = Answer{Number: e.number, Lease: e.lease, Tokens: r.UpTo(bucket.MaxTokens),",
+		{"encode.go", "	e.answer = Answer{Number: e.number, Lease: e.lease, Tokens: r.UpTo(bucket.MaxTokens),",
 			"	r.UpTo(bucket.MaxTokens)\n	e.answer = Answer{Number: e.number, Lease: e.lease,"},
 	}},
 	{"what was not spent of a state forgotten when the group moves", model + "moved-group", []edit{
-		{"reader.go", "			e.under[j] = r.UpTo(math.MaxInt64)\n", "			e.under[j] = 0 * r.UpTo(math.MaxInt64)\n"},
+		{"encode.go", "			e.under[j] = r.UpTo(math.MaxInt64)\n", "			e.under[j] = 0 * r.UpTo(math.MaxInt64)\n"},
 	}},
 	{"a reserve that can be named", "TestReserve", []edit{
-		{"reader.go", "		return unclaimed(e.left, e.burns)\n", "		return e\n"},
+		{"encode.go", "		return orphan(e.left, e.expires)\n", "		return e\n"},
 	}},
 
-	// Who gets how much.
+	// Sizing.
 	{"deny when lending is exhausted", "TestDeny", []edit{
 		{"lender.go", "g.Look(now, 1); !d.Allowed {", "g.Look(now, 1); true {"},
 	}},
 	{"recall without pause", "TestRecall", []edit{
-		{"recall.go", "	if ahead(now, l.recall.again) {", "	if false {"},
+		{"recall.go", "	if ahead(now, l.recall.notBefore) {", "	if false {"},
 	}},
 
 	// Clients.
@@ -170,16 +170,16 @@ var mutants = []mutant{
 		{"clients.go", "l.calls.at(now).Checks <= crowdedCalls", "true"},
 	}},
 	{"a node has one share, however many clients ask it", "TestSendAway", []edit{
-		{"requesters.go", "*float64(1+l.crowd.behind[of.name])", ""},
+		{"requesters.go", "*float64(1+l.crowd.redirected[self.name])", ""},
 	}},
 	{"a client needs the demand of a node", "TestClientThreshold", []edit{
 		{"clients.go", "minClientChecks = 4", "minClientChecks = MinChecks"},
 	}},
 	{"a client is believed what it holds", "TestClientHoldsFourParts", []edit{
-		{"clients.go", "most-l.Held(r.name)", "most"},
+		{"clients.go", "limit-l.Held(r.name)", "limit"},
 	}},
 	{"shares are computed for a few", "TestCrowdWaits", []edit{
-		{"lender.go", "mostRequesters = 8192", "mostRequesters = few + 1"},
+		{"lender.go", "requesterLimit = 8192", "requesterLimit = crowdThreshold + 1"},
 	}},
 	{"no long denials", "TestLongDenials", []edit{
 		{"clients.go", "r.client == nil || l.crowd == nil {", "true {"},

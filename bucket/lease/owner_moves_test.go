@@ -83,7 +83,7 @@ func (w *world) moveGroup() bool {
 func sameLedger(a, b *Ledger) bool {
 	x, y := *a, *b
 	x.burned, y.burned = 0, 0
-	x.soonest, y.soonest = x.nextBurn(), y.nextBurn()
+	x.nextExpiry, y.nextExpiry = x.earliestExpiry(), y.earliestExpiry()
 	return reflect.DeepEqual(bare(x), bare(y))
 }
 

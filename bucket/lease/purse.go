@@ -6,24 +6,24 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Purse is what a holder has of one lease: tokens left to spend, tokens held for checks that are not decided yet, and
-// what was spent. The zero Purse is empty and holds no lease.
+// A Purse is the holder's account of one lease: its balance, the tokens held for undecided checks,
+// and the total spent. The zero Purse has no lease.
 type Purse struct {
-	lease    ID
-	left     int64
-	held     int64
-	spent    int64
-	under    []int64        // by state; nil while no costs differed
-	deadline bucket.Instant // nothing is spent from here on
-	life     uint64         // counts how often what was in the purse was lost or given back
+	lease      ID
+	left       int64
+	held       int64
+	spent      int64
+	under      []int64        // see Request.Under
+	deadline   bucket.Instant // when the lease expires
+	generation uint64         // increases whenever the tokens are lost or returned, which voids holds
 
 	asked   Number         // the newest request
-	sent    bucket.Instant // when it was sent first
-	waiting bool           // for its answer
-	epoch   uint64         // the highest seen
+	sent    bucket.Instant // when it was first sent
+	waiting bool           // it has no answer yet
+	epoch   uint64         // highest lease epoch seen
 }
 
-// alive says whether there is a lease that may be spent at now.
+// alive reports whether the purse has an unexpired lease at now.
 func (p *Purse) alive(now bucket.Instant) bool { return p.lease != ID{} && now < p.deadline }
 
 // Left returns how many tokens may be spent at now.
@@ -42,51 +42,52 @@ func (p *Purse) Lease(now bucket.Instant) ID {
 	return p.lease
 }
 
-// Waiting says whether a request has no answer yet, and since when.
+// Waiting reports whether a request is pending, and when it was first sent.
 func (p *Purse) Waiting() (sent bucket.Instant, waiting bool) { return p.sent, p.waiting }
 
-// Spend takes a cost; false if there is not as much. If it is not the same for every state, each has those of all, and cost is the
-// largest of them.
-func (p *Purse) Spend(now bucket.Instant, cost int64, each ...int64) bool {
+// Spend consumes cost from the lease, and reports whether the balance was sufficient. If perLimit
+// gives a cost for each limit, cost must be the largest of them.
+func (p *Purse) Spend(now bucket.Instant, cost int64, perLimit ...int64) bool {
 	if cost > p.left || now >= p.deadline {
 		return false
 	}
 	p.left -= cost
 	p.spent += cost
-	p.less(cost, each)
+	p.recordUnder(cost, perLimit)
 	return true
 }
 
-// less notes of which states less was spent than the largest of the costs.
-func (p *Purse) less(most int64, each []int64) {
-	for j, cost := range each {
-		if cost == most {
+// recordUnder records by how much each limit's cost was below the largest.
+func (p *Purse) recordUnder(largest int64, perLimit []int64) {
+	for j, cost := range perLimit {
+		if cost == largest {
 			continue
 		}
 		if p.under == nil {
-			p.under = make([]int64, len(each))
+			p.under = make([]int64, len(perLimit))
 		}
-		p.under[j] += most - cost
+		p.under[j] += largest - cost
 	}
 }
 
-// Holds says whether something is taken aside at now, so that the lease can't be closed.
+// Holds reports whether the lease has holds at now, which prevent closing it.
 func (p *Purse) Holds(now bucket.Instant) bool { return p.alive(now) && p.held != 0 }
 
-// Hold is tokens of a purse taken aside.
+// A Hold is tokens set aside in a Purse.
 type Hold struct {
-	life  uint64
-	costs []int64
-	cost  int64
+	generation uint64
+	costs      []int64
+	cost       int64
 }
 
-// Hold takes a cost for each state aside: the largest of them leaves the purse. It is not reported until it is
-// committed; false if there is not as much, or a cost is negative.
+// Hold sets aside the largest of costs, which has one cost for each limit. The tokens are not
+// reported as spent until they are committed. It returns false if the balance is too low or a cost
+// is negative.
 func (p *Purse) Hold(now bucket.Instant, costs []int64) (h Hold, ok bool) {
 	if len(costs) == 0 || slices.Min(costs) < 0 {
 		return h, false
 	}
-	h = Hold{p.life, costs, slices.Max(costs)}
+	h = Hold{p.generation, costs, slices.Max(costs)}
 	if !p.alive(now) || h.cost > p.left {
 		return h, false
 	}
@@ -95,46 +96,47 @@ func (p *Purse) Hold(now bucket.Instant, costs []int64) (h Hold, ok bool) {
 	return h, true
 }
 
-// Commit spends a hold; false if its lease has ended since, even if that was renewed too late and lives again: then the
-// check is denied, for the owner may have given the tokens up.
+// Commit spends a hold. It returns false if the lease has expired since, even if a late renewal has
+// revived it. The check must then be denied, because the owner may have written the tokens off.
 func (p *Purse) Commit(now bucket.Instant, h Hold) bool {
-	if !p.alive(now) || h.life != p.life {
+	if !p.alive(now) || h.generation != p.generation {
 		return false
 	}
 	p.held -= h.cost
 	p.spent += h.cost
-	p.less(h.cost, h.costs)
+	p.recordUnder(h.cost, h.costs)
 	return true
 }
 
-// PutBack undoes a hold. It does nothing if its lease has ended.
+// PutBack releases a hold. It does nothing if the lease has ended.
 func (p *Purse) PutBack(now bucket.Instant, h Hold) {
-	if p.alive(now) && h.life == p.life {
+	if p.alive(now) && h.generation == p.generation {
 		p.held -= h.cost
 		p.left += h.cost
 	}
 }
 
-// Ask returns a request for more, numbered by the caller, higher than any before. It names the lease if that lives,
-// else it asks for a new one. The caller sees to it that no other request waits.
+// Ask returns a request that renews the lease, or asks for a new one if it has expired. number must
+// be higher than any before, and no other request may be pending.
 func (p *Purse) Ask(now bucket.Instant, number Number) Request {
 	if !p.alive(now) {
-		p.empty()
+		p.reset()
 	}
 	p.asked, p.sent, p.waiting = number, now, true
 	return p.Again()
 }
 
-// Again returns the request that waits once more, with what is true now. The lease still counts from when it was sent
-// first.
+// Again returns the pending request with current figures, for resending. The lease's lifetime still
+// counts from the first send.
 func (p *Purse) Again() Request {
 	return Request{Number: p.asked, Lease: p.lease, Spent: p.spent, Under: slices.Clone(p.under), Left: p.left}
 }
 
-// GiveUp waits no longer. An answer that still comes is ignored.
+// GiveUp abandons the pending request. A late answer is ignored.
 func (p *Purse) GiveUp() { p.waiting = false }
 
-// Accept takes an answer in; false if it is not the one that is waited for, or comes from an owner that was replaced.
+// Accept applies an answer. It returns false if the answer is not for the pending request, or has
+// an older epoch and so comes from a replaced owner.
 func (p *Purse) Accept(now bucket.Instant, a *Answer) bool {
 	if !p.waiting || a.Number != p.asked || a.Lease.Epoch < p.epoch && a.Lease != (ID{}) {
 		return false
@@ -142,10 +144,10 @@ func (p *Purse) Accept(now bucket.Instant, a *Answer) bool {
 	p.waiting = false
 	switch {
 	case a.Lease == ID{} || a.Lease != p.lease:
-		p.empty()
-	case now >= p.deadline: // what has died stays dead, though its lease lives on with what comes now
-		p.spent += p.left + p.held // or the owner would count on it for as long as the lease is renewed
-		p.lose()
+		p.reset()
+	case now >= p.deadline: // the old tokens have expired, although the lease continues
+		p.spent += p.left + p.held // otherwise they would stay outstanding while the lease is renewed
+		p.discardTokens()
 	}
 	if a.Lease == (ID{}) {
 		return true
@@ -155,30 +157,76 @@ func (p *Purse) Accept(now bucket.Instant, a *Answer) bool {
 	p.left += a.Tokens
 	p.deadline = p.sent + bucket.Instant(a.TTL)
 	if !p.alive(now) {
-		p.empty()
+		p.reset()
 	}
 	return true
 }
 
-// Close ends the lease and returns what tells the owner; false if there is none, tokens are held, or a request waits:
-// its answer could bring tokens to a lease that is closed.
+// Close ends the lease, and returns the request that tells the owner. It returns false if there is
+// no lease, if tokens are held, or if a request is pending, whose answer could add tokens to the
+// closed lease.
 func (p *Purse) Close(now bucket.Instant) (r Request, ok bool) {
 	if !p.alive(now) || p.held != 0 || p.waiting {
 		return r, false
 	}
 	r = Request{Lease: p.lease, Spent: p.spent, Under: p.under, Left: p.left, Close: true}
-	p.empty()
+	p.reset()
 	return r, true
 }
 
-// empty forgets the lease. What was left burns at its owner.
-func (p *Purse) empty() {
-	p.lose()
+// reset forgets the lease. Unless it was returned, its balance burns at the owner.
+func (p *Purse) reset() {
+	p.discardTokens()
 	p.lease, p.spent, p.under, p.deadline = ID{}, 0, nil, 0
 }
 
-// lose forgets the tokens, and what was held of them.
-func (p *Purse) lose() {
+// discardTokens drops the balance, and voids all holds.
+func (p *Purse) discardTokens() {
 	p.left, p.held = 0, 0
-	p.life++
+	p.generation++
+}
+
+// A reservation is held in a purse until its actual cost is known. Then that cost is spent, and the
+// rest is available again.
+
+// Settle replaces a hold with the actual cost for each limit, which may be more or less than was
+// held. It returns false, and changes nothing, if the balance is too low or the lease has ended.
+func (p *Purse) Settle(now bucket.Instant, h Hold, used []int64) bool {
+	largest := slices.Max(used)
+	if !p.isValid(now, h) || largest-h.cost > p.left {
+		return false
+	}
+	p.held -= h.cost
+	p.left += h.cost - largest
+	p.spent += largest
+	p.recordUnder(largest, used)
+	return true
+}
+
+// Raise increases a hold to the given costs. It returns false, and changes nothing, if the balance
+// is too low or the lease has ended.
+func (p *Purse) Raise(now bucket.Instant, h *Hold, costs []int64) bool {
+	more := max(slices.Max(costs)-h.cost, 0)
+	if !p.isValid(now, *h) || more > p.left {
+		return false
+	}
+	p.left -= more
+	p.held += more
+	h.costs, h.cost = costs, h.cost+more
+	return true
+}
+
+// isValid reports whether the lease that h was taken from is still alive at now.
+func (p *Purse) isValid(now bucket.Instant, h Hold) bool {
+	return p.alive(now) && h.generation == p.generation
+}
+
+// Split divides the actual cost for each limit into the part that h covers and the rest.
+func (h Hold) Split(used []int64) (paid, more []int64) {
+	paid, more = make([]int64, len(used)), make([]int64, len(used))
+	for i, tokens := range used {
+		paid[i] = min(tokens, h.cost)
+		more[i] = tokens - paid[i]
+	}
+	return paid, more
 }

@@ -2,52 +2,55 @@ package lease
 
 import "github.com/drossel-dev/drossel/bucket"
 
-// recall asks all leases back for a cost that only all tokens together can pay. Lending stops meanwhile.
+// A recall asks all holders to return their leases, for a cost that fits only with the outstanding
+// tokens. No leases are granted while it lasts.
 type recall struct {
-	until bucket.Instant // 0 if there is none
-	cost  int64          // it ends when as much has passed
-	again bucket.Instant // none starts before
-	count int64          // since the ledger began
+	until     bucket.Instant // 0 if no recall is active
+	cost      int64          // admitting this cost ends the recall
+	notBefore bucket.Instant // earliest start of the next recall
+	count     int64          // recalls so far
 }
 
-func (r *recall) on(now bucket.Instant) bool { return ahead(now, r.until) }
+func (r *recall) active(now bucket.Instant) bool { return ahead(now, r.until) }
 
-// watch notes that a recall has had its time: the next has to wait, or a cost that never passes would keep everything
-// from being lent for ever.
-func (r *recall) watch(now bucket.Instant) {
+// expire ends a recall that has timed out, and delays the next one. Otherwise a cost that never
+// fits would suspend leasing forever.
+func (r *recall) expire(now bucket.Instant) {
 	if r.until != 0 && now >= r.until {
-		r.again = r.until + bucket.Instant(TTL)
+		r.notBefore = r.until + bucket.Instant(TTL)
 		r.until = 0
 	}
 }
 
-// passed ends the recall once its cost has been admitted.
-func (r *recall) passed(now bucket.Instant, cost int64) {
-	if r.on(now) && cost >= r.cost {
+// admitted ends the recall if cost is at least the one that it waits for.
+func (r *recall) admitted(now bucket.Instant, cost int64) {
+	if r.active(now) && cost >= r.cost {
 		r.until = 0
 	}
 }
 
-// wanted starts a recall if it helps a cost that was denied, and says whether the holders have to be told.
-func (l *Lender) wanted(g *bucket.Group, now bucket.Instant, cost int64) bool {
-	if !l.terms.dear(cost) || l.out < 1 {
+// maybeRecall starts a recall if that would let a denied cost fit, and reports whether the holders
+// must be notified.
+func (l *Lender) maybeRecall(g *bucket.Group, now bucket.Instant, cost int64) bool {
+	if !l.terms.isExpensive(cost) || l.outstanding < 1 {
 		return false
 	}
 	for _, s := range g.States {
-		if cost > s.Tokens+l.out {
+		if cost > s.Tokens+l.outstanding {
 			return false
 		}
 	}
-	if l.recall.on(now) {
+	if l.recall.active(now) {
 		l.recall.cost = max(l.recall.cost, cost)
 		return false
 	}
-	if ahead(now, l.recall.again) {
+	if ahead(now, l.recall.notBefore) {
 		return false
 	}
-	l.recall = recall{until: now + bucket.Instant(TTL), cost: cost, again: l.recall.again, count: l.recall.count + 1}
+	l.recall.until, l.recall.cost = now+bucket.Instant(TTL), cost
+	l.recall.count++
 	return true
 }
 
-// Recalls returns how many recalls there were since the lender was made.
+// Recalls returns the number of recalls since the lender was created.
 func (l *Lender) Recalls() int64 { return l.recall.count }

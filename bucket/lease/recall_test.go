@@ -49,11 +49,11 @@ func TestRecall(t *testing.T) {
 		l, first := lent()
 		l.Check(&l.g, sec, "b", rate(1), 900)
 		l.renews(sec, "a", Request{Lease: first.Lease, Left: first.Tokens, Close: true})
-		if a := l.Check(&l.g, sec, "b", rate(1), 500); !a.Decision.Allowed || !l.recall.on(sec) {
+		if a := l.Check(&l.g, sec, "b", rate(1), 500); !a.Decision.Allowed || !l.recall.active(sec) {
 			t.Error("a lower cost has ended it")
 		}
 		l.drain(sec, 950)
-		if a := l.Check(&l.g, sec, "b", rate(1), 900); !a.Decision.Allowed || l.recall.on(sec) {
+		if a := l.Check(&l.g, sec, "b", rate(1), 900); !a.Decision.Allowed || l.recall.active(sec) {
 			t.Errorf("%+v", a)
 		}
 		l.drain(sec, 1000)

@@ -73,9 +73,9 @@ func TestLostIsReported(t *testing.T) {
 	}
 }
 
-// TestProbeIsOfItsCost: after a deny lease one check of its cost goes to see, and the others are told when to come
+// TestProbeAppliesToItsCost: after a deny lease one check of its cost goes to see, and the others are told when to come
 // back. A cheaper one is no probe.
-func TestProbeIsOfItsCost(t *testing.T) {
+func TestProbeAppliesToItsCost(t *testing.T) {
 	b := borrower(2*sec, 0)
 	b.Told(2*sec, thousands, 50, bucket.Decision{Remaining: 1000}, 0, Deny{For: 100 * time.Millisecond, Cost: 50})
 	now := 2*sec + 100*ms

@@ -2,30 +2,32 @@ package lease
 
 import "github.com/drossel-dev/drossel/bucket"
 
-// requester returns what is known of a node, making room for it if need be.
+// requester returns the requester with the given name, and adds it if it is new.
 func (l *Lender) requester(now bucket.Instant, name string) *requester {
 	l.regroup(now) // a second call at the same instant moves nobody
-	if r := l.known(name); r != nil {
+	if r := l.lookup(name); r != nil {
 		return r
 	}
-	if len(l.requesters) == mostRequesters {
-		l.forget(l.longestSilent())
+	if len(l.requesters) == requesterLimit {
+		l.evict(l.longestSilent())
 	}
-	l.requesters = append(l.requesters, requester{name: name, factor: 1, heard: now, granted: now - bucket.Instant(2*l.terms.Pace)})
+	l.requesters = append(l.requesters, requester{
+		name: name, factor: 1, lastSeen: now, granted: now - bucket.Instant(2*l.terms.Pace),
+	})
 	if isClient(name) {
 		l.requesters[len(l.requesters)-1].client = new(client)
 	}
 	if l.crowd != nil {
-		l.crowd.places[name] = len(l.requesters) - 1
+		l.crowd.index[name] = len(l.requesters) - 1
 	}
 	l.regroup(now)
-	return l.known(name)
+	return l.lookup(name)
 }
 
-// known returns the requester with a name, or nil.
-func (l *Lender) known(name string) *requester {
+// lookup returns the requester with the given name, or nil.
+func (l *Lender) lookup(name string) *requester {
 	if l.crowd != nil {
-		if i, ok := l.crowd.places[name]; ok {
+		if i, ok := l.crowd.index[name]; ok {
 			return &l.requesters[i]
 		}
 		return nil
@@ -40,23 +42,23 @@ func (l *Lender) known(name string) *requester {
 
 func (l *Lender) longestSilent() (oldest int) {
 	for i := range l.requesters {
-		if l.requesters[i].heard < l.requesters[oldest].heard {
+		if l.requesters[i].lastSeen < l.requesters[oldest].lastSeen {
 			oldest = i
 		}
 	}
 	return oldest
 }
 
-// heard notes that a requester is there, and whether all of them together are still worth a lender.
-func (l *Lender) heard(now bucket.Instant, r *requester) {
-	r.heard = now
-	if l.checks(now) >= HotChecks/2 {
-		l.busy = now
+// markSeen records a message from r, and whether the total demand still justifies a lender.
+func (l *Lender) markSeen(now bucket.Instant, r *requester) {
+	r.lastSeen = now
+	if l.checkRate(now) >= HotChecks/2 {
+		l.lastBusy = now
 	}
 }
 
-// checks is how many checks a second all requesters have together.
-func (l *Lender) checks(now bucket.Instant) (all float64) {
+// checkRate returns the checks per second of all present requesters.
+func (l *Lender) checkRate(now bucket.Instant) (all float64) {
 	if l.crowd != nil {
 		return l.crowd.checks
 	}
@@ -68,60 +70,62 @@ func (l *Lender) checks(now bucket.Instant) (all float64) {
 	return all
 }
 
-// present says whether a requester has been heard of lately, or was told to be silent.
+// present reports whether r was seen recently, allowing for any wait that it was given.
 func (r *requester) present(now bucket.Instant) bool {
-	return now-r.heard < bucket.Instant(Idle+r.patience)
+	return now-r.lastSeen < bucket.Instant(Idle+r.wait)
 }
 
-// active counts the requesters other than one that want something now.
-func (l *Lender) active(now bucket.Instant, but *requester) (n int) {
+// competitors returns the number of present requesters that want tokens, excluding except.
+func (l *Lender) competitors(now bucket.Instant, except *requester) (n int) {
 	if l.crowd != nil {
-		return l.crowd.others(but)
+		return l.crowd.others(except)
 	}
 	for i := range l.requesters {
-		if r := &l.requesters[i]; r != but && r.present(now) && r.demand.Tokens > 0 {
+		if r := &l.requesters[i]; r != except && r.present(now) && r.demand.Tokens > 0 {
 			n++
 		}
 	}
 	return n
 }
 
-// share is what a requester gets of a rate if it asks for so much, both in tokens per second.
-func (l *Lender) share(now bucket.Instant, of *requester, rate, demand float64) float64 {
+// share returns the max-min fair share of rate that self gets for demand. All are in tokens per
+// second.
+func (l *Lender) share(now bucket.Instant, self *requester, rate, demand float64) float64 {
 	if l.crowd != nil {
-		return min(demand, l.crowd.most(of, rate)*float64(1+l.crowd.behind[of.name]))
+		return min(demand, l.crowd.maxShare(self, rate)*float64(1+l.crowd.redirected[self.name]))
 	}
-	var room [few]float64
-	demands := append(room[:0], demand)
+	var buf [crowdThreshold]float64
+	demands := append(buf[:0], demand)
 	for i := range l.requesters {
-		if r := &l.requesters[i]; r != of && r.present(now) && r.demand.Tokens > 0 {
-			demands = append(demands, visible*r.demand.Tokens)
+		if r := &l.requesters[i]; r != self && r.present(now) && r.demand.Tokens > 0 {
+			demands = append(demands, demandHeadroom*r.demand.Tokens)
 		}
 	}
 	return maxMin(rate, demands, demand)
 }
 
-// Lendable returns how many tokens may be lent at a time: none of a small bucket.
+// Lendable returns how many tokens may be leased at a time. It is 0 for a small bucket.
 func (l *Lender) Lendable() int64 { return l.terms.Lendable() }
 
-// Renewals returns how many requests of other nodes and its own it has answered.
+// Renewals returns the number of lease requests answered, including the owner's own.
 func (l *Lender) Renewals() int64 { return l.renewals }
 
-// Cold says whether the lender has nothing out and is not worth having any more at now.
+// Cold reports whether the lender can be removed at now, because its ledger is idle and demand has
+// been low for a while.
 func (l *Lender) Cold(now bucket.Instant) bool {
-	return l.Idle(now) && now-l.busy >= bucket.Instant(coolAfter)
+	return l.Idle(now) && now-l.lastBusy >= bucket.Instant(coolAfter)
 }
 
-// Holding is what one node has of a group.
+// A Holding describes one requester of a group.
 type Holding struct {
 	Node string
-	// Tokens are what it may have left, at the most.
+	// Tokens is an upper bound on the requester's balance.
 	Tokens int64
-	// Demand is what it is asked for.
+	// Demand is the requester's latest demand.
 	Demand Demand
 }
 
-// Holdings returns what each node has, and whoever else asks for the group at now.
+// Holdings returns the requesters that have leased tokens or were seen recently.
 func (l *Lender) Holdings(now bucket.Instant) (all []Holding) {
 	held := make(map[string]int64, len(l.entries))
 	for i := range l.entries {
@@ -136,7 +140,7 @@ func (l *Lender) Holdings(now bucket.Instant) (all []Holding) {
 	return all
 }
 
-// Holders returns the nodes that have a lease, but for the owner itself.
+// Holders returns the names of all lease holders except the owner itself.
 func (l *Lender) Holders() (names []string) {
 	for i := range l.entries {
 		if name := l.entries[i].holder; name != "" {

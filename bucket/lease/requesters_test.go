@@ -11,7 +11,7 @@ import (
 // TestMaxRequesters: so many are known at most, and the one not heard of for longest makes room.
 func TestMaxRequesters(t *testing.T) {
 	l := lendsAt(sec, thousand)
-	for i := range mostRequesters {
+	for i := range requesterLimit {
 		l.Check(&l.g, sec+bucket.Instant(i), fmt.Sprint(i), rate(1), 0)
 	}
 	l.Check(&l.g, sec+99, "0", rate(1), 0)
@@ -22,16 +22,16 @@ func TestMaxRequesters(t *testing.T) {
 	}
 	slices.Sort(known)
 	has := func(name string) bool { return slices.Contains(known, name) }
-	if len(known) != mostRequesters || has("1") || !has("0") || !has("new") {
+	if len(known) != requesterLimit || has("1") || !has("0") || !has("new") {
 		t.Errorf("%d are known: %q", len(known), known)
 	}
 }
 
-// TestForgotten: what a requester that made room has on lease stays in the ledger, and comes back.
-func TestForgotten(t *testing.T) {
+// TestSilentRequesterIsForgotten: what a requester that made room has on lease stays in the ledger, and comes back.
+func TestSilentRequesterIsForgotten(t *testing.T) {
 	l := lendsAt(sec, thousand)
 	a := l.asks(sec, "first", rate(1000))
-	for i := range mostRequesters {
+	for i := range requesterLimit {
 		l.Check(&l.g, sec+1, fmt.Sprint(i), rate(1), 0)
 	}
 	if l.Held("first") != a.Tokens || a.Tokens == 0 || !slices.Equal(l.Holders(), []string{"first"}) {
@@ -121,7 +121,7 @@ func TestAdopt(t *testing.T) {
 			if got := l.g.States[0].Tokens + l.Out(); got > max(tt.to.Burst, 0) {
 				t.Errorf("I1: %d with what is out", got)
 			}
-			if l.Lendable() != tt.to.Burst/lendPart {
+			if l.Lendable() != tt.to.Burst/leaseDivisor {
 				t.Errorf("%d may be lent", l.Lendable())
 			}
 			l.Refill(&l.g, sec)

@@ -37,7 +37,7 @@ func TestMaxMin(t *testing.T) {
 // nobody gets less than an equal part but who wants less.
 func TestMaxMinDividesTheRate(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		demands := rapid.SliceOfN(rapid.Float64Range(0, 1e6), 1, few).Draw(t, "demands")
+		demands := rapid.SliceOfN(rapid.Float64Range(0, 1e6), 1, crowdThreshold).Draw(t, "demands")
 		rate := rapid.Float64Range(0, 1e6).Draw(t, "rate")
 		total, given, least := 0.0, 0.0, rate/float64(len(demands))
 		for _, d := range demands {

@@ -6,43 +6,43 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// The figures by which leases are sized and paced. What moving one costs is in DESIGN.md.
+// Parameters that size and pace leases. DESIGN.md describes the trade-offs.
 const (
-	// TTL is how long a lease lives. It is in no bound but that of a paused holder, so it is long enough to ride through
-	// trouble; tokens come back by idle return, not by TTL.
+	// TTL is the lifetime of a lease. It bounds over-admission only for a paused holder, so it can
+	// be long enough to ride out network trouble. Unused tokens are returned sooner, after Idle.
 	TTL = 2 * time.Second
-	// Burn is how long after its last grant an owner gives a lease up.
+	// Burn is how long after its last grant the owner writes a lease off.
 	Burn = TTL + TTL/burnSlack
-	// Target is for how long a lease should last (T_L).
+	// Target is how long the tokens of one grant should last.
 	Target = 200 * time.Millisecond
-	// Idle is after how long without use a lease is given back.
+	// Idle is how long a holder keeps an unused lease before returning it.
 	Idle = 2 * Target
-	// DenyMax bounds a deny lease.
+	// DenyMax bounds the duration of a deny lease.
 	DenyMax = time.Second
-	// HeldDeny bounds a deny lease while something is held that may be put back.
+	// HeldDeny bounds the duration of a deny lease while held tokens may still be released.
 	HeldDeny = 10 * time.Millisecond
-	// MinChecks is how many checks in Target make a requester worth a lease: 50 a second.
+	// MinChecks is the number of checks per Target from which a node gets a lease: 50 per second.
 	MinChecks = 10
 
-	minPace     = 5 * time.Millisecond
-	minLife     = 20 * time.Millisecond // that a lease is worth the trouble
-	lendPart    = 4                     // a quarter of the capacity may be out (alpha)
-	reservePart = 20                    // a twentieth of the capacity is for forwarded checks (rho)
-	paceParts   = 8                     // a pace period is the eighth part of the time in which the bucket fills
-	growth      = 1.25
-	visible     = 1.2 // of a demand is considered, so that its growth is seen
-	lowWater    = 3   // round trips that what is left must last for (kappa)
+	minPace        = 5 * time.Millisecond  // lower bound of Terms.Pace
+	minLife        = 20 * time.Millisecond // shorter leases are not granted
+	leaseDivisor   = 4                     // at most a quarter of the capacity is leased
+	reserveDivisor = 20                    // a twentieth of the capacity is kept for forwarded checks
+	paceDivisor    = 8                     // Terms.Pace is an eighth of the time to refill the bucket
+	grantHeadroom  = 1.25                  // grants exceed the measured demand by this factor
+	demandHeadroom = 1.2                   // shares allow for demand to grow by this factor
+	lowWater       = 3                     // renew when the balance lasts for this many round trips
 )
 
-// Terms are what follows for lending from the limits of a group.
+// Terms are the lease parameters that follow from a group's limits.
 type Terms struct {
-	// Capacity is the smallest burst; 0 if these limits are never lent from.
+	// Capacity is the smallest burst, or 0 if the limits cannot be leased.
 	Capacity int64
-	// Pace is the time between renewals of a holder while the bucket is nearly empty (P).
+	// Pace is the time between a holder's renewals while the bucket is nearly empty.
 	Pace time.Duration
 }
 
-// TermsOf returns the terms of limits, at least one.
+// TermsOf returns the terms for a non-empty list of limits.
 func TermsOf(limits []bucket.Limit) Terms {
 	if !bucket.Lends(limits) {
 		return Terms{Pace: Target}
@@ -50,43 +50,47 @@ func TermsOf(limits []bucket.Limit) Terms {
 	t := Terms{Capacity: limits[0].Burst, Pace: Target}
 	for _, l := range limits {
 		t.Capacity = min(t.Capacity, l.Burst)
-		if l.Count != 0 { // else it never fills
-			t.Pace = min(t.Pace, l.Window()/paceParts)
+		if l.Count != 0 { // otherwise it never refills
+			t.Pace = min(t.Pace, l.Window()/paceDivisor)
 		}
 	}
 	t.Pace = max(t.Pace, minPace)
 	return t
 }
 
-// lends says whether groups of these terms are lent from at all to somebody with such a demand: small buckets are not.
-func (t Terms) lends(d Demand) bool { return float64(t.Capacity) >= 4*MinChecks*d.cost() }
+// canLease reports whether the bucket is large enough to lease to a requester with the mean cost of
+// d.
+func (t Terms) canLease(d Demand) bool { return float64(t.Capacity) >= 4*MinChecks*d.cost() }
 
-// Lendable returns how many tokens may be lent at a time: none of a small bucket.
+// Lendable returns how many tokens may be leased at a time. It is 0 for a small bucket.
 func (t Terms) Lendable() int64 {
-	if !t.lends(Demand{}) {
+	if !t.canLease(Demand{}) {
 		return 0
 	}
-	return t.Capacity / lendPart
+	return t.Capacity / leaseDivisor
 }
 
-// worth says whether a node with such a demand gets leases.
-func (t Terms) worth(d Demand) bool { return t.lends(d) && d.Checks*Target.Seconds() >= MinChecks }
-
-// worthFor is worth for a client or a node.
-func (t Terms) worthFor(client bool, d Demand) bool {
-	return t.worth(d) || client && t.lends(d) && d.Checks*Target.Seconds() >= minClientChecks
+// qualifies reports whether a node with demand d gets leases.
+func (t Terms) qualifies(d Demand) bool {
+	return t.canLease(d) && d.Checks*Target.Seconds() >= MinChecks
 }
 
-// dear says whether a cost is so high that lending may keep it from ever being paid.
-func (t Terms) dear(cost int64) bool { return cost > t.Capacity/reservePart }
+// qualifiesAs is like qualifies, but applies the lower threshold for clients if client is set.
+func (t Terms) qualifiesAs(client bool, d Demand) bool {
+	return t.qualifies(d) || client && t.canLease(d) && d.Checks*Target.Seconds() >= minClientChecks
+}
 
-// perSecond is the rate at which a limit fills: not at all if it is a window. It sizes leases and decides nothing.
-func perSecond(l bucket.Limit) float64 {
+// isExpensive reports whether a cost is so high that leases could starve it.
+func (t Terms) isExpensive(cost int64) bool { return cost > t.Capacity/reserveDivisor }
+
+// refillRate returns a limit's rate in tokens per second, or 0 for a window. It is used only for
+// sizing, so rounding is harmless.
+func refillRate(l bucket.Limit) float64 {
 	if l.Count == 0 || l.Algorithm != bucket.TokenBucket {
 		return 0
 	}
 	return float64(l.Count) / l.Per.Seconds()
 }
 
-// tokensIn is what a rate brings in a time.
+// tokensIn returns the tokens that a rate yields in d.
 func tokensIn(rate float64, d time.Duration) float64 { return rate * d.Seconds() }
