@@ -6,21 +6,23 @@ import (
 	"slices"
 )
 
-// Amounts is what a reservation has of each limit of a request. A pair of numbers follows for each other
-// limit of which it has something: the low 32 bits of the limit's tag, and the tokens. It is a string, so
-// that answers which have it stay comparable. The zero value has none.
+// Amounts lists the tokens booked by a reservation: first one number for each limit of the request,
+// and then a pair for each other limit with booked tokens, consisting of the low 32 bits of its tag
+// and the tokens. It is a string so that structs that contain it stay comparable. The zero value is
+// an empty list.
 type Amounts string
 
-// MaxOthers bounds the other limits in Amounts.
+// MaxOthers bounds the number of other limits in Amounts.
 const MaxOthers = 16
 
-// An Other is what a reservation has of a limit that the request lacks.
+// An Other is the amount booked for a limit that the request does not have.
 type Other struct {
 	Name   uint32 // the low 32 bits of its tag
 	Tokens int64
 }
 
-// AmountsWith returns the Amounts with the tokens of each limit of a request, and of other limits by tag.
+// AmountsWith builds Amounts from the tokens for each limit of a request, and for other limits by
+// tag.
 func AmountsWith(own []int64, others map[uint64]int64) Amounts {
 	byName := make(map[int64]int64)
 	for tag, tokens := range others {
@@ -35,8 +37,8 @@ func AmountsWith(own []int64, others map[uint64]int64) Amounts {
 	return AmountsOf(all)
 }
 
-// Split returns the tokens of each of a request's n limits, and those of other limits. Both are nil if a
-// is not about n limits.
+// Split returns the tokens for each of a request's n limits, and for other limits. Both are nil if
+// a has the wrong length for n limits.
 func (a Amounts) Split(n int) (own []int64, others []Other) {
 	all := a.List()
 	if len(all) < n || (len(all)-n)%2 != 0 {
@@ -48,7 +50,7 @@ func (a Amounts) Split(n int) (own []int64, others []Other) {
 	return all[:n:n], others
 }
 
-// AmountsOf returns the Amounts that List has returned.
+// AmountsOf is the inverse of List.
 func AmountsOf(tokens []int64) Amounts {
 	b := make([]byte, 0, 8*len(tokens))
 	for _, n := range tokens {

@@ -2,66 +2,74 @@ package booking
 
 import "time"
 
-// State says how far a reservation is.
+// State is the stage that a reservation has reached.
 type State uint8
 
-// The states. At its end what is held gives itself back, and what has begun stays taken.
+// The states of a reservation. On expiry, a Held reservation is refunded and a Begun one stays
+// charged.
 const (
-	Held    State = iota + 1 // nothing was sent to the backend
-	Begun                    // the request is under way
-	Settled                  // the truth is booked
+	Held    State = iota + 1 // the request has not been sent to the backend
+	Begun                    // the request is in flight
+	Settled                  // the actual cost is booked
 )
 
-// Verb says what is asked for.
+// Verb is the kind of a reservation update.
 type Verb uint8
 
 // The verbs.
 const (
-	Ask    Verb = iota + 1 // at least so much
-	Settle                 // exactly so much, for good
+	Ask    Verb = iota + 1 // book at least this amount
+	Settle                 // book exactly this amount, and end the reservation
 	Drop                   // undo one attempt, because another key has denied it
 )
 
-// Request is what is said of one reservation to the owner of one key. The tokens go beside it.
+// A Request is an update of one reservation at the owner of one key. The amounts are passed
+// separately.
 type Request struct {
 	Verb Verb
-	// Number names the reservation at this key, and at no other.
+	// Number identifies the reservation at this key. It has another number at each of its keys.
 	Number uint64
-	// Try names the attempt. Of several that were admitted one may be dropped, and the others stand.
-	// Dropping the last one also undoes what it has added. Attempt 0 is never dropped.
+	// Try identifies the attempt. Dropping one admitted attempt leaves the others in place, and
+	// dropping the latest also undoes what it added. Attempt 0 is never dropped.
 	Try uint64
-	// Alias is the other number of a request with an ID: nodes number it differently before and after an
-	// upgrade is finalized. If the owner knows only the alias it does nothing, and says so. Alias is 0 for
-	// other requests, and equals Number if there is no other number to look for.
+	// Alias is the other number of a request with an ID, which nodes number differently before and
+	// after an upgrade is finalized. If the owner knows only the alias, it does nothing and reports
+	// that. Alias is 0 for requests without an ID, and equals Number if there is no other number to
+	// look for.
 	Alias uint64
-	// State is that which is asked for: Held, Begun, or Settled for a request whose cost is known, but which may be sent again.
+	// State is the requested state. It is Settled for a request whose cost is known, but which may
+	// be retried.
 	State State
-	// Life is how long what is held stays so. In a limit in flight it is how long anything stays, unless it is asked for again.
+	// Life is the time until a Held reservation expires. For an in-flight limit it applies in every
+	// state, and each Ask renews it.
 	Life time.Duration
-	// InFlight says that the limit counts how many are under way.
+	// InFlight reports whether the limits count concurrent requests.
 	InFlight bool
-	// Valid is how long the reservation may still be settled.
+	// Valid is how much longer the reservation can be settled.
 	Valid time.Duration
-	// Granted says that the caller was told "admitted": then it is booked whether it fits or not.
+	// Granted reports that the request was already admitted, so it is booked even if it does not
+	// fit.
 	Granted bool
 	// Charge marks a Settle whose sender waits for the answer. Like a check, it has to use the key's
 	// override, and applies a change of limits. Without it the limits may be out of date, as in a retry.
 	// Older nodes ignore it.
 	Charge bool
-	// Keep has a bit for each limit of which Settle leaves what is booked.
+	// Keep has a bit for each limit whose booked amount Settle leaves unchanged.
 	Keep uint16
-	// Paid says that tokens which the owner has lent pay for the reservation, and has them of each limit: who asks holds them until he has the answer. The owner makes an
-	// entry of them without taking anything. nil: nothing is paid.
+	// Paid, if not nil, transfers a lease-backed reservation to the owner. It has the leased tokens
+	// for each limit, which the sender holds until it gets the answer. The owner records them
+	// without charging the bucket.
 	Paid []int64
-	// PaidAgo is how long ago they were taken aside, or longer.
+	// PaidAgo is an upper bound on the time since those tokens were set aside.
 	PaidAgo time.Duration
 }
 
-// IsCheck reports whether r books a check with a request ID. Unlike a reservation, that has no life.
+// IsCheck reports whether r books a check with a request ID. Unlike a reservation, a check has no
+// Life.
 func (r *Request) IsCheck() bool { return r.Alias != 0 && r.Life == 0 && r.Verb != Drop }
 
-// Repeats reports whether r is a Reserve with a request ID, which takes nothing more if the reservation
-// is open already.
+// Repeats reports whether r is a Reserve with a request ID, which consumes nothing more if the
+// reservation is already open.
 func (r *Request) Repeats() bool { return r.Alias != 0 && r.Life != 0 && r.Verb == Ask }
 
 // Expired returns the number under which an owner remembers, for IDWindow, that the slot of a reservation
@@ -71,9 +79,10 @@ func Expired(number uint64) uint64 { return ^number }
 // IDWindow is how long an admitted request with an ID is remembered.
 const IDWindow = 2 * time.Minute
 
-// What happens in limits in flight: a call lives for CallLife after it was asked for, or renewed, and an owner waits a thirty-second part longer, so that the
-// caller has stopped even if its clock is slow. After the loss of an owner the next one admits nothing new for that time: by then all that is under way was told
-// again, or has ended. Who finds no place may try again after CallRetry.
+// Timing of in-flight limits. A call's slot lasts for CallLife after it was requested or renewed.
+// The owner waits 1/32 longer, CallQuiet, so that the caller has stopped even if its clock is slow.
+// After a failover, the new owner admits no new calls for CallQuiet, by which time every call in
+// flight has been renewed or has ended. A denied call may retry after CallRetry.
 const (
 	CallLife  = 2 * time.Second
 	CallQuiet = CallLife + CallLife/32

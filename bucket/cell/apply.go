@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Apply applies a valid operation other than Log. unix is the time of day, in nanoseconds.
+// Apply applies a valid operation other than Log. unix is the Unix time in nanoseconds.
 func (p *Pair) Apply(o *Op, unix int64) (out Outcome) {
 	switch c := &p[o.Index()]; o.Verb {
 	case Delete:
@@ -19,7 +19,7 @@ func (p *Pair) Apply(o *Op, unix int64) (out Outcome) {
 		}
 	case Expire:
 		if out.Denied = !c.Exists || o.has(IfAbsent) && c.Life != Forever; !out.Denied {
-			*c = lasting(c.Value, o.Life)
+			*c = newCell(c.Value, o.Life)
 		}
 	case Count:
 		out = c.count(o)
@@ -41,8 +41,8 @@ func (p *Pair) Apply(o *Op, unix int64) (out Outcome) {
 	return out
 }
 
-// lasting returns a cell, which does not exist if it has no life.
-func lasting(value int64, life time.Duration) Cell {
+// newCell returns a counter, which does not exist unless life is positive.
+func newCell(value int64, life time.Duration) Cell {
 	if life <= 0 {
 		return Cell{}
 	}
@@ -81,7 +81,7 @@ func (c *Cell) count(o *Op) Outcome {
 
 func (p *Pair) block(o *Op) Outcome {
 	hits, block := &p[0], &p[1]
-	if block.Exists && block.Life < time.Millisecond { // the library begins anew if it meets the end of a block
+	if block.Exists && block.Life < time.Millisecond { // the library starts over in the last millisecond of a block
 		*p = Pair{}
 	}
 	out := hits.count(o)
@@ -92,7 +92,8 @@ func (p *Pair) block(o *Op) Outcome {
 	return out
 }
 
-// TimeOf returns in what time so many tokens flow into the bucket of a Flow. It is rounded down, but is at least a nanosecond for any tokens.
+// TimeOf returns the time in which the bucket of a Flow refills the given tokens. It is rounded
+// down, but is at least one nanosecond for a positive number.
 func (o *Op) TimeOf(tokens int64) time.Duration {
 	if tokens < 0 {
 		return -o.TimeOf(-tokens)
@@ -100,7 +101,7 @@ func (o *Op) TimeOf(tokens int64) time.Duration {
 	return min(time.Duration(max(scaled(tokens, int64(o.Life), o.Rate), min(tokens, 1))), MaxLife)
 }
 
-// Left returns how many whole tokens the bucket of a Flow holds that is full after some time.
+// Left returns the whole tokens in the bucket of a Flow that will be full after untilFull.
 func (o *Op) Left(untilFull time.Duration) int64 {
 	room := o.TimeOf(o.Limit) - untilFull
 	if room <= 0 {
@@ -113,7 +114,8 @@ func (o *Op) Left(untilFull time.Duration) int64 {
 	return tokens
 }
 
-// Wait returns how long it takes until the bucket of a Flow admits the operation. It is not above zero if it does now.
+// Wait returns the time until the bucket of a Flow admits the operation. It is zero or negative if
+// the bucket admits it now.
 func (o *Op) Wait(untilFull time.Duration) time.Duration {
 	tokens := o.Amount
 	if o.has(AtMost) {
@@ -128,14 +130,15 @@ func (c *Cell) flow(o *Op) Outcome {
 	}
 	taken, life := o.Amount, min(c.Life, MaxLife)+o.TimeOf(o.Amount)
 	if empty := o.TimeOf(o.Limit); o.has(AtMost) && taken > 0 && life > empty {
-		taken, life = o.Left(c.Life), empty // the library takes the fraction of a token too
+		taken, life = o.Left(c.Life), empty // the library also consumes the fractional token
 	}
-	*c = lasting(o.Limit-o.Left(life), life)
+	*c = newCell(o.Limit-o.Left(life), life)
 	return Outcome{Taken: taken}
 }
 
-// refill keeps in the cell how many tokens were missing at the last hit. The cell ends at the second at which they are back, so its life tells how
-// many refills there were since, at whichever node.
+// refill applies a Refill. The counter stores the tokens that were missing at the last hit, and
+// expires at the second when they are all back. So any node can tell from its time to live how many
+// refills have happened since.
 func (c *Cell) refill(o *Op, unix int64) Outcome {
 	const second = int64(time.Second)
 	refillsFor := func(tokens int64) int64 { return min((tokens+o.Rate-1)/o.Rate, int64(MaxLife)/second) }
@@ -148,11 +151,12 @@ func (c *Cell) refill(o *Op, unix int64) Outcome {
 	if !out.Denied {
 		out.Taken, missing = o.Amount, max(missing+o.Amount, 0)
 	}
-	*c = lasting(missing, time.Duration((refillsFor(missing)-1)*second+untilNext))
+	*c = newCell(missing, time.Duration((refillsFor(missing)-1)*second+untilNext))
 	return out
 }
 
-// estimate has a count live for two windows. In the second of them it is the previous count.
+// estimate applies an Estimate. A count lives for two windows, and serves as the previous count in
+// the second.
 func (p *Pair) estimate(o *Op) Outcome {
 	current, previous := &p[0], &p[1]
 	if current.Life > 0 && current.Life < o.Life {
@@ -168,11 +172,14 @@ func (p *Pair) estimate(o *Op) Outcome {
 	return Outcome{Taken: o.Amount}
 }
 
+// estimated returns the current count plus the part of the previous one that is still in the
+// window.
 func (p *Pair) estimated(window time.Duration) int64 {
 	return p[0].Value + scaled(max(p[1].Value, 0), int64(min(p[1].Life, window)), int64(window))
 }
 
-// scaled returns n*times/over, rounded down, and saturates. None of them is negative, and over is not zero.
+// scaled returns n*times/over, rounded down and saturating. No argument may be negative, and over
+// must not be zero.
 func scaled(n, times, over int64) int64 {
 	hi, lo := bits.Mul64(uint64(n), uint64(times))
 	if hi >= uint64(over) {

@@ -6,87 +6,92 @@ import (
 )
 
 const (
-	// MaxValue bounds the value of a cell and all numbers of an Op, above and below zero.
+	// MaxValue bounds the magnitude of a counter and of all numbers in an Op.
 	MaxValue int64 = 1e15
 	// NoLimit is the Limit of an Op whose library does not send its limit.
 	NoLimit = MaxValue
-	// MaxLife bounds all durations but Forever.
+	// MaxLife bounds all durations except Forever.
 	MaxLife = 50 * 365 * 24 * time.Hour
-	// Forever is the Life of a cell that does not expire.
+	// Forever is the Life of a counter that does not expire.
 	Forever time.Duration = math.MaxInt64
-	// MaxOps bounds the operations on one key that are applied together.
+	// MaxOps bounds the operations that are applied to one key atomically.
 	MaxOps = 256
 )
 
-// Cell is a number that expires. The zero Cell does not exist.
+// A Cell is a counter with a time to live. The zero Cell is a counter that does not exist.
 type Cell struct {
 	Exists bool
 	Value  int64
-	// Life is how long it still exists. At 0 it is in its last instant.
+	// Life is the remaining time to live. At 0 the counter still exists, for its last instant.
 	Life time.Duration
 }
 
-// Pair is all that is kept of a key.
+// A Pair is the whole state of a key.
 type Pair [2]Cell
 
-// Verb says what an Op does.
+// Verb is the kind of an Op.
 type Verb uint8
 
-// The verbs from Count on are hits: they take Amount, or give it back if it is negative.
+// The verbs from Count on are hits: they consume Amount, or refund it if it is negative.
 const (
 	// Read changes nothing.
 	Read Verb = iota
-	// Delete removes the cell. The outcome has what it was.
+	// Delete removes the counter. The outcome has its former state.
 	Delete
-	// Set gives the cell the value Amount, for Life.
+	// Set sets the counter to Amount, with a time to live of Life.
 	Set
-	// Expire has a cell that exists end after Life, or at once if that is 0.
+	// Expire sets the time to live of an existing counter to Life. A Life of 0 deletes it.
 	Expire
-	// Count adds Amount, also beyond Limit. A cell that has no end gets Life.
+	// Count adds Amount, even beyond Limit. A counter without an expiry gets Life.
 	Count
-	// Block is Count. Beyond Limit it sets the second cell for Span, and denies until that ends.
+	// Block is like Count. Beyond Limit it sets the second counter for Span, and denies until that
+	// expires.
 	Block
 	// CountBelow is Count, but adds nothing once the count has reached Limit.
 	CountBelow
-	// Flow takes from a bucket of Limit tokens, into which Rate tokens flow per Life. It may overdraw the bucket by what flows in during Span.
+	// Flow consumes from a token bucket of capacity Limit that refills Rate tokens per Life. It may
+	// overdraw the bucket by the refill of Span.
 	Flow
-	// Refill takes from a bucket of Limit tokens, which gets Rate tokens at each whole second.
+	// Refill consumes from a token bucket of capacity Limit that gets Rate tokens at each whole
+	// second.
 	Refill
-	// Estimate admits Limit in a sliding window of Life, which it estimates from this window's count and the previous one in the second cell.
+	// Estimate admits Limit in a sliding window of length Life. It approximates the window from the
+	// current count and the previous one, which is in the second counter.
 	Estimate
-	// Log admits Limit in an exact sliding window of Life. With an Amount of 0 it only reads, and needs no Life. The first cell of the outcome has
-	// the count and the time for which the oldest hit still counts, and the second the same for the newest. Package table applies it.
+	// Log admits Limit in an exact sliding window of length Life. With an Amount of 0 it only
+	// reads, and needs no Life. Both counters of the outcome have the count. The first expires with
+	// the oldest hit, and the second with the newest. Package table implements this verb.
 	Log
-	verbs
+	numVerbs
 )
 
 // Flags modify a verb.
 type Flags uint16
 
 const (
-	// Second has Read, Delete, Set, Expire and Count use the second cell.
+	// Second makes Read, Delete, Set, Expire and Count use the second counter.
 	Second Flags = 1 << iota
-	// IfAbsent has Set leave a cell alone that exists, and Expire one that has an end.
+	// IfAbsent makes Set skip a counter that exists, and Expire skip one that has an expiry.
 	IfAbsent
-	// IfPositive has Count leave a cell alone whose value is not above zero, and stop at zero.
+	// IfPositive makes Count skip a counter that is not positive, and stop at zero.
 	IfPositive
-	// EndsEarly has Count take a cell in its last millisecond for one that has no end.
+	// EndsEarly makes Count treat a counter in its last millisecond as having no expiry.
 	EndsEarly
-	// Restart has Count begin at zero if the cell has no end.
+	// Restart makes Count start from zero if the counter has no expiry.
 	Restart
-	// RenewAlways has Count give the cell Life each time.
+	// RenewAlways makes every Count reset the time to live to Life.
 	RenewAlways
-	// RenewFromZero has Count give the cell Life if its value was zero.
+	// RenewFromZero makes Count reset the time to live if the counter was zero.
 	RenewFromZero
-	// RenewBeyond has Count give the cell Life beyond Limit.
+	// RenewBeyond makes Count reset the time to live if the counter exceeds Limit.
 	RenewBeyond
-	// BackOff is RenewBeyond, and doubles Life with each further hit.
+	// BackOff is like RenewBeyond, but doubles the time to live with each further hit.
 	BackOff
-	// AtMost has Flow take as much of Amount as there is.
+	// AtMost makes Flow consume as much of Amount as is available.
 	AtMost
 )
 
-// Op is one operation on a key. Its verb says which fields count.
+// An Op is one operation on a key. Its Verb determines which fields apply.
 type Op struct {
 	Verb                Verb
 	Flags               Flags
@@ -94,10 +99,10 @@ type Op struct {
 	Life, Span          time.Duration
 }
 
-// Valid says whether the arithmetic is defined for the operation.
+// Valid reports whether all fields are within the ranges that the verb supports.
 func (o *Op) Valid() bool {
 	switch {
-	case o.Verb >= verbs, o.Amount < -MaxValue, max(o.Amount, o.Limit, o.Rate) > MaxValue, min(o.Limit, o.Rate) < 0:
+	case o.Verb >= numVerbs, o.Amount < -MaxValue, max(o.Amount, o.Limit, o.Rate) > MaxValue, min(o.Limit, o.Rate) < 0:
 		return false
 	case min(o.Life, o.Span) < 0, o.Span > MaxLife, o.Life > MaxLife && (o.Life != Forever || o.Verb > Count):
 		return false
@@ -111,13 +116,14 @@ func (o *Op) Valid() bool {
 	return true
 }
 
-// IsHit says whether the operation asks to be admitted.
+// IsHit reports whether the operation asks for admission.
 func (o *Op) IsHit() bool { return o.Verb >= Count && o.Amount > 0 }
 
-// GivesBack says whether the operation undoes hits. It must not be applied twice.
+// GivesBack reports whether the operation refunds hits. Such an operation must not be applied
+// twice.
 func (o *Op) GivesBack() bool { return o.Verb >= Count && o.Amount < 0 }
 
-// Index says which cell of the pair the operation is about.
+// Index returns which counter of the pair the operation addresses.
 func (o *Op) Index() int {
 	if o.has(Second) && o.Verb <= Count {
 		return 1
@@ -129,19 +135,19 @@ func (o *Op) has(f Flags) bool { return o.Flags&f != 0 }
 
 // Outcome is the result of an Op.
 type Outcome struct {
-	// Cells are those of the key afterwards.
+	// Cells is the state of the key afterwards.
 	Cells Pair
 	// Taken is how much was added to the count.
 	Taken int64
-	// Began says that Count has begun a window.
+	// Began reports whether Count started a new window.
 	Began bool
-	// Denied says that a hit is beyond the limit, or that another operation had no effect.
+	// Denied reports that a hit exceeded the limit, or that another operation had no effect.
 	Denied bool
-	// Fault says why nothing was done.
+	// Fault, if not 0, is the reason why nothing was done.
 	Fault Fault
 }
 
-// Fault is why an Op could not be applied.
+// A Fault is a reason why an Op could not be applied.
 type Fault uint8
 
 // The faults. 0 is none.
@@ -164,13 +170,13 @@ func (f Fault) Error() string {
 	return "none"
 }
 
-// Call is an operation on a key as a client names it, and its result.
+// A Call is an operation on a key as a client names it, and its result.
 type Call struct {
-	// DB is the number of the database. Each has its own keys.
+	// DB is the Redis database number. Each database has its own keys.
 	DB  uint8
 	Key string
 	Op  Op
-	// Outcome counts if Err is nil.
+	// Outcome is valid only if Err is nil.
 	Outcome Outcome
 	Err     error
 }

@@ -56,7 +56,7 @@ func TestWholeBurst(t *testing.T) {
 	})
 }
 
-func TestBytes(t *testing.T) {
+func TestEncoding(t *testing.T) {
 	op, out := Op{Flow, AtMost, -2, 3, 4, 5, 6}, Outcome{Pair{{}, {true, -1, 300}}, 1, true, true, WrongKind}
 	if got := hex.EncodeToString(op.Append(nil)) + " " + hex.EncodeToString(out.Append(nil)); got != "0780040303040506 2e0201ac02" {
 		t.Errorf("%s: another form needs another frame version", got)
@@ -106,7 +106,7 @@ func TestExtremes(t *testing.T) {
 }
 
 func FuzzBytes(f *testing.F) {
-	for verb := range verbs {
+	for verb := range numVerbs {
 		f.Add((&Op{verb, 0, 1, 2, 3, 4, 5}).Append((&Op{Verb: Set, Amount: -MaxValue, Life: Forever}).Append(nil)))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

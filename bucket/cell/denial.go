@@ -2,7 +2,8 @@ package cell
 
 import "time"
 
-// Denial returns an outcome of a hit that its library reads as a denial for some time. It stands in for the real one when a policy denies.
+// Denial returns an outcome that the library reads as a denial of the hit for the duration retry.
+// It replaces the real outcome when a policy denies the hit.
 func (o *Op) Denial(retry time.Duration) Outcome {
 	retry = min(max(retry, time.Millisecond), MaxLife)
 	out := Outcome{Denied: true, Cells: Pair{{true, o.Limit, retry}}}
@@ -17,11 +18,13 @@ func (o *Op) Denial(retry time.Duration) Outcome {
 	return out
 }
 
-// deniedLife is how long a counter remembers denied hits. A library that takes them back does so when it has sent its response.
+// deniedLife is how long a counter remembers denied hits. A library that refunds them does so right
+// after sending its response.
 const deniedLife = 10 * time.Second
 
-// AfterDenial returns what is to be applied after a hit that no policy was charged for. A bucket or a sliding window gets back what it gave. A
-// counter counts denied hits too, and notes them in its second cell: see OfDenied.
+// AfterDenial returns the operation to apply after a hit that was not charged to a policy, and
+// whether one is needed. A bucket or sliding window is refunded. A plain counter also counts denied
+// hits, and tracks them in its second counter; see OfDenied.
 func (o *Op) AfterDenial(out *Outcome) (then Op, needed bool) {
 	if o.Verb == Count {
 		return Op{Verb: Count, Flags: Second | RenewAlways, Amount: o.Amount, Limit: NoLimit, Life: deniedLife}, true
@@ -31,12 +34,14 @@ func (o *Op) AfterDenial(out *Outcome) (then Op, needed bool) {
 	return then, o.Verb > Block && out.Taken > 0
 }
 
-// OfDenied returns the operation that takes up to so many hits off those that a counter has noted as denied. A policy must not get these back.
+// OfDenied returns an operation that subtracts up to hits from the denied hits that a counter has
+// tracked. Those hits must not be refunded to a policy.
 func OfDenied(hits int64) Op {
 	return Op{Verb: Count, Flags: Second | IfPositive, Amount: -hits, Limit: NoLimit, Life: deniedLife}
 }
 
-// Level describes the library's limit after a denied hit: what is left of it, its window, and about when the hit would be admitted.
+// Level describes the library's limit after a denied hit: the remaining amount, the window, and the
+// approximate time until the hit would be admitted.
 func (o *Op) Level(out *Outcome) (left int64, window, retry time.Duration) {
 	c := out.Cells[0]
 	left, window, retry = o.Limit-c.Value, o.Life, c.Life

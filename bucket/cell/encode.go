@@ -8,13 +8,13 @@ import (
 	"github.com/drossel-dev/drossel/bucket/wire"
 )
 
-// ErrBytes is wrapped if bytes are no operation, or no outcome.
-var ErrBytes = errors.New("malformed operation on a cell")
+// ErrBytes is wrapped by the errors of ReadOps and ReadOutcomes.
+var ErrBytes = errors.New("malformed counter operation")
 
-// MaxBytes bounds MaxOps operations as bytes, and their outcomes.
+// MaxBytes bounds the encoded size of MaxOps operations, or of their outcomes.
 const MaxBytes = MaxOps * 48
 
-// Append appends the operation as it travels between nodes.
+// Append appends the wire encoding of the operation.
 func (o *Op) Append(b []byte) []byte {
 	b = binary.AppendUvarint(append(b, byte(o.Verb)), uint64(o.Flags))
 	b = binary.AppendVarint(b, o.Amount)
@@ -24,27 +24,28 @@ func (o *Op) Append(b []byte) []byte {
 	return b
 }
 
-// ReadOps appends the operations that Append has written to ops. All are valid, and they are at most MaxOps. The error wraps ErrBytes.
+// ReadOps decodes up to MaxOps operations from b, and appends them to ops. If there is no error,
+// all are valid. The error wraps ErrBytes.
 func ReadOps(ops []Op, b []byte) ([]Op, error) {
 	r := wire.New(b, ErrBytes)
 	for n := 0; n < MaxOps && r.Left() > 0 && r.Err() == nil; n++ {
 		o := Op{Verb(r.Byte()), Flags(r.UpTo(math.MaxUint16)), r.Varint(), r.Int63(), r.Int63(), r.Duration(), r.Duration()}
 		if !o.Valid() {
-			r.Fail("its numbers are out of range")
+			r.Fail("argument out of range")
 		}
 		ops = append(ops, o)
 	}
 	return ops, r.End()
 }
 
-// An outcome begins with a byte that has its fault in two bits, and then these.
+// The first byte of an encoded outcome has the Fault in its two low bits, and these flags.
 const (
 	began byte = 4 << iota
 	denied
-	firstExists // and the next bit for the second cell
+	firstExists // the next bit is the same for the second counter
 )
 
-// Append appends the outcome as it travels between nodes.
+// Append appends the wire encoding of the outcome.
 func (out *Outcome) Append(b []byte) []byte {
 	head := len(b)
 	b = binary.AppendVarint(append(b, byte(out.Fault)), out.Taken)
@@ -63,7 +64,7 @@ func (out *Outcome) Append(b []byte) []byte {
 	return b
 }
 
-// ReadOutcomes fills outcomes with those that Append has written, which must be as many. The error wraps ErrBytes.
+// ReadOutcomes decodes exactly len(outcomes) outcomes from b. The error wraps ErrBytes.
 func ReadOutcomes(outcomes []Outcome, b []byte) error {
 	r := wire.New(b, ErrBytes)
 	for n := range outcomes {

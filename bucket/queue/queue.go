@@ -7,26 +7,29 @@ import (
 	"time"
 )
 
-// Waiter is one request. Its fields must not change while it waits.
+// A Waiter is one queued request. Its fields must not change while it is queued.
 type Waiter[T any] struct {
-	// Tier is the rank of its tier, of which 0 is the best, and Weight the share of that tier, above 0.
+	// Tier is the rank of its tier, where 0 is the highest. Weight is that tier's share, and must
+	// be positive.
 	Tier   uint8
 	Weight float64
 	Flow   uint64
-	// Cost is above 0, in any unit that all waiters of the queue have.
+	// Cost must be positive, and in the same unit for all waiters of a queue.
 	Cost float64
-	// Since orders a flow: a request that has waited elsewhere keeps its place.
+	// Since is the arrival time that orders a flow, so a request that has waited elsewhere keeps
+	// its position.
 	Since time.Duration
 	Value T
 
-	flow *flow[T] // nil unless it waits
+	flow *flow[T] // nil unless queued
 }
 
-// Queue has the waiters of one key. The zero value is empty and ready for use. It is not safe for concurrent use. Most methods take time in
-// proportion to the number of waiters, so bound that.
+// A Queue holds the waiters of one key. The zero value is an empty queue. It is not safe for
+// concurrent use. Most methods take time linear in the number of waiters, so the caller should
+// bound it.
 type Queue[T any] struct {
-	tiers  []*tier[T] // the best first
-	served float64    // the tag of the tier that was served last
+	tiers  []*tier[T] // in order of rank
+	served float64    // tag of the tier that was served last
 	len    int
 }
 
@@ -34,7 +37,7 @@ type tier[T any] struct {
 	rank                uint8
 	weight, tag, served float64
 	flows               map[uint64]*flow[T]
-	active              []*flow[T] // those with waiters, as they came
+	active              []*flow[T] // flows with waiters, in order of arrival
 }
 
 type flow[T any] struct {
@@ -47,7 +50,8 @@ type flow[T any] struct {
 func (q *Queue[T]) Len() int { return q.len }
 
 func (q *Queue[T]) tierOf(w *Waiter[T]) *tier[T] {
-	at, found := slices.BinarySearchFunc(q.tiers, w.Tier, func(t *tier[T], rank uint8) int { return int(t.rank) - int(rank) })
+	byRank := func(t *tier[T], rank uint8) int { return int(t.rank) - int(rank) }
+	at, found := slices.BinarySearchFunc(q.tiers, w.Tier, byRank)
 	if !found {
 		q.tiers = slices.Insert(q.tiers, at, &tier[T]{rank: w.Tier, flows: make(map[uint64]*flow[T])})
 	}
@@ -55,21 +59,22 @@ func (q *Queue[T]) tierOf(w *Waiter[T]) *tier[T] {
 	return q.tiers[at]
 }
 
-// maxIdle bounds the flows of a tier that are remembered without waiters.
+// maxIdle bounds how many flows without waiters a tier remembers.
 const maxIdle = 256
 
 func (t *tier[T]) flowOf(w *Waiter[T]) *flow[T] {
 	if t.flows[w.Flow] == nil {
 		if len(t.flows) >= len(t.active)+maxIdle {
-			t.forgetIdle()
+			t.evictIdle()
 		}
 		t.flows[w.Flow] = &flow[T]{tier: t}
 	}
 	return t.flows[w.Flow]
 }
 
-// forgetIdle forgets the half of the idle flows that has had least, and so gains least by it.
-func (t *tier[T]) forgetIdle() {
+// evictIdle forgets the half of the idle flows with the smallest tags, which gain least from being
+// forgotten.
+func (t *tier[T]) evictIdle() {
 	var tags []float64
 	for _, f := range t.flows {
 		if len(f.waiters) == 0 {
@@ -77,10 +82,11 @@ func (t *tier[T]) forgetIdle() {
 		}
 	}
 	slices.Sort(tags)
-	maps.DeleteFunc(t.flows, func(_ uint64, f *flow[T]) bool { return len(f.waiters) == 0 && f.tag <= tags[len(tags)/2] })
+	median := tags[len(tags)/2]
+	maps.DeleteFunc(t.flows, func(_ uint64, f *flow[T]) bool { return len(f.waiters) == 0 && f.tag <= median })
 }
 
-// Add puts a waiter into its flow.
+// Add queues a waiter.
 func (q *Queue[T]) Add(w *Waiter[T]) {
 	t := q.tierOf(w)
 	f := t.flowOf(w)
@@ -96,7 +102,7 @@ func (q *Queue[T]) Add(w *Waiter[T]) {
 	q.len++
 }
 
-// BestTier returns the best tier that has waiters, or the worst that can be if none has.
+// BestTier returns the lowest rank that has waiters, or math.MaxUint8 if the queue is empty.
 func (q *Queue[T]) BestTier() uint8 {
 	for _, t := range q.tiers {
 		if len(t.active) > 0 {
@@ -106,7 +112,7 @@ func (q *Queue[T]) BestTier() uint8 {
 	return math.MaxUint8
 }
 
-// Remove takes a waiter out, at no cost to its flow. It does nothing if the waiter does not wait.
+// Remove dequeues a waiter without charging its flow. It does nothing if the waiter is not queued.
 func (q *Queue[T]) Remove(w *Waiter[T]) {
 	f := w.flow
 	if f == nil {
@@ -123,7 +129,7 @@ func without[E comparable](all []E, one E) []E {
 	return slices.Delete(all, at, at+1)
 }
 
-// First returns the waiter that goes next, or nil.
+// First returns the waiter to serve next, or nil.
 func (q *Queue[T]) First() *Waiter[T] {
 	var first *tier[T]
 	for _, t := range q.tiers {
@@ -143,24 +149,27 @@ func (q *Queue[T]) First() *Waiter[T] {
 	return next.waiters[0]
 }
 
-// Serve takes out the waiter that First has returned, and charges its flow and its tier.
+// Serve dequeues the waiter that First returned, and charges its flow and its tier.
 func (q *Queue[T]) Serve(w *Waiter[T]) {
 	f, t := w.flow, w.flow.tier
-	// If only new flows are served, their tags are all the same. Time moves on even so, or a flow that has been served would never go again.
+	// New flows all start with the same tag. Virtual time must advance even if only they are
+	// served, or they would starve a flow that was served before.
 	q.served, t.served = t.tag, max(f.tag, t.served+w.Cost/float64(2*len(t.active)))
 	t.tag += w.Cost / t.weight
 	f.tag += w.Cost
 	q.Remove(w)
 }
 
-// Correct charges the flow and the tier of a waiter that was served with more, or with less. Nobody gets credit for the time before now.
+// Correct adds more, which may be negative, to the cost charged for a waiter that was served. A
+// refund does not move a tag behind the current virtual time.
 func (q *Queue[T]) Correct(w *Waiter[T], more float64) {
 	t := q.tierOf(w)
 	f := t.flowOf(w)
 	t.tag, f.tag = max(t.tag+more/t.weight, q.served), max(f.tag+more, min(f.tag, t.served))
 }
 
-// Ahead returns the cost that is served before a waiter, if nobody comes or leaves. It takes the waiters of another flow for equal in cost.
+// Ahead estimates the total cost that will be served before w, if no waiter arrives or leaves. It
+// assumes that the waiters of another flow have equal costs.
 func (q *Queue[T]) Ahead(w *Waiter[T]) float64 {
 	own, t := w.flow, w.flow.tier
 	var ahead float64
@@ -187,7 +196,8 @@ func (q *Queue[T]) Ahead(w *Waiter[T]) float64 {
 	return ahead
 }
 
-// servedWithin returns the cost of those of some waiters that start before so much of their cost is served.
+// servedWithin returns the cost of the waiters that start before lead is served, out of the given
+// number of waiters with a total cost.
 func servedWithin(lead, cost float64, waiters int, winsTies bool) float64 {
 	each, tie := cost/float64(waiters), -1e-9
 	if winsTies {
@@ -196,7 +206,8 @@ func servedWithin(lead, cost float64, waiters int, winsTies bool) float64 {
 	return each * min(max(math.Ceil(lead/each+tie), 0), float64(waiters))
 }
 
-// Last returns the waiter that makes room in a full queue: the last one of the longest flow, by cost and weight. It is nil if nobody waits.
+// Last returns the waiter to evict from a full queue: the last one of the flow with the highest
+// cost relative to its weight. It returns nil if the queue is empty.
 func (q *Queue[T]) Last() (last *Waiter[T]) {
 	longest := math.Inf(-1)
 	for _, t := range q.tiers {

@@ -7,44 +7,46 @@ import (
 	"time"
 )
 
-// Reader reads a message from its beginning to its end. The first failure sticks: from then on nothing is left, and everything reads as
-// zero. So a decoder may read all fields, and look for an error once. Whatever the bytes are, no method panics.
+// A Reader decodes a message sequentially. Errors are sticky: after the first, no input remains and
+// every read returns zero. So a decoder can read all fields and check for an error once. No input
+// causes a panic.
 type Reader struct {
-	b   []byte
-	at  int // how much of b has been read; to move an index is cheaper than to slice b anew
-	err error
-	is  error
+	b         []byte
+	at        int // offset in b; cheaper to advance than reslicing b
+	err       error
+	malformed error
 }
 
-// New returns a Reader of b. Its errors wrap malformed, which says what b should have been.
-func New(b []byte, malformed error) Reader { return Reader{b: b, is: malformed} }
+// New returns a Reader of b whose errors wrap malformed.
+func New(b []byte, malformed error) Reader { return Reader{b: b, malformed: malformed} }
 
-// Fail makes the Reader fail with a reason that is formatted as by fmt.Errorf, unless it has failed before.
+// Fail records an error, formatted as by fmt.Errorf, unless the Reader has already failed.
 func (r *Reader) Fail(format string, args ...any) {
 	if r.err == nil {
-		r.err = fmt.Errorf("%w: %w", r.is, fmt.Errorf(format, args...))
+		r.err = fmt.Errorf("%w: %w", r.malformed, fmt.Errorf(format, args...))
 		r.at = len(r.b)
 	}
 }
 
-// Err returns the first failure.
+// Err returns the first error.
 func (r *Reader) Err() error { return r.err }
 
-// End returns the first failure. Bytes that are left are one.
+// End is like Err, but also treats unread input as an error.
 func (r *Reader) End() error {
 	if n := r.Left(); n != 0 {
-		r.Fail("%d bytes too many", n)
+		r.Fail("%d trailing bytes", n)
 	}
 	return r.err
 }
 
-// Left returns how many bytes are left.
+// Left returns the number of unread bytes.
 func (r *Reader) Left() int { return len(r.b) - r.at }
 
-// Rest returns the bytes that are left, which it does not read. Another function may read some of them: Resume follows.
+// Rest returns the unread bytes without consuming them. If another decoder consumes some, call
+// Resume.
 func (r *Reader) Rest() []byte { return r.b[r.at:] }
 
-// Resume goes on where another function has stopped: rest is the end of what Rest returned.
+// Resume continues where another decoder stopped. rest must be a suffix of what Rest returned.
 func (r *Reader) Resume(rest []byte) { r.at = len(r.b) - len(rest) }
 
 // Byte reads a byte.
@@ -58,7 +60,7 @@ func (r *Reader) Byte() byte {
 	return v
 }
 
-func (r *Reader) short() { r.Fail("cut short") }
+func (r *Reader) short() { r.Fail("unexpected end of input") }
 
 // Uint64 reads a big-endian word.
 func (r *Reader) Uint64() uint64 {
@@ -78,43 +80,43 @@ func (r *Reader) Uvarint() uint64 {
 		return uint64(r.b[r.at-1])
 	}
 	v, n := binary.Uvarint(r.b[r.at:])
-	r.past(n)
+	r.skipVarint(n)
 	return v
 }
 
 // Varint reads a signed varint.
 func (r *Reader) Varint() int64 {
 	v, n := binary.Varint(r.b[r.at:])
-	r.past(n)
+	r.skipVarint(n)
 	return v
 }
 
-// past goes on after a number of n bytes, which is none if n is not positive.
-func (r *Reader) past(n int) {
+// skipVarint advances past a varint for which encoding/binary returned the length n.
+func (r *Reader) skipVarint(n int) {
 	if n <= 0 {
-		r.Fail("a number is cut or too long")
+		r.Fail("truncated or overlong varint")
 		return
 	}
 	r.at += n
 }
 
-// UpTo reads a varint that is at most highest.
-func (r *Reader) UpTo(highest int64) int64 {
+// UpTo reads an unsigned varint, and fails if it exceeds limit.
+func (r *Reader) UpTo(limit int64) int64 {
 	v := r.Uvarint()
-	if v > uint64(highest) {
-		r.Fail("%d where at most %d is in range", v, highest)
+	if v > uint64(limit) {
+		r.Fail("value %d exceeds the maximum of %d", v, limit)
 		return 0
 	}
 	return int64(v)
 }
 
-// Int63 reads a varint that fits into an int64.
+// Int63 reads an unsigned varint that fits into an int64.
 func (r *Reader) Int63() int64 { return r.UpTo(math.MaxInt64) }
 
-// Duration reads a duration that is not negative.
+// Duration reads a non-negative duration in nanoseconds.
 func (r *Reader) Duration() time.Duration { return time.Duration(r.Int63()) }
 
-// Before reads how long ago something was, and returns that instant, or the first one there is.
+// Before reads a duration and returns the instant that long before now, saturating on overflow.
 func (r *Reader) Before(now int64) int64 {
 	if at := now - r.Int63(); at <= now {
 		return at
@@ -122,7 +124,7 @@ func (r *Reader) Before(now int64) int64 {
 	return math.MinInt64
 }
 
-// After reads in how long something will be, and returns that instant, or the last one there is.
+// After reads a duration and returns the instant that long after now, saturating on overflow.
 func (r *Reader) After(now int64) int64 {
 	if at := now + r.Int63(); at >= now {
 		return at
@@ -130,18 +132,18 @@ func (r *Reader) After(now int64) int64 {
 	return math.MaxInt64
 }
 
-// Count reads how many entries follow: at most highest, and no more than there is room for in the bytes that are left, at least bytes for
-// each. So what a decoder allocates for them is bounded by what has come.
-func (r *Reader) Count(highest, least int) int {
+// Count reads the length of a list. It fails if that exceeds limit, or if the remaining input
+// cannot hold so many elements of minSize bytes. So the input size bounds what a decoder allocates.
+func (r *Reader) Count(limit, minSize int) int {
 	n := r.Uvarint()
-	if highest = min(highest, r.Left()/least); n > uint64(highest) {
-		r.Fail("%d entries in %d bytes, want at most %d", n, r.Left(), highest)
+	if limit = min(limit, r.Left()/minSize); n > uint64(limit) {
+		r.Fail("%d entries in %d bytes, want at most %d", n, r.Left(), limit)
 		return 0
 	}
 	return int(n)
 }
 
-// Bytes reads n bytes, or none if fewer are left. They alias the message.
+// Bytes reads n bytes, and fails if fewer remain. The result aliases the message.
 func (r *Reader) Bytes(n int) []byte {
 	if n > r.Left() {
 		r.short()
@@ -151,11 +153,11 @@ func (r *Reader) Bytes(n int) []byte {
 	return r.b[r.at-n : r.at : r.at]
 }
 
-// Field reads a length, at most longest, and as many bytes. They alias the message.
-func (r *Reader) Field(longest int) []byte {
+// Field reads a length-prefixed field of at most maxLen bytes. The result aliases the message.
+func (r *Reader) Field(maxLen int) []byte {
 	n := r.Uvarint()
-	if n > uint64(min(longest, r.Left())) {
-		r.Fail("a field of %d bytes, want at most %d", n, min(longest, r.Left()))
+	if n > uint64(min(maxLen, r.Left())) {
+		r.Fail("field of %d bytes, want at most %d", n, min(maxLen, r.Left()))
 		return nil
 	}
 	return r.Bytes(int(n))

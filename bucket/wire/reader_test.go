@@ -23,7 +23,7 @@ func Example() {
 	fmt.Println(r.End())
 	// Output:
 	// hello
-	// malformed greeting: 3 bytes too many
+	// malformed greeting: 3 trailing bytes
 }
 
 // TestReads: what was appended is read, and nothing is left.
@@ -51,21 +51,21 @@ func TestBounds(t *testing.T) {
 		b    string
 		want string // "" if it is in range
 	}{
-		{func(r *Reader) { r.Byte() }, "", "cut short"},
-		{func(r *Reader) { r.Uint64() }, "1234567", "cut short"},
-		{func(r *Reader) { r.Bytes(2) }, "1", "cut short"},
-		{func(r *Reader) { r.Uvarint() }, "\x80", "a number is cut or too long"},
-		{func(r *Reader) { r.Varint() }, "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01", "a number is cut or too long"},
-		{func(r *Reader) { r.Int63() }, "\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01", "18446744073709551615 where at most 9223372036854775807 is in range"},
+		{func(r *Reader) { r.Byte() }, "", "unexpected end of input"},
+		{func(r *Reader) { r.Uint64() }, "1234567", "unexpected end of input"},
+		{func(r *Reader) { r.Bytes(2) }, "1", "unexpected end of input"},
+		{func(r *Reader) { r.Uvarint() }, "\x80", "truncated or overlong varint"},
+		{func(r *Reader) { r.Varint() }, "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01", "truncated or overlong varint"},
+		{func(r *Reader) { r.Int63() }, "\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01", "value 18446744073709551615 exceeds the maximum of 9223372036854775807"},
 		{func(r *Reader) { r.UpTo(3) }, "\x03", ""},
-		{func(r *Reader) { r.UpTo(3) }, "\x04", "4 where at most 3 is in range"},
+		{func(r *Reader) { r.UpTo(3) }, "\x04", "value 4 exceeds the maximum of 3"},
 		{func(r *Reader) { r.Bytes(r.Count(3, 2) * 2) }, "\x021234", ""},
-		{func(r *Reader) { r.Count(3, 2) }, "\x03123456789", "9 bytes too many"},
+		{func(r *Reader) { r.Count(3, 2) }, "\x03123456789", "9 trailing bytes"},
 		{func(r *Reader) { r.Count(3, 2) }, "\x0412345678", "4 entries in 8 bytes, want at most 3"},
 		{func(r *Reader) { r.Count(3, 2) }, "\x03123", "3 entries in 3 bytes, want at most 1"},
 		{func(r *Reader) { r.Field(3) }, "\x03123", ""},
-		{func(r *Reader) { r.Field(3) }, "\x041234", "a field of 4 bytes, want at most 3"},
-		{func(r *Reader) { r.Field(3) }, "\x0312", "a field of 3 bytes, want at most 2"},
+		{func(r *Reader) { r.Field(3) }, "\x041234", "field of 4 bytes, want at most 3"},
+		{func(r *Reader) { r.Field(3) }, "\x0312", "field of 3 bytes, want at most 2"},
 		{func(r *Reader) { r.Fail("no %d", 1); r.Fail("no 2") }, "123", "no 1"},
 	} {
 		r := New([]byte(c.b), errTest)
