@@ -12,54 +12,60 @@ import (
 	"github.com/drossel-dev/drossel/node"
 )
 
-// auditPrefix begins the names of the parts with records of changes. They are made when there is something to keep, so that a directory can still be
-// opened on a full disk. A record has its time as its key. Before its text comes its number, so that nobody has to count them.
+// auditPrefix starts the names of the bbolt buckets that hold the audit log, one for each kind of
+// record. They are created on the first write, so that a directory can still be opened on a full
+// disk.
+//
+// A record's key is its time. Its value is a sequence number followed by JSON. The numbers let
+// trimAudit bound the log without counting the records.
 const auditPrefix = "audit "
 
-const orderBytes = 8
+const sequenceBytes = 8
 
-// KeepAudit adds records of changes, and deletes those from before a time, and the oldest so that at most most remain. The error wraps ErrStore.
-func (s *Store) KeepAudit(kind string, records []node.AuditRecord, before time.Time, most int) error {
+// KeepAudit appends audit records. It then deletes the records older than before, and the oldest
+// ones in excess of limit. The error wraps ErrStore.
+func (s *Store) KeepAudit(kind string, records []node.AuditRecord, before time.Time, limit int) error {
 	name := []byte(auditPrefix + kind)
-	if len(records) == 0 && !s.hasOld(name, before) {
-		return nil // nothing is written
+	if len(records) == 0 && !s.hasExpired(name, before) {
+		return nil // avoid a write transaction
 	}
 	err := s.update(func(tx *writer) error {
 		if _, err := tx.CreateBucketIfNotExists(name); err != nil {
 			return err
 		}
 		for i := range records {
-			if err := putRecord(tx, name, &records[i]); err != nil {
+			if err := putAuditRecord(tx, name, &records[i]); err != nil {
 				return err
 			}
 		}
-		return trimRecords(tx, name, before, most)
+		return trimAudit(tx, name, before, limit)
 	})
 	if err != nil {
-		return fmt.Errorf("%w: keep who changed what in %s: %w", ErrStore, s.name, err)
+		return fmt.Errorf("%w: save the audit log in %s: %w", ErrStore, s.path, err)
 	}
 	return nil
 }
 
-func (s *Store) hasOld(name []byte, before time.Time) (has bool) {
-	_ = s.db.View(func(tx *bbolt.Tx) error { // without an error nothing fails here
+// hasExpired reports whether the named bucket has a record older than before.
+func (s *Store) hasExpired(name []byte, before time.Time) (ok bool) {
+	_ = s.db.View(func(tx *bbolt.Tx) error { // the function returns no error
 		if b := tx.Bucket(name); b != nil {
 			k, _ := b.Cursor().First()
-			has = k != nil && bytes.Compare(k, timeKey(before)) < 0
+			ok = k != nil && bytes.Compare(k, timeKey(before)) < 0
 		}
 		return nil
 	})
-	return has
+	return ok
 }
 
-func putRecord(tx *writer, name []byte, r *node.AuditRecord) error {
+func putAuditRecord(tx *writer, name []byte, r *node.AuditRecord) error {
 	b := tx.Bucket(name)
 	number, err := b.NextSequence()
 	if err != nil {
 		return err
 	}
 	key := timeKey(r.Time)
-	for b.Get(key) != nil { // the clock was put back
+	for b.Get(key) != nil { // the clock has gone backwards
 		r.Time = r.Time.Add(1)
 		key = timeKey(r.Time)
 	}
@@ -70,7 +76,8 @@ func putRecord(tx *writer, name []byte, r *node.AuditRecord) error {
 	return tx.put(name, key, append(binary.BigEndian.AppendUint64(nil, number), text...))
 }
 
-// ReplaceAudit replaces records of changes by those of the same time. The error wraps ErrStore.
+// ReplaceAudit overwrites the stored audit records that have the same times as records. The error
+// wraps ErrStore.
 func (s *Store) ReplaceAudit(kind string, records []node.AuditRecord) error {
 	err := s.update(func(tx *writer) error {
 		b := tx.Bucket([]byte(auditPrefix + kind))
@@ -80,32 +87,35 @@ func (s *Store) ReplaceAudit(kind string, records []node.AuditRecord) error {
 		for i := range records {
 			key := timeKey(records[i].Time)
 			old := b.Get(key)
-			if len(old) < orderBytes {
-				continue // it was too old meanwhile
+			if len(old) < sequenceBytes {
+				continue // the record has expired in the meantime
 			}
 			text, err := json.Marshal(&records[i])
 			if err != nil {
 				return err
 			}
-			if err := tx.put([]byte(auditPrefix+kind), key, append(bytes.Clone(old[:orderBytes]), text...)); err != nil {
+			value := append(bytes.Clone(old[:sequenceBytes]), text...)
+			if err := tx.put([]byte(auditPrefix+kind), key, value); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("%w: forget a key in %s: %w", ErrStore, s.name, err)
+		return fmt.Errorf("%w: erase a key from the audit log in %s: %w", ErrStore, s.path, err)
 	}
 	return nil
 }
 
-// trimRecords deletes records from the oldest on, until the next is none too many and not too old.
-func trimRecords(tx *writer, name []byte, before time.Time, most int) error {
+// trimAudit deletes records, oldest first, until it reaches one that is among the newest limit and
+// not older than before.
+func trimAudit(tx *writer, name []byte, before time.Time, limit int) error {
 	b := tx.Bucket(name)
 	oldest := timeKey(before)
 	c := b.Cursor()
 	for k, v := c.First(); k != nil; k, v = c.First() {
-		if bytes.Compare(k, oldest) >= 0 && (len(v) < orderBytes || binary.BigEndian.Uint64(v)+uint64(most) > b.Sequence()) {
+		if bytes.Compare(k, oldest) >= 0 &&
+			(len(v) < sequenceBytes || binary.BigEndian.Uint64(v)+uint64(limit) > b.Sequence()) {
 			return nil
 		}
 		if err := tx.put(name, k, nil); err != nil {
@@ -115,17 +125,18 @@ func trimRecords(tx *writer, name []byte, before time.Time, most int) error {
 	return nil
 }
 
-// Audit returns the first records of changes after a time, oldest first. The error wraps ErrStore.
-func (s *Store) Audit(kind string, after time.Time, most int) (records []node.AuditRecord, err error) {
+// Audit returns up to limit audit records that are newer than after, oldest first. The error wraps
+// ErrStore.
+func (s *Store) Audit(kind string, after time.Time, limit int) (records []node.AuditRecord, err error) {
 	err = s.db.View(func(tx *bbolt.Tx) error {
 		b := tx.Bucket([]byte(auditPrefix + kind))
 		if b == nil {
 			return nil
 		}
 		c := b.Cursor()
-		for k, v := c.Seek(timeKey(after.Add(1))); k != nil && len(records) < most; k, v = c.Next() {
+		for k, v := c.Seek(timeKey(after.Add(1))); k != nil && len(records) < limit; k, v = c.Next() {
 			var r node.AuditRecord
-			if err := json.Unmarshal(v[min(len(v), orderBytes):], &r); err != nil {
+			if err := json.Unmarshal(v[min(len(v), sequenceBytes):], &r); err != nil {
 				return err
 			}
 			records = append(records, r)
@@ -133,15 +144,15 @@ func (s *Store) Audit(kind string, after time.Time, most int) (records []node.Au
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("%w: read who changed what in %s: %w", ErrStore, s.name, err)
+		return nil, fmt.Errorf("%w: read the audit log in %s: %w", ErrStore, s.path, err)
 	}
 	return records, nil
 }
 
-// timeKey sorts records by time.
+// timeKey returns a database key that sorts by time.
 func timeKey(t time.Time) []byte {
 	if t.Before(time.Unix(0, 0)) {
-		return make([]byte, orderBytes)
+		return make([]byte, sequenceBytes)
 	}
 	return binary.BigEndian.AppendUint64(nil, uint64(t.UnixNano()))
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/drossel-dev/drossel/node/store"
 )
 
-// TestAuditIsKept: records outlive the process, each kind by itself, and the oldest go.
-func TestAuditIsKept(t *testing.T) {
+// TestAuditLogPersists: records outlive the process, each kind by itself, and the oldest go.
+func TestAuditLogPersists(t *testing.T) {
 	dir, begun := t.TempDir(), time.Unix(1_800_000_000, 0).UTC()
 	at := func(minute int) time.Time { return begun.Add(time.Duration(minute) * time.Minute) }
 	s := open(t, dir)

@@ -14,26 +14,27 @@ import (
 	"github.com/drossel-dev/drossel/node"
 )
 
-// A journal is written anew when it has growth times the bytes that it began with, and leastAnew at least.
+// Compaction is due when the journals have grown to compactFactor times the initial size of the
+// current one, and to at least minCompactBytes.
 const (
-	growth    = 4
-	leastAnew = 64 << 20
+	compactFactor   = 4
+	minCompactBytes = 64 << 20
 )
 
-// journal is the one that is written to.
+// journal is the state of the current journal, to which batches are appended.
 type journal struct {
-	file  *os.File // nil before the first write
-	bytes int64
-	begun int64 // bytes that it began with
-	older int64 // of those before it
+	file         *os.File // nil before the first write
+	bytes        int64    // current size
+	initialBytes int64    // size when it was created
+	olderBytes   int64    // total size of the older journals
 }
 
-func (s *Store) journalName(number uint64) string {
+func (s *Store) journalPath(number uint64) string {
 	return filepath.Join(s.dir, fmt.Sprintf("groups-%016x.journal", number))
 }
 
-// journals returns the numbers of those there are, in order.
-func (s *Store) journals() (numbers []uint64, err error) {
+// listJournals returns the numbers of the journals in the directory, in ascending order.
+func (s *Store) listJournals() (numbers []uint64, err error) {
 	files, err := os.ReadDir(s.dir)
 	if err != nil {
 		return nil, err
@@ -52,51 +53,52 @@ func (s *Store) journals() (numbers []uint64, err error) {
 	return numbers, nil
 }
 
-// mend looks at all journals, before anything is read: one that is cut off is ended where it is good, and one that is damaged, foreign or of
-// a newer version is moved aside.
-func (s *Store) mend() error {
-	numbers, err := s.journals()
+// repairJournals checks all journals when the store is opened. It truncates a journal after a torn
+// write, and salvages one that is damaged, of an unknown format or of a newer version.
+func (s *Store) repairJournals() error {
+	numbers, err := s.listJournals()
 	if err != nil {
 		return err
 	}
 	for _, n := range numbers {
-		name := s.journalName(n)
-		good, size, err := readJournal(name, func(node.Batch) error { return nil })
-		var odd *oddError
+		name := s.journalPath(n)
+		validBytes, size, err := readJournal(name, func(node.Batch) error { return nil })
+		var corrupt *corruptError
 		switch {
 		case err == nil:
-			s.journal.older += size
-		case !errors.As(err, &odd):
+			s.journal.olderBytes += size
+		case !errors.As(err, &corrupt):
 			return fmt.Errorf("%s: %w", name, err)
-		case odd.torn:
-			s.journal.older += good
-			s.log.Warn("the last writes did not reach the disk whole, as after a loss of power, and are dropped; "+
-				"no action is needed", "file", name, "bytes", size-good)
-			if good < int64(journalHead) {
+		case corrupt.torn:
+			s.journal.olderBytes += validBytes
+			s.log.Warn("dropping incomplete writes at the end of a journal, as expected after a power loss; "+
+				"no action is needed", "file", name, "bytes", size-validBytes)
+			if validBytes < int64(journalHeaderBytes) {
 				err = os.Remove(name)
 			} else {
-				err = os.Truncate(name, good)
+				err = os.Truncate(name, validBytes)
 			}
 			if err != nil {
 				return err
 			}
 		default:
-			if err := s.moveAside(name, odd.text); err != nil {
+			if err := s.salvageJournal(name, corrupt.reason); err != nil {
 				return err
 			}
 		}
-		s.newest = n
+		s.lastJournal = n
 	}
 	return nil
 }
 
-// moveAside keeps a file that can't be read for whoever wants to look at it, and what is good of it in its place.
-func (s *Store) moveAside(name, why string) error {
+// salvageJournal moves a damaged journal aside for inspection, and replaces it with a journal of
+// its intact batches.
+func (s *Store) salvageJournal(name, reason string) error {
 	aside := asideName(name)
 	if err := os.Rename(name, aside); err != nil {
 		return err
 	}
-	kept, bytes := 0, int64(journalHead)
+	kept, bytes := 0, int64(journalHeaderBytes)
 	err := writeFile(name, func(w io.Writer) error {
 		if _, err := w.Write(append([]byte(journalMagic), journalVersion)); err != nil {
 			return err
@@ -108,28 +110,29 @@ func (s *Store) moveAside(name, why string) error {
 			_, err := w.Write(text)
 			return err
 		})
-		if odd := (*oddError)(nil); errors.As(err, &odd) {
+		if corrupt := (*corruptError)(nil); errors.As(err, &corrupt) {
 			return nil
 		}
 		return err
 	})
-	s.journal.older += bytes
-	s.log.Error("a file can't be read, and was moved aside: what it had of groups that no other node has is lost, unless you put it right and back",
-		"file", name, "why", why, "aside", aside, "batches_kept", kept)
+	s.journal.olderBytes += bytes
+	s.log.Error("a journal is damaged and was moved aside: its unreadable counts are lost unless another node has "+
+		"them, or you repair the file and move it back",
+		"file", name, "why", reason, "aside", aside, "batches_kept", kept)
 	return err
 }
 
-// Batches calls do with all batches of groups that are kept, in the order in which they were written, until it returns an error. What it
-// was called with it may keep.
-func (s *Store) Batches(do func(node.Batch) error) error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	numbers, err := s.journals()
+// Batches calls fn for every stored batch of groups, in the order of writing, and stops at the
+// first error. fn may retain the batch.
+func (s *Store) Batches(fn func(node.Batch) error) error {
+	s.journalMu.Lock()
+	defer s.journalMu.Unlock()
+	numbers, err := s.listJournals()
 	for _, n := range numbers {
 		if err != nil {
 			break
 		}
-		_, _, err = readJournal(s.journalName(n), do)
+		_, _, err = readJournal(s.journalPath(n), fn)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: read groups in %s: %w", ErrStore, s.dir, err)
@@ -137,30 +140,31 @@ func (s *Store) Batches(do func(node.Batch) error) error {
 	return nil
 }
 
-// KeepBatches keeps batches: they are on disk when it returns. anew says that it is time for KeepAllBatches.
-func (s *Store) KeepBatches(some []node.Batch) (anew bool, err error) {
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	if err := s.keepBatches(some); err != nil {
-		return false, fmt.Errorf("%w: keep groups in %s: %w", ErrStore, s.dir, err)
+// KeepBatches appends batches to the journal and syncs it. compact reports whether the journals
+// have grown so much that the caller should replace them with KeepAllBatches.
+func (s *Store) KeepBatches(batches []node.Batch) (compact bool, err error) {
+	s.journalMu.Lock()
+	defer s.journalMu.Unlock()
+	if err := s.appendBatches(batches); err != nil {
+		return false, fmt.Errorf("%w: save groups in %s: %w", ErrStore, s.dir, err)
 	}
 	j := &s.journal
-	return j.bytes+j.older > max(leastAnew, growth*j.begun), nil
+	return j.bytes+j.olderBytes > max(minCompactBytes, compactFactor*j.initialBytes), nil
 }
 
-func (s *Store) keepBatches(some []node.Batch) error {
+func (s *Store) appendBatches(batches []node.Batch) error {
 	j := &s.journal
 	if j.file == nil {
-		if err := s.beginJournal(nil); err != nil {
+		if err := s.startJournal(nil); err != nil {
 			return err
 		}
 	}
 	var b []byte
-	for i := range some {
-		b = appendBatch(b, &some[i])
+	for i := range batches {
+		b = appendBatch(b, &batches[i])
 	}
 	if n, err := j.file.Write(b); err != nil {
-		if n > 0 { // what is half there must not be in the way of what comes next
+		if n > 0 { // remove the partial write, so that later batches stay readable
 			err = errors.Join(err, j.file.Truncate(j.bytes))
 		}
 		return err
@@ -169,10 +173,11 @@ func (s *Store) keepBatches(some []node.Batch) error {
 	return j.file.Sync()
 }
 
-// beginJournal begins the next journal, with all that there is if that is not nil.
-func (s *Store) beginJournal(all iter.Seq[node.Batch]) error {
-	name := s.journalName(s.newest + 1)
-	size := int64(journalHead)
+// startJournal creates the next journal and makes it the current one. If all is not nil, the
+// journal starts with that snapshot.
+func (s *Store) startJournal(all iter.Seq[node.Batch]) error {
+	name := s.journalPath(s.lastJournal + 1)
+	size := int64(journalHeaderBytes)
 	err := writeFile(name, func(w io.Writer) error {
 		if _, err := w.Write(append([]byte(journalMagic), journalVersion)); err != nil || all == nil {
 			return err
@@ -196,29 +201,29 @@ func (s *Store) beginJournal(all iter.Seq[node.Batch]) error {
 	if s.journal.file != nil {
 		err = s.journal.file.Close()
 	}
-	s.newest++
-	s.journal = journal{f, size, size, s.journal.older + s.journal.bytes}
+	s.lastJournal++
+	s.journal = journal{f, size, size, s.journal.olderBytes + s.journal.bytes}
 	return err
 }
 
-// KeepAllBatches keeps these in place of all that were kept.
+// KeepAllBatches replaces all stored batches with a snapshot, which compacts the journals.
 func (s *Store) KeepAllBatches(all iter.Seq[node.Batch]) error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	before, err := s.journals()
+	s.journalMu.Lock()
+	defer s.journalMu.Unlock()
+	obsolete, err := s.listJournals()
 	if err == nil {
-		err = s.beginJournal(all)
+		err = s.startJournal(all)
 	}
-	for _, n := range before {
+	for _, n := range obsolete {
 		if err == nil {
-			err = os.Remove(s.journalName(n))
+			err = os.Remove(s.journalPath(n))
 		}
 	}
 	if err == nil {
-		s.journal.older = 0
+		s.journal.olderBytes = 0
 	}
 	if err != nil {
-		return fmt.Errorf("%w: write groups in %s anew: %w", ErrStore, s.dir, err)
+		return fmt.Errorf("%w: compact the journals in %s: %w", ErrStore, s.dir, err)
 	}
 	return nil
 }

@@ -12,24 +12,25 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// bbolt has no checksums for data, and older releases must be able to read every record. So checksums are
-// in a bucket of their own. Records are grouped into sections, which are lost separately, and the checksum
-// of a section is the sum of the hashes of its records.
+// bbolt has no checksums for data, and older releases must be able to read every record, so
+// checksums are stored in a separate bucket. Records are grouped into sections, and damage costs
+// only the affected section. A section's checksum is the sum of the hashes of its records.
 //
-// Older releases do not update the sums. They apply only if the transaction that wrote them is the last
-// one. Otherwise the records are trusted, and the sums are computed again.
+// Older releases do not update the checksums. So each update "seals" them with its transaction ID,
+// and they are valid only if that is the database's latest transaction. Otherwise the records are
+// trusted, and the checksums are recomputed.
 var (
-	checksums = []byte("checksums")
-	sealKey   = []byte{0} // holds the ID of that transaction, and its complement
+	checksumsBucket = []byte("checksums")
+	sealKey         = []byte{0} // holds the transaction ID and its complement
 )
 
 // sectionOf returns the section of a record: the name of its bucket, a zero byte, and a prefix of its key.
 func sectionOf(name, key []byte) string {
 	switch {
-	case bytes.Equal(name, entries):
+	case bytes.Equal(name, entriesBucket):
 		key = key[:min(len(key), 1)]
 	case bytes.HasPrefix(name, []byte(auditPrefix)):
-		key = key[:min(len(key), 2)] // three days
+		key = key[:min(len(key), 2)] // about three days of records
 	}
 	return string(name) + "\x00" + string(key)
 }
@@ -66,14 +67,14 @@ func (s *Store) update(write func(*writer) error) error {
 	return s.db.Update(func(tx *bbolt.Tx) error {
 		w := &writer{tx, map[string]uint64{}}
 		if !isSealed(tx, tx.ID()-1) {
-			if tx.Bucket(checksums) != nil {
-				if err := tx.DeleteBucket(checksums); err != nil {
+			if tx.Bucket(checksumsBucket) != nil {
+				if err := tx.DeleteBucket(checksumsBucket); err != nil {
 					return err
 				}
 			}
 			w.changes = computeSums(tx)
 		}
-		sums, err := tx.CreateBucketIfNotExists(checksums)
+		sums, err := tx.CreateBucketIfNotExists(checksumsBucket)
 		if err != nil {
 			return err
 		}
@@ -81,7 +82,7 @@ func (s *Store) update(write func(*writer) error) error {
 			return err
 		}
 		for section, sum := range w.changes {
-			if sum += sumOf(sums.Get([]byte(section))); sum == 0 {
+			if sum += decodeSum(sums.Get([]byte(section))); sum == 0 {
 				err = sums.Delete([]byte(section))
 			} else {
 				err = sums.Put([]byte(section), binary.BigEndian.AppendUint64(nil, sum))
@@ -95,40 +96,40 @@ func (s *Store) update(write func(*writer) error) error {
 	})
 }
 
-func sumOf(value []byte) uint64 {
+func decodeSum(value []byte) uint64 {
 	if len(value) != 8 {
 		return 0
 	}
 	return binary.BigEndian.Uint64(value)
 }
 
-// isSealed reports whether the sums were written by the transaction with an ID.
+// isSealed reports whether the checksums were written by the transaction with the given ID.
 func isSealed(tx *bbolt.Tx, id int) bool {
-	b := tx.Bucket(checksums)
+	b := tx.Bucket(checksumsBucket)
 	if b == nil {
 		return false
 	}
 	seal := b.Get(sealKey)
-	if len(seal) != 16 || sumOf(seal[:8]) != ^sumOf(seal[8:]) {
+	if len(seal) != 16 || decodeSum(seal[:8]) != ^decodeSum(seal[8:]) {
 		return true // damage to the seal must not hide other damage
 	}
-	return sumOf(seal[:8]) == uint64(id)
+	return decodeSum(seal[:8]) == uint64(id)
 }
 
-// eachRecord calls do for all records but the checksums.
-func eachRecord(tx *bbolt.Tx, do func(name []byte, b *bbolt.Bucket, key, value []byte) error) error {
+// eachRecord calls fn for every record outside the checksums bucket.
+func eachRecord(tx *bbolt.Tx, fn func(name []byte, b *bbolt.Bucket, key, value []byte) error) error {
 	return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
-		if bytes.Equal(name, checksums) {
+		if bytes.Equal(name, checksumsBucket) {
 			return nil
 		}
-		return b.ForEach(func(k, v []byte) error { return do(name, b, k, v) })
+		return b.ForEach(func(k, v []byte) error { return fn(name, b, k, v) })
 	})
 }
 
 func computeSums(tx *bbolt.Tx) map[string]uint64 {
 	sums := map[string]uint64{}
-	_ = eachRecord(tx, func(name []byte, b *bbolt.Bucket, k, v []byte) error { // it returns no error
-		if b.Get(k) == nil { // a damaged branch page hides it
+	_ = eachRecord(tx, func(name []byte, b *bbolt.Bucket, k, v []byte) error { // the function returns no error
+		if b.Get(k) == nil { // a damaged branch page hides the record from lookups
 			v = nil
 		}
 		sums[sectionOf(name, k)] += hashOf(k, v)
@@ -144,9 +145,9 @@ func (s *Store) damagedSections() (damaged []string, err error) {
 		if !isSealed(tx, tx.ID()) {
 			return nil
 		}
-		err := tx.Bucket(checksums).ForEach(func(section, sum []byte) error {
+		err := tx.Bucket(checksumsBucket).ForEach(func(section, sum []byte) error {
 			if !bytes.Equal(section, sealKey) {
-				sums[string(section)] -= sumOf(sum)
+				sums[string(section)] -= decodeSum(sum)
 			}
 			return nil
 		})
@@ -157,28 +158,28 @@ func (s *Store) damagedSections() (damaged []string, err error) {
 	return damaged, err
 }
 
-// describe says what damaged sections hold.
-func describe(sections []string) string {
-	var what []string
+// describeSections returns a message that names the contents of damaged sections.
+func describeSections(sections []string) string {
+	var contents []string
 	for _, section := range sections {
 		switch name, key, _ := strings.Cut(section, "\x00"); name {
-		case string(entries):
-			what = append(what, "some overrides or API keys")
-		case string(editions):
-			what = append(what, "a policy revision")
-		case string(own):
-			what = append(what, fmt.Sprintf("the record %.40q", key))
+		case string(entriesBucket):
+			contents = append(contents, "some overrides or API keys")
+		case string(revisionsBucket):
+			contents = append(contents, "a policy revision")
+		case string(nodeBucket):
+			contents = append(contents, fmt.Sprintf("the record %.40q", key))
 		default:
-			what = append(what, fmt.Sprintf("records of %.40q", name))
+			contents = append(contents, fmt.Sprintf("records of %.40q", name))
 		}
 	}
-	what = slices.Compact(what)
-	return "wrong checksum in " + strings.Join(what[:min(len(what), 8)], ", ")
+	contents = slices.Compact(contents)
+	return "wrong checksum in " + strings.Join(contents[:min(len(contents), 8)], ", ")
 }
 
 // salvage copies the records of a damaged database, except those in the given sections.
 func (s *Store) salvage(from string, damaged []string) error {
-	db, err := bbolt.Open(from, fileMode, &bbolt.Options{Timeout: lockPatience, ReadOnly: true})
+	db, err := bbolt.Open(from, fileMode, &bbolt.Options{Timeout: lockTimeout, ReadOnly: true})
 	if err != nil {
 		return err
 	}

@@ -104,7 +104,7 @@ func TestDamagedRecordsAreNotUsed(t *testing.T) {
 }
 
 // Older releases write records without checksums.
-func TestWritesOfOlderReleasesAreNoDamage(t *testing.T) {
+func TestWritesOfOlderReleasesAreNotDamage(t *testing.T) {
 	dir := withRecords(t)
 	db, err := bbolt.Open(filepath.Join(dir, "drossel.db"), 0o600, nil)
 	if err != nil {

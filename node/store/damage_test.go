@@ -73,8 +73,8 @@ func only(t *testing.T, dir, pattern string) string {
 	return names[0]
 }
 
-// TestBatchesAreKept: over restarts, in their order, and written anew in place of all others.
-func TestBatchesAreKept(t *testing.T) {
+// TestBatchesPersist: over restarts, in their order, and written anew in place of all others.
+func TestBatchesPersist(t *testing.T) {
 	dir := t.TempDir()
 	s, _ := opened(t, dir)
 	var want []node.Batch
@@ -101,8 +101,8 @@ func TestBatchesAreKept(t *testing.T) {
 	}
 }
 
-// TestAnew: when much more was written than there is, the store says so, and has said so no more once all was written anew.
-func TestAnew(t *testing.T) {
+// TestCompaction checks that the store asks for compaction once the journals have grown, and stops asking after it.
+func TestCompaction(t *testing.T) {
 	s := open(t, t.TempDir())
 	large := node.Batch{Wall: time.Unix(0, 0), Blob: make([]byte, 10<<20)}
 	for i := range 7 {
@@ -119,8 +119,8 @@ func TestAnew(t *testing.T) {
 	}
 }
 
-// TestAnewFails: if not all can be written, what was there still is.
-func TestAnewFails(t *testing.T) {
+// TestFailedCompactionKeepsJournals: if not all can be written, what was there still is.
+func TestFailedCompactionKeepsJournals(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
 	keep(t, s, batch(1))
@@ -136,9 +136,9 @@ func TestAnewFails(t *testing.T) {
 	wantBatches(t, batchesOf(t, s), batch(1), batch(3))
 }
 
-// TestCutOff imitates a loss of power by cutting files at a random byte, 100 times each: what is whole is there, or the file was moved
-// aside, with a message; and the store goes on.
-func TestCutOff(t *testing.T) {
+// TestTruncatedJournal simulates a power loss by truncating files at a random byte, 100 times each. Either the complete
+// records are still there, or the file is moved aside with a message. The store keeps working.
+func TestTruncatedJournal(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	whole := t.TempDir()
 	s, _ := opened(t, whole)
@@ -191,7 +191,7 @@ func TestCutOff(t *testing.T) {
 		} else {
 			wantBatches(t, batchesOf(t, s), all[:n]...)
 		}
-		if whole := slices.Contains(ends, int64(at)); whole == strings.Contains(said, "did not reach the disk whole") {
+		if whole := slices.Contains(ends, int64(at)); whole == strings.Contains(said, "dropping incomplete writes") {
 			t.Fatalf("cut %d at byte %d: %q", i, at, said)
 		}
 		keep(t, s, batch(1))
@@ -199,7 +199,7 @@ func TestCutOff(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if moved := strings.Contains(said, "database can't be read"); moved != (len(editions) == 0) {
+		if moved := strings.Contains(said, "database is damaged"); moved != (len(editions) == 0) {
 			t.Fatalf("cut %d at byte %d: %d editions and %q", i, cut, len(editions), said)
 		} else if moved {
 			aside++
@@ -256,11 +256,11 @@ func TestDamage(t *testing.T) {
 		{"a byte of a length", with(journal, 19, 0xff), database, 0, 1, []string{"moved aside", "impossible length"}},
 		{"a length beyond the end", with(journal, 17, 0x40), database, 3, 1, []string{"moved aside", "wrong length"}},
 		{"foreign", []byte("#!/bin/sh\necho hello, this is no journal\n"), []byte(strings.Repeat("hello, this is no database\n", 1000)), 0, 0,
-			[]string{"no journal of groups", "no database of this program"}},
+			[]string{"not a Drossel journal", "not a Drossel database"}},
 		{"of a newer version", with(journal, 15, 2), database, 0, 1, []string{"version 2, and this program reads 1"}},
-		{"zeros behind", append(slices.Clone(journal), make([]byte, 500)...), database, 3, 1, []string{"did not reach the disk whole"}},
-		{"empty", nil, nil, 0, 0, []string{"did not reach the disk whole", "it is empty"}},
-		{"a page of the database", journal, damagedPages(database), 3, 0, []string{"database can't be read"}},
+		{"zeros behind", append(slices.Clone(journal), make([]byte, 500)...), database, 3, 1, []string{"dropping incomplete writes"}},
+		{"empty", nil, nil, 0, 0, []string{"dropping incomplete writes", "it is empty"}},
+		{"a page of the database", journal, damagedPages(database), 3, 0, []string{"database is damaged"}},
 	} {
 		t.Run(tt.id, func(t *testing.T) {
 			dir := t.TempDir()

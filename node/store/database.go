@@ -14,20 +14,21 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 )
 
-// lockPatience is how long another process that has the file open is waited for: the node before this one may still be ending.
-const lockPatience = 5 * time.Second
+// lockTimeout is how long Open waits for the database's file lock. The node's previous process may
+// still be shutting down.
+const lockTimeout = 5 * time.Second
 
-// damage is what is wrong with a database. The zero value stands for none.
+// damage describes what is wrong with a database. The zero value means that it is intact.
 type damage struct {
-	why      string
-	partial  bool     // the records outside sections are intact
-	sections []string // those with a wrong checksum
+	reason   string
+	partial  bool     // records outside the listed sections are intact
+	sections []string // sections with a wrong checksum
 }
 
 // openDatabase opens the database. It replaces a damaged one with a new one that has its intact records.
 func (s *Store) openDatabase() error {
-	d, err := s.inspect(&bbolt.Options{Timeout: lockPatience})
-	if err == nil && d.why != "" {
+	d, err := s.inspect(&bbolt.Options{Timeout: lockTimeout})
+	if err == nil && d.reason != "" {
 		err = s.replaceDatabase(d)
 	} else if err == nil {
 		err = s.initialize()
@@ -37,32 +38,34 @@ func (s *Store) openDatabase() error {
 	}
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
-		return fmt.Errorf("%w: another process has %s open: give each node a directory of its own", ErrStore, s.name)
+		return fmt.Errorf("%w: another process has %s open: give each node its own directory", ErrStore, s.path)
 	case err != nil:
-		return fmt.Errorf("%w: open %s: %w", ErrStore, s.name, err)
+		return fmt.Errorf("%w: open %s: %w", ErrStore, s.path, err)
 	}
 	if tokens, _ := s.Tokens(); len(tokens) > 0 { // an older release may have written them
-		_ = s.mark(tokensRequiredFile) // a full disk must not keep the node from starting
+		_ = s.createMarker(tokensRequiredFile) // a full disk must not keep the node from starting
 	}
 	return nil
 }
 
+// replaceDatabase moves the damaged database aside, creates a new one, and copies the intact
+// records into it. If access tokens may have been lost, it first records that in a marker file.
 func (s *Store) replaceDatabase(d damage) (err error) {
-	if !d.partial || len(d.sections) == 0 || slices.Contains(d.sections, sectionOf(own, tokensKey)) {
-		if err := s.mark(tokensUnknownFile); err != nil {
+	if !d.partial || len(d.sections) == 0 || slices.Contains(d.sections, sectionOf(nodeBucket, tokensKey)) {
+		if err := s.createMarker(tokensUnknownFile); err != nil {
 			return err
 		}
 	}
-	aside := asideName(s.name)
-	if err := os.Rename(s.name, aside); errors.Is(err, os.ErrNotExist) {
+	aside := asideName(s.path)
+	if err := os.Rename(s.path, aside); errors.Is(err, os.ErrNotExist) {
 		aside = ""
 	} else if err != nil {
 		return err
 	}
-	s.log.Error("the database can't be read in full, and was moved aside: what is missing of policies, tokens and "+
-		"overrides is taken from the other nodes. If none has it, restore a backup with drossel state import",
-		"file", s.name, "why", d.why, "aside", aside, "intact_records_kept", d.partial)
-	if s.db, err = bbolt.Open(s.name, fileMode, &bbolt.Options{Timeout: lockPatience}); err != nil {
+	s.log.Error("the database is damaged and was moved aside: missing policies, access tokens and overrides "+
+		"are fetched from the other nodes. If no node has them, restore a backup with drossel state import",
+		"file", s.path, "why", d.reason, "aside", aside, "intact_records_kept", d.partial)
+	if s.db, err = bbolt.Open(s.path, fileMode, &bbolt.Options{Timeout: lockTimeout}); err != nil {
 		return err
 	}
 	if err := s.initialize(); err != nil || !d.partial {
@@ -71,30 +74,31 @@ func (s *Store) replaceDatabase(d damage) (err error) {
 	return s.salvage(aside, d.sections)
 }
 
-// inspect opens the database and reads all of it. It stays open only if there is neither damage nor an
-// error. The error is about the disk, or about another process that has the database open.
+// inspect opens the database and reads every record. s.db stays open only if there is neither
+// damage nor an error. An error means that the disk has failed, or that another process has the
+// database open.
 func (s *Store) inspect(options *bbolt.Options) (d damage, err error) {
-	if d, err = s.inspectFile(); d.why != "" && !d.partial || err != nil {
+	if d, err = s.inspectFile(); d.reason != "" && !d.partial || err != nil {
 		return d, err
 	}
-	if why := guarded(func() {
-		if s.db, err = bbolt.Open(s.name, fileMode, options); err == nil {
+	if reason := catchFault(func() {
+		if s.db, err = bbolt.Open(s.path, fileMode, options); err == nil {
 			d.sections, err = s.damagedSections()
 		}
-	}); why != "" {
-		s.db = nil // it stays open, because it may be locked
-		return damage{why: why}, nil
+	}); reason != "" {
+		s.db = nil // not closed, because the panic may have left it locked
+		return damage{reason: reason}, nil
 	}
 	switch {
 	case errors.Is(err, bolterrors.ErrInvalid), errors.Is(err, bolterrors.ErrVersionMismatch),
 		errors.Is(err, bolterrors.ErrChecksum):
-		return damage{why: err.Error()}, nil
+		return damage{reason: err.Error()}, nil
 	case err != nil:
 		return damage{}, err
 	case len(d.sections) > 0:
-		d.why, d.partial = describe(d.sections), true
+		d.reason, d.partial = describeSections(d.sections), true
 	}
-	if d.why != "" {
+	if d.reason != "" {
 		err, s.db = s.db.Close(), nil
 	}
 	return d, err
@@ -103,8 +107,8 @@ func (s *Store) inspect(options *bbolt.Options) (d damage, err error) {
 // initialize creates missing buckets and checksums.
 func (s *Store) initialize() error {
 	complete, sealed := false, false
-	_ = s.db.View(func(tx *bbolt.Tx) error { // it was just read
-		complete = !slices.ContainsFunc(parts, func(name []byte) bool { return tx.Bucket(name) == nil })
+	_ = s.db.View(func(tx *bbolt.Tx) error { // cannot fail: inspect has just read the database
+		complete = !slices.ContainsFunc(requiredBuckets, func(name []byte) bool { return tx.Bucket(name) == nil })
 		sealed = isSealed(tx, tx.ID())
 		return nil
 	})
@@ -112,14 +116,14 @@ func (s *Store) initialize() error {
 		return nil
 	}
 	err := s.update(func(tx *writer) error {
-		created := tx.Bucket(editions) == nil
-		for _, name := range parts {
+		created := tx.Bucket(revisionsBucket) == nil
+		for _, name := range requiredBuckets {
 			if _, err := tx.CreateBucketIfNotExists(name); err != nil {
 				return err
 			}
 		}
 		if created {
-			return tx.put(own, versionKey, []byte(noVersion))
+			return tx.put(nodeBucket, versionKey, []byte(noVersion))
 		}
 		return nil
 	})
@@ -129,38 +133,39 @@ func (s *Store) initialize() error {
 	return err
 }
 
-// parts are those of the database.
-var parts = [][]byte{editions, entries, own}
+// requiredBuckets are the bbolt buckets that every database has.
+var requiredBuckets = [][]byte{revisionsBucket, entriesBucket, nodeBucket}
 
-// guarded does something with a database that may be damaged, and says how it failed if it did by a panic, or by memory that is not there:
-// that is how what reads pages ends that are none.
-func guarded(do func()) (why string) {
+// catchFault calls f, and returns the reason if f panics or causes a memory fault. bbolt fails in
+// these ways when it reads a corrupt page.
+func catchFault(f func()) (reason string) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
-			why = fmt.Sprint(p)
+			reason = fmt.Sprint(p)
 		}
 	}()
-	do()
+	f()
 	return ""
 }
 
-// The two pages at the beginning of the database, of which the newer one that is whole counts, as go.etcd.io/bbolt writes them.
+// The layout of bbolt's two meta pages at the start of the file. bbolt uses the newer of the valid
+// ones.
 const (
-	pageHead     = 16
-	metaBytes    = 64
-	metaMagic    = 0xED0CDAED
-	metaVersion  = 2
-	mostPageSize = 64 << 10
+	pageHeaderBytes = 16
+	metaBytes       = 64
+	metaMagic       = 0xED0CDAED
+	metaVersion     = 2
+	maxPageSize     = 64 << 10
 )
 
-// inspectFile checks the size and the meta pages of the database. Opening one that was cut off would end
-// the process, because its pages are mapped into memory.
+// inspectFile checks the size and the meta pages of the database. Opening a truncated file would
+// crash the process, because its pages are memory-mapped.
 func (s *Store) inspectFile() (d damage, err error) {
-	f, err := os.Open(s.name)
+	f, err := os.Open(s.path)
 	if errors.Is(err, os.ErrNotExist) {
-		if journals, _ := s.journals(); len(journals) > 0 || s.hasMark(tokensRequiredFile) {
-			d.why = "it is missing"
+		if journals, _ := s.listJournals(); len(journals) > 0 || s.hasMarker(tokensRequiredFile) {
+			d.reason = "it is missing"
 		}
 		return d, nil
 	}
@@ -175,16 +180,16 @@ func (s *Store) inspectFile() (d damage, err error) {
 	case info.IsDir():
 		return d, fmt.Errorf("it is a directory")
 	case info.Size() == 0:
-		return damage{why: "it is empty"}, nil
+		return damage{reason: "it is empty"}, nil
 	}
-	head := make([]byte, min(info.Size(), 2*mostPageSize))
+	head := make([]byte, min(info.Size(), 2*maxPageSize))
 	if _, err := f.ReadAt(head, 0); err != nil {
 		return d, err
 	}
-	d.why = "it is no database of this program, or its beginning is damaged"
+	d.reason = "it is not a Drossel database, or its header is damaged"
 	newest, valid := uint64(0), 0
-	for _, at := range metas(head) {
-		m := head[at+pageHead:][:metaBytes]
+	for _, offset := range metaOffsets(head) {
+		m := head[offset+pageHeaderBytes:][:metaBytes]
 		sum := fnv.New64a()
 		sum.Write(m[:metaBytes-8])
 		order := binary.NativeEndian
@@ -192,28 +197,29 @@ func (s *Store) inspectFile() (d damage, err error) {
 			continue
 		}
 		if v := order.Uint32(m[4:]); v != metaVersion {
-			return damage{why: fmt.Sprintf("it has version %d, and this program reads %d", v, metaVersion)}, nil
+			return damage{reason: fmt.Sprintf("it has version %d, and this program reads %d", v, metaVersion)}, nil
 		}
 		valid++
 		if id := order.Uint64(m[48:]); newest == 0 || id > newest {
-			newest, d.why = id, ""
+			newest, d.reason = id, ""
 			if pages, size := order.Uint64(m[40:]), uint64(order.Uint32(m[8:])); pages*size > uint64(info.Size()) {
-				d.why = fmt.Sprintf("it was cut off: it has %d bytes of %d", info.Size(), pages*size)
+				d.reason = fmt.Sprintf("it is truncated: it has %d of %d bytes", info.Size(), pages*size)
 			}
 		}
 	}
-	if d.why == "" && valid < 2 { // bbolt would silently use the other one
-		d = damage{why: "a meta page is damaged, so the last change may be lost", partial: true}
+	if d.reason == "" && valid < 2 { // bbolt would silently use the other one
+		d = damage{reason: "a meta page is damaged, so the last change may be lost", partial: true}
 	}
 	return d, nil
 }
 
-// metas returns where pages begin that may be those of the head: the second is one page further on, whatever size that has.
-func metas(head []byte) (at []int) {
+// metaOffsets returns the offsets in head at which a meta page may start. The second meta page
+// follows the first, but the page size is not known yet.
+func metaOffsets(head []byte) (offsets []int) {
 	for _, offset := range []int{0, 1 << 10, 2 << 10, 4 << 10, 8 << 10, 16 << 10, 32 << 10, 64 << 10} {
-		if len(head) >= offset+pageHead+metaBytes {
-			at = append(at, offset)
+		if len(head) >= offset+pageHeaderBytes+metaBytes {
+			offsets = append(offsets, offset)
 		}
 	}
-	return at
+	return offsets
 }

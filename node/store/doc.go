@@ -1,8 +1,12 @@
-// Package store keeps on disk what has to outlive a node: its name and who its members were, the cluster version, the editions of policies that were applied,
-// limits of single keys, and, for when all nodes end at once, what was taken of durable limits.
+// Package store persists the state that a node needs after a restart: its name, the cluster's
+// members and version, policy revisions, per-key overrides, access tokens and the audit log. It
+// also holds the usage of durable limits, which then survives a restart of all nodes at once.
 //
-// It is one bbolt file, drossel.db, and journals of groups beside it, in the data directory of the node, which nobody else may use meanwhile.
-// What is kept is on the disk when the method returns. Records have checksums. A damaged file is moved aside, and what can be read of it stays.
+// A store is one bbolt database, drossel.db, and append-only journals of bucket groups. They are in
+// the node's data directory, which only one process may use at a time. A write is synced to disk
+// before its method returns. Records have checksums: a damaged file is moved aside, and its intact
+// records are preserved.
 //
-// What it does not do: decide which edition applies, what is written when, or what a group on disk is worth (all that is node's).
+// The package does not decide which revision applies, when to write, or whether a persisted group
+// is still valid. Package node does.
 package store

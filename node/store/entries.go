@@ -11,22 +11,23 @@ import (
 	"github.com/drossel-dev/drossel/bucket/table"
 )
 
-// An entry's value is its number, eight bytes, and its text.
+// numberBytes is the size of an entry's version number, which precedes its text in the stored
+// value.
 const numberBytes = 8
 
-// Entries returns entries of the limits store that are kept, in the order of their ids: the first ones after an id, that many at most. The
-// error wraps ErrStore.
-func (s *Store) Entries(after bucket.ID, most int) (all []table.Entry, err error) {
+// Entries returns up to limit stored entries (per-key overrides and API keys) whose IDs are greater
+// than after, ordered by ID. The error wraps ErrStore.
+func (s *Store) Entries(after bucket.ID, limit int) (all []table.Entry, err error) {
 	err = s.db.View(func(tx *bbolt.Tx) error {
-		c := tx.Bucket(entries).Cursor()
+		c := tx.Bucket(entriesBucket).Cursor()
 		id := after.Bytes()
 		k, v := c.Seek(id[:])
 		if bytes.Equal(k, id[:]) {
 			k, v = c.Next()
 		}
-		for ; k != nil && len(all) < most; k, v = c.Next() {
+		for ; k != nil && len(all) < limit; k, v = c.Next() {
 			if len(k) != len(id) || len(v) < numberBytes {
-				return fmt.Errorf("limits of key %x: %d bytes", k, len(v))
+				return fmt.Errorf("the override of key %x is malformed (%d bytes)", k, len(v))
 			}
 			all = append(all, table.Entry{
 				ID:     idOf(k),
@@ -36,54 +37,57 @@ func (s *Store) Entries(after bucket.ID, most int) (all []table.Entry, err error
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrStore, s.name, err)
+		return nil, fmt.Errorf("%w: %s: %w", ErrStore, s.path, err)
 	}
 	return all, nil
 }
 
-// KeepEntries keeps entries, each in place of a lower one of its key. The error wraps ErrStore.
-func (s *Store) KeepEntries(some []table.Entry) error {
+// KeepEntries stores entries. It skips an entry if one with the same ID and the same or a higher
+// number is already stored. The error wraps ErrStore.
+func (s *Store) KeepEntries(entries []table.Entry) error {
 	err := s.update(func(tx *writer) error {
-		b := tx.Bucket(entries)
-		for _, e := range some {
+		b := tx.Bucket(entriesBucket)
+		for _, e := range entries {
 			id := e.ID.Bytes()
-			if was := b.Get(id[:]); len(was) >= numberBytes && binary.BigEndian.Uint64(was) >= e.Number {
+			if old := b.Get(id[:]); len(old) >= numberBytes && binary.BigEndian.Uint64(old) >= e.Number {
 				continue
 			}
-			if err := tx.put(entries, id[:], append(binary.BigEndian.AppendUint64(nil, e.Number), e.Text...)); err != nil {
+			value := append(binary.BigEndian.AppendUint64(nil, e.Number), e.Text...)
+			if err := tx.put(entriesBucket, id[:], value); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("%w: keep the limits of %d keys in %s: %w", ErrStore, len(some), s.name, err)
+		return fmt.Errorf("%w: save the overrides of %d keys in %s: %w", ErrStore, len(entries), s.path, err)
 	}
 	return nil
 }
 
-// ForgetEntries forgets those of these that are kept with these numbers. The error wraps ErrStore.
-func (s *Store) ForgetEntries(some []table.Entry) error {
+// ForgetEntries deletes the stored entries that match one of entries in both ID and number. The
+// error wraps ErrStore.
+func (s *Store) ForgetEntries(entries []table.Entry) error {
 	err := s.update(func(tx *writer) error {
-		b := tx.Bucket(entries)
-		for _, e := range some {
+		b := tx.Bucket(entriesBucket)
+		for _, e := range entries {
 			id := e.ID.Bytes()
-			if was := b.Get(id[:]); len(was) < numberBytes || binary.BigEndian.Uint64(was) != e.Number {
+			if old := b.Get(id[:]); len(old) < numberBytes || binary.BigEndian.Uint64(old) != e.Number {
 				continue
 			}
-			if err := tx.put(entries, id[:], nil); err != nil {
+			if err := tx.put(entriesBucket, id[:], nil); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("%w: forget the limits of %d keys in %s: %w", ErrStore, len(some), s.name, err)
+		return fmt.Errorf("%w: delete the overrides of %d keys in %s: %w", ErrStore, len(entries), s.path, err)
 	}
 	return nil
 }
 
-// idOf is the id of 16 bytes.
+// idOf decodes an ID from 16 bytes.
 func idOf(b []byte) bucket.ID {
 	return bucket.ID{Hi: binary.BigEndian.Uint64(b), Lo: binary.BigEndian.Uint64(b[8:])}
 }

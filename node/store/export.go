@@ -16,22 +16,22 @@ import (
 	"github.com/drossel-dev/drossel/node"
 )
 
-// What is in an exported file, a tar with gzip, in this order.
+// An export is a gzipped tar archive with these files, in this order.
 const (
-	stateHead     = "state.json"
-	stateEditions = "editions.json" // one to a line
-	stateLimits   = "limits.json"   // one to a line
-	stateTokens   = "tokens.json"   // one to a line; versions before do not read it
-	stateGroups   = "groups.journal"
+	stateHeader    = "state.json"
+	stateRevisions = "editions.json" // one per line
+	stateLimits    = "limits.json"   // one per line
+	stateTokens    = "tokens.json"   // one per line; older releases ignore this file
+	stateGroups    = "groups.journal"
 
 	// An export's version is firstStateVersion plus its cluster version, so that older releases refuse it.
 	firstStateVersion = 1
 	stateVersion      = firstStateVersion + int(node.LatestClusterVersion)
 )
 
-// head begins an exported file.
-type head struct {
-	Drossel  int       `json:"drossel_state"` // the version
+// exportHeader is the content of state.json.
+type exportHeader struct {
+	Drossel  int       `json:"drossel_state"` // the format version
 	Exported time.Time `json:"exported"`
 	// RawTexts is set if entries have Raw where they need it. Older releases did not write it.
 	RawTexts bool `json:"raw_texts,omitempty"`
@@ -40,19 +40,20 @@ type head struct {
 	Summary
 }
 
-// entry is a table.Entry as it is exported.
-type entry struct {
-	Key    []byte `json:"key"` // the id: a hash of the key, if the cluster has a secret with that
+// exportedEntry is the JSON form of a table.Entry.
+type exportedEntry struct {
+	Key    []byte `json:"key"` // the ID: a hash of the key, keyed with the cluster's secret if it has one
 	Number uint64 `json:"number"`
 	Text   string `json:"text"`
 	// Raw replaces a Text that is not UTF-8, which JSON cannot carry, such as the name of a key.
 	Raw []byte `json:"raw,omitempty"`
 }
 
-// Export writes the state in an undamaged directory that no node has open, for Import. Summary.Omitted
-// says what it leaves out. The error wraps ErrStore.
+// Export writes the state in dir to w, in the format that Import reads. The directory must be
+// undamaged, and no node may have it open. Summary.Omitted lists what the export leaves out. The
+// error wraps ErrStore.
 func Export(dir string, w io.Writer) (sum Summary, err error) {
-	s, sum, err := look(dir)
+	s, sum, err := openReadOnly(dir)
 	if err != nil {
 		return sum, err
 	}
@@ -60,14 +61,14 @@ func Export(dir string, w io.Writer) (sum Summary, err error) {
 		defer s.db.Close()
 	}
 	if len(sum.Damage) > 0 {
-		return sum, fmt.Errorf("%w: %s is damaged, so that not all could be exported: start a node with it once, which saves what can be read, or copy it",
-			ErrStore, dir)
+		return sum, fmt.Errorf("%w: %s is damaged, so an export would be incomplete: "+
+			"start a node on it once to salvage the readable data, or copy the directory", ErrStore, dir)
 	}
 	sum.Omitted = s.omissions()
 	zipped := gzip.NewWriter(w)
 	out := tar.NewWriter(zipped)
-	part := func(name string, write func(io.Writer) error) error {
-		f, err := os.CreateTemp("", "drossel-state-") // a tar says first how long each file is
+	addFile := func(name string, write func(io.Writer) error) error {
+		f, err := os.CreateTemp("", "drossel-state-") // a tar header needs the file's size in advance
 		if err != nil {
 			return err
 		}
@@ -82,20 +83,29 @@ func Export(dir string, w io.Writer) (sum Summary, err error) {
 			_, err = f.Seek(0, io.SeekStart)
 		}
 		if err == nil {
-			err = out.WriteHeader(&tar.Header{Name: name, Size: size, Mode: fileMode, ModTime: time.Now(), Format: tar.FormatPAX})
+			err = out.WriteHeader(&tar.Header{
+				Name: name, Size: size, Mode: fileMode, ModTime: time.Now(), Format: tar.FormatPAX,
+			})
 		}
 		if err == nil {
 			_, err = io.Copy(out, f)
 		}
 		return err
 	}
-	h := head{firstStateVersion + int(sum.ClusterVersion), time.Now().UTC(), true, s.hasMark(tokensRequiredFile), sum}
-	err = part(stateHead, func(w io.Writer) error { return json.NewEncoder(w).Encode(h) })
+	h := exportHeader{
+		Drossel: firstStateVersion + int(sum.ClusterVersion), Exported: time.Now().UTC(),
+		RawTexts: true, NeedsTokens: s.hasMarker(tokensRequiredFile), Summary: sum,
+	}
+	err = addFile(stateHeader, func(w io.Writer) error { return json.NewEncoder(w).Encode(h) })
 	if err == nil {
-		err = errors.Join(part(stateEditions, s.exportEditions), part(stateLimits, s.exportEntries), part(stateTokens, s.exportTokens))
+		err = errors.Join(
+			addFile(stateRevisions, s.exportRevisions),
+			addFile(stateLimits, s.exportEntries),
+			addFile(stateTokens, s.exportTokens),
+		)
 	}
 	if err == nil {
-		err = part(stateGroups, func(w io.Writer) error { return exportJournals(dir, w) })
+		err = addFile(stateGroups, func(w io.Writer) error { return exportJournals(dir, w) })
 	}
 	if err = errors.Join(err, out.Close(), zipped.Close()); err != nil {
 		return sum, fmt.Errorf("%w: export %s: %w", ErrStore, dir, err)
@@ -103,33 +113,33 @@ func Export(dir string, w io.Writer) (sum Summary, err error) {
 	return sum, nil
 }
 
-func (s *Store) exportEditions(w io.Writer) error {
+func (s *Store) exportRevisions(w io.Writer) error {
 	all, err := s.Editions()
-	to := json.NewEncoder(w)
+	enc := json.NewEncoder(w)
 	for i := range all {
-		err = errors.Join(err, to.Encode(&all[i]))
+		err = errors.Join(err, enc.Encode(&all[i]))
 	}
 	return err
 }
 
 func (s *Store) exportEntries(w io.Writer) error {
-	to := json.NewEncoder(w)
+	enc := json.NewEncoder(w)
 	for after := (bucket.ID{}); ; {
-		some, err := s.Entries(after, 4096)
-		if err != nil || len(some) == 0 {
+		page, err := s.Entries(after, 4096)
+		if err != nil || len(page) == 0 {
 			return err
 		}
-		for _, e := range some {
+		for _, e := range page {
 			id := e.ID.Bytes()
-			out := entry{Key: id[:], Number: e.Number, Text: e.Text}
+			out := exportedEntry{Key: id[:], Number: e.Number, Text: e.Text}
 			if !utf8.ValidString(e.Text) {
 				out.Raw = []byte(e.Text)
 			}
-			if err := to.Encode(out); err != nil {
+			if err := enc.Encode(out); err != nil {
 				return err
 			}
 		}
-		after = some[len(some)-1].ID
+		after = page[len(page)-1].ID
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// writeFile writes a file that is there whole or not at all.
+// writeFile creates or replaces a file atomically and durably.
 func writeFile(name string, write func(io.Writer) error) error {
 	temporary := name + ".new"
 	f, err := os.OpenFile(temporary, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, fileMode)
@@ -34,12 +34,12 @@ func writeFile(name string, write func(io.Writer) error) error {
 	return syncDir(filepath.Dir(name))
 }
 
-// asideName is where a file goes that can't be read.
+// asideName returns the name under which a damaged file is preserved.
 func asideName(name string) string {
 	return fmt.Sprintf("%s.aside-%s", name, time.Now().UTC().Format("20060102T150405.000"))
 }
 
-// syncDir has the names of files on disk.
+// syncDir syncs a directory, so that changes to its entries survive a power loss.
 func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {

@@ -17,34 +17,39 @@ import (
 	"github.com/drossel-dev/drossel/node"
 )
 
-// Import adds what Export has written to a directory that no node has open, and makes that if it is missing: of what is in both the newer
-// counts, in any order of several files. The name of the node and its members are not taken over. Groups and limits of keys mean
-// the same only in a cluster with the same secret and number of partitions. The error wraps ErrStore.
+// Import merges an export into dir, which is created if necessary and which no node may have open.
+// Where both have a record, the newer one wins, so several exports can be imported in any order.
+// The node's name and the members are not imported.
+//
+// Groups and per-key overrides are only meaningful in a cluster with the same secret and the same
+// number of partitions. The error wraps ErrStore.
 func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) {
-	wrong := func(err error) error { return fmt.Errorf("%w: import into %s: %w", ErrStore, dir, err) }
+	wrap := func(err error) error { return fmt.Errorf("%w: import into %s: %w", ErrStore, dir, err) }
 	unzipped, err := gzip.NewReader(r)
 	if err != nil {
-		return sum, wrong(fmt.Errorf("this is no exported state: %w", err))
+		return sum, wrap(fmt.Errorf("the file is not a state export: %w", err))
 	}
-	// The checksum is at the end, and nothing of a damaged file may reach the directory.
+	// Unpack the whole archive first: its checksum is at the end, and no part of a damaged file may
+	// reach the directory.
 	archive, err := os.CreateTemp("", "drossel-state-")
 	if err != nil {
-		return sum, wrong(err)
+		return sum, wrap(err)
 	}
 	defer os.Remove(archive.Name())
 	defer archive.Close()
 	size, err := io.Copy(archive, unzipped)
 	if err != nil {
-		return sum, wrong(fmt.Errorf("nothing was imported, because the file cannot be unpacked: %w", err))
+		return sum, wrap(fmt.Errorf("nothing was imported, because the file cannot be unpacked: %w", err))
 	}
-	from := tar.NewReader(bufio.NewReader(io.NewSectionReader(archive, 0, size)))
-	first, err := from.Next()
-	var h head
-	if err != nil || first.Name != stateHead || json.NewDecoder(from).Decode(&h) != nil || h.Drossel < 1 {
-		return sum, wrong(errors.New("this is no exported state"))
+	tr := tar.NewReader(bufio.NewReader(io.NewSectionReader(archive, 0, size)))
+	first, err := tr.Next()
+	var h exportHeader
+	if err != nil || first.Name != stateHeader || json.NewDecoder(tr).Decode(&h) != nil || h.Drossel < 1 {
+		return sum, wrap(errors.New("the file is not a state export"))
 	}
 	if h.Drossel > stateVersion {
-		return sum, wrong(fmt.Errorf("it has version %d, and this program reads %d: use the program that has written it", h.Drossel, stateVersion))
+		return sum, wrap(fmt.Errorf("it has version %d, and this program reads %d: use the release that wrote it",
+			h.Drossel, stateVersion))
 	}
 	s, err := Open(dir, log)
 	if err != nil {
@@ -55,26 +60,26 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 		err = s.KeepClusterVersion(max(version, uint32(h.Drossel-firstStateVersion)))
 	}
 	if err == nil && h.NeedsTokens {
-		err = s.mark(tokensRequiredFile)
+		err = s.createMarker(tokensRequiredFile)
 	}
 	if err != nil {
 		return sum, errors.Join(err, s.Close())
 	}
 	done := map[string]bool{}
 	for {
-		var part *tar.Header
-		if part, err = from.Next(); err != nil {
+		var file *tar.Header
+		if file, err = tr.Next(); err != nil {
 			break
 		}
-		switch done[part.Name] = true; part.Name {
-		case stateEditions:
-			err = s.importEditions(from)
+		switch done[file.Name] = true; file.Name {
+		case stateRevisions:
+			err = s.importRevisions(tr)
 		case stateLimits:
-			err = s.importEntries(from, &h)
+			err = s.importEntries(tr, &h)
 		case stateTokens:
-			err = s.importTokens(from)
+			err = s.importTokens(tr)
 		case stateGroups:
-			err = s.importJournal(from)
+			err = s.importJournal(tr)
 		}
 		if err != nil {
 			break
@@ -86,15 +91,15 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 		}
 	}
 	if err = errors.Join(err, s.Close()); err != nil {
-		return h.Summary, wrong(err)
+		return h.Summary, wrap(err)
 	}
 	return h.Summary, nil
 }
 
-func (s *Store) importEditions(r io.Reader) error {
-	for from := json.NewDecoder(r); from.More(); {
+func (s *Store) importRevisions(r io.Reader) error {
+	for dec := json.NewDecoder(r); dec.More(); {
 		var e node.Edition
-		if err := from.Decode(&e); err != nil {
+		if err := dec.Decode(&e); err != nil {
 			return err
 		}
 		if err := s.KeepEdition(e); err != nil {
@@ -104,12 +109,12 @@ func (s *Store) importEditions(r io.Reader) error {
 	return nil
 }
 
-func (s *Store) importEntries(r io.Reader, h *head) error {
+func (s *Store) importEntries(r io.Reader, h *exportHeader) error {
 	garbled := 0
-	var some []table.Entry
-	for from := json.NewDecoder(r); from.More(); {
-		var e entry
-		if err := from.Decode(&e); err != nil {
+	var pending []table.Entry
+	for dec := json.NewDecoder(r); dec.More(); {
+		var e exportedEntry
+		if err := dec.Decode(&e); err != nil {
 			return err
 		}
 		if len(e.Key) != 16 {
@@ -117,23 +122,24 @@ func (s *Store) importEntries(r io.Reader, h *head) error {
 		}
 		if e.Raw != nil {
 			e.Text = string(e.Raw)
-		} else if !h.RawTexts && strings.HasPrefix(e.Text, table.NameMark) && strings.ContainsRune(e.Text, utf8.RuneError) {
-			garbled++ // it would keep out an intact copy from another file
+		} else if !h.RawTexts && strings.HasPrefix(e.Text, table.NameMark) &&
+			strings.ContainsRune(e.Text, utf8.RuneError) {
+			garbled++ // skip it, or it would shadow an intact copy from another export
 			continue
 		}
-		some = append(some, table.Entry{ID: idOf(e.Key), Number: e.Number, Text: e.Text})
-		if len(some) == 4096 {
-			if err := s.KeepEntries(some); err != nil {
+		pending = append(pending, table.Entry{ID: idOf(e.Key), Number: e.Number, Text: e.Text})
+		if len(pending) == 4096 {
+			if err := s.KeepEntries(pending); err != nil {
 				return err
 			}
-			some = some[:0]
+			pending = pending[:0]
 		}
 	}
 	if garbled > 0 {
 		h.Omitted = append(h.Omitted, fmt.Sprintf("the names of %d overrides or API keys, which an older release did "+
 			"not export intact. They apply, but are not listed: export the directory with this release", garbled))
 	}
-	return s.KeepEntries(some)
+	return s.KeepEntries(pending)
 }
 
 func (s *Store) importJournal(r io.Reader) error {
@@ -148,21 +154,21 @@ func (s *Store) importJournal(r io.Reader) error {
 	if err := f.Close(); err != nil {
 		return err
 	}
-	var some []node.Batch
+	var batches []node.Batch
 	size := 0
-	keep := func() error {
-		_, err := s.KeepBatches(some)
-		some, size = nil, 0
+	flush := func() error {
+		_, err := s.KeepBatches(batches)
+		batches, size = nil, 0
 		return err
 	}
 	_, _, err = readJournal(f.Name(), func(b node.Batch) error {
-		if some, size = append(some, b), size+len(b.Blob); size < 4<<20 {
+		if batches, size = append(batches, b), size+len(b.Blob); size < 4<<20 {
 			return nil
 		}
-		return keep()
+		return flush()
 	})
-	if err != nil || len(some) == 0 {
+	if err != nil || len(batches) == 0 {
 		return err
 	}
-	return keep()
+	return flush()
 }

@@ -15,39 +15,41 @@ import (
 	"github.com/drossel-dev/drossel/node"
 )
 
-// Groups are in journals of their own, beside the database: what was written in a second is one append, and a journal that was cut off
-// anywhere is good up to there. A journal is
+// Groups are stored in journals beside the database. The changes of one second are a single append,
+// and a journal that is truncated anywhere is valid up to that point. The format is:
 //
-//	"drossel groups\n", and the version, 1, as a byte
-//	and for each batch
-//		how many bytes it has, and their CRC-32C, 4 bytes each
-//		the partition, as a uvarint; its wall time in Unix nanoseconds, as a varint; the blob
+//	"drossel groups\n", then the version (1) as a byte
+//	for each batch:
+//		the length of the body and its CRC-32C, 4 bytes each
+//		the body: the partition (uvarint), the wall time in Unix nanoseconds (varint), the blob
 //
-// The numbers of names rise; what is in a later one is newer. When all have grown to several times of what the newest began with, the node
-// writes all there is into a new one, and the others are removed once that is on disk.
+// Journals are numbered, and a higher number holds newer data. When they have grown to several
+// times the initial size of the newest, the node compacts them: it writes a snapshot into a new
+// journal, and the others are removed once the snapshot is on disk.
 
 const (
-	journalMagic   = "drossel groups\n"
-	journalVersion = 1
-	journalHead    = len(journalMagic) + 1
-	batchHead      = 8
-	// maxBatch bounds a batch: a length beyond it is damage, and not a batch.
-	maxBatch = 64 << 20
+	journalMagic       = "drossel groups\n"
+	journalVersion     = 1
+	journalHeaderBytes = len(journalMagic) + 1
+	batchHeaderBytes   = 8
+	// maxBatchBytes bounds the size of a batch. A larger length indicates damage.
+	maxBatchBytes = 64 << 20
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// oddError says what is odd about a journal. torn: it ends within a batch.
-type oddError struct {
-	text string
-	torn bool
+// A corruptError reports a journal that cannot be read completely.
+type corruptError struct {
+	reason string
+	torn   bool // only the end is incomplete, as after a crash during a write
 }
 
-func (e *oddError) Error() string { return e.text }
+func (e *corruptError) Error() string { return e.reason }
 
-// readJournal calls do with the batches of a journal that are whole, and says how many bytes of it have been read. The error is an
-// *oddError, that of the disk, or that of do.
-func readJournal(name string, do func(node.Batch) error) (good, size int64, err error) {
+// readJournal calls fn for each intact batch of a journal. It returns the offset up to which it
+// could parse the file, and the file's size. The error is a *corruptError, an I/O error, or an
+// error from fn.
+func readJournal(name string, fn func(node.Batch) error) (validBytes, size int64, err error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return 0, 0, err
@@ -59,67 +61,70 @@ func readJournal(name string, do func(node.Batch) error) (good, size int64, err 
 	}
 	size = info.Size()
 	r := bufio.NewReaderSize(f, 1<<20)
-	head := make([]byte, journalHead)
+	head := make([]byte, journalHeaderBytes)
 	switch n, err := io.ReadFull(r, head); {
 	case err != nil && strings.HasPrefix(journalMagic, string(head[:min(n, len(journalMagic))])):
-		return 0, size, &oddError{"it ends within its head", true}
+		return 0, size, &corruptError{"it ends within its header", true}
 	case err != nil || string(head[:len(journalMagic)]) != journalMagic:
-		return 0, size, &oddError{"it is no journal of groups", false}
+		return 0, size, &corruptError{"it is not a Drossel journal", false}
 	case head[len(journalMagic)] != journalVersion:
-		return 0, size, &oddError{fmt.Sprintf("it has version %d, and this program reads %d: use the program that has written it", head[len(journalMagic)],
-			journalVersion), false}
+		return 0, size, &corruptError{fmt.Sprintf("it has version %d, and this program reads %d: "+
+			"use the release that wrote it", head[len(journalMagic)], journalVersion), false}
 	}
-	good = int64(journalHead)
+	validBytes = int64(journalHeaderBytes)
 	var body []byte
-	var odd error // but not torn
-	for good < size {
-		var h [batchHead]byte
-		if size-good < batchHead {
-			return good, size, cmp.Or(odd, error(&oddError{"it ends within a batch", true}))
+	var corrupt error // damage in the middle of the file, which takes precedence over a torn end
+	for validBytes < size {
+		var h [batchHeaderBytes]byte
+		if size-validBytes < batchHeaderBytes {
+			return validBytes, size, cmp.Or(corrupt, error(&corruptError{"it ends within a batch", true}))
 		}
 		if _, err := io.ReadFull(r, h[:]); err != nil {
-			return good, size, err
+			return validBytes, size, err
 		}
 		n := int64(binary.LittleEndian.Uint32(h[:]))
 		switch {
-		case n == 0: // a file that was made longer, and never written, ends in zeros
-			return good, size, cmp.Or(odd, error(&oddError{"it ends in zeros", true}))
-		case n > maxBatch:
-			return good, size, &oddError{fmt.Sprintf("the batch at byte %d has an impossible length", good), false}
-		case n > size-good-batchHead:
-			if n = lengthByChecksum(f, good+batchHead, binary.LittleEndian.Uint32(h[4:])); n == 0 {
-				return good, size, cmp.Or(odd, error(&oddError{"it ends within a batch", true}))
+		case n == 0: // the file was extended, but the data never reached the disk
+			return validBytes, size, cmp.Or(corrupt, error(&corruptError{"it ends in zeros", true}))
+		case n > maxBatchBytes:
+			return validBytes, size, &corruptError{
+				fmt.Sprintf("the batch at byte %d has an impossible length", validBytes), false,
 			}
-			odd = &oddError{fmt.Sprintf("the batch at byte %d has a wrong length", good), false}
+		case n > size-validBytes-batchHeaderBytes:
+			if n = lengthByChecksum(f, validBytes+batchHeaderBytes, binary.LittleEndian.Uint32(h[4:])); n == 0 {
+				return validBytes, size, cmp.Or(corrupt, error(&corruptError{"it ends within a batch", true}))
+			}
+			corrupt = &corruptError{fmt.Sprintf("the batch at byte %d has a wrong length", validBytes), false}
 		}
 		body = slices.Grow(body[:0], int(n))[:n]
 		if _, err := io.ReadFull(r, body); err != nil {
-			return good, size, err
+			return validBytes, size, err
 		}
-		end := good + batchHead + n
+		end := validBytes + batchHeaderBytes + n
 		if crc32.Checksum(body, castagnoli) != binary.LittleEndian.Uint32(h[4:]) {
-			if end == size { // the pages of the last write may have come in any order
-				return good, size, cmp.Or(odd, error(&oddError{"its last batch has a wrong checksum", true}))
+			if end == size { // the pages of the last write may have reached the disk in any order
+				return validBytes, size, cmp.Or(corrupt, error(&corruptError{"its last batch has a wrong checksum", true}))
 			}
-			odd = &oddError{fmt.Sprintf("the batch at byte %d has a wrong checksum", good), false}
-			good = end
+			corrupt = &corruptError{fmt.Sprintf("the batch at byte %d has a wrong checksum", validBytes), false}
+			validBytes = end
 			continue
 		}
-		b, ok := readBatch(body)
+		b, ok := decodeBatch(body)
 		if !ok {
-			odd = &oddError{fmt.Sprintf("the batch at byte %d can't be read", good), false}
-		} else if err := do(b); err != nil {
-			return good, size, err
+			corrupt = &corruptError{fmt.Sprintf("the batch at byte %d is malformed", validBytes), false}
+		} else if err := fn(b); err != nil {
+			return validBytes, size, err
 		}
-		good = end
+		validBytes = end
 	}
-	return good, size, odd
+	return validBytes, size, corrupt
 }
 
-// lengthByChecksum returns how many bytes from an offset on have a checksum, or 0. It tells a damaged length
-// from a torn write, after which the rest of the journal would be dropped.
+// lengthByChecksum returns the length of the shortest data at offset whose checksum is want, or 0
+// if there is none. This distinguishes a damaged length field from a torn write, after which the
+// rest of the journal would be dropped.
 func lengthByChecksum(f *os.File, offset int64, want uint32) int64 {
-	r := bufio.NewReader(io.NewSectionReader(f, offset, maxBatch))
+	r := bufio.NewReader(io.NewSectionReader(f, offset, maxBatchBytes))
 	var b [1]byte
 	for n, sum := int64(1), uint32(0); ; n++ {
 		if _, err := io.ReadFull(r, b[:]); err != nil {
@@ -131,7 +136,7 @@ func lengthByChecksum(f *os.File, offset int64, want uint32) int64 {
 	}
 }
 
-func readBatch(body []byte) (b node.Batch, ok bool) {
+func decodeBatch(body []byte) (b node.Batch, ok bool) {
 	part, n := binary.Uvarint(body)
 	if n <= 0 || part > 1<<31 {
 		return b, false
@@ -144,14 +149,14 @@ func readBatch(body []byte) (b node.Batch, ok bool) {
 	return node.Batch{Partition: int(part), Wall: time.Unix(0, wall), Blob: slices.Clone(body[n:])}, true
 }
 
-func appendBatch(to []byte, b *node.Batch) []byte {
-	at := len(to)
-	to = append(to, make([]byte, batchHead)...)
-	to = binary.AppendUvarint(to, uint64(b.Partition))
-	to = binary.AppendVarint(to, b.Wall.UnixNano())
-	to = append(to, b.Blob...)
-	body := to[at+batchHead:]
-	binary.LittleEndian.PutUint32(to[at:], uint32(len(body)))
-	binary.LittleEndian.PutUint32(to[at+4:], crc32.Checksum(body, castagnoli))
-	return to
+func appendBatch(dst []byte, b *node.Batch) []byte {
+	start := len(dst)
+	dst = append(dst, make([]byte, batchHeaderBytes)...)
+	dst = binary.AppendUvarint(dst, uint64(b.Partition))
+	dst = binary.AppendVarint(dst, b.Wall.UnixNano())
+	dst = append(dst, b.Blob...)
+	body := dst[start+batchHeaderBytes:]
+	binary.LittleEndian.PutUint32(dst[start:], uint32(len(body)))
+	binary.LittleEndian.PutUint32(dst[start+4:], crc32.Checksum(body, castagnoli))
+	return dst
 }

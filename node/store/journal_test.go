@@ -36,7 +36,7 @@ func FuzzJournal(f *testing.F) {
 			return all, good, err
 		}
 		all, good, err := read(journal)
-		odd := (*oddError)(nil)
+		odd := (*corruptError)(nil)
 		if err != nil && !errors.As(err, &odd) || good > int64(len(journal)) || err == nil && good != int64(len(journal)) {
 			t.Fatalf("%d of %d bytes are good: %v", good, len(journal), err)
 		}

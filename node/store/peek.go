@@ -10,20 +10,21 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 )
 
-// Peeked is what Peek has seen of a directory. It is the zero value if there is no store yet.
+// Peeked is the result of Peek. It is the zero value if the directory has no store yet.
 type Peeked struct {
-	// Name is that of the node of the directory.
+	// Name is the name of the node that the directory belongs to.
 	Name string
-	// InUse says that a process has the store open.
+	// InUse reports whether a process has the store open.
 	InUse bool
-	// Damage says why Open would move the database aside.
+	// Damage is the reason why Open would move the database aside, or empty.
 	Damage string
 }
 
-// Peek looks at the store in a directory, and changes nothing. It fails if this user could not write to the database.
+// Peek inspects the store in dir without changing it. It fails if the current user cannot write to
+// the database.
 func Peek(dir string) (p Peeked, err error) {
-	s := &Store{dir: dir, name: filepath.Join(dir, fileName)}
-	if f, err := os.OpenFile(s.name, os.O_RDWR, 0); err == nil {
+	s := &Store{dir: dir, path: filepath.Join(dir, fileName)}
+	if f, err := os.OpenFile(s.path, os.O_RDWR, 0); err == nil {
 		f.Close()
 	} else if !errors.Is(err, os.ErrNotExist) {
 		return p, err
@@ -34,21 +35,22 @@ func Peek(dir string) (p Peeked, err error) {
 		return Peeked{InUse: true}, nil
 	case errors.Is(err, os.ErrNotExist):
 		return p, nil
-	case err != nil || d.why != "":
-		return Peeked{Damage: d.why}, err
+	case err != nil || d.reason != "":
+		return Peeked{Damage: d.reason}, err
 	}
 	defer s.db.Close()
-	if s.has(own) {
+	if s.hasBucket(nodeBucket) {
 		p.Name, err = s.Name()
 	}
 	return p, err
 }
 
-// has says whether the database has a part, which that of an earlier version may lack.
-func (s *Store) has(part []byte) (has bool) {
+// hasBucket reports whether the database has the named bucket. A database of an older version may
+// not.
+func (s *Store) hasBucket(name []byte) (ok bool) {
 	s.db.View(func(tx *bbolt.Tx) error {
-		has = tx.Bucket(part) != nil
+		ok = tx.Bucket(name) != nil
 		return nil
 	})
-	return has
+	return ok
 }

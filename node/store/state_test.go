@@ -65,7 +65,7 @@ func TestExportImport(t *testing.T) {
 	}
 }
 
-// TestVerify says what is wrong, and changes nothing.
+// TestVerify checks that Verify reports damage and changes nothing.
 func TestVerify(t *testing.T) {
 	dir := filled(t, 20, 21, 22)
 	sum, err := store.Verify(dir)
@@ -84,7 +84,7 @@ func TestVerify(t *testing.T) {
 	}
 	for range 2 {
 		sum, err = store.Verify(dir)
-		if err != nil || sum.Batches != 2 || len(sum.Damage) != 2 || !strings.Contains(sum.Damage[0], "wrong checksum") || !strings.Contains(sum.Damage[1], "cut off") {
+		if err != nil || sum.Batches != 2 || len(sum.Damage) != 2 || !strings.Contains(sum.Damage[0], "wrong checksum") || !strings.Contains(sum.Damage[1], "truncated") {
 			t.Errorf("%+v %v", sum, err)
 		}
 	}

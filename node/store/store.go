@@ -19,22 +19,23 @@ import (
 // ErrStore is wrapped by every error of a store.
 var ErrStore = errors.New("data directory")
 
-// Store is a node.Store and a node.GroupStore in a directory. Safe for concurrent use.
+// Store implements node.Store and node.GroupStore in a directory. It is safe for concurrent use.
 type Store struct {
 	db   *bbolt.DB
 	dir  string
-	name string
+	path string // of the database
 	log  *slog.Logger
 
-	writing sync.Mutex // guards:
-	newest  uint64     // journal
-	journal journal
+	journalMu   sync.Mutex // guards the fields below
+	lastJournal uint64     // the highest journal number in use
+	journal     journal
 }
 
+// Names of the bbolt buckets.
 var (
-	editions = []byte("editions")
-	entries  = []byte("limits") // of the limits store, by id
-	own      = []byte("node")   // what the node knows of itself
+	revisionsBucket = []byte("editions")
+	entriesBucket   = []byte("limits") // per-key overrides and API keys, by ID
+	nodeBucket      = []byte("node")   // single JSON records, such as the node's name
 )
 
 const (
@@ -43,8 +44,10 @@ const (
 	fileMode = 0o600
 )
 
-// Open opens the store in a directory, and makes both if they are missing. A file in it that is damaged, foreign or of a newer version is
-// moved aside, and log says so at level Error: what is intact stays, and the rest is taken from other nodes or is lost.
+// Open opens the store in dir, and creates both if necessary. A file that is damaged, of an unknown
+// format or of a newer version is moved aside, which is logged at level Error. Its intact records
+// are preserved; the rest must come from other nodes, or is lost.
+//
 // A server should check TokenLoss next. A nil log discards messages. The error wraps ErrStore.
 func Open(dir string, log *slog.Logger) (*Store, error) {
 	if log == nil {
@@ -53,20 +56,20 @@ func Open(dir string, log *slog.Logger) (*Store, error) {
 	if err := os.MkdirAll(dir, dirMode); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrStore, err)
 	}
-	s := &Store{dir: dir, name: filepath.Join(dir, fileName), log: log}
+	s := &Store{dir: dir, path: filepath.Join(dir, fileName), log: log}
 	if err := s.openDatabase(); err != nil {
 		return nil, err
 	}
-	if err := s.mend(); err != nil {
+	if err := s.repairJournals(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrStore, errors.Join(err, s.db.Close()))
 	}
 	return s, nil
 }
 
-// Close closes the files.
+// Close closes the database and the current journal.
 func (s *Store) Close() error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
+	s.journalMu.Lock()
+	defer s.journalMu.Unlock()
 	err := s.db.Close()
 	if f := s.journal.file; f != nil {
 		err = errors.Join(err, f.Close())
@@ -74,60 +77,61 @@ func (s *Store) Close() error {
 	return err
 }
 
-// Editions returns those that are kept, the oldest first. The error wraps ErrStore.
+// Editions returns the stored policy revisions, oldest first. The error wraps ErrStore.
 func (s *Store) Editions() (all []node.Edition, err error) {
 	err = s.db.View(func(tx *bbolt.Tx) error {
-		return tx.Bucket(editions).ForEach(func(k, v []byte) error {
+		return tx.Bucket(revisionsBucket).ForEach(func(k, v []byte) error {
 			if bytes.Equal(k, guardKey) {
 				return nil
 			}
 			var e node.Edition
 			if err := json.Unmarshal(v, &e); err != nil {
-				return fmt.Errorf("edition %x: %w", k, err)
+				return fmt.Errorf("revision %x: %w", k, err)
 			}
 			all = append(all, e)
 			return nil
 		})
 	})
 	if err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrStore, s.name, err)
+		return nil, fmt.Errorf("%w: %s: %w", ErrStore, s.path, err)
 	}
 	return all, nil
 }
 
-// KeepEdition keeps one more, and forgets the oldest of more than node.MaxEditions. The error wraps ErrStore.
+// KeepEdition stores a policy revision, and deletes all but the newest node.MaxEditions. The error
+// wraps ErrStore.
 func (s *Store) KeepEdition(e node.Edition) error {
 	text, err := json.Marshal(e)
 	if err == nil {
 		err = s.update(func(tx *writer) error {
-			if err := tx.put(editions, keyOf(&e), text); err != nil {
+			if err := tx.put(revisionsBucket, revisionKey(&e), text); err != nil {
 				return err
 			}
-			return trim(tx)
+			return trimRevisions(tx)
 		})
 	}
 	if err != nil {
-		return fmt.Errorf("%w: keep edition %v in %s: %w", ErrStore, &e, s.name, err)
+		return fmt.Errorf("%w: save revision %v in %s: %w", ErrStore, &e, s.path, err)
 	}
 	return nil
 }
 
-// keyOf sorts editions as they win over each other.
-func keyOf(e *node.Edition) []byte {
+// revisionKey returns the database key of e. Keys sort by precedence: by number, then by digest.
+func revisionKey(e *node.Edition) []byte {
 	return append(binary.BigEndian.AppendUint64(nil, e.Number), e.Digest...)
 }
 
-// trim forgets the oldest of too many.
-func trim(tx *writer) error {
+// trimRevisions deletes the oldest revisions in excess of node.MaxEditions.
+func trimRevisions(tx *writer) error {
 	var keys [][]byte
-	err := tx.Bucket(editions).ForEach(func(k, _ []byte) error {
+	err := tx.Bucket(revisionsBucket).ForEach(func(k, _ []byte) error {
 		if !bytes.Equal(k, guardKey) {
 			keys = append(keys, k)
 		}
 		return nil
 	})
 	for i := 0; i < len(keys)-node.MaxEditions && err == nil; i++ {
-		err = tx.put(editions, keys[i], nil)
+		err = tx.put(revisionsBucket, keys[i], nil)
 	}
 	return err
 }

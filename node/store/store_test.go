@@ -32,7 +32,7 @@ func edition(number uint64, digest string) node.Edition {
 	}
 }
 
-func TestEditionsAreKept(t *testing.T) {
+func TestRevisionsPersist(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "b")
 	s := open(t, dir)
 	var want []node.Edition
@@ -60,8 +60,8 @@ func TestEditionsAreKept(t *testing.T) {
 	}
 }
 
-// TestEntriesAreKept: the highest of a key, in the order of ids, and after the file was closed.
-func TestEntriesAreKept(t *testing.T) {
+// TestEntriesPersist: the highest of a key, in the order of ids, and after the file was closed.
+func TestEntriesPersist(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
 	at := func(i uint64) bucket.ID { return bucket.ID{Hi: i / 3, Lo: i % 3} }

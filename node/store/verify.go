@@ -18,96 +18,99 @@ import (
 	"github.com/drossel-dev/drossel/node"
 )
 
-// Summary is what there is in a directory, or in a file that Export has written.
+// Summary describes the contents of a data directory or of an export.
 type Summary struct {
-	// Name is that of the node, and Members are those that it knew of last.
+	// Name is the node's name, and Members are the members that it last knew.
 	Name    string   `json:"name,omitempty"`
 	Members []string `json:"members,omitempty"`
 	// ClusterVersion is 0 until an upgrade is finalized, and for the data of releases that record none.
 	ClusterVersion uint32 `json:"cluster_version"`
-	// Editions is how many editions of the policies there are, and Limits how many keys have limits of their own.
+	// Editions is the number of policy revisions, and Limits the number of keys with overrides.
 	Editions int `json:"editions"`
 	Limits   int `json:"limits"`
-	// Batches of groups there are, of so many Partitions, and the newest is as of Newest, which is zero if there are none.
+	// Batches is the number of batches of groups, and Partitions the number of partitions that they
+	// belong to. Newest is the time of the newest batch, or zero if there is none.
 	Batches    int       `json:"batches"`
 	Partitions int       `json:"partitions"`
 	Newest     time.Time `json:"newest,omitzero"`
-	// Omitted describes what an export lacks. Only Export and Import set it.
+	// Omitted describes what an export does not include. Only Export and Import set it.
 	Omitted []string `json:"omitted,omitempty"`
-	// Damage says of each file that is not whole what is wrong with it.
+	// Damage has one message for each damaged file.
 	Damage []string `json:"damage,omitempty"`
 }
 
-// patience is how long Verify and Export wait for who has the directory open.
-const patience = 100 * time.Millisecond
+// readOnlyLockTimeout is how long Verify and Export wait for the database's file lock.
+const readOnlyLockTimeout = 100 * time.Millisecond
 
-// Verify says what there is in a directory that no node has open, and changes nothing. What is damaged is in the Summary. The error wraps
-// ErrStore.
+// Verify checks and summarizes a directory that no node has open, without changing it. Damage is
+// reported in the Summary, not as an error. The error wraps ErrStore.
 func Verify(dir string) (sum Summary, err error) {
-	s, sum, err := look(dir)
+	s, sum, err := openReadOnly(dir)
 	if s != nil {
 		s.db.Close()
 	}
 	return sum, err
 }
 
-// look opens what there is in a directory for reading; nil if there is no database that can be read.
-func look(dir string) (s *Store, sum Summary, err error) {
-	s = &Store{dir: dir, name: filepath.Join(dir, fileName), log: slog.New(slog.DiscardHandler)}
-	wrong := func(err error) error { return fmt.Errorf("%w: %s: %w", ErrStore, dir, err) }
-	numbers, err := s.journals()
+// openReadOnly opens and summarizes the store in dir. s is nil if the database is damaged or there
+// is an error.
+func openReadOnly(dir string) (s *Store, sum Summary, err error) {
+	s = &Store{dir: dir, path: filepath.Join(dir, fileName), log: slog.New(slog.DiscardHandler)}
+	wrap := func(err error) error { return fmt.Errorf("%w: %s: %w", ErrStore, dir, err) }
+	numbers, err := s.listJournals()
 	if err != nil {
-		return nil, sum, wrong(err)
+		return nil, sum, wrap(err)
 	}
-	parts := map[int]bool{}
+	partitions := map[int]bool{}
 	for _, n := range numbers {
-		name := s.journalName(n)
+		name := s.journalPath(n)
 		_, _, err := readJournal(name, func(b node.Batch) error {
-			if b.Partition > math.MaxUint16 { // no partition has that number: the batch is of a pending merge
+			if b.Partition > math.MaxUint16 { // not a real partition: the batch belongs to a pending merge
 				return nil
 			}
-			parts[b.Partition] = true
+			partitions[b.Partition] = true
 			if sum.Batches++; b.Wall.After(sum.Newest) {
 				sum.Newest = b.Wall
 			}
 			return nil
 		})
-		if odd := (*oddError)(nil); errors.As(err, &odd) {
-			sum.Damage = append(sum.Damage, name+": "+odd.text)
+		if corrupt := (*corruptError)(nil); errors.As(err, &corrupt) {
+			sum.Damage = append(sum.Damage, name+": "+corrupt.reason)
 		} else if err != nil {
-			return nil, sum, wrong(err)
+			return nil, sum, wrap(err)
 		}
 	}
-	sum.Partitions = len(parts)
-	d, err := s.inspect(&bbolt.Options{Timeout: patience, ReadOnly: true})
+	sum.Partitions = len(partitions)
+	d, err := s.inspect(&bbolt.Options{Timeout: readOnlyLockTimeout, ReadOnly: true})
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
-		return nil, sum, wrong(errors.New("a node has it open: end that, or use a copy of the directory"))
+		return nil, sum, wrap(errors.New("a node has it open: stop the node, or use a copy of the directory"))
 	case errors.Is(err, os.ErrNotExist):
-		return nil, sum, wrong(errors.New("there is no state of a node in it"))
+		return nil, sum, wrap(errors.New("it contains no node state"))
 	case err != nil:
-		return nil, sum, wrong(err)
-	case d.why != "":
-		sum.Damage = append(sum.Damage, s.name+": "+d.why)
+		return nil, sum, wrap(err)
+	case d.reason != "":
+		sum.Damage = append(sum.Damage, s.path+": "+d.reason)
 		return nil, sum, nil
 	}
 	err = s.db.View(func(tx *bbolt.Tx) (err error) {
 		if sum.ClusterVersion, err = versionOf(tx); err != nil {
 			return err
 		}
-		for name, into := range map[string]*int{string(editions): &sum.Editions, string(entries): &sum.Limits} {
+		counts := map[string]*int{string(revisionsBucket): &sum.Editions, string(entriesBucket): &sum.Limits}
+		for name, dst := range counts {
 			if b := tx.Bucket([]byte(name)); b != nil {
-				*into = b.Stats().KeyN
+				*dst = b.Stats().KeyN
 			}
 		}
-		if b := tx.Bucket(editions); b != nil && b.Get(guardKey) != nil {
+		if b := tx.Bucket(revisionsBucket); b != nil && b.Get(guardKey) != nil {
 			sum.Editions--
 		}
-		if b := tx.Bucket(entries); b != nil {
+		if b := tx.Bucket(entriesBucket); b != nil {
 			mark := []byte(table.NameMark)
 			err := b.ForEach(func(_, v []byte) error {
 				if len(v) > numberBytes && bytes.HasPrefix(v[numberBytes:], mark) {
-					sum.Limits-- // it only says which key another one is for
+					sum.Limits-- // this entry only holds the key's name for another entry
 				}
 				return nil
 			})
@@ -115,12 +118,12 @@ func look(dir string) (s *Store, sum Summary, err error) {
 				return err
 			}
 		}
-		if b := tx.Bucket(own); b != nil {
+		if b := tx.Bucket(nodeBucket); b != nil {
 			var r node.Roster
 			defer func() { sum.Members = r.Members }()
-			for key, into := range map[string]any{string(nameKey): &sum.Name, string(rosterKey): &r} {
+			for key, dst := range map[string]any{string(nameKey): &sum.Name, string(rosterKey): &r} {
 				if text := b.Get([]byte(key)); text != nil {
-					if err := json.Unmarshal(text, into); err != nil {
+					if err := json.Unmarshal(text, dst); err != nil {
 						return err
 					}
 				}
@@ -129,7 +132,7 @@ func look(dir string) (s *Store, sum Summary, err error) {
 		return nil
 	})
 	if err != nil {
-		return nil, sum, wrong(errors.Join(err, s.db.Close()))
+		return nil, sum, wrap(errors.Join(err, s.db.Close()))
 	}
 	return s, sum, nil
 }

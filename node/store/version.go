@@ -14,42 +14,43 @@ var versionKey = []byte("cluster_version")
 
 const noVersion = "null"
 
-// Releases 5ffbfd2 and d8053e0 check no version of the database, but refuse to start if they cannot decode
-// a policy revision. So a finalized directory has one with an invalid time, which their error quotes.
-// guardKey sorts after all real revisions.
+// Releases 5ffbfd2 and d8053e0 do not check the version of the database, but they refuse to start
+// if they cannot decode a policy revision. So a finalized directory has a guard: a revision with an
+// invalid time, which their error message quotes. guardKey sorts after all real revisions.
 var guardKey = []byte{0xff}
 
-const guard = `{"time":"this data directory belongs to a finalized cluster and cannot be rolled back: run a newer release"}`
+const guardValue = `{"time":"this data directory belongs to a finalized cluster and cannot be rolled back: ` +
+	`run a newer release"}`
 
 // ClusterVersion implements node.VersionStore. known is false only for a directory that this release has
 // created and that holds no state of a cluster yet. The error wraps ErrStore.
 func (s *Store) ClusterVersion() (version uint32, known bool, err error) {
-	journals, err := s.journals()
+	journals, err := s.listJournals()
 	if err == nil {
 		err = s.db.View(func(tx *bbolt.Tx) (err error) {
-			known = len(journals) > 0 || string(tx.Bucket(own).Get(versionKey)) != noVersion || hasState(tx)
+			known = len(journals) > 0 || string(tx.Bucket(nodeBucket).Get(versionKey)) != noVersion || hasState(tx)
 			version, err = versionOf(tx)
 			return err
 		})
 	}
 	if err != nil {
-		return 0, false, fmt.Errorf("%w: read %s in %s: %w", ErrStore, versionKey, s.name, err)
+		return 0, false, fmt.Errorf("%w: read %s in %s: %w", ErrStore, versionKey, s.path, err)
 	}
 	return version, known, nil
 }
 
 // hasState reports whether the database holds anything that a node gets as a member of a cluster.
 func hasState(tx *bbolt.Tx) bool {
-	edition, _ := tx.Bucket(editions).Cursor().First()
-	entry, _ := tx.Bucket(entries).Cursor().First()
-	return edition != nil || entry != nil ||
+	revision, _ := tx.Bucket(revisionsBucket).Cursor().First()
+	entry, _ := tx.Bucket(entriesBucket).Cursor().First()
+	return revision != nil || entry != nil ||
 		slices.ContainsFunc([][]byte{rosterKey, tokensKey, breakersKey}, func(key []byte) bool {
-			return tx.Bucket(own).Get(key) != nil
+			return tx.Bucket(nodeBucket).Get(key) != nil
 		})
 }
 
 func versionOf(tx *bbolt.Tx) (version uint32, err error) {
-	if b := tx.Bucket(own); b != nil && b.Get(versionKey) != nil {
+	if b := tx.Bucket(nodeBucket); b != nil && b.Get(versionKey) != nil {
 		err = json.Unmarshal(b.Get(versionKey), &version)
 	}
 	return version, err
@@ -59,16 +60,16 @@ func versionOf(tx *bbolt.Tx) (version uint32, err error) {
 // the directory. The error wraps ErrStore.
 func (s *Store) KeepClusterVersion(version uint32) error {
 	err := s.update(func(tx *writer) error {
-		if err := tx.put(own, versionKey, fmt.Append(nil, version)); err != nil {
+		if err := tx.put(nodeBucket, versionKey, fmt.Append(nil, version)); err != nil {
 			return err
 		}
 		if version == 0 {
-			return tx.put(editions, guardKey, nil)
+			return tx.put(revisionsBucket, guardKey, nil)
 		}
-		return tx.put(editions, guardKey, []byte(guard))
+		return tx.put(revisionsBucket, guardKey, []byte(guardValue))
 	})
 	if err != nil {
-		return fmt.Errorf("%w: keep %s in %s: %w", ErrStore, versionKey, s.name, err)
+		return fmt.Errorf("%w: save %s in %s: %w", ErrStore, versionKey, s.path, err)
 	}
 	return nil
 }

@@ -9,13 +9,15 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// omissions describes what a directory has, or had, that an export lacks.
+// omissions describes the state that the directory has, or has lost, and that an export does not
+// include.
 func (s *Store) omissions() (all []string) {
-	if s.has(own) {
+	if s.hasBucket(nodeBucket) {
 		breakers, _ := s.Breakers() // an unreadable record has none to report
 		for _, b := range breakers {
 			if b.Open {
-				all = append(all, fmt.Sprintf("the open breaker of %q: run drossel breaker open after a restore", b.Policy))
+				all = append(all,
+					fmt.Sprintf("the open breaker of %q: run drossel breaker open after a restore", b.Policy))
 			}
 		}
 		if s.TokenLoss().Certain {
@@ -23,7 +25,7 @@ func (s *Store) omissions() (all []string) {
 		}
 	}
 	audited := false
-	_ = s.db.View(func(tx *bbolt.Tx) error { // it returns no error
+	_ = s.db.View(func(tx *bbolt.Tx) error { // the function returns no error
 		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
 			first, _ := b.Cursor().First()
 			audited = audited || first != nil && strings.HasPrefix(string(name), auditPrefix)
@@ -33,10 +35,10 @@ func (s *Store) omissions() (all []string) {
 	if audited {
 		all = append(all, "the audit log: save it with drossel audit --json")
 	}
-	files, _ := os.ReadDir(s.dir) // it was just read
+	files, _ := os.ReadDir(s.dir) // openReadOnly has just read the directory
 	for _, f := range files {
 		if strings.Contains(f.Name(), ".aside-") {
-			all = append(all, fmt.Sprintf("what was damaged in %q", f.Name()))
+			all = append(all, fmt.Sprintf("the damaged data in %q", f.Name()))
 		} else if f.Name() == "usage" && f.IsDir() {
 			all = append(all, "undelivered usage events, if any, in the folder usage")
 		}
@@ -44,8 +46,8 @@ func (s *Store) omissions() (all []string) {
 	return all
 }
 
-// MissingNodes returns the members that the given exports name and that none of them comes from. Each key
-// is on two nodes only, so a backup is complete only with the exports of all nodes.
+// MissingNodes returns the members that the given exports list, but for which no export is given.
+// Each key is on two nodes only, so a backup is complete only with the exports of all nodes.
 func MissingNodes(exports ...Summary) []string {
 	var missing []string
 	for _, e := range exports {
