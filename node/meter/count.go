@@ -14,109 +14,119 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/quickhash"
 )
 
-// Series says what an amount is the usage of. Amounts of one series are summed up.
+// Series identifies a kind of usage of one customer. Amounts of the same series are summed.
 type Series struct {
 	Policy, Subject, Unit string
 	Tier, Model           string `json:",omitempty"`
 	Marks
 }
 
-// Marks are the properties of a series that are no text.
+// Marks are the non-string attributes of a Series.
 type Marks struct {
-	// Refunds is 0 for usage. For amounts that are given back it is the Unix time at which they were used.
+	// Refunds is 0 for usage. For a refund, it is the Unix time of the original usage.
 	Refunds int64 `json:",omitempty"`
-	// Money says that amounts are billionths of the currency.
+	// Money is set if amounts are in billionths of the currency unit.
 	Money bool `json:",omitempty"`
-	// Estimated says that nobody knows the amount exactly, and Overage that a quota has admitted it as overage.
+	// Estimated is set if the exact amount is unknown, and Overage if a quota admitted the usage as
+	// overage.
 	Estimated, Overage bool `json:",omitempty"`
 }
 
-// Use is an amount of a series, 1 to 2^53.
+// Use is an amount of usage in a series. The amount is between 1 and 2^53.
 type Use struct {
 	Series
 	Amount int64
-	// At makes the use an event of its own, with this time and with the ID of its Request. If At is zero, it is summed up with others.
+	// If At is set, the use becomes a separate event with this time and with the request ID in
+	// Request. Otherwise it is summed with the rest of its series.
 	At      time.Time `json:",omitzero"`
 	Request string    `json:",omitempty"`
 }
 
-// cell is the sum of one series in one interval. Amount is credit, which the journal covers, and what is not left of it was used.
-type cell struct {
-	left atomic.Int64
+// A counter sums one series during one interval. Add spends credit without a lock. Use.Amount
+// includes all credit granted so far, which the journal's ceiling covers, so the actual usage is
+// Amount minus the remaining credit.
+type counter struct {
+	credit atomic.Int64
 	Use
 }
 
-// recentCells is the size of the cache by which Add finds a cell without a lock.
-const recentCells = 1 << 14
+// cacheSlots is the size of the cache in which Add finds a counter without locking.
+const cacheSlots = 1 << 14
 
-// ErrFull says that usage is refused, because the spool is full or can't be written.
-var ErrFull = errors.New("the spool for usage is full, or can't be written")
+// ErrFull is returned if usage is rejected because the spool is full or unwritable.
+var ErrFull = errors.New("the usage spool is full or unwritable")
 
 var errClosed = errors.New("the meter is closed")
 
-// Refuses says whether new requests are to be denied now, because their usage could be lost.
+// Refuses reports whether new requests must be denied now, because their usage could be lost.
 func (m *Meter) Refuses(exact bool) bool { return (exact || m.cfg.DenyWhenFull) && m.full.Load() }
 
-// Add counts an amount in memory. A crash loses it until the interval has ended, and the next Open reports a gap. For a series that was used recently Add
-// seldom takes a lock, and does not allocate.
+// Add counts an amount in memory. If the process crashes before the interval ends, the amount is
+// lost and the next Open reports a gap. For a recently used series, Add rarely locks and does not
+// allocate.
 func (m *Meter) Add(s *Series, amount int64) {
-	slot := &m.recent[(quickhash.Of(s.Subject)+3*quickhash.Of(s.Policy)+5*quickhash.Of(s.Unit)+7*quickhash.Of(s.Model)+9*quickhash.Of(s.Tier))%recentCells]
+	hash := quickhash.Of(s.Subject) + 3*quickhash.Of(s.Policy) + 5*quickhash.Of(s.Unit) +
+		7*quickhash.Of(s.Model) + 9*quickhash.Of(s.Tier)
+	slot := &m.cache[hash%cacheSlots]
 	if c := slot.Load(); c != nil && c.Series == *s && c.spend(amount) {
 		return
 	}
-	m.addLocked(slot, s, amount)
+	m.addSlow(slot, s, amount)
 }
 
-// AddRequests is Add for the unit "requests" without tier, model and marks, in less time.
+// AddRequests is a faster Add for the unit "requests", without tier, model or marks.
 func (m *Meter) AddRequests(policy, subject string, amount int64) {
-	slot := &m.recent[recentCells+(quickhash.Of(subject)+3*quickhash.Of(policy))%recentCells]
+	slot := &m.cache[cacheSlots+(quickhash.Of(subject)+3*quickhash.Of(policy))%cacheSlots]
 	if c := slot.Load(); c != nil && c.Subject == subject && c.Policy == policy && c.spend(amount) {
 		return
 	}
-	m.addLocked(slot, &Series{Policy: policy, Subject: subject, Unit: "requests"}, amount)
+	m.addSlow(slot, &Series{Policy: policy, Subject: subject, Unit: "requests"}, amount)
 }
 
-func (c *cell) spend(amount int64) bool {
+// spend takes amount from the counter's credit, and reports whether there was enough.
+func (c *counter) spend(amount int64) bool {
 	for {
-		left := c.left.Load()
+		left := c.credit.Load()
 		if left < amount {
 			return false
 		}
-		if c.left.CompareAndSwap(left, left-amount) {
+		if c.credit.CompareAndSwap(left, left-amount) {
 			return true
 		}
 	}
 }
 
-// addLocked counts an amount under the lock, and gives its cell more credit.
-func (m *Meter) addLocked(slot *atomic.Pointer[cell], s *Series, amount int64) {
+// addSlow is the slow path of Add. It finds or creates the counter under m.mu, caches it in slot,
+// and grants it more credit if necessary.
+func (m *Meter) addSlow(slot *atomic.Pointer[counter], s *Series, amount int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.ended {
+	if m.closed {
 		return
 	}
-	c := m.now.sums[*s]
+	c := m.current.sums[*s]
 	if c == nil || c.Amount > maxSum {
-		u := Use{Series: m.clean(s), Amount: amount}
-		if !m.hasRoom() && m.now.sums[u.Series] == nil {
-			m.lose([]Use{u})
+		u := Use{Series: m.normalize(s), Amount: amount}
+		if !m.hasRoom() && m.current.sums[u.Series] == nil {
+			m.addGap([]Use{u})
 			return
 		}
-		c = m.now.cell(u)
+		c = m.current.counterFor(u)
 	}
 	slot.Store(c)
 	if !c.spend(amount) {
-		ahead := c.Amount / 4
-		m.cover(&c.Series, amount+ahead)
-		c.Amount += amount + ahead
-		c.left.Add(ahead)
+		extra := c.Amount / 4
+		m.raiseCeiling(&c.Series, amount+extra)
+		c.Amount += amount + extra
+		c.credit.Add(extra)
 	}
 }
 
-// Record counts uses and writes them to the journal, so that the end of the process does not lose them. If that fails, exact uses are not counted, and
-// the error says why. Others are counted in memory.
-func (m *Meter) Record(given []Use, exact bool) error {
-	uses := m.cleanAll(given)
+// Record counts uses and writes them to the journal, so that they survive a crash of the process.
+// If they cannot be written and exact is set, it counts nothing and returns the error. Otherwise
+// the uses are still counted in memory, or reported as a gap if memory is full too.
+func (m *Meter) Record(input []Use, exact bool) error {
+	uses := m.normalizeAll(input)
 	line := encode(record{Uses: uses})
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -124,49 +134,52 @@ func (m *Meter) Record(given []Use, exact bool) error {
 		if exact {
 			return ErrFull
 		}
-		m.lose(uses)
+		m.addGap(uses)
 		return nil
 	}
-	if err := m.write(line); err != nil && exact {
+	if err := m.writeJournal(line); err != nil && exact {
 		return err
 	}
-	m.now.add(uses)
+	m.current.add(uses)
 	return nil
 }
 
-// Sync returns when all that Record and Await have written would survive a loss of power. Callers that come at the same time share one wait for the disk.
+// Sync blocks until everything that Record and Await have written would survive a power loss.
+// Concurrent callers share one fsync.
 func (m *Meter) Sync() {
 	m.mu.Lock()
-	journals := [...]*journal{m.now.before, m.now.journal}
+	journals := [...]*journal{m.current.prevJournal, m.current.journal}
 	m.mu.Unlock()
 	for _, j := range journals {
 		if err := j.sync(); err != nil {
-			m.failedWrite(err)
+			m.reportWriteError(err)
 		}
 	}
 }
 
-func (m *Meter) cleanAll(uses []Use) []Use {
+func (m *Meter) normalizeAll(uses []Use) []Use {
 	all := make([]Use, len(uses))
 	for i, u := range uses {
-		all[i] = Use{m.clean(&u.Series), u.Amount, u.At.UTC(), Text(u.Request)}
+		all[i] = Use{m.normalize(&u.Series), u.Amount, u.At.UTC(), Text(u.Request)}
 	}
 	return all
 }
 
-// clean returns a series as it is kept.
-func (m *Meter) clean(s *Series) Series {
+// normalize returns s in the form in which it is stored: with sanitized strings, and with the time
+// of a refund rounded down to its interval.
+func (m *Meter) normalize(s *Series) Series {
 	c := Series{s.Policy, Text(s.Subject), s.Unit, Text(s.Tier), Text(s.Model), s.Marks}
 	c.Refunds -= c.Refunds % int64(m.cfg.Interval/time.Second)
 	return c
 }
 
-// maxText bounds the texts of an event, in bytes.
+// maxText bounds each string of an event, in bytes.
 const maxText = 256
 
-// Text returns a copy of a text as events have it. A text that is not UTF-8 or has control characters
-// is quoted as in Go: CloudEvents forbids them, and PostgreSQL cannot store U+0000. A long text is
-// cut and ends with its hash, so that customers stay apart.
+// Text returns a copy of text that is safe to use in an event. A text that is not UTF-8 or has
+// control characters is quoted as in Go: CloudEvents forbids them, and PostgreSQL cannot store
+// U+0000. A long text is truncated and ends with its hash, so that different customers stay
+// distinct.
 func Text(text string) string {
 	if !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
 		text = strconv.Quote(text)

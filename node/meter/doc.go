@@ -1,22 +1,23 @@
-// Package meter turns what was admitted into usage events for a billing system.
+// Package meter turns admitted usage into events for a billing system.
 //
 //	Add, Record ------------> interval --(each minute)--> spool --> Sink
 //	Await --(Resolve)------/  in memory,                  on disk
 //	                          and its journal
 //
-// Open a Meter, give it to a node as node.Config.Meter, and close it after the node.
+// Open a Meter, pass it to a node as node.Config.Meter, and close it after the node.
 // cmd/drossel/docs/guides/billing.md is the manual, and DESIGN.md has the reasons and formats.
 //
-// The files, in the order in which usage meets them:
+// Usage flows through the source files in this order:
 //
-//	count.go, once.go         usage comes in: at once, or when it is certain that no other node counts it
-//	interval.go, journal.go   the sums of one interval, and what a crash leaves of them
-//	event.go, spool.go        events, and the files in which they wait
-//	volume.go                 their sums, for monitoring
-//	sink.go, send.go, file.go delivery, and the sinks that need no network
-//	verify.go                 reading events back
+//	count.go, once.go          counting: immediately, or after deduplication across nodes
+//	interval.go, journal.go    the sums of one interval, and crash recovery
+//	event.go, spool.go         events, and the files that queue them
+//	volume.go                  totals for monitoring
+//	sink.go, send.go, file.go  delivery, and the sinks that need no network
+//	verify.go                  checking delivered events
 //
-// Meter.flushMu is taken before Meter.mu. The lock of a journal is taken without Meter.mu.
+// Meter.flushMu is locked before Meter.mu. A journal's mutex is locked without holding Meter.mu.
 //
-// The package does not know policies or nodes, and has no network code: packages kafka and billing have those sinks.
+// The package does not know about policies or nodes, and has no network code: the network sinks are
+// in packages kafka and billing.
 package meter

@@ -4,9 +4,9 @@ import "testing"
 
 var AppendLine = appendLine
 
-// FlushAt has intervals end at so many cells, until the test ends.
-func FlushAt(t *testing.T, cells int) {
-	was := flushCells
-	flushCells = cells
-	t.Cleanup(func() { flushCells = was })
+// FlushAt makes intervals end at the given number of counters, until the test ends.
+func FlushAt(t *testing.T, counters int) {
+	old := flushCounters
+	flushCounters = counters
+	t.Cleanup(func() { flushCounters = old })
 }

@@ -13,15 +13,16 @@ import (
 	"time"
 )
 
-// Files is a Sink that writes JSON lines into files named usage-DAY-NUMBER.jsonl. It begins a new file each day of UTC, and never removes one. Events that
-// are sent again after a crash are not written twice. Only one Meter may write into a directory.
+// Files is a Sink that writes JSON lines to files named usage-DAY-NUMBER.jsonl. It starts a new
+// file each UTC day, and never removes one. Events that are resent after a crash are not written
+// twice. Only one Meter may write to a directory.
 type Files struct {
-	// Dir is the directory. It is made if it is missing.
+	// Dir is the directory. It is created if necessary.
 	Dir string
-	// MaxBytes is the size after which another file is begun; default 256 MiB.
+	// MaxBytes is the size at which a new file is started. Default: 256 MiB.
 	MaxBytes int64
 
-	// day and number name the latest file. The number is 0 if that has to be looked up.
+	// day and number identify the latest file. number is 0 until resume has found it.
 	day    string
 	number int
 }
@@ -55,7 +56,8 @@ func (f *Files) Send(_ context.Context, events []Event) (_ []Refusal, err error)
 	return nil, appendEvents(f.path(), events)
 }
 
-// resume finds the latest file, cuts off a line that is not whole, and returns the last line.
+// resume finds the latest file, truncates an incomplete line at its end, and returns its last
+// complete line.
 func (f *Files) resume() (last []byte, err error) {
 	if err := os.MkdirAll(f.Dir, 0o750); err != nil {
 		return nil, err
@@ -64,7 +66,8 @@ func (f *Files) resume() (last []byte, err error) {
 	for _, file := range files {
 		var day string
 		var number int
-		if _, err := fmt.Sscanf(file.Name(), fileName, &day, &number); err == nil && file.Name() == fmt.Sprintf(fileName, day, number) {
+		_, err := fmt.Sscanf(file.Name(), fileName, &day, &number)
+		if err == nil && file.Name() == fmt.Sprintf(fileName, day, number) {
 			f.day, f.number = day, number
 		}
 	}
@@ -75,19 +78,19 @@ func (f *Files) resume() (last []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	whole := max(0, info.Size()-2*maxEventBytes)
-	for line, err := range lines(f.path(), whole) {
+	validEnd := max(0, info.Size()-2*maxEventBytes)
+	for line, err := range lines(f.path(), validEnd) {
 		if err != nil {
 			return nil, err
 		}
 		if text, ok := bytes.CutSuffix(line, []byte("\n")); ok {
-			last, whole = text, whole+int64(len(line))
+			last, validEnd = text, validEnd+int64(len(line))
 		}
 	}
-	return last, os.Truncate(f.path(), whole)
+	return last, os.Truncate(f.path(), validEnd)
 }
 
-// maxEventBytes is more than any event has.
+// maxEventBytes is an upper bound on the size of an event.
 const maxEventBytes = 64 << 10
 
 // appendEvents appends all events to a file, or none.
@@ -117,7 +120,7 @@ func jsonLines(events []Event) (b []byte) {
 	return b
 }
 
-// Writer is a Sink that writes JSON lines, as to standard output.
+// Writer is a Sink that writes JSON lines to an io.Writer, such as standard output.
 type Writer struct{ To io.Writer }
 
 // Send implements Sink.

@@ -10,35 +10,35 @@ import (
 	"github.com/drossel-dev/drossel/node/logflood"
 )
 
-// interval is the usage between two flushes.
+// An interval holds the usage between two flushes.
 type interval struct {
 	header
-	end     time.Time
-	journal *journal // nil until something is written
-	before  *journal // of the interval before, which a caller of Sync may have written to
+	end         time.Time
+	journal     *journal // nil until something is written
+	prevJournal *journal // the previous interval's journal, to which a caller of Sync may have written
 
-	cells []*cell
-	sums  map[Series]*cell
+	counters []*counter
+	sums     map[Series]*counter // the counters that aggregate, as opposed to single events
 
-	credit  map[measure]int64 // that was given to cells
-	ceiling map[measure]int64 // what the journal says of credit
-	lost    map[measure]int64 // at most so much is in no cell
+	credit  map[measure]int64 // total credit granted to counters
+	ceiling map[measure]int64 // upper bound on credit, as recorded in the journal
+	lost    map[measure]int64 // upper bound on usage that no counter holds; reported as a gap
 }
 
 // header identifies an interval.
 type header struct {
 	Format int
-	Stream string // differs for each Open, and rises
+	Stream string // unique for each Open, and sorts after earlier streams
 	File   uint64 // counts the intervals of the stream
-	Batch  uint64 // counts those that have events
+	Batch  uint64 // counts only the intervals that have events
 	Start  time.Time
 	Window int64 // Start in Unix time, rounded down to Config.Interval
 }
 
-// name is that of its files, without an ending.
+// name returns the name of the interval's files, without a suffix.
 func (h *header) name() string { return fmt.Sprintf("%s-%010d", h.Stream, h.File) }
 
-// measure is what gaps are reported by.
+// A measure is a policy and a unit. Gaps are reported per measure.
 type measure struct {
 	Policy, Unit string
 	Money        bool `json:",omitempty"`
@@ -46,34 +46,38 @@ type measure struct {
 
 func (s *Series) measure() measure { return measure{s.Policy, s.Unit, s.Money} }
 
-// With flushCells, or a journal of flushBytes, an interval ends early. If it can't, it takes four times as much.
-var flushCells, flushBytes = 1 << 17, int64(64 << 20)
+// An interval is flushed early when it has flushCounters counters, or its journal has grown by
+// flushBytes. If it cannot be flushed, it may grow to four times these sizes.
+var flushCounters, flushBytes = 1 << 17, int64(64 << 20)
 
-// maxSum is the sum after which a series gets another cell, long before it could overflow.
+// maxSum is the sum at which a series gets a new counter, long before it could overflow.
 const maxSum = 1 << 61
 
 func newInterval(h header) *interval {
 	return &interval{
-		header: h, sums: make(map[Series]*cell),
+		header: h, sums: make(map[Series]*counter),
 		credit: make(map[measure]int64), ceiling: make(map[measure]int64), lost: make(map[measure]int64),
 	}
 }
 
-// begin starts an interval now.
-func (m *Meter) begin(stream string, file, batch uint64) {
+// startInterval replaces the current interval with one that starts now.
+func (m *Meter) startInterval(stream string, file, batch uint64) {
 	now := time.Now().UTC()
-	m.now = newInterval(header{format, stream, file, batch, now.Truncate(time.Second), now.Truncate(m.cfg.Interval).Unix()})
+	m.current = newInterval(header{
+		Format: journalFormat, Stream: stream, File: file, Batch: batch,
+		Start: now.Truncate(time.Second), Window: now.Truncate(m.cfg.Interval).Unix(),
+	})
 }
 
-// cell returns the cell that a use belongs into, and does not count the use.
-func (iv *interval) cell(u Use) *cell {
+// counterFor returns the counter for u, and creates it if necessary. It does not add u's amount.
+func (iv *interval) counterFor(u Use) *counter {
 	summed := u.At.IsZero()
 	if c := iv.sums[u.Series]; summed && c != nil && c.Amount <= maxSum {
 		return c
 	}
 	u.Amount = 0
-	c := &cell{Use: u}
-	if iv.cells = append(iv.cells, c); summed {
+	c := &counter{Use: u}
+	if iv.counters = append(iv.counters, c); summed {
 		iv.sums[u.Series] = c
 	}
 	return c
@@ -81,48 +85,52 @@ func (iv *interval) cell(u Use) *cell {
 
 func (iv *interval) add(uses []Use) {
 	for _, u := range uses {
-		iv.cell(u).Amount += u.Amount
+		iv.counterFor(u).Amount += u.Amount
 	}
 }
 
-// size is the number of its events.
-func (iv *interval) size() int { return len(iv.cells) + len(iv.lost) }
+func (iv *interval) eventCount() int { return len(iv.counters) + len(iv.lost) }
 
-// hasRoom says whether the interval takes more, and has it end early if it is large. The meter is locked.
+// hasRoom reports whether the current interval can accept more usage, and requests an early flush
+// if the interval is large. m.mu must be held.
 func (m *Meter) hasRoom() bool {
-	load := max(int64(len(m.now.cells)/flushCells), m.now.journal.grown()/flushBytes)
+	load := max(int64(len(m.current.counters)/flushCounters), m.current.journal.appended()/flushBytes)
 	if load > 0 && !m.full.Load() {
 		m.flushSoon.Send()
 	}
 	return load < 4
 }
 
-// cover has the journal say that so much more may be in memory alone. It writes only when the total has grown by a quarter. The meter is locked.
-func (m *Meter) cover(s *Series, amount int64) {
-	iv, of := m.now, s.measure()
-	credit := plus(iv.credit[of], amount)
-	if iv.credit[of] = credit; credit <= iv.ceiling[of] {
+// raiseCeiling accounts for another amount that may exist only in memory, and raises the ceiling in
+// the journal if that no longer covers the total. Each raise adds a quarter, so writes are rare.
+// m.mu must be held.
+func (m *Meter) raiseCeiling(s *Series, amount int64) {
+	iv, key := m.current, s.measure()
+	credit := saturatingAdd(iv.credit[key], amount)
+	if iv.credit[key] = credit; credit <= iv.ceiling[key] {
 		return
 	}
-	most := plus(credit, credit/4)
-	if m.write(encode(record{Ceiling: &ceiling{of, most}})) == nil {
-		iv.ceiling[of] = most
+	bound := saturatingAdd(credit, credit/4)
+	if m.writeJournal(encode(record{Ceiling: &ceiling{key, bound}})) == nil {
+		iv.ceiling[key] = bound
 	}
 }
 
-// lose has uses reported as a gap. The meter is locked.
-func (m *Meter) lose(uses []Use) {
+// addGap drops uses, and adds their amounts to the gap that the interval reports. m.mu must be
+// held.
+func (m *Meter) addGap(uses []Use) {
 	for _, u := range uses {
-		m.cover(&u.Series, u.Amount)
-		m.now.lost[u.measure()] = plus(m.now.lost[u.measure()], u.Amount)
+		m.raiseCeiling(&u.Series, u.Amount)
+		m.current.lost[u.measure()] = saturatingAdd(m.current.lost[u.measure()], u.Amount)
 	}
 }
 
-// plus adds amounts without overflow.
-func plus(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
+// saturatingAdd adds two non-negative amounts, and stops at math.MaxInt64.
+func saturatingAdd(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
 
-// flushForever ends an interval whenever the wall clock reaches a multiple of Config.Interval, until ctx ends. After a failure it tries each second.
-func (m *Meter) flushForever(ctx context.Context) {
+// flushLoop flushes whenever the wall clock reaches a multiple of Config.Interval, until ctx is
+// done. After a failure it retries every second.
+func (m *Meter) flushLoop(ctx context.Context) {
 	for {
 		now := time.Now()
 		wait := now.Truncate(m.cfg.Interval).Add(m.cfg.Interval).Sub(now)
@@ -136,82 +144,86 @@ func (m *Meter) flushForever(ctx context.Context) {
 		case <-time.After(wait):
 		}
 		if err := m.flush(false); err != nil {
-			m.failedWrite(err)
+			m.reportWriteError(err)
 		}
 	}
 }
 
-func (m *Meter) failedWrite(err error) {
+func (m *Meter) reportWriteError(err error) {
 	m.writeFailures.Add(1)
-	m.alarms.raise("usage can't be written to disk. It is kept in memory, and policies with exact usage deny. Check the sink, the free space, and "+
-		"--usage-spool-bytes", "dir", m.cfg.Dir, "error", err)
+	m.alarms.raise("usage can't be written to disk. It is kept in memory, and policies with exact usage deny. "+
+		"Check the sink, the free space, and --usage-spool-bytes", "dir", m.cfg.Dir, "error", err)
 }
 
-// flush ends the interval and spools it. While an earlier one can't be spooled the present one goes on, so that memory grows by series and not by time.
-func (m *Meter) flush(last bool) error {
+// flush ends the current interval and spools it. While an earlier interval cannot be spooled, the
+// current one stays open, so that memory grows with the number of series and not with time. A final
+// flush ignores Config.SpoolBytes.
+func (m *Meter) flush(final bool) error {
 	m.flushMu.Lock()
 	defer m.flushMu.Unlock()
-	err := m.spoolClosed(last)
+	err := m.spoolIntervals(final)
 	if err == nil {
-		m.cut()
-		err = m.spoolClosed(last)
+		m.rotate()
+		err = m.spoolIntervals(final)
 	}
 	m.full.Store(err != nil)
 	m.sendSoon.Send()
 	return err
 }
 
-// cut begins the next interval.
-func (m *Meter) cut() {
+// rotate ends the current interval, queues it for spooling, and starts the next one.
+func (m *Meter) rotate() {
 	m.mu.Lock()
-	iv := m.now
-	m.begin(iv.Stream, iv.File+1, iv.Batch+uint64(min(iv.size(), 1)))
-	iv.end, m.now.before = m.now.Start, iv.journal
+	iv := m.current
+	m.startInterval(iv.Stream, iv.File+1, iv.Batch+uint64(min(iv.eventCount(), 1)))
+	iv.end, m.current.prevJournal = m.current.Start, iv.journal
 	m.mu.Unlock()
-	for _, c := range iv.cells {
-		c.Amount -= c.left.Swap(0) // Add finds no credit any more, and turns to the next interval
+	for _, c := range iv.counters {
+		c.Amount -= c.credit.Swap(0) // without credit, Add takes the slow path to the new interval
 	}
-	for i := range m.recent {
-		m.recent[i].Store(nil)
+	for i := range m.cache {
+		m.cache[i].Store(nil)
 	}
-	m.closed = append(m.closed, iv)
+	m.unspooled = append(m.unspooled, iv)
 }
 
-// spoolClosed replaces the journals of the intervals that have ended by their events.
-func (m *Meter) spoolClosed(last bool) error {
-	for len(m.closed) > 0 {
-		iv := m.closed[0]
-		if iv.size() > 0 {
+// spoolIntervals writes the events of the ended intervals to the spool, and removes their journals.
+func (m *Meter) spoolIntervals(final bool) error {
+	for len(m.unspooled) > 0 {
+		iv := m.unspooled[0]
+		if iv.eventCount() > 0 {
 			if _, err := m.spool.list(); err != nil {
 				return err
 			}
-			if !last && m.spool.bytes.Load() >= m.cfg.SpoolBytes {
+			if !final && m.spool.bytes.Load() >= m.cfg.SpoolBytes {
 				return ErrFull
 			}
 			if err := m.spool.put(iv.name(), "unfinished", iv.events()); err != nil {
 				return err
 			}
-			m.made.Add(uint64(iv.size()))
+			m.made.Add(uint64(iv.eventCount()))
 			m.addVolumes(iv)
 			m.reportGaps(iv)
-			iv.cells, iv.lost = nil, nil
+			iv.counters, iv.lost = nil, nil
 		}
-		if err := m.carryOver(); err != nil {
+		if err := m.carryOverClaims(); err != nil {
 			return err
 		}
 		iv.journal.close()
-		if err := os.Remove(m.spool.path(iv.name() + journalEnding)); err != nil && !os.IsNotExist(err) {
+		if err := os.Remove(m.spool.path(iv.name() + journalSuffix)); err != nil && !os.IsNotExist(err) {
 			return err
 		}
-		m.closed[0], m.closed = nil, m.closed[1:]
+		m.unspooled[0], m.unspooled = nil, m.unspooled[1:]
 	}
 	return nil
 }
 
 func (m *Meter) reportGaps(iv *interval) {
-	for of, most := range iv.lost {
+	for key, bound := range iv.lost {
 		m.gaps.Add(1)
-		m.cfg.Logger.ErrorContext(logflood.Always(), "some usage was lost and is on no bill. With usage: {exact: true} a crash loses none",
-			"policy", of.Policy, "unit", of.Unit, "at_most", Decimal(most, of.Money), "from", iv.Start, "until", iv.end)
+		m.cfg.Logger.ErrorContext(logflood.Always(),
+			"some usage was lost and will not be billed. Set usage: {exact: true} to lose none in a crash",
+			"policy", key.Policy, "unit", key.Unit, "at_most", Decimal(bound, key.Money),
+			"from", iv.Start, "until", iv.end)
 	}
 }

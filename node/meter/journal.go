@@ -15,67 +15,72 @@ import (
 	"time"
 )
 
-// format is the version of journals.
-const format = 1
+// journalFormat is the version of the journal format.
+const journalFormat = 1
 
-// record is one line of a journal. Ends and Uses may come together; the others come alone.
+// A record is one line of a journal. Ends and Uses may be set together; every other field is set
+// alone. The field names are part of the format.
 type record struct {
-	Header  *header  `json:",omitempty"`
-	Ceiling *ceiling `json:",omitempty"`
-	Waits   *waiter  `json:",omitempty"`
-	Ends    *uint64  `json:",omitempty"` // the number of a waiter
-	Uses    []Use    `json:",omitempty"`
+	Header  *header       `json:",omitempty"`
+	Ceiling *ceiling      `json:",omitempty"`
+	Waits   *pendingClaim `json:",omitempty"` // a new or updated pending claim
+	Ends    *uint64       `json:",omitempty"` // the number of a finished claim
+	Uses    []Use         `json:",omitempty"`
 }
 
-// ceiling bounds what the interval has in memory alone.
+// A ceiling is an upper bound on the usage of a measure that exists only in memory. After a crash
+// it is reported as a gap.
 type ceiling struct {
 	Of   measure
 	Most int64
 }
 
 func encode(r record) []byte {
-	text, _ := json.Marshal(r) // it has only texts, numbers and times of today
+	text, _ := json.Marshal(r) // cannot fail: only strings, numbers and current times
 	return appendLine(nil, text)
 }
 
-// journal is the file that an interval is recovered from. Meter.mu guards writes. A nil journal is empty.
+// A journal is the write-ahead log from which an interval is recovered. Meter.mu guards writes. A
+// nil journal is empty.
 type journal struct {
-	file    *os.File
-	dir     string
-	carried int64 // bytes that it began with
-	size    atomic.Int64
+	file        *os.File
+	dir         string
+	initialSize int64 // size of the header and the carried-over claims
+	size        atomic.Int64
 
-	mu     sync.Mutex // guards:
+	mu     sync.Mutex // guards synced
 	synced int64
 }
 
-// write appends a line to the journal. The first one begins the journal with its header and all waiters. The meter is locked.
-func (m *Meter) write(line []byte) error {
-	if m.ended {
+// writeJournal appends a line to the current interval's journal. m.mu must be held.
+func (m *Meter) writeJournal(line []byte) error {
+	if m.closed {
 		return errClosed
 	}
 	err := m.openJournal()
 	if err == nil {
-		err = m.now.journal.append(line)
+		err = m.current.journal.append(line)
 	}
 	if err != nil {
-		m.failedWrite(err)
+		m.reportWriteError(err)
 	}
 	return err
 }
 
+// openJournal creates the current interval's journal unless it exists. A journal starts with the
+// header and all pending claims. m.mu must be held.
 func (m *Meter) openJournal() error {
-	if m.now.journal != nil {
+	if m.current.journal != nil {
 		return nil
 	}
-	file, err := os.OpenFile(m.spool.path(m.now.name()+journalEnding), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	file, err := os.OpenFile(m.spool.path(m.current.name()+journalSuffix), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
 	j := &journal{file: file, dir: m.cfg.Dir}
-	if err = j.append(encode(record{Header: &m.now.header})); err == nil {
+	if err = j.append(encode(record{Header: &m.current.header})); err == nil {
 		var lines []byte
-		for _, w := range m.waiting {
+		for _, w := range m.pending {
 			lines = append(lines, w.line...)
 		}
 		err = j.append(lines)
@@ -84,17 +89,18 @@ func (m *Meter) openJournal() error {
 		j.close()
 		return err
 	}
-	j.carried, m.now.journal = j.size.Load(), j
+	j.initialSize, m.current.journal = j.size.Load(), j
 	return nil
 }
 
-// carryOver puts all waiters into the present journal, so that earlier ones can go.
-func (m *Meter) carryOver() (err error) {
+// carryOverClaims makes sure that all pending claims are synced to the current journal, so that
+// earlier journals can be removed.
+func (m *Meter) carryOverClaims() (err error) {
 	m.mu.Lock()
-	if len(m.waiting) > 0 {
+	if len(m.pending) > 0 {
 		err = m.openJournal()
 	}
-	j := m.now.journal
+	j := m.current.journal
 	m.mu.Unlock()
 	return cmp.Or(err, j.sync())
 }
@@ -108,22 +114,22 @@ func (j *journal) append(lines []byte) error {
 	return nil
 }
 
-// grown is how much was appended since it began.
-func (j *journal) grown() int64 {
+// appended returns the number of bytes written since the journal was created.
+func (j *journal) appended() int64 {
 	if j == nil {
 		return 0
 	}
-	return j.size.Load() - j.carried
+	return j.size.Load() - j.initialSize
 }
 
 func (j *journal) sync() error {
 	if j == nil {
 		return nil
 	}
-	wanted := j.size.Load()
+	target := j.size.Load()
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.synced >= wanted {
+	if j.synced >= target {
 		return nil
 	}
 	size := j.size.Load()
@@ -137,7 +143,7 @@ func (j *journal) sync() error {
 	return nil
 }
 
-// close is called when the journal is no longer needed.
+// close closes a journal that is no longer needed. Later calls of sync do nothing.
 func (j *journal) close() {
 	if j != nil {
 		j.mu.Lock()
@@ -147,71 +153,76 @@ func (j *journal) close() {
 	}
 }
 
-// streamTime is the length of the time with which the name of a stream begins: milliseconds, in hexadecimal.
-const streamTime = 11
+// streamTimeLen is the length of the timestamp that starts a stream's name: Unix milliseconds in
+// hexadecimal.
+const streamTimeLen = 11
 
-// recover reads the journals that earlier processes have left, and begins a stream that sorts after theirs.
+// recover replays the journals of earlier processes, and starts a stream whose name sorts after
+// theirs.
 func (m *Meter) recover() error {
 	files, err := os.ReadDir(m.cfg.Dir)
 	if err != nil {
 		return err
 	}
-	begun := time.Now().UnixMilli()
+	streamMillis := time.Now().UnixMilli()
 	for _, f := range files {
 		var h header
-		if _, err := fmt.Sscanf(f.Name(), "%19s-%d.", &h.Stream, &h.File); err != nil || len(h.Stream) < streamTime {
+		if _, err := fmt.Sscanf(f.Name(), "%19s-%d.", &h.Stream, &h.File); err != nil || len(h.Stream) < streamTimeLen {
 			continue
 		}
-		if at, err := strconv.ParseInt(h.Stream[:streamTime], 16, 64); err == nil {
-			begun = max(begun, at+1)
+		if at, err := strconv.ParseInt(h.Stream[:streamTimeLen], 16, 64); err == nil {
+			streamMillis = max(streamMillis, at+1)
 		}
-		if f.Name() != h.name()+journalEnding {
+		if f.Name() != h.name()+journalSuffix {
 			continue
 		}
 		iv, err := m.replay(h)
 		if err != nil {
 			return err
 		}
-		if slices.ContainsFunc(files, func(f os.DirEntry) bool { return strings.HasPrefix(f.Name(), h.name()+eventsEnding) }) {
-			iv.cells, iv.lost = nil, nil // the process has ended between writing the events and removing the journal
+		isEventFile := func(f os.DirEntry) bool { return strings.HasPrefix(f.Name(), h.name()+eventsSuffix) }
+		if slices.ContainsFunc(files, isEventFile) {
+			iv.counters, iv.lost = nil, nil // the process died between writing the events and removing the journal
 		}
-		m.closed = append(m.closed, iv)
+		m.unspooled = append(m.unspooled, iv)
 	}
-	m.begin(fmt.Sprintf("%0*x%08x", streamTime, begun, rand.Uint32()), 1, 1)
+	m.startInterval(fmt.Sprintf("%0*x%08x", streamTimeLen, streamMillis, rand.Uint32()), 1, 1)
 	return nil
 }
 
-// replay returns what a journal has of its interval, and takes over its waiters. h is what the name of the file says.
+// replay rebuilds an interval from its journal, and restores its pending claims. h has the stream
+// and the file number from the journal's name.
 func (m *Meter) replay(h header) (*interval, error) {
 	now := time.Now().UTC().Truncate(time.Second)
 	h.Batch, h.Start, h.Window = h.File, now, now.Unix() // in case the header is damaged
-	iv, path, damaged := newInterval(h), m.spool.path(h.name()+journalEnding), 0
+	iv, path, damaged := newInterval(h), m.spool.path(h.name()+journalSuffix), 0
 	iv.end = now
 	for line, err := range lines(path, 0) {
 		if err != nil {
 			return nil, err
 		}
 		var r record
-		switch text, ok := checked(line); {
-		case line[len(line)-1] != '\n': // the process has ended while it wrote, and has told nobody
+		switch text, ok := parseLine(line); {
+		case line[len(line)-1] != '\n': // a torn write, which was never acknowledged
 		case !ok || json.Unmarshal(text, &r) != nil:
 			damaged++
-		case r.Header != nil && r.Header.Format > format:
-			return nil, fmt.Errorf("%s was written by a later version: start that version, and end it with SIGTERM", path)
+		case r.Header != nil && r.Header.Format > journalFormat:
+			return nil, fmt.Errorf("%s was written by a later version: start that version, and stop it with SIGTERM",
+				path)
 		case r.Header != nil:
 			iv.Batch, iv.Start, iv.Window = r.Header.Batch, r.Header.Start, r.Header.Window
 		case r.Ceiling != nil:
 			iv.lost[r.Ceiling.Of] = r.Ceiling.Most
 		case r.Waits != nil:
 			r.Waits.line, r.Waits.recovered = line, true
-			m.waiting[r.Waits.Number] = r.Waits
+			m.pending[r.Waits.Number] = r.Waits
 		default:
 			if r.Ends != nil {
-				delete(m.waiting, *r.Ends)
+				delete(m.pending, *r.Ends)
 			}
 			iv.add(r.Uses)
 		}
 	}
-	m.keepDamaged(path, damaged)
+	m.preserveDamaged(path, damaged)
 	return iv, nil
 }

@@ -20,80 +20,89 @@ import (
 
 // Config configures a Meter. Only Dir is required.
 type Config struct {
-	// Dir is the directory for usage that is not delivered yet. Each node needs its own, and the same one after a restart.
+	// Dir is the directory for undelivered usage. Each node needs its own, and must use the same
+	// one after a restart.
 	Dir string
 	// Sink receives the events. Default: files in the folder "events" of Dir.
 	Sink Sink
-	// Interval is how long usage is summed up before it becomes events, and so how much a crash can lose; default 1 minute. It has to be a whole
-	// number of seconds that divides 15 minutes, so that no interval spans a midnight.
+	// Interval is how long usage is aggregated before it becomes events, and so how much a crash
+	// can lose. It must be a whole number of seconds that divides 15 minutes, so that no interval
+	// spans midnight in any time zone. Default: 1 minute.
 	Interval time.Duration
-	// SpoolBytes bounds the events that wait on disk; default 1 GiB. The events of one interval may exceed it.
+	// SpoolBytes bounds the size of the undelivered events on disk. The events of one interval may
+	// exceed it. Default: 1 GiB.
 	SpoolBytes int64
-	// DenyWhenFull has requests of metered policies denied while the spool is full or can't be written. By default they are admitted and summed up in
-	// memory, and what does not fit there is reported as a gap. Policies with exact usage always deny.
+	// DenyWhenFull denies requests of metered policies while the spool is full or unwritable. By
+	// default they are admitted and aggregated in memory, and usage that does not fit there is
+	// reported as a gap. Policies with exact usage always deny.
 	DenyWhenFull bool
-	// Logger gets alarms. Default: slog.Default().
+	// Logger receives errors that need an operator's attention. Default: slog.Default().
 	Logger *slog.Logger
 }
 
 // Validate reports everything that is wrong with the configuration.
 func (c Config) Validate() error {
-	var all []error
+	var errs []error
 	if c.Dir == "" {
-		all = append(all, errors.New("usage: Dir (--usage-dir) is empty, want a directory for the spool"))
+		errs = append(errs, errors.New("usage: Dir (--usage-dir) is empty, want a directory for the spool"))
 	}
 	if i := c.Interval; i != 0 && (i < 0 || i%time.Second != 0 || 15*time.Minute%i != 0) {
-		all = append(all, fmt.Errorf("usage: Interval (--usage-interval) is %v, want whole seconds that divide 15 minutes, such as 10s or 1m", i))
+		errs = append(errs, fmt.Errorf("usage: Interval (--usage-interval) is %v, "+
+			"want whole seconds that divide 15 minutes, such as 10s or 1m", i))
 	}
 	if c.SpoolBytes < 0 {
-		all = append(all, fmt.Errorf("usage: SpoolBytes (--usage-spool-bytes) is %d, want more than 0", c.SpoolBytes))
+		errs = append(errs, fmt.Errorf("usage: SpoolBytes (--usage-spool-bytes) is %d, want more than 0", c.SpoolBytes))
 	}
-	return errors.Join(all...)
+	return errors.Join(errs...)
 }
 
-// Meter counts usage and delivers it. Make it with Open. All methods are safe for concurrent use.
+// Meter counts usage and delivers it to a Sink. Create one with Open. It is safe for concurrent
+// use.
 type Meter struct {
 	cfg    Config
 	lock   *flock.Flock
 	spool  spool
 	sender sender
 
-	recent [2 * recentCells]atomic.Pointer[cell] // the second half is for AddRequests
-	full   atomic.Bool                           // the last interval could not be spooled
+	cache [2 * cacheSlots]atomic.Pointer[counter] // lock-free lookup; the second half is for AddRequests
+	full  atomic.Bool                             // the last interval could not be spooled
 
-	mu      sync.Mutex // guards:
-	now     *interval
-	waiting map[uint64]*waiter // by Once.Number
-	fresh   []*waiter          // were due when they came, and have not been asked about
-	volumes []Volume
-	ended   bool
+	mu       sync.Mutex // guards the fields below
+	current  *interval
+	pending  map[uint64]*pendingClaim // by Once.Number
+	newlyDue []*pendingClaim          // claims without a delay that Resolve has not seen yet
+	volumes  []Volume
+	closed   bool
 
-	flushMu sync.Mutex  // guards:
-	closed  []*interval // that are not in the spool yet, oldest first
+	flushMu   sync.Mutex  // serializes flushes and guards unspooled
+	unspooled []*interval // ended intervals that are not in the spool yet, oldest first
 
 	flushSoon, sendSoon, resolveSoon clock.Wake
 	stop                             context.CancelFunc
 	loops                            sync.WaitGroup
 	alarms                           alarms
-	counters
+	statCounters
 }
 
-type counters struct {
+type statCounters struct {
 	made, delivered, refused, damaged, gaps, writeFailures, sendFailures atomic.Uint64
 }
 
-// Open opens the directory, recovers what an earlier process has left there, and starts to deliver. It fails if another process uses the directory.
+// Open opens the directory, recovers the usage that an earlier process left there, and starts
+// delivery. It fails if another process is using the directory.
 func Open(cfg Config) (*Meter, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	cfg.Interval, cfg.SpoolBytes, cfg.Logger = cmp.Or(cfg.Interval, time.Minute), cmp.Or(cfg.SpoolBytes, 1<<30), cmp.Or(cfg.Logger, slog.Default())
+	cfg.Interval = cmp.Or(cfg.Interval, time.Minute)
+	cfg.SpoolBytes = cmp.Or(cfg.SpoolBytes, 1<<30)
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	if cfg.Sink == nil {
 		cfg.Sink = &Files{Dir: filepath.Join(cfg.Dir, "events")}
 	}
 	m := &Meter{
 		cfg: cfg, spool: spool{dir: cfg.Dir}, lock: flock.New(filepath.Join(cfg.Dir, "lock")),
-		waiting: make(map[uint64]*waiter), alarms: alarms{log: cfg.Logger},
+		pending: make(map[uint64]*pendingClaim), alarms: alarms{log: cfg.Logger},
 		flushSoon: make(clock.Wake, 1), sendSoon: make(clock.Wake, 1), resolveSoon: make(clock.Wake, 1),
 	}
 	m.sender = sender{m: m, deferred: make(map[string]deferral)}
@@ -101,7 +110,8 @@ func Open(cfg Config) (*Meter, error) {
 		return nil, err
 	}
 	if locked, err := m.lock.TryLock(); !locked {
-		return nil, cmp.Or(err, fmt.Errorf("another process meters into %s: give each node a directory of its own", cfg.Dir))
+		return nil, cmp.Or(err,
+			fmt.Errorf("another process meters into %s: give each node its own directory", cfg.Dir))
 	}
 	if err := m.recover(); err != nil {
 		return nil, errors.Join(err, m.lock.Close())
@@ -109,87 +119,90 @@ func Open(cfg Config) (*Meter, error) {
 	var ctx context.Context
 	ctx, m.stop = context.WithCancel(context.Background())
 	m.flushSoon.Send()
-	m.loops.Go(func() { m.flushForever(ctx) })
+	m.loops.Go(func() { m.flushLoop(ctx) })
 	m.loops.Go(func() { m.sender.run(ctx) })
 	return m, nil
 }
 
-// Close writes the last interval to the spool, even to a full one, and delivers until the spool is empty, the sink fails, or ctx ends. What is left is
-// delivered after the next Open. The error says that something is left. Close does not close the Sink.
+// Close writes the last interval to the spool, even if the spool is full. It then delivers events
+// until the spool is empty, the sink fails, or ctx is done. It returns an error if usage remains,
+// which is delivered after the next Open. Close does not close the Sink.
 func (m *Meter) Close(ctx context.Context) error {
 	m.mu.Lock()
-	for _, w := range m.waiting {
-		if w.Granted { // there is no time to confirm it
-			m.end(w, counts)
+	for _, w := range m.pending {
+		if w.Granted { // there is no time to confirm the claim
+			m.finishClaim(w, countsHere)
 		}
 	}
-	ended, waiting := m.ended, len(m.waiting)
-	m.ended = true
+	wasClosed, pending := m.closed, len(m.pending)
+	m.closed = true
 	m.mu.Unlock()
-	if ended {
+	if wasClosed {
 		return nil
 	}
 	m.stop()
 	m.loops.Wait()
 	err := errors.Join(m.flush(true), m.sender.drain(ctx))
-	if waiting > 0 {
-		err = errors.Join(err, fmt.Errorf("%d requests are open, or may have been counted by another node", waiting))
+	if pending > 0 {
+		err = errors.Join(err, fmt.Errorf("%d requests are open, or may have been counted by another node", pending))
 	}
-	m.release()
+	m.closeFiles()
 	if err != nil {
 		return fmt.Errorf("not all usage is delivered: start a node on %s again: %w", m.cfg.Dir, err)
 	}
 	return nil
 }
 
-// release closes all files.
-func (m *Meter) release() {
-	for _, iv := range append(m.closed, m.now) {
+func (m *Meter) closeFiles() {
+	for _, iv := range append(m.unspooled, m.current) {
 		iv.journal.close()
 	}
 	m.lock.Close()
 }
 
-// Stats are the figures of a Meter. The counters begin with Open.
+// Stats are the statistics of a Meter. The counters start at zero with Open.
 type Stats struct {
-	// Made, Delivered and Refused count events: those that were written to the spool, that the sink has taken, and that it will never take.
+	// Made, Delivered and Refused count the events that were spooled, accepted by the sink, and
+	// permanently rejected by it.
 	Made, Delivered, Refused uint64
-	// Gaps counts events that report lost usage, and Damaged the lines on disk that could not be read.
+	// Gaps counts events that report lost usage, and Damaged counts unreadable lines on disk.
 	Gaps, Damaged uint64
 	// WriteFailures counts failed writes to the disk, and SendFailures attempts that delivered nothing.
 	WriteFailures, SendFailures uint64
 	// SpoolBytes is the size of the spool, and Oldest the age of the oldest event in it.
 	SpoolBytes int64
 	Oldest     time.Duration
-	// Full says that the spool is full or can't be written.
+	// Full reports whether the spool is full or unwritable.
 	Full bool
 	// Waiting is the number of open reservations, and of requests that another node may have counted.
 	Waiting int
-	// Volumes are what the events that were made add up to, in no order.
+	// Volumes are the totals of all spooled events, in no particular order.
 	Volumes []Volume
 }
 
-// Stats returns the present figures.
+// Stats returns the current statistics.
 func (m *Meter) Stats() Stats {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return Stats{
-		Made: m.made.Load(), Delivered: m.delivered.Load(), Refused: m.refused.Load(), Gaps: m.gaps.Load(), Damaged: m.damaged.Load(),
+		Made: m.made.Load(), Delivered: m.delivered.Load(), Refused: m.refused.Load(),
+		Gaps: m.gaps.Load(), Damaged: m.damaged.Load(),
 		WriteFailures: m.writeFailures.Load(), SendFailures: m.sendFailures.Load(),
-		SpoolBytes: m.spool.bytes.Load(), Oldest: m.spool.age(), Full: m.full.Load(), Waiting: len(m.waiting), Volumes: slices.Clone(m.volumes),
+		SpoolBytes: m.spool.bytes.Load(), Oldest: m.spool.age(), Full: m.full.Load(),
+		Waiting: len(m.pending), Volumes: slices.Clone(m.volumes),
 	}
 }
 
-// alarms logs each kind of trouble once in alarmAgain.
+// alarms logs each distinct error message at most once per alarmInterval.
 type alarms struct {
 	log  *slog.Logger
 	last sync.Map // time.Time by message
 }
 
-const alarmAgain = 10 * time.Minute
+const alarmInterval = 10 * time.Minute
 
 func (a *alarms) raise(message string, args ...any) {
-	if last, ok := a.last.Load(message); !ok || time.Since(last.(time.Time)) >= alarmAgain {
+	if last, ok := a.last.Load(message); !ok || time.Since(last.(time.Time)) >= alarmInterval {
 		a.last.Store(message, time.Now())
 		a.log.Error(message, args...)
 	}

@@ -154,7 +154,7 @@ func TestCrashIsReportedAsGap(t *testing.T) {
 	})
 }
 
-func TestSinkIsAway(t *testing.T) {
+func TestUnavailableSink(t *testing.T) {
 	for name, bound := range map[string]int64{"room enough": 0, "the spool is full": 2000} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -182,8 +182,8 @@ func TestSinkIsAway(t *testing.T) {
 	}
 }
 
-// TestMemoryIsFullToo: what fits neither the spool nor the memory is a gap of just that size.
-func TestMemoryIsFullToo(t *testing.T) {
+// TestSpoolAndMemoryFull: what fits neither the spool nor the memory is a gap of just that size.
+func TestSpoolAndMemoryFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		meter.FlushAt(t, 10)
 		sink := new(receiver.Sink)

@@ -8,92 +8,103 @@ import (
 	"time"
 )
 
-// Once is usage that several nodes may be told of, or one node several times: a request with an ID, or a reservation. Only the first claim of its number counts.
+// Once is usage that must be counted exactly once, although it may be reported to several nodes, or
+// repeatedly to one: a request with an ID, or a reservation. Each node claims its Number from an
+// Arbiter, and only the first claim counts.
 type Once struct {
-	// Number is the same wherever the usage is reported.
+	// Number identifies the usage, and is the same at every node that it is reported to.
 	Number uint64
-	// Uses may be empty: then a claim only keeps others from counting.
+	// Uses may be empty. The claim then only prevents other nodes from counting.
 	Uses []Use `json:",omitempty"`
-	// Window is how long a claim has to be remembered.
+	// Window is how long the arbiter must remember the claim.
 	Window time.Duration
-	// Delay is how long others may claim the number first. With a delay the Once stands in for a report that may not come, and any later Once of the
-	// number at this meter takes its place. If that has a delay too, the larger of the two uses counts.
+	// Delay postpones the claim, so that other nodes can claim the number first. A Once with a
+	// delay is an estimate for a report that may never arrive, and any later Once with the same
+	// number at this meter replaces it. If both have a delay, the larger uses count.
 	Delay time.Duration `json:",omitempty"`
-	// Unless is another number. If it is not 0, and somebody has claimed it, the uses do not count.
+	// Unless, if not 0, is another number. If that has been claimed, the uses do not count.
 	Unless uint64 `json:",omitempty"`
 	// Lost is an upper bound of usage that cannot be billed. It is reported as a gap if the claim is the first.
 	Lost []Use `json:",omitempty"`
-	// Reserved has the tokens by unit that a Once with a delay estimates. See Totals.
+	// Reserved has the reserved tokens, by unit, on which an estimate is based. See Totals.
 	Reserved map[string]int64 `json:",omitempty"`
 }
 
-// Totals may be implemented by an Arbiter. An estimate that is below the total of some unit then lets
-// other nodes claim its number first, because one of them has a larger estimate.
+// Totals is an optional interface of an Arbiter. With it, an estimate that is below the
+// reservation's total in some unit lets other nodes claim first, because one of them has a larger
+// estimate.
 type Totals interface {
-	// Total returns the most tokens of a unit that a reservation was extended to, or 0 if that is not known.
+	// Total returns the largest number of tokens of a unit that a reservation was extended to, or 0
+	// if that is unknown.
 	Total(ctx context.Context, number uint64, unit string, window time.Duration) int64
 }
 
-// Arbiter decides claims for all nodes. An error says that the answer is not known, and the question is repeated later.
+// An Arbiter decides claims for the whole cluster. An error means that the outcome is unknown, and
+// the call is retried later.
 type Arbiter interface {
-	// Claim says whether an attempt is the first one for a number within the window. The same attempt gets the same answer again.
+	// Claim reports whether attempt is the first to claim number within the window. It is
+	// idempotent: repeating an attempt returns the same result.
 	Claim(ctx context.Context, number, attempt uint64, window time.Duration) (first bool, err error)
-	// IsClaimed says whether anybody has claimed a number.
+	// IsClaimed reports whether any node has claimed number.
 	IsClaimed(ctx context.Context, number uint64, window time.Duration) (bool, error)
 }
 
-// waiter is a Once that is not decided yet.
-type waiter struct {
+// A pendingClaim is a Once that has not been decided yet. Its exported fields are stored in the
+// journal.
+type pendingClaim struct {
 	Once
 	Attempt uint64
 	Since   time.Time
-	Granted bool `json:",omitempty"` // its claim was the first, and has to be confirmed
+	Granted bool `json:",omitempty"` // the claim was the first, and awaits confirmation
 
 	recovered bool      // from the journal of an earlier process
-	line      []byte    // its record
-	next      time.Time // when the arbiter is asked; Meter.mu guards it
+	line      []byte    // its encoded journal record
+	next      time.Time // when to ask the arbiter next; guarded by Meter.mu
 }
 
 const (
-	// maxWaiting bounds the waiters, which take about a kilobyte each.
-	maxWaiting = 1 << 18
-	// lookAgain is how often a waiter with a delay looks whether it is still needed.
-	lookAgain = 20 * time.Second
-	// confirmAfter is when a claim is repeated. An arbiter may forget what it has granted just before a failure, and grant it to another node.
-	confirmAfter = time.Second
-	// yieldFor is how long an estimate waits for the claim of a larger one, whose node may be gone.
-	yieldFor = 30 * time.Second
-	// claimsAtOnce is how many questions the arbiter is asked at the same time.
-	claimsAtOnce = 256
+	// maxPending bounds the number of pending claims, which take about a kilobyte each.
+	maxPending = 1 << 18
+	// pollInterval is how often a delayed claim checks whether another node has claimed its number.
+	pollInterval = 20 * time.Second
+	// confirmDelay is how long after a grant the claim is repeated. An arbiter may forget a grant
+	// made just before a failure, and grant the number to another node.
+	confirmDelay = time.Second
+	// yieldTimeout is how long an estimate waits for the claim of a larger one, whose node may be
+	// gone.
+	yieldTimeout = 30 * time.Second
+	// maxConcurrentClaims bounds the concurrent calls to the arbiter.
+	maxConcurrentClaims = 256
 )
 
-// Await writes a Once to the journal, and counts it when Resolve has found that it is the first. The error says that it is not in the journal. It is then
-// kept in memory, or reported as a gap, unless it is exact.
+// Await writes o to the journal. Its uses are counted when Resolve finds that this node's claim is
+// the first. An error means that o is not in the journal. Unless exact is set, o is then kept in
+// memory or reported as a gap.
 func (m *Meter) Await(o Once, exact bool) error {
-	o.Uses = m.cleanAll(o.Uses)
-	w := &waiter{Once: o, Attempt: rand.Uint64(), Since: time.Now()}
-	w.line, w.next = encode(record{Waits: w}), w.Since.Add(min(o.Delay, lookAgain))
+	o.Uses = m.normalizeAll(o.Uses)
+	w := &pendingClaim{Once: o, Attempt: rand.Uint64(), Since: time.Now()}
+	w.line, w.next = encode(record{Waits: w}), w.Since.Add(min(o.Delay, pollInterval))
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	switch was := m.waiting[o.Number]; {
-	case was != nil && was.isDue(w.Since): // its claim may be under way
+	switch old := m.pending[o.Number]; {
+	case old != nil && old.isDue(w.Since): // its claim may be in flight
 		return nil
-	case was == nil && (len(m.waiting) >= maxWaiting || !m.hasRoom()):
+	case old == nil && (len(m.pending) >= maxPending || !m.hasRoom()):
 		if !exact && o.Delay == 0 {
-			m.lose(o.Uses)
-			m.lose(o.Lost)
+			m.addGap(o.Uses)
+			m.addGap(o.Lost)
 		}
 		return ErrFull
-	case was != nil && o.Delay > 0 && sumOf(was.Uses) > sumOf(o.Uses): // it comes from an older ID of a reservation
-		w.Uses, w.Reserved = was.Uses, was.Reserved
+	case old != nil && o.Delay > 0 && sumOf(old.Uses) > sumOf(o.Uses): // o comes from an older ID of the reservation
+		w.Uses, w.Reserved = old.Uses, old.Reserved
 		w.line = encode(record{Waits: w})
 	}
-	err := m.write(w.line)
+	err := m.writeJournal(w.line)
 	if err != nil && exact {
 		return err
 	}
-	if m.waiting[o.Number] = w; o.Delay == 0 {
-		m.fresh = append(m.fresh, w)
+	if m.pending[o.Number] = w; o.Delay == 0 {
+		m.newlyDue = append(m.newlyDue, w)
 	}
 	m.resolveSoon.Send()
 	return err
@@ -107,16 +118,17 @@ func sumOf(uses []Use) (sum float64) {
 	return sum
 }
 
-func (w *waiter) isDue(now time.Time) bool {
+// isDue reports whether the delay is over, so that the number may be claimed.
+func (w *pendingClaim) isDue(now time.Time) bool {
 	return w.Granted || w.Delay == 0 || now.Sub(w.Since) >= w.Delay
 }
 
-// IsResolved says that all claims are made that could be made now.
+// IsResolved reports whether every claim that is due has been made.
 func (m *Meter) IsResolved() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := time.Now()
-	for _, w := range m.waiting {
+	for _, w := range m.pending {
 		if w.isDue(now) && !w.Granted {
 			return false
 		}
@@ -124,7 +136,8 @@ func (m *Meter) IsResolved() bool {
 	return true
 }
 
-// Resolve has an arbiter decide what Await was given, until ctx ends. A node calls it; only one call may run at a time.
+// Resolve asks the arbiter to decide the usage passed to Await, until ctx is done. The node calls
+// it. Only one call may run at a time.
 func (m *Meter) Resolve(ctx context.Context, a Arbiter) {
 	var scanned time.Time
 	for ctx.Err() == nil {
@@ -132,56 +145,60 @@ func (m *Meter) Resolve(ctx context.Context, a Arbiter) {
 		if all {
 			scanned = time.Now()
 		}
-		due, more := m.toAsk(all)
-		for some := range slices.Chunk(due, claimsAtOnce) {
-			var asking sync.WaitGroup
-			for _, w := range some {
-				asking.Go(func() { m.resolve(ctx, a, w) })
+		due, more := m.dueClaims(all)
+		for chunk := range slices.Chunk(due, maxConcurrentClaims) {
+			var wg sync.WaitGroup
+			for _, w := range chunk {
+				wg.Go(func() { m.resolve(ctx, a, w) })
 			}
-			asking.Wait()
+			wg.Wait()
 		}
-		var again <-chan time.Time
+		var rescan <-chan time.Time
 		if more {
-			again = time.After(time.Second - time.Since(scanned))
+			rescan = time.After(time.Second - time.Since(scanned))
 		}
 		select {
 		case <-ctx.Done():
 		case <-m.resolveSoon:
-		case <-again:
+		case <-rescan:
 		}
 	}
 }
 
-// toAsk returns the waiters that have just come, or all whose turn it is. more says that there are any waiters.
-func (m *Meter) toAsk(all bool) (due []*waiter, more bool) {
+// dueClaims returns the claims to ask the arbiter about: only the new ones, or with all set, every
+// claim that is due for an attempt, a confirmation or a poll. more reports whether any claims are
+// pending.
+func (m *Meter) dueClaims(all bool) (due []*pendingClaim, more bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if due, m.fresh = m.fresh, nil; all {
+	if due, m.newlyDue = m.newlyDue, nil; all {
 		now := time.Now()
 		due = due[:0]
-		for _, w := range m.waiting {
+		for _, w := range m.pending {
 			if w.isDue(now) && !w.Granted || !now.Before(w.next) {
 				if due = append(due, w); !w.Granted {
-					w.next = now.Add(lookAgain)
+					w.next = now.Add(pollInterval)
 				}
 			}
 		}
 	}
-	return due, len(m.waiting) > 0
+	return due, len(m.pending) > 0
 }
 
-// verdict is what becomes of a waiter.
+// A verdict is the outcome of asking the arbiter about a pending claim.
 type verdict uint8
 
 const (
-	undecided verdict = iota
-	granted
-	counts
-	countsElsewhere
-	unknowable // a claim of another node would be forgotten by now
+	undecided       verdict = iota // ask again later
+	granted                        // the claim was the first, but must be confirmed
+	countsHere                     // this node counts the usage
+	countsElsewhere                // another node counts the usage
+	claimExpired                   // another node's claim would have expired by now, so the usage is reported as a gap
 )
 
-func (w *waiter) ask(ctx context.Context, a Arbiter) verdict {
+// arbitrate asks the arbiter about w. Before the delay is over, it only checks whether another node
+// has claimed the number.
+func (w *pendingClaim) arbitrate(ctx context.Context, a Arbiter) verdict {
 	due := w.isDue(time.Now())
 	if other := w.Unless; other != 0 && !w.Granted || !due {
 		if !due {
@@ -200,20 +217,20 @@ func (w *waiter) ask(ctx context.Context, a Arbiter) verdict {
 	switch first, err := a.Claim(ctx, w.Number, w.Attempt, w.Window); {
 	case err != nil:
 		return undecided
-	case w.Granted && (first || w.recovered): // after a restart the arbiter may know the claim, but not whose it is
-		return counts
+	case w.Granted && (first || w.recovered): // after a restart the arbiter may know the claim, but not who made it
+		return countsHere
 	case !first:
 		return countsElsewhere
 	case w.Delay > 0 && time.Since(w.Since) > w.Window:
-		return unknowable
+		return claimExpired
 	}
 	return granted
 }
 
 // yields reports whether w still waits for the claim of a larger estimate.
-func (w *waiter) yields(ctx context.Context, a Arbiter) bool {
+func (w *pendingClaim) yields(ctx context.Context, a Arbiter) bool {
 	totals, ok := a.(Totals)
-	if !ok || w.Granted || time.Since(w.Since) >= w.Delay+yieldFor {
+	if !ok || w.Granted || time.Since(w.Since) >= w.Delay+yieldTimeout {
 		return false
 	}
 	for unit, tokens := range w.Reserved {
@@ -224,37 +241,41 @@ func (w *waiter) yields(ctx context.Context, a Arbiter) bool {
 	return false
 }
 
-func (m *Meter) resolve(ctx context.Context, a Arbiter, w *waiter) {
-	switch v := w.ask(ctx, a); v {
+// resolve asks the arbiter about w and records the verdict.
+func (m *Meter) resolve(ctx context.Context, a Arbiter, w *pendingClaim) {
+	switch v := w.arbitrate(ctx, a); v {
 	case undecided:
 	case granted:
-		next := &waiter{Once: w.Once, Attempt: w.Attempt, Since: w.Since, Granted: true, next: time.Now().Add(confirmAfter)}
+		next := &pendingClaim{
+			Once: w.Once, Attempt: w.Attempt, Since: w.Since, Granted: true, next: time.Now().Add(confirmDelay),
+		}
 		next.line = encode(record{Waits: next})
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.write(next.line) // if it fails, the next journal has it
-		m.waiting[w.Number] = next
+		m.writeJournal(next.line) // on failure, the claim is carried over to the next journal
+		m.pending[w.Number] = next
 	default:
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.end(w, v)
+		m.finishClaim(w, v)
 	}
 }
 
-// end removes a waiter, unless the journal does not take that. The meter is locked.
-func (m *Meter) end(w *waiter, v verdict) {
+// finishClaim applies a final verdict and removes the claim. If the verdict cannot be written to
+// the journal, the claim stays pending. m.mu must be held.
+func (m *Meter) finishClaim(w *pendingClaim, v verdict) {
 	r := record{Ends: &w.Number}
-	if v == counts {
+	if v == countsHere {
 		r.Uses = w.Uses
 	}
-	if m.waiting[w.Number] != w || !m.hasRoom() || m.write(encode(r)) != nil {
+	if m.pending[w.Number] != w || !m.hasRoom() || m.writeJournal(encode(r)) != nil {
 		return
 	}
-	delete(m.waiting, w.Number)
-	if m.now.add(r.Uses); v == unknowable {
-		m.lose(w.Uses)
+	delete(m.pending, w.Number)
+	if m.current.add(r.Uses); v == claimExpired {
+		m.addGap(w.Uses)
 	}
 	if v != countsElsewhere {
-		m.lose(w.Lost)
+		m.addGap(w.Lost)
 	}
 }

@@ -20,8 +20,9 @@ const (
 	sendTimeout          = 30 * time.Second
 	firstRetry, maxRetry = time.Second, time.Minute
 	maxRetryAfter        = time.Hour
-	// After these times some receivers have forgotten the ID of an event, and soon refuse it.
-	idsForgotten, tooOld = 24 * time.Hour, 34 * 24 * time.Hour
+	// After dedupWindow, some receivers have forgotten an event's ID. Soon after maxEventAge,
+	// Stripe rejects the event.
+	dedupWindow, maxEventAge = 24 * time.Hour, 34 * 24 * time.Hour
 	// stopGrace is how long Close waits for the sink's answer, so that the events need not be sent again.
 	stopGrace = 2 * time.Second
 )
@@ -29,25 +30,26 @@ const (
 // sender delivers the spool to the sink. One goroutine uses it at a time.
 type sender struct {
 	m *Meter
-	// deferred has the files whose events may be bad, by name. Other files go first.
-	deferred  map[string]deferral
-	since     int64     // Unix time of the oldest deferred event, or 0
-	rejection error     // why the latest file was deferred
-	attempts  uint64    // counts deferrals, to order them
-	notBefore time.Time // the end of the pause that the receiver has asked for
+	// deferred has the files whose events may be invalid, by name. Other files are sent first.
+	deferred       map[string]deferral
+	oldestDeferred int64     // Unix time of the oldest deferred event, or 0
+	rejection      error     // why the latest file was deferred
+	attempts       uint64    // counts deferrals, to order them
+	notBefore      time.Time // the end of the pause that the receiver has asked for
 }
 
+// A deferral records the last attempt to send a deferred file.
 type deferral struct {
 	oldest    int64  // Unix time of its first event
 	attempt   uint64 // sender.attempts when it was last sent
 	delivered uint64 // Meter.delivered at that time
 }
 
-// run delivers what is spooled until ctx ends.
+// run delivers the spool until ctx is done, and backs off after failures.
 func (s *sender) run(ctx context.Context) {
 	backoff := firstRetry
 	for {
-		soon, again := s.m.sendSoon, (<-chan time.Time)(nil)
+		wake, retry := s.m.sendSoon, (<-chan time.Time)(nil)
 		before := s.settled()
 		pause, err := s.deliver(ctx)
 		progress := s.settled() != before
@@ -58,16 +60,16 @@ func (s *sender) run(ctx context.Context) {
 			if !progress {
 				s.report(err)
 			}
-			again, backoff = time.After(s.delay(backoff)), min(2*backoff, maxRetry)
+			retry, backoff = time.After(s.delay(backoff)), min(2*backoff, maxRetry)
 			if pause {
-				soon = nil
+				wake = nil
 			}
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-soon:
-		case <-again:
+		case <-wake:
+		case <-retry:
 		}
 	}
 }
@@ -92,6 +94,7 @@ func (s *sender) drain(ctx context.Context) error {
 	}
 }
 
+// settled returns the number of events that were delivered or refused so far.
 func (s *sender) settled() uint64 { return s.m.delivered.Load() + s.m.refused.Load() }
 
 // delay returns the time until the next attempt. It is random, so that nodes do not retry together.
@@ -104,21 +107,23 @@ func (s *sender) report(err error) {
 	message := "usage events can't be delivered. They wait on disk. Check the sink"
 	age := s.m.spool.age()
 	switch {
-	case age >= tooOld:
+	case age >= maxEventAge:
 		message = "usage events have waited for 34 days, and Stripe refuses them after 35. Fix the sink today"
-	case age >= idsForgotten:
+	case age >= dedupWindow:
 		message = "usage events have waited for 24 hours. A receiver that has forgotten their IDs may count some " +
 			"twice. Fix the sink, and compare the totals"
 	}
 	s.m.alarms.raise(message, "oldest", age.Round(time.Second), "error", err)
 }
 
-// deliver sends the spool once. The error says that events are left, and pause that new events have
-// to wait for the next attempt too.
+// deliver makes one pass over the spool. It returns an error if events remain. pause reports
+// whether new events must wait for the next retry too.
 func (s *sender) deliver(ctx context.Context) (pause bool, err error) {
 	spool := &s.m.spool
-	// The name sorts after those of intervals. Usually there is no such file.
-	os.Rename(spool.path(resendName), spool.path(spooled{name: fmt.Sprint("resend-", time.Now().UnixNano())}.file()))
+	// Move the operator's resend file into the spool, under a name that sorts after those of
+	// intervals. Usually there is no such file.
+	os.Rename(spool.path(resendName),
+		spool.path(spoolFile{name: fmt.Sprint("resend-", time.Now().UnixNano())}.file()))
 	files, err := spool.list()
 	if err != nil || len(files)+len(s.deferred) == 0 {
 		return true, err
@@ -129,7 +134,8 @@ func (s *sender) deliver(ctx context.Context) (pause bool, err error) {
 		if _, deferred := s.deferred[f.name]; deferred {
 			continue
 		}
-		if _, err := os.Stat(spool.path(f.name + journalEnding)); err == nil { // a crash would make the events again
+		// recovery could still recreate these events
+		if _, err := os.Stat(spool.path(f.name + journalSuffix)); err == nil {
 			continue
 		}
 		syncDir(spool.dir)
@@ -138,13 +144,13 @@ func (s *sender) deliver(ctx context.Context) (pause bool, err error) {
 		}
 	}
 	err = s.retryDeferred(ctx, attempts == s.attempts)
-	s.since = 0
+	s.oldestDeferred = 0
 	for _, d := range s.deferred {
-		s.since = earlier(s.since, d.oldest)
+		s.oldestDeferred = earlier(s.oldestDeferred, d.oldest)
 	}
-	spool.oldest.Store(s.since)
+	spool.oldest.Store(s.oldestDeferred)
 	if err != nil {
-		return partOf(err).Blame == BlameReceiver || time.Now().Before(s.notBefore), err
+		return asPartial(err).Blame == BlameReceiver || time.Now().Before(s.notBefore), err
 	}
 	if len(s.deferred) > 0 {
 		return false, s.rejection
@@ -152,23 +158,24 @@ func (s *sender) deliver(ctx context.Context) (pause bool, err error) {
 	return false, nil
 }
 
-// retryDeferred sends the deferred files that were last tried before the receiver accepted something.
-// With probe it sends one more, in turn, to find out whether the receiver works again.
+// retryDeferred resends the deferred files that were last tried before the receiver accepted other
+// events. With probe set it also sends the least recently tried of the others, to find out whether
+// the receiver works again.
 func (s *sender) retryDeferred(ctx context.Context, probe bool) error {
-	inTurn := func(a, b string) int { return cmp.Compare(s.deferred[a].attempt, s.deferred[b].attempt) }
-	for _, name := range slices.SortedFunc(maps.Keys(s.deferred), inTurn) {
-		was := s.deferred[name]
-		if was.delivered == s.m.delivered.Load() {
+	byAttempt := func(a, b string) int { return cmp.Compare(s.deferred[a].attempt, s.deferred[b].attempt) }
+	for _, name := range slices.SortedFunc(maps.Keys(s.deferred), byAttempt) {
+		old := s.deferred[name]
+		if old.delivered == s.m.delivered.Load() {
 			if !probe {
 				break
 			}
 			probe = false
 		}
-		err := s.deliverFile(ctx, spooled{name: name})
+		err := s.deliverFile(ctx, spoolFile{name: name})
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
-		if s.deferred[name] == was { // else it was deferred again
+		if s.deferred[name] == old { // else it was deferred again
 			delete(s.deferred, name)
 		}
 	}
@@ -178,17 +185,18 @@ func (s *sender) retryDeferred(ctx context.Context, probe bool) error {
 // earlier returns the earlier of two Unix times, of which the first may be 0 for none.
 func earlier(a, b int64) int64 { return min(cmp.Or(a, b), b) }
 
-// partOf returns the PartialError in err, or an empty one.
-func partOf(err error) *PartialError {
+// asPartial returns the PartialError in err, or an empty one.
+func asPartial(err error) *PartialError {
 	if p, ok := errors.AsType[*PartialError](err); ok {
 		return p
 	}
 	return new(PartialError)
 }
 
-// deliverFile sends the events of a file, records its progress in the file's name, and removes it.
-// What is left of a batch moves to a file of its own, which is rewritten as it shrinks.
-func (s *sender) deliverFile(ctx context.Context, f spooled) error {
+// deliverFile sends the events of a file, records its progress in the file's name, and finally
+// removes it. The unacknowledged events of a batch move to a separate file, which is rewritten as
+// it shrinks.
+func (s *sender) deliverFile(ctx context.Context, f spoolFile) error {
 	spool := &s.m.spool
 	for ctx.Err() == nil {
 		path := spool.path(f.file())
@@ -199,35 +207,35 @@ func (s *sender) deliverFile(ctx context.Context, f spooled) error {
 		case size == 0:
 			return os.Remove(path)
 		}
-		left, failure := s.send(ctx, events)
-		blame, stuck := partOf(failure).Blame, len(left) == len(events)
+		unacked, failure := s.send(ctx, events)
+		blame, stuck := asPartial(failure).Blame, len(unacked) == len(events)
 		if failure != nil && stuck && blame == BlameReceiver {
 			return failure
 		}
-		s.m.keepDamaged(path, damaged)
+		s.m.preserveDamaged(path, damaged)
 		rest := f.name
 		if !strings.Contains(rest, restMark) {
 			rest = fmt.Sprintf("%s%s%012d", f.name, restMark, f.sent)
 		}
-		if len(left) > 0 && (rest != f.name || !stuck || damaged > 0) {
-			if err := spool.put(rest, "unfinished-rest", textsOf(left)); err != nil {
+		if len(unacked) > 0 && (rest != f.name || !stuck || damaged > 0) {
+			if err := spool.put(rest, "unfinished-rest", eventJSON(unacked)); err != nil {
 				return errors.Join(failure, err)
 			}
 		}
-		inPlace := len(left) > 0 && rest == f.name
+		inPlace := len(unacked) > 0 && rest == f.name
 		if !inPlace {
 			f.sent += size
 			if err := os.Rename(path, spool.path(f.file())); err != nil {
 				return err
 			}
 		}
-		if len(left) > 0 && blame != BlameReceiver {
+		if len(unacked) > 0 && blame != BlameReceiver {
 			s.attempts++
-			s.deferred[rest] = deferral{left[0].Time.Unix(), s.attempts, s.m.delivered.Load()}
-			s.since, s.rejection = earlier(s.since, left[0].Time.Unix()), failure
+			s.deferred[rest] = deferral{unacked[0].Time.Unix(), s.attempts, s.m.delivered.Load()}
+			s.oldestDeferred, s.rejection = earlier(s.oldestDeferred, unacked[0].Time.Unix()), failure
 		}
-		goOn := blame == BlameEvents || blame == BlameEither && !stuck
-		if failure != nil && (!goOn || time.Now().Before(s.notBefore)) {
+		proceed := blame == BlameEvents || blame == BlameEither && !stuck
+		if failure != nil && (!proceed || time.Now().Before(s.notBefore)) {
 			return failure
 		}
 		if inPlace {
@@ -237,7 +245,7 @@ func (s *sender) deliverFile(ctx context.Context, f spooled) error {
 	return ctx.Err()
 }
 
-func textsOf(events []Event) iter.Seq[[]byte] {
+func eventJSON(events []Event) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for _, e := range events {
 			if !yield(e.JSON) {
@@ -247,15 +255,16 @@ func textsOf(events []Event) iter.Seq[[]byte] {
 	}
 }
 
-// readEvents returns the next events of a file, and how many bytes they take.
+// readEvents reads up to MaxSend events, starting at offset from. It also returns the number of
+// bytes consumed and of damaged lines.
 func readEvents(path string, from int64) (events []Event, size int64, damaged int, err error) {
 	for line, err := range lines(path, from) {
 		if err != nil {
 			return nil, 0, 0, err
 		}
 		size += int64(len(line))
-		text, ok := checked(line)
-		if !ok { // a file that a person has put here has no checksums
+		text, ok := parseLine(line)
+		if !ok { // a file supplied by an operator has no checksums
 			text = bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\ufeff")))
 		}
 		if e, err := ParseEvent(text); err == nil {
@@ -270,25 +279,25 @@ func readEvents(path string, from int64) (events []Event, size int64, damaged in
 	return events, size, damaged, nil
 }
 
-// send gives events to the sink, sets aside those that it refuses, and returns those that are left.
-func (s *sender) send(ctx context.Context, events []Event) (left []Event, err error) {
+// send passes events to the sink, sets aside the refused ones, and returns the unacknowledged ones.
+func (s *sender) send(ctx context.Context, events []Event) (unacked []Event, err error) {
 	if len(events) == 0 {
 		return nil, nil
 	}
 	m := s.m
-	m.spool.oldest.Store(earlier(s.since, events[0].Time.Unix()))
-	sending, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendTimeout)
+	m.spool.oldest.Store(earlier(s.oldestDeferred, events[0].Time.Unix()))
+	sendCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, cancel) })()
-	refusals, err := m.cfg.Sink.Send(sending, events)
+	refusals, err := m.cfg.Sink.Send(sendCtx, events)
 	if err != nil {
-		p := partOf(err)
+		p := asPartial(err)
 		s.notBefore = time.Now().Add(min(p.RetryAfter, maxRetryAfter))
 		if !reflect.ValueOf(m.cfg.Sink).Comparable() || p.Sink != m.cfg.Sink {
 			return events, err
 		}
 		refusals = p.Refused
-		left = slices.DeleteFunc(slices.Clone(events), func(e Event) bool {
+		unacked = slices.DeleteFunc(slices.Clone(events), func(e Event) bool {
 			return slices.Contains(p.Delivered, e.ID) ||
 				slices.ContainsFunc(refusals, func(r Refusal) bool { return r.Event.ID == e.ID })
 		})
@@ -296,10 +305,11 @@ func (s *sender) send(ctx context.Context, events []Event) (left []Event, err er
 	if err := s.setAside(refusals); err != nil {
 		return events, err
 	}
-	m.delivered.Add(uint64(len(events) - len(left) - len(refusals)))
-	return left, err
+	m.delivered.Add(uint64(len(events) - len(unacked) - len(refusals)))
+	return unacked, err
 }
 
+// setAside appends refused events to refused.jsonl, for an operator to inspect and resend.
 func (s *sender) setAside(refusals []Refusal) error {
 	if len(refusals) == 0 {
 		return nil
@@ -312,7 +322,7 @@ func (s *sender) setAside(refusals []Refusal) error {
 		return err
 	}
 	s.m.refused.Add(uint64(len(refusals)))
-	s.m.alarms.raise("the sink refuses some usage events. They are kept in a file: fix the cause, then rename the file to "+
-		resendName, "file", path, "id", refused[0].ID, "reason", refusals[0].Reason)
+	s.m.alarms.raise("the sink refuses some usage events. They are kept in a file: fix the cause, "+
+		"then rename the file to "+resendName, "file", path, "id", refused[0].ID, "reason", refusals[0].Reason)
 	return nil
 }

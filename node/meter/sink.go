@@ -13,7 +13,7 @@ type Sink interface {
 	Send(ctx context.Context, events []Event) ([]Refusal, error)
 }
 
-// Refusal is an event that a receiver does not accept.
+// A Refusal is an event that the receiver has permanently rejected.
 type Refusal struct {
 	Event  Event
 	Reason string
@@ -27,8 +27,8 @@ type PartialError struct {
 	// Err is why some events are not delivered.
 	Err error
 	// Sink is the sink that acknowledges Delivered and Refused, as a pointer. A Meter ignores both
-	// lists unless this is its Config.Sink: a sink that passes on the error of another one may
-	// have further receivers, which still need these events.
+	// lists unless this is its Config.Sink: a sink that wraps another one may have further
+	// receivers, which still need these events.
 	Sink Sink
 	// Delivered are the IDs of the events that the receiver has. They are not sent again.
 	Delivered []string

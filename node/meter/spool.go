@@ -16,29 +16,29 @@ import (
 	"time"
 )
 
-// The files of a directory. DESIGN.md describes them.
+// File names in the meter's directory. DESIGN.md describes the files.
 const (
-	journalEnding = ".journal"
-	eventsEnding  = ".events." // and the number of bytes that are delivered
-	restMark      = "-rest-"   // in the name of what is left of one batch; it sorts before its source
+	journalSuffix = ".journal"
+	eventsSuffix  = ".events." // followed by the number of delivered bytes
+	restMark      = "-rest-"   // marks the unacknowledged rest of a batch, which sorts before its source file
 	refusedName   = "refused.jsonl"
 	resendName    = "resend.jsonl"
 )
 
-// spool is the directory in which events wait, one file for each interval.
+// The spool is the on-disk queue of undelivered events, with one file per interval.
 type spool struct {
 	dir    string
-	bytes  atomic.Int64 // at the last list
-	oldest atomic.Int64 // the Unix time of the event that is to be delivered next; 0 if there is none
+	bytes  atomic.Int64 // total size, as of the last call of list
+	oldest atomic.Int64 // Unix time of the oldest undelivered event, or 0
 }
 
-// spooled is a file with events.
-type spooled struct {
-	name string // without the ending
-	sent int64
+// A spoolFile is a file of events in the spool.
+type spoolFile struct {
+	name string // without the suffix
+	sent int64  // delivered bytes
 }
 
-func (f spooled) file() string { return f.name + eventsEnding + strconv.FormatInt(f.sent, 10) }
+func (f spoolFile) file() string { return f.name + eventsSuffix + strconv.FormatInt(f.sent, 10) }
 
 func (s *spool) path(name string) string { return filepath.Join(s.dir, name) }
 
@@ -49,14 +49,14 @@ func (s *spool) age() time.Duration {
 	return 0
 }
 
-// list returns the files with events, oldest first, and measures the spool.
-func (s *spool) list() (all []spooled, err error) {
+// list returns the spool's files, oldest first, and updates s.bytes.
+func (s *spool) list() (all []spoolFile, err error) {
 	files, err := os.ReadDir(s.dir)
 	size := int64(0)
 	for _, f := range files {
-		name, rest, _ := strings.Cut(f.Name(), eventsEnding)
+		name, rest, _ := strings.Cut(f.Name(), eventsSuffix)
 		if sent, err := strconv.ParseInt(rest, 10, 64); err == nil && sent >= 0 {
-			all = append(all, spooled{name, sent})
+			all = append(all, spoolFile{name, sent})
 		} else if name != refusedName {
 			continue
 		}
@@ -79,17 +79,18 @@ func (s *spool) put(name, temporary string, events iter.Seq[[]byte]) error {
 	w := bufio.NewWriterSize(file, 64<<10)
 	for text := range events {
 		if _, err := w.Write(appendLine(w.AvailableBuffer(), text)); err != nil {
-			break // Flush returns it again
+			break // Flush returns the error again
 		}
 	}
 	if err := errors.Join(w.Flush(), file.Sync(), file.Close()); err != nil {
 		return err
 	}
 	defer syncDir(s.dir)
-	return os.Rename(unfinished, s.path(spooled{name: name}.file()))
+	return os.Rename(unfinished, s.path(spoolFile{name: name}.file()))
 }
 
-// syncDir has the names in a directory survive a loss of power, on systems that need and allow that.
+// syncDir makes a directory's entries survive a power loss. It ignores errors, because not all
+// systems support it.
 func syncDir(name string) {
 	if dir, err := os.Open(name); err == nil {
 		dir.Sync()
@@ -97,13 +98,13 @@ func syncDir(name string) {
 	}
 }
 
-// appendLine appends a text after its checksum.
+// appendLine appends a line to b that consists of the checksum of text, a space, and text.
 func appendLine(b, text []byte) []byte {
 	return append(append(fmt.Appendf(b, "%08x ", crc32.ChecksumIEEE(text)), text...), '\n')
 }
 
-// checked returns the text of a line, and whether its checksum is right.
-func checked(line []byte) (text []byte, ok bool) {
+// parseLine returns the text of a line from appendLine, and reports whether its checksum matches.
+func parseLine(line []byte) (text []byte, ok bool) {
 	head, text, _ := bytes.Cut(bytes.TrimSuffix(line, []byte("\n")), []byte(" "))
 	sum, err := strconv.ParseUint(string(head), 16, 32)
 	return text, err == nil && uint32(sum) == crc32.ChecksumIEEE(text)
@@ -121,7 +122,8 @@ func lines(path string, from int64) iter.Seq2[[]byte, error] {
 		_, err = file.Seek(from, io.SeekStart)
 		for r := bufio.NewReaderSize(file, 64<<10); err == nil; {
 			var line []byte
-			if line, err = r.ReadBytes('\n'); len(line) > 0 && (err == nil || err == io.EOF) && !yield(line, nil) {
+			line, err = r.ReadBytes('\n')
+			if len(line) > 0 && (err == nil || err == io.EOF) && !yield(line, nil) {
 				return
 			}
 		}
@@ -131,8 +133,9 @@ func lines(path string, from int64) iter.Seq2[[]byte, error] {
 	}
 }
 
-// keepDamaged keeps a file for a person to look at, if some of its lines could not be read.
-func (m *Meter) keepDamaged(path string, lines int) {
+// preserveDamaged hard-links a file for later inspection and logs an error, if any of its lines
+// were unreadable.
+func (m *Meter) preserveDamaged(path string, lines int) {
 	if lines == 0 {
 		return
 	}
@@ -141,5 +144,6 @@ func (m *Meter) keepDamaged(path string, lines int) {
 	if err := os.Link(path, path+".damaged"); err != nil && !os.IsExist(err) {
 		args = append(args, "not_kept", err)
 	}
-	m.cfg.Logger.Error("some usage on disk is damaged, and is on no bill. The other lines are delivered. Check the disk, and look at the file", args...)
+	m.cfg.Logger.Error("some usage on disk is damaged and will not be billed. The other lines are delivered. "+
+		"Check the disk, and inspect the file", args...)
 }

@@ -15,9 +15,11 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Verifier finds repeats and gaps among events that come in any order, and sums them by customer. It takes some 40 bytes for each. The zero value is ready for use.
+// A Verifier finds duplicate and missing events, and sums the usage by customer. Events may be
+// added in any order, and take about 40 bytes of memory each. The zero value is ready for use.
 type Verifier struct {
-	// From and Until bound the times of the events that are summed, and of the gaps that are reported. Until is not included. A zero time is no bound.
+	// From and Until restrict the totals and the reported gaps to a period. Until is exclusive. A
+	// zero time means no bound.
 	From, Until time.Time
 
 	report  Report
@@ -37,19 +39,20 @@ type total struct {
 
 // Report is what a Verifier has found.
 type Report struct {
-	// Events counts different events, and Repeats their further copies, which are not summed.
+	// Events counts distinct events, and Repeats their duplicates, which are not summed.
 	Events  int `json:"events"`
 	Repeats int `json:"repeats"`
-	// Conflicts are the IDs of copies that say something else than the first one.
+	// Conflicts are the IDs of duplicates whose content differs from the first copy.
 	Conflicts []string `json:"conflicts"`
-	// Missing describes events that were made and are not there. Batches before the first and after the last one of a stream can't be missed.
+	// Missing describes events that were emitted but not added. The Verifier cannot detect missing
+	// batches before the first or after the last one that it has seen of a stream.
 	Missing []string `json:"missing"`
 	// Gaps are the events by which nodes have reported lost usage.
 	Gaps   []Event `json:"gaps"`
 	Totals []Total `json:"totals"`
 }
 
-// IsWhole says that the totals are complete.
+// IsWhole reports whether the totals are complete.
 func (r *Report) IsWhole() bool { return len(r.Conflicts)+len(r.Missing)+len(r.Gaps) == 0 }
 
 // Total is the usage of one customer in one unit. Estimated and Overage are parts of Value.
@@ -63,20 +66,22 @@ type Total struct {
 }
 
 var (
-	idForm    = regexp.MustCompile(`^\d+\.[0-9a-f]+\.([0-9a-f]+)\.(\d{1,18})\.(\d{1,9})$`)
-	valueForm = regexp.MustCompile(`^(-?\d{1,19})(?:\.(\d{1,9}))?$`)
+	idPattern    = regexp.MustCompile(`^\d+\.[0-9a-f]+\.([0-9a-f]+)\.(\d{1,18})\.(\d{1,9})$`)
+	valuePattern = regexp.MustCompile(`^(-?\d{1,19})(?:\.(\d{1,9}))?$`)
 )
 
-// Add takes in an event. The error says that no Meter has made it.
+// Add adds an event. It returns an error if the event does not come from a Meter.
 func (v *Verifier) Add(e Event) error {
-	id, value := idForm.FindStringSubmatch(e.ID), valueForm.FindStringSubmatch(cmp.Or(e.Data.Value, e.Data.AtMost))
+	id := idPattern.FindStringSubmatch(e.ID)
+	value := valuePattern.FindStringSubmatch(cmp.Or(e.Data.Value, e.Data.AtMost))
 	if id == nil || value == nil {
-		return fmt.Errorf("event %.100q is not one of Drossel: want an id of five parts, and a decimal number as its value", e.ID)
+		return fmt.Errorf("event %.100q is not from Drossel: want an id of five parts, "+
+			"and a decimal number as its value", e.ID)
 	}
 	number, _ := strconv.ParseUint(id[2], 10, 64)
 	index, _ := strconv.ParseUint(id[3], 10, 64)
 	b := v.batch(id[1], number)
-	text, err := json.Marshal(e) // so that the order of fields does not count
+	text, err := json.Marshal(e) // re-encode, so that the order of fields does not matter
 	if err != nil {
 		return err
 	}
@@ -111,14 +116,14 @@ func (v *Verifier) batch(stream string, number uint64) *batch {
 	return v.streams[stream][number]
 }
 
-func (v *Verifier) sum(e *Event, whole, fraction string) {
-	of := [...]string{e.Subject, e.Data.Policy, e.Data.Unit}
-	t := v.totals[of]
+func (v *Verifier) sum(e *Event, integer, fraction string) {
+	key := [...]string{e.Subject, e.Data.Policy, e.Data.Unit}
+	t := v.totals[key]
 	if t == nil {
 		t = new(total)
-		v.totals[of] = t
+		v.totals[key] = t
 	}
-	amount, _ := new(big.Int).SetString(whole+fraction+strings.Repeat("0", 9-len(fraction)), 10)
+	amount, _ := new(big.Int).SetString(integer+fraction+strings.Repeat("0", 9-len(fraction)), 10)
 	t.money = t.money || fraction != ""
 	t.value.Add(&t.value, amount)
 	if e.Data.Estimated {
@@ -129,7 +134,7 @@ func (v *Verifier) sum(e *Event, whole, fraction string) {
 	}
 }
 
-func (t *total) text(billionths *big.Int) string {
+func (t *total) format(billionths *big.Int) string {
 	amount := new(big.Rat).SetFrac(billionths, big.NewInt(1e9))
 	if t.money {
 		return amount.FloatString(9)
@@ -140,21 +145,27 @@ func (t *total) text(billionths *big.Int) string {
 // Report returns what was found so far. The totals are sorted by subject.
 func (v *Verifier) Report() Report {
 	r := v.report
-	r.Conflicts, r.Gaps, r.Missing, r.Totals = append([]string{}, r.Conflicts...), append([]Event{}, r.Gaps...), []string{}, []Total{}
+	// The slices are copied, and are never nil so that they are encoded as [].
+	r.Conflicts, r.Gaps = append([]string{}, r.Conflicts...), append([]Event{}, r.Gaps...)
+	r.Missing, r.Totals = []string{}, []Total{}
 	for _, stream := range slices.Sorted(maps.Keys(v.streams)) {
 		numbers := slices.Sorted(maps.Keys(v.streams[stream]))
 		for i, number := range numbers {
 			if i > 0 && number != numbers[i-1]+1 {
-				r.Missing = append(r.Missing, fmt.Sprintf("stream %s: all events between batch %d and batch %d", stream, numbers[i-1], number))
+				r.Missing = append(r.Missing,
+					fmt.Sprintf("stream %s: all events between batch %d and batch %d", stream, numbers[i-1], number))
 			}
 			if b := v.streams[stream][number]; len(b.seen) < b.size {
-				r.Missing = append(r.Missing, fmt.Sprintf("stream %s: %d of %d events of batch %d", stream, b.size-len(b.seen), b.size, number))
+				r.Missing = append(r.Missing,
+					fmt.Sprintf("stream %s: %d of %d events of batch %d", stream, b.size-len(b.seen), b.size, number))
 			}
 		}
 	}
-	for _, of := range slices.SortedFunc(maps.Keys(v.totals), func(a, b [3]string) int { return slices.Compare(a[:], b[:]) }) {
-		t := v.totals[of]
-		r.Totals = append(r.Totals, Total{of[0], of[1], of[2], t.text(&t.value), t.text(&t.estimated), t.text(&t.overage)})
+	compare := func(a, b [3]string) int { return slices.Compare(a[:], b[:]) }
+	for _, key := range slices.SortedFunc(maps.Keys(v.totals), compare) {
+		t := v.totals[key]
+		r.Totals = append(r.Totals,
+			Total{key[0], key[1], key[2], t.format(&t.value), t.format(&t.estimated), t.format(&t.overage)})
 	}
 	return r
 }

@@ -2,30 +2,32 @@ package meter
 
 import "slices"
 
-// Volume is the usage of all subjects of a policy in one unit, without refunds. It is for monitoring, and not exact enough for a bill.
+// Volume is the total usage of a policy in one unit, over all subjects and ignoring refunds. It is
+// meant for monitoring, and is not exact enough for billing.
 type Volume struct {
 	Policy, Unit string
-	Amount       float64 // of money: in the currency
+	Amount       float64 // money is in currency units, not billionths
 }
 
-// addVolumes counts an interval that has become events.
+// addVolumes adds the usage of a spooled interval to the volumes.
 func (m *Meter) addVolumes(iv *interval) {
 	sums := make(map[measure]float64)
-	for _, c := range iv.cells {
+	for _, c := range iv.counters {
 		if c.Refunds == 0 {
 			sums[c.measure()] += float64(c.Amount)
 		}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for of, sum := range sums {
-		if of.Money {
+	for key, sum := range sums {
+		if key.Money {
 			sum /= 1e9
 		}
-		if i := slices.IndexFunc(m.volumes, func(t Volume) bool { return t.Policy == of.Policy && t.Unit == of.Unit }); i >= 0 {
+		i := slices.IndexFunc(m.volumes, func(v Volume) bool { return v.Policy == key.Policy && v.Unit == key.Unit })
+		if i >= 0 {
 			m.volumes[i].Amount += sum
 		} else {
-			m.volumes = append(m.volumes, Volume{of.Policy, of.Unit, sum})
+			m.volumes = append(m.volumes, Volume{key.Policy, key.Unit, sum})
 		}
 	}
 }

@@ -1,5 +1,6 @@
-// Package billing sends usage events over HTTP: as CloudEvents, which OpenMeter and Kong take unchanged, or in the forms of Lago and Stripe.
+// Package billing sends usage events over HTTP: as CloudEvents, which OpenMeter and Kong accept
+// unchanged, or in the formats of Lago and Stripe.
 //
-// A sink acknowledges single events, and splits a batch that is rejected. It does not back off or
-// retry later: package meter does.
+// A sink acknowledges single events, and splits a rejected batch. It does not back off or retry
+// later: package meter does.
 package billing

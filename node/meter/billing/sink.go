@@ -19,10 +19,10 @@ import (
 	"github.com/drossel-dev/drossel/node/meter/internal/triage"
 )
 
-// Format is the form in which a receiver takes events.
+// Format is the format in which a receiver accepts events.
 type Format string
 
-// The formats, and the paths that take them.
+// The formats, and the URL paths that accept them.
 const (
 	CloudEvents Format = "cloudevents" // OpenMeter: /api/v1/events; Kong: /v3/openmeter/events
 	Lago        Format = "lago"        // /api/v1/events/batch
@@ -31,17 +31,17 @@ const (
 
 // Config configures a Sink. Only URL is required.
 type Config struct {
-	// URL is where events are posted, with the whole path.
+	// URL is the endpoint to which events are posted, including the path.
 	URL string
 	// Format is CloudEvents by default.
 	Format Format
 	// Token is sent as a bearer token, unless it is empty.
 	Token string
-	// RootCAs are the CAs of the receiver's certificate. Default: those of the machine.
+	// RootCAs are the CAs used to verify the receiver's certificate. Default: the system's CAs.
 	RootCAs *x509.CertPool
 }
 
-// Sink is a meter.Sink. Make it with New.
+// Sink is a meter.Sink that posts events over HTTP. Create one with New.
 type Sink struct {
 	cfg    Config
 	client http.Client
@@ -49,25 +49,27 @@ type Sink struct {
 	pacer  pacer // for Stripe
 }
 
-// New returns a sink. It does not connect yet. No error has the URL, which may have a secret in it.
+// New returns a sink. It does not connect yet. Errors never include the URL, which may contain a
+// secret.
 func New(cfg Config) (*Sink, error) {
 	if u, err := url.Parse(cfg.URL); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return nil, errors.New("want a URL such as https://HOST/api/v1/events")
 	}
-	if cfg.Format = cmp.Or(cfg.Format, CloudEvents); cfg.Format != CloudEvents && cfg.Format != Lago && cfg.Format != Stripe {
+	cfg.Format = cmp.Or(cfg.Format, CloudEvents)
+	if cfg.Format != CloudEvents && cfg.Format != Lago && cfg.Format != Stripe {
 		return nil, fmt.Errorf("the format is %q, want %s, %s or %s", cfg.Format, CloudEvents, Lago, Stripe)
 	}
 	return &Sink{cfg: cfg, client: http.Client{
 		Transport: &http.Transport{
 			Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: cfg.RootCAs},
-			MaxIdleConnsPerHost: stripeAtOnce, IdleConnTimeout: 30 * time.Second,
+			MaxIdleConnsPerHost: stripeConcurrency, IdleConnTimeout: 30 * time.Second,
 		},
-		// A redirect turns a POST into a GET, whose success would be taken for delivery.
+		// A redirect turns a POST into a GET, whose success would be mistaken for delivery.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
 }
 
-// Close ends the connections.
+// Close closes the idle connections.
 func (s *Sink) Close() { s.client.CloseIdleConnections() }
 
 // Send implements meter.Sink. Its errors are of type *meter.PartialError.
@@ -77,7 +79,7 @@ func (s *Sink) Send(ctx context.Context, events []meter.Event) ([]meter.Refusal,
 			return nil, s.postCloudEvents(ctx, batch)
 		})
 	}
-	// Reports of gaps belong to no customer, so Lago and Stripe do not get them.
+	// Gap events belong to no customer, so they are not sent to Lago and Stripe.
 	var usage []meter.Event
 	var gaps []string
 	for _, e := range events {
@@ -107,7 +109,7 @@ func (s *Sink) postCloudEvents(ctx context.Context, events []meter.Event) *triag
 	return &a.Answer
 }
 
-// response is an answer with what it was derived from. The status is 0 if there was no answer.
+// A response is an HTTP response and its classification. status is 0 if no response arrived.
 type response struct {
 	triage.Answer
 	status int
@@ -124,7 +126,7 @@ func (s *Sink) post(ctx context.Context, contentType string, body []byte) respon
 	if err != nil {
 		return noResponse(err)
 	}
-	req.Header.Set("Content-Type", contentType) // without parameters: OpenMeter compares the whole text
+	req.Header.Set("Content-Type", contentType) // without parameters: OpenMeter compares the whole value
 	if s.cfg.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+s.cfg.Token)
 	}
@@ -139,7 +141,7 @@ func (s *Sink) post(ctx context.Context, contentType string, body []byte) respon
 		r.Kind = triage.Accepted
 		return r
 	}
-	if err != nil { // the body may have said that the events are duplicates
+	if err != nil { // the unread body might have reported the events as duplicates
 		return noResponse(err)
 	}
 	if s.cfg.Token != "" {
@@ -156,13 +158,15 @@ func kindOf(status int) triage.Kind {
 	switch status {
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
 		return triage.Invalid
-	case http.StatusInternalServerError, http.StatusConflict, http.StatusForbidden: // a firewall may dislike a text
+	case http.StatusInternalServerError, http.StatusConflict, http.StatusForbidden:
+		// a firewall may block some content
 		return triage.Failed
 	}
 	return triage.Unavailable
 }
 
-// retryAfter reads Retry-After (RFC 9110, section 10.2.3). It returns 0 if there is no valid pause.
+// retryAfter parses Retry-After (RFC 9110, section 10.2.3). It returns 0 if the header is missing
+// or invalid.
 func retryAfter(h http.Header) time.Duration {
 	field := h.Get("Retry-After")
 	if seconds, err := strconv.ParseFloat(field, 64); err == nil && seconds > 0 {

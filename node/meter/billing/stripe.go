@@ -17,10 +17,11 @@ import (
 )
 
 const (
-	// stripeAtOnce is how many calls are in flight at a time. Stripe takes one event in each.
-	stripeAtOnce = 16
-	// stripeMost is the largest value that Stripe takes.
-	stripeMost = 999_999_999_999_999
+	// stripeConcurrency is the maximum number of calls in flight. Stripe accepts one event per
+	// call.
+	stripeConcurrency = 16
+	// stripeMaxValue is the largest value that Stripe accepts.
+	stripeMaxValue = 999_999_999_999_999
 )
 
 // sendStripe posts events concurrently, except those of one customer and meter: Stripe allows one
@@ -28,12 +29,12 @@ const (
 func (s *Sink) sendStripe(ctx context.Context, events []meter.Event) ([]meter.Refusal, error) {
 	events = slices.Clone(events)
 	rand.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
-	return s.state.Send(s, events, stripeAtOnce, func(r *triage.Round, events []meter.Event) {
-		slots := make(chan struct{}, stripeAtOnce)
-		var sending sync.WaitGroup
+	return s.state.Send(s, events, stripeConcurrency, func(r *triage.Round, events []meter.Event) {
+		slots := make(chan struct{}, stripeConcurrency)
+		var wg sync.WaitGroup
 		for _, lane := range lanes(events) {
 			slots <- struct{}{}
-			sending.Go(func() {
+			wg.Go(func() {
 				defer func() { <-slots }()
 				for _, e := range lane {
 					if r.Stopped() {
@@ -49,7 +50,7 @@ func (s *Sink) sendStripe(ctx context.Context, events []meter.Event) ([]meter.Re
 				}
 			})
 		}
-		sending.Wait()
+		wg.Wait()
 	})
 }
 
@@ -70,7 +71,7 @@ func lanes(events []meter.Event) (all [][]meter.Event) {
 // postStripe posts one event: money in billionths, and a large value in several parts. It sends no
 // Idempotency-Key, with which Stripe would replay a failure. The identifier prevents double counting.
 func (s *Sink) postStripe(ctx context.Context, e *meter.Event) triage.Answer {
-	left, err := strconv.ParseInt(strings.Replace(e.Data.Value, ".", "", 1), 10, 64)
+	remaining, err := strconv.ParseInt(strings.Replace(e.Data.Value, ".", "", 1), 10, 64)
 	if err != nil {
 		return triage.Answer{Kind: triage.Invalid, Err: err}
 	}
@@ -83,9 +84,9 @@ func (s *Sink) postStripe(ctx context.Context, e *meter.Event) triage.Answer {
 			form.Set(name, value)
 		}
 	}
-	for id, part := e.ID, 2; left != 0; id, part = fmt.Sprint(e.ID, "-", part), part+1 {
-		value := min(max(left, -stripeMost), stripeMost)
-		left -= value
+	for id, part := e.ID, 2; remaining != 0; id, part = fmt.Sprint(e.ID, "-", part), part+1 {
+		value := min(max(remaining, -stripeMaxValue), stripeMaxValue)
+		remaining -= value
 		form.Set("identifier", id)
 		form.Set("payload[value]", strconv.FormatInt(value, 10))
 		r := s.post(ctx, "application/x-www-form-urlencoded", []byte(form.Encode()))
@@ -108,7 +109,8 @@ func stripeKind(r response) triage.Kind {
 	case retry == "true":
 		return triage.Unavailable
 	case retry == "false" && r.Kind == triage.Failed,
-		r.status == http.StatusPaymentRequired, r.status == http.StatusNotFound && strings.Contains(r.body, `"resource_missing"`):
+		r.status == http.StatusPaymentRequired,
+		r.status == http.StatusNotFound && strings.Contains(r.body, `"resource_missing"`):
 		return triage.Invalid
 	}
 	return r.Kind
@@ -124,7 +126,7 @@ type pacer struct {
 
 const minGap, maxGap = 10 * time.Millisecond, 250 * time.Millisecond
 
-// wait returns when the next call may start, or ctx has ended.
+// wait blocks until the next call may start, or ctx is done.
 func (p *pacer) wait(ctx context.Context) {
 	p.mu.Lock()
 	wait := max(time.Until(p.next), 0)

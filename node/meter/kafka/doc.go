@@ -1,5 +1,6 @@
-// Package kafka sends usage events to a topic of Kafka, as CloudEvents in structured mode with the customer as the key. The producer is idempotent, and
-// waits for all replicas that are in sync.
+// Package kafka sends usage events to a Kafka topic, as CloudEvents in structured mode, keyed by
+// customer. The producer is idempotent, and waits for all in-sync replicas.
 //
-// It does not create the topic, and does not remove repeats between two sessions: readers take events with the same ID for one.
+// It does not create the topic, and does not deduplicate across producer sessions: consumers must
+// treat events with the same ID as one.
 package kafka

@@ -21,12 +21,13 @@ import (
 
 // Config configures a Sink. Brokers and Topic are required.
 type Config struct {
-	// Brokers are some of the cluster, each as HOST:PORT.
+	// Brokers are the seed brokers, each as HOST:PORT.
 	Brokers []string
 	Topic   string
-	// TLS is nil for connections without encryption.
+	// TLS is nil for unencrypted connections.
 	TLS *tls.Config
-	// User and Password are for SASL, which is not used without a User. Mechanism is "plain" (the default), "scram-sha-256" or "scram-sha-512".
+	// User and Password are the SASL credentials. SASL is off if User is empty. Mechanism is
+	// "plain" (the default), "scram-sha-256" or "scram-sha-512".
 	User, Password, Mechanism string
 	// Compression is "snappy" (the default), "gzip", "lz4", "zstd" or "none".
 	Compression string
@@ -40,8 +41,9 @@ var codecs = map[string]kgo.CompressionCodec{
 var errURL = errors.New("want kafka://HOST:PORT/TOPIC, or kafkas:// for TLS; USER@ before the host and " +
 	"?sasl=MECHANISM for SASL; ?addr=HOST:PORT for more brokers; ?compression=CODEC")
 
-// ParseURL reads kafka://USER:PASSWORD@HOST:PORT/TOPIC?addr=HOST:PORT&sasl=MECHANISM&compression=CODEC,
-// or kafkas:// for TLS. The error does not contain the text.
+// ParseURL parses
+// kafka://USER:PASSWORD@HOST:PORT/TOPIC?addr=HOST:PORT&sasl=MECHANISM&compression=CODEC, or
+// kafkas:// for TLS. The error never includes the URL, which may contain a password.
 func ParseURL(text string) (cfg Config, err error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "kafka" && u.Scheme != "kafkas" || u.Host == "" || len(u.Path) < 2 {
@@ -66,13 +68,13 @@ func ParseURL(text string) (cfg Config, err error) {
 	return cfg, nil
 }
 
-// Sink is a meter.Sink. Make it with New.
+// Sink is a meter.Sink that produces to Kafka. Create one with New.
 type Sink struct {
 	client *kgo.Client
 	state  triage.State
-	// open has the records that are in flight, by the ID of their event. An idempotent producer cannot
-	// take one back, so after a timeout the next Send waits for it instead of producing it again.
-	open map[string]*outcome
+	// inFlight has the unconfirmed records, by event ID. An idempotent producer cannot cancel a
+	// record, so after a timeout the next Send waits for it instead of producing it again.
+	inFlight map[string]*outcome
 }
 
 type outcome struct {
@@ -91,8 +93,9 @@ func New(cfg Config) (*Sink, error) {
 	}
 	options := []kgo.Opt{
 		kgo.ProducerBatchCompression(codec, kgo.NoCompression()),
-		kgo.SeedBrokers(cfg.Brokers...), kgo.DefaultProduceTopic(cfg.Topic), kgo.ClientID("drossel"), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0),
-		kgo.MetadataMinAge(time.Second), // so that it soon finds a new leader
+		kgo.SeedBrokers(cfg.Brokers...), kgo.DefaultProduceTopic(cfg.Topic), kgo.ClientID("drossel"),
+		kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0),
+		kgo.MetadataMinAge(time.Second), // find a new partition leader quickly
 	}
 	if cfg.TLS != nil {
 		options = append(options, kgo.DialTLSConfig(cfg.TLS))
@@ -108,24 +111,24 @@ func New(cfg Config) (*Sink, error) {
 	case mechanism == "scram-sha-512":
 		options = append(options, kgo.SASL(scram.Auth{User: cfg.User, Pass: cfg.Password}.AsSha512Mechanism()))
 	default:
-		return nil, fmt.Errorf("the mechanism of SASL is %q, want plain, scram-sha-256 or scram-sha-512", cfg.Mechanism)
+		return nil, fmt.Errorf("the SASL mechanism is %q, want plain, scram-sha-256 or scram-sha-512", cfg.Mechanism)
 	}
 	client, err := kgo.NewClient(options...)
 	if err != nil {
 		return nil, err
 	}
-	return &Sink{client: client, open: make(map[string]*outcome)}, nil
+	return &Sink{client: client, inFlight: make(map[string]*outcome)}, nil
 }
 
-// Close ends the connections.
+// Close closes the connections.
 func (s *Sink) Close() { s.client.Close() }
 
 var headers = []kgo.RecordHeader{{Key: "content-type", Value: []byte("application/cloudevents+json; charset=UTF-8")}}
 
 // Send implements meter.Sink.
 func (s *Sink) Send(ctx context.Context, events []meter.Event) ([]meter.Refusal, error) {
-	if len(s.open) == 0 {
-		if err := s.client.Ping(ctx); err != nil { // a producer would try forever, and not say what is wrong
+	if len(s.inFlight) == 0 {
+		if err := s.client.Ping(ctx); err != nil { // a producer would retry forever and hide the cause
 			return nil, err
 		}
 	}
@@ -134,14 +137,16 @@ func (s *Sink) Send(ctx context.Context, events []meter.Event) ([]meter.Refusal,
 	})
 }
 
-// produce reports the events that the brokers have confirmed. An error is not about a single event,
-// because one bad record fails all that are buffered for its partition.
+// produce sends events and reports which of them the brokers have confirmed. It never attributes an
+// error to a single event, because one invalid record fails all that are buffered for its
+// partition.
 func (s *Sink) produce(ctx context.Context, events []meter.Event) (map[int]triage.Answer, *triage.Answer) {
 	for _, e := range events {
-		if s.open[e.ID] == nil {
+		if s.inFlight[e.ID] == nil {
 			o := &outcome{done: make(chan struct{})}
-			s.open[e.ID] = o
-			s.client.Produce(context.Background(), &kgo.Record{Key: []byte(e.Subject), Value: e.JSON, Headers: headers}, func(_ *kgo.Record, err error) {
+			s.inFlight[e.ID] = o
+			record := &kgo.Record{Key: []byte(e.Subject), Value: e.JSON, Headers: headers}
+			s.client.Produce(context.Background(), record, func(_ *kgo.Record, err error) {
 				o.err = err
 				close(o.done)
 			})
@@ -149,7 +154,7 @@ func (s *Sink) produce(ctx context.Context, events []meter.Event) (map[int]triag
 	}
 	each, rest := make(map[int]triage.Answer), triage.Answer{Kind: triage.Accepted}
 	for i, e := range events {
-		o := s.open[e.ID]
+		o := s.inFlight[e.ID]
 		if o == nil { // the batch has this ID twice, and the first copy stands for both
 			continue
 		}
@@ -158,17 +163,17 @@ func (s *Sink) produce(ctx context.Context, events []meter.Event) (map[int]triag
 			return each, &triage.Answer{Err: fmt.Errorf("the brokers have not confirmed the events: %w", ctx.Err())}
 		case <-o.done:
 		}
-		delete(s.open, e.ID)
+		delete(s.inFlight, e.ID)
 		if o.err == nil {
 			each[i] = triage.Answer{Kind: triage.Accepted}
 		} else if rest.Kind != triage.Unavailable {
-			rest = answerTo(o.err)
+			rest = classify(o.err)
 		}
 	}
 	return each, &rest
 }
 
-func answerTo(err error) triage.Answer {
+func classify(err error) triage.Answer {
 	a := triage.Answer{Kind: triage.Unavailable, Err: err}
 	switch code, _ := errors.AsType[*kerr.Error](err); code {
 	case kerr.InvalidRecord, kerr.MessageTooLarge, kerr.RecordListTooLarge:

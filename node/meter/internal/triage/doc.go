@@ -1,7 +1,9 @@
-// Package triage tells bad usage events from a broken receiver, for the sinks of package meter.
+// Package triage distinguishes invalid usage events from a broken receiver, for the sinks of
+// package meter.
 //
-// A rejection alone does not show which of the two is at fault. An event is refused only if the
-// receiver rejects it while accepting others. Until then it waits, and is tried after the others.
+// A rejection alone does not show which of the two is at fault. So an event is refused permanently
+// only if the receiver rejects it while accepting others. Until then it is a suspect, and is
+// retried after the other events.
 //
-// The package does not send anything, and does not wait.
+// The package does not send anything itself, and never sleeps.
 package triage

@@ -19,7 +19,7 @@ const (
 	Accepted                // also if the receiver had the events already
 	Invalid                 // the content is rejected, or too large
 	Failed                  // an error that the content may have caused, such as status 500
-	Busy                    // these events have to wait, and others may not
+	Busy                    // these events must wait, but others may be accepted
 )
 
 // Answer is a receiver's answer about one or more events.
@@ -30,21 +30,22 @@ type Answer struct {
 }
 
 const (
-	// maxStrikes is how often an event may fail on its own, each time after others were accepted.
-	// It is high because a receiver that is merely unreliable fails on good events too.
+	// maxStrikes is how often an event may fail on its own, each time after others were accepted,
+	// before it is refused. It is high because an unreliable receiver fails on valid events too.
 	maxStrikes = 10
-	// maxSuspects bounds the memory. Further events wait until there is room.
+	// maxSuspects bounds memory use. Further events wait until there is room.
 	maxSuspects = 1 << 16
 )
 
 // State is what a sink remembers between calls of Send. The zero value is ready for use.
 type State struct {
-	accepted uint64                    // counts events
-	suspects map[string]suspect        // by ID
-	settled  map[string]*meter.Refusal // of the last Send, if it failed; nil for an accepted event
-	batch    int                       // see Batches; 0 means meter.MaxSend
+	accepted  uint64                    // number of accepted events
+	suspects  map[string]suspect        // by ID
+	settled   map[string]*meter.Refusal // outcomes of the last Send if it failed, by ID; nil means accepted
+	batchSize int                       // see Batches; 0 means meter.MaxSend
 }
 
+// A suspect is an event that the receiver has rejected, and that may be invalid.
 type suspect struct {
 	accepted       uint64 // a rejection is a strike once State.accepted is above this
 	tries, strikes int
@@ -52,44 +53,47 @@ type suspect struct {
 
 // Round is one call of Send. Its methods are safe for concurrent use.
 type Round struct {
-	state    *State
-	patience int
-	began    uint64 // State.accepted
+	state           *State
+	maxFailures     int
+	acceptedAtStart uint64 // State.accepted when the round began
 
-	mu      sync.Mutex
-	futile  int // answers since the last progress
-	stopped bool
-	failure meter.PartialError
+	mu       sync.Mutex
+	failures int // failures since the last progress
+	stopped  bool
+	failure  meter.PartialError
 }
 
-// Send implements meter.Sink for sink. try sends events and records the answers in the round. The
-// round stops after patience answers in a row that bring no progress.
+// Send implements meter.Sink.Send on behalf of sink. try sends the given events and records the
+// answers in the round. The round stops after maxFailures consecutive answers without progress.
 func (s *State) Send(
-	sink meter.Sink, events []meter.Event, patience int, try func(*Round, []meter.Event),
+	sink meter.Sink, events []meter.Event, maxFailures int, try func(*Round, []meter.Event),
 ) ([]meter.Refusal, error) {
 	if s.suspects == nil {
 		s.suspects = make(map[string]suspect)
 	}
 	// A caller that ignores PartialError passes the same events again.
-	before := s.settled
+	prev := s.settled
 	s.settled = make(map[string]*meter.Refusal, len(events))
 	for _, e := range events {
-		if refusal, ok := before[e.ID]; ok {
+		if refusal, ok := prev[e.ID]; ok {
 			s.settled[e.ID] = refusal
 		}
 	}
-	r := &Round{state: s, patience: patience, began: s.accepted}
+	r := &Round{state: s, maxFailures: maxFailures, acceptedAtStart: s.accepted}
 	r.failure = meter.PartialError{Sink: sink, Blame: meter.BlameEvents}
-	open := s.open(events)
-	slices.SortStableFunc(open, func(a, b meter.Event) int { return s.suspects[a.ID].tries - s.suspects[b.ID].tries })
-	try(r, open)
-	// The receiver may have been repaired between rejecting these and accepting others.
-	again := slices.DeleteFunc(s.open(events), func(e meter.Event) bool {
+	pending := s.unsettled(events)
+	slices.SortStableFunc(pending, func(a, b meter.Event) int {
+		return s.suspects[a.ID].tries - s.suspects[b.ID].tries
+	})
+	try(r, pending)
+	// Retry the suspects that were rejected before other events were accepted: the receiver may
+	// have recovered in between.
+	retry := slices.DeleteFunc(s.unsettled(events), func(e meter.Event) bool {
 		sus, ok := s.suspects[e.ID]
 		return !ok || sus.tries == 0 || sus.accepted == s.accepted || sus.strikes > 0
 	})
-	if len(again) > 0 && !r.stopped {
-		try(r, again)
+	if len(retry) > 0 && !r.stopped {
+		try(r, retry)
 	}
 
 	p := &r.failure
@@ -98,8 +102,9 @@ func (s *State) Send(
 			p.Refused = append(p.Refused, *refusal)
 		} else if ok {
 			p.Delivered = append(p.Delivered, e.ID)
-		} else if _, known := s.suspects[e.ID]; !known && s.accepted > r.began && len(s.suspects) < maxSuspects {
-			s.suspects[e.ID] = suspect{accepted: r.began} // the accepted part of its batch counts at its first try
+		} else if _, known := s.suspects[e.ID]; !known && s.accepted > r.acceptedAtStart && len(s.suspects) < maxSuspects {
+			// this round's successes make its first rejection a strike
+			s.suspects[e.ID] = suspect{accepted: r.acceptedAtStart}
 		}
 	}
 	if len(p.Delivered)+len(p.Refused) == len(events) {
@@ -110,8 +115,8 @@ func (s *State) Send(
 	return nil, p
 }
 
-// open returns the events that are neither accepted nor refused.
-func (s *State) open(events []meter.Event) []meter.Event {
+// unsettled returns the events that are neither accepted nor refused.
+func (s *State) unsettled(events []meter.Event) []meter.Event {
 	return slices.DeleteFunc(slices.Clone(events), func(e meter.Event) bool {
 		_, ok := s.settled[e.ID]
 		return ok
@@ -136,7 +141,7 @@ func (r *Round) Record(e meter.Event, a Answer) {
 	}
 	sus, known := s.suspects[e.ID]
 	if !known {
-		sus.accepted = r.began
+		sus.accepted = r.acceptedAtStart
 	}
 	if s.accepted > sus.accepted {
 		sus.strikes++
@@ -156,15 +161,16 @@ func (r *Round) Record(e meter.Event, a Answer) {
 		return
 	}
 	delete(s.suspects, e.ID)
-	r.futile = 0
+	r.failures = 0
 }
 
-// fail records an answer after which events are left. r.mu is held.
-func (r *Round) fail(a Answer, futile bool) {
-	if futile {
-		r.futile++
+// fail records an answer that leaves events undelivered. If counted is set, the answer counts
+// towards maxFailures. r.mu must be held.
+func (r *Round) fail(a Answer, counted bool) {
+	if counted {
+		r.failures++
 	}
-	r.stopped = r.stopped || r.futile >= r.patience || a.Kind == Unavailable || a.RetryAfter > 0
+	r.stopped = r.stopped || r.failures >= r.maxFailures || a.Kind == Unavailable || a.RetryAfter > 0
 	p := &r.failure
 	p.RetryAfter = max(p.RetryAfter, a.RetryAfter)
 	switch {
