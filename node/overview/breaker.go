@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Breaker is the breaker of a policy that somebody has opened. By and Reason are empty on shared screens.
+// Breaker describes a policy's circuit breaker that an operator has opened. WithoutKeys clears By
+// and Reason.
 type Breaker struct {
 	Policy string    `json:"policy"`
 	Since  time.Time `json:"since"`
@@ -14,7 +15,8 @@ type Breaker struct {
 	Reason string    `json:"reason,omitempty"`
 }
 
-// withBreakers puts the breaker that was opened last before the answer about the limits.
+// withBreakers returns an answer about the most recently opened breaker, which takes precedence
+// over the answer about limits. If no breaker is open, it returns limits.
 func (o *Overview) withBreakers(limits Answer) Answer {
 	if len(o.Breakers) == 0 {
 		return limits
@@ -29,10 +31,10 @@ func (o *Overview) withBreakers(limits Answer) Answer {
 	}
 	detail += "."
 	if others := len(o.Breakers) - 1; others > 0 {
-		detail = sentences(detail, counted(others, "other breaker is", "other breakers are"), "open too.")
+		detail = joinSentences(detail, plural(others, "other breaker is", "other breakers are"), "open too.")
 	}
 	if limits.Alarm {
-		detail = sentences(detail, limits.Headline)
+		detail = joinSentences(detail, limits.Headline)
 	}
 	return Answer{
 		Alarm: true, Headline: "The breaker of " + b.Policy + " is open, and denies its requests.", Detail: detail,
@@ -40,10 +42,11 @@ func (o *Overview) withBreakers(limits Answer) Answer {
 	}
 }
 
-// anonymous returns breakers without who has opened them and why: a reason may name a customer.
-func anonymous(all []Breaker) (hidden []Breaker) {
-	for _, b := range all {
-		hidden = append(hidden, Breaker{Policy: b.Policy, Since: b.Since})
+// redactBreakers returns a copy without who opened each breaker and why, because a reason may name
+// a customer.
+func redactBreakers(breakers []Breaker) (redacted []Breaker) {
+	for _, b := range breakers {
+		redacted = append(redacted, Breaker{Policy: b.Policy, Since: b.Since})
 	}
-	return hidden
+	return redacted
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 )
 
+// fullness answers which limits are exhausted, and for whom.
 func (o *Overview) fullness() Answer {
 	if len(o.Limits) == 0 {
 		return Answer{
@@ -20,11 +21,11 @@ func (o *Overview) fullness() Answer {
 		case a.Alarm:
 			others++
 		default:
-			a.Alarm, a.Headline = true, o.fullFor(l)
+			a.Alarm, a.Headline = true, o.exhaustedHeadline(l)
 		}
 	}
 	if others > 0 {
-		a.Detail = counted(others, "other limit is", "other limits are") + " exhausted for some keys too."
+		a.Detail = plural(others, "other limit is", "other limits are") + " exhausted for some keys too."
 	}
 	var nearest Key
 	for _, k := range o.Keys {
@@ -34,7 +35,8 @@ func (o *Overview) fullness() Answer {
 	}
 	switch {
 	case nearest.Used > 0:
-		a.Detail = sentences(a.Detail, fmt.Sprintf("Closest to its limit: %s, %d %% of %s.", nearest.Key, int(100*nearest.Used+1e-9), nearest.Limit))
+		a.Detail = joinSentences(a.Detail, fmt.Sprintf("Closest to its limit: %s, %d %% of %s.",
+			nearest.Key, int(100*nearest.Used+1e-9), nearest.Limit))
 	case others == 0 && a.Alarm:
 		a.Detail = "No other limit is exhausted."
 	case len(o.Keys) == 0 && !a.Alarm && !slices.ContainsFunc(o.Limits, func(l Limit) bool { return l.Strict }):
@@ -43,7 +45,9 @@ func (o *Overview) fullness() Answer {
 	return a
 }
 
-func (o *Overview) fullFor(l *Limit) string {
+// exhaustedHeadline returns the headline for a limit that is denying requests or has exhausted
+// keys.
+func (o *Overview) exhaustedHeadline(l *Limit) string {
 	if l.Failing > 0 {
 		return "A backend of " + l.Policy + " is failing, and its breaker has opened."
 	}
@@ -52,7 +56,8 @@ func (o *Overview) fullFor(l *Limit) string {
 		return l.Name + " denies requests."
 	}
 	if more := max(len(full), l.Full()) - 1; more > 0 {
-		return fmt.Sprintf("%s is exhausted for %s and %s.", l.Name, full[0].Key, counted(more, "more key", "more keys"))
+		return fmt.Sprintf("%s is exhausted for %s and %s.",
+			l.Name, full[0].Key, plural(more, "more key", "more keys"))
 	}
 	return fmt.Sprintf("%s is exhausted for %s.", l.Name, full[0].Key)
 }

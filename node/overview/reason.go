@@ -96,7 +96,8 @@ func (r *Reason) Summary() string {
 	case r.DecidedBy == policy.InvalidAPIKey.String():
 		return "The request had no valid API key."
 	case r.DecidedBy == policy.Breaker.String():
-		return "An operator had opened the breaker of " + cmp.Or(r.Policy, "a policy") + ", which denies all its requests."
+		return "An operator had opened the breaker of " + cmp.Or(r.Policy, "a policy") +
+			", which denies all its requests."
 	case r.DecidedBy == policy.MissingKey.String():
 		return "The request lacked a part of the key of policy " + r.Policy + "."
 	case r.Shared && r.Degraded:
@@ -108,7 +109,8 @@ func (r *Reason) Summary() string {
 	case r.Level == nil:
 		return "A failure was the cause: the usage of the request could not be recorded for billing."
 	case r.Degraded:
-		return "A failure was involved: the counts of " + limit + " could not be reached, and its fallback denied the request."
+		return "A failure was involved: the counts of " + limit +
+			" could not be reached, and its fallback denied the request."
 	case r.Never:
 		return "The request cost more than " + limit + " ever admits."
 	case r.Refusal == policy.BackendFails.String():
@@ -152,9 +154,11 @@ func (r *Reason) ForCustomer() string {
 	case r.Shared || r.Key == "":
 		why = "a limit shared by all customers was used up. " + r.retryAdvice()
 	default:
-		why = r.customerLimit() + " was used up. " + r.retryAdvice() + " If you need more, ask us for a higher limit."
+		why = r.customerLimit() + " was used up. " + r.retryAdvice() +
+			" If you need more, ask us for a higher limit."
 	}
-	return fmt.Sprintf("Your request at %s UTC was refused because %s Reference: %s.", r.Time.Format(time.DateTime), why, r.ID)
+	return fmt.Sprintf("Your request at %s UTC was refused because %s Reference: %s.",
+		r.Time.Format(time.DateTime), why, r.ID)
 }
 
 // customerLimit describes the denying limit without naming its policy.

@@ -9,16 +9,17 @@ import (
 	"unicode/utf8"
 )
 
-func counted(n int, one, many string) string {
+// plural returns n followed by the matching form of a phrase.
+func plural(n int, singular, pluralForm string) string {
 	if n == 1 {
-		return "1 " + one
+		return "1 " + singular
 	}
-	return fmt.Sprint(n, " ", many)
+	return fmt.Sprint(n, " ", pluralForm)
 }
 
-func sentences(all ...string) string { return strings.TrimSpace(strings.Join(all, " ")) }
+func joinSentences(parts ...string) string { return strings.TrimSpace(strings.Join(parts, " ")) }
 
-func names(nodes []Node) string {
+func nodeNames(nodes []Node) string {
 	switch len(nodes) {
 	case 1:
 		return nodes[0].Name
@@ -30,22 +31,23 @@ func names(nodes []Node) string {
 
 var plainWord = regexp.MustCompile(`^[\w./:@+-]+$`)
 
-// Command returns a command to paste into a POSIX shell: its beginning as it is, and then arguments, none of which is taken for a flag. It is "" if
-// an argument has a character that is not safe to paste.
-func Command(beginning string, arguments ...string) string {
-	if slices.ContainsFunc(arguments, func(a string) bool { return strings.HasPrefix(a, "-") }) {
-		beginning += " --"
+// Command returns a command line that is safe to paste into a POSIX shell. command is used
+// verbatim. args are quoted if necessary, and preceded by "--" if one could be mistaken for a flag.
+// The result is "" if an argument contains a character that is not safe to paste.
+func Command(command string, args ...string) string {
+	if slices.ContainsFunc(args, func(a string) bool { return strings.HasPrefix(a, "-") }) {
+		command += " --"
 	}
-	for _, a := range arguments {
+	for _, a := range args {
 		switch {
 		case strings.ContainsFunc(a, func(r rune) bool {
 			return !unicode.IsPrint(r) || r == utf8.RuneError || strings.ContainsRune(`'\‘’‚‛`, r)
 		}):
-			return "" // shells do not agree on quotes and backslashes within quotes
+			return "" // shells disagree on quotes and backslashes inside quotes
 		case !plainWord.MatchString(a):
 			a = "'" + a + "'"
 		}
-		beginning += " " + a
+		command += " " + a
 	}
-	return beginning
+	return command
 }

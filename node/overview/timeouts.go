@@ -5,7 +5,8 @@ import "time"
 // Timeouts describes the checks that fallbacks have decided at one node because the owner of the key
 // was connected, but did not answer in time. It covers the last one to two minutes.
 type Timeouts struct {
-	// Checks counts them, and Answered the checks that other nodes answered meanwhile.
+	// Checks counts those checks, and Answered the checks that other nodes answered in the same
+	// period.
 	Checks   uint64 `json:"checks"`
 	Answered uint64 `json:"answered"`
 	// Owners names the nodes that were late, as far as they are known.
@@ -20,6 +21,6 @@ type Timeouts struct {
 // Starved reports whether the node's own process was paused or short of CPU time.
 func (t *Timeouts) Starved() bool { return t.Overrun >= 20*time.Millisecond }
 
-// Frequent reports whether the timeouts are more than stray ones: at least five, and one for every
+// Frequent reports whether timeouts are more than sporadic: at least five, and at least one per
 // thousand answers.
 func (t *Timeouts) Frequent() bool { return t.Checks >= 5 && t.Checks*1000 >= t.Answered }

@@ -15,46 +15,50 @@ import (
 	"github.com/drossel-dev/drossel/transport/access"
 )
 
-// api answers what the page asks.
+// api implements the routes under /ui/api/.
 type api struct {
-	node   *node.Node
-	shared shared
-	nodes  atomic.Int64 // in the last overview
+	node      *node.Node
+	cache     responseCache
+	nodeCount atomic.Int64 // as of the last overview
 }
 
-// lasts is how long an overview is shared: just under a second, and longer in a cluster of more than 45 nodes.
-func (a *api) lasts() time.Duration {
-	return time.Duration(max(a.nodes.Load(), 45)) * 20 * time.Millisecond
+// cacheTTL returns how long an overview is cached: just under a second, and longer in a cluster of
+// more than 45 nodes.
+func (a *api) cacheTTL() time.Duration {
+	return time.Duration(max(a.nodeCount.Load(), 45)) * 20 * time.Millisecond
 }
 
+// overview returns the cluster's overview. The query may restrict it to a policy, and hide the
+// keys.
 func (a *api) overview(r *http.Request) ([]byte, error) {
 	name, hide := r.URL.Query().Get("policy"), r.URL.Query().Has("hide")
 	if _, err := a.node.Policies().Policy(name); name != "" && err != nil {
 		return nil, err
 	}
-	return a.shared.get(fmt.Sprint("overview ", hide, " ", name), a.lasts(), func() ([]byte, error) {
+	return a.cache.get(fmt.Sprint("overview ", hide, " ", name), a.cacheTTL(), func() ([]byte, error) {
 		o, err := a.node.Overview(context.WithoutCancel(r.Context()), name)
 		if err != nil {
 			return nil, err
 		}
-		if a.nodes.Store(int64(len(o.Nodes))); hide {
+		if a.nodeCount.Store(int64(len(o.Nodes))); hide {
 			o = o.WithoutKeys()
 		}
 		return json.Marshal(o)
 	})
 }
 
-// shownLeases is of how many keys the page shows who holds their tokens.
-const shownLeases = 8
+// maxLeasedGroups is the number of keys whose lease holders the dashboard shows.
+const maxLeasedGroups = 8
 
 func (a *api) leases(r *http.Request) ([]byte, error) {
-	return a.shared.get("leases", 5*a.lasts(), func() ([]byte, error) {
+	return a.cache.get("leases", 5*a.cacheTTL(), func() ([]byte, error) {
 		groups := a.node.Leases(context.WithoutCancel(r.Context())).Groups
-		return json.Marshal(groups[:min(len(groups), shownLeases)])
+		return json.Marshal(groups[:min(len(groups), maxLeasedGroups)])
 	})
 }
 
-// why explains a denial by its ID, or the latest denial of a key. It is a POST, so that no key stands in an address.
+// why explains a denial, given its ID or a key. The route uses POST so that keys do not appear in
+// URLs.
 func (a *api) why(r *http.Request) ([]byte, error) {
 	var in struct {
 		Text string
@@ -63,7 +67,7 @@ func (a *api) why(r *http.Request) ([]byte, error) {
 	if err := readJSON(r, &in); err != nil {
 		return nil, err
 	}
-	reason, err := a.find(r.Context(), strings.TrimSpace(in.Text))
+	reason, err := a.findDenial(r.Context(), strings.TrimSpace(in.Text))
 	switch {
 	case errors.Is(err, node.ErrUnknownDenial):
 		return json.Marshal(map[string]string{"unknown": err.Error()})
@@ -79,7 +83,9 @@ func (a *api) why(r *http.Request) ([]byte, error) {
 	}{reason, reason.Summary(), reason.ForCustomer()})
 }
 
-func (a *api) find(ctx context.Context, text string) (r node.Reason, err error) {
+// findDenial looks up text as a denial ID, and then as a key whose latest denial is wanted. Tenants
+// may only look up IDs.
+func (a *api) findDenial(ctx context.Context, text string) (r node.Reason, err error) {
 	var id policy.DenialID
 	tenant := access.TenantOf(ctx)
 	if err = id.UnmarshalText([]byte(text)); err == nil {
@@ -88,17 +94,18 @@ func (a *api) find(ctx context.Context, text string) (r node.Reason, err error) 
 	if err == nil || tenant != "" {
 		return r, err
 	}
-	id, noKey := a.node.LatestDenial(ctx, text) // a key of eight letters looks like an ID
+	id, keyErr := a.node.LatestDenial(ctx, text) // a key of eight letters looks like an ID
 	switch {
-	case noKey == nil:
+	case keyErr == nil:
 		return a.node.Why(ctx, id, "")
 	case errors.Is(err, policy.ErrInvalid):
-		return r, noKey
+		return r, keyErr
 	}
 	return r, err
 }
 
-// try says which policies are for a request, and whether it would pass now. It takes nothing.
+// try reports which policies match a request, and whether it would be admitted now. It consumes no
+// tokens.
 func (a *api) try(r *http.Request) ([]byte, error) {
 	var in struct {
 		Policy     string

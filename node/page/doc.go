@@ -1,5 +1,7 @@
-// Package page serves the page for people on call, at /ui/: why a customer was denied, which limits are full, and whether the cluster is whole.
+// Package page serves the dashboard at /ui/. It shows people on call why a customer was denied,
+// which limits are exhausted, and whether the cluster is healthy.
 //
-// The page does not change anything, or load anything from other hosts. Its files are in the folder files, and need no build step. It asks the routes below
-// /ui/api/, which may change with any version.
+// The dashboard does not change anything, and loads nothing from other hosts. Its sources are in
+// the directory files, and need no build step. They call the routes under /ui/api/, which may
+// change in any release.
 package page

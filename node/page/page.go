@@ -13,32 +13,38 @@ import (
 //go:embed files
 var files embed.FS
 
-// types are not left to the machine, whose registry may take a script for plain text.
-var types = map[string]string{".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}
+// contentTypes replaces package mime, which depends on the host: the Windows registry may map
+// scripts to text/plain.
+var contentTypes = map[string]string{
+	".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml",
+}
 
-// sources forbids all that is not the page's own, and any way for a text to become markup.
-const sources = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; " +
-	"frame-ancestors 'none'; require-trusted-types-for 'script'"
+// contentSecurityPolicy allows only the dashboard's own resources, and forbids every DOM API that
+// parses a string as markup.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
+	"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
+	"require-trusted-types-for 'script'"
 
-// Handler serves the page of a node's cluster below /ui/. It shows keys and policies to whoever reaches it, so put it behind your own login. Keys and
-// denials need node.Config.KeepDenials. Safe for concurrent use.
+// Handler returns a handler that serves the dashboard of n's cluster under /ui/. It shows keys and
+// policies to anyone who can reach it, so put it behind your own authentication. Keys and denials
+// are shown only with node.Config.KeepDenials. The handler is safe for concurrent use.
 func Handler(n *node.Node) http.Handler {
 	a, mux := &api{node: n}, http.NewServeMux()
 	mux.HandleFunc("GET /ui", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Location", "ui/") // relative, because a proxy may have put something before it
+		w.Header().Set("Location", "ui/") // relative, because a proxy may have added a path prefix
 		w.WriteHeader(http.StatusFound)
 	})
 	mux.HandleFunc("GET /ui/{$}", serveFile)
 	mux.HandleFunc("GET /ui/{file}", serveFile)
-	mux.Handle("GET /ui/api/overview", route(a.overview))
-	mux.Handle("GET /ui/api/leases", route(a.leases))
-	mux.Handle("GET /ui/api/policies", route(a.policies))
-	mux.Handle("GET /ui/api/policy", route(a.policy))
-	mux.Handle("POST /ui/api/why", route(a.why))
-	mux.Handle("POST /ui/api/try", route(a.try))
+	mux.Handle("GET /ui/api/overview", jsonHandler(a.overview))
+	mux.Handle("GET /ui/api/leases", jsonHandler(a.leases))
+	mux.Handle("GET /ui/api/policies", jsonHandler(a.policies))
+	mux.Handle("GET /ui/api/policy", jsonHandler(a.policy))
+	mux.Handle("POST /ui/api/why", jsonHandler(a.why))
+	mux.Handle("POST /ui/api/try", jsonHandler(a.try))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
-		h.Set("Content-Security-Policy", sources)
+		h.Set("Content-Security-Policy", contentSecurityPolicy)
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cache-Control", "no-store")
@@ -53,6 +59,6 @@ func serveFile(w http.ResponseWriter, r *http.Request) {
 		http.NotFound(w, r)
 		return
 	}
-	w.Header().Set("Content-Type", types[path.Ext(name)]+"; charset=utf-8")
-	w.Write(text) // it fails if the browser has hung up
+	w.Header().Set("Content-Type", contentTypes[path.Ext(name)]+"; charset=utf-8")
+	w.Write(text) // fails only if the client has disconnected
 }

@@ -61,9 +61,9 @@ func TestPoliciesListTiers(t *testing.T) {
 	}
 }
 
-func TestViewersShareAnswers(t *testing.T) {
+func TestViewersShareCachedResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s shared
+		var s responseCache
 		var gathered atomic.Int64
 		var viewers sync.WaitGroup
 		for range 50 {

@@ -13,17 +13,17 @@ import (
 
 // policies lists the names of all policies, with their keys and the limits of each tier.
 func (a *api) policies(*http.Request) ([]byte, error) {
-	type listed struct {
+	type summary struct {
 		Name   string   `json:"name"`
 		Key    []string `json:"key"`
 		Limits []string `json:"limits"`
 	}
-	all, set := []listed{}, a.node.Policies()
+	all, set := []summary{}, a.node.Policies()
 	for _, name := range set.Names() {
-		p, _ := set.Policy(name) // it is one of the set
-		l := listed{Name: name, Key: p.Key, Limits: []string{limitsText(p)}}
+		p, _ := set.Policy(name) // cannot fail: the name comes from the set
+		l := summary{Name: name, Key: p.Key, Limits: []string{limitsText(p)}}
 		for _, v := range p.Variants() {
-			if _, label := v.Variant(); strings.HasPrefix(label, "tier ") { // overrides would name keys
+			if _, label := v.Variant(); strings.HasPrefix(label, "tier ") { // skip overrides, which would reveal keys
 				l.Limits = append(l.Limits, label+": "+limitsText(v))
 			}
 		}
@@ -42,16 +42,19 @@ func limitsText(p *policy.Policy) string {
 	return cmp.Or(strings.Join(texts, "; "), "unlimited")
 }
 
-// policy returns the text of one policy.
+// policy returns the source text of one policy.
 func (a *api) policy(r *http.Request) ([]byte, error) {
 	name, set := r.URL.Query().Get("name"), a.node.Policies()
 	if _, err := set.Policy(name); err != nil {
 		return nil, err
 	}
-	return a.shared.get("policy "+name, a.lasts(), func() ([]byte, error) { return json.Marshal(excerpt(set.Text(), name)) })
+	return a.cache.get("policy "+name, a.cacheTTL(), func() ([]byte, error) {
+		return json.Marshal(excerpt(set.Text(), name))
+	})
 }
 
-// excerpt returns one policy of a file, with its comments, or "" if it is not found there.
+// excerpt extracts the named policy and its comments from the text of a policy file. It returns ""
+// if there is no such policy.
 func excerpt(file, name string) string {
 	var doc struct{ Policies yaml.Node }
 	if yaml.Unmarshal([]byte(file), &doc) != nil {

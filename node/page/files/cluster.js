@@ -1,37 +1,60 @@
-// The view Cluster: partition owners, nodes, and leased tokens.
+// The Cluster view: partition owners, nodes, and leased tokens.
 
 import {h} from './dom.js';
 import {bar, flows} from './charts.js';
-import {counted, duration, number, percent, rate, sum} from './format.js';
-import {advice, events, heading, isAway, note, section, table} from './parts.js';
+import {plural, duration, number, percent, rate, sum} from './format.js';
+import {advice, events, heading, isUnreachable, note, section, table} from './components.js';
 
 export function cluster({overview: o, detail: leases, hide}) {
   if (!o) return heading('Cluster');
   return [
-    heading(o.health.headline, o.health.alarm), note(o.health.detail),
-    h('div', {class: 'beside'},
-      section(o.moves.some(m => m.from !== m.to) ? 'Partition owners, before and now' : 'Partition owners', counted(o.partitions, 'partition', 'partitions'),
-        flows(o.moves, o.nodes.filter(isAway).map(n => n.name))),
-      section('What to do', '', o.health.advice ? advice(o.health) : note('Nothing.'))),
+    heading(o.health.headline, o.health.alarm),
+    note(o.health.detail),
+    h(
+      'div',
+      {class: 'beside'},
+      section(
+        o.moves.some(m => m.from !== m.to) ? 'Partition owners, before and now' : 'Partition owners',
+        plural(o.partitions, 'partition', 'partitions'),
+        flows(
+          o.moves,
+          o.nodes.filter(isUnreachable).map(n => n.name),
+        ),
+      ),
+      section('What to do', '', o.health.advice ? advice(o.health) : note('Nothing.')),
+    ),
     nodes(o),
-    h('div', {class: 'halves'}, lent(leases ?? [], hide), events(o, 12)),
+    h('div', {class: 'halves'}, leasedTokens(leases ?? [], hide), events(o, 12)),
   ];
 }
 
-// A cluster of more nodes than this shows only those to look at.
-const fewNodes = 20;
+// In a cluster with more nodes than this, the table lists only the nodes that need attention.
+const maxListedNodes = 20;
 
 function nodes(o) {
   const self = o.nodes.find(n => n.name === o.asked_at);
-  const isShown = n => o.nodes.length <= fewNodes || n === self || n.state !== 'active' || n.error || n.waits || n.digest !== self?.digest;
+  const isShown = n =>
+    o.nodes.length <= maxListedNodes ||
+    n === self ||
+    n.state !== 'active' ||
+    n.error ||
+    n.waits ||
+    n.digest !== self?.digest;
   const others = o.nodes.filter(n => !isShown(n));
-  const range = field => `${rate(Math.min(...others.map(n => n[field])))} to ${rate(Math.max(...others.map(n => n[field])))}`;
+  const range = field =>
+    `${rate(Math.min(...others.map(n => n[field])))} to ${rate(Math.max(...others.map(n => n[field])))}`;
   const reported = cell => n => !n.error && cell(n);
-  return section('Nodes', `as ${o.asked_at} sees them`,
+  return section(
+    'Nodes',
+    `as ${o.asked_at} sees them`,
     table(o.nodes.filter(isShown), [
       ['Node', '', n => h('b', {}, n.name)],
-      ...o.nodes.some(n => n.zone) ? [['Zone', '', n => n.zone]] : [],
-      ['State', 'state', n => [h('span', {class: isAway(n) && 'red'}, n.state), h('small', {}, n.error ?? n.waits)]],
+      ...(o.nodes.some(n => n.zone) ? [['Zone', '', n => n.zone]] : []),
+      [
+        'State',
+        'state',
+        n => [h('span', {class: isUnreachable(n) && 'red'}, n.state), h('small', {}, n.error ?? n.waits)],
+      ],
       ['Last seen', 'number wide', n => n.heard && duration((Date.parse(o.time) - Date.parse(n.heard)) / 1000)],
       ['Partitions', 'number', n => number(n.partitions)],
       ['Replicas', 'number wide', reported(n => number(n.copies))],
@@ -41,20 +64,37 @@ function nodes(o) {
       ['Reservations', 'number wide', reported(n => number(n.reservations))],
       ['Policies and version', 'wide state', n => [h('small', {}, n.policies), h('small', {}, n.version)]],
     ]),
-    others.length > 0 && note(`${counted(others.length, 'other node is', 'other nodes are')} healthy: ${range('partitions')} partitions, ${range('checks')} checks per second.`));
+    others.length > 0 &&
+      note(
+        `${plural(others.length, 'other node is', 'other nodes are')} healthy: ` +
+          `${range('partitions')} partitions, ${range('checks')} checks per second.`,
+      ),
+  );
 }
 
-const namedHolders = 8;
+const maxNamedHolders = 8;
 
-function lent(groups, hide) {
-  const drawn = groups.filter(g => g.out > 0 && g.lendable > 0).map(g => {
-    const all = g.holders.filter(holder => holder.lent > 0), holders = all.slice(0, namedHolders);
-    if (all.length > namedHolders) holders.push({node: 'all others', lent: sum(all.slice(namedHolders).map(holder => holder.lent))});
-    const key = g.policy && !g.key ? 'all callers' : !hide && g.key || `#${g.id.slice(0, 6)}`;
-    return [
-      bar([h('b', {}, h('bdi', {}, key)), ' ', g.policy], `${number(g.out)} of ${number(g.lendable)}`, holders.map(holder => holder.lent / g.lendable)),
-      h('small', {}, holders.map(holder => `${holder.node}: ${number(holder.lent)}`).join(', ')),
-    ];
-  });
-  return section('Leased tokens by node', 'a full bar is the most that can be leased', drawn.length > 0 ? drawn : note('No tokens are leased.'));
+function leasedTokens(groups, hide) {
+  const bars = groups
+    .filter(g => g.out > 0 && g.lendable > 0)
+    .map(g => {
+      const all = g.holders.filter(holder => holder.lent > 0);
+      const holders = all.slice(0, maxNamedHolders);
+      if (all.length > maxNamedHolders)
+        holders.push({node: 'all others', lent: sum(all.slice(maxNamedHolders).map(holder => holder.lent))});
+      const key = g.policy && !g.key ? 'all callers' : (!hide && g.key) || `#${g.id.slice(0, 6)}`;
+      return [
+        bar(
+          [h('b', {}, h('bdi', {}, key)), ' ', g.policy],
+          `${number(g.out)} of ${number(g.lendable)}`,
+          holders.map(holder => holder.lent / g.lendable),
+        ),
+        h('small', {}, holders.map(holder => `${holder.node}: ${number(holder.lent)}`).join(', ')),
+      ];
+    });
+  return section(
+    'Leased tokens by node',
+    'a full bar is the most that can be leased',
+    bars.length > 0 ? bars : note('No tokens are leased.'),
+  );
 }

@@ -1,5 +1,6 @@
-// Makes elements, and brings the page up to date with them. Text is never parsed as markup.
+// Creates DOM elements and patches the document with them. Strings are never parsed as markup.
 
+// fill sets an element's attributes and appends its children. It skips falsy values other than 0.
 function fill(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) {
     if (value || value === 0) element.setAttribute(name, value);
@@ -8,27 +9,34 @@ function fill(element, attributes, children) {
   return element;
 }
 
+// h creates an HTML element, and svg an SVG element.
 export const h = (tag, attributes = {}, ...children) => fill(document.createElement(tag), attributes, children);
 
-export const svg = (tag, attributes = {}, ...children) => fill(document.createElementNS('http://www.w3.org/2000/svg', tag), attributes, children);
+export const svg = (tag, attributes = {}, ...children) =>
+  fill(document.createElementNS('http://www.w3.org/2000/svg', tag), attributes, children);
 
-// show gives an element other children. It touches only what differs, so focus, selection and typed text stay.
-export function show(element, ...children) {
+// render replaces an element's children. It changes only what differs, which preserves focus, selection and input.
+export function render(element, ...children) {
   updateChildren(element, h('div', {}, children));
 }
 
-function updateChildren(element, wanted) {
-  const have = [...element.childNodes], want = [...wanted.childNodes];
-  want.forEach((child, i) => i < have.length ? update(have[i], child) : element.append(child));
+function updateChildren(element, target) {
+  const have = [...element.childNodes];
+  const want = [...target.childNodes];
+  want.forEach((child, i) => (i < have.length ? update(have[i], child) : element.append(child)));
   have.slice(want.length).forEach(child => child.remove());
 }
 
-function update(node, wanted) {
-  if (node.isEqualNode(wanted)) return;
-  if (node.nodeType !== Node.ELEMENT_NODE || node.nodeName !== wanted.nodeName || node.id !== wanted.id) return node.replaceWith(wanted);
-  node.getAttributeNames().filter(name => !wanted.hasAttribute(name)).forEach(name => node.removeAttribute(name));
-  for (const {name, value} of wanted.attributes) {
+function update(node, target) {
+  if (node.isEqualNode(target)) return;
+  if (node.nodeType !== Node.ELEMENT_NODE || node.nodeName !== target.nodeName || node.id !== target.id)
+    return node.replaceWith(target);
+  node
+    .getAttributeNames()
+    .filter(name => !target.hasAttribute(name))
+    .forEach(name => node.removeAttribute(name));
+  for (const {name, value} of target.attributes) {
     if (node.getAttribute(name) !== value) node.setAttribute(name, value);
   }
-  updateChildren(node, wanted);
+  updateChildren(node, target);
 }

@@ -1,24 +1,29 @@
-// Writes figures and times for people. Times are UTC, as in logs.
+// Formats numbers and times for display. Times are in UTC, as in logs.
 
 export const number = n => Number(n).toLocaleString('en', {maximumFractionDigits: 9});
 
 export const rate = n => n.toLocaleString('en', {maximumFractionDigits: n < 1 ? 2 : n < 10 ? 1 : 0});
 
-export const short = n => n.toLocaleString('en', {notation: 'compact'});
+export const compact = n => n.toLocaleString('en', {notation: 'compact'});
 
 export const percent = share => `${Math.floor(100 * share + 1e-9)}\u00a0%`;
 
-export const counted = (n, one, many) => `${number(n)} ${n === 1 ? one : many}`;
+export const plural = (n, singular, pluralForm) => `${number(n)} ${n === 1 ? singular : pluralForm}`;
 
 export const clock = time => new Date(time).toISOString().slice(11, 19);
 
-export const limitName = (policy, limit) => !limit || limit === policy ? policy : `${policy}:${limit}`;
+export const limitName = (policy, limit) => (!limit || limit === policy ? policy : `${policy}:${limit}`);
 
 export const sentence = text => text[0].toUpperCase() + text.slice(1) + '.';
 
 export const sum = numbers => numbers.reduce((a, b) => a + b, 0);
 
 export function duration(seconds) {
-  const [length, unit] = [[86400, 'd'], [3600, 'h'], [60, 'min'], [1, 's']].find(([length]) => seconds >= length) ?? [0.001, 'ms'];
+  const [length, unit] = [
+    [86400, 'd'],
+    [3600, 'h'],
+    [60, 'min'],
+    [1, 's'],
+  ].find(([length]) => seconds >= length) ?? [0.001, 'ms'];
   return `${rate(seconds / length)}\u00a0${unit}`;
 }

@@ -1,59 +1,126 @@
-// The view Why: one denial.
+// The Why view: the explanation of one denial.
 
 import {h} from './dom.js';
 import {bar, step, timeChart} from './charts.js';
-import {clock, counted, duration, limitName, number, percent, sentence} from './format.js';
-import {copyable, facts, findField, heading, keys, note, policyLink, section} from './parts.js';
+import {clock, plural, duration, limitName, number, percent, sentence} from './format.js';
+import {copyable, definitionList, searchForm, heading, keys, note, policyLink, section} from './components.js';
 
 export function why({overview: o, detail: r}) {
   if (!r?.id) {
     return [
-      note(), heading(r ? 'Denial not found.' : 'Why was a customer denied?'),
-      note(r ? sentence(r.unknown.replace(/^.*?: /, '')) : 'The ID is in the X-RateLimit-Denial header of the response that the customer received.'),
-      findField(), note('Enter a key to find its latest denial. To see its current state, ', h('a', {href: '#/try'}, 'try a request'), '.'), o && keys(o),
+      note(),
+      heading(r ? 'Denial not found.' : 'Why was a customer denied?'),
+      note(
+        r
+          ? sentence(r.unknown.replace(/^.*?: /, ''))
+          : 'The ID is in the X-RateLimit-Denial header of the response that the customer received.',
+      ),
+      searchForm(),
+      note(
+        'Enter a key to find its latest denial. To see its current state, ',
+        h('a', {href: '#/try'}, 'try a request'),
+        '.',
+      ),
+      o && keys(o),
     ];
   }
   return [
-    note(`Denial ${r.id}, ${r.time.slice(0, 10)} ${clock(r.time)} UTC`), heading(r.summary),
-    note(r.degraded ? 'A fallback decided.' : r.decided_by !== 'breaker' && 'The policies denied it. No failure was involved.'),
-    h('div', {class: 'beside'},
-      h('div', {}, r.course && course(r), section('Message for the customer', '', copyable(r.for_customer, 'p')),
-        r.raise && section('Or double the limit', 'for this key and this limit only', copyable(r.raise))),
-      h('div', {}, r.level && !r.refusal?.startsWith('backend') && usedUp(r.used_up), decision(r), r.now && now(r))),
+    note(`Denial ${r.id}, ${r.time.slice(0, 10)} ${clock(r.time)} UTC`),
+    heading(r.summary),
+    note(
+      r.degraded
+        ? 'A fallback decided.'
+        : r.decided_by !== 'breaker' && 'The policies denied it. No failure was involved.',
+    ),
+    h(
+      'div',
+      {class: 'beside'},
+      h(
+        'div',
+        {},
+        r.course && denialChart(r),
+        section('Message for the customer', '', copyable(r.for_customer, 'p')),
+        r.raise && section('Or double the limit', 'for this key and this limit only', copyable(r.raise)),
+      ),
+      h(
+        'div',
+        {},
+        r.level && !r.refusal?.startsWith('backend') && topConsumers(r.used_up),
+        decision(r),
+        r.now && currentUsage(r),
+      ),
+    ),
   ];
 }
 
-function course(r) {
-  const from = Date.parse(r.course.from), passed = Math.max(r.course.denials.findLastIndex(n => n > 0) + 1, (Date.now() - from) / step);
-  const values = r.course.denials.slice(0, passed).map(n => n * 1000 / step);
-  return values.length > 0 && section('Denials of this key per second', 'all nodes',
-    timeChart(from, [{name: 'Denied', kind: 'denied', values, height: 150}], {time: r.time, text: 'this denial'}));
+function denialChart(r) {
+  const from = Date.parse(r.course.from);
+  const elapsedSteps = Math.max(r.course.denials.findLastIndex(n => n > 0) + 1, (Date.now() - from) / step);
+  const values = r.course.denials.slice(0, elapsedSteps).map(n => (n * 1000) / step);
+  return (
+    values.length > 0 &&
+    section(
+      'Denials of this key per second',
+      'all nodes',
+      timeChart(from, [{name: 'Denied', kind: 'denied', values, height: 150}], {time: r.time, text: 'this denial'}),
+    )
+  );
 }
 
-function usedUp(u) {
+function topConsumers(u) {
   const kinds = ['routes', 'models', 'callers'].filter(kind => u?.[kind]);
-  if (kinds.length === 0) return section('Top consumers', '', note('No data. Requests need one of the attributes route, model, caller, user or ip.'));
-  return section('Top consumers', `of ${number(u.taken)} consumed above half of the limit, since ${clock(u.from)}`, kinds.map(kind => [
-    h('h3', {}, `By ${kind.slice(0, -1)}`),
-    u[kind].map((by, i) => bar(by.name, `${number(by.taken)} (${percent(by.percent / 100)})`, [by.percent / 100], i === 0 ? 'strong' : 'plain')),
-  ]));
+  if (kinds.length === 0)
+    return section(
+      'Top consumers',
+      '',
+      note('No data. Requests need one of the attributes route, model, caller, user or ip.'),
+    );
+  return section(
+    'Top consumers',
+    `of ${number(u.taken)} consumed above half of the limit, since ${clock(u.from)}`,
+    kinds.map(kind => [
+      h('h3', {}, `By ${kind.slice(0, -1)}`),
+      u[kind].map((by, i) =>
+        bar(
+          by.name,
+          `${number(by.taken)} (${percent(by.percent / 100)})`,
+          [by.percent / 100],
+          i === 0 ? 'strong' : 'plain',
+        ),
+      ),
+    ]),
+  );
 }
 
 function decision(r) {
   const l = r.decided_by !== 'timeout' && r.level;
-  return section('Decision', `${counted(r.denials, 'request', 'requests')} with this ID`, facts([
-    ['Limit', r.policy && policyLink(r.policy, limitName(r.policy, r.limit_name))],
-    ['Breaker', r.breaker],
-    ['Request', [r.route, r.model, r.caller].filter(Boolean).join(', ')],
-    ['State', l && `${number(l.remaining)} of ${number(l.limit)} ${l.unit} left, ${number(l.cost)} requested`],
-    ['Waited', r.waited_seconds && duration(r.waited_seconds)],
-    ['Retry after', l && (r.never ? 'never' : duration(l.retry_after_seconds))],
-    ['Decided', r.asked_at && `by ${r.decided_by.replaceAll('_', ' ')} at ${r.node}, received by ${r.asked_at}`],
-    ['No reply from', r.missing?.join(', ')],
-  ]));
+  return section(
+    'Decision',
+    `${plural(r.denials, 'request', 'requests')} with this ID`,
+    definitionList([
+      ['Limit', r.policy && policyLink(r.policy, limitName(r.policy, r.limit_name))],
+      ['Breaker', r.breaker],
+      ['Request', [r.route, r.model, r.caller].filter(Boolean).join(', ')],
+      ['State', l && `${number(l.remaining)} of ${number(l.limit)} ${l.unit} left, ${number(l.cost)} requested`],
+      ['Waited', r.waited_seconds && duration(r.waited_seconds)],
+      ['Retry after', l && (r.never ? 'never' : duration(l.retry_after_seconds))],
+      ['Decided', r.asked_at && `by ${r.decided_by.replaceAll('_', ' ')} at ${r.node}, received by ${r.asked_at}`],
+      ['No reply from', r.missing?.join(', ')],
+    ]),
+  );
 }
 
-function now(r) {
-  return section('Current usage', '', r.now.map(l =>
-    bar(limitName(r.policy, l.name), `${number(l.used)} of ${number(l.limit)} used`, [Math.min(1, l.used / l.limit || 0)], l.remaining > 0 ? 'plain' : 'denied')));
+function currentUsage(r) {
+  return section(
+    'Current usage',
+    '',
+    r.now.map(l =>
+      bar(
+        limitName(r.policy, l.name),
+        `${number(l.used)} of ${number(l.limit)} used`,
+        [Math.min(1, l.used / l.limit || 0)],
+        l.remaining > 0 ? 'plain' : 'denied',
+      ),
+    ),
+  );
 }

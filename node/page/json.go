@@ -10,14 +10,15 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// route answers a request with JSON. Errors have the form of the JSON API.
-type route func(*http.Request) ([]byte, error)
+// A jsonHandler adapts a function that returns JSON to http.Handler. Errors have the same format as
+// in the HTTP API.
+type jsonHandler func(*http.Request) ([]byte, error)
 
 const maxBody = 64 << 10
 
-func (answer route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (handle jsonHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxBody)
-	body, err := answer(r)
+	body, err := handle(r)
 	w.Header().Set("Content-Type", "application/json")
 	if err != nil {
 		status, code := http.StatusServiceUnavailable, "unavailable"
@@ -28,17 +29,19 @@ func (answer route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			status, code = http.StatusNotFound, "not_found"
 		}
 		w.WriteHeader(status)
-		body, _ = json.Marshal(map[string]any{"error": map[string]string{"code": code, "message": err.Error()}}) // strings can always be encoded
+		// Encoding strings cannot fail.
+		body, _ = json.Marshal(map[string]any{"error": map[string]string{"code": code, "message": err.Error()}})
 	}
-	w.Write(body) // it fails if the browser has hung up
+	w.Write(body) // fails only if the client has disconnected
 }
 
-// readJSON insists on the content type, which a form of another site can't send.
-func readJSON(r *http.Request, into any) error {
+// readJSON decodes the request's body. It requires the JSON content type, which a cross-site form
+// cannot send.
+func readJSON(r *http.Request, dst any) error {
 	if !strings.HasPrefix(r.Header.Get("Content-Type"), "application/json") {
 		return fmt.Errorf("%w: want Content-Type: application/json", policy.ErrInvalid)
 	}
-	if err := json.NewDecoder(r.Body).Decode(into); err != nil {
+	if err := json.NewDecoder(r.Body).Decode(dst); err != nil {
 		return fmt.Errorf("%w: want JSON of at most %d bytes: %w", policy.ErrInvalid, maxBody, err)
 	}
 	return nil
