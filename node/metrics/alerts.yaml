@@ -1,4 +1,4 @@
-# Alert rules for Prometheus: name this file under rule_files. They expect one job for each cluster.
+# Alert rules for Prometheus: list this file under rule_files. The rules expect one job per cluster.
 groups:
   - name: drossel
     rules:
@@ -11,8 +11,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Policy {{ $labels.policy }} denies over five times as much as usual.
-          description: Take the ID of a denial from the log, and run drossel why ID.
+          summary: Policy {{ $labels.policy }} denies over five times as many checks as usual.
+          description: Find a denial ID in the log, and run drossel why ID.
 
       - record: instance:drossel_checks_served:rate5m
         expr: rate(drossel_checks_served_total[5m])
@@ -34,17 +34,19 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: A node has no majority, or the nodes do not agree on the members.
+          summary: A node has no quorum, or the nodes disagree about the member list.
           description: Run drossel members at each node, and check the network between them.
 
-      # The second half leaves out targets that are not Drossel.
+      # The second operand excludes targets that are not Drossel nodes.
       - alert: DrosselNodeDown
         expr: up == 0 and on (job, instance) last_over_time(drossel_ring_members[6h])
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: Node {{ $labels.instance }} does not answer Prometheus.
-          description: Run drossel members at another node. If this one is lost, start it. If not, check the token and the network of Prometheus.
+          summary: Prometheus cannot scrape node {{ $labels.instance }}.
+          description: >-
+            Run drossel members at another node. If this node is lost, start it.
+            Otherwise check Prometheus's access token and its network path to the node.
 
       - record: job:drossel_nodes_connected:max
         expr: max by (job) (drossel_links_up) + 1
@@ -55,7 +57,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The cluster has fewer nodes than usual, {{ $value }} now.
+          summary: The cluster has {{ $value }} nodes, fewer than usual.
           description: Unless you have scaled it down, start the missing nodes.
 
       - alert: DrosselClusterAway
@@ -63,24 +65,26 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: No node of {{ $labels.job }} answers Prometheus.
-          description: Start the nodes. If they run, check the token and the network of Prometheus.
+          summary: Prometheus cannot scrape any node of {{ $labels.job }}.
+          description: Start the nodes. If they are running, check Prometheus's access token and its network path.
 
-      # An average, so that a server that comes and goes is reported too.
+      # The average also catches a server that is flapping.
       - alert: DrosselRedisAway
         expr: max by (job, server) (avg_over_time(drossel_redis_open[2m])) > 0.5
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: Redis at {{ $labels.server }} does not answer at least one node.
-          description: Strict limits are not strict meanwhile. The log of the nodes has the error; check Redis and the network to it.
+          summary: Redis at {{ $labels.server }} is unreachable from at least one node.
+          description: >-
+            Fallbacks decide strict limits until it is back.
+            The nodes' logs have the error. Check Redis and the network path to it.
 
       - alert: DrosselFailureRulesDecide
         expr: sum by (job, policy) (rate(drossel_checks_degraded_total[2m])) > 0.01 * sum by (job, policy) (rate(drossel_checks_total[2m]))
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: The failure rule decides over 1 % of the checks of policy {{ $labels.policy }}.
+          summary: The fallback decides over 1 % of the checks of policy {{ $labels.policy }}.
           description: If the policy is strict, check Redis. Otherwise run drossel doctor.
 
       - alert: DrosselTableFull
@@ -88,7 +92,7 @@ groups:
         for: 3m
         labels: {severity: warning}
         annotations:
-          summary: The table of buckets at {{ $labels.instance }} is full, so the fallback decides new keys.
+          summary: The bucket table at {{ $labels.instance }} is full, so the fallback decides new keys.
           description: Raise --table-bytes or add nodes. Run drossel top to look for a flood of keys.
 
       - alert: DrosselOwnersSlow
@@ -99,7 +103,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Fallbacks decide checks at {{ $labels.instance }} because owners answer too late.
-          description: Run drossel doctor. Check the nodes' CPU throttling and the round trip between them, or raise --deadline and the callers' timeouts.
+          description: >-
+            Run drossel doctor. Check the nodes' CPU throttling and the round-trip time between them,
+            or raise --deadline and the callers' timeouts.
 
       - alert: DrosselRedisClientRefused
         expr: sum by (job) (increase(drossel_redis_door_refused_total[2m])) > 0
@@ -117,10 +123,10 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The nodes decide by different policies.
-          description: Run drossel members. Give all nodes the same policy file, and update those of older versions.
+          summary: The nodes apply different policies.
+          description: Run drossel members. Give all nodes the same policy file, and upgrade older nodes.
 
-      # The second half is for revisions that are refused again and again. A single failed policy apply is over too soon.
+      # The second operand catches a revision that is refused repeatedly. One failed policy apply does not fire.
       - alert: DrosselPoliciesRefused
         expr: |
           max by (job) (drossel_policy_error) > 0
@@ -136,10 +142,10 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Node {{ $labels.instance }} does not deliver its usage events.
-          description: Its log says what is wrong with the sink or the disk. Keep that disk.
+          summary: Node {{ $labels.instance }} cannot deliver its usage events.
+          description: Its log has the error from the sink or the disk. Do not discard the disk, which holds the events.
 
-      # A node counts the gap of a crash when it starts, so no scrape may see that counter rise.
+      # A node counts the gap from a crash at startup, before the first scrape, so increase() alone would miss it.
       - alert: DrosselUsageLost
         expr: |
           sum by (job) (increase(drossel_usage_gaps_total[1h])) > 0
@@ -149,13 +155,13 @@ groups:
             or sum by (job) (increase(drossel_usage_events_total{state="refused"}[1h])) > 0
         labels: {severity: warning}
         annotations:
-          summary: Some usage of the last hour is on no bill.
-          description: The log of the nodes says what was lost, or why the sink refused it.
+          summary: Some usage of the last hour will not be billed.
+          description: The nodes' logs show what was lost, or why the sink refused it.
 
       - record: job_policy_unit:drossel_usage_amount:rate1h
         expr: sum by (job, policy, unit) (rate(drossel_usage_amount_total[1h]))
 
-      # The second line waits until there is a whole day to compare with.
+      # The last operand keeps the alert silent until there is a full day to compare with.
       - alert: DrosselUnusualBill
         expr: |
           job_policy_unit:drossel_usage_amount:rate1h > 3 * max_over_time(job_policy_unit:drossel_usage_amount:rate1h[7d] offset 1d)
@@ -163,5 +169,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Policy {{ $labels.policy }} meters over three times as much ({{ $labels.unit }}) as in the busiest hour of the week before.
+          summary: >-
+            Policy {{ $labels.policy }} meters over three times as much ({{ $labels.unit }})
+            as in the busiest hour of the previous week.
           description: Look for a changed price, or for one customer that stands out in the usage events.

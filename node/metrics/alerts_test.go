@@ -51,7 +51,7 @@ func TestAlertRules(t *testing.T) {
 
 func TestUsageAmount(t *testing.T) {
 	err := testutil.CollectAndCompare(metrics.NewCollector(counted{}), strings.NewReader(`
-# HELP drossel_usage_amount_total Usage that has become events, without refunds, by policy and unit.
+# HELP drossel_usage_amount_total Usage in spooled events, ignoring refunds, by policy and unit.
 # TYPE drossel_usage_amount_total counter
 drossel_usage_amount_total{policy="api",unit="price"} 0.25
 `), "drossel_usage_amount_total")

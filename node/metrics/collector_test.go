@@ -48,13 +48,13 @@ func TestCollector(t *testing.T) {
 		t.Errorf("%v, %v", problems, err)
 	}
 	err := testutil.GatherAndCompare(registry, strings.NewReader(`
-# HELP drossel_checks_total Checks made at this node, by policy and verdict.
+# HELP drossel_checks_total Checks received by this node, by policy and verdict.
 # TYPE drossel_checks_total counter
 drossel_checks_total{policy="(inline)",verdict="allowed"} 0
 drossel_checks_total{policy="(inline)",verdict="denied"} 0
 drossel_checks_total{policy="api",verdict="allowed"} 2
 drossel_checks_total{policy="api",verdict="denied"} 3
-# HELP drossel_checks_decided_total Checks made at this node, by policy and by where decided.
+# HELP drossel_checks_decided_total Checks received by this node, by policy and by what decided them.
 # TYPE drossel_checks_decided_total counter
 drossel_checks_decided_total{policy="(inline)",where="deny_lease"} 0
 drossel_checks_decided_total{policy="(inline)",where="forwarded"} 0
@@ -68,7 +68,7 @@ drossel_checks_decided_total{policy="api",where="lease"} 0
 drossel_checks_decided_total{policy="api",where="own"} 5
 drossel_checks_decided_total{policy="api",where="rule"} 0
 drossel_checks_decided_total{policy="api",where="sample"} 0
-# HELP drossel_groups Groups of buckets in memory, by table.
+# HELP drossel_groups Bucket groups in memory, by table.
 # TYPE drossel_groups gauge
 drossel_groups{table="local"} 0
 drossel_groups{table="owned"} 1
@@ -108,7 +108,7 @@ func TestCollectorOfLeases(t *testing.T) {
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(metrics.NewCollector(counted{}))
 	err := testutil.GatherAndCompare(registry, strings.NewReader(`
-# HELP drossel_checks_decided_total Checks made at this node, by policy and by where decided.
+# HELP drossel_checks_decided_total Checks received by this node, by policy and by what decided them.
 # TYPE drossel_checks_decided_total counter
 drossel_checks_decided_total{policy="api",where="deny_lease"} 3
 drossel_checks_decided_total{policy="api",where="forwarded"} 5
@@ -119,31 +119,31 @@ drossel_checks_decided_total{policy="api",where="redis_chunk"} 9
 drossel_checks_decided_total{policy="api",where="redis_denial"} 8
 drossel_checks_decided_total{policy="api",where="rule"} 6
 drossel_checks_decided_total{policy="api",where="sample"} 4
-# HELP drossel_lease_groups_hot Owned groups that other nodes ask for often, and that are lent from.
+# HELP drossel_lease_groups_hot Owned groups that other nodes check often enough to get leases.
 # TYPE drossel_lease_groups_hot gauge
 drossel_lease_groups_hot 10
-# HELP drossel_lease_lent_ratio Tokens out on lease, as a part of those that may be; 0 if none may.
+# HELP drossel_lease_lent_ratio Leased tokens as a fraction of the maximum, or 0 if none may be leased.
 # TYPE drossel_lease_lent_ratio gauge
 drossel_lease_lent_ratio 0.25
-# HELP drossel_lease_purses Groups of other owners that this node has a lease or a deny lease of.
+# HELP drossel_lease_purses Groups of other owners for which this node holds a lease or a deny lease.
 # TYPE drossel_lease_purses gauge
 drossel_lease_purses 7
-# HELP drossel_lease_recalls_total Times that all holders of a group were asked to give everything back.
+# HELP drossel_lease_recalls_total Times that all lease holders of a group were asked to return their tokens.
 # TYPE drossel_lease_recalls_total counter
 drossel_lease_recalls_total 40
-# HELP drossel_lease_requests_received_total Requests about leases that came from other nodes.
+# HELP drossel_lease_requests_received_total Lease requests received from other nodes.
 # TYPE drossel_lease_requests_received_total counter
 drossel_lease_requests_received_total 9
-# HELP drossel_lease_requests_sent_total Requests about leases sent to owners: first ones, renewals, returns, and repeated ones.
+# HELP drossel_lease_requests_sent_total Lease requests sent to owners, including renewals, returns and retries.
 # TYPE drossel_lease_requests_sent_total counter
 drossel_lease_requests_sent_total 8
-# HELP drossel_lease_tokens_burned_total Tokens that were lent, and neither spent, as reported, nor returned.
+# HELP drossel_lease_tokens_burned_total Leased tokens that were written off: neither reported as spent nor returned.
 # TYPE drossel_lease_tokens_burned_total counter
 drossel_lease_tokens_burned_total 30
-# HELP drossel_lease_tokens_lendable Tokens of the hot groups that may be out at a time.
+# HELP drossel_lease_tokens_lendable Maximum number of tokens of the hot groups that may be leased at a time.
 # TYPE drossel_lease_tokens_lendable gauge
 drossel_lease_tokens_lendable 80
-# HELP drossel_lease_tokens_out Tokens of owned groups that are out on lease.
+# HELP drossel_lease_tokens_out Tokens of owned groups that are currently leased.
 # TYPE drossel_lease_tokens_out gauge
 drossel_lease_tokens_out 20
 `), "drossel_checks_decided_total", "drossel_lease_groups_hot", "drossel_lease_lent_ratio", "drossel_lease_purses",
@@ -199,8 +199,8 @@ func TestCollectorOfOwnership(t *testing.T) {
 	}
 }
 
-// TestC139 has very many users and policy names in requests, and no more series for it.
-func TestC139(t *testing.T) {
+// TestRequestsAddNoSeries sends many different users and policy names, which must not create series.
+func TestRequestsAddNoSeries(t *testing.T) {
 	n := start(t)
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(metrics.NewCollector(n))

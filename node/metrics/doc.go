@@ -1,41 +1,46 @@
-// Package metrics exports what a node counts as Prometheus metrics.
+// Package metrics exports a node's statistics as Prometheus metrics. alerts.yaml has alert rules
+// for them, and the directory dashboards has Grafana dashboards.
 //
-// It is apart from package node so that embedding a node does not compile the Prometheus client. Labels come from
-// configuration and from a fixed set of words, never from a request, so the number of series is known beforehand: ten
-// for each policy, 13 if it is strict, twelve for each limit, one for each unit that it meters, about a hundred besides, two histograms, and one for each door.
-// A policy with a queue has up to twelve more.
-// alerts.yaml has alert rules for them.
+// It is separate from package node so that embedding a node does not compile the Prometheus client.
+// Label values come from the configuration or from a fixed set, never from a request, so the number
+// of series is bounded: ten for each policy (13 if it is strict, and up to twelve more with a
+// queue), twelve for each limit, one for each metered unit, about a hundred others, two histograms,
+// and one more histogram for each listener.
 //
-// The part of checks that were decided where they were asked is
+// The fraction of checks that the receiving node decided locally is
 //
 //	sum(rate(drossel_checks_decided_total{where=~"own|lease|deny_lease|sample|redis_denial|redis_chunk"}[1m]))
 //	/ sum(rate(drossel_checks_decided_total[1m]))
 //
-// In decisions decided_by says owner for own and forwarded, redis for redis_denial and redis_chunk, and local for rule; the other words are the same. While
-// keys are hot own, lease and deny_lease make up nearly all; drossel_lease_tokens_burned_total stands still unless
-// nodes crash, and recalls are rare.
+// The label where is finer than a decision's decided_by: "own" and "forwarded" are both "owner"
+// there, "redis_denial" and "redis_chunk" are "redis", and "rule" is "local". The other values are
+// the same. For hot keys, own, lease and deny_lease should make up nearly all checks.
+// drossel_lease_tokens_burned_total rises only if nodes crash, and recalls are rare.
 //
-// A cluster is whole while every partition is decided by somebody, and every node may decide:
+// A cluster is healthy while every partition is open at some node, and every node may decide:
 //
 //	sum(drossel_ownership_partitions{state="open"}) == max(drossel_ring_partitions)
 //	min(drossel_ownership_authority_seconds) > 0
 //
-// How long callers had to do with a failure rule, and whether owners have charged for what it admitted:
+// These queries show how many checks fallbacks decide, and whether the owners have charged what the
+// fallbacks admitted:
 //
 //	sum by (rule) (rate(drossel_checks_by_rule_total[1m]))
 //	sum(drossel_debts_open)
 //
-// What would be lost with an owner is what its copies lack. The first is a fraction of a second, and the second is 0 while
-// there are two nodes or more:
+// If an owner crashes, the changes that it has not replicated are lost. The lag should be a
+// fraction of a second, and with two or more nodes no partition should be without a replica:
 //
 //	max(drossel_replication_lag_seconds)
 //	sum(drossel_replication_uncopied_partitions)
 //
-// Mints follow crashes, and those whose source is nothing mean that every copy was lost as well; moves follow joins and
-// leaves. Fences, renewals and outbid stand still while nobody is cut off or paused. 99 of 100 partitions are given
-// away within
+// Takeovers (drossel_ownership_mints_total) follow crashes; source="nothing" means that every
+// replica was lost too. Handoffs (drossel_ownership_moves_total) follow joins and leaves. The
+// counters of fences, renewals and outbid partitions rise only if a node is cut off or paused. The
+// 99th percentile of the duration of a handoff is
 //
 //	histogram_quantile(0.99, sum by (le) (rate(drossel_ownership_transfer_duration_seconds_bucket[5m])))
 //
-// What it does not do: count (package node does), or serve /metrics (transport/web does).
+// The package does not count anything (package node does), and does not serve /metrics (package
+// transport/web does).
 package metrics

@@ -10,25 +10,29 @@ import (
 )
 
 var (
-	limitDenials = desc("limit_denials_total", "Checks made at this node that a limit denied. The exemplar is an ID for drossel why.", "policy", "limit")
-	limitKeys    = desc("limit_keys", "Owned keys by the share of a limit that they have used, in steps of ten percent, rounded down; 100 is full.",
+	limitDenials = desc("limit_denials_total",
+		"Checks received by this node that a limit denied. The exemplar is an ID for drossel why.", "policy", "limit")
+	limitKeys = desc("limit_keys",
+		"Owned keys by the percentage of a limit that they have used, rounded down to tens. 100 is exhausted.",
 		"policy", "limit", "used_percent")
-	policyDigest = desc("policy_digest", "The beginning of the digest of the policies, as a number: nodes that apply the same text have the same.")
-	policyError  = desc("policy_error", "1 while this node cannot read its policy source or use what is in it, else 0.")
+	policyDigest = desc("policy_digest",
+		"Prefix of the policies' digest, as a number. Nodes with the same policy text have the same value.")
+	policyError = desc("policy_error",
+		"1 while this node cannot read its policy source or apply its content, else 0.")
 )
 
-// limitSource is a Source that knows its limits, as a node does.
+// A limitSource is a Source that also reports on its limits and policies, as a node does.
 type limitSource interface {
 	LimitStats() []node.LimitStats
 	PolicyStatus() node.PolicyStatus
 }
 
-// maxDense is how many policies, or limits, have all their series from the start, so that increase() sees
-// the first check. Beyond it, those that are idle have none.
+// Up to maxDense policies, or limits, all series exist from the start, so that increase() sees the
+// first check. With more, idle ones have no series.
 const maxDense = 200
 
-// reported returns the policies that get series.
-func reported(all []node.PolicyStats) []node.PolicyStats {
+// policiesWithSeries returns the policies to export. See maxDense.
+func policiesWithSeries(all []node.PolicyStats) []node.PolicyStats {
 	if len(all) <= maxDense {
 		return all
 	}
@@ -61,16 +65,20 @@ func collectLimits(s limitSource, policies []node.PolicyStats, out chan<- promet
 	}
 	collectQueues(limits, policies, out)
 	for _, l := range limits {
-		denied := prometheus.MustNewConstMetric(limitDenials, prometheus.CounterValue, float64(l.Denied), l.Policy, l.Limit)
+		denied := prometheus.MustNewConstMetric(limitDenials, prometheus.CounterValue, float64(l.Denied),
+			l.Policy, l.Limit)
 		if id := l.LatestDenial.String(); id != "" {
-			denied = prometheus.MustNewMetricWithExemplars(denied, prometheus.Exemplar{Value: 1, Labels: prometheus.Labels{"denial": id}, Timestamp: l.LatestTime})
+			denied = prometheus.MustNewMetricWithExemplars(denied, prometheus.Exemplar{
+				Value: 1, Labels: prometheus.Labels{"denial": id}, Timestamp: l.LatestTime,
+			})
 		}
 		out <- denied
 		for tenth, keys := range l.Keys {
 			if sparse && keys == 0 {
 				continue
 			}
-			out <- prometheus.MustNewConstMetric(limitKeys, prometheus.GaugeValue, float64(keys), l.Policy, l.Limit, strconv.Itoa(10*tenth))
+			out <- prometheus.MustNewConstMetric(limitKeys, prometheus.GaugeValue, float64(keys),
+				l.Policy, l.Limit, strconv.Itoa(10*tenth))
 		}
 	}
 }

@@ -8,17 +8,23 @@ import (
 )
 
 var (
-	queueWaiting  = desc("queue_waiting", "Requests in the queues of owned keys, by the first of the limits that they wait for.", "policy", "limit")
-	queueWaits    = desc("queue_wait_seconds", "How long those requests of this node have waited that could not go at once.", "policy")
-	queueRefusals = desc("queue_refusals_total", "Requests of this node that a queue or a protected backend has refused.", "policy", "reason")
-	backendLimit  = desc("backend_limit", "The sum of the learned limits of the protected backends that this node owns.", "policy")
-	backendCalls  = desc("backend_in_flight", "Calls under way at the protected backends that this node owns.", "policy")
-	backendsOpen  = desc("backend_breakers_open", "Protected backends that this node owns, and whose breaker has opened because nearly all calls fail.", "policy")
+	queueWaiting = desc("queue_waiting",
+		"Requests in the queues of owned keys, by the first limit that they wait for.", "policy", "limit")
+	queueWaits = desc("queue_wait_seconds",
+		"Waiting time of the requests of this node that were not admitted immediately.", "policy")
+	queueRefusals = desc("queue_refusals_total",
+		"Requests of this node that a queue or a protected backend refused, by reason.", "policy", "reason")
+	backendLimit = desc("backend_limit",
+		"Sum of the learned concurrency limits of the protected backends that this node owns.", "policy")
+	backendCalls = desc("backend_in_flight",
+		"Calls in flight to the protected backends that this node owns.", "policy")
+	backendsOpen = desc("backend_breakers_open",
+		"Protected backends owned by this node whose breaker is open because nearly all calls fail.", "policy")
 
-	queueDescriptions = []*prometheus.Desc{queueWaiting, queueWaits, queueRefusals, backendLimit, backendCalls, backendsOpen}
+	queueDescs = []*prometheus.Desc{queueWaiting, queueWaits, queueRefusals, backendLimit, backendCalls, backendsOpen}
 )
 
-// collectQueues reports on the policies that have queues.
+// collectQueues exports the metrics of the policies that have queues.
 func collectQueues(limits []node.LimitStats, policies []node.PolicyStats, out chan<- prometheus.Metric) {
 	hasQueue := make(map[string]bool)
 	for _, l := range limits {
@@ -29,7 +35,8 @@ func collectQueues(limits []node.LimitStats, policies []node.PolicyStats, out ch
 		hasQueue[l.Policy] = true
 		out <- prometheus.MustNewConstMetric(queueWaiting, prometheus.GaugeValue, float64(q.Waiting), l.Policy, l.Limit)
 		if q.Protects {
-			for d, value := range map[*prometheus.Desc]int64{backendLimit: q.Limit, backendCalls: q.InFlight, backendsOpen: q.Open} {
+			gauges := map[*prometheus.Desc]int64{backendLimit: q.Limit, backendCalls: q.InFlight, backendsOpen: q.Open}
+			for d, value := range gauges {
 				out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(value), l.Policy)
 			}
 		}
@@ -39,8 +46,9 @@ func collectQueues(limits []node.LimitStats, policies []node.PolicyStats, out ch
 			continue
 		}
 		out <- prometheus.MustNewConstSummary(queueWaits, p.Queue.Waits, p.Queue.Waited.Seconds(), nil, p.Policy)
-		for why := policy.WaitTooLong; int(why) < len(p.Queue.Refused); why++ {
-			out <- prometheus.MustNewConstMetric(queueRefusals, prometheus.CounterValue, float64(p.Queue.Refused[why]), p.Policy, why.String())
+		for reason := policy.WaitTooLong; int(reason) < len(p.Queue.Refused); reason++ {
+			out <- prometheus.MustNewConstMetric(queueRefusals, prometheus.CounterValue,
+				float64(p.Queue.Refused[reason]), p.Policy, reason.String())
 		}
 	}
 }

@@ -7,21 +7,38 @@ import (
 )
 
 var (
-	usageEvents   = desc("usage_events_total", "Usage events that were made, delivered, or refused by the sink.", "state")
-	usageAmount   = desc("usage_amount_total", "Usage that has become events, without refunds, by policy and unit.", "policy", "unit")
-	usageGaps     = desc("usage_gaps_total", "Reports of usage that was lost.")
-	usageDamaged  = desc("usage_damaged_lines_total", "Lines with usage on disk that could not be read.")
-	usageFailures = desc("usage_failures_total", "Attempts to write usage to the disk, or to send it to the sink, that have failed.", "at")
-	usageMissed   = desc("usage_unmetered_total", "Requests of metered policies whose usage could not be kept, by what became of them.", "result")
-	usageBytes    = desc("usage_spool_bytes", "Size of the usage events that wait on disk.")
-	usageFull     = desc("usage_spool_full", "1 while the spool for usage is full or can't be written; else 0.")
-	usageOldest   = desc("usage_oldest_event_seconds", "Age of the oldest usage event that is not delivered; 0 if there is none.")
-	usageWaiting  = desc("usage_waiting_requests", "Open reservations, and requests of which it is not known yet whether another node has metered them.")
+	usageEvents = desc("usage_events_total",
+		"Usage events, by state: made (spooled), delivered, or refused by the sink.", "state")
+	usageAmount = desc("usage_amount_total",
+		"Usage in spooled events, ignoring refunds, by policy and unit.", "policy", "unit")
+	usageGaps = desc("usage_gaps_total",
+		"Events that report lost usage.")
+	usageDamaged = desc("usage_damaged_lines_total",
+		"Unreadable lines in the usage files on disk.")
+	usageFailures = desc("usage_failures_total",
+		"Failed attempts to write usage to disk or to send it to the sink.", "at")
+	usageUnmetered = desc("usage_unmetered_total",
+		"Requests of metered policies whose usage could not be recorded, by whether they were allowed or denied.", "result")
+	usageBytes = desc("usage_spool_bytes",
+		"Size of the undelivered usage events on disk.")
+	usageFull = desc("usage_spool_full",
+		"1 while the usage spool is full or unwritable, else 0.")
+	usageOldest = desc("usage_oldest_event_seconds",
+		"Age of the oldest undelivered usage event, or 0 if there is none.")
+	usageWaiting = desc("usage_waiting_requests",
+		"Open reservations, and requests that another node may have metered already.")
 
-	usageDescriptions = []*prometheus.Desc{usageEvents, usageAmount, usageGaps, usageDamaged, usageFailures, usageMissed, usageBytes, usageFull, usageOldest, usageWaiting}
+	usageDescs = []*prometheus.Desc{
+		usageEvents, usageAmount, usageGaps, usageDamaged, usageFailures,
+		usageUnmetered, usageBytes, usageFull, usageOldest, usageWaiting,
+	}
 )
 
-func collectUsage(s *node.UsageStats, counter func(*prometheus.Desc, uint64, ...string), gauge func(*prometheus.Desc, float64, ...string)) {
+func collectUsage(
+	s *node.UsageStats,
+	counter func(*prometheus.Desc, uint64, ...string),
+	gauge func(*prometheus.Desc, float64, ...string),
+) {
 	counter(usageEvents, s.Made, "made")
 	counter(usageEvents, s.Delivered, "delivered")
 	counter(usageEvents, s.Refused, "refused")
@@ -29,16 +46,16 @@ func collectUsage(s *node.UsageStats, counter func(*prometheus.Desc, uint64, ...
 	counter(usageDamaged, s.Damaged)
 	counter(usageFailures, s.WriteFailures, "disk")
 	counter(usageFailures, s.SendFailures, "sink")
-	counter(usageMissed, s.Unmetered, "allowed")
-	counter(usageMissed, s.Denied, "denied")
+	counter(usageUnmetered, s.Unmetered, "allowed")
+	counter(usageUnmetered, s.Denied, "denied")
 	gauge(usageBytes, float64(s.SpoolBytes))
 	gauge(usageFull, oneIf(s.Full))
 	gauge(usageOldest, s.Oldest.Seconds())
 	gauge(usageWaiting, float64(s.Waiting))
 }
 
-func oneIf(is bool) float64 {
-	if is {
+func oneIf(b bool) float64 {
+	if b {
 		return 1
 	}
 	return 0

@@ -1,7 +1,7 @@
 # promtool test rules node/metrics/testdata/alerts_test.yaml
 rule_files: [../alerts.yaml]
 tests:
-  - name: a policy that always denies much is no news
+  - name: a policy with a constantly high denial rate does not fire
     interval: 1m
     input_series:
       - {series: 'drossel_checks_total{policy="api",verdict="denied"}', values: 0+60x120 7200+6000x60}
@@ -25,7 +25,7 @@ tests:
     promql_expr_test:
       - {eval_time: 11m, exp_samples: [], expr: *firing}
       - {eval_time: 15m, exp_samples: [{labels: '{alertname="DrosselClusterSplit"}', value: 1}], expr: *firing}
-  - name: two parts go on by themselves
+  - name: both sides of a split continue on their own
     interval: 1m
     input_series:
       - {series: 'drossel_ring_epoch{instance="a"}', values: 7+0x20}
@@ -63,7 +63,7 @@ tests:
     promql_expr_test:
       - {eval_time: 12m, exp_samples: [], expr: *firing}
       - {eval_time: 15m, exp_samples: [{labels: '{alertname="DrosselClusterAway"}', value: 1}], expr: *firing}
-  - name: Redis is away for a moment, then for good
+  - name: Redis is unreachable briefly, then permanently
     interval: 1m
     input_series:
       - {series: 'drossel_redis_open{server="r",instance="a"}', values: 0+0x5 1 0+0x5 1+0x10}
@@ -96,7 +96,7 @@ tests:
       - {eval_time: 10m, exp_samples: [], expr: *firing}
       - {eval_time: 12m, exp_samples: [{labels: '{alertname="DrosselUsageLost"}', value: 1}], expr: *firing}
       - {eval_time: 80m, exp_samples: [], expr: *firing}
-  - name: failure rules decide
+  - name: fallbacks decide
     interval: 1m
     input_series:
       - {series: 'drossel_checks_total{policy="api",verdict="allowed"}', values: 0+600x30}
@@ -150,14 +150,14 @@ tests:
     promql_expr_test:
       - {eval_time: 12m, exp_samples: [], expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])'}
       - {eval_time: 20m, exp_samples: [{labels: '{alertname="DrosselPoliciesRefused"}', value: 1}], expr: *firing}
-  - name: the sink is away
+  - name: the sink is unavailable
     interval: 1m
     input_series:
       - {series: 'drossel_usage_oldest_event_seconds', values: 0+60x60}
     promql_expr_test:
       - {eval_time: 30m, exp_samples: [], expr: *firing}
       - {eval_time: 40m, exp_samples: [{labels: '{alertname="DrosselUsageBehind"}', value: 1}], expr: *firing}
-  - name: a price is ten times too high, and the first days are no news
+  - name: a price is ten times too high, and the first days do not fire
     interval: 1m
     input_series:
       - {series: 'drossel_usage_amount_total{policy="chat",unit="price"}', values: 0+1x3060 3060+10x120}

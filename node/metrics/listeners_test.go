@@ -12,14 +12,14 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-func TestDoors(t *testing.T) {
+func TestListenerMetrics(t *testing.T) {
 	doors := metrics.Doors{door.GRPC: new(door.Counts), door.Envoy: new(door.Counts)}
 	n := start(t)
 	doors[door.Envoy].Of(n).Check(t.Context(), policy.Request{Policy: "nobody's"})
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(doors, metrics.NewCollector(n))
 	want := `
-# HELP drossel_door_checks_total Checks asked from outside, by door and by verdict: allowed, denied, or failed without one.
+# HELP drossel_door_checks_total Checks from clients, by listener (door) and verdict: allowed, denied, or failed without a decision.
 # TYPE drossel_door_checks_total counter
 drossel_door_checks_total{door="envoy",verdict="allowed"} 0
 drossel_door_checks_total{door="envoy",verdict="denied"} 0
@@ -33,8 +33,8 @@ drossel_door_checks_total{door="grpc",verdict="failed"} 0
 	}
 }
 
-// TestDoorReservations: the doors for programs show what was asked about reservations, those for gateways do not.
-func TestDoorReservations(t *testing.T) {
+// TestListenerReservationMetrics: the doors for programs show what was asked about reservations, those for gateways do not.
+func TestListenerReservationMetrics(t *testing.T) {
 	doors := metrics.Doors{door.HTTP: new(door.Counts), door.Auth: new(door.Counts)}
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(doors)
