@@ -7,46 +7,94 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
 )
 
-// Certificate is a certificate with its key, and the authorities whose certificates are accepted.
+// Certificate is a certificate with its private key, and the CAs that are trusted.
 type Certificate struct {
 	Own   *tls.Certificate
 	Roots *x509.CertPool
 }
 
-// ParseCertificate reads the texts of three files in PEM: the certificate with those between it and its authority, its key, and the authorities.
-// The three have to fit. That the certificate has expired is no error: what to do about that depends on the time, and not on the files.
+// ParseCertificate parses the contents of three PEM files: the certificate with its intermediates,
+// the private key, and the CA bundle. The key must match, and the certificate must chain to one of
+// the CAs. An expired certificate is not an error, because that depends on the time and not on the
+// files.
 func ParseCertificate(texts [][]byte) (c Certificate, err error) {
-	texts = slices.Clone(texts) // whoever has read them compares them with what comes next
+	texts = slices.Clone(texts) // the caller compares the originals with later contents
 	for i := range texts {
 		texts[i] = PEM(texts[i])
 	}
 	if bytes.Contains(texts[1], []byte("ENCRYPTED")) {
 		return c, errors.New("the key is protected by a passphrase: openssl pkey -in KEY -out NEWKEY removes it")
 	}
-	own, err := tls.X509KeyPair(texts[0], texts[1])
+	pair, err := tls.X509KeyPair(texts[0], texts[1])
 	if err != nil {
 		return c, fmt.Errorf("the certificate and its key: %w", err)
 	}
-	c = Certificate{Own: &own, Roots: x509.NewCertPool()}
+	c = Certificate{Own: &pair, Roots: x509.NewCertPool()}
 	if !c.Roots.AppendCertsFromPEM(texts[2]) {
-		return c, errors.New("the file of authorities has no certificate in PEM")
+		return c, errors.New("the CA bundle has no PEM certificate")
 	}
-	between := x509.NewCertPool()
-	for _, der := range own.Certificate[1:] {
+	intermediates := x509.NewCertPool()
+	for _, der := range pair.Certificate[1:] {
 		if parent, err := x509.ParseCertificate(der); err == nil {
-			between.AddCert(parent)
+			intermediates.AddCert(parent)
 		}
 	}
-	_, err = own.Leaf.Verify(x509.VerifyOptions{
-		Roots: c.Roots, Intermediates: between, CurrentTime: own.Leaf.NotAfter, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+	_, err = pair.Leaf.Verify(x509.VerifyOptions{
+		Roots: c.Roots, Intermediates: intermediates, CurrentTime: pair.Leaf.NotAfter,
+		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	})
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
-		err = nil // an authority that ends before the certificate
+		err = nil // a CA expires before the certificate does
 	}
 	if err != nil {
-		return c, fmt.Errorf("the certificate is not by one of the authorities, so the other nodes would refuse it: %w", err)
+		return c, fmt.Errorf("the certificate is not signed by a CA in the bundle, so other nodes would reject it: %w", err)
 	}
 	return c, nil
+}
+
+// PEM converts the contents of a file to what crypto/x509 can read: it decodes UTF-16, and removes
+// a byte-order mark.
+func PEM(text []byte) []byte {
+	if plain, err := yamltext.Plain(text); err == nil {
+		text = plain
+	}
+	return bytes.TrimPrefix(text, []byte("\ufeff"))
+}
+
+// A Reminder decides when to warn about the expiry of a certificate. The zero value is ready for
+// use.
+type Reminder struct {
+	cert *x509.Certificate
+	next time.Time
+}
+
+const (
+	// Renewal is overdue when 1/overdueDivisor of a certificate's lifetime is left. Renewal tools
+	// act when a third is left.
+	overdueDivisor = 6
+	// minReminderInterval is the shortest time between two warnings.
+	minReminderInterval = time.Hour
+)
+
+// Due returns the warning to log now, or "" if none is due. A warning is repeated after half of the
+// remaining time, and hourly once the certificate has expired.
+func (r *Reminder) Due(c *x509.Certificate, now time.Time) string {
+	if r.cert != c {
+		*r = Reminder{cert: c, next: c.NotAfter.Add(-c.NotAfter.Sub(c.NotBefore) / overdueDivisor)}
+	}
+	if now.Before(r.next) {
+		return ""
+	}
+	left := c.NotAfter.Sub(now)
+	r.next = now.Add(max(left/2, minReminderInterval))
+	if left <= 0 {
+		return "the peer certificate has expired: replace the file, which is reloaded automatically; " +
+			"open connections are not affected"
+	}
+	return "the peer certificate expires soon: replace the file, which is reloaded automatically"
 }

@@ -11,14 +11,14 @@ import (
 	"strings"
 )
 
-// maxBytes bounds a file. The authorities of a whole machine take a quarter of it.
+// maxBytes bounds the size of a file. A typical system CA bundle is a quarter of it.
 const maxBytes = 1 << 20
 
-// Read returns what is in the files, in their order. The error says which can't be read.
+// Read returns the contents of the files, in order. The error names every file that cannot be read.
 func Read(names ...string) (texts [][]byte, err error) {
 	for _, name := range names {
-		text, failed := readFile(name)
-		texts, err = append(texts, text), errors.Join(err, failed)
+		text, readErr := readFile(name)
+		texts, err = append(texts, text), errors.Join(err, readErr)
 	}
 	if err != nil {
 		return nil, err
@@ -39,25 +39,27 @@ func readFile(name string) ([]byte, error) {
 	return text, err
 }
 
-// Follower has files used again whenever they have changed. Without Names it does nothing. It is not safe for concurrent use.
+// A Follower reloads a set of files when their contents change. Without Names it does nothing. It
+// is not safe for concurrent use.
 type Follower struct {
 	Names  []string
 	Logger *slog.Logger
-	// Use makes use of what is in the files, or says what is wrong with it. Then what was there before stays in use.
-	// ErrUnchanged says that it is in use already.
+	// Use applies the contents of the files. If it returns an error, the previous contents stay in
+	// use. It returns ErrUnchanged if the contents are in use already.
 	Use func(texts [][]byte) error
-	// More is what else the log says of what is in use, as for slog. Default: nothing.
+	// More, if not nil, returns extra slog attributes that describe the contents in use.
 	More func() []any
 
-	seen    [][]byte // at the last look
-	lacks   string   // what was in the way of reading them then
-	settled bool     // that was used, or complained about
+	seen      [][]byte // the contents at the last Look
+	readError string   // the error from reading them, if any
+	handled   bool     // seen was applied, or its error was logged
 }
 
-// ErrUnchanged is returned by Follower.Use.
+// ErrUnchanged is returned by Follower.Use if there is nothing new to apply.
 var ErrUnchanged = errors.New("nothing has changed")
 
-// Lasting returns the files if they can be read more than once. A pipe can't: a shell makes one of <(command).
+// Lasting returns names if all of them are regular files, which can be read again, and nil
+// otherwise. A pipe, such as a shell's <(command), can be read only once.
 func Lasting(names ...string) []string {
 	for _, name := range names {
 		if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
@@ -67,41 +69,41 @@ func Lasting(names ...string) []string {
 	return names
 }
 
-// Began notes what is in use already.
-func (f *Follower) Began(texts [][]byte) { f.seen, f.settled = texts, true }
+// Began records the contents that are already in use.
+func (f *Follower) Began(texts [][]byte) { f.seen, f.handled = texts, true }
 
-// Look reads the files, and uses what is new. Files that belong together are seldom replaced at the same moment, so what is wrong is only
-// complained about if it is the same at the next look.
+// Look reads the files, and applies them if they have changed. Related files are rarely replaced at
+// the same moment, so an error is logged only if the contents are still the same at the next call.
 func (f *Follower) Look() {
 	if len(f.Names) == 0 {
 		return
 	}
 	texts, err := Read(f.Names...)
-	lacks := ""
+	readError := ""
 	if err != nil {
-		lacks = err.Error()
+		readError = err.Error()
 	}
-	same := lacks == f.lacks && slices.EqualFunc(texts, f.seen, bytes.Equal)
-	if same && f.settled {
+	same := readError == f.readError && slices.EqualFunc(texts, f.seen, bytes.Equal)
+	if same && f.handled {
 		return
 	}
-	f.seen, f.lacks = texts, lacks
+	f.seen, f.readError = texts, readError
 	if err == nil {
 		err = f.Use(texts)
 	}
 	if errors.Is(err, ErrUnchanged) {
-		f.settled = true
+		f.handled = true
 		return
 	}
-	say := []any{"files", strings.Join(f.Names, ", ")}
+	attrs := []any{"files", strings.Join(f.Names, ", ")}
 	if f.More != nil {
-		say = append(say, f.More()...)
+		attrs = append(attrs, f.More()...)
 	}
-	switch f.settled = err == nil || same; {
+	switch f.handled = err == nil || same; {
 	case err == nil:
-		f.Logger.Info("files were read again, what is in them is used from now on", say...)
+		f.Logger.Info("reloaded changed files", attrs...)
 	case same:
-		f.Logger.Warn("files have changed and can't be used, what was in them before stays in use; "+
-			"correct them, and they are read again", append(say, "error", err)...)
+		f.Logger.Warn("changed files are invalid, so their previous contents stay in use; "+
+			"fix them, and they are reloaded automatically", append(attrs, "error", err)...)
 	}
 }

@@ -60,12 +60,12 @@ func TestFollower(t *testing.T) {
 	}{
 		{"nothing", func() {}, "", ""},
 		{"half of a pair", func() { write(t, first, []byte("2")) }, "", ""},
-		{"the other half", func() { write(t, second, []byte("2")) }, "2", "read again"},
+		{"the other half", func() { write(t, second, []byte("2")) }, "2", "reloaded changed files"},
 		{"nothing", func() {}, "", ""},
 		{"half of a pair", func() { write(t, first, []byte("3")) }, "", ""},
 		{"which stays half", func() {}, "", "they do not fit"},
 		{"as was said", func() {}, "", ""},
-		{"and back", func() { write(t, first, []byte("2")) }, "2", "read again"},
+		{"and back", func() { write(t, first, []byte("2")) }, "2", "reloaded changed files"},
 		{"a file is missing", func() { os.Remove(first) }, "", ""},
 		{"a file stays missing", func() {}, "", "no such file"},
 		{"links to another folder", func() {
@@ -78,8 +78,8 @@ func TestFollower(t *testing.T) {
 			link(filepath.Join(dir, "..data"), "..4")
 			link(first, filepath.Join("..data", "both"))
 			link(second, filepath.Join("..data", "both"))
-		}, "4", "read again"},
-		{"the folder is replaced", func() { link(filepath.Join(dir, "..data"), "..5") }, "5", "read again"},
+		}, "4", "reloaded changed files"},
+		{"the folder is replaced", func() { link(filepath.Join(dir, "..data"), "..5") }, "5", "reloaded changed files"},
 	} {
 		used = ""
 		log.Reset()
@@ -112,9 +112,9 @@ func TestParseCertificate(t *testing.T) {
 		{"several authorities", cert, key, append(bytes.Clone(other.PEM), a.PEM...), ""},
 		{"expired", old, oldKey, a.PEM, ""},
 		{"another key", cert, oldKey, a.PEM, "private key does not match"},
-		{"another authority", cert, key, other.PEM, "the other nodes would refuse it"},
+		{"another authority", cert, key, other.PEM, "other nodes would reject it"},
 		{"no certificate", nil, key, a.PEM, "PEM"},
-		{"no authority", cert, key, []byte("\n"), "file of authorities"},
+		{"no authority", cert, key, []byte("\n"), "CA bundle"},
 		{"a passphrase", cert, []byte("-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n"), a.PEM, "openssl pkey"},
 	} {
 		got, err := ParseCertificate([][]byte{c.cert, c.key, c.ca})

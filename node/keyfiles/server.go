@@ -10,17 +10,18 @@ import (
 	"time"
 )
 
-// ServerFiles are the names of files in PEM.
+// ServerFiles names the PEM files of a TLS server.
 type ServerFiles struct {
-	// Cert has the certificate, followed by those of the authorities between it and the root.
+	// Cert has the certificate, followed by its intermediates.
 	Cert string
-	// Key has its private key. Default: Cert has that as well.
+	// Key has the private key. Default: the key is in Cert too.
 	Key string
-	// ClientCA has the authorities by which clients may show a certificate. It is verified if they do. Default: they are not asked.
+	// ClientCA has the CA bundle used to verify client certificates, which are optional. Default:
+	// clients are not asked for a certificate.
 	ClientCA string
 }
 
-// names returns those of all that there are.
+// names returns the files to read, in the order that Server.load expects.
 func (f ServerFiles) names() []string {
 	names := []string{f.Cert, f.Key}
 	if f.ClientCA != "" {
@@ -29,25 +30,27 @@ func (f ServerFiles) names() []string {
 	return names
 }
 
-// Server has the certificate of a server. Make it with Open. It looks at the files when a client connects. Safe for concurrent use.
+// Server holds a server's certificate, and checks the files for changes when a client connects.
+// Create one with Open. It is safe for concurrent use.
 type Server struct {
-	files ServerFiles
-	log   *slog.Logger
-	now   func() time.Time
-	using atomic.Pointer[serverContent]
+	files   ServerFiles
+	log     *slog.Logger
+	now     func() time.Time
+	current atomic.Pointer[serverCredentials]
 
-	mu     sync.Mutex // guards:
-	looked time.Time
-	follow Follower
+	mu        sync.Mutex // guards the fields below
+	lastCheck time.Time
+	follower  Follower
 }
 
-// serverContent is what belongs together.
-type serverContent struct {
+// serverCredentials are the parsed files, which are replaced together.
+type serverCredentials struct {
 	cert     tls.Certificate
 	clientCA *x509.CertPool
 }
 
-// Open reads the files. The error says what is wrong with them. A nil log drops what is wrong later.
+// Open loads the files, and returns an error if they are invalid. Errors of later reloads go to
+// log, which may be nil.
 func Open(files ServerFiles, log *slog.Logger) (*Server, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -58,37 +61,40 @@ func Open(files ServerFiles, log *slog.Logger) (*Server, error) {
 	s := &Server{files: files, log: log, now: time.Now}
 	texts, err := Read(files.names()...)
 	if err == nil {
-		err = s.use(texts)
+		err = s.load(texts)
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.follow = Follower{
-		Names: Lasting(files.names()...), Logger: log, Use: s.use, More: func() []any { return []any{"expires", s.Expires()} },
+	s.follower = Follower{
+		Names: Lasting(files.names()...), Logger: log, Use: s.load,
+		More: func() []any { return []any{"expires", s.Expires()} },
 	}
-	s.follow.Began(texts)
-	s.looked = s.now()
+	s.follower.Began(texts)
+	s.lastCheck = s.now()
 	return s, nil
 }
 
-// Expires is when the certificate in use ceases to be valid.
-func (s *Server) Expires() time.Time { return s.using.Load().cert.Leaf.NotAfter }
+// Expires returns when the current certificate expires.
+func (s *Server) Expires() time.Time { return s.current.Load().cert.Leaf.NotAfter }
 
-// TLS returns the configuration of a listener, which prefers the protocols in their order.
+// TLS returns the configuration for a listener. protocols are the ALPN protocols, in order of
+// preference.
 func (s *Server) TLS(protocols ...string) *tls.Config {
 	var mu sync.Mutex
-	var of *serverContent
+	var builtFrom *serverCredentials
 	var config *tls.Config
 	return &tls.Config{
 		NextProtos: protocols,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-			s.look()
+			s.reloadIfDue()
 			mu.Lock()
 			defer mu.Unlock()
-			if now := s.using.Load(); now != of { // one configuration for all connections, so that sessions can be resumed
-				of, config = now, &tls.Config{NextProtos: protocols, Certificates: []tls.Certificate{now.cert}}
-				if now.clientCA != nil {
-					config.ClientCAs, config.ClientAuth = now.clientCA, tls.VerifyClientCertIfGiven
+			// All connections share one configuration, so that sessions can be resumed.
+			if creds := s.current.Load(); creds != builtFrom {
+				builtFrom, config = creds, &tls.Config{NextProtos: protocols, Certificates: []tls.Certificate{creds.cert}}
+				if creds.clientCA != nil {
+					config.ClientCAs, config.ClientAuth = creds.clientCA, tls.VerifyClientCertIfGiven
 				}
 			}
 			return config, nil
@@ -96,37 +102,38 @@ func (s *Server) TLS(protocols ...string) *tls.Config {
 	}
 }
 
-// lookEvery is how often the files are looked at, at most.
-const lookEvery = time.Second
+// reloadInterval is the shortest time between two checks of the files.
+const reloadInterval = time.Second
 
-// look takes over what the files have, if that has changed and belongs together.
-func (s *Server) look() {
-	if !s.mu.TryLock() { // somebody else looks
+// reloadIfDue reloads changed files, unless they were checked within reloadInterval.
+func (s *Server) reloadIfDue() {
+	if !s.mu.TryLock() { // another handshake is checking them
 		return
 	}
 	defer s.mu.Unlock()
-	if now := s.now(); now.Sub(s.looked) >= lookEvery {
-		s.looked = now
-		s.follow.Look()
+	if now := s.now(); now.Sub(s.lastCheck) >= reloadInterval {
+		s.lastCheck = now
+		s.follower.Look()
 	}
 }
 
-// use is Follower.Use.
-func (s *Server) use(texts [][]byte) error {
+// load parses the files and makes them current. It implements Follower.Use.
+func (s *Server) load(texts [][]byte) error {
 	cert, err := tls.X509KeyPair(PEM(texts[0]), PEM(texts[1]))
 	if err != nil {
-		return fmt.Errorf("%s and %s are no certificate with its private key, in PEM: %w", s.files.Cert, s.files.Key, err)
+		return fmt.Errorf("%s and %s are not a PEM certificate and its private key: %w", s.files.Cert, s.files.Key, err)
 	}
-	c := &serverContent{cert: cert}
+	c := &serverCredentials{cert: cert}
 	if len(texts) > 2 {
 		c.clientCA = x509.NewCertPool()
 		if !c.clientCA.AppendCertsFromPEM(PEM(texts[2])) {
-			return fmt.Errorf("%s has no certificate in PEM", s.files.ClientCA)
+			return fmt.Errorf("%s has no PEM certificate", s.files.ClientCA)
 		}
 	}
-	s.using.Store(c)
-	if end := cert.Leaf.NotAfter; !s.now().Before(end) {
-		s.log.Error("the certificate has expired: clients refuse it; replace the file, and it is read again", "file", s.files.Cert, "expired", end)
+	s.current.Store(c)
+	if expiry := cert.Leaf.NotAfter; !s.now().Before(expiry) {
+		s.log.Error("the certificate has expired, so clients reject it: replace the file, which is reloaded automatically",
+			"file", s.files.Cert, "expired", expiry)
 	}
 	return nil
 }

@@ -59,8 +59,8 @@ func shown(t *testing.T, s *Server) (string, *tls.Conn) {
 	return client.ConnectionState().PeerCertificates[0].Subject.CommonName, client
 }
 
-// TestNewFiles: a new pair is used from the next connection on, however it came; a half-written one is not, and no connection ends for it.
-func TestNewFiles(t *testing.T) {
+// TestServerReloadsFiles: a new pair is used from the next connection on, however it came; a half-written one is not, and no connection ends for it.
+func TestServerReloadsFiles(t *testing.T) {
 	dir := t.TempDir()
 	now := time.Now()
 	var log bytes.Buffer
@@ -91,7 +91,7 @@ func TestNewFiles(t *testing.T) {
 	s.now = func() time.Time { return now }
 	sees := func(want string) *tls.Conn {
 		t.Helper()
-		now = now.Add(2 * lookEvery)
+		now = now.Add(2 * reloadInterval)
 		got, conn := shown(t, s)
 		if got != want {
 			t.Errorf("the certificate is that of %s, want %s", got, want)
@@ -105,7 +105,7 @@ func TestNewFiles(t *testing.T) {
 	write(t, files.Cert, cert)
 	sees("two")
 	sees("two")
-	if n := strings.Count(log.String(), "can't be used"); n != 1 {
+	if n := strings.Count(log.String(), "changed files are invalid"); n != 1 {
 		t.Errorf("the log says %d times that the pair does not fit, want once: %s", n, log.String())
 	}
 	write(t, files.Key, key)
@@ -123,7 +123,7 @@ func TestNewFiles(t *testing.T) {
 	}
 }
 
-func TestWrongFiles(t *testing.T) {
+func TestInvalidFiles(t *testing.T) {
 	dir := t.TempDir()
 	name := func(n string) string { return filepath.Join(dir, n) }
 	cert, key := pair(t, "one")

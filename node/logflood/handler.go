@@ -5,7 +5,8 @@ import (
 	"log/slog"
 )
 
-// Handler is a slog.Handler that leaves out repeated messages. Handlers that are derived from it share its counts. It is safe for concurrent use.
+// Handler is a slog.Handler that suppresses repeated messages. Handlers derived from it share its
+// counts. It is safe for concurrent use.
 //
 // It may write a line up to a minute late, so a value must not be changed after it was logged.
 type Handler struct {
@@ -25,7 +26,7 @@ type alwaysKey struct{}
 
 var always = context.WithValue(context.Background(), alwaysKey{}, true)
 
-// Always returns the context for lines that must never be left out, such as those of an audit.
+// Always returns a context for lines that must never be suppressed, such as audit records.
 func Always() context.Context { return always }
 
 // Enabled implements slog.Handler.
@@ -51,5 +52,6 @@ func (h *Handler) WithGroup(name string) slog.Handler {
 	return &Handler{h.next.WithGroup(name), h.window}
 }
 
-// Flush ends the current minute early, and returns when the lines that were held back are written. Call it before the program ends.
+// Flush ends the current minute early, and writes the lines that were held back. Call it before the
+// program exits.
 func (h *Handler) Flush() { h.window.flush() }

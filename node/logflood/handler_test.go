@@ -59,7 +59,7 @@ func TestFloodEndsWithItsLastLines(t *testing.T) {
 	})
 }
 
-func TestWhatIsLeftOut(t *testing.T) {
+func TestWhichLinesAreSuppressed(t *testing.T) {
 	letters := func(digit rune) rune { return digit - '0' + 'a' }
 	for name, tt := range map[string]struct {
 		write func(log *slog.Logger, i int)

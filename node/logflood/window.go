@@ -12,11 +12,11 @@ import (
 
 const (
 	windowLength = time.Minute
-	maxLines     = 20  // of one message in a window
-	maxMessages  = 128 // that a window counts separately
+	maxLines     = 20  // per message and window
+	maxMessages  = 128 // distinct messages per window
 )
 
-// message is what repeated lines have in common.
+// A message identifies the lines that count as repetitions of each other.
 type message struct {
 	level slog.Level
 	text  string
@@ -29,27 +29,27 @@ func messageOf(r *slog.Record) message {
 	return message{r.Level, r.Message}
 }
 
-// tally counts the lines of one message, and has the last that was held back.
+// A tally counts the lines of one message, and holds the last suppressed one.
 type tally struct {
 	lines   int
 	last    slog.Record
-	handler slog.Handler // of last
-	order   uint64       // of last among all lines that were held back
+	handler slog.Handler // the handler that last was meant for
+	order   uint64       // the position of last among all suppressed lines
 }
 
 // window counts the lines of one minute.
 type window struct {
-	flushing sync.Mutex // held while flush writes
+	flushMu sync.Mutex // held while flush writes
 
 	mu      sync.Mutex
 	ends    time.Time
 	tallies map[message]*tally
-	held    uint64
+	held    uint64      // counts suppressed lines, for tally.order
 	timer   *time.Timer // ends the window; nil while no line is held back
 }
 
-// admit counts a line, and says whether it is to be written now.
-func (w *window) admit(to slog.Handler, r *slog.Record) bool {
+// admit counts a line, and reports whether to write it now.
+func (w *window) admit(handler slog.Handler, r *slog.Record) bool {
 	now := time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -62,7 +62,7 @@ func (w *window) admit(to slog.Handler, r *slog.Record) bool {
 		return true
 	}
 	w.held++
-	t.last, t.handler, t.order = r.Clone(), to, w.held
+	t.last, t.handler, t.order = r.Clone(), handler, w.held
 	if w.timer == nil {
 		w.timer = time.AfterFunc(w.ends.Sub(now), w.flush)
 	}
@@ -79,20 +79,23 @@ func (w *window) tallyOf(m message) *tally {
 	return w.tallies[m]
 }
 
-// flush ends the window. It keeps the order of the lines, so that of "lost" and "back again" the one that holds is written last.
+// flush ends the window and writes the last suppressed line of each message. It preserves their
+// order, so that after alternating "lost" and "recovered" lines the log ends with the current
+// state.
 func (w *window) flush() {
-	w.flushing.Lock()
-	defer w.flushing.Unlock()
+	w.flushMu.Lock()
+	defer w.flushMu.Unlock()
 	for _, t := range w.end() {
-		if missing := t.lines - maxLines - 1; missing > 0 {
-			t.last.AddAttrs(slog.Int("left_out", missing))
+		if dropped := t.lines - maxLines - 1; dropped > 0 {
+			t.last.AddAttrs(slog.Int("left_out", dropped))
 		}
 		if t.lines > maxLines {
-			_ = t.handler.Handle(always, t.last) // a log that fails can't say so
+			_ = t.handler.Handle(always, t.last) // there is nowhere to report a logging error
 		}
 	}
 }
 
+// end resets the window and returns its tallies, ordered by their last suppressed line.
 func (w *window) end() []*tally {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -1,14 +1,15 @@
-// Package secret replaces the secret of a cluster while its nodes run.
+// Package secret rotates the shared secret of a cluster while its nodes are running.
 //
-// A secret is any bytes, say 32 of /dev/urandom in a file. It is replaced in three steps, each of which is done when all nodes have the file that the
-// step has written:
+// A secret is arbitrary bytes, such as 32 bytes from /dev/urandom in a file. A rotation has three
+// steps. Each step writes a new file, and is complete when all nodes have that file:
 //
-//	Add      a new secret is added: nodes accept it, and go on using the old one
+//	Add      nodes accept a new secret, and keep using the old one
 //	Use      nodes use the new secret, and still accept the old one
-//	Remove   nodes accept the new secret only
+//	Remove   nodes accept only the new secret
 //
-// After the first step the file is a text, which begins with a line that tells it from bytes. It also has the identity of the cluster, which is derived
-// from its first secret and stays: IDs of buckets depend on it, and by it nodes tell whether they belong together.
+// After the first step the file is text, with a first line that distinguishes it from a raw secret.
+// It also holds the cluster's identity, which is derived from the first secret and never changes:
+// bucket IDs depend on it, and nodes use it to recognize members of their cluster.
 //
-// The package does not bring the file to the nodes.
+// The package does not distribute the file to the nodes.
 package secret

@@ -50,8 +50,8 @@ func steps(t *testing.T, s Set, names ...string) Set {
 	return s
 }
 
-// TestSteps: before and after each step two nodes have a key in common, the one uses what the other accepts, and the identity stays.
-func TestSteps(t *testing.T) {
+// TestRotationSteps: before and after each step two nodes have a key in common, the one uses what the other accepts, and the identity stays.
+func TestRotationSteps(t *testing.T) {
 	first, err := Parse(bytesOfUser)
 	if err != nil {
 		t.Fatal(err)
@@ -92,26 +92,26 @@ func TestSteps(t *testing.T) {
 	}
 }
 
-// TestAnyBytes: what is no text of this package is a secret as it is.
-func TestAnyBytes(t *testing.T) {
+// TestRawSecret: what is no text of this package is a secret as it is.
+func TestRawSecret(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		secret := rapid.SliceOfN(rapid.Byte(), MinBytes, 100).Draw(t, "secret")
 		s, err := Parse(secret)
-		if err != nil || !bytes.Equal(s.used, secret) || s.Step() != Whole {
+		if err != nil || !bytes.Equal(s.active, secret) || s.Step() != Whole {
 			t.Fatalf("%q: %v", secret, err)
 		}
 		next, err := s.Add()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if read, err := Parse(next.Text()); err != nil || !bytes.Equal(read.used, secret) || !read.SameCluster(s) {
+		if read, err := Parse(next.Text()); err != nil || !bytes.Equal(read.active, secret) || !read.SameCluster(s) {
 			t.Fatalf("%q is not the same in %s: %v", secret, next.Text(), err)
 		}
 	})
 }
 
-// TestTexts reads texts as editors save them, and refuses damaged ones without a word of a secret.
-func TestTexts(t *testing.T) {
+// TestTextFormat reads texts as editors save them, and refuses damaged ones without a word of a secret.
+func TestTextFormat(t *testing.T) {
 	first, _ := Parse(bytesOfUser)
 	s := steps(t, first, "add")
 	text := string(s.Text())

@@ -8,83 +8,88 @@ import (
 	"errors"
 )
 
-// Set is the secret of a cluster, and a second one while it is replaced. It never changes.
+// A Set is the secret of a cluster, plus a second secret during a rotation. It is immutable.
 type Set struct {
 	identity identity
-	used     []byte
-	other    []byte // nil unless the secret is being replaced
+	active   []byte
+	other    []byte // accepted but not used; nil outside a rotation
 	step     Step
 	salt     string
 }
 
-// Step says how far a secret is replaced.
+// Step is the progress of a rotation.
 type Step int
 
 const (
-	// Whole is before the first step, and after the last.
+	// Whole means that no rotation is in progress.
 	Whole Step = iota
-	// Added is after Set.Add: the new secret is accepted.
+	// Added follows Set.Add: the new secret is accepted, but not used.
 	Added
-	// Used is after Set.Use: the new secret is used, and the old one accepted.
+	// Used follows Set.Use: the new secret is used, and the old one is still accepted.
 	Used
 )
 
-// identity is what stays of the first secret. Nothing else can be derived from it.
+// identity is derived from the cluster's first secret, and survives rotations. No other key can be
+// derived from it.
 type identity struct {
-	ids  [16]byte // the key of bucket IDs
-	hash [4]byte  // which is shown
+	ids  [16]byte // the key for hashing bucket IDs
+	hash [4]byte  // a public fingerprint
 }
 
 const (
-	saltOfSecret = "drossel secret"
-	saltOfLabel  = "drossel label"
-	newBytes     = 32
+	secretSalt     = "drossel secret"
+	labelSalt      = "drossel label"
+	newSecretBytes = 32
 )
 
-// derive returns a key for one purpose. Released versions have the same.
-func derive(secret []byte, salt, use string, n int) []byte {
-	k, err := hkdf.Key(sha256.New, secret, []byte(salt), use, n)
+// derive returns a key of n bytes for one purpose. The derivation must match that of released
+// versions.
+func derive(secret []byte, salt, purpose string, n int) []byte {
+	k, err := hkdf.Key(sha256.New, secret, []byte(salt), purpose, n)
 	if err != nil {
-		panic(err) // it fails only for lengths that nobody asks for
+		panic(err) // only for lengths that no caller uses
 	}
 	return k
 }
 
-func first(secret []byte, salt string) Set {
-	s := Set{used: secret, salt: salt}
+// initialSet returns the set for a cluster's first secret, from which it derives the identity.
+func initialSet(secret []byte, salt string) Set {
+	s := Set{active: secret, salt: salt}
 	copy(s.identity.ids[:], derive(secret, salt, "bucket ids", len(s.identity.ids)))
 	copy(s.identity.hash[:], derive(secret, salt, "public hash", len(s.identity.hash)))
 	return s
 }
 
-// OfLabel returns what a cluster without a secret uses in its place. It protects nothing.
-func OfLabel(label string) Set { return first([]byte(label), saltOfLabel) }
+// OfLabel returns the substitute set of a cluster that has no secret. It provides no security.
+func OfLabel(label string) Set { return initialSet([]byte(label), labelSalt) }
 
-// BucketIDs is the key of bucket IDs. It stays when the secret is replaced.
+// BucketIDs returns the key for hashing bucket IDs. A rotation does not change it.
 func (s Set) BucketIDs() [16]byte { return s.identity.ids }
 
-// Hash may be shown. Clusters differ in it, and it stays when the secret is replaced.
+// Hash returns a fingerprint of the cluster that is safe to display. A rotation does not change it.
 func (s Set) Hash() string { return hex.EncodeToString(s.identity.hash[:]) }
 
-// Keys derives keys for one purpose, one from each secret. The first is to be used, and the others to be accepted.
-func (s Set) Keys(use string, n int) [][]byte {
-	keys := [][]byte{derive(s.used, s.salt, use, n)}
+// Keys derives a key of n bytes for one purpose from each secret. Use the first key, and accept all
+// of them.
+func (s Set) Keys(purpose string, n int) [][]byte {
+	keys := [][]byte{derive(s.active, s.salt, purpose, n)}
 	if s.other != nil {
-		keys = append(keys, derive(s.other, s.salt, use, n))
+		keys = append(keys, derive(s.other, s.salt, purpose, n))
 	}
 	return keys
 }
 
-// Step says how far the secret is replaced.
+// Step returns the progress of the rotation.
 func (s Set) Step() Step { return s.step }
 
-// SameCluster says whether two sets have the same identity.
+// SameCluster reports whether two sets have the same identity.
 func (s Set) SameCluster(other Set) bool { return s.identity == other.identity }
 
-// ErrStep is wrapped if a step is not the next one.
+// ErrStep is wrapped by the error for a rotation step that is out of order.
 var ErrStep = errors.New("not the next step")
 
-// Add adds a new secret. If there is one that is not used yet it stays, so that the step can be repeated.
+// Add returns a set with a new random secret that is accepted but not used. It is idempotent: a
+// secret that was already added is kept.
 func (s Set) Add() (Set, error) {
 	switch s.step {
 	case Added:
@@ -92,13 +97,13 @@ func (s Set) Add() (Set, error) {
 	case Used:
 		return s, stepError("the old secret is still accepted: remove it before you add another one")
 	}
-	s.other = make([]byte, newBytes)
+	s.other = make([]byte, newSecretBytes)
 	rand.Read(s.other)
 	s.step = Added
 	return s, nil
 }
 
-// Use has the secret used that was added. If it is already, nothing changes.
+// Use returns a set that uses the added secret, and still accepts the old one. It is idempotent.
 func (s Set) Use() (Set, error) {
 	switch s.step {
 	case Used:
@@ -106,11 +111,11 @@ func (s Set) Use() (Set, error) {
 	case Whole:
 		return s, stepError("there is no new secret: add one first")
 	}
-	s.used, s.other, s.step = s.other, s.used, Used
+	s.active, s.other, s.step = s.other, s.active, Used
 	return s, nil
 }
 
-// Remove removes the secret that is not used any more. If there is none nothing changes.
+// Remove returns a set without the old secret. It is idempotent.
 func (s Set) Remove() (Set, error) {
 	switch s.step {
 	case Whole:

@@ -13,75 +13,79 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// MinBytes is the length of the shortest secret.
+// MinBytes is the minimum length of a secret.
 const MinBytes = 16
 
 const (
-	begin   = "drossel secrets" // the first line, with the version behind it
-	version = "1"
-	comment = `# Written by "drossel secret". Nodes read it again when it changes. Whoever can read it can take part in the cluster.`
+	magic       = "drossel secrets" // starts the first line, and is followed by the version
+	fileVersion = "1"
+	fileComment = `# Written by "drossel secret". Nodes read it again when it changes. ` +
+		`Whoever can read it can take part in the cluster.`
 )
 
-// words are the states of the second secret in a file.
-var words = map[Step]string{Added: "added", Used: "old"}
+// otherKeywords has the keyword of the second secret in a file, for each step.
+var otherKeywords = map[Step]string{Added: "added", Used: "old"}
 
-// Parse reads a secret: any bytes, or a text of Set.Text.
+// Parse decodes a secret, which is either raw bytes or the output of Set.Text.
 func Parse(secret []byte) (Set, error) {
-	if text, ok := written(secret); ok {
-		return parse(text)
+	if text, ok := asText(secret); ok {
+		return parseText(text)
 	}
 	if len(secret) < MinBytes {
 		return Set{}, fmt.Errorf("the secret has %d bytes, want at least %d", len(secret), MinBytes)
 	}
-	return first(secret, saltOfSecret), nil
+	return initialSet(secret, secretSalt), nil
 }
 
-// Trim returns what is in a secret file without the newlines at its end, which do not count.
+// Trim removes trailing newlines, which are not part of the secret, from the content of a secret
+// file.
 func Trim(text []byte) []byte { return bytes.TrimRight(text, "\r\n") }
 
-// written returns a text of Set.Text, as an editor may have saved it, and whether it is one.
-func written(text []byte) (string, bool) {
+// asText reports whether text is the output of Set.Text, and returns it as UTF-8. It tolerates the
+// byte-order mark and the white space that an editor may have added.
+func asText(text []byte) (string, bool) {
 	plain, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), text)
 	if err != nil {
 		return "", false
 	}
 	s := strings.TrimSpace(string(plain))
-	return s, strings.HasPrefix(s, begin)
+	return s, strings.HasPrefix(s, magic)
 }
 
-func parse(text string) (Set, error) {
-	s := Set{salt: saltOfSecret}
+func parseText(text string) (Set, error) {
+	s := Set{salt: secretSalt}
 	lines := strings.Split(strings.ReplaceAll(text, "\r", "\n"), "\n")
-	if v := strings.TrimSpace(strings.TrimPrefix(lines[0], begin)); v != version {
-		return s, fmt.Errorf("the secret file has version %q, this build reads %s: update it", v, version)
+	if v := strings.TrimSpace(strings.TrimPrefix(lines[0], magic)); v != fileVersion {
+		return s, fmt.Errorf("the secret file has version %q, this build reads %s: update it", v, fileVersion)
 	}
 	seen := make(map[string]bool)
-	damaged := func(line int, err error) error { // without the line, which may have a part of a secret
-		return fmt.Errorf("the secret file is damaged at line %d: %w: copy it anew from another node", line, err)
+	damaged := func(line int, err error) error { // does not quote the line, which may contain a secret
+		return fmt.Errorf("the secret file is damaged at line %d: %w: copy it again from another node", line, err)
 	}
 	for i, line := range lines[1:] {
 		fields := strings.Fields(line)
 		if len(fields) == 0 || strings.HasPrefix(fields[0], "#") {
 			continue
 		}
-		word := strings.ToLower(fields[0])
-		if len(fields) != 2 || seen[word] {
-			return s, damaged(i+2, errors.New("it wants a word and a value, each word once"))
+		keyword := strings.ToLower(fields[0])
+		if len(fields) != 2 || seen[keyword] {
+			return s, damaged(i+2, errors.New("want a keyword and a value, and each keyword only once"))
 		}
-		seen[word] = true
-		if err := s.set(word, fields[1]); err != nil {
+		seen[keyword] = true
+		if err := s.setField(keyword, fields[1]); err != nil {
 			return s, damaged(i+2, err)
 		}
 	}
 	if !seen["identity"] || !seen["used"] || seen["added"] && seen["old"] {
-		return s, errors.New("the secret file is damaged: it wants an identity, a secret that is used, and at most one other: copy it anew from another node")
+		return s, errors.New("the secret file is damaged: want an identity, a secret in use, and at most one other: " +
+			"copy it again from another node")
 	}
 	return s, nil
 }
 
-// set takes the value of one line.
-func (s *Set) set(word, value string) (err error) {
-	if word == "identity" {
+// setField applies one line of a secret file.
+func (s *Set) setField(keyword, value string) (err error) {
+	if keyword == "identity" {
 		b, err := hex.DecodeString(value)
 		if n := len(s.identity.ids); err == nil && len(b) != n+len(s.identity.hash) {
 			err = errors.New("the length is wrong")
@@ -93,29 +97,29 @@ func (s *Set) set(word, value string) (err error) {
 	}
 	secret, err := base64.StdEncoding.DecodeString(value)
 	if err == nil && len(secret) < MinBytes {
-		err = errors.New("it is too short")
+		err = errors.New("the secret is too short")
 	}
-	switch word {
+	switch keyword {
 	case "used":
-		s.used = secret
-	case words[Added]:
+		s.active = secret
+	case otherKeywords[Added]:
 		s.other, s.step = secret, Added
-	case words[Used]:
+	case otherKeywords[Used]:
 		s.other, s.step = secret, Used
 	default:
-		err = errors.New("nobody knows this word")
+		err = errors.New("unknown keyword")
 	}
 	return err
 }
 
-// Text is for a file, from which Parse reads the same set.
+// Text encodes the set for a secret file. Parse is its inverse.
 func (s Set) Text() []byte {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s %s\n%s\n", begin, version, comment)
+	fmt.Fprintf(&b, "%s %s\n%s\n", magic, fileVersion, fileComment)
 	fmt.Fprintf(&b, "identity %x%x\n", s.identity.ids, s.identity.hash)
-	fmt.Fprintf(&b, "used %s\n", base64.StdEncoding.EncodeToString(s.used))
+	fmt.Fprintf(&b, "used %s\n", base64.StdEncoding.EncodeToString(s.active))
 	if s.other != nil {
-		fmt.Fprintf(&b, "%s %s\n", words[s.step], base64.StdEncoding.EncodeToString(s.other))
+		fmt.Fprintf(&b, "%s %s\n", otherKeywords[s.step], base64.StdEncoding.EncodeToString(s.other))
 	}
 	return []byte(b.String())
 }
