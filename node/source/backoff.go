@@ -11,14 +11,14 @@ const (
 	maxWait = 5 * time.Second
 )
 
-// Backoff spaces the tries of what fails: 100 ms after the first, twice as long after each that follows, at most 5 s. Each
-// wait is cut by up to half, at random, so that a fleet that lost a server together does not come back to it together.
-// The zero value is ready. Not safe for concurrent use.
+// Backoff is an exponential backoff that starts at 100 ms and doubles up to 5 s. Each wait is
+// randomly shortened by up to half, so that nodes that lost a server together do not all retry
+// together. The zero value is ready for use. It is not safe for concurrent use.
 type Backoff struct {
-	next time.Duration // 0: minWait
+	next time.Duration // 0 means minWait
 }
 
-// Wait waits until it is time for the next try, or until ctx ends.
+// Wait blocks until the next attempt is due, or ctx is done.
 func (b *Backoff) Wait(ctx context.Context) {
 	wait := max(b.next, minWait)
 	b.next = min(2*wait, maxWait)
@@ -30,5 +30,5 @@ func (b *Backoff) Wait(ctx context.Context) {
 	}
 }
 
-// Reset begins anew: a try went well.
+// Reset restarts the backoff after a successful attempt.
 func (b *Backoff) Reset() { b.next = 0 }

@@ -1,10 +1,11 @@
-// Package source says where a text of policies comes from, and how it is watched: a file (node/source/file), a key in
-// etcd (node/source/etcd) or a key in Consul (node/source/consul).
+// Package source defines where the text of the policies comes from, and how it is watched for
+// changes. The implementations read a file (node/source/file), a key in etcd (node/source/etcd) or
+// a key in Consul (node/source/consul).
 //
-// A Source reports what is there, then each change, and what is in the way while something is. It never gives up. What
-// every source needs is here as well, for those who write one of their own: a Reporter, which tells each text and each
-// trouble once, and a Backoff, which spaces the tries.
+// A Source reports the current text, then every change, and any error that keeps it from reading.
+// It never gives up. Two helpers make it easy to write another one: Reporter suppresses duplicate
+// reports, and Backoff spaces retries.
 //
-// What it does not do: it does not look into a text (bucket/policy does), and does not decide what becomes of it. Whoever
-// watches goes on with the last text that was good.
+// The package does not parse the text (bucket/policy does), or decide what to do with it. After an
+// error the watcher keeps the last good text.
 package source

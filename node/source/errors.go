@@ -3,28 +3,30 @@ package source
 import "errors"
 
 var (
-	// ErrConfig is wrapped when the configuration of a source is wrong. The text names every field that is.
-	ErrConfig = errors.New("invalid source of policies")
-	// ErrUnreachable is wrapped when a server cannot be asked, or has no answer.
-	ErrUnreachable = errors.New("out of reach")
-	// ErrRefused is wrapped when a server does not let us read: a wrong password, a token without the right.
+	// ErrConfig is wrapped if the configuration of a source is invalid. The message names every
+	// invalid field.
+	ErrConfig = errors.New("invalid policy source")
+	// ErrUnreachable is wrapped if a server cannot be reached, or gives no usable response.
+	ErrUnreachable = errors.New("unreachable")
+	// ErrRefused is wrapped if a server refuses the read, for example because of a wrong password
+	// or an access token without permission.
 	ErrRefused = errors.New("refused")
-	// ErrMissing is wrapped when there is no such file or key.
-	ErrMissing = errors.New("not there")
-	// ErrUnreadable is wrapped when a file is there and cannot be read.
+	// ErrMissing is wrapped if there is no such file or key.
+	ErrMissing = errors.New("missing")
+	// ErrUnreadable is wrapped if a file exists but cannot be read.
 	ErrUnreadable = errors.New("unreadable")
-	// ErrTooLarge is wrapped when a text has more than policy.MaxTextBytes.
+	// ErrTooLarge is wrapped if a text is longer than policy.MaxTextBytes.
 	ErrTooLarge = errors.New("too large")
 )
 
-// kinds are the kinds of trouble that a source may have.
-var kinds = []error{ErrUnreachable, ErrRefused, ErrMissing, ErrUnreadable, ErrTooLarge}
+// errorKinds are the errors that a Reporter distinguishes.
+var errorKinds = []error{ErrUnreachable, ErrRefused, ErrMissing, ErrUnreadable, ErrTooLarge}
 
-// errOther is the kind of what wraps none of them.
+// errOther is the kind of an error that wraps none of errorKinds.
 var errOther = errors.New("other")
 
-func kind(err error) error {
-	for _, k := range kinds {
+func kindOf(err error) error {
+	for _, k := range errorKinds {
 		if errors.Is(err, k) {
 			return k
 		}

@@ -7,46 +7,49 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Reporter stands between a source that is looked at again and again, and whoever watches it: it passes on a text if it
-// is another than the one before, and trouble when it begins, and when it is over though the text is the same. Trouble is over when a
-// text is found, or when other trouble takes its place; which is other is told by the error of this package that it wraps, for the words of one and the same
-// change from try to try. Not safe for concurrent use.
+// A Reporter sits between a source that is read repeatedly and its watcher, and suppresses
+// duplicate reports. It passes on a text only if it differs from the previous one, and an error
+// only if its kind differs from the current error's. The kind is the error of this package that it
+// wraps, because the message may vary between attempts. When an error ends and the text is
+// unchanged, it calls failed with nil.
+//
+// A Reporter is not safe for concurrent use.
 type Reporter struct {
 	found   func(Found)
 	failed  func(error)
-	text    []byte // the last that was passed on
-	any     bool   // there was one
-	trouble error  // the kind of what is in the way, or nil
+	text    []byte // the last text passed to found
+	hasText bool   // found has been called
+	errKind error  // the kind of the current error, or nil
 }
 
-// NewReporter returns a Reporter that passes on to these two.
+// NewReporter returns a Reporter that calls found and failed as Source.Watch specifies.
 func NewReporter(found func(Found), failed func(error)) *Reporter {
 	return &Reporter{found: found, failed: failed}
 }
 
-// Found says that the source has this text. One that is too large is trouble.
+// Found reports a successful read. A text that is too large is reported as an error.
 func (r *Reporter) Found(f Found) {
 	if len(f.Text) > policy.MaxTextBytes {
-		r.Failed(fmt.Errorf("%s is %w: it has more than the %d bytes that are read; shorten it, until then the policies "+
-			"stay as they are", f.Name, ErrTooLarge, policy.MaxTextBytes))
+		r.Failed(fmt.Errorf("%s is %w: the maximum is %d bytes; shorten it; the current policies stay in force",
+			f.Name, ErrTooLarge, policy.MaxTextBytes))
 		return
 	}
-	over := r.trouble != nil
-	r.trouble = nil
-	if r.any && bytes.Equal(f.Text, r.text) {
-		if over {
+	recovered := r.errKind != nil
+	r.errKind = nil
+	if r.hasText && bytes.Equal(f.Text, r.text) {
+		if recovered {
 			r.failed(nil)
 		}
 		return
 	}
-	r.text, r.any = f.Text, true
+	r.text, r.hasText = f.Text, true
 	r.found(f)
 }
 
-// Failed says what is in the way of the source.
+// Failed reports a failed read.
 func (r *Reporter) Failed(err error) {
-	if k := kind(err); k != r.trouble {
-		r.trouble = k
+	if k := kindOf(err); k != r.errKind {
+		r.errKind = k
 		r.failed(err)
 	}
 }

@@ -23,14 +23,14 @@ func TestReporter(t *testing.T) {
 		{"a text once", []any{text("a"), text("a"), text("b"), text("a")}, []string{"a", "b", "a"}},
 		{"an empty text is one", []any{text(""), text(""), text("a"), text("")}, []string{"", "a", ""}},
 		{"trouble once", []any{trouble(source.ErrUnreachable, "1"), trouble(source.ErrUnreachable, "2")},
-			[]string{"out of reach: 1"}},
+			[]string{"unreachable: 1"}},
 		{"trouble anew after a text", []any{text("a"), trouble(source.ErrMissing, "1"), text("a"),
-			trouble(source.ErrMissing, "2")}, []string{"a", "not there: 1", "<nil>", "not there: 2"}},
+			trouble(source.ErrMissing, "2")}, []string{"a", "missing: 1", "<nil>", "missing: 2"}},
 		{"other trouble", []any{trouble(source.ErrUnreachable, "1"), trouble(source.ErrMissing, "2"),
-			trouble(source.ErrUnreachable, "3")}, []string{"out of reach: 1", "not there: 2", "out of reach: 3"}},
+			trouble(source.ErrUnreachable, "3")}, []string{"unreachable: 1", "missing: 2", "unreachable: 3"}},
 		{"trouble of no kind", []any{errors.New("1"), errors.New("2"), text("a")}, []string{"1", "a"}},
 		{"too large", []any{text("a"), text(large), text(large + "x"), text("a"), text("b")},
-			[]string{"a", "f is too large: it has more than the 1048576 bytes", "<nil>", "b"}},
+			[]string{"a", "f is too large: the maximum is 1048576 bytes", "<nil>", "b"}},
 		{"as large as may be", []any{text(large[1:])}, []string{large[1:]}},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -2,28 +2,31 @@ package source
 
 import "context"
 
-// Found is a text of policies as its source has it.
+// Found is a policy text as read from its source.
 type Found struct {
-	// Name is for messages: the name of a file, "etcd key /drossel/policies", "consul key drossel/policies".
+	// Name identifies the source in messages: the name of a file, "etcd key /drossel/policies", or
+	// "consul key drossel/policies".
 	Name string
-	// Text is at most policy.MaxTextBytes long. It is shared: nobody changes it.
+	// Text is at most policy.MaxTextBytes long. It is shared, and must not be modified.
 	Text []byte
-	// Revision rises with each change at the source: the modification time of a file in Unix milliseconds, the ModRevision
-	// of a key in etcd, its ModifyIndex in Consul. It falls if somebody sets a file's time back, or restores the store of
-	// keys from a copy: it tells people which text they see, and decides nothing.
+	// Revision rises with each change: it is a file's modification time in Unix milliseconds, a
+	// key's ModRevision in etcd, or its ModifyIndex in Consul. It falls if a file's time is set
+	// back, or the store is restored from a backup. So it is only displayed, and nothing depends on
+	// it.
 	Revision uint64
 }
 
-// Source is where a text of policies comes from.
+// A Source provides the text of the policies.
 type Source interface {
-	// Watch reports what is there, and then each change, until ctx ends; then it returns nil. It returns no other error.
+	// Watch reports the current text and then every change, until ctx is done. It always returns
+	// nil.
 	//
-	// found is called with each new text, and never with the same text twice in a row. failed is called with what is in
-	// the way, an error that wraps one of this package's and says what to do: once when it begins, and not again while
-	// it is tried again. The text that was found before is still the last word then. When the trouble is over the text is found if it
-	// has changed, and else failed is called with nil.
+	// found is called with each new text, never with the same text twice in a row. failed is called
+	// once when an error begins, and not for each retry. The error wraps one of this package's, and
+	// says what to do. Meanwhile the previous text remains valid. When the error ends, found is
+	// called if the text has changed, and failed(nil) otherwise.
 	//
-	// Both are called one at a time, by the goroutine that called Watch, which waits for them. Whatever else Watch starts
-	// has ended when it returns. It may be called again, and by several at a time.
+	// Both functions are called synchronously by the goroutine that called Watch. Any goroutine
+	// that Watch starts has ended when it returns. Watch may be called repeatedly and concurrently.
 	Watch(ctx context.Context, found func(Found), failed func(error)) error
 }

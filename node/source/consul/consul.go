@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	// longest is how long Consul may keep a question that has no new answer.
-	longest = 55 * time.Second
-	// margin is how much longer than it may an answer may be under way.
-	margin = 10 * time.Second
-	// pause comes after each answer. It bounds how often is asked when a key changes all the time, or when Consul answers
-	// though nothing has changed.
-	pause = 100 * time.Millisecond
+	// maxQueryWait is how long Consul may block a query while the key is unchanged.
+	maxQueryWait = 55 * time.Second
+	// responseMargin is the time allowed for a response, in addition to the wait.
+	responseMargin = 10 * time.Second
+	// queryPause follows each response. It bounds the query rate if the key changes constantly, or
+	// if Consul responds although nothing has changed.
+	queryPause = 100 * time.Millisecond
 )
 
-// Config says which key. Address and Key are required.
+// Config configures a Source. Address and Key are required.
 type Config struct {
 	// Address is the URL of an agent or a server, such as http://127.0.0.1:8500.
 	Address string
@@ -32,90 +32,93 @@ type Config struct {
 	Key string
 	// Token is an ACL token that may read the key: key "drossel/policies" { policy = "read" }. Empty sends none.
 	Token string
-	// TLS is for an https Address. Nil trusts whom the system trusts.
+	// TLS configures an https Address. Nil uses the system's CAs.
 	TLS *tls.Config
-	// Datacenter is whose store is asked. Empty means that of the agent.
+	// Datacenter is the datacenter to query. Empty means the agent's own.
 	Datacenter string
 }
 
-// Source is a key with policies. Safe for concurrent use.
+// Source is a source.Source for a key in Consul. It is safe for concurrent use.
 type Source struct {
 	cfg          Config
 	url          url.URL
-	wait, margin time.Duration // how long Consul may keep a question, and how much longer we wait
+	wait, margin time.Duration // maxQueryWait and responseMargin, except in tests
 }
 
-// New checks the configuration and connects to nothing. The error wraps source.ErrConfig and names all that is wrong.
+// New validates cfg and returns a Source. It does not connect. The error wraps source.ErrConfig and
+// lists every problem.
 func New(cfg Config) (*Source, error) {
-	var wrong []error
-	refuse := func(field, format string, args ...any) {
-		wrong = append(wrong, fmt.Errorf("%s "+format, append([]any{field}, args...)...))
+	var errs []error
+	invalid := func(field, format string, args ...any) {
+		errs = append(errs, fmt.Errorf("%s "+format, append([]any{field}, args...)...))
 	}
 	address, err := url.Parse(cfg.Address)
 	switch {
 	case err != nil || address.Scheme != "http" && address.Scheme != "https" || address.Host == "":
-		refuse("Address", "is no URL such as http://127.0.0.1:8500")
+		invalid("Address", "is not a URL such as http://127.0.0.1:8500")
 	case cfg.TLS != nil && address.Scheme != "https":
-		refuse("Address", "is %s, want https because there is TLS", address.Redacted())
+		invalid("Address", "is %s, want https because TLS is set", address.Redacted())
 	}
 	if cfg.Key == "" || strings.HasPrefix(cfg.Key, "/") || strings.HasSuffix(cfg.Key, "/") {
-		refuse("Key", "is %q, want a key such as drossel/policies, without a slash at its ends", cfg.Key)
-	} else if path.Clean(cfg.Key) != cfg.Key { // Consul would send us to another key
-		refuse("Key", "is %q, and Consul has no keys with two slashes in a row, or with . or .. between slashes", cfg.Key)
+		invalid("Key", "is %q, want a key such as drossel/policies, without a leading or trailing slash", cfg.Key)
+	} else if path.Clean(cfg.Key) != cfg.Key { // Consul would redirect to another key
+		invalid("Key", "is %q, but a Consul key cannot contain two slashes in a row, or . or .. as a segment", cfg.Key)
 	}
-	if len(wrong) > 0 {
-		return nil, fmt.Errorf("%w: %w", source.ErrConfig, errors.Join(wrong...))
+	if len(errs) > 0 {
+		return nil, fmt.Errorf("%w: %w", source.ErrConfig, errors.Join(errs...))
 	}
-	s := &Source{cfg: cfg, url: *address, wait: longest, margin: margin}
+	s := &Source{cfg: cfg, url: *address, wait: maxQueryWait, margin: responseMargin}
 	s.url.Path = strings.TrimSuffix(s.url.Path, "/") + "/v1/kv/" + cfg.Key
-	s.url.RawPath = "" // the path is escaped anew
+	s.url.RawPath = "" // escape the new path from scratch
 	return s, nil
 }
 
-// Watch is as source.Source has it. Trouble is source.ErrUnreachable, source.ErrRefused, source.ErrMissing or
-// source.ErrTooLarge. That a server is gone without a word is found when a question has gone unanswered for 69 s.
+// Watch implements source.Source. Errors wrap source.ErrUnreachable, source.ErrRefused,
+// source.ErrMissing or source.ErrTooLarge. A server that disappears silently is detected when a
+// query times out, after 69 s.
 func (s *Source) Watch(ctx context.Context, found func(source.Found), failed func(error)) error {
-	report := source.NewReporter(found, failed)
-	wire := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: s.cfg.TLS}
-	defer wire.CloseIdleConnections()
-	client := &http.Client{Transport: wire, CheckRedirect: stay}
+	reporter := source.NewReporter(found, failed)
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: s.cfg.TLS}
+	defer transport.CloseIdleConnections()
+	client := &http.Client{Transport: transport, CheckRedirect: noRedirect}
 
 	var retry source.Backoff
-	var index uint64 // of the answer that is known; 0 asks for whatever there is
+	var index uint64 // of the last response; 0 makes the query return at once
 	for ctx.Err() == nil {
-		now, err := s.ask(ctx, client, index)
+		result, err := s.query(ctx, client, index)
 		switch {
 		case ctx.Err() != nil:
 		case err != nil:
-			report.Failed(err)
-			index = 0 // so that Consul answers at once when it is back
+			reporter.Failed(err)
+			index = 0 // so that Consul responds at once when it is back
 			retry.Wait(ctx)
 		default:
-			s.report(report, now)
-			index = next(index, now.index)
+			s.report(reporter, result)
+			index = nextIndex(index, result.index)
 			retry.Reset()
-			rest(ctx)
+			pauseAfterQuery(ctx)
 		}
 	}
 	return nil
 }
 
-// stay follows no redirect: the token would go along, wherever it leads.
-func stay(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+// noRedirect refuses redirects, which would leak the access token to their target.
+func noRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
-// next is the index to ask with after an answer.
-func next(asked, answered uint64) uint64 {
+// nextIndex returns the index for the next query, given the index of the previous query and that of
+// its response.
+func nextIndex(prev, cur uint64) uint64 {
 	switch {
-	case answered == 0: // should not be, and would be asked in a busy loop
+	case cur == 0: // should not happen, and index 0 would cause a busy loop
 		return 1
-	case answered < asked: // the servers were restored from an older copy, say
+	case cur < prev: // for example, the servers were restored from a backup
 		return 0
 	}
-	return answered
+	return cur
 }
 
-func rest(ctx context.Context) {
-	timer := time.NewTimer(pause)
+func pauseAfterQuery(ctx context.Context) {
+	timer := time.NewTimer(queryPause)
 	defer timer.Stop()
 	select {
 	case <-timer.C:

@@ -52,7 +52,7 @@ func TestMissingAtFirst(t *testing.T) {
 }
 
 // A question that Consul has kept as long as it may is asked again.
-func TestNothingNew(t *testing.T) {
+func TestQueryIsRepeatedAfterWait(t *testing.T) {
 	s := serve(t, (*httptest.Server).Start)
 	s.put("first")
 	w := watch(t, s, func(src *Source) { src.wait = 10 * time.Millisecond })
@@ -71,7 +71,7 @@ func TestIndex(t *testing.T) {
 		{0, 0, 1}, // none: not 0, which is answered at once
 		{7, 0, 1},
 	} {
-		if got := next(test.asked, test.answered); got != test.want {
+		if got := nextIndex(test.asked, test.answered); got != test.want {
 			t.Errorf("after %d was answered with %d: %d, want %d", test.asked, test.answered, got, test.want)
 		}
 	}
@@ -96,7 +96,7 @@ func TestIndexFalls(t *testing.T) {
 }
 
 // Trouble is told once, however often it is met, and passes.
-func TestTrouble(t *testing.T) {
+func TestErrorsAreReportedOnce(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		instead http.HandlerFunc
@@ -105,7 +105,7 @@ func TestTrouble(t *testing.T) {
 	}{
 		{"no leader", func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, "No cluster leader\nmore", http.StatusInternalServerError)
-		}, source.ErrUnreachable, []string{"500 Internal Server Error (No cluster leader);", "see that Consul runs"}},
+		}, source.ErrUnreachable, []string{"500 Internal Server Error (No cluster leader);", "check that Consul is running"}},
 		{"hangs up", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, source.ErrUnreachable,
 			[]string{"EOF"}},
 		{"hangs up in the middle", func(w http.ResponseWriter, _ *http.Request) {
@@ -114,22 +114,22 @@ func TestTrouble(t *testing.T) {
 		}, source.ErrUnreachable, []string{"EOF"}},
 		{"no right", func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, "Permission denied", http.StatusForbidden)
-		}, source.ErrRefused, []string{"403 Forbidden (Permission denied);", "give a token"}},
+		}, source.ErrRefused, []string{"403 Forbidden (Permission denied);", "use an access token"}},
 		{"a key that Consul does not like", func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, "key contains suspicious file extension '.txt' that may be cached by proxies", http.StatusBadRequest)
-		}, source.ErrRefused, []string{"invalid source of policies", "400 Bad Request (key contains suspicious file extension '.txt'", "in a key that Consul takes"}},
+		}, source.ErrRefused, []string{"invalid policy source", "400 Bad Request (key contains suspicious file extension '.txt'", "a key that Consul accepts"}},
 		{"a value that Consul does not like", func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, "Request body(600000 bytes) too large, max size: 524288 bytes.", http.StatusRequestEntityTooLarge)
-		}, source.ErrTooLarge, []string{"invalid source of policies", "max size: 524288 bytes", "kv_max_value_size"}},
+		}, source.ErrTooLarge, []string{"invalid policy source", "max size: 524288 bytes", "kv_max_value_size"}},
 		{"too many questions", func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, "rate limit exceeded, try again later or against a different server", http.StatusTooManyRequests)
 		}, source.ErrUnreachable, []string{"429", "rate limit exceeded"}},
 		{"not Consul: nothing there", http.NotFound, source.ErrUnreachable, []string{"404"}},
 		{"not Consul: a page", func(w http.ResponseWriter, _ *http.Request) {
 			w.Write([]byte("<html>"))
-		}, source.ErrUnreachable, []string{"not an answer of Consul"}},
+		}, source.ErrUnreachable, []string{"not from Consul"}},
 		{"not Consul: no entry", func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("[]")) },
-			source.ErrUnreachable, []string{"not an answer of Consul"}},
+			source.ErrUnreachable, []string{"not from Consul"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
@@ -151,7 +151,7 @@ func TestTrouble(t *testing.T) {
 }
 
 // A server that has gone without a word is found by waiting for it.
-func TestSilence(t *testing.T) {
+func TestSilentServer(t *testing.T) {
 	s := serve(t, (*httptest.Server).Start)
 	s.put("first")
 	w := watch(t, s, func(src *Source) { src.wait, src.margin = 10*time.Millisecond, time.Second })
@@ -177,7 +177,7 @@ func TestRedirect(t *testing.T) {
 	s.asked(t, 3)
 }
 
-func TestNothingThere(t *testing.T) {
+func TestNobodyListens(t *testing.T) {
 	s := serve(t, (*httptest.Server).Start)
 	w := watch(t, s, func(src *Source) { src.url.Host = "127.0.0.1:1" })
 	w.fails(t, source.ErrUnreachable, "127.0.0.1:1", "refused")
@@ -237,7 +237,7 @@ func TestConfig(t *testing.T) {
 		}
 	}
 	s, err := New(Config{Address: "https://consul.test/proxy/", Key: "a b/c"})
-	if err != nil || s.question(0) != "https://consul.test/proxy/v1/kv/a%20b/c" {
-		t.Errorf("asks %s, %v", s.question(0), err)
+	if err != nil || s.queryURL(0) != "https://consul.test/proxy/v1/kv/a%20b/c" {
+		t.Errorf("asks %s, %v", s.queryURL(0), err)
 	}
 }

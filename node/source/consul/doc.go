@@ -1,10 +1,12 @@
-// Package consul watches a text of policies in a key of Consul's store, over its HTTP API.
+// Package consul watches a key in Consul's key-value store that holds the policies, using the HTTP
+// API.
 //
-// It asks with blocking queries: Consul answers when the key changes, or after a minute. The rules for these are Consul's
-// own (developer.hashicorp.com/consul/api-docs/features/blocking): an index that falls, or is none, begins anew; answers
-// are not asked for in a busy loop; who waits is patient for longer than Consul may take. Reads are of the default
-// consistency, answered by the leader, so that a new text is never followed by an old one.
+// It uses blocking queries: Consul responds when the key changes, or after about a minute. It
+// follows Consul's rules for them (developer.hashicorp.com/consul/api-docs/features/blocking): a
+// falling or missing index is reset, queries are rate-limited, and the client's timeout exceeds the
+// wait. Reads have the default consistency and are answered by the leader, so a new text is never
+// followed by an older one.
 //
-// What it does not do: it does not run or find Consul, and does not write to it. Address is one agent or server, as a rule
-// the agent on the same machine.
+// The package does not run or discover Consul, and never writes to it. Config.Address names one
+// agent or server, usually the local agent.
 package consul

@@ -12,7 +12,8 @@ import (
 	"github.com/drossel-dev/drossel/node/source"
 )
 
-// connect returns a client. It connects when it is needed, which is at once if there is a password.
+// connect returns a client. The client connects lazily, unless it has a password to authenticate
+// with.
 func (s *Source) connect(ctx context.Context) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{
 		Context:              ctx,
@@ -21,84 +22,86 @@ func (s *Source) connect(ctx context.Context) (*clientv3.Client, error) {
 		Password:             s.cfg.Password,
 		TLS:                  s.cfg.TLS,
 		DialTimeout:          s.cfg.Timeout,
-		DialKeepAliveTime:    10 * time.Second, // etcd hangs up on who asks more often than every 5 s
+		DialKeepAliveTime:    10 * time.Second, // etcd disconnects clients that ping more often than every 5 s
 		DialKeepAliveTimeout: 5 * time.Second,
-		MaxUnaryRetries:      2, // the second is with a new token, if the one that the password gave is no longer valid
+		MaxUnaryRetries:      2, // the second attempt renews an expired auth token
 		Logger:               zap.NewNop(),
 		DialOptions:          []grpc.DialOption{grpc.WithChainUnaryInterceptor(failFast)},
 	})
 }
 
-// failFast makes a call fail when there is no connection, and say why. The client would have it wait for one, and know
-// only that none has come in time.
+// failFast is an interceptor that makes a call fail with the cause if there is no connection. By
+// default the client would wait for one, and report only a timeout.
 func failFast(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
 	opts ...grpc.CallOption) error {
 	return invoke(ctx, method, request, reply, conn, append(opts, grpc.WaitForReady(false))...)
 }
 
-// state is what etcd has under the key.
-type state struct {
-	at int64            // the revision of the store in which it is so
-	kv *mvccpb.KeyValue // nil: there is no such key
+// keyState is the state of the key in etcd.
+type keyState struct {
+	revision int64            // the store's revision at which the key had this state
+	kv       *mvccpb.KeyValue // nil if there is no such key
 }
 
-// same tells whether nothing has happened to the key between two states.
-func (a state) same(b state) bool {
+// same reports whether the key is unchanged between two states.
+func (a keyState) same(b keyState) bool {
 	if a.kv == nil || b.kv == nil {
 		return a.kv == b.kv
 	}
 	return a.kv.ModRevision == b.kv.ModRevision
 }
 
-// read asks for the key. Its consistency is the default of etcd, linearizable: it never goes back.
-func (s *Source) read(ctx context.Context, client *clientv3.Client, opts ...clientv3.OpOption) (state, error) {
+// read reads the key. The read is linearizable, as by default in etcd, so it never returns an older
+// state than before.
+func (s *Source) read(ctx context.Context, client *clientv3.Client, opts ...clientv3.OpOption) (keyState, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
 	defer cancel()
-	answer, err := client.Get(ctx, s.cfg.Key, opts...)
+	resp, err := client.Get(ctx, s.cfg.Key, opts...)
 	if err != nil {
-		return state{}, err
+		return keyState{}, err
 	}
-	now := state{at: answer.Header.Revision}
-	if len(answer.Kvs) > 0 {
-		now.kv = answer.Kvs[0]
+	cur := keyState{revision: resp.Header.Revision}
+	if len(resp.Kvs) > 0 {
+		cur.kv = resp.Kvs[0]
 	}
-	return now, nil
+	return cur, nil
 }
 
-// watch reports what becomes of the key from a state on. It returns nil when the watch has ended, or has missed something,
-// and an error when etcd cannot be asked.
-func (s *Source) watch(ctx context.Context, client *clientv3.Client, now state, report *source.Reporter,
+// watch reports the changes of the key after the state cur. It returns nil if the watch has ended
+// or has missed a change, and an error if etcd is unreachable.
+func (s *Source) watch(ctx context.Context, client *clientv3.Client, cur keyState, reporter *source.Reporter,
 	retry *source.Backoff) error {
-	// A member that has lost the others ends the watch, instead of keeping it without a word.
+	// With WithRequireLeader, a member that has lost its quorum ends the watch instead of going
+	// silent.
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel()
-	late := time.AfterFunc(s.cfg.Timeout, cancel) // Watch waits until etcd has begun
-	changes := client.Watch(ctx, s.cfg.Key, clientv3.WithRev(now.at+1))
-	late.Stop()
-	ticks := time.NewTicker(s.interval)
-	defer ticks.Stop()
+	startTimeout := time.AfterFunc(s.cfg.Timeout, cancel) // Watch blocks until etcd has created the watch
+	changes := client.Watch(ctx, s.cfg.Key, clientv3.WithRev(cur.revision+1))
+	startTimeout.Stop()
+	ticker := time.NewTicker(s.pollInterval)
+	defer ticker.Stop()
 	for {
 		select {
 		case change, open := <-changes:
-			if !open || change.Err() != nil { // of compaction, say
+			if !open || change.Err() != nil { // for example after compaction
 				return nil
 			}
 			for _, event := range change.Events {
-				now = state{event.Kv.ModRevision, event.Kv}
+				cur = keyState{event.Kv.ModRevision, event.Kv}
 				if event.Type == clientv3.EventTypeDelete {
-					now.kv = nil
+					cur.kv = nil
 				}
-				s.report(report, now)
+				s.report(reporter, cur)
 			}
-		case <-ticks.C:
-			there, err := s.read(ctx, client, clientv3.WithKeysOnly())
+		case <-ticker.C:
+			latest, err := s.read(ctx, client, clientv3.WithKeysOnly())
 			if err != nil {
 				return err
 			}
-			if !there.same(now) {
+			if !latest.same(cur) {
 				return nil
 			}
 		}
-		retry.Reset() // it is well
+		retry.Reset() // etcd is healthy
 	}
 }

@@ -14,39 +14,41 @@ import (
 
 const defaultTimeout = 5 * time.Second
 
-// Config says which key. Endpoints and Key are required.
+// Config configures a Source. Endpoints and Key are required.
 type Config struct {
-	// Endpoints are members of etcd, each as host:port, http://host:port or https://host:port. TLS is used if one says
-	// https or TLS is set, and for all of them alike.
+	// Endpoints are etcd members, each as host:port, http://host:port or https://host:port. If any
+	// of them has https, or TLS is set, TLS is used for all.
 	Endpoints []string
 	// Key is the key, such as /drossel/policies.
 	Key string
-	// Username and Password are for an etcd with authentication: of a user with a role that may read the key. Both or none.
+	// Username and Password authenticate a user whose role may read the key. Set both or neither.
 	Username, Password string
-	// TLS is how to trust etcd, and who we are to it. Nil with an https endpoint trusts whom the system trusts.
+	// TLS has the CAs and the client certificate. With an https endpoint, nil uses the system's
+	// CAs.
 	TLS *tls.Config
-	// Timeout bounds how long one connection or one answer may take, 0 for 5 s. What takes longer is tried again.
+	// Timeout bounds each connection attempt and each request, which are then retried. Default: 5
+	// s.
 	Timeout time.Duration
 }
 
-// complete checks the configuration and returns it with what is left out filled in: every endpoint has a scheme.
-func (c Config) complete() (Config, error) {
-	var wrong []error
-	refuse := func(field, format string, args ...any) {
-		wrong = append(wrong, fmt.Errorf("%s "+format, append([]any{field}, args...)...))
+// normalize validates c, and returns it with the defaults applied and a scheme on every endpoint.
+func (c Config) normalize() (Config, error) {
+	var errs []error
+	invalid := func(field, format string, args ...any) {
+		errs = append(errs, fmt.Errorf("%s "+format, append([]any{field}, args...)...))
 	}
 	if len(c.Endpoints) == 0 {
-		refuse("Endpoints", "are none, want at least one such as 127.0.0.1:2379")
+		invalid("Endpoints", "is empty, want at least one such as 127.0.0.1:2379")
 	}
 	if c.Key == "" {
-		refuse("Key", "is empty, want one such as /drossel/policies")
+		invalid("Key", "is empty, want one such as /drossel/policies")
 	}
 	if (c.Username == "") != (c.Password == "") {
-		refuse("Username and Password", "are not both there, want both or none")
+		invalid("Username and Password", "must be set together")
 	}
 	switch {
 	case c.Timeout < 0:
-		refuse("Timeout", "is %v, want more than 0, or 0 for %v", c.Timeout, defaultTimeout)
+		invalid("Timeout", "is %v, want more than 0, or 0 for %v", c.Timeout, defaultTimeout)
 	case c.Timeout == 0:
 		c.Timeout = defaultTimeout
 	}
@@ -58,12 +60,12 @@ func (c Config) complete() (Config, error) {
 		plain, secure = plain || isPlain, secure || isSecure
 		addresses[i] = strings.TrimSuffix(address, "/")
 		host, port, err := net.SplitHostPort(addresses[i])
-		if _, wrong := strconv.ParseUint(port, 10, 16); err != nil || host == "" || wrong != nil {
-			refuse("Endpoints", "have %q, want host:port, http://host:port or https://host:port", text)
+		if _, portErr := strconv.ParseUint(port, 10, 16); err != nil || host == "" || portErr != nil {
+			invalid("Endpoints", "has %q, want host:port, http://host:port or https://host:port", text)
 		}
 	}
 	if plain && secure {
-		refuse("Endpoints", "have http:// though there is TLS or an https:// among them, want all of one kind")
+		invalid("Endpoints", "mixes http:// with TLS or https://, want the same scheme for all")
 	}
 	scheme := "http://"
 	if secure {
@@ -73,8 +75,8 @@ func (c Config) complete() (Config, error) {
 		addresses[i] = scheme + addresses[i]
 	}
 	c.Endpoints = addresses
-	if len(wrong) > 0 {
-		return c, fmt.Errorf("%w: %w", source.ErrConfig, errors.Join(wrong...))
+	if len(errs) > 0 {
+		return c, fmt.Errorf("%w: %w", source.ErrConfig, errors.Join(errs...))
 	}
 	return c, nil
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/drossel-dev/drossel/node/source"
 )
 
-func TestWrongConfig(t *testing.T) {
+func TestInvalidConfig(t *testing.T) {
 	for _, test := range []struct {
 		cfg  Config
 		said []string
@@ -20,8 +20,8 @@ func TestWrongConfig(t *testing.T) {
 		{Config{Endpoints: []string{"a:1"}, Key: key, Username: "u"}, []string{"Username and Password"}},
 		{Config{Endpoints: []string{"a:1"}, Key: key, Timeout: -1}, []string{"Timeout is -1ns"}},
 		{Config{Endpoints: []string{"a", "unix:///b", "http://"}, Key: key}, []string{`"a"`, `"unix:///b"`, `"http://"`}},
-		{Config{Endpoints: []string{"https://a:1", "http://b:1"}, Key: key}, []string{"http:// though"}},
-		{Config{Endpoints: []string{"http://b:1"}, Key: key, TLS: &tls.Config{}}, []string{"http:// though"}},
+		{Config{Endpoints: []string{"https://a:1", "http://b:1"}, Key: key}, []string{"mixes http://"}},
+		{Config{Endpoints: []string{"http://b:1"}, Key: key, TLS: &tls.Config{}}, []string{"mixes http://"}},
 	} {
 		_, err := New(test.cfg)
 		if !errors.Is(err, source.ErrConfig) {

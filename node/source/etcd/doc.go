@@ -1,14 +1,16 @@
-// Package etcd watches a text of policies in a key of etcd.
+// Package etcd watches a key in etcd that holds the policies.
 //
-// It reads the key, and watches it from there on. A watch may die without a word, and the client of etcd goes on trying in
-// silence when all servers are gone; so every 10 s the key is asked for as well, which shows that etcd is there, and
-// whether the watch has missed something. If anything is wrong it begins anew, with a read: after compaction too, when
-// etcd has forgotten what the watch would go on from.
+// It reads the key, and then watches it from that revision. A watch can die silently, and etcd's
+// client retries silently when all servers are gone. So the key is also polled every 10 s, which
+// shows whether etcd is reachable and whether the watch has missed a change. After any problem it
+// starts over with a read. That includes compaction, which discards the revision that the watch
+// would resume from.
 //
-//	connect ──> read ──> watch, and ask every 10 s ──> read ...   the watch has ended
-//	   └──────────┴───────────────────┴──> wait ──> connect ...   etcd cannot be asked
+//	connect ──> read ──> watch, and poll every 10 s ──> read ...   the watch has ended
+//	   └──────────┴───────────────────┴──> wait ──> connect ...    etcd is unreachable
 //
-// It is apart from the other sources so that only who imports it compiles the client of etcd.
+// It is a separate package so that only programs that import it compile etcd's client.
 //
-// What it does not do: it does not write to etcd, and does not look for its members: it asks those it is given.
+// The package does not write to etcd, and does not discover its members: it uses only the
+// configured endpoints.
 package etcd

@@ -39,7 +39,7 @@ func TestWatch(t *testing.T) {
 }
 
 // The watch and what is asked beside it tell each change once.
-func TestAskedBeside(t *testing.T) {
+func TestPollingReportsNoDuplicates(t *testing.T) {
 	s := serve(t)
 	w := watch(t, time.Millisecond, at(s.address))
 	w.fails(t, source.ErrMissing)
@@ -59,7 +59,7 @@ func TestWatchMissesSomething(t *testing.T) {
 	s.put(t, "first")
 	src, err := New(Config{Endpoints: []string{s.address}, Key: key})
 	ok(t, err)
-	src.interval = 10 * time.Millisecond
+	src.pollInterval = 10 * time.Millisecond
 	now, err := src.read(t.Context(), s.by)
 	ok(t, err)
 	s.put(t, "second")
@@ -67,7 +67,7 @@ func TestWatchMissesSomething(t *testing.T) {
 	ok(t, err)
 	silent := source.NewReporter(func(f source.Found) { t.Errorf("found %q", f.Text) }, func(err error) { t.Error(err) })
 	var retry source.Backoff
-	for _, known := range []state{{later.at, now.kv}, {later.at, nil}} {
+	for _, known := range []keyState{{later.revision, now.kv}, {later.revision, nil}} {
 		done := make(chan error, 1)
 		go func() { done <- src.watch(t.Context(), s.by, known, silent, &retry) }()
 		ok(t, receive(t, "the end of the watch", done))

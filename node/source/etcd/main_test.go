@@ -35,7 +35,7 @@ func watch(t *testing.T, interval time.Duration, cfg Config) *watched {
 	cfg.Key = key
 	s, err := New(cfg)
 	ok(t, err)
-	s.interval = interval
+	s.pollInterval = interval
 	ctx, cancel := context.WithCancel(t.Context())
 	w := &watched{make(chan source.Found, 100), make(chan error, 100), cancel, make(chan error, 1)}
 	go func() {

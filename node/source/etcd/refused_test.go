@@ -30,7 +30,7 @@ func TestRefused(t *testing.T) {
 		{rpctypes.ErrNoLeader, source.ErrUnreachable, "no leader"},
 		{rpctypes.ErrTooManyRequests, source.ErrUnreachable, "too many requests"},
 	} {
-		got := s.trouble(test.err)
+		got := s.classify(test.err)
 		if !errors.Is(got, test.kind) || !strings.Contains(got.Error(), test.said) || errors.Is(got, source.ErrConfig) != (test.kind == source.ErrRefused) {
 			t.Errorf("%v is told as %v, want %v, and %q", test.err, got, test.kind, test.said)
 		}

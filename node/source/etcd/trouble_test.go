@@ -9,10 +9,10 @@ import (
 	"github.com/drossel-dev/drossel/node/source"
 )
 
-func TestNotThereAtFirst(t *testing.T) {
+func TestUnreachableAtFirst(t *testing.T) {
 	k := lay(t, "127.0.0.1:0") // to nobody
 	w := watch(t, never, at(k.address()))
-	w.fails(t, source.ErrUnreachable, k.address(), "see that etcd runs")
+	w.fails(t, source.ErrUnreachable, k.address(), "check that etcd is running")
 	s := serve(t)
 	k.lead(s.address)
 	w.fails(t, source.ErrMissing)
@@ -67,7 +67,7 @@ func TestCompaction(t *testing.T) {
 }
 
 // The connection stands, and nothing comes through.
-func TestSilence(t *testing.T) {
+func TestSilentServer(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
 	s.put(t, "first")
@@ -104,7 +104,7 @@ func TestPassword(t *testing.T) {
 	}
 	for _, user := range [][2]string{{"", ""}, {"drossel", "wrong"}, {"guest", "guest"}} {
 		w := watch(t, never, Config{Endpoints: []string{s.address}, Username: user[0], Password: user[1]})
-		w.fails(t, source.ErrRefused, "the name and the password of a user who may read it")
+		w.fails(t, source.ErrRefused, "the name and password of a user who may read it")
 		w.end(t)
 	}
 	w := watch(t, 10*time.Millisecond, Config{Endpoints: []string{s.address}, Username: "drossel", Password: "secret"})

@@ -1,14 +1,14 @@
-// Package file watches a text of policies in a file.
+// Package file watches a file that holds the policies.
 //
-// It sees every way in which files change: text written in place, an editor that puts a new file in the old one's stead,
-// a file that is deleted and made again, and the swap of a Kubernetes ConfigMap, whose file is a symlink into a directory
-// that is a symlink itself. The directory of the file is watched (inotify, kqueue and their like), and the directory in
-// which the file is that symlinks lead to. Where there is no such notification, as on NFS, or where a directory above is
-// swapped, the file is looked at every few seconds.
+// It detects every kind of change: a write in place, an editor that replaces the file, deletion and
+// recreation, and the update of a Kubernetes ConfigMap, whose file is a symlink into a directory
+// that is itself a symlink. It watches the directory of the path and that of the symlink's target,
+// with inotify, kqueue or the like. It also polls every few seconds, for file systems without
+// notifications, such as NFS, and in case a parent directory is swapped.
 //
-// A text counts when it has been read twice, 25 ms apart, so that one which is being written is not taken for whole. The
-// same holds for a file that is missing or cannot be read.
+// A text is accepted once it has been read twice, 25 ms apart, so that a partly written file is
+// ignored. The same applies to a file that is missing or unreadable.
 //
-// What it does not do: it does not lock the file. A program that stops for longer in the middle of writing has half of
-// its text found; write to another file and rename it.
+// The package does not lock the file. If a writer pauses for longer than that, half of its text is
+// reported. To avoid this, write a temporary file and rename it.
 package file

@@ -3,6 +3,8 @@ package file
 import (
 	"context"
 	"fmt"
+	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/fsnotify/fsnotify"
@@ -11,23 +13,25 @@ import (
 	"github.com/drossel-dev/drossel/node/source"
 )
 
-// settle is how long a file must read the same. A change is found after about twice that.
-const settle = 25 * time.Millisecond
+// settleTime is how long a file must be unchanged before it is accepted. A change is reported after
+// about twice that time.
+const settleTime = 25 * time.Millisecond
 
 const defaultPoll = 5 * time.Second
 
-// Config says which file. Path is required.
+// Config configures a Source. Path is required.
 type Config struct {
-	// Path is the file, or a symlink to it. Neither it nor its directory need be there yet.
+	// Path is the file, or a symlink to it. Neither the file nor its directory has to exist yet.
 	Path string
-	// Poll is how often the file is looked at without notification, 0 for 5 s. A look reads the file.
+	// Poll is how often the file is read without a notification. Default: 5 s.
 	Poll time.Duration
 }
 
-// Source is a file with policies. Safe for concurrent use.
+// Source is a source.Source for a file. It is safe for concurrent use.
 type Source struct{ cfg Config }
 
-// New checks the configuration and opens nothing. The error wraps source.ErrConfig.
+// New validates cfg and returns a Source. It does not open the file. The error wraps
+// source.ErrConfig.
 func New(cfg Config) (*Source, error) {
 	switch {
 	case cfg.Path == "":
@@ -40,54 +44,75 @@ func New(cfg Config) (*Source, error) {
 	return &Source{cfg}, nil
 }
 
-// Watch is as source.Source has it. Trouble is source.ErrMissing, source.ErrUnreadable or source.ErrTooLarge.
+// Watch implements source.Source. Errors wrap source.ErrMissing, source.ErrUnreadable or
+// source.ErrTooLarge.
 func (s *Source) Watch(ctx context.Context, found func(source.Found), failed func(error)) error {
-	report := source.NewReporter(found, failed)
+	reporter := source.NewReporter(found, failed)
 	var changes <-chan fsnotify.Event
-	var lost <-chan error // chiefly that there were more changes than the system keeps
+	var watchErrors <-chan error // mostly overflows of the kernel's event queue
 	watcher, err := fsnotify.NewWatcher()
 	if err == nil {
 		defer watcher.Close()
-		changes, lost = watcher.Events, watcher.Errors
-	} // else this system has no more of them, and polling must do
+		changes, watchErrors = watcher.Events, watcher.Errors
+	} // else the system is out of watchers, and polling has to suffice
 	poll := clock.NewTicker(s.cfg.Poll)
 	defer poll.Stop()
 
-	// Whatever happens, two looks are never closer than settle.
-	look, due := time.NewTimer(0), true
-	defer look.Stop()
-	lookIn := func(wait time.Duration) {
-		if !due {
-			look.Reset(wait)
-			due = true
+	// Two reads are always at least settleTime apart.
+	readTimer, scheduled := time.NewTimer(0), true
+	defer readTimer.Stop()
+	scheduleRead := func(wait time.Duration) {
+		if !scheduled {
+			readTimer.Reset(wait)
+			scheduled = true
 		}
 	}
-	soon := func() { lookIn(settle) }
-	var file steady
-	var looked time.Time
+	readAfterSettling := func() { scheduleRead(settleTime) }
+	var debounce debouncer
+	var lastRead time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-poll.C:
 			poll.Next()
-			lookIn(settle - time.Since(looked)) // as a rule at once, while the process is awake
+			scheduleRead(settleTime - time.Since(lastRead)) // usually at once, which saves a wakeup
 		case <-changes:
-			soon()
-		case <-lost:
-			soon()
-		case <-look.C:
-			due, looked = false, time.Now()
+			readAfterSettling()
+		case <-watchErrors:
+			readAfterSettling()
+		case <-readTimer.C:
+			scheduled, lastRead = false, time.Now()
 			if watcher != nil {
-				follow(watcher, s.cfg.Path) // before reading: what changes from here on is noticed
+				updateWatches(watcher, s.cfg.Path) // before reading, so that no later change is missed
 			}
-			now := read(s.cfg.Path)
-			switch file.look(now) {
-			case unsure:
-				soon()
-			case news:
-				now.report(report)
+			result := read(s.cfg.Path)
+			switch debounce.observe(result) {
+			case unsettled:
+				readAfterSettling()
+			case changed:
+				result.report(reporter)
 			}
 		}
+	}
+}
+
+// updateWatches makes w watch the directory of path, and the directory of its symlink target. It
+// watches directories because the watch on a file is lost when the file is replaced. While path
+// does not resolve, the existing watches are kept, since the file may reappear. A directory that
+// cannot be watched, such as a missing one, is retried by the next call.
+func updateWatches(w *fsnotify.Watcher, path string) {
+	want := []string{filepath.Dir(path)}
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		want = append(want, filepath.Dir(target))
+		// Remove before adding: two names of the same directory share one watch.
+		for _, dir := range w.WatchList() {
+			if !slices.Contains(want, dir) {
+				_ = w.Remove(dir) // the watch may be gone already
+			}
+		}
+	}
+	for _, dir := range want {
+		_ = w.Add(dir) // every time, because the name may now refer to another directory
 	}
 }

@@ -35,7 +35,7 @@ func TestChanges(t *testing.T) {
 	write(t, path, "fourth, of the new file")
 	w.finds(t, "fourth, of the new file")
 	ok(t, os.Remove(path))
-	w.fails(t, source.ErrMissing, path, "put it there")
+	w.fails(t, source.ErrMissing, path, "create it")
 	write(t, path, "fourth, of the new file") // what was found last: no news either
 	write(t, path, "fifth, made anew")
 	w.finds(t, "fifth, made anew")
@@ -55,7 +55,7 @@ func TestUnreadable(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "limits.yaml")
 	ok(t, os.Mkdir(path, 0o700))
 	w := watch(t, path, never)
-	w.fails(t, source.ErrUnreadable, path, "no regular file")
+	w.fails(t, source.ErrUnreadable, path, "not a regular file")
 	ok(t, os.Remove(path))
 	write(t, path, "first")
 	w.finds(t, "first")

@@ -8,8 +8,8 @@ import (
 	"github.com/drossel-dev/drossel/node/source"
 )
 
-// What counts, of readings that are settle apart. "-" is a file that is missing.
-func TestSteady(t *testing.T) {
+// TestDebouncer checks which of a series of readings are accepted. "-" is a missing file.
+func TestDebouncer(t *testing.T) {
 	for _, test := range []struct{ name, read, counts string }{
 		{"found at the second look", "a a a", ". a ."},
 		{"empty at first, and stays so", "'' '' ''", ". '' ."},
@@ -22,14 +22,14 @@ func TestSteady(t *testing.T) {
 		{"never still", "a b c d a b", ". . . . . ."},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			var s steady
+			var s debouncer
 			var got []string
 			for text := range strings.FieldsSeq(test.read) {
-				now := reading{looked: true, found: source.Found{Text: []byte(strings.Trim(text, "'"))}}
+				now := reading{valid: true, found: source.Found{Text: []byte(strings.Trim(text, "'"))}}
 				if text == "-" {
-					now = reading{looked: true, err: errors.New("missing")}
+					now = reading{valid: true, err: errors.New("missing")}
 				}
-				if s.look(now) != news {
+				if s.observe(now) != changed {
 					text = "."
 				}
 				got = append(got, text)
