@@ -11,16 +11,18 @@ const (
 	probeInterval = time.Second
 )
 
-// breaker counts outcomes in batches, and opens after a batch with too many failures.
+// A breaker counts outcomes in batches, and opens after a batch with too many failures.
 type breaker struct {
 	open          bool
 	nextProbe     bucket.Instant
-	probe         *Call          // the latest one, or nil
-	contested     bool           // a flow other than that of probe has asked since
-	since         bucket.Instant // the first outcome of the batch
+	probe         *Call          // the latest probe, or nil
+	contested     bool           // another flow has asked for admission since that probe
+	since         bucket.Instant // the time of the batch's first outcome
 	ended, failed int64
 }
 
+// count adds an outcome to the batch. When the batch is complete, the breaker opens if at least the
+// given share of it has failed.
 func (b *breaker) count(now bucket.Instant, outcome Outcome, inFlight int64, share float64) {
 	if b.ended == 0 {
 		b.since = now
@@ -29,7 +31,8 @@ func (b *breaker) count(now bucket.Instant, outcome Outcome, inFlight int64, sha
 	if outcome != Succeeded {
 		b.failed++
 	}
-	// Failures often come sooner than answers, so a burst of them says little while other calls are under way.
+	// Failures are often faster than successes, so a burst of them means little while other calls
+	// are in flight.
 	if b.ended < max(breakerCalls, inFlight) || inFlight > 0 && now-b.since < windowSpan {
 		return
 	}
@@ -37,8 +40,8 @@ func (b *breaker) count(now bucket.Instant, outcome Outcome, inFlight int64, sha
 	b.delayProbe(now)
 }
 
-// yields reports whether a flow must leave the next probe to another that has asked for it. Otherwise
-// a busy client whose own calls fail would keep the breaker open for all.
+// yields reports whether flow must leave the next probe to another flow that is waiting. Otherwise
+// a busy client whose own calls fail would keep the breaker open for everyone.
 func (b *breaker) yields(now bucket.Instant, flow uint64) bool {
 	if b.probe == nil || b.probe.Flow != flow {
 		b.contested = true

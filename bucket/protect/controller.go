@@ -7,40 +7,42 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Controller has the limit and the breaker of one backend. Ask Admits before a call, then call Begin and End. In shadow mode, call Begin and End
-// also for the calls that it does not admit.
+// A Controller holds the concurrency limit and the circuit breaker of one backend. Call Admits
+// before each call to the backend, and then Begin and End. In shadow mode, also call Begin and End
+// for the calls that it does not admit.
 //
-// It is not safe for concurrent use. An instant before the latest one counts as the latest one.
+// A Controller is not safe for concurrent use. If time goes backwards, it uses the latest instant
+// that it has seen.
 type Controller struct {
-	cfg      Config
-	now      bucket.Instant
-	inFlight int64
-	limit    limit
-	window   window
-	breaker  breaker
-	demand   demand
-	evidence evidence
-	hung     hung
-	begun    uint64 // numbers the calls
+	cfg        Config
+	now        bucket.Instant
+	inFlight   int64
+	limit      limit
+	window     window
+	breaker    breaker
+	demand     demand
+	classifier classifier
+	hung       hungCalls
+	nextCall   uint64 // the number of the next call
 }
 
-// Call is one call of the backend.
+// A Call is one call to the backend.
 type Call struct {
 	// Flow identifies the client. Set it before End.
 	Flow uint64
 
 	number  uint64
-	trivial bool        // it succeeded much sooner than usual
-	owner   *Controller // nil once it has ended
-	began   bucket.Instant
-	took    time.Duration
+	trivial bool        // it succeeded much faster than the baseline
+	owner   *Controller // nil once the call has ended
+	start   bucket.Instant
+	latency time.Duration
 	outcome Outcome
 	sampled bool // it is in the current window
 }
 
 const beforeFirstUse = bucket.Instant(math.MinInt64)
 
-// New returns a Controller that goes on from what another has learned.
+// New returns a Controller that starts from what a predecessor has learned.
 func New(cfg Config, from Learned) *Controller {
 	c := &Controller{now: beforeFirstUse, limit: newLimit(from), breaker: breaker{open: from.Open}}
 	c.SetConfig(cfg)
@@ -50,19 +52,21 @@ func New(cfg Config, from Learned) *Controller {
 // SetConfig changes the settings, and keeps what was learned.
 func (c *Controller) SetConfig(cfg Config) {
 	c.cfg = cfg.withDefaults()
-	c.limit.most = float64(c.cfg.Most)
+	c.limit.maxValue = float64(c.cfg.Most)
 	c.limit.set(c.limit.value)
 }
 
-// Learned returns what is known of the backend.
+// Learned returns what the Controller has learned about the backend.
 func (c *Controller) Learned() Learned {
-	return Learned{Limit: c.limit.places(), Usual: c.limit.usual.median, Quickest: c.limit.usual.quickest, Open: c.breaker.open}
+	return Learned{
+		Limit: c.limit.slots(), Usual: c.limit.baseline.median, Quickest: c.limit.baseline.p10, Open: c.breaker.open,
+	}
 }
 
 // InFlight returns the number of calls that have begun or were adopted, and have not ended.
 func (c *Controller) InFlight() int64 { return c.inFlight }
 
-// Admits says whether one more call may begin. While the breaker is open, that call is a probe.
+// Admits reports whether another call may begin. While the breaker is open, that call is a probe.
 func (c *Controller) Admits(now bucket.Instant) bool {
 	c.advance(now)
 	if c.breaker.open {
@@ -71,7 +75,7 @@ func (c *Controller) Admits(now bucket.Instant) bool {
 	return !c.isFull() && c.inFlight < c.cfg.Most
 }
 
-// AdmitsFlow is Admits for a call of a given flow. Flows take turns at probing.
+// AdmitsFlow is like Admits, for a call of the given flow. Flows take turns at probing.
 func (c *Controller) AdmitsFlow(now bucket.Instant, flow uint64) bool {
 	admits := c.Admits(now)
 	return !(c.breaker.open && c.breaker.yields(c.now, flow)) && admits
@@ -84,28 +88,32 @@ func (c *Controller) CloseBreaker(now bucket.Instant) {
 	}
 }
 
+// resume closes the breaker. outage is false if the backend succeeded before the first probe, and
+// so was only overloaded.
 func (c *Controller) resume(outage bool) {
 	c.limit.resume(outage, c.inFlight)
-	c.breaker, c.hung = breaker{}, hung{active: c.now}
+	c.breaker, c.hung = breaker{}, hungCalls{lastActivity: c.now}
 	c.window.reset()
-	if outage && c.isFull() && c.limit.usual.quietTime() <= bucket.Instant(probeInterval) { // earlier probes hang
+	// Earlier probes are hanging, and must not block the recovered backend.
+	if outage && c.isFull() && c.limit.baseline.stallTimeout() <= bucket.Instant(probeInterval) {
 		c.freeSlot()
 	}
 }
 
-// HeldBack records that a new request could not go at once, whether it waits or is refused.
+// HeldBack records that a new request was not admitted immediately, whether it is queued or
+// refused.
 func (c *Controller) HeldBack(now bucket.Instant) {
 	c.advance(now)
 	c.window.heldBack = true
 }
 
-// Refused records that n requests were refused in the end. It only affects RetryAfter.
+// Refused records that n requests were finally refused. It only affects RetryAfter.
 func (c *Controller) Refused(now bucket.Instant, n int64) {
 	c.advance(now)
 	c.demand.refused += float64(max(n, 0))
 }
 
-// Begin records that a call begins. It holds a place until End.
+// Begin records the start of a call. The call holds a slot until End.
 func (c *Controller) Begin(now bucket.Instant) *Call {
 	admitted := c.Admits(now)
 	call := c.Adopt(now)
@@ -114,9 +122,9 @@ func (c *Controller) Begin(now bucket.Instant) *Call {
 	}
 	switch {
 	case !c.breaker.open:
-		c.window.note(c.inFlight, admitted)
+		c.window.recordLoad(c.inFlight, admitted)
 		size, span := c.limit.windowSize(c.window.heldBack)
-		c.window.sample(call, size, span, c.limit.usual.quietTime())
+		c.window.sample(call, size, span, c.limit.baseline.stallTimeout())
 	case admitted:
 		c.breaker.probe, c.breaker.contested = call, false
 		c.breaker.delayProbe(c.now)
@@ -124,18 +132,19 @@ func (c *Controller) Begin(now bucket.Instant) *Call {
 	return call
 }
 
-// Adopt records a call that began under another Controller or without one. It holds a place until End, and its outcome counts for the breaker,
-// but it is not timed.
+// Adopt records a call that began under another Controller, or without one. The call holds a slot
+// until End. Its outcome counts for the breaker, but its latency is not sampled.
 func (c *Controller) Adopt(now bucket.Instant) *Call {
 	c.advance(now)
 	c.inFlight++
 	c.limit.cover(c.inFlight)
-	c.begun++
-	c.hung.active = c.now
-	return &Call{owner: c, began: c.now, number: c.begun - 1}
+	c.nextCall++
+	c.hung.lastActivity = c.now
+	return &Call{owner: c, start: c.now, number: c.nextCall - 1}
 }
 
-// End frees the place of a call. It does nothing if the call is nil, has ended, or belongs to another Controller.
+// End records the outcome of a call and frees its slot. It does nothing if the call is nil, has
+// ended, or belongs to another Controller.
 func (c *Controller) End(now bucket.Instant, call *Call, outcome Outcome) {
 	if call == nil || call.owner != c {
 		return
@@ -143,13 +152,13 @@ func (c *Controller) End(now bucket.Instant, call *Call, outcome Outcome) {
 	c.advance(now)
 	c.inFlight--
 	c.hung.end(c.now, call)
-	usual := &c.limit.usual
-	call.owner, call.took = nil, time.Duration(c.now-call.began)
-	call.outcome = c.evidence.weigh(c.now, call, outcome, usual)
-	call.trivial = call.outcome == Succeeded && usual.isTrivial(call.took)
+	base := &c.limit.baseline
+	call.owner, call.latency = nil, time.Duration(c.now-call.start)
+	call.outcome = c.classifier.classify(c.now, call, outcome, base)
+	call.trivial = call.outcome == Succeeded && base.isTrivial(call.latency)
 	c.window.end(call)
-	if call.outcome == Succeeded && c.evidence.hasBecomeFaster(c.now, call, usual) {
-		usual.forget()
+	if call.outcome == Succeeded && c.classifier.hasBecomeFaster(c.now, call, base) {
+		base.reset()
 		c.window.reset()
 	}
 	switch {
@@ -159,16 +168,18 @@ func (c *Controller) End(now bucket.Instant, call *Call, outcome Outcome) {
 		}
 	case outcome == Succeeded:
 		c.resume(c.breaker.probe != nil)
-	case outcome == Abandoned && call.outcome == Unknown && call == c.breaker.probe: // it has probed nothing
+	case outcome == Abandoned && call.outcome == Unknown && call == c.breaker.probe:
+		// The probe was abandoned too early to show anything, so allow another at once.
 		c.breaker.nextProbe = min(c.breaker.nextProbe, c.now)
 	}
 	c.advance(now)
 }
 
-// Due returns how long it takes until Admits may change by time alone, or 0 if it will not. Ask again after any other method.
+// Due returns how long until the mere passing of time may change the result of Admits, or 0 if it
+// will not. Call it again after any other method.
 func (c *Controller) Due(now bucket.Instant) time.Duration {
 	c.advance(now)
-	next := c.window.due(c.limit.patience())
+	next := c.window.due(c.limit.callTimeout())
 	switch {
 	case c.breaker.open:
 		next = c.breaker.nextProbe
@@ -181,24 +192,26 @@ func (c *Controller) Due(now bucket.Instant) time.Duration {
 	return time.Duration(next - now)
 }
 
-// RetryAfter returns when a refused request should come again: the larger the share of refusals, the later, and within 30 s.
+// RetryAfter returns how long a refused request should wait before it is retried. The delay grows
+// with the fraction of refused requests, up to 30 s.
 func (c *Controller) RetryAfter(now bucket.Instant) time.Duration {
 	c.advance(now)
 	return c.demand.retryAfter()
 }
 
+// advance moves the Controller's time forward, and applies everything that has become due.
 func (c *Controller) advance(now bucket.Instant) {
 	if c.now == beforeFirstUse {
-		c.limit.stepped, c.demand.halved = now, now
+		c.limit.lastStep, c.demand.lastHalved = now, now
 		c.breaker.delayProbe(now)
 	}
 	c.now = max(c.now, now)
-	c.demand.fade(c.now)
+	c.demand.decay(c.now)
 	if c.breaker.open {
 		return
 	}
-	if c.now >= c.window.due(c.limit.patience()) {
-		c.limit.judge(c.window.measure(c.now), c.cfg)
+	if c.now >= c.window.due(c.limit.callTimeout()) {
+		c.limit.update(c.window.measure(c.now), c.cfg)
 		c.window.reset()
 	}
 	c.limit.step(c.now, c.inFlight)

@@ -8,25 +8,25 @@ import (
 )
 
 const (
-	shortestRetry  = 2 * time.Second
-	longestRetry   = 30 * time.Second
+	minRetryAfter  = 2 * time.Second
+	maxRetryAfter  = 30 * time.Second
 	demandHalfLife = bucket.Instant(time.Second)
 )
 
-// demand counts recent requests.
+// demand has exponentially decaying counts of admitted and refused requests.
 type demand struct {
 	admitted, refused float64
-	halved            bucket.Instant
+	lastHalved        bucket.Instant
 }
 
-func (d *demand) fade(now bucket.Instant) {
-	if times := (now - d.halved) / demandHalfLife; times > 0 {
-		left := math.Exp2(-float64(times))
-		*d = demand{d.admitted * left, d.refused * left, d.halved + times*demandHalfLife}
+func (d *demand) decay(now bucket.Instant) {
+	if halvings := (now - d.lastHalved) / demandHalfLife; halvings > 0 {
+		factor := math.Exp2(-float64(halvings))
+		*d = demand{d.admitted * factor, d.refused * factor, d.lastHalved + halvings*demandHalfLife}
 	}
 }
 
 func (d *demand) retryAfter() time.Duration {
-	askedPerAdmitted := 1 + d.refused/max(1, d.admitted)
-	return time.Duration(min(float64(shortestRetry)*askedPerAdmitted, float64(longestRetry)))
+	requestsPerAdmitted := 1 + d.refused/max(1, d.admitted)
+	return time.Duration(min(float64(minRetryAfter)*requestsPerAdmitted, float64(maxRetryAfter)))
 }

@@ -3,32 +3,34 @@ package protect
 import "github.com/drossel-dev/drossel/bucket"
 
 const (
-	// A flow is suspect from suspectScore on. Each call that is not answered adds one, up to maxScore,
-	// and each success subtracts one.
+	// A flow is suspect if its score is at least suspectScore. Each unsuccessful call adds one, up
+	// to maxScore, and each success subtracts one.
 	suspectScore, maxScore = 5, 10
-	// maxFlows bounds the flows with a score.
+	// maxFlows bounds the number of flows with a score.
 	maxFlows = 1024
-	// minWitnesses is how many recent successes of other flows show that the backend is healthy.
-	minWitnesses = 3
+	// minOtherSuccesses is how many recent successes of other flows show that the backend is
+	// healthy.
+	minOtherSuccesses = 3
 )
 
-// flows tells a client whose own calls fail from a backend that fails. A flow is the calls of one client.
+// flows distinguishes a client whose own calls fail from a failing backend. A flow is the calls of
+// one client.
 type flows struct {
 	scores map[uint64]uint8
-	recent [32]verdict // a ring of outcomes of flows that were not suspect
+	recent [32]flowOutcome // a ring buffer of the outcomes of flows that were not suspect
 	next   int
 }
 
-type verdict struct {
+type flowOutcome struct {
 	flow    uint64
 	expires bucket.Instant
-	counts  bool // false in an unused entry
+	valid   bool // false in an unused entry
 	failed  bool
 }
 
 func (f *flows) isSuspect(flow uint64) bool { return f.scores[flow] >= suspectScore }
 
-// score records whether a call of a flow was answered.
+// score updates the score of a flow with the result of one call.
 func (f *flows) score(flow uint64, answered bool) {
 	switch score := f.scores[flow]; {
 	case answered && score <= 1:
@@ -42,10 +44,11 @@ func (f *flows) score(flow uint64, answered bool) {
 	}
 }
 
-// witness records an outcome that is evidence of the backend's health until it expires.
-func (f *flows) witness(flow uint64, failed bool, expires bucket.Instant) {
+// recordOutcome records an outcome as evidence of the backend's health until it expires. It ignores
+// suspect flows.
+func (f *flows) recordOutcome(flow uint64, failed bool, expires bucket.Instant) {
 	if !f.isSuspect(flow) {
-		f.recent[f.next] = verdict{flow: flow, expires: expires, counts: true, failed: failed}
+		f.recent[f.next] = flowOutcome{flow: flow, expires: expires, valid: true, failed: failed}
 		f.next = (f.next + 1) % len(f.recent)
 	}
 }
@@ -58,12 +61,12 @@ func (f *flows) failsAlone(flow uint64, now bucket.Instant) bool {
 	var succeeded, failed float64
 	for _, v := range f.recent {
 		switch {
-		case !v.counts || now >= v.expires || f.isSuspect(v.flow):
+		case !v.valid || now >= v.expires || f.isSuspect(v.flow):
 		case v.failed:
 			failed++
 		default:
 			succeeded++
 		}
 	}
-	return succeeded >= minWitnesses && failed <= failureNoise*(succeeded+failed)
+	return succeeded >= minOtherSuccesses && failed <= failureNoise*(succeeded+failed)
 }

@@ -72,7 +72,7 @@ func TestNineBackends(t *testing.T) {
 	}
 }
 
-// The first fault of gradient2: lasting overload becomes usual, and the limit climbs.
+// The first flaw of gradient2: sustained overload becomes the baseline, and the limit climbs.
 func TestLimitDoesNotDriftUnderLastingOverload(t *testing.T) {
 	notShort(t)
 	for _, k := range []kind{web, sharing, small} {
