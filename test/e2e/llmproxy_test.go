@@ -215,7 +215,7 @@ func TestLLMProxyLifecycle(t *testing.T) {
 	if err := os.WriteFile(credential, []byte(providerCredential+"-2\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	d.logged(t, "files were read again")
+	d.logged(t, "reloaded changed files")
 
 	stream := bufio.NewReader(send("POST", chat, chatRequest("slow", true)).Body)
 	if first, err := stream.ReadString('\n'); err != nil || !strings.HasPrefix(first, "data: ") {

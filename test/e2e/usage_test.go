@@ -185,7 +185,7 @@ func TestMeterVerify(t *testing.T) {
 	verify(whole, "--until", "2026-11-02").wants(t, 0, "0.150000000")
 	verify(whole, "--from", "2026-11-02").wants(t, 0, "0.100000000")
 	verify(whole+event(2, 1, 1, "7")+event(5, 1, 3, "1")).wants(t, 1, "changed: two events have the ID 1.a.b.2.1", "between batch 2 and batch 5", "2 of 3 events of batch 5")
-	verify(whole+"hello\n").wants(t, 2, "events.jsonl:6: no usage event")
+	verify(whole+"hello\n").wants(t, 2, "events.jsonl:6: not a usage event")
 }
 
 // TestUsageInTrials: commands that only try policies out meter nothing, and deny nothing for it.
