@@ -8,31 +8,32 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Answer is what one list of limits says of a request that several lists decide. That of a list in shadow mode is reported, and decides nothing.
+// An Answer is one plan's result for a request that several plans decide. The answer of a shadow
+// plan is reported, but does not affect the verdict.
 type Answer struct {
 	Plan      *Plan
 	Shadow    bool
 	Unlimited bool // nothing limits the key
-	CheckOnly bool // nothing was taken
+	CheckOnly bool // nothing was consumed
 	Cost      int64
 	Each      []int64 // the costs of all limits if they differ
 	Decision  *policy.Decision
 	Err       error
 }
 
-// retryHolds is the wait that a caller is told if not all keys could be held at the same time.
-const retryHolds = time.Millisecond
+// holdRetryAfter is the RetryAfter of a request whose keys could not all be held at the same time.
+const holdRetryAfter = time.Millisecond
 
-// Describe makes one decision of all answers, of which there is at least one. late says that all have admitted the request, but never all at the
-// same time.
+// Describe combines one or more answers into d. late means that all keys admitted the request, but
+// not at the same time, so that it is denied.
 func Describe(answers []Answer, late bool, d *policy.Decision) {
-	speaks := &answers[0]
+	best := &answers[0]
 	for i := range answers[1:] {
-		if a := &answers[i+1]; a.speaksFor(speaks) {
-			speaks = a
+		if a := &answers[i+1]; a.outranks(best) {
+			best = a
 		}
 	}
-	if *d = *speaks.Decision; speaks.Unlimited { // so all are
+	if *d = *best.Decision; best.Unlimited { // then all answers are unlimited
 		d.Remaining = 0
 	}
 	for i := range answers {
@@ -47,16 +48,17 @@ func Describe(answers []Answer, late bool, d *policy.Decision) {
 		}
 	}
 	switch {
-	case speaks.Shadow: // so all are
+	case best.Shadow: // then all answers are shadow answers
 		d.Allowed, d.Degraded, d.Overage, d.Never, d.RetryAfter = true, false, false, false, 0
-		d.DecidedBy, d.Policy = policy.Shadow, speaks.Plan.Name
+		d.DecidedBy, d.Policy = policy.Shadow, best.Plan.Name
 	case late:
-		d.Allowed, d.Overage, d.RetryAfter = false, false, retryHolds
+		d.Allowed, d.Overage, d.RetryAfter = false, false, holdRetryAfter
 	}
 }
 
-// speaksFor says whether an answer describes the request better than another one. The rules are those for several limits of one bucket.
-func (a *Answer) speaksFor(b *Answer) bool {
+// outranks reports whether a describes the request better than b. The order is the same as among
+// the limits of one bucket.
+func (a *Answer) outranks(b *Answer) bool {
 	switch {
 	case a.Shadow != b.Shadow:
 		return b.Shadow
@@ -71,12 +73,13 @@ func (a *Answer) speaksFor(b *Answer) bool {
 	case a.Decision.Overage != b.Decision.Overage:
 		return a.Decision.Overage
 	}
+	// Prefer the limit with room for fewer requests: compare remaining/cost by cross-multiplying.
 	hi, lo := bits.Mul64(uint64(a.remaining()), uint64(max(b.cost(), 1)))
-	hisHi, hisLo := bits.Mul64(uint64(b.remaining()), uint64(max(a.cost(), 1)))
-	return hi < hisHi || hi == hisHi && lo < hisLo
+	otherHi, otherLo := bits.Mul64(uint64(b.remaining()), uint64(max(a.cost(), 1)))
+	return hi < otherHi || hi == otherHi && lo < otherLo
 }
 
-// cost is what the request costs in the limit that speaks.
+// cost returns the request's cost for the deciding limit.
 func (a *Answer) cost() int64 {
 	if limit := a.Plan.LimitNamed(a.Decision.LimitName); limit >= 0 && limit < len(a.Each) {
 		return a.Each[limit]
@@ -84,7 +87,7 @@ func (a *Answer) cost() int64 {
 	return a.Cost
 }
 
-// remaining is what remains of the limit that speaks, in what it counts.
+// remaining returns the remaining tokens of the deciding limit, unscaled.
 func (a *Answer) remaining() int64 {
 	if limit := a.Plan.LimitNamed(a.Decision.LimitName); limit >= 0 {
 		return a.Decision.Remaining * a.Plan.Scale(limit)
@@ -92,7 +95,8 @@ func (a *Answer) remaining() int64 {
 	return a.Decision.Remaining
 }
 
-// Uncharge corrects the decision of an allowed request whose cost was put back.
+// Uncharge corrects Remaining and ResetAfter in the decision of an allowed request whose cost was
+// returned.
 func Uncharge(answers []Answer, d *policy.Decision) {
 	for i := range answers {
 		a := &answers[i]
@@ -108,12 +112,13 @@ func Uncharge(answers []Answer, d *policy.Decision) {
 			cost = a.Each[which]
 		}
 		scale := a.Plan.Scale(which)
-		limit, told := &a.Plan.Group.Limits()[which], bucket.Decision{Remaining: d.Remaining * scale, ResetAfter: d.ResetAfter}
-		switch d.Remaining = min((told.Remaining+cost)/scale, max(d.Limit, d.Remaining)); {
+		limit := &a.Plan.Group.Limits()[which]
+		charged := bucket.Decision{Remaining: d.Remaining * scale, ResetAfter: d.ResetAfter}
+		switch d.Remaining = min((charged.Remaining+cost)/scale, max(d.Limit, d.Remaining)); {
 		case d.Remaining == d.Limit:
 			d.ResetAfter = 0
 		case limit.Algorithm == bucket.TokenBucket:
-			s := bucket.StateFrom(limit, told, 0)
+			s := bucket.StateFrom(limit, charged, 0)
 			s.Tokens += cost
 			d.ResetAfter = s.Look(limit, 0, 0).ResetAfter
 		}

@@ -9,10 +9,11 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Nobody knows when a breaker is closed again. Clients are told different times, so that they do not all come back at once.
-const leastBreakerRetry, mostBreakerRetry = 5 * time.Second, 15 * time.Second
+// It is unknown when a breaker will close. RetryAfter is random within these bounds, so that
+// clients do not all retry at once.
+const minBreakerRetry, maxBreakerRetry = 5 * time.Second, 15 * time.Second
 
-// openBreakers has the policies with these names deny their requests. Call it before the set is used.
+// openBreakers makes the named policies deny all requests. Call it before s is published.
 func (s *Set) openBreakers(names []string) {
 	for _, name := range names {
 		if r := s.rules[name]; r != nil {
@@ -21,7 +22,8 @@ func (s *Set) openBreakers(names []string) {
 	}
 }
 
-// rebuilt returns a new set of the same policies, in which all breakers are closed. It has the same limits, so buckets and leases stay good.
+// rebuilt returns a new Set of the same policies, with all breakers closed. It has the same limits,
+// so buckets and leases stay valid.
 func (s *Set) rebuilt() (*Set, error) {
 	next, err := s.builder.Build(s.Policies, s.version)
 	if err == nil {
@@ -30,32 +32,37 @@ func (s *Set) rebuilt() (*Set, error) {
 	return next, err
 }
 
-// IsOpen says whether the breaker of a policy is open.
+// IsOpen reports whether the breaker of the named policy is open.
 func (s *Set) IsOpen(name string) bool {
 	return s.anyOpen && s.rules[name] != nil && s.rules[name].open
 }
 
-// DenyByBreaker makes d the denial of the policy's breaker, but for the name of the node, and counts it.
+// DenyByBreaker sets d to a denial by the policy's breaker, except for the node's name, and counts
+// it.
 func (s *Set) DenyByBreaker(name string, d *policy.Decision) {
-	retry := leastBreakerRetry + rand.N(mostBreakerRetry-leastBreakerRetry).Round(time.Second)
+	retry := minBreakerRetry + rand.N(maxBreakerRetry-minBreakerRetry).Round(time.Second)
 	*d = policy.Decision{DecidedBy: policy.Breaker, Refusal: policy.BreakerByHand, Policy: name, RetryAfter: retry}
 	s.rules[name].counts.Add(rand.Int(), false, ByBreaker)
 }
 
-// breakerDenies denies a request if the breaker of one of its rules stops it. other is the request as the policies see it that it does not name.
-func (s *Set) breakerDenies(matching []*Rule, named *Rule, req, other *policy.Request, reserves bool, d *policy.Decision) bool {
-	charges := func(r *Rule) bool { // a policy in shadow mode lets nothing past a breaker
-		return r.hasEnded(req, reserves) && r.Plans(req).Enforced != nil && r.isFor(req, req.SkipMissing)
+// breakerDenies reports whether the breaker of a matching rule stops the request, and if so fills
+// in d. Refunds and charges for finished requests pass. other is the request as seen by the
+// policies that it does not name.
+func (s *Set) breakerDenies(
+	matching []*Rule, named *Rule, req, other *policy.Request, reserves bool, d *policy.Decision,
+) bool {
+	charges := func(r *Rule) bool { // a shadow policy does not let a request pass a breaker
+		return r.hasEnded(req, reserves) && r.Plans(req).Enforced != nil && r.appliesTo(req, req.SkipMissing)
 	}
 	if named != nil && named.hasEnded(req, reserves) || named == nil && slices.ContainsFunc(matching, charges) {
 		return false
 	}
 	for _, r := range matching {
-		one := other
+		policyReq := other
 		if r == named {
-			one = req
+			policyReq = req
 		}
-		if r.open && !r.hasEnded(one, reserves) && r.isFor(one, named == nil && req.SkipMissing) {
+		if r.open && !r.hasEnded(policyReq, reserves) && r.appliesTo(policyReq, named == nil && req.SkipMissing) {
 			s.DenyByBreaker(r.Policy.Name, d)
 			return true
 		}
@@ -63,20 +70,22 @@ func (s *Set) breakerDenies(matching []*Rule, named *Rule, req, other *policy.Re
 	return false
 }
 
-// hasEnded says whether a request is past already: it is a refund, or brings a cost that is charged afterwards.
+// hasEnded reports whether req concerns a finished request: it is a refund, or a cost that is
+// charged afterwards.
 func (r *Rule) hasEnded(req *policy.Request, reserves bool) bool {
 	return req.Refund || r.Policy.CostAfter && !req.CheckOnly && !reserves
 }
 
-// isFor says whether the policy has a say in a request that it matches: neither the conditions of its limits nor a missing key leave it out.
-func (r *Rule) isFor(req *policy.Request, skipMissing bool) bool {
+// appliesTo reports whether a matching policy applies to req, and is not skipped because of its
+// limits' conditions or a missing key.
+func (r *Rule) appliesTo(req *policy.Request, skipMissing bool) bool {
 	v := r.Policy.For(req)
 	if v.Unlimited {
 		return true
 	}
 	if v.OnMissing == policy.MissingSkip || v.OnMissing == policy.MissingRefuse && skipMissing {
-		var room [128]byte
-		if _, err := v.AppendKey(room[:0], req); errors.Is(err, policy.ErrMissingKey) {
+		var buf [128]byte
+		if _, err := v.AppendKey(buf[:0], req); errors.Is(err, policy.ErrMissingKey) {
 			return false
 		}
 	}

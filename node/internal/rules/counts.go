@@ -6,33 +6,37 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Decider says who has decided a check.
+// Decider identifies what has decided a check.
 type Decider uint8
 
-// Checks are counted by these.
+// The deciders by which checks are counted.
 const (
 	ByOwner      Decider = iota // this node, which owns the key
 	ByPeer                      // the owner, another node
-	ByFallback                  // the failure rules of the limits
-	ByLease                     // this node, with tokens that the owner has lent
-	ByDenyLease                 // this node, as the owner has said that there are no tokens for a while
-	BySample                    // the verdict on an earlier check
+	ByFallback                  // the limits' fallbacks
+	ByLease                     // this node, with leased tokens
+	ByDenyLease                 // this node, because the owner has declared the bucket empty
+	BySample                    // the verdict of an earlier check
 	ByRedis                     // Redis
-	ByDenial                    // a recent denial of Redis
-	ByPrefetched                // tokens that were fetched from Redis
-	ByShadow                    // a limit in shadow mode, beside the check that it was made with
-	ByBreaker                   // the breaker of the policy, which somebody has opened
-	deciders
+	ByDenial                    // a cached denial from Redis
+	ByPrefetched                // tokens prefetched from Redis
+	ByShadow                    // a shadow limit, counted in addition to the check itself
+	ByBreaker                   // the policy's manually opened breaker
+	numDeciders
 )
 
-// Counts are the checks of one policy. They are striped by partition: cores that work on different keys seldom meet in one stripe, and those
-// that work on the same key meet at its bucket anyhow.
+// Counts counts the checks of one policy. The counters are striped by partition, so that cores
+// working on different keys rarely contend. Cores working on the same key contend for its bucket
+// anyway.
 type Counts struct {
 	stripes atomic.Pointer[[stripes]stripe] // nil until the first check
 	Queue   QueueCounts
-	byLimit sync.Map // of *Denials
+	byLimit sync.Map // limit name to *Denials
 }
 
 const stripes = 8
@@ -45,10 +49,11 @@ func (c *Counts) allocate() *[stripes]stripe {
 	return c.stripes.Load()
 }
 
-// stripe counts by decider and verdict, so that one addition is all that a check costs, and no sum ever falls.
+// A stripe has one counter per decider and verdict. So a check costs one atomic addition, and no
+// derived sum ever decreases.
 type stripe struct {
-	decided [deciders]struct{ allowed, denied atomic.Uint64 }
-	_       [192 - 16*deciders]byte // whole cache lines
+	decided [numDeciders]struct{ allowed, denied atomic.Uint64 }
+	_       [192 - 16*numDeciders]byte // pad to whole cache lines
 }
 
 // Add counts one check of a key in a partition.
@@ -79,9 +84,9 @@ func (c *Counts) Sum(by Decider) (allowed, denied uint64) {
 	return allowed, denied
 }
 
-// IsZero says that nothing was counted.
+// IsZero reports whether no check was counted.
 func (c *Counts) IsZero() bool {
-	for by := range deciders {
+	for by := range numDeciders {
 		if allowed, denied := c.Sum(by); allowed+denied > 0 {
 			return false
 		}
@@ -89,10 +94,11 @@ func (c *Counts) IsZero() bool {
 	return true
 }
 
-// Counters holds the Counts of the policies in force, and of removed ones that were used, in case they
-// come back. The zero value is ready for use.
+// Counters holds the Counts of the current policies. It also keeps those of removed policies that
+// were used, in case they return. The zero value is ready for use.
 type Counters struct {
-	// Inline are the checks with limits of their own. They are counted together: what clients write must not become labels.
+	// Inline counts all checks with inline limits together, because client input must not become a
+	// metric label.
 	Inline Counts
 
 	mu       sync.Mutex
@@ -103,25 +109,25 @@ type Counters struct {
 func (c *Counters) Of(policy string) *Counts {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	of := c.byPolicy[policy]
-	if of == nil {
+	counts := c.byPolicy[policy]
+	if counts == nil {
 		if c.byPolicy == nil {
 			c.byPolicy = make(map[string]*Counts)
 		}
-		of = new(Counts)
-		c.byPolicy[policy] = of
+		counts = new(Counts)
+		c.byPolicy[policy] = counts
 	}
-	return of
+	return counts
 }
 
-// dropUnused forgets the policies that set lacks and that have never counted a check.
+// dropUnused removes the counters of policies that are not in set and have never counted a check.
 func (c *Counters) dropUnused(set *Set) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.byPolicy, func(name string, of *Counts) bool { return set.rules[name] == nil && of.IsZero() })
+	maps.DeleteFunc(c.byPolicy, func(name string, counts *Counts) bool { return set.rules[name] == nil && counts.IsZero() })
 }
 
-// All yields the counts by policy, in the order of names.
+// All yields the counts of each policy, sorted by name.
 func (c *Counters) All() iter.Seq2[string, *Counts] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -133,4 +139,23 @@ func (c *Counters) All() iter.Seq2[string, *Counts] {
 			}
 		}
 	}
+}
+
+// QueueCounts counts what happened to this node's requests in the queues of one policy.
+type QueueCounts struct {
+	Refused       [policy.BreakerByHand]atomic.Uint64 // by policy.Refusal
+	Waits, Waited atomic.Uint64                       // number of waits, and their total in µs
+}
+
+// Refuse counts a request that was refused.
+func (c *QueueCounts) Refuse(why policy.Refusal) {
+	if int(why) < len(c.Refused) {
+		c.Refused[why].Add(1)
+	}
+}
+
+// Wait counts a request that has waited.
+func (c *QueueCounts) Wait(d time.Duration) {
+	c.Waits.Add(1)
+	c.Waited.Add(uint64(d.Microseconds()))
 }

@@ -1,14 +1,21 @@
-// Package rules prepares policies for use: a check looks up a Plan, and finds in it all that the policy says about the request.
+// Package rules compiles policies into the form that checks use. A check looks up a Plan, which
+// holds everything that the policy specifies for the request.
 //
-//	set.go       a set of policies, and the rules of each
-//	match.go     which rules decide a request
-//	plan.go      one list of limits, with its costs and the texts of decisions
-//	overrides.go plans for keys with limits of their own
-//	fallback.go  what the limits do when the owner of a key can't be asked, and this node's share of them
-//	keycache.go  bucket IDs of keys that are asked for often
-//	sampler.go   policies of which one check in so many is decided
-//	counts.go    how many checks of a policy were decided where
+//	set.go        a compiled set of policies, with one Rule per policy
+//	active.go     the current Set, and recently replaced ones
+//	match.go      which rules and plans apply to a request
+//	plan.go       a list of limits, with its costs and its decision fields
+//	variant.go    finding a request's plan again, by tier and billing day
+//	overrides.go  plans for keys with overrides
+//	fallback.go   what decides if a key's owner is unreachable, and this node's local share
+//	answers.go    combining the decisions of several plans
+//	refunds.go    which limits a refund applies to after a policy change
+//	breaker.go    manual circuit breakers
+//	keycache.go   cached bucket IDs of hot keys
+//	sampler.go    policies that decide only one check in N
+//	counts.go     check counters per policy
 //
-// A Set is immutable and is replaced as a whole. What lies behind a Plan (counts, caches, shares) changes, and has locks of its own; none is
-// held while another is taken. The package does not decide anything, and knows neither nodes nor buckets.
+// A Set is immutable and is replaced as a whole. The mutable state behind a Plan (counters, caches,
+// shares) has its own locks, which are never nested. The package does not decide checks, and holds
+// no buckets or cluster state.
 package rules

@@ -11,25 +11,28 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/divide"
 )
 
-// Fallback says what the limits of a plan do when the owner of a key can't be asked (on_unreachable).
+// Fallback describes how a plan's limits decide if the key's owner is unreachable (on_unreachable).
 type Fallback struct {
-	// Least is the limit that admits the least at a time.
+	// Least is the index of the limit with the smallest capacity.
 	Least int
-	// Denies is the first limit that denies, or -1.
+	// Denies is the index of the first limit that fails closed, or -1.
 	Denies int
 
-	locals int                     // how many limits go on with shares
-	local  [policy.MaxLimits]uint8 // which
+	numLocal int                     // number of limits that fall back to a local share
+	local    [policy.MaxLimits]uint8 // their indexes
 }
 
-// RetryUnreachable is the wait that a caller is told if only the owner of the key could admit the request.
+// RetryUnreachable is the RetryAfter of a request that only the unreachable owner could admit.
 const RetryUnreachable = time.Second
 
-// Fail decides by the failure rules of the limits, as far as they need no bucket. decided is false if the shares of the limits have to be asked.
-func (p *Plan) Fail(cost int64, each []int64, refund bool) (a bucket.Decision, limit int, by policy.DecidedBy, decided bool) {
+// Fail decides a request by the limits' fallbacks, if that needs no bucket. decided is false if the
+// local shares must be checked.
+func (p *Plan) Fail(
+	cost int64, each []int64, refund bool,
+) (a bucket.Decision, limit int, by policy.DecidedBy, decided bool) {
 	f := &p.Fallback
 	switch never := p.Never(cost, each); {
-	case never >= 0 && !refund: // no owner ever admits it, so no rule does
+	case never >= 0 && !refund: // the owner would never admit it, so no fallback does
 		return a, never, policy.Local, true
 	case f.Denies >= 0:
 		a.RetryAfter = RetryUnreachable
@@ -41,7 +44,7 @@ func (p *Plan) Fail(cost int64, each []int64, refund bool) (a bucket.Decision, l
 	return a, 0, policy.Local, false
 }
 
-// Costs returns what the limits of Local cost, of the costs of all limits.
+// Costs reduces the costs of all limits to those of the Local limits.
 func (f *Fallback) Costs(cost int64, each []int64) (int64, []int64) {
 	if len(each) == 0 {
 		return cost, nil
@@ -54,13 +57,13 @@ func (f *Fallback) Costs(cost int64, each []int64) (int64, []int64) {
 	return cost, local
 }
 
-// Local returns the limits that go on locally, each with this node's share.
-func (f *Fallback) Local() []uint8 { return f.local[:f.locals] }
+// Local returns the indexes of the limits that fall back to this node's local share.
+func (f *Fallback) Local() []uint8 { return f.local[:f.numLocal] }
 
 func fallbackOf(limits []policy.Limit, lacks func(i int) bool) Fallback {
 	f := Fallback{Denies: -1, Least: -1}
 	for i, l := range limits {
-		if lacks(i) { // requests take nothing of it, and it has no say
+		if lacks(i) { // the variant does not have this limit
 			continue
 		}
 		if f.Least < 0 || l.Most() < limits[f.Least].Most() {
@@ -73,23 +76,25 @@ func fallbackOf(limits []policy.Limit, lacks func(i int) bool) Fallback {
 				f.Denies = i
 			}
 		default:
-			f.local[f.locals] = uint8(i)
-			f.locals++
+			f.local[f.numLocal] = uint8(i)
+			f.numLocal++
 		}
 	}
 	return f
 }
 
-// shares are the parts of a plan's limits that this node has had, by its rank. They are kept, and pinned, until the number of nodes changes.
-// Few of them differ, because bursts are rounded by one token at most. The zero value is ready for use, and safe for concurrent use.
+// shares caches the local shares of a plan's limits, by node rank. They stay pinned until the
+// number of nodes changes. Most are equal, because bursts differ by at most one token. The zero
+// value is ready for use. It is safe for concurrent use.
 type shares struct {
 	mu     sync.Mutex
-	byRank []*table.Group // one for each node; nil if it was not asked for yet
+	byRank []*table.Group // one per node; nil until first used
 }
 
-// Share returns what the node of a rank gets of the limits that go on locally. The caller releases it.
+// Share returns the share of the Local limits for the node with the given rank. The caller must
+// release it.
 func (p *Plan) Share(nodes, rank int) (*table.Group, error) {
-	if p.Inline { // gone after this check
+	if p.Inline { // not worth caching for one check
 		return p.divide(nodes, rank)
 	}
 	s := p.shares
@@ -126,8 +131,9 @@ func (s *shares) releaseLocked() {
 	s.byRank = nil
 }
 
-// CallsShare returns how many requests the node of a rank may have in flight while the owner can't be asked, and the limit that says so. costs are those of the
-// limits, if they differ: one that counts nothing has no say.
+// CallsShare returns how many requests the node with the given rank may have in flight while the
+// owner is unreachable, and the index of the limit that determines this. costs has the per-limit
+// costs if they differ. A limit with cost 0 is ignored.
 func (p *Plan) CallsShare(nodes, rank int, costs []int64) (calls int64, limit int) {
 	calls, limit = math.MaxInt64, p.Fallback.Least
 	for _, i := range p.Fallback.Local() {
@@ -147,7 +153,7 @@ func (p *Plan) divide(nodes, rank int) (*table.Group, error) {
 
 // ShareLimits returns the limits of Share in a new slice, without interning them.
 func (p *Plan) ShareLimits(nodes, rank int) []bucket.Limit {
-	limits := make([]bucket.Limit, p.Fallback.locals)
+	limits := make([]bucket.Limit, p.Fallback.numLocal)
 	for i := range limits {
 		limits[i] = divide.Limit(p.Group.Limits()[p.Fallback.local[i]], nodes, rank)
 	}

@@ -8,19 +8,21 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/quickhash"
 )
 
-// KeyCache remembers the bucket IDs of keys that are asked for often. To hash a key costs as much as to decide it, and a key that makes a node
-// busy is asked for again and again. Safe for concurrent use.
+// A KeyCache is a direct-mapped cache of the bucket IDs of hot keys. Hashing a key costs as much as
+// deciding its check, and a busy node tends to see the same keys repeatedly. It is safe for
+// concurrent use.
 type KeyCache struct {
-	slots atomic.Pointer[[keySlots]keySlot] // nil until a key is learned
+	slots atomic.Pointer[[keySlots]keySlot] // nil until the first key is stored
 }
 
-// keySlot holds one key. Where keys are many, another key is asked for as a rule, and the hash is enough to see that. The key itself decides.
+// A keySlot holds one key. With many keys most lookups miss, and hash detects that without
+// following the pointer. A hit is confirmed by comparing the key.
 type keySlot struct {
 	hash  atomic.Uint64
 	known atomic.Pointer[KnownKey]
 }
 
-// KnownKey is the bucket ID of a key, and its partition. It is immutable.
+// A KnownKey holds the bucket ID and the partition of a key. It is immutable.
 type KnownKey struct {
 	key       string
 	ID        bucket.ID
@@ -29,14 +31,14 @@ type KnownKey struct {
 
 const (
 	keySlots = 256
-	// maxKeyBytes bounds the keys that are remembered.
+	// maxKeyBytes bounds the length of cached keys.
 	maxKeyBytes = 64
 )
 
 // NewKeyCache returns an empty cache.
 func NewKeyCache() *KeyCache { return new(KeyCache) }
 
-// Find returns what is known of a key, or nil.
+// Find returns the cached entry of a key, or nil.
 func (c *KeyCache) Find(key string) *KnownKey {
 	slots := c.slots.Load()
 	if slots == nil {
@@ -53,7 +55,7 @@ func (c *KeyCache) Find(key string) *KnownKey {
 	return nil
 }
 
-// Learn remembers a key in place of the one in its slot.
+// Learn caches a key, evicting the previous key in its slot.
 func (c *KeyCache) Learn(key string, id bucket.ID, partition int) {
 	if key == "" || len(key) > maxKeyBytes || c.Find(key) != nil {
 		return
@@ -61,7 +63,7 @@ func (c *KeyCache) Learn(key string, id bucket.ID, partition int) {
 	slots := c.slots.Load()
 	if slots == nil {
 		slots = new([keySlots]keySlot)
-		c.slots.Store(slots) // a race loses a key, which is learned again
+		c.slots.Store(slots) // a race may drop a key, which is then cached again
 	}
 	hash := quickhash.Of(key)
 	s := &slots[hash%keySlots]
@@ -69,5 +71,5 @@ func (c *KeyCache) Learn(key string, id bucket.ID, partition int) {
 	s.hash.Store(hash)
 }
 
-// Clear forgets all keys.
+// Clear empties the cache.
 func (c *KeyCache) Clear() { c.slots.Store(nil) }

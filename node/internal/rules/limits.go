@@ -8,7 +8,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Denials counts what one limit has denied. It is striped as Counts is.
+// Denials counts the denials of one limit. It is striped like Counts.
 type Denials struct {
 	stripes [4]struct {
 		atomic.Uint64
@@ -18,7 +18,7 @@ type Denials struct {
 	Latest atomic.Pointer[Denial]
 }
 
-// Denial names a denial.
+// A Denial identifies one denied request.
 type Denial struct {
 	ID   policy.DenialID
 	Time time.Time
@@ -43,29 +43,30 @@ func (c *Counts) denialsOf(limit string) *Denials {
 	return d.(*Denials)
 }
 
-// Limits yields the counters of all limits that the policy has ever had, by name.
+// Limits yields the name and denial counter of every limit that the policy has ever had.
 func (c *Counts) Limits(yield func(string, *Denials) bool) {
 	c.byLimit.Range(func(name, d any) bool { return yield(name.(string), d.(*Denials)) })
 }
 
-// DenialsOf returns the counter of the limit with a name. It is nil if there is no such limit, and if the plan is inline.
+// DenialsOf returns the counter of the named limit. It returns nil if there is no such limit, or if
+// the plan is inline.
 func (p *Plan) DenialsOf(limit string) *Denials {
-	for i := range p.spoken {
-		if p.spoken[i].name == limit {
-			return p.spoken[i].denials
+	for i := range p.info {
+		if p.info[i].name == limit {
+			return p.info[i].denials
 		}
 	}
 	return nil
 }
 
-// Limit is one limit of a policy, as the first variant has it that has it at all.
+// A Limit describes one limit of a policy, as defined by the first variant that has it.
 type Limit struct {
 	*policy.Limit
 	Policy  *policy.Policy
 	Text    string
 	Tag     uint64
 	Denials *Denials
-	// HasQueue says that it is the first limit of a plan with a queue.
+	// HasQueue is set for the first limit of a plan with a queue.
 	HasQueue bool
 }
 
@@ -75,18 +76,38 @@ func (s *Set) listLimits() (all []Limit) {
 		for _, v := range s.rules[name].Policy.Variants() {
 			for i := range v.Limits {
 				l := &v.Limits[i]
-				if !v.Lacks(i) && !slices.ContainsFunc(all[first:], func(known Limit) bool { return known.Name == l.Name }) {
-					all = append(all, Limit{l, v, v.LimitText(i), tagOf(name, l.Name), counts.denialsOf(l.Name), leads(v.Enforced(), l) || leads(v.InFlight(), l)})
+				if !v.Lacks(i) &&
+					!slices.ContainsFunc(all[first:], func(known Limit) bool { return known.Name == l.Name }) {
+					all = append(all, Limit{
+						l, v, v.LimitText(i), tagOf(name, l.Name), counts.denialsOf(l.Name),
+						leadsQueue(v.Enforced(), l) || leadsQueue(v.InFlight(), l),
+					})
 				}
 			}
 		}
-		if pl := s.rules[name].Library; pl != nil && !slices.ContainsFunc(all[first:], func(l Limit) bool { return l.Name == LibraryLimit }) {
-			all = append(all, Limit{&pl.Limits[0], pl.Policy, "as set in the library", tagOf(name, LibraryLimit), counts.denialsOf(LibraryLimit), false})
+		pl := s.rules[name].Library
+		if pl != nil && !slices.ContainsFunc(all[first:], func(l Limit) bool { return l.Name == LibraryLimit }) {
+			all = append(all, Limit{
+				&pl.Limits[0], pl.Policy, "as set in the library", tagOf(name, LibraryLimit),
+				counts.denialsOf(LibraryLimit), false,
+			})
 		}
 	}
 	return all
 }
 
-func leads(part *policy.Policy, l *policy.Limit) bool {
+// leadsQueue reports whether part has a queue and l is its first limit.
+func leadsQueue(part *policy.Policy, l *policy.Limit) bool {
 	return part != nil && part.HasQueue() && part.Limits[0].Name == l.Name
+}
+
+// LibraryLimit names the limit that a limiter library applies to the keys of a policy with redis_keys.
+const LibraryLimit = "library"
+
+// libraryPlan returns the plan under which the verdicts of libraries are counted. It has no buckets, and decides nothing.
+func libraryPlan(p *policy.Policy, counts *Counts) *Plan {
+	return &Plan{
+		Name: p.Name, Policy: p, Counts: counts, Limits: []policy.Limit{{Name: LibraryLimit}},
+		info: []limitInfo{{name: LibraryLimit, denials: counts.denialsOf(LibraryLimit)}},
+	}
 }

@@ -1,22 +1,25 @@
 package rules
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Exempts says whether a request is exempt from all limits.
+// Exempts reports whether a request is exempt from all limits.
 func (s *Set) Exempts(req *policy.Request) bool { return s.exempts && s.Policies.Exempt(req) }
 
-// Match appends the rules that a request is decided by to into, each once. named is the rule of the policy that it names. If that is nil, all
-// policies that match the request decide it, except those whose names are in replaced or that another of them replaces.
+// Match appends to into the rules that decide a request, each once. named is the rule of the policy
+// that the request names. If it is nil, all matching policies apply, except those that are listed
+// in replaced or are replaced by another matching policy.
 func (s *Set) Match(named *Rule, replaced []string, req *policy.Request, into []*Rule) ([]*Rule, error) {
 	if named != nil {
 		return append(append(into, named), named.with...), nil
 	}
-	var room [8]*policy.Policy
-	matched, err := s.Policies.Match(req, room[:0])
+	var buf [8]*policy.Policy
+	matched, err := s.Policies.Match(req, buf[:0])
 	if s.replaces {
 		for _, p := range matched {
 			replaced = append(replaced[:len(replaced):len(replaced)], p.Replaced(req)...)
@@ -36,7 +39,8 @@ func (s *Set) Match(named *Rule, replaced []string, req *policy.Request, into []
 	return into, err
 }
 
-// Replaced names the policies that others replace for any of several requests, which are decided together.
+// Replaced returns the names of the policies that are replaced for any of reqs, which are decided
+// together.
 func (s *Set) Replaced(reqs []policy.Request) (names []string) {
 	if !s.replaces {
 		return nil
@@ -52,12 +56,119 @@ func (s *Set) Replaced(reqs []policy.Request) (names []string) {
 	return names
 }
 
-// Plans returns the plans of the variant of the policy that a request gets.
+// Plans returns the plans of the variant that applies to a request.
 func (r *Rule) Plans(req *policy.Request) Plans {
-	number := 0
+	index := 0
 	if len(r.plans) > 1 {
-		number, _ = r.Policy.For(req).Variant()
+		index, _ = r.Policy.For(req).Variant()
 	}
-	of := r.plans[number]
-	return Plans{of.Enforced.For(req), of.Shadow.For(req), of.InFlight, of.ShadowInFlight}
+	plans := r.plans[index]
+	return Plans{plans.Enforced.For(req), plans.Shadow.For(req), plans.InFlight, plans.ShadowInFlight}
+}
+
+// IsShadow reports whether the part's limits are in shadow mode.
+func (p Part) IsShadow() bool { return p == Shadow || p == ShadowInFlight }
+
+// Lists calls add for each plan that applies to a request, passing the request as that plan's
+// policy sees it. matching is the result of Match for named. Concurrency limits are included only
+// if the request reserves. add locates the bucket. If it fails, for example with a missing key, the
+// plan may be skipped.
+//
+// If no plan has to be checked, found is false and d is the decision, except for the node's name.
+func (s *Set) Lists(
+	named *Rule, matching []*Rule, req *policy.Request, reserves bool, d *policy.Decision,
+	add func(pl *Plan, part Part, req policy.Request) error,
+) (found bool, err error) {
+	other := *req // the request as seen by the policies that it does not name
+	if named != nil && len(matching) > 1 {
+		other = named.Policy.Besides(req)
+	}
+	if s.anyOpen && s.breakerDenies(matching, named, req, &other, reserves, d) {
+		return false, nil
+	}
+	var unlimited, skippedShadow *Rule
+	for _, r := range matching {
+		policyReq := *req
+		if r != named {
+			policyReq = other
+		}
+		plans := r.Plans(&policyReq)
+		if plans == (Plans{}) {
+			unlimited = r
+			continue
+		}
+		if plans.InFlight != nil && !reserves {
+			r.TellPlain(&policyReq)
+		}
+		if reserves && r.InFlight && plans.InFlight == nil &&
+			plans.Enforced != nil && plans.Enforced.Policy.Applies(&policyReq) {
+			variant, _ := plans.Enforced.Policy.Variant()
+			plans.InFlight = r.emptyInFlightPlan(variant)
+		}
+		for i, pl := range plans.all() {
+			part := Part(i)
+			if pl == nil || part >= InFlight && !reserves || !pl.Policy.Applies(&policyReq) {
+				continue
+			}
+			err := add(pl, part, policyReq)
+			switch missing := errors.Is(err, policy.ErrMissingKey); {
+			case err == nil:
+				found = true
+			case part.IsShadow(): // a shadow limit never rejects a request
+				skippedShadow = r
+			case missing && (r.Policy.OnMissing == policy.MissingSkip ||
+				r.Policy.OnMissing == policy.MissingRefuse && req.SkipMissing && named == nil):
+			case missing && r.Policy.OnMissing == policy.MissingDeny:
+				*d = policy.Decision{
+					Allowed: req.Refund, Never: !req.Refund, DecidedBy: policy.MissingKey, Policy: pl.Name,
+				}
+				return false, nil
+			case named != nil && r != named:
+				return false, fmt.Errorf("%w (policy %s is decided with %s)", err, named.Policy.Name, pl.Name)
+			default:
+				return false, err
+			}
+		}
+	}
+	if found {
+		return true, nil
+	}
+	*d = policy.Decision{Allowed: true, DecidedBy: policy.NoPolicy}
+	switch {
+	case unlimited != nil:
+		d.DecidedBy, d.Policy = policy.Exempt, unlimited.Policy.Name
+	case skippedShadow != nil:
+		d.DecidedBy, d.Policy = policy.Shadow, skippedShadow.Policy.Name
+	}
+	return false, nil
+}
+
+// Billed is a policy that meters a request, with the resulting bill.
+type Billed struct {
+	Policy *policy.Policy
+	policy.Bill
+}
+
+// Bills appends to into the policies that meter a request, whether or not they limit it. named,
+// replaced and the error are as in Match.
+func (s *Set) Bills(named *Rule, replaced []string, req *policy.Request, into []Billed) ([]Billed, error) {
+	if s.Exempts(req) {
+		return into, nil
+	}
+	var buf [8]*Rule
+	matching, err := s.Match(named, replaced, req, buf[:0])
+	for _, r := range matching {
+		if r.Policy.Usage == nil {
+			continue
+		}
+		policyReq := req
+		if named != nil && r != named {
+			other := named.Policy.Besides(req)
+			policyReq = &other
+		}
+		if b, ok := r.Policy.Bill(policyReq); ok {
+			into = append(into, Billed{r.Policy, b})
+		}
+	}
+	return into, err
 }

@@ -7,99 +7,101 @@ import (
 	"github.com/drossel-dev/drossel/bucket/table"
 )
 
-// overridePlans are the plans of a rule for keys with overrides. The zero value is ready for use.
+// overridePlans caches a rule's plans for keys with overrides. The zero value is ready for use.
 type overridePlans struct {
-	mu sync.Mutex
-	by map[planFor]*Plan // nil where nothing limits the key
+	mu    sync.Mutex
+	plans map[overrideKey]*Plan // a nil plan means unlimited
 }
 
-// planFor says what a plan is for: the text of an override. If the text does not fit the policy, or keeps other limits than it names, otherwise is
-// the plan that a request gets without it; else it is nil.
-type planFor struct {
-	text      string
-	otherwise *Plan
-	inFlight  bool // it has the limits in flight
+// An overrideKey identifies a cached plan by the text of its override. base is the plan without the
+// override. It is set only if the result depends on it: if the text does not fit the policy, or
+// inherits limits that it does not name.
+type overrideKey struct {
+	text     string
+	base     *Plan
+	inFlight bool // the plan has the concurrency limits
 }
 
-// maxOverridePlans bounds the plans of a rule, about a kilobyte each. If there are more, some are made again each time.
+// maxOverridePlans bounds the cached plans of a rule, about a kilobyte each. Evicted plans are
+// rebuilt on demand.
 const maxOverridePlans = 1 << 16
 
-func (s *overridePlans) find(text string, as *Plan, inFlight bool) (p *Plan, known bool) {
+func (s *overridePlans) find(text string, base *Plan, inFlight bool) (p *Plan, known bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p, known = s.by[planFor{text, nil, inFlight}]; !known {
-		p, known = s.by[planFor{text, as, inFlight}]
+	if p, known = s.plans[overrideKey{text, nil, inFlight}]; !known {
+		p, known = s.plans[overrideKey{text, base, inFlight}]
 	}
 	return p, known
 }
 
 // add stores a plan and returns it, or the one that another goroutine has stored meanwhile.
-func (s *overridePlans) add(of planFor, p *Plan) *Plan {
+func (s *overridePlans) add(key overrideKey, p *Plan) *Plan {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if other, known := s.by[of]; known {
+	if other, known := s.plans[key]; known {
 		return other
 	}
-	if s.by == nil {
-		s.by = make(map[planFor]*Plan)
+	if s.plans == nil {
+		s.plans = make(map[overrideKey]*Plan)
 	}
-	if len(s.by) >= maxOverridePlans {
-		for other := range s.by { // any
-			delete(s.by, other)
+	if len(s.plans) >= maxOverridePlans {
+		for other := range s.plans { // evict a random entry
+			delete(s.plans, other)
 			break
 		}
 	}
-	s.by[of] = p
+	s.plans[key] = p
 	return p
 }
 
-// Override returns the plan for keys whose override has a text, or nil if nothing limits them. as is the plan of the request
-// without the override. A tier that no longer exists is ignored, and so is a text that does not fit the policy
-// otherwise. The error says why there can be no plan.
-func (r *Rule) Override(text string, as *Plan) (*Plan, error) {
-	return r.override(text, as, false, r.Policy.StoredFor)
+// Override returns the plan for keys with the given override text, or nil if they are unlimited.
+// base is the request's plan without the override. A tier that no longer exists is ignored, and so
+// is a text that does not fit the policy for another reason.
+func (r *Rule) Override(text string, base *Plan) (*Plan, error) {
+	return r.override(text, base, false, r.Policy.StoredFor)
 }
 
-// OverrideInFlight is Override for the limits in flight.
-func (r *Rule) OverrideInFlight(text string, as *Plan) (*Plan, error) {
-	return r.override(text, as, true, r.Policy.StoredInFlight)
+// OverrideInFlight is like Override, for concurrency limits.
+func (r *Rule) OverrideInFlight(text string, base *Plan) (*Plan, error) {
+	return r.override(text, base, true, r.Policy.StoredInFlight)
 }
 
-func (r *Rule) override(text string, as *Plan, inFlight bool, stored storedFunc) (*Plan, error) {
-	if p, known := r.overrides.find(text, as, inFlight); known {
+func (r *Rule) override(text string, base *Plan, inFlight bool, stored storedFunc) (*Plan, error) {
+	if p, known := r.overrides.find(text, base, inFlight); known {
 		return p, nil
 	}
-	of := planFor{text, nil, inFlight}
-	p, err := applyOverride(text, as.Policy, stored)
+	key := overrideKey{text, nil, inFlight}
+	p, err := applyOverride(text, base.Policy, stored)
 	if policy.KeepsOthers(text) {
-		of = planFor{text, as, inFlight}
+		key = overrideKey{text, base, inFlight}
 	}
 	if err != nil {
-		r.Set.builder.Logger.Warn("limits that are stored for keys of a policy don't fit it any more, and what does not fit has no effect; "+
-			"find them with drossel override list, and set them again or remove them", "policy",
-			r.Policy.Name, "limits", text, "error", err)
-		of = planFor{text, as, inFlight}
+		r.Set.builder.Logger.Warn("some overrides no longer fit their policy, and the parts that do not fit are ignored; "+
+			"find them with drossel override list, and set them again or remove them",
+			"policy", r.Policy.Name, "limits", text, "error", err)
+		key = overrideKey{text, base, inFlight}
 	}
 	if p == nil {
-		return r.overrides.add(of, nil), nil
+		return r.overrides.add(key, nil), nil
 	}
 	name := table.NameOf(text)
-	if inFlight { // their buckets are not where the text lies
+	if inFlight { // the override is not stored with the buckets of concurrency limits
 		name = 0
 	}
-	pl, err := r.Set.builder.plan(p, r.Set.version, as.Counts, nil, name)
+	pl, err := r.Set.builder.plan(p, r.Set.version, base.Counts, nil, name)
 	if err != nil {
 		return nil, err
 	}
 	pl.setRule(r, text)
-	return r.overrides.add(of, pl), nil
+	return r.overrides.add(key, pl), nil
 }
 
 // A storedFunc is policy.Policy.StoredFor or StoredInFlight.
 type storedFunc func(text string, otherwise *policy.Policy) (*policy.Policy, error)
 
-// applyOverride returns a variant with as much of an override as fits it, or nil if that is unlimited.
-// misfit says why the rest does not fit.
+// applyOverride applies as much of an override to a variant as fits. It returns nil if the result
+// is unlimited. misfit explains why the rest does not fit.
 func applyOverride(text string, variant *policy.Policy, stored storedFunc) (p *policy.Policy, misfit error) {
 	if p, misfit = stored(text, variant); misfit == nil {
 		return p, nil
@@ -109,4 +111,34 @@ func applyOverride(text string, variant *policy.Policy, stored storedFunc) (p *p
 		p = variant
 	}
 	return p, misfit
+}
+
+// emptyInFlightPlan returns a plan that lacks all concurrency limits, for a variant of r that has
+// none. Such a variant still needs a plan if other variants have concurrency limits, because a
+// key's override may name one of them, or a tier that has one. It returns nil if no override can
+// add one, or if there is no room for the plan.
+func (r *Rule) emptyInFlightPlan(variant int) *Plan {
+	enforced, lacked := r.plans[variant].Enforced, r.Policy.Variants()[variant].LackedInFlight()
+	if lacked == nil || enforced == nil || enforced.IsStrict() {
+		return nil
+	}
+	if pl, known := r.overrides.find("", enforced, true); known {
+		return pl
+	}
+	pl, err := r.Set.builder.plan(lacked, r.Set.version, r.counts, nil, 0)
+	if err != nil {
+		return nil
+	}
+	pl.setRule(r, "")
+	return r.overrides.add(overrideKey{"", enforced, true}, pl)
+}
+
+// LacksAll reports whether the plan has only limits of other variants, so that it limits nothing.
+func (p *Plan) LacksAll() bool {
+	for i := range p.Limits {
+		if !p.Policy.Lacks(i) {
+			return false
+		}
+	}
+	return true
 }

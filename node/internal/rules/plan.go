@@ -16,25 +16,26 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/divide"
 )
 
-// Plan is one list of limits, ready for use: those of a policy, of one of its tiers or overrides, of a key, or the ones of these that are in
-// shadow mode. It is immutable, and good for as long as anybody uses it.
+// A Plan is a compiled list of limits: the enforced or shadow limits of a policy, a tier or an
+// override. It is immutable, and stays valid for as long as it is referenced.
 type Plan struct {
 	Name   string
 	Policy *policy.Policy // nil if the limits came with the request and no policy has the name
 	Inline bool           // the limits came with the request
-	Rule   *Rule          // of the policy; nil if the plan is inline or in shadow mode
+	Rule   *Rule          // nil if the plan is inline or in shadow mode
 
 	Limits []policy.Limit
-	Group  *table.Group // the same limits as buckets have them
-	Leased bool         // owners may lend tokens of them
-	After  bool         // what a request costs is known when it has ended, and always charged
-	// Queues says that requests take their cost in turns. Protects says that the only limit is the learned one of a backend, and has no bucket.
+	Group  *table.Group // the same limits, interned for the bucket table
+	Leased bool         // owners may lease tokens
+	After  bool         // the cost is known only when the request has ended, and is always charged
+	// Queues is set if requests wait in a queue for their tokens. Protects is set if the only limit
+	// is the adaptive limit of a backend, which has no bucket.
 	Queues, Protects bool
 	// Unstored is set if there are too many inline limits to store this one, so that the fallback decides.
 	Unstored bool
 	// ByAPIKey is Policy.HasAPIKey. It is false for an inline plan.
 	ByAPIKey bool
-	// Central are the same limits as Redis decides them; nil if it does not.
+	// Central has the same limits prepared for Redis. It is nil unless the policy is strict.
 	Central  *central.Limits
 	Fallback Fallback
 
@@ -42,59 +43,64 @@ type Plan struct {
 	Keys    *KeyCache // nil if the plan is inline, or the key is a secret
 	Sampler *Sampler  // nil if every check is decided
 
-	builder *Builder
-	version uint64    // of the policies; 0 if inline
-	entry   uint64    // names the key override that the limits come from; 0 if they do not
-	plain   bool      // all limits cost a request the same, and nothing is weighed
-	atOnce  *Plan     // for requests that can't wait; nil if no limit has any wait
-	days    *days     // nil unless requests bring their billing day
-	label   uint32    // see Variant
-	of      *Plan     // whose limits a copy uses
-	spoken  []speaker // by limit
-	shares  *shares
+	builder  *Builder
+	version  uint64       // of the policies; 0 if inline
+	entry    uint64       // identifies the key override that the limits come from, or is 0
+	plain    bool         // every limit has the same, unweighted cost
+	noWait   *Plan        // the plan for requests that cannot wait; nil if no limit makes them wait
+	days     *billingDays // nil unless requests carry their billing day
+	label    uint32       // see Variant
+	original *Plan        // in a copy, keeps the original alive, and so its Group pinned
+	info     []limitInfo  // per limit
+	shares   *shares
 
 	override string // the text of the key override that the limits come from, or ""
 }
 
-// speaker is what decisions say of the limit that speaks.
-type speaker struct {
+// limitInfo has the fields that a decision reports about its deciding limit.
+type limitInfo struct {
 	name     string
 	unit     string
 	capacity int64
-	overage  int64 // with less than that remaining a quota is exceeded
+	overage  int64 // the quota is exceeded if fewer tokens remain
 	window   time.Duration
-	scale    int64 // of a limit of money how many of what it counts are one unit of the currency; else 0
+	scale    int64 // tokens per unit of currency for a monetary limit, else 0
 	denials  *Denials
 	refills  bool
 }
 
-// told returns a number of what the limit counts as decisions tell it: money in whole units of the currency, rounded down.
-func (s *speaker) told(n int64) int64 {
+// reported converts tokens to the unit of decisions. Money is rounded down to whole units of the
+// currency.
+func (s *limitInfo) reported(n int64) int64 {
 	if s.scale > 0 {
 		return n / s.scale
 	}
 	return n
 }
 
-// plan interns the limits of a variant of a policy. entry names the key override that they come from, or is 0.
+// plan compiles a variant of a policy. entry identifies the key override that it comes from, or is
+// 0.
 func (b *Builder) plan(p *policy.Policy, version uint64, c *Counts, keys *KeyCache, entry uint64) (*Plan, error) {
 	pl, err := b.planWith(p, p.Limits, version, c, keys, entry)
 	if err == nil && p.StartsByRequest() {
-		pl.days = new(days)
+		pl.days = new(billingDays)
 	}
 	return pl, err
 }
 
-func (b *Builder) planWith(p *policy.Policy, limits []policy.Limit, version uint64, c *Counts, keys *KeyCache, entry uint64) (*Plan, error) {
-	pl, err := b.planOf(p, limits, version, c, keys, entry)
+// planWith compiles p with the given limits, including the form for requests that cannot wait.
+func (b *Builder) planWith(
+	p *policy.Policy, limits []policy.Limit, version uint64, c *Counts, keys *KeyCache, entry uint64,
+) (*Plan, error) {
+	pl, err := b.newPlan(p, limits, version, c, keys, entry)
 	if err == nil && slices.ContainsFunc(limits, mayWait) {
-		pl.atOnce, err = b.planOf(p, withoutWaiting(limits), version, c, keys, entry)
+		pl.noWait, err = b.newPlan(p, withoutWaiting(limits), version, c, keys, entry)
 	}
 	return pl, err
 }
 
-// Uncapped returns the plan with the largest possible capacities, for a key without an override. A look
-// under it reports all usage, even that above the limits.
+// Uncapped returns the plan with the largest possible capacities, for a key without an override. A
+// check-only request under it reports all usage, even above the limits.
 func (p *Plan) Uncapped() (*Plan, error) {
 	limits := slices.Clone(p.Limits)
 	for i := range limits {
@@ -106,7 +112,7 @@ func (p *Plan) Uncapped() (*Plan, error) {
 			*l = p.Limits[i]
 		}
 	}
-	pl, err := p.builder.planOf(p.Policy, limits, p.version, p.Counts, nil, 0)
+	pl, err := p.builder.newPlan(p.Policy, limits, p.version, p.Counts, nil, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -115,8 +121,8 @@ func (p *Plan) Uncapped() (*Plan, error) {
 
 func mayWait(l policy.Limit) bool { return l.Algorithm == bucket.Pacer && l.Capacity() > 1 }
 
-// withoutWaiting returns the limits with pacers that have no queue. They are the same limits to a bucket, which goes on under whatever it is
-// asked for with, so requests that can wait and others are paced together.
+// withoutWaiting returns a copy of limits in which pacers have no queue. They still use the same
+// bucket state, so requests that can wait and those that cannot are paced together.
 func withoutWaiting(limits []policy.Limit) []policy.Limit {
 	limits = slices.Clone(limits)
 	for i := range limits {
@@ -127,32 +133,36 @@ func withoutWaiting(limits []policy.Limit) []policy.Limit {
 	return limits
 }
 
-// For returns the plan for a request: that of its billing day, and one by which none has to wait if the request can't.
+// For returns the form of p for a request's billing day, without waiting if the request cannot
+// wait. p may be nil.
 func (p *Plan) For(req *policy.Request) *Plan {
-	if p == nil || p.atOnce == nil && p.days == nil {
+	if p == nil || p.noWait == nil && p.days == nil {
 		return p
 	}
 	return p.formFor(req)
 }
 
 func (p *Plan) formFor(req *policy.Request) *Plan {
-	if p = p.OnDay(p.Policy.BillingDay(req)); p.atOnce != nil && req.NoWait {
-		return p.atOnce
+	if p = p.OnDay(p.Policy.BillingDay(req)); p.noWait != nil && req.NoWait {
+		return p.noWait
 	}
 	return p
 }
 
-// setRule sets whose plan it is, and the text of the key override that it comes from, if any.
+// setRule sets the plan's rule, and the text of the key override that it comes from, if any.
 func (p *Plan) setRule(r *Rule, override string) {
-	if p.Rule, p.override = r, override; p.atOnce != nil {
-		p.atOnce.setRule(r, override)
+	if p.Rule, p.override = r, override; p.noWait != nil {
+		p.noWait.setRule(r, override)
 	}
 }
 
-func (b *Builder) planOf(p *policy.Policy, limits []policy.Limit, version uint64, c *Counts, keys *KeyCache, entry uint64) (*Plan, error) {
+func (b *Builder) newPlan(
+	p *policy.Policy, limits []policy.Limit, version uint64, c *Counts, keys *KeyCache, entry uint64,
+) (*Plan, error) {
 	pl := &Plan{
-		builder: b, version: version, entry: entry, Name: p.Name, Policy: p, Limits: limits, Leased: p.Leased() && !p.CostAfter, After: p.CostAfter,
-		Counts: c, Keys: keys, Queues: p.HasQueue(), Protects: limits[0].Learned, ByAPIKey: p.HasAPIKey(),
+		builder: b, version: version, entry: entry, Name: p.Name, Policy: p, Limits: limits,
+		Leased: p.Leased() && !p.CostAfter, After: p.CostAfter, Counts: c, Keys: keys,
+		Queues: p.HasQueue(), Protects: limits[0].Learned, ByAPIKey: p.HasAPIKey(),
 	}
 	_, label := p.Variant()
 	if pl.label = NameHash(label); entry == 0 {
@@ -165,11 +175,11 @@ func (b *Builder) planOf(p *policy.Policy, limits []policy.Limit, version uint64
 		pl.Central = central.NewLimits(pl.Name, pl.Group.Limits(), p.Strict)
 	}
 	pl.shares = new(shares)
-	runtime.AddCleanup(pl, pinned.release, pinned{pl.Group, pl.shares}) // checks under way may outlive the set of policies
+	runtime.AddCleanup(pl, pinned.release, pinned{pl.Group, pl.shares}) // checks in flight may outlive the Set
 	return pl, nil
 }
 
-// pinned are the limits that a plan uses.
+// pinned holds the interned limits that are released when their plan is garbage collected.
 type pinned struct {
 	group  *table.Group
 	shares *shares
@@ -180,10 +190,11 @@ func (p pinned) release() {
 	p.shares.release()
 }
 
-// inlineLimitName names the limit of a request that brought its own.
+// inlineLimitName is the name of a limit that came with the request.
 const inlineLimitName = "inline"
 
-// Inline makes a plan for one request with a limit of its own. set has the policy that it may name. The caller calls Done.
+// Inline returns a plan for one request that carries its own limit. The request may name a policy
+// of set. The caller must call Done on the plan.
 func (b *Builder) Inline(set *Set, req *policy.Request) (*Plan, error) {
 	p := &Plan{builder: b, Name: req.Policy, Inline: true, Leased: req.Limit.Algorithm.Lends(), Counts: &b.Counters.Inline}
 	if r := set.rules[req.Policy]; r != nil {
@@ -199,16 +210,20 @@ func (b *Builder) Inline(set *Set, req *policy.Request) (*Plan, error) {
 	return p, nil
 }
 
+// intern derives Group, Fallback and the per-limit information from p.Limits.
 func (p *Plan) intern() (err error) {
 	limits := make([]bucket.Limit, len(p.Limits))
-	p.spoken = make([]speaker, len(p.Limits))
+	p.info = make([]limitInfo, len(p.Limits))
 	for i, l := range p.Limits {
-		s := &p.spoken[i]
-		limits[i], *s = l.Limit, speaker{l.Name, cmp.Or(l.Unit, policy.Requests), l.Capacity(), l.Overage(), l.Window(), 0, nil, false}
+		s := &p.info[i]
+		limits[i], *s = l.Limit, limitInfo{
+			name: l.Name, unit: cmp.Or(l.Unit, policy.Requests),
+			capacity: l.Capacity(), overage: l.Overage(), window: l.Window(),
+		}
 		s.refills = l.Algorithm == bucket.TokenBucket || l.Algorithm == bucket.Pacer
 		if !p.Inline && p.Policy.IsPrice(i) {
 			s.scale = policy.PriceScale
-			s.capacity = s.told(s.capacity)
+			s.capacity = s.reported(s.capacity)
 		}
 		if !p.Inline {
 			limits[i].Tag, s.denials = tagOf(p.Name, l.Name), p.Counts.denialsOf(l.Name)
@@ -231,27 +246,29 @@ func (p *Plan) intern() (err error) {
 	return err
 }
 
-// tagOf tells a limit from all others, on all nodes.
+// tagOf returns the non-zero tag that identifies a limit on all nodes.
 func tagOf(policy, limit string) uint64 {
-	return max(1, xxhash.Sum64String(policy+"\x00"+limit)) // neither has a zero byte in it
+	return max(1, xxhash.Sum64String(policy+"\x00"+limit)) // names contain no zero byte
 }
 
-// Done releases the limits of an inline plan. Those of others are released when nobody uses them any more.
+// Done releases the limits of an inline plan. Other plans release theirs when they are garbage
+// collected.
 func (p *Plan) Done() {
 	if p.Inline {
 		p.Group.Release()
 	}
 }
 
-// IsStrict says that Redis decides by the plan.
+// IsStrict reports whether Redis decides the plan.
 func (p *Plan) IsStrict() bool { return p.Central != nil }
 
-// IsFlat says that a request costs all limits the same, and nothing is wrong with that: nearly every one does.
+// IsFlat reports whether req has one valid cost for all limits, as nearly every request does.
 func (p *Plan) IsFlat(req *policy.Request) bool {
 	return p.plain && req.Costs == nil && 0 <= req.Cost && req.Cost <= bucket.MaxTokens && req.Ago == 0
 }
 
-// Costs returns what a request costs each limit: cost if all cost the same, and then each is nil, or else the largest.
+// Costs returns the request's cost for each limit in each, and the highest of them in cost. If all
+// limits cost the same, each is nil.
 func (p *Plan) Costs(req *policy.Request) (cost int64, each []int64, err error) {
 	if p.Inline {
 		cost, err = req.Tokens()
@@ -263,7 +280,7 @@ func (p *Plan) Costs(req *policy.Request) (cost int64, each []int64, err error) 
 	return cost, each, err
 }
 
-// AllCosts returns the costs of all limits, if each is nil too.
+// AllCosts returns one cost per limit, expanding cost if each is empty.
 func (p *Plan) AllCosts(cost int64, each []int64) []int64 {
 	if len(each) > 0 {
 		return each
@@ -271,7 +288,7 @@ func (p *Plan) AllCosts(cost int64, each []int64) []int64 {
 	return slices.Repeat([]int64{cost}, len(p.Limits))
 }
 
-// Never returns the first limit that never admits as much, or -1.
+// Never returns the index of a limit that can never admit its cost, or -1.
 func (p *Plan) Never(cost int64, each []int64) int {
 	if len(each) == 0 {
 		if least := p.Fallback.Least; cost > p.Limits[least].Most() {
@@ -287,18 +304,18 @@ func (p *Plan) Never(cost int64, each []int64) int {
 	return -1
 }
 
-// Capacity is the capacity of a limit.
+// Capacity returns the capacity of the limit with the given index.
 func (p *Plan) Capacity(limit int) int64 { return p.Limits[limit].Capacity() }
 
-// Scale is how many of what a limit counts decisions tell as one.
-func (p *Plan) Scale(limit int) int64 { return max(1, p.spoken[limit].scale) }
+// Scale returns how many tokens of a limit make one unit in a decision.
+func (p *Plan) Scale(limit int) int64 { return max(1, p.info[limit].scale) }
 
-// Unscaled returns a copy whose decisions tell what remains of money in billionths.
+// Unscaled returns a copy of p whose decisions report remaining money in billionths.
 func (p *Plan) Unscaled() *Plan {
 	c := *p
-	c.of, c.spoken = p, slices.Clone(p.spoken)
-	for i := range c.spoken {
-		c.spoken[i].scale = 0
+	c.original, c.info = p, slices.Clone(p.info)
+	for i := range c.info {
+		c.info[i].scale = 0
 	}
 	return &c
 }
@@ -309,7 +326,7 @@ func (p *Plan) Shard(id bucket.ID, shard int) (*Plan, bucket.ID) {
 		return p, id
 	}
 	c := *p
-	c.of, c.Limits = p, slices.Clone(p.Limits)
+	c.original, c.Limits = p, slices.Clone(p.Limits)
 	for i := range c.Limits {
 		c.Limits[i].Limit = divide.Limit(c.Limits[i].Limit, p.Policy.Strict.Shards, shard)
 	}
@@ -317,19 +334,21 @@ func (p *Plan) Shard(id bucket.ID, shard int) (*Plan, bucket.ID) {
 	return &c, id
 }
 
-// LimitNamed returns the limit with a name, or -1.
+// LimitNamed returns the index of the named limit, or -1.
 func (p *Plan) LimitNamed(name string) int {
-	return slices.IndexFunc(p.spoken, func(s speaker) bool { return s.name == name })
+	return slices.IndexFunc(p.info, func(s limitInfo) bool { return s.name == name })
 }
 
-// Describe makes a decision of the answer of a limit, given by a node.
+// Describe fills in d from a, the verdict that the given node has reached for a limit.
 func (p *Plan) Describe(d *policy.Decision, a bucket.Decision, limit int, by policy.DecidedBy, node string) {
-	s := &p.spoken[limit]
-	*d = policy.Decision{} // and then field by field: a literal with values would be made beside d and copied, which takes 6 ns more
+	s := &p.info[limit]
+	// Assign field by field: a composite literal would be built on the stack and copied, which
+	// takes 6 ns more.
+	*d = policy.Decision{}
 	d.Allowed, d.Never = a.Allowed, a.Never()
 	d.DecidedBy, d.Node = by, node
 	d.Policy, d.LimitName, d.Unit = p.Name, s.name, s.unit
 	d.Limit, d.Window, d.Refills = s.capacity, s.window, s.refills
 	d.Overage = a.Allowed && a.Remaining < s.overage
-	d.Remaining, d.RetryAfter, d.ResetAfter = s.told(a.Remaining), a.RetryAfter, a.ResetAfter
+	d.Remaining, d.RetryAfter, d.ResetAfter = s.reported(a.Remaining), a.RetryAfter, a.ResetAfter
 }

@@ -8,24 +8,26 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// A refund must leave out the limits that its check was not charged to, or was charged to in another
-// window. Keys have no room to remember that, but the node saw the revisions.
+// A refund must skip the limits that its check was not charged to, or was charged to in another
+// window. Buckets have no room to record that, so the node derives it from the policy revisions
+// that it has seen.
 
-// A replaced policy is one whose successor gave some request a new limit or window.
-type replaced struct {
-	policy *policy.Policy // nil if there was none, or it is forgotten: it has no limits
+// A replacedPolicy is a revision of a policy whose successor gave some request a new limit or
+// window.
+type replacedPolicy struct {
+	policy *policy.Policy // nil if the policy did not exist or was evicted; it then has no limits
 	until  bucket.Instant
 }
 
-// history has the replaced policies by name, oldest first. The first policies of a node count as having
-// always been there. It is immutable.
-type history map[string][]replaced
+// history has the replaced policies by name, oldest first. A node's first policies count as having
+// always existed. It is immutable.
+type history map[string][]replacedPolicy
 
 // maxReplaced bounds the history of a policy.
 const maxReplaced = 16
 
-// noteReplaced adds the policies of previous to the history. previous may be nil.
-func (b *Builder) noteReplaced(previous, next *Set) {
+// recordReplaced adds the policies of previous to the history. previous may be nil.
+func (b *Builder) recordReplaced(previous, next *Set) {
 	var earlier history
 	if known := b.history.Load(); known != nil {
 		earlier = *known
@@ -34,14 +36,14 @@ func (b *Builder) noteReplaced(previous, next *Set) {
 		return
 	}
 	h, now := history{}, b.Now()
-	b.retiered.noteListed(previous.Policies, next.Policies, now)
+	b.tierChanges.recordListed(previous.Policies, next.Policies, now)
 	for name, r := range next.rules {
 		list := earlier[name]
-		switch was := previous.rules[name]; {
-		case was == nil:
-			list = []replaced{{nil, now}}
-		case gainsLimits(was.Policy, r.Policy):
-			if list = slices.Concat(list, []replaced{{was.Policy, now}}); len(list) > maxReplaced {
+		switch prev := previous.rules[name]; {
+		case prev == nil:
+			list = []replacedPolicy{{nil, now}}
+		case gainsLimits(prev.Policy, r.Policy):
+			if list = slices.Concat(list, []replacedPolicy{{prev.Policy, now}}); len(list) > maxReplaced {
 				list[0].policy, list[1].policy = nil, nil
 				list = list[1:]
 			}
@@ -53,17 +55,17 @@ func (b *Builder) noteReplaced(previous, next *Set) {
 	b.history.Store(&h)
 }
 
-// ForgetAdded makes all limits in force count as having always been there. Call it if they are new
-// only to this node, which has just started.
+// ForgetAdded makes all current limits count as having always existed. Call it if they are new only
+// to this node, because it has just started.
 func (b *Builder) ForgetAdded() {
 	b.history.Store(&history{})
-	b.retiered.clear()
+	b.tierChanges.clear()
 }
 
-// gainsLimits reports whether next gives any request a limit or a window that was does not give it.
-func gainsLimits(was, next *policy.Policy) bool {
+// gainsLimits reports whether next gives any request a limit or a window that prev does not.
+func gainsLimits(prev, next *policy.Policy) bool {
 	keys, tiers := []string{""}, []string{""}
-	for _, p := range []*policy.Policy{was, next} {
+	for _, p := range []*policy.Policy{prev, next} {
 		keys = slices.AppendSeq(keys, p.SelectorValues())
 		for tier := range p.Tiers {
 			tiers = append(tiers, tier)
@@ -71,7 +73,7 @@ func gainsLimits(was, next *policy.Policy) bool {
 	}
 	for _, key := range keys {
 		for _, tier := range tiers {
-			before, v := was.Select(key, tier), next.Select(key, tier)
+			before, v := prev.Select(key, tier), next.Select(key, tier)
 			if v.Unlimited {
 				continue
 			}
@@ -85,16 +87,18 @@ func gainsLimits(was, next *policy.Policy) bool {
 	return false
 }
 
-// isGained reports whether v has limit i, and before, which may be nil, lacks it or has another window.
+// isGained reports whether v has limit i, while before lacks it or has it with another window.
+// before may be nil.
 func isGained(before, v *policy.Policy, i int) bool {
 	l := &v.Limits[i]
 	old := limitLike(before, l)
 	return !v.Lacks(i) && (old == nil || old.StartsBy != l.StartsBy || !old.IsKindOf(&l.Limit))
 }
 
-// Gains returns the tags of the limits that a key gains in some tier, or gets in another window, if the text
-// of its override changes from was to next. Unless was is known, these are all its limits.
-func (r *Rule) Gains(key *policy.Request, was, next string, known bool) (tags []uint64) {
+// Gains returns the tags of the limits that are new to a key, or have a new window, in any tier
+// when its override text changes from prev to next. If known is false, prev is unknown and Gains
+// returns all the key's limits.
+func (r *Rule) Gains(key *policy.Request, prev, next string, known bool) (tags []uint64) {
 	with := func(text string, pl *Plan) *Plan {
 		if text != "" {
 			pl, _ = r.Override(text, pl) // without a plan, nothing is charged
@@ -108,7 +112,7 @@ func (r *Rule) Gains(key *policy.Request, was, next string, known bool) (tags []
 			continue
 		}
 		var before *policy.Policy
-		if pl := with(was, base); pl != nil && known {
+		if pl := with(prev, base); pl != nil && known {
 			before = pl.Policy
 		}
 		if pl := with(next, base); pl != nil {
@@ -137,15 +141,15 @@ func limitLike(v *policy.Policy, l *policy.Limit) *policy.Limit {
 	return nil
 }
 
-// refundable returns the costs of a refund without those of the limits that the request has not had, in
-// the same window, at all times since its check.
+// refundable returns the costs of a refund, with 0 for each limit that has not applied to the
+// request, with the same window, ever since its check.
 func (p *Plan) refundable(req *policy.Request, cost int64, each []int64) (int64, []int64) {
 	b := p.builder
 	if b.Now == nil {
 		return cost, each
 	}
-	compare := func(revision *policy.Policy, as *policy.Request) {
-		v := p.variantUnder(revision, as)
+	compare := func(revision *policy.Policy, tierReq *policy.Request) {
+		v := p.variantUnder(revision, tierReq)
 		each = p.AllCosts(cost, each)
 		for i := range p.Limits {
 			l := &p.Limits[i]
@@ -165,19 +169,19 @@ func (p *Plan) refundable(req *policy.Request, cost int64, each []int64) (int64,
 			}
 		}
 	}
-	if req.User != nil && p.Rule != nil && b.retiered.since(req.User.Hash, checked) {
+	if req.User != nil && p.Rule != nil && b.tierChanges.since(req.User.Hash, checked) {
 		for _, revision := range append(revisions, p.Rule.Policy) {
 			for _, tier := range tierNames(revision) {
-				as := inTier(req, tier)
-				compare(revision, &as)
+				tierReq := inTier(req, tier)
+				compare(revision, &tierReq)
 			}
 		}
 	}
 	return cost, each
 }
 
-// variantUnder returns what a request of this plan gets of another revision of the policy. It returns nil
-// if that has no limits for it.
+// variantUnder returns the variant that another revision of the policy would apply to req,
+// including p's override. It returns nil if there are no such limits.
 func (p *Plan) variantUnder(revision *policy.Policy, req *policy.Request) *policy.Policy {
 	if revision == nil {
 		return nil
@@ -190,7 +194,7 @@ func (p *Plan) variantUnder(revision *policy.Policy, req *policy.Request) *polic
 	return v
 }
 
-// windowOf returns a limit of a variant, with the billing day of a request.
+// windowOf returns l adjusted to the request's billing day.
 func windowOf(v *policy.Policy, l *policy.Limit, req *policy.Request) *bucket.Limit {
 	window := l.Limit
 	if day := v.BillingDay(req); l.StartsBy != "" && day > 1 {

@@ -8,12 +8,12 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Sampler lets most checks of a key repeat the verdict on an earlier one. It has room for some keys at a time; checks of other keys are all
-// decided. Safe for concurrent use.
+// A Sampler answers most checks of a key by repeating an earlier verdict. It tracks a limited
+// number of keys, and checks of other keys are all decided. It is safe for concurrent use.
 type Sampler struct {
-	every int   // one check in how many is decided
-	most  int64 // that a check may cost: a burst
-	slots [sampleSlots]sampleSlot
+	every   int   // one check in this many is decided
+	maxCost int64 // the most that a decided check may cost: the smallest burst
+	slots   [sampleSlots]sampleSlot
 }
 
 const (
@@ -24,30 +24,31 @@ const (
 
 type sampleSlot struct {
 	mu       sync.Mutex
-	known    bool // there is a verdict
+	known    bool // verdict is set
 	id       bucket.ID
 	verdict  policy.Decision
-	at       time.Duration // of the verdict, on the node's timer clock
-	repeated int           // how often
-	unpaid   int64         // the cost of checks that were admitted so
+	at       time.Duration // when the verdict was reached, on the node's timer clock
+	repeated int           // how often the verdict was repeated
+	unpaid   int64         // the uncharged cost of checks admitted by repetition
 }
 
-// newSampler returns the sampler of a policy, or nil if it has every check decided.
+// newSampler returns the sampler of a policy, or nil if the policy does not sample.
 func newSampler(p *policy.Policy) *Sampler {
 	if p.Sample <= 1 {
 		return nil
 	}
-	s := &Sampler{every: p.Sample, most: p.Limits[0].Burst}
+	s := &Sampler{every: p.Sample, maxCost: p.Limits[0].Burst}
 	for _, l := range p.Limits {
-		s.most = min(s.most, l.Burst)
+		s.maxCost = min(s.maxCost, l.Burst)
 	}
 	return s
 }
 
 func (s *Sampler) slot(id bucket.ID) *sampleSlot { return &s.slots[id.Hi%sampleSlots] }
 
-// Repeat decides a check at now like an earlier one, if it may. If not, the check has to be decided, at the cost of those that repeated the
-// last verdict on top of its own: that is unpaid. So one check in ten is charged for ten.
+// Repeat answers a check with the key's last verdict, if possible. Otherwise the caller must decide
+// the check, and add unpaid, the cost of the repeated checks, to its cost. So one check in ten pays
+// for all ten.
 func (s *Sampler) Repeat(id bucket.ID, now time.Duration, cost int64, d *policy.Decision) (unpaid int64, repeated bool) {
 	t := s.slot(id)
 	t.mu.Lock()
@@ -56,9 +57,9 @@ func (s *Sampler) Repeat(id bucket.ID, now time.Duration, cost int64, d *policy.
 		return 0, false
 	}
 	if now-t.at > SampleLife || t.repeated >= s.every-1 {
-		unpaid = max(0, min(t.unpaid, s.most-cost))
+		unpaid = max(0, min(t.unpaid, s.maxCost-cost))
 		t.unpaid -= unpaid
-		t.repeated, t.at = 0, now // meanwhile others repeat the old one
+		t.repeated, t.at = 0, now // other checks repeat the old verdict meanwhile
 		return unpaid, false
 	}
 	t.repeated++
@@ -70,7 +71,8 @@ func (s *Sampler) Repeat(id bucket.ID, now time.Duration, cost int64, d *policy.
 	return 0, true
 }
 
-// Learn takes in the verdict on a check that had to be decided, or why there is none. If it has not paid for others, the next one does.
+// Learn records the verdict or the error of a decided check. If the check was not charged, unpaid
+// passes to the next one.
 func (s *Sampler) Learn(id bucket.ID, now time.Duration, unpaid int64, d *policy.Decision, err error) {
 	t := s.slot(id)
 	t.mu.Lock()

@@ -17,87 +17,98 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/central"
 )
 
-// Builder makes plans. All fields but Now are required.
+// A Builder compiles policies into Sets and Plans. All fields but Now are required.
 type Builder struct {
 	Limits   *table.Limits
 	Counters *Counters
 	Logger   *slog.Logger
-	// Now is the clock by which refunds leave out limits that are newer than their checks.
+	// Now is the clock with which refunds detect limits that were added after their check.
 	Now func() bucket.Instant
 
-	history  atomic.Pointer[history]
-	retiered retiered
+	history     atomic.Pointer[history]
+	tierChanges tierChanges
 }
 
-// Set is a set of policies as a node applies it. It is immutable, but for what was logged, and replaced as a whole by the next.
+// A Set is a compiled set of policies. Apart from its caches it is immutable, and a policy change
+// replaces it as a whole.
 type Set struct {
-	// Policies are what it was made of.
+	// Policies is the source of the Set.
 	Policies *policy.Set
 
-	// APIKeys remembers whose keys requests have brought. It is nil if the policies have no APIKeys.
+	// APIKeys caches API key lookups. It is nil if the policies do not use API keys.
 	APIKeys *apikeys.Cache
 
-	// Limits returns the limits of all policies. The list is shared.
+	// Limits returns the limits of all policies. The caller must not modify the slice.
 	Limits func() []Limit
 
 	builder *Builder
-	version uint64 // of its limits
+	version uint64 // orders the limits of different Sets
 	rules   map[string]*Rule
-	few     []*Rule               // all rules by name, if there are at most maxFew
+	few     []*Rule               // all rules, sorted by name, if there are at most maxFew
 	byHash  map[uint32]*Rule      // by the hash of the policy's name
 	groups  map[*table.Group]bool // the limits of all plans
-	// Closes says that some limits admit nothing while it is not known who decides (policy.UnreachableDeny).
+	// Closes is set if some limit fails closed (policy.UnreachableDeny).
 	Closes bool
-	// closed has the tags of those limits.
-	closed map[uint64]bool
-	// Meters says that some policy has usage, and MetersExactly that some of that is exact.
+	// failClosedTags has the tags of those limits.
+	failClosedTags map[uint64]bool
+	// Meters is set if some policy meters usage, and MetersExactly if some policy does so exactly.
 	Meters, MetersExactly bool
-	// exempts says that some requests are exempt: those that name a policy have to be looked at as well.
+	// exempts is set if there are exemptions. They also apply to requests that name a policy.
 	exempts bool
-	// replaces says that some policy takes the place of others.
-	replaces bool
-	anyOpen  bool     // the breaker of some policy is open
-	misspelt sync.Map // tiers of which a misspelt one was logged
+	// replaces is set if some policy replaces others.
+	replaces    bool
+	anyOpen     bool     // some policy's breaker is open
+	warnedTiers sync.Map // tiers whose misspelling was already logged
 }
 
-// Rule is one policy of a Set.
+// A Rule is one compiled policy of a Set.
 type Rule struct {
 	Set    *Set
 	Policy *policy.Policy
-	// Only is the plan of every request, if the policy has no variants, no limits in shadow mode or with conditions, and no others are
-	// decided with it, and its breaker is closed; else it is nil.
+	// Only is the fast path: the plan of every request. It is nil if the plan can depend on the
+	// request (variants, shadow or conditional limits, queues, a missing key, required API keys),
+	// if other policies are decided with this one, or if its breaker is open.
 	Only *Plan
 	// Library counts the verdicts of limiter libraries. It is nil if the policy has no RedisKeys.
 	Library *Plan
-	// InFlight says that the policy has limits in flight.
+	// InFlight is set if the policy has concurrency limits.
 	InFlight bool
-	// Meters says that the policy has usage, or one that is decided with it.
+	// Meters is set if the policy, or one that is decided with it, meters usage.
 	Meters bool
-	// Sums says that the usage of the policy is summed up in memory, and that no others are decided with it.
+	// Sums is set if the policy's usage is summed in memory, and no other policy is decided with
+	// it.
 	Sums bool
 
-	toldPlain atomic.Bool // it was logged that those do not count plain checks
+	warnedPlain atomic.Bool // TellPlain has logged its warning
 
 	plans     []Plans        // by variant
-	byLabel   map[uint32]int // the number of each variant
+	byLabel   map[uint32]int // index into plans, by Variant.Label
 	selectors selectors
-	with      []*Rule // are decided with it
+	with      []*Rule // rules that are decided together with this one
 	overrides overridePlans
 	counts    *Counts
-	open      bool // its breaker
+	open      bool // the policy's breaker is open
 }
 
-// Plans are those of one variant of a policy: of the limits that are enforced, and of those that are in shadow mode, and the same of limits in flight, which
-// only reservations take from. Some of them may be nil, and all are if the variant is unlimited.
+// Plans holds the plans of one variant of a policy: for its enforced limits, its shadow limits, and
+// the same two kinds of concurrency limits, which apply only to reservations. Any of them may be
+// nil. All are nil if the variant is unlimited.
 type Plans struct{ Enforced, Shadow, InFlight, ShadowInFlight *Plan }
 
 func (p *Plans) all() [4]*Plan { return [...]*Plan{p.Enforced, p.Shadow, p.InFlight, p.ShadowInFlight} }
 
-// Build prepares a set of policies. Counts of a policy go on. A limit of a higher version replaces one of a lower version.
+// Build compiles a set of policies. Each policy keeps its counters from earlier Sets. In a bucket,
+// limits of a higher version replace those of a lower one.
 func (b *Builder) Build(policies *policy.Set, version uint64) (*Set, error) {
 	s := &Set{
-		Policies: policies, builder: b, version: version, rules: make(map[string]*Rule), byHash: make(map[uint32]*Rule), groups: make(map[*table.Group]bool),
-		exempts: policies.Exempts(), replaces: policies.Replaces(),
+		Policies: policies,
+		builder:  b,
+		version:  version,
+		rules:    make(map[string]*Rule),
+		byHash:   make(map[uint32]*Rule),
+		groups:   make(map[*table.Group]bool),
+		exempts:  policies.Exempts(),
+		replaces: policies.Replaces(),
 	}
 	s.Limits = sync.OnceValue(s.listLimits)
 	if policies.APIKeys() != nil {
@@ -108,7 +119,7 @@ func (b *Builder) Build(policies *policy.Set, version uint64) (*Set, error) {
 		if err != nil {
 			return nil, err
 		}
-		if s.rules[name], err = s.rule(p); err != nil {
+		if s.rules[name], err = s.compileRule(p); err != nil {
 			return nil, fmt.Errorf("policy %s: %w", name, err)
 		}
 	}
@@ -125,15 +136,18 @@ func (b *Builder) Build(policies *policy.Set, version uint64) (*Set, error) {
 			r.with = append(r.with, s.rules[name])
 			r.Meters = r.Meters || s.rules[name].Policy.Usage != nil
 		}
-		if len(r.with) == 0 && len(r.plans) == 1 && r.plans[0].Shadow == nil && r.plans[0].Enforced != nil && !r.plans[0].Enforced.Queues &&
-			r.Policy.OnMissing == policy.MissingRefuse && !r.Policy.IsConditional() && !policies.APIKeys().IsRequired() {
+		if len(r.with) == 0 && len(r.plans) == 1 && r.plans[0].Shadow == nil &&
+			r.plans[0].Enforced != nil && !r.plans[0].Enforced.Queues &&
+			r.Policy.OnMissing == policy.MissingRefuse && !r.Policy.IsConditional() &&
+			!policies.APIKeys().IsRequired() {
 			r.Only = r.plans[0].Enforced
 		}
 	}
 	return s, nil
 }
 
-func (s *Set) rule(p *policy.Policy) (r *Rule, err error) {
+// compileRule builds the plans of all variants of p, and updates the summary fields of s.
+func (s *Set) compileRule(p *policy.Policy) (r *Rule, err error) {
 	r = &Rule{Set: s, Policy: p, byLabel: make(map[uint32]int)}
 	if u := p.Usage; u != nil {
 		s.Meters, s.MetersExactly = true, s.MetersExactly || u.Exact
@@ -149,79 +163,84 @@ func (s *Set) rule(p *policy.Policy) (r *Rule, err error) {
 		keys = nil
 	}
 	for _, v := range p.Variants() {
-		var of Plans
+		var plans Plans
 		if e := v.Enforced(); e != nil && !v.Unlimited {
-			if of.Enforced, err = s.builder.plan(e, s.version, counts, keys, 0); err != nil {
+			if plans.Enforced, err = s.builder.plan(e, s.version, counts, keys, 0); err != nil {
 				return nil, err
 			}
-			of.Enforced.setRule(r, "")
+			plans.Enforced.setRule(r, "")
 		}
 		if e := v.Shadowed(); e != nil {
 			if shadowKeys == nil && keys != nil {
 				shadowKeys = NewKeyCache()
 			}
-			if of.Shadow, err = s.builder.plan(e, s.version, counts, shadowKeys, 0); err != nil {
+			if plans.Shadow, err = s.builder.plan(e, s.version, counts, shadowKeys, 0); err != nil {
 				return nil, err
 			}
 		}
 		if e := v.InFlight(); e != nil && !v.Unlimited {
-			if of.InFlight, err = s.builder.plan(e, s.version, counts, nil, 0); err != nil {
+			if plans.InFlight, err = s.builder.plan(e, s.version, counts, nil, 0); err != nil {
 				return nil, err
 			}
 			r.InFlight = true
-			of.InFlight.setRule(r, "")
+			plans.InFlight.setRule(r, "")
 		}
 		if e := v.ShadowedInFlight(); e != nil {
-			if of.ShadowInFlight, err = s.builder.plan(e, s.version, counts, nil, 0); err != nil {
+			if plans.ShadowInFlight, err = s.builder.plan(e, s.version, counts, nil, 0); err != nil {
 				return nil, err
 			}
 		}
-		for _, p := range of.all() {
+		for _, p := range plans.all() {
 			if p == nil {
 				continue
 			}
 			if p.Fallback.Denies >= 0 {
-				if s.closed == nil {
-					s.closed = make(map[uint64]bool)
+				if s.failClosedTags == nil {
+					s.failClosedTags = make(map[uint64]bool)
 				}
-				s.Closes, s.closed[p.Group.Limits()[p.Fallback.Denies].Tag] = true, true
+				s.Closes, s.failClosedTags[p.Group.Limits()[p.Fallback.Denies].Tag] = true, true
 			}
 			for _, form := range p.forms() {
 				s.groups[form.Group] = true
 			}
 			r.byLabel[p.label] = len(r.plans)
 		}
-		r.plans = append(r.plans, of)
+		r.plans = append(r.plans, plans)
 	}
 	return r, nil
 }
 
-// MisspellsTier reports whether the tier of a request is a misspelt tier of the policies. It logs the first such request for each tier.
+// MisspellsTier reports whether the request's tier is a misspelling of a tier in the policies. It
+// logs the first such request for each tier.
 func (s *Set) MisspellsTier(req *policy.Request) bool {
-	meant := s.Policies.MisspeltTier(req)
-	if meant == "" {
+	intended := s.Policies.MisspeltTier(req)
+	if intended == "" {
 		return false
 	}
-	if _, known := s.misspelt.Load(meant); known {
+	if _, warned := s.warnedTiers.Load(intended); warned {
 		return true
 	}
-	if _, known := s.misspelt.LoadOrStore(meant, true); !known {
-		s.builder.Logger.Warn("requests have a tier that is spelt otherwise than in the policies, so its limits do not apply to them: use one spelling",
-			"tier", req.Attribute(policy.TierAttribute), "policies_have", meant)
+	if _, warned := s.warnedTiers.LoadOrStore(intended, true); !warned {
+		s.builder.Logger.Warn("requests spell a tier differently from the policies, so its limits do not apply: "+
+			"use the same spelling",
+			"tier", req.Attribute(policy.TierAttribute), "policies_have", intended)
 	}
 	return true
 }
 
-// TellPlain logs the first plain check of a policy with limits in flight, which count only reservations.
+// TellPlain logs a warning, once per rule, that concurrency limits ignore plain checks and count
+// only reservations.
 func (r *Rule) TellPlain(req *policy.Request) {
-	if req.CheckOnly || req.Refund || r.toldPlain.Load() || r.toldPlain.Swap(true) {
+	if req.CheckOnly || req.Refund || r.warnedPlain.Load() || r.warnedPlain.Swap(true) {
 		return
 	}
-	r.Set.builder.Logger.Warn("protect or in_flight of a policy does nothing for requests that are only checked, as by Envoy and nginx: it counts what is reserved and settled, "+
-		"which the middleware and the interceptor do by themselves", "policy", r.Policy.Name)
+	r.Set.builder.Logger.Warn("protect and in_flight have no effect on plain checks, such as those of Envoy and nginx: "+
+		"they count requests that are reserved and settled, as the middleware and the interceptor do",
+		"policy", r.Policy.Name)
 }
 
-// PutInForce has buckets of limits that none of the policies has make room for others when there is none.
+// PutInForce registers the limits of s as current, so that a full table may evict the buckets of
+// other limits.
 func (s *Set) PutInForce() { s.builder.Limits.InForce(s.version, s.tags) }
 
 // tags yields the tags of all limits, some of them repeatedly.
@@ -235,11 +254,11 @@ func (s *Set) tags(yield func(uint64) bool) {
 	}
 }
 
-// ForgetKeys forgets the keys that are asked for often.
+// ForgetKeys clears the key caches of all plans.
 func (s *Set) ForgetKeys() {
 	for _, r := range s.rules {
-		for _, of := range r.plans {
-			for _, p := range of.all() {
+		for _, plans := range r.plans {
+			for _, p := range plans.all() {
 				if p != nil && p.Keys != nil {
 					p.Keys.Clear()
 				}
@@ -248,10 +267,10 @@ func (s *Set) ForgetKeys() {
 	}
 }
 
-// NameHash returns the hash of a policy's name by which reservations know it.
+// NameHash returns the hash by which reservations refer to a policy's name.
 func NameHash(name string) uint32 { return uint32(xxhash.Sum64String(name)) }
 
-// Part says which limits of a policy a plan has. Each part has buckets of its own.
+// Part identifies one of the four Plans of a policy. Each part has its own buckets.
 type Part uint8
 
 // The parts, in the order of Plans.
@@ -262,28 +281,29 @@ const (
 	ShadowInFlight
 )
 
-// Central returns the limits of the rule that Redis decides, of all variants: those that are enforced, or those in shadow mode.
-// Variants that are the same keys in Redis are there once.
+// Central returns the rule's strict limits across all variants, either the enforced or the shadow
+// ones. Variants that share their Redis keys are returned once.
 func (r *Rule) Central(shadow bool) (all []*central.Limits) {
-	known := make(map[policy.Strictness]bool)
-	for _, of := range r.plans {
-		p := of.Enforced
+	seen := make(map[policy.Strictness]bool)
+	for _, plans := range r.plans {
+		p := plans.Enforced
 		if shadow {
-			p = of.Shadow
+			p = plans.Shadow
 		}
-		if p == nil || p.Central == nil || known[p.Policy.Strict] {
+		if p == nil || p.Central == nil || seen[p.Policy.Strict] {
 			continue
 		}
-		known[p.Policy.Strict] = !p.Policy.Strict.Approximate // else the keys have the windows of the limits
+		// Approximate keys depend on the limits' windows, so they are not shared.
+		seen[p.Policy.Strict] = !p.Policy.Strict.Approximate
 		all = append(all, p.Central)
 	}
 	return all
 }
 
-// Uses says whether limits are those of one of the policies.
+// Uses reports whether g belongs to a plan of s.
 func (s *Set) Uses(g *table.Group) bool { return s.groups[g] }
 
-// maxFew is up to how many rules a linear search is faster than a map.
+// maxFew is the number of rules up to which a linear search beats a map.
 const maxFew = 4
 
 // Rule returns the rule of a policy. The error wraps policy.ErrUnknownPolicy.
@@ -300,5 +320,6 @@ func (s *Set) Rule(name string) (*Rule, error) {
 	return nil, err
 }
 
-// FailsClosed reports whether the limit with a tag makes its plan deny while the owner is unreachable.
-func (s *Set) FailsClosed(tag uint64) bool { return s.closed[tag] }
+// FailsClosed reports whether the limit with the given tag makes its plan deny while the owner is
+// unreachable.
+func (s *Set) FailsClosed(tag uint64) bool { return s.failClosedTags[tag] }

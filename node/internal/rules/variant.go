@@ -2,14 +2,16 @@ package rules
 
 import (
 	"cmp"
+	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// A Variant identifies the plan of a request among those of its policy, at any node and in later revisions.
+// A Variant identifies a request's plan within its policy, on any node and in later revisions.
 type Variant struct {
-	// Label is a hash of the name of the tier or override that the request has got. It applies only if Key is 0.
+	// Label is a hash of the name of the request's tier or override. It is used only if Key is 0.
 	Label uint32
 	// Key and Tier are the hashed policy.Policy.Selectors, so they also find a tier or an override that is
 	// added later. Tier is 0 if the request has none.
@@ -17,11 +19,11 @@ type Variant struct {
 	Day       uint8
 }
 
-// A Hasher hashes selectors with a secret, in the same way at all nodes.
+// A Hasher hashes selectors with a secret, in the same way on all nodes.
 type Hasher interface{ RequestNumber(string) uint64 }
 
-// VariantFor returns the variant that the plan is for a request. If the plan comes from a stored override,
-// base is the plan without that; else it is nil.
+// VariantFor returns the Variant that identifies p for a request. If p comes from a stored
+// override, base is the plan without that override. Otherwise it is nil.
 func (p *Plan) VariantFor(base *Plan, req *policy.Request, h Hasher) Variant {
 	base = cmp.Or(base, p)
 	key, tier := base.Policy.Selectors(req)
@@ -32,37 +34,38 @@ func (p *Plan) VariantFor(base *Plan, req *policy.Request, h Hasher) Variant {
 	return v
 }
 
-// selectors finds the selectors of a rule by their hashes.
+// selectors maps hashes back to a rule's selectors.
 type selectors struct {
 	once   sync.Once
 	byHash map[uint64]string
 }
 
-// PlanOf returns the plan with a part of a policy, or nil if the variant has none. A plan of concurrency
-// limits may lack them all. If only a label is known and that is gone, it is the plan of another variant: all
-// have the same limits, by name.
+// PlanOf returns the plan for a part of the policy with the given NameHash, or nil if the variant
+// has no such part. A plan of concurrency limits may be empty (see LacksAll). If v has only a label
+// and that no longer exists, PlanOf returns the plan of another variant, which has limits of the
+// same names.
 func (s *Set) PlanOf(policy uint32, part Part, v Variant, h Hasher) *Plan {
 	r := s.byHash[policy]
 	if r == nil || part > ShadowInFlight {
 		return nil
 	}
-	number := r.numberOf(v, h)
-	if p := r.plans[number].all()[part]; p != nil {
+	index := r.variantIndex(v, h)
+	if p := r.plans[index].all()[part]; p != nil {
 		return p.OnDay(v.Day)
 	}
 	if part == InFlight && v.Key != 0 {
-		return r.slotless(number)
+		return r.emptyInFlightPlan(index)
 	}
-	for _, of := range r.plans {
-		if p := of.all()[part]; p != nil && v.Key == 0 {
+	for _, plans := range r.plans {
+		if p := plans.all()[part]; p != nil && v.Key == 0 {
 			return p.OnDay(v.Day)
 		}
 	}
 	return nil
 }
 
-// numberOf returns the index of a variant in r.plans.
-func (r *Rule) numberOf(v Variant, h Hasher) int {
+// variantIndex returns the index of v in r.plans.
+func (r *Rule) variantIndex(v Variant, h Hasher) int {
 	if v.Key == 0 || len(r.plans) == 1 {
 		return r.byLabel[v.Label]
 	}
@@ -75,4 +78,45 @@ func (r *Rule) numberOf(v Variant, h Hasher) int {
 	})
 	number, _ := r.Policy.Select(s.byHash[v.Key], s.byHash[v.Tier]).Variant()
 	return number
+}
+
+// billingDays caches a plan's forms by billing day. Each is created on first use.
+type billingDays [32]atomic.Pointer[Plan]
+
+// OnDay returns the form of p whose months begin on the given day. If there is no room for more
+// limits, it returns p, whose months begin on the first.
+func (p *Plan) OnDay(day uint8) *Plan {
+	if p == nil || p.days == nil || day <= 1 || int(day) >= len(p.days) {
+		return p
+	}
+	if cached := p.days[day].Load(); cached != nil {
+		return cached
+	}
+	limits := slices.Clone(p.Limits)
+	for i := range limits {
+		if limits[i].StartsBy != "" {
+			limits[i].Starts = day
+		}
+	}
+	form, err := p.builder.planWith(p.Policy, limits, p.version, p.Counts, p.Keys, p.entry)
+	if err != nil {
+		return p
+	}
+	form.setRule(p.Rule, p.override)
+	p.days[day].CompareAndSwap(nil, form)
+	return p.days[day].Load()
+}
+
+// forms returns all plans that For may return.
+func (p *Plan) forms() []*Plan {
+	all := []*Plan{p}
+	for day := uint8(2); p.days != nil && int(day) < len(p.days); day++ {
+		all = append(all, p.OnDay(day))
+	}
+	for _, form := range all {
+		if form.noWait != nil {
+			all = append(all, form.noWait)
+		}
+	}
+	return all
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Sole returns the enforced plan of the only policy that decides a request, or nil. alone says that a node does nothing with the request but
-// ask that plan. Sole counts nothing.
+// Sole returns the enforced plan if exactly one policy decides the request, and otherwise nil.
+// alone reports that checking this plan is all that a node would do for the request. Sole updates
+// no counters.
 func (s *Set) Sole(req *policy.Request) (pl *Plan, alone bool) {
 	named := s.rules[req.Policy]
 	if named == nil && req.Policy != "" {
@@ -19,25 +20,26 @@ func (s *Set) Sole(req *policy.Request) (pl *Plan, alone bool) {
 		return nil, false
 	}
 	r, keys := matching[0], s.Policies.APIKeys()
-	of := r.Plans(req)
-	if of.Enforced == nil || keys.IsRequired() || keys != nil && req.Attributes != nil {
+	plans := r.Plans(req)
+	if plans.Enforced == nil || keys.IsRequired() || keys != nil && req.Attributes != nil {
 		return nil, false
 	}
-	return of.Enforced, of == Plans{Enforced: of.Enforced} && !r.open && !r.Meters && !s.Exempts(req)
+	return plans.Enforced, plans == Plans{Enforced: plans.Enforced} && !r.open && !r.Meters && !s.Exempts(req)
 }
 
-// LendsToClients says whether a purse of tokens is all that it takes to decide by the plan.
+// LendsToClients reports whether a client can decide checks of the plan from a lease alone.
 func (p *Plan) LendsToClients() bool {
 	return p.Leased && p.plain && !p.IsStrict() && !p.Queues && p.Sampler == nil && bucket.Lends(p.Group.Limits()) &&
-		!slices.ContainsFunc(p.spoken, func(s speaker) bool { return s.overage > 0 })
+		!slices.ContainsFunc(p.info, func(s limitInfo) bool { return s.overage > 0 })
 }
 
-// CountClient counts checks that a client has decided with a lease. which is the limit that has denied.
+// CountClient counts checks that a client has decided with a lease. which is the index of the
+// denying limit.
 func (p *Plan) CountClient(partition int, allowed, denied uint64, which int) {
 	s := &p.Counts.allocate()[uint(partition)%stripes]
 	s.decided[ByLease].allowed.Add(allowed)
 	s.decided[ByDenyLease].denied.Add(denied)
-	if d := p.spoken[which].denials; d != nil {
+	if d := p.info[which].denials; d != nil {
 		d.stripes[partition%len(d.stripes)].Add(denied)
 	}
 }
