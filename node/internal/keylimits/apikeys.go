@@ -11,15 +11,16 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// An API key of an end user is an entry as well. Its text has the form of a name, of a policy that there can't be, and names itself. So it is kept,
-// copied and listed as names are, also by nodes of earlier versions, and no check takes it for limits.
+// An end user's API key is also stored as an entry. It has the form of a name entry that refers to
+// itself, under an impossible policy name. So even older nodes persist, replicate and list it, and
+// no check mistakes it for an override.
 
-// apiKeySpace is in place of a policy. No policy has a space in its name.
+// apiKeySpace is the policy name of API key entries. Real policy names contain no spaces.
 const apiKeySpace = " api_keys"
 
-// The parts of the name. Addresses follow.
+// The key parts of an API key entry. The allowed addresses follow them.
 const (
-	tenantPart = iota // first, because lists can ask for how it begins
+	tenantPart = iota // first, so that List can filter by its prefix
 	userPart
 	tierPart
 	hashPart
@@ -36,7 +37,7 @@ func APIKeyEntry(id bucket.ID, k *policy.APIKey) transport.Entry {
 	return transport.Entry{ID: id, Text: string(appendName(nil, id, &policy.ListedKey{Policy: apiKeySpace, Parts: parts}))}
 }
 
-// readAPIKey reads the text of an entry.
+// readAPIKey decodes the text of an API key entry.
 func readAPIKey(text string) (*policy.APIKey, error) {
 	_, name, err := readName(text)
 	if err != nil {
@@ -62,17 +63,19 @@ func apiKeyOf(name *policy.ListedKey) (*policy.APIKey, error) {
 	return k, nil
 }
 
-// APIKey asks the owner of an API key whose it is, until ctx ends. The error wraps policy.ErrUnavailable.
-func (l *Limits) APIKey(ctx context.Context, id bucket.ID, hash policy.KeyHash) (*policy.APIKey, policy.KeyVerdict, error) {
+// APIKey looks up an API key at its owner. The error wraps policy.ErrUnavailable.
+func (l *Limits) APIKey(
+	ctx context.Context, id bucket.ID, hash policy.KeyHash,
+) (*policy.APIKey, policy.KeyVerdict, error) {
 	e, _, err := l.Get(ctx, id)
 	if err != nil {
 		return nil, policy.KeyUnchecked, err
 	}
-	k, v := judgeEntry(e.Number, e.Text, hash)
+	k, v := verifyEntry(e.Number, e.Text, hash)
 	return k, v, nil
 }
 
-// OwnAPIKey is APIKey at the owner of the key itself. ok is false at other nodes.
+// OwnAPIKey looks up an API key locally. ok is false unless this node owns it.
 func (l *Limits) OwnAPIKey(id bucket.ID, hash policy.KeyHash) (k *policy.APIKey, v policy.KeyVerdict, ok bool) {
 	part := l.cfg.Partition(id)
 	if _, self := l.cfg.Routes.Owner(part); !self || !l.cfg.Routes.Decides(part, l.cfg.Clock.Now()) {
@@ -82,12 +85,13 @@ func (l *Limits) OwnAPIKey(id bucket.ID, hash policy.KeyHash) (k *policy.APIKey,
 	if err != nil {
 		return nil, policy.KeyUnchecked, false
 	}
-	k, v = judgeEntry(e.Number, e.Text, hash)
+	k, v = verifyEntry(e.Number, e.Text, hash)
 	return k, v, true
 }
 
-// judgeEntry says what the entry of a key says. There is none with the number 0.
-func judgeEntry(number uint64, text string, hash policy.KeyHash) (*policy.APIKey, policy.KeyVerdict) {
+// verifyEntry returns the API key in an entry, and its verdict. Number 0 means that there is no
+// entry.
+func verifyEntry(number uint64, text string, hash policy.KeyHash) (*policy.APIKey, policy.KeyVerdict) {
 	switch {
 	case number == 0:
 		return nil, policy.KeyUnknown
@@ -101,7 +105,7 @@ func judgeEntry(number uint64, text string, hash policy.KeyHash) (*policy.APIKey
 	return k, policy.KeyValid
 }
 
-// ListAPIKeys returns a page of API keys. Prefix is how the tenant begins.
+// ListAPIKeys returns a page of API keys. q.Prefix filters by tenant.
 func (l *Limits) ListAPIKeys(ctx context.Context, q policy.KeyQuery) (page policy.APIKeyPage, err error) {
 	q.Policy = apiKeySpace
 	names, err := l.List(ctx, q)
@@ -119,8 +123,9 @@ func (l *Limits) ListAPIKeys(ctx context.Context, q policy.KeyQuery) (page polic
 	return page, nil
 }
 
-// isAPIKey says whether the text of an entry is that of an API key.
+// isAPIKey reports whether text belongs to an API key entry.
 func isAPIKey(text string) bool {
 	at := len(table.NameMark) + len(bucket.ID{}.Bytes())
-	return len(text) > at+len(apiKeySpace) && int(text[at]) == len(apiKeySpace) && text[at+1:at+1+len(apiKeySpace)] == apiKeySpace
+	return len(text) > at+len(apiKeySpace) && int(text[at]) == len(apiKeySpace) &&
+		text[at+1:at+1+len(apiKeySpace)] == apiKeySpace
 }

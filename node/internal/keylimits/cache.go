@@ -8,8 +8,9 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/shardmap"
 )
 
-// Cache remembers the overrides of keys that are checked at this node, as their owners have reported them. The zero value is ready for use. All
-// methods are safe for concurrent use, and Find and IsEmpty allocate nothing.
+// A Cache holds the overrides of keys that are checked on this node, as reported by their owners.
+// The zero value is ready for use. It is safe for concurrent use, and Find and IsEmpty do not
+// allocate.
 type Cache struct {
 	count     atomic.Int64
 	overrides shardmap.Map[Override]
@@ -21,7 +22,8 @@ type Override struct {
 	Reported time.Duration
 }
 
-// maxCached bounds the keys of a shard, about 100 bytes each: 262,144 in all. A key that is not remembered costs a second round trip per check.
+// maxCached bounds the keys per shard, to 262,144 in total at about 100 bytes each. An uncached
+// override costs a second round trip per check.
 const maxCached = 1024
 
 // IsEmpty reports whether there are no overrides, so that Find need not be called.
@@ -36,7 +38,8 @@ func (c *Cache) Find(id bucket.ID) (o Override, ok bool) {
 	return o, ok
 }
 
-// Learn remembers what the owner of a key has reported at now: the text of its override, or "" for none.
+// Learn caches the override text that a key's owner has reported at now. An empty text removes the
+// entry.
 func (c *Cache) Learn(id bucket.ID, text string, now time.Duration) {
 	s := c.overrides.Shard(id)
 	s.Lock()
@@ -46,7 +49,7 @@ func (c *Cache) Learn(id bucket.ID, text string, now time.Duration) {
 		delete(s.ByID, id)
 	} else {
 		if _, known := s.ByID[id]; !known && before >= maxCached {
-			for other := range s.ByID { // any
+			for other := range s.ByID { // evict a random entry
 				delete(s.ByID, other)
 				break
 			}

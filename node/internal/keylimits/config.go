@@ -9,7 +9,7 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// Config is what Limits need of their node. All fields but Store are required.
+// Config holds the dependencies of Limits. All fields but Store are required.
 type Config struct {
 	Name       string // of the node
 	Logger     *slog.Logger
@@ -17,34 +17,35 @@ type Config struct {
 	Partitions int
 	// Partition returns the partition of a key.
 	Partition func(id bucket.ID) int
-	// Owned has the keys that this node owns, and Copies those that it keeps a copy of.
+	// Owned has the keys that this node owns, and Copies the keys that it replicates.
 	Owned, Copies *table.Table
 
 	Routes Routes
 	Peers  cluster.Peers
 	Mux    *cluster.Mux // New registers its handlers here
 	Store  Store        // nil: overrides are in memory only
-	// MarkCopied sets Copied in the results of those overrides that another node has a copy of.
+	// MarkCopied sets Copied in the result of each override that has reached a replica.
 	MarkCopied func(overrides []transport.Entry, results []transport.EntryResult)
 }
 
 // Clock is the decision clock.
 type Clock interface{ Now() bucket.Instant }
 
-// Routes say which node decides for a partition at present.
+// Routes reports the current owners of partitions.
 type Routes interface {
-	// Owner returns the owner of a partition: this node (self), or a peer by its ID, or neither ("") if there is no owner that can be reached.
-	// A peer may have the name of this node, if another process was started with it.
+	// Owner returns the owner of a partition: this node (self), or a peer's ID, or neither if no
+	// owner is reachable. A peer may have this node's name, if another process was started with it.
 	Owner(partition int) (peer string, self bool)
-	// Decides reports whether this node may decide for a partition at now, as far as that is known without the table.
+	// Decides reports whether this node may decide for a partition at now. The table may still
+	// reject the operation.
 	Decides(partition int, now bucket.Instant) bool
-	// HasCopies reports whether another node keeps copies of the partitions that this node owns.
+	// HasCopies reports whether another node replicates this node's partitions.
 	HasCopies() bool
 	// Changed returns a channel that is closed when an owner changes or a peer connects.
 	Changed() <-chan struct{}
 }
 
-// RoutesOf returns the Routes that follow the routing table of a cluster.
+// RoutesOf returns Routes backed by a cluster's routing table.
 func RoutesOf(cl *cluster.Cluster) Routes { return clusterRoutes{cl} }
 
 type clusterRoutes struct{ *cluster.Cluster }
@@ -61,12 +62,12 @@ func (r clusterRoutes) Decides(part int, now bucket.Instant) bool { return r.May
 
 func (r clusterRoutes) HasCopies() bool { return r.Dynamic() && len(r.View().Members) > 1 }
 
-// Store keeps overrides on disk. Its methods are called from several goroutines at once.
+// Store persists overrides. It must be safe for concurrent use.
 type Store interface {
-	// Entries returns the first overrides after an ID, in the order of IDs; most is their number at most.
-	Entries(after bucket.ID, most int) ([]table.Entry, error)
-	// KeepEntries stores overrides. Each replaces one of the same key with a lower number.
+	// Entries returns up to limit overrides with IDs above after, sorted by ID.
+	Entries(after bucket.ID, limit int) ([]table.Entry, error)
+	// KeepEntries stores overrides. Each replaces a stored one with the same ID and a lower number.
 	KeepEntries(overrides []table.Entry) error
-	// ForgetEntries deletes overrides, except those that are stored with another number.
+	// ForgetEntries deletes overrides, unless they are stored with a different number.
 	ForgetEntries(overrides []table.Entry) error
 }

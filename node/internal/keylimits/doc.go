@@ -1,41 +1,48 @@
-// Package keylimits manages key overrides: limits that a single key has in place of those that its policy gives it.
+// Package keylimits manages per-key overrides: limits that replace a policy's limits for a single
+// key.
 //
-// An override is a text (see policy.Policy.Stored) with a number. It lies with the bucket of its key, at the owner and in the copy at the
-// owner's successor, and on the disks of both. Of two overrides of one key the higher number wins. Other nodes learn of an override when they
-// ask the owner about the key: it answers with the text instead of a decision, and they ask again with the new limits. Cache remembers these
-// texts. The owner compares the limits of every request, so an outdated cache costs one more round trip and no wrong decision.
+// An override is a text (see policy.Policy.Stored) with a version number, and the higher number
+// wins. It is stored with its key's bucket, at the owner and at the replica, in memory and on disk.
+// Other nodes learn of an override when they forward a check: the owner answers with the text
+// instead of a decision, and they retry with the new limits. Cache holds these texts. The owner
+// verifies the limits of every request, so a stale cache costs a round trip but never a wrong
+// decision.
 //
-// Setting an override:
+// Setting an override takes four steps:
 //
-//  1. Any node takes the request and sends it to the owner of the key.
-//  2. The owner numbers it: the microsecond of Unix time, or one more than the previous number of the key if that is higher.
-//  3. The owner writes it to disk before it answers. Requests that wait for the disk are written together.
-//  4. The first node sends the override again, for up to 1 s, until the owner says that its successor has a copy. It has its number by now, so
-//     sending it again changes nothing.
+//  1. Any node accepts the request and sends it to the key's owner.
+//  2. The owner assigns the number: the Unix time in microseconds, or the key's previous number
+//     plus one if that is higher.
+//  3. The owner writes the override to disk before it answers. Concurrent requests share one write.
+//  4. The first node resends the override for up to 1 s, until the owner reports that it is
+//     replicated. The override now has its number, so resending is idempotent.
 //
-// The successor writes its copies to disk within a quarter of a second.
+// The replica writes it to disk within a quarter of a second.
 //
-// Overrides on disk are offered to the owners of their keys, because the latest change may have survived on this disk alone. The owners take
-// those that are newer than theirs. A node offers
+// The latest change of a key may survive on only one disk. So, as a form of anti-entropy, each node
+// offers the overrides on its disk to their owners, which accept those that are newer than their
+// own. A node offers
 //
-//   - all of them when it starts, and takes no checks until all were taken, or for 3 s;
-//   - those of a partition that it had to recover from disk because nobody had a copy, as soon as it decides for the partition;
-//   - those of a partition that others took over while it was cut off;
-//   - all of them once a day. It deletes those that the owner has in a newer version. Otherwise a disk that was offline for months could
-//     restore deleted limits.
+//   - all overrides when it starts, and serves no checks until they are acknowledged, or for 3 s;
+//   - those of a partition that it recovered from disk for lack of a replica, as soon as it may
+//     decide for the partition;
+//   - those of a partition that other nodes took over while it was cut off;
+//   - all overrides once a day, deleting those for which the owner has a newer version. Otherwise a
+//     disk that was offline for months could restore deleted overrides.
 //
-// What an owner does not take is offered again after 100 ms, or later if there is much of it. So the keys of a recovered partition may have the
-// limits of their policy for that long, if only the disk of another node has their overrides.
+// Unacknowledged offers are retried after 100 ms, or later if there are many. Until then, keys of a
+// recovered partition whose overrides are only on another node's disk have their policy's limits.
 //
 // Files:
 //
-//	write.go   set and read overrides, at any node
-//	owner.go   the same at the owner of the keys, and writing to disk
-//	offer.go   offer what is on disk to the owners
-//	cache.go   texts that owners have reported
-//	names.go   the names of keys, which lie beside their overrides
-//	apikeys.go API keys of end users, which lie in the same store
-//	list.go    list the keys that have overrides
+//	write.go    setting and reading overrides, on any node
+//	owner.go    the owner's side, and writing to disk
+//	offer.go    offering overrides on disk to their owners
+//	cache.go    override texts that owners have reported
+//	names.go    key names, stored beside their overrides
+//	apikeys.go  API keys of end users, which use the same store
+//	move.go     moving an override to another bucket ID
+//	list.go     listing the keys that have overrides
 //
-// The package does not know which limits follow from a text. Package node does, which has the policies.
+// The package does not interpret override texts. Package rules does, which has the policies.
 package keylimits

@@ -231,8 +231,8 @@ func TestSet(t *testing.T) {
 	})
 }
 
-// TestSentAgain: an override that is sent again until it has a copy keeps its number, so it does not replace a change by somebody else.
-func TestSentAgain(t *testing.T) {
+// TestResendIsIdempotent: an override that is sent again until it has a copy keeps its number, so it does not replace a change by somebody else.
+func TestResendIsIdempotent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newCluster(t, "a")[0]
 		mine := newBatch([]transport.Entry{{ID: id(0), Text: "mine"}})
@@ -374,7 +374,7 @@ func TestRoutesChangeDuringOffer(t *testing.T) {
 				b.own(0, "c")
 			}
 		}
-		run(t, b.offerForever)
+		run(t, b.offerLoop)
 		synctest.Wait() // no time passes
 		if text := c.textOf(t, id(0)); text != "x" {
 			t.Errorf("the new owner has %q", text)
@@ -389,10 +389,10 @@ func TestUnreadableDisk(t *testing.T) {
 		var log bytes.Buffer
 		a.cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		a.err = errors.New("unreadable")
-		run(t, a.offerForever)
+		run(t, a.offerLoop)
 		time.Sleep(time.Minute - time.Second)
 		synctest.Wait()
-		if n := strings.Count(log.String(), "could not be read from disk"); n != 6 {
+		if n := strings.Count(log.String(), "cannot read overrides from disk"); n != 6 {
 			t.Errorf("%d lines in a minute, want 6", n)
 		}
 	})
@@ -403,7 +403,7 @@ func TestOfferDaily(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t, "a", "b")
 		a, b := nodes[0], nodes[1]
-		run(t, b.offerForever)
+		run(t, b.offerLoop)
 		synctest.Wait()
 		b.locked(func() { b.disk[id(0)] = table.Entry{ID: id(0), Number: 7, Text: "x"} })
 		time.Sleep(offerAllInterval - time.Second)

@@ -19,29 +19,32 @@ import (
 )
 
 const (
-	// pageTime is how long List collects keys for a page, beside the time that it waits for an owner.
+	// pageTime is how long List collects keys for one page. Waiting for an owner may add to it.
 	pageTime = 2 * time.Second
-	// maxListedAtOnce is how many partitions are asked for at once. It begins with one: where there are many keys, that fills a page.
-	maxListedAtOnce = 32
+	// maxListConcurrency bounds the partitions that are queried at once. List starts with one,
+	// which fills a page if there are many keys.
+	maxListConcurrency = 32
 )
 
-// place is where a page ends: in a partition, after an entry that names a key.
-type place struct {
+// A cursor is the position at which a page ends: a partition, and the ID of a name entry in it.
+type cursor struct {
 	partition int
 	after     bucket.ID
 }
 
-// String writes the place as KeyPage.Next has it.
-func (p place) String() string {
+// String formats the cursor for KeyPage.Next.
+func (p cursor) String() string {
 	return fmt.Sprintf("%d.%016x%016x", p.partition, p.after.Hi, p.after.Lo)
 }
 
-func readPlace(text string, partitions int) (p place, err error) {
+func parseCursor(text string, partitions int) (p cursor, err error) {
 	if text == "" {
 		return p, nil
 	}
-	if _, err := fmt.Sscanf(text, "%d.%16x%16x", &p.partition, &p.after.Hi, &p.after.Lo); err != nil || p.String() != text || p.partition < 0 || p.partition >= partitions {
-		return p, fmt.Errorf("%w: a page begins after %.60q, want what the page before it has as next", policy.ErrInvalid, text)
+	_, err = fmt.Sscanf(text, "%d.%16x%16x", &p.partition, &p.after.Hi, &p.after.Lo)
+	if err != nil || p.String() != text || p.partition < 0 || p.partition >= partitions {
+		return p, fmt.Errorf("%w: invalid cursor %.60q, want the value of next from the previous page",
+			policy.ErrInvalid, text)
 	}
 	return p, nil
 }
@@ -49,53 +52,54 @@ func readPlace(text string, partitions int) (p place, err error) {
 // listRequest is the body of transport.ListEntries.
 type listRequest struct {
 	Partition int
-	After     bucket.ID // of an entry that names a key
+	After     bucket.ID // the ID of a name entry
 	Most      int
 	Policy    string
 	Prefix    []byte
 }
 
-// listed are the keys of one partition.
-type listed struct {
+// partitionPage holds the listed keys of one partition.
+type partitionPage struct {
 	keys    []policy.ListedKey
-	places  []bucket.ID // of each, of the entry that names it
+	nameIDs []bucket.ID // the ID of each key's name entry
 	unnamed int
 	err     error
 }
 
-// List returns keys that have overrides, partition by partition, from their owners. The error wraps policy.ErrInvalid or policy.ErrUnavailable.
+// List returns a page of keys that have overrides, fetched from their owners in partition order.
+// The error wraps policy.ErrInvalid or policy.ErrUnavailable.
 func (l *Limits) List(ctx context.Context, q policy.KeyQuery) (page policy.KeyPage, err error) {
 	if q.Most < 0 || q.Most > policy.MaxListed {
 		return page, fmt.Errorf("%w: %d keys in a page, want 1 to %d", policy.ErrInvalid, q.Most, policy.MaxListed)
 	}
 	q.Most = cmp.Or(q.Most, policy.MaxListed)
-	at, err := readPlace(q.After, l.cfg.Partitions)
+	at, err := parseCursor(q.After, l.cfg.Partitions)
 	if err != nil {
 		return page, err
 	}
-	until := time.Now().Add(pageTime)
-	for width := 1; at.partition < l.cfg.Partitions; width = min(2*width, maxListedAtOnce) {
-		for _, some := range l.listSome(ctx, at, width, q) {
-			if some.err != nil {
-				return policy.KeyPage{}, some.err
+	deadline := time.Now().Add(pageTime)
+	for width := 1; at.partition < l.cfg.Partitions; width = min(2*width, maxListConcurrency) {
+		for _, part := range l.listPartitions(ctx, at, width, q) {
+			if part.err != nil {
+				return policy.KeyPage{}, part.err
 			}
-			page.Unnamed += some.unnamed
-			for i := range some.keys {
-				at.after = some.places[i]
-				if some.keys[i].Text != "" { // else it was removed by a node that knows no names
-					page.Keys = append(page.Keys, some.keys[i])
+			page.Unnamed += part.unnamed
+			for i := range part.keys {
+				at.after = part.nameIDs[i]
+				if part.keys[i].Text != "" { // otherwise an older node has removed the override and left its name
+					page.Keys = append(page.Keys, part.keys[i])
 				}
 				if len(page.Keys) == q.Most {
 					page.Next = at.String()
 					return page, nil
 				}
 			}
-			if len(some.keys) == q.Most { // it may have more
+			if len(part.keys) == q.Most { // the partition may have more
 				break
 			}
-			at = place{partition: at.partition + 1}
+			at = cursor{partition: at.partition + 1}
 		}
-		if at.partition < l.cfg.Partitions && time.Now().After(until) {
+		if at.partition < l.cfg.Partitions && time.Now().After(deadline) {
 			page.Next = at.String()
 			return page, nil
 		}
@@ -103,23 +107,23 @@ func (l *Limits) List(ctx context.Context, q policy.KeyQuery) (page policy.KeyPa
 	return page, nil
 }
 
-// listSome asks the owners of some partitions, from a place on.
-func (l *Limits) listSome(ctx context.Context, from place, width int, q policy.KeyQuery) []listed {
-	all := make([]listed, min(width, l.cfg.Partitions-from.partition))
-	var asking sync.WaitGroup
+// listPartitions queries up to width partitions concurrently, starting at the cursor.
+func (l *Limits) listPartitions(ctx context.Context, from cursor, width int, q policy.KeyQuery) []partitionPage {
+	all := make([]partitionPage, min(width, l.cfg.Partitions-from.partition))
+	var wg sync.WaitGroup
 	for i := range all {
 		r := listRequest{Partition: from.partition + i, Most: q.Most, Policy: q.Policy, Prefix: []byte(q.Prefix)}
 		if i == 0 {
 			r.After = from.after
 		}
-		asking.Go(func() { all[i] = l.listPartition(ctx, r) })
+		wg.Go(func() { all[i] = l.listPartition(ctx, r) })
 	}
-	asking.Wait()
+	wg.Wait()
 	return all
 }
 
-// listPartition asks the owner of one partition, for as long as Get waits for one.
-func (l *Limits) listPartition(ctx context.Context, r listRequest) (some listed) {
+// listPartition queries the owner of one partition, and retries for up to ownerTimeout.
+func (l *Limits) listPartition(ctx context.Context, r listRequest) (page partitionPage) {
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
 	done := l.retry(ctx, ownerRetry, func() bool {
@@ -135,35 +139,37 @@ func (l *Limits) listPartition(ctx context.Context, r listRequest) (some listed)
 			reply, err = listCall.Ask(ctx, l.cfg.Peers, peer, r)
 		}
 		if errors.Is(err, cluster.ErrUnknownCall) {
-			some.err = fmt.Errorf("%w: node %s is of an earlier version, which can't list keys: update it first", policy.ErrUnavailable, peer)
+			page.err = fmt.Errorf("%w: node %s runs an older version that cannot list keys: upgrade it first",
+				policy.ErrUnavailable, peer)
 			return true
 		}
 		if err == nil {
-			some, err = readListed(reply)
+			page, err = decodePage(reply)
 		}
 		return err == nil
 	})
 	if !done {
-		some.err = fmt.Errorf("%w: the node that decides for partition %d can't be reached: try again", policy.ErrUnavailable, r.Partition)
+		page.err = fmt.Errorf("%w: the owner of partition %d is unreachable: try again",
+			policy.ErrUnavailable, r.Partition)
 	}
-	return some
+	return page
 }
 
-// serveList answers a peer that asks for the keys of a partition. The reply is the number of overrides without a name, and then two entries
-// for each key: the one that names it, and its override.
+// serveList handles a peer's request for the keys of a partition. The reply has the number of
+// unnamed overrides, followed by two entries per key: its name and its override.
 func (l *Limits) serveList(_ transport.Hello, r listRequest) ([]byte, error) {
 	if r.Partition < 0 || r.Partition >= l.cfg.Partitions || r.Most < 1 || r.Most > policy.MaxListed {
-		return nil, fmt.Errorf("a request for %d keys of partition %d", r.Most, r.Partition)
+		return nil, fmt.Errorf("invalid request for %d keys of partition %d", r.Most, r.Partition)
 	}
 	if !l.cfg.Routes.Decides(r.Partition, l.cfg.Clock.Now()) {
 		return nil, errNotOwner
 	}
-	names, unnamed, err := l.namesOf(&r)
+	names, unnamed, err := l.listNames(&r)
 	if err != nil {
 		return nil, errNotOwner
 	}
 	if r.After != (bucket.ID{}) {
-		unnamed = 0 // they were counted for the page before
+		unnamed = 0 // already counted on the previous page
 	}
 	reply := binary.AppendUvarint(nil, uint64(unnamed))
 	for _, name := range names {
@@ -182,8 +188,9 @@ func (l *Limits) serveList(_ transport.Hello, r listRequest) ([]byte, error) {
 	return reply, nil
 }
 
-// namesOf returns the first names that are asked for, in the order of their IDs, and how many overrides of the partition have none.
-func (l *Limits) namesOf(r *listRequest) (first []table.Entry, unnamed int, err error) {
+// listNames returns the first name entries that match r, sorted by ID, and the number of unnamed
+// overrides in the partition.
+func (l *Limits) listNames(r *listRequest) (first []table.Entry, unnamed int, err error) {
 	names, overrides := 0, 0
 	err = l.cfg.Owned.Entries(r.Partition, func(e table.Entry) bool {
 		if !strings.HasPrefix(e.Text, table.NameMark) {
@@ -197,8 +204,8 @@ func (l *Limits) namesOf(r *listRequest) (first []table.Entry, unnamed int, err 
 		} else {
 			names++
 		}
-		if compareIDs(e.ID, r.After) > 0 && r.wants(e.Text) {
-			if first = append(first, e); len(first) >= 4*r.Most { // so memory is bounded
+		if compareIDs(e.ID, r.After) > 0 && r.matches(e.Text) {
+			if first = append(first, e); len(first) >= 4*r.Most { // bound the memory
 				first = lowest(first, r.Most)
 			}
 		}
@@ -207,7 +214,7 @@ func (l *Limits) namesOf(r *listRequest) (first []table.Entry, unnamed int, err 
 	return lowest(first, r.Most), max(0, overrides-names), err
 }
 
-func (r *listRequest) wants(name string) bool {
+func (r *listRequest) matches(name string) bool {
 	if r.Policy == "" && len(r.Prefix) == 0 {
 		return true
 	}
@@ -218,34 +225,34 @@ func (r *listRequest) wants(name string) bool {
 	return len(r.Prefix) == 0 || len(key.Parts) > 0 && strings.HasPrefix(key.Parts[0], string(r.Prefix))
 }
 
-// lowest returns the entries with the lowest IDs, in their order.
-func lowest(all []table.Entry, most int) []table.Entry {
+// lowest sorts all by ID and returns at most limit entries.
+func lowest(all []table.Entry, limit int) []table.Entry {
 	slices.SortFunc(all, func(a, b table.Entry) int { return compareIDs(a.ID, b.ID) })
-	return all[:min(most, len(all))]
+	return all[:min(limit, len(all))]
 }
 
 func compareIDs(a, b bucket.ID) int { return cmp.Or(cmp.Compare(a.Hi, b.Hi), cmp.Compare(a.Lo, b.Lo)) }
 
-var errListed = errors.New("a reply about other keys")
+var errMalformedList = errors.New("malformed key list")
 
-// readListed reads the reply of serveList.
-func readListed(reply []byte) (some listed, err error) {
+// decodePage decodes the reply of serveList.
+func decodePage(reply []byte) (page partitionPage, err error) {
 	unnamed, n := binary.Uvarint(reply)
 	if n <= 0 {
-		return some, errListed
+		return page, errMalformedList
 	}
 	entries, err := transport.DecodeEntries(reply[n:])
 	if err != nil || len(entries)%2 != 0 {
-		return some, errors.Join(errListed, err)
+		return page, errors.Join(errMalformedList, err)
 	}
-	some.unnamed = int(min(unnamed, 1<<31))
+	page.unnamed = int(min(unnamed, 1<<31))
 	for i := 0; i < len(entries); i += 2 {
 		_, key, err := readName(entries[i].Text)
 		if err != nil {
-			return some, err
+			return page, err
 		}
 		key.Text, key.Number = entries[i+1].Text, entries[i+1].Number
-		some.keys, some.places = append(some.keys, key), append(some.places, entries[i].ID)
+		page.keys, page.nameIDs = append(page.keys, key), append(page.nameIDs, entries[i].ID)
 	}
-	return some, nil
+	return page, nil
 }

@@ -12,13 +12,14 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// A Move gives the override of a key another ID.
+// A Move transfers a key's override to another bucket ID.
 type Move struct {
 	From, To bucket.ID
 	Key      policy.ListedKey
 }
 
-// MoveOf returns the move from the former spelling of a request's API key, if its key has one.
+// MoveOf returns the Move from the ID under which older versions stored the request's API key. ok
+// is false if there is no such ID.
 func MoveOf(cl *cluster.Cluster, p *policy.Policy, req *policy.Request) (m Move, ok bool) {
 	if m.From, ok = apikeys.FormerID(cl, p, req); ok {
 		m.To, _ = apikeys.BucketID(cl, p, req)
@@ -27,10 +28,12 @@ func MoveOf(cl *cluster.Cluster, p *policy.Policy, req *policy.Request) (m Move,
 	return m, ok
 }
 
-var errNotMoved = fmt.Errorf("%w: the owner of an API key's override can't be reached: try again", policy.ErrUnavailable)
+var errNotMoved = fmt.Errorf("%w: the owner of an API key's override is unreachable: try again",
+	policy.ErrUnavailable)
 
-// Move moves the overrides that exist. If both IDs have one, the newer stays. Move is idempotent, and
-// several nodes may call it at once: the numbers that it writes follow from those that it reads.
+// Move moves the overrides that exist. If both IDs have one, the newer wins. Move is idempotent,
+// and several nodes may call it at once, because it derives the numbers that it writes from those
+// that it reads.
 func (l *Limits) Move(ctx context.Context, moves []Move) error {
 	var ids []bucket.ID
 	for _, m := range moves {

@@ -11,10 +11,10 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// The ID of a key is a hash, so an override alone does not say whose it is. Beside it lies an entry with the name of the key, for List. It is an
-// entry like others, so that nodes of earlier versions keep it, copy it and hand it over.
+// A key's ID is a hash, so an override does not reveal its key. For List, a second entry stores the
+// key's name. It is an ordinary entry, so older nodes persist, replicate and hand it off too.
 
-// nameID returns the ID of the entry that names a key. It is in the partition of the key.
+// nameID returns the ID of a key's name entry, which is in the same partition as the key.
 func (l *Limits) nameID(key bucket.ID) bucket.ID {
 	part := l.cfg.Partition(key)
 	id := bucket.ID{Hi: key.Hi, Lo: ^key.Lo}
@@ -24,7 +24,8 @@ func (l *Limits) nameID(key bucket.ID) bucket.ID {
 	return id
 }
 
-// nameEntry returns the entry that names the key of an override. Its text is "" if the override is removed, or the name is too long.
+// nameEntry returns the name entry for an override. Its text is empty if the override is removed or
+// the name is too long.
 func (l *Limits) nameEntry(override transport.Entry, key *policy.ListedKey) transport.Entry {
 	name := transport.Entry{ID: l.nameID(override.ID)}
 	if override.Text == "" {
@@ -36,11 +37,11 @@ func (l *Limits) nameEntry(override transport.Entry, key *policy.ListedKey) tran
 	return name
 }
 
-// appendName appends the text that names a key.
+// appendName appends the text of a name entry. The values of secret key parts are omitted.
 func appendName(b []byte, id bucket.ID, key *policy.ListedKey) []byte {
 	b = append(b, table.NameMark...)
-	of := id.Bytes()
-	b = append(b, of[:]...)
+	idBytes := id.Bytes()
+	b = append(b, idBytes[:]...)
 	b = appendField(b, key.Policy)
 	for i, part := range key.Parts {
 		if key.Secret != nil && key.Secret[i] {
@@ -61,13 +62,13 @@ func appendField(b []byte, text string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
 }
 
-var errName = errors.New("the name of a key is damaged")
+var errName = errors.New("corrupt key name")
 
-// readName reads a text that appendName has made.
+// readName decodes the output of appendName.
 func readName(text string) (id bucket.ID, key policy.ListedKey, err error) {
 	r := wire.New([]byte(text), errName)
 	if string(r.Bytes(len(table.NameMark))) != table.NameMark {
-		r.Fail("it has no mark")
+		r.Fail("missing marker")
 	}
 	id = bucket.ID{Hi: r.Uint64(), Lo: r.Uint64()}
 	key.Policy = string(r.Field(policy.MaxNameBytes))
@@ -80,7 +81,7 @@ func readName(text string) (id bucket.ID, key policy.ListedKey, err error) {
 		case secretPart:
 			secret = true
 		default:
-			r.Fail("a part of an unknown kind")
+			r.Fail("unknown kind of key part")
 		}
 		if secret && key.Secret == nil {
 			key.Secret = make([]bool, len(key.Parts))

@@ -54,8 +54,8 @@ func FuzzReadListed(f *testing.F) {
 	f.Add([]byte{0})
 	f.Add(transport.AppendEntries([]byte{3}, []transport.Entry{{ID: id(1), Text: string(appendName(nil, id(7), &policy.ListedKey{Policy: "api"}))}, {ID: id(7), Text: "x"}}))
 	f.Fuzz(func(t *testing.T, reply []byte) {
-		some, err := readListed(reply)
-		if err == nil && len(some.keys) != len(some.places) {
+		some, err := decodePage(reply)
+		if err == nil && len(some.keys) != len(some.nameIDs) {
 			t.Fatalf("%+v", some)
 		}
 	})
@@ -71,8 +71,9 @@ func (o older) Call(ctx context.Context, id string, m transport.Method, body []b
 	return o.node.Call(ctx, id, m, body)
 }
 
-// TestListAmongOlder: overrides that came without a name are counted, long names do no harm, and a peer that can't list keys is named at once.
-func TestListAmongOlder(t *testing.T) {
+// Unnamed overrides are counted, long names do no harm, and a peer that cannot list keys is reported
+// at once.
+func TestListWithOlderPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t, "a", "b")
 		a, b := nodes[0], nodes[1]
@@ -92,7 +93,7 @@ func TestListAmongOlder(t *testing.T) {
 			t.Errorf("%+v, %v, want nothing of a key whose limits were removed", page, err)
 		}
 		b.cfg.Peers = older{b}
-		if _, err := b.List(t.Context(), policy.KeyQuery{}); !errors.Is(err, policy.ErrUnavailable) || !strings.Contains(err.Error(), "node a is of an earlier version") {
+		if _, err := b.List(t.Context(), policy.KeyQuery{}); !errors.Is(err, policy.ErrUnavailable) || !strings.Contains(err.Error(), "node a runs an older version") {
 			t.Errorf("%v", err)
 		}
 	})

@@ -14,63 +14,65 @@ import (
 )
 
 const (
-	// saveInterval is how often copies of overrides are written to disk. Owners write their own at once.
+	// saveInterval is how often replicas write overrides to disk. Owners write theirs immediately.
 	saveInterval = 200 * time.Millisecond
-	// readAtOnce is how many overrides are read from disk at a time.
-	readAtOnce = 4096
+	// readBatch is how many overrides are read from disk at a time.
+	readBatch = 4096
 	// restoreTimeout is how long Restore waits.
 	restoreTimeout = 3 * time.Second
 	offerTimeout   = time.Second
-	// Overrides that were not taken are offered again after a pause of offerPause times as long as the offer took, so that at most 5 % of the
-	// time is spent on them. The pause has bounds.
-	offerPause    = 20
-	minOfferPause = 100 * time.Millisecond
-	maxOfferPause = 10 * time.Second
-	// offerAllInterval is far less than table.RemovedFor. So a node deletes its copy of a removed override while the owner still knows that
-	// it was removed.
+	// An unacknowledged offer is retried after offerPauseFactor times its duration, so that offers
+	// take at most 5% of the time. The pause is clamped to the bounds below.
+	offerPauseFactor = 20
+	minOfferPause    = 100 * time.Millisecond
+	maxOfferPause    = 10 * time.Second
+	// offerAllInterval is far below table.RemovedFor, so that a node deletes its copy of a removed
+	// override while the owner still has the tombstone.
 	offerAllInterval = 24 * time.Hour
 )
 
 // partitionSet is a set of partitions.
 type partitionSet map[int]bool
 
-// offers are the partitions whose overrides on disk have to be offered to their owners.
+// offers tracks the partitions whose overrides on disk must be offered to their owners.
 type offers struct {
 	begin    chan struct{} // closed by Restore
-	restored chan struct{} // closed when all overrides were taken for the first time
+	restored chan struct{} // closed when all overrides have been acknowledged once
 	wake     chan struct{}
 
-	mu    sync.Mutex
-	asked partitionSet // by Offer
+	mu        sync.Mutex
+	requested partitionSet // partitions passed to Offer
 }
 
 func newOffers() offers {
 	return offers{
-		begin: make(chan struct{}), restored: make(chan struct{}), wake: make(chan struct{}, 1), asked: make(partitionSet),
+		begin: make(chan struct{}), restored: make(chan struct{}), wake: make(chan struct{}, 1),
+		requested: make(partitionSet),
 	}
 }
 
-// Run writes overrides to disk and offers those on disk to their owners until ctx ends. All its goroutines have ended when it returns.
+// Run persists overrides and offers those on disk to their owners until ctx ends. It waits for its
+// goroutines before it returns.
 func (l *Limits) Run(ctx context.Context) {
 	if l.cfg.Store == nil {
 		return
 	}
-	var running sync.WaitGroup
-	running.Go(func() { l.saveForever(ctx) })
-	running.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() { l.saveLoop(ctx) })
+	wg.Go(func() {
 		select {
 		case <-ctx.Done():
 		case <-l.offers.begin:
-			l.offerForever(ctx)
+			l.offerLoop(ctx)
 		}
 	})
-	running.Wait()
+	wg.Wait()
 }
 
-func (l *Limits) saveForever(ctx context.Context) { clock.Poll(ctx, saveInterval, func() { l.save() }) }
+func (l *Limits) saveLoop(ctx context.Context) { clock.Poll(ctx, saveInterval, func() { l.save() }) }
 
-// Restore offers all overrides on disk and waits until their owners have taken them, for 3 s at most. Call it once, while Run is running and
-// the node knows the owners.
+// Restore offers all overrides on disk, and waits up to 3 s for their owners to acknowledge them.
+// Call it once, while Run is running and after the node knows the owners.
 func (l *Limits) Restore(ctx context.Context) {
 	if l.cfg.Store == nil {
 		return
@@ -81,20 +83,20 @@ func (l *Limits) Restore(ctx context.Context) {
 	select {
 	case <-l.offers.restored:
 	case <-timeout.C:
-		l.cfg.Logger.Warn("some limits of single keys that are on disk are not where they belong yet: their keys have the limits of their policies until then; " +
-			"no action is needed unless this goes on: then run drossel doctor")
+		l.cfg.Logger.Warn("some overrides on disk have not reached their owners yet, so their keys have the limits " +
+			"of their policies; if this persists, run drossel doctor")
 	case <-ctx.Done():
 	}
 }
 
-// Offer has the overrides on disk of one partition offered. It does not block.
+// Offer schedules an offer of one partition's overrides on disk. It does not block.
 func (l *Limits) Offer(partition int) {
 	if l.cfg.Store == nil {
 		return
 	}
 	o := &l.offers
 	o.mu.Lock()
-	o.asked[partition] = true
+	o.requested[partition] = true
 	o.mu.Unlock()
 	select {
 	case o.wake <- struct{}{}:
@@ -102,39 +104,40 @@ func (l *Limits) Offer(partition int) {
 	}
 }
 
-// moveAsked moves the partitions that Offer was called for.
-func (o *offers) moveAsked(to partitionSet) {
+// drainRequested moves the partitions passed to Offer into to.
+func (o *offers) drainRequested(to partitionSet) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for part := range o.asked {
+	for part := range o.requested {
 		to[part] = true
 	}
-	clear(o.asked)
+	clear(o.requested)
 }
 
-// offerForever offers all overrides now and once a day, and those of single partitions when Offer is called. Those that were not taken are
-// offered again when routes change, and after a pause: that an owner has recovered a partition and decides now changes no route.
-func (l *Limits) offerForever(ctx context.Context) {
+// offerLoop offers all overrides now and once a day, and single partitions when Offer is called. It
+// retries unacknowledged offers when routes change. It also retries after a pause, because no route
+// changes when an owner finishes recovering a partition.
+func (l *Limits) offerLoop(ctx context.Context) {
 	restored := l.offers.restored
 	daily := time.NewTicker(offerAllInterval)
 	defer daily.Stop()
-	open := l.allPartitions()
+	pending := l.allPartitions()
 	for {
-		changed := l.cfg.Routes.Changed() // from before the offer, which may have used the old routes
+		changed := l.cfg.Routes.Changed() // before the offer, so that a change during it is not missed
 		pause := time.Duration(0)
-		if len(open) > 0 {
+		if len(pending) > 0 {
 			began := time.Now()
 			var err error
-			open, err = l.offerPartitions(ctx, open)
-			pause = min(max(offerPause*time.Since(began), minOfferPause), maxOfferPause)
+			pending, err = l.offerPartitions(ctx, pending)
+			pause = min(max(offerPauseFactor*time.Since(began), minOfferPause), maxOfferPause)
 			if err != nil && ctx.Err() == nil {
-				l.cfg.Logger.Error("limits of single keys could not be read from disk; check the health of the disk", "error", err)
+				l.cfg.Logger.Error("cannot read overrides from disk; check the health of the disk", "error", err)
 				pause = maxOfferPause
 			}
 		}
-		var again <-chan time.Time
-		if len(open) > 0 {
-			again = time.After(pause)
+		var retry <-chan time.Time
+		if len(pending) > 0 {
+			retry = time.After(pause)
 		} else if restored != nil {
 			close(restored)
 			restored = nil
@@ -142,13 +145,13 @@ func (l *Limits) offerForever(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-again:
+		case <-retry:
 		case <-changed:
 		case <-daily.C:
-			open = l.allPartitions()
+			pending = l.allPartitions()
 		case <-l.offers.wake:
 		}
-		l.offers.moveAsked(open)
+		l.offers.drainRequested(pending)
 	}
 }
 
@@ -160,22 +163,22 @@ func (l *Limits) allPartitions() partitionSet {
 	return all
 }
 
-// offerPartitions offers the overrides of some partitions once. It deletes the outdated ones from disk, and returns the partitions of those
-// that were not taken.
-func (l *Limits) offerPartitions(ctx context.Context, parts partitionSet) (open partitionSet, err error) {
-	open = make(partitionSet)
+// offerPartitions offers the overrides of the given partitions once, and deletes outdated ones from
+// disk. It returns the partitions with unacknowledged overrides.
+func (l *Limits) offerPartitions(ctx context.Context, parts partitionSet) (pending partitionSet, err error) {
+	pending = make(partitionSet)
 	var after bucket.ID
 	for ctx.Err() == nil {
-		some, err := l.cfg.Store.Entries(after, readAtOnce)
+		entries, err := l.cfg.Store.Entries(after, readBatch)
 		if err != nil {
 			return parts, err
 		}
-		if len(some) == 0 {
+		if len(entries) == 0 {
 			break
 		}
-		after = some[len(some)-1].ID
-		some = slices.DeleteFunc(some, func(o table.Entry) bool { return !parts[l.cfg.Partition(o.ID)] })
-		outdated, err := l.offer(ctx, some, open)
+		after = entries[len(entries)-1].ID
+		entries = slices.DeleteFunc(entries, func(o table.Entry) bool { return !parts[l.cfg.Partition(o.ID)] })
+		outdated, err := l.offer(ctx, entries, pending)
 		if err == nil && len(outdated) > 0 {
 			err = l.cfg.Store.ForgetEntries(outdated)
 		}
@@ -183,20 +186,23 @@ func (l *Limits) offerPartitions(ctx context.Context, parts partitionSet) (open 
 			return parts, err
 		}
 	}
-	return open, nil
+	return pending, nil
 }
 
-// offer offers some overrides once. It adds the partitions of those that were not taken to open, and returns those that are outdated: their
-// owner has a newer one, or they were removed more than table.RemovedFor ago.
-func (l *Limits) offer(ctx context.Context, some []table.Entry, open partitionSet) (outdated []table.Entry, err error) {
+// offer offers overrides once, and adds the partitions of unacknowledged ones to pending. It
+// returns the outdated overrides: those for which the owner has a newer version, and tombstones
+// older than table.RemovedFor.
+func (l *Limits) offer(
+	ctx context.Context, entries []table.Entry, pending partitionSet,
+) (outdated []table.Entry, err error) {
 	oldest := uint64(time.Now().Add(-table.RemovedFor).UnixMicro())
 	var others []transport.Entry
-	for _, o := range some {
+	for _, o := range entries {
 		if o.Text == "" && o.Number < oldest {
 			outdated = append(outdated, o)
 			continue
 		}
-		switch number, err := l.takeBack(o); {
+		switch number, err := l.restoreOwned(o); {
 		case err == nil && number > o.Number:
 			outdated = append(outdated, o)
 		case errors.Is(err, table.ErrFull):
@@ -206,10 +212,10 @@ func (l *Limits) offer(ctx context.Context, some []table.Entry, open partitionSe
 		}
 	}
 	b := newBatch(others)
-	sending, cancel := context.WithTimeout(ctx, offerTimeout)
+	sendCtx, cancel := context.WithTimeout(ctx, offerTimeout)
 	defer cancel()
-	for _, i := range l.send(sending, b, b.indexes()) {
-		open[l.cfg.Partition(others[i].ID)] = true
+	for _, i := range l.send(sendCtx, b, b.indexes()) {
+		pending[l.cfg.Partition(others[i].ID)] = true
 	}
 	for i := range b.results {
 		switch r := &b.results[i]; {
@@ -222,8 +228,9 @@ func (l *Limits) offer(ctx context.Context, some []table.Entry, open partitionSe
 	return outdated, nil
 }
 
-// takeBack puts an override from disk into the table if this node owns the key, and returns the number that the key has then.
-func (l *Limits) takeBack(o table.Entry) (number uint64, err error) {
+// restoreOwned puts an override from disk into the table if this node owns the key, and returns the
+// key's resulting number.
+func (l *Limits) restoreOwned(o table.Entry) (number uint64, err error) {
 	part, now := l.cfg.Partition(o.ID), l.cfg.Clock.Now()
 	if _, self := l.cfg.Routes.Owner(part); !self || !l.cfg.Routes.Decides(part, now) {
 		return 0, errNotOwner

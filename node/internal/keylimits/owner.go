@@ -12,36 +12,37 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// serveSet answers a peer that sets overrides.
+// serveSet handles a peer's request to set overrides.
 func (l *Limits) serveSet(_ transport.Hello, body []byte) ([]byte, error) {
 	overrides, err := transport.DecodeEntries(body)
 	if err != nil {
 		return nil, err
 	}
-	return transport.AppendEntryResults(nil, l.take(overrides)), nil
+	return transport.AppendEntryResults(nil, l.setOwned(overrides)), nil
 }
 
-// serveGet answers a peer that asks for the overrides of keys.
+// serveGet handles a peer's request for the overrides of keys.
 func (l *Limits) serveGet(_ transport.Hello, body []byte) ([]byte, error) {
 	keys, err := transport.DecodeEntries(body)
 	if err == nil {
-		keys, err = l.read(keys)
+		keys, err = l.getOwned(keys)
 	}
 	return transport.AppendEntries(nil, keys), err
 }
 
-// take sets overrides of keys that this node owns, and writes them to disk. Those without a number are new, and get one.
-func (l *Limits) take(overrides []transport.Entry) []transport.EntryResult {
+// setOwned sets overrides of keys that this node owns, and writes them to disk. An override with
+// number 0 is new, and is assigned a number.
+func (l *Limits) setOwned(overrides []transport.Entry) []transport.EntryResult {
 	results := make([]transport.EntryResult, len(overrides))
 	l.numbering.Lock()
 	for i := range overrides {
 		results[i] = l.set(&overrides[i])
 	}
 	l.numbering.Unlock()
-	kept := l.save()
+	persisted := l.save()
 	l.cfg.MarkCopied(overrides, results)
 	for i := range results {
-		results[i].Kept = kept && results[i].Status == transport.EntrySet
+		results[i].Kept = persisted && results[i].Status == transport.EntrySet
 	}
 	return results
 }
@@ -53,7 +54,7 @@ func (l *Limits) set(o *transport.Entry) transport.EntryResult {
 		return transport.EntryResult{Status: transport.EntryNotOwner}
 	}
 	override := table.Entry{ID: o.ID, Number: o.Number, Text: o.Text}
-	if override.Number == stampNow && override.Text == "" { // by the clock that refunds use
+	if override.Number == stampNow && override.Text == "" { // use the same clock as refunds
 		override.Number = uint64(max(int64(now)+l.cfg.Owned.Wall(), 0) / 1000)
 	} else if override.Number == 0 {
 		previous, _, err := l.cfg.Owned.EntryOf(part, o.ID)
@@ -72,10 +73,10 @@ func (l *Limits) set(o *transport.Entry) transport.EntryResult {
 	return transport.EntryResult{Number: number}
 }
 
-var errNotOwner = fmt.Errorf("this node does not decide for the key: %w", table.ErrClosed)
+var errNotOwner = fmt.Errorf("this node does not own the key: %w", table.ErrClosed)
 
-// read fills in the overrides of keys. It fails if this node does not own one of them.
-func (l *Limits) read(keys []transport.Entry) ([]transport.Entry, error) {
+// getOwned fills in the overrides of keys. It fails unless this node owns all of them.
+func (l *Limits) getOwned(keys []transport.Entry) ([]transport.Entry, error) {
 	now := l.cfg.Clock.Now()
 	for i := range keys {
 		k := &keys[i]
@@ -92,26 +93,26 @@ func (l *Limits) read(keys []transport.Entry) ([]transport.Entry, error) {
 	return keys, nil
 }
 
-// diskWriter has the overrides that are not on disk yet. The goroutine that holds turn writes those of all others as well, so that they
-// usually find their own written when it is their turn.
+// A diskWriter implements group commit for overrides. The goroutine that holds the lock writes all
+// pending overrides, so waiting goroutines usually find theirs already written.
 type diskWriter struct {
-	turn    chan struct{}             // full while a goroutine has it; guards:
-	pending map[bucket.ID]table.Entry // the newest of each key
+	lock    chan struct{}             // a semaphore that guards the fields below
+	pending map[bucket.ID]table.Entry // the newest unwritten override of each key
 	failing bool
 }
 
 func newDiskWriter() diskWriter {
-	return diskWriter{turn: make(chan struct{}, 1), pending: make(map[bucket.ID]table.Entry)}
+	return diskWriter{lock: make(chan struct{}, 1), pending: make(map[bucket.ID]table.Entry)}
 }
 
-// save writes all overrides that are in the tables and not on disk yet. It returns false if any are left.
+// save writes all unsaved overrides of both tables to disk, and reports whether all are persisted.
 func (l *Limits) save() bool {
 	if l.cfg.Store == nil {
 		return false
 	}
 	w := &l.writer
-	w.turn <- struct{}{}
-	defer func() { <-w.turn }()
+	w.lock <- struct{}{}
+	defer func() { <-w.lock }()
 	var unsaved []table.Entry
 	for part := range l.cfg.Partitions {
 		unsaved = l.cfg.Owned.Unsaved(part, unsaved)
@@ -127,15 +128,15 @@ func (l *Limits) save() bool {
 	}
 	if err := l.cfg.Store.KeepEntries(slices.Collect(maps.Values(w.pending))); err != nil {
 		if !w.failing {
-			l.cfg.Logger.Error("limits of single keys could not be kept: they apply, and are lost if this node and those with copies are down at once; "+
-				"check the free space and the health of the disk",
+			l.cfg.Logger.Error("cannot persist overrides: they apply, but are lost if this node and its replicas "+
+				"are down at the same time; check the free space and the health of the disk",
 				"entries", len(w.pending), "error", err)
 		}
 		w.failing = true
 		return false
 	}
 	if w.failing {
-		l.cfg.Logger.Info("limits of single keys are kept again", "entries", len(w.pending))
+		l.cfg.Logger.Info("overrides are persisted again", "entries", len(w.pending))
 	}
 	w.pending, w.failing = make(map[bucket.ID]table.Entry), false
 	return true

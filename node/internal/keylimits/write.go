@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	// ownerTimeout is how long Set and Get wait for an owner that can be reached. After a cut of some seconds TCP sends again what was lost only
-	// when as much time has passed once more, up to 3.2 s.
+	// ownerTimeout is how long Set and Get wait for a reachable owner. After a network outage of a
+	// few seconds, TCP's backoff can delay retransmission by up to 3.2 s.
 	ownerTimeout = 4 * time.Second
 	ownerRetry   = 20 * time.Millisecond
-	// copyTimeout is how long Set waits for copies. Owners send what has changed every 100 ms.
-	copyTimeout = time.Second
-	copyRetry   = 50 * time.Millisecond
+	// replicaTimeout is how long Set waits for replication. Owners send their changes every 100 ms.
+	replicaTimeout = time.Second
+	replicaRetry   = 50 * time.Millisecond
 )
 
-// Limits are the key overrides of a node. Make them with New. All methods are safe for concurrent use.
+// Limits manages a node's overrides. Create it with New. It is safe for concurrent use.
 type Limits struct {
 	cfg       Config
 	numbering sync.Mutex // held while new overrides get their numbers
@@ -39,7 +39,7 @@ var (
 	listCall = cluster.Call[listRequest, []byte]{Method: transport.ListEntries}
 )
 
-// New returns Limits that have no goroutines until Run is called.
+// New returns Limits and registers its handlers. It starts no goroutines: see Run.
 func New(cfg Config) *Limits {
 	l := &Limits{cfg: cfg, writer: newDiskWriter(), offers: newOffers()}
 	setCall.Handle(cfg.Mux, l.serveSet)
@@ -48,38 +48,39 @@ func New(cfg Config) *Limits {
 	return l
 }
 
-// Set sends overrides to the owners of their keys. An override with number 0 is new: its owner numbers it, and Set changes all accordingly. One
-// without a text removes what the key has. The results have the order of all. Each override is set or not, whatever becomes of the others;
+// Set sends overrides to the owners of their keys. An override with number 0 is new: its owner
+// assigns a number, which Set writes back to all. An override without a text removes the key's
+// override. The results are in the order of all. Each override succeeds or fails independently, and
 // errors wrap policy.ErrUnavailable.
 //
-// Set waits up to 4 s for owners that cannot be reached, then up to 1 s for a copy at another node.
+// Set waits up to 4 s for unreachable owners, and then up to 1 s for replication.
 func (l *Limits) Set(ctx context.Context, all []transport.Entry) []policy.KeyResult {
 	b := newBatch(all)
-	open := b.indexes()
+	pending := b.indexes()
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
 	l.retry(ctx, ownerRetry, func() bool {
-		open = l.send(ctx, b, open)
-		return len(open) == 0
+		pending = l.send(ctx, b, pending)
+		return len(pending) == 0
 	})
-	for _, i := range open {
-		b.results[i].Err = fmt.Errorf("%w: no node decides for the key now, or it can't be reached: try again", policy.ErrUnavailable)
+	for _, i := range pending {
+		b.results[i].Err = fmt.Errorf("%w: the key has no reachable owner: try again", policy.ErrUnavailable)
 	}
-	l.awaitCopies(ctx, b)
+	l.awaitReplication(ctx, b)
 	return b.results
 }
 
-// stampNow is the number of a stamp that its owner has yet to replace by the time. Older owners keep it, so
-// the stamp has no effect there.
+// stampNow is a placeholder number that the owner replaces with the current time. Older owners
+// leave it as it is, so that the stamp has no effect.
 const stampNow = 1
 
-// Stamp returns an entry that records when an override gave a key a limit, or another window of it. Refunds
-// of earlier checks leave that limit out. id is the cluster.Sibling of the key for the limit's tag. A stamp
-// has the form of a removed override, so it is copied, stored and forgotten like one.
+// Stamp returns an entry that records when an override gave a key a new limit or window. Refunds of
+// earlier checks skip that limit. id is the key's cluster.Sibling for the limit's tag. A stamp has
+// the form of a removed override, so it is replicated, persisted and expired like one.
 func Stamp(id bucket.ID) transport.Entry { return transport.Entry{ID: id, Number: stampNow} }
 
-// SetNamed does what Set does, and keeps the names of the keys for List. They have the order of all. The
-// stamps are set after the overrides.
+// SetNamed is like Set, but also stores the names of the keys for List. keys is in the order of
+// all. The stamps are set after the overrides.
 func (l *Limits) SetNamed(
 	ctx context.Context, all []transport.Entry, keys []policy.ListedKey, stamps ...transport.Entry,
 ) []policy.KeyResult {
@@ -90,14 +91,15 @@ func (l *Limits) SetNamed(
 	results := make([]policy.KeyResult, len(all))
 	both = append(both, stamps...)
 	for i, r := range l.Set(ctx, both)[:2*len(all)] {
-		if i%2 == 0 { // a key without a name is set all the same
+		if i%2 == 0 { // a failure to store the name is ignored
 			results[i/2], all[i/2].Number = r, both[i].Number
 		}
 	}
 	return results
 }
 
-// GetAll asks the owners of several keys for their overrides, at the same time. Those of owners that can't be reached are not in the result.
+// GetAll fetches the overrides of several keys from their owners concurrently. Keys whose owner is
+// unreachable are missing from the result.
 func (l *Limits) GetAll(ctx context.Context, ids []bucket.ID) map[bucket.ID]transport.Entry {
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
@@ -113,12 +115,12 @@ func (l *Limits) GetAll(ctx context.Context, ids []bucket.ID) map[bucket.ID]tran
 			byOwner[to] = append(byOwner[to], transport.Entry{ID: id})
 		}
 		var mu sync.Mutex // guards found
-		var asking sync.WaitGroup
+		var wg sync.WaitGroup
 		for to, keys := range byOwner {
-			asking.Go(func() {
+			wg.Go(func() {
 				for len(keys) > 0 {
 					fit := transport.FitEntries(keys)
-					answer, _ := l.getFrom(ctx, to, keys[:fit]) // what is missing is asked for again
+					answer, _ := l.getFrom(ctx, to, keys[:fit]) // missing keys are retried
 					mu.Lock()
 					for _, o := range answer {
 						found[o.ID] = o
@@ -128,13 +130,14 @@ func (l *Limits) GetAll(ctx context.Context, ids []bucket.ID) map[bucket.ID]tran
 				}
 			})
 		}
-		asking.Wait()
+		wg.Wait()
 		return !slices.ContainsFunc(ids, func(id bucket.ID) bool { _, known := found[id]; return !known })
 	})
 	return found
 }
 
-// Get asks the owner of a key for its override, which has no text if there is none. The error wraps policy.ErrUnavailable.
+// Get fetches a key's override from its owner. The text is empty if there is none. The error wraps
+// policy.ErrUnavailable.
 func (l *Limits) Get(ctx context.Context, id bucket.ID) (override transport.Entry, owner string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
@@ -145,7 +148,7 @@ func (l *Limits) Get(ctx context.Context, id bucket.ID) (override transport.Entr
 		return err == nil && len(answer) == 1
 	})
 	if !done {
-		return override, "", fmt.Errorf("%w: the node that decides for the key can't be reached: try again", policy.ErrUnavailable)
+		return override, "", fmt.Errorf("%w: the key's owner is unreachable: try again", policy.ErrUnavailable)
 	}
 	return answer[0], owner, nil
 }
@@ -161,7 +164,7 @@ func (l *Limits) get(ctx context.Context, id bucket.ID) (owner string, answer []
 func (l *Limits) getFrom(ctx context.Context, from target, keys []transport.Entry) ([]transport.Entry, error) {
 	switch {
 	case from.self:
-		return l.read(slices.Clone(keys))
+		return l.getOwned(slices.Clone(keys))
 	case from.peer == "":
 		return nil, errNotOwner
 	}
@@ -172,7 +175,8 @@ func (l *Limits) getFrom(ctx context.Context, from target, keys []transport.Entr
 	return transport.DecodeEntries(reply)
 }
 
-// retry calls do until it returns true: at intervals, and at once when routes change. It returns false if ctx ends first.
+// retry calls do until it returns true, at the given interval and whenever routes change. It
+// returns false if ctx ends first.
 func (l *Limits) retry(ctx context.Context, interval time.Duration, do func() (done bool)) bool {
 	for {
 		changed := l.cfg.Routes.Changed()
@@ -191,7 +195,7 @@ func (l *Limits) retry(ctx context.Context, interval time.Duration, do func() (d
 	}
 }
 
-// batch is some overrides on their way to their owners, and what has become of each.
+// A batch holds overrides that are being sent to their owners, and the result of each.
 type batch struct {
 	overrides []transport.Entry
 	results   []policy.KeyResult
@@ -215,45 +219,45 @@ type target struct {
 	self bool
 }
 
-// send sends those overrides of a batch that some lists to their owners, to all owners at the same time. It returns the indexes of those
-// that were not taken.
-func (l *Limits) send(ctx context.Context, b batch, some []int) (open []int) {
+// send sends the overrides with the given indexes to their owners concurrently. It returns the
+// indexes that no owner has acknowledged.
+func (l *Limits) send(ctx context.Context, b batch, indexes []int) (pending []int) {
 	byOwner := make(map[target][]int)
-	for _, i := range some {
+	for _, i := range indexes {
 		peer, self := l.cfg.Routes.Owner(l.cfg.Partition(b.overrides[i].ID))
 		if peer == "" && !self {
-			open = append(open, i)
+			pending = append(pending, i)
 			continue
 		}
 		to := target{peer, self}
 		byOwner[to] = append(byOwner[to], i)
 	}
-	var mu sync.Mutex // guards open, and the batch while it is changed
-	var sending sync.WaitGroup
-	for to, its := range byOwner {
-		sending.Go(func() {
-			all := make([]transport.Entry, len(its))
-			for j, i := range its {
+	var mu sync.Mutex // guards pending and the batch
+	var wg sync.WaitGroup
+	for to, owned := range byOwner {
+		wg.Go(func() {
+			all := make([]transport.Entry, len(owned))
+			for j, i := range owned {
 				all[j] = b.overrides[i]
 			}
-			for len(its) > 0 {
+			for len(owned) > 0 {
 				fit := transport.FitEntries(all)
 				results, err := l.sendTo(ctx, to, all[:fit])
 				mu.Lock()
-				for j, i := range its[:fit] {
+				for j, i := range owned[:fit] {
 					if err != nil || results[j].Status == transport.EntryNotOwner {
-						open = append(open, i)
+						pending = append(pending, i)
 					} else {
-						b.note(i, l.nameOf(to), &results[j])
+						b.record(i, l.nameOf(to), &results[j])
 					}
 				}
 				mu.Unlock()
-				its, all = its[fit:], all[fit:]
+				owned, all = owned[fit:], all[fit:]
 			}
 		})
 	}
-	sending.Wait()
-	return open
+	wg.Wait()
+	return pending
 }
 
 func (l *Limits) nameOf(to target) string {
@@ -263,10 +267,10 @@ func (l *Limits) nameOf(to target) string {
 	return to.peer
 }
 
-// note records the answer of an owner.
-func (b batch) note(i int, owner string, answer *transport.EntryResult) {
+// record stores the owner's answer for override i.
+func (b batch) record(i int, owner string, answer *transport.EntryResult) {
 	if o := &b.overrides[i]; o.Number == 0 || *o == Stamp(o.ID) {
-		b.overrides[i].Number = answer.Number // so that sending it again does not make it newer than a change by somebody else
+		b.overrides[i].Number = answer.Number // With its number, a resent override cannot overwrite a later change.
 	}
 	r := &b.results[i]
 	if r.Owner = owner; r.Number == 0 {
@@ -274,16 +278,17 @@ func (b batch) note(i int, owner string, answer *transport.EntryResult) {
 	}
 	r.Kept, r.Copied = r.Kept || answer.Kept, r.Copied || answer.Copied
 	if answer.Status == transport.EntryFull {
-		r.Err = fmt.Errorf("%w: node %s has no memory for more: raise TableBytes (--table-bytes)", policy.ErrUnavailable, owner)
+		r.Err = fmt.Errorf("%w: node %s has no memory for more overrides: raise TableBytes (--table-bytes)",
+			policy.ErrUnavailable, owner)
 	}
 }
 
-// errShortReply means that a node has not answered for each override.
-var errShortReply = errors.New("a reply about other entries")
+// errShortReply means that a reply does not have one result per override.
+var errShortReply = errors.New("reply has the wrong number of results")
 
 func (l *Limits) sendTo(ctx context.Context, to target, overrides []transport.Entry) ([]transport.EntryResult, error) {
 	if to.self {
-		return l.take(overrides), nil
+		return l.setOwned(overrides), nil
 	}
 	reply, err := setCall.Ask(ctx, l.cfg.Peers, to.peer, transport.AppendEntries(nil, overrides))
 	if err != nil {
@@ -296,24 +301,24 @@ func (l *Limits) sendTo(ctx context.Context, to target, overrides []transport.En
 	return results, err
 }
 
-// awaitCopies waits until another node has a copy of each override that was set, if there is another node. It sends them again, which changes
-// nothing, because the answer says whether there is a copy.
-func (l *Limits) awaitCopies(ctx context.Context, b batch) {
+// awaitReplication waits until each override that was set has reached a replica, if there is
+// another node. It polls by resending the overrides, which is idempotent.
+func (l *Limits) awaitReplication(ctx context.Context, b batch) {
 	if !l.cfg.Routes.HasCopies() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, replicaTimeout)
 	defer cancel()
-	l.retry(ctx, copyRetry, func() bool {
-		var open []int
+	l.retry(ctx, replicaRetry, func() bool {
+		var pending []int
 		for i := range b.results {
 			if r := &b.results[i]; r.Err == nil && !r.Copied {
-				open = append(open, i)
+				pending = append(pending, i)
 			}
 		}
-		if len(open) > 0 {
-			l.send(ctx, b, open)
+		if len(pending) > 0 {
+			l.send(ctx, b, pending)
 		}
-		return len(open) == 0
+		return len(pending) == 0
 	})
 }
