@@ -90,7 +90,7 @@ func TestUnknownWords(t *testing.T) {
 		if _, err := nodes[0].ApplyForced(t.Context(), "keys.yaml", keys); err != nil {
 			t.Fatal(err)
 		}
-		const want = "does not know api_keys (line 3)"
+		const want = "does not support api_keys (line 3)"
 		if s := nodes[1].PolicyStatus(); s.Unknown != "n3 "+want {
 			t.Errorf("%+v", s)
 		}

@@ -98,7 +98,7 @@ type MemberStatus struct {
 	// Error is why the connection is down, or why Status is missing.
 	Error string `json:"error,omitempty"`
 	// Unknown names the fields of the reporting node's policies that the member does not support, as in
-	// "does not know in_flight (line 7)". The member uses other policies until it is upgraded.
+	// "does not support in_flight (line 7)". The member uses other policies until it is upgraded.
 	Unknown string `json:"unknown,omitempty"`
 	// Status is the member's description of itself, or nil if it did not reply.
 	Status *Status `json:"status,omitempty"`

@@ -78,7 +78,7 @@ func TestApply(t *testing.T) {
 	run(t, "policy", "history", "--addr", all[2].http).wants(t, 0, "REVISION", "second.yaml", "third.yaml")
 	run(t, "policy", "show", "--addr", all[2].http).wants(t, 0, burstOf(5), "revision 2 (", "its own source, file")
 	run(t, "policy", "show", "1", "--addr", all[2].http).wants(t, 0, burstOf(20))
-	run(t, "policy", "show", "9", "--addr", all[2].http).wants(t, 1, "no such edition")
+	run(t, "policy", "show", "9", "--addr", all[2].http).wants(t, 1, "no such revision")
 	run(t, "policy", "diff", "1", "2", "--addr", all[2].http).wants(t, 1, "+policies")
 	run(t, "policy", "rollback", "--addr", all[2].http).wants(t, 0, "revision 3 (")
 	all = append(all, begin(3, all[0].gossip))

@@ -10,9 +10,12 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Apply makes a text the policies of the whole cluster. name is the name of the file, for messages. It returns when all nodes that can be
-// reached have the new revision, or after 3 s, and says which nodes have it. If the text is wrong, nothing has changed, and the error wraps
-// policy.ErrInvalidPolicy. If a peer does not know a word of the text nothing has changed either, unless it is forced, and the error is an
+// Apply makes text the policies of the whole cluster. name is the file name for messages. Apply
+// returns when all reachable nodes have the new revision, or after 3 s, and reports which nodes
+// have it.
+//
+// If the text is invalid, nothing changes and the error wraps policy.ErrInvalidPolicy. The same
+// holds if a peer does not support one of its fields, unless force is set. That error is an
 // *UnknownWordsError.
 func (s *Syncer) Apply(ctx context.Context, name, text string, force bool) (policy.Applied, error) {
 	set, err := policy.Parse(name, []byte(text))
@@ -20,7 +23,7 @@ func (s *Syncer) Apply(ctx context.Context, name, text string, force bool) (poli
 		s.Refused.Add(1)
 		return policy.Applied{}, err
 	}
-	// The set's text lacks a code block around it, which older versions cannot read.
+	// set.Text omits an enclosing Markdown code block, which older versions cannot parse.
 	e := policy.Edition{Name: name, Text: set.Text()}
 	if e.Text != text {
 		set = nil // its line numbers may differ
@@ -33,16 +36,17 @@ func (s *Syncer) Withdraw(ctx context.Context) (policy.Applied, error) {
 	return s.apply(ctx, policy.Edition{Withdrawn: true}, nil, true)
 }
 
-// Rollback applies the text of an earlier revision as a new one. Number 0 selects the revision before
-// the current one, and consecutive calls go back further each time. The last step, from the first
-// revision, returns to the nodes' own policies, if this node has any. The error wraps ErrNoEdition if
-// there is nothing to go back to. force is as for Apply.
+// Rollback applies the text of an earlier revision as a new one. Number 0 selects the revision
+// before the current one, and consecutive calls go back further each time. The last step, from the
+// first revision, returns to the nodes' own policies, if this node has any. The error wraps
+// ErrNoEdition if there is nothing to go back to. force is as for Apply.
 func (s *Syncer) Rollback(ctx context.Context, number uint64, force bool) (policy.Applied, error) {
-	old, err := s.State().before(number)
+	old, err := s.State().rollbackTarget(number)
 	if err != nil {
 		return policy.Applied{}, err
 	}
-	return s.apply(ctx, policy.Edition{Name: old.Name, Text: old.Text, Withdrawn: old.Withdrawn, Back: origin(&old)}, nil, force)
+	e := policy.Edition{Name: old.Name, Text: old.Text, Withdrawn: old.Withdrawn, Back: origin(&old)}
+	return s.apply(ctx, e, nil, force)
 }
 
 // beforeFirst is the name of a withdrawal that rolls back the first revision. It has the origin 0, so
@@ -57,8 +61,9 @@ func origin(e *policy.Edition) uint64 {
 	return cmp.Or(e.Back, e.Number)
 }
 
-// before returns the revision with a number, or for 0 the newest one whose text was introduced before that of the present one.
-func (s *State) before(number uint64) (policy.Edition, error) {
+// rollbackTarget returns the earlier revision with the given number. For 0, it returns the newest
+// revision whose text was introduced before the current text.
+func (s *State) rollbackTarget(number uint64) (policy.Edition, error) {
 	for _, e := range slices.Backward(s.History) {
 		if s.Newest.After(&e) && (e.Number == number || number == 0 && origin(&e) < origin(s.Newest)) {
 			return e, nil
@@ -86,7 +91,7 @@ func (s *State) before(number uint64) (policy.Edition, error) {
 func (s *Syncer) apply(ctx context.Context, e policy.Edition, set *policy.Set, force bool) (a policy.Applied, err error) {
 	e.Digest, e.Number = digestOf(e.Withdrawn, e.Text), 1
 	if set == nil {
-		set, err = read(&e)
+		set, err = parseRevision(&e)
 	}
 	if err == nil {
 		if err = s.cfg.Check(set); err != nil {
@@ -97,7 +102,8 @@ func (s *Syncer) apply(ctx context.Context, e policy.Edition, set *policy.Set, f
 		s.Refused.Add(1)
 		return a, err
 	}
-	s.compareWith(ctx, slices.Collect(s.cfg.Peers.IDs())) // the new number must be higher than that of any node, and all must know the words
+	// Learn the highest revision number and the language level of every peer.
+	s.compareWith(ctx, slices.Collect(s.cfg.Peers.IDs()))
 	if last := s.State().Newest; !force && (last == nil || last.Digest != e.Digest) {
 		if err := s.checkWords(e.Name, set); err != nil {
 			return a, err
@@ -113,11 +119,11 @@ func (s *Syncer) apply(ctx context.Context, e policy.Edition, set *policy.Set, f
 			e.Number = last.Number + 1
 		}
 		e.Node, e.Time = s.cfg.Name, time.Now().UTC().Truncate(time.Millisecond)
-		adopted, kept, err := s.adopt(e, set)
+		adopted, persisted, err := s.adopt(e, set)
 		if err != nil {
 			return a, err
 		}
-		if a.Edition, a.Kept = e, kept; adopted { // else a higher one has arrived meanwhile
+		if a.Edition, a.Kept = e, persisted; adopted { // otherwise a newer revision has arrived meanwhile
 			break
 		}
 	}

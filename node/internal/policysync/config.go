@@ -8,24 +8,26 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 )
 
-// Config is what a Syncer needs of its node. All fields but Store are required.
+// Config holds the dependencies of a Syncer. All fields but Store and CaughtUp are required.
 type Config struct {
 	Name   string // of the node
 	Logger *slog.Logger
 	Peers  cluster.Peers
 	Mux    *cluster.Mux // New registers its handlers here
 	Store  Store        // nil: revisions are lost when the process ends
-	// Check returns an error if the node cannot apply a set as it is written, for example because it does not know where Redis is.
+	// Check returns an error if the node cannot apply a set as written, for example because Redis
+	// is not configured.
 	Check func(set *policy.Set) error
-	// Use puts a set into force; nil means no policies. If it fails, the previous set stays in force. A limit of a higher version replaces
-	// one of a lower version. Calls never overlap. Use must not call the Syncer.
+	// Use puts a set into force; nil means no policies. If it fails, the previous set stays in
+	// force. Limits of a higher version replace those of a lower one. Calls never overlap. Use must
+	// not call the Syncer.
 	Use func(set *policy.Set, version uint64) error
-	// CaughtUp, unless nil, is called after Use for policies that are older than the Syncer. Other
-	// nodes have had those policies for a while.
+	// CaughtUp, unless nil, is called after Use for policies that predate the Syncer, and that
+	// other nodes have therefore had for a while.
 	CaughtUp func()
 }
 
-// Store keeps revisions on disk.
+// Store persists revisions.
 type Store interface {
 	// Editions returns the stored revisions, oldest first.
 	Editions() ([]policy.Edition, error)
@@ -33,8 +35,8 @@ type Store interface {
 	KeepEdition(e policy.Edition) error
 }
 
-// Counters count events since the node was made.
+// Counters counts events since the node started.
 type Counters struct {
-	Changes atomic.Uint64 // other policies were put into force
-	Refused atomic.Uint64 // policies were invalid, or the node's own source had none that can be used
+	Changes atomic.Uint64 // different policies were put into force
+	Refused atomic.Uint64 // policies were invalid, or the node's own source failed
 }

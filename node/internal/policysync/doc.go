@@ -1,21 +1,25 @@
-// Package policysync distributes the policies that are applied for a whole cluster.
+// Package policysync distributes the policies that are applied to a whole cluster.
 //
-// Each apply makes a new policy revision (policy.Edition). Revisions are ordered by number, then by digest, so any two nodes agree on the
-// winner without asking anybody else. While no revision is in force, a node applies the policies of its own source, such as a file.
+// Each apply creates a policy revision (policy.Edition). Revisions are ordered by number and then
+// by digest, so any two nodes agree on the winner without coordination. While no revision is in
+// force, a node uses the policies of its own source, such as a file.
 //
-// The node that applies a revision tells all its peers the number and digest. A peer that lacks the revision fetches it and tells four others.
-// In addition each node compares with one random peer per second, so a lost message or a healed network partition costs a second or two.
-// A node that starts compares before it takes checks.
+// The node that applies a revision sends its number and digest to all peers. A peer that lacks the
+// revision fetches it and notifies four others. For anti-entropy, each node also compares revisions
+// with one random peer per second, so it catches up within a second or two after a lost message or
+// a network partition. A starting node compares before it serves checks.
 //
-// The number of a new revision is one more than the highest that the node can find. Only revisions that are applied at the same time, or on
-// two sides of a network partition, compete. Gossip does not carry the revision: a direct message is faster, and the metadata in gossip is
-// part of what identifies a connection.
+// A new revision's number is one more than the highest that the node can find. So revisions
+// conflict only if they are applied at the same time, or on two sides of a network partition.
+// Gossip does not carry the revision, because a direct message is faster, and gossip metadata is
+// part of a connection's identity.
 //
-//	history.go   the revisions that a node knows, and which policies are in force
+//	history.go   the known revisions, and the policies in force
 //	apply.go     apply, roll back and withdraw
-//	spread.go    compare with peers and fetch from them
-//	lastgood.go  the policies that a node uses if its own source fails from the start
-//	language.go  which peers do not know a word of the policies
+//	exchange.go  comparing with peers and fetching from them
+//	lastgood.go  substitute policies for a source that fails at startup
+//	language.go  peers that do not support a field of the policies
 //
-// The messages between nodes are JSON. The package does not decide checks, and knows other nodes only through Config.Peers.
+// The messages between nodes are JSON. The package does not decide checks, and reaches other nodes
+// only through Config.Peers.
 package policysync

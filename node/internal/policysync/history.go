@@ -18,47 +18,51 @@ import (
 const MaxEditions = 50
 
 // ErrNoEdition is wrapped by errors about a revision that the node does not know.
-var ErrNoEdition = errors.New("no such edition")
+var ErrNoEdition = errors.New("no such revision")
 
-// Syncer holds the policy revisions of a node and exchanges them with its peers. Make it with New. All methods are safe for concurrent use.
+// A Syncer holds a node's policy revisions and exchanges them with its peers. Create it with New.
+// It is safe for concurrent use.
 type Syncer struct {
-	cfg  Config
-	born time.Time
+	cfg     Config
+	created time.Time
 
-	// mu is held while the state changes, which includes Config.Use and writing to disk. Readers load the state without it.
+	// mu serializes state changes, including Config.Use and disk writes. Readers load the state
+	// without it.
 	mu    sync.Mutex
 	state atomic.Pointer[State]
 	used  bool // Config.Use was called; guarded by mu
 
 	receiving sync.Mutex // held by receive and substitute, before mu
 
-	spread chan struct{} // there is a new revision to tell peers of
-	ahead  chan string   // the ID of a peer that has a newer revision
+	changed chan struct{} // signals a new revision to announce
+	ahead   chan string   // the ID of a peer that has a newer revision
 
 	languages languages
 	Counters
 }
 
-// State is what a node knows about its policies. It is immutable: each change makes a new State.
+// State is an immutable snapshot of a node's policies and revisions.
 type State struct {
-	// Policies are in force. Lacks says why the node cannot apply them as they are written, and is empty if it can.
+	// Policies are the policies in force. Lacks explains why the node cannot apply them as written,
+	// or is empty.
 	Policies
 	Lacks string
 
-	// Own are the policies of the node's own source, which are in force while no revision is. Failure says why the source has none that can
-	// be used now.
+	// Own holds the policies of the node's own source, which are in force while no revision is.
+	// Failure is set while that source has no usable policies.
 	Own     Policies
 	Failure error
-	// substituted reports whether Own are last good policies from the disk or a peer.
+	// substituted is set if Own holds last good policies from the disk or a peer.
 	substituted bool
 
-	// Newest is the revision that wins over all others; nil if there was none yet. If it is withdrawn, Own is in force.
+	// Newest is the winning revision, or nil if there is none yet. If it is a withdrawal, Own is in
+	// force.
 	Newest *policy.Edition
-	// History are the revisions that the node remembers, oldest first.
+	// History has the revisions that the node remembers, oldest first.
 	History []policy.Edition
 }
 
-// Policies are a set of policies and its source.
+// Policies is a policy set with its source.
 type Policies struct {
 	Set    *policy.Set
 	Source policy.Source
@@ -66,7 +70,7 @@ type Policies struct {
 
 // New returns a Syncer without policies.
 func New(cfg Config) *Syncer {
-	s := &Syncer{cfg: cfg, born: time.Now(), spread: make(chan struct{}, 1), ahead: make(chan string, 1)}
+	s := &Syncer{cfg: cfg, created: time.Now(), changed: make(chan struct{}, 1), ahead: make(chan string, 1)}
 	s.state.Store(new(State))
 	compareCall.Handle(cfg.Mux, s.serveComparison)
 	fetchCall.Handle(cfg.Mux, s.serveRevision)
@@ -74,7 +78,7 @@ func New(cfg Config) *Syncer {
 	return s
 }
 
-// State returns the present state.
+// State returns the current state.
 func (s *Syncer) State() *State { return s.state.Load() }
 
 // InForce returns the revision that is in force, or nil if the node's own policies are.
@@ -85,7 +89,8 @@ func (s *State) InForce() *policy.Edition {
 	return s.Newest
 }
 
-// Edition returns the revision with a number, or the newest one for 0. The error wraps ErrNoEdition.
+// Edition returns the revision with the given number, or the newest for 0. The error wraps
+// ErrNoEdition.
 func (s *State) Edition(number uint64) (policy.Edition, error) {
 	for _, e := range slices.Backward(s.History) {
 		if number == 0 || e.Number == number {
@@ -93,13 +98,14 @@ func (s *State) Edition(number uint64) (policy.Edition, error) {
 		}
 	}
 	if number == 0 {
-		return policy.Edition{}, fmt.Errorf("%w: none was applied; this node goes by its own policies", ErrNoEdition)
+		return policy.Edition{}, fmt.Errorf("%w: none was applied; this node uses its own policies", ErrNoEdition)
 	}
-	return policy.Edition{}, fmt.Errorf("%w: number %d; this node remembers the last %d that it has heard of", ErrNoEdition, number, MaxEditions)
+	return policy.Edition{}, fmt.Errorf("%w: number %d; this node remembers the last %d that it has received",
+		ErrNoEdition, number, MaxEditions)
 }
 
-// SetOwn replaces the policies of the node's own source. They are in force from now on unless a revision is. The error says why the node
-// cannot use them; nothing has changed then.
+// SetOwn replaces the policies of the node's own source. They take effect unless a revision is in
+// force. After an error, nothing has changed.
 func (s *Syncer) SetOwn(own Policies) error {
 	if err := s.cfg.Check(own.Set); err != nil {
 		return err
@@ -113,23 +119,24 @@ func (s *Syncer) SetOwn(own Policies) error {
 	if err := s.replaceOwn(next, own); err != nil {
 		return err
 	}
-	s.keepLastGood(own)
+	s.saveLastGood(own)
 	if changed {
 		s.logOverruled()
 	}
 	return nil
 }
 
-// logOverruled says in the log that a revision keeps the node's own policies from being in force, unless both are the same.
+// logOverruled warns if a revision is in force and differs from the node's own policies.
 func (s *Syncer) logOverruled() {
-	now := s.State()
-	if e := now.InForce(); e != nil && now.Own.Set.Len() > 0 && now.Own.Set.Text() != e.Text {
-		s.cfg.Logger.Warn("the policies of this node's own source do not apply, and neither do changes of them: policies that were applied to the whole "+
-			"cluster go first. To end that, run drossel policy withdraw", "source", now.Own.Source.String(), "edition", e.String(), "applied_at", e.Node)
+	state := s.State()
+	if e := state.InForce(); e != nil && state.Own.Set.Len() > 0 && state.Own.Set.Text() != e.Text {
+		s.cfg.Logger.Warn("this node's own policy source is ignored, because policies applied to the whole cluster "+
+			"take precedence. To use it again, run drossel policy withdraw",
+			"source", state.Own.Source.String(), "edition", e.String(), "applied_at", e.Node)
 	}
 }
 
-// replaceOwn makes next the state, with other policies of the node's own source. The caller holds mu.
+// replaceOwn publishes next with new policies from the node's own source. The caller holds mu.
 func (s *Syncer) replaceOwn(next State, own Policies) error {
 	next.Own = own
 	if next.InForce() == nil {
@@ -141,21 +148,23 @@ func (s *Syncer) replaceOwn(next State, own Policies) error {
 	return nil
 }
 
-// risingRevision returns the revision of a source's new policies. It is higher than that of different policies which the same kind of source
-// had before: if somebody restores an old file, the old policies must win.
+// risingRevision returns the source revision for own. If the text has changed, the revision is
+// higher than the previous one from the same kind of source, so that restoring an old file takes
+// effect.
 func risingRevision(old, own Policies) uint64 {
-	was, is := old.Source, own.Source
-	if was.Kind != is.Kind || was.Revision == 0 || is.Revision > was.Revision {
-		return is.Revision
+	prev, cur := old.Source, own.Source
+	if prev.Kind != cur.Kind || prev.Revision == 0 || cur.Revision > prev.Revision {
+		return cur.Revision
 	}
 	if old.Set.Text() == own.Set.Text() {
-		return was.Revision
+		return prev.Revision
 	}
-	return was.Revision + 1
+	return prev.Revision + 1
 }
 
-// SetFailure records that the node's own source has no usable policies, or, with nil, that it has recovered.
-// The node keeps the policies that it has. If it has none, it uses the last good ones of its disk or its peers.
+// SetFailure records that the node's own source has no usable policies, or, with nil, that it has
+// recovered. The node keeps its current policies. If it has none, it uses the last good ones from
+// its disk or its peers.
 func (s *Syncer) SetFailure(err error) {
 	s.mu.Lock()
 	next := *s.state.Load()
@@ -169,22 +178,22 @@ func (s *Syncer) SetFailure(err error) {
 	}
 }
 
-// use puts policies into force and notes them in next. The caller holds mu.
+// use puts policies into force and records them in next. The caller holds mu.
 func (s *Syncer) use(next *State, p Policies) error {
 	version := versionOf(p.Source)
-	if next.Newest != nil && next.Newest.Withdrawn { // the node's own policies are newer than the revisions before
+	if next.Newest != nil && next.Newest.Withdrawn { // the node's own policies must supersede the withdrawn ones
 		version = max(version, versionOf(sourceOf(next.Newest)))
 	}
 	if err := s.cfg.Use(p.Set, version); err != nil {
 		return err
 	}
-	if e := next.InForce(); e != nil && !e.Time.After(s.born) && s.cfg.CaughtUp != nil {
+	if e := next.InForce(); e != nil && !e.Time.After(s.created) && s.cfg.CaughtUp != nil {
 		s.cfg.CaughtUp()
 	}
 	next.Policies, next.Lacks = p, ""
 	if err := s.cfg.Check(p.Set); err != nil {
 		next.Lacks = err.Error()
-		s.cfg.Logger.Error("limits that are strict are decided by their rules for failures", "error", err)
+		s.cfg.Logger.Error("strict limits use their fallbacks", "error", err)
 	}
 	if s.used {
 		s.Changes.Add(1)
@@ -193,9 +202,9 @@ func (s *Syncer) use(next *State, p Policies) error {
 	return nil
 }
 
-// adopt puts a revision into force if it wins over the newest one. set holds its policies, as read
-// returns them. kept reports whether it is on disk.
-func (s *Syncer) adopt(e policy.Edition, set *policy.Set) (adopted, kept bool, err error) {
+// adopt puts a revision into force if it wins over the newest one. set holds its policies, as
+// returned by parseRevision. persisted reports whether the revision is on disk.
+func (s *Syncer) adopt(e policy.Edition, set *policy.Set) (adopted, persisted bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := *s.state.Load()
@@ -210,17 +219,18 @@ func (s *Syncer) adopt(e policy.Edition, set *policy.Set) (adopted, kept bool, e
 	s.state.Store(&next)
 	if s.cfg.Store != nil {
 		if err := s.cfg.Store.KeepEdition(e); err != nil {
-			s.cfg.Logger.Error("this edition of the policies applies, but could not be kept: after a restart this node takes it from the others; "+
-				"check the free space and the health of the disk",
+			s.cfg.Logger.Error("cannot persist this policy revision: it applies, but after a restart this node "+
+				"must fetch it from its peers; check the free space and the health of the disk",
 				"edition", e.String(), "error", err)
 		} else {
-			kept = true
+			persisted = true
 		}
 	}
-	s.tellPeers()
-	s.cfg.Logger.InfoContext(logflood.Always(), "policies changed", "edition", e.String(), "name", e.Name, "applied_at", e.Node, "withdrawn", e.Withdrawn)
+	s.announce()
+	s.cfg.Logger.InfoContext(logflood.Always(), "policies changed",
+		"edition", e.String(), "name", e.Name, "applied_at", e.Node, "withdrawn", e.Withdrawn)
 	s.logOverruled()
-	return true, kept, nil
+	return true, persisted, nil
 }
 
 // receive checks and adopts the revision of a peer. Large policies take much memory to parse, so a revision
@@ -231,7 +241,7 @@ func (s *Syncer) receive(e policy.Edition) error {
 	if !e.After(s.State().Newest) {
 		return nil
 	}
-	set, err := read(&e)
+	set, err := parseRevision(&e)
 	if err != nil {
 		s.Refused.Add(1)
 		return err
@@ -249,7 +259,8 @@ func (s *State) remember(e policy.Edition) {
 	}
 }
 
-// policiesOf returns what has to be in force: set, which is that of the newest revision, or the node's own policies if that is withdrawn.
+// policiesOf returns the policies to put into force: set, which belongs to the newest revision, or
+// the node's own policies if that revision is a withdrawal.
 func (s *State) policiesOf(set *policy.Set) Policies {
 	if s.Newest.Withdrawn {
 		return s.Own
@@ -264,7 +275,7 @@ func (s *Syncer) Load() error {
 	}
 	stored, err := s.cfg.Store.Editions()
 	if err != nil {
-		return fmt.Errorf("read the editions of the policies: %w", err)
+		return fmt.Errorf("read the policy revisions: %w", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -277,34 +288,36 @@ func (s *Syncer) Load() error {
 	if next.Newest == nil {
 		return nil
 	}
-	set, err := read(next.Newest)
+	set, err := parseRevision(next.Newest)
 	if err == nil {
 		err = s.use(&next, next.policiesOf(set))
 	}
 	if err != nil {
-		return fmt.Errorf("edition %v of the policies, as it was kept: %w", next.Newest, err)
+		return fmt.Errorf("stored policy revision %v: %w", next.Newest, err)
 	}
 	s.state.Store(&next)
 	s.logOverruled()
-	s.tellPeers()
+	s.announce()
 	return nil
 }
 
 const (
 	// revisionBits are the lower bits of a version. The upper two are the kind of the source.
 	revisionBits = 62
-	// digestBits are the lower bits of a revision's version: of two revisions with one number the higher digest wins.
+	// digestBits are the lower bits of a revision's version, so that the higher digest wins between
+	// equal numbers.
 	digestBits = 24
 )
 
-// versionOf orders policies of all sources. It is the same at all nodes that have the same policies.
+// versionOf returns a version that orders policies across all sources. Nodes with the same policies
+// compute the same version.
 func versionOf(from policy.Source) uint64 {
 	return uint64(from.Kind)<<revisionBits | min(from.Revision, 1<<revisionBits-1)
 }
 
 // sourceOf returns the source of a revision's policies.
 func sourceOf(e *policy.Edition) policy.Source {
-	first, err := hex.DecodeString(e.Digest[:digestBits/4]) // read has checked the digest
+	first, err := hex.DecodeString(e.Digest[:digestBits/4]) // parseRevision has verified the digest
 	if err != nil {
 		first = make([]byte, digestBits/8)
 	}
@@ -320,13 +333,13 @@ func digestOf(withdrawn bool, text string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// read checks a revision and parses its policies.
-func read(e *policy.Edition) (*policy.Set, error) {
+// parseRevision verifies a revision and parses its policies.
+func parseRevision(e *policy.Edition) (*policy.Set, error) {
 	switch {
 	case e.Number == 0 || e.Number >= 1<<(revisionBits-digestBits):
-		return nil, fmt.Errorf("an edition of the policies with number %d, want 1 to 2^38", e.Number)
+		return nil, fmt.Errorf("a policy revision has number %d, want 1 to 2^38", e.Number)
 	case e.Digest != digestOf(e.Withdrawn, e.Text):
-		return nil, fmt.Errorf("edition %d of the policies does not have the digest %.16s", e.Number, e.Digest)
+		return nil, fmt.Errorf("policy revision %d does not match its digest %.16s", e.Number, e.Digest)
 	case e.Withdrawn:
 		return nil, nil
 	}

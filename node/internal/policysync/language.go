@@ -11,63 +11,68 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// A node that does not know a word of new policies keeps those that it has, and admits by them. So nodes tell each other their language level. Nodes of
-// versions before that say nothing: they know the words of commit 5ffbfd2, and of the policies that they have read.
+// A node that does not support a field or value (a policy.Word) of new policies keeps enforcing its
+// old ones. To detect that, nodes exchange their policy language level. Older versions do not
+// report a level. They support level 1, and every word in the policies that they have parsed.
 
-// UnknownWordsError says that policies were not applied because some members do not know all of their words, or may not.
+// UnknownWordsError reports that policies were not applied because some members do not, or may not,
+// support all their fields.
 type UnknownWordsError struct {
 	Name    string // of the policies
 	Members []MemberWords
 }
 
-// MemberWords are the words of some policies that a member does not know.
+// MemberWords lists the policy fields that a member does not support.
 type MemberWords struct {
 	Node string
 	// Level is the language level of the member, as far as it is known.
 	Level int
 	Words []policy.Word
-	// Unasked says that the member could not be asked since this node started, so that Words are those that only some versions know.
+	// Unasked is set if the member has not answered since this node started. Words then has all
+	// fields above level 1.
 	Unasked bool
 }
 
-// mostMembers is how many members the text of an error names.
-const mostMembers = 10
+// maxListedMembers is how many members an error message names.
+const maxListedMembers = 10
 
-// Error names the members, the words and their lines, and says what to do.
+// Error lists the members with their unsupported fields, and explains what to do.
 func (e *UnknownWordsError) Error() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s was not applied, because it has words that members do not know:", e.Name)
+	fmt.Fprintf(&b, "%s was not applied, because it uses fields that some members do not support:", e.Name)
 	for i, m := range e.Members {
-		if i == mostMembers {
-			fmt.Fprintf(&b, "\n  and %d more members", len(e.Members)-mostMembers)
+		if i == maxListedMembers {
+			fmt.Fprintf(&b, "\n  and %d more members", len(e.Members)-maxListedMembers)
 			break
 		}
 		fmt.Fprintf(&b, "\n  %s", m)
 	}
-	b.WriteString("\nUpdate them first, and start or forget those that do not answer. With --force (\"force\": true) it is applied all the same: a member that " +
-		"does not know a word then keeps the policies that it has, and admits by them until it is updated")
+	b.WriteString("\nUpgrade them first, and start or remove those that do not answer. " +
+		"With --force (\"force\": true) it is applied anyway: a member that does not support a field " +
+		"then keeps enforcing its current policies until it is upgraded")
 	return b.String()
 }
 
-// Unwrap returns policy.ErrInvalidPolicy: for this cluster the policies are wrong, and nothing has changed.
+// Unwrap returns policy.ErrInvalidPolicy: the policies are invalid for this cluster, and nothing
+// has changed.
 func (e *UnknownWordsError) Unwrap() error { return policy.ErrInvalidPolicy }
 
-// String returns the member and the words, as in "n2 does not know in_flight (line 7)".
+// String returns the member and its fields, as in "n2 does not support in_flight (line 7)".
 func (m MemberWords) String() string {
 	return m.Node + " " + m.Unknown()
 }
 
-// Unknown returns what String does without the member.
+// Unknown is like String, without the member's name.
 func (m MemberWords) Unknown() string {
 	if m.Unasked {
-		return "does not answer, and may not know " + listWords(m.Words)
+		return "does not answer, and may not support " + listWords(m.Words)
 	}
-	return "does not know " + listWords(m.Words)
+	return "does not support " + listWords(m.Words)
 }
 
-// listWords returns the first few words, each with the line where it is first.
+// listWords formats the first few distinct words, each with the line of its first use.
 func listWords(words []policy.Word) string {
-	const most = 5
+	const maxWords = 5
 	var texts []string
 	seen := make(map[string]bool)
 	for _, w := range words {
@@ -76,48 +81,49 @@ func listWords(words []policy.Word) string {
 			texts = append(texts, fmt.Sprintf("%s (line %d)", w.Text, w.Line))
 		}
 	}
-	if more := len(texts) - most; more > 0 {
-		texts = append(texts[:most], fmt.Sprintf("%d more", more))
+	if more := len(texts) - maxWords; more > 0 {
+		texts = append(texts[:maxWords], fmt.Sprintf("%d more", more))
 	}
 	return strings.Join(texts, ", ")
 }
 
-// languages are the language levels of the other nodes, as far as they have been heard.
+// languages holds the language levels that peers have reported.
 type languages struct {
-	mu    sync.Mutex
-	heard map[string]heard // by ID
-	// warned has what the log says of each member.
+	mu     sync.Mutex
+	levels map[string]peerLevel // by peer ID
+	// warned has, by peer ID, the fields named in the last warning.
 	warned map[string]string
 }
 
-type heard struct {
+type peerLevel struct {
 	level int
 	at    time.Time
 }
 
-// hear notes the language level of a peer.
-func (s *Syncer) hear(id string, its comparison) {
-	level := its.Language
+// recordLevel records the language level of a peer.
+func (s *Syncer) recordLevel(id string, remote comparison) {
+	level := remote.Language
 	if level == 0 {
-		level = s.State().levelOf(its)
+		level = s.State().inferLevel(remote)
 	}
 	s.languages.mu.Lock()
 	defer s.languages.mu.Unlock()
-	if s.languages.heard == nil {
-		s.languages.heard = make(map[string]heard)
+	if s.languages.levels == nil {
+		s.languages.levels = make(map[string]peerLevel)
 	}
-	s.languages.heard[id] = heard{level, time.Now()}
+	s.languages.levels[id] = peerLevel{level, time.Now()}
 }
 
-// levelOf returns the language level of a peer that does not say it: that of the newest word in policies that it has read.
-func (s *State) levelOf(its comparison) int {
+// inferLevel returns the language level of a peer that does not report one: the highest level in
+// the policies that it has parsed.
+func (s *State) inferLevel(remote comparison) int {
 	level := 1
 	for _, set := range []*policy.Set{s.Set, s.Own.Set} {
 		words := set.WordsAfter(level)
 		if len(words) == 0 {
 			continue
 		}
-		if digest := Digest(set.Text()); digest == its.Digest || digest == its.Own.Digest {
+		if digest := Digest(set.Text()); digest == remote.Digest || digest == remote.Own.Digest {
 			for _, w := range words {
 				level = max(level, w.Level)
 			}
@@ -126,10 +132,11 @@ func (s *State) levelOf(its comparison) int {
 	return level
 }
 
-// unknownTo returns the words of policies that a peer does not know. ok is false if the peer was never heard.
+// unknownTo returns the fields of set that a peer does not support. ok is false if the peer has
+// never answered.
 func (s *Syncer) unknownTo(id string, set *policy.Set) (m MemberWords, ok bool) {
 	s.languages.mu.Lock()
-	h, ok := s.languages.heard[id]
+	h, ok := s.languages.levels[id]
 	s.languages.mu.Unlock()
 	if !ok {
 		h.level = 1
@@ -137,9 +144,10 @@ func (s *Syncer) unknownTo(id string, set *policy.Set) (m MemberWords, ok bool) 
 	return MemberWords{Node: id, Level: h.level, Words: set.WordsAfter(h.level), Unasked: !ok}, ok
 }
 
-// checkWords returns an *UnknownWordsError if some peer does not know a word of policies, or may not.
+// checkWords returns an *UnknownWordsError if some peer does not, or may not, support a field of
+// set.
 func (s *Syncer) checkWords(name string, set *policy.Set) error {
-	if len(set.WordsAfter(1)) == 0 { // every version knows them
+	if len(set.WordsAfter(1)) == 0 { // every version supports level 1
 		return nil
 	}
 	e := &UnknownWordsError{Name: name}
@@ -154,10 +162,11 @@ func (s *Syncer) checkWords(name string, set *policy.Set) error {
 	return e
 }
 
-// Lacking returns the peers that are known not to know some word of the policies in force here, by ID.
+// Lacking returns the peers that are known not to support some field of this node's policies,
+// sorted by ID.
 func (s *Syncer) Lacking() []MemberWords {
 	set := s.State().Set
-	if len(set.WordsAfter(1)) == 0 { // nearly always
+	if len(set.WordsAfter(1)) == 0 { // fast path
 		return nil
 	}
 	var all []MemberWords
@@ -169,25 +178,27 @@ func (s *Syncer) Lacking() []MemberWords {
 	return all
 }
 
-// forgetAfter is how long the language level of a node is remembered that is a peer no more.
-const forgetAfter = time.Minute
+// levelTTL is how long the language level of a former peer is remembered.
+const levelTTL = time.Minute
 
-// warnOfWords says in the log which peers do not know a word of the policies in force here, once for each.
-func (s *Syncer) warnOfWords() {
+// warnUnsupported logs, once per peer, that it does not support a field of this node's policies. It
+// also expires the levels of former peers.
+func (s *Syncer) warnUnsupported() {
 	peers := slices.Sorted(s.cfg.Peers.IDs())
 	lacking := s.Lacking()
 	s.languages.mu.Lock()
 	defer s.languages.mu.Unlock()
-	maps.DeleteFunc(s.languages.heard, func(id string, h heard) bool {
+	maps.DeleteFunc(s.languages.levels, func(id string, h peerLevel) bool {
 		_, isPeer := slices.BinarySearch(peers, id)
-		return !isPeer && time.Since(h.at) > forgetAfter
+		return !isPeer && time.Since(h.at) > levelTTL
 	})
 	before := s.languages.warned
 	s.languages.warned = make(map[string]string, len(lacking))
 	for _, m := range lacking {
 		words := listWords(m.Words)
 		if s.languages.warned[m.Node] = words; before[m.Node] != words {
-			s.cfg.Logger.Warn("a member does not know words of the policies that apply here, and decides by others: update it",
+			s.cfg.Logger.Warn("a member does not support fields of the current policies, "+
+				"and enforces different policies: upgrade it",
 				"member", m.Node, "words", words, "its_language_level", m.Level)
 		}
 	}

@@ -44,9 +44,9 @@ func refusal(t *testing.T, err error) string {
 	return strings.Join(members, "; ")
 }
 
-// TestUnknownWords: a text with a word that a member does not know changes nothing, unless it is forced. Then the others apply it, and the member does as soon
+// TestUnsupportedFieldsBlockApply: a text with a word that a member does not know changes nothing, unless it is forced. Then the others apply it, and the member does as soon
 // as it is updated.
-func TestUnknownWords(t *testing.T) {
+func TestUnsupportedFieldsBlockApply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newNetwork()
 		c.is("b", 2)
@@ -58,7 +58,7 @@ func TestUnknownWords(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := a.Apply(t.Context(), "keys.yaml", withKeys, false)
-		if got := refusal(t, err); got != "b does not know api_keys (line 2); c does not know api_keys (line 2)" {
+		if got := refusal(t, err); got != "b does not support api_keys (line 2); c does not support api_keys (line 2)" {
 			t.Error(got)
 		}
 		if a.State().Newest.Number != 1 || c.inForce["a"] != text(5) {
@@ -69,7 +69,7 @@ func TestUnknownWords(t *testing.T) {
 			t.Fatalf("%+v, %v", applied, err)
 		}
 		for _, o := range applied.Nodes[1:] {
-			if o.Has || o.Lacks != "it does not know api_keys (line 2): update it" {
+			if o.Has || o.Lacks != "it does not support api_keys (line 2): upgrade it" {
 				t.Errorf("%+v", o)
 			}
 		}
@@ -91,8 +91,8 @@ func TestUnknownWords(t *testing.T) {
 	})
 }
 
-// TestUnaskedWords: a member that does not answer is in the way only if it was never heard, and only of a text that some version can't read.
-func TestUnaskedWords(t *testing.T) {
+// TestUnreachablePeerBlocksApply: a member that does not answer is in the way only if it was never heard, and only of a text that some version can't read.
+func TestUnreachablePeerBlocksApply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newNetwork()
 		a := c.add(t, "a")
@@ -102,7 +102,7 @@ func TestUnaskedWords(t *testing.T) {
 			t.Errorf("every version knows these words: %v", err)
 		}
 		_, err := a.Apply(t.Context(), "keys.yaml", withKeys, false)
-		if got := refusal(t, err); got != "b does not answer, and may not know api_keys (line 2)" {
+		if got := refusal(t, err); got != "b does not answer, and may not support api_keys (line 2)" {
 			t.Error(got)
 		}
 		c.cutOff("b", false)
@@ -114,8 +114,8 @@ func TestUnaskedWords(t *testing.T) {
 	})
 }
 
-// TestWordsOfSilentVersions: a member that does not say its level knows the words of the policies that it has read.
-func TestWordsOfSilentVersions(t *testing.T) {
+// TestLanguageLevelIsInferred: a member that does not say its level knows the words of the policies that it has read.
+func TestLanguageLevelIsInferred(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newNetwork()
 		a, b := c.add(t, "a"), c.add(t, "b")
@@ -133,8 +133,8 @@ func TestWordsOfSilentVersions(t *testing.T) {
 	})
 }
 
-// TestWordsOfOwnSource: the log says once which members do not know a word of policies that come from a file, and of a member that joins later.
-func TestWordsOfOwnSource(t *testing.T) {
+// TestUnsupportedFieldsInOwnSource: the log says once which members do not know a word of policies that come from a file, and of a member that joins later.
+func TestUnsupportedFieldsInOwnSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newNetwork()
 		c.is("b", 1)
@@ -167,7 +167,7 @@ func TestWordsOfOwnSource(t *testing.T) {
 		logged(`member=b words="api_keys (line 2)" its_language_level=1`)
 		c.add(t, "c")
 		logged(`member=c words="api_keys (line 2)"`)
-		if lacking := a.Lacking(); len(lacking) != 2 || lacking[0].String() != "b does not know api_keys (line 2)" {
+		if lacking := a.Lacking(); len(lacking) != 2 || lacking[0].String() != "b does not support api_keys (line 2)" {
 			t.Errorf("%v lack words", lacking)
 		}
 		own(withKeys + "# saved again\n")

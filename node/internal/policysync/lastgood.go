@@ -10,8 +10,8 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// A node whose own source fails keeps the policies that it has. If the source fails from the start,
-// the node uses the last good policies of its disk or its peers in their place, until the source recovers.
+// A node whose own source fails keeps its current policies. If the source fails at startup, the
+// node substitutes the last good policies from its disk or its peers until the source recovers.
 
 // lastGoodStore is an optional extension of Store.
 type lastGoodStore interface {
@@ -38,8 +38,9 @@ func (s *Syncer) serveLastGood(transport.Hello, cluster.None) (lastGood, error) 
 	return lastGood{own.Set.Text(), own.Source.Kind, own.Source.Name, own.Source.Revision}, nil
 }
 
-// keepLastGood stores the node's own policies unless the disk has them already. The caller holds mu.
-func (s *Syncer) keepLastGood(own Policies) {
+// saveLastGood persists the node's own policies, unless the disk already has them. The caller holds
+// mu.
+func (s *Syncer) saveLastGood(own Policies) {
 	disk, ok := s.cfg.Store.(lastGoodStore)
 	if !ok || own.identify() == (ownPolicies{}) {
 		return
@@ -53,7 +54,7 @@ func (s *Syncer) keepLastGood(own Policies) {
 	}
 }
 
-// loadLastGood uses the policies on disk, if the node's source has never had any.
+// loadLastGood substitutes the policies on disk, if the node has no policies of its own yet.
 func (s *Syncer) loadLastGood() {
 	disk, ok := s.cfg.Store.(lastGoodStore)
 	if !ok || s.State().Own.Set != nil {
@@ -64,13 +65,14 @@ func (s *Syncer) loadLastGood() {
 		err = s.substitute(text, from, "disk")
 	}
 	if err != nil {
-		s.cfg.Logger.Error("the last good policies on disk cannot be used; correct the source of the policies", "error", err)
+		s.cfg.Logger.Error("the last good policies on disk cannot be used; correct the source of the policies",
+			"error", err)
 	}
 }
 
-// fetchLastGood uses the policies of a peer, if the node wants them.
-func (s *Syncer) fetchLastGood(ctx context.Context, id string, its ownPolicies) {
-	if !s.State().wants(its) {
+// fetchLastGood substitutes a peer's own policies, if they are better than this node's.
+func (s *Syncer) fetchLastGood(ctx context.Context, id string, remote ownPolicies) {
+	if !s.State().wants(remote) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
@@ -85,8 +87,8 @@ func (s *Syncer) fetchLastGood(ctx context.Context, id string, its ownPolicies) 
 	}
 }
 
-// wants reports whether other policies are a better substitute for the node's failing source than those
-// that it has. Policies that came from the source itself are never replaced.
+// wants reports whether other is a better substitute for the node's failing source than its current
+// policies. Policies that came from the source itself are never replaced.
 func (s *State) wants(other ownPolicies) bool {
 	if s.Failure == nil || other.Digest == "" {
 		return false
@@ -129,7 +131,7 @@ func (s *Syncer) substitute(text string, from policy.Source, origin string) erro
 	if next.InForce() == nil && s.cfg.CaughtUp != nil {
 		s.cfg.CaughtUp()
 	}
-	s.keepLastGood(Policies{set, from})
+	s.saveLastGood(Policies{set, from})
 	s.cfg.Logger.WarnContext(logflood.Always(), "this node uses the last good policies until you correct their source",
 		"from", origin, "source", from.String(), "revision", from.Revision)
 	return nil

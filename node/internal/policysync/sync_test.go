@@ -154,8 +154,8 @@ func set(t *testing.T, burst int) *policy.Set {
 	return s
 }
 
-// TestSpread applies a revision while one node is unreachable. That node, and one that starts later, fetch it when they can.
-func TestSpread(t *testing.T) {
+// TestRevisionReachesAllPeers applies a revision while one node is unreachable. That node, and one that starts later, fetch it when they can.
+func TestRevisionReachesAllPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newNetwork()
 		a, b := c.add(t, "a"), c.add(t, "b")
@@ -217,15 +217,15 @@ func TestWithdrawn(t *testing.T) {
 	})
 }
 
-// TestOverruled: the log says when a revision keeps a node's own policies from being in force: when it is applied, when the file changes, and when the
+// TestIgnoredOwnSourceIsLogged: the log says when a revision keeps a node's own policies from being in force: when it is applied, when the file changes, and when the
 // node starts again. It says so once for each, and not if both are the same.
-func TestOverruled(t *testing.T) {
+func TestIgnoredOwnSourceIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newNetwork()
 		a := c.add(t, "a")
 		logged := func(want int, when string) {
 			t.Helper()
-			const says = "To end that, run drossel policy withdraw\" source=\"file limits.yaml\" edition=\"1 ("
+			const says = "To use it again, run drossel policy withdraw\" source=\"file limits.yaml\" edition=\"1 ("
 			if text := c.log.String(); strings.Count(text, says) != want || strings.Count(text, "\n") != want {
 				t.Errorf("%s: want %d warnings, got\n%s", when, want, text)
 			}
@@ -324,8 +324,8 @@ func TestHistoryIsBounded(t *testing.T) {
 	})
 }
 
-// TestWire: messages have the form that nodes of earlier versions send and read.
-func TestWire(t *testing.T) {
+// TestWireFormat: messages have the form that nodes of earlier versions send and read.
+func TestWireFormat(t *testing.T) {
 	e := policy.Edition{Number: 2, Digest: digestOf(false, text(5)), Name: "limits.yaml", Node: "a", Time: time.Unix(1e9, 0).UTC(), Text: "x"}
 	s := State{Newest: &e, Lacks: "no Redis", Own: Policies{set(t, 5), policy.Source{Kind: policy.SourceShared, Revision: 9}}}
 	for _, c := range []struct {
