@@ -1,4 +1,4 @@
-package strangers
+package conngate
 
 import (
 	"bytes"
@@ -39,8 +39,8 @@ func TestGate(t *testing.T) {
 		k()
 		k() // twice is once
 	}
-	if len(g.from) != 0 || g.all != 0 {
-		t.Errorf("%d are still counted, of %v", g.all, g.from)
+	if len(g.byNetwork) != 0 || g.pending != 0 {
+		t.Errorf("%d are still counted, of %v", g.pending, g.byNetwork)
 	}
 	enter(1, 5)
 }
