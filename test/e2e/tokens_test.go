@@ -221,7 +221,7 @@ func TestTokensBesideReleases(t *testing.T) {
 	old := command{program: released(t, release.First)}.start(t, "--name", "old", "--http", "0.0.0.0:0", "--insecure")
 	d := start(t, "--name", "new", "--join", old.gossip, "--http", "0.0.0.0:0", "--insecure")
 	r := run(t, "token", "new", "ops", "--role", "admin", "--addr", offLoopback(d.http))
-	r.wants(t, 2, "old: it is of an earlier version, and lets everybody in: update it", "drossel_")
+	r.wants(t, 2, "old: it runs an older version, which accepts all callers: upgrade it", "drossel_")
 	run(t, "members", "--addr", offLoopback(old.http)).wants(t, 0)
 	run(t, "members", "--addr", offLoopback(d.http)).wants(t, 2, "this node asks for a token")
 	old.terminate(t)

@@ -12,53 +12,55 @@ import (
 )
 
 const (
-	// FreshFor is how long an answer of the limits store is used before it is asked again.
+	// FreshFor is how long a lookup result is used before it is refreshed.
 	FreshFor = 500 * time.Millisecond
-	// UsableFor is how long an answer is used while a check asks for a newer one.
+	// UsableFor is how long a result is used while another check refreshes it.
 	UsableFor = 900 * time.Millisecond
-	// KeptFor is how long a key that counted goes on to count while its owner can't be asked.
+	// KeptFor is how long a valid key stays valid while its owner is unreachable.
 	KeptFor = 10 * time.Minute
 )
 
-// Keys that count, and those that do not, have rooms of their own in each shard: nobody drives out the former by trying many.
+// Valid and invalid keys have separate capacities per shard, so that a flood of invalid keys cannot
+// evict valid ones.
 const (
 	maxValid   = 1024
 	maxInvalid = 64
 )
 
-// Answer says whose key it is. It is immutable.
+// An Answer is the result of looking up an API key. It is immutable.
 type Answer struct {
 	Key     *policy.APIKey // nil unless Verdict is KeyValid
 	Verdict policy.KeyVerdict
-	// Listed says that the policies list the key.
+	// Listed is set if the policies list the key. Such an answer never goes stale.
 	Listed bool
 }
 
-// Cache remembers answers. Make it with New. All methods are safe for concurrent use.
+// A Cache caches API key lookups. Create it with New. It is safe for concurrent use.
 type Cache struct {
-	seed    [2]uint64 // secret, so that nobody finds two texts with one ID
-	valid   shardmap.Map[known]
-	invalid shardmap.Map[known]
+	seed    [2]uint64 // secret, so that clients cannot construct colliding keys
+	valid   shardmap.Map[entry]
+	invalid shardmap.Map[entry]
 }
 
-type known struct {
-	answer Answer
-	asked  time.Duration // when the store was asked
-	told   time.Duration // when it last answered
-	asking bool          // a check asks again
+type entry struct {
+	answer     Answer
+	checked    time.Duration // when the last lookup began
+	confirmed  time.Duration // when the last successful lookup began
+	refreshing bool          // a lookup is in flight
 }
 
 // New returns an empty Cache.
 func New() *Cache { return &Cache{seed: [2]uint64{rand.Uint64(), rand.Uint64()}} }
 
-// ID returns the ID of the text of a key in this cache.
+// ID returns the cache key for the text of an API key.
 func (c *Cache) ID(text string) bucket.ID {
-	var room [128]byte // so that the usual text needs no memory of its own
-	hi, lo := siphash.Hash128(c.seed[0], c.seed[1], append(room[:0], text...))
+	var buf [128]byte // avoids an allocation for keys of typical length
+	hi, lo := siphash.Hash128(c.seed[0], c.seed[1], append(buf[:0], text...))
 	return bucket.ID{Hi: hi, Lo: lo}
 }
 
-// Find returns what is known of a key at now. If it is not fresh, the caller has to ask, and to call Learn or Failed.
+// Find returns the cached answer for a key. If it is not fresh, the caller must look the key up,
+// and then call Learn or Failed.
 func (c *Cache) Find(id bucket.ID, now time.Duration) (a Answer, fresh bool) {
 	if a, fresh, found := find(c.valid.Shard(id), id, now); found {
 		return a, fresh
@@ -67,54 +69,55 @@ func (c *Cache) Find(id bucket.ID, now time.Duration) (a Answer, fresh bool) {
 	return a, fresh
 }
 
-func find(s *shardmap.Shard[known], id bucket.ID, now time.Duration) (a Answer, fresh, found bool) {
+func find(s *shardmap.Shard[entry], id bucket.ID, now time.Duration) (a Answer, fresh, found bool) {
 	s.Lock()
 	defer s.Unlock()
 	k, found := s.ByID[id]
 	if !found {
 		return a, false, false
 	}
-	switch age := now - k.asked; {
-	case k.answer.Listed || age < FreshFor, k.asking && age < UsableFor:
+	switch age := now - k.checked; {
+	case k.answer.Listed || age < FreshFor, k.refreshing && age < UsableFor:
 		return k.answer, true, true
 	}
-	k.asking = true
+	k.refreshing = true
 	s.ByID[id] = k
 	return k.answer, false, true
 }
 
-// Learn remembers an answer that was asked for at a time.
-func (c *Cache) Learn(id bucket.ID, a Answer, asked time.Duration) {
-	in, other, most := &c.valid, &c.invalid, maxValid
+// Learn caches the answer of a lookup that began at the given time.
+func (c *Cache) Learn(id bucket.ID, a Answer, started time.Duration) {
+	target, other, limit := &c.valid, &c.invalid, maxValid
 	if a.Verdict != policy.KeyValid {
-		in, other, most = other, in, maxInvalid
+		target, other, limit = other, target, maxInvalid
 	}
 	s := other.Shard(id)
 	s.Lock()
 	delete(s.ByID, id)
 	s.Unlock()
-	s = in.Shard(id)
+	s = target.Shard(id)
 	s.Lock()
 	defer s.Unlock()
-	if _, is := s.ByID[id]; !is && len(s.ByID) >= most {
-		for other := range s.ByID { // any
+	if _, ok := s.ByID[id]; !ok && len(s.ByID) >= limit {
+		for other := range s.ByID { // evict a random entry
 			delete(s.ByID, other)
 			break
 		}
 	}
-	s.Put(id, known{answer: a, asked: asked, told: asked})
+	s.Put(id, entry{answer: a, checked: started, confirmed: started})
 }
 
-// Failed returns what counts of a key whose owner could not be asked: what the owner said last, if the key counted then and that is not long ago.
-func (c *Cache) Failed(id bucket.ID, asked time.Duration) Answer {
+// Failed records a failed lookup and returns the answer to use: the cached one if the key was valid
+// within KeptFor, and otherwise KeyUnchecked.
+func (c *Cache) Failed(id bucket.ID, started time.Duration) Answer {
 	s := c.valid.Shard(id)
 	s.Lock()
 	defer s.Unlock()
 	k, found := s.ByID[id]
-	if !found || asked-k.told > KeptFor {
+	if !found || started-k.confirmed > KeptFor {
 		return Answer{Verdict: policy.KeyUnchecked}
 	}
-	k.asked, k.asking = asked, false
+	k.checked, k.refreshing = started, false
 	s.ByID[id] = k
 	return k.answer
 }

@@ -1,8 +1,10 @@
-// Package apikeys remembers whose API keys requests have brought to a node, so that hardly any check has to hash a key, or to ask the key's owner.
+// Package apikeys caches API key lookups, so that few checks have to hash a key or call its owner.
+// It also derives the bucket IDs of requests that are limited by API key.
 //
-// What the limits store says of a key is asked for again after FreshFor, and used for no longer than UsableFor while another check asks: so a key that
-// is revoked counts for less than a second at any node. What the policies list is true as long as they are in force: each set of them has a Cache of
-// its own.
+// A stored key is looked up again after FreshFor. While that lookup is in flight, other checks use
+// the old answer up to an age of UsableFor. So a revocation reaches every node within a second.
+// Keys that the policies list are valid while those policies are in force, so each policy set has
+// its own Cache.
 //
-// The package does not ask anybody: the node does, and tells the Cache.
+// The package does not perform lookups: the caller does, and reports the results to the Cache.
 package apikeys

@@ -13,8 +13,8 @@ import (
 // finalized, each spelling of an API key has its own bucket, and this is the one that clients send.
 const formerScheme = "Bearer "
 
-// BucketID returns the bucket of a request under p. In a finalized cluster, all spellings of an API key
-// have that of the bare key.
+// BucketID returns the bucket of a request under p. In a finalized cluster, all spellings of an API
+// key share the bucket of the bare key.
 func BucketID(cl *cluster.Cluster, p *policy.Policy, req *policy.Request) (_ bucket.ID, err error) {
 	var buf [128]byte
 	var key []byte
@@ -32,14 +32,14 @@ func FormerID(cl *cluster.Cluster, p *policy.Policy, req *policy.Request) (id bu
 	if !p.HasAPIKey() || !cl.Finalized(cluster.ExactAccounting) {
 		return id, false
 	}
-	present, err := BucketID(cl, p, req)
+	current, err := BucketID(cl, p, req)
 	key, _ := p.AppendKeyWithScheme(nil, req, formerScheme)
 	id = cl.BucketID(key)
-	return id, err == nil && id != present
+	return id, err == nil && id != current
 }
 
-// Spellings returns the encoded keys under which a request may have been counted: as it spells its API
-// key, bare, and with "Bearer ".
+// Spellings returns the encoded keys under which a request may have been counted: with its API key
+// as sent, bare, and with "Bearer ".
 func Spellings(p *policy.Policy, req *policy.Request) ([][]byte, error) {
 	sent, err := p.AppendKey(nil, req)
 	if err != nil {

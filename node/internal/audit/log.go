@@ -11,49 +11,51 @@ import (
 	"github.com/drossel-dev/drossel/transport/access"
 )
 
-// Config is what a Log needs of its node. All fields but Store are required.
+// Config configures a Log. All fields but Store are required.
 type Config struct {
 	Name   string // of the node
 	Logger *slog.Logger
 	Store  Store         // nil: records are in memory only
-	Keep   time.Duration // how long they are kept
+	Keep   time.Duration // retention period
 }
 
-// Store keeps records on disk, those of each kind by themselves.
+// Store persists records, separately for each kind.
 type Store interface {
-	// KeepAudit adds records, and deletes those from before a time, and the oldest so that at most most remain.
-	KeepAudit(kind string, records []Record, before time.Time, most int) error
-	// Audit returns the first records after a time, oldest first; most is their number at most.
-	Audit(kind string, after time.Time, most int) ([]Record, error)
-	// ReplaceAudit replaces records by those of the same time.
+	// KeepAudit adds records. It then deletes the records older than before, and the oldest in
+	// excess of limit.
+	KeepAudit(kind string, records []Record, before time.Time, limit int) error
+	// Audit returns up to limit records after the given time, oldest first.
+	Audit(kind string, after time.Time, limit int) ([]Record, error)
+	// ReplaceAudit overwrites the stored records that have the same times as records.
 	ReplaceAudit(kind string, records []Record) error
 }
 
 const (
-	// maxOnDisk and maxInMemory are how many records there are of each kind. Most take 300 bytes.
+	// maxOnDisk and maxInMemory bound the records of each kind. A typical record takes 300 bytes.
 	maxOnDisk   = 100_000
 	maxInMemory = 10_000
-	// MaxRead is how many records Read returns at most.
+	// MaxRead is the maximum number of records that Read returns.
 	MaxRead = 1000
-	// cleanEvery is how often records are deleted whose time is over.
-	cleanEvery = time.Hour
+	// expireInterval is how often expired records are deleted.
+	expireInterval = time.Hour
 )
 
-// Log has the records of a node. Make it with New. All methods are safe for concurrent use.
+// A Log holds the audit records of a node. Create it with New. It is safe for concurrent use.
 type Log struct {
 	cfg Config
 
 	mu      sync.Mutex
-	last    time.Time           // no two records have the same time
-	memory  map[string][]Record // by kind; with a Store only those that it could not keep
+	last    time.Time           // the latest record's time; times are unique
+	memory  map[string][]Record // by kind; with a Store, only unpersisted records
 	failing bool
 }
 
-// New returns a Log that has the records of its Store.
+// New returns a Log that includes the records in cfg.Store.
 func New(cfg Config) *Log { return &Log{cfg: cfg, memory: make(map[string][]Record)} }
 
-// Add records changes that somebody has made with one call. They all have the same Action. It writes one line to the log of the node, without keys, so
-// that nothing about a customer has to be removed from there.
+// Add records the changes that a caller has made with one request. They must have the same Action.
+// Add also writes one line to the node's log. That line omits keys, so that the log contains no
+// customer data to erase.
 func (l *Log) Add(who access.Who, records ...Record) {
 	if len(records) == 0 {
 		return
@@ -62,25 +64,27 @@ func (l *Log) Add(who access.Who, records ...Record) {
 	defer l.mu.Unlock()
 	for i := range records {
 		r := &records[i]
-		r.by(who)
-		r.Node, r.Time = l.cfg.Name, l.next()
+		r.setAuthor(who)
+		r.Node, r.Time = l.cfg.Name, l.nextTime()
 	}
 	r := &records[0]
-	l.cfg.Logger.InfoContext(logflood.Always(), "audit", "action", r.Action, "name", r.Name, "before", r.shown(r.Before), "after", r.shown(r.After), "policies", r.Policies, "outcome", r.Outcome,
-		"via", r.Via, "token", r.Token, "from", r.From, "reason", r.shown(r.Reason), "changes", len(records))
-	l.keep(r.kind(), records)
+	l.cfg.Logger.InfoContext(logflood.Always(), "audit", "action", r.Action, "name", r.Name,
+		"before", r.loggable(r.Before), "after", r.loggable(r.After), "policies", r.Policies, "outcome", r.Outcome,
+		"via", r.Via, "token", r.Token, "from", r.From, "reason", r.loggable(r.Reason), "changes", len(records))
+	l.persist(r.kind(), records)
 }
 
-// shown is what the log says of a text. For limits of keys that is nothing: they may be thousands, and the reason may name a customer.
-func (r *Record) shown(text string) string {
+// loggable returns text, or "" for changes of overrides and API keys: there may be thousands, and
+// the reason may name a customer.
+func (r *Record) loggable(text string) string {
 	if r.kind() == kindLimits {
 		return ""
 	}
 	return text
 }
 
-// next returns the time of the next record. The caller holds mu.
-func (l *Log) next() time.Time {
+// nextTime returns a unique time for the next record. The caller holds mu.
+func (l *Log) nextTime() time.Time {
 	now := time.Now().UTC().Round(0)
 	if !now.After(l.last) {
 		now = l.last.Add(1)
@@ -89,8 +93,9 @@ func (l *Log) next() time.Time {
 	return now
 }
 
-// keep writes records to disk, together with those that could not be written before. The caller holds mu.
-func (l *Log) keep(kind string, records []Record) {
+// persist writes records to disk, together with those that could not be written earlier. If there
+// is no Store or the write fails, it keeps them in memory. The caller holds mu.
+func (l *Log) persist(kind string, records []Record) {
 	oldest := time.Now().Add(-l.cfg.Keep)
 	all := append(l.memory[kind], records...)
 	if l.cfg.Store != nil {
@@ -100,7 +105,7 @@ func (l *Log) keep(kind string, records []Record) {
 			return
 		}
 		if !l.failing {
-			l.cfg.Logger.Error("the record of who changed what could not be written: it is in memory until it can be, and lost if this node ends before; "+
+			l.cfg.Logger.Error("cannot persist audit records: they stay in memory, and are lost if this node stops; "+
 				"check the free space and the health of the disk", "error", err)
 		}
 		l.failing = true
@@ -109,25 +114,25 @@ func (l *Log) keep(kind string, records []Record) {
 	for first < len(all) && all[first].Time.Before(oldest) {
 		first++
 	}
-	all = all[first:] // what is before is freed when append needs more room
+	all = all[first:] // the dropped prefix is freed when append reallocates
 	l.memory[kind] = all
 }
 
-// Read returns the first records after a time, oldest first; most is their number at most.
-func (l *Log) Read(after time.Time, most int) (records []Record, err error) {
+// Read returns up to limit records after the given time, oldest first.
+func (l *Log) Read(after time.Time, limit int) (records []Record, err error) {
 	if oldest := time.Now().Add(-l.cfg.Keep); after.Before(oldest) {
 		after = oldest
 	}
-	most = min(most, MaxRead)
+	limit = min(limit, MaxRead)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, kind := range kinds {
 		if l.cfg.Store != nil {
-			some, err := l.cfg.Store.Audit(kind, after, most)
+			batch, err := l.cfg.Store.Audit(kind, after, limit)
 			if err != nil {
 				return nil, err
 			}
-			records = append(records, some...)
+			records = append(records, batch...)
 		}
 		for _, r := range l.memory[kind] {
 			if r.Time.After(after) {
@@ -136,10 +141,11 @@ func (l *Log) Read(after time.Time, most int) (records []Record, err error) {
 		}
 	}
 	slices.SortStableFunc(records, ByTime)
-	return records[:min(len(records), most)], nil
+	return records[:min(len(records), limit)], nil
 }
 
-// TakeOut returns the records that are in memory only, and has them no more: a node that ends gives them to another one.
+// TakeOut removes and returns the records that are only in memory, so that a leaving node can hand
+// them to a peer.
 func (l *Log) TakeOut() (records []Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -150,7 +156,7 @@ func (l *Log) TakeOut() (records []Record) {
 	return records
 }
 
-// Take keeps records that another node had.
+// Take adds records that another node has handed over.
 func (l *Log) Take(records []Record) {
 	byKind := make(map[string][]Record)
 	for _, r := range records {
@@ -158,44 +164,45 @@ func (l *Log) Take(records []Record) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for kind, some := range byKind {
-		some = append(some, l.memory[kind]...)
-		slices.SortStableFunc(some, ByTime)
-		l.memory[kind] = some
-		l.keep(kind, nil)
+	for kind, batch := range byKind {
+		batch = append(batch, l.memory[kind]...)
+		slices.SortStableFunc(batch, ByTime)
+		l.memory[kind] = batch
+		l.persist(kind, nil)
 	}
 }
 
-// Forget takes the keys out of the records that has accepts, and returns how many these are. With dry it only counts them.
-func (l *Log) Forget(has func(*Record) bool, dry bool) (found int, err error) {
+// Forget erases the keys from the matching records, and returns how many match. With dryRun, it
+// only counts them.
+func (l *Log) Forget(match func(*Record) bool, dryRun bool) (found int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	in := l.memory[kindLimits]
-	for i := range in {
-		if len(in[i].Key) == 0 || !has(&in[i]) {
+	records := l.memory[kindLimits]
+	for i := range records {
+		if len(records[i].Key) == 0 || !match(&records[i]) {
 			continue
 		}
-		if found++; !dry {
-			in[i].forget()
+		if found++; !dryRun {
+			records[i].forget()
 		}
 	}
 	if l.cfg.Store == nil {
 		return found, nil
 	}
 	for after := (time.Time{}); ; {
-		some, err := l.cfg.Store.Audit(kindLimits, after, MaxRead)
-		if err != nil || len(some) == 0 {
+		batch, err := l.cfg.Store.Audit(kindLimits, after, MaxRead)
+		if err != nil || len(batch) == 0 {
 			return found, err
 		}
-		after = some[len(some)-1].Time
-		some = slices.DeleteFunc(some, func(r Record) bool { return len(r.Key) == 0 || !has(&r) })
-		if found += len(some); dry || len(some) == 0 {
+		after = batch[len(batch)-1].Time
+		batch = slices.DeleteFunc(batch, func(r Record) bool { return len(r.Key) == 0 || !match(&r) })
+		if found += len(batch); dryRun || len(batch) == 0 {
 			continue
 		}
-		for i := range some {
-			some[i].forget()
+		for i := range batch {
+			batch[i].forget()
 		}
-		if err := l.cfg.Store.ReplaceAudit(kindLimits, some); err != nil {
+		if err := l.cfg.Store.ReplaceAudit(kindLimits, batch); err != nil {
 			return found, err
 		}
 	}
@@ -204,20 +211,20 @@ func (l *Log) Forget(has func(*Record) bool, dry bool) (found int, err error) {
 // ByTime compares two records by their time.
 func ByTime(a, b Record) int { return a.Time.Compare(b.Time) }
 
-// Run deletes records whose time is over, until ctx ends.
+// Run deletes expired records until ctx ends.
 func (l *Log) Run(ctx context.Context) {
-	ticks := time.NewTicker(cleanEvery)
-	defer ticks.Stop()
+	ticker := time.NewTicker(expireInterval)
+	defer ticker.Stop()
 	for {
 		l.mu.Lock()
 		for _, kind := range kinds {
-			l.keep(kind, nil)
+			l.persist(kind, nil)
 		}
 		l.mu.Unlock()
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticks.C:
+		case <-ticker.C:
 		}
 	}
 }

@@ -7,71 +7,75 @@ import (
 	"github.com/drossel-dev/drossel/transport/access"
 )
 
-// Record says that something was changed. It never has a secret, the text of a token, or a key that is a secret.
+// A Record describes one change. It never contains a secret, an access token or a secret key part.
 type Record struct {
 	Time time.Time `json:"time"`
-	// Node is the node through which it was changed.
+	// Node is the node through which the change was made.
 	Node string `json:"node"`
-	// Action is what was done, as "token.revoke". Later versions may have further ones.
+	// Action names the change, such as "token.revoke". Later versions may add actions.
 	Action string `json:"action"`
-	// Outcome is one of the constants, and Detail says what is missing if it is not Done.
+	// Outcome is Done, Partly or Failed. Unless it is Done, Detail explains what is missing.
 	Outcome string `json:"outcome"`
 	Detail  string `json:"detail,omitempty"`
 
-	// Via is how the change came: ViaAPI, ViaProgram, or the source of a node's own policies, as "file limits.yaml".
+	// Via is ViaAPI, ViaProgram, or the source of a node's own policies, such as "file
+	// limits.yaml".
 	Via string `json:"via"`
-	// Token is the name of the caller's token, "" if he needed none. From is the other end of his connection. Reason is what he said himself.
+	// Token is the name of the caller's access token, or "" if none was needed. From is the remote
+	// address of the connection. Reason is free text from the caller.
 	Token  string `json:"token,omitempty"`
 	From   string `json:"from,omitempty"`
 	Reason string `json:"reason,omitempty"`
 
-	// Name is that of the file with the policies, of the policy to which a key or a breaker belongs, or of a token. Of an API key it is how its hash begins.
+	// Name identifies what was changed: a policy file, the policy of a key or a breaker, or an
+	// access token. For an API key it is a prefix of its hash.
 	Name string `json:"name,omitempty"`
-	// Policies are the names of those that are new, changed or deleted.
+	// Policies names the policies that were added, changed or deleted.
 	Policies []string `json:"policies,omitempty"`
-	// Key are the parts of a key whose limits were changed. A part that is a secret is "...".
+	// Key has the parts of the key whose override was changed. A secret part is "...".
 	Key []string `json:"key,omitempty"`
-	// Forgotten says that there was a key, which was removed together with Reason when the customer was forgotten.
+	// Forgotten is set if Key and Reason were erased with the customer's data.
 	Forgotten bool `json:"forgotten,omitempty"`
-	// Before and After say in short what there was and is: an edition of the policies, the limits of a key, what a token may do.
+	// Before and After summarize the old and the new state: a policy revision, a key's limits, or
+	// an access token's permissions.
 	Before string `json:"before,omitempty"`
 	After  string `json:"after,omitempty"`
 }
 
-// The actions there are.
+// Values of Record.Action.
 const (
-	PolicyApply    = "policy.apply"    // policies for all nodes
-	PolicyRollback = "policy.rollback" // those of an earlier edition again
-	PolicyWithdraw = "policy.withdraw" // each node has the policies of its own source again
-	PolicySource   = "policy.source"   // the node's own source, such as a file, has other policies
-	LimitsSet      = "limits.set"      // a key has limits of its own
-	LimitsRemove   = "limits.remove"   // it has those of its policy again
+	PolicyApply    = "policy.apply"    // policies were applied to the cluster
+	PolicyRollback = "policy.rollback" // an earlier revision was applied again
+	PolicyWithdraw = "policy.withdraw" // the nodes use their own policy sources again
+	PolicySource   = "policy.source"   // the node's own source, such as a file, has changed
+	LimitsSet      = "limits.set"      // an override was set
+	LimitsRemove   = "limits.remove"   // an override was removed
 	BreakerOpen    = "breaker.open"    // all requests of a policy are denied
 	BreakerClose   = "breaker.close"
 	TokenNew       = "token.new"
 	TokenRevoke    = "token.revoke"
-	APIKeySet      = "api_key.set" // says whose an API key is
+	APIKeySet      = "api_key.set" // an API key was assigned to a user
 	APIKeyRevoke   = "api_key.revoke"
-	KeyForget      = "key.forget"    // what was kept about a customer was removed
-	MemberForget   = "member.forget" // a member that is gone for good is no member any more
-	SecretAdd      = "secret.add"    // a node accepts a new secret of the cluster too
-	SecretUse      = "secret.use"    // it uses the new one
-	SecretRemove   = "secret.remove" // it accepts only one again
+	KeyForget      = "key.forget"    // a customer's data was erased
+	MemberForget   = "member.forget" // a permanently lost member was removed
+	SecretAdd      = "secret.add"    // a node also accepts a new cluster secret
+	SecretUse      = "secret.use"    // the node uses the new secret
+	SecretRemove   = "secret.remove" // the node accepts only one secret again
 
-	UpgradeFinalize = "upgrade.finalize" // the cluster version has risen
+	UpgradeFinalize = "upgrade.finalize" // the cluster version was raised
 )
 
-// The outcomes there are.
+// Values of Record.Outcome.
 const (
 	Done   = "done"
-	Partly = "partly" // some nodes did not know of it yet
-	Failed = "failed" // it may have had no effect
+	Partly = "partly" // the change had not reached all nodes yet
+	Failed = "failed" // the change may have had no effect
 )
 
-// What Via is unless a source of policies has changed.
+// Values of Record.Via, other than policy sources.
 const (
 	ViaAPI     = "api"
-	ViaProgram = "program" // the one that the node is part of
+	ViaProgram = "program" // the program that embeds the node
 )
 
 const (
@@ -81,10 +85,10 @@ const (
 
 var kinds = []string{kindOther, kindLimits}
 
-// forget removes the key.
+// forget erases the key, and the texts that may mention it.
 func (r *Record) forget() { r.Key, r.Reason, r.Detail, r.Forgotten = nil, "", "", true }
 
-// kind says which bound counts for a record.
+// kind returns the category whose bound applies to r.
 func (r *Record) kind() string {
 	if strings.HasPrefix(r.Action, "limits.") || strings.HasPrefix(r.Action, "api_key.") {
 		return kindLimits
@@ -92,8 +96,8 @@ func (r *Record) kind() string {
 	return kindOther
 }
 
-// by notes who has asked for the change.
-func (r *Record) by(who access.Who) {
+// setAuthor records who has requested the change, unless Via is already set.
+func (r *Record) setAuthor(who access.Who) {
 	switch {
 	case r.Via != "":
 		return

@@ -16,7 +16,7 @@ import (
 const learnTimeout = time.Second
 
 // ErrOlder is the error for a peer of a version without breakers.
-var ErrOlder = errors.New("it is of an earlier version, which knows no breakers and goes on admitting: update it")
+var ErrOlder = errors.New("it runs an older version without breakers, and keeps admitting requests: upgrade it")
 
 // Config configures a Syncer. Cluster and Use are required.
 type Config struct {
@@ -44,7 +44,7 @@ type Syncer struct {
 	mu    sync.Mutex // held while state is replaced; readers do not take it
 	state atomic.Pointer[snapshot]
 
-	diskMu sync.Mutex // separate from mu, so that a slow disk delays no change; guards:
+	diskMu sync.Mutex // guards onDisk; separate from mu, so that a slow disk delays no change
 	onDisk *snapshot
 }
 
@@ -65,7 +65,7 @@ func peerError(_ string, err error) error {
 	if errors.Is(err, cluster.ErrUnknownCall) {
 		return ErrOlder
 	}
-	return fmt.Errorf("it has not answered, and catches up when it is reached: %w", err)
+	return fmt.Errorf("it did not answer, and will catch up when it is reachable: %w", err)
 }
 
 // Load reads the stored breakers. Call it once, before any other method.
@@ -108,8 +108,8 @@ func (s *Syncer) Change(ctx context.Context, b Breaker, peers []string) (errs ma
 	// This node may have missed an earlier change that has a higher number because of clock skew. It
 	// learns of that in the first round, and overrides it in the second.
 	for range 2 {
-		was, _ := s.Of(b.Policy)
-		b.Number = max(b.Time.UnixMicro(), was.Number+1)
+		prev, _ := s.Of(b.Policy)
+		b.Number = max(b.Time.UnixMicro(), prev.Number+1)
 		s.merge([]Breaker{b})
 		var superseded bool
 		if errs, superseded = s.push(ctx, b, peers); !superseded {
@@ -155,7 +155,7 @@ func (s *Syncer) merge(changes []Breaker) bool {
 	for _, b := range changes {
 		if b.Open {
 			s.log.Warn("the breaker of a policy is open, so all its requests are denied: "+
-				"end that with drossel breaker close", "policy", b.Policy, "by", b.By)
+				"close it with drossel breaker close", "policy", b.Policy, "by", b.By)
 		} else if old.byPolicy[b.Policy].Open {
 			s.log.Info("the breaker of a policy is closed again", "policy", b.Policy, "by", b.By)
 		}
@@ -172,7 +172,7 @@ func (s *Syncer) Keep() bool {
 	defer s.diskMu.Unlock()
 	if state := s.state.Load(); state != s.onDisk {
 		if err := s.cfg.Store.KeepBreakers(state.Records()); err != nil {
-			s.log.Error("a change of a breaker applies, but could not be kept: "+
+			s.log.Error("a breaker change applies, but could not be persisted: "+
 				"check the free space and the health of the disk", "error", err)
 			return false
 		}

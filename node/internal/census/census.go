@@ -9,15 +9,17 @@ import (
 	"github.com/drossel-dev/drossel/bucket/table"
 )
 
-// Count is about the keys that have used anything of one limit.
+// A Count is the distribution of usage over the keys that have used one limit.
 type Count struct {
-	// Keys has ten tenths of the used share, and then the keys that are full.
+	// Keys counts keys by usage: ten bins of 10% each, and then the exhausted keys.
 	Keys [11]int
-	// Fullest has up to maxFullest keys beyond half of the limit, the fullest first.
+	// Fullest has up to maxFullest keys that have used more than half of the limit, highest usage
+	// first.
 	Fullest []Key
 }
 
-// Key is a key with its used share, which is 1 if it is full.
+// A Key is a key with the fraction of the limit that it has used. Used is 1 if the limit is
+// exhausted.
 type Key struct {
 	ID   bucket.ID
 	Used float64
@@ -25,37 +27,41 @@ type Key struct {
 
 const (
 	maxFullest = 10
-	// atOnce is how many buckets one call looks at before it leaves the rest of the table to the next.
-	atOnce = 250_000
-	// After a walk the census rests for restEach for each bucket, and at least for leastRest.
-	restEach, leastRest = 25 * time.Microsecond, 1500 * time.Millisecond
-	// A token bucket under too much load has a token now and then. It counts as full from this share on.
+	// batchSize is how many buckets one call visits before it leaves the remaining partitions to
+	// the next.
+	batchSize = 250_000
+	// After each batch the census pauses for pausePerBucket per bucket, and at least for minPause.
+	pausePerBucket, minPause = 25 * time.Microsecond, 1500 * time.Millisecond
+	// An overloaded token bucket has a token now and then, so it counts as exhausted from this
+	// usage on.
 	nearlyFull = 0.99
 )
 
-// Census counts the keys of one table. Set Table and Partitions. Safe for concurrent use.
+// A Census counts the keys of one table. Set Table and Partitions before use. It is safe for
+// concurrent use.
 type Census struct {
 	Table      *table.Table
 	Partitions int
 
 	mu             sync.Mutex
 	last, counting map[uint64]*Count
-	next           int // partition
-	restUntil      time.Time
+	next           int // the next partition to visit
+	pauseUntil     time.Time
 }
 
-// Counts returns the result of the last complete walk, by the tags of limits. It is shared, and never changed.
+// Counts continues the scan unless it is pausing, and returns the result of the last complete scan,
+// by limit tag. The result must not be modified.
 func (c *Census) Counts(clock func() bucket.Instant) map[uint64]*Count {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if time.Now().Before(c.restUntil) {
+	if time.Now().Before(c.pauseUntil) {
 		return c.last
 	}
 	if c.next == 0 {
 		c.counting = make(map[uint64]*Count)
 	}
 	seen, now := 0, clock()
-	for ; c.next < c.Partitions && seen < atOnce; c.next++ {
+	for ; c.next < c.Partitions && seen < batchSize; c.next++ {
 		c.Table.Levels(c.next, now, func(id bucket.ID, l *bucket.Limit, left int64) {
 			seen++
 			c.count(id, l, left)
@@ -64,7 +70,7 @@ func (c *Census) Counts(clock func() bucket.Instant) map[uint64]*Count {
 	if c.next == c.Partitions {
 		c.last, c.next = c.counting, 0
 	}
-	c.restUntil = time.Now().Add(max(leastRest, time.Duration(seen)*restEach))
+	c.pauseUntil = time.Now().Add(max(minPause, time.Duration(seen)*pausePerBucket))
 	return c.last
 }
 
@@ -73,24 +79,24 @@ func (c *Census) count(id bucket.ID, l *bucket.Limit, left int64) {
 	if l.Tag == 0 || left >= capacity {
 		return
 	}
-	of := c.counting[l.Tag]
-	if of == nil {
-		of = new(Count)
-		c.counting[l.Tag] = of
+	count := c.counting[l.Tag]
+	if count == nil {
+		count = new(Count)
+		c.counting[l.Tag] = count
 	}
 	used := float64(capacity-left) / float64(capacity)
 	if left <= 0 || used >= nearlyFull && l.Algorithm == bucket.TokenBucket && l.Count > 0 {
 		used = 1
 	}
-	of.Keys[int(used*10)]++
+	count.Keys[int(used*10)]++
 	if used <= 0.5 {
 		return
 	}
-	at := len(of.Fullest)
-	for at > 0 && of.Fullest[at-1].Used < used {
+	at := len(count.Fullest)
+	for at > 0 && count.Fullest[at-1].Used < used {
 		at--
 	}
 	if at < maxFullest {
-		of.Fullest = slices.Insert(of.Fullest[:min(len(of.Fullest), maxFullest-1)], at, Key{id, used})
+		count.Fullest = slices.Insert(count.Fullest[:min(len(count.Fullest), maxFullest-1)], at, Key{id, used})
 	}
 }

@@ -7,20 +7,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// asleep returns how long the machine has slept since it was started, or false if it can't be told now: CLOCK_BOOTTIME
-// runs on in suspend, CLOCK_MONOTONIC does not. Neither follows changes of the wall clock.
+// suspendedTime returns how long the machine has been suspended since boot, or false if that cannot
+// be measured now. CLOCK_BOOTTIME keeps running during suspension, and CLOCK_MONOTONIC does not.
+// Neither follows changes of the wall clock.
 //
-// A thread that is held up between the two readings would take that for sleep, and buckets would fill with it; so the
-// one is read before and after the other, and the readings count only if they are close together.
-func asleep() (time.Duration, bool) {
+// A thread that is preempted between the two readings would mistake the delay for suspension, and
+// buckets would refill too early. So CLOCK_MONOTONIC is read before and after, and the result is
+// used only if the two readings are close together.
+func suspendedTime() (time.Duration, bool) {
 	for range 100 {
-		var before, all, after unix.Timespec
-		if !read(unix.CLOCK_MONOTONIC, &before) || !read(unix.CLOCK_BOOTTIME, &all) || !read(unix.CLOCK_MONOTONIC, &after) {
+		var before, boot, after unix.Timespec
+		if !read(unix.CLOCK_MONOTONIC, &before) || !read(unix.CLOCK_BOOTTIME, &boot) ||
+			!read(unix.CLOCK_MONOTONIC, &after) {
 			return 0, false
 		}
 		if after.Nano()-before.Nano() < int64(100*time.Microsecond) {
-			// Never more than was slept: the later reading is taken off, and whole milliseconds hide the difference.
-			return max(time.Duration(all.Nano()-after.Nano()).Truncate(time.Millisecond), 0), true
+			// Subtracting the later reading never overestimates. Truncating hides the jitter.
+			return max(time.Duration(boot.Nano()-after.Nano()).Truncate(time.Millisecond), 0), true
 		}
 	}
 	return 0, false

@@ -5,24 +5,25 @@ import (
 	"time"
 )
 
-// Poll calls do at every interval, for the first time after at most one, and returns when ctx has ended. A call that takes longer than the interval
-// delays the next one; calls that were missed are not made up for.
-func Poll(ctx context.Context, every time.Duration, do func()) {
-	ticks := NewTicker(every)
-	defer ticks.Stop()
+// Poll calls do at the given interval until ctx ends. The first call comes within one interval. A
+// slow call delays the next one, and missed calls are skipped.
+func Poll(ctx context.Context, interval time.Duration, do func()) {
+	ticker := NewTicker(interval)
+	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticks.C:
-			ticks.Next()
+		case <-ticker.C:
+			ticker.Next()
 			do()
 		}
 	}
 }
 
-// PollWhile is Poll for work that is announced. It sleeps until wake receives, and then polls for as long as do says that there is more.
-func PollWhile(ctx context.Context, every time.Duration, wake <-chan struct{}, do func() (more bool)) {
+// PollWhile is like Poll, but sleeps until wake receives, and then polls for as long as do reports
+// more work.
+func PollWhile(ctx context.Context, interval time.Duration, wake <-chan struct{}, do func() (more bool)) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -33,16 +34,16 @@ func PollWhile(ctx context.Context, every time.Duration, wake <-chan struct{}, d
 			select {
 			case <-ctx.Done():
 				return
-			case <-time.After(untilNext(every)):
+			case <-time.After(untilNext(interval)):
 			}
 		}
 	}
 }
 
-// Wake tells a loop that it has work. Make it with a capacity of one.
+// A Wake signals a loop that it has work. Create it with a capacity of one.
 type Wake chan struct{}
 
-// Send announces work. It does not block.
+// Send signals w without blocking.
 func (w Wake) Send() {
 	select {
 	case w <- struct{}{}:
@@ -50,45 +51,47 @@ func (w Wake) Send() {
 	}
 }
 
-// Rest is the interval of PollOrRest while there is nothing to do.
+// Rest is the interval of PollOrRest while it is idle.
 const Rest = 100 * time.Millisecond
 
-// PollOrRest is Poll for work that is seldom there. While do returns true it is called only once in each Rest, until wake receives; wake may be nil. do
-// is told whether it follows a rest. every has to divide Rest.
-func PollOrRest(ctx context.Context, every time.Duration, wake <-chan struct{}, do func(rested bool) (rests bool)) {
-	rests := false
-	next := time.NewTimer(every)
+// PollOrRest is like Poll, but slows down when there is no work. While do reports that it is idle,
+// it is called only once per Rest, until wake receives. wake may be nil. The argument of do is true
+// after an idle interval. interval must divide Rest.
+func PollOrRest(ctx context.Context, interval time.Duration, wake <-chan struct{}, do func(wasIdle bool) (idle bool)) {
+	idle := false
+	next := time.NewTimer(interval)
 	defer next.Stop()
 	for {
 		var woken <-chan struct{}
-		if rests {
+		if idle {
 			woken = wake
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-woken:
-			rests = false
+			idle = false
 		case <-next.C:
-			rests = do(rests)
+			idle = do(idle)
 		}
-		step := every
-		if rests {
+		step := interval
+		if idle {
 			step = Rest
 		}
 		next.Reset(untilNext(step))
 	}
 }
 
-// Await returns nil as soon as done is true, which it asks at once and then at every interval. The error is the cause of ctx's end.
-func Await(ctx context.Context, every time.Duration, done func() bool) error {
-	ticks := time.NewTicker(every)
-	defer ticks.Stop()
+// Await returns nil as soon as done returns true. It calls done at once, and then at the given
+// interval. If ctx ends first, Await returns its cause.
+func Await(ctx context.Context, interval time.Duration, done func() bool) error {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
 	for !done() {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-ticks.C:
+		case <-ticker.C:
 		}
 	}
 	return nil

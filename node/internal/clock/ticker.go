@@ -2,31 +2,34 @@ package clock
 
 import "time"
 
-// Ticker ticks in step with the wall clock. Waking a process costs more than most periodic work, so all loops of a node tick at the same instants.
-// Nodes whose clocks agree also get each other's heartbeats while they are awake. Only the cost depends on the wall clock: a tick is never
-// due later than one interval after Next.
+// A Ticker ticks at instants aligned to the wall clock. Waking a process costs more than most
+// periodic work, so all loops of a node tick together. Nodes with synchronized clocks also receive
+// each other's heartbeats while they are awake. The wall clock affects only the cost: a tick is
+// never due later than one interval after Next.
 type Ticker struct {
-	C     <-chan time.Time
-	timer *time.Timer
-	every time.Duration
+	C        <-chan time.Time
+	timer    *time.Timer
+	interval time.Duration
 }
 
-// NewTicker returns a Ticker whose first tick is set. It is in step with others if every divides Rest, or is a multiple of it.
-func NewTicker(every time.Duration) *Ticker {
-	timer := time.NewTimer(untilNext(every))
-	return &Ticker{C: timer.C, timer: timer, every: every}
+// NewTicker returns a Ticker whose first tick is scheduled. It is aligned with other tickers if
+// interval divides Rest or is a multiple of it.
+func NewTicker(interval time.Duration) *Ticker {
+	timer := time.NewTimer(untilNext(interval))
+	return &Ticker{C: timer.C, timer: timer, interval: interval}
 }
 
-// Next sets the next tick. Call it after each one.
-func (t *Ticker) Next() { t.timer.Reset(untilNext(t.every)) }
+// Next schedules the next tick. Call it after each tick.
+func (t *Ticker) Next() { t.timer.Reset(untilNext(t.interval)) }
 
-// Stop ends the ticks.
+// Stop stops the ticker.
 func (t *Ticker) Stop() { t.timer.Stop() }
 
-// AwaitTick returns a millisecond before the next tick of all loops, within Rest. A library that is started then has its tickers in step with them.
+// AwaitTick sleeps until a millisecond before the next common tick, which takes less than Rest. The
+// tickers of a library that is started then are aligned with the node's.
 func AwaitTick() { time.Sleep(untilNext(Rest) - time.Millisecond) }
 
-// untilNext returns the time until the next tick: more than 0, and at most every.
-func untilNext(every time.Duration) time.Duration {
-	return every - time.Duration(time.Now().Nanosecond())%min(every, Rest)
+// untilNext returns the time until the next tick, which is positive and at most interval.
+func untilNext(interval time.Duration) time.Duration {
+	return interval - time.Duration(time.Now().Nanosecond())%min(interval, Rest)
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestTickersAreInStep(t *testing.T) {
+func TestTickersAreAligned(t *testing.T) {
 	for _, every := range []time.Duration{Rest, time.Second} {
 		for _, start := range []time.Duration{0, 1, 37 * time.Millisecond, Rest - 1} {
 			synctest.Test(t, func(t *testing.T) {

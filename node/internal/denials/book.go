@@ -12,29 +12,29 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Limit is one limit of one key. The Key is zero if no bucket has decided.
+// A Limit identifies one limit of one key. Key is zero if no bucket was involved.
 type Limit struct {
 	Key          bucket.ID
 	Policy, Name string
 }
 
-// Request is what is remembered of a request. It has no secrets.
+// Request holds the recorded attributes of a request. It contains no secrets.
 type Request struct {
 	Key, Tenant, Route, Model, Caller, Tier string
-	Parts                                   []string // of the key; nil if one is a secret
+	Parts                                   []string // the parts of Key; nil if one is secret
 }
 
-// Denial is the first of the denials that share an ID.
+// A Denial records the first of a series of similar denials that share an ID.
 type Denial struct {
 	Limit
 	Request  Request
 	Decision policy.Decision
 	Time     time.Time
-	At       bucket.Instant // the same by a monotonic clock
-	Since    time.Time      // what was taken since then counts against the limit
-	Began    time.Time      // since then such denials have come without a longer pause
-	Rule     *bucket.Limit  // nil if no limit has spoken
-	Breaker  string         // who had opened the breaker that denied, and why
+	At       bucket.Instant // Time on the monotonic clock
+	Since    time.Time      // usage since then counts against the limit
+	Began    time.Time      // when the run of similar denials began (see runGap)
+	Rule     *bucket.Limit  // the denying limit, or nil
+	Breaker  string         // who opened the denying breaker, and why
 	Count    int64          // set only in the copies that a Book returns
 	Cost     int64
 	Money    bool // Cost and tallies are billionths of the currency
@@ -43,49 +43,51 @@ type Denial struct {
 	count *atomic.Int64
 }
 
-// alike are denials that may share an ID.
-type alike struct {
+// A dedupKey is equal for denials that may share an ID.
+type dedupKey struct {
 	Limit
 	tenant   string
 	degraded bool
 }
 
-func (d *Denial) alike() alike { return alike{d.Limit, d.Request.Tenant, d.Decision.Degraded} }
+func (d *Denial) dedupKey() dedupKey { return dedupKey{d.Limit, d.Request.Tenant, d.Decision.Degraded} }
 
 const (
 	shards = 16
-	// A node has at most 32,768 denials and 8,192 tallies.
+	// These bounds are per shard. A node has at most 32,768 denials and 8,192 tallies.
 	maxDenials, maxTallies = 2048, 512
-	// shareFor is how long denials that are alike get the same ID, so that one busy key does not drive out all others.
-	shareFor = time.Second
-	// longerPause ends a run of denials.
-	longerPause = 5 * time.Minute
-	// MaxText bounds each text of a record, in bytes.
+	// dedupWindow is how long similar denials share an ID, so that one busy key cannot evict all
+	// others.
+	dedupWindow = time.Second
+	// runGap is the pause that ends a run of similar denials.
+	runGap = 5 * time.Minute
+	// MaxText bounds each string of a record, in bytes.
 	MaxText = 200
 )
 
-// Book has the records. Make it with New. All methods are safe for concurrent use.
+// A Book holds a node's denials and usage tallies. Create it with New. It is safe for concurrent
+// use.
 type Book struct {
 	Watched
-	Names  Names
-	keep   time.Duration
-	shards [shards]shard
-	busy   [1024]atomic.Pointer[Denial] // some of the latest, by key; changed with the lock of their shard
+	Names     Names
+	retention time.Duration
+	shards    [shards]shard
+	busy      [1024]atomic.Pointer[Denial] // lock-free cache of each key's latest denial; written under the shard's lock
 }
 
 type shard struct {
 	sync.Mutex
 	denials []*Denial // oldest first
-	latest  map[alike]*Denial
+	latest  map[dedupKey]*Denial
 	tallies []*Tally // oldest first
 	open    map[Limit]*Tally
 }
 
-// New returns a Book that keeps denials for some time.
-func New(keep time.Duration) *Book {
-	b := &Book{keep: keep}
+// New returns a Book that retains denials for the given time.
+func New(retention time.Duration) *Book {
+	b := &Book{retention: retention}
 	for i := range b.shards {
-		b.shards[i].latest, b.shards[i].open = make(map[alike]*Denial), make(map[Limit]*Tally)
+		b.shards[i].latest, b.shards[i].open = make(map[dedupKey]*Denial), make(map[Limit]*Tally)
 	}
 	return b
 }
@@ -96,8 +98,8 @@ func (b *Book) busySlot(key bucket.ID) *atomic.Pointer[Denial] {
 	return &b.busy[key.Hi%uint64(len(b.busy))]
 }
 
-// Busy returns a denial of a key whose ID is still shared, or nil. It takes no lock and may miss one. The caller must not change it, and calls Again if
-// the next denial is like it.
+// Busy returns a key's latest denial if its ID may still be shared, or nil. It takes no lock and
+// may miss. The caller must not modify the denial, and calls Again if the new denial is similar.
 func (b *Book) Busy(now bucket.Instant, key bucket.ID) *Denial {
 	if d := b.busySlot(key).Load(); d != nil && d.Key == key && d.isShared(now) {
 		return d
@@ -105,27 +107,28 @@ func (b *Book) Busy(now bucket.Instant, key bucket.ID) *Denial {
 	return nil
 }
 
-func (d *Denial) isShared(now bucket.Instant) bool { return now-d.At < bucket.Instant(shareFor) }
+func (d *Denial) isShared(now bucket.Instant) bool { return now-d.At < bucket.Instant(dedupWindow) }
 
-// Again counts one more denial like d, and returns its ID.
+// Again counts one more denial under d's ID, and returns the ID.
 func (d *Denial) Again() policy.DenialID {
 	d.count.Add(1)
 	return d.Decision.Denial
 }
 
-// counted returns a copy with the present Count.
-func (d *Denial) counted() *Denial {
+// snapshot returns a copy of d with the current Count.
+func (d *Denial) snapshot() *Denial {
 	c := *d
 	c.Count = d.count.Load()
 	return &c
 }
 
-// Repeat counts a denial that is like a recent one, and returns the ID of that. If it is false, call Deny.
+// Repeat counts a denial under the ID of a recent similar one, and returns that ID. If ok is false,
+// call Deny.
 func (b *Book) Repeat(now bucket.Instant, l Limit, tenant string, degraded bool) (id policy.DenialID, ok bool) {
 	s := b.shard(l.Key)
 	s.Lock()
 	defer s.Unlock()
-	d := s.latest[alike{l, cut(tenant), degraded}]
+	d := s.latest[dedupKey{l, truncate(tenant), degraded}]
 	if d == nil || !d.isShared(now) {
 		return id, false
 	}
@@ -133,76 +136,85 @@ func (b *Book) Repeat(now bucket.Instant, l Limit, tenant string, degraded bool)
 	return d.Again(), true
 }
 
-// Deny keeps a denial, and returns its new ID.
+// Deny records a denial and returns its new ID.
 func (b *Book) Deny(d Denial) policy.DenialID {
 	for d.Decision.Denial = (policy.DenialID{}); d.Decision.Denial == (policy.DenialID{}); {
-		rand.Read(d.Decision.Denial[:]) // it never fails
+		rand.Read(d.Decision.Denial[:]) // never fails
 	}
 	r := &d.Request
 	if len(r.Key) > MaxText {
 		r.Parts = nil
 	}
 	for i, part := range r.Parts {
-		r.Parts[i] = strings.Clone(cut(part))
+		r.Parts[i] = strings.Clone(truncate(part))
 	}
-	for _, text := range []*string{&d.Policy, &d.Decision.Policy, &r.Key, &r.Tenant, &r.Route, &r.Model, &r.Caller, &r.Tier} {
-		*text = strings.Clone(cut(*text))
+	texts := []*string{&d.Policy, &d.Decision.Policy, &r.Key, &r.Tenant, &r.Route, &r.Model, &r.Caller, &r.Tier}
+	for _, text := range texts {
+		*text = strings.Clone(truncate(*text))
 	}
 	d.count, d.Began = new(atomic.Int64), d.Time
 	s := b.shard(d.Key)
 	s.Lock()
 	defer s.Unlock()
-	if last := s.latest[d.alike()]; last != nil && d.Time.Sub(last.Time) < longerPause {
+	if last := s.latest[d.dedupKey()]; last != nil && d.Time.Sub(last.Time) < runGap {
 		d.Began = last.Began
 	}
 	if len(s.denials) == maxDenials {
 		b.dropDenial(s.denials[0])
 		s.denials[0], s.denials = nil, s.denials[1:]
 	}
-	s.denials, s.latest[d.alike()] = append(s.denials, &d), &d
+	s.denials, s.latest[d.dedupKey()] = append(s.denials, &d), &d
 	b.busySlot(d.Key).Store(&d)
 	return d.Again()
 }
 
-func cut(text string) string { return text[:min(len(text), MaxText)] }
+func truncate(text string) string { return text[:min(len(text), MaxText)] }
 
-// dropDenial takes a denial out of the index. Its shard is locked. It is always true.
+// dropDenial removes a denial from the indexes. Its shard is locked. It returns true for use in
+// slices.DeleteFunc.
 func (b *Book) dropDenial(d *Denial) bool {
-	if s := b.shard(d.Key); s.latest[d.alike()] == d {
-		delete(s.latest, d.alike())
+	if s := b.shard(d.Key); s.latest[d.dedupKey()] == d {
+		delete(s.latest, d.dedupKey())
 	}
 	b.busySlot(d.Key).CompareAndSwap(d, nil)
 	return true
 }
 
-// Find returns a copy of the denial with an ID, or nil.
+// Find returns a copy of the denial with the given ID, or nil.
 func (b *Book) Find(now time.Time, id policy.DenialID) (found *Denial) {
 	for i := 0; i < shards && found == nil; i++ {
 		s := &b.shards[i]
 		s.Lock()
-		if at := slices.IndexFunc(s.denials, func(d *Denial) bool { return d.Decision.Denial == id && now.Sub(d.Time) <= b.keep }); at >= 0 {
-			found = s.denials[at].counted()
+		at := slices.IndexFunc(s.denials, func(d *Denial) bool {
+			return d.Decision.Denial == id && now.Sub(d.Time) <= b.retention
+		})
+		if at >= 0 {
+			found = s.denials[at].snapshot()
 		}
 		s.Unlock()
 	}
 	return found
 }
 
-// Expire removes what nobody can ask about any more. Call it once a minute.
+// Expire removes the records that are past their retention. Call it once a minute.
 func (b *Book) Expire(now time.Time) {
 	b.Names.round.Add(1)
-	b.Names.remove(func(n *name) bool { return now.Sub(n.until) > b.keep })
-	b.remove(func(d *Denial) bool { return now.Sub(d.Time) > b.keep }, func(t *Tally) bool { return now.Sub(t.matters) > b.keep })
+	b.Names.remove(func(n *name) bool { return now.Sub(n.until) > b.retention })
+	b.remove(
+		func(d *Denial) bool { return now.Sub(d.Time) > b.retention },
+		func(t *Tally) bool { return now.Sub(t.relevantUntil) > b.retention })
 }
 
-// Forget removes all records whose key, tenant or callers contain a name.
-func (b *Book) Forget(whom string) {
-	has := func(text string) bool { return strings.Contains(text, cut(whom)) }
-	b.Names.remove(func(n *name) bool { return has(n.text) })
+// Forget removes all records whose key, tenant or caller contains the given text.
+func (b *Book) Forget(substr string) {
+	matches := func(text string) bool { return strings.Contains(text, truncate(substr)) }
+	b.Names.remove(func(n *name) bool { return matches(n.text) })
 	b.remove(
-		func(d *Denial) bool { return has(d.Request.Key) || has(d.Request.Tenant) || has(d.Request.Caller) },
+		func(d *Denial) bool {
+			return matches(d.Request.Key) || matches(d.Request.Tenant) || matches(d.Request.Caller)
+		},
 		func(t *Tally) bool {
-			return has(t.key) || slices.ContainsFunc(t.Callers, func(s Share) bool { return has(s.Name) })
+			return matches(t.key) || slices.ContainsFunc(t.Callers, func(s Share) bool { return matches(s.Name) })
 		})
 }
 

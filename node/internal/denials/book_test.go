@@ -56,7 +56,7 @@ func TestRepeat(t *testing.T) {
 	b, now := New(time.Hour), bucket.Instant(0)
 	of := Limit{Key: bucket.ID{Hi: 1, Lo: 2}, Policy: "api", Name: "rate"}
 	for range 2 {
-		now += bucket.Instant(shareFor)
+		now += bucket.Instant(dedupWindow)
 		if _, ok := b.Repeat(now, of, "acme", false); ok || b.Busy(now, of.Key) != nil {
 			t.Error("an old ID is repeated")
 		}

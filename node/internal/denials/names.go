@@ -8,8 +8,9 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Names has the names of keys that are beyond half of a limit, because their owners know only IDs. A key keeps its place for a minute or two against
-// others that hash alike, so a flood of keys makes no garbage. The zero value is ready for use.
+// Names maps the IDs of keys that have used more than half of a limit to their names, because
+// owners know only IDs. It is a direct-mapped cache. A key cannot be evicted for a minute or two,
+// so that a flood of keys causes no allocations. The zero value is ready for use.
 type Names struct {
 	slots [1 << 14]atomic.Pointer[name]
 	round atomic.Int64
@@ -17,33 +18,33 @@ type Names struct {
 
 type name struct {
 	id    bucket.ID
-	text  string // "" while it is wanted
+	text  string // "" if Seek has requested the name
 	round int64
 	until time.Time
 }
 
 func (n *Names) slot(id bucket.ID) *atomic.Pointer[name] { return &n.slots[id.Lo%uint64(len(n.slots))] }
 
-// Wants says whether Learn should be called for a key.
+// Wants reports whether the caller should call Learn for a key.
 func (n *Names) Wants(id bucket.ID) bool {
-	has := n.slot(id).Load()
-	return has == nil || has.id == id && has.text == "" || has.round < n.round.Load()-1
+	cur := n.slot(id).Load()
+	return cur == nil || cur.id == id && cur.text == "" || cur.round < n.round.Load()-1
 }
 
-// Learn keeps a name until some time.
+// Learn stores the name of a key until the given time.
 func (n *Names) Learn(id bucket.ID, text string, until time.Time) {
-	n.slot(id).Store(&name{id, strings.Clone(cut(text)), n.round.Load(), until})
+	n.slot(id).Store(&name{id, strings.Clone(truncate(text)), n.round.Load(), until})
 }
 
 // Of returns the name of a key, or "".
 func (n *Names) Of(id bucket.ID) string {
-	if has := n.slot(id).Load(); has != nil && has.id == id {
-		return has.text
+	if cur := n.slot(id).Load(); cur != nil && cur.id == id {
+		return cur.text
 	}
 	return ""
 }
 
-// Seek is Of. If the name is not known, it is learned from the key's next request.
+// Seek is like Of, but requests an unknown name, so that it is learned from the key's next request.
 func (n *Names) Seek(id bucket.ID) string {
 	text := n.Of(id)
 	if text == "" {
@@ -52,10 +53,10 @@ func (n *Names) Seek(id bucket.ID) string {
 	return text
 }
 
-func (n *Names) remove(which func(*name) bool) {
+func (n *Names) remove(match func(*name) bool) {
 	for i := range n.slots {
-		if has := n.slots[i].Load(); has != nil && which(has) {
-			n.slots[i].CompareAndSwap(has, nil)
+		if cur := n.slots[i].Load(); cur != nil && match(cur) {
+			n.slots[i].CompareAndSwap(cur, nil)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// each calls do for the denials of a shard since a time, the newest first.
+// each calls do for the shard's denials since the given time, newest first.
 func (s *shard) each(since time.Time, do func(*Denial)) {
 	s.Lock()
 	defer s.Unlock()
@@ -20,8 +20,9 @@ func (s *shard) each(since time.Time, do func(*Denial)) {
 	}
 }
 
-// MostDenied returns the latest denial of each of the most denied keys, of a policy or of all. Its Count is that of all its denials since a time.
-func (b *Book) MostDenied(since time.Time, policy string, most int) (found []Denial) {
+// MostDenied returns the latest denial of each of the most denied keys, up to limit. An empty
+// policy means all policies. Count is the key's total since the given time.
+func (b *Book) MostDenied(since time.Time, policy string, limit int) (found []Denial) {
 	type sum struct {
 		latest *Denial
 		count  int64
@@ -41,30 +42,33 @@ func (b *Book) MostDenied(since time.Time, policy string, most int) (found []Den
 			}
 		})
 		slices.SortStableFunc(sums, func(a, b sum) int { return cmp.Compare(b.count, a.count) })
-		sums = sums[:min(len(sums), most)]
+		sums = sums[:min(len(sums), limit)]
 	}
 	for _, s := range sums {
 		d := s.latest
-		found = append(found, Denial{Limit: d.Limit, Request: d.Request, Decision: d.Decision, Time: d.Time, Began: d.Began, Count: s.count})
+		found = append(found, Denial{
+			Limit: d.Limit, Request: d.Request, Decision: d.Decision, Time: d.Time, Began: d.Began, Count: s.count,
+		})
 	}
 	return found
 }
 
-// Latest returns a copy of the latest denial whose key, part of a key or tenant has a name, or nil.
+// Latest returns a copy of the latest denial whose key, key part or tenant equals name, or nil.
 func (b *Book) Latest(now time.Time, name string) (found *Denial) {
-	name = cut(name)
+	name = truncate(name)
 	for i := range b.shards {
-		b.shards[i].each(now.Add(-b.keep), func(d *Denial) {
+		b.shards[i].each(now.Add(-b.retention), func(d *Denial) {
 			r := &d.Request
-			if (r.Key == name || r.Tenant == name || slices.Contains(r.Parts, name)) && (found == nil || d.Time.After(found.Time)) {
-				found = d.counted()
+			matches := r.Key == name || r.Tenant == name || slices.Contains(r.Parts, name)
+			if matches && (found == nil || d.Time.After(found.Time)) {
+				found = d.snapshot()
 			}
 		})
 	}
 	return found
 }
 
-// Course counts the denials of one limit of a key in some steps of time.
+// Course returns a time series of the denials of l, with the given start, step and length.
 func (b *Book) Course(l Limit, from time.Time, step time.Duration, steps int) []int64 {
 	counts := make([]int64, steps)
 	b.shard(l.Key).each(from, func(d *Denial) {

@@ -8,40 +8,41 @@ import (
 	"time"
 )
 
-// Tally says who has taken how much of one limit of one key, for a while.
+// A Tally breaks down the usage of one limit of one key during a period.
 type Tally struct {
 	First, Last             time.Time
 	Taken                   int64
 	Routes, Models, Callers Shares
 
-	limit   Limit
-	key     string
-	ends    time.Time // then the next one begins
-	matters time.Time // until then it may be the reason for a denial
+	limit         Limit
+	key           string
+	ends          time.Time // when the next tally begins
+	relevantUntil time.Time // until then the usage may explain a denial
 }
 
-// Share is what was taken under one name, at least.
+// A Share is a lower bound on the usage under one name.
 type Share struct {
 	Name  string
 	Taken int64
 
-	weight int64 // Taken, and the weight of the share whose place it has got
+	weight int64 // Taken, plus the weight of the share that this one evicted
 }
 
-// Shares has the largest shares, by the Space-Saving algorithm: a name that has taken more than one part in maxShares is always there.
+// Shares tracks the largest shares with the Space-Saving algorithm. A name with more than
+// 1/maxShares of the usage is always present.
 type Shares []Share
 
 const maxShares = 8
 
 func (all *Shares) add(name string, taken int64) {
-	if name = cut(name); name == "" {
+	if name = truncate(name); name == "" {
 		return
 	}
 	least := 0
 	for i := range *all {
 		s := &(*all)[i]
 		if s.Name == name {
-			s.Taken, s.weight = plus(s.Taken, taken), plus(s.weight, taken)
+			s.Taken, s.weight = saturatingAdd(s.Taken, taken), saturatingAdd(s.weight, taken)
 			return
 		}
 		if s.weight < (*all)[least].weight {
@@ -51,22 +52,24 @@ func (all *Shares) add(name string, taken int64) {
 	if len(*all) < maxShares {
 		*all, least = append(*all, Share{}), len(*all)
 	}
-	(*all)[least] = Share{strings.Clone(name), taken, plus((*all)[least].weight, taken)}
+	(*all)[least] = Share{strings.Clone(name), taken, saturatingAdd((*all)[least].weight, taken)}
 }
 
-// merge adds other shares, and sorts all, the largest first.
+// merge adds others to the shares and sorts them, largest first.
 func (all *Shares) merge(others Shares) {
 	for _, o := range others {
 		if i := slices.IndexFunc(*all, func(s Share) bool { return s.Name == o.Name }); i >= 0 {
-			(*all)[i].Taken = plus((*all)[i].Taken, o.Taken)
+			(*all)[i].Taken = saturatingAdd((*all)[i].Taken, o.Taken)
 		} else {
 			*all = append(*all, o)
 		}
 	}
-	slices.SortFunc(*all, func(a, b Share) int { return cmp.Or(cmp.Compare(b.Taken, a.Taken), cmp.Compare(a.Name, b.Name)) })
+	slices.SortFunc(*all, func(a, b Share) int {
+		return cmp.Or(cmp.Compare(b.Taken, a.Taken), cmp.Compare(a.Name, b.Name))
+	})
 }
 
-func plus(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
+func saturatingAdd(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
 
 // Merge adds another tally of the same limit.
 func (t *Tally) Merge(o *Tally) {
@@ -79,13 +82,14 @@ func (t *Tally) Merge(o *Tally) {
 	if o.Last.After(t.Last) {
 		t.Last = o.Last
 	}
-	t.Taken = plus(t.Taken, o.Taken)
+	t.Taken = saturatingAdd(t.Taken, o.Taken)
 	t.Routes.merge(o.Routes)
 	t.Models.merge(o.Models)
 	t.Callers.merge(o.Callers)
 }
 
-// Count adds what a request has taken to the open tally of a limit. It is false if there is none: call Open, and then Count again.
+// Count adds a request's usage to the open tally of l. If there is none, it returns false: call
+// Open, and then Count again.
 func (b *Book) Count(now time.Time, l Limit, r *Request, taken int64) bool {
 	s := b.shard(l.Key)
 	s.Lock()
@@ -94,16 +98,17 @@ func (b *Book) Count(now time.Time, l Limit, r *Request, taken int64) bool {
 	if t == nil || !now.Before(t.ends) {
 		return false
 	}
-	t.Last, t.Taken = now, plus(t.Taken, taken)
+	t.Last, t.Taken = now, saturatingAdd(t.Taken, taken)
 	t.Routes.add(r.Route, taken)
 	t.Models.add(r.Model, taken)
 	t.Callers.add(r.Caller, taken)
 	return true
 }
 
-// Open begins a tally that ends at a time, for a limit with a window. key is the key as people read it.
+// Open starts a tally for l that lasts until ends. window is the limit's window, and key the key's
+// readable name.
 func (b *Book) Open(now, ends time.Time, window time.Duration, l Limit, key string) {
-	t := &Tally{First: now, limit: l, key: strings.Clone(cut(key)), ends: ends, matters: ends.Add(window)}
+	t := &Tally{First: now, limit: l, key: strings.Clone(truncate(key)), ends: ends, relevantUntil: ends.Add(window)}
 	s := b.shard(l.Key)
 	s.Lock()
 	defer s.Unlock()
@@ -114,7 +119,7 @@ func (b *Book) Open(now, ends time.Time, window time.Duration, l Limit, key stri
 	s.tallies, s.open[l] = append(s.tallies, t), t
 }
 
-// dropTally takes a tally out of the index. It is always true.
+// dropTally removes a tally from the index. It returns true for use in slices.DeleteFunc.
 func (s *shard) dropTally(t *Tally) bool {
 	if s.open[t.limit] == t {
 		delete(s.open, t.limit)
@@ -122,7 +127,7 @@ func (s *shard) dropTally(t *Tally) bool {
 	return true
 }
 
-// Sum returns the sum of the tallies of a limit that overlap a span of time.
+// Sum merges the tallies of l that overlap the given interval.
 func (b *Book) Sum(l Limit, from, until time.Time) (sum Tally) {
 	s := b.shard(l.Key)
 	s.Lock()

@@ -8,8 +8,9 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Limit returns part i of n of a limit, i from 0 to n-1. It has an n-th of the rate. The burst is divided into whole tokens, which add up to the
-// burst over all parts. A pacer paces in each part, so one request may go at once in each.
+// Limit returns share i of n of a limit, for i from 0 to n-1. Each share has 1/n of the rate. The
+// burst is split into whole tokens that add up to the original burst. A pacer paces each share
+// separately, so each share may admit one request immediately.
 func Limit(l bucket.Limit, n, i int) bucket.Limit {
 	share := func(tokens int64) int64 {
 		upTo := func(i int) int64 {

@@ -22,9 +22,9 @@ var limitsOfAnySize = rapid.Custom(func(t *rapid.T) bucket.Limit {
 	}
 })
 
-// TestSharesAreTheWhole: the shares of all ranks have the burst together, each its part of it but for one token, and no
+// TestSharesAddUpToLimit: the shares of all ranks have the burst together, each its part of it but for one token, and no
 // more than the rate.
-func TestSharesAreTheWhole(t *testing.T) {
+func TestSharesAddUpToLimit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := limitsOfAnySize.Draw(t, "limit")
 		nodes := rapid.IntRange(1, 300).Draw(t, "nodes")

@@ -1,3 +1,4 @@
-// Package divide divides a limit among several places that decide by themselves: the nodes of a cluster that can't reach an owner, or the shards
-// of a key in a central store. It does not say who gets which part.
+// Package divide splits a limit into shares that are enforced independently: by the nodes of a
+// cluster that cannot reach a key's owner, or by the shards of a key in Redis. It does not assign
+// the shares.
 package divide

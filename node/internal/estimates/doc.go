@@ -1,2 +1,3 @@
-// Package estimates learns what requests usually cost, so that no more is reserved for one than it needs. It does not tell other nodes.
+// Package estimates learns the typical cost of requests, so that a reservation holds little more
+// than it needs. It does not share its estimates with other nodes.
 package estimates

@@ -4,18 +4,24 @@ import (
 	"math"
 	"slices"
 	"sync"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Costs are counted in bins, three for each doubling, and the counts are halved now and then, so that what is old fades. An estimate is the upper end of the bin
-// below which 19 of 20 costs were.
+// Costs are counted in a histogram with three bins per doubling. The counts are halved
+// periodically, so that old samples fade. An estimate is the upper bound of the bin that contains
+// the 95th percentile.
 const (
-	bins   = 64
-	enough = 10  // costs after which there is an estimate
-	most   = 500 // costs after which all counts are halved
-	above  = 20  // one in so many costs more than the estimate
+	bins       = 64
+	minSamples = 10  // samples needed for an estimate
+	maxSamples = 500 // samples at which all counts are halved
+	tailRatio  = 20  // one request in this many exceeds the estimate
 )
 
-// bounds are the largest costs of the bins.
+// bounds has the inclusive upper bound of each bin.
 var bounds = func() (b [bins]int64) {
 	for i := range b {
 		b[i] = int64(math.Ceil(math.Exp2(float64(i) / 3)))
@@ -26,31 +32,32 @@ var bounds = func() (b [bins]int64) {
 	return b
 }()
 
-// costs are those of one kind of request.
-type costs struct {
+// A histogram counts the costs of one kind of request.
+type histogram struct {
 	counts [bins]uint8
-	all    uint16
+	total  uint16
 }
 
-func (c *costs) learn(cost int64) {
+func (c *histogram) add(cost int64) {
 	i, _ := slices.BinarySearch(bounds[:], cost)
 	i = min(i, bins-1)
 	c.counts[i]++
-	if c.all++; c.all < most && c.counts[i] < math.MaxUint8 {
+	if c.total++; c.total < maxSamples && c.counts[i] < math.MaxUint8 {
 		return
 	}
-	c.all = 0
+	c.total = 0
 	for i := range c.counts {
-		c.counts[i] /= 2 // so single ones are forgotten
-		c.all += uint16(c.counts[i])
+		c.counts[i] /= 2 // rounding down drops single outliers
+		c.total += uint16(c.counts[i])
 	}
 }
 
-func (c *costs) usual() int64 {
-	if c.all < enough {
+// estimate returns the 95th percentile, or 0 if there are too few samples.
+func (c *histogram) estimate() int64 {
+	if c.total < minSamples {
 		return 0
 	}
-	left := c.all / above
+	left := c.total / tailRatio
 	for i := bins - 1; i >= 0; i-- {
 		n := uint16(c.counts[i])
 		if n > left {
@@ -61,18 +68,18 @@ func (c *costs) usual() int64 {
 	return 0
 }
 
-// Book has the estimates of a node. The zero value is ready for use.
+// A Book holds a node's cost estimates. The zero value is ready for use.
 type Book struct {
 	shards [64]struct {
 		sync.Mutex
-		by map[uint64]*costs
+		by map[uint64]*histogram
 	}
 }
 
-// maxInShard bounds the kinds of requests that are remembered, at some 100 bytes each. Any is forgotten for a new one.
-const maxInShard = 4096
+// maxPerShard bounds the kinds of requests per shard, at about 100 bytes each.
+const maxPerShard = 4096
 
-// Learn takes in what a request of a kind has cost.
+// Learn records the cost of a request of the given kind.
 func (b *Book) Learn(kind uint64, cost int64) {
 	s := &b.shards[kind%uint64(len(b.shards))]
 	s.Lock()
@@ -80,27 +87,86 @@ func (b *Book) Learn(kind uint64, cost int64) {
 	c := s.by[kind]
 	if c == nil {
 		if s.by == nil {
-			s.by = make(map[uint64]*costs)
+			s.by = make(map[uint64]*histogram)
 		}
-		if len(s.by) >= maxInShard {
-			for other := range s.by { // any
+		if len(s.by) >= maxPerShard {
+			for other := range s.by { // evict a random entry
 				delete(s.by, other)
 				break
 			}
 		}
-		c = new(costs)
+		c = new(histogram)
 		s.by[kind] = c
 	}
-	c.learn(cost)
+	c.add(cost)
 }
 
-// Usual returns the cost that one in twenty requests of a kind exceeds, rounded up by a quarter at the most; 0 if too few are known.
+// Usual returns the 95th percentile of the cost of a kind of request, rounded up by at most about a
+// quarter. It returns 0 if there are too few samples.
 func (b *Book) Usual(kind uint64) int64 {
 	s := &b.shards[kind%uint64(len(b.shards))]
 	s.Lock()
 	defer s.Unlock()
 	if c := s.by[kind]; c != nil {
-		return c.usual()
+		return c.estimate()
 	}
 	return 0
+}
+
+const modelAttribute = "model"
+
+// KindOf returns the kind of a request. Requests with the same key and model share an estimate.
+func KindOf(key bucket.ID, req *policy.Request) uint64 {
+	return key.Hi ^ xxhash.Sum64String(req.Attribute(modelAttribute))
+}
+
+// Costs returns how much of each unit to reserve for a request of the given kind. stated has the
+// request's own upper bounds, and holds has those of the limits.
+func (b *Book) Costs(kind uint64, stated map[string]int64, holds []policy.Hold) map[string]int64 {
+	costs := make(map[string]int64, len(holds))
+	for _, hold := range holds {
+		unit := hold.Unit
+		usual := b.Usual(kind ^ xxhash.Sum64String(unit))
+		if usual == 0 {
+			usual = hold.First
+		}
+		if hint, given := stated[unit]; given {
+			usual = min(usual, hint)
+		}
+		costs[unit] = min(usual, hold.Most)
+	}
+	if requests, given := stated[policy.Requests]; given {
+		costs[policy.Requests] = requests
+	}
+	return costs
+}
+
+// LearnUsed records the usage of a request, by unit. A request that used nothing has probably
+// failed and is not typical, so LearnUsed ignores it and returns false.
+func (b *Book) LearnUsed(kind uint64, used map[string]int64) bool {
+	type cost struct {
+		kind   uint64
+		tokens int64
+	}
+	costs, usedTokens := make([]cost, 0, 8), false
+	for unit, tokens := range used {
+		costs = append(costs, cost{kind ^ xxhash.Sum64String(unit), tokens})
+		usedTokens = usedTokens || unit != policy.Requests && tokens > 0
+	}
+	if !usedTokens {
+		return false
+	}
+	for _, c := range costs {
+		b.Learn(c.kind, c.tokens)
+	}
+	return true
+}
+
+// LearnUnused records a cost of 0 for each priced unit that is missing from used.
+func (b *Book) LearnUnused(kind uint64, used map[string]int64, priced []string) {
+	for _, unit := range priced {
+		if _, ok := used[unit]; !ok {
+			b.Learn(kind^xxhash.Sum64String(unit), 0)
+		}
+	}
 }

@@ -21,8 +21,8 @@ type Histogram struct {
 // Observe counts a duration.
 func (h *Histogram) Observe(d time.Duration) {
 	h.sum.Add(int64(d))
-	for most := h.max.Load(); int64(d) > most && !h.max.CompareAndSwap(most, int64(d)); {
-		most = h.max.Load()
+	for old := h.max.Load(); int64(d) > old && !h.max.CompareAndSwap(old, int64(d)); {
+		old = h.max.Load()
 	}
 	h.counts[min(bits.Len64(uint64(max(d-1, 0))>>shift), buckets)].Add(1)
 }

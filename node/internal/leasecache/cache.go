@@ -12,58 +12,63 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// Cache is the leases and deny leases that this node has. All methods are safe for concurrent use.
+// A Cache holds this node's leases and deny leases. It is safe for concurrent use.
 type Cache struct {
 	cfg      Config
 	entries  shardmap.Map[*entry]
 	count    atomic.Int64
-	requests atomic.Uint64 // the number of the last one
-	wake     chan struct{} // there is an entry again
+	requests atomic.Uint64 // the last request number
+	wake     chan struct{} // signals that the cache is no longer empty
 
-	// Sent counts requests that were sent to owners.
+	// Sent counts the lease requests sent to owners.
 	Sent atomic.Uint64
 }
 
-// maxEntries bounds the keys that a node keeps a lease or a deny lease of. Checks of others are forwarded.
+// maxEntries bounds the keys with a lease or a deny lease. Checks of further keys are forwarded.
 const maxEntries = 1 << 16
 
 // New returns an empty Cache.
 func New(cfg Config) *Cache { return &Cache{cfg: cfg, wake: make(chan struct{}, 1)} }
 
-// Key is a bucket that another node owns, and the limits by which this node asks for it.
+// A Key identifies a bucket that another node owns, and the limits that this node checks it
+// against.
 type Key struct {
 	ID        bucket.ID
 	Partition int
 	Group     *table.Group
 }
 
-// About says what a key is, for people and for ReturnOld.
+// About describes a key, for reports and for ReturnOld.
 type About struct {
 	Policy, Text string
-	// Inline says that its limits came with the request, and are no policy's.
+	// Inline is set if the limits came with the request, not from a policy.
 	Inline bool
 }
 
-// entry is what this node has of one key. Its shard's lock guards it.
+// An entry is the lease state of one key. It is guarded by its shard's lock.
 type entry struct {
 	lease.Borrower
 	Key // Group is pinned
 	About
 	owner   *peers.Peer
-	due     lease.Due // what waits to be told to the owner
-	dropped bool      // it may still stand in the outbox
+	due     lease.Due // the request that is queued for the owner
+	dropped bool      // removed from the cache, but possibly still in an outbox
 }
 
-// Len returns of how many keys there is a lease or a deny lease.
+// Len returns the number of keys with a lease or a deny lease.
 func (c *Cache) Len() int { return int(c.count.Load()) }
 
-// Check decides a check at now with what the owner has granted, if it can; the decision is that of limit which. If the verdict is lease.Forward
-// the owner has to be asked, and told the demand. owner may be nil: what is left may be spent, whoever the owner is. If the costs of the limits
-// differ, costs has those of all limits and cost is the largest.
+// Check tries to decide a check from the key's lease or deny lease. which is the index of the
+// deciding limit. If the verdict is lease.Forward, the caller must forward the check to the owner
+// together with demand, which Check fills in. owner may be nil, because leased tokens may be spent
+// even if the owner is unknown. If the limits have different costs, costs has all of them and cost
+// is the highest.
 //
-// With held the cost is not spent but held, for End; costs then has those of all limits.
+// If held is non-nil, the tokens are only held until End is called. costs must then have an entry
+// for each limit.
 func (c *Cache) Check(
-	owner *peers.Peer, id *bucket.ID, g *table.Group, now bucket.Instant, cost int64, costs []int64, held *Held, demand *lease.Demand,
+	owner *peers.Peer, id *bucket.ID, g *table.Group, now bucket.Instant, cost int64, costs []int64,
+	held *Held, demand *lease.Demand,
 ) (d bucket.Decision, which int, v lease.Verdict) {
 	s := c.entries.Shard(*id)
 	s.Lock()
@@ -81,7 +86,7 @@ func (c *Cache) Check(
 	} else if held.tokens, v = e.HoldCheck(now, cost, costs, latency); v == lease.Spent {
 		held.entry = e
 	}
-	e.consider(c, now, latency, v == lease.Forward)
+	e.scheduleRequest(c, now, latency, v == lease.Forward)
 	if v == lease.Forward {
 		*demand = e.Demand(now)
 	} else {
@@ -91,13 +96,14 @@ func (c *Cache) Check(
 	return d, which, v
 }
 
-// Held is a cost that is held in a lease and not spent yet. The zero Held is none.
+// Held refers to tokens that are held in a lease and not yet spent. The zero value holds nothing.
 type Held struct {
 	entry  *entry
 	tokens lease.Hold
 }
 
-// End spends what is held, or puts it back. It is false if the lease has ended meanwhile, so that nothing was spent.
+// End spends the held tokens if commit is set, and otherwise releases them. It reports false if h
+// holds nothing, or if the tokens could not be spent because the lease has ended.
 func (c *Cache) End(h *Held, now bucket.Instant, commit bool) bool {
 	if h.entry == nil {
 		return false
@@ -112,7 +118,7 @@ func (c *Cache) End(h *Held, now bucket.Instant, commit bool) bool {
 	return true
 }
 
-// redirect takes an entry to the key's new owner, who has taken its lease over with the bucket.
+// redirect points an entry at the key's new owner, which has taken over the lease with the bucket.
 func (e *entry) redirect(c *Cache, owner *peers.Peer) {
 	if owner == nil {
 		return
@@ -124,16 +130,17 @@ func (e *entry) redirect(c *Cache, owner *peers.Peer) {
 	}
 }
 
-// consider has the owner told what is due.
-func (e *entry) consider(c *Cache, now bucket.Instant, latency time.Duration, forwarding bool) {
+// scheduleRequest queues a request to the owner, if one is due and none is queued.
+func (e *entry) scheduleRequest(c *Cache, now bucket.Instant, latency time.Duration, forwarding bool) {
 	if due := e.Due(now, latency, forwarding); due != lease.Nothing && e.due == lease.Nothing {
 		e.due = due
 		outboxOf(e.owner).add(c, e)
 	}
 }
 
-// Learn takes in what an owner has said about leases in its answer to a check that was forwarded. It is false if the owner has granted
-// something, or would, and nothing is known of the key yet: then the caller says by Add what the key is.
+// Learn processes the lease information in an owner's answer to a forwarded check. It returns false
+// if the answer offers a lease or has a deny lease, but the key has no entry yet. The caller must
+// then call Add.
 func (c *Cache) Learn(from *peers.Peer, k *Key, cost int64, a *transport.Answer) bool {
 	if c.count.Load() == 0 {
 		return !grants(a)
@@ -141,7 +148,7 @@ func (c *Cache) Learn(from *peers.Peer, k *Key, cost int64, a *transport.Answer)
 	return c.learn(from, k, cost, a, nil)
 }
 
-// Add is Learn for a key of which nothing is known.
+// Add is like Learn, but creates the key's entry if necessary.
 func (c *Cache) Add(from *peers.Peer, k *Key, cost int64, a *transport.Answer, about About) {
 	c.learn(from, k, cost, a, &about)
 }
@@ -156,13 +163,13 @@ func (c *Cache) learn(from *peers.Peer, k *Key, cost int64, a *transport.Answer,
 	e := s.ByID[k.ID]
 	if e != nil && e.owner != from {
 		if owner, _, known := c.cfg.Owner(k.Partition); known && owner == e.owner {
-			return true // a late answer of the owner before
+			return true // a late answer from the previous owner
 		}
 		e.redirect(c, from)
 	}
 	if e != nil && e.Group != k.Group {
 		if _, waiting := e.Waiting(); waiting || e.Left(now) > 0 {
-			e.giveBack(c) // else it is lost; the key gets another entry after that
+			e.scheduleReturn(c) // return the tokens first; a later answer creates the new entry
 			return true
 		}
 		c.dropLocked(s, e)
@@ -189,20 +196,20 @@ func (c *Cache) learn(from *peers.Peer, k *Key, cost int64, a *transport.Answer,
 	return true
 }
 
-// ReturnOld returns all leases of limits that no policy has any more: the owner goes by others.
+// ReturnOld returns all leases whose limits are no longer used by any policy.
 func (c *Cache) ReturnOld(uses func(*table.Group) bool) {
 	for _, s := range c.entries.All() {
 		s.Lock()
 		for _, e := range s.ByID {
 			if !e.Inline && !uses(e.Group) {
-				e.giveBack(c)
+				e.scheduleReturn(c)
 			}
 		}
 		s.Unlock()
 	}
 }
 
-// dropLocked forgets an entry. What is left in it is lost.
+// dropLocked removes an entry. Its remaining tokens are lost.
 func (c *Cache) dropLocked(s *shardmap.Shard[*entry], e *entry) {
 	delete(s.ByID, e.ID)
 	c.count.Add(-1)
@@ -211,7 +218,7 @@ func (c *Cache) dropLocked(s *shardmap.Shard[*entry], e *entry) {
 	e.Group.Release()
 }
 
-// Granted takes in what an owner says about a lease.
+// Granted processes an owner's answer to a lease request, or its recall of a lease.
 func (c *Cache) Granted(from *peers.Peer, g *transport.Grant) {
 	now := c.cfg.Clock.Now()
 	s := c.entries.Shard(g.ID)
@@ -219,30 +226,30 @@ func (c *Cache) Granted(from *peers.Peer, g *transport.Grant) {
 	defer s.Unlock()
 	e := s.ByID[g.ID]
 	if e == nil || e.owner != from {
-		return // forgotten, and with it what would come: the owner takes it for spent
+		return // the grant is lost, and the owner will write it off
 	}
-	if g.Number == (lease.Number{}) { // nobody asked: the owner wants everything back
+	if g.Number == (lease.Number{}) { // not an answer to a request
 		if g.Recall {
-			e.giveBack(c)
+			e.scheduleReturn(c)
 		}
 		return
 	}
 	sent, _ := e.Waiting()
 	repeated := e.Repeated()
-	give, ok := e.Borrower.Answer(now, e.Group.Limits(), &g.Answer, from.Latency())
+	mustReturn, ok := e.Borrower.Answer(now, e.Group.Limits(), &g.Answer, from.Latency())
 	if !ok {
 		return
 	}
-	if !repeated { // else it says how long a message was lost, and not how long one takes
+	if !repeated { // the answer to a resent request would distort the latency
 		from.Answered(min(time.Duration(now-sent), c.cfg.MaxLatency))
 	}
-	if give {
-		e.giveBack(c)
+	if mustReturn {
+		e.scheduleReturn(c)
 	}
 }
 
-// giveBack has everything returned to the owner.
-func (e *entry) giveBack(c *Cache) {
+// scheduleReturn queues the return of the whole lease to the owner.
+func (e *entry) scheduleReturn(c *Cache) {
 	e.Recalled()
 	c.handOver(e)
 	if e.due == lease.Nothing {
@@ -251,14 +258,14 @@ func (e *entry) giveBack(c *Cache) {
 	e.due = lease.Return
 }
 
-// request returns what an entry has to tell its owner now. It is false if there is nothing any more.
+// request builds the entry's queued request. ok is false if there is nothing to send now.
 func (e *entry) request(c *Cache, now bucket.Instant) (r lease.Request, ok bool) {
 	due := e.due
 	e.due = lease.Nothing
 	_, waiting := e.Waiting()
 	switch due {
 	case lease.Return:
-		if r, ok = e.Close(now); !ok && e.Holds(now) { // as soon as that has ended
+		if r, ok = e.Close(now); !ok && e.Holds(now) { // retry when the holds have ended
 			e.due = lease.Return
 			outboxOf(e.owner).add(c, e)
 		}

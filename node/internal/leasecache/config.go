@@ -9,26 +9,29 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/peers"
 )
 
-// Config is what a Cache is given by its node.
+// Config holds the dependencies of a Cache.
 type Config struct {
 	// Clock is the decision clock.
 	Clock interface{ Now() bucket.Instant }
-	// Timer is the machine's clock. It may have to learn that the machine has slept, for leases may have ended in the sleep.
+	// Timer is the machine's clock. The Cache makes it check for suspension, during which leases
+	// may have expired.
 	Timer *clock.Machine
-	// Born is the zero of the timer clock, by which frames are spaced.
+	// Born is the origin of the timer clock, which spaces the frames.
 	Born time.Time
-	// MaxLatency is the longest time that an answer of an owner is believed to take.
+	// MaxLatency caps the samples of an owner's response time.
 	MaxLatency time.Duration
-	// Peers returns all peers there is a connection to.
+	// Peers returns all connected peers.
 	Peers func() []*peers.Peer
-	// Owner returns who decides for a partition: this node if here is true, else a peer, or nil if there is none or no connection to it.
-	// known is false if nobody is known to decide.
+	// Owner returns the owner of a partition. here is true if it is this node. Otherwise owner is
+	// the peer, or nil if there is no connection to it. known is false if the partition has no
+	// known owner.
 	Owner func(partition int) (owner *peers.Peer, here, known bool)
-	// Leaving says that this node is about to end and returns everything.
+	// Leaving reports whether this node is shutting down, and must return all leases.
 	Leaving func() bool
-	// HandOver, unless nil, is called when the lease of a key has to be returned, or the key has another owner: what is held in it for reservations is then to be made
-	// over to the owner. It may be called again and again.
+	// HandOver, unless nil, is called when a key's lease must be returned or its owner has changed.
+	// It must transfer the reservations held in the lease to the owner. It may be called
+	// repeatedly.
 	HandOver func(id bucket.ID)
-	// TakeBack, unless nil, gives back what is left of a lease of a key that this node owns by now.
+	// TakeBack, unless nil, returns the rest of a lease to a bucket that this node now owns itself.
 	TakeBack func(k *Key, r lease.Request)
 }

@@ -10,31 +10,31 @@ import (
 )
 
 const (
-	// sweepRounds is in how many intervals every entry is looked at once.
+	// sweepRounds is how many intervals one sweep over all entries takes.
 	sweepRounds = 5
-	// sleepRounds is in how many intervals the clock is asked whether the machine has slept.
+	// sleepRounds is the number of intervals between checks for machine suspension.
 	sleepRounds = 10
 )
 
-// Run does what is due without a check: it sends what waits, renews and returns in time, and forgets. It ends with ctx, and rests while
-// there are no entries.
+// Run flushes the outboxes, renews and returns leases, and evicts idle entries until ctx ends. It
+// sleeps while the cache is empty.
 func (c *Cache) Run(ctx context.Context) {
-	ticks := time.NewTicker(interval)
-	defer ticks.Stop()
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
 	for round := 0; ; round++ {
 		if c.count.Load() == 0 {
-			ticks.Stop()
+			ticker.Stop()
 			select {
 			case <-ctx.Done():
 				return
 			case <-c.wake:
-				ticks.Reset(interval)
+				ticker.Reset(interval)
 			}
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticks.C:
+		case <-ticker.C:
 		}
 		if round%sleepRounds == 0 {
 			c.cfg.Timer.WatchSleep()
@@ -48,7 +48,7 @@ func (c *Cache) Run(ctx context.Context) {
 	}
 }
 
-// sweep looks at one part of all entries.
+// sweep maintains the shards that belong to one round.
 func (c *Cache) sweep(round int) {
 	now := c.cfg.Clock.Now()
 	leaving := c.cfg.Leaving()
@@ -61,35 +61,37 @@ func (c *Cache) sweep(round int) {
 			owner, here, known := c.cfg.Owner(e.Partition)
 			switch {
 			case here:
-				c.takeHome(s, e, now)
+				c.returnLocally(s, e, now)
 			case known && owner != e.owner:
 				e.redirect(c, owner)
 			case leaving:
-				e.giveBack(c)
+				e.scheduleReturn(c)
 			case e.Rested(now):
 				c.dropLocked(s, e)
 			default:
-				e.consider(c, now, e.owner.Latency(), false)
+				e.scheduleRequest(c, now, e.owner.Latency(), false)
 			}
 		}
 		s.Unlock()
 	}
 }
 
-// takeHome gives the lease of a key back that this node owns by now: its ledger has come with the bucket. What is held is ended before. The shard is locked.
-func (c *Cache) takeHome(s *shardmap.Shard[*entry], e *entry, now bucket.Instant) {
+// returnLocally returns the lease of a key that this node now owns, and whose lease ledger arrived
+// with the bucket. If tokens are held, it hands them over and leaves the return to a later sweep.
+// The shard is locked.
+func (c *Cache) returnLocally(s *shardmap.Shard[*entry], e *entry, now bucket.Instant) {
 	if e.Holds(now) {
 		c.handOver(e)
 		return
 	}
-	e.GiveUp() // an answer of the owner before would come too late
+	e.GiveUp() // stop waiting for the previous owner's answer
 	if r, ok := e.Close(now); ok && c.cfg.TakeBack != nil {
 		c.cfg.TakeBack(&e.Key, r)
 	}
 	c.dropLocked(s, e)
 }
 
-// Returned says that no entry holds tokens, or has something to tell its owner.
+// Returned reports whether no entry has tokens left or a request queued.
 func (c *Cache) Returned() bool {
 	if c.count.Load() == 0 {
 		return true

@@ -8,54 +8,56 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// outbox holds the entries that have something to tell one owner. What waits leaves in one frame, and the next one interval after it at
-// the earliest. It is a peers.Outgoing.
+// An outbox queues the entries that have a request for one owner. It batches them into frames at
+// least one interval apart. It implements peers.Outgoing.
 type outbox struct {
 	cache *Cache
 	peer  *peers.Peer
 
-	mu      sync.Mutex
-	waiting []*entry
-	sent    time.Duration // when the last frame left, on the node's timer clock
+	mu    sync.Mutex
+	queue []*entry
+	sent  time.Duration // when the last frame left, on the node's timer clock
 
-	// Of the sending goroutine:
+	// Buffers of the sending goroutine.
 	frame transport.LeasesFrame
 	batch []*entry
 }
 
-// interval is the shortest time between two frames about leases to one owner.
+// interval is the minimum time between two lease frames to one owner.
 const interval = 5 * time.Millisecond
 
-// Outbox returns what is sent to a new peer about leases.
+// Outbox returns the lease outbox for a new peer.
 func (c *Cache) Outbox(p *peers.Peer) peers.Outgoing { return &outbox{cache: c, peer: p} }
 
 func outboxOf(p *peers.Peer) *outbox { return p.Leases.(*outbox) }
 
 func (c *Cache) elapsed() time.Duration { return time.Since(c.cfg.Born) }
 
-// add puts an entry in; its shard is locked. Each is there once at most: while entry.due is set.
+// add queues an entry, whose shard is locked. An entry is queued at most once, while entry.due is
+// set.
 func (o *outbox) add(c *Cache, e *entry) {
 	o.mu.Lock()
-	o.waiting = append(o.waiting, e)
-	now := len(o.waiting) == 1 && c.elapsed()-o.sent >= interval
+	o.queue = append(o.queue, e)
+	wake := len(o.queue) == 1 && c.elapsed()-o.sent >= interval
 	o.mu.Unlock()
-	if now {
-		o.peer.Wake() // else Run does
+	if wake {
+		o.peer.Wake() // otherwise Run wakes it
 	}
 }
 
-// take returns what may be sent now, a frame full at most. Of buffer only the memory is used.
+// take dequeues up to one frame of entries, if a frame may be sent now. It reuses the memory of
+// buffer.
 func (o *outbox) take(now time.Duration, buffer []*entry) []*entry {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.waiting) == 0 || now-o.sent < interval {
+	if len(o.queue) == 0 || now-o.sent < interval {
 		return nil
 	}
-	n := min(len(o.waiting), transport.MaxLeaseRequests)
-	buffer = append(buffer[:0], o.waiting[:n]...)
-	left := copy(o.waiting, o.waiting[n:])
-	clear(o.waiting[left:])
-	o.waiting = o.waiting[:left]
+	n := min(len(o.queue), transport.MaxLeaseRequests)
+	buffer = append(buffer[:0], o.queue[:n]...)
+	left := copy(o.queue, o.queue[n:])
+	clear(o.queue[left:])
+	o.queue = o.queue[:left]
 	if left == 0 {
 		o.sent = now
 	}
@@ -65,7 +67,7 @@ func (o *outbox) take(now time.Duration, buffer []*entry) []*entry {
 func (o *outbox) hasWork() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return len(o.waiting) > 0
+	return len(o.queue) > 0
 }
 
 // AppendFrame implements peers.Outgoing.
@@ -80,10 +82,12 @@ func (o *outbox) AppendFrame(b []byte, refs *peers.LimitRefs) (frame []byte, ok 
 		switch {
 		case e.dropped || e.owner != o.peer:
 		case len(f.Requests) > 0 && refs.StartsOver(e.Group):
-			o.add(c, e) // in a frame of its own
+			o.add(c, e) // defer it to the next frame
 		default:
 			if r, ok := e.request(c, now); ok {
-				f.Requests = append(f.Requests, transport.LeaseRequest{ID: e.ID, Limits: refs.Ref(e.Group, &f.Limits), Request: r})
+				f.Requests = append(f.Requests, transport.LeaseRequest{
+					ID: e.ID, Limits: refs.Ref(e.Group, &f.Limits), Request: r,
+				})
 			}
 		}
 		s.Unlock()

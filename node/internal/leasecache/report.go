@@ -7,20 +7,21 @@ import (
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
-// Entry is what a Cache has of one key, for people.
+// An Entry is a snapshot of one key's lease state.
 type Entry struct {
 	ID bucket.ID
 	About
 	Owner string
-	// Leased says that there is a lease, and Left how many of its tokens are not spent. For DeniedFor the owner has said that there are none.
+	// Leased is set if there is a lease, and Left is its remaining tokens. DeniedFor is the
+	// remaining time of the deny lease.
 	Leased    bool
 	Left      int64
 	DeniedFor time.Duration
-	// Wanted is how many tokens of the key this node is asked for, per second.
+	// Wanted is this node's demand for the key, in tokens per second.
 	Wanted float64
 }
 
-// Entries returns all, in no order. It locks each shard in turn.
+// Entries returns all entries, in no particular order. It locks one shard at a time.
 func (c *Cache) Entries() []Entry {
 	all := make([]Entry, 0, c.Len())
 	for _, s := range c.entries.All() {
@@ -29,7 +30,8 @@ func (c *Cache) Entries() []Entry {
 		for _, e := range s.ByID {
 			all = append(all, Entry{
 				ID: e.ID, About: e.About, Owner: e.owner.Member.ID,
-				Leased: e.Lease(now) != lease.ID{}, Left: e.Left(now), DeniedFor: e.DeniedFor(now), Wanted: e.Demand(now).Tokens,
+				Leased: e.Lease(now) != lease.ID{}, Left: e.Left(now), DeniedFor: e.DeniedFor(now),
+				Wanted: e.Demand(now).Tokens,
 			})
 		}
 		s.Unlock()

@@ -2,9 +2,10 @@ package leasecache
 
 import "github.com/drossel-dev/drossel/bucket"
 
-// Settle spends what was really used of each limit in place of what is held, and puts the rest back, in one step. more is what the lease could not pay, of each limit;
-// nil if it has paid all. It is false if the lease has ended meanwhile, or has gone to the owner: then nothing was done here.
-func (c *Cache) Settle(h *Held, now bucket.Instant, used []int64) (more []int64, ok bool) {
+// Settle atomically spends the used cost of each limit from a hold, and releases the rest. unpaid
+// has the costs that the lease could not cover, or is nil if it covered all. ok is false, and
+// nothing was spent, if the lease has expired or was returned to the owner.
+func (c *Cache) Settle(h *Held, now bucket.Instant, used []int64) (unpaid []int64, ok bool) {
 	s := c.entries.Shard(h.entry.ID)
 	s.Lock()
 	defer s.Unlock()
@@ -14,12 +15,13 @@ func (c *Cache) Settle(h *Held, now bucket.Instant, used []int64) (more []int64,
 	case e.Settle(now, h.tokens, used):
 		return nil, true
 	default:
-		paid, more := h.tokens.Split(used)
-		return more, e.Settle(now, h.tokens, paid)
+		paid, unpaid := h.tokens.Split(used)
+		return unpaid, e.Settle(now, h.tokens, paid)
 	}
 }
 
-// Raise holds more, so that it is as much as costs say of each limit. It is false if the lease can't pay that.
+// Raise increases a hold to the given cost for each limit, and reports whether the lease could
+// cover that.
 func (c *Cache) Raise(h *Held, now bucket.Instant, costs []int64) bool {
 	s := c.entries.Shard(h.entry.ID)
 	s.Lock()
@@ -27,7 +29,7 @@ func (c *Cache) Raise(h *Held, now bucket.Instant, costs []int64) bool {
 	return !h.entry.dropped && h.entry.Raise(now, &h.tokens, costs)
 }
 
-// handOver has what is held of a key for long made over to its owner. The shard is locked.
+// handOver transfers the reservations held in e's lease to the owner. The shard is locked.
 func (c *Cache) handOver(e *entry) {
 	if c.cfg.HandOver != nil {
 		c.cfg.HandOver(e.ID)

@@ -9,24 +9,24 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// generation is how many keys a Cache holds that were seen once, and how many that were seen again. A
-// key with one limit takes about 350 bytes.
-const generation = 8192
+// segmentSize bounds each of the two LRU lists: keys that were seen once, and keys that were seen
+// again. A key with one limit takes about 350 bytes.
+const segmentSize = 8192
 
 // A Cache holds the buckets of recently used keys. The zero value is empty and safe for concurrent use.
 type Cache struct {
 	size atomic.Int64 // len(byID)
 
-	mu          sync.Mutex
-	byID        map[bucket.ID]*entry
-	once, again list.List // of *entry, the most recently used first
+	mu                  sync.Mutex
+	byID                map[bucket.ID]*entry
+	seenOnce, seenAgain list.List // of *entry, the most recently used first
 }
 
 type entry struct {
 	id      bucket.ID
 	buckets bucket.Group
 	list    *list.List
-	place   *list.Element
+	elem    *list.Element
 }
 
 // Has reports whether the cache holds usage of a key. It drops the key if its buckets are full again.
@@ -44,7 +44,7 @@ func (c *Cache) Has(id bucket.ID, now bucket.Instant) bool {
 	return e != nil
 }
 
-// A Request asks the limits of a key for a cost. Its fields are as for bucket.Group.TakeEach.
+// A Request is a check of one key. Its fields are as for bucket.Group.TakeEach.
 type Request struct {
 	ID     bucket.ID
 	Limits []bucket.Limit // the cache keeps and may modify them
@@ -52,10 +52,10 @@ type Request struct {
 	Wall   int64
 	Cost   int64
 	Each   []int64
-	Look   bool // take nothing
+	Look   bool // consume nothing
 }
 
-// Ask decides a request, and returns the index of the limit that answers.
+// Ask decides a request, and returns the index of the deciding limit.
 func (c *Cache) Ask(r Request) (bucket.Decision, int) {
 	for i := range r.Limits {
 		if l := &r.Limits[i]; l.IsLogged() { // a log has no fixed size
@@ -82,14 +82,14 @@ func (c *Cache) Ask(r Request) (bucket.Decision, int) {
 	}
 	if known {
 		c.remove(e)
-		c.add(e, &c.again)
+		c.add(e, &c.seenAgain)
 	} else {
-		c.add(e, &c.once)
+		c.add(e, &c.seenOnce)
 	}
 	return g.TakeEach(r.Now, r.Cost, r.Each)
 }
 
-// Refund returns what Ask has just taken from each limit of a key.
+// Refund refunds the costs that Ask has just charged to each limit of a key.
 func (c *Cache) Refund(id bucket.ID, now bucket.Instant, each []int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -108,18 +108,18 @@ func (c *Cache) Forget(id bucket.ID) {
 }
 
 func (c *Cache) add(e *entry, to *list.List) {
-	if to.Len() == generation {
+	if to.Len() == segmentSize {
 		c.remove(to.Back().Value.(*entry))
 	}
 	if c.byID == nil {
 		c.byID = make(map[bucket.ID]*entry)
 	}
-	c.byID[e.id], e.list, e.place = e, to, to.PushFront(e)
+	c.byID[e.id], e.list, e.elem = e, to, to.PushFront(e)
 	c.size.Add(1)
 }
 
 func (c *Cache) remove(e *entry) {
-	e.list.Remove(e.place)
+	e.list.Remove(e.elem)
 	delete(c.byID, e.id)
 	c.size.Add(-1)
 }

@@ -20,12 +20,12 @@ func TestFloodDoesNotResetAKey(t *testing.T) {
 		if first, second := take(0), take(0); !first || !second {
 			t.Fatalf("%v: denied within the limit", algorithm)
 		}
-		for key := range uint64(3 * generation) {
+		for key := range uint64(3 * segmentSize) {
 			if !take(key + 1) {
 				t.Fatalf("%v: the first request of key %d was denied", algorithm, key)
 			}
 		}
-		if take(0) || len(c.byID) != generation+1 {
+		if take(0) || len(c.byID) != segmentSize+1 {
 			t.Errorf("%v: the exhausted key was admitted, or %d keys are too many", algorithm, len(c.byID))
 		}
 		if c.Refund(bucket.ID{}, 1, []int64{1}); !take(0) || take(0) {

@@ -1,4 +1,5 @@
-// Package quickhash hashes short texts in a few nanoseconds, to pick a slot of a cache.
+// Package quickhash hashes short strings in a few nanoseconds, to select a cache slot.
 //
-// It does not use a secret, so a client can choose texts that collide. Use it only where a collision costs a miss of the cache, and nothing else.
+// It does not use a secret, so a client can construct collisions. Use it only where a collision
+// costs no more than a cache miss.
 package quickhash

@@ -1,5 +1,5 @@
-// Package shardmap is a map by bucket ID that many cores use at the same time. Its entries are divided among shards, each with its own lock.
-// It does not bound the number of entries, and does not remove any.
+// Package shardmap provides a concurrent map keyed by bucket ID. Its entries are split into shards,
+// each with its own lock. It does not bound or evict entries.
 //
 //	s := m.Shard(id)
 //	s.Lock()

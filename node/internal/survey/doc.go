@@ -1,5 +1,6 @@
-// Package survey has what an overview is made of. Each node keeps a History of its checks and a Journal of the members, and makes a Report when it is
-// asked. The node that somebody looks at merges the reports of all.
+// Package survey collects the data for the cluster overview. Each node keeps a History of its check
+// rates and a Journal of membership changes, and produces a Report on request. The node that serves
+// the overview merges the reports of all nodes.
 //
-// It does not read a clock, or start a goroutine.
+// The package does not read a clock or start a goroutine.
 package survey

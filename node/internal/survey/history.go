@@ -11,13 +11,15 @@ import (
 	"github.com/drossel-dev/drossel/node/overview"
 )
 
-// Name names a limit. Without Limit it names a policy, and the zero Name stands for all policies.
+// A Name identifies a limit. With an empty Limit it identifies a policy, and the zero Name stands
+// for all policies.
 type Name struct{ Policy, Limit string }
 
-// Figures are counts of checks, or rates, by the constants below.
+// Figures holds counts or rates of checks, indexed by the constants below.
 type Figures [5]float64
 
-// Kinds of checks. A limit has only Denied.
+// The indexes of Figures. A limit has only Denied. ByRule and DeniedByRule count decisions of
+// fallbacks.
 const (
 	Admitted = iota
 	Denied
@@ -26,17 +28,18 @@ const (
 	Forwarded
 )
 
-// Counters returns all counts since the node was made.
+// Counters returns the cumulative counts since the node started.
 type Counters func() map[Name]Figures
 
-// maxNames is for how many of the busiest policies and limits a step is kept.
+// maxNames is how many of the busiest policies and limits a step retains.
 const maxNames = 200
 
-// History has the rates of the last half hour. The zero value is ready for use, and safe for concurrent use.
+// A History holds the check rates of the last half hour. The zero value is ready for use. It is
+// safe for concurrent use.
 type History struct {
-	mu            sync.Mutex
-	before, begun reading // when the last step began, and the one under way
-	steps         [overview.Steps]step
+	mu                sync.Mutex
+	previous, current reading // the counters at the start of the previous and the current step
+	steps             [overview.Steps]step
 }
 
 type reading struct {
@@ -46,32 +49,32 @@ type reading struct {
 
 type step struct {
 	number int64
-	rates  map[Name]Figures // never changed
+	rates  map[Name]Figures // immutable
 }
 
 func stepAt(t time.Time) int64 { return max(t.UnixNano()/int64(overview.Step), overview.Steps) }
 
-// Record ends the step under way if its time is over. Call it once a second.
+// Record completes the current step if its time has passed. Call it once a second.
 func (h *History) Record(now time.Time, read Counters) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.begun.at.IsZero() {
-		h.before.at, h.begun.at = now, now
+	if h.current.at.IsZero() {
+		h.previous.at, h.current.at = now, now
 	}
-	number := stepAt(h.begun.at)
+	number := stepAt(h.current.at)
 	if number == stepAt(now) {
 		return
 	}
-	h.before, h.begun = h.begun, reading{now, read()}
-	h.steps[number%overview.Steps] = step{number, busiest(h.begun.ratesSince(h.before))}
+	h.previous, h.current = h.current, reading{now, read()}
+	h.steps[number%overview.Steps] = step{number, busiest(h.current.ratesSince(h.previous))}
 }
 
 func (r reading) ratesSince(before reading) map[Name]Figures {
 	rates, seconds := make(map[Name]Figures), max(r.at.Sub(before.at).Seconds(), 1)
 	for name, f := range r.counts {
-		if was := before.counts[name]; f != was {
+		if prev := before.counts[name]; f != prev {
 			for i := range f {
-				f[i] = rounded((f[i] - was[i]) / seconds)
+				f[i] = rounded((f[i] - prev[i]) / seconds)
 			}
 			rates[name] = f
 		}
@@ -86,20 +89,22 @@ func busiest(rates map[Name]Figures) map[Name]Figures {
 		return rates
 	}
 	checks := func(n Name) float64 { return rates[n][Admitted] + rates[n][Denied] }
-	some := make(map[Name]Figures, maxNames)
-	for _, n := range slices.SortedFunc(maps.Keys(rates), func(a, b Name) int { return cmp.Compare(checks(b), checks(a)) })[:maxNames] {
-		some[n] = rates[n]
+	top := make(map[Name]Figures, maxNames)
+	names := slices.SortedFunc(maps.Keys(rates), func(a, b Name) int { return cmp.Compare(checks(b), checks(a)) })
+	for _, n := range names[:maxNames] {
+		top[n] = rates[n]
 	}
-	return some
+	return top
 }
 
-// Rates are the rates of each step, the oldest first.
+// Rates holds the rates of each step, oldest first.
 type Rates [overview.Steps]map[Name]Figures
 
-// leastNow is the shortest time over which the present rates are taken.
-const leastNow = 3 * time.Second
+// minRateWindow is the shortest time over which the current rates are measured.
+const minRateWindow = 3 * time.Second
 
-// Read returns the rates. The last entry covers the step under way, and the one before it if that has just ended.
+// Read returns the rates. The last entry covers the current step, and also the previous one if that
+// has just ended.
 func (h *History) Read(now time.Time, read Counters) *Rates {
 	h.Record(now, read)
 	h.mu.Lock()
@@ -110,21 +115,22 @@ func (h *History) Read(now time.Time, read Counters) *Rates {
 			all[i] = h.steps[number%overview.Steps].rates
 		}
 	}
-	since := h.begun
-	if now.Sub(since.at) < leastNow {
-		since = h.before
+	since := h.current
+	if now.Sub(since.at) < minRateWindow {
+		since = h.previous
 	}
 	all[last] = reading{now, read()}.ratesSince(since)
 	return all
 }
 
-// Now returns the present rates.
-func (r *Rates) Now(of Name) Figures { return r[len(r)-1][of] }
+// Now returns the current rates of a policy or a limit.
+func (r *Rates) Now(name Name) Figures { return r[len(r)-1][name] }
 
-// Series returns the rates of one kind, each as the mean of so many steps. It is nil if all are 0.
-func (r *Rates) Series(of Name, kind, steps int) (series []float64) {
+// Series returns the time series of one figure, with each point averaged over the given number of
+// steps. It returns nil if all points are 0.
+func (r *Rates) Series(name Name, kind, steps int) (series []float64) {
 	for i, step := range r {
-		if rate := step[of][kind]; rate > 0 {
+		if rate := step[name][kind]; rate > 0 {
 			if series == nil {
 				series = make([]float64, len(r)/steps)
 			}

@@ -10,38 +10,42 @@ import (
 	"github.com/drossel-dev/drossel/node/overview"
 )
 
-// Question asks a node for a Report about a policy, or about all. If it has keys to Name, the report has only Names.
+// A Question requests a Report on one policy, or on all if Policy is empty. If Name lists keys, the
+// report has only their Names.
 type Question struct {
 	Policy string
 	Name   []bucket.ID
 }
 
-// Report is what one node knows.
+// A Report is one node's contribution to an overview.
 type Report struct {
 	Node    overview.Node
 	History overview.History
 	Limits  []overview.Limit
 	Keys    []Key
 	Events  []overview.Event
-	// Names are those of the keys in the question, "" where it is not known.
+	// Names has the names of the keys in Question.Name, with "" for unknown ones.
 	Names []string
 }
 
-// Key is a key with its ID. An owner knows the ID and the used share, and the nodes that are asked know the name and the denials.
+// A Key is a key with its ID. The owner knows its ID and usage. The nodes that receive its checks
+// know its name and denials.
 type Key struct {
 	overview.Key
 	ID     bucket.ID
-	Latest time.Time `json:",omitzero"` // of its denials
+	Latest time.Time `json:",omitzero"` // the time of its latest denial
 }
 
-// So much is shown. A node reports more, since the largest of all need not be among the largest of each.
+// The sizes of an overview's lists. Each node reports more than is shown, because the cluster's top
+// entries need not be at the top on every node.
 const (
 	shownLimits, shownKeys, shownEvents = 10, 10, 30
 	reportedLimits                      = 40
 	ReportedKeys                        = 40
 )
 
-// RankLimits returns as many limits as a node reports, those first that deny most or are fullest.
+// RankLimits returns up to reportedLimits elements of all, ordered by denials, waiting requests and
+// usage.
 func RankLimits[T any](all []T, limit func(*T) *overview.Limit) (first []T) {
 	order := make([]*T, len(all))
 	for i := range all {
@@ -62,7 +66,8 @@ func compareLimits(a, b *overview.Limit) int {
 	return cmp.Or(order, cmp.Compare(a.Name, b.Name))
 }
 
-// Merge adds reports to an overview that has its nodes and all its limits, and returns the keys to show.
+// Merge adds reports to an overview that already lists its nodes and all its limits. It returns the
+// keys to show.
 func Merge(o *overview.Overview, reports []*Report) []Key {
 	h := &o.History
 	for _, series := range []*[]float64{&h.Admitted, &h.Denied, &h.ByRule, &h.DeniedByRule} {
@@ -97,7 +102,8 @@ func Merge(o *overview.Overview, reports []*Report) []Key {
 	return chooseKeys(keys, o.Limits)
 }
 
-// countDeniedAsFull corrects the count of the owners, to whom a key is not full while one token is left, whatever its requests cost.
+// countDeniedAsFull moves denied keys into the bin of exhausted keys. The owners count a key as
+// exhausted only if it has no token left, although a costly request is denied earlier.
 func countDeniedAsFull(l *overview.Limit, keys []Key) {
 	missing := -l.Full()
 	for _, k := range keys {
@@ -123,7 +129,8 @@ func add(sum *[]float64, rates []float64) {
 
 func addLimit(sum, l *overview.Limit) {
 	sum.Denied = rounded(sum.Denied + l.Denied)
-	sum.Waiting, sum.Learned, sum.InFlight, sum.Failing = sum.Waiting+l.Waiting, sum.Learned+l.Learned, sum.InFlight+l.InFlight, sum.Failing+l.Failing
+	sum.Waiting, sum.Learned = sum.Waiting+l.Waiting, sum.Learned+l.Learned
+	sum.InFlight, sum.Failing = sum.InFlight+l.InFlight, sum.Failing+l.Failing
 	sum.Queue = sum.QueueText()
 	add(&sum.Minutes, l.Minutes)
 	for i, keys := range l.Keys {
@@ -150,36 +157,41 @@ func mergeKeys(all []Key) (merged []Key) {
 	return merged
 }
 
-// chooseKeys returns the most denied keys, the fullest of the others, and the first one of each limit that is shown.
+// chooseKeys returns the most denied keys, the most used of the other keys, and the top key of each
+// given limit.
 func chooseKeys(all []Key, limits []overview.Limit) (chosen []Key) {
-	slices.SortStableFunc(all, func(a, b Key) int { return cmp.Or(cmp.Compare(b.Denied, a.Denied), cmp.Compare(b.Used, a.Used)) })
-	lacking := make(map[string]bool)
+	slices.SortStableFunc(all, func(a, b Key) int {
+		return cmp.Or(cmp.Compare(b.Denied, a.Denied), cmp.Compare(b.Used, a.Used))
+	})
+	needsKey := make(map[string]bool)
 	for _, l := range limits {
-		lacking[l.Name] = true
+		needsKey[l.Name] = true
 	}
 	seen := make(map[bool]int) // by whether they were denied
 	for _, k := range all {
-		if seen[k.Denied > 0]++; seen[k.Denied > 0] <= shownKeys || lacking[k.Limit] && k.Used > 0 {
+		if seen[k.Denied > 0]++; seen[k.Denied > 0] <= shownKeys || needsKey[k.Limit] && k.Used > 0 {
 			chosen = append(chosen, k)
-			lacking[k.Limit] = lacking[k.Limit] && k.Used == 0
+			needsKey[k.Limit] = needsKey[k.Limit] && k.Used == 0
 		}
 	}
 	return chosen
 }
 
-// Hash returns what stands for a key whose name is unknown or hidden.
+// Hash returns the placeholder for a key whose name is unknown or hidden.
 func Hash(id bucket.ID) string { return fmt.Sprintf("#%06x", id.Hi>>40) }
 
-// keyEvents is of how many keys an event says when their denials began.
+// keyEvents is the number of top keys that get an event for the start of their denials.
 const keyEvents = 3
 
-// Finish gives an overview its keys and its answers.
+// Finish adds the keys to an overview, sorts its events, and computes its conclusions.
 func Finish(o *overview.Overview, keys []Key) {
 	for i, k := range keys {
 		shown := k.Key
 		shown.Key, shown.Hash = cmp.Or(shown.Key, Hash(k.ID)), Hash(k.ID)
 		if o.Keys = append(o.Keys, shown); i < keyEvents && k.Denied > 0 {
-			o.Events = append(o.Events, overview.Event{Time: k.Since, Key: shown.Key, Text: "began to be denied by " + k.Limit + "."})
+			o.Events = append(o.Events, overview.Event{
+				Time: k.Since, Key: shown.Key, Text: "began to be denied by " + k.Limit + ".",
+			})
 		}
 	}
 	slices.SortStableFunc(o.Events, func(a, b overview.Event) int { return b.Time.Compare(a.Time) })

@@ -34,7 +34,7 @@ type Monitor struct {
 type tally struct {
 	end      time.Duration
 	checks   uint64
-	answered uint64 // Config.Answered at its beginning
+	answered uint64 // Config.Answered at the start of the period
 	overrun  time.Duration
 	owners   map[string]bool
 	logged   bool
@@ -43,18 +43,19 @@ type tally struct {
 // New returns a Monitor.
 func New(cfg Config) *Monitor { return &Monitor{cfg: cfg} }
 
-// Record notes that a fallback decided a check at now, whose deadline was until. owner is empty if it
-// is unknown.
-func (m *Monitor) Record(now, until time.Duration, owner string) {
-	if t := m.add(now, until, owner); t != nil {
+// Record records that a fallback decided a check with the given deadline at now. owner is empty if
+// it is unknown.
+func (m *Monitor) Record(now, deadline time.Duration, owner string) {
+	if t := m.add(now, deadline, owner); t != nil {
 		m.cfg.Log.Warn("fallbacks decide checks because owners do not answer within the deadline; "+
-			"check the CPU limits of the nodes and the round trip between them, or raise --deadline and the callers' timeouts",
+			"check the CPU limits of the nodes and the round trip between them, "+
+			"or raise --deadline and the callers' timeouts",
 			"checks", t.Checks, "owners", t.Owners, "deadline", t.Deadline, "this_node_starved", t.Starved())
 	}
 }
 
 // add returns the recent timeouts if a warning is due.
-func (m *Monitor) add(now, until time.Duration, owner string) *overview.Timeouts {
+func (m *Monitor) add(now, deadline time.Duration, owner string) *overview.Timeouts {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if now >= m.current.end {
@@ -64,7 +65,7 @@ func (m *Monitor) add(now, until time.Duration, owner string) *overview.Timeouts
 	c := &m.current
 	m.total++
 	c.checks++
-	if c.overrun = max(c.overrun, now-until); owner != "" {
+	if c.overrun = max(c.overrun, now-deadline); owner != "" {
 		c.owners[owner] = true
 	}
 	if c.logged {

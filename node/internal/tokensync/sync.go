@@ -17,7 +17,7 @@ import (
 const learnTimeout = 3 * time.Second
 
 // ErrOlder is the error for a peer of a version without access tokens.
-var ErrOlder = errors.New("it is of an earlier version, and lets everybody in: update it")
+var ErrOlder = errors.New("it runs an older version, which accepts all callers: upgrade it")
 
 // Config configures a Syncer. Only Cluster is required.
 type Config struct {
@@ -74,7 +74,7 @@ func (s *Syncer) Load() error {
 	}
 	stored, err := s.store.Tokens()
 	if err != nil {
-		return fmt.Errorf("read the tokens: %w", err)
+		return fmt.Errorf("read the access tokens: %w", err)
 	}
 	s.book.Store(s.Book().With(stored))
 	return nil
@@ -84,8 +84,8 @@ func (s *Syncer) Load() error {
 // rejects. It returns once a peer has replied, after 3 s, or at once if no peer is connected.
 func (s *Syncer) Learn(ctx context.Context) {
 	if err := s.set.Learn(ctx, learnTimeout); err != nil {
-		s.log.Warn("no other node has said which tokens callers may use: this one begins with those it has; "+
-			"no action is needed: it catches up when one answers", "error", err)
+		s.log.Warn("no peer has reported the access tokens, so this node starts with its own; "+
+			"no action is needed: it catches up when a peer answers", "error", err)
 	}
 }
 
@@ -123,8 +123,8 @@ func (s *Syncer) merge(records []access.Record) (changed, persisted bool) {
 	}
 	err := s.store.KeepTokens(book.Records())
 	if err != nil {
-		s.log.Error("tokens of callers that were made or revoked count, but could not be kept: "+
-			"after a restart this node takes them from the others; check the free space and the health of the disk",
+		s.log.Error("a change of access tokens applies, but could not be persisted: "+
+			"after a restart this node must fetch it from its peers; check the free space and the health of the disk",
 			"error", err)
 	}
 	return true, err == nil
@@ -135,8 +135,8 @@ func (s *Syncer) peerError(peer string, err error) error {
 		return err
 	}
 	if _, seen := s.older.LoadOrStore(peer, true); !seen && !s.Book().IsEmpty() {
-		s.log.Warn("another node is of a version that knows no tokens: "+
-			"it lets in everybody who reaches it until it is updated", "peer", peer)
+		s.log.Warn("a peer runs an older version without access tokens: "+
+			"it accepts all callers until it is upgraded", "peer", peer)
 	}
 	return ErrOlder
 }

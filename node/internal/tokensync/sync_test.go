@@ -129,9 +129,9 @@ func change(t *testing.T, s *Syncer, records ...access.Record) Result {
 // accepts reports whether a node accepts a token.
 func accepts(s *Syncer, text string) bool { return len(s.Book().Named(text, time.Now())) == 1 }
 
-// TestSpread checks that connected nodes have a change when Change returns, that returning and new
+// TestTokensReachAllPeers checks that connected nodes have a change when Change returns, that returning and new
 // nodes have it when they start, and that no node resurrects a revoked token.
-func TestSpread(t *testing.T) {
+func TestTokensReachAllPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newNetwork()
 		a, _ := c.add(t, "a")
@@ -166,8 +166,8 @@ func TestSpread(t *testing.T) {
 	})
 }
 
-// TestTwoSides makes many tokens on two sides of a network partition.
-func TestTwoSides(t *testing.T) {
+// TestNodesConvergeAfterPartition makes many tokens on two sides of a network partition.
+func TestNodesConvergeAfterPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newNetwork()
 		a, _ := c.add(t, "a")

@@ -1,3 +1,3 @@
-// Package upkeep does the periodic maintenance of bucket tables: it keeps their wall clock right,
-// expires leases, and frees buckets that are full again. It does not decide anything.
+// Package upkeep does the periodic maintenance of bucket tables: it updates their wall clock
+// offset, expires leases, and frees buckets that are full again. It does not decide checks.
 package upkeep

@@ -25,7 +25,7 @@ type Work uint8
 const (
 	Sweep        Work = 1 << iota // remove buckets that are full again
 	ExpireLeases                  // end leases that were not renewed
-	ReportFull                    // log that keys find no memory
+	ReportFull                    // warn when the table rejects keys for lack of memory
 )
 
 // A Keeper maintains the tables of one node.
@@ -35,7 +35,7 @@ type Keeper struct {
 	wall   int64 // Unix time minus the timer clock in ns, as last set in the tables
 	next   int   // the next partition to sweep
 
-	refused    uint64        // keys without memory, as of the last warning
+	refused    uint64        // the table's count of rejected keys at the last warning
 	quietUntil time.Duration // on the cluster's Elapsed clock
 }
 
@@ -83,8 +83,8 @@ func (k *Keeper) reportFull(t *table.Table) {
 	k.refused, k.quietUntil = refused, now+time.Minute
 }
 
-// setWall tells the tables by how much Unix time is ahead of the machine's clock. The instants of a
-// custom clock are Unix time already.
+// setWall sets the tables' offset of Unix time from the machine's clock. The instants of a custom
+// clock are Unix time already.
 func (k *Keeper) setWall() {
 	if k.cl.Clock != nil {
 		return
