@@ -26,7 +26,8 @@ const (
 // A baseline describes how the backend behaves without overload.
 type baseline struct {
 	latencies
-	// recent is a moving average. If the baseline followed single windows down, it would drift to the luckiest one.
+	// recent is a moving average. If the baseline followed single windows down, it would drift to
+	// the luckiest one.
 	recent      latencies
 	failureRate float64
 	inFlight    float64 // average concurrency while the backend is relaxed and no request is held back

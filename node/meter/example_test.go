@@ -11,7 +11,7 @@ import (
 	"github.com/drossel-dev/drossel/node/meter"
 )
 
-// printer is a sink of one's own.
+// printer is a custom sink.
 type printer struct{}
 
 func (printer) Send(_ context.Context, events []meter.Event) ([]meter.Refusal, error) {
@@ -23,7 +23,7 @@ func (printer) Send(_ context.Context, events []meter.Event) ([]meter.Refusal, e
 
 func ExampleOpen() {
 	ctx := context.Background()
-	dir, _ := os.MkdirTemp("", "usage") // a real program keeps its directory
+	dir, _ := os.MkdirTemp("", "usage") // a real program uses a persistent directory
 	defer os.RemoveAll(dir)
 	m, err := meter.Open(meter.Config{Dir: dir, Sink: printer{}})
 	if err != nil {

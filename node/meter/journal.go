@@ -80,8 +80,8 @@ func (m *Meter) openJournal() error {
 	j := &journal{file: file, dir: m.cfg.Dir}
 	if err = j.append(encode(record{Header: &m.current.header})); err == nil {
 		var lines []byte
-		for _, w := range m.pending {
-			lines = append(lines, w.line...)
+		for _, pc := range m.pending {
+			lines = append(lines, pc.line...)
 		}
 		err = j.append(lines)
 	}

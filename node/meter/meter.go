@@ -129,9 +129,9 @@ func Open(cfg Config) (*Meter, error) {
 // which is delivered after the next Open. Close does not close the Sink.
 func (m *Meter) Close(ctx context.Context) error {
 	m.mu.Lock()
-	for _, w := range m.pending {
-		if w.Granted { // there is no time to confirm the claim
-			m.finishClaim(w, countsHere)
+	for _, pc := range m.pending {
+		if pc.Granted { // there is no time to confirm the claim
+			m.finishClaim(pc, countsHere)
 		}
 	}
 	wasClosed, pending := m.closed, len(m.pending)

@@ -24,7 +24,8 @@ type Once struct {
 	Delay time.Duration `json:",omitempty"`
 	// Unless, if not 0, is another number. If that has been claimed, the uses do not count.
 	Unless uint64 `json:",omitempty"`
-	// Lost is an upper bound of usage that cannot be billed. It is reported as a gap if the claim is the first.
+	// Lost is an upper bound on usage that cannot be billed. It is reported as a gap if the claim
+	// is the first.
 	Lost []Use `json:",omitempty"`
 	// Reserved has the reserved tokens, by unit, on which an estimate is based. See Totals.
 	Reserved map[string]int64 `json:",omitempty"`
@@ -82,12 +83,12 @@ const (
 // memory or reported as a gap.
 func (m *Meter) Await(o Once, exact bool) error {
 	o.Uses = m.normalizeAll(o.Uses)
-	w := &pendingClaim{Once: o, Attempt: rand.Uint64(), Since: time.Now()}
-	w.line, w.next = encode(record{Waits: w}), w.Since.Add(min(o.Delay, pollInterval))
+	pc := &pendingClaim{Once: o, Attempt: rand.Uint64(), Since: time.Now()}
+	pc.line, pc.next = encode(record{Waits: pc}), pc.Since.Add(min(o.Delay, pollInterval))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch old := m.pending[o.Number]; {
-	case old != nil && old.isDue(w.Since): // its claim may be in flight
+	case old != nil && old.isDue(pc.Since): // its claim may be in flight
 		return nil
 	case old == nil && (len(m.pending) >= maxPending || !m.hasRoom()):
 		if !exact && o.Delay == 0 {
@@ -95,22 +96,24 @@ func (m *Meter) Await(o Once, exact bool) error {
 			m.addGap(o.Lost)
 		}
 		return ErrFull
-	case old != nil && o.Delay > 0 && sumOf(old.Uses) > sumOf(o.Uses): // o comes from an older ID of the reservation
-		w.Uses, w.Reserved = old.Uses, old.Reserved
-		w.line = encode(record{Waits: w})
+	case old != nil && o.Delay > 0 && sumOf(old.Uses) > sumOf(o.Uses):
+		// o comes from an older ID of the reservation, so keep the larger estimate.
+		pc.Uses, pc.Reserved = old.Uses, old.Reserved
+		pc.line = encode(record{Waits: pc})
 	}
-	err := m.writeJournal(w.line)
+	err := m.writeJournal(pc.line)
 	if err != nil && exact {
 		return err
 	}
-	if m.pending[o.Number] = w; o.Delay == 0 {
-		m.newlyDue = append(m.newlyDue, w)
+	if m.pending[o.Number] = pc; o.Delay == 0 {
+		m.newlyDue = append(m.newlyDue, pc)
 	}
 	m.resolveSoon.Send()
 	return err
 }
 
-// sumOf orders the estimates of one reservation, whose amounts only grow.
+// sumOf returns the total amount of uses. It serves to compare the estimates of one reservation,
+// whose amounts only grow.
 func sumOf(uses []Use) (sum float64) {
 	for _, u := range uses {
 		sum += float64(u.Amount)
@@ -119,8 +122,8 @@ func sumOf(uses []Use) (sum float64) {
 }
 
 // isDue reports whether the delay is over, so that the number may be claimed.
-func (w *pendingClaim) isDue(now time.Time) bool {
-	return w.Granted || w.Delay == 0 || now.Sub(w.Since) >= w.Delay
+func (pc *pendingClaim) isDue(now time.Time) bool {
+	return pc.Granted || pc.Delay == 0 || now.Sub(pc.Since) >= pc.Delay
 }
 
 // IsResolved reports whether every claim that is due has been made.
@@ -128,8 +131,8 @@ func (m *Meter) IsResolved() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := time.Now()
-	for _, w := range m.pending {
-		if w.isDue(now) && !w.Granted {
+	for _, pc := range m.pending {
+		if pc.isDue(now) && !pc.Granted {
 			return false
 		}
 	}
@@ -148,8 +151,8 @@ func (m *Meter) Resolve(ctx context.Context, a Arbiter) {
 		due, more := m.dueClaims(all)
 		for chunk := range slices.Chunk(due, maxConcurrentClaims) {
 			var wg sync.WaitGroup
-			for _, w := range chunk {
-				wg.Go(func() { m.resolve(ctx, a, w) })
+			for _, pc := range chunk {
+				wg.Go(func() { m.resolve(ctx, a, pc) })
 			}
 			wg.Wait()
 		}
@@ -174,10 +177,10 @@ func (m *Meter) dueClaims(all bool) (due []*pendingClaim, more bool) {
 	if due, m.newlyDue = m.newlyDue, nil; all {
 		now := time.Now()
 		due = due[:0]
-		for _, w := range m.pending {
-			if w.isDue(now) && !w.Granted || !now.Before(w.next) {
-				if due = append(due, w); !w.Granted {
-					w.next = now.Add(pollInterval)
+		for _, pc := range m.pending {
+			if pc.isDue(now) && !pc.Granted || !now.Before(pc.next) {
+				if due = append(due, pc); !pc.Granted {
+					pc.next = now.Add(pollInterval)
 				}
 			}
 		}
@@ -196,86 +199,86 @@ const (
 	claimExpired                   // another node's claim would have expired by now, so the usage is reported as a gap
 )
 
-// arbitrate asks the arbiter about w. Before the delay is over, it only checks whether another node
+// arbitrate asks the arbiter about pc. Before the delay is over, it only checks whether another node
 // has claimed the number.
-func (w *pendingClaim) arbitrate(ctx context.Context, a Arbiter) verdict {
-	due := w.isDue(time.Now())
-	if other := w.Unless; other != 0 && !w.Granted || !due {
+func (pc *pendingClaim) arbitrate(ctx context.Context, a Arbiter) verdict {
+	due := pc.isDue(time.Now())
+	if other := pc.Unless; other != 0 && !pc.Granted || !due {
 		if !due {
-			other = w.Number
+			other = pc.Number
 		}
-		switch claimed, err := a.IsClaimed(ctx, other, w.Window); {
+		switch claimed, err := a.IsClaimed(ctx, other, pc.Window); {
 		case err == nil && claimed:
 			return countsElsewhere
 		case err != nil || !due:
 			return undecided
 		}
 	}
-	if w.yields(ctx, a) {
+	if pc.yields(ctx, a) {
 		return undecided
 	}
-	switch first, err := a.Claim(ctx, w.Number, w.Attempt, w.Window); {
+	switch first, err := a.Claim(ctx, pc.Number, pc.Attempt, pc.Window); {
 	case err != nil:
 		return undecided
-	case w.Granted && (first || w.recovered): // after a restart the arbiter may know the claim, but not who made it
+	case pc.Granted && (first || pc.recovered): // after a restart the arbiter may know the claim, but not who made it
 		return countsHere
 	case !first:
 		return countsElsewhere
-	case w.Delay > 0 && time.Since(w.Since) > w.Window:
+	case pc.Delay > 0 && time.Since(pc.Since) > pc.Window:
 		return claimExpired
 	}
 	return granted
 }
 
-// yields reports whether w still waits for the claim of a larger estimate.
-func (w *pendingClaim) yields(ctx context.Context, a Arbiter) bool {
+// yields reports whether pc still waits for the claim of a larger estimate.
+func (pc *pendingClaim) yields(ctx context.Context, a Arbiter) bool {
 	totals, ok := a.(Totals)
-	if !ok || w.Granted || time.Since(w.Since) >= w.Delay+yieldTimeout {
+	if !ok || pc.Granted || time.Since(pc.Since) >= pc.Delay+yieldTimeout {
 		return false
 	}
-	for unit, tokens := range w.Reserved {
-		if totals.Total(ctx, w.Number, unit, w.Window) > tokens {
+	for unit, tokens := range pc.Reserved {
+		if totals.Total(ctx, pc.Number, unit, pc.Window) > tokens {
 			return true
 		}
 	}
 	return false
 }
 
-// resolve asks the arbiter about w and records the verdict.
-func (m *Meter) resolve(ctx context.Context, a Arbiter, w *pendingClaim) {
-	switch v := w.arbitrate(ctx, a); v {
+// resolve asks the arbiter about pc and records the verdict.
+func (m *Meter) resolve(ctx context.Context, a Arbiter, pc *pendingClaim) {
+	switch v := pc.arbitrate(ctx, a); v {
 	case undecided:
 	case granted:
 		next := &pendingClaim{
-			Once: w.Once, Attempt: w.Attempt, Since: w.Since, Granted: true, next: time.Now().Add(confirmDelay),
+			Once: pc.Once, Attempt: pc.Attempt, Since: pc.Since, Granted: true, next: time.Now().Add(confirmDelay),
 		}
 		next.line = encode(record{Waits: next})
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.writeJournal(next.line) // on failure, the claim is carried over to the next journal
-		m.pending[w.Number] = next
+		m.pending[pc.Number] = next
 	default:
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.finishClaim(w, v)
+		m.finishClaim(pc, v)
 	}
 }
 
 // finishClaim applies a final verdict and removes the claim. If the verdict cannot be written to
 // the journal, the claim stays pending. m.mu must be held.
-func (m *Meter) finishClaim(w *pendingClaim, v verdict) {
-	r := record{Ends: &w.Number}
+func (m *Meter) finishClaim(pc *pendingClaim, v verdict) {
+	r := record{Ends: &pc.Number}
 	if v == countsHere {
-		r.Uses = w.Uses
+		r.Uses = pc.Uses
 	}
-	if m.pending[w.Number] != w || !m.hasRoom() || m.writeJournal(encode(r)) != nil {
+	if m.pending[pc.Number] != pc || !m.hasRoom() || m.writeJournal(encode(r)) != nil {
 		return
 	}
-	delete(m.pending, w.Number)
+	delete(m.pending, pc.Number)
 	if m.current.add(r.Uses); v == claimExpired {
-		m.addGap(w.Uses)
+		m.addGap(pc.Uses)
 	}
 	if v != countsElsewhere {
-		m.addGap(w.Lost)
+		m.addGap(pc.Lost)
 	}
 }

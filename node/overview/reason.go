@@ -176,7 +176,7 @@ func (r *Reason) customerLimit() string {
 	return fmt.Sprintf("your limit%s of %d %s", name, r.Level.Limit, r.Level.Unit)
 }
 
-// retryAdvice says when the limit has renewed enough for the request, rounded up to a second.
+// retryAdvice returns a sentence on when to retry, with the time rounded up to a second.
 func (r *Reason) retryAdvice() string {
 	if r.Level == nil || r.Level.RetryAfterSeconds <= 0 {
 		return "Please try again later."

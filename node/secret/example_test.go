@@ -6,7 +6,8 @@ import (
 	"github.com/drossel-dev/drossel/node/secret"
 )
 
-// The three steps in which a secret is replaced. After each one all nodes are given the text, by their file or by Node.SetSecret.
+// This example rotates a secret in three steps. After each step, give the new text to all nodes,
+// through their secret file or Node.SetSecret.
 func Example() {
 	s, err := secret.Parse([]byte("0123456789abcdef"))
 	for _, step := range []func(secret.Set) (secret.Set, error){secret.Set.Add, secret.Set.Use, secret.Set.Remove} {

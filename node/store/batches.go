@@ -40,9 +40,9 @@ func (s *Store) listJournals() (numbers []uint64, err error) {
 		return nil, err
 	}
 	for _, f := range files {
-		text, begins := strings.CutPrefix(f.Name(), "groups-")
-		text, ends := strings.CutSuffix(text, ".journal")
-		if !begins || !ends {
+		text, hasPrefix := strings.CutPrefix(f.Name(), "groups-")
+		text, hasSuffix := strings.CutSuffix(text, ".journal")
+		if !hasPrefix || !hasSuffix {
 			continue
 		}
 		if n, err := strconv.ParseUint(text, 16, 64); err == nil && len(text) == 16 {
