@@ -19,8 +19,8 @@ var algorithms = []string{
 
 // algorithmFields lists the limit fields that only one algorithm supports.
 var algorithmFields = []struct {
-	field string
-	of    bucket.Algorithm
+	field     string
+	algorithm bucket.Algorithm
 }{
 	{"max_wait", bucket.Pacer},
 	{"max_queue", bucket.Pacer},
@@ -72,8 +72,9 @@ func (r *reader) bucketLimit(m *mapping, where string, count countParser) (l buc
 		}
 	}
 	for _, f := range algorithmFields {
-		if v := m.values[f.field]; v != nil && l.Algorithm != f.of {
-			r.errorf(v, "%s%s applies only to a %v, but this limit is a %v: remove it", where, f.field, f.of, l.Algorithm)
+		if v := m.values[f.field]; v != nil && l.Algorithm != f.algorithm {
+			r.errorf(v, "%s%s applies only to a %v, but this limit is a %v: remove it",
+				where, f.field, f.algorithm, l.Algorithm)
 		}
 	}
 	r.burst(m, where, &l, count)
@@ -184,8 +185,8 @@ var calendarUnits = func() map[string]bucket.Calendar {
 	for per, c := range map[time.Duration]bucket.Calendar{
 		time.Minute: bucket.Minute, time.Hour: bucket.Hour, 24 * time.Hour: bucket.Day, 7 * 24 * time.Hour: bucket.Week,
 	} {
-		for name, of := range timeUnits {
-			if of == per {
+		for name, length := range timeUnits {
+			if length == per {
 				all[name] = c
 			}
 		}

@@ -252,8 +252,8 @@ func (c *limitPatch) keepQuota() {
 	if c.base.Zone != "" {
 		c.keep("zone", c.base.Zone)
 	}
-	if over := c.base.Overage(); over > 0 && c.base.Count > 0 {
-		percent := (over*100 + c.base.Count - 1) / c.base.Count // the overage was rounded down
+	if overage := c.base.Overage(); overage > 0 && c.base.Count > 0 {
+		percent := (overage*100 + c.base.Count - 1) / c.base.Count // the overage was rounded down
 		c.keep("overage", strconv.FormatInt(min(maxOverage, percent), 10)+"%")
 	}
 }

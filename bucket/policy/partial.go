@@ -78,7 +78,7 @@ func (r *reader) layer(n *yaml.Node, base *Limit) *yaml.Node {
 	n = withoutFields(n, func(name string, value *yaml.Node) bool {
 		for _, f := range algorithmFields {
 			if f.field == name {
-				return f.of.String() != algorithm
+				return f.algorithm.String() != algorithm
 			}
 		}
 		return name == "starts" && !monthly ||

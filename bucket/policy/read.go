@@ -133,9 +133,9 @@ func (r *reader) policy(name, n *yaml.Node) {
 	defaults := r.behaviour(m, where, behaviour{})
 	r.queueSettings(m, where, p, nodes, defaults)
 	r.plan(m, where, p, nodes, defaults)
-	own := namedLimits(p.Name, p.Limits)
-	p.Tiers = r.plans(m.values["tiers"], where, "tier", p, defaults, own)
-	p.Overrides = r.plans(m.values["overrides"], where, "override", p, defaults, own, limitsOf(p.Name, p.Tiers))
+	ownLimits := namedLimits(p.Name, p.Limits)
+	p.Tiers = r.plans(m.values["tiers"], where, "tier", p, defaults, ownLimits)
+	p.Overrides = r.plans(m.values["overrides"], where, "override", p, defaults, ownLimits, limitsOf(p.Name, p.Tiers))
 	r.reportDefects(p.defects(), where, nodes)
 	if problem := p.overridesProblem(r.Attributes); problem != "" {
 		r.errorf(m.values["overrides"], "%s%s", where, problem)

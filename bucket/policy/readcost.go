@@ -60,10 +60,11 @@ func (r *reader) cost(n *yaml.Node, where string, p *Policy) {
 	if after != nil {
 		p.CostAfter = r.boolean(after, where+"after: ")
 	}
-	says := func(field string) bool {
+	mentions := func(field string) bool {
 		return m.values[field] != nil || slices.Contains(m.suggested, strconv.Quote(field))
 	}
-	if slices.ContainsFunc([]string{"unit", "by", "weights", "default"}, says) || !says("estimate") && !says("after") {
+	if slices.ContainsFunc([]string{"unit", "by", "weights", "default"}, mentions) ||
+		!mentions("estimate") && !mentions("after") {
 		p.Weights = r.weights(m, where)
 	}
 }

@@ -117,8 +117,12 @@ const (
 	toSetWhole                // anything that older nodes cannot read is an error too
 )
 
+// storedPart parses an override and returns the InFlight or Enforced part of the result. base is the
+// same part of the variant that the request would get without the override.
 func (p *Policy) storedPart(text string, base *Policy, inFlight bool, mode purpose) (*Policy, error) {
-	r := &reader{file: "limits", Definition: p.definition(), maxWait: p.MaxWait, partial: mode != toSetWhole, purpose: mode}
+	r := &reader{
+		file: "limits", Definition: p.definition(), maxWait: p.MaxWait, partial: mode != toSetWhole, purpose: mode,
+	}
 	if len(text) > MaxStoredBytes {
 		r.errorAt(1, 1, "%d bytes, want at most %d", len(text), MaxStoredBytes)
 		return nil, &r.err
@@ -251,7 +255,7 @@ func (r *reader) storedLimits(n *yaml.Node, p, v, others *Policy, layered bool) 
 		}
 		at := slices.IndexFunc(union, func(l Limit) bool { return l.Name == name })
 		if at < 0 && partial && layered && !mustFit {
-			continue
+			continue // the policy no longer has this limit
 		}
 		if at < 0 && name == p.Name && field(node, "name") == nil && len(union) > 1 {
 			r.errorf(node, "%spolicy %s has several limits: name one of them: %s",
@@ -263,13 +267,14 @@ func (r *reader) storedLimits(n *yaml.Node, p, v, others *Policy, layered bool) 
 				where, quoted(name), quoted(p.Name), listed(namesOf(union)))
 			continue
 		}
+		// Complete a partial limit from the layer below it, or else from the policy's limit.
 		base := &union[at]
 		switch below := others.enforcedLimit(name); {
 		case !partial:
 		case !layered, mustFit && !r.fitsAnyVariant(node, p, name): // it has to fit the policy's own limit
 			node = r.completed(node, base)
 		case below == nil && !hasAmount(node):
-			continue
+			continue // there is no limit to change, and not enough fields to add one
 		default:
 			base = cmp.Or(below, base)
 			if node = r.layer(node, base); node == nil {
@@ -283,7 +288,7 @@ func (r *reader) storedLimits(n *yaml.Node, p, v, others *Policy, layered bool) 
 		if l.Name = name; b.shadow {
 			r.errorf(node, "%sshadow: an override cannot set shadow mode: remove it", where)
 		}
-		if !slices.ContainsFunc(union, func(of Limit) bool { return of.Name == name && of.InFlight == l.InFlight }) {
+		if !slices.ContainsFunc(union, func(u Limit) bool { return u.Name == name && u.InFlight == l.InFlight }) {
 			original := (&Policy{Limits: union, priced: p.priced}).LimitText(at)
 			r.errorf(node, "%s%s is %s in policy %s: an override cannot switch between a rate and in_flight",
 				where, quoted(name), original, quoted(p.Name))
@@ -308,7 +313,7 @@ func (r *reader) storedLimits(n *yaml.Node, p, v, others *Policy, layered bool) 
 		return nil
 	}
 	v.Protect = p.Protect
-	if others != nil {
+	if others != nil { // add the limits that the list omits
 		for i, l := range others.Limits {
 			if !others.Lacks(i) && !slices.Contains(namesOf(v.Limits), l.Name) {
 				v.Limits = append(v.Limits, l)

@@ -43,6 +43,7 @@ func (p *Policy) SettleFields(old, text string) (Settled, error) {
 	return p.settle(old, text, toSet)
 }
 
+// settle implements Settle and SettleFields.
 func (p *Policy) settle(old, text string, mode purpose) (s Settled, err error) {
 	if s.Text = CompactStored(text); s.Text == "" {
 		return s, nil
@@ -52,7 +53,7 @@ func (p *Policy) settle(old, text string, mode purpose) (s Settled, err error) {
 	}
 	next, old := p.readStored(text, mode), strings.TrimSpace(old)
 	switch {
-	case next.tier == "" && next.keep:
+	case next.tier == "" && next.keep: // merge with the old override
 		prev := storedText{keep: true} // without an override, the key keeps the policy's limits
 		if old != "" {
 			_, invalid := p.Stored(old)

@@ -252,7 +252,7 @@ func (p *Policy) part(union []Limit, shadow, inFlight bool) *Policy {
 	return &v
 }
 
-// lackingAll returns an InFlight part that Lacks every limit of union.
+// lackingAll returns an InFlight part in which every limit of union is a placeholder (see Lacks).
 func (p *Policy) lackingAll(union []Limit) *Policy {
 	v := *p
 	v.Limits, v.inFlight, v.hasQueue, v.lacks = union, true, false, slices.Repeat([]bool{true}, len(union))
