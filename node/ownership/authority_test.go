@@ -20,8 +20,8 @@ func (v *voting) holds(term uint64) Claim {
 // sends has the machine send a heartbeat, and returns its number.
 func (v *voting) sends() uint64 {
 	v.t.Helper()
-	v.after(soonInterval)
-	v.soon = true
+	v.after(minHeartbeatGap)
+	v.beatNow = true
 	v.Tick(v.now)
 	v.Take()
 	return v.seq
@@ -78,8 +78,8 @@ func TestAuthority(t *testing.T) {
 	v.wantAuthority(later+bucket.Instant(Fence(5)), "a late acknowledgement")
 }
 
-// TestAuthorityOfAPartition: one that some refuse is not decided for longer than a majority has said, though the node is.
-func TestAuthorityOfAPartition(t *testing.T) {
+// TestRefusedPartitionIsPaused: one that some refuse is not decided for longer than a majority has said, though the node is.
+func TestRefusedPartitionIsPaused(t *testing.T) {
 	v := newVoting(t, "a", "b", "c", "d", "e")
 	v.holds(4)
 	seq := v.sends()
@@ -103,8 +103,8 @@ func TestAuthorityOfAPartition(t *testing.T) {
 	}
 }
 
-// TestAuthorityWaits: who is told to wait is not refused, and not acknowledged either.
-func TestAuthorityWaits(t *testing.T) {
+// TestBlockedClaimIsNeitherOpenedNorRefused: who is told to wait is not refused, and not acknowledged either.
+func TestBlockedClaimIsNeitherOpenedNorRefused(t *testing.T) {
 	v := newVoting(t, "a", "b", "c", "d", "e")
 	own := Held{0, v.holds(4)}
 	seq := v.sends()
@@ -121,10 +121,10 @@ func TestAuthorityWaits(t *testing.T) {
 	}
 }
 
-// TestAuthorityWhileQuiet: who has come back does not even acknowledge itself at first.
-func TestAuthorityWhileQuiet(t *testing.T) {
+// TestNoSelfVoteInQuietPeriod: who has come back does not even acknowledge itself at first.
+func TestNoSelfVoteInQuietPeriod(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
-	v.born, v.returned = v.now, true
+	v.startedAt, v.restarted = v.now, true
 	was := v.Authority()
 	seq := v.sends()
 	v.acked("b", 10, seq)
@@ -137,8 +137,8 @@ func TestAuthorityWhileQuiet(t *testing.T) {
 	v.wantAuthority(v.now+bucket.Instant(Fence(3)), "one of three, and itself, later")
 }
 
-// TestAuthorityIsOfOneIncarnation: what the former one was acknowledged gives the next one nothing.
-func TestAuthorityIsOfOneIncarnation(t *testing.T) {
+// TestAckOfOldIncarnationIsIgnored: what the former one was acknowledged gives the next one nothing.
+func TestAckOfOldIncarnationIsIgnored(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	v.holds(4)
 	seq := v.sends()
@@ -149,20 +149,20 @@ func TestAuthorityIsOfOneIncarnation(t *testing.T) {
 	if v.parts[0].held.open {
 		t.Errorf("%v is open", c)
 	}
-	if slices.ContainsFunc(v.beats, func(b beat) bool { return b.seq <= seq }) {
+	if slices.ContainsFunc(v.beats, func(b sentBeat) bool { return b.seq <= seq }) {
 		t.Error("heartbeats of the former incarnation are remembered")
 	}
 }
 
-// TestLostMe: who is told that its loss was confirmed goes on as another. While it has authority it keeps what it holds, by a claim that the
+// TestLostMemberRenewsIncarnation: who is told that its loss was confirmed goes on as another. While it has authority it keeps what it holds, by a claim that the
 // former one gives it; afterwards, or once what it claims has not been acknowledged for long, it has nothing.
-func TestLostMe(t *testing.T) {
+func TestLostMemberRenewsIncarnation(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	v.holds(4)
 	seq := v.sends()
 	v.acked("b", 10, seq)
 	until := v.Authority()
-	v.parts[0].held.replica = replica{seq: 7, acked: 7, at: Member{"b", 10}}
+	v.parts[0].held.replica = replica{seq: 7, acked: 7, holder: Member{"b", 10}}
 	tell := func(incarnation uint64) uint64 {
 		v.Receive(v.now, "c", &LostYou{incarnation})
 		return v.self.Incarnation
@@ -202,8 +202,8 @@ func TestLostMe(t *testing.T) {
 	}
 }
 
-// TestOutbid: who hears of a higher claim than its own gives the partition up; a lower one says nothing.
-func TestOutbid(t *testing.T) {
+// TestHigherClaimDropsPartition: who hears of a higher claim than its own gives the partition up; a lower one says nothing.
+func TestHigherClaimDropsPartition(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	own := v.holds(4)
 	for _, c := range []Claim{{Epoch{3, 99}, "b"}, {Epoch{4, 9}, "c"}, {Epoch{4, 10}, ""}, own} {
@@ -221,9 +221,9 @@ func TestOutbid(t *testing.T) {
 	}
 }
 
-// TestAuthorityComesLate: an acknowledgement of an older heartbeat does not open a partition for as long as a newer one, which
+// TestLateAckDoesNotOpenPartition: an acknowledgement of an older heartbeat does not open a partition for as long as a newer one, which
 // others have refused it, gives authority for the rest.
-func TestAuthorityComesLate(t *testing.T) {
+func TestLateAckDoesNotOpenPartition(t *testing.T) {
 	v := newVoting(t, "a", "b", "c", "d", "e")
 	v.holds(6)
 	first := v.sends()

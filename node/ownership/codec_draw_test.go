@@ -74,15 +74,15 @@ func drawing() rapid.MakeConfig {
 		ids := rapid.Custom(func(t *rapid.T) []string {
 			return slices.Sorted(maps.Keys(rapid.MapOf(id, rapid.Just(true)).Draw(t, "ids")))
 		})
-		lines := rapid.Custom(func(t *rapid.T) line { return line{ballot.Draw(t, "at"), ballot.Draw(t, "from")} })
+		lines := rapid.Custom(func(t *rapid.T) lineage { return lineage{ballot.Draw(t, "at"), ballot.Draw(t, "from")} })
 		of, before := lines.Draw(t, "line"), electorate{}
 		if before.list = entries.Draw(t, "entries before"); !before.list.Empty() {
-			before = electorate{before.list.on(lines.Draw(t, "line before"), electorate{}), ids.Draw(t, "told"), rapid.Bool().Draw(t, "over")}
+			before = electorate{before.list.withLineage(lines.Draw(t, "line before"), electorate{}), ids.Draw(t, "told"), rapid.Bool().Draw(t, "over")}
 		}
-		if of.at.N == 0 && before.list.Empty() {
+		if of.id.N == 0 && before.list.Empty() {
 			return l
 		}
-		return l.on(of, before)
+		return l.withLineage(of, before)
 	})
 	cfg := rapid.MakeConfig{
 		Types: map[reflect.Type]*rapid.Generator[any]{

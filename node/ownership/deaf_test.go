@@ -2,9 +2,9 @@ package ownership
 
 import "testing"
 
-// TestDeaf: a member whom all hear and who hears nobody can't decide, so others have to take over from it; and when it hears
+// TestDeafMemberLosesPartitions: a member whom all hear and who hears nobody can't decide, so others have to take over from it; and when it hears
 // again it is a member like the others.
-func TestDeaf(t *testing.T) {
+func TestDeafMemberLosesPartitions(t *testing.T) {
 	for deaf := range 5 {
 		w := newWorld(worldConfig{
 			seed: uint64(deaf), partitions: 8, capacity: 50, rate: 50, least: ms / 5, most: 2 * ms, unreachable: "deny", forget: 60 * sec,
@@ -43,8 +43,8 @@ func (w *world) oneWayFrom(to string, cut bool) {
 	}
 }
 
-// TestDeafTogether: when most are gone nobody hears a majority, and those who are left still acknowledge each other.
-func TestDeafTogether(t *testing.T) {
+// TestDeafSurvivorsAcknowledgeEachOther: when most are gone nobody hears a majority, and those who are left still acknowledge each other.
+func TestDeafSurvivorsAcknowledgeEachOther(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	hb := v.names(4)
 	hb.Deaf = true

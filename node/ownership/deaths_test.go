@@ -44,11 +44,11 @@ func fatesOf(n int, all bool, do func([]fate)) {
 	next(0, 0)
 }
 
-// TestDeaths has members of clusters of one to four live, die, and come back without memory, in every combination. Either
+// TestCrashAndRestartCombinations has members of clusters of one to four live, die, and come back without memory, in every combination. Either
 // each partition has one owner afterwards, or those who remember are no majority: then nobody decides, and there is one
 // owner once an operator has had the dead forgotten, at one of those who remember, or at any if there is none. Who is alone
 // and knows nothing is new: it founds a cluster with the next who comes.
-func TestDeaths(t *testing.T) {
+func TestCrashAndRestartCombinations(t *testing.T) {
 	whole, mended := 0, 0
 	for n := 1; n <= machine.Some(t, 3, 3, 4); n++ {
 		fatesOf(n, *runsFlag > 0, func(of []fate) {
@@ -113,7 +113,7 @@ func (w *world) mend() string {
 	}
 	at := w.hosts[living[0]]
 	for _, id := range living {
-		if h := w.hosts[id]; h.m.memory && !at.m.memory || at.m.list.Empty() {
+		if h := w.hosts[id]; h.m.recovered && !at.m.recovered || at.m.list.Empty() {
 			at = h
 		}
 	}

@@ -2,12 +2,25 @@
 // which member of a cluster owns each partition, and transfers ownership when members join, leave,
 // crash or lose contact.
 //
-// A Machine is one node's part in it, as a pure step machine: messages, the time and what the node has done go in;
-// messages to send and Acts to carry out come out. It knows no clock, no network and no bucket, so that thousands of
-// clusters with every kind of fault can be run in a test. The rules and the reasons for them stand in DESIGN.md.
+// A [Machine] is one node's side of the protocol. It is a pure state machine: messages, the time
+// and completed work go in; messages to send and [Act] values to carry out come out. It has no
+// clock, network or buckets, so a test can run thousands of clusters with every kind of fault.
+// DESIGN.md has the rules and the reasons for them.
 //
-// What it does not do: find other nodes (ring/gossip tells it whom there is), compute placement (it is handed a
-// function), keep or copy the state of a key (bucket/table, and the node that carries out its Acts).
+// # Terms
+//
+//   - The list is the membership [List]. A quorum is more than half of its members.
+//   - An incarnation is one life of a node, see [Member].
+//   - A [Claim] asserts ownership of a partition. Its term is a fencing token.
+//   - Authority is the lease under which a node decides checks. It lasts for one fence (see
+//     [Fence]) from the sending of a heartbeat that a quorum has acknowledged.
+//   - An heir is the member that is elected to take over a partition of a lost owner.
+//   - A copy is a replica of a partition's state.
+//   - A lineage (Line in exported names) is a chain of lists. Members that recover from the loss of
+//     their quorum start a new lineage.
+//
+// The package does not discover nodes (ring/gossip does), compute placement (it is given a
+// function), or store and copy the state of keys (bucket/table and node/internal/partition do).
 //
 // A Machine is not safe for concurrent use.
 package ownership

@@ -6,46 +6,51 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// electorate is whom a line that went on without a majority waits for before it admits anything of limits that are closed in a cut: the others may be cut
-// off rather than gone, and decide. The zero electorate is that of a line that nobody was missing from.
+// An electorate is the set of members that a lineage waits for after it has recovered without a
+// quorum. The missing members may only be cut off and still deciding, so until the electorate is
+// satisfied the lineage is a minority, and limits that fail closed admit nothing. The zero
+// electorate waits for nobody.
 //
-// It is open when more than half of the members by the last list before are in the line and have told what they knew of that list, for then nobody else has
-// a majority of it or of one that followed; or when all are there. An operator may give some up.
+// The electorate is the last list of the previous lineage. It is satisfied when all its members
+// have joined the new lineage, or when more than half have joined and reported their version of
+// that list. No other group can then have a quorum of that list or of a successor. An operator can
+// remove members from the electorate.
 type electorate struct {
-	list List     // the newest of the line before that anybody has told of
-	told []string // who has told, in order
-	over bool     // it was open, and nobody had authority by an earlier list any more
+	list     List     // the newest reported list of the previous lineage
+	reported []string // the members that have reported their list, sorted
+	resolved bool     // it was satisfied, and all authority under earlier lists has expired
 }
 
-// before returns the electorate of the list's line.
-func (l List) before() electorate {
-	if l.apart == nil {
+// electorate returns the electorate of l's lineage.
+func (l List) electorate() electorate {
+	if l.awaited == nil {
 		return electorate{}
 	}
-	return *l.apart
+	return *l.awaited
 }
 
-// isOpen says whether enough of them are in a list.
-func (e electorate) isOpen(l List) bool {
-	if e.over || e.list.Empty() {
+// satisfiedBy reports whether enough members of e are in l.
+func (e electorate) satisfiedBy(l List) bool {
+	if e.resolved || e.list.Empty() {
 		return true
 	}
-	here, told := 0, 0
+	present, reported := 0, 0
 	for _, id := range e.list.members {
 		if l.Has(id) {
-			here++
-			if slices.Contains(e.told, id) {
-				told++
+			present++
+			if slices.Contains(e.reported, id) {
+				reported++
 			}
 		}
 	}
-	return here == len(e.list.members) || 2*told > len(e.list.members)
+	return present == len(e.list.members) || 2*reported > len(e.list.members)
 }
 
-// isWhole says whether the electorate of a list is open, so that its line is not a part.
-func (l List) isWhole() bool { return l.before().isOpen(l) }
+// isMajority reports whether l satisfies its electorate, so that no other lineage can have a
+// quorum.
+func (l List) isMajority() bool { return l.electorate().satisfiedBy(l) }
 
-// without returns it after an operator has given somebody up.
+// without returns e without a member that an operator has removed.
 func (e electorate) without(id string) electorate {
 	if e.list.Has(id) {
 		e.list = e.list.With(Change{Member{id, e.list.Newest(id)}, true})
@@ -53,68 +58,72 @@ func (e electorate) without(id string) electorate {
 	return e
 }
 
-// union returns what two lists of one line say of it.
+// union merges two versions of an electorate. It ignores other if that is about a different
+// lineage.
 func (e electorate) union(other electorate) electorate {
 	switch {
 	case e.list.Empty():
 		return other
-	case !other.list.Empty() && other.list.line == e.list.line:
+	case !other.list.Empty() && other.list.lineage == e.list.lineage:
 		e.list = e.list.Union(other.list)
-		e.told = slices.Compact(slices.Sorted(slices.Values(slices.Concat(e.told, other.told))))
-		e.over = e.over || other.over
+		e.reported = slices.Compact(slices.Sorted(slices.Values(slices.Concat(e.reported, other.reported))))
+		e.resolved = e.resolved || other.resolved
 	}
 	return e
 }
 
 func (e electorate) equal(other electorate) bool {
-	return e.list.digest == other.list.digest && e.over == other.over && slices.Equal(e.told, other.told)
+	return e.list.digest == other.list.digest && e.resolved == other.resolved && slices.Equal(e.reported, other.reported)
 }
 
-// electorate is that of a line which follows, after some have told what they know.
-func (l List) electorate(told ...string) electorate {
-	e := l.before()
-	if e.isOpen(l) {
-		e = electorate{list: l.on(l.line, electorate{})}
+// nextElectorate returns the electorate for a lineage that succeeds l, in which the given members
+// have reported. If l is itself a minority, its electorate is carried over.
+func (l List) nextElectorate(reported ...string) electorate {
+	e := l.electorate()
+	if e.satisfiedBy(l) {
+		e = electorate{list: l.withLineage(l.lineage, electorate{})}
 	}
-	return e.union(electorate{list: e.list, told: told})
+	return e.union(electorate{list: e.list, reported: reported})
 }
 
-// IsPart says that this node goes on with a part of the members only, so that others may decide as well. Limits that are closed in a cut stay closed.
+// IsPart reports whether this node belongs to a minority lineage, so that other nodes may be
+// deciding the same keys. Limits that fail closed must then admit nothing.
 func (m *Machine) IsPart(now bucket.Instant) bool {
-	return !m.list.isWhole() || now < m.apart
+	return !m.list.isMajority() || now < m.minorityUntil
 }
 
-// Apart are those of whom more than half have to be here before limits that are closed in a cut are open again; nil if they are. What is on disk is for
-// Config.Apart.
+// Apart returns the members of which more than half must be present before limits that fail closed
+// admit again. It returns nil unless this node belongs to a minority lineage. Persist the result
+// for Config.Apart.
 func (m *Machine) Apart() []string {
-	if m.list.isWhole() {
+	if m.list.isMajority() {
 		return nil
 	}
-	return slices.Clone(m.list.before().list.members)
+	return slices.Clone(m.list.electorate().list.members)
 }
 
-// reunite ends an electorate once it is open, and nobody can have authority any more by a list from before. Until then members tell each other what they
-// know of it.
-func (m *Machine) reunite(now bucket.Instant) {
-	before := m.list.before()
-	if before.over || before.list.Empty() {
+// stepElectorate resolves the electorate once it is satisfied and all authority under earlier lists
+// has expired. Until then, it broadcasts the electorate periodically.
+func (m *Machine) stepElectorate(now bucket.Instant) {
+	e := m.list.electorate()
+	if e.resolved || e.list.Empty() {
 		return
 	}
-	if !before.isOpen(m.list) {
-		m.apart = now + max(2*drift(m.fence()), 2*bucket.Instant(electorateInterval))
+	if !e.satisfiedBy(m.list) {
+		m.minorityUntil = now + max(2*withDrift(m.fence()), 2*bucket.Instant(electorateInterval))
 	}
 	if m.hasAuthority(now) && !m.IsPart(now) {
-		before.over = true
-		m.setElectorate(before)
-		m.tell(&ListIs{m.list})
-	} else if m.due(now, timer{what: electorateTimer}, electorateInterval) {
-		m.tell(&ListIs{m.list})
+		e.resolved = true
+		m.setElectorate(e)
+		m.broadcast(&ListIs{m.list})
+	} else if m.due(now, timer{kind: electorateTimer}, electorateInterval) {
+		m.broadcast(&ListIs{m.list})
 	}
 }
 
 func (m *Machine) setElectorate(e electorate) {
-	if !e.equal(m.list.before()) {
-		m.list = m.list.on(m.list.line, e)
+	if !e.equal(m.list.electorate()) {
+		m.list = m.list.withLineage(m.list.lineage, e)
 		m.output.Changed = true
 	}
 }

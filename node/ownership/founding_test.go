@@ -43,9 +43,9 @@ func (w *world) sound(t *testing.T) {
 	}
 }
 
-// TestFoundTogether: new nodes that start at about the same time are one cluster, whether they wait for a number of them or
+// TestNewNodesFoundOneCluster: new nodes that start at about the same time are one cluster, whether they wait for a number of them or
 // for a time.
-func TestFoundTogether(t *testing.T) {
+func TestNewNodesFoundOneCluster(t *testing.T) {
 	for seed := range uint64(someRuns(t) * 2) {
 		w := nursery(seed)
 		waits := 2 * sec
@@ -73,8 +73,8 @@ func TestFoundTogether(t *testing.T) {
 	}
 }
 
-// TestLowestFounds: of those who have met and are all new only the lowest id founds, however long the others wait.
-func TestLowestFounds(t *testing.T) {
+// TestLowestIDFoundsCluster: of those who have met and are all new only the lowest id founds, however long the others wait.
+func TestLowestIDFoundsCluster(t *testing.T) {
 	for self, founds := range map[string]bool{"a": true, "b": false, "c": false} {
 		for _, expect := range []int{0, 3} {
 			m := New(Config{Self: Member{self, 10}, Partitions: 2, Place: placer(2), Expect: expect, JoinTimeout: sec}, 0)
@@ -93,8 +93,8 @@ func TestLowestFounds(t *testing.T) {
 	}
 }
 
-// TestFoundWhatIsExpected: fewer than are expected found nothing, however long they wait.
-func TestFoundWhatIsExpected(t *testing.T) {
+// TestFoundingWaitsForExpect: fewer than are expected found nothing, however long they wait.
+func TestFoundingWaitsForExpect(t *testing.T) {
 	w := nursery(1)
 	w.cfg.expect = 3
 	w.start(name(0))
@@ -108,9 +108,9 @@ func TestFoundWhatIsExpected(t *testing.T) {
 	w.sound(t)
 }
 
-// TestFoundApart: a node whose seeds are only itself founds at once. If that was said of it because it could not see the
+// TestSeparatelyFoundedClustersMerge: a node whose seeds are only itself founds at once. If that was said of it because it could not see the
 // others yet, there are two clusters; when they see each other they are one.
-func TestFoundApart(t *testing.T) {
+func TestSeparatelyFoundedClustersMerge(t *testing.T) {
 	for seed := range uint64(someRuns(t) * 2) {
 		w := nursery(seed)
 		w.oracle.apart = true
@@ -130,8 +130,8 @@ func TestFoundApart(t *testing.T) {
 	}
 }
 
-// TestFoundLate: the same without a cut: the others see the node, it does not see them.
-func TestFoundLate(t *testing.T) {
+// TestFoundingWithOneWayDiscovery: the same without a cut: the others see the node, it does not see them.
+func TestFoundingWithOneWayDiscovery(t *testing.T) {
 	for seed := range uint64(someRuns(t) * 2) {
 		w := nursery(seed)
 		w.oracle.apart = true
@@ -147,8 +147,8 @@ func TestFoundLate(t *testing.T) {
 	}
 }
 
-// TestFoundNever: who has met nobody founds nothing.
-func TestFoundNever(t *testing.T) {
+// TestIsolatedNodeDoesNotFound: who has met nobody founds nothing.
+func TestIsolatedNodeDoesNotFound(t *testing.T) {
 	w := nursery(1)
 	w.start(name(0))
 	if w.run(60 * sec); w.oracle.founded > 0 || w.hosts[name(0)].m.Member() {
@@ -159,8 +159,8 @@ func TestFoundNever(t *testing.T) {
 	w.sound(t)
 }
 
-// TestFoundAgain: when all have gone at once, and none remembers, those who come back are new to each other.
-func TestFoundAgain(t *testing.T) {
+// TestFoundingAfterTotalLoss: when all have gone at once, and none remembers, those who come back are new to each other.
+func TestFoundingAfterTotalLoss(t *testing.T) {
 	for seed := range uint64(someRuns(t) * 2) {
 		w := nursery(seed)
 		w.cfg.disk = false
@@ -181,9 +181,9 @@ func TestFoundAgain(t *testing.T) {
 	}
 }
 
-// TestLastLeaves: who comes as the last member leaves has a cluster, or has a list of nobody but that one. It is mended then
+// TestJoinWhileLastMemberLeaves: who comes as the last member leaves has a cluster, or has a list of nobody but that one. It is mended then
 // like any list without a majority.
-func TestLastLeaves(t *testing.T) {
+func TestJoinWhileLastMemberLeaves(t *testing.T) {
 	alone, runs := 0, 4*max(someRuns(t), 3)
 	for seed := range uint64(runs) {
 		w := nursery(seed)
@@ -211,8 +211,8 @@ func TestLastLeaves(t *testing.T) {
 	}
 }
 
-// TestLastLeft: who comes when the last member has left founds a cluster, if it is told to.
-func TestLastLeft(t *testing.T) {
+// TestJoinAfterLastMemberLeft: who comes when the last member has left founds a cluster, if it is told to.
+func TestJoinAfterLastMemberLeft(t *testing.T) {
 	w := nursery(1)
 	w.alone[name(0)], w.alone[name(1)] = true, true
 	w.start(name(0))

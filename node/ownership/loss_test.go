@@ -10,7 +10,7 @@ import (
 // hear has members been heard now.
 func (v *voting) hear(ids ...string) {
 	for _, id := range ids {
-		v.heard[id] = heard{at: v.now, spoke: v.now, incarnation: 10, state: Active, ever: true}
+		v.heard[id] = peerStatus{at: v.now, lastSeen: v.now, incarnation: 10, state: Active, everHeard: true}
 	}
 }
 
@@ -49,7 +49,7 @@ func newAsking(t *testing.T) (v *voting, heir string) {
 	return v, v.asks(4)
 }
 
-func TestAskerCounts(t *testing.T) {
+func TestHeirNeedsQuorum(t *testing.T) {
 	v, heir := newAsking(t)
 	wrong := v.confirms("b", 4, heir)
 	wrong.Digest++
@@ -75,11 +75,11 @@ func TestAskerCounts(t *testing.T) {
 	}
 }
 
-// TestAskerForgets: who has confirmed may name another heir after a second.
-func TestAskerForgets(t *testing.T) {
+// TestHeirVotesExpire: who has confirmed may name another heir after a second.
+func TestHeirVotesExpire(t *testing.T) {
 	v, heir := newAsking(t)
 	v.told("c", v.confirms("b", 4, heir))
-	v.after(claimTime + 1)
+	v.after(claimTimeout + 1)
 	v.asks(4)
 	if msg := v.told("d", v.confirms("b", 4, heir)); msg != nil {
 		t.Errorf("itself and another, and one a second ago: %+v", msg)
@@ -89,13 +89,13 @@ func TestAskerForgets(t *testing.T) {
 	}
 }
 
-// TestAskerBeginsAgain: what was confirmed by another list is void.
-func TestAskerBeginsAgain(t *testing.T) {
+// TestListChangeVoidsConfirmations: what was confirmed by another list is void.
+func TestListChangeVoidsConfirmations(t *testing.T) {
 	v, heir := newAsking(t)
 	old := v.confirms("b", 4, heir)
 	v.told("c", old)
 	v.setList(v.now, v.list.With(Change{Member: Member{"f", 10}}).With(Change{Member{"f", 10}, true}))
-	v.now = v.changed + 1
+	v.now = v.listNewUntil + 1
 	v.asks(4)
 	v.told("c", old)
 	if msg := v.told("d", v.confirms("b", 4, heir)); msg != nil {
@@ -106,8 +106,8 @@ func TestAskerBeginsAgain(t *testing.T) {
 	}
 }
 
-// TestAsksForWhatIsFrozen: who gave a partition to one that fell silent asks for it back, as its heir.
-func TestAsksForWhatIsFrozen(t *testing.T) {
+// TestLostTransferTargetIsDetected: who gave a partition to one that fell silent asks for it back, as its heir.
+func TestLostTransferTargetIsDetected(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	v.holds(4)
 	h := v.parts[0].held
@@ -126,14 +126,14 @@ func TestAsksForWhatIsFrozen(t *testing.T) {
 		t.Errorf("it asks %s, want %s", said(got...), said(want))
 	}
 	v.Receive(v.now, "c", v.confirms("b", 5, "a"))
-	if v.parts[0].taking == nil {
+	if v.parts[0].takeover == nil {
 		t.Error("it does not take over what it gave")
 	}
 }
 
-// TestAsksForWhatNobodyHolds: a partition that nobody is known to hold is asked for as that of nobody, but not by one who has
+// TestOwnerlessPartitionIsTakenOver: a partition that nobody is known to hold is asked for as that of nobody, but not by one who has
 // just joined.
-func TestAsksForWhatNobodyHolds(t *testing.T) {
+func TestOwnerlessPartitionIsTakenOver(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	v.hear("b", "c")
 	asks := func() (got []Message) {
@@ -145,7 +145,7 @@ func TestAsksForWhatNobodyHolds(t *testing.T) {
 		}
 		return got
 	}
-	v.since = v.now - bucket.Instant(claimTime)
+	v.joinedAt = v.now - bucket.Instant(claimTimeout)
 	if got := asks(); got != nil {
 		t.Errorf("it has just joined, and asks %s", said(got...))
 	}

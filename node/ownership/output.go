@@ -2,21 +2,22 @@ package ownership
 
 import "strings"
 
-// Output is what a machine wants done. Acts come first, in order, then messages.
+// Output is the work that a machine asks of its node. Carry out the acts first, in order, and then
+// send the messages.
 type Output struct {
 	Acts []Act
 	Send []Envelope
-	// Changed says that Decider may answer otherwise than before.
+	// Changed is set if the results of Decider may have changed.
 	Changed bool
 }
 
-// Envelope is a message on its way.
+// An Envelope is a message with its recipient.
 type Envelope struct {
 	To      string
 	Message Message
 }
 
-// Take returns what the machine wants done since the last time, and forgets it. The slices are the caller's.
+// Take returns and clears the output accumulated since the last call. The caller owns the slices.
 func (m *Machine) Take() Output {
 	out := m.output
 	m.output = Output{}
@@ -27,8 +28,8 @@ func (m *Machine) send(to string, msg Message) {
 	m.output.Send = append(m.output.Send, Envelope{to, msg})
 }
 
-// tell sends a message to every other member.
-func (m *Machine) tell(msg Message) {
+// broadcast sends a message to every other member.
+func (m *Machine) broadcast(msg Message) {
 	for _, id := range m.list.members {
 		if id != m.self.ID {
 			m.send(id, msg)
@@ -39,31 +40,31 @@ func (m *Machine) tell(msg Message) {
 func (m *Machine) act(a Act) {
 	m.output.Acts = append(m.output.Acts, a)
 	m.output.Changed = true
-	m.revise()
+	m.invalidateCache()
 }
 
-// An Act is something for the node to do with the groups of a partition. There are three places for them: what the node
-// holds, the copy it keeps for an owner, and what is staged on its way here.
+// An Act is an operation that the node must perform on the state of a partition. A node has three
+// places for that state: held (as the owner), a copy (as the replica), and staged (as the target of
+// a transfer).
 type Act interface{ act() }
 
-// Open lets the node decide for a partition that it holds, while it has authority.
+// Open lets the node decide checks for a partition that it holds, as long as it has authority.
 type Open struct {
 	Partition int
 	Claim     Claim
 }
 
-// Pause keeps the node from deciding for a partition until the next Open.
+// Pause stops the node from deciding checks for a partition until the next Open.
 type Pause struct{ Partition int }
 
-// Mint makes the partition's groups those of the node, closed for now: from the copy, from what is held and frozen, or
-// from nothing. But for a founding, what limits say
-// about the loss of an owner applies.
+// Mint takes a partition over, or creates it when the cluster is founded. The partition stays
+// closed until Open. Unless Founding is set, each limit's rule for the loss of an owner applies.
 type Mint struct {
 	Partition int
 	Claim     Claim
 	From      Source
-	Lost      Member // who held it, if that is known
-	Founding  bool   // there was no owner to lose
+	Lost      Member // the previous owner, if known
+	Founding  bool   // the cluster is new, so no owner was lost
 
 	silent string // IDs joined by NUL, so that a Mint is comparable
 }
@@ -73,67 +74,70 @@ func (m *Mint) Silent() []string {
 	return strings.FieldsFunc(m.silent, func(r rune) bool { return r == 0 })
 }
 
-// Source is where the groups of a minted partition come from.
+// Source is where a takeover gets the state of the partition.
 type Source uint8
 
 const (
-	Nothing Source = iota // there was no copy
-	Kept                  // the copy
-	Frozen                // what is held
+	Nothing Source = iota // no copy was found
+	Kept                  // the copy that this node keeps
+	Frozen                // the state that this node froze for a transfer to the lost member
 )
 
-// String is for logs.
-func (s Source) String() string { return [...]string{"nothing", "a copy", "what was frozen"}[s] }
+// String describes s for logs.
+func (s Source) String() string { return [...]string{"nothing", "a copy", "the frozen state"}[s] }
 
-// Install makes what is staged the node's own, closed for now.
+// Install turns the staged state into held state. The partition stays closed until Open.
 type Install struct {
 	Partition int
 	Claim     Claim
 }
 
-// Stream has the groups of a partition copied to another node, while this one goes on deciding. The node calls Streamed
-// when little is left.
+// Stream starts copying a partition to another node while this node continues to decide. The node
+// calls Machine.Streamed when little is left to copy.
 type Stream struct {
 	Partition int
 	Claim     Claim
 	To        Member
 }
 
-// Stop ends a Stream whose target is not wanted any more.
+// Stop cancels a Stream.
 type Stop struct{ Partition int }
 
-// Freeze ends deciding, and has what has changed since Stream copied as well. The node calls Staged when all is there;
-// until then it tries for ever, or until another act about the partition.
+// Freeze stops deciding and sends the changes that Stream has not sent yet. The node retries until
+// the target has everything, and then calls Machine.Staged. Any later act for the partition ends
+// the retries.
 type Freeze struct {
 	Partition int
 	Claim     Claim
 	To        Member
 }
 
-// HandedOver makes what was frozen a copy.
+// HandedOver turns the frozen state into a copy, because the target has claimed the partition.
 type HandedOver struct {
 	Partition int
 	To        Member
 }
 
-// Shut ends deciding for good, and makes what is held a copy: somebody else has the partition by now, or will.
+// Shut stops deciding permanently and turns the held state into a copy. Another node owns the
+// partition, or soon will.
 type Shut struct{ Partition int }
 
-// Fetch has the copy that another node keeps brought here in place of this node's own. The node calls Fetched.
+// Fetch replaces this node's copy with that of another node. The node calls Machine.Fetched with
+// the result.
 type Fetch struct {
 	Partition int
 	From      string
 	Copy      Copy
 }
 
-// Discard forgets a copy that is not needed any more.
+// Discard deletes a copy that is no longer needed.
 type Discard struct{ Partition int }
 
-// Renewed says that the node goes on as another incarnation.
+// Renewed reports that the node has become a new incarnation.
 type Renewed struct {
 	Was, Is Member
 	Why     string
-	Whole   bool // with all that it held, else with nothing
+	Whole   bool // it keeps all its partitions; otherwise it keeps none
 }
 
 func (*Open) act()       {}

@@ -7,15 +7,16 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// placement is who should hold what. It follows the members with a delay, so that several changes are one.
+// placement is the desired owner of each partition. It follows the live members with a delay, so
+// that a burst of changes moves partitions only once.
 type placement struct {
 	ids    []string
-	owners []uint16
-	wanted []string // what it will be
-	since  bucket.Instant
+	owners []uint16       // by partition, as an index into ids
+	wanted []string       // the next value of ids
+	since  bucket.Instant // when wanted last changed
 }
 
-// owner returns who should hold a partition; empty if there is no placement.
+// owner returns the desired owner of a partition, or "" if there is no placement.
 func (p *placement) owner(part int) string {
 	if p.owners == nil {
 		return ""
@@ -23,7 +24,8 @@ func (p *placement) owner(part int) string {
 	return p.ids[p.owners[part]]
 }
 
-// live returns the members that can be given something.
+// live returns the members that can receive partitions: those that are neither leaving nor long
+// silent.
 func (m *Machine) live(now bucket.Instant) (ids []string) {
 	for _, id := range m.list.members {
 		h := m.heard[id]
@@ -40,10 +42,11 @@ func (m *Machine) live(now bucket.Instant) (ids []string) {
 	return ids
 }
 
-// settle lets placement follow the members once they have not changed for a while.
-func (m *Machine) settle(now bucket.Instant) {
+// updatePlacement recomputes the placement once the live members have been stable for
+// Config.Settle.
+func (m *Machine) updatePlacement(now bucket.Instant) {
 	live := m.live(now)
-	if m.lively = len(live); m.lively == 0 {
+	if m.liveCount = len(live); m.liveCount == 0 {
 		return
 	}
 	p := &m.placed
@@ -55,26 +58,27 @@ func (m *Machine) settle(now bucket.Instant) {
 	}
 	if owners := m.place(p.wanted); owners != nil {
 		p.ids, p.owners = p.wanted, owners
-		m.astray, m.output.Changed = true, true
+		m.mayPull, m.output.Changed = true, true
 	}
 }
 
-// maxPlacements bounds those that are remembered.
+// maxPlacements limits the cache of placements.
 const maxPlacements = 16
 
-// place places all partitions on some members. Nil if there are none, or it can't be done.
+// place returns the cached result of Config.Place. It returns nil if ids is empty or placement
+// fails.
 func (m *Machine) place(ids []string) []uint16 {
 	if len(ids) == 0 {
 		return nil
 	}
 	key := strings.Join(ids, "\x00")
-	owners, ok := m.caches[key]
+	owners, ok := m.placements[key]
 	if !ok {
-		if len(m.caches) == maxPlacements {
-			clear(m.caches)
+		if len(m.placements) == maxPlacements {
+			clear(m.placements)
 		}
 		owners = m.cfg.Place(ids)
-		m.caches[key] = owners
+		m.placements[key] = owners
 	}
 	return owners
 }

@@ -23,7 +23,7 @@ func newPlacing(settle time.Duration, ids ...string) *placing {
 		Self: Member{ids[0], 1}, Partitions: 16, Settle: settle,
 		Place: func(ids []string) []uint16 { p.calls++; return place(ids) },
 	}, p.now)
-	p.memory = true
+	p.recovered = true
 	var members []Member
 	for _, id := range ids {
 		members = append(members, Member{id, 1})
@@ -36,7 +36,7 @@ func newPlacing(settle time.Duration, ids ...string) *placing {
 // hear has members be heard now.
 func (p *placing) hear(ids ...string) {
 	for _, id := range ids {
-		p.heard[id] = heard{at: p.now, spoke: p.now, incarnation: 1, state: Active, ever: true}
+		p.heard[id] = peerStatus{at: p.now, lastSeen: p.now, incarnation: 1, state: Active, everHeard: true}
 	}
 }
 
@@ -44,7 +44,7 @@ func (p *placing) hear(ids ...string) {
 func (p *placing) placedAfter(d time.Duration, heard ...string) string {
 	p.now += bucket.Instant(d)
 	p.hear(heard...)
-	p.settle(p.now)
+	p.updatePlacement(p.now)
 	return strings.Join(p.placed.ids, " ")
 }
 
@@ -82,10 +82,10 @@ func TestPlacementSettles(t *testing.T) {
 	}
 }
 
-func TestPlacementOfThoseWhoLeave(t *testing.T) {
+func TestPlacementOmitsLeavingMembers(t *testing.T) {
 	p := newPlacing(0, "a", "b")
-	p.settle(p.now)
-	p.heard["b"] = heard{at: p.now, spoke: p.now, incarnation: 1, state: Leaving, ever: true}
+	p.updatePlacement(p.now)
+	p.heard["b"] = peerStatus{at: p.now, lastSeen: p.now, incarnation: 1, state: Leaving, everHeard: true}
 	if got := p.placedAfter(ms); got != "a" {
 		t.Errorf("placed on %q when b leaves", got)
 	}
@@ -99,17 +99,17 @@ func TestPlacementOfThoseWhoLeave(t *testing.T) {
 	}
 }
 
-func TestPlacementThatFails(t *testing.T) {
+func TestPlacementFailure(t *testing.T) {
 	p := newPlacing(0, "a", "b")
-	p.settle(p.now)
+	p.updatePlacement(p.now)
 	p.cfg.Place = func([]string) []uint16 { return nil }
 	if got := p.placedAfter(5 * time.Second); got != "a b" {
 		t.Errorf("placed on %q when a alone can't be, want it as it was", got)
 	}
 }
 
-// TestPlacementsAreRemembered: the same members are placed once, and what is remembered is bounded.
-func TestPlacementsAreRemembered(t *testing.T) {
+// TestPlacementsAreCached: the same members are placed once, and what is remembered is bounded.
+func TestPlacementsAreCached(t *testing.T) {
 	p := newPlacing(0, "a", "b")
 	for range 3 {
 		p.place([]string{"a", "b"})
@@ -122,8 +122,8 @@ func TestPlacementsAreRemembered(t *testing.T) {
 		if got, want := p.place(ids), placer(16)(ids); !slices.Equal(got, want) {
 			t.Errorf("%v are placed as %v, want %v", ids, got, want)
 		}
-		if len(p.caches) > maxPlacements {
-			t.Fatalf("%d placements are remembered", len(p.caches))
+		if len(p.placements) > maxPlacements {
+			t.Fatalf("%d placements are remembered", len(p.placements))
 		}
 	}
 	if p.place(nil) != nil {

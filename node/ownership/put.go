@@ -7,43 +7,44 @@ import (
 	"github.com/drossel-dev/drossel/bucket/wire"
 )
 
-// Put carries groups of a partition from one node to another: to keep as a copy, as part of a Snapshot, or to be staged for
-// the next owner. A copy that is large travels as several, in order.
+// A Put carries the state of a partition to another node, either as a Snapshot for its copy or to
+// be staged for a transfer. A large state is split into several puts, which are sent in order.
 type Put struct {
 	Snapshot
-	// Stage says that the groups are to be staged, for this incarnation alone; Seq, Base and Beat are of no account then.
+	// Stage is set if the state is staged for a transfer to the incarnation For. Seq, Base and Beat
+	// are then unused.
 	Stage bool
 	For   Member
-	// First begins anew; Last ends what belongs together.
+	// First and Last mark the first and the last put of a series.
 	First, Last bool
-	// Settled says what was settled in the partition; it comes with the last.
+	// Settled lists the settlements applied to the partition. It is sent with the last put.
 	Settled []Settlement
-	// Blob is the groups, as bucket/table has written them.
+	// Blob has the groups (the state of each key), as encoded by bucket/table.
 	Blob []byte
 }
 
-// Settlement says up to which number the settlements of a debtor have been applied.
+// A Settlement records the highest sequence number of a debtor whose settlement has been applied.
 type Settlement struct {
 	Debtor string
 	Seq    uint64
 }
 
-// PutResult is what became of a Put.
+// PutResult is the outcome of a Put.
 type PutResult byte
 
 const (
-	PutFailed  PutResult = iota // it did not arrive, as far as the sender knows
-	PutTaken                    // it is there
-	PutRefused                  // it builds on what is not there, is not the newest, or is for another incarnation
+	PutFailed  PutResult = iota // not delivered, as far as the sender knows
+	PutTaken                    // accepted
+	PutRefused                  // its base is missing, it is outdated, or it is for another incarnation
 )
 
 const (
-	// MaxPutBlob bounds the groups of one Put.
+	// MaxPutBlob is the size at which a sender ends the Blob of one Put.
 	MaxPutBlob = 256 << 10
-	// maxSettlements bounds those of one Put.
+	// maxSettlements limits the settlements in one Put.
 	maxSettlements = 1024
 	maxDebtorBytes = 255
-	// maxBlob leaves room for the last group, which may end behind MaxPutBlob.
+	// maxBlob leaves room for the last group, which may extend beyond MaxPutBlob.
 	maxBlob = MaxPutBlob + 64<<10
 )
 
@@ -55,12 +56,13 @@ const (
 	putUnknown
 )
 
-// AppendPuts appends as many puts to b as fit into a body of max bytes, at least one, and says how many.
-func AppendPuts(b []byte, puts []Put, max int) (body []byte, taken int) {
+// AppendPuts appends as many puts to b as fit in maxBytes, but at least one, and returns their
+// number.
+func AppendPuts(b []byte, puts []Put, maxBytes int) (body []byte, taken int) {
 	for i := range puts {
-		was := len(b)
-		if b = appendPut(b, &puts[i]); i > 0 && len(b) > max {
-			return b[:was], i
+		end := len(b)
+		if b = appendPut(b, &puts[i]); i > 0 && len(b) > maxBytes {
+			return b[:end], i
 		}
 	}
 	return b, len(puts)
@@ -70,9 +72,9 @@ func appendPut(b []byte, p *Put) []byte {
 	var flags byte
 	for _, f := range []struct {
 		flag byte
-		is   bool
+		set  bool
 	}{{putStage, p.Stage}, {putFirst, p.First}, {putLast, p.Last}} {
-		if f.is {
+		if f.set {
 			flags |= f.flag
 		}
 	}
@@ -94,7 +96,7 @@ func appendPut(b []byte, p *Put) []byte {
 	return append(b, p.Blob...)
 }
 
-// DecodePuts reads what AppendPuts has written. Blobs alias it. The error wraps ErrMessage.
+// DecodePuts decodes the output of AppendPuts. The blobs alias body. The error wraps ErrMessage.
 func DecodePuts(body []byte) (puts []Put, err error) {
 	r := reader{Reader: wire.New(body, ErrMessage)}
 	for r.Left() > 0 && r.Err() == nil {
@@ -133,7 +135,7 @@ func (r *reader) partitionNumber() int {
 	return int(v)
 }
 
-// AppendResults appends what became of puts.
+// AppendResults appends the encoding of results to b.
 func AppendResults(b []byte, results []PutResult) []byte {
 	for _, r := range results {
 		b = append(b, byte(r))
@@ -141,13 +143,13 @@ func AppendResults(b []byte, results []PutResult) []byte {
 	return b
 }
 
-// DecodeResults reads the results of n puts. The error wraps ErrMessage.
+// DecodeResults decodes the results of n puts. The error wraps ErrMessage.
 func DecodeResults(b []byte, n int) (results []PutResult, err error) {
 	r := reader{Reader: wire.New(b, ErrMessage)}
 	for range n {
 		v := PutResult(r.Byte())
 		if v > PutRefused {
-			r.Fail("result %d", v)
+			r.Fail("unknown put result %d", v)
 		}
 		results = append(results, v)
 	}
@@ -161,7 +163,7 @@ func AppendGet(b []byte, c Copy) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(b, c.Claim.Term), c.Seq)
 }
 
-// DecodeGet reads the request for a copy. The error wraps ErrMessage.
+// DecodeGet decodes the request for a copy. The error wraps ErrMessage.
 func DecodeGet(b []byte) (c Copy, err error) {
 	r := reader{Reader: wire.New(b, ErrMessage)}
 	c.Partition = r.partitionNumber()

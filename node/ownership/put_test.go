@@ -33,8 +33,8 @@ func drawPut(t *rapid.T) Put {
 	return p
 }
 
-// TestPutsSurvive: what is decoded is what was encoded, in as many bodies as it takes; and cut short it is refused.
-func TestPutsSurvive(t *testing.T) {
+// TestPutsRoundTrip: what is decoded is what was encoded, in as many bodies as it takes; and cut short it is refused.
+func TestPutsRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		puts := rapid.SliceOfN(rapid.Custom(drawPut), 1, 6).Draw(t, "puts")
 		most := rapid.IntRange(1, 800).Draw(t, "max")
@@ -66,7 +66,7 @@ func TestPutsSurvive(t *testing.T) {
 	})
 }
 
-func TestResultsAndGetsSurvive(t *testing.T) {
+func TestResultsAndGetsRoundTrip(t *testing.T) {
 	want := []PutResult{PutTaken, PutRefused, PutFailed}
 	got, err := DecodeResults(AppendResults(nil, want), 3)
 	if err != nil || !reflect.DeepEqual(got, want) {

@@ -4,7 +4,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// State is where this node is in its life, as it tells the others.
+// State returns the state that this node announces in its heartbeats.
 func (m *Machine) State() State {
 	switch {
 	case m.leaving:
@@ -15,24 +15,25 @@ func (m *Machine) State() State {
 	return Joining
 }
 
-// Member reports whether the node is a member: one that has its memory, and authority to gain.
-func (m *Machine) Member() bool { return m.joined && m.memory }
+// Member reports whether this node is in the list and has recovered its voting state.
+func (m *Machine) Member() bool { return m.joined && m.recovered }
 
-// Superseded says that a newer process has this node's id.
+// Superseded reports whether a newer process has this node's ID.
 func (m *Machine) Superseded() bool { return m.superseded }
 
-// Self returns the node and its present incarnation.
+// Self returns this node's current incarnation.
 func (m *Machine) Self() Member { return m.self }
 
-// List returns the list.
+// List returns the current membership list.
 func (m *Machine) List() List { return m.list }
 
-// Counters returns what was counted.
+// Counters returns the event counters.
 func (m *Machine) Counters() Counters { return m.counters }
 
-// Decider returns who decides for a partition as far as this node knows, and the way there, which is another member if
-// the decider can't be heard. It is empty if nobody is known who might.
-func (m *Machine) Decider(now bucket.Instant, part int) (owner, way string) {
+// Decider returns the node that decides checks for a partition, and the node to send them to. via
+// differs from owner if the owner can only be reached through a relay. Both are empty if no
+// reachable owner is known.
+func (m *Machine) Decider(now bucket.Instant, part int) (owner, via string) {
 	p := &m.parts[part]
 	if h := p.held; h != nil {
 		if h.frozen {
@@ -45,9 +46,9 @@ func (m *Machine) Decider(now bucket.Instant, part int) (owner, way string) {
 		return "", ""
 	}
 	if m.heard[owner].incarnation > p.known.Incarnation {
-		return "", "" // it has come back with nothing
+		return "", "" // the owner has restarted and lost the partition
 	}
-	if r, ok := m.via[owner]; ok && now-r.at < bucket.Instant(m.fence()) {
+	if r, ok := m.relays[owner]; ok && now-r.at < bucket.Instant(m.fence()) {
 		return owner, r.by
 	}
 	if m.hears(now, owner) || !m.joined {
@@ -56,20 +57,21 @@ func (m *Machine) Decider(now bucket.Instant, part int) (owner, way string) {
 	return "", ""
 }
 
-// Holds says that this node holds a partition that is not on its way out.
+// Holds reports whether this node holds a partition and has not frozen it.
 func (m *Machine) Holds(part int) bool { h := m.parts[part].held; return h != nil && !h.frozen }
 
-// Frozen says that this node holds a partition that has been given away and not been claimed yet.
+// Frozen reports whether this node has frozen a partition for a transfer whose target has not
+// claimed it yet.
 func (m *Machine) Frozen(part int) bool { h := m.parts[part].held; return h != nil && h.frozen }
 
-// Copy describes the freshest that this node has of a partition.
+// Copy returns the version of the freshest state that this node has of a partition.
 func (m *Machine) Copy(part int) Copy {
 	c := m.parts[part].ownCopy(part)
 	c.Partition = part
 	return c
 }
 
-// Holdings counts the partitions that this node holds, those on their way out included.
+// Holdings returns the number of partitions that this node holds, including frozen ones.
 func (m *Machine) Holdings() (n int) {
 	for part := range m.parts {
 		if m.parts[part].held != nil {
@@ -79,15 +81,16 @@ func (m *Machine) Holdings() (n int) {
 	return n
 }
 
-// Hears says that a member was heard as lately as one that decides must be.
+// Hears reports whether a member was heard within the last fence.
 func (m *Machine) Hears(now bucket.Instant, id string) bool { return m.hears(now, id) }
 
 // Known returns the highest claim for a partition that this node has heard of.
 func (m *Machine) Known(part int) Claim { return m.parts[part].known }
 
-// Line identifies the line of the list. It changes when members go on without a majority.
-func (m *Machine) Line() uint64 { return m.list.line.digest() }
+// Line returns the digest of the list's lineage. It changes when members recover from a loss of
+// quorum.
+func (m *Machine) Line() uint64 { return m.list.lineage.digest() }
 
-// Placement returns the owner of every partition among ids, which are sorted, as an index into them. It
-// is nil if there are none.
+// Placement places the partitions on ids, which must be sorted, and returns each owner as an index
+// into ids. It returns nil if ids is empty.
 func (m *Machine) Placement(ids []string) []uint16 { return m.place(ids) }

@@ -7,57 +7,60 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// replica is where the copy of a partition that this node holds is.
+// replica tracks the replication of a partition that this node holds.
 type replica struct {
-	seq    uint64 // of the last snapshot
-	at     Member // who has confirmed one; it is of no use when that has started again
-	acked  uint64 // which
-	sentTo string
-	sent   bucket.Instant // the first one that is not confirmed; 0 if there is none
+	seq          uint64         // of the last snapshot
+	holder       Member         // the incarnation that last confirmed a snapshot; its restart loses the copy
+	acked        uint64         // the seq of that snapshot
+	sentTo       string         // the receiver of the last snapshot
+	pendingSince bucket.Instant // when the oldest unconfirmed snapshot was sent, or 0
 }
 
-// Snapshot is what is sent to the node that would take a partition over. It has all groups if Base is 0, else those that
-// have changed since the snapshot of that number.
+// A Snapshot describes an update of a partition's replica. If Base is 0, it has the full state.
+// Otherwise it has the changes since the snapshot with that number.
 type Snapshot struct {
 	To        string
-	Keeper    uint64 // the incarnation of who it is sent to
+	Keeper    uint64 // the incarnation of the receiver
 	Partition int
 	Claim     Claim
 	Seq, Base uint64
 	Beat      uint64 // the last heartbeat of the sender
 }
 
-// replicaPatience is how long a successor may be silent before the next one gets the copies, four intervals of a tenth
-// of a second.
-const replicaPatience = 400 * time.Millisecond
+// replicaTimeout is how long a successor may leave a snapshot unconfirmed before the next successor
+// gets the replicas. It is four replication intervals of 100 ms.
+const replicaTimeout = 400 * time.Millisecond
 
-// Successors returns who should keep the replica of each partition, as an index into ids: its owner in the ring
-// without this node's zone (see Zones.Keepers). A node that does not confirm snapshots is skipped for a while,
-// even if the replica then shares the zone. Nil if there is nobody.
+// Successors returns the node that should keep the replica of each partition, as an index into ids.
+// That is the partition's owner in the ring without this node's zone (see Zones.Keepers). A node
+// that does not confirm snapshots is skipped for a while, even if the replica then shares this
+// node's zone. owners is nil if there is no candidate.
 func (m *Machine) Successors(now bucket.Instant) (ids []string, owners []uint16) {
 	for part := range m.parts {
-		if h := m.parts[part].held; h != nil && h.replica.sent != 0 && now-h.replica.sent > bucket.Instant(replicaPatience) {
-			m.deaf[h.replica.sentTo] = now + 4*bucket.Instant(replicaPatience)
-			h.replica.sent = 0
+		h := m.parts[part].held
+		if h != nil && h.replica.pendingSince != 0 && now-h.replica.pendingSince > bucket.Instant(replicaTimeout) {
+			m.unresponsive[h.replica.sentTo] = now + 4*bucket.Instant(replicaTimeout)
+			h.replica.pendingSince = 0
 		}
 	}
 	ids = slices.DeleteFunc(m.live(now), func(id string) bool { return id == m.self.ID })
-	hearing := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return now < m.deaf[id] })
-	if len(hearing) > 0 {
-		ids = hearing
+	responsive := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return now < m.unresponsive[id] })
+	if len(responsive) > 0 {
+		ids = responsive
 	}
 	ids = m.zones.current.outside(m.cfg.Zone, ids)
 	return ids, m.place(ids)
 }
 
-// HasCopy says that a node has confirmed a copy of a partition that this node holds, and has not started again since.
+// HasCopy reports whether a node has confirmed a copy of a partition that this node holds, and has
+// not restarted since.
 func (m *Machine) HasCopy(part int, id string) bool {
 	h := m.parts[part].held
-	return h != nil && id != "" && h.replica.at == m.incarnate(id)
+	return h != nil && id != "" && h.replica.holder == m.currentMember(id)
 }
 
-// Snapshot returns the snapshot that is due for a partition to its successor, if something has changed since the last one that
-// was confirmed, or if that has none. It is false if there is nothing to send.
+// Snapshot returns the next snapshot of a partition for its successor. changed tells whether the
+// state has changed since the last confirmed snapshot. ok is false if there is nothing to send.
 func (m *Machine) Snapshot(now bucket.Instant, part int, to string, changed bool) (s Snapshot, ok bool) {
 	h := m.parts[part].held
 	if h == nil || h.frozen || m.HasCopy(part, to) && !changed {
@@ -65,48 +68,53 @@ func (m *Machine) Snapshot(now bucket.Instant, part int, to string, changed bool
 	}
 	r := &h.replica
 	if to != r.sentTo {
-		r.sentTo, r.sent = to, 0
-		m.revise()
+		r.sentTo, r.pendingSince = to, 0
+		m.invalidateCache()
 	}
-	if r.sent == 0 {
-		r.sent = now
+	if r.pendingSince == 0 {
+		r.pendingSince = now
 	}
 	r.seq++
-	s = Snapshot{To: to, Keeper: m.incarnate(to).Incarnation, Partition: part, Claim: h.claim, Seq: r.seq, Beat: m.seq}
+	s = Snapshot{
+		To: to, Keeper: m.currentMember(to).Incarnation,
+		Partition: part, Claim: h.claim, Seq: r.seq, Beat: m.seq,
+	}
 	if m.HasCopy(part, to) {
 		s.Base = r.acked
 	}
 	return s, true
 }
 
-// Snapshotted says that a snapshot has arrived.
+// Snapshotted reports that the receiver has confirmed a snapshot.
 func (m *Machine) Snapshotted(now bucket.Instant, s Snapshot) {
 	h := m.parts[s.Partition].held
 	if h == nil || h.claim != s.Claim || h.replica.acked >= s.Seq {
 		return
 	}
 	r := &h.replica
-	if s.To != r.sentTo { // it may have been told meanwhile that its copy is not needed
+	if s.To != r.sentTo { // a former successor may have been told to discard its copy since
 		return
 	}
-	if r.at != (Member{s.To, s.Keeper}) {
-		m.revise()
+	if r.holder != (Member{s.To, s.Keeper}) {
+		m.invalidateCache()
 	}
-	r.at, r.acked = Member{s.To, s.Keeper}, s.Seq
-	r.sent = 0
-	delete(m.deaf, s.To)
+	r.holder, r.acked = Member{s.To, s.Keeper}, s.Seq
+	r.pendingSince = 0
+	delete(m.unresponsive, s.To)
 }
 
-// Missed says that the receiver of a snapshot has nothing to build it on: the next one has all groups.
+// Missed reports that the receiver of a snapshot lacks its base, so that the next snapshot has the
+// full state.
 func (m *Machine) Missed(s Snapshot) {
-	if h := m.parts[s.Partition].held; h != nil && h.replica.at.ID == s.To {
-		h.replica.at = Member{}
-		m.revise()
+	if h := m.parts[s.Partition].held; h != nil && h.replica.holder.ID == s.To {
+		h.replica.holder = Member{}
+		m.invalidateCache()
 	}
 }
 
-// Accepts says whether a snapshot is fresher than the copy that this node has, and builds on it. One of an owner whose loss
-// was confirmed is refused: its heir may have asked for copies already.
+// Accepts reports whether a snapshot is fresher than this node's copy and can be applied to it.
+// Snapshots from an owner whose loss this node has confirmed are refused, because the heir may
+// already have asked for copies.
 func (m *Machine) Accepts(s Snapshot) bool {
 	if !m.inRange(s.Partition) || m.parts[s.Partition].held != nil || m.voter.isLost(s.Claim.Member()) {
 		return false
@@ -115,24 +123,24 @@ func (m *Machine) Accepts(s Snapshot) bool {
 	return c.Less(Copy{s.Partition, s.Claim, s.Seq}) && (s.Base == 0 || c.Claim == s.Claim && c.Seq >= s.Base)
 }
 
-// Keeps says that this node keeps a copy as of a snapshot that it has accepted.
+// Keeps reports that this node has applied a snapshot to its copy.
 func (m *Machine) Keeps(s Snapshot) {
 	if m.Accepts(s) {
 		if m.parts[s.Partition].copy.Claim.Owner == "" {
-			m.revise()
+			m.invalidateCache()
 		}
 		m.parts[s.Partition].copy = Copy{s.Partition, s.Claim, s.Seq}
-		m.parts[s.Partition].beat, m.parts[s.Partition].sole = s.Beat, false
+		m.parts[s.Partition].copyBeat, m.parts[s.Partition].soleCopy = s.Beat, false
 	}
 }
 
-// discard forgets the copy of a partition, because its owner has said in a heartbeat that there is a newer one elsewhere.
-// Word from before the copy was sent says nothing.
+// discard deletes the copy of a partition, because a heartbeat of its owner says that another node
+// has a newer one. A heartbeat from before the copy was sent is ignored.
 func (m *Machine) discard(part int, c Claim, beat uint64) {
 	p := &m.parts[part]
-	if p.held != nil || p.copy.Claim.Owner == "" || c.Less(p.copy.Claim) || p.copy.Claim == c && beat <= p.beat {
+	if p.held != nil || p.copy.Claim.Owner == "" || c.Less(p.copy.Claim) || p.copy.Claim == c && beat <= p.copyBeat {
 		return
 	}
-	p.copy, p.sole = Copy{}, false
+	p.copy, p.soleCopy = Copy{}, false
 	m.act(&Discard{part})
 }

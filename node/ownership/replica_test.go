@@ -28,7 +28,7 @@ func (v *voting) dueNow(changed bool) Snapshot {
 }
 
 // saysElsewhere returns what the next heartbeat says to a member about its copy of partition 0.
-func (v *voting) saysElsewhere(to string) bool { return v.claimsTo(to, v.claims(v.now))[0].Elsewhere }
+func (v *voting) saysElsewhere(to string) bool { return v.claimsFor(to, v.claims(v.now))[0].Elsewhere }
 
 func TestSnapshots(t *testing.T) {
 	v, claim, first, _ := newCopied(t)
@@ -60,9 +60,9 @@ func TestSnapshots(t *testing.T) {
 	}
 }
 
-// TestSaysWhereCopiesAre: a member is told that its copy is not needed only while another has confirmed a newer one, and no
+// TestElsewhereFlagNeedsConfirmedCopy: a member is told that its copy is not needed only while another has confirmed a newer one, and no
 // snapshot is on its way to it.
-func TestSaysWhereCopiesAre(t *testing.T) {
+func TestElsewhereFlagNeedsConfirmedCopy(t *testing.T) {
 	v, _, first, next := newCopied(t)
 	s := v.dueNow(true)
 	if v.saysElsewhere(next) || v.saysElsewhere(first) {
@@ -93,11 +93,11 @@ func TestSaysWhereCopiesAre(t *testing.T) {
 	}
 }
 
-// TestSnapshotsToWhoAnswers: who does not confirm is passed over for a while.
-func TestSnapshotsToWhoAnswers(t *testing.T) {
+// TestUnresponsiveSuccessorIsSkipped: who does not confirm is passed over for a while.
+func TestUnresponsiveSuccessorIsSkipped(t *testing.T) {
 	v, _, first, next := newCopied(t)
 	v.dueNow(true)
-	v.after(replicaPatience)
+	v.after(replicaTimeout)
 	v.hear("b", "c")
 	if s := v.dueNow(true); s.To != first {
 		t.Errorf("%s is passed over at once for %q", first, s.To)
@@ -108,14 +108,14 @@ func TestSnapshotsToWhoAnswers(t *testing.T) {
 		t.Errorf("%s says nothing, and %+v is due", first, s)
 	}
 	v.Snapshotted(v.now, s)
-	v.after(4 * replicaPatience)
+	v.after(4 * replicaTimeout)
 	v.hear("b", "c")
 	if s = v.dueNow(true); s.To != first {
 		t.Errorf("%s may answer again, and %+v is due", first, s)
 	}
 }
 
-func TestAccepts(t *testing.T) {
+func TestAcceptsOnlyFresherSnapshots(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	claim := Claim{Epoch{4, 10}, "b"}
 	snapshot := func(c Claim, seq, base uint64) Snapshot { return Snapshot{To: "a", Claim: c, Seq: seq, Base: base} }

@@ -1,78 +1,82 @@
 package ownership
 
 import (
+	"math"
 	"slices"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Report is how a machine stands. The slices are the caller's.
+// A Report is a snapshot of a machine's status. The caller owns the slices.
 type Report struct {
 	Self  Member
 	State State
-	// Listed says that the list has this incarnation. Who is not listed serves as a guest.
+	// Listed is set if the list has this incarnation. Otherwise the node is a non-voting member.
 	Listed bool
-	// Authority is how long the node may still decide without hearing from anybody; 0 if it may not.
+	// Authority is the result of Machine.AuthorityLeft.
 	Authority time.Duration
-	// Wait is what keeps the node from doing its part, and Waits says so in words; WaitNone and empty if all is well.
+	// Wait and Waits are the results of Machine.Waits: WaitNone and "" on a healthy node.
 	Wait  Wait
 	Waits string
-	// Members are this node, the list, and those who are only known to gossip, in the order of their ids.
+	// Members has this node, the members of the list, and the nodes that only gossip knows, sorted
+	// by ID.
 	Members []MemberReport
-	// Placed are those whom partitions are placed on, in the order of their ids.
+	// Placed has the sorted IDs of the members on which partitions are placed.
 	Placed []string
-	// Partitions are all of them, by number.
+	// Partitions is indexed by partition number.
 	Partitions []PartitionReport
 }
 
-// MemberReport is how one node stands with this one.
+// A MemberReport is the status of one node, as this node sees it.
 type MemberReport struct {
 	Member
-	// State is the last that it has told; 0 if it has told nothing.
+	// State is the state in its last heartbeat, or 0 if it has sent none.
 	State State
-	// Zone is its availability zone; empty if it has none, or that is not known.
+	// Zone is its availability zone. It is empty if the node has none, or if the zone is unknown.
 	Zone string
-	// Listed says that it counts for majorities.
+	// Listed is set if it counts toward quorums.
 	Listed bool
-	// Silent says that it was not heard for as long as authority lasts, and Lost that this node has confirmed the loss of
-	// this incarnation.
+	// Silent is set if it was not heard within the last fence. Lost is set if this node has
+	// confirmed the loss of this incarnation.
 	Silent, Lost bool
-	// Acknowledges says that it has acknowledged a heartbeat of this node within the time that authority lasts.
+	// Acknowledges is set if it has acknowledged a heartbeat of this node within the last fence.
 	Acknowledges bool
-	// Heard and Acknowledged are how long ago it was heard, and has acknowledged; -1 if never, 0 for this node.
+	// Heard and Acknowledged are the time since its last heartbeat and its last acknowledgement.
+	// They are -1 if there was none, and 0 for this node.
 	Heard, Acknowledged time.Duration
 }
 
-// PartitionReport is how one partition stands, as far as this node knows.
+// A PartitionReport is the status of one partition, as this node sees it.
 type PartitionReport struct {
 	Here Here
-	// Claim is the highest that there is word of; zero if there is none.
+	// Claim is the highest known claim, or zero.
 	Claim Claim
-	// Placed is who should hold it; empty without placement.
+	// Placed is the member that should own the partition. It is empty if there is no placement yet.
 	Placed string
-	// CopyAt is who keeps a copy of it: for one held here the node that has confirmed one, for another this node, or nobody.
+	// CopyAt is the node that keeps a copy. If this node holds the partition, it is the node that
+	// has confirmed one. Otherwise it is this node, or empty.
 	CopyAt string
-	// Last is the last time that it came here or went; zero if it never did.
+	// Last is the partition's last move to or from this node, or zero.
 	Last Move
 }
 
-// Here is what a node has of a partition.
+// Here is the state of a partition on this node.
 type Here uint8
 
 const (
-	HereNothing Here = iota // neither held nor kept
-	HereCopy                // kept for an owner
-	HereClaimed             // held, and not acknowledged by a majority now
-	HereOpen                // held: the node decides while it has authority
-	HereFrozen              // held, given away, and not claimed by the next owner yet
+	HereNothing Here = iota // neither held nor replicated
+	HereCopy                // replicated for its owner
+	HereClaimed             // held, but not currently acknowledged by a quorum
+	HereOpen                // held, and decided while the node has authority
+	HereFrozen              // frozen for a transfer, and not claimed by the target yet
 )
 
 // String returns the name used in JSON, metrics and logs.
 func (h Here) String() string { return [...]string{"-", "copy", "claimed", "open", "frozen"}[h] }
 
-// here says what this node has of a partition.
-func (p *partition) here() Here {
+// presence returns the state of the partition on this node.
+func (p *partition) presence() Here {
 	switch h := p.held; {
 	case h != nil && h.frozen:
 		return HereFrozen
@@ -86,67 +90,168 @@ func (p *partition) here() Here {
 	return HereNothing
 }
 
-// Report returns how the machine stands. It takes time in proportion to the partitions; Tally and Waits take less.
+// Report returns the machine's status. It allocates an entry for each partition; Tally and Waits
+// are cheaper.
 func (m *Machine) Report(now bucket.Instant) Report {
 	r := Report{
-		Self: m.self, State: m.State(), Listed: m.joined, Authority: m.AuthorityLeft(now), Placed: slices.Clone(m.placed.ids),
+		Self: m.self, State: m.State(), Listed: m.joined, Authority: m.AuthorityLeft(now),
+		Placed: slices.Clone(m.placed.ids),
 	}
 	r.Wait, r.Waits = m.Waits(now)
 	ids := append(m.others(), m.self.ID)
 	slices.Sort(ids)
 	for _, id := range ids {
-		member := m.member(now, id)
+		member := m.memberReport(now, id)
 		member.Zone = m.zones.current[id]
 		r.Members = append(r.Members, member)
 	}
 	r.Partitions = make([]PartitionReport, len(m.parts))
 	for part := range m.parts {
 		p := &m.parts[part]
-		to := &r.Partitions[part]
-		*to = PartitionReport{Here: p.here(), Claim: p.known, Placed: m.placed.owner(part), Last: p.history}
+		entry := &r.Partitions[part]
+		*entry = PartitionReport{Here: p.presence(), Claim: p.known, Placed: m.placed.owner(part), Last: p.lastMove}
 		switch h := p.held; {
 		case h != nil:
-			to.CopyAt = h.replica.at.ID
-		case to.Here == HereCopy:
-			to.CopyAt = m.self.ID
+			entry.CopyAt = h.replica.holder.ID
+		case entry.Here == HereCopy:
+			entry.CopyAt = m.self.ID
 		}
 	}
 	return r
 }
 
-// member reports how one node stands with this one.
-func (m *Machine) member(now bucket.Instant, id string) MemberReport {
+func (m *Machine) memberReport(now bucket.Instant, id string) MemberReport {
 	if id == m.self.ID {
 		return MemberReport{Member: m.self, State: m.State(), Listed: m.joined, Acknowledges: m.acknowledgedBy(now, id)}
 	}
 	h := m.heard[id]
 	r := MemberReport{
-		Member: Member{id, max(h.incarnation, m.list.Newest(id))}, State: h.state, Listed: m.list.Has(id),
-		Silent: !h.ever || !m.speaks(now, id), Acknowledges: m.acknowledgedBy(now, id), Heard: -1, Acknowledged: -1,
+		Member:       Member{id, max(h.incarnation, m.list.Newest(id))},
+		State:        h.state,
+		Listed:       m.list.Has(id),
+		Silent:       !h.everHeard || !m.seenRecently(now, id),
+		Acknowledges: m.acknowledgedBy(now, id),
+		Heard:        -1,
+		Acknowledged: -1,
 	}
 	if i := slices.IndexFunc(m.peers, func(p Member) bool { return p.ID == id }); i >= 0 {
 		r.Incarnation = max(r.Incarnation, m.peers[i].Incarnation)
 	}
-	if h.ever {
-		r.Heard = time.Duration(now - h.spoke)
+	if h.everHeard {
+		r.Heard = time.Duration(now - h.lastSeen)
 	}
-	if at, ok := m.answered[id]; ok {
+	if at, ok := m.ackedAt[id]; ok {
 		r.Acknowledged = time.Duration(now - at)
 	}
 	r.Lost = m.voter.isLost(r.Member)
 	return r
 }
 
-// acknowledgedBy says that a member has acknowledged a heartbeat of this node within the time that authority lasts.
+// acknowledgedBy reports whether a member has acknowledged a heartbeat of this node within the last
+// fence.
 func (m *Machine) acknowledgedBy(now bucket.Instant, id string) bool {
 	if id == m.self.ID {
-		return m.votes(now)
+		return m.canVote(now)
 	}
-	at, ok := m.answered[id]
+	at, ok := m.ackedAt[id]
 	return ok && now-at < bucket.Instant(m.fence())
 }
 
-// AuthorityLeft returns how long the node may still decide without hearing from anybody; 0 if it may not.
+// AuthorityLeft returns the time until this node's authority expires, or 0 if it has none.
 func (m *Machine) AuthorityLeft(now bucket.Instant) time.Duration {
 	return time.Duration(max(m.authority-now, 0))
+}
+
+// Tally counts partitions.
+type Tally struct {
+	// Open, Claimed, Frozen and Copies count the partitions by their state on this node; see Here.
+	Open, Claimed, Frozen, Copies int
+	// Uncopied counts the partitions held here that have no confirmed copy on another node.
+	Uncopied int
+	// SameZone counts the partitions held here whose confirmed copy is in this node's zone.
+	SameZone int
+	// Unclaimed counts the partitions without a known owner.
+	Unclaimed int
+	// LowestTerm and HighestTerm span the terms of the known claims. They are 0 if there are none.
+	LowestTerm, HighestTerm uint64
+}
+
+// Tally returns the current counts. It does not allocate.
+func (m *Machine) Tally() (t Tally) {
+	t.LowestTerm = math.MaxUint64
+	for part := range m.parts {
+		p := &m.parts[part]
+		switch p.presence() {
+		case HereOpen:
+			t.Open++
+		case HereClaimed:
+			t.Claimed++
+		case HereFrozen:
+			t.Frozen++
+		case HereCopy:
+			t.Copies++
+		}
+		if p.held != nil && p.held.replica.holder.ID == "" {
+			t.Uncopied++
+		} else if p.held != nil && m.sharesZone(p.held.replica.holder.ID) {
+			t.SameZone++
+		}
+		if p.known.Owner == "" {
+			t.Unclaimed++
+			continue
+		}
+		t.LowestTerm, t.HighestTerm = min(t.LowestTerm, p.known.Term), max(t.HighestTerm, p.known.Term)
+	}
+	if t.Unclaimed == len(m.parts) {
+		t.LowestTerm = 0
+	}
+	return t
+}
+
+// Counters counts events since the machine was created.
+type Counters struct {
+	Given    uint64 // partitions handed over to another node
+	Received uint64 // partitions received from another node
+	Mints    uint64 // partitions taken over from a lost owner
+	Blank    uint64 // takeovers that found no copy
+	Losses   uint64 // incarnations whose loss this node has confirmed
+	Changes  uint64 // membership changes that this node committed as the proposer
+	Renewals uint64 // times that this node became a new incarnation
+	Refused  uint64 // renewals because a quorum refused a claim
+	Heals    uint64 // lineages that this node started after a loss of quorum
+	Outbid   uint64 // partitions dropped because another node had a higher claim
+}
+
+// How is the way in which a partition came to a node or left it.
+type How uint8
+
+const (
+	Founded  How = iota + 1 // created with the cluster
+	Received                // transferred to this node
+	Minted                  // taken over from a lost owner
+	Given                   // transferred to another node
+)
+
+// String returns the name used in JSON and logs.
+func (h How) String() string {
+	switch h {
+	case Founded:
+		return "founded"
+	case Received:
+		return "received"
+	case Minted:
+		return "minted"
+	case Given:
+		return "given"
+	}
+	return ""
+}
+
+// A Move records the last time that a partition came to a node or left it. From is the other node:
+// the previous owner, or the new owner if How is Given.
+type Move struct {
+	How   How
+	From  string
+	Claim Claim
+	At    bucket.Instant
 }

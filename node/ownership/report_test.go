@@ -89,7 +89,7 @@ func TestWaitsForOwners(t *testing.T) {
 	waits := func() (Wait, string) { return m.Waits(w.hosts["n000"].time()) }
 	w.until(t, "a wait for owners", func() bool { got, _ := waits(); return got == WaitOwners })
 	_, text := waits()
-	if !strings.HasPrefix(text, "waits for ") || !strings.HasSuffix(text, " of 12 partitions to be taken over from n001") {
+	if !strings.HasPrefix(text, "is waiting for ") || !strings.HasSuffix(text, " of 12 partitions to be taken over from n001") {
 		t.Error(text)
 	}
 	w.until(t, "an end to it", func() bool { got, _ := waits(); return got == WaitNone })
@@ -113,10 +113,10 @@ func TestWaitsForAuthority(t *testing.T) {
 		dead  []string
 		want  string
 	}{
-		{2, []string{"n001"}, "has no authority: 1 of 2 members acknowledges it, a majority is 2; n001 has been silent for 2s: " +
-			"start it, or `drossel members rm n001` if it is gone for good"},
-		{3, []string{"n001", "n002"}, "has no authority: 1 of 3 members acknowledges it, a majority is 2; n001 and n002 have been " +
-			"silent for 2s or more: start them, or `drossel members rm` those that are gone for good"},
+		{2, []string{"n001"}, "has no quorum: 1 of 2 members acknowledges it, and it needs 2; n001 has been silent for 2s: " +
+			"start it, or run `drossel members rm n001` if it is permanently gone"},
+		{3, []string{"n001", "n002"}, "has no quorum: 1 of 3 members acknowledges it, and it needs 2; n001 and n002 have been " +
+			"silent for 2s or more: start them, or run `drossel members rm` for each that is permanently gone"},
 	} {
 		w := calm(tt.nodes)
 		for _, id := range tt.dead {
@@ -156,14 +156,15 @@ func TestWaitsToBeAMember(t *testing.T) {
 		}
 	}
 	says("nobody", begin(0), at(sec), WaitMeet,
-		"has met nobody: start the others, or correct --join; a node that is to be alone has no --join, or --expect 1")
+		"has not found any other node: start the other nodes, or correct --join; "+
+			"to run a single node, omit --join or set --expect 1")
 
 	m := begin(0, "n1", "n3")
-	says("not answered", m, at(sec), WaitFound, "waits for n1 and n3 to say whether there is a cluster")
+	says("not answered", m, at(sec), WaitFound, "is waiting for n1 and n3 to report whether a cluster exists")
 	m.Receive(at(sec), "n1", &NoList{10})
 	m.Receive(at(sec), "n3", &NoList{10})
 	says("all are new", m, at(sec), WaitFound,
-		"has met n1 and n3, and none knows a cluster: they found one 10s after their start (--join-timeout)")
+		"has found n1 and n3, but no existing cluster: a new one will form 10s after their start (--join-timeout)")
 	if r := m.Report(at(sec)); r.Listed || r.State != Joining || len(r.Members) != 3 || r.Members[0].Listed || r.Members[1].Listed ||
 		r.Members[0].Heard != -1 || r.Members[0].Acknowledged != -1 || r.Members[0].Incarnation != 10 || !r.Members[0].Silent {
 		t.Errorf("%+v", r)
@@ -172,26 +173,26 @@ func TestWaitsToBeAMember(t *testing.T) {
 	m = begin(3, "n1")
 	m.Receive(at(sec), "n1", &NoList{10})
 	says("expected", m, at(sec), WaitFound,
-		"has met n1, and none knows a cluster: they found one once 3 have met (--expect)")
+		"has found n1, but no existing cluster: a new one will form when 3 nodes are up (--expect)")
 
 	m = begin(0, "n1", "n3")
 	m.Receive(at(sec), "n1", &Memory{List: NewList(Member{"n1", 10}, Member{"n2", 15}, Member{"n3", 10})})
-	says("returned", m, at(sec), WaitRecall, "has come back without its list and waits for 1 more of n3")
+	says("returned", m, at(sec), WaitRecall, "has restarted, and is waiting for the membership state from 1 more of n3")
 
 	m = begin(0, "n1", "n3")
 	m.Receive(at(sec), "n1", &ListIs{NewList(Member{"n1", 10}, Member{"n3", 10})})
 	m.Tick(at(sec))
-	says("new", m, at(sec), WaitTakenIn, "is asking to be taken in: 2 of n1 and n3 have to agree")
+	says("new", m, at(sec), WaitTakenIn, "is waiting to join the cluster: 2 of n1 and n3 must agree")
 	m.Receive(at(sec), "n1", &ListIs{NewList(Member{"n1", 10}, Member{"n2", 20}, Member{"n3", 10})})
 	says("taken in", m, at(sec), WaitAuthority,
-		"has no authority: 1 of 3 members acknowledges it, a majority is 2; n1 and n3 are heard, and do not acknowledge it yet")
+		"has no quorum: 1 of 3 members acknowledges it, and it needs 2; n1 and n3 are running, but have not acknowledged it yet")
 
 	m.Receive(at(sec), "n1", &ListIs{NewList(Member{"n1", 10}, Member{"n2", 21}, Member{"n3", 10})})
-	says("replaced", m, at(sec), WaitSuperseded, "decides nothing any more: a newer process has its name. Give each node a "+
-		"--name of its own, and restart this one")
+	says("replaced", m, at(sec), WaitSuperseded, "has stopped deciding checks because a newer process has the same name: "+
+		"give each node a unique --name, and restart this one")
 }
 
-func TestNames(t *testing.T) {
+func TestJoinNames(t *testing.T) {
 	for want, ids := range map[string][]string{
 		"nobody":                   nil,
 		"a":                        {"a"},
@@ -199,7 +200,7 @@ func TestNames(t *testing.T) {
 		"a, b, c, d and e":         {"a", "b", "c", "d", "e"},
 		"a, b, c, d, e and 2 more": {"a", "b", "c", "d", "e", "f", "g"},
 	} {
-		if got := names(ids); got != want {
+		if got := joinNames(ids); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

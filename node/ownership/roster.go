@@ -1,13 +1,101 @@
 package ownership
 
-// Roster says who the members of a cluster were when a node was one of them last. The zero Roster is that of a node that never was.
+import (
+	"maps"
+	"slices"
+
+	"github.com/drossel-dev/drossel/bucket"
+)
+
+// After all members have stopped at once, the membership survives only on their disks
+// (Config.Former). The cluster resumes from it as soon as more than half of the former members are
+// back. Fewer must wait, because the others may be deciding elsewhere.
+
+// waitsForFormer reports whether this node must wait before it resumes the former cluster: too few
+// members are back, or it started less than a fence ago. That fence gives a surviving member the
+// time to send its list.
+func (m *Machine) waitsForFormer(now bucket.Instant) bool {
+	if !m.hasFormer() {
+		return false
+	}
+	n := len(m.cfg.Former)
+	return 2*len(m.returnedMembers(now)) <= n || now-m.startedAt <= withDrift(Fence(n))
+}
+
+// hasFormer reports whether this node had fellow members, and the operator has not told it to run
+// alone.
+func (m *Machine) hasFormer() bool { return len(m.cfg.Former) > 1 && m.cfg.Expect != 1 }
+
+// recordFormerSeen records that a node has asked for the list, if it is a former member.
+func (m *Machine) recordFormerSeen(now bucket.Instant, id string) {
+	if !m.recovered && slices.Contains(m.cfg.Former, id) {
+		m.formerSeenAt[id] = now
+	}
+}
+
+// returnedMembers returns the former members that are back, including this node.
+func (m *Machine) returnedMembers(now bucket.Instant) (ids []string) {
+	for _, id := range m.cfg.Former {
+		if at, ok := m.formerSeenAt[id]; id == m.self.ID || ok && now-at <= bucket.Instant(listReplyTTL) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// resumedIncarnation is the incarnation of every member in a list that was restored from disk. It
+// is lower than that of any running node.
+const resumedIncarnation = 1
+
+// resume installs the former membership as the list.
+func (m *Machine) resume(now bucket.Instant) {
+	m.setList(now, resumedList(m.cfg.Former).withLineage(lineage{}, electorate{list: resumedList(m.cfg.Apart)}))
+	m.finishRecovery(now)
+}
+
+// resumedList builds a list from persisted IDs.
+func resumedList(ids []string) List {
+	members := make([]Member, len(ids))
+	for i, id := range ids {
+		members[i] = Member{id, resumedIncarnation}
+	}
+	return NewList(members...)
+}
+
+// forgetFormer stops waiting for a former member, on an operator's command. It reports whether this
+// node was waiting for it.
+func (m *Machine) forgetFormer(now bucket.Instant, id string) bool {
+	waited := m.abandoned.list.Has(id)
+	m.abandoned = m.abandoned.without(id)
+	m.cfg.Apart = slices.DeleteFunc(slices.Clone(m.cfg.Apart), func(other string) bool { return other == id })
+	i := slices.Index(m.cfg.Former, id)
+	if i < 0 {
+		return waited
+	}
+	m.cfg.Former = slices.Delete(slices.Clone(m.cfg.Former), i, i+1)
+	m.cfg.Alone = m.cfg.Alone || len(m.cfg.Former) == 1
+	m.step(now)
+	return true
+}
+
+// Lost returns, by ID, the highest incarnation whose loss this node has confirmed. Persist it for
+// Config.Lost: a lost member that was only paused, and wakes after all others have restarted, must
+// not resume with its old partitions.
+func (m *Machine) Lost() map[string]uint64 {
+	lost := maps.Clone(m.voter.lost)
+	delete(lost, "") // the zero Member stands for partitions without a known owner
+	return lost
+}
+
+// A Roster is the membership that a node persists, as of the last time that it was a member. The
+// zero Roster belongs to a node that never was one.
 type Roster struct {
-	Members []string `json:"members"` // this node among them
-	// Left says that the node has left them since: nobody waits for it to be back.
+	Members []string `json:"members"` // includes this node
+	// Left is set if the node has since left the cluster, so that nobody waits for its return.
 	Left bool `json:"left,omitempty"`
-	// Lost says up to which incarnation it had confirmed the loss of other members.
+	// Lost is the result of Machine.Lost.
 	Lost map[string]uint64 `json:"lost,omitempty"`
-	// Apart is Machine.Apart.
+	// Apart is the result of Machine.Apart.
 	Apart []string `json:"apart,omitempty"`
 	// Zones has the availability zones of those members that have one.
 	Zones Zones `json:"zones,omitempty"`

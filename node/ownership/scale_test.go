@@ -53,17 +53,17 @@ func newCalmCluster(t *testing.T, n, partitions int) *calmCluster {
 	owners := placer(partitions)(list.members)
 	for _, self := range members {
 		m := New(Config{Self: self, Partitions: partitions, Place: func([]string) []uint16 { return owners }}, 0)
-		m.memory = true
+		m.recovered = true
 		m.setList(1, NewList(members...))
-		m.hearing = c.now
+		m.quorumHeardAt = c.now
 		for _, other := range members {
-			m.heard[other.ID] = heard{at: c.now, spoke: c.now, incarnation: other.Incarnation, state: Active, ever: true}
+			m.heard[other.ID] = peerStatus{at: c.now, lastSeen: c.now, incarnation: other.Incarnation, state: Active, everHeard: true}
 		}
 		for part, owner := range owners {
 			if claim := (Claim{Epoch{1, self.Incarnation}, list.members[owner]}); claim.Owner == self.ID {
 				m.claim(1, part, claim, Founded)
 			} else {
-				m.know(&m.parts[part], claim)
+				m.setKnownClaim(&m.parts[part], claim)
 			}
 		}
 		c.machines[self.ID] = m

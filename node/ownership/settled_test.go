@@ -62,7 +62,7 @@ func (w *world) unsettled() string {
 			continue
 		}
 		if !h.m.Member() {
-			say("%s is no member (joined %v, memory %v)", id, h.m.joined, h.m.memory)
+			say("%s is no member (joined %v, memory %v)", id, h.m.joined, h.m.recovered)
 			continue
 		}
 		if digest == 0 {
@@ -95,7 +95,7 @@ func (w *world) hopeless() bool {
 		list := w.hosts[id].m.list
 		remember := 0
 		for _, member := range list.members {
-			if h := w.hosts[member]; h != nil && h.alive && h.m.memory {
+			if h := w.hosts[member]; h != nil && h.alive && h.m.recovered {
 				remember++
 			}
 		}

@@ -7,73 +7,76 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// taking is a partition that this node is about to take over.
-type taking struct {
+// A takeover is the state of an heir that is looking for the freshest copy of a partition.
+type takeover struct {
 	lost     Member
 	term     uint64
 	since    bucket.Instant
-	asked    bucket.Instant
-	answered map[string]bool
+	askedAt  bucket.Instant
+	answered map[string]bool // the members that have replied to CopiesOf
 	found    []foundCopy
 	fetching bool
 }
 
-// foundCopy is a copy that another member keeps.
+// A foundCopy is a copy that another member keeps.
 type foundCopy struct {
 	Copy
-	at    string
-	fails int // attempts to fetch it that failed
+	node  string
+	fails int // failed attempts to fetch it
 }
 
-// fetchAttempts is how often a copy is asked for before the next best is good enough.
+// fetchAttempts is how often an heir tries to fetch a copy before it settles for the next freshest.
 const fetchAttempts = 3
 
-// inherit begins to take over what a majority has given to this node.
-func (m *Machine) inherit(now bucket.Instant, msg *Inherit) {
+// handleInherit starts to take over the partitions for which a quorum has elected this node.
+func (m *Machine) handleInherit(now bucket.Instant, msg *Inherit) {
 	for _, h := range msg.Heirs {
 		if !m.Is(h.Member) || !m.inRange(h.Partition) || !m.joined {
 			continue
 		}
 		p := &m.parts[h.Partition]
+		// Skip the partition if its takeover has begun, or if the message is outdated.
 		switch {
-		case p.taking != nil,
+		case p.takeover != nil,
 			p.known.Term > h.Term,
 			p.known.Term == h.Term && p.known.Member() != msg.Lost && p.known.Incarnation > msg.Lost.Incarnation,
 			p.held != nil && p.held.frozen && p.held.to != msg.Lost,
 			p.held != nil && !p.held.frozen && p.held.claim.Term >= h.Term:
 			continue
 		}
-		if p.held != nil && !p.held.frozen { // by a claim that was lower than the lost one: it was never told of that
+		// This node's claim is lower than the lost owner's, which it never learned of.
+		if p.held != nil && !p.held.frozen {
 			m.drop(h.Partition)
 		}
-		p.taking = &taking{lost: msg.Lost, term: h.Term, since: now, answered: make(map[string]bool)}
-		m.takings = true
+		p.takeover = &takeover{lost: msg.Lost, term: h.Term, since: now, answered: make(map[string]bool)}
+		m.takingOver = true
 	}
-	m.takeOver(now)
+	m.stepTakeovers(now)
 }
 
-// takeOver asks all members for their copies, waits until each has answered or for so long, and mints.
-func (m *Machine) takeOver(now bucket.Instant) {
-	if !m.takings {
+// stepTakeovers asks all members for their copies, and finishes each takeover once they have
+// answered or the wait has timed out.
+func (m *Machine) stepTakeovers(now bucket.Instant) {
+	if !m.takingOver {
 		return
 	}
-	m.takings = false
+	m.takingOver = false
 	ask := make(map[string][]int)
 	for part := range m.parts {
 		p := &m.parts[part]
-		t := p.taking
+		t := p.takeover
 		if t == nil {
 			continue
 		}
-		m.takings = true
+		m.takingOver = true
 		switch {
-		case now-t.since > bucket.Instant(claimTime): // it took too long: others may have been named
-			p.taking = nil
+		case now-t.since > bucket.Instant(claimTimeout): // too late: another heir may have been named
+			p.takeover = nil
 		case t.fetching:
-		case m.enough(now, part, t):
-			m.mint(now, part)
-		case now-t.asked >= bucket.Instant(copiesInterval) || t.asked == 0:
-			t.asked = now
+		case m.doneCollecting(now, part, t):
+			m.finishTakeover(now, part)
+		case now-t.askedAt >= bucket.Instant(copiesInterval) || t.askedAt == 0:
+			t.askedAt = now
 			for _, id := range m.list.members {
 				if id != m.self.ID && !t.answered[id] {
 					ask[id] = append(ask[id], part)
@@ -88,27 +91,31 @@ func (m *Machine) takeOver(now bucket.Instant) {
 	}
 }
 
-// enough says that copies need not be waited for any longer: all have answered, or had their time. Only the lost member's
-// silence says that it will not answer: one that was cut off until now has the newest copy perhaps, though it was not heard
-// yet. While there is no copy at all everybody is waited for, and longer: to begin with nothing is the worst that can happen.
-func (m *Machine) enough(now bucket.Instant, part int, t *taking) bool {
-	blank := len(t.found) == 0 && m.parts[part].ownCopy(part).Claim.Owner == ""
-	patience := copiesTime
-	if blank {
-		patience = noCopyTime
+// doneCollecting reports whether a takeover can stop waiting for copies, because all members have
+// answered or the wait has timed out.
+//
+// The only silent member that is not waited for is the lost owner. Any other may have been cut off
+// until just now, and may have the newest copy. While no copy is known at all, the heir waits
+// longer, and for the lost owner too, because starting without state is the worst outcome.
+func (m *Machine) doneCollecting(now bucket.Instant, part int, t *takeover) bool {
+	noCopy := len(t.found) == 0 && m.parts[part].ownCopy(part).Claim.Owner == ""
+	timeout := copiesTimeout
+	if noCopy {
+		timeout = noCopyTimeout
 	}
-	if now-t.since > bucket.Instant(patience) {
+	if now-t.since > bucket.Instant(timeout) {
 		return true
 	}
 	for _, id := range m.list.members {
-		if id != m.self.ID && !t.answered[id] && (blank || id != t.lost.ID || m.hears(now, id)) {
+		if id != m.self.ID && !t.answered[id] && (noCopy || id != t.lost.ID || m.hears(now, id)) {
 			return false
 		}
 	}
 	return true
 }
 
-// ownCopy is what this node has of a partition: what is held and frozen is fresher than any copy.
+// ownCopy returns the version of the freshest state that this node has of a partition. Held state
+// is newer than any snapshot of it, unless it comes from a takeover that was never opened.
 func (p *partition) ownCopy(part int) Copy {
 	if h := p.held; h != nil && h.source != nil {
 		return *h.source
@@ -118,8 +125,8 @@ func (p *partition) ownCopy(part int) Copy {
 	return p.copy
 }
 
-// copiesOf answers what copies this node keeps.
-func (m *Machine) copiesOf(from string, msg *CopiesOf) {
+// handleCopiesOf replies with the versions of this node's copies.
+func (m *Machine) handleCopiesOf(from string, msg *CopiesOf) {
 	answer := &Copies{}
 	for _, part := range msg.Partitions {
 		if m.inRange(part) {
@@ -131,35 +138,36 @@ func (m *Machine) copiesOf(from string, msg *CopiesOf) {
 	m.send(from, answer)
 }
 
-func (m *Machine) copies(now bucket.Instant, from string, msg *Copies) {
+func (m *Machine) handleCopies(now bucket.Instant, from string, msg *Copies) {
 	for _, c := range msg.Copies {
 		if !m.inRange(c.Partition) {
 			continue
 		}
-		t := m.parts[c.Partition].taking
+		t := m.parts[c.Partition].takeover
 		if t == nil || t.answered[from] {
 			continue
 		}
 		t.answered[from] = true
 		if c.Claim.Owner != "" {
-			t.found = append(t.found, foundCopy{Copy: c, at: from})
+			t.found = append(t.found, foundCopy{Copy: c, node: from})
 		}
 	}
-	m.takeOver(now)
+	m.stepTakeovers(now)
 }
 
-// mint takes a partition over from the freshest copy, which is fetched first if it is elsewhere.
-func (m *Machine) mint(now bucket.Instant, part int) {
+// finishTakeover claims a partition, starting from the freshest copy. If another node has that
+// copy, it only starts a Fetch, and Fetched calls it again.
+func (m *Machine) finishTakeover(now bucket.Instant, part int) {
 	p := &m.parts[part]
-	t := p.taking
+	t := p.takeover
 	if p.known.Term > t.term || p.held != nil && !p.held.frozen || !m.joined {
-		p.taking = nil
+		p.takeover = nil
 		return
 	}
 	own := p.ownCopy(part)
 	if i := freshest(t.found, own); i >= 0 {
 		t.fetching = true
-		m.act(&Fetch{part, t.found[i].at, t.found[i].Copy})
+		m.act(&Fetch{part, t.found[i].node, t.found[i].Copy})
 		return
 	}
 	source := Nothing
@@ -172,25 +180,29 @@ func (m *Machine) mint(now bucket.Instant, part int) {
 		m.counters.Blank++
 	}
 	c := Claim{Epoch{max(t.term, own.Claim.Term) + 2, m.self.Incarnation}, m.self.ID}
-	p.taking, p.held, p.copy = nil, nil, Copy{}
+	p.takeover, p.held, p.copy = nil, nil, Copy{}
 	m.counters.Mints++
-	m.act(&Mint{Partition: part, Claim: c, From: source, Lost: t.lost, silent: strings.Join(m.unanswered(t), "\x00")})
+	silent := strings.Join(m.unanswered(t), "\x00")
+	m.act(&Mint{Partition: part, Claim: c, From: source, Lost: t.lost, silent: silent})
 	m.claim(now, part, c, Minted)
 	p.held.source = &own
-	m.parts[part].history.From = t.lost.ID
+	m.parts[part].lastMove.From = t.lost.ID
 }
 
-// unanswered returns the members whose copies a takeover does not know, or could not fetch.
-func (m *Machine) unanswered(t *taking) (ids []string) {
+// unanswered returns the members that have not reported their copy, or whose copy could not be
+// fetched.
+func (m *Machine) unanswered(t *takeover) (ids []string) {
 	for _, id := range m.list.members {
-		if id != m.self.ID && (!t.answered[id] || slices.ContainsFunc(t.found, func(c foundCopy) bool { return c.at == id && c.fails > 0 })) {
+		fetchFailed := func(c foundCopy) bool { return c.node == id && c.fails > 0 }
+		if id != m.self.ID && (!t.answered[id] || slices.ContainsFunc(t.found, fetchFailed)) {
 			ids = append(ids, id)
 		}
 	}
 	return ids
 }
 
-// freshest returns which copy is fresher than this node's own, and than the others; -1 if none is.
+// freshest returns the index of the freshest copy that is still worth fetching, or -1 if none is
+// fresher than own.
 func freshest(found []foundCopy, own Copy) int {
 	best := -1
 	for i, c := range found {
@@ -201,39 +213,41 @@ func freshest(found []foundCopy, own Copy) int {
 	return best
 }
 
-// Fetched says that a Fetch has ended, and whether the copy is here now.
+// Fetched reports the end of a Fetch. If ok is set, this node now has the copy.
 func (m *Machine) Fetched(now bucket.Instant, part int, from string, c Copy, ok bool) {
 	p := &m.parts[part]
-	t := p.taking
-	m.revise()
+	t := p.takeover
+	m.invalidateCache()
 	if ok && p.copy.Less(c) {
 		p.copy = c
 	}
 	if t == nil || !t.fetching {
 		return
 	}
-	if ok && p.held != nil && p.held.frozen && p.ownCopy(part).Less(c) { // the target has gone on from what was frozen here
-		p.held, m.astray = nil, true
+	// The transfer's target had already advanced beyond the state that was frozen here.
+	if ok && p.held != nil && p.held.frozen && p.ownCopy(part).Less(c) {
+		p.held, m.mayPull = nil, true
 	}
 	t.fetching = false
 	for i := range t.found {
-		if !ok && t.found[i].at == from {
+		if !ok && t.found[i].node == from {
 			t.found[i].fails++
 		}
 	}
-	m.mint(now, part)
-	if m.soon {
-		m.beat(now)
+	m.finishTakeover(now, part)
+	if m.beatNow {
+		m.maybeHeartbeat(now)
 	}
 }
 
-// claim makes this node the holder of a partition, which is opened when a majority has acknowledged that.
+// claim makes this node the holder of a partition. The partition opens when a quorum acknowledges
+// the claim.
 func (m *Machine) claim(now bucket.Instant, part int, c Claim, how How) {
 	p := &m.parts[part]
 	p.held = &holding{claim: c, since: now}
-	m.know(p, c)
-	p.sole = false
-	p.history = Move{How: how, Claim: c, At: now}
-	m.soon = true
+	m.setKnownClaim(p, c)
+	p.soleCopy = false
+	p.lastMove = Move{How: how, Claim: c, At: now}
+	m.beatNow = true
 	m.output.Changed = true
 }

@@ -90,7 +90,7 @@ func TestHeirWaitsForAWhile(t *testing.T) {
 	v := newVoting(t, "a", "b", "c", "d", "e")
 	v.inherits(4)
 	v.keeps("c", 7)
-	v.after(copiesTime)
+	v.after(copiesTimeout)
 	v.Tick(v.now)
 	v.wantFetch("", "two may still answer")
 	v.after(1)
@@ -108,7 +108,7 @@ func TestHeirWithoutACopy(t *testing.T) {
 	for _, id := range []string{"c", "d", "e"} {
 		v.keeps(id, 0)
 	}
-	v.after(noCopyTime)
+	v.after(noCopyTimeout)
 	v.Tick(v.now)
 	v.wantFetch("", "the lost one may have a copy")
 	v.after(1)
@@ -119,7 +119,7 @@ func TestHeirWithoutACopy(t *testing.T) {
 // TestHeirIsTooLate: after a second others may have been named, and somebody may have claimed the partition meanwhile.
 func TestHeirIsTooLate(t *testing.T) {
 	for name, late := range map[string]func(v *voting){
-		"a second": func(v *voting) { v.after(claimTime + 1); v.Tick(v.now) },
+		"a second": func(v *voting) { v.after(claimTimeout + 1); v.Tick(v.now) },
 		"another":  func(v *voting) { v.Receive(v.now, "c", v.names(6)) },
 		"unlisted": func(v *voting) { v.setList(v.now, v.list.With(Change{v.self, true})) },
 	} {
@@ -152,8 +152,8 @@ func TestHeirHoldsALowerClaim(t *testing.T) {
 				shuts++
 			}
 		}
-		if lower := held < 4; (shuts == 1) != lower || (v.parts[0].held == nil) != lower || (v.parts[0].taking != nil) != lower {
-			t.Errorf("held by %d, lost 4: %d shut, held %v, takes over: %v", held, shuts, v.parts[0].held, v.parts[0].taking != nil)
+		if lower := held < 4; (shuts == 1) != lower || (v.parts[0].held == nil) != lower || (v.parts[0].takeover != nil) != lower {
+			t.Errorf("held by %d, lost 4: %d shut, held %v, takes over: %v", held, shuts, v.parts[0].held, v.parts[0].takeover != nil)
 		}
 		v.keeps("c", 9)
 		if held < 4 {
@@ -162,8 +162,8 @@ func TestHeirHoldsALowerClaim(t *testing.T) {
 	}
 }
 
-// TestHeirOfNothing: who is told so by mistake, or too late, does not take over.
-func TestHeirOfNothing(t *testing.T) {
+// TestOutdatedInheritIsIgnored: who is told so by mistake, or too late, does not take over.
+func TestOutdatedInheritIsIgnored(t *testing.T) {
 	for name, of := range map[string]struct {
 		known Claim
 		heir  Heir
@@ -176,7 +176,7 @@ func TestHeirOfNothing(t *testing.T) {
 		v := newVoting(t, "a", "b", "c")
 		v.parts[0].known = of.known
 		v.Receive(v.now, "c", &Inherit{Member{"b", 10}, []Heir{of.heir}})
-		if v.parts[0].taking != nil {
+		if v.parts[0].takeover != nil {
 			t.Errorf("%s: takes over", name)
 		}
 	}

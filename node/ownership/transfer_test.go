@@ -33,7 +33,7 @@ func (v *voting) wants(from string) []Act {
 	return v.acts((*Stream)(nil))
 }
 
-func TestGives(t *testing.T) {
+func TestOutgoingTransfer(t *testing.T) {
 	v, c := newGiving(t)
 	b := Member{"b", 10}
 	if acts := v.wants("c"); acts != nil {
@@ -71,8 +71,8 @@ func TestGives(t *testing.T) {
 	}
 }
 
-// TestGivesAgain: who was given a partition is told until it claims it.
-func TestGivesAgain(t *testing.T) {
+// TestFinalIsRepeated: who was given a partition is told until it claims it.
+func TestFinalIsRepeated(t *testing.T) {
 	v, c := newGiving(t)
 	b := Member{"b", 10}
 	v.wants("b")
@@ -94,11 +94,11 @@ func TestGivesAgain(t *testing.T) {
 	}
 }
 
-// TestGivesNoMore: a move ends when its target is gone, or should not have the partition any more; but not once it is frozen.
-func TestGivesNoMore(t *testing.T) {
+// TestOnlyUnfrozenTransferIsCancelled: a move ends when its target is gone, or should not have the partition any more; but not once it is frozen.
+func TestOnlyUnfrozenTransferIsCancelled(t *testing.T) {
 	for name, change := range map[string]func(v *voting){
 		"gone": func(v *voting) {
-			v.heard["b"] = heard{at: v.now, spoke: v.now, incarnation: 11, state: Active, ever: true}
+			v.heard["b"] = peerStatus{at: v.now, lastSeen: v.now, incarnation: 11, state: Active, everHeard: true}
 		},
 		"not wanted":   func(v *voting) { v.placed.ids = []string{"a"} },
 		"no authority": func(v *voting) { v.now = v.Authority() + 1; v.hear("b", "c") },
@@ -120,8 +120,8 @@ func TestGivesNoMore(t *testing.T) {
 	}
 }
 
-// TestIsGiven: only what has arrived is installed, with a term one above the giver's.
-func TestIsGiven(t *testing.T) {
+// TestIncomingTransfer: only what has arrived is installed, with a term one above the giver's.
+func TestIncomingTransfer(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	from := Claim{Epoch{4, 10}, "b"}
 	final := func(incarnation uint64, c Claim) []Act {
@@ -154,8 +154,8 @@ func TestIsGiven(t *testing.T) {
 	}
 }
 
-// TestLeaves: who leaves has left when it is off the list, somebody knows that, and what it gave away has a copy elsewhere.
-func TestLeaves(t *testing.T) {
+// TestLeaveWaitsForReplicas: who leaves has left when it is off the list, somebody knows that, and what it gave away has a copy elsewhere.
+func TestLeaveWaitsForReplicas(t *testing.T) {
 	v, c := newGiving(t)
 	v.Leave(v.now)
 	steps := []struct {

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestTurnover has many nodes come and go, some by crashing, while two stay. What machines know must not grow with how many
+// TestStateIsBoundedUnderChurn has many nodes come and go, some by crashing, while two stay. What machines know must not grow with how many
 // there ever were.
-func TestTurnover(t *testing.T) {
+func TestStateIsBoundedUnderChurn(t *testing.T) {
 	turns := maxRemovals + 20
 	if *runsFlag > 0 {
 		turns = 1000
@@ -45,14 +45,14 @@ func TestTurnover(t *testing.T) {
 		switch {
 		case strings.HasPrefix(path, ".list."):
 			limit = maxRemovals + 3
-		case path == ".caches":
+		case path == ".placements":
 			limit = maxPlacements * (1 + w.cfg.partitions)
 		}
 		if n > limit {
 			t.Errorf("%s has %d entries after %d turns, and had %d after 30", path, n, turns, early[path])
 		}
 	}
-	if late[".list.removed"] != maxRemovals || late[".voter.given"] != w.cfg.partitions {
+	if late[".list.removed"] != maxRemovals || late[".voter.grants"] != w.cfg.partitions {
 		t.Errorf("sizes are not those that are meant: %v", late)
 	}
 	if w.wrong != "" {

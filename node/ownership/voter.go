@@ -6,106 +6,116 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// voter is what a member has said to others, and must not contradict.
+// voter records the votes that this node has cast, so that it never contradicts them.
 type voter struct {
-	given []given                   // by partition
-	heirs []named                   // whom it has named, by partition
-	acked map[Member]bucket.Instant // when authority ends that it may have given
-	lost  map[string]uint64         // up to which incarnation it has confirmed the loss
+	grants []grant                   // by partition
+	heirs  []namedHeir               // by partition
+	acked  map[Member]bucket.Instant // by member: when the last authority that this node granted expires
+	lost   map[string]uint64         // by ID: the highest incarnation whose loss this node has confirmed
 
-	standing map[string]*standing // the cached votes, by member; nil turns the cache off
+	cache map[string]*claimCache // the cached votes, by ID; nil disables the cache
 }
 
-// given is what a member has acknowledged about a partition. It is to one claim at a time: the next has to wait until
-// nobody can have authority any more by the one before.
-type given struct {
-	claim  Claim          // the highest that was named to it, and not refused for good
-	handed bool           // over to it, by the claim before
-	until  expiry         // when authority ends that it may have given, by this claim or the one before
-	wait   bucket.Instant // until then this claim is not acknowledged
+// A grant is this node's vote for the owner of one partition. It goes to one claim at a time: the
+// next claim has to wait until the authority of the previous one has expired.
+type grant struct {
+	claim        Claim          // the highest claim accepted
+	handedOver   bool           // the previous claim's owner handed the partition over
+	until        expiry         // when the authority granted to this claim or an earlier one expires
+	blockedUntil bucket.Instant // claim is not acknowledged until then
 }
 
-// named is the heir that a member has named for a partition.
-type named struct {
+// A namedHeir is this node's vote for the heir of a partition.
+type namedHeir struct {
 	Heir
-	at   bucket.Instant
-	done bool // the heir has claimed it
+	at      bucket.Instant
+	claimed bool // the heir has claimed the partition
 }
 
 func newVoter(partitions int) voter {
 	return voter{
-		given: make([]given, partitions), heirs: make([]named, partitions),
-		acked: make(map[Member]bucket.Instant), lost: make(map[string]uint64), standing: make(map[string]*standing),
+		grants: make([]grant, partitions), heirs: make([]namedHeir, partitions),
+		acked: make(map[Member]bucket.Instant), lost: make(map[string]uint64), cache: make(map[string]*claimCache),
 	}
 }
 
-// vote acknowledges what a member claims for a fence from now, and returns what it does not: of that there is a higher
-// claim, or another heir was named and has yet to claim; but an owner that is there after all, and has authority, need not wait for
-// its heir. Or the claim is the highest and has to wait: that is returned itself.
-// While the list is new only what is known to be alone is acknowledged: others may have authority by the list before, from a
-// majority that shares nobody with one of this.
-func (v *voter) vote(now, listChanged bucket.Instant, who Member, claims []Named, fence time.Duration) (refused []Held) {
-	until := now + drift(fence)
+// vote grants authority for one fence to the claims in a heartbeat, and returns those that it
+// refuses:
+//
+//   - A claim is refused if a higher one is known, or if another member was named heir and still
+//     has time to claim. The result has the known claim. An owner that proves to be alive and still
+//     has authority does not have to wait for its heir.
+//   - The highest claim is put off while the previous owner may still have authority. The result
+//     has that claim itself.
+//   - While the list is new, a claim is also put off unless it already has authority or was handed
+//     over. Another node may have authority under an earlier list, from a quorum that is disjoint
+//     from the current one.
+func (v *voter) vote(
+	now, listNewUntil bucket.Instant, who Member, claims []Named, fence time.Duration,
+) (refused []Held) {
+	until := now + withDrift(fence)
 	v.acked[who] = max(v.acked[who], until)
-	if s := v.standing[who.ID]; now > listChanged && s.isFor(who, claims) {
+	if s := v.cache[who.ID]; now > listNewUntil && s.matches(who, claims) {
 		s.until = max(s.until, until)
 		return nil
 	}
 	for _, n := range claims {
-		if n.Partition < 0 || n.Partition >= len(v.given) {
+		if n.Partition < 0 || n.Partition >= len(v.grants) {
 			continue
 		}
 		c := Claim{Epoch{n.Term, who.Incarnation}, who.ID}
-		g, h := &v.given[n.Partition], &v.heirs[n.Partition]
-		outlives := n.Live && n.From.ID == who.ID
+		g, h := &v.grants[n.Partition], &v.heirs[n.Partition]
+		reincarnated := n.Live && n.From.ID == who.ID
 		isHeir := h.Member.ID == who.ID && h.Member.Incarnation <= who.Incarnation
-		if c.Less(g.claim) || h.open(now) && !isHeir && c.Term <= h.Term+2 && !outlives {
+		if c.Less(g.claim) || h.pending(now) && !isHeir && c.Term <= h.Term+2 && !reincarnated {
 			refused = append(refused, Held{n.Partition, g.claim})
 			continue
 		}
-		if c.Term >= h.Term+2 || outlives {
-			h.done = true
+		if c.Term >= h.Term+2 || reincarnated {
+			h.claimed = true
 		}
 		if c != g.claim {
 			g.supersede(c, n.From)
-			v.revise()
+			v.invalidateCache()
 		}
-		if now <= g.wait || now <= listChanged && !n.Live && !g.handed {
+		if now <= g.blockedUntil || now <= listNewUntil && !n.Live && !g.handedOver {
 			refused = append(refused, Held{n.Partition, c})
 			continue
 		}
 		g.until.extend(until)
 	}
 	if refused == nil {
-		v.stand(who, claims, until)
+		v.cacheVote(who, claims, until)
 	}
 	return refused
 }
 
-// supersede puts a higher claim in place. Who got the partition from the one before need not wait: that has stopped. Nor need
-// the same member.
-func (g *given) supersede(c Claim, from Member) {
-	was := g.claim
-	g.claim, g.handed = c, from.ID != "" && was.Member() == from && was.Term+1 == c.Term
-	if !g.handed && was.Member() != c.Member() {
-		g.wait = g.until.at()
+// supersede replaces the granted claim with a higher one, which is blocked until the old claim's
+// authority expires. It is not blocked if the old owner handed the partition over, and so has
+// stopped deciding, or if the owner is the same.
+func (g *grant) supersede(c Claim, from Member) {
+	old := g.claim
+	g.claim, g.handedOver = c, from.ID != "" && old.Member() == from && old.Term+1 == c.Term
+	if !g.handedOver && old.Member() != c.Member() {
+		g.blockedUntil = g.until.at()
 	}
 }
 
-// gaveUp says that a member does not decide for a partition any more, whatever it was given.
-func (v *voter) gaveUp(part int, who Member) {
-	if g := &v.given[part]; g.claim.Member() == who {
-		g.until = expiry{own: g.wait}
-		v.revise()
+// release records that a member has stopped deciding for a partition, so the next claim need not
+// wait for that member's authority to expire.
+func (v *voter) release(part int, who Member) {
+	if g := &v.grants[part]; g.claim.Member() == who {
+		g.until = expiry{own: g.blockedUntil}
+		v.invalidateCache()
 	}
 }
 
-// open says that an heir still has time to claim.
-func (h *named) open(now bucket.Instant) bool {
-	return h.Member.ID != "" && !h.done && now-h.at <= bucket.Instant(claimTime)
+// pending reports whether the heir has not claimed the partition yet and still has time to.
+func (h *namedHeir) pending(now bucket.Instant) bool {
+	return h.Member.ID != "" && !h.claimed && now-h.at <= bucket.Instant(claimTimeout)
 }
 
 func (v *voter) isLost(who Member) bool {
-	up, ok := v.lost[who.ID]
-	return ok && who.Incarnation <= up
+	lostUpTo, ok := v.lost[who.ID]
+	return ok && who.Incarnation <= lostUpTo
 }

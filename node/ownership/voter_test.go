@@ -21,7 +21,7 @@ type voting struct {
 func newVoting(t *testing.T, ids ...string) *voting {
 	v := &voting{t: t, now: bucket.Instant(time.Hour)}
 	v.Machine = New(Config{Self: Member{ids[0], 10}, Partitions: 2, Place: placer(2), Forget: 24 * time.Hour}, 0)
-	v.memory = true
+	v.recovered = true
 	var members []Member
 	for _, id := range ids {
 		members = append(members, Member{id, 10})
@@ -90,7 +90,7 @@ func (v *voting) confirms(id string, term uint64, heir string) *Confirm {
 }
 
 // exactly is T(1+ε) in a list of few.
-var exactly = time.Duration(drift(Fence(3)))
+var exactly = time.Duration(withDrift(Fence(3)))
 
 func TestVoterRefuses(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
@@ -106,9 +106,9 @@ func TestVoterRefuses(t *testing.T) {
 	v.says("b", v.names(4), ack(higher))
 }
 
-// TestVoterGivesToOne: who claims more than another may still decide for has to wait until that can't, unless it was given to
+// TestVoterGrantsOneClaimAtATime: who claims more than another may still decide for has to wait until that can't, unless it was given to
 // it by just that claim.
-func TestVoterGivesToOne(t *testing.T) {
+func TestVoterGrantsOneClaimAtATime(t *testing.T) {
 	held := func(term uint64, id string) Held { return Held{0, Claim{Epoch{term, 10}, id}} }
 	given := func(v *voting, from string, incarnation uint64) *Heartbeat {
 		hb := v.names(5)
@@ -188,8 +188,8 @@ func TestFoundsAtOnce(t *testing.T) {
 	}
 }
 
-// TestVoterIsTheHolder: what this member gave itself does not count once it has given up.
-func TestVoterIsTheHolder(t *testing.T) {
+// TestVoterReleasesOwnGrant: what this member gave itself does not count once it has given up.
+func TestVoterReleasesOwnGrant(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	v.holds(4)
 	v.sends()
@@ -199,7 +199,7 @@ func TestVoterIsTheHolder(t *testing.T) {
 	}
 }
 
-func TestVoterWantsOneList(t *testing.T) {
+func TestVoterNeedsSameList(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	more := v.list.With(Change{Member: Member{"d", 10}})
 	hb := v.names(4)
@@ -238,38 +238,38 @@ func TestVoterConfirmsNothingAfterAChange(t *testing.T) {
 
 func TestVoterConfirmsNothingAfterItsStart(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
-	v.born = v.now
+	v.startedAt = v.now
 	v.after(exactly)
 	v.says("c", v.lossOf("b", 0, "c"), (*Confirm)(nil))
 	v.after(1)
 	v.says("c", v.lossOf("b", 0, "c"), v.confirms("b", 0, "c"))
 }
 
-func TestVoterSaysWhoIsHeard(t *testing.T) {
+func TestVoterRepliesStillHeard(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	v.says("b", v.names(4), ack())
 	v.after(exactly / 2)
 	v.says("c", v.lossOf("b", 4, "c"), &StillHeard{Member{"b", 10}})
 }
 
-func TestVoterIsQuiet(t *testing.T) {
+func TestVoterAbstainsAfterRestart(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
-	v.born, v.returned = v.now, true
+	v.startedAt, v.restarted = v.now, true
 	v.after(exactly)
 	v.says("b", v.names(4), (*Ack)(nil))
 	v.says("b", v.canvass(1, Change{Member: Member{"d", 10}}), (*Promise)(nil))
 	v.says("b", v.proposes(1, Change{Member: Member{"d", 10}}), (*Second)(nil))
 	v.after(1)
 	v.says("b", v.names(4), ack())
-	v.memory = false
+	v.recovered = false
 	v.says("b", v.names(4), (*Ack)(nil))
 	v.says("b", v.canvass(1, Change{Member: Member{"d", 10}}), (*Promise)(nil))
 	v.says("b", v.proposes(1, Change{Member: Member{"d", 10}}), (*Second)(nil))
 	v.says("b", v.lossOf("c", 4, "b"), (*Confirm)(nil))
 }
 
-// TestVoterDropsTheSilent: nobody is dropped whom this member hears, nor this member itself, unless they ask for that.
-func TestVoterDropsTheSilent(t *testing.T) {
+// TestVoterRemovesOnlySilentMembers: nobody is dropped whom this member hears, nor this member itself, unless they ask for that.
+func TestVoterRemovesOnlySilentMembers(t *testing.T) {
 	v := newVoting(t, "a", "b", "c", "d")
 	n := uint64(0)
 	drops := func(from, id string, agrees bool) {
@@ -294,20 +294,20 @@ func TestVoterDropsTheSilent(t *testing.T) {
 	v.says("b", v.canvass(n+1, Change{Member: Member{"c", 11}}), &Promise{Ballot{n + 1, "b"}, Seconded{}, v.list.digest})
 }
 
-// TestVoterWasThere: who learns only later that it was a member before is quiet all the same.
-func TestVoterWasThere(t *testing.T) {
+// TestVoterLearnsOfRestartLate: who learns only later that it was a member before is quiet all the same.
+func TestVoterLearnsOfRestartLate(t *testing.T) {
 	for _, before := range []bool{false, true} {
 		m := New(Config{Self: Member{"a", 10}, Partitions: 2, Place: placer(2)}, 0)
 		now := bucket.Instant(ms)
 		m.Receive(now, "b", &Memory{List: NewList(Member{"b", 10}, Member{"c", 10})})
-		m.findOut(now)
+		m.discover(now)
 		list := NewList(Member{"a", 10}, Member{"b", 10}, Member{"c", 10})
 		if before {
 			list = NewList(Member{"a", 9}, Member{"b", 10}, Member{"c", 10})
 		}
 		m.Receive(now, "c", &ListIs{list})
-		if !m.joined || m.votes(now) == before || !m.votes(bucket.Instant(exactly)+1) {
-			t.Errorf("was a member before: %v, joined: %v, votes: %v and %v", before, m.joined, m.votes(now), m.votes(bucket.Instant(exactly)+1))
+		if !m.joined || m.canVote(now) == before || !m.canVote(bucket.Instant(exactly)+1) {
+			t.Errorf("was a member before: %v, joined: %v, votes: %v and %v", before, m.joined, m.canVote(now), m.canVote(bucket.Instant(exactly)+1))
 		}
 	}
 }
@@ -317,7 +317,7 @@ func TestVoterKeepsItsHeir(t *testing.T) {
 	v.says("c", v.lossOf("b", 4, "c"), v.confirms("b", 4, "c"))
 	v.says("d", v.lossOf("b", 4, "d"), v.confirms("b", 4, "c"))
 	v.says("d", v.names(6), ack(Held{Partition: 0}))
-	v.after(claimTime)
+	v.after(claimTimeout)
 	v.says("d", v.lossOf("b", 4, "d"), v.confirms("b", 4, "c"))
 	v.after(1)
 	v.says("d", v.lossOf("b", 4, "d"), v.confirms("b", 4, "d"))
@@ -336,7 +336,7 @@ func TestVoterKeepsItsHeir(t *testing.T) {
 	v.says("d", back, &Ack{Incarnation: 11, Seq: 7})
 }
 
-func TestVoterTellsWhatItKnows(t *testing.T) {
+func TestVoterSendsNewerClaims(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	v.says("b", v.names(4), ack())
 	v.after(exactly + 1)

@@ -9,39 +9,40 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Wait is what keeps a node from doing its part.
+// Wait is the reason why a node is not fully operational.
 type Wait uint8
 
 const (
-	WaitNone       Wait = iota // all is well
-	WaitSuperseded             // a newer process has its id: it waits for ever
-	WaitMeet                   // it knows nobody
-	WaitFound                  // it knows others, and none of them knows a cluster
-	WaitFormer                 // all members had ended, and too few of them are back
-	WaitRecall                 // it was a member before, and has to be told what it knew
-	WaitTakenIn                // a majority has to take it in
-	WaitAuthority              // a majority has to acknowledge it
-	WaitOwners                 // owners are silent, and their partitions not taken over yet
-	WaitOthers                 // it does its part, but for limits that are closed in a cut (Machine.Closed)
+	WaitNone       Wait = iota // the node is healthy
+	WaitSuperseded             // a newer process has its ID; this is permanent
+	WaitMeet                   // it knows no other node
+	WaitFound                  // it knows other nodes, but none of them knows a cluster
+	WaitFormer                 // all members had stopped, and too few of them are back
+	WaitRecall                 // it has restarted, and is recovering its voting state
+	WaitTakenIn                // a quorum has to add it to the list
+	WaitAuthority              // a quorum has to acknowledge its heartbeats
+	WaitOwners                 // owners are silent, and their partitions have not been taken over yet
+	WaitOthers                 // it works, but limits that fail closed admit nothing (Machine.Closed)
 )
 
-// Waits returns what keeps this node from doing its part, and a sentence about it that begins with a verb, as in "n1 has
-// met nobody". All of them pass by within moments while a cluster forms or somebody is lost; what stays needs an operator,
-// and the sentence says what for.
+// Waits returns why this node is not fully operational, and a sentence to print after the node's
+// name, as in "n1 has not found any other node". Every reason is normal for a moment while a
+// cluster forms or fails over. One that persists needs an operator, and the sentence says what to
+// do.
 func (m *Machine) Waits(now bucket.Instant) (w Wait, sentence string) {
 	switch {
 	case m.superseded:
-		return WaitSuperseded, "decides nothing any more: a newer process has its name. Give each node a --name of its own, " +
-			"and restart this one"
-	case !m.memory && m.list.Empty():
+		return WaitSuperseded, "has stopped deciding checks because a newer process has the same name: " +
+			"give each node a unique --name, and restart this one"
+	case !m.recovered && m.list.Empty():
 		return m.waitsForCluster(now)
-	case !m.memory:
-		return m.waitsForMemory()
+	case !m.recovered:
+		return m.waitsForRecovery()
 	case m.leaving:
 		return WaitNone, ""
 	case !m.joined:
-		return WaitTakenIn, fmt.Sprintf("is asking to be taken in: %d of %s %s to agree%s", m.list.Majority(),
-			names(m.list.members), verb(m.list.Majority(), "has", "have"), m.silence(now))
+		return WaitTakenIn, fmt.Sprintf("is waiting to join the cluster: %d of %s must agree%s",
+			m.list.Majority(), joinNames(m.list.members), m.describeSilence(now))
 	case !m.hasAuthority(now):
 		n := 0
 		for _, id := range m.list.members {
@@ -49,59 +50,62 @@ func (m *Machine) Waits(now bucket.Instant) (w Wait, sentence string) {
 				n++
 			}
 		}
-		return WaitAuthority, fmt.Sprintf("has no authority: %d of %d members %s it, a majority is %d%s%s", n, len(m.list.members),
-			verb(n, "acknowledges", "acknowledge"), m.list.Majority(), m.silence(now), m.patienceLeft(now))
+		return WaitAuthority, fmt.Sprintf("has no quorum: %d of %d members %s it, and it needs %d%s%s",
+			n, len(m.list.members), plural(n, "acknowledges", "acknowledge"), m.list.Majority(),
+			m.describeSilence(now), m.describeHealing(now))
 	}
 	return m.waitsForOwners(now)
 }
 
 func (m *Machine) waitsForCluster(now bucket.Instant) (Wait, string) {
 	if m.waitsForFormer(now) {
-		here := m.here(now)
-		gone := slices.DeleteFunc(slices.Clone(m.cfg.Former), func(id string) bool { return slices.Contains(here, id) })
-		return WaitFormer, fmt.Sprintf("was a member with %s, and waits for more than half of them to be back: start them, or `drossel members "+
-			"forget` those that are gone for good", names(gone))
+		returned := m.returnedMembers(now)
+		gone := slices.DeleteFunc(slices.Clone(m.cfg.Former), func(id string) bool { return slices.Contains(returned, id) })
+		return WaitFormer, fmt.Sprintf("is waiting for a quorum of its former cluster to return: start %s, "+
+			"or run `drossel members rm` for each that is permanently gone", joinNames(gone))
 	}
 	if len(m.peers) == 0 {
-		return WaitMeet, "has met nobody: start the others, or correct --join; a node that is to be alone has no --join, or " +
-			"--expect 1"
+		return WaitMeet, "has not found any other node: start the other nodes, or correct --join; " +
+			"to run a single node, omit --join or set --expect 1"
 	}
-	var met, mute []string
+	var replied, unanswered []string
 	for _, p := range m.peers {
-		if at, ok := m.met[p.ID]; ok && now-at.at <= bucket.Instant(metFor) {
-			met = append(met, p.ID)
+		if reply, ok := m.listReplies[p.ID]; ok && now-reply.at <= bucket.Instant(listReplyTTL) {
+			replied = append(replied, p.ID)
 		} else {
-			mute = append(mute, p.ID)
+			unanswered = append(unanswered, p.ID)
 		}
 	}
-	slices.Sort(met)
-	slices.Sort(mute)
+	slices.Sort(replied)
+	slices.Sort(unanswered)
 	switch {
-	case mute != nil:
-		return WaitFound, fmt.Sprintf("waits for %s to say whether there is a cluster", names(mute))
-	case m.cfg.Expect > len(met)+1:
-		return WaitFound, fmt.Sprintf("has met %s, and none knows a cluster: they found one once %d have met (--expect)",
-			names(met), m.cfg.Expect)
+	case unanswered != nil:
+		return WaitFound, fmt.Sprintf("is waiting for %s to report whether a cluster exists", joinNames(unanswered))
+	case m.cfg.Expect > len(replied)+1:
+		return WaitFound, fmt.Sprintf("has found %s, but no existing cluster: "+
+			"a new one will form when %d nodes are up (--expect)",
+			joinNames(replied), m.cfg.Expect)
 	}
-	return WaitFound, fmt.Sprintf("has met %s, and none knows a cluster: they found one %s after their start (--join-timeout)",
-		names(met), m.cfg.JoinTimeout)
+	return WaitFound, fmt.Sprintf("has found %s, but no existing cluster: "+
+		"a new one will form %s after their start (--join-timeout)",
+		joinNames(replied), m.cfg.JoinTimeout)
 }
 
-// waitsForMemory is about a member that has come back without its list.
-func (m *Machine) waitsForMemory() (Wait, string) {
-	var mute []string
+// waitsForRecovery describes a restarted member that is waiting for replies to Who.
+func (m *Machine) waitsForRecovery() (Wait, string) {
+	var unanswered []string
 	for _, id := range m.list.members {
-		if _, met := m.met[id]; !met && id != m.self.ID {
-			mute = append(mute, id)
+		if _, met := m.listReplies[id]; !met && id != m.self.ID {
+			unanswered = append(unanswered, id)
 		}
 	}
 	n := len(m.list.members)
-	others := n - 1 - len(mute)
-	return WaitRecall, fmt.Sprintf("has come back without its list and waits for %d more of %s",
-		max(min(n-m.list.Majority()+1, n-1)-others, 0), names(mute))
+	others := n - 1 - len(unanswered)
+	return WaitRecall, fmt.Sprintf("has restarted, and is waiting for the membership state from %d more of %s",
+		max(min(n-m.list.Majority()+1, n-1)-others, 0), joinNames(unanswered))
 }
 
-// waitsForOwners is about partitions whose owner can't be asked.
+// waitsForOwners describes the partitions that have no reachable owner.
 func (m *Machine) waitsForOwners(now bucket.Instant) (Wait, string) {
 	n := 0
 	var owners []string
@@ -118,93 +122,98 @@ func (m *Machine) waitsForOwners(now bucket.Instant) (Wait, string) {
 	case n == 0:
 		return WaitNone, ""
 	case owners == nil:
-		return WaitOwners, fmt.Sprintf("knows no owner of %d of %d partitions yet", n, len(m.parts))
+		return WaitOwners, fmt.Sprintf("does not know the owner of %d of %d partitions yet", n, len(m.parts))
 	}
 	slices.Sort(owners)
-	return WaitOwners, fmt.Sprintf("waits for %d of %d partitions to be taken over from %s", n, len(m.parts), names(owners))
+	return WaitOwners, fmt.Sprintf("is waiting for %d of %d partitions to be taken over from %s",
+		n, len(m.parts), joinNames(owners))
 }
 
-// silence says which members don't acknowledge this node, and what to do about it. It begins with a separator.
-func (m *Machine) silence(now bucket.Instant) string {
-	var silent, deaf []string
-	least := bucket.Instant(0)
+// describeSilence lists the members that do not acknowledge this node, and what to do about them.
+// The result is empty or begins with a separator.
+func (m *Machine) describeSilence(now bucket.Instant) string {
+	var silent, unacked []string
+	shortest := bucket.Instant(0)
 	for _, id := range m.list.members {
 		switch {
 		case id == m.self.ID || m.acknowledgedBy(now, id):
-		case m.speaks(now, id):
-			deaf = append(deaf, id)
+		case m.seenRecently(now, id):
+			unacked = append(unacked, id)
 		default:
-			since := now - m.heard[id].spoke
-			if silent == nil || since < least {
-				least = since
+			since := now - m.heard[id].lastSeen
+			if silent == nil || since < shortest {
+				shortest = since
 			}
 			silent = append(silent, id)
 		}
 	}
 	var text strings.Builder
-	lasts := time.Duration(least).Round(100 * time.Millisecond)
+	silentFor := time.Duration(shortest).Round(100 * time.Millisecond)
 	switch len(silent) {
 	case 0:
 	case 1:
-		fmt.Fprintf(&text, "; %s has been silent for %v: start it, or `drossel members rm %s` if it is gone for good",
-			silent[0], lasts, silent[0])
+		fmt.Fprintf(&text, "; %s has been silent for %v: start it, "+
+			"or run `drossel members rm %s` if it is permanently gone",
+			silent[0], silentFor, silent[0])
 	default:
-		fmt.Fprintf(&text, "; %s have been silent for %v or more: start them, or `drossel members rm` those that are gone "+
-			"for good", names(silent), lasts)
+		fmt.Fprintf(&text, "; %s have been silent for %v or more: start them, "+
+			"or run `drossel members rm` for each that is permanently gone", joinNames(silent), silentFor)
 	}
-	if deaf != nil && m.joined {
-		fmt.Fprintf(&text, "; %s %s heard, and %s not acknowledge it yet", names(deaf), verb(len(deaf), "is", "are"),
-			verb(len(deaf), "does", "do"))
+	if unacked != nil && m.joined {
+		fmt.Fprintf(&text, "; %s %s running, but %s not acknowledged it yet",
+			joinNames(unacked), plural(len(unacked), "is", "are"), plural(len(unacked), "has", "have"))
 	}
 	return text.String()
 }
 
-// patienceLeft says when this node goes on without a majority, or why it does not. It begins with a separator.
-func (m *Machine) patienceLeft(now bucket.Instant) string {
-	if older := m.older(); m.cfg.Heal > 0 && older != "" {
-		return fmt.Sprintf("; it does not go on without them by itself, because %s is of an earlier version", older)
+// describeHealing says when this node will recover without a quorum, or why it will not. The result
+// is empty or begins with a separator.
+func (m *Machine) describeHealing(now bucket.Instant) string {
+	if legacy := m.legacyPeer(); m.cfg.Heal > 0 && legacy != "" {
+		return fmt.Sprintf("; it will not recover automatically, because %s runs an older version", legacy)
 	}
 	left, ok := m.healsIn(now)
 	switch {
-	case !ok || now-m.ruled <= bucket.Instant(2*m.fence()): // most of what ends authority is over at once
+	case !ok || now-m.quorumSeenAt <= bucket.Instant(2*m.fence()): // most losses of authority are brief
 		return ""
 	case left <= 0:
-		return "; it goes on without them as soon as all members that it hears have waited for as long"
+		return "; it will recover without them once all reachable members have waited as long"
 	}
-	return fmt.Sprintf("; it goes on without them in %v", left.Round(time.Second))
+	return fmt.Sprintf("; it will recover without them in %v", left.Round(time.Second))
 }
 
-// Closed says what keeps limits closed that are closed in a cut, as a sentence that begins with a verb, if this node goes on with a part of the members
-// only. Else it is empty.
+// Closed explains why limits that fail closed admit nothing, in a sentence to print after the
+// node's name. It is empty unless this node belongs to a minority lineage.
 func (m *Machine) Closed() string {
 	missing := m.Apart()
 	if missing == nil {
 		return ""
 	}
 	missing = slices.DeleteFunc(missing, m.list.Has)
-	return fmt.Sprintf("goes on without %s, who may be cut off and decide as well, so limits with on_unreachable: deny admit nothing: start them, or "+
-		"`drossel members rm` those that are gone for good", names(missing))
+	return fmt.Sprintf("is running without %s, which may be cut off and still deciding, so limits with "+
+		"on_unreachable: deny admit nothing: start them, or run `drossel members rm` for each that is permanently gone",
+		joinNames(missing))
 }
 
-// names lists ids.
-func names(ids []string) string {
-	const most = 5
+// joinNames formats IDs as an English list, abbreviating a long one.
+func joinNames(ids []string) string {
+	const maxNames = 5
 	switch n := len(ids); {
 	case n == 0:
 		return "nobody"
 	case n == 1:
 		return ids[0]
-	case n > most:
-		return strings.Join(ids[:most], ", ") + fmt.Sprintf(" and %d more", n-most)
+	case n > maxNames:
+		return strings.Join(ids[:maxNames], ", ") + fmt.Sprintf(" and %d more", n-maxNames)
 	default:
 		return strings.Join(ids[:n-1], ", ") + " and " + ids[n-1]
 	}
 }
 
-// verb returns the form that goes with a number.
-func verb(n int, one, more string) string {
+// plural returns one if n is 1, and many otherwise.
+func plural(n int, one, many string) string {
 	if n == 1 {
 		return one
 	}
-	return more
+	return many
 }

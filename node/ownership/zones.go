@@ -8,15 +8,15 @@ import (
 // Zones maps the IDs of nodes to their availability zones. A node that is missing, or maps to "", has none.
 type Zones map[string]string
 
-// Keepers returns those of ids on which the replicas of an owner's partitions are placed: the nodes of
-// other zones, else those without a zone, else all. The owner is never among them.
+// Keepers returns the nodes among ids on which the replicas of an owner's partitions are placed:
+// those in other zones, else those without a zone, else all. The owner is never among them.
 func (z Zones) Keepers(owner string, ids []string) []string {
 	return z.outside(z[owner], except(ids, owner))
 }
 
-// Heirs returns those of ids on which the partitions of a lost owner are placed. They are its Keepers if
-// all have a zone. Otherwise some may run a release without zones, which names heirs among all of ids,
-// and members that name different heirs split the vote.
+// Heirs returns the nodes among ids on which the partitions of a lost owner are placed. If all have
+// a zone, they are the owner's Keepers. Otherwise some may run a release without zones, which
+// chooses heirs from all of ids, and members that name different heirs split the vote.
 func (z Zones) Heirs(owner string, ids []string) []string {
 	return z.heirs(z[owner], except(ids, owner))
 }
@@ -28,7 +28,7 @@ func (z Zones) heirs(zone string, ids []string) []string {
 	return z.outside(zone, ids)
 }
 
-// outside returns those of ids that are most likely to survive the loss of a zone.
+// outside returns the nodes among ids that are most likely to survive the loss of a zone.
 func (z Zones) outside(zone string, ids []string) []string {
 	if zone == "" {
 		return ids
@@ -56,21 +56,21 @@ func except(ids []string, id string) []string {
 	return slices.DeleteFunc(slices.Clone(ids), func(other string) bool { return other == id })
 }
 
-// zoneBook is what a machine knows of the zones of all nodes.
-type zoneBook struct {
+// A zoneTracker records the zones of all known nodes.
+type zoneTracker struct {
 	current Zones
 	moved   map[string]zoneChange // by ID: the last restart with another zone
-	former  Zones                 // as this node's disk had them at its start; nil if it had no members
+	former  Zones                 // as persisted before this node's start; nil if there were no former members
 }
 
-// A zoneChange says that the incarnations of a node before one were in another zone.
+// A zoneChange records that a node's incarnations below before were in the given zone.
 type zoneChange struct {
 	before uint64
 	zone   string
 }
 
-func newZoneBook(cfg Config) zoneBook {
-	b := zoneBook{current: make(Zones), moved: make(map[string]zoneChange)}
+func newZoneTracker(cfg Config) zoneTracker {
+	b := zoneTracker{current: make(Zones), moved: make(map[string]zoneChange)}
 	for _, id := range cfg.Former {
 		b.current[id] = cfg.FormerZones[id]
 	}
@@ -81,25 +81,25 @@ func newZoneBook(cfg Config) zoneBook {
 	return b
 }
 
-// set records the zone of a process, and reports whether that is news.
-func (b *zoneBook) set(who Member, zone string) bool {
-	was, known := b.current[who.ID]
-	if known && was != zone {
-		b.moved[who.ID] = zoneChange{who.Incarnation, was}
+// set records the zone of a process, and reports whether it has changed.
+func (b *zoneTracker) set(who Member, zone string) bool {
+	old, known := b.current[who.ID]
+	if known && old != zone {
+		b.moved[who.ID] = zoneChange{who.Incarnation, old}
 	}
 	b.current[who.ID] = zone
-	return was != zone
+	return old != zone
 }
 
 // of returns the zone of an incarnation.
-func (b *zoneBook) of(who Member) string {
+func (b *zoneTracker) of(who Member) string {
 	if change := b.moved[who.ID]; who.Incarnation < change.before {
 		return change.zone
 	}
 	return b.current[who.ID]
 }
 
-// spareZones is for how many nodes beyond the known ones zones are kept.
+// spareZones is how many entries for departed nodes may accumulate before they are pruned.
 const spareZones = 64
 
 // SetZone records the zone of another node, or "" if it has none. process has the first incarnation since
@@ -121,7 +121,8 @@ func (m *Machine) SetZone(process Member, zone string) {
 	}
 }
 
-// Zones returns the zones of those of ids that have one. It is nil if none has.
+// Zones returns the zones of the given nodes, omitting those without one. It returns nil if none
+// has a zone.
 func (m *Machine) Zones(ids []string) (z Zones) {
 	for _, id := range ids {
 		if zone := m.zones.current[id]; zone != "" {
@@ -134,8 +135,8 @@ func (m *Machine) Zones(ids []string) (z Zones) {
 	return z
 }
 
-// Keepers is Zones.Keepers by the zones that this node knows. With former it goes by those that were on
-// its disk at its start, which say where replicas were before a restart of all nodes.
+// Keepers calls Zones.Keepers with the current zones. If former is set, it uses the zones persisted
+// before this node's start, which tell where replicas were before a restart of all nodes.
 func (m *Machine) Keepers(owner string, ids []string, former bool) []string {
 	if former && m.zones.former != nil {
 		return m.zones.former.Keepers(owner, ids)

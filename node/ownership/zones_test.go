@@ -69,7 +69,7 @@ func TestTallyCountsSameZone(t *testing.T) {
 	m.SetZone(Member{"a2", 1}, "a")
 	m.SetZone(Member{"b1", 1}, "b")
 	for part, at := range []string{"a2", "b1", "x1", ""} {
-		m.parts[part].held = &holding{replica: replica{at: Member{ID: at}}}
+		m.parts[part].held = &holding{replica: replica{holder: Member{ID: at}}}
 	}
 	if got := m.Tally(); got.SameZone != 1 || got.Uncopied != 1 {
 		t.Errorf("%+v", got)

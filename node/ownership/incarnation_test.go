@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// TestLostForSome: a member that a minority has given up for lost, in a cut that left it a majority, keeps what it holds and is
+// TestLossConfirmedByMinorityKeepsPartitions: a member that a minority has given up for lost, in a cut that left it a majority, keeps what it holds and is
 // acknowledged by all again, so that any other may leave afterwards.
-func TestLostForSome(t *testing.T) {
+func TestLossConfirmedByMinorityKeepsPartitions(t *testing.T) {
 	for seed := range uint64(max(someRuns(t), 10)) {
 		w := newWorld(worldConfig{
 			seed: seed, partitions: 8, capacity: 50, rate: 50, load: 2, least: ms / 5, most: 2 * ms, drift: 0.01, unreachable: "deny",
@@ -60,8 +60,8 @@ func TestLostForSome(t *testing.T) {
 	}
 }
 
-// TestHeirOutlives: an heir that goes on as its next incarnation before it has claimed is the heir all the same.
-func TestHeirOutlives(t *testing.T) {
+// TestRenewedHeirStaysHeir: an heir that goes on as its next incarnation before it has claimed is the heir all the same.
+func TestRenewedHeirStaysHeir(t *testing.T) {
 	heir, voter := newVoting(t, "a", "b", "c", "d", "e"), newVoting(t, "b", "a", "c", "d", "e")
 	heir.holds(4)
 	heir.acked("b", 10, heir.sends())
@@ -71,9 +71,9 @@ func TestHeirOutlives(t *testing.T) {
 	voter.says("a", &Ask{Member{"e", 10}, voter.list.digest, inherits}, &Confirm{Member{"e", 10}, voter.list.digest, inherits})
 	heir.Receive(heir.now, "b", &Inherit{Member{"e", 10}, inherits})
 	heir.Receive(heir.now, "d", &LostYou{10})
-	heir.after(noCopyTime + 10*ms)
+	heir.after(noCopyTimeout + 10*ms)
 	heir.Tick(heir.now)
-	heir.after(soonInterval)
+	heir.after(minHeartbeatGap)
 	heir.Tick(heir.now)
 	claims := 0
 	for _, e := range heir.Take().Send {
@@ -87,8 +87,8 @@ func TestHeirOutlives(t *testing.T) {
 	}
 }
 
-// TestOutlivesLater: who gives something away does that first. Copies are of what it was, and made anew.
-func TestOutlivesLater(t *testing.T) {
+// TestRenewalWaitsForFrozenTransfer: who gives something away does that first. Copies are of what it was, and made anew.
+func TestRenewalWaitsForFrozenTransfer(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	v.holds(4)
 	v.acked("b", 10, v.sends())
@@ -103,9 +103,9 @@ func TestOutlivesLater(t *testing.T) {
 	}
 }
 
-// TestClockBack: a member comes back as an older incarnation than one that some have known, or have confirmed lost. It is none of those again, and does
+// TestIncarnationRisesAfterClockStepsBack: a member comes back as an older incarnation than one that some have known, or have confirmed lost. It is none of those again, and does
 // not climb to them step by step.
-func TestClockBack(t *testing.T) {
+func TestIncarnationRisesAfterClockStepsBack(t *testing.T) {
 	for _, c := range []struct {
 		restarts int
 		lost     bool // for one of the others

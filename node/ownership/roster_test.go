@@ -58,9 +58,9 @@ func together(t *testing.T, w *world, ids ...string) {
 	w.cfg.expect = 0
 }
 
-// TestBackTogether: when all have ended, those who come back go on as soon as they are more than half of the members; fewer never do,
+// TestFullRestartResumesWithQuorum: when all have ended, those who come back go on as soon as they are more than half of the members; fewer never do,
 // but that an operator forgets the others. Who has left is not waited for, and waits for nobody.
-func TestBackTogether(t *testing.T) {
+func TestFullRestartResumesWithQuorum(t *testing.T) {
 	for n := 2; n <= 5; n++ {
 		for back := 1; back <= n; back++ {
 			w := nursery(uint64(10*n + back))
@@ -104,8 +104,8 @@ func TestBackTogether(t *testing.T) {
 	}
 }
 
-// TestLeftWaitsForNobody: who has left comes back like a new node.
-func TestLeftWaitsForNobody(t *testing.T) {
+// TestNodeThatLeftRestartsAsNew: who has left comes back like a new node.
+func TestNodeThatLeftRestartsAsNew(t *testing.T) {
 	w := nursery(1)
 	w.cfg.join = sec
 	together(t, w, nodes[:3]...)
@@ -121,9 +121,9 @@ func TestLeftWaitsForNobody(t *testing.T) {
 	w.eventually(t, 10*sec)
 }
 
-// TestBackToAnother: who was down when all others left, and meets a cluster that some of them have founded since, joins that, and it goes on
+// TestFormerMemberJoinsNewCluster: who was down when all others left, and meets a cluster that some of them have founded since, joins that, and it goes on
 // deciding meanwhile.
-func TestBackToAnother(t *testing.T) {
+func TestFormerMemberJoinsNewCluster(t *testing.T) {
 	w := nursery(4)
 	w.cfg.forget = 60 * sec
 	together(t, w, nodes[:7]...)
@@ -148,8 +148,8 @@ func TestBackToAnother(t *testing.T) {
 	w.eventually(t, 10*sec)
 }
 
-// TestBackBesideTheLiving: one that lives on is cut off at the moment when all others end, and still has authority when they are back.
-func TestBackBesideTheLiving(t *testing.T) {
+// TestRestartWhileSurvivorHasAuthority: one that lives on is cut off at the moment when all others end, and still has authority when they are back.
+func TestRestartWhileSurvivorHasAuthority(t *testing.T) {
 	for seed := range uint64(10) {
 		w := nursery(seed)
 		w.cfg.disk = true
@@ -168,8 +168,8 @@ func TestBackBesideTheLiving(t *testing.T) {
 	}
 }
 
-// TestBackWithANewOne: a new node does not found a cluster with who waits for the members of before.
-func TestBackWithANewOne(t *testing.T) {
+// TestNewNodeDoesNotFoundWithFormerMember: a new node does not found a cluster with who waits for the members of before.
+func TestNewNodeDoesNotFoundWithFormerMember(t *testing.T) {
 	w := nursery(5)
 	w.cfg.join = sec
 	together(t, w, nodes[1:4]...)
@@ -186,8 +186,8 @@ func TestBackWithANewOne(t *testing.T) {
 	w.eventually(t, 10*sec)
 }
 
-// TestBackAndCutOff: one is cut off from the others just as all come back.
-func TestBackAndCutOff(t *testing.T) {
+// TestFullRestartWithMemberCutOff: one is cut off from the others just as all come back.
+func TestFullRestartWithMemberCutOff(t *testing.T) {
 	for at := 100 * ms; at <= 2*sec; at += 190 * ms {
 		w := nursery(uint64(at))
 		w.cfg.disk = true
@@ -212,8 +212,8 @@ func TestBackAndCutOff(t *testing.T) {
 	}
 }
 
-// TestFirstBackEnds: the one that goes on first ends for good soon after.
-func TestFirstBackEnds(t *testing.T) {
+// TestFirstResumedMemberCrashes: the one that goes on first ends for good soon after.
+func TestFirstResumedMemberCrashes(t *testing.T) {
 	for seed := range uint64(10) {
 		w := nursery(seed)
 		w.cfg.disk, w.cfg.forget = true, 3*sec
@@ -225,7 +225,7 @@ func TestFirstBackEnds(t *testing.T) {
 		for i := range 3 {
 			w.restart(name(i))
 		}
-		w.runUntil(10*sec, func() bool { return w.hosts[name(0)].m.memory })
+		w.runUntil(10*sec, func() bool { return w.hosts[name(0)].m.recovered })
 		w.run(w.now + w.between(0, sec))
 		w.crash(name(0))
 		if !w.runUntil(20*sec, func() bool { return len(w.deciders(0)) > 0 }) {
@@ -235,9 +235,9 @@ func TestFirstBackEnds(t *testing.T) {
 	}
 }
 
-// TestLeavesInACut: who is told to end while it is cut off has not left the others, and waits for them when it is back; so does the first node, which
+// TestLeaveWhileCutOffKeepsMembership: who is told to end while it is cut off has not left the others, and waits for them when it is back; so does the first node, which
 // knows no other seeds than itself.
-func TestLeavesInACut(t *testing.T) {
+func TestLeaveWhileCutOffKeepsMembership(t *testing.T) {
 	for n := 1; n <= 2; n++ {
 		w := nursery(uint64(n))
 		w.cfg.disk, w.cfg.forget = true, 3600*sec
@@ -263,8 +263,8 @@ func TestLeavesInACut(t *testing.T) {
 	}
 }
 
-// TestBackAsTheLast: the last member goes on though those whom it was to join have left.
-func TestBackAsTheLast(t *testing.T) {
+// TestLastMemberRestartsAlone: the last member goes on though those whom it was to join have left.
+func TestLastMemberRestartsAlone(t *testing.T) {
 	w := nursery(1)
 	w.cfg.join = sec
 	together(t, w, nodes[:2]...)
@@ -276,9 +276,9 @@ func TestBackAsTheLast(t *testing.T) {
 	w.eventually(t, 10*sec)
 }
 
-// TestRollBesideTheDead: one of three is gone for good, and the others are restarted one after the other: who leaves has it forgotten, or the last one
+// TestRollingRestartWithDeadMember: one of three is gone for good, and the others are restarted one after the other: who leaves has it forgotten, or the last one
 // would have no majority.
-func TestRollBesideTheDead(t *testing.T) {
+func TestRollingRestartWithDeadMember(t *testing.T) {
 	for seed := range uint64(10) {
 		w := nursery(seed)
 		w.cfg.forget = 3600 * sec
@@ -302,9 +302,9 @@ func TestRollBesideTheDead(t *testing.T) {
 	}
 }
 
-// TestGivenUpStaysLost: who was given up for lost while it was paused, and wakes as the others have ended and are back, does not go on with what it
+// TestConfirmedLossSurvivesRestart: who was given up for lost while it was paused, and wakes as the others have ended and are back, does not go on with what it
 // had: they have taken that over, and decided with it since.
-func TestGivenUpStaysLost(t *testing.T) {
+func TestConfirmedLossSurvivesRestart(t *testing.T) {
 	for seed := range uint64(5) {
 		w := nursery(seed)
 		together(t, w, nodes[:3]...)

@@ -40,19 +40,19 @@ func (o *oracle) watchHeals() {
 		}
 		if n := h.m.counters.Heals; n != h.heals {
 			o.heals++
-			o.w.log("%s heals: %v, line %v", id, h.m.list.members, h.m.list.line)
+			o.w.log("%s heals: %v, line %v", id, h.m.list.members, h.m.list.lineage)
 			if silence := o.w.now - max(h.ruled, h.awake); silence < healAfter*97/100-noticed {
 				o.w.fail("%s goes on with %v after %v without a majority", id, h.m.list.members, silence)
 			}
 			for _, r := range o.w.hosts {
-				if r.alive && !r.paused && r.m.Member() && r.m.list.line.at == h.m.list.line.from && !h.m.list.Has(r.id) && o.w.together(h, r) > noticed {
+				if r.alive && !r.paused && r.m.Member() && r.m.list.lineage.id == h.m.list.lineage.parent && !h.m.list.Has(r.id) && o.w.together(h, r) > noticed {
 					o.w.fail("%s goes on without %s, which it hears", id, r.id)
 				}
 			}
 			h.heals = n
 		}
 		for _, id := range h.m.list.members {
-			if r := o.w.hosts[id]; r != nil && r.alive && !r.paused && o.w.now-r.idle > told && r.m.list.line == h.m.list.line &&
+			if r := o.w.hosts[id]; r != nil && r.alive && !r.paused && o.w.now-r.idle > told && r.m.list.lineage == h.m.list.lineage &&
 				(r == h || o.w.together(h, r) > noticed) {
 				h.ruled = o.w.now
 			}
@@ -68,10 +68,10 @@ func (w *world) isNew() bool {
 
 // sides returns by how many lines a partition is held.
 func (w *world) sides(part int) int {
-	var lines []line
+	var lines []lineage
 	for _, id := range w.ids {
-		if h := w.hosts[id]; h.alive && h.held[part] != nil && !slices.Contains(lines, h.m.list.line) {
-			lines = append(lines, h.m.list.line)
+		if h := w.hosts[id]; h.alive && h.held[part] != nil && !slices.Contains(lines, h.m.list.lineage) {
+			lines = append(lines, h.m.list.lineage)
 		}
 	}
 	return len(lines)
@@ -101,7 +101,7 @@ func (o *oracle) watchSides(part int, deciders []*host) {
 	o.two++
 	for i, a := range deciders {
 		for _, b := range deciders[:i] {
-			if a.m.list.line == b.m.list.line {
+			if a.m.list.lineage == b.m.list.lineage {
 				o.w.fail("partition %d is decided by %s, of one line", part, describe([]*host{a, b}, part))
 			}
 			if o.w.together(a, b) == 0 {

@@ -22,9 +22,9 @@ func (v *voting) promise(n uint64, to string, said ...Seconded) *Promise {
 	return p
 }
 
-// TestSeconder: of one list one change is seconded, or by a higher ballot another; and until it is in place nothing else is
+// TestAcceptorKeepsPromises: of one list one change is seconded, or by a higher ballot another; and until it is in place nothing else is
 // said under this list.
-func TestSeconder(t *testing.T) {
+func TestAcceptorKeepsPromises(t *testing.T) {
 	v := newVoting(t, "a", "b", "c", "d")
 	v.says("c", v.canvass(2, adds("x")), v.promise(2, "c"))
 	v.says("b", v.canvass(2, adds("y")), v.promise(2, "c")) // b comes before c
@@ -37,7 +37,7 @@ func TestSeconder(t *testing.T) {
 	next := v.names(4)
 	next.Digest = v.list.With(adds("x")).digest
 	v.says("c", next, ack())
-	v.after(soonInterval)
+	v.after(minHeartbeatGap)
 	v.Tick(v.now)
 	if hbs := sent[*Heartbeat](v); len(hbs) != 1 || hbs[0].Digest != next.Digest {
 		t.Errorf("it sends %+v, want a heartbeat by the next list", hbs)
@@ -62,8 +62,8 @@ func TestSeconder(t *testing.T) {
 	v.says("d", v.canvass(1, adds("y")), v.promise(1, "d"))
 }
 
-// TestAuthorityOfBoth: as long as it is not sure which list counts, a member needs a majority of both.
-func TestAuthorityOfBoth(t *testing.T) {
+// TestAuthorityNeedsJointQuorum: as long as it is not sure which list counts, a member needs a majority of both.
+func TestAuthorityNeedsJointQuorum(t *testing.T) {
 	for _, c := range []struct {
 		members []string
 		change  Change
@@ -142,8 +142,8 @@ func TestProposer(t *testing.T) {
 	}
 }
 
-// TestProposerGivesWay: a higher ballot goes first.
-func TestProposerGivesWay(t *testing.T) {
+// TestProposerYieldsToHigherBallot: a higher ballot goes first.
+func TestProposerYieldsToHigherBallot(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	v.Receive(v.now, "x", &Join{10})
 	v.Take()
@@ -152,21 +152,21 @@ func TestProposerGivesWay(t *testing.T) {
 	if asked := sent[*Propose](v); asked != nil {
 		t.Errorf("proposes %+v though it has promised another", asked)
 	}
-	v.after(v.patience())
+	v.after(v.proposalBackoff())
 	v.Receive(v.now, "x", &Join{10})
 	if asked := sent[*Canvass](v); len(asked) != 1 || asked[0].N != 11 {
 		t.Fatalf("asks %+v, want a higher ballot", asked)
 	}
 	v.Receive(v.now, "b", v.promise(15, "c"))
-	v.after(v.patience())
+	v.after(v.proposalBackoff())
 	v.Receive(v.now, "x", &Join{10})
 	if asked := sent[*Canvass](v); len(asked) != 1 || asked[0].N != 16 {
 		t.Fatalf("asks %+v, want a ballot above what it has heard of", asked)
 	}
 }
 
-// TestBallotsOfIncarnations: what an incarnation proposes never has a ballot of one before it.
-func TestBallotsOfIncarnations(t *testing.T) {
+// TestBallotsAreNotReusedAfterRestart: what an incarnation proposes never has a ballot of one before it.
+func TestBallotsAreNotReusedAfterRestart(t *testing.T) {
 	for _, incarnation := range []uint64{10, 1 << 50} {
 		v := newVoting(t, "a", "b", "c")
 		v.self.Incarnation = incarnation
@@ -177,11 +177,11 @@ func TestBallotsOfIncarnations(t *testing.T) {
 	}
 }
 
-// TestSeconderGoesOn: what was seconded is brought to its end, whatever became of its proposer.
-func TestSeconderGoesOn(t *testing.T) {
+// TestAcceptorCompletesStalledChange: what was seconded is brought to its end, whatever became of its proposer.
+func TestAcceptorCompletesStalledChange(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	v.says("c", v.proposes(14, adds("x")), &Second{14, v.list.digest})
-	v.after(v.patience())
+	v.after(v.proposalBackoff())
 	v.Tick(v.now)
 	if asked := sent[*Canvass](v); asked != nil {
 		t.Errorf("asks %+v at once", asked)
@@ -199,8 +199,8 @@ func TestSeconderGoesOn(t *testing.T) {
 	v.says("b", begun, v.promise(1, "b")) // though c is heard: it may be in place
 }
 
-// TestProposerHearsAgain: who was silent is heard before anything was proposed.
-func TestProposerHearsAgain(t *testing.T) {
+// TestProposerCancelsRemovalOfHeardMember: who was silent is heard before anything was proposed.
+func TestProposerCancelsRemovalOfHeardMember(t *testing.T) {
 	for _, again := range []bool{false, true} {
 		v := newVoting(t, "a", "b", "c")
 		v.cfg.Forget = time.Minute
@@ -259,20 +259,20 @@ func TestOneChangeAtATime(t *testing.T) {
 	}
 }
 
-// TestMemory: who has come back is told what it may have seconded, if that is of the list that there is now.
-func TestMemory(t *testing.T) {
+// TestRestartedMemberRecoversPaxosState: who has come back is told what it may have seconded, if that is of the list that there is now.
+func TestRestartedMemberRecoversPaxosState(t *testing.T) {
 	list := NewList(Member{"a", 9}, Member{"b", 10}, Member{"c", 10})
 	said := Seconded{Ballot{4, "b"}, adds("x")}
 	m := New(Config{Self: Member{"a", 10}, Partitions: 2, Place: placer(2)}, 0)
 	m.Receive(1, "b", &Memory{List: list, Promised: Ballot{6, "c"}, Seconded: said})
 	m.Receive(1, "c", &Memory{List: list, Promised: Ballot{3, "c"}, Seconded: Seconded{Ballot{2, "c"}, adds("y")}})
-	if m.accord.promised != (Ballot{6, "c"}) || m.accord.seconded != said {
-		t.Errorf("it remembers %+v and %+v", m.accord.promised, m.accord.seconded)
+	if m.paxos.promised != (Ballot{6, "c"}) || m.paxos.accepted != said {
+		t.Errorf("it remembers %+v and %+v", m.paxos.promised, m.paxos.accepted)
 	}
-	m.accord = accord{}
-	m.memory = false
+	m.paxos = paxosState{}
+	m.recovered = false
 	m.Receive(1, "b", &Memory{List: NewList(Member{"b", 10}), Promised: Ballot{6, "c"}, Seconded: said})
-	if m.undecided() {
+	if m.changePending() {
 		t.Error("it remembers what was said of another list")
 	}
 }

@@ -22,8 +22,8 @@ func (h *host) sum(out Output) {
 	for _, e := range out.Send {
 		b = Append(append(b, e.To...), e.Message)
 	}
-	for part, g := range h.m.voter.given {
-		b = appendUint64(appendUint64(b, uint64(g.until.at())), uint64(g.wait))
+	for part, g := range h.m.voter.grants {
+		b = appendUint64(appendUint64(b, uint64(g.until.at())), uint64(g.blockedUntil))
 		if held := h.m.parts[part].held; held != nil {
 			b = appendUint64(b, uint64(held.authority.at()))
 		}
@@ -31,8 +31,8 @@ func (h *host) sum(out Output) {
 	h.w.sum = crc64.Update(h.w.sum, crcTable, b)
 }
 
-// TestStandingChangesNothing plays each scenario with machines that go through all claims of all heartbeats, and with usual ones.
-func TestStandingChangesNothing(t *testing.T) {
+// TestClaimCacheChangesNothing plays each scenario with machines that go through all claims of all heartbeats, and with usual ones.
+func TestClaimCacheChangesNothing(t *testing.T) {
 	oneIn := machine.Some(t, 8, 8, 1)
 	for i, s := range scenarios {
 		if i%oneIn != 0 || !strings.Contains(s.name, *scenarioFlag) {
@@ -50,16 +50,16 @@ func TestStandingChangesNothing(t *testing.T) {
 	}
 }
 
-func TestClaimsStandAtRest(t *testing.T) {
+func TestClaimsAreCachedWhenIdle(t *testing.T) {
 	w := newWorld(worldConfig{seed: 1, partitions: 12, least: ms, most: ms, forget: 3 * sec})
 	w.boot(3)
 	w.run(2 * sec)
 	m := w.hosts[name(0)].m
-	own, learned, voted := m.own, m.learned[name(1)], m.voter.standing[name(1)]
+	own, learned, voted := m.ownCache, m.peerCache[name(1)], m.voter.cache[name(1)]
 	if own == nil || learned == nil || voted == nil {
 		t.Fatalf("own claims %v, learned %v, voted on %v", own, learned, voted)
 	}
-	if w.run(10 * sec); m.own != own || m.learned[name(1)] != learned || m.voter.standing[name(1)] != voted {
+	if w.run(10 * sec); m.ownCache != own || m.peerCache[name(1)] != learned || m.voter.cache[name(1)] != voted {
 		t.Error("claims were gone through again, though nothing has changed")
 	}
 }
@@ -101,7 +101,7 @@ func TestEncoderWritesAsAppend(t *testing.T) {
 	}
 }
 
-func TestHeirEndsAStandingVote(t *testing.T) {
+func TestHeirInvalidatesCachedVote(t *testing.T) {
 	v := newVoting(t, "a", "b", "c", "d")
 	v.says("b", v.names(4), ack())
 	v.says("b", v.names(4), ack())
@@ -109,16 +109,16 @@ func TestHeirEndsAStandingVote(t *testing.T) {
 	v.says("b", v.names(4), ack(Held{0, Claim{Epoch{4, 10}, "b"}}))
 }
 
-// TestNewKeeperEndsStandingClaims: a copy is needed again when the node that had the newer one has started again.
-func TestNewKeeperEndsStandingClaims(t *testing.T) {
+// TestRestartedReplicaInvalidatesCachedClaims: a copy is needed again when the node that had the newer one has started again.
+func TestRestartedReplicaInvalidatesCachedClaims(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
 	v.holds(4)
 	v.acked("b", 10, v.sends())
 	v.Receive(v.now, "b", v.names())
 	s, _ := v.Snapshot(v.now, 0, "b", true)
 	v.Snapshotted(v.now, s)
-	elsewhere := func() bool { return v.claimsTo("c", v.claims(v.now))[0].Elsewhere }
-	if !elsewhere() || v.own == nil {
+	elsewhere := func() bool { return v.claimsFor("c", v.claims(v.now))[0].Elsewhere }
+	if !elsewhere() || v.ownCache == nil {
 		t.Fatal("c is not told that b has the copy, or the claims do not stand")
 	}
 	again := v.names()

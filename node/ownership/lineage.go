@@ -1,0 +1,241 @@
+package ownership
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/drossel-dev/drossel/bucket"
+)
+
+// If half of the members or more are permanently gone, the rest can never form a quorum again. The
+// survivors wait for Config.Heal, in case the others return, and then recover with a list of their
+// own, which starts a new lineage. Lists of the same lineage merge. When two lineages meet, one
+// wins, and the members of the other discard their state and join it.
+
+// A lineage identifies a chain of lists that descend from one founding or recovery. The zero
+// lineage belongs to a cluster that never had to recover.
+type lineage struct {
+	id     Ballot // the member that started it, and a number that this member never reuses
+	parent Ballot // the ID of the previous lineage
+}
+
+// digest returns a hash of l, or 0 for the zero lineage.
+func (l lineage) digest() uint64 {
+	if l.id.N == 0 {
+		return 0
+	}
+	return xxhash.Sum64(appendLineage(nil, l))
+}
+
+// withLineage returns l with the given lineage and electorate.
+func (l List) withLineage(lin lineage, awaited electorate) List {
+	l.digest ^= l.lineage.digest() ^ lin.digest()
+	l.lineage, l.awaited = lin, nil
+	if !awaited.list.Empty() {
+		l.awaited = &awaited
+	}
+	return l
+}
+
+// isStranded reports whether this member has waited for a quorum for Config.Heal, and may recover
+// without one.
+func (m *Machine) isStranded(now bucket.Instant) bool {
+	left, ok := m.healsIn(now)
+	return ok && left < 0 && m.legacyPeer() == ""
+}
+
+// healsIn returns how much longer this member waits for a quorum before it recovers without one. ok
+// is false if recovery is disabled, or if the node is not an active member.
+func (m *Machine) healsIn(now bucket.Instant) (left time.Duration, ok bool) {
+	if m.cfg.Heal <= 0 || !m.joined || !m.recovered || m.leaving {
+		return 0, false
+	}
+	return m.cfg.Heal - time.Duration(now-max(m.quorumSeenAt, m.joinedAt)), true
+}
+
+// heal starts a new lineage with the members that are still heard, once all of them are stranded.
+// The member with the lowest ID does this.
+func (m *Machine) heal(now bucket.Instant) {
+	// Time during which this node was suspended does not count as waiting: the others may have been
+	// there.
+	if m.seesQuorum(now) || now-m.lastStep > bucket.Instant(m.fence()) {
+		m.quorumSeenAt = now
+	}
+	if m.lastStep = now; !m.isStranded(now) {
+		return
+	}
+	l := m.list
+	for _, id := range m.list.members {
+		switch h := m.heard[id]; {
+		case id == m.self.ID:
+		case now-h.lastSeen > awayFences*bucket.Instant(m.fence()):
+			l = l.With(Change{Member{id, max(m.list.Newest(id), h.incarnation)}, true})
+		case !h.stranded || h.lineage != m.list.lineage.digest() || id < m.self.ID:
+			// That member is still waiting, has already recovered, or is the one to start the
+			// lineage.
+			return
+		}
+	}
+	m.joinedAt = now // restarts the wait, in case this attempt fails
+	m.counters.Heals++
+	m.setList(now, l.withLineage(m.nextLineage(), m.list.nextElectorate(l.members...)))
+	m.broadcast(&ListIs{m.list})
+}
+
+// nextLineage returns a new lineage that succeeds the current one.
+func (m *Machine) nextLineage() lineage {
+	// Like ballots, the numbers start at the incarnation, so that a restarted node never reuses
+	// one.
+	m.maxLineage = max(m.maxLineage, m.list.lineage.id.N, m.self.Incarnation) + 1
+	return lineage{Ballot{m.maxLineage, m.self.ID}, m.list.lineage.id}
+}
+
+// seesQuorum reports whether this node hears a quorum, or hears a member of its lineage that does.
+func (m *Machine) seesQuorum(now bucket.Instant) bool {
+	if m.hasAuthority(now) || m.joined && m.recovered && !m.isDeaf(now) {
+		return true
+	}
+	return slices.ContainsFunc(m.list.members, func(id string) bool {
+		return id != m.self.ID && m.heard[id].hasQuorum && m.seenRecently(now, id)
+	})
+}
+
+// handleOtherLineage decides whether this node abandons its lineage for that of l. The lineage with
+// a quorum wins. If both have one, a majority lineage beats a minority, because only the former has
+// counted the limits that fail closed. After that the lineage with more members wins, and then the
+// newer one.
+func (m *Machine) handleOtherLineage(now bucket.Instant, from string, l List) {
+	h := m.heard[from]
+	theirQuorum := h.hasQuorum && h.lineage == l.lineage.digest() && now-h.lastSeen < bucket.Instant(m.fence())
+	ourQuorum := m.seesQuorum(now)
+	order := 0 // positive if their lineage wins
+	switch {
+	case !l.Has(from): // the sender is not a member, so its list may be obsolete
+		order = -1
+	case theirQuorum && !ourQuorum:
+		order = 1
+	case ourQuorum && !theirQuorum:
+		order = -1
+	case ourQuorum && l.isMajority() && !m.list.isMajority():
+		order = 1
+	case ourQuorum && !l.isMajority() && m.list.isMajority():
+		order = -1
+	case ourQuorum:
+		order = cmp.Compare(len(l.members), len(m.list.members))
+	}
+	if order < 0 || order == 0 && l.lineage.id.Less(m.list.lineage.id) {
+		if m.due(now, timer{lineageTimer, Member{ID: from}}, joinInterval) {
+			m.send(from, &ListIs{m.list})
+		}
+		return
+	}
+	if l.lineage.parent == m.list.lineage.id && l.Holds(m.self) && !m.hasAuthority(now) && m.recovered {
+		m.joinedAt = now
+		m.setList(now, l) // this node is a founding member of the new lineage, and keeps its state
+		return
+	}
+	m.reset(now, l, "it is joining the cluster that was recovered by "+l.lineage.id.ID)
+}
+
+// reset discards this node's partitions, copies and votes, as if it had just started as a new
+// incarnation and received l.
+func (m *Machine) reset(now bucket.Instant, l List, reason string) {
+	for part := range m.parts {
+		if m.parts[part].held != nil {
+			m.drop(part)
+		}
+		if m.parts[part].copy.Claim.Owner != "" {
+			m.act(&Discard{part})
+		}
+	}
+	abandoned := m.list.nextElectorate()
+	if !m.changePending() { // with a pending change, this node's list may not be the latest
+		abandoned = m.list.nextElectorate(m.self.ID)
+	}
+	old := m.nextIncarnation()
+	m.act(&Renewed{Was: old, Is: m.self, Why: reason})
+	m.counters.Renewals++
+	cfg := m.cfg
+	cfg.Self, cfg.Former, cfg.Lost = m.self, []string{m.self.ID}, nil
+	fresh := New(cfg, now)
+	fresh.peers, fresh.seq, fresh.placements, fresh.legacy = m.peers, m.seq, m.placements, m.legacy
+	fresh.maxLineage = max(m.maxLineage, m.list.lineage.id.N)
+	fresh.output, fresh.counters, fresh.leaving, fresh.leaveBegan = m.output, m.counters, m.leaving, m.leaveBegan
+	// Without heard, the node could not compare lineages, and would follow each one in turn.
+	fresh.abandoned, fresh.heard = abandoned, m.heard
+	fresh.zones = m.zones
+	*m = *fresh
+	m.setList(now, l)
+	if awaited := m.list.electorate(); !awaited.list.Empty() {
+		m.setElectorate(awaited.union(abandoned))
+		m.broadcast(&ListIs{m.list})
+	}
+}
+
+// deserted reports whether this node is still trying to join or recover, and has heard no member
+// for the duration of silence.
+func (m *Machine) deserted(now, silence bucket.Instant) bool {
+	if m.cfg.Heal <= 0 || m.list.Empty() || m.joined && m.recovered || now-m.startedAt <= silence {
+		return false
+	}
+	return !slices.ContainsFunc(m.list.members, func(id string) bool {
+		return id != m.self.ID && now-m.heard[id].lastSeen <= silence
+	})
+}
+
+// abandonIfDeserted stops waiting for a cluster whose members have been gone for Config.Heal. The
+// node then looks for another cluster, or founds one.
+func (m *Machine) abandonIfDeserted(now bucket.Instant) {
+	heal := bucket.Instant(m.cfg.Heal)
+	switch {
+	case m.legacyPeer() != "":
+	case m.deserted(now, heal):
+		m.reset(now, List{}, "all other members are gone")
+	case heal > 0 && !m.recovered && m.list.Empty() && m.hasFormer() && now-m.startedAt > heal:
+		m.abandoned = electorate{list: resumedList(m.cfg.Former)}
+		if len(m.cfg.Apart) > 0 {
+			m.abandoned.list = resumedList(m.cfg.Apart)
+		}
+		m.cfg.Former = []string{m.self.ID}
+	}
+}
+
+// Reads records whether another node can decode the messages for which IsMarked is true. Older
+// releases cannot, and while such a node is known, this one does not recover from a loss of quorum
+// by itself.
+func (m *Machine) Reads(id string, lineages bool) {
+	if lineages {
+		delete(m.legacy, id)
+	} else if !m.legacy[id] {
+		maps.DeleteFunc(m.legacy, func(id string, _ bool) bool { return !slices.Contains(m.others(), id) })
+		m.legacy[id] = true
+	}
+}
+
+// legacyPeer returns the ID of a node that does not support lineages, or "" if there is none.
+func (m *Machine) legacyPeer() string {
+	for _, id := range m.others() {
+		if m.legacy[id] {
+			return id
+		}
+	}
+	return ""
+}
+
+// IsMarked reports whether a message uses the extensions for recovery from a loss of quorum. Older
+// releases cannot decode such a message, so it must not be sent to them.
+func IsMarked(msg Message) bool {
+	switch msg := msg.(type) {
+	case *Heartbeat:
+		return msg.Forlorn || msg.Line != 0
+	case *ListIs:
+		return msg.List.isMarked()
+	case *Memory:
+		return msg.List.isMarked()
+	}
+	return false
+}

@@ -1,0 +1,277 @@
+package ownership
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+)
+
+// paxosState is this node's state in choosing the one change that follows the current list. Each
+// list runs its own instance of single-decree Paxos. If two changes could be chosen at once, each
+// could lead to a separate list with its own quorum.
+//
+// A member that has accepted a change stops acknowledging heartbeats under the current list, or the
+// current list could still grant authority while the next one does. It sends and acknowledges
+// heartbeats under the next list, and needs a quorum of both lists until the change is committed.
+// An accepted change is always driven to completion, by its proposer or by a member that accepted
+// it.
+type paxosState struct {
+	promised     Ballot // lower ballots are refused
+	accepted     Seconded
+	acceptedAt   bucket.Instant
+	next         List           // the list with the accepted change applied
+	backoffUntil bucket.Instant // no proposal starts before then, because another proposer was ahead
+	proposal     *proposal      // nil unless this node is proposing
+}
+
+// A proposal is this node's attempt to have a change chosen. It first collects promises (phase 1),
+// and then acceptances (phase 2).
+type proposal struct {
+	ballot    Ballot
+	change    Change
+	startedAt bucket.Instant
+	prior     Seconded        // the accepted change with the highest ballot among the promises
+	accepting bool            // the proposal is in phase 2
+	votes     map[string]bool // the members that have agreed in the current phase
+}
+
+// Less reports whether b is lower than other.
+func (b Ballot) Less(other Ballot) bool {
+	return b.N < other.N || b.N == other.N && b.ID < other.ID
+}
+
+// proposeRemovals proposes to remove members that have been silent for too long, and this node
+// itself once it is leaving and has handed everything over.
+func (m *Machine) proposeRemovals(now bucket.Instant) {
+	heard := 0
+	for _, id := range m.list.members {
+		switch h := m.heard[id]; {
+		case id == m.self.ID:
+		case m.hears(now, id):
+			heard++
+		case m.leaving || m.cfg.Forget > 0 && now-h.at > bucket.Instant(m.cfg.Forget):
+			m.queueChange(now, Change{Member{id, max(h.incarnation, m.list.added[id])}, true})
+		}
+	}
+	// If the remaining members would have no quorum, a leaving node first has the silent members
+	// removed. It waits for that only until a timeout, because others may still hear them and
+	// object.
+	remaining := len(m.list.members) - 1
+	if m.leaving && m.list.Has(m.self.ID) && !m.holdsAny() &&
+		(2*heard > remaining || remaining == 0 || now-m.leaveBegan > bucket.Instant(claimTimeout)) {
+		m.queueChange(now, Change{m.self, true})
+	}
+	m.stepPaxos(now)
+}
+
+func (m *Machine) holdsAny() bool {
+	for part := range m.parts {
+		if m.parts[part].held != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// queueChange queues a change for proposal. The entry expires unless it is queued again.
+func (m *Machine) queueChange(now bucket.Instant, c Change) {
+	if !m.list.Contains(c) {
+		m.pendingChanges[c] = now
+	}
+}
+
+// stepPaxos retransmits the current proposal, or starts a new one: to complete an accepted change
+// that has stalled, or for the next queued change.
+func (m *Machine) stepPaxos(now bucket.Instant) {
+	maps.DeleteFunc(m.pendingChanges, func(c Change, at bucket.Instant) bool {
+		return m.list.Contains(c) || now-at > bucket.Instant(claimTimeout)
+	})
+	a := &m.paxos
+	if !m.canVote(now) {
+		return
+	}
+	if p := a.proposal; p != nil {
+		if now-p.startedAt <= bucket.Instant(claimTimeout) {
+			if m.due(now, timer{kind: changeTimer}, askInterval) {
+				m.broadcastProposal(p)
+			}
+			return
+		}
+		a.proposal = nil
+	}
+	switch {
+	case now < a.backoffUntil:
+	case a.accepted.At.N > 0:
+		if now-a.acceptedAt > bucket.Instant(m.proposalBackoff()) {
+			m.startProposal(now, a.accepted.Change)
+		}
+	case len(m.pendingChanges) > 0:
+		changes := slices.SortedFunc(maps.Keys(m.pendingChanges), func(x, y Change) int {
+			return compareMembers(x.Member, y.Member)
+		})
+		m.startProposal(now, changes[0])
+	}
+}
+
+// proposalBackoff returns how long this node lets another proposer work before it proposes itself.
+// The time differs between members, to avoid duelling proposers.
+func (m *Machine) proposalBackoff() time.Duration {
+	return askInterval * time.Duration(2+slices.Index(m.list.members, m.self.ID)%8)
+}
+
+func (m *Machine) startProposal(now bucket.Instant, c Change) {
+	a := &m.paxos
+	// Ballots start at the incarnation, so that a restarted node never reuses one.
+	a.promised = Ballot{max(a.promised.N+1, m.self.Incarnation), m.self.ID}
+	a.proposal = &proposal{ballot: a.promised, change: c, startedAt: now, votes: make(map[string]bool)}
+	m.timers[timer{kind: changeTimer}] = now + bucket.Instant(askInterval)
+	m.broadcastProposal(a.proposal)
+	m.handlePromise(now, m.self.ID, &Promise{a.promised, a.accepted, m.list.digest})
+}
+
+func (m *Machine) broadcastProposal(p *proposal) {
+	if p.accepting {
+		m.broadcast(&Propose{p.ballot.N, p.change, m.list.digest})
+	} else {
+		m.broadcast(&Canvass{p.ballot.N, p.change, m.changePending(), m.list.digest})
+	}
+}
+
+// handleCanvass is the acceptor's side of phase 1. It promises to refuse lower ballots, and reports
+// the change that it has already accepted.
+func (m *Machine) handleCanvass(now bucket.Instant, from string, msg *Canvass) {
+	a := &m.paxos
+	if !m.canVote(now) || !m.sameList(from, msg.Digest) {
+		return
+	}
+	if b := (Ballot{msg.N, from}); a.promised.Less(b) {
+		if !msg.Begun && a.accepted.At.N == 0 && !m.allowsChange(now, from, msg.Change) {
+			return
+		}
+		a.promised = b
+	}
+	m.send(from, &Promise{a.promised, a.accepted, m.list.digest})
+}
+
+// sameList reports whether digest is that of this node's list. If not, it sends its list to the
+// peer.
+func (m *Machine) sameList(from string, digest uint64) bool {
+	if digest != m.list.digest {
+		m.send(from, &ListIs{m.list})
+		return false
+	}
+	return true
+}
+
+// allowsChange reports whether this node has no objection to a change. It objects to the removal of
+// itself or of a member that it hears, unless that member is the proposer. Otherwise a broken link
+// between two members could make a third remove one of them, and members could be removed just
+// after a network partition has healed.
+func (m *Machine) allowsChange(now bucket.Instant, proposer string, c Change) bool {
+	return !c.Remove || proposer == c.ID || c.ID != m.self.ID && !m.hears(now, c.ID)
+}
+
+// handlePromise starts phase 2 once a quorum has promised. It proposes the accepted change with the
+// highest ballot among the promises, or this node's own change if there is none.
+func (m *Machine) handlePromise(now bucket.Instant, from string, msg *Promise) {
+	a := &m.paxos
+	p := a.proposal
+	if p == nil || msg.Digest != m.list.digest || !m.list.Has(from) {
+		return
+	}
+	if msg.To != p.ballot {
+		if p.ballot.Less(msg.To) {
+			m.backOff(now, msg.To)
+		}
+		return
+	}
+	if p.accepting {
+		return
+	}
+	p.votes[from] = true
+	if p.prior.At.Less(msg.Said.At) {
+		p.prior = msg.Said
+	}
+	switch {
+	case len(p.votes) < m.list.Majority():
+		return
+	case p.prior.At.N > 0:
+		p.change = p.prior.Change
+	case !m.allowsChange(now, m.self.ID, p.change):
+		a.proposal = nil
+		return
+	}
+	if a.promised != p.ballot { // this node has since promised a higher ballot
+		m.backOff(now, a.promised)
+		return
+	}
+	p.accepting, p.votes = true, make(map[string]bool)
+	m.accept(now, Seconded{p.ballot, p.change})
+	m.broadcastProposal(p)
+	m.handleSecond(now, m.self.ID, &Second{p.ballot.N, m.list.digest})
+}
+
+// backOff abandons this node's proposal in favor of a higher ballot.
+func (m *Machine) backOff(now bucket.Instant, higher Ballot) {
+	a := &m.paxos
+	if a.promised.Less(higher) {
+		a.promised = higher
+	}
+	a.proposal, a.backoffUntil = nil, now+bucket.Instant(m.proposalBackoff())
+}
+
+// handlePropose is the acceptor's side of phase 2. It accepts the change unless it has promised a
+// higher ballot.
+func (m *Machine) handlePropose(now bucket.Instant, from string, msg *Propose) {
+	a := &m.paxos
+	if !m.canVote(now) || !m.sameList(from, msg.Digest) {
+		return
+	}
+	b := Ballot{msg.N, from}
+	if b.Less(a.promised) {
+		m.send(from, &Promise{a.promised, a.accepted, m.list.digest})
+		return
+	}
+	a.promised = b
+	m.accept(now, Seconded{b, msg.Change})
+	m.send(from, &Second{msg.N, msg.Digest})
+}
+
+// accept records an accepted change, and switches heartbeats to the resulting list.
+func (m *Machine) accept(now bucket.Instant, s Seconded) {
+	a := &m.paxos
+	if a.accepted.At.N == 0 || a.accepted.Change != s.Change {
+		a.next = m.list.With(s.Change)
+		m.beatNow = true
+	}
+	a.accepted, a.acceptedAt = s, now
+	m.ackDeferred(now)
+}
+
+// handleSecond commits the proposed change once a quorum has accepted it.
+func (m *Machine) handleSecond(now bucket.Instant, from string, msg *Second) {
+	p := m.paxos.proposal
+	if p == nil || !p.accepting || msg.N != p.ballot.N || msg.Digest != m.list.digest || !m.list.Has(from) {
+		return
+	}
+	p.votes[from] = true
+	if len(p.votes) >= m.list.Majority() {
+		m.counters.Changes++
+		m.setList(now, m.list.With(p.change))
+		m.broadcast(&ListIs{m.list})
+	}
+}
+
+// changePending reports whether this node has accepted a change that is not committed yet.
+func (m *Machine) changePending() bool { return m.paxos.accepted.At.N > 0 }
+
+// digest returns the digest of the list under which heartbeats are sent and acknowledged: the next
+// list while a change is pending, and otherwise the current one.
+func (m *Machine) digest() uint64 {
+	if m.changePending() {
+		return m.paxos.next.digest
+	}
+	return m.list.digest
+}
