@@ -15,22 +15,22 @@ var (
 	getSavedCall  = cluster.Call[[]byte, []byte]{Method: transport.GetSaved, Slow: true}
 )
 
-var errFixed = errors.New("this node's members never change: it has nothing to do with ownership")
+var errStaticCluster = errors.New("this node has a static member list and does not take part in the ownership protocol")
 
 type handler = func(from transport.Hello, body []byte) ([]byte, error)
 
-func (e *Manager) registerCalls(mux *cluster.Mux) {
-	putGroupsCall.Handle(mux, e.requireOwnership(e.servePutGroups))
-	getGroupsCall.Handle(mux, e.requireOwnership(e.serveGetGroups))
-	billsCall.Handle(mux, e.requireOwnership(e.serveBills))
-	getSavedCall.Handle(mux, e.serveGetSaved)
+func (m *Manager) registerCalls(mux *cluster.Mux) {
+	putGroupsCall.Handle(mux, m.requireOwnership(m.servePutGroups))
+	getGroupsCall.Handle(mux, m.requireOwnership(m.serveGetGroups))
+	billsCall.Handle(mux, m.requireOwnership(m.serveBills))
+	getSavedCall.Handle(mux, m.serveGetSaved)
 }
 
 // requireOwnership wraps a handler that needs the ownership machine, which a static cluster lacks.
-func (e *Manager) requireOwnership(serve handler) handler {
+func (m *Manager) requireOwnership(serve handler) handler {
 	return func(from transport.Hello, body []byte) ([]byte, error) {
-		if e.machine == nil {
-			return nil, errFixed
+		if m.machine == nil {
+			return nil, errStaticCluster
 		}
 		return serve(from, body)
 	}

@@ -15,8 +15,8 @@ import (
 func TestStaticClusterRefusesOwnershipCalls(t *testing.T) {
 	e := newManager(t, nil, nil)
 	for _, m := range []transport.Method{transport.PutGroups, transport.GetGroups, transport.Settle} {
-		if _, err := e.cfg.Mux.Answer(transport.Hello{ID: "b"}, m, nil); !errors.Is(err, errFixed) {
-			t.Errorf("call %d: %v, want %v", m, err, errFixed)
+		if _, err := e.cfg.Mux.Answer(transport.Hello{ID: "b"}, m, nil); !errors.Is(err, errStaticCluster) {
+			t.Errorf("call %d: %v, want %v", m, err, errStaticCluster)
 		}
 	}
 	if _, err := e.cfg.Mux.Answer(transport.Hello{ID: "b"}, transport.GetSaved, transport.AppendParts(nil, []int{0})); err != nil {

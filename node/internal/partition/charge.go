@@ -11,69 +11,71 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// While the owner of a key can't be reached, other nodes admit checks by failure rules. Later they send the owner bills, which list what they
-// have admitted. The bills of one process for one partition are numbered, and each is sent until it is confirmed. The owner remembers the number
-// that it has charged last, and that number moves with the partition, so each bill is charged once, whoever the owner is by then.
+// While the owner of a key is unreachable, other nodes admit checks by fallback. Later they send
+// the owner bills that list what they admitted. A process numbers its bills for each partition, and
+// resends each until it is confirmed. The owner records the last number that it charged, and that
+// record moves with the partition, so each bill is charged exactly once even if the owner changes.
 
 // SendBill sends a bill of this process to the owner of its partition, which may be this node. It
 // reports whether the bill is known to be charged. If not, send it again: it is charged only once.
-func (e *Manager) SendBill(ctx context.Context, node string, b *transport.Bill) bool {
+func (m *Manager) SendBill(ctx context.Context, node string, b *transport.Bill) bool {
 	// A peer has this node's name if a newer process has replaced it, so a refusal here is not final.
-	if node == e.cfg.Name && e.machine != nil && e.ChargeBill(cluster.ProcessName(node, e.cfg.Boot), b) {
+	if node == m.cfg.Name && m.machine != nil && m.ChargeBill(cluster.ProcessName(node, m.cfg.Boot), b) {
 		return true
 	}
-	reply, err := billsCall.Ask(ctx, e.cfg.Peers, node, transport.AppendBill(nil, b))
+	reply, err := billsCall.Ask(ctx, m.cfg.Peers, node, transport.AppendBill(nil, b))
 	return err == nil && len(reply) == 1 && reply[0] == 1
 }
 
-// serveBills answers a transport.Settle call. The reply has one byte for each bill: 1 if it is charged, now or before, and 0 if this node does
-// not decide for its partition.
-func (e *Manager) serveBills(from transport.Hello, body []byte) ([]byte, error) {
+// serveBills answers a transport.Settle call. The reply has one byte for each bill: 1 if it has
+// been charged, now or earlier, and 0 if this node does not decide for its partition.
+func (m *Manager) serveBills(from transport.Hello, body []byte) ([]byte, error) {
 	bills, err := transport.DecodeBills(body)
 	if err != nil {
 		return nil, err
 	}
 	reply := make([]byte, len(bills))
 	for i := range bills {
-		if bills[i].Partition >= len(e.partitions) {
-			return nil, fmt.Errorf("%w: a bill for partition %d of %d", ownership.ErrMessage, bills[i].Partition, len(e.partitions))
+		if bills[i].Partition >= len(m.partitions) {
+			return nil, fmt.Errorf("%w: bill for partition %d, but there are only %d",
+				ownership.ErrMessage, bills[i].Partition, len(m.partitions))
 		}
-		if e.ChargeBill(cluster.ProcessName(from.ID, from.Boot), &bills[i]) {
+		if m.ChargeBill(cluster.ProcessName(from.ID, from.Boot), &bills[i]) {
 			reply[i] = 1
 		}
 	}
 	return reply, nil
 }
 
-// ChargeBill charges a bill to the buckets that it lists, unless it was charged before. It is false if this node does not decide for the
-// partition.
-func (e *Manager) ChargeBill(debtor string, b *transport.Bill) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if !e.decides(b.Partition) {
+// ChargeBill debits the buckets that a bill lists, unless the bill was already charged. It returns
+// false if this node does not decide for the partition.
+func (m *Manager) ChargeBill(debtor string, b *transport.Bill) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.decides(b.Partition) {
 		return false
 	}
-	if !e.tables[owned].Ledgers[b.Partition].Bills.Apply(debtor, b.Seq) {
+	if !m.tables[owned].Ledgers[b.Partition].Bills.Apply(debtor, b.Seq) {
 		return true
 	}
 	groups := make(map[uint32]*table.Group)
 	for _, l := range b.Limits {
-		if group, err := e.cfg.Limits.InternFor(l.Limits, l.Version, l.Entry); err == nil {
+		if group, err := m.cfg.Limits.InternFor(l.Limits, l.Version, l.Entry); err == nil {
 			groups[l.Ref] = group
 			defer group.Release()
 		}
 	}
-	now := e.clock.Now()
+	now := m.clock.Now()
 	var charged []table.Repeat
 	for _, d := range b.Debts {
 		if group := groups[d.Limits]; group != nil && len(d.Costs) == len(group.Limits()) {
 			charged = append(charged, table.Repeat{ID: d.ID, Limits: group.Limits(), Costs: d.Costs})
-			if err := e.owned.Debit(b.Partition, d.ID, group, now, slices.Max(d.Costs), d.Costs...); err != nil {
-				e.log.Warn("usage that another node has admitted by a failure rule could not be charged to its bucket; "+
+			if err := m.owned.Debit(b.Partition, d.ID, group, now, slices.Max(d.Costs), d.Costs...); err != nil {
+				m.log.Warn("cannot charge usage that another node admitted by fallback; "+
 					"if the table is full, raise TableBytes (--table-bytes)", "error", err)
 			}
 		}
 	}
-	e.merger.NoteBill(b.Partition, debtor, b.Seq, charged)
+	m.merger.NoteBill(b.Partition, debtor, b.Seq, charged)
 	return true
 }

@@ -41,11 +41,11 @@ func TestDiskCache(t *testing.T) {
 			t.Errorf("%d batches after %d writes failed, want 2 after 1", n, e.Unsaved.Load())
 		}
 		disk.take()
-		time.Sleep(diskCacheTime - writeInterval)
+		time.Sleep(diskCacheTTL - writeInterval)
 		if n := cached(); n != 2 {
 			t.Errorf("%d batches within a minute of the last use, want the 2 in the cache", n)
 		}
-		time.Sleep(diskCacheTime + writeInterval)
+		time.Sleep(diskCacheTTL + writeInterval)
 		e.disk.mu.Lock()
 		defer e.disk.mu.Unlock()
 		if e.disk.byPartition != nil {
@@ -54,8 +54,8 @@ func TestDiskCache(t *testing.T) {
 	})
 }
 
-// TestNothingStays: when Run has returned nothing refers to the manager any more, though its disk was read just before.
-func TestNothingStays(t *testing.T) {
+// TestManagerIsCollectedAfterRun: when Run has returned nothing refers to the manager any more, though its disk was read just before.
+func TestManagerIsCollectedAfterRun(t *testing.T) {
 	ended := func() weak.Pointer[Manager] {
 		e := newManager(t, new(memoryDisk), nil)
 		stop := run(e, t.Context())

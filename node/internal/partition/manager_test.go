@@ -93,8 +93,8 @@ func TestRunWithoutWork(t *testing.T) {
 	newManager(t, nil, nil).Run(t.Context())
 }
 
-// TestWasStopped: if the wall clock advances while the monotonic clock stands still, this machine was stopped.
-func TestWasStopped(t *testing.T) {
+// TestWasSuspended: if the wall clock advances while the monotonic clock stands still, this machine was stopped.
+func TestWasSuspended(t *testing.T) {
 	for _, c := range []struct {
 		wall, monotonic time.Duration
 		want            bool
@@ -105,7 +105,7 @@ func TestWasStopped(t *testing.T) {
 		{time.Hour, 10 * time.Millisecond, true},
 		{-time.Hour, 10 * time.Millisecond, false}, // set back: no time has passed unseen
 	} {
-		if got := wasStopped(c.wall, c.monotonic); got != c.want {
+		if got := wasSuspended(c.wall, c.monotonic); got != c.want {
 			t.Errorf("wall %v, monotonic %v: %v, want %v", c.wall, c.monotonic, got, c.want)
 		}
 	}

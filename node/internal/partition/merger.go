@@ -6,40 +6,42 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/merge"
 )
 
-// mergeShare is the bound of the owned table divided by the memory that pending merges may take beside it.
-const mergeShare = 2
+// Pending merges may use the owned table's memory limit divided by mergeMemoryDivisor, in addition
+// to the table itself.
+const mergeMemoryDivisor = 2
 
-func (e *Manager) newMerger() *merge.Merger {
+func (m *Manager) newMerger() *merge.Merger {
 	cfg := merge.Config{
-		Name: e.cfg.Name, Boot: e.cfg.Boot, Heal: e.cfg.Heal, MaxBytes: e.owned.MaxBytes() / mergeShare,
-		Logger: e.log, Now: e.clock.Now, Timer: e.timer, Limits: e.cfg.Limits, Peers: e.cfg.Peers, Mux: e.cfg.Mux,
-		Lock: &e.mu, Owned: e.tables[owned], Replicas: e.tables[replica], Incoming: e.tables[incoming],
-		Decides: e.decides, FailsClosed: e.cfg.FailsClosed,
-		Changed: func(part int) { e.partitions[part].ledgerChanged, e.replicated = true, false },
+		Name: m.cfg.Name, Boot: m.cfg.Boot, Heal: m.cfg.Heal, MaxBytes: m.owned.MaxBytes() / mergeMemoryDivisor,
+		Logger: m.log, Now: m.clock.Now, Timer: m.timer, Limits: m.cfg.Limits, Peers: m.cfg.Peers, Mux: m.cfg.Mux,
+		Lock: &m.mu, Owned: m.tables[owned], Replicas: m.tables[replica], Incoming: m.tables[incoming],
+		Decides: m.decides, FailsClosed: m.cfg.FailsClosed,
+		Changed: func(part int) { m.partitions[part].ledgerChanged, m.replicated = true, false },
 	}
-	if e.cfg.Disk != nil {
-		cfg.ReadDisk = func(part int) ([]table.Batch, error) { return e.readDisk([]int{part}) }
+	if m.cfg.Disk != nil {
+		cfg.ReadDisk = func(part int) ([]table.Batch, error) { return m.readDisk([]int{part}) }
 	}
 	return merge.New(cfg)
 }
 
-// Merger returns what merges the usage that takeovers have missed.
-func (e *Manager) Merger() *merge.Merger { return e.merger }
+// Merger returns the component that merges usage that takeovers have missed.
+func (m *Manager) Merger() *merge.Merger { return m.merger }
 
-// NoteReset keeps the erased usage of a key from being merged in again.
-func (e *Manager) NoteReset(part int, id bucket.ID) { e.merger.NoteReset(part, id) }
+// NoteReset records that a key was reset, so that a later merge does not restore its usage.
+func (m *Manager) NoteReset(part int, id bucket.ID) { m.merger.NoteReset(part, id) }
 
-// Abandon stops all partitions from waiting for the state of a node, because an operator has declared it
-// gone. If listed, the node was still a member, and the other nodes are told in the background. Otherwise
-// Abandon waits up to a second for them, and reports whether any partition was waiting.
-func (e *Manager) Abandon(node string, listed bool) (waited bool) {
-	if waited = e.merger.Abandon(node); !listed {
-		return e.merger.AbandonAtPeers(e.life, node) || waited
+// Abandon stops all partitions from waiting for the state of a node, because an operator has
+// declared it gone. If listed is set, the node was still a member, and the other nodes are notified
+// in the background. Otherwise Abandon waits up to a second for them. It reports whether any
+// partition was waiting.
+func (m *Manager) Abandon(node string, listed bool) (waited bool) {
+	if waited = m.merger.Abandon(node); !listed {
+		return m.merger.AbandonAtPeers(m.taskCtx, node) || waited
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if !e.ended {
-		e.tasks.Go(func() { e.merger.AbandonAtPeers(e.life, node) })
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.stopped {
+		m.tasks.Go(func() { m.merger.AbandonAtPeers(m.taskCtx, node) })
 	}
 	return waited
 }

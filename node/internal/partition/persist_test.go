@@ -98,8 +98,8 @@ func take(t *testing.T, e *Manager, g *table.Group, part int, tokens int64) int6
 	return d.Remaining
 }
 
-// TestWriteAgain: after a failure the manager pauses for 10 s and then writes everything, not only the latest changes. Flush does not wait.
-func TestWriteAgain(t *testing.T) {
+// TestFullWriteAfterFailure: after a failure the manager pauses for 10 s and then writes everything, not only the latest changes. Flush does not wait.
+func TestFullWriteAfterFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		var disk memoryDisk

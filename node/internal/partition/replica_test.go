@@ -57,8 +57,8 @@ func receiveSnapshot(t *testing.T, e *Manager, seq, base uint64, blobs ...[]byte
 	return results[len(results)-1]
 }
 
-// TestInvalidUpdate: an update of a replica is refused if any of its parts is invalid.
-func TestInvalidUpdate(t *testing.T) {
+// TestInvalidUpdateIsRefused: an update of a replica is refused if any of its parts is invalid.
+func TestInvalidUpdateIsRefused(t *testing.T) {
 	e := newManager(t, nil, nil)
 	e.EnableOwnership(t.Context())
 	for i, c := range []struct {
@@ -81,8 +81,8 @@ func TestInvalidUpdate(t *testing.T) {
 	}
 }
 
-// TestInvalidReplica: if a new replica is invalid, in one part or several, it is refused, and the old one stays.
-func TestInvalidReplica(t *testing.T) {
+// TestInvalidReplicaIsRefused: if a new replica is invalid, in one part or several, it is refused, and the old one stays.
+func TestInvalidReplicaIsRefused(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		blobs [][]byte

@@ -13,27 +13,28 @@ import (
 
 // SaveReservations writes the open reservations of durable limits, and request IDs. Call it
 // after Flush, and only in a finalized cluster: older releases would read them even when they are outdated.
-func (e *Manager) SaveReservations() {
-	if e.cfg.Disk == nil || e.writer.failed || !e.cfg.Limits.Durable() {
+func (m *Manager) SaveReservations() {
+	if m.cfg.Disk == nil || m.writer.failed || !m.cfg.Limits.Durable() {
 		return
 	}
-	_, err := e.writeBatches(func(yield func(table.Batch) bool) {
-		for part := range e.cfg.Partitions {
-			if !e.isOwned(part) {
+	_, err := m.writeBatches(func(yield func(table.Batch) bool) {
+		for part := range m.cfg.Partitions {
+			if !m.isOwned(part) {
 				continue
 			}
-			if b := e.owned.SnapshotReservations(part, e.clock.Now(), time.Now()); b.HasReservations() && !yield(b) {
+			if b := m.owned.SnapshotReservations(part, m.clock.Now(), time.Now()); b.HasReservations() && !yield(b) {
 				return
 			}
 		}
 	})
 	if err != nil {
-		e.log.Error("open reservations and request IDs are not on disk: after the restart they may be charged twice; "+
+		m.log.Error("open reservations and request IDs are not on disk: after the restart they may be charged twice; "+
 			"check the free space and the health of the disk", "error", err)
 	}
 }
 
-// withoutOutdated returns the sorted batches of a partition without reservations, unless these come last.
+// withoutOutdated removes outdated reservations from the sorted batches of a partition. A batch of
+// reservations is valid only if it is the last batch.
 func withoutOutdated(batches []table.Batch) []table.Batch {
 	last := max(len(batches)-1, 0)
 	return append(slices.DeleteFunc(slices.Clone(batches[:last]), table.Batch.HasReservations), batches[last:]...)
