@@ -8,10 +8,11 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// Call is a check on its way to another node and back. Whoever takes it out of its peer's queue, with the peer locked, completes it: an
-// answer, the sweep of deadlines, the end of the connection, or the caller who gives up. So it is completed once.
+// A Call is a check that is forwarded to another node. It is completed exactly once, by whoever
+// removes it from its peer's queue or slot under the peer's lock: the receiver of its answer, the
+// deadline sweep, the end of the connection, or a caller that abandons it.
 type Call struct {
-	// Check is what is asked; its Number, Limits and Within are filled in when it is sent.
+	// Check is the request. Its Number, Limits and Within are set when it is sent.
 	Check transport.Check
 	Group *table.Group
 	// Begun and Expires are on the node's timer clock.
@@ -20,17 +21,17 @@ type Call struct {
 	Asked bucket.Instant
 	// Completed, if set, is called instead of signalling Done. It must not block.
 	Completed func(*Call)
-	// Answer is there when the call is complete.
+	// Answer is valid once the call is complete.
 	Answer transport.Answer
-	// Late is set if the check was sent, and the call was completed without its answer, by its deadline or by Abandon.
+	// Late is set if the check was sent, but expired or was abandoned before its answer arrived.
 	Late *Late
 
-	done  chan struct{} // one token when complete
-	place int           // index in the queue, or slot once sent
-	sent  bool          // which of the two
+	done  chan struct{} // receives one value on completion
+	index int           // into Peer.slots if sent is set, and otherwise into Peer.queue
+	sent  bool
 }
 
-// NewCall returns a call to be filled in. Calls belong to their Set: they are never handed to another one's peers.
+// NewCall returns an empty call from the pool. It must only be sent to peers of this Set.
 func (s *Set) NewCall() *Call {
 	if c, ok := s.calls.Get().(*Call); ok {
 		return c
@@ -38,16 +39,18 @@ func (s *Set) NewCall() *Call {
 	return &Call{done: make(chan struct{}, 1)}
 }
 
-// Recycle takes a call back that is complete or was never sent. Nobody else holds it any more.
+// Recycle returns a call to the pool. The call must be complete or unsent, and no longer
+// referenced.
 func (s *Set) Recycle(c *Call) {
 	*c = Call{done: c.done}
 	s.calls.Put(c)
 }
 
-// Done has one token when the call is complete.
+// Done returns a channel that receives one value when the call is complete.
 func (c *Call) Done() <-chan struct{} { return c.done }
 
-// Sent says whether the check has left this node. If so, and there is no answer, nobody knows whether it was decided.
+// Sent reports whether the check has left this node. If it has and there is no answer, it is
+// unknown whether the peer decided it.
 func (c *Call) Sent() bool { return c.sent }
 
 func (c *Call) complete() {

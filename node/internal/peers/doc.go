@@ -1,20 +1,23 @@
-// Package peers connects a node to the other members of its cluster.
+// Package peers maintains a node's outgoing connections to the other members of its cluster.
 //
-// A Set has one Peer for each member. A Peer keeps its connection open, sends checks and other messages to the member, and returns
-// the answers. What a check means, who owns a key and which members there are it does not know.
+// A [Set] has one [Peer] for each member. A Peer keeps its connection open, batches checks and
+// other messages into frames, and delivers the answers. The package does not interpret checks, and
+// does not know who owns a key or how members are discovered.
 //
-//	set.go        which members there are connections to
-//	peer.go       one connection: connect, connect again, close
-//	call.go       a check on its way to another node and back
-//	queue.go      checks that wait to be sent, or for their answer
-//	stream.go     what waits is put into frames, and answers are taken out of them
-//	limitrefs.go  numbers in place of limits that the other end knows already
-//	messages.go   messages about ownership, and ends of holds
-//	rpc.go        calls with a reply of any length, on a stream of their own
-//	latency.go    how long answers take
-//	deadlines.go  checks that are not answered in time
-//	stall.go      peers that are connected, but take no checks
-//	late.go       answers that come after that
+//	set.go        the set of connections
+//	peer.go       one connection: dialing, reconnecting and closing
+//	call.go       a forwarded check
+//	queue.go      checks that wait to be sent or answered
+//	stream.go     the send and receive loops
+//	limitrefs.go  short references to limits that the peer already knows
+//	messages.go   ownership messages and the ends of holds
+//	tickets.go    requests to the peer's queues
+//	rpc.go        calls with replies of any length, on a separate stream
+//	latency.go    the estimate of a peer's response time
+//	deadlines.go  the expiry of unanswered checks
+//	stall.go      peers that are connected but accept no checks
+//	late.go       answers that arrive after their check has expired
 //
-// Locks: Set.mu before Peer.mu. No callback is called with one of them held.
+// Set.mu is acquired before Peer.mu. Config.Leases is called with Set.mu held; no other callback is
+// called with either lock held.
 package peers

@@ -7,49 +7,49 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// Late is a check that was sent, and whose caller did not wait for the answer. The peer may have decided it all the same, so its answer is still
-// of use: it says whether the cost was taken.
+// A Late is a check that was sent, but whose caller stopped waiting. The peer may have decided it
+// anyway, so the answer still matters: it tells whether the cost was charged.
 type Late struct {
-	Begun time.Duration // that of the call
+	Begun time.Duration // Call.Begun
 
-	mu     sync.Mutex
-	answer *transport.Answer
-	then   func(transport.Answer)
+	mu       sync.Mutex
+	answer   *transport.Answer
+	callback func(transport.Answer)
 }
 
 const (
-	// lateLife is how long an answer is waited for.
-	lateLife = 5 * time.Second
-	// maxLate bounds the checks of one peer whose late answers are waited for.
+	// lateTimeout is how long a late answer is awaited.
+	lateTimeout = 5 * time.Second
+	// maxLate limits the late answers that are awaited from one peer.
 	maxLate = 1 << 14
 )
 
-// Then has a function called with the answer, once: now if the answer is there, else when it comes. If none comes any more, its status is
-// transport.Unreachable. The function must not block.
+// Then calls do once with the answer: at once if it has arrived, and otherwise when it does. If it
+// never arrives, its status is transport.Unreachable. do must not block.
 func (l *Late) Then(do func(transport.Answer)) {
 	l.mu.Lock()
 	answer := l.answer
-	l.then = do
+	l.callback = do
 	l.mu.Unlock()
 	if answer != nil {
 		do(*answer)
 	}
 }
 
-func (l *Late) come(a transport.Answer) {
+func (l *Late) deliver(a transport.Answer) {
 	l.mu.Lock()
 	l.answer = &a
-	do := l.then
+	do := l.callback
 	l.mu.Unlock()
 	if do != nil {
 		do(a)
 	}
 }
 
-// lateCalls are those of one peer, by the number of the check on the wire. The peer's lock guards them.
+// lateCalls has the late calls of one peer, by their number on the wire. It is guarded by Peer.mu.
 type lateCalls struct {
 	byNumber map[uint64]lateCall
-	forget   *time.Timer // nil while there are none
+	expiry   *time.Timer // nil while there are no calls
 }
 
 type lateCall struct {
@@ -57,7 +57,7 @@ type lateCall struct {
 	until time.Duration // on the timer clock
 }
 
-// awaitLateLocked notes that the answer to a call is of use, though nobody waits for it. The call is still in its slot.
+// awaitLateLocked sets c.Late and registers it for the answer. The call must still be in its slot.
 func (p *Peer) awaitLateLocked(c *Call) {
 	l := &p.late
 	if len(l.byNumber) >= maxLate {
@@ -67,14 +67,14 @@ func (p *Peer) awaitLateLocked(c *Call) {
 		l.byNumber = make(map[uint64]lateCall)
 	}
 	c.Late = &Late{Begun: c.Begun}
-	l.byNumber[p.numberLocked(c.place)] = lateCall{c.Late, p.set.elapsed() + lateLife}
-	if l.forget == nil {
-		l.forget = time.AfterFunc(lateLife, p.forgetLate)
+	l.byNumber[p.numberLocked(c.index)] = lateCall{c.Late, p.set.elapsed() + lateTimeout}
+	if l.expiry == nil {
+		l.expiry = time.AfterFunc(lateTimeout, p.expireLate)
 	}
 }
 
-// forgetLate gives up answers that have not come for too long.
-func (p *Peer) forgetLate() {
+// expireLate fails the late calls whose answer has not arrived within lateTimeout.
+func (p *Peer) expireLate() {
 	now := p.set.elapsed()
 	p.mu.Lock()
 	l := &p.late
@@ -85,28 +85,28 @@ func (p *Peer) forgetLate() {
 			lost = append(lost, c.Late)
 		}
 	}
-	if l.forget = nil; len(l.byNumber) > 0 {
-		l.forget = time.AfterFunc(lateLife/4, p.forgetLate)
+	if l.expiry = nil; len(l.byNumber) > 0 {
+		l.expiry = time.AfterFunc(lateTimeout/4, p.expireLate)
 	}
 	p.mu.Unlock()
-	loseAll(lost)
+	failLate(lost)
 }
 
-// takeLateLocked takes out all of them, because the connection has ended.
+// takeLateLocked removes and returns all late calls, when the connection has ended.
 func (p *Peer) takeLateLocked() (lost []*Late) {
 	l := &p.late
 	for _, c := range l.byNumber {
 		lost = append(lost, c.Late)
 	}
-	if l.byNumber = nil; l.forget != nil {
-		l.forget.Stop()
-		l.forget = nil
+	if l.byNumber = nil; l.expiry != nil {
+		l.expiry.Stop()
+		l.expiry = nil
 	}
 	return lost
 }
 
-func loseAll(lost []*Late) {
+func failLate(lost []*Late) {
 	for _, l := range lost {
-		l.come(transport.Answer{Status: transport.Unreachable})
+		l.deliver(transport.Answer{Status: transport.Unreachable})
 	}
 }

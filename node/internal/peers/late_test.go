@@ -16,7 +16,7 @@ func TestLateAnswers(t *testing.T) {
 		want  transport.Status
 	}{
 		{"late", 100 * time.Millisecond, transport.Decided},
-		{"far too late", lateLife + 2*time.Second, transport.Unreachable},
+		{"far too late", lateTimeout + 2*time.Second, transport.Unreachable},
 		{"the connection ends", time.Hour, transport.Unreachable},
 	} {
 		// Each call has a connection of its own: a second one might miss the first frame, and is then not sent before that is answered.
@@ -43,7 +43,7 @@ func TestLateAnswers(t *testing.T) {
 					if c.takes == time.Hour {
 						p.setState(down, nil)
 					}
-					time.Sleep(2*lateLife + time.Second)
+					time.Sleep(2*lateTimeout + time.Second)
 					synctest.Wait()
 					if len(got) != 1 {
 						t.Fatalf("%d answers", len(got))
@@ -53,7 +53,7 @@ func TestLateAnswers(t *testing.T) {
 					}
 					p.mu.Lock()
 					defer p.mu.Unlock()
-					if len(p.late.byNumber) > 0 || p.late.forget != nil {
+					if len(p.late.byNumber) > 0 || p.late.expiry != nil {
 						t.Errorf("%d checks are still waited for", len(p.late.byNumber))
 					}
 				})

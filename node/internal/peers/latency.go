@@ -5,18 +5,19 @@ import (
 	"time"
 )
 
-// latency is how long the answers of a peer take, at the slow end: it follows a slow answer at once and fast ones little by little.
-// Safe for concurrent use; of two observations at the same moment one may be lost.
+// latency estimates the high end of a peer's response time. It is a moving average that rises
+// quickly and decays slowly. It is safe for concurrent use, but one of two simultaneous
+// observations may be lost.
 type latency struct{ ns atomic.Int64 }
 
-// firstLatency is assumed before there was an answer.
-const firstLatency = time.Millisecond
+// initialLatency is the estimate before the first answer.
+const initialLatency = time.Millisecond
 
 func (l *latency) get() time.Duration {
 	if d := l.ns.Load(); d != 0 {
 		return time.Duration(d)
 	}
-	return firstLatency
+	return initialLatency
 }
 
 func (l *latency) observe(took time.Duration) {

@@ -8,25 +8,27 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// LimitRefs are the numbers by which one stream names groups of limits. The other end is told the limits of a number once.
+// LimitRefs assigns numbers to the groups of limits that are used on one stream, so that each
+// group's limits are sent only once.
 type LimitRefs struct {
 	byGroup map[*table.Group]limitRef
-	last    *table.Group // most checks have the limits of the one before
+	last    *table.Group // most checks use the same group as the previous one
 	lastRef limitRef
-	skips   bool // the other end reads which limits are skipped
+	skips   bool // the peer supports the flag for skipped limits
 }
 
-// limitRef is what the other end knows of a group.
+// A limitRef is the number of a group, and the policy version that was last sent for it.
 type limitRef struct {
 	number  uint32
 	version uint64
 }
 
-// maxRefs is how many groups of limits a stream names before it starts over; each is held in memory at both ends.
+// maxRefs is how many groups a stream numbers before it starts over. Both ends keep each numbered
+// group in memory.
 const maxRefs = 1024
 
-// Ref returns the number of a group. It appends the limits to bodies if the other end has to be told them: it has not heard of them, or
-// not that newer policies have them as well.
+// Ref returns the number of a group. It appends the group's limits to bodies if the peer has not
+// received them yet, or only for an older policy version.
 func (r *LimitRefs) Ref(g *table.Group, bodies *[]transport.LimitsBody) uint32 {
 	version := g.Version()
 	if g == r.last && version == r.lastRef.version {
@@ -55,8 +57,8 @@ func (r *LimitRefs) Ref(g *table.Group, bodies *[]transport.LimitsBody) uint32 {
 	return ref.number
 }
 
-// StartsOver says whether a group needs a new number and there is none left: all are given up then, which must not happen within a
-// frame that uses them.
+// StartsOver reports whether calling Ref for g would discard all numbers because none is left. That
+// must not happen in the middle of a frame that uses them.
 func (r *LimitRefs) StartsOver(g *table.Group) bool {
 	if len(r.byGroup) < maxRefs {
 		return false

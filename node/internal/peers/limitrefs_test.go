@@ -8,7 +8,7 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-func TestOnlyNewPeersAreToldOfSkippedLimits(t *testing.T) {
+func TestSkippedLimitsAreSentOnlyToNewPeers(t *testing.T) {
 	g, err := table.NewLimits(1).Intern([]bucket.Limit{{Burst: 1, Tag: 1}, {Burst: 1, Tag: 2, Skipped: true}})
 	if err != nil {
 		t.Fatal(err)

@@ -8,26 +8,27 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// Outgoing is something that a peer sends besides checks.
+// An Outgoing is a source of frames for a peer's stream of checks.
 type Outgoing interface {
-	// AppendFrame appends the next frame that is due. ok is false if there is none; then nothing was appended.
+	// AppendFrame appends the next frame to b. If there is none, it returns b unchanged and false.
 	AppendFrame(b []byte, refs *LimitRefs) (frame []byte, ok bool)
 }
 
-// messages about ownership wait here to be sent. They may be lost: those for a peer that is not connected are, and the oldest of too
-// many.
-type messages struct {
+// A messageQueue buffers outgoing ownership messages. Delivery is best effort: messages for a
+// disconnected peer are dropped, and so are the oldest if the queue is full.
+type messageQueue struct {
 	set     *Set
 	mu      sync.Mutex
-	waiting [][]byte // behind its length is the memory of messages that were sent
+	waiting [][]byte // its spare capacity keeps the buffers of sent messages for reuse
 	sending [][]byte
-	sent    int // of sending
+	sent    int // how many of sending have been sent
 }
 
-// maxMessages bounds what waits.
+// maxMessages limits the length of a messageQueue.
 const maxMessages = 4096
 
-// Post has a message about ownership sent, if the peer is connected. It copies the message, and does not block.
+// Post queues an ownership message if the peer is connected. It copies the message and does not
+// block.
 func (p *Peer) Post(message []byte) {
 	if p.IsUp() {
 		p.messages.add(message)
@@ -35,7 +36,7 @@ func (p *Peer) Post(message []byte) {
 	}
 }
 
-func (m *messages) add(message []byte) {
+func (m *messageQueue) add(message []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := len(m.waiting)
@@ -50,7 +51,7 @@ func (m *messages) add(message []byte) {
 }
 
 // AppendFrame implements Outgoing.
-func (m *messages) AppendFrame(b []byte, _ *LimitRefs) (frame []byte, ok bool) {
+func (m *messageQueue) AppendFrame(b []byte, _ *LimitRefs) (frame []byte, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.sent == len(m.sending) {
@@ -66,17 +67,18 @@ func (m *messages) AppendFrame(b []byte, _ *LimitRefs) (frame []byte, ok bool) {
 	return frame, true
 }
 
-// holdEnds say how holds at the peer have ended.
-type holdEnds struct {
+// A holdEndQueue buffers the outcomes of holds at the peer until they are sent.
+type holdEndQueue struct {
 	mu      sync.Mutex
 	waiting []transport.HoldEnd
-	frame   transport.HoldsFrame // of the sending goroutine
+	frame   transport.HoldsFrame // used only by the sending goroutine
 }
 
-// holdEndDelay is how long the end of a hold waits for others, and for a check that goes the same way.
+// holdEndDelay is how long the end of a hold waits to be batched with others, or with a check.
 const holdEndDelay = time.Millisecond
 
-// EndHold has the peer told how a hold has ended. If it can't be, what is held is spent there in its time.
+// EndHold queues the outcome of a hold for the peer. If it cannot be delivered, the peer charges
+// the held cost when the hold expires.
 func (p *Peer) EndHold(e transport.HoldEnd) {
 	if !p.IsUp() {
 		return
@@ -96,7 +98,7 @@ func (p *Peer) EndHold(e transport.HoldEnd) {
 }
 
 // AppendFrame implements Outgoing.
-func (h *holdEnds) AppendFrame(b []byte, _ *LimitRefs) (frame []byte, ok bool) {
+func (h *holdEndQueue) AppendFrame(b []byte, _ *LimitRefs) (frame []byte, ok bool) {
 	h.mu.Lock()
 	n := min(len(h.waiting), transport.MaxHoldEnds)
 	h.frame.Ends = append(h.frame.Ends[:0], h.waiting[:n]...)
@@ -108,7 +110,7 @@ func (h *holdEnds) AppendFrame(b []byte, _ *LimitRefs) (frame []byte, ok bool) {
 	return transport.AppendHolds(b, &h.frame), true
 }
 
-func (h *holdEnds) clear() {
+func (h *holdEndQueue) clear() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.waiting = nil

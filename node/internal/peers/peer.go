@@ -16,47 +16,50 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// Peer is the connection to one other member, with the checks that wait to be sent to it, and those that wait for its answer.
+// A Peer is the connection to one other member, with the checks that wait to be sent to it or
+// answered.
 //
-// What waits leaves in one frame. The next frame leaves when the peer has taken the last one off its stream, so frames grow with the
-// load, and a check that comes alone waits for nothing; there is no timer in this.
+// Batching needs no timer. All queued checks leave in one frame, and the next frame leaves when the
+// peer has dequeued the previous one. So frames grow with the load, and a lone check is sent at
+// once.
 type Peer struct {
-	// Member is what membership says of it. Its state may have changed since.
+	// Member identifies the peer. Its State is not kept up to date.
 	Member ring.Member
-	// Leases is what Config.Leases has returned for this peer.
+	// Leases is the result of Config.Leases for this peer.
 	Leases Outgoing
 
 	set      *Set
 	cancel   context.CancelFunc
-	wake     chan struct{} // one token while there may be something to send
-	tried    chan struct{} // closed once the first attempt to connect is over
-	version  atomic.Uint32 // of the frames on its connection
-	boot     atomic.Uint64 // of the process at the other end of it
-	secure   atomic.Bool   // its connection is encrypted
+	wake     chan struct{} // signals that there may be something to send
+	tried    chan struct{} // closed after the first connection attempt
+	version  atomic.Uint32 // the protocol version of the connection
+	boot     atomic.Uint64 // the incarnation of the connected process
+	secure   atomic.Bool   // the connection is encrypted
 	latency  latency
 	rpc      rpc
-	messages messages
-	holdEnds holdEnds
+	messages messageQueue
+	holdEnds holdEndQueue
 	tickets  atomic.Pointer[Tickets]
 
 	mu       sync.Mutex
 	state    state
 	lastErr  error
-	queue    []*Call // to be sent; nil where the caller gave up
-	queued   int     // of them not nil
-	slots    []slot  // sent
-	free     []uint32
-	frames   uint64 // of checks, sent on this connection
-	dequeued uint64 // of them taken by the peer
+	queue    []*Call  // unsent calls; an entry is nil if its call was removed
+	queued   int      // the non-nil entries of queue
+	slots    []slot   // sent calls
+	free     []uint32 // the indexes of unused slots
+	frames   uint64   // frames of checks sent on this connection
+	dequeued uint64   // how many of them the peer has dequeued
 	late     lateCalls
 	stall    stall
 }
 
-// Boot returns the incarnation of the process that there was a connection to last, or what membership says while there was none.
+// Boot returns the incarnation of the last connected process, or Member.Boot before the first
+// connection.
 func (p *Peer) Boot() uint64 { return cmp.Or(p.boot.Load(), p.Member.Boot) }
 
-// slot holds a call that was sent. Its generation is part of the call's number on the wire, so that an answer that
-// comes after the deadline is not taken for that of the slot's next call.
+// A slot holds a call that was sent. Its generation is part of the call's number on the wire, so
+// that a late answer is not mistaken for the answer to the slot's next call.
 type slot struct {
 	call       *Call
 	generation uint32
@@ -65,23 +68,24 @@ type slot struct {
 type state uint8
 
 const (
-	connecting state = iota // for the first time: checks wait for it
+	connecting state = iota // the first attempt is in progress; checks are queued
 	up
-	down // the last attempt failed: failure rules decide checks at once
+	down // the last attempt failed; fallbacks decide checks at once
 	closed
 )
 
 func (s state) String() string { return [...]string{"connecting", "up", "down", "closed"}[s] }
 
 const (
-	// window is how many frames of checks may be under way that the peer has not taken yet. With two, as many checks travel in twice
-	// as many frames, which costs a fifth more CPU a check.
+	// window is how many frames of checks may be in flight before the peer dequeues one. With a
+	// window of 2, the same checks take twice as many frames, and a fifth more CPU.
 	window = 1
-	// maxWaiting bounds the checks of one peer that are queued or sent; failure rules decide what is more at once.
+	// maxWaiting limits the queued and sent checks of one peer. Fallbacks decide further checks at
+	// once.
 	maxWaiting = 1 << 16
 	// maxFrameChecks keeps a frame well under transport.MaxFrameBytes.
 	maxFrameChecks = 1024
-	// maxFrameCells is how many bytes of operations on cells make a frame full.
+	// maxFrameCells is how many bytes of counter operations fill a frame.
 	maxFrameCells = 64 << 10
 
 	dialTimeout    = time.Second
@@ -91,10 +95,10 @@ const (
 
 	generationShift = 32
 	slotMask        = 1<<generationShift - 1
-	firstSlots      = 64
+	initialSlots    = 64
 )
 
-var errTooManyFrames = errors.New("the peer says that it took more frames than it was sent")
+var errTooManyFrames = errors.New("the peer acknowledged more frames than were sent")
 
 // connect returns a peer whose goroutine keeps it connected until it is closed.
 func (s *Set) connect(m ring.Member) *Peer {
@@ -106,19 +110,20 @@ func (s *Set) connect(m ring.Member) *Peer {
 	return p
 }
 
-// Speaks says whether the peer understands frames of a version. One that was never connected is taken to.
+// Speaks reports whether the peer supports a protocol version. It is true before the first
+// connection.
 func (p *Peer) Speaks(version uint8) bool {
 	v := p.version.Load()
 	return v == 0 || v >= uint32(version)
 }
 
-// Latency is how long an answer of the peer usually takes, at the slow end.
+// Latency returns an estimate of the high end of the peer's response time.
 func (p *Peer) Latency() time.Duration { return p.latency.get() }
 
-// Answered notes how long an answer took.
+// Answered records a response time.
 func (p *Peer) Answered(took time.Duration) { p.latency.observe(took) }
 
-// setState changes the state. In any state but up nothing can wait, except for the first connection.
+// setState changes the state. If the peer is down or closed, it fails all waiting calls.
 func (p *Peer) setState(s state, err error) {
 	p.mu.Lock()
 	if p.state == connecting {
@@ -137,13 +142,13 @@ func (p *Peer) setState(s state, err error) {
 	if s >= down {
 		p.holdEnds.clear()
 	}
-	loseAll(late)
+	failLate(late)
 	for _, c := range lost {
 		c.fail(transport.Unreachable)
 	}
 }
 
-// GiveUp completes all checks that wait for the peer, so that their callers ask elsewhere.
+// GiveUp fails all waiting checks as unreachable, so that their callers retry elsewhere.
 func (p *Peer) GiveUp() {
 	p.mu.Lock()
 	lost := p.takeAllLocked()
@@ -158,18 +163,18 @@ func (p *Peer) close() {
 	p.cancel()
 }
 
-// run connects, and connects again, until ctx ends.
+// run keeps the peer connected, reconnecting with backoff, until ctx is done.
 func (p *Peer) run(ctx context.Context) {
 	log := p.set.cfg.Logger.With("peer", p.Member.ID, "address", p.Member.Peer)
 	backoff := minBackoff
 	for ctx.Err() == nil {
 		conn, err := p.dial(ctx)
 		if err == nil {
-			safe, ok := conn.(interface{ Encrypted() bool })
-			p.secure.Store(ok && safe.Encrypted())
+			encrypter, ok := conn.(interface{ Encrypted() bool })
+			p.secure.Store(ok && encrypter.Encrypted())
 			log.Info("peer connected", "tls", p.secure.Load())
 			backoff = minBackoff
-			err = p.talk(ctx, conn)
+			err = p.serveConn(ctx, conn)
 		}
 		if ctx.Err() != nil {
 			break
@@ -177,14 +182,14 @@ func (p *Peer) run(ctx context.Context) {
 		p.setState(down, err)
 		wait := backoff/2 + rand.N(backoff/2)
 		if errors.Is(err, transport.ErrRefused) {
-			wait = refusedBackoff // no use in asking often: somebody has to change a setting
+			wait = refusedBackoff // a refusal persists until somebody changes a setting
 		}
 		level := slog.LevelWarn
 		if backoff > minBackoff {
-			level = slog.LevelDebug // said already
+			level = slog.LevelDebug // only the first failure is a warning
 		}
-		log.Log(ctx, level, "peer not reached; it is tried again and again; "+
-			"if it should be up, check that it runs and that its port for peers is open", "error", err, "retry", wait)
+		log.Log(ctx, level, "cannot reach peer, retrying; "+
+			"if it should be up, check that it is running and that its peer port is open", "error", err, "retry", wait)
 		backoff = min(2*backoff, maxBackoff)
 		select {
 		case <-ctx.Done():
@@ -203,15 +208,16 @@ func (p *Peer) dial(ctx context.Context) (transport.Peer, error) {
 	}
 	if h := conn.Hello(); h.ID != p.Member.ID {
 		conn.Close()
-		return nil, fmt.Errorf("%w: at the address of %s answers %s", transport.ErrRefused, p.Member.ID, h.ID)
+		return nil, fmt.Errorf("%w: expected node %s at this address, but found %s",
+			transport.ErrRefused, p.Member.ID, h.ID)
 	}
 	return conn, nil
 }
 
-// talk sends and receives until the connection ends, and returns why.
-func (p *Peer) talk(ctx context.Context, conn transport.Peer) error {
+// serveConn sends and receives until the connection ends, and returns the reason.
+func (p *Peer) serveConn(ctx context.Context, conn transport.Peer) error {
 	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(ctx, func() { conn.Close() }) // whoever is blocked in it returns
+	stop := context.AfterFunc(ctx, func() { conn.Close() }) // unblocks Send and Recv
 	defer stop()
 	p.mu.Lock()
 	p.frames, p.dequeued, p.stall = 0, 0, stall{}
@@ -226,41 +232,42 @@ func (p *Peer) talk(ctx context.Context, conn transport.Peer) error {
 	if p.Speaks(transport.QueuesVersion) {
 		p.tickets.Store(tickets)
 	}
-	p.rpc.open(conn.Bulk()) // first, so that a peer that is up can be called
+	p.rpc.open(conn.Bulk()) // before setState, so that a peer that is up can be called
 	p.setState(up, nil)
 	p.set.cfg.Connected()
-	var both sync.WaitGroup
-	both.Go(func() { cancel(p.receive(conn.Checks())) })
-	both.Go(func() { cancel(p.rpc.receive(conn.Bulk())) })
+	var receivers sync.WaitGroup
+	receivers.Go(func() { cancel(p.receive(conn.Checks())) })
+	receivers.Go(func() { cancel(p.rpc.receive(conn.Bulk())) })
 	if err := p.send(ctx, conn.Checks(), tickets); errors.Is(err, io.EOF) {
-		<-ctx.Done() // the stream has ended, and the receiving side is being told why
+		<-ctx.Done() // the stream has ended; the receive loop gets the reason
 	} else {
 		cancel(err)
 	}
 	conn.Close()
-	both.Wait()
+	receivers.Wait()
 	p.rpc.fail()
 	return context.Cause(ctx)
 }
 
-// IsUp says whether the peer is connected.
+// IsUp reports whether the peer is connected.
 func (p *Peer) IsUp() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.state == up
 }
 
-// IsEncrypted says whether the peer is connected with TLS.
+// IsEncrypted reports whether the peer is connected with TLS.
 func (p *Peer) IsEncrypted() bool { return p.IsUp() && p.secure.Load() }
 
-// State returns how the connection is, for people: connecting, up, down or closed, and what is wrong with it.
+// State returns the connection's state for display (connecting, up, down or closed), and its last
+// error.
 func (p *Peer) State() (state string, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.state.String(), p.lastErr
 }
 
-// Wake has the peer look for something to send.
+// Wake tells the send loop that there may be something to send.
 func (p *Peer) Wake() {
 	select {
 	case p.wake <- struct{}{}:

@@ -145,8 +145,8 @@ func TestAnswers(t *testing.T) {
 	})
 }
 
-// TestSilentPeer: what is given up while answers do not come back is not kept.
-func TestSilentPeer(t *testing.T) {
+// TestAbandonedCallsAreNotRetained: what is given up while answers do not come back is not kept.
+func TestAbandonedCallsAreNotRetained(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, p := connected(t, new(other), 0)
 		g := limits(t)
@@ -231,7 +231,7 @@ func TestMessages(t *testing.T) {
 			t.Errorf("%d messages counted, want 45", n)
 		}
 	})
-	m := messages{set: new(Set)}
+	m := messageQueue{set: new(Set)}
 	const lost = 3
 	for i := range maxMessages + lost {
 		m.add(fmt.Append(nil, i))
@@ -247,8 +247,8 @@ func TestMessages(t *testing.T) {
 	}
 }
 
-// TestSpeaks: what a peer does not understand yet can be kept from it while a cluster is upgraded.
-func TestSpeaks(t *testing.T) {
+// TestSpeaksReportsPeerVersion: what a peer does not understand yet can be kept from it while a cluster is upgraded.
+func TestSpeaksReportsPeerVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, p := connected(t, new(other), transport.MaxVersion)
 		if !p.Speaks(transport.MaxVersion) || p.Speaks(transport.MaxVersion+1) {

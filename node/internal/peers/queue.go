@@ -7,12 +7,16 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// Send puts a call on its way. It is false if the peer can't be reached, does not know what is asked, or too much waits for it already.
+// Send queues a call. It returns false if the peer is down or stalled, is too old for the request,
+// or has too many waiting checks.
 func (p *Peer) Send(c *Call) bool {
-	if c.Check.Booking != nil && p.version.Load() < transport.BookingsVersion || c.Check.Cells != "" && p.version.Load() < transport.CellsVersion {
+	if c.Check.Booking != nil && p.version.Load() < transport.BookingsVersion ||
+		c.Check.Cells != "" && p.version.Load() < transport.CellsVersion {
 		return false
 	}
-	if b := c.Check.Booking; (c.Check.Once != 0 || b != nil && b.Alias != 0) && p.version.Load() < transport.RequestIDsVersion {
+	// An older peer gets the check without its request ID.
+	b := c.Check.Booking
+	if (c.Check.Once != 0 || b != nil && b.Alias != 0) && p.version.Load() < transport.RequestIDsVersion {
 		if c.Check.Once = 0; b != nil {
 			plain := *b
 			plain.Alias, c.Check.Booking = 0, &plain
@@ -23,11 +27,11 @@ func (p *Peer) Send(c *Call) bool {
 		p.mu.Unlock()
 		return false
 	}
-	c.sent, c.place = false, len(p.queue)
+	c.sent, c.index = false, len(p.queue)
 	p.queue = append(p.queue, c)
 	p.queued++
 	signal := p.queued == 1 && p.frames-p.dequeued < window
-	p.set.sweepBy(c.Expires)
+	p.set.scheduleSweep(c.Expires)
 	p.mu.Unlock()
 	if signal {
 		p.Wake()
@@ -35,14 +39,16 @@ func (p *Peer) Send(c *Call) bool {
 	return true
 }
 
-// Await waits until a call is complete. It is false if ctx has ended before, and the call is abandoned.
+// Await waits until a call is complete. If ctx is done first, it abandons the call and returns
+// false.
 func (p *Peer) Await(ctx context.Context, c *Call) bool {
-	if ended := ctx.Done(); ended != nil && len(c.done) == 0 { // a select costs several times as much as a receive
+	// A select costs several times as much as a plain receive, so it is avoided if possible.
+	if ended := ctx.Done(); ended != nil && len(c.done) == 0 {
 		select {
 		case <-c.done:
 			return true
 		case <-ended:
-			if p.Abandon(c) { // else an answer has just come, and may have taken the cost
+			if p.Abandon(c) { // otherwise an answer has just arrived, and the cost may have been charged
 				return false
 			}
 		}
@@ -51,18 +57,18 @@ func (p *Peer) Await(ctx context.Context, c *Call) bool {
 	return true
 }
 
-// Abandon takes a call out again. It is false if somebody else has taken it out to complete it. If the check was sent, Call.Late tells later
-// whether it was decided.
+// Abandon withdraws a call. It returns false if another goroutine is already completing it. If the
+// check was sent, Call.Late later tells whether it was decided.
 func (p *Peer) Abandon(c *Call) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case c.sent && c.place < len(p.slots) && p.slots[c.place].call == c:
+	case c.sent && c.index < len(p.slots) && p.slots[c.index].call == c:
 		p.awaitLateLocked(c)
-		p.takeSlotLocked(c.place)
+		p.takeSlotLocked(c.index)
 		return true
-	case !c.sent && c.place < len(p.queue) && p.queue[c.place] == c:
-		p.takeQueuedLocked(c.place)
+	case !c.sent && c.index < len(p.queue) && p.queue[c.index] == c:
+		p.takeQueuedLocked(c.index)
 		return true
 	}
 	return false
@@ -84,33 +90,34 @@ func (p *Peer) takeQueuedLocked(i int) *Call {
 	return c
 }
 
-// expire completes what has waited too long. It returns the calls to be completed without the lock.
-func (p *Peer) expire(now time.Duration, late []*Call) []*Call {
+// expire removes the calls whose deadline has passed, and appends them to expired. The caller must
+// complete them.
+func (p *Peer) expire(now time.Duration, expired []*Call) []*Call {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.queue) == 0 && len(p.free) == len(p.slots) {
-		return late
+		return expired
 	}
-	late = p.takeIfLocked(func(c *Call) bool {
+	expired = p.takeIfLocked(func(c *Call) bool {
 		if c.Expires > now {
-			p.set.sweepBy(c.Expires)
+			p.set.scheduleSweep(c.Expires)
 			return false
 		}
 		if p.noteTimeoutLocked(now); c.sent {
 			p.awaitLateLocked(c)
 		}
 		return true
-	}, late)
-	p.compactLocked(0) // while the peer takes nothing, nobody else does
-	return late
+	}, expired)
+	p.compactLocked(0) // fill does not compact the queue while the peer is stalled
+	return expired
 }
 
-// compactLocked drops the first calls of the queue, and those that were taken out of the rest.
+// compactLocked drops the first sent entries of the queue, and all nil entries.
 func (p *Peer) compactLocked(sent int) {
 	kept := p.queue[:0]
 	for _, c := range p.queue[sent:] {
 		if c != nil {
-			c.place = len(kept)
+			c.index = len(kept)
 			kept = append(kept, c)
 		}
 	}
@@ -118,14 +125,14 @@ func (p *Peer) compactLocked(sent int) {
 	p.queue = kept
 }
 
-// takeAllLocked takes out all calls.
+// takeAllLocked removes and returns all calls.
 func (p *Peer) takeAllLocked() []*Call {
 	taken := p.takeIfLocked(func(*Call) bool { return true }, nil)
 	p.queue = p.queue[:0]
 	return taken
 }
 
-// takeIfLocked takes out the calls that are wanted, and appends them to taken.
+// takeIfLocked removes the calls for which want is true, and appends them to taken.
 func (p *Peer) takeIfLocked(want func(*Call) bool, taken []*Call) []*Call {
 	for i, c := range p.queue {
 		if c != nil && want(c) {
@@ -140,11 +147,11 @@ func (p *Peer) takeIfLocked(want func(*Call) bool, taken []*Call) []*Call {
 	return taken
 }
 
-// slotLocked moves a call from the queue to a slot and returns its number.
-func (p *Peer) slotLocked(c *Call) uint64 {
+// assignSlotLocked puts a call in a free slot, and returns its number on the wire.
+func (p *Peer) assignSlotLocked(c *Call) uint64 {
 	if len(p.free) == 0 {
 		old := len(p.slots)
-		p.slots = append(p.slots, make([]slot, max(firstSlots, old))...)
+		p.slots = append(p.slots, make([]slot, max(initialSlots, old))...)
 		for i := len(p.slots) - 1; i >= old; i-- {
 			p.free = append(p.free, uint32(i))
 		}
@@ -152,7 +159,7 @@ func (p *Peer) slotLocked(c *Call) uint64 {
 	i := p.free[len(p.free)-1]
 	p.free = p.free[:len(p.free)-1]
 	p.slots[i].call = c
-	c.sent, c.place = true, int(i)
+	c.sent, c.index = true, int(i)
 	return p.numberLocked(int(i))
 }
 

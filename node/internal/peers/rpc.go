@@ -9,7 +9,7 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// rpc makes calls on the bulk stream of a connection, and matches the replies. The zero value has no stream.
+// rpc multiplexes calls over the bulk stream of a connection. The zero value is disconnected.
 type rpc struct {
 	mu      sync.Mutex
 	stream  transport.Stream // nil while not connected
@@ -31,7 +31,7 @@ func (c *rpc) open(s transport.Stream) {
 	c.waiting = make(map[uint64]chan reply)
 }
 
-// fail ends what waits, because the connection ended.
+// fail fails all waiting calls, when the connection has ended.
 func (c *rpc) fail() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -42,8 +42,9 @@ func (c *rpc) fail() {
 	}
 }
 
-// Call asks the peer and waits for its reply, until ctx ends. The error wraps transport.ErrNotConnected if there is no connection, or it
-// has ended.
+// Call sends a request to the peer, and waits for the reply until ctx is done. The error wraps
+// transport.ErrNotConnected if the peer is not connected, or if the connection ends before the
+// reply.
 func (p *Peer) Call(ctx context.Context, m transport.Method, body []byte) ([]byte, error) {
 	c := &p.rpc
 	c.mu.Lock()
@@ -61,7 +62,7 @@ func (p *Peer) Call(ctx context.Context, m transport.Method, body []byte) ([]byt
 	err := s.Send(transport.AppendCall(nil, transport.Call{Number: number, Method: m, Body: body}))
 	c.sending.Unlock()
 	if err != nil {
-		return nil, err // fail has taken or will take the entry
+		return nil, err // fail removes the entry from waiting
 	}
 	select {
 	case r := <-done:
@@ -74,7 +75,7 @@ func (p *Peer) Call(ctx context.Context, m transport.Method, body []byte) ([]byt
 	}
 }
 
-// receive puts replies together until the stream ends.
+// receive reassembles replies and delivers them, until the stream ends.
 func (c *rpc) receive(s transport.Stream) error {
 	parts := make(map[uint64][]byte)
 	for {
@@ -88,7 +89,7 @@ func (c *rpc) receive(s transport.Stream) error {
 		}
 		body := append(parts[part.Number], part.Body...)
 		if len(body) > transport.MaxReplyBytes {
-			return fmt.Errorf("%w: a reply of more than %d bytes", transport.ErrFrame, transport.MaxReplyBytes)
+			return fmt.Errorf("%w: reply exceeds %d bytes", transport.ErrFrame, transport.MaxReplyBytes)
 		}
 		if part.More {
 			parts[part.Number] = body

@@ -15,30 +15,31 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// Config is what a Set is given by its node.
+// Config has the dependencies of a Set.
 type Config struct {
 	Logger *slog.Logger
 	// Dial opens a connection to the address of a member.
 	Dial func(ctx context.Context, addr string) (transport.Peer, error)
-	// Born is the zero of the timer clock, by which deadlines of checks are given.
+	// Born is the origin of the timer clock, on which the deadlines of checks are given.
 	Born time.Time
-	// Grace is how long a connection stays open that is used no more: checks may still wait for their answers on it.
+	// Grace is how long a retired connection stays open, so that its checks can still be answered.
 	Grace time.Duration
-	// Epoch names the list of members that this node goes by. The other end is told with each frame of checks.
+	// Epoch identifies this node's member list. It is sent with each frame of checks.
 	Epoch func() uint64
-	// Leases returns what is to be sent to a member about leases. It is called once for each Peer, before anything is sent.
+	// Leases returns the source of lease frames for a peer. It is called once for each Peer, before
+	// anything is sent.
 	Leases func(p *Peer) Outgoing
-	// Granted receives what a member says about a lease. The grant is only good for the call.
+	// Granted receives a lease grant from a peer. It must not retain g.
 	Granted func(p *Peer, g *transport.Grant)
-	// Turn receives the answer to a ticket. It must not block.
+	// Turn receives the response to a queue request. It must not block.
 	Turn func(by *Tickets, t transport.Turn)
-	// Connected is called each time that a member has been connected.
+	// Connected is called each time that a connection is established.
 	Connected func()
 	// Hello, if set, receives the handshake of each new connection, before anything is sent on it.
 	Hello func(transport.Hello)
 }
 
-// Set is the connections of a node to the other members.
+// A Set holds a node's connections to the other members.
 type Set struct {
 	cfg Config
 
@@ -51,12 +52,12 @@ type Set struct {
 	byID atomic.Pointer[map[string]*Peer] // in use
 
 	calls       sync.Pool    // of *Call
-	due         atomic.Int64 // no check that waits has an earlier deadline
+	nextSweep   atomic.Int64 // no waiting check has an earlier deadline
 	sweep       chan struct{}
-	ending      chan struct{} // closed by Close
+	closing     chan struct{} // closed by Close
 	connections sync.WaitGroup
 
-	// Messages about ownership that were sent, and the bytes of their frames.
+	// Messages and MessageBytes count the ownership messages sent, and the bytes of their frames.
 	Messages, MessageBytes atomic.Uint64
 }
 
@@ -64,7 +65,7 @@ type Set struct {
 func New(cfg Config) *Set {
 	s := &Set{
 		cfg: cfg, inUse: make(map[ring.Member]*Peer), retiring: make(map[*Peer]struct{}),
-		sweep: make(chan struct{}, 1), ending: make(chan struct{}),
+		sweep: make(chan struct{}, 1), closing: make(chan struct{}),
 	}
 	s.publishLocked()
 	return s
@@ -93,25 +94,26 @@ func (s *Set) publishLocked() {
 	s.byID.Store(&byID)
 }
 
-// ByID returns the peers that are in use by the ID of their member. The map is never changed.
+// ByID returns the peers in use, by member ID. The map is an immutable snapshot.
 func (s *Set) ByID() map[string]*Peer { return *s.byID.Load() }
 
-// IDs yields the members that there is a connection to, or will be.
+// IDs yields the IDs of the peers in use, whether or not they are connected.
 func (s *Set) IDs() iter.Seq[string] { return maps.Keys(s.ByID()) }
 
-// Speaks says whether the member with an ID understands frames of a version.
+// Speaks reports whether a member is known to support a protocol version. Unlike Peer.Speaks, it is
+// false before the first connection.
 func (s *Set) Speaks(id string, version uint8) bool {
 	p := s.ByID()[id]
 	return p != nil && p.version.Load() >= uint32(version)
 }
 
-// IsUp says whether the member with an ID is connected.
+// IsUp reports whether a member is connected.
 func (s *Set) IsUp(id string) bool {
 	p := s.ByID()[id]
 	return p != nil && p.IsUp()
 }
 
-// Call is Peer.Call for the member with an ID.
+// Call is Peer.Call for the member with the given ID.
 func (s *Set) Call(ctx context.Context, id string, m transport.Method, body []byte) ([]byte, error) {
 	p := s.ByID()[id]
 	if p == nil {
@@ -120,10 +122,10 @@ func (s *Set) Call(ctx context.Context, id string, m transport.Method, body []by
 	return p.Call(ctx, m, body)
 }
 
-// All returns the peers that are in use, and those that soon will be closed.
+// All returns the peers that are in use or retiring.
 func (s *Set) All() []*Peer { return *s.all.Load() }
 
-// Waiting returns how many checks wait to be sent or answered.
+// Waiting returns how many checks are waiting to be sent or answered.
 func (s *Set) Waiting() (checks int64) {
 	for _, p := range s.All() {
 		p.mu.Lock()
@@ -133,46 +135,48 @@ func (s *Set) Waiting() (checks int64) {
 	return checks
 }
 
-// Update connects to members that have no connection yet. It returns the new peers, and those that are of no more use: to members that
-// are not named, or are at another address or another process by now. keep may exempt a member that is not named at all; nil exempts
-// none. The caller passes the useless ones to Retire when nobody is sent there any more. After Close nothing changes, and ok is false.
-func (s *Set) Update(members []ring.Member, keep func(id string) bool) (fresh, useless []*Peer, ok bool) {
+// Update connects to the given members, and returns the peers that it added and those that are
+// obsolete. A peer is obsolete if its member has a new address or process, or is missing from
+// members. keep, if not nil, can retain a missing member. The caller must pass the obsolete peers
+// to Retire once it no longer routes checks to them. After Close, Update does nothing and ok is
+// false.
+func (s *Set) Update(members []ring.Member, keep func(id string) bool) (added, obsolete []*Peer, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return nil, nil, false
 	}
-	named := make(map[string]ring.Member, len(members))
+	wanted := make(map[string]ring.Member, len(members))
 	for _, m := range members {
-		m.State = ring.Active // a connection stays the same whatever its member is doing
-		named[m.ID] = m
+		m.State = ring.Active // a change of state must not replace the connection
+		wanted[m.ID] = m
 	}
 	for m, p := range s.inUse {
-		now, ok := named[m.ID]
-		if ok && now == m || !ok && keep != nil && keep(m.ID) {
+		current, ok := wanted[m.ID]
+		if ok && current == m || !ok && keep != nil && keep(m.ID) {
 			continue
 		}
 		delete(s.inUse, m)
 		s.retiring[p] = struct{}{}
-		useless = append(useless, p)
+		obsolete = append(obsolete, p)
 	}
-	for _, m := range named {
+	for _, m := range wanted {
 		if s.inUse[m] == nil {
 			p := s.connect(m)
 			s.inUse[m] = p
-			fresh = append(fresh, p)
+			added = append(added, p)
 		}
 	}
 	s.publishLocked()
-	return fresh, useless, true
+	return added, obsolete, true
 }
 
-// Retire closes peers that are of no more use, once the checks of those who were sent there have had their time: closed at once, they
-// would be decided by a failure rule. It does not wait for that.
-func (s *Set) Retire(useless []*Peer) {
+// Retire closes obsolete peers in the background, after Config.Grace. If they were closed at once,
+// fallbacks would decide the checks in flight.
+func (s *Set) Retire(obsolete []*Peer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || len(useless) == 0 { // Close closes them, and Wait may have returned
+	if s.closed || len(obsolete) == 0 { // Close closes them, and Wait may have returned
 		return
 	}
 	s.connections.Go(func() {
@@ -180,36 +184,37 @@ func (s *Set) Retire(useless []*Peer) {
 		defer grace.Stop()
 		select {
 		case <-grace.C:
-		case <-s.ending:
+		case <-s.closing:
 		}
-		for _, p := range useless {
+		for _, p := range obsolete {
 			p.close()
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		for _, p := range useless {
+		for _, p := range obsolete {
 			delete(s.retiring, p)
 		}
 		s.publishLocked()
 	})
 }
 
-// AwaitFirstAttempt waits until each of these peers was connected or could not be, for the time that an attempt may take at the most.
-func (s *Set) AwaitFirstAttempt(fresh []*Peer) {
-	patience := time.NewTimer(dialTimeout)
-	defer patience.Stop()
-	for _, p := range fresh {
+// AwaitFirstAttempt waits until each peer's first connection attempt has succeeded or failed, but
+// no longer than dialTimeout.
+func (s *Set) AwaitFirstAttempt(peers []*Peer) {
+	timeout := time.NewTimer(dialTimeout)
+	defer timeout.Stop()
+	for _, p := range peers {
 		select {
 		case <-p.tried:
-		case <-patience.C:
+		case <-timeout.C:
 			return
-		case <-s.ending:
+		case <-s.closing:
 			return
 		}
 	}
 }
 
-// Close ends all connections. Checks that wait on them are completed as unreachable.
+// Close closes all connections, and fails their waiting checks as unreachable.
 func (s *Set) Close() {
 	s.mu.Lock()
 	if s.closed {
@@ -217,14 +222,14 @@ func (s *Set) Close() {
 		return
 	}
 	s.closed = true
-	close(s.ending)
+	close(s.closing)
 	s.mu.Unlock()
 	for _, p := range s.All() {
 		p.close()
 	}
 }
 
-// Wait returns when every goroutine of the connections has ended. Call Close before, and end the network.
+// Wait waits for the goroutines of all connections. Close the Set and the network first.
 func (s *Set) Wait() { s.connections.Wait() }
 
 func (s *Set) elapsed() time.Duration { return time.Since(s.cfg.Born) }

@@ -6,15 +6,16 @@ import "time"
 // the pauses of a throttled process.
 const minStall = 500 * time.Millisecond
 
-// A stall is a frame of checks that the peer had not taken when a check timed out. A connection can stay
-// open for long after its peer has hung or was cut off, and checks must not all wait for it meanwhile.
-// The stall ends when the peer takes the frame.
+// A stall is a frame of checks that the peer had not dequeued when a check timed out. A connection
+// can stay open long after its peer has hung or was cut off, and checks must not all wait for it
+// meanwhile. The stall ends when the peer dequeues the frame.
 type stall struct {
 	frame uint64        // counted like Peer.frames
-	from  time.Duration // on the timer clock
+	from  time.Duration // when the peer starts to count as stalled, on the timer clock
 }
 
-// noteTimeoutLocked is called when a check has timed out.
+// noteTimeoutLocked records that a check has timed out, unless an earlier stall is still
+// unresolved.
 func (p *Peer) noteTimeoutLocked(now time.Duration) {
 	if p.stall.frame <= p.dequeued {
 		p.stall = stall{p.frames, now + max(minStall, p.set.cfg.Grace)}

@@ -7,30 +7,32 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// checks puts the checks that wait for a peer into frames.
-type checks struct {
+// A checkFramer batches the queued checks of a peer into frames.
+type checkFramer struct {
 	peer  *Peer
 	frame transport.ChecksFrame
-	ends  []byte // a frame of ends of holds that has to be sent before the checks, or empty
+	ends  []byte // a frame of hold ends to send before the checks, or empty
 }
 
-// AppendFrame implements Outgoing. It has nothing while the peer has not taken enough of what was sent.
-func (s *checks) AppendFrame(b []byte, refs *LimitRefs) (frame []byte, ok bool) {
+// AppendFrame implements Outgoing. It returns no frame while the window is full.
+func (s *checkFramer) AppendFrame(b []byte, refs *LimitRefs) (frame []byte, ok bool) {
 	if !s.peer.fill(&s.frame, &s.ends, refs) {
 		return b, false
 	}
 	return transport.AppendChecks(b, &s.frame), true
 }
 
-// send puts what waits into frames until ctx ends or the stream fails.
+// send writes the frames of all sources to the stream, until ctx is done or the stream fails.
 func (p *Peer) send(ctx context.Context, stream transport.Stream, tickets *Tickets) error {
-	checks := &checks{peer: p}
+	checks := &checkFramer{peer: p}
 	outgoing := []Outgoing{checks, p.Leases, &p.holdEnds, tickets, &p.messages}
 	refs := LimitRefs{skips: p.Speaks(transport.SkippedVersion)}
 	defer refs.release()
 	var frame []byte
 	for {
-		if p.hasQueued() { // callers who were just answered ask again at once: let them, and their checks leave together
+		// Callers that were just answered often send again at once. Yield, so that their checks
+		// join this frame.
+		if p.hasQueued() {
 			runtime.Gosched()
 		}
 		idle := true
@@ -66,10 +68,11 @@ func (p *Peer) hasQueued() bool {
 	return p.queued > 0
 }
 
-// fill moves what waits into a frame. It is false if nothing does, or the peer has not taken enough of what was sent.
+// fill moves queued checks into f. It returns false if the queue is empty or the window is full.
 //
-// It also moves the waiting ends of holds into a frame, so that no check overtakes an earlier end. It
-// does that under the peer's lock, so that the end of an abandoned check cannot overtake that check.
+// It also moves the queued hold ends into a frame, so that no check overtakes an earlier end. It
+// does that under the peer's lock, so that the end of an abandoned check cannot overtake that
+// check.
 func (p *Peer) fill(f *transport.ChecksFrame, ends *[]byte, refs *LimitRefs) bool {
 	f.Epoch = p.set.cfg.Epoch()
 	f.Limits, f.Checks = f.Limits[:0], f.Checks[:0]
@@ -82,7 +85,8 @@ func (p *Peer) fill(f *transport.ChecksFrame, ends *[]byte, refs *LimitRefs) boo
 	*ends, _ = p.holdEnds.AppendFrame((*ends)[:0], refs)
 	sent, cellBytes := 0, 0
 	for _, c := range p.queue {
-		if len(f.Checks) == maxFrameChecks || cellBytes > maxFrameCells || len(f.Checks) > 0 && c != nil && refs.StartsOver(c.Group) {
+		if len(f.Checks) == maxFrameChecks || cellBytes > maxFrameCells ||
+			len(f.Checks) > 0 && c != nil && refs.StartsOver(c.Group) {
 			break
 		}
 		sent++
@@ -90,7 +94,7 @@ func (p *Peer) fill(f *transport.ChecksFrame, ends *[]byte, refs *LimitRefs) boo
 			continue
 		}
 		c.Check.Limits = refs.Ref(c.Group, &f.Limits)
-		c.Check.Number = p.slotLocked(c)
+		c.Check.Number = p.assignSlotLocked(c)
 		c.Check.Within = max(c.Expires-now, 0)
 		f.Checks = append(f.Checks, c.Check)
 		cellBytes += len(c.Check.Cells)
@@ -101,7 +105,7 @@ func (p *Peer) fill(f *transport.ChecksFrame, ends *[]byte, refs *LimitRefs) boo
 	return true
 }
 
-// receive takes answers to their callers until the stream ends.
+// receive dispatches answers, lease grants and queue responses until the stream ends.
 func (p *Peer) receive(s transport.Stream) error {
 	var f transport.AnswersFrame
 	var grants transport.GrantsFrame
@@ -140,12 +144,12 @@ func (p *Peer) receive(s transport.Stream) error {
 		p.dequeued = max(p.dequeued, f.Dequeued)
 		for i := range f.Answers {
 			a := &f.Answers[i]
-			at := a.Number & slotMask
-			if at >= uint64(len(p.slots)) {
+			index := a.Number & slotMask
+			if index >= uint64(len(p.slots)) {
 				continue
 			}
-			if s := &p.slots[at]; s.call != nil && s.generation == uint32(a.Number>>generationShift) {
-				c := p.takeSlotLocked(int(at))
+			if s := &p.slots[index]; s.call != nil && s.generation == uint32(a.Number>>generationShift) {
+				c := p.takeSlotLocked(int(index))
 				c.Answer = *a
 				done = append(done, c)
 			} else if c, ok := p.late.byNumber[a.Number]; ok {
@@ -162,7 +166,7 @@ func (p *Peer) receive(s transport.Stream) error {
 			c.complete()
 		}
 		for i, l := range late {
-			l.come(lateAnswers[i])
+			l.deliver(lateAnswers[i])
 		}
 	}
 }

@@ -8,10 +8,11 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// Tickets carries tickets on one connection, in order. The other end forgets them when that ends, and the next connection has other Tickets.
+// Tickets sends queue requests (tickets) over one connection, in order. The peer discards their
+// queue entries when the connection ends, so each connection has its own Tickets.
 type Tickets struct {
 	peer    *Peer
-	frame   transport.TicketsFrame // of the sending goroutine
+	frame   transport.TicketsFrame // used only by the sending goroutine
 	mu      sync.Mutex
 	waiting []ticket
 	closed  bool
@@ -22,10 +23,12 @@ type ticket struct {
 	group *table.Group // pinned; nil if the ticket has no body
 }
 
-// Tickets returns nil if the peer is not connected, or has no queues.
+// Tickets returns the sender of queue requests for the current connection. It is nil if the peer is
+// not connected or does not support queues.
 func (p *Peer) Tickets() *Tickets { return p.tickets.Load() }
 
-// Send has a ticket sent, and does not block. It is lost if the connection has ended, or the peer reads nothing.
+// Send queues a ticket and does not block. The ticket is dropped if the connection has ended or its
+// queue is full.
 func (s *Tickets) Send(t transport.Ticket, g *table.Group) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
