@@ -7,7 +7,8 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// frame is the one message type of the service: bytes that are copied out when sent and in when received.
+// frame is the only message type of the gRPC service: raw bytes, which are copied on send and on
+// receive.
 type frame struct{ b []byte }
 
 // contentSubtype names the codec on the wire.
@@ -15,8 +16,8 @@ const contentSubtype = "drossel-frame"
 
 func init() { encoding.RegisterCodecV2(codec{}) }
 
-// codec hands frames through. gRPC holds on to what Marshal returns until it is written, so the frame is copied into a
-// buffer that goes back to a pool then, and the caller may reuse its own at once.
+// codec passes frames through unchanged. gRPC retains the result of Marshal until it is written, so
+// Marshal copies the frame into a pooled buffer, and the caller may reuse its own at once.
 type codec struct{}
 
 func (codec) Name() string { return contentSubtype }

@@ -8,7 +8,7 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// conn is a connection seen from the side that dialed.
+// conn is an outgoing connection. It implements transport.Peer.
 type conn struct {
 	net          *Network
 	cc           *grpc.ClientConn
@@ -23,7 +23,7 @@ func (c *conn) Version() uint8           { return transport.Version(c.net.cfg.Ow
 func (c *conn) Checks() transport.Stream { return c.checks }
 func (c *conn) Bulk() transport.Stream   { return c.bulk }
 
-// Encrypted says whether the connection uses TLS.
+// Encrypted reports whether the connection uses TLS.
 func (c *conn) Encrypted() bool { return c.encrypted }
 
 func (c *conn) Close() error {
@@ -31,11 +31,11 @@ func (c *conn) Close() error {
 	delete(c.net.peers, c)
 	c.net.mu.Unlock()
 	c.cancel()
-	c.cc.Close() // its only error is that it was closed before
+	c.cc.Close() // fails only if it is already closed
 	return nil
 }
 
-// stream makes frames of the messages of a gRPC stream of either side.
+// stream adapts a gRPC client or server stream to transport.Stream.
 type stream struct {
 	s interface {
 		SendMsg(m any) error

@@ -2,11 +2,13 @@
 // over gRPC. Each ordered pair of nodes has one connection, with one bidirectional stream for
 // checks and one for bulk data.
 //
-// Frames are gRPC messages as they are: a codec registered under its own content-subtype passes bytes through, so that
-// protobuf services beside it are untouched. gRPC brings flow control, keepalive and orderly ends.
+// Each frame is one gRPC message. A codec with its own content subtype passes the bytes through, so
+// protobuf services in the same process are not affected. gRPC provides flow control, keepalive and
+// orderly shutdown.
 //
-// Connections are encrypted if there is a secret: keys.go has what both sides show and accept, authority.go the certificates
-// that are derived from the secret, and handshake.go tells TLS from the plain text of earlier versions.
+// If the cluster has a secret, connections use mutual TLS. keys.go selects and verifies
+// certificates, authority.go derives a CA from the secret, and handshake.go distinguishes TLS from
+// the plaintext of older versions. admission.go limits unauthenticated connections.
 //
-// What it does not do: reconnect, or look into frames.
+// The package does not reconnect, and does not interpret frames.
 package peer

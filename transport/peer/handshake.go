@@ -18,114 +18,123 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// answering are the credentials of the side that is dialed. TLS and plain HTTP/2 come to one port, and differ in the first
-// byte.
-type answering struct{ n *Network }
+// serverCreds are the gRPC credentials of the listener. It accepts TLS and plaintext HTTP/2 on one
+// port, and tells them apart by the first byte.
+type serverCreds struct{ n *Network }
 
-const firstOfTLS = 0x16 // a record with a part of the handshake
+const tlsHandshakeRecord = 0x16 // the first byte of a TLS connection
 
-// errPlain says what to do about a peer without TLS.
-var errPlain = fmt.Errorf("%w: it does not use TLS, which this node requires: update it, or start this node with --peer-tls auto "+
-	"until all are updated", transport.ErrRefused)
+// errTLSRequired refuses a peer that connects without TLS.
+var errTLSRequired = fmt.Errorf("%w: it does not use TLS, which this node requires: "+
+	"upgrade it, or start this node with --peer-tls auto until all nodes are upgraded", transport.ErrRefused)
 
-// ServerHandshake is called by gRPC with a deadline on the connection, which it closes after an error.
-func (a answering) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	conn, err := a.n.enter(raw)
+// ServerHandshake admits a connection and performs the TLS handshake, if there is one. gRPC sets a
+// deadline on raw beforehand, and closes it after an error.
+func (c serverCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	conn, err := c.n.admit(raw)
 	if err != nil {
-		return nil, nil, err // whoever keeps the gate has logged it
+		return nil, nil, err // Config.Enter has logged it
 	}
-	safe, info, err := a.handshake(conn)
-	if s, ok := conn.(*stranger); ok && err != nil {
-		s.known() // gRPC closes raw alone
+	secured, info, err := c.handshake(conn)
+	if s, ok := conn.(*pendingConn); ok && err != nil {
+		s.release() // gRPC closes only raw, not the wrapper
 	}
-	return safe, info, err
+	return secured, info, err
 }
 
-func (a answering) handshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	t := a.n.trust.Load()
+func (c serverCreds) handshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	t := c.n.trust.Load()
 	if !t.encrypts() {
 		return insecure.NewCredentials().ServerHandshake(raw)
 	}
 	first := make([]byte, 1)
 	if _, err := io.ReadFull(raw, first); err != nil {
-		return nil, nil, io.EOF // somebody has looked whether the port is open
+		return nil, nil, io.EOF // a port probe; io.EOF keeps gRPC from logging it
 	}
-	conn := &begun{Conn: raw, first: first}
-	if first[0] == firstOfTLS {
-		safe, info, err := credentials.NewTLS(t.server()).ServerHandshake(conn)
+	conn := &peekedConn{Conn: raw, peeked: first}
+	if first[0] == tlsHandshakeRecord {
+		secured, info, err := credentials.NewTLS(t.serverConfig()).ServerHandshake(conn)
 		if err != nil {
-			a.n.refused(raw.RemoteAddr(), err)
+			c.n.logRefusal(raw.RemoteAddr(), err)
 		}
-		return safe, info, err
+		return secured, info, err
 	}
 	if t.required {
-		a.n.refused(raw.RemoteAddr(), errPlain)
-		return nil, nil, errPlain
+		c.n.logRefusal(raw.RemoteAddr(), errTLSRequired)
+		return nil, nil, errTLSRequired
 	}
 	return insecure.NewCredentials().ServerHandshake(conn)
 }
 
 // ClientHandshake is not used: these are the credentials of a server.
-func (answering) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (serverCreds) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return nil, nil, errors.ErrUnsupported
 }
 
-func (answering) Info() credentials.ProtocolInfo {
+func (serverCreds) Info() credentials.ProtocolInfo {
 	return credentials.ProtocolInfo{SecurityProtocol: "tls"}
 }
 
-func (a answering) Clone() credentials.TransportCredentials { return a }
+func (c serverCreds) Clone() credentials.TransportCredentials { return c }
 
-func (answering) OverrideServerName(string) error { return nil }
+func (serverCreds) OverrideServerName(string) error { return nil }
 
-// refused logs a connection that ends before any hello. Anybody who reaches the port can bring that about, so the log has the first, the second, the
-// fourth and so on.
-func (n *Network) refused(addr net.Addr, err error) {
+// logRefusal logs a connection that was refused before its hello. Anyone who can reach the port can
+// cause this, so only the first, second, fourth, eighth and so on are warnings.
+func (n *Network) logRefusal(addr net.Addr, err error) {
 	level, times := slog.LevelDebug, n.refusals.Add(1)
 	if times&(times-1) == 0 {
 		level = slog.LevelWarn
 	}
-	n.cfg.Logger.Log(context.Background(), level, "refused a connection to the port for peers; "+
-		"if it is a node of yours, compare the secrets and certificates of both", "address", addr.String(), "error", err, "times", times)
+	n.cfg.Logger.Log(context.Background(), level, "refused a connection to the peer port; "+
+		"if it is one of your nodes, compare the secrets and certificates of both",
+		"address", addr.String(), "error", err, "times", times)
 }
 
-// begun is a connection whose first bytes were read already.
-type begun struct {
+// A peekedConn replays the bytes that were already read from its connection.
+type peekedConn struct {
 	net.Conn
-	first []byte
+	peeked []byte
 }
 
-func (c *begun) Read(b []byte) (int, error) {
-	if len(c.first) == 0 {
+func (c *peekedConn) Read(b []byte) (int, error) {
+	if len(c.peeked) == 0 {
 		return c.Conn.Read(b)
 	}
-	n := copy(b, c.first)
-	c.first = c.first[n:]
+	n := copy(b, c.peeked)
+	c.peeked = c.peeked[n:]
 	return n, nil
 }
 
-// asking are the credentials of one dial with TLS. It keeps the error, of which gRPC passes on only the text.
-type asking struct {
+// clientCreds are the gRPC credentials of one dial. They keep the handshake error, because gRPC
+// passes on only its text.
+type clientCreds struct {
 	credentials.TransportCredentials
 
 	mu  sync.Mutex
 	err error
 }
 
-// ClientHandshake returns when the other side has accepted this one as well. With TLS 1.3 the handshake of the dialer is over before that, and
-// what is sent to somebody who has hung up may cost the alert that says why. gRPC waits for the first bytes of the other side in any case.
-func (a *asking) ClientHandshake(ctx context.Context, name string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	conn, info, err := a.TransportCredentials.ClientHandshake(ctx, name, raw)
+// ClientHandshake returns only after the server has accepted the client's certificate. In TLS 1.3
+// the client's handshake ends before that, and writing to a connection that the server has closed
+// can lose the alert that gives the reason. This adds no delay, because gRPC waits for the server's
+// first bytes anyway.
+func (c *clientCreds) ClientHandshake(
+	ctx context.Context, name string, raw net.Conn,
+) (net.Conn, credentials.AuthInfo, error) {
+	conn, info, err := c.TransportCredentials.ClientHandshake(ctx, name, raw)
 	if _, encrypted := info.(credentials.TLSInfo); encrypted && err == nil {
-		conn, err = accepted(ctx, conn)
+		conn, err = awaitAcceptance(ctx, conn)
 	}
-	a.mu.Lock()
-	a.err = err
-	a.mu.Unlock()
+	c.mu.Lock()
+	c.err = err
+	c.mu.Unlock()
 	return conn, info, err
 }
 
-func accepted(ctx context.Context, conn net.Conn) (net.Conn, error) {
+// awaitAcceptance waits for the server's first byte, which proves that it has accepted the
+// handshake.
+func awaitAcceptance(ctx context.Context, conn net.Conn) (net.Conn, error) {
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	first := make([]byte, 1)
 	_, err := io.ReadFull(conn, first)
@@ -136,28 +145,29 @@ func accepted(ctx context.Context, conn net.Conn) (net.Conn, error) {
 		conn.Close()
 		return nil, err
 	}
-	return &begun{Conn: conn, first: first}, nil
+	return &peekedConn{Conn: conn, peeked: first}, nil
 }
 
-// explain returns the error of a dial as one that wraps transport.ErrRefused, if it is the certificate of either side that
-// the other does not accept.
-func (a *asking) explain(err error) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
+// explain replaces the error of a dial with the more specific handshake error, if there is one. The
+// result wraps transport.ErrRefused if either side rejected the other's certificate.
+func (c *clientCreds) explain(err error) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	var record tls.RecordHeaderError
 	switch {
-	case errors.Is(a.err, transport.ErrRefused):
-		return a.err
-	case errors.As(a.err, &record):
-		return fmt.Errorf("the peer does not use TLS, or something else answers at its address: %w", a.err)
-	case a.err != nil && strings.Contains(a.err.Error(), "remote error: tls:"): // an alert, of which the library exports no type
-		return fmt.Errorf("%w by the other side, whose log says why: %w", transport.ErrRefused, a.err)
+	case errors.Is(c.err, transport.ErrRefused):
+		return c.err
+	case errors.As(c.err, &record):
+		return fmt.Errorf("the peer does not use TLS, or something else answers at its address: %w", c.err)
+	case c.err != nil && strings.Contains(c.err.Error(), "remote error: tls:"):
+		// A TLS alert, for which crypto/tls exports no type.
+		return fmt.Errorf("%w by the other side, whose log says why: %w", transport.ErrRefused, c.err)
 	}
 	return err
 }
 
-// channelOf returns what is known about the connection of a stream.
-func channelOf(ctx context.Context) credentials.AuthInfo {
+// authInfo returns the security information of a stream's connection, or nil.
+func authInfo(ctx context.Context) credentials.AuthInfo {
 	if p, ok := peer.FromContext(ctx); ok {
 		return p.AuthInfo
 	}

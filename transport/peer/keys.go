@@ -15,55 +15,56 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// Keys are what a node shows to its peers, and what it accepts from them. There are several secrets and seeds while one
-// secret takes the place of another: a node shows the first, and accepts all.
+// Keys are the credentials that a node presents to its peers and accepts from them. During a
+// rotation there are several secrets and seeds: a node presents the first, and accepts all.
 type Keys struct {
-	// Secrets are keys that both sides prove to know.
+	// Secrets are the shared keys that both sides must prove to know.
 	Secrets [][]byte
-	// Seeds are secrets of 32 bytes each, from which authorities are derived. The node signs its own certificate with the
-	// first, so that there are none to manage. Without Seeds nothing is encrypted.
+	// Seeds are secrets of 32 bytes, from each of which a CA is derived. The node signs its own
+	// certificate with the first CA, so there are no certificates to manage. Without Seeds,
+	// connections are not encrypted.
 	Seeds [][]byte
-	// Certificate is signed by an authority of the user, and Roots are the authorities whose certificates are accepted.
-	// With Config.Required they take the place of Seeds. Otherwise peers that have no such certificate yet are accepted
-	// by Seeds. Both may be nil.
+	// Certificate is a certificate from the user's CA, and Roots is the CA bundle that verifies the
+	// certificates of peers. With Config.Required they replace Seeds. Otherwise peers that have no
+	// such certificate yet are still accepted through Seeds. Set both or neither.
 	Certificate *tls.Certificate
 	Roots       *x509.CertPool
 }
 
-// trust is Keys, prepared for use. It never changes.
+// trust is the parsed, immutable form of Keys.
 type trust struct {
-	secrets  [][]byte
-	required bool
-	issued   *tls.Certificate // by the authority of the first seed; nil without TLS
-	derived  *x509.CertPool   // the authorities of all seeds
-	own      *tls.Certificate
-	between  []*x509.Certificate // from it to its authority
-	roots    *x509.CertPool
+	secrets       [][]byte
+	required      bool
+	derivedCert   *tls.Certificate // issued by the CA of the first seed; nil without TLS
+	derivedRoots  *x509.CertPool   // the CAs of all seeds
+	userCert      *tls.Certificate
+	intermediates []*x509.Certificate // of userCert
+	userRoots     *x509.CertPool
 }
 
 func newTrust(k Keys, required bool) (*trust, error) {
-	t := &trust{secrets: k.Secrets, required: required, own: k.Certificate, roots: k.Roots}
+	t := &trust{secrets: k.Secrets, required: required, userCert: k.Certificate, userRoots: k.Roots}
 	if len(t.secrets) == 0 {
-		return nil, errors.New("there is no secret for peers")
+		return nil, errors.New("no peer secret is configured")
 	}
-	if (t.own == nil) != (t.roots == nil) {
-		return nil, errors.New("a certificate for peers needs the authorities that theirs are by, and these need a certificate")
+	if (t.userCert == nil) != (t.userRoots == nil) {
+		return nil, errors.New("a peer certificate and a peer CA bundle must be configured together")
 	}
-	if t.own != nil {
-		own := *t.own
-		if own.Leaf == nil {
+	if t.userCert != nil {
+		cert := *t.userCert
+		if cert.Leaf == nil {
 			var err error
-			if own.Leaf, err = x509.ParseCertificate(own.Certificate[0]); err != nil {
-				return nil, fmt.Errorf("the certificate for peers: %w", err)
+			if cert.Leaf, err = x509.ParseCertificate(cert.Certificate[0]); err != nil {
+				return nil, fmt.Errorf("parse the peer certificate: %w", err)
 			}
 		}
-		t.own = &own
-		for _, der := range t.own.Certificate[1:] {
+		t.userCert = &cert
+		for _, der := range t.userCert.Certificate[1:] {
 			c, err := x509.ParseCertificate(der)
 			if err != nil {
-				return nil, fmt.Errorf("a certificate between that for peers and its authority: %w", err)
+				return nil, fmt.Errorf("parse an intermediate of the peer certificate: %w", err)
 			}
-			t.between = append(t.between, c)
+			t.intermediates = append(t.intermediates, c)
 		}
 	}
 	for i, seed := range k.Seeds {
@@ -72,58 +73,61 @@ func newTrust(k Keys, required bool) (*trust, error) {
 			return nil, err
 		}
 		if i == 0 {
-			t.derived = x509.NewCertPool()
-			if t.issued, err = a.issue(); err != nil {
+			t.derivedRoots = x509.NewCertPool()
+			if t.derivedCert, err = a.issue(); err != nil {
 				return nil, err
 			}
 		}
-		t.derived.AddCert(a.certificate)
+		t.derivedRoots.AddCert(a.certificate)
 	}
-	if t.own != nil && t.issued == nil {
-		return nil, errors.New("certificates for peers need a secret as well")
+	if t.userCert != nil && t.derivedCert == nil {
+		return nil, errors.New("peer certificates also need a secret")
 	}
-	if required && t.issued == nil {
+	if required && t.derivedCert == nil {
 		return nil, errors.New("TLS between nodes needs a secret")
 	}
 	return t, nil
 }
 
-// encrypts says whether there is something to encrypt with.
-func (t *trust) encrypts() bool { return t.issued != nil }
+// encrypts reports whether TLS is configured.
+func (t *trust) encrypts() bool { return t.derivedCert != nil }
 
-// Names that a dialer asks for, by which the other side chooses its certificate. They are in the clear.
+// The TLS server names with which a client selects the server's certificate. They are sent in the
+// clear.
 const (
-	ownName     = "own.peer.drossel"
-	derivedName = "secret.peer.drossel"
+	userServerName    = "own.peer.drossel"
+	derivedServerName = "secret.peer.drossel"
 )
 
-// name is what this node asks for when it dials.
-func (t *trust) name() string {
-	if t.own != nil {
-		return ownName
+// serverName returns the TLS server name that this node requests when it dials.
+func (t *trust) serverName() string {
+	if t.userCert != nil {
+		return userServerName
 	}
-	return derivedName
+	return derivedServerName
 }
 
-// certificate returns the certificate to show to a peer. If the user's own has expired, and the one from the secret will
-// do, a cluster does not fall apart because nobody has renewed it.
-func (t *trust) certificate(own bool) *tls.Certificate {
-	if t.own != nil && (t.required || own && t.accepts(t.own.Leaf, t.between) == nil) {
-		return t.own
+// certificate returns the certificate to present to a peer. Unless the user's certificate is
+// required, it falls back to the derived one when the user's has expired, so that a missed renewal
+// does not break the cluster.
+func (t *trust) certificate(preferUser bool) *tls.Certificate {
+	if t.userCert != nil && (t.required || preferUser && t.verifyUserCert(t.userCert.Leaf, t.intermediates) == nil) {
+		return t.userCert
 	}
-	return t.issued
+	return t.derivedCert
 }
 
-func (t *trust) server() *tls.Config {
-	var accepted *x509.CertPool // its names are sent: a peer that has a certificate of an authority sees that it is of no use here
-	if t.roots == nil {
-		accepted = t.derived
+func (t *trust) serverConfig() *tls.Config {
+	// Without a user CA, list the derived CAs, so that a client presents its derived certificate.
+	var accepted *x509.CertPool
+	if t.userRoots == nil {
+		accepted = t.derivedRoots
 	}
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
-		SessionTicketsDisabled: true, // a session must not outlive the secret that it began with
+		SessionTicketsDisabled: true, // a resumed session could outlast a secret's rotation
 		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-			return t.certificate(hello.ServerName == ownName), nil
+			return t.certificate(hello.ServerName == userServerName), nil
 		},
 		ClientAuth:       tls.RequireAnyClientCert,
 		ClientCAs:        accepted,
@@ -131,10 +135,10 @@ func (t *trust) server() *tls.Config {
 	}
 }
 
-func (t *trust) client() *tls.Config {
+func (t *trust) clientConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
-		InsecureSkipVerify: true, // of names: verify goes by the authority
+		InsecureSkipVerify: true, // skips the host name; verify checks the CA
 		GetClientCertificate: func(asked *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return t.certificate(!onlyDerived(asked.AcceptableCAs)), nil
 		},
@@ -142,58 +146,63 @@ func (t *trust) client() *tls.Config {
 	}
 }
 
-// onlyDerived says whether a peer that asks for certificates of these authorities has none but those from secrets.
+// onlyDerived reports whether a server accepts only derived CAs.
 func onlyDerived(authorities [][]byte) bool {
-	return len(authorities) > 0 && !slices.ContainsFunc(authorities, func(name []byte) bool { return string(name) != derivedSubject })
+	isUserCA := func(name []byte) bool { return string(name) != derivedSubject }
+	return len(authorities) > 0 && !slices.ContainsFunc(authorities, isUserCA)
 }
 
-// verify accepts certificates by their authority, whatever names they are for: a node has none that others could know
-// beforehand, and its address changes. The handshake of package transport follows, and names the node.
+// verify checks the CA of a peer's certificate, and ignores its host names: a node has no name that
+// others could know in advance, and its address changes. The handshake of package transport then
+// identifies the node.
 func (t *trust) verify(state tls.ConnectionState) error {
 	if len(state.PeerCertificates) == 0 {
 		return fmt.Errorf("%w: it has no certificate", transport.ErrRefused)
 	}
 	leaf := state.PeerCertificates[0]
-	if t.roots == nil || !t.required {
-		if by(leaf, nil, t.derived, always) == nil {
+	if t.userRoots == nil || !t.required {
+		if verifyChain(leaf, nil, t.derivedRoots, verifyTime) == nil {
 			return nil
 		}
 	}
-	if t.roots == nil {
-		return fmt.Errorf("%w: its certificate is not from the secret of this cluster: it has another secret, or an authority of "+
-			"its own that this node was not given", transport.ErrRefused)
+	if t.userRoots == nil {
+		return fmt.Errorf("%w: its certificate is not from the secret of this cluster: "+
+			"it has another secret, or a CA that is not configured on this node", transport.ErrRefused)
 	}
-	if err := t.accepts(leaf, state.PeerCertificates[1:]); err != nil {
-		return fmt.Errorf("%w: its certificate of %q: %w", transport.ErrRefused, leaf.Subject, err)
+	if err := t.verifyUserCert(leaf, state.PeerCertificates[1:]); err != nil {
+		return fmt.Errorf("%w: its certificate for %q: %w", transport.ErrRefused, leaf.Subject, err)
 	}
 	return nil
 }
 
-// accepts says whether a certificate is by one of the user's authorities, and valid now.
-func (t *trust) accepts(leaf *x509.Certificate, between []*x509.Certificate) error {
+// verifyUserCert checks that a certificate is currently valid and chains to the user's CA bundle.
+func (t *trust) verifyUserCert(leaf *x509.Certificate, intermediates []*x509.Certificate) error {
 	pool := x509.NewCertPool()
-	for _, c := range between {
+	for _, c := range intermediates {
 		pool.AddCert(c)
 	}
-	return by(leaf, pool, t.roots, time.Time{})
+	return verifyChain(leaf, pool, t.userRoots, time.Time{})
 }
 
-// by says whether a certificate is by one of the roots, and valid at an instant; at the zero one it is now.
-func by(leaf *x509.Certificate, between, roots *x509.CertPool, at time.Time) error {
+// verifyChain checks that a certificate chains to one of roots and is valid at the given time. The
+// zero time means now.
+func verifyChain(leaf *x509.Certificate, intermediates, roots *x509.CertPool, at time.Time) error {
 	_, err := leaf.Verify(x509.VerifyOptions{
-		Roots: roots, Intermediates: between, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+		Roots: roots, Intermediates: intermediates, CurrentTime: at,
+		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	})
 	return err
 }
 
-// bound returns the secrets for the handshake on a connection. With TLS they hold for this connection alone, so that
-// nobody can pass on the proofs of others, not even with a certificate of the same authority.
-func (t *trust) bound(info credentials.AuthInfo) ([][]byte, error) {
-	channel, ok := info.(credentials.TLSInfo)
+// bindSecrets returns the secrets for the handshake of package transport. With TLS they are bound
+// to the connection (channel binding), so that a man in the middle cannot relay a proof, even with
+// a certificate from the same CA.
+func (t *trust) bindSecrets(info credentials.AuthInfo) ([][]byte, error) {
+	tlsInfo, ok := info.(credentials.TLSInfo)
 	if !ok {
 		return t.secrets, nil
 	}
-	material, err := channel.State.ExportKeyingMaterial("EXPORTER-drossel-peer", nil, sha256.Size)
+	material, err := tlsInfo.State.ExportKeyingMaterial("EXPORTER-drossel-peer", nil, sha256.Size)
 	if err != nil {
 		return nil, err
 	}

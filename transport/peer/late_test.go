@@ -8,26 +8,26 @@ import (
 	"time"
 )
 
-// TestLateStranger: who does not say hello in time is sent away, and a member stays.
-func TestLateStranger(t *testing.T) {
+// TestHelloTimeoutClosesConnection: who does not say hello in time is sent away, and a member stays.
+func TestHelloTimeoutClosesConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		counted := 0
 		n := New(Config{Enter: func(net.Addr) (func(), bool) {
 			counted++
 			return func() { counted-- }, true
 		}})
-		enter := func() (*stranger, net.Conn) {
+		enter := func() (*pendingConn, net.Conn) {
 			here, there := net.Pipe()
-			c, err := n.enter(here)
+			c, err := n.admit(here)
 			if err != nil {
 				t.Fatal(err)
 			}
-			return c.(*stranger), there
+			return c.(*pendingConn), there
 		}
 		late, far := enter()
 		member, _ := enter()
-		member.known()
-		time.Sleep(strangerTimeout - 1)
+		member.release()
+		time.Sleep(helloTimeout - 1)
 		if counted != 1 {
 			t.Errorf("%d count as strangers, want one", counted)
 		}

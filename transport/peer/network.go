@@ -21,28 +21,33 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// Config says where a node listens for its peers and what it says of itself. All of it is required but Logger.
+// Config configures a Network. Bind, Own, and either Secret or Keys are required.
 type Config struct {
 	// Bind is the "host:port" to listen on; port 0 picks a free one.
 	Bind string
-	// Own is what the node says when a stream opens. Kind is filled in, and frame versions that are zero.
+	// Own is the hello that the node sends when a stream opens. Its Kind, and versions that are
+	// zero, are filled in.
 	Own transport.Hello
-	// Secret is what both sides prove to know. Keys, if it has any, takes its place.
+	// Secret is the shared key that both sides must prove to know. It is ignored if Keys has
+	// Secrets.
 	Secret []byte
-	// Keys encrypt connections as well. SetKeys replaces them.
+	// Keys authenticate and encrypt connections. SetKeys replaces them.
 	Keys Keys
-	// Required refuses peers without TLS, and those without a certificate of Keys.Roots, if there are any.
+	// Required refuses peers without TLS and, if Keys.Roots is set, peers without a certificate
+	// from those CAs.
 	Required bool
-	// Plain says whether the process that listens at an address is known to speak no TLS, and which boot that is. It must
-	// not be open to forgery: who can have it say so reads what this node sends there. Nil knows none.
+	// Plain reports whether the process at an address is known not to support TLS, and returns its
+	// boot number. Its source must be authenticated: anyone who can forge the answer can downgrade
+	// the connection and read it. If Plain is nil, all peers are assumed to support TLS.
 	Plain func(addr string) (boot uint64, plain bool)
-	// Enter says whether a connection from an address may be opened. If so, known is called when its other end has said a valid hello, or when it ends. Such
-	// a connection has 10 s for that. Nil lets all in, for any time.
-	Enter func(addr net.Addr) (known func(), ok bool)
+	// Enter decides whether to admit an incoming connection. If it does, release is called when the
+	// other end has sent a valid hello, or when the connection closes. The hello must arrive within
+	// 10 s. If Enter is nil, all connections are admitted, without that timeout.
+	Enter func(addr net.Addr) (release func(), ok bool)
 	// MinVersion returns the lowest frame version that a peer must speak to open a stream now, if that is above
 	// Own.MinVersion. It may be nil.
 	MinVersion func() uint8
-	// Logger is told of refused peers. Nil means no log.
+	// Logger receives warnings about refused peers. It may be nil.
 	Logger *slog.Logger
 }
 
@@ -52,7 +57,7 @@ type Network struct {
 	server *grpc.Server
 	trust  atomic.Pointer[trust]
 
-	refusals atomic.Uint64 // of connections, before any hello
+	refusals atomic.Uint64 // connections refused before their hello
 
 	mu     sync.Mutex
 	peers  map[*conn]struct{}
@@ -72,7 +77,7 @@ func New(cfg Config) *Network {
 	return &Network{cfg: cfg, peers: make(map[*conn]struct{})}
 }
 
-// SetKeys replaces the keys for connections that are opened from now on. Those that are open go on.
+// SetKeys replaces the keys for new connections. Open connections are not affected.
 func (n *Network) SetKeys(k Keys) error {
 	t, err := newTrust(k, n.cfg.Required)
 	if err == nil {
@@ -81,7 +86,8 @@ func (n *Network) SetKeys(k Keys) error {
 	return err
 }
 
-// keys returns what SetKeys or else New was given.
+// keys returns the keys from the last SetKeys, or else those from Config, which it parses on first
+// use.
 func (n *Network) keys() (*trust, error) {
 	if t := n.trust.Load(); t != nil {
 		return t, nil
@@ -96,27 +102,29 @@ func (n *Network) keys() (*trust, error) {
 const (
 	serviceName = "drossel.peer.v1.Peer"
 	method      = "/" + serviceName + "/Stream"
-	// maxMessage leaves room around the largest frame.
+	// maxMessage is the largest frame plus some headroom.
 	maxMessage = transport.MaxFrameBytes + 1024
-	// handshakeTimeout bounds how long who opened a stream may take to say who it is.
+	// handshakeTimeout is how long a client may take to authenticate a stream.
 	handshakeTimeout = 5 * time.Second
 	// maxStreams is per connection; a peer opens two.
 	maxStreams = 16
 )
 
-// Listen opens the port and serves those who dial it. It returns the bound address.
+// Listen opens the port and serves incoming connections in the background. It returns the bound
+// address.
 func (n *Network) Listen(h transport.Handler) (string, error) {
 	if _, err := n.keys(); err != nil {
 		return "", fmt.Errorf("listen for peers: %w", err)
 	}
 	l, err := net.Listen("tcp", n.cfg.Bind)
 	if err != nil {
-		return "", fmt.Errorf("listen for peers on %s: %w (choose another --peer address; it is --gossip's port plus 1 by default)", n.cfg.Bind, err)
+		return "", fmt.Errorf("listen for peers on %s: %w "+
+			"(choose another --peer address; it is --gossip's port plus 1 by default)", n.cfg.Bind, err)
 	}
 	n.server = grpc.NewServer(
-		grpc.Creds(answering{n}),
+		grpc.Creds(serverCreds{n}),
 		grpc.WaitForHandlers(true),
-		// A stranger who connects and says nothing holds up Close for as long.
+		// A client that connects and sends nothing can delay Close for this long.
 		grpc.ConnectionTimeout(2*time.Second),
 		grpc.MaxRecvMsgSize(maxMessage),
 		grpc.MaxConcurrentStreams(maxStreams),
@@ -139,26 +147,28 @@ func (n *Network) Listen(h transport.Handler) (string, error) {
 
 func (n *Network) serve(h transport.Handler, s grpc.ServerStream) error {
 	st := &stream{s: s}
-	from, err := n.accept(st, channelOf(s.Context()))
+	from, err := n.accept(st, authInfo(s.Context()))
 	if errors.Is(err, transport.ErrRefused) {
-		n.cfg.Logger.Warn("refused a peer; if it belongs to this cluster, correct the setting that the error names", "error", err)
+		n.cfg.Logger.Warn("refused a peer; if it belongs to this cluster, correct the setting that the error names",
+			"error", err)
 		return status.Error(codes.PermissionDenied, err.Error())
 	}
 	if err != nil {
 		return err
 	}
-	isKnown(s.Context())
+	markAuthenticated(s.Context())
 	if err := h.Serve(s.Context(), from, from.Kind, st); err != nil && !errors.Is(err, io.EOF) {
 		return status.Error(codes.Aborted, err.Error())
 	}
 	return nil
 }
 
-// accept shakes hands. A stranger who opens a stream and says nothing is sent away: when serve returns, the stream ends
-// and with it the handshake. One who hangs up ends the stream himself, and is judged by what he said until then: who is
-// refused does so as soon as he reads it.
-func (n *Network) accept(st *stream, channel credentials.AuthInfo) (transport.Hello, error) {
-	secrets, err := n.trust.Load().bound(channel)
+// accept performs the server's side of the handshake. If the client stays silent, accept times out,
+// and the return of serve then ends the stream and the goroutine below. It deliberately ignores the
+// stream's context: a refused client disconnects as soon as it reads the refusal, and the result
+// must still be that refusal.
+func (n *Network) accept(st *stream, info credentials.AuthInfo) (transport.Hello, error) {
+	secrets, err := n.trust.Load().bindSecrets(info)
 	if err != nil {
 		return transport.Hello{}, err
 	}
@@ -185,31 +195,33 @@ func (n *Network) accept(st *stream, channel credentials.AuthInfo) (transport.He
 	}
 }
 
-// Dial opens a connection to the peer at addr and shakes hands on both streams, all within ctx. The error wraps
-// transport.ErrRefused if the two nodes do not belong together.
+// Dial connects to the peer at addr and authenticates both streams, all within ctx. The error wraps
+// transport.ErrRefused if the two nodes do not belong to the same cluster.
 func (n *Network) Dial(ctx context.Context, addr string) (transport.Peer, error) {
 	t, err := n.keys()
 	if err != nil {
 		return nil, fmt.Errorf("dial peer %s: %w", addr, err)
 	}
-	boot, plain := n.plain(t, addr)
-	security, name := &asking{TransportCredentials: insecure.NewCredentials()}, addr
+	boot, plain := n.usePlaintext(t, addr)
+	creds, name := &clientCreds{TransportCredentials: insecure.NewCredentials()}, addr
 	if !plain {
-		security.TransportCredentials, name = credentials.NewTLS(t.client()), t.name()
+		creds.TransportCredentials, name = credentials.NewTLS(t.clientConfig()), t.serverName()
 	}
 	cc, err := grpc.NewClient("passthrough:///"+addr,
-		grpc.WithTransportCredentials(security),
+		grpc.WithTransportCredentials(creds),
 		grpc.WithAuthority(name),
 		grpc.WithDefaultCallOptions(grpc.CallContentSubtype(contentSubtype), grpc.MaxCallRecvMsgSize(maxMessage)),
 		grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(4*window),
 		grpc.WithIdleTimeout(0),
-		grpc.WithNoProxy(), // peers are reached directly, whatever HTTPS_PROXY says
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second, PermitWithoutStream: true}),
+		grpc.WithNoProxy(), // peers are reached directly, regardless of HTTPS_PROXY
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{
+			Time: 10 * time.Second, Timeout: 5 * time.Second, PermitWithoutStream: true,
+		}),
 	)
 	if err != nil {
 		return nil, fmt.Errorf("dial peer %s: %w", addr, err)
 	}
-	life, cancel := context.WithCancel(context.Background())
+	connCtx, cancel := context.WithCancel(context.Background())
 	c := &conn{net: n, cc: cc, cancel: cancel, encrypted: !plain}
 	if !n.adopt(c) {
 		c.Close()
@@ -221,12 +233,13 @@ func (n *Network) Dial(ctx context.Context, addr string) (transport.Peer, error)
 		kind transport.Kind
 		to   **stream
 	}{{transport.Checks, &c.checks}, {transport.Bulk, &c.bulk}} {
-		if *open.to, c.hello, err = n.open(life, t, cc, open.kind); err == nil && boot != 0 && c.hello.Boot != boot {
-			err = errors.New("another process listens there than the one that is known to speak no TLS")
+		*open.to, c.hello, err = n.open(connCtx, t, cc, open.kind)
+		if err == nil && boot != 0 && c.hello.Boot != boot {
+			err = errors.New("the process at this address is not the one that is known to lack TLS")
 		}
 		if err != nil {
 			c.Close()
-			return nil, fmt.Errorf("dial peer %s: %w", addr, security.explain(err))
+			return nil, fmt.Errorf("dial peer %s: %w", addr, creds.explain(err))
 		}
 	}
 	if !stop() {
@@ -236,8 +249,9 @@ func (n *Network) Dial(ctx context.Context, addr string) (transport.Peer, error)
 	return c, nil
 }
 
-// plain says whether to dial a peer without TLS. If boot is not 0, only that process may answer.
-func (n *Network) plain(t *trust, addr string) (boot uint64, plain bool) {
+// usePlaintext reports whether to dial a peer without TLS. If boot is not 0, only that process may
+// answer.
+func (n *Network) usePlaintext(t *trust, addr string) (boot uint64, plain bool) {
 	if !t.encrypts() {
 		return 0, true
 	}
@@ -247,14 +261,17 @@ func (n *Network) plain(t *trust, addr string) (boot uint64, plain bool) {
 	return n.cfg.Plain(addr)
 }
 
-func (n *Network) open(ctx context.Context, t *trust, cc *grpc.ClientConn, kind transport.Kind) (*stream, transport.Hello, error) {
+// open opens a stream of the given kind, and performs the client's side of the handshake.
+func (n *Network) open(
+	ctx context.Context, t *trust, cc *grpc.ClientConn, kind transport.Kind,
+) (*stream, transport.Hello, error) {
 	s, err := cc.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method)
 	if err != nil {
 		return nil, transport.Hello{}, err
 	}
 	own := n.cfg.Own
 	own.Kind = kind
-	secrets, err := t.bound(channelOf(s.Context()))
+	secrets, err := t.bindSecrets(authInfo(s.Context()))
 	if err != nil {
 		return nil, transport.Hello{}, err
 	}
@@ -263,6 +280,7 @@ func (n *Network) open(ctx context.Context, t *trust, cc *grpc.ClientConn, kind 
 	return st, hello, err
 }
 
+// adopt registers a connection for Close. It returns false if the network is already closed.
 func (n *Network) adopt(c *conn) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -272,7 +290,7 @@ func (n *Network) adopt(c *conn) bool {
 	return !n.closed
 }
 
-// Close ends every connection, dialed or served, and waits for the handlers.
+// Close closes all incoming and outgoing connections, and waits for the handlers.
 func (n *Network) Close() error {
 	n.mu.Lock()
 	n.closed = true
@@ -291,6 +309,6 @@ func (n *Network) Close() error {
 	return nil
 }
 
-// window is how many bytes of a stream may be under way. It is fixed, because gRPC finds a size by answering messages with a ping, which wakes both
-// nodes once more for each heartbeat.
+// window is the flow-control window of a stream, in bytes. It is static because gRPC's dynamic
+// sizing answers messages with pings, which would wake both nodes once more for each heartbeat.
 const window = 1 << 20

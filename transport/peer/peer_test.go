@@ -219,7 +219,7 @@ func TestRefusalIsLoggedOnce(t *testing.T) {
 }
 
 // A dial to something that takes connections and says nothing ends with its context.
-func TestDialToSilence(t *testing.T) {
+func TestDialToSilentServerEndsWithContext(t *testing.T) {
 	leaks(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -41,8 +41,8 @@ func plainBoot(boot uint64) func(string) (uint64, bool) {
 	return func(string) (uint64, bool) { return boot, true }
 }
 
-// TestWhoIsAccepted has nodes with different keys dial each other.
-func TestWhoIsAccepted(t *testing.T) {
+// TestKeyCombinations has nodes with different keys dial each other.
+func TestKeyCombinations(t *testing.T) {
 	old := peer.Keys{Secrets: [][]byte{[]byte("a")}} // of a version without TLS
 	for _, c := range []struct {
 		name           string
@@ -58,7 +58,7 @@ func TestWhoIsAccepted(t *testing.T) {
 		{name: "an older listener", dialed: peer.Config{Keys: old}, dialer: peer.Config{Keys: keysOf("a"), Plain: plainBoot(1)}, clear: true},
 		{name: "an older listener that is not known to be one", dialed: peer.Config{Keys: old}, dialer: peer.Config{Keys: keysOf("a")}, refused: "does not use TLS"},
 		{name: "an older listener and TLS required", dialed: peer.Config{Keys: old}, dialer: peer.Config{Keys: keysOf("a"), Required: true, Plain: plainBoot(1)}, refused: "does not use TLS"},
-		{name: "somebody else than the older listener", dialed: peer.Config{Keys: keysOf("a")}, dialer: peer.Config{Keys: keysOf("a"), Plain: plainBoot(7)}, refused: "another process"},
+		{name: "somebody else than the older listener", dialed: peer.Config{Keys: keysOf("a")}, dialer: peer.Config{Keys: keysOf("a"), Plain: plainBoot(7)}, refused: "is not the one that is known to lack TLS"},
 		{name: "a secret that was added", dialed: peer.Config{Keys: keysOf("a")}, dialer: peer.Config{Keys: keysOf("a", "b")}},
 		{name: "a secret that is used", dialed: peer.Config{Keys: keysOf("a", "b")}, dialer: peer.Config{Keys: keysOf("b", "a")}},
 		{name: "a secret that is used by the other side", dialed: peer.Config{Keys: keysOf("b", "a")}, dialer: peer.Config{Keys: keysOf("a", "b")}},
@@ -164,8 +164,8 @@ func (w writer) Write(p []byte) (int, error) { w(p); return len(p), nil }
 
 func asIs(c net.Conn) net.Conn { return c }
 
-// TestCapture reads what passes between two nodes, and says it again.
-func TestCapture(t *testing.T) {
+// TestCapturedTrafficIsUnreadableAndNotReplayable reads what passes between two nodes, and says it again.
+func TestCapturedTrafficIsUnreadableAndNotReplayable(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		keys     peer.Keys

@@ -152,7 +152,7 @@ func TestTooLargeAnswer(t *testing.T) {
 }
 
 // Someone who speaks gRPC and then anything but the handshake is turned away.
-func TestStrangerOverGRPC(t *testing.T) {
+func TestInvalidHandshakeIsRefused(t *testing.T) {
 	leaks(t)
 	_, addr := listen(t, peer.Config{Own: hello("n1x"), Secret: secret},
 		func(ctx context.Context, from transport.Hello, kind transport.Kind, s transport.Stream) error {

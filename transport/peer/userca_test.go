@@ -29,8 +29,8 @@ func certified(t *testing.T, a *authority.Authority, ends time.Duration, accepte
 	return k
 }
 
-// TestOwnAuthority has nodes with certificates of a user's authority dial each other, and those that have none.
-func TestOwnAuthority(t *testing.T) {
+// TestUserCA has nodes with certificates of a user's authority dial each other, and those that have none.
+func TestUserCA(t *testing.T) {
 	one, two := authority.New(t, "one"), authority.New(t, "two")
 	const valid, expired = time.Hour, -time.Hour
 	for _, c := range []struct {
@@ -94,8 +94,8 @@ func TestCertificateExpires(t *testing.T) {
 	works(t, before)
 }
 
-// TestNobodyInTheMiddle: somebody with a certificate of the same authority, who does not know the secret, can't pass on the proofs of others.
-func TestNobodyInTheMiddle(t *testing.T) {
+// TestManInTheMiddleCannotRelayProofs: somebody with a certificate of the same authority, who does not know the secret, can't pass on the proofs of others.
+func TestManInTheMiddleCannotRelayProofs(t *testing.T) {
 	leaks(t)
 	a := authority.New(t, "one")
 	keys := certified(t, a, time.Hour)

@@ -8,8 +8,8 @@ import (
 	"github.com/drossel-dev/drossel/transport/peer"
 )
 
-// TestEnter: a connection is asked about until its other end has said hello, and one that is refused is closed.
-func TestEnter(t *testing.T) {
+// TestEnterAdmitsConnections: a connection is asked about until its other end has said hello, and one that is refused is closed.
+func TestEnterAdmitsConnections(t *testing.T) {
 	leaks(t)
 	var strangers atomic.Int64
 	closed := make(chan struct{}, 10)
