@@ -11,28 +11,31 @@ import (
 )
 
 var (
-	// ErrNoMembers is wrapped when there is nobody to place partitions on.
+	// ErrNoMembers is wrapped when there is no member to place partitions on.
 	ErrNoMembers = errors.New("no members to place partitions on")
-	// ErrMembers is wrapped when the list of members cannot be placed: an empty or repeated ID, or too many members.
+	// ErrMembers is wrapped when the member list is invalid: it has an empty or duplicate ID, or
+	// too many members.
 	ErrMembers = errors.New("members cannot be placed")
-	// ErrPlacement is wrapped when placement itself failed. The ring in use stays good; placing again starts afresh.
+	// ErrPlacement is wrapped when the placement itself fails. Existing rings stay valid, and the
+	// next call starts from scratch.
 	ErrPlacement = errors.New("placement failed")
 )
 
-// Builder makes Rings. It keeps the circle of the last list and changes only what differs, because building a large one
-// from nothing sorts all of it once per member; the result is the same whatever lists came before. It also keeps a few
-// circles of very different lists, so that a caller can alternate between all members and those outside a zone.
+// A Builder computes Rings. It keeps the hash circle of the last member list and applies only the
+// differences, because building a large circle from scratch sorts it once per member. The result
+// does not depend on earlier lists. It also caches a few circles of very different lists, so that a
+// caller can alternate between all members and those outside a zone.
 //
-// A Builder is not safe for concurrent use. The Rings it made are.
+// A Builder is not safe for concurrent use, but its Rings are.
 type Builder struct {
 	params Params
 	hasher consistent.Hasher
-	circle *consistent.Consistent // nil: build from nothing
-	placed []Member               // the last list placed, sorted by ID; what circle holds if it is not nil
-	spares []spare                // the oldest first
+	circle *consistent.Consistent // nil before the first placement and after a failure
+	placed []Member               // the last list placed, sorted by ID
+	spares []spare                // oldest first
 }
 
-// A spare is the circle of an earlier list.
+// A spare is the cached circle of an earlier list.
 type spare struct {
 	circle *consistent.Consistent
 	placed []Member
@@ -41,7 +44,7 @@ type spare struct {
 // maxSpares is enough for all members, and for those outside each of three zones.
 const maxSpares = 3
 
-// NewBuilder returns a builder for the parameters, or ErrParams.
+// NewBuilder returns a Builder. The error wraps ErrParams.
 func NewBuilder(p Params) (*Builder, error) {
 	if err := p.Validate(); err != nil {
 		return nil, err
@@ -49,17 +52,17 @@ func NewBuilder(p Params) (*Builder, error) {
 	return &Builder{params: p.withDefaults(), hasher: hasher{}}, nil
 }
 
-// Place returns the ring of the members; those that are Leaving are left out. The order of the list does not matter,
-// and it is only read. The error wraps ErrNoMembers if nobody is left, ErrMembers if the list is wrong, ErrPlacement
-// if it could not be placed.
+// Place returns the ring of the given members, omitting those that are Leaving. The order of
+// members does not matter, and the slice is not modified. The error wraps ErrNoMembers, ErrMembers
+// or ErrPlacement.
 func (b *Builder) Place(members []Member) (*Ring, error) {
 	placed, err := b.sorted(members)
 	if err != nil {
 		return nil, err
 	}
 	ring := &Ring{epoch: epochOf(b.params, placed), members: placed}
-	err = b.guard(len(placed), func() {
-		b.turn(placed)
+	err = b.recoverPanic(len(placed), func() {
+		b.updateCircle(placed)
 		ring.owners = b.owners(placed)
 	})
 	if err != nil {
@@ -69,23 +72,23 @@ func (b *Builder) Place(members []Member) (*Ring, error) {
 	return ring, nil
 }
 
-// sorted returns a copy of the members to place, by ID.
+// sorted validates members, and returns those to be placed in a new slice, sorted by ID.
 func (b *Builder) sorted(members []Member) ([]Member, error) {
 	list := slices.SortedFunc(slices.Values(members), byID)
 	for i, m := range list {
 		if m.ID == "" {
-			return nil, fmt.Errorf("%w: the member at %q has an empty id; give every node an id of its own",
+			return nil, fmt.Errorf("%w: the member at %q has an empty id; give every node a unique id",
 				ErrMembers, m.Peer)
 		}
 		if i > 0 && m.ID == list[i-1].ID {
-			return nil, fmt.Errorf("%w: id %q appears twice, at %q and %q; keep the newer boot of it",
+			return nil, fmt.Errorf("%w: id %q appears twice, at %q and %q; keep only the newer boot",
 				ErrMembers, m.ID, list[i-1].Peer, m.Peer)
 		}
 	}
 	list = slices.DeleteFunc(list, func(m Member) bool { return m.State == Leaving })
 	switch {
 	case len(list) == 0:
-		return nil, fmt.Errorf("%w: of %d given, none stays; a node that runs alone places itself",
+		return nil, fmt.Errorf("%w: none of %d members is staying; a single node must include itself",
 			ErrNoMembers, len(members))
 	case len(list) > b.params.Partitions:
 		return nil, fmt.Errorf("%w: %d members, but only %d partitions; a cluster that large needs more partitions",
@@ -94,13 +97,14 @@ func (b *Builder) sorted(members []Member) ([]Member, error) {
 	return list, nil
 }
 
-// turn makes circle that of the list given, from the circle that differs least.
-func (b *Builder) turn(to []Member) {
+// updateCircle makes b.circle match the given members, starting from the most similar cached
+// circle.
+func (b *Builder) updateCircle(to []Member) {
 	if b.circle != nil {
 		b.spares = append(b.spares, spare{b.circle, b.placed})
 	}
-	// Each change distributes all partitions anew, a fresh circle does so once: with many changes it is the cheaper
-	// one.
+	// Each Add or Remove redistributes all partitions, whereas a new circle distributes them once.
+	// So a new circle is cheaper if there are many changes.
 	best, fewest := -1, len(to)/4
 	for i, s := range b.spares {
 		if changes := len(missing(s.placed, to)) + len(missing(to, s.placed)); changes <= fewest {
@@ -109,7 +113,7 @@ func (b *Builder) turn(to []Member) {
 	}
 	if best < 0 {
 		b.spares = slices.Delete(b.spares, 0, max(0, len(b.spares)-maxSpares))
-		b.circle = b.fresh(to)
+		b.circle = b.newCircle(to)
 		return
 	}
 	from := b.spares[best]
@@ -122,7 +126,7 @@ func (b *Builder) turn(to []Member) {
 	}
 }
 
-// missing returns the IDs of those members that a list sorted by ID lacks.
+// missing returns the IDs of the members that are not in sorted.
 func missing(members, sorted []Member) (ids []string) {
 	for _, m := range members {
 		if _, found := find(sorted, m.ID); !found {
@@ -132,7 +136,7 @@ func missing(members, sorted []Member) (ids []string) {
 	return ids
 }
 
-func (b *Builder) fresh(members []Member) *consistent.Consistent {
+func (b *Builder) newCircle(members []Member) *consistent.Consistent {
 	points := make([]consistent.Member, len(members))
 	for i, m := range members {
 		points[i] = point(m.ID)
@@ -145,7 +149,7 @@ func (b *Builder) fresh(members []Member) *consistent.Consistent {
 	})
 }
 
-// owners reads the circle: the owner of every partition, as an index into members.
+// owners returns the owner of every partition on the circle, as an index into members.
 func (b *Builder) owners(members []Member) []uint16 {
 	index := make(map[string]uint16, len(members))
 	for i, m := range members {
@@ -158,9 +162,10 @@ func (b *Builder) owners(members []Member) []uint16 {
 	return owners
 }
 
-// guard turns a panic of the placement library into an error. It panics when it finds no room, and then holds a member
-// that it has not placed; so the circle is thrown away and the next call builds its own.
-func (b *Builder) guard(members int, change func()) (err error) {
+// recoverPanic calls change, and turns a panic of the placement library into an error. The library
+// panics when no member has room for a partition, and is inconsistent afterwards, so the circles
+// are discarded.
+func (b *Builder) recoverPanic(members int, change func()) (err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			b.circle, b.spares = nil, nil
@@ -174,16 +179,16 @@ func (b *Builder) guard(members int, change func()) (err error) {
 
 func byID(a, b Member) int { return strings.Compare(a.ID, b.ID) }
 
-// find returns the place of the id in a list sorted by ID.
+// find searches for id in a list that is sorted by ID.
 func find(sorted []Member, id string) (int, bool) {
 	return slices.BinarySearchFunc(sorted, Member{ID: id}, byID)
 }
 
-// point is a member's id as the placement library knows it.
+// point is a member's ID in the form that the placement library needs.
 type point string
 
-// String ends in a non-digit: the library numbers a member's points, and a name that ends in digits must not be able to
-// run into that number.
+// String appends a non-digit to the ID. The library appends a number for each virtual node, so the
+// IDs pod-1 and pod-11 could otherwise collide.
 func (p point) String() string { return string(p) + "#" }
 
 type hasher struct{}

@@ -1,10 +1,12 @@
-// Package ring places partitions on members: from a list of members to one owner for every partition, and to the
-// successor that takes over if the owner is lost.
+// Package ring assigns partitions to the members of a cluster, by consistent hashing with bounded
+// loads. It computes one owner for every partition, and the successor that takes over if the owner
+// is lost.
 //
-// Placement is a pure function of the members' ids and the parameters, so nodes that hold the same list agree without a
-// word. A Builder computes it, a Ring is one immutable result. How well it balances and how little it moves is measured
-// in DESIGN.md.
+// Placement is a pure function of the member IDs and the parameters, so nodes with the same member
+// list agree without communicating. A [Builder] computes placements, and a [Ring] is one immutable
+// result. DESIGN.md has measurements of balance and movement.
 //
-// What it does not do: find members (ring/gossip), decide who may answer for a partition (the ring says only who
-// should), or keep the state of a key (bucket/table).
+// The package does not discover members (ring/gossip does), grant the right to decide for a
+// partition (the ring only names the desired owner), or store the state of keys (bucket/table
+// does).
 package ring

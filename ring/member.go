@@ -1,24 +1,26 @@
 package ring
 
-// Member is one node as the ring sees it. Only the ID decides where partitions go; the ID and Boot make the epoch.
+// A Member is a node in the ring. Placement depends only on the ID. The ring's epoch depends on the
+// ID and Boot.
 type Member struct {
-	// ID is the stable name of the node, the same after a restart. Any bytes, not empty.
+	// ID is the node's name, which stays the same across restarts. It may be any non-empty string.
 	ID string
-	// Boot is the incarnation: a newer process of the same ID has a larger one.
+	// Boot is the incarnation number. A newer process with the same ID has a higher one.
 	Boot uint64
-	// Peer is the address, host:port, at which other members reach it.
+	// Peer is the host:port at which other members reach the node.
 	Peer string
-	// State is where it is in its life.
+	// State is the phase of the node's life cycle.
 	State State
 }
 
-// State is where a member is in its life. The numbers are those of the wire; the zero State is not a state.
+// State is the phase of a member's life cycle. The values are part of the wire format, and zero is
+// invalid.
 type State uint8
 
 const (
-	Joining State = iota + 1 // up, and taking over its partitions
+	Joining State = iota + 1 // running, and taking over its partitions
 	Active                   // serving
-	Leaving                  // handing its partitions over; not placed any more
+	Leaving                  // handing over its partitions; no longer placed
 )
 
 // String returns the name used in JSON, metrics and logs.

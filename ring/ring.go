@@ -6,23 +6,23 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Ring is one placement: members, partitions, and the owner of each. It never changes, so it is safe for concurrent
-// use; a Builder makes it, and whoever wants the newest publishes it through an atomic.Pointer.
+// A Ring is one placement of partitions on members, computed by a Builder. It is immutable and so
+// safe for concurrent use. To share the latest Ring, publish it through an atomic.Pointer.
 type Ring struct {
 	epoch   uint64
 	members []Member // sorted by ID
 	owners  []uint16 // partition → index into members
 }
 
-// Epoch names the list that this ring was made from: a hash of the sorted (ID, Boot) of its members and of the
-// parameters. It is the same on every node that holds the same list. It says nothing about which of two rings is
-// newer.
+// Epoch identifies the member list of the ring. It is a hash of the parameters and of the members'
+// sorted (ID, Boot) pairs, so it is the same on every node with the same list. Epochs are not
+// ordered.
 func (r *Ring) Epoch() uint64 { return r.epoch }
 
-// Members returns the placed members sorted by ID. The slice is the ring's own and must not be changed.
+// Members returns the placed members, sorted by ID. The caller must not modify the slice.
 func (r *Ring) Members() []Member { return r.members }
 
-// Index returns the place of the member in Members, or -1 if the ring does not hold it.
+// Index returns the index of a member in Members, or -1 if it is not in the ring.
 func (r *Ring) Index(id string) int {
 	if i, found := find(r.members, id); found {
 		return i
@@ -33,14 +33,15 @@ func (r *Ring) Index(id string) int {
 // Partitions returns the number of partitions, 1 to MaxPartitions.
 func (r *Ring) Partitions() int { return len(r.owners) }
 
-// Partition returns the partition of a group's id, 0 to Partitions-1. It depends on no member.
+// Partition returns the partition of a key's ID, 0 to Partitions-1. It does not depend on the
+// members.
 func (r *Ring) Partition(id [16]byte) int { return NewPartitioner(len(r.owners)).Partition(id) }
 
-// Owner returns the member that should own the partition, as an index into Members. A partition outside 0 to
-// Partitions-1 is a programming error, like an index outside its slice.
+// Owner returns the member that should own the partition, as an index into Members. It panics if
+// partition is out of range.
 func (r *Ring) Owner(partition int) int { return int(r.owners[partition]) }
 
-// Counts returns how many partitions each member owns, in the order of Members. The slice is the caller's.
+// Counts returns a new slice with the number of partitions of each member, in the order of Members.
 func (r *Ring) Counts() []int {
 	counts := make([]int, len(r.members))
 	for _, owner := range r.owners {
@@ -49,14 +50,14 @@ func (r *Ring) Counts() []int {
 	return counts
 }
 
-// epochOf hashes a sorted list. Every part has a fixed length or is prefixed with it, so that no two lists share a
-// text.
+// epochOf hashes a sorted member list. Every field has a fixed length or a length prefix, so
+// different lists have different encodings.
 func epochOf(p Params, members []Member) uint64 {
-	text := []byte(p.String() + "\n")
+	buf := []byte(p.String() + "\n")
 	for _, m := range members {
-		text = binary.AppendUvarint(text, uint64(len(m.ID)))
-		text = append(text, m.ID...)
-		text = binary.BigEndian.AppendUint64(text, m.Boot)
+		buf = binary.AppendUvarint(buf, uint64(len(m.ID)))
+		buf = append(buf, m.ID...)
+		buf = binary.BigEndian.AppendUint64(buf, m.Boot)
 	}
-	return xxhash.Sum64(text)
+	return xxhash.Sum64(buf)
 }

@@ -89,8 +89,8 @@ func TestListsThatCannotBePlaced(t *testing.T) {
 		want error
 		text string
 	}{
-		{nil, ring.ErrNoMembers, "none stays"},
-		{leaving, ring.ErrNoMembers, "none stays"},
+		{nil, ring.ErrNoMembers, "members is staying"},
+		{leaving, ring.ErrNoMembers, "members is staying"},
 		{members([]string{"a", "b", "a"}), ring.ErrMembers, `id "a" appears twice`},
 		{append(members([]string{"a"}), leaving...), ring.ErrMembers, `id "a" appears twice`},
 		{members([]string{"a", ""}), ring.ErrMembers, "empty id"},

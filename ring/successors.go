@@ -2,13 +2,13 @@ package ring
 
 import "fmt"
 
-// Successors returns the failover successor of every partition of the ring that Place returned last: its owner in the
-// ring without its present owner, as an index into that ring's Members. It is nil for a single member, which has
-// none.
+// Successors returns the failover successor of every partition in the ring that Place returned
+// last, as an index into that ring's Members. A partition's successor is its owner in the ring
+// without its current owner. The result is nil if the ring has only one member.
 //
-// It takes each member out of the circle in turn, because the next owner of a partition depends on all loads, and costs
-// two placements a member. The slice is the caller's. The error wraps ErrNoMembers before the first Place, and
-// ErrPlacement as in Place.
+// The next owner of a partition depends on all loads, so Successors removes each member from the
+// circle in turn, which costs two placements per member. The caller owns the slice. The error wraps
+// ErrNoMembers before the first Place, and ErrPlacement as in Place.
 func (b *Builder) Successors() ([]int, error) {
 	switch len(b.placed) {
 	case 0:
@@ -17,8 +17,8 @@ func (b *Builder) Successors() ([]int, error) {
 		return nil, nil
 	}
 	successors := make([]int, b.params.Partitions)
-	err := b.guard(len(b.placed), func() {
-		b.turn(b.placed) // builds the circle again if a failure has thrown it away
+	err := b.recoverPanic(len(b.placed), func() {
+		b.updateCircle(b.placed) // rebuilds the circle if a failure has discarded it
 		owners := b.owners(b.placed)
 		for i, m := range b.placed {
 			b.circle.Remove(point(m.ID).String())

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -11,7 +12,7 @@ import (
 // seed is one entry of Config.Seeds.
 type seed struct {
 	text string // as configured, for messages
-	host string // an ip or a name
+	host string // an IP address or a DNS name
 	port uint16
 }
 
@@ -37,9 +38,9 @@ func parseAdvertise(text string) (netip.AddrPort, error) {
 	ip, err := netip.ParseAddr(text)
 	var port uint16
 	if err != nil {
-		var whole netip.AddrPort
-		whole, err = netip.ParseAddrPort(text)
-		ip, port = whole.Addr(), whole.Port()
+		var addrPort netip.AddrPort
+		addrPort, err = netip.ParseAddrPort(text)
+		ip, port = addrPort.Addr(), addrPort.Port()
 	}
 	if err != nil || ip.Zone() != "" || ip.IsUnspecified() {
 		return netip.AddrPort{}, fmt.Errorf("is %q, want an ip or ip:port at which other nodes reach this one", text)
@@ -64,44 +65,36 @@ func splitPort(text string) (host string, port uint16, err error) {
 	return host, uint16(number), err
 }
 
-// own knows the addresses under which this node could meet itself.
-type own struct {
+// selfAddrs has the addresses at which this node would reach itself.
+type selfAddrs struct {
 	bound, advertised netip.AddrPort
-	local             []netip.Addr // addresses of this machine; read only if all interfaces are bound
+	local             []netip.Addr // the host's addresses; set only if all interfaces are bound
 }
 
-func newOwn(bound, advertised netip.AddrPort) (own, error) {
-	o := own{bound: bound, advertised: advertised}
+func newSelfAddrs(bound, advertised netip.AddrPort) (selfAddrs, error) {
+	s := selfAddrs{bound: bound, advertised: advertised}
 	if !bound.Addr().IsUnspecified() {
-		return o, nil
+		return s, nil
 	}
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
-		return own{}, fmt.Errorf("list the addresses of this machine, to recognise its own among the seeds: %w", err)
+		return selfAddrs{}, fmt.Errorf("list this host's addresses, to recognize them among the seeds: %w", err)
 	}
 	for _, addr := range addrs {
 		if prefix, err := netip.ParsePrefix(addr.String()); err == nil {
-			o.local = append(o.local, prefix.Addr().Unmap().WithZone(""))
+			s.local = append(s.local, prefix.Addr().Unmap().WithZone(""))
 		}
 	}
-	return o, nil
+	return s, nil
 }
 
-func (o own) is(addr netip.AddrPort) bool {
-	if addr == o.bound || addr == o.advertised {
+func (s selfAddrs) contains(addr netip.AddrPort) bool {
+	if addr == s.bound || addr == s.advertised {
 		return true
 	}
-	if !o.bound.Addr().IsUnspecified() || addr.Port() != o.bound.Port() {
+	if !s.bound.Addr().IsUnspecified() || addr.Port() != s.bound.Port() {
 		return false
 	}
-	// All of 127.0.0.0/8 is this machine, though only 127.0.0.1 is listed as an address of it.
-	if addr.Addr().IsLoopback() {
-		return true
-	}
-	for _, ip := range o.local {
-		if ip == addr.Addr() {
-			return true
-		}
-	}
-	return false
+	// All of 127.0.0.0/8 is local, although only 127.0.0.1 is listed as an interface address.
+	return addr.Addr().IsLoopback() || slices.Contains(s.local, addr.Addr())
 }

@@ -26,10 +26,10 @@ func TestAdvertisedAddress(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			cfg, _ := config("a", 1, test.seeds...)
 			cfg.Bind, cfg.Advertise = test.bind, test.advertise
-			g := runWith(t, cfg, settings{names: names, tune: brisk})
+			g := runWith(t, cfg, testHooks{resolver: names, tune: brisk})
 			got, want := netip.MustParseAddrPort(g.Addr()), netip.MustParseAddrPort(test.want)
 			if want.Port() == 0 {
-				want = netip.AddrPortFrom(want.Addr(), g.own.bound.Port())
+				want = netip.AddrPortFrom(want.Addr(), g.self.bound.Port())
 			}
 			if got != want || got.Port() == 0 {
 				t.Errorf("advertises %s, want %s", got, want)
@@ -57,10 +57,10 @@ func TestOwnAddresses(t *testing.T) {
 		return addrs
 	}
 	bound, advertised := ports("[::]:7946")[0], ports("203.0.113.9:8000")[0]
-	all := own{bound: bound, advertised: advertised, local: []netip.Addr{netip.MustParseAddr("10.1.2.3")}}
-	one := own{bound: ports("10.1.2.3:7946")[0], advertised: advertised}
+	all := selfAddrs{bound: bound, advertised: advertised, local: []netip.Addr{netip.MustParseAddr("10.1.2.3")}}
+	one := selfAddrs{bound: ports("10.1.2.3:7946")[0], advertised: advertised}
 	for _, test := range []struct {
-		own         own
+		own         selfAddrs
 		mine, other []netip.AddrPort
 	}{
 		{all, ports("203.0.113.9:8000", "10.1.2.3:7946", "127.0.0.1:7946", "127.0.1.1:7946", "[::1]:7946"),
@@ -68,17 +68,17 @@ func TestOwnAddresses(t *testing.T) {
 		{one, ports("203.0.113.9:8000", "10.1.2.3:7946"), ports("127.0.0.1:7946", "10.1.2.3:7947", "10.1.2.4:7946")},
 	} {
 		for _, addr := range test.mine {
-			if !test.own.is(addr) {
+			if !test.own.contains(addr) {
 				t.Errorf("%+v: %s is taken for another node", test.own, addr)
 			}
 		}
 		for _, addr := range test.other {
-			if test.own.is(addr) {
+			if test.own.contains(addr) {
 				t.Errorf("%+v: %s is taken for this node", test.own, addr)
 			}
 		}
 	}
-	o, err := newOwn(bound, advertised)
+	o, err := newSelfAddrs(bound, advertised)
 	if err != nil || len(o.local) == 0 {
 		t.Errorf("this machine has addresses %v, %v, want at least its loopback", o.local, err)
 	}

@@ -7,17 +7,17 @@ import (
 	"net/netip"
 )
 
-// resolver looks names up; net.Resolver is the one in use.
+// resolver is the part of net.Resolver that this package uses.
 type resolver interface {
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
-// resolve returns all addresses of the seed, without a lookup if it is an ip.
-func (s seed) resolve(ctx context.Context, names resolver) ([]netip.AddrPort, error) {
+// resolve returns all addresses of the seed. An IP address needs no lookup.
+func (s seed) resolve(ctx context.Context, dns resolver) ([]netip.AddrPort, error) {
 	if ip, err := netip.ParseAddr(s.host); err == nil {
 		return []netip.AddrPort{netip.AddrPortFrom(ip.Unmap(), s.port)}, nil
 	}
-	ips, err := names.LookupNetIP(ctx, "ip", s.host)
+	ips, err := dns.LookupNetIP(ctx, "ip", s.host)
 	if err != nil {
 		return nil, fmt.Errorf("seed %s: %w; check the name, or wait until it is published: it is looked up again at "+
 			"the next join", s.text, err)
@@ -29,18 +29,20 @@ func (s seed) resolve(ctx context.Context, names resolver) ([]netip.AddrPort, er
 	return addrs, nil
 }
 
-// anywhere are addresses of documentation networks (RFC 5737, RFC 3849): the way to them is the default route.
-var anywhere = []string{"192.0.2.1:9", "[2001:db8::1]:9"}
+// defaultRouteProbes are in the documentation networks (RFC 5737, RFC 3849), so they match only the
+// default route.
+var defaultRouteProbes = []string{"192.0.2.1:9", "[2001:db8::1]:9"}
 
-// outboundIP returns the address of this machine that others are most likely to reach: the source address of packets
-// towards the first seed that is not on this machine, else towards the default route, else an address of an interface,
-// else loopback. It fails if there are seeds but no way to any of them.
-func outboundIP(ctx context.Context, seeds []seed, names resolver) (netip.Addr, error) {
+// outboundIP returns the local address that other nodes are most likely to reach. In order of
+// preference, that is the source address for the first remote seed, for a seed on this host, or for
+// the default route. Without any route it fails if there are seeds, and otherwise returns
+// interfaceIP.
+func outboundIP(ctx context.Context, seeds []seed, dns resolver) (netip.Addr, error) {
 	var loopback netip.Addr
 	for _, s := range seeds {
-		addrs, err := s.resolve(ctx, names)
+		addrs, err := s.resolve(ctx, dns)
 		if err != nil {
-			continue // Join will say so; another seed may do
+			continue // Join reports the error; try the next seed
 		}
 		for _, addr := range addrs {
 			switch ip, err := sourceIP(ctx, addr.String()); {
@@ -55,20 +57,20 @@ func outboundIP(ctx context.Context, seeds []seed, names resolver) (netip.Addr, 
 	if loopback.IsValid() {
 		return loopback, nil
 	}
-	for _, addr := range anywhere {
+	for _, addr := range defaultRouteProbes {
 		if ip, err := sourceIP(ctx, addr); err == nil {
 			return ip, nil
 		}
 	}
 	if len(seeds) > 0 {
 		return netip.Addr{}, fmt.Errorf("%w: no seed can be routed to, so the address to advertise is unknown; "+
-			"set Advertise (--gossip-advertise) to the ip at which other nodes reach this one", ErrConfig)
+			"set Advertise (--gossip-advertise) to the IP address at which other nodes reach this one", ErrConfig)
 	}
 	return interfaceIP(), nil
 }
 
-// interfaceIP returns the first address of an interface that others may reach: there may be a network without a default
-// route. Loopback if there is none: a node on its own.
+// interfaceIP returns the first global unicast address of an interface, for networks without a
+// default route. If there is none, the node is alone, and it returns the loopback address.
 func interfaceIP() netip.Addr {
 	addrs, _ := net.InterfaceAddrs()
 	for _, a := range addrs {
@@ -79,7 +81,8 @@ func interfaceIP() netip.Addr {
 	return netip.AddrFrom4([4]byte{127, 0, 0, 1})
 }
 
-// sourceIP asks the kernel which address packets to addr would come from. Connecting a UDP socket sends nothing.
+// sourceIP asks the kernel for the source address of packets to addr. Connecting a UDP socket sends
+// nothing.
 func sourceIP(ctx context.Context, addr string) (netip.Addr, error) {
 	var dialer net.Dialer
 	conn, err := dialer.DialContext(ctx, "udp", addr)

@@ -11,54 +11,61 @@ import (
 	"github.com/drossel-dev/drossel/ring"
 )
 
-// Limits of what a node says about itself. Together they fit the 512 bytes that memberlist carries for a node.
+// Size limits of a node's gossiped record and label. The record must fit in memberlist's 512 bytes
+// of metadata.
 const (
 	MaxIDBytes          = 120
 	MaxPeerBytes        = 259 // the longest DNS name, a colon and a port
 	MaxFingerprintBytes = 112
 	MaxLabelBytes       = 200
-	MaxKeyHashBytes     = 54 // what memberlist's label leaves beside ours
+	MaxKeyHashBytes     = 54 // what remains of memberlist's label after the cluster label
 )
 
 const keyBytes = 32
 
-// Config says who a node is and where it gossips. Self, Bind and Label are required.
+// Config configures a Gossip. Self, Bind and Label are required.
 type Config struct {
-	// Self is this node: its ID (1 to MaxIDBytes), its Boot, and in Peer the host:port that others are to use (up to
-	// MaxPeerBytes); an unspecified ip in it is replaced by the advertised one. Its State is ignored: a node starts as ring.Joining.
+	// Self is this node: its ID (1 to MaxIDBytes), its Boot, and in Peer the host:port at which
+	// other nodes connect to it (up to MaxPeerBytes). An unspecified IP address in Peer is replaced
+	// by the advertised one. State is ignored: a node starts as ring.Joining.
 	Self ring.Member
-	// Bind is the ip:port to listen on, both TCP and UDP. Port 0 picks a free one; ":port" and an unspecified ip listen
-	// on all interfaces.
+	// Bind is the ip:port to listen on, for both TCP and UDP. Port 0 picks a free port. ":port" or
+	// an unspecified IP address listens on all interfaces.
 	Bind string
-	// Advertise is the ip:port, or the ip, that others are to use. Empty means the ip of Bind, or if that is
-	// unspecified the source address towards the first seed. No port, or 0, means the bound port.
+	// Advertise is the ip:port or IP address at which other nodes reach this one. It defaults to
+	// the address of Bind or, if that is unspecified, the source address for the first seed. The
+	// port defaults to the bound port.
 	Advertise string
-	// Seeds are nodes to ask for the others: "host:port", or "dns:///name:port". Either stands for all addresses of the
-	// name, looked up at every Join. Seeds may be down or not exist yet, and may be this node.
+	// Seeds are the nodes to contact first, as "host:port" or "dns:///name:port". Both forms stand
+	// for all addresses of the name, which is resolved at every Join. A seed may be down, may not
+	// exist yet, and may be this node.
 	Seeds []string
-	// Label names the cluster, 1 to MaxLabelBytes. Nodes of other labels are refused.
+	// Label names the cluster, in 1 to MaxLabelBytes. Nodes with a different label are refused.
 	Label string
-	// Key encrypts and authenticates with AES-256-GCM: 32 bytes, the same on every node. Nil sends in the clear.
+	// Key encrypts and authenticates gossip with AES-256-GCM. It has 32 bytes and is the same on
+	// every node. If it is nil, gossip is sent in the clear.
 	Key []byte
-	// Keys take the place of Key, if there are any, while one replaces another: the first encrypts, and what any of them has encrypted is
-	// accepted. SetKeys replaces them.
+	// Keys, if not empty, replaces Key during a key rotation: the first key encrypts, and all keys
+	// decrypt. SetKeys changes them.
 	Keys [][]byte
-	// KeyHash is a short public hash of the secret, up to MaxKeyHashBytes and without '#'. It travels in the clear
-	// beside the label, so that a refusal can say whether label or secret differ.
+	// KeyHash is a short public hash of the secret, up to MaxKeyHashBytes and without '#'. It is
+	// sent in the clear with the label, so that a refusal can tell whether the label or the secret
+	// differs.
 	KeyHash string
-	// Fingerprint is what placement depends on, ring.Params.String, up to MaxFingerprintBytes. Nodes that differ in
-	// it are refused.
+	// Fingerprint is ring.Params.String, up to MaxFingerprintBytes. Nodes with a different
+	// fingerprint are refused.
 	Fingerprint string
-	// Encrypts says that this node takes TLS at Self.Peer. It travels with what gossip says of a node, so that with a Key nobody
-	// can forge it.
+	// Encrypts announces that this node accepts TLS at Self.Peer. It is part of the node's gossiped
+	// record, so it cannot be forged without the Key.
 	Encrypts bool
-	// Enter says whether a connection from an address may be opened; if so, known is called when it ends. Nil lets all in.
-	Enter func(addr net.Addr) (known func(), ok bool)
-	// Logger is told of what goes on; nil discards it.
+	// Enter decides whether to admit an incoming connection. If it does, release is called when the
+	// connection closes. If Enter is nil, all connections are admitted.
+	Enter func(addr net.Addr) (release func(), ok bool)
+	// Logger receives the log of gossip. It may be nil.
 	Logger *slog.Logger
 }
 
-// keys returns the keys that encrypt, none to send in the clear.
+// keys returns the encryption keys, or none if gossip is sent in the clear.
 func (c Config) keys() [][]byte {
 	if len(c.Keys) == 0 && c.Key != nil {
 		return [][]byte{c.Key}
@@ -66,10 +73,11 @@ func (c Config) keys() [][]byte {
 	return c.Keys
 }
 
-// wireLabel is what marks every packet and stream: the label and the hash of the secret.
+// wireLabel returns the label of every packet and stream: the cluster label and the hash of the
+// secret.
 func (c Config) wireLabel() string { return c.Label + "#" + c.KeyHash }
 
-// splitLabel is the inverse of wireLabel, for any text that came over the wire.
+// splitLabel is the inverse of wireLabel. It accepts any input.
 func splitLabel(wire string) (label, keyHash string) {
 	if i := strings.LastIndexByte(wire, '#'); i >= 0 {
 		return wire[:i], wire[i+1:]
@@ -77,75 +85,76 @@ func splitLabel(wire string) (label, keyHash string) {
 	return wire, ""
 }
 
-// endpoints are the addresses of a Config, parsed.
+// endpoints are the parsed addresses of a Config.
 type endpoints struct {
-	bind      netip.AddrPort // the address is unspecified to listen on all interfaces
-	advertise netip.AddrPort // the zero address or port: still to be found
+	bind      netip.AddrPort // an unspecified address means all interfaces
+	advertise netip.AddrPort // a zero address or port is filled in at the start
 	seeds     []seed
 }
 
-// CheckBind says whether a text is an ip:port to listen on, as Config.Bind wants it.
+// CheckBind returns an error if text is not valid for Config.Bind.
 func CheckBind(text string) error {
 	_, err := parseBind(text)
 	return err
 }
 
-// CheckAdvertise says whether a text is an ip:port or ip to be reached at, as Config.Advertise wants it.
+// CheckAdvertise returns an error if text is not valid for Config.Advertise.
 func CheckAdvertise(text string) error {
 	_, err := parseAdvertise(text)
 	return err
 }
 
-// CheckSeed says whether a text is a seed, as Config.Seeds wants it. No name is looked up.
+// CheckSeed returns an error if text is not valid in Config.Seeds. It does not resolve names.
 func CheckSeed(text string) error {
 	_, err := parseSeed(text)
 	return err
 }
 
-// parse checks everything that can be checked without a socket and returns the addresses, or an ErrConfig.
+// parse validates everything that needs no socket, and returns the parsed addresses. The error
+// wraps ErrConfig.
 func (c Config) parse() (endpoints, error) {
-	var ends endpoints
-	var wrong []error
-	refuse := func(field, format string, args ...any) {
-		wrong = append(wrong, fmt.Errorf("%s "+format, append([]any{field}, args...)...))
+	var addrs endpoints
+	var errs []error
+	errorf := func(field, format string, args ...any) {
+		errs = append(errs, fmt.Errorf("%s "+format, append([]any{field}, args...)...))
 	}
-	length := func(field, text string, least, most int) {
-		if len(text) < least || len(text) > most {
-			refuse(field, "has %d bytes, want %d to %d", len(text), least, most)
+	checkLength := func(field, text string, minLen, maxLen int) {
+		if len(text) < minLen || len(text) > maxLen {
+			errorf(field, "has %d bytes, want %d to %d", len(text), minLen, maxLen)
 		}
 	}
-	length("Self.ID", c.Self.ID, 1, MaxIDBytes)
-	length("Self.Peer", c.Self.Peer, 1, MaxPeerBytes)
+	checkLength("Self.ID", c.Self.ID, 1, MaxIDBytes)
+	checkLength("Self.Peer", c.Self.Peer, 1, MaxPeerBytes)
 	if host, port, err := net.SplitHostPort(c.Self.Peer); err != nil || host == "" || port == "" {
-		refuse("Self.Peer", "is %q, want host:port as other nodes reach it", c.Self.Peer)
+		errorf("Self.Peer", "is %q, want host:port as other nodes reach it", c.Self.Peer)
 	}
-	length("Label", c.Label, 1, MaxLabelBytes)
-	length("KeyHash", c.KeyHash, 0, MaxKeyHashBytes)
+	checkLength("Label", c.Label, 1, MaxLabelBytes)
+	checkLength("KeyHash", c.KeyHash, 0, MaxKeyHashBytes)
 	if strings.Contains(c.KeyHash, "#") {
-		refuse("KeyHash", "is %q, want it without '#'", c.KeyHash)
+		errorf("KeyHash", "is %q, want it without '#'", c.KeyHash)
 	}
-	length("Fingerprint", c.Fingerprint, 0, MaxFingerprintBytes)
+	checkLength("Fingerprint", c.Fingerprint, 0, MaxFingerprintBytes)
 	for _, key := range c.keys() {
 		if len(key) != keyBytes {
-			refuse("Key", "has %d bytes, want %d, or nil to send in the clear", len(key), keyBytes)
+			errorf("Key", "has %d bytes, want %d, or nil to send in the clear", len(key), keyBytes)
 		}
 	}
 	var err error
-	if ends.bind, err = parseBind(c.Bind); err != nil {
-		refuse("Bind", "%w", err)
+	if addrs.bind, err = parseBind(c.Bind); err != nil {
+		errorf("Bind", "%w", err)
 	}
-	if ends.advertise, err = parseAdvertise(c.Advertise); err != nil {
-		refuse("Advertise", "%w", err)
+	if addrs.advertise, err = parseAdvertise(c.Advertise); err != nil {
+		errorf("Advertise", "%w", err)
 	}
 	for _, text := range c.Seeds {
 		s, err := parseSeed(text)
 		if err != nil {
-			refuse("Seeds", "%w", err)
+			errorf("Seeds", "%w", err)
 		}
-		ends.seeds = append(ends.seeds, s)
+		addrs.seeds = append(addrs.seeds, s)
 	}
-	if wrong != nil {
-		return endpoints{}, fmt.Errorf("%w: %w", ErrConfig, errors.Join(wrong...))
+	if errs != nil {
+		return endpoints{}, fmt.Errorf("%w: %w", ErrConfig, errors.Join(errs...))
 	}
-	return ends, nil
+	return addrs, nil
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestConfigNamesAllThatIsWrong(t *testing.T) {
+func TestConfigErrorNamesAllInvalidFields(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		change func(*Config)

@@ -9,16 +9,18 @@ import (
 	"github.com/drossel-dev/drossel/ring"
 )
 
-// encryptsVersion is the version of user messages that a node claims to understand if it takes TLS. We have no such messages.
-// But memberlist spreads the range of versions with each node, those who know nothing of this accept it, and the meta has no
-// room for a new field that they would read. The version in use must stay 0, which is all that earlier builds understand.
+// encryptsVersion is the maximum delegate protocol version that a node announces if it accepts TLS.
+// Drossel sends no delegate messages, so the version serves as a flag: memberlist spreads it with
+// each node and older releases accept it, whereas they would reject a new field in meta. The
+// version in use must stay 0, the only one that older releases support.
 const encryptsVersion = 1
 
-// delegate answers memberlist's callbacks. Most of them run under memberlist's lock: a call back into it would
-// deadlock, and a callback that blocks stops the whole node's gossip. So they copy, note and return.
+// delegate implements memberlist's callbacks. Most of them run under memberlist's lock, so calling
+// back into memberlist would deadlock, and blocking would stop the node's gossip. They only record
+// data and return.
 type delegate struct {
 	roster      *roster
-	journal     *journal
+	log         *asyncLog
 	fingerprint string
 }
 
@@ -30,15 +32,15 @@ var (
 	_ memberlist.ConflictDelegate = (*delegate)(nil)
 )
 
-// NodeMeta is what this node says about itself. The limit is memberlist's, and metaMax is below it.
+// NodeMeta returns this node's record. It ignores memberlist's size limit, which metaMax is below.
 func (d *delegate) NodeMeta(int) []byte {
-	return meta{member: d.roster.here(), fingerprint: d.fingerprint}.encode()
+	return meta{member: d.roster.local(), fingerprint: d.fingerprint}.encode()
 }
 
-// NotifyAlive refuses a single node before memberlist takes it in, however it heard of it.
+// NotifyAlive validates a single node before memberlist adds it, however memberlist learned of it.
 func (d *delegate) NotifyAlive(node *memberlist.Node) error { return d.admit(node) }
 
-// NotifyMerge refuses a whole cluster, on both sides of a join.
+// NotifyMerge validates all nodes of the other cluster during a join. It runs on both sides.
 func (d *delegate) NotifyMerge(nodes []*memberlist.Node) error {
 	for _, node := range nodes {
 		if node.State == memberlist.StateDead || node.State == memberlist.StateLeft {
@@ -51,60 +53,63 @@ func (d *delegate) NotifyMerge(nodes []*memberlist.Node) error {
 	return nil
 }
 
+// admit returns an error if a node's record is invalid or has different ring parameters.
 func (d *delegate) admit(node *memberlist.Node) error {
 	m, err := decodeMeta(node.Meta)
 	if err != nil {
 		return fmt.Errorf("node %q at %s: %w", node.Name, node.Address(), err)
 	}
-	if node.Name != name(m.member) {
-		return fmt.Errorf("%w: it is of process %q and came from %q at %s",
-			errMeta, name(m.member), node.Name, node.Address())
+	if node.Name != processName(m.member) {
+		return fmt.Errorf("%w: it describes process %q, but came from %q at %s",
+			errMeta, processName(m.member), node.Name, node.Address())
 	}
 	if m.fingerprint != d.fingerprint {
-		return fmt.Errorf("%w: node %q at %s has %q, this node %q has %q; start all nodes of a cluster with the same",
-			ErrParameters, m.member.ID, node.Address(), m.fingerprint, d.roster.here().ID, d.fingerprint)
+		return fmt.Errorf("%w: node %q at %s has %q, this node %q has %q; start all nodes with the same parameters",
+			ErrParameters, m.member.ID, node.Address(), m.fingerprint, d.roster.local().ID, d.fingerprint)
 	}
 	return nil
 }
 
-// NotifyJoin notes a node that is alive. NotifyAlive has let it through, so its meta can be read.
+// NotifyJoin records a live node. NotifyAlive has already validated its record.
 func (d *delegate) NotifyJoin(node *memberlist.Node) {
 	m, err := decodeMeta(node.Meta)
 	if err != nil {
 		return
 	}
-	d.roster.note(m.member, node.DMax >= encryptsVersion)
+	d.roster.recordTLS(m.member, node.DMax >= encryptsVersion)
 	if d.roster.put(m.member) {
-		d.clash(d.roster.here(), m.member, node)
+		d.logDuplicateID(d.roster.local(), m.member, node)
 	}
-	d.roster.locate(m.member, addressOf(node))
+	d.roster.setAddr(m.member, addressOf(node))
 }
 
-// NotifyUpdate notes a node that says something else about itself.
+// NotifyUpdate records a node whose record has changed.
 func (d *delegate) NotifyUpdate(node *memberlist.Node) { d.NotifyJoin(node) }
 
-// NotifyLeave notes a node that has left or was found dead.
+// NotifyLeave removes a node that has left or was declared dead.
 func (d *delegate) NotifyLeave(node *memberlist.Node) {
 	if m, err := decodeMeta(node.Meta); err == nil {
 		d.roster.drop(m.member)
 	}
 }
 
-// NotifyConflict reports two processes with the same id and the same boot at different addresses. The first one stays.
+// NotifyConflict logs two processes with the same ID and boot number at different addresses. The
+// first one is kept.
 func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 	if m, err := decodeMeta(existing.Meta); err == nil {
-		d.clash(m.member, m.member, other)
+		d.logDuplicateID(m.member, m.member, other)
 	}
 }
 
-func (d *delegate) clash(one, other ring.Member, node *memberlist.Node) {
-	d.journal.add(slog.LevelError,
+func (d *delegate) logDuplicateID(existing, other ring.Member, node *memberlist.Node) {
+	d.log.add(slog.LevelError,
 		"two processes use one node id, and only the newer is a member; stop one, or give it another id",
-		slog.String("id", one.ID), slog.Uint64("boot", one.Boot),
+		slog.String("id", existing.ID), slog.Uint64("boot", existing.Boot),
 		slog.Uint64("other_boot", other.Boot), slog.String("other_address", node.Address()))
 }
 
-// The rest of memberlist.Delegate is for user messages, which it may lose; nothing of ours travels that way.
+// The remaining methods of memberlist.Delegate are for user messages, which are unreliable and not
+// used here.
 
 func (d *delegate) NotifyMsg([]byte)                {}
 func (d *delegate) GetBroadcasts(int, int) [][]byte { return nil }

@@ -11,7 +11,7 @@ import (
 	"github.com/drossel-dev/drossel/ring"
 )
 
-func TestWhoIsAdmitted(t *testing.T) {
+func TestAdmitValidatesNodes(t *testing.T) {
 	theirs := goldenMeta
 	theirs.fingerprint = "p=other"
 	newer := goldenMeta.encode()
@@ -26,9 +26,9 @@ func TestWhoIsAdmitted(t *testing.T) {
 		{"other parameters", memberlist.Node{Name: "node-/bee", Meta: theirs.encode()},
 			ErrParameters, `has "p=other", this node "m" has "p="`},
 		{"another name", memberlist.Node{Name: "node-/bef", Meta: goldenMeta.encode()},
-			errMeta, `it is of process "node-/bee"`},
+			errMeta, `it describes process "node-/bee"`},
 		{"another version", memberlist.Node{Name: "node-/bee", Meta: newer}, errMeta, "its version is 9, this node knows 1"},
-		{"another program", memberlist.Node{Name: "host"}, errMeta, `node "host" at 10.0.0.1:7946: unreadable record`},
+		{"another program", memberlist.Node{Name: "host"}, errMeta, `node "host" at 10.0.0.1:7946: invalid node record`},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			d := &delegate{roster: newRoster(ring.Member{ID: "m"}), fingerprint: goldenMeta.fingerprint}

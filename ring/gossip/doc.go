@@ -1,17 +1,20 @@
 // Package gossip is an implementation detail of Drossel: it discovers members and detects their
 // failures, and reports the result as a stream of member lists.
 //
-// It wraps hashicorp/memberlist: nodes ping each other over UDP and TCP and pass on what they hear, so a crash is seen
-// by everybody in 3 to 6 seconds, a join or a leave in well under one. Each process takes part under a name of its own,
-// its id and boot together, so a restarted node never waits for its former self to be forgotten; the newest boot of an
-// id is the member.
+// It wraps hashicorp/memberlist (SWIM): nodes probe each other over UDP and TCP and spread what
+// they learn. All nodes see a crash in 3 to 6 seconds, and a join or a leave in well under one.
+// Each process gossips under a unique name, made of its ID and boot number, so a restarted node
+// does not have to wait until its predecessor is forgotten. Of several processes with one ID, the
+// newest is the member.
 //
-//	Start ──> Join, repeated for ever ──> Leave ──> Close
-//	            SetState, Members, Changes            (a crash is a Close without a Leave)
+//	Start ──> Join, repeated forever ──> Leave ──> Close
+//	            SetState, Members, Changes           (a crash is a Close without a Leave)
 //
-// Nodes of another cluster label, another secret or other ring parameters refuse each other, with both values named.
+// Nodes with a different cluster label, secret or ring parameters refuse each other, and log both
+// values.
 //
-// What it does not do: it carries liveness and one small record per node, no data. Being alive is not being well: a
-// process whose service hangs still answers pings. And it agrees on nothing: nodes see changes at different times, in
-// different orders, and on both sides of a cut.
+// The package does not carry application data, only liveness and one small record per node.
+// Liveness is not health: a process whose service hangs still answers probes. Gossip is not
+// consensus either: nodes see changes at different times and in different orders, and the two sides
+// of a network partition have different views.
 package gossip

@@ -6,8 +6,8 @@ import (
 	"github.com/drossel-dev/drossel/ring"
 )
 
-// TestWhoTakesTLS: nodes hear it from those that say so, and take it that others do not.
-func TestWhoTakesTLS(t *testing.T) {
+// TestTLSSupportIsGossiped: nodes hear it from those that say so, and take it that others do not.
+func TestTLSSupportIsGossiped(t *testing.T) {
 	old, _ := config("old", 1)
 	first := run(t, old)
 	second, _ := config("new", 2, first.Addr())
@@ -27,8 +27,8 @@ func TestWhoTakesTLS(t *testing.T) {
 	}
 }
 
-// TestNobodyForgetsTLS: what was said before a node was updated, and is said again, makes nobody talk to it in the clear.
-func TestNobodyForgetsTLS(t *testing.T) {
+// TestReplayedRecordDoesNotDowngradeTLS: what was said before a node was updated, and is said again, makes nobody talk to it in the clear.
+func TestReplayedRecordDoesNotDowngradeTLS(t *testing.T) {
 	r := newRoster(ring.Member{ID: "m", Boot: 5, Peer: "h:1"})
 	process := func(boot uint64) ring.Member {
 		return ring.Member{ID: "b", Boot: boot, Peer: "h:2", State: ring.Active}
@@ -38,7 +38,7 @@ func TestNobodyForgetsTLS(t *testing.T) {
 		encrypts bool
 		plain    bool
 	}{{1, false, true}, {2, true, false}, {1, false, false}, {3, false, true}, {4, true, false}} {
-		r.note(process(step.boot), step.encrypts)
+		r.recordTLS(process(step.boot), step.encrypts)
 		r.put(process(step.boot))
 		r.drop(process(step.boot))
 		if _, plain := r.plain("h:2"); plain != step.plain {

@@ -7,67 +7,73 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// gated is a transport that asks Config.Enter about each connection. Memberlist ends those on which nothing valid comes within TCPTimeout.
-type gated struct {
+// A gatedTransport asks Config.Enter whether to admit each incoming connection. It needs no timeout
+// of its own, because memberlist closes connections that send nothing valid within TCPTimeout.
+type gatedTransport struct {
 	*memberlist.NetTransport
 	enter   func(addr net.Addr) (known func(), ok bool)
 	streams chan net.Conn
 
-	shut            sync.Once
-	stopping, ended chan struct{}
-	done            sync.WaitGroup
+	shutdownOnce      sync.Once
+	stopping, stopped chan struct{}
+	done              sync.WaitGroup
 }
 
-func newGated(t *memberlist.NetTransport, enter func(net.Addr) (func(), bool)) *gated {
-	g := &gated{NetTransport: t, enter: enter, streams: make(chan net.Conn), stopping: make(chan struct{}), ended: make(chan struct{})}
-	g.done.Go(g.pass) // ends with Shutdown
+func newGatedTransport(t *memberlist.NetTransport, enter func(net.Addr) (func(), bool)) *gatedTransport {
+	g := &gatedTransport{
+		NetTransport: t, enter: enter,
+		streams: make(chan net.Conn), stopping: make(chan struct{}), stopped: make(chan struct{}),
+	}
+	g.done.Go(g.forward) // ends with Shutdown
 	return g
 }
 
 // StreamCh implements memberlist.Transport.
-func (g *gated) StreamCh() <-chan net.Conn { return g.streams }
+func (g *gatedTransport) StreamCh() <-chan net.Conn { return g.streams }
 
-// pass passes connections on. Until the transport below has ended, it must not keep that from handing over more.
-func (g *gated) pass() {
+// forward passes admitted connections to memberlist. It keeps receiving until the underlying
+// transport has shut down, which would otherwise block on sending a connection.
+func (g *gatedTransport) forward() {
 	for {
 		select {
 		case c := <-g.NetTransport.StreamCh():
-			known, ok := g.enter(c.RemoteAddr())
+			release, ok := g.enter(c.RemoteAddr())
 			if !ok {
 				c.Close()
 				continue
 			}
-			c = &entered{c, known}
+			c = &admittedConn{c, release}
 			select {
 			case g.streams <- c:
 			case <-g.stopping:
 				c.Close()
 			}
-		case <-g.ended:
+		case <-g.stopped:
 			return
 		}
 	}
 }
 
 // Shutdown implements memberlist.Transport.
-func (g *gated) Shutdown() (err error) {
-	g.shut.Do(func() {
+func (g *gatedTransport) Shutdown() (err error) {
+	g.shutdownOnce.Do(func() {
 		close(g.stopping)
 		err = g.NetTransport.Shutdown()
-		close(g.ended)
+		close(g.stopped)
 		g.done.Wait()
 	})
 	return err
 }
 
-// entered is a connection that was let in. It counts until it ends, for none lasts long.
-type entered struct {
+// An admittedConn counts against the limit of Config.Enter until it is closed. Gossip connections
+// are short-lived, so they are not released on authentication.
+type admittedConn struct {
 	net.Conn
-	known func()
+	release func()
 }
 
 // Close implements net.Conn.
-func (c *entered) Close() error {
-	c.known()
+func (c *admittedConn) Close() error {
+	c.release()
 	return c.Conn.Close()
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestEnter: connections are let in or closed as Config.Enter says, and it hears of their end. Nodes still meet.
-func TestEnter(t *testing.T) {
+// TestEnterAdmitsConnections: connections are let in or closed as Config.Enter says, and it hears of their end. Nodes still meet.
+func TestEnterAdmitsConnections(t *testing.T) {
 	let, asked, gone := make(chan bool, 10), make(chan net.Addr, 100), make(chan struct{}, 100)
 	cfg, _ := config("a", 1)
 	cfg.Enter = func(from net.Addr) (func(), bool) {

@@ -18,27 +18,28 @@ const (
 	leaveTimeout  = 5 * time.Second
 )
 
-// Gossip is one process's part in the gossip. All methods are safe for concurrent use.
+// A Gossip is one process's participation in the gossip protocol. All methods are safe for
+// concurrent use.
 type Gossip struct {
 	cfg        Config
 	roster     *roster
-	journal    *journal
-	keyring    *memberlist.Keyring // nil if nothing is encrypted
+	log        *asyncLog
+	keyring    *memberlist.Keyring // nil if gossip is not encrypted
 	list       *memberlist.Memberlist
-	names      resolver
+	resolver   resolver
 	seeds      []seed
-	own        own
+	self       selfAddrs
 	wireLabel  string
-	publishing sync.Mutex // one update of the meta at a time: memberlist reads its own record unlocked
+	publishing sync.Mutex // serializes updates of meta, which memberlist reads without a lock
 
 	mu        sync.Mutex
 	stage     stage
-	work      sync.WaitGroup // calls in flight; grows only under mu, and not once closed
+	work      sync.WaitGroup // calls in flight; added to only under mu, and not after Close
 	closeOnce sync.Once
 	closeErr  error
 }
 
-// stage is how far a Gossip's life has come.
+// stage is the phase of a Gossip's life cycle.
 type stage uint8
 
 const (
@@ -47,27 +48,28 @@ const (
 	closed
 )
 
-// Members returns who is alive, sorted by ID: of each ID the newest boot that is known. This node is always among them,
-// also after Leave and Close, unless a newer process has taken its ID. The slice is the caller's.
+// Members returns the live members in a new slice, sorted by ID, with the newest known boot of each
+// ID. It always includes this node, even after Leave and Close, unless a newer process has its ID.
 func (g *Gossip) Members() []ring.Member { return g.roster.list() }
 
-// Changes returns a channel that receives after Members has changed; changes that nobody has looked at are one. It has
-// one reader, is the same at every call, and is never closed.
+// Changes returns a channel that receives a value after Members has changed. Unread changes are
+// coalesced. The channel is meant for one reader, is the same at every call, and is never closed.
 func (g *Gossip) Changes() <-chan struct{} { return g.roster.changes }
 
-// Plain says whether the newest process that was seen at a peer address takes no TLS there, and which boot that is. It also
-// knows processes that have left: a member that was lost from sight may still be reached.
+// Plain reports whether the newest process seen at a peer address does not accept TLS, and returns
+// its boot number. It also covers processes that gossip has dropped, because their peer port may
+// still be reachable.
 func (g *Gossip) Plain(peer string) (boot uint64, plain bool) { return g.roster.plain(peer) }
 
-// Addr returns the ip:port that others use, with the port that was bound.
-func (g *Gossip) Addr() string { return g.own.advertised.String() }
+// Addr returns the advertised ip:port.
+func (g *Gossip) Addr() string { return g.self.advertised.String() }
 
-// SetState publishes the state of this node and returns when the others have been told, at the latest after 2 s, or
-// when ctx ends. After an error other than ErrClosed the state is set all the same and reaches the others with the
-// next exchange of full lists, within 15 s.
+// SetState publishes the state of this node. It returns when the update has been broadcast, after 2
+// s, or when ctx is done. After any error but ErrClosed the state is still set, and reaches the
+// other nodes with the next full state exchange, within 15 s.
 func (g *Gossip) SetState(ctx context.Context, state ring.State) error {
 	if state < ring.Joining || state > ring.Leaving {
-		return fmt.Errorf("%w: state %d is none of joining, active, leaving", ErrConfig, uint8(state))
+		return fmt.Errorf("%w: state %d is not joining, active or leaving", ErrConfig, uint8(state))
 	}
 	err := g.await(ctx, running, func() error {
 		g.publishing.Lock()
@@ -81,46 +83,49 @@ func (g *Gossip) SetState(ctx context.Context, state ring.State) error {
 	return nil
 }
 
-// Leave tells the others that this node goes, and returns when they have been told, at the latest after 5 s, or when
-// ctx ends; that it could not reach them is logged as a warning and no error, since they will find out. Afterwards
-// the node still passes on what it hears; keep it up for about a second before Close, so that the word gets around.
-// It cannot join again. The error wraps ErrClosed after Close.
+// Leave announces that this node is leaving. It returns when that has been broadcast, after 5 s, or
+// when ctx is done. A failed broadcast is only logged, because the other nodes will detect the
+// departure anyway.
+//
+// The node still relays gossip afterwards, but cannot join again. Wait about a second before Close,
+// so that the announcement spreads. After Close, the error wraps ErrClosed.
 func (g *Gossip) Leave(ctx context.Context) error {
-	g.reach(left)
+	g.advanceTo(left)
 	err := g.await(ctx, left, func() error { return g.list.Leave(leaveTimeout) })
 	if errors.Is(err, ErrClosed) {
 		return fmt.Errorf("leave: %w", err)
 	}
 	if err != nil {
-		g.journal.add(slog.LevelWarn, "left, but the others may not have heard it; they will find this node dead; no action is needed",
-			slog.Any("err", err))
+		g.log.add(slog.LevelWarn, "left the cluster, but the other nodes may not have been notified; "+
+			"they will detect this node as dead; no action is needed", slog.Any("err", err))
 	}
 	return nil
 }
 
-// Close closes the sockets and waits for its own goroutines; calls in flight may hold it up for a few seconds, until
-// they time out. Without a Leave before it the others take it for a crash. Further calls wait for the first and return
-// the same.
+// Close closes the sockets and waits for its goroutines. Calls in flight can delay it for a few
+// seconds, until they time out. Without a preceding Leave, the other nodes see a crash. Further
+// calls wait for the first and return the same error.
 func (g *Gossip) Close() error {
 	g.closeOnce.Do(func() {
-		g.reach(closed)
+		g.advanceTo(closed)
 		g.work.Wait() // memberlist panics on a Leave after its Shutdown
 		if err := g.list.Shutdown(); err != nil {
 			g.closeErr = fmt.Errorf("close gossip: %w", err)
 		}
-		g.journal.close()
+		g.log.close()
 	})
 	return g.closeErr
 }
 
-func (g *Gossip) reach(s stage) {
+func (g *Gossip) advanceTo(s stage) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.stage = max(g.stage, s)
 }
 
-// await runs work, which ends by itself in seconds, and returns its error, or that of ctx if ctx ends first: memberlist
-// knows no contexts. It wraps ErrClosed, and runs nothing, beyond the latest stage in which work may be done.
+// await runs work in a goroutine, because memberlist does not support contexts. It returns the
+// error of work, or that of ctx if ctx is done first. work must finish by itself within seconds. If
+// g is past the stage latest, await returns ErrClosed without running work.
 func (g *Gossip) await(ctx context.Context, latest stage, work func() error) error {
 	done := make(chan error, 1)
 	g.mu.Lock()

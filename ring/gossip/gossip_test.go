@@ -102,7 +102,7 @@ func TestLeaveIsSeen(t *testing.T) {
 	}
 }
 
-func TestLeaveThatNobodyHearsIsNoError(t *testing.T) {
+func TestUnacknowledgedLeaveIsNoError(t *testing.T) {
 	cfg, log := config("a", 1)
 	a := run(t, cfg)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -111,7 +111,7 @@ func TestLeaveThatNobodyHearsIsNoError(t *testing.T) {
 	if err := a.Leave(ctx); err != nil {
 		t.Error(err)
 	}
-	a.journal.close()
+	a.log.close()
 	if strings.Contains(log.String(), "level=ERROR") {
 		t.Errorf("an error is logged:\n%s", log)
 	}
@@ -119,9 +119,9 @@ func TestLeaveThatNobodyHearsIsNoError(t *testing.T) {
 
 func TestCrashIsSeen(t *testing.T) {
 	cfg, _ := config("a", 1)
-	a := runWith(t, cfg, settings{tune: nervous})
+	a := runWith(t, cfg, testHooks{tune: nervous})
 	cfg, _ = config("b", 1, a.Addr())
-	b := runWith(t, cfg, settings{tune: nervous})
+	b := runWith(t, cfg, testHooks{tune: nervous})
 	join(t, b, 1)
 	await(t, a, "a/1 joining", "b/1 joining")
 	if err := b.Close(); err != nil {
@@ -174,13 +174,13 @@ func TestTwoProcessesWithOneID(t *testing.T) {
 		t.Fatal(err)
 	}
 	oldLog.await(t, "level=ERROR", text, "other_boot=1", twin.Addr())
-	newer.journal.close()
+	newer.log.close()
 	if strings.Contains(newLog.String(), text) {
 		t.Errorf("the newer process complains of the older:\n%s", newLog)
 	}
 }
 
-func TestEndsOnce(t *testing.T) {
+func TestLeaveAndCloseAreIdempotent(t *testing.T) {
 	cfg, _ := config("a", 1)
 	a := run(t, cfg)
 	var closers sync.WaitGroup

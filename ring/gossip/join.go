@@ -11,16 +11,20 @@ import (
 	"sync"
 )
 
-// joinWidth is how many seeds are asked at once. A dead one costs memberlist's TCP timeout of 2 s.
-const joinWidth = 8
+// joinConcurrency is how many seeds are contacted at once. A dead seed costs memberlist's TCP
+// timeout of 2 s.
+const joinConcurrency = 8
 
-// Join asks the seeds for the other nodes, all at once, and returns how many nodes other than this one answered. Names
-// are looked up anew, and this node's own addresses left out; if no others remain it returns 0 and no error.
+// Join contacts the seeds concurrently, and returns how many other nodes answered. It resolves the
+// seeds' names again and skips this node's own addresses. If no address remains, it returns 0 and
+// no error. It blocks until all seeds have answered or failed, which takes a few seconds at most
+// for a handful of seeds, or until ctx is done.
 //
-// Call it again every 15 to 30 s for ever: that is what finds a seed that came up later, and what heals a cut that
-// lasted longer than the two sides remember each other. The error joins one for each seed that failed, even if others
-// answered: ErrRefused, ErrParameters, or that of the network. It wraps ErrClosed after Leave or Close. It blocks until
-// all have answered or failed, a few seconds at most for a handful of seeds, or until ctx ends.
+// Call Join every 15 to 30 s for as long as the node runs. That finds seeds that start later, and
+// heals network partitions that last longer than the two sides remember each other.
+//
+// The error joins one error for each seed that failed, even if others answered: ErrRefused,
+// ErrParameters, or a network error. After Leave or Close it wraps ErrClosed.
 func (g *Gossip) Join(ctx context.Context) (others int, err error) {
 	type result struct {
 		others int
@@ -30,15 +34,16 @@ func (g *Gossip) Join(ctx context.Context) (others int, err error) {
 	err = g.await(ctx, running, func() error {
 		targets, errs := g.targets(ctx)
 		failed := g.contact(ctx, targets)
-		met := 0
+		reached := 0
 		for _, err := range failed {
 			if err == nil {
-				met++
+				reached++
 			}
 		}
-		// An address that leads back here, through a load balancer say, looks like another node that answers.
-		met = min(met, g.list.NumMembers()-1)
-		found <- result{met, errors.Join(append(errs, failed...)...)}
+		// An address that leads back to this node, for example through a load balancer, answers
+		// like another node.
+		reached = min(reached, g.list.NumMembers()-1)
+		found <- result{reached, errors.Join(append(errs, failed...)...)}
 		return nil
 	})
 	if err != nil {
@@ -48,22 +53,22 @@ func (g *Gossip) Join(ctx context.Context) (others int, err error) {
 	return r.others, r.err
 }
 
-// target is one address to ask, with the seed that it comes from.
+// A target is one resolved address of a seed.
 type target struct {
 	seed seed
 	addr netip.AddrPort
 }
 
-// targets looks up the seeds and returns each address once, without those of this node.
+// targets resolves the seeds, and returns each address once, omitting those of this node.
 func (g *Gossip) targets(ctx context.Context) (targets []target, errs []error) {
 	seen := make(map[netip.AddrPort]bool)
 	for _, s := range g.seeds {
-		addrs, err := s.resolve(ctx, g.names)
+		addrs, err := s.resolve(ctx, g.resolver)
 		if err != nil {
 			errs = append(errs, err)
 		}
 		for _, addr := range addrs {
-			if !seen[addr] && !g.own.is(addr) {
+			if !seen[addr] && !g.self.contains(addr) {
 				targets = append(targets, target{s, addr})
 			}
 			seen[addr] = true
@@ -72,13 +77,14 @@ func (g *Gossip) targets(ctx context.Context) (targets []target, errs []error) {
 	return targets, errs
 }
 
-// contact exchanges lists with the targets, a few at a time, and returns their errors in the same order.
+// contact exchanges member lists with the targets, a few at a time, and returns their errors in the
+// same order.
 func (g *Gossip) contact(ctx context.Context, targets []target) []error {
 	errs := make([]error, len(targets))
 	next := make(chan int)
 	var workers sync.WaitGroup
-	for range min(joinWidth, len(targets)) {
-		workers.Go(func() { // ends when all targets are given out
+	for range min(joinConcurrency, len(targets)) {
+		workers.Go(func() {
 			for i := range next {
 				if err := ctx.Err(); err != nil {
 					errs[i] = fmt.Errorf("seed %s: %w", targets[i].seed.text, err)
@@ -96,14 +102,15 @@ func (g *Gossip) contact(ctx context.Context, targets []target) []error {
 	return errs
 }
 
-// hangups are parts of errors that mean: the other side, or this one, could not read what it got.
+// hangups are substrings of the errors that occur when either side could not decode what it
+// received.
 var hangups = []string{
 	"EOF", "connection reset by peer", "broken pipe", "remote error:",
 	"could decrypt the message", "encryption is configured", "encryption is not configured",
 }
 
-// explain says what to do about a seed that could not be joined. Memberlist flattens errors into text, so the kind is
-// found in the text and wrapped again.
+// explain adds advice to the error of a failed join. Memberlist flattens errors into text, so
+// explain finds the kind of error in the text and wraps it again.
 func (g *Gossip) explain(t target, err error) error {
 	where := fmt.Sprintf("seed %s (%s)", t.seed.text, t.addr)
 	text := joinFailure(t.addr, err)
@@ -112,19 +119,20 @@ func (g *Gossip) explain(t target, err error) error {
 	}
 	if isHangup(text) {
 		label, hash := splitLabel(g.wireLabel)
-		return fmt.Errorf("%s: %w, as nodes of another label or secret do: this node has label %q and secret %q, the "+
-			"log of the other names both sides (%s)", where, ErrRefused, label, hash, text)
+		return fmt.Errorf("%s: %w, probably because its label or secret differs: this node has label %q and secret %q, "+
+			"and the other node's log names both sides (%s)", where, ErrRefused, label, hash, text)
 	}
-	return fmt.Errorf("%s: %s; see that a node runs there and that TCP and UDP are open to it: it is asked again at the "+
-		"next join", where, text)
+	return fmt.Errorf("%s: %s; check that a node runs there and that its TCP and UDP ports are open; "+
+		"the next join retries it", where, text)
 }
 
-// joinFailure returns why memberlist could not join one address. Its error is a list of one.
+// joinFailure extracts the reason from memberlist's error for a join of one address, which is a
+// list of one error.
 func joinFailure(addr netip.AddrPort, err error) string {
 	return strings.TrimPrefix(cause(err).Error(), fmt.Sprintf("failed to join %s: ", addr))
 }
 
-// cause returns what an error wraps, or else the error.
+// cause returns the error that err wraps, or err itself.
 func cause(err error) error { return cmp.Or(errors.Unwrap(err), err) }
 
 func isHangup(text string) bool {

@@ -23,7 +23,7 @@ func TestSeedThatComesUpLater(t *testing.T) {
 	cfg, _ = config("b", 1, addr)
 	b := run(t, cfg)
 	n, err := b.Join(t.Context())
-	if n != 0 || err == nil || !strings.Contains(err.Error(), "see that a node runs there") {
+	if n != 0 || err == nil || !strings.Contains(err.Error(), "check that a node runs there") {
 		t.Errorf("Join = %d, %v, want an error that says what to do", n, err)
 	}
 	cfg, _ = config("a", 2)
@@ -43,7 +43,7 @@ func TestNamesAreLookedUpAtEveryJoin(t *testing.T) {
 	}
 	cfg, _ = config("b", 1, "dns:///limits.internal:"+port)
 	cfg.Bind = machine.Loopback(t, "127.0.0.2") + ":" + port // another address of this machine, so that one name can mean both
-	b := runWith(t, cfg, settings{names: names, tune: brisk})
+	b := runWith(t, cfg, testHooks{resolver: names, tune: brisk})
 
 	n, err := b.Join(t.Context())
 	if n != 0 || !errors.Is(err, names.err) || !strings.Contains(err.Error(), "limits.internal") {
@@ -61,14 +61,14 @@ func TestSomeSeedsFail(t *testing.T) {
 	a := run(t, cfg)
 	names := &book{err: errors.New("no such host")}
 	cfg, _ = config("b", 1, "gone.test:1", a.Addr())
-	b := runWith(t, cfg, settings{names: names, tune: brisk})
+	b := runWith(t, cfg, testHooks{resolver: names, tune: brisk})
 	if n, err := b.Join(t.Context()); n != 1 || !errors.Is(err, names.err) {
 		t.Errorf("Join = %d, %v, want one node, and the error of the other seed", n, err)
 	}
 }
 
 // A seed may be a load balancer that leads back to the node that asks.
-func TestAnswerOfItselfIsNobody(t *testing.T) {
+func TestJoinDoesNotCountItself(t *testing.T) {
 	door, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ func relay(t *testing.T, in net.Conn, to string) {
 	<-back
 }
 
-func TestOthersAreRefused(t *testing.T) {
+func TestOtherClustersAreRefused(t *testing.T) {
 	const ours = "partitions=1021 replication=100 load=1.25 hash=xxhash64 layout=consistent-v1.0.0"
 	theirs := ring.Params{Partitions: 271}.String()
 	key := func(b byte) []byte { return bytes.Repeat([]byte{b}, keyBytes) }
@@ -164,7 +164,7 @@ func TestOthersAreRefused(t *testing.T) {
 	}
 }
 
-func TestKeyLetsIn(t *testing.T) {
+func TestSameKeyIsAdmitted(t *testing.T) {
 	cfg, _ := config("a", 1)
 	cfg.Key, cfg.KeyHash = bytes.Repeat([]byte{7}, keyBytes), "77"
 	a := run(t, cfg)

@@ -9,22 +9,22 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// newKeyring returns nil without keys: then everything is sent in the clear.
+// newKeyring returns a keyring with copies of keys, or nil if there are none.
 func newKeyring(keys [][]byte) (*memberlist.Keyring, error) {
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	own := make([][]byte, len(keys))
+	copies := make([][]byte, len(keys))
 	for i, key := range keys {
-		own[i] = bytes.Clone(key)
+		copies[i] = bytes.Clone(key)
 	}
-	return memberlist.NewKeyring(own, own[0])
+	return memberlist.NewKeyring(copies, copies[0])
 }
 
-// SetKeys replaces Config.Keys while others go on. A node that began without keys can't be given any.
+// SetKeys replaces Config.Keys on a running node. It cannot turn encryption on or off.
 func (g *Gossip) SetKeys(keys [][]byte) error {
 	if g.keyring == nil || len(keys) == 0 {
-		return errors.New("gossip that is encrypted stays so, and gossip in the clear as well")
+		return errors.New("gossip encryption cannot be turned on or off while the node is running")
 	}
 	for _, key := range keys {
 		if len(key) != keyBytes {
@@ -34,16 +34,21 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 	return replaceKeys(g.keyring, keys)
 }
 
-// replaceKeys puts the first key into use before any other goes. Memberlist's RemoveKey shifts the keys behind the removed one in memory that others
-// read meanwhile, without a lock. So only the last one is ever removed; one that is to stay and stood behind it is added again.
+// replaceKeys makes keys the contents of ring. It activates the first key before it removes any
+// other.
+//
+// Memberlist's RemoveKey shifts the following keys in a slice that other goroutines read without a
+// lock. So only the last key is ever removed, and wanted keys that were removed on the way are
+// added again.
 func replaceKeys(ring *memberlist.Keyring, keys [][]byte) error {
 	err := errors.Join(ring.AddKey(bytes.Clone(keys[0])), ring.UseKey(keys[0]))
 	wanted := func(key []byte) bool {
 		return slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) })
 	}
-	for now := ring.GetKeys(); slices.ContainsFunc(now, func(k []byte) bool { return !wanted(k) }); now = ring.GetKeys() {
-		if wrong := ring.RemoveKey(now[len(now)-1]); wrong != nil {
-			return errors.Join(err, wrong)
+	unwanted := func(key []byte) bool { return !wanted(key) }
+	for current := ring.GetKeys(); slices.ContainsFunc(current, unwanted); current = ring.GetKeys() {
+		if removeErr := ring.RemoveKey(current[len(current)-1]); removeErr != nil {
+			return errors.Join(err, removeErr)
 		}
 	}
 	for _, key := range keys {

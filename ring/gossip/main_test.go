@@ -34,10 +34,10 @@ func config(id string, boot uint64, seeds ...string) (Config, *record) {
 // run starts a node that passes on news quickly and is closed with the test.
 func run(t *testing.T, cfg Config) *Gossip {
 	t.Helper()
-	return runWith(t, cfg, settings{tune: brisk})
+	return runWith(t, cfg, testHooks{tune: brisk})
 }
 
-func runWith(t *testing.T, cfg Config, s settings) *Gossip {
+func runWith(t *testing.T, cfg Config, s testHooks) *Gossip {
 	t.Helper()
 	g, err := start(cfg, s)
 	if err != nil {
@@ -84,7 +84,7 @@ func await(t *testing.T, g *Gossip, want ...string) {
 func view(g *Gossip) []string {
 	var seen []string
 	for _, m := range g.Members() {
-		seen = append(seen, name(m)+" "+m.State.String())
+		seen = append(seen, processName(m)+" "+m.State.String())
 	}
 	return seen
 }

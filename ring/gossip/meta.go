@@ -9,14 +9,14 @@ import (
 	"github.com/drossel-dev/drossel/ring"
 )
 
-// meta is what a node says about itself in memberlist's 512 bytes:
+// meta is the record that a node gossips about itself, in memberlist's 512 bytes of metadata:
 //
 //	version  1 byte
 //	state    1 byte
 //	boot     8 bytes, big-endian
 //	id, peer, fingerprint    each a length of 2 bytes, big-endian, and its bytes
 //
-// Every meta has one encoding only. A field more, or another state, is another version.
+// The encoding is canonical. A new field or state needs a new version.
 type meta struct {
 	member      ring.Member
 	fingerprint string
@@ -29,7 +29,7 @@ const (
 )
 
 // errMeta is wrapped by every error of decodeMeta.
-var errMeta = errors.New("unreadable record of a node")
+var errMeta = errors.New("invalid node record")
 
 func (m meta) encode() []byte {
 	b := make([]byte, 0, metaMax)
@@ -51,25 +51,25 @@ func decodeMeta(b []byte) (meta, error) {
 			errMeta, b[0], metaVersion)
 	}
 	if len(b) < metaFixed {
-		return meta{}, fmt.Errorf("%w: %d bytes are too short", errMeta, len(b))
+		return meta{}, fmt.Errorf("%w: %d bytes is too short", errMeta, len(b))
 	}
 	m := meta{member: ring.Member{State: ring.State(b[1]), Boot: binary.BigEndian.Uint64(b[2:10])}}
 	if m.member.State < ring.Joining || m.member.State > ring.Leaving {
-		return meta{}, fmt.Errorf("%w: state %d is none", errMeta, b[1])
+		return meta{}, fmt.Errorf("%w: unknown state %d", errMeta, b[1])
 	}
 	rest := b[10:]
 	for _, field := range [...]struct {
-		text        *string
-		least, most int
+		text           *string
+		minLen, maxLen int
 	}{{&m.member.ID, 1, MaxIDBytes}, {&m.member.Peer, 1, MaxPeerBytes}, {&m.fingerprint, 0, MaxFingerprintBytes}} {
 		if len(rest) < 2 {
-			return meta{}, fmt.Errorf("%w: it ends within a length", errMeta)
+			return meta{}, fmt.Errorf("%w: it ends within a length prefix", errMeta)
 		}
 		size := int(binary.BigEndian.Uint16(rest))
 		rest = rest[2:]
-		if size < field.least || size > field.most || size > len(rest) {
+		if size < field.minLen || size > field.maxLen || size > len(rest) {
 			return meta{}, fmt.Errorf("%w: a field of %d bytes, want %d to %d, and no more than the %d left",
-				errMeta, size, field.least, field.most, len(rest))
+				errMeta, size, field.minLen, field.maxLen, len(rest))
 		}
 		*field.text, rest = string(rest[:size]), rest[size:]
 	}
@@ -79,6 +79,6 @@ func decodeMeta(b []byte) (meta, error) {
 	return m, nil
 }
 
-// name is a process's name in memberlist. A name that comes back at another address is refused there until the dead one
-// is forgotten, so each process has one of its own.
-func name(m ring.Member) string { return m.ID + "/" + strconv.FormatUint(m.Boot, 16) }
+// processName returns the memberlist name of a process. It is unique per process, because
+// memberlist refuses a name that returns at another address until the dead node is forgotten.
+func processName(m ring.Member) string { return m.ID + "/" + strconv.FormatUint(m.Boot, 16) }

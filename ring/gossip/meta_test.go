@@ -33,7 +33,7 @@ func TestMetaGolden(t *testing.T) {
 	}
 }
 
-func TestMetaThatIsNone(t *testing.T) {
+func TestInvalidMetaIsRejected(t *testing.T) {
 	b := goldenMeta.encode()
 	edit := func(at int, to byte) []byte {
 		c := bytes.Clone(b)

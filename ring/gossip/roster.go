@@ -10,20 +10,20 @@ import (
 	"github.com/drossel-dev/drossel/ring"
 )
 
-// roster is the list of members that are alive: this node, and the newest boot of every other id. Its methods take a
-// short lock and never block, so that memberlist's callbacks may call them.
+// A roster tracks the live members: this node, and the newest boot of every other ID. Its methods
+// only take a short lock, so memberlist's callbacks may call them.
 type roster struct {
-	changes chan struct{} // one slot: filled by every change, emptied by whoever looks
+	changes chan struct{} // capacity 1; signals that the members have changed
 
 	mu     sync.Mutex
 	self   ring.Member
-	others map[string]ring.Member    // by id; an entry of our own id is another process that uses it
-	addrs  map[string]netip.AddrPort // where the others gossip, by id
-	seen   map[string]listener       // by peer address; those who are gone stay
+	others map[string]ring.Member    // by ID; an entry with this node's ID is another process
+	addrs  map[string]netip.AddrPort // the gossip addresses of others, by ID
+	seen   map[string]listener       // by peer address; entries are never removed
 }
 
-// listener is the newest process that was seen at a peer address. If an older one is heard of later, on purpose or not, it
-// does not count: nobody can have others believe that a node takes no TLS any more.
+// A listener is the newest process seen at a peer address. Records of older processes are ignored,
+// so that replaying one cannot downgrade a connection to plaintext.
 type listener struct {
 	boot     uint64
 	encrypts bool
@@ -36,7 +36,8 @@ func newRoster(self ring.Member) *roster {
 	}
 }
 
-// list returns the members sorted by id, as a copy. This node is always among them, unless a newer process has its id.
+// list returns the members in a new slice, sorted by ID. It includes this node, unless a newer
+// process has its ID.
 func (r *roster) list() []ring.Member {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -47,8 +48,8 @@ func (r *roster) list() []ring.Member {
 	return slices.SortedFunc(maps.Values(byID), func(a, b ring.Member) int { return strings.Compare(a.ID, b.ID) })
 }
 
-// here returns this node as it is now.
-func (r *roster) here() ring.Member {
+// local returns this node's current record.
+func (r *roster) local() ring.Member {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.self
@@ -63,27 +64,28 @@ func (r *roster) setState(state ring.State) {
 	}
 }
 
-// put notes that a process is alive. One that is older than the known process of its id is ignored: it is on its way
-// out and only not yet found dead. It reports whether the process has this node's id and is newer than this one.
-func (r *roster) put(m ring.Member) (usurper bool) {
+// put records a live process. It ignores one that is older than the known process with its ID,
+// because that process has ended and is only not declared dead yet. It reports whether the process
+// is new, has this node's ID, and is newer than this process.
+func (r *roster) put(m ring.Member) (supersedes bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if m.ID == r.self.ID {
-		if m.Boot <= r.self.Boot { // this process itself, or one before it
+		if m.Boot <= r.self.Boot { // this process, or a predecessor
 			return false
 		}
-		usurper = true
+		supersedes = true
 	}
 	if known, ok := r.others[m.ID]; ok && (known.Boot > m.Boot || known == m) {
 		return false
 	}
 	r.others[m.ID] = m
 	r.signalLocked()
-	return usurper
+	return supersedes
 }
 
-// locate notes where a process gossips, if put has taken it in.
-func (r *roster) locate(m ring.Member, addr netip.AddrPort) {
+// setAddr records the gossip address of a process, if put has accepted the process.
+func (r *roster) setAddr(m ring.Member, addr netip.AddrPort) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.others[m.ID] == m {
@@ -91,18 +93,18 @@ func (r *roster) locate(m ring.Member, addr netip.AddrPort) {
 	}
 }
 
-// known returns the other members with their addresses, in no order.
-func (r *roster) known() (all []located) {
+// locations returns the addresses of the other members, in no particular order.
+func (r *roster) locations() (all []memberAddrs) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, addr := range r.addrs {
-		all = append(all, located{ID: id, Gossip: addr, Peer: r.others[id].Peer})
+		all = append(all, memberAddrs{ID: id, Gossip: addr, Peer: r.others[id].Peer})
 	}
 	return all
 }
 
-// note notes whether a process takes TLS.
-func (r *roster) note(m ring.Member, encrypts bool) {
+// recordTLS records whether a process accepts TLS.
+func (r *roster) recordTLS(m ring.Member, encrypts bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if m.Boot >= r.seen[m.Peer].boot {
@@ -117,7 +119,7 @@ func (r *roster) plain(peer string) (boot uint64, plain bool) {
 	return l.boot, known && !l.encrypts
 }
 
-// drop notes that a process is gone.
+// drop removes a process that is gone.
 func (r *roster) drop(m ring.Member) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -131,6 +133,6 @@ func (r *roster) drop(m ring.Member) {
 func (r *roster) signalLocked() {
 	select {
 	case r.changes <- struct{}{}:
-	default: // the last signal still waits to be seen, and this change with it
+	default: // an unread signal covers this change too
 	}
 }

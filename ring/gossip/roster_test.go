@@ -54,7 +54,7 @@ func TestRoster(t *testing.T) {
 		}
 		var got []string
 		for _, m := range r.list() {
-			got = append(got, name(m)+" "+m.State.String())
+			got = append(got, processName(m)+" "+m.State.String())
 		}
 		if !slices.Equal(got, step.want) || changed != step.changed {
 			t.Errorf("%s: %q, changed %v, want %q, %v", step.name, got, changed, step.want, step.changed)
@@ -62,7 +62,7 @@ func TestRoster(t *testing.T) {
 	}
 }
 
-func TestChangesNobodyLooksAtAreOne(t *testing.T) {
+func TestUnreadChangesAreCoalesced(t *testing.T) {
 	r := newRoster(ring.Member{ID: "a"})
 	for boot := range uint64(1000) {
 		r.put(ring.Member{ID: "b", Boot: boot + 1})

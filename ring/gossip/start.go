@@ -16,68 +16,71 @@ import (
 )
 
 const (
-	startTimeout = 5 * time.Second // for the names of seeds, where the address to advertise depends on them
-	bindAttempts = 10              // for port 0: the free TCP port may be taken in UDP
+	startTimeout = 5 * time.Second // for resolving seeds to find the address to advertise
+	bindAttempts = 10              // for port 0: a free TCP port may be in use for UDP
 )
 
-// settings are what tests set otherwise.
-type settings struct {
-	names resolver
-	tune  func(*memberlist.Config)
+// testHooks lets tests replace the resolver and tune memberlist.
+type testHooks struct {
+	resolver resolver
+	tune     func(*memberlist.Config)
 }
 
-// Start opens the sockets and answers whoever calls; it joins nobody. The error wraps ErrConfig or ErrInUse, or is that
-// of the socket. It may look up the seeds' names, for at most 5 s.
+// Start opens the sockets and starts answering other nodes. It does not contact the seeds; call
+// Join for that. It may spend up to 5 s resolving their names. The error wraps ErrConfig, ErrInUse
+// or a socket error.
 func Start(cfg Config) (*Gossip, error) {
-	return start(cfg, settings{names: net.DefaultResolver, tune: func(*memberlist.Config) {}})
+	return start(cfg, testHooks{resolver: net.DefaultResolver, tune: func(*memberlist.Config) {}})
 }
 
-func start(cfg Config, s settings) (_ *Gossip, err error) {
-	ends, err := cfg.parse()
+func start(cfg Config, s testHooks) (_ *Gossip, err error) {
+	addrs, err := cfg.parse()
 	if err != nil {
 		return nil, err
 	}
 	cfg.Self.State = ring.Joining
 	g := &Gossip{
-		cfg:     cfg,
-		journal: newJournal(cfg.Logger, cfg.wireLabel()),
-		names:   s.names, seeds: ends.seeds, wireLabel: cfg.wireLabel(),
+		cfg:       cfg,
+		log:       newAsyncLog(cfg.Logger, cfg.wireLabel()),
+		resolver:  s.resolver,
+		seeds:     addrs.seeds,
+		wireLabel: cfg.wireLabel(),
 	}
 	defer func() {
 		if err != nil {
-			g.journal.close()
+			g.log.close()
 		}
 	}()
-	lines := log.New(g.journal, "", 0)
-	listening, bound, err := listen(ends.bind, lines)
+	logger := log.New(g.log, "", 0)
+	listening, bound, err := listen(addrs.bind, logger)
 	if err != nil {
 		return nil, err
 	}
 	transport := memberlist.Transport(listening)
 	if cfg.Enter != nil {
-		transport = newGated(listening, cfg.Enter)
+		transport = newGatedTransport(listening, cfg.Enter)
 	}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, transport.Shutdown())
 		}
 	}()
-	advertised, err := advertise(ends, bound, s.names)
+	advertised, err := advertise(addrs, bound, s.resolver)
 	if err != nil {
 		return nil, err
 	}
-	if g.own, err = newOwn(bound, advertised); err != nil {
+	if g.self, err = newSelfAddrs(bound, advertised); err != nil {
 		return nil, err
 	}
 	cfg.Self.Peer = reachable(cfg.Self.Peer, advertised.Addr())
 	g.roster = newRoster(cfg.Self)
 	conf := memberlistConfig(cfg, bound, advertised)
-	conf.Logger, conf.Transport = lines, transport
+	conf.Logger, conf.Transport = logger, transport
 	if g.keyring, err = newKeyring(cfg.keys()); err != nil {
 		return nil, err
 	}
 	conf.Keyring = g.keyring
-	d := &delegate{roster: g.roster, journal: g.journal, fingerprint: cfg.Fingerprint}
+	d := &delegate{roster: g.roster, log: g.log, fingerprint: cfg.Fingerprint}
 	conf.Delegate, conf.Events, conf.Alive, conf.Merge, conf.Conflict = d, d, d, d, d
 	s.tune(conf)
 	if g.list, err = memberlist.Create(conf); err != nil {
@@ -86,13 +89,13 @@ func start(cfg Config, s settings) (_ *Gossip, err error) {
 	return g, nil
 }
 
-// listen opens the TCP and the UDP socket and returns the address they have.
-func listen(bind netip.AddrPort, lines *log.Logger) (*memberlist.NetTransport, netip.AddrPort, error) {
+// listen opens the TCP and UDP sockets, and returns their address.
+func listen(bind netip.AddrPort, logger *log.Logger) (*memberlist.NetTransport, netip.AddrPort, error) {
 	ip := bind.Addr().String()
 	if bind.Addr().IsUnspecified() {
 		ip = "" // all interfaces, whether the machine has IPv4, IPv6 or both
 	}
-	conf := &memberlist.NetTransportConfig{BindAddrs: []string{ip}, BindPort: int(bind.Port()), Logger: lines}
+	conf := &memberlist.NetTransportConfig{BindAddrs: []string{ip}, BindPort: int(bind.Port()), Logger: logger}
 	attempts := 1
 	if bind.Port() == 0 {
 		attempts = bindAttempts
@@ -104,18 +107,18 @@ func listen(bind netip.AddrPort, lines *log.Logger) (*memberlist.NetTransport, n
 			return transport, netip.AddrPortFrom(bind.Addr(), uint16(transport.GetAutoBindPort())), nil
 		}
 	}
-	// Memberlist flattens the error of the socket into text.
+	// Memberlist flattens the socket error into text.
 	if strings.Contains(err.Error(), "address already in use") {
-		return nil, bind, fmt.Errorf("%w: Bind is %s; stop the process that listens there, or choose another --gossip address: %w",
-			ErrInUse, bind, err)
+		return nil, bind, fmt.Errorf("%w: Bind is %s; stop the process that listens there, "+
+			"or choose another --gossip address: %w", ErrInUse, bind, err)
 	}
 	return nil, bind, fmt.Errorf("cannot listen on Bind %s; it must be an address of this machine, and a port that "+
 		"this user may open: %w", bind, err)
 }
 
-// advertise completes the address that others are to use.
-func advertise(ends endpoints, bound netip.AddrPort, names resolver) (netip.AddrPort, error) {
-	ip, port := ends.advertise.Addr(), ends.advertise.Port()
+// advertise returns the address to advertise, with defaults filled in.
+func advertise(addrs endpoints, bound netip.AddrPort, dns resolver) (netip.AddrPort, error) {
+	ip, port := addrs.advertise.Addr(), addrs.advertise.Port()
 	if port == 0 {
 		port = bound.Port()
 	}
@@ -126,14 +129,14 @@ func advertise(ends endpoints, bound netip.AddrPort, names resolver) (netip.Addr
 		ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 		defer cancel()
 		var err error
-		if ip, err = outboundIP(ctx, ends.seeds, names); err != nil {
+		if ip, err = outboundIP(ctx, addrs.seeds, dns); err != nil {
 			return netip.AddrPort{}, err
 		}
 	}
 	return netip.AddrPortFrom(ip, port), nil
 }
 
-// reachable puts ip into the address of a node that listens for peers on all of its own.
+// reachable replaces an unspecified IP address in peer with ip.
 func reachable(peer string, ip netip.Addr) string {
 	if addr, err := netip.ParseAddrPort(peer); err == nil && addr.Addr().IsUnspecified() {
 		return netip.AddrPortFrom(ip, addr.Port()).String()
@@ -141,10 +144,11 @@ func reachable(peer string, ip netip.Addr) string {
 	return peer
 }
 
-// memberlistConfig trades a little traffic for speed: a crash is seen in 3 to 6 s.
+// memberlistConfig returns settings that trade a little traffic for speed: a crash is detected in 3
+// to 6 s.
 func memberlistConfig(cfg Config, bound, advertised netip.AddrPort) *memberlist.Config {
 	conf := memberlist.DefaultLANConfig()
-	conf.Name = name(cfg.Self)
+	conf.Name = processName(cfg.Self)
 	conf.Label = cfg.wireLabel()
 	conf.BindAddr, conf.BindPort = bound.Addr().String(), int(bound.Port())
 	conf.AdvertiseAddr, conf.AdvertisePort = advertised.Addr().String(), int(advertised.Port())

@@ -12,95 +12,103 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Outcome says what came of trying an address.
+// Outcome is the result of probing an address.
 type Outcome string
 
-// The outcomes there are.
+// The possible outcomes.
 const (
 	Answered        Outcome = "answered"
 	Unresolved      Outcome = "unresolved"       // the name has no address
 	Unreachable     Outcome = "unreachable"      // nothing answers over TCP
-	Refused         Outcome = "refused"          // it hangs up, as a node of another label or secret does
-	OtherParameters Outcome = "other parameters" // it has another Config.Fingerprint
+	Refused         Outcome = "refused"          // it closes the connection: its label or secret differs
+	OtherParameters Outcome = "other parameters" // its Config.Fingerprint differs
 	NoUDP           Outcome = "no UDP"           // it answers over TCP only
 )
 
-// Answer is what came of trying one address.
+// An Answer is the result of probing one address.
 type Answer struct {
-	// Name is the seed as it is configured, or the ID of the member.
+	// Name is the seed as configured, or the ID of the member.
 	Name    string  `json:"name"`
 	Addr    string  `json:"addr,omitempty"`
 	Outcome Outcome `json:"outcome"`
-	// Detail is the error, or with OtherParameters the fingerprint of the other side.
+	// Detail is the error or, for OtherParameters, the other node's fingerprint.
 	Detail string `json:"detail,omitempty"`
 }
 
-// located is a member with its addresses.
-type located struct {
+// memberAddrs has the addresses of a member.
+type memberAddrs struct {
 	ID     string
 	Gossip netip.AddrPort
 	Peer   string
 }
 
-// Survey says which seeds and members a node can gossip with. Its own addresses are left out.
+// A Survey reports which seeds and members a node can gossip with. It omits the node's own
+// addresses.
 type Survey struct {
-	// Seeds has up to eight addresses of each seed, tried over TCP.
+	// Seeds has the results for up to eight addresses of each seed, probed over TCP.
 	Seeds []Answer `json:"seeds,omitempty"`
-	// Members are tried over TCP and UDP: the eight that follow the node in the order of IDs. If all nodes do so, each is tried.
+	// Members has the results for the eight members that follow this node in the order of IDs,
+	// probed over TCP and UDP. If every node runs a survey, every member is probed.
 	Members []Answer `json:"members,omitempty"`
 
-	// Only SurveyBeforeStart sets the rest. Peers are the peer ports of Members. Running says that a node of the cluster answers at Config.Bind.
-	// Namesake is the address of another node with the same ID.
+	// Only SurveyBeforeStart sets the remaining fields. Peers has the results for the peer ports of
+	// Members. Running is set if a node of the cluster answers at Config.Bind. Namesake is the
+	// address of another node with the same ID.
 	Peers    []Answer `json:"peers,omitempty"`
 	Running  bool     `json:"running,omitempty"`
 	Namesake string   `json:"namesake,omitempty"`
 }
 
 const (
-	surveyWidth = 8
-	// surveyStep bounds a lookup or a connection.
-	surveyStep = 2 * time.Second
+	// maxProbes limits the probed members, and the probed addresses of each seed.
+	maxProbes = 8
+	// probeTimeout limits a DNS lookup or a connection attempt.
+	probeTimeout = 2 * time.Second
 )
 
-// Survey tries the seeds and the members. It changes no list of members, and takes about 4 s if nothing answers.
+// Survey probes the seeds and the members, without changing any member list. It takes about 4 s if
+// nothing answers.
 func (g *Gossip) Survey(ctx context.Context) (s Survey) {
 	cfg := g.cfg
 	if g.keyring != nil {
 		cfg.Keys = g.keyring.GetKeys()
 	}
-	var both sync.WaitGroup
-	both.Go(func() { s.Seeds, _ = visitSeeds(ctx, cfg, g.seeds, g.names, g.own) })
-	s.Members = visitMembers(ctx, cfg, following(cfg.Self.ID, g.roster.known()))
-	both.Wait()
+	var wg sync.WaitGroup
+	wg.Go(func() { s.Seeds, _ = probeSeeds(ctx, cfg, g.seeds, g.resolver, g.self) })
+	s.Members = probeMembers(ctx, cfg, following(cfg.Self.ID, g.roster.locations()))
+	wg.Wait()
 	return s
 }
 
-// SurveyBeforeStart tries the seeds of a node that need not run, and the members that they name. It does not join them, and does not open
-// Config.Bind. If cfg is wrong, the error wraps ErrConfig.
+// SurveyBeforeStart probes the seeds of a node that need not be running, and the members that they
+// report. It does not join them, and does not listen on Config.Bind. If cfg is invalid, the error
+// wraps ErrConfig.
 func SurveyBeforeStart(ctx context.Context, cfg Config) (s Survey, err error) {
-	ends, err := cfg.parse()
+	addrs, err := cfg.parse()
 	if err != nil {
 		return s, err
 	}
-	self, err := newOwn(ends.bind, netip.AddrPortFrom(ends.advertise.Addr(), cmp.Or(ends.advertise.Port(), ends.bind.Port())))
+	advertised := netip.AddrPortFrom(addrs.advertise.Addr(), cmp.Or(addrs.advertise.Port(), addrs.bind.Port()))
+	self, err := newSelfAddrs(addrs.bind, advertised)
 	if err != nil {
 		return s, err
 	}
-	var known []located
-	s.Seeds, known = visitSeeds(ctx, cfg, ends.seeds, net.DefaultResolver, self)
-	known = slices.DeleteFunc(known, func(k located) bool { return self.is(k.Gossip) })
-	if i := slices.IndexFunc(known, func(k located) bool { return k.ID == cfg.Self.ID }); i >= 0 {
+	var known []memberAddrs
+	s.Seeds, known = probeSeeds(ctx, cfg, addrs.seeds, net.DefaultResolver, self)
+	known = slices.DeleteFunc(known, func(k memberAddrs) bool { return self.contains(k.Gossip) })
+	if i := slices.IndexFunc(known, func(k memberAddrs) bool { return k.ID == cfg.Self.ID }); i >= 0 {
 		s.Namesake = known[i].Gossip.String()
 	}
 	known = following(cfg.Self.ID, known)
-	var all sync.WaitGroup
-	all.Go(func() { s.Running = isRunning(ctx, cfg, ends.bind) })
-	all.Go(func() { s.Peers = dialPeers(ctx, known) })
-	s.Members = visitMembers(ctx, cfg, known)
-	all.Wait()
+	var wg sync.WaitGroup
+	wg.Go(func() { s.Running = isRunning(ctx, cfg, addrs.bind) })
+	wg.Go(func() { s.Peers = dialPeers(ctx, known) })
+	s.Members = probeMembers(ctx, cfg, known)
+	wg.Wait()
 	return s, nil
 }
 
+// isRunning reports whether a node of the cluster answers at the bind address.
 func isRunning(ctx context.Context, cfg Config, bind netip.AddrPort) bool {
 	if bind.Port() == 0 {
 		return false
@@ -108,16 +116,19 @@ func isRunning(ctx context.Context, cfg Config, bind netip.AddrPort) bool {
 	if bind.Addr().IsUnspecified() {
 		bind = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), bind.Port())
 	}
-	a, _ := visit(ctx, cfg, bind, false)
+	a, _ := probe(ctx, cfg, bind, false)
 	return a.Outcome == Answered
 }
 
-// visitSeeds returns the answers, sorted, and the longest list of members that a seed has.
-func visitSeeds(ctx context.Context, cfg Config, seeds []seed, names resolver, self own) (answers []Answer, known []located) {
+// probeSeeds returns the sorted results for all seeds, and the longest member list that a seed
+// reported.
+func probeSeeds(
+	ctx context.Context, cfg Config, seeds []seed, dns resolver, self selfAddrs,
+) (answers []Answer, known []memberAddrs) {
 	var mu sync.Mutex // guards the results
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, s := range seeds {
-		add := func(a Answer, members []located) {
+		add := func(a Answer, members []memberAddrs) {
 			mu.Lock()
 			defer mu.Unlock()
 			a.Name = s.text
@@ -125,41 +136,43 @@ func visitSeeds(ctx context.Context, cfg Config, seeds []seed, names resolver, s
 				known = members
 			}
 		}
-		all.Go(func() {
-			lookup, cancel := context.WithTimeout(ctx, surveyStep)
+		wg.Go(func() {
+			lookup, cancel := context.WithTimeout(ctx, probeTimeout)
 			defer cancel()
-			addrs, err := s.resolve(lookup, names)
+			addrs, err := s.resolve(lookup, dns)
 			if err != nil {
 				add(Answer{Outcome: Unresolved, Detail: cause(err).Error()}, nil)
 			}
-			addrs = slices.DeleteFunc(addrs, self.is)
-			for _, addr := range addrs[:min(len(addrs), surveyWidth)] {
-				all.Go(func() { add(visit(ctx, cfg, addr, false)) })
+			addrs = slices.DeleteFunc(addrs, self.contains)
+			for _, addr := range addrs[:min(len(addrs), maxProbes)] {
+				wg.Go(func() { add(probe(ctx, cfg, addr, false)) })
 			}
 		})
 	}
-	all.Wait()
-	slices.SortFunc(answers, func(a, b Answer) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Addr, b.Addr)) })
+	wg.Wait()
+	slices.SortFunc(answers, func(a, b Answer) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Addr, b.Addr))
+	})
 	return answers, known
 }
 
-// following returns the members that come after an ID, going on with the first after the last.
-func following(id string, known []located) []located {
-	slices.SortFunc(known, func(a, b located) int { return cmp.Compare(a.ID, b.ID) })
-	at, _ := slices.BinarySearchFunc(known, id, func(k located, id string) int { return cmp.Compare(k.ID, id) })
-	return slices.Concat(known[at:], known[:at])[:min(len(known), surveyWidth)]
+// following returns up to maxProbes members that follow id in sorted order, wrapping around.
+func following(id string, known []memberAddrs) []memberAddrs {
+	slices.SortFunc(known, func(a, b memberAddrs) int { return cmp.Compare(a.ID, b.ID) })
+	i, _ := slices.BinarySearchFunc(known, id, func(k memberAddrs, id string) int { return cmp.Compare(k.ID, id) })
+	return slices.Concat(known[i:], known[:i])[:min(len(known), maxProbes)]
 }
 
-func visitMembers(ctx context.Context, cfg Config, known []located) []Answer {
-	return tryEach(known, func(k located) Answer {
-		a, _ := visit(ctx, cfg, k.Gossip, true)
+func probeMembers(ctx context.Context, cfg Config, known []memberAddrs) []Answer {
+	return tryEach(known, func(k memberAddrs) Answer {
+		a, _ := probe(ctx, cfg, k.Gossip, true)
 		return a
 	})
 }
 
-func dialPeers(ctx context.Context, known []located) []Answer {
-	return tryEach(known, func(k located) Answer {
-		conn, err := (&net.Dialer{Timeout: surveyStep}).DialContext(ctx, "tcp", k.Peer)
+func dialPeers(ctx context.Context, known []memberAddrs) []Answer {
+	return tryEach(known, func(k memberAddrs) Answer {
+		conn, err := (&net.Dialer{Timeout: probeTimeout}).DialContext(ctx, "tcp", k.Peer)
 		if err != nil {
 			return Answer{Addr: k.Peer, Outcome: Unreachable, Detail: err.Error()}
 		}
@@ -168,21 +181,21 @@ func dialPeers(ctx context.Context, known []located) []Answer {
 	})
 }
 
-// tryEach tries all members at once.
-func tryEach(known []located, try func(located) Answer) []Answer {
+// tryEach calls try for all members concurrently.
+func tryEach(known []memberAddrs, try func(memberAddrs) Answer) []Answer {
 	answers := make([]Answer, len(known))
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, k := range known {
-		all.Go(func() {
+		wg.Go(func() {
 			answers[i] = try(k)
 			answers[i].Name = k.ID
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	return answers
 }
 
 func addressOf(node *memberlist.Node) netip.AddrPort {
-	ip, _ := netip.AddrFromSlice(node.Addr) // an invalid one can't be visited, which is reported then
+	ip, _ := netip.AddrFromSlice(node.Addr) // an invalid address is reported when its probe fails
 	return netip.AddrPortFrom(ip.Unmap(), node.Port)
 }

@@ -53,7 +53,7 @@ func TestSurvey(t *testing.T) {
 	a := run(t, cfg)
 	cfg, _ = config("b", 1, a.Addr())
 	cfg.Key = key('k')
-	b := runWith(t, cfg, settings{tune: brisk, names: &book{err: errors.New("no such host")}})
+	b := runWith(t, cfg, testHooks{tune: brisk, resolver: &book{err: errors.New("no such host")}})
 	join(t, b, 1)
 	b.seeds = append(b.seeds, seed{text: "gone.test:7946", host: "gone.test", port: 7946})
 	for _, g := range []*Gossip{a, b} { // a survey goes by the keys of now
@@ -69,9 +69,9 @@ func TestSurvey(t *testing.T) {
 
 // TestFollowing: however large a cluster is, each member is tried by eight others.
 func TestFollowing(t *testing.T) {
-	var all []located
+	var all []memberAddrs
 	for i := range 50 {
-		all = append(all, located{ID: fmt.Sprint("n", i)})
+		all = append(all, memberAddrs{ID: fmt.Sprint("n", i)})
 	}
 	tried := make(map[string]int)
 	for i, self := range all {
@@ -80,7 +80,7 @@ func TestFollowing(t *testing.T) {
 		}
 	}
 	for _, m := range all {
-		if tried[m.ID] != surveyWidth {
+		if tried[m.ID] != maxProbes {
 			t.Errorf("%s is tried by %d", m.ID, tried[m.ID])
 		}
 	}

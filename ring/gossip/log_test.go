@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestLinesOfMemberlist(t *testing.T) {
+func TestParseMemberlistLogLines(t *testing.T) {
 	for _, test := range []struct {
 		line  string
 		level slog.Level
@@ -63,9 +63,9 @@ func (g *gate) Write(p []byte) (int, error) {
 	return g.record.Write(p)
 }
 
-func TestSlowLogHoldsUpNobody(t *testing.T) {
+func TestSlowLogDoesNotBlock(t *testing.T) {
 	log := &gate{record: record{grown: make(chan struct{}, 1)}, entered: make(chan struct{}, 1), open: make(chan struct{})}
-	j := newJournal(slog.New(slog.NewTextHandler(log, nil)), "test#")
+	j := newAsyncLog(slog.New(slog.NewTextHandler(log, nil)), "test#")
 	write := func(text string) {
 		if n, err := j.Write([]byte(text)); n != len(text) || err != nil {
 			t.Errorf("Write(%q) = %d, %v", text, n, err)
@@ -73,7 +73,7 @@ func TestSlowLogHoldsUpNobody(t *testing.T) {
 	}
 	write("[INFO] memberlist: first")
 	<-log.entered // the goroutine holds the first line and gets no further
-	for i := range journalLines + 7 {
+	for i := range logQueueSize + 7 {
 		write(fmt.Sprintf("[INFO] memberlist: line-%d", i))
 	}
 	write("[DEBUG] memberlist: below the level")
@@ -82,7 +82,7 @@ func TestSlowLogHoldsUpNobody(t *testing.T) {
 	j.close()
 	write("[INFO] memberlist: too late")
 	got := log.String()
-	for text, want := range map[string]int{"first": 1, "line-": journalLines, "lines=7": 1, "below": 0, "late": 0} {
+	for text, want := range map[string]int{"first": 1, "line-": logQueueSize, "lines=7": 1, "below": 0, "late": 0} {
 		if n := strings.Count(got, text); n != want {
 			t.Errorf("%q is logged %d times, want %d", text, n, want)
 		}
