@@ -44,7 +44,7 @@ func TestMutualSeedsStartPromptly(t *testing.T) {
 	for _, n := range nodes {
 		n.Close()
 	}
-	if !strings.Contains(log.String(), "waiting for the cluster") || !strings.Contains(log.String(), "none knows a cluster") {
+	if !strings.Contains(log.String(), "waiting for the cluster") || !strings.Contains(log.String(), "but no existing cluster") {
 		t.Errorf("the log does not say what the nodes waited for:\n%s", &log)
 	}
 }

@@ -61,7 +61,7 @@ func (x *cut) moved(key string) bool {
 // cut takes the small part off, and waits until it has noticed, and until the large one decides everything.
 func (x *cut) cut(t *testing.T) {
 	t.Helper()
-	const notice = "no majority of the members acknowledges this node"
+	const notice = "this node has lost its quorum"
 	before := make(map[*daemon]int)
 	for _, d := range x.small {
 		before[d] = strings.Count(d.stderr.String(), notice)

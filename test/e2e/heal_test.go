@@ -49,12 +49,12 @@ func TestLostMajority(t *testing.T) {
 			nodes[1].kill(t)
 			nodes[2].kill(t)
 
-			awaitText(t, client, first, "n2", "n3", "have been silent for", "goes on without them in")
+			awaitText(t, client, first, "n2", "n3", "have been silent for", "will recover without them in")
 			if s := client.metrics(t, first)["drossel_ownership_fenced_seconds"]; s <= 0 {
 				t.Errorf("it has been without a majority for %v s", s)
 			}
 			command{swift: true}.run(t, "members", "--addr", first.http).wants(t, 1, "n2", "n3", "silent")
-			first.logged(t, "n2", "n3", "goes on without them in")
+			first.logged(t, "n2", "n3", "will recover without them in")
 			if form == "old names" {
 				awaitText(t, client, first, "on_unreachable: deny admit nothing")
 			}
@@ -100,5 +100,5 @@ func TestNoHealingBesideFirstRelease(t *testing.T) {
 	agreed(t, this, old)
 	old.kill(t)
 	waitFor(t, "twice --heal to pass", func() bool { return client.metrics(t, this)["drossel_ownership_fenced_seconds"] > 4 })
-	awaitText(t, client, this, "n2 is of an earlier version")
+	awaitText(t, client, this, "n2 runs an older version")
 }

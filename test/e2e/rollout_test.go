@@ -65,7 +65,7 @@ func TestReadiness(t *testing.T) {
 	client := newWeb(t)
 	ours := []string{"--secret-file", file(t, "secret", strings.Repeat("a", 32))}
 	first := startSwift(t, ours...)
-	for expect, reason := range map[string]string{"0": "has met nobody", "1": "without its seeds"} {
+	for expect, reason := range map[string]string{"0": "has not found any other node", "1": "without its seeds"} {
 		env, sent := notifications(t)
 		d := command{swift: true, env: env}.start(t, "--join", first.gossip, "--join-timeout", "200ms", "--expect", expect,
 			"--secret-file", file(t, "other", strings.Repeat("b", 32)))
@@ -85,7 +85,7 @@ func TestReadiness(t *testing.T) {
 	awaitOutput(t, sent, "READY=1")
 	agreed(t, first, d)
 	first.kill(t)
-	awaitText(t, client, d, "has no authority")
+	awaitText(t, client, d, "has no quorum")
 	if !isServing(t, d) {
 		t.Error("a member fails gRPC health checks during an outage")
 	}

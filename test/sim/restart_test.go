@@ -325,12 +325,12 @@ func backAlone(t *testing.T, left bool) {
 		l.ask("n1", "month", fmt.Sprint("k", i), 5)
 	}
 	time.Sleep(time.Second)
-	expect, waits := 0, "was a member with n1 and n3, and waits for more than half of them to be back"
+	expect, waits := 0, "is waiting for a quorum of its former cluster to return: start n1 and n3"
 	if left {
 		for _, name := range []string{"n2", "n1", "n3"} {
 			l.leave(name)
 		}
-		expect, waits = 1, "what is on their disks"
+		expect, waits = 1, "is waiting for the other nodes' disks"
 	} else {
 		l.kill()
 	}

@@ -33,7 +33,7 @@ func TestJoined(t *testing.T) {
 	}{
 		{"the only address of its name", "dns:///nodes:1", 0, nil, ""},
 		{"no DNS yet", "dns:///nodes:1", 0, unknown, "cannot be resolved"},
-		{"another secret", "b:1", 0, refused, "has met nobody"},
+		{"another secret", "b:1", 0, refused, "has not found any other node"},
 		{"told to begin alone", "dns:///nodes:1", 1, unknown, ""},
 		{"alone beside a cluster that refuses it", "b:1", 1, refused, "without its seeds"},
 	} {
