@@ -45,7 +45,7 @@ func newAudit(cl *cluster.Cluster, log *audit.Log) *Audit {
 		return log.Read(q.After, q.Most)
 	})
 	keepAudit.Handle(&cl.Mux, func(_ transport.Hello, records []audit.Record) (cluster.None, error) {
-		log.Take(records)
+		log.Import(records)
 		return cluster.None{}, nil
 	})
 	cl.Go(log.Run)
@@ -91,7 +91,7 @@ const handOffTimeout = time.Second
 // HandOff sends the records that are only in memory to another node. Without it, each deployment of
 // nodes without disks would lose the audit log.
 func (a *Audit) HandOff(ctx context.Context) {
-	records := a.log.TakeOut()
+	records := a.log.Drain()
 	ctx, cancel := context.WithTimeout(ctx, handOffTimeout)
 	defer cancel()
 	for id := range a.cl.Peers.IDs() {
@@ -104,7 +104,7 @@ func (a *Audit) HandOff(ctx context.Context) {
 		}
 	}
 	if len(records) > 0 {
-		a.log.Take(records)
+		a.log.Import(records)
 		a.cl.Log.Debug("no other node keeps the record of what was changed through this one", "records", len(records))
 	}
 }

@@ -120,7 +120,7 @@ func checkLine(what, text string) error {
 // of all if policyName is empty.
 func (b *Breakers) persistAndReport(policyName string, missing map[string]error) BreakerStatus {
 	one, _ := b.syncer.Of(policyName)
-	s := BreakerStatus{Breakers: []breakers.Breaker{one}, Kept: b.syncer.Keep(), Lack: errorTexts(missing)}
+	s := BreakerStatus{Breakers: []breakers.Breaker{one}, Kept: b.syncer.Persist(), Lack: errorTexts(missing)}
 	if policyName == "" {
 		s.Breakers = append([]breakers.Breaker{}, b.syncer.All()...)
 	}

@@ -44,7 +44,7 @@ type Tokens struct {
 // Known reports whether this node can tell if the cluster has access tokens.
 func (t *Tokens) Known() bool {
 	switch {
-	case t.syncer.Met():
+	case t.syncer.Synced():
 		return true
 	case t.ready() != nil:
 		return false
@@ -124,7 +124,7 @@ func (t *Tokens) change(
 	if err != nil {
 		return TokenChange{}, err
 	}
-	c := TokenChange{Kept: result.Kept, Lack: errorTexts(result.Lack)}
+	c := TokenChange{Kept: result.Kept, Lack: errorTexts(result.Missing)}
 	outcome, detail := outcomeOf(slices.Sorted(maps.Keys(c.Lack)))
 	var records []audit.Record
 	for _, token := range t.syncer.Book().List() {

@@ -144,9 +144,9 @@ func (l *Log) Read(after time.Time, limit int) (records []Record, err error) {
 	return records[:min(len(records), limit)], nil
 }
 
-// TakeOut removes and returns the records that are only in memory, so that a leaving node can hand
+// Drain removes and returns the records that are only in memory, so that a leaving node can hand
 // them to a peer.
-func (l *Log) TakeOut() (records []Record) {
+func (l *Log) Drain() (records []Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, kind := range kinds {
@@ -156,8 +156,8 @@ func (l *Log) TakeOut() (records []Record) {
 	return records
 }
 
-// Take adds records that another node has handed over.
-func (l *Log) Take(records []Record) {
+// Import adds records that another node has handed over.
+func (l *Log) Import(records []Record) {
 	byKind := make(map[string][]Record)
 	for _, r := range records {
 		byKind[r.kind()] = append(byKind[r.kind()], r)

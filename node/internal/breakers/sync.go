@@ -56,7 +56,7 @@ func New(cfg Config) *Syncer {
 	s.set = cluster.NewSet(cfg.Cluster, cluster.SetConfig[uint64, Breaker]{
 		Method: transport.ShareBreakers, Name: "breakers", Field: "breakers", Peers: cfg.Peers,
 		Snapshot: func() cluster.Snapshot[uint64, Breaker] { return s.state.Load() },
-		Merge:    s.merge, Flush: func() { s.Keep() }, PeerError: peerError,
+		Merge:    s.merge, Flush: func() { s.Persist() }, PeerError: peerError,
 	})
 	return s
 }
@@ -102,7 +102,7 @@ func (s *Syncer) Of(policy string) (b Breaker, known bool) {
 }
 
 // Change opens or closes a breaker on this node and the given peers, and sets its Time, Node and
-// Number. It returns the errors of the peers that are missing the change. Call Keep afterwards.
+// Number. It returns the errors of the peers that are missing the change. Call Persist afterwards.
 func (s *Syncer) Change(ctx context.Context, b Breaker, peers []string) (errs map[string]error) {
 	b.Time, b.Node = time.Now().UTC().Truncate(time.Microsecond), s.cfg.Cluster.Name
 	// This node may have missed an earlier change that has a higher number because of clock skew. It
@@ -163,8 +163,8 @@ func (s *Syncer) merge(changes []Breaker) bool {
 	return true
 }
 
-// Keep persists the breakers if they have changed, and reports whether they are on disk now.
-func (s *Syncer) Keep() bool {
+// Persist writes the breakers to disk if they have changed, and reports whether they are stored.
+func (s *Syncer) Persist() bool {
 	if s.cfg.Store == nil {
 		return false
 	}

@@ -111,10 +111,10 @@ func TestFailingDisk(t *testing.T) {
 	a, restarted := pair()
 	d := &disk{err: errors.New("full")}
 	a.cfg.Store, restarted.cfg.Store = d, d
-	if a.Change(t.Context(), Breaker{Policy: "api", Open: true}, nil); a.Keep() || !isOpen(a) {
+	if a.Change(t.Context(), Breaker{Policy: "api", Open: true}, nil); a.Persist() || !isOpen(a) {
 		t.Error("want it open, and not kept")
 	}
-	if d.err = nil; !a.Keep() || restarted.Load() != nil || !isOpen(restarted) {
+	if d.err = nil; !a.Persist() || restarted.Load() != nil || !isOpen(restarted) {
 		t.Error("it is not kept once the disk works")
 	}
 }

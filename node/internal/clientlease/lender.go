@@ -101,7 +101,7 @@ func (l *Lender) confirm(caller string, n *loan) bool {
 		}
 	}
 	n.Plan, n.holder = pl, lease.ClientName(digest(caller, n.asked.Holder))
-	if !simple || !pl.LendsToClients() || pl.FailsClosed() && l.cl.InMinority() {
+	if !simple || !pl.LeasesToClients() || pl.FailsClosed() && l.cl.InMinority() {
 		return true
 	}
 	terms, slots := termsID(n.ID, pl), &l.leaseSlots

@@ -68,8 +68,8 @@ func (b *Book) Latest(now time.Time, name string) (found *Denial) {
 	return found
 }
 
-// Course returns a time series of the denials of l, with the given start, step and length.
-func (b *Book) Course(l Limit, from time.Time, step time.Duration, steps int) []int64 {
+// Series returns a time series of the denials of l, with the given start, step and length.
+func (b *Book) Series(l Limit, from time.Time, step time.Duration, steps int) []int64 {
 	counts := make([]int64, steps)
 	b.shard(l.Key).each(from, func(d *Denial) {
 		if i := int(d.Time.Sub(from) / step); d.Limit == l && i < steps {

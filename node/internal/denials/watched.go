@@ -36,7 +36,7 @@ func (w *Watched) IsDue(key bucket.ID, now time.Duration) bool {
 	return w.slot(key).Load()>>16 != stamp(key, now)>>16
 }
 
-// Looked records the result of sampling a key.
-func (w *Watched) Looked(key bucket.ID, now time.Duration, beyond uint16) {
+// RecordSample records the result of sampling a key.
+func (w *Watched) RecordSample(key bucket.ID, now time.Duration, beyond uint16) {
 	w.slot(key).Store(stamp(key, now) | uint64(beyond))
 }

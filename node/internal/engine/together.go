@@ -26,7 +26,7 @@ func (e *Engine) CheckTogether(ctx context.Context, reqs []policy.Request) []pol
 	if err := e.cl.Accepts(ctx); err != nil {
 		return rules.FailAll(results, -1, err)
 	}
-	if which, err := rules.WrongTogether(reqs); err != nil {
+	if which, err := rules.ValidateTogether(reqs); err != nil {
 		return rules.FailAll(results, which, err)
 	}
 	set := e.Rules.Load()

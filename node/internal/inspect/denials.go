@@ -85,7 +85,7 @@ func (ds *Denials) serve(_ transport.Hello, q denialQuery) (any, error) {
 	case q.Of != nil:
 		return denialContext{
 			book.Sum(q.Of.Limit, q.Of.Since, q.Of.Time),
-			book.Course(q.Of.Limit, courseStart(q.Of), overview.Step, courseSteps),
+			book.Series(q.Of.Limit, courseStart(q.Of), overview.Step, courseSteps),
 		}, nil
 	case q.Name != "":
 		return book.Latest(time.Now(), q.Name), nil

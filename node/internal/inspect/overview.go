@@ -56,7 +56,7 @@ func (ov *Overviews) Gather(ctx context.Context, policyName string) (*overview.O
 	if err != nil {
 		return nil, err
 	}
-	reports, errs := ov.gatherReports(ctx, reportTimeout, survey.Question{Policy: policyName})
+	reports, errs := ov.gatherReports(ctx, reportTimeout, survey.Query{Policy: policyName})
 	o := &overview.Overview{Cluster: ov.cfg.Label, AskedAt: ov.cl.Name, Time: time.Now().UTC(), Policy: policyName}
 	for _, l := range set.Limits() {
 		if policyName == "" || l.Policy.Name == policyName {
@@ -85,7 +85,7 @@ func (ov *Overviews) Gather(ctx context.Context, policyName string) (*overview.O
 }
 
 func (ov *Overviews) gatherReports(
-	ctx context.Context, timeout time.Duration, q survey.Question,
+	ctx context.Context, timeout time.Duration, q survey.Query,
 ) (map[string]survey.Report, map[string]error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -106,7 +106,7 @@ func markFailed(n *overview.Node, err error, dynamic bool) {
 
 // resolveNames asks all members for the names of the keys whose owners know only the ID.
 func (ov *Overviews) resolveNames(ctx context.Context, keys []survey.Key) {
-	var q survey.Question
+	var q survey.Query
 	var unnamed []*string
 	policies := ov.cfg.Rules.Load().Policies
 	for i := range keys {

@@ -19,7 +19,7 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-var askReport = cluster.Call[survey.Question, survey.Report]{Method: transport.AskReport, Slow: true}
+var askReport = cluster.Call[survey.Query, survey.Report]{Method: transport.AskReport, Slow: true}
 
 // recordInterval is how often the history of checks and the journal are updated.
 const recordInterval = time.Second
@@ -52,7 +52,7 @@ func ServeReports(cl *cluster.Cluster, cfg ReportConfig) {
 	})
 }
 
-func (r *reporter) serve(_ transport.Hello, q survey.Question) (report survey.Report, _ error) {
+func (r *reporter) serve(_ transport.Hello, q survey.Query) (report survey.Report, _ error) {
 	if len(q.Name) > 0 {
 		if r.Denials != nil {
 			for _, id := range q.Name {

@@ -127,7 +127,7 @@ func (r *Denials) watchKeys(ctx context.Context) {
 			keys = r.toWatch
 		case k := <-keys:
 			if r.Book.IsDue(k.ID, r.cl.Elapsed()) {
-				r.Book.Looked(k.ID, r.cl.Elapsed(), r.halfUsedLimits(ctx, k))
+				r.Book.RecordSample(k.ID, r.cl.Elapsed(), r.halfUsedLimits(ctx, k))
 				keys, pause = nil, time.After(watchPause)
 			}
 		}

@@ -49,7 +49,7 @@ func (m *Manager) renew(ss *Slots, asked, life time.Duration) (lost <-chan struc
 					return 0
 				}
 				nodes, rank := m.cl.View().RankOf(id)
-				share, _ := pl.CallsShare(nodes, rank, costs)
+				share, _ := pl.InFlightShare(nodes, rank, costs)
 				return share
 			}
 		}

@@ -131,10 +131,10 @@ func (s *shares) releaseLocked() {
 	s.byRank = nil
 }
 
-// CallsShare returns how many requests the node with the given rank may have in flight while the
+// InFlightShare returns how many requests the node with the given rank may have in flight while the
 // owner is unreachable, and the index of the limit that determines this. costs has the per-limit
 // costs if they differ. A limit with cost 0 is ignored.
-func (p *Plan) CallsShare(nodes, rank int, costs []int64) (calls int64, limit int) {
+func (p *Plan) InFlightShare(nodes, rank int, costs []int64) (calls int64, limit int) {
 	calls, limit = math.MaxInt64, p.Fallback.Least
 	for _, i := range p.Fallback.Local() {
 		if len(costs) > 0 && costs[i] == 0 {

@@ -27,8 +27,8 @@ func (s *Set) Sole(req *policy.Request) (pl *Plan, alone bool) {
 	return plans.Enforced, plans == Plans{Enforced: plans.Enforced} && !r.open && !r.Meters && !s.Exempts(req)
 }
 
-// LendsToClients reports whether a client can decide checks of the plan from a lease alone.
-func (p *Plan) LendsToClients() bool {
+// LeasesToClients reports whether a client can decide checks of the plan from a lease alone.
+func (p *Plan) LeasesToClients() bool {
 	return p.Leased && p.plain && !p.IsStrict() && !p.Queues && p.Sampler == nil && bucket.Lends(p.Group.Limits()) &&
 		!slices.ContainsFunc(p.info, func(s limitInfo) bool { return s.overage > 0 })
 }

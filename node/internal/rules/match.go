@@ -98,7 +98,7 @@ func (s *Set) Lists(
 			continue
 		}
 		if plans.InFlight != nil && !reserves {
-			r.TellPlain(&policyReq)
+			r.WarnPlainCheck(&policyReq)
 		}
 		if reserves && r.InFlight && plans.InFlight == nil &&
 			plans.Enforced != nil && plans.Enforced.Policy.Applies(&policyReq) {

@@ -68,9 +68,9 @@ func (p *Plan) FailsClosed() bool { return p.Fallback.Denies >= 0 }
 // MaxTogether is the maximum number of requests that are decided together.
 const MaxTogether = 64
 
-// WrongTogether returns an error if reqs cannot be decided together, and the index of the invalid
+// ValidateTogether returns an error if reqs cannot be decided together, and the index of the invalid
 // request, or -1 if the error concerns all.
-func WrongTogether(reqs []policy.Request) (which int, err error) {
+func ValidateTogether(reqs []policy.Request) (which int, err error) {
 	if len(reqs) > MaxTogether {
 		return -1, fmt.Errorf("%w: %d requests together, want at most %d", policy.ErrInvalid, len(reqs), MaxTogether)
 	}

@@ -47,8 +47,8 @@ type Set struct {
 	few     []*Rule               // all rules, sorted by name, if there are at most maxFew
 	byHash  map[uint32]*Rule      // by the hash of the policy's name
 	groups  map[*table.Group]bool // the limits of all plans
-	// Closes is set if some limit fails closed (policy.UnreachableDeny).
-	Closes bool
+	// HasFailClosed is set if some limit fails closed (policy.UnreachableDeny).
+	HasFailClosed bool
 	// failClosedTags has the tags of those limits.
 	failClosedTags map[uint64]bool
 	// Meters is set if some policy meters usage, and MetersExactly if some policy does so exactly.
@@ -79,7 +79,7 @@ type Rule struct {
 	// it.
 	Sums bool
 
-	warnedPlain atomic.Bool // TellPlain has logged its warning
+	warnedPlain atomic.Bool // WarnPlainCheck has logged its warning
 
 	plans     []Plans        // by variant
 	byLabel   map[uint32]int // index into plans, by Variant.Label
@@ -198,7 +198,7 @@ func (s *Set) compileRule(p *policy.Policy) (r *Rule, err error) {
 				if s.failClosedTags == nil {
 					s.failClosedTags = make(map[uint64]bool)
 				}
-				s.Closes, s.failClosedTags[p.Group.Limits()[p.Fallback.Denies].Tag] = true, true
+				s.HasFailClosed, s.failClosedTags[p.Group.Limits()[p.Fallback.Denies].Tag] = true, true
 			}
 			for _, form := range p.forms() {
 				s.groups[form.Group] = true
@@ -228,9 +228,9 @@ func (s *Set) MisspellsTier(req *policy.Request) bool {
 	return true
 }
 
-// TellPlain logs a warning, once per rule, that concurrency limits ignore plain checks and count
+// WarnPlainCheck logs a warning, once per rule, that concurrency limits ignore plain checks and count
 // only reservations.
-func (r *Rule) TellPlain(req *policy.Request) {
+func (r *Rule) WarnPlainCheck(req *policy.Request) {
 	if req.CheckOnly || req.Refund || r.warnedPlain.Load() || r.warnedPlain.Swap(true) {
 		return
 	}
@@ -239,9 +239,9 @@ func (r *Rule) TellPlain(req *policy.Request) {
 		"policy", r.Policy.Name)
 }
 
-// PutInForce registers the limits of s as current, so that a full table may evict the buckets of
+// MarkCurrent registers the limits of s as current, so that a full table may evict the buckets of
 // other limits.
-func (s *Set) PutInForce() { s.builder.Limits.InForce(s.version, s.tags) }
+func (s *Set) MarkCurrent() { s.builder.Limits.InForce(s.version, s.tags) }
 
 // tags yields the tags of all limits, some of them repeatedly.
 func (s *Set) tags(yield func(uint64) bool) {

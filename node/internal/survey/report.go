@@ -10,9 +10,9 @@ import (
 	"github.com/drossel-dev/drossel/node/overview"
 )
 
-// A Question requests a Report on one policy, or on all if Policy is empty. If Name lists keys, the
+// A Query requests a Report on one policy, or on all if Policy is empty. If Name lists keys, the
 // report has only their Names.
-type Question struct {
+type Query struct {
 	Policy string
 	Name   []bucket.ID
 }
@@ -24,7 +24,7 @@ type Report struct {
 	Limits  []overview.Limit
 	Keys    []Key
 	Events  []overview.Event
-	// Names has the names of the keys in Question.Name, with "" for unknown ones.
+	// Names has the names of the keys in Query.Name, with "" for unknown ones.
 	Names []string
 }
 

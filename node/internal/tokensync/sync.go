@@ -64,8 +64,8 @@ func New(cfg Config) *Syncer {
 // Book returns the tokens, or nil if there are none.
 func (s *Syncer) Book() *access.Book { return s.book.Load() }
 
-// Met reports whether this node knows the cluster's tokens, from a peer or from its disk.
-func (s *Syncer) Met() bool { return s.set.Synced() || !s.Book().IsEmpty() }
+// Synced reports whether this node knows the cluster's tokens, from a peer or from its disk.
+func (s *Syncer) Synced() bool { return s.set.Synced() || !s.Book().IsEmpty() }
 
 // Load reads the stored tokens. Call it once, before any other method.
 func (s *Syncer) Load() error {
@@ -91,8 +91,8 @@ func (s *Syncer) Learn(ctx context.Context) {
 
 // A Result describes how far a change has been replicated.
 type Result struct {
-	Kept bool             // it is persisted on this node
-	Lack map[string]error // the peers that are still missing it, and why
+	Kept    bool             // it is persisted on this node
+	Missing map[string]error // the peers that are still missing it, and why
 }
 
 // Change applies the records that change returns and sends them to all peers. It first synchronizes
@@ -105,7 +105,7 @@ func (s *Syncer) Change(ctx context.Context, change func(*access.Book) ([]access
 		return r, err
 	}
 	_, r.Kept = s.merge(records)
-	r.Lack = s.set.SyncAll(ctx, s.set.Peers(), records)
+	r.Missing = s.set.SyncAll(ctx, s.set.Peers(), records)
 	return r, nil
 }
 

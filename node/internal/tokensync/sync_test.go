@@ -138,12 +138,12 @@ func TestTokensReachAllPeers(t *testing.T) {
 		b, _ := c.add(t, "b")
 		away, end := c.add(t, "c")
 		one := record(t, "one")
-		if r := change(t, b, one); !r.Kept || len(r.Lack) > 0 || !accepts(a, "one") || !accepts(away, "one") {
+		if r := change(t, b, one); !r.Kept || len(r.Missing) > 0 || !accepts(a, "one") || !accepts(away, "one") {
 			t.Fatalf("%+v", r)
 		}
 		c.setCut("c", true)
 		one.Revoked = time.Now()
-		if r := change(t, a, one); !errors.Is(r.Lack["c"], transport.ErrNotConnected) || accepts(b, "one") {
+		if r := change(t, a, one); !errors.Is(r.Missing["c"], transport.ErrNotConnected) || accepts(b, "one") {
 			t.Errorf("one node is away: %+v", r)
 		}
 		if !accepts(away, "one") {
@@ -160,7 +160,7 @@ func TestTokensReachAllPeers(t *testing.T) {
 				t.Errorf("%s lets in a token that was revoked, because another node was away", name)
 			}
 		}
-		if d, _ := c.add(t, "d"); d.Book().Digest() != a.Book().Digest() || !d.Met() {
+		if d, _ := c.add(t, "d"); d.Book().Digest() != a.Book().Digest() || !d.Synced() {
 			t.Error("a node that joins does not know the tokens")
 		}
 	})
@@ -194,7 +194,7 @@ func TestOlderNode(t *testing.T) {
 		a, _ := c.add(t, "a")
 		c.old["b"] = true
 		c.add(t, "b")
-		if r := change(t, a, record(t, "one")); !errors.Is(r.Lack["b"], ErrOlder) {
+		if r := change(t, a, record(t, "one")); !errors.Is(r.Missing["b"], ErrOlder) {
 			t.Errorf("%+v", r)
 		}
 	})
