@@ -1,5 +1,5 @@
-// Package lines reads lines of text out of data as people keep it: plain, gzipped or packed by zstd, and several such
-// parts one after the other, as cat joins them; in UTF-8 or UTF-16; with LF or CRLF.
+// Package lines reads lines of text from plain, gzip or zstd data, including any concatenation of
+// the three. The text may be UTF-8 or UTF-16, with LF or CRLF line endings.
 //
-// What it does not do: open files, or know what a line means.
+// The package does not open files or interpret lines.
 package lines

@@ -14,68 +14,69 @@ import (
 )
 
 var (
-	// ErrDamaged is wrapped by the error of packed data that is cut short or broken.
-	ErrDamaged = errors.New("damaged data")
-	// ErrPacked is wrapped by the error of data that is packed in a way that is not read.
-	ErrPacked = errors.New("packed")
+	// ErrCorrupt is wrapped by the error for truncated or corrupt compressed data.
+	ErrCorrupt = errors.New("corrupt data")
+	// ErrCompression is wrapped by the error for an unsupported compression format.
+	ErrCompression = errors.New("unsupported compression")
 )
 
-// Max is the length of the longest line that is read, without its line ending.
+// Max is the maximum length of a line in bytes, excluding the line ending.
 const Max = 64 << 10
 
-// keptOfLong is how much of a longer line is returned.
-const keptOfLong = 1 << 10
+// longLinePrefix is the number of bytes returned of a line that does not fit the buffer.
+const longLinePrefix = 1 << 10
 
-// Reader reads lines of bounded length. Close it after use. It takes memory from the first call of Next to Close.
+// A Reader reads lines of bounded length. It holds buffers from the first call to Next until Close.
 type Reader struct {
-	source io.Reader // nil after Close
-	parts  *parts    // nil until the first line
-	text   *bufio.Reader
-	number int
+	source       io.Reader     // nil after Close
+	decompressor *decompressor // nil until the first line
+	text         *bufio.Reader
+	number       int
 }
 
-// NewReader returns a reader of the lines in r. Nothing is read yet.
+// NewReader returns a Reader for r. It does not read from r yet.
 func NewReader(r io.Reader) *Reader { return &Reader{source: r} }
 
-// Number returns the number of the line that Next returned last, from 1.
+// Number returns the 1-based number of the line most recently returned by Next.
 func (r *Reader) Number() int { return r.number }
 
-// Next returns the next line without its line ending, or io.EOF at the end and after Close. Of a line longer than Max it returns the start, and
-// has passed over the rest. The line is valid until the next call.
+// Next returns the next line without its line ending. The line is valid until the next call. If the
+// line is longer than Max, Next sets long, returns the start of the line and skips the rest.
 //
-// Other errors wrap ErrDamaged, ErrPacked or that of the source, and say how many lines came before.
+// The error is io.EOF at the end of the input and after Close. Other errors wrap ErrCorrupt,
+// ErrCompression or the source's error.
 func (r *Reader) Next() (line []byte, long bool, err error) {
 	if r.source == nil {
 		return nil, false, io.EOF
 	}
 	if r.text == nil {
-		if err := r.begin(); err != nil {
-			return nil, false, r.failed(err)
+		if err := r.init(); err != nil {
+			return nil, false, r.wrapError(err)
 		}
 	}
 	line, err = r.text.ReadSlice('\n')
 	if err == bufio.ErrBufferFull {
-		return r.passLong(line)
+		return r.skipLong(line)
 	}
 	if err != nil && (err != io.EOF || len(line) == 0) {
-		return nil, false, r.failed(err)
+		return nil, false, r.wrapError(err)
 	}
 	r.number++
 	line = bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
-	line = bytes.TrimPrefix(line, []byte("\ufeff")) // files that were joined may have a mark each
+	line = bytes.TrimPrefix(line, []byte("\ufeff")) // each concatenated file may have a BOM
 	return line, len(line) > Max, nil
 }
 
-// begin finds out by its mark whether the text is in UTF-16.
-func (r *Reader) begin() error {
+// init allocates the buffers and detects UTF-16 by its byte order mark.
+func (r *Reader) init() error {
 	const lineEnding = 2
-	r.parts = newParts(r.source)
-	text := bufio.NewReaderSize(r.parts, Max+lineEnding)
-	mark, err := text.Peek(2)
+	r.decompressor = newDecompressor(r.source)
+	text := bufio.NewReaderSize(r.decompressor, Max+lineEnding)
+	bom, err := text.Peek(2)
 	if err != nil && err != io.EOF {
 		return err
 	}
-	if bytes.Equal(mark, []byte{0xff, 0xfe}) || bytes.Equal(mark, []byte{0xfe, 0xff}) {
+	if bytes.Equal(bom, []byte{0xff, 0xfe}) || bytes.Equal(bom, []byte{0xfe, 0xff}) {
 		decoder := unicode.UTF16(unicode.BigEndian, unicode.ExpectBOM).NewDecoder()
 		text = bufio.NewReaderSize(transform.NewReader(text, decoder), Max+lineEnding)
 	}
@@ -83,9 +84,9 @@ func (r *Reader) begin() error {
 	return nil
 }
 
-// passLong reads to the end of a line that fills the buffer, and keeps a little of its start.
-func (r *Reader) passLong(line []byte) ([]byte, bool, error) {
-	start := bytes.Clone(line[:keptOfLong])
+// skipLong skips to the end of a line that overflows the buffer, and returns the start of the line.
+func (r *Reader) skipLong(line []byte) ([]byte, bool, error) {
+	start := bytes.Clone(line[:longLinePrefix])
 	for {
 		_, err := r.text.ReadSlice('\n')
 		if err == nil || err == io.EOF {
@@ -93,36 +94,37 @@ func (r *Reader) passLong(line []byte) ([]byte, bool, error) {
 			return start, true, nil
 		}
 		if err != bufio.ErrBufferFull {
-			return nil, false, r.failed(err)
+			return nil, false, r.wrapError(err)
 		}
 	}
 }
 
-// failed adds to a reading error how far the reading came. The end of the data is none.
-func (r *Reader) failed(err error) error {
+// wrapError adds the number of lines read to a read error. It returns io.EOF and ErrCompression
+// unchanged.
+func (r *Reader) wrapError(err error) error {
 	switch {
 	case err == io.EOF:
 		return io.EOF
-	case errors.Is(err, ErrPacked):
+	case errors.Is(err, ErrCompression):
 		return err
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return fmt.Errorf("%w: it ends early, after %d whole lines: %w", ErrDamaged, r.number, err)
-	case isDamage(err):
-		return fmt.Errorf("%w: it is broken after %d whole lines: %w", ErrDamaged, r.number, err)
+		return fmt.Errorf("%w: truncated after %d complete lines: %w", ErrCorrupt, r.number, err)
+	case isCorrupt(err):
+		return fmt.Errorf("%w: decompression failed after %d complete lines: %w", ErrCorrupt, r.number, err)
 	}
 	return fmt.Errorf("after %d lines: %w", r.number, err)
 }
 
-// isDamage says whether an unpacker has found fault with its data.
-func isDamage(err error) bool {
+// isCorrupt reports whether err is a decompressor's complaint about its input.
+func isCorrupt(err error) bool {
 	_, corrupt := errors.AsType[flate.CorruptInputError](err)
 	return corrupt || errors.Is(err, gzip.ErrHeader) || errors.Is(err, gzip.ErrChecksum) || errors.Is(err, errZstd)
 }
 
-// Close frees what the reader holds. It does not close the source.
+// Close releases the Reader's buffers. It does not close the source.
 func (r *Reader) Close() {
-	if r.parts != nil {
-		r.parts.close()
+	if r.decompressor != nil {
+		r.decompressor.close()
 	}
-	r.source, r.parts, r.text = nil, nil, nil
+	r.source, r.decompressor, r.text = nil, nil, nil
 }

@@ -123,8 +123,8 @@ func TestReader(t *testing.T) {
 	}
 }
 
-// TestReaderJoins joins random parts, each stored in any way, and reads all of their lines.
-func TestReaderJoins(t *testing.T) {
+// TestReaderConcatenatedParts joins random parts, each stored in any way, and reads all of their lines.
+func TestReaderConcatenatedParts(t *testing.T) {
 	for seed := range uint64(30) {
 		random := rand.New(rand.NewPCG(seed, 3))
 		var want []string
@@ -152,7 +152,7 @@ func TestReaderJoins(t *testing.T) {
 	}
 }
 
-func TestReaderDamaged(t *testing.T) {
+func TestReaderCorruptInput(t *testing.T) {
 	var content strings.Builder
 	for i := range 20000 { // numbers, so that it does not shrink to nothing
 		fmt.Fprintln(&content, i*7919%20011)
@@ -161,21 +161,21 @@ func TestReaderDamaged(t *testing.T) {
 	broken := []byte(whole)
 	broken[len(broken)-5] ^= 1 // in the checksum
 	for name, test := range map[string]struct{ content, text string }{
-		"half":              {whole[:len(whole)/2], "ends early, after "},
-		"no checksum":       {whole[:len(whole)-8], "ends early, after 20000 whole lines"},
-		"half a header":     {whole[:5], "ends early, after 0 whole lines"},
-		"only its magic":    {whole[:2], "ends early, after 0 whole lines"},
-		"false checksum":    {string(broken), "broken after 20000 whole lines"},
-		"no such method":    {"\x1f\x8bxxxxxxxxxxxxxxxx", "broken after 0 whole lines"},
-		"no such data":      {whole[:10] + "\xff\xff\xff", "broken after 0 whole lines"},
-		"second one half":   {gzipped(t, "a\n") + whole[:15], "ends early, after 1 whole lines"},
-		"half of zstd":      {other[:len(other)/2], "ends early, after "},
-		"zstd without data": {other[:8], "after 0 whole lines"},
-		"zstd broken":       {other[:60] + strings.Repeat("x", 100) + other[160:], "damaged data"},
+		"half":              {whole[:len(whole)/2], "truncated after "},
+		"no checksum":       {whole[:len(whole)-8], "truncated after 20000 complete lines"},
+		"half a header":     {whole[:5], "truncated after 0 complete lines"},
+		"only its magic":    {whole[:2], "truncated after 0 complete lines"},
+		"false checksum":    {string(broken), "decompression failed after 20000 complete lines"},
+		"no such method":    {"\x1f\x8bxxxxxxxxxxxxxxxx", "decompression failed after 0 complete lines"},
+		"no such data":      {whole[:10] + "\xff\xff\xff", "decompression failed after 0 complete lines"},
+		"second one half":   {gzipped(t, "a\n") + whole[:15], "truncated after 1 complete lines"},
+		"half of zstd":      {other[:len(other)/2], "truncated after "},
+		"zstd without data": {other[:8], "after 0 complete lines"},
+		"zstd broken":       {other[:60] + strings.Repeat("x", 100) + other[160:], "corrupt data"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if _, err := all(strings.NewReader(test.content)); !errors.Is(err, lines.ErrDamaged) || !strings.Contains(err.Error(), test.text) {
-				t.Errorf("error %v; want ErrDamaged saying %q", err, test.text)
+			if _, err := all(strings.NewReader(test.content)); !errors.Is(err, lines.ErrCorrupt) || !strings.Contains(err.Error(), test.text) {
+				t.Errorf("error %v; want ErrCorrupt saying %q", err, test.text)
 			}
 		})
 	}
@@ -185,19 +185,19 @@ func TestReaderDamaged(t *testing.T) {
 	}
 }
 
-func TestReaderRefuses(t *testing.T) {
+func TestReaderUnsupportedCompression(t *testing.T) {
 	for start, command := range map[string]string{"\xfd7zXZ\x00\x00": "xz -dc", "BZh91AY": "bzip2 -dc", "PK\x03\x04\x14": "unzip -p"} {
-		if _, err := all(strings.NewReader(start)); !errors.Is(err, lines.ErrPacked) || !strings.Contains(err.Error(), command) {
-			t.Errorf("%q: error %v, want ErrPacked with %s", start, err, command)
+		if _, err := all(strings.NewReader(start)); !errors.Is(err, lines.ErrCompression) || !strings.Contains(err.Error(), command) {
+			t.Errorf("%q: error %v, want ErrCompression with %s", start, err, command)
 		}
 	}
 }
 
-func TestReaderPassesErrorsOn(t *testing.T) {
+func TestReaderPropagatesErrors(t *testing.T) {
 	broken := errors.New("disk on fire")
 	for name, content := range map[string]string{"at once": "", "after a line": "a\nb"} {
 		_, err := all(io.MultiReader(strings.NewReader(content), iotest.ErrReader(broken)))
-		if !errors.Is(err, broken) || errors.Is(err, lines.ErrDamaged) {
+		if !errors.Is(err, broken) || errors.Is(err, lines.ErrCorrupt) {
 			t.Errorf("%s: error %v, want the reader's own", name, err)
 		}
 	}

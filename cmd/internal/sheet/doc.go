@@ -1,4 +1,5 @@
-// Package sheet reads tables of values with a separator between them, as people type them and spreadsheets save them: with commas, semicolons,
-// tabs or bars, as UTF-8 or as UTF-16 (Excel's "Unicode text"), with a byte-order mark or without, with a title above the names of the columns,
-// and with empty rows and columns. It does not know what the columns mean.
+// Package sheet reads CSV-like tables, whether typed by hand or exported from a spreadsheet. It
+// accepts commas, semicolons, tabs or vertical bars as separators, UTF-8 or UTF-16 (Excel's
+// "Unicode text") with an optional byte order mark, title rows above the header, and empty rows and
+// columns. It does not interpret the columns.
 package sheet

@@ -15,69 +15,69 @@ import (
 )
 
 const (
-	// sampled is how much of a table is looked at for its separator and the names of its columns, and titles is how many rows may stand above
-	// these.
-	sampled = 64 << 10
-	titles  = 20
+	sampleSize    = 64 << 10 // bytes examined to detect the separator and the header
+	maxHeaderRows = 20       // rows searched for the header
 )
 
-// separators are what may stand between values, the usual one first.
+// separators lists the supported separators in order of preference.
 const separators = ",;\t|"
 
-// ErrNoColumns says that no row names columns that are known.
-var ErrNoColumns = errors.New("no line names the columns")
+// ErrNoColumns is returned by Open if no row contains a known column name.
+var ErrNoColumns = errors.New("no header row with column names")
 
-// Table is a table that is being read.
+// A Table reads the rows of a table.
 type Table struct {
-	// Columns are the names of the columns, without spaces around them, and Line is where they stand, from 1.
+	// Columns holds the trimmed column names. Line is the 1-based line number of the header.
 	Columns []string
 	Line    int
 
 	rows *csv.Reader
 }
 
-// Row is one row of a table.
+// A Row is one row of a table.
 type Row struct {
 	Line int
-	// Values have no spaces around them. There may be more or fewer than columns: empty ones at the end do not count.
+	// Values holds the trimmed cells, without trailing empty ones. Its length may differ from the
+	// number of columns.
 	Values []string
 }
 
-// RowError says that a row could not be read. The next one may be.
+// A RowError reports a malformed row. Reading can continue with the next row.
 type RowError struct {
 	Line int
 	Err  error
 }
 
-// Error says which line, and what is wrong with it.
+// Error returns the line number and the cause.
 func (e *RowError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e.Err) }
 
-// Unwrap returns what is wrong with the row.
+// Unwrap returns the cause.
 func (e *RowError) Unwrap() error { return e.Err }
 
-// Open finds the names of the columns: the row with the most names that are known. The error is ErrNoColumns if there is none.
+// Open detects the separator and reads up to the header, which is the row with the most known
+// column names. It returns ErrNoColumns if there is no such row.
 func Open(in io.Reader, known func(name string) bool) (*Table, error) {
-	text := bufio.NewReaderSize(decoded(in), sampled)
-	sample, err := text.Peek(sampled)
+	text := bufio.NewReaderSize(toUTF8(in), sampleSize)
+	sample, err := text.Peek(sampleSize)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
 	var lines io.Reader = text
-	if !bytes.ContainsRune(sample, '\n') && bytes.ContainsRune(sample, '\r') { // as old programs for the Macintosh end lines
-		lines = transform.NewReader(text, runes.Map(newline))
+	if !bytes.ContainsRune(sample, '\n') && bytes.ContainsRune(sample, '\r') { // classic Mac OS line endings
+		lines = transform.NewReader(text, runes.Map(crToLF))
 		sample = bytes.ReplaceAll(sample, []byte{'\r'}, []byte{'\n'})
 	}
 	t := new(Table)
-	most, between := 0, ','
+	best, bestSeparator := 0, ','
 	for _, separator := range separators {
-		if line, names := header(sample, separator, known); names > most {
-			t.Line, most, between = line, names, separator
+		if line, names := findHeader(sample, separator, known); names > best {
+			t.Line, best, bestSeparator = line, names, separator
 		}
 	}
-	if most == 0 {
+	if best == 0 {
 		return nil, ErrNoColumns
 	}
-	t.rows = reader(lines, between)
+	t.rows = newCSVReader(lines, bestSeparator)
 	for {
 		row, err := t.Next()
 		if _, bad := errors.AsType[*RowError](err); err != nil && !bad {
@@ -90,17 +90,17 @@ func Open(in io.Reader, known func(name string) bool) (*Table, error) {
 	}
 }
 
-func newline(r rune) rune {
+func crToLF(r rune) rune {
 	if r == '\r' {
 		return '\n'
 	}
 	return r
 }
 
-// header returns the line of the row with the most names of columns, and how many there are.
-func header(sample []byte, separator rune, known func(name string) bool) (line, most int) {
-	t := Table{rows: reader(bytes.NewReader(sample), separator)}
-	for range titles {
+// findHeader returns the line number of the row with the most known column names, and their count.
+func findHeader(sample []byte, separator rune, known func(name string) bool) (line, best int) {
+	t := Table{rows: newCSVReader(bytes.NewReader(sample), separator)}
+	for range maxHeaderRows {
 		row, err := t.Next()
 		if errors.Is(err, io.EOF) {
 			break
@@ -111,27 +111,29 @@ func header(sample []byte, separator rune, known func(name string) bool) (line, 
 				names++
 			}
 		}
-		if names > most {
-			line, most = row.Line, names
+		if names > best {
+			line, best = row.Line, names
 		}
 	}
-	return line, most
+	return line, best
 }
 
-func reader(text io.Reader, separator rune) *csv.Reader {
+func newCSVReader(text io.Reader, separator rune) *csv.Reader {
 	rows := csv.NewReader(text)
 	rows.Comma = separator
-	rows.TrimLeadingSpace = separator != '\t' // else what is empty would be left out
+	rows.TrimLeadingSpace = separator != '\t' // trimming tabs would drop empty cells
 	rows.FieldsPerRecord = -1
 	return rows
 }
 
-// Next returns the next row that has a value. The error is io.EOF at the end, and a *RowError if only that row could not be read.
+// Next returns the next non-empty row. The error is io.EOF at the end, and a *RowError for a
+// malformed row.
 func (t *Table) Next() (Row, error) {
 	for {
 		values, err := t.rows.Read()
 		if bad, ok := errors.AsType[*csv.ParseError](err); ok {
-			return Row{}, &RowError{bad.StartLine, fmt.Errorf("%w, up to line %d: write a quote in a value twice, in quotes", bad.Err, bad.Line)}
+			err := fmt.Errorf("%w, up to line %d: quote the value and double each quote in it", bad.Err, bad.Line)
+			return Row{}, &RowError{bad.StartLine, err}
 		}
 		if err != nil {
 			return Row{}, err
@@ -149,18 +151,19 @@ func (t *Table) Next() (Row, error) {
 	}
 }
 
-// decoded returns a text as UTF-8 without a byte-order mark. What is neither that nor UTF-16 stays as it is.
-func decoded(in io.Reader) io.Reader {
+// toUTF8 converts UTF-16 input to UTF-8 and removes a byte order mark. Other input passes through
+// unchanged.
+func toUTF8(in io.Reader) io.Reader {
 	raw := bufio.NewReader(in)
-	begins, _ := raw.Peek(2) // what can't be read will be tried again
-	from := transform.Transformer(transform.Nop)
-	if len(begins) == 2 && begins[0] != begins[1] { // an ASCII character in UTF-16 has a zero byte
+	head, _ := raw.Peek(2) // a later read retries after an error
+	decoder := transform.Transformer(transform.Nop)
+	if len(head) == 2 && head[0] != head[1] { // an ASCII character in UTF-16 has a zero byte
 		switch {
-		case begins[1] == 0:
-			from = unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewDecoder()
-		case begins[0] == 0:
-			from = unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewDecoder()
+		case head[1] == 0:
+			decoder = unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewDecoder()
+		case head[0] == 0:
+			decoder = unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewDecoder()
 		}
 	}
-	return transform.NewReader(raw, unicode.BOMOverride(from))
+	return transform.NewReader(raw, unicode.BOMOverride(decoder))
 }

@@ -85,7 +85,7 @@ func TestLines(t *testing.T) {
 	if _, _, bad := read(t, "Key\n\"a\" b\nc\n"); len(bad) != 1 || bad[0] != 2 {
 		t.Errorf("%v", bad)
 	}
-	for _, text := range []string{"", "\ufeff", "a,b\n1,2\n", strings.Repeat("x\n", titles) + "Key\n"} {
+	for _, text := range []string{"", "\ufeff", "a,b\n1,2\n", strings.Repeat("x\n", maxHeaderRows) + "Key\n"} {
 		if _, err := Open(strings.NewReader(text), known); !errors.Is(err, ErrNoColumns) {
 			t.Errorf("%.20q: %v", text, err)
 		}

@@ -9,18 +9,19 @@ import (
 	"time"
 )
 
-// ErrOrder is returned by Log.Next when many requests come long after later ones, as where logs were joined that don't
-// follow one another. Log.Arranged puts them in order.
-var ErrOrder = errors.New("the log is not in the order of time")
+// ErrOrder is returned by Log.Next when many requests are too far out of order to be sorted, which
+// happens when overlapping logs were concatenated. Use Log.Arranged to read such a log.
+var ErrOrder = errors.New("the log is not in chronological order")
 
 const (
-	manyLate = 100             // so many late requests make an ErrOrder
-	farBack  = 2 * time.Minute // further than servers log their requests out of order
-	inARow   = 10              // so many requests that are so far back begin another log
+	maxLate    = 100             // number of late requests at which Next returns ErrOrder
+	maxSkew    = 2 * time.Minute // more than a server logs its own requests out of order
+	minPartLen = 10              // consecutive requests beyond maxSkew that start a new part
 )
 
-// Arranged returns the same log from its start, with each of the logs that were joined read at its time. It reads all
-// of it once to find them. The old Log is closed.
+// Arranged closes l and returns a new Log that starts over. The new Log splits each file into the
+// logs that were concatenated to form it, and merges these parts by time. Finding the parts takes
+// one full pass over the input.
 func (l *Log) Arranged() (*Log, error) {
 	next := &Log{arranged: true, spools: l.spools}
 	l.spools = nil
@@ -39,18 +40,21 @@ func (l *Log) Arranged() (*Log, error) {
 	return next, nil
 }
 
-// addParts opens a file again, once for each log that was joined into it.
+// addParts reopens f and adds one file to l for each log that was concatenated into f.
 func (l *Log) addParts(f *file) error {
-	from, err := l.again(f)
+	src, err := l.reopenShared(f)
 	if err != nil {
 		return err
 	}
 	open := func(first, last int) *file {
-		part := &file{name: f.name, label: f.label, source: io.NewSectionReader(from, 0, math.MaxInt64), client: f.client, first: first, last: last}
-		part.begin(f.formats.formats)
+		part := &file{
+			name: f.name, label: f.label, source: io.NewSectionReader(src, 0, math.MaxInt64), client: f.client,
+			first: first, last: last,
+		}
+		part.reset(f.detector.formats)
 		return part
 	}
-	starts, err := open(0, math.MaxInt).starts()
+	starts, err := open(0, math.MaxInt).partStarts()
 	if err != nil {
 		return err
 	}
@@ -64,65 +68,67 @@ func (l *Log) addParts(f *file) error {
 	return nil
 }
 
-// again opens a file a second time, or what is kept of one that can't be, of which it reads the rest.
-func (l *Log) again(f *file) (*os.File, error) {
+// reopenShared returns a second handle on the contents of f, to be shared by its parts. If f is a
+// pipe, it drains the pipe into the spool and returns the spool's file.
+func (l *Log) reopenShared(f *file) (*os.File, error) {
 	if f.spool == nil {
-		from, err := os.Open(f.name)
+		src, err := os.Open(f.name)
 		if err != nil {
 			return nil, fmt.Errorf("access log: %w", err)
 		}
-		l.shared = append(l.shared, from)
-		return from, nil
+		l.shared = append(l.shared, src)
+		return src, nil
 	}
-	if _, err := io.Copy(io.Discard, f.source); err != nil && !errors.Is(err, os.ErrClosed) { // which it is after its end
+	// A source is closed once it has been read to its end.
+	if _, err := io.Copy(io.Discard, f.source); err != nil && !errors.Is(err, os.ErrClosed) {
 		return nil, fmt.Errorf("%s: %w", f.name, err)
 	}
 	if f.spool.err != nil {
-		return nil, fmt.Errorf("%w, and can't be kept on the disk to be put in order; name its files in place of joining them: %w",
-			ErrOrder, f.spool.err)
+		return nil, fmt.Errorf("%w and cannot be buffered on disk for sorting; "+
+			"pass the files separately instead of concatenating them: %w", ErrOrder, f.spool.err)
 	}
 	return f.spool.file, nil
 }
 
-// starts reads the file to its end and returns the lines where its parts begin: the first, and those from which time
-// stays far back.
-func (f *file) starts() ([]int, error) {
-	all := []int{0}
-	var high, highBack time.Time // of the part, and of what may be the next
-	line, start, back := 0, 0, 0 // the last line in order, and since when how many are far back
+// partStarts reads the whole file and returns the line numbers at which its parts start. A new part
+// starts where the time jumps back by more than maxSkew and stays there.
+func (f *file) partStarts() ([]int, error) {
+	starts := []int{0}
+	var latest, candidateLatest time.Time // latest time in the current part, and in a possible next part
+	// line is the last line that was in order. behind counts the consecutive requests that lag by
+	// more than maxSkew, and start is the line at which that run began.
+	line, start, behind := 0, 0, 0
 	for {
 		r, err := f.next()
-		if err != nil && back > 0 {
-			all = append(all, start)
+		if err != nil && behind > 0 {
+			starts = append(starts, start)
 		}
-		if err == io.EOF {
-			return all, nil
-		} else if err != nil { // it is told again when the part is read
-			return all, nil
+		if err != nil { // a read error is reported when the part is read again
+			return starts, nil
 		}
-		if high.Sub(r.At) <= farBack {
-			if r.At.After(high) {
-				high = r.At
+		if latest.Sub(r.At) <= maxSkew {
+			if r.At.After(latest) {
+				latest = r.At
 			}
-			line, back = r.Line, 0
+			line, behind = r.Line, 0
 			continue
 		}
-		if back == 0 {
-			start, highBack = line+1, r.At
+		if behind == 0 {
+			start, candidateLatest = line+1, r.At
 		}
-		if r.At.After(highBack) {
-			highBack = r.At
+		if r.At.After(candidateLatest) {
+			candidateLatest = r.At
 		}
-		if back++; back == inARow {
-			all, high, line, back = append(all, start), highBack, r.Line, 0
+		if behind++; behind == minPartLen {
+			starts, latest, line, behind = append(starts, start), candidateLatest, r.Line, 0
 		}
 	}
 }
 
-// spool keeps on the disk what was read from standard input or a pipe, as nobody can read it twice.
+// A spool copies standard input or a pipe to a temporary file, so that it can be read twice.
 type spool struct {
 	file *os.File
-	err  error // what came in the way
+	err  error // first error in creating or writing file
 }
 
 func newSpool() *spool {
@@ -131,7 +137,8 @@ func newSpool() *spool {
 	return s
 }
 
-// Write never fails: most logs are in order and need no second look.
+// Write never fails, because most logs are in order and never need the spool. An error is kept in
+// s.err.
 func (s *spool) Write(b []byte) (int, error) {
 	if s.err == nil {
 		_, s.err = s.file.Write(b)
@@ -142,6 +149,6 @@ func (s *spool) Write(b []byte) (int, error) {
 func (s *spool) close() {
 	if s.file != nil {
 		s.file.Close()
-		os.Remove(s.file.Name()) // in the folder for what may be lost
+		os.Remove(s.file.Name()) // best effort: the file is in the temporary directory
 	}
 }

@@ -7,34 +7,36 @@ import (
 )
 
 var (
-	errALB     = errors.New("no type, time, balancer and client:port at its start")
-	errHAProxy = errors.New("no client:port and [time] at its start")
-	errEnvoy   = errors.New("no [time] at its start")
-	errShort   = errors.New("it ends early")
+	errALB       = errors.New("line does not start with type, time, balancer and client:port")
+	errHAProxy   = errors.New("line does not start with client:port and [time]")
+	errEnvoy     = errors.New("line does not start with [time]")
+	errTruncated = errors.New("line is truncated")
 )
 
-// albTypes are what the log of an Application Load Balancer begins with.
+// albTypes are the request types that start a line of an Application Load Balancer's log.
 var albTypes = []string{"http", "https", "h2", "grpcs", "ws", "wss"}
 
-// newALB returns the parser of AWS Application Load Balancers:
+// newALB returns a parser for the logs of AWS Application Load Balancers:
 //
 //	type time balancer client:port target:port 3 durations status status received sent "request" "agent" anything
 func newALB() parser {
-	return func(line string, s *seen) error {
+	return func(line string, s *record) error {
 		kind, rest, _ := strings.Cut(line, " ")
 		if !slices.Contains(albTypes, kind) {
 			return errALB
 		}
-		return s.setBalanced(rest)
+		return s.parseELB(rest)
 	}
 }
 
-// newELB returns the parser of AWS Classic Load Balancers, which write the same without the type.
+// newELB returns a parser for AWS Classic Load Balancers, whose format is that of newALB without
+// the type.
 func newELB() parser {
-	return func(line string, s *seen) error { return s.setBalanced(line) }
+	return func(line string, s *record) error { return s.parseELB(line) }
 }
 
-func (s *seen) setBalanced(line string) (err error) {
+// parseELB parses a line of an AWS load balancer, starting at the time.
+func (s *record) parseELB(line string) (err error) {
 	fields := strings.SplitN(line, " ", 12)
 	if len(fields) < 3 || !strings.Contains(fields[2], ":") {
 		return errALB
@@ -44,33 +46,34 @@ func (s *seen) setBalanced(line string) (err error) {
 	}
 	s.peer = fields[2][:strings.LastIndexByte(fields[2], ':')] // an IPv6 address has no brackets
 	if len(fields) < 12 {
-		return errShort
+		return errTruncated
 	}
 	var ok bool
-	if s.Status, ok = number(fields[7], 3); !ok {
+	if s.Status, ok = parseNumber(fields[7], 3); !ok {
 		return errStatus
 	}
-	size, ok := number(fields[10], 18)
+	size, ok := parseNumber(fields[10], 18)
 	if !ok {
 		return errBytes
 	}
 	s.Bytes = int64(size)
-	request, rest, ok := quoted(fields[11])
+	request, rest, ok := cutQuoted(fields[11])
 	if !ok {
 		return errRequest
 	}
 	s.setRequest(request)
-	s.Agent, _, _ = quoted(rest) // the oldest have none
+	s.Agent, _, _ = cutQuoted(rest) // absent in the oldest version of the format
 	return nil
 }
 
-// newHAProxy returns the parser of HAProxy's httplog and httpslog:
+// newHAProxy returns a parser for HAProxy's httplog and httpslog formats:
 //
-//	client:port [time] frontend backend/server durations status bytes 2 cookies state connections queues {headers} "request"
+//	client:port [time] frontend backend/server durations status bytes 2 cookies state connections
+//	queues {headers} "request"
 //
-// The time has no zone, and is taken as UTC. A long request may lack its closing quote.
+// The time has no zone and is read as UTC. A long request may be missing its closing quote.
 func newHAProxy() parser {
-	return func(line string, s *seen) (err error) {
+	return func(line string, s *record) (err error) {
 		client, rest, ok := strings.Cut(line, " [")
 		stamp, rest, closed := strings.Cut(rest, "] ")
 		if !ok || !closed || strings.ContainsAny(client, ` "`) || !strings.Contains(client, ":") {
@@ -82,12 +85,12 @@ func newHAProxy() parser {
 		s.peer = client[:strings.LastIndexByte(client, ':')]
 		fields := strings.SplitN(rest, " ", 6)
 		if len(fields) < 6 || !strings.Contains(fields[1], "/") || !strings.Contains(fields[2], "/") {
-			return errShort
+			return errTruncated
 		}
-		if s.Status, ok = number(strings.Replace(fields[3], "-1", "-", 1), 3); !ok { // -1: there was no answer
+		if s.Status, ok = parseNumber(strings.Replace(fields[3], "-1", "-", 1), 3); !ok { // -1 means no response
 			return errStatus
 		}
-		size, ok := number(strings.TrimPrefix(fields[4], "+"), 18)
+		size, ok := parseNumber(strings.TrimPrefix(fields[4], "+"), 18)
 		if !ok {
 			return errBytes
 		}
@@ -102,12 +105,12 @@ func newHAProxy() parser {
 	}
 }
 
-// newEnvoy returns the parser of what Envoy writes if it is told no format, and of Istio's, which has more:
+// newEnvoy returns a parser for Envoy's default format and for Istio's, which has more fields:
 //
 //	[time] "request" status flags 4 numbers "forwarded for" "agent" "id" "authority" "upstream"
 //	[time] "request" status flags details details "failure" 4 numbers … "upstream" cluster 2 addresses client name route
 func newEnvoy() parser {
-	return func(line string, s *seen) (err error) {
+	return func(line string, s *record) (err error) {
 		stamp, rest, ok := strings.Cut(line, "] ")
 		if !ok || !strings.HasPrefix(stamp, "[") {
 			return errEnvoy
@@ -115,35 +118,36 @@ func newEnvoy() parser {
 		if s.At, err = parseTime(stamp[1:]); err != nil {
 			return err
 		}
-		request, rest, ok := quoted(rest)
+		request, rest, ok := cutQuoted(rest)
 		if !ok {
 			return errRequest
 		}
 		s.setRequest(request)
 		status, rest, _ := strings.Cut(rest, " ")
-		if s.Status, ok = number(status, 3); !ok {
+		if s.Status, ok = parseNumber(status, 3); !ok {
 			return errStatus
 		}
 		numbers, rest, ok := cutHeaders(rest)
 		if !ok {
-			return errShort
+			return errTruncated
 		}
-		size, _ := number(numbers[1], 18)
+		size, _ := parseNumber(numbers[1], 18)
 		s.Bytes = int64(size)
-		s.forwarded, rest, _ = quoted(rest)
-		s.Agent, rest, _ = quoted(rest)
-		_, rest, _ = quoted(rest)
-		if authority, _, ok := quoted(rest); ok {
+		s.forwarded, rest, _ = cutQuoted(rest)
+		s.Agent, rest, _ = cutQuoted(rest)
+		_, rest, _ = cutQuoted(rest)
+		if authority, _, ok := cutQuoted(rest); ok {
 			s.Host = authority
 		}
 		if last := strings.Fields(rest[strings.LastIndexByte(rest, '"')+1:]); len(last) == 6 {
-			s.peer = text(last[3])
+			s.peer = fieldValue(last[3])
 		}
 		return nil
 	}
 }
 
-// cutHeaders finds the four numbers behind which Envoy writes headers. Quoted fields may stand before them.
+// cutHeaders returns the four numbers that precede the quoted headers in Envoy's format, and the
+// text from the headers on. Other quoted fields may come before the numbers.
 func cutHeaders(rest string) (numbers []string, headers string, ok bool) {
 	for {
 		before, _, ok := strings.Cut(rest, `"`)
@@ -154,7 +158,7 @@ func cutHeaders(rest string) (numbers []string, headers string, ok bool) {
 		if fields := strings.Fields(before); len(fields) >= 4 {
 			return fields[len(fields)-4:], rest, true
 		}
-		if _, rest, ok = quoted(rest); !ok {
+		if _, rest, ok = cutQuoted(rest); !ok {
 			return nil, "", false
 		}
 	}

@@ -6,24 +6,24 @@ import (
 	"strings"
 )
 
-// Client says whom a log's requests are taken to come from, where it has both the address that the server was connected
-// to and one of a header such as X-Forwarded-For.
+// Client selects the client address of a request for which the log has both the peer address of the
+// connection and a forwarding header such as X-Forwarded-For.
 type Client string
 
 const (
-	// Auto takes the header's address if the connection came from a private address, which is a proxy's: such headers
-	// are the word of a client else.
+	// Auto uses the header only if the peer has a private address, and so is probably a proxy. From
+	// any other peer, the header could be forged.
 	Auto Client = "auto"
-	// Peer takes the address of the connection.
+	// Peer uses the peer address.
 	Peer Client = "peer"
-	// Forwarded takes the header's address wherever there is one, as behind a proxy with a public address.
+	// Forwarded uses the header whenever it is present. It suits a proxy with a public address.
 	Forwarded Client = "forwarded"
 )
 
-// ErrClient is returned for what is none of the Clients.
+// ErrClient is returned for an invalid Client value.
 var ErrClient = errors.New("want auto, peer or forwarded")
 
-// Valid returns ErrClient if c is no Client.
+// Valid returns ErrClient unless c is Auto, Peer or Forwarded.
 func (c Client) Valid() error {
 	if c != Auto && c != Peer && c != Forwarded {
 		return ErrClient
@@ -31,21 +31,21 @@ func (c Client) Valid() error {
 	return nil
 }
 
-// origin says where the address of an entry is from.
+// An origin records where the client address of an entry came from.
 type origin int
 
 const (
 	fromPeer     origin = iota
-	fromHeader          // X-Forwarded-For or its like
-	headerUnused        // there is such a header, and it came from a public address
-	fromPrivate         // a private address without such a header: maybe a proxy's
-	origins             // how many there are
+	fromHeader          // a forwarding header
+	headerUnused        // the peer; a header was ignored because the peer is public
+	fromPrivate         // a private peer without a header, possibly a proxy
+	numOrigins
 )
 
-// setClient decides who the client is.
-func (s *seen) setClient(by Client) origin {
-	s.IP = plainAddress(s.peer)
-	if by == Peer && s.peer != "" {
+// setClient sets s.IP to the client address that mode selects, and returns its origin.
+func (s *record) setClient(mode Client) origin {
+	s.IP = bareAddress(s.peer)
+	if mode == Peer && s.peer != "" {
 		return fromPeer
 	}
 	if s.forwarded == "" {
@@ -58,15 +58,16 @@ func (s *seen) setClient(by Client) origin {
 	switch {
 	case client == "" || client == s.IP:
 		return fromPeer
-	case by == Auto && !isProxy(s.IP):
+	case mode == Auto && !isProxy(s.IP):
 		return headerUnused
 	}
 	s.IP = client
 	return fromHeader
 }
 
-// forwardedFor returns the client of a list of addresses, to which each proxy has added whom it got the request from:
-// the last that is not private. If all are, it is the first. What is no address is passed over.
+// forwardedFor returns the client in an X-Forwarded-For list. Each proxy appends its peer, so the
+// client is the last public address, or the first address if all are private. Invalid elements are
+// skipped.
 func forwardedFor(list string) (client string) {
 	for list != "" {
 		rest, last := "", list
@@ -74,7 +75,7 @@ func forwardedFor(list string) (client string) {
 			rest, last = list[:i], list[i+1:]
 		}
 		list = rest
-		last = plainAddress(strings.TrimSpace(last))
+		last = bareAddress(strings.TrimSpace(last))
 		addr, err := netip.ParseAddr(last)
 		if err != nil {
 			continue
@@ -87,23 +88,26 @@ func forwardedFor(list string) (client string) {
 	return client
 }
 
-// isProxy says whether a connection from there is likely to come from a proxy of the same network: from a private
-// address, or a socket in the file system.
+// isProxy reports whether peer is probably a proxy on the local network: a private address or a
+// Unix socket.
 func isProxy(peer string) bool {
 	addr, err := netip.ParseAddr(peer)
-	return err != nil && (peer == "" || strings.HasPrefix(peer, "unix:") || peer == "@") || err == nil && isPrivate(addr)
+	if err != nil {
+		return peer == "" || strings.HasPrefix(peer, "unix:") || peer == "@"
+	}
+	return isPrivate(addr)
 }
 
-// shared are the addresses that RFC 6598 gives to networks of providers, and which load balancers use too.
-var shared = netip.MustParsePrefix("100.64.0.0/10")
+// sharedAddressSpace is the carrier-grade NAT range of RFC 6598, which load balancers also use.
+var sharedAddressSpace = netip.MustParsePrefix("100.64.0.0/10")
 
 func isPrivate(addr netip.Addr) bool {
 	addr = addr.Unmap()
-	return addr.IsPrivate() || addr.IsLoopback() || addr.IsLinkLocalUnicast() || shared.Contains(addr)
+	return addr.IsPrivate() || addr.IsLoopback() || addr.IsLinkLocalUnicast() || sharedAddressSpace.Contains(addr)
 }
 
-// plainAddress returns an address without port, brackets, zone and the form of IPv4 within IPv6. What is none stays.
-func plainAddress(s string) string {
+// bareAddress strips the port and brackets from an address, and unmaps an IPv4-mapped IPv6 address.
+func bareAddress(s string) string {
 	if addr, err := netip.ParseAddr(s); err == nil {
 		if addr.Is4In6() {
 			return addr.Unmap().String()
@@ -111,26 +115,27 @@ func plainAddress(s string) string {
 		return s
 	}
 	if i := strings.LastIndexByte(s, ':'); i > 0 && !strings.HasPrefix(s, "unix:") {
-		if _, ok := number(s[i+1:], 5); ok && (strings.Count(s, ":") == 1 || s[i-1] == ']' || strings.Count(s, ":") == 8) {
+		colons := strings.Count(s, ":")
+		if _, ok := parseNumber(s[i+1:], 5); ok && (colons == 1 || s[i-1] == ']' || colons == 8) {
 			s = s[:i]
 		}
 	}
 	if inner := strings.TrimSuffix(strings.TrimPrefix(s, "["), "]"); inner != s && isAddress(inner) {
-		return plainAddress(inner)
+		return bareAddress(inner)
 	}
 	return s
 }
 
-// isAddress says whether a field is an IP address, with nothing else.
+// isAddress reports whether s is an IP address without a port.
 func isAddress(s string) bool {
-	if len(s) < 2 || s[0] > 'f' { // most of what is none, at little cost
+	if len(s) < 2 || s[0] > 'f' { // fast path for most other fields
 		return false
 	}
 	_, err := netip.ParseAddr(s)
 	return err == nil
 }
 
-// isAddressList says whether a field holds addresses with commas between them.
+// isAddressList reports whether s is a comma-separated list of IP addresses.
 func isAddressList(s string) bool {
 	for part := range strings.SplitSeq(s, ",") {
 		if !isAddress(strings.TrimSpace(part)) {

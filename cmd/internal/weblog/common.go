@@ -7,56 +7,56 @@ import (
 	"time"
 )
 
-// What is wrong with a line, in the order in which it is read.
+// Parse errors, in the order of the fields.
 var (
-	errHost    = errors.New("no remote host at its start")
-	errClient  = errors.New("which field before the [time] is the client's address can't be told")
-	errSite    = errors.New("no site before the remote host")
-	errNoSite  = errors.New("more than a remote host, ident and user before the [time]")
-	errStamp   = errors.New("no [time] after host, ident and user")
-	errRequest = errors.New(`no "request" in closed quotes after the time`)
-	errStatus  = errors.New("status is not three digits")
-	errBytes   = errors.New("size is not a whole number")
-	errReferer = errors.New(`no "referer" in closed quotes after the size`)
-	errAgent   = errors.New(`no "agent" in closed quotes after the referer`)
+	errHost        = errors.New("line does not start with a remote host")
+	errClient      = errors.New("cannot identify the client address among the fields before the [time]")
+	errVhost       = errors.New("no virtual host before the remote host")
+	errExtraFields = errors.New("extra fields before the [time]; want remote host, ident and user")
+	errStamp       = errors.New("no [time] after host, ident and user")
+	errRequest     = errors.New(`missing or unterminated "request" after the time`)
+	errStatus      = errors.New("status is not three digits")
+	errBytes       = errors.New("size is not a whole number")
+	errReferer     = errors.New(`missing or unterminated "referer" after the size`)
+	errAgent       = errors.New(`missing or unterminated "agent" after the referer`)
 )
 
-// newCommon returns the parser of the formats that began with NCSA's httpd:
+// newCommon returns a parser for the NCSA common and combined log formats:
 //
 //	host ident user [time] "request" status bytes
 //	host ident user [time] "request" status bytes "referer" "agent" "forwarded for" anything
 //
-// One space stands between fields. Ident and user may be missing.
+// Fields are separated by one space. Ident and user may be missing.
 func newCommon() parser { return commonParser(false) }
 
-// newSited returns the parser of the same with the site, mostly with its port, before the host.
-func newSited() parser { return commonParser(true) }
+// newVhost is like newCommon for lines that start with the virtual host, usually with its port.
+func newVhost() parser { return commonParser(true) }
 
-func commonParser(sited bool) parser {
+func commonParser(vhost bool) parser {
 	var stamp string
 	var at time.Time
-	return func(line string, s *seen) error {
-		head, now, rest, err := cutStamp(line)
+	return func(line string, s *record) error {
+		head, lineStamp, rest, err := cutStamp(line)
 		if err != nil {
 			return err
 		}
-		if now != stamp { // many lines have the same
-			t, err := parseTime(now)
+		if lineStamp != stamp { // consecutive lines often have the same time
+			t, err := parseTime(lineStamp)
 			if err != nil {
 				return err
 			}
-			stamp, at = strings.Clone(now), t
+			stamp, at = strings.Clone(lineStamp), t
 		}
 		s.At = at
-		if err := s.setHead(head, sited); err != nil {
+		if err := s.parseHead(head, vhost); err != nil {
 			return err
 		}
-		return s.setAnswer(rest)
+		return s.parseTail(rest)
 	}
 }
 
-// cutStamp splits a line around its [time]. A user's name may have spaces and brackets, so that the time is the first
-// that looks like one.
+// cutStamp splits a line around its [time]. A user name may contain spaces and brackets, so it
+// takes the first bracketed text that looks like a time.
 func cutStamp(line string) (head, stamp, rest string, err error) {
 	for from := 0; ; {
 		i := strings.Index(line[from:], " [")
@@ -64,26 +64,27 @@ func cutStamp(line string) (head, stamp, rest string, err error) {
 			break
 		}
 		head, from = line[:from+i], from+i+2
-		if stamp, rest, ok := strings.Cut(line[from:], "] "); ok && stamp != "" && stamp[0] >= '0' && stamp[0] <= '9' && !isAddress(stamp) {
+		stamp, rest, ok := strings.Cut(line[from:], "] ")
+		if ok && stamp != "" && stamp[0] >= '0' && stamp[0] <= '9' && !isAddress(stamp) {
 			return head, stamp, rest, nil
 		}
 	}
 	return "", "", "", errStamp
 }
 
-// setHead takes in what stands before the time.
-func (s *seen) setHead(head string, sited bool) error {
-	fields := strings.SplitN(head, " ", 5) // the last holds all that is left
-	at := hostAt(fields)
+// parseHead parses the fields before the time.
+func (s *record) parseHead(head string, vhost bool) error {
+	fields := strings.SplitN(head, " ", 5)
+	at := hostIndex(fields)
 	switch {
 	case at < 0:
 		return errClient
 	case fields[at] == "":
 		return errHost
-	case sited && at == 0:
-		return errSite
-	case !sited && at > 0:
-		return errNoSite
+	case vhost && at == 0:
+		return errVhost
+	case !vhost && at > 0:
+		return errExtraFields
 	}
 	start := 0
 	for _, f := range fields[:at] {
@@ -91,33 +92,35 @@ func (s *seen) setHead(head string, sited bool) error {
 	}
 	host, rest, _ := strings.Cut(head[start:], " ")
 	ident, user, _ := strings.Cut(rest, " ")
-	user = strings.TrimPrefix(user, "["+host+"] - ") // as ingress-nginx wrote until 2019
-	if user == `""` {                                // as Apache writes an empty name
+	user = strings.TrimPrefix(user, "["+host+"] - ") // written by ingress-nginx until 2019
+	if user == `""` {                                // Apache's spelling of an empty name
 		user = ""
 	}
-	s.peer, s.Ident, s.User = text(host), text(ident), text(user)
-	if sited {
-		s.setSite(fields[at-1], head[:start+len(host)])
+	s.peer, s.Ident, s.User = fieldValue(host), fieldValue(ident), fieldValue(user)
+	if vhost {
+		s.setVhost(fields[at-1], head[:start+len(host)])
 	}
 	return nil
 }
 
-// setSite takes in the field before the remote host. If that is an address, or the start of a list, it is a header's;
-// list is all up to the host.
-func (s *seen) setSite(site, list string) {
+// setVhost stores the field before the remote host. If that field is an address or part of an
+// address list, it comes from a forwarding header instead. list is the line up to and including the
+// remote host.
+func (s *record) setVhost(vhost, list string) {
 	switch {
-	case strings.HasSuffix(site, ","):
+	case strings.HasSuffix(vhost, ","):
 		s.forwarded = list
-	case isAddress(site):
-		s.forwarded = site
+	case isAddress(vhost):
+		s.forwarded = vhost
 	default:
-		s.Host = text(site)
+		s.Host = fieldValue(vhost)
 	}
 }
 
-// hostAt returns which of the fields before the time is the remote host, or -1. It is the first but for logs that begin
-// with the site, or with what a collector has put there: then it is an address, or a name before the "-" for ident.
-func hostAt(fields []string) int {
+// hostIndex returns the index of the remote host among the fields before the time, or -1. Normally
+// it is 0. If the line starts with a virtual host or a log collector's prefix, the remote host is
+// the next address, or the name before an ident of "-".
+func hostIndex(fields []string) int {
 	if len(fields) == 1 || isAddress(fields[0]) && !isAddress(fields[1]) {
 		return 0
 	}
@@ -135,19 +138,19 @@ func hostAt(fields []string) int {
 	return 0
 }
 
-// setAnswer takes in what stands behind the time.
-func (s *seen) setAnswer(rest string) error {
-	request, rest, ok := quoted(rest)
+// parseTail parses the fields after the time.
+func (s *record) parseTail(rest string) error {
+	request, rest, ok := cutQuoted(rest)
 	if !ok {
 		return errRequest
 	}
 	s.setRequest(request)
 	status, rest, _ := strings.Cut(rest, " ")
-	if s.Status, ok = number(status, 3); !ok || status != "-" && len(status) != 3 {
+	if s.Status, ok = parseNumber(status, 3); !ok || status != "-" && len(status) != 3 {
 		return errStatus
 	}
 	size, rest, _ := strings.Cut(rest, " ")
-	n, ok := number(size, 18)
+	n, ok := parseNumber(size, 18)
 	if !ok {
 		return errBytes
 	}
@@ -155,20 +158,20 @@ func (s *seen) setAnswer(rest string) error {
 	if strings.TrimSpace(rest) == "" { // the common format ends here
 		return nil
 	}
-	if s.Referer, rest, ok = quoted(rest); !ok {
+	if s.Referer, rest, ok = cutQuoted(rest); !ok {
 		return errReferer
 	}
-	if s.Agent, rest, ok = quoted(rest); !ok {
+	if s.Agent, rest, ok = cutQuoted(rest); !ok {
 		return errAgent
 	}
-	if list, _, ok := quoted(rest); ok && isAddressList(list) { // as in the file that comes with nginx
+	if list, _, ok := cutQuoted(rest); ok && isAddressList(list) { // as in nginx's default configuration
 		s.forwarded = list
 	}
 	return nil
 }
 
-// setRequest takes a request line to pieces: method, target, protocol. Anything may stand where the client should have
-// put one; the pieces stay empty then.
+// setRequest splits a request line into method, target and protocol. Clients can send anything, so
+// it leaves the fields empty if request is malformed.
 func (e *Entry) setRequest(request string) {
 	method, target, ok := strings.Cut(request, " ")
 	if !ok || !isMethod(method) {
@@ -187,7 +190,7 @@ func (e *Entry) setRequest(request string) {
 	e.setTarget(target)
 }
 
-// setTarget takes the target of a request to pieces. The Method is known.
+// setTarget splits a request target into host, path and query. e.Method must already be set.
 func (e *Entry) setTarget(target string) {
 	if e.Method == "CONNECT" {
 		e.Host = target
@@ -210,24 +213,26 @@ func isMethod(s string) bool {
 	return s != ""
 }
 
-// number reads a whole number of up to digits decimal digits, or "-" as 0. Anything else is 0 and not ok.
-func number(s string, digits int) (int, bool) {
+// parseNumber parses an unsigned decimal number of at most the given number of digits, or "-" as 0.
+// For other input it returns 0, false.
+func parseNumber(s string, digits int) (int, bool) {
 	if s == "-" {
 		return 0, true
 	}
 	if len(s) > digits {
 		return 0, false
 	}
-	n, err := strconv.ParseUint(s, 10, strconv.IntSize-1) // takes no sign
+	n, err := strconv.ParseUint(s, 10, strconv.IntSize-1) // rejects a sign
 	if err != nil {
 		return 0, false
 	}
 	return int(n), true
 }
 
-// quoted splits s into the text of the quotes that it starts with and what stands after them and a space. ok is false
-// if it starts with none, or they don't close, or something else follows.
-func quoted(s string) (value, rest string, ok bool) {
+// cutQuoted returns the unescaped value of the quoted field at the start of s, and the text after
+// the following space. ok is false if the field is missing, is unterminated, or is followed by
+// something other than a space.
+func cutQuoted(s string) (value, rest string, ok bool) {
 	if !strings.HasPrefix(s, `"`) {
 		return "", "", false
 	}
@@ -240,7 +245,7 @@ func quoted(s string) (value, rest string, ok bool) {
 			if rest != "" && rest[0] != ' ' {
 				return "", "", false
 			}
-			return text(value), strings.TrimPrefix(rest, " "), true
+			return fieldValue(value), strings.TrimPrefix(rest, " "), true
 		}
 	}
 	return "", "", false

@@ -14,7 +14,7 @@ const stampLayout = "02/Jan/2006:15:04:05 -0700"
 
 // parseLine reads one line in the common format.
 func parseLine(line string) (Entry, error) {
-	var s seen
+	var s record
 	err := newCommon()(line, &s)
 	if err != nil {
 		return Entry{}, err
@@ -125,7 +125,7 @@ func TestParseLineWithoutRequest(t *testing.T) {
 	}
 }
 
-func TestParseLineRefuses(t *testing.T) {
+func TestParseLineErrors(t *testing.T) {
 	const head = `192.0.2.1 - - [01/Mar/2026:09:00:03 +0000] `
 	for _, test := range []struct {
 		line string
@@ -140,7 +140,7 @@ func TestParseLineRefuses(t *testing.T) {
 		{`192.0.2.1 - - [29/Feb/2026:09:00:03 +0000] "GET / HTTP/1.1" 200 7`, errTime},
 		{`192.0.2.1 - - [01/Mar/2026:24:00:03 +0000] "GET / HTTP/1.1" 200 7`, errTime},
 		{`192.0.2.1 - - [01.03.2026 09:00:03] "GET / HTTP/1.1" 200 7`, errTime},
-		{`www.example.com:443 192.0.2.1 - - [01/Mar/2026:09:00:03 +0000] "GET / HTTP/1.1" 200 7`, errNoSite},
+		{`www.example.com:443 192.0.2.1 - - [01/Mar/2026:09:00:03 +0000] "GET / HTTP/1.1" 200 7`, errExtraFields},
 		{`Mar 1 09:00:03 web1 nginx: [01/Mar/2026:09:00:03 +0000] "GET / HTTP/1.1" 200 7`, errClient},
 		{`192.0.2.1 - - [31/Dec/1969:23:59:59 +0000] "GET / HTTP/1.1" 200 7`, errYear},
 		{`192.0.2.1 - - [01/Jan/1970:00:30:00 +0100] "GET / HTTP/1.1" 200 7`, errYear},

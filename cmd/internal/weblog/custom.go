@@ -6,20 +6,20 @@ import (
 	"strings"
 )
 
-// custom reads lines by a format string of nginx or Apache.
-type custom struct {
+// A customFormat parses lines according to an nginx or Apache format string.
+type customFormat struct {
 	fields []customField
-	end    string // behind the last field
+	end    string // literal text after the last field
 }
 
-// customField is a variable of a format string.
+// A customField is a variable in a format string.
 type customField struct {
-	before string // the text between it and the field before
-	name   string // as it stands in the string
-	at     place  // of a part that does not exist if it is not used
+	before string   // literal text since the previous field
+	name   string   // as spelled in the format string
+	ref    fieldRef // kind is numFieldKinds if the field is ignored
 }
 
-// isFormatString says whether a --format is one, and no name.
+// isFormatString reports whether the value of --format is a format string rather than a name.
 func isFormatString(s string) bool { return strings.ContainsAny(s, "$%#") }
 
 var (
@@ -30,45 +30,47 @@ var (
 	configEscape    = strings.NewReplacer(`\"`, `"`, `\'`, `'`, `\\`, `\`, `\t`, "\t")
 )
 
-// apacheNames are the names, of those in names, for what Apache's directives write.
+// apacheNames maps the letters of Apache's % directives to names in fieldNames.
 var apacheNames = map[string]string{
-	"h": "remoteaddr", "a": "remoteaddr", "u": "remoteuser", "t": "time", "r": "request", "m": "method", "U": "url", "q": "query",
-	"H": "protocol", "s": "status", "b": "bytes", "B": "bytes", "O": "bytes", "v": "servername", "V": "host",
+	"h": "remoteaddr", "a": "remoteaddr", "u": "remoteuser", "t": "time", "r": "request", "m": "method",
+	"U": "url", "q": "query", "H": "protocol", "s": "status", "b": "bytes", "B": "bytes", "O": "bytes",
+	"v": "servername", "V": "host",
 }
 
-// newFormat returns the format that a format string means. It may be the whole directive of nginx or Apache, with its
-// quotes, or a #Fields line of W3C's extended format.
+// newFormat compiles a format string. text may also be a whole nginx or Apache directive with its
+// quotes, or a #Fields line of the W3C extended format.
 func newFormat(text string) (format, error) {
 	text = strings.TrimSpace(text)
 	if strings.HasPrefix(strings.ToLower(text), "#fields:") {
 		return format{title: "the #Fields of --format", open: func() parser {
 			w := &w3c{}
-			w.heading(text)
+			w.parseDirective(text)
 			return w.parse
 		}}, nil
 	}
 	if directive.MatchString(text) {
-		text = joined(text)
+		text = joinQuoted(text)
 	}
 	text = configEscape.Replace(text)
-	c := custom{}
+	c := customFormat{}
 	if strings.Contains(text, "$") {
 		c.split(text, nginxVariable, func(m []string) string { return m[1] })
 	} else {
 		c.split(text, apacheDirective, apacheName)
 	}
-	var has [parts + 1]bool
+	var has [numFieldKinds + 1]bool
 	for _, f := range c.fields {
-		has[f.at.part] = true
+		has[f.ref.kind] = true
 	}
-	if !has[partTime] && !has[partDate] {
+	if !has[fieldTime] && !has[fieldDate] {
 		return format{}, fmt.Errorf("%w: the format string has no time, such as $time_local or %%t", ErrFormat)
 	}
 	return format{title: "the format string", open: func() parser { return c.parse }}, nil
 }
 
-// joined returns what the strings of a directive make together. Apache's has one, and may have a name behind it.
-func joined(text string) string {
+// joinQuoted concatenates the quoted strings of a directive and drops the rest, such as the
+// format's name.
+func joinQuoted(text string) string {
 	var all strings.Builder
 	for _, s := range configString.FindAllString(text, -1) {
 		all.WriteString(s[1 : len(s)-1])
@@ -76,15 +78,16 @@ func joined(text string) string {
 	return all.String()
 }
 
-// apacheName returns the name of what a directive writes: "%%" for a per cent sign.
+// apacheName returns the field name for a match of apacheDirective, or "%%" for a literal percent
+// sign.
 func apacheName(m []string) string {
 	argument, letter := m[1], m[2]
 	switch {
 	case letter == "%":
 		return "%%"
-	case letter == "i": // a header of the request
+	case letter == "i": // a request header
 		return "http" + argument
-	case argument == "c": // who is connected, where mod_remoteip has found out who is behind that
+	case argument == "c": // the peer, if mod_remoteip has replaced the client address
 		return "remote"
 	case letter != "t" && argument != "":
 		return ""
@@ -92,34 +95,35 @@ func apacheName(m []string) string {
 	return apacheNames[letter]
 }
 
-// split takes a format string to pieces around its variables.
-func (c *custom) split(text string, variable *regexp.Regexp, name func([]string) string) {
+// split appends a field to c for each variable in the format string. name maps a match to its field
+// name.
+func (c *customFormat) split(text string, variable *regexp.Regexp, name func([]string) string) {
 	for {
-		at := variable.FindStringSubmatchIndex(text)
-		if at == nil {
+		loc := variable.FindStringSubmatchIndex(text)
+		if loc == nil {
 			c.end += text
 			return
 		}
 		m := variable.FindStringSubmatch(text)
-		c.end += text[:at[0]]
-		text = text[at[1]:]
-		called := name(m)
-		if called == "%%" {
+		c.end += text[:loc[0]]
+		text = text[loc[1]:]
+		varName := name(m)
+		if varName == "%%" {
 			c.end += "%"
 			continue
 		}
-		where, ok := places[string(appendName(nil, called))]
+		ref, ok := fieldsByName[string(appendName(nil, varName))]
 		if !ok {
-			where.part = parts
+			ref.kind = numFieldKinds
 		}
-		c.fields = append(c.fields, customField{before: c.end, name: m[0], at: where})
+		c.fields = append(c.fields, customField{before: c.end, name: m[0], ref: ref})
 		c.end = ""
 	}
 }
 
-func (c *custom) parse(line string, s *seen) error {
+func (c *customFormat) parse(line string, s *record) error {
 	var v values
-	v.has[partRequest] = true // a format string need not have one
+	v.has[fieldRequest] = true // a format string may omit the request
 	for i, f := range c.fields {
 		rest, ok := strings.CutPrefix(line, f.before)
 		if !ok {
@@ -128,19 +132,19 @@ func (c *custom) parse(line string, s *seen) error {
 		after := c.after(i)
 		var value string
 		value, line, ok = cutValue(rest, after, f)
-		if !ok || f.at.part == partPeer && strings.Contains(value, " ") { // an address has none
-			return fmt.Errorf("no %q behind %s of the format string", after, f.name)
+		if !ok || f.ref.kind == fieldPeer && strings.Contains(value, " ") { // addresses have no spaces
+			return fmt.Errorf("no %q after %s of the format string", after, f.name)
 		}
-		if f.at.part < parts {
-			v.set(f.at, text(value))
+		if f.ref.kind < numFieldKinds {
+			v.set(f.ref, fieldValue(value))
 		}
 	}
 	return v.fill(s)
 }
 
-// after returns the text behind a field. Of fields with nothing between them the first has it all, as the target of
-// %U%q is understood whole.
-func (c *custom) after(i int) string {
+// after returns the literal text that ends field i. Of adjacent fields, the first receives the
+// whole value. That works for %U%q, because a target is split at its query anyway.
+func (c *customFormat) after(i int) string {
 	for _, f := range c.fields[i+1:] {
 		if f.before != "" {
 			return f.before
@@ -149,16 +153,17 @@ func (c *custom) after(i int) string {
 	return c.end
 }
 
-// stamp is a time at the start of a text, which may have spaces of its own.
-var stamp = regexp.MustCompile(`^(?:\[[^\]]*\]|\d\d/[A-Z][a-z][a-z]/\d{4}:[\d:.,]+(?: [+-]\d{4})?` +
+// leadingTime matches a time at the start of a string. A time may contain spaces.
+var leadingTime = regexp.MustCompile(`^(?:\[[^\]]*\]|\d\d/[A-Z][a-z][a-z]/\d{4}:[\d:.,]+(?: [+-]\d{4})?` +
 	`|\d{4}-\d\d-\d\d[ T][\d:.,]+(?:Z| ?[+-]\d\d:?\d\d| UTC| GMT)?)`)
 
-// cutValue returns the value at the start of line, which ends where after stands, and the rest from there.
+// cutValue returns the value of field f at the start of line, and the rest of the line, which must
+// start with the delimiter after.
 func cutValue(line, after string, f customField) (value, rest string, ok bool) {
 	end := 0
 	switch {
-	case f.at.part == partTime && stamp.MatchString(line):
-		end = stamp.FindStringIndex(line)[1]
+	case f.ref.kind == fieldTime && leadingTime.MatchString(line):
+		end = leadingTime.FindStringIndex(line)[1]
 	case strings.HasSuffix(f.before, `"`) && strings.HasPrefix(after, `"`):
 		for end < len(line) && line[end] != '"' {
 			if line[end] == '\\' {
@@ -175,8 +180,10 @@ func cutValue(line, after string, f customField) (value, rest string, ok bool) {
 				return "", "", false
 			}
 			end += i
-			// nginx writes several values with a comma between them, and a colon where it began anew.
-			if before := line[:end]; !strings.HasSuffix(before, ",") && !strings.HasSuffix(before, " :") && !strings.HasPrefix(line[end:], " : ") {
+			// nginx separates the values of a list with ", ", and with " : " after an internal redirect.
+			before := line[:end]
+			if !strings.HasSuffix(before, ",") && !strings.HasSuffix(before, " :") &&
+				!strings.HasPrefix(line[end:], " : ") {
 				break
 			}
 			end += len(after)

@@ -1,13 +1,15 @@
-// Package weblog reads the access logs of web servers, proxies and load balancers, in the order of time.
+// Package weblog reads the access logs of web servers, proxies and load balancers in chronological
+// order.
 //
-// The format of each line is recognised. Formats stand in one table (formats), what collectors put before lines in
-// another (prefixes), and names of fields in a third (names): a new one is an entry there. A line goes
+// The format is detected line by line. Three tables drive the detection and are the place to add
+// support for a new server: formats, prefixes (added by log collectors) and fieldNames. A line
+// passes through these stages:
 //
-//	lines.Reader -> recogniser: prefixes, then a format -> seen -> setClient -> merge of files -> window -> Log.Next
+//	lines.Reader -> detector (prefixes, then a format) -> record -> setClient -> merge -> window -> Log.Next
 //
-// A log is data from outside, and much of it was chosen by clients. A line that cannot be understood is counted and the
-// first few are kept with the reason; no line stops the reading, and a line's length is bounded. Memory does not grow
-// with the length of a log.
+// Logs are untrusted input, much of it chosen by clients. Lines that cannot be parsed are counted,
+// and the first few are kept with the reason. No line stops the reader, line length is bounded, and
+// memory use is independent of the size of the log.
 //
-// What it does not do: follow a growing file, resolve names, or decide anything about an entry.
+// The package does not follow growing files, resolve host names, or make rate limit decisions.
 package weblog

@@ -7,28 +7,30 @@ import (
 	"github.com/drossel-dev/drossel/transport/headers"
 )
 
-// Entry is one request of a log. A text that the log gives as "-" is empty here: the server did not know it.
+// An Entry is one logged request. Fields that the log gives as "-" are empty.
 type Entry struct {
-	// File is the name of its file if several are read, else "", and Line the number of its line, from 1.
+	// File is the file name if several files are read, and "" otherwise. Line is the 1-based line
+	// number.
 	File string
 	Line int
-	// At is when the server says the request came, in UTC. Most servers write whole seconds.
+	// At is the logged arrival time, in UTC. Most servers log whole seconds.
 	At time.Time
-	// IP is the client: an IPv4 or IPv6 address, or a name if the server looks names up.
+	// IP is the client's IPv4 or IPv6 address, or its host name if the server resolves names.
 	IP string
-	// Ident and User are the names the client gave: by RFC 1413, and by HTTP authentication.
+	// Ident and User are the client's names according to RFC 1413 and HTTP authentication.
 	Ident, User string
-	// Method, Path, Query and Proto are the request line, in pieces. Path has no query and Query no question mark;
-	// neither is decoded. All are empty if what the client sent was no request line; it came all the same.
+	// Method, Path, Query and Proto are the parts of the request line. Path excludes the query, and
+	// Query the question mark. Neither is decoded. All four are empty if the request line was
+	// malformed.
 	Method, Path, Query, Proto string
-	// Host is the site that was asked: of the request line, as requests to a proxy have it, or of a field of its own. It
-	// may have a port.
+	// Host is the requested host, possibly with a port. It comes from an absolute request target or
+	// from a separate field.
 	Host string
-	// Status is the HTTP status, three digits; 0 if the log has none.
+	// Status is the HTTP status code, or 0 if it was not logged.
 	Status int
-	// Bytes is the size of the answer's body; 0 if the log has none.
+	// Bytes is the size of the response body, or 0 if it was not logged.
 	Bytes int64
-	// Referer and Agent are the headers of the combined format; empty in the common one.
+	// Referer and Agent are the Referer and User-Agent headers. The common log format has neither.
 	Referer, Agent string
 }
 
@@ -55,8 +57,9 @@ var attributes = []struct {
 	{"user", func(e *Entry) string { return e.User }},
 }
 
-// AttributeNames returns the names that Attribute knows, sorted: agent, host, ident, ip, method, path, proto, query,
-// referer, route (the path as nodes are told it: decoded and clean), status and user. The slice is the caller's.
+// AttributeNames returns a new sorted slice of the names that Attribute accepts: agent, host,
+// ident, ip, method, path, proto, query, referer, route (the decoded and cleaned path, as nodes
+// receive it), status and user.
 func AttributeNames() []string {
 	names := make([]string, len(attributes))
 	for i, a := range attributes {
@@ -65,8 +68,8 @@ func AttributeNames() []string {
 	return names
 }
 
-// Attribute returns the value of the attribute called name, and whether the entry has it. It has none if the log gives
-// "-" or nothing, or if name is not one of AttributeNames.
+// Attribute returns the value of the named attribute and reports whether it is present. An
+// attribute is absent if it was logged as "-", is empty, or is not in AttributeNames.
 func (e *Entry) Attribute(name string) (string, bool) {
 	for _, a := range attributes {
 		if a.name == name {
@@ -77,7 +80,7 @@ func (e *Entry) Attribute(name string) (string, bool) {
 	return "", false
 }
 
-// Attributes returns all attributes that the entry has, by name. The map is the caller's.
+// Attributes returns a new map of all attributes that are present.
 func (e *Entry) Attributes() map[string]string {
 	m := make(map[string]string, len(attributes))
 	for _, a := range attributes {

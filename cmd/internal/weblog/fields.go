@@ -6,82 +6,84 @@ import (
 	"strings"
 )
 
-// part is a piece of what a log says of a request, by whatever name a server gives it.
-type part uint8
+// A fieldKind identifies the meaning of a log field, independent of the name that a server gives
+// it.
+type fieldKind uint8
 
 const (
-	partPeer part = iota
-	partForwarded
-	partTime
-	partDate // if the time has none
-	partRequest
-	partMethod
-	partTarget
-	partQuery
-	partProto
-	partHost
-	partStatus
-	partBytes
-	partReferer
-	partAgent
-	partUser
-	partLogger
-	parts
+	fieldPeer fieldKind = iota
+	fieldForwarded
+	fieldTime
+	fieldDate // used if the time field has no date
+	fieldRequest
+	fieldMethod
+	fieldTarget
+	fieldQuery
+	fieldProto
+	fieldHost
+	fieldStatus
+	fieldBytes
+	fieldReferer
+	fieldAgent
+	fieldUser
+	fieldLogger
+	numFieldKinds
 )
 
-// names are the names of fields in JSON, in W3C's extended format and in format strings, by servers, load balancers and
-// collectors: in lower case, and without anything between the words or the levels of an object. Of several that a line
-// has, the first counts.
-var names = [parts]string{
-	partPeer: `clientip requestclientip proxyprotocoladdr remoteip requestremoteip clienthost remoteaddr requestremoteaddr clientaddr clientaddress
-		remoteaddress remotehost cip downstreamremoteaddress downstreamdirectremoteaddress httprequestremoteip httprequestclientip
-		sourceip sourceaddress srcip clientipaddress calleripaddress ipaddress reqremoteaddress ip client remote propertiesclientip`,
-	partForwarded: `xforwardedfor httpxforwardedfor requestheadersxforwardedfor requestxforwardedfor csxforwardedfor
-		proxyaddxforwardedfor forwardedfor httpcfconnectingip cfconnectingip httptrueclientip trueclientip httpxrealip xrealip
-		requestheadersxrealip requestxrealip reqheadersxforwardedfor`,
-	partTime: `startutc timeiso8601 msec timelocal starttime requesttimeepoch edgestarttimestamp ts timestamp time datetime
+// fieldNames lists, for each kind, the names that servers, load balancers and collectors use in
+// JSON, W3C extended logs and format strings. The names are normalized by appendName, and nested
+// JSON keys are concatenated. If a line has several fields of one kind, the name listed first wins.
+var fieldNames = [numFieldKinds]string{
+	fieldPeer: `clientip requestclientip proxyprotocoladdr remoteip requestremoteip clienthost remoteaddr
+		requestremoteaddr clientaddr clientaddress remoteaddress remotehost cip downstreamremoteaddress
+		downstreamdirectremoteaddress httprequestremoteip httprequestclientip sourceip sourceaddress srcip
+		clientipaddress calleripaddress ipaddress reqremoteaddress ip client remote propertiesclientip`,
+	fieldForwarded: `xforwardedfor httpxforwardedfor requestheadersxforwardedfor requestxforwardedfor csxforwardedfor
+		proxyaddxforwardedfor forwardedfor httpcfconnectingip cfconnectingip httptrueclientip trueclientip
+		httpxrealip xrealip requestheadersxrealip requestxrealip reqheadersxforwardedfor`,
+	fieldTime: `startutc timeiso8601 msec timelocal starttime requesttimeepoch edgestarttimestamp ts timestamp time datetime
 		eventtime startlocal timegenerated startedat requesttime`,
-	partDate:    `date`,
-	partRequest: `request requestline firstline requestfirstline`,
-	partMethod: `method requestmethod csmethod httpmethod httprequestmethod httprequestrequestmethod clientrequestmethod
+	fieldDate:    `date`,
+	fieldRequest: `request requestline firstline requestfirstline`,
+	fieldMethod: `method requestmethod csmethod httpmethod httprequestmethod httprequestrequestmethod clientrequestmethod
 		httprequesthttpmethod propertieshttpmethod reqmethod verb`,
-	partTarget: `requesturi requesturl requestpath uri url path csuristem csuri originalpath xenvoyoriginalpath urloriginal urlpath
-		httprequestrequesturl httprequesturi clientrequesturi clientrequestpath documenturi resourcepath
-		propertiesrequesturi requrl`,
-	partQuery: `args query querystring csuriquery urlquery requestquery`,
-	partProto: `proto requestproto protocol serverprotocol requestprotocol csprotocolversion csversion httpversion
+	fieldTarget: `requesturi requesturl requestpath uri url path csuristem csuri originalpath xenvoyoriginalpath
+		urloriginal urlpath httprequestrequesturl httprequesturi clientrequesturi clientrequestpath documenturi
+		resourcepath propertiesrequesturi requrl`,
+	fieldQuery: `args query querystring csuriquery urlquery requestquery`,
+	fieldProto: `proto requestproto protocol serverprotocol requestprotocol csprotocolversion csversion httpversion
 		clientrequestprotocol httprequestprotocol`,
-	partHost: `xhostheader requesthost host httphost authority requestauthority cshost vhost virtualhost servername domainname
-		domain urldomain clientrequesthost propertieshost reqheadershost`,
-	partStatus: `status statuscode responsecode scstatus downstreamstatus responsestatus responsestatuscode httpstatus
+	fieldHost: `xhostheader requesthost host httphost authority requestauthority cshost vhost virtualhost servername
+		domainname domain urldomain clientrequesthost propertieshost reqheadershost`,
+	fieldStatus: `status statuscode responsecode scstatus downstreamstatus responsestatus responsestatuscode httpstatus
 		httpstatuscode httpresponsestatuscode httprequeststatus edgeresponsestatus propertieshttpstatus resstatuscode`,
-	partBytes: `bodybytessent bytessent size scbytes downstreamcontentsize responsesize httpresponsebodybytes
+	fieldBytes: `bodybytessent bytessent size scbytes downstreamcontentsize responsesize httpresponsebodybytes
 		httprequestresponsesize edgeresponsebytes bytes bytesout`,
-	partReferer: `httpreferer referer referrer csreferer requestheadersreferer requestreferer httprequestreferrer httprequestreferer
-		clientrequestreferer`,
-	partAgent: `httpuseragent useragent csuseragent requestheadersuseragent requestuseragent useragentoriginal httprequestuseragent
-		clientrequestuseragent agent propertiesuseragent reqheadersuseragent`,
-	partUser:   `remoteuser userid user username clientusername csusername requestremoteuser authuser`,
-	partLogger: `logger`,
+	fieldReferer: `httpreferer referer referrer csreferer requestheadersreferer requestreferer httprequestreferrer
+		httprequestreferer clientrequestreferer`,
+	fieldAgent: `httpuseragent useragent csuseragent requestheadersuseragent requestuseragent useragentoriginal
+		httprequestuseragent clientrequestuseragent agent propertiesuseragent reqheadersuseragent`,
+	fieldUser:   `remoteuser userid user username clientusername csusername requestremoteuser authuser`,
+	fieldLogger: `logger`,
 }
 
-// place is what a name stands for, and how many others go before it.
-type place struct {
-	part part
+// A fieldRef locates a name in fieldNames. Within a kind, a lower rank takes precedence.
+type fieldRef struct {
+	kind fieldKind
 	rank uint8
 }
 
-var places = func() map[string]place {
-	all := map[string]place{}
-	for p, list := range names {
+var fieldsByName = func() map[string]fieldRef {
+	all := map[string]fieldRef{}
+	for p, list := range fieldNames {
 		for rank, name := range strings.Fields(list) {
-			all[name] = place{part(p), uint8(rank)}
+			all[name] = fieldRef{fieldKind(p), uint8(rank)}
 		}
 	}
 	return all
 }()
 
-// appendName appends to key a name as it stands in names.
+// appendName appends name to key in normalized form: lower case, with only letters and digits.
 func appendName(key []byte, name string) []byte {
 	for _, c := range []byte(name) {
 		switch {
@@ -94,59 +96,61 @@ func appendName(key []byte, name string) []byte {
 	return key
 }
 
-// values are the texts of a line by what they are, nothing for "-".
+// values holds the fields of one line by kind. A field logged as "-" has no text.
 type values struct {
-	text [parts]string
-	has  [parts]bool  // whether the line has such a field, maybe an empty one
-	rank [parts]uint8 // one more than the rank of the name that the text is from; 0 if there is none
+	text [numFieldKinds]string
+	has  [numFieldKinds]bool  // whether the field is present, even if empty
+	rank [numFieldKinds]uint8 // 1 + the rank of the name that supplied text; 0 if text is unset
 }
 
-func (v *values) set(at place, text string) {
-	v.has[at.part] = true
-	if old := v.rank[at.part]; text != "" && text != "-" && (old == 0 || at.rank+1 < old) {
-		v.text[at.part], v.rank[at.part] = text, at.rank+1
+func (v *values) set(ref fieldRef, text string) {
+	v.has[ref.kind] = true
+	if old := v.rank[ref.kind]; text != "" && text != "-" && (old == 0 || ref.rank+1 < old) {
+		v.text[ref.kind], v.rank[ref.kind] = text, ref.rank+1
 	}
 }
 
 var (
-	errNoTime   = errors.New("no time in a field of a known name, such as time, ts or timestamp")
-	errNoTarget = errors.New("no request in a field of a known name, such as request, uri or path")
+	errNoTime   = errors.New("no time field, such as time, ts or timestamp")
+	errNoTarget = errors.New("no request field, such as request, uri or path")
 )
 
-// fill puts the values into s.
-func (v *values) fill(s *seen) (err error) {
-	if !v.has[partRequest] && !(v.has[partTarget] && (v.has[partMethod] || v.has[partStatus] || v.has[partPeer])) {
+// fill copies the values into s. It fails if they do not describe a request with a time.
+func (v *values) fill(s *record) (err error) {
+	hasTarget := v.has[fieldTarget] && (v.has[fieldMethod] || v.has[fieldStatus] || v.has[fieldPeer])
+	if !v.has[fieldRequest] && !hasTarget {
 		return errNoTarget
 	}
-	when := v.text[partTime]
-	if when == "" && v.text[partDate] == "" {
+	when := v.text[fieldTime]
+	if when == "" && v.text[fieldDate] == "" {
 		return errNoTime
 	}
-	if date := v.text[partDate]; date != "" && (when == "" || len(when) > 2 && when[2] == ':') {
+	if date := v.text[fieldDate]; date != "" && (when == "" || len(when) > 2 && when[2] == ':') {
 		when = strings.TrimSpace(date + " " + when)
 	}
 	if s.At, err = parseTime(strings.Trim(when, "[]")); err != nil {
 		return err
 	}
-	s.peer, s.forwarded = v.text[partPeer], v.text[partForwarded]
-	s.Host, s.Proto = v.text[partHost], v.text[partProto]
-	s.setRequest(v.text[partRequest])
-	if target := v.text[partTarget]; s.Path == "" && target != "" {
-		s.Method = v.text[partMethod]
+	s.peer, s.forwarded = v.text[fieldPeer], v.text[fieldForwarded]
+	s.Host, s.Proto = v.text[fieldHost], v.text[fieldProto]
+	s.setRequest(v.text[fieldRequest])
+	if target := v.text[fieldTarget]; s.Path == "" && target != "" {
+		s.Method = v.text[fieldMethod]
 		s.setTarget(target)
 	}
 	if s.Query == "" {
-		s.Query = strings.TrimPrefix(v.text[partQuery], "?")
+		s.Query = strings.TrimPrefix(v.text[fieldQuery], "?")
 	}
-	s.Status, _ = number(v.text[partStatus], 3)
-	size, _ := number(v.text[partBytes], 18)
+	s.Status, _ = parseNumber(v.text[fieldStatus], 3)
+	size, _ := parseNumber(v.text[fieldBytes], 18)
 	s.Bytes = int64(size)
-	s.Referer, s.Agent, s.User = v.text[partReferer], v.text[partAgent], v.text[partUser]
+	s.Referer, s.Agent, s.User = v.text[fieldReferer], v.text[fieldAgent], v.text[fieldUser]
 	return nil
 }
 
-// decoded undoes the escapes of addresses in a field that is none, as CloudFront writes them there: once, or twice.
-func decoded(s string) string {
+// percentDecode removes up to two layers of percent-encoding, which CloudFront applies even to
+// fields that are not URLs.
+func percentDecode(s string) string {
 	for range 2 {
 		if !strings.Contains(s, "%") {
 			break

@@ -9,35 +9,36 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/lines"
 )
 
-// stdinName is what standard input is called.
+// stdinName is the file name shown for standard input.
 const stdinName = "standard input"
 
-// request is an entry with the length of its line, which its texts may keep in memory.
+// A request is an entry and the length of its line. The entry's strings may keep the whole line in
+// memory.
 type request struct {
 	*Entry
 	size int
 }
 
-// file is one log, read line by line in its own order.
+// A file reads the requests of one log file in the order of its lines.
 type file struct {
 	name   string
 	label  string // the name if there are several files, else ""
 	source io.Reader
-	opened *os.File // the source, if it is ours to close
-	spool  *spool   // what was read, if the source can't be read twice
+	opened *os.File // the source, if this file must close it
+	spool  *spool   // copy of the input, if the source cannot be read twice
 	client Client
 
-	first, last int // the lines to read; last is 0 for all
+	first, last int // range of lines to read; last is 0 for all
 
-	lines   *lines.Reader
-	formats *recogniser
+	lines    *lines.Reader
+	detector *detector
 
 	entries, skipped int64
-	origins          [origins]int64 // entries by where their address is from
-	bad              []BadLine      // the first few lines that are not understood
+	origins          [numOrigins]int64 // entries by the origin of their address
+	bad              []BadLine         // the first few lines that could not be parsed
 }
 
-// openFile opens a file, or takes stdin for "-".
+// openFile opens the named file, or uses stdin if name is "-".
 func openFile(name string, stdin io.Reader, formats []format, client Client) (*file, error) {
 	f := &file{name: name, source: stdin, client: client}
 	regular := false
@@ -56,19 +57,20 @@ func openFile(name string, stdin io.Reader, formats []format, client Client) (*f
 		f.spool = newSpool()
 		f.source = io.TeeReader(f.source, f.spool)
 	}
-	f.begin(formats)
+	f.reset(formats)
 	return f, nil
 }
 
-// begin makes the file ready to be read from its start.
-func (f *file) begin(formats []format) {
+// reset clears the parser state and the counts, and continues at the current position of f.source.
+func (f *file) reset(formats []format) {
 	*f = file{
-		name: f.name, label: f.label, source: f.source, opened: f.opened, spool: f.spool, client: f.client, first: f.first, last: f.last,
-		lines: lines.NewReader(f.source), formats: newRecogniser(formats),
+		name: f.name, label: f.label, source: f.source, opened: f.opened, spool: f.spool,
+		client: f.client, first: f.first, last: f.last,
+		lines: lines.NewReader(f.source), detector: newDetector(formats),
 	}
 }
 
-// rewind goes back to the start, if the file is one that can.
+// rewind seeks to the start of a regular file and reports whether it succeeded.
 func (f *file) rewind() bool {
 	if f.opened == nil || f.spool != nil {
 		return false
@@ -77,7 +79,7 @@ func (f *file) rewind() bool {
 		return false
 	}
 	f.lines.Close()
-	f.begin(f.formats.formats)
+	f.reset(f.detector.formats)
 	return true
 }
 
@@ -93,8 +95,8 @@ func (f *file) next() (request, error) {
 			return request{}, fmt.Errorf("access log %s: %w", f.name, err)
 		}
 		if f.lines.Number() < f.first {
-			if bytes.HasPrefix(line, []byte("#")) { // a heading holds for what follows
-				f.formats.read(string(line), new(seen))
+			if bytes.HasPrefix(line, []byte("#")) { // a W3C directive applies to the lines after it
+				f.detector.read(string(line), new(record))
 			}
 			continue
 		}
@@ -105,8 +107,8 @@ func (f *file) next() (request, error) {
 		if len(bytes.TrimSpace(line)) == 0 {
 			continue
 		}
-		s := new(seen)
-		switch err := f.formats.read(string(line), s); err {
+		s := new(record)
+		switch err := f.detector.read(string(line), s); err {
 		case nil:
 			f.origins[s.setClient(f.client)]++
 			f.entries++
@@ -119,19 +121,21 @@ func (f *file) next() (request, error) {
 	}
 }
 
-// skip counts a line that is not understood.
+// skip records a line that could not be parsed.
 func (f *file) skip(why string, line []byte) {
 	f.skipped++
-	if len(f.bad) < keptBad {
+	if len(f.bad) < maxBadLines {
 		start := line[:min(len(line), 4*(excerptChars+1))] // enough for one character more than is shown
-		f.bad = append(f.bad, BadLine{File: f.label, Number: f.lines.Number(), Why: why, Excerpt: Printable(string(start), excerptChars)})
+		f.bad = append(f.bad, BadLine{
+			File: f.label, Number: f.lines.Number(), Why: why, Excerpt: Printable(string(start), excerptChars),
+		})
 	}
 }
 
-// close frees what the file holds. It may be called again.
+// close releases the file's resources. It is idempotent.
 func (f *file) close() {
 	f.lines.Close()
 	if f.opened != nil {
-		f.opened.Close() // it was only read
+		f.opened.Close() // read-only, so the error is irrelevant
 	}
 }

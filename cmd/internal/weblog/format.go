@@ -8,20 +8,21 @@ import (
 	"strings"
 )
 
-// format is one way in which servers write their log.
+// A format is an access log format.
 type format struct {
-	names string // by which --format knows it, with spaces between
-	title string // for people
+	names string // space-separated names that --format accepts
+	title string // shown in reports
 	open  func() parser
 }
 
-// formats are all that are known. No line fits two of them, but for JSON with a name of its own and the last.
+// formats lists the supported formats. No line matches two of them, except that the generic "json"
+// also matches the JSON formats before it.
 var formats = []format{
 	{"combined common main", "combined or common (Apache, nginx)", newCommon},
-	{"vhost_combined vhost_common vhost", "combined or common with the site before it", newSited},
-	{"caddy", "JSON of Caddy", newCaddy},
-	{"traefik", "JSON of Traefik", newTraefik},
-	{"json", "JSON with fields of usual names", newJSON},
+	{"vhost_combined vhost_common vhost", "combined or common with a virtual host prefix", newVhost},
+	{"caddy", "Caddy JSON", newCaddy},
+	{"traefik", "Traefik JSON", newTraefik},
+	{"json", "JSON with common field names", newJSON},
 	{"w3c iis cloudfront", "W3C extended (IIS, CloudFront)", newW3C},
 	{"alb", "AWS Application Load Balancer", newALB},
 	{"elb", "AWS Classic Load Balancer", newELB},
@@ -29,10 +30,10 @@ var formats = []format{
 	{"haproxy", "HAProxy httplog", newHAProxy},
 }
 
-// ErrFormat is wrapped by the error of a format that is not known.
+// ErrFormat is wrapped by the error for an unknown format name or an unusable format string.
 var ErrFormat = errors.New("unknown log format")
 
-// FormatNames returns a name of each format that is known.
+// FormatNames returns the primary name of each supported format.
 func FormatNames() (names []string) {
 	for _, f := range formats {
 		name, _, _ := strings.Cut(f.names, " ")
@@ -41,7 +42,7 @@ func FormatNames() (names []string) {
 	return names
 }
 
-// FormatTitles says for people which formats are known.
+// FormatTitles returns a human-readable description of each supported format.
 func FormatTitles() (titles []string) {
 	for _, f := range formats {
 		titles = append(titles, f.title)
@@ -49,7 +50,8 @@ func FormatTitles() (titles []string) {
 	return titles
 }
 
-// formatsFor returns the formats to try: all, or the one that is meant by a name or a format string.
+// formatsFor returns the formats to try for Options.Format: all of them, or the one that a name or
+// format string selects.
 func formatsFor(name string) ([]format, error) {
 	if name == "" || name == "auto" {
 		return formats, nil
@@ -66,98 +68,120 @@ func formatsFor(name string) ([]format, error) {
 	return nil, fmt.Errorf("%w %q: want one of %s", ErrFormat, name, strings.Join(FormatNames(), ", "))
 }
 
-var errUnknown = errors.New("in none of the known formats")
+var errUnknown = errors.New("matches no known format")
 
-// recogniser reads the lines of one file in whatever format each is. It begins with that of the line before.
-type recogniser struct {
+// A detector parses the lines of one file, each of which may have a different format. It tries the
+// format of the previous line first.
+type detector struct {
 	formats []format
-	parsers []parser // of the same
-	levels  levels
+	parsers []parser // parallel to formats
+	layers  layers
 
-	// Of the line before: its format, or -1, how many prefixes it had, and how many of them were cut.
+	// The previous line's format index (or -1), its number of prefixes, and how many of them were
+	// removed.
 	last, prefixes, depth int
 
-	used *use // the last of uses that counted a line
-	uses []*use
+	lastCount *formatCount // the most recently used element of counts
+	counts    []*formatCount
 }
 
-// use counts the lines in one format behind the same prefixes.
-type use struct {
+// A formatCount counts the lines that have one combination of format and prefixes.
+type formatCount struct {
 	format   int
 	prefixes []*prefix
 	lines    int64
 }
 
-func newRecogniser(formats []format) *recogniser {
-	r := &recogniser{formats: formats, last: -1}
+func newDetector(formats []format) *detector {
+	r := &detector{formats: formats, last: -1}
 	for _, f := range formats {
 		r.parsers = append(r.parsers, f.open())
 	}
 	return r
 }
 
-// read reads a line into s. An error that is not errNoRequest says why it is not understood, by the format before.
-func (r *recogniser) read(line string, s *seen) error {
-	r.levels.cut(line)
-	why := errUnknown
-	if isOtherLayout(r.levels.text[r.levels.n]) {
-		why = errLayout
+// read parses line into s. An error other than errNoRequest explains why the line could not be
+// parsed, preferably in terms of the previous line's format.
+func (r *detector) read(line string, s *record) error {
+	r.layers.cut(line)
+	reason := errUnknown
+	if isOtherLayout(r.layers.text[r.layers.n]) {
+		reason = errLayout
 	}
-	if r.last >= 0 && r.prefixes == r.levels.n {
+	if r.last >= 0 && r.prefixes == r.layers.n {
 		err := r.try(r.last, r.depth, s)
 		if err == nil || err == errNoRequest {
 			return err
 		}
-		why = err
+		reason = err
 	}
-	// What is left after all prefixes is the server's own, unless a format begins as a prefix does.
-	for depth := r.levels.n; depth >= 0; depth-- {
+	// Try the line without any prefix first. Put prefixes back in case the start of a format merely
+	// looks like one.
+	for depth := r.layers.n; depth >= 0; depth-- {
 		for i := range r.parsers {
 			err := r.try(i, depth, s)
 			if err == nil || err == errNoRequest {
-				r.last, r.prefixes, r.depth = i, r.levels.n, depth
+				r.last, r.prefixes, r.depth = i, r.layers.n, depth
 				return err
 			}
-			if why == errUnknown && len(r.parsers) == 1 {
-				why = err
+			if reason == errUnknown && len(r.parsers) == 1 {
+				reason = err
 			}
 		}
 	}
-	return why
+	return reason
 }
 
-func (r *recogniser) try(format, depth int, s *seen) error {
-	*s = seen{}
-	err := r.parsers[format](r.levels.text[depth], s)
+func (r *detector) try(format, depth int, s *record) error {
+	*s = record{}
+	err := r.parsers[format](r.layers.text[depth], s)
 	if err == nil {
 		r.count(format, depth)
 	}
 	return err
 }
 
-// count adds a line to what is known of its format.
-func (r *recogniser) count(format, depth int) {
-	same := func(u *use) bool { return u.format == format && slices.Equal(u.prefixes, r.levels.prefixes[:depth]) }
-	if r.used == nil || !same(r.used) {
-		i := slices.IndexFunc(r.uses, same)
-		if i < 0 {
-			i = len(r.uses)
-			r.uses = append(r.uses, &use{format: format, prefixes: slices.Clone(r.levels.prefixes[:depth])})
-		}
-		r.used = r.uses[i]
+// count counts the current line under its format and its first depth prefixes.
+func (r *detector) count(format, depth int) {
+	same := func(u *formatCount) bool {
+		return u.format == format && slices.Equal(u.prefixes, r.layers.prefixes[:depth])
 	}
-	r.used.lines++
+	if r.lastCount == nil || !same(r.lastCount) {
+		i := slices.IndexFunc(r.counts, same)
+		if i < 0 {
+			i = len(r.counts)
+			r.counts = append(r.counts, &formatCount{format: format, prefixes: slices.Clone(r.layers.prefixes[:depth])})
+		}
+		r.lastCount = r.counts[i]
+	}
+	r.lastCount.lines++
 }
 
-// titles says for people which formats were read, that of most lines first.
-func (r *recogniser) titles() (all []string) {
-	uses := slices.SortedStableFunc(slices.Values(r.uses), func(a, b *use) int { return cmp.Compare(b.lines, a.lines) })
-	for _, u := range uses {
+// titles describes the formats seen so far, most frequent first.
+func (r *detector) titles() (all []string) {
+	counts := slices.Clone(r.counts)
+	slices.SortStableFunc(counts, func(a, b *formatCount) int { return cmp.Compare(b.lines, a.lines) })
+	for _, u := range counts {
 		title := r.formats[u.format].title
 		for i, p := range u.prefixes {
-			title += [...]string{", behind ", " and "}[min(i, 1)] + p.title
+			title += [...]string{", via ", " and "}[min(i, 1)] + p.title
 		}
 		all = append(all, title)
 	}
 	return all
 }
+
+// A record is a parsed line whose client address has not been chosen yet.
+type record struct {
+	Entry
+	peer      string // the logged remote address, possibly with a port
+	forwarded string // X-Forwarded-For or a similar header
+}
+
+// errNoRequest is returned by a parser for a valid line that is not a request, such as a W3C
+// directive.
+var errNoRequest = errors.New("no request")
+
+// A parser parses a line into an empty record. It may keep state from earlier lines of the same
+// file.
+type parser func(line string, s *record) error

@@ -118,8 +118,8 @@ func samples() []sample {
 // readLines reads lines with one recogniser, and returns what the last says and the title of its format.
 func readLines(t *testing.T, formats []format, lines string) (Entry, string, error) {
 	t.Helper()
-	r := newRecogniser(formats)
-	var s seen
+	r := newDetector(formats)
+	var s record
 	var err error
 	for line := range strings.SplitSeq(lines, "\n") {
 		if err = r.read(line, &s); err != nil && err != errNoRequest {
@@ -211,7 +211,7 @@ func TestPrefixes(t *testing.T) {
 				lines = append(lines, around(line))
 			}
 			got, title, err := readLines(t, formats, strings.Join(lines, "\n"))
-			if diff := cmp.Diff(test.want, got); err != nil || diff != "" || !strings.Contains(title, ", behind ") {
+			if diff := cmp.Diff(test.want, got); err != nil || diff != "" || !strings.Contains(title, ", via ") {
 				t.Errorf("%s, %s: %v, read as %s, entry (-want +got):\n%s", name, test.name, err, title, diff)
 			}
 		}
@@ -220,12 +220,12 @@ func TestPrefixes(t *testing.T) {
 
 // TestMixedFormats: a log goes on when its format changes, and other lines between do no harm.
 func TestMixedFormats(t *testing.T) {
-	r := newRecogniser(formats)
+	r := newDetector(formats)
 	understood, all := 0, samples()
 	for range 3 {
 		for _, test := range all {
 			for line := range strings.SplitSeq(strings.TrimPrefix(test.headings+"\n"+test.line, "\n"), "\n") {
-				var s seen
+				var s record
 				if r.read("2026/12/24 08:00:00 [error] 7#7: *1 connect() failed", &s) == nil {
 					t.Fatal("an error line is read as a request")
 				}
@@ -242,7 +242,7 @@ func TestMixedFormats(t *testing.T) {
 	}
 }
 
-func TestCaddyErrorsAreNoRequests(t *testing.T) {
+func TestCaddyErrorLinesAreSkipped(t *testing.T) {
 	_, _, err := readLines(t, formats, `{"level":"error","ts":1798099200.1,"logger":"http.log.error.log0","msg":"dial tcp","request":{"remote_ip":"203.0.113.7",`+
 		`"method":"GET","uri":"/"},"status":502}`)
 	if err != errNoRequest {
@@ -285,7 +285,7 @@ func TestSetClient(t *testing.T) {
 		{"10.0.0.2", "nonsense", "10.0.0.2", "10.0.0.2", "10.0.0.2"},
 	} {
 		for by, want := range map[Client]string{Auto: test.auto, Peer: test.onPeer, Forwarded: test.onAlways} {
-			s := seen{peer: test.peer, forwarded: test.forwarded}
+			s := record{peer: test.peer, forwarded: test.forwarded}
 			if s.setClient(by); s.IP != want {
 				t.Errorf("%s of %q and %q is %q, want %q", by, test.peer, test.forwarded, s.IP, want)
 			}

@@ -9,67 +9,68 @@ import (
 )
 
 var (
-	errJSON  = errors.New("no JSON object")
-	errOther = errors.New("JSON of another kind")
+	errJSON      = errors.New("not a JSON object")
+	errOtherJSON = errors.New("JSON in a different log format")
 )
 
-// errLayout is for JSON that has been written for people, or as one list.
-var errLayout = errors.New("JSON is read one object a line, as jq -c '.[]' writes a list")
+// errLayout is the error for JSON that is pretty-printed or is a single array.
+var errLayout = errors.New("want one JSON object per line; convert with jq -c '.[]'")
 
-// isOtherLayout says whether a line is the start of such JSON.
+// isOtherLayout reports whether line starts pretty-printed JSON or an array.
 func isOtherLayout(line string) bool {
 	return line == "[" || line == "{" || strings.HasPrefix(line, "[{") || strings.HasPrefix(line, "[ {")
 }
 
-// newCaddy returns the parser of Caddy's access log.
+// newCaddy returns a parser for Caddy's access log.
 func newCaddy() parser { return jsonParser(`"http.log.access`) }
 
 func newTraefik() parser { return jsonParser(`"DownstreamStatus":`) }
 
-// newJSON returns the parser of JSON with fields that have usual names.
+// newJSON returns a parser for any JSON log whose field names are in fieldNames.
 func newJSON() parser { return jsonParser("") }
 
-// jsonParser reads lines that each hold a JSON object, in which mark stands. Small faults of the JSON, such as a comma too
-// much, do no harm. Caddy logs a request that failed twice, once as an error.
-func jsonParser(mark string) parser {
-	return func(line string, s *seen) error {
-		line = strings.Trim(line, " \t,") // one object a line of a list
+// jsonParser returns a parser for lines that hold one JSON object and contain marker. It tolerates
+// minor syntax errors, such as a trailing comma. Caddy logs a failed request twice, so its error
+// entries are skipped.
+func jsonParser(marker string) parser {
+	return func(line string, s *record) error {
+		line = strings.Trim(line, " \t,") // the line may be an element of an array
 		if !strings.HasPrefix(line, "{") || !strings.HasSuffix(line, "}") {
 			return errJSON
 		}
-		if !strings.Contains(line, mark) {
-			return errOther
+		if !strings.Contains(line, marker) {
+			return errOtherJSON
 		}
 		var v values
 		v.setObject(nil, gjson.Parse(line))
-		if strings.HasPrefix(v.text[partLogger], "http.log.error") {
+		if strings.HasPrefix(v.text[fieldLogger], "http.log.error") {
 			return errNoRequest
 		}
 		return v.fill(s)
 	}
 }
 
-// setObject sets the values of an object that stands under key in another.
+// setObject stores the fields of a JSON object. key is the normalized path to the object.
 func (v *values) setObject(key []byte, object gjson.Result) {
-	var room [64]byte // most names fit
+	var buf [64]byte // most names fit
 	object.ForEach(func(name, value gjson.Result) bool {
-		key := appendName(append(room[:0], key...), name.Str)
+		key := appendName(append(buf[:0], key...), name.Str)
 		if value.IsObject() {
 			v.setObject(key, value)
-		} else if at, ok := places[string(key)]; ok {
-			v.set(at, jsonText(value))
+		} else if ref, ok := fieldsByName[string(key)]; ok {
+			v.set(ref, jsonText(value))
 		}
 		return true
 	})
 }
 
-// jsonText returns a value as a log in text would have it; the values of a list with commas between them.
+// jsonText formats a JSON value as a text log would. Array elements are joined with commas.
 func jsonText(value gjson.Result) string {
 	switch {
 	case value.IsArray():
 		var all []string
-		for _, one := range value.Array() {
-			all = append(all, jsonText(one))
+		for _, elem := range value.Array() {
+			all = append(all, jsonText(elem))
 		}
 		return strings.Join(all, ", ")
 	case value.Type == gjson.Number && strings.ContainsAny(value.Raw, "eE"):

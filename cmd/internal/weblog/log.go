@@ -1,84 +1,90 @@
 package weblog
 
 import (
+	"fmt"
 	"io"
+	"math"
 	"os"
 	"slices"
 	"time"
 )
 
-// Options say how a log is read. The zero Options recognise the format of each line.
+// Options configure how a log is read. The zero value detects the format of each line.
 type Options struct {
-	// Format is the one format to read: a name, or a format string of nginx or Apache. "" or "auto" means any that is
-	// known.
+	// Format is a format name, or an nginx or Apache format string. "" and "auto" accept all known
+	// formats.
 	Format string
-	// Client says which address is the client's where a log has two; "" means Auto.
+	// Client selects the client address if a line has two. The default is Auto.
 	Client Client
 }
 
-// Log reads the requests of one or several files in the order of time.
+// A Log reads the requests of one or more files in chronological order.
 //
-// It holds neither the files nor their requests in memory, but a window of at most 65,536 of them or 64 MiB: servers
-// log a request when it ends, and write when it began. One that comes later still than the window allows is given the
-// time of the one before it; if there are many, see ErrOrder. Meanwhile standard input and pipes are kept on the disk.
+// Servers log a request when it ends but record when it began, so logs are only roughly sorted. A
+// Log sorts them in a sliding window of at most 65,536 requests or 64 MiB. A request that is too
+// late for the window gets the time of its predecessor. If there are many such requests, Next
+// returns ErrOrder. To allow a second pass, standard input and pipes are copied to temporary files.
 type Log struct {
 	files  []*file
 	queue  merge
 	window window
-	err    error // of the files, to be told after the window; io.EOF at their end
+	err    error // read error or io.EOF, returned once the window is empty
 	last   time.Time
 	late   int64
 
 	arranged bool
-	spools   []*spool   // of files
-	shared   []*os.File // that several of files read
+	spools   []*spool   // spools of files, owned by the Log
+	shared   []*os.File // handles shared by the parts of a file
 }
 
-// Summary says what has been read so far.
+// A Summary describes the input read so far.
 type Summary struct {
-	// Files are the files in the order in which they were named.
+	// Files lists the files in the order given to Open.
 	Files []FileSummary
-	// Entries counts the requests, and Skipped the lines that are not understood. Blank lines and headings don't count.
+	// Entries counts requests, and Skipped counts unparsable lines. Blank lines and W3C directives
+	// count as neither.
 	Entries, Skipped int64
-	// Bad are the first of those lines, five at most.
+	// Bad holds up to five of the first unparsable lines.
 	Bad []BadLine
 	// Late counts requests that came too late to be put in order.
 	Late int64
-	// Forwarded counts requests whose client is from a header such as X-Forwarded-For. Unused counts those that had such a
-	// header and whose client is the other end of the connection all the same, because that has a public address.
+	// Forwarded counts requests whose client address came from a header such as X-Forwarded-For.
+	// Unused counts requests whose header was ignored because the peer has a public address.
 	Forwarded, Unused int64
-	// Private counts requests from private addresses without such a header: those may be a proxy's.
+	// Private counts requests from private addresses without such a header. These addresses may
+	// belong to proxies.
 	Private int64
 }
 
-// FileSummary says what one file is.
+// A FileSummary describes one file.
 type FileSummary struct {
-	// Name is the name of the file; "standard input" for that.
+	// Name is the file name, or "standard input".
 	Name string
-	// Formats are what its lines are in, that of most lines first.
+	// Formats describes the formats of the file's lines, most frequent first.
 	Formats []string
 	// Entries and Skipped count as in Summary.
 	Entries, Skipped int64
 }
 
-// BadLine is a line that could not be understood.
+// A BadLine is a line that could not be parsed.
 type BadLine struct {
-	// File is its file if there are several, else "".
+	// File is the file name if several files are read, and "" otherwise.
 	File string
-	// Number is the number of the line, from 1.
+	// Number is the 1-based line number.
 	Number int
-	// Why says what is missing or wrong.
+	// Why is the parse error.
 	Why string
 	// Excerpt is the start of the line: at most 80 printable characters.
 	Excerpt string
 }
 
 const (
-	keptBad      = 5
+	maxBadLines  = 5
 	excerptChars = 80
 )
 
-// Open opens the files called so, of which "-" is stdin, and looks where each begins. Close it after use.
+// Open opens the named files and reads the first request of each. The name "-" stands for stdin.
+// The caller must close the Log.
 func Open(names []string, stdin io.Reader, opt Options) (*Log, error) {
 	formats, err := formatsFor(opt.Format)
 	if err != nil {
@@ -112,9 +118,10 @@ func Open(names []string, stdin io.Reader, opt Options) (*Log, error) {
 	return l, nil
 }
 
-// Next returns the next request, or io.EOF after the last. It is the caller's.
+// Next returns the next request, or io.EOF after the last. The caller owns the entry.
 //
-// ErrOrder says that Arranged is needed. Another error ends the log: it names the file, and wraps lines.ErrDamaged, lines.ErrPacked or that of the source.
+// After ErrOrder, start over with Arranged. Any other error is final. It names the file and wraps
+// lines.ErrCorrupt, lines.ErrCompression or the source's error.
 func (l *Log) Next() (*Entry, error) {
 	for l.err == nil && !l.window.full() {
 		var r request
@@ -128,7 +135,7 @@ func (l *Log) Next() (*Entry, error) {
 	e := l.window.take()
 	if e.At.Before(l.last) {
 		e.At = l.last
-		if l.late++; l.late == manyLate && !l.arranged {
+		if l.late++; l.late == maxLate && !l.arranged {
 			return nil, ErrOrder
 		}
 	}
@@ -136,22 +143,22 @@ func (l *Log) Next() (*Entry, error) {
 	return e, nil
 }
 
-// Summary returns what has been read so far.
+// Summary describes the input read so far.
 func (l *Log) Summary() Summary {
 	sum := Summary{Late: l.late}
 	for _, f := range l.files {
-		sum.add(FileSummary{Name: f.name, Formats: f.formats.titles(), Entries: f.entries, Skipped: f.skipped})
+		sum.add(FileSummary{Name: f.name, Formats: f.detector.titles(), Entries: f.entries, Skipped: f.skipped})
 		sum.Entries += f.entries
 		sum.Skipped += f.skipped
 		sum.Forwarded += f.origins[fromHeader]
 		sum.Unused += f.origins[headerUnused]
 		sum.Private += f.origins[fromPrivate]
-		sum.Bad = append(sum.Bad, f.bad[:min(len(f.bad), keptBad-len(sum.Bad))]...)
+		sum.Bad = append(sum.Bad, f.bad[:min(len(f.bad), maxBadLines-len(sum.Bad))]...)
 	}
 	return sum
 }
 
-// add adds what is known of a file, or of a further part of the last.
+// add appends f, or merges it into the last element if both are parts of the same file.
 func (sum *Summary) add(f FileSummary) {
 	if n := len(sum.Files); n > 0 && sum.Files[n-1].Name == f.Name {
 		last := &sum.Files[n-1]
@@ -178,4 +185,34 @@ func (l *Log) Close() {
 	for _, s := range l.spools {
 		s.close()
 	}
+}
+
+// Rewind restarts a log that has been read to its end. After an error, the Log can only be closed.
+func (l *Log) Rewind() (err error) {
+	for _, f := range l.files {
+		if err := f.reopen(); err != nil {
+			return fmt.Errorf("read %s a second time: %w", f.name, err)
+		}
+	}
+	*l = Log{files: l.files, arranged: l.arranged, spools: l.spools, shared: l.shared}
+	l.queue, err = newMerge(l.files)
+	return err
+}
+
+// reopen restarts f after it has been read to its end.
+func (f *file) reopen() (err error) {
+	f.close()
+	switch part, isPart := f.source.(*io.SectionReader); {
+	case isPart:
+		_, err = part.Seek(0, io.SeekStart)
+	case f.spool != nil:
+		f.source, err = io.NewSectionReader(f.spool.file, 0, math.MaxInt64), f.spool.err
+	default:
+		f.opened, err = os.Open(f.name)
+		f.source = f.opened
+	}
+	if err == nil {
+		f.reset(f.detector.formats)
+	}
+	return err
 }

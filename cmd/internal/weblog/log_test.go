@@ -143,7 +143,7 @@ func TestLogLines(t *testing.T) {
 		bad     []weblog.BadLine
 	}{
 		"empty":             {"", 0, nil},
-		"one byte":          {"\x1f", 0, []weblog.BadLine{{Number: 1, Why: "in none of the known formats", Excerpt: "?"}}},
+		"one byte":          {"\x1f", 0, []weblog.BadLine{{Number: 1, Why: "matches no known format", Excerpt: "?"}}},
 		"blank lines":       {"\n \r\n\t\n\r\n", 0, nil},
 		"CRLF":              {line(1, "/") + "\r\n" + line(2, "/") + "\r\n", 2, nil},
 		"longest":           {line(1, "/"+long) + "\n" + line(2, "/"), 2, nil},
@@ -268,8 +268,8 @@ func TestLogArranged(t *testing.T) {
 	}
 }
 
-// TestLogArrangedInVain: requests that were logged hours late, one here and one there, begin no log of their own.
-func TestLogArrangedInVain(t *testing.T) {
+// TestLogArrangedStaysUnsorted: requests that were logged hours late, one here and one there, begin no log of their own.
+func TestLogArrangedStaysUnsorted(t *testing.T) {
 	var content strings.Builder
 	const lines, late = 80_000, 120
 	for i := range lines {
@@ -342,7 +342,7 @@ func TestLogOfManyFiles(t *testing.T) {
 	runtime.KeepAlive(log)
 }
 
-func TestLogPassesErrorsOn(t *testing.T) {
+func TestLogPropagatesErrors(t *testing.T) {
 	whole := gzipped(t, strings.Repeat(line(1, "/")+"\n", 100))
 	names := write(t, map[string]string{"cut.log.gz": whole[:len(whole)-8]})
 	log, err := weblog.Open(names, nil, weblog.Options{})
@@ -354,8 +354,8 @@ func TestLogPassesErrorsOn(t *testing.T) {
 	for ; err == nil; n++ {
 		_, err = log.Next()
 	}
-	if n != 101 || !errors.Is(err, lines.ErrDamaged) || !strings.Contains(err.Error(), names[0]) {
-		t.Errorf("after %d entries: %v; want 100 and ErrDamaged that names the file", n-1, err)
+	if n != 101 || !errors.Is(err, lines.ErrCorrupt) || !strings.Contains(err.Error(), names[0]) {
+		t.Errorf("after %d entries: %v; want 100 and ErrCorrupt that names the file", n-1, err)
 	}
 	if _, err := weblog.Open([]string{names[0], names[0] + ".no"}, nil, weblog.Options{}); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("absent file: error %v, want ErrNotExist", err)

@@ -7,30 +7,31 @@ import (
 	"time"
 )
 
-// merge reads files by the times of their next requests. Files that follow one another, as rotated ones do, are so read
-// one after the other.
+// A merge is a min-heap of files, ordered by the time of their next request. Files that do not
+// overlap, such as rotated logs, are thus read one after another.
 type merge []*stream
 
-// stream is a file in a merge.
+// A stream is a file in a merge.
 type stream struct {
 	*file
-	number int
-	began  time.Time // of the first request
-	at     time.Time // of the next request
-	head   request   // the next request; nothing if the file has been rewound
-	err    error     // what came instead of a next request, if that is not the end
+	index   int
+	firstAt time.Time // of the first request
+	at      time.Time // of the next request
+	head    request   // the next request; zero if the file has been rewound
+	err     error     // error in reading the next request
 }
 
-// newMerge looks for the first request of each file. Meanwhile only one that can't be rewound takes memory.
+// newMerge reads the first request of each file. It then rewinds the files if possible, so that
+// they hold no buffers until their turn.
 func newMerge(files []*file) (m merge, err error) {
 	for i, f := range files {
-		s := &stream{file: f, number: i}
+		s := &stream{file: f, index: i}
 		if s.head, err = f.next(); err == io.EOF {
 			continue
 		} else if err != nil {
 			return nil, err
 		}
-		s.at, s.began = s.head.At, s.head.At
+		s.at, s.firstAt = s.head.At, s.head.At
 		if len(files) > 1 && f.rewind() {
 			s.head = request{}
 		}
@@ -40,7 +41,7 @@ func newMerge(files []*file) (m merge, err error) {
 	return m, nil
 }
 
-// next returns the next request of all, or io.EOF.
+// next returns the earliest request of all files, or io.EOF.
 func (m *merge) next() (request, error) {
 	for len(*m) > 0 {
 		s := (*m)[0]
@@ -65,9 +66,11 @@ func (m *merge) next() (request, error) {
 
 func (m merge) Len() int { return len(m) }
 
-// Less has the file that began first go first within a second: the next of rotated files may begin in it.
+// Less breaks ties in favor of the file that started first, because a log may be rotated in the
+// middle of a second.
 func (m merge) Less(i, j int) bool {
-	return cmp.Or(m[i].at.Compare(m[j].at), m[i].began.Compare(m[j].began), cmp.Compare(m[i].number, m[j].number)) < 0
+	a, b := m[i], m[j]
+	return cmp.Or(a.at.Compare(b.at), a.firstAt.Compare(b.firstAt), cmp.Compare(a.index, b.index)) < 0
 }
 func (m merge) Swap(i, j int) { m[i], m[j] = m[j], m[i] }
 func (m *merge) Push(s any)   { *m = append(*m, s.(*stream)) }

@@ -8,33 +8,36 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// prefix is what a collector has put before the lines of a server. cut returns a line without it, if it has it.
+// A prefix is text that a log collector adds to a server's lines. cut removes it and reports
+// whether it was present.
 type prefix struct {
 	title string
 	cut   func(line string) (rest string, ok bool)
 }
 
-// prefixes are tried in this order, again and again until none fits.
+// prefixes are tried in this order, repeatedly, until none matches.
 var prefixes = []prefix{
 	{"docker compose logs", cutCompose},
 	{"kubectl logs --prefix", cutPod},
 	{"syslog", cutSyslog},
 	{"CRI", cutCRI},
 	{"timestamps", cutTimestamp},
-	{"JSON around it", cutEnvelope},
+	{"JSON envelope", cutEnvelope},
 }
 
-// maxPrefixes is how many may stand before one line.
+// maxPrefixes is the maximum number of prefixes removed from one line.
 const maxPrefixes = 4
 
-// levels are a line and what is left of it after each prefix.
-type levels struct {
+// layers holds a line and its remainder after each prefix: text[i] is the line without its first i
+// prefixes.
+type layers struct {
 	text     [maxPrefixes + 1]string
 	prefixes [maxPrefixes]*prefix
-	n        int // prefixes
+	n        int // number of prefixes
 }
 
-func (l *levels) cut(line string) {
+// cut fills l by removing the prefixes from line.
+func (l *layers) cut(line string) {
 	l.n, l.text[0] = 0, withoutColours(line)
 next:
 	for l.n < maxPrefixes {
@@ -52,7 +55,7 @@ next:
 
 var colours = regexp.MustCompile("\x1b\\[[0-9;]*m")
 
-// withoutColours takes out what makes a terminal change its colours, as it stands around the names of containers.
+// withoutColours removes ANSI color codes, which Docker puts around container names.
 func withoutColours(line string) string {
 	if strings.IndexByte(line, '\x1b') < 0 {
 		return line
@@ -60,7 +63,7 @@ func withoutColours(line string) string {
 	return colours.ReplaceAllString(line, "")
 }
 
-// cutCompose cuts "web-1  | ", as docker compose logs and docker service logs write it.
+// cutCompose removes the "web-1  | " of docker compose logs and docker service logs.
 func cutCompose(line string) (string, bool) {
 	end := 0
 	for end < len(line) && isNameByte(line[end]) {
@@ -77,7 +80,7 @@ func isNameByte(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.IndexByte("-_.@", c) >= 0
 }
 
-// cutPod cuts "[pod/web-7d9/nginx] ".
+// cutPod removes the "[pod/web-7d9/nginx] " of kubectl logs --prefix.
 func cutPod(line string) (string, bool) {
 	if !strings.HasPrefix(line, "[pod/") {
 		return "", false
@@ -86,7 +89,8 @@ func cutPod(line string) (string, bool) {
 	return rest, ok
 }
 
-// cutCRI cuts "2026-12-24T08:00:00.123456789Z stdout F ", as the logs of containers have it on a node of Kubernetes.
+// cutCRI removes the "2026-12-24T08:00:00.123456789Z stdout F " of container logs on a Kubernetes
+// node.
 func cutCRI(line string) (string, bool) {
 	rest, ok := cutTimestamp(line)
 	stream, rest, _ := strings.Cut(rest, " ")
@@ -94,7 +98,7 @@ func cutCRI(line string) (string, bool) {
 	return rest, ok && more && (stream == "stdout" || stream == "stderr") && (tag == "F" || tag == "P")
 }
 
-// cutTimestamp cuts the time that docker logs -t and kubectl logs --timestamps write.
+// cutTimestamp removes the time that docker logs -t and kubectl logs --timestamps add.
 func cutTimestamp(line string) (string, bool) {
 	if len(line) < 20 || line[4] != '-' || line[10] != 'T' {
 		return "", false
@@ -107,7 +111,8 @@ func cutTimestamp(line string) (string, bool) {
 	return rest, err == nil
 }
 
-// The forms of syslog, as files, journalctl and the network have them. A tag such as "nginx[812]:" ends the first.
+// Syslog headers as they appear in files, in journalctl and on the network. syslogStart ends with a
+// tag such as "nginx[812]:".
 var (
 	syslogStart = regexp.MustCompile(`^(?:<\d{1,3}>)?(?:` +
 		`[A-Z][a-z][a-z] [ \d]\d \d\d:\d\d:\d\d(?:\.\d+)?` + // RFC 3164, journalctl -o short and short-precise
@@ -118,7 +123,7 @@ var (
 	syslog5424 = regexp.MustCompile(`^<\d{1,3}>1 \S+ \S+ \S+ \S+ \S+ (?:-|(?:\[(?:[^"\]]|"(?:[^"\\]|\\.)*")*\])+) `)
 )
 
-// cutSyslog cuts "Dec 24 08:00:00 web1 nginx: " and its kind.
+// cutSyslog removes a syslog header such as "Dec 24 08:00:00 web1 nginx: ".
 func cutSyslog(line string) (string, bool) {
 	if len(line) < 16 || line[0] != '<' && line[3] != ' ' && line[4] != '-' && line[10] != '.' {
 		return "", false
@@ -131,16 +136,16 @@ func cutSyslog(line string) (string, bool) {
 	return "", false
 }
 
-// cutEnvelope returns the line that a JSON object holds beside others, as Docker keeps them on its disk, and journalctl,
-// Fluent Bit and Filebeat pass them on.
+// cutEnvelope extracts a line from a JSON envelope, as written by Docker, journalctl, Fluent Bit
+// and Filebeat.
 func cutEnvelope(line string) (string, bool) {
 	if !strings.HasPrefix(line, "{") {
 		return "", false
 	}
 	for _, name := range []string{"log", "MESSAGE", "message"} {
 		if strings.Contains(line, `"`+name+`"`) {
-			if held := gjson.Get(line, name); held.Type == gjson.String && held.Str != "" {
-				return withoutColours(strings.TrimRight(held.Str, "\r\n")), true
+			if inner := gjson.Get(line, name); inner.Type == gjson.String && inner.Str != "" {
+				return withoutColours(strings.TrimRight(inner.Str, "\r\n")), true
 			}
 		}
 	}

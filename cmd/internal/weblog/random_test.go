@@ -77,7 +77,7 @@ func TestRandomRequests(t *testing.T) {
 	formatNames, prefixNames := slices.Sorted(maps.Keys(writers)), slices.Sorted(maps.Keys(behind))
 	for seed := range uint64(300) {
 		random := rand.New(rand.NewPCG(seed, 9))
-		r := newRecogniser(formats)
+		r := newDetector(formats)
 		for range 30 {
 			format, want := formatNames[random.IntN(len(formatNames))], randomEntry(random)
 			line := writers[format](&want)
@@ -86,7 +86,7 @@ func TestRandomRequests(t *testing.T) {
 				prefix = prefixNames[random.IntN(len(prefixNames))]
 				line = behind[prefix](line)
 			}
-			var s seen
+			var s record
 			err := r.read(line, &s)
 			s.setClient(Auto)
 			switch format { // what these formats don't have
@@ -122,10 +122,10 @@ func FuzzLine(f *testing.F) {
 				return
 			}
 		}
-		r := newRecogniser(which)
+		r := newDetector(which)
 		read := int64(0)
 		for line := range strings.SplitSeq(lines, "\n") {
-			var s seen
+			var s record
 			if r.read(line, &s) != nil {
 				continue
 			}
@@ -138,7 +138,7 @@ func FuzzLine(f *testing.F) {
 				t.Errorf("Printable(%q) = %q", s.Agent, shown)
 			}
 		}
-		for _, u := range r.uses {
+		for _, u := range r.counts {
 			read -= u.lines
 		}
 		if read != 0 {

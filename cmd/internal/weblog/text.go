@@ -7,8 +7,8 @@ import (
 	"unicode"
 )
 
-// text returns what a field says: nothing for "-", and what its escapes stand for.
-func text(field string) string {
+// fieldValue returns the unescaped value of a field, or "" for "-".
+func fieldValue(field string) string {
 	if field == "-" {
 		return ""
 	}
@@ -18,11 +18,11 @@ func text(field string) string {
 	return unescape(field)
 }
 
-// controls are the letters that Apache writes after a backslash, and what they stand for.
+// controls maps the characters that Apache writes after a backslash to their values.
 var controls = strings.NewReplacer("b", "\b", "f", "\f", "n", "\n", "r", "\r", "t", "\t", "v", "\v", `"`, `"`, `\`, `\`)
 
-// unescape undoes the escapes of Apache and nginx: \" \\ \n and its kind, and \xhh for any byte. A backslash before
-// anything else stands for itself.
+// unescape decodes the backslash escapes of Apache and nginx: those in controls, and \xhh for any
+// byte. Other backslashes are kept.
 func unescape(s string) string {
 	var b strings.Builder
 	b.Grow(len(s))
@@ -50,12 +50,13 @@ func unescape(s string) string {
 	}
 }
 
-// Printable returns s in at most limit printable characters: what cannot be shown, or could move a terminal's cursor,
-// is a question mark, and a text that is cut ends in three dots. A limit below 3 counts as 3.
+// Printable makes s safe to show on a terminal. It replaces unprintable characters with question
+// marks and truncates the result to limit characters, ending it with "..." if it was cut. The
+// minimum limit is 3.
 func Printable(s string, limit int) string {
 	limit = max(limit, 3)
 	var b strings.Builder
-	n, cut := 0, 0 // characters so far, and the bytes of those that leave room for the dots
+	n, cut := 0, 0 // characters written, and the byte offset at which "..." would go
 	for _, r := range s {
 		if n == limit {
 			return b.String()[:cut] + "..."
@@ -71,7 +72,7 @@ func Printable(s string, limit int) string {
 	return b.String()
 }
 
-// Place says where a line stands: "line 7", or "line 7 of access.log" if file is not "".
+// Place formats a position in a log: "line 7", or "line 7 of access.log" if file is not "".
 func Place(file string, line int) string {
 	if file == "" {
 		return fmt.Sprintf("line %d", line)

@@ -8,11 +8,11 @@ import (
 )
 
 var (
-	errTime = errors.New("time does not exist, or is in no known form")
+	errTime = errors.New("time is invalid or has an unknown format")
 	errYear = errors.New("year is not in 1970 to 2261")
 )
 
-// Layouts of servers. Fractions of a second may follow the seconds in any of them.
+// Time layouts that servers use. Each also accepts fractional seconds.
 var (
 	slashed = []string{"02/Jan/2006:15:04:05 -0700", "02/Jan/2006:15:04:05", "02/Jan/2006 15:04:05"}
 	wall    = []string{"2006/01/02 15:04:05"}
@@ -23,7 +23,7 @@ var (
 	}
 )
 
-// parseTime reads a time as servers write it, and returns it in UTC. One without a zone is taken as UTC.
+// parseTime parses a logged time and returns it in UTC. A time without a zone is read as UTC.
 func parseTime(s string) (time.Time, error) {
 	var layouts []string
 	switch {
@@ -38,18 +38,18 @@ func parseTime(s string) (time.Time, error) {
 	}
 	for _, layout := range layouts {
 		if at, err := time.Parse(layout, s); err == nil {
-			return inRange(at.UTC())
+			return checkYear(at.UTC())
 		}
 	}
 	return time.Time{}, errTime
 }
 
-// parseEpoch reads what has passed since 1970, with or without a fraction: seconds or, if there are too many digits for
-// that, thousandths, millionths or billionths of them.
+// parseEpoch parses a Unix time with an optional fraction. The number of digits determines the
+// unit: seconds, milliseconds, microseconds or nanoseconds.
 func parseEpoch(s string) (time.Time, error) {
 	whole, fraction, _ := strings.Cut(s, ".")
 	n, err := strconv.ParseInt(whole, 10, 64)
-	if err != nil || n < 0 || len(whole) < 9 { // a number below that is a duration
+	if err != nil || n < 0 || len(whole) < 9 { // a shorter number is a duration
 		return time.Time{}, errTime
 	}
 	unit := time.Second
@@ -61,18 +61,18 @@ func parseEpoch(s string) (time.Time, error) {
 	}
 	part, ok := 0, true
 	if fraction != "" {
-		part, ok = number((fraction + "000000000")[:9], 9)
+		part, ok = parseNumber((fraction + "000000000")[:9], 9)
 	}
 	if !ok {
 		return time.Time{}, errTime
 	}
 	perSecond := int64(time.Second / unit)
 	at := time.Unix(n/perSecond, n%perSecond*int64(unit)).Add(time.Duration(part) * unit / time.Second)
-	return inRange(at.UTC())
+	return checkYear(at.UTC())
 }
 
-func inRange(at time.Time) (time.Time, error) {
-	if at.Year() < 1970 || at.Year() > 2261 { // nanoseconds since 1970 end in 2262
+func checkYear(at time.Time) (time.Time, error) {
+	if at.Year() < 1970 || at.Year() > 2261 { // UnixNano overflows in 2262
 		return time.Time{}, errYear
 	}
 	return at, nil

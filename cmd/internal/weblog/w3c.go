@@ -6,59 +6,60 @@ import (
 )
 
 var (
-	errNoFields = errors.New("no #Fields line stands before it, which names the fields of W3C's extended format")
-	errColumns  = errors.New("fewer fields than the #Fields line before it names")
+	errNoFields = errors.New("no preceding #Fields line, which the W3C extended format requires")
+	errColumns  = errors.New("fewer fields than the preceding #Fields line declares")
 )
 
-// w3c reads W3C's extended format, as IIS, CloudFront and others write it: #Fields says what the lines behind it hold.
+// w3c parses the W3C extended format of IIS, CloudFront and others. A #Fields directive declares
+// the columns of the lines after it.
 type w3c struct {
-	fields []place // of a part that does not exist where a field is not used
-	date   string  // of #Date, for lines with none
+	fields []fieldRef // kind is numFieldKinds if the column is ignored
+	date   string     // from #Date, for lines without a date
 }
 
 func newW3C() parser { return new(w3c).parse }
 
-func (w *w3c) parse(line string, s *seen) error {
+func (w *w3c) parse(line string, s *record) error {
 	if strings.HasPrefix(line, "#") {
-		return w.heading(line)
+		return w.parseDirective(line)
 	}
 	if w.fields == nil {
 		return errNoFields
 	}
 	var v values
 	tabs := strings.Contains(line, "\t")
-	for i, at := range w.fields {
+	for i, ref := range w.fields {
 		field, rest, more := cutField(line, tabs)
 		if !more && i < len(w.fields)-1 {
 			return errColumns
 		}
-		if line = rest; at.part < parts {
-			v.set(at, field)
+		if line = rest; ref.kind < numFieldKinds {
+			v.set(ref, field)
 		}
 	}
-	if v.text[partDate] == "" {
-		v.text[partDate] = w.date
+	if v.text[fieldDate] == "" {
+		v.text[fieldDate] = w.date
 	}
-	if agent := v.text[partAgent]; tabs {
-		v.text[partAgent] = decoded(agent)
+	if agent := v.text[fieldAgent]; tabs {
+		v.text[fieldAgent] = percentDecode(agent)
 	} else { // IIS writes + for a space
-		v.text[partAgent] = strings.ReplaceAll(agent, "+", " ")
+		v.text[fieldAgent] = strings.ReplaceAll(agent, "+", " ")
 	}
 	return v.fill(s)
 }
 
-// heading takes in a line such as "#Fields: date time c-ip".
-func (w *w3c) heading(line string) error {
+// parseDirective parses a line such as "#Fields: date time c-ip".
+func (w *w3c) parseDirective(line string) error {
 	name, value, _ := strings.Cut(line, ":")
 	switch strings.ToLower(name) {
 	case "#fields":
 		w.fields = nil
 		for name := range strings.FieldsSeq(value) {
-			at, ok := places[string(appendName(nil, name))]
+			ref, ok := fieldsByName[string(appendName(nil, name))]
 			if !ok {
-				at.part = parts
+				ref.kind = numFieldKinds
 			}
-			w.fields = append(w.fields, at)
+			w.fields = append(w.fields, ref)
 		}
 	case "#date":
 		w.date, _, _ = strings.Cut(strings.TrimSpace(value), " ")
@@ -69,7 +70,8 @@ func (w *w3c) heading(line string) error {
 	return errNoRequest
 }
 
-// cutField returns the first field of a line: up to a tab, or to a space that does not stand in quotes.
+// cutField cuts the first field off line. The field ends at a tab if tabs is set, and otherwise at
+// an unquoted space.
 func cutField(line string, tabs bool) (field, rest string, more bool) {
 	if tabs {
 		return strings.Cut(line, "\t")

@@ -2,53 +2,54 @@ package weblog
 
 import "container/heap"
 
-// The window's limits. At a thousand requests a second, one that is logged a minute after it came still finds its place.
-// The second keeps memory small if lines are long.
+// Limits of the window. At 1,000 requests per second, a request that is logged a minute late is
+// still sorted correctly. windowBytes bounds memory use if lines are long.
 const (
 	windowEntries = 1 << 16
 	windowBytes   = 64 << 20
 )
 
-// window puts requests in order that are nearly so: it gives out the earliest when it is full.
+// A window sorts nearly sorted requests. The reader fills it and then takes the earliest request.
 type window struct {
-	waiting waiting
-	puts    uint64
-	size    int
+	requests requestHeap
+	puts     uint64
+	size     int
 }
 
-type waiting []placed
+type requestHeap []heapItem
 
-// placed is a request with what it is sorted by.
-type placed struct {
+// A heapItem is a request with its sort key. Arrival order breaks ties, which makes the sort
+// stable.
+type heapItem struct {
 	at    int64 // nanoseconds since 1970
 	order uint64
 	request
 }
 
-func (w *window) full() bool  { return len(w.waiting) >= windowEntries || w.size >= windowBytes }
-func (w *window) empty() bool { return len(w.waiting) == 0 }
+func (w *window) full() bool  { return len(w.requests) >= windowEntries || w.size >= windowBytes }
+func (w *window) empty() bool { return len(w.requests) == 0 }
 
 func (w *window) put(r request) {
 	w.puts++
 	w.size += r.size
-	heap.Push(&w.waiting, placed{r.At.UnixNano(), w.puts, r})
+	heap.Push(&w.requests, heapItem{r.At.UnixNano(), w.puts, r})
 }
 
 func (w *window) take() *Entry {
-	first := heap.Pop(&w.waiting).(placed)
+	first := heap.Pop(&w.requests).(heapItem)
 	w.size -= first.size
 	return first.Entry
 }
 
-func (w waiting) Len() int { return len(w) }
-func (w waiting) Less(i, j int) bool {
+func (w requestHeap) Len() int { return len(w) }
+func (w requestHeap) Less(i, j int) bool {
 	return w[i].at < w[j].at || w[i].at == w[j].at && w[i].order < w[j].order
 }
-func (w waiting) Swap(i, j int) { w[i], w[j] = w[j], w[i] }
-func (w *waiting) Push(p any)   { *w = append(*w, p.(placed)) }
-func (w *waiting) Pop() any {
+func (w requestHeap) Swap(i, j int) { w[i], w[j] = w[j], w[i] }
+func (w *requestHeap) Push(p any)   { *w = append(*w, p.(heapItem)) }
+func (w *requestHeap) Pop() any {
 	last := (*w)[len(*w)-1]
-	(*w)[len(*w)-1] = placed{} // let go of its entry
+	(*w)[len(*w)-1] = heapItem{} // release the entry
 	*w = (*w)[:len(*w)-1]
 	return last
 }
