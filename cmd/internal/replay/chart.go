@@ -6,61 +6,61 @@ import (
 	"time"
 )
 
-// Marks of the chart: letters, so that it needs neither colour nor a special font.
+// The bars are drawn in ASCII, so the chart needs neither color nor a special font.
 const (
 	admittedMark = "#"
 	deniedMark   = "x"
 )
 
-// chart draws one row per slot, earliest first: its time, a bar of what was admitted and then what was denied, and the
-// two counts. All bars have one scale.
-func (r *Report) chart(b *strings.Builder, width int) {
-	most := int64(0)
+// writeChart draws one row per slot: its time, a stacked bar of admitted and denied requests, and
+// the two counts. All bars have the same scale.
+func (r *Report) writeChart(b *strings.Builder, width int) {
+	peak := int64(0)
 	for _, s := range r.Timeline.Slots {
-		most = max(most, s.Admitted+s.Denied)
+		peak = max(peak, s.Admitted+s.Denied)
 	}
-	if most == 0 {
+	if peak == 0 {
 		return
 	}
 	layout := r.Timeline.layout()
-	digits := max(len(fmt.Sprint(most)), len("admitted"))
-	bars := width - len(layout) - len(" |") - len("|") - 2*(digits+1)
-	fmt.Fprintf(b, "\nrequests over time, %s a row (%s admitted, %s denied; a full bar is %d)\n", words(r.Timeline.Slot),
-		admittedMark, deniedMark, most)
-	fmt.Fprintf(b, "%-*s |0%*d| %*s %*s\n", len(layout), "UTC", bars-1, most, digits, "admitted", digits, "denied")
+	digits := max(len(fmt.Sprint(peak)), len("admitted"))
+	barWidth := width - len(layout) - len(" |") - len("|") - 2*(digits+1)
+	fmt.Fprintf(b, "\nrequests over time, %s per row (%s admitted, %s denied; a full bar is %d)\n",
+		formatSlot(r.Timeline.Slot), admittedMark, deniedMark, peak)
+	fmt.Fprintf(b, "%-*s |0%*d| %*s %*s\n", len(layout), "UTC", barWidth-1, peak, digits, "admitted", digits, "denied")
 	for i, s := range r.Timeline.Slots {
 		at := r.Timeline.Start.Add(time.Duration(i) * r.Timeline.Slot)
-		admitted, denied := marks(s, most, bars)
-		fmt.Fprintf(b, "%s |%s%s%s| %*d %*d\n", at.Format(layout), strings.Repeat(admittedMark, admitted),
-			strings.Repeat(deniedMark, denied), strings.Repeat(" ", bars-admitted-denied), digits, s.Admitted, digits, s.Denied)
+		admitted, denied := barLengths(s, peak, barWidth)
+		bar := strings.Repeat(admittedMark, admitted) + strings.Repeat(deniedMark, denied)
+		fmt.Fprintf(b, "%s |%-*s| %*d %*d\n", at.Format(layout), barWidth, bar, digits, s.Admitted, digits, s.Denied)
 	}
 }
 
-// marks returns how many marks of each kind a slot gets if most requests fill all bars of a row. What happened at all
-// is never without a mark. bars is at least 2.
-func marks(s SlotCount, most int64, bars int) (admitted, denied int) {
-	both := s.Admitted + s.Denied
-	if both == 0 {
+// barLengths returns the lengths of a slot's two bar segments, where peak requests fill barWidth
+// columns. A non-zero count always gets at least one column. barWidth must be at least 2.
+func barLengths(s SlotCount, peak int64, barWidth int) (admitted, denied int) {
+	total := s.Admitted + s.Denied
+	if total == 0 {
 		return 0, 0
 	}
-	all := scaled(both, most, bars)
-	denied = scaled(s.Denied, most, bars)
+	length := scaled(total, peak, barWidth)
+	denied = scaled(s.Denied, peak, barWidth)
 	switch {
-	case s.Admitted == 0 || denied < all:
-	case all == 1:
-		all = 2
+	case s.Admitted == 0 || denied < length:
+	case length == 1:
+		length = 2
 	default:
 		denied--
 	}
-	return all - denied, denied
+	return length - denied, denied
 }
 
-// scaled is count of most in bars, rounded up.
-func scaled(count, most int64, bars int) int {
-	return int((count*int64(bars) + most - 1) / most) // a log has no 2^53 lines: no overflow
+// scaled returns count/peak of barWidth, rounded up.
+func scaled(count, peak int64, barWidth int) int {
+	return int((count*int64(barWidth) + peak - 1) / peak) // cannot overflow below 2^53 lines
 }
 
-// layout is how the start of a slot is written: as precisely as its length asks for.
+// layout returns a time layout that is precise enough for the slot length.
 func (t *Timeline) layout() string {
 	switch {
 	case t.Slot >= day:
@@ -71,8 +71,8 @@ func (t *Timeline) layout() string {
 	return time.DateTime
 }
 
-// words writes a slot's length: 30s, 15m, 3h, 2 days.
-func words(d time.Duration) string {
+// formatSlot formats a slot length: 30s, 15m, 3h, 2 days.
+func formatSlot(d time.Duration) string {
 	switch {
 	case d == day:
 		return "1 day"

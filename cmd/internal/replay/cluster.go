@@ -15,28 +15,31 @@ import (
 	"github.com/drossel-dev/drossel/transport/mem"
 )
 
-// Cluster is a Limiter: nodes as they run in production, in this process, connected in memory, with the log's time for
-// their clock. Checks go to the nodes in turn. Close it after use.
+// A Cluster is a Limiter made of real nodes that run in this process, over an in-memory network and
+// on the log's clock. Checks are sent to the nodes round-robin. The caller must close it.
 type Cluster struct {
 	nodes []*node.Node
 	clock *logClock
 	next  int
 }
 
-// logClock stands at the instant of the entry that is being replayed.
+// A logClock reports the time of the entry being replayed.
 type logClock struct{ now atomic.Int64 }
 
 func (c *logClock) Now() bucket.Instant { return bucket.Instant(c.now.Load()) }
 
-// patience is how long a check may wait for another node. Only this process can be slow here, and that must not make a
-// failure rule decide.
-const patience = time.Minute
+// checkDeadline is how long a check waits for another node. It is generous, because a stall of this
+// process must not trigger a fallback.
+const checkDeadline = time.Minute
 
 const maxNodes = 100
 
-// ExactNodes returns how many of the wanted nodes can replay the named policy exactly, or all that match if name is "". That is one
-// if a request may go by several buckets: a node ends its holds at other nodes after it has answered, when the log's clock has moved
-// on. A number out of range is left for NewCluster to refuse.
+// ExactNodes returns the number of nodes, at most wanted, that can replay the named policy exactly.
+// An empty name means all matching policies.
+//
+// The result is 1 if a request may involve several buckets, because a node releases its holds on
+// other nodes after it has replied, when the log's clock has already advanced. An out-of-range
+// wanted is returned as is, for NewCluster to reject.
 func ExactNodes(wanted int, set *policy.Set, name string) int {
 	several := set.Len() > 1
 	if p, err := set.Policy(name); err == nil {
@@ -49,9 +52,9 @@ func ExactNodes(wanted int, set *policy.Set, name string) int {
 	return wanted
 }
 
-// NewCluster starts so many nodes, 1 to 100, that know the policies, and decide every check of them at the owner of its
-// key: what is lent is not there for others meanwhile, and what is sampled is not decided, so that with either the
-// answers would depend on how many nodes there are. It returns when all are connected.
+// NewCluster starts 1 to 100 nodes with the given policies and waits until all are connected. It
+// disables leases and sampling, so that the key's owner decides every check. Otherwise the results
+// would depend on the number of nodes.
 func NewCluster(ctx context.Context, nodes int, policies *policy.Set) (*Cluster, error) {
 	if nodes < 1 || nodes > maxNodes {
 		return nil, fmt.Errorf("%d nodes, want 1 to %d", nodes, maxNodes)
@@ -69,7 +72,7 @@ func NewCluster(ctx context.Context, nodes int, policies *policy.Set) (*Cluster,
 	network := new(mem.Network)
 	for _, m := range members {
 		n, err := node.New(node.Config{
-			Name: m.ID, Policies: policies, Deadline: patience, Clock: c.clock,
+			Name: m.ID, Policies: policies, Deadline: checkDeadline, Clock: c.clock,
 			Connect: func(own transport.Hello, secret []byte) (node.Network, node.Membership) {
 				return network.Node(own.ID, own, secret), members
 			},
@@ -80,22 +83,23 @@ func NewCluster(ctx context.Context, nodes int, policies *policy.Set) (*Cluster,
 		}
 		c.nodes = append(c.nodes, n)
 	}
-	// All at once: each waits for some time for another that says which policies apply.
+	// Start the nodes concurrently, because each waits a while for a peer to tell it the current
+	// policies.
 	starting, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, n := range c.nodes {
-		all.Go(func() {
+		wg.Go(func() {
 			err := n.Start(starting)
 			if err == nil {
-				err = connected(starting, n, nodes-1)
+				err = waitConnected(starting, n, nodes-1)
 			}
 			if err != nil {
 				fail(err)
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	if err := context.Cause(starting); err != nil {
 		c.Close()
 		return nil, err
@@ -103,11 +107,11 @@ func NewCluster(ctx context.Context, nodes int, policies *policy.Set) (*Cluster,
 	return c, nil
 }
 
-// connected waits until a node is connected to so many others.
-func connected(ctx context.Context, n *node.Node, others int) error {
+// waitConnected waits until n is connected to the given number of peers.
+func waitConnected(ctx context.Context, n *node.Node, peers int) error {
 	ticks := time.NewTicker(time.Millisecond)
 	defer ticks.Stop()
-	for n.Stats().LinksUp < others {
+	for n.Stats().LinksUp < peers {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -117,19 +121,19 @@ func connected(ctx context.Context, n *node.Node, others int) error {
 	return nil
 }
 
-// Check sets the clock to at and asks the next node.
+// Check sets the clock to at and sends req to the next node.
 func (c *Cluster) Check(ctx context.Context, at time.Time, req policy.Request) (policy.Decision, error) {
 	c.clock.now.Store(at.UnixNano())
 	n := c.nodes[c.next]
 	c.next = (c.next + 1) % len(c.nodes)
 	d, err := n.Check(ctx, req)
 	if err == nil && d.Degraded {
-		err = fmt.Errorf("node %s could not reach the owner of a key within %v", n.Name(), patience)
+		err = fmt.Errorf("node %s could not reach the owner of a key within %v", n.Name(), checkDeadline)
 	}
 	return d, err
 }
 
-// Close ends the nodes.
+// Close stops the nodes.
 func (c *Cluster) Close() {
 	for _, n := range c.nodes {
 		n.Close()

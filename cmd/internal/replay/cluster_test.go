@@ -51,8 +51,8 @@ func TestClusterIsOneBucket(t *testing.T) {
 	}
 }
 
-// TestClusterKnowsAddresses: clients of one network that the policies take for one share a bucket, and who is exempt is.
-func TestClusterKnowsAddresses(t *testing.T) {
+// TestClusterGroupsAddresses: clients of one network that the policies take for one share a bucket, and who is exempt is.
+func TestClusterGroupsAddresses(t *testing.T) {
 	policies, err := policy.Parse("limits.yaml", []byte(`version: 1
 attributes: {ip: {ipv6: 64}}
 exempt: [{ip: 10.0.0.0/8}]

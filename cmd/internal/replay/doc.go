@@ -1,8 +1,9 @@
-// Package replay plays an access log through a limiter and reports who would have been limited.
+// Package replay runs an access log through a limiter and reports who would have been limited.
 //
-// The log's own time is the time of every check, so days of a log take seconds, and the answer is that of the limiter
-// under test, whatever it is: one bucket or a whole cluster. Examine then plays the log once more, to follow the keys
-// that were denied most and to compare other policies.
+// Every check uses the logged time, so days of traffic replay in seconds. The limiter can be
+// anything from one bucket to a whole cluster. Run produces the totals. Examine makes a second pass
+// to follow the most denied keys and to compare alternative policies.
 //
-// What it does not do: read logs (weblog), decide (the Limiter does), wait, or send the requests to anybody.
+// The package does not parse logs (see weblog), make decisions (the Limiter does), sleep, or send
+// the logged requests anywhere.
 package replay

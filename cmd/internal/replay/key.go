@@ -12,17 +12,18 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// salt keeps a reader of a report from testing guesses against the hashes of secrets.
+// salt prevents a reader of a report from testing guesses against the hashes of secrets.
 var salt = sync.OnceValue(rand.Text)
 
-// keyWriter writes keys as the replayed policies treat them: addresses as the networks that count, and secrets as hashes.
-type keyWriter struct {
-	policy *policy.Policy // knows no secrets, because it would write them all alike
+// A keyFormatter formats keys the way the replayed policies group them: addresses as their
+// networks, and secret attributes as hashes.
+type keyFormatter struct {
+	policy *policy.Policy // has no secret attributes, because it would mask them all alike
 	kinds  map[string]policy.Attribute
 }
 
-func newKeyWriter(opt Options) (*keyWriter, error) {
-	w := &keyWriter{policy: &policy.Policy{Name: "replay", Key: opt.Key, Unlimited: true}, kinds: opt.Attributes}
+func newKeyFormatter(opt Options) (*keyFormatter, error) {
+	w := &keyFormatter{policy: &policy.Policy{Name: "replay", Key: opt.Key, Unlimited: true}, kinds: opt.Attributes}
 	public := maps.Clone(opt.Attributes)
 	maps.DeleteFunc(public, func(_ string, a policy.Attribute) bool { return a.Hash })
 	if len(public) == 0 {
@@ -35,20 +36,19 @@ func newKeyWriter(opt Options) (*keyWriter, error) {
 	return w, err
 }
 
-// key returns the key of a request as people read it: the way everything else writes it, so that what the replay
-// names can be found again. ok is false if the request lacks an attribute of the key. Different keys have different
-// texts.
-func (w *keyWriter) key(req *policy.Request) (key string, ok bool) {
+// key returns the key of req in the notation used throughout Drossel, so that users can look it up
+// elsewhere. Different keys have different texts. ok is false if req is missing a key attribute.
+func (w *keyFormatter) key(req *policy.Request) (key string, ok bool) {
 	for _, part := range w.policy.Key {
-		there := false
+		present := false
 		for name := range strings.SplitSeq(part, "|") {
 			value := req.Attributes[name]
-			if there = there || value != ""; value != "" && w.kinds[name].Hash {
+			if present = present || value != ""; value != "" && w.kinds[name].Hash {
 				req = &policy.Request{Attributes: maps.Clone(req.Attributes)}
 				req.Attributes[name] = hashed(value)
 			}
 		}
-		if !there {
+		if !present {
 			return "", false
 		}
 	}
@@ -61,8 +61,8 @@ func hashed(secret string) string {
 	return fmt.Sprintf("hash-%.8x", h.Sum(nil))
 }
 
-// public returns the value of an attribute, unless it is a secret.
-func (w *keyWriter) public(req *policy.Request, name string) string {
+// public returns the value of an attribute, or "" if the attribute is secret.
+func (w *keyFormatter) public(req *policy.Request, name string) string {
 	if w.kinds[name].Hash {
 		return ""
 	}

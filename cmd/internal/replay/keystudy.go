@@ -10,7 +10,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/weblog"
 )
 
-// KeyStudy is what one key asked for, and what it got.
+// A KeyStudy describes the requests and decisions of one key.
 type KeyStudy struct {
 	KeyCount
 	// Timeline covers the whole log.
@@ -19,48 +19,51 @@ type KeyStudy struct {
 	FirstDenied, LastDenied time.Time
 	// ByLimit counts its denials.
 	ByLimit map[LimitID]int64
-	// Routes, Folders (such as "/v1/users/*") and Agents count its requests. Secrets are left out.
+	// Routes, Folders (such as "/v1/users/*") and Agents count the key's requests. Secret
+	// attributes are omitted.
 	Routes, Folders, Agents Frequent
-	// Worst is the stretch with most denials.
+	// Worst is the stretch with the most denials.
 	Worst Stretch
 
-	current Stretch
-	counts  counts    // of current
-	rested  time.Time // when the key's limits have regained all that it took
+	current    Stretch
+	counts     histogram // decisions in the current stretch
+	refilledAt time.Time // when the key's limits will be full again
 }
 
-// Stretch is a run of requests of one key. It ends when the key's limits have been unused for a minute.
+// A Stretch is a period of activity of one key. It ends once the key's limits have been fully
+// refilled for a minute.
 type Stretch struct {
 	SlotCount
 	// First and Last are the times of its first and last request.
 	First, Last time.Time
-	// Timeline reaches from First to Last.
+	// Timeline spans First to Last.
 	Timeline Timeline
-	// Limit denied first. It is zero unless it is a token bucket of this key alone, from which each request takes one token.
+	// Limit is the limit that denied first. It is set only for a token bucket that belongs to this
+	// key alone and charges one token per request.
 	Limit bucket.Limit
 }
 
 func (k *KeyStudy) add(at time.Time, d *policy.Decision) {
-	if at.Sub(k.rested) > time.Minute {
+	if at.Sub(k.refilledAt) > time.Minute {
 		k.endStretch()
 		k.current.First = at
 	}
-	if rested := at.Add(d.ResetAfter); rested.After(k.rested) {
-		k.rested = rested
+	if refilledAt := at.Add(d.ResetAfter); refilledAt.After(k.refilledAt) {
+		k.refilledAt = refilledAt
 	}
-	one := SlotCount{Admitted: 1}
+	delta := SlotCount{Admitted: 1}
 	if !d.Allowed {
 		if k.Denied == 0 {
 			k.FirstDenied = at
 		}
-		one, k.LastDenied = SlotCount{Denied: 1}, at
+		delta, k.LastDenied = SlotCount{Denied: 1}, at
 		k.ByLimit[LimitID{d.Policy, d.LimitName}]++
 	}
-	k.Admitted += one.Admitted
-	k.Denied += one.Denied
-	k.Timeline.slot(at).add(one)
-	k.counts.at(at).add(one)
-	k.current.add(one)
+	k.Admitted += delta.Admitted
+	k.Denied += delta.Denied
+	k.Timeline.slot(at).add(delta)
+	k.counts.at(at).add(delta)
+	k.current.add(delta)
 	k.current.Last = at
 }
 
@@ -69,10 +72,11 @@ func (k *KeyStudy) endStretch() {
 		k.Worst = k.current
 		k.Worst.Timeline = k.counts.timeline(k.Worst.First, k.Worst.Last)
 	}
-	k.current, k.counts = Stretch{}, counts{}
+	k.current, k.counts = Stretch{}, histogram{}
 }
 
-// findLimit sets Limit from a denial. key holds the attributes by which keys are listed.
+// findLimit sets s.Limit from the denial d. key lists the attributes by which the report groups
+// requests.
 func (s *Stretch) findLimit(set *policy.Set, key []string, req *policy.Request, d *policy.Decision) {
 	p, err := set.Policy(d.Policy)
 	if err != nil || !slices.Equal(p.Key, key) || req.Policy == "" && len(p.When)+len(p.Not) > 0 {
@@ -86,7 +90,7 @@ func (s *Stretch) findLimit(set *policy.Set, key []string, req *policy.Request, 
 	}
 }
 
-// folderOf keeps the first two folders of a route.
+// folderOf returns the folder of a route, at most two levels deep, followed by "*".
 func folderOf(route string) string {
 	parts := strings.SplitN(route, "/", 4)
 	if len(parts) > 2 {
@@ -96,15 +100,16 @@ func folderOf(route string) string {
 }
 
 const (
-	maxFrequent = 1000 // different texts
-	maxText     = 200  // characters of one
+	maxFrequent = 1000 // distinct strings
+	maxText     = 200  // characters per string
 )
 
-// Frequent counts texts in bounded memory, by the method of Misra and Gries.
+// Frequent counts strings in bounded memory, using the Misra-Gries algorithm.
 type Frequent struct {
-	// Counts has every text that makes up more than a thousandth of all.
+	// Counts includes every string that accounts for more than 0.1% of the total.
 	Counts map[string]int64
-	// Inexact says that there were too many different texts. Each count may then lack a thousandth of all.
+	// Inexact reports that there were too many distinct strings. Each count may then be low by 0.1%
+	// of the total.
 	Inexact bool
 }
 

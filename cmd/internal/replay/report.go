@@ -12,27 +12,28 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/weblog"
 )
 
-// defaultTop is the length of the list of denied keys.
+// defaultTop is the default of Options.Top.
 const defaultTop = 10
 
-// Report is what became of a log.
+// A Report is the result of a replay.
 type Report struct {
-	// Requests is the number of entries that were decided: Admitted and Denied together.
+	// Requests is the number of decided entries, the sum of Admitted and Denied.
 	Requests, Admitted, Denied int64
-	// Unread counts lines of the log that could not be understood, NoKey entries that lack a key attribute, and Refused
-	// entries that the limiter found invalid. None of them was decided.
-	Unread, NoKey, Refused int64
-	// RefusedWhy is what the limiter said of the first refused entry, with its line; empty if there is none.
+	// Unparsed counts unparsable lines, NoKey counts entries without a key attribute, and Refused
+	// counts entries that the limiter rejected as invalid. None of them is included in Requests.
+	Unparsed, NoKey, Refused int64
+	// RefusedWhy is the position and error of the first rejected entry, if any.
 	RefusedWhy string
-	// Keys is the number of different keys, DeniedKeys of those denied at least once.
+	// Keys is the number of distinct keys. DeniedKeys is the number that were denied at least once.
 	Keys, DeniedKeys int64
 	// Nodes is the number of nodes that decided.
 	Nodes int
-	// By are the attributes that made the key.
+	// By lists the attributes that form the key.
 	By []string
-	// Top are the keys denied most, by denials and then by key. Each was denied at least once.
+	// Top lists the most denied keys, ordered by denials and then by key. Each was denied at least
+	// once.
 	Top []KeyCount
-	// Log says what was read, the first lines that could not be understood among it.
+	// Log describes the input, including the first unparsable lines.
 	Log weblog.Summary
 	// First and Last are the times of the log's first and last entry; zero if it has none.
 	First, Last time.Time
@@ -40,19 +41,19 @@ type Report struct {
 	Timeline Timeline
 }
 
-// KeyCount is what one key got.
+// A KeyCount counts the decisions for one key.
 type KeyCount struct {
-	// Key is the key as policy.Policy.KeyText writes it; empty if the policy has no key attributes.
+	// Key is formatted by policy.Policy.KeyText. It is empty if the policy has no key attributes.
 	Key string `json:"key"`
 	// Admitted and Denied count its requests.
 	Admitted int64 `json:"admitted"`
 	Denied   int64 `json:"denied"`
 }
 
-func (r *Report) skipped() int64 { return r.Unread + r.NoKey + r.Refused }
+func (r *Report) skipped() int64 { return r.Unparsed + r.NoKey + r.Refused }
 
-// WriteJSON writes the report as one JSON object on a line of its own. "skipped" counts all entries and lines that were
-// not decided. The error is that of w.
+// WriteJSON writes the report as one line of JSON. The field "skipped" counts all lines that were
+// not decided.
 func (r *Report) WriteJSON(w io.Writer) error {
 	top := r.Top
 	if top == nil {
@@ -72,52 +73,55 @@ func (r *Report) WriteJSON(w io.Writer) error {
 		Formats    []string   `json:"formats,omitempty"`
 	}{r.Requests, r.Admitted, r.Denied, r.skipped(), r.Keys, r.DeniedKeys, r.Nodes, top, r.formats()})
 	if err != nil {
-		return fmt.Errorf("write the replay's report: %w", err)
+		return fmt.Errorf("write replay report: %w", err)
 	}
 	return nil
 }
 
-// tally is a report in the making.
+// A tally accumulates a Report.
 type tally struct {
-	opt    Options
-	keyed  *keyWriter
-	r      Report
-	keys   map[string]int // where a key stands in byKey
-	byKey  []SlotCount
-	counts counts
+	opt       Options
+	formatter *keyFormatter
+	r         Report
+	keys      map[string]int // index into byKey
+	byKey     []SlotCount
+	counts    histogram
 }
 
-func newTally(opt Options, keyed *keyWriter) *tally {
-	return &tally{opt: opt, keyed: keyed, keys: map[string]int{}, r: Report{Nodes: max(opt.Nodes, 1), By: slices.Clone(opt.Key)}}
+func newTally(opt Options, formatter *keyFormatter) *tally {
+	return &tally{
+		opt: opt, formatter: formatter, keys: map[string]int{},
+		r: Report{Nodes: max(opt.Nodes, 1), By: slices.Clone(opt.Key)},
+	}
 }
 
-// saw takes in the time of an entry.
-func (t *tally) saw(at time.Time) {
+// observeTime extends the report's time span to at.
+func (t *tally) observeTime(at time.Time) {
 	if t.r.First.IsZero() {
 		t.r.First = at
 	}
 	t.r.Last = at
 }
 
-func (t *tally) decided(at time.Time, key string, allowed bool) {
+func (t *tally) addDecision(at time.Time, key string, allowed bool) {
 	i, ok := t.keys[key]
 	if !ok {
 		i = len(t.byKey)
 		t.byKey = append(t.byKey, SlotCount{})
-		t.keys[strings.Clone(key)] = i // not a piece of a whole line
+		t.keys[strings.Clone(key)] = i // do not retain the whole line
 	}
-	one := SlotCount{Admitted: 1}
+	delta := SlotCount{Admitted: 1}
 	if !allowed {
-		one = SlotCount{Denied: 1}
+		delta = SlotCount{Denied: 1}
 	}
 	t.r.Requests++
-	t.r.Admitted += one.Admitted
-	t.r.Denied += one.Denied
-	t.byKey[i].add(one)
-	t.counts.at(at).add(one)
+	t.r.Admitted += delta.Admitted
+	t.r.Denied += delta.Denied
+	t.byKey[i].add(delta)
+	t.counts.at(at).add(delta)
 }
 
-func (t *tally) refused(e *weblog.Entry, err error) {
+func (t *tally) addRefused(e *weblog.Entry, err error) {
 	t.r.Refused++
 	if t.r.RefusedWhy == "" {
 		t.r.RefusedWhy = fmt.Sprintf("%s: %v", weblog.Place(e.File, e.Line), err)
@@ -125,7 +129,7 @@ func (t *tally) refused(e *weblog.Entry, err error) {
 }
 
 func (t *tally) report(log weblog.Summary) *Report {
-	t.r.Log, t.r.Unread = log, log.Skipped
+	t.r.Log, t.r.Unparsed = log, log.Skipped
 	t.r.Timeline = t.counts.timeline(t.r.First, t.r.Last)
 	for key, i := range t.keys {
 		if n := t.byKey[i]; n.Denied > 0 {

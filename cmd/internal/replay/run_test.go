@@ -87,7 +87,7 @@ func tenPerMinute(by string) *buckets {
 	return newBuckets(bucket.Limit{Count: 10, Per: time.Minute, Burst: 5}, by)
 }
 
-func TestRunAsksInOrder(t *testing.T) {
+func TestRunChecksInOrder(t *testing.T) {
 	web := smallLog(t)
 	var times []time.Time
 	lim := limiterFunc(func(_ context.Context, at time.Time, req policy.Request) (policy.Decision, error) {
@@ -109,7 +109,7 @@ func TestRunAsksInOrder(t *testing.T) {
 	}
 }
 
-func TestRunTellsProgress(t *testing.T) {
+func TestRunReportsProgress(t *testing.T) {
 	log := &recorded{}
 	at := time.Date(2026, 3, 1, 9, 0, 0, 0, time.UTC)
 	for i := range 2500 {
@@ -131,12 +131,12 @@ func TestRunWithoutKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.NoKey != 26 || r.Requests != 27 || r.Admitted != 27 || r.Unread != 6 {
-		t.Errorf("%d without a key, %d requests, %d unread; want 26, 27, 6", r.NoKey, r.Requests, r.Unread)
+	if r.NoKey != 26 || r.Requests != 27 || r.Admitted != 27 || r.Unparsed != 6 {
+		t.Errorf("%d without a key, %d requests, %d unread; want 26, 27, 6", r.NoKey, r.Requests, r.Unparsed)
 	}
 }
 
-func TestRunKeysStayApart(t *testing.T) {
+func TestRunKeysAreDistinct(t *testing.T) {
 	var lines strings.Builder
 	for _, agent := range []string{`a", "b`, `a, b`, `a`, `a `, `"a"`} {
 		agent = strings.ReplaceAll(agent, `"`, `\"`)
@@ -190,7 +190,7 @@ func TestRunRefused(t *testing.T) {
 	if err := r.WriteText(&b, 80); err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(b.String(), "first refused, line 21: invalid request: no ?bobs\n") {
+	if !strings.Contains(b.String(), "first invalid request, line 21: invalid request: no ?bobs\n") {
 		t.Errorf("the text does not say why:\n%s", b.String())
 	}
 }
@@ -275,7 +275,7 @@ func TestWriteText(t *testing.T) {
 	}
 }
 
-func TestWriteTextOfNothing(t *testing.T) {
+func TestWriteTextEmptyLog(t *testing.T) {
 	r, err := replay.Run(t.Context(), &recorded{}, limiterFunc(admit), replay.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -287,8 +287,8 @@ func TestWriteTextOfNothing(t *testing.T) {
 	const want = `requests          0
 admitted          0      -
 denied            0      -
-skipped           0  not understood 0, without a key 0, refused 0
-keys              0  by nothing: one for all; 0 denied at least once
+skipped           0  unparsable 0, without a key 0, invalid 0
+keys              0  by nothing (one shared key); 0 denied at least once
 nodes             1
 `
 	if b.String() != want {
@@ -325,7 +325,7 @@ type brokenWriter struct{ err error }
 
 func (w brokenWriter) Write([]byte) (int, error) { return 0, w.err }
 
-func TestWritePassesErrorsOn(t *testing.T) {
+func TestWritePropagatesErrors(t *testing.T) {
 	r, err := replay.Run(t.Context(), &recorded{}, limiterFunc(admit), replay.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -357,8 +357,8 @@ func (e *endless) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// TestRunTakesNoMemoryByTheLine: what is held after 130,000 requests is what was held after 80,000.
-func TestRunTakesNoMemoryByTheLine(t *testing.T) {
+// TestRunMemoryIsIndependentOfLogSize: what is held after 130,000 requests is what was held after 80,000.
+func TestRunMemoryIsIndependentOfLogSize(t *testing.T) {
 	machine.SkipRace(t)
 	log, err := weblog.Open([]string{"-"}, &endless{}, weblog.Options{})
 	if err != nil {

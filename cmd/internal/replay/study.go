@@ -13,61 +13,66 @@ import (
 )
 
 const (
-	studySlots = 120 // of a Study's timelines
-	maxWatched = 100 // keys that a Study follows
+	studySlots = 120 // maximum slots in a Study's timelines
+	maxWatched = 100 // maximum keys that a Study follows
 )
 
 var errChanged = errors.New("the log has changed since it was first read: replay a copy of it")
 
-// Study is a closer look at a log that Run has reported on.
+// A Study is the detailed result of a second pass over a log.
 type Study struct {
-	// Report is what Run found.
+	// Report is the result of the first pass.
 	Report *Report
-	// Outcomes has one entry for each variant, in their order. All other fields are about the first.
+	// Outcomes has one element per variant, in order. All other fields describe the first variant.
 	Outcomes []*Outcome
-	// Limits are the denials of each limit that denied.
+	// Limits holds the denials of each limit that denied a request.
 	Limits map[LimitID]*Denials
-	// Keys are the first 100 of Report.Top.
+	// Keys describes the first 100 keys of Report.Top.
 	Keys []*KeyStudy
-	// Shares counts keys by the highest used share of the limit nearest to denying, in tenths. The last entry counts those that were full.
+	// Shares is a histogram of the keys' peak utilization, in steps of 10%. Utilization refers to
+	// the limit closest to denying. The last element counts the keys that reached 100%.
 	Shares [11]int64
 
-	keyed   *keyWriter
-	watched map[string]*KeyStudy
-	peaks   map[string]int // of each key, its place in Shares
+	formatter *keyFormatter
+	watched   map[string]*KeyStudy
+	peaks     map[string]int // each key's index in Shares
 }
 
-// LimitID names a limit. Limit is empty if the policy denied without one, as it may if a request lacks the key.
+// A LimitID names a limit. Limit is empty if the policy denied without one, for example because the
+// key was missing.
 type LimitID struct{ Policy, Limit string }
 
 // Denials counts denied requests.
 type Denials struct {
-	// Denied counts all, and ByKey those of each key that has any.
+	// Denied is the total. ByKey has an entry for each denied key.
 	Denied int64
 	ByKey  map[string]int64
-	// Timeline says when. That of an Outcome counts admitted requests too.
+	// Timeline counts the denials over time. In an Outcome, it also counts admitted requests.
 	Timeline Timeline
 }
 
-// Outcome is what one variant made of the log.
+// An Outcome is the result of replaying one variant.
 type Outcome struct {
 	Variant
 	Denials
-	// Admitted counts requests that passed, and Refused those that the policies found invalid.
+	// Admitted counts allowed requests, and Refused counts requests rejected as invalid.
 	Admitted, Refused int64
 
 	cluster *Cluster
 }
 
-// Examine plays a log a second time, from its start, through each of the variants. The first of them and opt are what Run
-// made the report with. As the report names the keys that matter, only these are followed closely; of the others it keeps counts.
-// Requests that were added to the log since are left out.
+// Examine replays a rewound log through each variant. The first variant and opt must be the ones
+// that produced report. The keys in report.Top are followed in detail, and other keys are only
+// counted. Requests appended to the log since the first pass are ignored.
 func Examine(ctx context.Context, log Log, report *Report, variants []Variant, opt Options) (*Study, error) {
-	keyed, err := newKeyWriter(opt)
+	formatter, err := newKeyFormatter(opt)
 	if err != nil {
 		return nil, err
 	}
-	s := &Study{Report: report, Limits: map[LimitID]*Denials{}, keyed: keyed, watched: map[string]*KeyStudy{}, peaks: map[string]int{}}
+	s := &Study{
+		Report: report, Limits: map[LimitID]*Denials{},
+		formatter: formatter, watched: map[string]*KeyStudy{}, peaks: map[string]int{},
+	}
 	for _, v := range variants {
 		cluster, err := NewCluster(ctx, 1, v.Set)
 		if err != nil {
@@ -77,7 +82,9 @@ func Examine(ctx context.Context, log Log, report *Report, variants []Variant, o
 		s.Outcomes = append(s.Outcomes, &Outcome{Variant: v, Denials: *s.newDenials(), cluster: cluster})
 	}
 	for _, k := range report.Top[:min(len(report.Top), maxWatched)] {
-		s.watched[k.Key] = &KeyStudy{KeyCount: KeyCount{Key: k.Key}, Timeline: s.newTimeline(), ByLimit: map[LimitID]int64{}}
+		s.watched[k.Key] = &KeyStudy{
+			KeyCount: KeyCount{Key: k.Key}, Timeline: s.newTimeline(), ByLimit: map[LimitID]int64{},
+		}
 		s.Keys = append(s.Keys, s.watched[k.Key])
 	}
 	if err := s.read(ctx, log, opt.Progress); err != nil {
@@ -92,7 +99,9 @@ func Examine(ctx context.Context, log Log, report *Report, variants []Variant, o
 	return s, nil
 }
 
-func (s *Study) newTimeline() Timeline { return timelineOf(s.Report.First, s.Report.Last, studySlots) }
+func (s *Study) newTimeline() Timeline {
+	return newTimelineN(s.Report.First, s.Report.Last, studySlots)
+}
 
 func (s *Study) newDenials() *Denials {
 	return &Denials{ByKey: map[string]int64{}, Timeline: s.newTimeline()}
@@ -117,10 +126,10 @@ func (s *Study) read(ctx context.Context, log Log, progress func(int64, time.Tim
 	return nil
 }
 
-// play has every variant decide one entry.
+// play checks one entry against every variant.
 func (s *Study) play(ctx context.Context, e *weblog.Entry) error {
 	req := policy.Request{Attributes: e.Attributes()}
-	key, ok := s.keyed.key(&req)
+	key, ok := s.formatter.key(&req)
 	if !ok {
 		return nil
 	}
@@ -140,7 +149,7 @@ func (s *Study) play(ctx context.Context, e *weblog.Entry) error {
 			o.add(e.At, key)
 		}
 		if i == 0 {
-			s.note(e.At, key, &req, &d)
+			s.recordDetails(e.At, key, &req, &d)
 		}
 	}
 	return nil
@@ -152,8 +161,8 @@ func (n *Denials) add(at time.Time, key string) {
 	n.Timeline.slot(at).Denied++
 }
 
-// note takes in a decision of the first variant.
-func (s *Study) note(at time.Time, key string, req *policy.Request, d *policy.Decision) {
+// recordDetails adds a decision of the first variant to the per-limit and per-key statistics.
+func (s *Study) recordDetails(at time.Time, key string, req *policy.Request, d *policy.Decision) {
 	s.peaks[key] = max(s.peaks[key], usedTenths(d))
 	if id := (LimitID{d.Policy, d.LimitName}); !d.Allowed {
 		if s.Limits[id] == nil {
@@ -169,15 +178,15 @@ func (s *Study) note(at time.Time, key string, req *policy.Request, d *policy.De
 	if !d.Allowed && k.current.Denied == 1 {
 		k.current.findLimit(s.Outcomes[0].Set, s.Report.By, req, d)
 	}
-	if s.keyed.public(req, "path") != "" && s.keyed.public(req, "route") != "" {
-		route, _, _ := strings.Cut(req.Attributes["route"], ";") // parameters may hold the ID of a session
-		k.Routes.add(s.keyed.public(req, "method") + " " + route)
+	if s.formatter.public(req, "path") != "" && s.formatter.public(req, "route") != "" {
+		route, _, _ := strings.Cut(req.Attributes["route"], ";") // path parameters may hold a session ID
+		k.Routes.add(s.formatter.public(req, "method") + " " + route)
 		k.Folders.add(folderOf(route))
 	}
-	k.Agents.add(s.keyed.public(req, "agent"))
+	k.Agents.add(s.formatter.public(req, "agent"))
 }
 
-// usedTenths is the used share of the limit that is nearest to denying; 10 if it is full.
+// usedTenths returns the utilization of the limit closest to denying, from 0 to 10.
 func usedTenths(d *policy.Decision) int {
 	switch {
 	case !d.Allowed:

@@ -4,15 +4,15 @@ import "time"
 
 // Timeline counts decisions over time, in slots of equal length. The zero Timeline has no slots.
 type Timeline struct {
-	// Start is when the first slot begins: a whole multiple of Slot, in UTC.
+	// Start is the start of the first slot, a multiple of Slot in UTC.
 	Start time.Time
-	// Slot is how long each slot lasts: a round time, at least a second.
+	// Slot is the length of each slot, a round duration of at least a second.
 	Slot time.Duration
-	// Slots are the counts, first to last, 1 to 30 of them; in a Study up to 120.
+	// Slots holds the counts in chronological order: up to 30, or up to 120 in a Study.
 	Slots []SlotCount
 }
 
-// SlotCount is what was decided, in one slot or for one key.
+// A SlotCount counts the decisions in one slot or for one key.
 type SlotCount struct{ Admitted, Denied int64 }
 
 const (
@@ -20,54 +20,54 @@ const (
 	day      = 24 * time.Hour
 )
 
-// rounds are the lengths that a slot may have; beyond the last they double. Each is at most twice the one before, so
-// that a long log has 15 slots or more.
-var rounds = [...]time.Duration{
+// slotLengths lists the possible slot lengths. Beyond the last, lengths double. Each is at most
+// twice the previous one, so a long log has at least 15 slots.
+var slotLengths = [...]time.Duration{
 	time.Second, 2 * time.Second, 3 * time.Second, 5 * time.Second, 10 * time.Second, 15 * time.Second, 30 * time.Second,
 	time.Minute, 2 * time.Minute, 3 * time.Minute, 5 * time.Minute, 10 * time.Minute, 15 * time.Minute, 30 * time.Minute,
 	time.Hour, 2 * time.Hour, 3 * time.Hour, 4 * time.Hour, 6 * time.Hour, 12 * time.Hour,
 	day, 2 * day, 4 * day, 7 * day, 14 * day, 28 * day,
 }
 
-// newTimeline returns the empty timeline with the shortest slots that reach from first to last.
-func newTimeline(first, last time.Time) Timeline { return timelineOf(first, last, maxSlots) }
+// newTimeline returns an empty timeline that spans first to last with the shortest possible slots.
+func newTimeline(first, last time.Time) Timeline { return newTimelineN(first, last, maxSlots) }
 
-// timelineOf is newTimeline with another bound on the number of slots.
-func timelineOf(first, last time.Time, most int) Timeline {
-	length := rounds[0]
+// newTimelineN is like newTimeline with at most limit slots.
+func newTimelineN(first, last time.Time, limit int) Timeline {
+	length := slotLengths[0]
 	for i := 1; ; i++ {
 		start := first.Truncate(length)
-		if n := last.Sub(start)/length + 1; int64(n) <= int64(most) {
+		if n := last.Sub(start)/length + 1; int64(n) <= int64(limit) {
 			return Timeline{Start: start, Slot: length, Slots: make([]SlotCount, n)}
 		}
-		if i < len(rounds) {
-			length = rounds[i]
+		if i < len(slotLengths) {
+			length = slotLengths[i]
 		} else {
 			length *= 2
 		}
 	}
 }
 
-// slot returns the slot that at, which lies between first and last, falls into.
+// slot returns the slot that contains at, which must be within the timeline.
 func (t *Timeline) slot(at time.Time) *SlotCount { return &t.Slots[at.Sub(t.Start)/t.Slot] }
 
-// counts are decisions by time as they come in, when it is not known yet how long the log is: in slots that are short
-// enough for any Timeline, and few.
-type counts struct {
+// A histogram counts decisions over time while the length of the log is still unknown. Its slots
+// get coarser as the log grows, but stay fine enough to fill any Timeline.
+type histogram struct {
 	start time.Time
-	unit  int // of units
+	unit  int // index into units
 	slots []SlotCount
 }
 
-// units are the lengths of those slots. Beyond maxCounts of one length, a Timeline has slots that are whole multiples
-// of the next.
+// units lists the slot lengths of a histogram. For a log longer than maxCounts slots of one unit,
+// the slots of a Timeline are multiples of the next unit.
 var units = [...]time.Duration{time.Second, time.Minute, time.Hour, day}
 
 const maxCounts = 900
 
-// at returns the slot that at falls into, which is no earlier than the first that was asked for. It is valid until the
-// next call.
-func (c *counts) at(at time.Time) *SlotCount {
+// at returns the slot that contains at, which must not precede the time of the first call. The
+// pointer is valid until the next call.
+func (c *histogram) at(at time.Time) *SlotCount {
 	if c.slots == nil {
 		c.start = at.Truncate(units[0])
 	}
@@ -82,8 +82,8 @@ func (c *counts) at(at time.Time) *SlotCount {
 	return &c.slots[i]
 }
 
-// coarsen goes over to slots of the next length.
-func (c *counts) coarsen() {
+// coarsen switches to the next larger unit.
+func (c *histogram) coarsen() {
 	old := *c
 	c.unit++
 	c.start, c.slots = old.start.Truncate(units[c.unit]), make([]SlotCount, 0, maxCounts)
@@ -97,8 +97,8 @@ func (s *SlotCount) add(other SlotCount) {
 	s.Denied += other.Denied
 }
 
-// timeline returns the counts in a Timeline from first to last.
-func (c *counts) timeline(first, last time.Time) Timeline {
+// timeline converts the histogram to a Timeline that spans first to last.
+func (c *histogram) timeline(first, last time.Time) Timeline {
 	if first.IsZero() {
 		return Timeline{}
 	}

@@ -33,8 +33,8 @@ func TestNewTimeline(t *testing.T) {
 	}
 }
 
-// TestTimelineReaches: every instant has its slot, and logs of a minute or more have at least 15 of them.
-func TestTimelineReaches(t *testing.T) {
+// TestTimelineSpansLog: every instant has its slot, and logs of a minute or more have at least 15 of them.
+func TestTimelineSpansLog(t *testing.T) {
 	first := time.Date(1970, 1, 1, 0, 0, 0, 1, time.UTC)
 	for span := time.Duration(1); span > 0; span += span/3 + 1 {
 		last := first.Add(span)
@@ -50,7 +50,7 @@ func TestTimelineReaches(t *testing.T) {
 	}
 }
 
-func TestMarks(t *testing.T) {
+func TestBarLengths(t *testing.T) {
 	for _, test := range []struct {
 		slot             SlotCount
 		most             int64
@@ -67,13 +67,13 @@ func TestMarks(t *testing.T) {
 		{SlotCount{0, 1}, 1000, 0, 1},
 		{SlotCount{51, 0}, 100, 6, 0},
 	} {
-		if a, d := marks(test.slot, test.most, 10); a != test.admitted || d != test.denied {
+		if a, d := barLengths(test.slot, test.most, 10); a != test.admitted || d != test.denied {
 			t.Errorf("marks(%+v of %d) = %d, %d; want %d, %d", test.slot, test.most, a, d, test.admitted, test.denied)
 		}
 	}
 	for a := range int64(40) {
 		for d := range 40 - a {
-			admitted, denied := marks(SlotCount{a, d}, 39, 10)
+			admitted, denied := barLengths(SlotCount{a, d}, 39, 10)
 			if admitted+denied > 10 || (admitted > 0) != (a > 0) || (denied > 0) != (d > 0) {
 				t.Errorf("marks of %d and %d are %d and %d", a, d, admitted, denied)
 			}
@@ -81,18 +81,18 @@ func TestMarks(t *testing.T) {
 	}
 }
 
-func TestWords(t *testing.T) {
+func TestFormatSlot(t *testing.T) {
 	for d, want := range map[time.Duration]string{
 		5 * time.Second: "5s", 30 * time.Minute: "30m", 12 * time.Hour: "12h", day: "1 day", 14 * day: "14 days",
 	} {
-		if got := words(d); got != want {
+		if got := formatSlot(d); got != want {
 			t.Errorf("words(%v) = %q, want %q", d, got, want)
 		}
 	}
 }
 
-// TestCounts: counts that came in one by one make the timeline that they would have made if its span had been known.
-func TestCounts(t *testing.T) {
+// TestHistogram: counts that came in one by one make the timeline that they would have made if its span had been known.
+func TestHistogram(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 5))
 		first := time.Date(2026, 3, 1, 12, 0, 0, random.IntN(1e9), time.UTC).Add(time.Duration(random.Int64N(int64(day))))
@@ -102,7 +102,7 @@ func TestCounts(t *testing.T) {
 			times = append(times, times[len(times)-1].Add(time.Duration(random.Int64N(int64(longest)))))
 		}
 		last := times[len(times)-1]
-		want, c := newTimeline(first, last), counts{}
+		want, c := newTimeline(first, last), histogram{}
 		for i, at := range times {
 			s := SlotCount{int64(i % 2), int64(1 - i%2)}
 			want.slot(at).add(s)

@@ -11,35 +11,36 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Variant is one of the sets of policies that a Study compares.
+// A Variant is one of the policy sets that a Study compares.
 type Variant struct {
-	// Name says what it is, for people: "twice the rate".
+	// Name is the label in the report, such as "twice the rate".
 	Name string
-	// Set holds the policies, and Policy names the one that applies; "" has all apply that match.
+	// Set holds the policies, and Policy names the one to apply. If Policy is empty, all matching
+	// policies apply.
 	Set    *policy.Set
 	Policy string
 }
 
-// Scaled returns the policies with every rate, burst and quota multiplied by a factor above 0. Rates of token buckets and
-// pacers are exact; other amounts are rounded up.
+// Scaled returns the policies with every rate, burst and quota multiplied by a positive factor.
+// Rates of token buckets and pacers are scaled exactly. Other amounts are rounded up.
 func Scaled(set *policy.Set, factor *big.Rat) (*policy.Set, error) {
 	return editLimits(set, func(l *policy.Limit) {
 		count := new(big.Rat).Mul(big.NewRat(l.Count, 1), factor)
-		longer := count.Denom()
+		denom := count.Denom()
 		refills := l.Algorithm == bucket.TokenBucket || l.Algorithm == bucket.Pacer
-		if refills && longer.IsInt64() && int64(l.Per) <= math.MaxInt64/longer.Int64() { // half of 1/min is 1/2min
-			l.Per *= time.Duration(longer.Int64())
+		if refills && denom.IsInt64() && int64(l.Per) <= math.MaxInt64/denom.Int64() { // half of 1/min is 1/2min
+			l.Per *= time.Duration(denom.Int64())
 			count = new(big.Rat).SetInt(count.Num())
 		}
-		l.Count = tokens(count)
-		if l.Burst < bucket.MaxTokens || !refills { // a queue without a bound stays so
-			l.Burst = tokens(new(big.Rat).Mul(big.NewRat(l.Burst, 1), factor))
+		l.Count = ceilTokens(count)
+		if l.Burst < bucket.MaxTokens || !refills { // an unbounded queue stays unbounded
+			l.Burst = ceilTokens(new(big.Rat).Mul(big.NewRat(l.Burst, 1), factor))
 		}
 	}).Set()
 }
 
-// tokens rounds an amount up, to bucket.MaxTokens at most.
-func tokens(amount *big.Rat) int64 {
+// ceilTokens rounds amount up, to at most bucket.MaxTokens.
+func ceilTokens(amount *big.Rat) int64 {
 	if amount.Cmp(big.NewRat(bucket.MaxTokens, 1)) >= 0 {
 		return bucket.MaxTokens
 	}
@@ -47,7 +48,7 @@ func tokens(amount *big.Rat) int64 {
 	return whole.Int64() + int64(rest.Sign())
 }
 
-// Enforced returns the policies with their limits in shadow mode enforced, or nil if they have no such limit.
+// Enforced returns the policies with shadow mode turned off, or nil if no limit is in shadow mode.
 func Enforced(set *policy.Set) (*policy.Set, error) {
 	found := false
 	d := editLimits(set, func(l *policy.Limit) { found, l.Shadow = found || l.Shadow, false })
@@ -57,16 +58,17 @@ func Enforced(set *policy.Set) (*policy.Set, error) {
 	return d.Set()
 }
 
-// exact returns the policies with neither leases nor metering.
+// exact returns the policies without leases, sampling and usage metering.
 func exact(set *policy.Set) (*policy.Set, error) {
 	d := editLimits(set, func(l *policy.Limit) { l.Consistency = policy.Direct })
 	for i := range d.Policies {
-		d.Policies[i].Usage = nil // a trial is on no bill
+		d.Policies[i].Usage = nil // a replay must not be billed
 	}
 	return d.Set()
 }
 
-// editLimits returns a copy of the policies, without sampling, in which edit has changed each limit, also those of tiers and overrides.
+// editLimits returns a copy of the policies with sampling disabled and edit applied to every limit,
+// including those of tiers and overrides.
 func editLimits(set *policy.Set, edit func(*policy.Limit)) policy.Definition {
 	edited := func(limits []policy.Limit) []policy.Limit {
 		limits = slices.Clone(limits)

@@ -1,6 +1,8 @@
-// Package replaypage writes the study of a replayed log as one HTML file: answers first, then charts and tables.
+// Package replaypage renders a replay.Study as one HTML file, with the conclusions first and then
+// charts and tables.
 //
-// The file has no scripts and loads nothing, so it can be sent by mail. It never has a line of the log, nor a query string.
+// The file has no scripts or external resources, so it can be sent by email. It never contains raw
+// log lines or query strings.
 //
-// What it does not do: replay or count (package replay does).
+// The package does not replay or count requests; package replay does.
 package replaypage

@@ -17,7 +17,7 @@ import (
 //go:embed page.html charts.html page.css
 var files embed.FS
 
-// page is what the template reads.
+// page is the data for the template.
 type page struct {
 	Report           *replay.Report
 	Source, By       string
@@ -25,7 +25,7 @@ type page struct {
 	Given            outcomeRow
 	Outcomes         []outcomeRow // Given first
 	Admitted, Denied plot
-	Peak             int64 // denials in the slot that has most
+	Peak             int64 // denials in the worst slot
 	PeakAt           time.Time
 	Shares           []bar
 	Near             int64 // keys that used 80 % or more, and were never denied
@@ -34,32 +34,36 @@ type page struct {
 	Keys             []keyRow
 
 	study   *replay.Study
-	numbers map[string]int // of hidden keys
+	numbers map[string]int // pseudonyms of hidden keys
 }
 
-// Write writes the page of a study in which at least one request was decided. hideKeys numbers the keys, because a hash of an
-// address is easily reversed, and leaves out routes and user agents, which may name a customer too. Keys that have a query
-// string or a referer are always hidden.
+// Write renders a study, which must have at least one decided request.
+//
+// If hideKeys is set, keys are replaced by numbers (the hash of an address would be easy to
+// reverse), and routes and user agents are omitted, because they can also identify a customer. Keys
+// that contain a query string or a referer are always hidden.
 func Write(w io.Writer, s *replay.Study, hideKeys bool) error {
 	t, err := template.New("page.html").Funcs(template.FuncMap{
-		"number": number, "counted": counted, "percent": percent, "length": length, "instant": instant, "period": period,
+		"number": formatCount, "counted": pluralize, "percent": percent,
+		"length": formatDuration, "instant": formatTime, "period": formatPeriod,
 	}).ParseFS(files, "*")
 	if err != nil {
 		return err
 	}
-	return t.Execute(w, newPage(s, hideKeys || slices.ContainsFunc(s.Report.By, mayHoldToken)))
+	return t.Execute(w, newPage(s, hideKeys || slices.ContainsFunc(s.Report.By, mayContainSecret)))
 }
 
-func mayHoldToken(part string) bool {
+func mayContainSecret(part string) bool {
 	return strings.Contains(part, "query") || strings.Contains(part, "referer")
 }
 
 func newPage(s *replay.Study, hidden bool) *page {
 	t := s.Outcomes[0].Timeline
-	most, slot := peak(t, denied)
+	highest, slot := peak(t, denied)
 	p := &page{
 		Report: s.Report, Source: source(s.Report.Log.Files), By: strings.Join(s.Report.By, " and "), Hidden: hidden,
-		Admitted: admittedPlot(t), Denied: deniedPlot(t, 0), Peak: most, PeakAt: slotStart(t, slot), Shares: shareBars(s.Shares),
+		Admitted: admittedPlot(t), Denied: deniedPlot(t, 0),
+		Peak: highest, PeakAt: slotStart(t, slot), Shares: shareBars(s.Shares),
 		study: s, numbers: map[string]int{},
 	}
 	p.addKeys() // first, so that hidden keys are numbered by their rank
@@ -73,16 +77,16 @@ func newPage(s *replay.Study, hidden bool) *page {
 func source(files []weblog.FileSummary) string {
 	name := weblog.Printable(filepath.Base(files[0].Name), 80)
 	if len(files) > 1 {
-		name += " and " + counted(int64(len(files)-1), "more file")
+		name += " and " + pluralize(int64(len(files)-1), "more file")
 	}
 	return name
 }
 
-// keyName is the only way by which a key gets onto the page.
+// keyName returns the name under which a key is shown. Every key on the page must pass through it.
 func (p *page) keyName(key string) string {
 	switch {
 	case p.By == "":
-		return "the key that all share"
+		return "the shared key"
 	case !p.Hidden:
 		return weblog.Printable(key, 160)
 	case p.numbers[key] == 0:
