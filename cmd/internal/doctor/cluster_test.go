@@ -95,8 +95,8 @@ func TestOfCluster(t *testing.T) {
 			n[2].Status, n[2].Facts = nil, nil
 			n[0].Facts.Unreached, n[1].Facts.Gossip.Members = missed, visited(gossip.Answered)
 		}, "problem ports n1: peer port c:2\nwarning members n3: --addr"},
-		"one way":        {func(n nodes) { n[1].Facts.Unreached = missed }, "problem ports n2: n3 runs, but"},
-		"not heard":      {func(n nodes) { n[1].Facts.Unreached = []node.Unreached{{ID: "n1"}} }, "problem ports n2: Nothing is heard from n1"},
+		"one way":        {func(n nodes) { n[1].Facts.Unreached = missed }, "problem ports n2: n3 is running, but"},
+		"not heard":      {func(n nodes) { n[1].Facts.Unreached = []node.Unreached{{ID: "n1"}} }, "problem ports n2: Nothing is received from n1"},
 		"no UDP":         {func(n nodes) { n[0].Facts.Gossip.Members = visited(gossip.NoUDP) }, "problem ports n1: not over UDP"},
 		"waits":          {func(n nodes) { n[0].Status.Waits, n[0].Status.Partitions = "has no authority", 0 }, "problem ring n1: no authority"},
 		"lists":          {func(n nodes) { n[0].Status.Epoch = "a" }, "problem ring: at n2 and n3; list a"},
@@ -106,7 +106,7 @@ func TestOfCluster(t *testing.T) {
 		"own clock":      {func(n nodes) { n[1].Ahead, n[2].Ahead = time.Hour, time.Hour }, "problem clocks n1: 60 min behind"},
 		"slow answer":    {func(n nodes) { n[1].Ahead, n[1].Doubt = time.Second, time.Second }, ""},
 		"versions":       {func(n nodes) { n[1].Status.Version = "v1" }, "warning versions: v2 at n1 and n3; v1 at n2"},
-		"earlier":        {func(n nodes) { n[1].Facts, n[1].Earlier = nil, true }, "warning versions n2: earlier version"},
+		"earlier":        {func(n nodes) { n[1].Facts, n[1].Earlier = nil, true }, "warning versions n2: older version"},
 		"no facts":       {func(n nodes) { n[1].Facts, n[1].Error = nil, "late" }, "warning members n2: (late)"},
 		"embedded":       {func(n nodes) { n[1].host = nil }, "note members n2: another program"},
 		"other name":     {func(n nodes) { n[1].Status.Policies = "file b" }, ""},
@@ -119,7 +119,7 @@ func TestOfCluster(t *testing.T) {
 		"secret is used": {each(func(m member) { m.Facts.SecretStep = 2 }), "warning secret: drossel secret rm"},
 		"secret, one is down": {func(n nodes) {
 			n[0].Facts.SecretStep, n[1].Facts.SecretStep, n[2].Status, n[2].Facts = 1, 1, nil, nil
-		}, "problem members n3: does not answer\nwarning secret: Wait with the next step"},
+		}, "problem members n3: does not answer\nwarning secret: Do not take the next step"},
 		"no Redis": {func(n nodes) {
 			n[1].host.Redis, n[1].host.Needs.Strict, n[1].Status.PolicyError = nil, "spend", "give it --redis"
 		}, "problem redis n2: spend"},
@@ -142,7 +142,7 @@ func TestOfCluster(t *testing.T) {
 func TestSizes(t *testing.T) {
 	one := healthy(1)
 	one[0].Facts.Uncopied = 10
-	wants(t, judged(one), "note ring: nobody has a copy")
+	wants(t, judged(one), "note ring: its counts are not replicated")
 	wants(t, judged(healthy(2)), "warning ring: Add a third")
 	many := healthy(500)
 	for _, m := range many {

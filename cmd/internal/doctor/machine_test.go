@@ -38,7 +38,7 @@ func TestOfMachine(t *testing.T) {
 		"small disk":        {disk(Directory{Free: 200 << 20, Size: 1 << 30}), ""},
 		"large disk":        {disk(Directory{Free: 9 << 30, Size: 1 << 40}), ""},
 		"nearly full":       {disk(Directory{Free: 90 << 20, Size: 1 << 30}), "warning disk: 90 of 1024 MiB"},
-		"full":              {disk(Directory{Size: 1 << 30, Error: "no space"}), "problem disk: Make room"},
+		"full":              {disk(Directory{Size: 1 << 30, Error: "no space"}), "problem disk: Free some space"},
 		"read-only":         {disk(Directory{Error: "read-only"}), "problem disk: (read-only)"},
 		"replica":           {redis(strict.Inspection{Error: "READONLY", Kind: "readonly"}), "problem redis: at the master"},
 		"Redis is full":     {redis(strict.Inspection{MemoryShare: 0.95}), "warning redis: maxmemory"},
@@ -51,7 +51,7 @@ func TestOfMachine(t *testing.T) {
 		"peer port":         {Machine{Gossip: &gossip.Survey{Members: []gossip.Answer{good}, Peers: []gossip.Answer{silent}}}, "problem ports: peer port"},
 		"in use":            {Machine{Ports: taken, Store: store.Peeked{InUse: true}}, "problem ports: in use\nproblem disk: Another process"},
 		"it runs":           {Machine{Ports: taken, Store: store.Peeked{InUse: true}, Gossip: &gossip.Survey{Running: true}}, "warning ports: already runs"},
-		"port twice":        {Machine{Ports: []Port{{Error: "taken", InUse: true, Twice: "--peer"}}}, "problem ports: same port as --peer"},
+		"port twice":        {Machine{Ports: []Port{{Error: "taken", InUse: true, Conflict: "--peer"}}}, "problem ports: same port as --peer"},
 		"low port":          {Machine{Ports: []Port{{Error: "bind: permission denied"}}}, "problem ports: (permission denied)"},
 		"needs":             {Machine{Host: Host{Needs: Needs{"s", "d", "m"}}}, "problem redis: of s.\nproblem usage: of m\nwarning disk: of d."},
 	} {

@@ -8,27 +8,32 @@ import (
 	"github.com/drossel-dev/drossel/ring/gossip"
 )
 
-// network tells members that are down from those that run and are not reached. One that is down is a single finding, however many miss it.
-func (f *findings) network(all, told []member) {
-	alive := signsOfLife(all, told)
+// network distinguishes members that are down from members that run but are unreachable. A member
+// that is down yields one finding, however many nodes fail to reach it.
+func (f *findings) network(all, withFacts []member) {
+	alive := aliveMembers(all, withFacts)
 	for _, m := range all {
 		switch {
 		case m.Status != nil:
 		case alive[m.ID]:
-			f.add(Warning, "members", m.ID, "The node runs, but was not examined: it does not answer the node that was asked.", "Run drossel doctor with the --addr of this node.")
+			f.add(Warning, "members", m.ID,
+				"The node is running but was not examined: it does not answer the node that you queried.",
+				"Run drossel doctor with the --addr of this node.")
 		case m.Listed:
-			f.add(Problem, "members", m.ID, "The node does not answer: it has ended, hangs or is cut off.",
-				"Start it, or run drossel doctor serve on its machine. Only if it is gone for good, remove it with drossel members rm.")
+			f.add(Problem, "members", m.ID, "The node does not answer: it has stopped, hangs or is cut off.",
+				"Start it, or run drossel doctor serve on its machine. "+
+					"If it is permanently gone, remove it with drossel members rm.")
 		}
 	}
-	for _, m := range told {
+	for _, m := range withFacts {
 		for _, u := range m.Facts.Unreached {
 			switch {
 			case !alive[u.ID]:
 			case u.Error != "":
 				f.peerPort(m.ID, u.ID, u.Peer, u.Error)
 			default:
-				f.add(Problem, "ports", m.ID, fmt.Sprintf("Nothing is heard from %s, though it runs.", u.ID), "Open the peer ports between the two in both directions.")
+				f.add(Problem, "ports", m.ID, fmt.Sprintf("Nothing is received from %s, though it is running.", u.ID),
+					"Open the peer ports between the two in both directions.")
 			}
 		}
 		for _, a := range m.Facts.Gossip.Members {
@@ -40,13 +45,13 @@ func (f *findings) network(all, told []member) {
 	}
 }
 
-// signsOfLife returns the members that some node has just heard from.
-func signsOfLife(all, told []member) map[string]bool {
+// aliveMembers reports for each member whether any node has just received an answer from it.
+func aliveMembers(all, withFacts []member) map[string]bool {
 	alive := make(map[string]bool)
 	for _, m := range all {
 		alive[m.ID] = m.Status != nil
 	}
-	for _, m := range told {
+	for _, m := range withFacts {
 		for _, a := range m.Facts.Gossip.Members {
 			alive[a.Name] = alive[a.Name] || a.Outcome == gossip.Answered || a.Outcome == gossip.NoUDP
 		}
@@ -54,33 +59,40 @@ func signsOfLife(all, told []member) map[string]bool {
 	return alive
 }
 
-func (f *findings) peerPort(node, member, addr, why string) {
-	f.add(Problem, "ports", node, fmt.Sprintf("%s runs, but its peer port %s is not reached (%s).", member, addr, why),
-		"Open that port for TCP from all nodes, or correct its --peer-advertise. After an error of TLS, compare --peer-tls and --peer-ca.")
+func (f *findings) peerPort(node, member, addr, cause string) {
+	f.add(Problem, "ports", node,
+		fmt.Sprintf("%s is running, but its peer port %s is unreachable (%s).", member, addr, cause),
+		"Open that port for TCP from all nodes, or correct its --peer-advertise. "+
+			"After a TLS error, compare --peer-tls and --peer-ca.")
 }
 
 func (f *findings) gossipPort(node string, a gossip.Answer) {
 	switch a.Outcome {
 	case gossip.Answered:
 	case gossip.NoUDP:
-		f.add(Problem, "ports", node, fmt.Sprintf("The gossip port %s of %s answers over TCP, but not over UDP.", a.Addr, a.Name), "Open that port for UDP from all nodes.")
+		f.add(Problem, "ports", node,
+			fmt.Sprintf("The gossip port %s of %s answers over TCP, but not over UDP.", a.Addr, a.Name),
+			"Open that port for UDP from all nodes.")
 	default:
-		what, remedy := trouble(a, "Open that port for TCP and UDP from all nodes, or correct its --gossip-advertise.")
+		what, remedy := describeFailure(a,
+			"Open that port for TCP and UDP from all nodes, or correct its --gossip-advertise.")
 		f.add(Problem, "ports", node, fmt.Sprintf("The gossip port %s of %s %s.", a.Addr, a.Name, what), remedy)
 	}
 }
 
-// seeds reports those that are of no use. That is a problem if no other is left, because the node then can't find its cluster when it starts.
+// seeds reports unusable seeds. If no seed works, the findings are problems rather than warnings,
+// because the node cannot find its cluster when it starts.
 func (f *findings) seeds(node string, answers []gossip.Answer) {
-	level, more := Problem, " No seed leads to the cluster."
+	level, suffix := Problem, " No seed leads to the cluster."
 	var good []string
 	for _, a := range answers {
 		if a.Outcome == gossip.Answered {
-			level, more, good = Warning, "", append(good, a.Name)
+			level, suffix, good = Warning, "", append(good, a.Name)
 		}
 	}
 	for _, a := range answers {
-		// One address of a name is enough: it may have some of IPv6 on which no node listens.
+		// One working address per name is enough. A name may also have IPv6 addresses on which no
+		// node listens.
 		if a.Outcome == gossip.Answered || a.Outcome == gossip.Unreachable && slices.Contains(good, a.Name) {
 			continue
 		}
@@ -88,26 +100,31 @@ func (f *findings) seeds(node string, answers []gossip.Answer) {
 		if a.Addr != "" && a.Addr != name {
 			name += " at " + a.Addr
 		}
-		what, remedy := trouble(a, "See that a node runs with this --gossip address and that the port is open, or replace it in --join.")
-		f.add(level, "seeds", node, fmt.Sprintf("The seed %s %s.%s", name, what, more), remedy)
+		what, remedy := describeFailure(a,
+			"Check that a node runs with this --gossip address and that the port is open, or replace it in --join.")
+		f.add(level, "seeds", node, fmt.Sprintf("The seed %s %s.%s", name, what, suffix), remedy)
 	}
 }
 
-// trouble says what a gossip address does, beginning with a verb, and what helps.
-func trouble(a gossip.Answer, ifSilent string) (what, remedy string) {
+// describeFailure returns a verb phrase that describes a failed gossip probe, and the remedy.
+// ifSilent is the remedy for an address that does not answer.
+func describeFailure(a gossip.Answer, ifSilent string) (what, remedy string) {
 	switch a.Outcome {
 	case gossip.Unresolved:
-		return fmt.Sprintf("has no address (%s)", lastCause(a.Detail)), "Correct the name in --join, or publish it in DNS."
+		return fmt.Sprintf("does not resolve (%s)", lastCause(a.Detail)),
+			"Correct the name in --join, or publish it in DNS."
 	case gossip.Refused:
-		return "hangs up, as a node of another cluster does", "Give all nodes the same --cluster-name and --secret-file, and see that this is the address of --gossip."
+		return "closes the connection, as a node of another cluster would",
+			"Give all nodes the same --cluster-name and --secret-file, and check that this is a --gossip address."
 	case gossip.OtherParameters:
 		parameters, _, _ := strings.Cut(a.Detail, " secret=")
-		return fmt.Sprintf("has another ring (%s)", parameters), "Give all nodes the same --partitions."
+		return fmt.Sprintf("has different ring parameters (%s)", parameters), "Give all nodes the same --partitions."
 	}
 	return fmt.Sprintf("does not answer (%s)", lastCause(a.Detail)), ifSilent
 }
 
-// lastCause returns the end of an error of the network, without the addresses before it.
+// lastCause returns the innermost cause of an error message, without the operations and addresses
+// before it.
 func lastCause(text string) string {
 	parts := strings.Split(text, ": ")
 	return parts[len(parts)-1]

@@ -16,44 +16,48 @@ import (
 	"github.com/drossel-dev/drossel/node/strict"
 )
 
-// Probe finds the facts of a Host by the settings of its node. What is empty is left out. Safe for concurrent use.
+// A Probe collects the facts of a Host from a node's settings. It skips empty settings. A Probe is
+// safe for concurrent use.
 type Probe struct {
 	DataDir, UsageDir string
-	Doors             keyfiles.ServerFiles
+	Listeners         keyfiles.ServerFiles
 	Peers             node.PeerTLS
 	Redis             *strict.Client
-	// BeforeStart says that directories may still be missing.
+	// BeforeStart indicates that the directories may not exist yet.
 	BeforeStart bool
 
-	writing singleflight.Group // by flag, so that a disk that hangs holds one goroutine only
+	writing singleflight.Group // keyed by flag, so that a hung disk blocks only one goroutine
 }
 
-// Host waits for disks and Redis until ctx ends.
+// Host collects the facts. It waits for disks and Redis until ctx is done.
 func (p *Probe) Host(ctx context.Context, policies *policy.Set) Host {
 	h := Host{Now: time.Now(), Needs: needsOf(policies), Certificates: p.certificates()}
-	h.Directories = slices.DeleteFunc([]Directory{{Flag: DataDir, Path: p.DataDir}, {Flag: UsageDir, Path: p.UsageDir}}, func(d Directory) bool { return d.Path == "" })
-	var all sync.WaitGroup
+	dirs := []Directory{{Flag: DataDir, Path: p.DataDir}, {Flag: UsageDir, Path: p.UsageDir}}
+	h.Directories = slices.DeleteFunc(dirs, func(d Directory) bool { return d.Path == "" })
+	var wg sync.WaitGroup
 	for i, d := range h.Directories {
-		all.Go(func() { h.Directories[i] = p.directory(ctx, d) })
+		wg.Go(func() { h.Directories[i] = p.directory(ctx, d) })
 	}
 	if p.Redis != nil {
 		h.Redis = p.Redis.Inspect(ctx)
 	}
-	all.Wait()
+	wg.Wait()
 	return h
 }
 
 func needsOf(set *policy.Set) Needs {
+	isStrict := func(l policy.Limit) bool { return l.Consistency == policy.Strict }
+	isDurable := func(l policy.Limit) bool { return l.IsDurable() && !l.Shadow && !l.InFlight }
 	var strict, durable, metered []string
 	for _, name := range set.Names() {
-		p, _ := set.Policy(name) // the set has named it
+		p, _ := set.Policy(name) // the name comes from the set
 		var limits []policy.Limit
 		for _, v := range append([]*policy.Policy{p}, p.Variants()...) {
 			limits = append(limits, v.Limits...)
 		}
-		if slices.ContainsFunc(limits, func(l policy.Limit) bool { return l.Consistency == policy.Strict }) {
+		if slices.ContainsFunc(limits, isStrict) {
 			strict = append(strict, name)
-		} else if slices.ContainsFunc(limits, func(l policy.Limit) bool { return l.IsDurable() && !l.Shadow && !l.InFlight }) {
+		} else if slices.ContainsFunc(limits, isDurable) {
 			durable = append(durable, name)
 		}
 		if p.Usage != nil {
@@ -63,18 +67,19 @@ func needsOf(set *policy.Set) Needs {
 	return Needs{Names(strict), Names(durable), Names(metered)}
 }
 
-// TryPorts opens all ports together, notes in them what fails, and closes them again.
+// TryPorts listens on all ports at the same time, records any errors in ports, and closes the
+// sockets again.
 func TryPorts(ports []Port) {
 	opened := make(map[string]string) // flags, by network and port
 	for i := range ports {
 		p := &ports[i]
-		_, number, _ := net.SplitHostPort(p.Addr) // if it is wrong, listen says so
+		_, number, _ := net.SplitHostPort(p.Addr) // listen reports a malformed address
 		socket, err := listen(p.Network, p.Addr)
 		if err == nil {
 			defer socket.Close()
 			opened[p.Network+number] = p.Flag
 		} else if p.Error, p.InUse = err.Error(), isInUse(err); p.InUse {
-			p.Twice = opened[p.Network+number]
+			p.Conflict = opened[p.Network+number]
 		}
 	}
 }

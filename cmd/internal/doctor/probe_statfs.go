@@ -7,8 +7,9 @@ import (
 	"syscall"
 )
 
-// room returns how many bytes of a file system an ordinary user can still have, and its size. Both are 0 if they are not known.
-func room(dir string) (free, size uint64) {
+// diskSpace returns the bytes available to an unprivileged user on the file system of dir, and its
+// size. Both are 0 if unknown.
+func diskSpace(dir string) (free, size uint64) {
 	var s syscall.Statfs_t
 	if syscall.Statfs(dir, &s) != nil {
 		return 0, 0

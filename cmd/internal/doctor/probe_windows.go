@@ -6,8 +6,9 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// room returns how many bytes of a file system this user can still have, and its size. Both are 0 if they are not known.
-func room(dir string) (free, size uint64) {
+// diskSpace returns the bytes available to this user on the file system of dir, and its size. Both
+// are 0 if unknown.
+func diskSpace(dir string) (free, size uint64) {
 	name, err := windows.UTF16PtrFromString(dir)
 	if err != nil || windows.GetDiskFreeSpaceEx(name, &free, &size, nil) != nil {
 		return 0, 0

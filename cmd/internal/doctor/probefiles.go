@@ -22,7 +22,8 @@ func (p *Probe) directory(ctx context.Context, d Directory) Directory {
 	}
 }
 
-// tryDirectory makes no directory, for it would belong to the user who runs the doctor. It tries the nearest one that exists.
+// tryDirectory tests whether d is writable. Before the first start, it tests the nearest existing
+// ancestor instead of creating d, which would then belong to the user who runs the doctor.
 func (p *Probe) tryDirectory(d Directory) Directory {
 	dir := filepath.Clean(d.Path)
 	for p.BeforeStart && dir != filepath.Dir(dir) {
@@ -31,7 +32,7 @@ func (p *Probe) tryDirectory(d Directory) Directory {
 		}
 		dir = filepath.Dir(dir)
 	}
-	d.Free, d.Size = room(dir)
+	d.Free, d.Size = diskSpace(dir)
 	if err := tryWriting(dir); err != nil {
 		d.Error = lastCause(err.Error())
 	}
@@ -47,23 +48,26 @@ func tryWriting(dir string) error {
 	return cmp.Or(err, f.Sync(), f.Close(), os.Remove(f.Name()))
 }
 
-// certificates reads the files as a node does. A running node follows them, so they are what it uses unless they are wrong.
+// certificates loads the certificate files as a node would. A running node reloads them, so valid
+// files are also what the node is using.
 func (p *Probe) certificates() (all []Certificate) {
-	if d := p.Doors; d.Cert != "" && !hasPipe(d.Cert, d.Key, d.ClientCA) {
+	if d := p.Listeners; d.Cert != "" && !hasPipe(d.Cert, d.Key, d.ClientCA) {
 		_, err := keyfiles.Open(d, nil)
-		all = dated(Certificate{Flag: "--tls-cert", Path: d.Cert}, Certificate{Flag: "--tls-client-ca", Path: d.ClientCA}, err)
+		all = withValidity(Certificate{Flag: "--tls-cert", Path: d.Cert},
+			Certificate{Flag: "--tls-client-ca", Path: d.ClientCA}, err)
 	}
 	if t := p.Peers; t.Cert != "" && t.CA != "" && !hasPipe(t.Cert, t.Key, t.CA) {
 		texts, err := keyfiles.Read(t.Cert, cmp.Or(t.Key, t.Cert), t.CA)
 		if err == nil {
 			_, err = keyfiles.ParseCertificate(texts)
 		}
-		all = append(all, dated(Certificate{Flag: "--peer-cert", Path: t.Cert}, Certificate{Flag: "--peer-ca", Path: t.CA}, err)...)
+		all = append(all, withValidity(Certificate{Flag: "--peer-cert", Path: t.Cert},
+			Certificate{Flag: "--peer-ca", Path: t.CA}, err)...)
 	}
 	return all
 }
 
-// hasPipe says whether one of the files can be read only once.
+// hasPipe reports whether any of the files is a pipe or a device, which may be readable only once.
 func hasPipe(names ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool {
 		info, err := os.Stat(name)
@@ -71,24 +75,25 @@ func hasPipe(names ...string) bool {
 	})
 }
 
-// dated fills in the dates. A chain ends with the first of its certificates that does, and a file of authorities with the last.
-func dated(chain, authorities Certificate, err error) (all []Certificate) {
+// withValidity fills in the validity periods, or err if it is non-nil. A chain expires with its
+// earliest certificate, and a CA bundle with its latest.
+func withValidity(chain, caBundle Certificate, err error) (all []Certificate) {
 	if err != nil {
 		chain.Error = err.Error()
 		return []Certificate{chain}
 	}
-	if in := certificatesIn(chain.Path); len(in) > 0 {
-		chain.From, chain.Until = in[0].NotBefore, in[0].NotAfter
+	if certs := certificatesIn(chain.Path); len(certs) > 0 {
+		chain.From, chain.Until = certs[0].NotBefore, certs[0].NotAfter
 		all = append(all, chain)
 	}
-	if in := certificatesIn(authorities.Path); len(in) > 0 {
-		authorities.From, authorities.Until = in[len(in)-1].NotBefore, in[len(in)-1].NotAfter
-		all = append(all, authorities)
+	if certs := certificatesIn(caBundle.Path); len(certs) > 0 {
+		caBundle.From, caBundle.Until = certs[len(certs)-1].NotBefore, certs[len(certs)-1].NotAfter
+		all = append(all, caBundle)
 	}
 	return all
 }
 
-// certificatesIn returns those that can be read of a file, sorted by their end.
+// certificatesIn returns the parsable certificates in a file, sorted by expiry.
 func certificatesIn(name string) (all []*x509.Certificate) {
 	texts, err := keyfiles.Read(name)
 	if err != nil {

@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// Level says how urgent a finding is.
+// Level is the severity of a finding.
 type Level string
 
 // The levels, the most urgent first.
 const (
 	Problem Level = "problem" // something does not work now
 	Warning Level = "warning" // something will go wrong, or would at the next failure
-	Note    Level = "note"    // it may well be meant so
+	Note    Level = "note"    // possibly intended
 )
 
 // Finding is a fact, and what to do about it.
@@ -24,7 +24,8 @@ type Finding struct {
 	Level Level `json:"level"`
 	// Check is the subject in one word, such as "clocks".
 	Check string `json:"check"`
-	// Nodes are those at which it was found. There are none if it is about the whole cluster, or about this machine.
+	// Nodes lists the affected nodes. It is empty for a finding about the whole cluster or the
+	// local machine.
 	Nodes  []string `json:"nodes,omitempty"`
 	Fact   string   `json:"fact"`
 	Remedy string   `json:"remedy"`
@@ -32,20 +33,20 @@ type Finding struct {
 
 // Report is the result of an examination.
 type Report struct {
-	// Well says that there are no findings but notes.
+	// Well reports that there are no problems or warnings.
 	Well    bool   `json:"well"`
 	Summary string `json:"summary"`
-	// Findings begin with the most urgent.
+	// Findings is sorted by decreasing severity.
 	Findings []Finding `json:"findings"`
 }
 
-// findings collects the nodes of each finding, so that what many nodes have in common is said once.
+// findings collects findings. It merges identical findings of several nodes into one.
 type findings struct {
 	all   []Finding
 	index map[string]int // by level and fact
 }
 
-// add notes a finding at a node, or at none if that is "".
+// add records a finding. node is "" if the finding does not concern a particular node.
 func (f *findings) add(level Level, check, node, fact, remedy string) {
 	i, known := f.index[string(level)+fact]
 	if !known {
@@ -60,63 +61,63 @@ func (f *findings) add(level Level, check, node, fact, remedy string) {
 	}
 }
 
-// report sums up. subject says what was examined.
+// report builds the Report. subject completes the summary with what was examined.
 func (f *findings) report(subject string) Report {
 	r := Report{Findings: []Finding{}}
 	var counts []string
 	for _, level := range []Level{Problem, Warning, Note} {
-		of := slices.DeleteFunc(slices.Clone(f.all), func(f Finding) bool { return f.Level != level })
-		if r.Findings = append(r.Findings, of...); len(of) > 0 && level != Note {
-			counts = append(counts, counted(len(of), string(level)))
+		matching := slices.DeleteFunc(slices.Clone(f.all), func(f Finding) bool { return f.Level != level })
+		if r.Findings = append(r.Findings, matching...); len(matching) > 0 && level != Note {
+			counts = append(counts, pluralize(len(matching), string(level)))
 		}
 	}
 	r.Well = counts == nil
-	r.Summary = fmt.Sprintf("%s %s.", cmp.Or(Names(counts), "All is well"), subject)
+	r.Summary = fmt.Sprintf("%s %s.", cmp.Or(Names(counts), "No problems found"), subject)
 	return r
 }
 
-// mostNames is how many names a sentence lists.
-const mostNames = 5
+// maxNames is the maximum number of names listed in a message.
+const maxNames = 5
 
-// Names lists names as a sentence does, and counts those beyond the first five.
+// Names joins names as in "a, b and c". Names beyond the first five are only counted.
 func Names(names []string) string {
 	switch n := len(names); {
 	case n < 2:
 		return strings.Join(names, "")
-	case n > mostNames:
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:mostNames], ", "), n-mostNames)
+	case n > maxNames:
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNames], ", "), n-maxNames)
 	default:
 		return strings.Join(names[:n-1], ", ") + " and " + names[n-1]
 	}
 }
 
-// camps are nodes by a value that all should share.
-type camps map[string][]string
+// nodeGroups groups nodes by a value on which all of them should agree.
+type nodeGroups map[string][]string
 
-func (c camps) add(value, node string) { c[value] = append(c[value], node) }
+func (c nodeGroups) add(value, node string) { c[value] = append(c[value], node) }
 
-// String names the largest camp first, as in "v2 at n1 and n3; v1 at n2".
-func (c camps) String() string {
+// String lists the groups, largest first, as in "v2 at n1 and n3; v1 at n2".
+func (c nodeGroups) String() string {
 	values := slices.Sorted(maps.Keys(c))
 	slices.SortStableFunc(values, func(a, b string) int { return cmp.Compare(len(c[b]), len(c[a])) })
 	for i, v := range values {
 		values[i] = v + " at " + Names(c[v])
 	}
-	if n := len(values); n > mostNames {
-		values = append(values[:mostNames], fmt.Sprintf("%d more", n-mostNames))
+	if n := len(values); n > maxNames {
+		values = append(values[:maxNames], fmt.Sprintf("%d more", n-maxNames))
 	}
 	return strings.Join(values, "; ")
 }
 
-func counted(n int, thing string) string {
+func pluralize(n int, thing string) string {
 	if n != 1 {
 		thing += "s"
 	}
 	return fmt.Sprint(n, " ", thing)
 }
 
-// roughly writes the length of a time in its largest useful unit.
-func roughly(d time.Duration) string {
+// formatDuration formats the absolute value of d in the largest useful unit.
+func formatDuration(d time.Duration) string {
 	switch d = d.Abs(); {
 	case d < 2*time.Minute:
 		return fmt.Sprintf("%.1f s", d.Seconds())

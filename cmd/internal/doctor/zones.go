@@ -6,11 +6,11 @@ import (
 	"slices"
 )
 
-// zones reports what the loss of an availability zone would take with it. It says nothing about a cluster
-// in which no member has a zone.
+// zones reports what would be lost with an availability zone. It reports nothing if no member has a
+// zone.
 func (f *findings) zones(all []member) {
 	listed := slices.DeleteFunc(slices.Clone(all), func(m member) bool { return !m.Listed })
-	zones := camps{}
+	zones := nodeGroups{}
 	for _, m := range listed {
 		if m.Zone != "" {
 			zones.add(m.Zone, m.ID)
@@ -21,22 +21,29 @@ func (f *findings) zones(all []member) {
 	}
 	for _, m := range listed {
 		if m.Zone == "" && m.Status != nil { // a silent member's zone may just be unknown
-			f.add(Warning, "zones", m.ID, "The node has no zone, though others have one, so its copies may share its zone.",
+			f.add(Warning, "zones", m.ID,
+				"The node has no zone, though others have one, so its replicas may share its zone.",
 				"Start it with --zone. If its release lacks that flag, upgrade it first.")
 		}
 		if m.Facts != nil && m.Facts.SameZone > 0 && len(zones) > 1 {
-			f.add(Warning, "zones", m.ID, fmt.Sprintf("Both copies of %s are in zone %s, and would be lost with it.",
-				counted(m.Facts.SameZone, "partition"), m.Zone), ifItLasts+"check that the node reaches the members of other zones.")
+			f.add(Warning, "zones", m.ID,
+				fmt.Sprintf("Both copies of %s are in zone %s, and would be lost with it.",
+					pluralize(m.Facts.SameZone, "partition"), m.Zone),
+				ifPersistent+"check that the node reaches the members of other zones.")
 		}
 	}
 	for _, zone := range slices.Sorted(maps.Keys(zones)) {
 		switch n := len(zones[zone]); {
 		case n == len(listed):
-			f.add(Warning, "zones", "", fmt.Sprintf("All members are in zone %s, so both copies of every partition would be lost with it.", zone),
+			f.add(Warning, "zones", "",
+				fmt.Sprintf("All members are in zone %s, so both copies of every partition would be lost with it.",
+					zone),
 				"Spread the nodes over three zones, or start them without --zone.")
 		case 2*n >= len(listed):
-			f.add(Warning, "zones", "", fmt.Sprintf("Zone %s has %d of %d members. Without it the others have no quorum, and fallbacks "+
-				"decide all checks until --recover-after is over.", zone, n, len(listed)), "Spread the nodes evenly over three zones or more.")
+			f.add(Warning, "zones", "",
+				fmt.Sprintf("Zone %s has %d of %d members. Without it the others have no quorum, and fallbacks "+
+					"decide all checks until --recover-after expires.", zone, n, len(listed)),
+				"Spread the nodes evenly over three zones or more.")
 		}
 	}
 }
