@@ -9,24 +9,26 @@ import (
 )
 
 const (
-	// MaxTextBytes bounds the text that Parse reads.
+	// MaxTextBytes is the maximum size of a test file.
 	MaxTextBytes = 1 << 20
-	// MaxTimes bounds how often one step asks.
+	// MaxTimes is the maximum number of requests in one step.
 	MaxTimes = 1_000_000
 )
 
-// File is what one file of cases says.
+// A File is a parsed test file.
 type File struct {
 	// Name is the name that Parse was given.
 	Name string
-	// Policies is the file of policies to test, as it is written: relative to this one, unless it is absolute. At is where.
+	// Policies is the path of the policy file as written, either absolute or relative to the test
+	// file. At is the position of that path, for error messages.
 	Policies string
 	At       policy.Problem
-	// Cases are at least one.
+	// Cases has at least one element.
 	Cases []Case
 }
 
-// PoliciesFile returns the name of the file of policies as the program may open it.
+// PoliciesFile returns the path of the policy file, resolved against the directory of the test
+// file.
 func (f *File) PoliciesFile() string {
 	if filepath.IsAbs(f.Policies) {
 		return f.Policies
@@ -34,34 +36,32 @@ func (f *File) PoliciesFile() string {
 	return filepath.Join(filepath.Dir(f.Name), f.Policies)
 }
 
-// Case is a list of steps that begins with nothing taken.
+// A Case is a sequence of steps that starts with full buckets.
 type Case struct {
 	// Name is one line of printable text.
 	Name string
-	// Line is where it begins, from 1.
+	// Line is the 1-based line number.
 	Line int
-	// Start is what the clock says at first, from 1970 to 2200.
+	// Start is the initial time, in the years 1970 to 2200.
 	Start time.Time
-	// Steps are at least one, in the order of their time.
+	// Steps has at least one element, in chronological order.
 	Steps []Step
 }
 
-// Step is one request, asked once or several times, and what is expected.
+// A Step is a request that is sent one or more times, with the expected result.
 type Step struct {
-	// Line is where it is, from 1.
+	// Line is the 1-based line number.
 	Line int
-	// At is when it is asked first: no earlier than the last time of the step before, nor than the start.
-	At time.Time
-	// Request is what is asked.
+	// At is the time of the first request. It does not precede the start or any earlier request.
+	At      time.Time
 	Request policy.Request
-	// Times is how often, 1 to MaxTimes, and Every how long after the one before.
-	Times int64
-	Every time.Duration
-	// Expect is what the answers are to be.
+	// Times is the number of requests, from 1 to MaxTimes. Every is the interval between them.
+	Times  int64
+	Every  time.Duration
 	Expect Expectation
 }
 
-// last is when a step asks for the last time. ok is false if that is beyond all times.
+// last returns the time of the step's last request. ok is false on overflow.
 func (s *Step) last() (at time.Time, ok bool) {
 	more := time.Duration(s.Times - 1)
 	if more > 0 && s.Every > math.MaxInt64/more {
@@ -70,5 +70,5 @@ func (s *Step) last() (at time.Time, ok bool) {
 	return s.At.Add(more * s.Every), true
 }
 
-// defaultStart is what the clock says at first if nobody says otherwise: a Thursday, and the first of a year.
+// defaultStart is the default initial time: a Thursday, and the start of a year.
 var defaultStart = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)

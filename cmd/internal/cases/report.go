@@ -8,15 +8,15 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Report is what came of all files. The zero Report is that of none.
+// A Report holds the results of all test files.
 type Report struct {
-	// Files are those that could be read.
+	// Files holds the results of the files that could be run.
 	Files []FileOutcome
-	// Problems are what is wrong with the others, or with their policies.
+	// Problems holds the errors in the other test files or their policy files.
 	Problems []policy.Problem
 }
 
-// Counts returns how many cases and steps there are, and how many of the steps failed.
+// Counts returns the number of cases, steps and failed steps.
 func (r *Report) Counts() (cases, steps, failed int) {
 	for _, f := range r.Files {
 		cases += len(f.Cases)
@@ -32,8 +32,8 @@ func (r *Report) Counts() (cases, steps, failed int) {
 	return cases, steps, failed
 }
 
-// WriteText writes a line for each problem and each step that failed, or each step if all are wanted, and one that counts them. The
-// error is that of w.
+// WriteText writes one line per problem and per failed step, followed by the totals. If all is set,
+// it also lists the steps that passed.
 func (r *Report) WriteText(w io.Writer, all bool) error {
 	var b strings.Builder
 	for _, p := range r.Problems {
@@ -48,35 +48,36 @@ func (r *Report) WriteText(w io.Writer, all bool) error {
 					verdict = "ok"
 				}
 				if all || len(o.Wrong) > 0 {
-					fmt.Fprintf(&b, "%s:%d: case %s: step %d: %s%s\n", f.Name, o.Line, c.Name, o.Step, verdict, o.by())
+					fmt.Fprintf(&b, "%s:%d: case %s: step %d: %s%s\n",
+						f.Name, o.Line, c.Name, o.Step, verdict, o.details())
 				}
 			}
 		}
 	}
 	cases, steps, failed := r.Counts()
-	fmt.Fprintf(&b, "%s, %s, %d failed", many(cases, "case"), many(steps, "step"), failed)
+	fmt.Fprintf(&b, "%s, %s, %d failed", pluralize(cases, "case"), pluralize(steps, "step"), failed)
 	if n := len(r.Problems); n > 0 {
-		fmt.Fprintf(&b, ", %s", many(n, "problem"))
+		fmt.Fprintf(&b, ", %s", pluralize(n, "problem"))
 	}
 	b.WriteByte('\n')
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-func many(n int, of string) string {
+func pluralize(n int, noun string) string {
 	if n == 1 {
-		return "1 " + of
+		return "1 " + noun
 	}
-	return fmt.Sprintf("%d %ss", n, of)
+	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// by says in brackets what the last decision was.
-func (o *Outcome) by() string {
+// details describes the last decision, in parentheses.
+func (o *Outcome) details() string {
 	d := &o.Last
 	switch {
 	case o.Refused != "" && len(o.Wrong) == 0:
 		return " (refused: " + o.Refused + ")"
-	case o.Refused != "": // what is wrong says so
+	case o.Refused != "": // the failure message already includes the error
 		return ""
 	}
 	text := " (decided by " + d.DecidedBy.String()

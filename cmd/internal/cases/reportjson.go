@@ -6,7 +6,7 @@ import (
 	"io"
 )
 
-// WriteJSON writes the report as one JSON object on a line of its own. The error is that of w.
+// WriteJSON writes the report as one line of JSON.
 func (r *Report) WriteJSON(w io.Writer) error {
 	type step struct {
 		File     string         `json:"file"`
@@ -43,7 +43,8 @@ func (r *Report) WriteJSON(w io.Writer) error {
 			for i := range c.Steps {
 				o := &c.Steps[i]
 				out.Results = append(out.Results, step{
-					f.Name, o.Line, c.Name, o.Step, o.At.String(), len(o.Wrong) == 0, o.Wrong, o.Times, o.Allowed, o.Refused, o.decision(),
+					f.Name, o.Line, c.Name, o.Step, o.At.String(), len(o.Wrong) == 0, o.Wrong,
+					o.Times, o.Allowed, o.Refused, o.decision(),
 				})
 			}
 		}
@@ -53,15 +54,16 @@ func (r *Report) WriteJSON(w io.Writer) error {
 	return encoder.Encode(out)
 }
 
-// decision is the last decision, by the names of what can be expected of it; nil if there is none.
+// decision returns the last decision, keyed by the field names of expectations, or nil if the
+// request was refused.
 func (o *Outcome) decision() map[string]any {
 	if o.Refused != "" {
 		return nil
 	}
 	all := map[string]any{"allowed": o.Last.Allowed}
 	for _, f := range fields {
-		value := f.of(&o.Last)
-		if text, ok := value.(fmt.Stringer); ok { // a time
+		value := f.get(&o.Last)
+		if text, ok := value.(fmt.Stringer); ok { // a time.Duration
 			value = text.String()
 		}
 		all[f.name] = value

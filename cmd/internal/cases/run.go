@@ -12,51 +12,51 @@ import (
 	"github.com/drossel-dev/drossel/ring"
 )
 
-// Outcome is what came of a step.
+// An Outcome is the result of a step.
 type Outcome struct {
-	// Step is its place in its case, from 1.
+	// Step is the 1-based position of the step in its case.
 	Step int
-	// Line is where it is in the file.
+	// Line is the step's line number.
 	Line int
-	// At is the first time at which it asked, since the start of the case.
+	// At is the time of the first request, relative to the start of the case.
 	At time.Duration
-	// Times is how often it asked, and Allowed how often that was allowed.
+	// Times is the number of requests in the step, and Allowed the number that were allowed.
 	Times, Allowed int64
-	// Last is the last decision; the zero Decision if it was refused.
+	// Last is the last decision. It is zero if a request was refused.
 	Last policy.Decision
-	// Refused is why it was refused, "" if it was not. Nothing more was asked then.
+	// Refused is the error with which a request was rejected, if any. A rejection ends the step.
 	Refused string
-	// Wrong says what is not as expected. It has passed if there is nothing.
+	// Wrong describes the unmet expectations. It is empty if the step passed.
 	Wrong []string
 }
 
-// CaseOutcome is what came of a case.
+// A CaseOutcome is the result of a case.
 type CaseOutcome struct {
 	Name  string
 	Line  int
 	Steps []Outcome
 }
 
-// FileOutcome is what came of the cases of a file.
+// A FileOutcome is the result of a test file.
 type FileOutcome struct {
 	Name  string
 	Cases []CaseOutcome
 }
 
-// clock stands at the instant of the step that is being asked.
+// A clock reports the virtual time of the current request.
 type clock struct{ now atomic.Int64 }
 
-// Now returns that instant, as Unix time.
+// Now returns the virtual time.
 func (c *clock) Now() bucket.Instant { return bucket.Instant(c.now.Load()) }
 
-// Run runs the cases of a file, each at a node of its own that knows these policies. A step that fails does not keep those after it
-// from being asked. The error is that of a node that does not start, or of ctx.
+// Run runs each case of f on a new node with the given policies. A failed step does not stop its
+// case. Run returns an error if a node fails or ctx is done.
 func Run(ctx context.Context, policies *policy.Set, f *File) (FileOutcome, error) {
 	out := FileOutcome{Name: f.Name}
 	d := policies.Definition()
 	for i := range d.Policies {
-		d.Policies[i].Usage = nil // a trial is on no bill
-		d.Policies[i].Sample = 0  // it goes by real time
+		d.Policies[i].Usage = nil // a test must not be billed
+		d.Policies[i].Sample = 0  // sampling depends on real time
 	}
 	policies, err := d.Set()
 	if err != nil {
@@ -76,8 +76,10 @@ func runCase(ctx context.Context, policies *policy.Set, c *Case) (CaseOutcome, e
 	out := CaseOutcome{Name: c.Name, Line: c.Line}
 	clock := new(clock)
 	clock.now.Store(c.Start.UnixNano())
-	// Few partitions: who is alone owns all of them, and they cost time to make.
-	n, err := node.New(node.Config{Name: "test", Policies: policies, Strict: node.NewMemoryStore(clock), Clock: clock, Ring: ring.Params{Partitions: 16}})
+	n, err := node.New(node.Config{
+		Name: "test", Policies: policies, Strict: node.NewMemoryStore(clock), Clock: clock,
+		Ring: ring.Params{Partitions: 16}, // a single node owns them all, and each takes time to create
+	})
 	if err != nil {
 		return out, err
 	}
@@ -88,17 +90,17 @@ func runCase(ctx context.Context, policies *policy.Set, c *Case) (CaseOutcome, e
 	for i := range c.Steps {
 		s := &c.Steps[i]
 		o := Outcome{Step: i + 1, Line: s.Line, At: s.At.Sub(c.Start), Times: s.Times}
-		if err := o.ask(ctx, n, clock, s); err != nil {
+		if err := o.send(ctx, n, clock, s); err != nil {
 			return out, err
 		}
-		o.Wrong = s.Expect.unmet(&o)
+		o.Wrong = s.Expect.mismatches(&o)
 		out.Steps = append(out.Steps, o)
 	}
 	return out, nil
 }
 
-// ask asks as often as a step says.
-func (o *Outcome) ask(ctx context.Context, n *node.Node, clock *clock, s *Step) error {
+// send sends the requests of step s and records the results in o.
+func (o *Outcome) send(ctx context.Context, n *node.Node, clock *clock, s *Step) error {
 	for i := range s.Times {
 		clock.now.Store(s.At.Add(time.Duration(i) * s.Every).UnixNano())
 		d, err := n.Check(ctx, s.Request)

@@ -144,10 +144,10 @@ f:8: case all of it: step 3: allowed is false, want true; policy is api, want al
 		`retry_after is 200ms, want 1s; never is false, want true; overage is false, want true; shadow_denied is false, want true; ` +
 		`decided_by is owner, want lease (decided by owner, policy api, limit api, remaining 0, retry after 200ms)
 f:9: case all of it: step 4: wait is 500ms, want 1s; reset_after is 1s, want 0s (decided by owner, policy mail, limit mail, remaining 1, wait 500ms)
-f:10: case all of it: step 5: policy is nothing, want api (decided by exempt)
-f:11: case all of it: step 6: it is decided, want it to be refused (decided by owner, policy api, limit api, remaining 0, retry after 200ms)
+f:10: case all of it: step 5: policy is empty, want api (decided by exempt)
+f:11: case all of it: step 6: the request was decided, want it refused (decided by owner, policy api, limit api, remaining 0, retry after 200ms)
 f:12: case all of it: step 7: refused: unknown policy "apj": did you mean "api" or "all"?
-f:13: case all of it: step 8: refused for another reason than "absent": unknown policy "apj": did you mean "api" or "all"?
+f:13: case all of it: step 8: refused, but the error does not contain "absent": unknown policy "apj": did you mean "api" or "all"?
 f:14: case all of it: step 9: 0 of 9 are allowed, want 5 (decided by owner, policy api, limit api, remaining 0, retry after 200ms)
 f:15: case all of it: step 10: allowed is false, want true (decided by owner, policy api, limit api, remaining 5, never)
 1 case, 10 steps, 10 failed
@@ -158,7 +158,7 @@ f:15: case all of it: step 10: allowed is false, want true (decided by owner, po
 	}
 }
 
-func TestRunEnds(t *testing.T) {
+func TestRunStopsWithContext(t *testing.T) {
 	f, err := cases.Parse("f", []byte("policies: x\ncases: [{name: a, steps: [{times: 1M, expect: {allowed: true}}]}]"))
 	if err != nil {
 		t.Fatal(err)
@@ -190,9 +190,9 @@ func TestReportJSON(t *testing.T) {
 	}
 }
 
-// TestNodeDoesWhatIsExplained asks a node what Explain says: whether a request is exempt, whether any policy applies, which of them
+// TestNodeAgreesWithExplain asks a node what Explain says: whether a request is exempt, whether any policy applies, which of them
 // has decided.
-func TestNodeDoesWhatIsExplained(t *testing.T) {
+func TestNodeAgreesWithExplain(t *testing.T) {
 	machine.Heavy(t)
 	set, err := policy.Parse("limits.yaml", []byte(limits))
 	if err != nil {

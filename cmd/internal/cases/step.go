@@ -11,37 +11,38 @@ import (
 
 var stepFields = []string{"at", "policy", "key", "attributes", "cost", "costs", "times", "every", "expect"}
 
-// step reads a step of a case. before is the last time of the step before, and attributes are those of the case.
-func (r *reader) step(n *yaml.Node, where string, start, before time.Time, attributes map[string]string) Step {
-	s := Step{Line: n.Line, At: before, Times: 1, Request: policy.Request{Attributes: attributes}}
+// step parses a step. prev is the time of the previous step's last request, and attributes are
+// those of the case.
+func (r *parser) step(n *yaml.Node, where string, start, prev time.Time, attributes map[string]string) Step {
+	s := Step{Line: n.Line, At: prev, Times: 1, Request: policy.Request{Attributes: attributes}}
 	var every, expect *yaml.Node
 	r.mapping(n, where, stepFields, []string{"expect"}, func(name string, _, v *yaml.Node) {
-		in := where + name + ": "
+		prefix := where + name + ": "
 		switch name {
 		case "at":
-			s.At = r.at(v, in, start, before)
+			s.At = r.stepTime(v, prefix, start, prev)
 		case "policy":
-			s.Request.Policy = r.text(v, in, "the name of a policy, or leave it out")
+			s.Request.Policy = r.text(v, prefix, "a policy name, or omit the field")
 		case "key":
-			s.Request.Key = r.text(v, in, "a key, or leave it out")
+			s.Request.Key = r.text(v, prefix, "a key, or omit the field")
 		case "attributes":
 			s.Request.Attributes = maps.Clone(attributes)
-			own := r.texts(v, in, "attributes, such as {user: ann}")
+			own := r.stringMap(v, prefix, "attributes, such as {user: ann}")
 			if s.Request.Attributes == nil {
 				s.Request.Attributes = own
 			}
 			maps.Copy(s.Request.Attributes, own)
 		case "cost":
-			s.Request.Cost = r.count(v, in, 0)
+			s.Request.Cost = r.count(v, prefix, 0)
 			s.Request.CheckOnly = s.Request.Cost == 0
 		case "costs":
-			s.Request.Costs = r.costs(v, in)
+			s.Request.Costs = r.costs(v, prefix)
 		case "times":
-			if s.Times = r.count(v, in, 1); s.Times > MaxTimes {
-				r.wrong(v, "%s%d, want at most %d", in, s.Times, MaxTimes)
+			if s.Times = r.count(v, prefix, 1); s.Times > MaxTimes {
+				r.errorf(v, "%s%d, want at most %d", prefix, s.Times, MaxTimes)
 			}
 		case "every":
-			every, s.Every = v, r.span(v, in)
+			every, s.Every = v, r.duration(v, prefix)
 		case "expect":
 			expect = v
 		}
@@ -49,9 +50,9 @@ func (r *reader) step(n *yaml.Node, where string, start, before time.Time, attri
 	if every != nil {
 		switch last, ok := s.last(); {
 		case s.Times == 1:
-			r.wrong(every, "%severy: it asks only once: say how often by times", where)
-		case !ok || outside(last) != "":
-			r.wrong(every, "%severy: the last of %d times would be after the year 2200", where, s.Times)
+			r.errorf(every, "%severy: the step sends only one request: set times", where)
+		case !ok || yearProblem(last) != "":
+			r.errorf(every, "%severy: the last of %d times would be after the year 2200", where, s.Times)
 			s.Every = 0
 		}
 	}
@@ -61,28 +62,29 @@ func (r *reader) step(n *yaml.Node, where string, start, before time.Time, attri
 	return s
 }
 
-// at reads the time of a step: since the start, or an instant.
-func (r *reader) at(n *yaml.Node, where string, start, before time.Time) time.Time {
-	const want = wantSpan + " since the start, or " + wantInstant
-	if !r.is(n, yaml.ScalarNode, where, want) {
-		return before
+// stepTime parses the time of a step, which is an offset from start or a timestamp.
+func (r *parser) stepTime(n *yaml.Node, where string, start, prev time.Time) time.Time {
+	const want = wantDuration + " since the start, or " + wantTimestamp
+	if !r.expectKind(n, yaml.ScalarNode, where, want) {
+		return prev
 	}
 	at, err := time.Parse(time.RFC3339Nano, n.Value)
 	if err != nil {
-		d, ok := parseSpan(n.Value)
+		d, ok := parseDuration(n.Value)
 		if !ok {
-			r.wrong(n, "%s%s, want %s", where, quoted(n.Value), want)
-			return before
+			r.errorf(n, "%s%s, want %s", where, quoted(n.Value), want)
+			return prev
 		}
 		at = start.Add(d)
 	}
-	switch wrong := outside(at); {
-	case wrong != "":
-		r.wrong(n, "%s%s", where, wrong)
-		return before
-	case at.Before(before):
-		r.wrong(n, "%s%v earlier than the step before, or the start: time does not go back", where, before.Sub(at))
-		return before
+	switch problem := yearProblem(at); {
+	case problem != "":
+		r.errorf(n, "%s%s", where, problem)
+		return prev
+	case at.Before(prev):
+		r.errorf(n, "%s%v earlier than the previous step or the start: time cannot go backwards",
+			where, prev.Sub(at))
+		return prev
 	}
 	return at
 }

@@ -9,27 +9,33 @@ import (
 	"github.com/drossel-dev/drossel/transport/envoy"
 )
 
-// sent are the attributes that front doors send by themselves, and the one that tiers go by. All others are sent by programs of the user, or read
-// from headers that he names, and may have any name.
-var sent = []string{"route", "host", "method", "ip", policy.TierAttribute, envoy.DomainAttribute, envoy.DescriptorAttribute}
+// builtinAttributes lists the attributes that Drossel's listeners set themselves, and the tier
+// attribute. All other attributes come from the user's programs or from configured headers, and may
+// have any name.
+var builtinAttributes = []string{
+	"route", "host", "method", "ip", policy.TierAttribute, envoy.DomainAttribute, envoy.DescriptorAttribute,
+}
 
-// usual are names that are spelled right, of others that programs often send.
-var usual = []string{"user", "tenant", "customer", "client", "model", "team", "account", "api_key"}
+// commonAttributes lists frequently used attribute names, which are assumed to be spelled
+// correctly.
+var commonAttributes = []string{"user", "tenant", "customer", "client", "model", "team", "account", "api_key"}
 
-// maxNames is how many attributes of a file are compared with each other. More are made by a program, which does not mistype.
+// maxNames bounds the number of names that are compared pairwise. A file with more is probably
+// generated, and has no typos.
 const maxNames = 200
 
-// use is a place where an attribute is named.
+// A use is an occurrence of an attribute or unit name in the file.
 type use struct {
 	name         string
 	path         []string
 	line, column int
-	named        bool // by the configuration of Envoy, which may use any name
+	fromEnvoy    bool // chosen by Envoy's configuration, which may use any name
 }
 
-// attributes doubts attributes that are surely meant to be others: those that front doors send, or that are named elsewhere in the file.
-func (r *reviewer) attributes() {
-	uses := r.uses()
+// checkAttributes warns about attribute names that look like misspellings of a built-in attribute
+// or of another name in the file.
+func (r *reviewer) checkAttributes() {
+	uses := r.attributeUses()
 	count := map[string]int{}
 	var names []string // in the order of the text
 	for _, u := range uses {
@@ -38,79 +44,92 @@ func (r *reviewer) attributes() {
 		}
 	}
 	for _, u := range uses {
-		_, declared := r.of.Attributes[u.name]
-		if declared || u.named || slices.Contains(sent, u.name) {
+		_, declared := r.def.Attributes[u.name]
+		if declared || u.fromEnvoy || slices.Contains(builtinAttributes, u.name) {
 			continue
 		}
-		if meant := misspelt(u.name, sent); meant != "" {
-			r.doubt(u.path, "attribute %q: nothing sends it but a program of your own: did you mean %q?", u.name, meant)
+		if intended := correction(u.name, builtinAttributes); intended != "" {
+			r.warnf(u.path, "attribute %q is not built in, so only your own code can send it: did you mean %q?",
+				u.name, intended)
 		} else if len(names) > maxNames {
 			continue
-		} else if meant := meantElsewhere(u.name, names, count); meant != "" {
-			r.doubt(u.path, "attribute %q is another one than %q, which this file has elsewhere: did you mean %q?", u.name, meant, meant)
+		} else if intended := intendedName(u.name, names, count); intended != "" {
+			r.warnf(u.path, "attribute %q differs from %q elsewhere in this file: did you mean %q?",
+				u.name, intended, intended)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(r.of.Attributes)) {
+	for _, name := range slices.Sorted(maps.Keys(r.def.Attributes)) {
 		if count[name] > 0 {
 			continue
 		}
-		if meant := misspelt(name, slices.Concat(names[:min(len(names), maxNames)], sent)); meant != "" {
-			r.doubt([]string{"attributes", name}, "attribute %q: no policy uses it, and it says nothing of %q: did you mean %q?", name, meant, meant)
+		known := slices.Concat(names[:min(len(names), maxNames)], builtinAttributes)
+		if intended := correction(name, known); intended != "" {
+			r.warnf([]string{"attributes", name},
+				"attribute %q: no policy uses it, and it does not apply to %q: did you mean %q?", name, intended, intended)
 		}
 	}
 }
 
-// isEnvoys says whether a path leads to something of a policy for descriptors of Envoy. Its configuration chooses their names and values.
-func (r *reviewer) isEnvoys(path []string) bool { return path[0] == "policies" && r.envoys[path[1]] }
+// inEnvoyPolicy reports whether path leads into a policy for Envoy descriptors, whose names and
+// values are chosen by Envoy's configuration.
+func (r *reviewer) inEnvoyPolicy(path []string) bool {
+	return path[0] == "policies" && r.forEnvoy[path[1]]
+}
 
-// meantElsewhere returns the attribute that one of these names is a misspelling of, or "". Of two that are alike that one is right which is
-// usual, or named more often, or first.
-func meantElsewhere(name string, names []string, count map[string]int) string {
-	if slices.Contains(usual, name) {
+// intendedName returns the element of names that name is a misspelling of, or "". Of two similar
+// names, the correct one is the one in commonAttributes, or else the one that occurs more often, or
+// else the first.
+func intendedName(name string, names []string, count map[string]int) string {
+	if slices.Contains(commonAttributes, name) {
 		return ""
 	}
 	for i, other := range names {
-		right := slices.Contains(usual, other) || count[name] == 1 && (count[other] > 1 || i < slices.Index(names, name))
-		if right && isMisspelling(name, other) {
+		preferred := slices.Contains(commonAttributes, other) ||
+			count[name] == 1 && (count[other] > 1 || i < slices.Index(names, name))
+		if preferred && isMisspelling(name, other) {
 			return other
 		}
 	}
 	return ""
 }
 
-// uses returns all places where policies name attributes, in the order of the text.
-func (r *reviewer) uses() (all []use) {
+// attributeUses returns all uses of attribute names, in source order.
+func (r *reviewer) attributeUses() (all []use) {
 	add := func(name string, path ...string) {
-		at := r.text.find(path...)
-		all = append(all, use{name, slices.Clone(path), at.Line, at.Column, r.isEnvoys(path)})
+		at := r.doc.find(path...)
+		all = append(all, use{name, slices.Clone(path), at.Line, at.Column, r.inEnvoyPolicy(path)})
 	}
-	r.conditions(func(c policy.Condition, path ...string) {
+	r.forEachCondition(func(c policy.Condition, path ...string) {
 		for _, name := range slices.Sorted(maps.Keys(c)) {
 			add(name, append(slices.Clone(path), name)...)
 		}
 	})
-	if r.of.Prices != nil && r.of.Prices.By != "" {
-		add(r.of.Prices.By, "prices", "by")
+	if r.def.Prices != nil && r.def.Prices.By != "" {
+		add(r.def.Prices.By, "prices", "by")
 	}
-	for i := range r.of.Policies {
-		p := &r.of.Policies[i]
+	for i := range r.def.Policies {
+		p := &r.def.Policies[i]
 		for _, part := range p.Key {
 			for _, name := range alternatives(part) {
-				add(name, in(p, "key", part)...)
+				add(name, pathIn(p, "key", part)...)
 			}
 		}
 		for _, part := range p.FairBy {
 			for _, name := range alternatives(part) {
-				add(name, in(p, "fair_by", part)...)
+				add(name, pathIn(p, "fair_by", part)...)
 			}
 		}
 		if p.Usage != nil && p.Usage.Subject != "" {
-			add(p.Usage.Subject, in(p, "usage", "subject")...)
+			add(p.Usage.Subject, pathIn(p, "usage", "subject")...)
 		}
 		if p.Weights.By != "" {
-			add(p.Weights.By, in(p, "cost", "by")...)
+			add(p.Weights.By, pathIn(p, "cost", "by")...)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b use) int { return cmp.Or(cmp.Compare(a.line, b.line), cmp.Compare(a.column, b.column)) })
+	slices.SortStableFunc(all, byPosition)
 	return all
+}
+
+func byPosition(a, b use) int {
+	return cmp.Or(cmp.Compare(a.line, b.line), cmp.Compare(a.column, b.column))
 }

@@ -7,15 +7,15 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Counts is how much there is in a set. The zero Counts is that of an empty one.
+// Counts holds the number of definitions in a policy set.
 type Counts struct {
 	Policies int
-	// Limits are all that there are: those of tiers and overrides too.
+	// Limits includes the limits of tiers and overrides.
 	Limits           int
 	Tiers, Overrides int
 }
 
-// Count counts what is in a set.
+// Count counts the definitions in set.
 func Count(set *policy.Set) (c Counts) {
 	for _, p := range set.Definition().Policies {
 		c.Policies++
@@ -31,15 +31,15 @@ func Count(set *policy.Set) (c Counts) {
 	return c
 }
 
-// String returns it in words: "2 policies, 5 limits, 3 tiers, 1 override".
+// String returns a summary such as "2 policies, 5 limits, 3 tiers, 1 override".
 func (c Counts) String() string {
 	return strings.Join([]string{
-		number(c.Policies, "policy", "policies"), number(c.Limits, "limit", "limits"),
-		number(c.Tiers, "tier", "tiers"), number(c.Overrides, "override", "overrides"),
+		pluralize(c.Policies, "policy", "policies"), pluralize(c.Limits, "limit", "limits"),
+		pluralize(c.Tiers, "tier", "tiers"), pluralize(c.Overrides, "override", "overrides"),
 	}, ", ")
 }
 
-func number(n int, one, many string) string {
+func pluralize(n int, one, many string) string {
 	if n == 1 {
 		many = one
 	}

@@ -1,5 +1,7 @@
-// Package review says what is in a set of policies, and what of it is legal and still surely a mistake: a limit that never applies,
-// or applies to more than anybody means.
+// Package review is the linter for policy files. It warns about constructs that are valid but
+// almost certainly mistakes, such as a limit that never applies or that applies to far more
+// requests than intended. It also counts the definitions in a file.
 //
-// What it does not do: find what is wrong (policy.Parse does), or have a taste. What might be meant is not doubted.
+// The package does not report invalid files (policy.Parse does) or enforce a style. Anything that
+// could be intentional gets no warning.
 package review

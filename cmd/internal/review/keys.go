@@ -10,16 +10,18 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// alternatives returns the attributes of which one is a part of a key.
+// alternatives splits a key part such as "user|ip" into its attributes.
 func alternatives(part string) []string { return strings.Split(part, "|") }
 
-// addresses doubts an attribute in a key that has addresses by its name, and was not declared as one.
-func (r *reviewer) addresses(p *policy.Policy) {
+// checkAddressKeys warns about a key attribute that is named like an IP address but not declared as
+// one.
+func (r *reviewer) checkAddressKeys(p *policy.Policy) {
 	for _, part := range p.Key {
 		for _, name := range alternatives(part) {
-			if isAddressName(name) && r.of.Attributes[name] == (policy.Attribute{}) {
-				r.doubt(in(p, "key", part), "policy %q: key: %q is taken byte for byte: whoever has one IPv6 address has 2^64 of them, and a "+
-					"bucket for each: write attributes: {%s: {ipv4: 32, ipv6: 64}} above the policies", p.Name, name, name)
+			if isAddressName(name) && r.def.Attributes[name] == (policy.Attribute{}) {
+				r.warnf(pathIn(p, "key", part), "policy %q: key: %q is compared as text, so an IPv6 client gets a bucket "+
+					"for each of its 2^64 addresses: write attributes: {%s: {ipv4: 32, ipv6: 64}} above the policies",
+					p.Name, name, name)
 			}
 		}
 	}
@@ -27,45 +29,52 @@ func (r *reviewer) addresses(p *policy.Policy) {
 
 func isAddressName(name string) bool {
 	name = strings.ToLower(name)
-	return name == "ip" || strings.HasSuffix(name, "_ip") || strings.HasSuffix(name, "-ip") || strings.HasSuffix(name, ".ip")
+	return name == "ip" || strings.HasSuffix(name, "_ip") ||
+		strings.HasSuffix(name, "-ip") || strings.HasSuffix(name, ".ip")
 }
 
-// overrides doubts an override that no key has.
-func (r *reviewer) overrides(p *policy.Policy) {
-	for _, of := range slices.Sorted(maps.Keys(p.Overrides)) {
-		parts := keyParts(of)
+// checkOverrides warns about overrides that match no key, or more keys than they name.
+func (r *reviewer) checkOverrides(p *policy.Policy) {
+	for _, key := range slices.Sorted(maps.Keys(p.Overrides)) {
+		parts := keyParts(key)
 		if len(parts) != len(p.Key) {
-			r.doubt(in(p, "overrides", of), "policy %q: override %q never applies: a key has %s, joined by |, and this has %d",
-				p.Name, of, number(len(p.Key), "part", "parts"), len(parts))
+			r.warnf(pathIn(p, "overrides", key),
+				"policy %q: override %q never applies: the key has %s, joined by |, but the override has %d",
+				p.Name, key, pluralize(len(p.Key), "part", "parts"), len(parts))
 			continue
 		}
 		req := &policy.Request{Parts: parts}
 		text := p.KeyText(req)
 		_, label := p.For(req).Variant()
-		switch fallback := r.fallback(p, parts); {
-		case label != "override "+of:
-			r.doubt(in(p, "overrides", of), "policy %q: override %q never applies: the key is written %q", p.Name, of, text)
+		switch fallback := r.addressFallback(p, parts); {
+		case label != "override "+key:
+			r.warnf(pathIn(p, "overrides", key), "policy %q: override %q never applies: the key is written %q",
+				p.Name, key, text)
 		case fallback != "":
-			r.doubt(in(p, "overrides", of), "policy %q: override %q is for the first of %q, and never for an address: write a policy of its own "+
-				"for addresses", p.Name, of, fallback)
-		case strings.Contains(text, "/") && !strings.Contains(of, "/") && !strings.HasSuffix(text, "/64"): // which one client has
-			r.doubt(in(p, "overrides", of), "policy %q: override %q is for all that share a bucket with it: write %q", p.Name, of, text)
+			r.warnf(pathIn(p, "overrides", key), "policy %q: override %q matches only the first attribute of %q, "+
+				"never an address: write a separate policy for addresses", p.Name, key, fallback)
+		case strings.Contains(text, "/") && !strings.Contains(key, "/") && !strings.HasSuffix(text, "/64"):
+			// The address stands for a whole network. A /64 is exempt, because it is a single client.
+			r.warnf(pathIn(p, "overrides", key),
+				"policy %q: override %q applies to all addresses that share its bucket: write %q", p.Name, key, text)
 		}
 	}
 }
 
-// fallback returns the part of a policy's key for which an override has an address, where only what the part falls back to is one.
-func (r *reviewer) fallback(p *policy.Policy, parts []string) string {
+// addressFallback returns a key part such as "user|ip" for which the override gives an address,
+// although only a later alternative is an address attribute. It returns "" if there is none.
+func (r *reviewer) addressFallback(p *policy.Policy, parts []string) string {
 	for i, part := range p.Key {
 		names := alternatives(part)
-		if _, err := netip.ParseAddr(parts[i]); err == nil && !r.isAddress(names[0]) && slices.ContainsFunc(names[1:], r.isAddress) {
+		_, err := netip.ParseAddr(parts[i])
+		if err == nil && !r.isAddress(names[0]) && slices.ContainsFunc(names[1:], r.isAddress) {
 			return part
 		}
 	}
 	return ""
 }
 
-// keyParts splits a key as people read it into its parts.
+// keyParts splits the text form of a key into its parts, which may be quoted.
 func keyParts(text string) (parts []string) {
 	for {
 		part, rest := "", ""

@@ -8,16 +8,17 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// prices doubts prices without a default, and units that limits count and that cost nothing because they have no price. Nobody means a new model to have
-// the price of the dearest, or its output to be free, without saying so.
-func (r *reviewer) prices() {
-	p := r.of.Prices
+// checkPrices warns about a missing default price, and about units that are limited but have no
+// price. Charging a new model like the most expensive one, or not charging for its output, should
+// be an explicit choice.
+func (r *reviewer) checkPrices() {
+	p := r.def.Prices
 	if p == nil {
 		return
 	}
 	if len(p.Default) == 0 {
-		r.doubt([]string{"prices"}, "prices: there is no default, so a %s that is not here costs as much as the dearest: add one, such as "+
-			"default: {input_tokens: 0.2}", cmp.Or(p.By, "model"))
+		r.warnf([]string{"prices"}, "prices: there is no default, so an unlisted %s costs as much as the most "+
+			"expensive one: add a default, such as default: {input_tokens: 0.2}", cmp.Or(p.By, "model"))
 	}
 	priced := maps.Clone(p.Default)
 	if priced == nil {
@@ -27,13 +28,14 @@ func (r *reviewer) prices() {
 		maps.Copy(priced, prices)
 	}
 	var counted []string
-	for i := range r.of.Policies {
-		r.limits(&r.of.Policies[i], func(l *policy.Limit, _ ...string) { counted = append(counted, l.Unit) })
+	for i := range r.def.Policies {
+		r.forEachLimit(&r.def.Policies[i], func(l *policy.Limit, _ ...string) { counted = append(counted, l.Unit) })
 	}
 	slices.Sort(counted)
 	for _, unit := range slices.Compact(counted) {
 		if _, has := priced[unit]; !has && unit != "" && unit != policy.Requests && unit != policy.Price {
-			r.doubt([]string{"prices"}, "prices: %q has none, so it costs nothing: add it, with a price of 0 if that is meant", unit)
+			r.warnf([]string{"prices"},
+				"prices: %q has no price, so it costs nothing: add it, with a price of 0 if that is intended", unit)
 		}
 	}
 }

@@ -16,13 +16,13 @@ func doubts(t *testing.T, text string) (all []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range review.Doubts("f", []byte(text), set) {
+	for _, p := range review.Warnings("f", []byte(text), set) {
 		all = append(all, p.String())
 	}
 	return all
 }
 
-func TestDoubts(t *testing.T) {
+func TestWarnings(t *testing.T) {
 	const above = "write attributes: {ip: {ipv4: 32, ipv6: 64}} above the policies"
 	for _, c := range []struct{ name, text, want string }{
 		{"nothing", "policies: {}", ""},
@@ -33,28 +33,28 @@ policies:
   b: {key: [], limits: [{rate: 1/s}]}
   c: {when: {not: {user: root}}, key: [], limits: [{rate: 1/s}]}
   d: {key: [], limits: [{rate: 1/s}]}`,
-			`f:7:3: policy "d": it has no when, so it is for every request that names no policy, beside those that have one: ` +
-				`say what it is for, or name it in the with of another`},
+			`f:7:3: policy "d" has no "when", so it applies to every request that names no policy, in addition to the policies that match: ` +
+				`add a "when", or list it in another policy's "with"`},
 		{"text that should be addresses", `
 exempt: [{route: /x}, {ip: ["::1", 10.0.0.0/8]}]
 policies:
   a: {when: {route: "/a", not: [{x: y}, {ip: 10.0.0.0/9}]}, key: [user], limits: [{rate: 1/s, when: {ip: 10.0.0.0/10}}]}
   b: {when: {client: 10.0.0.0/11}, key: [client], limits: [{rate: 1/s}], tiers: {t: {limits: [{rate: 2/s, when: {ip: 10.0.0.0/12}}]}}}`,
-			`f:3:24: ip: "10.0.0.0/8" is a network, but "ip" is compared as text, so that no address matches: ` + above + `
-f:5:42: ip: "10.0.0.0/9" is a network, but "ip" is compared as text, so that no address matches: ` + above + `
-f:5:102: ip: "10.0.0.0/10" is a network, but "ip" is compared as text, so that no address matches: ` + above + `
-f:6:14: client: "10.0.0.0/11" is a network, but "client" is compared as text, so that no address matches: ` +
+			`f:3:24: ip: "10.0.0.0/8" is a network, but "ip" is compared as text, so no address matches: ` + above + `
+f:5:42: ip: "10.0.0.0/9" is a network, but "ip" is compared as text, so no address matches: ` + above + `
+f:5:102: ip: "10.0.0.0/10" is a network, but "ip" is compared as text, so no address matches: ` + above + `
+f:6:14: client: "10.0.0.0/11" is a network, but "client" is compared as text, so no address matches: ` +
 				strings.Replace(above, "ip:", "client:", 1) + `
-f:6:114: ip: "10.0.0.0/12" is a network, but "ip" is compared as text, so that no address matches: ` + above},
+f:6:114: ip: "10.0.0.0/12" is a network, but "ip" is compared as text, so no address matches: ` + above},
 		{"the tier of an API key", "api_keys: {keys: [{hash: " + strings.Repeat("ab", 32) + ", tier: free}, {hash: " + strings.Repeat("cd", 32) + ", tier: Paid}]}\n" +
 			"policies: {a: {key: [user], limits: [{rate: 1/s}], tiers: {paid: {limits: [{rate: 2/s}]}}}}",
-			`f:2:178: api_keys: tier "Paid" is not tier "paid", so its limits do not apply to the key: use one spelling`},
+			`f:2:178: api_keys: tier "Paid" differs from tier "paid", whose limits do not apply to the key: use one spelling`},
 		{"addresses", "attributes: {ip: {ipv4: 32}}\nexempt: [{ip: 10.0.0.0/8}]\npolicies: {a: {key: [ip], limits: [{rate: 1/s}]}}", ""},
 		{"an address by its name", `
 attributes: {user_ip: {hash: true}}
 policies: {a: {key: ["user|ip", Client-IP, tip, user_ip], limits: [{rate: 1/s}]}}`,
-			`f:4:22: policy "a": key: "ip" is taken byte for byte: whoever has one IPv6 address has 2^64 of them, and a bucket for each: ` + above + `
-f:4:33: policy "a": key: "Client-IP" is taken byte for byte: whoever has one IPv6 address has 2^64 of them, and a bucket for each: ` +
+			`f:4:22: policy "a": key: "ip" is compared as text, so an IPv6 client gets a bucket for each of its 2^64 addresses: ` + above + `
+f:4:33: policy "a": key: "Client-IP" is compared as text, so an IPv6 client gets a bucket for each of its 2^64 addresses: ` +
 				strings.Replace(above, "ip:", "Client-IP:", 1)},
 		{"refused for what it lacks", `
 policies:
@@ -62,15 +62,15 @@ policies:
   user: {when: {user: present}, key: [user], limits: [{rate: 1/s}], with: [tenant, all]}
   tenant: {key: [user, tenant], limits: [{rate: 1/s}]}
   all: {key: [], limits: [{rate: 1/s}]}`,
-			`f:6:3: policy "tenant": a request that policy "anonymous" is for has no "user", which is a part of the key here, and is refused: ` +
-				`say in a when what it is for, or on_missing: skip`},
+			`f:6:3: policy "tenant": requests of policy "anonymous" have no "user", which is part of this key, so they are rejected: ` +
+				`add a "when", or on_missing: skip`},
 		{"refused with another", `
 policies:
   anonymous: {when: {user: absent, ip: absent}, key: [], limits: [{rate: 1/s}], with: [caller]}
   caller: {when: {"user": nobody}, key: ["user|ip"], limits: [{rate: 1/s}]}`,
-			`f:5:3: policy "caller": a request that policy "anonymous" is for has no "user|ip", which is a part of the key here, and is refused: ` +
-				`say in a when what it is for, or on_missing: skip
-f:5:42: policy "caller": key: "ip" is taken byte for byte: whoever has one IPv6 address has 2^64 of them, and a bucket for each: ` + above},
+			`f:5:3: policy "caller": requests of policy "anonymous" have no "user|ip", which is part of this key, so they are rejected: ` +
+				`add a "when", or on_missing: skip
+f:5:42: policy "caller": key: "ip" is compared as text, so an IPv6 client gets a bucket for each of its 2^64 addresses: ` + above},
 		{"left out for what it lacks, or for a part of those only", `
 policies:
   anonymous: {when: {user: absent}, key: [], limits: [{rate: 1/s}], with: [a, b, c, d]}
@@ -84,9 +84,9 @@ policies:
   b: {when: {user: absent, not: {user: absent}}, key: [], limits: [{rate: 1/s}]}
   c: {when: {route: "/*", not: {route: "/*"}}, key: [], limits: [{rate: 1/s}], with: [d]}
   d: {when: {user: present, not: {user: present}}, key: [], limits: [{rate: 1/s}]}`,
-			`f:4:52: policy "a": every request that its when is for is one that its not is for as well, so it is for none: leave one of the two out
-f:5:28: policy "b": every request that its when is for is one that its not is for as well, so it is for none: leave one of the two out
-f:6:27: policy "c": every request that its when is for is one that its not is for as well, so it is for none: leave one of the two out`},
+			`f:4:52: policy "a": "not" excludes every request that "when" selects, so the policy never applies: remove one of the two
+f:5:28: policy "b": "not" excludes every request that "when" selects, so the policy never applies: remove one of the two
+f:6:27: policy "c": "not" excludes every request that "when" selects, so the policy never applies: remove one of the two`},
 		{"for some", `
 policies:
   a: {when: {user: present, not: {user: root}}, key: [], limits: [{rate: 1/s}]}
@@ -98,10 +98,10 @@ exempt: [{tier: Staff}]
 policies:
   a: {when: {user: present}, key: [user], limits: [{rate: 1/s}], tiers: {Free: {limits: [{rate: 2/s}]}, free: {unlimited: true}, gold: {unlimited: true}, staff: {unlimited: true}}}
   b: {when: {tier: [gold, other, "f*"]}, key: [user], limits: [{rate: 1/s, when: {tier: FREE}}], tiers: {Gold: {unlimited: true}}}`,
-			`f:3:11: tier: "Staff" is not tier "staff", and a request has only one of them: use one spelling
-f:5:74: policy "a": tier "Free" is not tier "free", and a request has only one of them: use one spelling
-f:6:83: tier: "FREE" is not tier "free", and a request has only one of them: use one spelling
-f:6:106: policy "b": tier "Gold" is not tier "gold", and a request has only one of them: use one spelling`},
+			`f:3:11: tier: "Staff" differs from tier "staff", and a request matches only one of them: use one spelling
+f:5:74: policy "a": tier "Free" differs from tier "free", and a request matches only one of them: use one spelling
+f:6:83: tier: "FREE" differs from tier "free", and a request matches only one of them: use one spelling
+f:6:106: policy "b": tier "Gold" differs from tier "gold", and a request matches only one of them: use one spelling`},
 		{"tiers that are secrets", `
 attributes: {tier: {hash: true}}
 policies: {a: {key: [user], limits: [{rate: 1/s}], tiers: {Free: {limits: [{rate: 2/s}]}, free: {unlimited: true}}}}`, ""},
@@ -113,32 +113,32 @@ policies:
   c: {key: [user], limits: [{rate: 1/s}], overrides: {'a b': {unlimited: true}, '"a"': {unlimited: true}}}
   d: {key: ["user|ip"], limits: [{rate: 1/s}], overrides: {"2001:db8::1": {unlimited: true}}}`,
 			`f:7:81: policy "c": override "\"a\"" never applies: the key is written "a"
-f:8:60: policy "d": override "2001:db8::1" is for the first of "user|ip", and never for an address: write a policy of its own for addresses`},
+f:8:60: policy "d": override "2001:db8::1" matches only the first attribute of "user|ip", never an address: write a separate policy for addresses`},
 		{"spellings of routes", `
 policies:
   a: {when: {route: [/a, /b]}, key: [], limits: [{rate: 1/s}]}
   b: {when: {route: /A/}, key: [], limits: [{rate: 1/s}]}
   c: {when: {route: /B, not: {route: /b}}, key: ["route|x"], limits: [{rate: 1/s}]}
   d: {when: {route: ["/a*", "/x//%79?z", "/50%25", "/", "/u/*/"]}, key: [], limits: [{rate: 1/s}]}`,
-			`f:4:22: policy "a": route "/a" is for "/A/" too, which policy "b" names, since many servers take them for the same: ` +
+			`f:4:22: policy "a": route "/a" also matches "/A/" of policy "b", because many servers treat them as equal: ` +
 				`if yours does not, write not: {route: "/A/"}
-f:4:26: policy "a": route "/b" is for "/B" too, which policy "c" names, since many servers take them for the same: ` +
+f:4:26: policy "a": route "/b" also matches "/B" of policy "c", because many servers treat them as equal: ` +
 				`if yours does not, write not: {route: "/B"}
-f:5:14: policy "b": route "/A/" is for "/a" too, which policy "a" names, since many servers take them for the same: ` +
+f:5:14: policy "b": route "/A/" also matches "/a" of policy "a", because many servers treat them as equal: ` +
 				`if yours does not, write not: {route: "/a"}
-f:6:50: policy "c": key: "route" is taken byte for byte, and a path can be spelled in many ways (/a, /A, /a/, /a;b), of which each has a bucket: ` +
-				`name routes in a when, and leave them out of the key
-f:7:29: policy "d": route "/x//%79?z" is never sent, for paths come decoded, clean and without a query: write "/x/y"
-f:7:57: policy "d": route "/u/*/" is not for the same routes without the slash at their end, and many servers take them for the same: write "/u/*"`},
+f:6:50: policy "c": key: "route" is compared as text, so each spelling of a path (/a, /A, /a/, /a;b) gets its own bucket: ` +
+				`match routes in "when", and remove them from the key
+f:7:29: policy "d": route "/x//%79?z" never matches, because paths are decoded, cleaned and stripped of their query: write "/x/y"
+f:7:57: policy "d": route "/u/*/" does not match the same routes without the trailing slash, which many servers treat as equal: write "/u/*"`},
 		{"ports of hosts", `
 exempt: [{host: "A.example:8443"}]
 policies: {a: {when: {host: [a.example, "[::1]", "::1", "[::1]:80"]}, key: [], limits: [{rate: 1/s}]}}`,
-			`f:3:11: host: "A.example:8443" is for every port, and not for 8443 alone, since clients choose what they write there: write "a.example"
-f:4:57: host: "[::1]:80" is for every port, and not for 80 alone, since clients choose what they write there: write "[::1]"`},
+			`f:3:11: host: "A.example:8443" matches every port, not only 8443, because clients choose the port in the Host header: write "a.example"
+f:4:57: host: "[::1]:80" matches every port, not only 80, because clients choose the port in the Host header: write "[::1]"`},
 		{"overrides of networks", `
 attributes: {ip: {ipv4: 24}}
 policies: {a: {key: [ip], limits: [{rate: 1/s}], overrides: {10.0.0.1: {unlimited: true}, 10.0.1.0/24: {unlimited: true}}}}`,
-			`f:4:62: policy "a": override "10.0.0.1" is for all that share a bucket with it: write "10.0.0.0/24"`},
+			`f:4:62: policy "a": override "10.0.0.1" applies to all addresses that share its bucket: write "10.0.0.0/24"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := strings.Join(doubts(t, "version: 1\n"+c.text+"\n"), "\n")
@@ -166,8 +166,8 @@ policies:
 	}
 }
 
-// FuzzDoubts: there is a place for every doubt, and none of a text that Parse refuses.
-func FuzzDoubts(f *testing.F) {
+// FuzzWarnings: there is a place for every doubt, and none of a text that Parse refuses.
+func FuzzWarnings(f *testing.F) {
 	for _, text := range []string{
 		"version: 1\nexempt: [{ip: 10.0.0.0/8}]\npolicies: {a: {key: [ip], limits: [{rate: 1/s}], overrides: {'\"x\"': {unlimited: true}}}}",
 		"version: 1\npolicies: {a: {key: [user], limits: [{rate: 1/s}]}, b: {when: {user: absent, not: {user: absent}}, key: [], unlimited: true}}",
@@ -179,7 +179,7 @@ func FuzzDoubts(f *testing.F) {
 		if err != nil {
 			return
 		}
-		for _, p := range review.Doubts("f", text, set) {
+		for _, p := range review.Warnings("f", text, set) {
 			if p.File != "f" || p.Line < 1 || p.Column < 1 || p.Text == "" {
 				t.Errorf("a doubt is nowhere: %+v", p)
 			}

@@ -9,47 +9,52 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// tiers doubts tiers that differ from another tier only in upper and lower case, or in spaces around them, and conditions that ask for such a
-// tier. A request has one spelling, so only one of the two applies to it.
-func (r *reviewer) tiers() {
-	if r.of.Attributes[policy.TierAttribute].Hash {
+// checkTierSpelling warns about tier names that differ only in case or surrounding spaces, in
+// definitions, API keys and conditions. A request has one spelling, so only one of the two names
+// applies to it.
+func (r *reviewer) checkTierSpelling() {
+	if r.def.Attributes[policy.TierAttribute].Hash {
 		return
 	}
-	spelt := map[string]string{}
-	look := func(name string, doubt func(known string)) {
+	spellings := map[string]string{}
+	register := func(name string, warn func(known string)) {
 		folded := strings.ToLower(strings.TrimSpace(name))
-		if known, there := spelt[folded]; there && known != name {
-			doubt(known)
+		if known, ok := spellings[folded]; ok && known != name {
+			warn(known)
 		} else {
-			spelt[folded] = name
+			spellings[folded] = name
 		}
 	}
-	for _, name := range r.of.Tiers {
-		look(name, func(known string) {
-			r.doubt([]string{"tiers", name}, "tiers: %q is not %q, and a request has only one of them: use one spelling", name, known)
+	for _, name := range r.def.Tiers {
+		register(name, func(known string) {
+			r.warnf([]string{"tiers", name},
+				"tiers: %q differs from %q, and a request matches only one of them: use one spelling", name, known)
 		})
 	}
-	for i := range r.of.Policies {
-		p := &r.of.Policies[i]
-		for _, name := range slices.Backward(slices.Sorted(maps.Keys(p.Tiers))) { // small letters first
-			look(name, func(known string) {
-				r.doubt(in(p, "tiers", name), "policy %q: tier %q is not tier %q, and a request has only one of them: use one spelling", p.Name, name, known)
+	for i := range r.def.Policies {
+		p := &r.def.Policies[i]
+		for _, name := range slices.Backward(slices.Sorted(maps.Keys(p.Tiers))) { // lower case first
+			register(name, func(known string) {
+				r.warnf(pathIn(p, "tiers", name), "policy %q: tier %q differs from tier %q, "+
+					"and a request matches only one of them: use one spelling", p.Name, name, known)
 			})
 		}
 	}
-	if keys := r.of.APIKeys; keys != nil {
+	if keys := r.def.APIKeys; keys != nil {
 		for i := range keys.Keys {
 			name := keys.Keys[i].Tier
-			if known, there := spelt[strings.ToLower(strings.TrimSpace(name))]; there && known != name {
-				r.doubt([]string{"api_keys", "keys", strconv.Itoa(i), "tier"}, "api_keys: tier %q is not tier %q, so its limits do not apply to the key: use one spelling",
+			if known, ok := spellings[strings.ToLower(strings.TrimSpace(name))]; ok && known != name {
+				r.warnf([]string{"api_keys", "keys", strconv.Itoa(i), "tier"},
+					"api_keys: tier %q differs from tier %q, whose limits do not apply to the key: use one spelling",
 					name, known)
 			}
 		}
 	}
-	r.conditions(func(c policy.Condition, path ...string) {
+	r.forEachCondition(func(c policy.Condition, path ...string) {
 		for _, name := range c[policy.TierAttribute].OneOf {
-			if known, there := spelt[strings.ToLower(strings.TrimSpace(name))]; there && known != name {
-				r.doubt(append(slices.Clone(path), policy.TierAttribute), "%s: %q is not tier %q, and a request has only one of them: use one spelling",
+			if known, ok := spellings[strings.ToLower(strings.TrimSpace(name))]; ok && known != name {
+				r.warnf(append(slices.Clone(path), policy.TierAttribute),
+					"%s: %q differs from tier %q, and a request matches only one of them: use one spelling",
 					policy.TierAttribute, name, known)
 			}
 		}

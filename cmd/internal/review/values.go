@@ -12,111 +12,117 @@ import (
 	"github.com/drossel-dev/drossel/transport/headers"
 )
 
-// methods are those of HTTP and WebDAV.
+// methods lists the HTTP and WebDAV methods.
 var methods = []string{
 	"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "CONNECT", "TRACE", "QUERY",
 	"PROPFIND", "PROPPATCH", "MKCOL", "COPY", "MOVE", "LOCK", "UNLOCK", "SEARCH", "REPORT", "PURGE",
 }
 
-// values doubts values in conditions that the attribute never has.
-func (r *reviewer) values() {
-	paths := false // routes are paths here, and not names of routes
-	r.conditions(func(c policy.Condition, _ ...string) {
-		paths = paths || slices.ContainsFunc(c["route"].OneOf, func(text string) bool { return strings.HasPrefix(text, "/") })
+// checkValues warns about values in conditions that the attribute can never have.
+func (r *reviewer) checkValues() {
+	paths := false // whether the file's routes are paths rather than route names
+	r.forEachCondition(func(c policy.Condition, _ ...string) {
+		isPath := func(text string) bool { return strings.HasPrefix(text, "/") }
+		paths = paths || slices.ContainsFunc(c["route"].OneOf, isPath)
 	})
-	r.conditions(func(c policy.Condition, path ...string) {
-		if r.isEnvoys(path) {
+	r.forEachCondition(func(c policy.Condition, path ...string) {
+		if r.inEnvoyPolicy(path) {
 			return
 		}
 		for _, name := range slices.Sorted(maps.Keys(c)) {
 			for _, text := range c[name].OneOf {
-				wrong := ""
+				warning := ""
 				switch {
-				case strings.IndexAny(text, "“”„‘’‚«»") == 0: // the quotes are doubted
+				case strings.IndexAny(text, "“”„‘’‚«»") == 0: // yamltext.Slips reports typographic quotes
 				case name == "host":
-					wrong = wrongHost(text)
+					warning = hostWarning(text)
 				case name == "method":
-					wrong = wrongMethod(text)
+					warning = methodWarning(text)
 				case name == "route":
-					wrong = wrongRoute(text, paths && !(path[0] == "policies" && r.named[path[1]]))
+					warning = routeWarning(text, paths && !(path[0] == "policies" && r.referenced[path[1]]))
 				case isAddressName(name) && !r.isAddress(name):
-					wrong = wrongAddress(text)
+					warning = addressWarning(text)
 				}
-				if wrong == "" && len(c[name].OneOf) == 1 {
-					wrong = wrongWord(text)
+				if warning == "" && len(c[name].OneOf) == 1 {
+					warning = keywordWarning(text)
 				}
-				if wrong != "" {
-					r.doubt(append(slices.Clone(path), name, text), "%s: %q %s", name, text, wrong)
+				if warning != "" {
+					r.warnf(append(slices.Clone(path), name, text), "%s: %q %s", name, text, warning)
 				}
 			}
 		}
 	})
 }
 
-// wrongWord says that a value is surely one of the words that say whether an attribute is there, or "".
-func wrongWord(text string) string {
+// keywordWarning returns a warning if text is a typo of "present" or "absent", and "" otherwise.
+func keywordWarning(text string) string {
 	for _, word := range []string{"present", "absent"} {
-		if isTypingError(text, word) {
-			return "is a value like any other: did you mean " + word + "?"
+		if isTypo(text, word) {
+			return "is treated as a literal value: did you mean " + word + "?"
 		}
 	}
 	return ""
 }
 
-// wrongHost says what is wrong with a host, or "".
-func wrongHost(text string) string {
+// hostWarning returns a warning about a host pattern, or "".
+func hostWarning(text string) string {
 	host := text
 	if _, rest, found := strings.Cut(text, "://"); found {
 		host = rest
 	}
 	if host, _, _ = strings.Cut(host, "/"); host != text {
-		return "is never sent, for a host has no scheme and no path: write " + strconv.Quote(policy.Host(host))
+		return "never matches, because a host has no scheme or path: write " + strconv.Quote(policy.Host(host))
 	}
 	if _, port, err := net.SplitHostPort(text); err == nil {
-		return "is for every port, and not for " + port + " alone, since clients choose what they write there: write " + strconv.Quote(policy.Host(text))
+		return "matches every port, not only " + port + ", because clients choose the port in the Host header: write " +
+			strconv.Quote(policy.Host(text))
 	}
 	return ""
 }
 
-// wrongMethod says what is wrong with a method, or "". Clients may send any, so a strange one is right unless it looks like another.
-func wrongMethod(text string) string {
+// methodWarning returns a warning about a method, or "". Clients may send any method, so an unknown
+// one is accepted unless it resembles a standard one.
+func methodWarning(text string) string {
 	upper := strings.ToUpper(text)
 	if slices.Contains(methods, text) {
 		return ""
 	}
 	if slices.Contains(methods, upper) {
-		return "is never sent, for methods are in capitals: write " + strconv.Quote(upper)
+		return "never matches, because methods are upper case: write " + strconv.Quote(upper)
 	}
 	for _, known := range methods {
 		if isMisspelling(text, known) {
-			return "is no usual method: did you mean " + strconv.Quote(known) + "?"
+			return "is not a standard method: did you mean " + strconv.Quote(known) + "?"
 		}
 	}
 	return ""
 }
 
-// wrongRoute says what is wrong with a route that can't be a path, or "". It may be the name of a route, unless the others are paths.
-func wrongRoute(text string, paths bool) string {
+// routeWarning returns a warning about a route that cannot be a path, or "". Such a route may be a
+// route name, unless paths indicates that the file's other routes are paths.
+func routeWarning(text string, paths bool) string {
 	method, rest, _ := strings.Cut(text, " ")
 	switch {
 	case strings.HasPrefix(text, "/"), strings.HasPrefix(text, "*"):
 		return ""
 	case strings.HasPrefix(text, "^"):
-		return "is never sent, for this is no regular expression: begin with a slash, and write * for any text"
+		return "never matches, because routes are not regular expressions: start with a slash, and use * for any text"
 	case slices.Contains(methods, strings.ToUpper(method)) && strings.HasPrefix(strings.TrimSpace(rest), "/"):
-		return "is never sent, for a route has no method: write method: " + strings.ToUpper(method) + " and route: " + strconv.Quote(strings.TrimSpace(rest))
+		return "never matches, because a route has no method: write method: " + strings.ToUpper(method) +
+			" and route: " + strconv.Quote(strings.TrimSpace(rest))
 	case strings.Contains(text, "://"):
-		return "is never sent, for a route has no scheme and no host: write " + strconv.Quote(headers.Path(text))
+		return "never matches, because a route has no scheme or host: write " + strconv.Quote(headers.Path(text))
 	case paths || strings.Contains(text, "/"):
-		return "is never sent, for paths begin with a slash: write " + strconv.Quote("/"+text)
+		return "never matches, because paths start with a slash: write " + strconv.Quote("/"+text)
 	}
 	return ""
 }
 
-// wrongAddress says what is wrong with an address that is compared as text, or "".
-func wrongAddress(text string) string {
+// addressWarning returns a warning about an address that is compared as text but is not in
+// canonical form, or "".
+func addressWarning(text string) string {
 	if a, err := netip.ParseAddr(text); err == nil && a.String() != text {
-		return "is never sent, for addresses are in their shortest form: write " + strconv.Quote(a.String())
+		return "never matches, because addresses are sent in canonical form: write " + strconv.Quote(a.String())
 	}
 	return ""
 }

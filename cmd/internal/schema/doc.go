@@ -1,6 +1,6 @@
-// Package schema holds a JSON Schema, draft 2020-12, of the language of policies, by which editors complete, explain and check a file
-// as it is written.
+// Package schema holds the JSON Schema (draft 2020-12) of policy files, which editors use for
+// completion, hover help and validation.
 //
-// It refuses nothing that policy.Parse reads. What it does not do: find all that is wrong. What one part of a file says of another,
-// such as the name of a policy in the with of another, it does not see.
+// The schema accepts everything that policy.Parse accepts. It does not catch every error. In
+// particular, it cannot check cross-references, such as the policy names in "with".
 package schema

@@ -51,7 +51,7 @@ func TestManualExamples(t *testing.T) {
 			if err := validate(t, s, text); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
-			for _, warning := range review.Doubts(name, text, set) {
+			for _, warning := range review.Warnings(name, text, set) {
 				t.Error(warning)
 			}
 		}

@@ -8,5 +8,5 @@ import (
 //go:embed schema.json
 var text []byte
 
-// Text returns the schema. The slice is the caller's.
+// Text returns a copy of the schema.
 func Text() []byte { return slices.Clone(text) }

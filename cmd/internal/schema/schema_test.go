@@ -92,7 +92,7 @@ func good(t testing.TB) (texts [][]byte) {
 	return texts
 }
 
-func TestGood(t *testing.T) {
+func TestAcceptsValidFiles(t *testing.T) {
 	s := compiled(t)
 	for _, text := range good(t) {
 		if _, err := policy.Parse("f", text); err != nil {
@@ -104,8 +104,8 @@ func TestGood(t *testing.T) {
 	}
 }
 
-// TestBad gives documents with which one thing is wrong: a node refuses them, and the schema does too.
-func TestBad(t *testing.T) {
+// TestRejectsInvalidFiles gives documents with which one thing is wrong: a node refuses them, and the schema does too.
+func TestRejectsInvalidFiles(t *testing.T) {
 	s := compiled(t)
 	one := func(fields string) string { return "{version: 1, policies: {api: {" + fields + "}}}" }
 	limit := func(fields string) string { return one("key: [user], limits: [{" + fields + "}]") }

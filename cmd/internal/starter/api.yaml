@@ -1,71 +1,71 @@
-# Limits of a public API.
+# Limits for a public API.
 #
-# Whoever asks for a decision says what is known of a request: its attributes. These policies go by
+# A caller describes each request with attributes. These policies use:
 #
 #   route   the path, such as /v1/things
 #   ip      the address of the client, behind your proxies
-#   user    who it is, once that is known
-#   tier    what the user pays for
+#   user    the authenticated user, if any
+#   tier    the user's plan
 #
-# Change a line, then
+# After a change, run
 #
 #   drossel policy validate limits.yaml
 #   drossel policy test limits_test.yaml
 #
-# and to see what is for a request, and why
+# To see which limits apply to a request, and why, run
 #
 #   drossel policy explain limits.yaml --attr user=ann --attr route=/v1/things
 
-version: 1 # of this language
+version: 1 # of the file format
 
-# How values become keys. An IPv4 address counts as a whole. Of an IPv6 address the first 64 bits do, for whoever has
-# one has all that begin like it, and would have a new limit with each.
+# How values become keys. An IPv4 address is used whole. An IPv6 address is cut to its first 64 bits, because a client
+# owns a whole /64 and would otherwise get a fresh limit with each address.
 attributes:
   ip: {ipv4: 32, ipv6: 64}
 
-# Never limited: a probe that is denied takes a healthy server out of service.
+# Never limited, because a denied health check takes a healthy server out of service.
 exempt:
   - {route: [/healthz, /readyz]}
 
-# A request that names no policy is decided by all whose `when` it meets. All must admit it, and if one denies, nothing
-# is taken from the others.
+# A request that names no policy is decided by every policy whose `when` it matches. All must admit it. If one denies,
+# the others are not charged.
 policies:
 
-  # Who has not signed in: ten at once, and 30 a minute, for each address.
+  # Anonymous clients: a burst of ten, and 30 a minute, per address.
   anonymous:
     when: {user: absent}
     key: [ip]
     limits:
       - {rate: 30/min, burst: 10}
-    with: [service] # and what is said there
+    with: [service] # the service policy applies too
 
-  # Who has signed in, wherever from.
+  # Signed-in users, from any address.
   user:
     when: {user: present}
     key: [user]
-    limits: # of the free tier, and of whoever has none
-      - {name: second, rate: 5/s, burst: 10} # ten at once, and five a second
-      - {name: day, quota: 5000/day}         # and no more than 5,000 from midnight to midnight, UTC
-    tiers: # what these have instead
+    limits: # for the free tier, and for users without a tier
+      - {name: second, rate: 5/s, burst: 10} # a burst of ten, and five a second
+      - {name: day, quota: 5000/day}         # and at most 5,000 per day, UTC
+    tiers: # these replace the limits above
       pro:
         limits:
           - {name: second, rate: 50/s, burst: 100}
           - {name: day, quota: 200k/day}
       staff: {unlimited: true}
-    overrides: # what one user has instead, whatever the tier
+    overrides: # limits for individual users, regardless of tier
       status-page: {limits: [{name: second, rate: 200/s}]}
     with: [service]
 
-  # Passwords are guessed at this route: five in any minute for each address, counted exactly, and for users too. It is also
-  # for /V1/Login, /v1/login/ and /v1/login;a=b, which many servers take for the same. Rails takes /v1/login.json for it too.
+  # Against password guessing: five attempts in any minute per address, counted exactly, also for signed-in users. The route
+  # also matches /V1/Login, /v1/login/ and /v1/login;a=b, which many servers treat as equal. Rails adds /v1/login.json.
   login:
     when: {route: [/v1/login, "/v1/login.*"]}
     key: [ip]
     limits:
       - {algorithm: sliding_window, rate: 5/min}
 
-  # Searches are dear: two a second for each user, or for the address where there is no user. It is on trial: it counts,
-  # and says what it would deny, and denies nothing until `shadow` is taken out.
+  # Searches are expensive: two a second per user, or per address if there is no user. In shadow mode the policy counts
+  # and reports what it would deny, but denies nothing. Remove `shadow` to enforce it.
   search:
     when: {route: "/v1/search*"}
     key: ["user|ip"]
@@ -73,8 +73,8 @@ policies:
     limits:
       - {rate: 2/s}
 
-  # What all together may ask for: as much as the servers can do. It has no key, so there is one bucket for all, and no
-  # `when`, so it is for every request.
+  # The total capacity of the servers. The policy has no key, so all requests share one bucket, and it has no `when`, so
+  # it applies to every request.
   service:
     key: []
     limits:

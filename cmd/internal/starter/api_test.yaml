@@ -1,13 +1,13 @@
-# Tests of limits.yaml. Run them after every change: drossel policy test limits_test.yaml
+# Tests for limits.yaml. Run them after every change: drossel policy test limits_test.yaml
 #
-# Each case begins with nothing taken, at `start` if it says no other. A step asks as often as `times` says, at a time
-# since then, all at once or one `every` so often, and says what is expected. The clock is virtual: a day takes no time.
+# Each case starts with full buckets, at the time `start`. A step sends its request `times` times, beginning `at` an
+# offset, all at once or spaced by `every`, and checks `expect`. The clock is virtual, so a day takes no time.
 
 policies: limits.yaml
 start: 2026-03-02T09:00:00Z
 
 cases:
-  - name: who has not signed in gets ten at once, and then one every two seconds
+  - name: an anonymous client gets ten at once, and then one every two seconds
     attributes: {ip: 192.0.2.1, route: /v1/things}
     steps:
       - {times: 12, expect: {allowed: 10}}
@@ -15,7 +15,7 @@ cases:
       - {at: 2s, expect: {allowed: true, remaining: 0}}
       - {at: 10min, times: 12, expect: {allowed: 10}}
 
-  - name: an address does not pay for another
+  - name: addresses have separate limits
     attributes: {route: /v1/things}
     steps:
       - {attributes: {ip: 192.0.2.1}, times: 11, expect: {allowed: 10}}
@@ -52,14 +52,14 @@ cases:
     steps:
       - {times: 500, expect: {allowed: true, policy: service}}
 
-  - name: passwords can be guessed five times a minute from one address, whoever it is
+  - name: an address gets five login attempts a minute, whoever the user is
     attributes: {ip: 192.0.2.1, route: /v1/login}
     steps:
       - {times: 6, expect: {allowed: 5, policy: login}}
       - {attributes: {user: ann}, expect: {allowed: false, policy: login}}
       - {at: 1min, expect: {allowed: true}}
 
-  - name: another spelling of the route is no way to more guesses
+  - name: another spelling of the route gives no extra attempts
     attributes: {ip: 192.0.2.1}
     steps:
       - {attributes: {route: /v1/login}, times: 5, expect: {allowed: true}}
@@ -69,7 +69,7 @@ cases:
       - {attributes: {route: /v1/login.json}, expect: {allowed: false, policy: login}}
       - {attributes: {route: /v1/logins}, expect: {allowed: true}}
 
-  - name: searches would be limited if that were not on trial
+  - name: searches would be limited outside shadow mode
     attributes: {user: bob, tier: pro, ip: 192.0.2.1, route: /v1/search}
     steps:
       - {times: 2, expect: {allowed: true, shadow_denied: false}}
@@ -80,7 +80,7 @@ cases:
     steps:
       - {times: 1000, expect: {allowed: true, decided_by: exempt}}
 
-  - name: a request of nobody from nowhere is a mistake
+  - name: a request without a user or an address is refused
     attributes: {route: /v1/things}
     steps:
       - {expect: {refused: attribute "ip" is absent}}

@@ -1,50 +1,50 @@
-# Limits of a service whose customers are companies: for each user, for each company, and for all together.
+# Limits for a service whose customers are companies: per user, per company, and in total.
 #
-# Whoever asks for a decision says what is known of a request: its attributes. These policies go by
+# A caller describes each request with attributes. These policies use:
 #
 #   route    the path, such as /v1/things
 #   tenant   the company
-#   user     who it is, there
-#   tier     what the company pays for: team (as who has none), business, enterprise
+#   user     the user within the company
+#   tier     the company's plan: team (the default), business or enterprise
 #
-# Change a line, then
+# After a change, run
 #
 #   drossel policy validate limits.yaml
 #   drossel policy test limits_test.yaml
 #
-# and to see what is for a request, and why
+# To see which limits apply to a request, and why, run
 #
 #   drossel policy explain limits.yaml --attr tenant=acme --attr user=ann --attr route=/v1/things
 
-version: 1 # of this language
+version: 1 # of the file format
 
-# Never limited: a probe that is denied takes a healthy server out of service.
+# Never limited, because a denied health check takes a healthy server out of service.
 exempt:
   - {route: [/healthz, /readyz]}
 
-# A request that names no policy is decided by all whose `when` it meets, and by those that they name in `with`, each on
-# its own key. All must admit it, and if one denies, nothing is taken from the others: who is over his own limit does not
-# use up his company's.
+# A request that names no policy is decided by every policy whose `when` it matches, and by the policies in their `with`,
+# each with its own key. All must admit it. If one denies, the others are not charged, so a user who is over their limit
+# does not use up the company's.
 policies:
 
-  # One user: so that a script that runs wild does not take what his colleagues need.
+  # Per user, so that one runaway script does not starve the user's colleagues.
   user:
     when: {user: present}
-    key: [tenant, user] # there may be an ann in each company
+    key: [tenant, user] # user names are unique only within a company
     limits:
       - {rate: 10/s, burst: 20}
     tiers:
       enterprise: {limits: [{rate: 50/s, burst: 100}]}
     with: [tenant]
 
-  # One company: all of its users together, and its machines.
+  # Per company: all of its users and machines together.
   tenant:
     when: {tenant: present}
     key: [tenant]
-    limits: # of a team, and of who has no tier
+    limits: # for the team tier, and for companies without a tier
       - {name: second, rate: 30/s, burst: 60}
-      - {name: day, quota: 100k/day, zone: UTC, overage: 10%} # to 110,000, of which the last 10,000 are marked
-    tiers: # what these have instead
+      - {name: day, quota: 100k/day, zone: UTC, overage: 10%} # admits 110,000; the last 10,000 are overage
+    tiers: # these replace the limits above
       business:
         limits:
           - {name: second, rate: 150/s, burst: 300}
@@ -52,22 +52,22 @@ policies:
       enterprise:
         limits:
           - {name: second, rate: 1000/s, burst: 2000}
-    overrides: # what one company has instead, by contract, whatever its tier
+    overrides: # contractual limits for individual companies, regardless of tier
       acme:
         limits:
           - {name: second, rate: 3000/s, burst: 6000}
     with: [all]
 
-  # Exports are heavy: one after the other for each company, two a second. Who has to wait is told for how long, up to
-  # five seconds, and denied beyond that.
+  # Exports are expensive, so they are paced at two a second per company. A request is told how long to wait, up to five
+  # seconds, and is denied beyond that.
   export:
     when: {tenant: present, route: "/v1/export*"}
     key: [tenant]
     limits:
       - {algorithm: pacer, rate: 2/s, max_wait: 5s}
 
-  # All companies together: as much as the servers can do. It has no key, so there is one bucket for all, and no `when`,
-  # so it is for every request.
+  # The total capacity of the servers. The policy has no key, so all companies share one bucket, and it has no `when`, so
+  # it applies to every request.
   all:
     key: []
     limits:

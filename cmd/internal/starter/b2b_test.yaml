@@ -1,7 +1,7 @@
-# Tests of limits.yaml. Run them after every change: drossel policy test limits_test.yaml
+# Tests for limits.yaml. Run them after every change: drossel policy test limits_test.yaml
 #
-# Each case begins with nothing taken, at `start` if it says no other. A step asks as often as `times` says, at a time
-# since then, all at once or one `every` so often, and says what is expected. The clock is virtual: a day takes no time.
+# Each case starts with full buckets, at the time `start`. A step sends its request `times` times, beginning `at` an
+# offset, all at once or spaced by `every`, and checks `expect`. The clock is virtual, so a day takes no time.
 
 policies: limits.yaml
 start: 2026-03-02T09:00:00Z
@@ -13,13 +13,13 @@ cases:
       - {times: 21, expect: {allowed: 20}}
       - {at: 1s, times: 11, expect: {allowed: 10, policy: user, retry_after: 100ms}}
 
-  - name: who is over his own limit takes nothing from his company
+  - name: a user over their limit does not use up the company's
     attributes: {tenant: globex, route: /v1/things}
     steps:
       - {attributes: {user: ann}, times: 100, expect: {allowed: 20, policy: user}}
       - {policy: tenant, cost: 0, expect: {allowed: true, limit: second, remaining: 40}}
 
-  - name: users of a company share what it has
+  - name: users share their company's limit
     attributes: {tenant: globex, route: /v1/things}
     steps:
       - {attributes: {user: ann}, times: 20, expect: {allowed: true}}
@@ -28,7 +28,7 @@ cases:
       - {attributes: {user: joe}, expect: {allowed: false, policy: tenant, limit: second}}
       - {attributes: {user: ann, tenant: initech}, expect: {allowed: true}}
 
-  - name: a company gets 100,000 a day, and a tenth more that is marked, and the next day again
+  - name: a company gets 100,000 a day plus 10% overage, and the quota resets
     attributes: {tenant: globex}
     steps:
       - {policy: tenant, cost: 30, every: 1s, times: 3333, expect: {allowed: true, overage: false}}
@@ -36,19 +36,19 @@ cases:
       - {at: 2h, policy: tenant, cost: 30, expect: {allowed: false, limit: day, retry_after: 13h}}
       - {at: 2026-03-03T00:00:00Z, policy: tenant, cost: 30, expect: {allowed: true, overage: false}}
 
-  - name: a company that pays for more gets more at once
+  - name: a higher tier gets a larger burst
     attributes: {tenant: globex}
     steps:
       - {policy: tenant, attributes: {tier: business}, times: 301, expect: {allowed: 300, limit: second}}
       - {policy: tenant, attributes: {tenant: initech, tier: enterprise}, times: 2001, expect: {allowed: 2000}}
 
-  - name: a company by contract gets what it says
+  - name: a company with a contract gets its override
     attributes: {tenant: acme, route: /v1/things}
     steps:
       - {times: 6001, expect: {allowed: 6000, policy: tenant}}
       - {at: 1s, times: 3001, expect: {allowed: 3000}}
 
-  - name: exports go one after the other
+  - name: exports are paced
     attributes: {tenant: globex, route: /v1/export/2026}
     steps:
       - {expect: {allowed: true, wait: 0s}}
@@ -56,7 +56,7 @@ cases:
       - {times: 9, expect: {allowed: true, wait: 5s}}
       - {expect: {allowed: false, policy: export, retry_after: 500ms}}
 
-  - name: a user of no company is a mistake
+  - name: a user without a company is refused
     attributes: {user: ann, route: /v1/things}
     steps:
       - {expect: {refused: attribute "tenant" is absent}}

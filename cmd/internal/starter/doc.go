@@ -1,5 +1,6 @@
-// Package starter holds files of policies to begin with, in which every line is explained, each with tests that pass: for a public
-// API, for a gateway to language models, for a service whose customers are companies.
+// Package starter holds the policy templates of drossel policy init: for a public API, an LLM
+// gateway and a B2B service. Each template is fully commented and comes with passing tests.
 //
-// What it does not do: ask anything, or fill anything in. The numbers are examples, and who begins with them changes them.
+// The package does not prompt for values or fill them in. The numbers are examples for the user to
+// change.
 package starter

@@ -1,19 +1,19 @@
-# Tests of limits.yaml. Run them after every change: drossel policy test limits_test.yaml
+# Tests for limits.yaml. Run them after every change: drossel policy test limits_test.yaml
 #
-# Each case begins with nothing taken, at `start` if it says no other. A step asks as often as `times` says, at a time
-# since then, all at once or one `every` so often, and says what is expected. The clock is virtual: a month takes no time.
+# Each case starts with full buckets, at the time `start`. A step sends its request `times` times, beginning `at` an
+# offset, all at once or spaced by `every`, and checks `expect`. The clock is virtual, so a month takes no time.
 
 policies: limits.yaml
 start: 2026-03-02T09:00:00Z
 
 cases:
-  - name: a customer may ask sixty times at once, and ten times a second
+  - name: a customer gets sixty requests at once, and ten a second
     attributes: {tenant: acme, route: /v1/models}
     steps:
       - {times: 61, expect: {allowed: 60}}
       - {at: 1s, times: 11, expect: {allowed: 10, policy: requests, retry_after: 100ms}}
 
-  - name: what goes in is limited for each model
+  - name: input tokens are limited per model
     attributes: {tenant: acme, model: small-3, route: /v1/chat/completions}
     steps:
       - {costs: {input_tokens: 150k}, expect: {allowed: true}}
@@ -31,14 +31,14 @@ cases:
         costs: {input_tokens: 60k}
         expect: {allowed: false, policy: spend}
 
-  - name: of a large model less may come out
+  - name: a large model has a lower output limit
     attributes: {tenant: acme, route: /v1/chat/completions}
     steps:
       - {attributes: {model: small-3}, costs: {output_tokens: 6000}, expect: {allowed: true}}
       - {attributes: {model: large-1}, costs: {output_tokens: 4000}, expect: {allowed: true}}
       - {attributes: {model: large-1}, costs: {output_tokens: 2000}, expect: {allowed: false, policy: tokens, limit: out-large}}
 
-  - name: what came out is charged at the end, by a second check that names the policy
+  - name: output is charged at the end, by a second check that names the policy
     attributes: {tenant: acme, model: small-3, route: /v1/chat/completions}
     steps:
       - {costs: {input_tokens: 800}, expect: {allowed: true}}
@@ -54,7 +54,7 @@ cases:
       - {policy: spend, attributes: {model: large-1}, costs: {input_tokens: 20M}, expect: {allowed: true, remaining: 2110}}
       - {policy: spend, attributes: {model: other}, costs: {output_tokens: 10M}, expect: {allowed: true, remaining: 2060}}
 
-  - name: a month ends in Berlin, and what is spent beyond it is marked
+  - name: the month ends in Berlin time, and spending beyond the quota is overage
     start: 2026-03-31T12:00:00Z
     attributes: {tenant: acme, model: small-3}
     steps:
@@ -69,7 +69,7 @@ cases:
       - {policy: spend, costs: {output_tokens: 25M}, expect: {allowed: true, remaining: 0}}
       - {policy: spend, costs: {output_tokens: 1}, expect: {allowed: false, overage: false}}
 
-  - name: who does not say who he is gets nothing
+  - name: a request without a tenant is denied
     attributes: {model: small-3, route: /v1/chat/completions}
     steps:
       - {expect: {allowed: false, never: true, decided_by: missing_key}}

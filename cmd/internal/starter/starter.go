@@ -14,41 +14,41 @@ import (
 //go:embed *.yaml
 var files embed.FS
 
-// Starter is a file of policies to begin with, and tests of it. The zero Starter has neither.
+// A Starter is a policy template with its tests.
 type Starter struct {
-	// Name is what it is asked for by.
+	// Name is the name that selects the template.
 	Name            string
 	policies, tests []byte
 }
 
-// about says what each is for, in the order in which they are offered.
-var about = []struct{ name, text string }{
-	{"api", "a public API: clients by address, users by what they pay, the service as a whole"},
-	{"llm", "a gateway to language models: tokens in and out, models that cost more, a month's spend"},
-	{"b2b", "a service for companies: a user, the tenant, and all of them, each with limits"},
+// templates describes the starters, in the order in which they are listed.
+var templates = []struct{ name, text string }{
+	{"api", "a public API: limits per address, per user by plan, and for the whole service"},
+	{"llm", "an LLM gateway: input and output tokens, weighted models, a monthly budget"},
+	{"b2b", "a B2B service: limits per user, per tenant, and for the whole service"},
 }
 
-// Names returns what there are starters for.
+// Names returns the names of all starters.
 func Names() (names []string) {
-	for _, a := range about {
+	for _, a := range templates {
 		names = append(names, a.name)
 	}
 	return names
 }
 
-// Table returns a line for each of the starters that says what it is for.
+// Table returns one line per starter, with its name and description.
 func Table() string {
 	var b strings.Builder
-	for _, a := range about {
+	for _, a := range templates {
 		fmt.Fprintf(&b, "  %s   %s\n", a.name, a.text)
 	}
 	return b.String()
 }
 
-// For returns the starter of that name. The error says which there are.
+// For returns the named starter. For an unknown name, the error lists the valid ones.
 func For(name string) (s Starter, err error) {
 	if !slices.Contains(Names(), name) {
-		return s, fmt.Errorf("there is nothing to begin with for %q, want %s", name, strings.Join(Names(), ", "))
+		return s, fmt.Errorf("unknown template %q, want %s", name, strings.Join(Names(), ", "))
 	}
 	s.Name = name
 	if s.policies, err = files.ReadFile(name + ".yaml"); err == nil {
@@ -57,32 +57,34 @@ func For(name string) (s Starter, err error) {
 	return s, err
 }
 
-// TestsOf returns the name of the file of tests of a file of policies: limits_test.yaml of limits.yaml.
+// TestsOf returns the name of the test file for a policy file: limits_test.yaml for limits.yaml.
 func TestsOf(name string) string {
-	kind := filepath.Ext(name)
-	return strings.TrimSuffix(name, kind) + "_test" + kind
+	ext := filepath.Ext(name)
+	return strings.TrimSuffix(name, ext) + "_test" + ext
 }
 
-// Policies returns the text of the policies, to be written into a file of that name.
-func (s Starter) Policies(name string) []byte { return named(s.policies, filepath.Base(name)) }
+// Policies returns the contents for a policy file with the given name.
+func (s Starter) Policies(name string) []byte { return withFileNames(s.policies, filepath.Base(name)) }
 
-// Tests returns the text of the tests, to be written beside policies in a file of that name.
+// Tests returns the contents of the test file for a policy file with the given name, in the same
+// directory.
 func (s Starter) Tests(name string) []byte {
 	name = filepath.Base(name)
 	above, below, _ := bytes.Cut(s.tests, []byte("\npolicies: limits.yaml\n"))
 	value := name
-	if !plain.MatchString(name) {
+	if !plainName.MatchString(name) {
 		value = strconv.Quote(name)
 	}
-	return slices.Concat(named(above, name), []byte("\npolicies: "+value+"\n"), named(below, name))
+	return slices.Concat(withFileNames(above, name), []byte("\npolicies: "+value+"\n"), withFileNames(below, name))
 }
 
-// plain is a name that YAML takes for text, and a shell for one word.
-var plain = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]*$`)
+// plainName matches names that need no quoting in YAML or in a shell.
+var plainName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]*$`)
 
-// named puts the names of the files into the comments of a text, unless they would have to be quoted there.
-func named(text []byte, name string) []byte {
-	if !plain.MatchString(name) {
+// withFileNames replaces the default file names in the comments of text, unless name would need
+// quoting.
+func withFileNames(text []byte, name string) []byte {
+	if !plainName.MatchString(name) {
 		return text
 	}
 	text = bytes.ReplaceAll(text, []byte("limits_test.yaml"), []byte(TestsOf(name)))

@@ -23,7 +23,7 @@ func TestStarters(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, doubt := range review.Doubts(name+".yaml", s.Policies("x"), set) {
+			for _, doubt := range review.Warnings(name+".yaml", s.Policies("x"), set) {
 				t.Error(doubt)
 			}
 			f, err := cases.Parse(name+"_test.yaml", s.Tests("my limits.yaml"))
@@ -104,8 +104,8 @@ func TestFor(t *testing.T) {
 	}
 }
 
-// TestNamed: the names of the files are in the texts, where they can be.
-func TestNamed(t *testing.T) {
+// TestFileNamesInText: the names of the files are in the texts, where they can be.
+func TestFileNamesInText(t *testing.T) {
 	s, err := starter.For("api")
 	if err != nil {
 		t.Fatal(err)

@@ -24,15 +24,15 @@ policies:
     with: [spend]
   spend: {key: [tenant], limits: {price: 2000/month}}`
 
-// TestNever has policies and limits that never apply, or never admit anything.
-func TestNever(t *testing.T) {
+// TestUnreachableRules has policies and limits that never apply, or never admit anything.
+func TestUnreachableRules(t *testing.T) {
 	for _, c := range []struct{ name, text, want string }{
 		{"an attribute that nothing sends", `
 policies:
   login: {when: {rout: /v1/login}, key: [user], limits: [{rate: 5/min}]}
   api: {when: {user: present}, key: [usr], limits: [{rate: 5/min}]}`, `
-f:4:18: attribute "rout": nothing sends it but a program of your own: did you mean "route"?
-f:5:38: attribute "usr" is another one than "user", which this file has elsewhere: did you mean "user"?`},
+f:4:18: attribute "rout" is not built in, so only your own code can send it: did you mean "route"?
+f:5:38: attribute "usr" differs from "user" elsewhere in this file: did you mean "user"?`},
 		{"everywhere", `
 attributes: {api_kye: {hash: true}, used: {hash: true}}
 exempt: [{Host: a.example}]
@@ -44,13 +44,13 @@ policies:
     limits: [{rate: 5/min, when: {model: x}}]
     tiers: {t: {limits: [{rate: 6/min, when: {teir: x}}]}}
   b: {when: {tenant: absent}, key: [api_key], limits: [{rate: 5/min, when: {hots: x}}]}`, `
-f:3:14: attribute "api_kye": no policy uses it, and it says nothing of "api_key": did you mean "api_key"?
-f:4:11: attribute "Host": nothing sends it but a program of your own: did you mean "host"?
-f:7:35: attribute "metod": nothing sends it but a program of your own: did you mean "method"?
-f:8:11: attribute "tennat" is another one than "tenant", which this file has elsewhere: did you mean "tenant"?
-f:9:12: attribute "modle" is another one than "model", which this file has elsewhere: did you mean "model"?
-f:11:47: attribute "teir": nothing sends it but a program of your own: did you mean "tier"?
-f:12:77: attribute "hots": nothing sends it but a program of your own: did you mean "host"?`},
+f:3:14: attribute "api_kye": no policy uses it, and it does not apply to "api_key": did you mean "api_key"?
+f:4:11: attribute "Host" is not built in, so only your own code can send it: did you mean "host"?
+f:7:35: attribute "metod" is not built in, so only your own code can send it: did you mean "method"?
+f:8:11: attribute "tennat" differs from "tenant" elsewhere in this file: did you mean "tenant"?
+f:9:12: attribute "modle" differs from "model" elsewhere in this file: did you mean "model"?
+f:11:47: attribute "teir" is not built in, so only your own code can send it: did you mean "tier"?
+f:12:77: attribute "hots" is not built in, so only your own code can send it: did you mean "host"?`},
 		{"attributes of a program's own", `
 attributes: {usr: {hash: true}}
 policies:
@@ -65,17 +65,17 @@ policies:
   a: {key: [x], limits: {input_tokens: 5/s, output_tokens: 5/s, image: 5/s, images: 6/s}}
   b: {key: [x], limits: {inputtokens: 5/s, Output_tokens: 5/s}}
   c: {key: [x], limits: {input_tokens: 5/s}}`, `
-f:6:26: unit "inputtokens" is another one than "input_tokens", which this file has elsewhere: did you mean "input_tokens"? If not, add both to the units of the file
-f:6:44: unit "Output_tokens" is another one than "output_tokens", which this file has elsewhere: did you mean "output_tokens"? If not, add both to the units of the file`},
+f:6:26: unit "inputtokens" differs from "input_tokens" elsewhere in this file: did you mean "input_tokens"? If not, list both in the top-level "units"
+f:6:44: unit "Output_tokens" differs from "output_tokens" elsewhere in this file: did you mean "output_tokens"? If not, list both in the top-level "units"`},
 		{"prices", `
 prices: {by: modle, large: {input_tokens: 3}, small: {Input_tokens: 2}}
 policies:
   a: {key: [x, model], limits: {input_tokens: 5/s, output_tokens: 5/s, price: 5/day, in_flight: 3, requests: 1/s}}
   b: {key: [model], limits: {input_tokens: 5/s}}`, `
-f:3:1: prices: there is no default, so a modle that is not here costs as much as the dearest: add one, such as default: {input_tokens: 0.2}
-f:3:1: prices: "output_tokens" has none, so it costs nothing: add it, with a price of 0 if that is meant
-f:3:10: attribute "modle" is another one than "model", which this file has elsewhere: did you mean "model"?
-f:3:55: unit "Input_tokens" is another one than "input_tokens", which this file has elsewhere: did you mean "input_tokens"? If not, add both to the units of the file`},
+f:3:1: prices: there is no default, so an unlisted modle costs as much as the most expensive one: add a default, such as default: {input_tokens: 0.2}
+f:3:1: prices: "output_tokens" has no price, so it costs nothing: add it, with a price of 0 if that is intended
+f:3:10: attribute "modle" differs from "model" elsewhere in this file: did you mean "model"?
+f:3:55: unit "Input_tokens" differs from "input_tokens" elsewhere in this file: did you mean "input_tokens"? If not, list both in the top-level "units"`},
 		{"prices that say all", `
 prices: {large: {input_tokens: 3, output_tokens: 0}, default: {input_tokens: 2}}
 policies:
@@ -84,38 +84,38 @@ policies:
 		{"maps that admit nothing", `
 policies:
   a: {key: [x], limits: {requests: 0/s, images: {rate: 5/s, burst: 0}, in_flight: 0}, tiers: {t: {limits: {in_flight: 0, requests: 0/s}}}}`, `
-f:4:26: policy "a": a rate of 0 denies every request: write burst: 0 too if that is meant
-f:4:61: policy "a": a burst of 0 denies every request, whatever the rate: leave it out, or write rate: 0/s too if that is meant
-f:4:72: policy "a": in_flight of 0 denies every request: write rate: 0/s and burst: 0 instead if that is meant`},
+f:4:26: policy "a": a rate of 0 denies every request: if that is intended, also write burst: 0
+f:4:61: policy "a": a burst of 0 denies every request, whatever the rate: remove it, or also write rate: 0/s if that is intended
+f:4:72: policy "a": in_flight of 0 denies every request: if that is intended, write rate: 0/s and burst: 0 instead`},
 		{"limits that admit nothing", `
 policies:
   a: {key: [x], limits: [{rate: 5/min, burst: 0}, {rate: 0/s}, {quota: 0/day}]}
   d: {key: [x], limits: [{rate: 0/h, burst: 0}, {quota: 5/day, burst: 0}]}
   b: {key: [x], limits: [{algorithm: pacer, rate: 5/s, burst: "0"}, {rate: 0/s, burst: 5}, {rate: 0/s, when: {x: y}}]}
   c: {key: [x], limits: [{rate: 5/s}], tiers: {t: {limits: [{rate: 0/s}]}}, overrides: {o: {limits: [{rate: 5/s, burst: 0}]}}}`, `
-f:4:40: policy "a": a burst of 0 denies every request, whatever the rate: leave it out, or write rate: 0/s too if that is meant
-f:4:52: policy "a": a rate of 0 denies every request: write burst: 0 too if that is meant
-f:4:65: policy "a": a quota of 0 denies every request: write burst: 0 too if that is meant
-f:5:64: policy "d": a burst of 0 denies every request, whatever the quota: leave it out, or write quota: 0/day too if that is meant
-f:6:56: policy "b": a burst of 0 denies every request, whatever the rate: leave it out, or write rate: 0/s too if that is meant
-f:7:114: policy "c": a burst of 0 denies every request, whatever the rate: leave it out, or write rate: 0/s too if that is meant`},
+f:4:40: policy "a": a burst of 0 denies every request, whatever the rate: remove it, or also write rate: 0/s if that is intended
+f:4:52: policy "a": a rate of 0 denies every request: if that is intended, also write burst: 0
+f:4:65: policy "a": a quota of 0 denies every request: if that is intended, also write burst: 0
+f:5:64: policy "d": a burst of 0 denies every request, whatever the quota: remove it, or also write quota: 0/day if that is intended
+f:6:56: policy "b": a burst of 0 denies every request, whatever the rate: remove it, or also write rate: 0/s if that is intended
+f:7:114: policy "c": a burst of 0 denies every request, whatever the rate: remove it, or also write rate: 0/s if that is intended`},
 		{"values that are never sent", `
 exempt: [{route: healthz}, {host: "https://a.example/x"}]
 policies:
   a: {when: {method: [get, GET, PSOT, FOO, "*"], route: [/a, v1/b, "*.json", "^/c$", GET /d, "https://a.example/e"]}, key: [x], limits: [{rate: 5/min}]}
   b: {when: {user: presnt, client_ip: "2001:DB8::1"}, key: [x], limits: [{rate: 5/min}]}
   c: {when: {user: "true"}, key: [user], limits: [{rate: 5/min}]}`, `
-f:3:11: route: "healthz" is never sent, for paths begin with a slash: write "/healthz"
-f:3:29: host: "https://a.example/x" is never sent, for a host has no scheme and no path: write "a.example"
-f:5:23: method: "get" is never sent, for methods are in capitals: write "GET"
-f:5:33: method: "PSOT" is no usual method: did you mean "POST"?
-f:5:62: route: "v1/b" is never sent, for paths begin with a slash: write "/v1/b"
-f:5:78: route: "^/c$" is never sent, for this is no regular expression: begin with a slash, and write * for any text
-f:5:86: route: "GET /d" is never sent, for a route has no method: write method: GET and route: "/d"
-f:5:94: route: "https://a.example/e" is never sent, for a route has no scheme and no host: write "/e"
-f:6:14: user: "presnt" is a value like any other: did you mean present?
-f:6:28: client_ip: "2001:DB8::1" is never sent, for addresses are in their shortest form: write "2001:db8::1"
-f:7:14: policy "c": its when is for the one user "true", which is a part of the key: write user: present if any is meant`},
+f:3:11: route: "healthz" never matches, because paths start with a slash: write "/healthz"
+f:3:29: host: "https://a.example/x" never matches, because a host has no scheme or path: write "a.example"
+f:5:23: method: "get" never matches, because methods are upper case: write "GET"
+f:5:33: method: "PSOT" is not a standard method: did you mean "POST"?
+f:5:62: route: "v1/b" never matches, because paths start with a slash: write "/v1/b"
+f:5:78: route: "^/c$" never matches, because routes are not regular expressions: start with a slash, and use * for any text
+f:5:86: route: "GET /d" never matches, because a route has no method: write method: GET and route: "/d"
+f:5:94: route: "https://a.example/e" never matches, because a route has no scheme or host: write "/e"
+f:6:14: user: "presnt" is treated as a literal value: did you mean present?
+f:6:28: client_ip: "2001:DB8::1" never matches, because addresses are sent in canonical form: write "2001:db8::1"
+f:7:14: policy "c": "when" selects only the user "true", which is part of the key: write user: present to select any value`},
 		{"typographic quotes", `
 policies: {a: {when: {route: “/v1/*”}, key: [x], limits: [{rate: 5/min}]}}`, `
 f:3:30: “ is a typographic quote, which YAML treats as an ordinary character: write " or '`},
@@ -146,10 +146,10 @@ policies:
       - {rate: 5/min, when: {route: "/c*"}}
       - {rate: 6/min, when: {host: [a.example]}}
       - {rate: 7/min, when: {host: b.example}}`, `
-f:4:46: policy "a": its when is for requests without "user", which is a part of the key, so each is refused: correct one of the two
-f:4:83: policy "a": the limit is for none of its requests, for its when says otherwise of "user": correct one of the two
-f:14:30: policy "c": the limit is for none of its requests, for its when says otherwise of "route": correct one of the two
-f:16:30: policy "c": the limit is for none of its requests, for its when says otherwise of "host": correct one of the two`},
+f:4:46: policy "a": "when" selects requests without "user", which is part of the key, so every request is rejected: correct one of the two
+f:4:83: policy "a": the limit never applies, because its condition on "user" contradicts the policy's "when": correct one of the two
+f:14:30: policy "c": the limit never applies, because its condition on "route" contradicts the policy's "when": correct one of the two
+f:16:30: policy "c": the limit never applies, because its condition on "host" contradicts the policy's "when": correct one of the two`},
 		{"policies that others keep from limiting anything", `
 exempt: [{route: ["/health*", /ready]}]
 policies:
@@ -160,9 +160,9 @@ policies:
   e: {when: {user: y, route: /y}, key: [], unlimited: true}
   f: {when: {user: absent}, key: [], unlimited: true}
   g: {when: {user: y}, key: [], unlimited: true, replaces: [c]}`, `
-f:5:7: policy "a": every request that it is for is exempt (exempt 1), so it limits none: leave one of the two out
-f:7:54: policy "c" takes the place of policy "b" for every request that "b" is for, so "b" limits none: say in a when of "c" for which it does
-f:9:44: policy "e": it is unlimited, and lifts no limit of others: policy "c" still limits its requests: write replaces: [c] too, or exempt them`},
+f:5:7: policy "a": every request that it matches is exempt (exempt 1), so it limits nothing: remove one of the two
+f:7:54: policy "c" replaces policy "b" for every request that "b" matches, so "b" limits nothing: narrow the "when" of "c"
+f:9:44: policy "e" is unlimited, but policy "c" still limits its requests: add replaces: [c], or exempt them`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := strings.Join(doubts(t, "version: 1\n"+c.text+"\n"), "\n")
@@ -186,7 +186,7 @@ func TestReadme(t *testing.T) {
 			continue
 		}
 		read++
-		for _, doubt := range review.Doubts(fmt.Sprintf("README.md, example %d", i+1), m[1], set) {
+		for _, doubt := range review.Warnings(fmt.Sprintf("README.md, example %d", i+1), m[1], set) {
 			t.Error(doubt)
 		}
 	}
@@ -195,8 +195,8 @@ func TestReadme(t *testing.T) {
 	}
 }
 
-// BenchmarkDoubts reviews as many policies as a file may have, each with attributes of its own.
-func BenchmarkDoubts(b *testing.B) {
+// BenchmarkWarnings reviews as many policies as a file may have, each with attributes of its own.
+func BenchmarkWarnings(b *testing.B) {
 	for _, n := range []int{1000, 10_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			text := []byte("version: 1\npolicies:\n")
@@ -208,7 +208,7 @@ func BenchmarkDoubts(b *testing.B) {
 				b.Fatal(err)
 			}
 			for b.Loop() {
-				review.Doubts("f", text, set)
+				review.Warnings("f", text, set)
 			}
 		})
 	}

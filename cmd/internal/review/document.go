@@ -6,15 +6,15 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// document finds places in a text.
+// A document maps paths to positions in the YAML source.
 type document struct {
 	root *yaml.Node
-	// fields are those of each mapping that was looked into: the first place of each name in its content.
+	// fields caches, for each mapping visited, the index of each key's first occurrence in Content.
 	fields map[*yaml.Node]map[string]int
 }
 
-// read returns the document of a text that policy.Parse has read without an error.
-func read(text []byte) *document {
+// parseDocument parses text, which policy.Parse must have accepted.
+func parseDocument(text []byte) *document {
 	d := &document{root: &yaml.Node{Line: 1, Column: 1}, fields: map[*yaml.Node]map[string]int{}}
 	var n yaml.Node
 	if err := yaml.Unmarshal(text, &n); err == nil && len(n.Content) > 0 {
@@ -23,15 +23,16 @@ func read(text []byte) *document {
 	return d
 }
 
-// find returns the place to which a path leads: the name of a field, or the item of a list that has this text or this number from 0.
-// Where the text has no such place, for a list of one may be written without a list, it is the last before.
+// find returns the node at path. Each step is a mapping key, the value of a list item, or a 0-based
+// list index. Steps that do not exist are skipped, because a one-element list may be written
+// without brackets.
 func (d *document) find(path ...string) *yaml.Node {
 	at, _, _ := d.walk(path)
 	return at
 }
 
-// text returns the value of a field, which is a single one, and whether there is that field.
-func (d *document) text(path ...string) (text string, found bool) {
+// scalar returns the scalar value at path and reports whether the path exists.
+func (d *document) scalar(path ...string) (text string, found bool) {
 	_, value, found := d.walk(path)
 	if !found {
 		return "", false
@@ -39,8 +40,8 @@ func (d *document) text(path ...string) (text string, found bool) {
 	return value.Value, true
 }
 
-// fieldsOf returns the names of the fields of a mapping in their order. There are none if the path leads to something else.
-func (d *document) fieldsOf(path ...string) (names []string) {
+// keys returns the keys of the mapping at path in source order, or nil if there is no mapping.
+func (d *document) keys(path ...string) (names []string) {
 	_, value, found := d.walk(path)
 	for i := 0; found && value.Kind == yaml.MappingNode && i < len(value.Content); i += 2 {
 		names = append(names, value.Content[i].Value)
@@ -48,21 +49,23 @@ func (d *document) fieldsOf(path ...string) (names []string) {
 	return names
 }
 
-// walk returns the last place on a path, and what is there. whole says that it is the end of the path.
-func (d *document) walk(path []string) (last, value *yaml.Node, whole bool) {
-	last, value, whole = d.root, d.root, true
+// walk follows path and returns the last key reached and its value. complete reports whether every
+// step existed.
+func (d *document) walk(path []string) (last, value *yaml.Node, complete bool) {
+	last, value, complete = d.root, d.root, true
 	for _, step := range path {
 		name, next := d.step(value, step)
 		if name == nil {
-			whole = false
+			complete = false
 			continue
 		}
 		last, value = name, next
 	}
-	return last, value, whole
+	return last, value, complete
 }
 
-// step returns a field of a mapping and its value, or an item of a list twice, or nil.
+// step returns the key and the value that step selects in n, or nils. A list item is returned as
+// both.
 func (d *document) step(n *yaml.Node, step string) (name, value *yaml.Node) {
 	switch n.Kind {
 	case yaml.MappingNode:
@@ -78,7 +81,8 @@ func (d *document) step(n *yaml.Node, step string) (name, value *yaml.Node) {
 			return n.Content[i], n.Content[i+1]
 		}
 	case yaml.SequenceNode:
-		if i, err := strconv.Atoi(step); err == nil && i >= 0 && i < len(n.Content) && n.Content[i].Kind != yaml.ScalarNode {
+		i, err := strconv.Atoi(step)
+		if err == nil && i >= 0 && i < len(n.Content) && n.Content[i].Kind != yaml.ScalarNode {
 			return n.Content[i], n.Content[i]
 		}
 		for _, c := range n.Content {

@@ -1,0 +1,87 @@
+package review
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+// checkExempt warns about a policy that matches only exempt requests.
+func (r *reviewer) checkExempt(p *policy.Policy) {
+	if r.referenced[p.Name] || len(p.When) == 0 {
+		return
+	}
+	for i, c := range r.def.Exempt {
+		if implies(p.When, c) {
+			r.warnf(pathIn(p, "when"), "policy %q: every request that it matches is exempt (exempt %d), "+
+				"so it limits nothing: remove one of the two", p.Name, i+1)
+			return
+		}
+	}
+}
+
+// checkReplaced warns if q replaces another policy for all of that policy's requests.
+func (r *reviewer) checkReplaced(q *policy.Policy) {
+	if len(q.Replaces) == 0 || len(q.Not) > 0 {
+		return
+	}
+	for i := range r.def.Policies {
+		p := &r.def.Policies[i]
+		if !r.referenced[p.Name] && slices.Contains(q.Replaces, p.Name) && implies(p.When, q.When) {
+			r.warnf(pathIn(q, "replaces", p.Name), "policy %q replaces policy %q for every request that %[2]q matches, "+
+				`so %[2]q limits nothing: narrow the "when" of %[1]q`, q.Name, p.Name)
+		}
+	}
+}
+
+// checkUnlimited warns about an unlimited policy that has no effect, because another policy still
+// limits all of its requests.
+func (r *reviewer) checkUnlimited(p *policy.Policy) {
+	if !p.Unlimited || r.referenced[p.Name] || r.forEnvoy[p.Name] || len(p.When) == 0 ||
+		len(p.Tiers)+len(p.Overrides)+len(p.With)+len(p.Replaces) > 0 {
+		return
+	}
+	for i := range r.def.Policies {
+		q := &r.def.Policies[i]
+		if !q.Unlimited && len(q.Not) == 0 && (len(q.When) > 0 || !r.referenced[q.Name]) && implies(p.When, q.When) {
+			r.warnf(pathIn(p, "unlimited"), "policy %q is unlimited, but policy %q still limits its requests: "+
+				"add replaces: [%s], or exempt them", p.Name, q.Name, q.Name)
+			return
+		}
+	}
+}
+
+// checkZeroLimits warns about limits that deny every request, unless the file confirms the intent
+// by setting both the rate and the burst to 0. A limit for only some requests, such as a tier's,
+// may be blocked by its rate alone.
+func (r *reviewer) checkZeroLimits(p *policy.Policy) {
+	r.forEachLimit(p, func(l *policy.Limit, path ...string) {
+		if l.Most() > 0 {
+			return
+		}
+		field, zeroAmount := "rate", "0/s"
+		if l.Algorithm == bucket.CalendarWindow {
+			field, zeroAmount = "quota", "0/day"
+		}
+		amount, _ := r.doc.scalar(append(path, field)...)
+		if single, _ := r.doc.scalar(path...); single != "" { // the short form in a map of limits
+			amount = single
+		}
+		_, hasBurst := r.doc.scalar(append(path, "burst")...)
+		zero, forAll := strings.HasPrefix(amount, "0"), path[2] == "limits" && len(l.When) == 0
+		switch {
+		case l.InFlight && forAll:
+			r.warnf(path, "policy %q: in_flight of 0 denies every request: "+
+				"if that is intended, write rate: 0/s and burst: 0 instead", p.Name)
+		case l.InFlight:
+		case hasBurst && !zero:
+			r.warnf(append(path, "burst"), "policy %q: a burst of 0 denies every request, whatever the %s: "+
+				"remove it, or also write %s: %s if that is intended", p.Name, field, field, zeroAmount)
+		case zero && !hasBurst && forAll:
+			r.warnf(append(path, field), "policy %q: a %s of 0 denies every request: "+
+				"if that is intended, also write burst: 0", p.Name, field)
+		}
+	})
+}
