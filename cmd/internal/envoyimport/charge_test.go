@@ -87,7 +87,7 @@ func TestCharges(t *testing.T) {
 	if err != nil || !res.Lossy() {
 		t.Errorf("keys that are not known: %v, %+v, want a note", err, res)
 	}
-	if _, _, err = chargedAfter(t, routes("{actions: ["+user+"]}")); err == nil || !strings.Contains(err.Error(), "there is only Envoy's own configuration") {
+	if _, _, err = chargedAfter(t, routes("{actions: ["+user+"]}")); err == nil || !strings.Contains(err.Error(), "found only Envoy's own configuration") {
 		t.Errorf("nothing but Envoy's own configuration: %v", err)
 	}
 }

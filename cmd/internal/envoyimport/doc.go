@@ -1,5 +1,6 @@
-// Package envoyimport turns the configuration of Envoy's reference rate limit service (envoyproxy/ratelimit) into policies that decide the
-// same for the descriptors that Envoy sends, which package transport/envoy turns into attributes.
+// Package envoyimport converts the configuration of Envoy's reference rate limit service
+// (envoyproxy/ratelimit) to policies that make the same decisions. Package transport/envoy maps the
+// descriptors that Envoy sends to the attributes that these policies use.
 //
 //	domain: edge                          policies:
 //	descriptors:                            edge.path=/v1/*.user:
@@ -9,18 +10,24 @@
 //	  - key: user
 //	    rate_limit: {unit: minute, requests_per_unit: 10}
 //
-// The service walks a tree: of the descriptors of a level an exact value goes before patterns, those in the order of the file, and these
-// before a bare key; it never turns back; and a rule applies only at the last entry of a request. So a rule becomes one policy, whose
-// condition asks for just these keys, the values on its way, and that nothing that would have gone before holds.
+// The service walks a tree without backtracking. At each level it tries an exact value, then the
+// patterns in file order, then the bare key. A rule applies only at the last entry of a request's
+// descriptor. So each rule becomes one policy, whose condition requires exactly the keys and values
+// on the path to the rule, and excludes the values that take precedence.
 //
-// In two ways the policies are better on purpose. There is no confusion of key a_b and value c with key a and value b_c, which the service
-// takes for the same; and a value that has a star in it is any value, while the service lets it find the pattern that is written like it.
+// The policies deliberately differ from the service in two ways. They distinguish key a_b with
+// value c from key a with value b_c, which the service confuses. And they treat a star in a
+// request's value as an ordinary character, while the service takes such a value for an exact match
+// of the pattern with the same spelling.
 //
-// A configuration may be in a ConfigMap of Kubernetes, or in the values of a Helm chart, as text or as it is.
+// The configuration may be embedded in a Kubernetes ConfigMap, or in Helm values as a string or a
+// mapping.
 //
-// Costs that Envoy charges when a response has ended are booked whether they fit or not, by cost: {after: true}. Only Envoy's own configuration says which
-// these are, so it can be imported with the service's: a file, a dump of the admin interface, or a part of one.
+// Costs that Envoy charges after the response become cost: {after: true}, which charges them even
+// if they exceed the limit. Only Envoy's own configuration identifies these costs, so it can be
+// imported along with the service's: as a file, an admin config dump, or a fragment.
 //
-// What it does not do: guess. What can't be carried over is left out and noted, with its line, and whether decisions differ for it. It does not
-// read what the service has from its environment, such as its global shadow mode.
+// The importer does not guess. It omits what it cannot express and adds a note with the line and
+// whether decisions change. It does not read the service's environment settings, such as global
+// shadow mode.
 package envoyimport

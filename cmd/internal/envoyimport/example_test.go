@@ -21,9 +21,9 @@ descriptors:
 	fmt.Print(string(res.Policies))
 	fmt.Println(res.Notes[0])
 	// Output:
-	// # Policies for what Envoy sends, imported from config.yaml.
-	// # Each is one rule of Envoy's rate limit service, and is for descriptors of just its entries.
-	// # If the values of a key are secrets, say so: attributes: {api_key: {hash: true}}
+	// # Policies for Envoy's descriptors, imported from config.yaml.
+	// # Each is one rule of Envoy's rate limit service, and matches descriptors with exactly its entries.
+	// # If the values of a key are secrets, declare it: attributes: {api_key: {hash: true}}
 	// version: 1
 	// policies:
 	//   # config.yaml:4
@@ -31,5 +31,5 @@ descriptors:
 	//     when: {domain: [edge], descriptor: [user]}
 	//     key: [user]
 	//     limits: [{algorithm: fixed_window, rate: 10/min}]
-	// config.yaml:5: detailed_metric: metrics here have the names of policies, and never what clients send: leave it out, or write a descriptor for each value to watch
+	// config.yaml:5: detailed_metric: Drossel labels metrics by policy name, never by client-supplied values: remove it, or write a descriptor for each value to watch
 }

@@ -178,7 +178,7 @@ descriptors:
   - {key: tenant, value: one, quota_mode: true, rate_limit: {unit: month, requests_per_unit: 1}}
   - {key: tenant, value: two, quota_mode: true, rate_limit: {unit: year, requests_per_unit: 2}}
 `, asked: []asked{of("1/30d", "tenant", "one"), of("2/365d", "tenant", "two")}, notes: []string{
-			"config.yaml:4: quota_mode: a request is denied only if all", "config.yaml:5: quota_mode: ",
+			"config.yaml:4: quota_mode: Envoy's service denies only when all", "config.yaml:5: quota_mode: ",
 		}},
 
 		"words of YAML and of policies": {text: `
@@ -277,7 +277,7 @@ descriptors:
 		many += fmt.Sprintf("  - {key: a, value: v%d, rate_limit: {name: s, requests_per_unit: 1, unit: day}}\n", i)
 	}
 	_, res = imported(t, many)
-	wantNotes(t, res.Notes, []string{"config.yaml:3: replaces: 65 limits have the names that it replaces, and here one replaces at most 64"})
+	wantNotes(t, res.Notes, []string{"config.yaml:3: replaces: it replaces 65 limits, but a policy can replace at most 64"})
 }
 
 // TestGolden shows what is written, in full.
@@ -303,13 +303,13 @@ descriptors:
 	if err != nil {
 		t.Fatal(err)
 	}
-	const want = `# Policies for what Envoy sends, imported from one.yaml, two.yaml, three.yaml.
-# Each is one rule of Envoy's rate limit service, and is for descriptors of just its entries.
-# If the values of a key are secrets, say so: attributes: {api_key: {hash: true}}
+	const want = `# Policies for Envoy's descriptors, imported from one.yaml, two.yaml, three.yaml.
+# Each is one rule of Envoy's rate limit service, and matches descriptors with exactly its entries.
+# If the values of a key are secrets, declare it: attributes: {api_key: {hash: true}}
 version: 1
 policies:
   # one.yaml:4
-  # As in Envoy's service its month is a span of days since 1970. One of the calendar is quota: 7/month.
+  # As in Envoy's service, a month is a fixed number of days, counted from 1970. For calendar periods, use quota: 7/month.
   edge.path=/v1/*:
     when: {domain: [edge], descriptor: [path], path: [/v1/*], not: [{path: [/v1/me]}]}
     key: [path]

@@ -10,50 +10,55 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// File is one file of a configuration.
+// A File is one input file.
 type File struct {
 	// Name is used in messages and comments only.
 	Name string
 	Text []byte
 }
 
-// Result is what becomes of files.
+// A Result is the output of Import.
 type Result struct {
-	// Policies is a file of policies, such that policy.Parse has nothing against it.
+	// Policies is a policy file that policy.Parse accepts.
 	Policies []byte
-	// Notes say what could not be carried over, in the order of the files and their lines.
+	// Notes describes what could not be converted, ordered by file and line.
 	Notes []Note
-	// Warnings say where it depends on what Envoy is configured to ask whether the policies decide the same. The files don't tell.
+	// Warnings marks limits that are equivalent only under assumptions about Envoy's own
+	// configuration, which was not among the files.
 	Warnings []Note
 }
 
-// Lossy says whether some decisions are others than those of Envoy's service.
+// Lossy reports whether some decisions differ from those of Envoy's service.
 func (r *Result) Lossy() bool {
-	return slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Decides })
+	return slices.ContainsFunc(r.Notes, func(n Note) bool { return n.ChangesDecisions })
 }
 
-// ErrTooLong says that the policies would be more than a file of them may have.
+// ErrTooLong is wrapped by Import's error if the result exceeds the maximum size of a policy file.
 var ErrTooLong = errors.New("the policies are too long")
 
-// Import returns the policies that decide as Envoy's service does with these files, one or several of which may be of a domain. Files of Envoy's own
-// configuration among them say which costs are charged when a response has ended. Reading is strict: an unknown field is an error, and so is what the service refuses. The error is a *policy.ParseError that has all that is wrong with
-// any file, with line and column, or wraps ErrTooLong.
+// Import returns policies that decide as Envoy's service does with the given files. Several files
+// may share a domain. Files with Envoy's own configuration identify the costs that are charged
+// after the response.
+//
+// Parsing is strict: unknown fields are errors, as is anything that the service rejects. The error
+// is a *policy.ParseError with the line and column of every problem, or wraps ErrTooLong.
 func Import(files []File) (*Result, error) {
-	r := reader{seen: map[place]*descriptor{}}
+	r := parser{seen: map[treePosition]*descriptor{}}
 	names := make([]string, len(files))
 	for i, f := range files {
-		r.file, names[i] = f.Name, plain(f.Name, true)
+		r.file, names[i] = f.Name, sanitize(f.Name, true)
 		problems, notes := len(r.problems), len(r.notes)
 		for _, n := range r.configurations(f.Text) {
-			r.top(n)
+			r.root(n)
 		}
 		slices.SortStableFunc(r.problems[problems:], func(a, b policy.Problem) int {
 			return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
 		})
 		slices.SortStableFunc(r.notes[notes:], func(a, b Note) int { return cmp.Compare(a.Line, b.Line) })
 	}
-	if r.envoys && len(r.domains) == 0 && len(r.problems) == 0 {
-		r.wrongAt(1, 1, "there is only Envoy's own configuration: import that of its rate limit service, which has domain and descriptors, with it")
+	if r.sawEnvoy && len(r.domains) == 0 && len(r.problems) == 0 {
+		r.errorfAt(1, 1, "found only Envoy's own configuration: "+
+			"also import the rate limit service's, which has domain and descriptors")
 	}
 	if len(r.problems) > 0 {
 		return nil, &policy.ParseError{Problems: r.problems}
@@ -63,12 +68,12 @@ func Import(files []File) (*Result, error) {
 		all = append(all, rules(d.name, nil, d.level)...)
 	}
 	for i := range all {
-		all[i].after = slices.ContainsFunc(r.charged, func(c charge) bool { return c.isOf(all[i].way) })
+		all[i].after = slices.ContainsFunc(r.charged, func(c charge) bool { return c.matches(all[i].path) })
 	}
-	head := "Policies for what Envoy sends, imported from " + strings.Join(names, ", ") + ".\n" +
-		"Each is one rule of Envoy's rate limit service, and is for descriptors of just its entries.\n" +
-		"If the values of a key are secrets, say so: attributes: {api_key: {hash: true}}"
-	tooMany := name(all)
+	head := "Policies for Envoy's descriptors, imported from " + strings.Join(names, ", ") + ".\n" +
+		"Each is one rule of Envoy's rate limit service, and matches descriptors with exactly its entries.\n" +
+		"If the values of a key are secrets, declare it: attributes: {api_key: {hash: true}}"
+	tooMany := assignNames(all)
 	text, err := write(head, all)
 	if err != nil {
 		return nil, err
@@ -77,12 +82,12 @@ func Import(files []File) (*Result, error) {
 		return nil, fmt.Errorf("%w: %d bytes, want at most %d: import fewer files, or write patterns for many values",
 			ErrTooLong, len(text), policy.MaxTextBytes)
 	}
-	if _, err := policy.Parse("the policies", text); err != nil { // one who imports has no use for them then
-		return nil, fmt.Errorf("what was imported is no file of policies, which is a fault of the import: %w", err)
+	if _, err := policy.Parse("the policies", text); err != nil {
+		return nil, fmt.Errorf("the imported policies are invalid, which is a bug in the importer: %w", err)
 	}
 	res := &Result{Policies: text, Notes: append(r.notes, tooMany...)}
-	if !r.envoys {
-		res.Warnings = chargedLater(files, all)
+	if !r.sawEnvoy {
+		res.Warnings = lateChargeWarnings(files, all)
 	}
 	return res, nil
 }

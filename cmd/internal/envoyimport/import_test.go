@@ -10,19 +10,19 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// TestWrong: what is wrong is said with its place, all of it at once.
-func TestWrong(t *testing.T) {
+// TestInvalidConfigurations: what is wrong is said with its place, all of it at once.
+func TestInvalidConfigurations(t *testing.T) {
 	const top = "domain: edge\ndescriptors:\n"
 	for name, tt := range map[string]struct {
 		text string
 		want []string
 	}{
-		"nothing":        {"", []string{"f:1:1: there is nothing in it"}},
+		"nothing":        {"", []string{"f:1:1: the file is empty"}},
 		"not YAML":       {"domain: [", []string{"f:1:9: this [ is not closed"}},
-		"a list":         {"[]", []string{"f:1:1: a list here: want fields: domain, descriptors"}},
+		"a list":         {"[]", []string{"f:1:1: got a list, want fields: domain, descriptors"}},
 		"no domain":      {"descriptors: []", []string{`f:1:1: field "domain" is missing`}},
-		"empty domain":   {`domain: ""`, []string{"f:1:9: domain: nothing here"}},
-		"pattern domain": {"domain: a*", []string{`f:1:9: domain "a*": a * would`}},
+		"empty domain":   {`domain: ""`, []string{"f:1:9: domain: empty"}},
+		"pattern domain": {"domain: a*", []string{`f:1:9: domain "a*": * would`}},
 		"two documents":  {top + "---\ndomain: b\n", []string{"f:3:1: a second document starts here"}},
 		"unknown field":  {"domian: edge\ndomain: edge", []string{`f:1:1: unknown field "domian": did you mean "domain"?`}},
 		"far field":      {"domain: edge\nburst: 5", []string{`f:2:1: unknown field "burst": want domain, descriptors`}},
@@ -34,11 +34,11 @@ func TestWrong(t *testing.T) {
 			top + "- {key: a, rate_limit: {unit: hour, request_per_unit: 1}}",
 			[]string{`f:3:37: "a": rate_limit: unknown field "request_per_unit": did you mean "requests_per_unit"?`},
 		},
-		"field twice":     {"domain: a\ndomain: b", []string{`f:2:1: field "domain" is there twice, first at line 1`}},
-		"not a list":      {"domain: a\ndescriptors: {}", []string{"f:2:14: descriptors: a mapping here"}},
-		"no key":          {top + "- {value: x}", []string{"f:3:3: descriptor: no key"}},
-		"a list as a key": {top + "- {key: []}", []string{"f:3:9: key: a list here: want a single value"}},
-		"twice":           {top + "- {key: a, value: x}\n- {key: a, value: x}", []string{`f:4:3: "a=x": is there twice, first at f:3`}},
+		"field twice":     {"domain: a\ndomain: b", []string{`f:2:1: duplicate field "domain", first defined at line 1`}},
+		"not a list":      {"domain: a\ndescriptors: {}", []string{"f:2:14: descriptors: got a mapping"}},
+		"no key":          {top + "- {value: x}", []string{"f:3:3: descriptor: key is missing"}},
+		"a list as a key": {top + "- {key: []}", []string{"f:3:9: key: got a list, want a single value"}},
+		"twice":           {top + "- {key: a, value: x}\n- {key: a, value: x}", []string{`f:4:3: "a=x": duplicate descriptor, first defined at f:3`}},
 		"share nothing":   {top + "- {key: a, value: x, share_threshold: true}", []string{`f:3:22: "a=x": share_threshold: the value has no *`}},
 		"no unit":         {top + "- {key: a, rate_limit: {requests_per_unit: 1}}", []string{`f:3:24: "a": rate_limit: unit is missing`}},
 		"near unit": {
@@ -49,7 +49,7 @@ func TestWrong(t *testing.T) {
 			top + "- {key: a, rate_limit: {unit: fortnight}}",
 			[]string{`f:3:31: "a": rate_limit: unknown unit "fortnight": want second`},
 		},
-		"unlimited unit": {top + "- {key: a, rate_limit: {unlimited: true, unit: day}}", []string{`f:3:42: "a": rate_limit: unit, and unlimited`}},
+		"unlimited unit": {top + "- {key: a, rate_limit: {unlimited: true, unit: day}}", []string{`f:3:42: "a": rate_limit: unit and unlimited are mutually exclusive`}},
 		"count": {
 			top + "- {key: a, rate_limit: {unit: day, requests_per_unit: -1}}",
 			[]string{`f:3:55: "a": rate_limit: requests_per_unit: "-1": want a whole number`},
@@ -65,9 +65,9 @@ func TestWrong(t *testing.T) {
 		"yes or no": {top + "- {key: a, shadow_mode: perhaps}", []string{`f:3:25: "a": shadow_mode: "perhaps": want true or false`}},
 		"replaces itself": {
 			top + "- {key: a, rate_limit: {unit: day, name: x, replaces: [{name: x}]}}",
-			[]string{`f:3:56: "a": rate_limit: replaces: "x" is its own name`},
+			[]string{`f:3:56: "a": rate_limit: replaces: "x" is the limit's own name`},
 		},
-		"replaces nothing": {top + "- {key: a, rate_limit: {unit: day, replaces: [{}]}}", []string{`f:3:47: "a": rate_limit: replaces: no name`}},
+		"replaces nothing": {top + "- {key: a, rate_limit: {unit: day, replaces: [{}]}}", []string{`f:3:47: "a": rate_limit: replaces: name is missing`}},
 		"all at once": {
 			top + "- {key: a, rate_limit: {unit: dya}, x: 1}\n- {kye: b}",
 			[]string{
@@ -76,8 +76,8 @@ func TestWrong(t *testing.T) {
 			},
 		},
 		"itself":         {"domain: a\ndescriptors: &all [{key: a, descriptors: *all}]", nil},
-		"merges forever": {"domain: a\n<<: &x {<<: *x}", []string{"f:2:5: mappings merged into each other more than 8 deep"}},
-		"merges a list":  {"domain: a\n<<: 5", []string{"f:2:5: <<: a single value here"}},
+		"merges forever": {"domain: a\n<<: &x {<<: *x}", []string{"f:2:5: merge keys are nested more than 8 deep"}},
+		"merges a list":  {"domain: a\n<<: 5", []string{"f:2:5: <<: got a single value"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			res, err := Import([]File{{"f", []byte(tt.text)}})
@@ -103,8 +103,8 @@ func TestWrong(t *testing.T) {
 	}
 }
 
-// TestLeftOut: what can't be in a policy is left out with all below it, and noted as something that decides.
-func TestLeftOut(t *testing.T) {
+// TestUnsupportedFieldNotes: what can't be in a policy is left out with all below it, and noted as something that decides.
+func TestUnsupportedFieldNotes(t *testing.T) {
 	long := strings.Repeat("k", policy.MaxNameBytes+1)
 	deep := "{key: a, rate_limit: {unit: day}}"
 	for range policy.MaxKeyParts {
@@ -114,11 +114,11 @@ func TestLeftOut(t *testing.T) {
 		descriptor, note string
 		decides          bool
 	}{
-		"a pattern of keys": {`{key: "a*", rate_limit: {unit: day}, descriptors: [{key: b, rate_limit: {unit: day}}]}`, `f:3: key: "a*" stands for many keys`, true},
-		"a long key":        {"{key: " + long + ", rate_limit: {unit: day}}", "f:3: key: as an attribute it has 129 bytes", true},
-		"too deep":          {deep, "f:3: descriptors: 17 deep", true},
+		"a pattern of keys": {`{key: "a*", rate_limit: {unit: day}, descriptors: [{key: b, rate_limit: {unit: day}}]}`, `f:3: key: "a*" is a wildcard key`, true},
+		"a long key":        {"{key: " + long + ", rate_limit: {unit: day}}", "f:3: key: the attribute name would have 129 bytes", true},
+		"too deep":          {deep, "f:3: descriptors: nested 17 deep", true},
 		"shadow misplaced":  {"{key: x, rate_limit: {unit: day, unit: day, shadow_mode: true}}", "", false},
-		"idle":              {"{key: x, rate_limit: {unlimited: true, shadow_mode: true}}", "f:3: shadow_mode: Envoy's service reads it, but not here", false},
+		"idle":              {"{key: x, rate_limit: {unlimited: true, shadow_mode: true}}", "f:3: shadow_mode: Envoy's service ignores this field at this level", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			res, err := Import([]File{{"f", []byte("domain: edge\ndescriptors:\n- " + tt.descriptor + "\n")}})
@@ -139,8 +139,8 @@ func TestLeftOut(t *testing.T) {
 	}
 }
 
-// TestChargedLater: each file with a limit that can deny has one warning, at the first of them.
-func TestChargedLater(t *testing.T) {
+// TestLateChargeWarnings: each file with a limit that can deny has one warning, at the first of them.
+func TestLateChargeWarnings(t *testing.T) {
 	res, err := Import([]File{
 		{"a", []byte("domain: llm\ndescriptors:\n- {key: free, rate_limit: {unlimited: true}}\n- key: user\n  descriptors:\n" +
 			"  - {key: model, rate_limit: {unit: day, requests_per_unit: 1000}}\n- {key: ip, rate_limit: {unit: day}}\n")},
@@ -150,7 +150,7 @@ func TestChargedLater(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantNotes(t, res.Warnings, []string{"a:6: rate_limit: this limit and the others of the file do not hold for costs", "c:2: rate_limit: "})
+	wantNotes(t, res.Warnings, []string{"a:6: rate_limit: the limits in this file are not enforced for costs", "c:2: rate_limit: "})
 	if res.Lossy() {
 		t.Error("a warning is taken for something that was lost")
 	}
@@ -183,8 +183,8 @@ descriptors:
 	}
 }
 
-// TestMuch: what would be more than a file of policies can have is an error that says so.
-func TestMuch(t *testing.T) {
+// TestLargeConfigurations: what would be more than a file of policies can have is an error that says so.
+func TestLargeConfigurations(t *testing.T) {
 	text, value := "domain: edge\ndescriptors:\n", strings.Repeat("v", 4000)
 	for i := range 150 {
 		text += fmt.Sprintf("- {key: a, value: %s%d, rate_limit: {unit: day}}\n", value, i)

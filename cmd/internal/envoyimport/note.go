@@ -6,24 +6,25 @@ import (
 	"slices"
 )
 
-// Note says what could not be carried over, and what to do instead.
+// A Note describes something that could not be converted.
 type Note struct {
-	// File and Line, from 1, are where it is written, and Field is what.
+	// File, Line (1-based) and Field locate the setting.
 	File  string
 	Line  int
 	Field string
-	// Text says why, and what to do instead.
+	// Text gives the reason and a workaround.
 	Text string
-	// Decides says that some decisions are others without it.
-	Decides bool
+	// ChangesDecisions reports whether some decisions differ as a result.
+	ChangesDecisions bool
 }
 
 // String returns "file:line: field: text".
 func (n Note) String() string { return fmt.Sprintf("%s:%d: %s: %s", n.File, n.Line, n.Field, n.Text) }
 
-// chargedLater warns once for each file, at its first limit that can deny, of costs that Envoy knows only when the response has ended. The
-// configuration of the service is the same for them as for costs that are known before.
-func chargedLater(files []File, all []rule) (warnings []Note) {
+// lateChargeWarnings warns about costs that Envoy charges after the response, once per file, at its
+// first limit that can deny. The service's configuration does not distinguish these costs from
+// others.
+func lateChargeWarnings(files []File, all []rule) (warnings []Note) {
 	for _, f := range files {
 		var limits []*descriptor
 		for i := range all {
@@ -35,10 +36,11 @@ func chargedLater(files []File, all []rule) (warnings []Note) {
 			continue
 		}
 		first := slices.MinFunc(limits, func(a, b *descriptor) int { return cmp.Compare(a.line, b.line) })
-		warnings = append(warnings, Note{File: f.Name, Line: first.line, Field: "rate_limit", Text: "this limit and the others of the file do not hold " +
-			"for costs that Envoy charges when the response has ended (apply_on_stream_done), such as the tokens that Envoy AI Gateway counts: " +
-			"a charge above what is left is not made, so the next request is let pass. Envoy's own configuration says which these are: import it together " +
-			"with this file, or write cost: {after: true} in their policies"})
+		const text = "the limits in this file are not enforced for costs that Envoy charges after the response " +
+			"(apply_on_stream_done), such as the tokens that Envoy AI Gateway counts: a charge that exceeds the " +
+			"remainder is dropped, so the next request is admitted. Envoy's own configuration identifies these " +
+			"costs: import it together with this file, or write cost: {after: true} in their policies"
+		warnings = append(warnings, Note{File: f.Name, Line: first.line, Field: "rate_limit", Text: text})
 	}
 	return warnings
 }

@@ -2,14 +2,14 @@ package envoyimport
 
 import "strings"
 
-// descriptor is a node of the tree of a domain.
+// A descriptor is a node in the tree of a domain.
 type descriptor struct {
 	file       string
 	line       int
-	key, value string // no value: any
-	limit      *limit // nil: none
+	key, value string // an empty value matches any value
+	limit      *limit // may be nil
 	shadow     bool
-	share      bool // all values of the pattern have one counter
+	share      bool // all values that match the pattern share one counter
 	children   []*descriptor
 }
 
@@ -22,41 +22,44 @@ type limit struct {
 	replaces  []string // names of other limits of the domain
 }
 
-// periods are the units, as a rate has them. A month and a year are spans of the service, and not of the calendar.
+// periods maps the service's units to the periods of a rate. Its months and years have a fixed
+// length.
 var periods = map[string]string{
 	"second": "s", "minute": "min", "hour": "h", "day": "d", "week": "week", "month": "30d", "year": "365d",
 }
 
-// unitNames are the units in their order.
+// unitNames lists the units from shortest to longest.
 var unitNames = []string{"second", "minute", "hour", "day", "week", "month", "year"}
 
 func (d *descriptor) isPattern() bool { return strings.Contains(d.value, "*") }
 
-// before returns the values of its siblings that are tried before it and may hold of what it is for.
-func (d *descriptor) before(siblings []*descriptor) (values []string) {
+// precedingValues returns the values of d's siblings that take precedence over d and may match the
+// same requests.
+func (d *descriptor) precedingValues(siblings []*descriptor) (values []string) {
 	if d.value != "" && !d.isPattern() {
 		return nil
 	}
-	itself := false
+	pastSelf := false
 	for _, s := range siblings {
-		itself = itself || s == d
+		pastSelf = pastSelf || s == d
 		switch {
 		case s.key != d.key || s.value == "" || s == d:
 		case d.value == "":
 			values = append(values, s.value)
-		case s.isPattern() && !itself && mayMeet(s.value, d.value):
+		case s.isPattern() && !pastSelf && mayOverlap(s.value, d.value):
 			values = append(values, s.value)
-		case !s.isPattern() && mayMeet(s.value, d.value):
+		case !s.isPattern() && mayOverlap(s.value, d.value):
 			values = append(values, s.value)
 		}
 	}
 	return values
 }
 
-// mayMeet says whether a text may be of both patterns: it is false only if their beginnings or their ends differ.
-func mayMeet(a, b string) bool {
+// mayOverlap reports whether some string may match both patterns. It compares only their literal
+// prefixes and suffixes, so it errs on the side of true.
+func mayOverlap(a, b string) bool {
 	ends := func(text string) (begin, end string) {
-		return text[:first(text)], text[strings.LastIndexByte(text, '*')+1:]
+		return text[:firstStar(text)], text[strings.LastIndexByte(text, '*')+1:]
 	}
 	aBegin, aEnd := ends(a)
 	bBegin, bEnd := ends(b)
@@ -64,37 +67,38 @@ func mayMeet(a, b string) bool {
 		(strings.HasSuffix(aEnd, bEnd) || strings.HasSuffix(bEnd, aEnd))
 }
 
-// first returns where the first star is, or the length.
-func first(text string) int {
+// firstStar returns the index of the first '*' in text, or len(text).
+func firstStar(text string) int {
 	if at := strings.IndexByte(text, '*'); at >= 0 {
 		return at
 	}
 	return len(text)
 }
 
-// rule is a descriptor with a limit, and the way to it, with itself at the end.
+// A rule is a descriptor that has a limit. path leads from the root of the domain to that
+// descriptor, inclusive.
 type rule struct {
 	domain string
-	way    []step
-	// Of its policy, once all rules are known:
+	path   []step
+	// Properties of the rule's policy, set once all rules are known.
 	name     string
 	replaces []string
-	after    bool // Envoy charges it when the response has ended
+	after    bool // Envoy charges the cost after the response
 }
 
 type step struct {
 	*descriptor
-	not []string // values that are tried before
+	not []string // values that take precedence
 }
 
-func (r *rule) last() *descriptor { return r.way[len(r.way)-1].descriptor }
+func (r *rule) last() *descriptor { return r.path[len(r.path)-1].descriptor }
 
-// rules returns the rules of a tree, in the order of the file.
-func rules(domain string, way []step, level []*descriptor) (all []rule) {
+// rules returns the rules of a subtree in file order.
+func rules(domain string, path []step, level []*descriptor) (all []rule) {
 	for _, d := range level {
-		here := append(way[:len(way):len(way)], step{d, d.before(level)})
+		here := append(path[:len(path):len(path)], step{d, d.precedingValues(level)})
 		if d.limit != nil {
-			all = append(all, rule{domain: domain, way: here})
+			all = append(all, rule{domain: domain, path: here})
 		}
 		all = append(all, rules(domain, here, d.children)...)
 	}

@@ -12,70 +12,74 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
 )
 
-// maxDepth is how deep configurations may be in others: a text in a text in the values of a Helm chart.
+// maxDepth bounds how deeply a configuration may be nested in Kubernetes lists and Helm values.
 const maxDepth = 20
 
-// unpacker finds the configurations in a file. They are the file itself, or texts in what Kubernetes and Helm keep them in.
+// An unpacker finds the service configurations in a file, which is either a configuration itself or
+// embeds some in Kubernetes objects or Helm values.
 type unpacker struct {
-	*reader
+	*parser
 	lines []string // of the file
 	found []*yaml.Node
-	seen  []string // what is there instead, for people
+	seen  []string // what was found instead, for the error message
 }
 
-// configurations returns all configurations in a file. Their nodes have the places that they have in the file.
-func (r *reader) configurations(text []byte) []*yaml.Node {
+// configurations returns all configurations in a file. Their nodes carry positions in that file.
+func (r *parser) configurations(text []byte) []*yaml.Node {
 	text, err := yamltext.Plain(text)
 	var documents []*yaml.Node
 	if err == nil {
 		documents, err = yamltext.Documents(text)
 	}
 	if err != nil {
-		r.notYAML(text, err)
+		r.syntaxError(text, err)
 		return nil
 	}
 	documents = slices.DeleteFunc(documents, func(d *yaml.Node) bool { return isNull(d.Content[0]) })
 	if len(documents) == 0 {
-		r.wrongAt(1, 1, "there is nothing in it: want domain and descriptors")
+		r.errorfAt(1, 1, "the file is empty: want domain and descriptors")
 		return nil
 	}
-	u := &unpacker{reader: r, lines: strings.Split(string(text), "\n")}
+	u := &unpacker{parser: r, lines: strings.Split(string(text), "\n")}
 	problems := len(r.problems)
-	plain := false
+	sawBare := false
 	for _, d := range documents {
 		n := d.Content[0]
-		envoys := r.charges(n, 0)
-		r.envoys = r.envoys || envoys
+		isEnvoy := r.collectCharges(n, 0)
+		r.sawEnvoy = r.sawEnvoy || isEnvoy
 		switch {
-		case envoys || kindOf(n) != "" || !isConfiguration(n):
+		case isEnvoy || kindOf(n) != "" || !isConfiguration(n):
 			u.unpack(n, 0)
-		case plain:
-			r.wrong(d, "a second document starts here, which Envoy's service does not read: write a file for each domain")
+		case sawBare:
+			r.errorf(d, "a second document starts here, which Envoy's service does not read: write a file for each domain")
 		default:
-			u.found, plain = append(u.found, n), true
+			u.found, sawBare = append(u.found, n), true
 		}
 	}
-	if len(u.found) == 0 && len(r.problems) == problems && !r.envoys {
-		r.wrong(documents[0].Content[0], "no configuration of Envoy's rate limit service, which has domain and descriptors, is in it: found %s", listedOnce(u.seen))
+	if len(u.found) == 0 && len(r.problems) == problems && !r.sawEnvoy {
+		r.errorf(documents[0].Content[0],
+			"no configuration of Envoy's rate limit service (with domain and descriptors): found %s",
+			joinDistinct(u.seen))
 	}
 	return u.found
 }
 
-// notYAML notes why a text can't be read.
-func (r *reader) notYAML(text []byte, err error) {
-	wrong, ok := errors.AsType[*yamltext.Error](err)
+// syntaxError records why text is not valid YAML.
+func (r *parser) syntaxError(text []byte, err error) {
+	syntaxErr, ok := errors.AsType[*yamltext.Error](err)
 	switch {
 	case !ok:
-		r.wrongAt(1, 1, "%v", err)
+		r.errorfAt(1, 1, "%v", err)
 	case bytes.Contains(text, []byte("{{")):
 		before := text[:bytes.Index(text, []byte("{{"))]
-		r.wrongAt(bytes.Count(before, []byte("\n"))+1, len(before)-bytes.LastIndexByte(before, '\n'), "this is a template of Helm and no YAML yet: import what helm template writes")
+		line, column := bytes.Count(before, []byte("\n"))+1, len(before)-bytes.LastIndexByte(before, '\n')
+		r.errorfAt(line, column, "this is a Helm template, not YAML: import the output of helm template")
 	default:
-		r.wrongAt(wrong.Line, wrong.Column, "%s", wrong.Text)
+		r.errorfAt(syntaxErr.Line, syntaxErr.Column, "%s", syntaxErr.Text)
 	}
 }
 
-// kindOf returns the kind of an object of Kubernetes, or "".
+// kindOf returns the kind of a Kubernetes object, or "".
 func kindOf(n *yaml.Node) string {
 	if valueOf(n, "apiVersion") == nil {
 		return ""
@@ -99,20 +103,22 @@ func valueOf(n *yaml.Node, name string) *yaml.Node {
 	return nil
 }
 
-// isConfiguration says whether a document is meant as a configuration of the service: it has one of its fields, or one that is nearly written so.
+// isConfiguration reports whether a document is intended as a service configuration, because it has
+// a top-level field of one, possibly misspelled.
 func isConfiguration(n *yaml.Node) bool {
 	if n.Kind != yaml.MappingNode || len(n.Content) == 0 {
-		return true // so that is said of it
+		return true // let the parser report the problem
 	}
 	for i := 0; i < len(n.Content); i += 2 {
-		if name := resolved(n.Content[i]).Value; name == "<<" || slices.Contains(topFields, name) || nearest(name, topFields) != "" {
+		name := resolved(n.Content[i]).Value
+		if name == "<<" || slices.Contains(topFields, name) || nearest(name, topFields) != "" {
 			return true
 		}
 	}
 	return false
 }
 
-// unpack finds the configurations in an object of Kubernetes, or in values of Helm.
+// unpack finds the configurations in a Kubernetes object or in Helm values.
 func (u *unpacker) unpack(n *yaml.Node, depth int) {
 	if n = resolved(n); depth > maxDepth {
 		return
@@ -132,9 +138,9 @@ func (u *unpacker) unpack(n *yaml.Node, depth int) {
 		u.seen = append(u.seen, "kind "+kind)
 	default:
 		before := len(u.found)
-		u.values(n, depth)
+		u.helmValues(n, depth)
 		if len(u.found) == before {
-			u.seen = append(u.seen, fieldsOf(n))
+			u.seen = append(u.seen, describeNode(n))
 		}
 	}
 }
@@ -142,7 +148,7 @@ func (u *unpacker) unpack(n *yaml.Node, depth int) {
 // configMap finds the configurations in the entries of a ConfigMap.
 func (u *unpacker) configMap(n *yaml.Node, depth int) {
 	if binary := valueOf(n, "binaryData"); binary != nil && !isNull(binary) {
-		u.note(binary, false, "binaryData", "left out: the service reads text")
+		u.note(binary, false, "binaryData", "skipped: the service reads only text")
 	}
 	data := valueOf(n, "data")
 	if data == nil || data.Kind != yaml.MappingNode || len(data.Content) == 0 {
@@ -151,77 +157,83 @@ func (u *unpacker) configMap(n *yaml.Node, depth int) {
 	}
 	for i := 0; i+1 < len(data.Content); i += 2 {
 		name, value := resolved(data.Content[i]).Value, resolved(data.Content[i+1])
-		if value.Kind == yaml.ScalarNode && u.text(value, depth) {
+		if value.Kind == yaml.ScalarNode && u.embedded(value, depth) {
 			continue
 		}
 		u.seen = append(u.seen, "a ConfigMap with "+quoted(name))
-		u.note(data.Content[i], false, "data", quoted(name)+" is no configuration of the service, and left out")
+		u.note(data.Content[i], false, "data", quoted(name)+" is not a rate limit configuration: skipped")
 	}
 }
 
-// values finds configurations in values of a Helm chart: as mappings, or as texts.
-func (u *unpacker) values(n *yaml.Node, depth int) {
+// helmValues finds configurations in Helm values, where they may be mappings or strings.
+func (u *unpacker) helmValues(n *yaml.Node, depth int) {
 	switch {
-	case depth > maxDepth || n.Kind == yaml.AliasNode: // what it stands for is somewhere else in the file
+	case depth > maxDepth || n.Kind == yaml.AliasNode: // an alias's target is visited at its anchor
 	case n.Kind == yaml.ScalarNode:
-		u.text(n, depth)
+		u.embedded(n, depth)
 	case valueOf(n, "domain") != nil && valueOf(n, "descriptors") != nil:
 		u.found = append(u.found, n)
 	default:
 		for _, c := range n.Content {
-			u.values(c, depth+1)
+			u.helmValues(c, depth+1)
 		}
 	}
 }
 
-// text finds configurations in a text, and says whether there are any, of Envoy itself too, or what should be one.
-func (u *unpacker) text(value *yaml.Node, depth int) bool {
+// embedded finds the configurations in a string value. It reports whether the string holds a
+// configuration of the service or of Envoy, even a malformed one.
+func (u *unpacker) embedded(value *yaml.Node, depth int) bool {
 	if !strings.Contains(value.Value, "descriptors") && !strings.Contains(value.Value, "domain") {
 		return false
 	}
 	documents, err := yamltext.Documents([]byte(value.Value))
-	if wrong, ok := errors.AsType[*yamltext.Error](err); ok {
-		line, column := u.place(value, wrong.Line, wrong.Column)
-		u.wrongAt(line, column, "%s", wrong.Text)
+	if syntaxErr, ok := errors.AsType[*yamltext.Error](err); ok {
+		line, column := u.filePosition(value, syntaxErr.Line, syntaxErr.Column)
+		u.errorfAt(line, column, "%s", syntaxErr.Text)
 		return true
 	}
-	found, envoys := false, false
+	found, isEnvoy := false, false
 	for _, d := range documents {
 		switch n := d.Content[0]; {
-		case u.charges(n, 0):
-			u.envoys, envoys = true, true
-		case n.Kind != yaml.MappingNode || valueOf(n, "descriptors") == nil && (valueOf(n, "domain") == nil || len(n.Content) > 2):
+		case u.collectCharges(n, 0):
+			u.sawEnvoy, isEnvoy = true, true
+		case n.Kind != yaml.MappingNode,
+			valueOf(n, "descriptors") == nil && (valueOf(n, "domain") == nil || len(n.Content) > 2):
 		case found:
-			line, column := u.place(value, d.Line, d.Column)
-			u.wrongAt(line, column, "a second document starts here, which Envoy's service does not read: write an entry for each domain")
+			line, column := u.filePosition(value, d.Line, d.Column)
+			u.errorfAt(line, column,
+				"a second document starts here, which Envoy's service does not read: write an entry for each domain")
 		default:
-			u.move(n, value)
+			u.relocate(n, value)
 			u.found, found = append(u.found, n), true
 		}
 	}
-	return found || envoys
+	return found || isEnvoy
 }
 
-// move gives the nodes of a text the places that they have in the file.
-func (u *unpacker) move(n, text *yaml.Node) {
-	n.Line, n.Column = u.place(text, n.Line, n.Column)
+// relocate translates the positions of n and its children from the embedded string text to the
+// file.
+func (u *unpacker) relocate(n, text *yaml.Node) {
+	n.Line, n.Column = u.filePosition(text, n.Line, n.Column)
 	for _, c := range n.Content {
-		u.move(c, text)
+		u.relocate(c, text)
 	}
 }
 
-// place returns the place in the file of a place in a text. A text that is not written line by line has one for all.
-func (u *unpacker) place(text *yaml.Node, line, column int) (int, int) {
+// filePosition translates a position in the embedded string text to a position in the file. Unless
+// text is a literal block, all positions map to its start.
+func (u *unpacker) filePosition(text *yaml.Node, line, column int) (int, int) {
 	at := text.Line + line // the text begins in the line below the |
 	if text.Style&yaml.LiteralStyle == 0 || at > len(u.lines) {
 		return text.Line, text.Column
 	}
 	written := strings.Split(text.Value, "\n")[line-1]
-	return at, column + max(len(u.lines[at-1])-len(strings.TrimLeft(u.lines[at-1], " "))-(len(written)-len(strings.TrimLeft(written, " "))), 0)
+	indent := func(s string) int { return len(s) - len(strings.TrimLeft(s, " ")) }
+	return at, column + max(indent(u.lines[at-1])-indent(written), 0)
 }
 
-// fieldsOf says which fields a mapping has.
-func fieldsOf(n *yaml.Node) string {
+// describeNode describes n by its kind or its fields, for an error message.
+func describeNode(n *yaml.Node) string {
 	if n.Kind != yaml.MappingNode {
 		return kinds[n.Kind]
 	}
@@ -230,22 +242,22 @@ func fieldsOf(n *yaml.Node) string {
 		names = append(names, quoted(resolved(n.Content[i]).Value))
 	}
 	if slices.Equal(names, []string{`"version"`, `"policies"`}) {
-		return "policies of Drossel"
+		return "Drossel policies"
 	}
-	return "fields " + listedOnce(names)
+	return "fields " + joinDistinct(names)
 }
 
-// listedOnce joins texts, each once, the first ten of them.
-func listedOnce(all []string) string {
-	const most = 10
-	var once []string
+// joinDistinct joins the first ten distinct strings with commas.
+func joinDistinct(all []string) string {
+	const maxItems = 10
+	var distinct []string
 	for _, text := range all {
-		if !slices.Contains(once, text) {
-			once = append(once, text)
+		if !slices.Contains(distinct, text) {
+			distinct = append(distinct, text)
 		}
-		if len(once) > most {
-			return fmt.Sprintf("%s and more", strings.Join(once[:most], ", "))
+		if len(distinct) > maxItems {
+			return fmt.Sprintf("%s and more", strings.Join(distinct[:maxItems], ", "))
 		}
 	}
-	return strings.Join(once, ", ")
+	return strings.Join(distinct, ", ")
 }

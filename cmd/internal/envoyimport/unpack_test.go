@@ -79,15 +79,15 @@ func TestUnpack(t *testing.T) {
 	}
 }
 
-// TestUnpackLeavesOut: what is no configuration is noted, and does not matter.
-func TestUnpackLeavesOut(t *testing.T) {
+// TestUnpackSkipsOtherEntries: what is no configuration is noted, and does not matter.
+func TestUnpackSkipsOtherEntries(t *testing.T) {
 	got, res, err := sources(t, configMap+"  nginx.conf: |\n    server {}\n  app.yaml: |\n    domain: a.example\n    port: 5\nbinaryData: {x: AAAA}\n")
 	if err != nil || len(got) != 2 || len(res.Notes) != 3 || res.Lossy() {
 		t.Fatalf("%q, %+v, %v", got, res, err)
 	}
 	for i, want := range []string{
-		`f:14: data: "nginx.conf" is no configuration of the service, and left out`, `f:16: data: "app.yaml" is no configuration of the service, and left out`,
-		"f:19: binaryData: left out: the service reads text",
+		`f:14: data: "nginx.conf" is not a rate limit configuration: skipped`, `f:16: data: "app.yaml" is not a rate limit configuration: skipped`,
+		"f:19: binaryData: skipped: the service reads only text",
 	} {
 		if res.Notes[i].String() != want {
 			t.Errorf("%v, want %s", res.Notes[i], want)
@@ -95,19 +95,19 @@ func TestUnpackLeavesOut(t *testing.T) {
 	}
 }
 
-// TestUnpackWrong: an error says what was found, or where in the file a configuration is wrong.
-func TestUnpackWrong(t *testing.T) {
-	const none = "no configuration of Envoy's rate limit service, which has domain and descriptors, is in it: found "
+// TestUnpackErrors: an error says what was found, or where in the file a configuration is wrong.
+func TestUnpackErrors(t *testing.T) {
+	const none = "no configuration of Envoy's rate limit service (with domain and descriptors): found "
 	for name, c := range map[string][2]string{
 		"other objects":        {"apiVersion: v1\nkind: Service\n---\napiVersion: x\nkind: EnvoyFilter\n", "f:1:1: " + none + "kind Service, kind EnvoyFilter"},
 		"another ConfigMap":    {"apiVersion: v1\nkind: ConfigMap\ndata: {a: b}\n", "f:1:1: " + none + `a ConfigMap with "a"`},
 		"an empty ConfigMap":   {"apiVersion: v1\nkind: ConfigMap\n", "f:1:1: " + none + "a ConfigMap without data"},
-		"policies":             {"version: 1\npolicies: {}\n", "f:1:1: " + none + "policies of Drossel"},
+		"policies":             {"version: 1\npolicies: {}\n", "f:1:1: " + none + "Drossel policies"},
 		"something else":       {"a: 1\nb: [2]\n", "f:1:1: " + none + `fields "a", "b"`},
 		"a field in an entry":  {strings.Replace(configMap, "unit: minute", "unti: minute", 1), `f:9:21: "client": rate_limit: unit is missing: want second, minute, hour, day, week, month, year`},
 		"an entry not in YAML": {strings.Replace(configMap, "    descriptors: [", "    descriptors: [[", 1), "f:13:18: this [ is not closed: add the matching ]"},
 		"two in an entry":      {strings.Replace(configMap, "  mesh.yaml: |-\n", "    ---\n", 1), "f:10:5: a second document starts here, which Envoy's service does not read: write an entry for each domain"},
-		"a template":           {"apiVersion: v1\nkind: ConfigMap\ndata:\n  {{- toYaml .Values.a | nindent 2 }}\n", "f:4:3: this is a template of Helm and no YAML yet: import what helm template writes"},
+		"a template":           {"apiVersion: v1\nkind: ConfigMap\ndata:\n  {{- toYaml .Values.a | nindent 2 }}\n", "f:4:3: this is a Helm template, not YAML: import the output of helm template"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := Import([]File{{"f", []byte(c[0])}})

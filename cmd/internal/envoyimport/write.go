@@ -14,25 +14,25 @@ import (
 	"github.com/drossel-dev/drossel/transport/envoy"
 )
 
-// writer makes a file of policies.
+// A writer builds a policy file.
 type writer struct{ policies *yaml.Node }
 
-// write returns the file of policies of these rules.
+// write returns the policy file for the rules, with head as its leading comment.
 func write(head string, all []rule) ([]byte, error) {
-	w := writer{policies: mapped(0)}
+	w := writer{policies: mappingNode(0)}
 	for i := range all {
 		w.rule(&all[i])
 	}
 	if len(all) == 0 {
 		w.policies.Style = yaml.FlowStyle
 	}
-	version := word("version")
+	version := stringNode("version")
 	version.HeadComment = head
-	one := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: "1"}
+	item := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: "1"}
 	var out bytes.Buffer
 	e := yaml.NewEncoder(&out)
 	e.SetIndent(2)
-	if err := e.Encode(mapped(0, version, one, word("policies"), w.policies)); err != nil {
+	if err := e.Encode(mappingNode(0, version, item, stringNode("policies"), w.policies)); err != nil {
 		return nil, err
 	}
 	return out.Bytes(), e.Close()
@@ -41,73 +41,77 @@ func write(head string, all []rule) ([]byte, error) {
 // rule adds the policy of a rule.
 func (w *writer) rule(r *rule) {
 	d := r.last()
-	keys := make([]string, len(r.way))
-	for i, s := range r.way {
+	keys := make([]string, len(r.path))
+	for i, s := range r.path {
 		keys[i] = s.key
 	}
 	names := envoy.AttributeNames(keys)
-	when := mapped(yaml.FlowStyle, word(envoy.DomainAttribute), listed(r.domain), word(envoy.DescriptorAttribute), listed(envoy.DescriptorText(keys)))
-	key, not := listed(), listed()
-	for i, s := range r.way {
+	when := mappingNode(yaml.FlowStyle,
+		stringNode(envoy.DomainAttribute), listNode(r.domain),
+		stringNode(envoy.DescriptorAttribute), listNode(envoy.DescriptorText(keys)))
+	key, not := listNode(), listNode()
+	for i, s := range r.path {
 		if s.value != "" {
-			when.Content = append(when.Content, word(names[i]), listed(envoy.AttributeValue(s.value)))
+			when.Content = append(when.Content, stringNode(names[i]), listNode(envoy.AttributeValue(s.value)))
 		}
 		if names[i] == "method" && policy.Matches(s.value, "GET") && !policy.Matches(s.value, "HEAD") {
 			// A policy for GET also counts HEAD, and Envoy's service does not.
-			not.Content = append(not.Content, mapped(yaml.FlowStyle, word("method"), listed("HEAD")))
+			not.Content = append(not.Content, mappingNode(yaml.FlowStyle, stringNode("method"), listNode("HEAD")))
 		}
 		if !s.share {
-			key.Content = append(key.Content, word(names[i]))
+			key.Content = append(key.Content, stringNode(names[i]))
 		}
 		for some := range slices.Chunk(s.not, policy.MaxPatterns) {
-			values := listed()
+			values := listNode()
 			for _, value := range some {
-				values.Content = append(values.Content, word(envoy.AttributeValue(value)))
+				values.Content = append(values.Content, stringNode(envoy.AttributeValue(value)))
 			}
-			not.Content = append(not.Content, mapped(yaml.FlowStyle, word(names[i]), values))
+			not.Content = append(not.Content, mappingNode(yaml.FlowStyle, stringNode(names[i]), values))
 		}
 	}
 	if len(not.Content) > 0 {
-		when.Content = append(when.Content, word("not"), not)
+		when.Content = append(when.Content, stringNode("not"), not)
 	}
-	p := mapped(0, word("when"), when, word("key"), key)
+	p := mappingNode(0, stringNode("when"), when, stringNode("key"), key)
 	if d.limit.unlimited {
-		p.Content = append(p.Content, word("unlimited"), yes())
+		p.Content = append(p.Content, stringNode("unlimited"), trueNode())
 	} else {
 		if d.shadow {
-			p.Content = append(p.Content, word("shadow"), yes())
+			p.Content = append(p.Content, stringNode("shadow"), trueNode())
 		}
 		if r.after {
-			p.Content = append(p.Content, word("cost"), mapped(yaml.FlowStyle, word("after"), yes()))
+			p.Content = append(p.Content, stringNode("cost"), mappingNode(yaml.FlowStyle, stringNode("after"), trueNode()))
 		}
-		limits := listed()
+		limits := listNode()
 		limits.Content = append(limits.Content, d.limit.node())
-		p.Content = append(p.Content, word("limits"), limits)
+		p.Content = append(p.Content, stringNode("limits"), limits)
 	}
 	if len(r.replaces) > 0 {
-		p.Content = append(p.Content, word("replaces"), listed(r.replaces...))
+		p.Content = append(p.Content, stringNode("replaces"), listNode(r.replaces...))
 	}
-	name := word(r.name)
-	name.HeadComment = plain(fmt.Sprintf("%s:%d", d.file, d.line), true)
+	name := stringNode(r.name)
+	name.HeadComment = sanitize(fmt.Sprintf("%s:%d", d.file, d.line), true)
 	if u := d.limit.unit; u == "month" || u == "year" {
-		name.HeadComment += fmt.Sprintf("\nAs in Envoy's service its %s is a span of days since 1970. One of the calendar is quota: %d/%s.", u, d.limit.count, u)
+		name.HeadComment += fmt.Sprintf("\nAs in Envoy's service, a %s is a fixed number of days, counted from 1970. "+
+			"For calendar periods, use quota: %d/%s.", u, d.limit.count, u)
 	}
 	w.policies.Content = append(w.policies.Content, name, p)
 }
 
 func (l *limit) node() *yaml.Node {
-	n := mapped(yaml.FlowStyle)
+	n := mappingNode(yaml.FlowStyle)
 	if l.name != "" {
-		name := plain(l.name, false)
-		n.Content = append(n.Content, word("name"), word(name[:min(len(name), policy.MaxNameBytes)]))
+		name := sanitize(l.name, false)
+		n.Content = append(n.Content, stringNode("name"), stringNode(name[:min(len(name), policy.MaxNameBytes)]))
 	}
 	rate := strconv.FormatUint(uint64(l.count), 10) + "/" + periods[l.unit]
-	n.Content = append(n.Content, word("algorithm"), word("fixed_window"), word("rate"), word(rate))
+	n.Content = append(n.Content, stringNode("algorithm"), stringNode("fixed_window"), stringNode("rate"), stringNode(rate))
 	return n
 }
 
-// plain replaces what can't be in a name, or in a line of a comment.
-func plain(text string, comment bool) string {
+// sanitize replaces the characters that are not allowed in a name, or in a comment line if comment
+// is set.
+func sanitize(text string, comment bool) string {
 	return strings.Map(func(c rune) rune {
 		switch {
 		case comment && (c == ' ' || unicode.IsPrint(c)):
@@ -119,26 +123,26 @@ func plain(text string, comment bool) string {
 	}, text)
 }
 
-func mapped(style yaml.Style, content ...*yaml.Node) *yaml.Node {
+func mappingNode(style yaml.Style, content ...*yaml.Node) *yaml.Node {
 	return &yaml.Node{Kind: yaml.MappingNode, Style: style, Content: content}
 }
 
-func listed(words ...string) *yaml.Node {
+func listNode(words ...string) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
 	for _, text := range words {
-		n.Content = append(n.Content, word(text))
+		n.Content = append(n.Content, stringNode(text))
 	}
 	return n
 }
 
-// word is text, quoted if it would be taken for something else.
-func word(text string) *yaml.Node {
+// stringNode returns a YAML string, quoted if it would otherwise be read as something else.
+func stringNode(text string) *yaml.Node {
 	n := new(yaml.Node)
 	n.SetString(text)
-	if strings.EqualFold(text, "present") || strings.EqualFold(text, "absent") { // which are no values in policies
+	if strings.EqualFold(text, "present") || strings.EqualFold(text, "absent") { // keywords in policies
 		n.Style = yaml.DoubleQuotedStyle
 	}
 	return n
 }
 
-func yes() *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!bool", Value: "true"} }
+func trueNode() *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!bool", Value: "true"} }

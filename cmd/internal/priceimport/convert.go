@@ -17,8 +17,8 @@ const outputTokens = "output_tokens"
 
 // model is a converted entry.
 type model struct {
-	card    policy.PriceCard // with the ordinary prices as Units
-	ignored []string         // fields with a price that the card lacks
+	card    policy.PriceCard // Units holds the ordinary prices
+	ignored []string         // price fields that the card cannot express
 }
 
 var (
@@ -63,10 +63,11 @@ func convert(e entry) (m *model, skip string) {
 	_, hasOutput := prices[outputTokens]
 	if image, ok := perMillion(e["output_cost_per_image_token"]); ok && hasInput && prices[outputTokens] == 0 {
 		prices[outputTokens], hasOutput = image, true // all its output is images
-		m.ignored = slices.DeleteFunc(m.ignored, func(field string) bool { return field == "output_cost_per_image_token" })
+		m.ignored = slices.DeleteFunc(m.ignored, func(f string) bool { return f == "output_cost_per_image_token" })
 	}
+	allFree := prices[policy.InputTokens]+prices[outputTokens]+prices[policy.Requests] == 0
 	switch {
-	case !hasInput, prices[policy.InputTokens]+prices[outputTokens]+prices[policy.Requests] == 0 && len(m.ignored) > 0:
+	case !hasInput, allFree && len(m.ignored) > 0:
 		return nil, "it is not priced by input tokens"
 	case !fits(m.card):
 		return nil, fmt.Sprintf("it has more than %d thresholds", policy.MaxPriceCards)
@@ -77,21 +78,24 @@ func convert(e entry) (m *model, skip string) {
 	}
 	// OpenAI's tier "fast" has the prices of "priority".
 	priority, hasPriority := m.card.ServiceTiers["priority"]
-	if _, hasFast := m.card.ServiceTiers["fast"]; hasPriority && !hasFast && (providerOf(e) == "openai" || providerOf(e) == "azure") {
+	_, hasFast := m.card.ServiceTiers["fast"]
+	if hasPriority && !hasFast && (providerOf(e) == "openai" || providerOf(e) == "azure") {
 		m.card.ServiceTiers["fast"] = priority
 	}
 	return m, ""
 }
 
-// flattened returns an entry with its tiered_pricing as ordinary fields. Such a table has the prices
-// of the whole call by ranges of the prompt's length, and replaces all other prices per token.
+// flattened returns e with its tiered_pricing table converted to ordinary fields. The table prices
+// the whole call by the length of the prompt, and replaces all other per-token prices.
 func flattened(e entry) entry {
 	table, _ := e["tiered_pricing"].([]any)
 	if len(table) == 0 {
 		return e
 	}
 	flat := maps.Clone(e)
-	maps.DeleteFunc(flat, func(field string, _ any) bool { return field == "tiered_pricing" || tokenPrice.MatchString(field) })
+	maps.DeleteFunc(flat, func(field string, _ any) bool {
+		return field == "tiered_pricing" || tokenPrice.MatchString(field)
+	})
 	for _, item := range table {
 		row, _ := item.(map[string]any)
 		bounds, _ := row["range"].([]any)
@@ -126,7 +130,7 @@ func number(value any) (n float64, ok bool) {
 	return n, ok
 }
 
-// perMillion converts a price for one unit to billionths for a million.
+// perMillion converts a price per unit to a price per million units, in billionths of the currency.
 func perMillion(value any) (price int64, ok bool) {
 	each, ok := number(value)
 	scaled := math.Round(each * 1e6 * policy.PriceScale) // the file has artifacts such as 2.9999999999999997e-06
@@ -167,6 +171,7 @@ func set(c *policy.PriceCard, tier string, above int64, kind string, price int64
 	}
 }
 
+// with sets m[key], allocating m if it is nil, and returns m.
 func with[K comparable, V any](m map[K]V, key K, value V) map[K]V {
 	if m == nil {
 		m = map[K]V{}
@@ -175,6 +180,7 @@ func with[K comparable, V any](m map[K]V, key K, value V) map[K]V {
 	return m
 }
 
+// fits reports whether c and its service tiers stay within the maximum number of thresholds.
 func fits(c policy.PriceCard) bool {
 	for _, tier := range c.ServiceTiers {
 		if !fits(tier) {
@@ -193,7 +199,7 @@ func isFree(value any) bool {
 	return ok && n == 0
 }
 
-// sameAs maps prices of special tokens to the price at which Drossel charges these.
+// sameAs maps the price fields of special tokens to the field whose price Drossel charges for them.
 var sameAs = map[string]string{
 	"output_cost_per_reasoning_token": "output_cost_per_token",
 	"input_cost_per_audio_token":      "input_cost_per_token",

@@ -18,27 +18,28 @@ const MaxBytes = 32 << 20
 
 // Result is an imported file.
 type Result struct {
-	// YAML is the section prices, with one line for each model.
+	// YAML is the prices section, with one line per model.
 	YAML []byte
 	// Models is the number of imported models.
 	Models int
-	// Skipped has the models that are left out, by reason.
+	// Skipped lists the skipped models by reason.
 	Skipped map[string][]string
-	// Ignored has the imported models that lack one of their prices, by LiteLLM's name of that price.
+	// Ignored lists, for each LiteLLM price field that could not be imported, the models that have
+	// it.
 	Ignored map[string][]string
 }
 
-// entry is what the file says about one model.
+// An entry holds the fields of one model.
 type entry map[string]any
 
-// text returns a field that is a keyword, in lower case.
+// text returns a string field, trimmed and in lower case.
 func (e entry) text(field string) string {
 	text, _ := e[field].(string)
 	return strings.ToLower(strings.TrimSpace(text))
 }
 
-// Import converts a file. If providers is not empty, only their models are imported, without the prefix
-// "PROVIDER/". Of models that then have the same name, that of the earlier provider wins.
+// Import converts a file. If providers is not empty, only their models are imported, without the
+// prefix "PROVIDER/". If names then collide, the earlier provider wins.
 func Import(text []byte, providers []string) (*Result, error) {
 	entries, err := read(text)
 	if err != nil {
@@ -66,7 +67,7 @@ func Import(text []byte, providers []string) (*Result, error) {
 				res.Ignored[field] = append(res.Ignored[field], name)
 			}
 		case flow(first.card) != flow(m.card):
-			reason = "an earlier entry has the same name and other prices"
+			reason = "an earlier entry has the same name and different prices"
 		}
 		if reason != "" {
 			res.Skipped[reason] = append(res.Skipped[reason], key)
@@ -77,8 +78,8 @@ func Import(text []byte, providers []string) (*Result, error) {
 	}
 	res.YAML = write(models)
 	if len(res.YAML) > policy.MaxTextBytes*9/10 {
-		return res, fmt.Errorf("the prices take %d bytes, and a policy file may have %d in all: choose some with --provider",
-			len(res.YAML), policy.MaxTextBytes)
+		return res, fmt.Errorf("the prices take %d bytes, and a whole policy file may have %d: "+
+			"select fewer models with --provider", len(res.YAML), policy.MaxTextBytes)
 	}
 	if _, err := policy.Parse("prices", slices.Concat([]byte("version: 1\npolicies: {}\n"), res.YAML)); err != nil {
 		return res, fmt.Errorf("the imported prices are not valid: %w", err)
@@ -86,10 +87,11 @@ func Import(text []byte, providers []string) (*Result, error) {
 	return res, nil
 }
 
-// read returns the entries of a file by key. Of two with the same key the last wins, as in LiteLLM.
+// read returns the entries of a file by key. For duplicate keys the last entry wins, as in LiteLLM.
 func read(text []byte) (map[string]entry, error) {
 	if len(text) > MaxBytes {
-		return nil, fmt.Errorf("it has more than %d bytes: want LiteLLM's model_prices_and_context_window.json", MaxBytes)
+		return nil, fmt.Errorf("it has more than %d bytes: want LiteLLM's model_prices_and_context_window.json",
+			MaxBytes)
 	}
 	text, err := yamltext.Plain(text)
 	if err != nil {
@@ -126,7 +128,8 @@ func providerOf(e entry) string {
 }
 
 func withoutProvider(key string, e entry) string {
-	if prefix, name, ok := strings.Cut(key, "/"); ok && (prefix == providerOf(e) || prefix == e.text("litellm_provider")) {
+	prefix, name, ok := strings.Cut(key, "/")
+	if ok && (prefix == providerOf(e) || prefix == e.text("litellm_provider")) {
 		return name
 	}
 	return key

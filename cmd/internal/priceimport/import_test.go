@@ -24,7 +24,7 @@ func sample(t testing.TB) string {
 }
 
 const imported = `
-# Prices for a million, in the currency of LiteLLM's file (US dollars).
+# Prices per million units, in the currency of LiteLLM's file (US dollars).
 prices:
   "acme/embed": {input_tokens: 0.02, output_tokens: 0}
   "acme/large-1": {input_tokens: 1.125, output_tokens: 4}
@@ -73,7 +73,7 @@ func TestProviders(t *testing.T) {
 		}
 		prices, want := set.Definition().Prices.Of, map[string]int64{"acme": 1125e6, "openai": 3e9}[first]
 		if len(prices) != 5 || prices["embed"] == nil || prices["large-1"]["input_tokens"] != want ||
-			len(res.Skipped["an earlier entry has the same name and other prices"]) != 1 {
+			len(res.Skipped["an earlier entry has the same name and different prices"]) != 1 {
 			t.Errorf("%s first: %v; skipped %q", first, prices, res.Skipped)
 		}
 	}
@@ -82,7 +82,7 @@ func TestProviders(t *testing.T) {
 	}
 }
 
-func TestWrongFiles(t *testing.T) {
+func TestInvalidFiles(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                        "empty",
 		"\n<!DOCTYPE html><html>": "web page",

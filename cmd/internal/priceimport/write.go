@@ -11,8 +11,8 @@ import (
 )
 
 func write(models map[string]*model) []byte {
-	// The file that this is appended to may lack its last line break.
-	text := []byte("\n# Prices for a million, in the currency of LiteLLM's file (US dollars).\nprices:\n")
+	// Start with a line break, in case this is appended to a file that does not end with one.
+	text := []byte("\n# Prices per million units, in the currency of LiteLLM's file (US dollars).\nprices:\n")
 	perRequest := false
 	for _, name := range slices.Sorted(maps.Keys(models)) {
 		m := models[name]
@@ -24,13 +24,13 @@ func write(models map[string]*model) []byte {
 		text = append(text, '\n')
 		perRequest = perRequest || m.card.Units[policy.Requests] > 0
 	}
-	if perRequest { // otherwise all models would cost the highest price of a request
+	if perRequest { // otherwise every model would be charged the highest per-request price
 		text = append(text, "  default: {requests: 0}\n"...)
 	}
 	return text
 }
 
-// flow writes a card as YAML on one line.
+// flow formats a card as one line of flow-style YAML.
 func flow(c policy.PriceCard) string {
 	fields := amounts(c.Units)
 	if len(c.Cache) > 0 {

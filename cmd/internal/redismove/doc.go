@@ -1,4 +1,6 @@
-// Package redismove says what would become of the users of a Redis if they asked Drossel's Redis door.
+// Package redismove predicts whether the clients of a Redis server would work with Drossel's Redis
+// listener.
 //
-// It compares the scripts and commands that servers report with those that package resp serves. It does not ask any server itself.
+// It compares the scripts and commands that the servers report with those that package resp
+// supports. It does not query the servers itself.
 package redismove

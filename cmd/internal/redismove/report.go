@@ -10,25 +10,28 @@ import (
 	"github.com/drossel-dev/drossel/transport/resp"
 )
 
-// Report is what a Redis is used for, by what the door would do with it.
+// A Report classifies the scripts and commands in use by how the Redis listener would handle them.
 type Report struct {
 	Servers []string      `json:"servers"`
 	Scripts []resp.Script `json:"scripts"`
-	// UnknownScripts counts the others, at the server with the most.
+	// UnknownScripts is the highest number of unrecognized scripts on any server.
 	UnknownScripts int `json:"unknown_scripts"`
-	// Served has the calls of commands that count hits, and Refused those of commands that the door does not know.
+	// Served counts the calls of each supported counting command, and Refused those of each
+	// unsupported command.
 	Served  map[string]int64 `json:"served_commands"`
 	Refused map[string]int64 `json:"refused_commands"`
-	// Sets counts the calls of SET and its kin, which work only for integers.
+	// Sets counts the calls of SET, SETEX and PSETEX, which the listener supports only for
+	// integers.
 	Sets int64 `json:"sets"`
-	// Incomplete says that some server has not told how many scripts it has, or which commands it has run.
+	// Incomplete reports that a server did not return its script count or its command statistics.
 	Incomplete bool `json:"incomplete"`
 }
 
-// counting are the commands by which libraries limit without a script.
+// counting lists the commands with which libraries limit without a script.
 var counting = []string{"CL.THROTTLE", "INCR", "INCRBY"}
 
-// inScripts are commands that the door lacks and that served scripts call. Redis counts them like those of clients.
+// inScripts lists, by library, the unsupported commands that its supported scripts call. Redis
+// includes these calls in its command statistics.
 var inScripts = map[string][]string{
 	"limits (Python)":      {"KEYS", "LINDEX", "LPUSH", "LRANGE", "LTRIM", "RENAME"},
 	"Spring Cloud Gateway": {"TIME"},
@@ -38,7 +41,7 @@ var inScripts = map[string][]string{
 	"Kong":                 {"EXPIREAT"},
 }
 
-// Hashes returns those of all scripts that the door knows.
+// Hashes returns the SHA-1 hashes of all scripts that the listener recognizes.
 func Hashes() (all []string) {
 	for _, s := range resp.Scripts() {
 		all = append(all, s.SHA1)
@@ -46,7 +49,8 @@ func Hashes() (all []string) {
 	return all
 }
 
-// Of sums up what servers have said when they were asked for Hashes.
+// Of builds a Report from the usage of each server, which must have been queried for the scripts in
+// Hashes.
 func Of(servers []strict.Use) *Report {
 	r := &Report{Scripts: []resp.Script{}, Served: map[string]int64{}, Refused: map[string]int64{}}
 	harmless := slices.Concat(resp.Commands(), resp.OperatorCommands())
@@ -71,22 +75,23 @@ func Of(servers []strict.Use) *Report {
 	return r
 }
 
-// Refuses says whether the door would refuse anything that was found.
+// Refuses reports whether the listener would reject any script or command in use.
 func (r *Report) Refuses() bool {
-	return r.UnknownScripts+len(r.Refused) > 0 || slices.ContainsFunc(r.Scripts, func(s resp.Script) bool { return s.Refused != "" })
+	return r.UnknownScripts+len(r.Refused) > 0 ||
+		slices.ContainsFunc(r.Scripts, func(s resp.Script) bool { return s.Refused != "" })
 }
 
-// IsEmpty says that no sign of a limiter was found.
+// IsEmpty reports whether no sign of a rate limiter was found.
 func (r *Report) IsEmpty() bool { return len(r.Scripts)+len(r.Served)+r.UnknownScripts == 0 }
 
 const whileMoving = `While half of your replicas have moved:
-  Redis and Drossel count apart, and each admits a whole limit. A client whose requests
+  Redis and Drossel count separately, and each admits the full limit. A client whose requests
   reach both halves gets up to twice its limit, until the last replica has moved.
-  Counts are not copied: at Drossel each key begins with its whole limit, and blocks are
-  lifted. If that is too much, halve the limits for the time of the move and one window.
+  Counts are not copied: in Drossel each key starts with its full limit, and blocks are
+  lifted. If that is too much, halve the limits during the move and for one more window.
 `
 
-// String returns the report for people.
+// String formats the report for a terminal.
 func (r *Report) String() string {
 	works, differs, refused := r.findings()
 	var b strings.Builder
@@ -100,10 +105,11 @@ func (r *Report) String() string {
 	section("Would work, with a difference", differs)
 	section("Would be refused", refused)
 	if r.IsEmpty() {
-		b.WriteString("No limiter was found. Send some requests through your services, and ask again.\n\n")
+		b.WriteString("No limiter was found. Send some requests through your services, and try again.\n\n")
 	}
 	if r.Incomplete {
-		b.WriteString("INFO has not told which other scripts and commands are in use. Ask as a user who may run it.\n\n")
+		b.WriteString("INFO did not report which other scripts and commands are in use. " +
+			"Connect as a user who may run it.\n\n")
 	}
 	return b.String() + whileMoving
 }
@@ -120,16 +126,19 @@ func (r *Report) findings() (works, differs, refused []string) {
 		}
 	}
 	if len(r.Served) > 0 {
-		works = append(works, "commands that count, with their calls: "+listCalls(r.Served))
+		works = append(works, "counting commands (calls): "+listCalls(r.Served))
 	}
 	if r.Sets > 0 {
-		differs = append(differs, "SET\n    Drossel stores only integers. If you keep sessions or a cache here too, give the limiter a client of its own.")
+		differs = append(differs, "SET\n    Drossel stores only integers. "+
+			"If you also keep sessions or a cache here, give the limiter its own client.")
 	}
 	if r.UnknownScripts > 0 {
-		refused = append(refused, fmt.Sprintf("scripts that Drossel does not know: %d\n    If one is your limiter's, use a version that drossel redis scripts lists.", r.UnknownScripts))
+		refused = append(refused, fmt.Sprintf("scripts that Drossel does not know: %d\n"+
+			"    If one is your limiter's, use a version that drossel redis scripts lists.", r.UnknownScripts))
 	}
 	if len(r.Refused) > 0 {
-		refused = append(refused, "other commands, with their calls: "+listCalls(r.Refused)+"\n    Keep Redis for these, and give the limiter a client of its own.")
+		refused = append(refused, "other commands (calls): "+listCalls(r.Refused)+
+			"\n    Keep Redis for these, and give the limiter its own client.")
 	}
 	return works, differs, refused
 }

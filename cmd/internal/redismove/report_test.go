@@ -31,10 +31,10 @@ func TestReport(t *testing.T) {
 		"called by client": {[]strict.Use{{Commands: calls{"HSET": 5}}, {Commands: calls{"HSET": 2}}}, true, "HSET (7)"},
 		"refused":          {[]strict.Use{{Scripts: []string{bucket4j}, Cached: 1}}, true, "Would be refused:\n  bucket4j"},
 		"unknown":          {[]strict.Use{{Scripts: []string{kong}, Cached: 3}, {Cached: 1}}, true, "does not know: 2"},
-		"without a script": {[]strict.Use{{Commands: calls{"CL.THROTTLE": 9}}}, false, "Would work:\n  commands that count, with their calls: CL.THROTTLE (9)"},
+		"without a script": {[]strict.Use{{Commands: calls{"CL.THROTTLE": 9}}}, false, "Would work:\n  counting commands (calls): CL.THROTTLE (9)"},
 		"a cache":          {[]strict.Use{{Commands: calls{"SETEX": 9}}}, false, "only integers"},
 		"idle":             {[]strict.Use{{Commands: calls{"PING": 1}}}, false, "No limiter was found"},
-		"no INFO":          {[]strict.Use{{Scripts: []string{kong}, Cached: -1}}, false, "INFO has not told"},
+		"no INFO":          {[]strict.Use{{Scripts: []string{kong}, Cached: -1}}, false, "INFO did not report"},
 	} {
 		if r := Of(c.servers); r.Refuses() != c.refuses || !strings.Contains(r.String(), c.says) {
 			t.Errorf("%s: refuses %v, want %v and %q in:\n%s", name, r.Refuses(), c.refuses, c.says, r)
