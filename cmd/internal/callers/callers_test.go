@@ -46,7 +46,7 @@ func TestPoolInvariants(t *testing.T) {
 					t.Fatal("who has nothing does not get one of another")
 				}
 			} else if k := len(has[i]); k > 0 && rapid.Bool().Draw(t, "give") {
-				p.Give(&all[i], has[i][k-1])
+				p.Release(&all[i], has[i][k-1])
 				sum -= has[i][k-1]
 				has[i] = has[i][:k-1]
 			} else if p.Take(&all[i], n) {
@@ -69,7 +69,7 @@ func TestListener(t *testing.T) {
 		t.Fatal(err)
 	}
 	pool := NewPool(20)
-	l := NewDoor(pool, slog.New(slog.DiscardHandler)).Over(inner)
+	l := NewGate(pool, slog.New(slog.DiscardHandler)).Wrap(inner)
 	defer l.Close()
 	accepted := make(chan net.Conn, 20)
 	go func() {
@@ -122,11 +122,11 @@ func TestListener(t *testing.T) {
 // TestTokens: a connection counts for who has shown a token on it, so that many who share an address get more than one gets, and a token that is used at many
 // gets no more than one.
 func TestTokens(t *testing.T) {
-	d, tokens := NewDoor(NewPool(20), slog.New(slog.DiscardHandler)), new(Tokens)
+	d, tokens := NewGate(NewPool(20), slog.New(slog.DiscardHandler)), new(Tokens)
 	connect := func(from byte) net.Conn {
 		at := &net.TCPAddr{IP: net.IPv4(192, 0, 2, from), Port: 9}
 		network := transport.NetworkOf(at)
-		caller := d.known.connect(d.pool, network)
+		caller := d.callers.connect(d.pool, network)
 		if caller == nil {
 			return nil
 		}
@@ -139,7 +139,7 @@ func TestTokens(t *testing.T) {
 		if c == nil {
 			t.Fatalf("connection %d of callers with a token each is refused", i)
 		}
-		if !CountFor(c.RemoteAddr(), tokens.Caller([32]byte{i})) {
+		if !ChargeTo(c.RemoteAddr(), tokens.Caller([32]byte{i})) {
 			t.Errorf("a first connection with token %d is one too many", i)
 		}
 		open = append(open, c)
@@ -154,19 +154,19 @@ func TestTokens(t *testing.T) {
 		if c == nil {
 			t.Fatalf("the first connection from address %d is refused", i)
 		}
-		if CountFor(c.RemoteAddr(), one) {
+		if ChargeTo(c.RemoteAddr(), one) {
 			counted++
 		}
-		CountFor(c.RemoteAddr(), one)
+		ChargeTo(c.RemoteAddr(), one)
 		defer c.Close()
 	}
 	if counted < 7 || counted > 10 {
 		t.Errorf("%d connections count for one token, want about half of 20", counted)
 	}
-	if len(d.known.by) != 15 || d.pool.Taken() != 15 {
-		t.Errorf("%d addresses are known, and %d connections, want 15", len(d.known.by), d.pool.Taken())
+	if len(d.callers.byAddr) != 15 || d.pool.Taken() != 15 {
+		t.Errorf("%d addresses are known, and %d connections, want 15", len(d.callers.byAddr), d.pool.Taken())
 	}
-	if !CountFor(nil, one) {
+	if !ChargeTo(nil, one) {
 		t.Error("a connection that no door has accepted is refused")
 	}
 }

@@ -1,14 +1,13 @@
-// Package callers divides what a node has for its callers, so that none of them takes the share of the others.
+// Package callers shares a node's connections and concurrent checks fairly among its callers, so
+// that no caller can starve the others.
 //
-// A caller is an address, and with IPv6 a network of 64 bits, which is what one customer has. He may have as much as is free: one who is alone gets
-// half of all, two get a third each, and there is always room for somebody new.
+// A caller may hold at most as much of a Pool as remains free. So a single caller gets half of the
+// pool, two callers get a third each, and a newcomer always finds room.
 //
-// Who has shown a token is known by that, wherever he asks from: many machines may have one address, and one token may be used on many machines. A
-// connection counts for its address until then.
+// A caller is identified by its access token, because many machines may share an address and one
+// token may be used on many machines. Until a connection presents a token, it is charged to its IP
+// address, or for IPv6 to its /64 network, which is what one customer gets.
 //
-//	pool.go      what there is, and who has how much of it
-//	listener.go  connections, which are refused beyond that
-//	tokens.go    callers with a token
-//
-// It does not look into tokens or know limits, and does not end what a caller has already.
+// The package does not validate access tokens, apply rate limits, or revoke what a caller already
+// holds.
 package callers

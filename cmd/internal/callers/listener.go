@@ -11,23 +11,25 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// Door accepts connections while their callers may have more. Listeners of one door share its pool.
-type Door struct {
-	pool   *Pool
-	log    *slog.Logger
-	known  table
-	logged atomic.Int64 // Unix time of the last line in the log
+// A Gate admits connections while their callers are within their share of a pool. All listeners
+// that a Gate wraps use the same pool.
+type Gate struct {
+	pool    *Pool
+	log     *slog.Logger
+	callers table
+	logged  atomic.Int64 // Unix time of the last warning
 }
 
-// NewDoor returns a door for connections of a pool.
-func NewDoor(pool *Pool, log *slog.Logger) *Door { return &Door{pool: pool, log: log} }
+// NewGate returns a Gate that takes connections from pool.
+func NewGate(pool *Pool, log *slog.Logger) *Gate { return &Gate{pool: pool, log: log} }
 
-// Over returns l without the connections that are refused.
-func (d *Door) Over(l net.Listener) net.Listener { return &listener{l, d} }
+// Wrap returns a listener that accepts from l and immediately closes the connections that exceed
+// their caller's share.
+func (g *Gate) Wrap(l net.Listener) net.Listener { return &listener{l, g} }
 
 type listener struct {
 	net.Listener
-	door *Door
+	gate *Gate
 }
 
 // Accept implements net.Listener.
@@ -38,37 +40,37 @@ func (l *listener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		from := transport.NetworkOf(c.RemoteAddr())
-		if caller := l.door.known.connect(l.door.pool, from); caller != nil {
-			return newConn(c, l.door, from, caller), nil
+		if caller := l.gate.callers.connect(l.gate.pool, from); caller != nil {
+			return newConn(c, l.gate, from, caller), nil
 		}
-		l.door.report(c.RemoteAddr())
+		l.gate.logRefusal(c.RemoteAddr())
 		c.Close()
 	}
 }
 
-// report says now and then that connections are refused.
-func (d *Door) report(from net.Addr) {
-	last, now := d.logged.Load(), time.Now().Unix()
-	if now-last >= 60 && d.logged.CompareAndSwap(last, now) {
-		d.log.Warn("connections are refused, because callers have too many; this is the last of them; "+
-			"have callers reuse connections, or raise --max-connections", "refused", d.pool.Refused(), "from", from.String(),
-			"open", d.pool.Taken())
+// logRefusal logs a refused connection, at most once a minute.
+func (g *Gate) logRefusal(from net.Addr) {
+	last, now := g.logged.Load(), time.Now().Unix()
+	if now-last >= 60 && g.logged.CompareAndSwap(last, now) {
+		g.log.Warn("connections are refused, because callers have too many: "+
+			"have callers reuse connections, or raise --max-connections",
+			"refused", g.pool.Refused(), "from", from.String(), "open", g.pool.Taken())
 	}
 }
 
 type conn struct {
 	net.Conn
-	door *Door
+	gate *Gate
 	from netip.Prefix
 	addr *address
 
-	moved  atomic.Bool // it counts for another caller than its address
-	mu     sync.Mutex  // guards:
-	counts *Caller     // for whom it counts; nil if it is closed
+	moved     atomic.Bool // whether the connection is charged to an access token
+	mu        sync.Mutex  // guards chargedTo
+	chargedTo *Caller     // nil after Close
 }
 
-func newConn(c net.Conn, d *Door, from netip.Prefix, caller *Caller) *conn {
-	out := &conn{Conn: c, door: d, from: from, counts: caller}
+func newConn(c net.Conn, g *Gate, from netip.Prefix, caller *Caller) *conn {
+	out := &conn{Conn: c, gate: g, from: from, chargedTo: caller}
 	out.addr = &address{c.RemoteAddr(), caller, out}
 	return out
 }
@@ -76,29 +78,30 @@ func newConn(c net.Conn, d *Door, from netip.Prefix, caller *Caller) *conn {
 // Close implements net.Conn.
 func (c *conn) Close() error {
 	c.mu.Lock()
-	if c.counts != nil {
-		c.door.pool.Give(&c.counts.connections, 1)
-		c.door.known.disconnect(c.from, c.addr.caller)
-		c.counts = nil
+	if c.chargedTo != nil {
+		c.gate.pool.Release(&c.chargedTo.connections, 1)
+		c.gate.callers.disconnect(c.from, c.addr.caller)
+		c.chargedTo = nil
 	}
 	c.mu.Unlock()
 	return c.Conn.Close()
 }
 
-// countFor has the connection count for another caller.
-func (c *conn) countFor(other *Caller) bool {
+// chargeTo moves the connection to another caller's share, unless it has already been moved or
+// closed. It returns false if that caller has too many connections.
+func (c *conn) chargeTo(other *Caller) bool {
 	if c.moved.Load() {
 		return true
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.moved.Load() || c.counts == nil {
+	if c.moved.Load() || c.chargedTo == nil {
 		return true
 	}
-	if !c.door.pool.Move(&c.counts.connections, &other.connections) {
+	if !c.gate.pool.Move(&c.chargedTo.connections, &other.connections) {
 		return false
 	}
-	c.counts = other
+	c.chargedTo = other
 	c.moved.Store(true)
 	return true
 }
@@ -106,14 +109,16 @@ func (c *conn) countFor(other *Caller) bool {
 // RemoteAddr implements net.Conn.
 func (c *conn) RemoteAddr() net.Addr { return c.addr }
 
-// address is that of a caller who is known. Whatever wraps the connection passes it on.
+// An address is a remote address that carries its caller. Unlike a field of conn, it stays
+// accessible when the connection is wrapped, for example in TLS.
 type address struct {
 	net.Addr
 	caller *Caller
 	conn   *conn
 }
 
-// Of returns the caller at the other end of a connection that a Door has accepted, nil for others.
+// Of returns the caller for the remote address of a connection that a Gate has accepted, and nil
+// for other addresses.
 func Of(addr net.Addr) *Caller {
 	if a, ok := addr.(*address); ok {
 		return a.caller
@@ -121,9 +126,10 @@ func Of(addr net.Addr) *Caller {
 	return nil
 }
 
-// CountFor has a connection that a Door has accepted, given the address at its other end, count for who has shown on it who he is, and no more for that
-// address. The first one stays. It is false if he has too many connections; then nothing has changed.
-func CountFor(addr net.Addr, c *Caller) bool {
+// ChargeTo charges the connection with the remote address addr to the authenticated caller c
+// instead of its IP address. Only the first successful call for a connection has an effect. If c
+// has too many connections, ChargeTo changes nothing and returns false.
+func ChargeTo(addr net.Addr, c *Caller) bool {
 	a, ok := addr.(*address)
-	return !ok || a.conn.countFor(c)
+	return !ok || a.conn.chargeTo(c)
 }

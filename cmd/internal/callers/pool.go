@@ -6,34 +6,34 @@ import (
 	"sync/atomic"
 )
 
-// Pool is something of which there is a number for all callers together. Make it with NewPool. It is safe for concurrent use.
+// A Pool is a fixed number of slots shared by all callers. It is safe for concurrent use.
 type Pool struct {
-	most    int64
-	taken   atomic.Int64
-	refused atomic.Uint64
+	capacity int64
+	taken    atomic.Int64
+	refused  atomic.Uint64
 }
 
-// NewPool returns a pool of so many.
-func NewPool(most int64) *Pool { return &Pool{most: most} }
+// NewPool returns a pool with the given number of slots.
+func NewPool(capacity int64) *Pool { return &Pool{capacity: capacity} }
 
-// Share is what one caller has of a pool. The zero Share has nothing.
+// A Share counts the slots that one caller holds in a pool. The zero value holds none.
 type Share struct{ taken atomic.Int64 }
 
-// Take takes n for a caller, and says whether he may have them: not more than what is left for others afterwards. Who has nothing yet gets them as long
-// as there are as many.
+// Take acquires n slots for s and reports whether it succeeded. Afterwards, s may hold at most one
+// slot more than remain free. A caller that holds nothing yet only needs n slots to be free.
 func (p *Pool) Take(s *Share, n int64) bool {
-	mine, all := s.taken.Add(n), p.taken.Add(n)
-	if free := p.most - all; free >= 0 && (mine == n || mine <= free+1) {
+	held, total := s.taken.Add(n), p.taken.Add(n)
+	if free := p.capacity - total; free >= 0 && (held == n || held <= free+1) {
 		return true
 	}
-	p.Give(s, n)
+	p.Release(s, n)
 	p.refused.Add(1)
 	return false
 }
 
-// Move has one that a caller has taken count for another, by the same rule.
+// Move transfers one slot between shares if Take's rule allows it, and reports whether it did.
 func (p *Pool) Move(from, to *Share) bool {
-	if mine := to.taken.Add(1); mine > 1 && mine > p.most-p.taken.Load()+1 {
+	if held := to.taken.Add(1); held > 1 && held > p.capacity-p.taken.Load()+1 {
 		to.taken.Add(-1)
 		p.refused.Add(1)
 		return false
@@ -42,50 +42,52 @@ func (p *Pool) Move(from, to *Share) bool {
 	return true
 }
 
-// Give gives back what was taken.
-func (p *Pool) Give(s *Share, n int64) {
+// Release returns n slots of s to the pool.
+func (p *Pool) Release(s *Share, n int64) {
 	p.taken.Add(-n)
 	s.taken.Add(-n)
 }
 
-// Taken is how much all callers have.
+// Taken returns the number of slots in use.
 func (p *Pool) Taken() int64 { return p.taken.Load() }
 
-// Refused is how often a caller was refused.
+// Refused returns the number of failed calls to Take and Move.
 func (p *Pool) Refused() uint64 { return p.refused.Load() }
 
-// Caller is who has connections from one address, or with one token. The zero Caller has none.
+// A Caller holds the shares of one address or access token. The zero value is ready to use.
 type Caller struct {
 	connections Share
-	// Checks is for those that he waits for.
+	// Checks counts the caller's checks in flight.
 	Checks Share
-	// Waits is for those that may wait in queues, and WaitingConnections for the connections that these hold.
+	// Waits counts the checks that may wait in a queue, and WaitingConnections the connections that
+	// they occupy.
 	Waits, WaitingConnections Share
 
-	open int // connections from the address, for whomever they count; guarded by its table
+	open int // open counts the connections from the address, whoever they are charged to. It is guarded by table.mu.
 }
 
-// table finds callers by their addresses, as long as they have connections.
+// A table maps addresses to callers for as long as they have open connections.
 type table struct {
-	mu sync.Mutex
-	by map[netip.Prefix]*Caller
+	mu     sync.Mutex
+	byAddr map[netip.Prefix]*Caller
 }
 
-// connect counts a connection of the caller at an address; nil if he may have no more.
+// connect takes a connection slot for the caller at from. It returns the caller, or nil if its
+// share is exhausted.
 func (t *table) connect(p *Pool, from netip.Prefix) *Caller {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c := t.by[from]
+	c := t.byAddr[from]
 	if c == nil {
 		c = new(Caller)
 	}
 	if !p.Take(&c.connections, 1) {
 		return nil
 	}
-	if t.by == nil {
-		t.by = make(map[netip.Prefix]*Caller)
+	if t.byAddr == nil {
+		t.byAddr = make(map[netip.Prefix]*Caller)
 	}
-	t.by[from] = c
+	t.byAddr[from] = c
 	c.open++
 	return c
 }
@@ -94,6 +96,6 @@ func (t *table) disconnect(from netip.Prefix, c *Caller) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if c.open--; c.open == 0 {
-		delete(t.by, from)
+		delete(t.byAddr, from)
 	}
 }

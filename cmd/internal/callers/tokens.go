@@ -5,29 +5,29 @@ import (
 	"sync"
 )
 
-// Tokens has the callers who have shown a token, by its hash. They stay: there are no more than tokens that were ever let in. The zero value is ready for use,
-// and safe for concurrent use.
+// Tokens maps the hashes of access tokens to callers. Entries are never removed, because only
+// accepted tokens are added. The zero value is ready to use, and safe for concurrent use.
 type Tokens struct {
-	mu sync.RWMutex
-	by map[[sha256.Size]byte]*Caller
+	mu     sync.RWMutex
+	byHash map[[sha256.Size]byte]*Caller
 }
 
-// Caller returns the one with a token.
+// Caller returns the caller for a token hash, creating it on first use.
 func (t *Tokens) Caller(hash [sha256.Size]byte) *Caller {
 	t.mu.RLock()
-	c := t.by[hash]
+	c := t.byHash[hash]
 	t.mu.RUnlock()
 	if c != nil {
 		return c
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if c = t.by[hash]; c == nil {
-		if t.by == nil {
-			t.by = make(map[[sha256.Size]byte]*Caller)
+	if c = t.byHash[hash]; c == nil {
+		if t.byHash == nil {
+			t.byHash = make(map[[sha256.Size]byte]*Caller)
 		}
 		c = new(Caller)
-		t.by[hash] = c
+		t.byHash[hash] = c
 	}
 	return c
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/drossel-dev/drossel/node"
 )
 
-// ErrDuration is wrapped if a demonstration would be too short to show anything.
+// ErrDuration is wrapped by Run's error if the duration is too short.
 var ErrDuration = errors.New("duration")
 
-// Options say how to run.
+// Options configure a run.
 type Options struct {
 	// Duration is how long the load lasts, at least a second.
 	Duration time.Duration
@@ -23,21 +23,23 @@ type Options struct {
 	Progress func(Progress)
 }
 
-// Progress is how far a run is.
+// Progress is a snapshot of a running demo.
 type Progress struct {
 	Elapsed          time.Duration
 	Checks, Admitted int64
 	Nodes            int
 }
 
-// Limit is what each of the Keys gets. It is small against the load, so that limits are reached all the time, and its
-// burst is large against its rate, so that admitting a burst twice would show.
+// Limit is the limit of each ordinary key. It is low compared with the load, so it is hit
+// constantly. Its burst is large compared with its rate, so admitting a burst twice would be
+// noticed.
 var Limit = bucket.Limit{Count: 50, Per: time.Second, Burst: 100}
 
-// HotLimit is what one more key gets, the hot one, for which all nodes are asked much more often than it admits.
+// HotLimit is the limit of the hot key, which is checked on all nodes far more often than it
+// admits.
 var HotLimit = bucket.Limit{Count: 1000, Per: time.Second, Burst: 1000}
 
-// Keys is the number of keys beside the hot one.
+// Keys is the number of ordinary keys.
 const Keys = 200
 
 const (
@@ -45,13 +47,14 @@ const (
 	policyName = "demo"
 	hotPolicy  = "hot"
 	settleTime = time.Minute
-	// partitions are fewer than those of a real cluster: three nodes share this machine with their callers.
+	// partitions is below the default, because three nodes and their callers share one machine.
 	partitions = 251
-	// settlePlacement lets partitions move soon after a node has come: nobody wants to wait for that here.
+	// settlePlacement shortens the delay before partitions move to a new node, so that the demo
+	// starts quickly.
 	settlePlacement = 100 * time.Millisecond
 )
 
-// Run runs the demonstration until it is over or ctx ends.
+// Run runs the demo until it completes or ctx is done.
 func Run(ctx context.Context, opt Options) (*Report, error) {
 	if opt.Duration < time.Second {
 		return nil, fmt.Errorf("%w of %v, want at least 1s", ErrDuration, opt.Duration)
@@ -61,29 +64,30 @@ func Run(ctx context.Context, opt Options) (*Report, error) {
 		return nil, err
 	}
 	defer c.close()
-	owners, undisturbed := c.owners(), c.disturbed()
+	owners, initialFailures := c.owners(), c.falseFailures()
 	l := newLoad(c)
 	l.start(ctx, opt.Duration)
-	watch(ctx, l, opt, l.begun.Add(opt.Duration/2))
-	crash, err := c.kill(ctx, owners, l.begun)
+	watch(ctx, l, opt, l.startedAt.Add(opt.Duration/2))
+	crash, err := c.kill(ctx, owners, l.startedAt)
 	if err != nil {
 		return nil, err
 	}
-	watch(ctx, l, opt, l.end.Add(-lastLook))
+	watch(ctx, l, opt, l.end.Add(-leaseSnapshotLead))
 	leases := (*c.running.Load())[0].Leases(ctx)
 	watch(ctx, l, opt, l.end)
 	l.wait()
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	crash.disturbed = c.disturbed() - undisturbed
+	crash.falseFailures = c.falseFailures() - initialFailures
 	return l.report(crash, leases), nil
 }
 
-// lastLook is how long before the end it is seen who holds leases: some longer than it takes.
-const lastLook = 400 * time.Millisecond
+// leaseSnapshotLead is how long before the end the leases are listed. Listing them takes a little
+// less.
+const leaseSnapshotLead = 400 * time.Millisecond
 
-// watch reports progress until an instant.
+// watch reports progress until the given time.
 func watch(ctx context.Context, l *load, opt Options, until time.Time) {
 	end := time.NewTimer(time.Until(until))
 	defer end.Stop()
@@ -103,7 +107,7 @@ func watch(ctx context.Context, l *load, opt Options, until time.Time) {
 	}
 }
 
-// cluster is the three nodes. Callers take those that run.
+// A cluster holds the demo's nodes. Callers use only the running ones.
 type cluster struct {
 	all     []*node.Node
 	running atomic.Pointer[[]*node.Node]
@@ -119,7 +123,8 @@ func startCluster(ctx context.Context) (*cluster, error) {
 	}
 	c := new(cluster)
 	for i := range nodes {
-		cfg := node.Config{Name: fmt.Sprintf("n%d", i+1), Gossip: "127.0.0.1:0", Policies: set, Settle: settlePlacement}
+		name := fmt.Sprintf("n%d", i+1)
+		cfg := node.Config{Name: name, Gossip: "127.0.0.1:0", Policies: set, Settle: settlePlacement}
 		cfg.Ring.Partitions = partitions
 		if i > 0 {
 			cfg.Join = []string{c.all[0].GossipAddr()}
@@ -135,20 +140,20 @@ func startCluster(ctx context.Context) (*cluster, error) {
 		c.all = append(c.all, n)
 	}
 	c.running.Store(&c.all)
-	if err := c.until(ctx, "the nodes to share all partitions", c.settled); err != nil {
+	if err := c.waitFor(ctx, "the nodes to share all partitions", c.settled); err != nil {
 		c.close()
 		return nil, err
 	}
 	return c, nil
 }
 
-// until waits until something holds.
-func (c *cluster) until(ctx context.Context, what string, holds func() bool) error {
+// waitFor polls cond until it holds, for at most settleTime.
+func (c *cluster) waitFor(ctx context.Context, what string, cond func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTime)
 	defer cancel()
 	ticks := time.NewTicker(5 * time.Millisecond)
 	defer ticks.Stop()
-	for !holds() {
+	for !cond() {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("waited %v for %s: %w", settleTime, what, ctx.Err())
@@ -158,9 +163,10 @@ func (c *cluster) until(ctx context.Context, what string, holds func() bool) err
 	return nil
 }
 
-// settled says that each node decides what it should, and has copies of it elsewhere.
+// settled reports whether all nodes are connected, and every partition is at its intended owner and
+// replicated.
 func (c *cluster) settled() bool {
-	if !c.owned() {
+	if !c.allOwned() {
 		return false
 	}
 	for _, n := range c.all {
@@ -176,8 +182,8 @@ func (c *cluster) settled() bool {
 	return true
 }
 
-// owned says that each partition is decided by one of the nodes that run.
-func (c *cluster) owned() bool {
+// allOwned reports whether every partition is owned by a running node.
+func (c *cluster) allOwned() bool {
 	open, all := 0, 0
 	for _, n := range *c.running.Load() {
 		s := n.Stats()
@@ -186,12 +192,12 @@ func (c *cluster) owned() bool {
 	return open == all
 }
 
-// owners returns who decides for each key, by a look that takes nothing.
+// owners finds the owner of each key with checks that consume nothing.
 func (c *cluster) owners() (owners [Keys + 1]string) {
 	for k := range owners {
-		look := request(k)
-		look.CheckOnly = true
-		d, err := c.all[0].Check(context.Background(), look)
+		req := request(k)
+		req.CheckOnly = true
+		d, err := c.all[0].Check(context.Background(), req)
 		if err == nil && !d.Degraded {
 			owners[k] = d.Node
 		}
@@ -199,7 +205,7 @@ func (c *cluster) owners() (owners [Keys + 1]string) {
 	return owners
 }
 
-// leaseMessages counts what the nodes have told owners about leases.
+// leaseMessages returns the number of lease requests that the nodes have sent to owners.
 func (c *cluster) leaseMessages() (n uint64) {
 	for _, node := range c.all {
 		n += node.Stats().LeaseRequestsSent

@@ -11,18 +11,18 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// load is the callers, and what they were told.
+// A load is a set of callers and their results.
 type load struct {
-	cluster *cluster
-	begun   time.Time
-	end     time.Time     // when callers stop
-	elapsed time.Duration // until the last one had stopped
-	callers []*caller
-	done    sync.WaitGroup
+	cluster   *cluster
+	startedAt time.Time
+	end       time.Time     // when callers stop
+	elapsed   time.Duration // until the last one had stopped
+	callers   []*caller
+	done      sync.WaitGroup
 }
 
-// Callers of each node ask for one of the keys at random, and hot ones for the hot key all the time. There is a little
-// time between their checks, like in a service with work to do.
+// Ordinary callers check random keys, and hot callers check only the hot key. Both pause briefly
+// between checks, like a service that has other work to do.
 const (
 	CallersPerNode    = 8
 	HotCallersPerNode = 2
@@ -30,7 +30,7 @@ const (
 	hotPause          = 100 * time.Microsecond
 )
 
-// hotKey is the number of the hot key, after the others.
+// hotKey is the index of the hot key, after the ordinary keys.
 const hotKey = Keys
 
 func request(k int) policy.Request {
@@ -40,30 +40,31 @@ func request(k int) policy.Request {
 	return policy.Request{Policy: policyName, Key: fmt.Sprintf("user-%d", k)}
 }
 
-// caller asks one check after the other. Its counts are read while it runs, so they have a lock.
+// A caller sends checks sequentially. mu guards its counts, which are read while it runs.
 type caller struct {
 	hot bool
 
-	mu       sync.Mutex
-	checks   [Keys + 1]int64
-	byRule   [Keys + 1]int64 // admitted by a failure rule
-	admitted [Keys + 1][]admission
-	total    int64 // admitted
-	decided  Deciders
-	errors   int64
-	lastErr  error
-	took     []time.Duration
+	mu         sync.Mutex
+	checks     [Keys + 1]int64
+	byFallback [Keys + 1]int64 // admitted by a fallback
+	admitted   [Keys + 1][]admission
+	total      int64 // admitted
+	decided    Deciders
+	errors     int64
+	lastErr    error
+	latencies  []time.Duration
 }
 
-// admission is when a check was allowed, since the load began, and how long before that it was asked.
-type admission struct{ at, took time.Duration }
+// An admission records when a check was allowed, relative to the start of the load, and its
+// latency.
+type admission struct{ at, latency time.Duration }
 
 func newLoad(c *cluster) *load { return &load{cluster: c} }
 
-// start lets the callers loose for a while.
+// start runs the callers for the duration d.
 func (l *load) start(ctx context.Context, d time.Duration) {
-	l.begun = time.Now()
-	l.end = l.begun.Add(d)
+	l.startedAt = time.Now()
+	l.end = l.startedAt.Add(d)
 	for i := range nodes * (CallersPerNode + HotCallersPerNode) {
 		c := &caller{hot: i >= nodes*CallersPerNode}
 		l.callers = append(l.callers, c)
@@ -71,7 +72,7 @@ func (l *load) start(ctx context.Context, d time.Duration) {
 	}
 }
 
-// run asks at one node as long as that runs.
+// run sends checks to the running node that seed selects, until the load ends.
 func (c *caller) run(ctx context.Context, l *load, seed int) {
 	r := rand.New(rand.NewPCG(uint64(seed), 1))
 	every := pause
@@ -94,43 +95,43 @@ func (c *caller) run(ctx context.Context, l *load, seed int) {
 			return
 		}
 		if err != nil && !slices.Contains(*l.cluster.running.Load(), n) {
-			continue // a caller of a server that dies goes to another one
+			continue // the node was killed; retry on another
 		}
 		c.mu.Lock()
-		c.count(key, d, err, admission{begun.Add(took).Sub(l.begun), took}, n.Name())
+		c.count(key, d, err, admission{begun.Add(took).Sub(l.startedAt), took}, n.Name())
 		c.mu.Unlock()
 		<-ticks.C
 	}
 }
 
-func (c *caller) count(key int, d policy.Decision, err error, a admission, asked string) {
+func (c *caller) count(key int, d policy.Decision, err error, a admission, receiver string) {
 	c.checks[key]++
-	c.took = append(c.took, a.took)
+	c.latencies = append(c.latencies, a.latency)
 	if err != nil {
 		c.errors++
 		c.lastErr = err
 		return
 	}
-	c.decided.count(d, asked)
+	c.decided.count(d, receiver)
 	if d.Allowed {
 		c.admitted[key] = append(c.admitted[key], a)
 		c.total++
 		if d.Degraded {
-			c.byRule[key]++
+			c.byFallback[key]++
 		}
 	}
 }
 
 func (l *load) wait() {
 	l.done.Wait()
-	l.elapsed = time.Since(l.begun)
+	l.elapsed = time.Since(l.startedAt)
 }
 
 func (l *load) progress() Progress {
-	p := Progress{Elapsed: time.Since(l.begun), Nodes: len(*l.cluster.running.Load())}
+	p := Progress{Elapsed: time.Since(l.startedAt), Nodes: len(*l.cluster.running.Load())}
 	for _, c := range l.callers {
 		c.mu.Lock()
-		p.Checks += int64(len(c.took))
+		p.Checks += int64(len(c.latencies))
 		p.Admitted += c.total
 		c.mu.Unlock()
 	}

@@ -8,8 +8,9 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// reference is the bucket that a key would have if one node decided everything, run over what was admitted. It may run
-// negative: how far it does is by how much the limit was exceeded, in the worst of all spans of time.
+// A reference is the ideal token bucket of a key, as if one node had decided everything. It is
+// replayed over the admitted checks and may go negative. Its lowest level is the largest
+// over-admission in any interval.
 type reference struct {
 	limit bucket.Limit
 	level float64
@@ -21,11 +22,12 @@ func (r *reference) advance(to time.Duration) {
 	r.at = to
 }
 
-// exceeded returns by how many tokens a limit was exceeded at least, and what was left in the bucket at an instant, at
-// most. Admissions are put in order of their time.
+// exceeded returns a lower bound on the tokens by which the admissions exceeded limit, and an upper
+// bound on the tokens left at the time when. It sorts all by time.
 //
-// The times are those of the answers, and the decisions were somewhat earlier. So a span with all its decisions was longer
-// than that of the answers by the slowest one at most, and as many tokens more had come.
+// Admissions carry the time of the response, and the decision was made somewhat earlier. An
+// interval of decisions can thus be longer than it appears by up to the highest latency, so the
+// refill during that time is subtracted.
 func exceeded(limit bucket.Limit, all []admission, when time.Duration) (tokens int64, left float64) {
 	slices.SortFunc(all, func(a, b admission) int { return cmp.Compare(a.at, b.at) })
 	r := reference{limit: limit, level: float64(limit.Burst)}
@@ -38,14 +40,14 @@ func exceeded(limit bucket.Limit, all []admission, when time.Duration) (tokens i
 		}
 		r.advance(a.at)
 		r.level--
-		lowest, slowest = min(lowest, r.level), max(slowest, a.took)
+		lowest, slowest = min(lowest, r.level), max(slowest, a.latency)
 	}
 	if !seen {
 		r.advance(max(when, r.at))
 		left = r.level
 	}
-	return max(0, int64(-lowest)-arrived(limit, slowest)), max(left, 0)
+	return max(0, int64(-lowest)-refill(limit, slowest)), max(left, 0)
 }
 
-// arrived is how many tokens come in a time.
-func arrived(l bucket.Limit, d time.Duration) int64 { return int64(d) * l.Count / int64(l.Per) }
+// refill returns the tokens that l gains in d.
+func refill(l bucket.Limit, d time.Duration) int64 { return int64(d) * l.Count / int64(l.Per) }

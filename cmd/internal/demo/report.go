@@ -8,55 +8,60 @@ import (
 	"github.com/drossel-dev/drossel/node"
 )
 
-// Report is what a run showed. Admitted is at most Bound: that is the promise.
+// A Report is the result of a run. The guarantee under test is that Admitted does not exceed Bound.
 type Report struct {
 	Seconds float64 `json:"seconds"`
 	Nodes   int     `json:"nodes"`
-	// Sums are those of all keys: of the hot one, for which all nodes were asked all the time, and of the others.
+	// Sums covers all keys. Hot and Others split it into the hot key and the ordinary keys.
 	Sums
 	Hot    Sums `json:"hot_key"`
 	Others Sums `json:"other_keys"`
-	// Killed is the node that was, Lost the number of keys that it owned, and OwnerlessSecs how long it took until each
-	// partition had an owner again.
+	// Killed names the killed node, and Lost is the number of keys that it owned. OwnerlessSecs is
+	// the time until every partition had an owner again.
 	Killed        string  `json:"killed"`
 	Lost          int     `json:"lost_keys"`
 	OwnerlessSecs float64 `json:"ownerless_seconds"`
-	// Disturbed counts the times that another node was taken for lost as well, because this machine was too slow for it. If
-	// any was, each key may have started from an older copy.
+	// Disturbed counts how often a live node was mistaken for dead because the machine was too
+	// slow. If it is not zero, any key may have restarted from a stale replica.
 	Disturbed uint64 `json:"disturbed"`
-	// Errors are checks without a decision; there must be none.
+	// Errors counts checks that returned no decision. It must be zero.
 	Errors     int64  `json:"errors"`
 	FirstError string `json:"first_error,omitempty"`
-	// LeaseMessages were sent to owners about leases of all keys: requests, renewals, returns. A frame carries many.
+	// LeaseMessages counts the lease requests, renewals and returns for all keys. One frame carries
+	// many of them.
 	LeaseMessages int64 `json:"lease_messages"`
-	// HotLeases is what was lent of the hot key near the end.
+	// HotLeases describes the hot key's leases near the end of the run.
 	HotLeases node.LeasedGroup `json:"hot_key_leases"`
 }
 
-// Sums are over some keys. OverAdmitted, above the allowance in any span of time, is so too: a key that got less does not
-// make up for one that got too much.
+// Sums holds the totals for a group of keys. OverAdmitted is the excess over the allowance in any
+// interval. It is computed per key, so a key that got too little does not offset one that got too
+// much.
 type Sums struct {
 	Checks       int64 `json:"checks"`
 	Admitted     int64 `json:"admitted"`
 	Bound        int64 `json:"bound"`
 	OverAdmitted int64 `json:"over_admitted"`
-	// AllowanceCrash and AllowanceRule are the parts of Bound above burst + rate*T: what the owner that was killed may have
-	// debited since its last copy, a burst at most, and what failure rules admitted. Leases need none: what is lent has left
-	// the bucket before. AllowanceUsed is what was admitted above burst + rate*t in the worst span of any length t.
+	// AllowanceCrash and AllowanceRule are the parts of Bound above burst + rate*T. The first
+	// covers the killed owner's unreplicated charges, at most one burst, and the second covers
+	// admissions by fallbacks. Leases need no allowance, because leased tokens have already left
+	// the bucket. AllowanceUsed is the largest excess over burst + rate*t in any interval of length
+	// t.
 	AllowanceCrash int64 `json:"allowance_crash"`
 	AllowanceRule  int64 `json:"allowance_rule"`
 	AllowanceUsed  int64 `json:"allowance_used"`
-	// Decided says how the checks were decided, and LocalShare which part of them was where they were asked.
+	// Decided counts the checks by decider. LocalShare is the fraction decided by the node that
+	// received them.
 	Decided    Deciders `json:"decided"`
 	LocalShare float64  `json:"local_share"`
 	P50        float64  `json:"p50_seconds"`
 	P99        float64  `json:"p99_seconds"`
 
-	took []time.Duration
+	latencies []time.Duration
 }
 
-// Deciders counts checks by what decided them: the owner that was asked, tokens that were lent to the node that was
-// asked, an owner's word that there are none, another node, or a failure rule.
+// Deciders counts checks by what decided them: the receiving node as the owner, a lease, a deny
+// lease, another node, or a fallback (Rule).
 type Deciders struct {
 	Own       int64 `json:"own"`
 	Lease     int64 `json:"lease"`
@@ -65,7 +70,7 @@ type Deciders struct {
 	Rule      int64 `json:"rule"`
 }
 
-func (n *Deciders) count(d policy.Decision, asked string) {
+func (n *Deciders) count(d policy.Decision, receiver string) {
 	switch {
 	case d.Degraded:
 		n.Rule++
@@ -73,7 +78,7 @@ func (n *Deciders) count(d policy.Decision, asked string) {
 		n.Lease++
 	case d.DecidedBy == policy.DenyLease:
 		n.DenyLease++
-	case d.Node == asked:
+	case d.Node == receiver:
 		n.Own++
 	default:
 		n.Forwarded++
@@ -88,14 +93,14 @@ func (n *Deciders) add(m Deciders) {
 	n.Rule += m.Rule
 }
 
-// Kept says whether every promise was kept.
+// Kept reports whether the guarantees held: no over-admission and no errors.
 func (r *Report) Kept() bool { return r.OverAdmitted == 0 && r.Errors == 0 }
 
-// report adds up, once all callers are done.
+// report computes the Report. All callers must have stopped.
 func (l *load) report(c crash, leases node.LeasesStatus) *Report {
 	r := &Report{
 		Seconds: l.elapsed.Seconds(), Nodes: nodes, LeaseMessages: int64(l.cluster.leaseMessages()),
-		Killed: c.victim, OwnerlessSecs: c.ownerless.Seconds(), Disturbed: c.disturbed,
+		Killed: c.victim, OwnerlessSecs: c.ownerless.Seconds(), Disturbed: c.falseFailures,
 	}
 	for k, owner := range c.owners {
 		if owner == c.victim {
@@ -112,13 +117,14 @@ func (l *load) report(c crash, leases node.LeasesStatus) *Report {
 		}
 		for _, s := range []*Sums{r.part(c.hot), &r.Sums} {
 			s.Decided.add(c.decided)
-			s.took = append(s.took, c.took...)
+			s.latencies = append(s.latencies, c.latencies...)
 		}
 	}
 	for _, s := range []*Sums{&r.Hot, &r.Others, &r.Sums} {
 		s.finish()
 	}
-	if i := slices.IndexFunc(leases.Groups, func(g node.LeasedGroup) bool { return g.Policy == hotPolicy }); i >= 0 {
+	isHot := func(g node.LeasedGroup) bool { return g.Policy == hotPolicy }
+	if i := slices.IndexFunc(leases.Groups, isHot); i >= 0 {
 		r.HotLeases = leases.Groups[i]
 	}
 	return r
@@ -131,12 +137,12 @@ func (r *Report) part(hot bool) *Sums {
 	return &r.Others
 }
 
-// key returns what one key got.
+// key returns the totals of key k.
 func (l *load) key(k int, lost crash) (row Sums) {
 	var admitted []admission
 	for _, c := range l.callers {
 		row.Checks += c.checks[k]
-		row.AllowanceRule += c.byRule[k]
+		row.AllowanceRule += c.byFallback[k]
 		admitted = append(admitted, c.admitted[k]...)
 	}
 	limit := Limit
@@ -146,14 +152,15 @@ func (l *load) key(k int, lost crash) (row Sums) {
 	row.Admitted = int64(len(admitted))
 	used, left := exceeded(limit, admitted, lost.from)
 	if lost.owners[k] == lost.victim {
-		// What was in the bucket then and what came since is all that the owner can have debited, or lent.
-		row.AllowanceCrash = min(limit.Burst, int64(left)+arrived(limit, lost.closed-lost.from)+1)
+		// The owner can have charged or leased at most the tokens in the bucket at lost.from, plus
+		// the refill since.
+		row.AllowanceCrash = min(limit.Burst, int64(left)+refill(limit, lost.closed-lost.from)+1)
 	}
-	if lost.disturbed > 0 {
+	if lost.falseFailures > 0 {
 		row.AllowanceCrash += limit.Burst
 	}
 	allowance := row.AllowanceCrash + row.AllowanceRule
-	row.Bound = limit.Burst + arrived(limit, l.elapsed) + allowance
+	row.Bound = limit.Burst + refill(limit, l.elapsed) + allowance
 	row.AllowanceUsed = min(used, allowance)
 	row.OverAdmitted = max(0, row.Admitted-row.Bound, used-allowance)
 	return row
@@ -169,13 +176,13 @@ func (s *Sums) add(k Sums) {
 	s.AllowanceUsed += k.AllowanceUsed
 }
 
-// finish works out shares and quantiles.
+// finish computes LocalShare and the latency quantiles.
 func (s *Sums) finish() {
 	if s.Checks == 0 {
 		return
 	}
 	s.LocalShare = float64(s.Decided.Own+s.Decided.Lease+s.Decided.DenyLease) / float64(s.Checks)
-	slices.Sort(s.took)
-	n := len(s.took)
-	s.P50, s.P99 = s.took[n/2].Seconds(), s.took[n*99/100].Seconds()
+	slices.Sort(s.latencies)
+	n := len(s.latencies)
+	s.P50, s.P99 = s.latencies[n/2].Seconds(), s.latencies[n*99/100].Seconds()
 }

@@ -54,7 +54,7 @@ func TestKey(t *testing.T) {
 	calm := crash{victim: "n3", from: 5 * s, closed: 5*s + 200*time.Millisecond}
 	lost, worse := calm, calm
 	lost.owners[3], lost.owners[hotKey] = "n3", "n3"
-	worse.disturbed = 1
+	worse.falseFailures = 1
 	exact := append(spread(100, 0, 1, 0), spread(500, 20*time.Millisecond, 10*s, 0)...)
 	hot := append(spread(1000, 0, 1, 0), spread(10_000, s/1000, 10*s, 0)...)
 	for _, tt := range []struct {
@@ -81,7 +81,7 @@ func TestKey(t *testing.T) {
 		}
 		other.admitted[tt.key] = spread(tt.more, 6*s, 6*s, 0)
 		other.admitted[7] = spread(1000, 0, 1, 0) // another key's
-		c.checks[tt.key], other.checks[tt.key], c.byRule[tt.key] = 20_000, 1, tt.byRule
+		c.checks[tt.key], other.checks[tt.key], c.byFallback[tt.key] = 20_000, 1, tt.byRule
 		l := &load{callers: []*caller{c, other}, elapsed: 10 * s}
 		row := l.key(tt.key, tt.lost)
 		if row.Checks != 20_001 || row.AllowanceRule != tt.byRule || row.AllowanceCrash != tt.crash || row.Bound != tt.bound ||
@@ -93,7 +93,7 @@ func TestKey(t *testing.T) {
 
 // TestDeciders: only what was decided where it was asked is local, and a failure rule's decision is not the limit's.
 func TestDeciders(t *testing.T) {
-	s := Sums{Checks: 10, took: []time.Duration{4, 3, 2, 1, 5, 6, 7, 8, 9, 10}}
+	s := Sums{Checks: 10, latencies: []time.Duration{4, 3, 2, 1, 5, 6, 7, 8, 9, 10}}
 	for d, n := range map[policy.Decision]int{
 		{DecidedBy: policy.Owner, Node: "n1"}:                 1,
 		{DecidedBy: policy.Lease, Node: "n1"}:                 2,

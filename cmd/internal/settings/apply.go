@@ -8,50 +8,54 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Prefix starts the names of the environment variables that are settings.
+// Prefix is the prefix of environment variables that set flags.
 const Prefix = "DROSSEL_"
 
-// ErrInvalid is wrapped by every mistake that Apply reports.
+// ErrInvalid is wrapped by every error that Apply reports.
 var ErrInvalid = errors.New("invalid setting")
 
-// Mistake is one thing that is wrong with a setting. It wraps ErrInvalid.
-type Mistake struct {
+// An Error describes one invalid setting. It wraps ErrInvalid.
+type Error struct {
 	// Where is file:line:column, or the name of the environment variable.
 	Where string
-	// What says what is wrong and what is wanted.
+	// What describes the problem and the expected value.
 	What string
 }
 
-// Error returns the place and what is wrong there.
-func (m *Mistake) Error() string { return m.Where + ": " + m.What }
+// Error returns the location and the problem.
+func (m *Error) Error() string { return m.Where + ": " + m.What }
 
 // Unwrap returns ErrInvalid.
-func (m *Mistake) Unwrap() error { return ErrInvalid }
+func (m *Error) Unwrap() error { return ErrInvalid }
 
-// Sources are where settings come from besides the command line. The zero Sources have none.
+// Sources holds the sources of settings other than the command line. The zero value has none.
 type Sources struct {
-	// Environ is the environment as os.Environ gives it: NAME=value. An empty value counts as not set, so that a template
-	// may leave one out.
+	// Environ is the environment in the format of os.Environ. An empty value counts as unset, so
+	// that templates can leave a variable blank.
 	Environ []string
-	// File is the name of the settings file, for messages, and Text what it holds: a flat YAML mapping of flag names to
-	// values. A flag that takes several values takes a list or one value.
+	// File is the name of the settings file, for messages. Text is its content, a flat YAML mapping
+	// of flag names to values. A list flag accepts a list or a single value.
 	File string
 	Text []byte
-	// Elsewhere names flags that other commands of the same program have: one file and one environment serve them all.
-	// Their settings are skipped, and their variables not warned of.
+	// Elsewhere lists the flags of the program's other commands, which share the file and the
+	// environment. Their settings are skipped without an error or warning.
 	Elsewhere []string
 }
 
-// reserved are flags that only the command line can set (config also by its variable, which the caller reads).
+// reserved lists the flags that only the command line can set. The caller reads the variable for
+// config itself.
 var reserved = []string{"config", "help", "version"}
 
-// Apply sets the flags from the sources. Flags that were set before, by the parsed command line, keep their values. A
-// flag that a source sets counts as changed.
+// Apply sets flags from the sources and marks them as changed. Flags that the command line has
+// already set keep their values.
 //
-// The warnings name variables that start with Prefix and that no flag goes by; they are no mistake, for other programs
-// may use the prefix. The error joins all mistakes, each a *Mistake wrapping ErrInvalid: those of the file by line,
-// then those of the environment by name. After an error the flags hold any values. The value of every flag must take
-// its own String back in Set, as those of pflag do but for the maps. Not safe for concurrent use.
+// The warnings name variables that start with Prefix but match no flag. These are not errors,
+// because other programs may use the prefix. err joins one *Error per invalid setting: first those
+// of the file by line, then those of the environment by name. After an error, the values of the
+// flags are undefined.
+//
+// Each flag's Set method must accept the result of its String method, which holds for all pflag
+// types except maps. Apply is not safe for concurrent use.
 func Apply(flags *pflag.FlagSet, from Sources) (warnings []string, err error) {
 	var given []*pflag.Flag
 	var values [][]string
@@ -60,15 +64,15 @@ func Apply(flags *pflag.FlagSet, from Sources) (warnings []string, err error) {
 			given, values = append(given, f), append(values, current(f))
 		}
 	})
-	mistakes := applyFile(flags, from)
+	errs := applyFile(flags, from)
 	warnings, more := applyEnviron(flags, from.Environ, from.Elsewhere)
-	mistakes = append(mistakes, more...)
+	errs = append(errs, more...)
 	for i, f := range given {
 		if err := set(f, values[i]); err != nil {
-			mistakes = append(mistakes, &Mistake{Where: "--" + f.Name, What: wanted(f, f.Value.String(), err)})
+			errs = append(errs, &Error{Where: "--" + f.Name, What: invalidValue(f, f.Value.String(), err)})
 		}
 	}
-	return warnings, errors.Join(mistakes...)
+	return warnings, errors.Join(errs...)
 }
 
 // settable lists the names of the flags that a source may set, sorted.
@@ -85,8 +89,9 @@ func settable(flags *pflag.FlagSet) []string {
 
 const commandLineOnly = "on the command line only"
 
-// CommandLineOnly marks flags that no file and no environment sets: another command has one of that name which means something else.
-// Each must be there.
+// CommandLineOnly prevents the file and the environment from setting the named flags. Use it if
+// another command has a flag with the same name and a different meaning. It panics if a flag does
+// not exist.
 func CommandLineOnly(flags *pflag.FlagSet, names ...string) {
 	for _, name := range names {
 		if err := flags.SetAnnotation(name, commandLineOnly, []string{}); err != nil {

@@ -141,7 +141,7 @@ func TestApplyMarksChanged(t *testing.T) {
 	}
 }
 
-func TestMistakes(t *testing.T) {
+func TestInvalidSettings(t *testing.T) {
 	for name, test := range map[string]struct {
 		environ []string
 		text    string
@@ -169,8 +169,8 @@ func TestMistakes(t *testing.T) {
 			want: []string{
 				`d.yaml:1:7: join takes a value, not a mapping`,
 				`d.yaml:2:8: nodes takes one value, not a list`,
-				`d.yaml:3:8: share has no value; give one, or leave the line out`,
-				`d.yaml:4:10: insecure has no value; give one, or leave the line out`,
+				`d.yaml:3:8: share has no value; give one, or remove the line`,
+				`d.yaml:4:10: insecure has no value; give one, or remove the line`,
 				`d.yaml:5:17: check-deadline wants a duration such as 250ms or 1m30s, not "5"`,
 				`d.yaml:6:14: weights wants a whole number, not "x"`,
 				`d.yaml:6:17: weights takes a list of single values`,
@@ -184,7 +184,7 @@ func TestMistakes(t *testing.T) {
 		},
 		"quotes": {
 			text: `join: 'a,"b'`,
-			want: []string{`d.yaml:1:7: "a,\"b" is no value for join: its quotes don't match`},
+			want: []string{`d.yaml:1:7: "a,\"b" is not a valid value for join: unbalanced quotes`},
 		},
 		"far off": {text: "zzz: 1\n", want: []string{`d.yaml:1:1: unknown setting "zzz"`}},
 		"wrong case": {
@@ -210,7 +210,7 @@ func TestMistakes(t *testing.T) {
 		"no name": {text: "[a]: b\n", want: []string{`d.yaml:1:1: want the name of a setting`}},
 		"two documents": {
 			text: "nodes: 2\n---\nnodes: 3\n",
-			want: []string{`d.yaml:2:1: a second document; all settings go into one`},
+			want: []string{`d.yaml:2:1: unexpected second document; put all settings into one`},
 		},
 		"no YAML": {
 			text: "nodes: [1\njoin: }",
@@ -239,15 +239,15 @@ func TestMistakes(t *testing.T) {
 	}
 }
 
-// TestMistakeOverruled: a mistake that the command line overrules is one all the same, or it would wait for the day on
+// TestOverriddenValuesAreValidated: a mistake that the command line overrules is one all the same, or it would wait for the day on
 // which the flag is dropped.
-func TestMistakeOverruled(t *testing.T) {
+func TestOverriddenValuesAreValidated(t *testing.T) {
 	flags, _ := flagSet()
 	if err := flags.Parse([]string{"--nodes=2"}); err != nil {
 		t.Fatal(err)
 	}
 	_, err := settings.Apply(flags, settings.Sources{File: "d.yaml", Text: []byte("nodes: two\n")})
-	var mistake *settings.Mistake
+	var mistake *settings.Error
 	if !errors.As(err, &mistake) || mistake.Where != "d.yaml:1:8" {
 		t.Errorf("error %v, want a Mistake at d.yaml:1:8", err)
 	}

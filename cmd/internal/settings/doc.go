@@ -1,9 +1,10 @@
-// Package settings gives flags their values from more than the command line: each flag may also stand in a YAML file
-// under its own name, and in the environment as DROSSEL_ and its name in capitals, with _ for -.
+// Package settings sets flags from a YAML file and from the environment. In the file, a flag
+// appears under its own name. Its variable is DROSSEL_ followed by the name in upper case, with
+// underscores for hyphens.
 //
-// The command line wins over the environment, the environment over the file, the file over the flag's default.
-// Everything is checked, also what is overruled, and all mistakes are reported at once, each with its place.
+// The order of precedence is command line, environment, file, default. All values are validated,
+// even overridden ones, and all errors are reported together with their locations.
 //
-// What it does not do: read files or the process's environment (both are handed in), or check a value beyond its
-// flag's type.
+// The package does not read files or the process environment (the caller passes both in), and does
+// not validate a value beyond its flag's type.
 package settings

@@ -8,8 +8,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// applyEnviron sets the flags that have a variable, and returns what is odd and what is wrong, each by name.
-func applyEnviron(flags *pflag.FlagSet, environ, elsewhere []string) (warnings []string, mistakes []error) {
+// applyEnviron sets flags from environment variables. Its warnings and errors are sorted by
+// variable name.
+func applyEnviron(flags *pflag.FlagSet, environ, elsewhere []string) (warnings []string, errs []error) {
 	byVariable := map[string]*pflag.Flag{}
 	var variables []string
 	for _, name := range settable(flags) {
@@ -40,15 +41,15 @@ func applyEnviron(flags *pflag.FlagSet, environ, elsewhere []string) (warnings [
 			warnings = append(warnings, fmt.Sprintf("%s is ignored, because %s is set", name, preferred))
 			continue
 		}
-		values, err := items(f, text)
+		values, err := splitValues(f, text)
 		if err == nil {
 			err = set(f, values)
 		}
 		if err != nil {
-			mistakes = append(mistakes, &Mistake{Where: name, What: wanted(f, text, err)})
+			errs = append(errs, &Error{Where: name, What: invalidValue(f, text, err)})
 		}
 	}
-	return warnings, mistakes
+	return warnings, errs
 }
 
 // isSet reports whether environ has a non-empty value for name.
@@ -59,8 +60,8 @@ func isSet(environ []string, name string) bool {
 	})
 }
 
-// isServiceLink tells variables that Kubernetes sets in every pod beside a service called drossel or drossel-something,
-// as in DROSSEL_SERVICE_HOST and DROSSEL_PORT_7070_TCP_ADDR.
+// isServiceLink reports whether Kubernetes may have injected the variable for a service whose name
+// starts with "drossel", such as DROSSEL_SERVICE_HOST or DROSSEL_PORT_7070_TCP_ADDR.
 func isServiceLink(name string) bool {
 	return strings.Contains(name, "_SERVICE_") || strings.Contains(name, "_PORT_") || strings.HasSuffix(name, "_PORT")
 }

@@ -8,10 +8,11 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/agnivade/levenshtein"
 	"github.com/spf13/pflag"
 )
 
-// current returns what set takes to give the flag the value that it has.
+// current returns the flag's value in the form that set accepts.
 func current(f *pflag.Flag) []string {
 	if list, ok := f.Value.(pflag.SliceValue); ok {
 		return list.GetSlice()
@@ -19,7 +20,7 @@ func current(f *pflag.Flag) []string {
 	return []string{f.Value.String()}
 }
 
-// set gives the flag its value, whatever it had before. values is exactly one for a flag that is no list.
+// set replaces the flag's value. Unless the flag is a list, values must have exactly one element.
 func set(f *pflag.Flag, values []string) error {
 	f.Changed = true
 	if list, ok := f.Value.(pflag.SliceValue); ok {
@@ -33,9 +34,9 @@ func isList(f *pflag.Flag) bool {
 	return ok
 }
 
-// items splits one text into the values of the flag: at commas as the command line does, and at line ends, with CSV's
-// quotes. Flags that take each text whole get it whole.
-func items(f *pflag.Flag, text string) ([]string, error) {
+// splitValues splits text into the values of a list flag, at commas and line breaks, with CSV
+// quoting. For other flags and for string arrays, it returns text as the only value.
+func splitValues(f *pflag.Flag, text string) ([]string, error) {
 	if !isList(f) || f.Value.Type() == "stringArray" {
 		return []string{text}, nil
 	}
@@ -44,25 +45,25 @@ func items(f *pflag.Flag, text string) ([]string, error) {
 	r.FieldsPerRecord = -1
 	records, err := r.ReadAll()
 	if err != nil {
-		return nil, errors.New("its quotes don't match")
+		return nil, errors.New("unbalanced quotes")
 	}
 	return slices.Concat(records...), nil
 }
 
-// wanted says what kind of value the flag takes and that text is none, which err found.
-func wanted(f *pflag.Flag, text string, err error) string {
-	kind := kindOf(f)
+// invalidValue returns the message for err, the failure to set f to text.
+func invalidValue(f *pflag.Flag, text string, err error) string {
+	kind := describeType(f)
 	switch {
 	case errors.Is(err, strconv.ErrRange):
 		return fmt.Sprintf("%q is out of range for %s", clip(text), f.Name)
 	case kind == "":
-		return fmt.Sprintf("%q is no value for %s: %v", clip(text), f.Name, err)
+		return fmt.Sprintf("%q is not a valid value for %s: %v", clip(text), f.Name, err)
 	}
 	return fmt.Sprintf("%s wants %s, not %q", f.Name, kind, clip(text))
 }
 
-// kindOf names what the flag takes, or each of its values; "" for a type with rules of its own.
-func kindOf(f *pflag.Flag) string {
+// describeType describes the type of the flag or of its elements. It returns "" for a custom type.
+func describeType(f *pflag.Flag) string {
 	switch strings.TrimSuffix(f.Value.Type(), "Slice") {
 	case "bool":
 		return "true or false"
@@ -71,18 +72,38 @@ func kindOf(f *pflag.Flag) string {
 	case "int", "int8", "int16", "int32", "int64", "count":
 		return "a whole number"
 	case "uint", "uint8", "uint16", "uint32", "uint64":
-		return "a whole number from 0"
+		return "a non-negative whole number"
 	case "float32", "float64":
 		return "a number"
 	}
 	return ""
 }
 
-// clip keeps a message on one line.
+// clip truncates text for a message.
 func clip(text string) string {
 	const longest = 60
 	if len(text) <= longest {
 		return text
 	}
 	return text[:longest] + "..."
+}
+
+// orDidYouMean returns a message suffix that suggests the known name closest to unknown, or "" if
+// none is close.
+func orDidYouMean(unknown string, known []string) string {
+	const longest = 64
+	if len(unknown) > longest {
+		return ""
+	}
+	best, least := "", max(2, len(unknown)/4)+1 // allow a few edits, but not most of a short name
+	least = min(least, len(unknown))
+	for _, name := range known {
+		if d := levenshtein.ComputeDistance(strings.ToLower(unknown), strings.ToLower(name)); d < least {
+			best, least = name, d
+		}
+	}
+	if best == "" {
+		return ""
+	}
+	return fmt.Sprintf(", did you mean %q?", best)
 }

@@ -23,7 +23,7 @@ import (
 // adds the rest. They never see the password or the query, so their errors cannot show them.
 
 func usesGzip(log *slog.Logger) bool {
-	return slices.Contains(words(log, otlpName("COMPRESSION"), "gzip", "none"), "gzip")
+	return slices.Contains(listValues(log, otlpName("COMPRESSION"), "gzip", "none"), "gzip")
 }
 
 // extras are the parts of an endpoint that the exporters drop.
@@ -64,17 +64,18 @@ func httpExporter(to *url.URL, e extras, log *slog.Logger) (sdk.SpanExporter, er
 	if usesGzip(log) {
 		options = append(options, otlptracehttp.WithCompression(otlptracehttp.GzipCompression))
 	}
-	if e != (extras{}) { // with a client of ours, the exporter applies neither certificates nor the timeout
+	if e != (extras{}) { // with a custom client, the exporter applies neither certificates nor the timeout
 		config, err := tlsConfig()
 		if err != nil {
 			return nil, err
 		}
 		base := &http.Transport{
-			Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute,
+			Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, ForceAttemptHTTP2: true,
+			IdleConnTimeout: time.Minute,
 		}
 		options = append(options, otlptracehttp.WithHTTPClient(&http.Client{
 			Transport: withExtras{e, to, base},
-			Timeout:   time.Duration(positive(log, otlpName("TIMEOUT"), 10_000)) * time.Millisecond,
+			Timeout:   time.Duration(positiveInt(log, otlpName("TIMEOUT"), 10_000)) * time.Millisecond,
 		}))
 	}
 	return otlptracehttp.New(context.Background(), options...)

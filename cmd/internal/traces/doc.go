@@ -1,6 +1,9 @@
-// Package traces sets up OpenTelemetry for the daemon, as the standard OTEL_* environment variables say, and traces its doors.
+// Package traces configures OpenTelemetry tracing for the daemon from the standard OTEL_*
+// environment variables, and instruments its listeners.
 //
-// A wrong variable is a warning, and never keeps a node from starting: platforms set these variables for all programs alike.
+// An invalid variable is logged but never prevents a node from starting, because platforms set
+// these variables for all programs alike.
 //
-// It does not say what a span contains (transport/tracing does), and exports neither metrics nor logs.
+// The package does not define the contents of spans (see transport/tracing), and exports neither
+// metrics nor logs.
 package traces

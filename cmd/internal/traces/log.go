@@ -11,10 +11,11 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 )
 
-// warnAgain is how often a collector that is away is logged.
-const warnAgain = 5 * time.Minute
+// warnInterval is the minimum time between warnings about failed exports.
+const warnInterval = 5 * time.Minute
 
-// loggingExporter reports failed exports itself, because the SDK would report each one. The SDK makes one export at a time.
+// A loggingExporter logs failed exports at a limited rate, and hides them from the SDK, which would
+// log every one. It needs no lock, because the SDK runs one export at a time.
 type loggingExporter struct {
 	sdk.SpanExporter
 	log         *slog.Logger
@@ -26,10 +27,11 @@ func (e *loggingExporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlyS
 	switch err := e.SpanExporter.ExportSpans(ctx, spans); {
 	case err == nil && e.warned:
 		e.warned = false
-		e.log.Info("the collector takes spans again")
+		e.log.Info("the collector accepts spans again")
 	case err != nil && !time.Now().Before(e.nextWarning):
-		e.warned, e.nextWarning = true, time.Now().Add(warnAgain)
-		e.log.Warn("spans are lost, and checks go on: check that the collector runs, and the OTEL_EXPORTER_OTLP_* variables",
+		e.warned, e.nextWarning = true, time.Now().Add(warnInterval)
+		e.log.Warn("spans are lost, but checks are unaffected: "+
+			"check the collector and the OTEL_EXPORTER_OTLP_* variables",
 			"error", fmt.Sprintf("%.500v", err)) // it may quote a whole page
 	}
 	return nil
@@ -37,21 +39,22 @@ func (e *loggingExporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlyS
 
 const sdkWarning = "OpenTelemetry reports a problem: check the OTEL_* variables"
 
-// logSDK sends the complaints of the SDK to the log.
+// logSDK routes the SDK's errors to log.
 func logSDK(log *slog.Logger) {
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn(sdkWarning, "error", err) }))
-	otel.SetLogger(logr.New(discreetSink{log}))
+	otel.SetLogger(logr.New(redactingSink{log}))
 }
 
-// discreetSink logs only the step at which the SDK has failed. The details quote variables, whose headers and URLs contain secrets.
-type discreetSink struct{ log *slog.Logger }
+// A redactingSink logs only the step at which the SDK failed. The details quote variables whose
+// headers and URLs may contain secrets.
+type redactingSink struct{ log *slog.Logger }
 
-func (s discreetSink) Error(_ error, step string, _ ...any) {
+func (s redactingSink) Error(_ error, step string, _ ...any) {
 	s.log.Warn(sdkWarning, "failed_to", step)
 }
 
-func (discreetSink) Init(logr.RuntimeInfo)            {}
-func (discreetSink) Enabled(int) bool                 { return false }
-func (discreetSink) Info(int, string, ...any)         {}
-func (s discreetSink) WithValues(...any) logr.LogSink { return s }
-func (s discreetSink) WithName(string) logr.LogSink   { return s }
+func (redactingSink) Init(logr.RuntimeInfo)            {}
+func (redactingSink) Enabled(int) bool                 { return false }
+func (redactingSink) Info(int, string, ...any)         {}
+func (s redactingSink) WithValues(...any) logr.LogSink { return s }
+func (s redactingSink) WithName(string) logr.LogSink   { return s }

@@ -14,11 +14,13 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 )
 
-// The SDK reads most variables itself. This file has those that it leaves to the program, or reads otherwise than the specification says.
+// The SDK reads most variables itself. This file handles those that it leaves to the program, or
+// interprets differently from the specification.
 
 func variable(name string) string { return strings.TrimSpace(os.Getenv(name)) }
 
-// otlpName returns the name of the variable that holds for a setting of the exporter.
+// otlpName returns the variable for an exporter setting: the trace-specific one if it is set,
+// otherwise the generic one.
 func otlpName(setting string) string {
 	if name := "OTEL_EXPORTER_OTLP_TRACES_" + setting; variable(name) != "" {
 		return name
@@ -27,16 +29,17 @@ func otlpName(setting string) string {
 }
 
 func warnIgnored(log *slog.Logger, name, want string) {
-	log.Warn("a setting for traces has a value that is ignored: correct it", "variable", name, "want", want)
+	log.Warn("ignoring an invalid value of a tracing variable", "variable", name, "want", want)
 }
 
-// words returns the known words of a variable that is a list, each once.
-func words(log *slog.Logger, name string, known ...string) (found []string) {
-	for word := range strings.SplitSeq(strings.ToLower(variable(name)), ",") {
-		switch word = strings.TrimSpace(word); {
-		case word == "" || slices.Contains(found, word):
-		case slices.Contains(known, word):
-			found = append(found, word)
+// listValues returns the distinct known values in a comma-separated variable, and warns about
+// unknown ones.
+func listValues(log *slog.Logger, name string, known ...string) (found []string) {
+	for value := range strings.SplitSeq(strings.ToLower(variable(name)), ",") {
+		switch value = strings.TrimSpace(value); {
+		case value == "" || slices.Contains(found, value):
+		case slices.Contains(known, value):
+			found = append(found, value)
 		default:
 			warnIgnored(log, name, strings.Join(known, " or "))
 		}
@@ -45,20 +48,21 @@ func words(log *slog.Logger, name string, known ...string) (found []string) {
 }
 
 func isOn(log *slog.Logger) bool {
-	if slices.Contains(words(log, "OTEL_SDK_DISABLED", "true", "false"), "true") {
+	if slices.Contains(listValues(log, "OTEL_SDK_DISABLED", "true", "false"), "true") {
 		return false
 	}
-	if exporters := words(log, "OTEL_TRACES_EXPORTER", "otlp", "none"); len(exporters) > 0 {
+	if exporters := listValues(log, "OTEL_TRACES_EXPORTER", "otlp", "none"); len(exporters) > 0 {
 		return !slices.Contains(exporters, "none")
 	}
 	return variable(otlpName("ENDPOINT")) != ""
 }
 
 func usesGRPC(log *slog.Logger) bool {
-	return slices.Contains(words(log, otlpName("PROTOCOL"), "grpc", "http/protobuf", "http/json"), "grpc")
+	return slices.Contains(listValues(log, otlpName("PROTOCOL"), "grpc", "http/protobuf", "http/json"), "grpc")
 }
 
-// endpoint returns where spans go, or nil if the variable is wrong. The SDK would send them to localhost then, and its default has TLS.
+// endpoint returns the collector's URL, or nil if the variable is invalid. The SDK would fall back
+// to localhost in that case, and its default endpoint uses TLS.
 func endpoint(overGRPC bool) (*url.URL, extras) {
 	name := otlpName("ENDPOINT")
 	text := cmp.Or(variable(name), "http://localhost:4318")
@@ -80,7 +84,7 @@ func endpoint(overGRPC bool) (*url.URL, extras) {
 	return to, extrasOf(u)
 }
 
-// withScheme makes a URL of HOST:PORT.
+// withScheme turns HOST:PORT into a URL, and returns other targets unchanged.
 func withScheme(target string) string {
 	if _, _, err := net.SplitHostPort(target); err != nil || strings.Contains(target, "/") {
 		return target
@@ -92,16 +96,19 @@ func withScheme(target string) string {
 }
 
 func propagator(log *slog.Logger) (propagation.TextMapPropagator, error) {
-	names := words(log, "OTEL_PROPAGATORS", "tracecontext", "baggage", "b3", "b3multi", "jaeger", "xray", "ottrace", "none")
+	names := listValues(log, "OTEL_PROPAGATORS",
+		"tracecontext", "baggage", "b3", "b3multi", "jaeger", "xray", "ottrace", "none")
 	if len(names) == 0 {
 		names = []string{"tracecontext"}
 	}
 	// A node neither records baggage nor passes it on, so it need not parse it.
-	return autoprop.TextMapPropagator(slices.DeleteFunc(names, func(name string) bool { return name == "baggage" })...)
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "baggage" })
+	return autoprop.TextMapPropagator(names...)
 }
 
-// positive returns a number of the batch processor. The SDK would panic at a negative size, and spin at a delay of 0.
-func positive(log *slog.Logger, name string, byDefault int) int {
+// positiveInt returns the value of a numeric variable, or defaultValue if it is unset or out of
+// range. The SDK would panic on a negative size, and spin on a delay of 0.
+func positiveInt(log *slog.Logger, name string, defaultValue int) int {
 	n, err := strconv.Atoi(variable(name))
 	if err == nil && n >= 1 && n <= 10_000_000 {
 		return n
@@ -109,5 +116,5 @@ func positive(log *slog.Logger, name string, byDefault int) int {
 	if variable(name) != "" {
 		warnIgnored(log, name, "1 to 10000000")
 	}
-	return byDefault
+	return defaultValue
 }

@@ -13,17 +13,19 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 )
 
-// lastExport is how long a node that ends waits for the collector.
-const lastExport = 3 * time.Second
+// shutdownTimeout is how long a stopping node waits for the final export.
+const shutdownTimeout = 3 * time.Second
 
-// Traces are those of one daemon. Nil means that they are off: then the methods return what they are given.
+// Traces is the tracing setup of one daemon. A nil *Traces means that tracing is off, and its
+// methods then return their arguments unchanged.
 type Traces struct {
 	provider   *sdk.TracerProvider
 	propagator propagation.TextMapPropagator
 	log        *slog.Logger
 }
 
-// Start returns the Traces of a node, or nil if they are off. It does not wait for the collector.
+// Start sets up tracing for a node, or returns nil if tracing is off. It does not wait for the
+// collector.
 func Start(node string, log *slog.Logger) *Traces {
 	if !isOn(log) {
 		return nil
@@ -39,7 +41,8 @@ func Start(node string, log *slog.Logger) *Traces {
 		log.Error("traces are off: correct the OTEL_* variables, and restart this node", "error", err)
 		return nil
 	}
-	t.provider = sdk.NewTracerProvider(sdk.WithResource(resourceOf(node)), batcher(&loggingExporter{SpanExporter: exporter, log: log}, log))
+	exporter = &loggingExporter{SpanExporter: exporter, log: log}
+	t.provider = sdk.NewTracerProvider(sdk.WithResource(resourceOf(node)), batcher(exporter, log))
 	return t
 }
 
@@ -62,28 +65,33 @@ func newExporter(log *slog.Logger) (exporter sdk.SpanExporter, err error) {
 
 // batcher exports in the background, and drops spans while its queue is full.
 func batcher(exporter sdk.SpanExporter, log *slog.Logger) sdk.TracerProviderOption {
-	queue := positive(log, "OTEL_BSP_MAX_QUEUE_SIZE", sdk.DefaultMaxQueueSize)
-	batch := positive(log, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE", sdk.DefaultMaxExportBatchSize)
-	delay := time.Duration(positive(log, "OTEL_BSP_SCHEDULE_DELAY", sdk.DefaultScheduleDelay)) * time.Millisecond
-	return sdk.WithBatcher(exporter, sdk.WithMaxQueueSize(queue), sdk.WithMaxExportBatchSize(min(batch, queue)), sdk.WithBatchTimeout(delay))
+	queue := positiveInt(log, "OTEL_BSP_MAX_QUEUE_SIZE", sdk.DefaultMaxQueueSize)
+	batch := positiveInt(log, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE", sdk.DefaultMaxExportBatchSize)
+	delay := time.Duration(positiveInt(log, "OTEL_BSP_SCHEDULE_DELAY", sdk.DefaultScheduleDelay)) * time.Millisecond
+	return sdk.WithBatcher(exporter,
+		sdk.WithMaxQueueSize(queue), sdk.WithMaxExportBatchSize(min(batch, queue)), sdk.WithBatchTimeout(delay))
 }
 
 func resourceOf(node string) *resource.Resource {
-	defaults := []attribute.KeyValue{attribute.String("service.name", "drossel"), attribute.String("service.instance.id", node)}
+	defaults := []attribute.KeyValue{
+		attribute.String("service.name", "drossel"), attribute.String("service.instance.id", node),
+	}
 	if b, ok := debug.ReadBuildInfo(); ok {
 		defaults = append(defaults, attribute.String("service.version", b.Main.Version))
 	}
-	// With an error r has what is valid. The provider reads the environment again, and reports the rest.
-	r, _ := resource.New(context.Background(), resource.WithAttributes(defaults...), resource.WithTelemetrySDK(), resource.WithFromEnv())
+	// On error, r still holds the valid attributes. The provider rereads the environment and
+	// reports the invalid ones.
+	r, _ := resource.New(context.Background(),
+		resource.WithAttributes(defaults...), resource.WithTelemetrySDK(), resource.WithFromEnv())
 	return r
 }
 
-// Close sends the spans that are left. Call it when the doors are closed.
+// Close flushes the remaining spans. Call it after the listeners are closed.
 func (t *Traces) Close() {
 	if t == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), lastExport)
+	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
 	if err := t.provider.Shutdown(ctx); err != nil {
 		t.log.Warn("the last spans are lost: check that the collector runs and can be reached", "error", err)

@@ -37,7 +37,7 @@ func TestOffWrapsNothing(t *testing.T) {
 	}
 }
 
-func TestWrongSettingsAreLoggedWithoutSecrets(t *testing.T) {
+func TestInvalidSettingsAreLoggedWithoutSecrets(t *testing.T) {
 	var exports atomic.Int64
 	collector := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { exports.Add(1) }))
 	defer collector.Close()
@@ -92,7 +92,7 @@ func (s *silent) ExportSpans(ctx context.Context, _ []sdk.ReadOnlySpan) error {
 	}
 }
 
-func TestCollectorAway(t *testing.T) {
+func TestCollectorUnreachable(t *testing.T) {
 	log, out := setVariables(t, "BSP_MAX_QUEUE_SIZE=8")
 	synctest.Test(t, func(t *testing.T) {
 		collector := &silent{back: make(chan struct{})}
@@ -103,12 +103,12 @@ func TestCollectorAway(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		on.Close()
-		if waited := time.Since(began) - 540*time.Second; waited != lastExport {
-			t.Errorf("checks and Close waited %v, want %v", waited, lastExport)
+		if waited := time.Since(began) - 540*time.Second; waited != shutdownTimeout {
+			t.Errorf("checks and Close waited %v, want %v", waited, shutdownTimeout)
 		}
 		close(collector.back)
 	})
-	for text, want := range map[string]int{"checks go on": 2, "last spans are lost": 1, "takes spans again": 1, "\n": 4} {
+	for text, want := range map[string]int{"checks are unaffected": 2, "last spans are lost": 1, "accepts spans again": 1, "\n": 4} {
 		if got := strings.Count(out.String(), text); got != want {
 			t.Errorf("%d lines with %q, want %d:\n%s", got, text, want, out)
 		}
@@ -117,7 +117,7 @@ func TestCollectorAway(t *testing.T) {
 
 func TestGzipIsBounded(t *testing.T) {
 	gzip := encoding.GetCompressor("gzip")
-	for size, fits := range map[int]bool{maxUnpacked: true, maxUnpacked + 1: false} {
+	for size, fits := range map[int]bool{maxDecompressed: true, maxDecompressed + 1: false} {
 		var packed bytes.Buffer
 		w, err := gzip.Compress(&packed)
 		if err != nil {

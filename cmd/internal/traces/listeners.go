@@ -10,7 +10,8 @@ import (
 	"github.com/drossel-dev/drossel/transport/tracing"
 )
 
-// Hook returns a hook that continues the traces of the callers whom next lets in. It starts no span, so only what asks a limiter is traced.
+// Hook wraps next to extract the trace context of authenticated callers. It starts no span, so only
+// calls that reach a limiter are traced.
 func (t *Traces) Hook(next door.Authenticate) door.Authenticate {
 	if t == nil {
 		return next
@@ -24,7 +25,7 @@ func (t *Traces) Hook(next door.Authenticate) door.Authenticate {
 	}
 }
 
-// Continue returns ctx with the trace that the headers of an authenticated request name.
+// Continue returns ctx with the trace context from the headers of an authenticated request.
 func (t *Traces) Continue(ctx context.Context, h http.Header) context.Context {
 	if t == nil {
 		return ctx
@@ -32,14 +33,15 @@ func (t *Traces) Continue(ctx context.Context, h http.Header) context.Context {
 	return t.propagator.Extract(ctx, headers(h.Values))
 }
 
-// headers lets a propagator read those of HTTP and gRPC. Set is only for sending, and Keys for baggage.
+// headers adapts HTTP and gRPC headers to a propagator. Set and Keys are stubs, because they are
+// needed only for sending and for baggage.
 type headers func(name string) []string
 
 func (h headers) Get(name string) string { return strings.Join(h(name), ",") }
 func (headers) Set(string, string)       {}
 func (headers) Keys() []string           { return nil }
 
-// NewCounts returns the counts of a door, with sampled traces as exemplars.
+// NewCounts returns the counters for a listener. They keep sampled traces as exemplars.
 func (t *Traces) NewCounts() *door.Counts {
 	c := new(door.Counts)
 	if t != nil {
@@ -48,7 +50,7 @@ func (t *Traces) NewCounts() *door.Counts {
 	return c
 }
 
-// Limiter returns the limiter of a door with a span for each call.
+// Limiter wraps the limiter of the named listener to record a span for each call.
 func (t *Traces) Limiter(name string, next door.Limiter) door.Limiter {
 	if t == nil {
 		return next
@@ -56,7 +58,7 @@ func (t *Traces) Limiter(name string, next door.Limiter) door.Limiter {
 	return t.tracer(name).Limiter(next)
 }
 
-// Reservations returns the reservations of a door with a span for each call.
+// Reservations wraps the reservations of the named listener to record a span for each call.
 func (t *Traces) Reservations(name string, next door.Reservations) door.Reservations {
 	if t == nil {
 		return next
