@@ -15,7 +15,7 @@ import (
 
 func TestLimitsImportReads(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
-		{"", "no line names the columns: want a header row with some of policy, key"},
+		{"", "no header row with column names: want a header row with some of policy, key"},
 		{"key,teir\n", `unknown column "teir": did you mean "tier"?`},
 		{"key,key\n", `column "key" appears twice`},
 		{"policy,key,key3,rate\n", `column "key3" needs a column "key2"`},

@@ -96,10 +96,10 @@ bad.yaml:3:39: policy "api": limit 1: rate "10/minuts", byte 4: unknown unit "mi
 	drossel(t, "", "policy", "validate", "no.yaml", "bad.yaml").wants(t, said{cli.ExitNo, bad, "drossel: " + unread + "\n"})
 	drossel(t, "", "policy", "validate", "doubtful.yaml").wants(t, said{
 		cli.ExitYes, "doubtful.yaml: 2 policies, 2 limits, 0 tiers, 0 overrides\n",
-		`warning: doubtful.yaml:4:3: policy "all": it has no when, so it is for every request that names no policy, beside those that have one: ` +
-			"say what it is for, or name it in the with of another\n" +
-			`warning: doubtful.yaml:4:15: policy "all": key: "ip" is taken byte for byte: whoever has one IPv6 address has 2^64 of them, and a bucket ` +
-			"for each: write attributes: {ip: {ipv4: 32, ipv6: 64}} above the policies\n",
+		`warning: doubtful.yaml:4:3: policy "all" has no "when", so it applies to every request that names no policy, in addition to the policies that match: ` +
+			"add a \"when\", or list it in another policy's \"with\"\n" +
+			`warning: doubtful.yaml:4:15: policy "all": key: "ip" is compared as text, so an IPv6 client gets a bucket ` +
+			"for each of its 2^64 addresses: write attributes: {ip: {ipv4: 32, ipv6: 64}} above the policies\n",
 	})
 	drossel(t, "", "policy", "validate").wants(t, said{cli.ExitNo, "", "drossel: wrong number of arguments (0)\nUsage: drossel policy validate FILE... [flags]\n"})
 }
@@ -134,9 +134,9 @@ policies:
   api: {when: {user: present}, key: [usr], limits: [{rate: 5/min, burst: 0}]}
 `
 	folder(t, map[string]string{"never.yaml": never})
-	const warnings = `warning: never.yaml:3:18: attribute "rout": nothing sends it but a program of your own: did you mean "route"?
-warning: never.yaml:4:38: attribute "usr" is another one than "user", which this file has elsewhere: did you mean "user"?
-warning: never.yaml:4:67: policy "api": a burst of 0 denies every request, whatever the rate: leave it out, or write rate: 0/s too if that is meant
+	const warnings = `warning: never.yaml:3:18: attribute "rout" is not built in, so only your own code can send it: did you mean "route"?
+warning: never.yaml:4:38: attribute "usr" differs from "user" elsewhere in this file: did you mean "user"?
+warning: never.yaml:4:67: policy "api": a burst of 0 denies every request, whatever the rate: remove it, or also write rate: 0/s if that is intended
 `
 	drossel(t, "", "policy", "validate", "never.yaml").wants(t, said{cli.ExitYes, "never.yaml: 2 policies, 2 limits, 0 tiers, 0 overrides\n", warnings})
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -182,7 +182,7 @@ func TestPolicyInitOverwritesNothing(t *testing.T) {
 	drossel(t, "", "policy", "init", "--for", "api", "--out", "b.yaml").wants(t,
 		said{cli.ExitNo, "", "drossel: b_test.yaml already exists: choose another file with --out\n"})
 	drossel(t, "", "policy", "init", "--for", "web").wants(t,
-		said{cli.ExitNo, "", "drossel: --for: there is nothing to begin with for \"web\", want api, llm, b2b\n"})
+		said{cli.ExitNo, "", "drossel: --for: unknown template \"web\", want api, llm, b2b\n"})
 	drossel(t, "", "policy", "init").wants(t, said{cli.ExitNo, "", "drossel: --for is missing, want api, llm, b2b\n"})
 	drossel(t, "", "policy", "init", "--for", "api", "--out", "no/a.yaml").wants(t,
 		said{cli.ExitUnknown, "", "drossel: open no/a.yaml: no such file or directory\n"})

@@ -83,7 +83,7 @@ func importEnvoy(cmd *cobra.Command, files []envoyimport.File, lossy bool) error
 	others := 0
 	for _, n := range res.Notes {
 		how := "note: "
-		if n.Decides {
+		if n.ChangesDecisions {
 			others, how = others+1, "decisions differ: "
 		}
 		if _, err := fmt.Fprintln(cmd.ErrOrStderr(), how+n.String()); err != nil {

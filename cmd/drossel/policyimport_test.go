@@ -13,12 +13,12 @@ func TestPolicyImportEnvoy(t *testing.T) {
 		"mesh.yaml": "domain: mesh\ndescriptors:\n- {key: user, quota_mode: true, rate_limit: {unit: hour, requests_per_unit: 5}}\n",
 		"bad.yaml":  "domain: bad\ndescriptors:\n- {key: user, rate_limit: {unit: minuts}}\n",
 	})
-	const noted = "note: edge.yaml:3: detailed_metric: metrics here"
+	const noted = "note: edge.yaml:3: detailed_metric: Drossel labels metrics"
 	written := drossel(t, "", "policy", "import", "envoy", "edge.yaml")
 	if written.code != cli.ExitYes || !strings.HasPrefix(written.errors, noted) || !strings.Contains(written.out, "\n  edge.user:\n") {
 		t.Errorf("%+v", written)
 	}
-	if warned := "\nwarning: edge.yaml:3: rate_limit: this limit and the others of the file do not hold for costs that Envoy charges when the response "; !strings.Contains(written.errors, warned) {
+	if warned := "\nwarning: edge.yaml:3: rate_limit: the limits in this file are not enforced for costs that Envoy charges after the response "; !strings.Contains(written.errors, warned) {
 		t.Errorf("%s\nwant%s", written.errors, warned)
 	}
 	valid := drossel(t, written.out, "policy", "validate", "-")

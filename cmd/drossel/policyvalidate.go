@@ -101,7 +101,7 @@ func validate(name string, text []byte, level int) (*validation, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	v := &validation{File: name, Valid: true, Errors: []problem{}, Warnings: problemsOf(review.Doubts(name, text, set))}
+	v := &validation{File: name, Valid: true, Errors: []problem{}, Warnings: problemsOf(review.Warnings(name, text, set))}
 	v.summary = fmt.Sprintf("%s: %s\n", name, review.Count(set))
 	if level > 0 {
 		v.Errors = problemsOf(unsupportedAt(level, name, set))
@@ -129,7 +129,7 @@ func (v *validation) print(cmd *cobra.Command) error {
 
 // warn prints what is legal in a set of policies and still surely a mistake.
 func warn(out io.Writer, name string, text []byte, set *policy.Set) error {
-	for _, p := range review.Doubts(name, text, set) {
+	for _, p := range review.Warnings(name, text, set) {
 		if _, err := fmt.Fprintln(out, "warning:", p); err != nil {
 			return err
 		}

@@ -48,13 +48,13 @@ func TestReplayFindsClients(t *testing.T) {
 		format string
 	}{
 		"combined":            {combined, "combined or common (Apache, nginx)"},
-		"vhost_combined":      {func(ip string, m int) string { return "www.shop.example:443 " + combined(ip, m) }, "with the site"},
-		"docker compose logs": {func(ip string, m int) string { return "web-1  | " + combined(ip, m) }, "behind docker compose logs"},
-		"kubectl logs":        {func(ip string, m int) string { return "[pod/web-7d9/nginx] " + combined(ip, m) }, "behind kubectl logs --prefix"},
-		"syslog":              {func(ip string, m int) string { return "Dec 24 08:00:00 web1 nginx: " + combined(ip, m) }, "behind syslog"},
+		"vhost_combined":      {func(ip string, m int) string { return "www.shop.example:443 " + combined(ip, m) }, "with a virtual host prefix"},
+		"docker compose logs": {func(ip string, m int) string { return "web-1  | " + combined(ip, m) }, "via docker compose logs"},
+		"kubectl logs":        {func(ip string, m int) string { return "[pod/web-7d9/nginx] " + combined(ip, m) }, "via kubectl logs --prefix"},
+		"syslog":              {func(ip string, m int) string { return "Dec 24 08:00:00 web1 nginx: " + combined(ip, m) }, "via syslog"},
 		"Caddy": {func(ip string, m int) string {
 			return fmt.Sprintf(`{"ts":%d.5,"logger":"http.log.access","msg":"handled request","request":{"remote_ip":%q,"client_ip":%[2]q,"method":"GET","uri":"/"},"status":200}`, 1798099200+60*m, ip)
-		}, "JSON of Caddy"},
+		}, "Caddy JSON"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := drossel(t, visits(10, tt.write), "replay", "-", "--rate", "2/min", "--json")
@@ -140,7 +140,7 @@ func TestReplayOfDamaged(t *testing.T) {
 	whole := zipped(t, visits(10, combined))
 	folder(t, map[string]string{"access.log.gz": whole[:len(whole)-8]})
 	got := drossel(t, "", "replay", "access.log.gz")
-	if got.code != cli.ExitUnknown || !strings.Contains(got.out, "requests         30") || !strings.Contains(got.errors, "access.log.gz: damaged data: it ends early") {
+	if got.code != cli.ExitUnknown || !strings.Contains(got.out, "requests         30") || !strings.Contains(got.errors, "access.log.gz: corrupt data: truncated") {
 		t.Errorf("%+v", got)
 	}
 }

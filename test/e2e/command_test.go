@@ -86,7 +86,7 @@ func TestReplay(t *testing.T) {
 		if first == "" {
 			first = text
 			r.wants(t, 0, "requests         53", "admitted         43", "denied           10", "skipped           6",
-				"198.51.100.23", "lines not understood (the first 5 of 6)")
+				"198.51.100.23", "unparsable lines (the first 5 of 6)")
 		}
 		if text != first {
 			t.Errorf("with %d nodes it says something else:\n%s\nand with one:\n%s", nodes, text, first)

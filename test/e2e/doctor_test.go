@@ -58,7 +58,7 @@ func TestDoctor(t *testing.T) {
 		join = []string{"--join", nodes[0].gossip}
 	}
 	for _, d := range nodes {
-		diagnosed(t, d, 0, "All is well in a cluster of 3 nodes.\n")
+		diagnosed(t, d, 0, "No problems found in a cluster of 3 nodes.\n")
 	}
 
 	redis.say(t, "CONFIG SET maxmemory 1gb")
@@ -90,7 +90,7 @@ func TestDoctorFirewall(t *testing.T) {
 	startSwift(t, "--name", "n3", "--join", nodes[0].gossip, "--join-timeout", "1s",
 		"--gossip", gossip.behind, "--gossip-advertise", gossip.own, "--peer", "127.0.0.1:0", "--peer-advertise", peer.own)
 	diagnosed(t, nodes[1], 1, "ports, at n1 and n2\n  The gossip port "+gossip.own+" of n3 answers over TCP, but not over UDP",
-		"n3 runs, but its peer port "+peer.own+" is not reached")
+		"n3 is running, but its peer port "+peer.own+" is unreachable")
 }
 
 // TestDoctorServe examines nodes that would not start, or not join.
@@ -102,17 +102,17 @@ func TestDoctorServe(t *testing.T) {
 	seed := start(t, "--name", "n1", "--secret-file", secret, "--data-dir", busy, "--admin-token-file", file(t, "admin", run(t, "token", "text").stdout))
 	config := file(t, "drossel.yaml", "join: ["+seed.gossip+"]\nsecret-file: "+secret)
 	try := func(args ...string) result { return doctorServe(t, append(args, "--config", config)...) }
-	if r := try(); r.code != 0 || r.stdout+r.stderr != "All is well for a node on this machine.\n" {
+	if r := try(); r.code != 0 || r.stdout+r.stderr != "No problems found for a node on this machine.\n" {
 		t.Errorf("%+v", r)
 	}
-	try("--secret-file", file(t, "secret", "another one of sixteen bytes")).wants(t, 1, "hangs up", "--secret-file")
+	try("--secret-file", file(t, "secret", "another one of sixteen bytes")).wants(t, 1, "closes the connection", "--secret-file")
 	try("--secret-file", filepath.Join(dir, "none")).wants(t, 1, "1 problem", "read the secret", "No seed was tried")
-	try("--partitions", "31").wants(t, 1, "has another ring", "1021")
-	try("--data-dir", dir).wants(t, 1, "has the name of this node")
+	try("--partitions", "31").wants(t, 1, "has different ring parameters", "1021")
+	try("--data-dir", dir).wants(t, 1, "has the same name as this node")
 	try("--data-dir", busy, "--http", seed.http).wants(t, 1, "2 problems", "Another process", "--http "+seed.http+" is in use")
 	try("--data-dir", busy, "--gossip", seed.gossip, "--peer", seed.peer).wants(t, 1, "already runs")
-	try("--data-dir", filepath.Dir(file(t, "drossel.db", "no database"))).wants(t, 1, "can't be read")
-	try("--data-dir", secret, "--tls-cert", secret).wants(t, 1, "2 problems", "can't be written", "no certificate")
+	try("--data-dir", filepath.Dir(file(t, "drossel.db", "no database"))).wants(t, 1, "cannot be read")
+	try("--data-dir", secret, "--tls-cert", secret).wants(t, 1, "2 problems", "is not writable", "no certificate")
 	try("--policy", file(t, "limits.yaml", policies)).wants(t, 1, "durable limits of api and llm")
 
 	ours, other := authority.New(t, "ours"), authority.New(t, "other")
@@ -124,7 +124,7 @@ func TestDoctorServe(t *testing.T) {
 	run(t, "doctor", "--addr", stranger.URL).wants(t, 2, "drossel doctor serve")
 	r := try("--policy-consul", "limits", "--consul", stranger.URL, "--redis", "unix://ann:hush@"+filepath.Join(dir, "none"), "--usage-when-full", "x",
 		"--data-dir", secret+"/\x1b[2J")
-	if r.wants(t, 1, "4 problems", "without its own policies", "can't decide"); strings.Contains(r.stdout+r.stderr, "hush") || strings.Contains(r.stdout, "\x1b") {
+	if r.wants(t, 1, "4 problems", "without its own policies", "cannot decide"); strings.Contains(r.stdout+r.stderr, "hush") || strings.Contains(r.stdout, "\x1b") {
 		t.Error("a password or a control character is shown")
 	}
 
@@ -147,7 +147,7 @@ func TestDoctorServe(t *testing.T) {
 // examinedBeside is for n1 and n3 of a released version, and n2 of this one.
 func examinedBeside(t *testing.T, nodes []*daemon) {
 	if strings.Contains(run(t, "doctor", "--addr", nodes[0].http).stderr, "older version") {
-		diagnosed(t, nodes[1], 1, "warning: versions, at n1 and n3\n  The node is of an earlier version")
+		diagnosed(t, nodes[1], 1, "warning: versions, at n1 and n3\n  The node runs an older version")
 	}
 	doctorServe(t, "--join", nodes[0].gossip, "--label", path.Dir(t.Name())).wants(t, 0)
 }

@@ -76,7 +76,7 @@ func TestRedisInspect(t *testing.T) {
 	}
 	// Doors say that they have all served scripts, and are a cluster.
 	nodes := cluster(t, 2, "--redis-door", "127.0.0.1:0")
-	run(t, "redis", "inspect", nodes[0].redis).wants(t, 2, nodes[1].redis, "Kong 3.4.0", "with a difference", "INFO has not told")
+	run(t, "redis", "inspect", nodes[0].redis).wants(t, 2, nodes[1].redis, "Kong 3.4.0", "with a difference", "INFO did not report")
 	run(t, "redis", "inspect").wants(t, 2, "give the URL of a Redis")
 	run(t, "redis", "scripts", "--wide").wants(t, 0, "895b92e1712734e1b464999be23953485475357b")
 }

@@ -126,6 +126,6 @@ func (o *Options) hostFacts(strictClient *strict.Client) func(context.Context, *
 func (o *Options) probe(strictClient *strict.Client) *doctor.Probe {
 	return &doctor.Probe{
 		DataDir: o.dataDir, UsageDir: o.metering.meter.Dir,
-		Doors: o.access.tls.files, Peers: o.node.PeerTLS, Redis: strictClient,
+		Listeners: o.access.tls.files, Peers: o.node.PeerTLS, Redis: strictClient,
 	}
 }

@@ -224,7 +224,7 @@ func (w *policyWatcher) found(f source.Found) {
 	}
 	w.log.InfoContext(logflood.Always(),
 		"policies found", "source", f.Name, "revision", f.Revision, "policies", set.Len())
-	for _, warning := range review.Doubts(f.Name, f.Text, set) {
+	for _, warning := range review.Warnings(f.Name, f.Text, set) {
 		w.log.Warn("the policies are surely not meant so; they apply as written until you correct them",
 			"at", warning.String())
 	}

@@ -32,7 +32,7 @@ const (
 type shares struct {
 	tokens              callers.Tokens
 	connections, checks *callers.Pool
-	clients, admin      *callers.Door
+	clients, admin      *callers.Gate
 	waiting             waitingShares
 }
 
@@ -50,8 +50,8 @@ func newShares(connections int64, log *slog.Logger) *shares {
 		checks:      callers.NewPool(maxChecks),
 		waiting:     newWaitingShares(connections),
 	}
-	s.clients = callers.NewDoor(s.connections, log)
-	s.admin = callers.NewDoor(callers.NewPool(adminConnections), log)
+	s.clients = callers.NewGate(s.connections, log)
+	s.admin = callers.NewGate(callers.NewPool(adminConnections), log)
 	return s
 }
 
@@ -59,9 +59,9 @@ func newShares(connections int64, log *slog.Logger) *shares {
 // connections.
 func (s *shares) limitConnections(flag string, l net.Listener) net.Listener {
 	if flag == "--admin" {
-		return s.admin.Over(l)
+		return s.admin.Wrap(l)
 	}
-	return s.clients.Over(l)
+	return s.clients.Wrap(l)
 }
 
 func (s *shares) metrics() []prometheus.Collector {
@@ -128,7 +128,7 @@ func (s *shares) hook(next door.Authenticate) door.Authenticate {
 		}
 		if token, ok := access.TokenOf(ctx); ok {
 			caller := s.tokens.Caller(token)
-			ctx = context.WithValue(ctx, tokenKey{}, tokenCaller{caller, !callers.CountFor(remoteAddr(ctx), caller)})
+			ctx = context.WithValue(ctx, tokenKey{}, tokenCaller{caller, !callers.ChargeTo(remoteAddr(ctx), caller)})
 		}
 		return ctx, nil
 	}
@@ -171,7 +171,7 @@ func acquire(ctx context.Context, pool *callers.Pool, n int64) (*callers.Caller,
 
 func release(c *callers.Caller, pool *callers.Pool, n int64) {
 	if c != nil {
-		pool.Give(&c.Checks, n)
+		pool.Release(&c.Checks, n)
 	}
 }
 
@@ -205,13 +205,13 @@ func (w *waitingShares) enter(ctx context.Context, n int64) (leave func()) {
 	case !w.checks.Take(&c.Waits, n):
 		return nil
 	case ctx.Value(remoteAddrKey{}) == nil:
-		return func() { w.checks.Give(&c.Waits, n) }
+		return func() { w.checks.Release(&c.Waits, n) }
 	case !w.connections.Take(&c.WaitingConnections, 1):
-		w.checks.Give(&c.Waits, n)
+		w.checks.Release(&c.Waits, n)
 		return nil
 	}
 	return func() {
-		w.checks.Give(&c.Waits, n)
-		w.connections.Give(&c.WaitingConnections, 1)
+		w.checks.Release(&c.Waits, n)
+		w.connections.Release(&c.WaitingConnections, 1)
 	}
 }
