@@ -112,12 +112,12 @@ func TestDoctorServe(t *testing.T) {
 	try("--data-dir", busy, "--http", seed.http).wants(t, 1, "2 problems", "Another process", "--http "+seed.http+" is in use")
 	try("--data-dir", busy, "--gossip", seed.gossip, "--peer", seed.peer).wants(t, 1, "already runs")
 	try("--data-dir", filepath.Dir(file(t, "drossel.db", "no database"))).wants(t, 1, "cannot be read")
-	try("--data-dir", secret, "--tls-cert", secret).wants(t, 1, "2 problems", "is not writable", "no certificate")
+	try("--data-dir", secret, "--tls-cert", secret).wants(t, 1, "2 problems", "is not writable", "not a PEM certificate")
 	try("--policy", file(t, "limits.yaml", policies)).wants(t, 1, "durable limits of api and llm")
 
 	ours, other := authority.New(t, "ours"), authority.New(t, "other")
 	try("--tls-cert", ending(t, ours, -time.Hour), "--peer-cert", ending(t, other, time.Hour), "--peer-ca", file(t, "ca.pem", string(ours.PEM))).
-		wants(t, 1, "2 problems", "expired on", "not by one of the authorities")
+		wants(t, 1, "2 problems", "expired on", "not signed by a CA in the bundle")
 
 	stranger := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no", http.StatusForbidden) }))
 	defer stranger.Close()
