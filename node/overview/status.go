@@ -25,8 +25,8 @@ type Status struct {
 	// AuthoritySecs is how much longer the node may decide without hearing from another member. It is 0
 	// if the node may not decide, and nil in a static cluster.
 	AuthoritySecs *float64 `json:"authority_seconds,omitempty"`
-	// Waits describes what keeps the node from working fully and what to do about it, as in
-	// "has met nobody: ...". It is empty if nothing does.
+	// Waits describes what keeps the node from working fully, and what to do about it. It is empty if
+	// nothing does.
 	Waits string `json:"waits,omitempty"`
 	// Policies names the policies in force: "edition 3 (4f1c09ab)", "file limits.yaml (08c13fd2)" or
 	// "none". PolicyError is what is wrong with them, or with newer ones that could not be applied.
