@@ -3,5 +3,5 @@
 // what the caller's access token allows, and package api carries the messages and implements the
 // client.
 //
-// It does not keep an account of tokens, which package lease does, nor does it know the network.
+// It does not account for leased tokens, which package lease does, and contains no network code.
 package lending

@@ -9,85 +9,92 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Lender lends tokens to clients. Its methods are called from many goroutines at once.
+// A Lender leases tokens to clients. Its methods must be safe for concurrent use.
 type Lender interface {
-	// Name is the name by which decisions know the node.
+	// Name returns the node's name, as it appears in decisions.
 	Name() string
-	// Lend returns one grant for each request, in the same order. caller tells callers apart, and is never shown.
+	// Lend returns one grant for each request, in the same order. caller is an opaque identity that
+	// distinguishes callers, and is never displayed.
 	Lend(ctx context.Context, caller string, reqs []Request) []Grant
 }
 
-// Request is what a client says about a check that it makes often.
+// A Request is a client's lease request for a check that it makes often.
 type Request struct {
-	// Check is that check. Its Cost counts only with a Turn.
+	// Check is the check that the lease is for. Its Cost is used only with a Turn.
 	Check policy.Request
-	// Holder is a random number that names the client's purse for this check.
+	// Holder is a random ID of the client's lease entry for this check.
 	Holder uint64
-	// Terms is the Terms.ID that the client goes by. 0 asks for the terms.
+	// Terms is the ID of the Terms that the client uses. 0 requests the terms.
 	Terms uint64
-	// Lease asks for tokens or returns them. If it is nil, the client only has its terms confirmed.
+	// Lease requests or returns tokens. If it is nil, the request only revalidates the terms.
 	Lease *lease.Request
-	// Decided is what the client has decided since its last request.
+	// Decided reports the client's local decisions since its last request.
 	Decided Decided
-	// Turn, if set, asks the owner of the key to decide the check now. Lease is nil then.
+	// Turn, if set, asks the key's owner to decide the check now. Lease must then be nil.
 	Turn *Turn
 }
 
-// Turn is what a client says with a check that it cannot decide itself.
+// A Turn accompanies a check that the client cannot decide locally.
 type Turn struct {
 	Demand lease.Demand
-	// Home names the node that the client would ask if the owner sent it away; "" if there is none.
+	// Home is the node that the client would use if the owner redirected it, or "" if there is
+	// none.
 	Home string
 }
 
-// NextTurn is what the owner answers to a Turn.
+// NextTurn is the owner's response to a Turn.
 type NextTurn struct {
-	// Decision is that of the check.
+	// Decision is the decision of the check.
 	Decision policy.Decision
-	// Deny says which checks the client is to deny itself.
+	// Deny is a deny lease: it tells the client which checks to deny locally.
 	Deny lease.Deny
-	// Away is for how long it is to ask its Home.
+	// Away is how long the client should send the check to its Home instead of the owner.
 	Away time.Duration
 }
 
-// Decided counts checks that a client has decided, for metrics and for the reasons of denials. No limit depends on it.
+// Decided counts a client's local decisions, for metrics and for explaining denials. No limit
+// depends on it.
 type Decided struct {
 	Allowed, Denied uint32
-	// Tokens is the cost of the allowed checks.
+	// Tokens is the total cost of the allowed checks.
 	Tokens int64
-	// Last is the last denial, Which its limit, and Cost that of its check.
+	// Last is the most recent denial, Which is the index of its limit, and Cost is the cost of its
+	// check.
 	Last  bucket.Decision
 	Which int
 	Cost  int64
 }
 
-// Grant answers a Request. The zero Grant refuses: the client has to return its lease, and ask for each check.
+// A Grant is the response to a Request. The zero Grant is a refusal: the client must return its
+// lease and forward every check.
 type Grant struct {
-	// Confirmed says that the client may decide the check by its terms.
+	// Confirmed reports that the client may decide the check with its terms.
 	Confirmed bool
-	// Terms are set if they were asked for.
+	// Terms is set if the request asked for the terms.
 	Terms *Terms
-	// Lease is the answer of the key's owner. It is nil if there is none, and the client then repeats its request.
+	// Lease is the response of the key's owner. If it is nil, the client retries its request.
 	Lease *lease.Answer
 	// Owner names the node that owns the key, if one is known.
 	Owner string
 	// Denial is the ID for the client's next denials, if it has reported some.
 	Denial policy.DenialID
-	// Turn is nil unless the node has decided the check of a Request with a Turn.
+	// Turn is set only if the node decided the check of a Request with a Turn.
 	Turn *NextTurn
 }
 
 // Terms are what a client needs to decide a check as a node would.
 type Terms struct {
-	// ID is never 0. It changes with the bucket of the check, and with its limits.
+	// ID is never 0. It changes whenever the check's bucket or limits change.
 	ID uint64
 	lease.Terms
 	Limits []bucket.Limit
-	// Decisions has for each limit what all its decisions share: Policy, LimitName, Unit, Limit and Window.
+	// Decisions holds, for each limit, the fields that all its decisions share: Policy, LimitName,
+	// Unit, Limit and Window.
 	Decisions []policy.Decision
 }
 
-// Covers says whether a lease can decide checks of this kind at all: those that just take a number of requests.
+// Covers reports whether req is eligible for a lease, which requires a plain check that only
+// consumes a number of requests.
 func Covers(req *policy.Request) bool {
 	return req.Limit == nil && req.Costs == nil && req.ID == "" && !req.CheckOnly && !req.Refund && req.Ago == 0 &&
 		0 <= req.Cost && req.Cost <= bucket.MaxTokens

@@ -162,7 +162,7 @@ func TestRandomDelaysKeepOrder(t *testing.T) {
 }
 
 // Every delay is asked for with the addresses of the direction that the frame takes.
-func TestDelayNeedsNoOneElse(t *testing.T) {
+func TestDelayNeedsNoOtherTraffic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &mem.Network{After: after, Delay: func(from, to string) time.Duration {
 			if from == "c" || to == "c" {

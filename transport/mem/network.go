@@ -10,34 +10,38 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// ErrNoSuchAddress is returned by Dial for an address where nobody listens, as a refused connection is.
-var ErrNoSuchAddress = errors.New("nobody listens at this address")
+// ErrNoSuchAddress is returned by Dial if no node listens at the address. It corresponds to a
+// refused connection.
+var ErrNoSuchAddress = errors.New("no node is listening at this address")
 
 // Network connects nodes in one process. The zero value is a network without delays; all methods are safe for
 // concurrent use.
 type Network struct {
-	// Delay says how long a frame is under way between two addresses. Nil means no time at all.
+	// Delay returns the latency of a frame between two addresses. If it is nil, there is no
+	// latency.
 	Delay func(from, to string) time.Duration
-	// After calls f once d has passed; it is needed only with Delay. time.AfterFunc serves.
+	// After calls f once d has passed, for example with time.AfterFunc. It is required only with
+	// Delay.
 	After func(d time.Duration, f func())
 
 	mu    sync.Mutex
 	nodes map[string]*Node
-	pairs map[[2]string]*direction
+	links map[[2]string]*link
 }
 
-// direction is one ordered pair of addresses.
-type direction struct {
+// A link is the state of the network in one direction between two addresses.
+type link struct {
 	cut    bool
-	healed chan struct{} // closed when the cut ends; nil while there is none
+	healed chan struct{} // closed when the cut is healed
 	pipes  map[*pipe]struct{}
 }
 
-// Node is one place on a network. It implements the network that a node of the cluster needs.
+// A Node is one address on a Network. It implements the peer network interface that a cluster node
+// uses.
 type Node struct {
 	net    *Network
 	addr   string
-	own    transport.Hello
+	local  transport.Hello
 	secret []byte
 
 	mu      sync.Mutex
@@ -47,13 +51,13 @@ type Node struct {
 	serving sync.WaitGroup
 }
 
-// Node returns the place at addr, from which nodes that say hello with own can be dialed. Frame versions that own
-// leaves at zero are those of this build.
-func (n *Network) Node(addr string, own transport.Hello, secret []byte) *Node {
-	return &Node{net: n, addr: addr, own: own.WithVersions(), secret: secret, peers: make(map[*peer]struct{})}
+// Node returns a node at addr that identifies itself with local in handshakes. Zero frame versions
+// in local default to those of this build.
+func (n *Network) Node(addr string, local transport.Hello, secret []byte) *Node {
+	return &Node{net: n, addr: addr, local: local.WithVersions(), secret: secret, peers: make(map[*peer]struct{})}
 }
 
-// Listen opens the place to those who dial it, and returns its address.
+// Listen starts accepting connections, which h serves, and returns the node's address.
 func (d *Node) Listen(h transport.Handler) (string, error) {
 	d.net.mu.Lock()
 	defer d.net.mu.Unlock()
@@ -68,10 +72,10 @@ func (d *Node) Listen(h transport.Handler) (string, error) {
 	return d.addr, nil
 }
 
-// Dial opens a connection to the place at addr. It blocks while the way there or back is cut, until ctx ends.
+// Dial connects to the node at addr. While either direction is cut, it blocks until ctx is done.
 func (d *Node) Dial(ctx context.Context, addr string) (transport.Peer, error) {
-	for _, way := range [][2]string{{d.addr, addr}, {addr, d.addr}} {
-		if err := d.net.passable(ctx, way); err != nil {
+	for _, route := range [][2]string{{d.addr, addr}, {addr, d.addr}} {
+		if err := d.net.awaitLink(ctx, route); err != nil {
 			return nil, err
 		}
 	}
@@ -105,20 +109,20 @@ func (d *Node) Close() error {
 	return nil
 }
 
-// Cut stops what goes from one address to another, in that direction only: frames wait, and dials in either direction
-// block, until Heal.
+// Cut partitions the network in one direction. Until Heal is called, frames in that direction are
+// held, and dials in either direction block.
 func (n *Network) Cut(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if d := n.direction([2]string{from, to}); !d.cut {
+	if d := n.linkLocked([2]string{from, to}); !d.cut {
 		d.cut, d.healed = true, make(chan struct{})
 	}
 }
 
-// Heal undoes Cut: what waited arrives, in order.
+// Heal undoes Cut, and delivers the held frames in order.
 func (n *Network) Heal(from, to string) {
 	n.mu.Lock()
-	d := n.direction([2]string{from, to})
+	d := n.linkLocked([2]string{from, to})
 	if !d.cut {
 		n.mu.Unlock()
 		return
@@ -135,30 +139,30 @@ func (n *Network) Heal(from, to string) {
 	}
 }
 
-// direction returns the record of an ordered pair. The lock is held.
-func (n *Network) direction(way [2]string) *direction {
-	if n.pairs == nil {
-		n.pairs = make(map[[2]string]*direction)
+// linkLocked returns the link for route, and creates it if necessary. n.mu must be held.
+func (n *Network) linkLocked(route [2]string) *link {
+	if n.links == nil {
+		n.links = make(map[[2]string]*link)
 	}
-	d := n.pairs[way]
+	d := n.links[route]
 	if d == nil {
-		d = &direction{pipes: make(map[*pipe]struct{})}
-		n.pairs[way] = d
+		d = &link{pipes: make(map[*pipe]struct{})}
+		n.links[route] = d
 	}
 	return d
 }
 
-func (n *Network) isCut(way [2]string) bool {
+func (n *Network) isCut(route [2]string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.pairs[way] != nil && n.pairs[way].cut
+	return n.links[route] != nil && n.links[route].cut
 }
 
-// passable waits until a direction is not cut.
-func (n *Network) passable(ctx context.Context, way [2]string) error {
+// awaitLink blocks while route is cut, or until ctx is done.
+func (n *Network) awaitLink(ctx context.Context, route [2]string) error {
 	for {
 		n.mu.Lock()
-		d := n.direction(way)
+		d := n.linkLocked(route)
 		cut, healed := d.cut, d.healed
 		n.mu.Unlock()
 		if !cut {
@@ -166,7 +170,7 @@ func (n *Network) passable(ctx context.Context, way [2]string) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("dial %s: %w", way[1], ctx.Err())
+			return fmt.Errorf("dial %s: %w", route[1], ctx.Err())
 		case <-healed:
 		}
 	}

@@ -10,41 +10,41 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// pipe is one direction of one stream: frames under way, then frames that have arrived.
+// A pipe is one direction of one stream.
 type pipe struct {
-	net *Network
-	way [2]string
+	net   *Network
+	route [2]string
 
-	mu      sync.Mutex
-	flight  [][]byte // sent, not arrived; oldest first
-	due     int      // how many of them would have arrived by now if the way had not been cut
-	arrived [][]byte
-	closed  bool
-	ended   bool          // nothing more is sent; what is under way still arrives
-	wake    chan struct{} // holds one token while there may be something to receive
+	mu         sync.Mutex
+	inFlight   [][]byte // sent but not yet delivered, oldest first
+	due        int      // number of frames in inFlight whose delay has passed, but that a cut is holding
+	arrived    [][]byte
+	closed     bool
+	sendClosed bool          // the sender has finished; frames in flight are still delivered
+	wake       chan struct{} // signalled when there may be something to receive
 }
 
 func (n *Network) pipe(from, to string) *pipe {
-	p := &pipe{net: n, way: [2]string{from, to}, wake: make(chan struct{}, 1)}
+	p := &pipe{net: n, route: [2]string{from, to}, wake: make(chan struct{}, 1)}
 	n.mu.Lock()
-	n.direction(p.way).pipes[p] = struct{}{}
+	n.linkLocked(p.route).pipes[p] = struct{}{}
 	n.mu.Unlock()
 	return p
 }
 
 func (p *pipe) send(frame []byte) error {
 	if len(frame) > transport.MaxFrameBytes {
-		return fmt.Errorf("a frame of %d bytes, want at most %d", len(frame), transport.MaxFrameBytes)
+		return fmt.Errorf("frame has %d bytes, want at most %d", len(frame), transport.MaxFrameBytes)
 	}
 	p.mu.Lock()
-	if p.closed || p.ended {
+	if p.closed || p.sendClosed {
 		p.mu.Unlock()
 		return io.ErrClosedPipe
 	}
-	p.flight = append(p.flight, bytes.Clone(frame))
+	p.inFlight = append(p.inFlight, bytes.Clone(frame))
 	p.mu.Unlock()
 	if p.net.Delay != nil {
-		if d := p.net.Delay(p.way[0], p.way[1]); d > 0 {
+		if d := p.net.Delay(p.route[0], p.route[1]); d > 0 {
 			p.net.After(d, p.arrive)
 			return nil
 		}
@@ -53,12 +53,12 @@ func (p *pipe) send(frame []byte) error {
 	return nil
 }
 
-// arrive brings the oldest frame under way to the other end. Frames with different delays still arrive in order: each
-// arrival is that of whichever frame is next.
+// arrive delivers the oldest frame in flight, unless the link is cut. It runs when any frame's
+// delay has passed, so frames stay in order even if their delays differ.
 func (p *pipe) arrive() {
 	p.mu.Lock()
 	p.due++
-	if !p.net.isCut(p.way) {
+	if !p.net.isCut(p.route) {
 		p.deliverLocked()
 	}
 	p.mu.Unlock()
@@ -71,9 +71,9 @@ func (p *pipe) heal() {
 }
 
 func (p *pipe) deliverLocked() {
-	n := min(p.due, len(p.flight))
-	p.arrived = append(p.arrived, p.flight[:n]...)
-	p.flight = p.flight[n:]
+	n := min(p.due, len(p.inFlight))
+	p.arrived = append(p.arrived, p.inFlight[:n]...)
+	p.inFlight = p.inFlight[n:]
 	p.due = 0
 	p.signal()
 }
@@ -98,7 +98,7 @@ func (p *pipe) recv() ([]byte, error) {
 			}
 			return frame, nil
 		}
-		closed := p.closed || p.ended && len(p.flight) == 0
+		closed := p.closed || p.sendClosed && len(p.inFlight) == 0
 		p.mu.Unlock()
 		if closed {
 			p.signal() // for the next call
@@ -108,10 +108,10 @@ func (p *pipe) recv() ([]byte, error) {
 	}
 }
 
-// end is the orderly end by the sender.
-func (p *pipe) end() {
+// closeSend closes the pipe gracefully: frames in flight are still delivered.
+func (p *pipe) closeSend() {
 	p.mu.Lock()
-	p.ended = true
+	p.sendClosed = true
 	p.signal()
 	p.mu.Unlock()
 }
@@ -119,11 +119,11 @@ func (p *pipe) end() {
 func (p *pipe) close() {
 	p.mu.Lock()
 	p.closed = true
-	p.flight = nil
+	p.inFlight = nil
 	p.signal()
 	p.mu.Unlock()
 	p.net.mu.Lock()
-	delete(p.net.direction(p.way).pipes, p)
+	delete(p.net.linkLocked(p.route).pipes, p)
 	p.net.mu.Unlock()
 }
 
@@ -138,7 +138,7 @@ func (s stream) close() {
 	s.in.close()
 }
 
-// peer is a connection seen from the side that dialed.
+// A peer is the dialing side of a connection.
 type peer struct {
 	hello        transport.Hello
 	checks, bulk stream
@@ -146,7 +146,7 @@ type peer struct {
 	cancel       context.CancelFunc
 }
 
-// connect opens both streams to another node and shakes hands on each.
+// connect opens both streams to another node, and performs the handshake on each.
 func (d *Node) connect(ctx context.Context, to *Node) (transport.Peer, error) {
 	serve, cancel := context.WithCancel(context.Background())
 	p := &peer{from: d, to: to, cancel: cancel}
@@ -155,10 +155,10 @@ func (d *Node) connect(ctx context.Context, to *Node) (transport.Peer, error) {
 		there, back := d.net.pipe(d.addr, to.addr), d.net.pipe(to.addr, d.addr)
 		*s, serving[i] = stream{out: there, in: back}, stream{out: back, in: there}
 	}
-	if !d.adopt(p, 0) {
+	if !d.register(p, 0) {
 		return nil, io.ErrClosedPipe
 	}
-	if !to.adopt(p, len(serving)) {
+	if !to.register(p, len(serving)) {
 		p.Close()
 		return nil, fmt.Errorf("dial %s: %w", to.addr, ErrNoSuchAddress)
 	}
@@ -168,18 +168,18 @@ func (d *Node) connect(ctx context.Context, to *Node) (transport.Peer, error) {
 		go func() {
 			defer to.serving.Done()
 			defer func() {
-				s.out.end()
+				s.out.closeSend()
 				s.in.close()
 			}()
-			if from, err := transport.Accept(s, to.own, to.secret); err == nil {
+			if from, err := transport.Accept(s, to.local, to.secret); err == nil {
 				to.handler.Serve(serve, from, from.Kind, s)
 			}
 		}()
 	}
 	for kind, s := range map[transport.Kind]stream{transport.Checks: p.checks, transport.Bulk: p.bulk} {
-		own := d.own
-		own.Kind = kind
-		hello, err := transport.Open(s, own, d.secret)
+		local := d.local
+		local.Kind = kind
+		hello, err := transport.Open(s, local, d.secret)
 		if err != nil {
 			p.Close()
 			return nil, err
@@ -193,21 +193,21 @@ func (d *Node) connect(ctx context.Context, to *Node) (transport.Peer, error) {
 	return p, nil
 }
 
-// adopt has a node close the connection when it closes, and wait for as many streams that it serves. It is false if the
-// node has closed already.
-func (d *Node) adopt(p *peer, serves int) bool {
+// register makes Close close p and wait for the given number of stream handlers. It returns false
+// if the node is already closed.
+func (d *Node) register(p *peer, handlers int) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
 		return false
 	}
 	d.peers[p] = struct{}{}
-	d.serving.Add(serves)
+	d.serving.Add(handlers)
 	return true
 }
 
 func (p *peer) Hello() transport.Hello   { return p.hello }
-func (p *peer) Version() uint8           { return transport.Version(p.from.own, p.hello) }
+func (p *peer) Version() uint8           { return transport.Version(p.from.local, p.hello) }
 func (p *peer) Checks() transport.Stream { return p.checks }
 func (p *peer) Bulk() transport.Stream   { return p.bulk }
 

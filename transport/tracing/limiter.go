@@ -6,14 +6,15 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Limiter decides checks, as door.Limiter does.
+// A Limiter decides checks. It has the same methods as door.Limiter.
 type Limiter interface {
 	Check(ctx context.Context, req policy.Request) (policy.Decision, error)
 	CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result
 	CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result
 }
 
-// Limiter returns next with a span for each call. For the middleware and the interceptor use Node: they need all its methods.
+// Limiter wraps next so that each call creates a span. The middleware and the interceptors need
+// more methods, so use Node for them.
 func (t *Tracer) Limiter(next Limiter) Limiter { return tracedLimiter{t, next} }
 
 type tracedLimiter struct {

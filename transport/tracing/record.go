@@ -22,7 +22,9 @@ func (t *Tracer) record(span trace.Span, d *policy.Decision, err error) {
 	}
 }
 
-// recordAll counts the results, and describes the first denial; without one, the first decision of a failure rule, of a limit, or at all.
+// recordAll records the size and outcome of a batch, and describes one of its decisions. In order
+// of preference, that is the first denial, the first fallback decision, the first decision by a
+// limit, or the first decision.
 func (t *Tracer) recordAll(span trace.Span, results []policy.Result) {
 	if !span.IsRecording() {
 		return
@@ -47,21 +49,27 @@ func (t *Tracer) recordAll(span trace.Span, results []policy.Result) {
 			other = cmp.Or(other, d)
 		}
 	}
-	span.SetAttributes(attribute.Int("drossel.batch.size", len(results)), attribute.Int("drossel.batch.denied", denied), attribute.Int("drossel.batch.failed", failed))
+	span.SetAttributes(
+		attribute.Int("drossel.batch.size", len(results)),
+		attribute.Int("drossel.batch.denied", denied),
+		attribute.Int("drossel.batch.failed", failed),
+	)
 	if d := cmp.Or(denial, degraded, limited, other); d != nil {
 		span.SetAttributes(attributesOf(d)...)
 	}
 	t.recordError(span, err)
 }
 
-// maxNameBytes bounds names, because a request that brings its own limit chooses that of its policy.
+// maxNameBytes truncates names, because a request with an inline limit can choose any policy name.
 const maxNameBytes = 256
 
 func attributesOf(d *policy.Decision) []attribute.KeyValue {
-	all := append(make([]attribute.KeyValue, 0, 9), attribute.Bool("drossel.degraded", d.Degraded))
+	attrs := append(make([]attribute.KeyValue, 0, 9), attribute.Bool("drossel.degraded", d.Degraded))
 	add := func(key, name string) {
-		if name != "" { // one text that is not UTF-8 would fail the export of all spans in its batch
-			all = append(all, attribute.String(key, strings.ToValidUTF8(name[:min(len(name), maxNameBytes)], string(utf8.RuneError))))
+		if name != "" {
+			// A single string that is not UTF-8 would fail the export of a whole batch of spans.
+			name = strings.ToValidUTF8(name[:min(len(name), maxNameBytes)], string(utf8.RuneError))
+			attrs = append(attrs, attribute.String(key, name))
 		}
 	}
 	verdict := "denied"
@@ -74,7 +82,7 @@ func attributesOf(d *policy.Decision) []attribute.KeyValue {
 	add("drossel.node", d.Node)
 	add("drossel.refusal", d.Refusal.String())
 	if d.Waited > 0 {
-		all = append(all, attribute.Float64("drossel.waited", d.Waited.Seconds()))
+		attrs = append(attrs, attribute.Float64("drossel.waited", d.Waited.Seconds()))
 	}
 	if d.DecidedBy != policy.Unknown {
 		add("drossel.decided_by", d.DecidedBy.String())
@@ -83,22 +91,23 @@ func attributesOf(d *policy.Decision) []attribute.KeyValue {
 		add("drossel.denial", d.Denial.String())
 	}
 	if d.LimitName != "" {
-		all = append(all, attribute.Int64("drossel.remaining", d.Remaining))
+		attrs = append(attrs, attribute.Int64("drossel.remaining", d.Remaining))
 	}
 	if d.ShadowDenied {
-		all = append(all, attribute.Bool("drossel.shadow_denied", true))
+		attrs = append(attrs, attribute.Bool("drossel.shadow_denied", true))
 	}
-	return all
+	return attrs
 }
 
-// recordFailure records that the backend has failed, which is no error of the limiter.
+// recordFailure records a failure of the backend. It is not an error of the limiter, so the span's
+// status is unchanged.
 func recordFailure(ctx context.Context, span trace.Span) {
 	if span.IsRecording() && policy.HasFailure(ctx) {
 		span.SetAttributes(attribute.Bool("drossel.backend_failed", true))
 	}
 }
 
-// recordError records the type of an error. Its text may quote a key.
+// recordError records only the type of an error, because its message may quote a key.
 func (t *Tracer) recordError(span trace.Span, err error) {
 	if err != nil && span.IsRecording() {
 		kind := t.errorType(err)

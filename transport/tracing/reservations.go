@@ -6,7 +6,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Reservations makes reservations, as door.Reservations does.
+// Reservations is the reservation API. It has the same methods as door.Reservations.
 type Reservations interface {
 	Reserve(ctx context.Context, req policy.ReserveRequest) (policy.Reservation, error)
 	Begin(ctx context.Context, id string) (policy.Reservation, error)
@@ -15,7 +15,8 @@ type Reservations interface {
 	Cancel(ctx context.Context, id string) error
 }
 
-// Reservations returns next with a span for each call. For the middleware and the interceptor use Node: they need all its methods.
+// Reservations wraps next so that each call creates a span. The middleware and the interceptors
+// need more methods, so use Node for them.
 func (t *Tracer) Reservations(next Reservations) Reservations { return tracedReservations{t, next} }
 
 type tracedReservations struct {
@@ -26,25 +27,25 @@ type tracedReservations struct {
 func (r tracedReservations) Reserve(ctx context.Context, req policy.ReserveRequest) (policy.Reservation, error) {
 	ctx, span := r.tracer.start(ctx, "drossel.reserve")
 	defer span.End()
-	made, err := r.next.Reserve(ctx, req)
-	r.tracer.record(span, &made.Decision, err)
-	return made, err
+	res, err := r.next.Reserve(ctx, req)
+	r.tracer.record(span, &res.Decision, err)
+	return res, err
 }
 
 func (r tracedReservations) Begin(ctx context.Context, id string) (policy.Reservation, error) {
 	ctx, span := r.tracer.start(ctx, "drossel.begin")
 	defer span.End()
-	made, err := r.next.Begin(ctx, id)
-	r.tracer.record(span, &made.Decision, err)
-	return made, err
+	res, err := r.next.Begin(ctx, id)
+	r.tracer.record(span, &res.Decision, err)
+	return res, err
 }
 
 func (r tracedReservations) Extend(ctx context.Context, id string, to map[string]int64) (policy.Reservation, error) {
 	ctx, span := r.tracer.start(ctx, "drossel.extend")
 	defer span.End()
-	made, err := r.next.Extend(ctx, id, to)
-	r.tracer.record(span, &made.Decision, err)
-	return made, err
+	res, err := r.next.Extend(ctx, id, to)
+	r.tracer.record(span, &res.Decision, err)
+	return res, err
 }
 
 func (r tracedReservations) Settle(ctx context.Context, id string, used map[string]int64) (policy.Settlement, error) {

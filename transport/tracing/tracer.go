@@ -9,26 +9,33 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Options say how spans are made. The zero value suits a node in the same process.
+// Options configures a Tracer. The zero value suits a node in the same process.
 type Options struct {
-	// Door is the name of the door by which calls come from other processes. With it spans are of the kind server. Default: they are internal.
+	// Door is the name of the listener through which remote calls arrive. If it is set, spans have
+	// the kind server instead of internal.
 	Door string
-	// ErrorType returns error.type for an error that wraps no sentinel of package policy or context: one of a few fixed words. Default: "internal".
+	// ErrorType returns the attribute error.type for an error that wraps neither a sentinel of
+	// package policy nor a context error. It should return one of a few fixed values. Default:
+	// "internal".
 	ErrorType func(error) string
 }
 
-// Tracer wraps limiters. It is safe for concurrent use, and so is what it returns.
+// A Tracer wraps limiters to trace their calls. The Tracer and its wrappers are safe for concurrent
+// use.
 type Tracer struct {
 	tracer     trace.Tracer
 	options    []trace.SpanStartOption
 	otherError func(error) string
 }
 
-// New returns a Tracer whose spans go to a provider, such as that of otel.GetTracerProvider.
+// New returns a Tracer that creates its spans with provider, such as otel.GetTracerProvider().
 func New(provider trace.TracerProvider, opt Options) *Tracer {
 	t := &Tracer{tracer: provider.Tracer("github.com/drossel-dev/drossel/transport/tracing"), otherError: opt.ErrorType}
 	if opt.Door != "" {
-		t.options = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindServer), trace.WithAttributes(attribute.String("drossel.door", opt.Door))}
+		t.options = []trace.SpanStartOption{
+			trace.WithSpanKind(trace.SpanKindServer),
+			trace.WithAttributes(attribute.String("drossel.door", opt.Door)),
+		}
 	}
 	return t
 }
@@ -37,15 +44,16 @@ func (t *Tracer) start(ctx context.Context, name string) (context.Context, trace
 	return t.tracer.Start(ctx, name, t.options...)
 }
 
-// Node is what the middleware, the interceptor and the gateway use of a node.Node or a single.Limiter.
+// Node has the methods of node.Node and single.Limiter that the middleware, the interceptors and
+// the gateway use.
 type Node interface {
 	Limiter
 	Reservations
-	// Policies returns the policies that apply.
+	// Policies returns the current policies.
 	Policies() *policy.Set
 }
 
-// Node returns n with a span for each check and each call about a reservation.
+// Node wraps n so that each check and each reservation call creates a span.
 func (t *Tracer) Node(n Node) Node { return tracedNode{t.Limiter(n), t.Reservations(n), n} }
 
 type tracedNode struct {
@@ -56,7 +64,8 @@ type tracedNode struct {
 
 func (n tracedNode) Policies() *policy.Set { return n.node.Policies() }
 
-// SampledTrace returns the ID of the trace in ctx, and whether it is sampled. It is for door.Counts.KeepExemplars.
+// SampledTrace returns the ID of the trace in ctx, and whether it is sampled. Pass it to
+// door.Counts.KeepExemplars.
 func SampledTrace(ctx context.Context) (id [16]byte, sampled bool) {
 	span := trace.SpanContextFromContext(ctx)
 	return span.TraceID(), span.IsSampled()
