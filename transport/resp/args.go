@@ -10,10 +10,11 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// args reads the arguments of a command one after the other, and keeps the first error. After an error it returns numbers that are in range.
+// args parses a command's arguments in order, and records the first error. After an error its
+// methods return harmless in-range values, so callers need to check err only once.
 type args struct {
 	rest [][]byte
-	key  []byte // that the operation is about
+	key  []byte // the key that the operation applies to
 	err  error
 }
 
@@ -23,10 +24,10 @@ func (a *args) fail(err error) {
 	}
 }
 
-func (a *args) failf(format string, of ...any) { a.fail(fmt.Errorf(format, of...)) }
+func (a *args) failf(format string, values ...any) { a.fail(fmt.Errorf(format, values...)) }
 
-func (a *args) unknownWord(word, known string) {
-	a.failf("unknown subcommand or option '%s': Drossel knows %s", printable([]byte(word)), known)
+func (a *args) unknownKeyword(word, known string) {
+	a.failf("unknown subcommand or option '%s': Drossel supports %s", printable([]byte(word)), known)
 }
 
 func (a *args) more() bool { return len(a.rest) > 0 && a.err == nil }
@@ -40,10 +41,10 @@ func (a *args) next() (arg []byte) {
 	return arg
 }
 
-// word reads a subcommand or an option, in capitals.
-func (a *args) word() string { return string(capitalize(a.next())) }
+// keyword reads a subcommand or option, and converts it to upper case.
+func (a *args) keyword() string { return string(toUpper(a.next())) }
 
-// flag returns flags if the next argument is a text.
+// flag reads an argument, and returns flags if it equals text.
 func (a *args) flag(text string, flags cell.Flags) cell.Flags {
 	if string(a.next()) == text {
 		return flags
@@ -51,12 +52,12 @@ func (a *args) flag(text string, flags cell.Flags) cell.Flags {
 	return 0
 }
 
-func (a *args) intIn(least, most int64) int64 {
+func (a *args) intIn(lo, hi int64) int64 {
 	text := a.next()
 	n, err := strconv.ParseInt(string(text), 10, 64)
-	if err != nil || n < least || n > most {
-		a.failf("'%s' is not an integer from %d to %d", printable(text), least, most)
-		return least
+	if err != nil || n < lo || n > hi {
+		a.failf("'%s' is not an integer from %d to %d", printable(text), lo, hi)
+		return lo
 	}
 	return n
 }
@@ -76,19 +77,21 @@ func (a *args) number() float64 {
 func (a *args) positive() float64 {
 	n := a.number()
 	if n <= 0 {
-		a.failf("a rate or a time is %v, want more than 0", n)
+		a.failf("rate or duration is %v, want a positive number", n)
 		return 1
 	}
 	return n
 }
 
-// limit reads a limit. Scripts only compare with it, so it may be any number, such as Infinity.
+// limit reads a limit. Scripts only compare with it, so any number is valid, including Infinity.
 func (a *args) limit() int64 { return int64(min(max(a.number(), 0), float64(cell.NoLimit))) }
 
-// life reads a time above zero.
-func (a *args) life(unit time.Duration) time.Duration { return max(duration(a.positive(), unit), 1) }
+// lifetime reads a positive duration in the given unit.
+func (a *args) lifetime(unit time.Duration) time.Duration {
+	return max(duration(a.positive(), unit), 1)
+}
 
-// duration returns so many units, cut to what a cell can have.
+// duration returns n units, clamped to the range of a counter's lifetime.
 func duration(n float64, unit time.Duration) time.Duration {
 	return time.Duration(math.Round(min(max(n*float64(unit), 0), float64(cell.MaxLife))))
 }
@@ -101,8 +104,8 @@ func (a *args) checkKeys(keys [][]byte) {
 	}
 }
 
-// capitalize changes the ASCII letters of a word in place.
-func capitalize(word []byte) []byte {
+// toUpper converts the ASCII letters of word to upper case, in place.
+func toUpper(word []byte) []byte {
 	for i, c := range word {
 		if 'a' <= c && c <= 'z' {
 			word[i] -= 'a' - 'A'
@@ -111,7 +114,7 @@ func capitalize(word []byte) []byte {
 	return word
 }
 
-// printable returns the beginning of a client's text, for an error.
+// printable truncates and escapes client input for use in an error message.
 func printable(text []byte) string {
 	quoted := strconv.QuoteToASCII(string(text[:min(len(text), 64)]))
 	return quoted[1 : len(quoted)-1]

@@ -69,7 +69,7 @@ func connect(t testing.TB, cfg Config) *client {
 	s := NewServer(cfg)
 	t.Cleanup(s.Close)
 	ours, theirs := net.Pipe()
-	s.begin(theirs)
+	s.startConn(theirs)
 	return &client{t, s, ours, bufio.NewReader(ours)}
 }
 

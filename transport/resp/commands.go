@@ -11,29 +11,31 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// command is one that the door knows. Its function either replies once, or notes in the arguments what is wrong.
+// A command is a supported Redis command. Its run function must either queue exactly one reply or
+// record an error in the arguments.
 type command struct {
-	// arity is the number of words with the name, or if it is negative, the least number.
+	// arity is the number of arguments including the name. As in Redis, -n means at least n.
 	arity int
-	kind  kind
+	kind  commandKind
 	run   func(*session, *args)
 }
 
-type kind uint8
+// commandKind describes when a command is allowed, and where its keys are.
+type commandKind uint8
 
-// Commands from endsMulti on may follow MULTI.
+// The order matters: kinds from endsMulti on are allowed after MULTI.
 const (
-	beforeAuth kind = iota
-	keyless
-	endsMulti
-	scriptKeys
-	oneKey
-	allKeys
+	beforeAuth commandKind = iota // allowed without authentication
+	keyless                       // has no keys
+	endsMulti                     // EXEC and DISCARD
+	scriptKeys                    // has a script, the number of keys, and the keys
+	oneKey                        // the first argument is a key
+	allKeys                       // all arguments are keys
 )
 
 var commands map[string]command
 
-func init() { // COMMAND lists the commands, so they can't be the initial value
+func init() { // avoids an initialization cycle: COMMAND lists the commands
 	commands = map[string]command{
 		"AUTH":  {-2, beforeAuth, (*session).auth},
 		"HELLO": {-1, beforeAuth, (*session).hello},
@@ -45,7 +47,7 @@ func init() { // COMMAND lists the commands, so they can't be the initial value
 		"ECHO":     {2, keyless, (*session).ping},
 		"INFO":     {-1, keyless, (*session).info},
 		"PING":     {-1, keyless, (*session).ping},
-		"READONLY": {1, keyless, func(s *session, _ *args) { s.say((*writer).ok) }},
+		"READONLY": {1, keyless, func(s *session, _ *args) { s.queueReply((*writer).ok) }},
 		"SCRIPT":   {-3, keyless, (*session).script},
 		"SELECT":   {2, keyless, (*session).selectDB},
 
@@ -59,8 +61,8 @@ func init() { // COMMAND lists the commands, so they can't be the initial value
 
 		"GET":     {2, oneKey, onKey(get)},
 		"SET":     {-3, oneKey, onKey(set)},
-		"SETEX":   {4, oneKey, onKey(setFor(time.Second))},
-		"PSETEX":  {4, oneKey, onKey(setFor(time.Millisecond))},
+		"SETEX":   {4, oneKey, onKey(setWithTTL(time.Second))},
+		"PSETEX":  {4, oneKey, onKey(setWithTTL(time.Millisecond))},
 		"INCR":    {2, oneKey, onKey(add(1))},
 		"INCRBY":  {3, oneKey, onKey(add(1))},
 		"DECR":    {2, oneKey, onKey(add(-1))},
@@ -76,56 +78,60 @@ func init() { // COMMAND lists the commands, so they can't be the initial value
 	}
 }
 
-// Commands returns the names of the commands that the door knows, in capitals and sorted.
+// Commands returns the sorted, upper-case names of the supported commands.
 func Commands() []string { return slices.Sorted(maps.Keys(commands)) }
 
-// dispatch runs a command. alone tells that no other has arrived with it.
-func (s *session) dispatch(words [][]byte, alone bool) {
-	name := capitalize(words[0])
+// dispatch runs a command. alone reports that the command is not part of a pipeline.
+func (s *session) dispatch(argv [][]byte, alone bool) {
+	name := toUpper(argv[0])
 	c, known := commands[string(name)]
-	s.args = args{rest: words[1:]}
+	s.args = args{rest: argv[1:]}
 	switch a := &s.args; {
-	case string(name) == "POST" || string(name) == "HOST:": // a web page can have a browser send commands as the body of a request
-		s.fail(errors.New("this door speaks the Redis protocol, and not HTTP"))
+	case string(name) == "POST" || string(name) == "HOST:":
+		// Prevent cross-protocol attacks: a web page can make a browser send commands in an HTTP body.
+		s.fail(errors.New("this listener speaks the Redis protocol, not HTTP"))
 		s.ended = true
 	case !known:
 		if !slices.Contains(OperatorCommands(), string(name)) {
-			s.noteRefusal("command", printable(name), "it is unknown")
+			s.recordRefusal("command", printable(name), "it is unknown")
 		}
-		s.fail(fmt.Errorf("unknown command '%s': this is Drossel, which keeps only the counts of rate limiters, and knows %s",
-			printable(name), strings.Join(Commands(), " ")))
-	case len(words) != c.arity && (c.arity > 0 || len(words) < -c.arity):
+		s.fail(fmt.Errorf("unknown command '%s': this is Drossel, which stores only rate limit counters, "+
+			"and supports %s", printable(name), strings.Join(Commands(), " ")))
+	case len(argv) != c.arity && (c.arity > 0 || len(argv) < -c.arity):
 		a.failf("wrong number of arguments")
 	case c.kind != beforeAuth && s.authenticate() != nil:
-		s.fail(s.refusalText())
-	case s.queued != nil && c.kind < endsMulti:
-		a.failf("a transaction can have only commands with keys")
-	case s.tracker != nil && s.redirect(c, words, alone):
+		s.fail(s.authErrorReply())
+	case s.tx != nil && c.kind < endsMulti:
+		a.failf("a transaction may contain only commands with keys")
+	case s.tracker != nil && s.redirect(c, argv, alone):
 	default:
 		c.run(s, a)
 	}
 	if s.args.err != nil {
 		if c.kind >= scriptKeys { // clients try optional keyless commands when they connect
-			s.noteRefusal("command", string(name), "its arguments are not supported")
+			s.recordRefusal("command", string(name), "its arguments are not supported")
 		}
 		s.fail(fmt.Errorf("%s: %w", name, s.args.err))
 	}
 }
 
-func (s *session) refusalText() error {
-	if s.token == nil && errors.Is(s.refusal, door.ErrUnauthenticated) {
-		return coded("NOAUTH Authentication required: give the client a token as its password (drossel token new), and a certificate if the node has --tls-client-ca")
+// authErrorReply returns the error for a client that is not authenticated or not authorized.
+func (s *session) authErrorReply() error {
+	if s.token == nil && errors.Is(s.authErr, door.ErrUnauthenticated) {
+		return codedError("NOAUTH Authentication required: use an access token as the password (drossel token new), " +
+			"and a client certificate if the node has --tls-client-ca")
 	}
-	return s.refusal
+	return s.authErr
 }
 
-// command lists the commands, as Redis 6 does. Cluster clients learn from it where keys are.
+// command implements COMMAND in the format of Redis 6. Cluster clients use it to find the keys of a
+// command.
 func (s *session) command(a *args) {
 	if a.more() {
-		a.unknownWord(a.word(), "none")
+		a.unknownKeyword(a.keyword(), "none")
 		return
 	}
-	s.say(func(w *writer) {
+	s.queueReply(func(w *writer) {
 		w.array(len(commands))
 		for _, name := range Commands() {
 			c := commands[name]

@@ -13,32 +13,33 @@ import (
 )
 
 const (
-	// maxCommandBytes bounds a command. The longest known script has 2,226 bytes.
+	// maxCommandBytes is the maximum size of a command. The longest known script has 2,226 bytes.
 	maxCommandBytes = 64 << 10
-	// maxInlineBytes bounds a command that is a line of words, as people type it.
+	// maxInlineBytes is the maximum size of an inline command, as typed by a person.
 	maxInlineBytes = 1 << 10
-	// firstBytes is the buffer of a connection until it sends more at once.
-	firstBytes = 1 << 10
-	// patience is how long a client has to shake hands, to finish a command or a transaction, and to take its replies.
-	patience = 10 * time.Second
+	// initialBufferBytes is the initial size of a connection's read buffer, which grows on demand.
+	initialBufferBytes = 1 << 10
+	// ioTimeout is how long a client may take to complete the TLS handshake, to finish a command or
+	// transaction, or to read its replies.
+	ioTimeout = 10 * time.Second
 )
 
-// serve answers one connection until it ends.
+// serve serves one connection until it is closed.
 func (s *Server) serve(c net.Conn) {
 	defer c.Close()
 	defer context.AfterFunc(s.closing, func() { c.Close() })()
 	defer context.AfterFunc(s.draining, func() { c.SetReadDeadline(time.Now()) })()
 	session := newSession(s, c)
 	defer session.stopTracking()
-	if secure, ok := c.(*tls.Conn); ok {
-		ctx, cancel := context.WithTimeout(s.draining, patience)
+	if tlsConn, ok := c.(*tls.Conn); ok {
+		ctx, cancel := context.WithTimeout(s.draining, ioTimeout)
 		defer cancel()
-		if secure.HandshakeContext(ctx) != nil {
+		if tlsConn.HandshakeContext(ctx) != nil {
 			return
 		}
-		session.caller.TLS = new(secure.ConnectionState())
+		session.caller.TLS = new(tlsConn.ConnectionState())
 	}
-	buf, waiting := make([]byte, 0, firstBytes), false
+	buf, hasDeadline := make([]byte, 0, initialBufferBytes), false
 	for !session.ended && s.draining.Err() == nil {
 		n, err := c.Read(buf[len(buf):cap(buf)])
 		if err != nil && n == 0 {
@@ -51,25 +52,27 @@ func (s *Server) serve(c net.Conn) {
 			buf = make([]byte, 0, 2*cap(buf))
 		}
 		buf = append(buf[:0], rest...)
-		unfinished := len(buf) > 0 || session.queued != nil
+		// Idle connections have no deadline. An unfinished command or transaction gets one, which
+		// is renewed only when the client completes a command or transaction.
+		unfinished := len(buf) > 0 || session.tx != nil
 		switch {
-		case unfinished && (!waiting || session.finished > before):
-			c.SetReadDeadline(time.Now().Add(patience))
-		case !unfinished && waiting:
+		case unfinished && (!hasDeadline || session.finished > before):
+			c.SetReadDeadline(time.Now().Add(ioTimeout))
+		case !unfinished && hasDeadline:
 			c.SetReadDeadline(time.Time{})
 		}
-		waiting = unfinished
+		hasDeadline = unfinished
 	}
 }
 
-// send writes the replies that there are.
+// send writes the buffered replies to the connection.
 func (s *session) send() {
 	if len(s.out.bytes) == 0 {
 		return
 	}
-	if now := time.Now(); s.writeBy.Sub(now) < patience { // not each time: that would move a timer for each command
-		s.writeBy = now.Add(patience + time.Second)
-		s.conn.SetWriteDeadline(s.writeBy)
+	if now := time.Now(); s.writeDeadline.Sub(now) < ioTimeout { // avoids resetting a timer for every command
+		s.writeDeadline = now.Add(ioTimeout + time.Second)
+		s.conn.SetWriteDeadline(s.writeDeadline)
 	}
 	if _, err := s.conn.Write(s.out.bytes); err != nil {
 		s.ended = true
@@ -81,18 +84,21 @@ func (s *session) send() {
 
 var (
 	errLength  = errors.New("a length is out of range")
-	errTooLong = fmt.Errorf("a command may have %d bytes, or %d as a line of words", maxCommandBytes, maxInlineBytes)
-	errTLS     = errors.New("this door does not speak TLS: use redis:// for rediss://, or give the node --tls-cert")
+	errTooLong = fmt.Errorf("a command may have at most %d bytes, or %d if it is inline",
+		maxCommandBytes, maxInlineBytes)
+	errTLS = errors.New("this listener does not use TLS: use redis:// instead of rediss://, " +
+		"or start the node with --tls-cert")
 )
 
-// tlsHandshake is the first byte that a client of TLS sends.
+// tlsHandshake is the first byte of a TLS ClientHello record.
 const tlsHandshake = 0x16
 
-// readCommand reads the first command of b, which is not empty, into room. If the command is not whole, rest is b.
-func readCommand(b []byte, room [][]byte) (words [][]byte, rest []byte, err error) {
+// readCommand parses the first command in b, which must not be empty, and appends its arguments to
+// buf. If the command is incomplete, rest is b.
+func readCommand(b []byte, buf [][]byte) (argv [][]byte, rest []byte, err error) {
 	defer func() {
-		if recover() != nil { // redcon slices by a length that it has not checked
-			words, rest, err = nil, b, errLength
+		if recover() != nil { // redcon slices by an unchecked length
+			argv, rest, err = nil, b, errLength
 		}
 	}()
 	switch {
@@ -101,9 +107,9 @@ func readCommand(b []byte, room [][]byte) (words [][]byte, rest []byte, err erro
 	case b[0] != '*' && len(b) >= maxInlineBytes && bytes.IndexByte(b[:maxInlineBytes], '\n') < 0:
 		return nil, b, errTooLong
 	}
-	whole, words, _, rest, err := redcon.ReadNextCommand(b, room)
-	if err == nil && !whole && len(b) >= maxCommandBytes {
+	complete, argv, _, rest, err := redcon.ReadNextCommand(b, buf)
+	if err == nil && !complete && len(b) >= maxCommandBytes {
 		err = errTooLong
 	}
-	return words, rest, err
+	return argv, rest, err
 }

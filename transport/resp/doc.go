@@ -1,16 +1,18 @@
-// Package resp is a door that speaks the Redis protocol, so that services which limit rates through Redis can use Drossel by changing an address.
+// Package resp implements the Redis listener, which lets services that rate limit through Redis
+// switch to Drossel by changing an address.
 //
-// It knows the scripts of limiter libraries by their SHA1, turns each call into an operation of package cell, and answers as the script would.
-// The manual is cmd/drossel/docs/reference/redis-listener.md, and DESIGN.md has the reasons.
-// A command meets the files in this order:
+// It recognizes the Lua scripts of rate limiter libraries by their SHA1, translates each call into
+// a counter operation of package cell, and replies as the script would. The manual is
+// cmd/drossel/docs/reference/redis-listener.md, and DESIGN.md explains the design. A command passes
+// through the files in this order:
 //
-//	server.go, conn.go                    connections, and their bounds
-//	session.go, commands.go, args.go      pipelines and transactions; which commands there are
-//	greeting.go, cluster.go               what clients ask when they connect
-//	plain.go                              GET, INCR, DEL and the like
-//	eval.go, scripts.go                   which scripts are known
-//	counters.go, buckets.go, windows.go   what they do
-//	writer.go                             replies
+//	server.go, conn.go                    connections, size limits and timeouts
+//	session.go, commands.go, args.go      pipelines, transactions and dispatch
+//	handshake.go, cluster.go              commands that clients send when they connect
+//	keycommands.go                        GET, INCR, DEL and similar commands
+//	eval.go, scripts.go                   recognizing scripts
+//	counters.go, buckets.go, windows.go   the scripts' implementations
+//	writer.go                             encoding replies
 //
-// The package does not run Lua, and keeps no counts itself.
+// The package does not run Lua, and stores no counters itself.
 package resp

@@ -9,39 +9,41 @@ import (
 	"sync"
 )
 
-// Script is a Lua script that a limiter library sends.
+// A Script is a Lua script that a rate limiter library sends.
 type Script struct {
 	SHA1     string `json:"sha1"`
 	Library  string `json:"library"`
 	Versions string `json:"versions"`
-	// Refused says why the door does not serve it. It is empty if it does.
+	// Refused explains why the script is not supported. It is empty for a supported script.
 	Refused string `json:"refused,omitempty"`
-	// Differs says in what the door answers otherwise than Redis. It is empty if it does not.
+	// Differs describes how the replies differ from those of Redis. It is empty if they are the
+	// same.
 	Differs string `json:"differs,omitempty"`
 
 	fingerprint string
 	run         runner
 }
 
-// runner does what a script does.
+// A runner is the native implementation of a script.
 type runner func(s *session, keys [][]byte, a *args)
 
-// withKeys runs a script that has so many keys as an operation on one of them.
-func withKeys(n, which int, read operation) runner {
+// withKeys returns a runner for a script with n keys that applies an operation to the key at index
+// which.
+func withKeys(n, which int, parse operation) runner {
 	return func(s *session, keys [][]byte, a *args) {
 		if len(keys) != n {
 			a.failf("%d keys, want %d", len(keys), n)
 			return
 		}
 		a.key = keys[which]
-		op, reply := read(a)
-		s.ask(op, step{one: reply}, a.key)
+		op, reply := parse(a)
+		s.queueOp(op, step{one: reply}, a.key)
 	}
 }
 
-func withKey(read operation) runner { return withKeys(1, 0, read) }
+func withKey(parse operation) runner { return withKeys(1, 0, parse) }
 
-// Scripts returns all scripts that the door knows, library by library.
+// Scripts returns all known scripts, including unsupported ones, grouped by library.
 func Scripts() (all []Script) {
 	for _, l := range libraries {
 		for _, v := range l.scripts {
@@ -61,10 +63,10 @@ var scriptsBySHA1 = sync.OnceValue(func() map[string]*Script {
 
 var (
 	scriptsByFingerprint = indexScripts(func(s *Script) string { return s.fingerprint })
-	scriptsByNumber      = indexScripts((*Script).number)
+	scriptsByID          = indexScripts((*Script).id)
 )
 
-// indexScripts returns a function that returns the served scripts by a key.
+// indexScripts returns a function that lazily builds an index of the supported scripts by key.
 func indexScripts[K comparable](key func(*Script) K) func() map[K]*Script {
 	return sync.OnceValue(func() map[K]*Script {
 		all := make(map[K]*Script)
@@ -82,23 +84,25 @@ func sha1Of(text []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// served returns script, or replies why it is not served. If it is nil, the error has the given
-// code and names sha.
-func (s *session) served(script *Script, sha []byte, code string) *Script {
+// requireSupported returns script if it is supported. Otherwise it queues an error reply and
+// returns nil. For a nil script, the error has the given code and names sha.
+func (s *session) requireSupported(script *Script, sha []byte, code string) *Script {
 	switch {
 	case script == nil:
-		s.noteRefusal("script", strings.ToLower(printable(sha)), "it is unknown")
+		s.recordRefusal("script", strings.ToLower(printable(sha)), "it is unknown")
 		var known []string
 		for _, l := range libraries {
 			if l.refused == "" && !slices.Contains(known, l.name) {
 				known = append(known, l.name)
 			}
 		}
-		s.fail(coded(fmt.Sprintf("%s unknown script %s: this is Drossel, which runs no Lua, and knows the scripts of %s; drossel redis scripts lists their versions",
+		s.fail(codedError(fmt.Sprintf("%s unknown script %s: this is Drossel, which runs no Lua, and supports "+
+			"the scripts of %s; drossel redis scripts lists their versions",
 			code, printable(sha), strings.Join(known, ", "))))
 	case script.run == nil:
-		s.noteRefusal("script", script.SHA1, "scripts of "+script.Library+" are not served")
-		s.fail(fmt.Errorf("script %s is of %s %s, which Drossel does not serve: %s", script.SHA1, script.Library, script.Versions, script.Refused))
+		s.recordRefusal("script", script.SHA1, "scripts of "+script.Library+" are not served")
+		s.fail(fmt.Errorf("script %s belongs to %s %s, which Drossel does not serve: %s",
+			script.SHA1, script.Library, script.Versions, script.Refused))
 	default:
 		return script
 	}
@@ -107,12 +111,12 @@ func (s *session) served(script *Script, sha []byte, code string) *Script {
 
 func (s *session) eval(a *args) {
 	script, sha := s.scriptOfText(a.next())
-	s.runScript(s.served(script, []byte(sha), "ERR"), a)
+	s.runScript(s.requireSupported(script, []byte(sha), "ERR"), a)
 }
 
 func (s *session) evalSHA(a *args) {
 	sha := a.next()
-	s.runScript(s.served(s.scriptOfHash(sha), sha, "NOSCRIPT"), a)
+	s.runScript(s.requireSupported(s.scriptOfHash(sha), sha, "NOSCRIPT"), a)
 }
 
 func (s *session) runScript(script *Script, a *args) {
@@ -128,39 +132,39 @@ func (s *session) runScript(script *Script, a *args) {
 }
 
 func (s *session) script(a *args) {
-	switch word := a.word(); word {
+	switch word := a.keyword(); word {
 	case "LOAD":
-		if script, sha := s.scriptOfText(a.next()); s.served(script, []byte(sha), "ERR") != nil {
-			s.say(func(w *writer) { w.text(sha) })
+		if script, sha := s.scriptOfText(a.next()); s.requireSupported(script, []byte(sha), "ERR") != nil {
+			s.queueReply(func(w *writer) { w.text(sha) })
 		}
 	case "EXISTS":
-		var served []bool
+		var supported []bool
 		for i, sha := range a.rest {
 			script := s.cached(sha)
-			if i < maxPending { // each may cost a call to another node
+			if i < maxPending { // each lookup may cost a call to another node
 				script = s.scriptOfHash(sha)
 			}
-			served = append(served, script != nil && script.run != nil)
+			supported = append(supported, script != nil && script.run != nil)
 		}
-		s.say(func(w *writer) {
-			w.array(len(served))
-			for _, is := range served {
-				w.bit(is)
+		s.queueReply(func(w *writer) {
+			w.array(len(supported))
+			for _, ok := range supported {
+				w.bit(ok)
 			}
 		})
 	default:
-		a.unknownWord(word, "LOAD and EXISTS")
+		a.unknownKeyword(word, "LOAD and EXISTS")
 	}
 }
 
-// resetAll deletes the keys with a prefix, for Python's limits.
+// resetAll deletes all keys with a prefix. It implements the reset script of Python's limits.
 func resetAll(s *session, keys [][]byte, a *args) {
-	if len(keys) != 1 || s.queued != nil {
-		a.failf("want one pattern, and no transaction")
+	if len(keys) != 1 || s.tx != nil {
+		a.failf("want exactly one pattern, outside a transaction")
 		return
 	}
 	prefix, ok := strings.CutSuffix(string(keys[0]), ":*")
-	if prefix == "LIMITER*" { // of versions without a prefix, whose keys begin with LIMITER/
+	if prefix == "LIMITER*" { // older versions have no prefix, and their keys begin with LIMITER/
 		prefix, ok = "LIMITER", true
 	}
 	if !ok || strings.ContainsAny(prefix, `*?[\`) {
@@ -170,6 +174,6 @@ func resetAll(s *session, keys [][]byte, a *args) {
 	s.flush()
 	deleted, err := s.server.cfg.Cells.DeleteCells(s.ctx, s.db, prefix)
 	if a.fail(err); err == nil {
-		s.say(func(w *writer) { w.int(deleted) })
+		s.queueReply(func(w *writer) { w.int(deleted) })
 	}
 }

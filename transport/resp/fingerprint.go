@@ -16,8 +16,8 @@ var (
 
 const luaSpace = " \t\r\n\v\f"
 
-// fingerprint returns a hash of the tokens of a Lua script. Two scripts have the same one if they
-// differ only in comments and in the white space between tokens, and so do the same.
+// fingerprint returns a hash of the tokens of a Lua script. Scripts that differ only in comments
+// and in the white space between tokens behave the same, and have the same fingerprint.
 func fingerprint(text []byte) string {
 	var tokens []byte
 	for text = bytes.TrimLeft(text, luaSpace); len(text) > 0; text = bytes.TrimLeft(text, luaSpace) {
@@ -32,8 +32,8 @@ func fingerprint(text []byte) string {
 	return hex.EncodeToString(sum[:12])
 }
 
-// commentLength returns the length of the comment at the start of text, or 0. A long comment that
-// never ends is a syntax error. It is not skipped, so that the script matches no valid one.
+// commentLength returns the length of the comment at the start of text, or 0. An unterminated long
+// comment is a syntax error. It is not skipped, so that the script matches no valid script.
 func commentLength(text []byte) int {
 	rest, ok := bytes.CutPrefix(text, []byte("--"))
 	if !ok {
@@ -50,8 +50,8 @@ func commentLength(text []byte) int {
 	return len(text)
 }
 
-// tokenLength returns the length of the token at the start of text, which is not empty. A string
-// that never ends takes the rest.
+// tokenLength returns the length of the token at the start of text, which must not be empty. An
+// unterminated string extends to the end of text.
 func tokenLength(text []byte) int {
 	if n, _ := longBracket(text); n > 0 {
 		return n

@@ -1,6 +1,7 @@
 package resp
 
-// fingerprints has the fingerprint of each served script, by its SHA1. DESIGN.md says how to add one.
+// fingerprints maps the SHA1 of each supported script to its fingerprint. DESIGN.md explains how to
+// add a script.
 var fingerprints = map[string]string{
 	"054143318f521948424aa25df61d7f7ba835a9d7": "58ce049eabbec0b0b4873ae6",
 	"0aa93fe6a34317527000a66828426c0ae2104618": "6c1e087e635dfeb4b187eb3c",

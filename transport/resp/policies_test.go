@@ -105,8 +105,8 @@ func TestTakeOver(t *testing.T) {
 	})
 }
 
-// TestPolicyGetsBack: refunds and resets reach the policy in their order, also where requests need API keys.
-func TestPolicyGetsBack(t *testing.T) {
+// TestPolicyIsRefunded: refunds and resets reach the policy in their order, also where requests need API keys.
+func TestPolicyIsRefunded(t *testing.T) {
 	for _, file := range []string{"", "api_keys: {required: true}\n"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := connect(t, Config{Cells: cluster(t, 3, file+`policies: {p: {key: [user], redis_keys: "k:<user>", limits: [{rate: 2/h}], consistency: direct}}`)[0]})

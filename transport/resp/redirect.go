@@ -11,35 +11,37 @@ import (
 	"time"
 )
 
-// The cluster client of node-redis before version 6 reloads its slot map only after a MOVED reply.
-// Without one it sends a share of its keys to a departed node for ever. So when the listeners have
-// changed, each of its connections gets one MOVED.
+// Before version 6, the cluster client of node-redis reloads its slot map only after a MOVED reply.
+// Without one, it would send a share of its keys to a departed node forever. So whenever the set of
+// listeners changes, each of its connections gets one MOVED.
 //
-// To a standalone client MOVED is an error, and both kinds greet alike. A connection counts as a
-// cluster client's if all its keys lie in this listener's slots, and either they are too many for
-// chance, or the connection has directly followed a CLUSTER SLOTS of node-redis from the same host.
+// To a standalone client MOVED is an error, and both kinds of client send the same handshake. A
+// connection is therefore treated as a cluster client's only if all its keys fall into this
+// listener's slots, and either there are too many of them for a coincidence, or the connection
+// directly followed a CLUSTER SLOTS by node-redis from the same host.
 
 const (
-	// oddsOfMistake is one in how many standalone clients pass for cluster clients by their keys.
-	oddsOfMistake = 10_000
-	// followsWithin is how soon after CLUSTER SLOTS a cluster client connects.
-	followsWithin = time.Second
-	// maxDiscoveries bounds the CLUSTER SLOTS commands that are remembered.
+	// falsePositiveOdds sets the error rate: one in this many standalone clients is mistaken for a
+	// cluster client because of its keys.
+	falsePositiveOdds = 10_000
+	// discoveryWindow is how soon after CLUSTER SLOTS a cluster client connects.
+	discoveryWindow = time.Second
+	// maxDiscoveries is the number of CLUSTER SLOTS commands that are remembered.
 	maxDiscoveries = 256
 )
 
-// slotTracker follows the keys of a connection that may be a cluster client's.
+// A slotTracker watches the keys of a connection that may belong to a cluster client.
 type slotTracker struct {
-	doors      []string // the list from which the client's slot map is thought to be
-	followed   bool     // the connection has followed a CLUSTER SLOTS
-	seen       []int64  // distinct slots, until the client is known to be a cluster client
-	isCluster  bool
-	stopPolled func()
+	listeners   []string // the list that the client's slot map is assumed to reflect
+	followed    bool     // the connection directly followed a CLUSTER SLOTS
+	seen        []int64  // distinct slots seen, until isCluster is set
+	isCluster   bool
+	stopPolling func()
 }
 
-// noteLibrary records an attribute of CLIENT SETINFO. node-redis 5 sends the version first, and
-// node-redis 4 the name.
-func (s *session) noteLibrary(attribute string, value []byte) {
+// recordClientInfo records an attribute of CLIENT SETINFO, and starts tracking an affected
+// node-redis client. node-redis 5 sends the version first, and node-redis 4 the name.
+func (s *session) recordClientInfo(attribute string, value []byte) {
 	switch attribute {
 	case "LIB-NAME":
 		s.isNodeRedis = bytes.HasPrefix(value, []byte("node-redis"))
@@ -49,13 +51,15 @@ func (s *session) noteLibrary(attribute string, value []byte) {
 	}
 	if s.isNodeRedis && s.isBefore6 && s.tracker == nil && s.server.cfg.Doors != nil {
 		followed := s.server.discoveries.take(s.host())
-		s.tracker = &slotTracker{doors: s.server.currentDoors(), followed: followed, stopPolled: s.server.pollDoors()}
+		s.tracker = &slotTracker{
+			listeners: s.server.currentListeners(), followed: followed, stopPolling: s.server.pollListeners(),
+		}
 	}
 }
 
 func (s *session) stopTracking() {
 	if s.tracker != nil {
-		s.tracker.stopPolled()
+		s.tracker.stopPolling()
 		s.tracker = nil
 	}
 }
@@ -65,60 +69,62 @@ func (s *session) host() string {
 	return host
 }
 
-// redirect replies MOVED to a command if the client needs that to learn the new listeners, and
-// reports whether it has. alone tells that the command is not part of a pipeline.
-func (s *session) redirect(c command, words [][]byte, alone bool) bool {
+// redirect replies MOVED if the client needs that to learn about changed listeners, and reports
+// whether it did. alone reports that the command is not part of a pipeline.
+func (s *session) redirect(c command, argv [][]byte, alone bool) bool {
 	var key []byte
 	switch {
 	case c.kind >= oneKey:
-		key = words[1]
-	case c.kind == scriptKeys && len(words) > 3 && string(words[2]) != "0":
-		key = words[3]
+		key = argv[1]
+	case c.kind == scriptKeys && len(argv) > 3 && string(argv[2]) != "0":
+		key = argv[3]
 	default:
 		return false
 	}
 	t, slot := s.tracker, slotOf(key)
-	if !t.isCluster && !t.observe(slot, s.ownAddress(), s.server.doors.latest()) {
+	if !t.isCluster && !t.observe(slot, s.ownAddress(), s.server.listeners.latest()) {
 		s.stopTracking()
 		return false
 	}
-	// node-redis follows no redirection in a transaction or an explicit pipeline. Libraries send
-	// their scripts in neither.
-	canFollow := s.queued == nil && (alone || c.kind == scriptKeys)
-	settled := s.server.doors.settled()
-	if !canFollow || !t.isCluster && !t.followed || len(settled) == 0 || slices.Equal(settled, t.doors) {
+	// node-redis does not follow redirections in a transaction or an explicit pipeline. Libraries
+	// send their scripts in neither.
+	canFollow := s.tx == nil && (alone || c.kind == scriptKeys)
+	stable := s.server.listeners.stable()
+	if !canFollow || !t.isCluster && !t.followed || len(stable) == 0 || slices.Equal(stable, t.listeners) {
 		return false
 	}
-	t.doors, t.isCluster = settled, true
-	s.fail(coded(fmt.Sprintf("MOVED %d %s", slot, strings.NewReplacer("[", "", "]", "").Replace(doorOf(slot, settled)))))
+	t.listeners, t.isCluster = stable, true
+	addr := strings.NewReplacer("[", "", "]", "").Replace(listenerOf(slot, stable))
+	s.fail(codedError(fmt.Sprintf("MOVED %d %s", slot, addr)))
 	return true
 }
 
-// observe takes the slot of a key as evidence. It reports false if no cluster client would have
-// sent it to the listener at own.
+// observe records a key's slot as evidence. It returns false if a cluster client would not have
+// sent the key to the listener at own.
 func (t *slotTracker) observe(slot int64, own string, latest []string) bool {
-	if doorOf(slot, t.doors) != own {
-		if doorOf(slot, latest) != own {
+	if listenerOf(slot, t.listeners) != own {
+		if listenerOf(slot, latest) != own {
 			return false
 		}
-		t.doors, t.seen, t.followed = latest, nil, false // it may have reloaded its map at another node
+		t.listeners, t.seen, t.followed = latest, nil, false // it may have reloaded its map from another node
 	}
-	if len(t.doors) > 1 && !slices.Contains(t.seen, slot) {
+	if len(t.listeners) > 1 && !slices.Contains(t.seen, slot) {
 		t.seen = append(t.seen, slot)
-		t.isCluster = math.Pow(float64(len(t.doors)), float64(len(t.seen))) >= oddsOfMistake
+		t.isCluster = math.Pow(float64(len(t.listeners)), float64(len(t.seen))) >= falsePositiveOdds
 	}
 	return true
 }
 
-// doorOf returns the listener that shardsOf gives a slot to, or "" if there is none.
-func doorOf(slot int64, doors []string) string {
-	if len(doors) == 0 {
+// listenerOf returns the listener to which shardsOf assigns slot, or "" if there are no listeners.
+func listenerOf(slot int64, listeners []string) string {
+	if len(listeners) == 0 {
 		return ""
 	}
-	return doors[((slot+1)*int64(len(doors))-1)/slots]
+	return listeners[((slot+1)*int64(len(listeners))-1)/numSlots]
 }
 
-// slotOf returns the hash slot of a key: the CRC-16/XMODEM of its hash tag, or else of all of it.
+// slotOf returns the hash slot of a key, from the CRC-16/XMODEM of its hash tag or else of the
+// whole key.
 func slotOf(key []byte) int64 {
 	if _, rest, ok := bytes.Cut(key, []byte("{")); ok {
 		if tag, _, ok := bytes.Cut(rest, []byte("}")); ok && len(tag) > 0 {
@@ -132,10 +138,11 @@ func slotOf(key []byte) int64 {
 			crc = crc<<1 ^ (crc>>15)*0x1021
 		}
 	}
-	return int64(crc % slots)
+	return int64(crc % numSlots)
 }
 
-// discoveries are the recent CLUSTER SLOTS commands of node-redis. Each explains one connection.
+// discoveries holds the recent CLUSTER SLOTS commands of node-redis. Each accounts for one later
+// connection.
 type discoveries struct {
 	mu  sync.Mutex
 	all []discovery
@@ -155,7 +162,7 @@ func (d *discoveries) add(host string) {
 func (d *discoveries) take(host string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	i := slices.IndexFunc(d.all, func(e discovery) bool { return e.host == host && time.Since(e.at) <= followsWithin })
+	i := slices.IndexFunc(d.all, func(e discovery) bool { return e.host == host && time.Since(e.at) <= discoveryWindow })
 	if i >= 0 {
 		d.all = slices.Delete(d.all, i, i+1)
 	}

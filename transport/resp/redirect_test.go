@@ -23,12 +23,12 @@ func TestSlotOf(t *testing.T) {
 	}
 }
 
-func TestDoorOfAgreesWithShards(t *testing.T) {
+func TestListenerOfAgreesWithShards(t *testing.T) {
 	var doors []string
 	for n := range 50 {
 		doors = append(doors, fmt.Sprint("h:", n))
 		for i, s := range shardsOf(doors, "") {
-			if doorOf(s.first, doors) != doors[i] || doorOf(s.last, doors) != doors[i] {
+			if listenerOf(s.first, doors) != doors[i] || listenerOf(s.last, doors) != doors[i] {
 				t.Fatalf("shard %d of %d has the slots %d to %d, which doorOf gives to another", i, n+1, s.first, s.last)
 			}
 		}
@@ -42,7 +42,7 @@ func TestRedirectAfterChange(t *testing.T) {
 	var own, mixed []string
 	for i := 0; len(own) < 12; i++ {
 		key := fmt.Sprint("k", i)
-		if mixed = append(mixed, key); doorOf(slotOf([]byte(key)), three) == "a:1" {
+		if mixed = append(mixed, key); listenerOf(slotOf([]byte(key)), three) == "a:1" {
 			own = append(own, key)
 		}
 	}
@@ -59,7 +59,7 @@ func TestRedirectAfterChange(t *testing.T) {
 		{"one key, after CLUSTER SLOTS", v5, three, two, true, own[:1], time.Minute, 1},
 		{"the only node is joined", v5, three[:1], two, true, own[:1], time.Minute, 1},
 		{"nothing changes", v5, three, three, true, own, time.Minute, 0},
-		{"a member is slow once", v5, three, two, true, own, doorsFor, 0},
+		{"a member is slow once", v5, three, two, true, own, listenersTTL, 0},
 		{"standalone", v5, three, two, true, mixed, time.Minute, 0},
 		{"standalone with one key", v5, three, two, false, own[:1], time.Minute, 0},
 		{"version 6", strings.Replace(v5, "5.12", "6.4", 1), three, two, true, own, time.Minute, 0},
@@ -78,7 +78,7 @@ func TestRedirectAfterChange(t *testing.T) {
 					first.do(tt.greeting + "; CLUSTER SLOTS")
 				}
 				ours, theirs := net.Pipe()
-				first.server.begin(theirs)
+				first.server.startConn(theirs)
 				c := &client{t, first.server, ours, bufio.NewReader(ours)}
 				c.do(tt.greeting)
 				moved := 0
@@ -88,7 +88,7 @@ func TestRedirectAfterChange(t *testing.T) {
 						c.want("GET "+key+"; TTL "+key, `"*" -1`)
 						if reply := c.do("EVALSHA 895b 1 " + key + "x{" + key + "} 1000"); strings.Contains(reply, "error") {
 							slot := slotOf([]byte(key))
-							if moved++; reply != fmt.Sprintf(`{"error":"MOVED %d %s"}`, slot, doorOf(slot, tt.after)) {
+							if moved++; reply != fmt.Sprintf(`{"error":"MOVED %d %s"}`, slot, listenerOf(slot, tt.after)) {
 								t.Errorf("got %s", reply)
 							}
 						}
@@ -98,7 +98,7 @@ func TestRedirectAfterChange(t *testing.T) {
 				doors.Store(tt.after)
 				defer time.AfterFunc(tt.lasts, func() { doors.Store(tt.before) }).Stop()
 				for range 6 {
-					time.Sleep(doorsFor + time.Millisecond)
+					time.Sleep(listenersTTL + time.Millisecond)
 					round()
 				}
 				if moved != tt.moved {

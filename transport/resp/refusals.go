@@ -9,10 +9,11 @@ import (
 	"time"
 )
 
-// A Refusal is a script or command that clients have sent, and that the server does not serve. Many
-// libraries admit every request after such an error.
+// A Refusal is an unsupported script or command that clients have sent. Refusals matter because
+// many libraries fail open after such an error.
 type Refusal struct {
-	// What is "script SHA1", "command NAME", or "others" for what did not fit into the list.
+	// What is "script SHA1", "command NAME", or "others" for everything that did not fit into the
+	// list.
 	What   string    `json:"what"`
 	Reason string    `json:"reason"`
 	Count  uint64    `json:"count"`
@@ -20,19 +21,20 @@ type Refusal struct {
 }
 
 const (
-	// maxRefusals bounds the list. An entry that is older than refusalLife makes room for a new one.
+	// maxRefusals is the maximum size of the list. When it is full, entries older than refusalTTL
+	// are evicted.
 	maxRefusals = 64
-	refusalLife = time.Hour
+	refusalTTL  = time.Hour
 )
 
-// OperatorCommands returns the commands of operators, monitors and replicas. They are not served, and no
-// limit depends on them.
+// OperatorCommands returns the commands that operators, monitoring tools and replicas send. They
+// are not supported, but are not recorded as refusals because no limit depends on them.
 func OperatorCommands() []string {
 	return strings.Fields("ACL BGREWRITEAOF BGSAVE CONFIG DBSIZE DEBUG LASTSAVE LATENCY MEMORY MODULE MONITOR " +
 		"PSYNC REPLCONF REPLICAOF ROLE SAVE SLAVEOF SLOWLOG SYNC")
 }
 
-// loggable matches what may be shown of a refusal. Other text may be a secret that was meant for Redis.
+// loggable matches the refusals that are safe to show. Other text may be a secret meant for Redis.
 var loggable = regexp.MustCompile(`^(script [0-9a-f]{40}|command [A-Z._]{1,24})$`)
 
 type refusals struct {
@@ -49,7 +51,7 @@ func (r *refusals) add(what, reason string) (first bool) {
 	now := time.Now()
 	find := func() int { return slices.IndexFunc(r.all, func(f Refusal) bool { return f.What == what }) }
 	if find() < 0 && len(r.all) >= maxRefusals {
-		r.all = slices.DeleteFunc(r.all, func(f Refusal) bool { return now.Sub(f.Last) > refusalLife })
+		r.all = slices.DeleteFunc(r.all, func(f Refusal) bool { return now.Sub(f.Last) > refusalTTL })
 		if len(r.all) >= maxRefusals {
 			what, reason = "others", "there are too many to list"
 		}
@@ -63,8 +65,8 @@ func (r *refusals) add(what, reason string) (first bool) {
 	return first
 }
 
-// withdraw removes an entry from the list, and reports whether it was there.
-func (r *refusals) withdraw(what string) bool {
+// remove deletes an entry from the list, and reports whether it was present.
+func (r *refusals) remove(what string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before := len(r.all)
@@ -72,8 +74,8 @@ func (r *refusals) withdraw(what string) bool {
 	return len(r.all) < before
 }
 
-// Refusals returns what the server has refused to authenticated clients, the most frequent first, and
-// the number of all such refusals.
+// Refusals returns the scripts and commands that the server has refused to authenticated clients,
+// most frequent first, and the total number of such refusals.
 func (s *Server) Refusals() (all []Refusal, total uint64) {
 	s.refusals.mu.Lock()
 	defer s.refusals.mu.Unlock()
@@ -82,8 +84,8 @@ func (s *Server) Refusals() (all []Refusal, total uint64) {
 	return all, s.refusals.total
 }
 
-// noteRefusal records a refused script or command, and logs it the first time.
-func (s *session) noteRefusal(kind, name, reason string) {
+// recordRefusal counts a refused script or command, and logs it the first time.
+func (s *session) recordRefusal(kind, name, reason string) {
 	if s.authenticate() != nil {
 		return
 	}

@@ -11,44 +11,46 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// Config says what a Server answers from. Cells is required.
+// Config configures a Server. Cells is required.
 type Config struct {
-	// Cells keeps the counts. A *node.Node does.
+	// Cells stores the counters. A *node.Node implements it.
 	Cells door.Cells
-	// ScriptCells keeps the hashes of known scripts that clients have sent with other white space.
-	// Set it if Cells restricts which keys a client may use. Default: Cells.
+	// ScriptCells stores the hashes of known scripts that clients have sent with different white
+	// space. Set it if Cells restricts which keys a client may use. Default: Cells.
 	ScriptCells door.Cells
-	// Authenticate is asked for each pipeline, with the method door.Redis and the password of AUTH as the header X-Drossel-Token. Default:
-	// everybody may ask.
+	// Authenticate is called for each pipeline, with the method door.Redis and the AUTH password as
+	// the header X-Drossel-Token. Default: no authentication.
 	Authenticate door.Authenticate
-	// Doors returns the HOST:PORT of the doors of all members, for cluster clients. Default, and if it returns none: the address at which the
-	// client has reached this one.
+	// Doors returns the HOST:PORT of every member's Redis listener, for cluster clients. If it is
+	// nil or returns nothing, the connection's local address is used.
 	Doors func(context.Context) []string
-	// Self returns the address by which Doors lists this server, which differs from its local one behind NAT.
-	// Default, and if it returns "": the address at which the client has reached it.
+	// Self returns this server's address as Doors lists it, which differs from the local address
+	// behind NAT. If it is nil or returns "", the connection's local address is used.
 	Self func() string
 	// ConnContext returns the context of a new connection. Default: ctx.
 	ConnContext func(ctx context.Context, c net.Conn) context.Context
-	// Logger gets one warning for each script or command that is refused. Default: none.
+	// Logger receives one warning for each distinct script or command that is refused. Default: no
+	// logging.
 	Logger *slog.Logger
 }
 
-// Server answers Redis clients. Its methods are safe for concurrent use.
+// A Server serves Redis clients. Its methods are safe for concurrent use.
 type Server struct {
 	cfg         Config
-	doors       knownDoors
+	listeners   listenerCache
 	refusals    refusals
 	discoveries discoveries
 	variants    variants
 
-	// When draining ends, connections take no more commands. When closing ends, they are cut.
+	// Once draining is done, connections read no more commands. Once closing is done, they are
+	// closed.
 	draining, closing context.Context
 	drain, close      context.CancelFunc
-	mu                sync.Mutex // orders additions to serving before the end of draining
+	mu                sync.Mutex // ensures that no connection is added to serving once draining is done
 	serving           sync.WaitGroup
 }
 
-// NewServer returns a server. It starts nothing.
+// NewServer returns a Server. It starts no goroutines.
 func NewServer(cfg Config) *Server {
 	s := &Server{cfg: cfg}
 	s.closing, s.close = context.WithCancel(context.Background())
@@ -56,27 +58,29 @@ func NewServer(cfg Config) *Server {
 	return s
 }
 
-// acceptPause is how long the server waits after a connection could not be accepted, as when the process has too many files.
-const acceptPause = 50 * time.Millisecond
+// acceptRetryDelay is the delay after a failed Accept, for example when the process is out of file
+// descriptors.
+const acceptRetryDelay = 50 * time.Millisecond
 
-// Serve answers the connections of a listener, which may speak TLS. It returns net.ErrClosed when the listener or the server is closed.
+// Serve accepts and serves connections from l, which may be a TLS listener. It returns
+// net.ErrClosed when l or the server is closed.
 func (s *Server) Serve(l net.Listener) error {
 	defer l.Close()
 	defer context.AfterFunc(s.draining, func() { l.Close() })()
 	for s.draining.Err() == nil {
 		switch c, err := l.Accept(); {
 		case err == nil:
-			s.begin(c)
+			s.startConn(c)
 		case errors.Is(err, net.ErrClosed):
 			return err
 		default:
-			time.Sleep(acceptPause)
+			time.Sleep(acceptRetryDelay)
 		}
 	}
 	return net.ErrClosed
 }
 
-func (s *Server) begin(c net.Conn) {
+func (s *Server) startConn(c net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.draining.Err() != nil {
@@ -86,7 +90,8 @@ func (s *Server) begin(c net.Conn) {
 	s.serving.Go(func() { s.serve(c) })
 }
 
-// Shutdown answers the commands that were read, and closes all listeners and connections. When ctx ends it closes them at once.
+// Shutdown answers the commands that have been read, and then closes all listeners and connections.
+// When ctx is done, it closes them immediately.
 func (s *Server) Shutdown(ctx context.Context) {
 	defer context.AfterFunc(ctx, s.close)()
 	s.mu.Lock()

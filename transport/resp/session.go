@@ -12,50 +12,53 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// maxPending bounds the keys of one command, the commands and keys of a transaction, and how many commands of a pipeline wait together.
+// maxPending limits the keys of one command, the commands and keys of a transaction, and the number
+// of pipelined commands that are batched together.
 const maxPending = cell.MaxOps / 2
 
-// session is the state of one connection. Commands are collected while more of them have arrived, and then answered together.
+// A session is the state of one connection. It collects all commands that have already arrived, and
+// executes them as one batch.
 type session struct {
-	server  *Server
-	conn    net.Conn
-	writeBy time.Time
-	out     writer
-	ended   bool
+	server        *Server
+	conn          net.Conn
+	writeDeadline time.Time // current write deadline
+	out           writer
+	ended         bool
 
 	base    context.Context
 	caller  door.Caller
 	token   []string
-	ctx     context.Context // as Authenticate has returned it for this pipeline
-	refusal error           // why it has not
+	ctx     context.Context // returned by Authenticate for the current pipeline
+	authErr error           // set if Authenticate failed for the current pipeline
 
-	isNodeRedis, isBefore6 bool         // by CLIENT SETINFO
+	isNodeRedis, isBefore6 bool         // from CLIENT SETINFO
 	tracker                *slotTracker // nil unless the client may need a redirection
 
-	db       uint8
-	words    [16][]byte
-	args     args // of the current command
-	pending  batch
-	queued   *batch // between MULTI and EXEC
-	spoiled  bool   // a command of the transaction was refused
-	finished int    // counts commands and whole transactions
+	db        uint8
+	argv      [16][]byte
+	args      args // of the current command
+	pending   batch
+	tx        *batch // non-nil between MULTI and EXEC
+	txAborted bool   // a command in the transaction was rejected
+	finished  int    // completed commands, counting a transaction as one
 }
 
-// batch is commands that wait for their replies.
+// A batch holds commands that are waiting to be executed and answered.
 type batch struct {
 	steps []step
 	calls []cell.Call
 }
 
-// step is the reply to one command, which has made so many calls. One of the functions is set.
+// A step writes the reply to one command. calls is the number of the batch's calls that belong to
+// the command. Exactly one of the functions is set.
 type step struct {
 	calls int
-	one   reply
+	one   replyFunc
 	all   func(*writer, []cell.Call)
 }
 
-// reply writes the reply to a call that has succeeded.
-type reply func(w *writer, o *cell.Op, out *cell.Outcome)
+// A replyFunc writes the reply to a successful call.
+type replyFunc func(w *writer, o *cell.Op, out *cell.Outcome)
 
 func newSession(server *Server, c net.Conn) *session {
 	s := &session{server: server, conn: c, base: server.closing}
@@ -71,11 +74,11 @@ func newSession(server *Server, c net.Conn) *session {
 	return s
 }
 
-// feed answers all whole commands of b, and returns the rest.
+// feed executes and answers all complete commands in b, and returns the unconsumed bytes.
 func (s *session) feed(b []byte) []byte {
-	s.ctx, s.refusal = nil, nil // the token may have been revoked
+	s.ctx, s.authErr = nil, nil // the token may have been revoked
 	for len(b) > 0 && !s.ended {
-		words, rest, err := readCommand(b, s.words[:0])
+		argv, rest, err := readCommand(b, s.argv[:0])
 		if err != nil {
 			s.fail(errors.New("Protocol error: " + strings.TrimPrefix(err.Error(), "Protocol error: ")))
 			s.ended = true
@@ -83,10 +86,10 @@ func (s *session) feed(b []byte) []byte {
 		if len(rest) == len(b) {
 			break
 		}
-		if b = rest; len(words) > 0 {
-			s.dispatch(words, len(rest) == 0 && len(s.pending.steps) == 0)
+		if b = rest; len(argv) > 0 {
+			s.dispatch(argv, len(rest) == 0 && len(s.pending.steps) == 0)
 		}
-		if s.queued == nil {
+		if s.tx == nil {
 			s.finished++
 		}
 		if s.pending.size() >= maxPending {
@@ -100,35 +103,36 @@ func (s *session) feed(b []byte) []byte {
 
 func (b *batch) size() int { return max(len(b.steps), len(b.calls)) }
 
-// authenticate returns nil if the client may ask.
+// authenticate runs the Authenticate hook at most once per pipeline, and returns its error.
 func (s *session) authenticate() error {
-	if s.ctx == nil && s.refusal == nil {
+	if s.ctx == nil && s.authErr == nil {
 		if s.ctx = s.base; s.server.cfg.Authenticate != nil {
-			s.ctx, s.refusal = s.server.cfg.Authenticate(s.base, &s.caller)
+			s.ctx, s.authErr = s.server.cfg.Authenticate(s.base, &s.caller)
 		}
 	}
-	return s.refusal
+	return s.authErr
 }
 
-// say replies to a command that needs no counts.
-func (s *session) say(write func(*writer)) {
+// queueReply queues the reply to a command that touches no counters.
+func (s *session) queueReply(write func(*writer)) {
 	s.pending.steps = append(s.pending.steps, step{all: func(w *writer, _ []cell.Call) { write(w) }})
 }
 
+// fail queues an error reply, and aborts the current transaction if there is one.
 func (s *session) fail(err error) {
-	s.spoiled = true
-	s.say(func(w *writer) { w.error(err) })
+	s.txAborted = true
+	s.queueReply(func(w *writer) { w.error(err) })
 }
 
-var errTooMany = fmt.Errorf("a command or a transaction may have %d keys", maxPending)
+var errTooMany = fmt.Errorf("a command or a transaction may have at most %d keys", maxPending)
 
-// ask has an operation applied to keys, unless something is wrong with the arguments.
-func (s *session) ask(op cell.Op, st step, keys ...[]byte) {
+// queueOp queues op for each of keys, with st as the reply, unless the arguments are invalid.
+func (s *session) queueOp(op cell.Op, st step, keys ...[]byte) {
 	b := &s.pending
-	if s.queued != nil {
-		b = s.queued
+	if s.tx != nil {
+		b = s.tx
 	}
-	if st.calls = len(keys); st.calls > maxPending || s.queued != nil && b.size()+st.calls > maxPending {
+	if st.calls = len(keys); st.calls > maxPending || s.tx != nil && b.size()+st.calls > maxPending {
 		s.args.fail(errTooMany)
 	}
 	if s.args.checkKeys(keys); s.args.err != nil {
@@ -137,22 +141,23 @@ func (s *session) ask(op cell.Op, st step, keys ...[]byte) {
 	for _, key := range keys {
 		b.calls = append(b.calls, callOf(s.db, string(key), op))
 	}
-	if b.steps = append(b.steps, st); s.queued != nil {
-		s.say(func(w *writer) { w.status("QUEUED") })
+	if b.steps = append(b.steps, st); s.tx != nil {
+		s.queueReply(func(w *writer) { w.status("QUEUED") })
 	}
 }
 
-// callOf returns the call for a key. The second key of a script is the second cell of its first.
+// callOf returns the call that applies op to key. For scripts with two keys, the second key is
+// stored as the second cell of the first, so plain commands on it are redirected there.
 func callOf(db uint8, key string, op cell.Op) cell.Call {
-	if tag, is := strings.CutSuffix(key, "}:blocked"); is && op.Verb < cell.Count { // of NestJS
+	if tag, ok := strings.CutSuffix(key, "}:blocked"); ok && op.Verb < cell.Count { // NestJS
 		key, op.Flags = tag+"}:hits", op.Flags|cell.Second
-	} else if tag, is := strings.CutSuffix(key, "}/-1"); is && op.Verb < cell.Count { // of limits
+	} else if tag, ok := strings.CutSuffix(key, "}/-1"); ok && op.Verb < cell.Count { // Python's limits
 		key, op.Flags = tag+"}", op.Flags|cell.Second
 	}
 	return cell.Call{DB: db, Key: key, Op: op}
 }
 
-// flush answers all commands that wait.
+// flush executes the pending commands, and sends their replies.
 func (s *session) flush() {
 	b := &s.pending
 	if len(b.calls) > 0 {
@@ -184,28 +189,29 @@ func (st *step) write(w *writer, calls []cell.Call) {
 }
 
 func (s *session) multi(*args) {
-	s.queued, s.spoiled = new(batch), false
-	s.say((*writer).ok)
+	s.tx, s.txAborted = new(batch), false
+	s.queueReply((*writer).ok)
 }
 
 func (s *session) exec(a *args) {
-	queued := s.queued
-	switch s.queued = nil; {
-	case queued == nil:
+	tx := s.tx
+	switch s.tx = nil; {
+	case tx == nil:
 		a.failf("there was no MULTI")
-	case s.spoiled:
-		s.fail(coded("EXECABORT the transaction was discarded, because one of its commands was refused"))
+	case s.txAborted:
+		s.fail(codedError("EXECABORT the transaction was discarded, because one of its commands was refused"))
 	default:
-		s.say(func(w *writer) { w.array(len(queued.steps)) })
-		s.pending.steps, s.pending.calls = append(s.pending.steps, queued.steps...), append(s.pending.calls, queued.calls...)
+		s.queueReply(func(w *writer) { w.array(len(tx.steps)) })
+		s.pending.steps = append(s.pending.steps, tx.steps...)
+		s.pending.calls = append(s.pending.calls, tx.calls...)
 	}
 }
 
 func (s *session) discard(a *args) {
-	if s.queued == nil {
+	if s.tx == nil {
 		a.failf("there was no MULTI")
 		return
 	}
-	s.queued = nil
-	s.say((*writer).ok)
+	s.tx = nil
+	s.queueReply((*writer).ok)
 }

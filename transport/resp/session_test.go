@@ -32,7 +32,7 @@ var conversations = [][2]string{
 	{"GET; INCR a 1", `*GET: wrong number of arguments"} *INCR: wrong number of arguments"}`},
 	{"EVAL return 0", `{"error":"ERR unknown script 63143b6f8007b98c53ca2149822777b3566f9241*rate-limit-redis*Kong*`},
 	{"EVALSHA 12345 0; SCRIPT LOAD return", `{"error":"NOSCRIPT unknown script 12345* {"error":"ERR unknown script*`},
-	{"EVALSHA c056 1 a", `*of bucket4j 8.11.0 to 8.19.0, which Drossel does not serve*`},
+	{"EVALSHA c056 1 a", `*to bucket4j 8.11.0 to 8.19.0, which Drossel does not serve*`},
 	{"SCRIPT EXISTS 895B92E1712734E1B464999BE23953485475357B c0569386b0382069581dfaa1a8d241140bc0eeb4 x", "[1,0,0]"},
 	{"EVALSHA 895b 1 a; EVALSHA 895b 0; EVALSHA 895b 9 a; EVALSHA 895b 1 a NaN; GET a", `*too few arguments*0 keys, want 1*from 0 to 1*not a number"} null`},
 	{"EVALSHA b8a1 1 a 1000 Infinity false false; EVALSHA a1de 1 b 1 1; EVALSHA a1de 1 c 1 1 undefined 1", "[1,1000] [1,1000] [1,1000]"},
@@ -44,8 +44,8 @@ var conversations = [][2]string{
 	{"MULTI; INCR a; INCR b; INCR a; EXEC", strings.Join([]string{ok, queued, queued, queued, "[1,1,2]"}, " ")},
 	{"MULTI; INCR a; DISCARD; GET a; EXEC", `* null *there was no MULTI"}`},
 	{"MULTI; INCR a; HSET a b c; EXEC; GET a", `*EXECABORT*} null`},
-	{"MULTI;" + strings.Repeat("INCR a;", maxPending+1) + "EXEC; GET a", `*may have 128 keys*EXECABORT*} null`},
-	{"DEL" + strings.Repeat(" a", maxPending+1), `*may have 128 keys"}`},
+	{"MULTI;" + strings.Repeat("INCR a;", maxPending+1) + "EXEC; GET a", `*may have at most 128 keys*EXECABORT*} null`},
+	{"DEL" + strings.Repeat(" a", maxPending+1), `*may have at most 128 keys"}`},
 	{"INCR " + strings.Repeat("k", 4096) + "; INCR " + strings.Repeat("k", 4097), `1 *want at most 4096*`},
 	{"HELLO 3 SETNAME x; HELLO; HELLO 2; HELLO 4", `*"proto",3*"proto",3*"proto",2*NOPROTO*`},
 	{"CLIENT SETINFO lib-name x; CLIENT KILL x; INFO; COMMAND", ok + ` *unknown subcommand*loading:0*["get",2,*`},
@@ -93,8 +93,8 @@ func TestProtocolVersions(t *testing.T) {
 	}
 }
 
-// TestAnyPieces: the replies do not depend on where the stream is cut.
-func TestAnyPieces(t *testing.T) {
+// TestCommandsSplitAnywhere: the replies do not depend on where the stream is cut.
+func TestCommandsSplitAnywhere(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, c := range conversations {
 		synctest.Test(t, func(t *testing.T) {
@@ -134,7 +134,7 @@ func TestConnectionEnds(t *testing.T) {
 		"*x\r\n":                         "invalid multibulk length",
 		"*1\r\n$999999999\r\n" + strings.Repeat("x", maxCommandBytes): "a command may have",
 		strings.Repeat("a ", maxInlineBytes):                          "a command may have",
-		"\x16\x03\x01":                                                "does not speak TLS",
+		"\x16\x03\x01":                                                "does not use TLS",
 		"POST / HTTP/1.1\r\nHost: x\r\n\r\nINCR a\r\n":                "not HTTP",
 		"QUIT\r\nINCR a\r\n":                                          "OK",
 	} {
@@ -159,13 +159,13 @@ func TestSlowClients(t *testing.T) {
 			io.WriteString(c.conn, "PI")
 			c.write("NG\r\n")
 			c.read()
-			time.Sleep(3 * patience)
+			time.Sleep(3 * ioTimeout)
 			begun := time.Now()
 			go io.Copy(io.Discard, c.conn)
 			for _, err := io.WriteString(c.conn, first); err == nil; _, err = io.WriteString(c.conn, then) {
 				time.Sleep(700 * time.Millisecond)
 			}
-			if took := time.Since(begun); took < patience || took > patience+time.Second {
+			if took := time.Since(begun); took < ioTimeout || took > ioTimeout+time.Second {
 				t.Errorf("%q: closed after %v", first, took)
 			}
 		})
@@ -173,13 +173,13 @@ func TestSlowClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := alone(t)
 		c.write("PING\r\n")
-		time.Sleep(2 * patience) // and does not read
+		time.Sleep(2 * ioTimeout) // and does not read
 		c.wantEnd()
 	})
 }
 
-// TestHalvesHoldNoMemory: a connection takes memory for what has arrived, and not for what is announced.
-func TestHalvesHoldNoMemory(t *testing.T) {
+// TestPartialCommandsHoldNoMemory: a connection takes memory for what has arrived, and not for what is announced.
+func TestPartialCommandsHoldNoMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const clients = 500
 		heap := func() int64 {
@@ -192,7 +192,7 @@ func TestHalvesHoldNoMemory(t *testing.T) {
 		s, before := NewServer(Config{}), heap()
 		for range clients {
 			ours, theirs := net.Pipe()
-			s.begin(theirs)
+			s.startConn(theirs)
 			io.WriteString(ours, "*1000000\r\n$500000000\r\nhalf")
 		}
 		if each := (heap() - before) / clients; each > 8<<10 {

@@ -62,7 +62,7 @@ func TestEveryServedScriptHasFingerprint(t *testing.T) {
 		if s.run == nil {
 			continue
 		}
-		if served++; s.fingerprint == "" || scriptsByNumber()[s.number()].SHA1 != s.SHA1 {
+		if served++; s.fingerprint == "" || scriptsByID()[s.id()].SHA1 != s.SHA1 {
 			t.Errorf("%s lacks a fingerprint, or shares its number", s.SHA1)
 		} else if other := scriptsByFingerprint()[s.fingerprint]; other.Library != s.Library {
 			t.Errorf("%s has the fingerprint of a script of %s", s.SHA1, other.Library)

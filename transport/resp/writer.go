@@ -11,7 +11,8 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// writer collects replies. Of RESP3 it uses null and maps; all else is the same as in RESP2.
+// A writer buffers encoded replies. The only RESP3 types that it uses are null and maps. Everything
+// else is encoded as in RESP2.
 type writer struct {
 	bytes []byte
 	resp3 bool
@@ -21,15 +22,15 @@ func (w *writer) ok() { w.bytes = redcon.AppendOK(w.bytes) }
 
 func (w *writer) status(text string) { w.bytes = redcon.AppendString(w.bytes, text) }
 
-// coded is an error whose text begins with its own code, in place of ERR.
-type coded string
+// A codedError starts with its own Redis error code, which replaces ERR.
+type codedError string
 
 // Error implements error.
-func (c coded) Error() string { return string(c) }
+func (c codedError) Error() string { return string(c) }
 
 func (w *writer) error(err error) {
 	code := "ERR "
-	switch _, hasCode := err.(coded); {
+	switch _, hasCode := err.(codedError); {
 	case hasCode:
 		code = ""
 	case errors.Is(err, door.ErrUnauthenticated):
@@ -49,7 +50,7 @@ func (w *writer) array(n int) *writer {
 	return w
 }
 
-// pairs begins a map.
+// pairs starts a map with n entries, which is a flat array in RESP2.
 func (w *writer) pairs(n int) *writer {
 	if !w.resp3 {
 		return w.array(2 * n)
@@ -78,30 +79,30 @@ func (w *writer) text(text string) *writer {
 	return w
 }
 
-// digits writes an integer as a text.
+// digits writes an integer as a bulk string.
 func (w *writer) digits(n int64) *writer {
 	w.bytes = redcon.AppendBulkInt(w.bytes, n)
 	return w
 }
 
-// number writes a number as a text, with as many digits as Lua does.
+// number writes a float as a bulk string, with Lua's precision.
 func (w *writer) number(n float64) *writer {
-	var room [32]byte
-	w.bytes = redcon.AppendBulk(w.bytes, strconv.AppendFloat(room[:0], n, 'g', 14, 64))
+	var buf [32]byte
+	w.bytes = redcon.AppendBulk(w.bytes, strconv.AppendFloat(buf[:0], n, 'g', 14, 64))
 	return w
 }
 
 // bit writes 1 or 0.
-func (w *writer) bit(is bool) *writer {
-	if is {
+func (w *writer) bit(b bool) *writer {
+	if b {
 		return w.int(1)
 	}
 	return w.int(0)
 }
 
-// boolean writes what Redis makes of a boolean of Lua.
-func (w *writer) boolean(is bool) *writer {
-	if is {
+// boolean writes a Lua boolean as Redis converts it: 1 for true, and null for false.
+func (w *writer) boolean(b bool) *writer {
+	if b {
 		return w.int(1)
 	}
 	return w.null()
@@ -115,7 +116,8 @@ func (w *writer) value(c cell.Cell) *writer {
 	return w.null()
 }
 
-// milliseconds is the reply to PTTL. It is rounded up, so that a client which waits that long finds the cell gone.
+// milliseconds returns the reply to PTTL. It rounds up, so that the counter has expired once a
+// client has waited that long.
 func milliseconds(c cell.Cell) int64 {
 	switch {
 	case !c.Exists:
@@ -126,7 +128,7 @@ func milliseconds(c cell.Cell) int64 {
 	return (c.Life + time.Millisecond - 1).Milliseconds()
 }
 
-// seconds is the reply to TTL.
+// seconds returns the reply to TTL.
 func seconds(c cell.Cell) int64 {
 	ms := milliseconds(c)
 	if ms < 0 {
