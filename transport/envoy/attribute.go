@@ -5,45 +5,48 @@ import (
 	"strings"
 )
 
-// The attributes that every descriptor has, whatever its entries.
+// The attributes that every descriptor has in addition to its entries.
 const (
 	// DomainAttribute is the domain of the request.
 	DomainAttribute = "domain"
-	// DescriptorAttribute is what DescriptorText returns.
+	// DescriptorAttribute lists the descriptor's keys. See DescriptorText.
 	DescriptorAttribute = "descriptor"
 )
 
-// notAttribute is the word of a condition that says what must not hold, so no condition could ask for an attribute of that name.
+// notAttribute is the negation keyword in conditions, so no condition could match an attribute with
+// this name.
 const notAttribute = "not"
 
-// AttributeNames returns the names of the attributes that entries with these keys become, in their order, each once. A key is its own
-// name, but for these: a byte that can't be in a name, or means something there, is written as in a URL, so "a b" is "a%20b"; and a
-// name that is taken gets a number, so the second "user" is "user#2". Taken from the start are domain, descriptor and not.
+// AttributeNames returns the unique attribute name for each of a descriptor's keys, in order. The
+// name is the key itself, with two exceptions. Bytes that are invalid or special in a name are
+// percent-encoded, so "a b" becomes "a%20b". A name that is already taken gets a number, so a
+// second "user" becomes "user#2". The names domain, descriptor and not are always taken.
 func AttributeNames(keys []string) []string {
 	names := make([]string, len(keys))
 	taken := map[string]string{DomainAttribute: "", DescriptorAttribute: ""}
 	for i, key := range keys {
-		names[i] = fresh(escaped(key), taken)
+		names[i] = uniqueName(escapeKey(key), taken)
 		taken[names[i]] = ""
 	}
 	return names
 }
 
-// DescriptorText returns the value of the attribute descriptor: the keys with commas between them, in which bytes are escaped as in
-// AttributeNames. No two lists of keys have the same text.
+// DescriptorText returns the value of the attribute "descriptor": the keys, escaped as in
+// AttributeNames and joined with commas. Different lists of keys have different texts.
 func DescriptorText(keys []string) string {
 	if len(keys) == 1 {
-		return escaped(keys[0])
+		return escapeKey(keys[0])
 	}
-	all := make([]string, 0, 8) // on the stack
+	escapedKeys := make([]string, 0, 8) // stays on the stack
 	for _, key := range keys {
-		all = append(all, escaped(key))
+		escapedKeys = append(escapedKeys, escapeKey(key))
 	}
-	return strings.Join(all, ",")
+	return strings.Join(escapedKeys, ",")
 }
 
-// AttributeValue returns the value of the attribute that an entry with this value becomes: the value itself. But an attribute that is
-// empty is absent, and an entry is not, so an empty value is a zero byte, and a value that begins with zero bytes has one more.
+// AttributeValue returns the attribute value for an entry's value. An empty attribute would count
+// as absent, so a zero byte is prepended to an empty value. To keep values distinct, one is also
+// prepended to a value that starts with a zero byte. All other values are unchanged.
 func AttributeValue(value string) string {
 	if value == "" || value[0] == 0 {
 		return "\x00" + value
@@ -51,22 +54,23 @@ func AttributeValue(value string) string {
 	return value
 }
 
-// fresh returns the name, with a number if it is taken.
-func fresh(name string, taken map[string]string) string {
-	if _, is := taken[name]; !is && name != notAttribute {
+// uniqueName returns name, with a number appended if it is taken.
+func uniqueName(name string, taken map[string]string) string {
+	if _, isTaken := taken[name]; !isTaken && name != notAttribute {
 		return name
 	}
 	for n := 2; ; n++ {
 		numbered := name + "#" + strconv.Itoa(n)
-		if _, is := taken[numbered]; !is {
+		if _, isTaken := taken[numbered]; !isTaken {
 			return numbered
 		}
 	}
 }
 
-// stands says whether a byte stands for itself in a name. What does not is no part of a name, or has a meaning: "|" in the key of a
-// policy, "*" in a pattern, "," in the text of a descriptor, "#" and "%" here.
-func stands(c byte) bool {
+// isLiteral reports whether c can appear in a name unescaped. The other bytes are either invalid in
+// names or special: "|" in a policy's key, "*" in a pattern, "," in DescriptorText, and "#" and "%"
+// in this encoding.
+func isLiteral(c byte) bool {
 	switch c {
 	case '"', '\'', '`', '\\', '|', '*', ',', '#', '%':
 		return false
@@ -74,10 +78,10 @@ func stands(c byte) bool {
 	return c > ' ' && c <= '~'
 }
 
-func escaped(key string) string {
+func escapeKey(key string) string {
 	plain := true
 	for i := range len(key) {
-		plain = plain && stands(key[i])
+		plain = plain && isLiteral(key[i])
 	}
 	if plain {
 		return key
@@ -85,7 +89,7 @@ func escaped(key string) string {
 	const digits = "0123456789ABCDEF"
 	var b strings.Builder
 	for i := range len(key) {
-		if c := key[i]; stands(c) {
+		if c := key[i]; isLiteral(c) {
 			b.WriteByte(c)
 		} else {
 			b.WriteString(string([]byte{'%', digits[c>>4], digits[c&15]}))

@@ -73,8 +73,8 @@ func TestAttributesAreInjective(t *testing.T) {
 	})
 }
 
-// TestNamesAreNames: a policy can have every attribute in its key and condition.
-func TestNamesAreNames(t *testing.T) {
+// TestAttributeNamesAreValid: a policy can have every attribute in its key and condition.
+func TestAttributeNamesAreValid(t *testing.T) {
 	var keys []string
 	for c := range 256 {
 		keys = append(keys, string([]byte{byte(c)}))

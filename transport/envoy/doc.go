@@ -1,8 +1,10 @@
-// Package envoy answers Envoy's rate limit service, version 3 of its API, so that a gateway asks a node directly: Envoy itself, and what is
-// built on it, such as Envoy Gateway, Contour, Gloo and Istio.
+// Package envoy implements version 3 of Envoy's rate limit service, so that Envoy and gateways
+// built on it, such as Envoy Gateway, Contour, Gloo and Istio, can call a node directly.
 //
-// Each descriptor of a request becomes a policy.Request that names no policy, and the policies whose conditions hold decide it. All
-// descriptors are admitted together, or none of them is charged. What a policy can ask of a descriptor are attributes:
+// Each descriptor of a request becomes a policy.Request without a policy name, and all policies
+// whose conditions match decide it. The descriptors are admitted together, or none is charged.
+// Unlike with Envoy's reference service, a denied call therefore consumes nothing. Policies see a
+// descriptor as attributes:
 //
 //	domain: edge
 //	[remote_address: 192.0.2.7] [path: /v1/things]
@@ -12,8 +14,8 @@
 //	remote_address  192.0.2.7
 //	path            /v1/things
 //
-// The attribute descriptor has the keys of all entries in their order, so a policy that asks for it applies to descriptors of just these
-// entries, and to none with more:
+// The attribute "descriptor" lists the keys of all entries in order. A policy that matches on it
+// applies to descriptors with exactly these entries:
 //
 //	policies:
 //	  edge.path:
@@ -21,22 +23,25 @@
 //	    key: [remote_address]
 //	    limits: [{rate: 100/min}]
 //
-// AttributeNames says what becomes of keys that are there twice, or that are no names of attributes. An entry with the key host has its value in
-// one spelling (headers.Host), because clients choose how they write the :authority. A policy without a condition is for every descriptor that has
-// all parts of its key; with on_missing: deny it denies the others. The limit that a descriptor may bring is kept apart from those of policies,
-// and from those of the same descriptor with another limit.
+// AttributeNames describes how duplicate keys and invalid names are mapped. The value of a "host"
+// entry is normalized with headers.Host, because clients can spell :authority in many ways. A
+// policy without a condition applies to every descriptor that has all parts of its key, and with
+// on_missing: deny it denies the others. A descriptor's limit override has its own bucket, separate
+// from the buckets of policies and of other overrides for the same descriptor.
 //
-// No value of an entry makes the call fail, because Envoy forwards a request whose call has failed, past all its limits. A value of any length
-// is counted like others. Where a policy goes by addresses, all values that are none share one bucket.
+// No entry value makes a call fail, because Envoy forwards a request whose call failed, which would
+// bypass all its limits. Values of any length are counted. If a policy is keyed by address, all
+// values that are not addresses share one bucket.
 //
-// Envoy can't delay a request. If a pacer would let it go later, it is over the limit until it could go at once, and takes no place in the
-// queue. In the queue of a policy (max_wait) a call waits for nine tenths of Envoy's timeout less 20 ms at most, and without a timeout not at all.
+// Envoy cannot delay a request. If a pacer would delay it, the request is over the limit until it
+// could proceed at once, and it takes no slot of the pacer. In a policy's queue (max_wait), a call
+// waits for at most 90% of Envoy's timeout minus 20 ms, and does not wait if there is no timeout.
 //
-// A call that is denied takes nothing of any limit, which is where this differs from Envoy's reference service.
-//
-// What a request costs may be known only when its response has ended, such as the tokens of a language model. Gateways then call twice: with 0 hits before the
-// request, and with its cost after it (apply_on_stream_done). The policy needs cost: {after: true} for that. Its limits admit a request while anything is left, and
-// book what it has cost whether it fits or not, into debt if need be, so that the next one is denied. Without it a cost that does not fit is not booked:
+// Some costs, such as the tokens of a language model, are known only when the response ends.
+// Gateways then call twice: with 0 hits before the request, and with the cost after it
+// (apply_on_stream_done). This requires cost: {after: true}. The policy's limits then admit a
+// request while any tokens remain, and always charge its cost, going into debt if necessary so that
+// the next request is denied. Without this setting, a cost that does not fit is not charged:
 //
 //	policies:
 //	  budget:
@@ -45,11 +50,13 @@
 //	    cost: {after: true}
 //	    limits: [{rate: 100_000/day}]
 //
-// A status names a unit only if the limit's window is one unit long, because older Envoys ignore
-// unit_multiplier. Only a descriptor that has brought a multiplier gets one back.
+// A status names a unit only if the limit's window is exactly one unit, because older Envoys ignore
+// unit_multiplier. A multiplier is returned only for a descriptor that sent one.
 //
-// Limits in flight (in_flight) count nothing here: the service is not told when a request has ended.
+// Concurrency limits (in_flight) have no effect, because the service is not told when a request
+// ends.
 //
-// It does not decide anything, read Envoy's configuration or that of its reference service (drossel policy import does), or listen. It does
-// not grant the quotas that the API has fields for, which no Envoy implements.
+// The package does not decide checks, listen, or read the configuration of Envoy or its reference
+// service (drossel policy import does that). It does not grant the quotas that the API defines,
+// which no Envoy implements.
 package envoy

@@ -12,33 +12,39 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// tellEvery is how often a request that is wrong is logged.
-const tellEvery = time.Minute
+// warnInterval is the minimum time between warnings about invalid requests.
+const warnInterval = time.Minute
 
-// fail counts an error, logs it if somebody has to do something about it, and returns what the caller is told.
+// fail counts err, logs it if an operator needs to act, and returns the gRPC status for the caller.
 func (s *Service) fail(ctx context.Context, err error) error {
 	s.counts.errors.Add(1)
 	c := door.Code(err)
 	switch now := time.Now().UnixNano(); {
 	case c == codes.Internal:
-		s.opt.Logger.ErrorContext(ctx, "rate limit request of Envoy failed; "+
-			"the fault is this node's: run drossel doctor, and report a bug if that finds nothing", "err", err)
+		s.opt.Logger.ErrorContext(ctx, "rate limit request from Envoy failed; "+
+			"internal error on this node: run drossel doctor, and report a bug if it finds nothing", "err", err)
 	case c == codes.InvalidArgument:
-		if last := s.told.Load(); now-last >= int64(tellEvery) && s.told.CompareAndSwap(last, now) {
-			s.opt.Logger.WarnContext(ctx, "a rate limit request of Envoy is wrong, so it was not decided, and Envoy lets such requests pass unless "+
-				"failure_mode_deny is set; others are not logged for a minute; correct the rate_limits of Envoy, or the policies", "err", err)
+		if last := s.warnedAt.Load(); now-last >= int64(warnInterval) && s.warnedAt.CompareAndSwap(last, now) {
+			s.opt.Logger.WarnContext(ctx, "invalid rate limit request from Envoy, which fails open unless "+
+				"failure_mode_deny is set; correct Envoy's rate_limits or the policies; logged at most once a minute",
+				"err", err)
 		}
 	}
 	return status.Error(c, door.Message(c, err))
 }
 
-// denyOversized answers a request that has too many descriptors.
+// denyOversized denies a request that has more than MaxDescriptors descriptors.
 func (s *Service) denyOversized(ctx context.Context, descriptors int) *rls.RateLimitResponse {
 	s.counts.add(true, nil)
-	if now, last := time.Now().UnixNano(), s.told.Load(); now-last >= int64(tellEvery) && s.told.CompareAndSwap(last, now) {
-		s.opt.Logger.WarnContext(ctx, "a request of Envoy has too many descriptors and is denied; "+
-			"others are not logged for a minute; remove some of its rate_limits", "descriptors", descriptors, "most", MaxDescriptors)
+	now, last := time.Now().UnixNano(), s.warnedAt.Load()
+	if now-last >= int64(warnInterval) && s.warnedAt.CompareAndSwap(last, now) {
+		s.opt.Logger.WarnContext(ctx, "denied a request from Envoy that has too many descriptors; "+
+			"remove some of its rate_limits; logged at most once a minute",
+			"descriptors", descriptors, "most", MaxDescriptors)
 	}
 	over := &rls.RateLimitResponse_DescriptorStatus{Code: rls.RateLimitResponse_OVER_LIMIT}
-	return &rls.RateLimitResponse{OverallCode: over.Code, Statuses: slices.Repeat([]*rls.RateLimitResponse_DescriptorStatus{over}, descriptors)}
+	return &rls.RateLimitResponse{
+		OverallCode: over.Code,
+		Statuses:    slices.Repeat([]*rls.RateLimitResponse_DescriptorStatus{over}, descriptors),
+	}
 }

@@ -6,7 +6,8 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// metadata is what filters behind this one, and the access log, can read of the decision. It has nothing in it that a client wrote:
+// dynamicMetadata describes the decisions for later filters and the access log. It contains no
+// client-controlled text:
 //
 //	domain: edge
 //	limits:
@@ -14,10 +15,11 @@ import (
 //	- {descriptor: 2, policy: trial, limit: trial, allowed: true, decided_by: shadow, shadow_denied: true}
 //	shadow_denied: true
 //
-// limits has the descriptors that some policy was for. descriptor is the place of one in the request, from 0; degraded: true is there if a
-// failure rule decided, denial has the ID of a denial, and refusal and waited (in seconds) are those of the decision.
-func metadata(domain string, a asked, ds []policy.Decision) *structpb.Struct {
-	m := new(struct { // one allocation for what every answer has
+// "limits" lists the descriptors that matched a policy, and "descriptor" is the zero-based index in
+// the request. Where they apply, an entry also has "degraded" (a fallback decided), "denial" (the
+// denial ID), "refusal", and "waited" (in seconds).
+func dynamicMetadata(domain string, checks checkSet, ds []policy.Decision) *structpb.Struct {
+	m := new(struct { // one allocation for the parts of every response
 		all          structpb.Struct
 		domain       stringValue
 		limits       structpb.Value
@@ -32,7 +34,7 @@ func metadata(domain string, a asked, ds []policy.Decision) *structpb.Struct {
 			m.all.Fields["shadow_denied"] = structpb.NewBoolValue(true)
 		}
 		if ds[i].Policy != "" {
-			m.list.Values = append(m.list.Values, limitEntry(a.places[i], &ds[i]))
+			m.list.Values = append(m.list.Values, limitEntry(checks.indexes[i], &ds[i]))
 		}
 	}
 	if len(m.list.Values) > 0 {
@@ -42,9 +44,9 @@ func metadata(domain string, a asked, ds []policy.Decision) *structpb.Struct {
 	return &m.all
 }
 
-// limitEntry returns the entry of "limits" for the decision on a descriptor.
+// limitEntry returns the element of "limits" for one descriptor's decision.
 func limitEntry(descriptor int, d *policy.Decision) *structpb.Value {
-	m := new(struct { // one allocation for what every entry has
+	m := new(struct { // one allocation for the parts of every entry
 		entry, descriptor, allowed structpb.Value
 		entryKind                  structpb.Value_StructValue
 		descriptorKind             structpb.Value_NumberValue
@@ -82,7 +84,8 @@ func limitEntry(descriptor int, d *policy.Decision) *structpb.Value {
 	return &m.entry
 }
 
-// stringValue holds both parts of a string Value, which structpb.NewStringValue allocates apart.
+// stringValue holds both parts of a string Value, which structpb.NewStringValue allocates
+// separately.
 type stringValue struct {
 	value structpb.Value
 	kind  structpb.Value_StringValue

@@ -98,9 +98,9 @@ func TestHitsOnNode(t *testing.T) {
 	})
 }
 
-// TestDeniedTakesNothing: a group of 10 and a special of 3 a minute: of 5 calls 3 are admitted, and the group has 7 left (envoyproxy/ratelimit#427,
+// TestDenialConsumesNothing: a group of 10 and a special of 3 a minute: of 5 calls 3 are admitted, and the group has 7 left (envoyproxy/ratelimit#427,
 // #440). What no policy is for is no hindrance.
-func TestDeniedTakesNothing(t *testing.T) {
+func TestDenialConsumesNothing(t *testing.T) {
 	onNode(t, `
   group: {when: {domain: edge, descriptor: group}, key: [group], limits: [{rate: 10/min, algorithm: fixed_window}]}
   special: {when: {domain: edge, descriptor: "group,special"}, key: [group, special], limits: [{rate: 3/min, algorithm: fixed_window}]}
@@ -121,8 +121,8 @@ func TestDeniedTakesNothing(t *testing.T) {
 	})
 }
 
-// TestKeysApart: C103. Each pair of values is another counter, whatever separators are in them, and so is an empty value.
-func TestKeysApart(t *testing.T) {
+// TestKeysHaveSeparateBuckets: C103. Each pair of values is another counter, whatever separators are in them, and so is an empty value.
+func TestKeysHaveSeparateBuckets(t *testing.T) {
 	onNode(t, `
   two: {when: {descriptor: "x,y"}, key: [x, y], limits: [{rate: 1/min, algorithm: fixed_window}]}
   "a_b": {when: {descriptor: a_b}, key: [a_b], limits: [{rate: 1/min, algorithm: fixed_window}]}
@@ -210,8 +210,8 @@ func TestUnknownDomain(t *testing.T) {
 	})
 }
 
-// TestNoValueLiftsALimit: whatever a client writes into one descriptor, the limits of the others hold, and the value is counted as well.
-func TestNoValueLiftsALimit(t *testing.T) {
+// TestNoValueBypassesALimit: whatever a client writes into one descriptor, the limits of the others hold, and the value is counted as well.
+func TestNoValueBypassesALimit(t *testing.T) {
 	onNode(t, `
   address: {when: {descriptor: remote_address}, key: [remote_address], limits: [{rate: 2/min, algorithm: fixed_window}]}
   user: {when: {descriptor: user}, key: [user], limits: [{rate: 5/min, algorithm: fixed_window}]}
@@ -267,8 +267,8 @@ func TestPacerWithoutWaiting(t *testing.T) {
 	})
 }
 
-// TestLimiterThatHasItWait: where the limiter can't deny what would have to wait, Envoy is not told to let it go.
-func TestLimiterThatHasItWait(t *testing.T) {
+// TestLimiterIgnoringNoWait: where the limiter can't deny what would have to wait, Envoy is not told to let it go.
+func TestLimiterIgnoringNoWait(t *testing.T) {
 	d := denial()
 	d.Allowed = true
 	code, out := ask(t, New(said(d), Options{}), "edge", described("user", "ann"))
@@ -277,8 +277,8 @@ func TestLimiterThatHasItWait(t *testing.T) {
 	}
 }
 
-// TestWrongDescriptor: one that nobody can decide lifts no limit of the others. They are charged, and a denial wins over the error.
-func TestWrongDescriptor(t *testing.T) {
+// TestInvalidDescriptor: one that nobody can decide lifts no limit of the others. They are charged, and a denial wins over the error.
+func TestInvalidDescriptor(t *testing.T) {
 	onNode(t, `
   address: {when: {descriptor: remote_address}, key: [remote_address], limits: [{rate: 2/min, algorithm: fixed_window}]}
   user: {when: {descriptor: user}, key: [user], limits: [{rate: 9/min}]}

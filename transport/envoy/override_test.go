@@ -58,10 +58,10 @@ func TestOverrideKeys(t *testing.T) {
 	one := call{"edge", limited(60, second, 60, "token", "sk-secret", "b", "c")}
 	key := func(c call) (parts []string) {
 		var req policy.Request
-		if err := describe(&req, c.domain, c.d); err != nil {
+		if err := applyDescriptor(&req, c.domain, c.d); err != nil {
 			t.Fatal(err)
 		}
-		if req.Policy != overrides || req.Limit == nil || req.Attributes != nil {
+		if req.Policy != overrideNamespace || req.Limit == nil || req.Attributes != nil {
 			t.Fatalf("%+v", req)
 		}
 		if text := strings.Join(req.Parts, "|"); strings.Contains(text, "sk-secret") {

@@ -13,98 +13,104 @@ import (
 )
 
 const (
-	// MaxDescriptors bounds the descriptors of one request. Routes have a handful. A request with more is
-	// denied, because Envoy would let it pass after an error.
+	// MaxDescriptors is the maximum number of descriptors in a request. Typical routes have a
+	// handful. A larger request is denied, because Envoy would fail open on an error.
 	MaxDescriptors = 64
-	// MaxEntries bounds the entries of one descriptor.
+	// MaxEntries is the maximum number of entries in a descriptor.
 	MaxEntries = 64
 )
 
-// asked is what the limiter is asked about a request, and of which descriptor each question is.
-type asked struct {
-	reqs   []policy.Request
-	places []int
+// A checkSet holds the limiter requests for one call from Envoy.
+type checkSet struct {
+	reqs    []policy.Request
+	indexes []int // index of each request's descriptor
 }
 
-// without returns what is still to be asked once request wrong was refused. Refunds come last, so if one was refused the others are done.
-func (a asked) without(wrong int) (rest asked) {
-	for i := range a.reqs {
-		if i != wrong && !(a.reqs[wrong].Refund && a.reqs[i].Refund) {
-			rest.reqs, rest.places = append(rest.reqs, a.reqs[i]), append(rest.places, a.places[i])
+// without returns the requests to retry after the limiter rejected reqs[invalid]. The limiter
+// applies refunds last and independently, so if the invalid request is a refund, the other refunds
+// are already done and are left out too.
+func (checks checkSet) without(invalid int) (rest checkSet) {
+	for i := range checks.reqs {
+		if i != invalid && !(checks.reqs[invalid].Refund && checks.reqs[i].Refund) {
+			rest.reqs, rest.indexes = append(rest.reqs, checks.reqs[i]), append(rest.indexes, checks.indexes[i])
 		}
 	}
 	return rest
 }
 
-// denied says whether some of the decisions denies the whole: one about what gives back does not.
-func (a asked) denied(ds []policy.Decision) bool {
+// denied reports whether any of the decisions denies the call. Decisions about refunds never do.
+func (checks checkSet) denied(ds []policy.Decision) bool {
 	for i := range ds {
-		if !ds[i].Allowed && !a.reqs[i].Refund {
+		if !ds[i].Allowed && !checks.reqs[i].Refund {
 			return true
 		}
 	}
 	return false
 }
 
-// requests says what the limiter is asked about a request. A descriptor that gives back nothing is not asked about. Errors wrap
-// policy.ErrInvalid. If one is about a descriptor, the others are asked about.
-func requests(in *rls.RateLimitRequest) (a asked, err error) {
+// buildChecks converts a call's descriptors to limiter requests, skipping refunds of zero hits. The
+// error wraps policy.ErrInvalid. If it concerns a single descriptor, the requests for the valid
+// descriptors are returned with it.
+func buildChecks(in *rls.RateLimitRequest) (checks checkSet, err error) {
 	descriptors := in.GetDescriptors()
 	switch {
 	case in.GetDomain() == "":
-		return a, fmt.Errorf("%w: domain is empty: name one, which is the domain of the filter in Envoy", policy.ErrInvalid)
+		return checks, fmt.Errorf("%w: domain is empty: set the domain of Envoy's rate limit filter", policy.ErrInvalid)
 	case len(descriptors) == 0:
-		return a, fmt.Errorf("%w: descriptors is empty: send at least one", policy.ErrInvalid)
+		return checks, fmt.Errorf("%w: descriptors is empty: send at least one", policy.ErrInvalid)
 	case len(descriptors) > MaxDescriptors:
-		return a, fmt.Errorf("%w: %d descriptors, want at most %d", policy.ErrInvalid, len(descriptors), MaxDescriptors)
+		return checks, fmt.Errorf("%w: %d descriptors, want at most %d",
+			policy.ErrInvalid, len(descriptors), MaxDescriptors)
 	}
-	a = asked{make([]policy.Request, 0, len(descriptors)), make([]int, 0, len(descriptors))}
+	checks = checkSet{make([]policy.Request, 0, len(descriptors)), make([]int, 0, len(descriptors))}
 	for i, d := range descriptors {
-		hits := uint64(max(in.GetHitsAddend(), 1)) // 0 can't be told from absent
-		if own := d.GetHitsAddend(); own != nil {
-			hits = own.GetValue()
+		hits := uint64(max(in.GetHitsAddend(), 1)) // 0 is indistinguishable from absent
+		if addend := d.GetHitsAddend(); addend != nil {
+			hits = addend.GetValue()
 		}
 		if hits == 0 && d.GetIsNegativeHits() {
 			continue
 		}
 		req := policy.Request{
-			Cost:      int64(min(hits, bucket.MaxTokens)), // what is above fits into no limit, and neither does this but into the largest
+			Cost:      int64(min(hits, bucket.MaxTokens)), // capped; only the largest possible limit admits MaxTokens
 			CheckOnly: hits == 0,
 			Refund:    d.GetIsNegativeHits(),
-			NoWait:    true, // Envoy forwards a request as soon as it is told OK
-			// A descriptor has a part of what is known, and must not lift the limits of the others.
+			NoWait:    true, // Envoy forwards a request as soon as it gets OK
+			// A descriptor has only some of the request's attributes. A missing one must not fail
+			// the call, which would bypass the limits of the other descriptors.
 			SkipMissing: true,
 		}
-		if wrong := describe(&req, in.GetDomain(), d); wrong != nil {
+		if descErr := applyDescriptor(&req, in.GetDomain(), d); descErr != nil {
 			if err == nil {
-				err = fmt.Errorf("%w: descriptor %d: %w", policy.ErrInvalid, i+1, wrong)
+				err = fmt.Errorf("%w: descriptor %d: %w", policy.ErrInvalid, i+1, descErr)
 			}
 			continue
 		}
-		a.reqs, a.places = append(a.reqs, req), append(a.places, i)
+		checks.reqs, checks.indexes = append(checks.reqs, req), append(checks.indexes, i)
 	}
-	return a, err
+	return checks, err
 }
 
-// describe says in the request what a descriptor says of it.
-func describe(req *policy.Request, domain string, d *common.RateLimitDescriptor) error {
+// applyDescriptor sets the attributes or the limit override of req from d.
+func applyDescriptor(req *policy.Request, domain string, d *common.RateLimitDescriptor) error {
 	entries := d.GetEntries()
 	if len(entries) > MaxEntries {
 		return fmt.Errorf("%d entries, want at most %d", len(entries), MaxEntries)
 	}
 	for i, e := range entries {
 		if e.GetKey() == "" {
-			return fmt.Errorf("entry %d: key is empty: name one", i+1)
+			return fmt.Errorf("entry %d: key is empty: set one", i+1)
 		}
 	}
 	if d.GetLimit() != nil {
-		return override(req, domain, d)
+		return applyOverride(req, domain, d)
 	}
 	req.Attributes = Attributes(domain, entries)
 	return door.Bounded(req.Attributes)
 }
 
-// valueOf returns the value of an entry. That of the key "host" is in one spelling, for clients choose how they write it.
+// valueOf returns an entry's value. A "host" entry is normalized, because clients can spell a host
+// in many ways.
 func valueOf(e *common.RateLimitDescriptor_Entry) string {
 	if e.GetKey() == "host" {
 		return headers.Host(e.GetValue())
@@ -112,17 +118,17 @@ func valueOf(e *common.RateLimitDescriptor_Entry) string {
 	return e.GetValue()
 }
 
-// Attributes returns what policies see of a descriptor with these entries.
+// Attributes returns the attributes that policies see for a descriptor with the given entries.
 func Attributes(domain string, entries []*common.RateLimitDescriptor_Entry) map[string]string {
-	var room [8]string
-	keys := room[:0]
+	var buf [8]string
+	keys := buf[:0]
 	for _, e := range entries {
 		keys = append(keys, e.GetKey())
 	}
-	all := make(map[string]string, len(entries)+2)
-	all[DomainAttribute], all[DescriptorAttribute] = domain, DescriptorText(keys)
+	attrs := make(map[string]string, len(entries)+2)
+	attrs[DomainAttribute], attrs[DescriptorAttribute] = domain, DescriptorText(keys)
 	for _, e := range entries {
-		all[fresh(escaped(e.GetKey()), all)] = AttributeValue(valueOf(e))
+		attrs[uniqueName(escapeKey(e.GetKey()), attrs)] = AttributeValue(valueOf(e))
 	}
-	return all
+	return attrs
 }

@@ -41,7 +41,7 @@ func TestHits(t *testing.T) {
 	} {
 		d := ofUser("ann")
 		d.HitsAddend, d.IsNegativeHits = tt.own, tt.negative
-		a, err := requests(&rls.RateLimitRequest{Domain: "edge", HitsAddend: tt.call, Descriptors: []*common.RateLimitDescriptor{d}})
+		a, err := buildChecks(&rls.RateLimitRequest{Domain: "edge", HitsAddend: tt.call, Descriptors: []*common.RateLimitDescriptor{d}})
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -58,7 +58,7 @@ func TestHits(t *testing.T) {
 	}
 }
 
-func TestWrongRequests(t *testing.T) {
+func TestInvalidRequests(t *testing.T) {
 	many := func(n int) (all []*common.RateLimitDescriptor) {
 		for range n {
 			all = append(all, ofUser("ann"))
@@ -90,7 +90,7 @@ func TestWrongRequests(t *testing.T) {
 		"longer than history": {"edge", limited(&override{Unit: 6, UnitMultiplier: wrapperspb.UInt32(293)}), "unit_multiplier 293: want"},
 		"a long time":         {"edge", limited(&override{Unit: 6, UnitMultiplier: wrapperspb.UInt32(292)}), ""},
 	} {
-		_, err := requests(&rls.RateLimitRequest{Domain: tt.domain, Descriptors: tt.descriptors})
+		_, err := buildChecks(&rls.RateLimitRequest{Domain: tt.domain, Descriptors: tt.descriptors})
 		switch {
 		case tt.want == "" && err != nil:
 			t.Errorf("%s: %v", name, err)
@@ -107,7 +107,7 @@ func TestHost(t *testing.T) {
 		var first policy.Request
 		for i, host := range []string{"a.example", "A.Example.:443"} {
 			d := &common.RateLimitDescriptor{Entries: entries("host", host), Limit: limit}
-			a, err := requests(&rls.RateLimitRequest{Domain: "edge", Descriptors: []*common.RateLimitDescriptor{d}})
+			a, err := buildChecks(&rls.RateLimitRequest{Domain: "edge", Descriptors: []*common.RateLimitDescriptor{d}})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -12,20 +12,23 @@ import (
 	"github.com/drossel-dev/drossel/transport/headers"
 )
 
-// statuses returns one status for each descriptor, and the code of the whole. One that was not asked about is OK.
-func statuses(descriptors int, a asked, ds []policy.Decision) (all []*rls.RateLimitResponse_DescriptorStatus, overall rls.RateLimitResponse_Code) {
+// statuses returns one status per descriptor, and the overall code. A descriptor that was not
+// checked is OK.
+func statuses(
+	descriptors int, checks checkSet, ds []policy.Decision,
+) (all []*rls.RateLimitResponse_DescriptorStatus, overall rls.RateLimitResponse_Code) {
 	all = make([]*rls.RateLimitResponse_DescriptorStatus, descriptors)
 	overall = rls.RateLimitResponse_OK
 	messages := make([]statusMessages, len(ds))
 	for i := range ds {
-		s := messages[i].fill(&ds[i], a.reqs[i].Limit != nil)
-		if a.reqs[i].Refund { // what gives back is never refused
+		s := messages[i].fill(&ds[i], checks.reqs[i].Limit != nil)
+		if checks.reqs[i].Refund { // a refund is never denied
 			s.Code = rls.RateLimitResponse_OK
 		}
 		if s.Code == rls.RateLimitResponse_OVER_LIMIT {
 			overall = s.Code
 		}
-		all[a.places[i]] = s
+		all[checks.indexes[i]] = s
 	}
 	for i, s := range all {
 		if s == nil {
@@ -42,8 +45,9 @@ type statusMessages struct {
 	reset  durationpb.Duration
 }
 
-// fill returns the status of one descriptor. ownLimit tells that it has brought its limit.
-func (m *statusMessages) fill(d *policy.Decision, ownLimit bool) *rls.RateLimitResponse_DescriptorStatus {
+// fill returns the status for decision d. hasOverride reports whether the descriptor had a limit
+// override.
+func (m *statusMessages) fill(d *policy.Decision, hasOverride bool) *rls.RateLimitResponse_DescriptorStatus {
 	s := &m.status
 	s.Code = rls.RateLimitResponse_OVER_LIMIT
 	if d.Allowed {
@@ -53,15 +57,17 @@ func (m *statusMessages) fill(d *policy.Decision, ownLimit bool) *rls.RateLimitR
 	case d.DecidedBy == policy.Exempt:
 		s.LimitRemaining = math.MaxUint32
 	case d.LimitName != "":
-		unit, times := unitOf(d.Window)
-		if times != nil && !ownLimit {
-			// An Envoy that does not know unit_multiplier would announce 5 per 30 s as 5 per second.
-			// Without a unit it announces no window. Only one that has sent the field surely knows it.
-			unit, times = rls.RateLimitResponse_RateLimit_UNKNOWN, nil
+		unit, multiplier := unitOf(d.Window)
+		if multiplier != nil && !hasOverride {
+			// An Envoy that does not know unit_multiplier would announce 5 per 30 s as 5 per
+			// second. Without a unit it announces no window. Only an Envoy that sent the field is
+			// sure to know it.
+			unit, multiplier = rls.RateLimitResponse_RateLimit_UNKNOWN, nil
 		}
-		m.limit.Name, m.limit.RequestsPerUnit, m.limit.Unit, m.limit.UnitMultiplier = d.LimitName, saturated(d.Limit), unit, times
-		m.reset.Seconds = wholeSeconds(untilReset(d))
-		s.CurrentLimit, s.LimitRemaining, s.DurationUntilReset = &m.limit, saturated(d.Remaining), &m.reset
+		m.limit.Name, m.limit.RequestsPerUnit = d.LimitName, clampUint32(d.Limit)
+		m.limit.Unit, m.limit.UnitMultiplier = unit, multiplier
+		m.reset.Seconds = ceilSeconds(untilReset(d))
+		s.CurrentLimit, s.LimitRemaining, s.DurationUntilReset = &m.limit, clampUint32(d.Remaining), &m.reset
 	}
 	return s
 }
@@ -78,8 +84,9 @@ func untilReset(d *policy.Decision) time.Duration {
 	return d.ResetAfter
 }
 
-// wholeSeconds rounds up: Envoy cuts off what is more precise, and its clients would come too early.
-func wholeSeconds(d time.Duration) int64 {
+// ceilSeconds rounds d up to seconds. Envoy truncates fractions, which would make clients retry too
+// early.
+func ceilSeconds(d time.Duration) int64 {
 	n := int64(d / time.Second)
 	if d%time.Second > 0 {
 		n++
@@ -87,12 +94,12 @@ func wholeSeconds(d time.Duration) int64 {
 	return n
 }
 
-func saturated(n int64) uint32 { return uint32(min(max(n, 0), math.MaxUint32)) }
+func clampUint32(n int64) uint32 { return uint32(min(max(n, 0), math.MaxUint32)) }
 
-// fields are what the gateway adds to its answer to the client.
-func fields(styles []headers.Style, now func() time.Time, denied bool, ds []policy.Decision) []*core.HeaderValue {
-	var room [8]headers.Field
-	set := room[:0]
+// responseHeaders returns the headers that the gateway adds to its response to the client.
+func responseHeaders(styles []headers.Style, now func() time.Time, denied bool, ds []policy.Decision) []*core.HeaderValue {
+	var buf [8]headers.Field
+	set := buf[:0]
 	if len(styles) > 0 {
 		set = append(set, headers.Fields(styles, now(), ds...)...)
 	}

@@ -17,38 +17,44 @@ import (
 	"github.com/drossel-dev/drossel/transport/headers"
 )
 
-// Limiter decides the descriptors of one request together. It is called from many goroutines at once, with the context of the call.
+// A Limiter decides the descriptors of one call atomically. It receives the call's context, and
+// must be safe for concurrent use.
 type Limiter interface {
-	// CheckTogether returns as many results, in the same order. Each says what its own limits say; the whole is admitted if all are
-	// allowed, and only then anything is charged. A request with Refund gives back, and is always allowed. All requests have NoWait and
-	// SkipMissing, and a MaxWait within Envoy's timeout.
-	// If one result has an error, nothing was charged. The error wraps one of the sentinels of package policy or of the context; any other is taken for a fault of
-	// the server.
+	// CheckTogether returns one result per request, in the same order. Each result reflects only
+	// its own limits. The call is admitted, and its requests are charged, only if all are allowed.
+	// A request with Refund is always allowed. All requests have NoWait and SkipMissing set, and a
+	// MaxWait within Envoy's timeout.
+	//
+	// If any result has an error, nothing was charged. An error that wraps neither a sentinel of
+	// package policy nor a context error is treated as an internal error.
 	CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result
 }
 
-// Options say how answers show. The zero Options are ready for use.
+// Options configures a Service. The zero value is ready to use.
 type Options struct {
-	// Headers are the styles in which response_headers_to_add tells the client of the limits, such that headers.Validate has nothing
-	// against them; Retry-After is added to every denial that waiting helps against. Default (nil): headers.Default. An empty slice that
-	// is not nil is none but Retry-After. Envoy has fields of its own (enable_x_ratelimit_headers), which contradict some styles.
+	// Headers selects the styles of the rate limit headers in response_headers_to_add, and must
+	// pass headers.Validate. nil means headers.Default, and an empty non-nil slice means none.
+	// Retry-After is always added to a denial if waiting can help. Envoy's own headers
+	// (enable_x_ratelimit_headers) conflict with some styles.
 	Headers []headers.Style
-	// Logger gets faults of the server, at level Error, and at most once a minute a request that is wrong, at level Warn. Default: they are
-	// dropped.
+	// Logger receives internal errors at level Error, and invalid requests at level Warn, at most
+	// once a minute. Default: no logging.
 	Logger *slog.Logger
 }
 
-// Service is the rate limit service of one limiter. Its methods are safe for concurrent use.
+// Service implements Envoy's rate limit service with a Limiter. Its methods are safe for concurrent
+// use.
 type Service struct {
 	rls.UnimplementedRateLimitServiceServer
-	lim    Limiter
-	opt    Options
-	queues door.Queues
-	counts counts
-	told   atomic.Int64 // when a request that is wrong was logged last, in Unix time
+	lim      Limiter
+	opt      Options
+	queues   door.Queues
+	counts   counts
+	warnedAt atomic.Int64 // when an invalid request was last logged, in Unix nanoseconds
 }
 
-// New returns the service of lim, for who does not want it registered. It panics if headers.Validate has something against Options.Headers.
+// New returns a Service for lim without registering it. It panics if opt.Headers does not pass
+// headers.Validate.
 func New(lim Limiter, opt Options) *Service {
 	if err := headers.Validate(opt.Headers); err != nil {
 		panic(fmt.Errorf("envoy: Options.Headers: %w", err))
@@ -62,53 +68,60 @@ func New(lim Limiter, opt Options) *Service {
 	return &Service{lim: lim, opt: opt, queues: door.QueuesOf(lim)}
 }
 
-// Register serves envoy.service.ratelimit.v3.RateLimitService of lim on s, and returns what is served. Call it before s serves. It
-// panics like New.
+// Register creates a Service for lim, and registers it on s as
+// envoy.service.ratelimit.v3.RateLimitService. It must be called before s starts serving. It panics
+// in the same cases as New.
 func Register(s grpc.ServiceRegistrar, lim Limiter, opt Options) *Service {
 	service := New(lim, opt)
 	rls.RegisterRateLimitServiceServer(door.AnyText(s), service)
 	return service
 }
 
-// ShouldRateLimit serves the call of that name (envoy/service/ratelimit/v3/rls.proto). The answer has a status for each descriptor, in
-// their order, and is OVER_LIMIT if one of them is, unless that gives back. It blocks as long as the limiter does.
+// ShouldRateLimit implements the RPC in envoy/service/ratelimit/v3/rls.proto. The response has one
+// status per descriptor, in order. It is OVER_LIMIT if any descriptor other than a refund is. The
+// call blocks for as long as the limiter does.
 //
-// An error is a gRPC status and never of code UNKNOWN, nor is the answer's code, by which Envoy would let the request pass however it
-// is told to fail: INVALID_ARGUMENT for a request that is wrong, UNAVAILABLE, CANCELED, DEADLINE_EXCEEDED, and INTERNAL for a fault, of
-// which the caller is told no more. If one descriptor is wrong, the others are decided and charged without it: a denial is answered, and else
-// the error, so that Envoy does with the request what it is told to do after a failure. After other errors nothing was charged.
+// The response code is never UNKNOWN, because Envoy would admit the request regardless of its
+// failure mode. An error is a gRPC status: INVALID_ARGUMENT, UNAVAILABLE, CANCELED,
+// DEADLINE_EXCEEDED or INTERNAL, which has no details. It is never UNKNOWN either.
+//
+// If one descriptor is invalid, the others are still decided and charged. If they deny the request,
+// the denial is returned. Otherwise the error is returned, so that Envoy applies its failure mode.
+// After any other error, nothing was charged.
 func (s *Service) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
 	s.counts.requests.Add(1)
-	a, err := requests(in)
+	checks, err := buildChecks(in)
 	if n := len(in.GetDescriptors()); n > MaxDescriptors {
 		return s.denyOversized(ctx, n), nil
 	}
-	a, ds, undecided := s.decide(ctx, a)
-	if err = cmp.Or(err, undecided); err != nil && !a.denied(ds) {
+	checks, ds, checkErr := s.decide(ctx, checks)
+	if err = cmp.Or(err, checkErr); err != nil && !checks.denied(ds) {
 		return nil, s.fail(ctx, err)
 	}
 	out := new(rls.RateLimitResponse)
-	out.Statuses, out.OverallCode = statuses(len(in.GetDescriptors()), a, ds)
+	out.Statuses, out.OverallCode = statuses(len(in.GetDescriptors()), checks, ds)
 	denied := out.OverallCode == rls.RateLimitResponse_OVER_LIMIT
-	out.ResponseHeadersToAdd = fields(s.opt.Headers, time.Now, denied, ds)
-	out.DynamicMetadata = metadata(in.GetDomain(), a, ds)
+	out.ResponseHeadersToAdd = responseHeaders(s.opt.Headers, time.Now, denied, ds)
+	out.DynamicMetadata = dynamicMetadata(in.GetDomain(), checks, ds)
 	s.counts.add(denied, ds)
 	return out, nil
 }
 
-// decide asks the limiter, and again without a request that it finds wrong. It returns what was decided, or an error unless that denies.
-func (s *Service) decide(ctx context.Context, a asked) (asked, []policy.Decision, error) {
-	ds, wrong, err := s.ask(ctx, a.reqs)
-	if errors.Is(err, policy.ErrInvalid) && len(a.reqs) > 1 {
-		if rest, others, _ := s.decide(ctx, a.without(wrong)); rest.denied(others) {
+// decide runs the checks. If the limiter rejects one as invalid, decide retries without it. It
+// returns the result of the retry if that is a denial, and otherwise the original error.
+func (s *Service) decide(ctx context.Context, checks checkSet) (checkSet, []policy.Decision, error) {
+	ds, invalid, err := s.check(ctx, checks.reqs)
+	if errors.Is(err, policy.ErrInvalid) && len(checks.reqs) > 1 {
+		if rest, others, _ := s.decide(ctx, checks.without(invalid)); rest.denied(others) {
 			return rest, others, nil
 		}
 	}
-	return a, ds, err
+	return checks, ds, err
 }
 
-// ask asks the limiter, unless there is nothing to ask. An error is about request wrong, if it is about one.
-func (s *Service) ask(ctx context.Context, reqs []policy.Request) (ds []policy.Decision, wrong int, err error) {
+// check passes reqs to the limiter, unless reqs is empty. If the error concerns a single request,
+// invalid is its index.
+func (s *Service) check(ctx context.Context, reqs []policy.Request) (ds []policy.Decision, invalid int, err error) {
 	if len(reqs) == 0 {
 		return nil, 0, nil
 	}
@@ -117,17 +130,17 @@ func (s *Service) ask(ctx context.Context, reqs []policy.Request) (ds []policy.D
 	if len(results) != len(reqs) {
 		return nil, 0, fmt.Errorf("the limiter answered %d of %d descriptors", len(results), len(reqs))
 	}
-	for i, r := range results { // the errors of the others wrap that of the one that is wrong
+	for i, r := range results { // find the root cause, which the errors of the other requests wrap
 		if r.Err != nil && (err == nil || errors.Is(err, r.Err)) {
-			wrong, err = i, r.Err
+			invalid, err = i, r.Err
 		}
 	}
 	if err != nil {
-		return nil, wrong, err
+		return nil, invalid, err
 	}
 	ds = make([]policy.Decision, len(results))
 	for i := range results {
-		if ds[i] = results[i].Decision; ds[i].Wait() > 0 { // the limiter does not obey NoWait
+		if ds[i] = results[i].Decision; ds[i].Wait() > 0 { // the limiter ignored NoWait
 			ds[i].Allowed = reqs[i].Refund
 		}
 	}

@@ -239,8 +239,8 @@ func TestErrors(t *testing.T) {
 		"unavailable": {wrapped(policy.ErrUnavailable), call("ann", "bob"), codes.Unavailable, "for a reason", false},
 		"canceled":    {wrapped(context.Canceled), call("ann", "bob"), codes.Canceled, "for a reason", false},
 		"too late":    {wrapped(context.DeadlineExceeded), call("ann", "bob"), codes.DeadlineExceeded, "for a reason", false},
-		"fault":       {wrapped(errors.New("disk of 10.0.0.9")), call("ann", "bob"), codes.Internal, "the log of the server", true},
-		"too few":     {fixed{{}}, call("ann", "bob"), codes.Internal, "the log of the server", true},
+		"fault":       {wrapped(errors.New("disk of 10.0.0.9")), call("ann", "bob"), codes.Internal, "the server's log", true},
+		"too few":     {fixed{{}}, call("ann", "bob"), codes.Internal, "the server's log", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log bytes.Buffer
@@ -311,7 +311,7 @@ func TestStats(t *testing.T) {
 
 func TestSaturated(t *testing.T) {
 	for n, want := range map[int64]uint32{-1: 0, 0: 0, 7: 7, math.MaxUint32: math.MaxUint32, math.MaxUint32 + 1: math.MaxUint32, math.MaxInt64: math.MaxUint32} {
-		if got := saturated(n); got != want {
+		if got := clampUint32(n); got != want {
 			t.Errorf("%d: %d, want %d", n, got, want)
 		}
 	}

@@ -6,22 +6,22 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Stats are what a Service has answered so far, in calls.
+// Stats holds the cumulative call counts of a Service.
 type Stats struct {
-	// Requests are all calls.
+	// Requests counts all calls.
 	Requests uint64
-	// OverLimit are those that were denied.
+	// OverLimit counts the calls that were denied.
 	OverLimit uint64
-	// UnknownDomain are those of which no descriptor met a policy, and so were admitted: the domain is unknown, or no rule of it is for
-	// any of them.
+	// UnknownDomain counts the calls that were admitted because no descriptor matched a policy.
+	// Either the domain is unknown, or none of its rules applies.
 	UnknownDomain uint64
-	// Errors are those that were answered by an error.
+	// Errors counts the calls that returned an error.
 	Errors uint64
 }
 
 type counts struct{ requests, overLimit, unknownDomain, errors atomic.Uint64 }
 
-// Stats returns the counts so far.
+// Stats returns a snapshot of the counters.
 func (s *Service) Stats() Stats {
 	c := &s.counts
 	return Stats{c.requests.Load(), c.overLimit.Load(), c.unknownDomain.Load(), c.errors.Load()}
@@ -32,11 +32,11 @@ func (c *counts) add(denied bool, ds []policy.Decision) {
 	if denied {
 		c.overLimit.Add(1)
 	}
-	met := len(ds) == 0
+	matched := len(ds) == 0
 	for i := range ds {
-		met = met || ds[i].DecidedBy != policy.NoPolicy
+		matched = matched || ds[i].DecidedBy != policy.NoPolicy
 	}
-	if !met {
+	if !matched {
 		c.unknownDomain.Add(1)
 	}
 }

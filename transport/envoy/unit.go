@@ -8,12 +8,12 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// windows are the units of windows, the longest first. Of a month and a year there are two: a span, and what a quota of the calendar says
-// that it is.
-var windows = []struct {
+// windowUnits maps window lengths to Envoy's units, longest first. Months and years appear twice:
+// as the length that a calendar quota reports, and as a fixed span.
+var windowUnits = []struct {
 	length time.Duration
 	unit   rls.RateLimitResponse_RateLimit_Unit
-	whole  bool // several of them are one window as well
+	whole  bool // multiples of the unit are expressed with a multiplier
 }{
 	{366 * day, rls.RateLimitResponse_RateLimit_YEAR, false},
 	{365 * day, rls.RateLimitResponse_RateLimit_YEAR, false},
@@ -26,10 +26,10 @@ var windows = []struct {
 	{time.Second, rls.RateLimitResponse_RateLimit_SECOND, true},
 }
 
-// unitOf returns the unit of a window, and how many of it the window has; nil of one. A window that is no number of whole seconds has no
-// unit: it is UNKNOWN.
-func unitOf(window time.Duration) (unit rls.RateLimitResponse_RateLimit_Unit, times *wrapperspb.UInt32Value) {
-	for _, w := range windows {
+// unitOf expresses window as a unit and a multiplier. The multiplier is nil if it would be 1. The
+// unit is UNKNOWN if window is not a whole number of seconds.
+func unitOf(window time.Duration) (unit rls.RateLimitResponse_RateLimit_Unit, multiplier *wrapperspb.UInt32Value) {
+	for _, w := range windowUnits {
 		n := window / w.length
 		switch {
 		case n == 0 || window%w.length != 0 || n > math.MaxUint32:

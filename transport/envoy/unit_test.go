@@ -42,7 +42,7 @@ func TestUnitOf(t *testing.T) {
 			t.Errorf("%v: %v of %v, want %d of %s", tt.window, times, unit, tt.times, tt.unit)
 		}
 	}
-	for _, w := range windows {
+	for _, w := range windowUnits {
 		if unit, _ := unitOf(w.length); unit != w.unit || unit == rls.RateLimitResponse_RateLimit_UNKNOWN {
 			t.Errorf("%v is %v, want %v", w.length, unit, w.unit)
 		}

@@ -7,19 +7,22 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// answerMargin is kept of Envoy's timeout, beside a tenth of it, to ask the owner of the key and to answer. Envoy takes a late answer for a
-// failure, and forwards the request. It is Envoy's default timeout, so with that nobody waits.
-const answerMargin = 20 * time.Millisecond
+// responseMargin is the part of Envoy's timeout, in addition to 10% of it, that is kept for
+// contacting the key's owner and responding. Envoy treats a late response as a failure, and
+// forwards the request. The margin equals Envoy's default timeout, so by default no request waits.
+const responseMargin = 20 * time.Millisecond
 
 type deadlineKey struct{}
 
-// Detach returns a context that does not end with Envoy's call. A request decided under it still waits no longer than Envoy would.
+// Detach returns a context that is not cancelled when Envoy's call ends. A request decided with it
+// still waits in a queue no longer than Envoy's timeout allows.
 func Detach(ctx context.Context) context.Context {
 	deadline, _ := ctx.Deadline()
 	return context.WithValue(context.WithoutCancel(ctx), deadlineKey{}, deadline)
 }
 
-// maxWait returns how long a call may wait. Envoy sends the timeout of its filter as grpc-timeout, which is the deadline of ctx.
+// maxWait returns how long a call may wait in a queue. Envoy sends its filter's timeout as
+// grpc-timeout, which becomes the deadline of ctx.
 func maxWait(ctx context.Context) time.Duration {
 	deadline, detached := ctx.Value(deadlineKey{}).(time.Time)
 	if !detached {
@@ -29,10 +32,10 @@ func maxWait(ctx context.Context) time.Duration {
 		return 0
 	}
 	left := time.Until(deadline)
-	return min(max(0, left-left/10-answerMargin), policy.AnyWait)
+	return min(max(0, left-left/10-responseMargin), policy.AnyWait)
 }
 
-// allowWaiting gives all requests the same MaxWait if one of them has a queue.
+// allowWaiting gives all requests the same MaxWait if any of them has a policy with a queue.
 func (s *Service) allowWaiting(ctx context.Context, reqs []policy.Request) {
 	longest, hasQueue := maxWait(ctx), false
 	for i := range reqs {

@@ -11,109 +11,111 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// NoPolicy stands for the policy of descriptors that no policy of Drossel is for.
+// NoPolicy is the policy name in reports for descriptors that match no Drossel policy.
 const NoPolicy = "(none)"
 
-// reason says why a call was not compared.
-type reason string
+// A skipReason explains why a call was not compared.
+type skipReason string
 
 const (
-	tooMany       reason = "busy"           // there were too many calls under way to the service that does not answer Envoy
-	oldLate       reason = "old_late"       // the old service did not answer in time
-	oldFailed     reason = "old_failed"     // it answered with an error, or could not be reached
-	oldUnclear    reason = "old_unclear"    // its answer does not say which descriptors it denies
-	drosselFailed reason = "drossel_failed" // Drossel answered with an error
+	shadowBusy    skipReason = "busy"           // the shadow service had too many calls in flight
+	oldLate       skipReason = "old_late"       // the old service timed out
+	oldFailed     skipReason = "old_failed"     // the old service returned an error or was unreachable
+	oldUnclear    skipReason = "old_unclear"    // the old service did not say which descriptors it denied
+	drosselFailed skipReason = "drossel_failed" // Drossel returned an error
 )
 
-// reasons are all of them.
-var reasons = []reason{tooMany, oldLate, oldFailed, oldUnclear, drosselFailed}
+var skipReasons = []skipReason{shadowBusy, oldLate, oldFailed, oldUnclear, drosselFailed}
 
-// compare counts what the two services have said.
+// compare records whether the two services agreed on each descriptor of a call.
 func (s *Service) compare(e *exchange) {
-	old, why, err := e.readOld()
+	old, reason, err := e.parseOld()
 	drossel, ok := denials(len(e.request.GetDescriptors()), e.drossel)
-	if why == "" && !ok {
-		why, err = drosselFailed, e.drosselErr
+	if reason == "" && !ok {
+		reason, err = drosselFailed, e.drosselErr
 	}
-	if why != "" && s.counts.miss(why) {
-		s.opt.Logger.Warn("a call of Envoy was not compared with the old rate limit service; drossel differences shows how many are not", "reason", string(why), "err", err)
+	if reason != "" && s.counts.recordSkip(reason) {
+		s.opt.Logger.Warn("a call from Envoy was not compared with the old rate limit service; "+
+			"drossel differences shows the number of such calls", "reason", string(reason), "err", err)
 	}
 	policies := policiesOf(e.drossel, len(drossel))
 	for i, name := range policies {
 		switch {
-		case why != "":
+		case reason != "":
 			s.counts.add(name, func(p *policyCounts) { p.NotCompared++ })
 		case old.denied[i] == drossel[i]:
 			s.counts.add(name, func(p *policyCounts) { p.Agreed++ })
 		default:
-			is := KeyReport{
-				Key:      shortened(s.opt.Key(name, e.request.GetDomain(), e.request.GetDescriptors()[i])),
-				OldLimit: limitText(old.answer, i), DrosselLimit: limitText(e.drossel, i),
+			sample := KeyReport{
+				Key:      truncateKey(s.opt.Key(name, e.request.GetDomain(), e.request.GetDescriptors()[i])),
+				OldLimit: limitText(old.response, i), DrosselLimit: limitText(e.drossel, i),
 			}
-			s.counts.add(name, func(p *policyCounts) { p.differs(is, old.denied[i]) })
+			s.counts.add(name, func(p *policyCounts) { p.recordDisagreement(sample, old.denied[i]) })
 		}
 	}
 }
 
-// oldAnswer is what the old service has said, by descriptor.
-type oldAnswer struct {
-	answer *rls.RateLimitResponse
-	denied []bool
+// oldResult is the old service's response, and its verdict for each descriptor.
+type oldResult struct {
+	response *rls.RateLimitResponse
+	denied   []bool
 }
 
-// readOld reads the answer of the old service, or says why it can't be compared.
-func (e *exchange) readOld() (a oldAnswer, why reason, err error) {
+// parseOld decodes the old service's response, or returns the reason why it cannot be compared.
+func (e *exchange) parseOld() (a oldResult, reason skipReason, err error) {
 	switch {
-	case e.missed != "":
-		return a, e.missed, nil
+	case e.skipped != "":
+		return a, e.skipped, nil
 	case status.Code(e.oldErr) == codes.DeadlineExceeded, status.Code(e.oldErr) == codes.Canceled:
 		return a, oldLate, e.oldErr
 	case e.oldErr != nil:
 		return a, oldFailed, e.oldErr
 	}
-	a.answer = new(rls.RateLimitResponse)
-	if err := proto.Unmarshal(e.old.ProtoReflect().GetUnknown(), a.answer); err != nil {
+	a.response = new(rls.RateLimitResponse)
+	if err := proto.Unmarshal(e.old.ProtoReflect().GetUnknown(), a.response); err != nil {
 		return a, oldUnclear, err
 	}
 	if e.request == nil {
 		return a, drosselFailed, e.drosselErr
 	}
 	var ok bool
-	if a.denied, ok = denials(len(e.request.GetDescriptors()), a.answer); !ok {
-		return a, oldUnclear, fmt.Errorf("the code is %v, with %d statuses for %d descriptors", a.answer.GetOverallCode(), len(a.answer.GetStatuses()), len(e.request.GetDescriptors()))
+	if a.denied, ok = denials(len(e.request.GetDescriptors()), a.response); !ok {
+		return a, oldUnclear, fmt.Errorf("the code is %v, with %d statuses for %d descriptors",
+			a.response.GetOverallCode(), len(a.response.GetStatuses()), len(e.request.GetDescriptors()))
 	}
 	return a, "", nil
 }
 
-// denials says for which descriptors a request was denied; false if the answer does not say it. In some modes of envoyproxy/ratelimit a descriptor is
-// over its limit, and the request passes.
-func denials(descriptors int, a *rls.RateLimitResponse) (denied []bool, ok bool) {
+// denials returns which descriptors caused a response to deny the request. ok is false if the
+// response does not say. The overall code takes precedence, because some modes of
+// envoyproxy/ratelimit admit a request although a descriptor is over its limit.
+func denials(descriptors int, resp *rls.RateLimitResponse) (denied []bool, ok bool) {
 	denied = make([]bool, descriptors)
 	switch {
-	case a.GetOverallCode() == rls.RateLimitResponse_OK:
+	case resp.GetOverallCode() == rls.RateLimitResponse_OK:
 		return denied, true
-	case a.GetOverallCode() != rls.RateLimitResponse_OVER_LIMIT:
+	case resp.GetOverallCode() != rls.RateLimitResponse_OVER_LIMIT:
 		return nil, false
 	case descriptors == 1:
 		denied[0] = true
 		return denied, true
-	case len(a.GetStatuses()) != descriptors:
+	case len(resp.GetStatuses()) != descriptors:
 		return nil, false
 	}
-	for i, s := range a.GetStatuses() {
+	for i, s := range resp.GetStatuses() {
 		denied[i] = s.GetCode() == rls.RateLimitResponse_OVER_LIMIT
 		ok = ok || denied[i]
 	}
 	return denied, ok
 }
 
-// policiesOf returns the policy of each descriptor, as the metadata of Drossel's answer names it.
-func policiesOf(a *rls.RateLimitResponse, descriptors int) []string {
+// policiesOf returns each descriptor's policy, from the dynamic metadata of Drossel's response.
+func policiesOf(resp *rls.RateLimitResponse, descriptors int) []string {
 	all := make([]string, descriptors)
 	for i := range all {
 		all[i] = NoPolicy
 	}
-	for _, limit := range a.GetDynamicMetadata().GetFields()["limits"].GetListValue().GetValues() {
+	for _, limit := range resp.GetDynamicMetadata().GetFields()["limits"].GetListValue().GetValues() {
 		fields := limit.GetStructValue().GetFields()
 		if i := int(fields["descriptor"].GetNumberValue()); i >= 0 && i < descriptors {
 			all[i] = fields["policy"].GetStringValue()
@@ -122,12 +124,13 @@ func policiesOf(a *rls.RateLimitResponse, descriptors int) []string {
 	return all
 }
 
-// limitText is the limit that a service names for a descriptor: "100/minute", or "" if it names none.
-func limitText(a *rls.RateLimitResponse, descriptor int) string {
-	if descriptor >= len(a.GetStatuses()) || a.GetStatuses()[descriptor].GetCurrentLimit() == nil {
+// limitText formats the limit that a response reports for a descriptor, such as "100/minute". It
+// returns "" if there is none.
+func limitText(resp *rls.RateLimitResponse, descriptor int) string {
+	if descriptor >= len(resp.GetStatuses()) || resp.GetStatuses()[descriptor].GetCurrentLimit() == nil {
 		return ""
 	}
-	l := a.GetStatuses()[descriptor].GetCurrentLimit()
+	l := resp.GetStatuses()[descriptor].GetCurrentLimit()
 	text := fmt.Sprint(l.GetRequestsPerUnit())
 	if l.GetUnit() != rls.RateLimitResponse_RateLimit_UNKNOWN {
 		text += "/"
@@ -139,7 +142,7 @@ func limitText(a *rls.RateLimitResponse, descriptor int) string {
 	return text
 }
 
-// entryKeys are the keys of the entries of a descriptor.
+// entryKeys is the default for Options.Key. It joins the keys of the descriptor's entries.
 func entryKeys(_, _ string, d *common.RateLimitDescriptor) string {
 	var keys []string
 	for _, e := range d.GetEntries() {

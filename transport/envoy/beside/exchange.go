@@ -16,64 +16,69 @@ import (
 	"github.com/drossel-dev/drossel/transport/access"
 )
 
-// exchange is one call of Envoy, with both answers. Each service has fields of its own, so that both can be asked at the same time.
+// An exchange is one call from Envoy, with the responses of both services. Each service writes only
+// its own fields, so both can run concurrently.
 type exchange struct {
-	sent    *emptypb.Empty // what Envoy has sent, as unknown fields
+	raw     *emptypb.Empty // Envoy's raw request, held as unknown fields
 	handler grpc.MethodHandler
 	server  any
 
-	old    *emptypb.Empty // what the old service has answered, as unknown fields
+	old    *emptypb.Empty // the old service's raw response, held as unknown fields
 	oldErr error
 
-	request    *rls.RateLimitRequest // as Drossel has read it
+	request    *rls.RateLimitRequest // the request as Drossel decoded it
 	drossel    *rls.RateLimitResponse
 	drosselErr error
 
-	missed reason // why one of them was not asked
+	skipped skipReason // set if the shadow was not called
 }
 
-// askOld asks the old service, and returns what it answers as it came.
-func (s *Service) askOld(ctx context.Context, e *exchange) (any, error) {
+// callOld calls the old service, and returns its response unchanged.
+func (s *Service) callOld(ctx context.Context, e *exchange) (any, error) {
 	out := new(emptypb.Empty)
-	if e.oldErr = s.old.Invoke(passedOn(ctx), rls.RateLimitService_ShouldRateLimit_FullMethodName, e.sent, out); e.oldErr != nil {
+	e.oldErr = s.old.Invoke(outgoingContext(ctx), rls.RateLimitService_ShouldRateLimit_FullMethodName, e.raw, out)
+	if e.oldErr != nil {
 		return nil, e.oldErr
 	}
 	e.old = out
 	return out, nil
 }
 
-// askDrossel asks Drossel.
-func (s *Service) askDrossel(ctx context.Context, e *exchange) (any, error) {
-	read := func(into any) error {
-		return encoding.GetCodecV2(codec.Name).Unmarshal(mem.BufferSlice{mem.SliceBuffer(e.sent.ProtoReflect().GetUnknown())}, into)
+// callDrossel runs Drossel's handler on the raw request.
+func (s *Service) callDrossel(ctx context.Context, e *exchange) (any, error) {
+	decode := func(into any) error {
+		raw := mem.BufferSlice{mem.SliceBuffer(e.raw.ProtoReflect().GetUnknown())}
+		return encoding.GetCodecV2(codec.Name).Unmarshal(raw, into)
 	}
-	keep := func(ctx context.Context, in any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+	capture := func(ctx context.Context, in any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 		e.request, _ = in.(*rls.RateLimitRequest)
 		return next(ctx, in)
 	}
-	out, err := e.handler(e.server, ctx, read, keep)
+	out, err := e.handler(e.server, ctx, decode, capture)
 	e.drossel, _ = out.(*rls.RateLimitResponse)
 	e.drosselErr = err
 	return out, err
 }
 
-// ownCall is in the metadata of calls to the old service. If they come back, that is Drossel, and would ask itself for ever.
-const ownCall = "x-drossel-beside"
+// loopHeader marks calls to the old service. If an incoming call has it, the old service's address
+// points at Drossel, which would call itself forever.
+const loopHeader = "x-drossel-beside"
 
-func isOwnCall(ctx context.Context) bool {
-	return len(metadata.ValueFromIncomingContext(ctx, ownCall)) > 0
+func isLoop(ctx context.Context) bool {
+	return len(metadata.ValueFromIncomingContext(ctx, loopHeader)) > 0
 }
 
-// passedOn returns a context by which the old service gets the metadata that Envoy has sent, such as that of traces, but no token of Drossel.
-func passedOn(ctx context.Context) context.Context {
-	all, _ := metadata.FromIncomingContext(ctx) // a copy
-	if all == nil {
-		all = metadata.MD{}
+// outgoingContext returns a context that forwards Envoy's metadata, such as trace headers, to the
+// old service. It removes Drossel's access tokens.
+func outgoingContext(ctx context.Context) context.Context {
+	md, _ := metadata.FromIncomingContext(ctx) // a copy
+	if md == nil {
+		md = metadata.MD{}
 	}
-	maps.DeleteFunc(all, func(name string, values []string) bool {
+	maps.DeleteFunc(md, func(name string, values []string) bool {
 		return strings.HasPrefix(name, "grpc-") || strings.HasPrefix(name, "x-drossel-") ||
 			name == "authorization" && strings.Contains(strings.Join(values, " "), access.Prefix)
 	})
-	all.Set(ownCall, "1")
-	return metadata.NewOutgoingContext(ctx, all)
+	md.Set(loopHeader, "1")
+	return metadata.NewOutgoingContext(ctx, md)
 }

@@ -8,51 +8,57 @@ import (
 	"sync"
 )
 
-// Report says how the two services have decided since the process began.
+// A Report compares the decisions of the two services since the process started.
 type Report struct {
-	// Answers says who answers Envoy: "old" or "drossel".
+	// Answers names the service that answers Envoy: "old" or "drossel".
 	Answers string `json:"answers"`
-	// Policies are those of which a descriptor has come, by name.
+	// Policies lists the policies that have seen a descriptor, sorted by name.
 	Policies []PolicyReport `json:"policies"`
-	// NotCompared counts calls that could not be compared, by reason: "busy" if the service that does not answer Envoy had too many calls under way, so that
-	// it was not asked, "old_late", "old_failed", "old_unclear" if the answer of the old service does not say what it denies, and "drossel_failed".
+	// NotCompared counts the calls that could not be compared, by reason: "busy" (the shadow
+	// service had too many calls in flight and was skipped), "old_late", "old_failed",
+	// "old_unclear" (the old service did not say which descriptors it denied), and
+	// "drossel_failed".
 	NotCompared map[string]uint64 `json:"not_compared"`
 }
 
-// PolicyReport counts the descriptors that a policy was for.
+// A PolicyReport counts the descriptors that matched one policy.
 type PolicyReport struct {
-	// Policy is the name, or NoPolicy.
+	// Policy is the policy's name, or NoPolicy.
 	Policy string `json:"policy"`
-	// Agreed were admitted or denied by both, OldDenied only denied by the old service, and DrosselDenied only by Drossel.
+	// Agreed counts descriptors with the same verdict from both services. OldDenied counts those
+	// that only the old service denied, and DrosselDenied those that only Drossel denied.
 	Agreed        uint64 `json:"agreed"`
 	OldDenied     uint64 `json:"old_denied"`
 	DrosselDenied uint64 `json:"drossel_denied"`
-	// NotCompared are those that only Drossel has decided. If it has not, the policy is not known, and only Report.NotCompared has the call.
+	// NotCompared counts descriptors that only Drossel decided. If Drossel did not decide a call,
+	// its policies are unknown, and it appears only in Report.NotCompared.
 	NotCompared uint64 `json:"not_compared"`
-	// Keys are those that were decided differently most often, at most MaxKeys.
+	// Keys lists the keys with the most disagreements, up to MaxKeys.
 	Keys []KeyReport `json:"keys"`
 }
 
-// KeyReport counts the different decisions about one key.
+// A KeyReport counts the disagreements about one key.
 type KeyReport struct {
-	// Key is as Options.Key returns it, shortened to 250 bytes.
+	// Key is the result of Options.Key, truncated to 250 bytes.
 	Key string `json:"key"`
-	// OldDenied and DrosselDenied are as in PolicyReport. If a policy has more than MaxKeys such keys, they may be too low, but not too high.
+	// OldDenied and DrosselDenied are as in PolicyReport. They are lower bounds if more than
+	// MaxKeys of the policy's keys had disagreements.
 	OldDenied     uint64 `json:"old_denied"`
 	DrosselDenied uint64 `json:"drossel_denied"`
-	// OldLimit and DrosselLimit are the limits that the services named when they last disagreed, such as "100/minute"; "" if there was none.
+	// OldLimit and DrosselLimit are the limits that the services reported at their last
+	// disagreement, such as "100/minute", or "" if there was none.
 	OldLimit     string `json:"old_limit"`
 	DrosselLimit string `json:"drossel_limit"`
 }
 
 const (
-	// MaxKeys bounds the keys of a PolicyReport.
+	// MaxKeys is the maximum number of keys in a PolicyReport.
 	MaxKeys = 100
-	// maxKeyBytes bounds the text of a key.
+	// maxKeyBytes is the length at which keys are truncated.
 	maxKeyBytes = 250
 )
 
-// Report returns the counts so far.
+// Report returns a snapshot of the comparison.
 func (s *Service) Report() Report {
 	r := Report{Answers: "old", Policies: []PolicyReport{}, NotCompared: map[string]uint64{}}
 	if s.opt.DrosselAnswers {
@@ -60,8 +66,8 @@ func (s *Service) Report() Report {
 	}
 	s.counts.mu.Lock()
 	defer s.counts.mu.Unlock()
-	for _, why := range reasons {
-		r.NotCompared[string(why)] = s.counts.missed[why]
+	for _, reason := range skipReasons {
+		r.NotCompared[string(reason)] = s.counts.skipped[reason]
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.counts.policies)) {
 		r.Policies = append(r.Policies, s.counts.policies[name].report(name))
@@ -72,10 +78,10 @@ func (s *Service) Report() Report {
 type counts struct {
 	mu       sync.Mutex
 	policies map[string]*policyCounts
-	missed   map[reason]uint64
+	skipped  map[skipReason]uint64
 }
 
-// policyCounts are the counts of one policy. The Keys of its PolicyReport are made when it is asked for.
+// policyCounts holds the counts of one policy. PolicyReport.Keys is built from keys on demand.
 type policyCounts struct {
 	PolicyReport
 	keys map[string]*keyCounts
@@ -83,22 +89,24 @@ type policyCounts struct {
 
 type keyCounts struct {
 	KeyReport
-	// weight is at least how often the key was decided differently, also if it was dropped from the list in between.
+	// weight is an upper bound on the key's disagreements, including any before it was evicted.
 	weight uint64
 }
 
-// miss counts a call that is not compared, and says whether it is the first one for this reason.
-func (c *counts) miss(why reason) bool {
+// recordSkip counts a call that was not compared, and reports whether it is the first with this
+// reason.
+func (c *counts) recordSkip(reason skipReason) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.missed == nil {
-		c.missed = map[reason]uint64{}
+	if c.skipped == nil {
+		c.skipped = map[skipReason]uint64{}
 	}
-	c.missed[why]++
-	return c.missed[why] == 1
+	c.skipped[reason]++
+	return c.skipped[reason] == 1
 }
 
-// add counts a descriptor. Names of policies come from the configuration, so there are not many.
+// add applies count to a policy's counts. Policy names come from the configuration, so the map is
+// bounded.
 func (c *counts) add(policy string, count func(*policyCounts)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -113,21 +121,25 @@ func (c *counts) add(policy string, count func(*policyCounts)) {
 	count(p)
 }
 
-// differs counts a descriptor that only one of the services has denied. On a full list a new key takes the place of the one with the lowest weight, and
-// goes on with that weight. So a key that differs often stays, however many others differ once.
-func (p *policyCounts) differs(is KeyReport, oldDenied bool) {
-	k := p.keys[is.Key]
+// recordDisagreement counts a descriptor that only one service denied. It tracks the top keys with
+// the Space-Saving algorithm: if the list is full, a new key evicts the key with the lowest weight
+// and inherits that weight. A key with frequent disagreements therefore stays, however many others
+// occur once.
+func (p *policyCounts) recordDisagreement(sample KeyReport, oldDenied bool) {
+	k := p.keys[sample.Key]
 	if k == nil {
-		k = &keyCounts{KeyReport: KeyReport{Key: is.Key}}
+		k = &keyCounts{KeyReport: KeyReport{Key: sample.Key}}
 		if len(p.keys) >= MaxKeys {
-			least := slices.MinFunc(slices.Collect(maps.Values(p.keys)), func(a, b *keyCounts) int { return cmp.Compare(a.weight, b.weight) })
+			least := slices.MinFunc(slices.Collect(maps.Values(p.keys)), func(a, b *keyCounts) int {
+				return cmp.Compare(a.weight, b.weight)
+			})
 			delete(p.keys, least.Key)
 			k.weight = least.weight
 		}
-		p.keys[is.Key] = k
+		p.keys[sample.Key] = k
 	}
 	k.weight++
-	k.OldLimit, k.DrosselLimit = is.OldLimit, is.DrosselLimit
+	k.OldLimit, k.DrosselLimit = sample.OldLimit, sample.DrosselLimit
 	if oldDenied {
 		p.OldDenied++
 		k.OldDenied++
@@ -149,11 +161,11 @@ func (p *policyCounts) report(name string) PolicyReport {
 	return r
 }
 
-// Differs is how often the services have decided differently.
+// Differs returns the number of disagreements.
 func (k *KeyReport) Differs() uint64 { return k.OldDenied + k.DrosselDenied }
 
-// shortened returns the beginning of a long key.
-func shortened(key string) string {
+// truncateKey shortens a key to maxKeyBytes, and marks the cut.
+func truncateKey(key string) string {
 	if len(key) <= maxKeyBytes {
 		return key
 	}

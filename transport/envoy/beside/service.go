@@ -17,31 +17,33 @@ import (
 	"github.com/drossel-dev/drossel/transport/envoy"
 )
 
-// Options say who answers Envoy, and what the other one may take. The zero Options are ready for use.
+// Options selects the primary service and limits the shadow. The zero value is ready to use.
 type Options struct {
-	// DrosselAnswers has Envoy get the answers of Drossel. Default: those of the old service.
+	// DrosselAnswers makes Drossel the primary. By default the old service answers Envoy.
 	DrosselAnswers bool
-	// Deadline is how long the service that does not answer Envoy has for a call. Default: 1 s.
+	// Deadline is the timeout of a call to the shadow service. Default: 1 s.
 	Deadline time.Duration
-	// MaxUnderWay is how many calls it may have under way. Default: 4096.
+	// MaxUnderWay limits the calls in flight to the shadow service. Default: 4096.
 	MaxUnderWay int
-	// Key returns the key that a policy has for a descriptor, as people may see it. The policy is NoPolicy if there is none for the descriptor. Default:
-	// the keys of the entries, without their values, which may be secrets.
+	// Key returns the displayable form of a descriptor's key under a policy, which is NoPolicy if
+	// none matches. Default: the keys of the entries without their values, which may be secrets.
 	Key func(policy, domain string, d *common.RateLimitDescriptor) string
-	// Logger gets a warning when a call is not compared, once for each reason. Default: they are dropped.
+	// Logger receives a warning the first time that a call is not compared for each reason.
+	// Default: no logging.
 	Logger *slog.Logger
 }
 
-// Service asks both services. Its methods are safe for concurrent use.
+// A Service sends each call to both services and compares the results. Its methods are safe for
+// concurrent use.
 type Service struct {
 	old    grpc.ClientConnInterface
 	opt    Options
-	room   chan struct{} // has an element for each call under way to the service that does not answer Envoy
+	slots  chan struct{} // semaphore for the calls in flight to the shadow
 	counts counts
 	close  sync.Once
 }
 
-// New returns a service that asks the old one through a connection.
+// New returns a Service that calls the old service over the connection old.
 func New(old grpc.ClientConnInterface, opt Options) *Service {
 	if opt.Deadline <= 0 {
 		opt.Deadline = time.Second
@@ -55,29 +57,31 @@ func New(old grpc.ClientConnInterface, opt Options) *Service {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Service{old: old, opt: opt, room: make(chan struct{}, opt.MaxUnderWay)}
+	return &Service{old: old, opt: opt, slots: make(chan struct{}, opt.MaxUnderWay)}
 }
 
-// Close waits until what is under way has been compared, which takes the Deadline at most. Later calls are made to the service alone that answers
-// Envoy. Stop the server first, and close the connection after it.
+// Close waits until the calls in flight have been compared, which takes at most Deadline. Later
+// calls go only to the primary. Stop the server before calling Close, and close the connection
+// afterwards.
 func (s *Service) Close() {
 	s.close.Do(func() {
-		for range cap(s.room) {
-			s.room <- struct{}{}
+		for range cap(s.slots) {
+			s.slots <- struct{}{}
 		}
 	})
 }
 
-// Over returns a registrar for r. The rate limit service that is registered with it is Drossel's, and r gets one that asks both.
-func (s *Service) Over(r grpc.ServiceRegistrar) grpc.ServiceRegistrar { return over{r, s} }
+// Over wraps r. When Drossel's rate limit service is registered with the result, r gets a service
+// that calls both Drossel and the old service.
+func (s *Service) Over(r grpc.ServiceRegistrar) grpc.ServiceRegistrar { return registrar{r, s} }
 
-type over struct {
+type registrar struct {
 	grpc.ServiceRegistrar
 	service *Service
 }
 
 // RegisterService implements grpc.ServiceRegistrar.
-func (o over) RegisterService(desc *grpc.ServiceDesc, impl any) {
+func (o registrar) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	both := *desc
 	both.Methods = slices.Clone(desc.Methods)
 	for i, m := range desc.Methods {
@@ -88,53 +92,57 @@ func (o over) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	o.ServiceRegistrar.RegisterService(&both, impl)
 }
 
-// handler returns a handler that asks the old service, and Drossel by its own handler.
+// handler wraps Drossel's handler in a handler that also calls the old service.
 func (s *Service) handler(drossel grpc.MethodHandler) grpc.MethodHandler {
-	return func(server any, ctx context.Context, read func(any) error, interceptor grpc.UnaryServerInterceptor) (any, error) {
-		in := new(emptypb.Empty) // it knows no field, and so keeps all as they came
-		if err := read(in); err != nil {
+	return func(
+		server any, ctx context.Context, decode func(any) error, interceptor grpc.UnaryServerInterceptor,
+	) (any, error) {
+		in := new(emptypb.Empty) // has no fields, so it preserves the raw bytes as unknown fields
+		if err := decode(in); err != nil {
 			return nil, err
 		}
 		answer := func(ctx context.Context, _ any) (any, error) {
-			return s.answer(ctx, &exchange{sent: in, handler: drossel, server: server})
+			return s.serve(ctx, &exchange{raw: in, handler: drossel, server: server})
 		}
 		if interceptor == nil {
 			return answer(ctx, in)
 		}
-		return interceptor(ctx, in, &grpc.UnaryServerInfo{Server: server, FullMethod: rls.RateLimitService_ShouldRateLimit_FullMethodName}, answer)
+		info := &grpc.UnaryServerInfo{Server: server, FullMethod: rls.RateLimitService_ShouldRateLimit_FullMethodName}
+		return interceptor(ctx, in, info, answer)
 	}
 }
 
-// errLoop is the answer to a call of this package itself.
-var errLoop = status.Error(codes.FailedPrecondition, "the old rate limit service that Drossel asks is Drossel: give it the address of the old one")
+// errLoop rejects a call that this package itself sent.
+var errLoop = status.Error(codes.FailedPrecondition,
+	"the address of the old rate limit service points at Drossel: configure the old service's address")
 
-// answer asks both services, and returns what the one says that answers Envoy.
-func (s *Service) answer(ctx context.Context, e *exchange) (any, error) {
-	if isOwnCall(ctx) {
+// serve calls both services, and returns the primary's response.
+func (s *Service) serve(ctx context.Context, e *exchange) (any, error) {
+	if isLoop(ctx) {
 		return nil, errLoop
 	}
-	first, second := s.askOld, s.askDrossel
+	primary, shadow := s.callOld, s.callDrossel
 	if s.opt.DrosselAnswers {
-		first, second = second, first
+		primary, shadow = shadow, primary
 	}
 	select {
-	case s.room <- struct{}{}:
+	case s.slots <- struct{}{}:
 	default:
-		out, err := first(ctx, e)
-		e.missed = tooMany
+		out, err := primary(ctx, e)
+		e.skipped = shadowBusy
 		s.compare(e)
 		return out, err
 	}
-	answered := make(chan struct{})
-	defer close(answered)
-	go func() { // ends after the deadline and the answer; Close waits for it
-		defer func() { <-s.room }()
-		// A call that Envoy has given up counts too.
+	primaryDone := make(chan struct{})
+	defer close(primaryDone)
+	go func() { // ends once both services have returned; Close waits for it
+		defer func() { <-s.slots }()
+		// The shadow must count the call even if Envoy cancels it.
 		ctx, cancel := context.WithTimeout(envoy.Detach(ctx), s.opt.Deadline)
 		defer cancel()
-		_, _ = second(ctx, e) // the exchange has it
-		<-answered
+		_, _ = shadow(ctx, e) // the result is stored in e
+		<-primaryDone
 		s.compare(e)
 	}()
-	return first(ctx, e)
+	return primary(ctx, e)
 }
