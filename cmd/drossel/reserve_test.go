@@ -139,10 +139,10 @@ func TestReserveNeedsToken(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	for _, args := range [][]string{{"reserve", "api", "ann"}, {"settle", id}, {"cancel", id}} {
-		if s := ask(read, args...); s.code != cli.ExitUnknown || !strings.Contains(s.errors, "needs a token with the role check") {
+		if s := ask(read, args...); s.code != cli.ExitUnknown || !strings.Contains(s.errors, "requires the role check") {
 			t.Errorf("%v: %+v", args, s)
 		}
-		if s := ask("", args...); s.code != cli.ExitUnknown || !strings.Contains(s.errors, "this node asks for a token") {
+		if s := ask("", args...); s.code != cli.ExitUnknown || !strings.Contains(s.errors, "this node requires an access token") {
 			t.Errorf("%v: %+v", args, s)
 		}
 	}

@@ -35,7 +35,7 @@ func TestRedisDoor(t *testing.T) {
 		{"", "GET a", "NOAUTH"}, {"wrong", "GET a", "WRONGPASS"},
 		{shop, "CL.THROTTLE rl:ann 0 1 3600", "[0 1 0 -1 3600]"}, {shop, "CL.THROTTLE rl:ann 0 1 3600", "[1 1 0 "},
 		{shop, "GET other", "NOPERM"}, {shop, resetAll, "NOPERM"}, {ops, resetAll, "1 <nil>"},
-		{slow, "CL.THROTTLE other 9 1 3600", "[0 10 9 "}, {slow, "CL.THROTTLE other 9 1 3600", "[1 10 0 "}, {slow, "DEL other", "rate of the token"},
+		{slow, "CL.THROTTLE other 9 1 3600", "[0 10 9 "}, {slow, "CL.THROTTLE other 9 1 3600", "[1 10 0 "}, {slow, "DEL other", "access token's rate limit"},
 	} {
 		var reply any
 		c, err := rueidis.NewClient(rueidis.ClientOption{

@@ -89,7 +89,7 @@ policies:
 		use(page...)
 	}
 	r := run(t, "members", "--addr", at, "--token-file", file(t, "wrong", secrets["a wrong token"]))
-	r.wants(t, 2, "does not know the token")
+	r.wants(t, 2, "unknown access token")
 	said.WriteString(r.stdout + r.stderr)
 	client := newWeb(t)
 	client.Transport = withToken{secrets["the admin token"], client.Transport}

@@ -111,7 +111,7 @@ func TestClientCertificates(t *testing.T) {
 	shared := freeAddress(t)
 	for _, args := range [][]string{nil, {"--grpc", shared, "--http", shared}} {
 		d := start(t, append([]string{"--tls-cert", cert, "--tls-client-ca", ca}, args...)...)
-		run(t, "members", "--addr", d.http, "--tls-ca", ca).wants(t, 2, "asks for a certificate of the client")
+		run(t, "members", "--addr", d.http, "--tls-ca", ca).wants(t, 2, "requires a client certificate")
 		run(t, "members", "--addr", d.http, "--tls-ca", ca, "--tls-cert", file(t, "caller.pem", by.pair(t, "caller"))).wants(t, 0)
 		if r := run(t, "members", "--addr", d.http, "--tls-ca", ca, "--tls-cert", file(t, "caller.pem", other.pair(t, "caller"))); r.code != 2 {
 			t.Errorf("a certificate of somebody else: %+v", r)

@@ -66,15 +66,15 @@ func TestTokens(t *testing.T) {
 	begun := run(t, "token", "new", "ops", "--role", "admin", "--addr", h1)
 	begun.wants(t, 0, "this is the first token")
 	admin := made(begun)
-	run(t, "members", "--addr", h1).wants(t, 2, "this node asks for a token", "--token-file or DROSSEL_TOKEN")
-	run(t, "members", "--addr", h2).wants(t, 2, "this node asks for a token")
+	run(t, "members", "--addr", h1).wants(t, 2, "this node requires an access token", "--token-file or DROSSEL_TOKEN")
+	run(t, "members", "--addr", h2).wants(t, 2, "this node requires an access token")
 	run(t, "members", "--addr", h2, "--token-file", admin).wants(t, 0)
 	shop := made(run(t, "token", "new", "shop", "--policies", "a*", "--addr", h2, "--token-file", admin))
 	run(t, "check", "api", "ann", "--addr", h1, "--token-file", shop).wants(t, 0, "allowed")
-	run(t, "check", "llm", "ann", "--addr", h1, "--token-file", shop).wants(t, 2, "is not for policy")
-	run(t, "policy", "withdraw", "--addr", h1, "--token-file", shop).wants(t, 2, "needs a token with the role admin")
+	run(t, "check", "llm", "ann", "--addr", h1, "--token-file", shop).wants(t, 2, "is not valid for policy")
+	run(t, "policy", "withdraw", "--addr", h1, "--token-file", shop).wants(t, 2, "requires the role admin")
 	far := made(run(t, "token", "new", "far", "--role", "read", "--from", "192.0.2.0/24", "--addr", h2, "--token-file", admin))
-	run(t, "members", "--addr", h1, "--token-file", far).wants(t, 2, "does not count from the address 127.0.0.1")
+	run(t, "members", "--addr", h1, "--token-file", far).wants(t, 2, "is not valid from the address 127.0.0.1")
 
 	text, err := os.ReadFile(shop)
 	if err != nil {
@@ -132,7 +132,7 @@ func TestTokens(t *testing.T) {
 	}
 	n2 = start(t, flags("n2")...)
 	h2 = offLoopback(n2.http)
-	run(t, "members", "--addr", h2).wants(t, 2, "this node asks for a token")
+	run(t, "members", "--addr", h2).wants(t, 2, "this node requires an access token")
 	run(t, "token", "list", "--all", "--addr", h2, "--token-file", admin).wants(t, 0, "ops", "shop", "revoked")
 	if n2.line("anybody who reaches this node may change the policies") != "" {
 		t.Error("a node that asks for tokens says that it does not")
@@ -144,7 +144,7 @@ func TestLostToken(t *testing.T) {
 	own := file(t, "own", run(t, "token", "text").stdout)
 	d := start(t, "--http", "0.0.0.0:0", "--insecure", "--admin-token-file", own)
 	http := offLoopback(d.http)
-	run(t, "token", "list", "--addr", http).wants(t, 2, "this node asks for a token")
+	run(t, "token", "list", "--addr", http).wants(t, 2, "this node requires an access token")
 	run(t, "token", "new", "shop", "--addr", http, "--token-file", own).wants(t, 0, "drossel_")
 	run(t, "token", "new", "ops", "--role", "admin", "--addr", http, "--token-file", own).wants(t, 0, "drossel_")
 	run(t, "token", "revoke", "ops", "--addr", http, "--token-file", own).wants(t, 0)
@@ -174,7 +174,7 @@ func TestAdminAddress(t *testing.T) {
 		t.Error("it warns though only programs on the machine may change anything")
 	}
 	run(t, "token", "new", "ops", "--role", "admin", "--addr", d.admin).wants(t, 0)
-	run(t, "check", "api", "ann", "--addr", checks).wants(t, 2, "this node asks for a token")
+	run(t, "check", "api", "ann", "--addr", checks).wants(t, 2, "this node requires an access token")
 }
 
 // TestGatewayTokens: gateways show the token in their examples, and what their clients write in its place does not count. Without a token they get no
@@ -223,9 +223,9 @@ func TestTokensBesideReleases(t *testing.T) {
 	r := run(t, "token", "new", "ops", "--role", "admin", "--addr", offLoopback(d.http))
 	r.wants(t, 2, "old: it runs an older version, which accepts all callers: upgrade it", "drossel_")
 	run(t, "members", "--addr", offLoopback(old.http)).wants(t, 0)
-	run(t, "members", "--addr", offLoopback(d.http)).wants(t, 2, "this node asks for a token")
+	run(t, "members", "--addr", offLoopback(d.http)).wants(t, 2, "this node requires an access token")
 	old.terminate(t)
 	updated := start(t, "--name", "old", "--join", d.gossip, "--http", "0.0.0.0:0", "--insecure")
-	run(t, "members", "--addr", offLoopback(updated.http)).wants(t, 2, "this node asks for a token")
+	run(t, "members", "--addr", offLoopback(updated.http)).wants(t, 2, "this node requires an access token")
 	run(t, "members", "--addr", offLoopback(updated.http), "--token-file", file(t, "token", r.stdout)).wants(t, 0)
 }

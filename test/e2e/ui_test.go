@@ -144,7 +144,7 @@ func TestPageTokens(t *testing.T) {
 	b.open("http://" + n.http + "/ui/")
 	b.shows("The only node is healthy.")
 	b.eval("sessionStorage.token = 'wrong'") // on loopback none is needed, but one that is shown counts
-	b.shows("does not know the token")
+	b.shows("unknown access token")
 	use("acme", "tenant")
 	b.shows("has the role tenant")
 	for _, ask := range [][2]string{{denials["acme"], "acme had used up"}, {"bolt", "the ID of a denial, such as"}, {denials["bolt"], "Denial not found."}} {

@@ -11,16 +11,18 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Record is a token as nodes keep it and send it to each other.
+// A Record is an access token in the form that nodes store and exchange.
 type Record struct {
 	Hash Hash `json:"hash"`
-	// Token is a Token in JSON. It stays as it was written, because a later version may have said what this one does not know.
+	// Token is a Token encoded as JSON. It is kept verbatim, because a newer version may have added
+	// fields that this version does not know.
 	Token json.RawMessage `json:"token"`
-	// Revoked is when the token was revoked. The record stays, so that no node that was away meanwhile brings the token back.
+	// Revoked is when the token was revoked. The record remains as a tombstone, so that a node that
+	// missed the revocation cannot resurrect the token.
 	Revoked time.Time `json:"revoked,omitzero"`
 }
 
-// NewRecord returns the record of a token with a text. The error wraps ErrToken.
+// NewRecord returns the record for token t with the secret text. The error wraps ErrToken.
 func NewRecord(text string, t Token) (r Record, err error) {
 	if err := t.Validate(); err != nil {
 		return r, err
@@ -30,23 +32,26 @@ func NewRecord(text string, t Token) (r Record, err error) {
 	return r, err
 }
 
-// entry is a Record, ready for use.
+// An entry is a decoded Record.
 type entry struct {
 	Record
 	Token
-	limit  *bucket.Limit // nil: any number of checks
-	usable bool          // this version understands all that the token says
+	limit  *bucket.Limit // the parsed Rate, or nil if unlimited
+	usable bool          // this version understands all of the token's fields
 }
 
-// Book has the tokens of a cluster. It is immutable. The zero Book, and a nil one, have none.
+// A Book is the immutable set of a cluster's access tokens. The zero Book and a nil *Book are
+// empty.
 //
-// Tokens are never changed, only made and revoked. So two books become one by taking all of both, and in any order that comes to the same.
+// Tokens are only created and revoked, never modified. Books therefore merge by union, and converge
+// whatever the order of merging.
 type Book struct {
 	entries map[Hash]*entry
 	digest  Hash
 }
 
-// With returns a book that has these records as well, or b itself if that adds nothing.
+// With returns the union of b and records, or b itself if that changes nothing. If a token was
+// revoked more than once, the earliest revocation wins.
 func (b *Book) With(records []Record) *Book {
 	next := Book{}
 	if b != nil {
@@ -56,8 +61,7 @@ func (b *Book) With(records []Record) *Book {
 	for _, r := range records {
 		old := next.entries[r.Hash]
 		if old != nil {
-			switch {
-			case r.Revoked.IsZero(), !old.Revoked.IsZero() && !r.Revoked.Before(old.Revoked):
+			if r.Revoked.IsZero() || !old.Revoked.IsZero() && !r.Revoked.Before(old.Revoked) {
 				continue
 			}
 			r.Token = old.Record.Token
@@ -77,7 +81,8 @@ func (b *Book) With(records []Record) *Book {
 	return &next
 }
 
-// newEntry reads a record. A token that says more than this version knows counts for nothing here: what it says may be what it must not do.
+// newEntry decodes a record. A token with unknown fields is unusable on this node, because those
+// fields may be restrictions that the node cannot enforce.
 func newEntry(r Record) *entry {
 	e := &entry{Record: r}
 	dec := json.NewDecoder(bytes.NewReader(r.Token))
@@ -87,25 +92,26 @@ func newEntry(r Record) *entry {
 		err = e.Validate()
 	}
 	if e.usable = err == nil; e.usable {
-		e.limit, _ = e.Token.limit() // Validate has nothing against it
+		e.limit, _ = e.Token.limit() // checked by Validate
 	}
 	return e
 }
 
-// sum is a hash of what is in the book.
+// sum computes the book's digest.
 func (b *Book) sum() (h Hash) {
-	all := sha256.New()
-	for _, hash := range slices.SortedFunc(maps.Keys(b.entries), func(a, b Hash) int { return bytes.Compare(a[:], b[:]) }) {
-		all.Write(hash[:])
+	hasher := sha256.New()
+	hashes := slices.SortedFunc(maps.Keys(b.entries), func(a, b Hash) int { return bytes.Compare(a[:], b[:]) })
+	for _, hash := range hashes {
+		hasher.Write(hash[:])
 		if r := b.entries[hash].Revoked; !r.IsZero() {
-			all.Write([]byte(r.UTC().Format(time.RFC3339Nano)))
+			hasher.Write([]byte(r.UTC().Format(time.RFC3339Nano)))
 		}
 	}
-	all.Sum(h[:0])
+	hasher.Sum(h[:0])
 	return h
 }
 
-// Digest is equal for books with the same tokens.
+// Digest returns a hash that is equal for books with the same tokens and revocations.
 func (b *Book) Digest() Hash {
 	if b == nil {
 		return Hash{}
@@ -113,43 +119,45 @@ func (b *Book) Digest() Hash {
 	return b.digest
 }
 
-// IsEmpty says that there never was a token. One that was revoked, or has ended, still counts: doors do not open because the last token is gone.
+// IsEmpty reports whether no token was ever created. Revoked and expired tokens count, so that
+// losing the last token does not turn authentication off.
 func (b *Book) IsEmpty() bool { return b == nil || len(b.entries) == 0 }
 
-// Records returns all there is, for other nodes and for the disk.
+// Records returns all records, sorted by hash, for replication and persistence.
 func (b *Book) Records() []Record {
 	if b == nil {
 		return nil
 	}
-	all := make([]Record, 0, len(b.entries))
+	records := make([]Record, 0, len(b.entries))
 	for _, e := range b.entries {
-		all = append(all, e.Record)
+		records = append(records, e.Record)
 	}
-	slices.SortFunc(all, func(a, b Record) int { return bytes.Compare(a.Hash[:], b.Hash[:]) })
-	return all
+	slices.SortFunc(records, func(a, b Record) int { return bytes.Compare(a.Hash[:], b.Hash[:]) })
+	return records
 }
 
-// Missing returns what others lack of the book.
+// Missing returns the records of b that are absent or outdated in others.
 func (b *Book) Missing(others []Record) (missing []Record) {
-	has := new(Book).With(others)
+	theirs := new(Book).With(others)
 	for _, r := range b.Records() {
-		if has.With([]Record{r}) != has {
+		if theirs.With([]Record{r}) != theirs {
 			missing = append(missing, r)
 		}
 	}
 	return missing
 }
 
-// Listed is a token with what became of it.
+// Listed is a token with its ID and status, as returned by List.
 type Listed struct {
 	ID string `json:"id"`
 	Token
 	Revoked time.Time `json:"revoked,omitzero"`
-	// Unknown says that a later version made it, and that nodes of this one refuse it.
+	// Unknown reports that a newer version created the token, and that nodes of this version reject
+	// it.
 	Unknown bool `json:"unknown,omitempty"`
 }
 
-// List returns the tokens, the newest last.
+// List returns all tokens, oldest first.
 func (b *Book) List() []Listed {
 	list := []Listed{}
 	if b == nil {
@@ -167,30 +175,32 @@ func (b *Book) List() []Listed {
 	return list
 }
 
-// Named returns the records of the tokens with a name or ID that still count at an instant.
+// Named returns the records of the tokens with the given name or ID that are neither revoked nor
+// expired at now.
 func (b *Book) Named(name string, now time.Time) (found []Record) {
 	if b == nil {
 		return nil
 	}
 	for hash, e := range b.entries {
-		if (e.Name == name || hash.ID() == name) && e.Revoked.IsZero() && !e.isOver(now) {
+		if (e.Name == name || hash.ID() == name) && e.Revoked.IsZero() && !e.isExpired(now) {
 			found = append(found, e.Record)
 		}
 	}
 	return found
 }
 
-// HasAdmin says whether a token with the role admin counts at an instant, other than some.
+// HasAdmin reports whether the book has an admin token that is valid at now and is not in except.
 func (b *Book) HasAdmin(now time.Time, except []Record) bool {
 	if b == nil {
 		return false
 	}
 	for hash, e := range b.entries {
-		if e.usable && e.Role == Admin && e.Revoked.IsZero() && !e.isOver(now) && !slices.ContainsFunc(except, func(r Record) bool { return r.Hash == hash }) {
+		if e.usable && e.Role == Admin && e.Revoked.IsZero() && !e.isExpired(now) &&
+			!slices.ContainsFunc(except, func(r Record) bool { return r.Hash == hash }) {
 			return true
 		}
 	}
 	return false
 }
 
-func (e *entry) isOver(now time.Time) bool { return !e.Ends.IsZero() && !now.Before(e.Ends) }
+func (e *entry) isExpired(now time.Time) bool { return !e.Ends.IsZero() && !now.Before(e.Ends) }

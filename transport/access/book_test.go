@@ -24,9 +24,9 @@ func record(t testing.TB, text string, token Token) Record {
 	return r
 }
 
-// TestBooksAgree: nodes that have heard the same come to the same, in whatever order and how often they heard it, and what one of them has revoked stays
+// TestBooksConverge: nodes that have heard the same come to the same, in whatever order and how often they heard it, and what one of them has revoked stays
 // revoked.
-func TestBooksAgree(t *testing.T) {
+func TestBooksConverge(t *testing.T) {
 	begin := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	rapid.Check(t, func(rt *rapid.T) {
 		events := rapid.SliceOf(rapid.Custom(func(rt *rapid.T) Record {
@@ -71,12 +71,12 @@ func TestMissing(t *testing.T) {
 	}
 }
 
-// TestLaterVersion: a token that says more than this version knows is refused, and goes on as it was to other nodes.
-func TestLaterVersion(t *testing.T) {
+// TestTokenOfNewerVersion: a token that says more than this version knows is refused, and goes on as it was to other nodes.
+func TestTokenOfNewerVersion(t *testing.T) {
 	r := record(t, "a", Token{Role: Admin})
 	r.Token = json.RawMessage(strings.Replace(string(r.Token), "{", `{"only_on_mondays":true,`, 1))
 	book := new(Book).With([]Record{r})
-	if _, err := New(Config{Now: time.Now, Book: func() *Book { return book }}).find(book, "a"); !errors.Is(err, errNewer) {
+	if _, err := New(Config{Now: time.Now, Book: func() *Book { return book }}).lookup(book, "a"); !errors.Is(err, errNewer) {
 		t.Errorf("it is let in: %v", err)
 	}
 	if got := book.Records()[0].Token; string(got) != string(r.Token) {

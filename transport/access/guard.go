@@ -15,33 +15,37 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// Config is what a Guard goes by. Book and Now are required.
+// Config configures a Guard. Book and Now are required.
 type Config struct {
-	// Now is the clock: time.Now.
+	// Now returns the current time. It is normally time.Now.
 	Now func() time.Time
-	// Book returns the tokens of the cluster, as this node knows them now.
+	// Book returns this node's current view of the cluster's tokens.
 	Book func() *Book
-	// Learned says whether the node has met its cluster, and so knows whether that has tokens. Default: it always has.
+	// Learned reports whether the node has synchronized with its cluster, and so knows whether the
+	// cluster has tokens. Default: always true.
 	Learned func() bool
-	// Own are hashes of tokens with the role admin that count at this node whatever the cluster has, as from a file beside it. While there is
-	// one, no door is open to everybody. Guard.SetOwn replaces them.
+	// Own lists the hashes of admin tokens that are valid on this node regardless of the Book, for
+	// example from a local file. If there are any, authentication is enforced. Guard.SetOwn
+	// replaces them.
 	Own []Hash
-	// Logger gets how many callers were refused, at most a line a minute. Default: nothing is said.
+	// Logger receives a warning about rejected callers at most once a minute. Default: no logging.
 	Logger *slog.Logger
 }
 
-// Guard lets callers in at the doors of a node. Until there is a token everybody may ask for everything; then each caller at a door off loopback
-// needs one. A token that is shown counts at any door, so that what it may do can be tried out on loopback. Safe for concurrent use.
+// A Guard authenticates and authorizes callers at a node's listeners. Until the first token exists,
+// callers need none. From then on, every caller of a non-loopback listener needs a token. A token
+// that is presented is enforced on every listener, so that its permissions can be tested on
+// loopback. A Guard is safe for concurrent use.
 type Guard struct {
-	cfg      Config
-	own      entry
-	hashes   atomic.Pointer[[]Hash] // of Config.Own, or as SetOwn says
-	refused  atomic.Uint64
-	free     atomic.Uint64
-	reported atomic.Int64 // Unix time of the last line in the log
+	cfg          Config
+	own          entry
+	ownHashes    atomic.Pointer[[]Hash] // Config.Own, or the last argument of SetOwn
+	refused      atomic.Uint64
+	withoutToken atomic.Uint64
+	loggedAt     atomic.Int64 // Unix time of the last log message
 }
 
-// New returns a guard.
+// New returns a Guard for cfg.
 func New(cfg Config) *Guard {
 	if cfg.Learned == nil {
 		cfg.Learned = func() bool { return true }
@@ -54,60 +58,62 @@ func New(cfg Config) *Guard {
 	return g
 }
 
-// SetOwn replaces the tokens of Config.Own: the next call goes by these.
-func (g *Guard) SetOwn(hashes []Hash) { g.hashes.Store(&hashes) }
+// SetOwn replaces the tokens of Config.Own. It applies from the next call on.
+func (g *Guard) SetOwn(hashes []Hash) { g.ownHashes.Store(&hashes) }
 
-// Refused is how many callers were refused.
+// Refused returns the number of rejected calls.
 func (g *Guard) Refused() uint64 { return g.refused.Load() }
 
-// WithoutToken is how many calls came without a token and were let in because of Door.Free.
-func (g *Guard) WithoutToken() uint64 { return g.free.Load() }
+// WithoutToken returns the number of calls without a token that were admitted because of Door.Free.
+func (g *Guard) WithoutToken() uint64 { return g.withoutToken.Load() }
 
-// IsOpen says that there is no token, so that whoever reaches a door may ask for everything.
-func (g *Guard) IsOpen() bool { return len(*g.hashes.Load()) == 0 && g.cfg.Book().IsEmpty() }
+// IsOpen reports whether no token exists, so that callers need none.
+func (g *Guard) IsOpen() bool { return len(*g.ownHashes.Load()) == 0 && g.cfg.Book().IsEmpty() }
 
-// Door is one address that a node listens on.
+// Door holds the access rules of one listener.
 type Door struct {
-	// Loopback says that only programs on the same machine reach it: they need no token.
+	// Loopback means that only local programs can reach the listener. They need no token.
 	Loopback bool
-	// Serves says which roles can be had here; "" stands for what needs none. Default: all.
+	// Serves reports whether the listener serves calls that require the given role. Default: it
+	// serves all calls.
 	Serves func(needed Role) bool
-	// Elsewhere says where the others can be had, for messages.
+	// Elsewhere names the listener that serves the other calls, for error messages.
 	Elsewhere string
-	// Free are roles that can be had without a token, so that callers can be given theirs one after the other. Who shows one is held to it.
+	// Free lists roles whose calls need no token, so that tokens can be rolled out to callers
+	// gradually. A token that is presented is still enforced.
 	Free []Role
-	// Certificate has callers show a certificate that the listener has verified.
+	// Certificate requires a client certificate that the listener has verified.
 	Certificate bool
-	// Anonymous, if set, can refuse a call that would be admitted without a token. It is not called for
-	// /v1/auth, whose headers are those of a gateway's clients.
+	// Anonymous, if set, can reject a call that would be admitted without a token. It is not called
+	// for /v1/auth, whose headers come from a gateway's clients.
 	Anonymous func(c *door.Caller, needed Role) error
 }
 
-// Hook returns the hook of a door.
+// Hook returns the authentication hook for the listener d.
 func (g *Guard) Hook(d Door) door.Authenticate {
 	return func(ctx context.Context, c *door.Caller) (context.Context, error) {
 		needed, _ := RoleOf(c.Method)
-		if needed == anybody {
+		if needed == public {
 			return ctx, nil
 		}
 		if d.Serves != nil && !d.Serves(needed) {
-			return nil, fmt.Errorf("%w: this address does not serve that: %s does", door.ErrForbidden, d.Elsewhere)
+			return nil, fmt.Errorf("%w: this address does not serve this call: use %s", door.ErrForbidden, d.Elsewhere)
 		}
-		e, err := g.enter(&d, c, needed)
+		e, err := g.authorize(&d, c, needed)
 		if err == nil && e == nil && d.Anonymous != nil && !isGateway(c.Method) {
 			err = d.Anonymous(c, needed)
 		}
 		if err == nil && e != nil {
 			ctx = context.WithValue(ctx, tokenKey{}, e)
 		}
-		if err == nil && needed == Admin { // it may change something, and that is recorded
-			return WithWho(ctx, whoIs(c, e)), nil
+		if err == nil && needed == Admin { // admin calls may make changes, which are audited
+			return WithWho(ctx, identify(c, e)), nil
 		}
-		if err == nil && (e == nil || e.Policies == nil && e.limit == nil) { // nothing that the limiter must know
+		if err == nil && (e == nil || e.Policies == nil && e.limit == nil) { // no restrictions for Limiter to enforce
 			return ctx, nil
 		}
 		if err != nil {
-			g.report(c, err)
+			g.recordRejection(c, err)
 			if !isGateway(c.Method) {
 				return nil, err
 			}
@@ -116,103 +122,117 @@ func (g *Guard) Hook(d Door) door.Authenticate {
 	}
 }
 
-// isGateway says whether a call is that of a gateway about a request of its own. The gateway would pass a 401 on, and its client would be asked to
-// log in though he did nothing wrong. So the call goes on, and is not decided: what becomes of it is said by the configuration for that case.
+// isGateway reports whether method is a gateway's authorization subrequest. A gateway would relay a
+// 401 to its client, who would be asked to log in through no fault of their own. The hook therefore
+// lets such a call through and Limiter fails it, so that the configured handling of undecided
+// checks applies.
 func isGateway(method string) bool {
 	_, path, _ := strings.Cut(method, " ")
 	return path == "/v1/auth" || strings.HasPrefix(path, "/v1/auth/")
 }
 
 var (
-	errNone = fmt.Errorf("%w: this node asks for a token: send the header \"Authorization: Bearer %s...\", or as a gateway X-Drossel-Token; drossel token new "+
-		"makes one", door.ErrUnauthenticated, Prefix)
-	errUnknown = fmt.Errorf("%w: this node does not know the token that was sent: drossel token list shows which there are; on the machine of a "+
-		"node that listens on loopback none is needed", door.ErrUnauthenticated)
-	errRevoked  = fmt.Errorf("%w: the token that was sent was revoked: drossel token new makes another", door.ErrUnauthenticated)
-	errOver     = fmt.Errorf("%w: the time of the token that was sent is over: drossel token new makes another", door.ErrUnauthenticated)
-	errNewer    = fmt.Errorf("%w: a later version has made the token that was sent, and says of it what this node does not know: update the node", door.ErrForbidden)
-	errCert     = fmt.Errorf("%w: this address asks for a certificate of the client, by one of the authorities of its --tls-client-ca", door.ErrUnauthenticated)
-	errStranger = fmt.Errorf("%w: this node has not met its cluster yet, and does not know whether that asks for tokens: try again, or ask another node", policy.ErrUnavailable)
-	errFirst    = fmt.Errorf("%w: the first token is made on the machine of a node, or anybody could lock out all others: run drossel token new there",
-		door.ErrForbidden)
+	errNoToken = fmt.Errorf("%w: this node requires an access token: send the header \"Authorization: Bearer %s...\", "+
+		"or X-Drossel-Token from a gateway; create a token with drossel token new", door.ErrUnauthenticated, Prefix)
+	errUnknown = fmt.Errorf("%w: unknown access token: drossel token list shows the existing tokens; "+
+		"local callers of a node that listens on loopback need none", door.ErrUnauthenticated)
+	errRevoked = fmt.Errorf("%w: the access token was revoked: create another with drossel token new",
+		door.ErrUnauthenticated)
+	errExpired = fmt.Errorf("%w: the access token has expired: create another with drossel token new",
+		door.ErrUnauthenticated)
+	errNewer = fmt.Errorf("%w: the access token was created by a newer version, and has settings that this node "+
+		"does not support: update the node", door.ErrForbidden)
+	errNoCertificate = fmt.Errorf("%w: this address requires a client certificate issued by a CA in its --tls-client-ca",
+		door.ErrUnauthenticated)
+	errNotSynced = fmt.Errorf("%w: this node has not synchronized with its cluster yet, and cannot tell whether "+
+		"access tokens are required: retry, or use another node", policy.ErrUnavailable)
+	errFirstToken = fmt.Errorf("%w: the first access token must be created on a node's own machine, or anyone could "+
+		"lock out everyone else: run drossel token new there", door.ErrForbidden)
 )
 
-// enter decides about a caller. The entry is that of his token, nil if he needs none.
-func (g *Guard) enter(d *Door, c *door.Caller, needed Role) (*entry, error) {
+// authorize decides whether a caller may make a call that requires the role needed. It returns the
+// entry of the caller's token, or nil if the caller is admitted without one.
+func (g *Guard) authorize(d *Door, c *door.Caller, needed Role) (*entry, error) {
 	if d.Certificate && (c.TLS == nil || len(c.TLS.VerifiedChains) == 0) {
-		return nil, errCert
+		return nil, errNoCertificate
 	}
 	if g.IsOpen() {
 		if d.Loopback {
 			return nil, nil
 		}
-		return nil, g.enterOpen(c, needed)
+		return nil, g.authorizeOpen(c, needed)
 	}
 	free := d.Loopback || slices.Contains(d.Free, needed)
-	if !free || !isGateway(c.Method) { // else it may be the token of a client, who must not be able to have the gateway refused
-		e, err := g.shown(c)
+	// If a gateway needs no token, ignore any in its request. The token may come from the gateway's
+	// client, who must not be able to get the gateway rejected.
+	if !free || !isGateway(c.Method) {
+		e, err := g.presentedToken(c)
 		if err != nil {
 			return nil, err
 		}
 		if e != nil {
-			return e, e.allows(c, needed)
+			return e, e.permits(c, needed)
 		}
 	}
 	switch {
 	case d.Loopback:
 		return nil, nil
 	case free:
-		g.free.Add(1)
+		g.withoutToken.Add(1)
 		return nil, nil
 	}
-	return nil, errNone
+	return nil, errNoToken
 }
 
-// enterOpen decides about a caller from elsewhere while there is no token.
-func (g *Guard) enterOpen(c *door.Caller, needed Role) error {
+// authorizeOpen decides about a call to a non-loopback listener while no token exists.
+func (g *Guard) authorizeOpen(c *door.Caller, needed Role) error {
 	if needed != Admin || isLocal(c.Address) {
 		return nil
 	}
 	if c.Method == http.MethodPost+" "+tokensPath {
-		return errFirst
+		return errFirstToken
 	}
-	if !g.cfg.Learned() { // else a node that was cut off could be told policies that the cluster then takes over
-		return errStranger
+	if !g.cfg.Learned() { // or an isolated node could be given policies that the cluster later adopts
+		return errNotSynced
 	}
 	return nil
 }
 
-// shown returns the token that a caller shows, nil for none. Gateways pass on what their clients send as Authorization, so there is a header for them
-// alone, which they set themselves and which goes first. But one that has set Authorization instead is known by that, whatever its clients write.
-func (g *Guard) shown(c *door.Caller) (e *entry, err error) {
+// presentedToken returns the entry of the caller's token, or nil if the caller presents none.
+// Gateways forward their clients' Authorization header, so they have their own header,
+// X-Drossel-Token, which takes precedence. If that header is invalid in a gateway's request,
+// Authorization is still tried: the gateway may authenticate with it, and its clients may have set
+// the other header.
+func (g *Guard) presentedToken(c *door.Caller) (e *entry, err error) {
 	book := g.cfg.Book()
-	if text := first(c.Header("X-Drossel-Token")); text != "" {
-		if e, err = g.find(book, text); err == nil || !isGateway(c.Method) {
+	if text := firstValue(c.Header("X-Drossel-Token")); text != "" {
+		if e, err = g.lookup(book, text); err == nil || !isGateway(c.Method) {
 			return e, err
 		}
 	}
-	scheme, text, _ := strings.Cut(first(c.Header("Authorization")), " ")
+	scheme, text, _ := strings.Cut(firstValue(c.Header("Authorization")), " ")
 	if text = strings.TrimSpace(text); text == "" || !strings.EqualFold(scheme, "Bearer") {
 		return nil, err
 	}
-	e, wrong := g.find(book, text)
-	if wrong != nil && !strings.HasPrefix(text, Prefix) { // it is for somebody else
+	e, bearerErr := g.lookup(book, text)
+	if bearerErr != nil && !strings.HasPrefix(text, Prefix) { // the token is meant for another service
 		return nil, err
 	}
-	return e, wrong
+	return e, bearerErr
 }
 
-func first(values []string) string {
+func firstValue(values []string) string {
 	if len(values) == 0 {
 		return ""
 	}
 	return strings.TrimSpace(values[0])
 }
 
-// find returns the token with a text. The tokens are found by their hash, so that how long it takes says nothing about their texts.
-func (g *Guard) find(book *Book, text string) (*entry, error) {
+// lookup returns the entry of the token with the given text, or an error if the token is not valid.
+// It compares only hashes, so its timing reveals nothing about the tokens' texts.
+func (g *Guard) lookup(book *Book, text string) (*entry, error) {
 	hash := HashOf(text)
-	for _, own := range *g.hashes.Load() {
+	for _, own := range *g.ownHashes.Load() {
 		if own == hash {
 			return &g.own, nil
 		}
@@ -228,16 +248,17 @@ func (g *Guard) find(book *Book, text string) (*entry, error) {
 		return nil, errRevoked
 	case !e.usable:
 		return nil, errNewer
-	case !e.Ends.IsZero() && e.isOver(g.cfg.Now()):
-		return nil, errOver
+	case !e.Ends.IsZero() && e.isExpired(g.cfg.Now()):
+		return nil, errExpired
 	}
 	return e, nil
 }
 
-// allows says whether the token may be used for a call, by this caller.
-func (e *entry) allows(c *door.Caller, needed Role) error {
+// permits returns an error unless the token's role and networks allow this call.
+func (e *entry) permits(c *door.Caller, needed Role) error {
 	if !e.Role.includes(needed) && (e.Role != Tenant || !slices.Contains(tenantCalls, c.Method)) {
-		return fmt.Errorf("%w: this needs a token with the role %s, and that of %q has the role %s", door.ErrForbidden, needed, e.Name, e.Role)
+		return fmt.Errorf("%w: this call requires the role %s, but access token %q has the role %s",
+			door.ErrForbidden, needed, e.Name, e.Role)
 	}
 	if len(e.Networks) == 0 {
 		return nil
@@ -249,10 +270,11 @@ func (e *entry) allows(c *door.Caller, needed Role) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: the token of %q does not count from the address %s", door.ErrForbidden, e.Name, addr)
+	return fmt.Errorf("%w: access token %q is not valid from the address %s", door.ErrForbidden, e.Name, addr)
 }
 
-// TenantOf returns the tenant whose token a caller has shown, or "".
+// TenantOf returns the tenant name if the caller presented a token with the role Tenant, or else
+// "".
 func TenantOf(ctx context.Context) string {
 	if e, ok := ctx.Value(tokenKey{}).(*entry); ok && e.Role == Tenant {
 		return e.Name
@@ -265,27 +287,30 @@ func isLocal(address string) bool {
 	return err == nil && from.Addr().Unmap().IsLoopback()
 }
 
-// reportEvery is how often callers that were refused are in the log at most: whoever is refused must not be able to fill the disk.
-const reportEvery = time.Minute
+// logInterval is the minimum time between log messages about rejected callers, who must not be able
+// to fill the disk.
+const logInterval = time.Minute
 
-// report counts a caller that was refused, and says so in the log now and then.
-func (g *Guard) report(c *door.Caller, err error) {
+// recordRejection counts a rejected call, and logs it at most once per logInterval.
+func (g *Guard) recordRejection(c *door.Caller, err error) {
 	n := g.refused.Add(1)
-	last, now := g.reported.Load(), g.cfg.Now().Unix()
-	if now-last < int64(reportEvery/time.Second) || !g.reported.CompareAndSwap(last, now) {
+	last, now := g.loggedAt.Load(), g.cfg.Now().Unix()
+	if now-last < int64(logInterval/time.Second) || !g.loggedAt.CompareAndSwap(last, now) {
 		return
 	}
-	g.cfg.Logger.Warn("callers are refused; this is the last of them; "+
-		"if it is yours, compare its token with drossel token list", "refused", n, "from", c.Address, "call", short(c.Method), "error", err)
+	g.cfg.Logger.Warn("rejecting callers, most recently this one; if it is yours, "+
+		"compare its access token with drossel token list",
+		"refused", n, "from", c.Address, "call", redactCall(c.Method), "error", err)
 }
 
-// short is a call for the log, without the key that its path may have: that may be a secret.
-func short(call string) string {
+// redactCall prepares a call's name for the log. It truncates the name, and removes any key from
+// the path, because keys may be secrets.
+func redactCall(call string) string {
 	if before, _, found := strings.Cut(call, " "+limitsPath); found {
 		return before + " " + limitsPath + "..."
 	}
 	return call[:min(len(call), 100)]
 }
 
-// limitsPath is followed by a policy and a key.
+// limitsPath is the prefix of the paths that contain a policy and a key.
 const limitsPath = "/v1/limits/"

@@ -231,8 +231,8 @@ func TestPoliciesAndRate(t *testing.T) {
 	}
 }
 
-// TestRateIsNobodysToGiveBack: who has a token knows its hash, and must not be able to fill its bucket.
-func TestRateIsNobodysToGiveBack(t *testing.T) {
+// TestTokenRateCannotBeRefunded: who has a token knows its hash, and must not be able to fill its bucket.
+func TestTokenRateCannotBeRefunded(t *testing.T) {
 	inner := new(counting)
 	lim, req := Limiter(inner, inner), policy.Request{Policy: ratePolicy, Key: HashOf("drossel_a").String(), Refund: true}
 	_, err := lim.Check(t.Context(), req)
@@ -259,7 +259,7 @@ func BenchmarkFind(b *testing.B) {
 	g := New(Config{Now: time.Now, Book: func() *Book { return book }})
 	b.Run("lookup", func(b *testing.B) {
 		for b.Loop() {
-			if _, err := g.find(book, text); err != nil {
+			if _, err := g.lookup(book, text); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -269,7 +269,7 @@ func BenchmarkFind(b *testing.B) {
 		for b.Loop() {
 			begun := time.Now()
 			for range 100 {
-				g.find(book, text)
+				g.lookup(book, text)
 			}
 			between := time.Now()
 			for range 100 {

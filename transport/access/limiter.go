@@ -12,27 +12,30 @@ import (
 
 type callerKey struct{}
 
-// caller is what the limiter of a door must know of who asks.
+// caller is what the Guard passes to Limiter, through the context, about a restricted or rejected
+// caller.
 type caller struct {
-	entry   *entry // his token
-	refused error  // why nothing is decided for him; else nil
+	entry   *entry // the caller's token
+	refused error  // if non-nil, all of the caller's checks fail with it
 	guard   *Guard
 	call    *door.Caller
 }
 
-// Limiter returns a limiter that asks lim for callers whom a Guard has let in, as far as their tokens go. by counts the checks of tokens that have a
-// rate of their own; it is the node itself, so that a token has its rate in the whole cluster.
+// Limiter wraps next so that callers admitted by a Guard are restricted to the policies and rate
+// limits of their access tokens. rates enforces those rate limits. It should be the node itself, so
+// that they apply across the cluster.
 //
-// What a caller asks for beyond that rate is denied, and no error: many callers let pass what could not be decided, and whoever floods them could then
-// switch all limits off.
-func Limiter(lim, by door.Limiter) door.Limiter { return limiter{lim, by} }
+// Checks beyond a token's rate are denied instead of failing with an error. Many callers fail open,
+// so an error would let anyone who floods such a caller disable all its limits.
+func Limiter(next, rates door.Limiter) door.Limiter { return limiter{next, rates} }
 
-type limiter struct{ lim, by door.Limiter }
+type limiter struct{ next, rates door.Limiter }
 
-// ratePolicy is the name under which the checks of tokens are counted. Callers can't use it, or they could give back what their tokens have taken.
+// ratePolicy is the policy name under which the checks of access tokens are counted. Callers may
+// not use it, or they could refund their own token's usage.
 const ratePolicy = "(token)"
 
-var errReserved = fmt.Errorf("%w: the policy %s is that of tokens", policy.ErrInvalid, ratePolicy)
+var errReserved = fmt.Errorf("%w: the policy %s is reserved for access tokens", policy.ErrInvalid, ratePolicy)
 
 // Check implements door.Limiter.
 func (l limiter) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
@@ -40,44 +43,47 @@ func (l limiter) Check(ctx context.Context, req policy.Request) (policy.Decision
 		return policy.Decision{}, errReserved
 	}
 	if c, ok := ctx.Value(callerKey{}).(*caller); ok {
-		if stop := l.stops(ctx, c, []policy.Request{req}); stop != nil {
-			return stop.Decision, stop.Err
+		if rejection := l.enforce(ctx, c, []policy.Request{req}); rejection != nil {
+			return rejection.Decision, rejection.Err
 		}
 	}
-	return l.lim.Check(ctx, req)
+	return l.next.Check(ctx, req)
 }
 
 // CheckBatch implements door.Limiter.
 func (l limiter) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result {
-	return l.all(ctx, reqs, l.lim.CheckBatch)
+	return l.checkAll(ctx, reqs, l.next.CheckBatch)
 }
 
 // CheckTogether implements door.Limiter.
 func (l limiter) CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result {
-	return l.all(ctx, reqs, l.lim.CheckTogether)
+	return l.checkAll(ctx, reqs, l.next.CheckTogether)
 }
 
-// all answers all requests alike if one must not be asked: they come from one caller, who has to be told.
-func (l limiter) all(ctx context.Context, reqs []policy.Request, check func(context.Context, []policy.Request) []policy.Result) []policy.Result {
+// checkAll passes reqs to check if the caller's token permits all of them. Otherwise every request
+// gets the same rejection, because they all come from the same caller.
+func (l limiter) checkAll(
+	ctx context.Context, reqs []policy.Request, check func(context.Context, []policy.Request) []policy.Result,
+) []policy.Result {
 	if slices.ContainsFunc(reqs, func(r policy.Request) bool { return r.Policy == ratePolicy }) {
 		return slices.Repeat([]policy.Result{{Err: errReserved}}, len(reqs))
 	}
 	if c, ok := ctx.Value(callerKey{}).(*caller); ok && len(reqs) > 0 {
-		if stop := l.stops(ctx, c, reqs); stop != nil {
-			return slices.Repeat([]policy.Result{*stop}, len(reqs))
+		if rejection := l.enforce(ctx, c, reqs); rejection != nil {
+			return slices.Repeat([]policy.Result{*rejection}, len(reqs))
 		}
 	}
 	return check(ctx, reqs)
 }
 
-// stops returns the answer to requests that go beyond the caller's token, nil if they do not.
-func (l limiter) stops(ctx context.Context, c *caller, reqs []policy.Request) *policy.Result {
+// enforce returns the result for reqs if the caller's token does not permit them, or else nil.
+func (l limiter) enforce(ctx context.Context, c *caller, reqs []policy.Request) *policy.Result {
 	if c.refused != nil {
 		return &policy.Result{Err: c.refused}
 	}
 	for i := range reqs {
 		if err := c.entry.covers(reqs[i].Policy); err != nil {
-			c.guard.report(c.call, err)
+			c.guard.recordRejection(c.call, err)
 			return &policy.Result{Err: err}
 		}
 	}
@@ -87,27 +93,32 @@ func (l limiter) stops(ctx context.Context, c *caller, reqs []policy.Request) *p
 	return l.charge(ctx, c, int64(len(reqs)))
 }
 
-// charge takes n checks of what a token has. More than it can ever have at once count as all of that.
+// charge consumes n checks from the token's rate limit, or the whole burst if n exceeds it. It
+// returns the denial, or nil if the checks are allowed.
 func (l limiter) charge(ctx context.Context, c *caller, n int64) *policy.Result {
 	e := c.entry
-	d, err := l.by.Check(ctx, policy.Request{Policy: ratePolicy, Key: e.Hash.String(), Limit: e.limit, Cost: min(n, e.limit.Burst)})
-	if err != nil || d.Allowed { // a rate that could not be looked up keeps nobody out
+	d, err := l.rates.Check(ctx, policy.Request{
+		Policy: ratePolicy, Key: e.Hash.String(), Limit: e.limit, Cost: min(n, e.limit.Burst),
+	})
+	if err != nil || d.Allowed { // fail open if the rate limit cannot be checked
 		return nil
 	}
-	c.guard.report(c.call, fmt.Errorf("the token of %q has %s checks", e.Name, e.Rate))
+	c.guard.recordRejection(c.call, fmt.Errorf("access token %q exceeds its rate limit of %s", e.Name, e.Rate))
 	d.LimitName = "token"
 	return &policy.Result{Decision: d}
 }
 
-// covers says whether a token may be used for a policy.
+// covers returns an error unless the token may be used with the named policy.
 func (e *entry) covers(name string) error {
 	switch {
 	case len(e.Policies) == 0:
 		return nil
 	case name == "":
-		return fmt.Errorf("%w: the token of %q is for some policies: name one of them: %s", door.ErrForbidden, e.Name, strings.Join(e.Policies, ", "))
+		return fmt.Errorf("%w: access token %q is limited to certain policies: name one of them: %s",
+			door.ErrForbidden, e.Name, strings.Join(e.Policies, ", "))
 	case !slices.ContainsFunc(e.Policies, func(pattern string) bool { return policy.Matches(pattern, name) }):
-		return fmt.Errorf("%w: the token of %q is not for policy %.100q, but for %s", door.ErrForbidden, e.Name, name, strings.Join(e.Policies, ", "))
+		return fmt.Errorf("%w: access token %q is not valid for policy %.100q, only for %s",
+			door.ErrForbidden, e.Name, name, strings.Join(e.Policies, ", "))
 	}
 	return nil
 }

@@ -7,10 +7,12 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// Reservations returns r as callers may ask for it whom a Guard has let in, as far as their tokens go. To reserve is to check, and by counts it as
-// Limiter does. What follows belongs to a request that was let in: it takes nothing of the token's rate, and needs the id of the reservation.
-func Reservations(r door.Reservations, by door.Limiter) door.Reservations {
-	return reservations{r, limiter{by: by}}
+// Reservations wraps r so that callers admitted by a Guard are restricted by their access tokens.
+// Reserve counts as a check against the token's policies and rate limit, as in Limiter. The other
+// calls are not restricted: they require the reservation's ID, and so belong to a request that was
+// already admitted.
+func Reservations(r door.Reservations, rates door.Limiter) door.Reservations {
+	return reservations{r, limiter{rates: rates}}
 }
 
 type reservations struct {
@@ -24,8 +26,8 @@ func (r reservations) Reserve(ctx context.Context, req policy.ReserveRequest) (p
 		return policy.Reservation{}, errReserved
 	}
 	if c, ok := ctx.Value(callerKey{}).(*caller); ok {
-		if stop := r.limiter.stops(ctx, c, []policy.Request{req.Request}); stop != nil {
-			return policy.Reservation{Decision: stop.Decision}, stop.Err
+		if rejection := r.limiter.enforce(ctx, c, []policy.Request{req.Request}); rejection != nil {
+			return policy.Reservation{Decision: rejection.Decision}, rejection.Err
 		}
 	}
 	return r.Reservations.Reserve(ctx, req)

@@ -7,16 +7,17 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// roles says which role each call of a node needs: methods of gRPC by their whole name, and of HTTP by the path. A name that ends in / stands
-// for all that begin with it. What is not here needs Admin, so that a new route is closed until somebody has thought about it.
+// roles maps each call to the role that it requires. gRPC calls are listed by full method name, and
+// HTTP calls by path or by method and path. A name that ends in a slash matches as a prefix.
+// Unlisted calls require Admin, so a new route is closed by default.
 var roles = map[string]Role{
-	"/livez":                  anybody,
-	"/readyz":                 anybody,
-	"/openapi.json":           anybody, // the same for all nodes of a version
-	"/grpc.health.v1.Health/": anybody,
+	"/livez":                  public,
+	"/readyz":                 public,
+	"/openapi.json":           public, // the same for all nodes of a version
+	"/grpc.health.v1.Health/": public,
 
-	"/ui":      anybody, // the files of the page, which asks for a token
-	"/ui/":     anybody,
+	"/ui":      public, // static files of the dashboard, which prompts for a token
+	"/ui/":     public,
 	"/ui/api/": Read,
 
 	"/v1/check":                          Check,
@@ -51,7 +52,7 @@ var roles = map[string]Role{
 	"/v1/usage":                             Read,
 	whyPath:                                 Read,
 	"/v1/differences":                       Read,
-	"/v1/audit":                             Read, // who audits must not need to be able to change anything
+	"/v1/audit":                             Read, // an auditor must not need write access
 	"/v1/policies":                          Read,
 	"/v1/policies/history":                  Read,
 	"/v1/policies/explain":                  Read,
@@ -82,32 +83,34 @@ var roles = map[string]Role{
 	"/drossel.v1.LimitsStore/SetLimits": Admin,
 }
 
-// whyPath is where denials are explained.
+// whyPath is the route that explains denials.
 const whyPath = "/v1/why"
 
-// tenantCalls are all that the role Tenant may ask for.
+// tenantCalls are the only calls that the role Tenant may make.
 var tenantCalls = []string{"GET " + whyPath, "POST /ui/api/why"}
 
-// tokensPath is where tokens are made.
+// tokensPath is the route that creates tokens.
 const tokensPath = "/v1/tokens"
 
-// RoleOf returns the role that a call needs, which is named as in door.Caller.Method, and whether that was ever said of it. It is "" for what
-// everybody may ask.
+// RoleOf returns the role that a call requires, or "" if the call is public. method has the form of
+// door.Caller.Method. known is false if the call is not listed, in which case it requires Admin.
 func RoleOf(method string) (role Role, known bool) {
 	verb, path, isHTTP := strings.Cut(method, " ")
 	if !isHTTP {
 		path = verb
 	}
-	if role, known = roleOf(path); known && role != Admin || !isHTTP || verb != http.MethodGet && verb != http.MethodHead {
+	role, known = lookupRole(path)
+	if known && role != Admin || !isHTTP || verb != http.MethodGet && verb != http.MethodHead {
 		return role, known
 	}
-	if less, ok := roleOf(method); ok { // to read there needs less than to write
-		return less, true
+	if readRole, ok := lookupRole(method); ok { // reading this path requires a lesser role than writing it
+		return readRole, true
 	}
 	return role, known
 }
 
-func roleOf(name string) (Role, bool) {
+// lookupRole returns the role of name, or of its longest listed prefix.
+func lookupRole(name string) (Role, bool) {
 	if role, ok := roles[name]; ok {
 		return role, true
 	}

@@ -17,82 +17,89 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Role is what a token may ask for.
+// A Role is the set of calls that a token may make.
 type Role string
 
-// The roles there are. Check and Read are apart, because a check takes tokens from buckets, and who only watches must not be able to.
+// The roles. Check and Read are separate, because a check consumes tokens from buckets, which an
+// observer must not be able to do.
 const (
-	Check Role = "check" // asks for checks
-	Read  Role = "read"  // sees policies, members, limits of keys, leases and metrics
-	Admin Role = "admin" // may do all that, and change it
-	// Tenant asks why requests were denied whose attribute tenant is the name of the token.
+	Check Role = "check" // makes checks and reservations
+	Read  Role = "read"  // reads policies, members, overrides, leases and metrics
+	Admin Role = "admin" // may make every call, including changes
+	// Tenant may look up the denials of requests whose attribute "tenant" equals the token's name.
 	Tenant Role = "tenant"
-	// anybody is the role that calls need which are for everybody, such as health checks.
-	anybody Role = ""
+	// public is the role required by calls that anyone may make, such as health checks.
+	public Role = ""
 )
 
-// Roles are all roles.
+// Roles returns all roles.
 func Roles() []Role { return []Role{Check, Read, Admin, Tenant} }
 
-// includes says whether who has the role may make a call that needs another.
-func (r Role) includes(needed Role) bool { return needed == anybody || r == needed || r == Admin }
+// includes reports whether r permits a call that requires the role needed.
+func (r Role) includes(needed Role) bool { return needed == public || r == needed || r == Admin }
 
-// Token is what a token may do. It does not have the text, which is shown once, when the token is made.
+// Token describes an access token and its permissions. It does not contain the secret text, which
+// is shown only once, when the token is created.
 type Token struct {
-	// Name is how people call it, such as that of the service that has it.
+	// Name is a human-readable name, such as that of the service that uses the token.
 	Name string `json:"name"`
 	Role Role   `json:"role"`
-	// Policies are those that it may ask for: names, in which * stands for any text. Default: all. Only for the role check.
+	// Policies lists the policies that the token may use, with * as a wildcard. It applies only to
+	// the role Check. Default: all.
 	Policies []string `json:"policies,omitempty"`
-	// Networks are where its callers are. Default: anywhere. What counts is the other end of the connection, and no header.
+	// Networks lists the networks that callers may connect from. Only the connection's remote
+	// address is checked, never a header. Default: any.
 	Networks []netip.Prefix `json:"networks,omitempty"`
-	// Rate is how many checks it may ask for in the whole cluster, such as 1000/s. Default: any number.
+	// Rate limits the token's checks across the cluster, for example to 1000/s. Default: unlimited.
 	Rate string `json:"rate,omitempty"`
-	// Ends is when it ceases to count. Default: never.
+	// Ends is when the token expires. Default: never.
 	Ends time.Time `json:"ends,omitzero"`
-	// Made and Node say when and where it was made.
+	// Made and Node record when and on which node the token was created.
 	Made time.Time `json:"made"`
 	Node string    `json:"node,omitempty"`
 }
 
 const (
 	maxName    = 100
-	maxEntries = 20 // of Policies and of Networks
+	maxEntries = 20 // applies to Policies and to Networks
 )
 
-// ErrToken is wrapped by errors that say what is wrong with a token that is to be made, revoked or read from a file.
+// ErrToken is wrapped by errors about a token that is being created, revoked or read from a file.
 var ErrToken = errors.New("invalid token")
 
-// Validate says all that is wrong. The error wraps ErrToken.
+// Validate reports all problems with the token. The error wraps ErrToken.
 func (t *Token) Validate() error {
-	var wrong []error
-	say := func(format string, args ...any) { wrong = append(wrong, fmt.Errorf(format, args...)) }
-	if t.Name == "" || len(t.Name) > maxName || strings.ContainsFunc(t.Name, func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }) {
-		say("name: want a text of 1 to %d bytes, such as that of the service that will have the token", maxName)
+	var errs []error
+	errorf := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	unprintable := func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }
+	if t.Name == "" || len(t.Name) > maxName || strings.ContainsFunc(t.Name, unprintable) {
+		errorf("name: want 1 to %d bytes of text, such as the name of the service that will use the token", maxName)
 	}
 	if !slices.Contains(Roles(), t.Role) {
-		say("role is %.40q, want check, read or admin, or tenant", t.Role)
+		errorf("role is %.40q, want check, read, admin or tenant", t.Role)
 	} else if len(t.Policies) > 0 && t.Role != Check {
-		say("policies: only a token with the role check can be for some policies, and this one has the role %s", t.Role)
+		errorf("policies: only a token with the role check can be limited to policies, but the role is %s", t.Role)
 	}
-	if len(t.Policies) > maxEntries || slices.ContainsFunc(t.Policies, func(p string) bool { return p == "" || len(p) > maxName }) {
-		say("policies: want at most %d names of 1 to %d bytes", maxEntries, maxName)
+	if len(t.Policies) > maxEntries ||
+		slices.ContainsFunc(t.Policies, func(p string) bool { return p == "" || len(p) > maxName }) {
+		errorf("policies: want at most %d names of 1 to %d bytes", maxEntries, maxName)
 	}
-	if len(t.Networks) > maxEntries || slices.ContainsFunc(t.Networks, func(n netip.Prefix) bool { return !n.IsValid() }) {
-		say("networks: want at most %d, such as 10.0.0.0/8", maxEntries)
+	if len(t.Networks) > maxEntries ||
+		slices.ContainsFunc(t.Networks, func(n netip.Prefix) bool { return !n.IsValid() }) {
+		errorf("networks: want at most %d, such as 10.0.0.0/8", maxEntries)
 	}
 	if l, err := t.limit(); err != nil {
-		say("rate: %w", err)
+		errorf("rate: %w", err)
 	} else if l != nil && l.Burst == 0 {
-		say("rate is %s, want more than none", t.Rate)
+		errorf("rate is %s, want a positive rate", t.Rate)
 	}
-	if wrong == nil {
+	if errs == nil {
 		return nil
 	}
-	return fmt.Errorf("%w: %w", ErrToken, errors.Join(wrong...))
+	return fmt.Errorf("%w: %w", ErrToken, errors.Join(errs...))
 }
 
-// limit returns that of Rate, nil if there is none.
+// limit parses Rate. It returns nil if Rate is empty.
 func (t *Token) limit() (*bucket.Limit, error) {
 	if t.Rate == "" {
 		return nil, nil
@@ -104,7 +111,7 @@ func (t *Token) limit() (*bucket.Limit, error) {
 	return &l, err
 }
 
-// Prefix begins the text of every token, so that scanners for secrets find those that were left in a repository.
+// Prefix starts the text of every token, so that secret scanners can detect leaked tokens.
 const Prefix = "drossel_"
 
 const (
@@ -112,22 +119,23 @@ const (
 	textBytes   = len(Prefix) + randomBytes*8/5
 )
 
-var letters = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
+var textEncoding = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
 
-// NewText returns the text of a new token. Nobody can guess it.
+// NewText returns the secret text for a new token, with 160 random bits.
 func NewText() string {
 	random := make([]byte, randomBytes)
-	rand.Read(random) // it never fails
-	return Prefix + letters.EncodeToString(random)
+	rand.Read(random) // never fails
+	return Prefix + textEncoding.EncodeToString(random)
 }
 
-// Hash is what nodes know of the text of a token. A fast hash is enough: the text is random, and so long that nobody can try all there are.
+// A Hash is the SHA-256 of a token's text, which nodes store instead of the text. A fast hash is
+// sufficient, because the text is random and too long for a brute-force search.
 type Hash [sha256.Size]byte
 
-// HashOf returns the hash of a text.
+// HashOf returns the hash of a token's text.
 func HashOf(text string) Hash {
-	var room [2 * textBytes]byte // so that the usual text needs no memory of its own
-	return sha256.Sum256(append(room[:0], text...))
+	var buf [2 * textBytes]byte // avoids an allocation for a text of the usual length
+	return sha256.Sum256(append(buf[:0], text...))
 }
 
 // String returns the hash in hex.
@@ -140,14 +148,14 @@ func (h Hash) MarshalText() ([]byte, error) { return []byte(h.String()), nil }
 func (h *Hash) UnmarshalText(text []byte) error {
 	b, err := hex.DecodeString(string(text))
 	if err != nil || len(b) != len(h) {
-		return fmt.Errorf("%w: the hash of one has %d characters, want %d in hex", ErrToken, len(text), 2*len(h))
+		return fmt.Errorf("%w: the hash has %d characters, want %d hex digits", ErrToken, len(text), 2*len(h))
 	}
 	copy(h[:], b)
 	return nil
 }
 
-// idBytes are shown of a hash, to tell tokens of one name apart.
+// idBytes is the number of hash bytes in an ID, which distinguishes tokens with the same name.
 const idBytes = 4
 
-// ID is a short name for the token with the hash.
+// ID returns a short identifier of the token.
 func (h Hash) ID() string { return hex.EncodeToString(h[:idBytes]) }

@@ -6,40 +6,47 @@ import (
 	"errors"
 )
 
-// The names of doors.
+// The names of the listeners, as used in metric labels.
 const (
-	GRPC  = "grpc"  // the native API
-	HTTP  = "http"  // the same as JSON
+	GRPC  = "grpc"  // the native gRPC API
+	HTTP  = "http"  // the native API as JSON over HTTP
 	Auth  = "auth"  // HTTP authorization for gateways
 	Envoy = "envoy" // Envoy's rate limit service
 	Redis = "redis" // the Redis protocol; also the Method of its callers
 	LLM   = "llm"   // the daemon's proxy for language models
 )
 
-// Caller is who asks, as far as a door knows.
+// Caller describes the sender of a call, as seen by the listener.
 type Caller struct {
-	// Method is what is asked for: a method of gRPC, such as "/drossel.v1.RateLimiter/Check", or method and path of HTTP, such as
-	// "POST /v1/check". Health checks and metrics are among them.
+	// Method identifies the call: a gRPC method such as "/drossel.v1.RateLimiter/Check", or an HTTP
+	// method and path such as "POST /v1/check". Health checks and metrics requests are included.
 	Method string
-	// Address is the other end of the connection, as IP:port; "" if the transport has none.
+	// Address is the remote address as IP:port, or "" if the transport has none.
 	Address string
 	// Host is the Host header of an HTTP request, and empty for other protocols.
 	Host string
-	// TLS is that of the connection, with the client's certificates if they were asked for; nil without.
+	// TLS is the connection's TLS state, including any client certificates. It is nil for
+	// plaintext.
 	TLS *tls.ConnectionState
-	// Header returns what a header of HTTP or an entry of gRPC's metadata has, by its name in any case; nothing if it is absent.
+	// Header returns the values of an HTTP header or gRPC metadata key, or nil if it is absent. The
+	// name is case-insensitive.
 	Header func(name string) []string
 }
 
-// Authenticate says whether a caller may come in, and returns the context that goes on with what he asks, ctx itself or one made of it. The
-// error wraps ErrUnauthenticated, ErrForbidden or policy.ErrUnavailable, whose text the caller is told; any other error is a fault of ours, which the
-// hook logs, and keeps him out as well. It is called from many goroutines at once, once for each request and stream, at every door, before anything of the request is
-// decided.
+// Authenticate is a hook that decides whether a caller is admitted. It returns the context for the
+// call, which is ctx or derived from it. Every listener calls it once per request or stream, before
+// anything is decided, so it must be safe for concurrent use.
+//
+// If the error wraps ErrUnauthenticated, ErrForbidden or policy.ErrUnavailable, its text is sent to
+// the caller. Any other error also rejects the call, but is treated as an internal error, which the
+// hook itself must log.
 type Authenticate func(ctx context.Context, c *Caller) (context.Context, error)
 
 var (
-	// ErrUnauthenticated says that nobody knows who the caller is: UNAUTHENTICATED in gRPC, 401 in HTTP.
+	// ErrUnauthenticated means that the caller has no valid credentials. It maps to UNAUTHENTICATED
+	// in gRPC and 401 in HTTP.
 	ErrUnauthenticated = errors.New("unauthenticated")
-	// ErrForbidden says that the caller is known, and must not do this: PERMISSION_DENIED in gRPC, 403 in HTTP.
+	// ErrForbidden means that the caller is known but lacks permission. It maps to
+	// PERMISSION_DENIED in gRPC and 403 in HTTP.
 	ErrForbidden = errors.New("forbidden")
 )

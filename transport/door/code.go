@@ -11,7 +11,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Code returns the gRPC status code of the error of a check: that of its sentinel, or Internal.
+// Code returns the gRPC status code for the sentinel that err wraps, or Internal if it wraps none.
 func Code(err error) codes.Code {
 	switch {
 	case errors.Is(err, policy.ErrInvalid):
@@ -32,12 +32,12 @@ func Code(err error) codes.Code {
 	return codes.Internal
 }
 
-// Message returns what the caller is told of an error of that Code: the error's own text, except of a fault of the server, which may hold
-// addresses and names that are nobody else's business.
+// Message returns the message to send to the caller for err, whose code is c. That is the error's
+// own text, except for an internal error, whose text may reveal private addresses and names.
 func Message(c codes.Code, err error) string {
 	if c == codes.Internal {
-		return "internal error: the log of the server says more"
+		return "internal error: see the server's log for details"
 	}
-	// Keys are any bytes, and a text that quotes one must still be a protobuf string.
+	// The text may quote a key, which is arbitrary bytes, but a protobuf string must be UTF-8.
 	return strings.ToValidUTF8(err.Error(), string(utf8.RuneError))
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Counts are what was asked at one door. The zero value is ready for use. Its methods are safe for concurrent use.
+// Counts collects the metrics of one listener. The zero value is ready to use. Its methods are safe
+// for concurrent use.
 type Counts struct {
 	allowed, denied, failed, degraded atomic.Uint64
 	begin, extend, settle, cancel     callCounts
@@ -16,17 +17,18 @@ type Counts struct {
 	sampledTrace                      *SampledTrace // a pointer, so that Counts are comparable
 }
 
-// Stats are Counts at an instant.
+// Stats is a snapshot of Counts.
 type Stats struct {
-	// Allowed and Denied are the decisions, Failed the checks without one: wrong requests, callers that went away, faults. A reservation is a check too.
+	// Allowed and Denied count decisions. Failed counts checks that ended without one, because of
+	// an invalid request, a cancellation or an internal error. Reserve counts as a check.
 	Allowed, Denied, Failed uint64
-	// Degraded are the decisions, of those above, that a failure rule made.
+	// Degraded counts the decisions, allowed or denied, that a fallback made.
 	Degraded uint64
-	// Begin, Extend, Settle and Cancel are the calls about reservations that were made before.
+	// Begin, Extend, Settle and Cancel count the calls on existing reservations.
 	Begin, Extend, Settle, Cancel CallStats
 }
 
-// Stats returns the counts.
+// Stats returns a snapshot of the counters.
 func (c *Counts) Stats() Stats {
 	return Stats{
 		Allowed: c.allowed.Load(), Denied: c.denied.Load(), Failed: c.failed.Load(), Degraded: c.degraded.Load(),
@@ -49,46 +51,48 @@ func (c *Counts) add(d *policy.Decision, err error) {
 	}
 }
 
-// Limiter decides what doors ask, as a node does.
+// A Limiter decides the checks that listeners receive. A node implements it.
 type Limiter interface {
 	Check(ctx context.Context, req policy.Request) (policy.Decision, error)
 	CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result
 	CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result
 }
 
-// Of returns lim, with all that is asked of it counted and timed here. Of requests that are decided together each counts for itself.
-func (c *Counts) Of(lim Limiter) Limiter { return counted{lim, c} }
+// Of wraps lim so that c counts and times its calls. Each request of a batch is counted separately.
+func (c *Counts) Of(lim Limiter) Limiter { return countedLimiter{lim, c} }
 
-type counted struct {
+type countedLimiter struct {
 	lim    Limiter
 	counts *Counts
 }
 
-func (c counted) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
-	began := uptime()
+func (c countedLimiter) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
+	start := uptime()
 	d, err := c.lim.Check(ctx, req)
 	c.counts.add(&d, err)
-	c.counts.observeCheck(ctx, began, d.Waited, err != nil && req.MaxWait > 0)
+	c.counts.observeCheck(ctx, start, d.Waited, err != nil && req.MaxWait > 0)
 	return d, err
 }
 
-func (c counted) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result {
-	began := uptime()
-	return c.all(ctx, began, reqs, c.lim.CheckBatch(ctx, reqs))
+func (c countedLimiter) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result {
+	start := uptime()
+	return c.recordBatch(ctx, start, reqs, c.lim.CheckBatch(ctx, reqs))
 }
 
-func (c counted) CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result {
-	began := uptime()
-	return c.all(ctx, began, reqs, c.lim.CheckTogether(ctx, reqs))
+func (c countedLimiter) CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result {
+	start := uptime()
+	return c.recordBatch(ctx, start, reqs, c.lim.CheckTogether(ctx, reqs))
 }
 
-func (c counted) all(ctx context.Context, began time.Duration, reqs []policy.Request, results []policy.Result) []policy.Result {
+func (c countedLimiter) recordBatch(
+	ctx context.Context, start time.Duration, reqs []policy.Request, results []policy.Result,
+) []policy.Result {
 	waited, failedWaiter := time.Duration(0), false
 	for i := range results {
 		c.counts.add(&results[i].Decision, results[i].Err)
 		waited = max(waited, results[i].Decision.Waited)
 		failedWaiter = failedWaiter || results[i].Err != nil && i < len(reqs) && reqs[i].MaxWait > 0
 	}
-	c.counts.observeCheck(ctx, began, waited, failedWaiter)
+	c.counts.observeCheck(ctx, start, waited, failedWaiter)
 	return results
 }

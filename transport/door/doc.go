@@ -1,8 +1,9 @@
-// Package door is what all doors of a node have in common: who may come in is asked by one hook, and what was asked and answered is
-// counted and timed by door.
+// Package door contains what a node's listeners share: the authentication hook, the mapping of
+// errors to status codes, and per-listener metrics.
 //
-// A door is a way in for checks: the gRPC and JSON APIs, the HTTP authorization of gateways, Envoy's rate limit service. Each has a name,
-// which is a label of metrics. What a door says and how it reads it is its own package's business.
+// A listener ("door" in exported names) is an API through which checks arrive, such as the gRPC and
+// JSON APIs, HTTP authorization for gateways, or Envoy's rate limit service. Each has a name, which
+// labels its metrics, and a package of its own that implements its protocol.
 //
-// It does not decide anything, know any caller, or listen.
+// This package does not decide checks, store credentials, or listen.
 package door

@@ -12,59 +12,67 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Options returns what a gRPC server is made with so that all its callers pass the hook; nothing if that is nil.
+// Options returns the gRPC server options that run hook on every call. It returns nil if hook is
+// nil.
 func Options(hook Authenticate) []grpc.ServerOption {
 	if hook == nil {
 		return nil
 	}
 	return []grpc.ServerOption{
-		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-			ctx, err := hook.ofCall(ctx, info.FullMethod)
+		grpc.ChainUnaryInterceptor(func(
+			ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler,
+		) (any, error) {
+			ctx, err := hook.authenticateRPC(ctx, info.FullMethod)
 			if err != nil {
 				return nil, err
 			}
 			return next(ctx, req)
 		}),
-		grpc.ChainStreamInterceptor(func(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-			ctx, err := hook.ofCall(s.Context(), info.FullMethod)
+		grpc.ChainStreamInterceptor(func(
+			srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler,
+		) error {
+			ctx, err := hook.authenticateRPC(s.Context(), info.FullMethod)
 			if err != nil {
 				return err
 			}
-			return next(srv, &stream{s, ctx})
+			return next(srv, &authenticatedStream{s, ctx})
 		}),
 	}
 }
 
-// stream is one whose context is that of the hook.
-type stream struct {
+// authenticatedStream is a server stream with the context that the hook returned.
+type authenticatedStream struct {
 	grpc.ServerStream
 	ctx context.Context
 }
 
-func (s *stream) Context() context.Context { return s.ctx }
+func (s *authenticatedStream) Context() context.Context { return s.ctx }
 
-// ofCall asks the hook about a call. The error is a status.
-func (hook Authenticate) ofCall(ctx context.Context, method string) (context.Context, error) {
-	c := Caller{Method: method, Header: func(name string) []string { return metadata.ValueFromIncomingContext(ctx, name) }}
+// authenticateRPC runs the hook for a gRPC call. The error is a gRPC status.
+func (hook Authenticate) authenticateRPC(ctx context.Context, method string) (context.Context, error) {
+	c := Caller{
+		Method: method,
+		Header: func(name string) []string { return metadata.ValueFromIncomingContext(ctx, name) },
+	}
 	if p, ok := peer.FromContext(ctx); ok {
 		c.Address = p.Addr.String()
-		c.TLS = connection(p.AuthInfo)
+		c.TLS = tlsState(p.AuthInfo)
 	}
-	passed, err := hook(ctx, &c)
+	authCtx, err := hook(ctx, &c)
 	if err == nil {
-		return passed, nil
+		return authCtx, nil
 	}
 	switch code := Code(err); code {
 	case codes.Unauthenticated, codes.PermissionDenied, codes.Unavailable:
 		return nil, status.Error(code, Message(code, err))
 	}
-	return nil, status.Error(codes.Internal, faultText)
+	return nil, status.Error(codes.Internal, hookFailedText)
 }
 
-// faultText is all that callers are told of a hook that fails.
-const faultText = "who calls could not be found out: the log of the server says more"
+// hookFailedText is all that a caller is told about an internal error in the hook.
+const hookFailedText = "the caller could not be authenticated: see the server's log for details"
 
-func connection(info credentials.AuthInfo) *tls.ConnectionState {
+func tlsState(info credentials.AuthInfo) *tls.ConnectionState {
 	if t, ok := info.(credentials.TLSInfo); ok {
 		return &t.State
 	}

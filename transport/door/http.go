@@ -8,14 +8,18 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Handler returns a handler whose callers all pass the hook before next; next itself if that is nil. Who is kept out is answered 401 or 403,
-// 503 if it can't tell yet, or 500 if it fails, with {"error": {"code": ..., "message": ...}}.
+// Handler returns a handler that runs hook before next. It returns next itself if hook is nil. A
+// rejected caller gets 401 or 403, 503 if the hook cannot decide yet, or 500 if the hook fails. The
+// body is {"error": {"code": ..., "message": ...}}.
 func Handler(hook Authenticate, next http.Handler) http.Handler {
 	if hook == nil {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c := Caller{Method: r.Method + " " + r.URL.Path, Address: r.RemoteAddr, Host: r.Host, TLS: r.TLS, Header: r.Header.Values}
+		c := Caller{
+			Method: r.Method + " " + r.URL.Path, Address: r.RemoteAddr, Host: r.Host, TLS: r.TLS,
+			Header: r.Header.Values,
+		}
 		ctx, err := hook(r.Context(), &c)
 		switch {
 		case err == nil && ctx == r.Context():
@@ -23,19 +27,19 @@ func Handler(hook Authenticate, next http.Handler) http.Handler {
 		case err == nil:
 			next.ServeHTTP(w, r.WithContext(ctx))
 		case errors.Is(err, ErrUnauthenticated):
-			w.Header().Set("WWW-Authenticate", "Bearer") // RFC 9110, section 15.5.2, wants one
-			keepOut(w, http.StatusUnauthorized, "unauthenticated", err.Error())
+			w.Header().Set("WWW-Authenticate", "Bearer") // required by RFC 9110, section 15.5.2
+			writeError(w, http.StatusUnauthorized, "unauthenticated", err.Error())
 		case errors.Is(err, ErrForbidden):
-			keepOut(w, http.StatusForbidden, "permission_denied", err.Error())
+			writeError(w, http.StatusForbidden, "permission_denied", err.Error())
 		case errors.Is(err, policy.ErrUnavailable):
-			keepOut(w, http.StatusServiceUnavailable, "unavailable", err.Error())
+			writeError(w, http.StatusServiceUnavailable, "unavailable", err.Error())
 		default:
-			keepOut(w, http.StatusInternalServerError, "internal", faultText)
+			writeError(w, http.StatusInternalServerError, "internal", hookFailedText)
 		}
 	})
 }
 
-func keepOut(w http.ResponseWriter, status int, code, message string) {
+func writeError(w http.ResponseWriter, status int, code, message string) {
 	body, err := json.Marshal(map[string]any{"error": map[string]string{"code": code, "message": message}})
 	if err != nil { // strings can always be encoded
 		body = nil
@@ -45,5 +49,5 @@ func keepOut(w http.ResponseWriter, status int, code, message string) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_, _ = w.Write(body) // it fails if the caller has hung up, and then there is nobody to tell
+	_, _ = w.Write(body) // fails only if the caller has disconnected
 }

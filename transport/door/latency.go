@@ -7,28 +7,31 @@ import (
 	"time"
 )
 
-// latencyBounds are the upper bounds of the buckets. None is a whole number of seconds, because OpenMetrics would write it as le="1.0" and the
-// text format of Prometheus as le="1".
+// latencyBounds are the upper bounds of the histogram's buckets. None is a whole number of seconds,
+// because OpenMetrics would write it as le="1.0" and the Prometheus text format as le="1".
 var latencyBounds = [...]time.Duration{
-	10 * time.Microsecond, 50 * time.Microsecond, 100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
-	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond, 50 * time.Millisecond,
-	100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond, 2500 * time.Millisecond,
+	10 * time.Microsecond, 50 * time.Microsecond, 100 * time.Microsecond, 250 * time.Microsecond,
+	500 * time.Microsecond, time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond,
+	10 * time.Millisecond, 25 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond,
+	250 * time.Millisecond, 500 * time.Millisecond, 2500 * time.Millisecond,
 }
 
-// Latency is how long the limiter took to answer the calls at one door. A batch is one call, and so is each call about a reservation. Reading the
-// request, waiting in a queue and writing the answer do not count. A call that might wait and whose caller has left is not timed.
+// Latency is a histogram of the time that the limiter took to answer one listener's calls. A batch
+// counts as one call, and so does each reservation call. Reading the request, waiting in a queue
+// and writing the response are excluded. A call that was allowed to wait is not timed if its caller
+// gave up.
 type Latency struct {
 	// Count is the number of calls.
 	Count uint64
 	// Sum is their total duration.
 	Sum time.Duration
-	// Buckets has, for each bound, the number of calls that took at most so long.
+	// Buckets maps each upper bound to the cumulative number of calls that took at most that long.
 	Buckets map[time.Duration]uint64
-	// Exemplars has a recent traced call of each bucket that has had one, the fastest first.
+	// Exemplars has one recent traced call for each bucket that has seen one, fastest first.
 	Exemplars []Exemplar
 }
 
-// Exemplar is a call that is part of a sampled trace.
+// An Exemplar is a call that belongs to a sampled trace.
 type Exemplar struct {
 	TraceID  [16]byte
 	Duration time.Duration
@@ -38,7 +41,8 @@ type Exemplar struct {
 // SampledTrace returns the ID of the trace that a call is part of, and whether that trace is sampled.
 type SampledTrace func(context.Context) (id [16]byte, sampled bool)
 
-// KeepExemplars makes calls of sampled traces the exemplars of Latency. Call it before the door opens.
+// KeepExemplars records calls of sampled traces as exemplars in Latency. It must be called before
+// the listener starts serving.
 func (c *Counts) KeepExemplars(trace SampledTrace) { c.sampledTrace = &trace }
 
 type histogram struct {
@@ -54,16 +58,17 @@ var processStart = time.Now()
 // uptime reads only the monotonic clock. time.Now would read the wall clock too.
 func uptime() time.Duration { return time.Since(processStart) }
 
-// observeCheck counts a call without the time that it has waited. An error does not say how long that was.
-func (c *Counts) observeCheck(ctx context.Context, began, waited time.Duration, failedWaiter bool) {
+// observeCheck records a call's latency, excluding its time in a queue. A call that failed while it
+// was allowed to wait does not report that time, so it is skipped if its caller gave up.
+func (c *Counts) observeCheck(ctx context.Context, start, waited time.Duration, failedWaiter bool) {
 	if !failedWaiter || ctx.Err() == nil {
-		c.observe(ctx, began+waited)
+		c.observe(ctx, start+waited)
 	}
 }
 
-// observe counts a call that began at an uptime and ends now.
-func (c *Counts) observe(ctx context.Context, began time.Duration) {
-	h, took, i := &c.latency, max(0, uptime()-began), 0
+// observe records the latency of a call that started at the given uptime and ends now.
+func (c *Counts) observe(ctx context.Context, start time.Duration) {
+	h, took, i := &c.latency, max(0, uptime()-start), 0
 	for i < len(latencyBounds) && took > latencyBounds[i] {
 		i++
 	}
@@ -72,13 +77,13 @@ func (c *Counts) observe(ctx context.Context, began time.Duration) {
 	if c.sampledTrace == nil {
 		return
 	}
-	if id, sampled := (*c.sampledTrace)(ctx); sampled && h.mu.TryLock() { // no call waits to become an exemplar
+	if id, sampled := (*c.sampledTrace)(ctx); sampled && h.mu.TryLock() { // never block a call for an exemplar
 		h.exemplars[i] = Exemplar{id, took, time.Now().Add(-took)}
 		h.mu.Unlock()
 	}
 }
 
-// Latency returns how long calls took.
+// Latency returns a snapshot of the latency histogram.
 func (c *Counts) Latency() Latency {
 	h := &c.latency
 	l := Latency{Sum: time.Duration(h.sum.Load()), Buckets: make(map[time.Duration]uint64, len(latencyBounds))}

@@ -8,36 +8,40 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Reservations makes reservations, as a node does: policy.ReserveRequest says what they are. The errors wrap sentinels of package policy or of the
-// context; any other is taken for a fault of the server. A call that is refused is a Reservation that is not Allowed, and no error. Every call may be
-// repeated, at any node. All methods are called from many goroutines at once.
+// Reservations is the reservation API of a node. See policy.ReserveRequest for the concept. A
+// denial is a Reservation that is not Allowed, never an error. An error that wraps neither a
+// sentinel of package policy nor a context error is treated as an internal error. Every call is
+// idempotent and may be retried at any node. All methods must be safe for concurrent use.
 type Reservations interface {
 	// Reserve holds tokens for a request whose cost is not known yet.
 	Reserve(ctx context.Context, r policy.ReserveRequest) (policy.Reservation, error)
-	// Begin says that the request is sent to its backend now. If it is not allowed, the request must not be sent.
+	// Begin reports that the request is being sent to its backend. If the result is not allowed,
+	// the request must not be sent.
 	Begin(ctx context.Context, id string) (policy.Reservation, error)
-	// Extend reserves more. The costs are totals by unit.
+	// Extend raises the reserved amounts to the given totals, by unit.
 	Extend(ctx context.Context, id string, to map[string]int64) (policy.Reservation, error)
-	// Settle books what was used, by unit, for good. A unit that is missing keeps its estimate.
+	// Settle ends the reservation and charges the actual usage, by unit. A missing unit keeps its
+	// estimate.
 	Settle(ctx context.Context, id string, used map[string]int64) (policy.Settlement, error)
-	// Cancel gives everything back, for good.
+	// Cancel ends the reservation and refunds all its tokens.
 	Cancel(ctx context.Context, id string) error
 }
 
-// Reservable returns an error if a request says what only a check can.
+// Reservable returns an error if req sets fields that are valid only for a check.
 func Reservable(req *policy.Request) error {
 	switch {
 	case req.CheckOnly:
-		return errors.New("a reservation can't only look: leave out check_only, or a cost of 0, or ask for a check")
+		return errors.New("a reservation must consume tokens: omit check_only and a cost of 0, or send a check")
 	case req.Refund || req.Ago != 0:
-		return errors.New("refund and ago are for checks: to give back a reservation, cancel it")
+		return errors.New("refund and ago are only for checks: to refund a reservation, cancel it")
 	}
 	return nil
 }
 
-// CallStats are the calls of one kind about reservations that there are.
+// CallStats counts one kind of call on existing reservations.
 type CallStats struct {
-	// Done were answered, Denied refused for want of tokens, and Failed had an error.
+	// Done counts successful calls, Denied those refused for lack of tokens, and Failed those that
+	// returned an error.
 	Done, Denied, Failed uint64
 }
 
@@ -58,7 +62,7 @@ func (c *callCounts) add(allowed bool, err error) {
 	}
 }
 
-// OfReservations returns r, with all that is asked of it counted and timed here. Reserve counts as a check.
+// OfReservations wraps r so that c counts and times its calls. Reserve counts as a check.
 func (c *Counts) OfReservations(r Reservations) Reservations { return countedReservations{r, c} }
 
 type countedReservations struct {
@@ -67,10 +71,10 @@ type countedReservations struct {
 }
 
 func (c countedReservations) Reserve(ctx context.Context, req policy.ReserveRequest) (policy.Reservation, error) {
-	began := uptime()
+	start := uptime()
 	r, err := c.r.Reserve(ctx, req)
 	c.counts.add(&r.Decision, err)
-	c.counts.observeCheck(ctx, began, r.Waited, err != nil && req.MaxWait > 0)
+	c.counts.observeCheck(ctx, start, r.Waited, err != nil && req.MaxWait > 0)
 	return r, err
 }
 

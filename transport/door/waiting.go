@@ -7,32 +7,35 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Queues tells a door which requests may wait, so that the others do not pay for it.
-type Queues struct{ of hasPolicies }
+// Queues tells a listener which requests may wait in a queue, so that other requests avoid the
+// overhead of waiting.
+type Queues struct{ source policySource }
 
-type hasPolicies interface{ Policies() *policy.Set }
+type policySource interface{ Policies() *policy.Set }
 
-// QueuesOf returns the Queues of a limiter. They are known if it has the method Policies of a node.
+// QueuesOf returns the Queues of limiter. They are known only if limiter has a Policies method, as
+// a node does.
 func QueuesOf(limiter any) Queues {
-	of, _ := limiter.(hasPolicies)
-	return Queues{of}
+	source, _ := limiter.(policySource)
+	return Queues{source}
 }
 
-// Known says whether the limiter tells its policies.
-func (q Queues) Known() bool { return q.of != nil }
+// Known reports whether the limiter exposes its policies.
+func (q Queues) Known() bool { return q.source != nil }
 
-// LongestWait returns how long a request waits at most: 0 if none of its policies has a queue, and its MaxWait if they are not known.
+// LongestWait returns the longest time that req may wait. It is 0 if none of the request's policies
+// has a queue, and req.MaxWait if the policies are not known.
 func (q Queues) LongestWait(req *policy.Request) time.Duration {
-	if req.MaxWait <= 0 || q.of == nil {
+	if req.MaxWait <= 0 || q.source == nil {
 		return req.MaxWait
 	}
-	return q.of.Policies().LongestWait(req)
+	return q.source.Policies().LongestWait(req)
 }
 
-// MaxWait returns the Request.MaxWait for the max_wait that a caller has sent.
-func MaxWait(asked time.Duration) (time.Duration, error) {
-	if asked < 0 {
-		return 0, fmt.Errorf("max_wait: %v is negative, want how long the request may wait, or 0s", asked)
+// MaxWait validates a caller's max_wait, and converts it to a Request.MaxWait.
+func MaxWait(requested time.Duration) (time.Duration, error) {
+	if requested < 0 {
+		return 0, fmt.Errorf("max_wait: %v is negative, want how long the request may wait, or 0s", requested)
 	}
-	return min(asked, policy.AnyWait), nil
+	return min(requested, policy.AnyWait), nil
 }

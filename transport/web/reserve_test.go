@@ -127,7 +127,7 @@ func TestReservationsRefused(t *testing.T) {
 		{"reserve", `{"refund": true}`, 400, `unknown field \"refund\"`},
 		{"reserve", `{"check_only": true}`, 400, `unknown field \"check_only\"`},
 		{"reserve", `{"ago": "1s"}`, 400, `unknown field \"ago\"`},
-		{"reserve", `{"cost": 0}`, 400, "can't only look"},
+		{"reserve", `{"cost": 0}`, 400, "must consume tokens"},
 		{"reserve", `{"started": true}`, 400, `unknown field \"started\"`},
 		{"reserve", `{"begin": 1}`, 400, "begin: want true or false, not 1"},
 		{"reserve", `{"life": "soon"}`, 400, `life: \"soon\", want a duration such as \"12.5s\"`},

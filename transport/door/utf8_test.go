@@ -18,14 +18,14 @@ func TestText(t *testing.T) {
 	}
 }
 
-// FuzzReceived: what can be read is read as ever, and if something can't, it is not for its texts.
-func FuzzReceived(f *testing.F) {
+// FuzzLenientMessage: what can be read is read as ever, and if something can't, it is not for its texts.
+func FuzzLenientMessage(f *testing.F) {
 	f.Add([]byte("\n\x04edge\x12\x0b\n\t\n\x04user\x12\x01\xff"))
 	f.Add([]byte("\n\x01\xff\x1a\x00"))
 	f.Add([]byte("\xff"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var in, plain rls.RateLimitRequest
-		err := (&received{&in}).Unmarshal(b)
+		err := (&lenientMessage{&in}).Unmarshal(b)
 		if proto.Unmarshal(b, &plain) == nil && (err != nil || !proto.Equal(&in, &plain)) {
 			t.Fatalf("%v %v, want %v", err, &in, &plain)
 		}

@@ -6,14 +6,15 @@ import (
 	"github.com/drossel-dev/drossel/bucket/cell"
 )
 
-// Cells keeps the counts of limiter libraries for the Redis door, as a node does.
+// Cells stores the counters that rate limiter libraries use through the Redis listener. A node
+// implements it.
 type Cells interface {
 	ApplyCells(ctx context.Context, calls []cell.Call)
 	DeleteCells(ctx context.Context, db uint8, prefix string) (keys int64, err error)
 }
 
-// OfCells returns cells, with hits and failures counted here, and each pipeline timed. A hit whose library does not send its limit counts as allowed,
-// unless a policy denies it.
+// OfCells wraps cells so that c counts its hits and failures, and times each pipeline. If a library
+// does not send its limit, its hits count as allowed unless a policy denies them.
 func (c *Counts) OfCells(cells Cells) Cells { return countedCells{cells, c} }
 
 type countedCells struct {
@@ -22,7 +23,7 @@ type countedCells struct {
 }
 
 func (c countedCells) ApplyCells(ctx context.Context, calls []cell.Call) {
-	began := uptime()
+	start := uptime()
 	c.Cells.ApplyCells(ctx, calls)
 	var allowed uint64
 	for i := range calls {
@@ -37,5 +38,5 @@ func (c countedCells) ApplyCells(ctx context.Context, calls []cell.Call) {
 		}
 	}
 	c.counts.allowed.Add(allowed)
-	c.counts.observe(ctx, began)
+	c.counts.observe(ctx, start)
 }
