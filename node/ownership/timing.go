@@ -21,7 +21,7 @@ const (
 	// noCopyTimeout replaces copiesTimeout while the heir knows of no copy at all.
 	noCopyTimeout = claimTimeout / 2
 
-	// The intervals at which unanswered requests are repeated.
+	// These are the intervals at which unanswered requests are repeated.
 	askInterval     = 50 * time.Millisecond
 	copiesInterval  = 10 * time.Millisecond
 	prepareInterval = 30 * time.Millisecond

@@ -222,13 +222,13 @@ func TestForget(t *testing.T) {
 	forget("n3").wants(t, 1, `no such member: "n3"`, `has ["n1" "n2"]`)
 	forget("n1").wants(t, 1, "n1 is the node that was asked")
 	dead.kill(t)
-	const why = "n1 has no authority: 1 of 2 members acknowledges it, a majority is 2; n2 has been silent for"
+	const why = "n1 has no quorum: 1 of 2 members acknowledges it, and it needs 2; n2 has been silent for"
 	waitFor(t, "n1 to wait", func() bool {
 		return strings.Contains(run(t, "members", "--addr", alive.http).stdout, why)
 	})
-	run(t, "members", "--addr", alive.http).wants(t, 1, "\nwarning: "+why, "`drossel members rm n2` if it is gone for good",
+	run(t, "members", "--addr", alive.http).wants(t, 1, "\nwarning: "+why, "`drossel members rm n2` if it is permanently gone",
 		"no answer: ")
-	alive.logged(t, "level=WARN", "this node has no authority: 1 of 2 members acknowledges it")
+	alive.logged(t, "level=WARN", "this node has no quorum: 1 of 2 members acknowledges it")
 	forget("n2").wants(t, 0, "removed n2")
 	forget("n2").wants(t, 1, `has ["n1"]`)
 	waitFor(t, "n1 to have everything", func() bool {

@@ -76,7 +76,7 @@ func TestDoctor(t *testing.T) {
 	nodes[0].kill(t)
 	diagnosed(t, nodes[1], 1, "4 problems", "problem: members, at n1", "problem: seeds, at n2 and n3", "problem: redis, at n2 and n3")
 	nodes[2].kill(t)
-	diagnosed(t, nodes[1], 1, "members, at n1 and n3", "has no authority")
+	diagnosed(t, nodes[1], 1, "members, at n1 and n3", "has no quorum")
 }
 
 // TestDoctorFirewall has a node behind a firewall that lets in neither UDP nor connections to its peer port.
