@@ -45,8 +45,8 @@ type Partitions interface {
 	Waits() (ownership.Wait, string)
 	// Step calls do with the ownership state machine locked, and then acts on its output.
 	Step(do func(now bucket.Instant, m *ownership.Machine))
-	// WriteAnew schedules a rewrite of the persisted buckets, which drops those that were erased.
-	WriteAnew()
+	// ScheduleRewrite schedules a rewrite of the persisted buckets, which drops those that were erased.
+	ScheduleRewrite()
 	// NoteReset keeps the erased usage of a bucket from being merged in again.
 	NoteReset(partition int, id bucket.ID)
 	// Abandon stops waiting for the state of a node, and reports whether an unlisted one was waited for.

@@ -20,7 +20,7 @@ import (
 
 type noDisk struct{ Partitions }
 
-func (noDisk) WriteAnew() {}
+func (noDisk) ScheduleRewrite() {}
 
 // newTestEraser returns the Eraser of a node whose unreachable peer n2 owns all keys.
 func newTestEraser(t *testing.T) *Eraser {

@@ -244,7 +244,7 @@ func (c *countEraser) serve(_ transport.Hello, q countsRequest) (countsReply, er
 		for _, id := range q.Stored {
 			c.central.Forget(id)
 		}
-		c.parts.WriteAnew()
+		c.parts.ScheduleRewrite()
 	}
 	return reply, nil
 }

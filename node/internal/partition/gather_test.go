@@ -37,8 +37,8 @@ func TestDiskCache(t *testing.T) {
 		disk.set(errors.New("no space left"))
 		take(t, e, g, 3, 1)
 		time.Sleep(writeInterval)
-		if n := cached(); n != 2 || e.Unsaved.Load() != 1 {
-			t.Errorf("%d batches after %d writes failed, want 2 after 1", n, e.Unsaved.Load())
+		if n := cached(); n != 2 || e.WriteErrors.Load() != 1 {
+			t.Errorf("%d batches after %d writes failed, want 2 after 1", n, e.WriteErrors.Load())
 		}
 		disk.take()
 		time.Sleep(diskCacheTTL - writeInterval)

@@ -191,7 +191,7 @@ func (m *Manager) tick(ctx context.Context) {
 			m.pending.releaseStranded(func(part int) bool { return m.machine.Holds(part) || m.machine.Frozen(part) })
 		})
 		m.pending.expire(m.timer.Now())
-		return rests && m.Parked() == 0
+		return rests && m.NumPending() == 0
 	})
 }
 

@@ -30,7 +30,7 @@ func newManager(t testing.TB, disk Disk, log io.Writer) *Manager {
 		Name: "a", Boot: 1, Partitions: testPartitions, JoinTimeout: time.Second, Forget: time.Hour,
 		Logger: slog.New(slog.NewTextHandler(log, nil)), Clock: timer, Timer: timer, Limits: table.NewLimits(10),
 		Peers: noPeers{}, Mux: new(cluster.Mux), Disk: disk, Place: func([]string) []uint16 { return make([]uint16, testPartitions) },
-		Changed: func(bucket.Instant, *ownership.Machine) {}, Closes: func() bool { return false }, Ready: func() {}, Offer: func(int) {}, Moved: func(time.Duration) {},
+		Changed: func(bucket.Instant, *ownership.Machine) {}, HasFailClosed: func() bool { return false }, Ready: func() {}, Offer: func(int) {}, Moved: func(time.Duration) {},
 	}
 	for _, to := range []**table.Table{&c.Owned, &c.Replicas, &c.Incoming} {
 		var err error

@@ -78,14 +78,14 @@ func TestPendingUntilOpen(t *testing.T) {
 		e.AddPending(3, 50*time.Millisecond, &expires)
 		time.Sleep(100 * time.Millisecond)
 		synctest.Wait()
-		if waits != (testCheck{}) || expires != (testCheck{dropped: 1}) || e.Parked() != 1 {
-			t.Errorf("before the node owns anything: %+v and %+v, %d pending", waits, expires, e.Parked())
+		if waits != (testCheck{}) || expires != (testCheck{dropped: 1}) || e.NumPending() != 1 {
+			t.Errorf("before the node owns anything: %+v and %+v, %d pending", waits, expires, e.NumPending())
 		}
 		e.Step(func(now bucket.Instant, m *ownership.Machine) { m.FoundAlone(now) })
 		time.Sleep(time.Second)
 		synctest.Wait()
-		if waits != (testCheck{decided: 1}) || e.Parked() != 0 {
-			t.Errorf("after the node has founded a cluster: %+v, %d pending", waits, e.Parked())
+		if waits != (testCheck{decided: 1}) || e.NumPending() != 0 {
+			t.Errorf("after the node has founded a cluster: %+v, %d pending", waits, e.NumPending())
 		}
 	})
 }
@@ -103,8 +103,8 @@ func TestPendingAfterHandoff(t *testing.T) {
 		e.AddPending(3, time.Minute, &early)
 		time.Sleep(2 * tickInterval)
 		synctest.Wait()
-		if stray.testCheck != (testCheck{decided: 1}) || early != (testCheck{}) || e.Parked() != 1 {
-			t.Errorf("the stray check: %+v, the early one: %+v, %d pending; want only the first answered", stray, early, e.Parked())
+		if stray.testCheck != (testCheck{decided: 1}) || early != (testCheck{}) || e.NumPending() != 1 {
+			t.Errorf("the stray check: %+v, the early one: %+v, %d pending; want only the first answered", stray, early, e.NumPending())
 		}
 	})
 }

@@ -123,8 +123,8 @@ func TestFullWriteAfterFailure(t *testing.T) {
 		disk.set(errors.New("no space left"))
 		take(t, e, g, 3, 1)
 		wrote(writeInterval)
-		if n := strings.Count(log.String(), "DURABLE LIMITS ARE NOT ON DISK"); n != 1 || e.Unsaved.Load() != 1 {
-			t.Errorf("%d warnings and %d failures, want 1 of each: %s", n, e.Unsaved.Load(), log.String())
+		if n := strings.Count(log.String(), "DURABLE LIMITS ARE NOT ON DISK"); n != 1 || e.WriteErrors.Load() != 1 {
+			t.Errorf("%d warnings and %d failures, want 1 of each: %s", n, e.WriteErrors.Load(), log.String())
 		}
 		disk.set(nil)
 		attempts := disk.attempts.Load()

@@ -163,7 +163,7 @@ func TestFetchReplica(t *testing.T) {
 			if got := e.machine.Copy(replicaPart) == want; got != c.fetched {
 				t.Errorf("fetched: %v, want %v", got, c.fetched)
 			}
-			if got := e.Short.Load(); got != c.short {
+			if got := e.Truncated.Load(); got != c.short {
 				t.Errorf("%d replicas were short, want %d", got, c.short)
 			}
 			if !strings.Contains(log.String(), c.log) || c.log == "" && log.Len() > 0 {

@@ -105,7 +105,7 @@ func newDynamicRouter(t *testing.T, expect int, seeds ...string) *Router {
 		Name: cl.Name, Boot: cl.Boot, Partitions: partitions, Logger: cl.Log, Clock: cl, Timer: cl.Timer, Mux: &cl.Mux,
 		Expect: expect, JoinTimeout: joinTimeout, Forget: time.Minute, Heal: time.Minute, Settle: time.Second,
 		Limits: limits, Owned: newTable(), Replicas: newTable(), Incoming: newTable(),
-		Offer: func(int) {}, Moved: func(time.Duration) {}, Closes: func() bool { return false },
+		Offer: func(int) {}, Moved: func(time.Duration) {}, HasFailClosed: func() bool { return false },
 	})
 	m.EnableOwnership(cl.Life())
 	cl.SetOwnership(m)
