@@ -73,7 +73,8 @@ func BenchmarkRedisDoor(b *testing.B) {
 				})
 				redis := &cluster{name: "redis-server", redis: []string{addr}, daemons: []daemon{server}}
 				all = append(all, askScript(b, redis, depth, func(key string) []string { return []string{"EVALSHA", sha, "1", key, rate, burst, "1"} }))
-				work := map[int]string{1: "Redis door, one node, ", nodes: "Redis door, three nodes, "}[size] + map[int]string{1: "one by one", 32: "pipelines of 32"}[depth]
+				work := "Redis listener, " + map[int]string{1: "one node, ", nodes: "three nodes, "}[size] +
+					map[int]string{1: "one by one", 32: "pipelines of 32"}[depth]
 				contest{work, awayKeys, depth}.run(b, all)
 			})
 		}
