@@ -42,7 +42,8 @@ func (r *release) programs(ctx context.Context, chosen []system) (programs []pro
 	return programs, nil
 }
 
-// texts returns what comes with every program: the licence, the manual, the completions for shells, alert rules and dashboards.
+// texts returns the files that accompany every binary: the licence, the manual, man pages, shell
+// completions, alert rules and dashboards.
 func (r *release) texts(ctx context.Context) ([]file, error) {
 	path, err := r.inWork("native", "drossel")
 	if err != nil {
@@ -52,6 +53,15 @@ func (r *release) texts(ctx context.Context) ([]file, error) {
 		return nil, err
 	}
 	texts := []file{{name: "LICENSE", path: filepath.Join(r.source, "LICENSE")}, {name: "README.md", path: filepath.Join(r.source, "README.md")}}
+	// The manual keeps its path, so that the README's links to it work.
+	const manual = "cmd/drossel/docs"
+	docs, err := filesIn(filepath.Join(r.source, filepath.FromSlash(manual)))
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range docs {
+		texts = append(texts, file{name: manual + "/" + f.name, path: f.path})
+	}
 	for _, name := range []string{"alerts.yaml", "dashboards/platform.json", "dashboards/product.json", "dashboards/business.json"} {
 		texts = append(texts, file{name: "monitoring/" + name, path: filepath.Join(r.source, "node", "metrics", name)})
 	}

@@ -55,7 +55,8 @@ func TestRelease(t *testing.T) {
 		unpack(t, filepath.Join(out, "drossel_0.0.0-test.1_linux_"+here.arch+".tar.gz"), folder)
 		in := filepath.Join(folder, "drossel_0.0.0-test.1_linux_"+here.arch)
 		for _, name := range []string{"LICENSE", "README.md", "LICENSES-OF-OTHERS.txt", "completions/drossel.zsh", "man/drossel-serve.1",
-			"monitoring/alerts.yaml", "monitoring/dashboards/product.json"} {
+			"monitoring/alerts.yaml", "monitoring/dashboards/product.json",
+			"cmd/drossel/docs/README.md", "cmd/drossel/docs/start/daemons.md", "cmd/drossel/docs/dashboard.png"} {
 			if len(read(t, in, name)) < 100 {
 				t.Errorf("%s is as good as empty", name)
 			}
