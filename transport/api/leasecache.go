@@ -53,14 +53,14 @@ func (c *Client) decideLocally(ctx context.Context, req *policy.Request, d *poli
 		return r, false
 	}
 	found, _ := c.leases.byHash.Load(r.hash)
-	h, _ := found.(*leaseEntry)
-	if h == nil || !h.matches(req) || ctx.Err() != nil {
+	entry, _ := found.(*leaseEntry)
+	if entry == nil || !entry.matches(req) || ctx.Err() != nil {
 		return r, false
 	}
-	r.entry = h
-	ok, send := h.decide(max(req.Cost, 1), d)
+	r.entry = entry
+	ok, send := entry.decide(max(req.Cost, 1), d)
 	if send {
-		c.leases.due <- h
+		c.leases.due <- entry
 	}
 	if ok {
 		c.counts.byLease.Add(1)
@@ -78,14 +78,14 @@ func (c *Client) addLeaseEntry(pc *pendingCheck, req *policy.Request, limit int6
 	if door.Bounded(pc.msg.GetAttributes()) != nil { // a node would reject the whole lease call
 		return
 	}
-	h := &leaseEntry{hash: pc.hash, holder: rand.Uint64(), borrower: lease.ClientBorrower(), check: policy.Request{
+	entry := &leaseEntry{hash: pc.hash, holder: rand.Uint64(), borrower: lease.ClientBorrower(), check: policy.Request{
 		Policy: req.Policy, Key: req.Key, Priority: req.Priority,
 		Parts: slices.Clone(req.Parts), Attributes: maps.Clone(req.Attributes),
 	}}
-	h.msg, _ = requestToProto(&h.check) // cannot fail: it succeeded for pc.msg
+	entry.msg, _ = requestToProto(&entry.check) // cannot fail: it succeeded for pc.msg
 	if c.leases.count.Add(1) <= maxLeaseEntries {
-		if _, taken := c.leases.byHash.LoadOrStore(h.hash, h); !taken {
-			pc.entry = h
+		if _, taken := c.leases.byHash.LoadOrStore(entry.hash, entry); !taken {
+			pc.entry = entry
 			select {
 			case c.leases.added <- struct{}{}:
 			default:
@@ -119,8 +119,8 @@ func (c *Client) leaseLoop(stop <-chan struct{}) {
 		select {
 		case <-stop:
 			return
-		case h := <-c.leases.due:
-			for due = append(due, h); len(c.leases.due) > 0; {
+		case entry := <-c.leases.due:
+			for due = append(due, entry); len(c.leases.due) > 0; {
 				due = append(due, <-c.leases.due)
 			}
 		case <-c.leases.added:
@@ -154,8 +154,8 @@ func (c *Client) returnLeases() {
 	c.leases.calls.Wait()
 	var due []*leaseEntry
 	for _, found := range c.leases.byHash.Range {
-		if h := found.(*leaseEntry); h.end() {
-			due = append(due, h)
+		if entry := found.(*leaseEntry); entry.end() {
+			due = append(due, entry)
 		}
 	}
 	c.sendLeases(due)
@@ -171,12 +171,12 @@ func (c *Client) sendLeases(due []*leaseEntry) {
 	calls := make(map[*endpoint][]*leaseEntry)
 	c.mu.Lock()
 	other := c.anyEndpointLocked()
-	for _, h := range due {
-		e := c.byNumber[uint16(h.owner.Load())]
+	for _, entry := range due {
+		e := c.byNumber[uint16(entry.owner.Load())]
 		if e == nil || !e.isHealthy() {
 			e = other
 		}
-		calls[e] = append(calls[e], h)
+		calls[e] = append(calls[e], entry)
 	}
 	c.mu.Unlock()
 	for e, entries := range calls {
@@ -200,8 +200,8 @@ func (c *Client) anyEndpointLocked() (found *endpoint) {
 // is treated as a failed call.
 func (c *Client) callLeases(e *endpoint, entries []*leaseEntry) {
 	in := new(drosselv1.CheckBatchRequest)
-	for _, h := range entries {
-		in.Leases = append(in.Leases, h.nextRequest())
+	for _, entry := range entries {
+		in.Leases = append(in.Leases, entry.nextRequest())
 	}
 	var out *drosselv1.CheckBatchResponse
 	err := errUndecided
@@ -211,7 +211,7 @@ func (c *Client) callLeases(e *endpoint, entries []*leaseEntry) {
 		c.counts.leaseCalls.Add(1)
 		out, err = e.checks.CheckBatch(ctx, in)
 	}
-	for i, h := range entries {
+	for i, entry := range entries {
 		switch code := status.Code(err); {
 		case len(out.GetGrants()) == len(entries):
 			g := grantFromProto(out.GetGrants()[i])
@@ -219,12 +219,12 @@ func (c *Client) callLeases(e *endpoint, entries []*leaseEntry) {
 			e.node = out.GetNode()
 			owner := c.endpointNumberLocked(g.Owner)
 			c.mu.Unlock()
-			h.handleGrant(&g, owner)
+			entry.handleGrant(&g, owner)
 		case err == nil, code == codes.Unauthenticated, code == codes.PermissionDenied:
 			// The node does not support leases, or this client may not have them.
-			h.handleGrant(new(lending.Grant), 0)
+			entry.handleGrant(new(lending.Grant), 0)
 		default:
-			h.handleGrant(nil, 0)
+			entry.handleGrant(nil, 0)
 		}
 	}
 }

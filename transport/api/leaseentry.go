@@ -58,14 +58,14 @@ type leaseEntry struct {
 	sentAt       bucket.Instant // when the last request was sent
 	quietUntil   bucket.Instant // no request is sent before this time
 	reportedAt   bucket.Instant // when decided was last sent
-	nextTurnAt   bucket.Instant // when the owner told the client to ask again
+	nextTurnAt   bucket.Instant // the time that the owner scheduled for the next check
 	awayUntil    bucket.Instant // checks go to home until this time
 	denialExpiry bucket.Instant
 }
 
 // matches reports whether req is the entry's check, and not a hash collision.
-func (h *leaseEntry) matches(req *policy.Request) bool {
-	c := &h.check
+func (entry *leaseEntry) matches(req *policy.Request) bool {
+	c := &entry.check
 	return c.Policy == req.Policy && c.Key == req.Key && c.Priority == req.Priority &&
 		(c.Parts == nil) == (req.Parts == nil) && slices.Equal(c.Parts, req.Parts) &&
 		maps.Equal(c.Attributes, req.Attributes)
@@ -73,176 +73,176 @@ func (h *leaseEntry) matches(req *policy.Request) bool {
 
 // decide tries to decide a check locally, and reports in ok whether it stored a decision in d. If
 // send is true, the caller must queue the entry's next lease request.
-func (h *leaseEntry) decide(cost int64, d *policy.Decision) (ok, send bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	now := h.clock.now()
-	if h.ended || h.terms == nil || now-h.confirmedAt >= confirmationTTL && h.borrower.DeniedFor(now) == 0 {
-		h.borrower.Count(now, cost)
+func (entry *leaseEntry) decide(cost int64, d *policy.Decision) (ok, send bool) {
+	entry.mu.Lock()
+	defer entry.mu.Unlock()
+	now := entry.clock.now()
+	if entry.ended || entry.terms == nil || now-entry.confirmedAt >= confirmationTTL && entry.borrower.DeniedFor(now) == 0 {
+		entry.borrower.Count(now, cost)
 		return false, false
 	}
-	v := h.borrower.Check(now, cost, h.roundTrip)
-	send = h.claimRequestLocked(now, v == lease.Forward)
+	v := entry.borrower.Check(now, cost, entry.roundTrip)
+	send = entry.claimRequestLocked(now, v == lease.Forward)
 	// Without a current denial ID, forward a denied check, so that a node issues one.
-	if v == lease.Forward || v == lease.Denied && now >= h.denialExpiry {
+	if v == lease.Forward || v == lease.Denied && now >= entry.denialExpiry {
 		return false, send
 	}
-	estimate, which := h.borrower.Decision(h.terms.Limits, now, cost, v)
-	*d = h.terms.Decisions[which]
-	d.Node, d.Remaining, d.ResetAfter = h.node, estimate.Remaining, estimate.ResetAfter
+	estimate, which := entry.borrower.Decision(entry.terms.Limits, now, cost, v)
+	*d = entry.terms.Decisions[which]
+	d.Node, d.Remaining, d.ResetAfter = entry.node, estimate.Remaining, estimate.ResetAfter
 	if d.Allowed = v == lease.Spent; d.Allowed {
 		d.DecidedBy = policy.Lease
-		h.decided.Allowed++
-		h.decided.Tokens = min(h.decided.Tokens+cost, bucket.MaxTokens)
+		entry.decided.Allowed++
+		entry.decided.Tokens = min(entry.decided.Tokens+cost, bucket.MaxTokens)
 		return true, send
 	}
-	d.DecidedBy, d.Never, d.RetryAfter, d.Denial = policy.DenyLease, estimate.Never(), estimate.RetryAfter, h.denial
-	h.decided.Denied++
-	h.decided.Which, h.decided.Cost, h.decided.Last = which, cost, estimate
+	d.DecidedBy, d.Never, d.RetryAfter, d.Denial = policy.DenyLease, estimate.Never(), estimate.RetryAfter, entry.denial
+	entry.decided.Denied++
+	entry.decided.Which, entry.decided.Cost, entry.decided.Last = which, cost, estimate
 	return true, send
 }
 
 // claimRequestLocked reports whether a request is due. If so, it marks the entry busy until the
 // response arrives.
-func (h *leaseEntry) claimRequestLocked(now bucket.Instant, forwarding bool) bool {
-	if h.busy || now < h.quietUntil || h.terms == nil {
+func (entry *leaseEntry) claimRequestLocked(now bucket.Instant, forwarding bool) bool {
+	if entry.busy || now < entry.quietUntil || entry.terms == nil {
 		return false
 	}
-	if h.due != lease.Return {
-		h.due = h.borrower.Due(now, h.roundTrip, forwarding)
+	if entry.due != lease.Return {
+		entry.due = entry.borrower.Due(now, entry.roundTrip, forwarding)
 	}
-	h.busy = h.due != lease.Nothing || now-h.confirmedAt >= confirmInterval && h.isActiveLocked(now)
-	return h.busy
+	entry.busy = entry.due != lease.Nothing || now-entry.confirmedAt >= confirmInterval && entry.isActiveLocked(now)
+	return entry.busy
 }
 
 // isActiveLocked reports whether the entry is used enough to justify a call just to revalidate its
 // terms.
-func (h *leaseEntry) isActiveLocked(now bucket.Instant) bool {
-	return h.borrower.Lease(now) != lease.ID{} || h.decided.Allowed > 0 ||
-		bucket.Instant(h.decided.Denied) > (now-h.reportedAt)/slowDenialInterval
+func (entry *leaseEntry) isActiveLocked(now bucket.Instant) bool {
+	return entry.borrower.Lease(now) != lease.ID{} || entry.decided.Allowed > 0 ||
+		bucket.Instant(entry.decided.Denied) > (now-entry.reportedAt)/slowDenialInterval
 }
 
 // tick does the entry's periodic work. send is as for decide, and drop reports that the entry can
 // be evicted.
-func (h *leaseEntry) tick() (send, drop bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	now := h.clock.now()
-	if h.busy {
+func (entry *leaseEntry) tick() (send, drop bool) {
+	entry.mu.Lock()
+	defer entry.mu.Unlock()
+	now := entry.clock.now()
+	if entry.busy {
 		return false, false
 	}
-	if now-max(h.confirmedAt, h.nextTurnAt) > bucket.Instant(lease.TTL) {
-		h.ended = true
+	if now-max(entry.confirmedAt, entry.nextTurnAt) > bucket.Instant(lease.TTL) {
+		entry.ended = true
 	}
-	if !h.ended {
-		return h.claimRequestLocked(now, false), false
+	if !entry.ended {
+		return entry.claimRequestLocked(now, false), false
 	}
-	h.busy = h.needsFlushLocked(now)
-	return h.busy, !h.busy && now >= h.quietUntil
+	entry.busy = entry.needsFlushLocked(now)
+	return entry.busy, !entry.busy && now >= entry.quietUntil
 }
 
 // needsFlushLocked reports whether the entry has tokens to return or decisions to report.
-func (h *leaseEntry) needsFlushLocked(now bucket.Instant) bool {
-	return h.borrower.Lease(now) != lease.ID{} || h.decided != lending.Decided{}
+func (entry *leaseEntry) needsFlushLocked(now bucket.Instant) bool {
+	return entry.borrower.Lease(now) != lease.ID{} || entry.decided != lending.Decided{}
 }
 
 // end stops the entry from deciding, and reports whether it needs a final request.
-func (h *leaseEntry) end() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.ended = true
-	return h.needsFlushLocked(h.clock.now())
+func (entry *leaseEntry) end() bool {
+	entry.mu.Lock()
+	defer entry.mu.Unlock()
+	entry.ended = true
+	return entry.needsFlushLocked(entry.clock.now())
 }
 
 // nextRequest builds the entry's next lease request, and records it as sent.
-func (h *leaseEntry) nextRequest() *drosselv1.LeaseRequest {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	now, b := h.clock.now(), &h.borrower
-	out := h.reportLocked(now)
-	if h.ended {
+func (entry *leaseEntry) nextRequest() *drosselv1.LeaseRequest {
+	entry.mu.Lock()
+	defer entry.mu.Unlock()
+	now, b := entry.clock.now(), &entry.borrower
+	out := entry.reportLocked(now)
+	if entry.ended {
 		b.GiveUp()
 	}
 	switch _, waiting := b.Waiting(); {
 	case waiting:
 		out.Purse = leaseOpToProto(b.Repeat(now))
-	case h.ended || h.due == lease.Return:
+	case entry.ended || entry.due == lease.Return:
 		if r, ok := b.Close(now); ok {
 			out.Purse = leaseOpToProto(r)
 		}
-	case h.due == lease.Renewal || b.Lease(now) != lease.ID{}: // only the owner can confirm a lease
-		h.seq++
-		out.Purse = leaseOpToProto(b.Renew(now, lease.Number{Seq: h.seq}))
+	case entry.due == lease.Renewal || b.Lease(now) != lease.ID{}: // only the owner can confirm a lease
+		entry.seq++
+		out.Purse = leaseOpToProto(b.Renew(now, lease.Number{Seq: entry.seq}))
 	}
-	h.sentAt, h.due = now, lease.Nothing
+	entry.sentAt, entry.due = now, lease.Nothing
 	return out
 }
 
 // reportLocked returns a request that carries the unreported decisions, and resets their counts.
 // Reports are sent at most once, so a lost report is not retried.
-func (h *leaseEntry) reportLocked(now bucket.Instant) *drosselv1.LeaseRequest {
-	out := &drosselv1.LeaseRequest{Check: h.msg, Holder: h.holder, Decided: decidedToProto(h.decided)}
-	if h.terms != nil {
-		out.Terms = h.terms.ID
+func (entry *leaseEntry) reportLocked(now bucket.Instant) *drosselv1.LeaseRequest {
+	out := &drosselv1.LeaseRequest{Check: entry.msg, Holder: entry.holder, Decided: decidedToProto(entry.decided)}
+	if entry.terms != nil {
+		out.Terms = entry.terms.ID
 	}
-	h.reportedAt, h.decided = now, lending.Decided{}
+	entry.reportedAt, entry.decided = now, lending.Decided{}
 	return out
 }
 
 // handleGrant processes the response to the last request. g is nil if the call failed. owner is the
 // number of the owner's endpoint.
-func (h *leaseEntry) handleGrant(g *lending.Grant, owner uint16) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	now := h.clock.now()
-	h.busy = false
-	h.owner.Store(0)
-	switch _, waiting := h.borrower.Waiting(); {
-	case h.ended:
+func (entry *leaseEntry) handleGrant(g *lending.Grant, owner uint16) {
+	entry.mu.Lock()
+	defer entry.mu.Unlock()
+	now := entry.clock.now()
+	entry.busy = false
+	entry.owner.Store(0)
+	switch _, waiting := entry.borrower.Waiting(); {
+	case entry.ended:
 	case g == nil, g.Confirmed && waiting && g.Lease == nil:
-		h.quietUntil = now + minRetryInterval
-	case g.Confirmed && h.confirmLocked(now, g):
-		h.owner.Store(uint32(owner))
-		h.quietUntil = h.sentAt + minRenewalInterval
+		entry.quietUntil = now + minRetryInterval
+	case g.Confirmed && entry.confirmLocked(now, g):
+		entry.owner.Store(uint32(owner))
+		entry.quietUntil = entry.sentAt + minRenewalInterval
 	default:
-		h.ended, h.quietUntil = true, now+refusalBackoff
+		entry.ended, entry.quietUntil = true, now+refusalBackoff
 	}
 }
 
 // updateTermsLocked records the terms, owner and round-trip time from a grant whose request was
 // sent at the given time. It returns false if the entry still has no terms, or if the grant's terms
 // differ from the entry's.
-func (h *leaseEntry) updateTermsLocked(now, sent bucket.Instant, g *lending.Grant) bool {
+func (entry *leaseEntry) updateTermsLocked(now, sent bucket.Instant, g *lending.Grant) bool {
 	took := min(time.Duration(now-sent), leaseCallTimeout) // anything longer was a pause of the process
-	if h.terms == nil {
+	if entry.terms == nil {
 		if g.Terms == nil {
 			return false
 		}
-		h.terms, h.borrower.Terms, h.roundTrip = g.Terms, g.Terms.Terms, took
+		entry.terms, entry.borrower.Terms, entry.roundTrip = g.Terms, g.Terms.Terms, took
 	}
-	h.roundTrip += (took - h.roundTrip) / 4
-	if h.node = g.Owner; g.Denial != (policy.DenialID{}) {
-		h.denial, h.denialExpiry = g.Denial, now+denialIDTTL
+	entry.roundTrip += (took - entry.roundTrip) / 4
+	if entry.node = g.Owner; g.Denial != (policy.DenialID{}) {
+		entry.denial, entry.denialExpiry = g.Denial, now+denialIDTTL
 	}
-	return g.Terms == nil || g.Terms.ID == h.terms.ID // two concurrent requests may both have asked for the terms
+	return g.Terms == nil || g.Terms.ID == entry.terms.ID // two concurrent requests may both have asked for the terms
 }
 
 // confirmLocked applies a confirmed grant. It returns false if the grant does not match the
 // request.
-func (h *leaseEntry) confirmLocked(now bucket.Instant, g *lending.Grant) bool {
-	if !h.updateTermsLocked(now, h.sentAt, g) {
+func (entry *leaseEntry) confirmLocked(now bucket.Instant, g *lending.Grant) bool {
+	if !entry.updateTermsLocked(now, entry.sentAt, g) {
 		return false
 	}
-	b := &h.borrower
-	h.confirmedAt = h.sentAt
+	b := &entry.borrower
+	entry.confirmedAt = entry.sentAt
 	first, waiting := b.Waiting()
 	if !waiting {
 		return true
 	}
-	h.confirmedAt, h.awayUntil = first, 0 // a retry gets the original response, so count from the first send
-	mustReturn, ok := b.Answer(now, h.terms.Limits, g.Lease, h.roundTrip)
+	entry.confirmedAt, entry.awayUntil = first, 0 // a retry gets the original response, so count from the first send
+	mustReturn, ok := b.Answer(now, entry.terms.Limits, g.Lease, entry.roundTrip)
 	if mustReturn {
-		h.due = lease.Return
+		entry.due = lease.Return
 	}
 	return ok
 }

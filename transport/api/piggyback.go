@@ -35,18 +35,18 @@ func addPiggybacks(in *drosselv1.CheckBatchRequest, batch []*pendingCheck) (chec
 }
 
 // piggybackRequest returns the lease request to send with pc, or nil if the entry has ended.
-func (h *leaseEntry) piggybackRequest(pc *pendingCheck) *drosselv1.LeaseRequest {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.ended {
+func (entry *leaseEntry) piggybackRequest(pc *pendingCheck) *drosselv1.LeaseRequest {
+	entry.mu.Lock()
+	defer entry.mu.Unlock()
+	if entry.ended {
 		return nil
 	}
-	pc.sentAt = h.clock.now()
-	demand := h.borrower.Demand(pc.sentAt)
-	out := h.reportLocked(pc.sentAt)
+	pc.sentAt = entry.clock.now()
+	demand := entry.borrower.Demand(pc.sentAt)
+	out := entry.reportLocked(pc.sentAt)
 	out.Check = pc.msg
 	out.Turn = &drosselv1.LeaseRequest_Turn{
-		TokensPerSecond: demand.Tokens, ChecksPerSecond: demand.Checks, Home: h.home.name,
+		TokensPerSecond: demand.Tokens, ChecksPerSecond: demand.Checks, Home: entry.home.name,
 	}
 	return out
 }
@@ -92,40 +92,40 @@ func (c *Client) pickHomeLocked(owner string) (found homeNode) {
 
 // handlePiggybackGrant processes the decision of a forwarded check, and the grant for its
 // piggybacked request. next is the home node to offer with the next request.
-func (h *leaseEntry) handlePiggybackGrant(
+func (entry *leaseEntry) handlePiggybackGrant(
 	pc *pendingCheck, g *lending.Grant, d *policy.Decision, owner uint16, next homeNode,
 ) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	now := h.clock.now()
-	if h.ended {
+	entry.mu.Lock()
+	defer entry.mu.Unlock()
+	now := entry.clock.now()
+	if entry.ended {
 		return
 	}
-	if !g.Confirmed || !h.updateTermsLocked(now, pc.sentAt, g) {
-		h.ended, h.quietUntil = true, now+refusalBackoff
+	if !g.Confirmed || !entry.updateTermsLocked(now, pc.sentAt, g) {
+		entry.ended, entry.quietUntil = true, now+refusalBackoff
 		return
 	}
-	if g.Turn != nil || h.borrower.Lease(now) == (lease.ID{}) { // only the owner can confirm a lease
-		h.confirmedAt = max(h.confirmedAt, pc.sentAt)
+	if g.Turn != nil || entry.borrower.Lease(now) == (lease.ID{}) { // only the owner can confirm a lease
+		entry.confirmedAt = max(entry.confirmedAt, pc.sentAt)
 	}
 	if g.Turn != nil && g.Turn.Away > 0 {
-		h.awayUntil = now + bucket.Instant(min(g.Turn.Away, lease.AwayMax))
-	} else if now >= h.awayUntil {
-		h.home = next
+		entry.awayUntil = now + bucket.Instant(min(g.Turn.Away, lease.AwayMax))
+	} else if now >= entry.awayUntil {
+		entry.home = next
 	}
-	h.owner.Store(uint32(owner))
-	h.observeDecisionLocked(now, max(pc.msg.GetCost(), 1), d, g.Turn)
+	entry.owner.Store(uint32(owner))
+	entry.observeDecisionLocked(now, max(pc.msg.GetCost(), 1), d, g.Turn)
 }
 
 // endpoint returns the number of the endpoint for the entry's checks, or 0 for any. If ok is false,
 // the entry has no preference and normal routing applies.
-func (h *leaseEntry) endpoint() (number uint16, ok bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.clock.now() < h.awayUntil {
-		return h.home.endpoint, !h.ended
+func (entry *leaseEntry) endpoint() (number uint16, ok bool) {
+	entry.mu.Lock()
+	defer entry.mu.Unlock()
+	if entry.clock.now() < entry.awayUntil {
+		return entry.home.endpoint, !entry.ended
 	}
-	return uint16(h.owner.Load()), !h.ended && h.terms != nil
+	return uint16(entry.owner.Load()), !entry.ended && entry.terms != nil
 }
 
 // maxDenialCache is the longest time that a denial is repeated locally if the owner has not
@@ -133,11 +133,11 @@ func (h *leaseEntry) endpoint() (number uint16, ok bool) {
 const maxDenialCache = 100 * time.Millisecond
 
 // observeDecisionLocked updates the entry with a node's decision of its check. turn may be nil.
-func (h *leaseEntry) observeDecisionLocked(now bucket.Instant, cost int64, d *policy.Decision, turn *lending.NextTurn) {
+func (entry *leaseEntry) observeDecisionLocked(now bucket.Instant, cost int64, d *policy.Decision, turn *lending.NextTurn) {
 	if d.Degraded || d.DecidedBy != policy.Owner && d.DecidedBy != policy.Lease && d.DecidedBy != policy.DenyLease {
 		return
 	}
-	which := slices.IndexFunc(h.terms.Decisions, func(limit policy.Decision) bool {
+	which := slices.IndexFunc(entry.terms.Decisions, func(limit policy.Decision) bool {
 		return limit.Policy == d.Policy && limit.LimitName == d.LimitName && limit.Limit == d.Limit
 	})
 	if which < 0 {
@@ -145,15 +145,15 @@ func (h *leaseEntry) observeDecisionLocked(now bucket.Instant, cost int64, d *po
 	}
 	var deny lease.Deny
 	if !d.Allowed && !d.Never {
-		deny = lease.Deny{For: min(d.RetryAfter-h.roundTrip, maxDenialCache), Cost: cost}
-		h.denial, h.denialExpiry = d.Denial, now+denialIDTTL
+		deny = lease.Deny{For: min(d.RetryAfter-entry.roundTrip, maxDenialCache), Cost: cost}
+		entry.denial, entry.denialExpiry = d.Denial, now+denialIDTTL
 	}
 	if turn != nil && !d.Never {
-		deny, h.nextTurnAt = turn.Deny, now+bucket.Instant(turn.Deny.For)
-		if now < h.denialExpiry { // keep the denial ID until the turn
-			h.denialExpiry = max(h.denialExpiry, h.nextTurnAt)
+		deny, entry.nextTurnAt = turn.Deny, now+bucket.Instant(turn.Deny.For)
+		if now < entry.denialExpiry { // keep the denial ID until the turn
+			entry.denialExpiry = max(entry.denialExpiry, entry.nextTurnAt)
 		}
 	}
 	observed := bucket.Decision{Allowed: d.Allowed, Remaining: d.Remaining, ResetAfter: d.ResetAfter}
-	h.borrower.Told(now, h.terms.Limits, cost, observed, which, deny)
+	entry.borrower.Told(now, entry.terms.Limits, cost, observed, which, deny)
 }
