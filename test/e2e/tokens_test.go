@@ -161,9 +161,9 @@ func TestAdminAddress(t *testing.T) {
 	d := start(t, "--http", "0.0.0.0:0", "--insecure", "--admin", "127.0.0.1:0", "--policy", file(t, "limits.yaml", policies))
 	checks := offLoopback(d.http)
 	run(t, "check", "api", "ann", "--addr", checks).wants(t, 0, "allowed")
-	run(t, "check", "api", "ann", "--addr", d.admin).wants(t, 2, "that of --http or --grpc does")
-	run(t, "policy", "withdraw", "--addr", checks).wants(t, 2, "that of --admin does")
-	run(t, "members", "--addr", checks).wants(t, 2, "that of --admin does")
+	run(t, "check", "api", "ann", "--addr", d.admin).wants(t, 2, "use that of --http or --grpc")
+	run(t, "policy", "withdraw", "--addr", checks).wants(t, 2, "use that of --admin")
+	run(t, "members", "--addr", checks).wants(t, 2, "use that of --admin")
 	run(t, "members", "--addr", d.admin).wants(t, 0)
 	for url, want := range map[string]int{checks + "/readyz": 200, d.admin + "/readyz": 200, checks + "/metrics": 403, d.admin + "/metrics": 200} {
 		if got := get(t, "GET", "http://"+url); got != want {
