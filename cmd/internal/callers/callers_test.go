@@ -167,7 +167,7 @@ func TestTokens(t *testing.T) {
 		t.Errorf("%d addresses are known, and %d connections, want 15", len(d.callers.byAddr), d.pool.Taken())
 	}
 	if !ChargeTo(nil, one) {
-		t.Error("a connection that no door has accepted is refused")
+		t.Error("a connection that no gate has accepted is refused")
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/drossel-dev/drossel/node/secret"
 )
 
-// versions reports nodes that could not be examined, and mixed versions.
-func (f *findings) versions(answering []member) {
+// checkVersions reports nodes that could not be examined, and mixed versions.
+func (f *findings) checkVersions(answering []member) {
 	versions := nodeGroups{}
 	for _, m := range answering {
 		versions.add(cmp.Or(m.Status.Version, "an unknown version"), m.ID)
@@ -31,9 +31,9 @@ func (f *findings) versions(answering []member) {
 	}
 }
 
-// unfinalized reports the features that wait for drossel upgrade finalize. That is only a note, because
+// checkFinalized reports the features that wait for drossel upgrade finalize. That is only a note, because
 // operators keep a cluster unfinalized for as long as they may want to roll back.
-func (f *findings) unfinalized(withFacts []member) {
+func (f *findings) checkFinalized(withFacts []member) {
 	i := slices.IndexFunc(withFacts, func(m member) bool { return len(m.Facts.Pending) > 0 })
 	if i < 0 {
 		return
@@ -43,8 +43,8 @@ func (f *findings) unfinalized(withFacts []member) {
 		"Run drossel upgrade finalize when all nodes are upgraded and you no longer need to roll back.")
 }
 
-// policies reports nodes that cannot use their policies, and nodes whose policies differ.
-func (f *findings) policies(answering, withFacts []member) {
+// checkPolicies reports nodes that cannot use their policies, and nodes whose policies differ.
+func (f *findings) checkPolicies(answering, withFacts []member) {
 	for _, m := range answering {
 		// A missing Redis for strict policies has its own finding.
 		reported := m.host != nil && m.host.lacksRedis() && strings.Contains(m.Status.PolicyError, "--redis")
@@ -79,10 +79,10 @@ var secretSteps = map[secret.Step]struct{ state, next string }{
 	secret.Used:  {"the new secret is used", "drossel secret rm"},
 }
 
-// secrets reports unfinished or inconsistent secret rotations. It suggests the next step only if
+// checkSecrets reports unfinished or inconsistent secret rotations. It suggests the next step only if
 // complete is set, meaning that all members were examined. The step would lock out a member that is
 // behind.
-func (f *findings) secrets(withFacts []member, complete bool) {
+func (f *findings) checkSecrets(withFacts []member, complete bool) {
 	steps, secrets := nodeGroups{}, nodeGroups{}
 	labels := make(map[string]string) // shown instead of the hashes, which must not leave the cluster
 	next := ""
@@ -108,9 +108,9 @@ func (f *findings) secrets(withFacts []member, complete bool) {
 	}
 }
 
-// sameRedis checks that all nodes use the same Redis servers. It compares run_id values if all are
+// checkSameRedis verifies that all nodes use the same Redis servers. It compares run_id values if all are
 // known, and addresses otherwise.
-func (f *findings) sameRedis(hosts []member) {
+func (f *findings) checkSameRedis(hosts []member) {
 	names, processes := nodeGroups{}, nodeGroups{}
 	identified, several := true, false
 	for _, m := range hosts {
@@ -140,8 +140,8 @@ func (f *findings) sameRedis(hosts []member) {
 	}
 }
 
-// sameDisks reports nodes without a data directory in a cluster where other nodes have one.
-func (f *findings) sameDisks(hosts []member) {
+// checkSameDisks reports nodes without a data directory in a cluster where other nodes have one.
+func (f *findings) checkSameDisks(hosts []member) {
 	anyHasDir := slices.ContainsFunc(hosts, func(m member) bool { return m.host.has(DataDir) })
 	for _, m := range hosts {
 		// A node with durable limits already has a finding of its own.

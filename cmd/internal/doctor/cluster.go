@@ -33,19 +33,19 @@ func OfCluster(examined []node.Examined) Report {
 		}
 	}
 	var f findings
-	f.network(all, withFacts)
-	f.ring(all, answering)
-	f.zones(all)
-	f.versions(answering)
-	f.unfinalized(withFacts)
-	f.clocks(withFacts)
-	f.policies(answering, withFacts)
-	f.secrets(withFacts, len(withFacts) == len(all))
+	f.checkNetwork(all, withFacts)
+	f.checkRing(all, answering)
+	f.checkZones(all)
+	f.checkVersions(answering)
+	f.checkFinalized(withFacts)
+	f.checkClocks(withFacts)
+	f.checkPolicies(answering, withFacts)
+	f.checkSecrets(withFacts, len(withFacts) == len(all))
 	for _, m := range withFacts {
-		f.load(m)
-		f.timeouts(m)
+		f.checkLoad(m)
+		f.checkTimeouts(m)
 		if m.host != nil {
-			f.host(m.ID, m.host)
+			f.checkHost(m.ID, m.host)
 		} else {
 			f.add(Note, "members", m.ID,
 				"The node is embedded in another program, so its certificates, disk and Redis were not examined.",
@@ -53,15 +53,15 @@ func OfCluster(examined []node.Examined) Report {
 		}
 	}
 	hosts := slices.DeleteFunc(withFacts, func(m member) bool { return m.host == nil })
-	f.sameRedis(hosts)
-	f.sameDisks(hosts)
+	f.checkSameRedis(hosts)
+	f.checkSameDisks(hosts)
 	return f.report("in a cluster of " + pluralize(len(all), "node"))
 }
 
 const ifPersistent = "This is normal for a few seconds after a node joins or leaves. If it persists, "
 
-// ring checks membership, partition ownership and replication.
-func (f *findings) ring(all, answering []member) {
+// checkRing examines membership, partition ownership and replication.
+func (f *findings) checkRing(all, answering []member) {
 	listed := 0
 	for _, m := range all {
 		if m.Listed {
@@ -112,24 +112,24 @@ func (f *findings) ring(all, answering []member) {
 // common window is twice as long.
 const maxClockSkew = 500 * time.Millisecond
 
-// clocks compares each clock with the median, so that a wrong clock on the queried node is not
+// checkClocks compares each clock with the median, so that a wrong clock on the queried node is not
 // blamed on the others.
-func (f *findings) clocks(withFacts []member) {
+func (f *findings) checkClocks(withFacts []member) {
 	if len(withFacts) == 0 {
 		return
 	}
 	sorted := slices.SortedStableFunc(slices.Values(withFacts), byClock)
 	median := sorted[(len(sorted)-1)/2]
 	for _, m := range withFacts {
-		f.clock(m.ID, "The clock", "that of "+median.ID, m.Ahead-median.Ahead, m.Doubt+median.Doubt)
+		f.checkClock(m.ID, "The clock", "that of "+median.ID, m.Ahead-median.Ahead, m.Doubt+median.Doubt)
 	}
 }
 
 func byClock(a, b member) int { return cmp.Compare(a.Ahead, b.Ahead) }
 
-// clock reports a clock offset that exceeds maxClockSkew even after subtracting the measurement's
+// checkClock reports a clock offset that exceeds maxClockSkew even after subtracting the measurement's
 // uncertainty.
-func (f *findings) clock(node, subject, other string, ahead, uncertainty time.Duration) {
+func (f *findings) checkClock(node, subject, other string, ahead, uncertainty time.Duration) {
 	if ahead.Abs()-uncertainty <= maxClockSkew {
 		return
 	}
@@ -152,8 +152,8 @@ const (
 	maxUsageAge = 15 * time.Minute
 )
 
-// load reports a nearly full bucket table and a backlog of usage events.
-func (f *findings) load(m member) {
+// checkLoad reports a nearly full bucket table and a backlog of usage events.
+func (f *findings) checkLoad(m member) {
 	if float64(m.Status.TableBytes) > nearlyFull*float64(m.Facts.TableBound) {
 		f.add(Warning, "memory", m.ID,
 			"Buckets use more than 90 % of --table-bytes. When it is exhausted, fallbacks decide for new keys.",
@@ -170,8 +170,8 @@ func (f *findings) load(m member) {
 	}
 }
 
-// timeouts reports fallbacks that slow links or starved processes have caused.
-func (f *findings) timeouts(m member) {
+// checkTimeouts reports fallbacks that slow links or starved processes have caused.
+func (f *findings) checkTimeouts(m member) {
 	t := m.Facts.Timeouts
 	if t == nil || !t.Frequent() {
 		return

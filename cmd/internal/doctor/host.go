@@ -61,17 +61,17 @@ func (h *Host) has(flag string) bool {
 
 func (h *Host) lacksRedis() bool { return h.Needs.Strict != "" && len(h.Redis) == 0 }
 
-// host checks one node's local dependencies.
-func (f *findings) host(node string, h *Host) {
+// checkHost examines one node's local dependencies.
+func (f *findings) checkHost(node string, h *Host) {
 	for _, c := range h.Certificates {
-		f.certificate(node, c, h.Now)
+		f.checkCertificate(node, c, h.Now)
 	}
 	for _, r := range h.Redis {
-		f.redis(node, r)
+		f.checkRedis(node, r)
 	}
-	f.refusals(node, h)
+	f.checkRefusals(node, h)
 	for _, d := range h.Directories {
-		f.directory(node, d)
+		f.checkDirectory(node, d)
 	}
 	if h.lacksRedis() {
 		f.add(Problem, "redis", node, fmt.Sprintf("There is no Redis for the strict limits of %s.", h.Needs.Strict),
@@ -97,7 +97,7 @@ const (
 	maxNotice       = 30 * 24 * time.Hour
 )
 
-func (f *findings) certificate(node string, c Certificate, now time.Time) {
+func (f *findings) checkCertificate(node string, c Certificate, now time.Time) {
 	add := func(level Level, what, remedy string) {
 		f.add(level, "certificates", node, fmt.Sprintf("%s %s %s.", c.Flag, c.Path, what), remedy)
 	}
@@ -130,7 +130,7 @@ var redisRemedies = map[string]string{
 	strict.Cluster.String():    "Check that every slot of its cluster has a master.",
 }
 
-func (f *findings) redis(node string, r strict.Inspection) {
+func (f *findings) checkRedis(node string, r strict.Inspection) {
 	add := func(level Level, what, remedy string) {
 		f.add(level, "redis", node, fmt.Sprintf("Redis %s %s.", r.Server, what), remedy)
 	}
@@ -149,7 +149,7 @@ func (f *findings) redis(node string, r strict.Inspection) {
 		add(Note, fmt.Sprintf("does not report whether it evicts keys (%s)", r.InfoError),
 			"Allow its user to run INFO, or check manually that maxmemory-policy is noeviction.")
 	}
-	f.clock(node, "The clock of Redis "+r.Server, "that of the node", r.Ahead, r.Doubt)
+	f.checkClock(node, "The clock of Redis "+r.Server, "that of the node", r.Ahead, r.Doubt)
 }
 
 // A disk counts as full with less than fullDisk bytes free. It is nearly full with less than a
@@ -159,7 +159,7 @@ const (
 	roomyDisk = 1 << 30
 )
 
-func (f *findings) directory(node string, d Directory) {
+func (f *findings) checkDirectory(node string, d Directory) {
 	fact := fmt.Sprintf("The disk of %s %s has %d of %d MiB free.", d.Flag, d.Path, d.Free>>20, d.Size>>20)
 	const freeSpace = "Free some space, or enlarge the disk."
 	switch {
@@ -179,8 +179,8 @@ const (
 	shownRefusals = 5
 )
 
-// refusals reports the most frequent scripts and commands that the Redis listener has refused lately.
-func (f *findings) refusals(node string, h *Host) {
+// checkRefusals reports the most frequent scripts and commands that the Redis listener has refused lately.
+func (f *findings) checkRefusals(node string, h *Host) {
 	shown := 0
 	for _, r := range h.Refusals {
 		if h.Now.Sub(r.Last) > recentRefusal || shown == shownRefusals {

@@ -51,10 +51,10 @@ func OfMachine(m *Machine) Report {
 			"To examine that node, use drossel doctor --addr. A second node needs its own ports and --data-dir.")
 	}
 	for _, p := range m.Ports {
-		f.port(p, running)
+		f.checkPort(p, running)
 	}
 	if m.Gossip != nil {
-		f.joining(m.Gossip, m.Ports)
+		f.checkJoining(m.Gossip, m.Ports)
 	} else {
 		f.add(Note, "seeds", "", "No seed was tried.", "Fix the settings and run this command again.")
 	}
@@ -68,11 +68,11 @@ func OfMachine(m *Machine) Report {
 			"The node will move it aside and recover from the other nodes. "+
 				"If there are none, restore a backup with drossel state import.")
 	}
-	f.host("", &m.Host)
+	f.checkHost("", &m.Host)
 	return f.report("for a node on this machine")
 }
 
-func (f *findings) port(p Port, running bool) {
+func (f *findings) checkPort(p Port, running bool) {
 	switch {
 	case p.Error == "":
 	case p.Conflict != "":
@@ -87,8 +87,8 @@ func (f *findings) port(p Port, running bool) {
 	}
 }
 
-// joining checks that the node and the cluster behind its seeds could reach each other.
-func (f *findings) joining(s *gossip.Survey, ports []Port) {
+// checkJoining verifies that the node and the cluster behind its seeds could reach each other.
+func (f *findings) checkJoining(s *gossip.Survey, ports []Port) {
 	remote := slices.ContainsFunc(s.Seeds, func(a gossip.Answer) bool {
 		return a.Addr != "" && node.OffLoopback(a.Addr)
 	})
@@ -100,16 +100,16 @@ func (f *findings) joining(s *gossip.Survey, ports []Port) {
 				"Listen on 0.0.0.0, or on the address of this machine.")
 		}
 	}
-	f.seeds("", s.Seeds)
+	f.checkSeeds("", s.Seeds)
 	if s.Namesake != "" {
 		f.add(Problem, "members", "",
 			fmt.Sprintf("The member at %s has the same name as this node, and would stop deciding checks.", s.Namesake),
 			"Give each node a unique --name. A copied data directory includes the name of its node.")
 	}
 	for i, a := range s.Members {
-		f.gossipPort("", a)
+		f.checkGossipPort("", a)
 		if p := s.Peers[i]; p.Outcome != gossip.Answered && a.Outcome != gossip.Unreachable {
-			f.peerPort("", p.Name, p.Addr, lastCause(p.Detail))
+			f.addPeerPortProblem("", p.Name, p.Addr, lastCause(p.Detail))
 		}
 	}
 }

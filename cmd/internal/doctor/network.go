@@ -8,9 +8,9 @@ import (
 	"github.com/drossel-dev/drossel/ring/gossip"
 )
 
-// network distinguishes members that are down from members that run but are unreachable. A member
+// checkNetwork distinguishes members that are down from members that run but are unreachable. A member
 // that is down yields one finding, however many nodes fail to reach it.
-func (f *findings) network(all, withFacts []member) {
+func (f *findings) checkNetwork(all, withFacts []member) {
 	alive := aliveMembers(all, withFacts)
 	for _, m := range all {
 		switch {
@@ -30,7 +30,7 @@ func (f *findings) network(all, withFacts []member) {
 			switch {
 			case !alive[u.ID]:
 			case u.Error != "":
-				f.peerPort(m.ID, u.ID, u.Peer, u.Error)
+				f.addPeerPortProblem(m.ID, u.ID, u.Peer, u.Error)
 			default:
 				f.add(Problem, "ports", m.ID, fmt.Sprintf("Nothing is received from %s, though it is running.", u.ID),
 					"Open the peer ports between the two in both directions.")
@@ -38,10 +38,10 @@ func (f *findings) network(all, withFacts []member) {
 		}
 		for _, a := range m.Facts.Gossip.Members {
 			if alive[a.Name] {
-				f.gossipPort(m.ID, a)
+				f.checkGossipPort(m.ID, a)
 			}
 		}
-		f.seeds(m.ID, m.Facts.Gossip.Seeds)
+		f.checkSeeds(m.ID, m.Facts.Gossip.Seeds)
 	}
 }
 
@@ -59,14 +59,14 @@ func aliveMembers(all, withFacts []member) map[string]bool {
 	return alive
 }
 
-func (f *findings) peerPort(node, member, addr, cause string) {
+func (f *findings) addPeerPortProblem(node, member, addr, cause string) {
 	f.add(Problem, "ports", node,
 		fmt.Sprintf("%s is running, but its peer port %s is unreachable (%s).", member, addr, cause),
 		"Open that port for TCP from all nodes, or correct its --peer-advertise. "+
 			"After a TLS error, compare --peer-tls and --peer-ca.")
 }
 
-func (f *findings) gossipPort(node string, a gossip.Answer) {
+func (f *findings) checkGossipPort(node string, a gossip.Answer) {
 	switch a.Outcome {
 	case gossip.Answered:
 	case gossip.NoUDP:
@@ -80,9 +80,9 @@ func (f *findings) gossipPort(node string, a gossip.Answer) {
 	}
 }
 
-// seeds reports unusable seeds. If no seed works, the findings are problems rather than warnings,
+// checkSeeds reports unusable seeds. If no seed works, the findings are problems rather than warnings,
 // because the node cannot find its cluster when it starts.
-func (f *findings) seeds(node string, answers []gossip.Answer) {
+func (f *findings) checkSeeds(node string, answers []gossip.Answer) {
 	level, suffix := Problem, " No seed leads to the cluster."
 	var good []string
 	for _, a := range answers {

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// zones reports what would be lost with an availability zone. It reports nothing if no member has a
+// checkZones reports what would be lost with an availability zone. It reports nothing if no member has a
 // zone.
-func (f *findings) zones(all []member) {
+func (f *findings) checkZones(all []member) {
 	listed := slices.DeleteFunc(slices.Clone(all), func(m member) bool { return !m.Listed })
 	zones := nodeGroups{}
 	for _, m := range listed {
@@ -23,7 +23,7 @@ func (f *findings) zones(all []member) {
 		if m.Zone == "" && m.Status != nil { // a silent member's zone may just be unknown
 			f.add(Warning, "zones", m.ID,
 				"The node has no zone, though others have one, so its replicas may share its zone.",
-				"Start it with --zone. If its release lacks that flag, upgrade it first.")
+				"Start it with --zone. If its release does not have that flag, upgrade it first.")
 		}
 		if m.Facts != nil && m.Facts.SameZone > 0 && len(zones) > 1 {
 			f.add(Warning, "zones", m.ID,

@@ -10,7 +10,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/review"
 )
 
-func doubts(t *testing.T, text string) (all []string) {
+func warnings(t *testing.T, text string) (all []string) {
 	t.Helper()
 	set, err := policy.Parse("f", []byte(text))
 	if err != nil {
@@ -141,7 +141,7 @@ policies: {a: {key: [ip], limits: [{rate: 1/s}], overrides: {10.0.0.1: {unlimite
 			`f:4:62: policy "a": override "10.0.0.1" applies to all addresses that share its bucket: write "10.0.0.0/24"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got := strings.Join(doubts(t, "version: 1\n"+c.text+"\n"), "\n")
+			got := strings.Join(warnings(t, "version: 1\n"+c.text+"\n"), "\n")
 			if diff := cmp.Diff(c.want, got); diff != "" {
 				t.Error(diff)
 			}
@@ -166,7 +166,7 @@ policies:
 	}
 }
 
-// FuzzWarnings: there is a place for every doubt, and none of a text that Parse refuses.
+// FuzzWarnings: there is a place for every warning, and none of a text that Parse refuses.
 func FuzzWarnings(f *testing.F) {
 	for _, text := range []string{
 		"version: 1\nexempt: [{ip: 10.0.0.0/8}]\npolicies: {a: {key: [ip], limits: [{rate: 1/s}], overrides: {'\"x\"': {unlimited: true}}}}",
@@ -181,7 +181,7 @@ func FuzzWarnings(f *testing.F) {
 		}
 		for _, p := range review.Warnings("f", text, set) {
 			if p.File != "f" || p.Line < 1 || p.Column < 1 || p.Text == "" {
-				t.Errorf("a doubt is nowhere: %+v", p)
+				t.Errorf("a warning is nowhere: %+v", p)
 			}
 		}
 	})

@@ -165,7 +165,7 @@ f:7:54: policy "c" replaces policy "b" for every request that "b" matches, so "b
 f:9:44: policy "e" is unlimited, but policy "c" still limits its requests: add replaces: [c], or exempt them`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got := strings.Join(doubts(t, "version: 1\n"+c.text+"\n"), "\n")
+			got := strings.Join(warnings(t, "version: 1\n"+c.text+"\n"), "\n")
 			if diff := cmp.Diff(strings.TrimPrefix(c.want, "\n"), got); diff != "" {
 				t.Error(diff)
 			}
@@ -173,7 +173,7 @@ f:9:44: policy "e" is unlimited, but policy "c" still limits its requests: add r
 	}
 }
 
-// TestReadme: nothing in the policies that people copy first is doubted.
+// TestReadme: the policies that people copy first cause no warnings.
 func TestReadme(t *testing.T) {
 	text, err := os.ReadFile("../../../README.md")
 	if err != nil {
@@ -186,8 +186,8 @@ func TestReadme(t *testing.T) {
 			continue
 		}
 		read++
-		for _, doubt := range review.Warnings(fmt.Sprintf("README.md, example %d", i+1), m[1], set) {
-			t.Error(doubt)
+		for _, warning := range review.Warnings(fmt.Sprintf("README.md, example %d", i+1), m[1], set) {
+			t.Error(warning)
 		}
 	}
 	if read == 0 {

@@ -249,7 +249,7 @@ func TestOverriddenValuesAreValidated(t *testing.T) {
 	_, err := settings.Apply(flags, settings.Sources{File: "d.yaml", Text: []byte("nodes: two\n")})
 	var mistake *settings.Error
 	if !errors.As(err, &mistake) || mistake.Where != "d.yaml:1:8" {
-		t.Errorf("error %v, want a Mistake at d.yaml:1:8", err)
+		t.Errorf("error %v, want an Error at d.yaml:1:8", err)
 	}
 }
 

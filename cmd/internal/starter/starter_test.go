@@ -11,7 +11,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/starter"
 )
 
-// TestStarters: each is valid, without doubts, and passes its tests.
+// TestStarters: each is valid, without warnings, and passes its tests.
 func TestStarters(t *testing.T) {
 	for _, name := range starter.Names() {
 		t.Run(name, func(t *testing.T) {
@@ -23,8 +23,8 @@ func TestStarters(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, doubt := range review.Warnings(name+".yaml", s.Policies("x"), set) {
-				t.Error(doubt)
+			for _, warning := range review.Warnings(name+".yaml", s.Policies("x"), set) {
+				t.Error(warning)
 			}
 			f, err := cases.Parse(name+"_test.yaml", s.Tests("my limits.yaml"))
 			if err != nil {
