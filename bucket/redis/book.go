@@ -55,7 +55,7 @@ const (
 	// maxTries bounds the attempts tracked per reservation. A reservation with more cannot be
 	// undone.
 	maxTries = 30
-	// mostRaises bounds the raises of a reservation. The oldest are forgotten.
+	// maxRaises bounds the raises of a reservation. The oldest are forgotten.
 	maxRaises = 8
 )
 
@@ -67,8 +67,10 @@ type reservation struct {
 	holdEnds bucket.Instant // when the tokens are refunded, if they are still only held
 	taken    bucket.Instant
 	tries    []uint64
-	costs    map[uint64]int64 // by limit tag
-	raises   []raise          // oldest first
+	costs    map[uint64]int64        // by limit tag
+	limits   map[uint64]bucket.Limit // by tag, as they were at their first charge
+	inactive []bucket.Limit          // of the key at the first charge
+	raises   []raise                 // oldest first
 	// before is the reservation before its last attempt, lastTry. It is nil if there is no attempt to undo.
 	before  *reservation
 	lastTry uint64
@@ -93,20 +95,23 @@ func (m *Memory) withStoredLimits(a *Ask) *Ask {
 }
 
 // lower reduces a reservation to the given costs by tag, and refunds the excess, newest tokens
-// first. It also refunds inactive limits.
-func (g *groupState) lower(now bucket.Instant, b *reservation, to map[uint64]int64) {
+// first. It also refunds inactive limits. undoes is set for a dropped attempt, which has only just
+// charged all of the key's windows.
+func (g *groupState) lower(now bucket.Instant, b *reservation, to map[uint64]int64, undoes bool) {
+	limits, inactive := slices.Collect(maps.Values(b.limits)), b.inactive
+	if undoes {
+		inactive = slices.Concat(g.Limits, g.inactive.Limits)
+	}
 	for _, r := range slices.Backward(append([]raise{{at: b.taken}}, b.raises...)) {
 		refunds := make(map[uint64]int64)
 		for tag, cost := range b.costs {
 			b.costs[tag] = min(cost, max(to[tag], r.before[tag]))
 			refunds[tag] = cost - b.costs[tag]
 		}
-		if costs := costsOf(g.inactive.Limits, refunds); len(costs) > 0 && slices.Max(costs) > 0 {
-			g.inactive.FollowRefund(g.inactive.Limits, costs, now, r.at)
+		refund := bucket.ReservedRefund{
+			Limits: limits, Costs: costsOf(limits, refunds), Inactive: inactive, Now: now, Taken: r.at,
 		}
-		if costs := costsOf(g.Limits, refunds); slices.Max(costs) > 0 {
-			g.refundActive(now, r.at, costs)
-		}
+		refund.Apply(&g.Group, &g.inactive, func(costs []int64) { g.refundActive(now, r.at, costs) })
 	}
 }
 
@@ -150,7 +155,7 @@ func (g *groupState) expireReservations(now bucket.Instant) bool {
 		return cmp.Or(cmp.Compare(a.taken, b.taken), cmp.Compare(a.number, b.number))
 	})
 	for _, b := range expired {
-		g.lower(now, b, nil)
+		g.lower(now, b, nil, false)
 	}
 	return len(expired) > 0
 }
@@ -209,7 +214,7 @@ func (g *groupState) refundUnused(now bucket.Instant, a *Ask) {
 			to[l.Tag] = a.Costs[j]
 		}
 	}
-	g.lower(now, b, to)
+	g.lower(now, b, to, false)
 }
 
 // settle makes a.Costs the final costs of a reservation, refunding or charging the difference.
@@ -239,9 +244,9 @@ func (g *groupState) drop(now bucket.Instant, req *booking.Request, b *reservati
 	}
 	if b.tries = slices.DeleteFunc(b.tries, func(try uint64) bool { return try == req.Try }); len(b.tries) == 0 {
 		delete(g.reservations, b.number)
-		g.lower(now, b, nil)
+		g.lower(now, b, nil, true)
 	} else if prev := b.before; prev != nil && b.lastTry == req.Try {
-		g.lower(now, b, prev.costs)
+		g.lower(now, b, prev.costs, true)
 		b.costs, b.state, b.holdEnds, b.before = prev.costs, prev.state, prev.holdEnds, nil
 		g.nextExpiry = min(g.nextExpiry, b.holdEnds)
 	}
@@ -299,7 +304,10 @@ func (g *groupState) reserve(now bucket.Instant, a *Ask, b *reservation, r *Repl
 	case b == nil && maxCost == 0: // an empty reservation needs no record
 		return false
 	case b == nil:
-		b = &reservation{taken: now, costs: make(map[uint64]int64)}
+		b = &reservation{
+			taken: now, costs: make(map[uint64]int64),
+			limits: make(map[uint64]bucket.Limit), inactive: slices.Clone(g.inactive.Limits),
+		}
 		g.addReservation(b, req.Number)
 	case req.Try != 0 && !slices.Contains(b.tries, req.Try):
 		b.before, b.lastTry = &reservation{costs: maps.Clone(b.costs), state: b.state, holdEnds: b.holdEnds}, req.Try
@@ -323,6 +331,9 @@ func (g *groupState) reserve(now bucket.Instant, a *Ask, b *reservation, r *Repl
 	}
 	for i, cost := range asked {
 		tag := g.Limits[i].Tag
+		if b.costs[tag] == 0 {
+			b.limits[tag] = g.Limits[i]
+		}
 		b.costs[tag] = max(b.costs[tag], cost)
 	}
 	g.nextExpiry = min(g.nextExpiry, b.holdEnds, b.expires)

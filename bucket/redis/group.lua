@@ -989,13 +989,19 @@ local function inactives()
 		end
 	end
 
+	M.list = list
+
+	function M.refund_entry(e, cost, taken)
+		if e.l.kind.refills then
+			refunds().refund(e.s, e.l, cost, 0, taken, tonumber(since) or now)
+		else
+			e.l.kind.refund(e.s, e.l, cost, taken)
+		end
+	end
+
 	function M.refund(tag, cost, taken)
 		for _, e in ipairs(list) do
-			if e.tag == tag and e.l.kind.refills then
-				refunds().refund(e.s, e.l, cost, 0, taken, tonumber(since) or now)
-			elseif e.tag == tag then
-				e.l.kind.refund(e.s, e.l, cost, taken)
-			end
+			if e.tag == tag then M.refund_entry(e, cost, taken) end
 		end
 	end
 
@@ -1104,14 +1110,18 @@ local function reservations()
 		for v in gmatch(text, "%S+") do w[#w + 1] = v end
 		local b = {
 			number = number, state = tonumber(w[1]), expires = tonumber(w[2]), at = tonumber(w[3]), tries = w[6],
-			costs = {}, raises = {},
+			costs = {}, raises = {}, limits = {}, inactive = {},
 		}
 		if b.state < DONE then b.ends, b.taken = tonumber(w[4]), tonumber(w[5]) end
 		b.id = w[4] == "id"
 		local raised = {}
 		for i = 7, #w, 2 do
 			local name, at, tag = match(w[i], "^<(.+)"), match(w[i], "^>(%d+):(.+)")
-			if name then
+			local role, limit_tag, algorithm = match(w[i], "^([~^])(%w+):(%a+)")
+			if role then
+				local l = {tag = limit_tag, name = algorithm, kind = kind_of(algorithm), per = tonumber(w[i + 1])}
+				if role == "~" then b.limits[limit_tag] = l else b.inactive[#b.inactive + 1] = l end
+			elseif name then
 				b.before = b.before or {}
 				b.before[name] = tonumber(w[i + 1])
 			elseif at then
@@ -1149,8 +1159,10 @@ local function reservations()
 		if b.state < DONE then
 			w[2] = format("%.0f %.0f %s", b.ends, b.taken, b.tries)
 			for tag, cost in pairs(b.costs) do w[#w + 1] = format("%s %.0f", tag, cost) end
-			-- The reservation before its last attempt, and its costs before each raise. Older scripts
-			-- keep these pairs as costs of unknown limits.
+			-- The limits and inactive limits at the first charge, the reservation before its last attempt,
+			-- and its costs before each raise. Older scripts keep these pairs as costs of unknown limits.
+			for tag, l in pairs(b.limits) do w[#w + 1] = format("~%s:%s %.0f", tag, l.name, l.per) end
+			for i, l in ipairs(b.inactive) do w[#w + 1] = format("^%s:%s:%d %.0f", l.tag, l.name, i, l.per) end
 			for name, n in pairs(b.before or {}) do w[#w + 1] = format("<%s %.0f", name, n) end
 			for _, r in ipairs(b.raises) do
 				for tag, cost in pairs(r.before) do w[#w + 1] = format(">%.0f:%s %.0f", r.at, tag, cost) end
@@ -1200,23 +1212,59 @@ local function reservations()
 		return true
 	end
 
-	-- Reduces a reservation to the given costs by tag, and refunds the excess, newest tokens first. It
-	-- also refunds inactive limits.
+	-- Refunds costs by tag to the active and inactive limits, as bucket.ReservedRefund does. All windows
+	-- get the costs back if an attempt is dropped, or if an older script has not recorded the limits.
+	local function refund_reserved(b, costs, taken)
+		local entries = {}
+		for i, l in ipairs(limits) do entries[i] = {tag = l.tag, l = l, s = states[i], active = i} end
+		for _, e in ipairs(inactive and inactive.list or {}) do entries[#entries + 1] = e end
+		local function is_own(e) return not b.limits[e.tag] or same_kind(e.l, b.limits[e.tag]) end
+		local function was_charged(e)
+			for _, l in ipairs(b.inactive) do
+				if l.tag == e.tag and same_kind(e.l, l) then return true end
+			end
+			return b.dropping or is_own(e)
+		end
+		local function own_usage()
+			local usage = {}
+			for _, e in ipairs(entries) do
+				if is_own(e) then usage[e.tag] = e.l.kind.used(e.s, e.l) end
+			end
+			return usage
+		end
+		local function refund_each(cost_of)
+			local active_costs, any = {}, false
+			for _, e in ipairs(entries) do
+				local cost = max(cost_of(e), 0)
+				if e.active then
+					active_costs[e.active], any = cost, any or cost > 0
+				elseif cost > 0 then
+					inactive.refund_entry(e, cost, taken < now and taken or MAX_EXACT)
+				end
+			end
+			if any then refund(taken, active_costs, true) end
+		end
+
+		local before = own_usage()
+		refund_each(function(e) return was_charged(e) and costs[e.tag] or 0 end)
+		local after = own_usage()
+		refund_each(function(e)
+			if was_charged(e) or not before[e.tag] then return 0 end
+			local lowest = min(after[e.tag], e.l.kind.capacity(e.l))
+			return min(before[e.tag] - after[e.tag], e.l.kind.used(e.s, e.l) - lowest)
+		end)
+	end
+
+	-- Reduces a reservation to the given costs by tag, and refunds the excess, newest tokens first.
 	local function lower(b, to)
 		for r = #b.raises, 0, -1 do
-			local raise, back, costs, some = b.raises[r] or {at = b.taken, before = {}}, {}, {}, false
+			local raise, excess, any = b.raises[r] or {at = b.taken, before = {}}, {}, false
 			for tag, cost in pairs(b.costs) do
 				b.costs[tag] = min(cost, max(to[tag] or 0, raise.before[tag] or 0))
-				back[tag] = cost - b.costs[tag]
+				excess[tag] = cost - b.costs[tag]
+				any = any or excess[tag] > 0
 			end
-			for i, l in ipairs(limits) do
-				costs[i], back[l.tag] = back[l.tag] or 0, nil
-				some = some or costs[i] > 0
-			end
-			for tag, cost in pairs(back) do
-				if inactive and cost > 0 then inactive.refund(tag, cost, raise.at < now and raise.at or MAX_EXACT) end
-			end
-			if some then refund(raise.at, costs) end
+			if any then refund_reserved(b, excess, raise.at) end
 		end
 	end
 
@@ -1304,6 +1352,7 @@ local function reservations()
 			booked = true
 			for i = 1, n do limits[i].cost = 0 end
 			if b and not is_done then
+				b.dropping = true
 				b.tries = string.gsub(b.tries, booking.try .. ",", "")
 				if b.tries == "," then
 					forget(b)
@@ -1367,8 +1416,11 @@ local function reservations()
 			end
 			b = {
 				number = booking.number, state = 0, expires = 0, ends = 0, taken = now, tries = ",", costs = {},
-				raises = {},
+				raises = {}, limits = {}, inactive = {},
 			}
+			for i, e in ipairs(inactive and inactive.list or {}) do
+				b.inactive[i] = {tag = e.tag, name = e.l.name, kind = e.l.kind, per = e.l.per}
+			end
 		elseif string.find(booking.try, "[^0]") and not string.find(b.tries, booking.try, 1, true) then
 			b.before = {["@" .. booking.try] = now, ["@state"] = b.state, ["@ends"] = b.ends}
 			for tag, cost in pairs(b.costs) do b.before[tag] = cost end
@@ -1388,7 +1440,10 @@ local function reservations()
 		if not string.find(b.tries, booking.try, 1, true) and not string.find(b.tries, try, 1, true) then
 			b.tries = b.tries .. try .. ","
 		end
-		for i = 1, n do b.costs[limits[i].tag] = max(b.costs[limits[i].tag] or 0, asked[i]) end
+		for i, l in ipairs(limits) do
+			if (b.costs[l.tag] or 0) == 0 then b.limits[l.tag] = l end
+			b.costs[l.tag] = max(b.costs[l.tag] or 0, asked[i])
+		end
 		if not b.at then list(b, b.state == HELD and min(b.ends, b.expires) or b.expires) end
 		write(b)
 	end

@@ -151,9 +151,11 @@ func (bs *bookings) reserve(
 	}
 	if b == nil {
 		b = &reservation{id: id, taken: now, inFlight: r.InFlight, isCheck: asID}
+		bs.noteInactive(b, g)
 		b.bookAtLeast(g, cost, perLimit)
 		bs.add(r.Number, b)
 	} else {
+		bs.noteInactive(b, g)
 		b.noteRaise(g, now, r, cost, perLimit)
 		bs.increase(b, g, cost, perLimit)
 	}
@@ -212,7 +214,7 @@ func (bs *bookings) settle(
 		var less int64
 		var lessEach []int64
 		cost, perLimit, less, lessEach = b.diff(g, cost, perLimit)
-		bs.refundLatest(b, g, now, less, lessEach) // first, because a change of limits may cap the usage
+		bs.refundLatest(b, g, now, less, lessEach, unused) // first, because a change of limits may cap the usage
 		if less > 0 && cost > 0 {
 			b.reduce(g, less, lessEach) // the charge below may fail and be retried
 		}
@@ -246,7 +248,7 @@ func (bs *bookings) drop(now bucket.Instant, r *booking.Request) {
 		bs.markChanged(r.Number)
 		return
 	}
-	bs.undo(r.Number, b, now)
+	bs.undo(r.Number, b, now, dropped)
 }
 
 // droppedTTL is how long a dropped attempt is remembered. It covers the time that the attempt may
@@ -267,9 +269,9 @@ func (bs *bookings) end(r *booking.Request, now bucket.Instant) {
 }
 
 // undo refunds a reservation in full, and removes it.
-func (bs *bookings) undo(number uint64, b *reservation, now bucket.Instant) {
+func (bs *bookings) undo(number uint64, b *reservation, now bucket.Instant, why refundCause) {
 	// Name every limit, because the key may have more limits by now.
-	bs.refundLatest(b, b.group, now, b.cost, expandCosts(b.group, b.cost, b.perLimit))
+	bs.refundLatest(b, b.group, now, b.cost, expandCosts(b.group, b.cost, b.perLimit), why)
 	bs.remove(number)
 	bs.markChanged(number)
 }
@@ -306,19 +308,5 @@ func (t *Table) endBookings(p *partition, now bucket.Instant) {
 		default:
 			bs.schedule(b)
 		}
-	}
-}
-
-// keptOnRefund is keptOnCharge for a refund, which has no use for limits that the slot does not
-// have.
-func (g *Group) keptOnRefund(other *Group) bool {
-	return g.keptOnLease(other) || g != other && g.tagged
-}
-
-// refund returns a part of b to the bucket. The amounts refer to the limits of g.
-func (bs *bookings) refund(b *reservation, g *Group, now bucket.Instant, tokens int64, perLimit []int64) {
-	if tokens > 0 && !b.inFlight {
-		// An error means that the key has no usage.
-		_, _, _ = bs.table.refund(bs.part, b.id, g, now, b.taken, tokens, perLimit, (*Group).keptOnRefund, true)
 	}
 }

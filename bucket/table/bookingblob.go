@@ -33,6 +33,12 @@ func (x *exporter) writeBooking(bs *bookings, number uint64) {
 		for _, r := range b.raises {
 			x.writeRaise(number, b, &r)
 		}
+		if b.inactive != nil {
+			x.writeOpenBooking(inactiveMark, &reservation{
+				id: bucket.ID{Hi: inactiveMark, Lo: number}, group: b.inactive, state: booking.Held,
+				taken: x.now, validUntil: x.now,
+			})
+		}
 		x.writeOpenBooking(number, b)
 	case until >= secondOf(x.now):
 		x.writeBookingHead(bookingDone, number)
@@ -44,7 +50,8 @@ func (x *exporter) writeBooking(bs *bookings, number uint64) {
 
 // raiseMark is the number, and the upper half of the key, under which a raise is exported. A raise
 // is written as a reservation with the amounts from before it, just ahead of the real one. Older
-// nodes see an expired reservation of a key that does not exist.
+// nodes see an expired reservation of a key that does not exist. The inactive limits of a
+// reservation are exported in the same way, under inactiveMark.
 const raiseMark = 0x7261697365730000
 
 func (x *exporter) writeRaise(number uint64, b *reservation, r *raise) {
@@ -141,10 +148,17 @@ func (in *importer) readOpenBooking(limits uint64) {
 		}
 		return
 	}
+	if number == inactiveMark && b.id.Hi == inactiveMark {
+		in.bookedInactive = b
+		return
+	}
+	if before := in.bookedInactive; before != nil && before.id.Lo == number {
+		b.inactive = before.group
+	}
 	b.raises = slices.DeleteFunc(in.raises, func(r raise) bool {
 		return r.before.id.Lo != number || r.before.group != b.group
 	})
-	in.raises = nil
+	in.raises, in.bookedInactive = nil, nil
 	in.groups++
 	in.p.mu.Lock()
 	defer in.p.mu.Unlock()
@@ -156,6 +170,9 @@ func (in *importer) readOpenBooking(limits uint64) {
 		return
 	}
 	b.group.Pin()
+	if b.inactive != nil {
+		b.inactive.Pin()
+	}
 	bs.add(number, b)
 	bs.schedule(b)
 }

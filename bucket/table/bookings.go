@@ -83,7 +83,7 @@ func (bs *bookings) find(number uint64, now bucket.Instant) *reservation {
 // expire refunds and removes a reservation whose life is over. An in-flight request that had begun
 // is remembered, because a repetition needs a new slot only if the original had one.
 func (bs *bookings) expire(number uint64, b *reservation, now bucket.Instant) {
-	if bs.undo(number, b, now); b.inFlight && b.state == booking.Begun {
+	if bs.undo(number, b, now, unused); b.inFlight && b.state == booking.Begun {
 		bs.remember(booking.Expired(number), now+bucket.Instant(booking.IDWindow))
 	}
 }
@@ -98,7 +98,7 @@ func (bs *bookings) remove(number uint64) {
 	if b := bs.open[number]; b != nil {
 		delete(bs.open, number)
 		bs.countInFlight(b, -1)
-		b.group.Release()
+		b.release()
 		bs.accountOpen(b, -1)
 	}
 }
@@ -211,7 +211,7 @@ func (bs *bookings) release() {
 		return
 	}
 	for _, b := range bs.open {
-		b.group.Release()
+		b.release()
 	}
 	for _, k := range bs.inFlight {
 		k.group.Release()

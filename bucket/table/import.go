@@ -48,6 +48,8 @@ type importer struct {
 	inactive   *inactive // just read, for the group that follows
 	inactiveLo uint64    // the lower half of that group's ID
 	raises     []raise   // just read, for the reservation that follows
+	// bookedInactive has the inactive limits of the next reservation, as its group.
+	bookedInactive *reservation
 
 	groups, missing int
 	missingErr      error

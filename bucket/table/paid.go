@@ -27,6 +27,7 @@ func (bs *bookings) adoptPaid(id bucket.ID, g *Group, now bucket.Instant, r *boo
 		return false, ErrFull
 	}
 	b := &reservation{id: id, taken: now - bucket.Instant(r.PaidAgo)}
+	bs.noteInactive(b, g)
 	bs.add(r.Number, b)
 	b.extend(r, now)
 	if cost := slices.Max(r.Paid); cost == slices.Min(r.Paid) {

@@ -54,27 +54,8 @@ func (bs *bookings) dropRaise(b *reservation, try uint64, now bucket.Instant) {
 	before := b.raises[n-1].before
 	perLimit := before.costsIn(b.group)
 	_, _, less, lessEach := b.diff(b.group, slices.Max(perLimit), perLimit)
-	bs.refundLatest(b, b.group, now, less, lessEach)
+	bs.refundLatest(b, b.group, now, less, lessEach, dropped)
 	b.cost, b.perLimit = slices.Max(perLimit), perLimit
 	b.state, b.expires, b.raises = before.state, before.expires, b.raises[:n-1]
 	bs.schedule(b)
-}
-
-// refundLatest refunds a part of b, starting with the most recent raise. The amounts refer to the
-// limits of g.
-func (bs *bookings) refundLatest(b *reservation, g *Group, now bucket.Instant, tokens int64, perLimit []int64) {
-	if tokens > 0 && len(b.raises) > 0 {
-		perLimit = expandCosts(g, tokens, perLimit)
-		left := b.costsIn(g)
-		for _, r := range slices.Backward(b.raises) {
-			part := r.before.costsIn(g)
-			for i, before := range part {
-				part[i] = min(perLimit[i], max(left[i]-before, 0))
-				perLimit[i], left[i] = perLimit[i]-part[i], left[i]-part[i]
-			}
-			bs.refund(&reservation{id: b.id, taken: r.at}, g, now, slices.Max(part), part)
-		}
-		tokens = slices.Max(perLimit)
-	}
-	bs.refund(b, g, now, tokens, perLimit)
 }

@@ -11,6 +11,7 @@ import (
 type reservation struct {
 	id         bucket.ID // of the key
 	group      *Group    // the limits that the amounts refer to; pinned
+	inactive   *Group    // the key's inactive limits at the first charge; pinned; usually nil
 	cost       int64     // tokens booked; the maximum of perLimit, if that is set
 	perLimit   []int64   // tokens booked per limit; nil if cost applies to all
 	state      booking.State
@@ -21,6 +22,14 @@ type reservation struct {
 	taken      bucket.Instant // when it was first booked
 	expires    bucket.Instant // when it is refunded, if autoRefunds
 	validUntil bucket.Instant // when it can no longer be settled
+}
+
+// release unpins the groups of a reservation.
+func (b *reservation) release() {
+	b.group.Release()
+	if b.inactive != nil {
+		b.inactive.Release()
+	}
 }
 
 // autoRefunds reports whether the reservation is refunded when it expires.
@@ -67,13 +76,17 @@ func (b *reservation) bookAtLeast(g *Group, cost int64, perLimit []int64) {
 }
 
 // groupWith returns a pinned group that can hold both the booked amounts and a cost for g. That is
-// g, unless tokens are booked for a limit that g does not have. Such a limit may be restored, and
-// must not be charged again then.
+// g, unless tokens are booked for a limit that g does not have, or has with another window. A missing
+// limit may be restored, and must not be charged again then. Refunds need the original window.
 func (b *reservation) groupWith(g *Group, cost int64, perLimit []int64) *Group {
 	var limits []bucket.Limit
+	var replaced [MaxStates]bool // limits of g
 	for i, j := range g.sourceIndexes(b.group) {
-		if j < 0 && g.tagged && (b.perLimit == nil && b.cost > 0 || b.perLimit != nil && b.perLimit[i] > 0) {
-			limits = append(limits, b.group.limits[i])
+		l, isBooked := &b.group.limits[i], b.perLimit == nil && b.cost > 0 || b.perLimit != nil && b.perLimit[i] > 0
+		if g.tagged && isBooked && (j < 0 || !l.IsKindOf(&g.limits[j])) {
+			if limits = append(limits, *l); j >= 0 {
+				replaced[j] = true
+			}
 		}
 	}
 	if limits == nil {
@@ -82,7 +95,7 @@ func (b *reservation) groupWith(g *Group, cost int64, perLimit []int64) *Group {
 	}
 	booked := b.costsIn(g)
 	for j, cost := range expandCosts(g, cost, perLimit) {
-		if cost > 0 || booked[j] > 0 {
+		if !replaced[j] && (cost > 0 || booked[j] > 0) {
 			limits = append(limits, g.limits[j])
 		}
 	}

@@ -196,7 +196,9 @@ func (m *Model) Refund(r Request, ago, uptime time.Duration) Answer {
 			})
 		}
 		if ago == 0 {
-			m.refund(d.id, d.cost, at)
+			for _, c := range m.usage[d.id] {
+				c.refund(d.cost, at)
+			}
 		} else if !slices.ContainsFunc(configs, lacked) && !m.gained[d.id].After(at) {
 			d.refund(d.cost, at)
 		}

@@ -25,6 +25,7 @@ type Reservation struct {
 type holding struct {
 	id      limitID
 	limit   Limit
+	windows []Limit // of the name at the first charge; the one that was checked comes first
 	total   int64
 	charges []charge
 }
@@ -111,7 +112,12 @@ func (m *Model) hold(r *Reservation, requests, tokens int64, begin bool) Answer 
 	}
 	for _, d := range demands {
 		if h := held[d.id]; d.cost > 0 {
-			m.charge(d.id, d.cost)
+			if m.charge(d.id, d.cost); h.total == 0 {
+				h.windows = nil
+				for _, c := range m.usage[d.id] {
+					h.windows = append(h.windows, c.limit)
+				}
+			}
 			h.total, h.charges = h.total+d.cost, append(h.charges, charge{at: m.now, amount: d.cost})
 		}
 	}
@@ -150,7 +156,7 @@ func (m *Model) Settle(r *Reservation, requests, tokens int64) Answer {
 func (m *Model) release(h *holding, amount int64) {
 	for i := len(h.charges) - 1; i >= 0 && amount > 0; i-- {
 		part := min(amount, h.charges[i].amount)
-		m.refund(h.id, part, h.charges[i].at)
+		m.refundReserved(h.id, h.windows, part, h.charges[i].at)
 		h.charges[i].amount, h.total, amount = h.charges[i].amount-part, h.total-part, amount-part
 	}
 }

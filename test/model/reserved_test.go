@@ -1,6 +1,7 @@
 package model
 
 import (
+	"slices"
 	"testing"
 	"time"
 )
@@ -71,5 +72,50 @@ func TestReservationSequences(t *testing.T) {
 			reserve{Label: 1, User: "ann", Tokens: 5, ID: "id", Begin: true}, pass{time.Hour}),
 	} {
 		t.Run(name, func(t *testing.T) { replay(t, seq) })
+	}
+}
+
+// TestWindowChangesUnderReservation settles after a check has applied another window.
+func TestWindowChangesUnderReservation(t *testing.T) {
+	daily := Limit{Name: "a", Unit: Tokens, Quota: "1000/day"}
+	change, look := setLimit{Limit: tokenQuota("a", 100)}, look{User: "ann", Tokens: 1}
+	for name, c := range map[string]struct {
+		first Limit
+		steps []step
+	}{
+		"drained":  {tokenRate("a", "100/s"), []step{pass{time.Second}, change, tokens(100)}},
+		"draining": {tokenRate("a", "60/min"), []step{pass{4 * time.Second}, change, tokens(50)}},
+		"carried":  {daily, []step{tokens(5), change, tokens(1)}},
+		"capped":   {daily, []step{tokens(95), change, look}},
+		"extended": {daily, []step{tokens(50), change, extend{Of: 1, Tokens: 30}}},
+		"restored": {tokenRate("a", "100/s"), []step{pass{time.Second}, change, tokens(100), rollback{}, look}},
+	} {
+		for _, target := range everyStore {
+			t.Run(name+"/"+string(target), func(t *testing.T) {
+				steps := slices.Concat([]step{reserveTen}, c.steps, []step{settle{Of: 1, Tokens: 2}, change, look})
+				replay(t, on(target, userPolicy(c.first), steps...))
+			})
+		}
+	}
+}
+
+func TestReservationExpiresAfterWindowChange(t *testing.T) {
+	for _, target := range everyStore {
+		replay(t, on(target, userPolicy(Limit{Name: "a", Unit: Tokens, Quota: "1000/day"}),
+			reserve{Label: 1, User: "ann", Tokens: 10, Life: 10 * time.Second}, tokens(95),
+			setLimit{Limit: tokenQuota("a", 100)}, tokens(1), pass{10 * time.Second}))
+	}
+}
+
+// A window that the key already had gets all of the unused part, although the other has drained.
+func TestReservationUnderTwoWindows(t *testing.T) {
+	for _, target := range append(everyStore, onNode) {
+		pro := check{User: "ann", Tier: "pro", Tokens: 5}
+		steps := []step{pro, reserveTen, pass{time.Second}}
+		if target == onCluster || target == onNode {
+			steps = append(steps, restart{}, restart{Node: 1}, restart{Node: 2})
+		}
+		replay(t, on(target, withProTier(userPolicy(tokenRate("a", "100/s")), "100/month"),
+			append(steps, settle{Of: 1, Tokens: 2}, pro)...))
 	}
 }

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"maps"
 	"testing"
 	"time"
@@ -206,6 +207,29 @@ func TestCombinedFeatures(t *testing.T) {
 			})
 			for i, spelling := range []string{"k", "Bearer k", "BEARER  k"} {
 				e.wantLeft(e.Check(Request{Policy: "api", APIKey: spelling}), int64(4-i))
+			}
+		},
+		"a new window gets back only what was carried over": func(e *example) {
+			for _, c := range []struct {
+				first               Limit
+				others, later, left int64 // checked before and after the change; left after the cancellation
+			}{
+				{first: Limit{Rate: "100/s"}, later: 100, left: 0},      // the reservation has drained
+				{first: Limit{Quota: "1000/day"}, others: 500, left: 0}, // the usage is capped
+				{first: Limit{Quota: "1000/day"}, others: 90, left: 10},
+				{first: Limit{Quota: "1000/day"}, others: 5, later: 1, left: 94},
+			} {
+				e.request.User += "x"
+				e.request.Requests = 20
+				e.limit(c.first)
+				r, _ := e.Reserve(e.request, begin)
+				if c.others > 0 {
+					e.take(c.others)
+				}
+				e.Advance(time.Second)
+				e.limit(Limit{Quota: "100/month"})
+				e.take(cmp.Or(c.later, 101)) // a denied check applies the change too
+				e.wantLeft(e.Settle(r, 0, 0), c.left)
 			}
 		},
 		"a settlement finds its limits by name": func(e *example) {

@@ -200,6 +200,7 @@ func (s override) run(r *runner) {
 }
 
 func (s pass) run(r *runner) {
+	r.beginIfWindowChanged(s.Time)
 	r.advance(s.Time)
 	r.catchUp()
 }

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"math"
 	"math/big"
 	"slices"
 	"time"
@@ -32,11 +33,7 @@ func (m *Model) checkAgainst(id limitID, l Limit) *counter {
 	if i := slices.IndexFunc(all, func(c *counter) bool { return c.limit.sameWindow(l) }); i >= 0 {
 		c, all = all[i], slices.Concat(all[:i], all[i+1:])
 	} else if len(all) > 0 {
-		carried := min(ceil(all[0].least), l.capacity())
-		for carried < l.capacity() && !all[0].isAtMost(rat(carried)) {
-			carried++
-		}
-		c.add(carried)
+		c.add(all[0].roundedUp(l.capacity()))
 	}
 	m.usage[id], c.limit = append([]*counter{c}, all...), l
 	if len(all) > 0 && !slices.ContainsFunc(m.usage[id], func(c *counter) bool { return !c.isAtMost(rat(0)) }) {
@@ -90,11 +87,37 @@ func (c *counter) advance(d time.Duration) {
 	}
 }
 
-// refund returns an amount that was charged at the given time, to every window of a name.
-func (m *Model) refund(id limitID, amount int64, at time.Time) {
-	for _, c := range m.usage[id] {
-		c.refund(amount, at)
+// refundReserved returns an unused amount to the windows that a name had at the reservation, of which
+// the first is the reservation's own. A later window may have only a part of that charge. It gets back
+// as much as the own window did, but ends no lower than the usage of that, capped at its limit.
+func (m *Model) refundReserved(id limitID, windows []Limit, amount int64, at time.Time) {
+	later := m.laterWindows(id, windows)
+	ownUsage := func() int64 {
+		i := slices.IndexFunc(m.usage[id], func(c *counter) bool { return c.limit.sameWindow(windows[0]) })
+		if i < 0 || len(later) == 0 {
+			return 0
+		}
+		return m.usage[id][i].roundedUp(math.MaxInt64)
 	}
+	before := ownUsage()
+	for _, c := range m.usage[id] {
+		if !slices.Contains(later, c) {
+			c.refund(amount, at)
+		}
+	}
+	after := ownUsage()
+	for _, c := range later {
+		if lowest := min(after, c.limit.capacity()); before > after {
+			c.refund(max(c.roundedUp(lowest+before-after)-lowest, 0), at)
+		}
+	}
+}
+
+// laterWindows returns the counters of a name that are in none of the given windows.
+func (m *Model) laterWindows(id limitID, windows []Limit) []*counter {
+	return slices.DeleteFunc(slices.Clone(m.usage[id]), func(c *counter) bool {
+		return slices.ContainsFunc(windows, c.limit.sameWindow)
+	})
 }
 
 func (c *counter) refund(amount int64, at time.Time) {
@@ -145,6 +168,15 @@ func (c *counter) isAtMost(n *big.Rat) bool {
 		}
 	}
 	return c.most.Cmp(n) <= 0
+}
+
+// roundedUp returns the usage in whole tokens, capped at a limit.
+func (c *counter) roundedUp(limit int64) int64 {
+	n := min(ceil(c.least), limit)
+	for n < limit && !c.isAtMost(rat(n)) {
+		n++
+	}
+	return n
 }
 
 // timeUntil returns how long the usage, at one of its bounds, takes to fall to a level.
