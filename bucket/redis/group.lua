@@ -806,6 +806,8 @@ if server_clock then
 	now = t[1] * 1000000 + t[2]
 end
 
+-- The fields to load, in the order in which stored will have them: 1 to 5 are those below, and i + 5 is
+-- limit i. From n + 6 on follow the client, or the reservation, its attempt and its alias.
 local fields = {"t@", "u@", "o@", "r@", "b@"}
 for i = 1, n do
 	local tag, name, cost = next_arg(), next_arg(), number()
@@ -829,6 +831,7 @@ local function stored_limits()
 	end
 	return texts
 end
+-- A booking without limits uses the stored ones.
 if n == 0 then
 	for i, e in ipairs(stored_limits()) do
 		limits[i], fields[i + 5], n = {tag = e.tag, cost = 0, keeps = true}, e.tag, i
@@ -1499,6 +1502,8 @@ if checks and stored[1] and (missing or other or count ~= n) then
 	if reserved then refund_before_change() end
 	if missing or count ~= n then inactive.keep_removed() end
 end
+
+-- Load the states, then apply expiries, the reservation update and refunds.
 for i = 1, n do
 	states[i] = inactive and checks and inactive.resume(limits[i], stored[i + 5]) or
 		restore(limits[i], stored[i + 5], from)
@@ -1542,6 +1547,8 @@ if undo and (releases or booking and booking.verb == "drop") and outstanding == 
 	end
 	undo = nil
 end
+
+-- Decide: the group admits the request if every cost fits.
 for i = 1, n do
 	local l = limits[i]
 	spends = spends or l.cost > 0
@@ -1588,6 +1595,7 @@ if action == "give" and chunk > 0 then
 	end
 end
 
+-- Append each state to the reply, charge it, and collect the field updates.
 local reply = {forgotten and admits + 2 or admits, now}
 local ttl = 0
 local updates = {"t@", format("%.0f", now)}
@@ -1668,6 +1676,7 @@ ttl = max(ttl, new_min_expiry - now, inactive and inactive.time_to_full() or 0)
 -- 0 makes the next check search for other limits
 local counted = (checks or not stored[1]) and n or missing and 0 or count
 if counted ~= count then updates[#updates + 1], updates[#updates + 2] = "n@", counted end
+-- Write only if something has changed. A group that needs no storage is deleted.
 if action == "take" and admits == 1 and spends or stored[1] and changed and checks or
 	action == "debit" and spends and not duplicate or
 	(action == "give" or action == "refund") and stored[1] or hold_expired or booked and (once or admits == 1) then
