@@ -57,7 +57,7 @@ func TestForgetKey(t *testing.T) {
 		forget(ann, 2, 3)
 		forget(ann, 2, 3) // nothing has changed
 		ann.DryRun = false
-		if f := forget(ann, 2, 3); !strings.Contains(strings.Join(f.Stays, "\n"), "limits of a key of policy keys") {
+		if f := forget(ann, 2, 3); !strings.Contains(strings.Join(f.Stays, "\n"), "an override of policy keys") {
 			t.Errorf("%q does not say what was not found for a secret", f.Stays)
 		}
 		forget(KeyToForget{Policy: "keys", Parts: []string{"ann", "sesame"}}, 1, 0)

@@ -86,7 +86,7 @@ func TestStrictReserveRefuses(t *testing.T) {
 		_, err := nodes[0].Reserve(ctx, policy.ReserveRequest{Request: policy.Request{Policy: "rough", Key: "a"}})
 		_, again := nodes[0].Check(ctx, policy.Request{Policy: "rough", Key: "a", ID: "r1", Costs: outTokens(1)})
 		for _, err := range []error{err, again} {
-			if !errors.Is(err, policy.ErrInvalid) || !strings.Contains(err.Error(), "leave store out") {
+			if !errors.Is(err, policy.ErrInvalid) || !strings.Contains(err.Error(), "remove store from") {
 				t.Errorf("%v", err)
 			}
 		}

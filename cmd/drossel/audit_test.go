@@ -48,7 +48,7 @@ func TestAuditCommand(t *testing.T) {
 		{"forget-key api", 1, []string{"want a policy and the parts"}},
 		{"forget-key --attr user", 1, []string{"NAME=VALUE"}},
 		{"forget-key api ann --dry-run", 0, []string{"would be removed: the counters for the key ann of policy api"}},
-		{"forget-key api ann --keep-counts", 0, []string{"remains: what was counted, under a hash"}},
+		{"forget-key api ann --keep-counts", 0, []string{"remains: the key's counts, which are stored under its hash"}},
 		{"forget-key --attr user=ann --json", 0, []string{`"parts":["ann"],"limits":false,"counted":true`}},
 		{"forget-key --attr user=ann --json", 0, []string{`"counted":false`}},
 		{"forget-key none ann", 1, []string{"unknown policy"}},

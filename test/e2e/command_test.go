@@ -220,7 +220,7 @@ func TestForget(t *testing.T) {
 	alive, dead := nodes[0], nodes[1]
 	forget := func(name string) result { return run(t, "members", "forget", name, "--addr", alive.http) }
 	forget("n3").wants(t, 1, `no such member: "n3"`, `has ["n1" "n2"]`)
-	forget("n1").wants(t, 1, "n1 is the node that was asked")
+	forget("n1").wants(t, 1, "n1 cannot remove itself")
 	dead.kill(t)
 	const why = "n1 has no quorum: 1 of 2 members acknowledges it, and it needs 2; n2 has been silent for"
 	waitFor(t, "n1 to wait", func() bool {

@@ -31,7 +31,7 @@ policies:
 	run(t, "forget-key", "--attr", "user=ann", "--dry-run", "--addr", d.http).wants(t, 0, "would be removed: the counters for the key ann of policy split")
 	r := run(t, "forget-key", "--attr", "user=ann", "--addr", d.http)
 	r.wants(t, 0, "removed: the counters for the key ann of policy month", "of policy shared", "of policy split")
-	if strings.Contains(r.stdout, "what was counted, under a hash") {
+	if strings.Contains(r.stdout, "the key's counts, which are stored under its hash") {
 		t.Errorf("%s says that something stays which is removed", r.stdout)
 	}
 	d.terminate(t)

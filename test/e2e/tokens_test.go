@@ -56,7 +56,7 @@ func TestTokens(t *testing.T) {
 	if got := newWeb(t).metrics(t, n1)["drossel_open_to_anybody"]; got != 1 {
 		t.Errorf("the metric says %v while everybody may change the policies, want 1", got)
 	}
-	run(t, "token", "new", "shop", "--addr", h1).wants(t, 1, "the first token has to have the role admin")
+	run(t, "token", "new", "shop", "--addr", h1).wants(t, 1, "the first access token must have the role admin")
 
 	made := func(r result) string {
 		t.Helper()

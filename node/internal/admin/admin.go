@@ -67,9 +67,10 @@ type Commands struct {
 
 // New returns the commands of a node, and registers their calls and goroutines with cl.
 func New(cl *cluster.Cluster, cfg Config) *Commands {
+	automatic := newAutomaticBreakers(cl, cfg)
 	c := &Commands{
 		Audit:     newAudit(cl, cfg.Audit),
-		Breakers:  &Breakers{cl: cl, log: cfg.Audit, rules: cfg.Rules, syncer: cfg.Breakers, automatic: newAutomaticBreakers(cl, cfg)},
+		Breakers:  &Breakers{cl: cl, log: cfg.Audit, rules: cfg.Rules, syncer: cfg.Breakers, automatic: automatic},
 		Tokens:    &Tokens{cl: cl, log: cfg.Audit, syncer: cfg.Tokens, parts: cfg.Partitions, ready: cfg.Ready},
 		Policies:  &Policies{cl: cl, log: cfg.Audit, syncer: cfg.Policies},
 		Members:   newMembers(cl, cfg.Audit, cfg.Partitions),

@@ -51,8 +51,8 @@ func (a *APIKeys) Set(ctx context.Context, keys []policy.APIKey) []policy.KeyRes
 	previous, policies := previousEntries(ctx, a.store, entries), a.rules.Load().Policies
 	for i, r := range a.store.Set(ctx, entries) {
 		if r.Err == nil {
-			was, known := previous[entries[i].ID]
-			r.Unchanged = known && was.Text == entries[i].Text
+			old, known := previous[entries[i].ID]
+			r.Unchanged = known && old.Text == entries[i].Text
 			r.Warning, r.Err = whyIneffective(policies, &keys[indexes[i]])
 		}
 		results[indexes[i]] = r

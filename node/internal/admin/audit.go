@@ -25,7 +25,7 @@ type auditRequest struct {
 }
 
 // errNoAuditLog is what users see of a member whose version has no audit log.
-var errNoAuditLog = errors.New("it is of an earlier version, which does not record changes: update it")
+var errNoAuditLog = errors.New("it runs an older version, which has no audit log: upgrade it")
 
 // AuditPage converts to node.AuditPage, which documents the fields.
 type AuditPage struct {
@@ -105,7 +105,7 @@ func (a *Audit) HandOff(ctx context.Context) {
 	}
 	if len(records) > 0 {
 		a.log.Import(records)
-		a.cl.Log.Debug("no other node keeps the record of what was changed through this one", "records", len(records))
+		a.cl.Log.Debug("could not hand off the audit log to another node", "records", len(records))
 	}
 }
 

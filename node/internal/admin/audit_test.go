@@ -58,7 +58,7 @@ func TestMergeAudit(t *testing.T) {
 func TestAuditNamesMissingMembers(t *testing.T) {
 	page := mergeAudit(nil, map[string]error{"old": cluster.ErrUnknownCall, "down": transport.ErrNotConnected}, 1)
 	want := map[string]string{
-		"old":  "it is of an earlier version, which does not record changes: update it",
+		"old":  "it runs an older version, which has no audit log: upgrade it",
 		"down": transport.ErrNotConnected.Error(),
 	}
 	if !maps.Equal(page.Missing, want) {

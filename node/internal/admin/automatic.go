@@ -11,7 +11,8 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// automaticBreakers reads and closes the breakers that protect has opened. Each is at the owner of its key.
+// automaticBreakers reads and closes the breakers that protect has opened. Each is at the owner of
+// its key.
 type automaticBreakers struct {
 	cl     *cluster.Cluster
 	rules  *rules.Active
@@ -51,7 +52,8 @@ func (a *automaticBreakers) serve(_ transport.Hello, q automaticQuery) (map[stri
 	return open, nil
 }
 
-// gather asks all members, and adds their replies to s. It asks nobody unless a policy has protect.
+// gather asks all members, and adds their replies to s. It does nothing unless a policy has
+// protect.
 func (a *automaticBreakers) gather(ctx context.Context, q automaticQuery, s *BreakerStatus) {
 	if len(a.limits(q)) == 0 {
 		return

@@ -91,8 +91,8 @@ func (b *Breakers) change(ctx context.Context, action string, next breakers.Brea
 	}
 	previous, known := b.syncer.Of(next.Policy)
 	if !known && len(b.syncer.All()) >= maxBreakers {
-		return BreakerStatus{}, fmt.Errorf("%w: the cluster remembers breakers of %d policies, and takes no more: "+
-			"block this one with rate: 0/s", policy.ErrInvalid, maxBreakers)
+		return BreakerStatus{}, fmt.Errorf("%w: the cluster already has breakers for %d policies, which is the maximum: "+
+			"block this policy with rate: 0/s instead", policy.ErrInvalid, maxBreakers)
 	}
 	s := b.persistAndReport(next.Policy, b.syncer.Change(context.WithoutCancel(ctx), next, b.cl.Others()))
 	if !next.Open {

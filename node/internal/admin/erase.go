@@ -93,7 +93,7 @@ func (e *Eraser) Erase(ctx context.Context, q KeyToForget) (f ForgottenKeys, err
 	}
 	f.Stays = found.missedOverrides
 	if q.KeepCounts {
-		f.Stays = append(f.Stays, "what was counted, under a hash of the key, until its limits are full again")
+		f.Stays = append(f.Stays, "the key's counts, which are stored under its hash until its limits have refilled")
 	} else {
 		f.Stays = append(f.Stays, found.missedCounts...)
 		for _, req := range found.alternatives {
@@ -106,7 +106,7 @@ func (e *Eraser) Erase(ctx context.Context, q KeyToForget) (f ForgottenKeys, err
 	who := access.WhoOf(ctx)
 	who.Reason = "" // it may name the customer
 	if f.APIKeys, err = e.revokeAPIKeys(access.WithWho(ctx, who), q); err != nil {
-		f.Stays = append(f.Stays, fmt.Sprintf("API keys in the limits store, which were not reached: %v", err))
+		f.Stays = append(f.Stays, fmt.Sprintf("API keys in the limits store, which could not be revoked: %v", err))
 	}
 	if n := e.apiKeys.listedFor(q.Attribute, q.Value); n > 0 {
 		f.Stays = append(f.Stays, fmt.Sprintf("API keys in the policy file (%d), which still work: remove them there", n))
@@ -115,8 +115,8 @@ func (e *Eraser) Erase(ctx context.Context, q KeyToForget) (f ForgottenKeys, err
 		return f, unknownPolicy
 	}
 	f.Stays = append(f.Stays,
-		"the key in policies, and in their editions before, if an override there names it",
-		"what is in the data directories of nodes that do not run, in backups by drossel state export, and in logs of your own")
+		"the key in the policies and their older revisions, if an override there names it",
+		"the data directories of stopped nodes, backups made with drossel state export, and your own logs")
 	if !q.DryRun {
 		r := audit.Record{Action: audit.KeyForget, Name: q.Policy, Outcome: audit.Done}
 		if slices.ContainsFunc(f.Keys, func(k ForgottenKey) bool { return k.Error != "" }) {

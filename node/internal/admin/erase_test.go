@@ -61,7 +61,7 @@ func TestEraseCountsOfUnreachableOwner(t *testing.T) {
 			t.Errorf("gave up after %v, want %v", took, ownerTimeout)
 		}
 		for _, k := range f.Keys {
-			if !strings.Contains(k.Error, "what was counted is still there") {
+			if !strings.Contains(k.Error, "the counts were not erased") {
 				t.Fatalf("got %+v, want an error", k)
 			}
 		}

@@ -154,7 +154,7 @@ func (c *countEraser) eraseInRedis(ctx context.Context, all []locations, f *Forg
 				case errors.Is(err, central.ErrCannotForget):
 					unsupported.Do(func() { f.Stays = append(f.Stays, err.Error()) })
 				case err != nil:
-					f.Keys[i].fail(fmt.Errorf("what was counted in Redis is still there: %w", err))
+					f.Keys[i].fail(fmt.Errorf("the counts in Redis were not erased: %w", err))
 				case counted:
 					f.Keys[i].Counted = true
 				}
@@ -169,7 +169,7 @@ func (c *countEraser) eraseInRedis(ctx context.Context, all []locations, f *Forg
 func (c *countEraser) eraseOnMembers(
 	ctx context.Context, q countsRequest, results map[bucket.ID]*ForgottenKey, budget time.Duration,
 ) time.Duration {
-	cause := fmt.Errorf("%w: no node decides for the key now, or it can't be reached: try again", policy.ErrUnavailable)
+	cause := fmt.Errorf("%w: the key has no owner, or its owner is unreachable: try again", policy.ErrUnavailable)
 	for deadline := c.cl.Elapsed() + budget; ; {
 		changed := c.cl.Changed()
 		replies, errs := forgetCounts.Gather(ctx, c.cl, q)
@@ -178,8 +178,7 @@ func (c *countEraser) eraseOnMembers(
 		}
 		budget = deadline - c.cl.Elapsed()
 		if id := olderMember(errs); id != "" {
-			cause = fmt.Errorf("%s may decide for the key, and is of an earlier version, "+
-				"which can't forget what was counted: update it", id)
+			cause = fmt.Errorf("%s may own the key, but runs an older version that cannot erase counts: upgrade it", id)
 			break
 		}
 		if budget <= 0 || c.cl.AwaitChange(ctx, changed, deadline) != nil {
@@ -187,7 +186,7 @@ func (c *countEraser) eraseOnMembers(
 		}
 	}
 	for _, id := range q.IDs {
-		results[id].fail(fmt.Errorf("what was counted is still there: %w", cause))
+		results[id].fail(fmt.Errorf("the counts were not erased: %w", cause))
 	}
 	return budget
 }

@@ -19,7 +19,7 @@ var forgetMember = cluster.Call[[]byte, cluster.None]{Method: transport.Forget}
 // ErrNotMember is wrapped by the error of Members.Forget if the member cannot be removed.
 var ErrNotMember = errors.New("no such member")
 
-var errStaticCluster = errors.New("this node's members never change: it has nothing to do with ownership")
+var errStaticCluster = errors.New("this node has a fixed member list, so members cannot be removed")
 
 // Members edits the member list of a dynamic cluster.
 type Members struct {
@@ -53,11 +53,11 @@ func (m *Members) Forget(ctx context.Context, id string) error {
 	}
 	switch {
 	case id == m.cl.Name:
-		return fmt.Errorf("%w to be forgotten: %s is the node that was asked; ask another one", ErrNotMember, id)
+		return fmt.Errorf("%w to remove: %s cannot remove itself; send the command to another node", ErrNotMember, id)
 	case !removed:
-		return fmt.Errorf("%w: %q; the list of %s has %q", ErrNotMember, id, m.cl.Name, listed)
+		return fmt.Errorf("%w: %q; the member list of %s has %q", ErrNotMember, id, m.cl.Name, listed)
 	}
-	m.cl.Log.Warn("an operator has removed a member from the list; no action is needed, and drossel audit says who it was",
+	m.cl.Log.Warn("an operator removed a member; no action is needed, and drossel audit shows who did it",
 		"member", id)
 	m.log.Add(access.WhoOf(ctx), audit.Record{Action: audit.MemberForget, Outcome: audit.Done, Name: id})
 	return nil

@@ -69,7 +69,7 @@ func (o *Overrides) plan(
 		if needsCurrent(k.Text) {
 			e, found := current[c.id]
 			if !found {
-				c.Err = fmt.Errorf("%w: the node that decides for the key can't be reached: try again", policy.ErrUnavailable)
+				c.Err = fmt.Errorf("%w: the key's owner is unreachable: try again", policy.ErrUnavailable)
 				continue
 			}
 			c.Was = e.Text
@@ -91,8 +91,8 @@ func (o *Overrides) resolve(set *rules.Set, k *policy.KeyLimits, c *plannedChang
 		return nil
 	}
 	if v := p.For(req); v != p && v.Enforced() == nil && v.InFlight() == nil {
-		return fmt.Errorf("%w: policy %s has an override for the key by which nothing limits it, "+
-			"so that no node asks what else it has: take that out of the policy first", policy.ErrInvalid, k.Policy)
+		return fmt.Errorf("%w: policy %s has an override that makes the key unlimited, so nodes never look up "+
+			"its stored limits: remove that override from the policy first", policy.ErrInvalid, k.Policy)
 	}
 	in := resolveInput{policy: k.Policy, current: c.Was, requested: k.Text}
 	in.finalized = o.cl.Finalized(cluster.ExactAccounting)
@@ -104,7 +104,7 @@ func (o *Overrides) resolve(set *rules.Set, k *policy.KeyLimits, c *plannedChang
 		case err != nil:
 			r.err = fmt.Errorf("%w: %w", policy.ErrInvalid, err)
 		case r.text == "":
-			r.err = fmt.Errorf("%w: a text with nothing in it: leave it out to have the key get what its policy gives it",
+			r.err = fmt.Errorf("%w: the override is empty: omit the text to give the key its policy's limits",
 				policy.ErrInvalid)
 		}
 		o.resolved.put(set, in, r)

@@ -45,16 +45,17 @@ func (o *Overrides) Set(ctx context.Context, keys []policy.KeyLimits) []policy.K
 	results := o.write(ctx, b, o.stamps(keys, b, previous)...)
 	records := make([]audit.Record, len(b.entries))
 	for i, e := range b.entries {
-		// The key of a deleted policy has no name here, because only the policy tells which parts are secret.
+		// The key of a deleted policy has no name here, because only the policy tells which parts
+		// are secret.
 		r := audit.Record{
 			Action: audit.LimitsSet, Name: keys[b.indexes[i]].Policy, Key: redactKey(&b.names[i]), After: auditText(e.Text),
 		}
 		if e.Text == "" {
 			r.Action = audit.LimitsRemove
 		}
-		if was, ok := previous[e.ID]; ok {
-			r.Before = auditText(was.Text)
-			results[b.indexes[i]].Unchanged = was.Text == e.Text
+		if old, ok := previous[e.ID]; ok {
+			r.Before = auditText(old.Text)
+			results[b.indexes[i]].Unchanged = old.Text == e.Text
 		}
 		r.Outcome, r.Detail = outcomeOfWrite(results[b.indexes[i]].Err)
 		records[i] = r
@@ -93,8 +94,8 @@ func (o *Overrides) stamps(
 	for i, e := range b.entries {
 		k := &keys[b.indexes[i]]
 		if r, err := set.Rule(k.Policy); err == nil {
-			was, known := previous[e.ID]
-			for _, tag := range r.Gains(requestFor(k), was.Text, e.Text, known) {
+			old, known := previous[e.ID]
+			for _, tag := range r.Gains(requestFor(k), old.Text, e.Text, known) {
 				stamps = append(stamps, keylimits.Stamp(o.cl.Sibling(e.ID, tag)))
 			}
 		}
@@ -112,7 +113,9 @@ func (o *Overrides) write(ctx context.Context, b *overrideBatch, stamps ...trans
 }
 
 // previousEntries returns what entries will replace, except where the owners reply too late.
-func previousEntries(ctx context.Context, store *keylimits.Limits, entries []transport.Entry) map[bucket.ID]transport.Entry {
+func previousEntries(
+	ctx context.Context, store *keylimits.Limits, entries []transport.Entry,
+) map[bucket.ID]transport.Entry {
 	if len(entries) == 0 {
 		return nil
 	}

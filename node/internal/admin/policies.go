@@ -43,7 +43,7 @@ func (p *Policies) RecordOwn(before, after *policy.Set, from policy.Source) {
 		r.Via = from.String()
 	}
 	if revision := p.syncer.State().InForce(); revision != nil {
-		r.Detail = "edition " + revision.String() + " goes first"
+		r.Detail = "revision " + revision.String() + " takes precedence"
 	}
 	p.log.Add(access.Who{}, r)
 }

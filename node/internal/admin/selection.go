@@ -63,12 +63,13 @@ func selectKeys(ctx context.Context, o *Overrides, q KeyToForget) (*selection, e
 // addComposite adds the matching keys of a policy whose keys have several parts. It finds only keys
 // with overrides, because the others are not stored by name.
 func (s *selection) addComposite(ctx context.Context, o *Overrides, name string, p *policy.Policy, q KeyToForget) error {
-	s.missedCounts = append(s.missedCounts, fmt.Sprintf("what was counted by policy %s, unless a key has limits of its own: "+
-		"it lies under a hash of the whole key (%s), and goes when the limits are full again; "+
-		"to remove it now, name each whole key: drossel forget-key %s PART...", name, strings.Join(p.Key, ", "), name))
+	s.missedCounts = append(s.missedCounts, fmt.Sprintf(
+		"the counts of policy %s, except for keys with overrides: they are stored under a hash of the whole key (%s) "+
+			"until the limits have refilled; to erase them now, name each whole key: drossel forget-key %s PART...",
+		name, strings.Join(p.Key, ", "), name))
 	if p.Attribute(q.Attribute).Hash {
 		s.missedOverrides = append(s.missedOverrides,
-			fmt.Sprintf("limits of single keys of policy %s: %s is a secret there, so name each whole key", name, q.Attribute))
+			fmt.Sprintf("overrides of policy %s: %s is secret there, so name each whole key", name, q.Attribute))
 		return nil
 	}
 	at := partIndex(p, q.Attribute)
@@ -82,7 +83,7 @@ func (s *selection) addComposite(ctx context.Context, o *Overrides, name string,
 			case !o.sameKey(name, k.Parts, withPart(k.Parts, at, q.Value)):
 			case slices.Contains(k.Secret, true):
 				s.missedOverrides = append(s.missedOverrides,
-					fmt.Sprintf("limits of a key of policy %s: another part of it is a secret, so name the whole key", name))
+					fmt.Sprintf("an override of policy %s: another part of its key is secret, so name the whole key", name))
 			default:
 				s.keys = append(s.keys, policy.KeyLimits{Policy: name, Parts: k.Parts})
 			}

@@ -72,14 +72,15 @@ func (t *Tokens) Create(ctx context.Context, token access.Token, force bool) (te
 		first = b.IsEmpty()
 		switch {
 		case first && !force && (token.Role != access.Admin || len(token.Networks) > 0 || !token.Ends.IsZero()):
-			return nil, fmt.Errorf("%w: the first token has to have the role admin, from anywhere and without an end, "+
-				"or nobody could make another: as soon as there is one, each caller from another machine needs his own",
+			return nil, fmt.Errorf("%w: the first access token must have the role admin, no address restriction and "+
+				"no expiry, or nobody could create another: once a token exists, every remote caller needs one",
 				ErrTokenInUse)
 		case len(b.Named(token.Name, token.Made)) > 0:
-			return nil, fmt.Errorf("%w: there is a token %q already: choose another name, or revoke it first",
+			return nil, fmt.Errorf("%w: an access token named %q already exists: choose another name, or revoke it first",
 				ErrTokenInUse, token.Name)
 		case len(b.Records()) >= maxTokens:
-			return nil, fmt.Errorf("%w: there are %d tokens, with those that were revoked", ErrTokenInUse, maxTokens)
+			return nil, fmt.Errorf("%w: the cluster has the maximum of %d access tokens, including revoked ones",
+				ErrTokenInUse, maxTokens)
 		}
 		return []access.Record{r}, nil
 	})
@@ -100,9 +101,9 @@ func (t *Tokens) Revoke(ctx context.Context, name string, force bool) (TokenChan
 		found := b.Named(name, now)
 		switch {
 		case len(found) == 0:
-			return nil, fmt.Errorf("%w as %.100q, or it is revoked already", ErrNoToken, name)
+			return nil, fmt.Errorf("%w: %.100q does not exist or is already revoked", ErrNoToken, name)
 		case !force && b.HasAdmin(now, nil) && !b.HasAdmin(now, found):
-			return nil, fmt.Errorf("%w: this is the last token with the role admin: make another one first, or force it",
+			return nil, fmt.Errorf("%w: this is the last token with the role admin: create another one first, or force it",
 				ErrTokenInUse)
 		}
 		for i := range found {

@@ -39,9 +39,9 @@ func (e *Engine) start(ctx context.Context, k *key, now bucket.Instant, d *polic
 	}
 }
 
-// finish waits for the owner's answer, and asks again while the key has other limits or is about to get
-// another owner. When the time is up the fallback decides. The error is that of ctx, or says that the
-// request is invalid under the key's override.
+// finish waits for the owner's answer. It retries if the owner reports an override or the key is
+// about to move to another owner. At the deadline, the fallback decides. The error is ctx.Err(), or
+// reports that the request is invalid under the key's override.
 func (e *Engine) finish(ctx context.Context, k *key, req *policy.Request, d *policy.Decision) error {
 	for {
 		if k.call != nil {
@@ -63,7 +63,7 @@ func (e *Engine) finish(ctx context.Context, k *key, req *policy.Request, d *pol
 				return nil
 			}
 		case k.rerouted(e.cl): // no need to wait, and with fixed members nothing would end the wait
-		case e.isBarred(k.Plan) || !e.cl.OwnerExpected(k.view, k.Partition, k.until):
+		case e.failsClosedNow(k.Plan) || !e.cl.OwnerExpected(k.view, k.Partition, k.until):
 			e.noteTimeout(k)
 			e.fallBack(k, d)
 			return nil
@@ -79,7 +79,7 @@ func (e *Engine) finish(ctx context.Context, k *key, req *policy.Request, d *pol
 // noteTimeout records a check that is left to the fallback although its owner is connected.
 func (e *Engine) noteTimeout(k *key) {
 	now, v := e.cl.Elapsed(), k.view
-	if k.shadow || len(v.Members) < 2 || e.isBarred(k.Plan) {
+	if k.shadow || len(v.Members) < 2 || e.failsClosedNow(k.Plan) {
 		return
 	}
 	switch link := v.Link(k.Partition); {
@@ -99,13 +99,14 @@ func (k *key) rerouted(cl *cluster.Cluster) bool {
 		cl.Elapsed() < k.until
 }
 
-// isBarred reports whether a plan admits nothing, because it fails closed and this node has no quorum.
-func (e *Engine) isBarred(pl *rules.Plan) bool { return pl.FailsClosed() && e.cl.InMinority() }
+// failsClosedNow reports whether a plan admits nothing, because it fails closed and this node has
+// no quorum.
+func (e *Engine) failsClosedNow(pl *rules.Plan) bool { return pl.FailsClosed() && e.cl.InMinority() }
 
 // askTable asks this node's own bucket. It leaves k undecided if the node may not decide, for example
 // while it hands the partition off.
 func (e *Engine) askTable(k *key, now bucket.Instant, d *policy.Decision) {
-	if !e.cl.HasAuthority(now) || k.Plan.FailsClosed() && e.cl.InMinority() { // isBarred, without its call
+	if !e.cl.HasAuthority(now) || k.Plan.FailsClosed() && e.cl.InMinority() { // failsClosedNow, inlined
 		return
 	}
 	if !k.takes() {
@@ -141,14 +142,15 @@ func (e *Engine) applyToTable(k *key, now bucket.Instant, d *policy.Decision) {
 		e.onRefusal(k, a, d)
 		return
 	}
-	if k.settled, k.has = a.Status == transport.Gone, booking.Amounts(a.Cells); k.hold != nil && a.Decision.Allowed {
+	k.settled, k.bookedAmounts = a.Status == transport.Gone, booking.Amounts(a.Cells)
+	if k.hold != nil && a.Decision.Allowed {
 		k.hold.place, k.hold.expires = heldInTable, now+bucket.Instant(a.Life)
 	}
 	k.decide(d, a.Decision, int(a.Which), policy.Owner, rules.ByOwner, e.cl.Name)
 }
 
-// onRefusal handles an answer that is not a decision. Unless it marks k done or stale, another owner has
-// to be asked.
+// onRefusal handles an answer that is not a decision. If k is neither done nor stale afterwards,
+// the caller must retry at another owner.
 func (e *Engine) onRefusal(k *key, a transport.Answer, d *policy.Decision) {
 	switch a.Status {
 	case transport.OtherLimits:
@@ -162,18 +164,18 @@ func (e *Engine) onRefusal(k *key, a transport.Answer, d *policy.Decision) {
 	}
 }
 
-// A leasePayment is what a lease holds for a reservation.
+// A leasePayment holds the leased tokens that back a reservation.
 type leasePayment struct {
 	held  leasecache.Held
 	costs []int64       // of each limit
 	at    time.Duration // on the timer clock
 }
 
-// askLease decides with what the key's owner has granted this node, if it can.
+// askLease decides with a lease or deny lease from the key's owner, if this node holds one.
 func (e *Engine) askLease(k *key, owner *peers.Peer, now bucket.Instant, d *policy.Decision) {
 	pl := k.Plan
 	if !pl.Leased || k.queued || k.look || k.refund || k.booking != nil && !k.leaseMayPay ||
-		e.cl.Stage() != cluster.Running || e.isBarred(pl) {
+		e.cl.Stage() != cluster.Running || e.failsClosedNow(pl) {
 		return
 	}
 	if k.wantsLease = true; e.Leases.Len() == 0 {
@@ -190,7 +192,7 @@ func (e *Engine) askLease(k *key, owner *peers.Peer, now bucket.Instant, d *poli
 	switch a, limit, verdict := e.Leases.Check(owner, &k.ID, pl.Group, now, k.Cost, costs, held, &k.demand); verdict {
 	case lease.Forward:
 	case lease.Spent:
-		if k.paid = payment; k.hold != nil {
+		if k.payment = payment; k.hold != nil {
 			k.hold.place, k.hold.expires = heldInLease, now+bucket.Instant(k.hold.life)
 		}
 		k.decide(d, a, limit, policy.Lease, rules.ByLease, e.cl.Name)
@@ -212,7 +214,7 @@ func (e *Engine) askOwner(ctx context.Context, k *key, d *policy.Decision) {
 		return
 	}
 	now := e.cl.Elapsed()
-	if k.peer = k.view.Link(k.Partition); k.peer == nil || now >= k.until || e.isBarred(k.Plan) {
+	if k.peer = k.view.Link(k.Partition); k.peer == nil || now >= k.until || e.failsClosedNow(k.Plan) {
 		return
 	}
 	c := e.cl.Peers.NewCall()
@@ -247,11 +249,13 @@ func (e *Engine) receive(ctx context.Context, k *key, req *policy.Request, d *po
 		a.Status, k.settled = transport.Decided, true
 	}
 	if a.Status != transport.Decided || int(a.Which) >= len(k.Plan.Limits) {
-		if a.Status != transport.OtherLimits && a.Status != transport.Aliased && (a.Status != transport.Full || !k.hasID()) {
+		isFault := a.Status != transport.OtherLimits && a.Status != transport.Aliased &&
+			(a.Status != transport.Full || !k.hasID())
+		if isFault {
 			e.cl.Faults.Count(a.Status)
 		}
 		if e.onRefusal(k, a, d); a.Status == transport.Unreachable {
-			if e.abandonHold(k, peer); k.refund && sent { // it may have been applied, and must not be twice
+			if e.abandonHold(k, peer); k.refund && sent { // the refund may have been applied, so do not retry it
 				e.fallBack(k, d)
 			}
 		}
@@ -265,7 +269,7 @@ func (e *Engine) receive(ctx context.Context, k *key, req *policy.Request, d *po
 		peer.Answered(took)
 		e.learnLease(k, peer, req, &a)
 	}
-	if k.has = booking.Amounts(a.Cells); k.hold != nil && a.Decision.Allowed {
+	if k.bookedAmounts = booking.Amounts(a.Cells); k.hold != nil && a.Decision.Allowed {
 		k.hold.heldBy(e.cl, peer, a.By, asked+bucket.Instant(a.Life))
 	}
 	k.decide(d, a.Decision, int(a.Which), policy.Owner, rules.ByPeer, node)

@@ -14,24 +14,25 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/rules"
 )
 
-// Stage 6 for reservations and request IDs. Each key books the cost under the request's number, which
-// makes a repetition idempotent. If one key denies, this attempt is dropped at the others.
+// Stage 6 for reservations and request IDs. Each key books the cost under the request's number,
+// which makes retries idempotent. If one key denies, the attempt is dropped at the other keys.
 
-// bookLegs decides a request by all its legs, and counts it. delay is the time that it spent in queues.
-// If the request was admitted before under how.Alias, that becomes its number. est is nil for a check.
+// bookLegs decides a request by all its legs, and counts it. delay is the time that it spent in
+// queues. If the request was already admitted under op.Alias, *number is set to that alias. est is
+// nil for a check.
 func (e *Engine) bookLegs(
-	ctx context.Context, ls legs, how booking.Request, number *uint64, est *estimate, d *policy.Decision,
+	ctx context.Context, ls legs, op booking.Request, number *uint64, est *estimate, d *policy.Decision,
 ) (delay time.Duration, err error) {
-	if e.spellings.wasAdmittedBefore(ctx, ls, record.Identity{Number: *number, Alias: how.Alias}) {
-		*number = how.Alias
+	if e.spellings.wasAdmittedBefore(ctx, ls, record.Identity{Number: *number, Alias: op.Alias}) {
+		*number = op.Alias
 		e.spellings.respell(ls, true)
 	}
-	out, err := e.inTurn(ctx, ls, bookedAs{*number, how.Life}, func() (outcome, error) {
-		out, err := e.bookEstimated(ctx, ls, how, *number, est)
+	out, err := e.inTurn(ctx, ls, bookedAs{*number, op.Life}, func() (outcome, error) {
+		out, err := e.bookEstimated(ctx, ls, op, *number, est)
 		if ls.areAliased() {
-			*number = how.Alias
-			e.spellings.respell(ls, how.Alias == e.cl.RequestNumber(ls[0].req.ID))
-			out, err = e.bookEstimated(ctx, ls, how, *number, est)
+			*number = op.Alias
+			e.spellings.respell(ls, op.Alias == e.cl.RequestNumber(ls[0].req.ID))
+			out, err = e.bookEstimated(ctx, ls, op, *number, est)
 		}
 		if err == nil && !out.admitted && ls.forgetID() {
 			return e.holdAndCommit(ctx, ls)
@@ -39,7 +40,7 @@ func (e *Engine) bookLegs(
 		return out, err
 	})
 	if err == nil {
-		if out.admitted && *number == how.Alias {
+		if out.admitted && *number == op.Alias {
 			e.spellings.describeRespelled(ctx, ls)
 		}
 		e.conclude(ls, out, d)
@@ -49,13 +50,13 @@ func (e *Engine) bookLegs(
 }
 
 // bookAll books all legs or none. Redis is asked only if all other legs have admitted.
-func (e *Engine) bookAll(ctx context.Context, ls legs, how booking.Request, number uint64) (outcome, error) {
+func (e *Engine) bookAll(ctx context.Context, ls legs, op booking.Request, number uint64) (outcome, error) {
 	e.releaseClaims(ls) // of an earlier attempt
-	how.Try = rand.Uint64()
+	op.Try = rand.Uint64()
 	until := e.deadlineOf(ctx, ls)
 	for i := range ls {
-		if ls[i].prepareBooking(how, number); ls[i].Plan.IsStrict() && !ls[i].unlimited { // until it is asked
-			ls[i].standAside()
+		if ls[i].prepareBooking(op, number); ls[i].Plan.IsStrict() && !ls[i].unlimited { // until it is asked
+			ls[i].abstain()
 		}
 	}
 	if len(ls) == 1 { // nearly always
@@ -83,20 +84,20 @@ func (e *Engine) bookAll(ctx context.Context, ls legs, how booking.Request, numb
 }
 
 // prepareBooking resets a leg for a new attempt.
-func (l *leg) prepareBooking(how booking.Request, number uint64) {
-	if l.isCharge() && how.IsCheck() {
-		how.Verb, how.Charge = booking.Settle, true
+func (l *leg) prepareBooking(op booking.Request, number uint64) {
+	if l.isCharge() && op.IsCheck() {
+		op.Verb, op.Charge = booking.Settle, true
 	}
-	if how.Number = number ^ l.ID.Lo; l.part >= rules.InFlight {
-		how.InFlight, how.Life = true, booking.CallQuiet
+	if op.Number = number ^ l.ID.Lo; l.part >= rules.InFlight {
+		op.InFlight, op.Life = true, booking.CallQuiet
 	}
-	if l.hold, l.aliased, l.forgotten = nil, false, false; how.Alias != 0 {
-		how.Alias ^= l.ID.Lo
+	if l.hold, l.aliased, l.forgotten = nil, false, false; op.Alias != 0 {
+		op.Alias ^= l.ID.Lo
 	}
-	how.Try = cmp.Or(l.useTurn(), how.Try)
-	l.booking, l.paid, l.has, l.done, l.until = &how, nil, "", false, 0
+	op.Try = cmp.Or(l.useTurn(), op.Try)
+	l.booking, l.payment, l.bookedAmounts, l.done, l.until = &op, nil, "", false, 0
 	// A request with an ID may be repeated at another node, so the owner has to know of it.
-	l.leaseMayPay = l.part == rules.Enforced && l.req.ID == "" && how.Verb == booking.Ask
+	l.leaseMayPay = l.part == rules.Enforced && l.req.ID == "" && op.Verb == booking.Ask
 }
 
 // bookConcurrently books the selected legs.
@@ -111,7 +112,8 @@ func (e *Engine) bookConcurrently(ctx context.Context, ls legs, selected func(*l
 }
 
 // bookSlots books the concurrency limits that had to wait for their keys' overrides. until is the
-// deadline of the other legs, which may have used it up. So these get up to half a deadline more.
+// deadline of the other legs. Since those may have used it up, the slots get up to half a deadline
+// more.
 func (e *Engine) bookSlots(ctx context.Context, ls legs, until time.Duration) {
 	own := e.ownersUntil(ls, e.deadlineOf(ctx, ls))
 	for i := range ls {
@@ -152,21 +154,22 @@ func (e *Engine) applyAnyOverride(ctx context.Context, l *leg) error {
 	return e.applyLegOverride(l)
 }
 
-// confirm completes a booking once all legs have answered. It remembers an acknowledged one, delivers one
-// that the fallback admitted, and drops the attempt wherever a denied request may have been booked.
+// confirm completes a booking once all legs have answered. It tracks a booking that the owner
+// acknowledged, and queues one that the fallback admitted for delivery. If the request was denied,
+// it drops the attempt wherever it may have been booked.
 func (e *Engine) confirm(l *leg, admitted bool) {
 	if l.unlimited || l.booking == nil {
 		return
 	}
-	if l.paid != nil && !admitted {
-		e.Leases.End(&l.paid.held, e.cl.Now(), false)
+	if l.payment != nil && !admitted {
+		e.Leases.End(&l.payment.held, e.cl.Now(), false)
 		return
 	}
 	u := reservations.NewUpdate(&l.Key, l.booking)
 	switch booked := admitted && l.admits(); {
-	case l.paid != nil:
-		u.Paid, u.PaidAt = l.paid.costs, l.paid.at
-		e.Reservations.Leased.Add(u, l.paid.held)
+	case l.payment != nil:
+		u.Paid, u.PaidAt = l.payment.costs, l.payment.at
+		e.Reservations.Leased.Add(u, l.payment.held)
 	case booked && l.part >= rules.InFlight: // Issue renews the slot
 	case booked && !l.d.Degraded:
 		e.Reservations.Acknowledged(u)

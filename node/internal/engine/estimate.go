@@ -10,15 +10,15 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/rules"
 )
 
-// An estimate is what a reservation holds. It is cut to what the limits can ever admit, so that only
-// known costs are denied with Never.
+// An estimate is the cost that a reservation holds. It is capped at the capacity of the limits, so
+// that only known costs are denied with Never.
 type estimate struct {
 	kind                 uint64           // see estimates.KindOf
 	stated, known, costs map[string]int64 // by unit
 }
 
-// estimate sets est.costs by the limits of the legs, with the overrides that this node knows, and prices
-// the legs by that.
+// estimate computes est.costs from the limits of the legs and the cached overrides, and prices the
+// legs with the result.
 func (e *Engine) estimate(ls legs, est *estimate) error {
 	var buf [8]policy.Hold
 	holds := buf[:0]
@@ -47,30 +47,32 @@ func (e *Engine) estimate(ls legs, est *estimate) error {
 	return est.price(ls)
 }
 
-// needsEstimate reports whether the key has turned out to have other limits than its estimate assumes.
+// needsEstimate reports whether the key's limits turned out to differ from those that its estimate
+// assumes.
 func (k *key) needsEstimate() bool { return k.assumed != nil && k.assumed != k.Plan }
 
 func (ls legs) needEstimate() bool {
 	return ls.any(func(l *leg) bool { return l.needsEstimate() })
 }
 
-// bookEstimated is bookAll, and repeats that with a new estimate if an owner reports an override.
+// bookEstimated calls bookAll, and retries with a new estimate if an owner reports an override.
 func (e *Engine) bookEstimated(
-	ctx context.Context, ls legs, how booking.Request, number uint64, est *estimate,
+	ctx context.Context, ls legs, op booking.Request, number uint64, est *estimate,
 ) (outcome, error) {
 	for {
-		if ls.needEstimate() { // at first, a queue may have reported one
+		if ls.needEstimate() { // before the first attempt, a queue may have reported an override
 			if err := e.estimate(ls, est); err != nil {
 				return outcome{}, err
 			}
 		}
-		if out, err := e.bookAll(ctx, ls, how, number); err != nil || out.admitted || !ls.needEstimate() {
+		if out, err := e.bookAll(ctx, ls, op, number); err != nil || out.admitted || !ls.needEstimate() {
 			return out, err
 		}
 	}
 }
 
-// lower lowers the cost of a unit, but not below 1 or its known cost. It reports whether that changed it.
+// lower lowers the cost of a unit, but not below 1 or its known cost. It reports whether the cost
+// changed.
 func (est *estimate) lower(unit string, to int64) bool {
 	to = max(to, est.known[unit], 1)
 	if unit == policy.Requests || est.costs[unit] <= to {
@@ -80,21 +82,21 @@ func (est *estimate) lower(unit string, to int64) bool {
 	return true
 }
 
-// lowerToBooked lowers the estimate of a repeated reservation to what the first one has booked, so that
-// the answer promises no more.
+// lowerToBooked lowers the estimate of a repeated reservation to what the original booked, so that
+// the answer does not promise more than that.
 func (est *estimate) lowerToBooked(ls legs) {
 	var asked map[string]int64
 	for i := range ls {
 		l := &ls[i]
-		has, _ := l.has.Split(len(l.Plan.Limits))
-		if has == nil || l.shadow {
+		booked, _ := l.bookedAmounts.Split(len(l.Plan.Limits))
+		if booked == nil || l.shadow {
 			continue
 		}
 		if asked == nil {
 			asked = maps.Clone(est.costs)
 		}
 		for j, cost := range l.Plan.AllCosts(l.Cost, l.Each) {
-			if has[j] == 0 || has[j] >= cost {
+			if booked[j] == 0 || booked[j] >= cost {
 				continue
 			}
 			units := []string{l.Plan.Limits[j].Unit}
@@ -102,7 +104,7 @@ func (est *estimate) lowerToBooked(ls legs) {
 				units = l.Plan.Policy.PricedUnits()
 			}
 			for _, unit := range units { // costs are proportional to tokens
-				hi, lo := bits.Mul64(uint64(asked[unit]), uint64(has[j]))
+				hi, lo := bits.Mul64(uint64(asked[unit]), uint64(booked[j]))
 				tokens, _ := bits.Div64(hi, lo, uint64(cost))
 				est.lower(unit, int64(tokens))
 			}
@@ -110,8 +112,8 @@ func (est *estimate) lowerToBooked(ls legs) {
 	}
 }
 
-// price prices the legs. A limit of money may afford each unit but not their sum: then the estimate is
-// halved until it fits.
+// price prices the legs. A monetary limit may afford each unit but not their sum. In that case the
+// estimate is halved until it fits.
 func (est *estimate) price(ls legs) error {
 	for {
 		tooMuch := false

@@ -16,19 +16,21 @@ import (
 // both numbers recognizes a repetition by its alias. This file covers requests whose former booking is
 // elsewhere: in the bucket of another spelling, or in another shard in Redis.
 
-// repeatsFor is how long after finalizing a request may repeat one from before. Clocks may differ.
-const repeatsFor = booking.IDWindow + time.Minute
+// repeatWindow is how long after finalizing a request may still repeat one from before it. The
+// extra minute allows for clock skew.
+const repeatWindow = booking.IDWindow + time.Minute
 
-// wasAdmittedBefore reports whether a request was admitted before the upgrade was finalized, at a place
-// that its legs no longer ask. If not, a node that has yet to learn of the finalizing will not admit it there.
+// wasAdmittedBefore reports whether a request was admitted before the upgrade was finalized, in a
+// bucket or shard that its legs no longer use. If it was not, the lookup also fences that place: a
+// node that has yet to learn of the finalizing cannot admit the request there.
 func (s *spellings) wasAdmittedBefore(ctx context.Context, ls legs, id record.Identity) bool {
-	if ls[0].req.ID == "" || !s.e.cl.FinalizedWithin(repeatsFor) {
+	if ls[0].req.ID == "" || !s.e.cl.FinalizedWithin(repeatWindow) {
 		return false
 	}
-	if id.Number == s.e.cl.RequestNumber(ls[0].req.ID) { // it was located and numbered just before
+	if id.Number == s.e.cl.RequestNumber(ls[0].req.ID) { // it was numbered just before finalizing
 		return false
 	}
-	s.respell(ls, false) // it may have been located just before
+	s.respell(ls, false) // it may have been located just before finalizing
 	for i := range ls {
 		l := &ls[i]
 		if l.shadow || l.Plan.Protects || l.Plan.Inline || l.isFormerSlot {
@@ -66,8 +68,8 @@ func (s *spellings) bareID(l *leg) bucket.ID {
 	return s.e.cl.BucketID(text)
 }
 
-// respell gives the legs the buckets in which a request was admitted before: as it spells its API key, or
-// those of the bare key. A leg that has its turn in a queue stays there.
+// respell points the legs at the buckets of the API key as the request spells it, if asSent is set,
+// and otherwise at those of the bare key. A leg that has its turn in a queue keeps its bucket.
 func (s *spellings) respell(ls legs, asSent bool) {
 	for i := range ls {
 		switch l := &ls[i]; {
@@ -86,7 +88,8 @@ func (s *spellings) respell(ls legs, asSent bool) {
 	}
 }
 
-// describeRespelled makes the legs of an admitted repetition describe the buckets that have their usage now.
+// describeRespelled updates the decisions of an admitted retry to describe the buckets that now
+// hold the usage.
 func (s *spellings) describeRespelled(ctx context.Context, ls legs) {
 	for i := range ls {
 		l := &ls[i]
@@ -96,7 +99,7 @@ func (s *spellings) describeRespelled(ctx context.Context, ls legs) {
 		k := key{Key: rules.Key{Plan: l.Plan, ID: s.bareID(l), Cost: 1}, look: true, shadow: true}
 		k.Partition = s.e.cl.PartitionOf(k.ID)
 		k.until, _ = s.e.cl.Until(ctx)
-		if d, err := s.e.askAside(ctx, &k); err == nil && !d.Degraded {
+		if d, err := s.e.askStandalone(ctx, &k); err == nil && !d.Degraded {
 			d.Allowed, d.Never, d.RetryAfter = true, false, 0
 			l.d = d
 		}
@@ -104,8 +107,8 @@ func (s *spellings) describeRespelled(ctx context.Context, ls legs) {
 }
 
 // withFormerSlots adds a leg for the slots under "Bearer KEY". Slots cannot move, because their
-// reservations name their bucket. So while requests from before finalizing may run, new ones need a slot in
-// both buckets.
+// reservations name their bucket. So while requests from before finalizing may run, new ones need a
+// slot in both buckets.
 func (s *spellings) withFormerSlots(ls legs) legs {
 	cl := s.e.cl
 	if !cl.FinalizedWithin(reservations.MaxLife) {

@@ -26,7 +26,7 @@ func (e *Engine) checkIdempotent(ctx context.Context, req *policy.Request, d *po
 		return e.bill(ctx, set, nil, nil, req, d)
 	}
 	refuse, err := e.Usage.Check(set, nil, nil, id, req, d)
-	if refuse { // it keeps its tokens, because its repetition is not charged again
+	if refuse { // no refund, because a retry is not charged again
 		*d = e.Usage.Refusal(d.Policy, req)
 	}
 	return err
@@ -44,11 +44,11 @@ func (e *Engine) takeOnce(
 	if id = record.Identify(e.cl, set, record.Check, req, nil); err != nil || len(ls) == 0 {
 		return id, err
 	}
-	how := booking.Request{Verb: booking.Ask, State: booking.Settled, Valid: booking.IDWindow, Alias: id.Alias}
+	op := booking.Request{Verb: booking.Ask, State: booking.Settled, Valid: booking.IDWindow, Alias: id.Alias}
 	if len(ls) > 1 { // one key may deny what another has admitted, and a settlement is final
-		how.State = booking.Begun
+		op.State = booking.Begun
 	}
-	_, err = e.bookLegs(ctx, ls, how, &id.Number, nil, d)
+	_, err = e.bookLegs(ctx, ls, op, &id.Number, nil, d)
 	if err == nil && e.reportForgotten(ls, d) {
 		return record.Identity{}, nil
 	}
@@ -98,8 +98,9 @@ func (ls legs) areAliased() bool {
 // hasID reports whether the owner has to remember the request ID of a check or a refund.
 func (k *key) hasID() bool { return k.once != 0 || k.booking != nil && k.booking.IsCheck() }
 
-// forgetID handles an owner whose memory is full, and reports whether the request ID may be the reason. A
-// refund or a charge is sent again without it. A check counts as denied, so that its other keys drop it.
+// forgetID handles an owner whose memory is full, and reports whether the request ID may be the
+// reason. A refund or a charge is retried without the ID. A check counts as denied, so that its
+// other keys drop it.
 func (k *key) forgetID(d *policy.Decision) bool {
 	switch {
 	case !k.hasID():
@@ -117,8 +118,8 @@ func (k *key) forgetID(d *policy.Decision) bool {
 	return true
 }
 
-// forgetID makes the legs those of a plain check if one could not book it, and reports whether it did.
-// Charges keep their bookings, so they are not applied twice.
+// forgetID turns the legs into those of a plain check if an owner had no memory for the request ID,
+// and reports whether it did. Charges keep their bookings, so that they are not applied twice.
 func (ls legs) forgetID() bool {
 	if !ls.any(func(l *leg) bool { return l.forgotten && !l.isCharge() }) {
 		return false
@@ -131,8 +132,8 @@ func (ls legs) forgetID() bool {
 	return true
 }
 
-// reportForgotten marks and counts an admitted request whose ID is not remembered, and reports whether
-// it is one.
+// reportForgotten reports whether a request was admitted without its ID being remembered. If so, it
+// marks the decision as degraded and counts it.
 func (e *Engine) reportForgotten(ls legs, d *policy.Decision) bool {
 	if !d.Allowed || !ls.any(func(l *leg) bool { return l.forgotten && !l.shadow }) {
 		return false

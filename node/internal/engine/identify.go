@@ -18,7 +18,7 @@ import (
 // Stage 1. If the policies have api_keys, the key of a request determines its user before any policy is
 // looked up. A request without a valid key is denied, unless it is exempt.
 
-// A KeyStore holds what is stored for single keys: API keys and overrides.
+// A KeyStore holds per-key data: API keys and overrides.
 type KeyStore interface {
 	// OwnAPIKey looks up an API key without asking another node, if it can.
 	OwnAPIKey(id bucket.ID, hash policy.KeyHash) (k *policy.APIKey, v policy.KeyVerdict, ok bool)
@@ -44,8 +44,8 @@ func (noStore) Get(context.Context, bucket.ID) (transport.Entry, string, error) 
 
 func (noStore) Move(context.Context, []keylimits.Move) error { return nil }
 
-// identify gives a request that has attributes those of its user, and reports whether its API key
-// decided it.
+// identify adds the attributes of the API key's user to a request. It reports whether the request
+// is already decided because its API key is not valid.
 func (e *Engine) identify(ctx context.Context, set *rules.Set, req *policy.Request, d *policy.Decision) (decided bool) {
 	if set.Policies.APIKeys() != nil && e.apiKeys.identify(ctx, set, req, d) {
 		return true
@@ -98,8 +98,9 @@ func (a *apiKeys) identify(ctx context.Context, set *rules.Set, req *policy.Requ
 	return decided
 }
 
-// noteStored tells the rules if an API key was stored again after the check of a refund, or so shortly
-// before it that a node may still have used its former tier. That is assumed if its owner does not answer.
+// noteStored notifies the rules if an API key was rewritten after the check that is being refunded,
+// or so shortly before it that a node may still have used the key's former tier. If the key's owner
+// does not answer, noteStored assumes that it was.
 func (a *apiKeys) noteStored(ctx context.Context, set *rules.Set, h policy.KeyHash, checkedAgo time.Duration) {
 	id := a.storeID(h)
 	ctx, cancel := context.WithTimeout(ctx, a.cl.LookupTimeout(ctx, a.cl.PartitionOf(id))/2)

@@ -30,7 +30,7 @@ type key struct {
 	hasAgo  bool             // the refund says when the cost was taken
 
 	shadow      bool // the answer is reported but not enforced
-	verdictOnly bool // of an admission, nobody reads more than Decision.Allowed
+	verdictOnly bool // if the check is admitted, the caller reads only Decision.Allowed
 	queued      bool // it came through the key's queue, so it must not use a lease
 
 	// Progress.
@@ -52,16 +52,16 @@ type key struct {
 	sent         uint8         // how often an owner was asked for the booking, up to 2
 	claims       uint8         // slots that the fallback has claimed
 
-	at       bucket.Instant  // when start was called, or 0
-	until    time.Duration   // the deadline for owners; 0 until one is needed
-	takenAt  bucket.Instant  // for a refund with Ago: when the cost was taken
-	demand   lease.Demand    // this node's demand, for the owner
-	sampler  *rules.Sampler  // learns the decision, or nil
-	base     *rules.Plan     // the plan without the override, or nil
-	assumed  *rules.Plan     // the plan that a reservation's estimate is cut to, or nil
-	override string          // what a stale key's owner reported; "" if there is no override any more
-	has      booking.Amounts // what the owner has booked of a reservation that is repeated
-	paid     *leasePayment   // what a lease holds for the booking
+	at            bucket.Instant  // when start was called, or 0
+	until         time.Duration   // the deadline for owners; 0 until one is needed
+	takenAt       bucket.Instant  // for a refund with Ago: when the cost was taken
+	demand        lease.Demand    // this node's demand, for the owner
+	sampler       *rules.Sampler  // learns the decision, or nil
+	base          *rules.Plan     // the plan without the override, or nil
+	assumed       *rules.Plan     // the plan that a reservation's estimate assumes, or nil
+	override      string          // what a stale key's owner reported; "" if there is no override any more
+	bookedAmounts booking.Amounts // for a repeated reservation: what the owner has already booked
+	payment       *leasePayment   // the leased tokens that back the booking, or nil
 
 	// The latest attempt to ask the owner.
 	view     *cluster.View
@@ -75,11 +75,11 @@ type key struct {
 // takes reports whether the operation is a plain take.
 func (k *key) takes() bool { return k.hold == nil && k.booking == nil && !k.look && !k.refund }
 
-// isCharge reports whether the cost is charged whatever the limits say.
+// isCharge reports whether the cost is charged regardless of the limits.
 func (k *key) isCharge() bool { return k.booking != nil && k.booking.Verb == booking.Settle }
 
-// cacheOneIn is the fraction of checks whose key is added to the plan's cache: so small that keys which
-// come once cost nothing, and large enough for hot ones.
+// One in cacheOneIn checks adds its key to the plan's cache. That is rare enough for one-off keys
+// to cost nothing, and frequent enough to cache hot keys.
 const cacheOneIn = 256
 
 // locate fills in the bucket, the cost and the operation of a request under a plan.
@@ -138,11 +138,11 @@ func (e *Engine) Locate(pl *rules.Plan, req *policy.Request) (rules.Key, error) 
 	return k.Key, err
 }
 
-// chargeValid is how long an owner remembers a charge, which may be sent again if its answer was lost.
-const chargeValid = 10 * time.Second
+// chargeTTL is how long an owner remembers a charge, which is retried if its answer was lost.
+const chargeTTL = 10 * time.Second
 
 func newCharge() *booking.Request {
-	return &booking.Request{Verb: booking.Settle, Charge: true, Number: rand.Uint64(), Valid: chargeValid}
+	return &booking.Request{Verb: booking.Settle, Charge: true, Number: rand.Uint64(), Valid: chargeTTL}
 }
 
 // price computes the cost of a request under k.Plan.
@@ -204,7 +204,9 @@ func (k *key) operation(cl *cluster.Cluster, c *transport.Check) {
 
 // decide makes d the decision for the answer of one limit, and counts it. A refund or a charge is never
 // denied.
-func (k *key) decide(d *policy.Decision, a bucket.Decision, limit int, by policy.DecidedBy, counted rules.Decider, node string) {
+func (k *key) decide(
+	d *policy.Decision, a bucket.Decision, limit int, by policy.DecidedBy, counted rules.Decider, node string,
+) {
 	if k.refund || k.isCharge() {
 		a.Allowed, a.RetryAfter = true, 0
 	}

@@ -51,10 +51,11 @@ func (ls legs) isSimple() bool { return len(ls) == 1 && !ls[0].shadow && !ls[0].
 
 func (l *leg) admits() bool { return l.err == nil && l.d.Allowed }
 
-// standAside makes a leg that no bucket decides admit, and describe the request only if no other leg can.
-func (l *leg) standAside() { l.d = policy.Decision{Allowed: true, Remaining: bucket.MaxTokens} }
+// abstain makes a leg admit without asking a bucket. Its decision is reported only if no other leg
+// has one.
+func (l *leg) abstain() { l.d = policy.Decision{Allowed: true, Remaining: bucket.MaxTokens} }
 
-// yieldIfUnlimited lets any limited leg describe the request before this one.
+// yieldIfUnlimited ranks an unlimited leg last when the legs' decisions are merged.
 func (l *leg) yieldIfUnlimited() {
 	if l.unlimited {
 		l.d.Remaining = bucket.MaxTokens

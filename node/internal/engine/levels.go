@@ -13,8 +13,8 @@ import (
 // levelTimeout is how long a report waits for an owner.
 const levelTimeout = 2 * time.Second
 
-// Levels returns the plan that a key has now, or nil if nothing limits it, and the state of each of its
-// limits, with money in billionths. It takes nothing, and does not count as a check.
+// Levels returns the current plan of a key, or nil if it is unlimited, and the state of each of its
+// limits, with money in billionths. It consumes nothing, and does not count as a check.
 func (e *Engine) Levels(ctx context.Context, r *rules.Rule, req policy.Request) (*rules.Plan, []policy.Decision, error) {
 	req.CheckOnly, req.Refund = true, false
 	pl := r.Plans(&req).Enforced
@@ -22,8 +22,8 @@ func (e *Engine) Levels(ctx context.Context, r *rules.Rule, req policy.Request) 
 		return nil, nil, nil
 	}
 	if pl.Policy.Strict.Shards > 1 {
-		return nil, nil, fmt.Errorf("%w: policy %s is divided into shards, so no place has its whole count: "+
-			"sum up its usage events", policy.ErrInvalid, pl.Name)
+		return nil, nil, fmt.Errorf("%w: policy %s is divided into shards, so its total count cannot be read: "+
+			"sum up its usage events instead", policy.ErrInvalid, pl.Name)
 	}
 	k, err := e.Locate(pl, &req)
 	if err == nil && !pl.IsStrict() {
@@ -53,16 +53,17 @@ func (e *Engine) level(ctx context.Context, of rules.Key, limit int) (d policy.D
 	k := key{Key: of, look: true, shadow: true, until: e.cl.Elapsed() + levelTimeout}
 	k.Cost, k.Each = 1, make([]int64, len(of.Plan.Limits))
 	k.Each[limit] = 1
-	d, err = e.askAside(ctx, &k)
+	d, err = e.askStandalone(ctx, &k)
 	if err == nil && (d.Degraded || k.switched || d.LimitName != of.Plan.Limits[limit].Name) {
-		err = fmt.Errorf("%w: whoever has the counts of this key can't be asked, or its limits are changing: try again",
+		err = fmt.Errorf("%w: the key's owner or Redis is unreachable, or its limits are changing: try again",
 			policy.ErrUnavailable)
 	}
 	return d, err
 }
 
-// askAside asks Redis or the owner about a key that belongs to no request, and waits until k.until.
-func (e *Engine) askAside(ctx context.Context, k *key) (d policy.Decision, err error) {
+// askStandalone asks Redis or the owner about a key outside of any request, and waits until
+// k.until.
+func (e *Engine) askStandalone(ctx context.Context, k *key) (d policy.Decision, err error) {
 	req := policy.Request{CheckOnly: k.look}
 	if k.Plan.IsStrict() {
 		err = e.askRedisOrFallBack(ctx, k, &req, k.until, &d)

@@ -24,9 +24,9 @@ const keepFormerFor = 24 * time.Hour
 // A usageMove names the buckets of one API key, or of one of its shards.
 type usageMove struct{ from, ledger, to bucket.ID }
 
-// moveUsage brings m.to up to date with the former bucket. Nodes that do so at the same time send the same
-// number, so the owner applies one of their charges, and only that node continues. If a later step fails,
-// the key is charged too much, and never too little.
+// moveUsage brings m.to up to date with the former bucket. Nodes that do so at the same time send
+// the same number, so the owner applies one of their charges, and only that node continues. If a
+// later step fails, the key is charged too much, and never too little.
 func (s *spellings) moveUsage(ctx context.Context, pl, uncapped *rules.Plan, m usageMove) error {
 	former, err := s.usage(ctx, uncapped, m.from)
 	if err != nil {
@@ -92,17 +92,18 @@ func drains(l *policy.Limit) bool {
 
 func isZero(costs []int64) bool { return slices.Max(costs) == 0 }
 
-// charge charges a bucket whatever its limits say, and reports whether the number was new to it.
+// charge charges a bucket regardless of its limits. It reports false if a charge with that number
+// was already applied.
 func (s *spellings) charge(ctx context.Context, pl *rules.Plan, id bucket.ID, costs []int64, number uint64) (bool, error) {
 	k := key{Key: s.keyOf(pl, id, costs), shadow: true, until: s.e.cl.Elapsed() + levelTimeout}
-	k.booking = &booking.Request{Verb: booking.Settle, Number: number, Valid: moveValid, Charge: true}
+	k.booking = &booking.Request{Verb: booking.Settle, Number: number, Valid: moveTTL, Charge: true}
 	if pl.IsStrict() {
 		b := reservations.NewUpdate(&k.Key, k.booking).ForRedis()
 		b.Timeout = levelTimeout
 		booked, err := s.e.Central.Book(ctx, pl.Central, b)
 		return !booked.Gone, err
 	}
-	d, err := s.e.askAside(ctx, &k)
+	d, err := s.e.askStandalone(ctx, &k)
 	if err == nil && !k.settled && (k.switched || d.Degraded) {
 		err = errMoveRefused
 	}
@@ -116,15 +117,15 @@ func (s *spellings) refund(ctx context.Context, pl *rules.Plan, id bucket.ID, co
 	}
 	k := key{Key: s.keyOf(pl, id, costs), refund: true, shadow: true, until: s.e.cl.Elapsed() + levelTimeout}
 	k.hasAgo, k.takenAt = ago > 0, s.e.cl.Now()-bucket.Instant(min(ago, rules.MaxAgo))
-	d, err := s.e.askAside(ctx, &k)
+	d, err := s.e.askStandalone(ctx, &k)
 	if err == nil && d.Degraded {
 		err = errMoveRefused
 	}
 	return err
 }
 
-// erase removes the usage of a bucket. Deleting a key in Redis would also lose its reservations and request
-// IDs, so that is only done if its policy has no refunds.
+// erase removes the usage of a bucket. In Redis it refunds the usage if the policy allows refunds,
+// because deleting the key would also lose its reservations and request IDs.
 func (s *spellings) erase(ctx context.Context, pl *rules.Plan, id bucket.ID, used []int64) error {
 	cl := s.e.cl
 	if isZero(used) {

@@ -60,7 +60,7 @@ func (e *Engine) revoke(ctx context.Context, set *rules.Set, replaced []string, 
 	refund := *req
 	refund.Refund = true
 	named, _ := set.Rule(req.Policy)
-	_ = e.checkMatching(ctx, set, named, replaced, &refund, new(policy.Decision)) // a failure only admits less later
+	_ = e.checkMatching(ctx, set, named, replaced, &refund, new(policy.Decision)) // a failed refund only under-admits
 	*d = e.Usage.Refusal(d.Policy, req)
 }
 

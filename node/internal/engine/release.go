@@ -8,10 +8,10 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// A denied request of several keys is answered only when the keys that admitted it have its cost back,
-// so that the caller's next request finds it there, at whichever node it arrives. That takes a second
-// round trip. An admitted request does not wait for its commit: a held cost counts like a committed
-// one, and a refund can return it.
+// A denied request with several keys is answered only after the keys that admitted it have released
+// its cost, so that the caller's next request finds those tokens, whichever node receives it. That
+// takes a second round trip. An admitted request does not wait for its commit: a held cost counts
+// like a committed one, and a refund can return it.
 
 // deadlineOf returns when a request with these legs has to be answered.
 func (e *Engine) deadlineOf(ctx context.Context, ls legs) time.Duration {
@@ -66,8 +66,9 @@ func (e *Engine) awaitReleases(ctx context.Context, ls legs, until time.Duration
 	}
 }
 
-// roundTrip sends a look to a peer, and returns a channel that is closed when it has ended. The end of a
-// hold has no answer, but no later check overtakes it.
+// roundTrip sends a look to a peer, and returns a channel that is closed when the look completes.
+// The end of a hold is not acknowledged, but messages to a peer stay in order, so the look's answer
+// confirms it.
 func (e *Engine) roundTrip(k *key, peer *peers.Peer, until time.Duration) <-chan struct{} {
 	done, g, conns := make(chan struct{}), k.Plan.Group, e.cl.Peers
 	g.Pin()

@@ -10,21 +10,24 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/rules"
 )
 
-// A repeated reservation has the keys of the original, also if a revision has given its request others.
+// A repeated reservation keeps the keys of the original, even if a newer policy revision gives the
+// request different keys.
 
-// matchOriginal makes legs stand aside whose keys were added after the reservation with a number was made.
-// It returns legs for the keys that the reservation has, and that are missing at present. They are not booked
-// again, but its ID has to name them, because they may be restored. If one of their policies is gone, original
-// is the latest set that had it, under which the reservation is billed.
+// matchOriginal aligns the legs of a repeated reservation with the original, which has the given
+// number. Legs whose keys were added since then are left out.
+//
+// missing holds the original's keys that the current policies lack. They are not booked again, but
+// the reservation ID must name them, because they may be restored. If the policy of such a key was
+// deleted, original is the latest set that had it, and the reservation is billed under that set.
 func (e *Engine) matchOriginal(
 	ctx context.Context, ls legs, req *policy.Request, number uint64,
 ) (missing legs, original *rules.Set) {
 	type revision struct {
-		lacked  []*leg // the legs that its set lacks
-		counted legs   // its own, without slots
+		absent  []*leg // the current legs that this revision lacks
+		counted legs   // the revision's own legs, without concurrency limits
 	}
 	var added []revision
-	latest := make(map[bucket.ID]*rules.Set) // that has a missing key
+	latest := make(map[bucket.ID]*rules.Set) // by missing key: the latest set that has it
 	for set := range e.Rules.Recent {
 		former := e.legsUnder(ctx, set, req)
 		for i := range former {
@@ -34,14 +37,15 @@ func (e *Engine) matchOriginal(
 				}
 			}
 		}
-		var lacked []*leg
+		var absent []*leg
 		for i := range ls {
-			if l := &ls[i]; !former.limits(l) && !l.Plan.Protects && !l.isFormerSlot {
-				lacked = append(lacked, l)
+			if l := &ls[i]; !former.covers(l) && !l.Plan.Protects && !l.isFormerSlot {
+				absent = append(absent, l)
 			}
 		}
-		if lacked != nil {
-			added = append(added, revision{lacked, slices.DeleteFunc(former, func(l leg) bool { return l.part >= rules.InFlight })})
+		if absent != nil {
+			counted := slices.DeleteFunc(former, func(l leg) bool { return l.part >= rules.InFlight })
+			added = append(added, revision{absent, counted})
 		}
 	}
 	isBooked := func(l leg) bool {
@@ -62,9 +66,9 @@ func (e *Engine) matchOriginal(
 		if len(r.counted) > 0 && !slices.ContainsFunc(r.counted, isBooked) {
 			continue
 		}
-		// If one of them is booked, the reservation is newer than that set.
-		if !slices.ContainsFunc(r.lacked, func(l *leg) bool { return isBooked(*l) }) {
-			for _, l := range r.lacked {
+		// If one of the added legs is booked, the reservation is newer than this revision.
+		if !slices.ContainsFunc(r.absent, func(l *leg) bool { return isBooked(*l) }) {
+			for _, l := range r.absent {
 				e.leaveOut(l)
 			}
 		}
@@ -79,16 +83,16 @@ func (e *Engine) leaveOut(l *leg) {
 	l.yieldIfUnlimited()
 }
 
-// hasOnlyOthers reports whether a repeated reservation has nothing of the leg's current limits, because its
-// own were renamed or removed. Renewing its slot would take one of these.
-func (l *leg) hasOnlyOthers() bool {
-	own, others := l.has.Split(len(l.Plan.Limits))
+// hasOnlyFormerLimits reports whether a repeated reservation is booked only under limits that have
+// since been renamed or removed. Renewing its slot would wrongly take a slot of the current limits.
+func (l *leg) hasOnlyFormerLimits() bool {
+	own, others := l.bookedAmounts.Split(len(l.Plan.Limits))
 	return len(others) > 0 && slices.Max(own) == 0
 }
 
-// limits reports whether ls has the key of l. The placeholder of a tier without concurrency limits does
-// not stand for a leg that has some.
-func (ls legs) limits(l *leg) bool {
+// covers reports whether ls has the key of l. The placeholder for a tier without concurrency limits
+// does not cover a leg that has such limits.
+func (ls legs) covers(l *leg) bool {
 	return ls.any(func(other *leg) bool { return other.ID == l.ID && (!other.Plan.LacksAll() || l.Plan.LacksAll()) })
 }
 

@@ -7,9 +7,10 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/rules"
 )
 
-// reportLimits returns the state of each rate limit and quota that an admitted reservation was charged
-// to. An owner's answer describes one limit, so it looks at the others, all at once and within one
-// deadline. It leaves out those that would cost a request to Redis or defeat a lease.
+// reportLimits returns the state of each rate limit and quota that an admitted reservation was
+// charged to. An owner's answer describes only one limit, so reportLimits looks at the others,
+// concurrently and within one deadline. It skips limits for which that would cost a request to
+// Redis or defeat a lease.
 func (e *Engine) reportLimits(ctx context.Context, ls legs) []policy.Decision {
 	type look struct {
 		key
@@ -24,7 +25,7 @@ func (e *Engine) reportLimits(ctx context.Context, ls legs) []policy.Decision {
 		if l.part != rules.Enforced || l.shadow || l.unlimited || l.d.Degraded {
 			continue
 		}
-		if limits = append(limits, l.d); l.paid != nil || l.Plan.IsStrict() {
+		if limits = append(limits, l.d); l.payment != nil || l.Plan.IsStrict() {
 			continue
 		}
 		for j := range l.Plan.Limits {
@@ -41,7 +42,7 @@ func (e *Engine) reportLimits(ctx context.Context, ls legs) []policy.Decision {
 	}
 	for _, k := range looks {
 		if k.call != nil {
-			_ = e.receive(ctx, &k.key, &policy.Request{CheckOnly: true}, &k.d) // then it is not done
+			_ = e.receive(ctx, &k.key, &policy.Request{CheckOnly: true}, &k.d) // after an error, k.done is false
 		}
 		if k.done && !k.d.Degraded && k.d.LimitName == k.name {
 			k.d.Allowed, k.d.Never, k.d.RetryAfter = true, false, 0

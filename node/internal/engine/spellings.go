@@ -25,17 +25,18 @@ const (
 	// recheckAfter is how long a node assumes that a former bucket stays empty. A reservation from before
 	// the upgrade may still be settled there.
 	recheckAfter = time.Minute
-	// retryMoveAfter replaces recheckAfter if an owner could not be asked.
+	// retryMoveAfter replaces recheckAfter if an owner was unreachable.
 	retryMoveAfter = 5 * time.Second
-	// moveValid is how long the owner recognizes the charge of a move, which several nodes may send at once.
-	moveValid = recheckAfter / 2
+	// moveTTL is how long the owner deduplicates the charge of a move, which several nodes may send
+	// at once.
+	moveTTL = recheckAfter / 2
 	// maxChecked bounds the keys in each shard of spellings.checked.
 	maxChecked = 1024
 )
 
 var (
 	eraseBucket    = cluster.Call[bucket.ID, cluster.None]{Method: transport.EraseBucket}
-	errMoveRefused = errors.New("an owner cannot be asked, or the key's limits are changing")
+	errMoveRefused = errors.New("an owner is unreachable, or the key's limits are changing")
 )
 
 // spellings locates the buckets of API keys.
@@ -51,8 +52,8 @@ func (s *spellings) init(e *Engine) {
 	})
 }
 
-// locate fills in the bucket of k. At most once in recheckAfter it first waits for a look at the former
-// bucket. If that fails, the request is decided without it.
+// locate fills in the bucket of k. At most once per recheckAfter, it first moves the contents of
+// the former bucket. If that fails, the request is decided without them.
 func (s *spellings) locate(ctx context.Context, k *key, req *policy.Request) (err error) {
 	cl := s.e.cl
 	if k.ID, err = apikeys.BucketID(cl, k.Plan.Policy, req); err != nil {
@@ -82,7 +83,7 @@ func (s *spellings) setChecked(id bucket.ID, until time.Duration) {
 	shard.Lock()
 	defer shard.Unlock()
 	if _, known := shard.ByID[id]; !known && len(shard.ByID) >= maxChecked {
-		for other := range shard.ByID { // any
+		for other := range shard.ByID { // evict an arbitrary entry
 			delete(shard.ByID, other)
 			break
 		}
@@ -117,7 +118,9 @@ func (s *spellings) move(ctx context.Context, pl *rules.Plan, to bucket.ID, req 
 }
 
 // moveShard is move for one shard. Only strict keys may have several.
-func (s *spellings) moveShard(ctx context.Context, pl *rules.Plan, req policy.Request, from, to bucket.ID, shard int) error {
+func (s *spellings) moveShard(
+	ctx context.Context, pl *rules.Plan, req policy.Request, from, to bucket.ID, shard int,
+) error {
 	var m usageMove
 	var part *rules.Plan
 	part, m.from = pl.Shard(from, shard)
@@ -154,7 +157,7 @@ func (s *spellings) isEmpty(ctx context.Context, pl *rules.Plan, id bucket.ID) (
 	}
 	k := key{Key: s.keyOf(pl, id, capacities), look: true, shadow: true}
 	k.until, _ = s.e.cl.Until(ctx)
-	d, err := s.e.askAside(ctx, &k)
+	d, err := s.e.askStandalone(ctx, &k)
 	if err == nil && d.Degraded {
 		err = errMoveRefused
 	}

@@ -53,7 +53,8 @@ func (e *Engine) CheckTogether(ctx context.Context, reqs []policy.Request) []pol
 	return results
 }
 
-// decide fills in the results. After an error, which is the request that caused it, or -1.
+// decide fills in the results. With an error, it returns the index of the request that caused it,
+// or -1.
 func (g *group) decide(ctx context.Context) (which int, err error) {
 	if which, err := g.findLegs(ctx); err != nil {
 		return which, err
@@ -65,7 +66,8 @@ func (g *group) decide(ctx context.Context) (which int, err error) {
 		}
 	}
 	for i := range g.reqs { // a refund denies nobody
-		if d := &g.results[i].Decision; !g.reqs[i].Refund && (d.DecidedBy == policy.MissingKey || isDecided(d) && !d.Allowed) {
+		d := &g.results[i].Decision
+		if !g.reqs[i].Refund && (d.DecidedBy == policy.MissingKey || isDecided(d) && !d.Allowed) {
 			g.legs.onlyLook()
 		}
 	}

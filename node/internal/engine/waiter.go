@@ -16,8 +16,8 @@ import (
 // A waiter is a request in the queue of one of its keys.
 type waiter struct {
 	*leg
-	givesUp    time.Duration // on the timer clock
-	later      time.Duration // how long it may wait in the queues after this one
+	deadline   time.Duration // on the timer clock
+	laterWait  time.Duration // how long it may wait in the queues after this one
 	waited     time.Duration
 	crowded    bool // other requests wait too
 	unanswered bool // no owner answered
@@ -33,8 +33,8 @@ func (l *leg) kind() transport.QueueKind {
 	return transport.ForTokens
 }
 
-// useTurn returns the number of the leg's turn once, and afterwards 0. The hold or booking carries that
-// number, from which the owner sees that the turn was used.
+// useTurn returns the number of the leg's turn on the first call, and 0 afterwards. The hold or
+// booking carries that number, which tells the owner that the turn was used.
 func (l *leg) useTurn() uint64 {
 	if l.turn == l.usedTurn {
 		return 0
@@ -58,7 +58,7 @@ func (w *wait) takeTurn(ctx context.Context, q *waiter) (ok bool, err error) {
 		w.tooLarge = true
 		return true, nil
 	}
-	turn, answered, err := w.Queues.Wait(ctx, r, w.since, q.givesUp)
+	turn, answered, err := w.Queues.Wait(ctx, r, w.since, q.deadline)
 	if took := w.cl.Elapsed() - begun; turn.Queued || !answered && took > w.cl.Deadline {
 		w.delayed, q.waited = true, q.waited+took
 	}
@@ -104,7 +104,7 @@ func (w *wait) request(q *waiter) *queues.Request {
 		r.Costs[i] = w.cost(q.ID, i)
 	}
 	if !q.Plan.Protects {
-		r.Life = q.later + min(w.cl.Deadline, time.Second) + holdSlack
+		r.Life = q.laterWait + min(w.cl.Deadline, time.Second) + holdSlack
 	}
 	if w.number != 0 {
 		r.Booking = w.number ^ q.ID.Lo
@@ -117,7 +117,7 @@ func (w *wait) request(q *waiter) *queues.Request {
 	return r
 }
 
-// describeTurn makes the decision of a leg that its queue alone decides.
+// describeTurn fills in the decision of a leg that is decided by its queue alone.
 func (w *wait) describeTurn(q *waiter, turn *transport.Turn) {
 	v, by, node := w.cl.View(), policy.Owner, w.cl.Name
 	switch owner := v.Owner(q.Partition); {
@@ -130,7 +130,7 @@ func (w *wait) describeTurn(q *waiter, turn *transport.Turn) {
 		q.by = rules.ByOwner
 	}
 	if turn.Verdict == transport.TurnGiven && turn.Refusal == 0 { // a backend's load means nothing to callers
-		q.standAside()
+		q.abstain()
 		q.d.Degraded, q.d.DecidedBy, q.d.Policy, q.d.Node, q.unlimited = q.unanswered, by, q.Plan.Name, node, true
 		return
 	}
@@ -144,14 +144,14 @@ func (w *wait) describeTurn(q *waiter, turn *transport.Turn) {
 	}
 }
 
-// plenty is for how many more such requests an uncontended key has room.
-const plenty = 32
+// A key is uncontended if it has room for headroom more requests of the same cost.
+const headroom = 32
 
-// hasPlenty reports whether the decision shows that nobody has to wait for the key. A token bucket must
-// also be half full, beyond what keep_back reserves.
-func (q *waiter) hasPlenty() bool {
+// hasHeadroom reports whether the decision shows that the key is uncontended. A token bucket must
+// also be half full, not counting what keep_back reserves.
+func (q *waiter) hasHeadroom() bool {
 	d, limit := &q.d, q.Plan.LimitNamed(q.d.LimitName)
-	if !d.Allowed || d.Degraded || q.crowded || limit < 0 || d.Remaining*q.Plan.Scale(limit)/plenty < q.CostOf(limit) {
+	if !d.Allowed || d.Degraded || q.crowded || limit < 0 || d.Remaining*q.Plan.Scale(limit)/headroom < q.CostOf(limit) {
 		return false
 	}
 	return q.Plan.Limits[limit].Algorithm != bucket.TokenBucket ||
