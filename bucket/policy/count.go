@@ -3,10 +3,10 @@ package policy
 import (
 	"fmt"
 	"regexp"
-	"strconv"
 	"strings"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
 )
 
 // ParseCount parses a whole number of tokens, 0 to bucket.MaxTokens. Digits may be separated by "_"
@@ -88,14 +88,8 @@ func (e *numberError) Error() string {
 
 func (e *numberError) Unwrap() error { return bucket.ErrInvalidLimit }
 
-// quoted quotes untrusted text for a message, and truncates it if it is long.
-func quoted(text string) string {
-	const maxBytes = 64
-	if len(text) > maxBytes {
-		return strconv.Quote(text[:maxBytes]) + "..."
-	}
-	return strconv.Quote(text)
-}
+// quoted is short for yamltext.Quote.
+func quoted(text string) string { return yamltext.Quote(text) }
 
 // groupedDigits matches a number with thousands separators: 1.000, 12,500,000, 1'000 or 1 000.
 var groupedDigits = regexp.MustCompile(`^[1-9][0-9]{0,2}(?:([.,'’ \x{a0}\x{202f}])[0-9]{3})+$`)

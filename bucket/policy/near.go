@@ -2,39 +2,18 @@ package policy
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/agnivade/levenshtein"
+	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
 )
 
-// nearest returns up to three known names that are similar to a mistyped name, quoted, closest
-// first. The work is bounded, because a client can send wrong names as fast as correct ones.
-func nearest(name string, known []string) []string {
-	const (
-		maxEdits      = 2 // a transposition counts as two
-		maxResults    = 3
-		maxCandidates = 200 // known names of similar length that are compared
-	)
-	if len(name) > MaxNameBytes {
-		return nil
+// nearest returns the known names that a mistyped name may stand for, quoted, closest first.
+func nearest(name string, known []string) (all []string) {
+	for _, suggestion := range yamltext.Suggestions(name, known) {
+		all = append(all, strconv.Quote(suggestion))
 	}
-	var near [maxEdits + 1][]string
-	left := maxCandidates
-	for _, k := range known {
-		if max(len(k)-len(name), len(name)-len(k)) > maxEdits {
-			continue
-		}
-		if left--; left < 0 {
-			break
-		}
-		if d := levenshtein.ComputeDistance(name, k); d <= maxEdits && d < min(len(k), len(name)) {
-			near[d] = append(near[d], strconv.Quote(k))
-		}
-	}
-	all := slices.Concat(near[:]...)
-	return all[:min(len(all), maxResults)]
+	return all
 }
 
 // listed quotes and joins the first ten names, and counts the rest.

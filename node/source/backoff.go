@@ -4,6 +4,8 @@ import (
 	"context"
 	"math/rand/v2"
 	"time"
+
+	"github.com/drossel-dev/drossel/node/internal/clock"
 )
 
 const (
@@ -22,12 +24,7 @@ type Backoff struct {
 func (b *Backoff) Wait(ctx context.Context) {
 	wait := max(b.next, minWait)
 	b.next = min(2*wait, maxWait)
-	timer := time.NewTimer(wait/2 + rand.N(wait/2))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	clock.Sleep(ctx, wait/2+rand.N(wait/2))
 }
 
 // Reset restarts the backoff after a successful attempt.

@@ -13,7 +13,7 @@ import (
 type Counts struct {
 	allowed, denied, failed, degraded atomic.Uint64
 	begin, extend, settle, cancel     callCounts
-	latency                           histogram
+	latency                           latencies
 	sampledTrace                      *SampledTrace // a pointer, so that Counts are comparable
 }
 

@@ -3,7 +3,6 @@ package door
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -45,9 +44,9 @@ type SampledTrace func(context.Context) (id [16]byte, sampled bool)
 // the listener starts serving.
 func (c *Counts) KeepExemplars(trace SampledTrace) { c.sampledTrace = &trace }
 
-type histogram struct {
-	sum     atomic.Int64
-	buckets [len(latencyBounds) + 1]atomic.Uint64
+// latencies is a listener's histogram, with an exemplar for each bucket.
+type latencies struct {
+	Histogram
 
 	mu        sync.Mutex // guards exemplars
 	exemplars [len(latencyBounds) + 1]Exemplar
@@ -68,12 +67,8 @@ func (c *Counts) observeCheck(ctx context.Context, start, waited time.Duration, 
 
 // observe records the latency of a call that started at the given uptime and ends now.
 func (c *Counts) observe(ctx context.Context, start time.Duration) {
-	h, took, i := &c.latency, max(0, uptime()-start), 0
-	for i < len(latencyBounds) && took > latencyBounds[i] {
-		i++
-	}
-	h.buckets[i].Add(1)
-	h.sum.Add(int64(took))
+	h, took := &c.latency, max(0, uptime()-start)
+	i := h.Observe(latencyBounds[:], took)
 	if c.sampledTrace == nil {
 		return
 	}
@@ -86,14 +81,10 @@ func (c *Counts) observe(ctx context.Context, start time.Duration) {
 // Latency returns a snapshot of the latency histogram.
 func (c *Counts) Latency() Latency {
 	h := &c.latency
-	l := Latency{Sum: time.Duration(h.sum.Load()), Buckets: make(map[time.Duration]uint64, len(latencyBounds))}
+	l := h.Snapshot(latencyBounds[:])
 	h.mu.Lock()
-	exemplars := h.exemplars
-	h.mu.Unlock()
-	for i, e := range exemplars {
-		if l.Count += h.buckets[i].Load(); i < len(latencyBounds) {
-			l.Buckets[latencyBounds[i]] = l.Count
-		}
+	defer h.mu.Unlock()
+	for _, e := range h.exemplars {
 		if !e.Began.IsZero() {
 			l.Exemplars = append(l.Exemplars, e)
 		}

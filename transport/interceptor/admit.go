@@ -17,6 +17,7 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/attributekey"
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
 	"github.com/drossel-dev/drossel/transport/internal/nested"
+	"github.com/drossel-dev/drossel/transport/internal/sleep"
 	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
@@ -108,7 +109,7 @@ func (l *limiter) enforce(ctx context.Context, method string, d *policy.Decision
 		}
 		return Deny(*d)
 	case d.Wait() > 0:
-		return await(ctx, d.Wait())
+		return status.FromContextError(sleep.For(ctx, d.Wait())).Err()
 	}
 	return nil
 }
@@ -188,12 +189,4 @@ func pushBack(ctx context.Context, wait time.Duration) {
 		ms = int64((min(wait, math.MaxInt32*time.Millisecond) + time.Millisecond - 1) / time.Millisecond)
 	}
 	_ = grpc.SetTrailer(ctx, metadata.MD{"grpc-retry-pushback-ms": {strconv.FormatInt(ms, 10)}})
-}
-
-// await sleeps for d. If ctx ends first, it returns the status error for the caller.
-func await(ctx context.Context, d time.Duration) error {
-	timer, cancel := context.WithTimeout(ctx, d)
-	defer cancel()
-	<-timer.Done()
-	return status.FromContextError(ctx.Err()).Err() // nil if only the timeout fired
 }

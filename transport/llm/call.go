@@ -57,21 +57,6 @@ type call struct {
 	isDraining   bool         // the call counts against Options.ReadOn
 }
 
-// await sleeps for d. It returns false if ctx ends first.
-func await(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return true
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // detached runs a Limiter request with a timeout, under a context that the caller cannot cancel.
 func (c *call) detached(do func(context.Context)) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.request.Context()), limiterTimeout)

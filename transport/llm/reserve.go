@@ -9,6 +9,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
+	"github.com/drossel-dev/drossel/transport/internal/sleep"
 	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
@@ -35,7 +36,7 @@ func (c *call) reserve(ctx context.Context) *rejection {
 		if r.DecidedBy != policy.Unknown {
 			c.limits = append([]policy.Decision{r.Decision}, r.Limits...)
 		}
-		if late = r.DenyIfLate(ctx, time.Now); !late && await(ctx, r.Wait()) {
+		if late = r.DenyIfLate(ctx, time.Now); !late && sleep.For(ctx, r.Wait()) == nil {
 			r, err = c.lim.Begin(ctx, c.id)
 			err = undecided.Err(&r.Decision, err)
 		}

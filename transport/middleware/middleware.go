@@ -2,7 +2,6 @@ package middleware
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/attributekey"
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
 	"github.com/drossel-dev/drossel/transport/internal/nested"
+	"github.com/drossel-dev/drossel/transport/internal/sleep"
 	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
@@ -132,7 +132,7 @@ func (l *limiter) admit(w http.ResponseWriter, r *http.Request, next http.Handle
 	case !d.Allowed:
 		inflight.Excuse(ctx)
 		l.opt.OnDeny(w, r, d)
-	case d.Wait() > 0 && !await(ctx, d.Wait()):
+	case d.Wait() > 0 && sleep.For(ctx, d.Wait()) != nil:
 		w.WriteHeader(http.StatusServiceUnavailable)
 	case outer == nil && call == nil && header != nil && l.handlers.Load() == 1:
 		// Fast path: the registry avoids copying the request for a new context.
@@ -153,18 +153,6 @@ func (l *limiter) fail(w http.ResponseWriter, r *http.Request, next http.Handler
 		return
 	}
 	l.opt.OnError(w, r, next, err)
-}
-
-// await sleeps for d. It returns false if ctx ends first.
-func await(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // Deny writes the default response to a denied request: status 429, a problem body of type

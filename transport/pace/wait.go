@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/internal/sleep"
 	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
@@ -80,8 +81,8 @@ func awaitResume(ctx context.Context, g *gate, dest string, deadline time.Time) 
 		if resumeAt.After(deadline) {
 			return &LimitedError{Decision: policy.Decision{RetryAfter: wait}, ByServer: true}
 		}
-		if err := sleep(ctx, jitter(wait, deadline.Sub(now), rand.Float64())); err != nil {
-			return err
+		if sleep.For(ctx, jitter(wait, deadline.Sub(now), rand.Float64())) != nil {
+			return contextError(ctx)
 		}
 	}
 }
@@ -118,21 +119,9 @@ func (o *Options) acquire(
 		if d.Never || retry > budget {
 			return chargedAt, 0, &LimitedError{Decision: d}
 		}
-		if err := sleep(ctx, jitter(retry, budget, rand.Float64())); err != nil {
-			return chargedAt, 0, err
+		if sleep.For(ctx, jitter(retry, budget, rand.Float64())) != nil {
+			return chargedAt, 0, contextError(ctx)
 		}
-	}
-}
-
-// sleep waits for d. It returns an error if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return contextError(ctx)
 	}
 }
 

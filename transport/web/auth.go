@@ -1,7 +1,6 @@
 package web
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/door"
 	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/internal/sleep"
 	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
 
@@ -193,17 +193,5 @@ func (a *authResponder) status(w http.ResponseWriter, status int) int {
 // disconnects first.
 func waitForTurn(w http.ResponseWriter, r *http.Request, wait time.Duration) bool {
 	beginWait(w, wait)
-	return await(r.Context(), wait)
-}
-
-// await sleeps for d. It returns false if ctx ends first.
-func await(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return sleep.For(r.Context(), wait) == nil
 }

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/agnivade/levenshtein"
+	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
 )
 
 // A parser strictly decodes JSON that has already been validated. Its recursion is bounded by the
@@ -119,17 +119,8 @@ func (p parser) raw() (raw json.RawMessage, err error) {
 // suggestField returns a hint for an unknown field: the closest known name, or else all known
 // names.
 func suggestField[T any](name string, known fields[T]) string {
-	const maxEdits, maxNameLen = 2, 32 // a name may be as long as the body
-	best, distance := "", maxEdits+1
 	names := slices.Sorted(maps.Keys(known))
-	if len(name) <= maxNameLen {
-		for _, k := range names {
-			if d := levenshtein.ComputeDistance(strings.ToLower(name), k); d < min(distance, len(k)) {
-				best, distance = k, d
-			}
-		}
-	}
-	if best != "" {
+	if best := yamltext.Suggestion(strings.ToLower(name), names); best != "" {
 		return "did you mean " + strconv.Quote(best) + "?"
 	}
 	return "known fields: " + strings.Join(names, ", ")
@@ -142,14 +133,8 @@ func joinPath(path, name string) string {
 	return path + "." + name
 }
 
-// quoted quotes untrusted text for an error message, and truncates it.
-func quoted(text string) string {
-	const limit = 64
-	if len(text) > limit {
-		return strconv.Quote(text[:limit]) + "..."
-	}
-	return strconv.Quote(text)
-}
+// quoted is short for yamltext.Quote.
+func quoted(text string) string { return yamltext.Quote(text) }
 
 // text reads a string. It returns nil for null.
 func (p parser) text(path string) (*string, error) {

@@ -7,5 +7,6 @@
 // It accepts UTF-8 and UTF-16, optionally wrapped in a Markdown code block. Other encodings are
 // errors, because they cannot be identified reliably.
 //
-// It does not validate the content of a document. That is up to its callers.
+// Quote and Suggestions help callers to report errors in any text that people have typed. The
+// package does not validate the content of a document.
 package yamltext

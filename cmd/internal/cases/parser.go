@@ -4,12 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
-
-	"github.com/agnivade/levenshtein"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
@@ -117,7 +114,7 @@ func (r *parser) mapping(n *yaml.Node, where string, known, required []string,
 			field(name.Value, name, value)
 			continue
 		}
-		near := nearest(name.Value, known)
+		near := yamltext.Suggestion(name.Value, known)
 		suggested[near] = true
 		if near != "" {
 			r.errorf(name, "%sunknown field %s: did you mean %q?", where, quoted(name.Value), near)
@@ -148,26 +145,5 @@ func (r *parser) expectName(n *yaml.Node, where string) bool {
 	return true
 }
 
-// nearest returns the known word that text is most likely a typo of, or "".
-func nearest(text string, known []string) (near string) {
-	const edits = 2 // a transposition counts as two
-	least := min(edits, len(text)-1) + 1
-	for _, word := range known {
-		if max(len(word)-len(text), len(text)-len(word)) > edits {
-			continue
-		}
-		if d := levenshtein.ComputeDistance(text, word); d < min(least, len(word)) {
-			near, least = word, d
-		}
-	}
-	return near
-}
-
-// quoted quotes text for a message, truncating it if it is long.
-func quoted(text string) string {
-	const maxLen = 64
-	if len(text) > maxLen {
-		return strconv.Quote(text[:maxLen]) + "..."
-	}
-	return strconv.Quote(text)
-}
+// quoted is short for yamltext.Quote.
+func quoted(text string) string { return yamltext.Quote(text) }

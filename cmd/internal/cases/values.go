@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
 )
 
 // text parses a non-empty scalar, exactly as written.
@@ -95,7 +96,7 @@ func (r *parser) enum(n *yaml.Node, where string, values []string) string {
 	if slices.Contains(values, n.Value) {
 		return n.Value
 	}
-	if near := nearest(n.Value, values); near != "" {
+	if near := yamltext.Suggestion(n.Value, values); near != "" {
 		r.errorf(n, "%sunknown %s: did you mean %q?", where, quoted(n.Value), near)
 	} else {
 		r.errorf(n, "%sunknown %s: want %s", where, quoted(n.Value), strings.Join(values, ", "))

@@ -8,6 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
 	"github.com/drossel-dev/drossel/transport/envoy"
 )
 
@@ -176,7 +177,7 @@ func (r *parser) limit(n *yaml.Node, where string) *limit {
 		unit: strings.ToLower(r.text(f["unit"], where+"unit: ")),
 	}
 	_, known := periods[l.unit]
-	switch near := nearest(l.unit, unitNames); {
+	switch near := yamltext.Suggestion(l.unit, unitNames); {
 	case l.unlimited && l.unit != "":
 		r.errorf(f["unit"].key, "%sunit and unlimited are mutually exclusive: remove one", where)
 	case l.unlimited || known:

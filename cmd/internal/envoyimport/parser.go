@@ -3,13 +3,12 @@ package envoyimport
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
-	"github.com/agnivade/levenshtein"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
 )
 
 // A parser builds the descriptor tree of each domain, and collects problems and notes. In its
@@ -119,7 +118,7 @@ func (r *parser) collectFields(n *yaml.Node, where string, known []string, field
 			}
 			continue
 		}
-		switch near := nearest(name.Value, known); {
+		switch near := yamltext.Suggestion(name.Value, known); {
 		case slices.Contains(allFields, name.Value):
 			r.note(name, false, name.Value, "Envoy's service ignores this field at this level: move or remove it")
 		case near != "":
@@ -162,26 +161,5 @@ func (r *parser) boolean(f field, where string) (value bool) {
 	return value
 }
 
-// nearest returns the known word that text is most likely a typo of, or "".
-func nearest(text string, known []string) (near string) {
-	const edits = 2 // a transposition counts as two
-	least := min(edits, len(text)-1) + 1
-	for _, word := range known {
-		if max(len(word)-len(text), len(text)-len(word)) > edits {
-			continue
-		}
-		if d := levenshtein.ComputeDistance(text, word); d < min(least, len(word)) {
-			near, least = word, d
-		}
-	}
-	return near
-}
-
-// quoted quotes text for a message, truncating it if it is long.
-func quoted(text string) string {
-	const maxLen = 64
-	if len(text) > maxLen {
-		return strconv.Quote(text[:maxLen]) + "..."
-	}
-	return strconv.Quote(text)
-}
+// quoted is short for yamltext.Quote.
+func quoted(text string) string { return yamltext.Quote(text) }

@@ -111,7 +111,7 @@ func isConfiguration(n *yaml.Node) bool {
 	}
 	for i := 0; i < len(n.Content); i += 2 {
 		name := resolved(n.Content[i]).Value
-		if name == "<<" || slices.Contains(topFields, name) || nearest(name, topFields) != "" {
+		if name == "<<" || slices.Contains(topFields, name) || yamltext.Suggestion(name, topFields) != "" {
 			return true
 		}
 	}

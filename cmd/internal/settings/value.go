@@ -8,8 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/agnivade/levenshtein"
 	"github.com/spf13/pflag"
+
+	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
 )
 
 // current returns the flag's value in the form that set accepts.
@@ -91,19 +92,13 @@ func clip(text string) string {
 // orDidYouMean returns a message suffix that suggests the known name closest to unknown, or "" if
 // none is close.
 func orDidYouMean(unknown string, known []string) string {
-	const longest = 64
-	if len(unknown) > longest {
+	lower := make([]string, len(known))
+	for i, name := range known {
+		lower[i] = strings.ToLower(name)
+	}
+	best := slices.Index(lower, yamltext.Suggestion(strings.ToLower(unknown), lower))
+	if best < 0 {
 		return ""
 	}
-	best, least := "", max(2, len(unknown)/4)+1 // allow a few edits, but not most of a short name
-	least = min(least, len(unknown))
-	for _, name := range known {
-		if d := levenshtein.ComputeDistance(strings.ToLower(unknown), strings.ToLower(name)); d < least {
-			best, least = name, d
-		}
-	}
-	if best == "" {
-		return ""
-	}
-	return fmt.Sprintf(", did you mean %q?", best)
+	return fmt.Sprintf(", did you mean %q?", known[best])
 }

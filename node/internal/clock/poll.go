@@ -96,3 +96,11 @@ func Await(ctx context.Context, interval time.Duration, done func() bool) error 
 	}
 	return nil
 }
+
+// Sleep waits for d, or until ctx ends.
+func Sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

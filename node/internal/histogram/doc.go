@@ -1,3 +1,3 @@
-// Package histogram counts durations without locks, in buckets whose bounds are powers of two from
-// 16 µs up. It does not keep single observations.
+// Package histogram counts the durations of a node's operations in buckets whose bounds are powers of
+// two, and estimates quantiles from them. It does not keep single observations.
 package histogram

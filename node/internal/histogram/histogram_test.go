@@ -38,7 +38,7 @@ func TestBoundsAreInclusiveAndCumulative(t *testing.T) {
 			t.Errorf("%d observations up to %v, want %d", got, bound, want)
 		}
 	}
-	if s.Count != 6 || len(s.Buckets) != buckets {
+	if s.Count != 6 || len(s.Buckets) != len(bounds) {
 		t.Errorf("%d observations in %d buckets", s.Count, len(s.Buckets))
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/drossel-dev/drossel/node/internal/clock"
 	"github.com/drossel-dev/drossel/node/meter"
 	"github.com/drossel-dev/drossel/node/meter/internal/triage"
 )
@@ -133,10 +134,7 @@ func (p *pacer) wait(ctx context.Context) {
 	p.next = time.Now().Add(wait + p.gap)
 	p.mu.Unlock()
 	if wait > 0 {
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait):
-		}
+		clock.Sleep(ctx, wait)
 	}
 }
 

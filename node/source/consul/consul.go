@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drossel-dev/drossel/node/internal/clock"
 	"github.com/drossel-dev/drossel/node/source"
 )
 
@@ -96,7 +97,7 @@ func (s *Source) Watch(ctx context.Context, found func(source.Found), failed fun
 			s.report(reporter, result)
 			index = nextIndex(index, result.index)
 			retry.Reset()
-			pauseAfterQuery(ctx)
+			clock.Sleep(ctx, queryPause)
 		}
 	}
 	return nil
@@ -115,13 +116,4 @@ func nextIndex(prev, cur uint64) uint64 {
 		return 0
 	}
 	return cur
-}
-
-func pauseAfterQuery(ctx context.Context) {
-	timer := time.NewTimer(queryPause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }
