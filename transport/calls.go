@@ -88,6 +88,9 @@ const (
 	AutomaticBreakers Method = 31
 	// GetOwnPolicies requests the policies from a node's own source. The reply is JSON.
 	GetOwnPolicies Method = 32
+	// WatchQuotas reads the quota usage of keys at their owner, and records which threshold
+	// notifications were sent. Body and reply are JSON.
+	WatchQuotas Method = 33
 )
 
 // Call is a request on the bulk stream.
