@@ -92,8 +92,9 @@ func TestAPIKeys(t *testing.T) {
 	}
 }
 
-// TestAPIKeysOtherWays: batches, requests that are decided together, handles and refunds go by the same keys.
-func TestAPIKeysOtherWays(t *testing.T) {
+// TestAPIKeysAtAllEntryPoints checks that batches, CheckTogether, handles and refunds resolve API keys in the
+// same way.
+func TestAPIKeysAtAllEntryPoints(t *testing.T) {
 	n := keyed(t, "  required: true")
 	ann, eve := map[string]string{"api_key": "ann's"}, map[string]string{"api_key": "eve's", "user": "ann"}
 	reqs := []policy.Request{{Attributes: ann}, {Attributes: eve}, {Policy: "api", Key: "ann"}, {Policy: "api", Attributes: eve}}

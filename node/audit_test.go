@@ -87,8 +87,9 @@ n1 policy.source done [file limits.yaml   ] limits.yaml [] [api apps own]:  ->
 	})
 }
 
-// TestAuditOutlivesNodes: what was changed through a node without a disk is known when it has left, however much that is.
-func TestAuditOutlivesNodes(t *testing.T) {
+// TestAuditSurvivesLeave checks that all audit records of a node without a disk remain available after it
+// leaves.
+func TestAuditSurvivesLeave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := togetherCluster(t, 3, set(t, auditedText), time.Millisecond)
 		long := strings.Repeat("x", 1000)

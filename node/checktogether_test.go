@@ -90,8 +90,9 @@ func TestCheckTogetherSameKey(t *testing.T) {
 	})
 }
 
-// TestCheckTogetherAtOnce: many at a time at all nodes never admit more than any key has, and leave nothing held.
-func TestCheckTogetherAtOnce(t *testing.T) {
+// TestConcurrentCheckTogether checks that concurrent calls at all nodes exceed no key's limit, and leave no
+// holds behind.
+func TestConcurrentCheckTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set, err := policy.NewSet(perHour("a", 100, "user"), perHour("b", 60, "user"))
 		if err != nil {
@@ -220,8 +221,9 @@ func TestCheckTogetherStrict(t *testing.T) {
 	})
 }
 
-// TestReplaces: a policy takes the place of others for a request, and for all that are decided with it; what a request names stays.
-func TestReplaces(t *testing.T) {
+// TestPolicyReplacesOthers checks that a policy replaces others for a request and for all requests that are
+// decided with it, except for policies that a request names.
+func TestPolicyReplacesOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		vip := whenPresent(perHour("vip", 5, "vip"), "vip")
 		vip.Replaces = []string{"group"}

@@ -163,7 +163,7 @@ func TestFormerBucketIsErasedInTheEnd(t *testing.T) {
 	})
 }
 
-func TestSlotsOutliveFinalizing(t *testing.T) {
+func TestSlotsSurviveFinalizing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startSpelled(t)
 		take := func(via int, id string, want bool) policy.Reservation {

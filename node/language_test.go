@@ -61,8 +61,9 @@ func (s lowerStream) Send(frame []byte) error {
 	return s.Stream.Send(bytes.ReplaceAll(frame, []byte(`"language_level":`+own), said))
 }
 
-// TestUnknownWords: while a member does not know a word, Apply refuses it, and Members and PolicyStatus name the member after it was forced.
-func TestUnknownWords(t *testing.T) {
+// TestUnsupportedPolicyFields checks that Apply rejects a field that a member does not support, and that Members
+// and PolicyStatus name that member after a forced Apply.
+func TestUnsupportedPolicyFields(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := &mem.Network{
 			Delay: func(_, _ string) time.Duration { return time.Millisecond },

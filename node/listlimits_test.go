@@ -21,9 +21,9 @@ policies:
   tokens: {key: [token, user], limits: [{name: only, rate: 10/min}]}
 `
 
-// TestKeepOthers: a key that gets one limit of its own is still limited by the others of its policy, at all nodes, and by those of the tier that a
-// request comes with.
-func TestKeepOthers(t *testing.T) {
+// TestOverrideKeepsOtherLimits checks that a key with an override of one limit is still subject, at all nodes,
+// to the other limits of its policy and of the request's tier.
+func TestOverrideKeepsOtherLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := togetherCluster(t, 3, set(t, keptText), time.Millisecond)
 		left := func(key, tier string, cost int64) policy.Decision {

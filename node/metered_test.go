@@ -89,7 +89,7 @@ policies:
 	})
 }
 
-func TestC154RepeatedRequestIsMeteredOnce(t *testing.T) {
+func TestRepeatedRequestIsMeteredOnce(t *testing.T) {
 	const policies = "policies: {api: {key: [user], limits: [{quota: 22/month}], usage: {per: request}}}"
 	events := metering(t, policies, map[string]string{"ann api requests": "21", "bob api requests": "20"}, func(t *testing.T, a, b *Node) {
 		for _, n := range []*Node{a, a, b, a} {
@@ -165,8 +165,9 @@ policies:
 	}
 }
 
-// TestUsageThatCantBeKept: with a full spool, or without a meter, exact policies deny and take nothing, and others admit.
-func TestUsageThatCantBeKept(t *testing.T) {
+// TestUnrecordableUsage checks that with a full spool, or without a meter, exact policies deny and consume
+// nothing, while other policies admit.
+func TestUnrecordableUsage(t *testing.T) {
 	machine.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		sink := new(receiver.Sink)

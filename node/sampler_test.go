@@ -39,9 +39,9 @@ func TestSampledIsChargedForAll(t *testing.T) {
 	})
 }
 
-// TestSampledFollowsForAMoment: a verdict is old after a tenth of a second, so a key that is seldom asked for is
-// charged for each check, and a denial lasts no longer.
-func TestSampledFollowsForAMoment(t *testing.T) {
+// TestSampledVerdictExpires checks that a sampled verdict, including a denial, expires after 100 ms, so that a
+// rarely used key is charged for every check.
+func TestSampledVerdictExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := lendingCluster(t, 1, nil)[0]
 		req := policy.Request{Policy: "sampled", Key: "bob"}
@@ -64,8 +64,9 @@ func TestSampledFollowsForAMoment(t *testing.T) {
 	})
 }
 
-// TestSampledOwesWhatItCantPay: what followers used up and a denied check could not pay is charged later.
-func TestSampledOwesWhatItCantPay(t *testing.T) {
+// TestSampledUsageIsChargedLater checks that usage admitted under a sampled verdict is charged later if the
+// check that carried it was denied.
+func TestSampledUsageIsChargedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := lendingCluster(t, 1, nil)[0]
 		check(t, n, policy.Request{Policy: "sampled", Key: "eve", Cost: 98})

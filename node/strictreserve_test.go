@@ -151,9 +151,9 @@ func TestStrictReserveDenied(t *testing.T) {
 	}
 }
 
-// TestStrictReserveOnce: whatever becomes of what the store is told, and of its answers, in the end it has counted what was used, once, and nothing of requests that were
-// not admitted.
-func TestStrictReserveOnce(t *testing.T) {
+// TestStrictReserveChargesExactlyOnce checks that the store eventually counts all usage once, and nothing for
+// denied requests, even if updates and answers are lost, late or reordered.
+func TestStrictReserveChargesExactlyOnce(t *testing.T) {
 	machine.Heavy(t)
 	for seed := range uint64(machine.Few(2, 8)) {
 		name := []string{"wide", "closed"}[seed%2] // of the policy: one admits what Redis does not answer, the other denies it

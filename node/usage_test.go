@@ -39,7 +39,7 @@ func wantUsage(t *testing.T, nodes []*Node, req policy.Request, want string) {
 	}
 }
 
-func TestQuotaAsItIsSold(t *testing.T) {
+func TestQuotaWithBillingDay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := new(dateClock)
 		clock.set("2027-01-20 12:00:00")
@@ -117,8 +117,8 @@ policies:
 	}
 }
 
-// TestOwnLimitsOfReservations: a reservation grows and is settled by the limits that its key has of its own.
-func TestOwnLimitsOfReservations(t *testing.T) {
+// TestReservationsUseOverrides checks that a reservation is extended and settled under its key's override.
+func TestReservationsUseOverrides(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes, _ := strictClusterOf(t, 2, "version: 1\npolicies: {chat: {key: [tenant], limits: {out: 10/month}}}")
 		own := policy.KeyLimits{Policy: "chat", Key: "acme", Text: `{"limits": {"out": {"quota": "5000/month", "starts": 9}}}`}

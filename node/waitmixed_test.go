@@ -84,8 +84,9 @@ func TestOneKeyTwiceWaitsForTheSum(t *testing.T) {
 	})
 }
 
-// TestCalmKeyKeepsBack: plenty for a small request of the best tier is not plenty for all.
-func TestCalmKeyKeepsBack(t *testing.T) {
+// TestUncontendedKeyKeepsTokensForBetterTiers checks that a key with room for a small request of the best tier
+// does not count as uncontended for all requests.
+func TestUncontendedKeyKeepsTokensForBetterTiers(t *testing.T) {
 	const policies = "tiers: [gold, silver, free]\npolicies: {api: {key: [], limits: [{rate: 1000/h}], tiers: {free: {keep_back: 80%}}}}"
 	queueingAlone(t, policies, func(t *testing.T, n *Node) {
 		ask := func(tier string, cost int64) policy.Decision {

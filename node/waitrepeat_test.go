@@ -15,8 +15,9 @@ func withID(id string) policy.Request {
 	return req
 }
 
-// TestRepeatNeedsNoTurn: a request comes again while its key is empty, others wait, and its flow has just been refused.
-func TestRepeatNeedsNoTurn(t *testing.T) {
+// TestRepeatedRequestSkipsTheQueue repeats a request while its key is exhausted, other requests wait, and its
+// flow has just been refused.
+func TestRepeatedRequestSkipsTheQueue(t *testing.T) {
 	queueing(t, "policies: {api: {key: [tenant], limits: [{rate: 1/s}], max_wait: 5s}}", func(t *testing.T, nodes []*Node) {
 		enqueue(nodes[0], withID("first")).goesAfter(t, 0)
 		second, secondAgain := enqueue(nodes[1], withID("second")), enqueue(nodes[2], withID("second"))
@@ -33,8 +34,8 @@ func TestRepeatNeedsNoTurn(t *testing.T) {
 	})
 }
 
-// TestRepeatedReservationHasOnePlace: the ID of any of the answers frees it.
-func TestRepeatedReservationHasOnePlace(t *testing.T) {
+// TestRepeatedReservationHasOneSlot checks that the ID from any of the answers frees the slot.
+func TestRepeatedReservationHasOneSlot(t *testing.T) {
 	for _, limit := range []string{"limits: {in_flight: 1}", "protect: {in_flight: 1}"} {
 		queueing(t, "policies: {api: {key: [], max_wait: 100ms, "+limit+"}}", func(t *testing.T, nodes []*Node) {
 			for settled := range 4 {
@@ -55,7 +56,7 @@ func TestRepeatedReservationHasOnePlace(t *testing.T) {
 	}
 }
 
-func TestLateBeginTakesNoPlace(t *testing.T) {
+func TestLateBeginTakesNoSlot(t *testing.T) {
 	queueing(t, "policies: {api: {key: [], limits: [{rate: 9/s}]}, db: {key: [], protect: {in_flight: 1}}}", func(t *testing.T, nodes []*Node) {
 		r := reserveWaiting(t, nodes[0], withID(""))
 		nodes[0].Settle(ctx, r.ID, nil)
@@ -65,8 +66,9 @@ func TestLateBeginTakesNoPlace(t *testing.T) {
 	})
 }
 
-// TestUnmeteredCallTakesNoPlace: the nodes have no meter, so they deny what the backend has admitted.
-func TestUnmeteredCallTakesNoPlace(t *testing.T) {
+// TestUnmeteredCallTakesNoSlot uses nodes without a meter, which deny calls that the backend's queue has
+// granted.
+func TestUnmeteredCallTakesNoSlot(t *testing.T) {
 	queueing(t, "policies: {db: {key: [tenant], protect: true, usage: {exact: true}}}", func(t *testing.T, nodes []*Node) {
 		if r := reserveWaiting(t, nodes[0], withID("first")); r.Allowed || backendOf(nodes).InFlight != 0 {
 			t.Errorf("%+v, %+v", r, backendOf(nodes))

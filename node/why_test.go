@@ -92,7 +92,7 @@ func TestWhyOfLongLimit(t *testing.T) {
 	})
 }
 
-func TestTenantSeesItsOwn(t *testing.T) {
+func TestTenantSeesOnlyItsOwnDenials(t *testing.T) {
 	const policies = "policies: {own: {key: [tenant], limits: [{quota: 4/day}], with: [ceiling]}, ceiling: {key: [], limits: [{quota: 5/day}]}}"
 	explaining(t, policies, func(t *testing.T, nodes []*Node) {
 		exhaust := func(tenant string) (d policy.Decision) {

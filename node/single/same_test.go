@@ -69,8 +69,9 @@ func parse(before, text string) (*policy.Set, error) {
 	return policy.Parse("test.yaml", []byte(before+head+text))
 }
 
-// TestWords: all that is drawn is right by itself, so that nothing is left out of TestSameAsNode unseen.
-func TestWords(t *testing.T) {
+// TestGeneratedInputsAreValid checks that each generated input is valid, so that TestSameAsNode does not
+// silently skip any.
+func TestGeneratedInputsAreValid(t *testing.T) {
 	var all []string
 	for _, key := range keys {
 		all = append(all, "key: "+key+", limits: [{rate: 3/min}]")

@@ -45,8 +45,8 @@ func policies(t testing.TB, text string) *policy.Set {
 
 const hourly = "policies: {api: {key: [user], limits: [{rate: 1/h}]}}"
 
-// TestLife: checks are taken from Start until Close, also after Leave.
-func TestLife(t *testing.T) {
+// TestLifecycle checks that checks are accepted from Start until Close, even after Leave.
+func TestLifecycle(t *testing.T) {
 	l, err := single.New(single.Config{Policies: policies(t, hourly)})
 	if err != nil {
 		t.Fatal(err)
@@ -103,8 +103,9 @@ func TestNeedsNode(t *testing.T) {
 	}
 }
 
-// TestFull: a key for which there is no memory has its limit all the same, and decisions say so.
-func TestFull(t *testing.T) {
+// TestFullTable checks that a key that does not fit into the table is still limited, and that its decisions
+// report the fallback.
+func TestFullTable(t *testing.T) {
 	l := start(t, single.Config{Policies: policies(t, hourly), TableBytes: 4 << 20})
 	for i := range 200_000 {
 		req := policy.Request{Policy: "api", Key: fmt.Sprint("user-", i)}
@@ -145,8 +146,9 @@ func TestFullTableIsLogged(t *testing.T) {
 	})
 }
 
-// TestFullTogether: requests that are decided together, and reservations, are limited all the same if there is no memory for their keys.
-func TestFullTogether(t *testing.T) {
+// TestFullTableWithSeveralKeys checks that CheckTogether and reservations are still limited if their keys do not
+// fit into the table.
+func TestFullTableWithSeveralKeys(t *testing.T) {
 	l := start(t, single.Config{TableBytes: 4 << 20, Policies: policies(t, "units: [tokens]\npolicies: "+
 		"{api: {key: [user], limits: [{rate: 1/h}]}, chat: {key: [user], limits: [{unit: tokens, rate: 100/h}]}}")})
 	number := 0

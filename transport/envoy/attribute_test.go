@@ -47,8 +47,8 @@ func TestAttributes(t *testing.T) {
 	}
 }
 
-// TestAttributesAreInjective: C103. No two descriptors become the same attributes, whatever is in them, and what the importer writes is what
-// the service asks.
+// TestAttributesAreInjective checks that no two descriptors map to the same attributes, whatever they contain,
+// and that the importer writes the attributes that the service sends.
 func TestAttributesAreInjective(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		texts := rapid.SliceOfN(rapid.StringOfN(rapid.RuneFrom([]rune("ab#2,%_ \x00")), 0, 4, -1), 0, 8)

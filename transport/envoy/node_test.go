@@ -70,7 +70,7 @@ func hitting(d *common.RateLimitDescriptor, hits int64) *common.RateLimitDescrip
 	return d
 }
 
-// TestHitsOnNode: C137. Unset twice, 0 of the descriptor, 0 of the request.
+// TestHitsOnNode sends the number of hits unset twice, then as 0 in the descriptor, and as 0 in the request.
 func TestHitsOnNode(t *testing.T) {
 	onNode(t, `  p: {when: {domain: edge}, key: [user], limits: [{rate: 5/min, algorithm: fixed_window}]}`, func(t *testing.T, s *Service) {
 		for i, step := range []struct {
@@ -121,7 +121,8 @@ func TestDenialConsumesNothing(t *testing.T) {
 	})
 }
 
-// TestKeysHaveSeparateBuckets: C103. Each pair of values is another counter, whatever separators are in them, and so is an empty value.
+// TestKeysHaveSeparateBuckets checks that each pair of values has its own bucket, even if the values are empty
+// or contain separators.
 func TestKeysHaveSeparateBuckets(t *testing.T) {
 	onNode(t, `
   two: {when: {descriptor: "x,y"}, key: [x, y], limits: [{rate: 1/min, algorithm: fixed_window}]}
@@ -144,7 +145,8 @@ func TestKeysHaveSeparateBuckets(t *testing.T) {
 	})
 }
 
-// TestShadowOnNode: C136. A limit of 2 in shadow mode lets 5 pass, counts 3, and says so to the gateway and not as a denial.
+// TestShadowOnNode checks that a limit of 2 in shadow mode admits 5 requests, counts 3 as over the limit, and
+// reports that to the gateway without denying.
 func TestShadowOnNode(t *testing.T) {
 	onNode(t, `  p: {when: {domain: edge}, key: [user], shadow: true, limits: [{rate: 2/min, algorithm: fixed_window}]}`, func(t *testing.T, s *Service) {
 		denied := 0

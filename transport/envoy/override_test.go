@@ -48,7 +48,8 @@ func TestLimitOf(t *testing.T) {
 	}
 }
 
-// TestOverrideKeys: C103. Descriptors with the same counter are those of the same domain, entries and limit, and no value can be read from a key.
+// TestOverrideKeys checks that descriptors share a bucket only if their domain, entries and limit are equal, and
+// that a key reveals no value.
 func TestOverrideKeys(t *testing.T) {
 	const second, minute = typev3.RateLimitUnit_SECOND, typev3.RateLimitUnit_MINUTE
 	type call struct {

@@ -20,7 +20,7 @@ func ofUser(name string) *common.RateLimitDescriptor {
 	return &common.RateLimitDescriptor{Entries: entries("user", name)}
 }
 
-// TestHits: C137, what a call takes.
+// TestHits checks the cost of a call.
 func TestHits(t *testing.T) {
 	own := wrapperspb.UInt64
 	for name, tt := range map[string]struct {

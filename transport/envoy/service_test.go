@@ -121,7 +121,7 @@ func TestAnswer(t *testing.T) {
 				"limits": [{"descriptor": 0, "policy": "edge.user", "limit": "burst", "allowed": false, "decided_by": "local", "degraded": true}]
 			}
 		}`},
-		"C136: in shadow mode": {nil, said(shadow), `{
+		"in shadow mode": {nil, said(shadow), `{
 			"overallCode": "OK",
 			"statuses": [{
 				"code": "OK", "durationUntilReset": "21s", "currentLimit": {"name": "burst", "requestsPerUnit": 5, "unit": "MINUTE"}

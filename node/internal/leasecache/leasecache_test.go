@@ -245,8 +245,8 @@ func TestHold(t *testing.T) {
 	})
 }
 
-// TestReturnOld: tokens of limits that no policy has any more go back.
-func TestReturnOld(t *testing.T) {
+// TestReturnObsoleteLeases checks that leased tokens are returned when no policy has their limits any more.
+func TestReturnObsoleteLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 100_000)
 		w.warm(t)

@@ -187,7 +187,7 @@ func TestManyMembers(t *testing.T) {
 	}
 }
 
-func TestListWords(t *testing.T) {
+func TestListFields(t *testing.T) {
 	var words []policy.Word
 	for i, text := range strings.Fields("a b a c d e f g") {
 		words = append(words, policy.Word{Text: text, Line: i + 1})

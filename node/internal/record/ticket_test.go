@@ -130,7 +130,7 @@ func TestRenewedReservationIsNotAbandoned(t *testing.T) {
 	})
 }
 
-func TestTicketOutlivesItsPolicy(t *testing.T) {
+func TestTicketSurvivesPolicyDeletion(t *testing.T) {
 	runMetered(t, func(f *fixture) {
 		if ticket, refuse := f.reserve("api", nil); ticket != nil || refuse {
 			f.Errorf("a policy without usage has ticket %+v, refuse %v", ticket, refuse)

@@ -103,8 +103,9 @@ func TestRenew(t *testing.T) {
 	}
 }
 
-// TestNotRenewed: a request has to end before the owner may give its slot to another one: two seconds after the last renewal that has succeeded was sent.
-func TestNotRenewed(t *testing.T) {
+// TestUnrenewedSlotEndsRequest checks that a request ends before the owner may reassign its slot: two seconds
+// after the last successful renewal was sent.
+func TestUnrenewedSlotEndsRequest(t *testing.T) {
 	o := newOwner(t)
 	o.takes = 400 * time.Millisecond
 	lost := o.renew(o.slot(1), o.now, time.Minute)
@@ -126,8 +127,8 @@ func TestRenewedTooLate(t *testing.T) {
 	}
 }
 
-// TestRefused: the owner does not know a slot any more, and has no other.
-func TestRefused(t *testing.T) {
+// TestRenewalIsRefused renews a slot that the owner no longer knows, when it has no free one.
+func TestRenewalIsRefused(t *testing.T) {
 	o := newOwner(t)
 	lost := o.renew(o.slot(1), o.now, time.Minute)
 	o.says = refused
@@ -135,8 +136,9 @@ func TestRefused(t *testing.T) {
 	o.wantLost("refused", lost, true)
 }
 
-// TestDropsApart: what is said of one attempt of a request does not concern the others, before or after it.
-func TestDropsApart(t *testing.T) {
+// TestDropAffectsOnlyItsAttempt checks that an update of one attempt of a request does not affect earlier or
+// later attempts.
+func TestDropAffectsOnlyItsAttempt(t *testing.T) {
 	o := newOwner(t)
 	before, after := o.update(booking.Drop, 1), o.update(booking.Drop, 3)
 	o.Deliver(&before)
@@ -155,8 +157,9 @@ func TestDropsApart(t *testing.T) {
 	o.wantLost("settled", lost, true)
 }
 
-// TestOneEnd: a request that has two slots ends when it loses one, also if it was sent twice.
-func TestOneEnd(t *testing.T) {
+// TestLosingOneSlotEndsRequest checks that a request with two slots ends when it loses either, even if it was
+// sent twice.
+func TestLosingOneSlotEndsRequest(t *testing.T) {
 	o := newOwner(t)
 	slots := append(o.slot(1), o.slot(1)...)
 	slots[1].Number = 2
@@ -203,8 +206,8 @@ func TestLocalShare(t *testing.T) {
 	}
 }
 
-// TestClaims: requests that come at the same time don't get the same slot.
-func TestClaims(t *testing.T) {
+// TestConcurrentClaimsGetDistinctSlots checks that concurrent requests do not get the same slot.
+func TestConcurrentClaimsGetDistinctSlots(t *testing.T) {
 	o := newOwner(t)
 	for i, want := range []bool{true, true, false} {
 		if _, ok := o.ClaimSlot(bucket.ID{}, uint64(i), 2); ok != want {
@@ -234,8 +237,8 @@ func TestSlowOwner(t *testing.T) {
 	}
 }
 
-// TestEndOfRenewing: a node that ends renews nothing, so all its requests have to end.
-func TestEndOfRenewing(t *testing.T) {
+// TestShutdownEndsRequests checks that all requests of a node end when it stops renewing their slots.
+func TestShutdownEndsRequests(t *testing.T) {
 	o := newOwner(t)
 	lost := o.renew(o.slot(1), o.now, time.Minute)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -187,8 +187,9 @@ func TestSupersededMemberFoundsNoCluster(t *testing.T) {
 	})
 }
 
-// After a restart with a clock that is behind, gossip may still list the dead predecessor as newer.
-func TestDeadNamesakeSupersedesNobody(t *testing.T) {
+// TestDeadPredecessorDoesNotSupersede restarts a node with a clock that is behind, so that gossip lists its dead
+// predecessor as newer.
+func TestDeadPredecessorDoesNotSupersede(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, dead := newDynamicRouter(t, 3), active("a")
 		dead.Boot += 1000

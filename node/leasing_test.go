@@ -114,9 +114,9 @@ func out(nodes []*Node) (tokens int64) {
 	return tokens
 }
 
-// TestHotKeyIsLent: a key that all ask for is decided where it is asked for, no more is admitted than one bucket would,
-// and nothing stays lent when nobody asks any more.
-func TestHotKeyIsLent(t *testing.T) {
+// TestHotKeyIsLeased checks that a key that all nodes check is decided locally without over-admitting, and that
+// its leases are returned when the load stops.
+func TestHotKeyIsLeased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := lendingCluster(t, 3, nil)
 		key := keyOwnedBy(t, nodes[0], "hot")
@@ -144,7 +144,7 @@ func TestHotKeyIsLent(t *testing.T) {
 	})
 }
 
-func TestDirectIsNotLent(t *testing.T) {
+func TestDirectIsNotLeased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := lendingCluster(t, 3, nil)
 		c := hammer(t, nodes, policy.Request{Policy: "direct", Key: "ann"}, time.Millisecond, 2*time.Second)
@@ -159,8 +159,9 @@ func TestDirectIsNotLent(t *testing.T) {
 	})
 }
 
-// TestNewerPeer: a node that speaks newer frames as well lends to others and borrows from them, and they ask each other for different costs.
-func TestNewerPeer(t *testing.T) {
+// TestLeasesWithNewerPeer checks that a node with a newer frame version grants leases to its peers and holds
+// leases from them, with varying costs.
+func TestLeasesWithNewerPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set, err := policy.NewSet(policy.Policy{Name: "api", Key: []string{"user"}, Limits: []policy.Limit{
 			{Limit: bucket.Limit{Count: 1000, Per: time.Second, Burst: 1000}},
@@ -244,8 +245,8 @@ func TestDenyLease(t *testing.T) {
 	})
 }
 
-// TestLeaverGivesBack: what a node holds when it leaves comes back, and does not burn.
-func TestLeaverGivesBack(t *testing.T) {
+// TestLeaveReturnsLeases checks that the leased tokens of a node that leaves return to the bucket.
+func TestLeaveReturnsLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := lendingCluster(t, 2, nil)
 		req := policy.Request{Policy: "api", Key: keyOwnedBy(t, nodes[0], "hot")}
@@ -262,9 +263,9 @@ func TestLeaverGivesBack(t *testing.T) {
 	})
 }
 
-// TestCrashOfAHolderBurns: what a node held when it was lost is gone, and only after its life does the bucket fill
-// again.
-func TestCrashOfAHolderBurns(t *testing.T) {
+// TestCrashedHolderForfeitsLease checks that the leased tokens of a crashed node are lost, and that the bucket
+// refills only after the lease expires.
+func TestCrashedHolderForfeitsLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := lendingCluster(t, 2, nil)
 		key := keyOwnedBy(t, nodes[0], "hot")
@@ -318,8 +319,9 @@ func (c *leapClock) Now() bucket.Instant {
 	return bucket.Instant(int64(time.Since(c.base)) + c.added.Load())
 }
 
-// TestLeaseDiesInSleep: a node that has slept for longer than a lease lives spends nothing of it.
-func TestLeaseDiesInSleep(t *testing.T) {
+// TestLeaseExpiresDuringSuspend checks that a node spends nothing of a lease that expired while the machine was
+// suspended.
+func TestLeaseExpiresDuringSuspend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := &leapClock{base: time.Now()}
 		nodes := lendingCluster(t, 2, func(i int, c *Config) {
@@ -339,9 +341,9 @@ func TestLeaseDiesInSleep(t *testing.T) {
 	})
 }
 
-// TestPurseFollowsItsGroup: when another node owns a group, what the old owner has lent is spent, and what is left goes
-// back to the new one, who has the ledger.
-func TestPurseFollowsItsGroup(t *testing.T) {
+// TestLeaseSurvivesOwnerChange checks that a lease from the former owner can still be spent, and that its
+// remainder returns to the new owner, which has the ledger.
+func TestLeaseSurvivesOwnerChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := lendingCluster(t, 3, nil)
 		n := nodes[1]

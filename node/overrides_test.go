@@ -38,8 +38,9 @@ func store(t testing.TB, n *Node, key, text string) policy.KeyResult {
 	return r
 }
 
-// TestStoredLimits: whatever node they are set at, the very next check at any node goes by them, and what was taken stays taken.
-func TestStoredLimits(t *testing.T) {
+// TestOverrideAppliesAtOnce checks that an override set at any node applies to the next check at every node, and
+// that the key keeps its usage.
+func TestOverrideAppliesAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := togetherCluster(t, 3, set(t, storedText), time.Millisecond)
 		for i, asker := range nodes {
@@ -78,8 +79,8 @@ func TestStoredLimits(t *testing.T) {
 	})
 }
 
-// TestStoredInBatches: the checks of a batch go by what their keys have, from the first one on.
-func TestStoredInBatches(t *testing.T) {
+// TestOverridesInBatches checks that every check of a batch, including the first, uses its key's override.
+func TestOverridesInBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := togetherCluster(t, 3, set(t, storedText), time.Millisecond)
 		for i, asker := range nodes {
@@ -117,8 +118,9 @@ func TestStoredInBatches(t *testing.T) {
 	})
 }
 
-// TestStoredUnlimited: nothing limits a key that is unlimited, and within a moment of a change that counts everywhere.
-func TestStoredUnlimited(t *testing.T) {
+// TestUnlimitedOverride checks that an unlimited key is never denied, and that a change of its override soon
+// applies at all nodes.
+func TestUnlimitedOverride(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := togetherCluster(t, 3, set(t, storedText), time.Millisecond)
 		for _, text := range []string{`{"unlimited": true}`, `{"tier": "internal"}`} {
@@ -151,8 +153,8 @@ func TestStoredUnlimited(t *testing.T) {
 	})
 }
 
-// TestStoredOfSeveralKeys: a check of several policies goes by what each of its keys has.
-func TestStoredOfSeveralKeys(t *testing.T) {
+// TestOverridesOfSeveralKeys checks that a check of several policies uses the override of each key.
+func TestOverridesOfSeveralKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := togetherCluster(t, 3, set(t, storedText), time.Millisecond)
 		for i, n := range nodes {
@@ -189,7 +191,7 @@ func TestStoredOfSeveralKeys(t *testing.T) {
 	})
 }
 
-func TestStoredIsRefused(t *testing.T) {
+func TestInvalidOverrideIsRejected(t *testing.T) {
 	n := start(t, Config{Policies: set(t, storedText)})
 	for _, c := range []struct {
 		k    policy.KeyLimits
@@ -230,8 +232,9 @@ func TestStoredIsRefused(t *testing.T) {
 	}
 }
 
-// TestStoredFollowsPolicies: limits of keys are read again when policies change; those that mean nothing any more have no effect.
-func TestStoredFollowsPolicies(t *testing.T) {
+// TestOverridesFollowPolicies checks that overrides are recompiled when the policies change, and ignored if they
+// no longer fit.
+func TestOverridesFollowPolicies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := togetherCluster(t, 3, nil, time.Millisecond)
 		apply(t, nodes[0], "version: 1\n"+storedText)
@@ -255,8 +258,9 @@ func TestStoredFollowsPolicies(t *testing.T) {
 	})
 }
 
-// TestStoredAtLeases: a key under load at all nodes, with leases out, is limited anew within a few round trips everywhere.
-func TestStoredAtLeases(t *testing.T) {
+// TestOverrideOfLeasedKey checks that the override of a key that is leased to all nodes applies everywhere
+// within a few round trips.
+func TestOverrideOfLeasedKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := lendingCluster(t, 4, nil)
 		key := keyOf(t, nodes[0], "api", "hot")
@@ -296,8 +300,9 @@ func TestStoredAtLeases(t *testing.T) {
 	})
 }
 
-// TestStoredOutlivesNode: a node has what it had on disk before it takes checks, and who comes with an older entry does not bring that back.
-func TestStoredOutlivesNode(t *testing.T) {
+// TestOverridesSurviveRestart checks that a node restores its overrides from disk before it serves checks, and
+// that a node with an older override does not reinstate it.
+func TestOverridesSurviveRestart(t *testing.T) {
 	disk := new(keeper)
 	first := start(t, Config{Policies: set(t, storedText), Store: disk})
 	if r := store(t, first, "ann", `{"tier": "gold"}`); !r.Kept || r.Copied {
@@ -324,15 +329,16 @@ func TestStoredOutlivesNode(t *testing.T) {
 	}
 }
 
-// Bounds that packages have for themselves are the same.
-func TestEntryBounds(t *testing.T) {
+// TestOverrideBoundsAgree checks that the bounds which several packages define separately are equal.
+func TestOverrideBoundsAgree(t *testing.T) {
 	if bounds := []int{policy.MaxStoredBytes, transport.MaxEntryBytes}; slices.ContainsFunc(bounds, func(n int) bool { return n != table.MaxEntryBytes }) {
 		t.Errorf("%d, want %d", bounds, table.MaxEntryBytes)
 	}
 }
 
-// TestOffersBesideWhoIsDown: overrides on disk whose owner cannot be reached do not hold up the others, and follow when it can.
-func TestOffersBesideWhoIsDown(t *testing.T) {
+// TestUnreachableOwnerBlocksNoOtherOverrides checks that restored overrides whose owner is unreachable do not
+// delay the others, and are delivered when it returns.
+func TestUnreachableOwnerBlocksNoOtherOverrides(t *testing.T) {
 	machine.Heavy(t)
 	const keys = 3 * 4096 // more than are read from disk at a time
 	synctest.Test(t, func(t *testing.T) {
@@ -387,8 +393,8 @@ func TestOffersBesideWhoIsDown(t *testing.T) {
 	})
 }
 
-// TestStoredInACut: a key whose owner can't be reached goes by what this node was told of it last.
-func TestStoredInACut(t *testing.T) {
+// TestOverrideDuringPartition checks that the fallback uses the override that the key's owner reported last.
+func TestOverrideDuringPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := &mem.Network{
 			Delay: func(_, _ string) time.Duration { return time.Millisecond },

@@ -29,8 +29,8 @@ func every(per time.Duration, count, burst int64) bucket.Limit {
 	return bucket.Limit{Count: count, Per: per, Burst: burst}
 }
 
-// C145: two nodes, one request in 30 s, asked for by turns. A node that is not the owner must not say yes by itself.
-func TestC145OneOfTwoNodes(t *testing.T) {
+// TestNonOwnerNeverAdmitsAlone sends checks alternately to two nodes, under a limit of one request in 30 s.
+func TestNonOwnerNeverAdmitsAlone(t *testing.T) {
 	for _, consistency := range []policy.Consistency{policy.Leased, policy.Direct} {
 		t.Run(consistency.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -54,8 +54,8 @@ func TestC145OneOfTwoNodes(t *testing.T) {
 	}
 }
 
-// C148: three nodes and one check at the owner, which must not come back to it as news: one is used, whoever is asked.
-func TestC148NothingIsCountedTwice(t *testing.T) {
+// TestCheckAtOwnerIsCountedOnce checks that all three nodes report one used token after one check at the owner.
+func TestCheckAtOwnerIsCountedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := caseCluster(t, 3, policy.Limit{Limit: every(time.Hour, 10, 10)})
 		key := keyOwnedBy(t, nodes[0], "k")
@@ -69,8 +69,9 @@ func TestC148NothingIsCountedTwice(t *testing.T) {
 	})
 }
 
-// C149: 60 a minute, and all three nodes are asked for all of it at once: 60 in all, and never 60 at each.
-func TestC149AllAtOnce(t *testing.T) {
+// TestConcurrentChecksShareOneLimit asks each of three nodes for the whole limit of 60 a minute at once. They
+// must admit 60 in total, not 60 each.
+func TestConcurrentChecksShareOneLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := caseCluster(t, 3, policy.Limit{Limit: every(time.Minute, 60, 60)})
 		c := new(tally)
@@ -91,8 +92,9 @@ func TestC149AllAtOnce(t *testing.T) {
 	})
 }
 
-// TestC11: to look first and take later takes as much as there is, and no more, wherever that is decided.
-func TestC11(t *testing.T) {
+// TestPeekThenConsume checks that reading a bucket and consuming from it later never admits more than it holds,
+// whichever node decides.
+func TestPeekThenConsume(t *testing.T) {
 	all := set(t, `policies:
   owned: {key: [user], limits: [{rate: 1/h, algorithm: fixed_window}]}
   shared: {key: [user], consistency: strict, limits: [{rate: 1/h, algorithm: fixed_window}]}

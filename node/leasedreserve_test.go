@@ -71,8 +71,9 @@ func (l *leasing) exact() {
 	}
 }
 
-// TestLeasePaysReservations: neither to reserve nor to settle a message is sent, and what was not used is there again.
-func TestLeasePaysReservations(t *testing.T) {
+// TestLeaseBackedReservations checks that reserving and settling from a lease sends no message, and that unused
+// tokens become available again.
+func TestLeaseBackedReservations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLeasing(t)
 		served, had := l.nodes[0].Stats().Served, left(l.nodes[1])

@@ -92,7 +92,8 @@ func (k *keeper) ForgetEntries(entries []table.Entry) error {
 	return k.err
 }
 
-// TestApply: what is applied at one node applies at all within a second, and is numbered.
+// TestApply checks that a policy revision applied at one node is numbered, and reaches all nodes within a
+// second.
 func TestApply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := togetherCluster(t, 5, set(t, "policies: {api: {key: [user], limits: [{rate: 1/h, burst: 3}]}}"), time.Millisecond)
@@ -167,8 +168,9 @@ func TestApply(t *testing.T) {
 	})
 }
 
-// TestAppliedAtOnce: of editions that are applied at the same time at different nodes one wins, at all of them, and each is told so.
-func TestAppliedAtOnce(t *testing.T) {
+// TestConcurrentApply applies revisions at several nodes at once. The same one must win everywhere, and each
+// caller must learn the outcome.
+func TestConcurrentApply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := togetherCluster(t, 4, nil, 3*time.Millisecond)
 		results := make(chan Applied, len(nodes))
@@ -207,8 +209,9 @@ func TestAppliedAtOnce(t *testing.T) {
 	})
 }
 
-// TestEditionsMeetAfterACut: what is applied on two sides of a cut meets when it has healed, and one of them applies everywhere.
-func TestEditionsMeetAfterACut(t *testing.T) {
+// TestRevisionsConvergeAfterPartition applies a revision on each side of a network partition. After it heals,
+// one of them must apply everywhere.
+func TestRevisionsConvergeAfterPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := &mem.Network{
 			Delay: func(_, _ string) time.Duration { return time.Millisecond },
@@ -257,8 +260,8 @@ func TestEditionsMeetAfterACut(t *testing.T) {
 	})
 }
 
-// TestEditionsOutliveTheNode: a node begins with the edition that it had.
-func TestEditionsOutliveTheNode(t *testing.T) {
+// TestRevisionSurvivesRestart checks that a node starts with the policy revision that it had.
+func TestRevisionSurvivesRestart(t *testing.T) {
 	k := new(keeper)
 	n := start(t, Config{Store: k})
 	apply(t, n, text(7))
@@ -283,8 +286,9 @@ func TestEditionsOutliveTheNode(t *testing.T) {
 	}
 }
 
-// TestOwnSource: a node's own source applies while no edition does, and again when that is withdrawn.
-func TestOwnSource(t *testing.T) {
+// TestOwnSourceAppliesWithoutRevision checks that a node uses its own policy source until a revision is applied,
+// and again after that is withdrawn.
+func TestOwnSourceAppliesWithoutRevision(t *testing.T) {
 	n := start(t, Config{})
 	file := func(burst int, revision uint64) {
 		t.Helper()
@@ -329,9 +333,9 @@ func used(t *testing.T, n *Node, key string) (admitted int) {
 	return admitted
 }
 
-// TestOldPoliciesComeBack: keys that are in use go by a node's own policies again when an edition is withdrawn, also after a restart,
-// and by a file that is older than the one before it.
-func TestOldPoliciesComeBack(t *testing.T) {
+// TestActiveKeysFollowRevertedPolicies checks that keys in use return to a node's own policies when a revision
+// is withdrawn, also after a restart, and follow a file that is replaced by an older one.
+func TestActiveKeysFollowRevertedPolicies(t *testing.T) {
 	file := func(n *Node, burst int, revision uint64) {
 		t.Helper()
 		s, err := policy.Parse("limits.yaml", []byte(text(burst)))
