@@ -22,7 +22,7 @@ func whole() []node.MemberStatus {
 	return all
 }
 
-func TestUnwell(t *testing.T) {
+func TestUnhealthyMembers(t *testing.T) {
 	for _, tt := range []struct {
 		name          string
 		expect        int

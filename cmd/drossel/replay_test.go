@@ -90,8 +90,9 @@ func TestReplayFiles(t *testing.T) {
 	}
 }
 
-// TestReplayOfJoined: a long log before an older one, as cat access.log access.log.1 has them, gives what the files give.
-func TestReplayOfJoined(t *testing.T) {
+// TestReplayConcatenatedLogs checks that a long log followed by an older one, as from cat access.log
+// access.log.1, gives the same result as the separate files.
+func TestReplayConcatenatedLogs(t *testing.T) {
 	machine.Heavy(t)
 	part := func(hour, lines int) string {
 		var b strings.Builder
@@ -109,8 +110,8 @@ func TestReplayOfJoined(t *testing.T) {
 	}
 }
 
-// TestReplayOfUnknown: a log that can't be understood is no log without requests.
-func TestReplayOfUnknown(t *testing.T) {
+// TestReplayUnknownFormat checks that an unparsable log is not treated as an empty one.
+func TestReplayUnknownFormat(t *testing.T) {
 	folder(t, map[string]string{"app.log": "started\n\x1b[2Jready\n", "access.log": visits(1, combined), "half.log": visits(1, combined) + "a\nb\n"})
 	for _, tt := range []struct {
 		args   []string
@@ -135,8 +136,9 @@ func TestReplayOfUnknown(t *testing.T) {
 	}
 }
 
-// TestReplayOfDamaged: what a damaged file still has is replayed, and the exit code says that it is not all.
-func TestReplayOfDamaged(t *testing.T) {
+// TestReplayDamagedLog checks that the readable part of a damaged file is replayed, and that the exit code
+// reports the damage.
+func TestReplayDamagedLog(t *testing.T) {
 	whole := zipped(t, visits(10, combined))
 	folder(t, map[string]string{"access.log.gz": whole[:len(whole)-8]})
 	got := drossel(t, "", "replay", "access.log.gz")

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestSpoken(t *testing.T) {
+func TestFormatDuration(t *testing.T) {
 	for d, want := range map[time.Duration]string{
 		0: "0 s", 1: "1 ms", 250 * time.Millisecond: "250 ms", 999*time.Millisecond + 1: "1 s", 2500 * time.Millisecond: "2.5 s", 2501 * time.Millisecond: "2.6 s",
 		10*time.Second + 1: "11 s", 59*time.Second + 1: "1 min", 90 * time.Second: "1 min 30 s", time.Hour: "1 h", time.Hour + 1: "1 h 1 min",
@@ -18,7 +18,7 @@ func TestSpoken(t *testing.T) {
 	}
 }
 
-func TestLasted(t *testing.T) {
+func TestFormatElapsed(t *testing.T) {
 	for seconds, want := range map[float64]string{
 		0: "0 s", 0.00001: "0.1 ms", 0.0041: "4.1 ms", 0.25: "250 ms", 1.234: "1.2 s", 61: "1 min 1 s", 3700: "1 h 2 min", 661155.873982958: "7 d 16 h",
 	} {

@@ -25,8 +25,8 @@ import (
 // from right to left, begins a formula and a comment, and is not all UTF-8.
 const nasty = "=1+1\"'`,;|\t\r\nX-Evil: 1\r\n\r\n# HELP x\n\x1b[2J\x1b]0;t\a\u009b2J\u202ereversed\u2028{}:*\\<script>\x00\U000e0041\xff"
 
-// TestTextStaysText writes that text everywhere a client can have one written.
-func TestTextStaysText(t *testing.T) {
+// TestClientTextIsEscaped sends hostile text through every input of a client that a command prints.
+func TestClientTextIsEscaped(t *testing.T) {
 	lineless := func(t *testing.T, where, text string) {
 		t.Helper()
 		if strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsGraphic(r) }) {

@@ -19,9 +19,9 @@ import (
 // elsewhere are the systems that this repository compiles for, tests included, wherever it is tested.
 var elsewhere = []string{"linux", "darwin", "windows"}
 
-// TestElsewhere checks the types of all packages for every system, from their source. That takes 4 s of CPU each, and go vet
-// takes minutes the first time, because it compiles what they import.
-func TestElsewhere(t *testing.T) {
+// TestTypesOnOtherSystems type-checks all packages for every operating system, from source. That takes 4 s of
+// CPU each, whereas go vet takes minutes the first time, because it compiles all imports.
+func TestTypesOnOtherSystems(t *testing.T) {
 	for _, system := range elsewhere {
 		t.Run(system, func(t *testing.T) {
 			t.Parallel()

@@ -49,8 +49,8 @@ func ownPlace(text []byte, checkout string) string {
 	return string(ownPlaces.Find(text))
 }
 
-// TestOwnPlaces looks for paths that mean something on the machine of whoever wrote them, and nothing elsewhere.
-func TestOwnPlaces(t *testing.T) {
+// TestNoLocalPaths rejects paths that exist only on their author's machine.
+func TestNoLocalPaths(t *testing.T) {
 	top, err := filepath.Abs(root)
 	if err != nil {
 		t.Fatal(err)

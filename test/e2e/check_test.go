@@ -108,8 +108,8 @@ func TestCheckCommandCosts(t *testing.T) {
 	}
 }
 
-// TestAnyBytes gives a key that is no text by each way there is: it is one bucket.
-func TestAnyBytes(t *testing.T) {
+// TestBinaryKey sends a key that is not text through every API, and checks that they all use one bucket.
+func TestBinaryKey(t *testing.T) {
 	d := start(t, "--policy", file(t, "limits.yaml", policies))
 	client, api := newWeb(t), drosselv1.NewRateLimiterClient(dial(t, d))
 	const key = "\xff\xfe\x01"

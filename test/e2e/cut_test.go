@@ -122,9 +122,9 @@ func (x *cut) rules(t *testing.T) {
 	}
 }
 
-// TestCutInTwo cuts two of five nodes off from the three others for a while, with callers on both sides. The three go on
-// in full and the two by rule; when they meet again, they are a whole cluster within half a minute, and what the two
-// admitted is charged once.
+// TestCutInTwo isolates two of five nodes for a while, with callers on both sides. The three continue normally,
+// and the two use their fallbacks. After reconnecting, the cluster must be healthy within half a minute, and the
+// fallbacks' usage must be charged once.
 func TestCutInTwo(t *testing.T) {
 	takesLong(t)
 	t.Parallel()

@@ -221,8 +221,8 @@ func isSeconds(text string, most int) bool {
 	return err == nil && n >= 1 && n <= most
 }
 
-// TestGatewaysAlone: before a node that is gone, or says nothing, requests go on, and soon.
-func TestGatewaysAlone(t *testing.T) {
+// TestGatewaysFailOpen checks that gateways pass requests on promptly if the node is down or unresponsive.
+func TestGatewaysFailOpen(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0") // it takes connections, and nobody answers
 	if err != nil {
 		t.Fatal(err)

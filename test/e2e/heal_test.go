@@ -28,9 +28,10 @@ func awaitText(t *testing.T, client *web, d *daemon, parts ...string) {
 	})
 }
 
-// TestLostMajority kills two of three nodes. The third says what it waits for, and goes on by itself. Limits that deny in a cut stay closed until the
-// two are back, as in a StatefulSet, or are forgotten after others have replaced them, as in a Deployment.
-func TestLostMajority(t *testing.T) {
+// TestQuorumLoss kills two of three nodes. The third reports what it waits for, and then recovers alone. Limits
+// that fail closed stay closed until the two return, as in a StatefulSet, or are replaced and removed, as in a
+// Deployment.
+func TestQuorumLoss(t *testing.T) {
 	notShort(t)
 	for form, successors := range map[string][]string{"new names": {"n4", "n5"}, "old names": {"n2", "n3"}} {
 		t.Run(form, func(t *testing.T) {
@@ -89,8 +90,9 @@ func TestLostMajority(t *testing.T) {
 	}
 }
 
-// TestNoHealingBesideFirstRelease: while some member could not read the new list, nobody goes on without a majority.
-func TestNoHealingBesideFirstRelease(t *testing.T) {
+// TestNoQuorumRecoveryWithFirstRelease checks that no node continues without a quorum while some member could
+// not read the new member list.
+func TestNoQuorumRecoveryWithFirstRelease(t *testing.T) {
 	notShort(t)
 	t.Parallel()
 	client, limits := newWeb(t), file(t, "limits.yaml", healPolicies)

@@ -64,10 +64,10 @@ func TestLanguageOfReleases(t *testing.T) {
 	}
 }
 
-// TestWordsBesideReleases checks that policies with a field that the first release does not support
+// TestNewPolicyFieldsWithReleases checks that policies with a field that the first release does not support
 // are refused while one of its nodes is a member, and apply once it is replaced. With --force the
 // other nodes apply them, and drossel members names the node that does not.
-func TestWordsBesideReleases(t *testing.T) {
+func TestNewPolicyFieldsWithReleases(t *testing.T) {
 	notShort(t)
 	args := append([]string{"--label", t.Name()}, patient...)
 	first := start(t, slices.Concat(args, []string{"--name", "n1", "--unfinalized"})...)

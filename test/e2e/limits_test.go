@@ -47,8 +47,8 @@ cases:
 	run(t, "policy", "test", cases).wants(t, 0, " 0 failed")
 }
 
-// TestPagePolicies: all policies that a page shows can be read.
-func TestPagePolicies(t *testing.T) {
+// TestDocumentedPolicies checks that all policies in the documentation parse.
+func TestDocumentedPolicies(t *testing.T) {
 	blocks := blocksOf(t, "yaml", pages...)
 	if len(blocks) < 4 {
 		t.Errorf("%d of them", len(blocks))

@@ -169,9 +169,10 @@ func dataOutlives(t *testing.T, program string, killed bool, next [3]string) {
 	}
 }
 
-// TestBesideReleases has nodes of a released version and one of this version in one cluster. They decide every key
-// together as one node would. Then the old ones are replaced one after the other, and nobody who asks notices.
-func TestBesideReleases(t *testing.T) {
+// TestClusterWithReleases runs nodes of a release and one node of this version in one cluster. Together they
+// must decide every key as a single node would. The old nodes are then replaced one at a time, without any
+// effect on callers.
+func TestClusterWithReleases(t *testing.T) {
 	notShort(t)
 	for _, commit := range release.Commits {
 		t.Run(release.Short(commit), func(t *testing.T) {

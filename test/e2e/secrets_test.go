@@ -18,8 +18,9 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// TestSecretsAreNowhere gives a node one of each secret there is, uses it, and looks for them in all that it writes, shows and keeps.
-func TestSecretsAreNowhere(t *testing.T) {
+// TestSecretsDoNotLeak configures and uses every kind of secret, and searches for them in everything that the
+// node logs, serves and stores.
+func TestSecretsDoNotLeak(t *testing.T) {
 	const text = `
 version: 1
 attributes: {api_key: {hash: true}}

@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// TestOneCallerTakesHalf: a caller who opens connections without end gets half of them. Others are served meanwhile, and so is he when he has closed some.
-func TestOneCallerTakesHalf(t *testing.T) {
+// TestOneCallerGetsHalfOfConnections checks that a caller that keeps opening connections gets only half of them.
+// Other callers are still served, and so is this one after it closes some.
+func TestOneCallerGetsHalfOfConnections(t *testing.T) {
 	d := start(t, "--max-connections", "40", "--admin", "127.0.0.1:0", "--policy", file(t, "limits.yaml", policies))
 	var open []net.Conn
 	closed := 0

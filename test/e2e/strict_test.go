@@ -139,9 +139,10 @@ func strictNodes(t *testing.T, r *redisServer, size int, args ...string) (all []
 	return all
 }
 
-// TestStrictExactly: two nodes with 32 callers each admit of a strict limit exactly what there is, while a node joins, Redis forgets its
-// scripts and a node is killed. What the killed node did not answer may have been taken.
-func TestStrictExactly(t *testing.T) {
+// TestStrictIsExact checks that two nodes with 32 callers each admit exactly a strict limit, while a node joins,
+// Redis loses its scripts and a node is killed. Checks that the killed node did not answer may have been
+// charged.
+func TestStrictIsExact(t *testing.T) {
 	t.Parallel()
 	r := newRedis(t)
 	r.start(t)

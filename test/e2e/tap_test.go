@@ -123,9 +123,9 @@ func (x *tap) has(text string) bool {
 	return bytes.Contains(x.seen.Bytes(), []byte(text))
 }
 
-// TestNothingIsReadable reads all that three daemons say to each other, by gossip and on their ports for peers. With TLS required there is no
-// policy in it, no key and no token. Without a secret there is, so the tap works.
-func TestNothingIsReadable(t *testing.T) {
+// TestPeerTrafficIsEncrypted records all gossip and peer traffic of three daemons. With TLS required, it must
+// contain no policy, key or token. Without a secret it must contain them, which shows that the tap works.
+func TestPeerTrafficIsEncrypted(t *testing.T) {
 	notShort(t)
 	secret := file(t, "secret", "sixteen bytes and more")
 	for i, c := range []struct {

@@ -213,10 +213,10 @@ policies: {all: {when: {route: "/pages/*"}, key: [ip, route], limits: [{rate: 1/
 	})
 }
 
-// TestTokensBesideReleases checks that creating an access token warns about a node of the first
+// TestTokensWithReleases checks that creating an access token warns about a node of the first
 // release, which does not check tokens, and that the node enforces the token once it is upgraded.
 // TestCallsBetweenReleases covers the later releases.
-func TestTokensBesideReleases(t *testing.T) {
+func TestTokensWithReleases(t *testing.T) {
 	notShort(t)
 	old := command{program: released(t, release.First)}.start(t, "--name", "old", "--http", "0.0.0.0:0", "--insecure")
 	d := start(t, "--name", "new", "--join", old.gossip, "--http", "0.0.0.0:0", "--insecure")

@@ -50,8 +50,8 @@ func traffic(t *testing.T, nodes ...*daemon) {
 	})
 }
 
-// TestPage does in a browser what somebody on call would do.
-func TestPage(t *testing.T) {
+// TestDashboard uses the dashboard in a browser, as an on-call engineer would.
+func TestDashboard(t *testing.T) {
 	notShort(t)
 	b := newBrowser(t)
 	nodes := cluster(t, 3, "--deadline", "5s")
@@ -123,8 +123,9 @@ func TestPage(t *testing.T) {
 	b.shows("This node does not respond")
 }
 
-// TestPageTokens: the page shows nothing to a wrong token, a tenant its own denials, and a reader everything.
-func TestPageTokens(t *testing.T) {
+// TestDashboardTokens checks that the dashboard shows nothing for an invalid access token, a tenant's own
+// denials to the tenant, and everything to a reader.
+func TestDashboardTokens(t *testing.T) {
 	notShort(t)
 	b, client := newBrowser(t), newWeb(t)
 	n := start(t, "--admin-token-file", file(t, "admin", run(t, "token", "text").stdout), "--policy", file(t, "limits.yaml", shownPolicies))
@@ -168,8 +169,8 @@ func TestPageTokens(t *testing.T) {
 	b.shows("Most denied: 192.0.2.1, 5 times")
 }
 
-// TestViewers measures what ten viewers of the page cost three nodes under load.
-func TestViewers(t *testing.T) {
+// TestDashboardViewers measures what ten viewers of the dashboard cost three nodes under load.
+func TestDashboardViewers(t *testing.T) {
 	if !*long {
 		t.Skip("a measurement: run it with -long")
 	}

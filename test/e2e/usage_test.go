@@ -188,8 +188,9 @@ func TestMeterVerify(t *testing.T) {
 	verify(whole+"hello\n").wants(t, 2, "events.jsonl:6: not a usage event")
 }
 
-// TestUsageInTrials: commands that only try policies out meter nothing, and deny nothing for it.
-func TestUsageInTrials(t *testing.T) {
+// TestDryRunsDoNotMeter checks that commands which only try out policies record no usage, and deny nothing for
+// lack of a meter.
+func TestDryRunsDoNotMeter(t *testing.T) {
 	t.Parallel()
 	limits := file(t, "limits.yaml", "{version: 1, policies: {api: {key: [ip], limits: [{rate: 2/h}], usage: {exact: true}}}}")
 	log := file(t, "access.log", strings.Repeat(`192.0.2.1 - - [01/Mar/2026:09:00:03 +0000] "GET / HTTP/1.1" 200 5`+"\n", 3))

@@ -11,10 +11,11 @@ import (
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
-var comings = flag.Int("comings", 0, "how many nodes come and go in TestComeAndGo; 0 is a few")
+var comings = flag.Int("comings", 0, "how many nodes come and go in TestChurnLeaksNothing; 0 is a few")
 
-// TestComeAndGo has many nodes join and leave, one after the other: what they needed is given back.
-func TestComeAndGo(t *testing.T) {
+// TestChurnLeaksNothing lets many nodes join and leave one after the other, and checks that their resources are
+// released.
+func TestChurnLeaksNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 1, fleetGroups()[:3], nil)
 		for i := range 3 {

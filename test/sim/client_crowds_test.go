@@ -14,7 +14,7 @@ import (
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
-var mostClients = flag.Int("clients", 100, "the largest crowd of TestClientCrowds")
+var mostClients = flag.Int("clients", 100, "the largest crowd of TestManyClientsShareOneKey")
 
 // crowdFigures say how a crowd of clients has fared.
 type crowdFigures struct {
@@ -52,8 +52,9 @@ func (f *fleet) measureCrowd(g *fleetGroup, all []*outsider, lasts time.Duration
 	return c
 }
 
-// TestClientCrowds: many Go clients ask for one key. They use the limit and no more, share it fairly, and do not flood its owner.
-func TestClientCrowds(t *testing.T) {
+// TestManyClientsShareOneKey checks that many Go clients use the whole limit of one key and no more, share it
+// fairly, and do not flood its owner.
+func TestManyClientsShareOneKey(t *testing.T) {
 	inFullOnly(t)
 	machine.SkipRace(t)
 	for _, tt := range []struct {

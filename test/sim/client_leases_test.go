@@ -112,8 +112,9 @@ func (f *fleet) apply(text string) {
 	}
 }
 
-// TestClientObeys: a client with a full purse soon stops admitting what a node would deny.
-func TestClientObeys(t *testing.T) {
+// TestClientLeaseFollowsChanges checks that a client with a full lease soon stops admitting requests that a node
+// would deny.
+func TestClientLeaseFollowsChanges(t *testing.T) {
 	inFullOnly(t)
 	for name, tt := range map[string]struct {
 		within time.Duration
@@ -146,8 +147,9 @@ func TestClientObeys(t *testing.T) {
 	}
 }
 
-// TestClientAsks: a client decides only what takes nothing but tokens.
-func TestClientAsks(t *testing.T) {
+// TestClientDecidesOnlyPlainChecks checks that a client decides locally only those checks that need nothing but
+// tokens.
+func TestClientDecidesOnlyPlainChecks(t *testing.T) {
 	inFullOnly(t)
 	const rate = "limits: [{rate: 1000/s}]"
 	withClients(t, clientStock, func(t *testing.T, f *fleet, _ *fleetGroup) {
@@ -186,8 +188,9 @@ func TestClientAsks(t *testing.T) {
 	})
 }
 
-// TestClientDenies: denials of a client are counted, and have an ID that nodes can explain, even if the limit is too small for leases.
-func TestClientDenies(t *testing.T) {
+// TestClientDenialsAreRecorded checks that a client's denials are counted and have an ID that nodes can explain,
+// even if the limit is too small for leases.
+func TestClientDenialsAreRecorded(t *testing.T) {
 	inFullOnly(t)
 	for _, burst := range []int64{5, 100} {
 		withClients(t, bucket.Limit{Count: 1, Per: time.Hour, Burst: burst}, func(t *testing.T, f *fleet, g *fleetGroup) {

@@ -14,9 +14,9 @@ import (
 type least float64
 type most float64
 
-// TestEfficiency holds what leases are for against figures: ten nodes share a key of a rate and burst of 1,000 tokens
-// that an eleventh owns. A message is a forwarded check, a renewal or a return of a lease.
-func TestEfficiency(t *testing.T) {
+// TestLeaseEfficiency checks the efficiency targets of leases. Ten nodes share a key with a rate and burst of
+// 1,000, which an eleventh node owns. A message is a forwarded check, or a renewal or return of a lease.
+func TestLeaseEfficiency(t *testing.T) {
 	figures(t)
 	even := func(h *hot, load float64) []source { return h.even(load*h.perSec(), h.holders) }
 	for _, c := range []struct {
@@ -110,9 +110,9 @@ func figures(t *testing.T) {
 	}
 }
 
-// TestSeldomLent shows what leases do not help with, for the documentation: bursts too small to be lent from, and those
-// used up within a few round trips. They are exact all the same.
-func TestSeldomLent(t *testing.T) {
+// TestSmallBurstsAreRarelyLeased measures, for the documentation, where leases do not help: with bursts that are
+// too small to lease, or that are used up within a few round trips. Such limits must still be exact.
+func TestSmallBurstsAreRarelyLeased(t *testing.T) {
 	figures(t)
 	small := bucket.Limit{Count: 100, Per: time.Second, Burst: 20}
 	short := bucket.Limit{Count: 20_000, Per: time.Second, Burst: 2000}

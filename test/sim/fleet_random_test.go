@@ -220,7 +220,8 @@ func (f *fleet) judge(faults bool) {
 	}
 }
 
-// TestFleetPlanned has nodes come and go at random: nothing is admitted too much, and every check is decided as ever.
+// TestFleetPlanned lets nodes join and leave at random. Nothing may be over-admitted, and every check must be
+// decided normally.
 func TestFleetPlanned(t *testing.T) {
 	for seed := range fleetSeeds(t) {
 		t.Log(runRandom(t, seed, false, false))
@@ -230,7 +231,7 @@ func TestFleetPlanned(t *testing.T) {
 	}
 }
 
-// TestFleetFaults has them die and lose each other as well.
+// TestFleetFaults adds crashes and network partitions to TestFleetPlanned.
 func TestFleetFaults(t *testing.T) {
 	for seed := range fleetSeeds(t) {
 		t.Log(runRandom(t, seed, true, false))

@@ -10,9 +10,9 @@ import (
 	"github.com/drossel-dev/drossel/node"
 )
 
-// TestTwoOwnersAreSeen gives nodes different ideas of who is there, so that one key has two owners. Each admits a
-// burst.
-func TestTwoOwnersAreSeen(t *testing.T) {
+// TestHarnessDetectsTwoOwners gives nodes different member lists, so that one key has two owners, which each
+// admit a burst.
+func TestHarnessDetectsTwoOwners(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := &group{policy: "p", key: "k", limits: []bucket.Limit{{Count: 100, Per: time.Second, Burst: 100}}}
 		c := newCluster(t, setup{
@@ -64,8 +64,8 @@ func TestEveryAdmissionIsFedOnce(t *testing.T) {
 	})
 }
 
-// TestCutsAddUp cuts a way twice: it is whole when both cuts have healed.
-func TestCutsAddUp(t *testing.T) {
+// TestOverlappingCuts cuts a link twice, and checks that it works again only when both cuts have healed.
+func TestOverlappingCuts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := &group{policy: "p", key: "k", limits: []bucket.Limit{{Count: 100, Per: time.Second, Burst: 100}}}
 		c := newCluster(t, setup{nodes: 2, policies: policiesOf(g), groups: []*group{g}, deadline: 100 * time.Millisecond})

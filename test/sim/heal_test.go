@@ -37,8 +37,9 @@ func (f *fleet) secondSide(lasts time.Duration) {
 	}
 }
 
-// TestLongCut cuts whole nodes apart under load for so long that both sides go on. They become one cluster again, within the promises.
-func TestLongCut(t *testing.T) {
+// TestLongPartition partitions nodes under load until both sides continue on their own. They must become one
+// cluster again, within the guarantees.
+func TestLongPartition(t *testing.T) {
 	machine.SkipRace(t)
 	for seed := range fleetSeeds(t) {
 		synctest.Test(t, func(t *testing.T) {
@@ -73,9 +74,10 @@ func TestLongCut(t *testing.T) {
 	}
 }
 
-// TestGrownMinority: a node that was cut off goes on, and so many join it that they outnumber the majority. Of a limit that denies in a cut they admit
-// nothing, in whichever way they are asked. When the sides meet, what the majority has counted stands.
-func TestGrownMinority(t *testing.T) {
+// TestMinorityOutgrowsMajority isolates a node, which recovers alone and is joined by more nodes than the
+// majority has. For a limit that fails closed, they must admit nothing through any entry point. When the sides
+// reconnect, the majority's usage must be preserved.
+func TestMinorityOutgrowsMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := &fleetGroup{policy: "closed", key: "one", unreachable: policy.UnreachableDeny, limits: []bucket.Limit{{Count: 1, Per: time.Minute, Burst: 1000}}}
 		f, ctx := healingFleet(t, 1, 3, []*fleetGroup{g}), t.Context()

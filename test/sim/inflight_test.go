@@ -228,8 +228,9 @@ func TestInFlight(t *testing.T) {
 	}
 }
 
-// TestPlacesComeBack: those of a node that dies are free two seconds later, and those of a key whose owner dies soon after there is another.
-func TestPlacesComeBack(t *testing.T) {
+// TestSlotsAreFreedAfterCrash checks that the slots of a crashed node are free two seconds later, and that those
+// of a crashed owner's key are available soon after the failover.
+func TestSlotsAreFreedAfterCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := &calledKey{unreachable: policy.UnreachableDeny, key: "a", limit: 5}
 		s := newCallers(t, 1, 100*time.Millisecond, k)
@@ -302,8 +303,9 @@ func (m *member) tries(k *calledKey) bool {
 	return err == nil && r.Allowed
 }
 
-// TestInFlightAlone: while the owner can't be asked a node has its part of the limit, also of requests that come at the same time, and they last.
-func TestInFlightAlone(t *testing.T) {
+// TestInFlightFallback checks that a node uses its local share of the slots while the owner is unreachable, also
+// for concurrent requests, and that these requests keep their slots.
+func TestInFlightFallback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := &calledKey{unreachable: policy.UnreachableLocal, key: "a", limit: 6}
 		s := newCallers(t, 1, 100*time.Millisecond, k)

@@ -37,8 +37,8 @@ func TestCrash(t *testing.T) {
 	}
 }
 
-// TestCut cuts two of five nodes off for 20 s: each rule for the unreachable does what it says, on both sides.
-func TestCut(t *testing.T) {
+// TestPartition isolates two of five nodes for 20 s, and checks each fallback on both sides.
+func TestPartition(t *testing.T) {
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		limit := bucket.Limit{Count: 10, Per: time.Second, Burst: 100}
@@ -89,9 +89,9 @@ func TestCut(t *testing.T) {
 	})
 }
 
-// TestLostOwnerEmpties: a limit that says so starts with nothing when its owner was lost, and nothing is admitted twice,
-// not even what was lent.
-func TestLostOwnerEmpties(t *testing.T) {
+// TestOwnerLossEmptiesBucket checks that a limit with on_owner_loss: empty has no tokens after a failover, so
+// that nothing is admitted twice, including leased tokens.
+func TestOwnerLossEmptiesBucket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var groups []*fleetGroup
 		for i := range 20 {

@@ -149,9 +149,9 @@ func withAndWithoutDisks(t *testing.T, test func(t *testing.T, disks bool)) {
 	}
 }
 
-// TestStarvedKeepsQuotas: partitions are taken over again and again, some from nothing, although no
-// process ends. In the end every count is what it was.
-func TestStarvedKeepsQuotas(t *testing.T) {
+// TestCPUStarvationKeepsQuotas causes repeated takeovers, some without any state, although no process exits. No
+// usage may be lost in the end.
+func TestCPUStarvationKeepsQuotas(t *testing.T) {
 	machine.SkipRace(t) // it takes half a minute there
 	for seed := range uint64(max(*manyLives, machine.Few(1, 10))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -133,8 +133,9 @@ func TestQueuesUnderFaults(t *testing.T) {
 	}
 }
 
-// TestWaitersOutliveOwner: they go on at the next owner, in their order, and no failure rule decides.
-func TestWaitersOutliveOwner(t *testing.T) {
+// TestWaitersSurviveOwnerLoss checks that waiting requests keep their order at the next owner, and that no
+// fallback decides them.
+func TestWaitersSurviveOwnerLoss(t *testing.T) {
 	for _, end := range []func(*fleet, string){(*fleet).crash, (*fleet).leave, func(f *fleet, name string) { f.cut(name) }} {
 		synctest.Test(t, func(t *testing.T) {
 			f, req := queueFleet(t, 1, 3), policy.Request{Policy: "slow", Key: "one"}
@@ -156,8 +157,9 @@ func TestWaitersOutliveOwner(t *testing.T) {
 	}
 }
 
-// TestLentTokensOvertake: a request for most of the burst gets its turn, though other nodes hold leases and ask for most of the rate.
-func TestLentTokensOvertake(t *testing.T) {
+// TestLargeWaiterIsServedDespiteLeases checks that a request for most of the burst is granted while other nodes
+// hold leases and use most of the rate.
+func TestLargeWaiterIsServedDespiteLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := queueFleet(t, 1, 3)
 		var leased atomic.Int64

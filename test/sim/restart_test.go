@@ -187,9 +187,10 @@ func (l *lives) spend(r *rand.Rand, checks int) map[string]int64 {
 	return admitted
 }
 
-// TestWholeRestart: all nodes end, politely one after the other or all at once, and start again in another order, with the disk of one of them
-// lost. Nothing is forgotten that was taken of durable limits before the last write, and of what was taken since no more is admitted twice.
-func TestWholeRestart(t *testing.T) {
+// TestFullClusterRestart stops all nodes, gracefully in turn or all at once, and restarts them in another order
+// with one disk lost. All usage of durable limits before the last write must survive, and only later usage may
+// be admitted twice.
+func TestFullClusterRestart(t *testing.T) {
 	for _, how := range []string{"SIGTERM", "SIGKILL"} {
 		for lost := range 4 {
 			t.Run(fmt.Sprint(how, " ", lost), func(t *testing.T) {
@@ -236,11 +237,12 @@ func TestWholeRestart(t *testing.T) {
 	}
 }
 
-var manyLives = flag.Int("lives", 0, "how many clusters TestManyLives has end and start again; 0 is a few")
+var manyLives = flag.Int("lives", 0, "how many clusters TestRepeatedClusterRestarts has end and start again; 0 is a few")
 
-// TestManyLives: clusters that end again and again, in either way, each time with the disk of a node lost, or with a node that stays away for a
-// life and comes back with what it had then. What counts as taken is never less than what was written, and never more than what was taken.
-func TestManyLives(t *testing.T) {
+// TestRepeatedClusterRestarts stops a cluster repeatedly, gracefully or not. Each time a disk is lost, or a node
+// misses one run and returns with stale data. The recorded usage must be at least what was written, and at most
+// what was consumed.
+func TestRepeatedClusterRestarts(t *testing.T) {
 	for seed := range uint64(cmp.Or(*manyLives, machine.Few(3, 10))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -310,9 +312,10 @@ func TestManyLives(t *testing.T) {
 	}
 }
 
-// TestBackAlone: one of three comes back, and nobody else. After a crash of all the others may live and decide: it leaves that to them until
-// an operator says that they are gone. Had all left nobody can: it goes on after a while, and says until then what it waits for.
-func TestBackAlone(t *testing.T) {
+// TestOnlyOneNodeRestarts restarts one of three nodes. After a crash the others may still be deciding, so it
+// waits until an operator removes them. After a graceful stop they cannot be, so it continues after a while, and
+// reports what it waits for until then.
+func TestOnlyOneNodeRestarts(t *testing.T) {
 	for _, left := range []bool{false, true} {
 		t.Run(fmt.Sprint("left=", left), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { backAlone(t, left) }) })
 	}
@@ -373,8 +376,9 @@ func backAlone(t *testing.T, left bool) {
 	}
 }
 
-// TestRestartOfSome: two of three nodes end, of which some partitions had no copy elsewhere, and come back while the third lives.
-func TestRestartOfSome(t *testing.T) {
+// TestPartialRestart restarts two of three nodes, which held both copies of some partitions, while the third
+// keeps running.
+func TestPartialRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, r := newLives(t, 5), rand.New(rand.NewPCG(5, 1))
 		l.begin("n1", "n2", "n3")

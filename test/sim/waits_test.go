@@ -10,9 +10,9 @@ import (
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
-// TestNewcomer has a node ask for a key that nine others hold leases on and want three times the rate of: it gets its
-// first token at once.
-func TestNewcomer(t *testing.T) {
+// TestNewRequesterIsServedAtOnce checks that a node gets its first token at once, although nine others hold
+// leases on the key and ask for three times its rate.
+func TestNewRequesterIsServedAtOnce(t *testing.T) {
 	for _, roundTrip := range []time.Duration{2 * ms, 20 * ms} {
 		t.Run(fmt.Sprint("RTT ", roundTrip), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -37,9 +37,10 @@ func TestNewcomer(t *testing.T) {
 	}
 }
 
-// TestDearRequest has one caller want nine tenths of the burst every 5 s, beside others who leave it enough. Who waits
-// as long as it is told, 2 s at the most, passes within the life of a lease and one such wait.
-func TestDearRequest(t *testing.T) {
+// TestExpensiveRequestIsAdmitted has one caller ask for nine tenths of the burst every 5 s, while others leave
+// enough for it. If it waits as advised, for at most 2 s, it must be admitted within one lease term and one such
+// wait.
+func TestExpensiveRequestIsAdmitted(t *testing.T) {
 	figures(t)
 	const cost = rate * 9 / 10
 	for _, load := range []float64{0.3, 0.5, 0.8} {

@@ -12,8 +12,8 @@ import (
 	"github.com/drossel-dev/drossel/cmd/release/packages"
 )
 
-// TestEqual: whoever builds the packages again, elsewhere and later, gets the same bytes.
-func TestEqual(t *testing.T) {
+// TestReproducibleBuild checks that building the packages again, elsewhere and later, produces the same bytes.
+func TestReproducibleBuild(t *testing.T) {
 	again, err := packages.Build(input("1.2.3"), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -36,8 +36,8 @@ func TestEqual(t *testing.T) {
 	}
 }
 
-// TestWrongInput: all that is wrong is said at once, and no package is written.
-func TestWrongInput(t *testing.T) {
+// TestInvalidInput checks that all errors are reported at once, and that no package is written.
+func TestInvalidInput(t *testing.T) {
 	folder := t.TempDir()
 	in := packages.Input{
 		Version: "v1.2.3", Arch: runtime.GOARCH, Time: time.Time{}, Binary: "packages_test.go", Manuals: []string{"drossel"},

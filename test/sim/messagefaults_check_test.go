@@ -59,8 +59,9 @@ func (r *recorder) tells(t *testing.T) (frames []string) {
 	return frames
 }
 
-// TestMessagesMeetTheirFate sends two requests with limits that are new, one without, and two grants through the tap.
-func TestMessagesMeetTheirFate(t *testing.T) {
+// TestTapInjectsMessageFaults sends two lease requests with new limits, one without, and two grants through the
+// tap.
+func TestTapInjectsMessageFaults(t *testing.T) {
 	limits := []transport.LimitsBody{{Ref: 0, Limits: []bucket.Limit{{Count: 1, Per: time.Second, Burst: 1}}}}
 	request := func(seq uint64) transport.LeaseRequest {
 		return transport.LeaseRequest{Request: lease.Request{Number: lease.Number{Seq: seq}}}

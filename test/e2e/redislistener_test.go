@@ -13,8 +13,9 @@ import (
 	"github.com/drossel-dev/drossel/test/release"
 )
 
-// TestRedisDoor: the door has the TLS and the tokens of the others, and named keys show in metrics and in drossel why.
-func TestRedisDoor(t *testing.T) {
+// TestRedisListener checks that the Redis listener uses the same TLS and access tokens as the other listeners,
+// and that named keys appear in metrics and in drossel why.
+func TestRedisListener(t *testing.T) {
 	by, roots := newIssuer(t), x509.NewCertPool()
 	roots.AddCert(by.cert)
 	admin := file(t, "token", strings.Repeat("t", 32))
@@ -81,8 +82,9 @@ func TestRedisInspect(t *testing.T) {
 	run(t, "redis", "scripts", "--wide").wants(t, 0, "895b92e1712734e1b464999be23953485475357b")
 }
 
-// TestCellsThroughReleases: a node of an earlier release takes over counts of the door, and hands them back unchanged.
-func TestCellsThroughReleases(t *testing.T) {
+// TestCountersThroughReleases checks that a node of an older release takes over the counters of the Redis
+// listener, and hands them back unchanged.
+func TestCountersThroughReleases(t *testing.T) {
 	notShort(t)
 	for _, commit := range release.Commits {
 		t.Run(release.Short(commit), func(t *testing.T) {

@@ -15,7 +15,7 @@ type taken struct {
 	cost, allowed int64
 }
 
-func TestOracleJudges(t *testing.T) {
+func TestOracleDetectsOverAdmission(t *testing.T) {
 	const s = bucket.Instant(time.Second)
 	ten := bucket.Limit{Count: 10, Per: time.Second, Burst: 10}
 	third := bucket.Limit{Count: 1, Per: 3 * time.Second, Burst: 2}
@@ -56,9 +56,9 @@ func TestOracleJudges(t *testing.T) {
 	}
 }
 
-// TestOracleKnowsAllWindows compares the lowest level with what the definition says: of every span of time, what was
-// admitted less burst and rate.
-func TestOracleKnowsAllWindows(t *testing.T) {
+// TestOracleCoversAllIntervals compares the oracle's lowest level with its definition: the maximum, over all
+// intervals, of the admitted cost minus burst and refill.
+func TestOracleCoversAllIntervals(t *testing.T) {
 	seen := 0
 	for seed := range uint64(300) {
 		r := draw(seed, "history")

@@ -11,8 +11,9 @@ import (
 	"github.com/drossel-dev/drossel/transport/middleware"
 )
 
-// TestDoorsWait: callers that come faster than the rate are all admitted, and a backend that fails behind a middleware gets its breaker opened.
-func TestDoorsWait(t *testing.T) {
+// TestWaitingThroughAPIs checks that callers that arrive faster than the rate are all admitted, and that a
+// failing backend behind a middleware opens its breaker.
+func TestWaitingThroughAPIs(t *testing.T) {
 	notShort(t)
 	d := start(t, "--policy", file(t, "limits.yaml", `
 version: 1

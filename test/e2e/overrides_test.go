@@ -16,9 +16,9 @@ policies:
     tiers: {gold: {limits: [{rate: 1/h, burst: 1000}]}}
 `
 
-// TestLimitsStore gives keys limits of their own at one node of three, and sees them at all, after the owner of a key was killed, after a
-// roll, and after all were killed and started again.
-func TestLimitsStore(t *testing.T) {
+// TestOverrides sets overrides at one of three nodes, and reads them at all nodes after their owner is killed,
+// after a rolling restart, and after all nodes are killed and restarted.
+func TestOverrides(t *testing.T) {
 	notShort(t)
 	t.Parallel()
 	policies := file(t, "limits.yaml", storedPolicies)

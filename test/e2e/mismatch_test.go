@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestStrangers points nodes at each other that differ in what must be the same on all nodes of a cluster. Both stay by
-// themselves, one as a cluster and one as a guest of none, serve, and at least one says what both have.
-func TestStrangers(t *testing.T) {
+// TestMismatchedNodes connects nodes that differ in a setting that must be equal in a cluster. They must stay
+// separate and keep serving, and at least one must report both values.
+func TestMismatchedNodes(t *testing.T) {
 	t.Parallel()
 	one := file(t, "one", "the secret of one cluster")
 	two := file(t, "two", "the secret of another cluster")

@@ -153,8 +153,9 @@ func (w *way) run(tb testing.TB, key string, limit int64) (admitted int64) {
 	return sum.Load()
 }
 
-// TestWays: who reads, decides and writes in three steps admits too much; the others do not.
-func TestWays(t *testing.T) {
+// TestSharedCounterStrategies checks that an unprotected read-modify-write over-admits, and that the other
+// strategies do not.
+func TestSharedCounterStrategies(t *testing.T) {
 	const limit = 1000
 	for _, w := range waysOf(startRedis(t)) {
 		admitted := w.run(t, w.name, limit)
@@ -165,9 +166,9 @@ func TestWays(t *testing.T) {
 	}
 }
 
-// BenchmarkWays takes from one key with 32 callers and with one, in each way and by the owner of the key in another process, in turns:
+// BenchmarkSharedCounterStrategies takes from one key with 32 callers and with one, in each way and by the owner of the key in another process, in turns:
 // microseconds for each take, from when it begins.
-func BenchmarkWays(b *testing.B) {
+func BenchmarkSharedCounterStrategies(b *testing.B) {
 	ways := waysOf(startRedis(b))
 	p := newPair(b)
 	ways = append(ways, way{"owner", true, func(context.Context, string, int64) (bool, error) {

@@ -55,8 +55,8 @@ func TestOneListener(t *testing.T) {
 	}
 }
 
-// TestDoorsOff: a door that is not named is closed, and the rest goes on.
-func TestDoorsOff(t *testing.T) {
+// TestDisabledAPIs checks that an API that is not enabled is unavailable, and that the others work.
+func TestDisabledAPIs(t *testing.T) {
 	d := start(t, "--name", "n1", "--doors", "auth", "--auth-attribute", "user=X-User", "--policy", file(t, "limits.yaml", policies))
 	client := newWeb(t)
 	if code, err := client.post(t.Context(), "http://"+d.http+"/v1/check", ask("ann"), new(any)); code != http.StatusNotFound {

@@ -55,8 +55,8 @@ func askScript(tb testing.TB, c *cluster, depth int, words func(key string) []st
 	}}
 }
 
-// BenchmarkRedisDoor: a token bucket by EVALSHA, at the door and in redis-server.
-func BenchmarkRedisDoor(b *testing.B) {
+// BenchmarkRedisListener: a token bucket by EVALSHA, at the door and in redis-server.
+func BenchmarkRedisListener(b *testing.B) {
 	for _, size := range []int{1, nodes} {
 		for _, depth := range []int{1, 32} {
 			b.Run(fmt.Sprintf("nodes=%d/pipeline=%d", size, depth), func(b *testing.B) {

@@ -85,9 +85,10 @@ func askEnvoy(t *testing.T, d *daemon, path string, times int) (admitted int, li
 	return admitted, limit, code
 }
 
-// TestEnvoyOld moves from another rate limit service and back: a node that Envoy asks passes its answers on, says where it would have decided otherwise,
-// and answers itself once --envoy-answers says so. The old service goes on counting, so that its answers are right when they count again.
-func TestEnvoyOld(t *testing.T) {
+// TestEnvoyMigration migrates from another rate limit service and back. A node first relays the old service's
+// answers and reports where it would have decided differently. With --envoy-answers it answers itself. The old
+// service keeps counting, so that a rollback is correct.
+func TestEnvoyMigration(t *testing.T) {
 	old := &oldLimit{admits: 5, seen: map[string]uint32{}}
 	addr, stop := old.serve(t)
 	limits := file(t, "limits.yaml", `
@@ -143,8 +144,8 @@ policies: {edge.path: {when: {domain: edge, descriptor: path}, key: [path], limi
 	run(t, "differences", "--addr", start(t).http).wants(t, 2, "--envoy-old")
 }
 
-// TestEnvoyOldTLS asks an old service that wants a certificate from its callers.
-func TestEnvoyOldTLS(t *testing.T) {
+// TestEnvoyMigrationTLS uses an old service that requires a client certificate.
+func TestEnvoyMigrationTLS(t *testing.T) {
 	by := newIssuer(t)
 	text := by.pair(t, "ratelimit")
 	pair, err := tls.X509KeyPair([]byte(text), []byte(text))

@@ -67,8 +67,9 @@ func countDuring(f *fleet, happens func()) (lowest, highest int64) {
 	return lowest, highest
 }
 
-// TestCellsUnderFaults: planned changes cost no hit. A lost owner costs those of a tenth of a second, and the hit under way may count twice.
-func TestCellsUnderFaults(t *testing.T) {
+// TestCountersUnderFaults checks that planned membership changes lose no hit. A crashed owner loses the hits of
+// a tenth of a second, and a hit in flight may count twice.
+func TestCountersUnderFaults(t *testing.T) {
 	for what, c := range map[string]struct {
 		happens     func(*fleet)
 		least, most int64
@@ -88,8 +89,9 @@ func TestCellsUnderFaults(t *testing.T) {
 	}
 }
 
-// TestCellsCutOff: a node without a majority counts nothing, and does not wait for new owners.
-func TestCellsCutOff(t *testing.T) {
+// TestCountersWithoutQuorum checks that a node without a quorum counts nothing, and does not wait for new
+// owners.
+func TestCountersWithoutQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := threeNodes(t, 1)
 		defer f.cut(name(0))()
@@ -106,8 +108,9 @@ func TestCellsCutOff(t *testing.T) {
 	})
 }
 
-// TestCellsBesideOlderNode: it is never sent what it can't read, and keeps the counts that pass through it.
-func TestCellsBesideOlderNode(t *testing.T) {
+// TestCountersWithOlderNode checks that an older node is never sent data that it cannot read, and preserves the
+// counters that pass through it.
+func TestCountersWithOlderNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 1, nil, nil)
 		f.unfinalized = true
@@ -136,8 +139,8 @@ func TestCellsBesideOlderNode(t *testing.T) {
 	})
 }
 
-// TestCellsOnDisk: long counts outlive all nodes, and so does their reset.
-func TestCellsOnDisk(t *testing.T) {
+// TestCountersOnDisk checks that long-lived counters, and their resets, survive a restart of all nodes.
+func TestCountersOnDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLives(t, 1)
 		l.begin("n1", "n2", "n3")

@@ -180,8 +180,8 @@ func envoyServices(b *testing.B) []contender {
 // BenchmarkEnvoy: what Envoy asks, of one descriptor. envoyproxy/ratelimit is one process and its Redis.
 func BenchmarkEnvoy(b *testing.B) { contest{"Envoy's call", awayKeys, 1}.run(b, envoyServices(b)) }
 
-// BenchmarkEnvoyAtEase is BenchmarkEnvoy at a rate that leaves the cores time.
-func BenchmarkEnvoyAtEase(b *testing.B) {
+// BenchmarkEnvoyLightLoad is BenchmarkEnvoy at a rate that leaves the cores time.
+func BenchmarkEnvoyLightLoad(b *testing.B) {
 	all := envoyServices(b)
 	for i := range all {
 		all[i].every = clients * time.Millisecond
