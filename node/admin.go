@@ -58,11 +58,11 @@ type AuditPage struct {
 // with the same time together.
 const MaxAudit = audit.MaxRead
 
-// Audit collects the audit records of all members and returns the oldest ones after a time. most
-// limits their number; 0 means MaxAudit. It waits up to 1 s for members that do not reply. Safe for
+// Audit collects the audit records of all members and returns the oldest ones after a time, at most
+// limit of them; 0 means MaxAudit. It waits up to 1 s for members that do not reply. Safe for
 // concurrent use.
-func (n *Node) Audit(ctx context.Context, after time.Time, most int) AuditPage {
-	return AuditPage(n.admin.Audit.Read(ctx, after, most))
+func (n *Node) Audit(ctx context.Context, after time.Time, limit int) AuditPage {
+	return AuditPage(n.admin.Audit.Read(ctx, after, limit))
 }
 
 type (
@@ -102,8 +102,9 @@ func (n *Node) OpenBreaker(ctx context.Context, policyName, reason string) (Brea
 	return BreakerStatus(s), err
 }
 
-// CloseBreaker undoes OpenBreaker, even if the policy has since been deleted. It does not affect the
-// automatic breaker of a protected backend. Arguments, timing and errors are those of OpenBreaker.
+// CloseBreaker undoes OpenBreaker, even if the policy has since been deleted. It also closes the
+// automatic breakers of the policy's protected backends. Arguments, timing and errors are those of
+// OpenBreaker.
 func (n *Node) CloseBreaker(ctx context.Context, policyName, reason string) (BreakerStatus, error) {
 	s, err := n.admin.Breakers.Close(ctx, policyName, reason)
 	return BreakerStatus(s), err

@@ -53,24 +53,24 @@ func (t PeerTLS) files() []string {
 	return []string{t.Cert, t.Key, t.CA}
 }
 
-// wrong returns an error for each invalid setting. secret is whether the node has a Secret.
-func (t PeerTLS) wrong(secret bool) (wrong []error) {
-	if t.Required && !secret {
-		wrong = append(wrong, errors.New("PeerTLS.Required (--peer-tls required) needs a Secret (--secret-file): "+
-			"without one everybody could derive the keys"))
+// validate returns an error for each invalid setting.
+func (t PeerTLS) validate(hasSecret bool) (errs []error) {
+	if t.Required && !hasSecret {
+		errs = append(errs, errors.New("PeerTLS.Required (--peer-tls required) needs a Secret (--secret-file): "+
+			"without one, anybody could derive the keys"))
 	}
 	if (t.Cert == "") != (t.CA == "") || t.Key != "" && t.Cert == "" {
-		wrong = append(wrong, errors.New("PeerTLS.Cert (--peer-cert) and PeerTLS.CA (--peer-ca) need each other, "+
+		errs = append(errs, errors.New("PeerTLS.Cert (--peer-cert) and PeerTLS.CA (--peer-ca) need each other, "+
 			"and PeerTLS.Key (--peer-key) needs both"))
-	} else if t.Cert != "" && !secret {
-		wrong = append(wrong, errors.New("PeerTLS.Cert (--peer-cert) needs a Secret (--secret-file) as well, "+
+	} else if t.Cert != "" && !hasSecret {
+		errs = append(errs, errors.New("PeerTLS.Cert (--peer-cert) needs a Secret (--secret-file) as well, "+
 			"which encrypts gossip"))
 	}
-	return wrong
+	return errs
 }
 
-// credentials are what a node shows to other nodes, and what it accepts from them. They can change while
-// it runs.
+// credentials hold the keys and the certificate with which a node authenticates itself and its
+// peers. They can change while the node runs.
 type credentials struct {
 	encrypts bool // there is a Config.Secret
 	audit    *audit.Log
@@ -100,8 +100,8 @@ func newCredentials(cfg Config) (*credentials, error) {
 	return &credentials{encrypts: len(cfg.Secret) != 0, secret: s}, nil
 }
 
-// lasting derives the keys that survive a rotation of the secret.
-func (c *credentials) lasting() cluster.Secrets {
+// stableKeys derives the keys that survive a rotation of the secret.
+func (c *credentials) stableKeys() cluster.Secrets {
 	id := c.secret.BucketIDs()
 	buckets := [2]uint64{binary.LittleEndian.Uint64(id[:]), binary.LittleEndian.Uint64(id[8:])}
 	hi, lo := siphash.Hash128(buckets[0], buckets[1], []byte("reservations"))
@@ -113,12 +113,12 @@ func (c *credentials) lasting() cluster.Secrets {
 	}
 }
 
-// keyFilesInterval is how often the files with keys are checked for changes.
+// keyFilesInterval is how often the secret and certificate files are checked for changes.
 const keyFilesInterval = time.Second
 
-// followFiles reads the certificate, and registers the goroutine that applies changes of it and of the
-// secret's file.
-func (c *credentials) followFiles(cl *cluster.Cluster, cfg Config) error {
+// watchFiles loads the certificate, and registers the goroutine that reloads it and the secret when
+// their files change.
+func (c *credentials) watchFiles(cl *cluster.Cluster, cfg Config) error {
 	if cfg.SecretFile != "" {
 		c.secretFile = keyfiles.Follower{
 			Names: keyfiles.Lasting(cfg.SecretFile), Logger: cl.Log,
@@ -179,7 +179,7 @@ func (c *credentials) setSecret(text []byte, via string) (changed bool, err erro
 	before := c.secret
 	if !next.SameCluster(before) {
 		return false, errors.New("it is the secret of another cluster: " +
-			"drossel secret add, use and remove replace the secret of this one")
+			"to rotate this cluster's secret, run drossel secret add, use and remove")
 	}
 	if bytes.Equal(before.Text(), next.Text()) {
 		return false, nil
@@ -232,8 +232,8 @@ func (c *credentials) applyLocked() error {
 	return c.setPeerKeys(c.peerKeys())
 }
 
-// peerKeys returns what peers are shown, and what is accepted from them. Without a secret nothing is
-// encrypted, because anybody could derive the keys.
+// peerKeys returns the keys for peer connections. Without a secret nothing is encrypted, because
+// anybody could derive the keys.
 func (c *credentials) peerKeys() peer.Keys {
 	k := peer.Keys{Secrets: c.secret.Keys("peers", 32), Certificate: c.certificate.Own, Roots: c.certificate.Roots}
 	if c.encrypts {
@@ -256,8 +256,8 @@ func (c *credentials) secretState() (step int, hash string) {
 	return int(c.secret.Step()), fmt.Sprintf("%x", c.secret.Keys("comparison", 4))
 }
 
-// certificateEnds returns when the certificate expires, or the zero time if there is none.
-func (c *credentials) certificateEnds() time.Time {
+// certificateExpiry returns when the certificate expires, or the zero time if there is none.
+func (c *credentials) certificateExpiry() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.certificate.Own == nil {

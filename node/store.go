@@ -15,8 +15,8 @@ type Store interface {
 	Editions() ([]Edition, error)
 	// KeepEdition stores a revision, and deletes the oldest ones beyond MaxEditions.
 	KeepEdition(e Edition) error
-	// Entries returns up to most stored overrides whose IDs follow after, in ID order.
-	Entries(after bucket.ID, most int) ([]table.Entry, error)
+	// Entries returns up to limit stored overrides whose IDs follow after, in ID order.
+	Entries(after bucket.ID, limit int) ([]table.Entry, error)
 	// KeepEntries stores overrides. Each replaces an override of the same key that has a lower
 	// Number.
 	KeepEntries(entries []table.Entry) error
@@ -30,9 +30,9 @@ type Store interface {
 type GroupStore interface {
 	// Batches calls do for each stored batch, oldest first, and stops at the first error.
 	Batches(do func(Batch) error) error
-	// KeepBatches appends batches. Once it returns, they must survive a machine crash. anew reports
-	// that enough has been written for a compaction with KeepAllBatches to be due.
-	KeepBatches(some []Batch) (anew bool, err error)
+	// KeepBatches appends batches. Once it returns, they must survive a machine crash. compact
+	// reports that enough has been written for a compaction with KeepAllBatches to be due.
+	KeepBatches(batches []Batch) (compact bool, err error)
 	// KeepAllBatches replaces all stored batches with the given ones, which hold the complete
 	// state. If it fails, nothing has changed.
 	KeepAllBatches(all iter.Seq[Batch]) error

@@ -32,15 +32,16 @@ func (n *Node) UpgradeStatus(ctx context.Context) (UpgradeStatus, error) {
 	return n.upgrade.Status(ctx)
 }
 
-// FinalizeUpgrade raises the cluster version to LatestClusterVersion on all members, which enables the
-// features in UpgradeStatus.Pending. It cannot be undone: afterwards, older releases can neither join the
-// cluster nor open its data. A newly founded cluster is finalized already, unless Config.Unfinalized is set.
+// FinalizeUpgrade raises the cluster version to LatestClusterVersion on all members, which enables
+// the features in UpgradeStatus.Pending. It cannot be undone: afterwards, older releases can
+// neither join the cluster nor open its data. A newly founded cluster is finalized already, unless
+// Config.Unfinalized is set.
 //
-// FinalizeUpgrade is idempotent: Changed is false if there was nothing to do. It waits up to 2 s, and
-// members that have not confirmed by then (UpgradeStatus.Behind) follow when they are reachable. The
-// caller's identity for the audit log is taken from ctx (access.WithWho). The error wraps
-// ErrCannotFinalize and names the members in the way, or wraps policy.ErrUnavailable. Safe for concurrent
-// use.
+// FinalizeUpgrade is idempotent: Changed is false if there was nothing to do. It waits up to 2 s,
+// and members that have not confirmed by then (UpgradeStatus.Behind) follow when they are
+// reachable. The caller's identity for the audit log is taken from ctx (access.WithWho). The error
+// wraps ErrCannotFinalize and names the members that prevent it, or wraps policy.ErrUnavailable.
+// Safe for concurrent use.
 func (n *Node) FinalizeUpgrade(ctx context.Context) (UpgradeStatus, error) {
 	return n.upgrade.Finalize(ctx)
 }

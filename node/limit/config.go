@@ -32,8 +32,8 @@ type Backend interface {
 	Allow(ctx context.Context, policy, key string) (bool, error)
 }
 
-// Config configures a Limiter. It needs Rate or File, unless the policies are those of daemons or of a
-// Backend.
+// Config configures a Limiter. Rate or File is required, unless the daemons or the Backend have the
+// policies.
 type Config struct {
 	// Rate is the limit of each key, such as "100/min", "5/s" or "1M/month". A month or a year follows
 	// the calendar in UTC, and is not available with Remote or Using.
@@ -50,31 +50,33 @@ type Config struct {
 	// with Remote or Using. Limiters that ask the same backend share the buckets of the same name.
 	Policy string
 
-	// Header makes Handler key by this request header instead of the client's address. A request without it
-	// gets status 400. Clients choose their headers, so use one that has been authenticated.
+	// Header makes Handler key by this request header instead of the client's address. A request
+	// without it gets status 400. Clients choose their headers, so use one that has been
+	// authenticated.
 	Header string
-	// TrustedNetworks lists the networks of your proxies, such as "10.0.0.0/8" or "private". Handler reads
-	// the client's address from X-Forwarded-For only for requests from these.
+	// TrustedNetworks lists the networks of your proxies, such as "10.0.0.0/8" or "private".
+	// Handler reads the client's address from X-Forwarded-For only for requests from these.
 	TrustedNetworks []string
-	// ClientIPHeader replaces X-Forwarded-For if your proxies write another header, such as "Forwarded" or
-	// "X-Real-IP".
+	// ClientIPHeader replaces X-Forwarded-For if your proxies write another header, such as
+	// "Forwarded" or "X-Real-IP".
 	ClientIPHeader string
-	// Attributes returns what Handler tells the policies beside method, host, route and ip, for example
-	// "user" and "tier".
+	// Attributes returns the attributes that Handler passes to the policies in addition to method,
+	// host, route and ip, for example "user" and "tier".
 	Attributes func(*http.Request) map[string]string
-	// FailClosed denies requests that cannot be decided, because a node or the daemons are unreachable. By
-	// default a cluster admits its local share of the limit, and a client of daemons admits everything. In
-	// a policy file, on_unreachable says what a cluster does.
+	// FailClosed denies requests that cannot be decided, because a node or the daemons are
+	// unreachable. By default a cluster admits its local share of the limit, and a client of
+	// daemons admits everything. In a policy file, on_unreachable says what a cluster does.
 	FailClosed bool
 
 	// Cluster shares the limits with other processes. By default they hold for this process alone.
 	Cluster Cluster
-	// Remote has daemons decide, instead of a node in this process.
+	// Remote sends checks to daemons, instead of deciding them in this process.
 	Remote Remote
-	// Using has a backend decide that you start and close yourself.
+	// Using sends checks to a backend that you start and close yourself.
 	Using Backend
 
-	// Logger receives messages about the cluster and about mistakes. The default is slog.Default.
+	// Logger receives messages about the cluster and about misconfiguration. The default is
+	// slog.Default.
 	Logger *slog.Logger
 }
 
@@ -96,7 +98,7 @@ func (c *Config) validate() error {
 		{c.isEmbedded() && c.Rate+c.File == "" && c.Cluster.Policies == nil, `set Rate, such as "100/min", or File`},
 		{c.Burst != 0 && c.Rate == "", "Burst needs Rate"},
 		{c.Attributes != nil && c.Rate != "", "Rate does not read Attributes: write a policy, and set File"},
-		{c.File != "" && !c.isEmbedded(), "File cannot be used with Remote or Using: give the file to what they name"},
+		{c.File != "" && !c.isEmbedded(), "File cannot be used with Remote or Using: pass the file to the daemons or the backend"},
 		{
 			hasCluster && !c.isEmbedded() || c.Using != nil && len(c.Remote.Endpoints) > 0,
 			"set only one of Cluster, Remote and Using",

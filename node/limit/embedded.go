@@ -15,13 +15,13 @@ import (
 	"github.com/drossel-dev/drossel/node/source/file"
 )
 
-// leaveTimeout is shorter than the 30 s that Kubernetes gives a pod to end.
+// leaveTimeout is shorter than the 30 s that Kubernetes gives a pod to terminate.
 const leaveTimeout = 20 * time.Second
 
 // embed starts a node in this process as the backend.
 func (l *Limiter) embed(cfg *Config) (err error) {
 	nc := cfg.Cluster
-	if nc.Gossip != "" { // a node that is alone has nothing to report
+	if nc.Gossip != "" { // a standalone node has nothing to report
 		nc.Logger = cmp.Or(nc.Logger, cfg.Logger)
 	}
 	switch {

@@ -19,7 +19,7 @@ import (
 // A Limiter limits requests. Create it with New. All methods are safe for concurrent use.
 type Limiter struct {
 	backend    Backend
-	node       *node.Node // nil unless the backend runs in this process and is ours
+	node       *node.Node // nil with Config.Remote or Config.Using
 	policy     string     // for Allow, and for a Check by key; may be ""
 	named      bool       // Config names the policy, so that no others are matched
 	middleware func(http.Handler) http.Handler
@@ -79,9 +79,9 @@ func (l *Limiter) Handler(next http.Handler) http.Handler { return l.middleware(
 
 var errNoPolicy = fmt.Errorf("%w: set Config.Policy to the policy that the key belongs to", policy.ErrInvalid)
 
-// Allow reports whether one request for a key may proceed now, and counts it if so. An unreachable node
-// is not an error: see Config.FailClosed. The error says that the key is empty or the policy unknown, that
-// the Limiter is closed, or that ctx has ended.
+// Allow reports whether one request for a key may proceed now, and counts it if so. An unreachable
+// node is not an error: see Config.FailClosed. The error says that the key is empty or the policy
+// unknown, that the Limiter is closed, or that ctx has ended.
 func (l *Limiter) Allow(ctx context.Context, key string) (bool, error) {
 	if l.policy == "" {
 		return false, errNoPolicy
@@ -102,9 +102,9 @@ func (l *Limiter) Check(ctx context.Context, req Request) (Decision, error) {
 // cmd/drossel/admin to serve the dashboard, metrics and the admin API.
 func (l *Limiter) Node() *node.Node { return l.node }
 
-// Close hands this process's counts to the other members, which takes at most 20 s, and stops the Limiter.
-// Call it before the program ends, or the others treat the end as a crash. It may be called more than
-// once, and does not close Config.Using.
+// Close hands this process's counts off to the other members, which takes at most 20 s, and stops
+// the Limiter. Call it before the program exits, or the other members treat the exit as a crash. It
+// may be called more than once, and does not close Config.Using.
 func (l *Limiter) Close() (err error) {
 	for _, closer := range slices.Backward(l.closers) {
 		err = errors.Join(err, closer())
