@@ -1,4 +1,4 @@
-// Package authority makes certificates for tests, as a user's own authority would.
+// Package authority is a certificate authority for tests. It stands in for a user's own CA.
 //
 // Only tests import it. It does not know how nodes use certificates.
 package authority

@@ -1,11 +1,11 @@
-// Package bench measures Drossel beside the systems that one would use instead: golang.org/x/time/rate for a check
-// decided in the same process, and a Lua token bucket in Redis for a check decided in another. README.md has the
-// commands, and what each figure means.
+// Package bench compares Drossel with its alternatives, such as golang.org/x/time/rate for a check
+// in the same process, and a Lua token bucket in Redis for a check in another. README.md has the
+// commands, and explains each figure.
 //
-// Whatever is compared runs in turns of a fraction of a second within one run, so that the noise of the machine meets
-// both sides alike. The package is a module of its own, so that nobody who uses Drossel depends on its competitors. It
-// needs a Unix: CPU time is read with getrusage.
+// The compared systems alternate within one run, in slices of a fraction of a second, so that noise
+// affects them equally. The package is a separate module, so that users of Drossel do not depend on
+// its competitors. It requires Unix, because it reads CPU time with getrusage.
 //
-// What it does not do: prove that answers are right (that is tested beside the code), or pass judgement; it only fails
-// if a system did not do the work that it is timed for.
+// The package does not test correctness or enforce performance targets. A benchmark fails only if a
+// system did not do the work that was timed.
 package bench

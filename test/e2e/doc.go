@@ -1,14 +1,17 @@
-// Package e2e tests the drossel command as its users run it: the built binary, real processes, their flags, files, exit
-// codes and texts, and what a cluster of them answers over HTTP and gRPC while members come, go, die, stop for a while
-// and are cut off from each other. What clients were admitted is held against what is promised.
+// Package e2e tests the drossel command as users run it: the built binary in real processes, with
+// its flags, files, exit codes and output. It also tests what a cluster answers over HTTP and gRPC
+// while members join, leave, crash, pause and are partitioned, and compares the admitted requests
+// with the guarantees.
 //
-// The binary is built once for a run, with the race detector if the tests have it, and once without it for the tests
-// that need nodes to be as fast as they are. Released versions are built from git's history, by the tests that run them
-// beside this one. Every process listens on free ports and is ended by its own handle. Machines that are apart are
-// network namespaces, which only root can make; the tests that need them are skipped otherwise. Tests wait for
-// conditions; what takes time is printed, and at most held to ten times what it should be. The flags -hot and -long
-// make some of them shorter or longer; with -soak, which test/soak gives, one fault is made after the other for so
-// long.
+// The binary is built once per run, with the race detector if the tests use it, and once more
+// without it for tests that need nodes at full speed. Tests that need released versions build them
+// from git's history. Every process listens on free ports and is stopped through its own handle.
+// Network namespaces stand in for separate machines; they require root, and the tests that need
+// them are skipped otherwise.
 //
-// It does not test packages by themselves, and nothing imports it.
+// Tests wait for conditions. They print durations, and assert at most that a duration is within ten
+// times its expected value. The flags -hot and -long change the length of some tests. With -soak,
+// which test/soak passes, faults are injected one after another for the given time.
+//
+// The package does not test other packages in isolation, and nothing imports it.
 package e2e

@@ -1,7 +1,7 @@
 # Envoy asks a node of Drossel before it forwards a request.
 #
-# UNTRIED: no Envoy was at hand. The file is checked against Envoy's API definitions in the tests, and the node's side of the protocol is tested, but not
-# the two together. Start a node with a policy for what is sent, such as
+# UNTRIED with a real Envoy. The tests validate this file against Envoy's API definitions, and test the node's
+# side of the protocol, but not the two together. Start a node with policies for the descriptors, such as
 #
 #   version: 1
 #   policies:
@@ -27,10 +27,11 @@ static_resources:
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
           stat_prefix: edge
-          # Whose address remote_address is: that of the connection, unless so many proxies of yours are in front.
+          # remote_address is the address of the connection, unless this many trusted proxies are in front of
+          # Envoy.
           use_remote_address: true
           xff_num_trusted_hops: 0
-          # One spelling of a path, or a client gets past a limit of /v1/search as /v1//search or /v1/%73earch.
+          # Normalize paths, or clients can bypass a limit on /v1/search with /v1//search or /v1/%73earch.
           normalize_path: true
           merge_slashes: true
           path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT
@@ -39,19 +40,20 @@ static_resources:
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
               domain: edge
-              # An answer that is later than this is taken for a failure. It is Envoy's own default, and a node that decides where it is asked
-              # needs a small part of it; give more if the nodes are far away.
+              # A later answer counts as a failure. This is Envoy's default, and a local decision needs only a
+              # fraction of it. Raise it if the nodes are far away.
               timeout: 0.020s
-              # What becomes of a request while no node answers: false lets it pass, true answers 500. What becomes of it while a node answers, but
-              # the owner of its key can't be asked, is the policy's on_unreachable.
+              # If no node answers, false admits the request and true responds with 500. If a node answers but
+              # cannot reach the key's owner, the policy's on_unreachable applies.
               failure_mode_deny: false
-              # The node says by --envoy-headers which fields clients are told. Envoy would add its own besides, and some contradict these.
+              # The node's --envoy-headers selects the rate limit headers. Envoy would add its own, some of
+              # which contradict them.
               enable_x_ratelimit_headers: "OFF"
               rate_limit_service:
                 transport_api_version: V3
                 grpc_service:
                   envoy_grpc: {cluster_name: drossel}
-                  # If the node listens off loopback, it asks for what drossel token new has printed:
+                  # The access token from drossel token new, required if the node listens beyond loopback.
                   # initial_metadata: [{key: authorization, value: Bearer drossel_...}]
           - name: envoy.filters.http.router
             typed_config:
@@ -60,7 +62,7 @@ static_resources:
             virtual_hosts:
             - name: edge
               domains: ["*"]
-              # Each of these makes one descriptor.
+              # Each entry produces one descriptor.
               rate_limits:
               - actions:
                 - remote_address: {}
@@ -74,7 +76,7 @@ static_resources:
   - name: drossel
     type: STRICT_DNS
     connect_timeout: 0.250s
-    # Any node answers for every key: name several, or one on the machine of this Envoy.
+    # Any node answers for every key. List several, or one on this Envoy's machine.
     load_assignment:
       cluster_name: drossel
       endpoints:
@@ -84,7 +86,8 @@ static_resources:
       envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
         "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
         explicit_http_config: {http2_protocol_options: {}}
-    # A node that leaves says so by its health before it stops. A service_name of "ratelimit", as Envoy's own service has it, works as well.
+    # A node fails its health check before it stops. The service_name "ratelimit" of Envoy's own service works
+    # too.
     health_checks:
     - timeout: 1s
       interval: 5s

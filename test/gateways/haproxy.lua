@@ -1,6 +1,6 @@
--- Asks a node if a request may go on, and answers for it if not. Without an answer of a node it goes on.
+-- Asks a node whether a request is admitted, and sends the denial if not. Fails open if no node answers.
 local timeout = 1000 -- ms: the proxy gives up before, since a request that is late here is sent again, and counts twice
--- What drossel token new has printed, if the node listens off loopback.
+-- The access token from drossel token new, required if the node listens beyond loopback.
 local token = os.getenv("DROSSEL_TOKEN") or ""
 
 local function drossel(txn)
@@ -10,7 +10,7 @@ local function drossel(txn)
 		url = "http://drossel/v1/auth?wait=0", -- it must not wait at a pacer, for the proxy goes on after 0.3 s
 		dst = "abns@drossel", -- the proxy of that name in haproxy.cfg
 		timeout = timeout,
-		-- All that the node reads, so that clients can't write it.
+		-- Set every header that the node reads, so that clients cannot spoof them.
 		headers = {
 			["x-forwarded-for"] = {txn.f:src()},
 			["x-forwarded-method"] = {txn.f:method()},
@@ -20,7 +20,7 @@ local function drossel(txn)
 			["x-api-key"] = client["x-api-key"], -- if there are two, the node has to see both
 		},
 	}
-	-- What HAProxy makes up itself if no node answers is no problem body.
+	-- The response that HAProxy generates if no node answers has no problem body.
 	local kind = res.headers and res.headers["content-type"]
 	if not kind or not kind[0]:find("application/problem+json", 1, true) then return end
 	local reply = txn:reply{status = res.status}

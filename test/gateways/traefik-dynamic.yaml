@@ -1,8 +1,10 @@
-# A dynamic configuration (--providers.file.filename) that has Traefik ask a node before each request. It sets X-Forwarded-For, -Method,
-# -Uri and -Host itself, and passes a denial on as it is. If no node answers it refuses the request; it has no setting for the contrary.
+# A dynamic configuration (--providers.file.filename) that makes Traefik ask a node before each request. Traefik
+# sets X-Forwarded-For, -Method, -Uri and -Host itself, and returns a denial to the client unchanged. It fails
+# closed if no node answers, and has no setting to fail open.
 http:
   middlewares:
-    # What drossel token new has printed, if the node listens off loopback. Empty takes the field away, which clients could write.
+    # The access token from drossel token new, required if the node listens beyond loopback. An empty value
+    # removes the header, which clients could otherwise set.
     drossel-token: {headers: {customRequestHeaders: {X-Drossel-Token: ""}}}
     no-token: {headers: {customRequestHeaders: {X-Drossel-Token: ""}}} # the service need not know it
     drossel:

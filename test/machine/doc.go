@@ -1,7 +1,7 @@
-// Package machine is what tests need to know of the machine that they run on: which programs there are, whether namespaces are
-// permitted, how much is to be tested on it, and with which seed.
+// Package machine describes the test environment: which programs are installed, whether namespaces
+// are permitted, how thorough the run should be, and its seed.
 //
-// A test that misses something is skipped, and says what to install. With DROSSEL_TEST_NEEDS=all it fails, because
-// test/run --full must not leave anything out. The package does not install anything: test/run does, from the list in
-// programs.txt.
+// A test with a missing prerequisite is skipped, with a message that says what to install. With
+// DROSSEL_TEST_NEEDS=all it fails instead, because test/run --full must not skip anything. The
+// package does not install anything: test/run does, from the list in programs.txt.
 package machine

@@ -5,7 +5,7 @@ import (
 	"syscall"
 )
 
-// EndWithTests has the kernel kill a process when the one that starts it ends, however that ends. Only Linux can.
+// EndWithTests makes the kernel kill cmd's process when the test process exits, even if it crashes.
 func EndWithTests(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 }

@@ -4,5 +4,5 @@ package machine
 
 import "os/exec"
 
-// EndWithTests has the kernel kill a process when the one that starts it ends, however that ends. Only Linux can.
+// EndWithTests does nothing, because only Linux can kill a process when its parent exits.
 func EndWithTests(*exec.Cmd) {}

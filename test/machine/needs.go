@@ -12,8 +12,8 @@ import (
 //go:embed programs.txt
 var programs string
 
-// debian returns the Debian package of a program, or "" if there is none.
-func debian(program string) string {
+// debianPackage returns the Debian package that contains a program, or "" if there is none.
+func debianPackage(program string) string {
 	for line := range strings.Lines(programs) {
 		if f := strings.Fields(line); len(f) == 2 && f[0] == program {
 			return f[1]
@@ -22,23 +22,23 @@ func debian(program string) string {
 	return ""
 }
 
-// Program returns the path of a program. Without it the test is skipped, or fails if nothing may be missing. A program
-// that Debian does not have may always be missing.
+// Program returns the path of a program. If it is not installed, Program calls [Lacks]. If Debian
+// has no package for it, the test is skipped even in a full run.
 func Program(t testing.TB, name string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
-	switch pkg := debian(name); {
+	switch pkg := debianPackage(name); {
 	case err == nil:
 	case pkg == "":
-		skip(t, name, "install it; Debian has no package of it")
+		skip(t, name, "install it; Debian has no package for it")
 	default:
 		Lacks(t, name, "install it (Debian: "+pkg+")")
 	}
 	return path
 }
 
-// Lacks ends a test that the machine lacks something for: what it is, and how to get it. The test is skipped, or fails if
-// nothing may be missing.
+// Lacks ends a test because a prerequisite is missing: what names the prerequisite, and how
+// explains how to get it. The test is skipped, or fails if DROSSEL_TEST_NEEDS is "all".
 func Lacks(t testing.TB, what, how string) {
 	t.Helper()
 	if os.Getenv("DROSSEL_TEST_NEEDS") == "all" {
@@ -47,15 +47,17 @@ func Lacks(t testing.TB, what, how string) {
 	skip(t, what, how)
 }
 
-// skip skips a test, and notes that in the file DROSSEL_TEST_SKIPS, which test/run shows at its end.
+// skip skips a test, and records the reason in the file DROSSEL_TEST_SKIPS for the summary of
+// test/run.
 func skip(t testing.TB, what, how string) {
 	t.Helper()
-	note(t, "DROSSEL_TEST_SKIPS", what+": "+how)
+	appendLine(t, "DROSSEL_TEST_SKIPS", what+": "+how)
 	t.Skipf("needs %s: %s", what, how)
 }
 
-// note adds a line to the file that a variable of the environment names, if it does: the folder of the package, and a text.
-func note(t testing.TB, variable, text string) {
+// appendLine appends the package's directory and text to the file that an environment variable
+// names. It does nothing if the variable is unset.
+func appendLine(t testing.TB, variable, text string) {
 	t.Helper()
 	name := os.Getenv(variable)
 	if name == "" {

@@ -2,5 +2,5 @@
 
 package machine
 
-// Race says whether this was built with the race detector.
+// Race reports whether the race detector is enabled.
 const Race = true

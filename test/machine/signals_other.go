@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// Pause and Resume are the signals that stop a process and let it go on. Windows has none.
+// Pause and Resume are placeholders for the signals that suspend and continue a process, which
+// Windows does not have.
 const (
 	Pause  = syscall.Signal(-1)
 	Resume = syscall.Signal(-2)
@@ -16,5 +17,5 @@ const (
 
 // CPU returns the CPU time that this process has used, in user mode and in the kernel together.
 func CPU() (time.Duration, error) {
-	return 0, errors.New("the CPU time of a process is read on Unix only")
+	return 0, errors.New("reading the CPU time of a process requires Unix")
 }

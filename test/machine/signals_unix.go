@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Pause and Resume are the signals that stop a process and let it go on. Windows has none.
+// Pause and Resume are the signals that suspend and continue a process.
 const (
 	Pause  = syscall.SIGSTOP
 	Resume = syscall.SIGCONT

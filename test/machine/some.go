@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Few returns how many runs a test makes, or seeds it tries: a few with -short, as in test/run, or all.
+// Few returns the number of runs or seeds for a test: short with -short, as in test/run, and all
+// otherwise.
 func Few(short, all int) int {
 	if testing.Short() {
 		return short
@@ -13,11 +14,12 @@ func Few(short, all int) int {
 	return all
 }
 
-// Some is like Few, with another number for the race detector, which makes each run take several times as long.
+// Some is like Few, but returns race under the race detector, which makes each run several times
+// slower.
 func Some(t testing.TB, short, race, all int) int {
 	t.Helper()
 	if Race && race != all && !testing.Short() {
-		again(t)
+		rerunWithoutRace(t)
 		all = race
 	}
 	return Few(short, all)
@@ -27,7 +29,7 @@ func Some(t testing.TB, short, race, all int) int {
 func SkipRace(t testing.TB) {
 	t.Helper()
 	if Race {
-		again(t)
+		rerunWithoutRace(t)
 		t.Skip("run without the race detector")
 	}
 }
@@ -40,10 +42,10 @@ func Heavy(t testing.TB) {
 	}
 }
 
-// again notes in the file DROSSEL_TEST_AGAIN that the race detector has left out something of a test. test/run runs
-// those tests again, without it.
-func again(t testing.TB) {
+// rerunWithoutRace records in the file DROSSEL_TEST_AGAIN that a test was skipped or shortened
+// because of the race detector. test/run runs such tests again without it.
+func rerunWithoutRace(t testing.TB) {
 	t.Helper()
 	name, _, _ := strings.Cut(t.Name(), "/")
-	note(t, "DROSSEL_TEST_AGAIN", name)
+	appendLine(t, "DROSSEL_TEST_AGAIN", name)
 }

@@ -1,5 +1,5 @@
-// Package mutate shows that tests can fail: it breaks a rule of the source, and wants the test that is there for the rule
-// to notice.
+// Package mutate implements mutation testing: it breaks a rule in a copy of the source, and checks
+// that the test for that rule fails.
 //
-// Only tests import it. It does not find rules to break: each package lists its own.
+// Only tests import it. It does not generate mutants: each package lists its own.
 package mutate

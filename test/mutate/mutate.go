@@ -13,34 +13,34 @@ import (
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
-// Mutant is a rule left out, or done wrong.
+// A Mutant is a deliberate bug that a test must detect.
 type Mutant struct {
-	// Rule says in words what is broken.
+	// Rule describes the bug.
 	Rule string
-	// Package is the folder of the test; empty is the one that Run is given.
+	// Package is the directory of the test, relative to the directory that is passed to Run.
 	Package string
-	// Test is the test that must fail, or a subtest as in "TestModel/lease". Those whose names go on after it with an
-	// underscore are run too.
+	// Test is the test that must fail, or a subtest such as "TestModel/lease". Tests whose names
+	// continue with an underscore are run too.
 	Test string
-	// Args are further arguments for it.
+	// Args are additional arguments for the test binary.
 	Args []string
-	// Edits are what breaks the rule.
+	// Edits introduce the bug.
 	Edits []Edit
 }
 
-// Edit is a change of a source file. Old occurs exactly once in it.
+// An Edit replaces Old with New in a source file. Old must occur exactly once.
 type Edit struct{ File, Old, New string }
 
-var all = flag.Bool("mutants", false, "break all rules in TestMutants: it takes minutes")
+var all = flag.Bool("mutants", false, "test every mutant in TestMutants, which takes minutes")
 
-// Run breaks rules one by one, in copies of the source. Unless the flag -mutants is given it breaks one in so many. Files and
-// packages are relative to folder.
+// Run builds each mutant from a copy of the source, and checks that its test fails. Without the
+// flag -mutants, it tests only one in oneIn. Files and packages are relative to dir.
 //
-// Every run checks for all rules that the source still has the text of their edits. With the race detector that is all it
-// does: the tests that have to fail are built without it, so they would show the same again.
-func Run(t *testing.T, folder string, mutants []Mutant, oneIn int) {
+// Run always checks that the edits of all mutants still apply. It stops there with -short, and also
+// under the race detector: mutants are built without it, so the results would be the same.
+func Run(t *testing.T, dir string, mutants []Mutant, oneIn int) {
 	t.Helper()
-	root, err := filepath.Abs(folder)
+	root, err := filepath.Abs(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func Run(t *testing.T, folder string, mutants []Mutant, oneIn int) {
 	}
 	machine.SkipRace(t)
 	if testing.Short() {
-		t.Skip("run without -short to break the rules")
+		t.Skip("run without -short to test the mutants")
 	}
 	running := make(chan struct{}, 2)
 	for i, m := range mutants {
@@ -74,27 +74,28 @@ func (m Mutant) mustFail(t *testing.T, root string) {
 	}
 	name := strings.ReplaceAll(m.Test, " ", "_")
 	pattern := "^" + strings.Replace(name, "/", "$/^", 1) + "(_|$)"
-	run := exec.CommandContext(t.Context(), binary, append([]string{"-test.run", pattern, "-test.timeout", "4m"}, m.Args...)...)
+	args := append([]string{"-test.run", pattern, "-test.timeout", "4m"}, m.Args...)
+	run := exec.CommandContext(t.Context(), binary, args...)
 	run.Dir = filepath.Join(root, m.Package)
 	out, err := run.CombinedOutput()
 	switch {
 	case err == nil:
-		t.Errorf("%s did not notice", m.Test)
+		t.Errorf("%s did not detect the mutant", m.Test)
 	case !strings.Contains(string(out), "--- FAIL: "+name):
-		t.Errorf("%s did not run to its end: %v\n%s", m.Test, err, out)
+		t.Errorf("%s exited without reporting a failure: %v\n%s", m.Test, err, out)
 	default:
-		t.Logf("%s: %s", m.Test, reason(string(out)))
+		t.Logf("%s: %s", m.Test, lastMessage(string(out)))
 	}
 }
 
-// build returns the test binary of a package with the rule broken.
+// build compiles the mutated test binary and returns its path.
 func (m Mutant) build(t *testing.T, root string) (binary string, err error) {
-	folder := t.TempDir()
-	overlay, err := m.overlay(root, folder)
+	dir := t.TempDir()
+	overlay, err := m.overlay(root, dir)
 	if err != nil {
 		return "", err
 	}
-	binary = filepath.Join(folder, "mutant.test")
+	binary = filepath.Join(dir, "mutant.test")
 	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlay,
 		"-o", binary, "./"+m.Package)
 	build.Dir = root
@@ -104,7 +105,7 @@ func (m Mutant) build(t *testing.T, root string) (binary string, err error) {
 	return binary, nil
 }
 
-// edited returns the changed files' texts, by their names.
+// edited returns the contents of the mutated files, by file name.
 func (m Mutant) edited(root string) (texts map[string]string, err error) {
 	texts = make(map[string]string)
 	for _, e := range m.Edits {
@@ -124,15 +125,15 @@ func (m Mutant) edited(root string) (texts map[string]string, err error) {
 	return texts, nil
 }
 
-// overlay writes the changed files, and for the go command where each belongs.
-func (m Mutant) overlay(root, folder string) (string, error) {
+// overlay writes the mutated files to dir, and returns the path of a file for go build -overlay.
+func (m Mutant) overlay(root, dir string) (string, error) {
 	texts, err := m.edited(root)
 	if err != nil {
 		return "", err
 	}
 	replace := make(map[string]string)
 	for file, text := range texts {
-		changed := filepath.Join(folder, strings.ReplaceAll(file, "/", "+"))
+		changed := filepath.Join(dir, strings.ReplaceAll(file, "/", "+"))
 		if err := os.WriteFile(changed, []byte(text), 0o600); err != nil {
 			return "", err
 		}
@@ -142,16 +143,16 @@ func (m Mutant) overlay(root, folder string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	overlay := filepath.Join(folder, "overlay.json")
+	overlay := filepath.Join(dir, "overlay.json")
 	return overlay, os.WriteFile(overlay, b, 0o600)
 }
 
-// reason is the last that a failed test has said.
-func reason(out string) (said string) {
+// lastMessage returns the last line that a failed test logged.
+func lastMessage(out string) (message string) {
 	for line := range strings.Lines(out) {
 		if strings.HasPrefix(line, "    ") && !strings.Contains(line, "--- ") {
-			said = strings.TrimSpace(line)
+			message = strings.TrimSpace(line)
 		}
 	}
-	return said
+	return message
 }

@@ -1,5 +1,6 @@
-// Package provider imitates APIs to language models, for tests: it answers in the forms of OpenAI's chat and transcriptions, Anthropic's messages and Gemini's content, and
-// remembers what each call is charged for. So a test can hold what a limiter has booked against what a provider would charge.
+// Package provider is a mock of language model APIs: OpenAI's chat completions and transcriptions,
+// Anthropic's messages, and Gemini's content generation. It records what it charges for each call,
+// so that tests can compare that with what a limiter has booked.
 //
-// It does not understand what it is asked. A token is a word, and an answer has as many words as max_tokens says.
+// It does not interpret prompts. A token is a word, and a response has max_tokens words.
 package provider

@@ -10,36 +10,37 @@ import (
 	"sync"
 )
 
-// CallHeader names a call, for Charged.
+// CallHeader is the request header that names a call in [Provider.Charged].
 const CallHeader = "X-Call"
 
-// Tokens are what a call is charged for.
+// Tokens is the usage that a call is charged for.
 type Tokens struct{ Input, Output int64 }
 
-// Provider is the handler of /v1/chat/completions, /v1/audio/transcriptions, /v1/messages, and Gemini's
-// :generateContent and :streamGenerateContent. Words in the name of a model say how it behaves:
+// Provider is the handler of /v1/chat/completions, /v1/audio/transcriptions, /v1/messages, and
+// Gemini's :generateContent and :streamGenerateContent. Keywords in the model's name select its
+// behaviour:
 //
 //	slow    calls Pause before each token
-//	down    answers 503, and charges nothing
-//	early   answers 200, and breaks off with an error before the first token. It charges nothing
-//	fails   breaks off with an error after half the answer
-//	cut     breaks the connection after half the answer
+//	down    responds with 503, and charges nothing
+//	early   responds with 200, sends an error before the first token, and charges nothing
+//	fails   sends an error after half of the response
+//	cut     closes the connection after half of the response
+//	silent  never reports usage
+//	strict  rejects stream_options, and always reports the usage of a stream
 //
-// (plain answers of these three fail as a whole, and cost nothing)
-//
-//	silent  never says what it has used
-//	strict  refuses stream_options, and tells the usage of a stream in any case
-//
-// If a client hangs up, what was generated until then is charged. The zero Provider is ready to use.
+// Without streaming, early, fails and cut fail at once and charge nothing. A client that
+// disconnects is charged for the tokens generated so far. The zero Provider is ready to use.
 type Provider struct {
-	// Pause is called before each token of a slow model. It returns when the token may come, or the context of the request has ended.
+	// Pause is called before each token of a slow model. It must return when the token may be sent,
+	// or when the request's context ends.
 	Pause func(context.Context)
 
 	mu      sync.Mutex
 	charged map[string]Tokens
 }
 
-// Charged returns what was charged by the names of calls. What a call is charged for may grow until it has ended.
+// Charged returns the usage of each call, by name. The usage of a call may grow until the call
+// ends.
 func (p *Provider) Charged() map[string]Tokens {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -50,12 +51,12 @@ func (p *Provider) Charged() map[string]Tokens {
 	return all
 }
 
-// request has the fields of all these APIs.
+// request is the union of the request fields of all supported APIs.
 type request struct {
-	Model    string `json:"model"`
-	Stream   bool   `json:"stream"`
-	Most     int64  `json:"max_tokens"`
-	Messages []struct {
+	Model     string `json:"model"`
+	Stream    bool   `json:"stream"`
+	MaxTokens int64  `json:"max_tokens"`
+	Messages  []struct {
 		Content string `json:"content"`
 	} `json:"messages"`
 	Contents []struct {
@@ -67,36 +68,37 @@ type request struct {
 	} `json:"stream_options"`
 }
 
-// ServeHTTP answers a call.
+// ServeHTTP implements http.Handler.
 func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := &call{p: p, w: w, ctx: r.Context(), name: r.Header.Get(CallHeader)}
 	if err := c.read(r); err != nil {
-		c.refuse(http.StatusBadRequest, err.Error())
+		c.writeError(http.StatusBadRequest, err.Error())
 		return
 	}
 	switch {
-	case c.is("down"):
-		c.refuse(http.StatusServiceUnavailable, "overloaded")
-	case c.is("strict") && c.asked.Options != nil:
-		c.refuse(http.StatusBadRequest, "unknown parameter: stream_options")
+	case c.modelHas("down"):
+		c.writeError(http.StatusServiceUnavailable, "overloaded")
+	case c.modelHas("strict") && c.req.Options != nil:
+		c.writeError(http.StatusBadRequest, "unknown parameter: stream_options")
 	case strings.HasSuffix(r.URL.Path, "/messages"):
-		c.form = anthropic{}
-		c.answer()
+		c.format = anthropic{}
+		c.respond()
 	case strings.HasSuffix(r.URL.Path, "/chat/completions"):
-		c.form = openAI{}
-		c.answer()
+		c.format = openAI{}
+		c.respond()
 	case strings.HasSuffix(r.URL.Path, "enerateContent"):
-		c.form = gemini{}
-		c.answer()
+		c.format = gemini{}
+		c.respond()
 	case strings.HasSuffix(r.URL.Path, "/audio/transcriptions"):
-		c.form = transcription{}
-		c.answer()
+		c.format = transcription{}
+		c.respond()
 	default:
 		http.NotFound(w, r)
 	}
 }
 
-// read reads a request and counts its input. An audio file is text: its transcript has as many words.
+// read parses a request and counts its input tokens. An audio file is read as text, and its
+// transcript has the same number of words.
 func (c *call) read(r *http.Request) error {
 	count := func(text string) { c.used.Input += int64(len(strings.Fields(text))) }
 	if strings.HasSuffix(r.URL.Path, "/audio/transcriptions") {
@@ -107,23 +109,23 @@ func (c *call) read(r *http.Request) error {
 		defer file.Close()
 		audio, err := io.ReadAll(file)
 		count(string(audio))
-		c.asked.Model, c.asked.Most = r.FormValue("model"), c.used.Input
+		c.req.Model, c.req.MaxTokens = r.FormValue("model"), c.used.Input
 		return err
 	}
-	if err := json.NewDecoder(r.Body).Decode(&c.asked); err != nil {
+	if err := json.NewDecoder(r.Body).Decode(&c.req); err != nil {
 		return err
 	}
-	for _, m := range c.asked.Messages {
+	for _, m := range c.req.Messages {
 		count(m.Content)
 	}
-	for _, content := range c.asked.Contents {
+	for _, content := range c.req.Contents {
 		for _, part := range content.Parts {
 			count(part.Text)
 		}
 	}
 	if model, method, ok := strings.Cut(path.Base(r.URL.Path), ":"); ok {
-		c.asked.Model, c.asked.Stream = model, method == "streamGenerateContent"
-		c.asked.Most = c.asked.GenerationConfig.MaxOutputTokens
+		c.req.Model, c.req.Stream = model, method == "streamGenerateContent"
+		c.req.MaxTokens = c.req.GenerationConfig.MaxOutputTokens
 	}
 	return nil
 }

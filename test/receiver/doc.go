@@ -1,5 +1,7 @@
-// Package receiver imitates the systems that take usage events: OpenMeter, Lago with Postgres, and version 1 of Stripe's meter events. It also has a sink
-// in memory, and makes the directory that a crash would leave.
+// Package receiver has mocks of the systems that receive usage events: OpenMeter, Lago with
+// Postgres, and version 1 of Stripe's meter events. It also has an in-memory sink, which can
+// simulate the crash of a meter.
 //
-// Only tests import it. It does not show that the real services behave so: it follows their source and their documentation.
+// Only tests import it. It does not prove that the real services behave this way: it follows their
+// source and documentation.
 package receiver

@@ -14,7 +14,8 @@ import (
 	"sync"
 )
 
-// The paths of a Server, the token that it wants, and the customer whose events it refuses.
+// The paths that a Server serves, the access token that it requires, and the customer whose events
+// it rejects.
 const (
 	OpenMeter = "/api/v1/events"
 	Lago      = "/api/v1/events/batch"
@@ -23,7 +24,7 @@ const (
 	Refused   = "refused"
 )
 
-// Fault is what goes wrong with a request.
+// A Fault is a failure that a Server injects into a request.
 type Fault int
 
 // The faults.
@@ -31,14 +32,16 @@ const (
 	None     Fault = iota
 	Busy           // 429, and nothing is stored
 	Half           // 500; OpenMeter has stored the first half
-	Mute           // all is stored, and the connection breaks
-	Redirect       // to a page that says 200
-	Stall          // all is stored, and there is never an answer
+	Mute           // everything is stored, and the connection is closed
+	Redirect       // redirects to a page that returns 200
+	Stall          // everything is stored, and no response is ever sent
 )
 
-// Server is an http.Handler that counts each ID once. The zero value is ready for use.
+// Server is an http.Handler that stores usage events, deduplicated by ID. The zero value is ready
+// for use.
 type Server struct {
-	// Fault says what goes wrong with the request of a number, from 1. It may be nil.
+	// Fault returns the fault to inject into a request. Requests are numbered from 1. Fault may be
+	// nil.
 	Fault func(request int) Fault
 
 	mu       sync.Mutex
@@ -55,7 +58,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	answer := httptest.NewRecorder()
-	switch s.take(answer, r) {
+	switch s.handle(answer, r) {
 	case Busy:
 		w.WriteHeader(http.StatusTooManyRequests)
 	case Half:
@@ -74,7 +77,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s *Server) take(w http.ResponseWriter, r *http.Request) (f Fault) {
+// handle processes a request as far as its fault allows, and returns that fault.
+func (s *Server) handle(w http.ResponseWriter, r *http.Request) (f Fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.requests++; s.Fault != nil {
@@ -96,10 +100,11 @@ func (s *Server) take(w http.ResponseWriter, r *http.Request) (f Fault) {
 	return f
 }
 
-// knows says whether an event has come before, and notes it if that said something else.
-func (s *Server) knows(e event) bool {
-	was, known := s.stored[e.id]
-	if known && was != e {
+// isDuplicate reports whether an event with e's ID is stored. If its content differs, the ID is
+// added to s.changed.
+func (s *Server) isDuplicate(e event) bool {
+	old, known := s.stored[e.id]
+	if known && old != e {
 		s.changed = append(s.changed, e.id)
 	}
 	return known
@@ -110,7 +115,7 @@ func (s *Server) store(events ...event) {
 		s.stored = make(map[string]event)
 	}
 	for _, e := range events {
-		if !s.knows(e) {
+		if !s.isDuplicate(e) {
 			s.stored[e.id] = e
 		}
 	}
@@ -119,7 +124,7 @@ func (s *Server) store(events ...event) {
 func (s *Server) openMeter(w http.ResponseWriter, r *http.Request, half bool) {
 	var texts []json.RawMessage
 	var events []event
-	wrong := json.NewDecoder(r.Body).Decode(&texts) != nil
+	invalid := json.NewDecoder(r.Body).Decode(&texts) != nil
 	for _, text := range texts {
 		var e struct {
 			SpecVersion, ID, Source, Type, Subject, Time, DataContentType string
@@ -127,10 +132,11 @@ func (s *Server) openMeter(w http.ResponseWriter, r *http.Request, half bool) {
 		}
 		strict := json.NewDecoder(strings.NewReader(string(text)))
 		strict.DisallowUnknownFields()
-		wrong = wrong || strict.Decode(&e) != nil || slices.Contains([]string{e.ID, e.Source, e.Type, e.Subject}, "") || e.SpecVersion != "1.0" || e.Subject == Refused
+		invalid = invalid || strict.Decode(&e) != nil || e.SpecVersion != "1.0" || e.Subject == Refused ||
+			slices.Contains([]string{e.ID, e.Source, e.Type, e.Subject}, "")
 		events = append(events, event{e.Source + " " + e.ID, e.Subject, e.Type, fmt.Sprint(e.Data["value"]), string(text)})
 	}
-	if wrong {
+	if invalid {
 		http.Error(w, `{"title": "Bad Request"}`, http.StatusBadRequest)
 		return
 	}
@@ -141,7 +147,7 @@ func (s *Server) openMeter(w http.ResponseWriter, r *http.Request, half bool) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-var whole = regexp.MustCompile(`^-?\d{1,15}$`)
+var integer = regexp.MustCompile(`^-?\d{1,15}$`)
 
 func (s *Server) lago(w http.ResponseWriter, r *http.Request) {
 	var in struct {
@@ -159,9 +165,9 @@ func (s *Server) lago(w http.ResponseWriter, r *http.Request) {
 	var events []event
 	for i, e := range in.Events {
 		events = append(events, event{e.ID, e.Subscription, e.Code, e.Properties.Value, e.Timestamp})
-		if !whole.MatchString(e.Timestamp) || e.Subscription == Refused {
+		if !integer.MatchString(e.Timestamp) || e.Subscription == Refused {
 			details[fmt.Sprint(i)] = map[string][]string{"timestamp": {"invalid_format"}}
-		} else if s.knows(events[i]) {
+		} else if s.isDuplicate(events[i]) {
 			details[fmt.Sprint(i)] = map[string][]string{"transaction_id": {"value_already_exist"}}
 		}
 	}
@@ -174,18 +180,23 @@ func (s *Server) lago(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) stripe(w http.ResponseWriter, r *http.Request) {
-	of := r.PostFormValue
-	switch e := (event{of("identifier"), of("payload[stripe_customer_id]"), of("event_name"), of("payload[value]"), of("timestamp")}); {
-	case s.knows(e):
+	field := r.PostFormValue
+	e := event{
+		id: field("identifier"), subject: field("payload[stripe_customer_id]"), kind: field("event_name"),
+		value: field("payload[value]"), text: field("timestamp"),
+	}
+	switch {
+	case s.isDuplicate(e):
 		http.Error(w, `{"error": {"message": "An event already exists with identifier `+e.id+`."}}`, http.StatusBadRequest)
-	case len(e.id) > 100 || !whole.MatchString(e.value) || !whole.MatchString(e.text) || e.subject == Refused:
+	case len(e.id) > 100 || !integer.MatchString(e.value) || !integer.MatchString(e.text) || e.subject == Refused:
 		http.Error(w, `{"error": {"type": "invalid_request_error"}}`, http.StatusBadRequest)
 	default:
 		s.store(e)
 	}
 }
 
-// Totals returns the sums by "SUBJECT TYPE", as whole numbers or fractions, and the IDs that came again with another content.
+// Totals returns the sums by "SUBJECT TYPE", as integers or fractions, and the IDs that were sent
+// again with different content.
 func (s *Server) Totals() (totals map[string]string, changed []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

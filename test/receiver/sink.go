@@ -12,9 +12,9 @@ import (
 	"github.com/drossel-dev/drossel/node/meter"
 )
 
-// Sink is a meter.Sink in memory. The zero value is ready for use.
+// Sink is an in-memory meter.Sink. The zero value is ready for use.
 type Sink struct {
-	// Away has it fail.
+	// Away makes Send fail.
 	Away atomic.Bool
 
 	mu     sync.Mutex
@@ -32,7 +32,7 @@ func (s *Sink) Send(_ context.Context, events []meter.Event) ([]meter.Refusal, e
 	return nil, nil
 }
 
-// Events returns all that it has received.
+// Events returns all events received so far.
 func (s *Sink) Events() []meter.Event {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -49,20 +49,21 @@ func (s *Sink) Report(t testing.TB) (meter.Report, map[string]string) {
 		}
 	}
 	r, totals := v.Report(), make(map[string]string)
-	for _, of := range r.Totals {
-		totals[of.Subject+" "+of.Policy+" "+of.Unit] = of.Value
+	for _, total := range r.Totals {
+		totals[total.Subject+" "+total.Policy+" "+total.Unit] = total.Value
 	}
 	return r, totals
 }
 
-// Crash ends a meter that is at rest, and returns a directory with what kill -9 would have left in its own.
+// Crash simulates kill -9 of an idle meter whose directory is dir. It closes the meter, and returns
+// a copy of dir from before that.
 func (s *Sink) Crash(t testing.TB, m *meter.Meter, dir string) string {
 	t.Helper()
-	left := t.TempDir()
-	if err := os.CopyFS(left, os.DirFS(dir)); err != nil {
+	crashed := t.TempDir()
+	if err := os.CopyFS(crashed, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
 	defer s.Away.Store(s.Away.Swap(true))
-	m.Close(context.Background()) // what it does now is in the old directory alone
-	return left
+	m.Close(context.Background()) // affects only the old directory
+	return crashed
 }

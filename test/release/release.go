@@ -29,11 +29,11 @@ func AfterFirst() []string { return Commits[1:] }
 // Short returns the abbreviated name of a commit, for messages and names of tests.
 func Short(commit string) string { return commit[:7] }
 
-// Source returns a folder with the files of a commit, which the caller must not change. The test is skipped, or fails in
-// test/run --full, if git does not have the commit here.
+// Source returns a directory with the files of a commit, which the caller must not change. If the
+// repository does not have the commit, the test is skipped, or fails in test/run --full.
 //
-// The folder is in the user's cache directory and stays there, since the go command reuses what it has compiled only for
-// packages in the same folder.
+// The directory is kept in the user's cache directory, because the go command reuses compiled
+// packages only if their directory is the same.
 func Source(t *testing.T, commit string) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()
@@ -41,9 +41,9 @@ func Source(t *testing.T, commit string) string {
 		cache = os.TempDir()
 	}
 	releases := filepath.Join(cache, "drossel", "releases")
-	folder := filepath.Join(releases, commit)
-	if _, err := os.Stat(folder); err == nil {
-		return folder
+	dir := filepath.Join(releases, commit)
+	if _, err := os.Stat(dir); err == nil {
+		return dir
 	}
 	top, err := exec.CommandContext(t.Context(), "git", "rev-parse", "--show-toplevel").Output()
 	if err != nil {
@@ -51,7 +51,7 @@ func Source(t *testing.T, commit string) string {
 	}
 	git := func(args ...string) ([]byte, error) {
 		cmd := exec.CommandContext(t.Context(), "git", args...)
-		cmd.Dir = strings.TrimSpace(string(top)) // in another folder git archive takes only what is below
+		cmd.Dir = strings.TrimSpace(string(top)) // in a subdirectory, git archive would include only that subtree
 		return cmd.CombinedOutput()
 	}
 	if _, err := git("cat-file", "-e", commit+"^{commit}"); err != nil {
@@ -61,15 +61,15 @@ func Source(t *testing.T, commit string) string {
 	if out, err := git("archive", "--format=zip", "-o", archive, commit); err != nil {
 		t.Fatalf("git archive %s: %v\n%s", commit, err, out)
 	}
-	if err := unpack(archive, releases, folder); err != nil {
+	if err := unpack(archive, releases, dir); err != nil {
 		t.Fatal(err)
 	}
-	return folder
+	return dir
 }
 
-// unpack unpacks an archive into a folder below parent. Other tests may do the same at this moment, so the folder appears
-// only when it is complete.
-func unpack(archive, parent, folder string) error {
+// unpack extracts an archive to dir, which is inside parent. Other tests may do so concurrently, so
+// dir is created atomically, by a rename.
+func unpack(archive, parent, dir string) error {
 	files, err := zip.OpenReader(archive)
 	if err != nil {
 		return err
@@ -86,8 +86,8 @@ func unpack(archive, parent, folder string) error {
 	if err := os.CopyFS(unfinished, files); err != nil {
 		return err
 	}
-	if err := os.Rename(unfinished, folder); err != nil {
-		if _, missing := os.Stat(folder); missing != nil {
+	if err := os.Rename(unfinished, dir); err != nil {
+		if _, statErr := os.Stat(dir); statErr != nil {
 			return err
 		}
 	}

@@ -1,18 +1,19 @@
-// Package sim runs a whole cluster in one process and in virtual time, and holds every admission against a bucket that
-// nobody can argue with. It is made of tests and what they need.
+// Package sim runs a whole cluster in one process and in virtual time, and checks every admission
+// against an oracle. It consists of tests and their harness.
 //
-// The nodes are real ones; the network between them is transport/mem, seen frame by frame and disturbed: delays, cuts,
-// broken connections, and messages about leases that are lost, repeated or late. Clocks drift and stand still. All that
-// is drawn comes from one seed:
+// The nodes are real. The network is transport/mem, with a tap that sees every frame and injects
+// faults: delays, partitions, broken connections, and lease messages that are lost, duplicated or
+// late. Clocks drift and stop. All random choices derive from one seed:
 //
 //	go test ./test/sim -run TestRandom              20 seeds, or 5 with -race
-//	go test ./test/sim -run TestRandom -seeds 1000  more of them
-//	go test ./test/sim -run TestRandom -seed 17 -v  one of them, and its story
+//	go test ./test/sim -run TestRandom -seeds 1000  more seeds
+//	go test ./test/sim -run TestRandom -seed 17 -v  one seed, with a log of its events
 //
-// The oracle keeps one reference bucket for each limit of each key and feeds it all admissions in true order, by the
-// clock of the key's owner. It may run negative: its lowest point is the over-admission over all windows of time.
+// The oracle keeps a reference bucket for each limit of each key, and charges it with all
+// admissions in their true order, by the clock of the key's owner. The bucket may go negative: its
+// lowest level is the worst over-admission in any interval.
 //
-// What it does not do: fix the order in which goroutines run within one instant, which the scheduler chooses, so a seed
-// brings back the same faults and the same load, not always the same interleaving. Nor does it test real sockets and
-// processes, which test/e2e does.
+// The package does not control the order in which goroutines run within one instant. A seed
+// therefore reproduces the faults and the load, but not always the interleaving. Real sockets and
+// processes are tested in test/e2e.
 package sim

@@ -1,14 +1,16 @@
-// Command limiters is a service that limits requests with Go's libraries for Redis. TestRedisClients in test/e2e points it at the Redis door.
+// Command limiters is a service that limits requests with Go's rate limiting libraries for Redis.
+// TestRedisClients in test/e2e points it at the Redis listener.
 //
-// service.mjs, service.py and service.rb do the same with the libraries of their languages. Each service takes the address of a door as its argument,
-// prints its own address, and answers
+// service.mjs, service.py and service.rb do the same with the libraries of their languages. Each
+// service takes the address of a Redis listener as its argument, prints its own address, and serves
 //
 //	GET /LIBRARY/CLIENT/LIMIT/SECONDS/KEY/VERB
 //
-// The verb hit counts a request, peek reads the count, and reset deletes it. Some libraries have more verbs. The status is 200, or 429 if a hit is
-// denied, or 500 with the library's error. X-RateLimit-Remaining has what the library says is left.
+// The verb hit counts a request, peek reads the count, and reset deletes it. Some libraries have
+// more verbs. The status is 200, 429 if a hit is denied, or 500 with the library's error.
+// X-RateLimit-Remaining is the remainder that the library reports.
 //
-// A service does not judge the answers, and knows nothing of Drossel.
+// A service does not check the results, and is not specific to Drossel.
 package main
 
 import (
@@ -27,8 +29,9 @@ import (
 	store "github.com/ulule/limiter/v3/drivers/store/redis"
 )
 
-// patience replaces the clients' timeouts. After a timeout they send a hit again, which would then count twice.
-const patience = time.Minute
+// timeout replaces the clients' default timeouts. After a timeout they retry a hit, which would
+// then count twice.
+const timeout = time.Minute
 
 type request struct {
 	client    redis.UniversalClient
@@ -50,7 +53,9 @@ func main() {
 	}
 	clients := make(map[string]redis.UniversalClient)
 	for _, protocol := range []int{2, 3} {
-		options := redis.UniversalOptions{Addrs: os.Args[1:], Protocol: protocol, DialTimeout: patience, ReadTimeout: patience}
+		options := redis.UniversalOptions{
+			Addrs: os.Args[1:], Protocol: protocol, DialTimeout: timeout, ReadTimeout: timeout,
+		}
 		clients[fmt.Sprint("go-redis-resp", protocol)] = redis.NewClient(options.Simple())
 		clients[fmt.Sprint("go-redis-cluster-resp", protocol)] = redis.NewClusterClient(options.Cluster())
 	}
@@ -62,7 +67,8 @@ func main() {
 			http.NotFound(w, r)
 			return
 		}
-		denied, remaining, err := ask(r.Context(), request{client, limit, time.Duration(seconds) * time.Second, r.PathValue("key"), r.PathValue("verb")})
+		req := request{client, limit, time.Duration(seconds) * time.Second, r.PathValue("key"), r.PathValue("verb")}
+		denied, remaining, err := ask(r.Context(), req)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
@@ -117,7 +123,8 @@ func throttle(ctx context.Context, r request) (bool, int64, error) {
 	if r.verb == "reset" {
 		return false, 0, r.client.Del(ctx, r.key).Err()
 	}
-	reply, err := r.client.Do(ctx, "CL.THROTTLE", r.key, r.limit-1, r.limit, int(r.window.Seconds()), costs[r.verb]).Int64Slice()
+	seconds := int(r.window.Seconds())
+	reply, err := r.client.Do(ctx, "CL.THROTTLE", r.key, r.limit-1, r.limit, seconds, costs[r.verb]).Int64Slice()
 	if err != nil {
 		return false, 0, err
 	}

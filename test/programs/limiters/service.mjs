@@ -1,4 +1,4 @@
-// A service that limits requests with npm's libraries for Redis. main.go describes what it answers.
+// A service that limits requests with npm's libraries for Redis. main.go describes its API.
 import fastifyRateLimit from '@fastify/rate-limit'
 import { ThrottlerStorageRedisService } from '@nest-lab/throttler-storage-redis'
 import express from 'express'
@@ -99,7 +99,7 @@ const libraries = {
   },
 
   nest(redis, _, limit, seconds) {
-    // It takes a client of another ioredis for options, and would connect to the default address.
+    // The library would mistake a client of another ioredis version for options, and connect to the default address.
     if (!(redis instanceof Redis || redis instanceof Redis.Cluster)) throw new Error('nest needs the ioredis that it imports')
     const storage = new ThrottlerStorageRedisService(redis)
     return {

@@ -1,4 +1,4 @@
-# A service that limits requests with Rack::Attack. main.go describes what it answers.
+# A service that limits requests with Rack::Attack. main.go describes its API.
 require 'rack'
 require 'rack/attack'
 require 'redis'

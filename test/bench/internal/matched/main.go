@@ -1,5 +1,6 @@
-// Command matched times the middleware with matched policies. For each line of its input it takes one
-// turn, and prints the nanoseconds of a request. It does not compare: BenchmarkMatchedBefore does.
+// Command matched times the middleware with matched policies. For each line of input, it runs one
+// time slice and prints the nanoseconds per request. It does not compare results:
+// BenchmarkMatchedBefore does.
 package main
 
 import (

@@ -14,11 +14,11 @@ import (
 const (
 	// Clients is the number of client addresses.
 	Clients = 1000
-	// PerMinute is the limit of each, which none reaches.
+	// PerMinute is the limit of each client, which is never reached.
 	PerMinute = 100_000_000
 	// OnePolicy limits by address.
 	OnePolicy = "{version: 1, policies: {api: {key: [ip], limits: [{rate: 100000000/min}]}}}"
-	// PublicAPI has policies with conditions, of which the requests match one.
+	// PublicAPI has several policies with conditions. Each request matches one of them.
 	PublicAPI = `version: 1
 attributes: {ip: {ipv4: 32, ipv6: 64}}
 exempt: [{route: [/healthz, /readyz]}]
@@ -29,7 +29,7 @@ policies:
 `
 )
 
-// Start starts a node that is alone.
+// Start starts a single node with the given policies.
 func Start(policies string) (*node.Node, error) {
 	set, err := policy.Parse("policies", []byte(policies))
 	if err != nil {
@@ -45,9 +45,9 @@ func Start(policies string) (*node.Node, error) {
 // Address returns the address of a client.
 func Address(client int) string { return fmt.Sprintf("203.0.%d.%d", client/250, client%250) }
 
-// Time repeats an operation for 50 ms, and returns the nanoseconds of one.
+// Time repeats an operation for 50 ms, and returns the nanoseconds per operation.
 func Time(operation func() error) (float64, error) {
-	const batch = 256 // operations between two looks at the clock
+	const batch = 256 // operations between two reads of the clock
 	begun, n := time.Now(), 0
 	for ; time.Since(begun) < 50*time.Millisecond; n += batch {
 		for range batch {
@@ -68,7 +68,8 @@ type Load struct {
 
 // NewLoad returns the load for a middleware.
 func NewLoad(wrap func(http.Handler) http.Handler) *Load {
-	l := &Load{handler: wrap(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }))}
+	empty := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }
+	l := &Load{handler: wrap(http.HandlerFunc(empty))}
 	for i := range Clients {
 		r := httptest.NewRequest(http.MethodGet, "/v1/items/7", nil)
 		r.RemoteAddr = Address(i) + ":4711"
@@ -77,7 +78,8 @@ func NewLoad(wrap func(http.Handler) http.Handler) *Load {
 	return l
 }
 
-// Request sends the request of the next client. It fails unless that is served with rate limit headers.
+// Request sends the next client's request. It returns an error unless the response has status 200
+// and rate limit headers.
 func (l *Load) Request() error {
 	w := &response{header: http.Header{}}
 	l.next = (l.next + 1) % Clients
@@ -87,7 +89,7 @@ func (l *Load) Request() error {
 	return nil
 }
 
-// Turn is Time for Request.
+// Turn repeats Request for one time slice, and returns the nanoseconds per request.
 func (l *Load) Turn() (float64, error) { return Time(l.Request) }
 
 type response struct {
