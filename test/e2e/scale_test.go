@@ -61,7 +61,7 @@ func (r *roster) leave(t *testing.T) (name string) {
 	if code, _ := d.terminate(t); code != 0 {
 		t.Errorf("%s: exit code %d after SIGTERM, want 0", d.name, code)
 	}
-	if line := d.line("left without having handed over everything"); line != "" {
+	if line := d.line("left before all keys were handed off"); line != "" {
 		t.Error(line)
 	}
 	r.load.remove(d)

@@ -49,7 +49,7 @@ func TestTokens(t *testing.T) {
 			"--policy", file(t, "limits.yaml", policies)}
 	}
 	n1 := start(t, flags("n1")...)
-	n1.logged(t, "anybody who reaches this node may change the policies")
+	n1.logged(t, "anybody who can reach this node can change the cluster's policies")
 	n2 := start(t, append(flags("n2"), "--join", n1.gossip)...)
 	h1, h2 := offLoopback(n1.http), offLoopback(n2.http)
 	run(t, "members", "--addr", h1).wants(t, 0)
@@ -134,7 +134,7 @@ func TestTokens(t *testing.T) {
 	h2 = offLoopback(n2.http)
 	run(t, "members", "--addr", h2).wants(t, 2, "this node requires an access token")
 	run(t, "token", "list", "--all", "--addr", h2, "--token-file", admin).wants(t, 0, "ops", "shop", "revoked")
-	if n2.line("anybody who reaches this node may change the policies") != "" {
+	if n2.line("anybody who can reach this node can change the cluster's policies") != "" {
 		t.Error("a node that asks for tokens says that it does not")
 	}
 }
@@ -161,16 +161,16 @@ func TestAdminAddress(t *testing.T) {
 	d := start(t, "--http", "0.0.0.0:0", "--insecure", "--admin", "127.0.0.1:0", "--policy", file(t, "limits.yaml", policies))
 	checks := offLoopback(d.http)
 	run(t, "check", "api", "ann", "--addr", checks).wants(t, 0, "allowed")
-	run(t, "check", "api", "ann", "--addr", d.admin).wants(t, 2, "use that of --http or --grpc")
-	run(t, "policy", "withdraw", "--addr", checks).wants(t, 2, "use that of --admin")
-	run(t, "members", "--addr", checks).wants(t, 2, "use that of --admin")
+	run(t, "check", "api", "ann", "--addr", d.admin).wants(t, 2, "use the address of --http or --grpc")
+	run(t, "policy", "withdraw", "--addr", checks).wants(t, 2, "use the address of --admin")
+	run(t, "members", "--addr", checks).wants(t, 2, "use the address of --admin")
 	run(t, "members", "--addr", d.admin).wants(t, 0)
 	for url, want := range map[string]int{checks + "/readyz": 200, d.admin + "/readyz": 200, checks + "/metrics": 403, d.admin + "/metrics": 200} {
 		if got := get(t, "GET", "http://"+url); got != want {
 			t.Errorf("%s: %d, want %d", url, got, want)
 		}
 	}
-	if d.line("anybody who reaches this node may change the policies") != "" {
+	if d.line("anybody who can reach this node can change the cluster's policies") != "" {
 		t.Error("it warns though only programs on the machine may change anything")
 	}
 	run(t, "token", "new", "ops", "--role", "admin", "--addr", d.admin).wants(t, 0)

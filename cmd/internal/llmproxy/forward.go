@@ -21,9 +21,9 @@ import (
 	"github.com/drossel-dev/drossel/transport/llm"
 )
 
-// Only listed headers pass, in both directions. A list of forbidden ones could never be complete:
-// providers, and the gateways in front of them, have headers that select an account, override the
-// method, or name another host. A name that ends in a hyphen is a prefix.
+// Only listed headers pass, in both directions. A deny list could never be complete: providers, and
+// the gateways in front of them, have headers that select an account, override the method, or name
+// another host. A name that ends in a hyphen is a prefix.
 var (
 	requestHeaders = []string{
 		"Accept", "Content-Type", "Content-Encoding", "User-Agent", "Last-Event-Id", "Traceparent", "Tracestate",
@@ -93,7 +93,7 @@ func newForwarder(u *Upstream, transport http.RoundTripper, moreHeaders []string
 	}
 }
 
-// rewrite removes all that the provider must not see.
+// rewrite removes the headers and trailers that the provider must not see.
 func (f *forwarder) rewrite(r *httputil.ProxyRequest) {
 	ex := exchangeOf(r.In.Context())
 	r.Out.Trailer = nil
@@ -103,7 +103,7 @@ func (f *forwarder) rewrite(r *httputil.ProxyRequest) {
 		}
 	}
 	if types := r.Out.Header["Content-Type"]; len(types) > 1 {
-		r.Out.Header["Content-Type"] = types[:1] // the one by which the body was read here
+		r.Out.Header["Content-Type"] = types[:1] // the type that the gateway used to parse the body
 	}
 	if isWebSocket(r.In.Header) {
 		r.Out.Header.Set("Connection", "Upgrade")
@@ -124,7 +124,7 @@ func (f *forwarder) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	if r.GetBody != nil {
 		// ReverseProxy hides that the body is in memory. A transport that sees it needs one write less.
-		r.Body, _ = r.GetBody() // that of llm.Gateway never fails
+		r.Body, _ = r.GetBody() // the GetBody of llm.Gateway never fails
 	} else if r.Body != nil {
 		r.Body = &upload{ReadCloser: r.Body}
 	}
@@ -155,8 +155,9 @@ func (f *forwarder) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &clean, nil
 }
 
-// An upload is a request body that is not read again after its end. The transport would do that, while
-// the server closes the body when the response starts. The resulting error would cut the response off.
+// An upload is a request body that is not read again after EOF. The transport would read it once
+// more, but the server closes the body when the response starts, and the resulting error would
+// truncate the response.
 type upload struct {
 	io.ReadCloser
 	ended bool

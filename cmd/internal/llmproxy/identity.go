@@ -81,17 +81,17 @@ func (h IdentityHeaders) read(header http.Header) (*policy.APIKey, *refusal) {
 	return owner, nil
 }
 
-// authenticate finds out who has sent r. No policy has a say in that.
-func (p *Proxy) authenticate(r *http.Request) (c customer, no *refusal) {
+// authenticate identifies the customer who sent r, independently of the policies.
+func (p *Proxy) authenticate(r *http.Request) (c customer, denied *refusal) {
 	if p.cfg.ClientCertificates && (r.TLS == nil || len(r.TLS.VerifiedChains) == 0) {
 		return c, &refusal{http.StatusUnauthorized, badIdentity, "The request has no valid client certificate."}
 	}
 	c.key, c.keyHeader = keyOf(r)
-	c.addr, _ = p.behind.Proxies.ClientOf(r)
-	p.behind.Check(c.addr, r.Header.Values)
+	c.addr, _ = p.proxyWarning.Proxies.ClientOf(r)
+	p.proxyWarning.Check(c.addr, r.Header.Values)
 	if peer, _ := headers.Address(r.RemoteAddr); p.trusts(peer) {
-		if c.owner, no = p.cfg.IdentityHeaders.read(r.Header); c.owner != nil || no != nil {
-			return c, no
+		if c.owner, denied = p.cfg.IdentityHeaders.read(r.Header); c.owner != nil || denied != nil {
+			return c, denied
 		}
 	}
 	verdict := policy.KeyMissing
@@ -107,14 +107,17 @@ func (p *Proxy) authenticate(r *http.Request) (c customer, no *refusal) {
 		c.verified = true
 		return c, nil
 	case policy.KeyUnchecked:
-		return c, &refusal{http.StatusServiceUnavailable, keyOutcome(verdict), "The API key cannot be checked now. Try again."}
+		const message = "The API key cannot be checked now. Try again."
+		return c, &refusal{http.StatusServiceUnavailable, keyOutcome(verdict), message}
 	}
-	// The message is the same for all verdicts, so that it does not tell a thief that the key works elsewhere.
+	// The message is the same for all verdicts, so that it does not tell a thief that the key works
+	// elsewhere.
 	return c, &refusal{http.StatusUnauthorized, keyOutcome(verdict), "The request has no valid API key."}
 }
 
-// authenticated keeps the limiter from verifying a customer again. It would reject one whom a trusted
-// proxy has named, and look the others up with the short deadline of a check.
+// authenticated keeps the limiter from verifying a customer again. The limiter would reject
+// customers that a trusted proxy has identified, and look up the others with the short deadline of
+// a check.
 type authenticated struct{ llm.Limiter }
 
 func (a authenticated) Reserve(ctx context.Context, r policy.ReserveRequest) (policy.Reservation, error) {
@@ -126,7 +129,8 @@ func (p *Proxy) trusts(peer netip.Addr) bool {
 	return slices.ContainsFunc(p.cfg.TrustedNetworks, func(n netip.Prefix) bool { return n.Contains(peer) })
 }
 
-// keyOf returns the API key of a request, and the header that stands for the way in which it was sent.
+// keyOf returns the API key of a request and the header that carried it. For a key in the query, it
+// returns the equivalent header.
 func keyOf(r *http.Request) (key, header string) {
 	for _, name := range keyHeaders {
 		if key := policy.BareKey(r.Header.Get(name)); key != "" {

@@ -5,8 +5,9 @@ import (
 	"io"
 )
 
-// minHeldBack is the shortest start of a secret that waits for the next read. Streams end in a shorter
-// one by chance, and must not stall. So a secret that is split there keeps its first bytes, such as "sk-".
+// minHeldBack is the shortest prefix of a secret that is held back until the next read. A chunk of
+// a stream may end in a shorter prefix by chance, and must not stall. So a secret that is split
+// that early reveals its first bytes, such as "sk-".
 const minHeldBack = 4
 
 // A masker replaces secrets in a stream with as many asterisks, so that Content-Length stays correct.

@@ -9,7 +9,7 @@ import (
 	"github.com/drossel-dev/drossel/transport/llm"
 )
 
-// An outcome is what became of a request. It is a metric label.
+// An outcome is the result of a request. It is a metric label.
 type outcome string
 
 const (
@@ -32,7 +32,7 @@ func newMetrics() metrics {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{"upstream", label})
 	}
 	return metrics{
-		requests: counter("drossel_llm_requests_total", "Requests to the LLM proxy, by what became of them.", "outcome"),
+		requests: counter("drossel_llm_requests_total", "Requests to the LLM proxy, by outcome.", "outcome"),
 		tokens:   counter("drossel_llm_tokens_total", "Tokens that calls through the LLM proxy have used.", "unit"),
 		inexact: counter("drossel_llm_inexact_calls_total",
 			"Calls through the LLM proxy whose usage was estimated, or could not be settled.", "reason"),

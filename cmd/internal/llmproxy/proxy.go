@@ -34,7 +34,7 @@ type Config struct {
 	Headers []headers.Style
 	// ForwardHeaders are request headers that reach the provider in addition to the built-in ones.
 	ForwardHeaders []string
-	// TrustedNetworks contain the proxies whose ClientIPHeader and IdentityHeaders are believed.
+	// TrustedNetworks contain the proxies whose ClientIPHeader and IdentityHeaders are trusted.
 	TrustedNetworks []netip.Prefix
 	// ClientIPHeader is where they report the client's address. Default: X-Forwarded-For.
 	ClientIPHeader  string
@@ -47,15 +47,15 @@ type Config struct {
 
 // A Proxy is the http.Handler that customers' SDKs call.
 type Proxy struct {
-	cfg       Config
-	keys      *keyCache
-	targets   map[string]*target // by upstream name
-	transport *http.Transport
-	metrics   metrics
-	behind    headers.ProxyWarning
+	cfg          Config
+	keys         *keyCache
+	targets      map[string]*target // by upstream name
+	transport    *http.Transport
+	metrics      metrics
+	proxyWarning headers.ProxyWarning
 
-	closing context.Context // the parent of all requests' contexts
-	cut     context.CancelFunc
+	closing   context.Context // the parent of all requests' contexts
+	cancelAll context.CancelFunc
 
 	mu       sync.Mutex // orders the additions to running before the wait for it
 	draining bool
@@ -82,9 +82,9 @@ func exchangeOf(ctx context.Context) *exchange { return ctx.Value(exchangeKey{})
 // New returns a proxy. It starts nothing.
 func New(cfg Config) *Proxy {
 	p := &Proxy{cfg: cfg, keys: newKeyCache(cfg.Keys), targets: make(map[string]*target), transport: newTransport()}
-	p.closing, p.cut = context.WithCancel(context.Background())
+	p.closing, p.cancelAll = context.WithCancel(context.Background())
 	p.metrics = newMetrics()
-	p.behind = headers.ProxyWarning{
+	p.proxyWarning = headers.ProxyWarning{
 		Proxies: headers.Proxies{Networks: cfg.TrustedNetworks, Header: cfg.ClientIPHeader}, Logger: cfg.Logger,
 		Advice: "if policies or API keys use addresses, set --trusted-networks to include the proxy, and " +
 			"--llm-client-ip-header if it does not write X-Forwarded-For",
@@ -117,7 +117,8 @@ func (p *Proxy) attributes(u *Upstream, ex *exchange) map[string]string {
 	return all
 }
 
-// Timeouts for customers. There is none for a whole response, because a stream may last for long.
+// Timeouts for customers. There is none for a whole response, because a stream may last a long
+// time.
 const (
 	anonymousTimeout = 15 * time.Second // to send a request that is not authenticated yet
 	uploadTimeout    = 10 * time.Minute // to send the body after that
@@ -150,15 +151,15 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		out.extendDeadline() // for the end of the response, which the server writes
 		p.metrics.count(name, ex.outcome, out.status)
 	}()
-	if no := p.serve(out, r, t, path, ex); no != nil {
-		ex.outcome = no.outcome
-		switch no.status {
+	if denied := p.serve(out, r, t, path, ex); denied != nil {
+		ex.outcome = denied.outcome
+		switch denied.status {
 		case http.StatusUnauthorized:
 			w.Header().Set("WWW-Authenticate", `Bearer realm="api"`)
 		case http.StatusServiceUnavailable:
 			w.Header().Set("Retry-After", "1")
 		}
-		llm.WriteError(out, path, no.status, no.message)
+		llm.WriteError(out, path, denied.status, denied.message)
 	}
 }
 
@@ -169,20 +170,20 @@ type refusal struct {
 	message string
 }
 
-func (p *Proxy) serve(w *responseWriter, r *http.Request, t *target, path string, ex *exchange) (no *refusal) {
+func (p *Proxy) serve(w *responseWriter, r *http.Request, t *target, path string, ex *exchange) (denied *refusal) {
 	if !p.enter() {
 		return &refusal{http.StatusServiceUnavailable, refused, "The proxy is shutting down. Try again."}
 	}
 	defer p.running.Done()
-	if ex.customer, no = p.authenticate(r); no != nil {
-		return no
+	if ex.customer, denied = p.authenticate(r); denied != nil {
+		return denied
 	}
 	if t == nil {
 		return p.unknownUpstream()
 	}
-	to, no := t.resolve(r, path, &ex.customer)
-	if no != nil {
-		return no
+	to, denied := t.resolve(r, path, &ex.customer)
+	if denied != nil {
+		return denied
 	}
 	if r.ContentLength != 0 { // the server clears the deadline at the end of the body
 		_ = w.control.SetReadDeadline(time.Now().Add(uploadTimeout))
@@ -199,15 +200,16 @@ func (p *Proxy) serve(w *responseWriter, r *http.Request, t *target, path string
 	return nil
 }
 
-// Drain refuses new requests, and waits until those in flight have ended and their usage is settled.
-// If ctx ends first, it cancels them, settles what was seen of them, and returns the error of ctx.
+// Drain refuses new requests, and waits until those in flight have ended and their usage is
+// settled. If ctx ends first, it cancels them, settles the usage seen so far, and returns the error
+// of ctx.
 func (p *Proxy) Drain(ctx context.Context) (err error) {
 	defer p.transport.CloseIdleConnections()
 	select {
 	case <-p.idle():
 	case <-ctx.Done():
 		err = context.Cause(ctx)
-		p.cut()
+		p.cancelAll()
 	}
 	for _, t := range p.targets {
 		err = cmp.Or(t.gateway.Wait(ctx), err)
@@ -228,7 +230,7 @@ func (p *Proxy) idle() <-chan struct{} {
 	return idle
 }
 
-// enter counts a request as running, and reports whether it may.
+// enter counts a request as running. It reports false if the proxy is draining.
 func (p *Proxy) enter() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

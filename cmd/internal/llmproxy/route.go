@@ -45,9 +45,9 @@ func (u *Upstream) resolve(r *http.Request, rest string, c *customer) (*url.URL,
 		return nil, &refusal{http.StatusForbidden, refused,
 			"This proxy does not forward the request, because " + why + ". Its operator can allow the route."}
 	}
-	var no *refusal
-	to.RawQuery, no = cleanQuery(r.URL.RawQuery, c)
-	return to, no
+	var denied *refusal
+	to.RawQuery, denied = cleanQuery(r.URL.RawQuery, c)
+	return to, denied
 }
 
 func badRequest(message string) *refusal { return &refusal{http.StatusBadRequest, refused, message} }

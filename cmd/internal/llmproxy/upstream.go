@@ -107,7 +107,8 @@ func parseCredential(file []byte) (*credential, error) {
 		file = plain
 	}
 	text := policy.BareKey(strings.TrimPrefix(string(file), "\ufeff"))
-	if text == "" || len(text) > maxCredentialLen || strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }) {
+	isUnprintable := func(r rune) bool { return r <= ' ' || r > '~' }
+	if text == "" || len(text) > maxCredentialLen || strings.ContainsFunc(text, isUnprintable) {
 		return nil, errors.New("has no credential: want the provider's API key alone, on one line")
 	}
 	quoted, _ := json.Marshal(text) // a string can always be encoded

@@ -16,18 +16,18 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// HostCheck keeps web pages from using the access that their visitor has without a token. A page can
-// send a cross-origin request, or point its own name at the node (DNS rebinding).
+// HostCheck keeps web pages from exploiting their visitor's unauthenticated access to a node. A
+// page can send a cross-origin request, or point its own name at the node (DNS rebinding).
 type HostCheck struct {
 	Allowed []string // further names of the node, which may start with "*."
 
-	setting string   // what users call Allowed
-	own     []string // names of the node in other settings, and that of the machine
+	setting string   // the name of Allowed in error messages, such as a flag
+	own     []string // the node's names in other settings, and the machine's host name
 	origins http.CrossOriginProtection
 }
 
-// Prepare validates Allowed, which errors call setting, and records the node's own names, given as names
-// or addresses.
+// Prepare validates Allowed, and records the node's own names, which may be given as addresses.
+// Error messages refer to Allowed as setting.
 func (h *HostCheck) Prepare(setting string, own ...string) error {
 	h.setting = setting
 	for i, name := range h.Allowed {
@@ -59,9 +59,10 @@ func (h *HostCheck) Check(c *door.Caller, needed access.Role, loopback bool) err
 			"the page's host name to %s", door.ErrForbidden, origin, h.setting)
 	}
 
-	// Browsers send Origin with all requests but reads, and a rebound name has no valid certificate. Reads
-	// cannot be told from those of programs. They are refused only on loopback, because elsewhere a node has
-	// names that it cannot know of, and whoever reaches it may read anyway.
+	// Browsers send Origin with all requests except reads, and a rebound name has no valid
+	// certificate. A browser's reads look like those of any program. They are refused only on
+	// loopback: elsewhere a node has names that it cannot know, and anybody who can reach it may
+	// read anyway.
 	fromPage := strings.HasPrefix(origin, "http://") && (loopback || !strings.HasPrefix(path, "/ui/"))
 	if c.TLS != nil || !fromPage && (!loopback || needed == access.Check) || h.isOwn(hostName(c.Host)) {
 		return nil
@@ -80,7 +81,7 @@ func (h *HostCheck) isAllowed(name string) bool {
 // privateSuffixes end names that cannot be registered in the public DNS.
 var privateSuffixes = []string{".localhost", ".local", ".localdomain", ".internal", ".home.arpa", ".svc", ".consul"}
 
-// isOwn reports whether a name was configured for the node, or cannot belong to a stranger.
+// isOwn reports whether a name was configured for the node, or cannot be controlled by an attacker.
 func (h *HostCheck) isOwn(name string) bool {
 	if _, err := netip.ParseAddr(name); err == nil || !strings.Contains(name, ".") {
 		return true
@@ -93,7 +94,8 @@ func (h *HostCheck) isOwn(name string) bool {
 	return len(addrs) > 0
 }
 
-// hostsFile resolves names from the machine's hosts file alone. The DNS would give the page's answer.
+// hostsFile resolves names from the machine's hosts file alone, because an attacker controls the
+// DNS records of a rebound name.
 var hostsFile = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
 	return nil, errors.ErrUnsupported
 }}

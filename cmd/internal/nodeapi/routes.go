@@ -21,7 +21,8 @@ import (
 )
 
 // Routes connects the HTTP routes other than checks to a node. The caller may add collectors to the
-// registry behind /metrics. hasOwnToken says that the node has an admin token beside those of the cluster.
+// registry behind /metrics. hasOwnToken is whether the node has an admin token in addition to the
+// cluster's.
 func Routes(n *node.Node, hasOwnToken bool) (web.Config, *prometheus.Registry) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(metrics.NewCollector(n), collectors.NewGoCollector(),

@@ -22,14 +22,14 @@ import (
 
 // accessFlags configures authentication and authorization of callers.
 type accessFlags struct {
-	tokenFile string
-	free      []string      // roles that need no token
-	own       []access.Hash // hash of the token in tokenFile at startup
-	tls       tlsFlags
-	hosts     nodeapi.HostCheck
-	lockout   lockout
-	admin     string        // separate address for everything but checks
-	guard     *access.Guard // set by setUpGuard
+	tokenFile      string
+	anonymousRoles []string      // roles that need no token
+	adminToken     []access.Hash // hash of the token in tokenFile at startup
+	tls            tlsFlags
+	hosts          nodeapi.HostCheck
+	lockout        lockout
+	admin          string        // separate address for everything but checks
+	guard          *access.Guard // set by setUpGuard
 }
 
 func (f *accessFlags) addTo(flags *pflag.FlagSet) {
@@ -43,7 +43,7 @@ func (f *accessFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&f.hosts.Allowed, "allowed-hosts", nil,
 		"additional host `NAMES` of this node, such as that of a reverse proxy or *.example.com. To prevent DNS "+
 			"rebinding, requests without a token for other public names are rejected on loopback and from web pages")
-	flags.StringSliceVar(&f.free, "anonymous-roles", nil,
+	flags.StringSliceVar(&f.anonymousRoles, "anonymous-roles", nil,
 		"`ROLES` granted to callers without an access token while you roll tokens out: check, or check,read")
 }
 
@@ -53,7 +53,7 @@ func (f *accessFlags) prepare(log *slog.Logger) error {
 }
 
 func (f *accessFlags) prepareTokens() error {
-	for _, role := range f.free {
+	for _, role := range f.anonymousRoles {
 		if role != string(access.Check) && role != string(access.Read) {
 			return fmt.Errorf("--anonymous-roles has %q, want check or read", role)
 		}
@@ -65,14 +65,16 @@ func (f *accessFlags) prepareTokens() error {
 	if err != nil {
 		return fmt.Errorf("--admin-token-file: %w", err)
 	}
-	f.own = []access.Hash{access.HashOf(text)}
+	f.adminToken = []access.Hash{access.HashOf(text)}
 	return nil
 }
 
 // setUpGuard creates the guard, which checks callers against the node's access tokens.
 func (f *accessFlags) setUpGuard(n *node.Node, log *slog.Logger) {
 	f.lockout.start(n, log)
-	f.guard = access.New(access.Config{Now: time.Now, Book: n.Tokens, Learned: n.KnowsTokens, Own: f.own, Logger: log})
+	f.guard = access.New(access.Config{
+		Now: time.Now, Book: n.Tokens, Learned: n.KnowsTokens, Own: f.adminToken, Logger: log,
+	})
 }
 
 // watchTokenFile applies changes of --admin-token-file to the guard until stop is called.
@@ -80,7 +82,7 @@ func (f *accessFlags) watchTokenFile(log *slog.Logger) (stop func()) {
 	if f.tokenFile == "" {
 		return func() {}
 	}
-	current := f.own
+	current := f.adminToken
 	follower := keyfiles.Follower{Names: keyfiles.Lasting(f.tokenFile), Logger: log}
 	follower.Use = func(texts [][]byte) error {
 		text, err := cli.ParseToken(f.tokenFile, texts[0])
@@ -101,8 +103,8 @@ func (f *accessFlags) watchTokenFile(log *slog.Logger) (stop func()) {
 // filePollInterval is how often files with tokens and credentials are checked for changes.
 const filePollInterval = time.Second
 
-// pollFiles calls look every filePollInterval until stop is called.
-func pollFiles(look func()) (stop func()) {
+// pollFiles calls poll every filePollInterval until stop is called.
+func pollFiles(poll func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -113,7 +115,7 @@ func pollFiles(look func()) (stop func()) {
 			case <-ctx.Done():
 				return
 			case <-ticks.C:
-				look()
+				poll()
 			}
 		}
 	})
@@ -126,45 +128,45 @@ func pollFiles(look func()) (stop func()) {
 // hook returns the access check for a listener that serves checks. Without --admin, such a listener
 // serves all other calls too.
 func (f *accessFlags) hook(addr string) door.Authenticate {
-	at := f.endpoint(addr)
+	d := f.endpoint(addr)
 	if f.admin != "" {
-		at.Serves = func(needed access.Role) bool { return needed == access.Check }
-		at.Elsewhere = "that of --admin"
+		d.Serves = func(needed access.Role) bool { return needed == access.Check }
+		d.Elsewhere = "the address of --admin"
 	}
-	return f.guard.Hook(at)
+	return f.guard.Hook(d)
 }
 
 // adminHook returns the access check for the --admin listener, which serves everything but checks.
 func (f *accessFlags) adminHook(addr string) door.Authenticate {
-	at := f.endpoint(addr)
-	at.Serves = func(needed access.Role) bool { return needed != access.Check }
-	at.Elsewhere = "that of --http or --grpc"
-	return f.guard.Hook(at)
+	d := f.endpoint(addr)
+	d.Serves = func(needed access.Role) bool { return needed != access.Check }
+	d.Elsewhere = "the address of --http or --grpc"
+	return f.guard.Hook(d)
 }
 
 // endpoint describes the listener at addr to the guard.
 func (f *accessFlags) endpoint(addr string) access.Door {
-	at := access.Door{Loopback: !node.OffLoopback(addr), Certificate: f.tls.files.ClientCA != ""}
-	loopback := at.Loopback
-	at.Anonymous = func(c *door.Caller, needed access.Role) error {
-		if !loopback && !slices.Contains(f.free, string(needed)) {
+	d := access.Door{Loopback: !node.OffLoopback(addr), Certificate: f.tls.files.ClientCA != ""}
+	loopback := d.Loopback
+	d.Anonymous = func(c *door.Caller, needed access.Role) error {
+		if !loopback && !slices.Contains(f.anonymousRoles, string(needed)) {
 			if err := f.lockout.check(needed); err != nil {
 				return err
 			}
 		}
 		return f.hosts.Check(c, needed, loopback)
 	}
-	for _, role := range f.free {
-		at.Free = append(at.Free, access.Role(role))
+	for _, role := range f.anonymousRoles {
+		d.Free = append(d.Free, access.Role(role))
 	}
-	return at
+	return d
 }
 
 // warnIfUnprotected logs a warning if other machines can administer the cluster without a token.
 func (f *accessFlags) warnIfUnprotected(ls *listeners, log *slog.Logger) {
 	if f.isOpen(ls) {
-		log.Warn("anybody who reaches this node may change the policies of the cluster: make a token with drossel "+
-			"token new on this machine, and from then on each caller from another machine needs one",
+		log.Warn("anybody who can reach this node can change the cluster's policies: run drossel token new on "+
+			"this machine; from then on, every remote caller needs an access token",
 			"grpc", ls.grpcAddr, "http", ls.httpAddr, "admin", ls.adminAddr)
 	}
 }
@@ -185,8 +187,8 @@ func (f *accessFlags) metrics(ls *listeners) []prometheus.Collector {
 	return append(f.tls.metrics(),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "drossel_open_to_anybody",
-			Help: "1 while anybody who reaches this node may change the policies of the cluster: a door is off " +
-				"loopback, and there is no token.",
+			Help: "1 while anybody who can reach this node can change the cluster's policies: a listener is not on " +
+				"loopback, and there is no access token.",
 		}, func() float64 {
 			if f.isOpen(ls) {
 				return 1
@@ -195,11 +197,11 @@ func (f *accessFlags) metrics(ls *listeners) []prometheus.Collector {
 		}),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "drossel_callers_refused_total",
-			Help: "Calls that were refused for want of a token that may make them.",
+			Help: "Calls that were refused because they had no access token that permits them.",
 		}, func() float64 { return float64(f.guard.Refused()) }),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "drossel_callers_without_token_total",
-			Help: "Calls without a token that were let in because of --anonymous-roles.",
+			Help: "Calls without an access token that were admitted because of --anonymous-roles.",
 		}, func() float64 { return float64(f.guard.WithoutToken()) }),
 	)
 }

@@ -93,7 +93,7 @@ func TestTokenFileReload(t *testing.T) {
 		if err := f.prepareTokens(); err != nil {
 			t.Fatal(err)
 		}
-		f.guard = access.New(access.Config{Now: time.Now, Book: func() *access.Book { return nil }, Own: f.own})
+		f.guard = access.New(access.Config{Now: time.Now, Book: func() *access.Book { return nil }, Own: f.adminToken})
 		defer f.watchTokenFile(slog.New(slog.DiscardHandler))()
 		enter := f.guard.Hook(access.Door{})
 		accepted := func(token string) bool {

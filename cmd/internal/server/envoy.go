@@ -77,8 +77,8 @@ func (f *envoyOldFlags) validate(envoyEnabled bool) (err error) {
 	addr, isTLS := f.target()
 	if addr == "" {
 		if f.answers == AnswersOld || f.ca+f.cert+f.key != "" {
-			err = errors.Join(err, errors.New("--envoy-old is missing: give the HOST:PORT of the rate limit service "+
-				"that Envoy asked before"))
+			err = errors.Join(err, errors.New("--envoy-old is missing: set it to the HOST:PORT of the rate limit "+
+				"service that you are migrating from"))
 		}
 		return err
 	}
@@ -165,8 +165,8 @@ func (f *envoyOldFlags) open(n *node.Node, log *slog.Logger) (*envoyOld, error) 
 		return nil, fmt.Errorf("--envoy-old: %w", err)
 	}
 	conn.Connect()
-	log.Info("the old rate limit service of Envoy is asked too",
-		"at", addr, "envoy gets the answers of", cmp.Or(f.answers, AnswersOld))
+	log.Info("comparing decisions with Envoy's old rate limit service",
+		"at", addr, "answers", cmp.Or(f.answers, AnswersOld))
 	return &envoyOld{conn: conn, Service: beside.New(conn, beside.Options{
 		DrosselAnswers: f.answers == AnswersDrossel, Key: descriptorKey(n), Logger: log,
 	})}, nil
@@ -217,11 +217,11 @@ func (o *envoyOld) report(name string) Differences {
 
 var (
 	oldCompared = prometheus.NewDesc("drossel_envoy_compared_total",
-		"Descriptors of Envoy that Drossel and the old rate limit service have decided, by policy and result: "+
+		"Envoy descriptors that both Drossel and the old rate limit service have decided, by policy and result: "+
 			"agreed, old_denied, drossel_denied or not_compared.",
 		[]string{"policy", "result"}, nil)
 	oldNotCompared = prometheus.NewDesc("drossel_envoy_not_compared_total",
-		"Calls of Envoy that could not be compared with the old rate limit service, by reason.",
+		"Calls from Envoy that could not be compared with the old rate limit service, by reason.",
 		[]string{"reason"}, nil)
 )
 

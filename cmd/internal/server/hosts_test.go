@@ -16,7 +16,7 @@ func TestWebPagesAreRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.access.free = []string{"check", "read"}
+	o.access.anonymousRoles = []string{"check", "read"}
 	loopback, exposed := ls.http.Handler, o.newHTTPServer(ls, n, nil, o.access.hook("0.0.0.0:7080")).Handler
 	const foreign, page = "other.example:7080", "Origin: http://other.example:7080"
 	for _, c := range []struct {

@@ -76,16 +76,16 @@ func (o *Options) validateListeners() (err error) {
 		{"--grpc", o.grpc}, {"--http", o.http}, {"--admin", o.access.admin}, {"--redis-listen", o.redisListener.addr},
 	} {
 		if _, _, parseErr := net.SplitHostPort(a.addr); a.addr != "" && parseErr != nil {
-			err = errors.Join(err, fmt.Errorf("%s is %q, want HOST:PORT, or nothing for none: %w",
+			err = errors.Join(err, fmt.Errorf("%s is %q, want HOST:PORT, or an empty value to disable it: %w",
 				a.flag, a.addr, parseErr))
 		} else if a.addr != "" && len(o.node.Secret) == 0 && !o.node.Insecure && node.OffLoopback(a.addr) {
-			err = errors.Join(err, fmt.Errorf("%s is %s, off loopback, and there is no secret: listen on 127.0.0.1, "+
-				"give all nodes one --secret-file, or use --insecure", a.flag, a.addr))
+			err = errors.Join(err, fmt.Errorf("%s is %s, which is not loopback, and there is no secret: listen on "+
+				"127.0.0.1, give all nodes the same --secret-file, or use --insecure", a.flag, a.addr))
 		}
 	}
 	if admin := o.access.admin; admin != "" && !isAnyPort(admin) && (admin == o.grpc || admin == o.http) {
-		err = errors.Join(err, fmt.Errorf("--admin is %s, which is the address for checks: choose another, or leave "+
-			"it out to have both there", o.access.admin))
+		err = errors.Join(err, fmt.Errorf("--admin is %s, which is the address for checks: choose another, or omit "+
+			"--admin to serve both there", o.access.admin))
 	}
 	return err
 }
@@ -193,7 +193,7 @@ func (ls *listeners) multiplex(l net.Listener, tls *tlsFlags) (forGRPC, forHTTP 
 func (ls *listeners) bind(flag, addr string) (net.Listener, error) {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w: choose another address, or none with %s \"\"", flag, err, flag)
+		return nil, fmt.Errorf("%s: %w: choose another address, or disable it with %s \"\"", flag, err, flag)
 	}
 	ls.sockets = append(ls.sockets, l)
 	return ls.shares.limitConnections(flag, l), nil

@@ -160,7 +160,7 @@ func (o *Options) drainLLMProxy(ls *listeners) {
 	defer cancel()
 	_ = ls.llm.Shutdown(ctx) // after a timeout Drain fails too, if calls are left
 	if ls.llmProxy.Drain(ctx) != nil {
-		o.node.Logger.Warn("calls to language models were cut off, and settled as far as they were seen; " +
+		o.node.Logger.Warn("calls to language models were cancelled, and settled with the usage seen so far; " +
 			"to let them finish, set a longer --llm-drain-timeout")
 	}
 }

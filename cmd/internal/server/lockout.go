@@ -12,20 +12,20 @@ import (
 	"github.com/drossel-dev/drossel/transport/access"
 )
 
-// A lockout keeps listeners off loopback closed while the node lacks access tokens that its data directory
-// has lost. A node without tokens would otherwise admit everybody.
+// A lockout keeps non-loopback listeners closed after a damaged data directory has lost the node's
+// access tokens. A node without tokens would otherwise admit everybody.
 type lockout struct {
 	loss  store.TokenLoss
 	node  *node.Node
 	ended atomic.Bool
 }
 
-var errTokensLost = fmt.Errorf("%w: this node has lost its access tokens with a damaged data directory: ask another "+
-	"node, or see this node's log", policy.ErrUnavailable)
+var errTokensLost = fmt.Errorf("%w: this node has lost its access tokens because its data directory was damaged: "+
+	"ask another node, or see this node's log", policy.ErrUnavailable)
 
 func (l *lockout) start(n *node.Node, log *slog.Logger) {
 	if l.node = n; l.loss.File != "" {
-		log.Error("access tokens may be lost because drossel.db was damaged, so callers off loopback are refused until "+
+		log.Error("access tokens may be lost because drossel.db was damaged, so remote callers are refused until "+
 			"another node provides them. Without one, restore a backup, start with --admin-token-file, or delete "+
 			"this file and restart to admit everybody", "file", l.loss.File)
 	}
@@ -39,13 +39,13 @@ func (l *lockout) check(needed access.Role) error {
 	if l.loss.Certain {
 		return errTokensLost
 	}
-	if needed == access.Check { // a cluster that never had tokens must go on deciding
+	if needed == access.Check { // a cluster that never had tokens must keep deciding
 		return nil
 	}
 	if l.node.Status().Members < 2 || !l.node.KnowsTokens() {
 		return errTokensLost
 	}
 	l.ended.Store(true)    // the other members have none either
-	os.Remove(l.loss.File) // if it stays, they are asked again after a restart
+	os.Remove(l.loss.File) // if this fails, the members are asked again after a restart
 	return nil
 }

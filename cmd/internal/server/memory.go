@@ -16,7 +16,7 @@ const (
 	// tablesPerNode is how many times TableBytes a node may need for its buckets, replicas, handoffs
 	// and smaller tables, with some room for garbage. See node.Config.TableBytes.
 	tablesPerNode = 4
-	// minTableBytesPerPartition keeps a derived size above the least that a node accepts.
+	// minTableBytesPerPartition keeps a derived size above the minimum that a node accepts.
 	minTableBytesPerPartition = 16 << 10
 )
 
@@ -25,7 +25,7 @@ const (
 func heapLimit(containerLimit int64) int64 { return containerLimit / 10 * 9 }
 
 // tableBytes returns the largest table size with which a node fits into containerLimit. It never
-// exceeds that of cfg, because the limit may be one that a whole machine's services share.
+// exceeds cfg.TableBytes, because all services of a machine may share the limit.
 func tableBytes(cfg node.Config, containerLimit int64) int64 {
 	fits := (heapLimit(containerLimit) - baseBytes) / tablesPerNode
 	return min(cfg.TableBytes, max(fits, int64(cfg.Ring.Partitions)*minTableBytesPerPartition))

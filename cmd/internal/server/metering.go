@@ -63,7 +63,7 @@ func (f *meteringFlags) config(dataDir string, stdout io.Writer, log *slog.Logge
 	case f.whenFull != "admit" && f.whenFull != "deny":
 		return cfg, fmt.Errorf("--usage-when-full is %q, want admit or deny", f.whenFull)
 	case cfg.Dir == "" && f.sink != "file":
-		return cfg, errors.New("--usage-sink needs a disk on which events wait: give --data-dir or --usage-dir")
+		return cfg, errors.New("--usage-sink needs a directory in which to spool events: set --data-dir or --usage-dir")
 	case cfg.Dir == "":
 		return cfg, nil
 	}

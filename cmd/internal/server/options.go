@@ -182,7 +182,7 @@ func readSecret(name string) ([]byte, error) {
 	}
 	text = secret.Trim(text)
 	if len(text) == 0 {
-		return nil, fmt.Errorf("the secret file %s is empty: head -c 32 /dev/urandom > %s makes one", name, name)
+		return nil, fmt.Errorf("the secret file %s is empty: create a secret with head -c 32 /dev/urandom > %s", name, name)
 	}
 	return text, nil
 }

@@ -35,9 +35,9 @@ type policyFlags struct {
 
 	kind   node.SourceKind
 	source source.Source // nil if there is none
-	// refused is why the file could not be used at the start. That is fatal only if no last good
+	// fileErr is why the file could not be used at startup. That is fatal only if no last good
 	// policies are found.
-	refused error
+	fileErr error
 }
 
 func (f *policyFlags) addTo(flags *pflag.FlagSet) {
@@ -57,7 +57,7 @@ func (f *policyFlags) addTo(flags *pflag.FlagSet) {
 }
 
 // prepare validates the flags and creates the source. A file is read immediately, and the node
-// starts with its policies, or else f.refused is set.
+// starts with its policies, or else f.fileErr is set.
 func (f *policyFlags) prepare(cfg *node.Config) (err error) {
 	given := 0
 	for _, text := range []string{f.file, f.etcdKey, f.consulKey} {
@@ -69,7 +69,7 @@ func (f *policyFlags) prepare(cfg *node.Config) (err error) {
 	case given > 1:
 		return errors.New("--policy, --policy-etcd and --policy-consul: want one of them")
 	case f.file != "":
-		if cfg.Policies, f.refused = cli.ReadPolicies(f.file); f.refused == nil {
+		if cfg.Policies, f.fileErr = cli.ReadPolicies(f.file); f.fileErr == nil {
 			cfg.PolicySource = node.Source{Kind: node.SourceFile, Name: f.file, Revision: fileRevision(f.file)}
 		}
 		f.kind = node.SourceFile
@@ -97,13 +97,13 @@ func (f *policyFlags) prepare(cfg *node.Config) (err error) {
 func (f *policyFlags) newNode(cfg node.Config) (*node.Node, error) {
 	n, err := node.New(cfg)
 	if err != nil && cfg.Policies != nil { // for example, strict limits without Redis
-		f.refused, cfg.Policies, cfg.PolicySource = err, nil, node.Source{}
+		f.fileErr, cfg.Policies, cfg.PolicySource = err, nil, node.Source{}
 		n, err = node.New(cfg)
 	}
-	if err != nil || f.refused == nil {
+	if err != nil || f.fileErr == nil {
 		return n, err
 	}
-	n.PoliciesFailed(f.refused)
+	n.PoliciesFailed(f.fileErr)
 	if err := f.missing(n); err != nil && len(cfg.Join) == 0 {
 		n.Close()
 		return nil, err
@@ -113,10 +113,10 @@ func (f *policyFlags) newNode(cfg node.Config) (*node.Node, error) {
 
 // missing returns an error if the file was refused, and the node has no other policies.
 func (f *policyFlags) missing(n *node.Node) error {
-	if f.refused == nil || n.PolicyStatus().Digest != "" {
+	if f.fileErr == nil || n.PolicyStatus().Digest != "" {
 		return nil
 	}
-	return f.refused
+	return f.fileErr
 }
 
 // fileRevision returns a file's modification time as its revision, or 0 if that is unavailable.
@@ -164,8 +164,8 @@ func (f *policyFlags) watch(ctx context.Context, reload <-chan os.Signal, n *nod
 		case <-w.first:
 		case <-ctx.Done():
 		case <-timeout.C:
-			log.Error("no policies were found in time: the node starts with the last good ones, if any, and goes " +
-				"on looking; check that their source can be reached and has them")
+			log.Error("no policies were found in time: the node starts with the last good ones, if any, and keeps " +
+				"trying; check that the policy source is reachable and has policies")
 		}
 	}
 	return wg.Wait
@@ -191,7 +191,7 @@ func (w *policyWatcher) follow(ctx context.Context, src source.Source, reload <-
 	if src != nil {
 		watching.Go(func() {
 			if err := src.Watch(ctx, w.found, w.failed); err != nil {
-				w.log.Error("policies are not watched any more; correct their source, and restart this node", "error", err)
+				w.log.Error("stopped watching the policy source; fix it and restart this node", "error", err)
 			}
 		})
 	}
@@ -218,14 +218,14 @@ func (w *policyWatcher) found(f source.Found) {
 	}
 	if w.invalid = err; err != nil {
 		w.node.PoliciesFailed(err)
-		w.log.Error("the policies are wrong, and stay as they were; correct them with the help of drossel policy "+
+		w.log.Error("the policies are invalid, so the previous ones stay in force; check them with drossel policy "+
 			"validate", "source", f.Name, "error", err)
 		return
 	}
 	w.log.InfoContext(logflood.Always(),
 		"policies found", "source", f.Name, "revision", f.Revision, "policies", set.Len())
 	for _, warning := range review.Warnings(f.Name, f.Text, set) {
-		w.log.Warn("the policies are surely not meant so; they apply as written until you correct them",
+		w.log.Warn("policy warning; the policies apply as written until you fix them",
 			"at", warning.String())
 	}
 }
@@ -237,6 +237,6 @@ func (w *policyWatcher) failed(err error) {
 		return
 	}
 	w.node.PoliciesFailed(err)
-	w.log.Warn("the policies can't be read, and stay as they are; check that their source exists and can be reached",
+	w.log.Warn("cannot read the policies, so the current ones stay in force; check that their source is reachable",
 		"error", err)
 }

@@ -57,7 +57,7 @@ func (f *redisListenerFlags) validate() error {
 	}
 	host, port, _ := net.SplitHostPort(f.advertise)
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || host == "" || f.addr == "" {
-		return fmt.Errorf("--redis-advertise is %q, want HOST:PORT, and --redis-listen with it", f.advertise)
+		return fmt.Errorf("--redis-advertise is %q, want HOST:PORT, together with --redis-listen", f.advertise)
 	}
 	return nil
 }

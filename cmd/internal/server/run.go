@@ -25,10 +25,10 @@ func (o *Options) Run(ctx context.Context, stdout, stderr io.Writer) error {
 		o.node.Deadline = 0 // use the node's default, which does not apply to strict limits
 	}
 	if err := o.prepare(); err != nil {
-		return errors.Join(o.policies.refused, err)
+		return errors.Join(o.policies.fileErr, err)
 	}
-	if o.policies.refused != nil && o.dataDir == "" && len(o.node.Join) == 0 { // nobody has last good policies
-		return o.policies.refused
+	if o.policies.fileErr != nil && o.dataDir == "" && len(o.node.Join) == 0 { // nobody has last good policies
+		return o.policies.fileErr
 	}
 	defer logflood.New(o.node.Logger.Handler()).Flush() // New returns the logger's existing handler
 	systemd := serviceManager{o.node.Logger}
@@ -132,8 +132,8 @@ func (o *Options) leave(ls *listeners, n *node.Node) {
 	drainCtx, cancel := context.WithTimeout(context.Background(), o.drainTimeout)
 	defer cancel()
 	if err := n.Leave(drainCtx); err != nil {
-		o.node.Logger.Warn("left without having handed over everything; if other nodes stay, give the next one a "+
-			"longer --drain-timeout", "error", err)
+		o.node.Logger.Warn("left before all keys were handed off; if other nodes remain, raise --drain-timeout "+
+			"before you stop the next one", "error", err)
 	}
 	ls.drain(drainCtx)
 }
@@ -146,11 +146,11 @@ func persistName(disk *store.Store, n *node.Node, previous string, log *slog.Log
 		return
 	case "":
 	default:
-		log.Warn("the data directory is that of a node with another name, which counts as a member until it is "+
-			"forgotten; to go on as that node, start without --name", "was", previous, "is", n.Name())
+		log.Warn("the data directory belongs to a node with another name, which counts as a member until it is "+
+			"removed; to continue as that node, start without --name", "was", previous, "is", n.Name())
 	}
 	if err := disk.KeepName(n.Name()); err != nil {
-		log.Error("the name of this node is not on disk: give it --name, or it may have another next time",
+		log.Error("could not store this node's name: set --name, or the name may change at the next start",
 			"error", err)
 	}
 }

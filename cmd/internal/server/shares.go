@@ -72,12 +72,12 @@ func (s *shares) metrics() []prometheus.Collector {
 	return []prometheus.Collector{
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "drossel_door_connections",
-			Help: "Connections that callers have to this node, but for those to --admin.",
+			Help: "Open client connections to this node, excluding those to --admin.",
 		}, func() float64 { return float64(s.connections.Taken()) }),
 		counter("drossel_door_connections_refused_total",
 			"Connections that were refused because their callers had too many.", s.connections),
 		counter("drossel_door_busy_total",
-			"Calls for checks that were refused because their callers waited for too many already.", s.checks),
+			"Calls that were refused because their callers had too many checks in flight.", s.checks),
 	}
 }
 
@@ -135,12 +135,12 @@ func (s *shares) hook(next door.Authenticate) door.Authenticate {
 }
 
 var (
-	errBusy = fmt.Errorf("%w: too many checks from this address are being decided: ask another node, or for "+
+	errBusy = fmt.Errorf("%w: too many checks from this address are in flight: use another node, or send "+
 		"fewer at a time", policy.ErrUnavailable)
-	errBusyToken = fmt.Errorf("%w: too many checks with this token are being decided: ask another node, or for fewer "+
-		"at a time", policy.ErrUnavailable)
-	errTooManyConnections = fmt.Errorf("%w: there are too many connections with this token: use fewer, or those to "+
-		"other nodes, or give services a token each", policy.ErrUnavailable)
+	errBusyToken = fmt.Errorf("%w: too many checks with this token are in flight: use another node, or send "+
+		"fewer at a time", policy.ErrUnavailable)
+	errTooManyConnections = fmt.Errorf("%w: there are too many connections with this token: use fewer, spread them "+
+		"over other nodes, or give each service its own token", policy.ErrUnavailable)
 )
 
 // callerOf returns the caller of a call, or nil if it is not tracked. If err is non-nil, the call

@@ -76,7 +76,7 @@ func (f *tlsFlags) metrics() []prometheus.Collector {
 	}
 	return []prometheus.Collector{prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "drossel_certificate_expiry_timestamp_seconds",
-		Help: "Unix time at which the certificate of the doors ceases to be valid.",
+		Help: "Unix time at which the certificate of the client listeners expires.",
 	}, func() float64 { return float64(f.certs.Expires().Unix()) })}
 }
 
@@ -157,10 +157,8 @@ func (h *handshakeLog) Write(line []byte) (int, error) {
 	}
 	n, last, now := h.failed.Add(1), h.last.Load(), time.Now().Unix()
 	if now-last >= 60 && h.last.CompareAndSwap(last, now) {
-		h.log.Warn("connections have failed because they do not speak TLS as this node does; this is the last of "+
-			"them; "+
-			"check that callers use TLS, and the certificates of both sides", "failed", n,
-			"error", string(bytes.TrimSpace(line)))
+		h.log.Warn("TLS handshakes have failed; check that callers use TLS, and check the certificates of both sides",
+			"failed", n, "error", string(bytes.TrimSpace(line)))
 	}
 	return len(line), nil
 }
