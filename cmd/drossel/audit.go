@@ -21,7 +21,7 @@ import (
 	"github.com/drossel-dev/drossel/node"
 )
 
-// auditFlags are what audit is told.
+// auditFlags holds the flags of drossel audit.
 type auditFlags struct {
 	addr, since    string
 	asJSON, follow bool
@@ -63,7 +63,7 @@ Exit codes: 0 all nodes answered, 2 some did not, and are listed.`,
 	return cmd
 }
 
-// readSince reads how long ago something was, or when.
+// parseSince parses the value of --since: an age, a date or a time.
 func readSince(text string, now time.Time) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if days, ok := strings.CutSuffix(text, "d"); ok {
@@ -84,11 +84,12 @@ func readSince(text string, now time.Time) (time.Time, error) {
 
 const (
 	followEvery = 2 * time.Second
-	// followOverlap is how late a change may be known to the node that is asked: clocks differ, and nodes may be away for a moment.
+	// followOverlap is how far each poll reaches back, because records may appear late: clocks
+	// differ, and nodes may be briefly unreachable.
 	followOverlap = time.Minute
 )
 
-// change names a record: no two of a node have the same time.
+// A recordID identifies an audit record. No two records of a node have the same time.
 type change struct {
 	node string
 	at   int64
@@ -126,7 +127,7 @@ func (f *auditFlags) run(cmd *cobra.Command, since time.Time) error {
 		if err != nil {
 			text = err.Error()
 		}
-		if text != "" && text != warned { // and not every two seconds
+		if text != "" && text != warned { // do not repeat the warning at each poll
 			fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", text)
 		}
 		warned = text
@@ -142,8 +143,10 @@ func (f *auditFlags) run(cmd *cobra.Command, since time.Time) error {
 	}
 }
 
-// read gets all changes after a time, page by page.
-func (f *auditFlags) read(ctx context.Context, after time.Time, page func([]node.AuditRecord) error) (missing map[string]string, err error) {
+// read fetches all records after a time, and calls page for each page.
+func (f *auditFlags) read(
+	ctx context.Context, after time.Time, page func([]node.AuditRecord) error,
+) (missing map[string]string, err error) {
 	for {
 		var got node.AuditPage
 		path := "/v1/audit?after=" + url.QueryEscape(after.UTC().Format(time.RFC3339Nano))
@@ -160,7 +163,7 @@ func (f *auditFlags) read(ctx context.Context, after time.Time, page func([]node
 	}
 }
 
-// notAsked says whose changes are not shown.
+// missingAuditError returns an error that names the nodes whose records are missing, or nil.
 func notAsked(missing map[string]string) error {
 	if len(missing) == 0 {
 		return nil
@@ -192,7 +195,8 @@ func printChanges(out io.Writer, records []node.AuditRecord) error {
 	cell := strings.NewReplacer("\t", " ", "\n", " ")
 	for i := range records {
 		r := &records[i]
-		fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\n", r.Time.Local().Format(time.DateTime), cell.Replace(r.Node), cell.Replace(r.Action), cell.Replace(whoChanged(r)),
+		fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\n", r.Time.Local().Format(time.DateTime), cell.Replace(r.Node),
+			cell.Replace(r.Action), cell.Replace(whoChanged(r)),
 			cell.Replace(whatChanged(r)))
 	}
 	return rows.Flush()

@@ -50,18 +50,22 @@ answer or are too old. Those are listed, and the others applied it.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var s node.BreakerStatus
-			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/breakers/"+verb, map[string]string{"policy": args[0]}, &s); err != nil {
+			in := map[string]string{"policy": args[0]}
+			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/breakers/"+verb, in, &s); err != nil {
 				return err
 			}
 			if !s.Kept && anyOpen(&s) {
-				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning: the breaker is not on disk (no --data-dir), so restarting all nodes may close it")
+				fmt.Fprintln(cmd.ErrOrStderr(),
+					"drossel: warning: the breaker is not on disk (no --data-dir), so restarting all nodes may close it")
 			}
 			if s.Unchanged && !wantsJSON(cmd) {
-				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: the breaker was in this state already: only its time and reason changed")
+				fmt.Fprintln(cmd.ErrOrStderr(),
+					"drossel: the breaker was in this state already: only its time and reason changed")
 			}
 			err := showBreakers(cmd.OutOrStdout(), &s, wantsJSON(cmd), automaticClosed)
 			if anyOpen(&s) != (verb == "open") {
-				return errors.New("a concurrent change of the breaker took precedence: run the command again to override it")
+				return errors.New("a concurrent change of the breaker took precedence: " +
+					"run the command again to override it")
 			}
 			return err
 		},
@@ -87,7 +91,8 @@ too old, and are listed.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var s node.BreakerStatus
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/breakers?"+url.Values{"policy": args}.Encode(), nil, &s); err != nil {
+			path := "/v1/breakers?" + url.Values{"policy": args}.Encode()
+			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, path, nil, &s); err != nil {
 				return err
 			}
 			return showBreakers(cmd.OutOrStdout(), &s, wantsJSON(cmd), automaticOpen)
@@ -103,7 +108,8 @@ func anyOpen(s *node.BreakerStatus) bool {
 	return slices.ContainsFunc(s.Breakers, func(b node.Breaker) bool { return b.Open })
 }
 
-// The lines about automatic breakers, given a policy and a number of backends.
+// Formats of the lines about automatic breakers. Their arguments are a policy and a number of
+// backends.
 const (
 	automaticOpen   = "%s: open (automatic) for %d of its backends, whose calls fail; it closes when a probe succeeds"
 	automaticClosed = "%s: closed the automatic breaker of %d of its backends; it opens again if calls keep failing"

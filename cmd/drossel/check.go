@@ -56,7 +56,7 @@ is invalid, such as for an unknown policy.`,
 				req["costs"] = byUnit
 			}
 			if len(args) == 2 {
-				req["key_base64"] = []byte(args[1]) // a shell passes any bytes, JSON text does not
+				req["key_base64"] = []byte(args[1]) // an argument may be any bytes, but a JSON string must be UTF-8
 			}
 			byName, err := attributesOf(attrs)
 			if err != nil {
@@ -84,10 +84,11 @@ is invalid, such as for an unknown policy.`,
 			}
 			if d.Allowed && !asJSON && cost != 0 && tookNone(d.Unit, byUnit) {
 				how := d.Unit
-				if how == policy.Price { // which follows from others
+				if how == policy.Price { // a price is computed from other units
 					how = "output_tokens"
 				}
-				fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: limit %s counts %s, but this check consumed none: add --costs %s=COUNT\n",
+				fmt.Fprintf(cmd.ErrOrStderr(),
+					"drossel: warning: limit %s counts %s, but this check consumed none: add --costs %s=COUNT\n",
 					d.LimitName, d.Unit, how)
 			}
 			if !d.Allowed {
@@ -124,7 +125,7 @@ func tookNone(unit string, costs map[string]int64) bool {
 	return costs[unit] == 0
 }
 
-// inFlags returns the error of a node with the flag that is meant where it names the field of its API.
+// withFlagNames rewrites an error from a node, so that it names a flag instead of an API field.
 func inFlags(err error) error {
 	text := err.Error()
 	if flagged := strings.Replace(text, ": write costs ", ": write --costs ", 1); flagged != text {
@@ -133,7 +134,7 @@ func inFlags(err error) error {
 	return err
 }
 
-// decision is an answer of the JSON API, kept as it came beside what is printed of it.
+// A decision is a response of the HTTP API. It keeps the raw JSON for --json.
 type decision struct {
 	Allowed    bool   `json:"allowed"`
 	Never      bool   `json:"never"`
@@ -162,7 +163,7 @@ func (d *decision) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*plain)(d))
 }
 
-// inWords returns a time of the JSON API for people.
+// reformatDuration converts a duration from the HTTP API to the format of formatWait.
 func inWords(text string) string {
 	d, err := time.ParseDuration(text)
 	if err != nil {
@@ -198,7 +199,9 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 	switch by {
 	case "exempt", "no_policy", "missing_key", "invalid_api_key":
 		_, err := fmt.Fprintf(out, "%s: %s\n", verdict, map[string]string{
-			"exempt": "nothing limits this request", "no_policy": "no policy matches this request", "missing_key": "the request is missing the key of " + d.Policy,
+			"exempt":          "nothing limits this request",
+			"no_policy":       "no policy matches this request",
+			"missing_key":     "the request is missing the key of " + d.Policy,
 			"invalid_api_key": "the request has no valid API key",
 		}[by])
 		return err
@@ -210,12 +213,13 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 	if d.Denial != "" {
 		why = "; drossel why " + d.Denial
 	}
-	if d.Allowed && d.LimitName == "" { // as by a protected backend
+	if d.Allowed && d.LimitName == "" { // for example, by a protected backend
 		_, err := fmt.Fprintf(out, "%s: by policy %s, decided by %s at %s\n", verdict, d.Policy, by, d.Node)
 		return err
 	}
 	if d.Refusal != "" && !d.Allowed {
-		_, err := fmt.Fprintf(out, "%s: %s (policy %s)%s, decided by %s at %s%s\n", verdict, d.reason(), d.Policy, when, by, d.Node, why)
+		_, err := fmt.Fprintf(out, "%s: %s (policy %s)%s, decided by %s at %s%s\n",
+			verdict, d.reason(), d.Policy, when, by, d.Node, why)
 		return err
 	}
 	_, err := fmt.Fprintf(out, "%s: %d of %d left by limit %s%s, full in %s, decided by %s at %s%s\n",

@@ -15,20 +15,21 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 )
 
-// client asks a node over its JSON API.
+// A client calls the HTTP API of a node.
 type client struct{ addr string }
 
 const askTimeout = 10 * time.Second
 
-// maxAnswer bounds what is read of an answer.
+// maxResponseBytes bounds the size of a response body.
 const maxAnswer = 16 << 20
 
-// ask sends a request and reads the answer into out. The error has the exit code: invalid, or could not tell.
+// ask sends a request and decodes the response into out. The error selects the exit code: it is a
+// plain error if the node rejected the input, and a cli.Unknown otherwise.
 func (c client) ask(ctx context.Context, method, path string, in, out any) error {
 	return c.askWithin(ctx, askTimeout, method, path, in, out)
 }
 
-// askWithin is ask with another timeout.
+// askWithin is like ask, with a custom timeout.
 func (c client) askWithin(ctx context.Context, timeout time.Duration, method, path string, in, out any) error {
 	base := c.addr
 	if !strings.Contains(base, "://") {
@@ -76,7 +77,7 @@ func (c client) askWithin(ctx context.Context, timeout time.Duration, method, pa
 // errUnsupported is wrapped by the error for a route that the node does not have.
 var errUnsupported = errors.New("runs an older version that does not support this command")
 
-// refusal converts a node's error response.
+// responseError converts a node's error response to an error.
 func refusal(addr string, status int, text []byte) error {
 	var answer struct {
 		Error struct{ Code, Message string }
@@ -85,7 +86,8 @@ func refusal(addr string, status int, text []byte) error {
 		return cli.Unknown(fmt.Errorf("%s requires TLS: use --addr https://%s, with --tls-ca for a private CA", addr, addr))
 	}
 	if json.Unmarshal(text, &answer) != nil || answer.Error.Message == "" {
-		return cli.Unknown(fmt.Errorf("unexpected response from %s (HTTP %d): is it the --http address of a node?", addr, status))
+		return cli.Unknown(fmt.Errorf("unexpected response from %s (HTTP %d): is it the --http address of a node?",
+			addr, status))
 	}
 	if status == http.StatusNotFound && strings.HasPrefix(answer.Error.Message, "no such path") {
 		return cli.Unknown(fmt.Errorf("the node at %s %w: upgrade it, or use another node", addr, errUnsupported))

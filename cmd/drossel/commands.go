@@ -67,7 +67,7 @@ func walk(cmd *cobra.Command, visit func(*cobra.Command)) {
 	}
 }
 
-// synonyms are the verbs of other tools, which work like ours.
+// synonyms maps our verbs to those of other tools, which are accepted as aliases.
 var synonyms = map[string][]string{"list": {"ls"}, "rm": {"remove", "delete"}, "new": {"create"}}
 
 // withoutSettings annotates a command that reads neither the settings file nor the environment.

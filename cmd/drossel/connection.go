@@ -17,11 +17,11 @@ import (
 	"github.com/drossel-dev/drossel/transport/access"
 )
 
-// connection is how nodes are asked, by all commands that do.
+// A connection holds the credentials and TLS settings with which a command calls nodes.
 type connection struct {
 	token  string
-	reason string // why something is changed
-	tls    bool   // without another word
+	reason string // for the audit log
+	tls    bool   // use https for an address without a scheme
 	client *http.Client
 }
 
@@ -49,7 +49,8 @@ func addConnection(cmd *cobra.Command) {
 	flags.Lookup("reason").Hidden = true
 }
 
-// setConnection has a command ask nodes as its flags say.
+// setConnection builds a connection from the command's flags, and stores it in the command's
+// context.
 func setConnection(cmd *cobra.Command) error {
 	flags := cmd.Flags()
 	if flags.Lookup("token-file") == nil {
@@ -83,7 +84,7 @@ func setConnection(cmd *cobra.Command) error {
 	return nil
 }
 
-// clientTLS is how TLS is spoken with a node, nil if nothing is said of it.
+// clientTLS returns the TLS configuration for calling a node, or nil if no TLS flag is set.
 func clientTLS(ca, name, cert, key string) (*tls.Config, error) {
 	if ca+name+cert+key == "" {
 		return nil, nil
@@ -104,7 +105,7 @@ func clientTLS(ca, name, cert, key string) (*tls.Config, error) {
 	return config, nil
 }
 
-// connectionOf returns how the command with this context asks.
+// connectionOf returns the connection that setConnection stored in ctx, or a default one.
 func connectionOf(ctx context.Context) *connection {
 	if c, ok := ctx.Value(connectionKey{}).(*connection); ok {
 		return c
@@ -112,7 +113,7 @@ func connectionOf(ctx context.Context) *connection {
 	return &connection{client: http.DefaultClient}
 }
 
-// scheme is that of an address without one.
+// scheme returns the URL scheme for an address that has none.
 func (c *connection) scheme() string {
 	if c.tls {
 		return "https"
@@ -120,12 +121,12 @@ func (c *connection) scheme() string {
 	return "http"
 }
 
-// do sends a request.
+// do sends a request with the access token and the reason.
 func (c *connection) do(req *http.Request) (*http.Response, error) {
 	switch {
 	case strings.HasPrefix(c.token, access.Prefix):
 		req.Header.Set("Authorization", "Bearer "+c.token)
-	case c.token != "": // one of --admin-token-file that was made by another program
+	case c.token != "": // a token from --admin-token-file that another program has generated
 		req.Header.Set("X-Drossel-Token", c.token)
 	}
 	if c.reason != "" {

@@ -36,7 +36,8 @@ Exit codes: 0 the limits held, 1 requests were over-admitted or got no answer.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			p := newProgress(os.Stderr)
 			r, err := demo.Run(cmd.Context(), demo.Options{Duration: duration, Progress: func(now demo.Progress) {
-				p.show("%4.1f s: %d nodes, %d checks, %d admitted", now.Elapsed.Seconds(), now.Nodes, now.Checks, now.Admitted)
+				p.show("%4.1f s: %d nodes, %d checks, %d admitted",
+					now.Elapsed.Seconds(), now.Nodes, now.Checks, now.Admitted)
 			}})
 			p.end()
 			if errors.Is(err, demo.ErrDuration) {
@@ -65,7 +66,7 @@ Exit codes: 0 the limits held, 1 requests were over-admitted or got no answer.`,
 	return cmd
 }
 
-// printStory tells what happened in plain words.
+// printSummary describes the run and its result in prose.
 func printStory(out io.Writer, r *demo.Report) error {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }

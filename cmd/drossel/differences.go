@@ -48,7 +48,8 @@ Exit codes: 0 all decisions agree, 1 some differ, 2 unknown.`,
 				return cli.Unknown(err)
 			}
 			if d.Answers == "" {
-				return cli.Unknown(errors.New("this node has no old rate limit service to compare with: start it with --envoy-old HOST:PORT"))
+				return cli.Unknown(errors.New("this node has no old rate limit service to compare with: " +
+					"start it with --envoy-old HOST:PORT"))
 			}
 			return showDifferences(tableOut(cmd), &d, top, asJSON)
 		},
@@ -90,7 +91,8 @@ func printDifferences(out io.Writer, d *server.Differences, top int) error {
 		rows := newTable(out)
 		fmt.Fprintln(rows, "\nPOLICY\tAGREED\tOLD DENIED\tDROSSEL DENIED\tNOT COMPARED")
 		for _, p := range d.Policies {
-			fmt.Fprintf(rows, "%s\t%d\t%d\t%d\t%d\n", printable(p.Policy), p.Agreed, p.OldDenied, p.DrosselDenied, p.NotCompared)
+			fmt.Fprintf(rows, "%s\t%d\t%d\t%d\t%d\n",
+				printable(p.Policy), p.Agreed, p.OldDenied, p.DrosselDenied, p.NotCompared)
 		}
 		if err := rows.Flush(); err != nil {
 			return err
@@ -111,7 +113,7 @@ func printDifferences(out io.Writer, d *server.Differences, top int) error {
 	return nil
 }
 
-// printDifferingKeys lists the keys of all policies that differ most.
+// printDifferingKeys lists the keys with the most differences, across all policies.
 func printDifferingKeys(out io.Writer, policies []beside.PolicyReport, top int) error {
 	type row struct {
 		policy string

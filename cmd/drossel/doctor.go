@@ -37,7 +37,8 @@ Exit codes: 0 no problems or warnings, 1 at least one, 2 the node could not tell
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var r doctor.Report
 			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/doctor", nil, &r); err != nil {
-				return cli.Unknown(fmt.Errorf("%w\nIf a node does not start or join, run drossel doctor serve with its settings on its machine", err))
+				return cli.Unknown(fmt.Errorf("%w\nIf a node does not start or join, "+
+					"run drossel doctor serve with its settings on its machine", err))
 			}
 			if r.Summary == "" {
 				return cli.Unknown(fmt.Errorf("unexpected response from %s: is it the --http address of a node?", addr))
@@ -95,7 +96,8 @@ func showFindings(cmd *cobra.Command, r doctor.Report, asJSON bool) (err error) 
 	return nil
 }
 
-// findingsText breaks no line, so that paths and errors can be copied and searched for.
+// findingsText formats a report. It does not wrap lines, so that paths and errors can be copied and
+// searched for.
 func findingsText(r doctor.Report) string {
 	var text strings.Builder
 	line := func(s string) { text.WriteString(printable(strings.ReplaceAll(s, "\n", "; ")) + "\n") }

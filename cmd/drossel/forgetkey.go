@@ -38,7 +38,7 @@ Exit codes: 0 all removed, 1 invalid key, 2 something was unreachable, so try ag
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			in := map[string]any{"dry_run": dry}
-			if keep { // nodes of earlier versions do not know the word, and keep them anyway
+			if keep { // older nodes reject the field, and always keep the counts
 				in["keep_counts"] = true
 			}
 			name, value, ok := strings.Cut(attribute, "=")
@@ -106,7 +106,7 @@ func printForgotten(out io.Writer, f *node.ForgottenKeys, dry bool) {
 	}
 }
 
-// notForgotten says what was not reached.
+// eraseError returns an error that lists the data that was unreachable, or nil.
 func notForgotten(f *node.ForgottenKeys) error {
 	var lines []string
 	for _, k := range f.Keys {

@@ -54,7 +54,8 @@ Exit codes: 0 all members answered, 1 some did not, 2 the node did not answer.`,
 			}
 			for _, m := range s.Members {
 				if m.Error != "" {
-					return &cli.ExitError{Code: cli.ExitNo, Err: fmt.Errorf("%s did not answer, so the list may be incomplete: %s", m.ID, m.Error)}
+					err := fmt.Errorf("%s did not answer, so the list may be incomplete: %s", m.ID, m.Error)
+					return &cli.ExitError{Code: cli.ExitNo, Err: err}
 				}
 			}
 			return nil
@@ -78,8 +79,8 @@ func printLeases(out io.Writer, s *node.LeasesStatus) error {
 		if key == "" && g.Policy == "" {
 			key = "id " + g.ID
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%.1f\t%s\n", printable(g.Policy), key, printable(g.Owner), shortCount(g.Out), shortCount(g.Lendable), shortCount(g.Burst),
-			g.RenewalRate, holders(g))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%.1f\t%s\n", printable(g.Policy), key, printable(g.Owner),
+			shortCount(g.Out), shortCount(g.Lendable), shortCount(g.Burst), g.RenewalRate, holders(g))
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -91,7 +92,7 @@ func printLeases(out io.Writer, s *node.LeasesStatus) error {
 	return nil
 }
 
-// holders says who has how much, and who denies.
+// holders formats the holders of a key's leases, with their tokens and deny leases.
 func holders(g *node.LeasedGroup) string {
 	var all []string
 	for _, h := range g.Holders {
@@ -104,7 +105,8 @@ func holders(g *node.LeasedGroup) string {
 	return strings.Join(all, ", ")
 }
 
-// printable returns what clients chose without what would move the cursor.
+// printable replaces unprintable characters with '?', so that text from clients cannot control the
+// terminal.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {

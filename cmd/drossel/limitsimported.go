@@ -9,13 +9,13 @@ import (
 	"strings"
 )
 
-// lineError is what is wrong with a line, or would change by it.
+// A lineMessage is an error in a line, or in a dry run the change that the line would make.
 type lineError struct {
 	line int
 	text string
 }
 
-// lineNote counts lines of one kind. The first ones are shown.
+// A lineSample counts the lines of one kind, and keeps the numbers of the first five.
 type lineNote struct {
 	count int
 	lines []string
@@ -38,7 +38,7 @@ func (n *lineNote) String() string {
 	return "lines " + text
 }
 
-// fail notes why the import ends early. The first reason counts.
+// fail records why the import ends early. The first error wins.
 func (im *importer) fail(err error) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
@@ -47,7 +47,7 @@ func (im *importer) fail(err error) {
 	}
 }
 
-// refuse notes that a line was refused.
+// refuse records that a line was rejected.
 func (im *importer) refuse(line int, text string) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
@@ -55,14 +55,14 @@ func (im *importer) refuse(line int, text string) {
 	im.errors = noted(im.errors, lineError{line, text})
 }
 
-// noted adds one to the first lines, in their order.
+// insertMessage inserts e in line order, and keeps only the first maxLinesShown messages.
 func noted(all []lineError, e lineError) []lineError {
 	at, _ := slices.BinarySearchFunc(all, e, func(a, b lineError) int { return cmp.Compare(a.line, b.line) })
 	all = slices.Insert(all, at, e)
 	return all[:min(len(all), importErrors)]
 }
 
-// note counts what has become of a line.
+// note records the result of an accepted line.
 func (im *importer) note(line int, r *importResult) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
@@ -103,7 +103,7 @@ func (im *importer) counts() map[string]int {
 	return map[string]int{"set": im.set, "refused": im.refused}
 }
 
-// report says what has become of the file.
+// report prints the result of the import to out, and errors and warnings to notes.
 func (im *importer) report(out, notes io.Writer) {
 	if len(im.ignored) > 0 {
 		fmt.Fprintf(notes, "%s: ignored column %s\n", im.name, strings.Join(im.ignored, ", "))
@@ -124,15 +124,18 @@ func (im *importer) report(out, notes io.Writer) {
 	}
 	if im.dryRun {
 		show(out, im.changes, im.fresh+im.changed)
-		fmt.Fprintf(out, "%d new, %d changed, %d unchanged, %d refused: a dry run changes nothing\n", im.fresh, im.changed, im.same, im.refused)
+		fmt.Fprintf(out, "%d new, %d changed, %d unchanged, %d refused: a dry run changes nothing\n",
+			im.fresh, im.changed, im.same, im.refused)
 	} else {
 		fmt.Fprintf(out, "%d set, %d refused\n", im.set, im.refused)
 	}
 	show(notes, im.errors, im.refused)
 	for _, limits := range slices.Sorted(maps.Keys(im.dropped)) {
-		fmt.Fprintf(notes, "drossel: warning: %s not limited by: %s\n", counted(im.dropped[limits], "key is", "keys are"), printable(limits))
+		fmt.Fprintf(notes, "drossel: warning: %s not limited by: %s\n",
+			counted(im.dropped[limits], "key is", "keys are"), printable(limits))
 	}
 	if im.unsafe > 0 {
-		fmt.Fprintf(notes, "drossel: warning: %d are only in the memory of one node (no --data-dir, no replica)\n", im.unsafe)
+		fmt.Fprintf(notes, "drossel: warning: %d are only in the memory of one node (no --data-dir, no replica)\n",
+			im.unsafe)
 	}
 }

@@ -50,21 +50,21 @@ Exit codes: 0 listed, even if there are none, 1 invalid input, 2 no node answere
 	return cmd
 }
 
-// lister lists keys.
+// A lister holds the flags of drossel override list.
 type lister struct {
 	addr, policy, prefix, after string
 	most                        int
 	asJSON                      bool
 }
 
-// listedPage is an answer of GET /v1/limits.
+// listedPage is the response to GET /v1/limits.
 type listedPage struct {
 	Keys    []json.RawMessage
 	Next    string
 	Unnamed int
 }
 
-// listedKey is one of its keys.
+// listedKey is an element of listedPage.Keys.
 type listedKey struct {
 	Policy string
 	Parts  []*string // nil for a secret
@@ -86,9 +86,11 @@ func (l *lister) run(cmd *cobra.Command) error {
 			}
 		}
 		var page listedPage
-		if err := (client{l.addr}).ask(cmd.Context(), http.MethodGet, "/v1/limits?"+query.Encode(), nil, &page); err != nil {
+		path := "/v1/limits?" + query.Encode()
+		if err := (client{l.addr}).ask(cmd.Context(), http.MethodGet, path, nil, &page); err != nil {
 			if strings.Contains(err.Error(), "this path wants POST") {
-				err = cli.Unknown(fmt.Errorf("the node at %s runs an older version that cannot list overrides: upgrade it", l.addr))
+				err = cli.Unknown(fmt.Errorf("the node at %s runs an older version that cannot list overrides: "+
+					"upgrade it", l.addr))
 			}
 			return err
 		}
@@ -143,7 +145,8 @@ func (l *lister) print(out io.Writer, keys []json.RawMessage, first bool) error 
 	return w.Flush()
 }
 
-// text is a key as messages show it: its parts with | between them, quoted where that is needed to tell them apart.
+// text formats a key as in messages: its parts are separated by |, and quoted if they would be
+// ambiguous.
 func (k *listedKey) text() string {
 	parts := make([]string, len(k.Parts))
 	for i, part := range k.Parts {
@@ -156,14 +159,16 @@ func (k *listedKey) text() string {
 		default:
 			parts[i] = *part
 		}
-		if q := strconv.Quote(parts[i]); parts[i] == "" || parts[i] == "..." || strings.Contains(parts[i], "|") || q != `"`+parts[i]+`"` {
+		q := strconv.Quote(parts[i])
+		if parts[i] == "" || parts[i] == "..." || strings.Contains(parts[i], "|") || q != `"`+parts[i]+`"` {
 			parts[i] = q
 		}
 	}
 	return strings.Join(parts, "|")
 }
 
-// spokenLimits writes what a key has for people: "tier gold", "minute 7/min, others as they are". What it does not know stays JSON.
+// formatOverride summarizes an override, such as "tier gold" or "minute 7/min, others from the
+// policy". It returns the JSON unchanged if it cannot decode it.
 func spokenLimits(text json.RawMessage) string {
 	var has struct {
 		Tier       string

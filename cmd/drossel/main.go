@@ -46,7 +46,8 @@ func execute(ctx context.Context, cmd *cobra.Command) int {
 	return cli.ExitNo
 }
 
-// decides annotates a command whose ExitNo is a decision, so invalid input must exit with ExitUnknown.
+// exitIsDecision annotates a command whose ExitNo is a decision, so invalid input must exit with
+// ExitUnknown.
 const decides = "decides"
 
 func root() *cobra.Command {
@@ -78,7 +79,8 @@ no answer. The commands check, reserve, settle and cancel exit with 2 on invalid
 	return cmd
 }
 
-// onCommandLine marks the flags that the command line has set, and not a file or the environment.
+// onCommandLine marks the flags that were set on the command line, rather than by a file or the
+// environment.
 const onCommandLine = "on the command line"
 
 // applySettings fills in the flags that the command line has not set.
@@ -117,7 +119,7 @@ func given(cmd *cobra.Command, name string) bool {
 	return ok
 }
 
-// elsewhere lists the flags of all other commands: one environment, and one file, serve all.
+// allFlagNames lists the flags of all commands, which share the environment and the settings file.
 func elsewhere(cmd *cobra.Command) (names []string) {
 	walk(cmd.Root(), func(other *cobra.Command) {
 		other.LocalFlags().VisitAll(func(f *pflag.Flag) { names = append(append(names, f.Name), settings.Aliases(f)...) })

@@ -13,7 +13,8 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 )
 
-// Built with the tag manual, which only a release does, "drossel manual FOLDER" writes a manual page for each command. They have the date of SOURCE_DATE_EPOCH.
+// init implements "drossel manual DIR", which writes a man page for each command, dated
+// SOURCE_DATE_EPOCH. Only the release tool builds with the tag manual.
 func init() {
 	if len(os.Args) != 3 || os.Args[1] != "manual" {
 		return
@@ -28,7 +29,8 @@ func init() {
 	os.Exit(cli.ExitYes)
 }
 
-// markExamples has lines that are set in stay as they are: the text is taken for Markdown.
+// markExamples indents the indented lines of help texts further, so that they are rendered as
+// Markdown code blocks.
 func markExamples(cmd *cobra.Command) {
 	cmd.Long = strings.ReplaceAll(cmd.Long, "\n  ", "\n      ")
 	for _, c := range cmd.Commands() {

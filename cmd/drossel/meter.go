@@ -66,7 +66,7 @@ is unreadable.`,
 	return cmd
 }
 
-// readDay reads the value of a flag that is a date or a time, unless it is empty.
+// parseTimeFlag parses the value of a flag as a date or a time. An empty value is the zero time.
 func readDay(flag, text string, into *time.Time) (err error) {
 	for _, layout := range []string{time.DateOnly, time.RFC3339} {
 		if *into, err = time.Parse(layout, text); err == nil || text == "" {
@@ -114,7 +114,8 @@ func printReport(out io.Writer, r *meter.Report, asJSON bool) error {
 	t := newTable(wideOut{out}) // a bill must not lose the middle of a name or number
 	fmt.Fprintln(t, "CUSTOMER\tPOLICY\tUNIT\tTOTAL\tESTIMATED\tOVERAGE")
 	for _, s := range r.Totals {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", printable(s.Subject), printable(s.Policy), printable(s.Unit), s.Value, s.Estimated, s.Overage)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n",
+			printable(s.Subject), printable(s.Policy), printable(s.Unit), s.Value, s.Estimated, s.Overage)
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -127,8 +128,9 @@ func printReport(out io.Writer, r *meter.Report, asJSON bool) error {
 		text = fmt.Appendf(text, "missing: %s\n", what)
 	}
 	for _, e := range r.Gaps {
-		text = fmt.Appendf(text, "lost: at most %s %s of policy %s, between %s and %s\n", printable(e.Data.AtMost), printable(e.Data.Unit),
-			printable(e.Data.Policy), e.Time.Format(time.RFC3339), e.Data.Until.Format(time.RFC3339))
+		text = fmt.Appendf(text, "lost: at most %s %s of policy %s, between %s and %s\n",
+			printable(e.Data.AtMost), printable(e.Data.Unit), printable(e.Data.Policy),
+			e.Time.Format(time.RFC3339), e.Data.Until.Format(time.RFC3339))
 	}
 	_, err := out.Write(text)
 	return err

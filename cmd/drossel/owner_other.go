@@ -4,5 +4,5 @@ package main
 
 import "os"
 
-// keepOwner has nothing to do: a file has the owner of its folder.
+// keepOwner does nothing on this system, where a file inherits the owner of its directory.
 func keepOwner(*os.File, os.FileInfo) error { return nil }

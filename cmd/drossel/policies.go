@@ -10,7 +10,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 )
 
-// readText reads a file, or stdin if its name is "-". See readSome.
+// readText reads a file, or stdin if name is "-". See readBounded.
 func readText(name string, stdin io.Reader) ([]byte, error) {
 	if name == "-" {
 		return readSome("stdin", stdin)
@@ -27,7 +27,8 @@ func readFile(name string) ([]byte, error) {
 	return readSome(name, f)
 }
 
-// readSome reads no more than is refused as too large, of policies and of cases alike.
+// readBounded reads at most one byte more than a policy or test file may have, so that the parser
+// can reject an oversized file.
 func readSome(name string, from io.Reader) ([]byte, error) {
 	text, err := io.ReadAll(io.LimitReader(from, max(policy.MaxTextBytes, cases.MaxTextBytes)+1))
 	if err != nil {

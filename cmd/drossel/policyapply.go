@@ -44,11 +44,11 @@ some nodes do not have it yet, or none answered.`,
 			if err != nil {
 				return err
 			}
-			if text, err = yamltext.Plain(text); err != nil { // JSON could not carry it
+			if text, err = yamltext.Plain(text); err != nil { // the request is JSON, which needs UTF-8
 				return fmt.Errorf("%s:%w", args[0], err)
 			}
 			set, wrong := policy.Parse(args[0], text)
-			if wrong == nil { // else the node says what is wrong
+			if wrong == nil { // otherwise the node reports the error
 				if err := warn(cmd.ErrOrStderr(), args[0], text, set); err != nil {
 					return err
 				}
@@ -59,7 +59,8 @@ some nodes do not have it yet, or none answered.`,
 				}
 				return previewApply(cmd, addr, namedText{args[0], set.Text()})
 			}
-			err = order(cmd, addr, "/v1/policies/apply", withForce(map[string]any{"name": args[0], "text": string(text)}, force))
+			in := withForce(map[string]any{"name": args[0], "text": string(text)}, force)
+			err = order(cmd, addr, "/v1/policies/apply", in)
 			return ofNodeWithout(set.WordsAfter(1), args[0], err)
 		},
 	}
@@ -88,7 +89,8 @@ func addForce(cmd *cobra.Command, force *bool) {
 		"apply even if some nodes do not support all fields; they keep their previous policies until upgraded")
 }
 
-// withForce adds to an order that it is forced. Nodes of earlier versions do not know the field, so it is only there if it is needed.
+// withForce adds the field force to a request. Older nodes reject that field, so it is sent only if
+// set.
 func withForce(order map[string]any, force bool) map[string]any {
 	if force {
 		order["force"] = true
@@ -144,7 +146,7 @@ The exit codes are those of drossel policy apply.`,
 	return cmd
 }
 
-// order has a node change the policies, and prints what came of it.
+// changePolicies sends a change of the policies to a node, and prints the result.
 func order(cmd *cobra.Command, addr, path string, in any) error {
 	var a node.Applied
 	if err := (client{addr}).ask(cmd.Context(), http.MethodPost, path, in, &a); err != nil {
@@ -171,7 +173,8 @@ func order(cmd *cobra.Command, addr, path string, in any) error {
 		fmt.Fprintf(out, "it restores revision %d\n", a.Edition.Back)
 	}
 	if !a.Kept && !a.Unchanged {
-		fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: %s keeps it in memory only (no --data-dir): it is lost if all nodes are down at once\n", a.Edition.Node)
+		fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: %s keeps it in memory only (no --data-dir): "+
+			"it is lost if all nodes are down at once\n", a.Edition.Node)
 	}
 	missing, old := 0, 0
 	rows := newTable(out)
@@ -200,14 +203,16 @@ func order(cmd *cobra.Command, addr, path string, in any) error {
 	case a.Winner != nil:
 		return fmt.Errorf("revision %v was applied concurrently at %s, and takes precedence", a.Winner, a.Winner.Node)
 	case missing > 0 && missing == old:
-		return cli.Unknown(fmt.Errorf("%d of %d nodes do not have it, and will adopt it once they are upgraded", missing, len(a.Nodes)))
+		return cli.Unknown(fmt.Errorf("%d of %d nodes do not have it, and will adopt it once they are upgraded",
+			missing, len(a.Nodes)))
 	case missing > 0:
-		return cli.Unknown(fmt.Errorf("%d of %d nodes do not have it yet; they will receive it once they are reachable", missing, len(a.Nodes)))
+		return cli.Unknown(fmt.Errorf("%d of %d nodes do not have it yet; they will receive it once they are reachable",
+			missing, len(a.Nodes)))
 	}
 	return nil
 }
 
-// editionsKnown is the answer of /v1/policies/history.
+// historyResponse is the response to GET /v1/policies/history.
 type editionsKnown struct {
 	Node     string         `json:"node"`
 	Editions []node.Edition `json:"editions"`
@@ -243,7 +248,8 @@ func policyHistoryCommand() *cobra.Command {
 				case e.Back != 0:
 					name += fmt.Sprintf(" (back to %d)", e.Back)
 				}
-				fmt.Fprintf(rows, "%d\t%.8s\t%s\t%s\t%s\n", e.Number, e.Digest, e.Time.Local().Format(time.DateTime), e.Node, name)
+				fmt.Fprintf(rows, "%d\t%.8s\t%s\t%s\t%s\n",
+					e.Number, e.Digest, e.Time.Local().Format(time.DateTime), e.Node, name)
 			}
 			return rows.Flush()
 		},

@@ -69,7 +69,8 @@ Exit codes: 0 all passed, 1 a step failed or a file is invalid, 2 a file is unre
 	return cmd
 }
 
-// runCases runs the cases of one file into a report. The error says that something could not be read, or run.
+// runCases runs the cases of one file and adds the results to report. It returns an error if a file
+// is unreadable or the cases cannot run.
 func runCases(cmd *cobra.Command, name string, report *cases.Report) error {
 	text, err := readText(name, cmd.InOrStdin())
 	if err != nil {

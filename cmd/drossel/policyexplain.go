@@ -13,7 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
 )
 
-// explainFlags are what a request to explain is made of.
+// explainFlags holds the flags of drossel policy explain.
 type explainFlags struct {
 	policy, key  string
 	attrs, costs []string
@@ -93,7 +93,7 @@ func (f *explainFlags) request(cmd *cobra.Command) (req policy.Request, err erro
 	return req, nil
 }
 
-// ask has a node explain.
+// ask has the node at --addr explain a request.
 func (f *explainFlags) ask(ctx context.Context, req *policy.Request) (x policy.Explained, err error) {
 	in := map[string]any{"attributes": req.Attributes, "costs": req.Costs}
 	if req.Cost > 0 {

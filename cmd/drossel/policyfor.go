@@ -10,10 +10,11 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 )
 
-// languageLevel is how drossel version calls the number that --for wants.
+// languageLevel is the label under which drossel version prints the number that --for takes.
 const languageLevel = "policy language level"
 
-// commitLevels are the language levels of released versions, by commit. Each of test/release is here.
+// commitLevels maps the commits of releases to their language levels. It must list every commit in
+// test/release.
 var commitLevels = map[string]int{
 	"5ffbfd239d846ebf582f450855fddf8381942eda": 1,
 	"d8053e0732a7787ddb6aad7d8c60c16f40d5157f": 7,
@@ -22,34 +23,37 @@ var commitLevels = map[string]int{
 var (
 	saidLevel = regexp.MustCompile(languageLevel + ` (\d{1,6})`)
 	commit    = regexp.MustCompile(`\b[0-9a-f]{7,40}\b`)
-	// saidNoLevel is what drossel version prints in versions before there were levels.
+	// oldVersionPattern matches the output of drossel version from before there were levels.
 	saidNoLevel = regexp.MustCompile(`^drossel .*, frames \d+ to \d+$`)
 )
 
-// levelFor returns the language level of a version: of what drossel version prints there, of a commit, or the level itself.
+// levelFor returns the language level of a version, which is given as the output of drossel
+// version, as a commit, or as the level itself.
 func levelFor(version string) (level int, err error) {
 	version = strings.TrimSpace(version)
 	known := false
 	if said := saidLevel.FindStringSubmatch(version); said != nil {
 		level, err = strconv.Atoi(said[1])
 		known = err == nil
-	} else if level, err = strconv.Atoi(version); err == nil && len(version) < 7 { // else it is a commit of digits alone
+	} else if level, err = strconv.Atoi(version); err == nil && len(version) < 7 { // a longer number is a commit hash
 		known = true
 	} else if level, known = levelOfCommit(version); !known && saidNoLevel.MatchString(version) {
-		level, known = 1, true // or more, which it does not say
+		level, known = 1, true // its level may be higher, but is unknown
 	}
 	switch own := policy.LanguageLevel(); {
 	case !known:
-		return 0, cli.Unknown(fmt.Errorf("--for: unknown version %q: give the full output of that release's drossel version", version))
+		return 0, cli.Unknown(fmt.Errorf("--for: unknown version %q: "+
+			"give the full output of that release's drossel version", version))
 	case level < 1:
 		return 0, cli.Unknown(fmt.Errorf("--for is %d, want a language level of 1 to %d", level, own))
 	case level > own:
-		return 0, cli.Unknown(fmt.Errorf("--for is newer than this program (language level %d, not %d): validate the file with that version", level, own))
+		return 0, cli.Unknown(fmt.Errorf("--for is newer than this program (language level %d, not %d): "+
+			"validate the file with that version", level, own))
 	}
 	return level, nil
 }
 
-// levelOfCommit returns the level of the released version whose commit is somewhere in a text.
+// levelOfCommit returns the level of the release whose commit hash appears in text.
 func levelOfCommit(text string) (level int, known bool) {
 	for _, short := range commit.FindAllString(text, -1) {
 		for full, level := range commitLevels {

@@ -55,7 +55,8 @@ file is unreadable.`,
 					name = "stdin"
 				}
 				if len(text) > policy.MaxTextBytes {
-					return fmt.Errorf("%s has more than %d bytes: import a part of it at a time", name, policy.MaxTextBytes)
+					return fmt.Errorf("%s has more than %d bytes: import a part of it at a time",
+						name, policy.MaxTextBytes)
 				}
 				files = append(files, envoyimport.File{Name: name, Text: text})
 			}
@@ -96,7 +97,8 @@ func importEnvoy(cmd *cobra.Command, files []envoyimport.File, lossy bool) error
 		}
 	}
 	if others > 0 && !lossy {
-		return fmt.Errorf("nothing was written, because decisions would differ (%d of the lines above): fix them, or use --lossy", others)
+		return fmt.Errorf("nothing was written, because decisions would differ (%d of the lines above): "+
+			"fix them, or use --lossy", others)
 	}
 	return printYAML(cmd, res.Policies)
 }

@@ -50,14 +50,14 @@ overwrites a file. The templates are:
 	return cmd
 }
 
-// writeNew writes files that must not be there yet, all or none.
+// writeNew creates all the named files or none. It fails if one already exists.
 func writeNew(texts map[string][]byte, names ...string) error {
 	for i, name := range names {
 		f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 		if err == nil {
 			_, err = f.Write(texts[name])
 			err = errors.Join(err, f.Close())
-			i++ // it is there now
+			i++ // this file has to be removed too
 		}
 		if err == nil {
 			continue

@@ -24,9 +24,10 @@ func policyListCommand() *cobra.Command {
 	var addr string
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use:     "list",
-		Short:   "List the policies in effect",
-		Long:    "Shows each policy's key attributes and the names of its limits and tiers. For their\ndefinitions, run drossel policy get.",
+		Use:   "list",
+		Short: "List the policies in effect",
+		Long: `Shows each policy's key attributes and the names of its limits and tiers. For their
+definitions, run drossel policy get.`,
 		Example: "  drossel policy list",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -37,7 +38,8 @@ func policyListCommand() *cobra.Command {
 			rows := []listedPolicy{}
 			if p.Policies > 0 {
 				if p.Text == "" {
-					return cli.Unknown(fmt.Errorf("the policies of %s are defined in Go code, and cannot be listed", p.Node))
+					return cli.Unknown(fmt.Errorf("the policies of %s are defined in Go code, and cannot be listed",
+						p.Node))
 				}
 				set, err := policy.Parse(p.Name, []byte(p.Text))
 				if err != nil {

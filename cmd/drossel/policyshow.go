@@ -15,7 +15,8 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
 )
 
-// shown asks a node for policies: an edition by number, or what applies for 0.
+// fetchPolicies fetches the revision with a number from a node, or the policies in effect if it is
+// 0.
 func shown(ctx context.Context, addr string, number uint64) (p nodeapi.PolicyResponse, err error) {
 	path := "/v1/policies"
 	if number > 0 {
@@ -116,7 +117,7 @@ Exit codes: 0 no difference, 1 they differ, 2 the node did not answer.`,
 	return cmd
 }
 
-// namedText is a text with what it is called.
+// A namedText is one side of a diff.
 type namedText struct{ name, text string }
 
 // policyDiff is a unified diff of two policy texts.
@@ -131,14 +132,15 @@ func diffOf(from, to namedText) policyDiff {
 	return policyDiff{from.name, to.name, from.text != to.text, udiff.Unified(from.name, to.name, from.text, to.text)}
 }
 
-// compared returns the two texts that diff is about.
+// diffSides returns the two texts that the arguments of drossel policy diff select.
 func compared(cmd *cobra.Command, addr string, args []string) (was, is namedText, err error) {
 	of := func(number uint64) (namedText, error) {
 		p, err := shown(cmd.Context(), addr, number)
 		return namedText{policyTitle(&p), p.Text}, err
 	}
 	first, err := numberOf(args[:1])
-	if _, missing := os.Stat(args[0]); len(args) == 1 && (err != nil || missing == nil) { // a file, or meant as one
+	// a file name, possibly mistyped
+	if _, missing := os.Stat(args[0]); len(args) == 1 && (err != nil || missing == nil) {
 		var text []byte
 		if text, err = readText(args[0], cmd.InOrStdin()); err != nil {
 			return was, is, err

@@ -54,7 +54,7 @@ Exit codes: 0 all files are valid, 1 one is invalid or unsupported, 2 one is unr
 				}
 				invalid = invalid || !v.Valid
 			}
-			if invalid { // which is certain, whatever is in those that could not be read
+			if invalid { // an invalid file takes precedence over an unreadable one
 				return &cli.ExitError{Code: cli.ExitNo, Err: errors.Join(unread...)}
 			}
 			return errors.Join(unread...)
@@ -127,7 +127,7 @@ func (v *validation) print(cmd *cobra.Command) error {
 	return err
 }
 
-// warn prints what is legal in a set of policies and still surely a mistake.
+// printWarnings prints the likely mistakes in a valid set of policies.
 func warn(out io.Writer, name string, text []byte, set *policy.Set) error {
 	for _, p := range review.Warnings(name, text, set) {
 		if _, err := fmt.Fprintln(out, "warning:", p); err != nil {

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/term"
 )
 
-// progress says on stderr how far something is: in one line that changes if that is a terminal, else in a new line
-// every few seconds.
+// A progress reports how far a command has got. On a terminal it rewrites one line; otherwise it
+// prints a new line every few seconds.
 type progress struct {
 	out      *os.File
 	terminal bool
@@ -26,7 +26,7 @@ func newProgress(out *os.File) *progress {
 	return p
 }
 
-// show prints if some time has passed since the last line.
+// show prints a progress line, unless the previous one is too recent.
 func (p *progress) show(format string, args ...any) {
 	now := time.Now()
 	if now.Sub(p.last) < p.every {
@@ -40,7 +40,7 @@ func (p *progress) show(format string, args ...any) {
 	fmt.Fprintf(p.out, format+"\n", args...)
 }
 
-// end leaves a clean line.
+// end clears the progress line on a terminal.
 func (p *progress) end() {
 	if p.terminal && p.shown {
 		fmt.Fprint(p.out, "\r\x1b[K")

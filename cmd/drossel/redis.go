@@ -29,7 +29,7 @@ with --redis-listen answers the scripts of common libraries as Redis would.`,
 	return cmd
 }
 
-// surveyTimeout is how long all servers of a Redis have to answer.
+// surveyTimeout bounds the inspection of all servers of a Redis.
 const surveyTimeout = 30 * time.Second
 
 func redisInspectCommand() *cobra.Command {

@@ -19,7 +19,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/weblog"
 )
 
-// replayFlags are what replay is told.
+// replayFlags holds the flags of drossel replay.
 type replayFlags struct {
 	rate, burst, policyFile, use string
 	format, client               string
@@ -62,7 +62,8 @@ Keys can use these attributes: ` + strings.Join(weblog.AttributeNames(), ", ") +
 		"`ATTRIBUTES` that form the key, or that group the denials if several policies apply")
 	flags.StringVar(&f.policyFile, "policy", "", "policy `FILE` to use instead of --rate and --burst")
 	flags.StringVar(&f.use, "use", "", "replay only the policy with this `NAME` from --policy")
-	flags.StringVar(&f.format, "format", "auto", "`NAME` of the log's format, or its format string: "+strings.Join(weblog.FormatNames(), ", "))
+	flags.StringVar(&f.format, "format", "auto",
+		"`NAME` of the log's format, or its format string: "+strings.Join(weblog.FormatNames(), ", "))
 	flags.StringVar(&f.client, "client", "auto",
 		"`SOURCE` of the client address if the log has X-Forwarded-For: peer, forwarded, or auto (forwarded if "+
 			"the peer's address is private)")
@@ -78,13 +79,15 @@ Keys can use these attributes: ` + strings.Join(weblog.AttributeNames(), ", ") +
 	return cmd
 }
 
-// policies returns the set to replay with, and how: by one policy of it, or by all that match.
+// policies returns the policies to replay with. opt.Policy names the one that applies, or is empty
+// if all matching policies do.
 func (f *replayFlags) policies(cmd *cobra.Command) (set *policy.Set, opt replay.Options, err error) {
 	rate := given(cmd, "rate") || given(cmd, "burst")
 	switch {
 	case rate && given(cmd, "policy"):
 		return nil, opt, errors.New("--policy conflicts with --rate and --burst: give one of them")
-	case rate || f.policyFile == "" || given(cmd, "key") && !given(cmd, "policy"): // the command line wins over a --policy from elsewhere
+	case rate || f.policyFile == "" || given(cmd, "key") && !given(cmd, "policy"):
+		// The command line takes precedence over a --policy from a file or the environment.
 		if f.use != "" && given(cmd, "use") {
 			return nil, opt, errors.New("--use requires --policy")
 		}
@@ -102,7 +105,7 @@ func (f *replayFlags) policies(cmd *cobra.Command) (set *policy.Set, opt replay.
 	if use == "" && set.Len() == 1 && !given(cmd, "key") {
 		use = set.Names()[0]
 	}
-	if use == "" { // all that match, listed by any attribute
+	if use == "" { // use all matching policies, and group denials by --key
 		return set, replay.Options{Key: f.key}, nil
 	}
 	if given(cmd, "key") {
@@ -115,8 +118,11 @@ func (f *replayFlags) policies(cmd *cobra.Command) (set *policy.Set, opt replay.
 	return set, replay.Options{Policy: use, Key: p.Key}, nil
 }
 
-// oneLimit returns a set whose one policy, "replay", has this rate, and the burst of --burst if that is given.
-func (f *replayFlags) oneLimit(l bucket.Limit, key []string, attributes map[string]policy.Attribute) (set *policy.Set, err error) {
+// oneLimit returns a set with one policy, "replay", that has the limit l. --burst overrides its
+// burst.
+func (f *replayFlags) oneLimit(
+	l bucket.Limit, key []string, attributes map[string]policy.Attribute,
+) (set *policy.Set, err error) {
 	if f.burst != "" {
 		if l.Burst, err = policy.ParseCount(f.burst); err != nil {
 			return nil, fmt.Errorf("--burst: %w", err)
@@ -182,13 +188,13 @@ func (f *replayFlags) print(cmd *cobra.Command, report *replay.Report, err error
 	if f.asJSON {
 		return errors.Join(err, report.WriteJSON(cmd.OutOrStdout()))
 	}
-	if report.Requests+report.NoKey+report.Refused == 0 && err != nil { // it would say nothing
+	if report.Requests+report.NoKey+report.Refused == 0 && err != nil { // the report would be empty
 		return err
 	}
 	return errors.Join(err, report.WriteText(cmd.OutOrStdout(), width()))
 }
 
-// play replays a log in a cluster of its own, and says on stderr how far it is.
+// replayLog replays a log in a new in-process cluster, and shows the progress on stderr.
 func play(ctx context.Context, log *weblog.Log, set *policy.Set, opt replay.Options) (*replay.Report, error) {
 	cluster, err := replay.NewCluster(ctx, opt.Nodes, set)
 	if err != nil {
@@ -216,28 +222,30 @@ func (f *replayFlags) open(cmd *cobra.Command, files []string) (*weblog.Log, err
 	return log, nil
 }
 
-// manyPart is how many of the lines are many, if they are not understood: one of so many.
+// A file gets a warning if more than one in warnSkippedOneIn of its lines cannot be parsed.
 const manyPart = 5
 
-// notUnderstood returns an error if no line of a log was understood. If many were not, or none of one of its files, it
-// says so on w.
+// checkSkipped returns an error if no line of the log could be parsed. Otherwise it writes a
+// warning to w for each file with many unparsable lines.
 func notUnderstood(w io.Writer, log weblog.Summary) error {
 	const help = "Set --format to the name of the log's format, or to its nginx or Apache format string"
 	if log.Entries == 0 && log.Skipped > 0 {
 		first := log.Bad[0]
-		return fmt.Errorf("no line was understood as a request (lines: %d). The first, %s: %s\n  %s\nFormats that are recognised:\n  %s\n%s",
-			log.Skipped, weblog.Place(first.File, first.Number), first.Why, first.Excerpt, strings.Join(weblog.FormatTitles(), "\n  "), help)
+		return fmt.Errorf("no line was understood as a request (lines: %d). The first, %s: %s\n  %s\n"+
+			"Formats that are recognised:\n  %s\n%s",
+			log.Skipped, weblog.Place(first.File, first.Number), first.Why, first.Excerpt,
+			strings.Join(weblog.FormatTitles(), "\n  "), help)
 	}
 	for _, f := range log.Files {
 		if f.Skipped > (f.Entries+f.Skipped)/manyPart {
-			fmt.Fprintf(w, "drossel: warning: %d of %d lines of %s were not understood. %s\n", f.Skipped, f.Entries+f.Skipped,
-				weblog.Printable(f.Name, 200), help)
+			fmt.Fprintf(w, "drossel: warning: %d of %d lines of %s were not understood. %s\n",
+				f.Skipped, f.Entries+f.Skipped, weblog.Printable(f.Name, 200), help)
 		}
 	}
 	return nil
 }
 
-// width is that of the terminal, or 0 if there is none.
+// terminalWidth returns the width of the terminal on stdout, or 0 if there is none.
 func width() int {
 	w, _, err := term.GetSize(int(os.Stdout.Fd()))
 	if err != nil {

@@ -22,12 +22,12 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/weblog"
 )
 
-// maxCompared bounds --compare: each is a table of buckets in memory.
+// maxCompared bounds the values of --compare, each of which needs a table of buckets in memory.
 const maxCompared = 4
 
 var factorPattern = regexp.MustCompile(`^\d{1,6}(\.\d{1,3})?x$`)
 
-// replayPageFlags are the flags of replay about its HTML report.
+// replayPageFlags holds the flags of drossel replay for its HTML report.
 type replayPageFlags struct {
 	file     string
 	compare  []string
@@ -46,7 +46,9 @@ func (p *replayPageFlags) register(cmd *cobra.Command) {
 }
 
 // preparePage finds mistakes in the flags before a long log is read, and returns the variants to compare.
-func (f *replayFlags) preparePage(cmd *cobra.Command, logs []string, set *policy.Set, opt replay.Options) ([]replay.Variant, error) {
+func (f *replayFlags) preparePage(
+	cmd *cobra.Command, logs []string, set *policy.Set, opt replay.Options,
+) ([]replay.Variant, error) {
 	switch p := &f.page; {
 	case p.file == "" && (given(cmd, "html") || given(cmd, "compare") || given(cmd, "hide-keys")):
 		return nil, errors.New("the HTML report needs a file: add --html report.html")
@@ -74,11 +76,13 @@ func (f *replayFlags) preparePage(cmd *cobra.Command, logs []string, set *policy
 	return variants, nil
 }
 
-// usualVariants are compared without --compare. One that is invalid, as when two limits become equal, is left out with a warning.
+// defaultVariants returns the variants to compare without --compare. It omits an invalid variant
+// with a warning, for example one in which two limits become equal.
 func usualVariants(cmd *cobra.Command, base replay.Variant) (all []replay.Variant) {
 	add := func(v replay.Variant, err error) {
 		if err != nil {
-			fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: the report omits %q; give --compare a policy file instead: %v\n", v.Name, err)
+			fmt.Fprintf(cmd.ErrOrStderr(),
+				"drossel: warning: the report omits %q; give --compare a policy file instead: %v\n", v.Name, err)
 		} else if v.Set != nil {
 			all = append(all, v)
 		}
@@ -107,8 +111,10 @@ func scaledVariant(v replay.Variant, number string) (_ replay.Variant, err error
 	return v, err
 }
 
-// variant reads one value of --compare.
-func (f *replayFlags) variant(cmd *cobra.Command, text string, base replay.Variant, key []string) (v replay.Variant, err error) {
+// variant parses one value of --compare.
+func (f *replayFlags) variant(
+	cmd *cobra.Command, text string, base replay.Variant, key []string,
+) (v replay.Variant, err error) {
 	if factorPattern.MatchString(text) {
 		return scaledVariant(base, strings.TrimSuffix(text, "x"))
 	}
@@ -123,7 +129,7 @@ func (f *replayFlags) variant(cmd *cobra.Command, text string, base replay.Varia
 	if filepath.IsAbs(text) {
 		v.Name = filepath.Base(text)
 	}
-	switch v.Set, err = cli.ReadPolicies(text); { // the policy is chosen as it is of --policy
+	switch v.Set, err = cli.ReadPolicies(text); { // select the policy in the same way as for --policy
 	case err != nil:
 	case f.use != "" && f.use == base.Policy:
 		v.Policy = f.use
@@ -134,7 +140,8 @@ func (f *replayFlags) variant(cmd *cobra.Command, text string, base replay.Varia
 	return v, err
 }
 
-// checkFile refuses a file that can't be written, or should not: "--html access.log*" must not cost a log.
+// checkFile rejects a report file that cannot or should not be written: "--html access.log*" must
+// not overwrite a log.
 func (p *replayPageFlags) checkFile(inputs []string) error {
 	if p.file == "-" {
 		return nil
@@ -160,7 +167,9 @@ func (p *replayPageFlags) checkFile(inputs []string) error {
 }
 
 // write reads the log a second time, and writes the report once it is complete.
-func (p *replayPageFlags) write(cmd *cobra.Command, log *weblog.Log, report *replay.Report, variants []replay.Variant, opt replay.Options) error {
+func (p *replayPageFlags) write(
+	cmd *cobra.Command, log *weblog.Log, report *replay.Report, variants []replay.Variant, opt replay.Options,
+) error {
 	if report.Requests == 0 {
 		return errors.New("no request was decided: check that the log has requests, and the attributes of the key")
 	}
@@ -188,7 +197,7 @@ func (p *replayPageFlags) write(cmd *cobra.Command, log *weblog.Log, report *rep
 	return nil
 }
 
-// save creates or replaces the file, and leaves no part of a page behind.
+// save creates or replaces the file. It never leaves a partial report behind.
 func (p *replayPageFlags) save(page []byte) error {
 	f, err := os.OpenFile(p.file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if errors.Is(err, fs.ErrExist) {

@@ -9,7 +9,8 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// attributesOf reads what --attr says: NAME=VALUE, the last of several for one name. nil if it says nothing.
+// attributesOf parses the NAME=VALUE values of --attr. The last value for a name wins. It returns
+// nil if there are none.
 func attributesOf(flags []string) (map[string]string, error) {
 	var byName map[string]string
 	for _, a := range flags {
@@ -25,7 +26,8 @@ func attributesOf(flags []string) (map[string]string, error) {
 	return byName, nil
 }
 
-// amountsOf reads what a flag says that has numbers by unit: UNIT=COUNT, or a COUNT of requests. nil if it says nothing.
+// amountsOf parses the values of a flag with amounts: UNIT=COUNT, or a COUNT of requests. It
+// returns nil if there are none.
 func amountsOf(flag string, values []string) (map[string]int64, error) {
 	var byUnit map[string]int64
 	for _, v := range values {
@@ -45,7 +47,7 @@ func amountsOf(flag string, values []string) (map[string]int64, error) {
 	return byUnit, nil
 }
 
-// limitOf reads what --limit and --burst say; nil if there is none.
+// limitOf returns the inline limit that --limit and --burst describe, or nil.
 func limitOf(rate, burst string) (map[string]any, error) {
 	switch {
 	case rate == "" && burst != "":

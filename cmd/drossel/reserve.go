@@ -60,7 +60,7 @@ is invalid.`,
 				return err
 			}
 			for field, value := range map[string]any{"attributes": byName, "costs": byUnit, "limit": own} {
-				req[field] = value // null is absent
+				req[field] = value // the API treats null as absent
 			}
 			if requestID != "" {
 				req["request_id"] = requestID
@@ -102,7 +102,8 @@ is invalid.`,
 	return cmd
 }
 
-// addKey adds the parts of a key to a request. A shell passes any bytes, JSON text does not.
+// addKey adds the parts of a key to a request. An argument may be any bytes, but a JSON string must
+// be UTF-8.
 func addKey(req map[string]any, parts []string) error {
 	switch {
 	case len(parts) == 0:
@@ -116,13 +117,13 @@ func addKey(req map[string]any, parts []string) error {
 	return nil
 }
 
-// reservation is an answer of the JSON API about one.
+// reservation is the response to POST /v1/reserve.
 type reservation struct {
 	decision
 	reserved
 }
 
-// reserved is what such an answer has beside the decision.
+// reserved holds the fields of a reservation other than its decision.
 type reserved struct {
 	ID    string           `json:"id"`
 	Costs map[string]int64 `json:"costs"`
@@ -133,7 +134,7 @@ func (r *reservation) UnmarshalJSON(text []byte) error {
 	return errors.Join(r.decision.UnmarshalJSON(text), json.Unmarshal(text, &r.reserved))
 }
 
-// print writes the id alone to out, for scripts, and to people what became of it.
+// print writes only the ID to out, for scripts, and the decision to notes.
 func (r *reservation) print(out, people io.Writer, begun, asJSON bool) error {
 	if asJSON {
 		return r.decision.print(out, true)
@@ -152,7 +153,7 @@ func (r *reservation) print(out, people io.Writer, begun, asJSON bool) error {
 	return err
 }
 
-// amounts writes numbers by unit as flags have them.
+// formatAmounts formats amounts by unit in the syntax of amountsOf.
 func amounts(byUnit map[string]int64) string {
 	var all []string
 	for _, unit := range slices.Sorted(maps.Keys(byUnit)) {

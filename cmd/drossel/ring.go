@@ -78,7 +78,7 @@ func printRing(out io.Writer, r *node.RingStatus) error {
 	return w.Flush()
 }
 
-// moved says how a partition came or went, and when.
+// formatMove describes how and when a partition moved.
 func moved(m *node.PartitionMove) string {
 	text := m.How
 	if standard, ok := map[string]string{"given": "handed over", "minted": "taken over"}[text]; ok {

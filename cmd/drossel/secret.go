@@ -12,11 +12,11 @@ import (
 	"github.com/drossel-dev/drossel/node/secret"
 )
 
-// secretStep is a command that does one step.
+// A secretStep is the subcommand for one step of a rotation.
 type secretStep struct {
 	name, short string
 	do          func(secret.Set) (secret.Set, error)
-	done        string // what is true afterwards
+	done        string // describes the result
 	next        string // what to do when all nodes have the file
 }
 
@@ -27,7 +27,8 @@ var secretSteps = []secretStep{
 	},
 	{
 		"use", "Use the new secret, and still accept the old one (step 2)", secret.Set.Use,
-		"the new secret is used, and the old one is still accepted", "drossel_secret_step is 2 on every node, run drossel secret rm %s",
+		"the new secret is used, and the old one is still accepted",
+		"drossel_secret_step is 2 on every node, run drossel secret rm %s",
 	},
 	{
 		"rm", "Remove the old secret (step 3)", secret.Set.Remove,
@@ -83,7 +84,8 @@ func (s secretStep) run(cmd *cobra.Command, name string) error {
 	return printResult(cmd, result, "%s: %s\nCopy the file to all nodes. When %s.\n", name, s.done, next)
 }
 
-// replaceFile puts another text into a file, which at any moment has one or the other. A link stays one.
+// replaceFile atomically replaces the contents of a file, and keeps its owner and mode. It follows
+// symbolic links instead of replacing them.
 func replaceFile(name string, text []byte) error {
 	name, err := filepath.EvalSymlinks(name)
 	if err != nil {
@@ -93,7 +95,7 @@ func replaceFile(name string, text []byte) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(name), ".new-*") // readable for its owner alone
+	f, err := os.CreateTemp(filepath.Dir(name), ".new-*") // mode 0600
 	if err != nil {
 		return err
 	}

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// spokenUnits are what people count time in. Times of more than 10 s are given in two neighbours of them.
+// durationUnits are the units of formatted durations. Above 10 s, two adjacent units are used.
 var spokenUnits = []struct {
 	length time.Duration
 	name   string
 }{{24 * time.Hour, "d"}, {time.Hour, "h"}, {time.Minute, "min"}, {time.Second, "s"}}
 
-// longestSpoken leaves room to round up. Longer times are those that saturate a Duration.
+// maxFormatted leaves room to round up. Longer durations are treated as saturated.
 const longestSpoken = math.MaxInt64 - 48*time.Hour
 
 // durationOf converts seconds to a Duration, and saturates instead of overflowing.
@@ -24,7 +24,8 @@ func durationOf(seconds float64) time.Duration {
 	return time.Duration(seconds * float64(time.Second))
 }
 
-// spoken formats a wait, such as "7 d 15 h" or "2.5 s". It rounds up, so that waiting that long suffices.
+// formatWait formats a wait, such as "7 d 15 h" or "2.5 s". It rounds up, so that waiting that long
+// suffices.
 func spoken(d time.Duration) string {
 	switch {
 	case d <= 0:
@@ -53,14 +54,16 @@ func spoken(d time.Duration) string {
 
 func roundUp(d, to time.Duration) time.Duration { return (d + to - 1) / to * to }
 
-// lasted writes how long something took, or how long ago it was, in seconds. It rounds to the nearest unit, and shows tenths below 10 ms.
+// formatSeconds formats a latency or an age. It rounds to the nearest unit, and shows tenths of a
+// millisecond below 10 ms.
 func lasted(seconds float64) string {
 	d := durationOf(seconds)
 	switch {
 	case d <= 0:
 		return "0 s"
 	case d < 10*time.Millisecond:
-		return strconv.FormatFloat(max(0.1, float64(d.Round(time.Millisecond/10))/float64(time.Millisecond)), 'f', -1, 64) + " ms"
+		ms := float64(d.Round(time.Millisecond/10)) / float64(time.Millisecond)
+		return strconv.FormatFloat(max(0.1, ms), 'f', -1, 64) + " ms"
 	case d < time.Second:
 		return spoken(d.Round(time.Millisecond))
 	case d < 10*time.Second:
@@ -74,7 +77,7 @@ func lasted(seconds float64) string {
 	return spoken(d.Round(time.Second))
 }
 
-// counted writes how many there are of something.
+// counted formats n followed by the singular or the plural.
 func counted(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
@@ -82,7 +85,7 @@ func counted(n int, one, many string) string {
 	return thousands(int64(n)) + " " + many
 }
 
-// thousands writes a whole number with commas, if it has five digits or more.
+// thousands formats an integer, with commas if it has five digits or more.
 func thousands(n int64) string {
 	text := strconv.FormatInt(n, 10)
 	if -10_000 < n && n < 10_000 {
@@ -94,7 +97,8 @@ func thousands(n int64) string {
 	return text
 }
 
-// shortCount writes a count for a table: from a hundred thousand on with three digits, as 1.25M.
+// shortCount formats a count for a table. From 100,000 on it uses three digits and a suffix, as in
+// 1.25M.
 func shortCount(n int64) string {
 	if -100_000 < n && n < 100_000 {
 		return strconv.FormatInt(n, 10)
@@ -105,5 +109,5 @@ func shortCount(n int64) string {
 			return strconv.FormatFloat(value, 'g', 3, 64) + unit
 		}
 	}
-	return strconv.FormatInt(n, 10) // no int64 is as large
+	return strconv.FormatInt(n, 10) // unreachable: no int64 is that large
 }

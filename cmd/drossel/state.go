@@ -64,14 +64,15 @@ Exit codes: 0 intact, 1 damaged, 2 unreadable.`,
 	return cmd
 }
 
-// summed says what there is in a directory, a line each.
+// formatSummary describes the contents of a data directory or an export.
 func summed(s store.Summary) string {
 	var b strings.Builder
 	if s.Name != "" {
 		fmt.Fprintf(&b, "node      %s, in a cluster of %s\n", s.Name, strings.Join(s.Members, ", "))
 	}
 	fmt.Fprintf(&b, "cluster   version %d\n", s.ClusterVersion)
-	fmt.Fprintf(&b, "policies  %s\noverrides for %s\n", counted(s.Editions, "revision", "revisions"), counted(s.Limits, "key", "keys"))
+	fmt.Fprintf(&b, "policies  %s\noverrides for %s\n",
+		counted(s.Editions, "revision", "revisions"), counted(s.Limits, "key", "keys"))
 	if s.Batches == 0 {
 		b.WriteString("durable   nothing\n")
 	} else {
@@ -84,10 +85,11 @@ func summed(s store.Summary) string {
 	return b.String()
 }
 
-// warnOfMissingNodes says which nodes' exports a complete backup needs besides the given ones.
+// warnOfMissingNodes warns if a complete backup also needs the exports of other nodes.
 func warnOfMissingNodes(cmd *cobra.Command, advice string, exports ...store.Summary) {
 	if missing := store.MissingNodes(exports...); len(missing) > 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "warning: overrides, API keys and counts that only the nodes %q have are missing: %s\n",
+		fmt.Fprintf(cmd.ErrOrStderr(),
+			"warning: overrides, API keys and counts that only the nodes %q have are missing: %s\n",
 			missing, advice)
 	}
 }

@@ -12,22 +12,22 @@ import (
 )
 
 const (
-	// tableWidth is how many columns of a terminal a table takes at the most, unless --wide is given.
+	// tableWidth is the maximum width of a table without --wide, in terminal columns.
 	tableWidth = 100
-	// gap is how many of them are between two columns of a table, and lastWidth how many are left at least for the last one, whose text goes on
-	// in further lines.
+	// gap is the space between two columns of a table. lastWidth is the width that is reserved for
+	// the last column, whose text wraps.
 	gap, lastWidth = 2, 24
 )
 
-// wideOut is an output of which tables may take any width.
+// wideOut marks an output on which tables may have any width.
 type wideOut struct{ io.Writer }
 
-// addWide adds the flag by which nothing of a table is left out.
+// addWide adds the flag that tableOut reads.
 func addWide(cmd *cobra.Command) {
 	cmd.Flags().Bool("wide", false, "show all columns, and do not shorten values")
 }
 
-// tableOut returns the output of a command for tables.
+// tableOut returns the output to which a command writes its tables.
 func tableOut(cmd *cobra.Command) io.Writer {
 	if wide, _ := cmd.Flags().GetBool("wide"); wide {
 		return wideOut{cmd.OutOrStdout()}
@@ -35,11 +35,12 @@ func tableOut(cmd *cobra.Command) io.Writer {
 	return cmd.OutOrStdout()
 }
 
-// isWide says whether tables may take any width.
+// isWide reports whether tables may have any width.
 func isWide(out io.Writer) bool { _, wide := out.(wideOut); return wide }
 
-// table is written like a text/tabwriter.Writer: a tab ends a cell, and a newline the row. It fits the width of a terminal: long cells lose their
-// middle, and the last cell of a row goes on in further lines.
+// A table is written to like a text/tabwriter.Writer: a tab ends a cell, and a newline ends a row.
+// To fit the width of a terminal, it elides the middle of long cells, and wraps the last cell of a
+// row.
 type table struct {
 	out   io.Writer
 	text  bytes.Buffer
@@ -82,7 +83,8 @@ func (t *table) Flush() error {
 	return err
 }
 
-// columnWidths returns the widths of all columns but the last cells of rows, and that of the widest of these.
+// columnWidths returns the width of each column, ignoring the last cell of each row, and the width
+// of the widest last cell.
 func columnWidths(rows [][]string) (widths []int, last int) {
 	for _, cells := range rows {
 		for i, cell := range cells[:len(cells)-1] {
@@ -96,7 +98,7 @@ func columnWidths(rows [][]string) (widths []int, last int) {
 	return widths, last
 }
 
-// shrink takes from the widest columns until all have room.
+// shrink narrows the widest columns until all of them fit into room.
 func shrink(widths []int, room int) {
 	for {
 		sum, widest := 0, 0
@@ -112,7 +114,7 @@ func shrink(widths []int, room int) {
 	}
 }
 
-// columns returns how many columns of a terminal a text takes.
+// displayWidth returns how many terminal columns text occupies.
 func columns(text string) (n int) {
 	for _, r := range text {
 		n += columnsOf(r)
@@ -130,15 +132,15 @@ func columnsOf(r rune) int {
 	return 1
 }
 
-// cut returns a text without its middle, if it takes more than most columns.
+// elide replaces the middle of text with an ellipsis if it is wider than limit.
 func cut(text string, most int) string {
 	if columns(text) <= most {
 		return text
 	}
 	all := []rune(text)
 	from, to := 0, len(all)
-	left := most - 1 // for the dots
-	for from < to {  // from both ends in turn
+	left := most - 1 // for the ellipsis
+	for from < to {  // keep runes from both ends alternately
 		if left -= columnsOf(all[from]); left < 0 {
 			break
 		}
@@ -151,7 +153,7 @@ func cut(text string, most int) string {
 	return string(all[:from]) + "…" + string(all[to:])
 }
 
-// wrapped returns a text in lines of at most so many columns. Words that are longer lose their middle.
+// wrapText splits text into lines no wider than limit. Longer words are elided.
 func wrapped(text string, most int) (lines []string) {
 	if columns(text) <= most {
 		return []string{text}
@@ -170,7 +172,7 @@ func wrapped(text string, most int) (lines []string) {
 	return append(lines, line)
 }
 
-// say prints sentences that belong to a table, in lines of its width.
+// printWrapped prints text that accompanies a table, wrapped to the same width.
 func say(out io.Writer, format string, args ...any) {
 	for line := range strings.Lines(fmt.Sprintf(format, args...)) {
 		text, ended := strings.CutSuffix(line, "\n")

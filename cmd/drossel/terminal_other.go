@@ -4,5 +4,5 @@ package main
 
 import "os"
 
-// obeySequences has nothing to do: only Windows has to be told.
+// enableANSI does nothing: only Windows consoles need it.
 func obeySequences(*os.File) {}

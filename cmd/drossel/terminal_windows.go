@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// obeySequences has a console obey the sequences of a terminal, if it can.
+// enableANSI makes a console interpret ANSI escape sequences, if it supports them.
 func obeySequences(console *os.File) {
 	var mode uint32
 	if h := windows.Handle(console.Fd()); windows.GetConsoleMode(h, &mode) == nil {

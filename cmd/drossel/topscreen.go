@@ -9,7 +9,7 @@ import (
 	"github.com/drossel-dev/drossel/node/overview"
 )
 
-// topScreen is what top shows, and what keys do to it.
+// topScreen is the state of drossel top: the figures shown, and the effect of key presses.
 type topScreen struct {
 	topQuestion
 	overview *overview.Overview
@@ -17,13 +17,13 @@ type topScreen struct {
 	failure  error
 
 	list   topList
-	row    int // that is chosen in the list
+	row    int // the selected row of the list
 	byUse  bool
 	paused bool
 	typed  []rune // nil unless an ID or key is being typed
 }
 
-// topList is the list that has the cursor, and the room.
+// topList selects the list that has the cursor and fills the screen.
 type topList int
 
 const (
@@ -32,7 +32,8 @@ const (
 	topNodes
 )
 
-// show takes new figures. Rows change places only every ten seconds, so that one can be chosen.
+// show replaces the figures. Rows are reordered only every ten seconds, so that the user can select
+// one.
 func (s *topScreen) show(o *overview.Overview) {
 	was := s.overview
 	s.overview = o
@@ -44,7 +45,7 @@ func (s *topScreen) show(o *overview.Overview) {
 	s.move(0)
 }
 
-// orderAs gives rows the order that they had before. New ones come last.
+// orderAs sorts rows into the order of before. New rows come last.
 func orderAs[T any](before, rows []T, name func(T) string) {
 	place := make(map[string]int)
 	for i, row := range before {
@@ -67,7 +68,7 @@ func (s *topScreen) move(by int) {
 	s.row = max(0, min(s.row+by, [...]int{len(o.Keys), len(o.Limits), len(o.Nodes)}[s.list]-1))
 }
 
-// press does what a key means. It is false if the user quits.
+// press handles a key press. It reports false if the user quits.
 func (s *topScreen) press(key string) bool {
 	const interrupt = "\x03"
 	if s.typed != nil && key != interrupt {

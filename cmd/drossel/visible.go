@@ -12,8 +12,9 @@ import (
 	"golang.org/x/term"
 )
 
-// visible is an output on which text stays text. Clients choose keys, and nodes quote them, so any character may come; a terminal would obey some of
-// them. These are written as in JSON, \u001b, so JSON stays what it is.
+// An escapeWriter escapes control characters. Clients choose keys and nodes quote them, so the
+// output may contain any character, including terminal escape sequences. It uses JSON's syntax,
+// such as \u001b, so JSON output stays valid.
 type visible struct{ io.Writer }
 
 // Write implements io.Writer.
@@ -44,7 +45,8 @@ func escaped(text string) string {
 	return b.String()
 }
 
-// visibly has a command write what a terminal does not obey. What goes into a file or another program stays as it is, but for messages.
+// escapeOutput makes cmd escape control characters on stderr, and on stdout if that is a terminal.
+// Output to a file or a pipe is unchanged.
 func visibly(cmd *cobra.Command) *cobra.Command {
 	cmd.SetErr(visible{os.Stderr})
 	if term.IsTerminal(int(os.Stdout.Fd())) {

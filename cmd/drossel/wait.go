@@ -26,13 +26,13 @@ func (c client) askWaiting(ctx context.Context, wait time.Duration, path string,
 	if wait < 0 {
 		return fmt.Errorf("--wait is %v, want a time such as --wait=2s, or --wait alone", wait)
 	}
-	if wait > 0 { // nodes of earlier versions do not know the field
+	if wait > 0 { // older nodes reject the field
 		req["max_wait"] = wait.String()
 	}
 	return c.askWithin(ctx, min(wait, policy.AnyWait)+askTimeout, http.MethodPost, path, req, out)
 }
 
-// awaitPacer sleeps until a request may go that a pacer has delayed.
+// awaitPacer sleeps for the delay that a pacer has imposed on the request.
 func (d *decision) awaitPacer(ctx context.Context) error {
 	delay, _ := time.ParseDuration(d.Wait) // 0 if there is none
 	select {
@@ -43,12 +43,12 @@ func (d *decision) awaitPacer(ctx context.Context) error {
 	}
 }
 
-// reason says the refusal of a decision in words.
+// reason describes why a queue refused the request.
 func (d *decision) reason() string {
 	for r := policy.WaitTooLong; headers.Reason(r) != ""; r++ {
 		if r.String() == d.Refusal {
 			return headers.Reason(r)
 		}
 	}
-	return d.Refusal // of a later version
+	return d.Refusal // from a newer node
 }

@@ -86,7 +86,8 @@ func printReason(out io.Writer, r *node.Reason) error {
 		if !r.Never {
 			wait = "retry after " + spoken(durationOf(l.RetryAfterSeconds))
 		}
-		row("remaining", fmt.Sprintf("%s of %s %s left", thousands(l.Remaining), thousands(l.Limit), l.Unit), l.Cost.String()+" requested", wait)
+		row("remaining", fmt.Sprintf("%s of %s %s left", thousands(l.Remaining), thousands(l.Limit), l.Unit),
+			l.Cost.String()+" requested", wait)
 	}
 	if r.WaitedSeconds > 0 {
 		row("waited", lasted(r.WaitedSeconds))
@@ -119,10 +120,12 @@ func raiseCommand(r *node.Reason) string {
 
 func printUsedUp(out io.Writer, u *node.UsedUp) error {
 	t := newTable(out)
-	fmt.Fprintf(out, "\nwho used it up, of %s consumed after it was half used, from %s to %s UTC\n", u.Taken, u.From.Format(time.DateTime), u.Until.Format(time.DateTime))
+	fmt.Fprintf(out, "\nwho used it up, of %s consumed after it was half used, from %s to %s UTC\n",
+		u.Taken, u.From.Format(time.DateTime), u.Until.Format(time.DateTime))
 	for i, takers := range [][]node.Taker{u.Routes, u.Models, u.Callers} {
 		for _, by := range takers {
-			fmt.Fprintf(t, "  %s\t%s\t%s\t%d %%\n", [...]string{"route", "model", "caller"}[i], printable(by.Name), by.Taken, by.Percent)
+			fmt.Fprintf(t, "  %s\t%s\t%s\t%d %%\n",
+				[...]string{"route", "model", "caller"}[i], printable(by.Name), by.Taken, by.Percent)
 		}
 	}
 	return t.Flush()
