@@ -2,12 +2,16 @@ package gossip
 
 import (
 	"errors"
+	"net"
 	"net/netip"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func TestAdvertisedAddress(t *testing.T) {
+	_, port, _ := net.SplitHostPort(machine.ClosedAddr(t))
 	names := &book{names: make(map[string][]netip.Addr), err: errors.New("no such host")}
 	names.set("here.test", "127.0.1.1")
 	for _, test := range []struct {
@@ -19,9 +23,9 @@ func TestAdvertisedAddress(t *testing.T) {
 		{"an ip, port 0", "127.0.0.1:0", "10.1.2.3:0", "10.1.2.3:0", nil},
 		{"an ip and a port", "127.0.0.1:0", "10.1.2.3:99", "10.1.2.3:99", nil},
 		{"an ip of 6", "127.0.0.1:0", "2001:db8::7", "[2001:db8::7]:0", nil},
-		{"towards the first seed", ":0", "", "127.0.0.1:0", []string{"127.0.0.1:1"}},
+		{"towards the first seed", ":0", "", "127.0.0.1:0", []string{"127.0.0.1:" + port}},
 		{"towards the first that has an address", "0.0.0.0:0", "", "127.0.0.1:0",
-			[]string{"gone.test:1", "here.test:1"}},
+			[]string{"gone.test:" + port, "here.test:" + port}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			cfg, _ := config("a", 1, test.seeds...)

@@ -85,7 +85,7 @@ log-json: true
 	first := launch(t, command{}, "--config", common)
 	first.ready(t)
 	env := command{env: []string{
-		"DROSSEL_CONFIG=" + common, "DROSSEL_NAME=from-env", "DROSSEL_JOIN=127.0.0.1:1," + first.gossip,
+		"DROSSEL_CONFIG=" + common, "DROSSEL_NAME=from-env", "DROSSEL_JOIN=" + freeAddress(t) + "," + first.gossip,
 	}}
 	second := launch(t, env)
 	second.ready(t)

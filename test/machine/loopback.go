@@ -18,3 +18,15 @@ func Loopback(t testing.TB, ip string) string {
 	l.Close()
 	return ip
 }
+
+// ClosedAddr returns a loopback address that refuses connections. The test opens and closes the
+// port itself, because a fixed port may belong to another program.
+func ClosedAddr(t testing.TB) string {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	return l.Addr().String()
+}

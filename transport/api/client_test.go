@@ -26,6 +26,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/api"
 	"github.com/drossel-dev/drossel/transport/door"
 )
@@ -433,7 +434,7 @@ func TestClientDoesNotRetryLostChecks(t *testing.T) {
 
 // TestClientGivesUp: who leaves is let go at once, what is too much is decided at once, and a closed client says so.
 func TestClientGivesUp(t *testing.T) {
-	c := dialed(t, api.ClientConfig{Endpoints: []string{"127.0.0.1:1"}, Deadline: time.Hour, MaxWaiting: 3})
+	c := dialed(t, api.ClientConfig{Endpoints: []string{machine.ClosedAddr(t)}, Deadline: time.Hour, MaxWaiting: 3})
 	ctx, cancel := context.WithCancel(t.Context())
 	left := make(chan error, 4)
 	for range 3 {
@@ -452,7 +453,7 @@ func TestClientGivesUp(t *testing.T) {
 			t.Errorf("who left: %v", err)
 		}
 	}
-	waiting := dialed(t, api.ClientConfig{Endpoints: []string{"127.0.0.1:1"}, Deadline: time.Hour})
+	waiting := dialed(t, api.ClientConfig{Endpoints: []string{machine.ClosedAddr(t)}, Deadline: time.Hour})
 	go func() {
 		_, err := waiting.Check(context.Background(), policy.Request{Policy: "p", Key: "k"})
 		left <- err

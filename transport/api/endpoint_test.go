@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // slow decides when it is told to.
@@ -47,13 +48,13 @@ func TestDNSRecordsChange(t *testing.T) {
 	RegisterHealth(server).Resume()
 	go server.Serve(l)
 	defer server.Stop()
-	addr := l.Addr().String()
-	c, err := Dial(ClientConfig{Endpoints: []string{"127.0.0.1:1"}, Deadline: time.Minute, Fallback: FallbackError})
+	addr, closed := l.Addr().String(), machine.ClosedAddr(t)
+	c, err := Dial(ClientConfig{Endpoints: []string{closed}, Deadline: time.Minute, Fallback: FallbackError})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.setAddresses("nodes:1", []string{addr, addr, "127.0.0.1:1"})
+	c.setAddresses("nodes:1", []string{addr, addr, closed})
 	if n := c.Stats().Endpoints; n != 3 {
 		t.Errorf("%d endpoints, want 3", n)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/source"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func TestWatch(t *testing.T) {
@@ -177,10 +178,11 @@ func TestRedirect(t *testing.T) {
 	s.asked(t, 3)
 }
 
-func TestNobodyListens(t *testing.T) {
+func TestConnectionRefused(t *testing.T) {
+	addr := machine.ClosedAddr(t)
 	s := serve(t, (*httptest.Server).Start)
-	w := watch(t, s, func(src *Source) { src.url.Host = "127.0.0.1:1" })
-	w.fails(t, source.ErrUnreachable, "127.0.0.1:1", "refused")
+	w := watch(t, s, func(src *Source) { src.url.Host = addr })
+	w.fails(t, source.ErrUnreachable, addr, "refused")
 }
 
 func TestTooLarge(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/drossel-dev/drossel/node/source"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func TestUnreachableAtFirst(t *testing.T) {
@@ -20,9 +21,10 @@ func TestUnreachableAtFirst(t *testing.T) {
 	w.finds(t, "first")
 }
 
-func TestNobodyListens(t *testing.T) {
-	w := watch(t, never, at("127.0.0.1:1"))
-	w.fails(t, source.ErrUnreachable, "http://127.0.0.1:1", "connection refused")
+func TestConnectionRefused(t *testing.T) {
+	addr := machine.ClosedAddr(t)
+	w := watch(t, never, at(addr))
+	w.fails(t, source.ErrUnreachable, "http://"+addr, "connection refused")
 }
 
 func TestRestart(t *testing.T) {
