@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/internal/attributekey"
 )
 
 // server holds what the route handlers share.
 type server struct {
 	limiter Limiter
 	log     *slog.Logger
+	keys    attributekey.Finder
 }
 
 // check serves POST /v1/check.
@@ -30,19 +32,27 @@ func (s *server) checkOne(w http.ResponseWriter, r *http.Request, defaultWait ti
 		s.fail(w, r, err)
 		return
 	}
-	req, err := decodeCheckWithWait(body, defaultWait)
+	req, h, err := decodeCheckWith(body, singleCheckFields, defaultWait)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
 	beginWait(w, req.MaxWait)
-	d, err := s.limiter.Check(r.Context(), req)
+	var d policy.Decision
+	var response *httpJSON
+	if h == nil {
+		d, err = s.limiter.Check(r.Context(), req)
+	} else {
+		d, response, err = s.decideHTTP(r.Context(), h, req, s.limiter.Check)
+	}
 	endWait(w, req.MaxWait)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	s.writeOK(w, r, newDecision(d))
+	out := newDecision(d)
+	out.HTTP = response
+	s.writeOK(w, r, out)
 }
 
 // batchResult is the JSON form of one result of a batch: a decision, or an error for that item

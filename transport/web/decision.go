@@ -29,7 +29,8 @@ type decisionJSON struct {
 	Refusal    string   `json:"refusal,omitempty"`
 	Waited     seconds  `json:"waited,omitzero"`
 
-	ShadowDenied bool `json:"shadow_denied"`
+	ShadowDenied bool      `json:"shadow_denied"`
+	HTTP         *httpJSON `json:"http,omitempty"` // only on request
 }
 
 func newDecision(d policy.Decision) decisionJSON {

@@ -140,6 +140,7 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routeMux) {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
+	s.keys.Logger = s.log
 	mux := new(routeMux)
 	var overrides http.Handler
 	route := func(method, path string, h http.HandlerFunc) { mux.add(path, map[string]http.HandlerFunc{method: h}) }

@@ -28,6 +28,7 @@ type checkBody struct {
 	checkOnly, refund      *bool
 	ago, requestID         *string
 	maxWait                *string
+	http                   *httpBody
 }
 
 type inlineLimit struct {
@@ -78,22 +79,26 @@ var batchFields = fields[batchBody]{
 }
 
 // decodeCheck decodes one check. The error wraps policy.ErrInvalid and names the field.
-func decodeCheck(body []byte) (policy.Request, error) { return decodeCheckWithWait(body, 0) }
+func decodeCheck(body []byte) (policy.Request, error) {
+	req, _, err := decodeCheckWith(body, checkFields, 0)
+	return req, err
+}
 
-// decodeCheckWithWait is decodeCheck with a default for max_wait.
-func decodeCheckWithWait(body []byte, maxWait time.Duration) (policy.Request, error) {
-	c, err := decode(body, checkFields)
+// decodeCheckWith is decodeCheck with the given fields and a default for max_wait. It also returns
+// the field "http", or nil.
+func decodeCheckWith(body []byte, known fields[checkBody], maxWait time.Duration) (policy.Request, *httpBody, error) {
+	c, err := decode(body, known)
 	if err != nil {
-		return policy.Request{}, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
+		return policy.Request{}, nil, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
 	}
 	req, err := c.request()
 	if err != nil {
-		return policy.Request{}, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
+		return policy.Request{}, nil, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
 	}
 	if c.maxWait == nil {
 		req.MaxWait = maxWait
 	}
-	return req, nil
+	return req, c.http, nil
 }
 
 // decodeBatch splits the body of a batch into its items, without decoding them. The error wraps

@@ -29,7 +29,7 @@ var reserveFields = func() fields[reserveBody] {
 		"life":  func(p parser, at string, r *reserveBody) (err error) { r.life, err = p.text(at); return },
 		"known": func(p parser, at string, r *reserveBody) (err error) { r.known, err = integerMap(p, at); return },
 	}
-	for name, read := range checkFields {
+	for name, read := range singleCheckFields {
 		if !slices.Contains(checkOnlyFields, name) {
 			all[name] = func(p parser, at string, r *reserveBody) error { return read(p, at, &r.checkBody) }
 		}
@@ -37,12 +37,12 @@ var reserveFields = func() fields[reserveBody] {
 	return all
 }()
 
-// decodeReserve decodes the body of /v1/reserve. The error wraps policy.ErrInvalid and names the
-// field.
-func decodeReserve(body []byte) (policy.ReserveRequest, error) {
+// decodeReserve decodes the body of /v1/reserve, and also returns its field "http", or nil. The
+// error wraps policy.ErrInvalid and names the field.
+func decodeReserve(body []byte) (policy.ReserveRequest, *httpBody, error) {
 	r, err := decode(body, reserveFields)
 	if err != nil {
-		return policy.ReserveRequest{}, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
+		return policy.ReserveRequest{}, nil, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
 	}
 	req, err := r.request()
 	if err == nil {
@@ -53,9 +53,9 @@ func decodeReserve(body []byte) (policy.ReserveRequest, error) {
 		life, err = parseDuration("life", r.life)
 	}
 	if err != nil {
-		return policy.ReserveRequest{}, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
+		return policy.ReserveRequest{}, nil, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
 	}
-	return policy.ReserveRequest{Request: req, Begin: value(r.begin), Life: life, Known: r.known}, nil
+	return policy.ReserveRequest{Request: req, Begin: value(r.begin), Life: life, Known: r.known}, r.http, nil
 }
 
 // updateBody is the body of /v1/begin, /v1/extend, /v1/settle and /v1/cancel.
@@ -192,14 +192,27 @@ func newSettlement(s policy.Settlement) settlementJSON {
 func (s *server) reservations(route func(method, path string, h http.HandlerFunc), r door.Reservations) {
 	post := func(path string, do reservationFunc) { route(http.MethodPost, path, s.reservationHandler(do)) }
 	post("/v1/reserve", func(ctx context.Context, w http.ResponseWriter, body []byte) (any, error) {
-		req, err := decodeReserve(body)
+		req, h, err := decodeReserve(body)
 		if err != nil {
 			return nil, err
 		}
 		beginWait(w, req.MaxWait)
 		defer endWait(w, req.MaxWait)
-		made, err := r.Reserve(ctx, req)
-		return newReservation(made), err
+		var made policy.Reservation
+		reserve := func(ctx context.Context, completed policy.Request) (_ policy.Decision, err error) {
+			req.Request = completed
+			made, err = r.Reserve(ctx, req)
+			return made.Decision, err
+		}
+		var response *httpJSON
+		if h == nil {
+			_, err = reserve(ctx, req.Request)
+		} else {
+			_, response, err = s.decideHTTP(ctx, h, req.Request, reserve)
+		}
+		out := newReservation(made)
+		out.HTTP = response
+		return out, err
 	})
 	post("/v1/begin", func(ctx context.Context, _ http.ResponseWriter, body []byte) (any, error) {
 		id, _, err := decodeUpdate(body, beginFields)

@@ -173,7 +173,7 @@ func FuzzDecodeReserve(f *testing.F) {
 	f.Add([]byte(`{"policy":"tokens","attributes":{"tenant":"a"},"costs":{"out":"4096"},"request_id":"r1","begin":true,"life":"30s"}`))
 	f.Add([]byte(`{"key":"a","cost":1e3,"life":null}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		got, err := decodeReserve(body)
+		got, _, err := decodeReserve(body)
 		if err != nil {
 			if !errors.Is(err, policy.ErrInvalid) {
 				t.Fatalf("%q: %v is not ErrInvalid", body, err)

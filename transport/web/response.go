@@ -10,12 +10,14 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/door"
+	"github.com/drossel-dev/drossel/transport/headers"
 )
 
 // errorJSON is the JSON form of an error.
 type errorJSON struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
+	Reason  string `json:"reason,omitempty"`
 }
 
 // ErrNotFound is wrapped by errors that the handler should report with status 404.
@@ -26,7 +28,6 @@ var ErrNotFound = errors.New("not found")
 var ErrConflict = errors.New("conflict")
 
 // errTooLarge is wrapped by the error for a body that exceeds its size limit.
-
 var errTooLarge = errors.New("body too large")
 
 // classify returns the HTTP status and the error code for err.
@@ -61,9 +62,21 @@ func classify(err error) (status int, code string) {
 func newErrorJSON(err error) errorJSON {
 	_, code := classify(err)
 	if code == "internal" {
-		return errorJSON{code, "internal error: see the server log for details"}
+		return errorJSON{Code: code, Message: "internal error: see the server log for details"}
 	}
-	return errorJSON{code, err.Error()}
+	return errorJSON{code, err.Error(), reasonOf(err)}
+}
+
+// reasonOf refines the code of the errors that a middleware handles differently from others with
+// the same code.
+func reasonOf(err error) string {
+	switch {
+	case errors.Is(err, policy.ErrMismatch), errors.Is(err, headers.ErrStyle):
+		return "mismatch"
+	case errors.Is(err, policy.ErrNoPolicies):
+		return "no_policies"
+	}
+	return ""
 }
 
 // fail writes err as the response, and logs it if it is an internal error.
@@ -72,7 +85,7 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if code == "internal" {
 		s.log.ErrorContext(r.Context(), "request failed"+internalErrorAdvice, "path", r.URL.Path, "err", err)
 	}
-	writeError(w, status, code, newErrorJSON(err).Message)
+	writeErrorJSON(w, status, newErrorJSON(err))
 }
 
 // internalErrorAdvice ends the log message of an internal error.
@@ -99,10 +112,14 @@ func (s *server) writeOK(w http.ResponseWriter, r *http.Request, value any) {
 
 // writeError writes an error response.
 func writeError(w http.ResponseWriter, status int, code, message string) {
+	writeErrorJSON(w, status, errorJSON{Code: code, Message: message})
+}
+
+func writeErrorJSON(w http.ResponseWriter, status int, e errorJSON) {
 	body, err := encode(struct {
 		Error errorJSON `json:"error"`
-	}{errorJSON{code, message}})
-	if err != nil { // two strings can always be encoded
+	}{e})
+	if err != nil { // strings can always be encoded
 		body = nil
 	}
 	writeBody(w, status, body)

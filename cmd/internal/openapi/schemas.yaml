@@ -31,6 +31,10 @@ written:
         enum: [invalid_argument, unauthenticated, permission_denied, not_found, method_not_allowed, conflict,
                too_large, unsupported_media_type, internal, unavailable, deadline_exceeded, cancelled]
       message: {type: string, description: The problem and its remedy. Do not parse it.}
+      reason:
+        type: string
+        enum: [mismatch, no_policies]
+        description: Refines the code. The calling program does not fit the policy, or the node has no policies yet.
   ErrorResponse: {type: object, required: [error], properties: {error: {$ref: ~Error}}}
   Problem:
     type: object
@@ -74,9 +78,29 @@ written:
         priority: {type: integer, format: int32, deprecated: true, description: Has no effect.}
         request_id: {type: string, description: An idempotency key of up to 256 bytes. Retries are charged once.}
         max_wait: {$ref: ~DurationInput, description: How long the request may wait in a queue.}
+        http: {$ref: ~HTTPRequest}
       check_only: {type: boolean, description: Decide without consuming tokens.}
       refund: {type: boolean, description: Refund the cost of an earlier check instead of consuming it.}
       ago: {$ref: ~DurationInput, description: How long ago the refunded check was sent. The default is 0.}
+  HTTPRequest:
+    type: object
+    description: The request that a middleware limits. Asks for `http` in the decision. Only for a single check or reservation.
+    additionalProperties: false
+    properties:
+      styles: {type: array, items: {type: string}, description: The header styles. Default `draft-11` and `x-ratelimit`.}
+      method: {type: string, description: Becomes the attribute `method`.}
+      host: {type: string, description: "The `Host` header. Normalized, it becomes the attribute `host`."}
+      path: {type: string, description: "The request target as sent. Normalized, it becomes the attribute `route`."}
+      ip: {type: string, description: "The client's address: the default key of a named policy, or else the attribute `ip`."}
+  HTTPResponse:
+    type: object
+    description: What a middleware sends to its client.
+    required: [headers]
+    properties:
+      headers: {type: object, additionalProperties: {type: string}, description: The header fields to set.}
+      status: {type: integer, description: The status of a denial.}
+      body: {type: string, description: The body of a denial.}
+      key: {type: string, description: "The key, if it was derived from `ip`."}
   InlineLimit:
     type: object
     description: A limit that applies instead of a policy's. `policy` is then only a namespace for the key.
@@ -119,6 +143,7 @@ written:
       shadow_denied: {type: boolean, description: A limit in shadow mode would have denied the request.}
       denial: *denial
       refusal: {$ref: ~Refusal}
+      http: {$ref: ~HTTPResponse}
   BatchRequest:
     type: object
     additionalProperties: false

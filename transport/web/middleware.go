@@ -1,0 +1,181 @@
+package web
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/internal/attributekey"
+)
+
+// httpBody is the field "http" of a check or reservation. A middleware in another language uses it
+// to describe the request that it limits, and gets back the response that the Go middleware would
+// give. It thus reimplements neither the header styles nor the normalization of paths and addresses.
+type httpBody struct {
+	styles                 []headers.Style // nil selects the default
+	method, host, path, ip *string
+}
+
+var httpFields = fields[httpBody]{
+	"styles": func(p parser, at string, h *httpBody) (err error) { h.styles, err = readStyles(p, at); return },
+	"method": func(p parser, at string, h *httpBody) (err error) { h.method, err = p.text(at); return },
+	"host":   func(p parser, at string, h *httpBody) (err error) { h.host, err = p.text(at); return },
+	"path":   func(p parser, at string, h *httpBody) (err error) { h.path, err = p.text(at); return },
+	"ip":     func(p parser, at string, h *httpBody) (err error) { h.ip, err = p.text(at); return },
+}
+
+// singleCheckFields are the fields of a check that is not part of a batch.
+var singleCheckFields = func() fields[checkBody] {
+	all := maps.Clone(checkFields)
+	all["http"] = func(p parser, at string, c *checkBody) (err error) { c.http, err = object(p, at, httpFields); return }
+	return all
+}()
+
+// readStyles reads an array of style names. It returns nil for null.
+func readStyles(p parser, at string) ([]headers.Style, error) {
+	const maxStyles = 16
+	items, err := p.array(at, maxStyles)
+	if err != nil || items == nil {
+		return nil, err
+	}
+	names := make([]string, len(items))
+	for i, raw := range items {
+		name, err := newParser(raw).text(fmt.Sprintf("%s[%d]", at, i))
+		if err != nil {
+			return nil, err
+		}
+		names[i] = fmt.Sprintf("%.40s", value(name)) // the error quotes it
+	}
+	styles, err := headers.ParseStyles(names)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", at, err)
+	}
+	return styles, nil
+}
+
+// A checkFunc decides a request, as a check or as a reservation.
+type checkFunc func(context.Context, policy.Request) (policy.Decision, error)
+
+// Check implements attributekey.Checker.
+func (f checkFunc) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
+	return f(ctx, req)
+}
+
+type policySource interface{ Policies() *policy.Set }
+
+// checkerWithPolicies lets an attributekey.Finder find the key without a failed first attempt.
+type checkerWithPolicies struct {
+	checkFunc
+	policySource
+}
+
+// decideHTTP completes req from h, decides it with check, and describes the response.
+func (s *server) decideHTTP(ctx context.Context, h *httpBody, req policy.Request, check checkFunc) (
+	d policy.Decision, out *httpJSON, err error) {
+	var ip, address, key string
+	if addr, ok := headers.Address(value(h.ip)); ok {
+		ip, address = addr.String(), headers.AddressKey(addr)
+	}
+	hadAttributes := req.Attributes != nil
+	req.Attributes = h.withAttributes(req.Attributes)
+	switch {
+	case req.Policy == "":
+		if _, ok := req.Attributes["ip"]; !ok && ip != "" {
+			req.Attributes["ip"] = ip
+		}
+		d, err = check(ctx, req)
+	case req.Parts != nil || h.ip == nil:
+		d, err = check(ctx, req)
+	case hadAttributes:
+		noteKey := checkFunc(func(ctx context.Context, req policy.Request) (policy.Decision, error) {
+			key = req.Key
+			return check(ctx, req)
+		})
+		var checker attributekey.Checker = noteKey
+		if source, ok := s.limiter.(policySource); ok {
+			checker = checkerWithPolicies{noteKey, source}
+		}
+		d, err = s.keys.Check(ctx, checker, req, address)
+	case address == "":
+		err = noAddressError{*h.ip}
+	default:
+		req.Key, key = address, address
+		d, err = check(ctx, req)
+	}
+	if err != nil {
+		return d, nil, err
+	}
+	return d, newHTTPJSON(h.styles, d, key), nil
+}
+
+// withAttributes adds method, host and route to attributes, unless they are set. It never returns nil.
+func (h *httpBody) withAttributes(attributes map[string]string) map[string]string {
+	all := make(map[string]string, len(attributes)+4)
+	if h.method != nil {
+		all["method"] = *h.method
+	}
+	if value(h.host) != "" {
+		all["host"] = headers.Host(*h.host)
+	}
+	if h.path != nil {
+		all["route"] = headers.Path(*h.path)
+	}
+	maps.Copy(all, attributes)
+	return all
+}
+
+// noAddressError reports that the client's address should be the key, but is not an IP address.
+type noAddressError struct{ text string }
+
+func (e noAddressError) Error() string {
+	return fmt.Sprintf("%v: http.ip: %s is not an IP address: give the middleware a key, "+
+		"or configure your framework's trusted proxies", policy.ErrInvalid, quoted(e.text))
+}
+
+func (noAddressError) Unwrap() []error { return []error{policy.ErrInvalid, policy.ErrMismatch} }
+
+// httpJSON is what a middleware sends to its client. An allowed request has no status and body.
+type httpJSON struct {
+	Status  int               `json:"status,omitempty"`
+	Headers map[string]string `json:"headers"`
+	Body    string            `json:"body,omitempty"`
+	Key     string            `json:"key,omitempty"` // if it was derived from the address
+}
+
+func newHTTPJSON(styles []headers.Style, d policy.Decision, key string) *httpJSON {
+	if styles == nil {
+		styles = headers.Default()
+	}
+	out := &httpJSON{Headers: make(map[string]string), Key: key}
+	for _, f := range headers.Fields(styles, time.Now(), d) {
+		out.Headers[f.Name] = f.Value
+	}
+	if !d.Allowed {
+		headers.Deny(d).Write(responseRecorder{make(http.Header), out}, 0)
+	}
+	return out
+}
+
+// A responseRecorder is a ResponseWriter that writes to an httpJSON.
+type responseRecorder struct {
+	header http.Header
+	out    *httpJSON
+}
+
+func (r responseRecorder) Header() http.Header { return r.header }
+
+func (r responseRecorder) WriteHeader(status int) {
+	r.out.Status = status
+	for name := range r.header {
+		r.out.Headers[name] = r.header.Get(name)
+	}
+}
+
+func (r responseRecorder) Write(p []byte) (int, error) {
+	r.out.Body += string(p)
+	return len(p), nil
+}
