@@ -91,6 +91,9 @@ const (
 	// WatchQuotas reads the quota usage of keys at their owner, and records which threshold
 	// notifications were sent. Body and reply are JSON.
 	WatchQuotas Method = 33
+	// ResetUsage clears the usage of one key, and the leases and cached denials of it. Body and reply
+	// are JSON.
+	ResetUsage Method = 34
 )
 
 // Call is a request on the bulk stream.
