@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -35,7 +34,7 @@ reaches all nodes within a second.`,
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(apiKeyNewCommand(), apiKeyHashCommand(), apiKeySetCommand(), apiKeyRemoveCommand(),
-		apiKeyImportCommand(), apiKeyListCommand())
+		apiKeyImportCommand(), apiKeyListCommand(), apiKeyGetCommand())
 	return cmd
 }
 
@@ -198,39 +197,24 @@ func apiKeyListCommand() *cobra.Command {
 			out := wideOut{cmd.OutOrStdout()} // a shortened hash is useless
 			rows := newTable(out)
 			if !asJSON {
-				fmt.Fprintln(rows, "HASH\tUSER\tTENANT\tTIER\tFROM")
+				fmt.Fprintln(rows, apiKeyHeader)
 			}
-			for after := ""; ; {
-				query := url.Values{}
-				for name, value := range map[string]string{"tenant": tenant, "after": after} {
-					if value != "" {
-						query.Set(name, value)
-					}
-				}
-				var page struct {
-					Keys []apiKeyChange
-					Next string
-				}
-				if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/api-keys?"+query.Encode(), nil, &page); err != nil {
+			for keys, err := range (client{addr}).apiKeyPages(cmd.Context(), tenant) {
+				if err != nil {
 					return err
 				}
-				for _, k := range page.Keys {
-					if asJSON {
-						if err := json.NewEncoder(out).Encode(k); err != nil {
-							return err
-						}
-						continue
+				for _, k := range keys {
+					if !asJSON {
+						k.printRow(rows)
+					} else if err := json.NewEncoder(out).Encode(k); err != nil {
+						return err
 					}
-					fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\n", k.Hash, dash(printable(k.User)), dash(printable(k.Tenant)), dash(printable(k.Tier)),
-						dash(strings.Join(k.Addresses, ",")))
 				}
 				if err := rows.Flush(); err != nil {
 					return err
 				}
-				if after = page.Next; after == "" {
-					return nil
-				}
 			}
+			return nil
 		},
 	}
 	cmd.Flags().StringVar(&tenant, "tenant", "", "list only tenants that start with `PREFIX`")

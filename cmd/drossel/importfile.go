@@ -115,8 +115,11 @@ type importLine struct {
 	Limits   json.RawMessage `json:"limits"`
 }
 
-// read reads one line.
-func (f *importFile) read(row sheet.Row) (l importLine, err error) {
+// A namingError is a failure of a limitNamer. It ends the import, because the line is not at fault.
+type namingError struct{ error }
+
+// read parses one line.
+func (f *importFile) read(row sheet.Row, nameOf limitNamer) (l importLine, err error) {
 	l = importLine{line: row.Line, Policy: f.policy, Parts: []string{}}
 	values, err := f.values(row.Values)
 	if err != nil {
@@ -159,6 +162,9 @@ func (f *importFile) read(row sheet.Row) (l importLine, err error) {
 		return l, nil
 	}
 	k.keepOthers = !f.only
+	if k, err = k.named(l.Policy, nameOf); err != nil {
+		return l, namingError{err}
+	}
 	l.Limits, err = k.json()
 	return l, err
 }

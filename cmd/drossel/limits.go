@@ -76,6 +76,10 @@ func (k keyLimits) json() (json.RawMessage, error) {
 			limit[field] = value
 		}
 	}
+	if k.isPatch() && k.name != "" { // a map changes only its fields, whereas a list replaces the limit
+		delete(limit, "name")
+		return k.changing(map[string]any{k.name: limit})
+	}
 	return k.changing([]any{limit})
 }
 
@@ -111,8 +115,9 @@ func limitsSetCommand() *cobra.Command {
 		Long: `Use one of --tier, --rate, --quota, --limits and --unlimited. Give one KEY argument for
 each key attribute of the policy.
 
-A limit replaces the one with the same name. The key keeps its other limits, whether
-from an override, a tier or the policy, unless you use --only.
+--rate and --quota change only the amount: the limit keeps its algorithm, time zone and
+overage. With --burst, --only or a list in --limits, it is replaced instead. The key keeps
+its other limits, whether from an override, a tier or the policy, unless you use --only.
 
 Exit codes: 0 set, 1 invalid input, 2 no node answered.`,
 		Example: `  drossel override set api acme --tier gold
@@ -121,6 +126,10 @@ Exit codes: 0 set, 1 invalid input, 2 no node answered.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			k.keepOthers = !only
+			k, err := k.named(args[0], client{addr}.limitNamer(cmd.Context()))
+			if err != nil {
+				return err
+			}
 			in, err := k.json()
 			if err != nil {
 				return err

@@ -47,9 +47,9 @@ func limitsImportCommand() *cobra.Command {
   unlimited     true exempts the key from all limits
   remove        true removes the key's override
 
-Each line sets one of tier, rate, quota, limits, unlimited and remove. A limit replaces
-only the one with the same name, unless you use --only. Other columns, empty rows and
-spaces around values are ignored.
+Each line sets one of tier, rate, quota, limits, unlimited and remove. It acts like
+drossel override set, so the key keeps its other limits unless you use --only. Other
+columns, empty rows and spaces around values are ignored.
 
 The file may use commas, semicolons or tabs, in UTF-8 or UTF-16; - reads stdin. Rejected
 lines are reported and the others are imported. If two lines give a key different
@@ -111,6 +111,7 @@ func (inMemory) Close() error { return nil }
 // importer sets the lines of one file.
 type importer struct {
 	client       client
+	nameOf       limitNamer
 	name, policy string
 	only, dryRun bool
 	ignored      []string         // names of columns
@@ -145,7 +146,7 @@ func (im *importer) sums(l *importLine) (key keySum, says uint64) {
 // node.
 func (im *importer) run(ctx context.Context, in io.ReadSeeker) error {
 	im.seen, im.seed = make(map[keySum]first), [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
-	im.dropped = make(map[string]int)
+	im.dropped, im.nameOf = make(map[string]int), im.client.limitNamer(ctx)
 	err := im.each(in, func(l importLine, err error) error {
 		if err != nil {
 			return nil // it is told the next time
@@ -199,7 +200,10 @@ func (im *importer) each(in io.Reader, do func(l importLine, err error) error) e
 		case err != nil:
 			return cli.Unknown(fmt.Errorf("%s: %w", im.name, err))
 		default:
-			l, err = f.read(row)
+			l, err = f.read(row, im.nameOf)
+		}
+		if failure, ok := errors.AsType[namingError](err); ok {
+			return failure.error
 		}
 		if err := do(l, err); err != nil {
 			return err

@@ -76,8 +76,9 @@ func TestLimitsSetOne(t *testing.T) {
 	}{
 		{"set api bob --rate 7/h", 0, `{"keep_others":true,"limits":[{"name":"minute","rate":"7/h"}]}`, ""},
 		{"set both bob --rate 7/h", 1, "", `policy "both" has several limits: name one of them: "minute", "day"`},
-		{"set both bob --rate 7/h --name minute", 0, `{"keep_others":true,"limits":[{"name":"minute","rate":"7/h"}]}`, ""},
-		{"set both bob --quota 70/day --name day", 0, `{"keep_others":true,"limits":[{"name":"minute","rate":"7/h"},{"name":"day","quota":"70/day"}]}`, ""},
+		{"set both bob --rate 7/h --name minute", 0, `{"keep_others":true,"limits":[{"name":"minute","partial":true,"rate":"7/h"}]}`, ""},
+		{"set both bob --quota 70/day --name day", 0, `{"keep_others":true,"limits":[{"name":"minute","partial":true,"rate":"7/h"},` +
+			`{"name":"day","partial":true,"quota":"70/day"}]}`, ""},
 		{"set both bob --rate 7/h --name minute --only", 0, `{"limits":[{"name":"minute","rate":"7/h"}]}`, lost},
 		{"set both bob --rate 8/h --name minute", 0, `{"limits":[{"name":"minute","rate":"8/h"}]}`, lost},
 		{"set both bob --rate 1.000/s --name minute", 1, `{"limits":[{"name":"minute","rate":"8/h"}]}`, "this could mean 1000/s or 1/s"},

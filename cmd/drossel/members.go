@@ -18,9 +18,9 @@ import (
 func membersCommand() *cobra.Command {
 	cmd := membersListCommand()
 	cmd.Use, cmd.Aliases = "members", []string{"member"}
-	cmd.Short, cmd.Long = "List and remove cluster members", "Without a command, this is drossel members list."
+	cmd.Short, cmd.Long = "Inspect and remove cluster members", "Without a command, this is drossel members list."
 	cmd.Example = "  drossel members\n  drossel members rm n2"
-	cmd.AddCommand(membersListCommand(), membersRemoveCommand())
+	cmd.AddCommand(membersListCommand(), membersGetCommand(), membersRemoveCommand())
 	return cmd
 }
 
@@ -81,6 +81,37 @@ acknowledge each other and an owner for every partition, so scripts can wait for
 	}
 	addFlags(cmd, &addr, &asJSON)
 	cmd.Flags().IntVar(&expect, "expect", 0, "fail unless the cluster is healthy with this `NUMBER` of members")
+	return cmd
+}
+
+func membersGetCommand() *cobra.Command {
+	var addr string
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "get NAME",
+		Short: "Show one member's state",
+		Long: `Shows all columns of drossel members list.
+
+Exit codes: 0 found, whatever its state, 1 no such member, 2 the node did not answer.`,
+		Example: "  drossel members get n2",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var members []node.MemberStatus
+			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/members", nil, &members); err != nil {
+				return err
+			}
+			i := slices.IndexFunc(members, func(m node.MemberStatus) bool { return m.ID == args[0] })
+			switch {
+			case i < 0:
+				return fmt.Errorf("no member is named %q: see drossel members list", args[0])
+			case asJSON:
+				return printJSON(cmd.OutOrStdout(), members[i])
+			}
+			return printMembers(wideOut{cmd.OutOrStdout()}, members[i:i+1])
+		},
+	}
+	addAddr(cmd, &addr)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
 	return cmd
 }
 

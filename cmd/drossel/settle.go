@@ -104,6 +104,9 @@ func (s *settlement) print(out io.Writer, asJSON bool) error {
 		return json.NewEncoder(out).Encode(s)
 	}
 	text := "settled: " + amounts(s.Used)
+	if len(s.Used) == 0 {
+		text = "settled"
+	}
 	switch {
 	case s.Repeated:
 		text = "already settled: the first settlement is final"

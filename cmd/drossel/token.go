@@ -38,7 +38,7 @@ create another there.`,
   drossel token rm shop --addr 10.0.0.1:7080 --token-file ops.token`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(tokenNewCommand(), tokenListCommand(), tokenRevokeCommand(), tokenTextCommand())
+	cmd.AddCommand(tokenNewCommand(), tokenListCommand(), tokenGetCommand(), tokenRevokeCommand(), tokenTextCommand())
 	return cmd
 }
 
@@ -146,6 +146,42 @@ func tokenListCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "include revoked tokens")
 	addFlags(cmd, &addr, &asJSON)
+	return cmd
+}
+
+func tokenGetCommand() *cobra.Command {
+	var addr string
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "get NAME",
+		Short: "Show an access token's permissions",
+		Long: `Takes the token's name or ID. The token itself cannot be shown.
+
+Exit codes: 0 found, even if it is revoked, 1 no such token, 2 no node answered.`,
+		Example: "  drossel token get shop",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var list []access.Listed
+			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/tokens", nil, &list); err != nil {
+				return err
+			}
+			list = slices.DeleteFunc(list, func(t access.Listed) bool { return t.Name != args[0] && t.ID != args[0] })
+			if len(list) == 0 {
+				return errors.New("no access token has this name or ID: see drossel token list --all")
+			}
+			// Revoked tokens may share their name with a valid one.
+			found := slices.MaxFunc(list, func(a, b access.Listed) int { return a.Made.Compare(b.Made) })
+			if i := slices.IndexFunc(list, func(t access.Listed) bool { return t.Revoked.IsZero() }); i >= 0 {
+				found = list[i]
+			}
+			if asJSON {
+				return printJSON(cmd.OutOrStdout(), found)
+			}
+			return printTokens(wideOut{cmd.OutOrStdout()}, []access.Listed{found})
+		},
+	}
+	addAddr(cmd, &addr)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
 	return cmd
 }
 

@@ -29,7 +29,12 @@ func topCommand() *cobra.Command {
 		Short: "Watch limits, denied keys and cluster health",
 		Long: `Shows the same figures as the dashboard at /ui, for the whole cluster, refreshed every
 second. The bottom line lists the keyboard shortcuts. Without a terminal, it prints the
-figures once.`,
+figures once.
+
+  KEYS BY USE   histogram of a limit's keys, from 0 to 100 % used
+  OVER 80 %     keys that have used 80 % or more, including the exhausted ones
+  EXHAUSTED     keys that have nothing left
+  SINCE         when the key's denials began`,
 		Example: `  drossel top
   drossel top api --once`,
 		Args: cobra.MaximumNArgs(1),

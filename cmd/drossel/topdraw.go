@@ -101,7 +101,7 @@ func (s *topScreen) writeAnswers(out io.Writer, width int) {
 
 func (s *topScreen) writeChecks(t io.Writer) {
 	h := &s.overview.History
-	fmt.Fprintln(t, "CHECKS PER SECOND\t30 MINUTES\tNOW")
+	fmt.Fprintln(t, "CHECKS PER SECOND\tLAST 30 MINUTES\tNOW")
 	for i, rates := range [][]float64{h.Admitted, h.Denied, h.ByRule} {
 		var peaks []float64
 		var now float64
@@ -113,7 +113,7 @@ func (s *topScreen) writeChecks(t io.Writer) {
 }
 
 func (s *topScreen) writeLimits(t io.Writer) {
-	fmt.Fprintln(t, "LIMIT\tADMITS\tUSED 0-100 %\tFROM 80 %\tFULL\tDENIED/S")
+	fmt.Fprintln(t, "LIMIT\tALLOWS\tKEYS BY USE\tOVER 80 %\tEXHAUSTED\tDENIED/S")
 	for _, l := range s.overview.Limits {
 		var heights []float64
 		for _, keys := range l.Keys {
@@ -131,7 +131,7 @@ func (s *topScreen) writeLimits(t io.Writer) {
 }
 
 func (s *topScreen) writeKeys(t io.Writer) {
-	fmt.Fprintln(t, "KEY\tLIMIT\tUSED\tDENIED, 5 MIN\tSINCE\tLATEST DENIAL")
+	fmt.Fprintln(t, "KEY\tLIMIT\tUSED\tDENIED IN 5 MIN\tSINCE\tLATEST DENIAL")
 	for _, k := range s.overview.Keys {
 		used, since := "-", "-"
 		if k.Used > 0 {
