@@ -99,7 +99,7 @@ func operatorDataPersists(t *testing.T, writer, reader command, killed bool) {
 	}
 	n.run(t, "token", "list", "--token-file", admin).wants(t, 0)
 	n.run(t, "members", "--token-file", revoked).wants(t, 2, "token")
-	n.run(t, "check", "api", "ann", "--token-file", shop).wants(t, 2, "is not valid for policy")
+	n.run(t, "check", "api", "ann", "--token-file", shop).wants(t, 2, `"shop"`, `for policy "api"`)
 	n.run(t, "check", "api", "ann").wants(t, 1, "decided by breaker")
 	n.run(t, "check", "exact", "ann", "--token-file", shop).wants(t, 0, "allowed")
 	want := map[string]string{"ann exact_requests": "6", "bob exact_requests": "7"}
