@@ -310,8 +310,9 @@ func TestTwoLimitsOfOneKey(t *testing.T) {
 	}
 }
 
-// TestSlidingBesideBucket: a sliding window in one group with a token bucket that limits bursts.
-func TestSlidingBesideBucket(t *testing.T) {
+// TestSlidingWindowWithTokenBucket combines a sliding window in one group with a token bucket that limits
+// bursts.
+func TestSlidingWindowWithTokenBucket(t *testing.T) {
 	g := play(t, 0, []bucket.Limit{sliding(5, 60*sec), perSecond(1, 2)})
 	admitted, last := 0, 0
 	for i := range 600 { // ten a second

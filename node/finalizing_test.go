@@ -138,8 +138,9 @@ func TestReservationIsOpenWhileFinalizing(t *testing.T) {
 	})
 }
 
-// A day after finalizing, the former bucket and its ledger are erased.
-func TestFormerBucketIsErasedInTheEnd(t *testing.T) {
+// TestFormerBucketIsErasedAfterADay checks that the former bucket and its ledger are erased a day after
+// finalizing.
+func TestFormerBucketIsErasedAfterADay(t *testing.T) {
 	forSpelled(t, []string{"quota", "strict"}, func(c spelledCluster, name string) {
 		r := reserve(c.t, c.nodes[0], policy.ReserveRequest{Request: bearerRequest(name, "", 10), Begin: true})
 		c.finalize()

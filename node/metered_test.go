@@ -55,7 +55,7 @@ func metering(t *testing.T, policies string, want map[string]string, play func(t
 	return events
 }
 
-func TestEveryWayIsMetered(t *testing.T) {
+func TestAllEntryPointsAreMetered(t *testing.T) {
 	const policies = `exempt: [{route: /healthz}]
 policies:
   api:   {key: [user], limits: [{quota: 1000/month}], tiers: {staff: {unlimited: true}}, usage: true}

@@ -9,7 +9,8 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/rules"
 )
 
-// TestSampledIsChargedForAll: one check in ten is decided, and pays for those that followed it.
+// TestSampledIsChargedForAll checks that one check in ten is decided, and is also charged for the checks that
+// reused its verdict.
 func TestSampledIsChargedForAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := lendingCluster(t, 1, nil)[0]

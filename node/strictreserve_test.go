@@ -93,8 +93,9 @@ func TestStrictReserveRefuses(t *testing.T) {
 	})
 }
 
-// TestStrictReserveTogether: if one key denies, the other has nothing booked, wherever it is decided, and Redis is not even asked if an owner denies.
-func TestStrictReserveTogether(t *testing.T) {
+// TestStrictMultiKeyReservationIsAtomic checks that nothing stays booked at one key if another denies, and that
+// Redis is not called if an owner denies.
+func TestStrictMultiKeyReservationIsAtomic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes, s := strictClusterOf(t, 2, strictTokens)
 		request := func(user string, tokens int64) policy.Request {

@@ -16,8 +16,9 @@ type steppedClock struct{ atomic.Int64 }
 
 func (c *steppedClock) Now() bucket.Instant { return bucket.Instant(c.Load()) }
 
-// TestRefusalAgesByTheClockOfChecks: a replay lets seconds pass in no time.
-func TestRefusalAgesByTheClockOfChecks(t *testing.T) {
+// TestCachedRefusalUsesDecisionClock advances the decision clock by seconds while no real time passes, as a
+// replay does.
+func TestCachedRefusalUsesDecisionClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := new(steppedClock)
 		nodes := startCluster(t, new(mem.Network), 2, func(_ int, c *Config) {

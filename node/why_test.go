@@ -141,8 +141,9 @@ func TestTenantsDoNotShareIDs(t *testing.T) {
 	})
 }
 
-// TestSampledShares: of a large limit only some takes are counted, and callers who take turns get their shares all the same.
-func TestSampledShares(t *testing.T) {
+// TestConsumerSharesAreSampledFairly checks that callers who alternate are reported with their true shares,
+// although only some checks of a large limit are counted.
+func TestConsumerSharesAreSampledFairly(t *testing.T) {
 	explaining(t, "policies: {api: {key: [tenant], limits: [{quota: 65536/day}], consistency: direct}}", func(t *testing.T, nodes []*Node) {
 		key := keyOwnedBy(t, nodes[0], "acme")
 		d := check(t, nodes[0], policy.Request{Policy: "api", Key: key, Cost: 32768})

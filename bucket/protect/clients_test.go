@@ -67,7 +67,7 @@ func TestOneClientHarmsNoOther(t *testing.T) {
 	}
 }
 
-func TestOverloadIsFoundBesideABadClient(t *testing.T) {
+func TestOverloadIsDetectedDespiteBadClient(t *testing.T) {
 	notShort(t)
 	for name, clients := range badClients {
 		s := simulate(web, phase{load: 0.5}, phase{from: 10, load: 2})
@@ -79,7 +79,7 @@ func TestOverloadIsFoundBesideABadClient(t *testing.T) {
 	}
 }
 
-func TestOutageIsFoundBesideABadClient(t *testing.T) {
+func TestOutageIsDetectedDespiteBadClient(t *testing.T) {
 	for name, clients := range badClients {
 		if clients[0].outcome == protect.Succeeded {
 			continue // a backend that answers some calls is not down

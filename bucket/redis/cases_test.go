@@ -602,8 +602,9 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-// TestRefundsBesideOlderNodes: what older nodes take is not noted for refunds, and then what was known before does not count.
-func TestRefundsBesideOlderNodes(t *testing.T) {
+// TestRefundsWithOlderNodes checks that a take by an older node, which records no refund history, invalidates
+// the earlier history.
+func TestRefundsWithOlderNodes(t *testing.T) {
 	s := newStore(t)
 	l := bucket.Limit{Count: 1, Per: time.Second, Burst: 10, Tag: 1}
 	const start = 1_800_000_000_000_000

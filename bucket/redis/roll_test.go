@@ -9,10 +9,10 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// TestLargeWindowBesideEarlierNodes: nodes of the version before keep a sliding window above bucket.MaxLogged as two counters, in the same hash,
-// and write nothing else. Requests that come evenly are counted whoever writes: those at nine tenths of the limit are admitted, and no window has a
-// tenth too much.
-func TestLargeWindowBesideEarlierNodes(t *testing.T) {
+// TestLargeWindowWithOlderNodes shares a sliding window above bucket.MaxLogged with older nodes, which keep it
+// as two counters in the same hash. Evenly spaced requests must be counted whichever node writes: a load of nine
+// tenths of the limit is admitted, and no window exceeds the limit by a tenth.
+func TestLargeWindowWithOlderNodes(t *testing.T) {
 	s := newStore(t)
 	l := bucket.Limit{Algorithm: bucket.SlidingWindow, Count: 5000, Per: 10 * time.Second, Burst: 5000}
 	const cost, begin = 45, 1_800_000_000_000_000

@@ -26,8 +26,9 @@ func applyOne(t rapid.TB, table *Table, key uint64, now bucket.Instant, op cell.
 	return out[0]
 }
 
-// TestCellsAreKept: through sweeps, and copies to tables with other clocks, a key answers as a pair in a variable does.
-func TestCellsAreKept(t *testing.T) {
+// TestCountersMatchModel checks that a counter behaves like a plain cell.Pair across sweeps and copies to tables
+// with other clocks.
+func TestCountersMatchModel(t *testing.T) {
 	times := []time.Duration{0, 1, time.Second, time.Hour - 2, time.Hour - 1, time.Hour, 24 * time.Hour}
 	rapid.Check(t, func(t *rapid.T) {
 		table, now, model := cellTable(t, 1<<20, NewLimits(8)), bucket.Instant(0), cell.Pair{}
@@ -59,8 +60,9 @@ func TestCellsAreKept(t *testing.T) {
 	})
 }
 
-// TestCellsLeaveNothing: whatever kinds of limits a key was used for, its slot, its log and its limits go when it has expired.
-func TestCellsLeaveNothing(t *testing.T) {
+// TestExpiredCountersAreFreed checks that a key's slot, log and limits are freed when it expires, whichever
+// algorithms it was used with.
+func TestExpiredCountersAreFreed(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limits, now := NewLimits(2), bucket.Instant(0)
 		table := cellTable(t, 1<<20, limits)
@@ -77,7 +79,7 @@ func TestCellsLeaveNothing(t *testing.T) {
 	})
 }
 
-func TestCellsAtMemoryBound(t *testing.T) {
+func TestCountersAtMemoryBound(t *testing.T) {
 	table, hit := cellTable(t, 4096, NewLimits(8)), cell.Op{Verb: cell.Count, Amount: 1, Life: time.Second}
 	var out cell.Outcome
 	for key := range uint64(100) {

@@ -63,8 +63,9 @@ func TestDebit(t *testing.T) {
 	}
 }
 
-// A debit counts what is lent as out, and a cut limit leaves a debt beyond the new burst as it is.
-func TestDebitWhileLent(t *testing.T) {
+// TestDebitWhileLeased checks that a debit counts leased tokens as outstanding, and that a lowered limit
+// preserves a debt beyond its new burst.
+func TestDebitWhileLeased(t *testing.T) {
 	l := newLending(t, perSecond(1000, 1000))
 	now := l.heat("b")
 	a := l.borrow("b", 1, now)

@@ -9,8 +9,9 @@ import (
 	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
-// TestForgetWhileLent: what is lent may still be spent, so it counts; what comes back does not.
-func TestForgetWhileLent(t *testing.T) {
+// TestForgetWhileLeased checks that leased tokens still count after Forget, because they may be spent, and that
+// returned tokens do not.
+func TestForgetWhileLeased(t *testing.T) {
 	l := newLending(t, bucket.Limit{Count: 1, Per: time.Hour, Burst: 1000})
 	now := l.heat("b")
 	a := l.borrow("b", 1, now)

@@ -102,8 +102,8 @@ func TestAskerWithoutLeasesMakesNothingHot(t *testing.T) {
 	}
 }
 
-// What is lent is out of the bucket for everybody, however the group is looked at.
-func TestLentIsOutOfTheBucket(t *testing.T) {
+// TestLeasedTokensLeaveTheBucket checks that every way of reading a group excludes its leased tokens.
+func TestLeasedTokensLeaveTheBucket(t *testing.T) {
 	l := newLending(t, perSecond(1000, 1000))
 	now := l.heat("b")
 	a := l.borrow("b", 1, now)
@@ -170,8 +170,9 @@ func TestLateReturnIsIgnored(t *testing.T) {
 	}
 }
 
-// A change of limits finds the tokens that are out: a smaller burst leaves the bucket below zero until they are back.
-func TestLimitsChangeWhileLent(t *testing.T) {
+// TestLimitsChangeWhileLeased checks that a change of limits accounts for outstanding tokens: a smaller burst
+// leaves the bucket negative until they return.
+func TestLimitsChangeWhileLeased(t *testing.T) {
 	l := newLending(t, perSecond(1000, 1000))
 	now := l.heat("b")
 	a := l.borrow("b", 1, now)
@@ -189,8 +190,8 @@ func TestLimitsChangeWhileLent(t *testing.T) {
 	}
 }
 
-// Groups of several limits lend by the group: what is lent is out of each.
-func TestGroupIsLentWhole(t *testing.T) {
+// TestLeaseCoversAllLimits checks that a lease on a group takes its tokens from each of the group's limits.
+func TestLeaseCoversAllLimits(t *testing.T) {
 	l := newLending(t, perSecond(1000, 1000), bucket.Limit{Count: 2000, Per: time.Minute, Burst: 2000})
 	now := l.heat("b")
 	a := l.borrow("b", 1, now)

@@ -200,8 +200,9 @@ func TestEntriesFindNoRoom(t *testing.T) {
 	}
 }
 
-// TestEntriesBesideBuckets: keys that somebody makes up do not keep limits from being set, and what is full again makes room.
-func TestEntriesBesideBuckets(t *testing.T) {
+// TestOverridesFitDespiteKeyFlood checks that a flood of keys does not prevent setting overrides, and that
+// refilled buckets make room.
+func TestOverridesFitDespiteKeyFlood(t *testing.T) {
 	tb, ls := newTable(t, 1, 1<<20)
 	g := intern(t, ls, bucket.Limit{Count: 1, Per: time.Second, Burst: 1})
 	for k := uint64(0); ; k++ {

@@ -47,8 +47,8 @@ func TestRefund(t *testing.T) {
 	}
 }
 
-// TestRefundWhileLent: what is lent is out, and does not come back twice.
-func TestRefundWhileLent(t *testing.T) {
+// TestRefundWhileLeased checks that leased tokens are outstanding, and are not returned twice by a refund.
+func TestRefundWhileLeased(t *testing.T) {
 	l := newLending(t, perSecond(1000, 1000))
 	now := l.heat("b")
 	a := l.borrow("b", 1, now)

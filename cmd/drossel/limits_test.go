@@ -95,8 +95,8 @@ func TestLimitsImportFiles(t *testing.T) {
 	}
 }
 
-// TestOnly: limits that are a map keep the others unless --only is said.
-func TestOnly(t *testing.T) {
+// TestOnlyFlag checks that limits given as a map leave the key's other limits in place, unless --only is set.
+func TestOnlyFlag(t *testing.T) {
 	for _, c := range []struct {
 		keep         bool
 		limits, want string

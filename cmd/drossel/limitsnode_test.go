@@ -100,8 +100,9 @@ func TestLimitsSetOne(t *testing.T) {
 	}
 }
 
-// TestCustomers: a file as people save it is read, and told by line what is doubtful in it.
-func TestCustomers(t *testing.T) {
+// TestImportCustomerFile checks that a file as spreadsheets save it is imported, with a warning for each
+// doubtful line.
+func TestImportCustomerFile(t *testing.T) {
 	const decomposed, composed = "cafe\u0301-5", "caf\u00e9-5"
 	text := "Key;Tier;Rate;Notes\nann;gold;;moved in May\nbob;;7/s;\n;;;\nbob;;9/s;entered twice\n" + decomposed + ";;5/s;\neve;;1.000/s;\nann;gold;;\n"
 	unicodeText := []byte{0xff, 0xfe}

@@ -180,7 +180,7 @@ func envoyServices(b *testing.B) []contender {
 // BenchmarkEnvoy: what Envoy asks, of one descriptor. envoyproxy/ratelimit is one process and its Redis.
 func BenchmarkEnvoy(b *testing.B) { contest{"Envoy's call", awayKeys, 1}.run(b, envoyServices(b)) }
 
-// BenchmarkEnvoyLightLoad is BenchmarkEnvoy at a rate that leaves the cores time.
+// BenchmarkEnvoyLightLoad is BenchmarkEnvoy at a rate that does not saturate the cores.
 func BenchmarkEnvoyLightLoad(b *testing.B) {
 	all := envoyServices(b)
 	for i := range all {

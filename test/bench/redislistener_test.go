@@ -55,7 +55,7 @@ func askScript(tb testing.TB, c *cluster, depth int, words func(key string) []st
 	}}
 }
 
-// BenchmarkRedisListener: a token bucket by EVALSHA, at the door and in redis-server.
+// BenchmarkRedisListener runs a token bucket with EVALSHA against the Redis listener and redis-server.
 func BenchmarkRedisListener(b *testing.B) {
 	for _, size := range []int{1, nodes} {
 		for _, depth := range []int{1, 32} {

@@ -166,8 +166,8 @@ func TestSharedCounterStrategies(t *testing.T) {
 	}
 }
 
-// BenchmarkSharedCounterStrategies takes from one key with 32 callers and with one, in each way and by the owner of the key in another process, in turns:
-// microseconds for each take, from when it begins.
+// BenchmarkSharedCounterStrategies alternates between the strategies and a Drossel owner in another process.
+// It reports the latency in microseconds, with one caller and with 32 callers of one key.
 func BenchmarkSharedCounterStrategies(b *testing.B) {
 	ways := waysOf(startRedis(b))
 	p := newPair(b)

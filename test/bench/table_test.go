@@ -55,9 +55,9 @@ func writeTable() error {
 		return append(regexp.MustCompile(pattern).FindStringSubmatch(text), "", "unknown")[1]
 	}
 	var b strings.Builder
-	b.WriteString("# Drossel beside others\n\n`test/bench/table` writes this page. [README.md](README.md) says what each row measures. The systems take turns, and callers and\n" +
+	b.WriteString("# Drossel compared with other systems\n\n`test/bench/table` writes this page. [README.md](README.md) explains each row. The systems alternate, and callers and\n" +
 		"servers share the cores. Figures are medians of the rounds. A factor above 1 means that Drossel is better.\n\n" +
-		"| work | Drossel | beside | factor | quartiles | rounds |\n|---|---|---|---|---|---|\n")
+		"| work | Drossel | compared with | factor | quartiles | rounds |\n|---|---|---|---|---|---|\n")
 	fmt.Fprintf(&b, "%s\n\nMeasured on %s with %d cores of %s, %s, %s and Redis %s.\n\n", strings.Join(tableRows, "\n"), time.Now().Format(time.DateOnly),
 		runtime.NumCPU(), find(`model name\s*: (.*)`, output("cat", "/proc/cpuinfo")), find(`^(\w+ \d+\.\d+)`, output("uname", "-sr")), runtime.Version(),
 		find(`v=(\S+)`, output("redis-server", "--version")))

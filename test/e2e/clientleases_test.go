@@ -171,9 +171,9 @@ func TestClientIsCutOff(t *testing.T) {
 	}
 }
 
-// TestClientLeasesAtReleases checks the Go client against released nodes. It asks the first release
+// TestClientLeasesWithReleases checks the Go client against released nodes. It asks the first release
 // for no lease, so that node decides every check. Later releases grant leases.
-func TestClientLeasesAtReleases(t *testing.T) {
+func TestClientLeasesWithReleases(t *testing.T) {
 	notShort(t)
 	for _, commit := range release.Commits {
 		t.Run(release.Short(commit), func(t *testing.T) {

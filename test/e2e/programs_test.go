@@ -33,9 +33,9 @@ func call(t *testing.T, in string, program string, args ...string) (out string, 
 	return said.String(), cmd.ProcessState.ExitCode()
 }
 
-// TestPrograms has programs that others wrote ask a cluster of three: what they know of the protocols is not ours. Building them takes
-// minutes, so it is done with -long.
-func TestPrograms(t *testing.T) {
+// TestProgramsOfThirdParties runs third-party clients, which implement the protocols independently, against a
+// cluster of three. Building them takes minutes, so it requires -long.
+func TestProgramsOfThirdParties(t *testing.T) {
 	if !*long {
 		t.Skip("it builds grpcurl, ghz and others: ask for it with -long")
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/drossel-dev/drossel/node"
 )
 
-// TestForgottenStaysForgotten: what was counted of a customer who was forgotten does not come back, neither from the copies when the owners of his keys are
-// lost, nor from the disks when all nodes have ended. After some minutes no disk has it any more.
-func TestForgottenStaysForgotten(t *testing.T) {
+// TestErasedUsageDoesNotReturn checks that an erased customer's usage returns neither from replicas after a
+// failover, nor from disks after a full restart, and that no disk has it a few minutes later.
+func TestErasedUsageDoesNotReturn(t *testing.T) {
 	for _, then := range []string{"the owner is lost", "all nodes leave", "all nodes are killed"} {
 		t.Run(then, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -39,8 +39,8 @@ func TestHarnessDetectsTwoOwners(t *testing.T) {
 	})
 }
 
-// TestEveryAdmissionIsFedOnce counts what callers were given against what the oracle was fed.
-func TestEveryAdmissionIsFedOnce(t *testing.T) {
+// TestOracleSeesEveryAdmissionOnce compares the admissions that callers saw with those that the oracle recorded.
+func TestOracleSeesEveryAdmissionOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := &group{policy: "p", key: "k", limits: []bucket.Limit{{Count: 100, Per: time.Second, Burst: 50}}}
 		c := newCluster(t, setup{

@@ -222,9 +222,10 @@ func TestLeasedReservationOfLostNode(t *testing.T) {
 	})
 }
 
-// TestLeasedReservationsAsOneBucket: where more is asked for than there is, leases that pay for reservations admit no more than one bucket would have that had known the
-// truth, though partitions move and connections are cut: what comes back late must not come back in full.
-func TestLeasedReservationsAsOneBucket(t *testing.T) {
+// TestLeasedReservationsNeverOverAdmit checks that lease-backed reservations under overload admit no more than
+// one bucket with the true costs would, while partitions move and connections break. Tokens that return late
+// must not be refunded in full.
+func TestLeasedReservationsNeverOverAdmit(t *testing.T) {
 	for seed := range fleetSeeds(t) {
 		synctest.Test(t, func(t *testing.T) {
 			limits := []bucket.Limit{

@@ -181,8 +181,9 @@ func TestOwnerAndReplicaReturn(t *testing.T) {
 	})
 }
 
-// TestDisksReturn: two nodes crash, and come back with their disks after the others have admitted more.
-func TestDisksReturn(t *testing.T) {
+// TestMergeFromReturningDisks crashes two nodes, and restarts them with their disks after the others have
+// admitted more.
+func TestMergeFromReturningDisks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newQuotas(t, 2, true)
 		l.crashNow("n4", "n5")
@@ -198,8 +199,9 @@ func TestDisksReturn(t *testing.T) {
 	})
 }
 
-// TestBothSidesCount: in a partition that outlasts Heal both sides admit, and both counts are kept.
-func TestBothSidesCount(t *testing.T) {
+// TestMergeKeepsUsageOfBothSides checks that both sides of a partition that lasts longer than Heal admit
+// requests, and that the usage of both is kept.
+func TestMergeKeepsUsageOfBothSides(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newQuotas(t, 3, true)
 		heal := l.cut("n4", "n5")

@@ -188,9 +188,9 @@ func TestMergeChains(t *testing.T) {
 	}
 }
 
-// TestMergeKnowsRequestIDs: a request is repeated long after the takeover, either while its first owner is
-// still away or after that has returned.
-func TestMergeKnowsRequestIDs(t *testing.T) {
+// TestMergeDeduplicatesRequestIDs repeats a request long after the takeover, both before and after its first
+// owner returns.
+func TestMergeDeduplicatesRequestIDs(t *testing.T) {
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		l := newQuotasAt(t, 8, fiveNodes, func(*node.Config) {})

@@ -10,8 +10,9 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// TestRefundIsDoneOnce: a refund whose answer is lost is not sent again, though there is time for that.
-func TestRefundIsDoneOnce(t *testing.T) {
+// TestRefundIsNotRetried checks that a refund whose answer is lost is not sent again, although its deadline
+// would allow that.
+func TestRefundIsNotRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := &fleetGroup{policy: "p", key: "x", limits: []bucket.Limit{{Count: 1, Per: 24 * time.Hour, Burst: 10}}}
 		f := newFleet(t, 1, []*fleetGroup{g}, nil)

@@ -385,9 +385,10 @@ func TestReservationsSurviveCrashes(t *testing.T) {
 	}
 }
 
-// TestReservationsAsOneBucket: of buckets that refill, and of windows, never more is used than one bucket would have admitted that had known the truth, and what
-// crashes may cost. Policies and limits of keys change meanwhile, for less.
-func TestReservationsAsOneBucket(t *testing.T) {
+// TestReservationsNeverOverAdmit checks that the usage of refilling buckets and of windows never exceeds what
+// one bucket with the true costs would admit, plus the allowance for crashes. Policies and overrides are lowered
+// during the run.
+func TestReservationsNeverOverAdmit(t *testing.T) {
 	for seed := range fleetSeeds(t) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &reserver{fleet: newFleet(t, seed, refillingGroups(), func(c *node.Config) { c.Deadline = 50 * time.Millisecond })}

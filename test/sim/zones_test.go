@@ -156,8 +156,9 @@ func TestZoneLossWithoutZones(t *testing.T) {
 	})
 }
 
-// TestZonesBesideOlderNodes: in a rolling upgrade all nodes name the same heirs, which fetch the replicas.
-func TestZonesBesideOlderNodes(t *testing.T) {
+// TestZonesWithOlderNodes checks that all nodes choose the same successors during a rolling upgrade, and that
+// these fetch the replicas.
+func TestZonesWithOlderNodes(t *testing.T) {
 	machine.SkipRace(t)
 	for _, lost := range [][]string{{"a1"}, {"a1", "a2"}, {"c1"}} {
 		synctest.Test(t, func(t *testing.T) {

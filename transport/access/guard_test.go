@@ -289,8 +289,9 @@ func BenchmarkFind(b *testing.B) {
 	})
 }
 
-// TestWho: who may change something is known by his token and address, with a reason of one plain line.
-func TestWho(t *testing.T) {
+// TestCallerIdentity checks that a caller who may make changes is identified by access token and address, with a
+// reason of one plain line.
+func TestCallerIdentity(t *testing.T) {
 	book := new(Book).With([]Record{record(t, "drossel_admin", Token{Name: "ops", Role: Admin})})
 	g := New(Config{Book: func() *Book { return book }})
 	for _, tt := range []struct {

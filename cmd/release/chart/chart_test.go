@@ -34,8 +34,8 @@ func every(t *testing.T) string {
 	return string(text)
 }
 
-// TestForms: in every form the parts of a release fit each other.
-func TestForms(t *testing.T) {
+// TestObjectsAreConsistent checks that the objects of a release fit together in every deployment mode.
+func TestObjectsAreConsistent(t *testing.T) {
 	all := every(t)
 	for name, values := range map[string]string{
 		"StatefulSet": "", "Deployment": "kind: Deployment", "DaemonSet": "kind: DaemonSet",
