@@ -11,9 +11,11 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func TestLimitsImportReads(t *testing.T) {
+	addr := machine.ClosedAddr(t)
 	for _, c := range []struct{ text, want string }{
 		{"", "no header row with column names: want a header row with some of policy, key"},
 		{"key,teir\n", `unknown column "teir": did you mean "tier"?`},
@@ -36,16 +38,16 @@ func TestLimitsImportReads(t *testing.T) {
 		{"policy,key,tier\napi,\"u1,gold\napi,u2,gold\n", "x.csv:2: extraneous or missing"},
 		{"Customers of 2026\npolicy,key,tier\napi,ann,\n", "x.csv:3: want one of"},
 	} {
-		s := drossel(t, c.text, "limits", "import", "-", "--addr", "127.0.0.1:1")
+		s := drossel(t, c.text, "limits", "import", "-", "--addr", addr)
 		if s.code != cli.ExitNo || !strings.Contains(strings.ReplaceAll(s.errors, "-:", "x.csv:"), c.want) {
 			t.Errorf("%q: %+v, want %s", c.text, s, c.want)
 		}
 	}
-	if s := drossel(t, "policy,key,tier\napi,ann,gold\n", "limits", "import", "-", "--addr", "127.0.0.1:1"); s.code != cli.ExitUnknown {
+	if s := drossel(t, "policy,key,tier\napi,ann,gold\n", "limits", "import", "-", "--addr", addr); s.code != cli.ExitUnknown {
 		t.Errorf("no node: %+v", s)
 	}
 	for _, args := range [][]string{{"--tier", "a", "--rate", "1/s"}, {}, {"--burst", "5"}, {"--unlimited", "--name", "x"}, {"--limits", "[{"}} {
-		if s := drossel(t, "", append([]string{"limits", "set", "api", "ann"}, args...)...); s.code != cli.ExitNo {
+		if s := drossel(t, "", append([]string{"limits", "set", "api", "ann", "--addr", addr}, args...)...); s.code != cli.ExitNo {
 			t.Errorf("%v: %+v", args, s)
 		}
 	}
