@@ -220,7 +220,7 @@ func TestConcurrentClaimsGetDistinctSlots(t *testing.T) {
 	}
 }
 
-// TestSlowowner: an answer counts, however late it comes, unless something else was said meanwhile.
+// TestSlowOwner: an answer counts, however late it comes, unless something else was said meanwhile.
 func TestSlowOwner(t *testing.T) {
 	o := newOwner(t)
 	o.takes = 3 * retryAfter
