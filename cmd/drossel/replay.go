@@ -17,13 +17,14 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/cmd/internal/replay"
 	"github.com/drossel-dev/drossel/cmd/internal/weblog"
+	"github.com/drossel-dev/drossel/transport/headers"
 )
 
 // replayFlags holds the flags of drossel replay.
 type replayFlags struct {
 	rate, burst, policyFile, use string
 	format, client               string
-	key                          []string
+	key, trustedNetworks         []string
 	nodes, top                   int
 	asJSON                       bool
 	page                         replayPageFlags
@@ -66,7 +67,9 @@ Keys can use these attributes: ` + strings.Join(weblog.AttributeNames(), ", ") +
 		"`NAME` of the log's format, or its format string: "+strings.Join(weblog.FormatNames(), ", "))
 	flags.StringVar(&f.client, "client", "auto",
 		"`SOURCE` of the client address if the log has X-Forwarded-For: peer, forwarded, or auto (forwarded if "+
-			"the peer's address is private)")
+			"the peer is in --trusted-networks)")
+	flags.StringSliceVar(&f.trustedNetworks, "trusted-networks", nil,
+		"`NETWORKS` of your proxies and your CDN, such as private,198.51.100.0/24 (default: private networks)")
 	flags.IntVar(&f.nodes, "nodes", 3,
 		"`NUMBER` of nodes, which does not affect the result; one is used if several policies or shadow limits "+
 			"apply")
@@ -210,7 +213,13 @@ func play(ctx context.Context, log *weblog.Log, set *policy.Set, opt replay.Opti
 }
 
 func (f *replayFlags) open(cmd *cobra.Command, files []string) (*weblog.Log, error) {
-	log, err := weblog.Open(files, cmd.InOrStdin(), weblog.Options{Format: f.format, Client: weblog.Client(f.client)})
+	trusted, err := headers.ParseNetworks(f.trustedNetworks)
+	if err != nil {
+		return nil, fmt.Errorf("--trusted-networks: %w", err)
+	}
+	log, err := weblog.Open(files, cmd.InOrStdin(), weblog.Options{
+		Format: f.format, Client: weblog.Client(f.client), TrustedNetworks: trusted,
+	})
 	switch {
 	case errors.Is(err, weblog.ErrFormat):
 		return nil, fmt.Errorf("--format: %w", err)

@@ -62,25 +62,25 @@ func (r *Reader) Next() (line []byte, long bool, err error) {
 		return nil, false, r.wrapError(err)
 	}
 	r.number++
-	line = bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
+	line = bytes.TrimSuffix(line, []byte("\n"))
 	line = bytes.TrimPrefix(line, []byte("\ufeff")) // each concatenated file may have a BOM
 	return line, len(line) > Max, nil
 }
 
 // init allocates the buffers and detects UTF-16 by its byte order mark.
 func (r *Reader) init() error {
-	const lineEnding = 2
 	r.decompressor = newDecompressor(r.source)
-	text := bufio.NewReaderSize(r.decompressor, Max+lineEnding)
-	bom, err := text.Peek(2)
+	raw := bufio.NewReaderSize(r.decompressor, 16)
+	bom, err := raw.Peek(2)
 	if err != nil && err != io.EOF {
 		return err
 	}
+	var text io.Reader = raw
 	if bytes.Equal(bom, []byte{0xff, 0xfe}) || bytes.Equal(bom, []byte{0xfe, 0xff}) {
 		decoder := unicode.UTF16(unicode.BigEndian, unicode.ExpectBOM).NewDecoder()
-		text = bufio.NewReaderSize(transform.NewReader(text, decoder), Max+lineEnding)
+		text = transform.NewReader(raw, decoder)
 	}
-	r.text = text
+	r.text = bufio.NewReaderSize(&newlineReader{r: text}, Max+len("\n"))
 	return nil
 }
 

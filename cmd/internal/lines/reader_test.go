@@ -80,6 +80,7 @@ func TestReader(t *testing.T) {
 		"empty":                      {"", nil},
 		"no ending":                  {"a\nb", both},
 		"CRLF":                       {"a\r\nb\r\n", both},
+		"CR":                         {"a\rb\r", both},
 		"blank lines":                {"\n\r\n", []string{"", ""}},
 		"marked as UTF-8":            {"\ufeffa\nb\n", both},
 		"two marked files":           {"\ufeffa\n\ufeffb\n", both},

@@ -148,6 +148,9 @@ func (r *Report) writeSource(b *strings.Builder, width int) {
 	if n := r.Log.Forwarded; n > 0 {
 		row("client", "by X-Forwarded-For (requests: %d)", n)
 	}
+	if n := r.Log.Chained; n > r.Log.Entries/2 {
+		row("client", "maybe a CDN's addresses (requests: %d); see --trusted-networks", n)
+	}
 	if n := r.Log.Unused; n > 0 {
 		row("client", "by connection, not X-Forwarded-For (requests: %d); see --client", n)
 	}

@@ -3,6 +3,7 @@ package weblog
 import (
 	"errors"
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -11,8 +12,8 @@ import (
 type Client string
 
 const (
-	// Auto uses the header only if the peer has a private address, and so is probably a proxy. From
-	// any other peer, the header could be forged.
+	// Auto uses the header only if the peer is a trusted proxy. From any other peer, the header could
+	// be forged.
 	Auto Client = "auto"
 	// Peer uses the peer address.
 	Peer Client = "peer"
@@ -37,38 +38,50 @@ type origin int
 const (
 	fromPeer     origin = iota
 	fromHeader          // a forwarding header
-	headerUnused        // the peer; a header was ignored because the peer is public
+	fromChain           // a forwarding header with further addresses before it, so possibly a CDN
+	headerUnused        // the peer; a header was ignored because the peer is not trusted
 	fromPrivate         // a private peer without a header, possibly a proxy
 	numOrigins
 )
 
-// setClient sets s.IP to the client address that mode selects, and returns its origin.
-func (s *record) setClient(mode Client) origin {
+// A clientRule determines the client addresses of a log.
+type clientRule struct {
+	mode    Client
+	proxies []netip.Prefix // nil for all private networks
+}
+
+// setClient sets s.IP to the client address that rule selects, and returns its origin.
+func (s *record) setClient(rule clientRule) origin {
+	if i := strings.LastIndexByte(s.peer, ','); i >= 0 { // the header is logged in place of the peer
+		s.forwarded, s.peer = s.peer, strings.TrimSpace(s.peer[i+1:])
+	}
 	s.IP = bareAddress(s.peer)
-	if mode == Peer && s.peer != "" {
+	if rule.mode == Peer && s.peer != "" {
 		return fromPeer
 	}
 	if s.forwarded == "" {
-		if s.IP != "" && isProxy(s.IP) {
+		if s.IP != "" && (clientRule{}).isProxy(s.IP) {
 			return fromPrivate
 		}
 		return fromPeer
 	}
-	client := forwardedFor(s.forwarded)
+	client, more := rule.forwardedFor(s.forwarded)
 	switch {
-	case client == "" || client == s.IP:
+	case client == "" || client == s.IP && !more:
 		return fromPeer
-	case mode == Auto && !isProxy(s.IP):
+	case client != s.IP && rule.mode == Auto && !rule.isProxy(s.IP):
 		return headerUnused
 	}
-	s.IP = client
+	if s.IP = client; more {
+		return fromChain
+	}
 	return fromHeader
 }
 
-// forwardedFor returns the client in an X-Forwarded-For list. Each proxy appends its peer, so the
-// client is the last public address, or the first address if all are private. Invalid elements are
-// skipped.
-func forwardedFor(list string) (client string) {
+// forwardedFor returns the client in an X-Forwarded-For list, and reports whether further elements
+// precede it. Each proxy appends its peer, so the client is the last address that is not a trusted
+// proxy, or the first address if all are. Invalid elements are skipped.
+func (rule clientRule) forwardedFor(list string) (client string, more bool) {
 	for list != "" {
 		rest, last := "", list
 		if i := strings.LastIndexByte(list, ','); i >= 0 {
@@ -80,22 +93,28 @@ func forwardedFor(list string) (client string) {
 		if err != nil {
 			continue
 		}
-		client = last
-		if !isPrivate(addr) {
-			return client
+		if client = last; !rule.trusts(addr) {
+			return client, list != ""
 		}
 	}
-	return client
+	return client, false
 }
 
-// isProxy reports whether peer is probably a proxy on the local network: a private address or a
-// Unix socket.
-func isProxy(peer string) bool {
+// isProxy reports whether peer is a trusted address or a Unix socket.
+func (rule clientRule) isProxy(peer string) bool {
 	addr, err := netip.ParseAddr(peer)
 	if err != nil {
 		return peer == "" || strings.HasPrefix(peer, "unix:") || peer == "@"
 	}
-	return isPrivate(addr)
+	return rule.trusts(addr)
+}
+
+func (rule clientRule) trusts(addr netip.Addr) bool {
+	if rule.proxies == nil {
+		return isPrivate(addr)
+	}
+	addr = addr.Unmap().WithZone("")
+	return slices.ContainsFunc(rule.proxies, func(network netip.Prefix) bool { return network.Contains(addr) })
 }
 
 // sharedAddressSpace is the carrier-grade NAT range of RFC 6598, which load balancers also use.
@@ -135,12 +154,16 @@ func isAddress(s string) bool {
 	return err == nil
 }
 
-// isAddressList reports whether s is a comma-separated list of IP addresses.
+// isAddressList reports whether s is a comma-separated list of IP addresses. Proxies may add ports,
+// and write "unknown" for an address that they hide.
 func isAddressList(s string) bool {
+	found := false
 	for part := range strings.SplitSeq(s, ",") {
-		if !isAddress(strings.TrimSpace(part)) {
+		if part = strings.TrimSpace(part); isAddress(part) || strings.Contains(s, ",") && isAddress(bareAddress(part)) {
+			found = true
+		} else if part != "unknown" {
 			return false
 		}
 	}
-	return s != ""
+	return found
 }

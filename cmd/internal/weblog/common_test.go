@@ -19,7 +19,7 @@ func parseLine(line string) (Entry, error) {
 	if err != nil {
 		return Entry{}, err
 	}
-	s.setClient(Auto)
+	s.setClient(clientRule{mode: Auto})
 	return s.Entry, nil
 }
 

@@ -40,7 +40,8 @@ var fieldNames = [numFieldKinds]string{
 		clientipaddress calleripaddress ipaddress reqremoteaddress ip client remote propertiesclientip`,
 	fieldForwarded: `xforwardedfor httpxforwardedfor requestheadersxforwardedfor requestxforwardedfor csxforwardedfor
 		proxyaddxforwardedfor forwardedfor httpcfconnectingip cfconnectingip httptrueclientip trueclientip
-		httpxrealip xrealip requestheadersxrealip requestxrealip reqheadersxforwardedfor`,
+		httpxrealip xrealip requestheadersxrealip requestxrealip reqheadersxforwardedfor
+		requestheaderscfconnectingip requestheaderstrueclientip`,
 	fieldTime: `startutc timeiso8601 msec timelocal starttime requesttimeepoch edgestarttimestamp ts timestamp time datetime
 		eventtime startlocal timegenerated startedat requesttime`,
 	fieldDate:    `date`,
@@ -54,7 +55,7 @@ var fieldNames = [numFieldKinds]string{
 	fieldProto: `proto requestproto protocol serverprotocol requestprotocol csprotocolversion csversion httpversion
 		clientrequestprotocol httprequestprotocol`,
 	fieldHost: `xhostheader requesthost host httphost authority requestauthority cshost vhost virtualhost servername
-		domainname domain urldomain clientrequesthost propertieshost reqheadershost`,
+		domainname domain urldomain clientrequesthost propertieshost reqheadershost requestheadershost`,
 	fieldStatus: `status statuscode responsecode scstatus downstreamstatus responsestatus responsestatuscode httpstatus
 		httpstatuscode httpresponsestatuscode httprequeststatus edgeresponsestatus propertieshttpstatus resstatuscode`,
 	fieldBytes: `bodybytessent bytessent size scbytes downstreamcontentsize responsesize httpresponsebodybytes
@@ -63,7 +64,8 @@ var fieldNames = [numFieldKinds]string{
 		httprequestreferer clientrequestreferer`,
 	fieldAgent: `httpuseragent useragent csuseragent requestheadersuseragent requestuseragent useragentoriginal
 		httprequestuseragent clientrequestuseragent agent propertiesuseragent reqheadersuseragent`,
-	fieldUser:   `remoteuser userid user username clientusername csusername requestremoteuser authuser`,
+	fieldUser: `remoteuser userid user username clientusername csusername requestremoteuser authuser
+		consumerusername consumercustomid consumerid`,
 	fieldLogger: `logger`,
 }
 

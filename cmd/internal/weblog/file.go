@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/drossel-dev/drossel/cmd/internal/lines"
 )
@@ -26,20 +27,22 @@ type file struct {
 	source io.Reader
 	opened *os.File // the source, if this file must close it
 	spool  *spool   // copy of the input, if the source cannot be read twice
-	client Client
+	client clientRule
 
 	first, last int // range of lines to read; last is 0 for all
 
 	lines    *lines.Reader
 	detector *detector
+	parts    []string // the unread parts of a line with several requests
 
 	entries, skipped int64
+	errorEntries     int64             // lines that are left out because they repeat a request
 	origins          [numOrigins]int64 // entries by the origin of their address
 	bad              []BadLine         // the first few lines that could not be parsed
 }
 
 // openFile opens the named file, or uses stdin if name is "-".
-func openFile(name string, stdin io.Reader, formats []format, client Client) (*file, error) {
+func openFile(name string, stdin io.Reader, formats []format, client clientRule) (*file, error) {
 	f := &file{name: name, source: stdin, client: client}
 	regular := false
 	if name == "-" {
@@ -86,37 +89,60 @@ func (f *file) rewind() bool {
 // next returns the next request, or io.EOF.
 func (f *file) next() (request, error) {
 	for {
-		line, long, err := f.lines.Next()
-		if err == io.EOF || err == nil && f.last > 0 && f.lines.Number() > f.last {
-			f.close() // there may be thousands of others
-			return request{}, io.EOF
-		}
+		line, isPart, err := f.nextLine()
 		if err != nil {
-			return request{}, fmt.Errorf("access log %s: %w", f.name, err)
+			return request{}, err
 		}
-		if f.lines.Number() < f.first {
-			if bytes.HasPrefix(line, []byte("#")) { // a W3C directive applies to the lines after it
-				f.detector.read(string(line), new(record))
+		if strings.TrimSpace(line) == "" {
+			continue
+		}
+		if f.detector.layers.cut(line); !isPart {
+			if f.parts = f.detector.layers.split(); f.parts != nil {
+				continue
 			}
-			continue
-		}
-		if long {
-			f.skip(fmt.Sprintf("longer than %d bytes", lines.Max), line)
-			continue
-		}
-		if len(bytes.TrimSpace(line)) == 0 {
-			continue
 		}
 		s := new(record)
-		switch err := f.detector.read(string(line), s); err {
+		switch err := f.detector.parse(s); err {
 		case nil:
 			f.origins[s.setClient(f.client)]++
 			f.entries++
 			s.File, s.Line = f.label, f.lines.Number()
 			return request{&s.Entry, len(line)}, nil
 		case errNoRequest:
+		case errErrorEntry:
+			f.errorEntries++
 		default:
-			f.skip(err.Error(), line)
+			f.skip(err.Error(), []byte(line))
+		}
+	}
+}
+
+// nextLine returns the next part of the current line, or else the next line within f's range.
+func (f *file) nextLine() (text string, isPart bool, err error) {
+	if len(f.parts) > 0 {
+		text, f.parts = f.parts[0], f.parts[1:]
+		return text, true, nil
+	}
+	for {
+		line, long, err := f.lines.Next()
+		switch {
+		case err == io.EOF || err == nil && f.last > 0 && f.lines.Number() > f.last:
+			if f.entries == 0 && f.errorEntries > 0 { // they repeat nothing
+				f.skip(errErrorEntry.Error(), nil)
+				f.skipped, f.errorEntries = f.skipped+f.errorEntries-1, 0
+			}
+			f.close() // there may be thousands of others
+			return "", false, io.EOF
+		case err != nil:
+			return "", false, fmt.Errorf("access log %s: %w", f.name, err)
+		case f.lines.Number() < f.first:
+			if bytes.HasPrefix(line, []byte("#")) { // a W3C directive applies to the lines after it
+				f.detector.read(string(line), new(record))
+			}
+		case long:
+			f.skip(fmt.Sprintf("longer than %d bytes", lines.Max), line)
+		default:
+			return string(line), false, nil
 		}
 	}
 }

@@ -100,17 +100,25 @@ func newDetector(formats []format) *detector {
 	return r
 }
 
-// read parses line into s. An error other than errNoRequest explains why the line could not be
-// parsed, preferably in terms of the previous line's format.
+// read parses line into s.
 func (r *detector) read(line string, s *record) error {
 	r.layers.cut(line)
+	return r.parse(s)
+}
+
+// parse parses the line in r.layers into s. An error for which isValidLine is false explains why the
+// line could not be parsed, preferably in terms of the previous line's format.
+func (r *detector) parse(s *record) error {
+	if isJoined(r.layers.text[r.layers.n]) {
+		return errJoined
+	}
 	reason := errUnknown
 	if isOtherLayout(r.layers.text[r.layers.n]) {
 		reason = errLayout
 	}
 	if r.last >= 0 && r.prefixes == r.layers.n {
 		err := r.try(r.last, r.depth, s)
-		if err == nil || err == errNoRequest {
+		if isValidLine(err) {
 			return err
 		}
 		reason = err
@@ -120,7 +128,7 @@ func (r *detector) read(line string, s *record) error {
 	for depth := r.layers.n; depth >= 0; depth-- {
 		for i := range r.parsers {
 			err := r.try(i, depth, s)
-			if err == nil || err == errNoRequest {
+			if isValidLine(err) {
 				r.last, r.prefixes, r.depth = i, r.layers.n, depth
 				return err
 			}
@@ -181,6 +189,9 @@ type record struct {
 // errNoRequest is returned by a parser for a valid line that is not a request, such as a W3C
 // directive.
 var errNoRequest = errors.New("no request")
+
+// isValidLine reports whether a parser has recognized its line.
+func isValidLine(err error) bool { return err == nil || err == errNoRequest || err == errErrorEntry }
 
 // A parser parses a line into an empty record. It may keep state from earlier lines of the same
 // file.

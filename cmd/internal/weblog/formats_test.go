@@ -126,7 +126,7 @@ func readLines(t *testing.T, formats []format, lines string) (Entry, string, err
 			break
 		}
 	}
-	s.setClient(Auto)
+	s.setClient(clientRule{mode: Auto})
 	return s.Entry, strings.Join(r.titles(), "; "), err
 }
 
@@ -245,8 +245,8 @@ func TestMixedFormats(t *testing.T) {
 func TestCaddyErrorLinesAreSkipped(t *testing.T) {
 	_, _, err := readLines(t, formats, `{"level":"error","ts":1798099200.1,"logger":"http.log.error.log0","msg":"dial tcp","request":{"remote_ip":"203.0.113.7",`+
 		`"method":"GET","uri":"/"},"status":502}`)
-	if err != errNoRequest {
-		t.Errorf("error %v, want errNoRequest", err)
+	if err != errErrorEntry {
+		t.Errorf("error %v, want errErrorEntry", err)
 	}
 }
 
@@ -282,11 +282,12 @@ func TestSetClient(t *testing.T) {
 		{"10.0.0.2", "192.0.2.66, 203.0.113.7, 10.0.0.9", "203.0.113.7", "10.0.0.2", "203.0.113.7"}, // the first is hearsay
 		{"10.0.0.2", "10.5.6.7, 10.0.0.9", "10.5.6.7", "10.0.0.2", "10.5.6.7"},
 		{"10.0.0.2", "203.0.113.7:4711, unknown", "203.0.113.7", "10.0.0.2", "203.0.113.7"},
+		{"203.0.113.7,10.0.0.2", "", "203.0.113.7", "10.0.0.2", "203.0.113.7"},
 		{"10.0.0.2", "nonsense", "10.0.0.2", "10.0.0.2", "10.0.0.2"},
 	} {
 		for by, want := range map[Client]string{Auto: test.auto, Peer: test.onPeer, Forwarded: test.onAlways} {
 			s := record{peer: test.peer, forwarded: test.forwarded}
-			if s.setClient(by); s.IP != want {
+			if s.setClient(clientRule{mode: by}); s.IP != want {
 				t.Errorf("%s of %q and %q is %q, want %q", by, test.peer, test.forwarded, s.IP, want)
 			}
 		}

@@ -9,8 +9,9 @@ import (
 )
 
 var (
-	errJSON      = errors.New("not a JSON object")
-	errOtherJSON = errors.New("JSON in a different log format")
+	errJSON       = errors.New("not a JSON object")
+	errErrorEntry = errors.New("only entries of Caddy's error log: enable its access log with the directive log")
+	errOtherJSON  = errors.New("JSON in a different log format")
 )
 
 // errLayout is the error for JSON that is pretty-printed or is a single array.
@@ -44,7 +45,7 @@ func jsonParser(marker string) parser {
 		var v values
 		v.setObject(nil, gjson.Parse(line))
 		if strings.HasPrefix(v.text[fieldLogger], "http.log.error") {
-			return errNoRequest
+			return errErrorEntry
 		}
 		return v.fill(s)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net/netip"
 	"os"
 	"slices"
 	"time"
@@ -16,6 +17,8 @@ type Options struct {
 	Format string
 	// Client selects the client address if a line has two. The default is Auto.
 	Client Client
+	// TrustedNetworks are those of proxies. The default is all private networks.
+	TrustedNetworks []netip.Prefix
 }
 
 // A Log reads the requests of one or more files in chronological order.
@@ -49,8 +52,11 @@ type Summary struct {
 	// Late counts requests that came too late to be put in order.
 	Late int64
 	// Forwarded counts requests whose client address came from a header such as X-Forwarded-For.
-	// Unused counts requests whose header was ignored because the peer has a public address.
+	// Unused counts requests whose header was ignored because the peer is not a trusted proxy.
 	Forwarded, Unused int64
+	// Chained counts requests whose header has further addresses before the chosen one, which may
+	// therefore belong to a CDN.
+	Chained int64
 	// Private counts requests from private addresses without such a header. These addresses may
 	// belong to proxies.
 	Private int64
@@ -98,7 +104,7 @@ func Open(names []string, stdin io.Reader, opt Options) (*Log, error) {
 	}
 	l := &Log{}
 	for _, name := range names {
-		f, err := openFile(name, stdin, formats, opt.Client)
+		f, err := openFile(name, stdin, formats, clientRule{opt.Client, opt.TrustedNetworks})
 		if err != nil {
 			l.Close()
 			return nil, err
@@ -150,7 +156,8 @@ func (l *Log) Summary() Summary {
 		sum.add(FileSummary{Name: f.name, Formats: f.detector.titles(), Entries: f.entries, Skipped: f.skipped})
 		sum.Entries += f.entries
 		sum.Skipped += f.skipped
-		sum.Forwarded += f.origins[fromHeader]
+		sum.Forwarded += f.origins[fromHeader] + f.origins[fromChain]
+		sum.Chained += f.origins[fromChain]
 		sum.Unused += f.origins[headerUnused]
 		sum.Private += f.origins[fromPrivate]
 		sum.Bad = append(sum.Bad, f.bad[:min(len(f.bad), maxBadLines-len(sum.Bad))]...)

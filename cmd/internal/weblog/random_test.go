@@ -88,7 +88,7 @@ func TestRandomRequests(t *testing.T) {
 			}
 			var s record
 			err := r.read(line, &s)
-			s.setClient(Auto)
+			s.setClient(clientRule{mode: Auto})
 			switch format { // what these formats don't have
 			case "combined", "main":
 				want.Host = ""
@@ -130,7 +130,7 @@ func FuzzLine(f *testing.F) {
 				continue
 			}
 			read++
-			s.setClient(Auto)
+			s.setClient(clientRule{mode: Auto})
 			if s.At.Location() != time.UTC || s.At.UnixNano() < 0 || s.Status < 0 || s.Status > 999 || s.Bytes < 0 || strings.Contains(s.Path, "?") {
 				t.Errorf("%q is read as %+v", line, s.Entry)
 			}

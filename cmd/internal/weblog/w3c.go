@@ -37,6 +37,9 @@ func (w *w3c) parse(line string, s *record) error {
 			v.set(ref, field)
 		}
 	}
+	if strings.Count(line, " ")+strings.Count(line, "\t")+2 >= len(w.fields) && line != "" && len(w.fields) > 3 {
+		return errJoined // enough is left for another line
+	}
 	if v.text[fieldDate] == "" {
 		v.text[fieldDate] = w.date
 	}
