@@ -16,8 +16,9 @@ const (
 	slotLife = 3 * time.Second
 )
 
-// slots bounds the clients that hold leases through this node. Each gets a share of its key and costs
-// the owner memory. A client without a slot asks for each check, and is denied nothing.
+// slots bounds the clients that hold leases through this node, because each gets a share of its key
+// and costs the owner memory. A client without a slot sends each check to a node, so it is not
+// denied for lack of one.
 //
 // The zero value is ready for use, and safe for concurrent use.
 type slots struct {

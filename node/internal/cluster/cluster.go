@@ -34,7 +34,8 @@ type Config struct {
 
 	// The remaining fields are zero in a process without peers.
 
-	// Deadline bounds how long a check waits for an owner, and StrictDeadline how long it waits for Redis.
+	// Deadline bounds how long a check waits for an owner, and StrictDeadline how long it waits for
+	// Redis.
 	Deadline, StrictDeadline time.Duration
 	// Dial connects to a peer.
 	Dial func(ctx context.Context, addr string) (transport.Peer, error)
@@ -120,8 +121,8 @@ func (c *Cluster) RequestNumber(id string) uint64 {
 // PartitionOf returns the partition of a bucket.
 func (c *Cluster) PartitionOf(id bucket.ID) int { return c.partitioner.Partition(id.Bytes()) }
 
-// Sibling returns another ID in the partition of id: always the same for one tag. It tries about as many IDs
-// as there are partitions.
+// Sibling returns another ID in the partition of id: always the same for one tag. It tries about as
+// many IDs as there are partitions.
 func (c *Cluster) Sibling(id bucket.ID, tag uint64) bucket.ID {
 	part := c.PartitionOf(id)
 	for id.Lo ^= tag; ; {

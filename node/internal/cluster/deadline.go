@@ -10,9 +10,9 @@ const (
 	// DefaultDeadline outlasts the pauses of a process with a CPU limit, and one TCP retransmission.
 	DefaultDeadline = 250 * time.Millisecond
 
-	// A check ends callerMargin before the caller's own deadline, which leaves time for the way there
-	// and back: Envoy's timeout of 20 ms runs from before the call is sent. Where that would leave less
-	// than quickAnswer, the margin shrinks.
+	// A check ends callerMargin before the caller's own deadline, which leaves time for the round
+	// trip to the caller: Envoy's timeout of 20 ms starts before the call is sent. Where that would
+	// leave less than quickAnswer, the margin shrinks.
 	callerMargin = 8 * time.Millisecond
 	// MinCallerMargin is the margin of callers with very little time.
 	MinCallerMargin = 3 * time.Millisecond
@@ -48,22 +48,22 @@ func (c *Cluster) within(ctx context.Context, limit time.Duration) (until time.D
 // LookupTimeout returns how long a check may wait for something that it has to read from the owner of
 // a partition before it can be decided. It is 0 if that owner is known to be down.
 func (c *Cluster) LookupTimeout(ctx context.Context, partition int) time.Duration {
-	if !c.isPatient() && c.View().IsDown(partition) {
+	if !c.prefersExact() && c.View().IsDown(partition) {
 		return 0
 	}
 	until, _ := c.Until(ctx)
 	return until - c.Elapsed()
 }
 
-// isPatient reports whether the deadline was raised above the default, which asks for exact answers
-// rather than quick ones.
-func (c *Cluster) isPatient() bool { return c.Deadline > DefaultDeadline }
+// prefersExact reports whether the deadline was raised above the default, which asks for exact
+// answers rather than quick ones.
+func (c *Cluster) prefersExact() bool { return c.Deadline > DefaultDeadline }
 
 // OwnerReserve returns the time to set aside for asking an owner after a wait for something else, such
 // as Redis or a queue. The default deadline allows for rare pauses, so reserving all of it would cut
 // every such wait short.
 func (c *Cluster) OwnerReserve() time.Duration {
-	if c.isPatient() {
+	if c.prefersExact() {
 		return c.Deadline
 	}
 	return min(c.Deadline, quickAnswer)

@@ -27,7 +27,7 @@ const (
 
 // String completes a sentence about the node, for error messages.
 func (s Stage) String() string {
-	return [...]string{"has not started", "runs", "is leaving", "has ended"}[s]
+	return [...]string{"has not started", "is already running", "is leaving", "has ended"}[s]
 }
 
 type lifecycle struct {
@@ -79,10 +79,10 @@ func (c *Cluster) StartTasks() {
 }
 
 // Stop moves to Closed and cancels Life. It returns the previous stage.
-func (c *Cluster) Stop() (was Stage) {
-	was = Stage(c.stage.Swap(int32(Closed)))
+func (c *Cluster) Stop() (previous Stage) {
+	previous = Stage(c.stage.Swap(int32(Closed)))
 	c.cancel()
-	return was
+	return previous
 }
 
 // Wait returns when all registered goroutines have returned.

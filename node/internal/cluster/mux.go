@@ -40,7 +40,7 @@ func (m *Mux) Answer(from transport.Hello, method transport.Method, body []byte)
 // maxSlowCalls bounds the concurrent slow calls of one peer, and so the memory that they hold.
 const maxSlowCalls = 64
 
-var errBusy = errors.New("too many calls wait for the disk, or for other nodes")
+var errBusy = errors.New("too many calls are waiting for the disk or for other nodes")
 
 // ServeCalls answers the calls of a peer until its stream ends.
 func (m *Mux) ServeCalls(from transport.Hello, s transport.Stream) error {

@@ -79,7 +79,7 @@ func (c *Cluster) OwnerExpected(v *View, partition int, until time.Duration) boo
 		return false
 	case v.Owns(partition) || v.Route != nil && v.Route[partition].HandingOff: // it is moving
 		return true
-	case !c.isPatient() && v.IsDown(partition): // a takeover would outlast the deadline
+	case !c.prefersExact() && v.IsDown(partition): // a takeover would outlast the deadline
 		return false
 	}
 	return left >= min(takeoverWait, c.ownership.TakeoverTime(len(v.Members)))

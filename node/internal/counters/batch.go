@@ -24,7 +24,7 @@ const (
 )
 
 var (
-	errNoOwner = fmt.Errorf("%w: the owner of the key does not answer, or is of an earlier version: see drossel members",
+	errNoOwner = fmt.Errorf("%w: the owner of the key does not answer, or runs an older version: see drossel members",
 		policy.ErrUnavailable)
 	errRange = fmt.Errorf("%w: a number is out of range", policy.ErrInvalid)
 )

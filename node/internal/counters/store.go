@@ -78,8 +78,8 @@ type deleted struct {
 // Delete implements node.Node.DeleteCells.
 func (s *Store) Delete(ctx context.Context, db uint8, prefix string) (keys int64, err error) {
 	if strings.ContainsAny(prefix, ":/") {
-		return 0, fmt.Errorf("%w: keys can be reset only by all that is before their first : or /, and not by %.100q: "+
-			"use a prefix without these", policy.ErrInvalid, prefix)
+		return 0, fmt.Errorf("%w: keys can be reset only by the part before their first : or /, not by %.100q: "+
+			"use a prefix without these characters", policy.ErrInvalid, prefix)
 	}
 	if err := s.cl.Accepts(ctx); err != nil {
 		return 0, err
@@ -93,7 +93,7 @@ func (s *Store) Delete(ctx context.Context, db uint8, prefix string) (keys int64
 		}
 	}
 	if len(done) < s.cl.Partitions {
-		return keys, fmt.Errorf("%w: some keys were not reset, because their owner changes or does not answer: try again",
+		return keys, fmt.Errorf("%w: some keys were not reset, because their owner is changing or does not answer: try again",
 			policy.ErrUnavailable)
 	}
 	return keys, nil

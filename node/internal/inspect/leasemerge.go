@@ -107,8 +107,8 @@ func renewalRates(before, now []leaseReply) map[groupKey]float64 {
 		for _, g := range r.report.Granted {
 			key := groupKey{g.ID, r.member}
 			// The count falls if the group cooled down in between, or the owner restarted.
-			if was, ok := first[key]; ok && g.Renewals >= was.renewals && r.report.Uptime > was.uptime {
-				rates[key] = float64(g.Renewals-was.renewals) / (r.report.Uptime - was.uptime).Seconds()
+			if old, ok := first[key]; ok && g.Renewals >= old.renewals && r.report.Uptime > old.uptime {
+				rates[key] = float64(g.Renewals-old.renewals) / (r.report.Uptime - old.uptime).Seconds()
 			}
 		}
 	}

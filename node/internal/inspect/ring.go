@@ -167,7 +167,8 @@ func (r *Ring) heirs(ids []string, zones ownership.Zones) []string {
 }
 
 func (r *Ring) logFailure(err error) {
-	r.Cluster.Log.Error("failover successors could not be computed; this is a bug in Drossel: please report it", "error", err)
+	r.Cluster.Log.Error("failover successors could not be computed; this is a bug in Drossel: please report it",
+		"error", err)
 }
 
 // successorsOf returns, for each partition, the index of the member that would take it over if its owner

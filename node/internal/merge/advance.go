@@ -10,7 +10,7 @@ import (
 	"github.com/drossel-dev/drossel/node/ownership"
 )
 
-// diskLag is how much later than it arose a state may be written.
+// diskLag is how long after a change its state may be written to disk.
 const diskLag = time.Second
 
 // A state is a partition as it was before a takeover.
@@ -33,8 +33,8 @@ type round struct {
 	err   error
 }
 
-// advance merges what other nodes have answered into a partition, unless that has moved or its forks have
-// changed. Then they are asked again.
+// advance merges the answers of other nodes into a partition. If the partition has moved or its
+// forks have changed meanwhile, it does nothing, and the nodes are asked again.
 func (m *Merger) advance(part int, answers []answer) {
 	p := &m.parts[part]
 	p.gate.Lock()
@@ -101,7 +101,8 @@ func compareCopies(a, b ownership.Copy) int {
 	return 0
 }
 
-// addDisks advances a fork by batches that are newer than its base. They have only the groups that changed.
+// addDisks advances a fork by disk batches that are newer than its base. These hold only the groups
+// that changed.
 func (r *round) addDisks(f *fork, disks DiskState) {
 	if disks.asOf().IsZero() {
 		return
@@ -122,8 +123,9 @@ func (r *round) addDisks(f *fork, disks DiskState) {
 	r.replace(f, s)
 }
 
-// replace makes s the base of a fork. The forks of s replace the earlier ones, because they say what s
-// includes. So what those have added is taken back, or is found in s, and is never counted twice.
+// replace makes s the base of a fork. The forks of s replace the earlier forks, because they record
+// what s includes. So the usage that the earlier forks added is either undone or found in s, and is
+// never counted twice.
 func (r *round) replace(f *fork, s state) {
 	i := slices.Index(r.forks, f)
 	former := append(slices.Clone(r.forks[:i]), new(*f))
@@ -139,7 +141,8 @@ func (r *round) replace(f *fork, s state) {
 	for _, adopted := range slices.Backward(s.forks) {
 		for j, had := range slices.Backward(former) {
 			if had.hasNewerBaseThan(adopted) {
-				forks := slices.DeleteFunc(slices.Clone(former[:j]), func(f *fork) bool { return f.Began.After(adopted.Began) })
+				isLater := func(f *fork) bool { return f.Began.After(adopted.Began) }
+				forks := slices.DeleteFunc(slices.Clone(former[:j]), isLater)
 				r.replace(adopted, state{had.Known, had.FromDisk, had.included(), nil, history{had.Floor, forks}})
 				if had.is(adopted) {
 					r.bills = append(r.bills, adopted.keepWaitingAs(had)...)
@@ -150,16 +153,18 @@ func (r *round) replace(f *fork, s state) {
 	}
 }
 
-// hasNewerBaseThan reports whether the base of f is a state that other would take.
+// hasNewerBaseThan reports whether other would accept the base of f as a newer state.
 func (f *fork) hasNewerBaseThan(other *fork) bool {
 	if f.is(other) {
-		return other.Known.Less(f.Known.Copy) || f.Known.Copy == other.Known.Copy && f.FromDisk && f.Known.AsOf.After(other.Known.AsOf)
+		return other.Known.Less(f.Known.Copy) ||
+			f.Known.Copy == other.Known.Copy && f.FromDisk && f.Known.AsOf.After(other.Known.AsOf)
 	}
-	return !other.FromDisk && !other.Restored && !f.Restored && other.Known.Less(f.Known.Copy) && f.Known.Claim.Less(other.Claim)
+	return !other.FromDisk && !other.Restored && !f.Restored &&
+		other.Known.Less(f.Known.Copy) && f.Known.Claim.Less(other.Claim)
 }
 
-// keepWaitingAs stops waiting for the nodes that have answered another copy of the fork, and returns the
-// marks that say so.
+// keepWaitingAs stops waiting for the nodes that have answered another copy of the fork, and
+// returns their cleared marks.
 func (f *fork) keepWaitingAs(other *fork) (marks []ownership.Settlement) {
 	for node := range f.Waiting {
 		if _, waits := other.Waiting[node]; !waits {
@@ -170,7 +175,8 @@ func (f *fork) keepWaitingAs(other *fork) (marks []ownership.Settlement) {
 	return marks
 }
 
-// diff returns what s has beyond before, without the operations that were repeated since a fork.
+// diff returns the difference between s and before, without the operations that were repeated since
+// fork f.
 func (r *round) diff(f *fork, before []table.Batch, s state) []table.Correction {
 	d := table.Divergence{Before: before, After: s.batches, Repeats: make(map[uint64]table.Repeat), OwnerLost: !f.Founding}
 	for _, since := range r.forks[slices.Index(r.forks, f):] {
@@ -185,8 +191,8 @@ func (r *round) diff(f *fork, before []table.Batch, s state) []table.Correction 
 	return corrections
 }
 
-// correct passes corrections from a fork through all later ones to the partition. bills are those that the
-// corrections may include.
+// correct passes corrections from a fork through all later ones to the partition. bills are those
+// that the corrections may include.
 func (r *round) correct(from *fork, corrections []table.Correction, bills Bills) {
 	for _, f := range r.forks[slices.Index(r.forks, from):] {
 		if f != from {
@@ -199,7 +205,7 @@ func (r *round) correct(from *fork, corrections []table.Correction, bills Bills)
 	}
 }
 
-// amend records that a fork's base has got corrections.
+// amend records that corrections were added to a fork's base.
 func (r *round) amend(f *fork, corrections []table.Correction) {
 	if len(corrections) == 0 {
 		return

@@ -8,11 +8,11 @@ import (
 	"github.com/drossel-dev/drossel/bucket/table"
 )
 
-// DiskOffset is added to the partition of a batch that is a piece of a log. No cluster has such a partition,
-// so older releases ignore the batch.
+// DiskOffset is added to the partition of a batch that is a piece of a log. No cluster has such a
+// partition, so older releases ignore the batch.
 const DiskOffset = 1 << 20
 
-// A DiskState is the state of a partition that the disks of several nodes make up.
+// A DiskState is the state of a partition, combined from the disks of several nodes.
 type DiskState struct {
 	Batches []table.Batch // of groups, oldest first
 
@@ -28,9 +28,9 @@ func (s *DiskState) asOf() time.Time {
 	return s.logged
 }
 
-// CombineDisks makes one state of the batches that each node has of a partition, in the order of their
-// writing. The log that was written last counts. Batches for which one of its forks still waits are left to
-// that fork, or they would be added twice.
+// CombineDisks combines the batches that each node has of a partition into one state, in the order
+// in which they were written. It uses the most recently written log. Batches that a fork of that
+// log is still waiting for are left to the fork, or they would be added twice.
 func CombineDisks(byNode map[string][]table.Batch) (s DiskState) {
 	nodes, writer := slices.Sorted(maps.Keys(byNode)), ""
 	for _, node := range nodes {

@@ -1,21 +1,21 @@
 // Package merge adds durable usage that a takeover has missed to its partition, once the former owner, a
 // replica or a disk is reachable again.
 //
-// A takeover starts from a base: a replica, disks, or nothing. It leaves a fork, which has that base and the
-// nodes that have not answered yet. Forks are part of the partition's Ledger, so they are replicated, handed
-// off and persisted with its buckets. Whichever node owns the partition asks the missing nodes, and adds the
-// difference between their state and the base. The package does not move buckets between nodes: package
-// partition does, and reports each move to the Merger.
+// A takeover starts from a base: a replica, disks, or nothing. It leaves a fork, which has that
+// base and the nodes that have not answered yet. Forks are part of the partition's Ledger, so they
+// are replicated, handed off and persisted with its buckets. Whichever node owns the partition asks
+// the missing nodes, and adds the difference between their state and the base. The package does not
+// move buckets between nodes: package partition does, and reports each move to the Merger.
 //
 //	merger.go      the Merger, its environment and its loop
 //	ledger.go      what travels with the buckets of a partition: applied bills, and the log of its forks
 //	history.go     the encoding of that log
 //	takeover.go    how a fork begins
-//	disks.go       how the batches of several disks make one state
+//	disks.go       how the batches of several disks are combined
 //	remains.go     what this node had of partitions that others took over, and the call that asks for it
 //	advance.go     a fork moves to a newer state, and the partition is corrected
 //	notes.go       operations since a takeover that a merge must not repeat or undo
-//	rejoin.go      the usage of the side that gives up after a network partition
+//	rejoin.go      the usage of the side that yields after a network partition
 //	incomplete.go  limits that fail closed admit nothing while the state of a partition is missing
 //	memory.go      the bound on logs and remains
 //
@@ -23,6 +23,7 @@
 //
 // # Locks
 //
-// Config.Lock, which is the lock of the partition manager, guards all state. The manager holds it when it
-// reports an event; these methods say so. The gate of a partition (Merger.Enter) is taken before that lock.
+// Config.Lock, which is the lock of the partition manager, guards all state. The manager holds it
+// when it reports an event; these methods say so. The gate of a partition (Merger.Enter) is taken
+// before that lock.
 package merge

@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// forkLife is how long a takeover waits for missing nodes, and maxForks how many of one partition do.
+	// forkLife is how long a fork waits for missing nodes. maxForks bounds the forks of one
+	// partition.
 	forkLife = 24 * time.Hour
 	maxForks = 32
 )
@@ -28,16 +29,17 @@ type history struct {
 	forks  []*fork
 }
 
-// A fork is a takeover whose predecessor's last state may still turn up. Its exported fields are encoded as JSON.
+// A fork is a takeover whose predecessor's last state may still turn up. Its exported fields are
+// encoded as JSON.
 type fork struct {
 	Claim    ownership.Claim
 	Began    time.Time
 	Line     uint64
-	Minority bool     `json:",omitzero"` // this side of a network partition went on without a quorum
+	Minority bool     `json:",omitzero"` // this side of a network partition continued without a quorum
 	Founding bool     `json:",omitzero"` // no owner was lost
 	Lost     string   `json:",omitzero"` // the former owner, if known
-	Holders  []string `json:",omitzero"` // the former owner and its successor, as far as they can be told
-	// Restored is set once the fork has been read from disk. Terms may have begun again since.
+	Holders  []string `json:",omitzero"` // the former owner and its successor, as far as they are known
+	// Restored is set once the fork has been read from disk. Terms may have restarted since.
 	Restored bool `json:",omitzero"`
 
 	Known    version   // of base
@@ -52,7 +54,7 @@ type fork struct {
 	// amended is base with what earlier forks have added since, if Amended is set.
 	amended []table.Batch
 	Amended bool `json:",omitzero"`
-	// notes are about the time from this takeover to the next.
+	// notes record the operations between this takeover and the next.
 	notes []note
 }
 
@@ -67,8 +69,8 @@ func (f *fork) included() []table.Batch {
 // is reports whether two forks are of the same takeover.
 func (f *fork) is(other *fork) bool { return f.Claim == other.Claim && f.Began.Equal(other.Began) }
 
-// compact drops the forks that are over. One that waits for nobody stays while others wait: earlier forks
-// need its notes, and later ones may fall back to its base.
+// compact drops expired and finished forks. A fork that waits for nobody stays while others wait:
+// earlier forks need its notes, and later ones may fall back to its base.
 func (h history) compact(now time.Time) history {
 	h.forks = slices.DeleteFunc(h.forks, func(f *fork) bool { return now.Sub(f.Began) > forkLife })
 	if !slices.ContainsFunc(h.forks, func(f *fork) bool { return len(f.Waiting) > 0 }) {

@@ -14,11 +14,11 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// A partition that was recovered from neither its owner nor its replica is incomplete: its limits that fail
-// closed admit nothing. It has one mark for each node that may have its state. Marks are stored among the
-// applied bills, so they move with the partition, also through older releases, and the higher number wins.
-// The debtor is "missing TIME NODE". The number is twice that Unix time of the takeover, in milliseconds,
-// plus one once the mark is cleared.
+// A partition that was recovered from neither its owner nor its replica is incomplete: its limits
+// that fail closed admit nothing. It has one mark for each node that may have its state. Marks are
+// stored among the applied bills, so they move with the partition, also through older releases, and
+// the higher number wins. The debtor is "missing TIME NODE". The number is twice that Unix time of
+// the takeover, in milliseconds, plus one once the mark is cleared.
 
 const (
 	markPrefix = "missing "
@@ -27,7 +27,8 @@ const (
 )
 
 func (f *fork) mark(node string) ownership.Settlement {
-	return ownership.Settlement{Debtor: fmt.Sprint(markPrefix, f.Began.UnixMilli(), " ", node), Seq: 2 * uint64(f.Began.UnixMilli())}
+	began := f.Began.UnixMilli()
+	return ownership.Settlement{Debtor: fmt.Sprint(markPrefix, began, " ", node), Seq: 2 * uint64(began)}
 }
 
 // parseMark returns the missing node and the time of the takeover. node is "" if s is a bill.
@@ -49,7 +50,7 @@ func (m *Merger) markIncomplete(part int, f *fork, nodes []string) {
 	m.applyMarks(part, marks)
 }
 
-// clearMarks stops waiting for some nodes, and returns the marks that say so.
+// clearMarks stops waiting for some nodes, and returns their cleared marks.
 func (f *fork) clearMarks(nodes ...string) (marks []ownership.Settlement) {
 	f.Marked = slices.DeleteFunc(slices.Clone(f.Marked), func(node string) bool {
 		if !slices.Contains(nodes, node) {
@@ -88,11 +89,11 @@ func (m *Merger) applyMarks(part int, marks []ownership.Settlement) {
 
 // setIncomplete publishes since when a partition is incomplete, or 0.
 func (m *Merger) setIncomplete(part int, since int64) {
-	switch was := m.parts[part].incomplete.Swap(since); {
-	case was == 0 && since != 0:
+	switch old := m.parts[part].incomplete.Swap(since); {
+	case old == 0 && since != 0:
 		m.cfg.Owned.Withhold(part, func(g *table.Group) bool { return m.Withholds(part, g) })
 		m.due.Send()
-	case was != 0 && since == 0:
+	case old != 0 && since == 0:
 		m.cfg.Owned.Withhold(part, nil)
 	}
 }
@@ -114,17 +115,19 @@ func (m *Merger) Withholds(part int, g *table.Group) bool {
 
 func (m *Merger) withholds(takeover time.Time, g *table.Group) bool {
 	closes := func(l bucket.Limit) bool { return m.cfg.FailsClosed(l.Tag) }
-	// After its window, the missing state of a limit would count no more.
+	// After one window, the missing usage of a limit that is not durable no longer matters.
 	counts := func(l bucket.Limit) bool { return l.IsDurable() || time.Since(takeover) < l.Window() }
 	return !m.hasHealed(takeover) && slices.ContainsFunc(g.Limits(), closes) && slices.ContainsFunc(g.Limits(), counts)
 }
 
-// Missing returns the nodes for which owned partitions wait, and counts those. The lock is held.
+// Missing returns the nodes that owned partitions are waiting for, and the number of those
+// partitions. The lock is held.
 func (m *Merger) Missing() (nodes []string, partitions int) {
 	for _, l := range m.cfg.Owned.Ledgers {
 		before := len(nodes)
 		for _, s := range l.Bills {
-			if node, since, cleared := parseMark(s); node != "" && !cleared && !m.hasHealed(since) && !m.abandoned[node].After(since) {
+			node, since, cleared := parseMark(s)
+			if node != "" && !cleared && !m.hasHealed(since) && !m.abandoned[node].After(since) {
 				nodes = append(nodes, node)
 			}
 		}
@@ -135,8 +138,8 @@ func (m *Merger) Missing() (nodes []string, partitions int) {
 	return slices.Compact(slices.Sorted(slices.Values(nodes))), partitions
 }
 
-// Abandon opens the partitions of this node that are closed for lack of a node's state, because an operator
-// has declared it gone. It reports whether there were any.
+// Abandon stops waiting for the state of a node that an operator has declared gone, which reopens
+// this node's incomplete partitions. It reports whether any partition was waiting.
 func (m *Merger) Abandon(node string) bool {
 	waited, _ := m.serveAbandon(transport.Hello{}, node)
 	return waited

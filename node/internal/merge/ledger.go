@@ -9,21 +9,22 @@ import (
 	"github.com/drossel-dev/drossel/node/ownership"
 )
 
-// A Ledger says what the buckets of a partition include. It goes wherever they go.
+// A Ledger records which bills and merges the buckets of a partition include. It is replicated,
+// handed off and persisted with them.
 type Ledger struct {
 	Bills Bills
 	Log   Log
 }
 
-// Bills has the number of the last bill of each debtor that was charged in a partition, so that no bill is
-// charged twice. The debtor that was charged last stands at the end.
+// Bills holds the number of each debtor's last bill that was charged in a partition, so that no
+// bill is charged twice. The most recently charged debtor is last.
 type Bills []ownership.Settlement
 
 // maxDebtors bounds the debtors that are remembered for a partition. A new one replaces the one that was
 // charged longest ago.
 const maxDebtors = 256
 
-// Apply records that a bill is charged. It is false if the bill was charged before.
+// Apply records that a bill is charged. It reports false if the bill was charged before.
 func (b *Bills) Apply(debtor string, number uint64) bool {
 	i := slices.IndexFunc(*b, func(last ownership.Settlement) bool { return last.Debtor == debtor })
 	if i >= 0 {
@@ -40,7 +41,9 @@ func (b *Bills) Apply(debtor string, number uint64) bool {
 
 // has reports whether a bill was charged.
 func (b Bills) has(debtor string, number uint64) bool {
-	return slices.ContainsFunc(b, func(last ownership.Settlement) bool { return last.Debtor == debtor && number <= last.Seq })
+	return slices.ContainsFunc(b, func(last ownership.Settlement) bool {
+		return last.Debtor == debtor && number <= last.Seq
+	})
 }
 
 // A Log is the encoded history of a partition. It only grows, until it is replaced by a log with another
@@ -59,8 +62,8 @@ type Cursor struct {
 	offset int
 }
 
-// A log travels in pieces, in place of blobs of groups: pieceMark, the log's ID in 8 bytes, the offset of the
-// piece as a varint, and its bytes.
+// A log travels in pieces, in place of blobs of groups: pieceMark, the log's ID in 8 bytes, the
+// offset of the piece as a varint, and its bytes.
 const (
 	pieceMark  = 0xff // no blob of groups has that version
 	pieceBytes = ownership.MaxPutBlob - 32
@@ -69,7 +72,7 @@ const (
 // IsPiece reports whether a blob is a piece of a log.
 func IsPiece(blob []byte) bool { return len(blob) > 0 && blob[0] == pieceMark }
 
-// Pieces returns what a receiver lacks, and advances its cursor.
+// Pieces returns the pieces that a receiver is missing, and advances its cursor.
 func (l Log) Pieces(c *Cursor) (pieces [][]byte) {
 	if c.id != l.id || c.offset > len(l.data) {
 		*c = Cursor{id: l.id}
@@ -101,7 +104,8 @@ func (l *Log) add(piece []byte) error {
 // clone returns a copy that shares the bytes.
 func (l *Log) clone() Log { return Log{l.id, slices.Clip(l.data)} }
 
-// AddPiece adds a piece that another node has sent to a log. The error wraps table.ErrBlob. The lock is held.
+// AddPiece adds a piece that another node has sent to a log. The error wraps table.ErrBlob. The
+// lock is held.
 func (m *Merger) AddPiece(l *Log, piece []byte) error {
 	before := len(l.data)
 	err := l.add(piece)

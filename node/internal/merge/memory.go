@@ -6,10 +6,10 @@ import (
 )
 
 const (
-	// spareShare is the bound divided by what is left free when state is dropped. Notes of repeats and
-	// refunds do not take that part.
+	// When state is dropped, 1/spareShare of the bound is left free. Notes of repeats and refunds
+	// do not use that part.
 	spareShare = 8
-	// remainsBytes and billBytes are about the sizes of remains without their blobs, and of a bill.
+	// remainsBytes and billBytes estimate the sizes of remains without their blobs, and of a bill.
 	remainsBytes, billBytes = 256, 64
 )
 
@@ -34,7 +34,7 @@ func (m *Merger) countBytes() (n int64) {
 	return n
 }
 
-// grew accounts for more bytes of logs or remains, and keeps the bound.
+// grew accounts for the growth of logs or remains, and enforces the bound.
 func (m *Merger) grew(bytes int) {
 	m.due.Send()
 	if m.used += int64(bytes); m.used > m.cfg.MaxBytes {
@@ -76,6 +76,7 @@ func (m *Merger) trim() {
 	for ; dropped < len(items) && m.used > m.cfg.MaxBytes-m.cfg.MaxBytes/spareShare; dropped++ {
 		m.used -= int64(items[dropped].drop())
 	}
-	m.cfg.Logger.Warn("there is no memory for all pending merges, and the oldest are dropped: durable usage that only missing "+
-		"nodes have may not be counted when they return; raise TableBytes (--table-bytes)", "dropped", dropped)
+	m.cfg.Logger.Warn("there is no memory for all pending merges, and the oldest are dropped: "+
+		"durable usage that only missing nodes have may not be counted when they return; "+
+		"raise TableBytes (--table-bytes)", "dropped", dropped)
 }

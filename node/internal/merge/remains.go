@@ -18,10 +18,11 @@ import (
 // the durable part of that, its remains, until the new owner has had time to ask for it.
 
 const (
-	// remainsLife is how long remains are kept, and maxRemains how many of one partition.
+	// remainsLife is how long remains are kept. maxRemains bounds the remains of one partition.
 	remainsLife = 15 * time.Minute
 	maxRemains  = 32
-	// maxQueries bounds the queries of one call, and at replyBytes a reply leaves the rest to the next call.
+	// maxQueries bounds the queries of one call. A reply that reaches replyBytes leaves the
+	// remaining queries to the next call.
 	maxQueries, replyBytes = 512, 4 << 20
 	// finalSeq is the sequence number of an owner's last state.
 	finalSeq = math.MaxUint64
@@ -47,8 +48,8 @@ func (p *partition) dropRemains(savedBefore time.Time) {
 	p.remains = slices.DeleteFunc(p.remains, func(r remains) bool { return r.saved.Before(savedBefore) })
 }
 
-// Released comes before an owned partition becomes this node's replica of it. The node has had no authority
-// for the given time. The lock is held.
+// Released must be called before an owned partition becomes this node's replica of it. fenced is
+// how long the node has been without authority. The lock is held.
 func (m *Merger) Released(part int, fenced time.Duration) {
 	p := &m.parts[part]
 	p.replica = version{ownership.Copy{Partition: part, Claim: p.claim, Seq: finalSeq}, m.line, time.Now().Add(-fenced)}
@@ -58,7 +59,7 @@ func (m *Merger) Released(part int, fenced time.Duration) {
 	m.setIncomplete(part, 0)
 }
 
-// Shut follows Released if the partition was not handed over. The lock is held.
+// Shut must be called after Released if the partition was not handed off. The lock is held.
 func (m *Merger) Shut(part int) {
 	m.KeepRemains(part)
 	m.shut = append(m.shut, part)
@@ -68,12 +69,12 @@ func (m *Merger) Shut(part int) {
 // result. The lock is held.
 func (m *Merger) UpdateReplica(c ownership.Copy, update func() bool) bool {
 	p := &m.parts[c.Partition]
-	was := p.replica
-	if was.Claim != c.Claim {
+	old := p.replica
+	if old.Claim != c.Claim {
 		m.RetireReplica(c.Partition, c.Claim)
 	}
 	ok := update()
-	if p.replica = was; ok {
+	if p.replica = old; ok {
 		p.replica = version{c, m.line, time.Now()}
 	}
 	return ok
@@ -82,8 +83,8 @@ func (m *Merger) UpdateReplica(c ownership.Copy, update func() bool) bool {
 // KeepRemains saves the replica of a partition, unless it was saved before. The lock is held.
 func (m *Merger) KeepRemains(part int) {
 	p := &m.parts[part]
-	if p.replica.isZero() || !m.cfg.Limits.Durable() ||
-		slices.ContainsFunc(p.remains, func(r remains) bool { return r.Copy == p.replica.Copy && r.Line == p.replica.Line }) {
+	isSaved := func(r remains) bool { return r.Copy == p.replica.Copy && r.Line == p.replica.Line }
+	if p.replica.isZero() || !m.cfg.Limits.Durable() || slices.ContainsFunc(p.remains, isSaved) {
 		return
 	}
 	if len(p.remains) == maxRemains {
@@ -95,8 +96,9 @@ func (m *Merger) KeepRemains(part int) {
 	m.grew(r.bytes())
 }
 
-// RetireReplica comes before a replica is dropped or replaced in favor of the state of claim next. A handoff
-// raises the term by one and loses nothing; after anything else the replica is saved. The lock is held.
+// RetireReplica must be called before a replica is dropped or replaced in favor of the state of
+// claim next. A handoff raises the term by one and loses nothing. In all other cases the replica is
+// saved as remains. The lock is held.
 func (m *Merger) RetireReplica(part int, next ownership.Claim) {
 	p := &m.parts[part]
 	if next.Term > p.replica.Claim.Term+1 || p.replica.Line != m.machine.Line() || m.machine.IsPart(m.cfg.Timer.Now()) {
@@ -140,7 +142,7 @@ type answer struct {
 	received time.Time
 }
 
-// queries returns what the partitions of this node ask of each reachable node.
+// queries returns the queries of this node's partitions, by reachable node.
 func (m *Merger) queries() map[string][]query {
 	m.cfg.Lock.Lock()
 	defer m.cfg.Lock.Unlock()
@@ -178,7 +180,10 @@ func (m *Merger) collect(ctx context.Context) map[int][]answer {
 		var replies []reply
 		if id == m.cfg.Name {
 			replies, err = m.serveRemains(transport.Hello{}, queries[id])
-		} else if replies, err = getRemainsCall.Ask(ctx, m.cfg.Peers, id, queries[id]); errors.Is(err, cluster.ErrUnknownCall) {
+		} else {
+			replies, err = getRemainsCall.Ask(ctx, m.cfg.Peers, id, queries[id])
+		}
+		if errors.Is(err, cluster.ErrUnknownCall) {
 			for i := range queries[id] { // an older release keeps no remains
 				replies, err = append(replies, reply{Query: i}), nil
 			}
@@ -233,8 +238,8 @@ func (m *Merger) serveRemains(_ transport.Hello, queries []query) (replies []rep
 	return replies, nil
 }
 
-// wantedOf returns those batches of a disk that are newer than the base and older than the takeover. Later
-// ones may stem from the takeover itself.
+// wantedOf returns those batches of a disk that are newer than the base and older than the
+// takeover. Later ones may stem from the takeover itself.
 func (q *query) wantedOf(batches []table.Batch) []table.Batch {
 	batches = slices.DeleteFunc(batches, func(b table.Batch) bool { return time.Since(b.Wall) <= q.Age })
 	l, written := logIn(batches)

@@ -13,8 +13,8 @@ func (m *Merger) snapshot(of Copies, part int) []table.Batch {
 	return of.SnapshotDurable(part, m.cfg.Now(), time.Now())
 }
 
-// TakeOver records what a takeover starts from. move is called to put that into the owned table. The lock
-// is held.
+// TakeOver records the base of a takeover. It calls move to put the base into the owned table. The
+// lock is held.
 func (m *Merger) TakeOver(a *ownership.Mint, move func()) {
 	p := &m.parts[a.Partition]
 	f := &fork{
@@ -39,10 +39,11 @@ func (m *Merger) TakeOver(a *ownership.Mint, move func()) {
 		f.Waiting[f.Lost] = true
 	}
 	if a.From == ownership.Nothing && !f.Founding {
-		m.markIncomplete(a.Partition, f, slices.DeleteFunc(a.Silent(), func(id string) bool { return !slices.Contains(members, id) }))
+		isRemoved := func(id string) bool { return !slices.Contains(members, id) }
+		m.markIncomplete(a.Partition, f, slices.DeleteFunc(a.Silent(), isRemoved))
 	}
 	if a.From == ownership.Nothing && hasDisk {
-		// Until the disks are read, in case another node takes over from this one before that.
+		// Mark it until the disks are read, in case another node takes over from this one first.
 		m.markIncomplete(a.Partition, f, []string{m.cfg.Name})
 	}
 }
@@ -56,8 +57,9 @@ func (m *Merger) Installed(part int, claim ownership.Claim) {
 	m.RetireReplica(part, claim)
 }
 
-// Claimed starts to wait for the predecessor's state when the machine first opens a takeover. One that is
-// never opened has changed nothing, and the next one waits in its place. The lock is held.
+// Claimed starts to wait for the predecessor's state when the machine first opens a takeover. A
+// takeover that is never opened has changed nothing, and the next takeover waits in its place. The
+// lock is held.
 func (m *Merger) Claimed(part int, claim ownership.Claim) {
 	p := &m.parts[part]
 	f := p.unopened
@@ -69,7 +71,7 @@ func (m *Merger) Claimed(part int, claim ownership.Claim) {
 	m.store(part, history{f.Began, append(h.forks, f)})
 }
 
-// Opening comes before this node decides for a partition. The lock is held.
+// Opening must be called before this node decides for a partition. The lock is held.
 func (m *Merger) Opening(part int) {
 	m.applyMarks(part, nil)
 	if len(m.waits(part)) > 0 {
@@ -108,7 +110,8 @@ func (m *Merger) Recovered(part int, found DiskState, read, missing []string) {
 	case slices.ContainsFunc(f.Holders, wasRead) && (f.FromDisk || f.Lost == "") || f.Lost != "" && wasRead(f.Lost):
 		m.applyMarks(part, f.clearMarks(f.Marked...))
 	case f.Lost == "":
-		m.markIncomplete(part, f, slices.DeleteFunc(slices.Clone(f.Holders), func(id string) bool { return !m.machine.List().Has(id) }))
+		isRemoved := func(id string) bool { return !m.machine.List().Has(id) }
+		m.markIncomplete(part, f, slices.DeleteFunc(slices.Clone(f.Holders), isRemoved))
 	}
 	if f.Founding && !f.FromDisk && len(h.forks) == 0 && !f.wantsDisks() { // a new cluster has nothing to wait for
 		m.applyMarks(part, f.clearMarks(f.Marked...))
@@ -128,7 +131,7 @@ func (f *fork) wantsDisks() bool {
 	return false
 }
 
-// holders returns the former owner of a partition among nodes, and the successor of that.
+// holders returns the former owner of a partition among nodes, and its successor.
 func (m *Merger) holders(part int, lost string, nodes []string) (holders []string) {
 	nodes = slices.Compact(slices.Sorted(slices.Values(slices.Concat(nodes, m.machine.List().Members()))))
 	if lost != "" {

@@ -17,7 +17,7 @@ type counterBuffers struct {
 
 var counterPool = sync.Pool{New: func() any { return new(counterBuffers) }}
 
-// ApplyCells is Table.Apply. No later merge undoes what it deletes or sets.
+// ApplyCells calls Table.Apply, and makes sure that no later merge undoes what it deletes or sets.
 func (o *Owner) ApplyCells(part int, id bucket.ID, now bucket.Instant, ops []cell.Op, outcomes []cell.Outcome) error {
 	if !o.merger.Enter(part) {
 		return o.Table.Apply(part, id, now, ops, outcomes)
@@ -30,8 +30,8 @@ func (o *Owner) ApplyCells(part int, id bucket.ID, now bucket.Instant, ops []cel
 	return err
 }
 
-// DeleteCells deletes the counters of a partition whose ID.Hi, masked, is prefix, and returns how many there
-// were. The error is table.ErrClosed.
+// DeleteCells deletes the counters of a partition whose ID.Hi, masked, is prefix, and returns how
+// many there were. The error is table.ErrClosed.
 func (o *Owner) DeleteCells(part int, now bucket.Instant, mask, prefix uint64) (keys int64, err error) {
 	if o.merger.Enter(part) {
 		defer o.merger.Leave(part)

@@ -9,8 +9,8 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// leaveOutGained zeroes the costs of a refund for the limits that an override has given the key, or given
-// another window, since the check. See keylimits.Stamp.
+// leaveOutGained excludes from a refund the limits that an override has added to the key since the
+// check, or whose window it has changed. See keylimits.Stamp.
 func (o *Owner) leaveOutGained(c *transport.Check, part int, g *table.Group, now bucket.Instant) {
 	if _, overridden, _ := o.Table.EntryOf(part, c.ID); !overridden {
 		return

@@ -70,8 +70,9 @@ func (o *Owner) Attach(m *partition.Manager) { o.partitions, o.merger = m, m.Mer
 func (o *Owner) Apply(
 	c *transport.Check, part int, g *table.Group, who table.Asker, now bucket.Instant,
 ) transport.Answer {
-	// What reports past usage is accepted also while the limits admit nothing.
-	if !o.cl.MayDecide(part, now) || o.Withholds(part, g) && (c.Booking == nil || c.Booking.Verb == booking.Ask && !c.Booking.Granted) {
+	// Reports of past usage are accepted even while the limits are withheld.
+	if !o.cl.MayDecide(part, now) ||
+		o.Withholds(part, g) && (c.Booking == nil || c.Booking.Verb == booking.Ask && !c.Booking.Granted) {
 		return transport.Answer{Status: transport.NotOwner}
 	}
 	if c.Refund && c.Ago > 0 {
@@ -96,7 +97,8 @@ func (o *Owner) Apply(
 	case c.Look:
 		a.Decision, a.Which, err = o.Table.Look(part, c.ID, g, now, c.Cost, c.Costs...)
 	case c.Refund && c.Once != 0:
-		a.Decision, a.Which, err = o.Table.RefundOnce(part, c.ID, g, now, now-bucket.Instant(c.Ago), c.Once, c.Cost, c.Costs...)
+		takenAt := now - bucket.Instant(c.Ago)
+		a.Decision, a.Which, err = o.Table.RefundOnce(part, c.ID, g, now, takenAt, c.Once, c.Cost, c.Costs...)
 		if err == nil && noted {
 			o.merger.NoteRepeat(part, g, c)
 		}
@@ -170,7 +172,7 @@ func (o *Owner) EndHold(part int, end transport.HoldEnd, now bucket.Instant) {
 func (o *Owner) book(
 	c *transport.Check, part int, g *table.Group, who table.Asker, now bucket.Instant, noted bool,
 ) transport.Answer {
-	// A sender that waits for the answer has to use the key's override, also if it repeats a request.
+	// A sender that waits for the answer has to use the key's override, even if it repeats a request.
 	// Updates that report past usage are accepted under any limits.
 	if r := c.Booking; r.Charge || r.Verb == booking.Ask && !r.Granted && r.Paid == nil {
 		if err := o.Table.VerifyLimits(part, c.ID, g); err != nil {

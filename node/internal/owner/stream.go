@@ -184,7 +184,7 @@ func validate(c *transport.Check, limits int) error {
 		return fmt.Errorf("%w: %d costs for %d limits", transport.ErrFrame, len(c.Costs), limits)
 	}
 	if c.Booking != nil && c.Booking.Paid != nil && len(c.Booking.Paid) != limits {
-		return fmt.Errorf("%w: costs of %d limits are paid, of %d", transport.ErrFrame, len(c.Booking.Paid), limits)
+		return fmt.Errorf("%w: %d lease-backed costs for %d limits", transport.ErrFrame, len(c.Booking.Paid), limits)
 	}
 	return nil
 }

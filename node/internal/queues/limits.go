@@ -185,17 +185,17 @@ func (r *limitResource) estimateTokenWait(e *entry) (longest time.Duration) {
 	probe := make([]int64, len(e.Costs)) // asks one limit at a time
 	for i, need := range r.required(e, fractionAhead, &others) {
 		l := &e.group.Limits()[i]
-		most := l.Most()
-		if need == 0 || most == 0 {
+		maxCost := l.Most()
+		if need == 0 || maxCost == 0 {
 			continue
 		}
 		// The table answers for as much as the limit admits at once. The rest follows from the rate.
 		clear(probe)
-		probe[i] = min(need, most)
+		probe[i] = min(need, maxCost)
 		var wait float64
 		switch {
 		case l.Algorithm != bucket.TokenBucket && l.Algorithm != bucket.Pacer:
-			probe[i], wait = (need-1)%most+1, float64((need-1)/most)*float64(l.Window())
+			probe[i], wait = (need-1)%maxCost+1, float64((need-1)/maxCost)*float64(l.Window())
 		case l.Count > 0:
 			wait = float64(need-probe[i]) * float64(l.Per) / float64(l.Count)
 		}

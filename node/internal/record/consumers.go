@@ -13,15 +13,16 @@ import (
 )
 
 const (
-	// watchOneIn is the fraction of checks that may trigger a look at the key's other limits.
+	// One in watchOneIn checks may trigger a look at the key's other limits.
 	watchOneIn = 8
-	// watchPause bounds the keys that a node looks at to 20 a second.
+	// watchPause limits these looks to 20 keys a second.
 	watchPause = 50 * time.Millisecond
 	// minSpan is the shortest period that is tallied together, and that a denial looks back on.
 	minSpan = 30 * time.Second
 )
 
-// Wants reports whether Admitted could record anything about a decision. It is cheap enough for every check.
+// Wants reports whether Admitted could record anything about a decision. It is cheap enough for
+// every check.
 func (r *Denials) Wants(pl *rules.Plan, d *policy.Decision) bool {
 	return r.Book != nil && (halfUsed(d) || len(pl.Limits) > 1)
 }
@@ -80,7 +81,8 @@ func (r *Denials) tally(k *rules.Key, req *policy.Request, d *policy.Decision, l
 	}
 }
 
-// spanOf returns since when usage counts against a limit, and when a tally ends that begins now.
+// spanOf returns the time from which usage counts against a limit, and the end of a tally that
+// begins now.
 func spanOf(l *bucket.Limit, now time.Time) (since, ends time.Time) {
 	if l.Window() > minSpan && (l.Algorithm == bucket.CalendarWindow || l.Algorithm == bucket.FixedWindow) {
 		w := l.WindowAt(now.UnixNano())

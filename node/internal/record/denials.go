@@ -152,7 +152,7 @@ func describeKey(d *denials.Denial, k *rules.Key, req *policy.Request) {
 // log logs one denial a minute.
 func (r *Denials) log(now time.Time, d *policy.Decision) {
 	if last := r.logged.Load(); now.Unix()-last >= 60 && r.logged.CompareAndSwap(last, now.Unix()) {
-		r.cl.Log.Info("requests are denied, and this is one of them: drossel why ID says more",
+		r.cl.Log.Info("requests are being denied; run drossel why ID to explain this one",
 			"id", d.Denial.String(), "limit", d.LimitName)
 	}
 }

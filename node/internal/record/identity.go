@@ -23,9 +23,10 @@ const (
 // An Identity is how limits and billing recognize the repetition of a request with an ID. The zero
 // Identity is that of a request without one.
 //
-// Until an upgrade is finalized, nodes number a request by its ID alone, as the previous release does.
-// Afterwards the number also covers the operation, the stated costs and the key. Nodes switch at different
-// moments, so each also reports the number that it does not use, and the owner looks for both.
+// Until an upgrade is finalized, nodes number a request by its ID alone, as the previous release
+// does. Afterwards the number also covers the operation, the stated costs and the key. Nodes switch
+// at different moments, so each also reports the number that it does not use, and the owner looks
+// for both.
 type Identity struct {
 	Number uint64
 	// Alias is the number under which another node may have admitted the request, or 0.

@@ -181,8 +181,8 @@ func (u *Usage) billingNumber(number uint64, bills []rules.Billed, req *policy.R
 	return xxhash.Sum64(text)
 }
 
-// isNumberOfID reports whether a check or a reservation has the number that the previous release gives it.
-// That release does not unify the spellings of an API key.
+// isNumberOfID reports whether a check or a reservation has the number that the previous release
+// gives it. That release does not unify the spellings of an API key.
 func isNumberOfID(cl *cluster.Cluster, number uint64, req *policy.Request) bool {
 	byID := cl.RequestNumber(req.ID)
 	return number == byID || number == ^byID

@@ -16,7 +16,7 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// An intent is what a caller wants of a reservation.
+// An intent is the operation that a caller requests for a reservation.
 type intent struct {
 	verb   booking.Verb     // Ask or Settle
 	tokens map[string]int64 // totals by unit; nil if the caller gave none
@@ -24,16 +24,16 @@ type intent struct {
 	cancel bool
 }
 
-// A change is what a caller's Begin, Extend, Settle or Cancel means for one key of a reservation.
+// A change is a caller's Begin, Extend, Settle or Cancel, applied to one key of a reservation.
 type change struct {
 	Update
 	intent intent
 	key    Key           // in the order of the limits of plan
-	stated *Key          // as the ID has it
+	stated *Key          // as encoded in the ID
 	plan   *rules.Plan   // nil if the key's limits no longer exist
 	life   time.Duration // of the reservation
 	answer transport.Answer
-	local  bool // a lease paid, or the key is unlimited: no owner needs the update
+	local  bool // a lease backs the key, or it is unlimited: no owner needs the update
 }
 
 func (c *change) decider() policy.DecidedBy {
@@ -56,7 +56,7 @@ func (m *Manager) changesOf(id *ID, in intent) []change {
 	return m.appendChanges(make([]change, 0, len(id.Keys)), id, in)
 }
 
-// appendChanges is changesOf with memory of the caller.
+// appendChanges is like changesOf, but appends to changes.
 func (m *Manager) appendChanges(changes []change, id *ID, in intent) []change {
 	set, valid := m.cfg.Rules.Load(), id.term().Left()
 	for i := range id.Keys {
@@ -72,7 +72,7 @@ func (m *Manager) appendChanges(changes []change, id *ID, in intent) []change {
 		}
 		switch pl := set.PlanOf(k.Policy, k.Part, k.Variant, m.cl); {
 		case pl == nil && (in.verb == booking.Settle || m.cl.Finalized(cluster.ExactAccounting)):
-			c.withoutLimits(m.noLimits()) // an older owner would forget what is booked if it were asked
+			c.withoutLimits(m.noLimits()) // before finalizing, an Ask would make an older owner forget the booking
 		case pl != nil && !pl.Protects:
 			c.price(pl)
 		}
@@ -129,8 +129,8 @@ func (c *change) price(pl *rules.Plan) {
 			c.Keep = k.Terms.Limits
 		}
 	case settles:
-		// The owner keeps what it has booked of unreported units. If the reservation has expired there, it
-		// charges what was reserved.
+		// The owner keeps what it has booked of unreported units. If the reservation has expired
+		// there, it charges what was reserved.
 		c.Each, c.Keep = pl.Policy.ServedCosts(k.Terms, in.tokens, &in.served)
 		c.Cost, c.Each = k.raise(c.Each, c.Keep)
 		if !fits { // another ID of the reservation may have booked more limits
@@ -141,7 +141,7 @@ func (c *change) price(pl *rules.Plan) {
 		c.Cost, c.Each = k.raise(c.Each, k.Terms.Limits)
 	}
 	for i := range pl.Limits {
-		if in.verb == booking.Ask && pl.Policy.Lacks(i) { // the key does not have it now, so it must not deny
+		if in.verb == booking.Ask && pl.Policy.Lacks(i) { // the key lacks this limit now, so it must not deny
 			c.Each = slices.Clone(pl.AllCosts(c.Cost, c.Each))
 			c.Each[i] = 0
 			c.Cost = slices.Max(c.Each)
@@ -171,7 +171,8 @@ func (m *Manager) sendAll(ctx context.Context, id *ID, changes []change) error {
 	return ctx.Err()
 }
 
-// sendChange sets c.answer. It uses the key's override, and asks again if the owner reports another.
+// sendChange sends a change and sets c.answer. It applies the key's cached override, and retries
+// once if the owner reports a different one.
 func (m *Manager) sendChange(ctx context.Context, c *change, home uint32, ends int64, until time.Duration) {
 	base := c.plan
 	overridable := base != nil && c.key.Part == rules.Enforced && c.Store == nil
@@ -180,7 +181,8 @@ func (m *Manager) sendChange(ctx context.Context, c *change, home uint32, ends i
 		if override, _, err := m.cfg.CachedOverride(base, c.ID); err == nil && override != nil {
 			c.price(override.OnDay(c.key.Variant.Day))
 		}
-	case base != nil && c.Verb == booking.Ask && c.key.Override != (bucket.ID{}): // the slot's owner does not know it
+	case base != nil && c.Verb == booking.Ask && c.key.Override != (bucket.ID{}):
+		// the slot's owner does not know the override
 		switch override := m.cfg.SlotPlan(ctx, base, c.key.Override); {
 		case override != nil:
 			c.price(override)
@@ -215,8 +217,8 @@ func (m *Manager) sendChange(ctx context.Context, c *change, home uint32, ends i
 	c.answer = m.route(ctx, c, home, ends, until)
 }
 
-// route sends a change to whoever paid for its key. Changes for another live node's lease do not get
-// here: they are relayed as a whole.
+// route sends a change to this node's lease if that backs the key, and otherwise to the key's
+// owner. Changes for another live node's lease do not get here: they are relayed as a whole.
 func (m *Manager) route(ctx context.Context, c *change, home uint32, ends int64, until time.Duration) transport.Answer {
 	switch {
 	case c.Verb == booking.Ask && c.Store == nil && c.plan != nil && c.plan.FailsClosed() && m.cl.InMinority():
@@ -252,9 +254,9 @@ func (m *Manager) sendLeased(ctx context.Context, c *change, ends int64, until t
 	return m.sender.send(ctx, &c.Update, until)
 }
 
-// settleForLost settles a key that the lease of a lost node paid for. The owner counts that lease as
-// spent. So only usage above the reserved tokens is charged, and nothing is refunded, unless the owner
-// knows the reservation.
+// settleForLost settles a key that was backed by the lease of a lost node. The owner counts that
+// lease as spent. So only usage above the reserved tokens is charged, and nothing is refunded,
+// unless the owner knows the reservation.
 func (m *Manager) settleForLost(ctx context.Context, c *change, until time.Duration) transport.Answer {
 	c.Paid, c.PaidAt = rules.CostList(len(c.Group.Limits()), c.key.Cost, c.key.Each), m.cl.Elapsed()
 	for i, used := range c.costs() {

@@ -26,19 +26,23 @@ const claimTimeout = time.Second
 
 var errNoOwner = errors.New("the owner has not answered")
 
+// Claim implements meter.Arbiter.
 func (a arbiter) Claim(ctx context.Context, number, attempt uint64, window time.Duration) (first bool, err error) {
 	r := booking.Request{Verb: booking.Ask, State: booking.Settled, Number: attempt, Try: rand.Uint64(), Valid: window}
 	d, err := a.send(ctx, number, window, r)
 	return d.Allowed, err
 }
 
-// IsClaimed drops an attempt that was never made. That changes nothing, and the answer has what remains.
+// IsClaimed implements meter.Arbiter. It drops an attempt that was never made, which changes
+// nothing but returns the remaining tokens.
 func (a arbiter) IsClaimed(ctx context.Context, number uint64, window time.Duration) (bool, error) {
 	d, err := a.send(ctx, number, window, booking.Request{Verb: booking.Drop, Number: number, Try: number})
 	return d.Remaining == 0, err
 }
 
-func (a arbiter) send(ctx context.Context, number uint64, window time.Duration, r booking.Request) (bucket.Decision, error) {
+func (a arbiter) send(
+	ctx context.Context, number uint64, window time.Duration, r booking.Request,
+) (bucket.Decision, error) {
 	once := bucket.Limit{Algorithm: bucket.FirstHitWindow, Count: 1, Burst: 1, Per: window, Durable: true}
 	g, _, err := a.limits.InternTransient([]bucket.Limit{once})
 	if err != nil {

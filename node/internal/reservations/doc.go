@@ -6,7 +6,7 @@
 //
 //   - The outbox retries an update until it is acknowledged, and replays recent ones to a new owner,
 //     whose replica may lack them. It also renews the concurrency slots of running requests.
-//   - A reservation that a lease pays for stays at this node for up to a second, and needs no message.
+//   - A lease-backed reservation stays at this node for up to a second, and needs no message.
 //     Other nodes relay their callers' changes to this one.
 //
 // The package does not decide whether a reservation is admitted: the engine does.

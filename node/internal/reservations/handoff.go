@@ -11,10 +11,10 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 )
 
-// Leased tokens must not be out for long, so a lease-backed reservation is handed off to the key's owner
-// after a second. That happens sooner if the lease must be returned, the key moves, or the lease cannot
-// pay for an extension. The tokens stay held until the owner answers, and are spent only if it confirms
-// that they pay for the reservation.
+// Leased tokens must not be outstanding for long, so a lease-backed reservation is handed off to
+// the key's owner after a second. That happens sooner if the lease must be returned, the key moves,
+// or the lease cannot cover an extension. The tokens stay held until the owner answers, and are
+// spent only if it confirms that they back the reservation.
 
 // handOffAfter leaves time for the owner to answer before the lease can expire.
 const handOffAfter = lease.TTL / 2
@@ -22,12 +22,13 @@ const handOffAfter = lease.TTL / 2
 // A handoff is a reservation on its way to the key's owner.
 type handoff struct {
 	done <-chan struct{} // closed when it is complete
-	// paid has the tokens held since paidAt, for a caller who cannot wait. It is nil if the limits changed.
+	// paid has the tokens held since paidAt, for a caller who cannot wait. It is nil if the limits
+	// changed.
 	paid   []int64
 	paidAt time.Duration
 }
 
-// HandOff has the reservations of a key handed off soon. It does not block.
+// HandOff schedules the handoff of a key's reservations. It does not block.
 func (l *Leased) HandOff(id bucket.ID) {
 	if l.isEmpty() {
 		return
@@ -87,7 +88,8 @@ func (l *Leased) handOffDue() {
 				l.lapse(s, r)
 			case r.expires <= now: // no owner answered in time
 				l.remove(s, r)
-			case r.sent == 0 && (leaving || wanted || now-r.PaidAt >= handOffAfter), r.sent != 0 && now-r.sent >= retryAfter:
+			case r.sent == 0 && (leaving || wanted || now-r.PaidAt >= handOffAfter),
+				r.sent != 0 && now-r.sent >= retryAfter:
 				due = append(due, r.attempt(now))
 			}
 		}

@@ -24,7 +24,7 @@ type ID struct {
 	Number uint64 // of the reservation, the same at all keys
 	Kind   uint64 // of the request, by which its usual cost is learned
 	Life   time.Duration
-	Home   uint32 // the node whose leases pay for some keys, or 0
+	Home   uint32 // the node whose leases back some of the keys, or 0
 	Keys   []Key
 	Ticket []byte // a sealed record.Ticket; nil if it is not metered
 	Calls  []Call
@@ -48,11 +48,11 @@ const (
 	// maxReservedKeys bounds the keys of a reservation: more than a request can have.
 	maxReservedKeys = 64
 	macBytes        = 8
-	// leasedKey is set in the part of a key that a lease has paid.
+	// leasedKey is set in the part byte of a lease-backed key.
 	leasedKey byte = 1 << 7
 )
 
-// Text returns the ID as callers get it. secret is the key of the MAC.
+// Text encodes the ID for callers. secret is the key of the MAC.
 func (r *ID) Text(secret [2]uint64) string {
 	var buf [256]byte
 	version := byte(byPosition)
@@ -103,7 +103,8 @@ func (r *ID) Text(secret [2]uint64) string {
 	b = append(binary.AppendUvarint(b, uint64(len(r.Ticket))), r.Ticket...)
 	for _, c := range r.Calls {
 		id := c.ID.Bytes()
-		b = binary.BigEndian.AppendUint64(append(binary.AppendUvarint(append(b, id[:]...), uint64(c.Policy)), byte(c.Part)), c.Number)
+		b = binary.AppendUvarint(append(b, id[:]...), uint64(c.Policy))
+		b = binary.BigEndian.AppendUint64(append(b, byte(c.Part)), c.Number)
 	}
 	b = binary.BigEndian.AppendUint64(b, mac(secret, b))
 	var text [2 * len(buf)]byte
@@ -116,7 +117,7 @@ var idEncoding = base64.RawURLEncoding.Strict()
 func mac(secret [2]uint64, b []byte) uint64 { return siphash.Hash(secret[0], secret[1], b) }
 
 func errNoReservation(why string) error {
-	return fmt.Errorf("%w: it is no ID of a reservation of this cluster: %s", policy.ErrInvalid, why)
+	return fmt.Errorf("%w: not a reservation ID of this cluster: %s", policy.ErrInvalid, why)
 }
 
 // ReadID decodes an ID, and checks that it is still valid at a Unix time.
@@ -127,18 +128,20 @@ func ReadID(text string, secret [2]uint64, now int64) (r ID, err error) {
 	}
 	b, err := idEncoding.DecodeString(text)
 	if err != nil || len(b) < macBytes+1 {
-		return r, errNoReservation("want the text that the reservation was answered with")
+		return r, errNoReservation("want the ID exactly as the reservation returned it")
 	}
 	body, given := b[:len(b)-macBytes], b[len(b)-macBytes:]
 	if subtle.ConstantTimeCompare(binary.BigEndian.AppendUint64(nil, mac(secret, body)), given) == 0 {
-		return r, errNoReservation("another cluster has made it, or it was changed")
+		return r, errNoReservation("it was issued by another cluster, or has been modified")
 	}
 	in := wire.New(body, policy.ErrInvalid)
 	version := in.Byte()
 	if version != byPosition && version != byName {
-		return r, errNoReservation(fmt.Sprintf("it is of version %d, and this node knows %d: ask a node of the newer version", version, byName))
+		return r, errNoReservation(fmt.Sprintf("it has version %d, but this node supports up to %d: use a newer node",
+			version, byName))
 	}
-	r.Ends, r.Number, r.Kind, r.Life = in.Int63(), in.Uint64(), in.Uint64(), time.Duration(in.UpTo(int64(MaxLife/time.Second)))*time.Second
+	r.Ends, r.Number, r.Kind = in.Int63(), in.Uint64(), in.Uint64()
+	r.Life = time.Duration(in.UpTo(int64(MaxLife/time.Second))) * time.Second
 	r.Home = uint32(in.UpTo(math.MaxUint32))
 	r.Keys = make([]Key, in.Count(maxReservedKeys, 16))
 	for i := range r.Keys {
@@ -151,7 +154,9 @@ func ReadID(text string, secret [2]uint64, now int64) (r ID, err error) {
 		if k.Variant.Day = in.Byte(); version == byPosition {
 			k.Variant.Label = uint32(in.UpTo(math.MaxUint32))
 		}
-		k.Terms = policy.Terms{Limits: uint16(in.UpTo(1<<16 - 1)), Weight: in.Int63(), Prices: uint32(in.UpTo(math.MaxUint32))}
+		k.Terms = policy.Terms{
+			Limits: uint16(in.UpTo(1<<16 - 1)), Weight: in.Int63(), Prices: uint32(in.UpTo(math.MaxUint32)),
+		}
 		k.Cost = in.UpTo(bucket.MaxTokens)
 		for ; each > 0 && in.Err() == nil; each-- {
 			k.Each = append(k.Each, in.UpTo(bucket.MaxTokens))
@@ -174,13 +179,15 @@ func ReadID(text string, secret [2]uint64, now int64) (r ID, err error) {
 		r.Ticket = ticket
 	}
 	for in.Left() > 0 {
-		r.Calls = append(r.Calls, Call{bucket.ID{Hi: in.Uint64(), Lo: in.Uint64()}, uint32(in.UpTo(math.MaxUint32)), rules.Part(in.Byte()), in.Uint64()})
+		id := bucket.ID{Hi: in.Uint64(), Lo: in.Uint64()}
+		r.Calls = append(r.Calls, Call{id, uint32(in.UpTo(math.MaxUint32)), rules.Part(in.Byte()), in.Uint64()})
 	}
 	if err := in.End(); err != nil {
 		return r, errNoReservation(err.Error())
 	}
 	if now > r.Ends {
-		return r, fmt.Errorf("%w: the reservation has ended %v ago, and can't be settled any more: what was reserved counts if its request had begun",
+		return r, fmt.Errorf("%w: the reservation expired %v ago, and can no longer be settled: "+
+			"if its request had begun, the reserved amount was charged",
 			policy.ErrInvalid, time.Duration(now-r.Ends)*time.Second)
 	}
 	return r, nil

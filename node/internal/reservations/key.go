@@ -17,9 +17,9 @@ type Key struct {
 	Variant rules.Variant
 	Names   Names // empty in IDs of version 1
 	Terms   policy.Terms
-	Cost    int64   // as reserved at first
-	Each    []int64 // the same for each limit, if they differ
-	Leased  bool    // a lease has paid
+	Cost    int64   // as originally reserved
+	Each    []int64 // the cost of each limit, if they differ
+	Leased  bool    // a lease backs the key
 	Redis   RedisKey
 	// Override is where the override of a concurrency limit is stored. It is zero in IDs of version 1.
 	Override bucket.ID
@@ -58,9 +58,9 @@ func NamesOf(pl *rules.Plan) (n Names) {
 	return n
 }
 
-// Repeat makes k the key of a repeated reservation. It refers to the limits of which the reservation has
-// something: not to those that were added meanwhile, and also to those that are missing at present. The
-// latter need an ID with names.
+// Repeat makes k the key of a repeated reservation. Afterwards k refers to the limits under which
+// the reservation is booked. That excludes limits that were added since, and includes those that
+// were removed. The latter need an ID with names.
 func (k *Key) Repeat(has booking.Amounts, withNames bool) {
 	each, others := has.Split(int(k.Names.count))
 	if each == nil {
@@ -90,8 +90,8 @@ func (k *Key) Repeat(has booking.Amounts, withNames bool) {
 	k.Cost, k.Each = slices.Max(each), each
 }
 
-// fits reports whether the key was reserved under the limits that pl has, in their order. Without
-// names, only another number of limits is noticed.
+// fits reports whether the key was reserved under the limits of pl, in the same order. Without
+// names, it can only detect a different number of limits.
 func (k *Key) fits(pl *rules.Plan) bool {
 	switch {
 	case k.Names.count > 0:
@@ -114,14 +114,14 @@ func (k Key) under(pl *rules.Plan) Key {
 	if k.fits(pl) {
 		return k
 	}
-	was := k
+	old := k
 	k.Names, k.Terms.Limits, k.Each = NamesOf(pl), 0, make([]int64, len(pl.Limits))
 	for i, name := range k.Names.list() {
-		switch j := slices.Index(was.Names.list(), name); {
+		switch j := slices.Index(old.Names.list(), name); {
 		case j >= 0:
-			k.Terms.Limits |= was.Terms.Limits >> j & 1 << i
-			k.Each[i] = was.reserved(j)
-		case was.Names.count == 0 && !pl.Policy.Lacks(i):
+			k.Terms.Limits |= old.Terms.Limits >> j & 1 << i
+			k.Each[i] = old.reserved(j)
+		case old.Names.count == 0 && !pl.Policy.Lacks(i):
 			if k.Terms.Limits |= 1 << i; k.Part >= rules.InFlight {
 				k.Each[i] = 1
 			}
@@ -131,7 +131,7 @@ func (k Key) under(pl *rules.Plan) Key {
 	return k
 }
 
-// reserved returns what was reserved of a limit at first.
+// reserved returns the amount that was originally reserved of a limit.
 func (k *Key) reserved(limit int) int64 {
 	if limit < len(k.Each) {
 		return k.Each[limit]
@@ -139,8 +139,8 @@ func (k *Key) reserved(limit int) int64 {
 	return k.Cost
 }
 
-// raise raises the costs of some limits, given as bits, to what was reserved of them at first. It
-// also returns the largest cost.
+// raise raises the costs of the limits in a bit set to the originally reserved amounts. It also
+// returns the largest cost.
 func (k *Key) raise(each []int64, limits uint16) (cost int64, _ []int64) {
 	for i := range each {
 		if limits&(1<<i) != 0 {

@@ -14,8 +14,9 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/leasecache"
 )
 
-// Leased holds the lease-backed reservations: those that this node pays for with leased tokens. While
-// one is here no other node knows of it, and settling it returns the unused tokens to the lease.
+// Leased holds the lease-backed reservations: those that this node covers with leased tokens. Until
+// its handoff no other node knows of such a reservation, and settling it returns the unused tokens
+// to the lease.
 //
 // All methods are safe for concurrent use.
 type Leased struct {
@@ -120,8 +121,8 @@ func (l *Leased) settle(u *Update, ends int64) (outcome, handoff) {
 	return handingOff, l.handOffAndUnlock(s, r, u)
 }
 
-// used returns the tokens of each limit according to u, or what is held where u keeps that. The result
-// must not be modified.
+// used returns the tokens of each limit according to u. For the limits in u.Keep it returns the
+// held amount. The result must not be modified.
 func (r *backed) used(u *Update) []int64 {
 	if len(u.Each) > 0 && u.Keep == 0 {
 		return u.Each
@@ -135,8 +136,8 @@ func (r *backed) used(u *Update) []int64 {
 	return used
 }
 
-// charge has the owner charge what the lease could not pay. That is a settlement of its own, because the
-// owner does not know the reservation.
+// charge has the owner charge the excess that the lease could not cover. That is a separate
+// settlement, because the owner does not know the reservation.
 func (l *Leased) charge(u *Update, excess []int64) {
 	if excess == nil {
 		return
@@ -170,8 +171,8 @@ func (l *Leased) extend(u *Update, ends int64) (outcome, handoff) {
 	return applied, handoff{}
 }
 
-// holdMore holds at least the costs of u, and reports whether the lease could pay them. It pays for no
-// attempt that another key may deny, because only the owner can undo that.
+// holdMore holds at least the costs of u, and reports whether the lease could cover them. It
+// refuses an attempt that another key may deny, because only the owner can undo that.
 func (l *Leased) holdMore(r *backed, u *Update) bool {
 	costs := slices.Clone(r.Paid)
 	for i, cost := range r.used(u) {

@@ -9,13 +9,14 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// Knows reports whether a key has booked the request with a number, and changes no usage. It reports
-// false if the key's owner does not answer.
+// Knows reports whether a key has booked the request with a number. It changes no usage, and
+// reports false if the key's owner does not answer.
 //
-// If the key has not, and other is not 0, it remembers other in the same step. A request that arrives later
-// with that alias is then refused, so the two are never both admitted.
+// If the key has not booked the request and other is not 0, the owner atomically records other. A
+// request that arrives later with that alias is then refused, so the two are never both admitted.
 func (m *Manager) Knows(ctx context.Context, k rules.Key, number, other uint64) bool {
-	// A settlement of nothing, which is refused if only its alias is known.
+	// Send an empty settlement whose alias is the number. The owner answers Aliased if it knows
+	// that.
 	u := NewUpdate(&k, &booking.Request{
 		Verb: booking.Settle, Number: rand.Uint64(), Alias: number ^ k.ID.Lo, Keep: 1<<len(k.Plan.Limits) - 1,
 		Life: booking.IDWindow,

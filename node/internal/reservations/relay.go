@@ -16,9 +16,9 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// A relay passes changes of a lease-backed reservation to its home: the node whose lease pays, which
-// alone knows how much is held. If the home is unreachable but not lost, the change must not go to the
-// key's owner, which would charge again what the lease has paid. It is retried instead.
+// A relay passes changes of a lease-backed reservation to its home: the node that holds the lease,
+// and alone knows how much is held. If the home is unreachable but not lost, the change is retried.
+// It must not go to the key's owner, which would charge again what the lease has covered.
 type relay struct {
 	cl    *cluster.Cluster
 	apply func(context.Context, relayRequest) (relayReply, error) // as if a caller had asked this node
@@ -87,7 +87,7 @@ func (m *Manager) serveRelayed(ctx context.Context, req relayRequest) (reply rel
 	case relayCancel:
 		reply.Settlement, err = m.cancel(ctx, &id, req.ID)
 	default:
-		err = fmt.Errorf("this node does not know %q for a reservation; it may be of an older version", req.Verb)
+		err = fmt.Errorf("unknown reservation operation %q; this node may run an older version", req.Verb)
 	}
 	return reply, err
 }
@@ -95,8 +95,8 @@ func (m *Manager) serveRelayed(ctx context.Context, req relayRequest) (reply rel
 // homeOf returns the ID.Home of a process. It is never 0.
 func homeOf(process uint64) uint32 { return max(uint32(process), 1) }
 
-// homeOf returns the home of a reservation. It is nil if there is none, or it is this node or lost:
-// then the owners of the keys know all that can be known.
+// homeOf returns the home of a reservation. It is nil if there is none, or if the home is this node
+// or is lost. In those cases there is nothing to relay.
 func (r *relay) homeOf(id *ID) *peers.Peer {
 	if id.Home == 0 || id.Home == homeOf(r.cl.Process) {
 		return nil
@@ -122,7 +122,8 @@ func (r *relay) isLost(p *peers.Peer) bool {
 	return r.cl.IsLost(p.Member)
 }
 
-// send relays a request and waits for the reply. The error wraps policy.ErrInvalid if the home rejects it.
+// send relays a request and waits for the reply. The error wraps policy.ErrInvalid if the home
+// rejects it.
 func (r *relay) send(ctx context.Context, home *peers.Peer, req relayRequest) (reply relayReply, err error) {
 	if !home.IsUp() {
 		return reply, transport.ErrNotConnected
@@ -135,17 +136,17 @@ func (r *relay) send(ctx context.Context, home *peers.Peer, req relayRequest) (r
 	return reply, err
 }
 
-// retryLater keeps a request for a retry. Of one reservation it keeps the first settlement, or else the
-// largest extension.
+// retryLater queues a request for a retry. For each reservation it keeps the first settlement, or
+// else the largest extension.
 func (r *relay) retryLater(req relayRequest) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	was, known := r.pending[req.ID]
-	if known && was.Verb != relayExtend || !known && len(r.pending) >= maxPending {
+	old, known := r.pending[req.ID]
+	if known && old.Verb != relayExtend || !known && len(r.pending) >= maxPending {
 		return
 	}
-	if req.Verb == relayExtend && len(was.Tokens) > 0 { // a failed retry may be older than what is pending
-		totals := maps.Clone(was.Tokens)
+	if req.Verb == relayExtend && len(old.Tokens) > 0 { // a failed retry may be older than what is pending
+		totals := maps.Clone(old.Tokens)
 		for unit, tokens := range req.Tokens {
 			totals[unit] = max(totals[unit], tokens)
 		}

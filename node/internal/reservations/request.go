@@ -19,14 +19,15 @@ const (
 	MaxRequestID = 256
 )
 
-// Validate returns an error if r is not a valid request for a reservation. It rounds up or sets r.Life,
-// and raises r.Costs to the known costs, in a copy.
+// Validate returns an error if r is not a valid request for a reservation. It rounds r.Life up to
+// whole seconds or sets its default, and adds the known costs to a copy of r.Costs.
 func Validate(r *policy.ReserveRequest) error {
 	switch {
 	case r.CheckOnly || r.Refund || r.Ago != 0:
-		return fmt.Errorf("%w: a reservation can't be a look or a refund: leave CheckOnly, Refund and Ago out", policy.ErrInvalid)
+		return fmt.Errorf("%w: a reservation cannot be a peek or a refund: omit CheckOnly, Refund and Ago",
+			policy.ErrInvalid)
 	case r.Limit != nil:
-		return fmt.Errorf("%w: a reservation goes by policies: leave Limit out", policy.ErrInvalid)
+		return fmt.Errorf("%w: a reservation cannot have an inline limit: omit Limit", policy.ErrInvalid)
 	case r.Life < 0 || r.Life > MaxLife:
 		return fmt.Errorf("%w: life is %v, want at most %v", policy.ErrInvalid, r.Life, MaxLife)
 	}
@@ -37,13 +38,14 @@ func Validate(r *policy.ReserveRequest) error {
 		costs := make(map[string]int64, len(r.Costs)+len(r.Known))
 		maps.Copy(costs, r.Costs)
 		for unit, known := range r.Known {
-			most, stated := costs[unit]
+			upper, stated := costs[unit]
 			switch {
 			case known < 0 || known > bucket.MaxTokens:
-				return fmt.Errorf("%w: known: %q is %d, want 0 to %d", policy.ErrInvalid, unit, known, int64(bucket.MaxTokens))
-			case stated && most < known:
+				return fmt.Errorf("%w: known: %q is %d, want 0 to %d",
+					policy.ErrInvalid, unit, known, int64(bucket.MaxTokens))
+			case stated && upper < known:
 				return fmt.Errorf("%w: known: %q is %d, but costs says at most %d: leave it out of costs",
-					policy.ErrInvalid, unit, known, most)
+					policy.ErrInvalid, unit, known, upper)
 			case !stated:
 				costs[unit] = known
 			}
@@ -59,7 +61,7 @@ func ValidateIdempotent(req *policy.Request) error {
 		return err
 	}
 	if req.Limit != nil {
-		return fmt.Errorf("%w: a request with an ID goes by policies: leave Limit or ID out", policy.ErrInvalid)
+		return fmt.Errorf("%w: a request with an ID cannot have an inline limit: omit Limit or ID", policy.ErrInvalid)
 	}
 	return nil
 }
@@ -72,4 +74,5 @@ func checkRequestID(id string) error {
 }
 
 // ErrSettled is the error of a request whose ID belongs to a reservation that is settled already.
-var ErrSettled = fmt.Errorf("%w: the request with this ID has ended, and was settled: give every request an ID of its own", policy.ErrInvalid)
+var ErrSettled = fmt.Errorf("%w: the request with this ID was already settled: give every request its own ID",
+	policy.ErrInvalid)

@@ -47,7 +47,9 @@ func (s *sender) send(ctx context.Context, u *Update, until time.Duration) (a tr
 func (s *sender) post(u *Update, done func(result)) {
 	switch v := s.cl.View(); {
 	case u.Store != nil:
-		s.central.BookAsync(u.Store, u.ForRedis(), func(b central.Booked, err error) { done(resultOf(redisAnswer(b, err))) })
+		s.central.BookAsync(u.Store, u.ForRedis(), func(b central.Booked, err error) {
+			done(resultOf(redisAnswer(b, err)))
+		})
 	case v.Owns(u.Partition):
 		done(resultOf(s.applyHere(u)))
 	default:
@@ -64,7 +66,8 @@ func (s *sender) applyHere(u *Update) transport.Answer {
 	return s.owner.Apply(&c, u.Partition, u.Group, table.Asker{}, s.cl.Now())
 }
 
-// paidAgo includes the time that the update may take to arrive. Too long is safe.
+// paidAgo returns the age of u.Paid, including the time that the update may take to arrive. An
+// overestimate is safe.
 func (s *sender) paidAgo(u *Update) time.Duration { return s.cl.Elapsed() - u.PaidAt + s.cl.Deadline }
 
 func (s *sender) askPeer(ctx context.Context, p *peers.Peer, u *Update, until time.Duration) transport.Answer {

@@ -13,7 +13,8 @@ const (
 	// maxSettled bounds the numbers of a shard: 2 million in all, at most 40 MB. Beyond that, those that
 	// expire first are evicted. If one of them is settled again, it is charged again.
 	maxSettled = 1 << 21 / shards
-	// slack is how many minutes numbers are kept beyond their term, because the clocks of nodes may differ.
+	// slack is how many minutes numbers are kept beyond their term, because the clocks of nodes may
+	// differ.
 	slack = 2
 )
 
@@ -34,7 +35,8 @@ func (s *settled) add(number uint64, ends int64) {
 	s.count++
 }
 
-// has reports whether a number was settled. The terms of two IDs of one reservation may end seconds apart.
+// has reports whether a number was settled. The terms of two IDs of one reservation may end seconds
+// apart.
 func (s *settled) has(number uint64, ends int64) bool {
 	for minute := ends/60 - 1; minute <= ends/60+1; minute++ {
 		if _, ok := s.ends[minute][number]; ok {

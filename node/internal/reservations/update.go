@@ -54,34 +54,34 @@ func (u *Update) supersede(later *Update) {
 	if u.Verb != booking.Ask {
 		return
 	}
-	was := *u
+	old := *u
 	later.Group.Pin()
-	was.Group.Release()
+	old.Group.Release()
 	*u = *later
-	u.Granted = u.Granted || was.Granted // the caller relies on it
+	u.Granted = u.Granted || old.Granted // the caller relies on it
 	if later.Paid == nil {               // an owner that missed the earlier update still has to learn this
-		u.Paid, u.PaidAt = was.Paid, was.PaidAt
+		u.Paid, u.PaidAt = old.Paid, old.PaidAt
 	}
 	if later.Verb != booking.Ask {
 		return
 	}
-	if u.State = max(u.State, was.State); was.Alias == 0 { // a repetition must not hide an extension
+	if u.State = max(u.State, old.State); old.Alias == 0 { // a repetition must not hide an extension
 		u.Alias = 0
 	}
 	switch {
-	case was.Group != later.Group:
-	case len(was.Each) == 0 && len(later.Each) == 0:
-		u.Cost = max(was.Cost, later.Cost)
+	case old.Group != later.Group:
+	case len(old.Each) == 0 && len(later.Each) == 0:
+		u.Cost = max(old.Cost, later.Cost)
 	default:
 		u.Each = later.costs()
-		for i, cost := range was.costs() {
+		for i, cost := range old.costs() {
 			u.Each[i] = max(u.Each[i], cost)
 		}
 		u.Cost = slices.Max(u.Each)
 	}
 }
 
-// A result is the fate of an update that nobody waits for.
+// A result is the outcome of an update that is sent in the background.
 type result uint8
 
 const (

@@ -12,9 +12,9 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// connectMembers connects to all members that gossip knows, and reports them to the ownership protocol.
-// A listed member keeps its connection even if gossip has lost it. That is redialled again and again, so
-// that a network partition heals as soon as it can.
+// connectMembers connects to all members that gossip knows, and reports them to the ownership
+// protocol. A listed member keeps its connection even if gossip has lost it. The connection is
+// redialled continually, so that a network partition heals as soon as it can.
 func (r *Router) connectMembers() {
 	var alive []ring.Member
 	var incarnations []ownership.Member
@@ -33,13 +33,14 @@ func (r *Router) connectMembers() {
 	}
 }
 
-// publish replaces the routing table by what the ownership protocol knows. The partition manager is locked.
+// publish rebuilds the routing table from the state of the ownership protocol. The partition
+// manager is locked.
 func (r *Router) publish(now bucket.Instant, m *ownership.Machine) {
 	r.superseded.Store(m.Superseded())
 	v := r.viewOf(now, m)
 	old := r.cl.SetView(v)
 	for _, p := range formerOwners(old, v) {
-		if !m.Hears(now, p.Member.ID) { // checks that wait for it had better ask the new owner
+		if !m.Hears(now, p.Member.ID) { // checks that wait for it should retry at the new owner
 			p.GiveUp()
 		}
 	}

@@ -18,14 +18,14 @@ func (r *Router) publishFixed() {
 	placed, err := r.placer.Place(active)
 	if err != nil {
 		if !errors.Is(err, ring.ErrNoMembers) {
-			r.cl.Log.Error("the ring could not be made; the last one stays in use; "+
+			r.cl.Log.Error("the ring could not be built; the previous one stays in use; "+
 				"check that there are more partitions than members, or report a bug", "error", err)
 		}
 		return
 	}
-	if was := r.superseded.Swap(superseded); superseded && !was {
-		r.cl.Log.Error("another process has this node's name and is newer: it has the keys now. " +
-			"Give each node a --name of its own, and restart this one")
+	if already := r.superseded.Swap(superseded); superseded && !already {
+		r.cl.Log.Error("a newer process has this node's name, and now owns its keys; " +
+			"give each node its own --name, and restart this one")
 	}
 	v := cluster.FixedView(placed, r.cl.Name)
 	if superseded {

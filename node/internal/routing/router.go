@@ -160,8 +160,8 @@ func (r *Router) AwaitOwners(ctx context.Context) {
 	})
 	if err != nil && ctx.Err() == nil {
 		_, reason := r.partitions.Waits()
-		r.cl.Log.Warn("this node takes checks, but not all owners can be asked yet: on_unreachable decides the checks "+
-			"of their keys; no action is needed unless this goes on: then run drossel doctor", "reason", reason)
+		r.cl.Log.Warn("this node accepts checks, but some owners are not reachable yet, so fallbacks decide their "+
+			"keys; no action is needed unless this persists: then run drossel doctor", "reason", reason)
 	}
 }
 
@@ -183,7 +183,7 @@ func (r *Router) Leave(ctx context.Context) error {
 		return left
 	})
 	if err != nil {
-		err = fmt.Errorf("%w: %d partitions are left, which the others take over when this node is gone: %w",
+		err = fmt.Errorf("%w: %d partitions remain, which other nodes will take over when this node is gone: %w",
 			ErrNotHandedOver, held, err)
 	}
 	return errors.Join(announced, err)

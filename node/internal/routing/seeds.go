@@ -12,8 +12,9 @@ import (
 	"github.com/drossel-dev/drossel/ring"
 )
 
-// The seeds are asked every maxRejoin. While they do not answer, the pause is a tenth of that time, and
-// at least minRejoin: seeds that restart must hear of this node before they found a second cluster.
+// The seeds are contacted every maxRejoin. While they do not answer, the pause is a tenth of the
+// time that they have been silent, and at least minRejoin: seeds that restart must learn of this
+// node before they bootstrap a second cluster.
 const minRejoin, maxRejoin = time.Second, 30 * time.Second
 
 // seeds finds other members through Config.Seeds, and tells the ownership protocol when there is nobody

@@ -22,8 +22,8 @@ const (
 	retryInterval = time.Second
 	learnInterval = 20 * time.Millisecond
 
-	// probation is how long a founded version yields to the members of an existing cluster. Those look for
-	// a lost member several times a minute.
+	// probation is how long a founded version yields to the members of an existing cluster. Those
+	// look for a lost member several times a minute.
 	probation = 5 * time.Minute
 )
 
@@ -50,16 +50,17 @@ type state struct {
 	Version cluster.Version `json:"version"` // Base while undecided
 	Latest  cluster.Version `json:"latest"`  // the highest that the node supports
 	Boot    uint64          `json:"boot"`    // when the node started, in Unix nanoseconds
-	// Founder is the Boot of the node that founded the version, or 0 if an operator or a store has set it.
+	// Founder is the Boot of the node that founded the version, or 0 if an operator or a store has
+	// set it.
 	Founder uint64 `json:"founder"`
-	// FinalizedAt is the Unix time at which an operator has set the version, or 0. It is not stored: a node that
-	// restarts learns it from its peers.
+	// FinalizedAt is the Unix time at which an operator has set the version, or 0. It is not
+	// stored: a node that restarts learns it from its peers.
 	FinalizedAt int64 `json:"finalized_at,omitempty"`
 }
 
-// yieldsTo reports whether s has founded its version by mistake, given a node with a lower version that
-// started at boot. A node without data and seeds takes itself for a new cluster, also when it is restarted
-// in a rolling upgrade. But no member of a new cluster is older than its founder.
+// yieldsTo reports whether s has founded its version by mistake, given a node with a lower version
+// that started at boot. A node without data and seeds takes itself for a new cluster, also when it
+// is restarted in a rolling upgrade. But no member of a new cluster is older than its founder.
 func (s state) yieldsTo(boot uint64) bool { return boot < s.Founder }
 
 var exchange = cluster.Call[state, state]{Method: transport.ShareVersion, Slow: true}
@@ -128,10 +129,10 @@ func (m *Manager) Learn(ctx context.Context) {
 }
 
 func (m *Manager) run(ctx context.Context) {
-	for told := make(acks); ; {
+	for acked := make(acks); ; {
 		changed := m.cl.Changed()
 		var retry <-chan time.Time
-		if synced, kept := m.sync(ctx, told), m.keep(); !synced || !kept {
+		if synced, kept := m.sync(ctx, acked), m.keep(); !synced || !kept {
 			retry = time.After(retryInterval)
 		}
 		select {
@@ -145,16 +146,18 @@ func (m *Manager) run(ctx context.Context) {
 }
 
 // sync exchanges versions with the connected peers that may be behind, and founds the version if the
-// cluster is new. It updates told, and reports whether nothing is left to retry.
-func (m *Manager) sync(ctx context.Context, told acks) (done bool) {
+// cluster is new. It updates acked, and reports whether nothing is left to retry.
+func (m *Manager) sync(ctx context.Context, acked acks) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	for {
 		sent, links := m.state(), m.cl.Peers.ByID()
-		maps.DeleteFunc(told, func(p *peers.Peer, s state) bool { return links[p.Member.ID] != p || s != sent || !s.Decided })
+		maps.DeleteFunc(acked, func(p *peers.Peer, s state) bool {
+			return links[p.Member.ID] != p || s != sent || !s.Decided
+		})
 		var behind []string
 		for id, p := range links {
-			if _, ok := told[p]; !ok && p.IsUp() {
+			if _, ok := acked[p]; !ok && p.IsUp() {
 				behind = append(behind, id)
 			}
 		}
@@ -163,7 +166,7 @@ func (m *Manager) sync(ctx context.Context, told acks) (done bool) {
 			return m.merge(id, reply, err)
 		})
 		for id := range replies {
-			told[links[id]] = sent
+			acked[links[id]] = sent
 		}
 		if !sent.Decided {
 			m.found(replies)
@@ -186,7 +189,8 @@ func (m *Manager) merge(peer string, s state, err error) (state, error) {
 	return s, err
 }
 
-// learn reconciles the version with that of a peer that has decided. The higher one wins, unless it yields.
+// learn reconciles the version with that of a peer that has decided. The higher one wins, unless it
+// yields.
 func (m *Manager) learn(peer string, s state) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -197,7 +201,8 @@ func (m *Manager) learn(peer string, s state) {
 		m.cl.SetVersion(s.Version)
 		m.keepLocked()
 		m.rose.Send()
-		m.cl.Log.Info("this node belongs to a cluster whose upgrade is not finalized", "cluster_version", s.Version, "peer", peer)
+		m.cl.Log.Info("this node belongs to a cluster whose upgrade is not finalized",
+			"cluster_version", s.Version, "peer", peer)
 	case own.Decided && s.Version > own.Version && s.yieldsTo(own.Boot): // the peer lowers its version
 	default:
 		m.raiseLocked(s.Version, s.Founder, "learned from "+peer)
@@ -249,8 +254,8 @@ func (m *Manager) raise(v cluster.Version, founder uint64, why string) (risen bo
 }
 
 func (m *Manager) raiseLocked(v cluster.Version, founder uint64, why string) (risen bool) {
-	was := m.own
-	if was.Decided && was.Version >= v {
+	old := m.own
+	if old.Decided && old.Version >= v {
 		return false
 	}
 	m.own.Decided, m.own.Version, m.own.Founder, m.raised = true, v, founder, m.cl.Elapsed()
@@ -263,10 +268,10 @@ func (m *Manager) raiseLocked(v cluster.Version, founder uint64, why string) (ri
 		}
 	}
 	m.rose.Send()
-	if was.Decided {
+	if old.Decided {
 		m.cl.Log.Info("the upgrade is finalized: older releases can no longer join", "cluster_version", v, "why", why)
 	}
-	return v > was.Version
+	return v > old.Version
 }
 
 // keep persists the version if it has changed, and reports whether that needs no retry.
