@@ -17,19 +17,20 @@ import (
 	"github.com/drossel-dev/drossel/cmd/release/packages"
 )
 
-// file is one file of an archive.
+// A file is an entry of an archive.
 type file struct {
-	name  string // there, with slashes
-	path  string // where it is now; "" for a folder
-	runs  bool   // it is a program
-	owner int    // the number of its user and group
+	name       string // the path in the archive, with forward slashes
+	path       string // the path on disk; "" for a directory
+	executable bool
+	uid        int // also used as the group ID
 }
 
-// archive packs a program with the texts that belong to it, as is usual on its system.
-func (r *release) archive(p program, texts []file) error {
+// archive packs a program and its documentation, as a zip file for Windows and as a tar.gz file
+// otherwise.
+func (r *release) archive(p program, docs []file) error {
 	name := r.name(p.os + "_" + p.arch)
-	files := []file{{name: name + "/" + filepath.Base(p.path), path: p.path, runs: true}}
-	for _, f := range texts {
+	files := []file{{name: name + "/" + filepath.Base(p.path), path: p.path, executable: true}}
+	for _, f := range docs {
 		f.name = name + "/" + f.name
 		files = append(files, f)
 	}
@@ -43,7 +44,7 @@ func (r *release) archive(p program, texts []file) error {
 	})
 }
 
-// write writes one file of the release.
+// write creates a file in the output directory, and calls write to fill it.
 func (r *release) write(name string, write func(io.Writer) error) error {
 	f, err := os.Create(filepath.Join(r.out, name))
 	if err != nil {
@@ -66,7 +67,7 @@ func writeTar(w io.Writer, files []file, at time.Time) error {
 }
 
 func addToTar(t *tar.Writer, f file, at time.Time) error {
-	h := &tar.Header{Name: f.name, ModTime: at, Mode: f.mode(), Uid: f.owner, Gid: f.owner, Format: tar.FormatPAX}
+	h := &tar.Header{Name: f.name, ModTime: at, Mode: f.mode(), Uid: f.uid, Gid: f.uid, Format: tar.FormatPAX}
 	if f.path == "" {
 		h.Typeflag, h.Name = tar.TypeDir, f.name+"/"
 		return t.WriteHeader(h)
@@ -89,14 +90,15 @@ func addToTar(t *tar.Writer, f file, at time.Time) error {
 }
 
 func (f *file) mode() int64 {
-	if f.runs || f.path == "" {
+	if f.executable || f.path == "" {
 		return 0o755
 	}
 	return 0o644
 }
 
 func isForUnix(f file) bool {
-	return strings.Contains(f.name, "/man/") || strings.Contains(f.name, "/completions/") && !strings.HasSuffix(f.name, ".ps1")
+	return strings.Contains(f.name, "/man/") ||
+		strings.Contains(f.name, "/completions/") && !strings.HasSuffix(f.name, ".ps1")
 }
 
 func writeZip(w io.Writer, files []file, at time.Time) error {
@@ -117,16 +119,16 @@ func writeZip(w io.Writer, files []file, at time.Time) error {
 	return z.Close()
 }
 
-// packages makes those for Debian and Fedora.
-func (r *release) packages(programs []program, texts []file) error {
+// packages builds the .deb and .rpm packages of the Linux programs.
+func (r *release) packages(programs []program, docs []file) error {
 	in := packages.Input{Version: r.version, Time: r.time, Completions: map[string]string{}}
-	for _, f := range texts {
+	for _, f := range docs {
 		switch shell := strings.TrimPrefix(f.name, "completions/drossel."); {
 		case strings.HasPrefix(f.name, "man/"):
 			in.Manuals = append(in.Manuals, f.path)
 		case shell != f.name && shell != "ps1":
 			in.Completions[shell] = f.path
-		case f.name == licencesOfOthers:
+		case f.name == thirdPartyLicences:
 			in.Notices = append(in.Notices, f.path)
 		}
 	}
@@ -142,10 +144,10 @@ func (r *release) packages(programs []program, texts []file) error {
 	return nil
 }
 
-// chart packs the chart for Helm, with the version of the release.
+// chart packs the Helm chart, with its version set to that of the release.
 func (r *release) chart() error {
-	folder := filepath.Join(r.source, "cmd", "release", "chart")
-	all, err := filesIn(folder)
+	dir := filepath.Join(r.source, "cmd", "release", "chart")
+	all, err := filesIn(dir)
 	if err != nil {
 		return err
 	}
@@ -159,7 +161,7 @@ func (r *release) chart() error {
 			if err != nil {
 				return err
 			}
-			if f.path, err = r.text(f.name, chartVersion.ReplaceAllString(string(text), "${1}"+r.version)); err != nil {
+			if f.path, err = r.writeImageFile(f.name, chartVersion.ReplaceAllString(string(text), "${1}"+r.version)); err != nil {
 				return err
 			}
 		}

@@ -3,10 +3,10 @@
 #   docker compose up -d --wait
 #   docker compose exec n1 /drossel members
 #   docker compose exec -T n1 /drossel policy apply - < limits.yaml
-#   docker compose exec n1 /drossel token new shop    makes a token for a program that asks
+#   docker compose exec n1 /drossel token new shop    creates an access token for a client
 #
-# Programs on this machine ask 127.0.0.1:7080 (JSON) or 127.0.0.1:7070 (gRPC), and other containers n1, n2 and n3 at the same
-# ports. Other machines reach nothing. DROSSEL_IMAGE names the image, if it is not drossel.
+# Programs on this machine call 127.0.0.1:7080 (JSON) or 127.0.0.1:7070 (gRPC). Other containers call n1, n2 or n3
+# at the same ports. Other machines cannot connect. DROSSEL_IMAGE overrides the image, which is drossel by default.
 name: drossel
 
 x-node: &node
@@ -15,7 +15,7 @@ x-node: &node
     - serve
     - --gossip=:7946
     - --join=n1:7946,n2:7946,n3:7946
-    - --expect=2 # a majority, so that there is only ever one cluster
+    - --expect=2 # a quorum, so that there is only ever one cluster
     - --grpc=:7070
     - --http=:7080
     - --secret-file=/keys/secret
@@ -29,7 +29,7 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
   restart: unless-stopped
   stop_grace_period: 15s # --drain-timeout is 10s
-  healthcheck: # a node that is ready answers, and nothing is taken
+  healthcheck: # succeeds once the node is ready, and consumes nothing
     test: [CMD, /drossel, check, health, "1", --limit=1/s, --cost=0]
     interval: 10s
     start_period: 1m
@@ -38,7 +38,7 @@ x-node: &node
     keys: {condition: service_completed_successfully}
 
 services:
-  # Makes the secret of the nodes and the token of whoever administers them, once.
+  # Generates the cluster secret and the admin token, once.
   keys:
     image: busybox:1.37
     network_mode: none
@@ -49,7 +49,7 @@ services:
       - |
         umask 077
         random() { head -c 32 /dev/urandom | od -An -v -tx1 | tr -d ' \n'; }
-        make() { # a file and its text; a file that is there is whole
+        make() { # writes a file atomically, unless it exists
           [ -e "/keys/$$1" ] || { echo "$$2" >"/keys/$$1.new" && mv "/keys/$$1.new" "/keys/$$1"; }
         }
         make secret "$$(random)"

@@ -16,43 +16,44 @@ import (
 )
 
 const (
-	module           = "github.com/drossel-dev/drossel"
-	licencesOfOthers = "LICENSES-OF-OTHERS.txt"
+	module             = "github.com/drossel-dev/drossel"
+	thirdPartyLicences = "LICENSES-OF-OTHERS.txt"
 )
 
 var licenceFile = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)([.-].*)?$`)
 
-// licences writes the licences of all modules that are in the programs, as these ask for, into one text.
+// licences concatenates the licences of the modules in the programs into one file, because these
+// licences must be distributed with the binaries.
 func (r *release) licences(ctx context.Context, modules []*debug.Module) (file, error) {
-	f := file{name: licencesOfOthers}
-	list, err := outputWith(ctx, goEnvironment, r.source, "go", "list", "-m", "-f", "{{.Path}}\t{{.Dir}}", "all")
+	f := file{name: thirdPartyLicences}
+	list, err := outputWith(ctx, buildEnv, r.source, "go", "list", "-m", "-f", "{{.Path}}\t{{.Dir}}", "all")
 	if err != nil {
 		return f, err
 	}
-	folders := map[string]string{}
+	dirs := map[string]string{}
 	for line := range strings.Lines(list) {
-		path, folder, _ := strings.Cut(strings.TrimSpace(line), "\t")
-		folders[path] = folder
+		path, dir, _ := strings.Cut(strings.TrimSpace(line), "\t")
+		dirs[path] = dir
 	}
-	if folders["std"], err = output(ctx, r.source, "go", "env", "GOROOT"); err != nil {
+	if dirs["std"], err = output(ctx, r.source, "go", "env", "GOROOT"); err != nil {
 		return f, err
 	}
 	var text strings.Builder
 	for _, m := range modules {
-		own, err := licencesIn(folders[m.Path])
+		own, err := licencesIn(dirs[m.Path])
 		if err != nil {
 			return f, fmt.Errorf("the licence of %s: %w", m.Path, err)
 		}
 		fmt.Fprintf(&text, "%s %s\n\n%s\n%s\n\n", m.Path, m.Version, own, strings.Repeat("=", 80))
 	}
-	if f.path, err = r.inWork("texts", f.name); err != nil {
+	if f.path, err = r.workPath("texts", f.name); err != nil {
 		return f, err
 	}
 	return f, os.WriteFile(f.path, []byte(text.String()), 0o644)
 }
 
-func licencesIn(folder string) (string, error) {
-	files, err := os.ReadDir(folder)
+func licencesIn(dir string) (string, error) {
+	files, err := os.ReadDir(dir)
 	if err != nil {
 		return "", err
 	}
@@ -61,19 +62,20 @@ func licencesIn(folder string) (string, error) {
 		if f.IsDir() || !licenceFile.MatchString(f.Name()) {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(folder, f.Name()))
+		text, err := os.ReadFile(filepath.Join(dir, f.Name()))
 		if err != nil {
 			return "", err
 		}
 		all.WriteString(strings.TrimSpace(string(text)) + "\n\n")
 	}
 	if all.Len() == 0 {
-		return "", fmt.Errorf("%s has none", folder)
+		return "", fmt.Errorf("%s has no licence file", dir)
 	}
 	return all.String(), nil
 }
 
-// billOfMaterials writes which modules are in the programs, for those who look for known faults in them.
+// billOfMaterials writes a CycloneDX SBOM of the modules in the programs, for vulnerability
+// scanners.
 func (r *release) billOfMaterials(modules []*debug.Module) error {
 	bom := cyclonedx.NewBOM()
 	bom.Metadata = &cyclonedx.Metadata{
@@ -86,7 +88,8 @@ func (r *release) billOfMaterials(modules []*debug.Module) error {
 	}
 	bom.Components = &parts
 	return r.write(r.name("sbom.cdx.json"), func(w io.Writer) error {
-		return cyclonedx.NewBOMEncoder(w, cyclonedx.BOMFileFormatJSON).SetPretty(true).EncodeVersion(bom, cyclonedx.SpecVersion1_6)
+		encoder := cyclonedx.NewBOMEncoder(w, cyclonedx.BOMFileFormatJSON).SetPretty(true)
+		return encoder.EncodeVersion(bom, cyclonedx.SpecVersion1_6)
 	})
 }
 
@@ -95,7 +98,7 @@ func component(kind cyclonedx.ComponentType, name, path, version string) *cyclon
 	return &cyclonedx.Component{Type: kind, Name: name, Version: version, BOMRef: url, PackageURL: url}
 }
 
-// checksums writes those of all files, as sha256sum --check reads them.
+// checksums writes the checksums of all output files, in the format of sha256sum --check.
 func (r *release) checksums() error {
 	files, err := os.ReadDir(r.out)
 	if err != nil {

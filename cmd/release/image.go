@@ -20,15 +20,16 @@ import (
 )
 
 const (
-	imageUser = 65532 // as in other images without a system: nobody
+	imageUser = 65532 // the non-root user of distroless images
 	imageData = "var/lib/drossel"
 )
 
-// image writes the container image for all Linux programs, as an archive that Docker, Podman and registries take. There is nothing in it but the program, the
-// certificates of public authorities, and a folder for data.
+// image writes a multi-platform container image of the Linux programs, as an OCI archive for
+// Docker, Podman and registries. It contains only the program, licences, root CA certificates and a
+// data directory.
 func (r *release) image(programs []program, licences file) error {
 	var index v1.ImageIndex = mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
-	some := false
+	hasImage := false
 	for _, p := range programs {
 		if p.os != "linux" {
 			continue
@@ -40,32 +41,36 @@ func (r *release) image(programs []program, licences file) error {
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{
 			Add: image, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: p.os, Architecture: p.arch}},
 		})
-		some = true
+		hasImage = true
 	}
-	if !some {
+	if !hasImage {
 		return nil
 	}
-	folder := filepath.Join(r.work, "image")
-	path, err := layout.Write(folder, empty.Index)
+	dir := filepath.Join(r.work, "image")
+	path, err := layout.Write(dir, empty.Index)
 	if err != nil {
 		return err
 	}
-	names := map[string]string{"org.opencontainers.image.ref.name": r.version, "io.containerd.image.name": "docker.io/library/drossel:" + r.version}
+	names := map[string]string{
+		"org.opencontainers.image.ref.name": r.version,
+		"io.containerd.image.name":          "docker.io/library/drossel:" + r.version,
+	}
 	if err := path.AppendIndex(index, layout.WithAnnotations(names)); err != nil {
 		return err
 	}
-	if err := r.describeForDocker(folder, index); err != nil {
+	if err := r.writeDockerManifest(dir, index); err != nil {
 		return err
 	}
-	files, err := filesIn(folder)
+	files, err := filesIn(dir)
 	if err != nil {
 		return err
 	}
 	return r.write(r.name("image.tar"), func(w io.Writer) error { return writeTar(w, files, r.time) })
 }
 
-// describeForDocker adds the file by which a Docker that keeps images in its own store finds them. It knows no image for several processors, so each has a tag.
-func (r *release) describeForDocker(folder string, index v1.ImageIndex) error {
+// writeDockerManifest adds manifest.json, which Docker's classic image store needs to load the
+// archive. That store has no multi-platform images, so each architecture gets its own tag.
+func (r *release) writeDockerManifest(dir string, index v1.ImageIndex) error {
 	list, err := index.IndexManifest()
 	if err != nil {
 		return err
@@ -80,7 +85,8 @@ func (r *release) describeForDocker(folder string, index v1.ImageIndex) error {
 		if err != nil {
 			return err
 		}
-		d := tarball.Descriptor{Config: blob(manifest.Config), RepoTags: []string{"drossel:" + r.version + "-" + m.Platform.Architecture}}
+		tag := "drossel:" + r.version + "-" + m.Platform.Architecture
+		d := tarball.Descriptor{Config: blob(manifest.Config), RepoTags: []string{tag}}
 		for _, layer := range manifest.Layers {
 			d.Layers = append(d.Layers, blob(layer))
 		}
@@ -90,22 +96,22 @@ func (r *release) describeForDocker(folder string, index v1.ImageIndex) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(folder, "manifest.json"), text, 0o644)
+	return os.WriteFile(filepath.Join(dir, "manifest.json"), text, 0o644)
 }
 
 func blob(d v1.Descriptor) string { return "blobs/" + d.Digest.Algorithm + "/" + d.Digest.Hex }
 
-// imageOf returns the image for one processor.
+// imageOf returns the image for one architecture.
 func (r *release) imageOf(p program, licences file) (v1.Image, error) {
-	users, err := r.text("passwd", fmt.Sprintf("drossel:x:%d:%d::/%s:/sbin/nologin\n", imageUser, imageUser, imageData))
+	users, err := r.writeImageFile("passwd", fmt.Sprintf("drossel:x:%d:%d::/%s:/sbin/nologin\n", imageUser, imageUser, imageData))
 	if err != nil {
 		return nil, err
 	}
-	authorities, err := r.text("ca-certificates.crt", publicAuthorities())
+	caBundle, err := r.writeImageFile("ca-certificates.crt", rootCAs())
 	if err != nil {
 		return nil, err
 	}
-	packed, err := r.inWork("image-" + p.arch + ".tar")
+	packed, err := r.workPath("image-" + p.arch + ".tar")
 	if err != nil {
 		return nil, err
 	}
@@ -115,11 +121,12 @@ func (r *release) imageOf(p program, licences file) (v1.Image, error) {
 	}
 	defer f.Close()
 	if err := writeTar(f, []file{
-		{name: "drossel", path: p.path, runs: true},
-		{name: "licenses"}, {name: "licenses/LICENSE", path: filepath.Join(r.source, "LICENSE")}, {name: "licenses/" + licences.name, path: licences.path},
+		{name: "drossel", path: p.path, executable: true},
+		{name: "licenses"}, {name: "licenses/LICENSE", path: filepath.Join(r.source, "LICENSE")},
+		{name: "licenses/" + licences.name, path: licences.path},
 		{name: "etc"}, {name: "etc/passwd", path: users},
-		{name: "etc/ssl"}, {name: "etc/ssl/certs"}, {name: "etc/ssl/certs/ca-certificates.crt", path: authorities},
-		{name: "var"}, {name: "var/lib"}, {name: imageData, owner: imageUser},
+		{name: "etc/ssl"}, {name: "etc/ssl/certs"}, {name: "etc/ssl/certs/ca-certificates.crt", path: caBundle},
+		{name: "var"}, {name: "var/lib"}, {name: imageData, uid: imageUser},
 	}, r.time); err != nil {
 		return nil, err
 	}
@@ -128,7 +135,8 @@ func (r *release) imageOf(p program, licences file) (v1.Image, error) {
 		return nil, err
 	}
 	image := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
-	if image, err = mutate.Append(image, mutate.Addendum{Layer: layer, History: v1.History{Created: v1.Time{Time: r.time}, CreatedBy: "drossel " + r.version}}); err != nil {
+	history := v1.History{Created: v1.Time{Time: r.time}, CreatedBy: "drossel " + r.version}
+	if image, err = mutate.Append(image, mutate.Addendum{Layer: layer, History: history}); err != nil {
 		return nil, err
 	}
 	config, err := image.ConfigFile()
@@ -138,26 +146,30 @@ func (r *release) imageOf(p program, licences file) (v1.Image, error) {
 	config = config.DeepCopy()
 	config.OS, config.Architecture, config.Created = p.os, p.arch, v1.Time{Time: r.time}
 	config.Config = v1.Config{
-		Entrypoint: []string{"/drossel"}, Cmd: []string{"serve"}, User: fmt.Sprintf("%d:%d", imageUser, imageUser), WorkingDir: "/" + imageData,
+		Entrypoint: []string{"/drossel"}, Cmd: []string{"serve"},
+		User: fmt.Sprintf("%d:%d", imageUser, imageUser), WorkingDir: "/" + imageData,
 		Labels: map[string]string{
-			"org.opencontainers.image.title": "drossel", "org.opencontainers.image.version": r.version, "org.opencontainers.image.licenses": "Apache-2.0",
-			"org.opencontainers.image.source": "https://" + module,
+			"org.opencontainers.image.title":    "drossel",
+			"org.opencontainers.image.version":  r.version,
+			"org.opencontainers.image.licenses": "Apache-2.0",
+			"org.opencontainers.image.source":   "https://" + module,
 		},
 	}
 	return mutate.ConfigFile(image, config)
 }
 
-// text writes a text for the image.
-func (r *release) text(name, text string) (string, error) {
-	path, err := r.inWork("texts", "image", name)
+// writeImageFile writes a generated file to the work directory, and returns its path.
+func (r *release) writeImageFile(name, text string) (string, error) {
+	path, err := r.workPath("texts", "image", name)
 	if err != nil {
 		return "", err
 	}
 	return path, os.WriteFile(path, []byte(text), 0o644)
 }
 
-// publicAuthorities returns the certificates of those that sign for everybody's servers. Some are trusted only for what they signed long ago, which a file can't say: these are left out.
-func publicAuthorities() string {
+// rootCAs returns a PEM bundle of the public root CAs. It omits roots with constraints, such as
+// those trusted only for old certificates, because PEM cannot express them.
+func rootCAs() string {
 	var all strings.Builder
 	for root := range bundle.Roots() {
 		if root.Constraint == nil {
@@ -167,11 +179,11 @@ func publicAuthorities() string {
 	return all.String()
 }
 
-// filesIn returns all files of a folder, in the order of their names.
-func filesIn(folder string) (files []file, err error) {
-	err = fs.WalkDir(os.DirFS(folder), ".", func(name string, d fs.DirEntry, err error) error {
+// filesIn returns all files below a directory, sorted by name.
+func filesIn(dir string) (files []file, err error) {
+	err = fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
-			files = append(files, file{name: name, path: filepath.Join(folder, filepath.FromSlash(name))})
+			files = append(files, file{name: name, path: filepath.Join(dir, filepath.FromSlash(name))})
 		}
 		return err
 	})

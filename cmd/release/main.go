@@ -20,31 +20,33 @@ import (
 	"golang.org/x/mod/semver"
 )
 
-const usage = `Usage: go -C cmd/release run . [--out FOLDER] [--only SYSTEMS] VERSION
+const usage = `Usage: go -C cmd/release run . [--out DIR] [--only PLATFORMS] VERSION
 
-It builds the tag VERSION, such as v1.2.3, or the last commit if there is no such tag yet.
+Builds the tag VERSION, such as v1.2.3, or HEAD if that tag does not exist yet.
 
 `
 
-// system is one that programs are built for.
-type system struct{ os, arch string }
+// A platform is a GOOS and GOARCH to build for.
+type platform struct{ os, arch string }
 
-func (s system) String() string { return s.os + "/" + s.arch }
+func (s platform) String() string { return s.os + "/" + s.arch }
 
-var systems = []system{
-	{"linux", "amd64"}, {"linux", "arm64"}, {"darwin", "amd64"}, {"darwin", "arm64"}, {"windows", "amd64"}, {"windows", "arm64"},
+var platforms = []platform{
+	{"linux", "amd64"}, {"linux", "arm64"},
+	{"darwin", "amd64"}, {"darwin", "arm64"},
+	{"windows", "amd64"}, {"windows", "arm64"},
 }
 
-// release is what is being built.
+// A release holds the version and the directories of one build.
 type release struct {
 	version string    // such as 1.2.3
-	time    time.Time // of the commit, and of every file
-	source  string    // the folder with the commit
-	work    string    // a folder for what is in between
-	out     string    // the folder for the result
+	time    time.Time // the commit time, used as the time of every file
+	source  string    // a clean checkout of the commit
+	work    string    // a temporary directory for intermediate files
+	out     string    // the output directory
 }
 
-// name is that of a file of the release.
+// name returns the name of an output file, given its suffix.
 func (r *release) name(rest string) string { return "drossel_" + r.version + "_" + rest }
 
 func main() {
@@ -65,17 +67,17 @@ func run(ctx context.Context, args []string) error {
 		fmt.Fprint(flags.Output(), usage)
 		flags.PrintDefaults()
 	}
-	out := flags.String("out", "", "the `FOLDER` for the files, which must not have any (default: bin/VERSION in the clone)")
-	only := flags.String("only", "", "the `SYSTEMS` to build for, such as linux/amd64,darwin/arm64 (default: all)")
+	out := flags.String("out", "", "output `DIR`, which must be empty (default: bin/VERSION in the clone)")
+	only := flags.String("only", "", "`PLATFORMS` to build for, such as linux/amd64,darwin/arm64 (default: all)")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	version := "v" + strings.TrimPrefix(flags.Arg(0), "v")
 	if flags.NArg() != 1 || semver.Canonical(version) != version {
 		flags.Usage()
-		return fmt.Errorf("%q is no version: want one such as v1.2.3 or v1.2.3-rc.1", strings.Join(flags.Args(), " "))
+		return fmt.Errorf("%q is not a version: want one such as v1.2.3 or v1.2.3-rc.1", strings.Join(flags.Args(), " "))
 	}
-	chosen, err := choose(*only)
+	chosen, err := parsePlatforms(*only)
 	if err != nil {
 		return err
 	}
@@ -91,34 +93,34 @@ func run(ctx context.Context, args []string) error {
 	return r.build(ctx, chosen)
 }
 
-func choose(only string) (chosen []system, err error) {
+func parsePlatforms(only string) (chosen []platform, err error) {
 	if only == "" {
-		return systems, nil
+		return platforms, nil
 	}
 	for name := range strings.SplitSeq(only, ",") {
 		i := len(chosen)
-		for _, s := range systems {
+		for _, s := range platforms {
 			if s.String() == strings.TrimSpace(name) {
 				chosen = append(chosen, s)
 			}
 		}
 		if len(chosen) == i {
-			return nil, fmt.Errorf("--only: %q is none of %v", name, systems)
+			return nil, fmt.Errorf("--only: %q is not one of %v", name, platforms)
 		}
 	}
 	return chosen, nil
 }
 
 // build writes all files of the release.
-func (r *release) build(ctx context.Context, chosen []system) error {
-	if err := r.emptyFolder(); err != nil {
+func (r *release) build(ctx context.Context, chosen []platform) error {
+	if err := r.createOutDir(); err != nil {
 		return err
 	}
-	texts, err := r.texts(ctx)
+	docs, err := r.docFiles(ctx)
 	if err != nil {
 		return err
 	}
-	programs, err := r.programs(ctx, chosen)
+	programs, err := r.buildPrograms(ctx, chosen)
 	if err != nil {
 		return err
 	}
@@ -131,11 +133,11 @@ func (r *release) build(ctx context.Context, chosen []system) error {
 		return err
 	}
 	for _, p := range programs {
-		if err := r.archive(p, append(texts, licences)); err != nil {
+		if err := r.archive(p, append(docs, licences)); err != nil {
 			return err
 		}
 	}
-	if err := r.packages(programs, append(texts, licences)); err != nil {
+	if err := r.packages(programs, append(docs, licences)); err != nil {
 		return err
 	}
 	if err := r.image(programs, licences); err != nil {
@@ -150,21 +152,22 @@ func (r *release) build(ctx context.Context, chosen []system) error {
 	return r.checksums()
 }
 
-// emptyFolder makes the folder for the result.
-func (r *release) emptyFolder() error {
+// createOutDir creates the output directory, and fails if it is not empty.
+func (r *release) createOutDir() error {
 	if err := os.MkdirAll(r.out, 0o755); err != nil {
 		return err
 	}
-	if there, err := os.ReadDir(r.out); err != nil {
+	if entries, err := os.ReadDir(r.out); err != nil {
 		return err
-	} else if len(there) > 0 {
-		return fmt.Errorf("%s has files already, such as %s: remove them, or name another folder with --out", r.out, there[0].Name())
+	} else if len(entries) > 0 {
+		return fmt.Errorf("%s already has files, such as %s: remove them, or choose another directory with --out",
+			r.out, entries[0].Name())
 	}
 	return nil
 }
 
-// inWork returns the path of a new file for what is in between.
-func (r *release) inWork(name ...string) (string, error) {
+// workPath returns the path for an intermediate file, and creates its directory.
+func (r *release) workPath(name ...string) (string, error) {
 	path := filepath.Join(append([]string{r.work}, name...)...)
 	return path, os.MkdirAll(filepath.Dir(path), 0o755)
 }

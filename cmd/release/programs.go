@@ -12,29 +12,30 @@ import (
 	"strings"
 )
 
-// program is drossel for one system.
+// A program is the drossel binary for one platform.
 type program struct {
-	system
+	platform
 	path string
 }
 
-// goEnvironment leaves nothing of the machine in what is built.
-var goEnvironment = []string{"CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off", "GOEXPERIMENT=", "GOAMD64=v1", "GOARM64=v8.0"}
+// buildEnv overrides the Go settings of the build machine, so that builds are reproducible.
+var buildEnv = []string{"CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off", "GOEXPERIMENT=", "GOAMD64=v1", "GOARM64=v8.0"}
 
-// programs builds drossel for some systems. None needs a library of its system.
-func (r *release) programs(ctx context.Context, chosen []system) (programs []program, err error) {
+// buildPrograms builds a static drossel binary for each platform.
+func (r *release) buildPrograms(ctx context.Context, chosen []platform) (programs []program, err error) {
 	for _, s := range chosen {
 		fmt.Println("building for", s)
-		p := program{system: s}
+		p := program{platform: s}
 		name := "drossel"
 		if s.os == "windows" {
 			name += ".exe"
 		}
-		if p.path, err = r.inWork(s.os, s.arch, name); err != nil {
+		if p.path, err = r.workPath(s.os, s.arch, name); err != nil {
 			return nil, err
 		}
-		environment := append([]string{"GOOS=" + s.os, "GOARCH=" + s.arch}, goEnvironment...)
-		if _, err := outputWith(ctx, environment, r.source, "go", "build", "-trimpath", "-buildvcs=true", "-ldflags=-s -w", "-o", p.path, "./cmd/drossel"); err != nil {
+		env := append([]string{"GOOS=" + s.os, "GOARCH=" + s.arch}, buildEnv...)
+		args := []string{"build", "-trimpath", "-buildvcs=true", "-ldflags=-s -w", "-o", p.path, "./cmd/drossel"}
+		if _, err := outputWith(ctx, env, r.source, "go", args...); err != nil {
 			return nil, err
 		}
 		programs = append(programs, p)
@@ -42,28 +43,33 @@ func (r *release) programs(ctx context.Context, chosen []system) (programs []pro
 	return programs, nil
 }
 
-// texts returns the files that accompany every binary: the licence, the manual, man pages, shell
+// docFiles returns the files that accompany every binary: the licence, the manual, man pages, shell
 // completions, alert rules and dashboards.
-func (r *release) texts(ctx context.Context) ([]file, error) {
-	path, err := r.inWork("native", "drossel")
+func (r *release) docFiles(ctx context.Context) ([]file, error) {
+	path, err := r.workPath("native", "drossel")
 	if err != nil {
 		return nil, err
 	}
-	if _, err := outputWith(ctx, goEnvironment, r.source, "go", "build", "-trimpath", "-tags=manual", "-o", path, "./cmd/drossel"); err != nil {
+	args := []string{"build", "-trimpath", "-tags=manual", "-o", path, "./cmd/drossel"}
+	if _, err := outputWith(ctx, buildEnv, r.source, "go", args...); err != nil {
 		return nil, err
 	}
-	texts := []file{{name: "LICENSE", path: filepath.Join(r.source, "LICENSE")}, {name: "README.md", path: filepath.Join(r.source, "README.md")}}
+	docs := []file{
+		{name: "LICENSE", path: filepath.Join(r.source, "LICENSE")},
+		{name: "README.md", path: filepath.Join(r.source, "README.md")},
+	}
 	// The manual keeps its path, so that the README's links to it work.
 	const manual = "cmd/drossel/docs"
-	docs, err := filesIn(filepath.Join(r.source, filepath.FromSlash(manual)))
+	manualFiles, err := filesIn(filepath.Join(r.source, filepath.FromSlash(manual)))
 	if err != nil {
 		return nil, err
 	}
-	for _, f := range docs {
-		texts = append(texts, file{name: manual + "/" + f.name, path: f.path})
+	for _, f := range manualFiles {
+		docs = append(docs, file{name: manual + "/" + f.name, path: f.path})
 	}
-	for _, name := range []string{"alerts.yaml", "dashboards/platform.json", "dashboards/product.json", "dashboards/business.json"} {
-		texts = append(texts, file{name: "monitoring/" + name, path: filepath.Join(r.source, "node", "metrics", name)})
+	monitoring := []string{"alerts.yaml", "dashboards/platform.json", "dashboards/product.json", "dashboards/business.json"}
+	for _, name := range monitoring {
+		docs = append(docs, file{name: "monitoring/" + name, path: filepath.Join(r.source, "node", "metrics", name)})
 	}
 	for shell, suffix := range map[string]string{"bash": "bash", "zsh": "zsh", "fish": "fish", "powershell": "ps1"} {
 		script, err := output(ctx, r.work, path, "completion", shell)
@@ -71,30 +77,32 @@ func (r *release) texts(ctx context.Context) ([]file, error) {
 			return nil, err
 		}
 		f := file{name: "completions/drossel." + suffix}
-		if f.path, err = r.inWork("texts", f.name); err != nil {
+		if f.path, err = r.workPath("texts", f.name); err != nil {
 			return nil, err
 		}
 		if err := os.WriteFile(f.path, []byte(script+"\n"), 0o644); err != nil {
 			return nil, err
 		}
-		texts = append(texts, f)
+		docs = append(docs, f)
 	}
-	folder := filepath.Join(r.work, "texts", "man")
-	if err := os.MkdirAll(folder, 0o755); err != nil {
+	dir := filepath.Join(r.work, "texts", "man")
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	if _, err := outputWith(ctx, []string{fmt.Sprintf("SOURCE_DATE_EPOCH=%d", r.time.Unix())}, r.work, path, "manual", folder); err != nil {
+	env := []string{fmt.Sprintf("SOURCE_DATE_EPOCH=%d", r.time.Unix())}
+	if _, err := outputWith(ctx, env, r.work, path, "manual", dir); err != nil {
 		return nil, err
 	}
-	pages, err := filepath.Glob(filepath.Join(folder, "*.1"))
+	pages, err := filepath.Glob(filepath.Join(dir, "*.1"))
 	for _, page := range pages {
-		texts = append(texts, file{name: "man/" + filepath.Base(page), path: page})
+		docs = append(docs, file{name: "man/" + filepath.Base(page), path: page})
 	}
-	slices.SortFunc(texts, func(a, b file) int { return strings.Compare(a.name, b.name) })
-	return texts, err
+	slices.SortFunc(docs, func(a, b file) int { return strings.Compare(a.name, b.name) })
+	return docs, err
 }
 
-// modulesOf returns the modules that are in some of the programs, and Go's own library, by path.
+// modulesOf returns the modules that any of the programs contains, and the standard library, sorted
+// by path.
 func modulesOf(programs []program) ([]*debug.Module, error) {
 	all := make(map[string]*debug.Module)
 	for _, p := range programs {

@@ -26,7 +26,7 @@ const version = "v0.0.0-test.1"
 
 // TestRelease builds a release of the last commit twice, for this system alone, and runs what came out.
 func TestRelease(t *testing.T) {
-	here := system{runtime.GOOS, runtime.GOARCH}
+	here := platform{runtime.GOOS, runtime.GOARCH}
 	if here.os != "linux" {
 		t.Skip("packages and images are for Linux")
 	}
@@ -172,7 +172,7 @@ func limits(t *testing.T, drossel func(args ...string) *exec.Cmd) {
 	t.Errorf("the node did not get ready: %s", faults.String())
 }
 
-func build(t *testing.T, s system, out string) {
+func build(t *testing.T, s platform, out string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
@@ -247,10 +247,10 @@ func TestRunRefuses(t *testing.T) {
 		args []string
 		want string
 	}{
-		{nil, "no version"},
-		{[]string{"1.2"}, `"1.2" is no version: want one such as v1.2.3`},
-		{[]string{"--only", "linux/386", "v1.2.3"}, `"linux/386" is none of [linux/amd64`},
-		{[]string{"--out", full, "v1.2.3"}, "has files already, such as mine"},
+		{nil, "not a version"},
+		{[]string{"1.2"}, `"1.2" is not a version: want one such as v1.2.3`},
+		{[]string{"--only", "linux/386", "v1.2.3"}, `"linux/386" is not one of [linux/amd64`},
+		{[]string{"--out", full, "v1.2.3"}, "already has files, such as mine"},
 	} {
 		if err := run(t.Context(), tt.args); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%q: %v, want %s", tt.args, err, tt.want)

@@ -12,7 +12,9 @@ import (
 	"time"
 )
 
-// checkOut puts the commit of a version into a folder of its own, with its tag: the programs have that as their version. Changes that are not committed stay out.
+// checkOut clones the commit of a version into the work directory, so that uncommitted changes stay
+// out of the release. It tags the commit there, because Go derives the programs' version from the
+// tag.
 func (r *release) checkOut(ctx context.Context, tag string) error {
 	root, err := output(ctx, "", "git", "rev-parse", "--show-toplevel")
 	if err != nil {
@@ -50,19 +52,20 @@ func (r *release) checkOut(ctx context.Context, tag string) error {
 	return nil
 }
 
-// output runs a program in a folder, and returns what it writes. environment is added to that of this program.
-func output(ctx context.Context, folder, program string, args ...string) (string, error) {
-	return outputWith(ctx, nil, folder, program, args...)
+// output runs a program in dir, and returns its trimmed standard output.
+func output(ctx context.Context, dir, program string, args ...string) (string, error) {
+	return outputWith(ctx, nil, dir, program, args...)
 }
 
-func outputWith(ctx context.Context, environment []string, folder, program string, args ...string) (string, error) {
+// outputWith is like output, with env added to the environment.
+func outputWith(ctx context.Context, env []string, dir, program string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Dir, cmd.Env = folder, append(os.Environ(), environment...)
-	var said bytes.Buffer
-	cmd.Stderr = &said
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("%s: %w\n%s", cmd, err, said.Bytes())
+		return "", fmt.Errorf("%s: %w\n%s", cmd, err, stderr.Bytes())
 	}
 	return strings.TrimSpace(string(out)), nil
 }

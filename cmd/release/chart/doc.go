@@ -1,4 +1,5 @@
-// Package chart is the Helm chart of Drossel, and tests of it and of the file for Docker Compose beside it. The tests render the
-// chart with Helm's own library and read the result as Kubernetes does. The package does not have any code of its own, and
-// nothing here is compiled into a program.
+// Package chart holds Drossel's Helm chart, and the tests of the chart and of ../compose.yaml. The
+// tests render the chart with Helm's library, and interpret the result as Kubernetes does.
+//
+// The package does not contain any code, and nothing in it is compiled into a program.
 package chart

@@ -1,27 +1,27 @@
-# How the nodes run:
-#   StatefulSet  with a disk each, on which long limits survive the loss of all nodes
+# The kind of workload:
+#   StatefulSet  each node has a disk, so long limits survive the loss of all nodes
 #   Deployment   without disks
 #   DaemonSet    one on each machine, without disks
 kind: StatefulSet
 
-# How many nodes there are. Two are one too few: if one is lost, the other has no majority. null leaves the number to an
-# autoscaler of your own. A DaemonSet ignores it.
+# The number of nodes. Avoid two: if one is lost, the other has no quorum. Set null if your own autoscaler manages
+# the number. A DaemonSet ignores it.
 replicas: 3
 
 image:
   repository: drossel
   tag: "" # default: the appVersion of the chart
-  digest: "" # sha256:..., goes before the tag
+  digest: "" # sha256:...; takes precedence over the tag
   pullPolicy: IfNotPresent
 imagePullSecrets: [] # [{name: registry}]
 
 nameOverride: ""
 fullnameOverride: ""
 
-# Limits, as in `drossel policy init`: a text (--set-file policies=limits.yaml) or the same as values. A change reaches the
-# nodes within a minute or two, without a restart.
+# The policies (see `drossel policy init`), as text (--set-file policies=limits.yaml) or as nested values. A change
+# reaches the nodes within a minute or two, without a restart.
 policies: null
-# Or a ConfigMap that you have.
+# Alternatively, an existing ConfigMap with the policies.
 policiesFrom:
   configMap: ""
   key: policies.yaml
@@ -33,9 +33,9 @@ validatePolicies: true
 zone: ""
 zoneFromNode: true
 
-# What all nodes of the cluster know, and what whoever administers them needs. Name a Secret of yours for each. For what you
-# do not name, the chart makes the Secret NAME-keys at the first installation, and keeps it. It cannot do so without asking the
-# Kubernetes API: if you use `helm template` or Argo CD, name Secrets of yours.
+# The cluster secret and the admin token. Name an existing Secret for each. Otherwise the chart generates the Secret
+# NAME-keys at the first installation, and keeps it. That needs access to the Kubernetes API, so with `helm template`
+# or Argo CD you must name your own Secrets.
 clusterSecret:
   existingSecret: ""
   key: secret
@@ -43,36 +43,37 @@ adminToken:
   existingSecret: ""
   key: admin-token
 
-# Roles for which callers need no token: check, or check and read. Whoever reaches the port then has them.
+# Roles granted to callers without an access token: check, or check and read. Anybody who can reach the port has them.
 noTokenFor: []
 
-# A Secret of type kubernetes.io/tls: the ports for callers then use TLS.
+# A Secret of type kubernetes.io/tls, which enables TLS on the client ports.
 tls:
   existingSecret: ""
 
 # Memory for the buckets of keys, in bytes. A node needs up to four times as much. null derives it from the memory limit.
 tableBytes: null
 
-# The disk of each node of a StatefulSet. Kubernetes lets nobody change this later, but for retentionPolicy.
+# The disk of each node of a StatefulSet. Only retentionPolicy can be changed after the installation.
 persistence:
   enabled: true
   size: 1Gi
-  storageClass: "" # default: that of the cluster
+  storageClass: "" # default: the cluster's default class
   accessModes: [ReadWriteOnce]
   retentionPolicy: {} # {whenDeleted: Delete, whenScaled: Retain}; default: disks are never deleted
 
-# How a node ends: it waits until nobody sends it anything new, then gets SIGTERM, and hands its keys over.
+# On shutdown, a pod waits preStopSeconds for new traffic to stop. Then it gets SIGTERM, and has drainSeconds to hand
+# its keys off.
 preStopSeconds: 5
 drainSeconds: 10
 
-# Where callers ask.
+# The Service that clients call.
 service:
   type: ClusterIP
   grpcPort: 7070
   httpPort: 7080
-  redisPort: 0 # such as 6380, for limiter libraries that speak to Redis; 0: that door is closed
+  redisPort: 0 # such as 6380, for rate limiting libraries written for Redis; 0 disables the listener
   annotations: {}
-  spec: {} # more fields, such as {internalTrafficPolicy: Local}, with which callers ask the DaemonSet's node on their machine
+  spec: {} # more fields, such as {internalTrafficPolicy: Local}, which keeps a DaemonSet's callers on their machine
 
 # The proxy for language model APIs. It runs if there are upstreams. Its other flags go into extraArgs.
 llmProxy:
@@ -87,17 +88,17 @@ llmProxy:
   callers: [] # who may connect, as in `from` of a NetworkPolicy; default: everybody
 
 networkPolicy:
-  enabled: true # only nodes reach the ports between nodes
-  callers: [] # who may ask, as in `from` of a NetworkPolicy; default: everybody
+  enabled: true # only nodes can reach the gossip and peer ports
+  callers: [] # who may connect, as in `from` of a NetworkPolicy; default: everybody
 
-# Metrics are at /metrics of the port http, for callers with a token of the role read.
+# Metrics are served at /metrics on the http port, and need an access token with the role read.
 metrics:
   annotations: false # prometheus.io/scrape and so on. Such a scrape has no token, so this needs noTokenFor: [read]
   serviceMonitor:
     enabled: false
-    labels: {} # by which your Prometheus finds it
+    labels: {} # the labels by which your Prometheus selects it
     interval: 30s
-    tokenSecret: {name: "", key: token} # the README has the commands that make it
+    tokenSecret: {name: "", key: token} # the README shows how to create it
     tlsConfig: {}
 
 podDisruptionBudget:
@@ -110,11 +111,11 @@ autoscaling: # not for a DaemonSet
   minReplicas: 3
   maxReplicas: 9
   targetCPUUtilizationPercentage: 70
-  metrics: [] # more of them, as in autoscaling/v2
+  metrics: [] # further metrics, as in autoscaling/v2
   behavior: {}
 
-# The memory request and limit are both 1Gi. If you set one, the other follows. With tableBytes, there is no limit by default,
-# and the request has room for a full table. Set no CPU limit that a node may reach.
+# The memory request and limit are both 1Gi. If you set one, the other follows. With tableBytes, there is no limit by
+# default, and the request has room for a full table. Do not set a CPU limit that a node may reach.
 resources:
   requests: {cpu: 250m}
 
@@ -133,14 +134,15 @@ securityContext:
 
 serviceAccount:
   create: true
-  name: "" # default: that of the release
+  name: "" # default: the name of the release
   annotations: {}
 
 nodeSelector: {}
 tolerations: []
 affinity: {}
 priorityClassName: ""
-# A node's counts have a copy at another node, so the two should not fail together. Without a labelSelector it is that of the nodes.
+# A node's counts are replicated to another node, so the two should not fail together. labelSelector defaults to the
+# chart's pods.
 topologySpreadConstraints:
   - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway}
   - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway}
@@ -150,8 +152,8 @@ startupProbe: {periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 60}
 livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
 readinessProbe: {periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 2}
 
-labels: {} # of all objects
-annotations: {} # of the StatefulSet, Deployment or DaemonSet
+labels: {} # added to all objects
+annotations: {} # added to the StatefulSet, Deployment or DaemonSet
 podLabels: {}
 podAnnotations: {}
 

@@ -20,22 +20,24 @@ var embedded embed.FS
 
 type content = files.Content
 
-// completions says where shells look for them, by shell and by the kind of package: "" is for all.
+// completions holds the install paths of completion scripts, by shell and package format. The
+// format "" matches all.
 var completions = map[string]map[string]string{
 	"bash": {"": "/usr/share/bash-completion/completions/drossel"},
 	"zsh":  {"deb": "/usr/share/zsh/vendor-completions/_drossel", "rpm": "/usr/share/zsh/site-functions/_drossel"},
 	"fish": {"": "/usr/share/fish/vendor_completions.d/drossel.fish"},
 }
 
-// stage is a folder with files that are made for the packages, which are built from files only. After an error it makes no more.
+// A stage is a temporary directory for generated files, because nfpm builds packages only from
+// files. After the first error it writes nothing more.
 type stage struct {
-	folder string
-	err    error
+	dir string
+	err error
 }
 
 // file writes a file, and returns its path.
 func (s *stage) file(name string, text []byte) string {
-	path := filepath.Join(s.folder, filepath.FromSlash(name))
+	path := filepath.Join(s.dir, filepath.FromSlash(name))
 	if s.err == nil {
 		s.err = os.MkdirAll(filepath.Dir(path), 0o700)
 	}
@@ -53,7 +55,7 @@ func (s *stage) embedded(name string) []byte {
 	return text
 }
 
-// script joins parts to a script that a package manager runs.
+// script concatenates embedded files into a maintainer script, and returns its path.
 func (s *stage) script(parts ...string) string {
 	var text []byte
 	for _, part := range parts {
@@ -62,24 +64,26 @@ func (s *stage) script(parts ...string) string {
 	return s.file("scripts/"+parts[len(parts)-1], text)
 }
 
-// manual compresses a manual page, as distributions want them.
+// manual compresses a man page, as distributions require, and returns the path of the result.
 func (s *stage) manual(name string) string {
 	text, err := os.ReadFile(name)
 	if s.err == nil {
 		s.err = err
 	}
 	var packed bytes.Buffer
-	w, _ := gzip.NewWriterLevel(&packed, gzip.BestCompression) // the level is right
-	w.Write(text)                                              // a buffer takes all
+	w, _ := gzip.NewWriterLevel(&packed, gzip.BestCompression) // the level is valid
+	w.Write(text)                                              // writing to a buffer cannot fail
 	w.Close()
 	return s.file("manuals/"+filepath.Base(name)+".gz", packed.Bytes())
 }
 
-// contents returns a function that lists what goes into a package. Each package needs a list of its own.
+// contents returns a function that lists the files of a package. Each call returns a new copy,
+// because packages cannot share a list.
 func (s *stage) contents(in Input) func() []*content {
 	var all []content
-	add := func(kind, only, from, to string, mode os.FileMode) {
-		all = append(all, content{Source: from, Destination: to, Type: kind, Packager: only, FileInfo: &files.ContentFileInfo{Mode: mode, MTime: in.Time}})
+	add := func(kind, packager, from, to string, mode os.FileMode) {
+		info := &files.ContentFileInfo{Mode: mode, MTime: in.Time}
+		all = append(all, content{Source: from, Destination: to, Type: kind, Packager: packager, FileInfo: info})
 	}
 	own := func(name string) string { return s.file(name, s.embedded(name)) }
 	add(files.TypeFile, "", in.Binary, "/usr/bin/drossel", 0o755)
@@ -93,7 +97,8 @@ func (s *stage) contents(in Input) func() []*content {
 	const name = "policies.yaml"
 	add(files.TypeConfigNoReplace, "", own("drossel.yaml"), "/etc/drossel/drossel.yaml", 0o644)
 	add(files.TypeConfigNoReplace, "", s.file(name, policies.Policies(name)), "/etc/drossel/"+name, 0o644)
-	add(files.TypeConfigNoReplace, "", s.file(starter.TestsOf(name), policies.Tests(name)), "/etc/drossel/"+starter.TestsOf(name), 0o644)
+	tests := starter.TestsOf(name)
+	add(files.TypeConfigNoReplace, "", s.file(tests, policies.Tests(name)), "/etc/drossel/"+tests, 0o644)
 
 	add(files.TypeFile, "deb", own("copyright"), "/usr/share/doc/drossel/copyright", 0o644)
 	add(files.TypeRPMLicense, "rpm", own("LICENSE"), "/usr/share/licenses/drossel/LICENSE", 0o644)
@@ -105,8 +110,8 @@ func (s *stage) contents(in Input) func() []*content {
 		add(files.TypeFile, "", s.manual(path), "/usr/share/man/man"+section+"/"+filepath.Base(path)+".gz", 0o644)
 	}
 	for _, shell := range slices.Sorted(maps.Keys(in.Completions)) {
-		for only, to := range completions[shell] {
-			add(files.TypeFile, only, in.Completions[shell], to, 0o644)
+		for packager, to := range completions[shell] {
+			add(files.TypeFile, packager, in.Completions[shell], to, 0o644)
 		}
 	}
 	return func() (list []*content) {

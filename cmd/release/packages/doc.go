@@ -1,6 +1,7 @@
-// Package packages makes the Linux packages of Drossel: a .deb for Debian and its relatives, and an .rpm for Fedora and its
-// relatives. Both have the program, a systemd unit, settings and an example of policies. When one is installed it makes a user for
-// the service, and an admin token and a cluster secret that no later installation changes.
+// Package packages builds Drossel's Linux packages: a .deb for Debian and an .rpm for Fedora, and
+// their derivatives. Both contain the program, a systemd unit, settings and example policies.
+// Installing one creates a service user, and an admin token and a cluster secret that later
+// installations never change.
 //
 // The package does not build the program or sign anything.
 package packages

@@ -47,7 +47,7 @@ func TestInvalidInput(t *testing.T) {
 	if err == nil {
 		t.Fatal("it is built")
 	}
-	for _, want := range []string{`"v1.2.3"`, "time", "no program for Linux", "drossel.1", `"tcsh"`} {
+	for _, want := range []string{`"v1.2.3"`, "time", "not a Linux binary", "drossel.1", `"tcsh"`} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is not in: %v", want, err)
 		}

@@ -11,41 +11,41 @@ import (
 	"golang.org/x/mod/semver"
 )
 
-// machines are the processors as programs name them.
+// machines maps each supported GOARCH to its ELF machine type.
 var machines = map[string]elf.Machine{"amd64": elf.EM_X86_64, "arm64": elf.EM_AARCH64}
 
-// validate reports all that is wrong.
+// validate returns an error that lists all invalid fields.
 func (in Input) validate() error {
-	var wrong []error
+	var errs []error
 	if v := "v" + in.Version; !semver.IsValid(v) || semver.Canonical(v)+semver.Build(v) != v {
-		wrong = append(wrong, fmt.Errorf("the version is %q, want one such as 1.2.3", in.Version))
+		errs = append(errs, fmt.Errorf("the version is %q, want one such as 1.2.3", in.Version))
 	}
 	if in.Time.IsZero() {
-		wrong = append(wrong, errors.New("the time is missing: without it no two builds are equal"))
+		errs = append(errs, errors.New("the time is missing: builds are not reproducible without it"))
 	}
 	if machine, known := machines[in.Arch]; !known {
-		wrong = append(wrong, fmt.Errorf("the processor is %q, want amd64 or arm64", in.Arch))
+		errs = append(errs, fmt.Errorf("the architecture is %q, want amd64 or arm64", in.Arch))
 	} else if err := validateProgram(in.Binary, machine); err != nil {
-		wrong = append(wrong, fmt.Errorf("%s: %w", in.Binary, err))
+		errs = append(errs, fmt.Errorf("%s: %w", in.Binary, err))
 	}
 	for _, name := range in.Manuals {
 		if section := strings.TrimPrefix(filepath.Ext(name), "."); len(section) != 1 || section < "1" || section > "9" {
-			wrong = append(wrong, fmt.Errorf("the manual page %s has no section, want a name such as drossel.1", name))
+			errs = append(errs, fmt.Errorf("the manual page %s has no section, want a name such as drossel.1", name))
 		}
 	}
 	for shell := range in.Completions {
 		if completions[shell] == nil {
-			wrong = append(wrong, fmt.Errorf("there is a completion for %q, want bash, zsh or fish", shell))
+			errs = append(errs, fmt.Errorf("there is a completion for %q, want bash, zsh or fish", shell))
 		}
 	}
-	return errors.Join(wrong...)
+	return errors.Join(errs...)
 }
 
-// validateProgram says why a program would not run wherever the package can be installed.
+// validateProgram returns an error unless a file is a static Linux binary for machine.
 func validateProgram(name string, machine elf.Machine) error {
 	f, err := elf.Open(name)
 	if err != nil {
-		return fmt.Errorf("it is no program for Linux: %w", err)
+		return fmt.Errorf("not a Linux binary: %w", err)
 	}
 	defer f.Close()
 	if f.Machine != machine {

@@ -1,11 +1,11 @@
-{{/* The name of all objects. Kubernetes adds up to 11 letters to that of a StatefulSet in a label, which has 63 at most. */}}
+{{/* The name of all objects. A label has at most 63 characters, and Kubernetes adds 11 to a StatefulSet's name. */}}
 {{- define "drossel.name" -}}
 {{- $chart := .Values.nameOverride | default .Chart.Name }}
 {{- $name := contains $chart .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name $chart) }}
 {{- .Values.fullnameOverride | default $name | trunc 52 | trimSuffix "-" }}
 {{- end }}
 
-{{/* What the pods of this release have in common. It can never be changed. */}}
+{{/* The labels that select this release's pods. They are immutable. */}}
 {{- define "drossel.selector" -}}
 app.kubernetes.io/name: {{ .Values.nameOverride | default .Chart.Name | trunc 63 | trimSuffix "-" }}
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -66,7 +66,7 @@ node sizes its table by the limit, so there must be one. With it, the request ha
 {{- if (.Values.llmProxy).upstreams }}{{ toYaml .Values.llmProxy }}{{ end }}
 {{- end }}
 
-{{/* What the schema cannot say clearly. */}}
+{{/* Checks that the schema cannot express with a clear message. */}}
 {{- define "drossel.check" -}}
 {{- $v := .Values }}
 {{- if and $v.autoscaling.enabled (eq $v.kind "DaemonSet") }}
@@ -80,10 +80,10 @@ node sizes its table by the limit, so there must be one. With it, the request ha
 {{- end }}
 {{- if not (has "read" $v.noTokenFor) }}
 {{- if $v.metrics.annotations }}
-{{- fail "metrics.annotations: such a scrape has no token, and metrics need one. Set noTokenFor to [read], with which everybody who reaches the port sees metrics, members and policies, or use metrics.serviceMonitor" }}
+{{- fail "metrics.annotations: such a scrape has no token, and metrics need one. Set noTokenFor to [read], which lets anybody who can reach the port see metrics, members and policies, or use metrics.serviceMonitor" }}
 {{- end }}
 {{- if and $v.metrics.serviceMonitor.enabled (not $v.metrics.serviceMonitor.tokenSecret.name) }}
-{{- fail "metrics.serviceMonitor: metrics need a token. Name a Secret with one in metrics.serviceMonitor.tokenSecret.name; the README of the chart has the commands that make it" }}
+{{- fail "metrics.serviceMonitor: metrics need a token. Name a Secret with one in metrics.serviceMonitor.tokenSecret.name; the README of the chart shows how to create it" }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{/* The pods of all forms. */}}
+{{/* The pod template of all workload kinds. */}}
 {{- define "drossel.pod" -}}
 {{- include "drossel.check" . }}
 {{- $v := .Values }}
@@ -20,7 +20,7 @@ metadata:
 spec:
   serviceAccountName: {{ include "drossel.serviceAccount" . }}
   automountServiceAccountToken: false
-  enableServiceLinks: false # else a service named drossel sets DROSSEL_PORT and the like
+  enableServiceLinks: false # otherwise a Service named drossel sets DROSSEL_PORT and similar variables
   terminationGracePeriodSeconds: {{ add $v.preStopSeconds ($llm.drainSeconds | default 0) $v.drainSeconds 5 }}
   {{- with $v.imagePullSecrets }}
   imagePullSecrets:
@@ -143,7 +143,7 @@ spec:
       {{- if $v.preStopSeconds }}
       lifecycle:
         preStop:
-          sleep: {seconds: {{ int $v.preStopSeconds }}} # until the services have heard that this pod ends
+          sleep: {seconds: {{ int $v.preStopSeconds }}} # until the Services have stopped routing to this pod
       {{- end }}
       resources:
         {{- include "drossel.resources" . | nindent 8 }}

@@ -9,7 +9,7 @@ metadata:
   labels:
     {{- include "drossel.labels" . | nindent 4 }}
   annotations:
-    helm.sh/resource-policy: keep # as the disks, which cannot be read without it
+    helm.sh/resource-policy: keep # like the disks, whose data is useless without it
 type: Opaque
 data:
   secret: {{ get $kept "secret" | default (randAlphaNum 43 | b64enc) | quote }}

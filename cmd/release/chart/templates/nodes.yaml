@@ -30,7 +30,7 @@ spec:
   {{- end }}
   {{- if eq $v.kind "StatefulSet" }}
   serviceName: {{ include "drossel.name" . }}-nodes
-  podManagementPolicy: Parallel # after the loss of all, a majority has to be back before any is whole
+  podManagementPolicy: Parallel # after all pods were lost, none is ready until a quorum is back
   {{- if include "drossel.hasDisk" . }}
   {{- with $v.persistence.retentionPolicy }}
   persistentVolumeClaimRetentionPolicy:
@@ -41,7 +41,7 @@ spec:
       kind: PersistentVolumeClaim
       metadata:
         name: data
-        labels: # no version among them: they can't be changed
+        labels: # without the version, because they are immutable
           {{- include "drossel.selector" . | nindent 10 }}
       spec:
         accessModes:

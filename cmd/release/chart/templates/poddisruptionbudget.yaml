@@ -1,4 +1,4 @@
-{{- if and .Values.podDisruptionBudget.enabled (ne .Values.kind "DaemonSet") }}{{/* which nobody evicts */}}
+{{- if and .Values.podDisruptionBudget.enabled (ne .Values.kind "DaemonSet") }}{{/* a DaemonSet's pods are not evicted */}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

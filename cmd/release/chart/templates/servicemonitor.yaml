@@ -11,7 +11,7 @@ spec:
     matchLabels:
       {{- include "drossel.selector" $ | nindent 6 }}
   endpoints:
-    - port: http # which only one of the two services has
+    - port: http # only the client Service has this port
       path: /metrics
       interval: {{ .interval }}
       {{- if $.Values.tls.existingSecret }}

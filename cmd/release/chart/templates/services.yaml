@@ -23,7 +23,7 @@ spec:
     - {name: redis, port: {{ int . }}, targetPort: redis}
     {{- end }}
 ---
-# By this name nodes find each other, also while none is ready.
+# The headless Service through which nodes discover each other, even while none is ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -3,13 +3,13 @@ set -e
 
 systemd-sysusers drossel.conf
 
-# Settings may contain passwords. Who has changed the mode later keeps that.
+# Settings may contain passwords. Restrict them only once, so that later changes of the mode stay.
 if ! [ -e /etc/drossel/admin.token ]; then
 	chgrp drossel /etc/drossel
 	chmod 0750 /etc/drossel
 fi
 
-# make_once writes a random text into a file that only root and the service can read. A file that is there is never changed.
+# make_once writes a random token to a file that only root and the service can read, unless it exists.
 make_once() {
 	if [ -e "$1" ] || [ -L "$1" ]; then
 		return
