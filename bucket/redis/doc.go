@@ -1,4 +1,4 @@
-// Package redis is an implementation detail of Drossel. It decides strict limits in Redis, with one
+// Package redis is an implementation detail of Drossel: it decides strict limits in Redis, with one
 // atomic script call per group of limits: either all limits of the group admit the request, or
 // nothing is consumed. To use strict limits, import node/strict.
 //

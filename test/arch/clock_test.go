@@ -17,8 +17,8 @@ var clock = []string{"Now", "Since", "Until", "After", "AfterFunc", "Tick", "New
 // clocked are the edges that meet the clock of the world: those that wait, because somebody was told to, and those that
 // write dates or time calls. What they are told of limits they take as it is.
 var clocked = []string{
-	"transport/api", "transport/door", "transport/envoy", "transport/internal/inflight", "transport/llm", "transport/middleware", "transport/pace", "transport/resp",
-	"transport/web", "test/bench/internal/web",
+	"transport/api", "transport/door", "transport/envoy", "transport/internal/inflight", "transport/internal/sleep",
+	"transport/llm", "transport/middleware", "transport/pace", "transport/resp", "transport/web", "test/bench/internal/web",
 }
 
 // clockUses returns where a file reads the clock and must not. Only node, what cmd runs, and the edges that are clocked may:
