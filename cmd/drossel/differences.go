@@ -86,7 +86,7 @@ func printDifferences(out io.Writer, d *server.Differences, top int) error {
 	if d.Answers == server.AnswersDrossel {
 		who = "Drossel"
 	}
-	say(out, "Envoy gets the answers of %s at %s.\n", who, d.Node)
+	say(out, "Node %s gives Envoy the answers of %s.\n", d.Node, who)
 	if len(d.Policies) > 0 {
 		rows := newTable(out)
 		fmt.Fprintln(rows, "\nPOLICY\tAGREED\tOLD DENIED\tDROSSEL DENIED\tNOT COMPARED")

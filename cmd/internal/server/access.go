@@ -41,7 +41,7 @@ func (f *accessFlags) addTo(flags *pflag.FlagSet) {
 		"`FILE` with an admin access token for this node, reloaded when it changes. With it, non-loopback "+
 			"listeners require a token from the start. Give it to all nodes")
 	flags.StringSliceVar(&f.hosts.Allowed, "allowed-hosts", nil,
-		"additional host `NAMES` of this node, such as that of a reverse proxy or *.example.com. To prevent DNS "+
+		"additional host `NAMES` of this node, such as *.example.com or that of a reverse proxy. To prevent DNS "+
 			"rebinding, requests without a token for other public names are rejected on loopback and from web pages")
 	flags.StringSliceVar(&f.anonymousRoles, "anonymous-roles", nil,
 		"`ROLES` granted to callers without an access token while you roll tokens out: check, or check,read")
