@@ -63,6 +63,10 @@ type Config struct {
 	// Attributes returns the attributes that Handler passes to the policies in addition to method,
 	// host, route and ip, for example "user" and "tier".
 	Attributes func(*http.Request) map[string]string
+	// CountIf makes Handler count only the responses whose status it selects, such as 401 for failed
+	// logins. A request counts until its status is known, so parallel attempts cannot pass the limit.
+	// See middleware.Options.CountIf. It does not affect Allow and Check.
+	CountIf func(status int) bool
 	// FailClosed denies requests that cannot be decided, because a node or the daemons are
 	// unreachable. By default a cluster admits its local share of the limit, and a client of
 	// daemons admits everything. In a policy file, on_unreachable says what a cluster does.

@@ -49,6 +49,7 @@ func New(cfg Config) (*Limiter, error) {
 
 	opt := middleware.Options{
 		TrustedNetworks: networks, ClientIPHeader: cfg.ClientIPHeader, FailClosed: cfg.FailClosed, Logger: cfg.Logger,
+		CountIf: cfg.CountIf,
 	}
 	if l.named || cfg.Header != "" {
 		opt.Policy = l.policy

@@ -96,7 +96,9 @@ func startNode(t *testing.T) *node.Node {
 
 func startDaemon(t *testing.T) limit.Remote {
 	server, l := grpc.NewServer(), must(net.Listen("tcp", "127.0.0.1:0"))
-	api.Register(server, startNode(t), slog.New(slog.DiscardHandler))
+	n, log := startNode(t), slog.New(slog.DiscardHandler)
+	api.Register(server, n, log)
+	api.RegisterReservations(server, n, log)
 	api.RegisterHealth(server).Resume()
 	go server.Serve(l)
 	t.Cleanup(server.Stop)

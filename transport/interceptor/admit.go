@@ -37,14 +37,14 @@ func newLimiter(lim Checker, opt Options) *limiter {
 		panic(fmt.Errorf("interceptor: Options: %w", err))
 	}
 	return &limiter{
-		guard: guard, layer: nested.NewLayer(lim, nil, opt.InFlight), opt: opt.withDefaults(),
+		guard: guard, layer: nested.NewLayer(lim, nil, opt.InFlight, opt.CountIf != nil), opt: opt.withDefaults(),
 		keys:      &attributekey.Finder{Logger: opt.Logger, Misspelt: opt.MisspeltAttributes},
 		addresses: newAddressWatch(&opt),
 	}
 }
 
 // admitCall checks a call and waits until it may proceed. The error is for the gRPC caller. held
-// are the call's reservations in concurrency limits, usually at most one.
+// are the call's reservations, for slots or as attempts, usually at most one.
 func (l *limiter) admitCall(rpc *scope, message any) (held []*inflight.Call, err error) {
 	ctx := rpc.Context // not rpc itself, which still changes while the limiter may retain the context
 	var req policy.Request
@@ -59,7 +59,9 @@ func (l *limiter) admitCall(rpc *scope, message any) (held []*inflight.Call, err
 	for _, c := range checks {
 		req.Policy = c.Policy
 		lim, call := l.guard.Plain(), (*inflight.Call)(nil)
-		if !c.HasSlot {
+		if l.opt.CountIf != nil {
+			lim, call = l.guard.ForAttempt(&req, c.HasSlot)
+		} else if !c.HasSlot {
 			lim, call = l.guard.For(&req)
 		}
 		if call != nil {

@@ -62,6 +62,12 @@ type Options struct {
 	// still denied if the tokens are not available. Use it for calls that are charged later, when
 	// their cost is known.
 	CheckOnly func(method string) bool
+	// CountIf, if set, counts only the calls for whose result it returns true, such as an error with
+	// the code UNAUTHENTICATED. err is nil after a success. Every call is reserved before its handler
+	// runs, so that parallel attempts cannot pass the limit, and one that does not count is refunded
+	// when the handler returns. A panic, a call that ends before any response, and the messages of
+	// PerMessage always count.
+	CountIf func(err error) bool
 	// InFlight reserves and settles every call except those with CheckOnly, which takes two calls
 	// to the limiter instead of one. Set it if the policies use in_flight or protect and the
 	// Checker does not expose its policies, like an api.Client. A node exposes them, and does not
@@ -122,7 +128,7 @@ func (o *Options) proxies() headers.Proxies {
 	return headers.Proxies{Number: o.TrustedProxies, Networks: o.TrustedNetworks, Header: o.ClientIPHeader}
 }
 
-// withDefaults sets all nil functions except Key, Attributes, Cost, Costs and CheckOnly.
+// withDefaults sets all nil functions except Key, Attributes, Cost, Costs, CheckOnly and CountIf.
 func (o Options) withDefaults() Options {
 	if o.PolicyFor == nil {
 		name := o.Policy

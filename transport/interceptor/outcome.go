@@ -38,6 +38,9 @@ func (l *limiter) serve(ctx context.Context, held []*inflight.Call,
 	if failed = !callerGone && err != nil && l.opt.Failed(err); callerGone && !answered {
 		call.Abandon()
 	}
+	if call.IsAttempt() {
+		call.Resolve(ctx, callerGone && !answered || l.opt.CountIf(err))
+	}
 	if err != nil && errors.Is(context.Cause(running), inflight.ErrLost) {
 		return answered, errSlotLost
 	}

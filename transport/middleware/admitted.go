@@ -14,13 +14,13 @@ type admittedRequest struct {
 	request http.Request
 }
 
-// serve passes r on to next. call is non-nil if a concurrency limit counts the request.
+// serve passes r on to next. call is non-nil if the outcome of the request matters.
 func (p *admittedRequest) serve(w http.ResponseWriter, r *http.Request, next http.Handler,
-	call *inflight.Call, failed func(int) bool) {
+	call *inflight.Call, opt *Options) {
 	p.request = *r.WithContext(call.Begin(&p.Admission))
 	defer copyResults(r, &p.request)
 	if call != nil {
-		serveInFlight(r.Context(), call, failed, next, w, &p.request)
+		serveCall(r.Context(), call, opt, next, w, &p.request)
 	} else {
 		next.ServeHTTP(w, &p.request)
 	}

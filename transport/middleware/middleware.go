@@ -28,6 +28,8 @@ import (
 // its context is cancelled if the slot is lost. Requests also wait in their policy's queue (see
 // Options.MaxWait), and report their outcome to policies with protect (see Options.Failed).
 //
+// With Options.CountIf, only some responses count, such as failed logins.
+//
 // Middlewares can be nested. The headers then report the tightest limit, and a bucket that an outer
 // middleware has charged for the request is not charged the same cost again.
 //
@@ -43,7 +45,7 @@ func New(lim Checker, opt Options) func(http.Handler) http.Handler {
 		panic(fmt.Errorf("middleware: Options: %w", err))
 	}
 	l := &limiter{
-		opt: opt, guard: guard, layer: nested.NewLayer(lim, opt.Headers, opt.InFlight),
+		opt: opt, guard: guard, layer: nested.NewLayer(lim, opt.Headers, opt.InFlight, opt.CountIf != nil),
 		keys: attributekey.Finder{Logger: opt.Logger, Misspelt: opt.MisspeltAttributes},
 		warning: headers.ProxyWarning{
 			Proxies: opt.proxies(), Logger: opt.Logger,
@@ -111,7 +113,9 @@ func (l *limiter) limitNested(w http.ResponseWriter, r *http.Request, next http.
 func (l *limiter) admit(w http.ResponseWriter, r *http.Request, next http.Handler, outer *nested.Admission, q *query) {
 	ctx := r.Context()
 	lim, call := l.guard.Plain(), (*inflight.Call)(nil)
-	if !q.hasSlot {
+	if l.opt.CountIf != nil {
+		lim, call = l.guard.ForAttempt(&q.Request, q.hasSlot)
+	} else if !q.hasSlot {
 		lim, call = l.guard.For(&q.Request)
 	}
 	defer call.End(ctx)
@@ -142,7 +146,7 @@ func (l *limiter) admit(w http.ResponseWriter, r *http.Request, next http.Handle
 		p := new(admittedRequest)
 		p.Decision = d
 		p.Init(ctx, outer, l.layer, &q.Request)
-		p.serve(w, r, next, call, l.opt.Failed)
+		p.serve(w, r, next, call, &l.opt)
 	}
 }
 

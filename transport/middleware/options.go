@@ -62,6 +62,15 @@ type Options struct {
 	// if the tokens are not available. Use it for requests that are charged later, when their cost
 	// is known.
 	CheckOnly func(*http.Request) bool
+	// CountIf, if set, counts only the requests for whose response status it returns true, such as
+	// 401. Every request is reserved before the handler runs, so that parallel attempts cannot pass
+	// the limit. One that does not count is refunded when its response starts, or under in_flight or
+	// protect when the handler returns.
+	//
+	// A handler that writes nothing has status 200, and one that hijacks the connection 101. A
+	// request always counts if it ends or its handler panics before the response starts. The status
+	// must be written before the handler returns, not by an error handler further out.
+	CountIf func(status int) bool
 	// InFlight reserves and settles every request except those with CheckOnly, which takes two
 	// calls instead of one. Set it if the policies use in_flight or protect and the Checker does
 	// not expose its policies, like an api.Client. A node exposes them, and does not need this

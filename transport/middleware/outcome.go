@@ -12,27 +12,36 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
 )
 
-// serveInFlight serves a request that holds a concurrency slot, and reports the handler's outcome
-// to call. ctx is the request's original context, which losing the slot does not cancel.
-func serveInFlight(
-	ctx context.Context, call *inflight.Call, failed func(status int) bool,
-	next http.Handler, w http.ResponseWriter, r *http.Request,
+// serveCall serves a request that holds a concurrency slot or is an attempt, and reports the handler's
+// outcome to call. ctx is the request's original context, which losing the slot does not cancel.
+func serveCall(
+	ctx context.Context, call *inflight.Call, opt *Options, next http.Handler, w http.ResponseWriter, r *http.Request,
 ) {
-	rec := &statusRecorder{ResponseWriter: w, ctx: ctx, call: call}
+	rec := &statusRecorder{ResponseWriter: w, ctx: ctx, call: call, countIf: opt.CountIf}
 	returned := false
 	defer func() {
-		rec.record(http.StatusOK)
+		rec.store(http.StatusOK)
 		// A ReverseProxy also panics when its client disconnects mid-response, which is not a
 		// failure.
 		panicked := !returned && rec.ctx.Err() == nil
 		if status := int(rec.status.Load()); status == statusAbandoned {
 			call.Abandon()
-		} else if panicked || failed(status) {
+		} else if panicked || opt.Failed(status) {
 			call.Fail()
 		}
 	}()
 	next.ServeHTTP(rec.writer(), r)
+	rec.record(implicitStatus(w))
 	returned = true
+}
+
+// implicitStatus returns the status of a handler that has written nothing to the recorder. An adapter
+// for gin passes the framework's writer to the middleware, but its handlers keep using it directly.
+func implicitStatus(w http.ResponseWriter) int {
+	if w, ok := w.(interface{ Status() int }); ok && w.Status() >= http.StatusOK {
+		return w.Status()
+	}
+	return http.StatusOK
 }
 
 // statusAbandoned is recorded if the request's context ended before the response started.
@@ -42,20 +51,30 @@ const statusAbandoned = -1
 // from a library, so that the middleware adds no dependency to those of package node.
 type statusRecorder struct {
 	http.ResponseWriter
-	ctx    context.Context
-	call   *inflight.Call
-	status atomic.Int64 // 0 until the response starts
+	ctx     context.Context
+	call    *inflight.Call
+	countIf func(status int) bool
+	status  atomic.Int64 // 0 until the response starts
 }
 
-// record stores the first final status. It ignores informational responses other than 101.
+// record notes that the response starts. It resolves an attempt before the client can see the status,
+// so that the client's next request finds the refund.
 func (rec *statusRecorder) record(status int) {
+	if rec.store(status) && rec.call.IsAttempt() {
+		rec.call.Resolve(rec.ctx, rec.status.Load() == statusAbandoned || rec.countIf(status))
+	}
+}
+
+// store stores the first final status, and reports whether this is it. It ignores informational
+// responses other than 101.
+func (rec *statusRecorder) store(status int) bool {
 	if rec.status.Load() != 0 || status < http.StatusOK && status != http.StatusSwitchingProtocols {
-		return
+		return false
 	}
 	if rec.ctx.Err() != nil {
 		status = statusAbandoned
 	}
-	rec.status.Store(int64(status))
+	return rec.status.CompareAndSwap(0, int64(status))
 }
 
 // writer returns the recorder as a ResponseWriter that implements http.Hijacker if the original

@@ -55,15 +55,23 @@ func NewGuard(lim Checker, reserveAll bool) (*Guard, error) {
 // the Checker reserves with. Otherwise the Call is nil, which is safe to Begin and End. Either
 // Checker denies a request that a pacer would delay past the deadline of its context.
 func (g *Guard) For(req *policy.Request) (Checker, *Call) {
-	if g.reserver == nil || req.CheckOnly ||
-		!g.reserveAll && (g.policies == nil || !g.policies.Policies().CountsInFlight(req)) {
+	if !g.needsSlot(req) {
 		return g.lim, nil
 	}
-	c := &Call{reserver: g.reserver}
+	c := &Call{reserver: g.reserver, needsSlot: true}
+	return g.checkerOf(c), c
+}
+
+func (g *Guard) needsSlot(req *policy.Request) bool {
+	return g.reserver != nil && !req.CheckOnly &&
+		(g.reserveAll || g.policies != nil && g.policies.Policies().CountsInFlight(req))
+}
+
+func (g *Guard) checkerOf(c *Call) Checker {
 	if g.policies != nil {
-		return checkerWithPolicies{c, g.policies}, c
+		return checkerWithPolicies{c, g.policies}
 	}
-	return c, c
+	return c
 }
 
 // Plain returns the Checker that For returns for requests which take no slot.
@@ -75,9 +83,13 @@ type checkerWithPolicies struct {
 	hasPolicies
 }
 
-// A Call is a request that holds a concurrency slot from its admission until End.
+// A Call is a request that holds a concurrency slot from its admission until End, or an attempt, or
+// both.
 type Call struct {
-	reserver    Reserver
+	reserver    Reserver // nil for an attempt that is checked instead
+	needsSlot   bool
+	attempt     *attempt // nil if the request always counts
+	ended       atomic.Bool
 	costs       map[string]int64
 	reservation policy.Reservation
 	slot        *Slot
@@ -90,6 +102,9 @@ type Call struct {
 
 // Check reserves for the request, and returns the decision.
 func (c *Call) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
+	if c.reserver == nil {
+		return c.attempt.check(ctx, req)
+	}
 	r, err := c.reserver.Reserve(ctx, policy.ReserveRequest{Request: req, Begin: true, Life: SlotTTL})
 	switch {
 	case err != nil:
@@ -106,7 +121,7 @@ var ErrLost = errors.New("the request lost its concurrency slot")
 
 // Begin starts renewing the slot, and returns a context that is cancelled if the slot is lost.
 func (c *Call) Begin(ctx context.Context) context.Context {
-	if c == nil || c.reservation.ID == "" {
+	if c == nil || c.reservation.ID == "" || !c.needsSlot {
 		return ctx
 	}
 	c.outer, _ = ctx.Value(callKey{}).(*Call)
@@ -126,10 +141,16 @@ const (
 	settleWait = 100 * time.Millisecond
 )
 
-// End releases the slot and settles the reservation at the request's declared costs. ctx may
-// already be done.
+// End releases the slot, and settles the reservation at the request's declared costs, or refunds an
+// attempt that does not count. ctx may already be done. Only the first call has an effect.
 func (c *Call) End(ctx context.Context) {
-	if c == nil || c.reservation.ID == "" {
+	if c == nil || c.ended.Swap(true) {
+		return
+	}
+	if c.reservation.ID == "" {
+		if c.attempt.isUncounted() && c.attempt.refund != nil {
+			detach(ctx, c.attempt.giveBack)
+		}
 		return
 	}
 	id := c.reservation.ID
@@ -137,21 +158,32 @@ func (c *Call) End(ctx context.Context) {
 		id = c.slot.End()
 		c.cancel(nil)
 	}
+	if c.outcome != nil && !c.excused.Load() {
+		ctx = c.outcome(ctx)
+	}
+	if c.attempt.isUncounted() {
+		detach(ctx, func(ctx context.Context) { c.cancelAttempt(ctx, id) })
+		return
+	}
 	used := make(map[string]int64, len(c.reservation.Costs))
 	for unit := range c.reservation.Costs {
 		if unit != policy.Requests { // as in a check, a unit without a declared cost costs nothing
 			used[unit] = c.costs[unit]
 		}
 	}
-	if c.outcome != nil && !c.excused.Load() {
-		ctx = c.outcome(ctx)
-	}
+	detach(ctx, func(ctx context.Context) {
+		_, _ = c.reserver.Settle(ctx, id, used) // on failure the slot expires, and the reserved amounts are charged
+	})
+}
+
+// detach runs settle even if ctx is done, and waits for it for at most settleWait.
+func detach(ctx context.Context, settle func(context.Context)) {
 	settled := make(chan struct{})
 	go func() {
 		defer close(settled)
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 		defer cancel()
-		_, _ = c.reserver.Settle(ctx, id, used) // on failure the slot expires, and the reserved amounts are charged
+		settle(ctx)
 	}()
 	select {
 	case <-settled:

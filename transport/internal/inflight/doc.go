@@ -7,5 +7,8 @@
 //
 // End also reports backend failures to policies with protect.
 //
+// A Call from Guard.ForAttempt is charged in the same way, and refunded if Call.Resolve reports that its
+// outcome does not count.
+//
 // The package does not parse or answer requests of any protocol.
 package inflight

@@ -18,12 +18,13 @@ type Layer struct {
 	policies hasPolicies
 	styles   []headers.Style
 	inFlight bool
+	refunds  bool // it counts only some outcomes
 }
 
 // NewLayer returns a layer that asks limiter and reports in the given styles. inFlight is its
-// Options.InFlight.
-func NewLayer(limiter any, styles []headers.Style, inFlight bool) *Layer {
-	l := &Layer{limiter: limiter, inFlight: inFlight}
+// Options.InFlight, and refunds reports whether it has Options.CountIf.
+func NewLayer(limiter any, styles []headers.Style, inFlight, refunds bool) *Layer {
+	l := &Layer{limiter: limiter, inFlight: inFlight, refunds: refunds}
 	l.styles = slices.DeleteFunc(slices.Clone(styles), func(s headers.Style) bool { return s == headers.None })
 	l.policies, _ = limiter.(hasPolicies)
 	if !reflect.ValueOf(limiter).Comparable() {
@@ -54,6 +55,9 @@ func (a *checkParams) covers(b *checkParams) bool {
 	return a.cost == b.cost && maps.Equal(a.costs, b.costs) && (!a.checkOnly || b.checkOnly)
 }
 
+// reliesOn reports whether what a has charged stays charged whenever l would count the request.
+func (l *Layer) reliesOn(a *Admission) bool { return !a.layer.refunds || a.layer == l }
+
 // A Check is a check that a layer still has to run.
 type Check struct {
 	// Policy replaces the policy of the request.
@@ -73,7 +77,7 @@ func (l *Layer) Remaining(outer *Admission, req *policy.Request) []Check {
 	if l.policies != nil && len(earlier) > 0 {
 		// With API keys, only the limiter knows the user, and so the policies that match.
 		if set := l.policies.Policies(); set != nil && set.APIKeys() == nil {
-			if checks, ok := remainingByPolicy(set, earlier, req); ok {
+			if checks, ok := l.remainingByPolicy(set, earlier, req); ok {
 				return checks
 			}
 		}
@@ -85,7 +89,7 @@ func (l *Layer) Remaining(outer *Admission, req *policy.Request) []Check {
 			!sameAttributes(a.params.attributes, cur.attributes, a.layer == l) {
 			continue
 		}
-		if a.params.covers(&cur) && a.layer.inFlight == l.inFlight {
+		if a.params.covers(&cur) && l.reliesOn(a) && a.layer.inFlight == l.inFlight {
 			return nil
 		}
 		check.HasSlot = check.HasSlot || !a.params.checkOnly && (a.layer.inFlight || l.policies != nil)
@@ -104,7 +108,9 @@ func sameAttributes(a, b map[string]string, anyRoute bool) bool {
 
 // remainingByPolicy is Remaining for a limiter whose policies are known, so that each policy can be
 // skipped separately. It returns false if it cannot determine the buckets of req.
-func remainingByPolicy(set *policy.Set, earlier []*Admission, req *policy.Request) (checks []Check, ok bool) {
+func (l *Layer) remainingByPolicy(
+	set *policy.Set, earlier []*Admission, req *policy.Request,
+) (checks []Check, ok bool) {
 	all, cur := decidingPolicies(set, req), paramsOf(req)
 	var uncharged []*policy.Policy
 	hasSlot := true
@@ -118,7 +124,7 @@ func remainingByPolicy(set *policy.Set, earlier []*Admission, req *policy.Reques
 			before := a.params.request()
 			b, ok := chargeOf(set, p, before)
 			if ok && b.key == c.key && slices.Contains(decidingPolicies(set, before), p) {
-				charged = charged || b == c && a.params.covers(&cur)
+				charged = charged || b == c && a.params.covers(&cur) && l.reliesOn(a)
 				slot = slot || !a.params.checkOnly && b.variant.InFlight() != nil
 			}
 		}

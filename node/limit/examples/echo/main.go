@@ -22,7 +22,18 @@ func main() {
 
 func routes(limiter *limit.Limiter) http.Handler {
 	e := echo.New()
-	e.Use(echo.WrapMiddleware(limiter.Handler))
+	e.Use(echo.WrapMiddleware(limiter.Handler), respondToErrors)
 	e.GET("/", func(c echo.Context) error { return c.String(http.StatusOK, "hello\n") })
 	return e
+}
+
+// respondToErrors writes the response for a handler's error. Echo would do so only after the limiter has
+// returned, too late for Config.CountIf to see the status.
+func respondToErrors(next echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		if err := next(c); err != nil {
+			c.Error(err)
+		}
+		return nil
+	}
 }
