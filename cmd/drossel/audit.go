@@ -47,7 +47,7 @@ Exit codes: 0 all nodes answered, 2 some did not, and are listed.`,
   drossel audit --follow`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			since, err := readSince(f.since, time.Now())
+			since, err := parseSince(f.since, time.Now())
 			if err != nil {
 				return err
 			}
@@ -64,7 +64,7 @@ Exit codes: 0 all nodes answered, 2 some did not, and are listed.`,
 }
 
 // parseSince parses the value of --since: an age, a date or a time.
-func readSince(text string, now time.Time) (time.Time, error) {
+func parseSince(text string, now time.Time) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if days, ok := strings.CutSuffix(text, "d"); ok {
 		if n, err := strconv.ParseUint(days, 10, 16); err == nil {
@@ -90,7 +90,7 @@ const (
 )
 
 // A recordID identifies an audit record. No two records of a node have the same time.
-type change struct {
+type recordID struct {
 	node string
 	at   int64
 }
@@ -101,24 +101,24 @@ func (f *auditFlags) run(cmd *cobra.Command, since time.Time) error {
 	if f.asJSON {
 		show = jsonChanges
 	}
-	shown := make(map[change]bool)
+	shown := make(map[recordID]bool)
 	warned := ""
 	for {
 		var latest time.Time
 		missing, err := f.read(cmd.Context(), since, func(records []node.AuditRecord) error {
 			latest = records[len(records)-1].Time
 			records = slices.DeleteFunc(records, func(r node.AuditRecord) bool {
-				is := change{r.Node, r.Time.UnixNano()}
-				known := shown[is]
+				id := recordID{r.Node, r.Time.UnixNano()}
+				known := shown[id]
 				if f.follow {
-					shown[is] = true
+					shown[id] = true
 				}
 				return known
 			})
 			return show(out, records)
 		})
 		if err == nil {
-			err = notAsked(missing)
+			err = missingAuditError(missing)
 		}
 		if !f.follow {
 			return err
@@ -133,7 +133,7 @@ func (f *auditFlags) run(cmd *cobra.Command, since time.Time) error {
 		warned = text
 		if latest = latest.Add(-followOverlap); latest.After(since) {
 			since = latest
-			maps.DeleteFunc(shown, func(c change, _ bool) bool { return c.at <= since.UnixNano() })
+			maps.DeleteFunc(shown, func(c recordID, _ bool) bool { return c.at <= since.UnixNano() })
 		}
 		select {
 		case <-cmd.Context().Done():
@@ -164,7 +164,7 @@ func (f *auditFlags) read(
 }
 
 // missingAuditError returns an error that names the nodes whose records are missing, or nil.
-func notAsked(missing map[string]string) error {
+func missingAuditError(missing map[string]string) error {
 	if len(missing) == 0 {
 		return nil
 	}

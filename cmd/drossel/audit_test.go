@@ -16,12 +16,12 @@ func TestReadSince(t *testing.T) {
 		"12h": now.Add(-12 * time.Hour), " 30d ": time.Date(2026, 3, 1, 12, 0, 0, 0, time.Local), "90m": now.Add(-90 * time.Minute),
 		"2026-01-31": time.Date(2026, 1, 31, 0, 0, 0, 0, time.Local), "2026-01-31T08:00:00Z": time.Date(2026, 1, 31, 8, 0, 0, 0, time.UTC),
 	} {
-		if got, err := readSince(text, now); err != nil || !got.Equal(want) {
+		if got, err := parseSince(text, now); err != nil || !got.Equal(want) {
 			t.Errorf("%q: %v, %v, want %v", text, got, err, want)
 		}
 	}
 	for _, text := range []string{"", "d", "-1h", "-3d", "yesterday", "31.01.2026", "99999999d"} {
-		if got, err := readSince(text, now); err == nil {
+		if got, err := parseSince(text, now); err == nil {
 			t.Errorf("%q: %v", text, got)
 		}
 	}

@@ -36,7 +36,7 @@ is invalid, such as for an unknown policy.`,
   drossel check jobs nightly --limit 10/min --burst 5    # use an inline limit
   drossel check llm acme --costs input_tokens=800,output_tokens=90`,
 		Args:        cobra.MaximumNArgs(2),
-		Annotations: map[string]string{decides: ""},
+		Annotations: map[string]string{exitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := map[string]any{"cost": cost}
 			switch {
@@ -77,7 +77,7 @@ is invalid, such as for an unknown policy.`,
 			}
 			var d decision
 			if err := (client{addr}).askWaiting(cmd.Context(), wait, "/v1/check", req, &d); err != nil {
-				return inFlags(err)
+				return withFlagNames(err)
 			}
 			if err := d.print(cmd.OutOrStdout(), asJSON); err != nil {
 				return err
@@ -126,7 +126,7 @@ func tookNone(unit string, costs map[string]int64) bool {
 }
 
 // withFlagNames rewrites an error from a node, so that it names a flag instead of an API field.
-func inFlags(err error) error {
+func withFlagNames(err error) error {
 	text := err.Error()
 	if flagged := strings.Replace(text, ": write costs ", ": write --costs ", 1); flagged != text {
 		return errors.New(flagged)
@@ -154,17 +154,17 @@ type decision struct {
 	Denial     string `json:"denial"`
 	Refusal    string `json:"refusal"`
 	Waited     string `json:"waited"`
-	whole      json.RawMessage
+	raw        json.RawMessage
 }
 
 func (d *decision) UnmarshalJSON(text []byte) error {
 	type plain decision
-	d.whole = append(d.whole[:0], text...)
+	d.raw = append(d.raw[:0], text...)
 	return json.Unmarshal(text, (*plain)(d))
 }
 
-// reformatDuration converts a duration from the HTTP API to the format of formatWait.
-func inWords(text string) string {
+// reformatDuration converts a duration from the HTTP API to the format of spoken.
+func reformatDuration(text string) string {
 	d, err := time.ParseDuration(text)
 	if err != nil {
 		return text
@@ -174,7 +174,7 @@ func inWords(text string) string {
 
 func (d *decision) print(out io.Writer, asJSON bool) error {
 	if asJSON {
-		_, err := fmt.Fprintf(out, "%s\n", d.whole)
+		_, err := fmt.Fprintf(out, "%s\n", d.raw)
 		return err
 	}
 	verdict, when := "allowed", ""
@@ -182,12 +182,12 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 	case d.Never:
 		verdict, when = "denied", ", and waiting does not help"
 	case !d.Allowed:
-		verdict, when = "denied", ", retry after "+inWords(d.RetryAfter)
+		verdict, when = "denied", ", retry after "+reformatDuration(d.RetryAfter)
 	case d.Wait != "":
-		verdict = "allowed, go in " + inWords(d.Wait)
+		verdict = "allowed, go in " + reformatDuration(d.Wait)
 	}
 	if d.Waited != "" {
-		verdict += ", after waiting " + inWords(d.Waited)
+		verdict += ", after waiting " + reformatDuration(d.Waited)
 	}
 	if d.Overage {
 		verdict += ", as overage"
@@ -223,6 +223,6 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 		return err
 	}
 	_, err := fmt.Fprintf(out, "%s: %d of %d left by limit %s%s, full in %s, decided by %s at %s%s\n",
-		verdict, d.Remaining, d.Limit, d.LimitName, when, inWords(d.ResetAfter), by, d.Node, why)
+		verdict, d.Remaining, d.Limit, d.LimitName, when, reformatDuration(d.ResetAfter), by, d.Node, why)
 	return err
 }

@@ -21,7 +21,7 @@ type client struct{ addr string }
 const askTimeout = 10 * time.Second
 
 // maxResponseBytes bounds the size of a response body.
-const maxAnswer = 16 << 20
+const maxResponseBytes = 16 << 20
 
 // ask sends a request and decodes the response into out. The error selects the exit code: it is a
 // plain error if the node rejected the input, and a cli.Unknown otherwise.
@@ -61,12 +61,12 @@ func (c client) askWithin(ctx context.Context, timeout time.Duration, method, pa
 		return cli.Unknown(fmt.Errorf("no node answers at %s: %w (--addr is the --http address of a node)", c.addr, err))
 	}
 	defer res.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(res.Body, maxAnswer))
+	text, err := io.ReadAll(io.LimitReader(res.Body, maxResponseBytes))
 	if err != nil {
 		return cli.Unknown(fmt.Errorf("read the response of %s: %w", c.addr, err))
 	}
 	if res.StatusCode != http.StatusOK {
-		return refusal(c.addr, res.StatusCode, text)
+		return responseError(c.addr, res.StatusCode, text)
 	}
 	if err := json.Unmarshal(text, out); err != nil {
 		return cli.Unknown(fmt.Errorf("%s is not a Drossel node: %w", c.addr, err))
@@ -78,7 +78,7 @@ func (c client) askWithin(ctx context.Context, timeout time.Duration, method, pa
 var errUnsupported = errors.New("runs an older version that does not support this command")
 
 // responseError converts a node's error response to an error.
-func refusal(addr string, status int, text []byte) error {
+func responseError(addr string, status int, text []byte) error {
 	var answer struct {
 		Error struct{ Code, Message string }
 	}

@@ -49,7 +49,7 @@ Exit codes: 0 the limits held, 1 requests were over-admitted or got no answer.`,
 			if asJSON {
 				err = json.NewEncoder(cmd.OutOrStdout()).Encode(r)
 			} else {
-				err = printStory(cmd.OutOrStdout(), r)
+				err = printSummary(cmd.OutOrStdout(), r)
 				if err == nil && verbose {
 					err = printDemoTable(cmd.OutOrStdout(), r)
 				}
@@ -67,7 +67,7 @@ Exit codes: 0 the limits held, 1 requests were over-admitted or got no answer.`,
 }
 
 // printSummary describes the run and its result in prose.
-func printStory(out io.Writer, r *demo.Report) error {
+func printSummary(out io.Writer, r *demo.Report) error {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("Started %d nodes that share their rate limits, without a central store.", r.Nodes)

@@ -13,7 +13,7 @@ func TestDemoStory(t *testing.T) {
 		Checks: 900_000, Admitted: 86_000, Bound: 88_000, AllowanceCrash: 600, AllowanceRule: 400, AllowanceUsed: 12,
 	}}
 	var story, table strings.Builder
-	if err := errors.Join(printStory(&story, r), printDemoTable(&table, r)); err != nil {
+	if err := errors.Join(printSummary(&story, r), printDemoTable(&table, r)); err != nil {
 		t.Fatal(err)
 	}
 	if n := strings.Count(story.String(), "\n"); n > 11 {

@@ -63,7 +63,7 @@ Exit codes: 0 all removed, 1 invalid key, 2 something was unreachable, so try ag
 			} else {
 				printForgotten(cmd.OutOrStdout(), &f, dry)
 			}
-			return notForgotten(&f)
+			return eraseError(&f)
 		},
 	}
 	flags := cmd.Flags()
@@ -107,7 +107,7 @@ func printForgotten(out io.Writer, f *node.ForgottenKeys, dry bool) {
 }
 
 // eraseError returns an error that lists the data that was unreachable, or nil.
-func notForgotten(f *node.ForgottenKeys) error {
+func eraseError(f *node.ForgottenKeys) error {
 	var lines []string
 	for _, k := range f.Keys {
 		if k.Error != "" {

@@ -21,8 +21,8 @@ func main() {
 	// The first signal starts a graceful shutdown, and the second kills the process.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
-	collectLessOften()
-	os.Exit(execute(ctx, visibly(root())))
+	addBallast()
+	os.Exit(execute(ctx, escapeOutput(root())))
 }
 
 // execute runs a command, prints its error, and returns its exit code.
@@ -40,7 +40,7 @@ func execute(ctx context.Context, cmd *cobra.Command) int {
 	if e, ok := errors.AsType[*cli.ExitError](err); ok {
 		return e.Code
 	}
-	if _, is := ran.Annotations[decides]; is {
+	if _, ok := ran.Annotations[exitIsDecision]; ok {
 		return cli.ExitUnknown
 	}
 	return cli.ExitNo
@@ -48,7 +48,7 @@ func execute(ctx context.Context, cmd *cobra.Command) int {
 
 // exitIsDecision annotates a command whose ExitNo is a decision, so invalid input must exit with
 // ExitUnknown.
-const decides = "decides"
+const exitIsDecision = "decides"
 
 func root() *cobra.Command {
 	cmd := &cobra.Command{
@@ -91,7 +91,7 @@ func applySettings(cmd *cobra.Command, _ []string) error {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		cmd.Flags().SetAnnotation(f.Name, onCommandLine, nil)
 	})
-	from := settings.Sources{Environ: os.Environ(), Elsewhere: elsewhere(cmd)}
+	from := settings.Sources{Environ: os.Environ(), Elsewhere: allFlagNames(cmd)}
 	from.File, _ = cmd.Flags().GetString("config")
 	if from.File == "" {
 		from.File = os.Getenv(settings.Prefix + "CONFIG")
@@ -120,7 +120,7 @@ func given(cmd *cobra.Command, name string) bool {
 }
 
 // allFlagNames lists the flags of all commands, which share the environment and the settings file.
-func elsewhere(cmd *cobra.Command) (names []string) {
+func allFlagNames(cmd *cobra.Command) (names []string) {
 	walk(cmd.Root(), func(other *cobra.Command) {
 		other.LocalFlags().VisitAll(func(f *pflag.Flag) { names = append(append(names, f.Name), settings.Aliases(f)...) })
 	})

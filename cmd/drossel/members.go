@@ -68,7 +68,9 @@ acknowledge each other and an owner for every partition, so scripts can wait for
 			}
 			show := printMembers
 			if asJSON {
-				show = func(out io.Writer, members []node.MemberStatus) error { return json.NewEncoder(out).Encode(members) }
+				show = func(out io.Writer, members []node.MemberStatus) error {
+					return json.NewEncoder(out).Encode(members)
+				}
 			}
 			if err := show(tableOut(cmd), members); err != nil {
 				return err
@@ -148,7 +150,7 @@ func unhealthy(members []node.MemberStatus, expect int) string {
 
 func printMembers(out io.Writer, members []node.MemberStatus) error {
 	w := newTable(out)
-	rare := func(cells ...string) string { // of columns that are seldom needed
+	rare := func(cells ...string) string { // formats columns that only --wide shows
 		if !isWide(out) {
 			return ""
 		}
@@ -157,20 +159,21 @@ func printMembers(out io.Writer, members []node.MemberStatus) error {
 	zone := zoneColumn(members, func(m node.MemberStatus) string { return m.Zone })
 	fmt.Fprintf(w, "MEMBER\t%sSTATE\t%sLINK\tHEARD\t%sPARTITIONS\tREPLICAS\t%sUP\tPOLICIES\n", zone("ZONE"), rare("PEER"),
 		rare("ACKS", "AUTHORITY"), rare("GROUPS", "EPOCH", "INCARNATION"))
-	var warnings, mute []string
-	told := false // the node that was asked says itself who is silent
+	var warnings, unanswered []string
+	selfWarns := false // the queried node's own warning already names the silent members
 	for _, m := range members {
 		link := m.Link
 		if m.Self {
 			link = "(asked)"
 		}
-		fmt.Fprintf(w, "%s\t%s%s\t%s%s\t%s\t", m.ID, zone(m.Zone), m.State, rare(dash(m.Peer)), dash(link), span(m.HeardSecs))
+		fmt.Fprintf(w, "%s\t%s%s\t%s%s\t%s\t",
+			m.ID, zone(m.Zone), m.State, rare(dash(m.Peer)), dash(link), span(m.HeardSecs))
 		warnings = append(warnings, policyWarnings(&m)...)
 		s := m.Status
 		if s == nil {
 			fmt.Fprintf(w, "no answer: %s\n", m.Error)
 			if m.Listed {
-				mute = append(mute, fmt.Sprintf("%s does not answer: start it. It is removed after --remove-after, "+
+				unanswered = append(unanswered, fmt.Sprintf("%s does not answer: start it. It is removed after --remove-after, "+
 					"or at once by `drossel members rm %s`", m.ID, m.ID))
 			}
 			continue
@@ -179,15 +182,16 @@ func printMembers(out io.Writer, members []node.MemberStatus) error {
 		if s.Overruled != "" {
 			policies += ", not local"
 		}
-		fmt.Fprintf(w, "%s%d\t%d\t%s%s\t%s\n", rare(span(m.AcknowledgedSecs), span(s.AuthoritySecs)), s.Partitions, s.Copies,
+		fmt.Fprintf(w, "%s%d\t%d\t%s%s\t%s\n",
+			rare(span(m.AcknowledgedSecs), span(s.AuthoritySecs)), s.Partitions, s.Copies,
 			rare(shortCount(int64(s.Groups)), s.Epoch, fmt.Sprint(s.Incarnation)), lasted(s.UptimeSecs), policies)
 		if s.Waits != "" {
 			warnings = append(warnings, m.ID+" "+s.Waits)
-			told = told || m.Self
+			selfWarns = selfWarns || m.Self
 		}
 	}
-	if !told {
-		warnings = append(warnings, mute...)
+	if !selfWarns {
+		warnings = append(warnings, unanswered...)
 	}
 	if err := w.Flush(); err != nil || warnings == nil {
 		return err
@@ -231,7 +235,7 @@ func dash(text string) string {
 	return text
 }
 
-// span is a time in seconds as a table shows it.
+// span formats an optional number of seconds for a table.
 func span(seconds *float64) string {
 	if seconds == nil {
 		return "-"

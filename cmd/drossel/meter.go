@@ -41,10 +41,10 @@ Exit codes: 0 the totals are complete, 1 events are missing, lost or changed, 2 
 is unreadable.`,
 		Example:     "  drossel meter verify data/usage/events/*.jsonl --from 2026-11-01 --until 2026-12-01",
 		Args:        cobra.MinimumNArgs(1),
-		Annotations: map[string]string{decides: ""},
+		Annotations: map[string]string{exitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, files []string) error {
 			var v meter.Verifier
-			if err := errors.Join(readDay("from", from, &v.From), readDay("until", until, &v.Until)); err != nil {
+			if err := errors.Join(parseTimeFlag("from", from, &v.From), parseTimeFlag("until", until, &v.Until)); err != nil {
 				return err
 			}
 			for _, name := range files {
@@ -67,7 +67,7 @@ is unreadable.`,
 }
 
 // parseTimeFlag parses the value of a flag as a date or a time. An empty value is the zero time.
-func readDay(flag, text string, into *time.Time) (err error) {
+func parseTimeFlag(flag, text string, into *time.Time) (err error) {
 	for _, layout := range []string{time.DateOnly, time.RFC3339} {
 		if *into, err = time.Parse(layout, text); err == nil || text == "" {
 			return nil

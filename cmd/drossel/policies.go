@@ -13,7 +13,7 @@ import (
 // readText reads a file, or stdin if name is "-". See readBounded.
 func readText(name string, stdin io.Reader) ([]byte, error) {
 	if name == "-" {
-		return readSome("stdin", stdin)
+		return readBounded("stdin", stdin)
 	}
 	return readFile(name)
 }
@@ -24,12 +24,12 @@ func readFile(name string) ([]byte, error) {
 		return nil, cli.Unknown(err)
 	}
 	defer f.Close()
-	return readSome(name, f)
+	return readBounded(name, f)
 }
 
 // readBounded reads at most one byte more than a policy or test file may have, so that the parser
 // can reject an oversized file.
-func readSome(name string, from io.Reader) ([]byte, error) {
+func readBounded(name string, from io.Reader) ([]byte, error) {
 	text, err := io.ReadAll(io.LimitReader(from, max(policy.MaxTextBytes, cases.MaxTextBytes)+1))
 	if err != nil {
 		return nil, cli.Unknown(fmt.Errorf("read %s: %w", name, err))

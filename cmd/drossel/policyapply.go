@@ -47,20 +47,20 @@ some nodes do not have it yet, or none answered.`,
 			if text, err = yamltext.Plain(text); err != nil { // the request is JSON, which needs UTF-8
 				return fmt.Errorf("%s:%w", args[0], err)
 			}
-			set, wrong := policy.Parse(args[0], text)
-			if wrong == nil { // otherwise the node reports the error
-				if err := warn(cmd.ErrOrStderr(), args[0], text, set); err != nil {
+			set, parseErr := policy.Parse(args[0], text)
+			if parseErr == nil { // otherwise the node reports the error
+				if err := printWarnings(cmd.ErrOrStderr(), args[0], text, set); err != nil {
 					return err
 				}
 			}
 			if dryRun {
-				if wrong != nil {
-					return wrong
+				if parseErr != nil {
+					return parseErr
 				}
 				return previewApply(cmd, addr, namedText{args[0], set.Text()})
 			}
 			in := withForce(map[string]any{"name": args[0], "text": string(text)}, force)
-			err = order(cmd, addr, "/v1/policies/apply", in)
+			err = changePolicies(cmd, addr, "/v1/policies/apply", in)
 			return ofNodeWithout(set.WordsAfter(1), args[0], err)
 		},
 	}
@@ -91,11 +91,11 @@ func addForce(cmd *cobra.Command, force *bool) {
 
 // withForce adds the field force to a request. Older nodes reject that field, so it is sent only if
 // set.
-func withForce(order map[string]any, force bool) map[string]any {
+func withForce(req map[string]any, force bool) map[string]any {
 	if force {
-		order["force"] = true
+		req["force"] = true
 	}
-	return order
+	return req
 }
 
 func policyRollbackCommand() *cobra.Command {
@@ -114,7 +114,7 @@ The exit codes and --force are those of drossel policy apply.`,
   drossel policy rollback --to 3`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			err := order(cmd, addr, "/v1/policies/rollback", withForce(map[string]any{"number": to}, force))
+			err := changePolicies(cmd, addr, "/v1/policies/rollback", withForce(map[string]any{"number": to}, force))
 			if err != nil && strings.Contains(err.Error(), "no such edition before") { // from an older node
 				err = fmt.Errorf("%w\nTo return to the nodes' own policies, run drossel policy withdraw", err)
 			}
@@ -139,7 +139,7 @@ The exit codes are those of drossel policy apply.`,
 		Example: "  drossel policy withdraw",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return order(cmd, addr, "/v1/policies/withdraw", struct{}{})
+			return changePolicies(cmd, addr, "/v1/policies/withdraw", struct{}{})
 		},
 	}
 	addChangeFlags(cmd, &addr)
@@ -147,7 +147,7 @@ The exit codes are those of drossel policy apply.`,
 }
 
 // changePolicies sends a change of the policies to a node, and prints the result.
-func order(cmd *cobra.Command, addr, path string, in any) error {
+func changePolicies(cmd *cobra.Command, addr, path string, in any) error {
 	var a node.Applied
 	if err := (client{addr}).ask(cmd.Context(), http.MethodPost, path, in, &a); err != nil {
 		return ofOlderNode(err)
@@ -213,12 +213,12 @@ func order(cmd *cobra.Command, addr, path string, in any) error {
 }
 
 // historyResponse is the response to GET /v1/policies/history.
-type editionsKnown struct {
+type historyResponse struct {
 	Node     string         `json:"node"`
 	Editions []node.Edition `json:"editions"`
 }
 
-func history(ctx context.Context, addr string) (h editionsKnown, err error) {
+func history(ctx context.Context, addr string) (h historyResponse, err error) {
 	err = client{addr}.ask(ctx, http.MethodGet, "/v1/policies/history", nil, &h)
 	return h, err
 }

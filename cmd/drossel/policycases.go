@@ -89,9 +89,9 @@ func runCases(cmd *cobra.Command, name string, report *cases.Report) error {
 		return cli.Unknown(fmt.Errorf("%s:%d:%d: policies: %w", name, f.At.Line, f.At.Column, err))
 	}
 	set, err := policy.Parse(f.PoliciesFile(), text)
-	var wrong *policy.ParseError
-	if errors.As(err, &wrong) {
-		report.Problems = append(report.Problems, wrong.Problems...)
+	var invalid *policy.ParseError
+	if errors.As(err, &invalid) {
+		report.Problems = append(report.Problems, invalid.Problems...)
 		return nil
 	}
 	if err != nil {

@@ -21,10 +21,10 @@ var commitLevels = map[string]int{
 }
 
 var (
-	saidLevel = regexp.MustCompile(languageLevel + ` (\d{1,6})`)
-	commit    = regexp.MustCompile(`\b[0-9a-f]{7,40}\b`)
+	levelPattern = regexp.MustCompile(languageLevel + ` (\d{1,6})`)
+	commit       = regexp.MustCompile(`\b[0-9a-f]{7,40}\b`)
 	// oldVersionPattern matches the output of drossel version from before there were levels.
-	saidNoLevel = regexp.MustCompile(`^drossel .*, frames \d+ to \d+$`)
+	oldVersionPattern = regexp.MustCompile(`^drossel .*, frames \d+ to \d+$`)
 )
 
 // levelFor returns the language level of a version, which is given as the output of drossel
@@ -32,12 +32,12 @@ var (
 func levelFor(version string) (level int, err error) {
 	version = strings.TrimSpace(version)
 	known := false
-	if said := saidLevel.FindStringSubmatch(version); said != nil {
-		level, err = strconv.Atoi(said[1])
+	if match := levelPattern.FindStringSubmatch(version); match != nil {
+		level, err = strconv.Atoi(match[1])
 		known = err == nil
 	} else if level, err = strconv.Atoi(version); err == nil && len(version) < 7 { // a longer number is a commit hash
 		known = true
-	} else if level, known = levelOfCommit(version); !known && saidNoLevel.MatchString(version) {
+	} else if level, known = levelOfCommit(version); !known && oldVersionPattern.MatchString(version) {
 		level, known = 1, true // its level may be higher, but is unknown
 	}
 	switch own := policy.LanguageLevel(); {

@@ -15,7 +15,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
 )
 
-// fetchPolicies fetches the revision with a number from a node, or the policies in effect if it is
+// shown fetches the revision with a number from a node, or the policies in effect if it is
 // 0.
 func shown(ctx context.Context, addr string, number uint64) (p nodeapi.PolicyResponse, err error) {
 	path := "/v1/policies"
@@ -101,11 +101,11 @@ Exit codes: 0 no difference, 1 they differ, 2 the node did not answer.`,
   drossel policy diff 3 4`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			was, is, err := compared(cmd, addr, args)
+			from, to, err := diffSides(cmd, addr, args)
 			if err != nil {
 				return err
 			}
-			d := diffOf(was, is)
+			d := diffOf(from, to)
 			if err := printResult(cmd, d, "%s", d.Diff); err != nil || !d.Changed {
 				return err
 			}
@@ -133,7 +133,7 @@ func diffOf(from, to namedText) policyDiff {
 }
 
 // diffSides returns the two texts that the arguments of drossel policy diff select.
-func compared(cmd *cobra.Command, addr string, args []string) (was, is namedText, err error) {
+func diffSides(cmd *cobra.Command, addr string, args []string) (from, to namedText, err error) {
 	of := func(number uint64) (namedText, error) {
 		p, err := shown(cmd.Context(), addr, number)
 		return namedText{policyTitle(&p), p.Text}, err
@@ -143,30 +143,30 @@ func compared(cmd *cobra.Command, addr string, args []string) (was, is namedText
 	if _, missing := os.Stat(args[0]); len(args) == 1 && (err != nil || missing == nil) {
 		var text []byte
 		if text, err = readText(args[0], cmd.InOrStdin()); err != nil {
-			return was, is, err
+			return from, to, err
 		}
 		if text, err = yamltext.Plain(text); err != nil {
 			err = fmt.Errorf("%s:%w", args[0], err)
 		} else {
-			is = namedText{args[0], string(text)}
-			was, err = of(0)
+			to = namedText{args[0], string(text)}
+			from, err = of(0)
 		}
-		return was, is, err
+		return from, to, err
 	}
 	if err != nil {
-		return was, is, err
+		return from, to, err
 	}
 	if len(args) == 1 {
-		if was, err = of(0); err == nil {
-			is, err = of(first)
+		if from, err = of(0); err == nil {
+			to, err = of(first)
 		}
-		return was, is, err
+		return from, to, err
 	}
 	second, err := numberOf(args[1:])
 	if err == nil {
-		if was, err = of(first); err == nil {
-			is, err = of(second)
+		if from, err = of(first); err == nil {
+			to, err = of(second)
 		}
 	}
-	return was, is, err
+	return from, to, err
 }

@@ -128,7 +128,7 @@ func (v *validation) print(cmd *cobra.Command) error {
 }
 
 // printWarnings prints the likely mistakes in a valid set of policies.
-func warn(out io.Writer, name string, text []byte, set *policy.Set) error {
+func printWarnings(out io.Writer, name string, text []byte, set *policy.Set) error {
 	for _, p := range review.Warnings(name, text, set) {
 		if _, err := fmt.Fprintln(out, "warning:", p); err != nil {
 			return err

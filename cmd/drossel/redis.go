@@ -47,7 +47,7 @@ URL is HOST:PORT or redis://USER:PASSWORD@HOST:PORT, with rediss:// for TLS and
 Exit codes: 0 everything would work, 1 something would be rejected, 2 unknown.`,
 		Example:     "  drossel redis inspect redis://cache:6379",
 		Args:        cobra.MaximumNArgs(1),
-		Annotations: map[string]string{decides: ""},
+		Annotations: map[string]string{exitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			report, err := inspectRedis(cmd.Context(), append(args, url)[0], caFile)
 			if err != nil {

@@ -153,20 +153,20 @@ func (f *replayFlags) run(cmd *cobra.Command, files []string) error {
 	}
 	defer func() { log.Close() }()
 	opt.Top, opt.Nodes, opt.Attributes = f.top, replay.ExactNodes(f.nodes, set, opt.Policy), set.Definition().Attributes
-	report, err := play(cmd.Context(), log, set, opt)
+	report, err := replayLog(cmd.Context(), log, set, opt)
 	if errors.Is(err, weblog.ErrOrder) {
 		arranged, failed := log.Arranged()
 		if failed != nil {
 			return cli.Unknown(failed)
 		}
 		log = arranged
-		report, err = play(cmd.Context(), log, set, opt)
+		report, err = replayLog(cmd.Context(), log, set, opt)
 	}
 	if report == nil {
 		return err
 	}
 	if err == nil {
-		err = notUnderstood(cmd.ErrOrStderr(), report.Log)
+		err = checkSkipped(cmd.ErrOrStderr(), report.Log)
 	}
 	if err != nil {
 		err = cli.Unknown(err)
@@ -194,11 +194,11 @@ func (f *replayFlags) print(cmd *cobra.Command, report *replay.Report, err error
 	if report.Requests+report.NoKey+report.Refused == 0 && err != nil { // the report would be empty
 		return err
 	}
-	return errors.Join(err, report.WriteText(cmd.OutOrStdout(), width()))
+	return errors.Join(err, report.WriteText(cmd.OutOrStdout(), terminalWidth()))
 }
 
 // replayLog replays a log in a new in-process cluster, and shows the progress on stderr.
-func play(ctx context.Context, log *weblog.Log, set *policy.Set, opt replay.Options) (*replay.Report, error) {
+func replayLog(ctx context.Context, log *weblog.Log, set *policy.Set, opt replay.Options) (*replay.Report, error) {
 	cluster, err := replay.NewCluster(ctx, opt.Nodes, set)
 	if err != nil {
 		return nil, err
@@ -232,11 +232,11 @@ func (f *replayFlags) open(cmd *cobra.Command, files []string) (*weblog.Log, err
 }
 
 // A file gets a warning if more than one in warnSkippedOneIn of its lines cannot be parsed.
-const manyPart = 5
+const warnSkippedOneIn = 5
 
 // checkSkipped returns an error if no line of the log could be parsed. Otherwise it writes a
 // warning to w for each file with many unparsable lines.
-func notUnderstood(w io.Writer, log weblog.Summary) error {
+func checkSkipped(w io.Writer, log weblog.Summary) error {
 	const help = "Set --format to the name of the log's format, or to its nginx or Apache format string"
 	if log.Entries == 0 && log.Skipped > 0 {
 		first := log.Bad[0]
@@ -246,7 +246,7 @@ func notUnderstood(w io.Writer, log weblog.Summary) error {
 			strings.Join(weblog.FormatTitles(), "\n  "), help)
 	}
 	for _, f := range log.Files {
-		if f.Skipped > (f.Entries+f.Skipped)/manyPart {
+		if f.Skipped > (f.Entries+f.Skipped)/warnSkippedOneIn {
 			fmt.Fprintf(w, "drossel: warning: %d of %d lines of %s were not understood. %s\n",
 				f.Skipped, f.Entries+f.Skipped, weblog.Printable(f.Name, 200), help)
 		}
@@ -255,7 +255,7 @@ func notUnderstood(w io.Writer, log weblog.Summary) error {
 }
 
 // terminalWidth returns the width of the terminal on stdout, or 0 if there is none.
-func width() int {
+func terminalWidth() int {
 	w, _, err := term.GetSize(int(os.Stdout.Fd()))
 	if err != nil {
 		return 0

@@ -64,7 +64,7 @@ func (f *replayFlags) preparePage(
 	}
 	variants := []replay.Variant{{Name: "as given", Set: set, Policy: opt.Policy}}
 	if len(f.page.compare) == 0 {
-		return append(variants, usualVariants(cmd, variants[0])...), nil
+		return append(variants, defaultVariants(cmd, variants[0])...), nil
 	}
 	for _, text := range f.page.compare {
 		v, err := f.variant(cmd, text, variants[0], opt.Key)
@@ -78,7 +78,7 @@ func (f *replayFlags) preparePage(
 
 // defaultVariants returns the variants to compare without --compare. It omits an invalid variant
 // with a warning, for example one in which two limits become equal.
-func usualVariants(cmd *cobra.Command, base replay.Variant) (all []replay.Variant) {
+func defaultVariants(cmd *cobra.Command, base replay.Variant) (all []replay.Variant) {
 	add := func(v replay.Variant, err error) {
 		if err != nil {
 			fmt.Fprintf(cmd.ErrOrStderr(),

@@ -41,7 +41,7 @@ is invalid.`,
 		Example: `  id=$(drossel reserve llm acme --cost output_tokens=4096 --begin) || exit
   drossel settle "$id" --used output_tokens=97`,
 		Args:        cobra.MinimumNArgs(1),
-		Annotations: map[string]string{decides: ""},
+		Annotations: map[string]string{exitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := map[string]any{"policy": args[0], "begin": begin}
 			if err := addKey(req, args[1:]); err != nil {
@@ -70,7 +70,7 @@ is invalid.`,
 			}
 			var r reservation
 			if err := (client{addr}).askWaiting(cmd.Context(), wait, "/v1/reserve", req, &r); err != nil {
-				return inFlags(err)
+				return withFlagNames(err)
 			}
 			if err := r.print(cmd.OutOrStdout(), cmd.ErrOrStderr(), begin, asJSON); err != nil {
 				return err
@@ -135,26 +135,26 @@ func (r *reservation) UnmarshalJSON(text []byte) error {
 }
 
 // print writes only the ID to out, for scripts, and the decision to notes.
-func (r *reservation) print(out, people io.Writer, begun, asJSON bool) error {
+func (r *reservation) print(out, notes io.Writer, begun, asJSON bool) error {
 	if asJSON {
 		return r.decision.print(out, true)
 	}
-	if err := r.decision.print(people, false); err != nil || !r.Allowed {
+	if err := r.decision.print(notes, false); err != nil || !r.Allowed {
 		return err
 	}
-	until := "for " + inWords(r.Life)
+	until := "for " + reformatDuration(r.Life)
 	if begun {
 		until = "until it is settled"
 	}
 	if len(r.Costs) > 0 {
-		fmt.Fprintf(people, "reserved: %s, %s\n", amounts(r.Costs), until)
+		fmt.Fprintf(notes, "reserved: %s, %s\n", formatAmounts(r.Costs), until)
 	}
 	_, err := fmt.Fprintln(out, r.ID)
 	return err
 }
 
 // formatAmounts formats amounts by unit in the syntax of amountsOf.
-func amounts(byUnit map[string]int64) string {
+func formatAmounts(byUnit map[string]int64) string {
 	var all []string
 	for _, unit := range slices.Sorted(maps.Keys(byUnit)) {
 		all = append(all, fmt.Sprintf("%s=%d", unit, byUnit[unit]))

@@ -73,13 +73,13 @@ func printRing(out io.Writer, r *node.RingStatus) error {
 	fmt.Fprint(out, "\nrecent moves:\n")
 	w = newTable(out)
 	for i := range m.Last {
-		fmt.Fprintf(w, "%d\t%s\n", m.Last[i].Partition, moved(&m.Last[i]))
+		fmt.Fprintf(w, "%d\t%s\n", m.Last[i].Partition, formatMove(&m.Last[i]))
 	}
 	return w.Flush()
 }
 
 // formatMove describes how and when a partition moved.
-func moved(m *node.PartitionMove) string {
+func formatMove(m *node.PartitionMove) string {
 	text := m.How
 	if standard, ok := map[string]string{"given": "handed over", "minted": "taken over"}[text]; ok {
 		text = standard
@@ -133,7 +133,7 @@ func printPartitions(out io.Writer, all []node.PartitionStatus) error {
 		p := &all[i]
 		last := "-"
 		if p.Last != nil {
-			last = moved(p.Last)
+			last = formatMove(p.Last)
 		}
 		fmt.Fprintf(w, "%d\t%s\t%s\t%d\t%s\t%s\t%s\n", p.Partition, dash(p.Here), dash(p.Owner), p.Term, dash(p.Placed),
 			dash(p.CopyAt), last)

@@ -27,14 +27,14 @@ so the command is idempotent.
 Exit codes: 0 settled, now or earlier, 2 otherwise.`,
 		Example:     "  drossel settle \"$id\" --used input_tokens=812,output_tokens=97",
 		Args:        cobra.ExactArgs(1),
-		Annotations: map[string]string{decides: ""}, // so that exitNo is for what was refused
+		Annotations: map[string]string{exitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			byUnit, err := amountsOf("used", used)
 			if err != nil {
 				return err
 			}
 			req := map[string]any{"id": args[0], "used": byUnit}
-			if failed { // nodes of earlier versions do not know the field
+			if failed { // older nodes reject the field
 				req["failed"] = true
 			}
 			if served != (policy.Served{}) {
@@ -54,8 +54,10 @@ Exit codes: 0 settled, now or earlier, 2 otherwise.`,
 		"report that the backend failed or timed out, for a policy with protect")
 	flags.StringVar(&served.Model, "model", "", "`NAME` of the model that answered, for its prices")
 	flags.StringVar(&served.ServiceTier, "service-tier", "", "`NAME` of the provider's service tier, for its prices")
-	flags.Int64Var(&served.CacheRead, "cache-read", 0, "`COUNT` of the input_tokens that were read from the provider's cache")
-	flags.Int64Var(&served.CacheWrite, "cache-write", 0, "`COUNT` of the input_tokens that were written to the provider's cache")
+	flags.Int64Var(&served.CacheRead, "cache-read", 0,
+		"`COUNT` of the input_tokens that were read from the provider's cache")
+	flags.Int64Var(&served.CacheWrite, "cache-write", 0,
+		"`COUNT` of the input_tokens that were written to the provider's cache")
 	flags.Int64Var(&served.CacheWrite1h, "cache-write-1h", 0, "`COUNT` of the written tokens that are kept for an hour")
 	settings.CommandLineOnly(flags, "failed", "model", "service-tier", "cache-read", "cache-write", "cache-write-1h")
 	flags.BoolVar(&asJSON, "json", false, "print as JSON")
@@ -73,10 +75,11 @@ func cancelCommand() *cobra.Command {
 Exit codes: 0 cancelled, 2 otherwise.`,
 		Example:     "  drossel cancel \"$id\"",
 		Args:        cobra.ExactArgs(1),
-		Annotations: map[string]string{decides: ""},
+		Annotations: map[string]string{exitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var answer json.RawMessage
-			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/cancel", map[string]any{"id": args[0]}, &answer); err != nil {
+			in := map[string]any{"id": args[0]}
+			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/cancel", in, &answer); err != nil {
 				return err
 			}
 			text := "cancelled"
@@ -92,7 +95,7 @@ Exit codes: 0 cancelled, 2 otherwise.`,
 	return cmd
 }
 
-// settlement is an answer of the JSON API about what counts for a reservation.
+// settlement is the response to POST /v1/settle.
 type settlement struct {
 	Used      map[string]int64 `json:"used"`
 	Estimated bool             `json:"estimated"`
@@ -103,7 +106,7 @@ func (s *settlement) print(out io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(out).Encode(s)
 	}
-	text := "settled: " + amounts(s.Used)
+	text := "settled: " + formatAmounts(s.Used)
 	if len(s.Used) == 0 {
 		text = "settled"
 	}

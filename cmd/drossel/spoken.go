@@ -8,29 +8,29 @@ import (
 )
 
 // durationUnits are the units of formatted durations. Above 10 s, two adjacent units are used.
-var spokenUnits = []struct {
+var durationUnits = []struct {
 	length time.Duration
 	name   string
 }{{24 * time.Hour, "d"}, {time.Hour, "h"}, {time.Minute, "min"}, {time.Second, "s"}}
 
 // maxFormatted leaves room to round up. Longer durations are treated as saturated.
-const longestSpoken = math.MaxInt64 - 48*time.Hour
+const maxFormatted = math.MaxInt64 - 48*time.Hour
 
 // durationOf converts seconds to a Duration, and saturates instead of overflowing.
 func durationOf(seconds float64) time.Duration {
-	if seconds > longestSpoken.Seconds() {
+	if seconds > maxFormatted.Seconds() {
 		return math.MaxInt64
 	}
 	return time.Duration(seconds * float64(time.Second))
 }
 
-// formatWait formats a wait, such as "7 d 15 h" or "2.5 s". It rounds up, so that waiting that long
+// spoken formats a wait, such as "7 d 15 h" or "2.5 s". It rounds up, so that waiting that long
 // suffices.
 func spoken(d time.Duration) string {
 	switch {
 	case d <= 0:
 		return "0 s"
-	case d > longestSpoken:
+	case d > maxFormatted:
 		return "more than 292 years"
 	case d <= time.Second-time.Millisecond:
 		return fmt.Sprintf("%d ms", roundUp(d, time.Millisecond)/time.Millisecond)
@@ -38,11 +38,11 @@ func spoken(d time.Duration) string {
 		return strconv.FormatFloat(roundUp(d, time.Second/10).Seconds(), 'f', -1, 64) + " s"
 	}
 	d = roundUp(d, time.Second)
-	for i, u := range spokenUnits[:len(spokenUnits)-1] {
+	for i, u := range durationUnits[:len(durationUnits)-1] {
 		if d < u.length {
 			continue
 		}
-		next := spokenUnits[i+1]
+		next := durationUnits[i+1]
 		d = roundUp(d, next.length)
 		if rest := d % u.length / next.length; rest > 0 {
 			return fmt.Sprintf("%d %s %d %s", d/u.length, u.name, rest, next.name)
@@ -54,7 +54,7 @@ func spoken(d time.Duration) string {
 
 func roundUp(d, to time.Duration) time.Duration { return (d + to - 1) / to * to }
 
-// formatSeconds formats a latency or an age. It rounds to the nearest unit, and shows tenths of a
+// lasted formats a latency or an age. It rounds to the nearest unit, and shows tenths of a
 // millisecond below 10 ms.
 func lasted(seconds float64) string {
 	d := durationOf(seconds)
@@ -69,9 +69,9 @@ func lasted(seconds float64) string {
 	case d < 10*time.Second:
 		return spoken(d.Round(time.Second / 10))
 	}
-	for i, u := range spokenUnits[:len(spokenUnits)-1] {
+	for i, u := range durationUnits[:len(durationUnits)-1] {
 		if d >= u.length {
-			return spoken(d.Round(spokenUnits[i+1].length))
+			return spoken(d.Round(durationUnits[i+1].length))
 		}
 	}
 	return spoken(d.Round(time.Second))

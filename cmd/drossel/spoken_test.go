@@ -43,7 +43,7 @@ func TestCounts(t *testing.T) {
 func TestVeryLongTimes(t *testing.T) {
 	const want = "more than 292 years"
 	for _, got := range []string{
-		spoken(math.MaxInt64), spoken(math.MaxInt64 - time.Second), inWords("9223372036.854775807s"),
+		spoken(math.MaxInt64), spoken(math.MaxInt64 - time.Second), reformatDuration("9223372036.854775807s"),
 		spoken(durationOf(time.Duration(math.MaxInt64).Seconds())), lasted(1e18), lasted(math.Inf(1)),
 	} {
 		if got != want {

@@ -52,7 +52,7 @@ Exit codes: 0 intact, 1 damaged, 2 unreadable.`,
 			if asJSON {
 				err = json.NewEncoder(cmd.OutOrStdout()).Encode(sum)
 			} else {
-				_, err = io.WriteString(cmd.OutOrStdout(), summed(sum))
+				_, err = io.WriteString(cmd.OutOrStdout(), formatSummary(sum))
 			}
 			if err == nil && len(sum.Damage) > 0 {
 				err = &cli.ExitError{Code: cli.ExitNo, Err: errors.New("damaged: " + strings.Join(sum.Damage, "; "))}
@@ -65,7 +65,7 @@ Exit codes: 0 intact, 1 damaged, 2 unreadable.`,
 }
 
 // formatSummary describes the contents of a data directory or an export.
-func summed(s store.Summary) string {
+func formatSummary(s store.Summary) string {
 	var b strings.Builder
 	if s.Name != "" {
 		fmt.Fprintf(&b, "node      %s, in a cluster of %s\n", s.Name, strings.Join(s.Members, ", "))
@@ -116,7 +116,7 @@ func stateExportCommand() *cobra.Command {
 			if err != nil {
 				return cli.Unknown(errors.Join(err, os.Remove(temporary)))
 			}
-			err = printResult(cmd, sum, "%s", summed(sum))
+			err = printResult(cmd, sum, "%s", formatSummary(sum))
 			warnOfMissingNodes(cmd, "export those too", sum)
 			return err
 		},
@@ -148,7 +148,7 @@ func stateImportCommand() *cobra.Command {
 					File string `json:"file"`
 					store.Summary
 				}{name, sum}
-				if err := printResult(cmd, result, "%s\n%s", name, summed(sum)); err != nil {
+				if err := printResult(cmd, result, "%s\n%s", name, formatSummary(sum)); err != nil {
 					return err
 				}
 				imported = append(imported, sum)

@@ -28,7 +28,7 @@ run drossel doctor. Requires the role read.
 Exit codes: 0 healthy, 1 unhealthy, 2 the node did not answer.`,
 		Example:     "  drossel status\n  drossel status --addr 10.0.0.7:7080 --json",
 		Args:        cobra.NoArgs,
-		Annotations: map[string]string{decides: ""},
+		Annotations: map[string]string{exitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s, err := client{addr}.status(cmd)
 			if err != nil {

@@ -72,11 +72,11 @@ func (t *table) Flush() error {
 	for _, cells := range rows {
 		row, at := "", 0
 		for i, cell := range cells[:len(cells)-1] {
-			cell = cut(cell, widths[i])
-			row += cell + strings.Repeat(" ", widths[i]-columns(cell)+gap)
+			cell = elide(cell, widths[i])
+			row += cell + strings.Repeat(" ", widths[i]-displayWidth(cell)+gap)
 			at += widths[i] + gap
 		}
-		row += strings.Join(wrapped(cells[len(cells)-1], room+min(last, lastWidth)-at), "\n"+strings.Repeat(" ", at))
+		row += strings.Join(wrapText(cells[len(cells)-1], room+min(last, lastWidth)-at), "\n"+strings.Repeat(" ", at))
 		b.WriteString(strings.TrimRight(row, " ") + "\n")
 	}
 	_, err := io.WriteString(t.out, b.String())
@@ -91,9 +91,9 @@ func columnWidths(rows [][]string) (widths []int, last int) {
 			if i == len(widths) {
 				widths = append(widths, 0)
 			}
-			widths[i] = max(widths[i], columns(cell))
+			widths[i] = max(widths[i], displayWidth(cell))
 		}
-		last = max(last, columns(cells[len(cells)-1]))
+		last = max(last, displayWidth(cells[len(cells)-1]))
 	}
 	return widths, last
 }
@@ -115,7 +115,7 @@ func shrink(widths []int, room int) {
 }
 
 // displayWidth returns how many terminal columns text occupies.
-func columns(text string) (n int) {
+func displayWidth(text string) (n int) {
 	for _, r := range text {
 		n += columnsOf(r)
 	}
@@ -133,14 +133,14 @@ func columnsOf(r rune) int {
 }
 
 // elide replaces the middle of text with an ellipsis if it is wider than limit.
-func cut(text string, most int) string {
-	if columns(text) <= most {
+func elide(text string, limit int) string {
+	if displayWidth(text) <= limit {
 		return text
 	}
 	all := []rune(text)
 	from, to := 0, len(all)
-	left := most - 1 // for the ellipsis
-	for from < to {  // keep runes from both ends alternately
+	left := limit - 1 // for the ellipsis
+	for from < to {   // keep runes from both ends alternately
 		if left -= columnsOf(all[from]); left < 0 {
 			break
 		}
@@ -154,14 +154,14 @@ func cut(text string, most int) string {
 }
 
 // wrapText splits text into lines no wider than limit. Longer words are elided.
-func wrapped(text string, most int) (lines []string) {
-	if columns(text) <= most {
+func wrapText(text string, limit int) (lines []string) {
+	if displayWidth(text) <= limit {
 		return []string{text}
 	}
 	line := ""
 	for _, word := range strings.Fields(text) {
-		word = cut(word, most)
-		if line != "" && columns(line)+1+columns(word) > most {
+		word = elide(word, limit)
+		if line != "" && displayWidth(line)+1+displayWidth(word) > limit {
 			lines, line = append(lines, line), ""
 		}
 		if line != "" {
@@ -172,12 +172,12 @@ func wrapped(text string, most int) (lines []string) {
 	return append(lines, line)
 }
 
-// printWrapped prints text that accompanies a table, wrapped to the same width.
+// say prints text that accompanies a table, wrapped to the same width.
 func say(out io.Writer, format string, args ...any) {
 	for line := range strings.Lines(fmt.Sprintf(format, args...)) {
 		text, ended := strings.CutSuffix(line, "\n")
 		if text = printable(text); !isWide(out) {
-			text = strings.Join(wrapped(text, tableWidth), "\n")
+			text = strings.Join(wrapText(text, tableWidth), "\n")
 		}
 		if ended {
 			text += "\n"

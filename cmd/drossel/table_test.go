@@ -58,7 +58,7 @@ func TestTablesFit(t *testing.T) {
 			t.Errorf("%s prints %q", command, table)
 		}
 		for line := range strings.Lines(table) {
-			if n := columns(strings.TrimSuffix(line, "\n")); n > 100 {
+			if n := displayWidth(strings.TrimSuffix(line, "\n")); n > 100 {
 				t.Errorf("%s: %d columns:\n%s", command, n, line)
 			}
 		}
@@ -81,8 +81,8 @@ func TestTable(t *testing.T) {
 		}
 		lines := 0
 		for line := range strings.Lines(out.String()) {
-			if lines++; columns(strings.TrimSuffix(line, "\n")) > tableWidth {
-				t.Fatalf("%d columns: %s", columns(line), line)
+			if lines++; displayWidth(strings.TrimSuffix(line, "\n")) > tableWidth {
+				t.Fatalf("%d columns: %s", displayWidth(line), line)
 			}
 		}
 		if lines < len(rows) {

@@ -5,4 +5,4 @@ package main
 import "os"
 
 // enableANSI does nothing: only Windows consoles need it.
-func obeySequences(*os.File) {}
+func enableANSI(*os.File) {}

@@ -60,7 +60,7 @@ figures once.
 	return cmd
 }
 
-// topQuestion is what top asks a node.
+// topQuestion holds the parameters of top's request to a node.
 type topQuestion struct {
 	policy string
 	why    string // the ID or key to explain, or ""
@@ -88,7 +88,8 @@ func (c client) findReason(ctx context.Context, text string, hide bool) (node.Re
 	return answer.Reason, err
 }
 
-// Sequences of a terminal. While top runs it has a screen of its own, no cursor, and lines that do not wrap.
+// ANSI escape sequences. While top runs it uses the alternate screen, hides the cursor and disables
+// line wrapping.
 const (
 	enterScreen, leaveScreen  = "\x1b[?1049h\x1b[?25l\x1b[?7l", "\x1b[?7h\x1b[?25h\x1b[?1049l"
 	toCorner, clearLine       = "\x1b[H", "\x1b[2K"
@@ -101,7 +102,7 @@ func (s *topScreen) runInTerminal(ctx context.Context, c client) error {
 		return fmt.Errorf("cannot use this terminal, so try --once: %w", err)
 	}
 	defer term.Restore(int(os.Stdin.Fd()), before)
-	obeySequences(os.Stdout)
+	enableANSI(os.Stdout)
 	fmt.Print(enterScreen)
 	defer fmt.Print(leaveScreen)
 	s.run(ctx, c, pressedKeys(os.Stdin), func() {
@@ -114,7 +115,7 @@ func (s *topScreen) runInTerminal(ctx context.Context, c client) error {
 	return nil
 }
 
-// oneKey matches a sequence such as that of an arrow, or a character.
+// oneKey matches one key press: an escape sequence, such as that of an arrow key, or a character.
 var oneKey = regexp.MustCompile(`(?s)\x1b[\[O][0-9;]*.|.`)
 
 // pressedKeys reads keys until the input or the program ends.
@@ -135,11 +136,11 @@ func pressedKeys(in io.Reader) <-chan string {
 	return keys
 }
 
-// run draws until the user quits. A node that hangs does not hold up the keys.
+// run redraws the screen until the user quits. A node that hangs does not block key presses.
 func (s *topScreen) run(ctx context.Context, c client, keys <-chan string, draw func()) {
 	second := time.NewTicker(time.Second)
 	defer second.Stop()
-	var answer <-chan func() // nil unless a question is open
+	var answer <-chan func() // nil unless a request is in flight
 	for {
 		draw()
 		select {
@@ -164,7 +165,8 @@ func (s *topScreen) run(ctx context.Context, c client, keys <-chan string, draw 
 	}
 }
 
-// ask asks the node in the background. The function that it sends puts the answer on the screen.
+// ask queries the node in the background. The returned channel receives a function that applies the
+// response to the screen.
 func (s *topScreen) ask(ctx context.Context, c client) <-chan func() {
 	q, answer := s.topQuestion, make(chan func(), 1)
 	go func() {

@@ -60,7 +60,7 @@ func TestTopFitsTheTerminal(t *testing.T) {
 	for width, want := range map[int]string{80: "drossel why", 120: "drossel override set --rate 2/h api " + key} {
 		lines := s.frame(width, 24)
 		for _, line := range lines {
-			if columns(line) > width {
+			if displayWidth(line) > width {
 				t.Errorf("more than %d columns: %s", width, line)
 			}
 		}

@@ -23,7 +23,7 @@ func (s *topScreen) print(out io.Writer) {
 	}
 }
 
-// frame returns the lines of a terminal.
+// frame returns the lines that fill a terminal of the given size.
 func (s *topScreen) frame(width, height int) []string {
 	var text strings.Builder
 	s.writeAnswers(&text, width)
@@ -43,20 +43,21 @@ func (s *topScreen) frame(width, height int) []string {
 // reasonLines explains the denial. A command is shown on one line or not at all, because people copy it.
 func (s *topScreen) reasonLines(width int) (lines []string) {
 	r := *s.reason
-	if columns(raiseCommand(&r)) > width-2 {
+	if displayWidth(raiseCommand(&r)) > width-2 {
 		r.Raise = "see drossel why " + r.ID.String()
 	}
 	var text strings.Builder
 	printReason(&text, &r)
 	for _, line := range splitLines(text.String()) {
-		lines = append(lines, wrapped(line, width)...)
+		lines = append(lines, wrapText(line, width)...)
 	}
 	return lines
 }
 
 func splitLines(text string) []string { return strings.Split(strings.TrimSuffix(text, "\n"), "\n") }
 
-// lists returns the chosen list, scrolled to its cursor, and above the keys what else has room.
+// lists returns the lines of the selected list, scrolled to its cursor. Above the list of keys it
+// adds the checks and limits if there is room.
 func (s *topScreen) lists(width, height int) (lines []string) {
 	rows := func(write func(io.Writer)) []string {
 		var text strings.Builder
@@ -87,7 +88,8 @@ func (s *topScreen) writeAnswers(out io.Writer, width int) {
 	if s.paused {
 		state += ", paused"
 	}
-	fmt.Fprintf(out, "%s\n\n", printable(fmt.Sprintf("%s, asked at %s, %s UTC%s", o.Cluster, o.AskedAt, o.Time.Format(time.TimeOnly), state)))
+	title := fmt.Sprintf("%s, asked at %s, %s UTC%s", o.Cluster, o.AskedAt, o.Time.Format(time.TimeOnly), state)
+	fmt.Fprintf(out, "%s\n\n", printable(title))
 	answers := []overview.Answer{o.Fullness, o.Health}
 	if s.failure != nil {
 		answers = []overview.Answer{{Alarm: true, Headline: s.failure.Error()}}
@@ -95,7 +97,7 @@ func (s *topScreen) writeAnswers(out io.Writer, width int) {
 	for _, a := range answers {
 		mark := map[bool]string{true: "! ", false: "  "}[a.Alarm]
 		text := strings.TrimSpace(printable(strings.Join([]string{a.Headline, a.Detail, a.Advice, a.Command}, " ")))
-		fmt.Fprintln(out, mark+strings.Join(wrapped(text, max(width, 40)-2), "\n  "))
+		fmt.Fprintln(out, mark+strings.Join(wrapText(text, max(width, 40)-2), "\n  "))
 	}
 }
 
@@ -140,7 +142,8 @@ func (s *topScreen) writeKeys(t io.Writer) {
 		if k.Denied > 0 {
 			since = k.Since.Format(time.TimeOnly)
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", printable(k.Key), printable(k.Limit), used, thousands(k.Denied), since, cmp.Or(k.Denial, "-"))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n",
+			printable(k.Key), printable(k.Limit), used, thousands(k.Denied), since, cmp.Or(k.Denial, "-"))
 	}
 }
 

@@ -15,10 +15,10 @@ import (
 // An escapeWriter escapes control characters. Clients choose keys and nodes quote them, so the
 // output may contain any character, including terminal escape sequences. It uses JSON's syntax,
 // such as \u001b, so JSON output stays valid.
-type visible struct{ io.Writer }
+type escapeWriter struct{ io.Writer }
 
 // Write implements io.Writer.
-func (v visible) Write(b []byte) (int, error) {
+func (v escapeWriter) Write(b []byte) (int, error) {
 	if _, err := io.WriteString(v.Writer, escaped(string(b))); err != nil {
 		return 0, err
 	}
@@ -26,14 +26,14 @@ func (v visible) Write(b []byte) (int, error) {
 }
 
 func escaped(text string) string {
-	obeyed := func(r rune) bool { return !unicode.IsGraphic(r) && r != '\n' && r != '\t' }
-	if !strings.ContainsFunc(text, obeyed) {
+	isControl := func(r rune) bool { return !unicode.IsGraphic(r) && r != '\n' && r != '\t' }
+	if !strings.ContainsFunc(text, isControl) {
 		return text
 	}
 	var b strings.Builder
 	for _, r := range text {
 		switch {
-		case !obeyed(r):
+		case !isControl(r):
 			b.WriteRune(r)
 		case r > 0xffff:
 			first, second := utf16.EncodeRune(r)
@@ -47,10 +47,10 @@ func escaped(text string) string {
 
 // escapeOutput makes cmd escape control characters on stderr, and on stdout if that is a terminal.
 // Output to a file or a pipe is unchanged.
-func visibly(cmd *cobra.Command) *cobra.Command {
-	cmd.SetErr(visible{os.Stderr})
+func escapeOutput(cmd *cobra.Command) *cobra.Command {
+	cmd.SetErr(escapeWriter{os.Stderr})
 	if term.IsTerminal(int(os.Stdout.Fd())) {
-		cmd.SetOut(visible{os.Stdout})
+		cmd.SetOut(escapeWriter{os.Stdout})
 	}
 	return cmd
 }

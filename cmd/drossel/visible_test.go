@@ -49,7 +49,7 @@ func TestClientTextIsEscaped(t *testing.T) {
 			lineless(t, "a table", strings.TrimSuffix(line, "\n"))
 		}
 		b.Reset()
-		visible{&b}.Write([]byte(nasty))
+		escapeWriter{&b}.Write([]byte(nasty))
 		lineless(t, "an error", strings.NewReplacer("\t", "", "\n", "").Replace(b.String()))
 	})
 	t.Run("json", func(t *testing.T) {
@@ -58,7 +58,7 @@ func TestClientTextIsEscaped(t *testing.T) {
 			t.Fatal(err)
 		}
 		var b bytes.Buffer
-		visible{&b}.Write(want)
+		escapeWriter{&b}.Write(want)
 		lineless(t, "JSON on a terminal", b.String())
 		var was, is map[string]string
 		if json.Unmarshal(want, &was) != nil || json.Unmarshal(b.Bytes(), &is) != nil || was["key"] != is["key"] {
@@ -78,7 +78,7 @@ func TestClientTextIsEscaped(t *testing.T) {
 			}
 			for _, shown := range []string{s.out, s.errors} { // as a terminal gets them
 				var b bytes.Buffer
-				visible{&b}.Write([]byte(shown))
+				escapeWriter{&b}.Write([]byte(shown))
 				lineless(t, "what is said of a reservation", strings.NewReplacer("\t", "", "\n", "").Replace(b.String()))
 			}
 		}
