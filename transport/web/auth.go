@@ -30,6 +30,9 @@ type AuthConfig struct {
 	// Attributes maps attribute names to the headers that they are read from. Entries extend or
 	// replace those of Forwarded, and an empty header name disables the attribute. A header that is
 	// absent, empty or repeated yields no attribute.
+	//
+	// An entry other than ip may list several headers, separated by commas. The first that the request
+	// has counts.
 	Attributes map[string]string
 	// TrustedProxies is the number of your own proxies that each request passes, including the
 	// gateway. Each appends its peer's address to X-Forwarded-For, so the client is that many

@@ -3,6 +3,7 @@ package web
 import (
 	"log/slog"
 	"net/http"
+	"strings"
 
 	"github.com/drossel-dev/drossel/transport/headers"
 )
@@ -16,7 +17,14 @@ type attributeReader struct {
 func newAttributeReader(cfg *AuthConfig, log *slog.Logger) *attributeReader {
 	from := Forwarded()
 	for name, header := range cfg.Attributes {
-		if from[name] = http.CanonicalHeaderKey(header); header == "" {
+		list := strings.Split(header, ",")
+		for i := range list {
+			list[i] = http.CanonicalHeaderKey(strings.TrimSpace(list[i]))
+		}
+		if name == "ip" && len(list) > 1 {
+			panic("web: AuthConfig.Attributes: clients can forge a second header for ip: name the one that your proxies write")
+		}
+		if from[name] = strings.Join(list, ","); header == "" {
 			delete(from, name)
 		}
 	}
@@ -38,11 +46,12 @@ func (a *attributeReader) read(h http.Header) map[string]string {
 	return attrs
 }
 
-// attributes reads attributes from h. from maps each attribute to a canonical header name.
+// attributes reads attributes from h. from maps each attribute to canonical header names,
+// separated by commas.
 func attributes(h http.Header, from map[string]string, proxies headers.Proxies) map[string]string {
 	attrs := make(map[string]string, len(from))
-	for name, header := range from {
-		values := h[header]
+	for name, list := range from {
+		values := firstHeader(h, list)
 		switch {
 		case name == "ip":
 			if ip, ok := proxies.Forwarded(values); ok {
@@ -60,4 +69,14 @@ func attributes(h http.Header, from map[string]string, proxies headers.Proxies) 
 		}
 	}
 	return attrs
+}
+
+// firstHeader returns the values of the first header in list that is neither absent nor empty.
+func firstHeader(h http.Header, list string) []string {
+	for header := range strings.SplitSeq(list, ",") {
+		if values := h[header]; len(values) > 1 || len(values) == 1 && values[0] != "" {
+			return values
+		}
+	}
+	return nil
 }

@@ -65,7 +65,7 @@ type forwardAuthFlags struct {
 func (f *forwardAuthFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&f.attributes, "auth-attribute", nil,
 		"attributes that /v1/auth reads from headers, as `NAME=HEADER,...`, in addition to method, host, route "+
-			"and ip; NAME= disables one of those")
+			"and ip; NAME= disables one of those. If a NAME is repeated, the first header that a request has counts")
 	flags.IntVar(&f.proxies, "trusted-proxies", 1,
 		"`NUMBER` of your proxies that append to X-Forwarded-For, including the gateway that calls /v1/auth")
 	flags.StringSliceVar(&f.networks, "trusted-networks", nil,
@@ -85,22 +85,35 @@ func (f *forwardAuthFlags) validate() (err error) {
 	if _, parseErr := headers.ParseNetworks(f.networks); parseErr != nil {
 		err = errors.Join(err, fmt.Errorf("--trusted-networks: %w", parseErr))
 	}
+	_, attributesErr := f.headersByAttribute()
+	return errors.Join(err, attributesErr)
+}
+
+// headersByAttribute returns --auth-attribute in the form of web.AuthConfig.Attributes.
+func (f *forwardAuthFlags) headersByAttribute() (all map[string]string, err error) {
+	all = make(map[string]string, len(f.attributes))
 	for _, a := range f.attributes {
 		name, header, found := strings.Cut(a, "=")
-		if !found || name == "" || strings.ContainsAny(header, " :\t\r\n") {
-			err = errors.Join(err, fmt.Errorf("--auth-attribute has %q, want NAME=HEADER, such as api_key=X-API-Key",
-				a))
+		switch earlier, repeated := all[name]; {
+		case !found || name == "" || strings.ContainsAny(header, " ,:\t\r\n"):
+			err = errors.Join(err, fmt.Errorf("--auth-attribute has %q, want NAME=HEADER, such as api_key=X-API-Key", a))
+		case !repeated:
+			all[name] = header
+		case strings.EqualFold(earlier, header):
+		case earlier == "" || header == "":
+			err = errors.Join(err, fmt.Errorf("--auth-attribute both disables %s and names a header for it: remove one", name))
+		case name == "ip":
+			err = errors.Join(err, fmt.Errorf("--auth-attribute names %s and %s for ip, but clients can forge the one "+
+				"that your proxies do not write: remove it", earlier, header))
+		default:
+			all[name] = earlier + "," + header
 		}
 	}
-	return err
+	return all, err
 }
 
 func (f *forwardAuthFlags) config(lim web.Limiter, styles []headers.Style) *web.AuthConfig {
-	attributes := make(map[string]string, len(f.attributes))
-	for _, a := range f.attributes {
-		name, header, _ := strings.Cut(a, "=")
-		attributes[name] = header
-	}
+	attributes, _ := f.headersByAttribute()
 	networks, _ := headers.ParseNetworks(f.networks) // validate has checked them
 	return &web.AuthConfig{
 		TrustedNetworks: networks,

@@ -87,10 +87,14 @@ func (f *llmFlags) prepare(trustedNetworks []string, log *slog.Logger) (err erro
 		byName[name], f.cfg.Upstreams = u, append(f.cfg.Upstreams, u)
 	}
 	each := func(flag string, items []string, set func(u *llmproxy.Upstream, value string) error) {
+		seen := make(map[string]string)
 		for _, item := range items {
 			if name, value, _ := strings.Cut(item, "="); byName[name] == nil {
 				add(flag, errors.New("want the name of an --llm-upstream and = before each value"))
+			} else if earlier, repeated := seen[name]; repeated && earlier != value {
+				add(flag, fmt.Errorf("%s is given twice: want one value for each upstream", name))
 			} else {
+				seen[name] = value
 				add(flag, set(byName[name], value))
 			}
 		}

@@ -38,6 +38,7 @@ func TestLLMFlags(t *testing.T) {
 		valid + "--llm-credential-file=ai=env":                      "env has no credential",
 		valid + "--llm-credential-file=ai=key,ai=key":               "two files",
 		valid + "--llm-credential-header=ai=a:b":                    "want the name of a header",
+		valid + "--llm-credential-header=ai=a,ai=b":                 "ai is given twice",
 		valid + "--llm-allow=/v1/files":                             "starts with an upstream's name",
 		valid + "--llm-allow=/ai/[":                                 "starts with an upstream's name",
 		valid + "--llm-forward-header=authorization":                "sets authorization itself",
