@@ -143,6 +143,9 @@ func (r *release) build(ctx context.Context, chosen []platform) error {
 	if err := r.image(programs, licences); err != nil {
 		return err
 	}
+	if err := r.npmPackage(ctx); err != nil {
+		return err
+	}
 	if err := r.chart(); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -159,6 +160,7 @@ func goMiddlewareOptions(t *testing.T, options any) middleware.Options {
 		Cost             int64
 		Styles           []string
 		InFlight         bool `json:"in_flight"`
+		Count            []int
 	}
 	text, err := json.Marshal(options)
 	if err == nil {
@@ -170,6 +172,9 @@ func goMiddlewareOptions(t *testing.T, options any) middleware.Options {
 	}
 	if err != nil {
 		t.Fatal(err)
+	}
+	if in.Count != nil {
+		opt.CountIf = func(status int) bool { return slices.Contains(in.Count, status) }
 	}
 	if in.KeyHeader != "" {
 		opt.Key = middleware.HeaderKey(in.KeyHeader)

@@ -1,5 +1,3 @@
-//lint:file-ignore U1000 the tests of each client call these functions
-
 package e2e
 
 import (

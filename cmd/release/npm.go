@@ -1,0 +1,50 @@
+package main
+
+import (
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+)
+
+// npmPackage compiles the Node.js client, and writes the tarball that npm installs. It does not use
+// npm pack, whose output depends on the version of npm.
+func (r *release) npmPackage(ctx context.Context) error {
+	if _, err := exec.LookPath("npm"); err != nil {
+		return fmt.Errorf("the Node.js client is compiled with npm: install Node.js 20.19 or later: %w", err)
+	}
+	dir := filepath.Join(r.work, "npm") // a copy, because changes in r.source would mark the binaries as modified
+	if err := os.CopyFS(dir, os.DirFS(filepath.Join(r.source, "transport", "clients", "node"))); err != nil {
+		return err
+	}
+	for _, args := range [][]string{
+		{"ci", "--include=dev", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund"},
+		{"run", "build", "--", "--noCheck"}, // the tests check the types
+		{"pkg", "set", "version=" + r.version},
+		{"pkg", "delete", "scripts", "devDependencies"},
+	} {
+		if _, err := output(ctx, dir, "npm", args...); err != nil {
+			return err
+		}
+	}
+	files := []file{
+		{name: "package/package.json", path: filepath.Join(dir, "package.json")},
+		{name: "package/README.md", path: filepath.Join(dir, "README.md")},
+		{name: "package/LICENSE", path: filepath.Join(r.source, "LICENSE")},
+	}
+	compiled, err := os.ReadDir(filepath.Join(dir, "dist"))
+	if err != nil {
+		return err
+	}
+	for _, f := range compiled {
+		files = append(files, file{name: "package/dist/" + f.Name(), path: filepath.Join(dir, "dist", f.Name())})
+	}
+	return r.write(r.name("npm.tgz"), func(w io.Writer) error {
+		z := gzip.NewWriter(w)
+		return errors.Join(writeTar(z, files, r.time), z.Close())
+	})
+}

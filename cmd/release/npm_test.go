@@ -1,0 +1,30 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// testNPMPackage installs the tarball into an empty project, and loads each of its modules.
+func testNPMPackage(t *testing.T, tarball string) {
+	project := t.TempDir()
+	_, err := output(t.Context(), project, "npm", "install", "--prefix", ".", "--offline", "--no-audit", tarball)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := output(t.Context(), project, "node", "--eval", `console.log(
+		require("./node_modules/drossel/package.json").version, typeof require("drossel").Drossel,
+		["express", "fastify", "fetch", "hono"].every((name) => require("drossel/" + name).limit))`)
+	if want := version[1:] + " function true"; err != nil || got != want {
+		t.Errorf("got %q, %v, want %q", got, err, want)
+	}
+	modules := filepath.Join(project, "node_modules")
+	if installed, _ := filepath.Glob(filepath.Join(modules, "[^.]*")); len(installed) != 1 {
+		t.Errorf("the package has dependencies: %q", installed)
+	}
+	if types, err := os.ReadFile(filepath.Join(modules, "drossel/dist/client.d.ts")); !strings.Contains(string(types), "check(") {
+		t.Errorf("the package does not declare its types: %v", err)
+	}
+}

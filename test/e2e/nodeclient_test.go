@@ -1,0 +1,165 @@
+package e2e
+
+import (
+	"bufio"
+	"cmp"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
+)
+
+const nodeClientDir = "transport/clients/node"
+
+var buildNodeClient sync.Once
+
+// nodeClient returns the directory of the Node.js client, built and with its development
+// dependencies. test/run --full prepares a copy, and names it in DROSSEL_TEST_NODE_CLIENT.
+func nodeClient(t *testing.T) string {
+	t.Helper()
+	machine.Program(t, "npm")
+	prepared := os.Getenv("DROSSEL_TEST_NODE_CLIENT")
+	dir := cmp.Or(prepared, filepath.Join(repo(t), nodeClientDir))
+	if _, err := os.Stat(filepath.Join(dir, "node_modules")); err != nil {
+		machine.Lacks(t, "the Node.js client's development dependencies", "run npm ci in "+nodeClientDir)
+	}
+	if prepared == "" {
+		buildNodeClient.Do(func() { runNodeTool(t, dir, "npm", "run", "build") })
+	}
+	return dir
+}
+
+// nodeTool returns a command whose environment keeps npm and Next.js from making needless requests.
+func nodeTool(t *testing.T, dir string, argv ...string) *exec.Cmd {
+	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "npm_config_prefer_offline=true", "npm_config_audit=false", "npm_config_fund=false",
+		"npm_config_update_notifier=false", "NEXT_TELEMETRY_DISABLED=1")
+	return cmd
+}
+
+func runNodeTool(t *testing.T, dir string, argv ...string) {
+	t.Helper()
+	if out, err := nodeTool(t, dir, argv...).CombinedOutput(); err != nil {
+		t.Fatalf("%q: %v\n%s", argv, err, out)
+	}
+}
+
+func TestNodeClient(t *testing.T) {
+	dir := nodeClient(t)
+	t.Run("unit tests", func(t *testing.T) {
+		t.Parallel()
+		runNodeTool(t, dir, "npm", "test")
+	})
+	t.Run("node:http", func(t *testing.T) {
+		t.Parallel()
+		c, d := newClientCluster(t), startDriver(t, nodeTool(t, dir, "node", "test/driver.js"))
+		for _, framework := range []string{"express", "fastify", "hono", "fetch"} {
+			c.runMiddlewareCases(t, d, framework)
+		}
+		c.runClientCases(t, d)
+	})
+	t.Run("fetch", func(t *testing.T) { // the transport of edge runtimes
+		t.Parallel()
+		newClientCluster(t).runClientCases(t, startDriver(t, nodeTool(t, dir, "node", "-C", "edge-light", "test/driver.js")))
+	})
+}
+
+// TestNodeQuickStart installs the package into an empty project, and follows the quick start there.
+// It also runs the README's example.
+func TestNodeQuickStart(t *testing.T) {
+	notShort(t)
+	const page = "cmd/drossel/docs/start/node.md"
+	home := t.TempDir()
+	project, clone := filepath.Join(home, "empty"), filepath.Join(home, "drossel", nodeClientDir)
+	install := blocksOf(t, "sh", page)[0].text
+	start := readQuickStart(t, filepath.Base(page))
+	start.commands = strings.TrimPrefix(start.commands, install)
+
+	// The installation needs the registry, so it runs outside the network namespace.
+	copyNodeClient := `mkdir -p "$1" "$2"; tar -C "$0" --exclude node_modules -c . | tar -C "$1" -x`
+	runNodeTool(t, home, "bash", "-ec", copyNodeClient, nodeClient(t), clone, project)
+	if !*long { // the copy is built already
+		install = strings.Replace(install, "npm ci && npm pack", "npm pack --ignore-scripts", 1)
+	}
+	runNodeTool(t, project, "bash", "-ec", install)
+
+	examples := blocksOf(t, "js", "README.md")
+	if len(examples) != 1 {
+		t.Fatalf("the README has %d examples in JavaScript, want 1", len(examples))
+	}
+	start.files["readme.mjs"] = examples[0].text
+	start.commands += `drossel serve --policy limits.yaml 2> drossel.log & node readme.mjs &
+		until curl -sf 127.0.0.1:7080/readyz && : < /dev/tcp/127.0.0.1/8080; do sleep 0.05; done &> /dev/null
+		for i in 1 2 3 4; do curl -s -o /dev/null -w 'readme %{http_code}\n' 127.0.0.1:8080; done`
+	start.output = append(start.output, "readme 200", "readme 429")
+	if line, ok := firstMissing(start.follow(t, "cp -a '"+project+"'/. .\n"), start.output); ok {
+		t.Errorf("the commands do not print %q", line)
+	}
+}
+
+// installNodeProject copies a project from the client's directory "test", and installs its
+// dependencies and the client.
+func installNodeProject(t *testing.T, name string) string {
+	t.Helper()
+	client, dir := nodeClient(t), t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(filepath.Join(client, "test", name))); err != nil {
+		t.Fatal(err)
+	}
+	runNodeTool(t, client, "npm", "pack", "--ignore-scripts", "--pack-destination", dir)
+	runNodeTool(t, dir, "npm", "ci", "--ignore-scripts")
+	runNodeTool(t, dir, "npm", "install", "--ignore-scripts", "--no-save", "./drossel-0.0.0.tgz")
+	return dir
+}
+
+// startNodeApp starts a server, and returns the first URL that it prints.
+func startNodeApp(t *testing.T, cmd *exec.Cmd) string {
+	t.Helper()
+	cmd.Stderr = t.Output()
+	machine.EndWithTests(cmd)
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { cmd.Wait() }) // the test's context has killed it
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		if url := regexp.MustCompile(`http://127\.0\.0\.1:\d+`).FindString(lines.Text()); url != "" {
+			go io.Copy(io.Discard, out)
+			return url
+		}
+	}
+	t.Fatalf("%q has ended without a URL", cmd.Args)
+	return ""
+}
+
+// TestNodeClientInNext limits a route handler in each runtime of Next.js, and one behind its proxy.
+func TestNodeClientInNext(t *testing.T) {
+	takesLong(t)
+	dir, c := installNodeProject(t, "next"), newClientCluster(t)
+	t.Setenv("LIMITER_URL", "http://"+c.nodes[0].http)
+	const next = "node_modules/next/dist/bin/next"
+	runNodeTool(t, dir, "node", next, "build")
+	url := startNodeApp(t, nodeTool(t, dir, "node", next, "start", "--hostname", "127.0.0.1", "--port", "0"))
+	for _, path := range []string{"/route", "/edge", "/behind"} {
+		for i, remaining := range []string{"2", "1", "0", "0"} {
+			res, body, err := getApp(t.Context(), url+path, map[string]string{"X-User": path})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if res.Header.Get("X-RateLimit-Remaining") != remaining || (i < 3) != (body == "ok") ||
+				(i == 3) != (res.StatusCode == http.StatusTooManyRequests) {
+				t.Errorf("%s, request %d: status %d, %v, %q", path, i+1, res.StatusCode, res.Header, body)
+			}
+		}
+	}
+}

@@ -1,0 +1,209 @@
+import { Cluster } from "./cluster.js";
+import { type Answer, type Decision, fallback, toDecision } from "./decision.js";
+import { Denials } from "./denials.js";
+import { asError, isOutage } from "./errors.js";
+import { checkNames } from "./options.js";
+import {
+  ANY_WAIT_MS, CHECK, type CheckOptions, encode, type Encoded, REFUND, type RefundOptions, RESERVE, type ReserveOptions,
+  RESET, type ResetOptions,
+} from "./request.js";
+import { type Held, hold, type Reservation } from "./reservation.js";
+import { atMost, sleep } from "./sleep.js";
+import type { TlsOptions } from "./transport.js";
+
+export interface DrosselOptions {
+  /** The HTTP addresses of some or all nodes. Default: `http://127.0.0.1:7080`. */
+  urls?: string | readonly string[];
+  /** An access token with the role `check`. */
+  token?: string;
+  /** The timeout of one attempt, excluding time in a queue. Default: 500. */
+  timeoutMs?: number;
+  /** Deny requests that no node decides. By default they are allowed. Either way they are `degraded`. */
+  failClosed?: boolean;
+  /** Receives the errors that are not thrown. Default: log the 1st, 2nd, 4th and so on with `console.warn`. */
+  onError?: (error: Error) => void;
+  tls?: TlsOptions;
+}
+
+/** How long a reservation waits for the end of an earlier one, so that a caller finds its own slot free. */
+const END_WAIT_MS = 100;
+
+/**
+ * A client of a Drossel cluster. Create one, and share it.
+ *
+ * A denial is a value. If no node answers, the client fails open, or closed with `failClosed`.
+ * Mistakes such as an unknown policy or a wrong token reject with a `DrosselError`.
+ * Where `policy` is undefined, all policies that match the attributes apply.
+ */
+export class Drossel {
+  readonly #cluster: Cluster;
+  readonly #failClosed: boolean;
+  readonly #onError: (error: Error) => void;
+  readonly #denials = new Denials();
+  readonly #ending = new Map<string, Promise<unknown>>(); // the latest settlement in progress, by subject
+
+  constructor(options: DrosselOptions = {}) {
+    checkNames(options, ["urls", "token", "timeoutMs", "failClosed", "onError", "tls"]);
+    const { urls = "http://127.0.0.1:7080", token, timeoutMs = 500, failClosed = false, onError, tls } = options;
+    if (!(typeof timeoutMs === "number" && timeoutMs > 0 && timeoutMs <= ANY_WAIT_MS)) {
+      throw new TypeError(`drossel: timeoutMs is ${timeoutMs}, want more than 0 and at most ${ANY_WAIT_MS}`);
+    }
+    this.#cluster = new Cluster(typeof urls === "string" ? [urls] : urls, token?.trim(), timeoutMs, tls);
+    this.#failClosed = failClosed;
+    this.#onError = onError ?? logSparsely();
+  }
+
+  /** Decides a request, and consumes its cost if it is allowed. */
+  async check(policy: string | undefined, options: CheckOptions = {}): Promise<Decision> {
+    checkNames(options, CHECK);
+    return (await this.#decide("/v1/check", encode(policy, options), options)).decision;
+  }
+
+  /** @internal Is `check` for a middleware, which has encoded the call already. */
+  async checkEncoded(call: Encoded, options: CheckOptions): Promise<Decision> {
+    return (await this.#decide("/v1/check", call, options)).decision;
+  }
+
+  /** Like `check`, but waits in the policy's queue and for its pacer. Without either, it does not wait. */
+  async wait(policy: string | undefined, options: CheckOptions = {}): Promise<Decision> {
+    checkNames(options, CHECK);
+    const decision = await this.check(policy, { ...options, maxWaitMs: options.maxWaitMs ?? ANY_WAIT_MS });
+    if (decision.waitMs === 0) {
+      return decision;
+    }
+    await sleep(decision.waitMs, options.signal);
+    return { ...decision, waitMs: 0, waitedMs: decision.waitedMs + decision.waitMs };
+  }
+
+  /** Returns the cost of an allowed check. If no node answers, the refund is lost and `onError` is called. */
+  async refund(policy: string | undefined, options: RefundOptions = {}): Promise<void> {
+    checkNames(options, REFUND);
+    const { body } = encode(policy, options, { refund: true });
+    try {
+      await this.#cluster.post("/v1/check", body, { idempotent: !!options.requestId, signal: options.signal });
+    } catch (error) {
+      this.#fallback(error);
+    } finally {
+      this.#denials.clear(performance.now());
+    }
+  }
+
+  /** Resets the counts of a key. It rejects if no node answers. */
+  async reset(policy: string, options: ResetOptions = {}): Promise<void> {
+    checkNames(options, RESET);
+    const { body } = encode(policy, options, { name: options.name, inline: options.inline });
+    try {
+      await this.#cluster.post("/v1/reset", body, { idempotent: true, signal: options.signal });
+    } finally {
+      this.#denials.clear(performance.now());
+    }
+  }
+
+  /**
+   * Reserves tokens or a concurrency slot while `block` runs, and returns its result. The block also
+   * runs after a denial, so look at `allowed` first. If it neither settles nor cancels, the reserved
+   * amounts are charged, and if it throws, the call counts as failed.
+   */
+  async reserve<T>(
+    policy: string | undefined,
+    options: ReserveOptions,
+    block: (reservation: Reservation) => T | PromiseLike<T>,
+  ): Promise<T> {
+    checkNames(options, RESERVE);
+    if (typeof block !== "function") {
+      throw new TypeError("drossel: reserve needs a function, during which the reservation is held");
+    }
+    const { reservation, release } = await this.hold(policy, options);
+    let failed: true | undefined = true;
+    try {
+      const result = await block(reservation);
+      failed = undefined;
+      return result;
+    } finally {
+      await release(() => reservation.settle(undefined, { failed }));
+    }
+  }
+
+  /** @internal Makes a reservation that the caller must release. */
+  async hold(policy: string | undefined, options: ReserveOptions): Promise<Held> {
+    const call = encode(policy, options, { begin: true });
+    const { subject } = call;
+    const earlier = this.#ending.get(subject);
+    if (earlier) {
+      await atMost(END_WAIT_MS, earlier);
+    }
+    const { decision, answer } = await this.#decide("/v1/reserve", call, options);
+    return hold(decision, answer, {
+      post: (path, body) => this.#cluster.post(path, JSON.stringify(body), { idempotent: true }),
+      fallback: (error) => this.#fallback(error),
+      report: (error) => this.report(error),
+      onEnd: (ended) => {
+        const ending = ended.then(() => {
+          this.#denials.forget(subject);
+          if (this.#ending.get(subject) === ending) {
+            this.#ending.delete(subject);
+          }
+        });
+        this.#ending.set(subject, ending);
+      },
+    });
+  }
+
+  /** Waits for settlements in progress, and closes the connections. Idle ones never keep the process alive. */
+  async close(): Promise<void> {
+    await Promise.all(this.#ending.values());
+    this.#cluster.close();
+  }
+
+  /** @internal Passes an error to `onError`. It never throws, because it also runs in the background. */
+  report(error: unknown): void {
+    try {
+      this.#onError(asError(error));
+    } catch (thrown) {
+      console.error("drossel: onError has thrown:", thrown);
+    }
+  }
+
+  async #decide(path: string, call: Encoded, options: CheckOptions): Promise<{ decision: Decision; answer?: Answer }> {
+    const { requestId, maxWaitMs, signal, isAbandoned, http } = options;
+    const sentAt = performance.now();
+    const remembered = this.#denials.get(call, sentAt);
+    if (remembered) {
+      return { decision: remembered };
+    }
+    let answer: Answer;
+    try {
+      const idempotent = !!requestId;
+      answer = (await this.#cluster.post(path, call.body, { idempotent, maxWaitMs, signal, isAbandoned })) as Answer;
+    } catch (error) {
+      return { decision: toDecision(this.#fallback(error, http !== undefined)) };
+    }
+    const decision = toDecision(answer);
+    if (!decision.allowed && !requestId) {
+      this.#denials.add(call, decision, sentAt);
+    }
+    return { decision, answer };
+  }
+
+  #fallback(error: unknown, withHttp = false): Answer {
+    if (!isOutage(error)) {
+      throw error;
+    }
+    this.report(error);
+    return fallback(!this.#failClosed, withHttp);
+  }
+}
+
+/** Returns a logger for which an outage does not flood the log. It starts over after a quiet minute. */
+function logSparsely(): (error: Error) => void {
+  let count = 0;
+  let lastAt = 0;
+  return (error) => {
+    const now = performance.now();
+    count = now - lastAt > 60_000 ? 1 : count + 1;
+    lastAt = now;
+    if (Number.isInteger(Math.log2(count))) {
+      console.warn(`drossel: ${error.message} (error ${count}); check that the nodes are running and reachable`);
+    }
+  };
+}

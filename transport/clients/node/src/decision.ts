@@ -1,0 +1,125 @@
+import { DrosselError } from "./errors.js";
+import type { Amounts } from "./request.js";
+
+/** The result of a check. The numbers are those of the limit that denied it, or is closest to doing so. */
+export interface Decision {
+  readonly allowed: boolean;
+  /** A fallback decided, in the cluster or because this client could not reach it. */
+  readonly degraded: boolean;
+  readonly limit: number;
+  readonly remaining: number;
+  /** When to retry. Undefined if the request is allowed, or if waiting cannot help. */
+  readonly retryAfterMs: number | undefined;
+  /** Waiting cannot help, for example because the cost exceeds the burst. */
+  readonly never: boolean;
+  /** The time until the limit has refilled. */
+  readonly resetAfterMs: number;
+  readonly windowMs: number;
+  /** How long you must delay the allowed request, for a pacer. `wait` has done so already. */
+  readonly waitMs: number;
+  /** How long the request has waited. */
+  readonly waitedMs: number;
+  readonly policy: string;
+  readonly limitName: string;
+  readonly unit: string;
+  /** The ID for `drossel why`. */
+  readonly denial: string | undefined;
+  /** Why a queue, backend or breaker denied the request. */
+  readonly refusal: string | undefined;
+  readonly overage: boolean;
+  readonly shadowDenied: boolean;
+  readonly decidedBy: string;
+  /** The node that decided, or "" if this client did. */
+  readonly node: string;
+  /** What to send to an HTTP client, if the call had the option `http`. */
+  readonly http: HttpResponse | undefined;
+}
+
+export interface HttpResponse {
+  readonly headers: Readonly<Record<string, string>>;
+  /** The status of a denial. */
+  readonly status?: number;
+  /** The body of a denial. */
+  readonly body?: string;
+  /** The key, if it was derived from the client's address. */
+  readonly key?: string;
+}
+
+/** A decision or reservation as the API sends it. */
+export interface Answer {
+  allowed: boolean;
+  degraded?: boolean;
+  limit?: number;
+  remaining?: number;
+  retry_after?: string;
+  never?: boolean;
+  reset_after?: string;
+  window?: string;
+  wait?: string;
+  waited?: string;
+  policy?: string;
+  limit_name?: string;
+  unit?: string;
+  denial?: string;
+  refusal?: string;
+  overage?: boolean;
+  shadow_denied?: boolean;
+  decided_by?: string;
+  node?: string;
+  http?: HttpResponse;
+  id?: string;
+  costs?: Amounts;
+  life?: string;
+}
+
+/** Converts a duration such as "0.05s". */
+export function milliseconds(duration = "0s"): number {
+  return Math.round(parseFloat(duration) * 1e9) / 1e6;
+}
+
+export function toDecision(answer: Answer): Decision {
+  if (typeof answer.allowed !== "boolean") {
+    throw new DrosselError("bad_response", "the response is not a decision: are the urls those of Drossel's HTTP API?");
+  }
+  return {
+    allowed: answer.allowed,
+    degraded: answer.degraded ?? false,
+    limit: answer.limit ?? 0,
+    remaining: answer.remaining ?? 0,
+    retryAfterMs: answer.retry_after === undefined ? undefined : Math.ceil(milliseconds(answer.retry_after)),
+    never: answer.never ?? false,
+    resetAfterMs: milliseconds(answer.reset_after),
+    windowMs: milliseconds(answer.window),
+    waitMs: milliseconds(answer.wait),
+    waitedMs: milliseconds(answer.waited),
+    policy: answer.policy ?? "",
+    limitName: answer.limit_name ?? "",
+    unit: answer.unit ?? "",
+    denial: answer.denial,
+    refusal: answer.refusal,
+    overage: answer.overage ?? false,
+    shadowDenied: answer.shadow_denied ?? false,
+    decidedBy: answer.decided_by ?? "unknown",
+    node: answer.node ?? "",
+    http: answer.http,
+  };
+}
+
+/** The one response that no node can supply. */
+const UNAVAILABLE: HttpResponse = {
+  status: 503,
+  headers: { "Retry-After": "1", "Content-Type": "application/problem+json", "Cache-Control": "no-store" },
+  body: JSON.stringify({
+    type: "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity",
+    title: "Not enough capacity",
+    status: 503,
+    detail: "The quota cannot be checked right now.",
+  }),
+};
+
+/** Returns the answer to a call that no node has decided. */
+export function fallback(allowed: boolean, withHttp: boolean): Answer {
+  const http = allowed ? { headers: {} } : UNAVAILABLE;
+  const retryAfter = allowed ? undefined : "1s";
+  return { allowed, degraded: true, decided_by: "timeout", retry_after: retryAfter, http: withHttp ? http : undefined };
+}

@@ -1,0 +1,51 @@
+import type { Request, RequestHandler, Response } from "express";
+
+import type { Drossel } from "./client.js";
+import type { Decision } from "./decision.js";
+import { asError } from "./errors.js";
+import { guard, type LimitOptions } from "./guard.js";
+import { isClosed, onEnd } from "./server-response.js";
+
+export interface ExpressOptions extends LimitOptions<Request> {
+  /** Responds to a denied request. The status and the rate limit headers are already set. */
+  onDeny?: (request: Request, response: Response, decision: Decision) => unknown;
+}
+
+/** Returns a middleware for Express. Mistakes in the configuration go to the app's error handler. */
+export function limit(drossel: Drossel, options: ExpressOptions = {}): RequestHandler {
+  const decide = guard(drossel, options);
+
+  /** Reports whether the request is admitted, and otherwise responds to it. */
+  async function admit(request: Request, response: Response): Promise<boolean> {
+    const verdict = await decide(request, {
+      method: request.method,
+      host: request.hostname,
+      path: request.originalUrl,
+      ip: request.ip,
+      isAbandoned: () => isClosed(response),
+    });
+    const { status, headers, body, stale, decision } = verdict;
+    onEnd(response, verdict);
+    if (response.headersSent) {
+      return status === undefined; // another middleware has responded meanwhile
+    }
+    const onDeny = decision && options.onDeny;
+    stale?.forEach((name) => response.removeHeader(name));
+    for (const [name, value] of Object.entries(headers)) {
+      if (!onDeny || name !== "Content-Type") {
+        response.setHeader(name, value);
+      }
+    }
+    if (status === undefined) {
+      return true;
+    }
+    response.statusCode = status;
+    await (onDeny ? onDeny(request, response, decision) : response.end(body));
+    return false;
+  }
+
+  // Express 4 does not handle rejected promises.
+  return (request, response, next) => {
+    admit(request, response).then((admitted) => admitted && next(), (error: unknown) => next(asError(error)));
+  };
+}

@@ -1,0 +1,56 @@
+import type { FastifyReply, FastifyRequest } from "fastify";
+
+import type { Drossel } from "./client.js";
+import type { Decision } from "./decision.js";
+import { asError, DrosselError } from "./errors.js";
+import { guard, type LimitOptions } from "./guard.js";
+import { isClosed, onEnd } from "./server-response.js";
+
+export interface FastifyOptions extends LimitOptions<FastifyRequest> {
+  /** Responds to a denied request with `reply.send`. The status and the rate limit headers are already set. */
+  onDeny?: (request: FastifyRequest, reply: FastifyReply, decision: Decision) => unknown;
+}
+
+/**
+ * Returns a hook for Fastify. Use it as `onRequest`, or as `preHandler` if the key is in the body.
+ * Mistakes in the configuration go to the app's error handler.
+ */
+export function limit(drossel: Drossel, options: FastifyOptions = {}) {
+  const decide = guard(drossel, options);
+
+  /** Reports whether the request is admitted, and otherwise responds to it. */
+  async function admit(request: FastifyRequest, reply: FastifyReply): Promise<boolean> {
+    const verdict = await decide(request, {
+      method: request.method,
+      host: request.hostname,
+      path: request.url,
+      ip: request.ip,
+      isAbandoned: () => isClosed(reply.raw),
+    });
+    const { status, headers, body, stale, decision } = verdict;
+    onEnd(reply.raw, verdict, reply);
+    stale?.forEach((name) => reply.removeHeader(name));
+    reply.headers(headers);
+    if (status === undefined) {
+      return true;
+    }
+    reply.code(status);
+    if (decision && options.onDeny) {
+      await options.onDeny(request, reply.removeHeader("Content-Type"), decision);
+    } else {
+      reply.send(Buffer.from(body ?? "")); // for a string, Fastify would add a charset to the media type
+    }
+    return false;
+  }
+
+  // With a callback, a denial always ends the chain. After an async hook, Fastify runs the handler
+  // unless the reply is complete, which a slow onSend hook prevents.
+  return (request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void): void => {
+    admit(request, reply).then((admitted) => admitted && done(), (error: unknown) => done(conceal(error)));
+  };
+}
+
+/** Fastify sends an error's message to the client. It logs the cause too. */
+function conceal(error: unknown): Error {
+  return error instanceof DrosselError ? new Error("Internal Server Error", { cause: error }) : asError(error);
+}

@@ -1,0 +1,20 @@
+import type { Drossel } from "./client.js";
+import type { Decision } from "./decision.js";
+import { guard, type LimitOptions } from "./guard.js";
+import { incoming, type Respond, respond } from "./web-response.js";
+
+export interface FetchOptions<R extends Request> extends LimitOptions<R> {
+  /** Returns the response to a denied request. The rate limit headers are added to it. */
+  onDeny?: (request: R, decision: Decision) => Response | PromiseLike<Response>;
+}
+
+/**
+ * Returns a middleware for the Fetch API, as in Next.js. It returns a denial, or else the response
+ * of `next`. A Request has no client address, so set `key`, `attributes` or `ip`.
+ */
+export function limit<R extends Request = Request>(drossel: Drossel, options: FetchOptions<R> = {}) {
+  const decide = guard(drossel, options);
+  const { onDeny } = options;
+  return async (request: R, next: Respond): Promise<Response> =>
+    respond(request, await decide(request, incoming(request)), next, onDeny && ((d) => onDeny(request, d)));
+}

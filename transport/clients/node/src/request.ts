@@ -1,0 +1,153 @@
+// The options of calls, and their conversion to the API's JSON.
+
+/** A key, or its parts if the policy's key has several. */
+export type Key = string | number | readonly (string | number)[];
+
+/** What is known about a request. Undefined values are left out. */
+export type Attributes = Readonly<Record<string, string | number | boolean | null | undefined>>;
+
+/** Integer amounts by unit, such as `{output_tokens: 500}`. */
+export type Amounts = Readonly<Record<string, number>>;
+
+export type HeaderStyle =
+  | "draft-11" | "x-ratelimit" | "draft-12" | "draft-07" | "draft-06" | "github" | "envoy-draft-03" | "openai" | "none";
+
+/** Describes the HTTP request that is limited. */
+export interface HttpRequest {
+  /** Default: `draft-11` and `x-ratelimit`. */
+  styles?: readonly HeaderStyle[];
+  method?: string;
+  host?: string;
+  path?: string;
+  /** The client's address: the default key of a named policy, or else the attribute `ip`. */
+  ip?: string;
+}
+
+interface Target {
+  key?: Key;
+  /** Policies match on attributes, which can also replace `key`. */
+  attributes?: Attributes;
+  /** Aborts the call, which then rejects with the signal's reason. It may have been applied. */
+  signal?: AbortSignal;
+}
+
+interface Charge extends Target {
+  /** A limit such as `{rate: "10/min"}` that applies instead of a policy's. The policy is then only a namespace. */
+  limit?: { rate: string; burst?: number };
+  /** The cost in requests. Default: 1. */
+  cost?: number;
+  /** The costs in other units. */
+  costs?: Amounts;
+  /** An idempotency key. With it, a call that times out is repeated at another node. Never take it from a client. */
+  requestId?: string;
+}
+
+interface Admission extends Charge {
+  /** How long the call may wait in its policy's queue. Default: 0, and for `wait` as long as the policy allows. */
+  maxWaitMs?: number;
+  /** Asks for the decision's `http`. `{}` is enough. */
+  http?: HttpRequest;
+  /** @internal */
+  isAbandoned?: () => boolean;
+}
+
+export interface CheckOptions extends Admission {
+  /** Decide without consuming anything. */
+  checkOnly?: boolean;
+}
+
+export interface ReserveOptions extends Admission {
+  /** Costs to reserve in full. `costs` are upper bounds, of which an estimate is reserved. */
+  known?: Amounts;
+  /** How long the reservation outlasts this process. Default: 30 s. */
+  lifeMs?: number;
+}
+
+export interface RefundOptions extends Charge {
+  /** How long ago the check was made. Set it unless the request failed at once, or too much is refunded. */
+  agoMs?: number;
+}
+
+export interface ResetOptions extends Target {
+  /** The one limit to reset. Default: all of the policy. */
+  name?: string;
+  /** The key's checks have their own `limit`, so the policy need not exist. */
+  inline?: boolean;
+}
+
+// The names of each call's options.
+const TARGET = ["key", "attributes", "signal"];
+const CHARGE = [...TARGET, "limit", "cost", "costs", "requestId"];
+export const CHECK = [...CHARGE, "maxWaitMs", "http", "checkOnly"];
+export const RESERVE = [...CHARGE, "maxWaitMs", "http", "known", "lifeMs"];
+export const REFUND = [...CHARGE, "agoMs"];
+export const RESET = [...TARGET, "name", "inline"];
+
+/** The longest that any policy lets a request wait. */
+export const ANY_WAIT_MS = 600_000;
+
+export interface Encoded {
+  /** Identifies the policy and key. */
+  subject: string;
+  body: string;
+}
+
+type AnyOptions = CheckOptions & ReserveOptions & RefundOptions;
+
+/** Encodes a call. Fields that are not set are left out, because older nodes reject those they do not know. */
+export function encode(policy: string | undefined, options: AnyOptions, extra?: object): Encoded {
+  const { key, attributes, http } = options;
+  const target = {
+    policy,
+    ...(Array.isArray(key) ? { parts: key.map(keyPart) } : { key: key === undefined ? key : keyPart(key) }),
+    attributes: attributes && Object.fromEntries(
+      Object.keys(attributes).sort().flatMap((name) => {
+        const value = attributes[name];
+        return value === undefined || value === null ? [] : [[name, String(value)]];
+      }),
+    ),
+  };
+  const body = JSON.stringify({
+    ...target,
+    limit: options.limit,
+    cost: options.cost === undefined ? undefined : integer("cost", options.cost),
+    costs: amounts("costs", options.costs),
+    known: amounts("known", options.known),
+    check_only: options.checkOnly || undefined,
+    request_id: options.requestId,
+    max_wait: duration("maxWaitMs", options.maxWaitMs, ANY_WAIT_MS),
+    life: duration("lifeMs", options.lifeMs),
+    ago: duration("agoMs", options.agoMs),
+    http,
+    ...extra,
+  });
+  return { subject: JSON.stringify([target, http?.ip]), body };
+}
+
+function keyPart(part: unknown): string {
+  if (typeof part !== "string" && typeof part !== "number" && typeof part !== "bigint") {
+    throw new TypeError(`drossel: key is ${part === null ? "null" : `of type ${typeof part}`}, want a string or number`);
+  }
+  return String(part);
+}
+
+// JSON would turn NaN into null, and the node would then apply a default.
+function integer(name: string, value: number): number {
+  if (!Number.isSafeInteger(value)) {
+    throw new TypeError(`drossel: ${name} is ${value}, want an integer`);
+  }
+  return value;
+}
+
+export function amounts(name: string, values: Amounts | undefined): Amounts | undefined {
+  return values && Object.fromEntries(
+    Object.keys(values).sort().map((unit) => [unit, integer(`${name}.${unit}`, values[unit] as number)]),
+  );
+}
+
+function duration(name: string, ms: number | undefined, most = 1e12): string | undefined {
+  if (ms !== undefined && !(typeof ms === "number" && ms >= 0)) {
+    throw new TypeError(`drossel: ${name} is ${ms}, want 0 or more milliseconds`);
+  }
+  return ms === undefined ? undefined : `${Math.ceil(Math.min(ms, most))}ms`;
+}

@@ -1,0 +1,30 @@
+/** Certificates and keys in PEM format. They work in Node.js only. */
+export interface TlsOptions {
+  /** The CA bundle that verifies the nodes' certificates. Default: that of Node.js. */
+  ca?: string;
+  /** The client certificate. */
+  cert?: string;
+  /** The key of the client certificate. */
+  key?: string;
+}
+
+export interface Reply {
+  status: number;
+  text: string;
+}
+
+/** One HTTP request in progress. */
+export interface Exchange {
+  reply: Promise<Reply>;
+  /** Rejects `reply` and closes the connection. */
+  abort(reason: Error): void;
+  /** Reports whether a failed request may have reached the node. */
+  maybeSent(): boolean;
+}
+
+/** The connections to one node. package.json selects the implementation for the runtime. */
+export interface Transport {
+  /** Sends a POST, or a GET if there is no body. */
+  send(path: string, body?: string): Exchange;
+  close(): void;
+}

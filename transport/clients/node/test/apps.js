@@ -1,0 +1,86 @@
+// The app of the shared cases in each framework. See ../../README.md.
+
+import { once } from "node:events";
+
+import { serve } from "@hono/node-server";
+import { getConnInfo } from "@hono/node-server/conninfo";
+import { limit as limitExpress } from "drossel/express";
+import { limit as limitFastify } from "drossel/fastify";
+import { limit as limitFetch } from "drossel/fetch";
+import { limit as limitHono } from "drossel/hono";
+import express from "express";
+import Fastify from "fastify";
+import { Hono } from "hono";
+
+async function pass(gate) {
+  if (gate) {
+    await (await fetch(gate)).text();
+  }
+}
+
+/** Does what the request's headers ask for. */
+async function handle(header) {
+  if (header("x-throw")) {
+    throw new Error("as requested");
+  }
+  await pass(header("x-gate"));
+  async function* body() {
+    yield Buffer.from("o");
+    await pass(header("x-stream-gate"));
+    yield Buffer.from("k");
+  }
+  return new Response(ReadableStream.from(body()), { status: Number(header("x-status") ?? 200) });
+}
+
+async function listening(server) {
+  await once(server, "listening");
+  return server;
+}
+
+/**
+ * Each function starts a server with one middleware for each element of `options(header)`.
+ * `header(request, name)` reads a header of the framework's request.
+ */
+export const apps = {
+  express(drossel, options) {
+    const app = express().set("env", "test"); // which logs no errors
+    app.use(options((request, name) => request.get(name)).map((o) => limitExpress(drossel, o)));
+    app.use(async (request, response) => {
+      const { status, body } = await handle((name) => request.get(name));
+      response.status(status);
+      for await (const chunk of body) {
+        response.write(chunk);
+      }
+      response.end();
+    });
+    return listening(app.listen(0, "127.0.0.1"));
+  },
+
+  async fastify(drossel, options) {
+    const app = Fastify();
+    for (const o of options((request, name) => request.headers[name.toLowerCase()])) {
+      app.addHook("onRequest", limitFastify(drossel, o));
+    }
+    app.get("/*", (request) => handle((name) => request.headers[name]));
+    await app.listen({ port: 0, host: "127.0.0.1" });
+    return app.server;
+  },
+
+  hono(drossel, options) {
+    const app = new Hono();
+    for (const o of options((c, name) => c.req.header(name))) {
+      app.use(limitHono(drossel, { ip: (c) => getConnInfo(c).remote.address, ...o }));
+    }
+    app.get("*", (c) => handle((name) => c.req.header(name)));
+    app.onError((_, c) => c.text("Internal Server Error", 500));
+    return listening(serve({ fetch: app.fetch, port: 0, hostname: "127.0.0.1" }));
+  },
+
+  fetch(drossel, options) {
+    const layers = options((request, name) => request.headers.get(name))
+      .map((o) => limitFetch(drossel, { ip: () => "127.0.0.1", ...o }));
+    const run = (request, i) =>
+      i < layers.length ? layers[i](request, () => run(request, i + 1)) : handle((name) => request.headers.get(name));
+    return listening(serve({ fetch: (request) => run(request, 0), port: 0, hostname: "127.0.0.1" }));
+  },
+};

@@ -1,0 +1,94 @@
+// Executes the commands of the shared cases. ../../README.md describes the protocol.
+
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { Drossel, DrosselError } from "drossel";
+
+const thrown = new Error("thrown by the block");
+let drossel;
+let errors = 0;
+
+const ms = (seconds) => seconds && seconds * 1000;
+
+function optionsOf({ check_only, request_id, max_wait, life, ago, parts, ...same } = {}) {
+  const options = {
+    key: parts, ...same,
+    checkOnly: check_only, requestId: request_id, maxWaitMs: ms(max_wait), lifeMs: ms(life), agoMs: ms(ago),
+  };
+  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
+}
+
+function resultOf({ allowed, degraded, remaining, retryAfterMs, never, limitName }) {
+  return { allowed, degraded, remaining, retry_after: retryAfterMs / 1000, never, limit_name: limitName };
+}
+
+async function decide({ op, policy, args, times = 1 }) {
+  let decision;
+  for (let i = 0; i < times; i++) {
+    decision = await drossel[op](policy, optionsOf(args));
+  }
+  return resultOf(decision);
+}
+
+const commands = {
+  new({ urls, token, timeout, fail_closed }) {
+    drossel = new Drossel({ urls, token, timeoutMs: ms(timeout), failClosed: fail_closed, onError: () => errors++ });
+  },
+  check: decide,
+  wait: decide,
+  refund: ({ policy, args }) => drossel.refund(policy, optionsOf(args)),
+  reset: ({ policy, args }) => drossel.reset(policy, optionsOf(args)),
+  async reserve({ policy, args, block }) {
+    const result = { block: [] };
+    try {
+      await drossel.reserve(policy, optionsOf(args), async (reservation) => {
+        Object.assign(result, resultOf(reservation));
+        for (const command of block) {
+          result.block.push(await execute(command, reservation));
+        }
+      });
+    } catch (error) {
+      if (error !== thrown) {
+        throw error;
+      }
+      result.thrown = true;
+    }
+    return result;
+  },
+  extend: ({ args }, reservation) => reservation.extend(args).then(resultOf),
+  settle: ({ args }, reservation) => reservation.settle(args),
+  cancel: (_, reservation) => reservation.cancel(),
+  throw: () => Promise.reject(thrown),
+  sleep: ({ seconds }) => sleep(ms(seconds)),
+  async serve({ framework, options: { key_header, attribute_headers, in_flight, count, ...same } }) {
+    const { apps } = await import("./apps.js");
+    const server = await apps[framework](drossel, (header) => [{
+      ...same,
+      key: key_header && ((request) => header(request, key_header)),
+      attributes: attribute_headers && ((request) =>
+        Object.fromEntries(Object.entries(attribute_headers).map(([name, from]) => [name, header(request, from) ?? ""]))),
+      inFlight: in_flight,
+      countIf: count && ((status) => count.includes(status)),
+    }]);
+    return { url: `http://127.0.0.1:${server.address().port}` };
+  },
+};
+
+async function execute(command, reservation) {
+  try {
+    return (await commands[command.op](command, reservation)) ?? {};
+  } catch (error) {
+    if (error instanceof DrosselError) {
+      return { error: error.code };
+    }
+    throw error;
+  }
+}
+
+for await (const line of createInterface({ input: process.stdin })) {
+  errors = 0;
+  const result = await execute(JSON.parse(line));
+  console.log(JSON.stringify({ ...result, errors }));
+}
+process.exit();

@@ -1,0 +1,3 @@
+import { limited } from "../../limited.js";
+
+export const GET = (request) => limited(request, () => new Response("ok"));

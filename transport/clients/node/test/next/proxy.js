@@ -1,0 +1,7 @@
+import { NextResponse } from "next/server";
+
+import { limited } from "./limited.js";
+
+export const proxy = (request) => limited(request, () => NextResponse.next());
+
+export const config = { matcher: "/behind" };
