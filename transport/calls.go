@@ -94,6 +94,9 @@ const (
 	// ResetUsage clears the usage of one key, and the leases and cached denials of it. Body and reply
 	// are JSON.
 	ResetUsage Method = 34
+	// AskExhausted asks whether a key is over its limits without any open reservation. Body and reply
+	// are JSON.
+	AskExhausted Method = 35
 )
 
 // Call is a request on the bulk stream.
