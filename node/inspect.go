@@ -56,11 +56,12 @@ func newViews(n *Node) (v views) {
 	})
 	v.examiner = inspect.NewExaminer(n.cl, inspect.ExaminerConfig{
 		Local: v.local, Members: v.members, Ownership: n.parts, Rules: n.engine.Rules, TableBytes: n.cfg.TableBytes,
-		Host:     n.cfg.HostFacts,
-		Metering: func() meter.Stats { return meterStats(n.cfg.Meter) },
-		Timeouts: n.cl.Timeouts.Recent,
-		Secret:   n.ports.credentials.secretState,
-		Gossip:   n.ports.survey,
+		Host:          n.cfg.HostFacts,
+		Metering:      func() meter.Stats { return meterStats(n.cfg.Meter) },
+		Notifications: func() meter.Stats { return webhookStats(n.cfg.Webhook) },
+		Timeouts:      n.cl.Timeouts.Recent,
+		Secret:        n.ports.credentials.secretState,
+		Gossip:        n.ports.survey,
 	})
 	return v
 }

@@ -109,6 +109,7 @@ type Examined = inspect.Examined
 //   - TableBound (int64): Config.TableBytes.
 //   - UsageFull (bool): usage events cannot be stored.
 //   - UsageAge (time.Duration): how long the oldest usage event has waited for delivery.
+//   - NotificationAge (time.Duration): the same for threshold notifications.
 //   - Pending ([]string): UpgradeStatus.Pending.
 //   - Timeouts (*overview.Timeouts): the recent part of Stats.TimedOut, or nil.
 //   - Host (json.RawMessage): the result of Config.HostFacts.

@@ -31,8 +31,9 @@ var (
 	limitGrammar = grammar{
 		name: "limit",
 		fields: []string{
-			"name", "unit", "rate", "burst", "quota", "zone", "starts", "overage", "in_flight", "algorithm", "max_wait",
-			"max_queue", "when", "shadow", "consistency", "sample", "on_unreachable", "on_owner_loss", "durable",
+			"name", "unit", "rate", "burst", "quota", "zone", "starts", "overage", "notify", "in_flight", "algorithm",
+			"max_wait", "max_queue", "when", "shadow", "consistency", "sample", "on_unreachable", "on_owner_loss",
+			"durable",
 		},
 	}
 	planGrammar      = grammar{name: "plan", fields: []string{"limits", "unlimited", "share", "keep_back"}}

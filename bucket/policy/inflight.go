@@ -62,7 +62,7 @@ func (s *Set) findInFlight() {
 // rateOnlyFields are the limit fields that a concurrency limit cannot have.
 var rateOnlyFields = []string{
 	"rate", "burst", "quota", "zone", "starts", "overage", "algorithm", "max_wait", "max_queue", "sample",
-	"on_owner_loss", "durable",
+	"on_owner_loss", "durable", notifyField,
 }
 
 // inFlight reads a concurrency limit. It does not inherit on_owner_loss and durable from the

@@ -62,6 +62,7 @@ var language = [][]string{
 	},
 	{"policy.redis_keys"},
 	{"price.cache", "cache.read", "cache.write", "cache.write_1h", "price.above", "price.service_tiers"},
+	{"limit.notify"},
 }
 
 // LanguageLevel returns the level of the policy language that this version supports. The level

@@ -26,6 +26,7 @@ var algorithmFields = []struct {
 	{"max_queue", bucket.Pacer},
 	{"zone", bucket.CalendarWindow},
 	{"overage", bucket.CalendarWindow},
+	{notifyField, bucket.CalendarWindow},
 }
 
 // bucketLimit reads a limit's algorithm and numbers.

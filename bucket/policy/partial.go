@@ -167,7 +167,7 @@ func (l storedLimit) mergeInto(old storedLimit) storedLimit {
 	quota, _ := l.fields["quota"].(string)
 	switch {
 	case l.fields["rate"] != nil && old.fields["quota"] != nil:
-		drop("quota", "burst", "algorithm", "zone", "overage")
+		drop("quota", "burst", "algorithm", "zone", "overage", notifyField)
 	case l.fields["rate"] != nil:
 		drop("burst")
 	case quota != "":

@@ -182,6 +182,9 @@ type Limit struct {
 	// StartsBy names the attribute that holds the first day of a monthly quota's period, instead of
 	// Starts. All limits of a policy that set it must use the same attribute.
 	StartsBy string
+	// Notify lists up to MaxThresholds percentages of a quota, in ascending order. A node with a webhook sends
+	// one event for each that a key reaches in a period.
+	Notify []int
 }
 
 // Attribute returns the configuration of the named attribute. p must belong to a Set.

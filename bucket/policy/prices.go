@@ -132,9 +132,9 @@ func (p *Policy) LimitText(i int) string {
 	case l.InFlight:
 		return "in_flight " + formatCount(l.Burst)
 	case p.IsPrice(i):
-		return formatLimit(l.Limit, formatMoney, formatMoney) + starts
+		return formatLimit(l.Limit, formatMoney, formatMoney) + starts + l.notifyText()
 	default:
-		return FormatLimit(l.Limit) + starts
+		return FormatLimit(l.Limit) + starts + l.notifyText()
 	}
 }
 

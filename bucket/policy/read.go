@@ -357,6 +357,9 @@ func (r *reader) limit(n *yaml.Node, where string, defaults behaviour, base *Lim
 		} else if base != nil && l.Calendar == bucket.Month { // changing the quota keeps the billing day
 			l.Starts, l.StartsBy = base.Starts, base.StartsBy
 		}
+		if len(r.err.Problems) == before {
+			r.thresholds(m.values[notifyField], where, &l, base)
+		}
 	}
 	l.Consistency, l.OnUnreachable, l.OwnerLoss, l.Shadow = b.consistency, b.onUnreachable, b.onOwnerLoss, b.shadow
 	l.Durable = b.durable

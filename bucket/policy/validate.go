@@ -198,7 +198,7 @@ func (p *Policy) limitDefects() (ds []defect) {
 		}
 		if err := l.Validate(); err != nil {
 			add("limits", i, "limit %d: %v", i+1, err)
-		} else if problem := cmp.Or(l.inFlightProblem(), p.startsProblem(i)); problem != "" {
+		} else if problem := cmp.Or(l.inFlightProblem(), p.startsProblem(i), l.notifyProblem()); problem != "" {
 			add("limits", i, "limit %d: %s", i+1, problem)
 		}
 		switch {

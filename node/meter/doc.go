@@ -14,10 +14,11 @@
 //	event.go, spool.go         events, and the files that queue them
 //	volume.go                  totals for monitoring
 //	sink.go, send.go, file.go  delivery, and the sinks that need no network
+//	queue.go                   the same delivery for other events
 //	verify.go                  checking delivered events
 //
 // Meter.flushMu is locked before Meter.mu. A journal's mutex is locked without holding Meter.mu.
 //
 // The package does not know about policies or nodes, and has no network code: the network sinks are
-// in packages kafka and billing.
+// in packages kafka, billing and webhook.
 package meter

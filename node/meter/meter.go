@@ -6,14 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/gofrs/flock"
 
 	"github.com/drossel-dev/drossel/node/internal/clock"
 )
@@ -59,13 +56,9 @@ func (c Config) Validate() error {
 // Meter counts usage and delivers it to a Sink. Create one with Open. It is safe for concurrent
 // use.
 type Meter struct {
-	cfg    Config
-	lock   *flock.Flock
-	spool  spool
-	sender sender
+	delivery
 
 	cache [2 * cacheSlots]atomic.Pointer[counter] // lock-free lookup; the second half is for AddRequests
-	full  atomic.Bool                             // the last interval could not be spooled
 
 	mu       sync.Mutex // guards the fields below
 	current  *interval
@@ -77,15 +70,29 @@ type Meter struct {
 	flushMu   sync.Mutex  // serializes flushes and guards unspooled
 	unspooled []*interval // ended intervals that are not in the spool yet, oldest first
 
-	flushSoon, sendSoon, resolveSoon clock.Wake
-	stop                             context.CancelFunc
-	loops                            sync.WaitGroup
-	alarms                           alarms
-	statCounters
+	flushSoon, resolveSoon clock.Wake
 }
 
 type statCounters struct {
 	made, delivered, refused, damaged, gaps, writeFailures, sendFailures atomic.Uint64
+
+	full atomic.Bool // the last events could not be spooled
+}
+
+var usageEvents = eventKind{
+	parse: ParseEvent, undelivered: undeliveredUsage,
+	refused: "the sink refuses some usage events", damaged: "some usage on disk is damaged and will not be billed",
+}
+
+func undeliveredUsage(age time.Duration) string {
+	switch {
+	case age >= maxEventAge:
+		return "usage events have waited for 34 days, and Stripe refuses them after 35. Fix the sink today"
+	case age >= dedupWindow:
+		return "usage events have waited for 24 hours. A receiver that has forgotten their IDs may count some " +
+			"twice. Fix the sink, and compare the totals"
+	}
+	return "usage events can't be delivered. They wait on disk. Check the sink"
 }
 
 // Open opens the directory, recovers the usage that an earlier process left there, and starts
@@ -95,32 +102,19 @@ func Open(cfg Config) (*Meter, error) {
 		return nil, err
 	}
 	cfg.Interval = cmp.Or(cfg.Interval, time.Minute)
-	cfg.SpoolBytes = cmp.Or(cfg.SpoolBytes, 1<<30)
-	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	if cfg.Sink == nil {
 		cfg.Sink = &Files{Dir: filepath.Join(cfg.Dir, "events")}
 	}
-	m := &Meter{
-		cfg: cfg, spool: spool{dir: cfg.Dir}, lock: flock.New(filepath.Join(cfg.Dir, "lock")),
-		pending: make(map[uint64]*pendingClaim), alarms: alarms{log: cfg.Logger},
-		flushSoon: make(clock.Wake, 1), sendSoon: make(clock.Wake, 1), resolveSoon: make(clock.Wake, 1),
-	}
-	m.sender = sender{m: m, deferred: make(map[string]deferral)}
-	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
+	m := &Meter{pending: make(map[uint64]*pendingClaim), flushSoon: make(clock.Wake, 1), resolveSoon: make(clock.Wake, 1)}
+	if err := m.init(cfg, usageEvents); err != nil {
 		return nil, err
-	}
-	if locked, err := m.lock.TryLock(); !locked {
-		return nil, cmp.Or(err,
-			fmt.Errorf("another process meters into %s: give each node its own directory", cfg.Dir))
 	}
 	if err := m.recover(); err != nil {
 		return nil, errors.Join(err, m.lock.Close())
 	}
-	var ctx context.Context
-	ctx, m.stop = context.WithCancel(context.Background())
+	ctx := m.start()
 	m.flushSoon.Send()
 	m.loops.Go(func() { m.flushLoop(ctx) })
-	m.loops.Go(func() { m.sender.run(ctx) })
 	return m, nil
 }
 
@@ -184,13 +178,9 @@ type Stats struct {
 func (m *Meter) Stats() Stats {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return Stats{
-		Made: m.made.Load(), Delivered: m.delivered.Load(), Refused: m.refused.Load(),
-		Gaps: m.gaps.Load(), Damaged: m.damaged.Load(),
-		WriteFailures: m.writeFailures.Load(), SendFailures: m.sendFailures.Load(),
-		SpoolBytes: m.spool.bytes.Load(), Oldest: m.spool.age(), Full: m.full.Load(),
-		Waiting: len(m.pending), Volumes: slices.Clone(m.volumes),
-	}
+	s := m.stats()
+	s.Waiting, s.Volumes = len(m.pending), slices.Clone(m.volumes)
+	return s
 }
 
 // alarms logs each distinct error message at most once per alarmInterval.

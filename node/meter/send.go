@@ -29,7 +29,7 @@ const (
 
 // sender delivers the spool to the sink. One goroutine uses it at a time.
 type sender struct {
-	m *Meter
+	m *delivery
 	// deferred has the files whose events may be invalid, by name. Other files are sent first.
 	deferred       map[string]deferral
 	oldestDeferred int64     // Unix time of the oldest deferred event, or 0
@@ -104,16 +104,8 @@ func (s *sender) delay(backoff time.Duration) time.Duration {
 
 func (s *sender) report(err error) {
 	s.m.sendFailures.Add(1)
-	message := "usage events can't be delivered. They wait on disk. Check the sink"
 	age := s.m.spool.age()
-	switch {
-	case age >= maxEventAge:
-		message = "usage events have waited for 34 days, and Stripe refuses them after 35. Fix the sink today"
-	case age >= dedupWindow:
-		message = "usage events have waited for 24 hours. A receiver that has forgotten their IDs may count some " +
-			"twice. Fix the sink, and compare the totals"
-	}
-	s.m.alarms.raise(message, "oldest", age.Round(time.Second), "error", err)
+	s.m.alarms.raise(s.m.kind.undelivered(age), "oldest", age.Round(time.Second), "error", err)
 }
 
 // deliver makes one pass over the spool. It returns an error if events remain. pause reports
@@ -200,7 +192,7 @@ func (s *sender) deliverFile(ctx context.Context, f spoolFile) error {
 	spool := &s.m.spool
 	for ctx.Err() == nil {
 		path := spool.path(f.file())
-		events, size, damaged, err := readEvents(path, f.sent)
+		events, size, damaged, err := s.readEvents(path, f.sent)
 		switch {
 		case err != nil:
 			return err
@@ -257,7 +249,7 @@ func eventJSON(events []Event) iter.Seq[[]byte] {
 
 // readEvents reads up to MaxSend events, starting at offset from. It also returns the number of
 // bytes consumed and of damaged lines.
-func readEvents(path string, from int64) (events []Event, size int64, damaged int, err error) {
+func (s *sender) readEvents(path string, from int64) (events []Event, size int64, damaged int, err error) {
 	for line, err := range lines(path, from) {
 		if err != nil {
 			return nil, 0, 0, err
@@ -267,7 +259,7 @@ func readEvents(path string, from int64) (events []Event, size int64, damaged in
 		if !ok { // a file supplied by an operator has no checksums
 			text = bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\ufeff")))
 		}
-		if e, err := ParseEvent(text); err == nil {
+		if e, err := s.m.kind.parse(text); err == nil {
 			events = append(events, e)
 		} else if len(text) > 0 {
 			damaged++
@@ -322,7 +314,7 @@ func (s *sender) setAside(refusals []Refusal) error {
 		return err
 	}
 	s.m.refused.Add(uint64(len(refusals)))
-	s.m.alarms.raise("the sink refuses some usage events. They are kept in a file: fix the cause, "+
+	s.m.alarms.raise(s.m.kind.refused+". They are kept in a file: fix the cause, "+
 		"then rename the file to "+resendName, "file", path, "id", refused[0].ID, "reason", refusals[0].Reason)
 	return nil
 }

@@ -135,7 +135,7 @@ func lines(path string, from int64) iter.Seq2[[]byte, error] {
 
 // preserveDamaged hard-links a file for later inspection and logs an error, if any of its lines
 // were unreadable.
-func (m *Meter) preserveDamaged(path string, lines int) {
+func (m *delivery) preserveDamaged(path string, lines int) {
 	if lines == 0 {
 		return
 	}
@@ -144,6 +144,6 @@ func (m *Meter) preserveDamaged(path string, lines int) {
 	if err := os.Link(path, path+".damaged"); err != nil && !os.IsExist(err) {
 		args = append(args, "not_kept", err)
 	}
-	m.cfg.Logger.Error("some usage on disk is damaged and will not be billed. The other lines are delivered. "+
+	m.cfg.Logger.Error(m.kind.damaged+". The other lines are delivered. "+
 		"Check the disk, and inspect the file", args...)
 }

@@ -41,6 +41,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 		collectLimits(limits, s.Policies, out)
 	}
 	collectUsage(&s.Usage, counter, gauge)
+	collectNotifications(&s.Notifications, counter, gauge)
 	for _, t := range s.Usage.Volumes {
 		out <- prometheus.MustNewConstMetric(usageAmount, prometheus.CounterValue, t.Amount, t.Policy, t.Unit)
 	}

@@ -41,6 +41,7 @@ var audiences = map[string]audience{
 	"node/meter":              forUsers,
 	"node/meter/billing":      forUsers,
 	"node/meter/kafka":        forUsers,
+	"node/meter/webhook":      forUsers,
 	"node/metrics":            forUsers,
 	"node/overview":           forUsers,
 	"node/ownership":          implementation,

@@ -168,6 +168,11 @@ func (f *findings) checkLoad(m member) {
 			fmt.Sprintf("Usage events have waited %s for delivery.", formatDuration(m.Facts.UsageAge)),
 			"Fix --usage-sink. The node's log has the error.")
 	}
+	if age := m.Facts.NotificationAge; age > maxUsageAge {
+		f.add(Warning, "webhook", m.ID,
+			fmt.Sprintf("Threshold notifications have waited %s for delivery.", formatDuration(age)),
+			"Fix the receiver at --webhook-url. The node's log has the error.")
+	}
 }
 
 // checkTimeouts reports fallbacks that slow links or starved processes have caused.

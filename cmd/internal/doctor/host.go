@@ -19,14 +19,16 @@ type Host struct {
 	Certificates []Certificate       `json:"certificates,omitempty"`
 	Redis        []strict.Inspection `json:"redis,omitempty"`
 	Refusals     []resp.Refusal      `json:"refusals,omitempty"` // of the Redis listener
+	Webhook      bool                `json:"webhook,omitempty"`  // one is configured
 }
 
-// Needs lists the policies that need Redis, a disk for counts, and a disk for usage events. Each
-// list is formatted by Names.
+// Needs lists the policies that need Redis, a disk for counts, a disk for usage events, and a webhook.
+// Each list is formatted by Names.
 type Needs struct {
 	Strict  string `json:"strict,omitempty"`
 	Durable string `json:"durable,omitempty"`
 	Metered string `json:"metered,omitempty"`
+	Notify  string `json:"notify,omitempty"`
 }
 
 // The flags that name directories.
@@ -87,6 +89,11 @@ func (f *findings) checkHost(node string, h *Host) {
 		f.add(Problem, "usage", node,
 			fmt.Sprintf("The usage of %s is not metered, because there is no directory for it.", h.Needs.Metered),
 			"Give each node a --data-dir or a --usage-dir.")
+	}
+	if h.Needs.Notify != "" && !h.Webhook {
+		f.add(Warning, "webhook", node,
+			fmt.Sprintf("There is no webhook for the threshold notifications of %s.", h.Needs.Notify),
+			"Give each node --webhook-url and --webhook-secret-file.")
 	}
 }
 

@@ -53,7 +53,8 @@ func TestOfMachine(t *testing.T) {
 		"it runs":           {Machine{Ports: taken, Store: store.Peeked{InUse: true}, Gossip: &gossip.Survey{Running: true}}, "warning ports: already runs"},
 		"port twice":        {Machine{Ports: []Port{{Error: "taken", InUse: true, Conflict: "--peer"}}}, "problem ports: same port as --peer"},
 		"low port":          {Machine{Ports: []Port{{Error: "bind: permission denied"}}}, "problem ports: (permission denied)"},
-		"needs":             {Machine{Host: Host{Needs: Needs{"s", "d", "m"}}}, "problem redis: of s.\nproblem usage: of m\nwarning disk: of d."},
+		"needs":             {Machine{Host: Host{Needs: Needs{"s", "d", "m", "n"}}}, "problem redis: of s.\nproblem usage: of m\nwarning disk: of d.\nwarning webhook: of n."},
+		"webhook":           {Machine{Host: Host{Needs: Needs{Notify: "n"}, Webhook: true}}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.Gossip = cmp.Or(c.Gossip, new(gossip.Survey))

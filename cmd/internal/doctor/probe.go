@@ -23,6 +23,7 @@ type Probe struct {
 	Listeners         keyfiles.ServerFiles
 	Peers             node.PeerTLS
 	Redis             *strict.Client
+	Webhook           bool // one is configured
 	// BeforeStart indicates that the directories may not exist yet.
 	BeforeStart bool
 
@@ -31,7 +32,7 @@ type Probe struct {
 
 // Host collects the facts. It waits for disks and Redis until ctx is done.
 func (p *Probe) Host(ctx context.Context, policies *policy.Set) Host {
-	h := Host{Now: time.Now(), Needs: needsOf(policies), Certificates: p.certificates()}
+	h := Host{Now: time.Now(), Needs: needsOf(policies), Certificates: p.certificates(), Webhook: p.Webhook}
 	dirs := []Directory{{Flag: DataDir, Path: p.DataDir}, {Flag: UsageDir, Path: p.UsageDir}}
 	h.Directories = slices.DeleteFunc(dirs, func(d Directory) bool { return d.Path == "" })
 	var wg sync.WaitGroup
@@ -48,7 +49,7 @@ func (p *Probe) Host(ctx context.Context, policies *policy.Set) Host {
 func needsOf(set *policy.Set) Needs {
 	isStrict := func(l policy.Limit) bool { return l.Consistency == policy.Strict }
 	isDurable := func(l policy.Limit) bool { return l.IsDurable() && !l.Shadow && !l.InFlight }
-	var strict, durable, metered []string
+	var strict, durable, metered, notify []string
 	for _, name := range set.Names() {
 		p, _ := set.Policy(name) // the name comes from the set
 		var limits []policy.Limit
@@ -63,8 +64,11 @@ func needsOf(set *policy.Set) Needs {
 		if p.Usage != nil {
 			metered = append(metered, name)
 		}
+		if p.Notifies() {
+			notify = append(notify, name)
+		}
 	}
-	return Needs{Names(strict), Names(durable), Names(metered)}
+	return Needs{Names(strict), Names(durable), Names(metered), Names(notify)}
 }
 
 // TryPorts listens on all ports at the same time, records any errors in ports, and closes the

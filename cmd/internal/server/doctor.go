@@ -40,7 +40,8 @@ func (o *Options) Examine(ctx context.Context) *doctor.Machine {
 			m.Gossip = &survey
 		}
 	}
-	if flagErr = errors.Join(flagErr, redisErr, o.metering.validate(o.dataDir)); flagErr != nil {
+	flagErr = errors.Join(flagErr, redisErr, o.metering.validate(o.dataDir), o.webhook.validate(o.dataDir))
+	if flagErr != nil {
 		m.Mistakes = strings.Split(flagErr.Error(), "\n")
 		m.Host.Certificates = slices.DeleteFunc(m.Host.Certificates, func(c doctor.Certificate) bool {
 			return c.Error != "" && strings.Contains(flagErr.Error(), c.Error) // already in m.Mistakes
@@ -125,7 +126,7 @@ func (o *Options) hostFacts(strictClient *strict.Client) func(context.Context, *
 
 func (o *Options) probe(strictClient *strict.Client) *doctor.Probe {
 	return &doctor.Probe{
-		DataDir: o.dataDir, UsageDir: o.metering.meter.Dir,
+		DataDir: o.dataDir, UsageDir: o.metering.meter.Dir, Webhook: o.webhook.url != "",
 		Listeners: o.access.tls.files, Peers: o.node.PeerTLS, Redis: strictClient,
 	}
 }

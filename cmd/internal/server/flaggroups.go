@@ -42,6 +42,7 @@ func organizeFlags(cmd *cobra.Command) {
 		"llm-client-ip-header", "llm-drain-timeout")
 	cli.GroupFlags(cmd, "Usage metering flags", "usage-sink", "usage-format", "usage-token-file", "usage-ca",
 		"usage-interval", "usage-dir", "usage-spool-bytes", "usage-when-full")
+	cli.GroupFlags(cmd, "Notification flags", "webhook-url", "webhook-secret-file", "webhook-ca", "webhook-dir")
 	cli.GroupFlags(cmd, "Strict limit flags", "redis", "redis-ca", "strict-deadline")
 	cli.GroupFlags(cmd, "Policy source flags (etcd and Consul)", "policy-etcd", "etcd", "etcd-user",
 		"etcd-password-file", "policy-consul", "consul", "consul-token-file", "consul-datacenter")

@@ -42,6 +42,7 @@ type Options struct {
 	peerTLS       peerTLSFlags
 	access        accessFlags
 	metering      meteringFlags
+	webhook       webhookFlags
 	connections   int64
 }
 
@@ -87,6 +88,7 @@ func (o *Options) AddFlags(cmd *cobra.Command) {
 			"65536, or three quarters of the open file limit)")
 	o.policies.addTo(flags)
 	o.metering.addTo(flags)
+	o.webhook.addTo(flags)
 	flags.StringVar(&o.dataDir, "data-dir", "",
 		"`DIR` that persists the node's name, applied policies, overrides, and the counters of limits with "+
 			"windows of an hour or more. Give every node its own. Without it, a node gets this state from its peers")

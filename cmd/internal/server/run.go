@@ -68,6 +68,11 @@ func (o *Options) Run(ctx context.Context, stdout, stderr io.Writer) error {
 	if o.metering.sink == "stdout" { // keep stdout for usage events only
 		out = stderr
 	}
+	var closeWebhook func()
+	if o.node.Webhook, closeWebhook, err = o.webhook.open(o.dataDir, o.node.Logger); err != nil {
+		return err
+	}
+	defer closeWebhook() // runs after the node has closed
 	n, err := o.policies.newNode(o.node)
 	if err != nil {
 		return err

@@ -18,6 +18,7 @@ func (e *Engine) record(k *key, req *policy.Request, d *policy.Decision, err err
 	if k.sampler != nil {
 		k.sampler.Learn(k.ID, e.cl.Elapsed(), k.Sampled, d, err)
 	}
+	e.watch(k, req, d)
 	switch {
 	case err != nil:
 	case !d.Allowed:
@@ -27,10 +28,22 @@ func (e *Engine) record(k *key, req *policy.Request, d *policy.Decision, err err
 	}
 }
 
+// watch has the usage of a key compared with the thresholds of its quotas, if they have any.
+func (e *Engine) watch(k *key, req *policy.Request, d *policy.Decision) {
+	if k.Plan.Notifies && !k.unlimited {
+		e.Thresholds.Observe(&k.Key, req, d)
+	}
+}
+
 // conclude merges the answers of one request's legs into d, and records it.
 func (e *Engine) conclude(ls legs, out outcome, d *policy.Decision) {
 	var buf [8]rules.Answer
 	rules.Describe(ls.answers(buf[:0]), out.late, d)
+	for i := range ls {
+		if l := &ls[i]; l.shadow || !out.admitted { // record watches the others
+			e.watch(&l.key, &l.req, &l.d)
+		}
+	}
 	for i := range ls {
 		switch l := &ls[i]; {
 		case l.shadow:

@@ -25,19 +25,20 @@ import (
 // Facts are a node's diagnostics of itself and its environment. The alias node.Facts documents the
 // fields. The type is not in package overview, which would otherwise depend on gossip.
 type Facts struct {
-	Gossip       gossip.Survey        `json:"gossip"`
-	Unreached    []overview.Unreached `json:"unreached,omitempty"`
-	PolicyDigest string               `json:"policy_digest,omitempty"`
-	SecretStep   int                  `json:"secret_step"`
-	SecretHash   string               `json:"secret_hash"`
-	Uncopied     int                  `json:"uncopied"`
-	SameZone     int                  `json:"same_zone,omitempty"`
-	TableBound   int64                `json:"table_bound"`
-	UsageFull    bool                 `json:"usage_full,omitempty"`
-	UsageAge     time.Duration        `json:"usage_age_ns,omitempty"`
-	Pending      []string             `json:"pending,omitempty"`
-	Timeouts     *overview.Timeouts   `json:"timeouts,omitempty"`
-	Host         json.RawMessage      `json:"host,omitempty"`
+	Gossip          gossip.Survey        `json:"gossip"`
+	Unreached       []overview.Unreached `json:"unreached,omitempty"`
+	PolicyDigest    string               `json:"policy_digest,omitempty"`
+	SecretStep      int                  `json:"secret_step"`
+	SecretHash      string               `json:"secret_hash"`
+	Uncopied        int                  `json:"uncopied"`
+	SameZone        int                  `json:"same_zone,omitempty"`
+	TableBound      int64                `json:"table_bound"`
+	UsageFull       bool                 `json:"usage_full,omitempty"`
+	UsageAge        time.Duration        `json:"usage_age_ns,omitempty"`
+	NotificationAge time.Duration        `json:"notification_age_ns,omitempty"`
+	Pending         []string             `json:"pending,omitempty"`
+	Timeouts        *overview.Timeouts   `json:"timeouts,omitempty"`
+	Host            json.RawMessage      `json:"host,omitempty"`
 }
 
 // Examined is the result of examining one member. The alias node.Examined documents the fields.
@@ -72,6 +73,8 @@ type ExaminerConfig struct {
 	TableBytes int64
 	// Metering returns the statistics of the meter, which are zero without one.
 	Metering func() meter.Stats
+	// Notifications is the same for the webhook.
+	Notifications func() meter.Stats
 	// Timeouts returns the recent timeouts at a time on the timer clock.
 	Timeouts func(now time.Duration) *overview.Timeouts
 	// Secret returns the step of the secret's rotation, and a short hash of the accepted secrets.
@@ -170,6 +173,7 @@ func (e *Examiner) collect() (f Facts, err error) {
 		Unreached: e.cfg.Members.unreached(), PolicyDigest: e.cfg.Local.PolicyStatus().Digest,
 		TableBound: e.cfg.TableBytes, UsageFull: metering.Full, UsageAge: metering.Oldest,
 		Pending: e.cl.Version().Pending(), Timeouts: e.cfg.Timeouts(e.cl.Elapsed()),
+		NotificationAge: e.cfg.Notifications().Oldest,
 	}
 	if e.cl.Dynamic() {
 		e.cfg.Ownership.Read(func(_ bucket.Instant, m *ownership.Machine) {

@@ -23,7 +23,12 @@ type Ticket struct {
 	Tariffs  map[string]policy.Tariff `json:",omitempty"`
 	consumed                          // what is reserved
 	Limited  []string                 `json:",omitempty"` // units that a limit counts directly, not only by their price
+	// Watched are the keys whose quotas have thresholds. A ticket may have nothing else.
+	Watched []json.RawMessage `json:",omitempty"`
 }
+
+// IsBilled reports whether some policy meters the reservation. t may be nil.
+func (t *Ticket) IsBilled() bool { return t != nil && len(t.Bills) > 0 }
 
 // A Term is the time in which a reservation can be settled.
 type Term struct {

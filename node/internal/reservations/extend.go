@@ -35,7 +35,7 @@ func (m *Manager) Extend(ctx context.Context, text string, totals map[string]int
 	if err != nil || !res.Allowed {
 		return res, err
 	}
-	ticket := m.cfg.Usage.Open(id.Ticket)
+	ticket := m.openTicket(&id)
 	if ticket == nil {
 		return res, nil
 	}

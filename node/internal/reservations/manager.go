@@ -2,6 +2,7 @@ package reservations
 
 import (
 	"context"
+	"encoding/json"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -19,6 +20,7 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/queues"
 	"github.com/drossel-dev/drossel/node/internal/record"
 	"github.com/drossel-dev/drossel/node/internal/rules"
+	"github.com/drossel-dev/drossel/node/internal/thresholds"
 	"github.com/drossel-dev/drossel/node/meter"
 	"github.com/drossel-dev/drossel/transport"
 )
@@ -35,6 +37,8 @@ type Config struct {
 	Denials *record.Denials
 	Usage   *record.Usage
 	Meter   *meter.Meter
+	// Thresholds is told of extensions and settlements.
+	Thresholds *thresholds.Watcher
 	// CachedOverride returns the plan that replaces another for a key, as its owner last reported.
 	CachedOverride func(*rules.Plan, bucket.ID) (override *rules.Plan, ok bool, err error)
 	// SlotPlan applies the override that is stored under an ID to the concurrency limits of a plan. It
@@ -91,6 +95,8 @@ type Admitted struct {
 	Slots Slots
 	// Asked is when the slots were asked for, on the timer clock.
 	Asked time.Duration
+	// Watched are the keys whose quotas have thresholds, from thresholds.Watcher.Reserve.
+	Watched []json.RawMessage
 }
 
 // Issue completes res with the ID of an admitted reservation, and starts renewing its slots. If its
@@ -128,13 +134,29 @@ func (m *Manager) Issue(
 			return nil
 		}
 	}
-	if ticket != nil {
+	if ticket == nil && a.Watched != nil {
+		id.Ticket = m.cfg.Usage.Seal(&record.Ticket{Watched: a.Watched})
+	} else if ticket != nil {
+		ticket.Watched = a.Watched
 		id.Ticket = m.cfg.Usage.Seal(ticket)
 		maps.Copy(ticket.Tokens, res.Costs)
 		res.Costs = ticket.Tokens // callers settle the units that they find here, including unlimited ones
 	}
 	res.ID, res.Life = m.encode(id), r.Life
 	return nil
+}
+
+// openTicket returns the billing data of a reservation that was extended or settled, or nil if it is not
+// metered. It also has the thresholds of the reservation's quotas checked.
+func (m *Manager) openTicket(id *ID) *record.Ticket {
+	ticket := m.cfg.Usage.Open(id.Ticket)
+	if ticket == nil {
+		return nil
+	}
+	if m.cfg.Thresholds.Changed(ticket.Watched); !ticket.IsBilled() {
+		return nil
+	}
+	return ticket
 }
 
 func (m *Manager) encode(id *ID) string { return id.Text(m.cl.Secrets.Reservations) }

@@ -24,7 +24,7 @@ func (m *Manager) Settle(ctx context.Context, text string, used map[string]int64
 	if s, err = m.settle(ctx, &id, text, used); err != nil {
 		return s, err
 	}
-	ticket := m.cfg.Usage.Open(id.Ticket)
+	ticket := m.openTicket(&id)
 	if ticket == nil {
 		return s, nil
 	}
@@ -58,7 +58,7 @@ func (m *Manager) Cancel(ctx context.Context, text string) error {
 		return err
 	}
 	s, err := m.cancel(ctx, &id, text)
-	if ticket := m.cfg.Usage.Open(id.Ticket); err == nil && ticket != nil {
+	if ticket := m.cfg.Usage.Open(id.Ticket); err == nil && ticket.IsBilled() {
 		err = m.cfg.Usage.Ended(ticket, id.term(), record.Ending{Cancelled: true, Repeated: s.Repeated})
 	}
 	return err
@@ -104,7 +104,7 @@ func (m *Manager) checkUsed(id *ID, used map[string]int64) error {
 	ticket, rest := m.cfg.Usage.Open(id.Ticket), maps.Clone(used)
 	maps.DeleteFunc(rest, func(unit string, tokens int64) bool {
 		removed := changed && unit != policy.Price
-		if ticket != nil { // it lists all units of its time
+		if ticket.IsBilled() { // it lists all units of its time
 			_, removed = ticket.Tokens[unit]
 		}
 		return removed && 0 <= tokens && tokens <= bucket.MaxTokens

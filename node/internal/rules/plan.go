@@ -35,6 +35,8 @@ type Plan struct {
 	Unstored bool
 	// ByAPIKey is Policy.HasAPIKey. It is false for an inline plan.
 	ByAPIKey bool
+	// Notifies is set if some quota has thresholds.
+	Notifies bool
 	// Central has the same limits prepared for Redis. It is nil unless the policy is strict.
 	Central  *central.Limits
 	Fallback Fallback
@@ -163,6 +165,9 @@ func (b *Builder) newPlan(
 		builder: b, version: version, entry: entry, Name: p.Name, Policy: p, Limits: limits,
 		Leased: p.Leased() && !p.CostAfter, After: p.CostAfter, Counts: c, Keys: keys,
 		Queues: p.HasQueue(), Protects: limits[0].Learned, ByAPIKey: p.HasAPIKey(),
+	}
+	for i := range limits {
+		pl.Notifies = pl.Notifies || len(limits[i].Notify) > 0 && !p.Lacks(i)
 	}
 	_, label := p.Variant()
 	if pl.label = NameHash(label); entry == 0 {

@@ -11,7 +11,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"time"
 
@@ -147,37 +146,9 @@ func (s *Sink) post(ctx context.Context, contentType string, body []byte) respon
 	if s.cfg.Token != "" {
 		r.body = strings.ReplaceAll(r.body, s.cfg.Token, "...")
 	}
-	r.Err, r.RetryAfter = fmt.Errorf("the receiver answers %d: %.300q", r.status, r.body), retryAfter(res.Header)
+	r.Err, r.RetryAfter = fmt.Errorf("the receiver answers %d: %.300q", r.status, r.body), triage.RetryAfter(res.Header)
 	if r.RetryAfter == 0 {
-		r.Kind = kindOf(r.status)
+		r.Kind = triage.KindOf(r.status)
 	}
 	return r
-}
-
-func kindOf(status int) triage.Kind {
-	switch status {
-	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
-		return triage.Invalid
-	case http.StatusInternalServerError, http.StatusConflict, http.StatusForbidden:
-		// a firewall may block some content
-		return triage.Failed
-	}
-	return triage.Unavailable
-}
-
-// retryAfter parses Retry-After (RFC 9110, section 10.2.3). It returns 0 if the header is missing
-// or invalid.
-func retryAfter(h http.Header) time.Duration {
-	field := h.Get("Retry-After")
-	if seconds, err := strconv.ParseFloat(field, 64); err == nil && seconds > 0 {
-		return time.Duration(min(seconds, 1e9) * float64(time.Second))
-	}
-	until, err := http.ParseTime(field)
-	if err != nil {
-		return 0
-	}
-	if now, err := http.ParseTime(h.Get("Date")); err == nil { // the receiver's clock may differ
-		return max(until.Sub(now), 0)
-	}
-	return max(time.Until(until), 0)
 }

@@ -1,0 +1,70 @@
+package table
+
+import (
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+)
+
+// A Quota is the state of one calendar window of a key.
+type Quota struct {
+	Tag          uint64
+	Count, Burst int64 // as in bucket.Limit
+	Start, End   int64 // of the current period, in Unix nanoseconds
+	// Used is the usage that is final. Pending may still become usage or be returned: it is leased, held,
+	// or booked for open reservations.
+	Used, Pending int64
+}
+
+// Quotas returns the calendar windows of a key, under the limits that it was last checked against. Unlike
+// Look, it applies no change of limits. The error is ErrClosed.
+func (t *Table) Quotas(part int, id bucket.ID, now bucket.Instant) (all []Quota, err error) {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := t.enter(p, now); err != nil {
+		return nil, err
+	}
+	wall := t.wall.Load()
+	p.eachSlab(func(s *slab) {
+		slot := s.find(id)
+		if slot == nil {
+			return
+		}
+		g := t.groupOf(slot)
+		if slot[metaWord]&(hotFlag|heldFlag) != 0 { // leases and holds may have expired
+			t.refill(p, slot, g, now)
+		}
+		for i := range g.limits {
+			l := &g.limits[i]
+			if l.Algorithm != bucket.CalendarWindow || l.Skipped {
+				continue
+			}
+			one := bucket.Group{Limits: g.limits[i : i+1], States: []bucket.State{load(slot, i)}, Wall: wall}
+			one.Refill(now, 0)
+			w, taken := l.WindowAt(int64(now)+wall), max(l.Burst-one.States[0].Tokens, 0)
+			reserved := p.bookings().reserved(id, g, i, bucket.Instant(w.Start-wall), now)
+			pending := min(taken, p.outstandingOf(slot, i)+reserved)
+			all = append(all, Quota{l.Tag, l.Count, l.Burst, w.Start, w.End, taken - pending, pending})
+		}
+	})
+	return all, nil
+}
+
+// checkDecided is when an idempotent check of several keys has been dropped, if another key has denied it.
+const checkDecided = time.Second
+
+// reserved sums what the open reservations of a key that were made since an instant have booked of one
+// limit of g. bs may be nil.
+func (bs *bookings) reserved(id bucket.ID, g *Group, limit int, since, now bucket.Instant) (sum int64) {
+	if bs == nil {
+		return 0
+	}
+	for _, b := range bs.open {
+		isFinal := b.isCheck && now-b.taken >= bucket.Instant(checkDecided)
+		if b.id == id && b.taken >= since && !isFinal {
+			sum = min(sum+b.costsIn(g)[limit], 1<<62)
+		}
+	}
+	return sum
+}

@@ -1,0 +1,20 @@
+// Package thresholds notices that a key has used a given share of a quota, and passes one event for each
+// key, limit, threshold and period to the webhook.
+//
+// Only a key's owner has its whole usage, and only the node that receives a request has the customer's
+// name. So that node watches the key:
+//
+//  1. A decision or a settlement puts the key on a watch list (watcher.go) and into a journal (journal.go),
+//     before the caller gets its answer.
+//  2. Twice a second the node reads the quotas of the listed keys from their owners, or from Redis
+//     (round.go). Leased, held and reserved tokens do not count, but keep the key listed for as long as
+//     they could reach a threshold.
+//  3. For each threshold that is reached it claims the event, writes it to the spool, and marks it as sent.
+//     The claim and the mark are a durable bucket (owner.go), so they move with their partition. A claim
+//     without a mark expires, and the event is sent again with the same ID.
+//
+// Thresholds are compared with the usage, and not with its change. So it does not matter what caused the
+// usage, and whatever one node misses is found by the next request at any node.
+//
+// The package does not decide or delay requests, and does not deliver events: package webhook does.
+package thresholds
