@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/drossel-dev/drossel/transport"
 )
 
 // latencyBounds are the upper bounds of the histogram's buckets. None is a whole number of seconds,
@@ -46,7 +48,7 @@ func (c *Counts) KeepExemplars(trace SampledTrace) { c.sampledTrace = &trace }
 
 // latencies is a listener's histogram, with an exemplar for each bucket.
 type latencies struct {
-	Histogram
+	transport.Histogram
 
 	mu        sync.Mutex // guards exemplars
 	exemplars [len(latencyBounds) + 1]Exemplar
@@ -81,7 +83,8 @@ func (c *Counts) observe(ctx context.Context, start time.Duration) {
 // Latency returns a snapshot of the latency histogram.
 func (c *Counts) Latency() Latency {
 	h := &c.latency
-	l := h.Snapshot(latencyBounds[:])
+	var l Latency
+	l.Count, l.Sum, l.Buckets = h.Snapshot(latencyBounds[:])
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, e := range h.exemplars {

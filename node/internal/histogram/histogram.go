@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/drossel-dev/drossel/transport/door"
+	"github.com/drossel-dev/drossel/transport"
 )
 
 // bounds are the powers of two from 2^14 ns, or 16.4 µs.
@@ -18,7 +18,7 @@ var bounds = func() (all [16]time.Duration) {
 
 // A Histogram counts durations. The zero value is ready for use, and safe for concurrent use.
 type Histogram struct {
-	counts door.Histogram
+	counts transport.Histogram
 	max    atomic.Int64 // ns
 }
 
@@ -39,8 +39,8 @@ type Snapshot struct {
 
 // Snapshot returns the current state.
 func (h *Histogram) Snapshot() Snapshot {
-	l := h.counts.Snapshot(bounds[:])
-	return Snapshot{Count: l.Count, Sum: l.Sum, Max: time.Duration(h.max.Load()), Buckets: l.Buckets}
+	count, sum, buckets := h.counts.Snapshot(bounds[:])
+	return Snapshot{Count: count, Sum: sum, Max: time.Duration(h.max.Load()), Buckets: buckets}
 }
 
 // Quantile returns the upper bound of the bucket that holds quantile q, but at most Max.
