@@ -116,6 +116,14 @@ func (l *Lender) Cold(now bucket.Instant) bool {
 	return l.Idle(now) && now-l.lastBusy >= bucket.Instant(coolAfter)
 }
 
+// ReturnUnused returns the owner's own lease if it is idle, or if no check has come to renew it. Nobody else
+// would, so call it at least every TTL/2: otherwise its tokens burn when the load stops.
+func (l *Lender) ReturnUnused(g *bucket.Group, now bucket.Instant) {
+	if now-l.local.used > bucket.Instant(Idle) || now-l.local.renewed > bucket.Instant(TTL/2) {
+		l.returnLocal(g, now)
+	}
+}
+
 // A Holding describes one requester of a group.
 type Holding struct {
 	Node string

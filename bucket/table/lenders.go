@@ -77,6 +77,10 @@ func (t *Table) detachLender(p *partition, slot []uint64) {
 // coolIfIdle removes a group's lender if it has no outstanding tokens and little demand.
 func (t *Table) coolIfIdle(p *partition, slot []uint64, g *Group, now bucket.Instant) {
 	t.refill(p, slot, g, now)
+	var buf [MaxStates]bucket.State
+	h := t.loadHot(p, slot, g, &buf)
+	h.lender.ReturnUnused(&h.Group, now)
+	p.storeHot(slot, &h)
 	if p.extras.lenders[lenderIndex(slot[metaWord])].Cold(now) {
 		t.detachLender(p, slot)
 	}
