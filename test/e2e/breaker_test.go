@@ -46,5 +46,5 @@ func TestBreaker(t *testing.T) {
 	at(n2, "breaker", "close", "search").wants(t, 0, "search: closed since")
 	at(n1, "check", "search", "ann").wants(t, 0, "7 of 8 left")
 	n2.kill(t)
-	at(n1, "breaker", "open", "search").wants(t, 2, "search: open since", "n2: it has not answered")
+	at(n1, "breaker", "open", "search").wants(t, 2, "search: open since", "n2: it did not answer")
 }
