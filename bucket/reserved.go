@@ -26,6 +26,7 @@ func (r *ReservedRefund) wasCharged(l *Limit) bool {
 func (r *ReservedRefund) Apply(active *Group, inactive *Inactive, refundActive func(costs []int64)) {
 	groups, refunds := []*Group{active}, []func([]int64){refundActive}
 	if inactive != nil {
+		r.Costs = inactive.Refundable(r.Limits, r.Costs, r.Now, r.Taken)
 		groups = append(groups, &inactive.Group)
 		refunds = append(refunds, func(costs []int64) { inactive.RefundTaken(r.Now, r.Taken, 0, 0, costs, nil) })
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/audit"
 	"github.com/drossel-dev/drossel/node/internal/breakers"
 	"github.com/drossel-dev/drossel/node/internal/central"
+	"github.com/drossel-dev/drossel/node/internal/reset"
 	"github.com/drossel-dev/drossel/node/internal/tokensync"
 	"github.com/drossel-dev/drossel/transport/access"
 )
@@ -26,12 +27,10 @@ func (n *Node) wireAdmin() {
 		KeyLimits:     n.keyLimits,
 		Queues:        n.engine.Owner.Queues,
 		Partitions:    n.parts,
-		Owned:         n.engine.Owner.Table,
-		Central:       n.engine.Central,
+		Resetter:      reset.New(n.cl, n.engine),
 		Ready:         n.Ready,
 		APIKeyID:      n.engine.APIKeyID,
 		ForgetDenials: n.engine.Denials.Forget,
-		DropFallback:  n.engine.ForgetFallback,
 	})
 }
 

@@ -246,3 +246,9 @@ func (b *Borrower) Decision(
 	}
 	return d, which
 }
+
+// ForgetDenials ends the deny lease and the pace period, because the bucket has been reset. Checks
+// that the purse cannot pay are forwarded again.
+func (b *Borrower) ForgetDenials() {
+	b.deniedUntil, b.paceEnd, b.probeUntil, b.quietUntil = 0, 0, 0, 0
+}

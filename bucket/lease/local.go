@@ -71,3 +71,6 @@ func (l *Lender) returnLocal(g *bucket.Group, now bucket.Instant) {
 		l.Request(g, now, localName, req, TTL, nil)
 	}
 }
+
+// ForgetDenials is Borrower.ForgetDenials for the owner's own callers.
+func (l *Lender) ForgetDenials() { l.local.ForgetDenials() }

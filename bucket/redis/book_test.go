@@ -33,7 +33,7 @@ func smallLimit(tag uint64) *rapid.Generator[bucket.Limit] {
 	})
 }
 
-// TestBookSameAsMemory plays random reservations, between takes, looks, refunds and chunks, through the script and through a Memory.
+// TestBookSameAsMemory plays random reservations, between takes, looks, refunds, resets and chunks, through the script and through a Memory.
 func TestBookSameAsMemory(t *testing.T) {
 	client := server(t)
 	script := rueidis.NewLuaScript(Script)
@@ -51,12 +51,14 @@ func TestBookSameAsMemory(t *testing.T) {
 			for i := range costs {
 				costs[i] = rapid.Int64Range(0, min(p.limits[i].Burst, 20)).Draw(t, "cost")
 			}
-			a := Ask{Do: rapid.SampledFrom([]Do{Take, Look, Refund, Book, Book, Book, Book, Book, Book}).Draw(t, "do"), Limits: p.limits, Costs: costs}
+			a := Ask{Do: rapid.SampledFrom([]Do{Take, Look, Refund, Book, Book, Book, Book, Book, Book, Reset}).Draw(t, "do"), Limits: p.limits, Costs: costs}
 			switch a.Do {
 			case Take:
 				if rapid.IntRange(0, 5).Draw(t, "chunk") == 0 {
 					a.Chunk = 3 * time.Second
 				}
+			case Reset:
+				a.Limits, a.Costs, a.Tag = nil, nil, rapid.Uint64Range(0, 2).Draw(t, "tag")
 			case Refund:
 				a.Ago = time.Duration(rapid.SampledFrom([]int{0, 1, 5}).Draw(t, "ago")) * time.Second
 			case Book:

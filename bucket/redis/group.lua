@@ -12,11 +12,12 @@
 --   r@       the headroom history, for refunds
 --   p@       the inactive limits
 --   d@       the limits whose draining the last attempt has ended
+--   z@       the limits that were reset: for each its tag, the instant of the reset, and until when that matters
 --   @CLIENT  the operations applied for a client
 --   b@, b@N, e@S, i@  reservations, described where their code begins
 --
 -- ARGV has:
---   1. The action: take, look, debit, give, refund or book.
+--   1. The action: take, look, debit, give, refund, book or reset.
 --   2. The instant, or 0 for the server's time. With an explicit instant, the key gets no expiry.
 --   3. The number of limits.
 --   4. For each limit its tag, algorithm and cost (-1: skipped, as in bucket.Skipping), and its parameters:
@@ -35,6 +36,7 @@
 --                state (1: held, 2: begun, 3: settled), hold time, how long it may be settled,
 --                1 if it was granted elsewhere and is charged unconditionally,
 --                one digit per limit (1: keep the booked cost), alias of the number or ""
+--        reset   the tag of a limit, or 0 for all; a reset has no limits, and uses the stored ones
 --
 -- The verb charge is a settlement that applies its limits, as a check does. A booking without limits
 -- uses the stored limits, and changes no costs.
@@ -45,6 +47,7 @@
 --
 -- The reply starts with a status and the instant:
 --    0, 1  denied, admitted; 2 is added if there is no room for the request ID
+--          for a reset: there was no usage, there was some
 --   -1     none of a calendar limit's windows contains the instant
 --   -2     the operation number of a take was already applied
 --   -3     the reservation is already settled, or the attempt was dropped
@@ -836,7 +839,7 @@ if n == 0 then
 	for i, e in ipairs(stored_limits()) do
 		limits[i], fields[i + 5], n = {tag = e.tag, cost = 0, keeps = true}, e.tag, i
 	end
-	if n == 0 then return {1, now} end
+	if n == 0 then return {action == "reset" and 0 or 1, now} end
 end
 local chunk, hold = 0, 0
 local client, op, op_floor, taken_at -- op is a string
@@ -863,8 +866,8 @@ elseif action == "book" then
 	if booking.alias == "" then booking.alias = nil else fields[n + 8] = "b@" .. booking.alias end
 	booking.is_check = booking.alias and booking.life == 0
 end
-local COUNT, INACTIVE, UNDO, IDS = #fields + 1, #fields + 2, #fields + 3, #fields + 4
-fields[COUNT], fields[INACTIVE], fields[UNDO], fields[IDS] = "n@", "p@", "d@", "i@"
+local COUNT, INACTIVE, UNDO, IDS, MARKS = #fields + 1, #fields + 2, #fields + 3, #fields + 4, #fields + 5
+fields[COUNT], fields[INACTIVE], fields[UNDO], fields[IDS], fields[MARKS] = "n@", "p@", "d@", "i@", "z@"
 local stored = redis.pcall("HMGET", KEYS[1], unpack(fields))
 if stored.err then -- the key has the wrong type, and might never expire
 	call("DEL", KEYS[1])
@@ -899,7 +902,8 @@ local duplicate = client and (tonumber(op) <= done or string.find(list, " " .. o
 if duplicate and action == "take" then return {-2, now} end
 -- Only checks apply their limits. Returns and debits may name obsolete limits, so they use the stored
 -- ones. A settlement without a reservation counts as a check, unless it has no limits.
-local checks = not (action == "debit" or action == "give" or booking and not booking.asks and not booking.charge and
+local checks = not (action == "debit" or action == "give" or action == "reset" or
+	booking and not booking.asks and not booking.charge and
 	(booking.verb ~= "settle" or stored[n + 6] or limits[1].keeps))
 -- Replaces a requested limit by the stored one.
 local function keep_stored(l, encoded)
@@ -1050,6 +1054,16 @@ if stored[4] and stored[4] ~= "" then
 	end
 end
 
+-- The unexpired marks of resets by tag, as in bucket.Inactive.Reset. What was charged before a reset is
+-- not refunded after it.
+local marks
+if stored[MARKS] or action == "reset" then
+	marks = {}
+	for tag, began, ends in gmatch(stored[MARKS] or "", "(%w+) (%d+) (%d+);") do
+		if tonumber(ends) > now then marks[tag] = {at = tonumber(began), ends = tonumber(ends)} end
+	end
+end
+
 -- Refunds the given cost of each limit, as charged at the instant taken. With only_active, inactive
 -- limits keep the charge.
 local function refund(taken, costs, only_active)
@@ -1061,6 +1075,7 @@ local function refund(taken, costs, only_active)
 	end
 	for i = 1, n do
 		local l, s = limits[i], states[i]
+		if marks and marks[l.tag] and taken < marks[l.tag].at then costs[i] = 0 end
 		if l.kind.refills then
 			refunder.refund(s, l, costs[i], outstanding, taken, seen, history and history[l.tag])
 		else
@@ -1238,7 +1253,7 @@ local function reservations()
 		local function refund_each(cost_of)
 			local active_costs, any = {}, false
 			for _, e in ipairs(entries) do
-				local cost = max(cost_of(e), 0)
+				local cost = marks and marks[e.tag] and taken < marks[e.tag].at and 0 or max(cost_of(e), 0)
 				if e.active then
 					active_costs[e.active], any = cost, any or cost > 0
 				elseif cost > 0 then
@@ -1523,6 +1538,35 @@ if action == "refund" or releases then
 	refund(releases and taken_at or now - taken_at, costs, not releases and taken_at > 0)
 end
 
+if marks and action == "give" then
+	for _, l in ipairs(limits) do
+		if marks[l.tag] and taken_at < marks[l.tag].at then l.cost = 0 end
+	end
+end
+
+-- A reset marks each limit for as long as its usage would have lasted, rounded up to a power of two seconds.
+local cleared = false
+if action == "reset" then
+	local selected = next_arg()
+	local function selects(tag, l, s)
+		if selected ~= "0" and tag ~= selected then return false end
+		if l.kind.used(s, l) > 0 then
+			local lasts, life = max(l.kind.time_to_full(s, l), marks[tag] and marks[tag].ends - now or 0), SECOND
+			while life < lasts and life < 2 ^ 25 * SECOND do life = life * 2 end
+			marks[tag], cleared = {at = now, ends = now + life}, true
+		end
+		return true
+	end
+	for i, l in ipairs(limits) do
+		if selects(l.tag, l, states[i]) then states[i] = l.kind.start(l) end
+	end
+	for i = inactive and #inactive.list or 0, 1, -1 do
+		local e = inactive.list[i]
+		if selects(e.tag, e.l, e.s) then table.remove(inactive.list, i) end
+	end
+	if cleared and selected == "0" then history = nil end
+end
+
 -- A hold or a booking ends the draining of a lowered bucket. If another key denies the request, the
 -- bucket drains again, as in bucket.Group.ResumeDraining. d@ has the attempt, its instant, and the tag
 -- and the stored text of each such limit before it.
@@ -1665,6 +1709,13 @@ if client then
 	if takes then list = list .. op .. " " end
 	updates[#updates + 1], updates[#updates + 2] = client, format("%.0f %.0f", now, done) .. list
 end
+if marks then
+	local pieces = {}
+	for tag, mark in pairs(marks) do
+		pieces[#pieces + 1], ttl = format("%s %.0f %.0f;", tag, mark.at, mark.ends), max(ttl, mark.ends - now)
+	end
+	updates[#updates + 1], updates[#updates + 2] = "z@", table.concat(pieces)
+end
 local booking_updates = {} -- written even if the limits are not
 if reserved then reserved.append(booking_updates) end
 local min_expiry = tonumber(stored[2] or "0")
@@ -1679,7 +1730,8 @@ if counted ~= count then updates[#updates + 1], updates[#updates + 2] = "n@", co
 -- Write only if something has changed. A group that needs no storage is deleted.
 if action == "take" and admits == 1 and spends or stored[1] and changed and checks or
 	action == "debit" and spends and not duplicate or
-	(action == "give" or action == "refund") and stored[1] or hold_expired or booked and (once or admits == 1) then
+	(action == "give" or action == "refund") and stored[1] or cleared or hold_expired or
+	booked and (once or admits == 1) then
 	if ttl == 0 then
 		call("DEL", KEYS[1])
 	else
@@ -1705,6 +1757,7 @@ if action == "take" and admits == 1 and spends or stored[1] and changed and chec
 elseif #booking_updates > 0 then
 	call("HSET", KEYS[1], unpack(booking_updates))
 end
+if action == "reset" then return {cleared and 1 or 0, now} end
 if gone then return {-3, now} end
 if booking and booking.aliased then return {-4, now} end
 if booking then

@@ -85,6 +85,10 @@ func (m *Memory) Ask(now bucket.Instant, a *Ask) (r Reply, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r.At = now
+	if a.Do == Reset {
+		r.Cleared = m.groups[a.Key()].reset(now, a.Tag)
+		return r, nil
+	}
 	if len(a.Limits) == 0 {
 		if a = m.withStoredLimits(a); a == nil {
 			r.Decision.Allowed = true
@@ -132,15 +136,8 @@ func (m *Memory) Ask(now bucket.Instant, a *Ask) (r Reply, err error) {
 	default:
 		r.Decision, r.Which = g.LookEach(now, slices.Max(a.Costs), a.Costs)
 	}
-	// Undo the refill, as the script does by not writing. Refunds depend on the time of the last
-	// charge.
 	if !changed {
-		for i := range g.States {
-			if g.refills(i) {
-				g.States[i] = before[i]
-			}
-		}
-		g.chunks = chunks
+		g.undoRefill(before, chunks)
 	}
 	return r, nil
 }
@@ -154,6 +151,34 @@ func (m *Memory) Forget(a *Ask, dryRun bool) (counted bool) {
 		delete(m.groups, a.Key())
 	}
 	return counted
+}
+
+// reset clears the usage of the limits with a tag, and reports whether they had any. g may be nil.
+func (g *groupState) reset(now bucket.Instant, tag uint64) (cleared bool) {
+	if g == nil {
+		return false
+	}
+	before, chunks := slices.Clone(g.States), slices.Clone(g.chunks)
+	refunded := g.prepare(now, &Ask{Do: Reset})
+	cleared = g.inactive.Reset(&g.Group, tag, now, func(int) int64 { return 0 })
+	switch {
+	case cleared && tag == bucket.AllLimits:
+		g.pasts = nil
+	case !cleared && !refunded:
+		g.undoRefill(before, chunks)
+	}
+	return cleared
+}
+
+// undoRefill restores the levels and chunks from before an operation that has changed nothing, as the
+// script does by not writing. Refunds depend on the time of the last charge.
+func (g *groupState) undoRefill(states []bucket.State, chunks []chunk) {
+	for i := range g.States {
+		if g.refills(i) {
+			g.States[i] = states[i]
+		}
+	}
+	g.chunks = chunks
 }
 
 // prepare expires reservations and refills the limits up to now. It skips the refill if a may
@@ -230,7 +255,7 @@ func (g *groupState) refund(now bucket.Instant, a *Ask) {
 
 // refundAll refunds costs that were charged at the instant taken, to active and inactive limits.
 func (g *groupState) refundAll(now, taken bucket.Instant, costs []int64) {
-	g.inactive.FollowRefund(g.Limits, costs, now, taken)
+	g.inactive.FollowRefund(g.Limits, g.inactive.Refundable(g.Limits, costs, now, taken), now, taken)
 	g.refundActive(now, taken, costs)
 }
 
@@ -241,7 +266,7 @@ func (g *groupState) refundActive(now, taken bucket.Instant, costs []int64) {
 	}
 	g.lastRefund = now
 	g.recordHeadroom(now)
-	for i, c := range costs {
+	for i, c := range g.inactive.Refundable(g.Limits, costs, now, taken) {
 		var past *bucket.Past
 		if g.pasts != nil {
 			past = g.pasts[i]
@@ -470,7 +495,7 @@ func (g *groupState) reduceChunk(now, ends bucket.Instant, cost int64) bool {
 
 // give returns unused tokens that were taken at a.Taken.
 func (g *groupState) give(now bucket.Instant, a *Ask) {
-	costs := g.costs(a)
+	costs := g.inactive.Refundable(g.Limits, g.costs(a), now, a.Taken)
 	g.inactive.FollowRefund(g.Limits, costs, now, a.Taken)
 	inChunk := a.Chunk >= time.Microsecond && g.reduceChunk(now, chunkEnd(a.Taken, a.Chunk), g.maxRefillingCost(costs))
 	for i, c := range costs {

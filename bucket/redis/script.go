@@ -41,6 +41,9 @@ const (
 	// Book applies Ask.Booking to a reservation. Bookings are idempotent and may arrive in any
 	// order.
 	Book Do = "book"
+	// Reset clears the usage of the stored limits that Ask.Tag selects, as bucket.Inactive.Reset does.
+	// Reservations and request IDs stay. Limits and Costs must be empty.
+	Reset Do = "reset"
 )
 
 // An Ask is a request for one operation on a group of limits.
@@ -85,6 +88,8 @@ type Ask struct {
 	// Booking is the reservation update of a Book. It follows the rules of package table, without
 	// in-flight slots. Costs are the amounts to reserve or, in a settlement, the amounts used.
 	Booking booking.Request
+	// Tag selects the limit of a Reset, or is bucket.AllLimits.
+	Tag uint64
 }
 
 func (a *Ask) isHold() bool { return a.Hold >= time.Microsecond }
@@ -155,6 +160,8 @@ func (a *Ask) appendArgs(args []string, unix, at int64) []string {
 			number(a.Hold.Microseconds()))
 	case Book:
 		args = a.appendBooking(args)
+	case Reset:
+		args = append(args, strconv.FormatUint(a.Tag, 36))
 	}
 	return args
 }
@@ -250,6 +257,8 @@ type Reply struct {
 	Forgotten bool
 	// Has is, for a repeated reservation, the amount already reserved of each limit.
 	Has booking.Amounts
+	// Cleared reports that a Reset found usage.
+	Cleared bool
 }
 
 // Read decodes the numbers that the script returned. The error is ErrOtherTime or ErrDone, or wraps
@@ -272,6 +281,9 @@ func (a *Ask) Read(reply []int64) (r Reply, err error) {
 		return r, nil
 	case reply[0] < 0:
 		return r, ErrOtherTime
+	case a.Do == Reset:
+		r.Cleared = reply[0] == 1
+		return r, nil
 	case a.Do == Debit || a.Do == Give: // the states are not needed, and may belong to other limits
 		return r, nil
 	case a.Do == Book && !a.isConditional():

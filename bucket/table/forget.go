@@ -14,11 +14,7 @@ func (t *Table) Counts(part int, id bucket.ID, now bucket.Instant) (counts bool,
 	if err := t.enter(p, now); err != nil {
 		return false, err
 	}
-	p.eachSlab(func(s *slab) {
-		if slot := s.find(id); slot != nil {
-			counts = counts || t.hasUsage(p, slot, now)
-		}
-	})
+	p.eachSlotOf(id, func(slot []uint64) { counts = counts || t.hasUsage(p, slot, now) })
 	return counts, nil
 }
 
@@ -34,11 +30,9 @@ func (t *Table) Forget(part int, id bucket.ID, now bucket.Instant) (counted bool
 	if err := t.enter(p, now); err != nil {
 		return false, err
 	}
-	p.eachSlab(func(s *slab) {
-		if slot := s.find(id); slot != nil {
-			counted = t.hasUsage(p, slot, now) || counted
-			t.resetSlot(p, slot, now)
-		}
+	p.eachSlotOf(id, func(slot []uint64) {
+		counted = t.hasUsage(p, slot, now) || counted
+		t.resetSlot(p, slot, now)
 	})
 	return counted, nil
 }
@@ -46,7 +40,7 @@ func (t *Table) Forget(part int, id bucket.ID, now bucket.Instant) (counted bool
 func (t *Table) hasUsage(p *partition, slot []uint64, now bucket.Instant) bool {
 	g := t.groupOf(slot)
 	t.refill(p, slot, g, now)
-	if p.outstanding(slot) > 0 || t.usesInactive(p, slot, now) {
+	if p.outstanding(slot) > 0 || t.usesInactive(p, slot, now) && !p.inactiveOf(slot).OnlyMarks() {
 		return true
 	}
 	var buf [MaxStates]bucket.State
@@ -59,15 +53,9 @@ func (t *Table) resetSlot(p *partition, slot []uint64, now bucket.Instant) {
 	g := t.groupOf(slot)
 	t.dropHistory(p, slot)
 	t.dropInactive(p, slot)
+	t.recallLeases(p, slot, now)
 	var buf, nextBuf [MaxStates]bucket.State
 	before := t.loadGroup(p, slot, g, &buf)
-	if isHot(slot[metaWord]) {
-		l := p.extras.lenders[lenderIndex(slot[metaWord])].Lender
-		l.TakeBack(&before, now)
-		if t.lending.Recall != nil && l.Out() > 0 {
-			t.lending.Recall(idOfSlot(slot), l.Holders())
-		}
-	}
 	none := slices.Repeat([]int{-1}, len(g.limits))
 	after := before.Rearranged(none, g.limits, nextBuf[:], now)
 	p.initAdded(&after, g, none, p.outstanding(slot), now)

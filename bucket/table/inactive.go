@@ -96,6 +96,9 @@ func (t *Table) tidyInactive(p *partition, slot []uint64, now bucket.Instant) *i
 // followInactive returns a function that applies to a slot's inactive limits any change of usage
 // between the two calls. The slot must not move in between.
 func (t *Table) followInactive(p *partition, slot []uint64, now bucket.Instant) (done func()) {
+	if in := p.inactiveOf(slot); in != nil && in.OnlyMarks() && !in.IsNew(now) {
+		return func() {}
+	}
 	usage := func() ([]bucket.Limit, []int64) {
 		g := t.groupOf(slot)
 		t.refill(p, slot, g, now)

@@ -2,6 +2,7 @@ package table
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/drossel-dev/drossel/bucket"
 )
@@ -59,8 +60,11 @@ func (t *Table) refund(
 		return d, which, nil
 	}
 	t.refill(p, slot, cur, now)
-	if in := t.tidyInactive(p, slot, now); in != nil && inactiveToo {
-		in.FollowRefund(g.limits, expandCosts(g, tokens, perLimit), now, taken)
+	if in := t.tidyInactive(p, slot, now); in != nil {
+		perLimit = in.Refundable(g.limits, expandCosts(g, tokens, perLimit), now, taken)
+		if tokens = slices.Max(perLimit); inactiveToo {
+			in.FollowRefund(g.limits, perLimit, now, taken)
+		}
 	}
 	hist := t.historyForRefund(p, slot, cur, now, taken)
 	s := t.loadGroup(p, slot, cur, &buf)

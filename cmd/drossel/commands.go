@@ -18,8 +18,8 @@ func addCommands(root *cobra.Command) {
 	addGroup(root, "Limit requests", checkCommand(), reserveCommand(), settleCommand(), cancelCommand())
 	addGroup(root, "Configure limits and access", policyCommand(), overrideCommand(), breakerCommand(), apiKeyCommand(),
 		tokenCommand())
-	addGroup(root, "Monitor and troubleshoot", topCommand(), whyCommand(), usageCommand(), doctorCommand(), auditCommand(),
-		leasesCommand(), meterCommand())
+	addGroup(root, "Monitor and troubleshoot", topCommand(), whyCommand(), usageCommand(), resetCommand(), doctorCommand(),
+		auditCommand(), leasesCommand(), meterCommand())
 	addGroup(root, "Manage the cluster", membersCommand(), ringCommand(), upgradeCommand(), secretCommand(), stateCommand(),
 		forgetKeyCommand())
 	addGroup(root, "Evaluate and migrate", replayCommand(), redisCommand(), differencesCommand())

@@ -165,7 +165,7 @@ func TestOnlyChangesOfferReason(t *testing.T) {
 	})
 	slices.Sort(offering)
 	want := "api-key import, api-key new, api-key rm, api-key set, breaker close, breaker open, forget-key, " +
-		"members rm, override import, override rm, override set, policy apply, policy rollback, policy withdraw, " +
+		"members rm, override import, override rm, override set, policy apply, policy rollback, policy withdraw, reset, " +
 		"token new, token rm, upgrade finalize"
 	if got := strings.Join(offering, ", "); got != want {
 		t.Errorf("--reason is offered by %s", got)

@@ -46,6 +46,7 @@ func tokenNewCommand() *cobra.Command {
 	var addr, role, rate string
 	var policies, networks []string
 	var lasts time.Duration
+	var reset bool
 	cmd := &cobra.Command{
 		Use:   "new NAME",
 		Short: "Create an access token, and print it once",
@@ -64,6 +65,9 @@ or none answered.`,
 			in := map[string]any{"name": args[0], "role": role, "policies": policies, "networks": networks}
 			if rate != "" {
 				in["rate"] = rate
+			}
+			if reset {
+				in["reset"] = true
 			}
 			if lasts != 0 {
 				in["lasts"] = lasts.String()
@@ -91,6 +95,7 @@ or none answered.`,
 	flags.StringVar(&role, "role", string(access.Check), "`ROLE` of the token: check, read, admin or tenant")
 	flags.StringSliceVar(&policies, "policies", nil,
 		"`NAMES` of the policies that the token may use; * is a wildcard (default: all)")
+	flags.BoolVar(&reset, "allow-reset", false, "let a token with the role check reset the keys of its policies")
 	flags.StringSliceVar(&networks, "from", nil,
 		"`NETWORKS` from which the token may be used, such as 10.0.0.0/8 or private (default: anywhere)")
 	flags.StringVar(&rate, "rate", "",
@@ -192,6 +197,9 @@ func printTokens(out io.Writer, list []access.Listed) error {
 		var networks []string
 		for _, n := range t.Networks {
 			networks = append(networks, n.String())
+		}
+		if t.Reset {
+			t.Role += "+reset"
 		}
 		ends := "-"
 		switch {

@@ -103,6 +103,9 @@ func printReason(out io.Writer, r *node.Reason) error {
 	if err == nil && r.UsedUp != nil {
 		err = printUsedUp(out, r.UsedUp)
 	}
+	if r.Reset != "" {
+		fmt.Fprintf(out, "\nto unblock this key now, by clearing its usage:\n  %s\n", r.Reset)
+	}
 	if r.Raise != "" {
 		fmt.Fprintf(out, "\nto double this limit and keep the others:\n  %s\n", raiseCommand(r))
 	}

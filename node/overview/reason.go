@@ -50,6 +50,8 @@ type Reason struct {
 	Course *Course      `json:"course,omitempty"`
 	Now    []LimitUsage `json:"now,omitempty"`
 	Raise  string       `json:"raise,omitempty"`
+	// Reset is a command that clears the key's usage of the limit. It is optional, and hidden from tenants.
+	Reset string `json:"reset,omitempty"`
 	// Missing lists the nodes that did not reply.
 	Missing []string `json:"missing,omitempty"`
 }
@@ -188,7 +190,7 @@ func (r *Reason) retryAdvice() string {
 
 // WithoutKeys returns a copy for shared screens, with the key, callers and routes redacted.
 func (r Reason) WithoutKeys() Reason {
-	if r.Route, r.Caller, r.Raise, r.Breaker = "", "", "", ""; r.Key != "" {
+	if r.Route, r.Caller, r.Raise, r.Reset, r.Breaker = "", "", "", "", ""; r.Key != "" {
 		r.Key = "The key"
 	}
 	if r.UsedUp != nil {

@@ -49,6 +49,7 @@ func TestCallsBetweenReleases(t *testing.T) {
 					t.Run("denials", p.denials)
 					t.Run("forget override", p.forgetOverride)
 					t.Run("forget counts", p.forgetCounts)
+					t.Run("reset", p.reset)
 					t.Run("breakers", p.breakers)
 					t.Run("tokens", p.tokens)
 					t.Run("reservations", p.reservations)
@@ -212,6 +213,15 @@ func (p mixedPair) forgetCounts(t *testing.T) {
 	p.caller.run(t, "forget-key", "small", key).wants(t, 0,
 		"removed: "+p.caller.wording("what was counted of", "the counters for")+" the key "+key)
 	p.peer.run(t, "check", "small", key).wants(t, 0, "7 of 8 left")
+}
+
+// reset covers an owner that is too old to reset a key.
+func (p mixedPair) reset(t *testing.T) {
+	if p.caller.name == "old" {
+		t.Skip("the released version has no such command")
+	}
+	p.caller.run(t, "reset", "small", p.key(t, "small", p.peer)).wants(t, 2, "old may own the key", "upgrade it")
+	p.caller.run(t, "token", "new", "app", "--allow-reset").wants(t, 1, "drossel upgrade finalize")
 }
 
 func (p mixedPair) breakers(t *testing.T) {

@@ -33,6 +33,9 @@ const (
 	refundIDs  feature = "refundIDs"
 	idFlood    feature = "idFlood" // the memory for IDs fills up
 
+	// Operator commands.
+	resets feature = "resets"
+
 	// Reservations.
 	reservations feature = "reservations"
 	extensions   feature = "extensions"
@@ -78,6 +81,7 @@ var allFeatures = []feature{
 	resize, reshape, addLimits, removeLimits, reorderLimits, renameLimits, renamePolicies, rollbacks, revisions,
 	tiers, tierWindows, tierLists, billingDays, fileOverrides, storedOverrides, storedTiers, storedFields, apiKeys,
 	bearerSpellings, backToBack, runningClock, joins, leaves, restarts, exports,
+	resets,
 }
 
 // requires lists the features that come with a feature.

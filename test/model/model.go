@@ -20,6 +20,7 @@ type Model struct {
 	earlier      []revision
 	stored       map[key]Layer          // overrides
 	gained       map[limitID]time.Time  // when an override last gave a key a limit, or another window of it
+	resets       map[limitID]time.Time  // when usage was last cleared
 	usage        map[limitID][]*counter // the one that was checked last comes first
 	admitted     map[requestID]admission
 	reservations []*Reservation
@@ -91,7 +92,7 @@ func New(now time.Time, c Config) *Model {
 	return &Model{
 		Tick: time.Nanosecond, Choose: func() bool { return true }, Bill: map[Item]int64{},
 		now: now, config: c, stored: map[key]Layer{}, gained: map[limitID]time.Time{},
-		usage: map[limitID][]*counter{}, admitted: map[requestID]admission{},
+		usage: map[limitID][]*counter{}, admitted: map[requestID]admission{}, resets: map[limitID]time.Time{},
 	}
 }
 
@@ -199,7 +200,7 @@ func (m *Model) Refund(r Request, ago, uptime time.Duration) Answer {
 			for _, c := range m.usage[d.id] {
 				c.refund(d.cost, at)
 			}
-		} else if !slices.ContainsFunc(configs, lacked) && !m.gained[d.id].After(at) {
+		} else if !slices.ContainsFunc(configs, lacked) && !m.gained[d.id].After(at) && !m.wasReset(d.id, at) {
 			d.refund(d.cost, at)
 		}
 	}

@@ -47,6 +47,7 @@ type limiter interface {
 	Extend(context.Context, string, map[string]int64) (policy.Reservation, error)
 	Settle(context.Context, string, map[string]int64) (policy.Settlement, error)
 	Cancel(context.Context, string) error
+	Reset(context.Context, policy.ResetRequest) (policy.ResetResult, error)
 	SetPolicies(*policy.Set, policy.Source) error
 	Leave(context.Context) error
 	Close() error

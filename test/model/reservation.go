@@ -156,7 +156,9 @@ func (m *Model) Settle(r *Reservation, requests, tokens int64) Answer {
 func (m *Model) release(h *holding, amount int64) {
 	for i := len(h.charges) - 1; i >= 0 && amount > 0; i-- {
 		part := min(amount, h.charges[i].amount)
-		m.refundReserved(h.id, h.windows, part, h.charges[i].at)
+		if !m.wasReset(h.id, h.charges[i].at) {
+			m.refundReserved(h.id, h.windows, part, h.charges[i].at)
+		}
 		h.charges[i].amount, h.total, amount = h.charges[i].amount-part, h.total-part, amount-part
 	}
 }

@@ -96,8 +96,16 @@ func (g *Guard) Hook(d Door) door.Authenticate {
 		if needed == public {
 			return ctx, nil
 		}
+		audited := needed == Admin // admin calls may make changes
+		if audited && g.grantsReset(c) {
+			needed = Check
+		}
 		if d.Serves != nil && !d.Serves(needed) {
-			return nil, fmt.Errorf("%w: this address does not serve this call: use %s", door.ErrForbidden, d.Elsewhere)
+			err := fmt.Errorf("%w: this address does not serve this call: use %s", door.ErrForbidden, d.Elsewhere)
+			if needed == Admin && isReset(c.Method) {
+				err = fmt.Errorf("%w; here, %s", err, resetAdvice)
+			}
+			return nil, err
 		}
 		e, err := g.authorize(&d, c, needed)
 		if err == nil && e == nil && d.Anonymous != nil && !isGateway(c.Method) {
@@ -106,10 +114,11 @@ func (g *Guard) Hook(d Door) door.Authenticate {
 		if err == nil && e != nil {
 			ctx = context.WithValue(ctx, tokenKey{}, e)
 		}
-		if err == nil && needed == Admin { // admin calls may make changes, which are audited
-			return WithWho(ctx, identify(c, e)), nil
+		if err == nil && audited {
+			ctx = WithWho(ctx, identify(c, e))
 		}
-		if err == nil && (e == nil || e.Policies == nil && e.limit == nil) { // no restrictions for Limiter to enforce
+		// Return unless there are restrictions for Limiter to enforce.
+		if err == nil && (e == nil || needed == Admin || e.Policies == nil && e.limit == nil) {
 			return ctx, nil
 		}
 		if err != nil {
@@ -256,6 +265,9 @@ func (g *Guard) lookup(book *Book, text string) (*entry, error) {
 
 // permits returns an error unless the token's role and networks allow this call.
 func (e *entry) permits(c *door.Caller, needed Role) error {
+	if e.Role == Check && needed == Admin && isReset(c.Method) {
+		return fmt.Errorf("%w: access token %q may not reset keys: %s", door.ErrForbidden, e.Name, resetAdvice)
+	}
 	if !e.Role.includes(needed) && (e.Role != Tenant || !slices.Contains(tenantCalls, c.Method)) {
 		return fmt.Errorf("%w: this call requires the role %s, but access token %q has the role %s",
 			door.ErrForbidden, needed, e.Name, e.Role)

@@ -71,6 +71,8 @@ var roles = map[string]Role{
 	"/v1/breakers/open":                 Admin,
 	"/v1/breakers/close":                Admin,
 	"/v1/upgrade/finalize":              Admin,
+	resetPath:                           Admin, // or see Token.Reset
+	resetMethod:                         Admin,
 	"/v1/keys/forget":                   Admin,
 	"/v1/policies/apply":                Admin,
 	"/v1/policies/rollback":             Admin,

@@ -47,6 +47,8 @@ type Token struct {
 	// Policies lists the policies that the token may use, with * as a wildcard. It applies only to
 	// the role Check. Default: all.
 	Policies []string `json:"policies,omitempty"`
+	// Reset permits a token with the role Check to reset the keys of its policies.
+	Reset bool `json:"reset,omitempty"`
 	// Networks lists the networks that callers may connect from. Only the connection's remote
 	// address is checked, never a header. Default: any.
 	Networks []netip.Prefix `json:"networks,omitempty"`
@@ -79,6 +81,10 @@ func (t *Token) Validate() error {
 		errorf("role is %.40q, want check, read, admin or tenant", t.Role)
 	} else if len(t.Policies) > 0 && t.Role != Check {
 		errorf("policies: only a token with the role check can be limited to policies, but the role is %s", t.Role)
+	}
+	if t.Reset && t.Role != Check {
+		errorf("reset: only a token with the role check can be allowed to reset keys, but the role is %.40s; "+
+			"the role admin always may", t.Role)
 	}
 	if len(t.Policies) > maxEntries ||
 		slices.ContainsFunc(t.Policies, func(p string) bool { return p == "" || len(p) > maxName }) {

@@ -23,6 +23,7 @@ type endpoint struct {
 	conn         *grpc.ClientConn
 	checks       drosselv1.RateLimiterClient
 	reservations drosselv1.ReservationsClient
+	resets       drosselv1.ResetterClient
 	pool         connPool
 
 	// The fields below are guarded by Client.mu.
@@ -112,6 +113,7 @@ func (c *Client) addEndpoint(addr, name string) error {
 	e := &endpoint{
 		addr: addr, name: name, conn: conn,
 		checks: drosselv1.NewRateLimiterClient(conn), reservations: drosselv1.NewReservationsClient(conn),
+		resets: drosselv1.NewResetterClient(conn),
 	}
 	e.readyBy = time.Now().Add(c.cfg.Deadline)
 	e.pool.conns = []*pooledConn{{conn: conn}}

@@ -91,6 +91,8 @@ type Config struct {
 	// ForgetKey erases the stored data of a customer, for POST /v1/keys/forget, and returns a
 	// report of what it erased.
 	ForgetKey func(ctx context.Context, k KeyToForget) (any, error)
+	// Resetter backs /v1/reset.
+	Resetter door.Resetter
 	// Tokens backs /v1/tokens, the access tokens.
 	Tokens Tokens
 	// Breakers backs /v1/breakers and the routes below it.
@@ -214,6 +216,9 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routeMux) {
 	}
 	if cfg.ForgetKey != nil {
 		route(http.MethodPost, "/v1/keys/forget", s.forgetKey(cfg.ForgetKey))
+	}
+	if cfg.Resetter != nil {
+		route(http.MethodPost, "/v1/reset", s.reset(cfg.Resetter))
 	}
 	if cfg.Breakers != nil {
 		s.breakers(route, cfg.Breakers)

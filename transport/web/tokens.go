@@ -30,7 +30,7 @@ const maxTokenBytes = 64 << 10
 type tokenBody struct {
 	name, role, rate, lasts *string
 	policies, networks      []json.RawMessage
-	force                   *bool
+	force, reset            *bool
 }
 
 var (
@@ -39,6 +39,7 @@ var (
 		"role":  func(p parser, at string, t *tokenBody) (err error) { t.role, err = p.text(at); return },
 		"rate":  func(p parser, at string, t *tokenBody) (err error) { t.rate, err = p.text(at); return },
 		"lasts": func(p parser, at string, t *tokenBody) (err error) { t.lasts, err = p.text(at); return },
+		"reset": func(p parser, at string, t *tokenBody) (err error) { t.reset, err = p.boolean(at); return },
 		"policies": func(p parser, at string, t *tokenBody) (err error) {
 			t.policies, err = p.array(at, MaxBatch)
 			return
@@ -84,7 +85,7 @@ func (s *server) tokens(mux *routeMux, t Tokens) {
 
 // token converts the body to the access token that it requests.
 func (in *tokenBody) token(now time.Time) (t access.Token, err error) {
-	t = access.Token{Name: value(in.name), Role: access.Role(value(in.role)), Rate: value(in.rate)}
+	t = access.Token{Name: value(in.name), Role: access.Role(value(in.role)), Rate: value(in.rate), Reset: value(in.reset)}
 	if t.Policies, err = stringList("policies", in.policies); err != nil {
 		return t, err
 	}

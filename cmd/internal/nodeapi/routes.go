@@ -17,6 +17,7 @@ import (
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/metrics"
 	"github.com/drossel-dev/drossel/node/page"
+	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/web"
 )
 
@@ -44,6 +45,7 @@ func Routes(n *node.Node, hasOwnToken bool) (web.Config, *prometheus.Registry) {
 		OpenAPI:    http.HandlerFunc(openapi.Serve),
 		Page:       page.Handler(n),
 		APIKeys:    n,
+		Resetter:   access.Resetter(n, n),
 		Breakers:   breakerAPI{n},
 		Upgrade:    upgradeAPI{n},
 		Tokens:     tokenAPI{n, hasOwnToken},

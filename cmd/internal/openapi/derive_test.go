@@ -25,7 +25,8 @@ var responseTypes = []any{
 	access.Listed{}, doctor.Report{}, node.Applied{}, node.AuditPage{}, node.BreakerStatus{}, node.ForgottenKeys{},
 	node.KeyUsage{}, node.LeasesStatus{}, node.MemberStatus{}, node.PartitionStatus{}, node.Reason{},
 	node.RingStatus{}, node.TokenChange{}, node.UpgradeStatus{}, nodeapi.PolicyResponse{}, nodeapi.TokenResponse{},
-	overview.Overview{}, policy.APIKey{}, policy.Decision{}, policy.Explained{}, server.Differences{},
+	overview.Overview{}, policy.APIKey{}, policy.Decision{}, policy.Explained{}, policy.ResetResult{},
+	server.Differences{},
 }
 
 // schemas is the content of schemas.yaml.

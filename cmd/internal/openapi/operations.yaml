@@ -372,6 +372,17 @@ operations:
         schema: {type: string, minLength: 1}
     returns: DenialReason
     errors: [400, 404]
+  POST /v1/reset:
+    id: reset
+    tag: Customers
+    summary: Reset a key
+    description: >-
+      Clears the usage of a key and any ban, on all nodes. Overrides and the bill stay. An access token with the role
+      `check` may call it for its policies if it was created with `reset`.
+    parameters: [*reason]
+    body: ResetRequest
+    returns: ResetResult
+    errors: [400, 404, 413, 415]
   POST /v1/keys/forget:
     id: forgetKey
     tag: Customers

@@ -365,6 +365,20 @@ written:
     required: [results]
     properties:
       results: {type: array, description: *inOrder, items: {oneOf: [{$ref: ~KeyResult}, {$ref: ~ErrorResponse}]}}
+  ResetRequest:
+    type: object
+    description: A key to reset, named as in a check. Give at most one of `key`, `key_base64` and `parts`.
+    additionalProperties: false
+    required: [policy]
+    examples: [{policy: api, key: ann}]
+    properties:
+      policy: {type: string, description: Policies that are decided with this one keep their usage.}
+      key: {type: string, description: The key of a policy with one key attribute.}
+      key_base64: {type: string, contentEncoding: base64, description: A key that is not valid UTF-8.}
+      parts: {$ref: ~KeyParts}
+      attributes: {$ref: ~Attributes}
+      name: {type: string, description: The name of one limit. By default all limits are reset.}
+      inline: {type: boolean, description: "The key's checks carry an inline limit, so the policy need not exist."}
   ForgetKeyRequest:
     type: object
     description: Selects one key by `policy` and `parts`, or all keys of a customer by `attribute` and `value`.
@@ -402,6 +416,7 @@ written:
         items: {type: string}
         maxItems: 20
         description: The networks from which the token is valid, such as `10.0.0.0/8`. The default is all.
+      reset: {type: boolean, description: Lets a token with the role `check` reset the keys of its policies.}
       rate: {type: string, description: A cluster-wide limit on the token's checks., examples: [1000/s]}
       lasts: {$ref: ~DurationInput, description: The token's lifetime. By default it does not expire.}
   RevokeRequest:
@@ -524,6 +539,7 @@ derived:
       role: "`check`, `read`, `admin` or `tenant`."
       policies: The policies that it may use. Absent means all.
       networks: The networks from which it is valid. Absent means all.
+      reset: It may reset the keys of its policies.
       rate: The cluster-wide limit on its checks.
       ends: When it expires.
       made: When it was created.
@@ -599,6 +615,10 @@ derived:
     fields:
       hash: The SHA-256 of the key in hex.
       addresses: The networks from which it is valid. Absent means all.
+  policy.ResetResult:
+    about: The result of a reset.
+    fields:
+      cleared: The key had usage. If false, the reset changed nothing.
   admin.ForgottenKeys:
     about: What was erased, or would be in a dry run.
     fields:
@@ -632,6 +652,7 @@ derived:
       breaker: *breaker
       shared: The limit is shared with other tenants, so its details are omitted.
       now: The current usage of the key's limits.
+      reset: A command that clears the usage of this key.
       raise: A command that doubles the limit for this key.
       missing: The nodes that did not reply.
   overview.Level: {name: LimitState, about: The state of the limit at the time of the denial.}

@@ -64,6 +64,7 @@ func (o *Options) setUpGRPC(ls *listeners, n *node.Node) {
 		api.RegisterReservations(ls.grpc, reservationsWithPolicies{r, n}, o.node.Logger)
 	}
 	api.RegisterLimits(ls.grpc, n, o.node.Logger)
+	api.RegisterResetter(ls.grpc, access.Resetter(n, n), o.node.Logger)
 	if lim := ls.limiter(door.Envoy, n); lim != nil {
 		envoy.Register(ls.envoyOld.wrap(ls.grpc), lim, envoy.Options{Headers: ls.envoyStyles, Logger: o.node.Logger})
 	}
@@ -71,10 +72,11 @@ func (o *Options) setUpGRPC(ls *listeners, n *node.Node) {
 	api.RegisterReflection(ls.grpc)
 }
 
-// setUpAdminGRPC creates the gRPC server for --admin, which manages per-key overrides.
+// setUpAdminGRPC creates the gRPC server for --admin, which manages per-key overrides and resets keys.
 func (o *Options) setUpAdminGRPC(ls *listeners, n *node.Node) {
 	ls.adminGRPC = o.newGRPCServer(o.access.adminHook(ls.adminAddr))
 	api.RegisterLimits(ls.adminGRPC, n, o.node.Logger)
+	api.RegisterResetter(ls.adminGRPC, access.Resetter(n, n), o.node.Logger)
 	ls.health = append(ls.health, api.RegisterHealth(ls.adminGRPC))
 	api.RegisterReflection(ls.adminGRPC)
 }

@@ -3,14 +3,13 @@ package admin
 import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/internal/audit"
 	"github.com/drossel-dev/drossel/node/internal/breakers"
-	"github.com/drossel-dev/drossel/node/internal/central"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/keylimits"
 	"github.com/drossel-dev/drossel/node/internal/policysync"
 	"github.com/drossel-dev/drossel/node/internal/queues"
+	"github.com/drossel-dev/drossel/node/internal/reset"
 	"github.com/drossel-dev/drossel/node/internal/rules"
 	"github.com/drossel-dev/drossel/node/internal/tokensync"
 	"github.com/drossel-dev/drossel/node/ownership"
@@ -26,15 +25,12 @@ type Config struct {
 	KeyLimits  *keylimits.Limits // stores per-key overrides and API keys
 	Queues     *queues.Server
 	Partitions Partitions
-	Owned      *table.Table     // the buckets of the keys that this node owns
-	Central    *central.Central // the limits that Redis decides
+	Resetter   *reset.Resetter
 
 	// Ready returns nil while callers should send checks to this node.
 	Ready func() error
 	// APIKeyID returns the ID under which an API key is stored.
 	APIKeyID func(policy.KeyHash) bucket.ID
-	// DropFallback drops what this node has counted for a bucket while its owner was unreachable.
-	DropFallback func(partition int, id bucket.ID, now bucket.Instant)
 	// ForgetDenials removes a key from this node's denial records.
 	ForgetDenials func(policyName string, parts []string)
 }
@@ -45,10 +41,6 @@ type Partitions interface {
 	Waits() (ownership.Wait, string)
 	// Step calls do with the ownership state machine locked, and then acts on its output.
 	Step(do func(now bucket.Instant, m *ownership.Machine))
-	// ScheduleRewrite schedules a rewrite of the persisted buckets, which drops those that were erased.
-	ScheduleRewrite()
-	// NoteReset keeps the erased usage of a bucket from being merged in again.
-	NoteReset(partition int, id bucket.ID)
 	// Abandon stops waiting for the state of a node, and reports whether an unlisted one was waited for.
 	Abandon(node string, listed bool) bool
 }
@@ -63,6 +55,7 @@ type Commands struct {
 	APIKeys   *APIKeys
 	Overrides *Overrides
 	Eraser    *Eraser
+	Resets    *Resets
 }
 
 // New returns the commands of a node, and registers their calls and goroutines with cl.
@@ -75,6 +68,7 @@ func New(cl *cluster.Cluster, cfg Config) *Commands {
 		Policies:  &Policies{cl: cl, log: cfg.Audit, syncer: cfg.Policies},
 		Members:   newMembers(cl, cfg.Audit, cfg.Partitions),
 		APIKeys:   &APIKeys{log: cfg.Audit, rules: cfg.Rules, store: cfg.KeyLimits, idOf: cfg.APIKeyID},
+		Resets:    &Resets{log: cfg.Audit, resetter: cfg.Resetter},
 		Overrides: &Overrides{cl: cl, log: cfg.Audit, rules: cfg.Rules, store: cfg.KeyLimits},
 	}
 	c.Eraser = newEraser(cl, cfg, c.Overrides, c.APIKeys)

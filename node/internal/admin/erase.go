@@ -9,7 +9,9 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/audit"
+	"github.com/drossel-dev/drossel/node/internal/central"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/reset"
 	"github.com/drossel-dev/drossel/node/internal/rules"
 	"github.com/drossel-dev/drossel/transport"
 	"github.com/drossel-dev/drossel/transport/access"
@@ -57,21 +59,21 @@ func (k *ForgottenKey) fail(err error) {
 //
 // Nodes store a customer's name with their overrides, with their API keys, and in the audit log. In
 // memory they also hold frequently checked keys and denial records; the keys of leases expire seconds
-// after the last request. Everything else is stored under a hash of the key: see countEraser.
+// after the last request. Everything else is stored under a hash of the key: see package reset.
 type Eraser struct {
 	cl            *cluster.Cluster
 	log           *audit.Log
 	rules         *rules.Active
 	overrides     *Overrides
 	apiKeys       *APIKeys
-	counts        *countEraser
+	counts        *reset.Resetter
 	forgetDenials func(policyName string, parts []string)
 }
 
 func newEraser(cl *cluster.Cluster, cfg Config, overrides *Overrides, apiKeys *APIKeys) *Eraser {
 	e := &Eraser{
 		cl: cl, log: cfg.Audit, rules: cfg.Rules, overrides: overrides, apiKeys: apiKeys,
-		counts: newCountEraser(cl, cfg), forgetDenials: cfg.ForgetDenials,
+		counts: cfg.Resetter, forgetDenials: cfg.ForgetDenials,
 	}
 	forgetKey.Handle(&cl.Mux, e.serveForgetKey)
 	return e
@@ -99,7 +101,7 @@ func (e *Eraser) Erase(ctx context.Context, q KeyToForget) (f ForgottenKeys, err
 		for _, req := range found.alternatives {
 			f.Keys = append(f.Keys, ForgottenKey{Policy: req.Policy, Parts: []string{found.displayValue}})
 		}
-		e.counts.erase(ctx, found.requests(), &f, q.DryRun)
+		e.eraseCounts(ctx, found.requests(), &f, q.DryRun)
 	}
 	f.Records, f.Missing = e.eraseRecords(ctx, q)
 
@@ -153,6 +155,19 @@ func (e *Eraser) eraseOverrides(
 		erased = append(erased, k)
 	}
 	return erased, unknownPolicy, nil
+}
+
+// eraseCounts erases the usage of keys. It reports the results in f.Keys, which is in the same order.
+func (e *Eraser) eraseCounts(ctx context.Context, keys []policy.Request, f *ForgottenKeys, dryRun bool) {
+	results := e.counts.Erase(ctx, keys, dryRun)
+	for i, r := range results {
+		if f.Keys[i].Counted = r.Counted; r.Err != nil {
+			f.Keys[i].fail(r.Err)
+		}
+	}
+	if slices.ContainsFunc(results, func(r reset.Erased) bool { return r.StaysInRedis }) {
+		f.Stays = append(f.Stays, central.ErrCannotForget.Error())
+	}
 }
 
 // revokeAPIKeys revokes the API keys of a user or tenant, which also removes the name from the store.

@@ -61,6 +61,10 @@ func (t *Tokens) Create(ctx context.Context, token access.Token, force bool) (te
 	if err := t.cl.Accepts(ctx); err != nil {
 		return "", c, err
 	}
+	if token.Reset && !t.cl.Finalized(cluster.ExactAccounting) {
+		return "", c, fmt.Errorf("%w: older versions reject all calls of a token that may reset keys: "+
+			"upgrade all nodes, and run drossel upgrade finalize first", ErrTokenInUse)
+	}
 	token.Made, token.Node = time.Now().UTC().Truncate(time.Millisecond), t.cl.Name
 	text = access.NewText()
 	r, err := access.NewRecord(text, token)
@@ -133,6 +137,9 @@ func (t *Tokens) change(
 			continue
 		}
 		r := audit.Record{Action: action, Name: token.Name, Outcome: outcome, Detail: detail}
+		if token.Reset {
+			token.Role += "+reset"
+		}
 		if summary := "role " + string(token.Role) + ", id " + token.ID; action == audit.TokenNew {
 			r.After = summary
 		} else {

@@ -74,10 +74,10 @@ func (l *Log) Add(who access.Who, records ...Record) {
 	l.persist(r.kind(), records)
 }
 
-// loggable returns text, or "" for changes of overrides and API keys: there may be thousands, and
+// loggable returns text, or "" for changes that concern a single key: there may be thousands, and
 // the reason may name a customer.
 func (r *Record) loggable(text string) string {
-	if r.kind() == kindLimits {
+	if r.kind() != kindOther {
 		return ""
 	}
 	return text
@@ -177,7 +177,18 @@ func (l *Log) Import(records []Record) {
 func (l *Log) Forget(match func(*Record) bool, dryRun bool) (found int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	records := l.memory[kindLimits]
+	for _, kind := range []string{kindLimits, kindResets} {
+		n, err := l.forget(kind, match, dryRun)
+		if found += n; err != nil {
+			return found, err
+		}
+	}
+	return found, nil
+}
+
+// forget is Forget for one kind of record. The caller holds mu.
+func (l *Log) forget(kind string, match func(*Record) bool, dryRun bool) (found int, err error) {
+	records := l.memory[kind]
 	for i := range records {
 		if len(records[i].Key) == 0 || !match(&records[i]) {
 			continue
@@ -190,7 +201,7 @@ func (l *Log) Forget(match func(*Record) bool, dryRun bool) (found int, err erro
 		return found, nil
 	}
 	for after := (time.Time{}); ; {
-		batch, err := l.cfg.Store.Audit(kindLimits, after, MaxRead)
+		batch, err := l.cfg.Store.Audit(kind, after, MaxRead)
 		if err != nil || len(batch) == 0 {
 			return found, err
 		}
@@ -202,7 +213,7 @@ func (l *Log) Forget(match func(*Record) bool, dryRun bool) (found int, err erro
 		for i := range batch {
 			batch[i].forget()
 		}
-		if err := l.cfg.Store.ReplaceAudit(kindLimits, batch); err != nil {
+		if err := l.cfg.Store.ReplaceAudit(kind, batch); err != nil {
 			return found, err
 		}
 	}

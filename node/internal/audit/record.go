@@ -32,7 +32,7 @@ type Record struct {
 	Name string `json:"name,omitempty"`
 	// Policies names the policies that were added, changed or deleted.
 	Policies []string `json:"policies,omitempty"`
-	// Key has the parts of the key whose override was changed. A secret part is "...".
+	// Key has the parts of the key that was reset, or whose override was changed. A secret part is "...".
 	Key []string `json:"key,omitempty"`
 	// Forgotten is set if Key and Reason were erased with the customer's data.
 	Forgotten bool `json:"forgotten,omitempty"`
@@ -57,6 +57,7 @@ const (
 	APIKeySet      = "api_key.set" // an API key was assigned to a user
 	APIKeyRevoke   = "api_key.revoke"
 	KeyForget      = "key.forget"    // a customer's data was erased
+	KeyReset       = "key.reset"     // the usage of a key was cleared
 	MemberForget   = "member.forget" // a permanently lost member was removed
 	SecretAdd      = "secret.add"    // a node also accepts a new cluster secret
 	SecretUse      = "secret.use"    // the node uses the new secret
@@ -80,10 +81,11 @@ const (
 
 const (
 	kindLimits = "limits"
+	kindResets = "resets" // applications may make many, which must not evict other records
 	kindOther  = "other"
 )
 
-var kinds = []string{kindOther, kindLimits}
+var kinds = []string{kindOther, kindLimits, kindResets}
 
 // forget erases the key, and the texts that may mention it.
 func (r *Record) forget() { r.Key, r.Reason, r.Detail, r.Forgotten = nil, "", "", true }
@@ -92,6 +94,9 @@ func (r *Record) forget() { r.Key, r.Reason, r.Detail, r.Forgotten = nil, "", ""
 func (r *Record) kind() string {
 	if strings.HasPrefix(r.Action, "limits.") || strings.HasPrefix(r.Action, "api_key.") {
 		return kindLimits
+	}
+	if r.Action == KeyReset {
+		return kindResets
 	}
 	return kindOther
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/redis"
@@ -51,15 +52,45 @@ func (c *Central) ForgetStored(ctx context.Context, l *Limits, id bucket.ID, dry
 	return counted, nil
 }
 
-// Forget discards this node's state of a group: its cached denial, prefetched tokens and uncharged
-// usage. Open charges keep their numbers, so that the store applies nothing twice, but their costs
-// become zero.
-func (c *Central) Forget(id bucket.ID) {
+// ResetStored clears the usage of a key's limits with a tag, which may be bucket.AllLimits, in all shards.
+// It reports whether they had any.
+func (c *Central) ResetStored(ctx context.Context, l *Limits, id bucket.ID, tag uint64) (cleared bool, err error) {
+	if l.strictness.Approximate { // each limit has its own counters, and there are no refunds
+		selected := slices.DeleteFunc(slices.Clone(l.all), func(l bucket.Limit) bool {
+			return tag != bucket.AllLimits && l.Tag != tag
+		})
+		if len(selected) == 0 {
+			return false, nil
+		}
+		return c.ForgetStored(ctx, NewLimits(l.policy, selected, l.strictness), id, false)
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	for _, shard := range l.Shards(id) {
+		a, err := c.store.Ask(ctx, &redis.Ask{Do: redis.Reset, Policy: l.policy, ID: shard, Tag: tag})
+		if err != nil {
+			return cleared, fmt.Errorf("policy %s: %w", l.policy, err)
+		}
+		cleared = cleared || a.Cleared
+	}
+	return cleared, nil
+}
+
+// DropDenial discards the cached denial of a group.
+func (c *Central) DropDenial(id bucket.ID) { c.denials.drop(id) }
+
+// Forget discards this node's state of a group: its cached denial, its prefetched tokens, and the
+// uncharged usage of the limits with a tag, which may be bucket.AllLimits. Open charges keep their
+// numbers, so that the store applies nothing twice, but their costs become zero.
+func (c *Central) Forget(id bucket.ID, tag uint64) {
 	c.denials.drop(id)
 
 	prefetched := c.prefetched.Shard(id)
 	prefetched.Lock()
 	if t := prefetched.ByID[id]; t != nil {
+		if tag != bucket.AllLimits { // the other limits get them back
+			c.returnTokens(t)
+		}
 		t.left = 0
 	}
 	prefetched.Unlock()
@@ -71,10 +102,10 @@ func (c *Central) Forget(id bucket.ID) {
 	if u == nil {
 		return
 	}
-	zero := make([]int64, len(u.sum)) // replace the slices, because a request in flight may be reading them
-	u.sum = make([]int64, len(u.sum))
-	u.sent.costs = zero
+	// Replace the slices, because a request in flight may be reading them.
+	u.sum = bucket.AfterReset(u.shardLimits, u.sum, tag)
+	u.sent.costs = bucket.AfterReset(u.shardLimits, u.sent.costs, tag)
 	for i := range u.unanswered {
-		u.unanswered[i].costs = zero
+		u.unanswered[i].costs = bucket.AfterReset(u.shardLimits, u.unanswered[i].costs, tag)
 	}
 }

@@ -2,6 +2,7 @@ package debts
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -102,17 +103,20 @@ func (l *Ledger) Add(partition int, id bucket.ID, g *table.Group, tokens int64, 
 	}
 }
 
-// Forgive drops the debts of a bucket. A bill in flight keeps its sequence number and its buckets, and
-// charges nothing for this one.
-func (l *Ledger) Forgive(partition int, id bucket.ID) {
+// Forgive drops the debts of a bucket's limits with a tag, which may be bucket.AllLimits. A bill in flight
+// keeps its sequence number and its buckets, and charges nothing for these limits.
+func (l *Ledger) Forgive(partition int, id bucket.ID, tag uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	a := l.byPartition[partition]
 	if a == nil {
 		return
 	}
-	for d := range a.pending {
-		if d.id == id {
+	for d, tokens := range a.pending {
+		if d.id != id {
+			continue
+		}
+		if a.pending[d] = bucket.AfterReset(d.group.Limits(), tokens, tag); slices.Max(a.pending[d]) == 0 {
 			delete(a.pending, d)
 			d.group.Release()
 			l.open.Add(-1)
@@ -120,7 +124,7 @@ func (l *Ledger) Forgive(partition int, id bucket.ID) {
 	}
 	for i := range a.bill {
 		if d := &a.bill[i]; d.id == id {
-			d.tokens = make([]int64, len(d.tokens)) // the old slice may be being sent
+			d.tokens = bucket.AfterReset(d.group.Limits(), d.tokens, tag) // the old slice may be being sent
 		}
 	}
 }

@@ -89,7 +89,7 @@ func TestForgive(t *testing.T) {
 	l.Add(3, bob, g, 5, nil)
 	want("1 map[1:5 2:5]")
 	l.Add(3, ann, g, 7, nil)
-	l.Forgive(3, ann)
+	l.Forgive(3, ann, bucket.AllLimits)
 	want("1 map[1:0 2:5]")
 	l.confirm(3, 1)
 	if want("0 map[]"); l.Stats().Open != 0 {

@@ -136,7 +136,7 @@ func (s *spellings) erase(ctx context.Context, pl *rules.Plan, id bucket.ID, use
 			return s.refund(ctx, pl, id, used, 0)
 		}
 		_, err := s.e.Central.ForgetStored(ctx, pl.Central, id, false)
-		s.e.Central.Forget(id)
+		s.e.Central.Forget(id, bucket.AllLimits)
 		return err
 	}
 	if owner := cl.View().Link(cl.PartitionOf(id)); owner != nil {

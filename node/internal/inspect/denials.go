@@ -159,7 +159,7 @@ func (ds *Denials) Latest(ctx context.Context, name string) (id policy.DenialID,
 	return slices.MaxFunc(slices.Collect(maps.Values(found)), byTime).Decision.Denial, nil
 }
 
-// describeKey sets r.Now and r.Raise, if the record has everything that selects the key's bucket.
+// describeKey sets r.Now, r.Raise and r.Reset, if the record has everything that selects the key's bucket.
 func (ds *Denials) describeKey(ctx context.Context, r *overview.Reason, d *denials.Denial) {
 	p, err := ds.cfg.Rules.Load().Policies.Policy(d.Policy)
 	if err != nil || d.Request.Parts == nil {
@@ -168,13 +168,28 @@ func (ds *Denials) describeKey(ctx context.Context, r *overview.Reason, d *denia
 	req := policy.Request{
 		Policy: d.Policy, Parts: d.Request.Parts, Attributes: map[string]string{policy.TierAttribute: d.Request.Tier},
 	}
-	if id, err := apikeys.BucketID(ds.cl, p, &req); err != nil || id != d.Key || p.For(&req).StartsByRequest() {
+	if id, err := apikeys.BucketID(ds.cl, p, &req); err != nil || id != d.Key {
+		return
+	}
+	if r.Reset = resetCommand(p, d); p.For(&req).StartsByRequest() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 	defer cancel()
 	usage, _ := ds.cfg.Usage.Of(ctx, req) // the Reason is useful without it
 	r.Now, r.Raise = usage.Limits, raiseCommand(p, d)
+}
+
+// resetCommand returns the command that clears the usage behind a denial, or "" if that would not help.
+func resetCommand(p *policy.Policy, d *denials.Denial) string {
+	if d.Decision.Never || d.Decision.Degraded || d.Name == "" || strings.HasPrefix(d.Name, "-") {
+		return ""
+	}
+	command := "drossel reset"
+	if len(p.Limits) > 1 {
+		command = overview.Command(command+" --name", d.Name)
+	}
+	return overview.Command(command, append([]string{d.Policy}, d.Request.Parts...)...)
 }
 
 func reasonOf(record *denials.Denial) overview.Reason {

@@ -209,6 +209,17 @@ func (c *Cache) ReturnOld(uses func(*table.Group) bool) {
 	}
 }
 
+// Release returns the lease of a key that is being reset, and ends its deny lease.
+func (c *Cache) Release(id bucket.ID) {
+	s := c.entries.Shard(id)
+	s.Lock()
+	defer s.Unlock()
+	if e := s.ByID[id]; e != nil {
+		e.ForgetDenials()
+		e.scheduleReturn(c)
+	}
+}
+
 // dropLocked removes an entry. Its remaining tokens are lost.
 func (c *Cache) dropLocked(s *shardmap.Shard[*entry], e *entry) {
 	delete(s.ByID, e.ID)

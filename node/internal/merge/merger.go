@@ -103,7 +103,7 @@ var errFixed = errors.New("this node's members never change, so it merges nothin
 func New(cfg Config) *Merger {
 	m := &Merger{
 		cfg: cfg, due: make(clock.Wake, 1), parts: make([]partition, len(cfg.Owned.Ledgers)),
-		abandoned: make(map[string]time.Time), resets: resets{at: make(map[bucket.ID]time.Time)},
+		abandoned: make(map[string]time.Time), resets: resets{at: make(map[resetKey]time.Time)},
 		outbox: outbox{queues: make(map[int][]correctRequest)},
 	}
 	getRemainsCall.Handle(cfg.Mux, m.serveRemains)

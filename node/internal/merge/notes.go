@@ -27,12 +27,13 @@ type note struct {
 type noteKind byte
 
 const (
-	noteRepeat    noteKind = iota // the numbered operation may have been applied before the takeover too
-	noteBill                      // the same of one key of a debtor's bill
-	noteShortfall                 // a refund found less usage than it returns
-	noteReset                     // the key was reset; number is 1 once the bases have no usage of it
-	noteCell                      // the counter of the key whose index is number was deleted or set
-	notePrefix                    // the counters were deleted whose ID.Hi, masked by number, is that of the note
+	noteRepeat     noteKind = iota // the numbered operation may have been applied before the takeover too
+	noteBill                       // the same of one key of a debtor's bill
+	noteShortfall                  // a refund found less usage than it returns
+	noteReset                      // the key was reset; number is 1 once the bases have no usage of it
+	noteCell                       // the counter of the key whose index is number was deleted or set
+	notePrefix                     // the counters were deleted whose ID.Hi, masked by number, is that of the note
+	noteResetLimit                 // the key's limit whose tag is number was reset
 )
 
 func (n *note) append(b []byte) []byte {
@@ -77,6 +78,8 @@ func (f *fork) filter(corrections []table.Correction, bills Bills) {
 				switch {
 				case n.kind == noteReset, n.kind == noteCell && k.Cells == nil:
 					return true
+				case n.kind == noteResetLimit:
+					copy(k.Costs, bucket.AfterReset(c.Limits, k.Costs, n.number))
 				case n.kind == noteCell:
 					k.Cells.Before[n.number&1], k.Cells.After[n.number&1] = cell.Cell{}, cell.Cell{}
 				default:
@@ -177,16 +180,21 @@ func (m *Merger) NoteBill(part int, debtor string, number uint64, charged []tabl
 	}
 }
 
-// NoteReset records that the usage of a key is reset, so that no merge brings it back. All nodes are told.
-func (m *Merger) NoteReset(part int, id bucket.ID) {
+// NoteReset records that the usage of a key's limits with a tag is reset, so that no merge brings it back.
+// The tag may be bucket.AllLimits. All nodes are told.
+func (m *Merger) NoteReset(part int, id bucket.ID, tag uint64) {
 	if m.machine == nil {
 		return
 	}
 	m.cfg.Lock.Lock()
 	defer m.cfg.Lock.Unlock()
-	m.note(part, note{kind: noteReset, Repeat: table.Repeat{ID: id}})
-	m.parts[part].unerased = true
-	m.resets.add(id)
+	if tag == bucket.AllLimits {
+		m.note(part, note{kind: noteReset, Repeat: table.Repeat{ID: id}})
+		m.parts[part].unerased = true
+	} else {
+		m.note(part, note{kind: noteResetLimit, number: tag, Repeat: table.Repeat{ID: id}})
+	}
+	m.resets.add(id, tag)
 	m.due.Send()
 }
 

@@ -41,20 +41,41 @@ type outbox struct {
 
 // resets says when keys were last reset.
 type resets struct {
-	at    map[bucket.ID]time.Time
+	at    map[resetKey]time.Time
 	swept time.Time
 }
 
-func (r *resets) add(id bucket.ID) {
+type resetKey struct {
+	id  bucket.ID
+	tag uint64 // of one limit, or bucket.AllLimits
+}
+
+func (r *resets) add(id bucket.ID, tag uint64) {
 	if len(r.at) < maxResets {
-		r.at[id] = time.Now()
+		r.at[resetKey{id, tag}] = time.Now()
 	}
+}
+
+// filter returns the keys of c without the usage that was reset after a takeover.
+func (r *resets) filter(c *table.Correction, takeover time.Time) (keys []table.KeyCorrection) {
+	for _, k := range c.Keys {
+		if r.at[resetKey{k.ID, bucket.AllLimits}].After(takeover) {
+			continue
+		}
+		for _, l := range c.Limits {
+			if r.at[resetKey{k.ID, l.Tag}].After(takeover) {
+				k.Costs = bucket.AfterReset(c.Limits, k.Costs, l.Tag)
+			}
+		}
+		keys = append(keys, k)
+	}
+	return keys
 }
 
 func (r *resets) sweep(now, oldest time.Time) {
 	if now.Sub(r.swept) > time.Minute {
 		r.swept = now
-		maps.DeleteFunc(r.at, func(_ bucket.ID, at time.Time) bool { return at.Before(oldest) })
+		maps.DeleteFunc(r.at, func(_ resetKey, at time.Time) bool { return at.Before(oldest) })
 	}
 }
 
@@ -158,7 +179,7 @@ func (m *Merger) serveCorrect(from transport.Hello, r correctRequest) (bool, err
 	if !m.cfg.Owned.Ledgers[r.Partition].Bills.Apply(debtor, r.Seq) {
 		return true, nil
 	}
-	c.Keys = slices.DeleteFunc(slices.Clone(c.Keys), func(k table.KeyCorrection) bool { return m.resets.at[k.ID].After(takeover) })
+	c.Keys = m.resets.filter(&c, takeover)
 	if err := m.cfg.Owned.Correct(r.Partition, c, m.cfg.Now()); err != nil {
 		m.cfg.Logger.Warn("usage from before a takeover could not be merged; if the table is full, raise TableBytes (--table-bytes)",
 			"partition", r.Partition, "error", err)

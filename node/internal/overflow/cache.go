@@ -98,12 +98,16 @@ func (c *Cache) Refund(id bucket.ID, now bucket.Instant, each []int64) {
 	}
 }
 
-// Forget drops a key.
-func (c *Cache) Forget(id bucket.ID) {
+// Forget clears the usage of a key's limits with a tag. With bucket.AllLimits, it drops the key.
+func (c *Cache) Forget(id bucket.ID, tag uint64, now bucket.Instant) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e := c.byID[id]; e != nil {
+	switch e := c.byID[id]; {
+	case e == nil:
+	case tag == bucket.AllLimits:
 		c.remove(e)
+	default:
+		new(bucket.Inactive).Reset(&e.buckets, tag, now, func(int) int64 { return 0 })
 	}
 }
 

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/internal/merge"
 )
@@ -26,9 +25,6 @@ func (m *Manager) newMerger() *merge.Merger {
 
 // Merger returns the component that merges usage that takeovers have missed.
 func (m *Manager) Merger() *merge.Merger { return m.merger }
-
-// NoteReset records that a key was reset, so that a later merge does not restore its usage.
-func (m *Manager) NoteReset(part int, id bucket.ID) { m.merger.NoteReset(part, id) }
 
 // Abandon stops all partitions from waiting for the state of a node, because an operator has
 // declared it gone. If listed is set, the node was still a member, and the other nodes are notified

@@ -89,3 +89,28 @@ func (s *Sampler) Learn(id bucket.ID, now time.Duration, unpaid int64, d *policy
 		t.unpaid += unpaid
 	}
 }
+
+// ForgetSamples makes the next check of a key that was reset a decided one. With unpaid, it also drops the
+// cost that has not been charged yet. r may be nil.
+func (r *Rule) ForgetSamples(id bucket.ID, unpaid bool) {
+	if r == nil {
+		return
+	}
+	for _, plans := range r.plans {
+		if p := plans.Enforced; p != nil && p.Sampler != nil {
+			p.Sampler.forget(id, unpaid)
+		}
+	}
+}
+
+func (s *Sampler) forget(id bucket.ID, unpaid bool) {
+	t := s.slot(id)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.id != id {
+		return
+	}
+	if t.known = false; unpaid {
+		t.unpaid = 0
+	}
+}

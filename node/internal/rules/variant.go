@@ -120,3 +120,6 @@ func (p *Plan) forms() []*Plan {
 	}
 	return all
 }
+
+// TagOf returns the tag of the rule's limit with a name.
+func (r *Rule) TagOf(limit string) uint64 { return tagOf(r.Policy.Name, limit) }

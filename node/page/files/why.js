@@ -40,6 +40,7 @@ export function why({overview: o, detail: r}) {
         {},
         r.course && denialChart(r),
         section('Message for the customer', '', copyable(r.for_customer, 'p')),
+        r.reset && section('Or reset the usage', 'overrides and the bill stay', copyable(r.reset)),
         r.raise && section('Or double the limit', 'for this key and this limit only', copyable(r.raise)),
       ),
       h(

@@ -1,0 +1,126 @@
+package table
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/drossel-dev/drossel/bucket"
+)
+
+// A Reset selects the usage that Table.Reset clears.
+type Reset struct {
+	// Tag selects one limit, or is bucket.AllLimits.
+	Tag uint64
+	// Force resets a key even if it has outstanding tokens, which then continue to count.
+	Force bool
+	// Limits, if not nil, are those of the key's policy. They are needed only after a takeover, when a
+	// key without a slot may start empty.
+	Limits *Group
+}
+
+// ErrOutstanding is returned by Reset for a key with leased or held tokens. Some of them may be spent
+// already, and would count as usage after the reset. Its leases have been recalled, so try again soon.
+var ErrOutstanding = errors.New("the key has outstanding tokens")
+
+// Reset clears the usage of a key in all windows, and reports whether it had any. The error is
+// ErrClosed, ErrFull or ErrOutstanding.
+//
+// The key keeps its override, request IDs and reservations. What was charged before the reset is not
+// refunded afterwards: see bucket.Inactive.Reset.
+func (t *Table) Reset(part int, id bucket.ID, r Reset, now bucket.Instant) (cleared bool, err error) {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := t.enter(p, now); err != nil {
+		return false, err
+	}
+	if err := t.ensureSlotAfterLoss(p, id, r.Limits, now); err != nil {
+		return false, err
+	}
+	outstanding := false
+	p.eachSlotOf(id, func(slot []uint64) { outstanding = t.recallLeases(p, slot, now) || outstanding })
+	if outstanding && !r.Force {
+		return false, ErrOutstanding
+	}
+	p.eachSlotOf(id, func(slot []uint64) { cleared = t.clearUsage(p, slot, r.Tag, now) || cleared })
+	if cleared {
+		p.bookings().backdate(id, now)
+	}
+	return cleared, nil
+}
+
+// eachSlotOf calls do for the slots of a key. It has several only if its limits are untagged.
+func (p *partition) eachSlotOf(id bucket.ID, do func(slot []uint64)) {
+	p.eachSlab(func(s *slab) {
+		if slot := s.find(id); slot != nil {
+			do(slot)
+		}
+	})
+}
+
+// ensureSlotAfterLoss gives a key a slot if it would start empty without one. g may be nil.
+func (t *Table) ensureSlotAfterLoss(p *partition, id bucket.ID, g *Group, now bucket.Instant) error {
+	if g == nil || !g.startsEmpty || !p.loss.known {
+		return nil
+	}
+	if _, slot := p.locate(id, g); slot != nil {
+		return nil
+	}
+	if p.checkOverride(id, g) != nil {
+		g = t.limits.withOverride(g, NameOf(p.entryText(id)))
+		defer g.Release()
+	}
+	_, err := t.freshSlot(p, id, g, now)
+	return err
+}
+
+// recallLeases returns the owner's own lease and recalls the others. It reports whether tokens remain
+// outstanding.
+func (t *Table) recallLeases(p *partition, slot []uint64, now bucket.Instant) bool {
+	g := t.groupOf(slot)
+	t.refill(p, slot, g, now)
+	if isHot(slot[metaWord]) {
+		var buf [MaxStates]bucket.State
+		h := t.loadHot(p, slot, g, &buf)
+		h.lender.TakeBack(&h.Group, now)
+		h.lender.ForgetDenials()
+		p.storeHot(slot, &h)
+		if t.lending.Recall != nil && h.lender.Out() > 0 {
+			t.lending.Recall(idOfSlot(slot), h.lender.Holders())
+		}
+	}
+	return p.outstanding(slot) > 0
+}
+
+// clearUsage resets the limits of a slot that have the tag. The slot must be refilled.
+func (t *Table) clearUsage(p *partition, slot []uint64, tag uint64, now bucket.Instant) (cleared bool) {
+	var buf [MaxStates]bucket.State
+	s := t.loadGroup(p, slot, t.groupOf(slot), &buf)
+	in := cmp.Or(p.inactiveOf(slot), new(inactive))
+	cleared = in.Reset(&s, tag, now, func(i int) int64 { return p.outstandingOf(slot, i) })
+	storeStates(slot, s.States)
+	t.storeInactive(p, slot, in)
+	if tag == bucket.AllLimits { // other limits still need their history
+		t.dropHistory(p, slot)
+	}
+	p.touch(slot)
+	return cleared
+}
+
+// backdate makes the reservations of a key precede a reset at now, even if the clock has not advanced
+// since they were made. bs may be nil.
+func (bs *bookings) backdate(id bucket.ID, now bucket.Instant) {
+	if bs == nil {
+		return
+	}
+	for number, b := range bs.open {
+		if b.id != id {
+			continue
+		}
+		b.taken = min(b.taken, now-1)
+		for i := range b.raises {
+			b.raises[i].at = min(b.raises[i].at, now-1)
+		}
+		bs.markChanged(number) // so that replicas date it and the reset alike
+	}
+}

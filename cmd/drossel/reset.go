@@ -1,0 +1,64 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+func resetCommand() *cobra.Command {
+	var addr, name string
+	var attributes []string
+	var inline bool
+	cmd := &cobra.Command{
+		Use:   "reset POLICY [KEY...]",
+		Short: "Clear the usage of a key, to unblock a customer",
+		Long: `Clears the usage of a key and any ban, on all nodes and in Redis. Give one KEY argument
+for each key attribute, or name the key with --attr. Overrides, running requests, the
+audit log and the bill stay, and so does the key's usage under other policies.
+
+Exit codes: 0 the usage was cleared, 1 the key had none or the input is invalid,
+2 some usage may remain.`,
+		Example: `  drossel reset api acme --reason "ticket 4711"
+  drossel reset api acme --name daily
+  drossel reset login --attr ip=192.0.2.7`,
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			byName, err := attributesOf(attributes)
+			if err != nil {
+				return err
+			}
+			in := map[string]any{"policy": args[0], "attributes": byName, "name": name, "inline": inline}
+			if len(args) > 1 {
+				in["parts"] = args[1:]
+			}
+			var res policy.ResetResult
+			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/reset", in, &res); err != nil {
+				return err
+			}
+			switch out := cmd.OutOrStdout(); {
+			case wantsJSON(cmd):
+				err = json.NewEncoder(out).Encode(res)
+			case res.Cleared && name != "":
+				say(out, "reset: the key's usage of limit %s of policy %s\n", name, args[0])
+			case res.Cleared:
+				say(out, "reset: the key's usage of policy %s\n", args[0])
+			}
+			if err == nil && !res.Cleared {
+				err = errors.New("nothing was reset, because the key has no usage there: check its spelling, " +
+					"or run drossel why --latest KEY to see which policy denies it")
+			}
+			return err
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&name, "name", "", "reset only the `LIMIT` with this name (default: all)")
+	flags.StringArrayVar(&attributes, "attr", nil, "request attribute, as `NAME=VALUE`; may be repeated")
+	flags.BoolVar(&inline, "inline", false, "the key's checks carry their own limit, so POLICY need not exist")
+	addChangeFlags(cmd, &addr)
+	return cmd
+}

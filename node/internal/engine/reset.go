@@ -1,0 +1,14 @@
+package engine
+
+import (
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
+)
+
+// ResetFallback drops the usage that this node's fallback has counted for a bucket's limits with a tag,
+// which may be bucket.AllLimits.
+func (e *Engine) ResetFallback(part int, id bucket.ID, tag uint64, now bucket.Instant) {
+	e.Debts.Forgive(part, id, tag)
+	e.overflow.Forget(id, tag, now)
+	_, _ = e.shares.Reset(part, id, table.Reset{Tag: tag, Force: true}, now) // its partitions are never closed
+}

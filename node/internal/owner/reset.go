@@ -1,0 +1,31 @@
+package owner
+
+import (
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
+)
+
+// Reset clears the usage of a bucket, and reports whether it had any. Call it on all nodes: see NoteReset.
+// The error is that of table.Table.Reset, or table.ErrClosed if this node does not own the bucket.
+func (o *Owner) Reset(part int, id bucket.ID, r table.Reset, now bucket.Instant) (cleared bool, err error) {
+	if o.NoteReset(part, id, r.Tag); !o.cl.MayDecide(part, now) {
+		return false, table.ErrClosed
+	}
+	defer o.Queues.Freed(id)
+	return o.Table.Reset(part, id, r, now)
+}
+
+// NoteReset keeps a later merge from restoring the usage of a bucket's limits with a tag. Any node may
+// own the bucket by then.
+func (o *Owner) NoteReset(part int, id bucket.ID, tag uint64) {
+	if o.merger != nil {
+		o.merger.NoteReset(part, id, tag)
+	}
+}
+
+// ScheduleRewrite schedules a rewrite of the persisted buckets, which drops those that were erased.
+func (o *Owner) ScheduleRewrite() {
+	if o.partitions != nil {
+		o.partitions.ScheduleRewrite()
+	}
+}

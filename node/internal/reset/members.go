@@ -1,0 +1,104 @@
+package reset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+)
+
+// ownerTimeout bounds the wait for unreachable owners, for all keys of a command together.
+const ownerTimeout = 4 * time.Second
+
+// A reply has one element for each of the request's IDs. Its field names are fixed, because released
+// nodes send it.
+type reply struct {
+	Done    []bool // this node owns the bucket and has cleared it
+	Counted []bool // the bucket had usage
+	// Outstanding is set if this node owns one of the buckets, and waits for its leases.
+	Outstanding bool `json:",omitempty"`
+}
+
+func newReply(n int) reply { return reply{Done: make([]bool, n), Counted: make([]bool, n)} }
+
+// A round asks all members to clear some buckets.
+type round func(ids []bucket.ID) (replies map[string]reply, errs map[string]error)
+
+// An outcome says what the owners of some buckets have done.
+type outcome struct {
+	counted map[bucket.ID]bool
+	pending []bucket.ID // no owner has confirmed these
+	cause   error       // why not
+}
+
+// untilConfirmed repeats a round for the IDs that no owner has confirmed, until budget is spent. It
+// returns the remaining budget; a round that completes the request is not charged.
+func (r *Resetter) untilConfirmed(
+	ctx context.Context, ids []bucket.ID, budget time.Duration, ask round,
+) (o outcome, left time.Duration) {
+	o = outcome{counted: make(map[bucket.ID]bool), pending: ids}
+	for deadline := r.cl.Elapsed() + budget; ; {
+		changed := r.cl.Changed()
+		replies, errs := ask(o.pending)
+		if o.merge(replies); len(o.pending) == 0 {
+			return o, budget
+		}
+		budget = deadline - r.cl.Elapsed()
+		if id := olderMember(errs); id != "" && !anyOutstanding(replies) {
+			o.cause = &olderOwnerError{id}
+			return o, budget
+		}
+		if budget <= 0 || r.cl.AwaitChange(ctx, changed, deadline) != nil {
+			o.cause = fmt.Errorf("%w: the key has no owner, or its owner is unreachable: try again", policy.ErrUnavailable)
+			return o, budget
+		}
+	}
+}
+
+// merge applies the replies to a round for o.pending. It ignores malformed ones.
+func (o *outcome) merge(replies map[string]reply) {
+	ids := o.pending
+	o.pending = nil
+	for i, id := range ids {
+		confirmed := false
+		for _, r := range replies {
+			if len(r.Done) == len(ids) && len(r.Counted) == len(ids) && r.Done[i] {
+				if confirmed = true; r.Counted[i] {
+					o.counted[id] = true
+				}
+			}
+		}
+		if !confirmed {
+			o.pending = append(o.pending, id)
+		}
+	}
+}
+
+func anyOutstanding(replies map[string]reply) bool {
+	for _, r := range replies {
+		if r.Outstanding {
+			return true
+		}
+	}
+	return false
+}
+
+// olderMember returns a member whose version lacks the call, or "".
+func olderMember(errs map[string]error) string {
+	for id, err := range errs {
+		if errors.Is(err, cluster.ErrUnknownCall) {
+			return id
+		}
+	}
+	return ""
+}
+
+type olderOwnerError struct{ member string }
+
+func (e *olderOwnerError) Error() string {
+	return e.member + " may own the key, but runs an older version that cannot erase counts: upgrade it"
+}

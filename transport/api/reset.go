@@ -1,0 +1,161 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/api/drosselv1"
+	"github.com/drossel-dev/drossel/transport/door"
+)
+
+// RegisterResetter registers the Resetter service for r on s. log is as for Register.
+func RegisterResetter(s grpc.ServiceRegistrar, r door.Resetter, log *slog.Logger) {
+	if log == nil {
+		log = slog.New(slog.DiscardHandler)
+	}
+	drosselv1.RegisterResetterServer(s, &resetServer{resetter: r, common: server{log: log}})
+}
+
+type resetServer struct {
+	drosselv1.UnimplementedResetterServer
+	resetter door.Resetter
+	common   server // converts and logs errors
+}
+
+// Reset implements drosselv1.ResetterServer.
+func (s *resetServer) Reset(ctx context.Context, in *drosselv1.ResetRequest) (*drosselv1.ResetResponse, error) {
+	req, err := requestFromProto(&drosselv1.CheckRequest{
+		Policy: in.GetPolicy(), Key: in.GetKey(), Parts: in.GetParts(), Attributes: in.GetAttributes(),
+	})
+	if err != nil {
+		return nil, s.common.status(ctx, err)
+	}
+	res, err := s.resetter.Reset(ctx, policy.ResetRequest{
+		Policy: req.Policy, Parts: req.Parts, Attributes: req.Attributes, Name: in.GetName(), Inline: in.GetInline(),
+	})
+	if err != nil {
+		return nil, s.common.status(ctx, err)
+	}
+	return &drosselv1.ResetResponse{Cleared: res.Cleared}, nil
+}
+
+const (
+	// resetTimeout exceeds the time for which a node waits for an unreachable owner.
+	resetTimeout = 10 * time.Second
+	// resetAttempts is how many nodes are asked, if they are unavailable or too old.
+	resetAttempts = 3
+)
+
+// Reset clears the usage of a key, like a node's Reset, and this client's own leases and cached denials of
+// it. Other clients repeat a denial for up to a second. The access token needs the role admin or the
+// permission to reset.
+//
+// The Fallback does not apply. The error wraps policy.ErrInvalid, policy.ErrUnknownPolicy,
+// door.ErrUnauthenticated or door.ErrForbidden if nothing was done. It wraps policy.ErrUnavailable if some
+// usage may remain.
+func (c *Client) Reset(ctx context.Context, req policy.ResetRequest) (policy.ResetResult, error) {
+	check := req.Request()
+	key, err := requestToProto(&check)
+	if err == nil && !utf8.ValidString(req.Name) {
+		err = fmt.Errorf("%w: Name is not UTF-8", policy.ErrInvalid)
+	}
+	if err != nil {
+		return policy.ResetResult{}, err
+	}
+	c.endLeasesOf(&check) // first, so that what they have spent is reported and then cleared
+	defer c.endLeasesOf(&check)
+	out, err := c.sendReset(ctx, &drosselv1.ResetRequest{
+		Policy: key.Policy, Key: key.Key, Parts: key.Parts, Attributes: key.Attributes, Name: req.Name, Inline: req.Inline,
+	})
+	switch {
+	case err == nil:
+		return policy.ResetResult{Cleared: out.GetCleared()}, nil
+	case ctx.Err() != nil:
+		err = ctx.Err()
+	case c.ctx.Err() != nil:
+		err = errClosed
+	default:
+		err = resetError(status.Convert(err))
+	}
+	c.counts.errors.Add(1)
+	return policy.ResetResult{}, err
+}
+
+// sendReset asks one node at a time. It does not hedge, because a second reset would clear later usage.
+func (c *Client) sendReset(ctx context.Context, in *drosselv1.ResetRequest) (out *drosselv1.ResetResponse, err error) {
+	ctx, cancel := context.WithTimeout(ctx, resetTimeout)
+	defer cancel()
+	defer context.AfterFunc(c.ctx, cancel)()
+	tries := &attempts{map[*endpoint]int{}, map[*endpoint]bool{}, map[*endpoint]bool{}, nil}
+	err = errors.New("no node is connected")
+	for asked, delay := 0, minRetryDelay; asked < resetAttempts && ctx.Err() == nil; {
+		done := make(chan *endpoint, 1)
+		if c.startAttempt(tries, func(e *endpoint) {
+			out, err = e.resets.Reset(ctx, in)
+			c.endAttempt(e, nil, false) // a reset may fail or be slow at a node that answers checks
+			done <- e
+		}) {
+			delete(tries.inFlight, <-done)
+			if code := status.Code(err); code != codes.Unavailable && code != codes.Unimplemented {
+				break
+			}
+			asked++
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(delay):
+			delay = min(2*delay, maxRetryDelay)
+		}
+	}
+	return out, err
+}
+
+func resetError(s *status.Status) error {
+	switch s.Code() {
+	case codes.InvalidArgument, codes.NotFound, codes.Unavailable:
+		return errorFromStatus(s.Code(), s.Message())
+	case codes.Unauthenticated:
+		return policy.ErrorFromText(door.ErrUnauthenticated, s.Message())
+	case codes.PermissionDenied:
+		return policy.ErrorFromText(door.ErrForbidden, s.Message())
+	case codes.Unimplemented:
+		return fmt.Errorf("%w: the node runs an older version that cannot reset keys: upgrade it", policy.ErrUnavailable)
+	}
+	return fmt.Errorf("%w: the reset was not confirmed: %s", policy.ErrUnavailable, s.Message())
+}
+
+// endLeasesOf ends the lease entries that may be about the key of req. Only nodes know how a policy builds
+// its key, so that is every entry that has a value in common with req.
+func (c *Client) endLeasesOf(req *policy.Request) {
+	if c.leases.count.Load() == 0 {
+		return
+	}
+	values := keyValues(req)
+	for _, found := range c.leases.byHash.Range {
+		entry := found.(*leaseEntry)
+		shares := slices.ContainsFunc(keyValues(&entry.check), func(v string) bool { return slices.Contains(values, v) })
+		if shares || len(values) == 0 && (entry.check.Policy == req.Policy || entry.check.Policy == "") {
+			entry.end() // the next tick returns its tokens
+		}
+	}
+}
+
+// keyValues returns the values from which a policy may build the key of req.
+func keyValues(req *policy.Request) []string {
+	values := slices.AppendSeq(slices.Clone(req.Parts), maps.Values(req.Attributes))
+	if req.Key != "" {
+		values = append(values, req.Key)
+	}
+	return values
+}
