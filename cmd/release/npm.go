@@ -22,8 +22,11 @@ func (r *release) npmPackage(ctx context.Context) error {
 		return err
 	}
 	for _, args := range [][]string{
-		{"ci", "--include=dev", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund"},
-		{"run", "build", "--", "--noCheck"}, // the tests check the types
+		// Install only the compiler, in the version of the lock file. The tests check the types.
+		{"pkg", "delete", "devDependencies"},
+		{"pkg", "set", "devDependencies.typescript=*", "devDependencies.@types/node=*"},
+		{"install", "--include=dev", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund"},
+		{"run", "build", "--", "--noCheck"},
 		{"pkg", "set", "version=" + r.version},
 		{"pkg", "delete", "scripts", "devDependencies"},
 	} {

@@ -3,8 +3,11 @@ package e2e
 import (
 	"bufio"
 	"cmp"
+	"encoding/pem"
 	"io"
+	"log"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -65,6 +68,22 @@ func TestNodeClient(t *testing.T) {
 			c.runMiddlewareCases(t, d, framework)
 		}
 		c.runClientCases(t, d)
+	})
+	t.Run("TLS", func(t *testing.T) {
+		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			io.WriteString(w, `{"allowed": true}`)
+		}))
+		server.Config.ErrorLog = log.New(io.Discard, "", 0)
+		server.StartTLS()
+		defer server.Close()
+		ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+		d := startDriver(t, nodeTool(t, dir, "node", "test/driver.js"))
+		for trusted, tls := range map[bool]object{true: {"ca": string(ca)}, false: {}} {
+			d(t, object{"op": "new", "urls": server.URL, "timeout": 30, "fail_closed": true, "tls": tls})
+			if got := d(t, object{"op": "check"}); got["allowed"] != trusted {
+				t.Errorf("certificate trusted: %v, got %v", trusted, got)
+			}
+		}
 	})
 	t.Run("fetch", func(t *testing.T) { // the transport of edge runtimes
 		t.Parallel()

@@ -1,4 +1,4 @@
-import type { Request, RequestHandler, Response } from "express";
+import type { NextFunction, Request, Response } from "express";
 
 import type { Drossel } from "./client.js";
 import type { Decision } from "./decision.js";
@@ -11,8 +11,11 @@ export interface ExpressOptions extends LimitOptions<Request> {
   onDeny?: (request: Request, response: Response, decision: Decision) => unknown;
 }
 
+/** Unlike with a RequestHandler, the other handlers of a route keep the types of its parameters. */
+export type Middleware = <Params>(request: Request<Params>, response: Response, next: NextFunction) => void;
+
 /** Returns a middleware for Express. Mistakes in the configuration go to the app's error handler. */
-export function limit(drossel: Drossel, options: ExpressOptions = {}): RequestHandler {
+export function limit(drossel: Drossel, options: ExpressOptions = {}): Middleware {
   const decide = guard(drossel, options);
 
   /** Reports whether the request is admitted, and otherwise responds to it. */
@@ -46,6 +49,7 @@ export function limit(drossel: Drossel, options: ExpressOptions = {}): RequestHa
 
   // Express 4 does not handle rejected promises.
   return (request, response, next) => {
-    admit(request, response).then((admitted) => admitted && next(), (error: unknown) => next(asError(error)));
+    admit(request as Request, response)
+      .then((admitted) => admitted && next(), (error: unknown) => next(asError(error)));
   };
 }

@@ -32,8 +32,8 @@ async function decide({ op, policy, args, times = 1 }) {
 }
 
 const commands = {
-  new({ urls, token, timeout, fail_closed }) {
-    drossel = new Drossel({ urls, token, timeoutMs: ms(timeout), failClosed: fail_closed, onError: () => errors++ });
+  new({ urls, token, timeout, fail_closed, tls }) {
+    drossel = new Drossel({ urls, token, tls, timeoutMs: ms(timeout), failClosed: fail_closed, onError: () => errors++ });
   },
   check: decide,
   wait: decide,

@@ -4,7 +4,9 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
 import { decisionOf, Drossel } from "drossel";
+import { limit as limitFastify } from "drossel/fastify";
 import { limit } from "drossel/fetch";
+import Fastify from "fastify";
 
 import { apps } from "./apps.js";
 import { mockNode, urlOf } from "./mock.js";
@@ -99,6 +101,19 @@ test("a handler can read the decision, and settle it", async (t) => {
   });
   assert.equal(response.headers.get("X-RateLimit-Remaining"), "5");
   assert.deepEqual(node.calls.slice(1), [{ path: "/v1/settle", id: "a", used: { tokens: 3 } }]);
+});
+
+test("Fastify skips the handler of a denied request, even with a slow onSend hook", async (t) => {
+  const node = await mockNode(t, byName);
+  const drossel = new Drossel({ urls: node.url, timeoutMs: 30_000 });
+  const served = [];
+  const app = Fastify()
+    .addHook("preHandler", limitFastify(drossel, { policy: (request) => request.params.left, inFlight: true }))
+    .addHook("onSend", async () => void (await fetch(node.url)))
+    .get("/:left", async (request) => served.push(request.params.left));
+  const settled = node.next("/v1/settle");
+  assert.deepEqual([(await app.inject("/0")).statusCode, (await app.inject("/5")).statusCode], [429, 200]);
+  assert.deepEqual([served, (await settled).failed], [["5"], false]);
 });
 
 test("rejects options that would be ignored", async (t) => {

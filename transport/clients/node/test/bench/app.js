@@ -11,7 +11,7 @@ const [limiter, address] = process.argv.slice(2);
 const key = (request) => request.get("x-user");
 const app = express();
 
-// Both limiters set five headers, and fail the request if they cannot decide it.
+// Both limiters set the IETF and the X-RateLimit headers, and fail the request if they cannot decide it.
 if (limiter === "drossel") {
   app.use(limit(new Drossel({ urls: address, failClosed: true, timeoutMs: 10_000 }), { policy: "api", key }));
 } else if (limiter === "redis") {
