@@ -335,3 +335,16 @@ func TestThresholdsCountWhatClientsSpend(t *testing.T) {
 		in.wants(t, "ann api 2% 25/1000")
 	})
 }
+
+func TestResetRepeatsNoNotification(t *testing.T) {
+	const policies = `policies: {api: {key: [user], limits: [{quota: 10/day, notify: [80%, 100%]}]}}`
+	notifying(t, policies, func(t *testing.T, in *inbox, nodes []*Node) {
+		check(t, nodes[0], spend("ann", 8))
+		in.wants(t, "ann api 80% 8/10")
+		if _, err := nodes[1].Reset(ctx, policy.ResetRequest{Policy: "api", Key: "ann"}); err != nil {
+			t.Fatal(err)
+		}
+		check(t, nodes[2], spend("ann", 10))
+		in.wants(t, "ann api 100% 10/10")
+	})
+}

@@ -24,7 +24,8 @@ const (
 	passingTime    feature = "passingTime"  // beyond the end of a day and a month
 	looks          feature = "looks"
 	batches        feature = "batches"
-	leases         feature = "leases" // the default consistency, and load in a cluster
+	leases         feature = "leases"     // the default consistency, and load in a cluster
+	thresholds     feature = "thresholds" // see sequence.Notify
 
 	// Refunds and request IDs.
 	refunds    feature = "refunds"
@@ -76,7 +77,7 @@ const (
 
 var allFeatures = []feature{
 	buckets, slidingWindows, largeLimits, severalLimits, severalKeys, noTokenLimit, chargeAfter, weights, billing,
-	passingTime, looks, batches, leases, refunds, requestIDs, reusedIDs, refundIDs, idFlood,
+	passingTime, looks, batches, leases, thresholds, refunds, requestIDs, reusedIDs, refundIDs, idFlood,
 	reservations, extensions, abandoning, slots,
 	resize, reshape, addLimits, removeLimits, reorderLimits, renameLimits, renamePolicies, rollbacks, revisions,
 	tiers, tierWindows, tierLists, billingDays, fileOverrides, storedOverrides, storedTiers, storedFields, apiKeys,

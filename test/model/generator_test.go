@@ -36,7 +36,7 @@ func sequences(t target, forced []feature) *rapid.Generator[generated] {
 
 // slowFeatures use the disk or make many calls. They are drawn with this percentage of the usual
 // probability.
-var slowFeatures = map[feature]int{idFlood: 5, abandoning: 30, restarts: 30, exports: 15, billing: 60}
+var slowFeatures = map[feature]int{idFlood: 5, abandoning: 30, restarts: 30, exports: 15, billing: 60, thresholds: 20}
 
 type generator struct {
 	t       *rapid.T
@@ -91,7 +91,7 @@ func (g *generator) hasLeases() bool { return g.on[leases] && g.target == onClus
 func (g *generator) sequence() sequence {
 	seq := sequence{
 		Target: g.target, Leased: g.on[leases], BackToBack: g.on[backToBack], RunningClock: g.on[runningClock],
-		Revisions: g.on[revisions], Config: g.config(),
+		Revisions: g.on[revisions], Notify: g.on[thresholds], Config: g.config(),
 	}
 	g.history = history{seq.Config, seq.Config}
 	operations := g.operations()

@@ -19,6 +19,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/meter"
+	"github.com/drossel-dev/drossel/node/meter/webhook"
 	"github.com/drossel-dev/drossel/node/single"
 	"github.com/drossel-dev/drossel/node/store"
 	"github.com/drossel-dev/drossel/ring"
@@ -59,6 +60,7 @@ type process struct {
 	name, dataDir string
 	started       time.Time
 	meter         *meter.Meter
+	webhook       *webhook.Sender
 	store         *store.Store
 }
 
@@ -82,6 +84,8 @@ type product struct {
 
 	mu     sync.Mutex
 	events map[string]meter.Event // by ID
+
+	notifications notifications
 }
 
 var discard = slog.New(slog.DiscardHandler)
@@ -127,7 +131,8 @@ func newProduct(t *testing.T, seq sequence, server *redisServer) *product {
 
 func (p *product) via(i int) *process { return p.running[i%len(p.running)] }
 
-func (p *product) text(c Config) string {
+func (p *product) text(c Config) (text string) {
+	defer func() { text = p.seq.withThresholds(text) }()
 	switch {
 	case p.strict != nil:
 		return policyFile(c, "strict", false)
@@ -231,6 +236,10 @@ func (p *product) start(pr *process) (err error) {
 		}
 		cfg.Meter = pr.meter
 	}
+	if pr.webhook, err = p.openWebhook(pr); err != nil {
+		return err
+	}
+	cfg.Webhook = pr.webhook
 	if p.network != nil {
 		if p.started == 1 {
 			cfg.Expect = 1
@@ -264,6 +273,9 @@ func (p *product) stop(pr *process, graceful bool) (err error) {
 	if pr.meter != nil {
 		// The error only says that usage is left in the spool. The bill shows whether any is lost.
 		_ = pr.meter.Close(ctx)
+	}
+	if pr.webhook != nil {
+		err = errors.Join(err, pr.webhook.Close(ctx))
 	}
 	if pr.store != nil {
 		err = errors.Join(err, pr.store.Close())

@@ -127,6 +127,7 @@ func (r *runner) fail(err error) {
 
 func (r *runner) step(s step) {
 	r.denied = false
+	defer r.awaitNotifications(s)
 	switch s.run(r); {
 	case r.seq.BackToBack:
 		return
@@ -189,7 +190,7 @@ func (s override) run(r *runner) {
 		k.Key = apiKeyOf(s.User)
 	}
 	if fields := layerObject(s.Layer); len(fields) > 0 {
-		k.Text = jsonText(fields)
+		k.Text = r.seq.withThresholds(jsonText(fields))
 	}
 	err := r.product.via(s.Via).limiter.(*node.Node).SetLimits(r.ctx, []policy.KeyLimits{k})[0].Err
 	if errors.Is(err, policy.ErrInvalid) {
@@ -228,6 +229,7 @@ func (r *runner) catchUp() {
 	}) {
 		r.advance(expiryMargin)
 	}
+	r.allowNotifications()
 	r.allowForCommits(clock.time().Sub(r.model.now))
 	r.model.Advance(clock.time().Sub(r.model.now))
 }

@@ -22,8 +22,10 @@ type sequence struct {
 	RunningClock bool
 	// Revisions changes policies by Node.Apply and Node.Rollback, instead of SetPolicies.
 	Revisions bool
-	Config    Config
-	Steps     []step
+	// Notify gives every quota thresholds, and compares the notifications.
+	Notify bool
+	Config Config
+	Steps  []step
 }
 
 // A step runs one operation against the product and the model.

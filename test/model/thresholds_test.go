@@ -1,0 +1,162 @@
+package model
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drossel-dev/drossel/node/meter/webhook"
+	"github.com/drossel-dev/drossel/test/receiver"
+)
+
+// With sequence.Notify, every quota has these thresholds.
+var percents = []int64{20, 50, 100}
+
+// withThresholds adds them to each quota of a policy file or an override.
+func (s sequence) withThresholds(text string) string {
+	if !s.Notify {
+		return text
+	}
+	return strings.ReplaceAll(text, `"quota":`, `"notify":["20%","50%","100%"],"quota":`)
+}
+
+// notifications compares the events of the product with the model. The product looks at a key a little after
+// its request, so there are events that it must send, and more that it may send.
+type notifications struct {
+	receiver  receiver.Webhook
+	may, must map[Notification]bool
+	anyDenial bool
+	anyChange bool // of limits, after which a settlement may not know of a quota
+}
+
+// openWebhook returns the sender of a process, or nil if it has none.
+func (p *product) openWebhook(pr *process) (*webhook.Sender, error) {
+	if !p.seq.Notify || p.seq.Target == onSingle {
+		return nil, nil
+	}
+	cfg := p.notifications.receiver.Config(p.path(pr.name + "-webhook"))
+	cfg.Logger = discard
+	return webhook.Open(cfg)
+}
+
+// allowNotifications notes the events that the usage justifies now.
+func (r *runner) allowNotifications() {
+	n := &r.product.notifications
+	if !r.seq.Notify {
+		return
+	}
+	if n.anyDenial = n.anyDenial || r.denied; n.may == nil {
+		n.may, n.must = map[Notification]bool{}, map[Notification]bool{}
+	}
+	for id, counters := range r.model.usage {
+		_, most := r.model.finalUsage(id, r.product.clock.time())
+		if r.product.strict != nil { // Redis does not tell reservations apart
+			most = ceil(counters[0].most)
+		}
+		for _, e := range r.model.reached(id, percents, most, n.anyDenial) {
+			n.may[e] = true
+		}
+	}
+}
+
+// notifyWithin is how long an event takes at most, also if leases have to be returned first.
+const notifyWithin = 2500 * time.Millisecond
+
+// awaitNotifications lets time pass after a step, and requires the events of the keys that it has asked for.
+func (r *runner) awaitNotifications(s step) {
+	n := &r.product.notifications
+	if r.allowNotifications(); !r.seq.Notify || r.seq.Target == onSingle || !r.active() {
+		return
+	}
+	var parts []Request
+	ask := func(c call) {
+		req, _ := r.model.identify(r.request(c))
+		parts = r.model.config.split(req)
+	}
+	mayDeny := false
+	switch s := s.(type) {
+	case check:
+		ask(call(s))
+		mayDeny = r.denied
+	case look:
+		ask(call(s))
+	case settle:
+		if res := r.reservations[s.Of]; res != nil && res.closed && !n.anyChange && r.model.now.Before(res.ends) {
+			parts = res.parts
+		}
+	case edit, override:
+		n.anyChange = true
+	}
+	demands := r.model.demands(parts, false)
+	due := func() (all []Notification) {
+		for _, d := range demands {
+			least, _ := r.model.finalUsage(d.id, r.model.now)
+			denied := mayDeny && len(demands) == 1 && least+d.cost > d.limit.capacity() && d.cost <= d.limit.capacity()
+			all = append(all, r.model.reached(d.id, percents, least, denied)...)
+		}
+		return all
+	}
+	before := due()
+	pass{notifyWithin}.run(r)
+	for _, e := range due() {
+		n.must[e] = n.must[e] || slices.Contains(before, e)
+	}
+	r.allowNotifications()
+	r.compareNotifications()
+}
+
+func (r *runner) compareNotifications() {
+	n, got := &r.product.notifications, map[Notification]bool{}
+	for _, event := range n.receiver.Events() {
+		d := event.Data
+		e := Notification{d.Policy, d.Limit, d.Key, int64(d.Threshold), "month", d.PeriodEnd}
+		if d.APIKeyHash != "" {
+			e.Key = apiKeyOf(d.Attributes["user"])
+		}
+		if d.PeriodEnd.Sub(d.PeriodStart) == 24*time.Hour {
+			e.Period = "day"
+		}
+		if got[e] || !n.may[e] {
+			r.fail(fmt.Errorf("the notification %+v is repeated (%v) or early", d, got[e]))
+		}
+		got[e] = true
+	}
+	for e, must := range n.must {
+		if r.compared++; must && !got[e] {
+			r.fail(fmt.Errorf("the notification %+v is missing", e))
+		}
+	}
+}
+
+func TestThresholdsAcrossMoves(t *testing.T) {
+	replay(t, sequence{Target: onCluster, Notify: true, Config: userPolicy(tokenQuota("a", 100)), Steps: []step{
+		pass{time.Minute}, tokens(50), join{}, leave{Node: 0}, tokens(1), restart{Node: 0}, restart{Node: 1}, tokens(49),
+	}})
+}
+
+func TestThresholdsAfterRestartAndExport(t *testing.T) {
+	replay(t, sequence{Target: onNode, Notify: true, Config: userPolicy(tokenQuota("a", 100)), Steps: []step{
+		pass{time.Minute}, tokens(50), restart{}, tokens(1), restart{Export: true}, tokens(49),
+	}})
+}
+
+func TestMissingNotificationIsNoticed(t *testing.T) {
+	seq := sequence{Target: onNode, Notify: true, Config: userPolicy(tokenQuota("a", 100)), Steps: []step{deaf{}, tokens(50)}}
+	if o := (&harness{t: t}).run(seq); o.err == nil || !strings.Contains(o.err.Error(), "is missing") {
+		t.Errorf("got %v, want a missing notification", o.err)
+	}
+}
+
+// deaf closes the webhook, as a defect that loses events would.
+type deaf struct{}
+
+func (deaf) run(r *runner) { r.fail(r.product.via(0).webhook.Close(r.ctx)) }
+
+// The owner's own lease must be returned when the load stops, or its tokens would reach the threshold.
+func TestUnusedLeaseReachesNoThreshold(t *testing.T) {
+	replay(t, sequence{Target: onCluster, Leased: true, Notify: true, Config: userPolicy(tokenQuota("a", 301)), Steps: []step{
+		load{"ann", 60, time.Millisecond},
+	}})
+}
