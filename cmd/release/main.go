@@ -146,6 +146,9 @@ func (r *release) build(ctx context.Context, chosen []platform) error {
 	if err := r.npmPackage(ctx); err != nil {
 		return err
 	}
+	if err := r.wheel(); err != nil {
+		return err
+	}
 	if err := r.chart(); err != nil {
 		return err
 	}

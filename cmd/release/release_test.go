@@ -64,6 +64,7 @@ func TestRelease(t *testing.T) {
 		limits(t, func(args ...string) *exec.Cmd { return exec.Command(filepath.Join(in, "drossel"), args...) })
 	})
 	t.Run("npm", func(t *testing.T) { testNPMPackage(t, filepath.Join(out, "drossel_0.0.0-test.1_npm.tgz")) })
+	t.Run("wheel", func(t *testing.T) { testWheel(t, filepath.Join(out, "drossel-0.0.0.dev0+test.1-py3-none-any.whl")) })
 	t.Run("image", func(t *testing.T) { testImage(t, filepath.Join(out, "drossel_0.0.0-test.1_image.tar")) })
 	t.Run("bill of materials", func(t *testing.T) {
 		var bom struct {

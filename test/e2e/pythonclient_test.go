@@ -1,0 +1,88 @@
+package e2e
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
+)
+
+const pythonClientDir = "transport/clients/python"
+
+// pythonEnv returns the directory of the environment with the Python client's development
+// dependencies. test/run --full creates one, and names it in DROSSEL_TEST_PYTHON_ENV.
+func pythonEnv(t *testing.T) string {
+	t.Helper()
+	dir := cmp.Or(os.Getenv("DROSSEL_TEST_PYTHON_ENV"), filepath.Join(repo(t), pythonClientDir, ".venv"))
+	if _, err := os.Stat(filepath.Join(dir, "bin", "python")); err != nil {
+		machine.Lacks(t, "the Python client's development dependencies", "see "+pythonClientDir+"/README.md")
+	}
+	return dir
+}
+
+// pythonTool returns a command that runs Python in the client's directory, and imports the client from there.
+func pythonTool(t *testing.T, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(t.Context(), filepath.Join(pythonEnv(t), "bin", "python"), args...)
+	cmd.Dir = filepath.Join(repo(t), pythonClientDir)
+	cmd.Env = append(os.Environ(), "PYTHONPATH=src", "PYTHONDONTWRITEBYTECODE=1")
+	return cmd
+}
+
+func TestPythonClient(t *testing.T) {
+	pythonEnv(t)
+	t.Run("unit tests", func(t *testing.T) {
+		t.Parallel()
+		if out, err := pythonTool(t, "-m", "pytest", "-q", "-p", "no:cacheprovider").CombinedOutput(); err != nil {
+			t.Fatalf("pytest: %v\n%s", err, out)
+		}
+	})
+	for client, frameworks := range map[string][]string{
+		"sync":  {"flask", "rest_framework", "rest_framework on ASGI"},
+		"async": {"fastapi"},
+	} {
+		t.Run(client, func(t *testing.T) {
+			t.Parallel()
+			c, d := newClientCluster(t), startDriver(t, pythonTool(t, "tests/driver.py", client))
+			for _, framework := range frameworks {
+				c.runMiddlewareCases(t, d, framework)
+			}
+			c.runClientCases(t, d)
+		})
+	}
+}
+
+// TestPythonQuickStart installs the package into an empty project, and follows the quick start there.
+// It also runs the README's example.
+func TestPythonQuickStart(t *testing.T) {
+	notShort(t)
+	// There is no network, so pip finds the dependencies and the build backend in the test environment.
+	// It takes PIP_NO_BUILD_ISOLATION for the value of its option "build isolation".
+	setup := fmt.Sprintf(`PATH='%s/bin':$PATH
+		PYTHONPATH=$(python3 -c 'import sysconfig; print(sysconfig.get_path("purelib"))')
+		export PYTHONPATH PIP_NO_INDEX=1 PIP_NO_BUILD_ISOLATION=false PIP_QUIET=1
+		`, pythonEnv(t))
+	start := readQuickStart(t, "python.md")
+	// On a busy machine, the client must not fail open.
+	patiently := strings.NewReplacer(`:7080"])`, `:7080"], timeout=30)`).Replace
+	start.files["app.py"] = patiently(start.files["app.py"])
+
+	examples := blocksOf(t, "python", "README.md")
+	if len(examples) != 1 {
+		t.Fatalf("the README has %d examples in Python, want 1", len(examples))
+	}
+	start.files["readme.py"] = patiently(examples[0].text)
+	start.commands += `drossel serve --policy limits.yaml 2> drossel.log &
+		.venv/bin/python -m flask --app readme run --port 8080 &> flask.log &
+		until curl -sf 127.0.0.1:7080/readyz && : < /dev/tcp/127.0.0.1/8080; do sleep 0.05; done &> /dev/null
+		for i in 1 2 3 4; do curl -s -o /dev/null -w 'readme %{http_code}\n' 127.0.0.1:8080; done
+		ls .venv/lib/*/site-packages/drossel`
+	start.output = append(start.output, "readme 200", "readme 429", "py.typed")
+	if line, ok := firstMissing(start.follow(t, setup), start.output); ok {
+		t.Errorf("the commands do not print %q", line)
+	}
+}

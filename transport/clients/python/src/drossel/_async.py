@@ -1,0 +1,116 @@
+"""The client for asyncio."""
+
+import asyncio
+import ssl
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from typing import Self, Unpack
+
+from ._connection import AsyncConnection
+from ._core import DEFAULT_TIMEOUT, DEFAULT_URL, Core
+from ._decision import Decision
+from ._hold import Hold, outcome
+from ._request import Amounts, CheckOptions, RefundOptions, ReserveOptions, ResetOptions, encode
+from ._runtime import Tasks
+
+
+@dataclass(frozen=True, kw_only=True)
+class AsyncReservation(Decision):
+    """Like `Reservation`, for asyncio. A settlement continues if its caller is cancelled."""
+
+    _hold: Hold = field(repr=False)
+
+    @property
+    def costs(self) -> Amounts:
+        """The reserved amounts."""
+        return self._hold.costs
+
+    @property
+    def lost(self) -> asyncio.Event:
+        """Set if the reservation has expired or lost its slot. The work should then end."""
+        lost: asyncio.Event = self._hold.lost
+        return lost
+
+    async def extend(self, totals: Amounts | None = None, /, **units: int) -> Decision:
+        """Raises the reserved amounts to these totals. After a denial, end the work with what it has."""
+        return await self._hold.extend({**(totals or {}), **units})
+
+    async def settle(
+        self,
+        used: Amounts | None = None,
+        /,
+        *,
+        failed: bool = False,
+        abandoned: bool = False,
+        estimated: bool = False,
+        served: Mapping[str, str | int] | None = None,
+        **units: int,
+    ) -> None:
+        """Charges the actual usage, such as `output_tokens=97`, and returns the rest. See `Reservation.settle`."""
+        used = {**(used or {}), **units}
+        await self._hold.settle(used, served, failed=failed, abandoned=abandoned, estimated=estimated)
+
+    async def cancel(self, *, failed: bool = False, abandoned: bool = False) -> None:
+        """Returns everything, because the work was never done."""
+        await self._hold.cancel(failed=failed, abandoned=abandoned)
+
+
+class AsyncDrossel:
+    """Like `Drossel`, for asyncio. Create one, and share it. Each event loop gets its own connections.
+
+    `on_error` is a plain function. A call that is cancelled may have been applied.
+    """
+
+    def __init__(
+        self,
+        urls: str | Sequence[str] = DEFAULT_URL,
+        *,
+        token: str | None = None,
+        timeout: float = DEFAULT_TIMEOUT,
+        fail_closed: bool = False,
+        on_error: Callable[[Exception], object] | None = None,
+        tls: ssl.SSLContext | None = None,
+    ) -> None:
+        self._core = Core(Tasks(), AsyncConnection, urls, token, timeout, fail_closed, on_error, tls)
+
+    async def check(self, policy: str | None, **options: Unpack[CheckOptions]) -> Decision:
+        """Decides a request, and consumes its cost if it is allowed."""
+        return await self._core.check(encode(policy, options, CheckOptions))
+
+    async def wait(self, policy: str | None, **options: Unpack[CheckOptions]) -> Decision:
+        """Like `check`, but waits in the policy's queue and for its pacer. Without either, it does not wait."""
+        return await self._core.wait(policy, options)
+
+    async def refund(self, policy: str | None, **options: Unpack[RefundOptions]) -> None:
+        """Returns the cost of an allowed check. If no node answers, the refund is lost and `on_error` is called."""
+        await self._core.refund(policy, options)
+
+    async def reset(self, policy: str, **options: Unpack[ResetOptions]) -> None:
+        """Resets the counts of a key. It raises if no node answers."""
+        await self._core.reset(policy, options)
+
+    @asynccontextmanager
+    async def reserve(self, policy: str | None, **options: Unpack[ReserveOptions]) -> AsyncIterator[AsyncReservation]:
+        """Reserves tokens or a concurrency slot during an `async with` block.
+
+        The block also runs after a denial, so look at `allowed` first. If it neither settles nor
+        cancels, the reserved amounts are charged, and if it raises, the call counts as failed.
+        """
+        hold = await self._core.reserve(encode(policy, options, ReserveOptions, begin=True))
+        try:
+            yield AsyncReservation(**vars(hold.decision), _hold=hold)
+        except BaseException as error:
+            await hold.release({}, **outcome(error))
+            raise
+        await hold.release({})
+
+    async def aclose(self) -> None:
+        """Waits for settlements in progress, and closes the idle connections of this event loop."""
+        await self._core.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()

@@ -1,0 +1,115 @@
+"""The calls of both clients."""
+
+import inspect
+import ssl
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+
+from ._cluster import Cluster, IsAbandoned
+from ._connection import Connection
+from ._decision import Decision, fallback, to_decision
+from ._denials import Denials
+from ._errors import DrosselError, SparseLog, logger
+from ._hold import Endings, Hold
+from ._request import ANY_WAIT, Call, CheckOptions, Json, RefundOptions, ResetOptions, dumps, encode, seconds
+from ._runtime import Runtime
+
+DEFAULT_URL = "http://127.0.0.1:7080"
+DEFAULT_TIMEOUT = 0.5
+
+
+class Core:
+    def __init__(
+        self,
+        runtime: Runtime,
+        connect: Callable[[ssl.SSLContext], Connection],
+        urls: str | Sequence[str],
+        token: str | None,
+        timeout: float,
+        fail_closed: bool,
+        on_error: Callable[[Exception], object] | None,
+        tls: ssl.SSLContext | None,
+    ) -> None:
+        if not 0 < seconds("timeout", timeout) <= ANY_WAIT:
+            raise ValueError(f"drossel: timeout is {timeout}, want more than 0 and at most {ANY_WAIT:.0f} seconds")
+        if inspect.iscoroutinefunction(on_error):
+            raise TypeError("drossel: on_error is never awaited, want a plain function")
+        urls = [urls] if isinstance(urls, str) else urls
+        self.runtime = runtime
+        self._cluster = Cluster(runtime, connect, urls, token and token.strip(), timeout, tls)
+        self._fail_closed = fail_closed
+        self._on_error = on_error or SparseLog()
+        self._denials = Denials()
+        self.endings = Endings(runtime, self._denials.forget)
+
+    async def check(self, call: Call, is_abandoned: IsAbandoned = None) -> Decision:
+        decision, _ = await self._decide("/v1/check", call, is_abandoned)
+        return decision
+
+    async def wait(self, policy: str | None, options: CheckOptions) -> Decision:
+        if options.get("max_wait") is None:
+            options = {**options, "max_wait": ANY_WAIT}
+        decision = await self.check(encode(policy, options, CheckOptions))
+        if not decision.wait:
+            return decision
+        await self.runtime.sleep(decision.wait)
+        return replace(decision, wait=0.0, waited=decision.waited + decision.wait)
+
+    async def refund(self, policy: str | None, options: Mapping[str, object]) -> None:
+        call = encode(policy, options, RefundOptions, refund=True)
+        try:
+            await self._cluster.post("/v1/check", call.body, idempotent=call.has_request_id)
+        except DrosselError as error:
+            self.fallback(error)
+        finally:
+            self._denials.clear(time.monotonic())
+
+    async def reset(self, policy: str, options: Mapping[str, object]) -> None:
+        call = encode(policy, options, ResetOptions)
+        try:
+            await self._cluster.post("/v1/reset", call.body, idempotent=True)
+        finally:
+            self._denials.clear(time.monotonic())
+
+    async def reserve(self, call: Call, is_abandoned: IsAbandoned = None) -> Hold:
+        """Makes a reservation that the caller must release."""
+        await self.endings.wait_for(call.subject)
+        return Hold(self, call.subject, *await self._decide("/v1/reserve", call, is_abandoned))
+
+    async def update(self, path: str, fields: Json) -> Json:
+        """Sends an update of a reservation."""
+        return await self._cluster.post(path, dumps(fields), idempotent=True)
+
+    async def close(self) -> None:
+        await self.endings.wait_for_all()
+        await self._cluster.close()
+
+    def fallback(self, error: DrosselError, with_http: bool = False) -> Decision:
+        """Reports an outage, and returns the decision for it. Other errors are raised."""
+        if error.code != "unavailable":
+            raise error
+        self.report(error)
+        return fallback(not self._fail_closed, with_http)
+
+    def report(self, error: Exception) -> None:
+        """Passes an error to `on_error`. It never raises, because it also runs in the background."""
+        try:
+            self._on_error(error)
+        except Exception:
+            logger.exception("drossel: on_error has raised an exception")
+
+    async def _decide(self, path: str, call: Call, is_abandoned: IsAbandoned) -> tuple[Decision, Json]:
+        sent_at = time.monotonic()
+        if (remembered := self._denials.get(call, sent_at)) is not None:
+            return remembered, {}
+        try:
+            answer = await self._cluster.post(
+                path, call.body, idempotent=call.has_request_id, max_wait=call.max_wait, is_abandoned=is_abandoned
+            )
+        except DrosselError as error:
+            return self.fallback(error, call.has_http), {}
+        decision = to_decision(answer)
+        if not decision.allowed and not call.has_request_id:
+            self._denials.add(call, decision, sent_at)
+        return decision, answer

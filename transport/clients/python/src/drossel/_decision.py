@@ -1,0 +1,104 @@
+"""Decisions, and their conversion from the API's JSON."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, fields
+
+from ._errors import DrosselError
+from ._request import Json
+
+
+@dataclass(frozen=True, kw_only=True)
+class HttpResponse:
+    """What to send to an HTTP client."""
+
+    headers: Mapping[str, str] = field(default_factory=dict)
+    status: int | None = None
+    """The status of a denial."""
+    body: str = ""
+    """The body of a denial."""
+    key: str | None = None
+    """The key, if it was derived from the client's address."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Decision:
+    """The result of a check. It is true if the request is allowed.
+
+    The numbers are those of the limit that denied it, or is closest to doing so. Times are in seconds.
+    """
+
+    allowed: bool
+    degraded: bool = False
+    """A fallback decided, in the cluster or because this client could not reach it."""
+    limit: int = 0
+    remaining: int = 0
+    retry_after: float | None = None
+    """When to retry. None if the request is allowed, or if waiting cannot help."""
+    never: bool = False
+    """Waiting cannot help, for example because the cost exceeds the burst."""
+    reset_after: float = 0.0
+    """The time until the limit has refilled."""
+    window: float = 0.0
+    wait: float = 0.0
+    """How long you must delay the allowed request, for a pacer. The call `wait` has done so already."""
+    waited: float = 0.0
+    """How long the request has waited."""
+    policy: str = ""
+    limit_name: str = ""
+    unit: str = ""
+    denial: str | None = None
+    """The ID for `drossel why`."""
+    refusal: str | None = None
+    """Why a queue, backend or breaker denied the request."""
+    overage: bool = False
+    shadow_denied: bool = False
+    decided_by: str = "unknown"
+    node: str = ""
+    """The node that decided, or "" if this client did."""
+    http: HttpResponse | None = None
+    """Set if the call had the option `http`."""
+
+    def __bool__(self) -> bool:
+        return self.allowed
+
+
+_DECISION_FIELDS = {f.name for f in fields(Decision)}
+_HTTP_FIELDS = {f.name for f in fields(HttpResponse)}
+_DURATIONS = {"retry_after", "reset_after", "window", "wait", "waited"}
+
+
+def parse_duration(text: str) -> float:
+    """Converts a duration such as "0.05s"."""
+    return float(text.removesuffix("s"))
+
+
+def to_decision(answer: Json) -> Decision:
+    if not isinstance(answer.get("allowed"), bool):
+        raise DrosselError("bad_response", "the response is not a decision: are the urls those of Drossel's HTTP API?")
+    known = {name: answer[name] for name in answer.keys() & _DECISION_FIELDS}
+    for name in known.keys() & _DURATIONS:
+        known[name] = parse_duration(known[name])
+    if http := known.get("http"):
+        known["http"] = HttpResponse(**{name: http[name] for name in http.keys() & _HTTP_FIELDS})
+    return Decision(**known)
+
+
+# The one response that no node can supply.
+_UNAVAILABLE = HttpResponse(
+    status=503,
+    headers={"Retry-After": "1", "Content-Type": "application/problem+json", "Cache-Control": "no-store"},
+    body='{"type":"https://iana.org/assignments/http-problem-types#temporary-reduced-capacity",'
+    '"title":"Not enough capacity","status":503,"detail":"The quota cannot be checked right now."}',
+)
+
+
+def fallback(allowed: bool, with_http: bool) -> Decision:
+    """Returns the decision for a call that no node has decided."""
+    http = HttpResponse() if allowed else _UNAVAILABLE
+    return Decision(
+        allowed=allowed,
+        degraded=True,
+        decided_by="timeout",
+        retry_after=None if allowed else 1.0,
+        http=http if with_http else None,
+    )

@@ -1,0 +1,38 @@
+"""The client's exception, and the default way to report those that are not raised."""
+
+import logging
+import time
+
+logger = logging.getLogger("drossel")
+
+
+class DrosselError(Exception):
+    """A call has failed. A denial is not an error.
+
+    `code` is the API's error code, such as `not_found` or `unauthenticated`. It is `unavailable` if
+    no node answered, and `bad_response` if something other than Drossel did. `reason` refines it.
+    """
+
+    def __init__(self, code: str, message: str, reason: str | None = None) -> None:
+        super().__init__(code, message, reason)  # all of them, so that it can be pickled
+        self.code = code
+        self.message = message
+        self.reason = reason
+
+    def __str__(self) -> str:
+        return self.message
+
+
+class SparseLog:
+    """Logs the 1st, 2nd, 4th error and so on, and starts over after a quiet minute."""
+
+    def __init__(self) -> None:
+        self._count = 0
+        self._last_at = 0.0
+
+    def __call__(self, error: Exception) -> None:
+        now = time.monotonic()
+        count = self._count = 1 if now - self._last_at > 60 else self._count + 1
+        self._last_at = now
+        if count.bit_count() == 1:
+            logger.warning("drossel: %s (error %d); check that the nodes are running and reachable", error, count)

@@ -1,0 +1,133 @@
+"""The blocking client."""
+
+import ssl
+import threading
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import Self, Unpack
+
+from ._connection import BlockingConnection
+from ._core import DEFAULT_TIMEOUT, DEFAULT_URL, Core
+from ._decision import Decision
+from ._hold import Hold, outcome
+from ._request import Amounts, CheckOptions, RefundOptions, ReserveOptions, ResetOptions, encode
+from ._runtime import Threads, run
+
+
+@dataclass(frozen=True, kw_only=True)
+class Reservation(Decision):
+    """A decision that holds tokens or a concurrency slot. If it is denied or has ended, its methods send nothing."""
+
+    _hold: Hold = field(repr=False)
+
+    @property
+    def costs(self) -> Amounts:
+        """The reserved amounts."""
+        return self._hold.costs
+
+    @property
+    def lost(self) -> threading.Event:
+        """Set if the reservation has expired or lost its slot. The work should then end."""
+        lost: threading.Event = self._hold.lost
+        return lost
+
+    def extend(self, totals: Amounts | None = None, /, **units: int) -> Decision:
+        """Raises the reserved amounts to these totals. After a denial, end the work with what it has."""
+        return run(self._hold.extend({**(totals or {}), **units}))
+
+    def settle(
+        self,
+        used: Amounts | None = None,
+        /,
+        *,
+        failed: bool = False,
+        abandoned: bool = False,
+        estimated: bool = False,
+        served: Mapping[str, str | int] | None = None,
+        **units: int,
+    ) -> None:
+        """Charges the actual usage, such as `output_tokens=97`, and returns the rest.
+
+        A missing unit is charged as reserved. `failed` and `abandoned` inform a policy with `protect`,
+        `estimated` marks the usage event, and `served` selects the price.
+        """
+        used = {**(used or {}), **units}
+        run(self._hold.settle(used, served, failed=failed, abandoned=abandoned, estimated=estimated))
+
+    def cancel(self, *, failed: bool = False, abandoned: bool = False) -> None:
+        """Returns everything, because the work was never done."""
+        run(self._hold.cancel(failed=failed, abandoned=abandoned))
+
+
+class Drossel:
+    """A client of a Drossel cluster. Create one, and share it between threads. It also works after a fork.
+
+    A denial is a value. If no node answers, the client fails open, or closed with `fail_closed`.
+    Mistakes such as an unknown policy or a wrong token raise a `DrosselError`.
+    Where `policy` is None, all policies that match the attributes apply.
+
+    Args:
+        urls: The HTTP addresses of some or all nodes.
+        token: An access token with the role `check`.
+        timeout: Seconds for one attempt, excluding time in a queue.
+        fail_closed: Deny requests that no node decides. Either way they are `degraded`.
+        on_error: Receives the errors that are not raised, on any thread. By default the 1st, 2nd,
+            4th and so on go to the logger `drossel`.
+        tls: The CA bundle and client certificate for `https`. Default: the system's CA bundle.
+    """
+
+    def __init__(
+        self,
+        urls: str | Sequence[str] = DEFAULT_URL,
+        *,
+        token: str | None = None,
+        timeout: float = DEFAULT_TIMEOUT,
+        fail_closed: bool = False,
+        on_error: Callable[[Exception], object] | None = None,
+        tls: ssl.SSLContext | None = None,
+    ) -> None:
+        self._core = Core(
+            Threads(), lambda tls: BlockingConnection(tls, timeout), urls, token, timeout, fail_closed, on_error, tls
+        )
+
+    def check(self, policy: str | None, **options: Unpack[CheckOptions]) -> Decision:
+        """Decides a request, and consumes its cost if it is allowed."""
+        return run(self._core.check(encode(policy, options, CheckOptions)))
+
+    def wait(self, policy: str | None, **options: Unpack[CheckOptions]) -> Decision:
+        """Like `check`, but waits in the policy's queue and for its pacer. Without either, it does not wait."""
+        return run(self._core.wait(policy, options))
+
+    def refund(self, policy: str | None, **options: Unpack[RefundOptions]) -> None:
+        """Returns the cost of an allowed check. If no node answers, the refund is lost and `on_error` is called."""
+        run(self._core.refund(policy, options))
+
+    def reset(self, policy: str, **options: Unpack[ResetOptions]) -> None:
+        """Resets the counts of a key. It raises if no node answers."""
+        run(self._core.reset(policy, options))
+
+    @contextmanager
+    def reserve(self, policy: str | None, **options: Unpack[ReserveOptions]) -> Iterator[Reservation]:
+        """Reserves tokens or a concurrency slot during a `with` block.
+
+        The block also runs after a denial, so look at `allowed` first. If it neither settles nor
+        cancels, the reserved amounts are charged, and if it raises, the call counts as failed.
+        """
+        hold = run(self._core.reserve(encode(policy, options, ReserveOptions, begin=True)))
+        try:
+            yield Reservation(**vars(hold.decision), _hold=hold)
+        except BaseException as error:
+            run(hold.release({}, **outcome(error)))
+            raise
+        run(hold.release({}))
+
+    def close(self) -> None:
+        """Waits for settlements in progress, and closes the idle connections."""
+        run(self._core.close())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()

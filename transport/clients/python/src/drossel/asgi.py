@@ -1,0 +1,160 @@
+"""Middleware for ASGI apps on asyncio, such as FastAPI, Starlette and Django.
+
+Usage:
+    app.add_middleware(Limit, drossel=AsyncDrossel(urls), policy="api")
+"""
+
+import asyncio
+from collections import deque
+from collections.abc import Awaitable, Callable, Mapping, MutableMapping
+from typing import Any, TypeAlias, Unpack
+from urllib.parse import quote
+
+from ._async import AsyncDrossel
+from ._decision import Decision, HttpResponse
+from ._guard import Admission, Guard, Incoming, Options, Passage, decision_in, header_text, passage_of
+
+__all__ = ["Limit", "decision_of", "header"]
+
+Scope: TypeAlias = MutableMapping[str, Any]
+Message: TypeAlias = MutableMapping[str, Any]
+Receive: TypeAlias = Callable[[], Awaitable[Message]]
+Send: TypeAlias = Callable[[Message], Awaitable[None]]
+App: TypeAlias = Callable[[Scope, Receive, Send], Awaitable[None]]
+
+# How much of a request's body is read ahead while it waits in a queue.
+_MAX_READ_AHEAD = 64 << 10
+
+# The messages that carry the response's headers, and the status if they have none.
+_STARTS = {"http.response.start": 200, "websocket.http.response.start": 200, "websocket.accept": 101}
+
+
+def header(name: str) -> Callable[[Scope], str]:
+    """Returns a function for the option `key` that reads a request header."""
+    wanted = name.lower().encode()
+    return lambda scope: next((header_text(value) for found, value in scope["headers"] if found.lower() == wanted), "")
+
+
+def decision_of(scope: Mapping[str, Any]) -> Decision | None:
+    """Returns the decision of the last middleware that checked a request, given its scope or Starlette's `Request`.
+
+    With `in_flight` or `count_if` it is an `AsyncReservation`.
+    """
+    return decision_in(scope)
+
+
+class Limit:
+    """Limits the HTTP requests and WebSocket handshakes of `app`.
+
+    The functions among the options get the scope, and may be async. `on_deny` returns an ASGI app,
+    such as Starlette's `Response`. Mistakes in the configuration raise a `DrosselError`.
+    """
+
+    def __init__(self, app: App, drossel: AsyncDrossel, **options: Unpack[Options]) -> None:
+        self.app = app
+        self._guard = Guard(drossel, AsyncDrossel, options)
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] not in ("http", "websocket"):
+            await self.app(scope, receive, send)
+            return
+        passage, inbox = passage_of(scope), _Inbox(scope, receive)
+        try:
+            refusal, custom, admission = await self._guard.decide(scope, passage, _incoming(scope), inbox.watch)
+            inbox.stop_watching()
+            send = _follow(send, passage, admission, inbox)
+            if refusal and custom is None:
+                await _refuse(scope, send, refusal)
+                return
+            try:
+                await (self.app if custom is None else custom)(scope, inbox.receive, send)
+            except BaseException as error:
+                if admission:
+                    await admission.end(None if inbox.disconnected else error)
+                raise
+            if admission:
+                await admission.end()
+        finally:
+            inbox.close()
+
+
+def _incoming(scope: Scope) -> Incoming:
+    # Frameworks route by the decoded path. With raw_path, "/pages%2F1" would evade a policy for "/pages/*".
+    path = quote(scope["path"], errors="replace")
+    ip = (scope.get("client") or [""])[0]
+    return Incoming(scope.get("method", "GET"), header("host")(scope), path, ip)
+
+
+class _Inbox:
+    """Passes a request's messages to the app. While the request waits, it reads ahead to notice a disconnect."""
+
+    def __init__(self, scope: Scope, receive: Receive) -> None:
+        self.disconnected = False
+        self._scope = scope
+        self._receive = receive
+        self._ahead: deque[Message] = deque()
+        self._reader: asyncio.Task[None] | None = None
+        self._watching = True
+
+    def watch(self) -> bool:
+        """Reports whether the client has disconnected, as far as earlier calls have found out."""
+        if self._reader is None and not header("expect")(self._scope):  # reading would invite the body
+            self._reader = asyncio.create_task(self._read_ahead())
+        return self.disconnected
+
+    def stop_watching(self) -> None:
+        self._watching = False
+
+    async def receive(self) -> Message:
+        if not self._ahead and self._reader:
+            await asyncio.shield(self._reader)  # cancelling it could lose a message
+        return self._ahead.popleft() if self._ahead else await self._read()
+
+    def close(self) -> None:
+        if self._reader:
+            self._reader.cancel()
+
+    async def _read(self) -> Message:
+        message = await self._receive()
+        self.disconnected |= message["type"].endswith(".disconnect")
+        return message
+
+    async def _read_ahead(self) -> None:
+        size = 0
+        # Some test clients return the last message again and again, so each counts for its overhead.
+        while self._watching and not self.disconnected and size < _MAX_READ_AHEAD:
+            self._ahead.append(await self._read())
+            size += 100 + len(self._ahead[-1].get("body", b""))
+
+
+def _follow(send: Send, passage: Passage, admission: Admission | None, inbox: _Inbox) -> Send:
+    """Returns a `send` that adds the rate limit headers, and tells the admission how the response goes."""
+
+    async def follow(message: Message) -> None:
+        kind = message["type"]
+        if kind in _STARTS:
+            headers = list(message.get("headers") or ())
+            names = {name.decode("latin-1").lower() for name, _ in headers}
+            message = {**message, "headers": headers + _encode(passage.missing_headers(names))}
+            if admission and not inbox.disconnected:
+                await admission.start(message.get("status", _STARTS[kind]))
+        await send(message)
+        if admission and kind == "http.response.body" and not message.get("more_body"):
+            await admission.end()  # the app may go on with background tasks
+
+    return follow
+
+
+async def _refuse(scope: Scope, send: Send, refusal: HttpResponse) -> None:
+    prefix = "websocket." if scope["type"] == "websocket" else ""
+    if prefix and "websocket.http.response" not in (scope.get("extensions") or {}):
+        await send({"type": "websocket.close"})  # the server responds with 403
+        return
+    body = refusal.body.encode()
+    headers = _encode([*refusal.headers.items(), ("Content-Length", str(len(body)))])
+    await send({"type": prefix + "http.response.start", "status": refusal.status, "headers": headers})
+    await send({"type": prefix + "http.response.body", "body": body})
+
+
+def _encode(headers: list[tuple[str, str]]) -> list[tuple[bytes, bytes]]:
+    return [(name.lower().encode(), value.encode()) for name, value in headers]

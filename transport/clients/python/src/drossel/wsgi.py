@@ -1,0 +1,111 @@
+"""Middleware for WSGI apps, such as Flask and Django.
+
+Usage:
+    app.wsgi_app = Limit(app.wsgi_app, Drossel(urls), policy="api")
+"""
+
+from collections.abc import Callable, Iterable, Mapping
+from http import HTTPStatus
+from typing import Any, Unpack
+from urllib.parse import quote
+from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
+
+from ._body import Body
+from ._decision import Decision, HttpResponse
+from ._guard import Admission, Guard, Incoming, Options, Passage, decision_in, header_text, passage_of
+from ._runtime import run
+from ._sync import Drossel
+
+__all__ = ["Limit", "decision_of", "header"]
+
+
+def header(name: str) -> Callable[[WSGIEnvironment], str]:
+    """Returns a function for the option `key` that reads a request header."""
+    variable = name.upper().replace("-", "_")
+    if variable not in ("CONTENT_TYPE", "CONTENT_LENGTH"):
+        variable = "HTTP_" + variable
+    return lambda environ: header_text(_raw(environ.get(variable, "")))
+
+
+def decision_of(environ: Mapping[str, Any]) -> Decision | None:
+    """Returns the decision of the last middleware that checked a request.
+
+    With `in_flight` or `count_if` it is a `Reservation`.
+    """
+    return decision_in(environ)
+
+
+class Limit:
+    """Limits the requests of `app`.
+
+    The functions among the options get the environ. `on_deny` returns a WSGI app, such as Flask's
+    `Response`. Mistakes in the configuration raise a `DrosselError`.
+    """
+
+    def __init__(self, app: WSGIApplication, drossel: Drossel, **options: Unpack[Options]) -> None:
+        self.app = app
+        self._guard = Guard(drossel, Drossel, options)
+
+    def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
+        passage = passage_of(environ)
+        refusal, custom, admission = run(self._guard.decide(environ, passage, _incoming(environ)))
+        response = _Response(start_response, passage, admission)
+        if refusal and custom is None:
+            return _refuse(environ, response.start_response, refusal)
+        app = self.app if custom is None else custom
+        if not admission:
+            return app(environ, response.start_response)
+        try:
+            return Body(app(environ, response.start_response), admission, response.on_chunk)
+        except BaseException as error:
+            run(admission.end(error))
+            raise
+
+
+def _raw(text: str) -> bytes:
+    """Returns the bytes that a server has decoded as Latin-1."""
+    return text.encode("latin-1", "backslashreplace")
+
+
+def _incoming(environ: WSGIEnvironment) -> Incoming:
+    path = quote(_raw(environ.get("SCRIPT_NAME", "") + environ.get("PATH_INFO", "")))
+    host = environ.get("HTTP_HOST") or environ.get("SERVER_NAME", "")
+    return Incoming(environ["REQUEST_METHOD"], host, path, environ.get("REMOTE_ADDR", ""))
+
+
+class _Response:
+    """Adds the rate limit headers, and tells the admission the status.
+
+    The status is final only with the first chunk. Until then the app may fail, or replace it.
+    """
+
+    def __init__(self, start_response: StartResponse, passage: Passage, admission: Admission | None) -> None:
+        self._start_response = start_response
+        self._passage = passage
+        self._admission = admission
+        self._pending_status: int | None = None
+
+    def start_response(
+        self, status: str, headers: list[tuple[str, str]], exc_info: Any = None
+    ) -> Callable[[bytes], object]:
+        added = self._passage.missing_headers({name.lower() for name, _ in headers})
+        write = self._start_response(status, [*headers, *added], exc_info)
+        self._pending_status = int(status[:3])
+
+        def write_chunk(chunk: bytes) -> object:
+            self.on_chunk()
+            return write(chunk)
+
+        return write_chunk
+
+    def on_chunk(self) -> None:
+        status, self._pending_status = self._pending_status, None
+        if self._admission and status is not None:
+            run(self._admission.start(status))
+
+
+def _refuse(environ: WSGIEnvironment, start_response: StartResponse, refusal: HttpResponse) -> list[bytes]:
+    body = refusal.body.encode()
+    phrase = next((status.phrase for status in HTTPStatus if status == refusal.status), "Denied")
+    start_response(f"{refusal.status} {phrase}", [*refusal.headers.items(), ("Content-Length", str(len(body)))])
+    return [] if environ["REQUEST_METHOD"] == "HEAD" else [body]

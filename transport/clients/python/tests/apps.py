@@ -1,0 +1,150 @@
+"""The app of the shared cases, in each framework and on a real server."""
+
+import asyncio
+import http.client
+import socket
+import threading
+from urllib.parse import urlsplit
+
+from drossel import asgi, wsgi
+
+urlpatterns = []  # of Django
+tasks = []
+
+
+def pass_gate(url):
+    if url:
+        connection = http.client.HTTPConnection(urlsplit(url).netloc)
+        connection.request("GET", "/")
+        connection.getresponse().read()
+        connection.close()
+
+
+def handle(headers):
+    """Returns the status and the body."""
+    if headers.get("X-Throw"):
+        raise RuntimeError("thrown by the app")
+    pass_gate(headers.get("X-Gate"))
+    stream_gate = headers.get("X-Stream-Gate")
+
+    def body():
+        yield b"o"
+        pass_gate(stream_gate)
+        yield b"k"
+
+    return int(headers.get("X-Status", 200)), body()
+
+
+def options_of(header, key_header=None, attribute_headers=None, count=None, **same):
+    if key_header:
+        same["key"] = header(key_header)
+    if attribute_headers:
+        same["attributes"] = lambda request: {name: header(h)(request) for name, h in attribute_headers.items()}
+    if count:
+        same["count_if"] = lambda status: status in count
+    return same
+
+
+def fastapi_app(drossel, options):
+    from fastapi import FastAPI, Request
+    from fastapi.responses import StreamingResponse
+
+    app = FastAPI()
+    app.add_middleware(asgi.Limit, drossel=drossel, **options_of(asgi.header, **options))
+
+    @app.get("/{path:path}")
+    def index(request: Request):
+        status, body = handle(request.headers)
+        return StreamingResponse(body, status)
+
+    return app
+
+
+def flask_app(drossel, options):
+    from flask import Flask, Response, request
+
+    app = Flask(__name__)
+    app.wsgi_app = wsgi.Limit(app.wsgi_app, drossel, **options_of(wsgi.header, **options))
+
+    @app.get("/")
+    @app.get("/<path:path>")
+    def index(path=""):
+        status, body = handle(request.headers)
+        return Response(body, status)
+
+    return app
+
+
+def set_up_django():
+    import django
+    from django.conf import settings
+
+    if not settings.configured:
+        rest = {"UNAUTHENTICATED_USER": None, "DEFAULT_AUTHENTICATION_CLASSES": []}
+        settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"], SECRET_KEY="test", REST_FRAMEWORK=rest)
+        django.setup()
+
+
+def route_django(drossel, options, is_async):
+    """Replaces the view of the one Django project that a process can have."""
+    set_up_django()
+    from django.http import StreamingHttpResponse
+    from django.urls import re_path
+    from rest_framework.response import Response
+    from rest_framework.views import APIView
+
+    from drossel.rest_framework import throttle
+
+    def header(name):
+        return lambda request: request.headers.get(name, "")
+
+    async def in_threads(chunks):
+        while chunk := await asyncio.to_thread(next, chunks, None):
+            yield chunk
+
+    class Index(APIView):
+        throttle_classes = (throttle(drossel, **options_of(header, **options)),)
+
+        def get(self, request):
+            status, body = handle(request.headers)
+            if status != 200:
+                return Response(status=status)
+            return StreamingHttpResponse(in_threads(body) if is_async else body)
+
+    urlpatterns[:] = [re_path("", Index.as_view())]
+
+
+def serve_wsgi(app):
+    from werkzeug.serving import make_server
+
+    server = make_server("127.0.0.1", 0, app, threaded=True)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return server.port
+
+
+def serve_asgi(app):
+    import uvicorn
+
+    listener = socket.create_server(("127.0.0.1", 0))
+    server = uvicorn.Server(uvicorn.Config(app, log_level="warning", lifespan="auto"))
+    tasks.append(asyncio.create_task(server.serve([listener])))
+    return listener.getsockname()[1]
+
+
+async def serve(drossel, framework, options):
+    match framework:
+        case "fastapi":
+            port = serve_asgi(fastapi_app(drossel, options))
+        case "flask":
+            port = serve_wsgi(flask_app(drossel, options))
+        case "rest_framework":
+            from django.core.handlers.wsgi import WSGIHandler
+
+            route_django(drossel, options, is_async=False)
+            port = serve_wsgi(WSGIHandler())
+        case "rest_framework on ASGI":
+            from django.core.handlers.asgi import ASGIHandler
+
+            route_django(drossel, options, is_async=True)
+            port = serve_asgi(ASGIHandler())
+    return f"http://127.0.0.1:{port}"

@@ -1,0 +1,127 @@
+"""A mock node, for what real daemons cannot be made to do."""
+
+import asyncio
+import json
+import socket
+import threading
+from collections import defaultdict
+from contextlib import suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from drossel import AsyncDrossel, Drossel
+
+PATIENCE = 30  # seconds after which a test gives up
+
+ALLOWED = {"allowed": True, "http": {"headers": {}}}
+RESERVED = {**ALLOWED, "id": "r1", "life": "30s"}
+STALL = "stall"  # an answer that never comes
+DROP = "drop"  # the connection is closed instead of an answer
+
+
+class Node(ThreadingHTTPServer):
+    """`answers` has a body, a (status, body), STALL, DROP or a function of the request, by path."""
+
+    request_queue_size = 256
+
+    def __init__(self, tls=None):
+        super().__init__(("127.0.0.1", 0), Handler)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_side=True)
+        self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}"
+        self.answers = {"/v1/reserve": RESERVED}
+        self.calls = []
+        self.peers = set()
+        self.seen = defaultdict(threading.Event)  # by path, and "hangup" for a stalled call that was aborted
+        for name in ("hangup", "/v1/check", "/v1/begin", "/v1/settle"):
+            self.seen[name].clear()  # creates it before threads race to
+        threading.Thread(target=self.serve_forever, args=(0.005,), daemon=True).start()
+
+    def sent(self, path):
+        return [body for to, body in self.calls if to == path]
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def do_POST(self):
+        node = self.server
+        body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "null")
+        node.calls.append((self.path, body))
+        node.peers.add(self.client_address)
+        node.seen[self.path].set()
+        answer = node.answers.get(self.path, ALLOWED)
+        answer = answer(body) if callable(answer) else answer
+        if answer == STALL:
+            with suppress(OSError):
+                self.rfile.read()
+            node.seen["hangup"].set()
+        if answer in (STALL, DROP):
+            self.close_connection = True
+            return
+        status, answer = answer if isinstance(answer, tuple) else (200, answer)
+        text = (answer if isinstance(answer, str) else json.dumps(answer)).encode()
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(text)))
+        self.end_headers()
+        self.wfile.write(text)
+
+    do_GET = do_POST
+
+    def log_message(self, *_):
+        pass
+
+
+def error(status, code, **fields):
+    return status, {"error": {"code": code, "message": code, **fields}}
+
+
+@pytest.fixture
+def new_node():
+    nodes = []
+
+    def new(**options):
+        nodes.append(Node(**options))
+        return nodes[-1]
+
+    yield new
+    for node in nodes:
+        node.shutdown()
+        node.server_close()
+
+
+@pytest.fixture
+def node(new_node):
+    return new_node()
+
+
+@pytest.fixture
+def refusing_url():
+    with socket.socket() as bound:  # it does not listen, and keeps others from the port
+        bound.bind(("127.0.0.1", 0))
+        yield f"http://127.0.0.1:{bound.getsockname()[1]}"
+
+
+class Blocking:
+    """Gives an AsyncDrossel the calls of a Drossel."""
+
+    def __init__(self, client, runner):
+        self.client, self.runner = client, runner
+
+    def __getattr__(self, name):
+        return lambda *args, **options: self.runner.run(getattr(self.client, name)(*args, **options))
+
+
+@pytest.fixture(params=["sync", "async"])
+def new_client(request):
+    """Runs a test with each client."""
+    with asyncio.Runner() as runner:
+
+        def new(urls, timeout=PATIENCE, **options):
+            if request.param == "sync":
+                return Drossel(urls, timeout=timeout, **options)
+            return Blocking(AsyncDrossel(urls, timeout=timeout, **options), runner)
+
+        yield new
