@@ -36,3 +36,13 @@ func TestRepeatJustAfterExpiry(t *testing.T) {
 	again := reserve{Label: 1, User: "ann", Tokens: 5, ID: "id", Life: 10 * time.Second}
 	replay(t, on(onSingle, config, again, renamePolicy{Policy: 1, To: "other"}, pass{10 * time.Second}, again))
 }
+
+// TestRepeatKeepsOtherSlots repeats a reservation after one of its two concurrency limits was removed.
+func TestRepeatKeepsOtherSlots(t *testing.T) {
+	slots := Limit{Name: "slots", InFlight: 3}
+	again, renewals := reserve{Label: 1, User: "ann", Tokens: 1, ID: "id"}, pass{3 * time.Second}
+	for _, target := range []target{onSingle, onCluster} {
+		replay(t, on(target, withOrg(with(userPolicy(tokenQuota("a", 100), slots), chargedAfter), slots),
+			again, renewals, removeLimit{Name: "slots"}, renewals, again, renewals, reserve{Label: 2, User: "ann"}))
+	}
+}
