@@ -83,6 +83,12 @@ const InlineName = overview.InlineName
 // WaitStats counts how the queues of a policy have handled the requests of one node.
 type WaitStats = overview.WaitStats
 
+// BanStats counts the bans of a policy at one node.
+type BanStats = overview.BanStats
+
+// BannedKeys counts the keys of a policy that a node owns and that are banned.
+type BannedKeys = overview.BannedKeys
+
 // LimitStats describes one limit of a policy at one node, across all tiers.
 type LimitStats = overview.LimitStats
 

@@ -42,6 +42,8 @@ type ExplainedPolicy struct {
 	Queue   string `json:"queue,omitempty"`
 	Tier    string `json:"tier,omitempty"`
 	Protect string `json:"protect,omitempty"`
+	// Ban describes the policy's block_for.
+	Ban string `json:"ban,omitempty"`
 	// Breaker describes when, why and by whom the policy's circuit breaker was opened, or is "" if
 	// it is closed. Only a node fills it in.
 	Breaker string `json:"breaker,omitempty"`
@@ -177,6 +179,7 @@ func (p *Policy) explain(req *Request, why string, store Store) ExplainedPolicy 
 		return x
 	}
 	v.explainQueue(req, &x)
+	x.Ban = p.BanText()
 	cost, each, err := v.Costs(req)
 	if err != nil {
 		x.Why = fmt.Sprintf("%s, but %v", why, err)

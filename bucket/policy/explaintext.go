@@ -119,7 +119,7 @@ func (p *ExplainedPolicy) write(b *strings.Builder) {
 			b.WriteString("  cost    is charged after the request ends, even beyond the limit\n")
 		}
 	}
-	for _, row := range [][2]string{{"queue", p.Queue}, {"tier", p.Tier}, {"protect", p.Protect}} {
+	for _, row := range [][2]string{{"queue", p.Queue}, {"tier", p.Tier}, {"protect", p.Protect}, {"denial", p.Ban}} {
 		if row[1] != "" {
 			fmt.Fprintf(b, "  %-7s %s\n", row[0], row[1])
 		}

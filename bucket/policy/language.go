@@ -63,6 +63,7 @@ var language = [][]string{
 	{"policy.redis_keys"},
 	{"price.cache", "cache.read", "cache.write", "cache.write_1h", "price.above", "price.service_tiers"},
 	{"limit.notify"},
+	{"policy.block_for"},
 }
 
 // LanguageLevel returns the level of the policy language that this version supports. The level

@@ -9,8 +9,8 @@ import (
 // the policies and the context permit.
 const AnyWait = 10 * time.Minute
 
-// Refusal is the reason why a queue, backend protection or a breaker denied a request. The values
-// are part of the wire format.
+// Refusal is the reason why a queue, backend protection, a breaker or a ban denied a request. The
+// values are part of the wire format.
 type Refusal uint8
 
 const (
@@ -21,10 +21,11 @@ const (
 	BackendFull                  // a protected backend is at its concurrency limit
 	BackendFails                 // a protected backend's breaker opened because nearly all calls fail
 	BreakerByHand                // the policy's breaker was opened manually
+	Banned                       // the key has exceeded a limit, and is denied for Policy.BlockFor
 )
 
 var refusals = [...]string{
-	"", "wait_too_long", "queue_full", "kept_back", "backend_full", "backend_fails", "breaker_by_hand",
+	"", "wait_too_long", "queue_full", "kept_back", "backend_full", "backend_fails", "breaker_by_hand", "banned",
 }
 
 // String returns the name used in JSON and in metrics, "" for NoRefusal.

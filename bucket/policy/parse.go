@@ -49,6 +49,7 @@ const MaxTextBytes = 1 << 20
 //   - strict: shards, prefetch, wait_replicas and store (exact or approximate). See [Strictness].
 //   - max_wait, fair_by, protect: queueing and backend protection. See Policy.MaxWait, [Protection]
 //     and [Standing].
+//   - block_for: how long a key is banned once it has exceeded a limit. See Policy.BlockFor.
 //   - usage: metering for billing. See [Usage].
 //   - redis_keys: a pattern for keys at the Redis listener, or a list of them. See Policy.RedisKeys.
 //

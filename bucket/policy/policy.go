@@ -80,6 +80,11 @@ type Policy struct {
 	// check could never be admitted.
 	Sample int
 
+	// BlockFor bans a key for this long, from a second to 366 days, once a rate limit or quota has
+	// denied it. Requests during the ban are denied with the refusal Banned, consume nothing, and do
+	// not extend it. 0 disables bans. It cannot be combined with Sample or bucket.LossEmpty.
+	BlockFor time.Duration
+
 	// Strict configures how Redis decides, if the limits are Strict.
 	Strict Strictness
 	// Usage configures the metering of admitted requests. nil disables it.

@@ -130,6 +130,9 @@ func (r *reader) policy(name, n *yaml.Node) {
 	if v := m.values["redis_keys"]; v != nil {
 		p.RedisKeys = r.redisKeys(v, where, nodes)
 	}
+	if v := m.values["block_for"]; v != nil {
+		p.BlockFor = r.blockFor(v, where, nodes)
+	}
 	defaults := r.behaviour(m, where, behaviour{})
 	r.queueSettings(m, where, p, nodes, defaults)
 	r.plan(m, where, p, nodes, defaults)

@@ -169,7 +169,7 @@ func (p *Policy) defects() []defect {
 	for _, text := range p.sampleProblems() {
 		add("sample", -1, "%s", text)
 	}
-	return slices.Concat(ds, p.queueDefects(), p.redisKeyDefects())
+	return slices.Concat(ds, p.queueDefects(), p.redisKeyDefects(), p.banDefects())
 }
 
 // limitDefects validates the policy's limits.

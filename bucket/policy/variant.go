@@ -51,7 +51,7 @@ func limitsOf(policy string, plans map[string]Plan) (all []Limit) {
 
 // planDefects validates a variant's limits.
 func (p *Policy) planDefects() []defect {
-	ds := p.limitDefects()
+	ds := append(p.limitDefects(), p.banLimitDefects()...)
 	if p.Unlimited {
 		return ds
 	}

@@ -227,7 +227,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 
 		limitDenials, limitKeys, policyDigest, policyError,
 	}
-	for _, d := range slices.Concat(descs, usageDescs, notificationDescs, queueDescs) {
+	for _, d := range slices.Concat(descs, usageDescs, notificationDescs, queueDescs, banDescs) {
 		out <- d
 	}
 }

@@ -46,7 +46,7 @@ func policiesWithSeries(all []node.PolicyStats) []node.PolicyStats {
 }
 
 func isIdle(l node.LimitStats) bool {
-	return l.Queue == nil && l.Denied == 0 && l.Keys == [len(l.Keys)]int{}
+	return l.Queue == nil && l.Bans == nil && l.Denied == 0 && l.Keys == [len(l.Keys)]int{}
 }
 
 func collectLimits(s limitSource, policies []node.PolicyStats, out chan<- prometheus.Metric) {
@@ -64,6 +64,7 @@ func collectLimits(s limitSource, policies []node.PolicyStats, out chan<- promet
 		limits = slices.DeleteFunc(slices.Clone(limits), isIdle)
 	}
 	collectQueues(limits, policies, out)
+	collectBans(limits, policies, out)
 	for _, l := range limits {
 		denied := prometheus.MustNewConstMetric(limitDenials, prometheus.CounterValue, float64(l.Denied),
 			l.Policy, l.Limit)

@@ -96,6 +96,9 @@ type Limit struct {
 	InFlight int64  `json:"in_flight,omitempty"`
 	Failing  int64  `json:"failing,omitempty"`
 	Queue    string `json:"queue,omitempty"`
+	// Banned counts the banned keys of the limit's policy, unless it is strict. Only one of its enforced
+	// limits has that count, and one of those in shadow mode.
+	Banned int `json:"banned,omitempty"`
 }
 
 // QueueText returns the text for Queue.
@@ -143,6 +146,8 @@ type Key struct {
 	Denied int64     `json:"denied"`
 	Denial string    `json:"denial,omitempty"`
 	Since  time.Time `json:"since,omitzero"`
+	// Banned is set if the key is being denied because it is banned.
+	Banned bool `json:"banned,omitempty"`
 }
 
 // Everybody is shown as the key of a policy that has one bucket for all callers.

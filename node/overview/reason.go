@@ -110,6 +110,8 @@ func (r *Reason) Summary() string {
 		return "A failure was the cause: the node that stores the API key was unreachable."
 	case r.Level == nil:
 		return "A failure was the cause: the usage of the request could not be recorded for billing."
+	case r.Refusal == policy.Banned.String():
+		return r.banSummary()
 	case r.Degraded:
 		return "A failure was involved: the counts of " + limit +
 			" could not be reached, and its fallback denied the request."
@@ -147,6 +149,8 @@ func (r *Reason) ForCustomer() string {
 		why = "we had paused this service. Please try again later."
 	case r.DecidedBy == policy.MissingKey.String():
 		why = "it did not identify its sender."
+	case r.Refusal == policy.Banned.String() && !r.Never && !r.Shared && r.Key != "":
+		why = "you had exceeded a limit, after which we block requests for a while. " + r.retryAdvice()
 	case r.Degraded || r.Level == nil && !r.Shared:
 		why = "of a failure on our side. Please try again."
 	case r.Never:
@@ -183,9 +187,20 @@ func (r *Reason) retryAdvice() string {
 	if r.Level == nil || r.Level.RetryAfterSeconds <= 0 {
 		return "Please try again later."
 	}
+	return "You can retry from " + r.retryTime() + "."
+}
+
+func (r *Reason) retryTime() string {
 	at := r.Time.Add(time.Duration(r.Level.RetryAfterSeconds * float64(time.Second)))
-	at = at.Round(time.Millisecond).Add(time.Second - 1).Truncate(time.Second)
-	return "You can retry from " + at.Format(time.DateTime) + " UTC."
+	return at.Round(time.Millisecond).Add(time.Second-1).Truncate(time.Second).Format(time.DateTime) + " UTC"
+}
+
+func (r *Reason) banSummary() string {
+	text := fmt.Sprintf("%s had exceeded a limit of %s, and was banned.", cmp.Or(r.Key, "The key"), r.Policy)
+	if r.Never {
+		return text + " The request also cost more than " + LimitName(r.Policy, r.LimitName) + " ever admits."
+	}
+	return text + " It is admitted again from " + r.retryTime() + "."
 }
 
 // WithoutKeys returns a copy for shared screens, with the key, callers and routes redacted.

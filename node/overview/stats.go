@@ -31,6 +31,16 @@ type PolicyStats struct {
 	ShadowAllowed, ShadowDenied uint64
 	// Queue has the statistics of the policy's queues.
 	Queue WaitStats
+	// Bans and ShadowBans count what block_for has done for enforced limits, and would have done for
+	// limits in shadow mode.
+	Bans, ShadowBans BanStats
+}
+
+// BanStats counts the bans of a policy at one node.
+type BanStats struct {
+	// Started counts the bans that requests to this node have started, and Denied the later requests
+	// that a ban has denied.
+	Started, Denied uint64
 }
 
 // WaitStats counts how the queues of a policy have handled the requests of one node.
@@ -59,6 +69,16 @@ type LimitStats struct {
 	// Queue describes the node's queues for this limit and the limits that are decided together with it.
 	// It is set only for the first of those limits.
 	Queue *QueueStats
+	// Bans is set if the policy has block_for, for the first of its enforced rate limits and quotas, and
+	// for the first of those in shadow mode.
+	Bans *BannedKeys
+}
+
+// BannedKeys counts the keys of a policy that a node owns and that are banned.
+type BannedKeys struct {
+	// Keys is 0 if the policy is Strict, because Redis then has the bans.
+	Keys           int
+	Shadow, Strict bool
 }
 
 // QueueStats sums the queues of the keys that a node owns.

@@ -178,6 +178,7 @@ var reasons = map[policy.Refusal]string{
 	policy.BackendFull:   "the service is at its capacity",
 	policy.BackendFails:  "the service is failing and needs time to recover",
 	policy.BreakerByHand: "an operator has paused the service",
+	policy.Banned:        "a limit was exceeded, so requests are blocked for a while",
 }
 
 // Reason describes r for clients, as a lower-case clause. It returns "" for NoRefusal and for

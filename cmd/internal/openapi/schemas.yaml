@@ -117,7 +117,7 @@ written:
   Refusal:
     type: string
     description: Why a queue, a protected backend or a breaker denied the request.
-    enum: [wait_too_long, queue_full, kept_back, backend_full, backend_fails, breaker_by_hand, unknown]
+    enum: [wait_too_long, queue_full, kept_back, backend_full, backend_fails, breaker_by_hand, banned, unknown]
   Decision:
     type: object
     description: The result of a check. The numbers are those of the limit that denied it, or is closest to doing so.
@@ -600,6 +600,7 @@ derived:
       queue: How the request waits.
       tier: The request's priority tier.
       protect: How the backend is protected.
+      ban: How long a key is banned after a denial.
       breaker: &breaker When, by whom and why the policy's breaker was opened.
   policy.ExplainedLimit:
     about: How one limit treats a request.
@@ -831,6 +832,7 @@ derived:
       waiting: The number of queued requests.
       learned: The sum of the concurrency limits of its protected backends.
       failing: The number of backends with an open automatic breaker.
+      banned: The number of banned keys of the policy. Only one of its limits has it.
   overview.Key:
     name: OverviewKey
     about: A key with denials or high usage.
@@ -839,6 +841,7 @@ derived:
       denied: The denials of the last five minutes.
       denial: The ID of the latest denial.
       since: When the denials began.
+      banned: The key is being denied because it is banned.
   overview.Node:
     name: OverviewNode
     about: One node.

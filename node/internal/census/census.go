@@ -18,6 +18,14 @@ type Count struct {
 	Fullest []Key
 }
 
+// Total returns the number of keys with any usage. c may be nil.
+func (c *Count) Total() (keys int) {
+	for i := 0; c != nil && i < len(c.Keys); i++ {
+		keys += c.Keys[i]
+	}
+	return keys
+}
+
 // A Key is a key with the fraction of the limit that it has used. Used is 1 if the limit is
 // exhausted.
 type Key struct {

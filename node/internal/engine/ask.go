@@ -206,7 +206,7 @@ func (e *Engine) askOwner(ctx context.Context, k *key, d *policy.Decision) {
 	if k.until == 0 {
 		k.until, _ = e.cl.Until(ctx)
 	}
-	k.changed, k.view = e.cl.Changed(), e.cl.View()
+	k.until, k.changed, k.view = k.deadline(e.cl, k.until), e.cl.Changed(), e.cl.View()
 	if k.view.Owns(k.Partition) {
 		if e.askTable(k, e.cl.Now(), d); k.done || k.stale { // the key may have moved here since a timeout
 			e.refundLate(k)
@@ -236,7 +236,7 @@ func (e *Engine) receive(ctx context.Context, k *key, req *policy.Request, d *po
 	c, peer := k.call, k.peer
 	answered := peer.Await(ctx, c)
 	a, begun, asked, sent := c.Answer, c.Begun, c.Asked, c.Sent()
-	if k.call, k.late, k.latePeer = nil, nil, peer; k.takes() {
+	if k.call, k.late, k.latePeer = nil, nil, peer; k.takes() && !k.shadow { // a ban stands
 		k.late = c.Late
 	}
 	e.cl.Peers.Recycle(c)

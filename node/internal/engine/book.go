@@ -27,6 +27,12 @@ func (e *Engine) bookLegs(
 		*number = op.Alias
 		e.spellings.respell(ls, true)
 	}
+	if denied, err := e.bans.enforce(ctx, ls, &bookingTerms{op, *number}, est); denied || err != nil {
+		if denied {
+			e.conclude(ls, outcome{}, d)
+		}
+		return 0, err
+	}
 	out, err := e.inTurn(ctx, ls, bookedAs{*number, op.Life}, func() (outcome, error) {
 		out, err := e.bookEstimated(ctx, ls, op, *number, est)
 		if ls.areAliased() {
@@ -43,6 +49,7 @@ func (e *Engine) bookLegs(
 		if out.admitted && *number == op.Alias {
 			e.spellings.describeRespelled(ctx, ls)
 		}
+		e.bans.impose(ctx, ls)
 		e.conclude(ls, out, d)
 		ls.count(out.admitted)
 	}

@@ -46,6 +46,7 @@ type key struct {
 	askAgain     bool          // the operation has changed, so the same owner has to be asked again
 	charged      bool          // a local share admitted the cost, and the owner will be charged
 	withoutRedis bool          // Redis should decide, but did not answer
+	silent       bool          // its owner, or Redis, has just failed to answer, and is not awaited again
 	inRedis      bool          // Redis may have the booking
 	by           rules.Decider // who answered for a hold or a booking
 	switches     uint8         // how often the owner reported an override
@@ -74,6 +75,15 @@ type key struct {
 
 // takes reports whether the operation is a plain take.
 func (k *key) takes() bool { return k.hold == nil && k.booking == nil && !k.look && !k.refund }
+
+// deadline returns until when the next attempt waits for an answer.
+func (k *key) deadline(cl *cluster.Cluster, until time.Duration) time.Duration {
+	if k.silent {
+		k.silent = false
+		return cl.Elapsed()
+	}
+	return until
+}
 
 // isCharge reports whether the cost is charged regardless of the limits.
 func (k *key) isCharge() bool { return k.booking != nil && k.booking.Verb == booking.Settle }

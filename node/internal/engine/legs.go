@@ -19,6 +19,7 @@ type leg struct {
 	usedTurn   uint64
 	overrideID bucket.ID       // of a concurrency limit: where its key's override is stored
 	released   <-chan struct{} // closed when the cost of a denied request is back, or nil
+	ban        legBan
 	d          policy.Decision
 	err        error
 
@@ -46,8 +47,11 @@ func (ls legs) any(f func(*leg) bool) bool {
 	return false
 }
 
-// isSimple reports whether there is one leg, which needs neither a hold nor a turn.
-func (ls legs) isSimple() bool { return len(ls) == 1 && !ls[0].shadow && !ls[0].hasQueue() }
+// isAlone reports whether there is one leg, which needs neither a hold nor a turn.
+func (ls legs) isAlone() bool { return len(ls) == 1 && !ls[0].shadow && !ls[0].hasQueue() }
+
+// isSimple reports whether checkKey can decide the legs.
+func (ls legs) isSimple() bool { return ls.isAlone() && ls[0].ban.plan == nil }
 
 func (l *leg) admits() bool { return l.err == nil && l.d.Allowed }
 
@@ -91,7 +95,7 @@ func (ls legs) answers(into []rules.Answer) []rules.Answer {
 func (ls legs) count(admitted bool) {
 	for i := range ls {
 		switch l := &ls[i]; {
-		case l.hold == nil && l.booking == nil, l.isFormerSlot && admitted:
+		case l.hold == nil && l.booking == nil, l.isFormerSlot && admitted, l.shadow && l.isBanned():
 		case l.shadow:
 			if l.err == nil { // by its own answer, whatever the other limits decided
 				l.Plan.Counts.Add(l.Partition, l.d.Allowed, rules.ByShadow)

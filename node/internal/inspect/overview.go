@@ -163,6 +163,9 @@ func describeLimit(policies *policy.Set, l *rules.Limit) overview.Limit {
 	if len(l.Policy.Key) > 0 {
 		texts[0] += ", each " + strings.Join(l.Policy.Key, " and ")
 	}
+	if l.Policy.BlockFor > 0 && !l.InFlight && l.Name != rules.LibraryLimit {
+		texts = append(texts, l.Policy.BanText())
+	}
 	return overview.Limit{
 		Policy: l.Policy.Name, Name: overview.LimitName(l.Policy.Name, l.Name), Text: strings.Join(texts, "; "),
 		Strict: l.Consistency == policy.Strict, Shadow: l.Shadow,

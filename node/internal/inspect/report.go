@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/audit"
 	"github.com/drossel-dev/drossel/node/internal/census"
 	"github.com/drossel-dev/drossel/node/internal/clock"
@@ -132,13 +133,13 @@ func (r *reporter) addLimits(report *survey.Report, policyName string, rates *su
 		if policyName != "" && l.Policy.Name != policyName {
 			continue
 		}
-		if counts[l.Tag] == nil && l.Denials.Sum() == 0 && queued[l.Tag].Lines == 0 {
+		if counts[l.Tag] == nil && counts[l.BanTag] == nil && l.Denials.Sum() == 0 && queued[l.Tag].Lines == 0 {
 			continue
 		}
 		name, c := survey.Name{Policy: l.Policy.Name, Limit: l.Name}, cmp.Or(counts[l.Tag], new(census.Count))
 		limit := overview.Limit{
 			Policy: name.Policy, Name: overview.LimitName(name.Policy, name.Limit), Keys: c.Keys,
-			Denied: rates.Now(name)[survey.Denied],
+			Denied: rates.Now(name)[survey.Denied], Banned: counts[l.BanTag].Total(),
 		}
 		if q := queueStats(&l, queued[l.Tag]); q != nil {
 			limit.Waiting, limit.Learned, limit.InFlight, limit.Failing = q.Waiting, q.Limit, q.InFlight, q.Open
@@ -168,7 +169,7 @@ func (r *reporter) mostDenied(now time.Time, policyName string) (keys []survey.K
 			Denial: d.Decision.Denial.String(), Since: d.Began.UTC(),
 		}
 		if now.Sub(d.Time) < overview.Step && !d.Decision.Degraded && !d.Decision.Never {
-			k.Used = 1
+			k.Used, k.Banned = 1, d.Decision.Refusal == policy.Banned
 		}
 		keys = append(keys, survey.Key{Key: k, ID: d.Key, Latest: d.Time})
 	}

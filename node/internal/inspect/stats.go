@@ -3,6 +3,7 @@ package inspect
 import (
 	"time"
 
+	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/census"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/queues"
@@ -26,6 +27,9 @@ func PolicyStats(name string, c *rules.Counts) overview.PolicyStats {
 	}
 	p.ShadowAllowed, p.ShadowDenied = c.Sum(rules.ByShadow)
 	p.Queue.Waits, p.Queue.Waited = c.Queue.Waits.Load(), time.Duration(c.Queue.Waited.Load())*time.Microsecond
+	for part, bans := range [...]*overview.BanStats{rules.Enforced: &p.Bans, rules.Shadow: &p.ShadowBans} {
+		bans.Started, bans.Denied = c.Bans[part].Started.Load(), c.Bans[part].Denied.Load()
+	}
 	for refusal := range p.Queue.Refused {
 		p.Queue.Refused[refusal] = c.Queue.Refused[refusal].Load()
 	}
@@ -54,6 +58,11 @@ func (ls *Limits) Stats() []overview.LimitStats {
 		}
 		if c := counts[l.Tag]; c != nil {
 			all[i].Keys = c.Keys
+		}
+		if l.BanTag != 0 {
+			all[i].Bans = &overview.BannedKeys{
+				Keys: counts[l.BanTag].Total(), Shadow: l.Shadow, Strict: l.Consistency == policy.Strict,
+			}
 		}
 	}
 	return all

@@ -43,6 +43,8 @@ func (r *Resetter) Erase(ctx context.Context, keys []policy.Request, dryRun bool
 	set, results, all := r.engine.Rules.Load(), make([]Erased, len(keys)), make([]locations, len(keys))
 	for i := range keys {
 		all[i], results[i].Err = r.locate(set, &keys[i], scope{shadow: true, inline: true})
+		bans := r.locateBans(set, &keys[i], true)
+		all[i].buckets, all[i].redis = append(all[i].buckets, bans.buckets...), append(all[i].redis, bans.redis...)
 	}
 	r.eraseInRedis(ctx, all, results, dryRun)
 

@@ -9,6 +9,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/apikeys"
+	"github.com/drossel-dev/drossel/node/internal/bans"
 	"github.com/drossel-dev/drossel/node/internal/central"
 	"github.com/drossel-dev/drossel/node/internal/rules"
 )
@@ -35,6 +36,31 @@ func (loc *locations) stored() (all []bucket.ID) {
 		}
 	}
 	return all
+}
+
+// locateBans finds the bans of a key, under its policy's current block_for. A policy that has none may
+// have had one, so with former, the buckets of such bans are included.
+func (r *Resetter) locateBans(set *rules.Set, req *policy.Request, former bool) (loc locations) {
+	keys := policy.FormerKeys(req)
+	rule, err := set.Rule(req.Policy)
+	if err == nil {
+		keys, _ = apikeys.Spellings(rule.Policy, req) // locate has reported the error
+	}
+	for _, key := range keys {
+		for part, id := range r.bucketsOf(key)[:rules.Shadow+1] {
+			var pl *rules.Plan
+			if rule != nil {
+				pl = rule.Ban(rules.Part(part))
+			}
+			if pl != nil || former { // also for Redis, because members cache bans under this ID
+				loc.buckets = append(loc.buckets, bans.ID(id))
+			}
+			if pl != nil && pl.IsStrict() {
+				loc.redis = append(loc.redis, redisGroup{bans.ID(id), pl.Central})
+			}
+		}
+	}
+	return loc
 }
 
 // A scope selects the buckets of a key beside that of its enforced limits. Each has another owner, which

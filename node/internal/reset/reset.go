@@ -55,6 +55,7 @@ type Target struct {
 
 	tag uint64
 	locations
+	bans locations
 }
 
 // Resolve validates a request and locates its key. It changes nothing.
@@ -87,7 +88,7 @@ func (r *Resetter) Resolve(ctx context.Context, q *policy.ResetRequest) (*Target
 	if t.locations, err = r.locate(set, &req, scope{hasShadow, q.Inline}); err != nil {
 		return nil, err
 	}
-	t.Key = rule.Policy.Listed(&req)
+	t.Key, t.bans = rule.Policy.Listed(&req), r.locateBans(set, &req, false)
 	t.tag, err = tagOf(rule, q.Name)
 	return t, err
 }
@@ -103,9 +104,20 @@ func (r *Resetter) resolveInline(set *rules.Set, req *policy.Request) (t *Target
 	return t, err
 }
 
-// Reset clears the usage of a key. After an error, which wraps policy.ErrUnavailable, some of it may
+// Reset clears the usage and the bans of a key. After an error, which wraps policy.ErrUnavailable, some of it may
 // have been cleared.
-func (r *Resetter) Reset(ctx context.Context, t *Target) (res policy.ResetResult, err error) {
+func (r *Resetter) Reset(ctx context.Context, t *Target) (policy.ResetResult, error) {
+	res, err := r.clear(ctx, t)
+	if err != nil || len(t.bans.buckets) == 0 {
+		return res, err
+	}
+	// The bans come last, or a request could find the limit still exceeded, and start another.
+	lifted, err := r.clear(ctx, &Target{Key: t.Key, tag: bucket.AllLimits, locations: t.bans})
+	res.Cleared = res.Cleared || lifted.Cleared
+	return res, err
+}
+
+func (r *Resetter) clear(ctx context.Context, t *Target) (res policy.ResetResult, err error) {
 	q := resetRequest{Policy: t.Key.Policy, Tag: t.tag, Enforced: t.enforced, Stored: t.stored()}
 	ask := func(ids []bucket.ID) (map[string]reply, map[string]error) {
 		ctx, cancel := context.WithTimeout(ctx, max(roundTimeout, r.cl.Deadline))

@@ -36,7 +36,8 @@ const (
 type Counts struct {
 	stripes atomic.Pointer[[stripes]stripe] // nil until the first check
 	Queue   QueueCounts
-	byLimit sync.Map // limit name to *Denials
+	Bans    [2]BanCounts // of Enforced and of Shadow limits
+	byLimit sync.Map     // limit name to *Denials
 }
 
 const stripes = 8

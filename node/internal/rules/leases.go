@@ -24,7 +24,8 @@ func (s *Set) Sole(req *policy.Request) (pl *Plan, alone bool) {
 	if plans.Enforced == nil || keys.IsRequired() || keys != nil && req.Attributes != nil {
 		return nil, false
 	}
-	return plans.Enforced, plans == Plans{Enforced: plans.Enforced} && !r.open && !r.Meters && !s.Exempts(req)
+	return plans.Enforced, plans == Plans{Enforced: plans.Enforced} && !r.open && !r.Meters && !s.Exempts(req) &&
+		r.Policy.BlockFor == 0
 }
 
 // LeasesToClients reports whether a client can decide checks of the plan from a lease alone.

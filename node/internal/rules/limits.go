@@ -68,6 +68,8 @@ type Limit struct {
 	Denials *Denials
 	// HasQueue is set for the first limit of a plan with a queue.
 	HasQueue bool
+	// BanTag is the tag of the policy's bans, for the first limit that starts them, and otherwise 0.
+	BanTag uint64
 }
 
 func (s *Set) listLimits() (all []Limit) {
@@ -80,7 +82,7 @@ func (s *Set) listLimits() (all []Limit) {
 					!slices.ContainsFunc(all[first:], func(known Limit) bool { return known.Name == l.Name }) {
 					all = append(all, Limit{
 						l, v, v.LimitText(i), tagOf(name, l.Name), counts.denialsOf(l.Name),
-						leadsQueue(v.Enforced(), l) || leadsQueue(v.InFlight(), l),
+						leadsQueue(v.Enforced(), l) || leadsQueue(v.InFlight(), l), s.rules[name].banTag(v, l),
 					})
 				}
 			}
@@ -89,7 +91,7 @@ func (s *Set) listLimits() (all []Limit) {
 		if pl != nil && !slices.ContainsFunc(all[first:], func(l Limit) bool { return l.Name == LibraryLimit }) {
 			all = append(all, Limit{
 				&pl.Limits[0], pl.Policy, "as set in the library", tagOf(name, LibraryLimit),
-				counts.denialsOf(LibraryLimit), false,
+				counts.denialsOf(LibraryLimit), false, 0,
 			})
 		}
 	}

@@ -66,7 +66,7 @@ type Rule struct {
 	Set    *Set
 	Policy *policy.Policy
 	// Only is the fast path: the plan of every request. It is nil if the plan can depend on the
-	// request (variants, shadow or conditional limits, queues, a missing key, required API keys),
+	// request (variants, shadow or conditional limits, queues, bans, a missing key, required API keys),
 	// if other policies are decided with this one, or if its breaker is open.
 	Only *Plan
 	// Library counts the verdicts of limiter libraries. It is nil if the policy has no RedisKeys.
@@ -84,7 +84,8 @@ type Rule struct {
 	plans     []Plans        // by variant
 	byLabel   map[uint32]int // index into plans, by Variant.Label
 	selectors selectors
-	with      []*Rule // rules that are decided together with this one
+	bans      [2]*Plan // see Ban
+	with      []*Rule  // rules that are decided together with this one
 	overrides overridePlans
 	counts    *Counts
 	open      bool // the policy's breaker is open
@@ -138,7 +139,7 @@ func (b *Builder) Build(policies *policy.Set, version uint64) (*Set, error) {
 		}
 		if len(r.with) == 0 && len(r.plans) == 1 && r.plans[0].Shadow == nil &&
 			r.plans[0].Enforced != nil && !r.plans[0].Enforced.Queues &&
-			r.Policy.OnMissing == policy.MissingRefuse && !r.Policy.IsConditional() &&
+			r.Policy.OnMissing == policy.MissingRefuse && !r.Policy.IsConditional() && r.Policy.BlockFor == 0 &&
 			!policies.APIKeys().IsRequired() {
 			r.Only = r.plans[0].Enforced
 		}
@@ -207,7 +208,7 @@ func (s *Set) compileRule(p *policy.Policy) (r *Rule, err error) {
 		}
 		r.plans = append(r.plans, plans)
 	}
-	return r, nil
+	return r, s.compileBans(r)
 }
 
 // MisspellsTier reports whether the request's tier is a misspelling of a tier in the policies. It

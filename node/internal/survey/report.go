@@ -131,7 +131,7 @@ func addLimit(sum, l *overview.Limit) {
 	sum.Denied = rounded(sum.Denied + l.Denied)
 	sum.Waiting, sum.Learned = sum.Waiting+l.Waiting, sum.Learned+l.Learned
 	sum.InFlight, sum.Failing = sum.InFlight+l.InFlight, sum.Failing+l.Failing
-	sum.Queue = sum.QueueText()
+	sum.Queue, sum.Banned = sum.QueueText(), sum.Banned+l.Banned
 	add(&sum.Minutes, l.Minutes)
 	for i, keys := range l.Keys {
 		sum.Keys[i] += keys
@@ -150,6 +150,7 @@ func mergeKeys(all []Key) (merged []Key) {
 		}
 		sum := &merged[last]
 		sum.Key.Key, sum.Used, sum.Denied = cmp.Or(sum.Key.Key, k.Key.Key), max(sum.Used, k.Used), sum.Denied+k.Denied
+		sum.Banned = sum.Banned || k.Banned
 		if k.Denied > 0 && k.Since.Before(sum.Since) {
 			sum.Since = k.Since
 		}

@@ -144,6 +144,7 @@ export function limits(o) {
             l => [
               !l.strict && !l.learned && distribution(l.keys),
               h('small', {class: l.failing && 'red'}, l.strict ? 'counted in Redis' : l.queue),
+              l.banned > 0 && h('small', {class: !l.shadow && 'red'}, `${plural(l.banned, 'key', 'keys')} banned`),
             ],
           ],
           ['At least 80 %', 'number wide', l => !l.strict && number(sum(l.keys.slice(8)))],
@@ -176,7 +177,10 @@ export function keys(o) {
           [
             'Used',
             'number',
-            k => (k.used === 1 ? h('span', {class: 'red'}, 'exhausted') : k.used > 0 && percent(k.used)),
+            k =>
+              k.used === 1
+                ? h('span', {class: 'red'}, k.banned ? 'banned' : 'exhausted')
+                : k.used > 0 && percent(k.used),
           ],
           ['Denied, 5 min', 'number', k => number(k.denied)],
           ['Since', 'number wide', k => k.since && clock(k.since)],

@@ -14,6 +14,7 @@ tiers: [paid, 7, free]
 policies:
   moved: {key: [user], redis_keys: ["rl:<user>"], unlimited: true}
   queued: {key: [], limits: [{rate: 5/s}], max_wait: 2s, fair_by: [tenant, "user|ip"], protect: false, tiers: {free: {share: 0.5, keep_back: 30%}}}
+  login: {key: [user], limits: [{rate: 5/min}], block_for: 15m}
   backend: {key: [model], protect: true}
   bounded: {key: [], protect: {in_flight: 1k, errors: 2.5%, breaker: 100%}}
   anonymous: {when: {user: absent}, key: [ip], limits: [{rate: 30/min}]}

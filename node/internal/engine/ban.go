@@ -1,0 +1,324 @@
+package engine
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/bans"
+	"github.com/drossel-dev/drossel/node/internal/rules"
+)
+
+// A banGate surrounds stages 4 to 6 for the legs of policies with block_for. enforce keeps banned requests
+// away from queues, leases and buckets, and impose bans the keys that have exceeded a limit.
+type banGate struct {
+	e     *Engine
+	cache bans.Cache
+}
+
+// A legBan is the ban of a leg's key.
+type legBan struct {
+	plan *rules.Plan   // nil if no ban applies to the leg
+	left time.Duration // 0 unless the key is banned
+}
+
+// bookingTerms describes how a request would be booked. It is zero for a plain check.
+type bookingTerms struct {
+	op     booking.Request
+	number uint64
+}
+
+// A probe asks about a leg's ban or limits, and does not count as a check.
+type probe struct {
+	leg
+	of *leg
+}
+
+func (l *leg) mayBeBanned() bool { return l.ban.plan != nil && !l.unlimited }
+
+func (l *leg) isBanned() bool { return l.ban.left > 0 }
+
+// denyFor adds a ban to the leg's answer. In shadow mode the request is admitted, so it has no refusal.
+func (l *leg) denyFor(left time.Duration) {
+	if bans.Deny(&l.d, left); l.shadow {
+		l.d.Refusal = policy.NoRefusal
+	}
+}
+
+// enforce reports whether a ban denies the request. Then all legs have their answers, and are counted.
+// Otherwise it has decided only the legs that are banned in shadow mode. est is nil for a check.
+func (g *banGate) enforce(ctx context.Context, ls legs, terms *bookingTerms, est *estimate) (denied bool, err error) {
+	if !ls.any((*leg).mayBeBanned) { // nearly always
+		return false, nil
+	}
+	if err := g.findBans(ctx, ls); err != nil || !ls.any((*leg).isBanned) {
+		return false, err
+	}
+	g.exemptRepetition(ctx, ls, terms)
+	isBarred := func(l *leg) bool { return l.isBanned() && !l.shadow }
+	levels, err := g.lookAtLimits(ctx, ls, ls.any(isBarred), est)
+	if err != nil {
+		return false, err
+	}
+	denied = ls.any(isBarred) // an override may have made a key unlimited
+	for i := range ls {
+		switch l := &ls[i]; {
+		case !denied || l.unlimited:
+		case l.isCharge() && est == nil:
+			err = g.charge(ctx, ls[i:i+1], terms)
+		default: // a concurrency limit keeps this answer
+			l.look, l.booking = true, nil
+			l.abstain()
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	for i := range levels {
+		if p := &levels[i]; !p.unlimited && (denied || p.of.isBanned()) {
+			p.answer(g.e.cl.Name, p.of == &ls[0])
+		}
+	}
+	return denied, nil
+}
+
+// charge charges the cost of a past request, which no ban of another key prevents.
+func (g *banGate) charge(ctx context.Context, ls legs, terms *bookingTerms) (err error) {
+	if terms.number == 0 {
+		_, err = g.e.holdAndCommit(ctx, ls)
+	} else {
+		_, err = g.e.bookAll(ctx, ls, terms.op, terms.number)
+	}
+	return err
+}
+
+// answer gives a leg that is not going to be asked the decision of its probe, and counts it as legs.count
+// would.
+func (p *probe) answer(node string, isFirst bool) {
+	l, counts := p.of, p.Plan.Counts
+	if l.d, l.err = p.d, p.err; l.err != nil { // in shadow mode, and late
+		if !l.isBanned() {
+			return
+		}
+		l.err = nil
+		l.Plan.Describe(&l.d, bucket.Decision{Allowed: true}, l.Plan.Fallback.Least, policy.Local, node)
+	}
+	if l.isBanned() {
+		l.denyFor(l.ban.left)
+		counts.Bans[l.part].Denied.Add(1)
+		l.unlimited = l.shadow // so that the later stages skip it
+	}
+	if l.shadow {
+		counts.Add(l.Partition, l.d.Allowed, rules.ByShadow)
+	} else if isFirst || !l.d.Allowed {
+		counts.Add(l.Partition, false, p.by)
+	}
+}
+
+// findBans sets the rest of each leg's ban. If that cannot be asked, the last known ban applies.
+func (g *banGate) findBans(ctx context.Context, ls legs) error {
+	var probes []probe
+	now := g.e.cl.Now()
+	for i := range ls {
+		l := &ls[i]
+		if !l.mayBeBanned() {
+			continue
+		}
+		if !g.isLocal(l) {
+			if left, ok := g.cache.Recent(bans.ID(l.ID), now, l.decidesLocally()); ok {
+				l.ban.left = left
+				continue
+			}
+		}
+		probes = append(probes, l.banProbe(true))
+	}
+	err := g.ask(ctx, probes)
+	for i := range probes {
+		p, l := &probes[i], probes[i].of
+		if l.ban.left = p.d.ResetAfter; !p.isAnswered() {
+			l.ban.left = g.cache.Known(p.ID, now)
+			l.silent = !l.shadow && !ls.any((*leg).hasQueue)
+		}
+		if !g.isLocal(l) {
+			g.cache.Learn(p.ID, now, l.ban.left, l.decidesLocally())
+		}
+	}
+	return err
+}
+
+// exemptRepetition lifts the bans for a request that was admitted before under its ID.
+func (g *banGate) exemptRepetition(ctx context.Context, ls legs, terms *bookingTerms) {
+	for i := range ls {
+		if l := &ls[i]; l.isBanned() && terms.op.Alias != 0 && !l.silent && g.knows(ctx, l, terms) {
+			l.ban = legBan{}
+		}
+	}
+}
+
+func (g *banGate) knows(ctx context.Context, l *leg, terms *bookingTerms) bool {
+	if l.shadow {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, shadowTimeout)
+		defer cancel()
+	}
+	r := g.e.Reservations
+	return r.Knows(ctx, l.Key, terms.number, 0) || terms.op.Alias != terms.number && r.Knows(ctx, l.Key, terms.op.Alias, 0)
+}
+
+// lookAtLimits returns how long the rate limits and quotas of the banned legs, or of all, would make
+// the request wait. It applies the overrides that it learns of.
+func (g *banGate) lookAtLimits(ctx context.Context, ls legs, all bool, est *estimate) (probes []probe, err error) {
+	now := g.e.cl.Now()
+	for i := range ls {
+		l := &ls[i]
+		if l.unlimited || l.part >= rules.InFlight || l.isCharge() && est == nil || !all && !l.isBanned() {
+			continue
+		}
+		if err := g.e.applyLegOverride(l); err != nil {
+			return nil, err
+		}
+		p := probe{of: l}
+		p.key = key{Key: l.Key, base: l.base, look: true, shadow: true, silent: l.silent}
+		p.req, p.unlimited, p.done = l.req, l.unlimited, l.unlimited
+		p.req.CheckOnly = true
+		if !p.done && l.isBanned() && g.cache.RecentLevel(bans.ID(l.ID), &p.Key, now, &p.d) {
+			p.done, p.by, p.d.DecidedBy, p.d.Node = true, rules.ByDenyLease, policy.DenyLease, g.e.cl.Name
+			if p.Plan.IsStrict() {
+				p.by, p.d.DecidedBy = rules.ByDenial, policy.Redis
+			}
+		}
+		probes = append(probes, p)
+	}
+	if err := g.ask(ctx, probes); err != nil {
+		return nil, err
+	}
+	for i := range probes {
+		p, l := &probes[i], probes[i].of
+		switch {
+		case p.unlimited:
+			if l.ban = (legBan{}); !l.unlimited {
+				l.d, l.base, l.unlimited = p.d, p.base, true
+				l.yieldIfUnlimited()
+			}
+			continue
+		case p.switched:
+			l.Key, l.base, l.switched = p.Key, p.base, true
+		}
+		if l.isBanned() && p.isAnswered() && p.by != rules.ByDenyLease && p.by != rules.ByDenial {
+			g.cache.LearnLevel(bans.ID(p.ID), &p.Key, now, &p.d)
+		}
+	}
+	if !ls.needEstimate() {
+		return probes, nil
+	}
+	if err := g.e.estimate(ls, est); err != nil {
+		return nil, err
+	}
+	return g.lookAtLimits(ctx, ls, all, est)
+}
+
+// impose bans the keys that have exceeded a limit, and adds that to their answers. It waits for the
+// owners, so that the next request finds the ban at any node.
+func (g *banGate) impose(ctx context.Context, ls legs) {
+	var probes []probe
+	for i := range ls {
+		l := &ls[i]
+		isRequest := !l.look || l.Plan.After // whose requests are admitted by a look
+		if l.ban.plan != nil && !l.isBanned() && isRequest && l.err == nil && bans.Exceeds(&l.d) {
+			probes = append(probes, l.banProbe(false))
+		}
+	}
+	if probes == nil {
+		return
+	}
+	now := g.e.cl.Now()
+	_ = g.ask(ctx, probes) // without an answer the denial stands, and the next one tries again
+	for i := range probes {
+		p, l := &probes[i], probes[i].of
+		if !p.isAnswered() || p.d.ResetAfter == 0 {
+			continue
+		}
+		if l.denyFor(p.d.ResetAfter); p.d.Allowed {
+			l.Plan.Counts.Bans[l.part].Started.Add(1)
+		}
+		if !g.isLocal(l) {
+			g.cache.Learn(p.ID, now, p.d.ResetAfter, l.decidesLocally())
+		}
+	}
+}
+
+// banProbe returns a probe that looks at the leg's ban, or else starts it unless it is running. Either
+// way, its ResetAfter is the rest of the ban.
+func (l *leg) banProbe(look bool) probe {
+	p, pl := probe{of: l}, l.ban.plan
+	p.Key = rules.Key{Plan: pl, ID: bans.ID(l.ID), Partition: l.Partition, Cost: pl.Capacity(0)}
+	p.look, p.shadow = look, true
+	return p
+}
+
+func (p *probe) isAnswered() bool { return p.done && p.err == nil && !p.d.Degraded }
+
+// isLocal reports whether this node's own table has the leg's ban.
+func (g *banGate) isLocal(l *leg) bool { return !l.Plan.IsStrict() && g.e.cl.View().Owns(l.Partition) }
+
+// decidesLocally reports whether a node may decide the leg with tokens that it got in advance.
+func (l *leg) decidesLocally() bool {
+	if l.Plan.IsStrict() {
+		return l.Plan.Policy.Strict.Prefetch > 1
+	}
+	return l.Plan.Leased
+}
+
+// ask gets the answers of all probes concurrently. The error is the first of an enforced leg.
+func (g *banGate) ask(ctx context.Context, probes []probe) (err error) {
+	e := g.e
+	var wg sync.WaitGroup
+	for i := range probes {
+		p := &probes[i]
+		if p.done {
+			continue
+		}
+		if !p.Plan.IsStrict() {
+			e.start(ctx, &p.key, e.cl.Now(), &p.d)
+		}
+		if p.done || i == len(probes)-1 {
+			g.finish(ctx, p)
+		} else {
+			wg.Go(func() { g.finish(ctx, p) })
+		}
+	}
+	wg.Wait()
+	for i := range probes {
+		if p := &probes[i]; err == nil && !p.of.shadow {
+			err = p.err
+		}
+	}
+	return err
+}
+
+// finish waits for the answer of a probe, and notes who gave it.
+func (g *banGate) finish(ctx context.Context, p *probe) {
+	switch e := g.e; {
+	case p.Plan.IsStrict():
+		until, _ := e.cl.UntilStrict(ctx)
+		if p.of.shadow {
+			until = min(until, e.cl.Elapsed()+shadowTimeout)
+		}
+		p.err = e.askRedisOrFallBack(ctx, &p.key, &p.req, until, &p.d)
+	case p.of.shadow:
+		e.receiveShadow(ctx, &p.leg)
+	default:
+		p.err = e.finish(ctx, &p.key, &p.req, &p.d)
+	}
+	switch {
+	case p.d.Degraded:
+		p.by = rules.ByFallback
+	case p.d.DecidedBy == policy.Redis:
+		p.by = rules.ByRedis
+	case p.d.Node != g.e.cl.Name:
+		p.by = rules.ByPeer
+	}
+}
