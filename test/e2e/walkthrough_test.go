@@ -22,6 +22,7 @@ func TestWalkthroughs(t *testing.T) {
 		},
 		"guides/customer-gets-429.md": {
 			`"allowed":false.*"denial":"`, `hourly`, `route +/export`, `caller +ann`, `hourly +requests +10 +10 `, `\b9 of 20 left`,
+			`(?m)^reset: `, `\b9 of 10 left`,
 		},
 	} {
 		t.Run(page, func(t *testing.T) {
