@@ -46,6 +46,8 @@ func (r *runner) difference(got policy.Decision, want Answer) string {
 		return "Never"
 	case got.RetryAfter < want.RetryAfter || got.RetryAfter > want.LatestRetry+r.commitDelay(want.Limits...):
 		return "RetryAfter"
+	case got.Refusal == policy.Banned || slices.Contains(want.Banned, got.Policy):
+		return banDifference(got, want)
 	}
 	i := slices.IndexFunc(want.Limits, func(d demand) bool { return d.id.policy == got.Policy && d.id.name == got.LimitName })
 	if i < 0 {

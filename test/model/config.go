@@ -29,6 +29,7 @@ type Policy struct {
 	Weights   map[string]int64 // factor for tokens, by model; default 1
 	After     bool             // checks report past usage, which is charged even if it does not fit
 	Billed    bool
+	BlockFor  time.Duration // how long a key that exceeds a limit is banned
 }
 
 // A Limit has one of Rate, Quota and InFlight. In a Layer, zero fields are inherited.

@@ -27,6 +27,8 @@ const (
 	leases         feature = "leases"     // the default consistency, and load in a cluster
 	thresholds     feature = "thresholds" // see sequence.Notify
 
+	bans feature = "bans" // block_for, and changes of it
+
 	// Refunds and request IDs.
 	refunds    feature = "refunds"
 	requestIDs feature = "requestIDs" // a request is repeated with its ID
@@ -82,7 +84,7 @@ var allFeatures = []feature{
 	resize, reshape, addLimits, removeLimits, reorderLimits, renameLimits, renamePolicies, rollbacks, revisions,
 	tiers, tierWindows, tierLists, billingDays, fileOverrides, storedOverrides, storedTiers, storedFields, apiKeys,
 	bearerSpellings, backToBack, runningClock, joins, leaves, restarts, exports,
-	resets,
+	bans, resets,
 }
 
 // requires lists the features that come with a feature.

@@ -42,7 +42,7 @@ func (g *generator) config() Config {
 }
 
 func (g *generator) policy(key string) Policy {
-	p := Policy{Name: key, Key: key, Billed: g.on[billing], After: g.on[chargeAfter]}
+	p := Policy{Name: key, Key: key, Billed: g.on[billing], After: g.on[chargeAfter], BlockFor: g.blockFor()}
 	unit := Tokens
 	if g.on[noTokenLimit] {
 		unit = ""

@@ -23,6 +23,7 @@ type Model struct {
 	resets       map[limitID]time.Time  // when usage was last cleared
 	usage        map[limitID][]*counter // the one that was checked last comes first
 	admitted     map[requestID]admission
+	bans         map[key]time.Time // when they end
 	reservations []*Reservation
 }
 
@@ -69,6 +70,7 @@ type Answer struct {
 	Repeated                bool          // the operation was applied before, and changed nothing
 	Invalid                 bool          // the operation is an error
 	RetryAfter, LatestRetry time.Duration // at the least usage, and at the most
+	Banned                  []string      // the policies whose keys are banned
 	Limits                  []demand      // every limit that was consulted
 }
 
@@ -92,7 +94,7 @@ func New(now time.Time, c Config) *Model {
 	return &Model{
 		Tick: time.Nanosecond, Choose: func() bool { return true }, Bill: map[Item]int64{},
 		now: now, config: c, stored: map[key]Layer{}, gained: map[limitID]time.Time{},
-		usage: map[limitID][]*counter{}, admitted: map[requestID]admission{}, resets: map[limitID]time.Time{},
+		usage: map[limitID][]*counter{}, admitted: map[requestID]admission{}, bans: map[key]time.Time{}, resets: map[limitID]time.Time{},
 	}
 }
 
@@ -148,7 +150,7 @@ func (m *Model) Look(r Request) Answer {
 			demands[i].cost = max(d.cost, 1) // the cost is not known yet, so something must be left
 		}
 	}
-	return m.decide(valid, demands)
+	return m.admit(valid, demands, m.config.find(r.Policy).After)
 }
 
 // Check charges and bills a request if it fits all limits of all its keys.
@@ -160,7 +162,7 @@ func (m *Model) Check(r Request) Answer {
 		return Answer{Allowed: true, Repeated: true, Limits: demands}
 	}
 	mustFit := slices.DeleteFunc(slices.Clone(demands), func(d demand) bool { return d.after })
-	if a := m.decide(valid, mustFit); !a.Allowed {
+	if a := m.admit(valid, mustFit, true); !a.Allowed {
 		return a
 	}
 	for _, d := range demands {

@@ -107,7 +107,11 @@ func (m *Model) hold(r *Reservation, requests, tokens int64, begin bool) Answer 
 			demands[i].cost = max(r.lacks(held[d.id], requests, tokens), 0)
 		}
 	}
-	if a := m.decide(true, demands); !a.Allowed {
+	decide := m.decide
+	if r.ends.IsZero() { // it is new
+		decide = func(valid bool, demands []demand) Answer { return m.admit(valid, demands, true) }
+	}
+	if a := decide(true, demands); !a.Allowed {
 		return a
 	}
 	for _, d := range demands {

@@ -19,7 +19,7 @@ func (m *Model) Reset(r Request, name string) (cleared bool) {
 			}
 		}
 	}
-	return cleared
+	return m.liftBan(k) || cleared
 }
 
 // wasReset reports whether a reset has cleared a charge, which is then not refunded.
