@@ -210,8 +210,8 @@ func (l *Ledger) Request(
 // when it sent the request, so the lease expires there first, even with a slow clock.
 func burnAfter(ttl time.Duration) bucket.Instant { return bucket.Instant(ttl + ttl/burnSlack) }
 
-// The owner keeps a lease for 1/burnSlack (3.1%) longer than its TTL. Two clocks that are each off
-// by 1% differ by at most 2.1%.
+// burnSlack allows for clock drift: the owner keeps a lease for 1/burnSlack (3.1%) longer than its
+// TTL. Two clocks that are each off by 1% differ by at most 2.1%.
 const burnSlack = 32
 
 // applyReport subtracts reported spending from a lease. Reports are cumulative, so a duplicate or

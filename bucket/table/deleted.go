@@ -90,7 +90,7 @@ func (f *activePolicies) isDeleted(g *Group) bool {
 	return known || g.Version() < f.version
 }
 
-// An eviction frees slots until 1/evictShare of the slab is empty, which lasts for a while.
+// evictShare keeps evictions rare: each frees slots until 1/evictShare of the slab is empty.
 const evictShare = 4
 
 // evictDeleted makes room for a key at the memory bound by evicting groups of deleted policies, and

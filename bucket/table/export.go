@@ -6,7 +6,8 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// A blob encodes some groups of a partition as of one instant. It contains only relative times.
+// blobVersion is the version of the blob format. A blob encodes some groups of a partition as of one
+// instant. It contains only relative times.
 //
 //	header:
 //		version byte, 4

@@ -12,7 +12,7 @@ import (
 // Request IDs have their own memory budget, so they never crowd out reservations. They are never
 // evicted early: while the budget is used up, new IDs are refused with ErrFull.
 
-// Request IDs may use 1/idShare of the memory bound, in addition to it.
+// idShare bounds request IDs: they may use 1/idShare of the memory bound, in addition to it.
 const idShare = 8
 
 func (bs *bookings) hasRoomForID() bool { return bs.table.idBytes.Load() < bs.table.maxBytes/idShare }

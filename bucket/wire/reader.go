@@ -133,7 +133,7 @@ func (r *Reader) After(now int64) int64 {
 }
 
 // Count reads the length of a list. It fails if that exceeds limit, or if the remaining input
-// cannot hold so many elements of minSize bytes. So the input size bounds what a decoder allocates.
+// cannot hold that many elements of minSize bytes. So the input size bounds what a decoder allocates.
 func (r *Reader) Count(limit, minSize int) int {
 	n := r.Uvarint()
 	if limit = min(limit, r.Left()/minSize); n > uint64(limit) {

@@ -231,7 +231,8 @@ func (f *replayFlags) open(cmd *cobra.Command, files []string) (*weblog.Log, err
 	return log, nil
 }
 
-// A file gets a warning if more than one in warnSkippedOneIn of its lines cannot be parsed.
+// warnSkippedOneIn is the threshold for a warning: more than one in this many lines of a file cannot
+// be parsed.
 const warnSkippedOneIn = 5
 
 // checkSkipped returns an error if no line of the log could be parsed. Otherwise it writes a

@@ -27,8 +27,8 @@ type limitSource interface {
 	PolicyStatus() node.PolicyStatus
 }
 
-// Up to maxDense policies, or limits, all series exist from the start, so that increase() sees the
-// first check. With more, idle ones have no series.
+// maxDense is the number of policies, or limits, up to which all series exist from the start, so that
+// increase() sees the first check. With more, idle ones have no series.
 const maxDense = 200
 
 // policiesWithSeries returns the policies to export. See maxDense.

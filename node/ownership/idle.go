@@ -7,7 +7,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Rests reports whether the machine is idle: all members are heard, every partition is where it
+// Rests reports whether the machine is idle: all members are responsive, every partition is where it
 // belongs, and only a heartbeat can become due within one HeartbeatInterval. The caller may then
 // delay Tick for that long, unless a message leads to Output.Changed or HasWork. Safety does not
 // depend on this, because a late Tick only delays progress.

@@ -123,7 +123,7 @@ func (m *Machine) askAboutLoss(now bucket.Instant, who Member, heirs []Heir) {
 	}
 }
 
-// recentlyHeard returns the live members that were heard within the last recentBeats heartbeat
+// recentlyHeard returns the live members that sent a message within the last recentBeats heartbeat
 // intervals. Only they are nominated, so that members that fail together do not become each other's
 // heirs.
 func (m *Machine) recentlyHeard(now bucket.Instant) []string {

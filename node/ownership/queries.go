@@ -81,7 +81,7 @@ func (m *Machine) Holdings() (n int) {
 	return n
 }
 
-// Hears reports whether a member was heard within the last fence.
+// Hears reports whether a message from a member has arrived within the last fence.
 func (m *Machine) Hears(now bucket.Instant, id string) bool { return m.hears(now, id) }
 
 // Known returns the highest claim for a partition that this node has heard of.

@@ -9,7 +9,7 @@ import (
 // A node that is starved of CPU finds healthy members silent, because it has not read their heartbeats,
 // and its neighbors are often starved too. So it waits longer before it suspects a member or confirms a
 // loss, as with the local health score of Lifeguard. Waiting is always safe: authority ends after one
-// fence all the same, and a member that is heard again in time simply continues.
+// fence all the same, and a member that responds again in time simply continues.
 
 const (
 	// maxStrain limits how many additional fences a starved node waits.

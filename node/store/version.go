@@ -14,9 +14,11 @@ var versionKey = []byte("cluster_version")
 
 const noVersion = "null"
 
+// guardKey is the key of the guard against rollbacks. It sorts after all real revisions.
+//
 // Releases 5ffbfd2 and d8053e0 do not check the version of the database, but they refuse to start
 // if they cannot decode a policy revision. So a finalized directory has a guard: a revision with an
-// invalid time, which their error message quotes. guardKey sorts after all real revisions.
+// invalid time, which their error message quotes.
 var guardKey = []byte{0xff}
 
 const guardValue = `{"time":"this data directory belongs to a finalized cluster and cannot be rolled back: ` +

@@ -23,7 +23,7 @@ func (restartAll) run(r *runner) {
 	})
 }
 
-func TestReservationsOutliveAllNodes(t *testing.T) {
+func TestReservationsSurviveRestartOfAllNodes(t *testing.T) {
 	unbegun := reserve{Label: 1, User: "ann", Tokens: 10, Life: 30 * time.Second}
 	for name, steps := range map[string][]step{
 		"settlement": {reserveTen, restartAll{}, settle{Of: 1, Tokens: 4}, restartAll{}, settle{Of: 1, Tokens: 4}},

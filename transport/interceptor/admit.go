@@ -116,7 +116,7 @@ func (l *limiter) enforce(ctx context.Context, method string, d *policy.Decision
 	return nil
 }
 
-// failed handles a call or message that could not be decided.
+// handleError handles a call or message that could not be decided.
 func (l *limiter) handleError(ctx context.Context, method string, err error) error {
 	if ctx.Err() != nil {
 		return status.FromContextError(ctx.Err()).Err()

@@ -21,7 +21,7 @@ type query struct {
 	hasSlot           bool   // an outer middleware holds the request's concurrency slots
 }
 
-// describe fills in q for r.
+// buildQuery fills in q for r.
 func (l *limiter) buildQuery(r *http.Request, q *query) (err error) {
 	opt := &l.opt
 	if q.Policy, q.MaxWait = opt.Policy, inflight.MaxWait(opt.MaxWait); opt.PolicyFor != nil {

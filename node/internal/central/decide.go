@@ -74,9 +74,9 @@ func (c *Central) Decide(ctx context.Context, l *Limits, r *Request) (res Result
 	return Result{}, unanswered
 }
 
-// A caller with less than hastySixteenths/16 of the configured timeout is hasty (see
-// redis.Ask.Hasty): its timeouts are not the store's fault. The slack covers time spent before the
-// call.
+// hastySixteenths is the part of the configured timeout, in sixteenths, below which a caller is hasty
+// (see redis.Ask.Hasty): its timeouts are not the store's fault. The slack covers time spent before
+// the call.
 const hastySixteenths = 15
 
 // askShards tries the key's shards in turn until one allows the request. Most keys have only one.

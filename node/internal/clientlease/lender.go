@@ -93,7 +93,7 @@ func (l *Lender) confirm(caller string, n *loan) bool {
 	if n.Key, err = l.engine.Locate(pl, &n.check); err != nil {
 		return false
 	}
-	if override, ok, err := l.engine.CachedOverride(pl, n.ID); ok { // if it is stale, the owner lends nothing
+	if override, ok, err := l.engine.CachedOverride(pl, n.ID); ok { // if it is stale, the owner grants no lease
 		if override == nil || err != nil {
 			simple = false
 		} else {
@@ -192,7 +192,8 @@ func digest(text string, numbers ...uint64) uint64 {
 func termsID(id bucket.ID, pl *rules.Plan) uint64 {
 	numbers := []uint64{id.Hi, id.Lo}
 	for _, l := range pl.Group.Limits() {
-		numbers = append(numbers, l.Tag, uint64(l.Algorithm), uint64(l.Count), uint64(l.Per), uint64(l.Burst), uint64(l.Calendar))
+		numbers = append(numbers,
+			l.Tag, uint64(l.Algorithm), uint64(l.Count), uint64(l.Per), uint64(l.Burst), uint64(l.Calendar))
 	}
 	return max(1, digest(pl.Name, numbers...))
 }

@@ -18,7 +18,7 @@ type Ownership interface {
 	IsPart() bool
 	// IsLost reports whether the members have agreed that a process is gone.
 	IsLost(id string, boot uint64) bool
-	// TakeoverTime returns how long it takes at least to replace a failed owner among so many members.
+	// TakeoverTime returns the minimum time to replace a failed owner in a cluster of the given size.
 	TakeoverTime(members int) time.Duration
 }
 

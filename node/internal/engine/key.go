@@ -88,8 +88,8 @@ func (k *key) deadline(cl *cluster.Cluster, until time.Duration) time.Duration {
 // isCharge reports whether the cost is charged regardless of the limits.
 func (k *key) isCharge() bool { return k.booking != nil && k.booking.Verb == booking.Settle }
 
-// One in cacheOneIn checks adds its key to the plan's cache. That is rare enough for one-off keys
-// to cost nothing, and frequent enough to cache hot keys.
+// cacheOneIn is the sampling rate of the plan's cache: one in this many checks adds its key. That is
+// rare enough for one-off keys to cost nothing, and frequent enough to cache hot keys.
 const cacheOneIn = 256
 
 // locate fills in the bucket, the cost and the operation of a request under a plan.

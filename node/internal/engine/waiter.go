@@ -144,7 +144,7 @@ func (w *wait) describeTurn(q *waiter, turn *transport.Turn) {
 	}
 }
 
-// A key is uncontended if it has room for headroom more requests of the same cost.
+// headroom is how many more requests of the same cost must fit for a key to be uncontended.
 const headroom = 32
 
 // hasHeadroom reports whether the decision shows that the key is uncontended. A token bucket must

@@ -17,7 +17,7 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// interval is the time between two rounds of merging, and callTimeout what a call may take.
+// interval is the time between two rounds of merging. callTimeout bounds a call.
 const interval, callTimeout = 100 * time.Millisecond, 2 * time.Second
 
 // Copies are the partitions of one table, with a ledger for each.
@@ -97,7 +97,7 @@ var (
 	abandonCall    = cluster.Call[string, bool]{Method: transport.AbandonState}
 )
 
-var errFixed = errors.New("this node's members never change, so it merges nothing")
+var errFixed = errors.New("this node has a fixed member list, so it does not merge")
 
 // New returns a Merger, and registers its calls.
 func New(cfg Config) *Merger {
@@ -127,7 +127,7 @@ func (m *Merger) Run(ctx context.Context) {
 	})
 }
 
-// Stepped follows each step of the machine. The lock is held.
+// Stepped must be called after each step of the ownership machine. The lock is held.
 func (m *Merger) Stepped() { m.line, m.shut = m.machine.Line(), nil }
 
 // expire drops old logs, remains, marks and resets, and reports whether any are left.

@@ -59,8 +59,8 @@ func readNote(r *wire.Reader) (n note) {
 	return n
 }
 
-// filter takes out of corrections what the notes of a fork cancel, and uses these notes up as far as they do.
-// bills are those that the corrections may include.
+// filter removes from corrections what the notes of a fork cancel, and consumes the notes by the same
+// amount. bills are those that the corrections may include.
 func (f *fork) filter(corrections []table.Correction, bills Bills) {
 	byKey := make(map[bucket.ID][]*note)
 	var prefixes []*note
@@ -106,7 +106,7 @@ func (m *Merger) note(part int, n note) {
 }
 
 // Enter reports whether operations in a partition have to be noted. If so, no merge happens there until
-// Leave is called, so that none sees an operation without its note. Else Enter takes no lock. m may be nil.
+// Leave is called, so that none sees an operation without its note. Otherwise Enter takes no lock. m may be nil.
 func (m *Merger) Enter(part int) bool {
 	if m == nil || !m.parts[part].forked.Load() {
 		return false
@@ -115,7 +115,7 @@ func (m *Merger) Enter(part int) bool {
 	return true
 }
 
-// Leave follows an Enter that has returned true.
+// Leave must be called after Enter has returned true.
 func (m *Merger) Leave(part int) { m.parts[part].gate.RUnlock() }
 
 func hasDurable(g *table.Group) bool { return slices.ContainsFunc(g.Limits(), bucket.Limit.IsDurable) }
@@ -145,8 +145,8 @@ func (m *Merger) NoteRepeat(part int, g *table.Group, c *transport.Check) {
 	}
 }
 
-// NoteRefund comes before this node applies a refund. If the refund is for usage that a takeover has
-// missed, the merge leaves that usage out. Call it between Enter and Leave.
+// NoteRefund must be called before this node applies a refund, between Enter and Leave. If the refund
+// is for usage that a takeover has missed, the merge leaves that usage out.
 func (m *Merger) NoteRefund(part int, g *table.Group, c *transport.Check) {
 	if !hasDurable(g) {
 		return
@@ -154,7 +154,8 @@ func (m *Merger) NoteRefund(part int, g *table.Group, c *transport.Check) {
 	m.cfg.Lock.Lock()
 	defer m.cfg.Lock.Unlock()
 	owned, now := m.cfg.Owned, m.cfg.Now()
-	if !m.cfg.Decides(part) || owned.VerifyLimits(part, c.ID, g) != nil || c.Once != 0 && owned.IsBooked(part, c.Once, now) {
+	if !m.cfg.Decides(part) || owned.VerifyLimits(part, c.ID, g) != nil ||
+		c.Once != 0 && owned.IsBooked(part, c.Once, now) {
 		return
 	}
 	if short := owned.Shortfall(part, c.ID, g, now, c.Ago, c.Cost, c.Costs); short != nil {
@@ -181,7 +182,7 @@ func (m *Merger) NoteBill(part int, debtor string, number uint64, charged []tabl
 }
 
 // NoteReset records that the usage of a key's limits with a tag is reset, so that no merge brings it back.
-// The tag may be bucket.AllLimits. All nodes are told.
+// The tag may be bucket.AllLimits. It is called on every node.
 func (m *Merger) NoteReset(part int, id bucket.ID, tag uint64) {
 	if m.machine == nil {
 		return

@@ -12,9 +12,10 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// After a network partition that outlasted Heal, one side drops its partitions. The other side has no forks
-// for those that it has owned all along. So the side that gives up sends the difference between its last
-// states and the bases of its own takeovers. These corrections are numbered like bills.
+// After a network partition that outlasted Heal, one side yields and drops its partitions. The other
+// side has no forks for the partitions that it has owned all along. So the yielding side sends the
+// difference between its last states and the bases of its own takeovers. These corrections are
+// numbered like bills.
 
 const (
 	// maxKeys bounds the keys of one call.
@@ -39,7 +40,7 @@ type outbox struct {
 	seq       uint64
 }
 
-// resets says when keys were last reset.
+// resets records when keys were last reset.
 type resets struct {
 	at    map[resetKey]time.Time
 	swept time.Time
@@ -93,7 +94,7 @@ func (m *Merger) Renewed() {
 	m.due.Send()
 }
 
-// enqueue queues what a last state has beyond the base of its first takeover without a quorum.
+// enqueue queues the difference between a last state and the base of its first takeover without a quorum.
 func (m *Merger) enqueue(last remains) error {
 	h, err := last.ledger.Log.history()
 	i := slices.IndexFunc(h.forks, func(f *fork) bool { return f.Minority && !f.Founding && f.Line == last.Line })
@@ -106,7 +107,8 @@ func (m *Merger) enqueue(last remains) error {
 	for _, c := range corrections {
 		for c.Keys = range slices.Chunk(c.Keys, maxKeys) {
 			o.seq++
-			o.queues[part] = append(o.queues[part], correctRequest{Partition: part, Seq: o.seq, Correction: c, began: h.forks[i].Began})
+			r := correctRequest{Partition: part, Seq: o.seq, Correction: c, began: h.forks[i].Began}
+			o.queues[part] = append(o.queues[part], r)
 		}
 	}
 	return err
@@ -126,7 +128,8 @@ func (m *Merger) deliver(ctx context.Context) {
 	m.cfg.Lock.Unlock()
 	for _, last := range abandoned {
 		if err := m.enqueue(last); err != nil {
-			m.cfg.Logger.Error("usage that was admitted without a majority cannot be read, and is not counted; check the disks",
+			m.cfg.Logger.Error("usage that was admitted without a quorum cannot be read, and is not counted; "+
+				"check the disks",
 				"partition", last.Partition, "error", err)
 		}
 	}
@@ -181,7 +184,8 @@ func (m *Merger) serveCorrect(from transport.Hello, r correctRequest) (bool, err
 	}
 	c.Keys = m.resets.filter(&c, takeover)
 	if err := m.cfg.Owned.Correct(r.Partition, c, m.cfg.Now()); err != nil {
-		m.cfg.Logger.Warn("usage from before a takeover could not be merged; if the table is full, raise TableBytes (--table-bytes)",
+		m.cfg.Logger.Warn("usage from before a takeover could not be merged; "+
+			"if the table is full, raise TableBytes (--table-bytes)",
 			"partition", r.Partition, "error", err)
 	}
 	var charged []table.Repeat

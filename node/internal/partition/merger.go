@@ -5,8 +5,8 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/merge"
 )
 
-// Pending merges may use the owned table's memory limit divided by mergeMemoryDivisor, in addition
-// to the table itself.
+// mergeMemoryDivisor bounds pending merges: they may use the owned table's memory limit divided by
+// this number, in addition to the table itself.
 const mergeMemoryDivisor = 2
 
 func (m *Manager) newMerger() *merge.Merger {

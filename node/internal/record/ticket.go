@@ -115,7 +115,7 @@ func (u *Usage) Renewed(t *Ticket, former, term Term) {
 // renewal returns the number that is claimed when a term is renewed.
 func (t *Ticket) renewal(term Term) uint64 { return t.Number ^ uint64(term.Ends) }
 
-// An Ending says how a reservation has ended.
+// An Ending describes how a reservation has ended.
 type Ending struct {
 	Used      map[string]int64 // by unit
 	Estimate  bool             // Used is the caller's estimate
@@ -136,7 +136,7 @@ func (u *Usage) Ended(t *Ticket, term Term, e Ending) error {
 		u.unmetered.Add(1)
 	}
 	if err := u.storeTicket(t, term, c, once); err != nil {
-		return fmt.Errorf("%w: the usage is not on disk: say it again later, or at another node: %w",
+		return fmt.Errorf("%w: the usage could not be stored: retry later, or at another node: %w",
 			policy.ErrUnavailable, err)
 	}
 	return nil

@@ -41,7 +41,8 @@ func (m *Manager) Extend(ctx context.Context, text string, totals map[string]int
 	}
 	for unit, tokens := range ticket.Tokens {
 		if totals[unit] > tokens {
-			ticket.Tokens[unit] = m.arbiter.raiseTotal(ctx, ticket.Number, unit, id.term().Window(), min(totals[unit], bucket.MaxTokens))
+			total := min(totals[unit], bucket.MaxTokens)
+			ticket.Tokens[unit] = m.arbiter.raiseTotal(ctx, ticket.Number, unit, id.term().Window(), total)
 		}
 	}
 	id.Ticket = m.cfg.Usage.Seal(ticket)
@@ -54,8 +55,10 @@ func (m *Manager) Extend(ctx context.Context, text string, totals map[string]int
 	return res, nil
 }
 
-// extend is Extend without billing. id is the content of text, and becomes that of the new ID.
-func (m *Manager) extend(ctx context.Context, id *ID, text string, totals map[string]int64) (res policy.Reservation, err error) {
+// extend is Extend without billing. id is the decoded text, and is updated to match the new ID.
+func (m *Manager) extend(
+	ctx context.Context, id *ID, text string, totals map[string]int64,
+) (res policy.Reservation, err error) {
 	changes := m.changesOf(id, intent{verb: booking.Ask, tokens: totals})
 	valid, asked := id.term().Left(), m.cl.Elapsed()
 	res = policy.Reservation{ID: text, Life: id.Life, Costs: totals}
@@ -93,7 +96,7 @@ func (m *Manager) extend(ctx context.Context, id *ID, text string, totals map[st
 	for i := range changes {
 		m.onExtended(&changes[i], &res.Decision, &slots)
 	}
-	// This node renews them too from now on: the one that reserved may be gone.
+	// From now on this node renews the slots too, because the reserving node may be gone.
 	res.Lost = m.renew(&slots, asked, id.Life)
 	m.extendCalls(id)
 	return res, nil
