@@ -24,6 +24,9 @@ type ReserveRequest struct {
 	// in full, and denied with Never if they can never fit. A unit that Costs has as well is estimated
 	// between the two.
 	Known map[string]int64
+	// Attempt declares that the request is cancelled unless it fails, as a login is. Its denial then
+	// starts no ban (Policy.BlockFor) while the key has open reservations, except under a strict policy.
+	Attempt bool
 	// ReportLimits asks for Reservation.Limits. If another node owns a key, that takes one more round trip.
 	ReportLimits bool
 }

@@ -23,6 +23,7 @@ import (
 var pages = []string{
 	"cmd/drossel/docs/guides/write-policies.md",
 	"cmd/drossel/docs/guides/overrides.md",
+	"cmd/drossel/docs/guides/login.md",
 	"cmd/drossel/docs/guides/billing.md",
 	"cmd/drossel/docs/guides/strict-limits.md",
 	"cmd/drossel/docs/guides/backup.md",
@@ -120,6 +121,7 @@ var says = map[string][]string{
 	"drossel state verify data": {"2 of 5 left"},
 	"override import":           {"99 of 100 left", "2 set, 0 refused"},
 	"policy explain llm":        {" 0 failed", "takes 0.00375 price"},
+	"reset account ann":         {"401 401 204 401 401 401 401 401 refusal:banned", "was banned", "after the reset: 204"},
 	"policy rollback":           {"revision 3 (", "1 of 5 left"},
 }
 

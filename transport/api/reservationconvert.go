@@ -21,6 +21,7 @@ func reserveRequestToProto(r *policy.ReserveRequest) (*drosselv1.ReserveRequest,
 	}
 	out := &drosselv1.ReserveRequest{
 		Request: in, Begin: r.Begin, DeferWaits: r.MaxWait > 0, Known: r.Known, ReportLimits: r.ReportLimits,
+		Attempt: r.Attempt,
 	}
 	if r.Life != 0 {
 		out.Life = durationpb.New(r.Life)

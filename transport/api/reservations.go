@@ -129,7 +129,7 @@ func reserveRequestFromProto(in *drosselv1.ReserveRequest) (policy.ReserveReques
 	}
 	return policy.ReserveRequest{
 		Request: req, Begin: in.GetBegin(), Life: in.GetLife().AsDuration(), Known: in.GetKnown(),
-		ReportLimits: in.GetReportLimits(),
+		ReportLimits: in.GetReportLimits(), Attempt: in.GetAttempt(),
 	}, nil
 }
 

@@ -194,3 +194,24 @@ func TestCountIfKeepsTheSlotUntilTheHandlerReturns(t *testing.T) {
 		t.Errorf("failures: %d", got)
 	}
 }
+
+func TestOpenAttemptsStartNoBan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := limiter(t, "{version: 1, policies: {login: {key: [ip], limits: [{quota: 3/day}], block_for: 48h}}}")
+		h := middleware.New(n, middleware.Options{Policy: "login", CountIf: is401})(echoStatus)
+		for _, status := range []int{200, 200, 401} {
+			var wg sync.WaitGroup
+			for range 10 {
+				wg.Go(func() { attempt(h, status, time.Second) })
+			}
+			wg.Wait()
+			d, err := n.Check(t.Context(), policy.Request{Policy: "login", Key: "192.0.2.1", CheckOnly: true})
+			if err != nil || d.Refusal == policy.Banned || d.Allowed != (status == 200) {
+				t.Fatalf("after parallel attempts with status %d: %+v, %v", status, d, err)
+			}
+		}
+		if wait := send(h, nil).Header().Get("Retry-After"); wait != "172800" {
+			t.Errorf("after the failures, Retry-After is %q, want the ban", wait)
+		}
+	})
+}

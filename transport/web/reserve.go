@@ -15,9 +15,10 @@ import (
 // reserveBody is the body of /v1/reserve: a check plus the fields of a reservation.
 type reserveBody struct {
 	checkBody
-	begin *bool
-	life  *string
-	known map[string]int64
+	begin   *bool
+	attempt *bool
+	life    *string
+	known   map[string]int64
 }
 
 // checkOnlyFields are the fields of a check that a reservation does not accept.
@@ -25,9 +26,10 @@ var checkOnlyFields = []string{"check_only", "refund", "ago"}
 
 var reserveFields = func() fields[reserveBody] {
 	all := fields[reserveBody]{
-		"begin": func(p parser, at string, r *reserveBody) (err error) { r.begin, err = p.boolean(at); return },
-		"life":  func(p parser, at string, r *reserveBody) (err error) { r.life, err = p.text(at); return },
-		"known": func(p parser, at string, r *reserveBody) (err error) { r.known, err = integerMap(p, at); return },
+		"begin":   func(p parser, at string, r *reserveBody) (err error) { r.begin, err = p.boolean(at); return },
+		"attempt": func(p parser, at string, r *reserveBody) (err error) { r.attempt, err = p.boolean(at); return },
+		"life":    func(p parser, at string, r *reserveBody) (err error) { r.life, err = p.text(at); return },
+		"known":   func(p parser, at string, r *reserveBody) (err error) { r.known, err = integerMap(p, at); return },
 	}
 	for name, read := range singleCheckFields {
 		if !slices.Contains(checkOnlyFields, name) {
@@ -55,7 +57,9 @@ func decodeReserve(body []byte) (policy.ReserveRequest, *httpBody, error) {
 	if err != nil {
 		return policy.ReserveRequest{}, nil, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
 	}
-	return policy.ReserveRequest{Request: req, Begin: value(r.begin), Life: life, Known: r.known}, r.http, nil
+	return policy.ReserveRequest{
+		Request: req, Begin: value(r.begin), Attempt: value(r.attempt), Life: life, Known: r.known,
+	}, r.http, nil
 }
 
 // updateBody is the body of /v1/begin, /v1/extend, /v1/settle and /v1/cancel.

@@ -170,6 +170,9 @@ written:
       <<: *request
       known: {$ref: ~Amounts, description: Costs that are known in advance and reserved in full.}
       begin: {type: boolean, description: Begin the request at once. This saves a call of `/v1/begin`.}
+      attempt:
+        type: boolean
+        description: The request is cancelled unless it fails. Its denial starts no ban while the key has open reservations.
       life: {$ref: ~DurationInput, description: "When the reservation expires unless it begins. Default 30s, at most 1h."}
   Reservation:
     type: object

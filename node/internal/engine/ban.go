@@ -21,8 +21,17 @@ type banGate struct {
 
 // A legBan is the ban of a leg's key.
 type legBan struct {
-	plan *rules.Plan   // nil if no ban applies to the leg
-	left time.Duration // 0 unless the key is banned
+	plan    *rules.Plan   // nil if no ban applies to the leg
+	left    time.Duration // 0 unless the key is banned
+	attempt bool          // the request is reserved as an attempt, and the owner can tell whether others are open
+}
+
+// markAttempt notes that the legs belong to a policy.ReserveRequest with Attempt.
+func (ls legs) markAttempt() {
+	for i := range ls {
+		l := &ls[i]
+		l.ban.attempt = l.ban.plan != nil && !l.Plan.IsStrict()
+	}
 }
 
 // bookingTerms describes how a request would be booked. It is zero for a plain check.
@@ -227,7 +236,7 @@ func (g *banGate) impose(ctx context.Context, ls legs) {
 	for i := range ls {
 		l := &ls[i]
 		isRequest := !l.look || l.Plan.After // whose requests are admitted by a look
-		if l.ban.plan != nil && !l.isBanned() && isRequest && l.err == nil && bans.Exceeds(&l.d) {
+		if l.ban.plan != nil && !l.isBanned() && isRequest && l.err == nil && bans.Exceeds(&l.d) && g.isFinal(ctx, l) {
 			probes = append(probes, l.banProbe(false))
 		}
 	}
@@ -248,6 +257,19 @@ func (g *banGate) impose(ctx context.Context, ls legs) {
 			g.cache.Learn(p.ID, now, p.d.ResetAfter, l.decidesLocally())
 		}
 	}
+}
+
+// isFinal reports whether a leg's denial does not depend on attempts that may yet succeed.
+func (g *banGate) isFinal(ctx context.Context, l *leg) bool {
+	if !l.ban.attempt {
+		return true
+	}
+	if l.shadow {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, shadowTimeout)
+		defer cancel()
+	}
+	return g.e.Reservations.IsExhausted(ctx, l.Key)
 }
 
 // banProbe returns a probe that looks at the leg's ban, or else starts it unless it is running. Either

@@ -103,8 +103,9 @@ func (l *leg) prepareBooking(op booking.Request, number uint64) {
 	}
 	op.Try = cmp.Or(l.useTurn(), op.Try)
 	l.booking, l.payment, l.bookedAmounts, l.done, l.until = &op, nil, "", false, 0
-	// A request with an ID may be repeated at another node, so the owner has to know of it.
-	l.leaseMayPay = l.part == rules.Enforced && l.req.ID == "" && op.Verb == booking.Ask
+	// A request with an ID may be repeated at another node, so the owner has to know of it. So it has
+	// of an open attempt, which keeps a ban from starting.
+	l.leaseMayPay = l.part == rules.Enforced && l.req.ID == "" && op.Verb == booking.Ask && !l.ban.attempt
 }
 
 // bookConcurrently books the selected legs.

@@ -72,6 +72,7 @@ func New(cfg Config) *Manager {
 	})
 	m.Leased = newLeased(cl, cfg.Leases, m.Outbox)
 	m.relay = newRelay(cl, m.serveRelayed)
+	exhaustedCall.Handle(&cl.Mux, m.serveExhausted)
 	cl.Go(m.Outbox.run)
 	cl.GoWithPeers(m.Leased.run)
 	if cfg.Meter != nil {

@@ -1664,7 +1664,10 @@ type ReserveRequest struct {
 	// Older nodes ignore them.
 	Known map[string]int64 `protobuf:"bytes,5,rep,name=known,proto3" json:"known,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Requests the field "limits" in the response. Older nodes ignore it.
-	ReportLimits  bool `protobuf:"varint,6,opt,name=report_limits,json=reportLimits,proto3" json:"report_limits,omitempty"`
+	ReportLimits bool `protobuf:"varint,6,opt,name=report_limits,json=reportLimits,proto3" json:"report_limits,omitempty"`
+	// The request is cancelled unless it fails, as a login is. Its denial then starts no ban while the key
+	// has open reservations. Older nodes ignore it.
+	Attempt       bool `protobuf:"varint,7,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1737,6 +1740,13 @@ func (x *ReserveRequest) GetKnown() map[string]int64 {
 func (x *ReserveRequest) GetReportLimits() bool {
 	if x != nil {
 		return x.ReportLimits
+	}
+	return false
+}
+
+func (x *ReserveRequest) GetAttempt() bool {
+	if x != nil {
+		return x.Attempt
 	}
 	return false
 }
@@ -3218,7 +3228,7 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x05parts\x18\x02 \x03(\fR\x05parts\x12\x16\n" +
 	"\x06secret\x18\x03 \x03(\x05R\x06secret\x12\x16\n" +
 	"\x06limits\x18\x04 \x01(\tR\x06limits\x12\x16\n" +
-	"\x06number\x18\x05 \x01(\x04R\x06number\"\xc6\x02\n" +
+	"\x06number\x18\x05 \x01(\x04R\x06number\"\xe0\x02\n" +
 	"\x0eReserveRequest\x122\n" +
 	"\arequest\x18\x01 \x01(\v2\x18.drossel.v1.CheckRequestR\arequest\x12\x14\n" +
 	"\x05begin\x18\x02 \x01(\bR\x05begin\x12-\n" +
@@ -3226,7 +3236,8 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\vdefer_waits\x18\x04 \x01(\bR\n" +
 	"deferWaits\x12;\n" +
 	"\x05known\x18\x05 \x03(\v2%.drossel.v1.ReserveRequest.KnownEntryR\x05known\x12#\n" +
-	"\rreport_limits\x18\x06 \x01(\bR\freportLimits\x1a8\n" +
+	"\rreport_limits\x18\x06 \x01(\bR\freportLimits\x12\x18\n" +
+	"\aattempt\x18\a \x01(\bR\aattempt\x1a8\n" +
 	"\n" +
 	"KnownEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -105,7 +105,7 @@ func (c *Call) Check(ctx context.Context, req policy.Request) (policy.Decision, 
 	if c.reserver == nil {
 		return c.attempt.check(ctx, req)
 	}
-	r, err := c.reserver.Reserve(ctx, policy.ReserveRequest{Request: req, Begin: true, Life: SlotTTL})
+	r, err := c.reserver.Reserve(ctx, policy.ReserveRequest{Request: req, Begin: true, Life: SlotTTL, Attempt: c.IsAttempt()})
 	switch {
 	case err != nil:
 	case r.DenyIfLate(ctx, time.Now):

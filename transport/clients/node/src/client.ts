@@ -125,8 +125,8 @@ export class Drossel {
   }
 
   /** @internal Makes a reservation that the caller must release. */
-  async hold(policy: string | undefined, options: ReserveOptions): Promise<Held> {
-    const call = encode(policy, options, { begin: true });
+  async hold(policy: string | undefined, options: ReserveOptions, attempt = false): Promise<Held> {
+    const call = encode(policy, options, { begin: true, attempt: attempt || undefined });
     const { subject } = call;
     const earlier = this.#ending.get(subject);
     if (earlier) {

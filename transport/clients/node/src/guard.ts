@@ -134,7 +134,7 @@ export function guard<R extends object>(drossel: Drossel, options: LimitOptions<
     let held: Held | undefined;
     let decision: Decision;
     try {
-      held = reserves ? await drossel.hold(policy, call) : undefined;
+      held = reserves ? await drossel.hold(policy, call, Boolean(options.countIf)) : undefined;
       decision = held?.reservation ?? (await drossel.checkEncoded(encoded, call));
     } catch (error) {
       return rejection(error);

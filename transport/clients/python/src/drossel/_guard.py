@@ -199,7 +199,8 @@ class Guard:
         policy = await self._call(options.get("policy"), request) or None
         fields = await self._describe(request, policy, incoming)
         reserves = bool(options.get("in_flight") or options.get("count_if")) and not fields["check_only"]
-        call = encode(policy, fields, CheckOptions, begin=reserves or None)
+        attempt = reserves and bool(options.get("count_if"))
+        call = encode(policy, fields, CheckOptions, begin=reserves or None, attempt=attempt or None)
         identity = (self._core, call.body, reserves and options.get("count_if"))
         if identity in passage.calls:
             return Verdict()  # an outer middleware has charged the same
