@@ -97,15 +97,23 @@ type BreakerStatus struct {
 // 2 s at most. The error wraps policy.ErrUnknownPolicy, policy.ErrInvalid or policy.ErrUnavailable, and
 // means that nothing has changed. Safe for concurrent use.
 func (n *Node) OpenBreaker(ctx context.Context, policyName, reason string) (BreakerStatus, error) {
-	s, err := n.admin.Breakers.Open(ctx, policyName, reason)
-	return BreakerStatus(s), err
+	return n.SetBreakerUntil(ctx, policyName, true, time.Time{}, reason)
 }
 
 // CloseBreaker undoes OpenBreaker, even if the policy has since been deleted. It also closes the
 // automatic breakers of the policy's protected backends. Arguments, timing and errors are those of
 // OpenBreaker.
 func (n *Node) CloseBreaker(ctx context.Context, policyName, reason string) (BreakerStatus, error) {
-	s, err := n.admin.Breakers.Close(ctx, policyName, reason)
+	return n.SetBreakerUntil(ctx, policyName, false, time.Time{}, reason)
+}
+
+// SetBreakerUntil is OpenBreaker or CloseBreaker with an expiry, which needs a finalized cluster. At
+// until the breaker returns to its previous state, so one that was opened without an expiry is open
+// again. Repeating a temporary change moves its expiry. The zero time means no expiry.
+func (n *Node) SetBreakerUntil(
+	ctx context.Context, policyName string, open bool, until time.Time, reason string,
+) (BreakerStatus, error) {
+	s, err := n.admin.Breakers.Set(ctx, policyName, open, until, reason)
 	return BreakerStatus(s), err
 }
 
@@ -200,8 +208,8 @@ func (n *Node) SetAPIKeys(ctx context.Context, keys []policy.APIKey) []policy.Ke
 
 // FindAPIKey looks up an API key in the policies and then in the limits store, whether or not the
 // policies have api_keys. It asks the key's owner each time. The verdict is KeyValid, KeyUnknown,
-// KeyRevoked, or KeyUnchecked if the node is not running or the owner does not answer before ctx
-// ends. The caller checks the key's Addresses. Safe for concurrent use.
+// KeyRevoked, KeyExpired, or KeyUnchecked if the node is not running or the owner does not answer
+// in time. The caller checks the key's Addresses. Safe for concurrent use.
 func (n *Node) FindAPIKey(ctx context.Context, hash policy.KeyHash) (*policy.APIKey, policy.KeyVerdict) {
 	return n.engine.LookUpAPIKey(ctx, hash)
 }
@@ -216,7 +224,8 @@ func (n *Node) ListAPIKeys(ctx context.Context, q policy.KeyQuery) (policy.APIKe
 // SetLimits sets per-key overrides, which replace the limits of the keys' policies. An empty text
 // removes the override, even if the policy has been deleted. Tokens that a key has consumed stay
 // consumed. A list of limits with "keep_others: true" changes only the limits that it names (see
-// policy.Policy.Settle).
+// policy.Policy.Settle). With "expires_at" an override is temporary (see policy.KeyLimits), which needs
+// a finalized cluster.
 //
 // When SetLimits returns, all nodes apply the new limits, and leases under the old ones are being
 // recalled. Two things may lag: a node may repeat a previous denial for up to 1 s, and may treat a key

@@ -76,7 +76,7 @@ func TestPlanLimits(t *testing.T) {
 	for i, want := range []policy.KeyChange{
 		{Was: `{"tier":"gold"}`, Text: `{"limits":[{"name":"minute","rate":"500/min"}],"tier":"gold"}`},
 		{Text: `{"keep_others":true,"limits":[{"name":"minute","rate":"500/min"}]}`},
-		{Was: `{"tier":"gold"}`},
+		{Was: `{"limits":[{"name":"minute","rate":"500/min"}],"tier":"gold"}`}, // after the first change
 	} {
 		if got[i] != want {
 			t.Errorf("%d: %+v, want %+v", i, got[i], want)

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/netip"
 	"strings"
+	"time"
 	"unicode"
 )
 
@@ -40,6 +41,13 @@ type APIKey struct {
 	// Addresses restricts the key to requests whose attribute ip is in one of these networks.
 	// Default: no restriction.
 	Addresses []netip.Prefix `json:"addresses,omitempty"`
+	// ExpiresAt is when the key stops working. Default: never.
+	ExpiresAt time.Time `json:"expires_at,omitzero"`
+}
+
+// HasExpired reports whether the key no longer works at now.
+func (k *APIKey) HasExpired(now time.Time) bool {
+	return !k.ExpiresAt.IsZero() && !k.ExpiresAt.After(now)
 }
 
 // KeyHash is the SHA-256 of an API key. A fast hash is enough, because a random key of 128 bits or
@@ -123,6 +131,8 @@ func (k *APIKey) problem() string {
 		return "hash is missing: " + errKeyHash.Error()
 	case k.User == "" && k.Tenant == "" && k.Tier == "":
 		return "the key has no owner: set user, tenant or tier"
+	case k.ExpiresAt.UTC().Year() > maxExpiryYear || k.ExpiresAt.Before(time.Time{}):
+		return fmt.Sprintf("expires_at: want a year from 1 to %d", maxExpiryYear)
 	case len(k.Addresses) > maxKeyAddresses:
 		return fmt.Sprintf("addresses: %d entries, want at most %d", len(k.Addresses), maxKeyAddresses)
 	}
@@ -163,14 +173,17 @@ const (
 	KeyRevoked                     // the key was revoked recently
 	KeyMisplaced                   // the key is not allowed from the request's address
 	KeyUnchecked                   // the node that stores the key is unreachable
+	KeyExpired                     // the key is past its ExpiresAt
 	keyVerdicts
 )
 
-var keyVerdictNames = [keyVerdicts]string{"valid", "missing", "unknown", "revoked", "misplaced", "unchecked"}
+var keyVerdictNames = [keyVerdicts]string{
+	"valid", "missing", "unknown", "revoked", "misplaced", "unchecked", "expired",
+}
 
 // KeyVerdicts returns all verdicts.
 func KeyVerdicts() []KeyVerdict {
-	return []KeyVerdict{KeyValid, KeyMissing, KeyUnknown, KeyRevoked, KeyMisplaced, KeyUnchecked}
+	return []KeyVerdict{KeyValid, KeyMissing, KeyUnknown, KeyRevoked, KeyMisplaced, KeyUnchecked, KeyExpired}
 }
 
 // String returns the name used in metrics and JSON.
@@ -186,19 +199,19 @@ func (a *APIKeys) Denies(v KeyVerdict) bool {
 // set, denied. a may be nil.
 func (a *APIKeys) IsRequired() bool { return a != nil && a.Required }
 
-// FindKey looks up a key that the policies do not list. The verdict is KeyValid, KeyUnknown,
-// KeyRevoked or KeyUnchecked.
+// FindKey looks up a key that the policies do not list, or list with an expiry, which takes a clock.
+// The verdict is KeyValid, KeyUnknown, KeyRevoked, KeyExpired or KeyUnchecked.
 type FindKey func(h KeyHash) (*APIKey, KeyVerdict)
 
 // JudgeKey verifies the request's API key and returns its owner. The set must have APIKeys. find
-// may be nil.
+// may be nil, and then no key expires.
 func (s *Set) JudgeKey(req *Request, find FindKey) (k *APIKey, v KeyVerdict) {
 	text := req.Attributes[s.def.APIKeys.Attribute]
 	if text == "" {
 		return nil, KeyMissing
 	}
 	h := HashKey(text)
-	if k = s.apiKeys[h]; k == nil {
+	if k = s.apiKeys[h]; k == nil || find != nil && !k.ExpiresAt.IsZero() {
 		if find == nil {
 			return nil, KeyUnknown
 		}

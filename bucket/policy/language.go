@@ -62,6 +62,7 @@ var language = [][]string{
 	},
 	{"policy.redis_keys"},
 	{"price.cache", "cache.read", "cache.write", "cache.write_1h", "price.above", "price.service_tiers"},
+	{"api_key.expires_at"},
 	{"limit.notify"},
 	{"policy.block_for"},
 }

@@ -9,7 +9,9 @@ import (
 
 var (
 	apiKeysGrammar = grammar{name: "api_keys", fields: []string{"attribute", "required", "shadow", "keys"}}
-	apiKeyGrammar  = grammar{name: "api_key", fields: []string{"hash", "user", "tenant", "tier", "addresses"}}
+	apiKeyGrammar  = grammar{
+		name: "api_key", fields: []string{"hash", "user", "tenant", "tier", "addresses", "expires_at"},
+	}
 )
 
 // apiKeys reads the api_keys section. It need not list any keys, because they may all be in the
@@ -65,6 +67,12 @@ func (r *reader) apiKey(n *yaml.Node, where string) (k APIKey, ok bool) {
 	for name, into := range map[string]*string{userAttribute: &k.User, tenantAttribute: &k.Tenant, TierAttribute: &k.Tier} {
 		if v := m.values[name]; v != nil && r.expect(v, yaml.ScalarNode, where+name+": ", "a string") {
 			*into = v.Value
+		}
+	}
+	if v := m.values["expires_at"]; v != nil && r.expect(v, yaml.ScalarNode, where+"expires_at: ", "a date or a time") {
+		var err error
+		if k.ExpiresAt, err = ParseExpiry(v.Value); err != nil {
+			r.errorf(v, "%sexpires_at: %v", where, err)
 		}
 	}
 	const wantAddresses = "a list of addresses or networks, such as [192.0.2.0/24]"

@@ -20,6 +20,10 @@ type KeyLimits struct {
 	Parts  []string
 	// Text is the override in the format of Policy.Stored, at most MaxStoredBytes. "" means no
 	// override.
+	//
+	// With the further field "expires_at" (see ParseExpiry) the override is temporary, and gives way
+	// to what the key had before. {"expires_at": "now"} ends all temporary overrides of the key. In
+	// results, "then" has the override that follows, if any. A text with "then" replaces everything.
 	Text string
 }
 
@@ -39,7 +43,7 @@ type KeyResult struct {
 	// Unchanged reports that the key had this state already, so that there was nothing to set or remove. It is
 	// false if the previous state could not be read.
 	Unchanged bool
-	// Warning explains why the stored change has no effect under the current policies, or is "".
+	// Warning explains why the stored change may not have the intended effect, or is "".
 	Warning string
 	// Err wraps ErrInvalid, ErrUnknownPolicy or ErrUnavailable if the change failed.
 	Err error

@@ -77,6 +77,7 @@ type overrideSet struct {
 	names      int         // entries that start with NameMark
 	bytes      int64       // memory accounted in Table.bytes
 	unsaved    []bucket.ID // changed since the last Unsaved; may have duplicates
+	nextExpiry int64       // no entry is due before this time; see Expired
 }
 
 type entry struct {
@@ -169,7 +170,7 @@ func (t *Table) SetEntry(part int, e Entry, saved bool, now bucket.Instant) (num
 
 func (t *Table) setEntry(p *partition, e Entry, saved bool) error {
 	if p.overrides == nil {
-		p.overrides = &overrideSet{byID: make(map[bucket.ID]entry)}
+		p.overrides = &overrideSet{byID: make(map[bucket.ID]entry), nextExpiry: expiryOf("")}
 	}
 	es := p.overrides
 	old, known := es.byID[e.ID]
@@ -206,6 +207,7 @@ func (t *Table) setEntry(p *partition, e Entry, saved bool) error {
 		text = t.limits.internText(e.Text)
 	}
 	es.byID[e.ID] = entry{e.Number, text}
+	es.nextExpiry = min(es.nextExpiry, expiryOf(text))
 	if t.tracksUnsaved && !saved {
 		es.unsaved = append(es.unsaved, e.ID)
 	}

@@ -2,14 +2,11 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
-	"slices"
-	"strings"
-	"sync"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -38,22 +35,38 @@ reaches all nodes within a second.`,
 	return cmd
 }
 
+// scanAnyLines is bufio.ScanLines for lines that may also end in a single CR.
+func scanAnyLines(data []byte, atEOF bool) (advance int, line []byte, err error) {
+	if at := bytes.IndexAny(data, "\r\n"); at >= 0 && at+1 < len(data) && data[at] == '\r' && data[at+1] != '\n' {
+		return at + 1, data[:at], nil
+	}
+	return bufio.ScanLines(data, atEOF)
+}
+
 func apiKeyHashCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "hash",
 		Short: "Print the hashes of the keys on stdin",
 		Long: `Reads one key per line and prints its SHA-256 in hex, without contacting a node.
-Surrounding spaces and a "Bearer " prefix are ignored. Keys should have at least 128
-random bits, because a shorter key can be recovered from its hash.`,
+The text may be UTF-8 or UTF-16. Surrounding spaces and a "Bearer " prefix are ignored.
+Keys should have at least 128 random bits, because a shorter key can be recovered from
+its hash.`,
 		Example: "  drossel api-key hash < key.txt",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			lines := bufio.NewScanner(cmd.InOrStdin())
+			lines := bufio.NewScanner(sheet.ToUTF8(cmd.InOrStdin()))
 			none := true
-			for lines.Scan() {
+			lines.Split(scanAnyLines)
+			for line := 1; lines.Scan(); line++ {
 				key := policy.BareKey(lines.Text())
 				if key == "" {
 					continue
+				}
+				if !utf8.ValidString(key) {
+					return fmt.Errorf("line %d is not UTF-8: save the keys as UTF-8 text", line)
+				}
+				if err := checkVisible(key); err != nil {
+					return fmt.Errorf("line %d %w", line, err)
 				}
 				none = false
 				hash := policy.HashKey(key).String()
@@ -81,22 +94,17 @@ type apiKeyChange struct {
 	Tenant    string   `json:"tenant,omitempty"`
 	Tier      string   `json:"tier,omitempty"`
 	Addresses []string `json:"addresses,omitempty"`
+	ExpiresAt string   `json:"expires_at,omitempty"`
 	Revoke    bool     `json:"revoke,omitempty"`
-}
-
-// sendAPIKeys sends keys, and returns what a node says of each.
-func (c client) sendAPIKeys(cmd *cobra.Command, keys []apiKeyChange) ([]keyStored, error) {
-	var out struct{ Results []keyStored }
-	err := c.ask(cmd.Context(), http.MethodPost, "/v1/api-keys", map[string]any{"keys": keys}, &out)
-	if err == nil && len(out.Results) != len(keys) {
-		err = cli.Unknown(fmt.Errorf("the node at %s returned results for %d of %d keys", c.addr, len(out.Results), len(keys)))
-	}
-	return out.Results, err
 }
 
 // changeAPIKey sends one key and prints the result. plain is the key itself if it is new.
 func changeAPIKey(cmd *cobra.Command, addr string, k apiKeyChange, plain, done string) error {
-	all, err := client{addr}.sendAPIKeys(cmd, []apiKeyChange{k})
+	item, err := json.Marshal(k)
+	if err != nil {
+		return err
+	}
+	all, err := client{addr}.postLines(cmd.Context(), "/v1/api-keys", []importLine{{item: item}}, false)
 	if err != nil {
 		return err
 	}
@@ -126,8 +134,9 @@ func changeAPIKey(cmd *cobra.Command, addr string, k apiKeyChange, plain, done s
 		Key  string `json:"key,omitempty"`
 		Hash string `json:"hash"`
 		keyStored
-	}{plain, k.Hash, all[0]}
-	text := fmt.Sprintf("%s at %s%s", done, all[0].Owner, all[0].safe())
+	}{plain, k.Hash, all[0].keyStored}
+	result.ExpiresAt = k.ExpiresAt
+	text := fmt.Sprintf("%s at %s%s%s", done, all[0].Owner, all[0].safe(), untilText(k.ExpiresAt))
 	if plain != "" {
 		fmt.Fprintln(cmd.ErrOrStderr(), text)
 		text = plain
@@ -138,20 +147,27 @@ func changeAPIKey(cmd *cobra.Command, addr string, k apiKeyChange, plain, done s
 func apiKeySetCommand() *cobra.Command {
 	var addr string
 	var k apiKeyChange
+	var expiry expiryFlags
 	cmd := &cobra.Command{
 		Use:   "set HASH",
 		Short: "Assign an existing key to a user, tenant or tier",
-		Long: `Replaces all attributes of the key with this hash.
+		Long: `Replaces all attributes of the key with this hash, including its expiry. With --for or
+--until the key stops working then, even if it was permanent. To give a customer a tier
+for some time, use drossel override set instead.
 
 Exit codes: 0 set, 1 invalid input, 2 no node answered.`,
 		Example: "  drossel api-key set \"$(drossel api-key hash < key.txt)\" --tenant acme --tier paid",
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			k.Hash = args[0]
+			if k.ExpiresAt, err = expiry.value(cmd); err != nil {
+				return err
+			}
 			return changeAPIKey(cmd, addr, k, "", "set")
 		},
 	}
 	addOwnerFlags(cmd, &k)
+	expiry.add(cmd, "the key stops working")
 	addChangeFlags(cmd, &addr)
 	return cmd
 }
@@ -222,157 +238,4 @@ func apiKeyListCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
 	addIgnoredWide(cmd)
 	return cmd
-}
-
-var apiKeyColumns = []string{"hash", "user", "tenant", "tier", "addresses", "revoke"}
-
-func apiKeyImportCommand() *cobra.Command {
-	var addr string
-	cmd := &cobra.Command{
-		Use:   "import FILE.csv",
-		Short: "Import API keys from a CSV file",
-		Long: `A header row near the top names the columns: hash, user, tenant, tier, addresses
-(separated by spaces) and revoke (true). Other columns are ignored.
-
-The file may use commas, semicolons or tabs, in UTF-8 or UTF-16; - reads stdin. Rejected
-lines are reported and the others are imported. Importing is idempotent.
-
-Exit codes: 0 all lines imported, 1 a line was rejected, 2 no node answered.`,
-		Example: "  drossel api-key import keys.csv",
-		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			in, err := again(cmd.InOrStdin(), args[0])
-			if err != nil {
-				return cli.Unknown(err)
-			}
-			defer in.Close()
-			im := apiKeyImport{cmd: cmd, client: client{addr}, turns: make(chan struct{}, importers)}
-			err = im.read(in)
-			im.sending.Wait()
-			text := counted(im.set, "key is set", "keys are set") + "\n"
-			if im.unchanged > 0 {
-				text += counted(im.unchanged, "line changed", "lines changed") + " nothing\n"
-			}
-			counts := map[string]int{"set": im.set, "unchanged": im.unchanged, "refused": im.refused}
-			err = errors.Join(err, printResult(cmd, counts, "%s", text))
-			if im.warning != "" {
-				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", printable(im.warning))
-			}
-			if err = errors.Join(err, im.failure); err == nil && im.refused > 0 {
-				err = fmt.Errorf("%s refused", counted(im.refused, "line was", "lines were"))
-			}
-			return err
-		},
-	}
-	addChangeFlags(cmd, &addr)
-	return cmd
-}
-
-// apiKeyImport sends the lines of one file, several batches at the same time.
-type apiKeyImport struct {
-	cmd     *cobra.Command
-	client  client
-	turns   chan struct{}
-	sending sync.WaitGroup
-
-	mu           sync.Mutex // guards:
-	set, refused int
-	unchanged    int // of those that are set
-	warning      string
-	failure      error
-}
-
-// read reads the file until a node can't be asked. The error is of the file.
-func (im *apiKeyImport) read(in io.Reader) error {
-	table, err := sheet.Open(in, func(name string) bool { return slices.Contains(apiKeyColumns, columnName(name)) })
-	if errors.Is(err, sheet.ErrNoColumns) {
-		return fmt.Errorf("%w: want a header row with some of %s", err, strings.Join(apiKeyColumns, ", "))
-	}
-	if err != nil {
-		return cli.Unknown(err)
-	}
-	var keys []apiKeyChange
-	var lines []int
-	for !im.failed() {
-		row, err := table.Next()
-		if bad, ok := errors.AsType[*sheet.RowError](err); ok {
-			im.refuse(bad.Line, bad.Err.Error())
-			continue
-		}
-		if err != nil && !errors.Is(err, io.EOF) {
-			return cli.Unknown(err)
-		}
-		if err == nil {
-			keys, lines = append(keys, apiKeyOf(table.Columns, row.Values)), append(lines, row.Line)
-		}
-		if len(keys) == importBatch || err != nil && len(keys) > 0 {
-			im.send(keys, lines)
-			keys, lines = nil, nil
-		}
-		if err != nil {
-			return nil
-		}
-	}
-	return nil
-}
-
-// apiKeyOf returns what a line says. What is wrong with it the node says.
-func apiKeyOf(columns, values []string) (k apiKeyChange) {
-	for i, value := range values[:min(len(values), len(columns))] {
-		switch columnName(columns[i]) {
-		case "hash":
-			k.Hash = value
-		case "user":
-			k.User = value
-		case "tenant":
-			k.Tenant = value
-		case "tier":
-			k.Tier = value
-		case "addresses":
-			k.Addresses = strings.Fields(value)
-		case "revoke":
-			k.Revoke = slices.Contains([]string{"true", "yes"}, strings.ToLower(value))
-		}
-	}
-	return k
-}
-
-func (im *apiKeyImport) send(keys []apiKeyChange, lines []int) {
-	im.turns <- struct{}{}
-	im.sending.Go(func() {
-		defer func() { <-im.turns }()
-		all, err := im.client.sendAPIKeys(im.cmd, keys)
-		if err != nil {
-			im.mu.Lock()
-			im.failure = err
-			im.mu.Unlock()
-			return
-		}
-		for i := range all {
-			if e := all[i].Error; e != nil {
-				im.refuse(lines[i], e.Message)
-				continue
-			}
-			im.mu.Lock()
-			im.set, im.warning = im.set+1, all[i].Warning
-			if all[i].Unchanged {
-				im.unchanged++
-			}
-			im.mu.Unlock()
-		}
-	})
-}
-
-func (im *apiKeyImport) refuse(line int, why string) {
-	im.mu.Lock()
-	defer im.mu.Unlock()
-	if im.refused++; im.refused <= importErrors {
-		fmt.Fprintf(im.cmd.ErrOrStderr(), "line %d: %s\n", line, printable(why))
-	}
-}
-
-func (im *apiKeyImport) failed() bool {
-	im.mu.Lock()
-	defer im.mu.Unlock()
-	return im.failure != nil
 }

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -62,6 +63,9 @@ func (c client) findAPIKey(ctx context.Context, hash policy.KeyHash) (k apiKeyCh
 		for _, network := range listed.Addresses {
 			k.Addresses = append(k.Addresses, network.String())
 		}
+		if !listed.ExpiresAt.IsZero() {
+			k.ExpiresAt = listed.ExpiresAt.Format(time.RFC3339Nano)
+		}
 		return k, nil
 	}
 	for keys, err := range c.apiKeyPages(ctx, "") {
@@ -96,9 +100,13 @@ func (c client) apiKeyPages(ctx context.Context, tenantPrefix string) iter.Seq2[
 	}
 }
 
-const apiKeyHeader = "HASH\tUSER\tTENANT\tTIER\tFROM"
+const apiKeyHeader = "HASH\tUSER\tTENANT\tTIER\tFROM\tEXPIRES"
 
 func (k apiKeyChange) printRow(rows io.Writer) {
-	fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\n", k.Hash, dash(printable(k.User)), dash(printable(k.Tenant)),
-		dash(printable(k.Tier)), dash(strings.Join(k.Addresses, ",")))
+	expires := expiryText(k.ExpiresAt)
+	if at, err := time.Parse(time.RFC3339, k.ExpiresAt); err == nil && !at.After(time.Now()) {
+		expires += " (expired)"
+	}
+	fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\t%s\n", k.Hash, dash(printable(k.User)), dash(printable(k.Tenant)),
+		dash(printable(k.Tier)), dash(strings.Join(k.Addresses, ",")), dash(expires))
 }

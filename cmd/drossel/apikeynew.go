@@ -15,6 +15,7 @@ const apiKeyPrefix = "drk_"
 func apiKeyNewCommand() *cobra.Command {
 	var addr string
 	var k apiKeyChange
+	var expiry expiryFlags
 	cmd := &cobra.Command{
 		Use:   "new",
 		Short: "Generate a key for a user or tenant, and print it once",
@@ -24,9 +25,12 @@ stdout, and its hash, which drossel api-key rm takes, to stderr.
 Exit codes: 0 the key works, 1 invalid input, 2 no node answered.`,
 		Example: "  drossel api-key new --tenant acme --tier paid > acme.key",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if k.User == "" && k.Tenant == "" && k.Tier == "" {
 				return errors.New("the key needs an owner: set --user, --tenant or --tier")
+			}
+			if k.ExpiresAt, err = expiry.value(cmd); err != nil {
+				return err
 			}
 			key := apiKeyPrefix + rand.Text()
 			k.Hash = policy.HashKey(key).String()
@@ -34,6 +38,7 @@ Exit codes: 0 the key works, 1 invalid input, 2 no node answered.`,
 		},
 	}
 	addOwnerFlags(cmd, &k)
+	expiry.add(cmd, "the key stops working")
 	addChangeFlags(cmd, &addr)
 	return cmd
 }

@@ -22,7 +22,8 @@ func breakerCommand() *cobra.Command {
 		Short: "Stop and resume all requests of a policy",
 		Long: `While a policy's circuit breaker is open, all nodes deny its checks and reservations.
 Exempt requests pass, and requests in flight can finish. The breaker stays open until
-you close it, across policy changes and, with --data-dir, across a restart of all nodes.
+you close it or it expires, across policy changes and, with --data-dir, across a restart
+of all nodes.
 
 A policy with protect also has an automatic breaker for each backend. The command list
 shows those that are open, and close closes them until calls fail again.`,
@@ -39,10 +40,14 @@ shows those that are open, and close closes them until calls fail again.`,
 
 func breakerChangeCommand(verb, short string) *cobra.Command {
 	var addr string
+	var expiry expiryFlags
 	cmd := &cobra.Command{
 		Use:   verb + " POLICY",
 		Short: short,
 		Long: `Requires the role admin. Operators can see the --reason, but clients cannot.
+
+With --for or --until the breaker returns to its previous state afterwards, so one that
+was opened without an expiry is open again. Repeat the command to move the expiry.
 
 Exit codes: 0 all nodes applied the change, 1 it was rejected, 2 some nodes did not
 answer or are too old. Those are listed, and the others applied it.`,
@@ -51,8 +56,19 @@ answer or are too old. Those are listed, and the others applied it.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var s node.BreakerStatus
 			in := map[string]string{"policy": args[0]}
-			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/breakers/"+verb, in, &s); err != nil {
+			expiresAt, err := expiry.value(cmd)
+			if err != nil {
 				return err
+			}
+			if expiresAt != "" {
+				in["expires_at"] = expiresAt
+			}
+			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/breakers/"+verb, in, &s); err != nil {
+				return ofOlderNode(err)
+			}
+			if expiresAt != "" && anyOpen(&s) && s.Breakers[0].ClosesAt().IsZero() {
+				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning: the breaker was opened without an expiry before, "+
+					"so it stays open afterwards: close it with drossel breaker close")
 			}
 			if !s.Kept && anyOpen(&s) {
 				fmt.Fprintln(cmd.ErrOrStderr(),
@@ -62,7 +78,7 @@ answer or are too old. Those are listed, and the others applied it.`,
 				fmt.Fprintln(cmd.ErrOrStderr(),
 					"drossel: the breaker was in this state already: only its time and reason changed")
 			}
-			err := showBreakers(cmd.OutOrStdout(), &s, wantsJSON(cmd), automaticClosed)
+			err = showBreakers(cmd.OutOrStdout(), &s, wantsJSON(cmd), automaticClosed)
 			if anyOpen(&s) != (verb == "open") {
 				return errors.New("a concurrent change of the breaker took precedence: " +
 					"run the command again to override it")
@@ -70,6 +86,7 @@ answer or are too old. Those are listed, and the others applied it.`,
 			return err
 		},
 	}
+	expiry.add(cmd, "the change ends")
 	addChangeFlags(cmd, &addr)
 	addIgnoredWide(cmd)
 	return cmd

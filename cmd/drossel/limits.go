@@ -46,6 +46,7 @@ func keyPath(args []string) string {
 // keyLimits says what a key is to have.
 type keyLimits struct {
 	tier, rate, burst, quota, name, limits string
+	expiresAt                              string // in RFC 3339, or "" for a permanent change
 	unlimited                              bool
 	keepOthers                             bool // limits that are not named stay as they are
 }
@@ -64,9 +65,9 @@ func (k keyLimits) json() (json.RawMessage, error) {
 	case k.rate == "" && k.burst != "" || k.rate == "" && k.quota == "" && k.name != "":
 		return nil, errors.New("burst needs a rate, and name needs a rate or a quota")
 	case k.tier != "":
-		return json.Marshal(map[string]string{"tier": k.tier})
+		return k.marshal(map[string]any{"tier": k.tier})
 	case k.unlimited:
-		return json.RawMessage(`{"unlimited":true}`), nil
+		return k.marshal(map[string]any{"unlimited": true})
 	case k.limits != "":
 		return k.list()
 	}
@@ -89,7 +90,15 @@ func (k keyLimits) changing(limits any) (json.RawMessage, error) {
 	if _, isMap := limits.(map[string]any); k.keepOthers || isMap { // a map keeps the others if nothing is said, and a list does not
 		all["keep_others"] = k.keepOthers
 	}
-	return json.Marshal(all)
+	return k.marshal(all)
+}
+
+// marshal encodes the fields of an override, and its expiry.
+func (k keyLimits) marshal(fields map[string]any) (json.RawMessage, error) {
+	if k.expiresAt != "" {
+		fields["expires_at"] = k.expiresAt
+	}
+	return json.Marshal(fields)
 }
 
 // list turns limits that are written as in a policy into JSON. What is wrong with them the node says.
@@ -109,6 +118,7 @@ func limitsSetCommand() *cobra.Command {
 	var addr string
 	var k keyLimits
 	var only bool
+	var expiry expiryFlags
 	cmd := &cobra.Command{
 		Use:   "set POLICY KEY...",
 		Short: "Give a key a tier, its own limits, or no limits",
@@ -119,9 +129,14 @@ each key attribute of the policy.
 overage. With --burst, --only or a list in --limits, it is replaced instead. The key keeps
 its other limits, whether from an override, a tier or the policy, unless you use --only.
 
+With --for or --until the change is temporary: afterwards the key has its permanent
+override again, or its policy's limits, and keeps its usage. Setting the same limit
+again, or a tier again, replaces a temporary change and its expiry. Others stay.
+
 Exit codes: 0 set, 1 invalid input, 2 no node answered.`,
 		Example: `  drossel override set api acme --tier gold
   drossel override set api acme --rate 500/s --burst 1000
+  drossel override set api acme --unlimited --for 2h
   drossel override set llm acme gpt-x --limits '[{name: in, rate: 1M/min}]'`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -130,11 +145,14 @@ Exit codes: 0 set, 1 invalid input, 2 no node answered.`,
 			if err != nil {
 				return err
 			}
+			if k.expiresAt, err = expiry.value(cmd); err != nil {
+				return err
+			}
 			in, err := k.json()
 			if err != nil {
 				return err
 			}
-			return limitsChange(cmd, addr, http.MethodPut, args, in)
+			return limitsChange(cmd, addr, args, in, k.expiresAt)
 		},
 	}
 	flags := cmd.Flags()
@@ -147,21 +165,29 @@ Exit codes: 0 set, 1 invalid input, 2 no node answered.`,
 		"`LIST` of limits in policy syntax, such as '[{name: in, rate: 1M/min}]'")
 	flags.BoolVar(&k.unlimited, "unlimited", false, "exempt the key from all limits")
 	flags.BoolVar(&only, "only", false, "remove the key's other limits")
+	expiry.add(cmd, "the override ends")
 	addChangeFlags(cmd, &addr)
 	return cmd
 }
 
 func limitsRemoveCommand() *cobra.Command {
 	var addr string
+	var temporary bool
 	cmd := &cobra.Command{
-		Use:     "rm POLICY KEY...",
-		Short:   "Remove a key's override, so that its policy's limits apply",
-		Example: "  drossel override rm api acme",
-		Args:    cobra.MinimumNArgs(1),
+		Use:   "rm POLICY KEY...",
+		Short: "Remove a key's override, so that its policy's limits apply",
+		Long:  "Removes the permanent override and all temporary ones, unless you use --temporary.",
+		Example: `  drossel override rm api acme
+  drossel override rm api acme --temporary`,
+		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return limitsChange(cmd, addr, http.MethodDelete, args, nil)
+			if temporary {
+				return limitsChange(cmd, addr, args, json.RawMessage(endTemporary), "")
+			}
+			return limitsChange(cmd, addr, args, nil, "")
 		},
 	}
+	cmd.Flags().BoolVar(&temporary, "temporary", false, "end the temporary overrides now, and keep the permanent one")
 	addChangeFlags(cmd, &addr)
 	return cmd
 }
@@ -175,20 +201,26 @@ type keyStored struct {
 	Dropped   []string                        `json:"dropped,omitempty"`
 	Unchanged bool                            `json:"unchanged"`
 	Warning   string                          `json:"warning,omitempty"`
+	ExpiresAt string                          `json:"expires_at,omitempty"` // added by the command
 	Error     *struct{ Code, Message string } `json:"error,omitempty"`
 }
 
 const (
-	alreadySet = "nothing changed: already set"
-	notDurable = "drossel: warning: stored only in the memory of %s (no --data-dir, no replica): a restart loses it\n"
+	endTemporary = `{"expires_at":"now"}`
+	alreadySet   = "nothing changed: already set"
+	notDurable   = "drossel: warning: stored only in the memory of %s (no --data-dir, no replica): a restart loses it\n"
 )
 
-// limitsChange has a node change what a key has. It does not repeat the key, which may be a secret.
-func limitsChange(cmd *cobra.Command, addr, method string, args []string, in any) error {
-	var out keyStored
-	c := client{addr}
+// limitsChange sets a key's override, or removes it if limits is nil. It does not print the key, which
+// may be a secret.
+func limitsChange(cmd *cobra.Command, addr string, args []string, limits json.RawMessage, expiresAt string) error {
+	out, c := keyStored{ExpiresAt: expiresAt}, client{addr}
+	method, in, endsTemporary := http.MethodDelete, any(nil), string(limits) == endTemporary
+	if limits != nil {
+		method, in = http.MethodPut, limits
+	}
 	err := c.ask(cmd.Context(), method, keyPath(args), in, &out)
-	if limits, ok := in.(json.RawMessage); ok && err != nil {
+	if limits != nil && err != nil {
 		if limits, err = c.withoutKeeping(cmd.Context(), args[0], limits, ofOlderNode(err)); err == nil {
 			err = c.ask(cmd.Context(), method, keyPath(args), limits, &out)
 		}
@@ -200,13 +232,18 @@ func limitsChange(cmd *cobra.Command, addr, method string, args []string, in any
 	switch {
 	case method == http.MethodDelete && out.Unchanged:
 		return printResult(cmd, out, "nothing changed: the key has no stored override\n")
-	case method == http.MethodDelete:
+	case endsTemporary && out.Unchanged:
+		return printResult(cmd, out, "nothing changed: the key has no temporary override\n")
+	case method == http.MethodDelete, endsTemporary:
 		done = "removed"
 	case out.Unchanged:
 		done = alreadySet
 	}
-	if err := printResult(cmd, out, "%s at %s%s\n", done, out.Owner, out.safe()); err != nil {
+	if err := printResult(cmd, out, "%s at %s%s%s\n", done, out.Owner, out.safe(), untilText(expiresAt)); err != nil {
 		return err
+	}
+	if out.Warning != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", printable(out.Warning))
 	}
 	if len(out.Dropped) > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: the key is not limited by: %s\n", printable(strings.Join(out.Dropped, ", ")))

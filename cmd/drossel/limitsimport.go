@@ -1,37 +1,25 @@
 package main
 
 import (
-	"bufio"
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/maphash"
-	"io"
-	"net/http"
-	"os"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
-	"github.com/drossel-dev/drossel/cmd/internal/sheet"
-)
-
-const (
-	// importBatch is how many keys are sent at once, and importers how many batches are under way.
-	importBatch = 1000
-	importers   = 4
-	// importErrors is how many lines that were refused are shown, and of a dry run how many that would change something.
-	importErrors = 20
 )
 
 func limitsImportCommand() *cobra.Command {
-	var im importer
-	var addr string
+	var im overrideImport
+	var expiry expiryFlags
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "import FILE.csv",
 		Short: "Import overrides from a CSV file",
@@ -45,289 +33,190 @@ func limitsImportCommand() *cobra.Command {
   name          the name of that limit, if the policy has several
   limits        several limits, in policy syntax
   unlimited     true exempts the key from all limits
+  expires_at    when the change ends, such as 2030-01-31 or 2030-01-31T18:00:00Z
   remove        true removes the key's override
 
 Each line sets one of tier, rate, quota, limits, unlimited and remove. It acts like
-drossel override set, so the key keeps its other limits unless you use --only. Other
-columns, empty rows and spaces around values are ignored.
+drossel override set, so the key keeps its other limits unless you use --only.
 
-The file may use commas, semicolons or tabs, in UTF-8 or UTF-16; - reads stdin. Rejected
-lines are reported and the others are imported. If two lines give a key different
-limits, both are rejected. Importing is idempotent.
-
-Exit codes: 0 all lines imported, 1 a line was rejected, 2 no node answered.`,
+` + importHelp,
 		Example: `  drossel override import customers.csv --policy api --dry-run
   drossel override import customers.csv --policy api`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			im.client, im.name = client{addr}, args[0]
-			in, err := again(cmd.InOrStdin(), args[0])
-			if err != nil {
-				return cli.Unknown(err)
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if im.expiresAt, err = expiry.value(cmd); err != nil {
+				return err
 			}
-			defer in.Close()
-			err = im.run(cmd.Context(), in)
-			if wantsJSON(cmd) {
-				im.report(io.Discard, cmd.ErrOrStderr())
-				err = errors.Join(err, printJSON(cmd.OutOrStdout(), im.counts()))
-			} else {
-				im.report(cmd.OutOrStdout(), cmd.ErrOrStderr())
-			}
-			if err == nil && im.refused > 0 {
-				err = fmt.Errorf("%s refused", counted(im.refused, "line was", "lines were"))
-			}
-			return err
+			im.nameOf = im.client.limitNamer(cmd.Context())
+			return importFile(cmd, args[0], im.format(), dryRun)
 		},
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&im.policy, "policy", "", "`NAME` of the policy for all lines")
 	flags.BoolVar(&im.only, "only", false, "also remove each key's limits that its line does not name")
-	flags.BoolVar(&im.dryRun, "dry-run", false, "only print what would change")
-	addChangeFlags(cmd, &addr)
+	flags.BoolVar(&dryRun, "dry-run", false, "only print what would change")
+	expiry.add(cmd, "the overrides end")
+	addChangeFlags(cmd, &im.client.addr)
 	return cmd
 }
 
-// again opens a file that can be read twice. What can't, such as the standard input, is kept in memory.
-func again(stdin io.Reader, name string) (io.ReadSeekCloser, error) {
-	if name != "-" {
-		f, err := os.Open(name)
-		if err != nil {
-			return nil, err
-		}
-		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
-			return f, nil
-		}
-		defer f.Close()
-		stdin = f
-	}
-	text, err := io.ReadAll(stdin)
-	return inMemory{bytes.NewReader(text)}, err
+// An overrideImport reads and sends the lines of drossel override import.
+type overrideImport struct {
+	client    client
+	nameOf    limitNamer
+	policy    string // of all lines, or "" if there is a column for it
+	only      bool
+	expiresAt string // of the lines without one
 }
 
-type inMemory struct{ *bytes.Reader }
-
-func (inMemory) Close() error { return nil }
-
-// importer sets the lines of one file.
-type importer struct {
-	client       client
-	nameOf       limitNamer
-	name, policy string
-	only, dryRun bool
-	ignored      []string         // names of columns
-	seen         map[keySum]first // all keys of the file
-	seed         [2]maphash.Seed
-	composed     lineNote // keys that were written with accents of their own
-	repeated     lineNote // lines that say the same as one before
-
-	mu                   sync.Mutex // guards:
-	set, refused, unsafe int
-	fresh, changed, same int // of a dry run
-	errors, changes      []lineError
-	dropped              map[string]int // keys that limits of their policy do not apply to any more, by these limits
-	failure              error
-}
-
-// keySum is a hash of a key, and first where the file has that first.
-type keySum [2]uint64
-
-type first struct {
-	line  int
-	says  uint64 // a hash of the limits
-	other int    // the line of another that says something else
-}
-
-func (im *importer) sums(l *importLine) (key keySum, says uint64) {
-	text := fmt.Sprintf("%q %q", l.Policy, l.Parts)
-	return keySum{maphash.String(im.seed[0], text), maphash.String(im.seed[1], text)}, maphash.Bytes(im.seed[0], l.Limits)
-}
-
-// run reads the file twice, so that a key is not set before it is known that no other line contradicts. The error is of the file, or of the
-// node.
-func (im *importer) run(ctx context.Context, in io.ReadSeeker) error {
-	im.seen, im.seed = make(map[keySum]first), [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
-	im.dropped, im.nameOf = make(map[string]int), im.client.limitNamer(ctx)
-	err := im.each(in, func(l importLine, err error) error {
-		if err != nil {
-			return nil // it is told the next time
-		}
-		key, says := im.sums(&l)
-		if was, known := im.seen[key]; !known {
-			im.seen[key] = first{line: l.line, says: says}
-		} else if was.says != says && was.other == 0 {
-			was.other = l.line
-			im.seen[key] = was
-		}
-		return nil
-	})
-	if err == nil {
-		_, err = in.Seek(0, io.SeekStart)
-	}
-	if err != nil {
-		return err
-	}
-	return im.sendAll(ctx, in)
-}
-
-// each calls do with all lines of the file, and those that are wrong with the error.
-func (im *importer) each(in io.Reader, do func(l importLine, err error) error) error {
-	raw := bufio.NewReader(in)
-	begins, _ := raw.Peek(4) // what can't be read will be tried again
-	if string(begins) == "PK\x03\x04" {
-		return fmt.Errorf("%s: this is a spreadsheet workbook: save it as CSV UTF-8", im.name)
-	}
-	table, err := sheet.Open(raw, isColumn)
-	if errors.Is(err, sheet.ErrNoColumns) {
-		return fmt.Errorf("%s: %w: want a header row with some of %s", im.name, err, strings.Join(importColumns, ", "))
-	}
-	if err != nil {
-		return cli.Unknown(fmt.Errorf("%s: %w", im.name, err))
-	}
-	f, err := newImportFile(table.Columns, im.policy, im.only)
-	if err != nil {
-		return fmt.Errorf("%s:%d: %w", im.name, table.Line, err)
-	}
-	im.ignored = f.ignored
-	for {
-		row, err := table.Next()
-		var l importLine
-		bad, isRow := errors.AsType[*sheet.RowError](err)
-		switch {
-		case errors.Is(err, io.EOF):
-			return nil
-		case isRow:
-			l.line, err = bad.Line, bad.Err
-		case err != nil:
-			return cli.Unknown(fmt.Errorf("%s: %w", im.name, err))
-		default:
-			l, err = f.read(row, im.nameOf)
-		}
-		if failure, ok := errors.AsType[namingError](err); ok {
-			return failure.error
-		}
-		if err := do(l, err); err != nil {
-			return err
-		}
+func (im *overrideImport) format() importFormat {
+	return importFormat{
+		columns: importColumns{
+			names: []string{
+				"policy", "key", "tier", "rate", "burst", "quota", "name", "limits", "unlimited", "remove", expiryColumn,
+			},
+			aliases:  withExpiryAliases(map[string]string{}),
+			numbered: func(name string) bool { return partOf(name) > 1 },
+			suspects: []suspectColumn{suspectExpiry, {regexp.MustCompile(`^limit$`), "rate"}},
+		},
+		checkHeader: im.checkHeader, parse: im.parse, send: im.send,
+		summary: func(c importCounts) (string, map[string]int) {
+			return fmt.Sprintf("%d set, %d refused\n", c.applied, c.refused),
+				map[string]int{"set": c.applied, "refused": c.refused}
+		},
+		position: "%s:%d",
+		conflict: "line %d has the same key with different limits: remove one line, or put both in the column limits",
 	}
 }
 
-// sendAll sends the lines in batches.
-func (im *importer) sendAll(ctx context.Context, in io.Reader) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	batches := make(chan []importLine)
-	var sending sync.WaitGroup
-	for range importers {
-		sending.Go(func() {
-			for batch := range batches {
-				if err := im.send(ctx, batch); err != nil {
-					im.fail(err)
-					cancel()
-				}
-			}
-		})
+// partOf returns which part of the key a column is, from 1, or 0.
+func partOf(name string) int {
+	if name == "key" {
+		return 1
 	}
-	var batch []importLine
-	flush := func() error {
-		if len(batch) == 0 {
-			return nil
-		}
-		select {
-		case batches <- batch:
-			batch = nil
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	number, ok := strings.CutPrefix(name, "key")
+	if part, err := strconv.Atoi(number); ok && err == nil && part >= 2 && keyColumn(part) == name {
+		return part
 	}
-	err := im.each(in, func(l importLine, err error) error {
-		if err == nil {
-			err = im.contradicts(&l)
-		}
-		if err != nil {
-			im.refuse(l.line, err.Error())
-			return nil
-		}
-		if key, _ := im.sums(&l); im.seen[key].line != l.line {
-			im.repeated.add(l.line)
-			return nil
-		}
-		if l.composed {
-			im.composed.add(l.line)
-		}
-		if batch = append(batch, l); len(batch) == importBatch {
-			return flush()
-		}
-		return nil
-	})
-	if err == nil {
-		err = flush()
-	}
-	close(batches)
-	sending.Wait()
-	im.mu.Lock()
-	defer im.mu.Unlock()
-	return cmp.Or(im.failure, err)
+	return 0
 }
 
-// contradicts says which other line has the same key with other limits.
-func (im *importer) contradicts(l *importLine) error {
-	key, _ := im.sums(l)
-	is := im.seen[key]
-	if is.other == 0 {
-		return nil
+// keyColumn returns the column of a part of the key, counted from 1.
+func keyColumn(part int) string {
+	if part == 1 {
+		return "key"
 	}
-	other := is.line
-	if other == l.line {
-		other = is.other
-	}
-	return fmt.Errorf("line %d has the same key with different limits: remove one line, or put both in the column limits", other)
+	return fmt.Sprint("key", part)
 }
 
-// importResult is what a node says of one line: keyStored, or of a dry run what would change.
-type importResult struct {
-	keyStored
-	Was, Limits json.RawMessage
-}
-
-// send sets some lines at the node, or asks what they would change.
-func (im *importer) send(ctx context.Context, batch []importLine) error {
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	var out struct{ Results []importResult }
-	in := struct {
-		Keys   []importLine `json:"keys"`
-		DryRun bool         `json:"dry_run,omitempty"`
-	}{batch, im.dryRun}
-	if err := im.client.ask(ctx, http.MethodPost, "/v1/limits", in, &out); err != nil {
-		return ofOlderNode(err)
-	}
-	if len(out.Results) != len(batch) {
-		return cli.Unknown(fmt.Errorf("%s returned results for %d of %d keys", im.client.addr, len(out.Results), len(batch)))
-	}
-	var again []importLine
-	for i := range out.Results {
-		r, l := &out.Results[i], batch[i]
-		if r.Error == nil {
-			im.note(l.line, r)
-			continue
+func (im *overrideImport) checkHeader(columns []string) error {
+	for _, name := range columns {
+		if part := partOf(name); part > 1 && !slices.Contains(columns, keyColumn(part-1)) {
+			return fmt.Errorf("column %q needs a column %q: number the parts of the key consecutively",
+				name, keyColumn(part-1))
 		}
-		err := ofOlderNode(errors.New(r.Error.Message))
-		if _, older := errors.AsType[*olderNodeError](err); older {
-			if l.Limits, err = im.client.withoutKeeping(ctx, l.Policy, l.Limits, err); err == nil {
-				again = append(again, l)
-				continue
-			}
-			return cli.Unknown(fmt.Errorf("%s:%d: %w", im.name, l.line, err))
-		}
-		if r.Error.Code == "unavailable" {
-			return cli.Unknown(fmt.Errorf("%s:%d: %s", im.name, l.line, r.Error.Message))
-		}
-		im.refuse(l.line, r.Error.Message)
 	}
-	if len(again) > 0 {
-		return im.send(ctx, again)
+	switch has := slices.Contains(columns, "policy"); {
+	case im.policy == "" && !has:
+		return errors.New("no column policy: add it, or use --policy")
+	case im.policy != "" && has:
+		return errors.New("the column policy conflicts with --policy: remove one of them")
 	}
 	return nil
+}
+
+// overrideItem is an element of POST /v1/limits.
+type overrideItem struct {
+	Policy string          `json:"policy"`
+	Parts  []string        `json:"parts"`
+	Limits json.RawMessage `json:"limits"`
+}
+
+func (im *overrideImport) parse(values map[string]string) (l importLine, err error) {
+	item := overrideItem{Policy: cmp.Or(im.policy, values["policy"]), Parts: []string{}}
+	for i := 1; ; i++ {
+		if _, ok := values[keyColumn(i)]; !ok {
+			break
+		}
+		part, err := l.nameValue(values, keyColumn(i))
+		if err != nil {
+			return l, err
+		}
+		if part == "" {
+			return l, fmt.Errorf("%s is empty", keyColumn(i))
+		}
+		item.Parts = append(item.Parts, part)
+	}
+	if l.removes, err = flagValue(values, "remove"); err != nil {
+		return l, err
+	}
+	if item.Limits, err = im.override(item.Policy, values, l.removes); err != nil {
+		return l, err
+	}
+	l.key = fmt.Sprintf("%q %q", item.Policy, item.Parts)
+	l.item, err = json.Marshal(item)
+	return l, err
+}
+
+// override returns the override that a line sets, or nil if it removes one.
+func (im *overrideImport) override(policyName string, values map[string]string, removes bool) (json.RawMessage, error) {
+	k := keyLimits{
+		tier: values["tier"], rate: values["rate"], burst: values["burst"], quota: values["quota"], name: values["name"],
+		limits: values["limits"],
+	}
+	var err error
+	if k.unlimited, err = flagValue(values, "unlimited"); err != nil {
+		return nil, err
+	}
+	if removes {
+		if k.expiresAt, err = expiryValue(values, ""); k != (keyLimits{}) {
+			err = errors.New("remove cannot be combined with other values")
+		}
+		return nil, err
+	}
+	if k.expiresAt, err = expiryValue(values, im.expiresAt); err != nil {
+		return nil, err
+	}
+	k.keepOthers = !im.only
+	if k, err = k.named(policyName, im.nameOf); err != nil {
+		return nil, fatalError{err}
+	}
+	return k.json()
+}
+
+// send sends a batch. Lines that an older node does not understand are rewritten if possible, and
+// sent again.
+func (im *overrideImport) send(ctx context.Context, batch []importLine, dryRun bool) ([]importResult, error) {
+	results, err := im.client.postLines(ctx, "/v1/limits", batch, dryRun)
+	var retries []importLine
+	var indexes []int // of retries in batch
+	for i, r := range results {
+		if r.Error == nil {
+			continue
+		}
+		older, ok := errors.AsType[*olderNodeError](ofOlderNode(errors.New(r.Error.Message)))
+		if !ok {
+			continue
+		}
+		var item overrideItem
+		l := batch[i]
+		if err = json.Unmarshal(l.item, &item); err == nil {
+			item.Limits, err = im.client.withoutKeeping(ctx, item.Policy, item.Limits, older)
+		}
+		if err == nil {
+			l.item, err = json.Marshal(item)
+		}
+		if err != nil {
+			return nil, cli.Unknown(fmt.Errorf("line %d: %w", l.line, err))
+		}
+		retries, indexes = append(retries, l), append(indexes, i)
+	}
+	if len(retries) == 0 {
+		return results, err
+	}
+	retried, err := im.client.postLines(ctx, "/v1/limits", retries, dryRun)
+	for i, r := range retried {
+		results[indexes[i]] = r
+	}
+	return results, err
 }

@@ -132,7 +132,7 @@ func (l *lister) print(out io.Writer, keys []json.RawMessage, first bool) error 
 		if err := json.Unmarshal(raw, &k); err != nil {
 			return cli.Unknown(fmt.Errorf("unexpected response from %s: %w", l.addr, err))
 		}
-		rows[i] = [3]string{k.Policy, k.text(), spokenLimits(k.Limits)}
+		rows[i] = [3]string{k.Policy, k.text(), formatSchedule(k.Limits)}
 	}
 	slices.SortFunc(rows, func(a, b [3]string) int { return slices.Compare(a[:], b[:]) })
 	w := newTable(out)
@@ -167,7 +167,21 @@ func (k *listedKey) text() string {
 	return strings.Join(parts, "|")
 }
 
-// formatOverride summarizes an override, such as "tier gold" or "minute 7/min, others from the
+// formatSchedule summarizes an override, and if it is temporary, when it ends and what follows.
+func formatSchedule(override json.RawMessage) string {
+	var o struct {
+		ExpiresAt string `json:"expires_at"`
+		Then      json.RawMessage
+	}
+	_ = json.Unmarshal(override, &o) // an override in YAML has no expiry
+	text := spokenLimits(override) + untilText(o.ExpiresAt)
+	if o.Then != nil {
+		text += "; then " + formatSchedule(o.Then)
+	}
+	return text
+}
+
+// spokenLimits summarizes an override, such as "tier gold" or "minute 7/min, others from the
 // policy". It returns the JSON unchanged if it cannot decode it.
 func spokenLimits(text json.RawMessage) string {
 	var has struct {

@@ -16,6 +16,7 @@ import (
 func ofOlderNode(err error) error {
 	for field, text := range map[string]string{
 		"keep_others": "it cannot change one limit of a key and keep the others: upgrade it, or replace all with --only",
+		"expires_at":  "it does not support an expiry: upgrade all nodes, and run drossel upgrade finalize",
 		"dry_run":     "it does not support --dry-run: upgrade it",
 		"force":       "it does not support or need --force: omit it",
 	} {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -41,6 +42,10 @@ drossel meter verify instead.`,
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(u)
 			}
 			err := printUsage(tableOut(cmd), u)
+			if !u.OverrideExpiresAt.IsZero() {
+				fmt.Fprintf(cmd.OutOrStdout(), "note: the key has a temporary override until %s UTC\n",
+					u.OverrideExpiresAt.UTC().Format(time.DateTime))
+			}
 			for _, text := range u.Assumptions {
 				fmt.Fprintln(cmd.OutOrStdout(), "note:", printable(text))
 			}

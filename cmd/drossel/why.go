@@ -99,6 +99,9 @@ func printReason(out io.Writer, r *node.Reason) error {
 	for _, l := range r.Now {
 		row("now", fmt.Sprintf("%s: %s of %s %s used", l.Name, l.Used, l.Limit, l.Unit))
 	}
+	if !r.OverrideExpiresAt.IsZero() {
+		row("override", "temporary", "until "+r.OverrideExpiresAt.UTC().Format(time.DateTime)+" UTC")
+	}
 	err := t.Flush()
 	if err == nil && r.UsedUp != nil {
 		err = printUsedUp(out, r.UsedUp)

@@ -13,6 +13,8 @@ type Breaker struct {
 	Since  time.Time `json:"since"`
 	By     string    `json:"by,omitempty"`
 	Reason string    `json:"reason,omitempty"`
+	// ExpiresAt is when it closes itself, or zero.
+	ExpiresAt time.Time `json:"expires_at,omitzero"`
 }
 
 // withBreakers returns an answer about the most recently opened breaker, which takes precedence
@@ -36,9 +38,13 @@ func (o *Overview) withBreakers(limits Answer) Answer {
 	if limits.Alarm {
 		detail = joinSentences(detail, limits.Headline)
 	}
+	advice := "It never closes itself. To close it:"
+	if !b.ExpiresAt.IsZero() {
+		advice = "It closes itself at " + b.ExpiresAt.UTC().Format(time.DateTime) + " UTC. To close it now:"
+	}
 	return Answer{
 		Alarm: true, Headline: "The breaker of " + b.Policy + " is open, and denies its requests.", Detail: detail,
-		Advice: "It never closes itself. To close it:", Command: Command("drossel breaker close", b.Policy),
+		Advice: advice, Command: Command("drossel breaker close", b.Policy),
 	}
 }
 
@@ -46,7 +52,7 @@ func (o *Overview) withBreakers(limits Answer) Answer {
 // a customer.
 func redactBreakers(breakers []Breaker) (redacted []Breaker) {
 	for _, b := range breakers {
-		redacted = append(redacted, Breaker{Policy: b.Policy, Since: b.Since})
+		redacted = append(redacted, Breaker{Policy: b.Policy, Since: b.Since, ExpiresAt: b.ExpiresAt})
 	}
 	return redacted
 }

@@ -52,6 +52,8 @@ type Reason struct {
 	Raise  string       `json:"raise,omitempty"`
 	// Reset is a command that clears the key's usage of the limit. It is optional, and hidden from tenants.
 	Reset string `json:"reset,omitempty"`
+	// OverrideExpiresAt is when the limits in Now end, if they come from a temporary override.
+	OverrideExpiresAt time.Time `json:"override_expires_at,omitzero"`
 	// Missing lists the nodes that did not reply.
 	Missing []string `json:"missing,omitempty"`
 }

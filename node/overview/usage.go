@@ -13,6 +13,8 @@ type KeyUsage struct {
 	// Assumptions says what the report had to assume because the query lacks an attribute, such as the
 	// tier. The key's requests may get other limits than those shown.
 	Assumptions []string `json:"assumptions,omitempty"`
+	// OverrideExpiresAt is when these limits end, if they come from a temporary override.
+	OverrideExpiresAt time.Time `json:"override_expires_at,omitzero"`
 }
 
 // LimitUsage is the state of one limit. Amounts are exact decimals, and prices are in the currency.

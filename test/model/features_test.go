@@ -65,6 +65,7 @@ const (
 	storedOverrides feature = "storedOverrides"
 	storedTiers     feature = "storedTiers"
 	storedFields    feature = "storedFields" // a stored override sets only a burst or a billing day
+	expiry          feature = "expiry"       // stored overrides are temporary
 	apiKeys         feature = "apiKeys"
 	bearerSpellings feature = "bearerSpellings"
 
@@ -78,6 +79,7 @@ const (
 )
 
 var allFeatures = []feature{
+	expiry,
 	buckets, slidingWindows, largeLimits, severalLimits, severalKeys, noTokenLimit, chargeAfter, weights, billing,
 	passingTime, looks, batches, leases, thresholds, refunds, requestIDs, reusedIDs, refundIDs, idFlood,
 	reservations, extensions, abandoning, slots,
@@ -94,6 +96,7 @@ var requires = map[feature][]feature{
 	addLimits: {severalLimits}, removeLimits: {severalLimits}, reorderLimits: {severalLimits},
 	tierWindows: {tiers}, tierLists: {tiers, severalLimits},
 	storedTiers: {tiers, storedOverrides}, storedFields: {storedOverrides},
+	expiry:          {storedOverrides, passingTime},
 	bearerSpellings: {apiKeys}, exports: {restarts}, runningClock: {backToBack, severalKeys, passingTime},
 }
 

@@ -136,6 +136,7 @@ func (g *generator) operations() (all []func() step) {
 	add(on[storedOverrides], 3, g.override)
 	add(on[resets], 3, g.reset)
 	add(on[bans], 1, g.setBan)
+	add(on[expiry], 4, g.temporaryOverride)
 	add(on[joins], 1, func() step { return join{} })
 	add(on[leaves], 1, func() step { return leave{g.via()} })
 	add(on[restarts], 1, func() step { return restart{g.via(), g.sometimes(exports, 70)} })

@@ -19,6 +19,8 @@ type Model struct {
 	config       Config
 	earlier      []revision
 	stored       map[key]Layer          // overrides
+	schedules    map[key]schedule       // the permanent and temporary overrides that they result from
+	expired      time.Time              // when Advance last ended a temporary override
 	gained       map[limitID]time.Time  // when an override last gave a key a limit, or another window of it
 	resets       map[limitID]time.Time  // when usage was last cleared
 	usage        map[limitID][]*counter // the one that was checked last comes first
@@ -93,7 +95,7 @@ type Item struct {
 func New(now time.Time, c Config) *Model {
 	return &Model{
 		Tick: time.Nanosecond, Choose: func() bool { return true }, Bill: map[Item]int64{},
-		now: now, config: c, stored: map[key]Layer{}, gained: map[limitID]time.Time{},
+		now: now, config: c, stored: map[key]Layer{}, schedules: map[key]schedule{}, gained: map[limitID]time.Time{},
 		usage: map[limitID][]*counter{}, admitted: map[requestID]admission{}, bans: map[key]time.Time{}, resets: map[limitID]time.Time{},
 	}
 }
@@ -108,19 +110,27 @@ func (m *Model) exists(id limitID) bool { return index(m.config.find(id.policy).
 // Store sets the stored override of a key. A layer that only changes fields is merged into what is
 // stored. Any other replaces it, so the zero Layer removes the override.
 func (m *Model) Store(policy, value string, layer Layer) {
-	if old := m.stored[key{policy, value}]; layer.Tier == "" && !layer.Replace && len(layer.Limits) > 0 {
+	m.StoreUntil(policy, value, layer, time.Time{})
+}
+
+func (c Config) merge(policy string, old, layer Layer) Layer {
+	if layer.Tier == "" && !layer.Replace && len(layer.Limits) > 0 {
 		isStored := func(l Limit) bool { return index(old.Limits, l.Name) >= 0 }
 		layer.Limits = append(layer.over(old.Limits), slices.DeleteFunc(slices.Clone(layer.Limits), isStored)...)
-		if _, exists := m.config.find(policy).Tiers[old.Tier]; exists {
+		if _, exists := c.find(policy).Tiers[old.Tier]; exists {
 			layer.Tier = old.Tier
 		}
 	}
+	return layer
+}
+
+func (m *Model) replaceStored(policy, value string, layer Layer, since time.Time) {
 	p := m.config.find(policy)
 	for _, tier := range p.tierNames() {
 		before := p.limitsFor(value, tier, m.stored[key{policy, value}])
 		for _, l := range p.limitsFor(value, tier, layer) {
 			if !hasWindow(before, l) {
-				m.gained[limitID{policy, l.Name, value}] = m.now
+				m.gained[limitID{policy, l.Name, value}] = since
 			}
 		}
 	}
@@ -130,6 +140,7 @@ func (m *Model) Store(policy, value string, layer Layer) {
 // Advance lets time pass.
 func (m *Model) Advance(d time.Duration) {
 	m.now = m.now.Add(d)
+	m.endOverrides()
 	for _, counters := range m.usage {
 		for _, c := range counters {
 			c.advance(d)

@@ -174,6 +174,7 @@ func finalLooks(c Config) (looks []step) {
 }
 
 func (r *runner) edit(e edit) {
+	r.awaitPruning()
 	if len(r.checks) > 0 { // a refund tells by the time whether its check came before the change
 		pass{time.Millisecond}.run(r)
 	}
@@ -183,13 +184,24 @@ func (r *runner) edit(e edit) {
 	r.model.Apply(r.history.current)
 }
 
-func (s override) run(r *runner) {
+func (r *runner) overrideKey(user string) policy.KeyLimits {
 	p := r.history.current.Policies[0]
-	k := policy.KeyLimits{Policy: p.Name, Key: s.User}
+	k := policy.KeyLimits{Policy: p.Name, Key: user}
 	if p.Key == "api_key" {
-		k.Key = apiKeyOf(s.User)
+		k.Key = apiKeyOf(user)
 	}
+	return k
+}
+
+func (s override) run(r *runner) { s.runUntil(r, time.Time{}) }
+
+func (s override) runUntil(r *runner, until time.Time) {
+	r.endOutdated(s)
+	k := r.overrideKey(s.User)
 	if fields := layerObject(s.Layer); len(fields) > 0 {
+		if !until.IsZero() {
+			fields["expires_at"] = until
+		}
 		k.Text = r.seq.withThresholds(jsonText(fields))
 	}
 	err := r.product.via(s.Via).limiter.(*node.Node).SetLimits(r.ctx, []policy.KeyLimits{k})[0].Err
@@ -197,7 +209,7 @@ func (s override) run(r *runner) {
 		err = fmt.Errorf("%w: %w", errInvalidSequence, err)
 	}
 	r.fail(err)
-	r.model.Store(k.Policy, k.Key, s.Layer)
+	r.model.StoreUntil(k.Policy, k.Key, s.Layer, until)
 }
 
 func (s pass) run(r *runner) {

@@ -38,6 +38,7 @@ type apiKeyItem struct {
 	hash, user, tenant, tier *string
 	addresses                []json.RawMessage
 	revoke                   *bool
+	expiresAt                *string
 }
 
 var apiKeyFields = fields[apiKeyItem]{
@@ -49,7 +50,8 @@ var apiKeyFields = fields[apiKeyItem]{
 		k.addresses, err = p.array(at, MaxLimitsBatch)
 		return
 	},
-	"revoke": func(p parser, at string, k *apiKeyItem) (err error) { k.revoke, err = p.boolean(at); return },
+	"revoke":     func(p parser, at string, k *apiKeyItem) (err error) { k.revoke, err = p.boolean(at); return },
+	"expires_at": func(p parser, at string, k *apiKeyItem) (err error) { k.expiresAt, err = p.text(at); return },
 }
 
 // apiKeys registers the routes of /v1/api-keys.
@@ -129,11 +131,14 @@ func decodeAPIKey(raw json.RawMessage) (k policy.APIKey, err error) {
 	if err == nil {
 		k.Addresses, err = policy.ParseAddresses(addresses)
 	}
+	if err == nil {
+		k.ExpiresAt, err = parseExpiry(in.expiresAt)
+	}
 	switch revoke := value(in.revoke); {
 	case err != nil:
 		return k, err
-	case revoke && (k.User != "" || k.Tenant != "" || k.Tier != "" || k.Addresses != nil):
-		return k, errors.New("revoke cannot be combined with user, tenant, tier or addresses")
+	case revoke && (k.User != "" || k.Tenant != "" || k.Tier != "" || k.Addresses != nil || in.expiresAt != nil):
+		return k, errors.New("revoke cannot be combined with user, tenant, tier, addresses or expires_at")
 	case !revoke:
 		return k, k.Validate()
 	}

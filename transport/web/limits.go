@@ -1,6 +1,7 @@
 package web
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
@@ -46,7 +48,7 @@ type keyResult struct {
 	Dropped []string `json:"dropped,omitempty"`
 	// Unchanged means that the key had this state already.
 	Unchanged bool `json:"unchanged,omitempty"`
-	// Warning says why the change has no effect under the current policies.
+	// Warning says why the change may not have the intended effect.
 	Warning string `json:"warning,omitempty"`
 }
 
@@ -235,6 +237,7 @@ var limitsBatchFields = fields[limitsBatchBody]{
 // overrideItem is one element of limitsBatchBody.keys. Absent fields are nil.
 type overrideItem struct {
 	policy, key *string
+	expiresAt   *string
 	parts       []json.RawMessage
 	limits      json.RawMessage
 }
@@ -246,7 +249,8 @@ var overrideFields = fields[overrideItem]{
 		k.parts, err = p.array(at, policy.MaxKeyParts)
 		return
 	},
-	"limits": func(p parser, _ string, k *overrideItem) (err error) { k.limits, err = p.raw(); return },
+	"limits":     func(p parser, _ string, k *overrideItem) (err error) { k.limits, err = p.raw(); return },
+	"expires_at": func(p parser, at string, k *overrideItem) (err error) { k.expiresAt, err = p.text(at); return },
 }
 
 func decodeOverride(raw json.RawMessage) (k policy.KeyLimits, err error) {
@@ -275,5 +279,33 @@ func decodeOverride(raw json.RawMessage) (k policy.KeyLimits, err error) {
 	if text := string(in.limits); text != "null" {
 		k.Text = text
 	}
-	return k, nil
+	if in.expiresAt != nil {
+		k.Text, err = withExpiry(in.limits, *in.expiresAt)
+	}
+	return k, err
+}
+
+// withExpiry moves the expiry of a batch item into its override. There, a store that does not support
+// expiry rejects it.
+func withExpiry(override json.RawMessage, expiresAt string) (string, error) {
+	var fields map[string]any
+	d := json.NewDecoder(bytes.NewReader(override))
+	d.UseNumber()
+	if d.Decode(&fields) != nil || fields == nil || fields["expires_at"] != nil {
+		return "", fmt.Errorf(`%w: expires_at needs "limits" to be an override without an expiry of its own`,
+			policy.ErrInvalid)
+	}
+	fields["expires_at"] = expiresAt
+	text, err := json.Marshal(fields)
+	return string(text), err
+}
+
+// parseExpiry parses the field expires_at. If it is absent, the result is the zero time.
+func parseExpiry(text *string) (t time.Time, err error) {
+	if text != nil {
+		if t, err = policy.ParseExpiry(*text); err != nil {
+			err = fmt.Errorf("expires_at: %w", err)
+		}
+	}
+	return t, err
 }

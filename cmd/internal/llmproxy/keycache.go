@@ -43,7 +43,7 @@ func newKeyCache(keys Keys) *keyCache {
 func (c *keyCache) find(ctx context.Context, hash policy.KeyHash) (*policy.APIKey, policy.KeyVerdict) {
 	cached, wasValid := c.get(hash)
 	now := time.Now()
-	if now.Before(cached.expires) {
+	if now.Before(cached.expires) && !cached.owner.HasExpired(now) {
 		return cached.owner, policy.KeyValid
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)

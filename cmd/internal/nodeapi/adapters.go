@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
@@ -128,6 +129,12 @@ func (a breakerAPI) Set(ctx context.Context, policyName string, open bool, reaso
 		return a.node.OpenBreaker(ctx, policyName, reason)
 	}
 	return a.node.CloseBreaker(ctx, policyName, reason)
+}
+
+func (a breakerAPI) SetUntil(
+	ctx context.Context, policyName string, open bool, until time.Time, reason string,
+) (any, error) {
+	return a.node.SetBreakerUntil(ctx, policyName, open, until, reason)
 }
 
 // upgradeAPI adapts a node to the upgrade routes of the HTTP API.

@@ -260,6 +260,14 @@ written:
       keep_others:
         type: boolean
         description: Keep the limits that `limits` does not name. The default is true for a map and false for a list.
+      expires_at:
+        type: [string, "null"]
+        description: >-
+          When the override gives way to what the key had before: a time in RFC 3339, or a date, which means 00:00 UTC.
+          `now`, without other fields, ends the key's temporary overrides. It needs a finalized cluster.
+      then:
+        type: [object, "null"]
+        description: The override that follows at `expires_at`. In a request it replaces all that the key has.
   OverrideText:
     description: An override. It is a string if it was stored as YAML.
     anyOf: [{$ref: ~Override}, {type: string}]
@@ -281,7 +289,7 @@ written:
       copied: {type: boolean, description: Another node has a replica in memory.}
       dropped: &dropped {type: array, items: {type: string}, description: Limits that no longer apply to the key.}
       unchanged: {type: boolean, description: The key was already in this state.}
-      warning: {type: string, description: Why the change has no effect under the current policies.}
+      warning: {type: string, description: Why the change may not have the intended effect.}
   OverridesRequest:
     type: object
     additionalProperties: false
@@ -301,6 +309,7 @@ written:
       key: {type: string, description: A key with one part. Use `parts` otherwise.}
       parts: {$ref: ~KeyParts}
       limits: {anyOf: [{$ref: ~Override}, {type: "null"}], description: "`null` removes the override."}
+      expires_at: {type: string, description: The same as `expires_at` in `limits`.}
   OverridesResponse:
     type: object
     required: [results]
@@ -362,6 +371,7 @@ written:
       tenant: {type: string}
       tier: {type: string}
       addresses: {type: array, items: {type: string}, description: The networks from which the key is valid.}
+      expires_at: {type: string, description: "When the key stops working: a time in RFC 3339, or a date."}
       revoke: {type: boolean, description: Revoke the key. Give only `hash` with it.}
   APIKeysResponse:
     type: object
@@ -402,6 +412,7 @@ written:
     properties:
       policy: {type: string}
       reason: {type: string, description: One line of up to 500 bytes. The default is `X-Drossel-Reason`.}
+      expires_at: {type: string, description: "When the previous state returns: a time in RFC 3339, or a date."}
   TokenRequest:
     type: object
     additionalProperties: false
@@ -520,8 +531,10 @@ derived:
     fields:
       time: When it was last opened or closed.
       node: The node through which that was done.
-      by: The caller's access token and address, or `program`.
+      by: The caller's access token and address, `program` or `expiry`.
       number: Orders the changes of the breaker.
+      expires_at: When this state ends. Absent if it is permanent.
+      then: The state that follows at `expires_at`. Absent means closed.
   nodeapi.TokenResponse:
     about: A new access token.
     fields: {token: The secret. It is not returned again.}
@@ -618,6 +631,7 @@ derived:
     about: An API key of a customer.
     fields:
       hash: The SHA-256 of the key in hex.
+      expires_at: When it stops working. Absent means never.
       addresses: The networks from which it is valid. Absent means all.
   policy.ResetResult:
     about: The result of a reset.
@@ -638,7 +652,9 @@ derived:
       error: Why the override or the usage remains.
   overview.KeyUsage:
     about: The usage of one key.
-    fields: {assumptions: What was assumed because the query has no value for an attribute.}
+    fields:
+      assumptions: What was assumed because the query has no value for an attribute.
+      override_expires_at: When these limits end, if they come from a temporary override.
   overview.LimitUsage:
     about: The usage of one limit.
     fields:

@@ -57,7 +57,7 @@ func (e *RowError) Unwrap() error { return e.Err }
 // Open detects the separator and reads up to the header, which is the row with the most known
 // column names. It returns ErrNoColumns if there is no such row.
 func Open(in io.Reader, known func(name string) bool) (*Table, error) {
-	text := bufio.NewReaderSize(toUTF8(in), sampleSize)
+	text := bufio.NewReaderSize(ToUTF8(in), sampleSize)
 	sample, err := text.Peek(sampleSize)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
@@ -151,9 +151,9 @@ func (t *Table) Next() (Row, error) {
 	}
 }
 
-// toUTF8 converts UTF-16 input to UTF-8 and removes a byte order mark. Other input passes through
+// ToUTF8 converts UTF-16 input to UTF-8 and removes a byte order mark. Other input passes through
 // unchanged.
-func toUTF8(in io.Reader) io.Reader {
+func ToUTF8(in io.Reader) io.Reader {
 	raw := bufio.NewReader(in)
 	head, _ := raw.Peek(2) // a later read retries after an error
 	decoder := transform.Transformer(transform.Nop)

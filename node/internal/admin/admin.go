@@ -67,10 +67,11 @@ func New(cl *cluster.Cluster, cfg Config) *Commands {
 		Tokens:    &Tokens{cl: cl, log: cfg.Audit, syncer: cfg.Tokens, parts: cfg.Partitions, ready: cfg.Ready},
 		Policies:  &Policies{cl: cl, log: cfg.Audit, syncer: cfg.Policies},
 		Members:   newMembers(cl, cfg.Audit, cfg.Partitions),
-		APIKeys:   &APIKeys{log: cfg.Audit, rules: cfg.Rules, store: cfg.KeyLimits, idOf: cfg.APIKeyID},
 		Resets:    &Resets{log: cfg.Audit, resetter: cfg.Resetter},
+		APIKeys:   &APIKeys{cl: cl, log: cfg.Audit, rules: cfg.Rules, store: cfg.KeyLimits, idOf: cfg.APIKeyID},
 		Overrides: &Overrides{cl: cl, log: cfg.Audit, rules: cfg.Rules, store: cfg.KeyLimits},
 	}
+	cl.Go(c.Overrides.pruneLoop)
 	c.Eraser = newEraser(cl, cfg, c.Overrides, c.APIKeys)
 	return c
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/audit"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/keylimits"
 	"github.com/drossel-dev/drossel/node/internal/rules"
 	"github.com/drossel-dev/drossel/transport"
@@ -19,6 +21,7 @@ const hashPrefixLen = 12
 
 // APIKeys assigns and revokes the API keys in the limits store.
 type APIKeys struct {
+	cl    *cluster.Cluster
 	log   *audit.Log
 	rules *rules.Active
 	store *keylimits.Limits
@@ -40,8 +43,11 @@ func (a *APIKeys) Set(ctx context.Context, keys []policy.APIKey) []policy.KeyRes
 		records[i] = audit.Record{Action: audit.APIKeyRevoke, Name: k.Hash.String()[:hashPrefixLen], After: k.Tier}
 		e := transport.Entry{ID: a.idOf(k.Hash)}
 		if k.User != "" || k.Tenant != "" || k.Tier != "" {
-			records[i].Action = audit.APIKeySet
-			if results[i].Err = k.Validate(); results[i].Err != nil {
+			records[i].Action, records[i].After = audit.APIKeySet, strings.TrimSpace(k.Tier+untilText(k.ExpiresAt))
+			if results[i].Err = k.Validate(); results[i].Err == nil && !k.ExpiresAt.IsZero() {
+				results[i].Err = checkExpirySupported(a.cl)
+			}
+			if results[i].Err != nil {
 				continue
 			}
 			e = keylimits.APIKeyEntry(e.ID, k)
@@ -54,6 +60,9 @@ func (a *APIKeys) Set(ctx context.Context, keys []policy.APIKey) []policy.KeyRes
 			old, known := previous[entries[i].ID]
 			r.Unchanged = known && old.Text == entries[i].Text
 			r.Warning, r.Err = whyIneffective(policies, &keys[indexes[i]])
+			if r.Warning == "" && entries[i].Text != "" {
+				r.Warning = expiryWarning(&keys[indexes[i]], previous[entries[i].ID].Text, a.cl.TimeOfDay())
+			}
 		}
 		results[indexes[i]] = r
 	}
@@ -70,7 +79,8 @@ func whyIneffective(policies *policy.Set, k *policy.APIKey) (warning string, err
 		return "the policies have no api_keys section, so no API key is verified: add api_keys: {} to them", nil
 	}
 	if listed := policies.APIKey(k.Hash); listed != nil && (listed.User != k.User || listed.Tenant != k.Tenant ||
-		listed.Tier != k.Tier || !slices.Equal(listed.Addresses, k.Addresses)) {
+		listed.Tier != k.Tier || !slices.Equal(listed.Addresses, k.Addresses) ||
+		!listed.ExpiresAt.Equal(k.ExpiresAt)) {
 		return "", fmt.Errorf("%w: the API key is listed in the policy file, and still works as stated there: "+
 			"remove it from api_keys in that file", policy.ErrInvalid)
 	}

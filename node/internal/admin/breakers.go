@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -43,20 +44,39 @@ type Breakers struct {
 	automatic *automaticBreakers
 }
 
-// Open opens the breaker of an existing policy on all members.
-func (b *Breakers) Open(ctx context.Context, policyName, reason string) (BreakerStatus, error) {
-	if _, err := b.rules.Load().Rule(policyName); err != nil {
+// Set opens or closes a breaker on all members, until a time unless that is zero. The policy of a
+// breaker that is closed may have been deleted.
+func (b *Breakers) Set(
+	ctx context.Context, policyName string, open bool, until time.Time, reason string,
+) (BreakerStatus, error) {
+	action, err := audit.BreakerClose, b.checkKnown(policyName)
+	if open {
+		action = audit.BreakerOpen
+		_, err = b.rules.Load().Rule(policyName)
+	}
+	if err == nil && !until.IsZero() {
+		err = b.prepareExpiry(ctx, until)
+	}
+	if err != nil {
 		return BreakerStatus{}, err
 	}
-	return b.change(ctx, audit.BreakerOpen, breakers.Breaker{Policy: policyName, Open: true, Reason: reason})
+	return b.change(ctx, action, breakers.Breaker{Policy: policyName, Open: open, Reason: reason, ExpiresAt: until.UTC()})
 }
 
-// Close closes a breaker on all members. Its policy may have been deleted.
-func (b *Breakers) Close(ctx context.Context, policyName, reason string) (BreakerStatus, error) {
-	if err := b.checkKnown(policyName); err != nil {
-		return BreakerStatus{}, err
+// prepareExpiry validates the end of a temporary change, and fetches the state that it will give way to.
+func (b *Breakers) prepareExpiry(ctx context.Context, until time.Time) error {
+	if err := cmp.Or(b.cl.Accepts(ctx), checkExpirySupported(b.cl)); err != nil {
+		return err
 	}
-	return b.change(ctx, audit.BreakerClose, breakers.Breaker{Policy: policyName, Reason: reason})
+	if _, err := until.UTC().MarshalText(); err != nil {
+		return fmt.Errorf("%w: expires_at: %w", policy.ErrInvalid, err)
+	}
+	if !until.After(b.cl.TimeOfDay()) {
+		return fmt.Errorf("%w: expires_at: %s is in the past: give a later time",
+			policy.ErrInvalid, until.UTC().Format(time.RFC3339))
+	}
+	b.syncer.Compare(ctx, b.cl.Others()) // the change itself reports the members that do not answer
+	return nil
 }
 
 // Status synchronizes with all members and returns one breaker, or all if policyName is empty.
@@ -98,8 +118,9 @@ func (b *Breakers) change(ctx context.Context, action string, next breakers.Brea
 	if !next.Open {
 		b.automatic.gather(context.WithoutCancel(ctx), automaticQuery{Policy: next.Policy, Close: true}, &s)
 	}
-	s.Unchanged = previous.Open == next.Open && len(s.Automatic) == 0
-	r := audit.Record{Action: action, Name: next.Policy, Before: previous.State(), After: next.State()}
+	s.Unchanged = previous.Open == next.Open && previous.ExpiresAt.Equal(s.Breakers[0].ExpiresAt) && len(s.Automatic) == 0
+	r := audit.Record{Action: action, Name: next.Policy, Before: previous.State() + untilText(previous.ExpiresAt)}
+	r.After = next.State() + untilText(next.ExpiresAt)
 	r.Outcome, r.Detail = outcomeOf(slices.Sorted(maps.Keys(s.Lack)))
 	if len(s.Automatic) > 0 && !previous.Open {
 		r.Before = "open (automatic)"

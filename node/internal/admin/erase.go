@@ -136,7 +136,7 @@ func (e *Eraser) Erase(ctx context.Context, q KeyToForget) (f ForgottenKeys, err
 func (e *Eraser) eraseOverrides(
 	ctx context.Context, keys []policy.KeyLimits, dryRun bool,
 ) (erased []ForgottenKey, unknownPolicy, err error) {
-	changes := e.overrides.plan(ctx, keys, always)
+	changes, _ := e.overrides.plan(ctx, keys, always)
 	if !dryRun {
 		for i, r := range e.overrides.write(ctx, e.overrides.prepare(ctx, keys)) {
 			changes[i].Err = r.Err

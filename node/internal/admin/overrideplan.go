@@ -11,6 +11,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/expiry"
 	"github.com/drossel-dev/drossel/node/internal/rules"
 	"github.com/drossel-dev/drossel/transport"
 )
@@ -18,15 +19,18 @@ import (
 // A plannedChange is a policy.KeyChange with what is needed to write it.
 type plannedChange struct {
 	policy.KeyChange
-	id     bucket.ID
-	name   policy.ListedKey
-	orphan bool // it removes an override of a deleted policy
+	id      bucket.ID
+	stored  string // the text to write; Text describes it
+	warning string
+	name    policy.ListedKey
+	orphan  bool // it removes an override of a deleted policy
 }
 
 // Plan returns what Set would change, in the order of keys.
 func (o *Overrides) Plan(ctx context.Context, keys []policy.KeyLimits) []policy.KeyChange {
 	changes := make([]policy.KeyChange, len(keys))
-	for i, c := range o.plan(ctx, keys, always) {
+	planned, _ := o.plan(ctx, keys, always)
+	for i, c := range planned {
 		changes[i] = c.KeyChange
 	}
 	return changes
@@ -34,12 +38,18 @@ func (o *Overrides) Plan(ctx context.Context, keys []policy.KeyLimits) []policy.
 
 func always(string) bool { return true }
 
-// plan validates keys and computes the text to store for each. It fetches the current override of
-// those whose requested text satisfies needsCurrent.
+// dependsOnCurrent reports whether the text to store depends on the key's current override. It always
+// does where the key may have temporary overrides, except for a removal.
+func (o *Overrides) dependsOnCurrent(text string) bool {
+	return text != "" && o.cl.Finalized(cluster.ExactAccounting) || policy.KeepsOthers(text)
+}
+
+// plan validates keys and computes the text to store for each. It fetches and returns the current
+// overrides of those whose requested text satisfies needsCurrent.
 func (o *Overrides) plan(
 	ctx context.Context, keys []policy.KeyLimits, needsCurrent func(text string) bool,
-) []plannedChange {
-	changes := make([]plannedChange, len(keys))
+) (changes []plannedChange, current map[bucket.ID]transport.Entry) {
+	changes = make([]plannedChange, len(keys))
 	set := o.rules.Load()
 	notMoved := o.moveFormer(ctx, set, keys...)
 	var ids []bucket.ID
@@ -52,41 +62,45 @@ func (o *Overrides) plan(
 		case k.Text == "" && errors.Is(c.Err, policy.ErrUnknownPolicy):
 			var e transport.Entry
 			e, _, c.Err = o.getOrphan(ctx, k, c.Err)
-			c.id, c.Was, c.orphan = e.ID, e.Text, true
+			c.id, c.Was, c.orphan = e.ID, expiry.Describe(e.Text, o.cl.TimeOfDay()), true
 		case c.Err == nil && needsCurrent(k.Text):
 			ids = append(ids, c.id)
 		}
 	}
-	var current map[bucket.ID]transport.Entry
 	if len(ids) > 0 {
 		current = o.store.GetAll(ctx, ids)
 	}
+	planned := make(map[bucket.ID]string) // a key may be changed twice
 	for i := range keys {
 		c, k := &changes[i], &keys[i]
 		if c.Err != nil || c.orphan {
 			continue
 		}
-		if needsCurrent(k.Text) {
+		was, known := planned[c.id]
+		if !known && needsCurrent(k.Text) {
 			e, found := current[c.id]
 			if !found {
 				c.Err = fmt.Errorf("%w: the key's owner is unreachable: try again", policy.ErrUnavailable)
 				continue
 			}
-			c.Was = e.Text
+			was = e.Text
 		}
-		c.Err = o.resolve(set, k, c)
+		if c.Err = o.resolve(set, k, was, c); c.Err == nil {
+			planned[c.id] = c.stored
+		}
 	}
-	return changes
+	return changes, current
 }
 
-// resolve fills in the name of c and the text to store, given c.Was.
-func (o *Overrides) resolve(set *rules.Set, k *policy.KeyLimits, c *plannedChange) error {
+// resolve completes c, given the stored text that it replaces.
+func (o *Overrides) resolve(set *rules.Set, k *policy.KeyLimits, was string, c *plannedChange) error {
 	rule, err := set.Rule(k.Policy)
 	if err != nil {
 		return err
 	}
 	p, req := rule.Policy, requestFor(k)
-	c.name = p.Listed(req)
+	now := o.cl.TimeOfDay()
+	c.name, c.Was = p.Listed(req), expiry.Describe(was, now)
 	if k.Text == "" {
 		return nil
 	}
@@ -94,23 +108,40 @@ func (o *Overrides) resolve(set *rules.Set, k *policy.KeyLimits, c *plannedChang
 		return fmt.Errorf("%w: policy %s has an override that makes the key unlimited, so nodes never look up "+
 			"its stored limits: remove that override from the policy first", policy.ErrInvalid, k.Policy)
 	}
-	in := resolveInput{policy: k.Policy, current: c.Was, requested: k.Text}
+	change, err := expiry.Parse(k.Text, now)
+	if err != nil {
+		return fmt.Errorf("%w: %w", policy.ErrInvalid, err)
+	}
+	if change.IsTemporary() {
+		if err := checkExpirySupported(o.cl); err != nil {
+			return err
+		}
+	}
+	res, err := expiry.Load(was, now).Apply(change, func(old, text string) (policy.Settled, error) {
+		return o.merge(set, p, old, text)
+	})
+	if err != nil {
+		return fmt.Errorf("%w: %w", policy.ErrInvalid, err)
+	}
+	c.stored, c.Dropped, c.warning = res.Stored(), strings.Join(res.Dropped, " "), res.Warning
+	c.Text = expiry.Describe(c.stored, now)
+	return nil
+}
+
+var errBlankOverride = errors.New("the override is empty: omit the text to give the key its policy's limits")
+
+// merge is an expiry.Merge for the policy p of set.
+func (o *Overrides) merge(set *rules.Set, p *policy.Policy, old, text string) (policy.Settled, error) {
+	in := resolveInput{policy: p.Name, current: old, requested: text}
 	in.finalized = o.cl.Finalized(cluster.ExactAccounting)
 	r, cached := o.resolved.get(set, in)
 	if !cached {
-		settled, err := in.settle(p)
-		r = resolution{text: settled.Text, dropped: strings.Join(settled.Dropped, " ")}
-		switch {
-		case err != nil:
-			r.err = fmt.Errorf("%w: %w", policy.ErrInvalid, err)
-		case r.text == "":
-			r.err = fmt.Errorf("%w: the override is empty: omit the text to give the key its policy's limits",
-				policy.ErrInvalid)
+		if r.Settled, r.err = in.settle(p); r.err == nil && r.Text == "" {
+			r.err = errBlankOverride
 		}
 		o.resolved.put(set, in, r)
 	}
-	c.Text, c.Dropped = r.text, r.dropped
-	return r.err
+	return r.Settled, r.err
 }
 
 type resolveInput struct {
@@ -127,8 +158,8 @@ func (in *resolveInput) settle(p *policy.Policy) (policy.Settled, error) {
 }
 
 type resolution struct {
-	text, dropped string
-	err           error
+	policy.Settled
+	err error
 }
 
 // maxResolutions bounds a resolveCache. An entry takes a few kilobytes at most.

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/apikeys"
 	"github.com/drossel-dev/drossel/node/internal/audit"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/expiry"
 	"github.com/drossel-dev/drossel/node/internal/keylimits"
 	"github.com/drossel-dev/drossel/node/internal/rules"
 	"github.com/drossel-dev/drossel/transport"
@@ -41,21 +43,25 @@ type Overrides struct {
 // Keys that are rejected before the write get no audit record.
 func (o *Overrides) Set(ctx context.Context, keys []policy.KeyLimits) []policy.KeyResult {
 	b := o.prepare(ctx, keys)
-	previous := previousEntries(ctx, o.store, b.entries)
-	results := o.write(ctx, b, o.stamps(keys, b, previous)...)
+	previous, now := o.previous(ctx, b), o.cl.TimeOfDay()
+	results := o.write(ctx, b, o.stamps(keys, b, previous, now)...)
 	records := make([]audit.Record, len(b.entries))
 	for i, e := range b.entries {
 		// The key of a deleted policy has no name here, because only the policy tells which parts
 		// are secret.
 		r := audit.Record{
-			Action: audit.LimitsSet, Name: keys[b.indexes[i]].Policy, Key: redactKey(&b.names[i]), After: auditText(e.Text),
+			Action: audit.LimitsSet, Name: keys[b.indexes[i]].Policy, Key: redactKey(&b.names[i]),
+			After: auditText(expiry.Describe(e.Text, now)),
 		}
 		if e.Text == "" {
 			r.Action = audit.LimitsRemove
 		}
 		if old, ok := previous[e.ID]; ok {
-			r.Before = auditText(old.Text)
-			results[b.indexes[i]].Unchanged = old.Text == e.Text
+			was, result := expiry.Load(old.Text, now), &results[b.indexes[i]]
+			r.Before, result.Unchanged = auditText(expiry.Describe(old.Text, now)), was.Stored() == e.Text
+			if covered := was.Covered(); covered != "" && e.Text == "" {
+				result.Warning = "the permanent override below the temporary one was removed too: " + covered
+			}
 		}
 		r.Outcome, r.Detail = outcomeOfWrite(results[b.indexes[i]].Err)
 		records[i] = r
@@ -72,29 +78,44 @@ type overrideBatch struct {
 	entries []transport.Entry
 	names   []policy.ListedKey
 	indexes []int // in results
+
+	read map[bucket.ID]transport.Entry // the previous overrides that planning has fetched
 }
 
 func (o *Overrides) prepare(ctx context.Context, keys []policy.KeyLimits) *overrideBatch {
 	b := &overrideBatch{results: make([]policy.KeyResult, len(keys))}
-	for i, c := range o.plan(ctx, keys, policy.KeepsOthers) {
-		b.results[i] = policy.KeyResult{Err: c.Err, Dropped: c.Dropped}
+	var changes []plannedChange
+	changes, b.read = o.plan(ctx, keys, o.dependsOnCurrent)
+	for i, c := range changes {
+		b.results[i] = policy.KeyResult{Err: c.Err, Dropped: c.Dropped, Warning: c.warning}
 		if c.Err == nil {
-			b.entries = append(b.entries, transport.Entry{ID: c.id, Text: c.Text})
+			b.entries = append(b.entries, transport.Entry{ID: c.id, Text: c.stored})
 			b.names, b.indexes = append(b.names, c.name), append(b.indexes, i)
 		}
 	}
 	return b
 }
 
+// previous returns what a batch will replace, except where the owners reply too late.
+func (o *Overrides) previous(ctx context.Context, b *overrideBatch) map[bucket.ID]transport.Entry {
+	isRead := func(e transport.Entry) bool { _, ok := b.read[e.ID]; return ok }
+	unread := slices.DeleteFunc(slices.Clone(b.entries), isRead)
+	all := make(map[bucket.ID]transport.Entry, len(b.entries))
+	maps.Copy(all, b.read)
+	maps.Copy(all, previousEntries(ctx, o.store, unread))
+	return all
+}
+
 // stamps returns a keylimits.Stamp for each limit that a key gains by a batch, or may gain.
 func (o *Overrides) stamps(
-	keys []policy.KeyLimits, b *overrideBatch, previous map[bucket.ID]transport.Entry,
+	keys []policy.KeyLimits, b *overrideBatch, previous map[bucket.ID]transport.Entry, now time.Time,
 ) (stamps []transport.Entry) {
 	set := o.rules.Load()
 	for i, e := range b.entries {
 		k := &keys[b.indexes[i]]
 		if r, err := set.Rule(k.Policy); err == nil {
 			old, known := previous[e.ID]
+			stamps = append(stamps, o.expiryStamps(r, requestFor(k), e.ID, old.Text, now)...)
 			for _, tag := range r.Gains(requestFor(k), old.Text, e.Text, known) {
 				stamps = append(stamps, keylimits.Stamp(o.cl.Sibling(e.ID, tag)))
 			}
@@ -106,7 +127,7 @@ func (o *Overrides) stamps(
 // write stores a batch without audit records, and returns its completed results.
 func (o *Overrides) write(ctx context.Context, b *overrideBatch, stamps ...transport.Entry) []policy.KeyResult {
 	for i, r := range o.store.SetNamed(ctx, b.entries, b.names, stamps...) {
-		r.Dropped = b.results[b.indexes[i]].Dropped
+		r.Dropped, r.Warning = b.results[b.indexes[i]].Dropped, b.results[b.indexes[i]].Warning
 		b.results[b.indexes[i]] = r
 	}
 	return b.results
@@ -135,6 +156,11 @@ func (o *Overrides) List(ctx context.Context, q policy.KeyQuery) (policy.KeyPage
 	if err == nil && q.Policy != "" && q.After == "" && len(page.Keys) == 0 && page.Next == "" {
 		_, err = o.rules.Load().Rule(q.Policy)
 	}
+	now := o.cl.TimeOfDay()
+	for i := range page.Keys {
+		page.Keys[i].Text = expiry.Describe(page.Keys[i].Text, now)
+	}
+	page.Keys = slices.DeleteFunc(page.Keys, func(k policy.ListedKey) bool { return k.Text == "" })
 	return page, err
 }
 
@@ -153,7 +179,7 @@ func (o *Overrides) Get(ctx context.Context, k policy.KeyLimits) (policy.KeyLimi
 	case errors.Is(err, policy.ErrUnknownPolicy):
 		e, owner, err = o.getOrphan(ctx, &k, err)
 	}
-	k.Text = e.Text
+	k.Text = expiry.Describe(e.Text, o.cl.TimeOfDay())
 	return k, policy.KeyResult{Number: e.Number, Owner: owner}, err
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/rules"
 )
 
@@ -13,8 +14,8 @@ func TestResolveCache(t *testing.T) {
 	var c resolveCache
 	old, current := new(rules.Set), new(rules.Set)
 	in := resolveInput{policy: "api", requested: "a"}
-	c.put(old, in, resolution{text: "b"})
-	if r, ok := c.get(old, in); !ok || r.text != "b" {
+	c.put(old, in, resolution{Settled: policy.Settled{Text: "b"}})
+	if r, ok := c.get(old, in); !ok || r.Text != "b" {
 		t.Errorf("got %+v, %v, want the cached resolution", r, ok)
 	}
 	if _, ok := c.get(current, in); ok {

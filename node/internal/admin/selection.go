@@ -74,7 +74,7 @@ func (s *selection) addComposite(ctx context.Context, o *Overrides, name string,
 	}
 	at := partIndex(p, q.Attribute)
 	for query := (policy.KeyQuery{Policy: name}); ; {
-		page, err := o.List(ctx, query)
+		page, err := o.store.List(ctx, query) // includes those that have just expired
 		if err != nil {
 			return err
 		}

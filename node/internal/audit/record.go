@@ -50,6 +50,7 @@ const (
 	PolicySource   = "policy.source"   // the node's own source, such as a file, has changed
 	LimitsSet      = "limits.set"      // an override was set
 	LimitsRemove   = "limits.remove"   // an override was removed
+	LimitsExpire   = "limits.expire"   // a temporary override has ended
 	BreakerOpen    = "breaker.open"    // all requests of a policy are denied
 	BreakerClose   = "breaker.close"
 	TokenNew       = "token.new"
@@ -77,6 +78,7 @@ const (
 const (
 	ViaAPI     = "api"
 	ViaProgram = "program" // the program that embeds the node
+	ViaExpiry  = "expiry"  // nobody: a temporary change has ended
 )
 
 const (

@@ -22,7 +22,14 @@ type Breaker struct {
 	Reason string `json:"reason,omitempty"`
 	// Number orders the changes of one breaker. It is at least Time in Unix microseconds.
 	Number int64 `json:"number,omitempty"`
+	// ExpiresAt is when a temporary change ends. Then is the earlier change to which it gives way. If
+	// that is nil, the breaker is closed.
+	ExpiresAt time.Time `json:"expires_at,omitzero"`
+	Then      *Breaker  `json:"then,omitempty"`
 }
+
+// ByExpiry is Breaker.By after an expiry has closed the breaker.
+const ByExpiry = "expiry"
 
 // State returns "open" or "closed".
 func (b Breaker) State() string {
@@ -37,6 +44,9 @@ func (b Breaker) String() string {
 	text := b.State()
 	if !b.Time.IsZero() {
 		text += fmt.Sprintf(" since %s UTC, by %s", b.Time.UTC().Format(time.DateTime), b.By)
+	}
+	if !b.ExpiresAt.IsZero() {
+		text += fmt.Sprintf(", until %s UTC (then %s)", b.ExpiresAt.UTC().Format(time.DateTime), b.at(b.ExpiresAt).State())
 	}
 	if b.Reason != "" {
 		text += ": " + b.Reason

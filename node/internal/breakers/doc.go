@@ -4,5 +4,8 @@
 // Each node keeps the latest change of each policy's breaker: the higher number wins. A closed
 // breaker stays as a tombstone, so that a node that missed the change cannot reopen it.
 //
+// A temporary change carries its expiry and the state that follows, so each node ends it by its own
+// clock, without a message.
+//
 // The package does not deny requests: it reports the open breakers to Config.Use.
 package breakers

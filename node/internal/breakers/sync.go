@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/drossel-dev/drossel/node/internal/clock"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/transport"
 )
@@ -41,23 +42,26 @@ type Syncer struct {
 	log *slog.Logger
 	set *cluster.Set[uint64, Breaker]
 
-	mu    sync.Mutex // held while state is replaced; readers do not take it
-	state atomic.Pointer[snapshot]
+	mu      sync.Mutex // held while state is replaced; readers do not take it
+	state   atomic.Pointer[snapshot]
+	open    []string // what Config.Use has received last; guarded by mu
+	changed clock.Wake
 
 	diskMu sync.Mutex // guards onDisk; separate from mu, so that a slow disk delays no change
 	onDisk *snapshot
 }
 
-// New returns a Syncer with all breakers closed, and registers its call and its goroutine with the
+// New returns a Syncer with all breakers closed, and registers its call and its goroutines with the
 // cluster.
 func New(cfg Config) *Syncer {
-	s := &Syncer{cfg: cfg, log: cfg.Cluster.Log, onDisk: new(snapshot)}
+	s := &Syncer{cfg: cfg, log: cfg.Cluster.Log, onDisk: new(snapshot), changed: make(clock.Wake, 1)}
 	s.state.Store(s.onDisk)
 	s.set = cluster.NewSet(cfg.Cluster, cluster.SetConfig[uint64, Breaker]{
 		Method: transport.ShareBreakers, Name: "breakers", Field: "breakers", Peers: cfg.Peers,
 		Snapshot: func() cluster.Snapshot[uint64, Breaker] { return s.state.Load() },
 		Merge:    s.merge, Flush: func() { s.Persist() }, PeerError: peerError,
 	})
+	cfg.Cluster.Go(s.expireLoop)
 	return s
 }
 
@@ -92,27 +96,34 @@ func (s *Syncer) Compare(ctx context.Context, peers []string) map[string]error {
 }
 
 // All returns the breakers that were ever opened or closed, sorted by policy.
-func (s *Syncer) All() []Breaker { return s.state.Load().Records() }
+func (s *Syncer) All() []Breaker {
+	all, now := s.state.Load().Records(), s.cfg.Cluster.TimeOfDay()
+	for i, b := range all {
+		all[i] = b.at(now)
+	}
+	return all
+}
 
 // Of returns the breaker of a policy, and reports whether it was ever opened or closed.
 func (s *Syncer) Of(policy string) (b Breaker, known bool) {
 	b, known = s.state.Load().byPolicy[policy]
 	b.Policy = policy
-	return b, known
+	return b.at(s.cfg.Cluster.TimeOfDay()), known
 }
 
-// Change opens or closes a breaker on this node and the given peers, and sets its Time, Node and
-// Number. It returns the errors of the peers that are missing the change. Call Persist afterwards.
+// Change opens or closes a breaker on this node and the given peers, and sets its Time, Node,
+// Number and Then. It returns the errors of the peers that miss the change. Call Persist afterwards.
 func (s *Syncer) Change(ctx context.Context, b Breaker, peers []string) (errs map[string]error) {
 	b.Time, b.Node = time.Now().UTC().Truncate(time.Microsecond), s.cfg.Cluster.Name
 	// This node may have missed an earlier change that has a higher number because of clock skew. It
 	// learns of that in the first round, and overrides it in the second.
 	for range 2 {
-		prev, _ := s.Of(b.Policy)
-		b.Number = max(b.Time.UnixMicro(), prev.Number+1)
-		s.merge([]Breaker{b})
+		prev := s.state.Load().byPolicy[b.Policy]
+		next := b.over(prev.at(s.cfg.Cluster.TimeOfDay()))
+		next.Number = max(b.Time.UnixMicro(), prev.Number+1)
+		s.merge([]Breaker{next})
 		var superseded bool
-		if errs, superseded = s.push(ctx, b, peers); !superseded {
+		if errs, superseded = s.push(ctx, next, peers); !superseded {
 			break
 		}
 	}
@@ -126,8 +137,7 @@ func (s *Syncer) push(ctx context.Context, b Breaker, peers []string) (errs map[
 	_, errs = cluster.FanOut(peers, func(id string) (_ cluster.None, err error) {
 		if err = s.set.Sync(ctx, id, []Breaker{b}); err == nil {
 			first.Do(func() {
-				current, _ := s.Of(b.Policy)
-				superseded = current.supersedes(b)
+				superseded = s.state.Load().byPolicy[b.Policy].supersedes(b)
 			})
 		}
 		return cluster.None{}, err
@@ -143,23 +153,9 @@ func (s *Syncer) merge(changes []Breaker) bool {
 	if changes = old.newer(changes); len(changes) == 0 {
 		return false
 	}
-	next := old.with(changes)
-	var open []string
-	for name, b := range next.byPolicy {
-		if b.Open {
-			open = append(open, name)
-		}
-	}
-	s.state.Store(next)
-	s.cfg.Use(open)
-	for _, b := range changes {
-		if b.Open {
-			s.log.Warn("the breaker of a policy is open, so all its requests are denied: "+
-				"close it with drossel breaker close", "policy", b.Policy, "by", b.By)
-		} else if old.byPolicy[b.Policy].Open {
-			s.log.Info("the breaker of a policy is closed again", "policy", b.Policy, "by", b.By)
-		}
-	}
+	s.state.Store(old.with(changes))
+	s.use(s.cfg.Cluster.TimeOfDay())
+	s.changed.Send()
 	return true
 }
 

@@ -30,6 +30,7 @@ var versions = [Latest + 1]struct {
 		"a denied extension charges no key",
 		"stored overrides hold only the fields that were set",
 		"an API key has one bucket, with or without Bearer",
+		"overrides, API keys and breakers can expire",
 	}},
 }
 

@@ -11,10 +11,5 @@ func (e *Engine) LookUpAPIKey(ctx context.Context, hash policy.KeyHash) (*policy
 	if e.cl.Accepts(ctx) != nil {
 		return nil, policy.KeyUnchecked
 	}
-	if policies := e.Rules.Load().Policies; policies.APIKeys() != nil {
-		if k := policies.APIKey(hash); k != nil {
-			return k, policy.KeyValid
-		}
-	}
 	return e.FindKey(ctx)(hash)
 }

@@ -62,8 +62,13 @@ func (e *Engine) APIKeyID(h policy.KeyHash) bucket.ID { return e.apiKeys.storeID
 // FindKey returns a lookup of API keys for explanations. It waits until ctx ends, and caches nothing.
 func (e *Engine) FindKey(ctx context.Context) policy.FindKey {
 	return func(h policy.KeyHash) (*policy.APIKey, policy.KeyVerdict) {
+		if policies := e.Rules.Load().Policies; policies.APIKeys() != nil {
+			if k := policies.APIKey(h); k != nil {
+				return e.apiKeys.unlessExpired(k, policy.KeyValid)
+			}
+		}
 		k, v, _ := e.store.APIKey(ctx, e.APIKeyID(h), h) // the verdict reports a failure too
-		return k, v
+		return e.apiKeys.unlessExpired(k, v)
 	}
 }
 
@@ -77,7 +82,7 @@ type apiKeys struct {
 	store    KeyStore
 	denials  *record.Denials
 	lookups  chan struct{} // a semaphore
-	verdicts [policy.KeyUnchecked + 1]atomic.Uint64
+	verdicts [policy.KeyExpired + 1]atomic.Uint64
 }
 
 func (a *apiKeys) identify(ctx context.Context, set *rules.Set, req *policy.Request, d *policy.Decision) (decided bool) {
@@ -154,7 +159,16 @@ func (a *apiKeys) verify(ctx context.Context, set *rules.Set, req *policy.Reques
 	if found.Key != nil && !found.Key.IsFor(req) {
 		return nil, policy.KeyMisplaced
 	}
-	return found.Key, found.Verdict
+	return a.unlessExpired(found.Key, found.Verdict)
+}
+
+// unlessExpired applies the expiry of a key. That is done for each request, so that no cached lookup
+// outlasts it.
+func (a *apiKeys) unlessExpired(k *policy.APIKey, v policy.KeyVerdict) (*policy.APIKey, policy.KeyVerdict) {
+	if k != nil && !k.ExpiresAt.IsZero() && k.HasExpired(a.cl.TimeOfDay()) { // other keys read no clock
+		return nil, policy.KeyExpired
+	}
+	return k, v
 }
 
 // lookUp finds an API key in the policies or the store, and caches the answer under id. wasValid means

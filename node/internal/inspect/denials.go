@@ -177,7 +177,7 @@ func (ds *Denials) describeKey(ctx context.Context, r *overview.Reason, d *denia
 	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 	defer cancel()
 	usage, _ := ds.cfg.Usage.Of(ctx, req) // the Reason is useful without it
-	r.Now, r.Raise = usage.Limits, raiseCommand(p, d)
+	r.Now, r.OverrideExpiresAt, r.Raise = usage.Limits, usage.OverrideExpiresAt, raiseCommand(p, d)
 }
 
 // resetCommand returns the command that clears the usage behind a denial, or "" if that would not help.

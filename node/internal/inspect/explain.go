@@ -7,6 +7,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/breakers"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/expiry"
 	"github.com/drossel-dev/drossel/node/internal/rules"
 	"github.com/drossel-dev/drossel/transport"
 )
@@ -41,7 +42,8 @@ type Explainer struct {
 func (e *Explainer) Explain(ctx context.Context, req *policy.Request) (policy.Explained, error) {
 	x, err := e.Rules.Load().Policies.ExplainAll(req, func(key []byte) (string, error) {
 		override, _, err := e.Override(ctx, e.Cluster.BucketID(key))
-		return override.Text, err
+		text, _ := expiry.Active(override.Text, e.Cluster.TimeOfDay())
+		return text, err
 	}, e.FindKey(ctx))
 	for i := range x.Policies {
 		if p := &x.Policies[i]; p.Applies {

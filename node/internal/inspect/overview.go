@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/breakers"
 	"github.com/drossel-dev/drossel/node/internal/clock"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/rules"
@@ -142,9 +143,14 @@ func (ov *Overviews) addBreakers(o *overview.Overview) {
 			change = "opened"
 		}
 		text := "The breaker of " + b.Policy + " was " + change + " by hand."
+		if b.By == breakers.ByExpiry {
+			text = "The breaker of " + b.Policy + " closed at its expiry."
+		}
 		o.Events = append(o.Events, overview.Event{Time: b.Time, Text: text})
 		if set.IsOpen(b.Policy) && (shown == nil || shown.Name == b.Policy || slices.Contains(shown.Together(), b.Policy)) {
-			o.Breakers = append(o.Breakers, overview.Breaker{Policy: b.Policy, Since: b.Time, By: b.By, Reason: b.Reason})
+			o.Breakers = append(o.Breakers, overview.Breaker{
+				Policy: b.Policy, Since: b.Time, By: b.By, Reason: b.Reason, ExpiresAt: b.ClosesAt(),
+			})
 		}
 	}
 }

@@ -182,6 +182,7 @@ func (r *reporter) overrideEvents(now time.Time) (events []overview.Event) {
 	records, _ := r.Audit(now.Add(-overview.Steps*overview.Step), maxRecords) // drossel audit reports the error
 	texts := map[string]string{
 		audit.LimitsSet: "got an override in ", audit.LimitsRemove: "lost its override in ",
+		audit.LimitsExpire: "reached the end of a temporary override in ",
 	}
 	for _, rec := range slices.Backward(records) {
 		if text := texts[rec.Action]; text != "" && rec.Outcome != audit.Failed && len(events) < maxEvents {

@@ -13,6 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/apikeys"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/expiry"
 	"github.com/drossel-dev/drossel/node/internal/rules"
 	"github.com/drossel-dev/drossel/node/meter"
 	"github.com/drossel-dev/drossel/node/overview"
@@ -41,11 +42,15 @@ func (u *Usage) Of(ctx context.Context, req policy.Request) (overview.KeyUsage, 
 	}
 	usage := overview.KeyUsage{Policy: req.Policy, Key: rule.Policy.KeyText(&req), Limits: []overview.LimitUsage{}}
 	plan, levels, err := u.Levels(ctx, rule, req)
-	if err == nil {
-		usage.Assumptions, err = u.assumptions(ctx, rule.Policy, plan, &req)
-	}
-	if plan == nil || err != nil {
+	if err != nil {
 		return usage, err
+	}
+	var override string
+	if override, usage.OverrideExpiresAt, err = u.activeOverride(ctx, rule, &req); err != nil {
+		return usage, err
+	}
+	if usage.Assumptions = assumptions(rule.Policy, plan, override, &req); plan == nil {
+		return usage, nil
 	}
 	for i := range plan.Limits {
 		if plan.Policy.Lacks(i) {
@@ -96,23 +101,27 @@ func equalButForQuota(a, b policy.Limit) bool {
 	return a.Limit == b.Limit && a.StartsBy == b.StartsBy
 }
 
+// activeOverride returns the key's stored override, and when it ends if it is temporary.
+func (u *Usage) activeOverride(
+	ctx context.Context, rule *rules.Rule, req *policy.Request,
+) (text string, until time.Time, err error) {
+	if plan := rule.Plans(req).Enforced; plan == nil || plan.IsStrict() { // no stored override applies
+		return "", until, nil
+	}
+	id, err := apikeys.BucketID(u.Cluster, rule.Policy, req)
+	if err != nil {
+		return "", until, err
+	}
+	stored, _, err := u.Override(ctx, id)
+	text, until = expiry.Active(stored.Text, u.Cluster.TimeOfDay())
+	return text, until, err
+}
+
 // assumptions lists the attributes that would choose the key's limits, and that req lacks. plan may be nil.
-func (u *Usage) assumptions(
-	ctx context.Context, p *policy.Policy, plan *rules.Plan, req *policy.Request,
-) (all []string, err error) {
+func assumptions(p *policy.Policy, plan *rules.Plan, override string, req *policy.Request) (all []string) {
 	if tier, known := p.TierOf(req); !known && len(p.Tiers) > 0 {
-		var stored transport.Entry
-		if plan != nil && !plan.IsStrict() { // otherwise no stored override applies
-			id, err := apikeys.BucketID(u.Cluster, p, req)
-			if err == nil {
-				stored, _, err = u.Override(ctx, id)
-			}
-			if err != nil {
-				return nil, err
-			}
-		}
 		switch {
-		case !p.FollowsTier(stored.Text):
+		case !p.FollowsTier(override):
 		case tier == "":
 			all = append(all, "no tier was given, so these are the limits of requests without one: "+
 				"if the key's requests have a tier, add the attribute tier")
@@ -126,7 +135,7 @@ func (u *Usage) assumptions(
 				"if the key's requests have one, add the attribute "+name)
 		}
 	}
-	return all, nil
+	return all
 }
 
 func limitUsage(plan *rules.Plan, i int, level *policy.Decision, now time.Time) overview.LimitUsage {

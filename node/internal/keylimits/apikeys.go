@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"strings"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -18,7 +20,7 @@ import (
 // apiKeySpace is the policy name of API key entries. Real policy names contain no spaces.
 const apiKeySpace = " api_keys"
 
-// The key parts of an API key entry. The allowed addresses follow them.
+// The key parts of an API key entry. The allowed addresses and the expiry follow them.
 const (
 	tenantPart = iota // first, so that List can filter by its prefix
 	userPart
@@ -27,6 +29,9 @@ const (
 	apiKeyParts
 )
 
+// expiryPrefix starts the part that has the expiry, in RFC 3339.
+const expiryPrefix = "expires "
+
 // APIKeyEntry returns the entry of an API key.
 func APIKeyEntry(id bucket.ID, k *policy.APIKey) transport.Entry {
 	parts := make([]string, apiKeyParts, apiKeyParts+len(k.Addresses))
@@ -34,11 +39,14 @@ func APIKeyEntry(id bucket.ID, k *policy.APIKey) transport.Entry {
 	for _, a := range k.Addresses {
 		parts = append(parts, a.String())
 	}
+	if !k.ExpiresAt.IsZero() {
+		parts = append(parts, expiryPrefix+k.ExpiresAt.UTC().Format(time.RFC3339Nano))
+	}
 	return transport.Entry{ID: id, Text: string(appendName(nil, id, &policy.ListedKey{Policy: apiKeySpace, Parts: parts}))}
 }
 
-// readAPIKey decodes the text of an API key entry.
-func readAPIKey(text string) (*policy.APIKey, error) {
+// ReadAPIKey decodes the text of an API key entry.
+func ReadAPIKey(text string) (*policy.APIKey, error) {
 	_, name, err := readName(text)
 	if err != nil {
 		return nil, err
@@ -54,16 +62,23 @@ func apiKeyOf(name *policy.ListedKey) (*policy.APIKey, error) {
 	k.Tenant, k.User, k.Tier = name.Parts[tenantPart], name.Parts[userPart], name.Parts[tierPart]
 	copy(k.Hash[:], name.Parts[hashPart])
 	for _, text := range name.Parts[apiKeyParts:] {
-		a, err := netip.ParsePrefix(text)
+		var err error
+		if at, ok := strings.CutPrefix(text, expiryPrefix); ok {
+			k.ExpiresAt, err = time.Parse(time.RFC3339, at)
+		} else {
+			var a netip.Prefix
+			a, err = netip.ParsePrefix(text)
+			k.Addresses = append(k.Addresses, a)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", errName, err)
 		}
-		k.Addresses = append(k.Addresses, a)
 	}
 	return k, nil
 }
 
-// APIKey looks up an API key at its owner. The error wraps policy.ErrUnavailable.
+// APIKey looks up an API key at its owner. The caller checks its expiry. The error wraps
+// policy.ErrUnavailable.
 func (l *Limits) APIKey(
 	ctx context.Context, id bucket.ID, hash policy.KeyHash,
 ) (*policy.APIKey, policy.KeyVerdict, error) {
@@ -98,7 +113,7 @@ func verifyEntry(number uint64, text string, hash policy.KeyHash) (*policy.APIKe
 	case text == "":
 		return nil, policy.KeyRevoked
 	}
-	k, err := readAPIKey(text)
+	k, err := ReadAPIKey(text)
 	if err != nil || k.Hash != hash {
 		return nil, policy.KeyUnknown
 	}

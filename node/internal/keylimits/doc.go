@@ -42,6 +42,7 @@
 //	names.go    key names, stored beside their overrides
 //	apikeys.go  API keys of end users, which use the same store
 //	move.go     moving an override to another bucket ID
+//	expired.go  dropping temporary overrides that have ended (see package expiry)
 //	list.go     listing the keys that have overrides
 //
 // The package does not interpret override texts. Package rules does, which has the policies.

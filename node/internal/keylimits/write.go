@@ -79,6 +79,11 @@ const stampNow = 1
 // the form of a removed override, so it is replicated, persisted and expired like one.
 func Stamp(id bucket.ID) transport.Entry { return transport.Entry{ID: id, Number: stampNow} }
 
+// StampAt is Stamp for a change that has happened at an earlier time.
+func StampAt(id bucket.ID, at time.Time) transport.Entry {
+	return transport.Entry{ID: id, Number: uint64(at.UnixMicro())}
+}
+
 // SetNamed is like Set, but also stores the names of the keys for List. keys is in the order of
 // all. The stamps are set after the overrides.
 func (l *Limits) SetNamed(

@@ -5,6 +5,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/expiry"
 )
 
 // overridePlans caches a rule's plans for keys with overrides. The zero value is ready for use.
@@ -18,6 +19,7 @@ type overridePlans struct {
 // inherits limits that it does not name.
 type overrideKey struct {
 	text     string
+	active   string // the override that text prescribes now
 	base     *Plan
 	inFlight bool // the plan has the concurrency limits
 }
@@ -26,11 +28,11 @@ type overrideKey struct {
 // rebuilt on demand.
 const maxOverridePlans = 1 << 16
 
-func (s *overridePlans) find(text string, base *Plan, inFlight bool) (p *Plan, known bool) {
+func (s *overridePlans) find(text, active string, base *Plan, inFlight bool) (p *Plan, known bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p, known = s.plans[overrideKey{text, nil, inFlight}]; !known {
-		p, known = s.plans[overrideKey{text, base, inFlight}]
+	if p, known = s.plans[overrideKey{text, active, nil, inFlight}]; !known {
+		p, known = s.plans[overrideKey{text, active, base, inFlight}]
 	}
 	return p, known
 }
@@ -57,7 +59,8 @@ func (s *overridePlans) add(key overrideKey, p *Plan) *Plan {
 
 // Override returns the plan for keys with the given override text, or nil if they are unlimited.
 // base is the request's plan without the override. A tier that no longer exists is ignored, and so
-// is a text that does not fit the policy for another reason.
+// is a text that does not fit the policy for another reason. If the text has temporary changes, the
+// plan is that of the present period.
 func (r *Rule) Override(text string, base *Plan) (*Plan, error) {
 	return r.override(text, base, false, r.Policy.StoredFor)
 }
@@ -68,19 +71,20 @@ func (r *Rule) OverrideInFlight(text string, base *Plan) (*Plan, error) {
 }
 
 func (r *Rule) override(text string, base *Plan, inFlight bool, stored storedFunc) (*Plan, error) {
-	if p, known := r.overrides.find(text, base, inFlight); known {
+	active := r.Set.builder.activeOverride(text)
+	if p, known := r.overrides.find(text, active, base, inFlight); known {
 		return p, nil
 	}
-	key := overrideKey{text, nil, inFlight}
-	p, err := applyOverride(text, base.Policy, stored)
-	if policy.KeepsOthers(text) {
-		key = overrideKey{text, base, inFlight}
+	key := overrideKey{text, active, nil, inFlight}
+	p, err := applyOverride(active, base.Policy, stored)
+	if active == "" || policy.KeepsOthers(active) {
+		key.base = base
 	}
 	if err != nil {
 		r.Set.builder.Logger.Warn("some overrides no longer fit their policy, and the parts that do not fit are ignored; "+
 			"find them with drossel override list, and set them again or remove them",
-			"policy", r.Policy.Name, "limits", text, "error", err)
-		key = overrideKey{text, base, inFlight}
+			"policy", r.Policy.Name, "limits", active, "error", err)
+		key.base = base
 	}
 	if p == nil {
 		return r.overrides.add(key, nil), nil
@@ -97,12 +101,23 @@ func (r *Rule) override(text string, base *Plan, inFlight bool, stored storedFun
 	return r.overrides.add(key, pl), nil
 }
 
+// activeOverride returns the override that a stored text prescribes now.
+func (b *Builder) activeOverride(text string) string {
+	if expiry.IsTemporary(text) {
+		text, _ = expiry.Active(text, b.TimeOfDay())
+	}
+	return text
+}
+
 // A storedFunc is policy.Policy.StoredFor or StoredInFlight.
 type storedFunc func(text string, otherwise *policy.Policy) (*policy.Policy, error)
 
 // applyOverride applies as much of an override to a variant as fits. It returns nil if the result
 // is unlimited. misfit explains why the rest does not fit.
 func applyOverride(text string, variant *policy.Policy, stored storedFunc) (p *policy.Policy, misfit error) {
+	if text == "" { // a temporary override has ended
+		return variant, nil
+	}
 	if p, misfit = stored(text, variant); misfit == nil {
 		return p, nil
 	}
@@ -122,7 +137,7 @@ func (r *Rule) emptyInFlightPlan(variant int) *Plan {
 	if lacked == nil || enforced == nil || enforced.IsStrict() {
 		return nil
 	}
-	if pl, known := r.overrides.find("", enforced, true); known {
+	if pl, known := r.overrides.find("", "", enforced, true); known {
 		return pl
 	}
 	pl, err := r.Set.builder.plan(lacked, r.Set.version, r.counts, nil, 0)
@@ -130,7 +145,7 @@ func (r *Rule) emptyInFlightPlan(variant int) *Plan {
 		return nil
 	}
 	pl.setRule(r, "")
-	return r.overrides.add(overrideKey{"", enforced, true}, pl)
+	return r.overrides.add(overrideKey{"", "", enforced, true}, pl)
 }
 
 // LacksAll reports whether the plan has only limits of other variants, so that it limits nothing.

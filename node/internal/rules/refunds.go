@@ -6,6 +6,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/expiry"
 )
 
 // A refund must skip the limits that its check was not charged to, or was charged to in another
@@ -100,7 +101,7 @@ func isGained(before, v *policy.Policy, i int) bool {
 // returns all the key's limits.
 func (r *Rule) Gains(key *policy.Request, prev, next string, known bool) (tags []uint64) {
 	with := func(text string, pl *Plan) *Plan {
-		if text != "" {
+		if text = r.Set.builder.activeOverride(text); text != "" {
 			pl, _ = r.Override(text, pl) // without a plan, nothing is charged
 		}
 		return pl
@@ -177,7 +178,30 @@ func (p *Plan) refundable(req *policy.Request, cost int64, each []int64) (int64,
 			}
 		}
 	}
+	if expiry.IsTemporary(p.override) {
+		each = p.AllCosts(cost, each)
+		p.skipGainedByExpiry(req, each)
+		cost = slices.Max(each)
+	}
 	return cost, each
+}
+
+// skipGainedByExpiry zeroes the costs of a refund for the limits that its key has gained since the
+// check, because a temporary override has ended. Once the owner has dropped that override, it does
+// this itself: see keylimits.Stamp.
+func (p *Plan) skipGainedByExpiry(req *policy.Request, each []int64) {
+	now := p.builder.TimeOfDay()
+	for end := range expiry.Ends(p.override, now) {
+		if now.Sub(end.At) >= req.Ago {
+			continue
+		}
+		gained := p.Rule.Gains(req, end.Before, end.After, true)
+		for i, l := range p.Group.Limits() {
+			if slices.Contains(gained, l.Tag) {
+				each[i] = 0
+			}
+		}
+	}
 }
 
 // variantUnder returns the variant that another revision of the policy would apply to req,
@@ -190,7 +214,7 @@ func (p *Plan) variantUnder(revision *policy.Policy, req *policy.Request) *polic
 	if p.override == "" || v.Unlimited || v.Enforced() == nil {
 		return v
 	}
-	v, _ = applyOverride(p.override, v.Enforced(), revision.StoredFor)
+	v, _ = applyOverride(p.builder.activeOverride(p.override), v.Enforced(), revision.StoredFor)
 	return v
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -17,13 +18,15 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/central"
 )
 
-// A Builder compiles policies into Sets and Plans. All fields but Now are required.
+// A Builder compiles policies into Sets and Plans. All fields but the clocks are required.
 type Builder struct {
 	Limits   *table.Limits
 	Counters *Counters
 	Logger   *slog.Logger
 	// Now is the clock with which refunds detect limits that were added after their check.
 	Now func() bucket.Instant
+	// TimeOfDay is the clock by which temporary overrides end. It is required if there are any.
+	TimeOfDay func() time.Time
 
 	history     atomic.Pointer[history]
 	tierChanges tierChanges

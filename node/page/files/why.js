@@ -114,7 +114,9 @@ function decision(r) {
 function currentUsage(r) {
   return section(
     'Current usage',
-    '',
+    r.override_expires_at
+      ? `temporary override until ${r.override_expires_at.slice(0, 10)} ${clock(r.override_expires_at)} UTC`
+      : '',
     r.now.map(l =>
       bar(
         limitName(r.policy, l.name),

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+// expiryFlags are --for and --until, which make a change temporary.
+type expiryFlags struct{ duration, until string }
+
+// add adds the flags to cmd. what completes their descriptions, such as "the override ends".
+func (f *expiryFlags) add(cmd *cobra.Command, what string) {
+	cmd.Flags().StringVar(&f.duration, "for", "", "`DURATION` after which "+what+", such as 90m, 24h or 30d")
+	cmd.Flags().StringVar(&f.until, "until", "",
+		"`TIME` at which "+what+", such as 2030-01-31T18:00:00+01:00; a plain date means 00:00 UTC")
+}
+
+// value returns the expiry in RFC 3339, or "" if neither flag is given. An empty flag is an error,
+// because an unset shell variable must not make a change permanent.
+func (f *expiryFlags) value(cmd *cobra.Command) (string, error) {
+	switch hasFor, hasUntil := cmd.Flags().Changed("for"), cmd.Flags().Changed("until"); {
+	case hasFor && hasUntil:
+		return "", errors.New("--for conflicts with --until: remove one of them")
+	case hasFor:
+		d, err := parseLifetime(f.duration)
+		return time.Now().Add(d).UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano), err
+	case hasUntil:
+		at, err := policy.ParseExpiry(f.until)
+		if err != nil {
+			return "", fmt.Errorf("--until: %w", err)
+		}
+		if !at.After(time.Now()) {
+			return "", fmt.Errorf("--until: %s UTC is in the past: give a later time", at.Format(time.DateTime))
+		}
+		return at.Format(time.RFC3339Nano), nil
+	}
+	return "", nil
+}
+
+// parseLifetime is time.ParseDuration for positive durations, which may start with a number of days.
+func parseLifetime(text string) (d time.Duration, err error) {
+	var days uint64
+	number, rest, hasDays := strings.Cut(text, "d")
+	if !hasDays {
+		d, err = time.ParseDuration(text)
+	} else if days, err = strconv.ParseUint(number, 10, 16); err == nil && rest != "" {
+		d, err = time.ParseDuration(rest)
+	}
+	if total := d + time.Duration(days)*24*time.Hour; err == nil && d >= 0 && total > 0 {
+		return total, nil
+	}
+	return 0, fmt.Errorf("--for is %.40q, want a positive duration such as 90m, 24h or 30d", text)
+}
+
+// expiryText formats an expiry in RFC 3339 for people. It returns any other text as it is.
+func expiryText(expiresAt string) string {
+	at, err := time.Parse(time.RFC3339, expiresAt)
+	if err != nil {
+		return printable(expiresAt)
+	}
+	return at.UTC().Format(time.DateTime) + " UTC"
+}
+
+// untilText returns the end of the message about a change, which names its expiry if it has one.
+func untilText(expiresAt string) string {
+	if expiresAt == "" {
+		return ""
+	}
+	return ", until " + expiryText(expiresAt)
+}
