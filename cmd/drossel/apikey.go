@@ -55,7 +55,7 @@ its hash.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			lines := bufio.NewScanner(sheet.ToUTF8(cmd.InOrStdin()))
-			none := true
+			found := false
 			lines.Split(scanAnyLines)
 			for line := 1; lines.Scan(); line++ {
 				key := policy.BareKey(lines.Text())
@@ -68,7 +68,7 @@ its hash.`,
 				if err := checkVisible(key); err != nil {
 					return fmt.Errorf("line %d %w", line, err)
 				}
-				none = false
+				found = true
 				hash := policy.HashKey(key).String()
 				if err := printResult(cmd, map[string]string{"hash": hash}, "%s\n", hash); err != nil {
 					return err
@@ -77,7 +77,7 @@ its hash.`,
 			if err := lines.Err(); err != nil {
 				return cli.Unknown(err)
 			}
-			if none {
+			if !found {
 				return errors.New("no key on stdin: run drossel api-key hash < key.txt")
 			}
 			return nil
@@ -87,7 +87,7 @@ its hash.`,
 	return cmd
 }
 
-// apiKeyChange is what is sent of one key.
+// An apiKeyChange is an element of POST /v1/api-keys. It sets or revokes one key.
 type apiKeyChange struct {
 	Hash      string   `json:"hash"`
 	User      string   `json:"user,omitempty"`
@@ -98,23 +98,25 @@ type apiKeyChange struct {
 	Revoke    bool     `json:"revoke,omitempty"`
 }
 
-// changeAPIKey sends one key and prints the result. plain is the key itself if it is new.
+// changeAPIKey sends one key and prints the result. plain is the key itself if it is new, and done is
+// the verb that reports success.
 func changeAPIKey(cmd *cobra.Command, addr string, k apiKeyChange, plain, done string) error {
 	item, err := json.Marshal(k)
 	if err != nil {
 		return err
 	}
-	all, err := client{addr}.postLines(cmd.Context(), "/v1/api-keys", []importLine{{item: item}}, false)
+	results, err := client{addr}.postLines(cmd.Context(), "/v1/api-keys", []importLine{{item: item}}, false)
 	if err != nil {
 		return err
 	}
-	if e := all[0].Error; e != nil {
+	r := results[0]
+	if e := r.Error; e != nil {
 		if e.Code == "invalid_argument" {
 			return errors.New(printable(e.Message))
 		}
 		return cli.Unknown(errors.New(printable(e.Message)))
 	}
-	switch r := all[0]; {
+	switch {
 	case k.Revoke && r.Unchanged:
 		return errors.New("nothing changed: no API key has this hash, or it is revoked already. " +
 			"Compute the hash with drossel api-key hash, or find it with drossel api-key list")
@@ -124,19 +126,19 @@ func changeAPIKey(cmd *cobra.Command, addr string, k apiKeyChange, plain, done s
 	case r.Unchanged:
 		done = alreadySet
 	}
-	if all[0].Warning != "" {
-		fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", printable(all[0].Warning))
+	if r.Warning != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", printable(r.Warning))
 	}
-	if !all[0].Kept && !all[0].Copied {
-		fmt.Fprintf(cmd.ErrOrStderr(), notDurable, all[0].Owner)
+	if !r.Kept && !r.Copied {
+		fmt.Fprintf(cmd.ErrOrStderr(), notDurable, r.Owner)
 	}
 	result := struct {
 		Key  string `json:"key,omitempty"`
 		Hash string `json:"hash"`
-		keyStored
-	}{plain, k.Hash, all[0].keyStored}
+		writeResult
+	}{plain, k.Hash, r.writeResult}
 	result.ExpiresAt = k.ExpiresAt
-	text := fmt.Sprintf("%s at %s%s%s", done, all[0].Owner, all[0].safe(), untilText(k.ExpiresAt))
+	text := fmt.Sprintf("%s at %s%s%s", done, r.Owner, r.durability(), untilText(k.ExpiresAt))
 	if plain != "" {
 		fmt.Fprintln(cmd.ErrOrStderr(), text)
 		text = plain

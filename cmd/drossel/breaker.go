@@ -64,7 +64,7 @@ answer or are too old. Those are listed, and the others applied it.`,
 				in["expires_at"] = expiresAt
 			}
 			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/breakers/"+verb, in, &s); err != nil {
-				return ofOlderNode(err)
+				return explainUnknownField(err)
 			}
 			if expiresAt != "" && anyOpen(&s) && s.Breakers[0].ClosesAt().IsZero() {
 				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning: the breaker was opened without an expiry before, "+

@@ -163,13 +163,13 @@ func (d *decision) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*plain)(d))
 }
 
-// reformatDuration converts a duration from the HTTP API to the format of spoken.
+// reformatDuration converts a duration from the HTTP API to the format of formatWait.
 func reformatDuration(text string) string {
 	d, err := time.ParseDuration(text)
 	if err != nil {
 		return text
 	}
-	return spoken(d)
+	return formatWait(d)
 }
 
 func (d *decision) print(out io.Writer, asJSON bool) error {

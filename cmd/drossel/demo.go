@@ -76,7 +76,7 @@ func printSummary(out io.Writer, r *demo.Report) error {
 	line("Sent %s requests in %.1f s, spread over all nodes.", thousands(r.Checks), r.Seconds)
 	line("Halfway through, killed node %s, which was counting for %d of these customers.", r.Killed, r.Lost)
 	line("The other nodes took over from their replicas after %s, and kept answering meanwhile.",
-		lasted(r.OwnerlessSecs))
+		formatSeconds(r.OwnerlessSecs))
 	line("")
 	line("Admitted:       %s requests; the limits allow %s", thousands(r.Admitted),
 		thousands(r.Bound-r.AllowanceCrash-r.AllowanceRule))

@@ -86,7 +86,7 @@ func printDifferences(out io.Writer, d *server.Differences, top int) error {
 	if d.Answers == server.AnswersDrossel {
 		who = "Drossel"
 	}
-	say(out, "Node %s gives Envoy the answers of %s.\n", d.Node, who)
+	printWrapped(out, "Node %s gives Envoy the answers of %s.\n", d.Node, who)
 	if len(d.Policies) > 0 {
 		rows := newTable(out)
 		fmt.Fprintln(rows, "\nPOLICY\tAGREED\tOLD DENIED\tDROSSEL DENIED\tNOT COMPARED")
@@ -108,7 +108,7 @@ func printDifferences(out io.Writer, d *server.Differences, top int) error {
 		}
 	}
 	if len(missed) > 0 {
-		say(out, "\nCalls that were not compared: %s.\n", strings.Join(missed, ", "))
+		printWrapped(out, "\nCalls that were not compared: %s.\n", strings.Join(missed, ", "))
 	}
 	return nil
 }

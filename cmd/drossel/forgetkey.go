@@ -88,21 +88,21 @@ func printForgotten(out io.Writer, f *node.ForgottenKeys, dry bool) {
 		key := dash(strings.Join(k.Parts, " "))
 		if k.Limits {
 			limits++
-			say(out, "%s: the override for the key %s of policy %s\n", done, key, k.Policy)
+			printWrapped(out, "%s: the override for the key %s of policy %s\n", done, key, k.Policy)
 		}
 		if k.Counted {
-			say(out, "%s: the counters for the key %s of policy %s\n", done, key, k.Policy)
+			printWrapped(out, "%s: the counters for the key %s of policy %s\n", done, key, k.Policy)
 		}
 	}
 	if limits == 0 {
-		say(out, "no overrides found\n")
+		printWrapped(out, "no overrides found\n")
 	}
 	if f.APIKeys > 0 {
-		say(out, "%s: %s\n", done, counted(f.APIKeys, "API key", "API keys"))
+		printWrapped(out, "%s: %s\n", done, counted(f.APIKeys, "API key", "API keys"))
 	}
-	say(out, "%s: the key in %s\n", done, counted(f.Records, "audit record", "audit records"))
+	printWrapped(out, "%s: the key in %s\n", done, counted(f.Records, "audit record", "audit records"))
 	for _, what := range f.Stays {
-		say(out, "remains: %s\n", what)
+		printWrapped(out, "remains: %s\n", what)
 	}
 }
 

@@ -58,7 +58,7 @@ type importLine struct {
 // An importResult is the node's response to one line. In a dry run, Was and Limits are the state before
 // and after it.
 type importResult struct {
-	keyStored
+	writeResult
 	Was, Limits json.RawMessage
 }
 
@@ -325,7 +325,7 @@ func (c client) postLines(ctx context.Context, path string, lines []importLine, 
 	}
 	var out struct{ Results []importResult }
 	if err := c.ask(ctx, http.MethodPost, path, in, &out); err != nil {
-		return nil, ofOlderNode(err)
+		return nil, explainUnknownField(err)
 	}
 	if len(out.Results) != len(lines) {
 		return nil, cli.Unknown(fmt.Errorf("%s returned results for %d of %d keys", c.addr, len(out.Results), len(lines)))

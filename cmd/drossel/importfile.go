@@ -19,15 +19,16 @@ import (
 // importColumns describes the columns of one kind of file.
 type importColumns struct {
 	names []string
-	// aliases maps other names of columns, as normalColumn returns them, to their names.
+	// aliases maps other names of columns, as normalizeColumn returns them, to their names.
 	aliases map[string]string
 	// numbered reports whether a name is a further column, such as key2. It may be nil.
 	numbered func(name string) bool
 	// suspects matches names that may stand for one of the columns, but not for certain. Ignoring such
-	// a column could grant more than the file means to.
+	// a column could grant more access than intended.
 	suspects []suspectColumn
 }
 
+// A suspectColumn is a pattern of header names, and the column that they may stand for.
 type suspectColumn struct {
 	pattern *regexp.Regexp
 	column  string
@@ -49,15 +50,15 @@ func withExpiryAliases(aliases map[string]string) map[string]string {
 	return aliases
 }
 
-// normalColumn removes the differences between spellings such as "Key 2", "KEY2" and "key_2".
-func normalColumn(text string) string {
+// normalizeColumn removes the differences between spellings such as "Key 2", "KEY2" and "key_2".
+func normalizeColumn(text string) string {
 	return strings.NewReplacer(" ", "", "_", "", "-", "", "\u00a0", "").Replace(strings.ToLower(text))
 }
 
 // find returns the column that a header cell names, or "".
 func (c *importColumns) find(text string) string {
-	name := normalColumn(text)
-	if i := slices.IndexFunc(c.names, func(known string) bool { return normalColumn(known) == name }); i >= 0 {
+	name := normalizeColumn(text)
+	if i := slices.IndexFunc(c.names, func(known string) bool { return normalizeColumn(known) == name }); i >= 0 {
 		return c.names[i]
 	}
 	if c.numbered != nil && c.numbered(name) {
@@ -71,11 +72,11 @@ func (c *importColumns) readHeader(cells []string) (columns, ignored []string, e
 	for _, text := range cells {
 		column := c.find(text)
 		if at := slices.Index(columns, column); column == "" {
-			if near := c.nearest(normalColumn(text)); near != "" {
+			if near := c.nearest(normalizeColumn(text)); near != "" {
 				return nil, nil, fmt.Errorf("unknown column %q: did you mean %q? If it is unrelated, rename it", text, near)
 			}
 			ignored = append(ignored, strconv.Quote(text))
-		} else if at >= 0 && normalColumn(cells[at]) == normalColumn(text) {
+		} else if at >= 0 && normalizeColumn(cells[at]) == normalizeColumn(text) {
 			return nil, nil, fmt.Errorf("column %q appears twice", text)
 		} else if at >= 0 {
 			return nil, nil, fmt.Errorf("columns %q and %q mean the same: remove one", cells[at], text)
@@ -92,12 +93,12 @@ func (c *importColumns) nearest(name string) string {
 			return s.column
 		}
 	}
-	if name == "date" { // one letter from rate, but no typo
+	if name == "date" { // one letter from rate, but not a typo
 		return ""
 	}
 	letters := func(text string) string { return string(slices.Sorted(slices.Values([]byte(text)))) }
 	for _, column := range c.names {
-		known := normalColumn(column)
+		known := normalizeColumn(column)
 		d := levenshtein.ComputeDistance(name, known)
 		if d == 1 && len(name) > 2 || d == 2 && letters(name) == letters(known) {
 			return column
@@ -124,7 +125,7 @@ func valuesByColumn(columns, row []string) (map[string]string, error) {
 			values[name] = value
 		}
 	}
-	if more := len(row) - len(columns); more > 0 {
+	if len(row) > len(columns) {
 		return nil, fmt.Errorf("%d values, want %d: put values that contain a separator in quotes",
 			len(row), len(columns))
 	}
@@ -171,7 +172,8 @@ func (l *importLine) nameValue(values map[string]string, column string) (string,
 	return text, nil
 }
 
-// checkVisible returns an error, without its subject, if text has an invisible character.
+// checkVisible returns an error if text has an invisible character. The caller prefixes the message
+// with the name of the text.
 func checkVisible(text string) error {
 	for _, r := range text {
 		if unicode.IsControl(r) || r == '\ufeff' || r == '\u200b' || r == '\u2060' {

@@ -1,14 +1,14 @@
 package main
 
 import (
-	"github.com/spf13/cobra"
-
 	"cmp"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/spf13/cobra"
 )
 
 // A lineMessage is an error in a line, or in a dry run the change that the line would make.
@@ -106,21 +106,21 @@ func (im *importer) note(l *importLine, r *importResult) {
 
 // notePlanned records what a line would change. The caller holds mu.
 func (im *importer) notePlanned(line int, r *importResult) {
-	was, is := string(r.Was), string(r.Limits)
+	before, after := string(r.Was), string(r.Limits)
 	text := ""
 	switch {
-	case was == is:
+	case before == after:
 		im.unchanged++
 		return
-	case was == jsonNull:
+	case before == jsonNull:
 		im.fresh++
-		text = "new: " + is
-	case is == jsonNull:
+		text = "new: " + after
+	case after == jsonNull:
 		im.changed++
-		text = "removed: " + was
+		text = "removed: " + before
 	default:
 		im.changed++
-		text = fmt.Sprintf("changed: %s, was %s", is, was)
+		text = fmt.Sprintf("changed: %s, was %s", after, before)
 	}
 	im.changes = insertMessage(im.changes, lineMessage{line, text})
 }

@@ -98,7 +98,7 @@ func holders(g *node.LeasedGroup) string {
 	for _, h := range g.Holders {
 		text := fmt.Sprintf("%s %d", printable(h.Node), h.Lent)
 		if h.DenySecs > 0 {
-			text += fmt.Sprintf(" (denies for %s)", lasted(h.DenySecs))
+			text += fmt.Sprintf(" (denies for %s)", formatSeconds(h.DenySecs))
 		}
 		all = append(all, text)
 	}

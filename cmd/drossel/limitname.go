@@ -17,7 +17,7 @@ type limitNamer func(policy string) (string, error)
 
 // policies returns the policies in effect at the node, or nil if it does not serve their text.
 func (c client) policies(ctx context.Context) (*policy.Set, error) {
-	p, err := shown(ctx, c.addr, 0)
+	p, err := fetchPolicies(ctx, c.addr, 0)
 	if errors.Is(err, errUnsupported) { // a program can serve overrides without the policies
 		return nil, nil
 	}
@@ -61,16 +61,16 @@ func (c client) limitNamer(ctx context.Context) limitNamer {
 
 // isPatch reports whether k changes the amount of a limit and keeps its other fields, such as the
 // algorithm, time zone and overage. A rate with a burst is a complete token bucket.
-func (k keyLimits) isPatch() bool {
+func (k overrideSpec) isPatch() bool {
 	return k.keepOthers && k.burst == "" && (k.rate != "") != (k.quota != "")
 }
 
-// named fills in the limit's name if k is a patch, which the node accepts only with a name.
-func (k keyLimits) named(policy string, nameOf limitNamer) (_ keyLimits, err error) {
+// withName fills in the limit's name if k is a patch, which the node accepts only with a name.
+func (k overrideSpec) withName(policy string, nameOf limitNamer) (_ overrideSpec, err error) {
 	if !k.isPatch() || k.name != "" {
 		return k, nil
 	}
-	if _, invalid := k.json(); invalid != nil {
+	if _, invalid := k.encode(); invalid != nil {
 		return k, nil // the caller reports that without contacting a node
 	}
 	k.name, err = nameOf(policy)

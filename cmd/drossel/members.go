@@ -173,7 +173,8 @@ func printMembers(out io.Writer, members []node.MemberStatus) error {
 		if s == nil {
 			fmt.Fprintf(w, "no answer: %s\n", m.Error)
 			if m.Listed {
-				unanswered = append(unanswered, fmt.Sprintf("%s does not answer: start it. It is removed after --remove-after, "+
+				unanswered = append(unanswered, fmt.Sprintf("%s does not answer: start it. "+
+					"It is removed after --remove-after, "+
 					"or at once by `drossel members rm %s`", m.ID, m.ID))
 			}
 			continue
@@ -184,7 +185,7 @@ func printMembers(out io.Writer, members []node.MemberStatus) error {
 		}
 		fmt.Fprintf(w, "%s%d\t%d\t%s%s\t%s\n",
 			rare(span(m.AcknowledgedSecs), span(s.AuthoritySecs)), s.Partitions, s.Copies,
-			rare(shortCount(int64(s.Groups)), s.Epoch, fmt.Sprint(s.Incarnation)), lasted(s.UptimeSecs), policies)
+			rare(shortCount(int64(s.Groups)), s.Epoch, fmt.Sprint(s.Incarnation)), formatSeconds(s.UptimeSecs), policies)
 		if s.Waits != "" {
 			warnings = append(warnings, m.ID+" "+s.Waits)
 			selfWarns = selfWarns || m.Self
@@ -240,5 +241,5 @@ func span(seconds *float64) string {
 	if seconds == nil {
 		return "-"
 	}
-	return lasted(*seconds)
+	return formatSeconds(*seconds)
 }

@@ -61,7 +61,7 @@ some nodes do not have it yet, or none answered.`,
 			}
 			in := withForce(map[string]any{"name": args[0], "text": string(text)}, force)
 			err = changePolicies(cmd, addr, "/v1/policies/apply", in)
-			return ofNodeWithout(set.WordsAfter(1), args[0], err)
+			return explainNewerSyntax(set.WordsAfter(1), args[0], err)
 		},
 	}
 	addChangeFlags(cmd, &addr)
@@ -72,7 +72,7 @@ some nodes do not have it yet, or none answered.`,
 
 // previewApply prints how the policies in effect would change.
 func previewApply(cmd *cobra.Command, addr string, file namedText) error {
-	current, err := shown(cmd.Context(), addr, 0)
+	current, err := fetchPolicies(cmd.Context(), addr, 0)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ The exit codes are those of drossel policy apply.`,
 func changePolicies(cmd *cobra.Command, addr, path string, in any) error {
 	var a node.Applied
 	if err := (client{addr}).ask(cmd.Context(), http.MethodPost, path, in, &a); err != nil {
-		return ofOlderNode(err)
+		return explainUnknownField(err)
 	}
 	out := cmd.OutOrStdout()
 	if wantsJSON(cmd) {

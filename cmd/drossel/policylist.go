@@ -31,7 +31,7 @@ definitions, run drossel policy get.`,
 		Example: "  drossel policy list",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			p, err := shown(cmd.Context(), addr, 0)
+			p, err := fetchPolicies(cmd.Context(), addr, 0)
 			if err != nil {
 				return err
 			}

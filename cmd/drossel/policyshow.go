@@ -15,9 +15,8 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
 )
 
-// shown fetches the revision with a number from a node, or the policies in effect if it is
-// 0.
-func shown(ctx context.Context, addr string, number uint64) (p nodeapi.PolicyResponse, err error) {
+// fetchPolicies fetches a policy revision from a node, or the policies in effect if number is 0.
+func fetchPolicies(ctx context.Context, addr string, number uint64) (p nodeapi.PolicyResponse, err error) {
 	path := "/v1/policies"
 	if number > 0 {
 		path += "?number=" + strconv.FormatUint(number, 10)
@@ -55,7 +54,7 @@ source, go to stderr.`,
 			if err != nil {
 				return err
 			}
-			p, err := shown(cmd.Context(), addr, number)
+			p, err := fetchPolicies(cmd.Context(), addr, number)
 			if err != nil {
 				return err
 			}
@@ -135,7 +134,7 @@ func diffOf(from, to namedText) policyDiff {
 // diffSides returns the two texts that the arguments of drossel policy diff select.
 func diffSides(cmd *cobra.Command, addr string, args []string) (from, to namedText, err error) {
 	of := func(number uint64) (namedText, error) {
-		p, err := shown(cmd.Context(), addr, number)
+		p, err := fetchPolicies(cmd.Context(), addr, number)
 		return namedText{policyTitle(&p), p.Text}, err
 	}
 	first, err := numberOf(args[:1])

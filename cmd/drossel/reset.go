@@ -44,9 +44,9 @@ Exit codes: 0 the usage was cleared, 1 the key had none or the input is invalid,
 			case wantsJSON(cmd):
 				err = json.NewEncoder(out).Encode(res)
 			case res.Cleared && name != "":
-				say(out, "reset: the key's usage of limit %s of policy %s\n", name, args[0])
+				printWrapped(out, "reset: the key's usage of limit %s of policy %s\n", name, args[0])
 			case res.Cleared:
-				say(out, "reset: the key's usage of policy %s\n", args[0])
+				printWrapped(out, "reset: the key's usage of policy %s\n", args[0])
 			}
 			if err == nil && !res.Cleared {
 				err = errors.New("nothing was reset, because the key has no usage there: check its spelling, " +

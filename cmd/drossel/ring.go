@@ -47,7 +47,7 @@ and the moves since it started.
 }
 
 func printRing(out io.Writer, r *node.RingStatus) error {
-	say(out, "epoch %s as seen by %s: %s\n\n", r.Epoch, r.Node, r.Parameters)
+	printWrapped(out, "epoch %s as seen by %s: %s\n\n", r.Epoch, r.Node, r.Parameters)
 	w := newTable(out)
 	fmt.Fprintln(w, "MEMBER\tOWNS\tSHARE\tTARGET\tREPLICAS\tIF LOST")
 	for _, m := range r.Members {
@@ -62,11 +62,12 @@ func printRing(out io.Writer, r *node.RingStatus) error {
 		return err
 	}
 	h, m := r.Here, r.Moves
-	say(out, "\n%s decides %d, awaits acknowledgement for %d, is handing over %d, and replicates %d.\n"+
+	printWrapped(out, "\n%s decides %d, awaits acknowledgement for %d, is handing over %d, and replicates %d.\n"+
 		"%d have no replica, and %d no known owner. Terms are %d to %d.\n",
 		r.Node, h.Open, h.Claimed, h.Frozen, h.Copies, h.Uncopied, h.Unclaimed, h.LowestTerm, h.HighestTerm)
-	say(out, "%d were handed over (median %s, max %s), %d received, and %d taken over, %d of them without a replica.\n",
-		m.Given, lasted(m.MedianSecs), lasted(m.MaxSecs), m.Received, m.Minted, m.Blank)
+	printWrapped(out, "%d were handed over (median %s, max %s), %d received, and %d taken over, "+
+		"%d of them without a replica.\n",
+		m.Given, formatSeconds(m.MedianSecs), formatSeconds(m.MaxSecs), m.Received, m.Minted, m.Blank)
 	if len(m.Last) == 0 {
 		return nil
 	}
@@ -91,7 +92,7 @@ func formatMove(m *node.PartitionMove) string {
 	default:
 		text += " from " + m.From
 	}
-	return fmt.Sprintf("%s %s ago", text, lasted(m.AgoSecs))
+	return fmt.Sprintf("%s %s ago", text, formatSeconds(m.AgoSecs))
 }
 
 func partitionsCommand() *cobra.Command {

@@ -172,8 +172,8 @@ func wrapText(text string, limit int) (lines []string) {
 	return append(lines, line)
 }
 
-// say prints text that accompanies a table, wrapped to the same width.
-func say(out io.Writer, format string, args ...any) {
+// printWrapped prints text that accompanies a table, wrapped to the same width.
+func printWrapped(out io.Writer, format string, args ...any) {
 	for line := range strings.Lines(fmt.Sprintf(format, args...)) {
 		text, ended := strings.CutSuffix(line, "\n")
 		if text = printable(text); !isWide(out) {

@@ -38,15 +38,15 @@ create another there.`,
   drossel token rm shop --addr 10.0.0.1:7080 --token-file ops.token`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(tokenNewCommand(), tokenListCommand(), tokenGetCommand(), tokenRevokeCommand(), tokenTextCommand())
+	cmd.AddCommand(tokenNewCommand(), tokenListCommand(), tokenGetCommand(), tokenRevokeCommand(), tokenGenerateCommand())
 	return cmd
 }
 
 func tokenNewCommand() *cobra.Command {
 	var addr, role, rate string
 	var policies, networks []string
-	var lasts time.Duration
-	var reset bool
+	var lifetime time.Duration
+	var allowReset bool
 	cmd := &cobra.Command{
 		Use:   "new NAME",
 		Short: "Create an access token, and print it once",
@@ -66,51 +66,53 @@ or none answered.`,
 			if rate != "" {
 				in["rate"] = rate
 			}
-			if reset {
+			if allowReset {
 				in["reset"] = true
 			}
-			if lasts != 0 {
-				in["lasts"] = lasts.String()
+			if lifetime != 0 {
+				in["lasts"] = lifetime.String()
 			}
-			var made nodeapi.TokenResponse
-			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/tokens", in, &made); err != nil {
+			var created nodeapi.TokenResponse
+			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/tokens", in, &created); err != nil {
 				return err
 			}
 			out := cmd.OutOrStdout()
 			if wantsJSON(cmd) {
-				if err := json.NewEncoder(out).Encode(made); err != nil {
+				if err := json.NewEncoder(out).Encode(created); err != nil {
 					return err
 				}
-			} else if _, err := fmt.Fprintln(out, made.Token); err != nil {
+			} else if _, err := fmt.Fprintln(out, created.Token); err != nil {
 				return fmt.Errorf("the token was created but could not be printed: revoke it: %w", err)
 			}
-			if made.First {
+			if created.First {
 				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: this is the first token: non-loopback listeners now require one "+
 					"(use --anonymous-roles check,read while you roll tokens out)")
 			}
-			return spreadTo(cmd.ErrOrStderr(), &made.TokenChange)
+			return reportTokenChange(cmd.ErrOrStderr(), &created.TokenChange)
 		},
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&role, "role", string(access.Check), "`ROLE` of the token: check, read, admin or tenant")
 	flags.StringSliceVar(&policies, "policies", nil,
 		"`NAMES` of the policies that the token may use; * is a wildcard (default: all)")
-	flags.BoolVar(&reset, "allow-reset", false, "let a token with the role check reset the keys of its policies")
+	flags.BoolVar(&allowReset, "allow-reset", false, "let a token with the role check reset the keys of its policies")
 	flags.StringSliceVar(&networks, "from", nil,
 		"`NETWORKS` from which the token may be used, such as 10.0.0.0/8 or private (default: anywhere)")
 	flags.StringVar(&rate, "rate", "",
 		"maximum `RATE` of the token's checks across the cluster, such as 5000/s (default: unlimited)")
-	flags.DurationVar(&lasts, "expires-in", 0, "lifetime of the token, such as 720h (default: unlimited)")
+	flags.DurationVar(&lifetime, "expires-in", 0, "lifetime of the token, such as 720h (default: unlimited)")
 	settings.Alias(flags, "expires-in", "for")
 	cli.Complete(cmd, "role", "check", "read", "admin", "tenant")
 	addChangeFlags(cmd, &addr)
 	return cmd
 }
 
-// spreadTo says what a change of the tokens still lacks.
-func spreadTo(out io.Writer, c *node.TokenChange) error {
+// reportTokenChange warns if a change is not on disk. It returns an error if some nodes have not
+// received the change yet.
+func reportTokenChange(out io.Writer, c *node.TokenChange) error {
 	if !c.Kept {
-		fmt.Fprintln(out, "drossel: warning: the node keeps it in memory only (no --data-dir): it is lost if all nodes are down at once")
+		fmt.Fprintln(out, "drossel: warning: the node keeps it in memory only (no --data-dir): "+
+			"it is lost if all nodes are down at once")
 	}
 	if len(c.Lack) == 0 {
 		return nil
@@ -119,7 +121,8 @@ func spreadTo(out io.Writer, c *node.TokenChange) error {
 	for _, id := range slices.Sorted(maps.Keys(c.Lack)) {
 		lines = append(lines, id+": "+c.Lack[id])
 	}
-	return cli.Unknown(errors.New("some nodes will receive the change once they are reachable: " + printable(strings.Join(lines, "; "))))
+	return cli.Unknown(errors.New("some nodes will receive the change once they are reachable: " +
+		printable(strings.Join(lines, "; "))))
 }
 
 func tokenListCommand() *cobra.Command {
@@ -137,7 +140,8 @@ func tokenListCommand() *cobra.Command {
 			}
 			out := tableOut(cmd)
 			if len(list) == 0 && !asJSON {
-				_, err := fmt.Fprintln(out, "no tokens found: anyone who can reach a node has full access, unless it has an --admin-token-file")
+				_, err := fmt.Fprintln(out, "no tokens found: anyone who can reach a node has full access, "+
+					"unless it has an --admin-token-file")
 				return err
 			}
 			if !all {
@@ -201,17 +205,18 @@ func printTokens(out io.Writer, list []access.Listed) error {
 		if t.Reset {
 			t.Role += "+reset"
 		}
-		ends := "-"
+		expires := "-"
 		switch {
 		case !t.Revoked.IsZero():
-			ends = "revoked " + t.Revoked.Local().Format(time.DateTime)
+			expires = "revoked " + t.Revoked.Local().Format(time.DateTime)
 		case t.Unknown:
-			ends = "created by a newer version"
+			expires = "created by a newer version"
 		case !t.Ends.IsZero():
-			ends = t.Ends.Local().Format(time.DateTime)
+			expires = t.Ends.Local().Format(time.DateTime)
 		}
-		fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", t.Name, t.ID, t.Role, dash(strings.Join(t.Policies, ",")), dash(strings.Join(networks, ",")),
-			dash(t.Rate), t.Made.Local().Format(time.DateTime), ends)
+		fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", t.Name, t.ID, t.Role,
+			dash(strings.Join(t.Policies, ",")), dash(strings.Join(networks, ",")),
+			dash(t.Rate), t.Made.Local().Format(time.DateTime), expires)
 	}
 	return rows.Flush()
 }
@@ -232,7 +237,8 @@ none answered.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var c node.TokenChange
-			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/tokens/revoke", map[string]any{"name": args[0], "force": force}, &c); err != nil {
+			in := map[string]any{"name": args[0], "force": force}
+			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/tokens/revoke", in, &c); err != nil {
 				return err
 			}
 			var text []byte
@@ -242,7 +248,7 @@ none answered.`,
 			if err := printResult(cmd, c, "%s", text); err != nil {
 				return err
 			}
-			return spreadTo(cmd.ErrOrStderr(), &c)
+			return reportTokenChange(cmd.ErrOrStderr(), &c)
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "allow revoking the last admin token")
@@ -250,7 +256,7 @@ none answered.`,
 	return cmd
 }
 
-func tokenTextCommand() *cobra.Command {
+func tokenGenerateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Aliases: []string{"text"},
 		Use:     "generate",

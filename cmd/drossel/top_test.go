@@ -33,7 +33,7 @@ func TestTop(t *testing.T) {
 	(<-s.ask(ctx, client{server.URL}))()
 	steps := []struct{ shows, press string }{
 		{">acme", keyDown}, {`>"bolt`, "\r"}, {`[2J" had used up api.`, "/acmq\x7fe\r"}, {"acme had used up api.", "n"}, {">alone", "p"}, {">api", "\r"},
-		{"policy api", "x"}, {"api is exhausted for #", "/nobody\r"}, {"no node remembers", keyEscape}, {"LATEST DENIAL", " "}, {"paused", "q"},
+		{"policy api", "x"}, {"api is exhausted for #", "/nobody\r"}, {"no node has a denial", keyEscape}, {"LATEST DENIAL", " "}, {"paused", "q"},
 	}
 	in, keyboard := io.Pipe()
 	defer keyboard.Close()

@@ -84,13 +84,13 @@ func printReason(out io.Writer, r *node.Reason) error {
 	if l := r.Level; l != nil && r.DecidedBy != policy.Timeout.String() {
 		wait := "waiting would not help"
 		if !r.Never {
-			wait = "retry after " + spoken(durationOf(l.RetryAfterSeconds))
+			wait = "retry after " + formatWait(durationOf(l.RetryAfterSeconds))
 		}
 		row("remaining", fmt.Sprintf("%s of %s %s left", thousands(l.Remaining), thousands(l.Limit), l.Unit),
 			l.Cost.String()+" requested", wait)
 	}
 	if r.WaitedSeconds > 0 {
-		row("waited", lasted(r.WaitedSeconds))
+		row("waited", formatSeconds(r.WaitedSeconds))
 	}
 	if r.AskedAt != "" {
 		row("decided", "by "+r.DecidedBy+" at "+r.Node, "asked at "+r.AskedAt)

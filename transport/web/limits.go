@@ -59,7 +59,7 @@ type keyLimits struct {
 	Owner  string          `json:"owner"`
 }
 
-// limits registers the routes of /v1/limits, and returns the handler for the single keys below
+// limits registers the routes of /v1/limits, and returns the handler for individual keys below
 // limitsPath.
 func (s *server) limits(mux *routeMux, store LimitsStore) http.Handler {
 	withKey := func(do func(w http.ResponseWriter, r *http.Request, k policy.KeyLimits)) http.HandlerFunc {

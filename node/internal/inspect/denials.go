@@ -152,7 +152,7 @@ func (ds *Denials) Latest(ctx context.Context, name string) (id policy.DenialID,
 	}
 	found, _ := gatherFound(ctx, ds.cl, askDenial, denialQuery{Name: name})
 	if len(found) == 0 {
-		return id, fmt.Errorf("%w: no node remembers one of this key; they are kept for %v",
+		return id, fmt.Errorf("%w: no node has a denial of this key; denials are kept for %v",
 			ErrUnknownDenial, ds.cfg.Retention)
 	}
 	byTime := func(a, b *denials.Denial) int { return a.Time.Compare(b.Time) }

@@ -23,7 +23,7 @@ import (
 const reportTimeout = 500 * time.Millisecond
 
 // olderVersionText is the error that an overview shows for a member without askReport.
-const olderVersionText = "it is of an earlier version, which does not record changes: update it"
+const olderVersionText = "it runs an older version, which cannot send this report: upgrade it"
 
 // OverviewsConfig configures Overviews.
 type OverviewsConfig struct {

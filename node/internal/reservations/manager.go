@@ -37,7 +37,7 @@ type Config struct {
 	Denials *record.Denials
 	Usage   *record.Usage
 	Meter   *meter.Meter
-	// Thresholds is told of extensions and settlements.
+	// Thresholds is notified of extensions and settlements.
 	Thresholds *thresholds.Watcher
 	// CachedOverride returns the plan that replaces another for a key, as its owner last reported.
 	CachedOverride func(*rules.Plan, bucket.ID) (override *rules.Plan, ok bool, err error)
@@ -170,7 +170,7 @@ func (m *Manager) Drain(ctx context.Context) {
 	cluster.AwaitDrained(ctx, m.relay.isEmpty)
 }
 
-// Stats describes the work that a Manager has left.
+// Stats describes the outstanding work of a Manager.
 type Stats struct {
 	// Unacknowledged counts the updates that are being retried, and ForRedis those of them for Redis.
 	Unacknowledged, ForRedis int

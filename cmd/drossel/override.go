@@ -29,13 +29,13 @@ with its own rate keeps its daily quota.`,
   drossel override list --policy api
   drossel override rm api acme`,
 	}
-	cmd.AddCommand(limitsListCommand(), limitsGetCommand(), limitsSetCommand(), limitsRemoveCommand(),
-		limitsImportCommand())
+	cmd.AddCommand(overrideListCommand(), overrideGetCommand(), overrideSetCommand(), overrideRemoveCommand(),
+		overrideImportCommand())
 	return cmd
 }
 
-// keyPath is where a key is, of POLICY and the parts of the key.
-func keyPath(args []string) string {
+// overridePath returns the API path of an override. args are the policy and the parts of the key.
+func overridePath(args []string) string {
 	path := "/v1/limits"
 	for _, part := range args {
 		path += "/" + url.PathEscape(part)
@@ -43,24 +43,24 @@ func keyPath(args []string) string {
 	return path
 }
 
-// keyLimits says what a key is to have.
-type keyLimits struct {
+// An overrideSpec is an override as given in flags or in a line of a CSV file.
+type overrideSpec struct {
 	tier, rate, burst, quota, name, limits string
 	expiresAt                              string // in RFC 3339, or "" for a permanent change
 	unlimited                              bool
 	keepOthers                             bool // limits that are not named stay as they are
 }
 
-// json returns it as the store has it.
-func (k keyLimits) json() (json.RawMessage, error) {
-	ways := 0
-	for _, said := range []bool{k.tier != "", k.unlimited, k.rate != "" || k.quota != "", k.limits != ""} {
-		if said {
-			ways++
+// encode validates k, and returns the override as JSON for the API.
+func (k overrideSpec) encode() (json.RawMessage, error) {
+	kinds := 0
+	for _, isSet := range []bool{k.tier != "", k.unlimited, k.rate != "" || k.quota != "", k.limits != ""} {
+		if isSet {
+			kinds++
 		}
 	}
 	switch {
-	case ways != 1 || k.rate != "" && k.quota != "":
+	case kinds != 1 || k.rate != "" && k.quota != "":
 		return nil, errors.New("want one of tier, unlimited, rate, quota and limits")
 	case k.rate == "" && k.burst != "" || k.rate == "" && k.quota == "" && k.name != "":
 		return nil, errors.New("burst needs a rate, and name needs a rate or a quota")
@@ -69,7 +69,7 @@ func (k keyLimits) json() (json.RawMessage, error) {
 	case k.unlimited:
 		return k.marshal(map[string]any{"unlimited": true})
 	case k.limits != "":
-		return k.list()
+		return k.encodeYAMLLimits()
 	}
 	limit := make(map[string]string)
 	for field, value := range map[string]string{"rate": k.rate, "burst": k.burst, "quota": k.quota, "name": k.name} {
@@ -79,44 +79,45 @@ func (k keyLimits) json() (json.RawMessage, error) {
 	}
 	if k.isPatch() && k.name != "" { // a map changes only its fields, whereas a list replaces the limit
 		delete(limit, "name")
-		return k.changing(map[string]any{k.name: limit})
+		return k.encodeLimits(map[string]any{k.name: limit})
 	}
-	return k.changing([]any{limit})
+	return k.encodeLimits([]any{limit})
 }
 
-// changing returns limits as the store has them.
-func (k keyLimits) changing(limits any) (json.RawMessage, error) {
-	all := map[string]any{"limits": limits}
-	if _, isMap := limits.(map[string]any); k.keepOthers || isMap { // a map keeps the others if nothing is said, and a list does not
-		all["keep_others"] = k.keepOthers
+// encodeLimits encodes an override with the given limits, which are a list or a map by name.
+func (k overrideSpec) encodeLimits(limits any) (json.RawMessage, error) {
+	fields := map[string]any{"limits": limits}
+	// By default a map keeps the key's other limits, and a list does not.
+	if _, isMap := limits.(map[string]any); k.keepOthers || isMap {
+		fields["keep_others"] = k.keepOthers
 	}
-	return k.marshal(all)
+	return k.marshal(fields)
 }
 
 // marshal encodes the fields of an override, and its expiry.
-func (k keyLimits) marshal(fields map[string]any) (json.RawMessage, error) {
+func (k overrideSpec) marshal(fields map[string]any) (json.RawMessage, error) {
 	if k.expiresAt != "" {
 		fields["expires_at"] = k.expiresAt
 	}
 	return json.Marshal(fields)
 }
 
-// list turns limits that are written as in a policy into JSON. What is wrong with them the node says.
-func (k keyLimits) list() (json.RawMessage, error) {
-	var all any
-	if err := yaml.Unmarshal([]byte(k.limits), &all); err != nil {
+// encodeYAMLLimits converts k.limits from policy syntax to JSON. The node validates the limits.
+func (k overrideSpec) encodeYAMLLimits() (json.RawMessage, error) {
+	var limits any
+	if err := yaml.Unmarshal([]byte(k.limits), &limits); err != nil {
 		return nil, fmt.Errorf("limits: %w", err)
 	}
-	text, err := k.changing(all)
+	text, err := k.encodeLimits(limits)
 	if err != nil {
 		return nil, fmt.Errorf("limits: %w", err)
 	}
 	return text, nil
 }
 
-func limitsSetCommand() *cobra.Command {
+func overrideSetCommand() *cobra.Command {
 	var addr string
-	var k keyLimits
+	var k overrideSpec
 	var only bool
 	var expiry expiryFlags
 	cmd := &cobra.Command{
@@ -141,18 +142,18 @@ Exit codes: 0 set, 1 invalid input, 2 no node answered.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			k.keepOthers = !only
-			k, err := k.named(args[0], client{addr}.limitNamer(cmd.Context()))
+			k, err := k.withName(args[0], client{addr}.limitNamer(cmd.Context()))
 			if err != nil {
 				return err
 			}
 			if k.expiresAt, err = expiry.value(cmd); err != nil {
 				return err
 			}
-			in, err := k.json()
+			in, err := k.encode()
 			if err != nil {
 				return err
 			}
-			return limitsChange(cmd, addr, args, in, k.expiresAt)
+			return changeOverride(cmd, addr, args, in, k.expiresAt)
 		},
 	}
 	flags := cmd.Flags()
@@ -170,7 +171,7 @@ Exit codes: 0 set, 1 invalid input, 2 no node answered.`,
 	return cmd
 }
 
-func limitsRemoveCommand() *cobra.Command {
+func overrideRemoveCommand() *cobra.Command {
 	var addr string
 	var temporary bool
 	cmd := &cobra.Command{
@@ -182,9 +183,9 @@ func limitsRemoveCommand() *cobra.Command {
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if temporary {
-				return limitsChange(cmd, addr, args, json.RawMessage(endTemporary), "")
+				return changeOverride(cmd, addr, args, json.RawMessage(endTemporary), "")
 			}
-			return limitsChange(cmd, addr, args, nil, "")
+			return changeOverride(cmd, addr, args, nil, "")
 		},
 	}
 	cmd.Flags().BoolVar(&temporary, "temporary", false, "end the temporary overrides now, and keep the permanent one")
@@ -192,8 +193,8 @@ func limitsRemoveCommand() *cobra.Command {
 	return cmd
 }
 
-// keyStored is what a node says of one key.
-type keyStored struct {
+// A writeResult is a node's response to a change of one override or API key.
+type writeResult struct {
 	Number    uint64                          `json:"number"`
 	Owner     string                          `json:"owner"`
 	Kept      bool                            `json:"kept"`
@@ -211,18 +212,18 @@ const (
 	notDurable   = "drossel: warning: stored only in the memory of %s (no --data-dir, no replica): a restart loses it\n"
 )
 
-// limitsChange sets a key's override, or removes it if limits is nil. It does not print the key, which
-// may be a secret.
-func limitsChange(cmd *cobra.Command, addr string, args []string, limits json.RawMessage, expiresAt string) error {
-	out, c := keyStored{ExpiresAt: expiresAt}, client{addr}
+// changeOverride sets a key's override, or removes it if limits is nil. It does not print the key,
+// which may be a secret.
+func changeOverride(cmd *cobra.Command, addr string, args []string, limits json.RawMessage, expiresAt string) error {
+	out, c := writeResult{ExpiresAt: expiresAt}, client{addr}
 	method, in, endsTemporary := http.MethodDelete, any(nil), string(limits) == endTemporary
 	if limits != nil {
 		method, in = http.MethodPut, limits
 	}
-	err := c.ask(cmd.Context(), method, keyPath(args), in, &out)
+	err := c.ask(cmd.Context(), method, overridePath(args), in, &out)
 	if limits != nil && err != nil {
-		if limits, err = c.withoutKeeping(cmd.Context(), args[0], limits, ofOlderNode(err)); err == nil {
-			err = c.ask(cmd.Context(), method, keyPath(args), limits, &out)
+		if limits, err = c.withoutKeepOthers(cmd.Context(), args[0], limits, explainUnknownField(err)); err == nil {
+			err = c.ask(cmd.Context(), method, overridePath(args), limits, &out)
 		}
 	}
 	if err != nil {
@@ -239,14 +240,15 @@ func limitsChange(cmd *cobra.Command, addr string, args []string, limits json.Ra
 	case out.Unchanged:
 		done = alreadySet
 	}
-	if err := printResult(cmd, out, "%s at %s%s%s\n", done, out.Owner, out.safe(), untilText(expiresAt)); err != nil {
+	if err := printResult(cmd, out, "%s at %s%s%s\n", done, out.Owner, out.durability(), untilText(expiresAt)); err != nil {
 		return err
 	}
 	if out.Warning != "" {
 		fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", printable(out.Warning))
 	}
 	if len(out.Dropped) > 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: the key is not limited by: %s\n", printable(strings.Join(out.Dropped, ", ")))
+		fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: the key is not limited by: %s\n",
+			printable(strings.Join(out.Dropped, ", ")))
 	}
 	if !out.Kept && !out.Copied {
 		fmt.Fprintf(cmd.ErrOrStderr(), notDurable, out.Owner)
@@ -254,8 +256,8 @@ func limitsChange(cmd *cobra.Command, addr string, args []string, limits json.Ra
 	return nil
 }
 
-// safe describes how durable the change is.
-func (k *keyStored) safe() (text string) {
+// durability describes where the change is stored, as the end of a sentence.
+func (k *writeResult) durability() (text string) {
 	if k.Kept {
 		text += ", on its disk"
 	}
@@ -265,7 +267,7 @@ func (k *keyStored) safe() (text string) {
 	return text
 }
 
-func limitsGetCommand() *cobra.Command {
+func overrideGetCommand() *cobra.Command {
 	var addr string
 	cmd := &cobra.Command{
 		Use:     "get POLICY KEY...",
@@ -275,7 +277,7 @@ func limitsGetCommand() *cobra.Command {
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var out struct{ Limits json.RawMessage }
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, keyPath(args), nil, &out); err != nil {
+			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, overridePath(args), nil, &out); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s\n", out.Limits)

@@ -108,7 +108,7 @@ func TestOnlyFlag(t *testing.T) {
 		{true, "[{rate: 5/s}]", `{"keep_others":true,"limits":[{"rate":"5/s"}]}`},
 		{false, "[{rate: 5/s}]", `{"limits":[{"rate":"5/s"}]}`},
 	} {
-		if got, err := (keyLimits{limits: c.limits, keepOthers: c.keep}).json(); err != nil || string(got) != c.want {
+		if got, err := (overrideSpec{limits: c.limits, keepOthers: c.keep}).encode(); err != nil || string(got) != c.want {
 			t.Errorf("%s, others stay: %t: %s, %v, want %s", c.limits, c.keep, got, err, c.want)
 		}
 	}

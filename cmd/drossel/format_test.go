@@ -12,7 +12,7 @@ func TestFormatDuration(t *testing.T) {
 		10*time.Second + 1: "11 s", 59*time.Second + 1: "1 min", 90 * time.Second: "1 min 30 s", time.Hour: "1 h", time.Hour + 1: "1 h 1 min",
 		24*time.Hour - 1: "1 d", 24*time.Hour - 30*time.Second: "24 h", 24 * time.Hour: "1 d", 661155873982958 * time.Nanosecond: "7 d 16 h", 365 * 24 * time.Hour: "365 d",
 	} {
-		if got := spoken(d); got != want {
+		if got := formatWait(d); got != want {
 			t.Errorf("%v: %q, want %q", d, got, want)
 		}
 	}
@@ -22,7 +22,7 @@ func TestFormatElapsed(t *testing.T) {
 	for seconds, want := range map[float64]string{
 		0: "0 s", 0.00001: "0.1 ms", 0.0041: "4.1 ms", 0.25: "250 ms", 1.234: "1.2 s", 61: "1 min 1 s", 3700: "1 h 2 min", 661155.873982958: "7 d 16 h",
 	} {
-		if got := lasted(seconds); got != want {
+		if got := formatSeconds(seconds); got != want {
 			t.Errorf("%v: %q, want %q", seconds, got, want)
 		}
 	}
@@ -43,14 +43,14 @@ func TestCounts(t *testing.T) {
 func TestVeryLongTimes(t *testing.T) {
 	const want = "more than 292 years"
 	for _, got := range []string{
-		spoken(math.MaxInt64), spoken(math.MaxInt64 - time.Second), reformatDuration("9223372036.854775807s"),
-		spoken(durationOf(time.Duration(math.MaxInt64).Seconds())), lasted(1e18), lasted(math.Inf(1)),
+		formatWait(math.MaxInt64), formatWait(math.MaxInt64 - time.Second), reformatDuration("9223372036.854775807s"),
+		formatWait(durationOf(time.Duration(math.MaxInt64).Seconds())), formatSeconds(1e18), formatSeconds(math.Inf(1)),
 	} {
 		if got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	if got := spoken(292 * 365 * 24 * time.Hour); got != "106580 d" {
+	if got := formatWait(292 * 365 * 24 * time.Hour); got != "106580 d" {
 		t.Errorf("292 years are %q", got)
 	}
 }

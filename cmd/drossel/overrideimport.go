@@ -16,7 +16,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 )
 
-func limitsImportCommand() *cobra.Command {
+func overrideImportCommand() *cobra.Command {
 	var im overrideImport
 	var expiry expiryFlags
 	var dryRun bool
@@ -64,9 +64,9 @@ drossel override set, so the key keeps its other limits unless you use --only.
 type overrideImport struct {
 	client    client
 	nameOf    limitNamer
-	policy    string // of all lines, or "" if there is a column for it
+	policy    string // from --policy, or "" if the file has a policy column
 	only      bool
-	expiresAt string // of the lines without one
+	expiresAt string // the default for lines without an expiry
 }
 
 func (im *overrideImport) format() importFormat {
@@ -76,7 +76,7 @@ func (im *overrideImport) format() importFormat {
 				"policy", "key", "tier", "rate", "burst", "quota", "name", "limits", "unlimited", "remove", expiryColumn,
 			},
 			aliases:  withExpiryAliases(map[string]string{}),
-			numbered: func(name string) bool { return partOf(name) > 1 },
+			numbered: func(name string) bool { return keyPartOf(name) > 1 },
 			suspects: []suspectColumn{suspectExpiry, {regexp.MustCompile(`^limit$`), "rate"}},
 		},
 		checkHeader: im.checkHeader, parse: im.parse, send: im.send,
@@ -89,8 +89,8 @@ func (im *overrideImport) format() importFormat {
 	}
 }
 
-// partOf returns which part of the key a column is, from 1, or 0.
-func partOf(name string) int {
+// keyPartOf returns the part of the key that a column holds, counted from 1, or 0 for other columns.
+func keyPartOf(name string) int {
 	if name == "key" {
 		return 1
 	}
@@ -111,7 +111,7 @@ func keyColumn(part int) string {
 
 func (im *overrideImport) checkHeader(columns []string) error {
 	for _, name := range columns {
-		if part := partOf(name); part > 1 && !slices.Contains(columns, keyColumn(part-1)) {
+		if part := keyPartOf(name); part > 1 && !slices.Contains(columns, keyColumn(part-1)) {
 			return fmt.Errorf("column %q needs a column %q: number the parts of the key consecutively",
 				name, keyColumn(part-1))
 		}
@@ -160,7 +160,7 @@ func (im *overrideImport) parse(values map[string]string) (l importLine, err err
 
 // override returns the override that a line sets, or nil if it removes one.
 func (im *overrideImport) override(policyName string, values map[string]string, removes bool) (json.RawMessage, error) {
-	k := keyLimits{
+	k := overrideSpec{
 		tier: values["tier"], rate: values["rate"], burst: values["burst"], quota: values["quota"], name: values["name"],
 		limits: values["limits"],
 	}
@@ -169,7 +169,7 @@ func (im *overrideImport) override(policyName string, values map[string]string, 
 		return nil, err
 	}
 	if removes {
-		if k.expiresAt, err = expiryValue(values, ""); k != (keyLimits{}) {
+		if k.expiresAt, err = expiryValue(values, ""); k != (overrideSpec{}) {
 			err = errors.New("remove cannot be combined with other values")
 		}
 		return nil, err
@@ -178,10 +178,10 @@ func (im *overrideImport) override(policyName string, values map[string]string, 
 		return nil, err
 	}
 	k.keepOthers = !im.only
-	if k, err = k.named(policyName, im.nameOf); err != nil {
+	if k, err = k.withName(policyName, im.nameOf); err != nil {
 		return nil, fatalError{err}
 	}
-	return k.json()
+	return k.encode()
 }
 
 // send sends a batch. Lines that an older node does not understand are rewritten if possible, and
@@ -194,14 +194,14 @@ func (im *overrideImport) send(ctx context.Context, batch []importLine, dryRun b
 		if r.Error == nil {
 			continue
 		}
-		older, ok := errors.AsType[*olderNodeError](ofOlderNode(errors.New(r.Error.Message)))
+		older, ok := errors.AsType[*olderNodeError](explainUnknownField(errors.New(r.Error.Message)))
 		if !ok {
 			continue
 		}
 		var item overrideItem
 		l := batch[i]
 		if err = json.Unmarshal(l.item, &item); err == nil {
-			item.Limits, err = im.client.withoutKeeping(ctx, item.Policy, item.Limits, older)
+			item.Limits, err = im.client.withoutKeepOthers(ctx, item.Policy, item.Limits, older)
 		}
 		if err == nil {
 			l.item, err = json.Marshal(item)

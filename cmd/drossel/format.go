@@ -24,9 +24,9 @@ func durationOf(seconds float64) time.Duration {
 	return time.Duration(seconds * float64(time.Second))
 }
 
-// spoken formats a wait, such as "7 d 15 h" or "2.5 s". It rounds up, so that waiting that long
-// suffices.
-func spoken(d time.Duration) string {
+// formatWait formats a wait, such as "7 d 15 h" or "2.5 s". It rounds up, so that waiting that
+// long suffices.
+func formatWait(d time.Duration) string {
 	switch {
 	case d <= 0:
 		return "0 s"
@@ -54,9 +54,9 @@ func spoken(d time.Duration) string {
 
 func roundUp(d, to time.Duration) time.Duration { return (d + to - 1) / to * to }
 
-// lasted formats a latency or an age. It rounds to the nearest unit, and shows tenths of a
+// formatSeconds formats a latency or an age. It rounds to the nearest unit, and shows tenths of a
 // millisecond below 10 ms.
-func lasted(seconds float64) string {
+func formatSeconds(seconds float64) string {
 	d := durationOf(seconds)
 	switch {
 	case d <= 0:
@@ -65,16 +65,16 @@ func lasted(seconds float64) string {
 		ms := float64(d.Round(time.Millisecond/10)) / float64(time.Millisecond)
 		return strconv.FormatFloat(max(0.1, ms), 'f', -1, 64) + " ms"
 	case d < time.Second:
-		return spoken(d.Round(time.Millisecond))
+		return formatWait(d.Round(time.Millisecond))
 	case d < 10*time.Second:
-		return spoken(d.Round(time.Second / 10))
+		return formatWait(d.Round(time.Second / 10))
 	}
 	for i, u := range durationUnits[:len(durationUnits)-1] {
 		if d >= u.length {
-			return spoken(d.Round(durationUnits[i+1].length))
+			return formatWait(d.Round(durationUnits[i+1].length))
 		}
 	}
-	return spoken(d.Round(time.Second))
+	return formatWait(d.Round(time.Second))
 }
 
 // counted formats n followed by the singular or the plural.

@@ -19,7 +19,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
 )
 
-func limitsListCommand() *cobra.Command {
+func overrideListCommand() *cobra.Command {
 	var l lister
 	cmd := &cobra.Command{
 		Use:   "list",
@@ -174,16 +174,16 @@ func formatSchedule(override json.RawMessage) string {
 		Then      json.RawMessage
 	}
 	_ = json.Unmarshal(override, &o) // an override in YAML has no expiry
-	text := spokenLimits(override) + untilText(o.ExpiresAt)
+	text := formatOverride(override) + untilText(o.ExpiresAt)
 	if o.Then != nil {
 		text += "; then " + formatSchedule(o.Then)
 	}
 	return text
 }
 
-// spokenLimits summarizes an override, such as "tier gold" or "minute 7/min, others from the
+// formatOverride summarizes an override, such as "tier gold" or "minute 7/min, others from the
 // policy". It returns the JSON unchanged if it cannot decode it.
-func spokenLimits(text json.RawMessage) string {
+func formatOverride(text json.RawMessage) string {
 	var has struct {
 		Tier       string
 		Unlimited  bool
