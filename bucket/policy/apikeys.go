@@ -20,7 +20,7 @@ import (
 // With APIKeys, the attributes user, tenant and tier come from the request's key, and are absent if
 // it has none. Values that the request sends for them are ignored.
 type APIKeys struct {
-	// Attribute names the attribute that carries the key, with or without a "Bearer " prefix. It is
+	// Attribute names the attribute that carries the key, in any form that KeyOf reads. It is
 	// treated as a secret, as with Attribute.Hash. Default: api_key.
 	Attribute string
 	// Required denies requests without a key. Otherwise the policies decide them.
@@ -28,6 +28,9 @@ type APIKeys struct {
 	// Shadow only counts the requests that would be denied. It changes neither requests nor
 	// decisions.
 	Shadow bool
+	// Invalid names a policy, usually with the key ip, that counts the requests with an invalid key and
+	// matches no others. A client that is over its limit is denied whatever key it sends. Default: none.
+	Invalid string
 	// Keys are accepted in addition to the keys in the limits store, and take precedence over them.
 	Keys []APIKey
 }
@@ -75,9 +78,8 @@ const (
 	maxKeyAddresses  = 20
 )
 
-// HashKey returns the hash of a key as sent in a request, ignoring a "Bearer " prefix and
-// surrounding spaces.
-func HashKey(text string) KeyHash { return sha256.Sum256([]byte(BareKey(text))) }
+// HashKey returns the hash of a key as sent in a request, in any form that KeyOf reads.
+func HashKey(text string) KeyHash { return sha256.Sum256([]byte(KeyOf(text))) }
 
 // BareKey strips a "Bearer " prefix and surrounding spaces from a key.
 func BareKey(text string) string {
@@ -210,7 +212,14 @@ func (s *Set) JudgeKey(req *Request, find FindKey) (k *APIKey, v KeyVerdict) {
 	if text == "" {
 		return nil, KeyMissing
 	}
-	h := HashKey(text)
+	k, v = s.judgeHash(HashKey(text), req, find)
+	if former, ok := FormerHash(text); ok && v == KeyUnknown {
+		return s.judgeHash(former, req, find)
+	}
+	return k, v
+}
+
+func (s *Set) judgeHash(h KeyHash, req *Request, find FindKey) (k *APIKey, v KeyVerdict) {
 	if k = s.apiKeys[h]; k == nil || find != nil && !k.ExpiresAt.IsZero() {
 		if find == nil {
 			return nil, KeyUnknown

@@ -16,6 +16,9 @@ func (p *Policy) whenText() string {
 
 // whyNot explains why the policy does not match req.
 func (p *Policy) whyNot(req *Request) string {
+	if p.countsInvalidKeys {
+		return "it counts only invalid API keys and requests that name it"
+	}
 	if p.IsOnlyNamed() {
 		return "it applies only to its redis_keys and to requests that name it"
 	}

@@ -76,7 +76,7 @@ func (p *Policy) HasAPIKey() bool {
 	return slices.ContainsFunc(p.parts, func(part keyPart) bool { return part.apiKey != "" })
 }
 
-// AppendKeyWithScheme is like AppendKey, but spells an API key as scheme followed by its BareKey, however
+// AppendKeyWithScheme is like AppendKey, but spells an API key as scheme followed by its KeyOf, however
 // the request spells it.
 func (p *Policy) AppendKeyWithScheme(dst []byte, req *Request, scheme string) ([]byte, error) {
 	if err := p.checkKey(req); err != nil {
@@ -234,7 +234,7 @@ func (p *Policy) appendKey(dst []byte, space byte, req *Request, scheme *string)
 			continue
 		}
 		if scheme != nil && p.parts[i].names[alt] == p.parts[i].apiKey {
-			value = BareKey(value)
+			value = KeyOf(value)
 			dst = append(append(binary.AppendUvarint(dst, uint64(len(*scheme)+len(value))), *scheme...), value...)
 			continue
 		}

@@ -65,6 +65,7 @@ var language = [][]string{
 	{"api_key.expires_at"},
 	{"limit.notify"},
 	{"policy.block_for"},
+	{"api_keys.invalid"},
 }
 
 // LanguageLevel returns the level of the policy language that this version supports. The level

@@ -98,6 +98,9 @@ func Parse(name string, text []byte) (*Set, error) {
 		s.byName[p.Name] = p.named()
 	}
 	s.compile(r.Definition)
+	if text := s.invalidKeysProblem(); text != "" {
+		r.errorf(r.invalidKeys, "api_keys: %s", text)
+	}
 	for i, p := range r.policies {
 		if at, text := s.referenceProblem(s.byName[p.Name]); text != "" {
 			r.errorf(r.policyNodes[i][at], "policy %s: %s", quoted(p.Name), text)
@@ -124,6 +127,7 @@ type reader struct {
 	newWords      map[*yaml.Node]Word       // words that are newer than level 1
 	usedWords     []Word                    // newWords in source order
 	maxWait       time.Duration             // of the policy being read
+	invalidKeys   *yaml.Node                // the value of api_keys.invalid
 	err           ParseError
 
 	// For stored overrides.

@@ -109,19 +109,20 @@ type Policy struct {
 	RedisKeys []string
 
 	// The remaining fields are computed by the Set.
-	when            condition
-	not             []condition
-	parts           []keyPart // the compiled Key
-	attrs           map[string]Attribute
-	index           int                // position in Set.sorted
-	variant         int                // position in allVariants; 0 is the policy itself
-	label           string             // the variant's display name
-	tiers           map[string]*Policy // variants by tier
-	overrides       map[string]*Policy // variants by key
-	fileOverride    *Policy            // the file override that this variant includes, without any tier, or nil
-	allVariants     []*Policy
-	limitConditions []condition // by limit; nil if no limit has a condition
-	lacks           []bool      // by limit, see Lacks; nil if all are false
+	when              condition
+	not               []condition
+	parts             []keyPart // the compiled Key
+	attrs             map[string]Attribute
+	index             int                // position in Set.sorted
+	variant           int                // position in allVariants; 0 is the policy itself
+	label             string             // the variant's display name
+	tiers             map[string]*Policy // variants by tier
+	overrides         map[string]*Policy // variants by key
+	fileOverride      *Policy            // the file override that this variant includes, without any tier, or nil
+	allVariants       []*Policy
+	countsInvalidKeys bool        // see APIKeys.Invalid
+	limitConditions   []condition // by limit; nil if no limit has a condition
+	lacks             []bool      // by limit, see Lacks; nil if all are false
 
 	// The four parts of the variant. Each is nil if the variant has no such limits.
 	enforcedRates, shadowRates *Policy

@@ -8,7 +8,7 @@ import (
 )
 
 var (
-	apiKeysGrammar = grammar{name: "api_keys", fields: []string{"attribute", "required", "shadow", "keys"}}
+	apiKeysGrammar = grammar{name: "api_keys", fields: []string{"attribute", "required", "shadow", "invalid", "keys"}}
 	apiKeyGrammar  = grammar{
 		name: "api_key", fields: []string{"hash", "user", "tenant", "tier", "addresses", "expires_at"},
 	}
@@ -31,6 +31,9 @@ func (r *reader) apiKeys(n *yaml.Node) {
 	}
 	if v := m.values["shadow"]; v != nil {
 		r.APIKeys.Shadow = r.boolean(v, where+"shadow: ")
+	}
+	if v := m.values["invalid"]; v != nil && r.expectName(v, where+"invalid: ") {
+		r.APIKeys.Invalid, r.invalidKeys = v.Value, v
 	}
 	var nodes []*yaml.Node
 	const wantKeys = "a list of keys, such as [{hash: ..., user: ann}]"

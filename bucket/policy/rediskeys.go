@@ -93,9 +93,11 @@ func compareRedisPatterns(a, b redisPattern) int {
 	)
 }
 
-// IsOnlyNamed reports whether the policy applies only to its RedisKeys and to requests that name
-// it.
-func (p *Policy) IsOnlyNamed() bool { return len(p.RedisKeys) > 0 && len(p.When)+len(p.Not) == 0 }
+// IsOnlyNamed reports whether the policy applies only to requests that name it, and to its RedisKeys or
+// to invalid API keys.
+func (p *Policy) IsOnlyNamed() bool {
+	return p.countsInvalidKeys || len(p.RedisKeys) > 0 && len(p.When)+len(p.Not) == 0
+}
 
 // HasRedisKeys reports whether any policy has RedisKeys.
 func (s *Set) HasRedisKeys() bool { return s != nil && len(s.redisKeys) > 0 }

@@ -107,6 +107,9 @@ func (d Definition) Set() (*Set, error) {
 		return nil, err
 	}
 	s.compile(d)
+	if text := s.invalidKeysProblem(); text != "" {
+		report("api_keys: %s", text)
+	}
 	for _, name := range s.names {
 		if _, text := s.referenceProblem(s.byName[name]); text != "" {
 			report("policy %s: %s", quoted(name), text)
@@ -184,7 +187,8 @@ func (s *Set) compile(d Definition) {
 		}
 		counted[name] = prices.countedAs(unitsOf(all...))
 		p.pricer, p.priced = prices, prices != nil
-		p.prepare(d.Attributes, known, d.Tiers)
+		p.countsInvalidKeys = d.APIKeys.limitsInvalidKeys(p)
+		p.prepare(d.APIKeys.attributesFor(p, d.Attributes), known, d.Tiers)
 		p.markAPIKey(d.APIKeys)
 		s.queues = s.queues || slices.ContainsFunc(p.allVariants, (*Policy).HasQueue)
 		s.replaces = s.replaces || len(p.Replaces) > 0

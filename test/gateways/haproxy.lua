@@ -7,7 +7,7 @@ local function drossel(txn)
 	local client = txn.http:req_get_headers()
 	local host = (txn.f:req_fhdr("host") or ""):gsub(":%d*$", "") -- without a port, which clients could vary
 	local res = core.httpclient():get{
-		url = "http://drossel/v1/auth?wait=0", -- it must not wait at a pacer, for the proxy goes on after 0.3 s
+		url = "http://drossel/v1/auth?wait=0&identity=1", -- do not wait at a pacer: the proxy fails open after 0.3 s
 		dst = "abns@drossel", -- the proxy of that name in haproxy.cfg
 		timeout = timeout,
 		-- Set every header that the node reads, so that clients cannot spoof them.
@@ -18,14 +18,19 @@ local function drossel(txn)
 			["x-forwarded-host"] = {host},
 			["x-drossel-token"] = {token},
 			["x-api-key"] = client["x-api-key"], -- if there are two, the node has to see both
+			["authorization"] = client["authorization"],
 		},
 	}
+	for _, name in ipairs{"x-drossel-user", "x-drossel-tenant", "x-drossel-tier"} do
+		local values = res.headers and res.headers[name]
+		if values and values[0] ~= "" then txn.http:req_set_header(name, values[0]) end
+	end
 	-- The response that HAProxy generates if no node answers has no problem body.
 	local kind = res.headers and res.headers["content-type"]
 	if not kind or not kind[0]:find("application/problem+json", 1, true) then return end
 	local reply = txn:reply{status = res.status}
 	for _, name in ipairs{"content-type", "retry-after", "x-ratelimit-denial", "ratelimit", "ratelimit-policy", "x-ratelimit-limit", "x-ratelimit-remaining",
-		"x-ratelimit-reset"} do
+		"x-ratelimit-reset", "www-authenticate"} do
 		local values = res.headers[name]
 		if values then reply:add_header(name, values[0]) end
 	end

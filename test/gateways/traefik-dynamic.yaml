@@ -9,8 +9,11 @@ http:
     no-token: {headers: {customRequestHeaders: {X-Drossel-Token: ""}}} # the service need not know it
     drossel:
       forwardAuth:
-        address: http://127.0.0.1:7080/v1/auth
+        address: http://127.0.0.1:7080/v1/auth?identity=1
         trustForwardHeader: false
+        # The owner of the API key. Traefik first removes the client's headers that match, also those with
+        # underscores, which some frameworks read as hyphens.
+        authResponseHeadersRegex: (?i)^x[-_]drossel[-_](user|tenant|tier)$
   routers:
     web:
       rule: PathPrefix(`/`)

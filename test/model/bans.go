@@ -33,7 +33,7 @@ func (m *Model) admit(valid bool, demands []demand, mayBan bool) Answer {
 	for _, d := range a.Limits {
 		neverFits := func(o demand) bool { return o.id.policy == d.id.policy && o.cost > o.limit.capacity() }
 		blockFor := m.config.find(d.id.policy).BlockFor
-		if mayBan && blockFor > 0 && d.denies && d.limit.InFlight == 0 && !slices.ContainsFunc(a.Limits, neverFits) {
+		if mayBan && !m.spares(d) && blockFor > 0 && d.denies && d.limit.InFlight == 0 && !slices.ContainsFunc(a.Limits, neverFits) {
 			m.bans[key{d.id.policy, d.id.value}] = m.now.Add(blockFor)
 		}
 	}

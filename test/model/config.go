@@ -10,9 +10,10 @@ import (
 
 // A Config is one revision of the policy file.
 type Config struct {
-	Policies []Policy
-	APIKeys  map[string]Identity // by key, without a scheme; nil if API keys are not used
-	Prices   map[string]int64    // billionths per token, by model
+	Policies    []Policy
+	APIKeys     map[string]Identity // by key, without a scheme; nil if API keys are not used
+	InvalidKeys Limit               // of each address; none if it has no name
+	Prices      map[string]int64    // billionths per token, by model
 }
 
 // An Identity is the owner of an API key.

@@ -44,6 +44,7 @@ const (
 	extensions   feature = "extensions"
 	abandoning   feature = "abandoning" // enough time passes for reservations to reach their deadline
 	slots        feature = "slots"
+	attempts     feature = "attempts" // their denials start no ban while others are open
 
 	// Changes of the policy file.
 	resize         feature = "resize"  // a limit is raised or lowered
@@ -68,6 +69,7 @@ const (
 	expiry          feature = "expiry"       // stored overrides are temporary
 	apiKeys         feature = "apiKeys"
 	bearerSpellings feature = "bearerSpellings"
+	invalidKeys     feature = "invalidKeys" // they are limited by address
 
 	// Deployment.
 	backToBack   feature = "backToBack"   // see sequence.BackToBack
@@ -82,10 +84,10 @@ var allFeatures = []feature{
 	expiry,
 	buckets, slidingWindows, largeLimits, severalLimits, severalKeys, noTokenLimit, chargeAfter, weights, billing,
 	passingTime, looks, batches, leases, thresholds, refunds, requestIDs, reusedIDs, refundIDs, idFlood,
-	reservations, extensions, abandoning, slots,
+	reservations, extensions, abandoning, slots, attempts,
 	resize, reshape, addLimits, removeLimits, reorderLimits, renameLimits, renamePolicies, rollbacks, revisions,
 	tiers, tierWindows, tierLists, billingDays, fileOverrides, storedOverrides, storedTiers, storedFields, apiKeys,
-	bearerSpellings, backToBack, runningClock, joins, leaves, restarts, exports,
+	invalidKeys, bearerSpellings, backToBack, runningClock, joins, leaves, restarts, exports,
 	bans, resets,
 }
 
@@ -93,10 +95,12 @@ var allFeatures = []feature{
 var requires = map[feature][]feature{
 	reusedIDs: {requestIDs}, refundIDs: {refunds}, idFlood: {requestIDs},
 	extensions: {reservations}, abandoning: {reservations, passingTime}, slots: {reservations},
+	attempts:  {reservations, bans},
 	addLimits: {severalLimits}, removeLimits: {severalLimits}, reorderLimits: {severalLimits},
 	tierWindows: {tiers}, tierLists: {tiers, severalLimits},
 	storedTiers: {tiers, storedOverrides}, storedFields: {storedOverrides},
 	expiry:          {storedOverrides, passingTime},
+	invalidKeys:     {apiKeys},
 	bearerSpellings: {apiKeys}, exports: {restarts}, runningClock: {backToBack, severalKeys, passingTime},
 }
 
@@ -105,8 +109,8 @@ var unsupported = map[target][]feature{
 	onSingle:  {abandoning, billing, revisions, storedOverrides, backToBack, joins, leaves, restarts},
 	onNode:    {backToBack, joins, leaves},
 	onCluster: {idFlood, abandoning},
-	onMemory:  {runningClock, slots, leases, idFlood, storedOverrides, joins, leaves},
-	onRedis:   {runningClock, slots, leases, idFlood, storedOverrides, joins, leaves},
+	onMemory:  {attempts, runningClock, slots, leases, idFlood, storedOverrides, joins, leaves},
+	onRedis:   {attempts, runningClock, slots, leases, idFlood, storedOverrides, joins, leaves},
 }
 
 type featureSet map[feature]bool

@@ -15,7 +15,7 @@ func (g *generator) config() Config {
 	}
 	p := &c.Policies[0]
 	if g.on[apiKeys] {
-		c.APIKeys = map[string]Identity{}
+		c.APIKeys, c.InvalidKeys = map[string]Identity{}, g.invalidKeyLimit()
 		for _, user := range users {
 			c.APIKeys[apiKeyOf(user)] = Identity{user, g.tier()}
 		}

@@ -141,6 +141,7 @@ func (g *generator) operations() (all []func() step) {
 	add(on[leaves], 1, func() step { return leave{g.via()} })
 	add(on[restarts], 1, func() step { return restart{g.via(), g.sometimes(exports, 70)} })
 	add(on[rollbacks], 2, func() step { return rollback{} })
+	add(g.limitsInvalidKeys(), 8, g.guess)
 	add(on[apiKeys], 1, func() step { // one key always stays valid, which package single requires
 		return setAPIKey{User: pick(g, "ann", "bob"), Tier: g.tier(), Revoke: g.chance(20)}
 	})
@@ -227,7 +228,7 @@ func (g *generator) repeat() step {
 	if isReserve {
 		return reserve(c)
 	}
-	c.Life, c.Begin = 0, false
+	c.Life, c.Begin, c.Attempt = 0, false, false
 	return check(c)
 }
 
@@ -238,6 +239,7 @@ func (g *generator) reserve() step {
 	}
 	s := reserve(g.labeledCall())
 	s.Begin, s.Life = g.chance(60), pick(g, 0, 10*time.Second, time.Minute)
+	s.Attempt = g.sometimes(attempts, 70)
 	g.reserves = append(g.reserves, s)
 	return s
 }

@@ -27,6 +27,7 @@ type Model struct {
 	admitted     map[requestID]admission
 	bans         map[key]time.Time // when they end
 	reservations []*Reservation
+	attempting   bool // during Attempt
 }
 
 type (

@@ -54,6 +54,7 @@ func policyFile(c Config, consistency string, durable bool) string {
 			keys = append(keys, withoutZeros(object{"hash": hash, "user": c.APIKeys[k].User, "tier": c.APIKeys[k].Tier}))
 		}
 		file["api_keys"] = object{"keys": keys}
+		addInvalidKeyPolicy(file, c.InvalidKeys, consistency, durable)
 	}
 	if c.Prices != nil {
 		prices := object{"default": object{Tokens: 0}}

@@ -24,10 +24,14 @@ func (s reserve) run(r *runner) {
 		return
 	}
 	got, err := r.product.via(s.Via).Reserve(r.ctx, policy.ReserveRequest{
-		Request: productRequest(req), Life: life, Begin: s.Begin,
+		Request: productRequest(req), Life: life, Begin: s.Begin, Attempt: s.Attempt,
 	})
 	r.followLeases(got.Decision)
-	res, want := r.model.Reserve(req, ReserveOptions{Life: life, Begin: s.Begin})
+	reserve := r.model.Reserve
+	if s.Attempt {
+		reserve = r.model.Attempt
+	}
+	res, want := reserve(req, ReserveOptions{Life: life, Begin: s.Begin})
 	if r.compare(got.Decision, err, want); !want.Allowed {
 		return
 	}

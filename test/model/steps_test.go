@@ -44,8 +44,9 @@ type call struct {
 	ID               string
 	Exempt           bool
 
-	Life  time.Duration // of a reservation; default 10 minutes
-	Begin bool
+	Life    time.Duration // of a reservation; default 10 minutes
+	Begin   bool
+	Attempt bool
 }
 
 // Requests.

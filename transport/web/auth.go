@@ -24,6 +24,9 @@ import (
 // If a pacer or a queue delays a request, the response is sent when the request may proceed. A
 // gateway that would time out and forward the request anyway must call with ?wait=0. The request is
 // then denied, with the delay in Retry-After.
+//
+// With ?identity=1, an admission has the headers X-Drossel-User, X-Drossel-Tenant and X-Drossel-Tier.
+// They are empty unless the limiter is a node, and has verified the request's API key.
 type AuthConfig struct {
 	// Limiter decides the requests. Default: the handler's limiter.
 	Limiter Limiter
@@ -69,6 +72,14 @@ const statusHeader = "X-RateLimit-Status"
 // it.
 const refusedHeader = "X-Drossel-Refused"
 
+// setIdentity sets the headers that name the owner of the request's API key. They are sent even if they
+// are empty, so that a gateway that copies them overwrites what its client has sent.
+func setIdentity(h http.Header, owner *policy.APIKey) {
+	h.Set("X-Drossel-User", owner.User)
+	h.Set("X-Drossel-Tenant", owner.Tenant)
+	h.Set("X-Drossel-Tier", owner.Tier)
+}
+
 // isAccessError reports whether err rejects the gateway itself, as opposed to the request that it
 // asks about.
 func isAccessError(err error) bool {
@@ -76,8 +87,8 @@ func isAccessError(err error) bool {
 }
 
 // auth serves /v1/auth and /v1/auth/POLICY for any method. It does not read the body. Some gateways
-// pass on the client's query, so only deny=403 and wait=0 are honored: a client gains nothing from
-// either.
+// pass on the client's query, so only deny=403, wait=0 and identity=1 are honored: a client gains
+// nothing from any of them.
 func (s *server) auth(cfg AuthConfig) http.HandlerFunc {
 	if err := headers.Validate(cfg.Headers); err != nil {
 		panic(fmt.Errorf("web: AuthConfig.Headers: %w", err))
@@ -107,7 +118,11 @@ func (s *server) auth(cfg AuthConfig) http.HandlerFunc {
 			req.MaxWait = queues.LongestWait(&req)
 		}
 		beginWait(w, req.MaxWait)
-		d, err := cfg.Limiter.Check(r.Context(), req)
+		ctx := r.Context()
+		if query.Get("identity") == "1" {
+			ctx, responder.owner = policy.WithIdentity(ctx)
+		}
+		d, err := cfg.Limiter.Check(ctx, req)
 		endWait(w, req.MaxWait)
 		err = undecided.Err(&d, err)
 		if noWait && d.Wait() > 0 { // the limiter ignored NoWait
@@ -134,7 +149,7 @@ func (s *server) auth(cfg AuthConfig) http.HandlerFunc {
 			responder.deny(w, policy.Decision{DecidedBy: policy.Timeout})
 		case isAccessError(err):
 			w.Header().Set(refusedHeader, err.Error()) // gateways pass on headers only with a denial
-			allow(w)
+			responder.allow(w)
 		case err != nil && cfg.FailClosed:
 			s.log.ErrorContext(r.Context(), "could not decide a gateway request, failing closed; "+
 				"run drossel doctor if this persists", "err", err)
@@ -142,21 +157,27 @@ func (s *server) auth(cfg AuthConfig) http.HandlerFunc {
 		case err != nil:
 			s.log.ErrorContext(r.Context(), "could not decide a gateway request, failing open; "+
 				"run drossel doctor if this persists", "err", err)
-			allow(w)
+			responder.allow(w)
 		case !d.Allowed:
 			responder.deny(w, d)
 		case d.Wait() > 0 && !waitForTurn(w, r, d.Wait()):
 			s.fail(w, r, r.Context().Err())
 		default:
-			allow(w)
+			responder.allow(w)
 		}
 	}
 }
 
-// An authResponder writes denials in the form that the gateway asked for.
-type authResponder struct{ deny403 bool }
+// An authResponder writes responses in the form that the gateway asked for.
+type authResponder struct {
+	deny403 bool
+	owner   *policy.APIKey // of the request's API key; nil unless the gateway asked for it
+}
 
-func allow(w http.ResponseWriter) {
+func (a *authResponder) allow(w http.ResponseWriter) {
+	if a.owner != nil {
+		setIdentity(w.Header(), a.owner)
+	}
 	w.Header()["Cache-Control"] = []string{"no-store"}
 	w.WriteHeader(http.StatusOK)
 }

@@ -81,8 +81,9 @@ func (h IdentityHeaders) read(header http.Header) (*policy.APIKey, *refusal) {
 	return owner, nil
 }
 
-// authenticate identifies the customer who sent r, independently of the policies.
-func (p *Proxy) authenticate(r *http.Request) (c customer, denied *refusal) {
+// authenticate identifies the customer who sent r, independently of the policies. It may add to the
+// header of the response.
+func (p *Proxy) authenticate(r *http.Request, response http.Header) (c customer, denied *refusal) {
 	if p.cfg.ClientCertificates && (r.TLS == nil || len(r.TLS.VerifiedChains) == 0) {
 		return c, &refusal{http.StatusUnauthorized, badIdentity, "The request has no valid client certificate."}
 	}
@@ -96,11 +97,20 @@ func (p *Proxy) authenticate(r *http.Request) (c customer, denied *refusal) {
 	}
 	verdict := policy.KeyMissing
 	if c.key != "" {
-		c.owner, verdict = p.keys.find(r.Context(), policy.HashKey(c.key))
-	}
-	if verdict == policy.KeyValid && len(c.owner.Addresses) > 0 &&
-		!c.owner.IsFor(&policy.Request{Attributes: map[string]string{"ip": c.addr.String()}}) {
-		verdict = policy.KeyMisplaced
+		client := make(map[string]string, 1)
+		if c.addr.IsValid() {
+			client["ip"] = c.addr.String()
+		}
+		limit := p.cfg.Keys.GuardAPIKey(r.Context(), client, func() policy.KeyVerdict {
+			c.owner, verdict = p.keys.find(r.Context(), policy.HashKey(c.key))
+			if verdict == policy.KeyValid && !c.owner.IsFor(&policy.Request{Attributes: client}) {
+				verdict = policy.KeyMisplaced
+			}
+			return verdict
+		})
+		if !limit.Allowed {
+			return c, refuseGuess(response, limit)
+		}
 	}
 	switch verdict {
 	case policy.KeyValid:
@@ -113,6 +123,18 @@ func (p *Proxy) authenticate(r *http.Request) (c customer, denied *refusal) {
 	// The message is the same for all verdicts, so that it does not tell a thief that the key works
 	// elsewhere.
 	return c, &refusal{http.StatusUnauthorized, keyOutcome(verdict), "The request has no valid API key."}
+}
+
+// refuseGuess refuses a client that is over the limit on invalid keys, whatever its key is.
+func refuseGuess(response http.Header, d policy.Decision) *refusal {
+	denial := headers.Deny(d)
+	if denial.RetryAfter != "" {
+		response.Set("Retry-After", denial.RetryAfter)
+	}
+	if denial.Status != http.StatusTooManyRequests {
+		return &refusal{denial.Status, keyOutcome(policy.KeyUnchecked), "The API key cannot be checked now. Try again."}
+	}
+	return &refusal{denial.Status, limited, "Too many invalid API keys were sent from this address. Try again later."}
 }
 
 // authenticated keeps the limiter from verifying a customer again. The limiter would reject
@@ -133,7 +155,7 @@ func (p *Proxy) trusts(peer netip.Addr) bool {
 // returns the equivalent header.
 func keyOf(r *http.Request) (key, header string) {
 	for _, name := range keyHeaders {
-		if key := policy.BareKey(r.Header.Get(name)); key != "" {
+		if key := policy.KeyOf(r.Header.Get(name)); key != "" {
 			return key, name
 		}
 	}

@@ -181,6 +181,11 @@ type fakeKeys func(context.Context, policy.KeyHash) policy.KeyVerdict
 
 func (f fakeKeys) Policies() *policy.Set { return nil }
 
+func (f fakeKeys) GuardAPIKey(_ context.Context, _ map[string]string, verify func() policy.KeyVerdict) policy.Decision {
+	verify()
+	return policy.Decision{Allowed: true}
+}
+
 func (f fakeKeys) FindAPIKey(ctx context.Context, h policy.KeyHash) (*policy.APIKey, policy.KeyVerdict) {
 	if v := f(ctx, h); v != policy.KeyValid {
 		return nil, v

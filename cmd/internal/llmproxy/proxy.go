@@ -18,6 +18,7 @@ import (
 // Keys is the part of a node that knows the customers' API keys.
 type Keys interface {
 	FindAPIKey(ctx context.Context, hash policy.KeyHash) (*policy.APIKey, policy.KeyVerdict)
+	GuardAPIKey(ctx context.Context, attributes map[string]string, verify func() policy.KeyVerdict) policy.Decision
 	Policies() *policy.Set
 }
 
@@ -175,7 +176,7 @@ func (p *Proxy) serve(w *responseWriter, r *http.Request, t *target, path string
 		return &refusal{http.StatusServiceUnavailable, refused, "The proxy is shutting down. Try again."}
 	}
 	defer p.running.Done()
-	if ex.customer, denied = p.authenticate(r); denied != nil {
+	if ex.customer, denied = p.authenticate(r, w.Header()); denied != nil {
 		return denied
 	}
 	if t == nil {

@@ -76,6 +76,11 @@ shared:
     in: query
     description: Deny a request instead of holding it in a queue or pacer.
     schema: {type: integer, enum: [0]}
+  - &identity
+    name: identity
+    in: query
+    description: Return the owner of the request's API key in the headers of an admission.
+    schema: {type: integer, enum: [1]}
   - &method {name: X-Forwarded-Method, in: header, description: The attribute `method`., schema: {type: string}}
   - &host {name: X-Forwarded-Host, in: header, description: The attribute `host`., schema: {type: string}}
   - &uri {name: X-Forwarded-Uri, in: header, description: Its path is the attribute `route`., schema: {type: string}}
@@ -100,6 +105,9 @@ shared:
       description: The request is allowed, or could not be decided and `--auth-fail` is `open`.
       headers:
         <<: *limitHeaders
+        X-Drossel-User: {description: With `identity=1`. Empty without a verified API key., schema: {type: string}}
+        X-Drossel-Tenant: {description: With `identity=1`. Empty without a verified API key., schema: {type: string}}
+        X-Drossel-Tier: {description: With `identity=1`. Empty without a verified API key., schema: {type: string}}
         X-Drossel-Refused:
           description: Why the gateway's own access token was rejected. No limit was applied.
           schema: {type: string}
@@ -152,7 +160,7 @@ operations:
       Forward authentication for nginx, Caddy, HAProxy and Traefik. All matching policies apply. Every HTTP method is
       accepted, and the body is ignored. `--auth-attribute` reads further attributes from headers.
     daemon_only: true
-    parameters: [*deny, *wait, *method, *host, *uri, *for]
+    parameters: [*deny, *wait, *identity, *method, *host, *uri, *for]
     responses: *authResponses
   GET /v1/auth/{policy}:
     id: authByPolicy
@@ -160,7 +168,7 @@ operations:
     summary: Check a request for a gateway against one policy
     description: Like `/v1/auth`, but the named policy applies.
     daemon_only: true
-    parameters: [*policy, *deny, *wait, *method, *host, *uri, *for]
+    parameters: [*policy, *deny, *wait, *identity, *method, *host, *uri, *for]
     responses: *authResponses
 
   POST /v1/reserve:

@@ -18,7 +18,7 @@ func alternatives(part string) []string { return strings.Split(part, "|") }
 func (r *reviewer) checkAddressKeys(p *policy.Policy) {
 	for _, part := range p.Key {
 		for _, name := range alternatives(part) {
-			if isAddressName(name) && r.def.Attributes[name] == (policy.Attribute{}) {
+			if isAddressName(name) && r.def.Attributes[name] == (policy.Attribute{}) && p.Attribute(name) == (policy.Attribute{}) {
 				r.warnf(pathIn(p, "key", part), "policy %q: key: %q is compared as text, so an IPv6 client gets a bucket "+
 					"for each of its 2^64 addresses: write attributes: {%s: {ipv4: 32, ipv6: 64}} above the policies",
 					p.Name, name, name)

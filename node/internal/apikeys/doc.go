@@ -1,5 +1,6 @@
 // Package apikeys caches API key lookups, so that few checks have to hash a key or call its owner.
-// It also derives the bucket IDs of requests that are limited by API key.
+// It also derives the bucket IDs of requests that are limited by API key, and orders the requests
+// of a client whose invalid keys are limited.
 //
 // A stored key is looked up again after FreshFor. While that lookup is in flight, other checks use
 // the old answer up to an age of UsableFor. So a revocation reaches every node within a second.

@@ -81,6 +81,7 @@ type apiKeys struct {
 	cl       *cluster.Cluster
 	store    KeyStore
 	denials  *record.Denials
+	guesses  *guessLimit
 	lookups  chan struct{} // a semaphore
 	verdicts [policy.KeyExpired + 1]atomic.Uint64
 }
@@ -90,9 +91,27 @@ func (a *apiKeys) identify(ctx context.Context, set *rules.Set, req *policy.Requ
 	if keys == nil || req.Authenticated {
 		return false
 	}
-	k, v := a.verify(ctx, set, req)
-	if a.count(req, v); keys.Shadow {
+	var k *policy.APIKey
+	var v policy.KeyVerdict
+	verify := func() policy.KeyVerdict {
+		k, v = a.verify(ctx, set, req)
+		a.count(req, v)
+		return v
+	}
+	if keys.Invalid == "" || keys.Shadow || req.Refund || req.Attributes[keys.Attribute] == "" {
+		verify()
+	} else if limit := a.guesses.guard(ctx, set, req.Attributes, verify); !limit.Allowed {
+		if req.Identify(nil); set.Exempts(req) {
+			return false
+		}
+		*d = limit
+		return true
+	}
+	if keys.Shadow {
 		return false
+	}
+	if k != nil {
+		policy.ReportIdentity(ctx, k)
 	}
 	if req.Identify(k); req.Ago > 0 && k != nil && set.Policies.HasTiers() && set.Policies.APIKey(k.Hash) == nil {
 		a.noteStored(ctx, set, k.Hash, req.Ago)
@@ -154,7 +173,15 @@ func (a *apiKeys) verify(ctx context.Context, set *rules.Set, req *policy.Reques
 	id, now := set.APIKeys.ID(text), a.cl.Elapsed()
 	found, fresh := set.APIKeys.Find(id, now)
 	if !fresh {
-		found = a.lookUp(ctx, set, text, id, found.Key != nil, now)
+		found = a.lookUp(ctx, set, policy.HashKey(text), id, found.Key != nil, now)
+	}
+	if found.Verdict == policy.KeyUnknown {
+		if former, ok := policy.FormerHash(text); ok {
+			id = a.storeID(former)
+			if found, fresh = set.APIKeys.Find(id, now); !fresh {
+				found = a.lookUp(ctx, set, former, id, found.Key != nil, now)
+			}
+		}
 	}
 	if found.Key != nil && !found.Key.IsFor(req) {
 		return nil, policy.KeyMisplaced
@@ -174,9 +201,8 @@ func (a *apiKeys) unlessExpired(k *policy.APIKey, v policy.KeyVerdict) (*policy.
 // lookUp finds an API key in the policies or the store, and caches the answer under id. wasValid means
 // that the key was valid a moment ago, which exempts it from maxLookups.
 func (a *apiKeys) lookUp(
-	ctx context.Context, set *rules.Set, text string, id bucket.ID, wasValid bool, now time.Duration,
+	ctx context.Context, set *rules.Set, hash policy.KeyHash, id bucket.ID, wasValid bool, now time.Duration,
 ) (found apikeys.Answer) {
-	hash := policy.HashKey(text)
 	if found.Key = set.Policies.APIKey(hash); found.Key != nil {
 		found.Listed = true
 		set.APIKeys.Learn(id, found, now)

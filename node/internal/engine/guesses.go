@@ -1,0 +1,93 @@
+package engine
+
+import (
+	"context"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/apikeys"
+	"github.com/drossel-dev/drossel/node/internal/rules"
+)
+
+// A guessLimit counts invalid API keys under the policy of api_keys.invalid. A client that is over that
+// limit is denied before its key is verified, so neither the answer nor its timing depends on the key.
+type guessLimit struct {
+	e     *Engine
+	order apikeys.Order
+}
+
+// GuardAPIKey implements node.Node.GuardAPIKey.
+func (e *Engine) GuardAPIKey(
+	ctx context.Context, attributes map[string]string, verify func() policy.KeyVerdict,
+) (d policy.Decision) {
+	set := e.Rules.Load()
+	if keys := set.Policies.APIKeys(); keys == nil || keys.Invalid == "" || e.cl.Accepts(ctx) != nil {
+		verify()
+		return policy.Decision{Allowed: true}
+	}
+	return e.apiKeys.guesses.guard(ctx, set, attributes, verify)
+}
+
+// guard calls verify unless the client is over the limit, and counts an invalid key. If the decision is
+// a denial, the verdict must not be revealed.
+func (g *guessLimit) guard(
+	ctx context.Context, set *rules.Set, attributes map[string]string, verify func() policy.KeyVerdict,
+) policy.Decision {
+	r, _ := set.Rule(set.Policies.APIKeys().Invalid) // the set has validated the name
+	req := r.Policy.GuessOf(attributes)
+	client, err := apikeys.BucketID(g.e.cl, r.Policy, &req)
+	if err != nil {
+		return g.withoutAddress(ctx, r, &req, verify)
+	}
+	place := g.order.Enter(client)
+	d, charged := g.admit(ctx, r, req)
+	failed := false
+	if d.Allowed {
+		v := verify()
+		if failed = v != policy.KeyValid && v != policy.KeyUnchecked; failed && !charged {
+			d = g.ask(context.WithoutCancel(ctx), r, req) // a client that disconnects has guessed too
+		}
+	}
+	if place.Leave(failed) && d.Allowed && !failed && !charged {
+		d, charged = g.admit(ctx, r, req)
+	}
+	if charged && !failed {
+		req.Refund = true
+		g.ask(ctx, r, req)
+	}
+	return d
+}
+
+// admit looks whether the client has a failure left. If not, it tries to count one, so that the denial is
+// that of any request, and starts a ban. charged is set if that succeeds after all.
+func (g *guessLimit) admit(ctx context.Context, r *rules.Rule, req policy.Request) (d policy.Decision, charged bool) {
+	look := req
+	look.CheckOnly = true
+	if d = g.ask(ctx, r, look); d.Allowed || d.Degraded {
+		return d, false
+	}
+	d = g.ask(ctx, r, req)
+	return d, d.Allowed
+}
+
+func (g *guessLimit) ask(ctx context.Context, r *rules.Rule, req policy.Request) (d policy.Decision) {
+	if g.e.checkMatching(ctx, r.Set, r, nil, &req, &d) != nil {
+		return policy.Decision{Degraded: true, DecidedBy: policy.Timeout, RetryAfter: time.Second, Node: g.e.cl.Name}
+	}
+	return d
+}
+
+// withoutAddress decides a request whose guesses cannot be counted. It is denied unless the policy skips
+// it or is in shadow mode, because omitting the address must not lift the limit.
+func (g *guessLimit) withoutAddress(
+	ctx context.Context, r *rules.Rule, req *policy.Request, verify func() policy.KeyVerdict,
+) (d policy.Decision) {
+	if g.e.checkMatching(ctx, r.Set, r, nil, req, &d) != nil {
+		d = policy.Decision{Never: true, DecidedBy: policy.MissingKey, Policy: req.Policy, Node: g.e.cl.Name}
+		g.e.counters.missingKey.Add(1)
+		g.e.Denials.Denied(nil, 0, req, &d)
+	} else if d.Allowed {
+		verify()
+	}
+	return d
+}
