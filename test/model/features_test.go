@@ -84,12 +84,15 @@ var allFeatures = []feature{
 	expiry,
 	buckets, slidingWindows, largeLimits, severalLimits, severalKeys, noTokenLimit, chargeAfter, weights, billing,
 	passingTime, looks, batches, leases, thresholds, refunds, requestIDs, reusedIDs, refundIDs, idFlood,
-	reservations, extensions, abandoning, slots, attempts,
+	reservations, extensions, abandoning, slots,
 	resize, reshape, addLimits, removeLimits, reorderLimits, renameLimits, renamePolicies, rollbacks, revisions,
 	tiers, tierWindows, tierLists, billingDays, fileOverrides, storedOverrides, storedTiers, storedFields, apiKeys,
-	invalidKeys, bearerSpellings, backToBack, runningClock, joins, leaves, restarts, exports,
+	bearerSpellings, backToBack, runningClock, joins, leaves, restarts, exports,
 	bans, resets,
 }
+
+// forcedOnly are never drawn at random. They have subtests of their own.
+var forcedOnly = []feature{attempts, invalidKeys}
 
 // requires lists the features that come with a feature.
 var requires = map[feature][]feature{
