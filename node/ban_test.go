@@ -118,7 +118,7 @@ func TestBanDeniesOnAllPaths(t *testing.T) {
 		wantAdmitted(t, check(t, nodes[0], policy.Request{Policy: "login", Key: "bob"}))
 		time.Sleep(10*time.Minute - 1)
 		wantBan(t, check(t, nodes[1], req), 1)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		wantAdmitted(t, check(t, nodes[2], req))
 	})
 }
@@ -211,7 +211,7 @@ func TestShadowBan(t *testing.T) {
 				t.Errorf("%+v, %+v, %v", d, res, err)
 			}
 		}
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		wantAdmitted(t, check(t, nodes[0], policy.Request{Policy: "trial", Key: "ann", Cost: 2})) // nothing was consumed
 		if s := sumStats(nodes, "trial"); s.Denied != 0 || s.ShadowAllowed != 3 || s.ShadowDenied != 7 ||
 			s.Bans != (BanStats{Started: 1, Denied: 6}) {

@@ -100,15 +100,15 @@ func (r *runner) reservation(label int) *reserved {
 	return res
 }
 
-// beginIfWindowChanged begins the reservations that would expire within a time after a limit has got
-// another window. What that window gets back depends on the moment at which the product notices the
+// beginIfWindowChanged begins the reservations whose limit has got another window, before some time
+// passes. What that window gets back depends on the moment at which the product notices the
 // expiry, so it is only compared if the time ends exactly there.
-func (r *runner) beginIfWindowChanged(within time.Duration) {
+func (r *runner) beginIfWindowChanged(passing time.Duration) {
 	m := r.model
 	hasChanged := func(h *holding) bool { return h.total > 0 && len(m.laterWindows(h.id, h.windows)) > 0 }
 	for _, label := range sortedKeys(r.reservations) {
 		res := r.reservations[label]
-		if !res.begun && res.ends.Before(m.now.Add(within)) && slices.ContainsFunc(res.held, hasChanged) {
+		if !res.begun && !res.ends.Equal(m.now.Add(passing)) && slices.ContainsFunc(res.held, hasChanged) {
 			begin{Of: label}.run(r)
 		}
 	}

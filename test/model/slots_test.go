@@ -46,3 +46,11 @@ func TestRepeatKeepsOtherSlots(t *testing.T) {
 			again, renewals, removeLimit{Name: "slots"}, renewals, again, renewals, reserve{Label: 2, User: "ann"}))
 	}
 }
+
+// TestBeginKeepsOtherSlots renews a reservation after one of its two policies was renamed.
+func TestBeginKeepsOtherSlots(t *testing.T) {
+	slots := Limit{Name: "slots", InFlight: 3}
+	replay(t, on(onSingle, withOrg(userPolicy(slots), slots),
+		reserve{Label: 1, User: "ann", Life: time.Minute}, renamePolicy{To: "other"}, pass{40 * time.Second},
+		begin{Of: 1}, pass{40 * time.Second}, reserve{Label: 2, User: "bob"}))
+}

@@ -94,6 +94,9 @@ func (m *Manager) extend(
 	}
 	var slots Slots
 	for i := range changes {
+		if c := &changes[i]; c.InFlight && (c.local || c.plan == nil) {
+			m.Outbox.prolong(&c.Update, asked+id.Life)
+		}
 		m.onExtended(&changes[i], &res.Decision, &slots)
 	}
 	// From now on this node renews the slots too, because the reserving node may be gone.

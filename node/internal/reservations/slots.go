@@ -150,6 +150,16 @@ func (o *Outbox) renewOne(s *slot, l *loss, now, asked, life time.Duration) {
 	}
 }
 
+// prolong keeps renewing a slot whose limit no longer applies, if this node renews it. Otherwise the
+// end of its first life would count as a loss, and end the request with all its other slots.
+func (o *Outbox) prolong(u *Update, until time.Duration) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if e := o.entries[keyOf(u)]; e != nil && e.renewal != nil {
+		e.expires = max(e.expires, until)
+	}
+}
+
 // expired reports whether an entry's time is over, or its slot may be lost.
 func (o *Outbox) expired(e *entry, now time.Duration) bool {
 	switch r := e.renewal; {
