@@ -301,7 +301,8 @@ func (g *groupState) reserve(now bucket.Instant, a *Ask, b *reservation, r *Repl
 	case req.State == booking.Settled:
 		g.finish(now, b, req.Number, req.Valid)
 		return true
-	case b == nil && maxCost == 0: // an empty reservation needs no record
+	case b == nil && maxCost == 0 && (req.State != booking.Begun || req.Alias != 0):
+		// An empty reservation needs no record, unless a repetition must see that Begin was called.
 		return false
 	case b == nil:
 		b = &reservation{

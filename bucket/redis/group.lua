@@ -1428,7 +1428,8 @@ local function reservations()
 		local b = reservation
 		if booking.state == DONE then return finish(b, booking.number, booking.valid, booking.is_check) end
 		if not b then
-			if not spends then -- an empty reservation needs no record
+			-- An empty reservation needs no record, unless a repetition must see that Begin was called.
+			if not spends and (booking.state == HELD or booking.alias) then
 				booked = false
 				return
 			end

@@ -88,11 +88,8 @@ var allFeatures = []feature{
 	resize, reshape, addLimits, removeLimits, reorderLimits, renameLimits, renamePolicies, rollbacks, revisions,
 	tiers, tierWindows, tierLists, billingDays, fileOverrides, storedOverrides, storedTiers, storedFields, apiKeys,
 	bearerSpellings, backToBack, runningClock, joins, leaves, restarts, exports,
-	bans, resets,
+	bans, resets, attempts, invalidKeys,
 }
-
-// forcedOnly are never drawn at random. They have subtests of their own.
-var forcedOnly = []feature{attempts, invalidKeys}
 
 // requires lists the features that come with a feature.
 var requires = map[feature][]feature{

@@ -22,8 +22,8 @@ var (
 func TestRandomSequences(t *testing.T) {
 	var forced []feature
 	for name := range strings.FieldsFuncSeq(*force, func(r rune) bool { return r == ',' }) {
-		if known := slices.Concat(allFeatures, forcedOnly); !slices.Contains(known, feature(name)) {
-			t.Fatalf("unknown feature %q: use one of %v", name, known)
+		if !slices.Contains(allFeatures, feature(name)) {
+			t.Fatalf("unknown feature %q: use one of %v", name, allFeatures)
 		}
 		forced = append(forced, feature(name))
 	}
@@ -37,7 +37,7 @@ func TestRandomSequences(t *testing.T) {
 		{"node", onNode, nil, 250},
 		{"cluster", onCluster, nil, 60},
 		{"leases", onCluster, []feature{leases, buckets}, 12},
-		{"failures", onSingle, forcedOnly, 60},
+		{"failures", onSingle, []feature{attempts, invalidKeys}, 60},
 		{"memory", onMemory, nil, 120},
 		{"redis", onRedis, nil, 60},
 	} {

@@ -94,3 +94,12 @@ func TestRepetitionIsBilledUnderRenamedPolicy(t *testing.T) {
 		replay(t, on(onNode, config, again, renamePolicy{Policy: 1, To: "other"}, again))
 	}
 }
+
+// TestRepeatAfterLateBegin begins an expired reservation whose only limit has been renamed.
+func TestRepeatAfterLateBegin(t *testing.T) {
+	again := reserve{Label: 1, User: "ann", Tokens: 3, ID: "id", Life: 10 * time.Second}
+	for _, target := range everyStore {
+		replay(t, on(target, userPolicy(requestQuota("a", 100)),
+			again, pass{15 * time.Second}, renameLimit{Name: "a", To: "b"}, begin{Of: 1}, again))
+	}
+}

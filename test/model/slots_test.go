@@ -54,3 +54,14 @@ func TestBeginKeepsOtherSlots(t *testing.T) {
 		reserve{Label: 1, User: "ann", Life: time.Minute}, renamePolicy{To: "other"}, pass{40 * time.Second},
 		begin{Of: 1}, pass{40 * time.Second}, reserve{Label: 2, User: "bob"}))
 }
+
+// TestRepeatTakesNoSlotOfLaterOverride repeats a reservation whose tier had no concurrency limit.
+func TestRepeatTakesNoSlotOfLaterOverride(t *testing.T) {
+	config := withProTier(userPolicy(tokenQuota("a", 100), Limit{Name: "slots", InFlight: 3}), "200/month")
+	config.Policies[0].Tiers["free"] = Layer{Limits: []Limit{tokenQuota("a", 50)}, Replace: true}
+	again := reserve{Label: 1, User: "ann", Tier: "free", Tokens: 1, ID: "id"}
+	for _, target := range []target{onNode, onCluster} {
+		replay(t, on(target, config, again, override{User: "ann", Layer: Layer{Tier: "pro"}}, again,
+			reserve{Label: 2, User: "ann", Tier: "free"}))
+	}
+}

@@ -74,6 +74,7 @@ func (e *Engine) bookAll(ctx context.Context, ls legs, op booking.Request, numbe
 			ls[i].until = until
 		}
 		e.bookConcurrently(ctx, ls, func(l *leg) bool { return !l.Plan.IsStrict() && !l.awaitsOverride() })
+		e.leaveOutAddedSlots(ctx, ls, number)
 		e.bookSlots(ctx, ls, until)
 		if admit, _ := ls.verdict(); admit {
 			e.bookConcurrently(ctx, ls, func(l *leg) bool { return l.Plan.IsStrict() })

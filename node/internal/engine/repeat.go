@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -48,10 +49,7 @@ func (e *Engine) matchOriginal(
 			added = append(added, revision{absent, counted})
 		}
 	}
-	isBooked := func(l leg) bool {
-		return !l.Plan.Protects && (e.Reservations.Knows(ctx, l.Key, number, 0) ||
-			l.part >= rules.InFlight && e.Reservations.Knows(ctx, l.Key, booking.Expired(number), 0))
-	}
+	isBooked := func(l leg) bool { return e.isBooked(ctx, &l, number) }
 	missing = slices.DeleteFunc(missing, func(l leg) bool { return !isBooked(l) })
 	for i := range missing {
 		if _, err := e.Rules.Load().Rule(missing[i].Plan.Name); err != nil {
@@ -74,6 +72,26 @@ func (e *Engine) matchOriginal(
 		}
 	}
 	return missing, original
+}
+
+// leaveOutAddedSlots leaves out the slots that a repeated reservation would get only through an
+// override which was stored after the original. The other legs have shown whether it is a repetition.
+func (e *Engine) leaveOutAddedSlots(ctx context.Context, ls legs, number uint64) {
+	if !ls.any(func(l *leg) bool { return l.bookedAmounts != "" }) {
+		return
+	}
+	for i := range ls {
+		l := &ls[i]
+		if !l.unlimited && l.awaitsOverride() && cmp.Or(l.base, l.Plan).LacksAll() && !e.isBooked(ctx, l, number) {
+			e.leaveOut(l)
+		}
+	}
+}
+
+// isBooked reports whether the key of a leg has a reservation, or had its slot until that expired.
+func (e *Engine) isBooked(ctx context.Context, l *leg, number uint64) bool {
+	return !l.Plan.Protects && (e.Reservations.Knows(ctx, l.Key, number, 0) ||
+		l.part >= rules.InFlight && e.Reservations.Knows(ctx, l.Key, booking.Expired(number), 0))
 }
 
 // leaveOut makes a leg admit without being booked.
