@@ -39,7 +39,7 @@ func (s reserve) run(r *runner) {
 	if tokens, ok := got.Costs[Tokens]; ok && tokens != res.request.Tokens && (!want.Repeated || tokens > res.request.Tokens && holdsAll(res, want)) {
 		r.fail(fmt.Errorf("%d tokens are reserved, want %d", tokens, res.request.Tokens))
 	}
-	if old := r.reservations[s.Label]; want.Repeated && old != nil {
+	if old := r.reservations[s.Label]; want.Repeated && old != nil && old.Reservation == res {
 		old.id = got.ID
 	}
 	if !want.Repeated {
