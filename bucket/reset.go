@@ -13,6 +13,11 @@ import (
 // AllLimits is the tag with which Inactive.Reset clears every limit.
 const AllLimits = 0
 
+// minBucketMarkLife is the shortest life of the mark of a token bucket or pacer. These may refund a
+// charge that would have drained by now, if later usage has kept them from filling up. It exceeds the
+// time in which a reservation can be settled without being renewed.
+const minBucketMarkLife = 1 << 13 * time.Second
+
 // maxMarkLife bounds the life of a mark. It is longer than any window.
 const maxMarkLife = 1 << 25 * time.Second
 
@@ -58,6 +63,9 @@ func (in *Inactive) Reset(active *Group, tag uint64, now Instant, outstanding fu
 // power of two seconds, so that few different limits are needed.
 func markOf(l *Limit, lasts time.Duration) Limit {
 	life := time.Second
+	if l.refills() {
+		life = minBucketMarkLife
+	}
 	for (life < lasts || l.refills() && l.Count == 0) && life < maxMarkLife {
 		life *= 2
 	}

@@ -1553,6 +1553,7 @@ if action == "reset" then
 		if selected ~= "0" and tag ~= selected then return false end
 		if l.kind.used(s, l) > 0 then
 			local lasts, life = max(l.kind.time_to_full(s, l), marks[tag] and marks[tag].ends - now or 0), SECOND
+			if l.kind.refills then life = 8192 * SECOND end -- bucket.minBucketMarkLife
 			while life < lasts and life < 2 ^ 25 * SECOND do life = life * 2 end
 			marks[tag], cleared = {at = now, ends = now + life}, true
 		end

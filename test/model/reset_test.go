@@ -71,3 +71,12 @@ func TestResetCreatesNoQuota(t *testing.T) {
 		})
 	}
 }
+
+// TestResetOutlastsDrainedUsage refunds charges that would have drained long before.
+func TestResetOutlastsDrainedUsage(t *testing.T) {
+	for _, target := range everyStore {
+		replay(t, on(target, userPolicy(tokenRate("a", "5000/h")),
+			reserve{Label: 1, User: "ann", Tokens: 3, Life: 10 * time.Second}, reset{User: "ann"},
+			reserve{Label: 2, User: "ann", Tokens: 150}, pass{15 * time.Second}))
+	}
+}
