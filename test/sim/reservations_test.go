@@ -73,7 +73,10 @@ func (s *reserver) play(r *rand.Rand, i int) {
 		}
 		return
 	}
-	total := max(res.Costs["tokens"], before.Costs["tokens"])
+	total := res.Costs["tokens"]
+	if before.Allowed { // the estimates may differ, and whichever reaches the owner second takes nothing more
+		total = min(total, before.Costs["tokens"])
+	}
 	took := s.took(i, asked, total)
 	if res.DecidedBy == policy.Lease {
 		s.mu.Lock()
