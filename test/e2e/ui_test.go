@@ -72,7 +72,8 @@ func TestDashboard(t *testing.T) {
 	if address := b.eval("location.href + document.title"); strings.Contains(address, "wrenwood") || !strings.Contains(address, "#/why/") {
 		t.Errorf("address and title are %s", address)
 	}
-	run(t, append(strings.Fields(b.eval("document.querySelector('pre').textContent"))[1:], "--addr", nodes[2].http)...).wants(t, 0)
+	raise := b.eval("[...document.querySelectorAll('pre')].map(e => e.textContent).find(s => !s.includes(' reset '))")
+	run(t, append(strings.Fields(raise)[1:], "--addr", nodes[2].http)...).wants(t, 0)
 	run(t, "usage", "tenant", "wrenwood", "--addr", nodes[1].http).wants(t, 0, "240", "day")
 
 	b.click("Hide keys")
