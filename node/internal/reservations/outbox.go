@@ -82,6 +82,7 @@ type entry struct {
 	version uint64        // changes with the content or the receiver, which invalidates earlier answers
 	owner   int           // the node that acknowledged it
 	pending bool          // not acknowledged yet
+	added   time.Duration // when its latest update was made
 	sent    time.Duration // when it was last sent; 0 is never
 	expires time.Duration
 	renewal *renewal // non-nil while it holds a slot
@@ -178,8 +179,9 @@ func (o *Outbox) replayLocal(now time.Duration) {
 		if now-l.at > keepFor || o.cfg.owner(l.Partition) == l.owner {
 			continue
 		}
-		l.at = -keepFor // replay it only once
 		u := l.Update
+		u.age(now - l.at)
+		l.at = -keepFor // replay it only once
 		u.Granted = true
 		o.add(&u, true, now)
 	}
@@ -208,7 +210,7 @@ func (o *Outbox) add(u *Update, pending bool, now time.Duration) *entry {
 		o.stopRenewing(e)
 	}
 	o.version++
-	e.version, e.owner = o.version, o.cfg.owner(e.Partition)
+	e.version, e.owner, e.added = o.version, o.cfg.owner(e.Partition), now
 	switch {
 	case e.renewal != nil: // each renewal sends it
 	case e.Store != nil: // Redis may be down for long
@@ -307,6 +309,7 @@ func (e *entry) timeout() time.Duration {
 func (o *Outbox) sending(e *entry, now time.Duration) *entry {
 	e.sent = max(now, 1)
 	sent := *e
+	sent.age(now - e.added)
 	if sent.handsOver = e.renewal != nil && o.leaving.Load(); sent.handsOver {
 		sent.Life = max(sent.Life, e.expires-now+handoverSlack)
 	}

@@ -46,6 +46,14 @@ func (u *Update) changesUsage() bool {
 	return !u.InFlight && (u.Verb != booking.Ask || u.State != booking.Held)
 }
 
+// age shortens the life of an update that is sent late, so that a retry or a replay does not postpone
+// the expiry of a reservation that has not begun.
+func (u *Update) age(by time.Duration) {
+	if u.Verb == booking.Ask && u.State == booking.Held && !u.InFlight && u.Store == nil && u.Life > 0 {
+		u.Life = max(u.Life-by, time.Millisecond)
+	}
+}
+
 // costs returns the cost of each limit, in a new slice.
 func (u *Update) costs() []int64 { return rules.CostList(len(u.Group.Limits()), u.Cost, u.Each) }
 
