@@ -78,6 +78,11 @@ func (m *Model) Reserve(stated Request, o ReserveOptions) (*Reservation, Answer)
 func (m *Model) usesBillingDay(r Request) bool {
 	p := m.config.find(r.Policy)
 	limits := p.limitsFor(p.keyOf(r).value, r.Tier, m.stored[p.keyOf(r)])
+	for _, l := range p.Limits { // also those that the key lacks
+		if index(limits, l.Name) < 0 {
+			limits = append(slices.Clip(limits), l)
+		}
+	}
 	return slices.ContainsFunc(limits, func(l Limit) bool { return l.Starts == ByRequest })
 }
 
