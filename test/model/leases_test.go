@@ -26,6 +26,7 @@ func (r *runner) followLeases(got policy.Decision) {
 	r.model.Overrule = func(want Answer) bool {
 		switch changing := r.limitsAreChanging(want.Limits); {
 		case changing && (!got.Allowed || got.DecidedBy == policy.Lease):
+		case got.DecidedBy == policy.DenyLease && r.model.now.Sub(r.returned) <= leaseDelay:
 		case got.Allowed && !want.Allowed:
 			r.fail(fmt.Errorf("admitted above the limit: got %s, want %+v", describe(got), want))
 		case !got.Allowed && want.Allowed && !slices.ContainsFunc(want.Limits, isLow):

@@ -27,6 +27,7 @@ type runner struct {
 	ids          map[string]issuedID
 	lastLimits   map[limitID]limitSince
 	edited       time.Time // when the policies last changed
+	returned     time.Time // when tokens were last refunded
 	denied       bool      // in the current step
 	commits      []commit
 	flooded      bool
@@ -127,6 +128,10 @@ func (r *runner) fail(err error) {
 
 func (r *runner) step(s step) {
 	r.denied = false
+	switch s.(type) {
+	case settle, cancel, refund:
+		r.returned = r.model.now
+	}
 	defer r.awaitNotifications(s)
 	switch s.run(r); {
 	case r.seq.BackToBack:
