@@ -103,3 +103,11 @@ func TestRepeatAfterLateBegin(t *testing.T) {
 			again, pass{15 * time.Second}, renameLimit{Name: "a", To: "b"}, begin{Of: 1}, again))
 	}
 }
+
+// TestRepeatWithAnotherKey repeats a check of one key after a second policy has got its first limit.
+func TestRepeatWithAnotherKey(t *testing.T) {
+	for _, target := range []target{onSingle, onCluster} {
+		replay(t, on(target, withOrg(userPolicy(Limit{Name: "slots", InFlight: 1}), tokenQuota("a", 100)),
+			checkWithID, addLimit{Limit: tokenQuota("b", 50)}, checkWithID))
+	}
+}

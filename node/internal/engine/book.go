@@ -40,6 +40,11 @@ func (e *Engine) bookLegs(
 			e.spellings.respell(ls, op.Alias == e.cl.RequestNumber(ls[0].req.ID))
 			out, err = e.bookEstimated(ctx, ls, op, *number, est)
 		}
+		if err == nil && !out.admitted && op.IsCheck() && op.State == booking.Begun && e.keepOriginalKey(ctx, ls, *number) {
+			once := op
+			once.State = booking.Settled
+			out, err = e.bookEstimated(ctx, ls, once, *number, est)
+		}
 		if err == nil && !out.admitted && ls.forgetID() {
 			return e.holdAndCommit(ctx, ls)
 		}

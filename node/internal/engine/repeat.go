@@ -88,6 +88,25 @@ func (e *Engine) leaveOutAddedSlots(ctx context.Context, ls legs, number uint64)
 	}
 }
 
+// keepOriginalKey reports whether a check of several keys repeats one that was admitted when it had only
+// one of them, whose owner has settled it. If so, it leaves out the other keys.
+func (e *Engine) keepOriginalKey(ctx context.Context, ls legs, number uint64) bool {
+	for i := range ls {
+		l := &ls[i]
+		// With a turn in a queue, settled may only mean that this turn was dropped.
+		if !l.settled || l.shadow || l.isCharge() || l.turn != 0 || !e.isBooked(ctx, l, number) {
+			continue
+		}
+		for j := range ls {
+			if j != i {
+				e.leaveOut(&ls[j])
+			}
+		}
+		return true
+	}
+	return false
+}
+
 // isBooked reports whether the key of a leg has a reservation, or had its slot until that expired.
 func (e *Engine) isBooked(ctx context.Context, l *leg, number uint64) bool {
 	return !l.Plan.Protects && (e.Reservations.Knows(ctx, l.Key, number, 0) ||
