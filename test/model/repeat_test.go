@@ -111,3 +111,10 @@ func TestRepeatWithAnotherKey(t *testing.T) {
 			checkWithID, addLimit{Limit: tokenQuota("b", 50)}, checkWithID))
 	}
 }
+
+// TestRepeatAfterExpiryOfRemovedSlot reserves anew, although an earlier revision lacked the policy.
+func TestRepeatAfterExpiryOfRemovedSlot(t *testing.T) {
+	again := reserve{Label: 1, User: "ann", Tokens: 5, ID: "id", Life: 10 * time.Second}
+	replay(t, on(onSingle, userPolicy(requestQuota("a", 100), Limit{Name: "slots", InFlight: 2}),
+		renamePolicy{To: "other"}, again, pass{15 * time.Second}, removeLimit{Name: "slots"}, again))
+}

@@ -44,7 +44,7 @@ func (e *Engine) matchOriginal(
 				absent = append(absent, l)
 			}
 		}
-		if absent != nil {
+		if absent != nil && len(former) > 0 { // a revision without keys cannot have booked the original
 			counted := slices.DeleteFunc(former, func(l leg) bool { return l.part >= rules.InFlight })
 			added = append(added, revision{absent, counted})
 		}
