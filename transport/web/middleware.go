@@ -2,14 +2,16 @@ package web
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
-	"time"
+	"slices"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/headers"
 	"github.com/drossel-dev/drossel/transport/internal/attributekey"
+	"github.com/drossel-dev/drossel/transport/internal/nested"
 )
 
 // httpBody is the field "http" of a check or reservation. A middleware in another language uses it
@@ -18,6 +20,7 @@ import (
 type httpBody struct {
 	styles                 []headers.Style // nil selects the default
 	method, host, path, ip *string
+	outer                  nested.Summary
 }
 
 var httpFields = fields[httpBody]{
@@ -26,6 +29,7 @@ var httpFields = fields[httpBody]{
 	"host":   func(p parser, at string, h *httpBody) (err error) { h.host, err = p.text(at); return },
 	"path":   func(p parser, at string, h *httpBody) (err error) { h.path, err = p.text(at); return },
 	"ip":     func(p parser, at string, h *httpBody) (err error) { h.ip, err = p.text(at); return },
+	"outer":  func(p parser, at string, h *httpBody) (err error) { h.outer, err = readOuter(p, at); return },
 }
 
 // singleCheckFields are the fields of a check that is not part of a batch.
@@ -57,6 +61,17 @@ func readStyles(p parser, at string) ([]headers.Style, error) {
 	return styles, nil
 }
 
+// readOuter reads the admission of an enclosing middleware. It returns the zero Summary for null.
+func readOuter(p parser, at string) (outer nested.Summary, err error) {
+	text, err := p.text(at)
+	if text != nil {
+		if outer, err = nested.ParseSummary(*text); err != nil {
+			err = fmt.Errorf("%s: %w", at, err)
+		}
+	}
+	return outer, err
+}
+
 // A checkFunc decides a request, as a check or as a reservation.
 type checkFunc func(context.Context, policy.Request) (policy.Decision, error)
 
@@ -82,13 +97,11 @@ func (s *server) decideHTTP(ctx context.Context, h *httpBody, req policy.Request
 	}
 	hadAttributes := req.Attributes != nil
 	req.Attributes = h.withAttributes(req.Attributes)
+	if _, ok := req.Attributes["ip"]; !ok && ip != "" && (req.Policy == "" || hadAttributes) {
+		req.Attributes["ip"] = ip
+	}
 	switch {
-	case req.Policy == "":
-		if _, ok := req.Attributes["ip"]; !ok && ip != "" {
-			req.Attributes["ip"] = ip
-		}
-		d, err = check(ctx, req)
-	case req.Parts != nil || h.ip == nil:
+	case req.Policy == "" || req.Parts != nil || h.ip == nil:
 		d, err = check(ctx, req)
 	case hadAttributes:
 		noteKey := checkFunc(func(ctx context.Context, req policy.Request) (policy.Decision, error) {
@@ -106,10 +119,14 @@ func (s *server) decideHTTP(ctx context.Context, h *httpBody, req policy.Request
 		req.Key, key = address, address
 		d, err = check(ctx, req)
 	}
+	if missing, ok := errors.AsType[*policy.MissingKeyError](err); ok && h.ip != nil && ip == "" &&
+		slices.Contains(missing.Attributes, "ip") {
+		err = noAddressError{*h.ip} // the client is not at fault
+	}
 	if err != nil {
 		return d, nil, err
 	}
-	return d, newHTTPJSON(h.styles, d, key), nil
+	return d, h.response(d, key), nil
 }
 
 // withAttributes adds method, host and route to attributes, unless they are set. It never returns nil.
@@ -140,18 +157,22 @@ func (noAddressError) Unwrap() []error { return []error{policy.ErrInvalid, polic
 
 // httpJSON is what a middleware sends to its client. An allowed request has no status and body.
 type httpJSON struct {
-	Status  int               `json:"status,omitempty"`
-	Headers map[string]string `json:"headers"`
-	Body    string            `json:"body,omitempty"`
-	Key     string            `json:"key,omitempty"` // if it was derived from the address
+	Status    int               `json:"status,omitempty"`
+	Headers   map[string]string `json:"headers"`
+	Body      string            `json:"body,omitempty"`
+	Key       string            `json:"key,omitempty"`       // if it was derived from the address
+	Admission string            `json:"admission,omitempty"` // for http.outer of an inner middleware
 }
 
-func newHTTPJSON(styles []headers.Style, d policy.Decision, key string) *httpJSON {
+// response returns what the middleware sends after the decision d.
+func (h *httpBody) response(d policy.Decision, key string) *httpJSON {
+	styles := h.styles
 	if styles == nil {
 		styles = headers.Default()
 	}
-	out := &httpJSON{Headers: make(map[string]string), Key: key}
-	for _, f := range headers.Fields(styles, time.Now(), d) {
+	fields, admission := h.outer.Report(styles, d)
+	out := &httpJSON{Headers: make(map[string]string), Key: key, Admission: admission}
+	for _, f := range fields {
 		out.Headers[f.Name] = f.Value
 	}
 	if !d.Allowed {

@@ -3,8 +3,10 @@ package web
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -52,6 +54,56 @@ func TestHTTPResponseIsThatOfTheMiddleware(t *testing.T) {
 	}
 }
 
+// TestNestedHTTPResponses compares three nested Go middlewares with three checks that pass on their admission.
+func TestNestedHTTPResponses(t *testing.T) {
+	type layer struct {
+		styles   []string
+		decision policy.Decision
+	}
+	var layers []layer
+	for _, styles := range [][]string{{"draft-11", "x-ratelimit"}, {"draft-06", "openai"}, {"none"}} {
+		for _, d := range []policy.Decision{
+			{Allowed: true, Policy: "a", Limit: 10, Remaining: 4, Window: time.Hour, ResetAfter: 36 * time.Minute, Refills: true},
+			{Allowed: true, LimitName: "b", Unit: "tokens", Limit: 9, Remaining: 1, DecidedBy: policy.Owner},
+			{Allowed: true, Limit: 1, ShadowDenied: true, DecidedBy: policy.Shadow},
+			{LimitName: "c", Limit: 5, RetryAfter: time.Minute},
+		} {
+			layers = append(layers, layer{styles, d})
+		}
+	}
+	for i, n := 0, len(layers); i < n*n*n; i++ {
+		nest := []layer{layers[i%n], layers[i/n%n], layers[i/n/n]}
+		var app http.Handler = http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+		for _, l := range slices.Backward(nest) {
+			styles, _ := headers.ParseStyles(l.styles)
+			app = middleware.New(deciding(l.decision, nil), middleware.Options{Headers: styles})(app)
+		}
+		want := httptest.NewRecorder()
+		app.ServeHTTP(want, httptest.NewRequest("GET", "/", nil))
+
+		out := new(httpJSON)
+		for j := 0; j < len(nest) && out.Status == 0; j++ {
+			in := map[string]any{"styles": nest[j].styles}
+			if out.Admission != "" {
+				in["outer"] = out.Admission
+			}
+			body, _ := json.Marshal(in)
+			h, err := decode(body, httpFields)
+			if err != nil {
+				t.Fatal(err)
+			}
+			out = h.response(nest[j].decision, "")
+		}
+		got := http.Header{}
+		for name, value := range out.Headers {
+			got.Add(name, value)
+		}
+		if !maps.EqualFunc(got, want.Header(), slices.Equal) {
+			t.Fatalf("%+v\n got %v\nwant %v", nest, got, want.Header())
+		}
+	}
+}
+
 func TestHTTPRequestIsNormalized(t *testing.T) {
 	type attributes = map[string]string
 	for body, want := range map[string]policy.Request{
@@ -65,7 +117,7 @@ func TestHTTPRequestIsNormalized(t *testing.T) {
 		`{"policy": "p", "key": "ann", "http": {"ip": "1.2.3.4"}}`: {Policy: "p", Parts: []string{"ann"}},
 		`{"policy": "p", "http": {}}`:                              {Policy: "p"},
 		`{"policy": "p", "attributes": {"user": "ann"}, "http": {"ip": "1.2.3.4"}}`: {
-			Policy: "p", Attributes: attributes{"user": "ann"},
+			Policy: "p", Attributes: attributes{"user": "ann", "ip": "1.2.3.4"},
 		},
 	} {
 		lim := deciding(policy.Decision{}, nil)
@@ -91,6 +143,9 @@ func TestErrorReasons(t *testing.T) {
 		{`{}`, fmt.Errorf("%w: %w", policy.ErrInvalid, policy.ErrMismatch), "mismatch"},
 		{`{"http": {"styles": ["draft-1"]}}`, nil, "mismatch"},
 		{`{"policy": "p", "http": {"ip": ""}}`, nil, "mismatch"},
+		{`{"http": {"ip": ""}}`, fmt.Errorf("%w: %w", policy.ErrInvalid, &policy.MissingKeyError{Attributes: []string{"ip"}}), "mismatch"},
+		{`{"http": {"ip": ""}}`, fmt.Errorf("%w: %w", policy.ErrInvalid, &policy.MissingKeyError{Attributes: []string{"user"}}), ""},
+		{`{"http": {"outer": "!"}}`, nil, "mismatch"},
 	} {
 		w := ask(Handler(deciding(policy.Decision{}, tt.err), Config{}), "POST", "/v1/check", tt.body)
 		var out struct{ Error errorJSON }

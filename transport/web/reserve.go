@@ -64,12 +64,13 @@ func decodeReserve(body []byte) (policy.ReserveRequest, *httpBody, error) {
 
 // updateBody is the body of /v1/begin, /v1/extend, /v1/settle and /v1/cancel.
 type updateBody struct {
-	id        *string
-	units     map[string]int64
-	estimated *bool
-	failed    *bool
-	abandoned *bool
-	served    *policy.Served
+	id          *string
+	units       map[string]int64
+	estimated   *bool
+	failed      *bool
+	abandoned   *bool
+	served      *policy.Served
+	established *bool
 }
 
 // withOutcome marks ctx if the body reports an abandoned request or a backend failure.
@@ -138,8 +139,16 @@ func withOutcomeFields(all fields[updateBody]) fields[updateBody] {
 	return all
 }
 
+var beginFields = func() fields[updateBody] {
+	all := updateFields("")
+	all["established"] = func(p parser, at string, r *updateBody) (err error) {
+		r.established, err = p.boolean(at)
+		return
+	}
+	return all
+}()
+
 var (
-	beginFields  = updateFields("")
 	extendFields = updateFields("costs")
 	settleFields = withOutcomeFields(updateFields("used"))
 	cancelFields = withOutcomeFields(updateFields(""))
@@ -219,9 +228,12 @@ func (s *server) reservations(route func(method, path string, h http.HandlerFunc
 		return out, err
 	})
 	post("/v1/begin", func(ctx context.Context, _ http.ResponseWriter, body []byte) (any, error) {
-		id, _, err := decodeUpdate(body, beginFields)
+		id, in, err := decodeUpdate(body, beginFields)
 		if err != nil {
 			return nil, err
+		}
+		if value(in.established) {
+			ctx = policy.AsEstablished(ctx)
 		}
 		begun, err := r.Begin(ctx, id)
 		return newReservation(begun), err

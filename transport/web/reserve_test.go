@@ -37,8 +37,11 @@ type about struct {
 	Units    map[string]int64
 }
 
-func (d *desk) Begin(_ context.Context, id string) (policy.Reservation, error) {
+func (d *desk) Begin(ctx context.Context, id string) (policy.Reservation, error) {
 	d.asked = about{"begin", id, nil}
+	if policy.IsEstablished(ctx) {
+		d.asked = about{"establish", id, nil}
+	}
 	return d.made, d.err
 }
 
@@ -71,6 +74,7 @@ func TestReservationsAsked(t *testing.T) {
 		{"reserve", `{"known": {"in": 900}}`, policy.ReserveRequest{Known: map[string]int64{"in": 900}}},
 		{"reserve", `{}`, policy.ReserveRequest{}},
 		{"begin", `{"id": "AbC-_"}`, about{"begin", "AbC-_", nil}},
+		{"begin", `{"id": "AbC", "established": true}`, about{"establish", "AbC", nil}},
 		{"extend", `{"id": "AbC", "costs": {"out": 1624}}`, about{"extend", "AbC", map[string]int64{"out": 1624}}},
 		{"settle", `{"id": "AbC", "used": {"out": 0, "in": "7"}}`, about{"settle", "AbC", map[string]int64{"out": 0, "in": 7}}},
 		{"settle", `{"id": "AbC"}`, about{"settle", "AbC", nil}},

@@ -91,7 +91,8 @@ written:
       method: {type: string, description: Becomes the attribute `method`.}
       host: {type: string, description: "The `Host` header. Normalized, it becomes the attribute `host`."}
       path: {type: string, description: "The request target as sent. Normalized, it becomes the attribute `route`."}
-      ip: {type: string, description: "The client's address: the default key of a named policy, or else the attribute `ip`."}
+      ip: {type: string, description: "The client's address: the default key of a named policy. Without `policy`, or with `attributes`, also the attribute `ip`."}
+      outer: {type: string, description: The `admission` of the enclosing middleware. The headers then replace its headers.}
   HTTPResponse:
     type: object
     description: What a middleware sends to its client.
@@ -101,6 +102,7 @@ written:
       status: {type: integer, description: The status of a denial.}
       body: {type: string, description: The body of a denial.}
       key: {type: string, description: "The key, if it was derived from `ip`."}
+      admission: {type: string, description: Opaque text for the `outer` of a nested middleware.}
   InlineLimit:
     type: object
     description: A limit that applies instead of a policy's. `policy` is then only a namespace for the key.
@@ -183,7 +185,13 @@ written:
       id: &id {type: string, description: The reservation ID. Anyone who has it can settle the reservation.}
       costs: {$ref: ~Amounts, description: The reserved amounts.}
       life: {$ref: ~Duration, description: How long they are held.}
-  BeginRequest: {type: object, additionalProperties: false, required: [id], properties: {id: *id}}
+  BeginRequest:
+    type: object
+    additionalProperties: false
+    required: [id]
+    properties:
+      id: *id
+      established: {type: boolean, description: A stream is established. This ends the call for policies with `protect`.}
   ExtendRequest:
     type: object
     additionalProperties: false

@@ -84,11 +84,17 @@ func SetHeaders(h http.Header, outer *Admission, styles []headers.Style, cur fun
 		for _, f := range headers.Fields(a.layer.styles, time.Time{}, before...) {
 			h.Del(f.Name) // the tightest limit may not set it: without a window, there is no reset
 		}
-		for _, s := range a.layer.styles {
-			if !slices.Contains(all, s) && headers.Validate(append(all, s)) == nil {
-				all = append(all, s)
-			}
-		}
+		all = appendStyles(all, a.layer.styles)
 	}
 	headers.Set(h, all, cur, append(before, ds...)...)
+}
+
+// appendStyles appends those styles of an outer layer that do not conflict with the inner ones.
+func appendStyles(inner, outer []headers.Style) []headers.Style {
+	for _, s := range outer {
+		if !slices.Contains(inner, s) && headers.Validate(append(inner, s)) == nil {
+			inner = append(inner, s)
+		}
+	}
+	return inner
 }

@@ -1,0 +1,72 @@
+package nested
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/headers"
+)
+
+// maxNesting is the number of middlewares whose limits one response can report.
+const maxNesting = 64
+
+// A Summary is the Admission of a middleware in another process: it describes the layers that a request
+// has passed, so that an inner one can report their limits too. Clients pass it on as opaque text. It
+// affects only header fields, so it is not signed. The zero value has no layers.
+type Summary struct {
+	Styles []headers.Style `json:"s"`
+	Limits []admittedLimit `json:"l"`
+}
+
+// An admittedLimit is what the header fields need of a decision that allowed the request.
+type admittedLimit struct {
+	Policy     string           `json:"p,omitzero"`
+	LimitName  string           `json:"n,omitzero"`
+	Unit       string           `json:"u,omitzero"`
+	Limit      int64            `json:"q,omitzero"`
+	Remaining  int64            `json:"r,omitzero"`
+	Window     time.Duration    `json:"w,omitzero"`
+	ResetAfter time.Duration    `json:"t,omitzero"`
+	DecidedBy  policy.DecidedBy `json:"d,omitzero"`
+	Refills    bool             `json:"f,omitzero"`
+	Shadow     bool             `json:"s,omitzero"`
+}
+
+// ParseSummary parses a text of Summary.Report. The error wraps policy.ErrMismatch.
+func ParseSummary(text string) (s Summary, err error) {
+	data, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil || json.Unmarshal(data, &s) != nil || headers.Validate(s.Styles) != nil {
+		return s, fmt.Errorf("%w: want the http.admission of an earlier response", policy.ErrMismatch)
+	}
+	if len(s.Limits) >= maxNesting {
+		return s, fmt.Errorf("%w: nest at most %d middlewares", policy.ErrMismatch, maxNesting)
+	}
+	return s, nil
+}
+
+// Report returns the header fields after a further layer has decided d, as SetHeaders would leave
+// them. If d allows the request, it also returns the text of the new Summary.
+func (s Summary) Report(styles []headers.Style, d policy.Decision) (fields []headers.Field, text string) {
+	ds := make([]policy.Decision, 0, len(s.Limits)+1)
+	for _, l := range s.Limits {
+		ds = append(ds, policy.Decision{
+			Allowed: true, Policy: l.Policy, LimitName: l.LimitName, Unit: l.Unit, Limit: l.Limit, Remaining: l.Remaining,
+			Window: l.Window, ResetAfter: l.ResetAfter, DecidedBy: l.DecidedBy, Refills: l.Refills, ShadowDenied: l.Shadow,
+		})
+	}
+	if slices.ContainsFunc(styles, func(style headers.Style) bool { return style != headers.None }) {
+		ds, s.Styles = append(ds, d), appendStyles(slices.Clone(styles), s.Styles)
+		s.Limits = append(s.Limits, admittedLimit{
+			d.Policy, d.LimitName, d.Unit, d.Limit, d.Remaining, d.Window, d.ResetAfter, d.DecidedBy, d.Refills, d.ShadowDenied,
+		})
+	}
+	if d.Allowed && len(s.Limits) > 0 {
+		data, _ := json.Marshal(s) // strings and numbers can always be encoded
+		text = base64.RawURLEncoding.EncodeToString(data)
+	}
+	return headers.Fields(s.Styles, time.Now(), ds...), text
+}
