@@ -9,11 +9,14 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/api"
 	"github.com/drossel-dev/drossel/transport/headers"
 	"github.com/drossel-dev/drossel/transport/middleware"
@@ -24,67 +27,149 @@ type middlewareCase struct {
 	Name     string
 	Client   object // overrides fields of the command "new"
 	Options  object
+	Inner    []object // the options of nested middlewares
 	Requests []appRequest
+	Errors   float64 // calls of the client's error callback
+	// Varies marks a case whose numbers depend on timing. So do those of all cases with reservations.
+	Varies     bool
+	NeedsRedis bool `json:"needs_redis"`
+	NotInGo    bool `json:"not_in_go"`
 }
 
-// An appRequest is a GET. By default its header X-User has the case's key.
+// An appRequest is by default a GET whose header X-User has the case's key.
 type appRequest struct {
-	Path    string
-	Headers map[string]string
+	Method, Path string
+	Headers      map[string]string
 	// Gate names the header with the URL that the app fetches. During is sent while the app waits for it.
 	Gate   string
 	During []appRequest
-	// Eventually repeats the request while it is denied, because a reservation may end after its response.
+	// Eventually repeats the request while it is denied, because a reservation may end after its
+	// response. Until repeats it until the body contains that text.
 	Eventually bool
+	Until      string
 	// Want has status, body and headers. If it has headers, it lists all rate limit headers.
 	Want map[string]any
 }
 
-// runMiddlewareCases runs the middleware cases through d, in the given framework.
+// An appResponse is the status, the headers that a middleware may set, and the body, as text.
+type appResponse string
+
+var (
+	denialIDs = regexp.MustCompile(`(X-Ratelimit-Denial: |"denial":")[^"\n]+`)
+	durations = regexp.MustCompile(`(;t=|[Rr]eset(?:=|: |-Requests: )|Retry-After(?:-Ms)?: )([\d.hms]+)`)
+	numbers   = regexp.MustCompile(`(;r=|;t=|Remaining: |Reset: |Retry-After: )\d+`)
+)
+
+func newAppResponse(r appRequest, res *http.Response, body string) appResponse {
+	text := res.Status[:3] + "\n"
+	if r.Headers["X-Throw"] != "" { // the error page is the framework's
+		return appResponse(text)
+	}
+	byApp := res.StatusCode == http.StatusOK || r.Headers["X-Status"] != ""
+	for _, name := range slices.Sorted(maps.Keys(res.Header)) {
+		if strings.Contains(name, "Ratelimit") || strings.Contains(name, "Retry") || name == "Cache-Control" ||
+			name == "Www-Authenticate" || name == "X-Content-Type-Options" || name == "Content-Type" && !byApp {
+			text += name + ": " + strings.Join(res.Header[name], ", ") + "\n"
+		}
+	}
+	return appResponse(denialIDs.ReplaceAllString(text+body, "${1}ID"))
+}
+
+// matches reports whether two responses are equal, except that times may differ by the tests' patience.
+func (a appResponse) matches(b appResponse, anyNumbers bool) bool {
+	x, y := string(a), string(b)
+	if anyNumbers {
+		return numbers.ReplaceAllString(x, "$1") == numbers.ReplaceAllString(y, "$1")
+	}
+	parse := func(match []string) time.Duration {
+		unit := "s"
+		if strings.Contains(match[1], "-Ms") {
+			unit = "ms"
+		}
+		d, _ := time.ParseDuration(strings.TrimSuffix(match[2], "s") + unit)
+		return d
+	}
+	return durations.ReplaceAllString(x, "$1") == durations.ReplaceAllString(y, "$1") &&
+		slices.EqualFunc(durations.FindAllStringSubmatch(x, -1), durations.FindAllStringSubmatch(y, -1),
+			func(p, q []string) bool { return (parse(p) - parse(q)).Abs() <= patience })
+}
+
+// runMiddlewareCases runs the middleware cases through d, in the given framework. Each response must
+// be what the case wants, and what the Go middleware gives.
 func (c *clientCluster) runMiddlewareCases(t *testing.T, d driver, framework string) {
+	if c.inGo == nil {
+		c.inGo = make(map[string][]appResponse)
+		if framework != "go" {
+			c.runMiddlewareCases(t, c.goDriver(), "go")
+		}
+	}
 	for i, key := range c.newKeys(t, len(c.cases.Middleware)) {
 		var tc middlewareCase
-		c.expand(t, c.cases.Middleware[i], key, &tc)
+		if c.expand(t, c.cases.Middleware[i], key, &tc); tc.NotInGo && framework == "go" {
+			continue
+		}
 		t.Run(framework+"/"+tc.Name, func(t *testing.T) {
+			if tc.NeedsRedis {
+				machine.Program(t, "redis-server")
+			}
 			client := c.newClient()
 			maps.Copy(client, tc.Client)
 			d(t, client)
-			served := d(t, object{"op": "serve", "framework": framework, "options": tc.Options})
+			served := d(t, object{"op": "serve", "framework": framework, "layers": append([]object{tc.Options}, tc.Inner...)})
 			url, ok := served["url"].(string)
 			if !ok {
 				t.Fatalf("serve: %v", served)
 			}
+			var got []appResponse
 			for _, r := range tc.Requests {
-				r.check(t, url, key)
+				got = append(got, r.check(t, url, key)...)
+			}
+			if framework == "go" {
+				c.inGo[tc.Name] = got
+				return
+			}
+			if n := d(t, object{"op": "sleep", "seconds": 0})["errors"]; n != tc.Errors {
+				t.Errorf("the error callback was called %v times, want %v", n, tc.Errors)
+			}
+			varies := tc.Varies || tc.Options["count"] != nil || tc.Options["in_flight"] != nil
+			for i, want := range c.inGo[tc.Name] { // empty if -run has left it out
+				if i < len(got) && !got[i].matches(want, varies) {
+					t.Errorf("response %d:\n%s\nbut in Go:\n%s", i+1, got[i], want)
+				}
 			}
 		})
 	}
 }
 
-// check sends r and compares the response. It may run on any goroutine.
-func (r appRequest) check(t *testing.T, url, key string) {
+// check sends r, and compares the response with r.Want. It returns the responses to r.During and r.
+// It may run on any goroutine.
+func (r appRequest) check(t *testing.T, url, key string) (all []appResponse) {
 	header := map[string]string{"X-User": key}
 	maps.Copy(header, r.Headers)
-	var passed output
+	passed := make(chan []appResponse, 1)
 	if r.Gate != "" {
 		gate := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+			var got []appResponse
 			for _, during := range r.During {
-				during.check(t, url, key)
+				got = append(got, during.check(t, url, key)...)
 			}
-			io.WriteString(&passed, "yes")
+			passed <- got
 		}))
 		defer gate.Close()
 		header[r.Gate] = gate.URL
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	res, body, err := getApp(ctx, url+cmp.Or(r.Path, "/"), header)
-	for err == nil && r.Eventually && res.StatusCode == http.StatusTooManyRequests {
-		res, body, err = getApp(ctx, url+cmp.Or(r.Path, "/"), header)
+	send := func() (*http.Response, string, error) {
+		return askApp(ctx, cmp.Or(r.Method, http.MethodGet), url+cmp.Or(r.Path, "/"), header)
+	}
+	res, body, err := send()
+	for err == nil && (r.Eventually && res.Header.Get("Retry-After") != "" || !strings.Contains(body, r.Until)) {
+		res, body, err = send()
 	}
 	if err != nil {
 		t.Errorf("%+v: %v", r, err)
-		return
+		return nil
 	}
 	wantHeaders, listsAll := r.Want["headers"].(map[string]any)
 	gotHeaders := map[string]any{}
@@ -98,15 +183,24 @@ func (r appRequest) check(t *testing.T, url, key string) {
 	}
 	got := map[string]any{"status": float64(res.StatusCode), "body": body, "headers": gotHeaders}
 	if !fitsCase(got, r.Want) || listsAll && len(gotHeaders) != len(wantHeaders) {
-		t.Errorf("GET %s with %v\n got %v\nwant %v", r.Path, header, got, r.Want)
+		t.Errorf("%s %s with %.200v\n got %v\nwant %v", res.Request.Method, r.Path, header, got, r.Want)
 	}
-	if r.Gate != "" && passed.String() == "" {
-		t.Errorf("the app has not fetched the URL in %s", r.Gate)
+	select {
+	case all = <-passed:
+	default:
+		if r.Gate != "" {
+			t.Errorf("the app has not fetched the URL in %s", r.Gate)
+		}
 	}
+	return append(all, newAppResponse(r, res, body))
 }
 
 func getApp(ctx context.Context, url string, header map[string]string) (*http.Response, string, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	return askApp(ctx, http.MethodGet, url, header)
+}
+
+func askApp(ctx context.Context, method, url string, header map[string]string) (*http.Response, string, error) {
+	req, err := http.NewRequestWithContext(ctx, method, url, nil)
 	if err != nil {
 		return nil, "", err
 	}
@@ -126,11 +220,18 @@ func getApp(ctx context.Context, url string, header map[string]string) (*http.Re
 }
 
 // TestMiddlewareCases shows that the responses which the cases expect are those of the Go middleware.
+// The tests of the clients show that too, so this one is for a machine that lacks their tools.
 func TestMiddlewareCases(t *testing.T) {
 	notShort(t)
-	c := newClientCluster(t)
+	t.Parallel()
+	c := newClientCluster(t, 1)
+	c.runMiddlewareCases(t, c.goDriver(), "go")
+}
+
+// goDriver executes the commands of the middleware cases with the Go client and middleware.
+func (c *clientCluster) goDriver() driver {
 	var settings object
-	c.runMiddlewareCases(t, func(t *testing.T, command object) object {
+	return func(t *testing.T, command object) object {
 		if command["op"] == "new" {
 			settings = command
 			return object{}
@@ -144,12 +245,16 @@ func TestMiddlewareCases(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { client.Close() })
-		opt := goMiddlewareOptions(t, command["options"])
-		opt.FailClosed, opt.Logger = settings["fail_closed"] == true, cfg.Logger
-		app := httptest.NewServer(middleware.New(client, opt)(http.HandlerFunc(serveCaseApp)))
+		var handler http.Handler = http.HandlerFunc(serveCaseApp)
+		for _, options := range slices.Backward(command["layers"].([]object)) {
+			opt := goMiddlewareOptions(t, options)
+			opt.FailClosed, opt.Logger = settings["fail_closed"] == true, cfg.Logger
+			handler = middleware.New(client, opt)(handler)
+		}
+		app := httptest.NewServer(handler)
 		t.Cleanup(app.Close)
 		return object{"url": app.URL}
-	}, "go")
+	}
 }
 
 func goMiddlewareOptions(t *testing.T, options any) middleware.Options {
@@ -177,11 +282,11 @@ func goMiddlewareOptions(t *testing.T, options any) middleware.Options {
 		opt.CountIf = func(status int) bool { return slices.Contains(in.Count, status) }
 	}
 	if in.KeyHeader != "" {
-		opt.Key = middleware.HeaderKey(in.KeyHeader)
+		opt.Key = func(r *http.Request) (string, error) { return r.Header.Get(in.KeyHeader), nil }
 	}
 	if in.AttributeHeaders != nil {
 		opt.Attributes = func(r *http.Request) map[string]string {
-			attributes := make(map[string]string)
+			attributes := middleware.Attributes(r, 0) // as package limit does
 			for name, header := range in.AttributeHeaders {
 				attributes[name] = r.Header.Get(header)
 			}
@@ -203,6 +308,9 @@ func serveCaseApp(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	pass("X-Gate")
+	if name, value, ok := strings.Cut(r.Header.Get("X-Set"), ": "); ok {
+		w.Header().Set(name, value)
+	}
 	status, _ := strconv.Atoi(r.Header.Get("X-Status"))
 	w.WriteHeader(cmp.Or(status, http.StatusOK))
 	io.WriteString(w, "o")

@@ -5,10 +5,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +23,7 @@ import (
 
 // sharedCases is the content of cases.json. In its strings, $n1 to $n3 are the URLs of the nodes,
 // $down is one that never answers, $token is a valid access token, and $key is new for each case.
+// $long is too long for a key, and $high and $low are lone surrogates.
 type sharedCases struct {
 	Policies json.RawMessage
 	// Client cases run in order on one cluster, so those that stall or kill a node come last.
@@ -30,15 +34,17 @@ type sharedCases struct {
 	Middleware []json.RawMessage
 }
 
-// A clientCluster is three daemons with the policies of the shared cases.
+// A clientCluster is daemons with the policies of the shared cases.
 type clientCluster struct {
 	cases sharedCases
 	nodes []*daemon
 	token string
-	keys  int // number of keys tried
+	keys  int                      // number of keys tried
+	fault any                      // the latest op that n3 has suffered, or nil
+	inGo  map[string][]appResponse // what the Go middleware responds, by case
 }
 
-func newClientCluster(t *testing.T) *clientCluster {
+func newClientCluster(t *testing.T, size int) *clientCluster {
 	t.Helper()
 	c := new(clientCluster)
 	text, err := os.ReadFile("../../transport/clients/cases.json")
@@ -48,8 +54,13 @@ func newClientCluster(t *testing.T) *clientCluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.nodes = command{swift: true}.cluster(t, 3,
-		append(patient, "--policy", file(t, "limits.yaml", string(c.cases.Policies)))...)
+	redis := &redisServer{socket: filepath.Join(t.TempDir(), "absent")}
+	if _, err := exec.LookPath("redis-server"); err == nil { // otherwise the cases that need it are skipped
+		redis = newRedis(t)
+		redis.start(t)
+	}
+	c.nodes = command{swift: true}.cluster(t, size, append(patient, "--redis", redis.url(), "--strict-deadline", "20s",
+		"--policy", file(t, "limits.yaml", string(c.cases.Policies)))...)
 	made := command{swift: true}.run(t, "token", "new", "ops", "--role", "admin", "--addr", c.nodes[0].http)
 	made.wants(t, 0)
 	c.token = strings.TrimSpace(made.stdout)
@@ -59,7 +70,7 @@ func newClientCluster(t *testing.T) *clientCluster {
 // expand replaces the variables in a case, and decodes it.
 func (c *clientCluster) expand(t *testing.T, text []byte, key string, into any) {
 	t.Helper()
-	pairs := []string{"$token", c.token, "$key", key}
+	pairs := []string{"$token", c.token, "$key", key, "$long", strings.Repeat("x", 5000)}
 	for _, d := range c.nodes {
 		pairs = append(pairs, "$"+d.name, "http://"+d.http)
 	}
@@ -121,41 +132,55 @@ func checksAt(t *testing.T, nodes []*daemon) (n float64) {
 	return n
 }
 
-// runClientCases runs the client cases through d. They kill a node, so the cluster is useless afterwards.
-func (c *clientCluster) runClientCases(t *testing.T, d driver) {
-	keys, running := c.newKeys(t, len(c.cases.Client)), c.nodes
-	for i, tc := range c.cases.Client {
-		t.Run(tc.Name, func(t *testing.T) {
+// runClientCases runs each client case through all drivers, which saves starting a cluster for each.
+// The cases kill a node, so the cluster is useless afterwards.
+func (c *clientCluster) runClientCases(t *testing.T, drivers map[string]driver) {
+	keys := c.newKeys(t, len(c.cases.Client)*len(drivers))
+	for _, tc := range c.cases.Client {
+		for _, name := range slices.Sorted(maps.Keys(drivers)) {
 			var steps []object
-			c.expand(t, tc.Steps, keys[i], &steps)
-			d(t, c.newClient())
-			for _, step := range steps {
-				if op := step["op"]; op == "stall" || op == "kill" {
-					if step["node"] != "n3" {
-						t.Fatal("only n3 may fail")
-					}
-					if running = c.nodes[:2]; op == "kill" {
-						c.nodes[2].kill(t)
-					} else {
-						c.nodes[2].signal(t, machine.Pause)
-					}
-					continue
+			c.expand(t, tc.Steps, keys[0], &steps)
+			keys = keys[1:]
+			t.Run(name+"/"+tc.Name, func(t *testing.T) {
+				drivers[name](t, c.newClient())
+				for _, step := range steps {
+					c.runStep(t, drivers[name], step)
 				}
-				want, _ := step["want"].(map[string]any)
-				delete(step, "want")
-				var before float64
-				if want["checks"] != nil {
-					before = checksAt(t, running)
-				}
-				got := d(t, step)
-				if want["checks"] != nil {
-					got["checks"] = checksAt(t, running) - before
-				}
-				if !fitsCase(map[string]any(got), want) || got["error"] != want["error"] {
-					t.Fatalf("%v\n got %v\nwant %v", step, got, want)
-				}
-			}
-		})
+			})
+		}
+	}
+}
+
+func (c *clientCluster) runStep(t *testing.T, d driver, step object) {
+	if op := step["op"]; op == "stall" || op == "kill" {
+		switch {
+		case step["node"] != "n3":
+			t.Fatal("only n3 may fail")
+		case op == c.fault: // for an earlier driver
+		case op == "kill":
+			c.nodes[2].kill(t)
+		default:
+			c.nodes[2].signal(t, machine.Pause)
+		}
+		c.fault = op
+		return
+	}
+	running := c.nodes
+	if c.fault != nil {
+		running = c.nodes[:2]
+	}
+	want, _ := step["want"].(map[string]any)
+	delete(step, "want")
+	var before float64
+	if want["checks"] != nil {
+		before = checksAt(t, running)
+	}
+	got := d(t, step)
+	if want["checks"] != nil {
+		got["checks"] = checksAt(t, running) - before
+	}
+	if !fitsCase(map[string]any(got), want) || got["error"] != want["error"] {
+		t.Fatalf("%v\n got %v\nwant %v", step, got, want)
 	}
 }
 
@@ -213,7 +238,11 @@ func startDriver(t *testing.T, cmd *exec.Cmd) driver {
 	return func(t *testing.T, command object) (result object) {
 		t.Helper()
 		defer time.AfterFunc(patience, func() { cmd.Process.Kill() }).Stop()
-		if err := json.NewEncoder(in).Encode(command); err != nil {
+		text, err := json.Marshal(command)
+		if err == nil { // a Go string cannot hold a surrogate
+			_, err = fmt.Fprintln(in, strings.NewReplacer("$high", `\ud83d`, "$low", `\udc26`).Replace(string(text)))
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 		line, err := lines.ReadBytes('\n')

@@ -56,18 +56,20 @@ func runNodeTool(t *testing.T, dir string, argv ...string) {
 }
 
 func TestNodeClient(t *testing.T) {
+	t.Parallel()
 	dir := nodeClient(t)
 	t.Run("unit tests", func(t *testing.T) {
 		t.Parallel()
 		runNodeTool(t, dir, "npm", "test")
 	})
-	t.Run("node:http", func(t *testing.T) {
+	t.Run("cases", func(t *testing.T) {
 		t.Parallel()
-		c, d := newClientCluster(t), startDriver(t, nodeTool(t, dir, "node", "test/driver.js"))
+		c, d := newClientCluster(t, 3), startDriver(t, nodeTool(t, dir, "node", "test/driver.js"))
 		for _, framework := range []string{"express", "fastify", "hono", "fetch"} {
 			c.runMiddlewareCases(t, d, framework)
 		}
-		c.runClientCases(t, d)
+		onEdge := startDriver(t, nodeTool(t, dir, "node", "-C", "edge-light", "test/driver.js"))
+		c.runClientCases(t, map[string]driver{"node:http": d, "edge": onEdge})
 	})
 	t.Run("TLS", func(t *testing.T) {
 		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -84,10 +86,6 @@ func TestNodeClient(t *testing.T) {
 				t.Errorf("certificate trusted: %v, got %v", trusted, got)
 			}
 		}
-	})
-	t.Run("fetch", func(t *testing.T) { // the transport of edge runtimes
-		t.Parallel()
-		newClientCluster(t).runClientCases(t, startDriver(t, nodeTool(t, dir, "node", "-C", "edge-light", "test/driver.js")))
 	})
 }
 
@@ -164,7 +162,7 @@ func startNodeApp(t *testing.T, cmd *exec.Cmd) string {
 // TestNodeClientInNext limits a route handler in each runtime of Next.js, and one behind its proxy.
 func TestNodeClientInNext(t *testing.T) {
 	takesLong(t)
-	dir, c := installNodeProject(t, "next"), newClientCluster(t)
+	dir, c := installNodeProject(t, "next"), newClientCluster(t, 3)
 	t.Setenv("LIMITER_URL", "http://"+c.nodes[0].http)
 	const next = "node_modules/next/dist/bin/next"
 	runNodeTool(t, dir, "node", next, "build")

@@ -34,6 +34,7 @@ func pythonTool(t *testing.T, args ...string) *exec.Cmd {
 }
 
 func TestPythonClient(t *testing.T) {
+	t.Parallel()
 	pythonEnv(t)
 	t.Run("unit tests", func(t *testing.T) {
 		t.Parallel()
@@ -41,19 +42,17 @@ func TestPythonClient(t *testing.T) {
 			t.Fatalf("pytest: %v\n%s", err, out)
 		}
 	})
-	for client, frameworks := range map[string][]string{
-		"sync":  {"flask", "rest_framework", "rest_framework on ASGI"},
-		"async": {"fastapi"},
-	} {
-		t.Run(client, func(t *testing.T) {
-			t.Parallel()
-			c, d := newClientCluster(t), startDriver(t, pythonTool(t, "tests/driver.py", client))
-			for _, framework := range frameworks {
-				c.runMiddlewareCases(t, d, framework)
-			}
-			c.runClientCases(t, d)
-		})
-	}
+	t.Run("cases", func(t *testing.T) {
+		t.Parallel()
+		blocking := startDriver(t, pythonTool(t, "tests/driver.py", "sync"))
+		async := startDriver(t, pythonTool(t, "tests/driver.py", "async"))
+		c := newClientCluster(t, 3)
+		for _, framework := range []string{"flask", "rest_framework", "rest_framework on ASGI"} {
+			c.runMiddlewareCases(t, blocking, framework)
+		}
+		c.runMiddlewareCases(t, async, "fastapi")
+		c.runClientCases(t, map[string]driver{"sync": blocking, "async": async})
+	})
 }
 
 // TestPythonQuickStart installs the package into an empty project, and follows the quick start there.

@@ -1,7 +1,7 @@
 import { Cluster } from "./cluster.js";
 import { type Answer, type Decision, fallback, toDecision } from "./decision.js";
 import { Denials } from "./denials.js";
-import { asError, isOutage } from "./errors.js";
+import { asError, defaultOnError, isOutage } from "./errors.js";
 import { checkNames } from "./options.js";
 import {
   ANY_WAIT_MS, CHECK, type CheckOptions, encode, type Encoded, REFUND, type RefundOptions, RESERVE, type ReserveOptions,
@@ -20,7 +20,7 @@ export interface DrosselOptions {
   timeoutMs?: number;
   /** Deny requests that no node decides. By default they are allowed. Either way they are `degraded`. */
   failClosed?: boolean;
-  /** Receives the errors that are not thrown. Default: log the 1st, 2nd, 4th and so on with `console.warn`. */
+  /** Receives the errors that are not thrown, also a middleware's. Default: log the 1st, 2nd, 4th and so on. */
   onError?: (error: Error) => void;
   tls?: TlsOptions;
 }
@@ -50,7 +50,7 @@ export class Drossel {
     }
     this.#cluster = new Cluster(typeof urls === "string" ? [urls] : urls, token?.trim(), timeoutMs, tls);
     this.#failClosed = failClosed;
-    this.#onError = onError ?? logSparsely();
+    this.#onError = onError ?? defaultOnError();
   }
 
   /** Decides a request, and consumes its cost if it is allowed. */
@@ -78,6 +78,11 @@ export class Drossel {
   /** Returns the cost of an allowed check. If no node answers, the refund is lost and `onError` is called. */
   async refund(policy: string | undefined, options: RefundOptions = {}): Promise<void> {
     checkNames(options, REFUND);
+    await this.giveBack(policy, options);
+  }
+
+  /** @internal Is `refund` for a middleware, whose options include `http`. */
+  async giveBack(policy: string | undefined, options: RefundOptions): Promise<void> {
     const { body } = encode(policy, options, { refund: true });
     try {
       await this.#cluster.post("/v1/check", body, { idempotent: !!options.requestId, signal: options.signal });
@@ -113,7 +118,7 @@ export class Drossel {
     if (typeof block !== "function") {
       throw new TypeError("drossel: reserve needs a function, during which the reservation is held");
     }
-    const { reservation, release } = await this.hold(policy, options);
+    const { reservation, release } = await this.#holdUnlessAborted(policy, options);
     let failed: true | undefined = true;
     try {
       const result = await block(reservation);
@@ -122,6 +127,21 @@ export class Drossel {
     } finally {
       await release(() => reservation.settle(undefined, { failed }));
     }
+  }
+
+  /**
+   * Rejects as soon as the signal aborts, but gives the call a timeout to finish. Only its answer has
+   * the ID with which to cancel the reservation.
+   */
+  #holdUnlessAborted(policy: string | undefined, { signal, ...options }: ReserveOptions): Promise<Held> {
+    return new Promise((resolve, reject) => {
+      signal?.throwIfAborted();
+      const onAbort = () => reject(signal?.reason);
+      signal?.addEventListener("abort", onAbort);
+      this.hold(policy, { ...options, isAbandoned: () => signal?.aborted === true })
+        .then((held) => (signal?.aborted ? held.release(held.reservation.cancel) : resolve(held)), reject)
+        .finally(() => signal?.removeEventListener("abort", onAbort));
+    });
   }
 
   /** @internal Makes a reservation that the caller must release. */
@@ -192,18 +212,4 @@ export class Drossel {
     this.report(error);
     return fallback(!this.#failClosed, withHttp);
   }
-}
-
-/** Returns a logger for which an outage does not flood the log. It starts over after a quiet minute. */
-function logSparsely(): (error: Error) => void {
-  let count = 0;
-  let lastAt = 0;
-  return (error) => {
-    const now = performance.now();
-    count = now - lastAt > 60_000 ? 1 : count + 1;
-    lastAt = now;
-    if (Number.isInteger(Math.log2(count))) {
-      console.warn(`drossel: ${error.message} (error ${count}); check that the nodes are running and reachable`);
-    }
-  };
 }

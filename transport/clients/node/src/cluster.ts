@@ -153,8 +153,8 @@ function baseUrl(text: string): string {
   if (url?.username || url?.password) {
     throw new TypeError("drossel: a URL has credentials; use the option token instead");
   }
-  if (!url || !/^https?:$/.test(url.protocol) || url.search || url.hash) {
-    throw new TypeError(`drossel: urls has ${JSON.stringify(text)}, want a URL such as "http://127.0.0.1:7080"`);
+  if (!url || !/^https?:$/.test(url.protocol) || url.search || url.hash || text.includes(",")) {
+    throw new TypeError(`drossel: urls has ${JSON.stringify(text)}, want one URL such as "http://127.0.0.1:7080"`);
   }
   return url.origin + url.pathname.replace(/\/+$/, "");
 }
@@ -178,7 +178,7 @@ function decode(url: string, { status, text }: Reply): unknown {
   }
   const { code, message = `status ${status}`, reason } = value?.error ?? {};
   // The text is that of an older node, as during a rolling upgrade.
-  const refused = code === "unavailable" || reason === "no_policies" || /unknown field "http"/.test(message);
+  const refused = code === "unavailable" || reason === "no_policies" || /unknown field "(http|established)"/.test(message);
   if (refused || status >= 500 || status === 408 || status === 429) {
     return new Failure(message, !refused, { reason });
   }

@@ -43,6 +43,8 @@ export interface HttpResponse {
   readonly body?: string;
   /** The key, if it was derived from the client's address. */
   readonly key?: string;
+  /** For the `outer` of a nested middleware. */
+  readonly admission?: string;
 }
 
 /** A decision or reservation as the API sends it. */

@@ -23,6 +23,27 @@ export function isOutage(error: unknown): error is DrosselError {
   return error instanceof DrosselError && error.code === "unavailable";
 }
 
+/** Returns the default `onError`. An outage must not drown out a mistake, so each has its own count. */
+export function defaultOnError(): (error: Error) => void {
+  const outages = logSparsely("warn", "check that the nodes are running and reachable");
+  const mistakes = logSparsely("error", "correct the options, the access token or the policies");
+  return (error) => (isOutage(error) ? outages : mistakes)(error);
+}
+
+/** Returns a function that logs the 1st, 2nd, 4th error and so on. It starts over after a quiet minute. */
+function logSparsely(level: "warn" | "error", advice: string): (error: Error) => void {
+  let count = 0;
+  let lastAt = 0;
+  return (error) => {
+    const now = performance.now();
+    count = now - lastAt > 60_000 ? 1 : count + 1;
+    lastAt = now;
+    if (Number.isInteger(Math.log2(count))) {
+      console[level](`drossel: ${error.message} (error ${count}); ${advice}`);
+    }
+  };
+}
+
 /** Wraps a thrown value that is not an Error. A framework would take a falsy one for success. */
 export function asError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown));

@@ -14,7 +14,7 @@ export interface ExpressOptions extends LimitOptions<Request> {
 /** Unlike with a RequestHandler, the other handlers of a route keep the types of its parameters. */
 export type Middleware = <Params>(request: Request<Params>, response: Response, next: NextFunction) => void;
 
-/** Returns a middleware for Express. Mistakes in the configuration go to the app's error handler. */
+/** Returns a middleware for Express. */
 export function limit(drossel: Drossel, options: ExpressOptions = {}): Middleware {
   const decide = guard(drossel, options);
 
@@ -27,12 +27,14 @@ export function limit(drossel: Drossel, options: ExpressOptions = {}): Middlewar
       ip: request.ip,
       isAbandoned: () => isClosed(response),
     });
-    const { status, headers, body, stale, decision } = verdict;
-    onEnd(response, verdict);
+    const { status, headers, body, stale, denial, ender } = verdict;
+    if (ender) {
+      onEnd(response, ender);
+    }
     if (response.headersSent) {
       return status === undefined; // another middleware has responded meanwhile
     }
-    const onDeny = decision && options.onDeny;
+    const onDeny = denial && options.onDeny;
     stale?.forEach((name) => response.removeHeader(name));
     for (const [name, value] of Object.entries(headers)) {
       if (!onDeny || name !== "Content-Type") {
@@ -43,7 +45,7 @@ export function limit(drossel: Drossel, options: ExpressOptions = {}): Middlewar
       return true;
     }
     response.statusCode = status;
-    await (onDeny ? onDeny(request, response, decision) : response.end(body));
+    await (onDeny ? onDeny(request, response, denial) : response.end(body));
     return false;
   }
 

@@ -2,7 +2,7 @@ import type { FastifyReply, FastifyRequest } from "fastify";
 
 import type { Drossel } from "./client.js";
 import type { Decision } from "./decision.js";
-import { asError, DrosselError } from "./errors.js";
+import { asError } from "./errors.js";
 import { guard, type LimitOptions } from "./guard.js";
 import { isClosed, onEnd } from "./server-response.js";
 
@@ -11,10 +11,7 @@ export interface FastifyOptions extends LimitOptions<FastifyRequest> {
   onDeny?: (request: FastifyRequest, reply: FastifyReply, decision: Decision) => unknown;
 }
 
-/**
- * Returns a hook for Fastify. Use it as `onRequest`, or as `preHandler` if the key is in the body.
- * Mistakes in the configuration go to the app's error handler.
- */
+/** Returns a hook for Fastify. Use it as `onRequest`, or as `preHandler` if the key is in the body. */
 export function limit(drossel: Drossel, options: FastifyOptions = {}) {
   const decide = guard(drossel, options);
 
@@ -27,16 +24,23 @@ export function limit(drossel: Drossel, options: FastifyOptions = {}) {
       ip: request.ip,
       isAbandoned: () => isClosed(reply.raw),
     });
-    const { status, headers, body, stale, decision } = verdict;
-    onEnd(reply.raw, verdict, reply);
+    const { status, headers, body, stale, denial, ender } = verdict;
+    if (ender) {
+      onEnd(reply.raw, ender, reply);
+    }
+    if (reply.raw.headersSent) {
+      return status === undefined; // a timeout has responded meanwhile
+    }
     stale?.forEach((name) => reply.removeHeader(name));
-    reply.headers(headers);
+    for (const [name, value] of Object.entries(headers)) {
+      reply.removeHeader(name).raw.setHeader(name, value); // reply.header misses a handler that writes to reply.raw
+    }
     if (status === undefined) {
       return true;
     }
     reply.code(status);
-    if (decision && options.onDeny) {
-      await options.onDeny(request, reply.removeHeader("Content-Type"), decision);
+    if (denial && options.onDeny) {
+      await options.onDeny(request, reply.removeHeader("Content-Type"), denial);
     } else {
       reply.send(Buffer.from(body ?? "")); // for a string, Fastify would add a charset to the media type
     }
@@ -46,11 +50,6 @@ export function limit(drossel: Drossel, options: FastifyOptions = {}) {
   // With a callback, a denial always ends the chain. After an async hook, Fastify runs the handler
   // unless the reply is complete, which a slow onSend hook prevents.
   return (request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void): void => {
-    admit(request, reply).then((admitted) => admitted && done(), (error: unknown) => done(conceal(error)));
+    admit(request, reply).then((admitted) => admitted && done(), (error: unknown) => done(asError(error)));
   };
-}
-
-/** Fastify sends an error's message to the client. It logs the cause too. */
-function conceal(error: unknown): Error {
-  return error instanceof DrosselError ? new Error("Internal Server Error", { cause: error }) : asError(error);
 }

@@ -15,6 +15,8 @@ export interface FetchOptions<R extends Request> extends LimitOptions<R> {
 export function limit<R extends Request = Request>(drossel: Drossel, options: FetchOptions<R> = {}) {
   const decide = guard(drossel, options);
   const { onDeny } = options;
-  return async (request: R, next: Respond): Promise<Response> =>
-    respond(request, await decide(request, incoming(request)), next, onDeny && ((d) => onDeny(request, d)));
+  return async (request: R, next: Respond): Promise<Response> => {
+    const verdict = await decide(request, incoming(request));
+    return respond(request, request, verdict, next, onDeny && ((d) => onDeny(request, d)));
+  };
 }

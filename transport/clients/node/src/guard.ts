@@ -4,8 +4,10 @@ import type { Drossel } from "./client.js";
 import type { Decision, HttpResponse } from "./decision.js";
 import { DrosselError } from "./errors.js";
 import { checkNames } from "./options.js";
+import { attemptEnder, type Ender, reservationEnder } from "./outcome.js";
 import {
-  type Amounts, ANY_WAIT_MS, type Attributes, type CheckOptions, encode, type HeaderStyle, type HttpRequest, type Key,
+  type Amounts, amounts, ANY_WAIT_MS, type Attributes, type CheckOptions, encode, type HeaderStyle, type HttpRequest,
+  type Key,
 } from "./request.js";
 import type { Held } from "./reservation.js";
 import { sleep } from "./sleep.js";
@@ -21,6 +23,7 @@ export interface LimitOptions<R> {
    * key in `attributes`, or else the client's address. Take it only from what you have authenticated.
    */
   key?: Derive<R, Key | null | undefined>;
+  /** They are added to `method`, `host`, `route` and `ip`. */
   attributes?: Derive<R, Attributes>;
   /** The client's address. Default: what Express or Fastify found, according to the proxies that it trusts. */
   ip?: Derive<R, string | null | undefined>;
@@ -48,38 +51,37 @@ export interface LimitOptions<R> {
 }
 
 /** What a framework knows about a request. */
-export interface Incoming extends Omit<HttpRequest, "styles"> {
+export interface Incoming extends Omit<HttpRequest, "styles" | "outer"> {
   /** Reports whether the client has disconnected. */
   isAbandoned: () => boolean;
 }
 
-/** How an admitted request has ended. */
-export interface Ending {
-  /** Undefined if the handler has thrown or never responded. */
-  status?: number;
-  /** The client disconnected before the response started. */
-  abandoned?: boolean;
-}
-
 /** With a status, send the verdict as the response. Otherwise set its headers and serve the request. */
 export interface Verdict extends HttpResponse {
-  decision?: Decision;
+  /** Set if a node has denied the request. */
+  denial?: Decision;
   /** Headers of an outer middleware that no longer apply. */
   stale?: string[];
-  /** If set, it must be called when the request ends. It never rejects, and only the first call counts. */
-  end?: (ending: Ending) => Promise<void>;
-  /** The request holds no slot, so it ends as soon as its status is known. */
-  endsAtStart?: boolean;
+  /** If set, it must be told how the request goes. */
+  ender?: Ender;
 }
 
 /** What the middlewares that a request has passed have done. */
 interface Passage {
   decision?: Decision;
-  /** The decision whose headers are set. */
-  reported?: Decision;
-  calls: { drossel: Drossel; body: string; mode: unknown }[];
+  /** The latest response of a node. It covers the outer middlewares too. */
+  http?: HttpResponse;
+  charges: Charge[];
   /** A middleware has ended the request, which is not a failure of the backend. */
   excused?: boolean;
+}
+
+/** A call that has admitted the request. */
+interface Charge {
+  drossel: Drossel;
+  subject: string;
+  call: CheckOptions;
+  options: Pick<LimitOptions<never>, "inFlight" | "countIf">;
 }
 
 const passages = new WeakMap<object, Passage>();
@@ -89,57 +91,63 @@ export function decisionOf(request: object): Decision | undefined {
   return passages.get(request)?.decision;
 }
 
-/** How long a slot stays taken for a response that may never end. */
-export const ORPHAN_MS = 30_000;
+/** Returns the rate limit headers of all middlewares that `request` has passed so far. */
+export function headersOf(request: object): HttpResponse["headers"] {
+  return passages.get(request)?.http?.headers ?? {};
+}
 
 const PASS: Verdict = { headers: {} };
 const GONE: Verdict = { status: 503, headers: {}, body: "" };
-const BAD_REQUEST: Verdict = {
-  status: 400,
-  headers: { "Content-Type": "text/plain; charset=utf-8", "X-Content-Type-Options": "nosniff" },
-  body: "Bad Request\n",
-};
+const PLAIN = { "Content-Type": "text/plain; charset=utf-8", "X-Content-Type-Options": "nosniff" };
+const BAD_REQUEST: Verdict = { status: 400, headers: PLAIN, body: "Bad Request\n" };
+const MISCONFIGURED: Verdict = { status: 500, headers: PLAIN, body: "Internal Server Error\n" };
 
-const OPTIONS = [
-  "policy", "key", "attributes", "ip", "cost", "costs", "checkOnly", "skip", "inFlight", "countIf", "failed",
-  "maxWaitMs", "styles", "onDeny",
-];
+const FUNCTIONS = ["key", "attributes", "ip", "skip", "countIf", "failed", "onDeny"];
+const OPTIONS = [...FUNCTIONS, "policy", "cost", "costs", "checkOnly", "inFlight", "maxWaitMs", "styles"];
 
 function validate<R>(options: LimitOptions<R>): void {
   checkNames(options, OPTIONS);
+  for (const [name, value] of Object.entries(options)) {
+    if (FUNCTIONS.includes(name) && value !== undefined && typeof value !== "function") {
+      throw new TypeError(`drossel: the option ${name} is of type ${typeof value}, want a function`);
+    }
+  }
   if (options.key && !options.policy) {
     throw new TypeError("drossel: the option key needs a policy; without one, give attributes instead");
   }
 }
 
-/** Returns the function that decides each request. It rejects for mistakes in the configuration. */
+/** Returns the function that decides each request. It rejects if a function among the options does. */
 export function guard<R extends object>(drossel: Drossel, options: LimitOptions<R> = {}) {
   validate(options);
   return async (request: R, incoming: Incoming): Promise<Verdict> => {
     if (options.skip && (await options.skip(request))) {
       return PASS;
     }
-    const { policy, call } = await describe(options, request, incoming);
-    const reserves = (options.inFlight || options.countIf) && !call.checkOnly;
-    const passage = passages.get(request) ?? { calls: [] };
+    const passage = passages.get(request) ?? { charges: [] };
     passages.set(request, passage);
+    const { policy, call } = await describe(options, request, incoming, passage.http?.admission);
     const encoded = encode(policy, call);
-    const { body } = encoded;
-    const mode = reserves && (options.countIf ?? true);
-    if (passage.calls.some((outer) => outer.drossel === drossel && outer.body === body && outer.mode === mode)) {
-      return PASS; // an outer middleware has charged the same
+    const charge = { drossel, subject: encoded.subject, call, options };
+    const outer = passage.charges.filter((other) => other.drossel === drossel && other.subject === charge.subject);
+    if (outer.some((other) => covers(other, charge))) {
+      return PASS;
     }
-    passage.calls.push({ drossel, body, mode });
+    const hasSlot = outer.some((other) => other.options.inFlight && !other.call.checkOnly);
+    const reserves = (options.inFlight || options.countIf) && !call.checkOnly && !hasSlot;
 
+    const sentAt = performance.now();
     let held: Held | undefined;
     let decision: Decision;
     try {
       held = reserves ? await drossel.hold(policy, call, Boolean(options.countIf)) : undefined;
       decision = held?.reservation ?? (await drossel.checkEncoded(encoded, call));
     } catch (error) {
-      return rejection(error);
+      passage.excused = true;
+      return rejection(drossel, error);
     }
     passage.decision = decision;
+    passage.excused ||= !decision.allowed;
     if (decision.waitMs > 0) {
       await sleep(decision.waitMs);
     }
@@ -147,28 +155,55 @@ export function guard<R extends object>(drossel: Drossel, options: LimitOptions<
       await held?.release(() => held.reservation.cancel({ abandoned: true }));
       return GONE;
     }
-    passage.excused ||= !decision.allowed;
-    const end = held && decision.allowed ? ender(held, options, request, call, passage) : undefined;
-    return { ...responseOf(passage, decision), decision, end, endsAtStart: !options.inFlight };
+    const { http = PASS } = decision;
+    if (decision.degraded && !decision.node) {
+      return http; // no node has decided, so the headers of outer middlewares stay
+    }
+    const stale = passage.http && Object.keys(passage.http.headers);
+    passage.http = http;
+    if (!decision.allowed) {
+      return { ...http, stale, denial: decision };
+    }
+    passage.charges.push(charge);
+    const counts = (status: number) => options.countIf?.(status, request) ?? true;
+    let ender: Ender | undefined;
+    if (held) {
+      ender = reservationEnder(held, { ...options, costs: call.costs, counts, isExcused: () => !!passage.excused });
+    } else if (options.countIf && !call.checkOnly && !decision.degraded) {
+      const refund = () => drossel.giveBack(policy, { ...call, agoMs: performance.now() - sentAt });
+      ender = attemptEnder(counts, refund, (error) => drossel.report(error));
+    }
+    return { headers: http.headers, stale, ender };
   };
 }
 
+/** Reports whether `outer` has charged all that `inner` would, for a bucket that both use. */
+function covers(outer: Charge, inner: Charge): boolean {
+  const costs = ({ call }: Charge) => JSON.stringify([call.cost ?? 1, amounts("costs", call.costs ?? {})]);
+  return costs(outer) === costs(inner) &&
+    (!outer.call.checkOnly || !!inner.call.checkOnly) &&
+    (!outer.options.countIf || outer.options === inner.options) &&
+    !outer.options.inFlight === !inner.options.inFlight;
+}
+
 /** Returns the call for a request. */
-async function describe<R>(options: LimitOptions<R>, request: R, { method, host, path, ip, isAbandoned }: Incoming) {
+async function describe<R>(options: LimitOptions<R>, request: R, incoming: Incoming, outer?: string) {
+  const { method, host, path, ip, isAbandoned } = incoming;
   const derive = <T>(option: T | Derive<R, T>) =>
     typeof option === "function" ? (option as Derive<R, T>)(request) : option;
   const policy = (await derive(options.policy)) || undefined;
-  const http: HttpRequest = { styles: options.styles, ...(policy ? {} : { method, host, path }) };
-  let key: Key | null | undefined;
-  if (policy && options.key) {
-    key = await options.key(request);
-  } else {
+  const hasAttributes = !policy || options.attributes;
+  const http: HttpRequest = { styles: options.styles, outer, ...(hasAttributes && { method, host, path }) };
+  const given = policy && options.key ? ((await options.key(request)) ?? "") : undefined;
+  const key = given === "" ? undefined : given;
+  // The address must not stand in for a key that is missing.
+  if (given === undefined || (hasAttributes && key !== undefined)) {
     http.ip = (options.ip ? await options.ip(request) : ip) ?? "";
   }
   const cost = await derive(options.cost);
   const call: CheckOptions = {
-    key: key === "" || key === null ? undefined : key,
-    attributes: options.attributes && (await options.attributes(request)),
+    key,
+    attributes: options.attributes && ((await options.attributes(request)) ?? {}),
     cost: cost === 0 ? undefined : cost,
     costs: await derive(options.costs),
     checkOnly: await derive(options.checkOnly),
@@ -179,61 +214,17 @@ async function describe<R>(options: LimitOptions<R>, request: R, { method, host,
   return { policy, call };
 }
 
-/** Responds to errors that the client has caused, and rethrows the others. Neither may fail open. */
-function rejection(error: unknown): Verdict {
-  if (error instanceof DrosselError) {
-    if (error.code === "cancelled") {
-      return GONE;
-    }
-    if (error.code === "too_large" || (error.code === "invalid_argument" && error.reason !== "mismatch")) {
-      return BAD_REQUEST;
-    }
+/** Returns the response to a call that a node has rejected. It must not fail open, or a typo would disable the limit. */
+function rejection(drossel: Drossel, error: unknown): Verdict {
+  if (!(error instanceof DrosselError)) {
+    throw error;
   }
-  throw error;
-}
-
-/** Returns the response for a decision. If middlewares are nested, the headers are those of the tightest limit. */
-function responseOf(passage: Passage, decision: Decision): Verdict {
-  const { http = PASS } = decision;
-  const outer = passage.reported;
-  const share = (d: Decision) => d.remaining / Math.max(d.limit, 1);
-  if (decision.allowed && (Object.keys(http.headers).length === 0 || (outer && share(outer) <= share(decision)))) {
-    return PASS;
+  if (error.code === "cancelled") {
+    return GONE;
   }
-  passage.reported = decision;
-  return { ...http, stale: outer && Object.keys(outer.http?.headers ?? {}) };
-}
-
-function isFailure(status: number): boolean {
-  return status === 429 || (status >= 500 && status !== 501 && status !== 505);
-}
-
-/** Returns the function that settles or cancels the reservation of an admitted request. */
-function ender<R>(held: Held, options: LimitOptions<R>, request: R, call: CheckOptions, passage: Passage) {
-  const { reservation } = held;
-  async function end({ status, abandoned }: Ending) {
-    let counts = true;
-    let failed = true;
-    try {
-      if (status !== undefined) {
-        counts = options.countIf?.(status, request) ?? true;
-        failed = (options.failed ?? isFailure)(status);
-      }
-    } finally {
-      // The reservation also ends if those functions throw.
-      const outcome = passage.excused || reservation.signal.aborted ? {} : { failed, abandoned };
-      // As in a check, the declared costs are charged, and not their estimate.
-      const units = Object.keys(reservation.costs).filter((unit) => unit !== "requests");
-      const used = Object.fromEntries(units.map((unit) => [unit, (counts && call.costs?.[unit]) || 0]));
-      if (counts) {
-        await reservation.settle(used, outcome);
-      } else if (options.inFlight) {
-        await reservation.settle({ ...used, requests: 0 }, outcome); // protect learns nothing from a cancellation
-      } else {
-        await reservation.cancel(outcome);
-      }
-    }
+  if (error.code === "too_large" || (error.code === "invalid_argument" && error.reason !== "mismatch")) {
+    return BAD_REQUEST;
   }
-  let ended: Promise<void> | undefined;
-  return (ending: Ending) => (ended ??= held.release(() => end(ending)));
+  drossel.report(error);
+  return MISCONFIGURED;
 }

@@ -21,7 +21,7 @@ export function limit(drossel: Drossel, options: HonoOptions = {}): MiddlewareHa
     const request = context.req.raw;
     const verdict = await decide(context, incoming(request));
     const serve = () => next().then(() => context.res);
-    const response = await respond(request, verdict, serve, onDeny && ((d) => onDeny(context, d)));
+    const response = await respond(request, context, verdict, serve, onDeny && ((d) => onDeny(context, d)));
     // Only newResponse keeps the headers that earlier middleware has set with context.header.
     context.res = verdict.status === undefined ? response : context.newResponse(response.body, response);
   };

@@ -19,8 +19,10 @@ export interface HttpRequest {
   method?: string;
   host?: string;
   path?: string;
-  /** The client's address: the default key of a named policy, or else the attribute `ip`. */
+  /** The client's address: the default key of a named policy. Without one, or with attributes, the attribute `ip`. */
   ip?: string;
+  /** The `http.admission` of an enclosing middleware. */
+  outer?: string;
 }
 
 interface Target {
@@ -103,7 +105,7 @@ export function encode(policy: string | undefined, options: AnyOptions, extra?: 
     attributes: attributes && Object.fromEntries(
       Object.keys(attributes).sort().flatMap((name) => {
         const value = attributes[name];
-        return value === undefined || value === null ? [] : [[name, String(value)]];
+        return value === undefined || value === null ? [] : [[name, attribute(name, value)]];
       }),
     ),
   };
@@ -121,7 +123,23 @@ export function encode(policy: string | undefined, options: AnyOptions, extra?: 
     http,
     ...extra,
   });
-  return { subject: JSON.stringify([target, http?.ip]), body };
+  return { subject: JSON.stringify([target, key === undefined && http?.ip]), body: escapeLoneSurrogates(body) };
+}
+
+/**
+ * Turns each lone surrogate into the text of its escape, as the Python client does. A node accepts
+ * only valid Unicode, and U+FFFD would merge different keys. JSON.stringify escapes no other surrogates.
+ */
+function escapeLoneSurrogates(json: string): string {
+  return json.replace(/\\\\|\\ud[89a-f]/g, (match) => (match === "\\\\" ? match : `\\${match}`));
+}
+
+// All objects have the same text, so they would share one limit.
+function attribute(name: string, value: unknown): string {
+  if (typeof value === "object" || typeof value === "function") {
+    throw new TypeError(`drossel: attribute ${name} is of type ${typeof value}, want a string, number or boolean`);
+  }
+  return String(value);
 }
 
 function keyPart(part: unknown): string {

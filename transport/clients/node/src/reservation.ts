@@ -35,6 +35,8 @@ export interface Held {
   reservation: Reservation;
   /** Calls `end`, which settles or cancels. Errors are reported instead of thrown, and renewals stop in any case. */
   release(end: () => Promise<void>): Promise<void>;
+  /** Reports in the background that a stream is established, which ends it for policies with `protect`. */
+  establish(): void;
 }
 
 /** What a reservation needs from its client. */
@@ -55,6 +57,7 @@ export function hold(decision: Decision, answer: Answer | undefined, env: Enviro
   let id = decision.allowed ? answer?.id : undefined; // undefined if nothing is held
   let costs = answer?.costs ?? {};
   let ended = false;
+  let established: true | undefined; // each renewal repeats it, in case one fails
   let timer: ReturnType<typeof setTimeout> | undefined;
   const lost = new AbortController();
 
@@ -83,9 +86,10 @@ export function hold(decision: Decision, answer: Answer | undefined, env: Enviro
     if (ended) {
       return;
     }
+    clearTimeout(timer);
     scheduleRenewal();
     try {
-      const { allowed, degraded } = await update("/v1/begin");
+      const { allowed, degraded } = await update("/v1/begin", { established });
       if (!allowed && !degraded) {
         clearTimeout(timer);
         lost.abort(new DrosselError("lost", "the reservation has expired or lost its concurrency slot"));
@@ -144,5 +148,14 @@ export function hold(decision: Decision, answer: Answer | undefined, env: Enviro
       end("/v1/settle", { used: amounts("used", used), failed, abandoned, estimated, served }),
     cancel: ({ failed, abandoned } = {}) => end("/v1/cancel", { failed, abandoned }),
   };
-  return { reservation, release: (end) => end().catch(env.report).finally(stop) };
+  return {
+    reservation,
+    release: (end) => end().catch(env.report).finally(stop),
+    establish() {
+      if (id && !established) {
+        established = true;
+        void enqueue(renew);
+      }
+    },
+  };
 }

@@ -2,7 +2,10 @@
 
 import type { ServerResponse } from "node:http";
 
-import { ORPHAN_MS, type Verdict } from "./guard.js";
+import { type Ender, isEventStream, ORPHAN_MS } from "./outcome.js";
+
+/** The reply of Fastify. */
+type Reply = Record<"send" | "hijack", unknown>;
 
 /** Reports whether the client has disconnected. */
 export function isClosed(response: ServerResponse): boolean {
@@ -10,22 +13,33 @@ export function isClosed(response: ServerResponse): boolean {
 }
 
 /**
- * Calls the verdict's `end` when the handler is done. If the client disconnects before the response
+ * Ends the request when the handler is done. If the client disconnects before the response
  * starts, the handler is probably still working. It keeps its slot, or disconnecting would bypass
  * the limit. A closed response emits no events, so a call of `end`, or of `send` in Fastify, shows
  * that the handler has finished.
  */
-export function onEnd(response: ServerResponse, { end, endsAtStart }: Verdict, reply?: { send: unknown }): void {
-  if (!end) {
-    return;
+export function onEnd(response: ServerResponse, { onStart, end }: Ender, reply?: Reply): void {
+  let upgraded = false;
+  function start(status: number, headers?: unknown) {
+    if (!onStart) {
+      void end(isClosed(response) ? { abandoned: true } : { status });
+    } else if (!isClosed(response)) {
+      // getHeader may not know the headers that were passed to writeHead, in any of their forms.
+      onStart(status, [response.getHeader("Content-Type"), Object.values(headers ?? {})].flat(2).some(isEventStream));
+    }
   }
-  if (endsAtStart) {
-    // node:http also calls writeHead for an implicit header.
-    after(response, "writeHead", () => end(isClosed(response) ? { abandoned: true } : { status: response.statusCode }));
+  // node:http also calls writeHead for an implicit header.
+  after(response, "writeHead", (...args) => start(response.statusCode, args.at(-1)));
+  // The server has handed the socket of an upgrade over, so nothing writes to the response.
+  if (reply && (response.req as { upgrade?: boolean }).upgrade) {
+    after(reply, "hijack", () => {
+      upgraded = true;
+      start(101);
+    });
   }
   const onClose = () => {
-    if (response.headersSent || response.writableEnded) {
-      end({ status: response.statusCode });
+    if (upgraded || response.headersSent || response.writableEnded) {
+      end({ status: upgraded ? 101 : response.statusCode });
       return;
     }
     const abandon = () => {
@@ -46,11 +60,11 @@ export function onEnd(response: ServerResponse, { end, endsAtStart }: Verdict, r
 }
 
 /** Runs `hook` after each call of a method. */
-function after<Name extends string>(target: Record<Name, unknown>, name: Name, hook: () => unknown): void {
+function after<Name extends string>(target: Record<Name, unknown>, name: Name, hook: (...args: unknown[]) => unknown) {
   const original = target[name] as (...args: unknown[]) => unknown;
   target[name] = (...args: unknown[]) => {
     const result = original.apply(target, args);
-    hook();
+    hook(...args);
     return result;
   };
 }

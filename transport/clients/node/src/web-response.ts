@@ -1,7 +1,8 @@
 // Applies a verdict to a Response of the Fetch API, for the middlewares that use one.
 
 import type { Decision } from "./decision.js";
-import { type Ending, type Incoming, ORPHAN_MS, type Verdict } from "./guard.js";
+import { headersOf, type Incoming, type Verdict } from "./guard.js";
+import { type Ending, isEventStream, ORPHAN_MS } from "./outcome.js";
 
 export type Respond = () => Response | PromiseLike<Response>;
 
@@ -10,61 +11,44 @@ export function incoming(request: Request): Incoming {
   return { method: request.method, host, path: pathname, isAbandoned: () => request.signal.aborted };
 }
 
-/** The headers that inner middlewares have replaced, by request. */
-const replaced = new WeakMap<Request, Set<string>>();
-
-/** Returns the denial, or the response of `next` with the rate limit headers. */
+/** Returns the denial, or the response of `next` with the rate limit headers. `checked` is what the guard got. */
 export async function respond(
   request: Request,
-  verdict: Verdict,
+  checked: object,
+  { status, headers, body, denial, ender }: Verdict,
   next: Respond,
   onDeny?: (decision: Decision) => Response | PromiseLike<Response>,
 ): Promise<Response> {
-  const { status, headers, body, stale, decision, end, endsAtStart } = verdict;
-  if (status !== undefined && !(decision && onDeny)) {
-    noteReplaced(request, stale);
-    return new Response(body, { status, headers });
+  if (status !== undefined && !(denial && onDeny)) {
+    return new Response(body, { status, headers: { ...headers } }); // Hono's server writes to that object
   }
   let response: Response;
   try {
-    response = await (status !== undefined && decision && onDeny ? onDeny(decision) : next());
+    response = await (denial && onDeny ? onDeny(denial) : next());
   } catch (error) {
-    await end?.({ abandoned: request.signal.aborted });
+    await ender?.end({ abandoned: request.signal.aborted });
     throw error;
-  }
-  const skipped = replaced.get(request);
-  const added = Object.entries(headers).filter(([name]) => name !== "Content-Type" && !skipped?.has(name));
-  noteReplaced(request, stale);
-  if (!end && added.length === 0) {
-    return response;
   }
   // A WebSocket upgrade or Response.error() cannot be copied.
   const copyable = response.status >= 200;
-  let stream = response.body;
-  if (end) {
-    const ending = request.signal.aborted ? { abandoned: true } : { status: response.status };
-    if (!endsAtStart && copyable && stream && request.method !== "HEAD" && !ending.abandoned) {
-      stream = follow(stream, request.signal, ending, end);
+  let stream: ReadableStream | undefined;
+  if (ender) {
+    const ending = request.signal.aborted ? { abandoned: true } : { status: response.status || undefined };
+    if (ender.onStart && copyable && response.body && request.method !== "HEAD" && !ending.abandoned) {
+      ender.onStart(response.status, isEventStream(response.headers.get("Content-Type")));
+      stream = follow(response.body, request.signal, ending, ender.end);
     } else {
-      await end(ending);
+      await ender.end(ending);
     }
   }
-  if (!copyable) {
+  const added = Object.entries(headersOf(checked))
+    .filter(([name]) => name !== "Content-Type" && !response.headers.has(name));
+  if (!copyable || (!stream && added.length === 0)) {
     return response;
   }
-  const copy = new Response(stream, response); // the original's headers may be immutable
-  for (const [name, value] of added) {
-    if (!copy.headers.has(name)) {
-      copy.headers.set(name, value);
-    }
-  }
+  const copy = new Response(stream ?? response.body, response); // the original's headers may be immutable
+  added.forEach(([name, value]) => copy.headers.set(name, value));
   return copy;
-}
-
-function noteReplaced(request: Request, names: string[] | undefined): void {
-  if (names) {
-    replaced.set(request, new Set([...(replaced.get(request) ?? []), ...names]));
-  }
 }
 
 /** Returns a copy of `body` that calls `end` when it is finished, cancelled, or never read. */
@@ -82,7 +66,7 @@ function follow(body: ReadableStream, signal: AbortSignal, ending: Ending, end: 
     async pull(controller) {
       clearTimeout(unread);
       const { done, value } = await reader.read().catch(async (error: unknown) => {
-        await finish();
+        await Promise.all([end({ ...ending, broken: true }), finish()]);
         throw error;
       });
       if (done) {

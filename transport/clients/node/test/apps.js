@@ -1,6 +1,7 @@
 // The app of the shared cases in each framework. See ../../README.md.
 
 import { once } from "node:events";
+import { Readable } from "node:stream";
 
 import { serve } from "@hono/node-server";
 import { getConnInfo } from "@hono/node-server/conninfo";
@@ -29,7 +30,8 @@ async function handle(header) {
     await pass(header("x-stream-gate"));
     yield Buffer.from("k");
   }
-  return new Response(ReadableStream.from(body()), { status: Number(header("x-status") ?? 200) });
+  const headers = header("x-set") ? [header("x-set").split(": ")] : [];
+  return new Response(ReadableStream.from(body()), { status: Number(header("x-status") ?? 200), headers });
 }
 
 async function listening(server) {
@@ -46,8 +48,8 @@ export const apps = {
     const app = express().set("env", "test"); // which logs no errors
     app.use(options((request, name) => request.get(name)).map((o) => limitExpress(drossel, o)));
     app.use(async (request, response) => {
-      const { status, body } = await handle((name) => request.get(name));
-      response.status(status);
+      const { status, headers, body } = await handle((name) => request.get(name));
+      response.status(status).set(Object.fromEntries(headers));
       for await (const chunk of body) {
         response.write(chunk);
       }
@@ -61,7 +63,10 @@ export const apps = {
     for (const o of options((request, name) => request.headers[name.toLowerCase()])) {
       app.addHook("onRequest", limitFastify(drossel, o));
     }
-    app.get("/*", (request) => handle((name) => request.headers[name]));
+    app.get("/*", async (request, reply) => { // Fastify cannot answer HEAD with a Response
+      const { status, headers, body } = await handle((name) => request.headers[name]);
+      return reply.code(status).headers(Object.fromEntries(headers)).send(Readable.fromWeb(body));
+    });
     await app.listen({ port: 0, host: "127.0.0.1" });
     return app.server;
   },

@@ -39,12 +39,13 @@ test("rejects bad input", async (t) => {
   const node = await mockNode(t, allow);
   for (const options of [
     node.url, { urls: [] }, { urls: "drossel:7080" }, { urls: "http://a:b@127.0.0.1" }, { timeoutMs: 0 }, { token: "a\nb" },
-    { url: node.url },
+    { url: node.url }, { urls: "127.0.0.1:7080" }, { urls: `http://127.0.0.1,${node.url}` },
   ]) {
     assert.throws(() => new Drossel(options), TypeError, JSON.stringify(options));
   }
   for (const options of [
     "ann", { key: {} }, { key: null }, { cost: NaN }, { costs: { tokens: 1.5 } }, { maxWaitMs: -1 }, { kye: "ann" },
+    { attributes: { user: {} } },
   ]) {
     await assert.rejects(client([node]).check("api", options), TypeError, JSON.stringify(options));
   }
@@ -155,6 +156,29 @@ test("a reservation ends even if its settlement is rejected", async (t) => {
     used ? failure(response, 400, { code: "invalid_argument" }) : { allowed: true, id: "a" });
   await assert.rejects(client([node]).reserve("api", {}, (r) => r.settle({ typo: 1 })), { code: "invalid_argument" });
   assert.deepEqual(node.calls.at(-1), { path: "/v1/settle", id: "a", failed: true });
+});
+
+test("cancels a reservation that is made after its call was aborted", async (t) => {
+  const controller = new AbortController();
+  const node = await mockNode(t, async () => {
+    controller.abort(new Error("enough"));
+    await rejected;
+    return { allowed: true, id: "a" };
+  });
+  const cancelled = node.next("/v1/cancel");
+  const rejected = assert.rejects(client([node]).reserve("api", { signal: controller.signal }, assert.fail), /enough/);
+  assert.equal((await cancelled).id, "a");
+  await rejected;
+});
+
+test("bounds the memory of denials", async (t) => {
+  fakeClock(t);
+  const node = await mockNode(t, () => ({ allowed: false }));
+  const drossel = client([node]);
+  for (const key of ["ann", "ann", ...[1, 2, 3, 4].map((n) => String(n).repeat(1 << 20)), "ann"]) {
+    await drossel.check("api", { key });
+  }
+  assert.equal(node.calls.filter(({ key }) => key === "ann").length, 2);
 });
 
 test("logs an outage sparsely by default", async (t) => {

@@ -19,6 +19,17 @@ function optionsOf({ check_only, request_id, max_wait, life, ago, parts, ...same
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
 }
 
+function limitOptionsOf({ key_header, attribute_headers, in_flight, count, ...same }, header) {
+  return {
+    ...same,
+    key: key_header && ((request) => header(request, key_header)),
+    attributes: attribute_headers && ((request) =>
+      Object.fromEntries(Object.entries(attribute_headers).map(([name, from]) => [name, header(request, from) ?? ""]))),
+    inFlight: in_flight,
+    countIf: count && ((status) => count.includes(status)),
+  };
+}
+
 function resultOf({ allowed, degraded, remaining, retryAfterMs, never, limitName }) {
   return { allowed, degraded, remaining, retry_after: retryAfterMs / 1000, never, limit_name: limitName };
 }
@@ -61,16 +72,9 @@ const commands = {
   cancel: (_, reservation) => reservation.cancel(),
   throw: () => Promise.reject(thrown),
   sleep: ({ seconds }) => sleep(ms(seconds)),
-  async serve({ framework, options: { key_header, attribute_headers, in_flight, count, ...same } }) {
+  async serve({ framework, layers }) {
     const { apps } = await import("./apps.js");
-    const server = await apps[framework](drossel, (header) => [{
-      ...same,
-      key: key_header && ((request) => header(request, key_header)),
-      attributes: attribute_headers && ((request) =>
-        Object.fromEntries(Object.entries(attribute_headers).map(([name, from]) => [name, header(request, from) ?? ""]))),
-      inFlight: in_flight,
-      countIf: count && ((status) => count.includes(status)),
-    }]);
+    const server = await apps[framework](drossel, (header) => layers.map((layer) => limitOptionsOf(layer, header)));
     return { url: `http://127.0.0.1:${server.address().port}` };
   },
 };
@@ -87,8 +91,8 @@ async function execute(command, reservation) {
 }
 
 for await (const line of createInterface({ input: process.stdin })) {
-  errors = 0;
   const result = await execute(JSON.parse(line));
   console.log(JSON.stringify({ ...result, errors }));
+  errors = 0;
 }
 process.exit();

@@ -1,18 +1,25 @@
 // What the shared cases do not cover, in each framework.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { request as httpRequest, ServerResponse } from "node:http";
 import { describe, test } from "node:test";
 
 import { decisionOf, Drossel } from "drossel";
+import { limit as limitExpress } from "drossel/express";
 import { limit as limitFastify } from "drossel/fastify";
 import { limit } from "drossel/fetch";
+import express from "express";
 import Fastify from "fastify";
 
 import { apps } from "./apps.js";
-import { mockNode, urlOf } from "./mock.js";
+import { failure, mockNode, urlOf } from "./mock.js";
 
 /** Answers for policies that are named after their remaining tokens. */
-function byName({ policy }) {
+function byName({ policy }, response) {
+  if (policy === "down") {
+    return failure(response, 502);
+  }
   const http = { headers: { "X-RateLimit-Remaining": policy, [`X-Only-${policy}`]: "1" } };
   const denial = { status: 429, body: "{}", headers: { ...http.headers, "Content-Type": "application/problem+json" } };
   const allowed = policy !== "0";
@@ -29,20 +36,31 @@ const onDeny = {
 for (const [framework, start] of Object.entries(apps)) {
   async function serve(t, options) {
     const node = await mockNode(t, byName);
-    const drossel = new Drossel({ urls: node.url, timeoutMs: 30_000, onError() {} });
+    const drossel = new Drossel({ urls: node.url, timeoutMs: 30_000, failClosed: true, onError() {} });
     const server = await start(drossel, () => options);
     return { node, server, url: urlOf(t, server) };
   }
 
   describe(framework, () => {
-    test("nested middlewares report the tightest limit, and charge once", async (t) => {
-      for (const policies of [["2", "5", "2"], ["5", "2"], ["5", "0"]]) {
-        const { node, url } = await serve(t, policies.map((policy) => ({ policy })));
-        const { headers } = await fetch(url);
-        assert.equal(headers.get("X-RateLimit-Remaining"), String(Math.min(...policies)));
-        assert.equal(headers.get("X-Only-5"), null);
-        assert.equal(node.calls.length, 2);
+    test("an inner middleware's headers replace those of an outer one", async (t) => {
+      for (const inner of ["2", "0"]) {
+        const { headers } = await fetch((await serve(t, [{ policy: "5" }, { policy: inner }])).url);
+        assert.deepEqual([headers.get("X-RateLimit-Remaining"), headers.get("X-Only-5")], [inner, null]);
       }
+    });
+
+    test("an inner middleware that fails closed keeps the outer headers, and skips onDeny", async (t) => {
+      const { url } = await serve(t, [{ policy: "5" }, { policy: "down", onDeny: onDeny[framework] }]);
+      const { status, headers } = await fetch(url);
+      assert.deepEqual([status, headers.get("X-RateLimit-Remaining")], [503, "5"]);
+    });
+
+    test("an attempt inside a request with a slot is checked and refunded", async (t) => {
+      const { node, url } = await serve(t, [{ policy: "5", inFlight: true }, { policy: "5", countIf: () => false }]);
+      const refunded = node.next("/v1/check").then(() => node.next("/v1/check"));
+      await (await fetch(url)).text();
+      assert.equal((await refunded).refund, true);
+      assert.equal(node.calls.filter(({ path }) => path === "/v1/reserve").length, 1);
     });
 
     test("skip bypasses the limiter", async (t) => {
@@ -116,8 +134,72 @@ test("Fastify skips the handler of a denied request, even with a slow onSend hoo
   assert.deepEqual([served, (await settled).failed], [["5"], false]);
 });
 
+test("an event stream that is written with writeHead is established", async (t) => {
+  const node = await mockNode(t, ({ policy }) => (policy === "5" ? byName({ policy }) : { allowed: true, id: "b" }));
+  const drossel = new Drossel({ urls: node.url, timeoutMs: 30_000 });
+  const start = (response) => response.writeHead(200, { "content-type": "text/event-stream" }).flushHeaders();
+  const bare = express().disable("x-powered-by").use(limitExpress(drossel, { inFlight: true }), (_, r) => start(r));
+  const fastify = Fastify()
+    .addHook("onRequest", limitFastify(drossel, { policy: "5", inFlight: true }))
+    .get("/", (_, reply) => start(reply.hijack().raw));
+  const listening = bare.listen(0, "127.0.0.1");
+  await Promise.all([once(listening, "listening"), fastify.listen({ port: 0, host: "127.0.0.1" })]);
+  for (const [server, remaining] of [[listening, null], [fastify.server, "5"]]) {
+    const [begun, settled] = [node.next("/v1/begin"), node.next("/v1/settle")];
+    const { headers, body } = await fetch(urlOf(t, server));
+    assert.deepEqual([(await begun).established, headers.get("X-RateLimit-Remaining")], [true, remaining]);
+    await body.cancel();
+    assert.equal((await settled).id, "b");
+  }
+});
+
+// The timeout is shorter than the 30 s after which the slot is given up anyway.
+test("an upgrade in Fastify is established, and ends with its socket", { timeout: 25_000 }, async (t) => {
+  const node = await mockNode(t, () => ({ allowed: true, id: "a" }));
+  const app = Fastify()
+    .addHook("onRequest", limitFastify(new Drossel({ urls: node.url, timeoutMs: 30_000 }), { inFlight: true }))
+    .get("/", (request, reply) => {
+      reply.hijack();
+      request.socket.resume().on("end", () => request.socket.end());
+      request.socket.write("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: echo\r\n\r\n");
+    });
+  app.server.on("upgrade", (request, socket) => { // as a WebSocket plugin does
+    const response = new ServerResponse(request);
+    response.assignSocket(socket);
+    app.routing(request, response);
+  });
+  await app.listen({ port: 0, host: "127.0.0.1" });
+  const [begun, settled] = [node.next("/v1/begin"), node.next("/v1/settle")];
+  const headers = { Connection: "upgrade", Upgrade: "echo" };
+  const [, socket] = await once(httpRequest(urlOf(t, app.server), { headers }).end(), "upgrade");
+  assert.equal((await begun).established, true);
+  socket.end();
+  assert.deepEqual(await settled, { path: "/v1/settle", id: "a", used: {}, failed: false });
+});
+
+test("a body that breaks off is a failure of the backend", async (t) => {
+  const node = await mockNode(t, byName);
+  const limited = limit(new Drossel({ urls: node.url, timeoutMs: 30_000 }), { policy: "5", inFlight: true });
+  const broken = new ReadableStream({ pull: (controller) => controller.error(new Error("broken")) });
+  await assert.rejects((await limited(new Request(node.url), () => new Response(broken))).text(), /broken/);
+  assert.equal(node.calls.at(-1).failed, true);
+});
+
+test("logs a mistake in the configuration, also during an outage", async (t) => {
+  const [warn, error] = ["warn", "error"].map((level) => t.mock.method(console, level, () => {}).mock);
+  const node = await mockNode(t, ({ policy }, response) =>
+    failure(response, ...(policy === "apj" ? [404, { code: "not_found", message: "no policy apj" }] : [502])));
+  const drossel = new Drossel({ urls: node.url, timeoutMs: 30_000 });
+  for (const policy of ["api", "api", "apj"]) {
+    await limit(drossel, { policy })(new Request(node.url), () => new Response());
+  }
+  assert.deepEqual([warn.callCount(), error.callCount()], [2, 1]);
+  assert.match(error.calls[0].arguments[0], /no policy apj/);
+});
+
 test("rejects options that would be ignored", async (t) => {
   const drossel = new Drossel({ urls: (await mockNode(t, byName)).url });
   assert.throws(() => limit(drossel, { polcy: "api" }), /no option polcy/);
   assert.throws(() => limit(drossel, { key: () => "ann" }), /needs a policy/);
+  assert.throws(() => limit(drossel, { policy: "api", key: "ann" }), /want a function/);
 });

@@ -21,7 +21,7 @@ def pass_gate(url):
 
 
 def handle(headers):
-    """Returns the status and the body."""
+    """Returns the body, the status and the headers."""
     if headers.get("X-Throw"):
         raise RuntimeError("thrown by the app")
     pass_gate(headers.get("X-Gate"))
@@ -32,7 +32,8 @@ def handle(headers):
         pass_gate(stream_gate)
         yield b"k"
 
-    return int(headers.get("X-Status", 200)), body()
+    to_set = [headers["X-Set"].split(": ")] if headers.get("X-Set") else []
+    return body(), int(headers.get("X-Status", 200)), dict(to_set)
 
 
 def options_of(header, key_header=None, attribute_headers=None, count=None, **same):
@@ -45,32 +46,32 @@ def options_of(header, key_header=None, attribute_headers=None, count=None, **sa
     return same
 
 
-def fastapi_app(drossel, options):
+def fastapi_app(drossel, layers):
     from fastapi import FastAPI, Request
     from fastapi.responses import StreamingResponse
 
     app = FastAPI()
-    app.add_middleware(asgi.Limit, drossel=drossel, **options_of(asgi.header, **options))
+    for options in reversed(layers):
+        app.add_middleware(asgi.Limit, drossel=drossel, **options_of(asgi.header, **options))
 
-    @app.get("/{path:path}")
+    @app.api_route("/{path:path}", methods=["GET", "HEAD"])
     def index(request: Request):
-        status, body = handle(request.headers)
-        return StreamingResponse(body, status)
+        return StreamingResponse(*handle(request.headers))
 
     return app
 
 
-def flask_app(drossel, options):
+def flask_app(drossel, layers):
     from flask import Flask, Response, request
 
     app = Flask(__name__)
-    app.wsgi_app = wsgi.Limit(app.wsgi_app, drossel, **options_of(wsgi.header, **options))
+    for options in reversed(layers):
+        app.wsgi_app = wsgi.Limit(app.wsgi_app, drossel, **options_of(wsgi.header, **options))
 
     @app.get("/")
     @app.get("/<path:path>")
     def index(path=""):
-        status, body = handle(request.headers)
-        return Response(body, status)
+        return Response(*handle(request.headers))
 
     return app
 
@@ -85,11 +86,12 @@ def set_up_django():
         django.setup()
 
 
-def route_django(drossel, options, is_async):
+def route_django(drossel, layers, is_async):
     """Replaces the view of the one Django project that a process can have."""
     set_up_django()
     from django.http import StreamingHttpResponse
     from django.urls import re_path
+    from rest_framework.renderers import BaseRenderer
     from rest_framework.response import Response
     from rest_framework.views import APIView
 
@@ -102,14 +104,21 @@ def route_django(drossel, options, is_async):
         while chunk := await asyncio.to_thread(next, chunks, None):
             yield chunk
 
+    class Text(BaseRenderer):
+        media_type = "text/plain"
+
+        def render(self, data, *_):
+            return data
+
     class Index(APIView):
-        throttle_classes = (throttle(drossel, **options_of(header, **options)),)
+        renderer_classes = (Text,)
+        throttle_classes = tuple(throttle(drossel, **options_of(header, **options)) for options in layers)
 
         def get(self, request):
-            status, body = handle(request.headers)
+            body, status, headers = handle(request.headers)
             if status != 200:
-                return Response(status=status)
-            return StreamingHttpResponse(in_threads(body) if is_async else body)
+                return Response("ok", status)
+            return StreamingHttpResponse(in_threads(body) if is_async else body, headers=headers)
 
     urlpatterns[:] = [re_path("", Index.as_view())]
 
@@ -131,20 +140,20 @@ def serve_asgi(app):
     return listener.getsockname()[1]
 
 
-async def serve(drossel, framework, options):
+async def serve(drossel, framework, layers):
     match framework:
         case "fastapi":
-            port = serve_asgi(fastapi_app(drossel, options))
+            port = serve_asgi(fastapi_app(drossel, layers))
         case "flask":
-            port = serve_wsgi(flask_app(drossel, options))
+            port = serve_wsgi(flask_app(drossel, layers))
         case "rest_framework":
             from django.core.handlers.wsgi import WSGIHandler
 
-            route_django(drossel, options, is_async=False)
+            route_django(drossel, layers, is_async=False)
             port = serve_wsgi(WSGIHandler())
         case "rest_framework on ASGI":
             from django.core.handlers.asgi import ASGIHandler
 
-            route_django(drossel, options, is_async=True)
+            route_django(drossel, layers, is_async=True)
             port = serve_asgi(ASGIHandler())
     return f"http://127.0.0.1:{port}"

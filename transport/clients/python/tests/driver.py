@@ -86,9 +86,9 @@ class Driver:
 async def main():
     driver = Driver({"sync": Drossel, "async": AsyncDrossel}[sys.argv[1]])
     while line := await asyncio.to_thread(sys.stdin.readline):
-        driver.errors.clear()
         result = await driver.execute(json.loads(line))
         print(json.dumps({**result, "errors": len(driver.errors)}), flush=True)
+        driver.errors.clear()
 
 
 if __name__ == "__main__":

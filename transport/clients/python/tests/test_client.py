@@ -5,6 +5,7 @@ import shutil
 import socket
 import ssl
 import subprocess
+import sys
 import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -47,6 +48,8 @@ def test_rejects_bad_calls(node, options):
     [
         {"urls": []},
         {"urls": "drossel:7080"},
+        {"urls": "127.0.0.1:7080"},
+        {"urls": "http://127.0.0.1,http://127.0.0.1:7080"},
         {"urls": "http://a:secret@127.0.0.1"},
         {"urls": "http://127.0.0.1:99999"},
         {"token": "a\nb"},
@@ -191,6 +194,9 @@ def test_threads_and_tasks_get_their_own_answers(node):
     shared = AsyncDrossel(node.url, timeout=PATIENCE)
     assert asyncio.run(gather()) == keys
     assert asyncio.run(gather()) == keys, "in another event loop"
+    keys = keys[:5]
+    with ThreadPoolExecutor(4) as pool:
+        assert list(pool.map(lambda _: asyncio.run(gather()), range(8))) == [keys] * 8, "in several at once"
 
 
 @pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork")
@@ -205,6 +211,71 @@ def test_a_forked_process_has_its_own_connection(node):
     os.waitpid(child, 0)
     assert not client.check("api").degraded
     assert (len(node.calls), len(node.peers)) == (3, 2)
+
+
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork")
+def test_a_forked_process_leaves_its_parents_reservation_alone(node):
+    child = None
+    try:
+        with Drossel(node.url, timeout=PATIENCE).reserve("chat"):
+            if child := os.fork():
+                os.waitpid(child, 0)
+                assert not node.sent("/v1/settle")
+    finally:
+        if child == 0:
+            os._exit(0)
+    assert node.sent("/v1/settle") == [{"id": "r1"}]
+
+
+def test_a_url_may_have_a_path_prefix(new_client, node):
+    new_client(node.url + "/prefix/").check("api")
+    assert node.sent("/prefix/v1/check")
+
+
+SUSPENDED_GENERATORS = """
+import asyncio, sys
+from drossel import AsyncDrossel, Drossel
+
+def stream():
+    with Drossel(sys.argv[1], timeout=30).reserve("chat"):
+        yield
+
+async def async_stream():
+    async with AsyncDrossel(sys.argv[1], timeout=30).reserve("chat"):
+        yield
+
+async def main():
+    kept.append(async_stream())
+    await anext(kept[-1])
+
+kept = [stream()]
+next(kept[0])
+asyncio.run(main())
+"""
+
+
+def test_the_reservations_of_suspended_generators_end_with_the_program(node):
+    env = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+    argv = [sys.executable, "-c", SUSPENDED_GENERATORS, node.url]
+    assert subprocess.run(argv, env=env, capture_output=True, timeout=PATIENCE, check=True).stderr == b""
+    assert node.sent("/v1/settle") == [{"id": "r1", "abandoned": True}] * 2
+
+
+def test_a_reservation_that_is_made_after_its_task_was_cancelled_is_cancelled(node):
+    cancelled = threading.Event()
+    node.seen["/v1/reserve"].clear()
+    node.answers["/v1/reserve"] = lambda _: cancelled.wait(PATIENCE) and RESERVED
+
+    async def main():
+        async with AsyncDrossel(node.url, timeout=PATIENCE) as client:
+            task = asyncio.create_task(client.reserve("chat").__aenter__())
+            await asyncio.to_thread(node.seen["/v1/reserve"].wait, PATIENCE)
+            task.cancel()
+            await asyncio.wait([task])
+            cancelled.set()
+
+    asyncio.run(main())
+    assert node.sent("/v1/cancel") == [{"id": "r1"}]
 
 
 def test_a_blocked_event_loop_is_no_timeout(node):

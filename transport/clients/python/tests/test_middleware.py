@@ -7,7 +7,7 @@ import threading
 import apps
 import httpx
 import pytest
-from conftest import ALLOWED, PATIENCE, RESERVED, STALL
+from conftest import ALLOWED, PATIENCE, RESERVED, STALL, error
 from flask import Flask, Response, request
 from starlette.responses import PlainTextResponse
 
@@ -33,14 +33,14 @@ def client(node):
 
 
 def get_from_asgi(node, layers, path="/"):
-    app, client = PlainTextResponse("ok"), AsyncDrossel(node.url, timeout=PATIENCE)
+    app, client = PlainTextResponse("ok"), AsyncDrossel(node.url, timeout=PATIENCE, fail_closed=True)
     for options in reversed(layers):
         app = asgi.Limit(app, client, **options)
     return asyncio.run(httpx.AsyncClient(transport=httpx.ASGITransport(app)).get("http://app" + path))
 
 
 def get_from_wsgi(node, layers, path="/"):
-    app, client = Response("ok"), Drossel(node.url, timeout=PATIENCE)
+    app, client = Response("ok"), Drossel(node.url, timeout=PATIENCE, fail_closed=True)
     for options in reversed(layers):
         app = wsgi.Limit(app, client, **options)
     return httpx.Client(transport=httpx.WSGITransport(app)).get("http://app" + path)
@@ -58,7 +58,7 @@ def get_from_rest_framework(node, layers, path="/", **environ):
         def get(self, request):
             return Response(bool(decision_of(request)))
 
-    client = Drossel(node.url, timeout=PATIENCE)
+    client = Drossel(node.url, timeout=PATIENCE, fail_closed=True)
     view = View.as_view(throttle_classes=[throttle(client, **options) for options in layers])
     return view(APIRequestFactory().get(path, **environ))
 
@@ -73,11 +73,38 @@ each_middleware = pytest.mark.parametrize("get", [get_from_asgi, get_from_wsgi, 
 
 
 @each_middleware
-def test_nested_middlewares_report_the_tightest_limit_and_charge_once(get, node):
-    node.answers["/v1/check"] = by_policy
-    response = get(node, [{"policy": name} for name in ("5", "2", "5", "8")])
-    assert response.headers["X-RateLimit-Remaining"] == "2"
-    assert [body["policy"] for body in node.sent("/v1/check")] == ["5", "2", "8"]
+def test_an_attempt_inside_a_request_with_a_slot_is_checked_and_refunded(get, node):
+    get(node, [{"policy": "5", "in_flight": True}, {"policy": "5", "count_if": lambda _: False}])
+    assert [body.get("refund") for body in node.sent("/v1/check")] == [None, True]
+    assert (len(node.sent("/v1/reserve")), node.sent("/v1/settle")) == (1, [{"id": "r1"}])
+
+
+@each_middleware
+def test_an_inner_middleware_that_fails_closed_keeps_the_outer_headers_and_skips_on_deny(get, node):
+    node.answers["/v1/check"] = lambda body: (502, "") if body["policy"] == "down" else by_policy(body)
+    response = get(node, [{"policy": "5"}, {"policy": "down", "on_deny": lambda *_: 1 / 0}])
+    assert (response.status_code, response.headers["X-RateLimit-Remaining"]) == (503, "5")
+
+
+@each_middleware
+def test_a_mistake_is_logged(get, node, caplog):
+    node.answers["/v1/check"] = error(404, "not_found")
+    assert get(node, [{}]).status_code == 500
+    assert [(r.levelname, "not_found" in r.message) for r in caplog.records if r.name == "drossel"] == [("ERROR", True)]
+
+
+@each_middleware
+@pytest.mark.parametrize(
+    ("count_if", "end"),
+    [
+        (lambda status, request: status != 200 or "/" not in repr(request), "/v1/cancel"),
+        (lambda status, counted=(200,): status in counted, "/v1/settle"),
+        ({200}.__contains__, "/v1/settle"),
+    ],
+)
+def test_count_if_gets_the_request_if_it_requires_it(get, node, count_if, end):
+    get(node, [{"count_if": count_if}])
+    assert node.calls[-1][0] == end
 
 
 @each_middleware
@@ -232,6 +259,8 @@ def test_asgi_counts_a_request_whose_client_has_left(node):
 def test_asgi_websockets_and_lifespan(node):
     async def accept(scope, receive, send):
         await send({"type": "websocket.accept"})
+        if scope["type"] == "websocket":
+            assert await asyncio.to_thread(node.seen["/v1/begin"].wait, PATIENCE)
         assert not node.sent("/v1/settle"), "the slot is held while the connection is open"
 
     async def policy(scope):
@@ -246,4 +275,5 @@ def test_asgi_websockets_and_lifespan(node):
     assert call(policy="deny") == [{"type": "websocket.close"}]
     assert call(policy="deny", extensions={"websocket.http.response": {}})[0]["status"] == 429
     assert call(policy="5")[0]["headers"] == [(b"x-ratelimit-remaining", b"5")]
+    assert node.sent("/v1/begin") == [{"id": "r1", "established": True}]
     assert node.sent("/v1/settle") == [{"id": "r1"}]

@@ -2,8 +2,7 @@
 
 import asyncio
 import ssl
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Self, Unpack
 
@@ -11,7 +10,7 @@ from ._connection import AsyncConnection
 from ._core import DEFAULT_TIMEOUT, DEFAULT_URL, Core
 from ._decision import Decision
 from ._hold import Hold, outcome
-from ._request import Amounts, CheckOptions, RefundOptions, ReserveOptions, ResetOptions, encode
+from ._request import Amounts, Call, CheckOptions, RefundOptions, ReserveOptions, ResetOptions, encode
 from ._runtime import Tasks
 
 
@@ -56,6 +55,24 @@ class AsyncReservation(Decision):
         await self._hold.cancel(failed=failed, abandoned=abandoned)
 
 
+class _Block:
+    """Is no generator, because an event loop that ends would close that together with the caller's own."""
+
+    def __init__(self, core: Core, call: Call) -> None:
+        self._core = core
+        self._call: Call | None = call
+
+    async def __aenter__(self) -> AsyncReservation:
+        call, self._call = self._call, None
+        if call is None:
+            raise RuntimeError("drossel: call reserve again for each block")
+        self._hold = await self._core.reserve(call)
+        return AsyncReservation(**vars(self._hold.decision), _hold=self._hold)
+
+    async def __aexit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        await self._hold.release({}, **outcome(error))
+
+
 class AsyncDrossel:
     """Like `Drossel`, for asyncio. Create one, and share it. Each event loop gets its own connections.
 
@@ -90,20 +107,13 @@ class AsyncDrossel:
         """Resets the counts of a key. It raises if no node answers."""
         await self._core.reset(policy, options)
 
-    @asynccontextmanager
-    async def reserve(self, policy: str | None, **options: Unpack[ReserveOptions]) -> AsyncIterator[AsyncReservation]:
+    def reserve(self, policy: str | None, **options: Unpack[ReserveOptions]) -> _Block:
         """Reserves tokens or a concurrency slot during an `async with` block.
 
         The block also runs after a denial, so look at `allowed` first. If it neither settles nor
         cancels, the reserved amounts are charged, and if it raises, the call counts as failed.
         """
-        hold = await self._core.reserve(encode(policy, options, ReserveOptions, begin=True))
-        try:
-            yield AsyncReservation(**vars(hold.decision), _hold=hold)
-        except BaseException as error:
-            await hold.release({}, **outcome(error))
-            raise
-        await hold.release({})
+        return _Block(self._core, encode(policy, options, ReserveOptions, begin=True))
 
     async def aclose(self) -> None:
         """Waits for settlements in progress, and closes the idle connections of this event loop."""

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator
 from typing import Self
 
-from ._guard import Admission
+from ._outcome import Admission
 from ._runtime import run
 
 

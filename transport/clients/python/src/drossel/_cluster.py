@@ -166,8 +166,8 @@ def _base_url(text: str) -> str:
         url = httpx.URL(text)
     except httpx.InvalidURL:
         url = httpx.URL("")
-    if url.scheme not in ("http", "https") or not url.host or (url.port or 0) > 65535 or set("?#") & set(str(url)):
-        raise ValueError(f'drossel: urls has {text!r}, want a URL such as "http://127.0.0.1:7080"')
+    if url.scheme not in ("http", "https") or not url.host or (url.port or 0) > 65535 or set("?#,") & set(str(url)):
+        raise ValueError(f'drossel: urls has {text!r}, want one URL such as "http://127.0.0.1:7080"')
     return str(url).rstrip("/")
 
 
@@ -185,7 +185,9 @@ def _decode(url: str, response: httpx.Response) -> Json | _Failure:
         error = {}
     code, message, reason = error.get("code"), str(error.get("message", f"status {status}")), error.get("reason")
     # The text is that of an older node, as during a rolling upgrade.
-    refused = code == "unavailable" or reason == "no_policies" or 'unknown field "http"' in message
+    refused = (
+        code == "unavailable" or reason == "no_policies" or re.search('unknown field "(http|established)"', message)
+    )
     if refused or status >= 500 or status in (408, 429):
         return _Failure(message, not refused, reason)
     if isinstance(code, str):

@@ -3,14 +3,15 @@
 import inspect
 import ssl
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from ._cluster import Cluster, IsAbandoned
 from ._connection import Connection
 from ._decision import Decision, fallback, to_decision
 from ._denials import Denials
-from ._errors import DrosselError, SparseLog, logger
+from ._errors import DrosselError, default_on_error, logger
 from ._hold import Endings, Hold
 from ._request import ANY_WAIT, Call, CheckOptions, Json, RefundOptions, ResetOptions, dumps, encode, seconds
 from ._runtime import Runtime
@@ -38,8 +39,9 @@ class Core:
         urls = [urls] if isinstance(urls, str) else urls
         self.runtime = runtime
         self._cluster = Cluster(runtime, connect, urls, token and token.strip(), timeout, tls)
+        self._timeout = timeout
         self._fail_closed = fail_closed
-        self._on_error = on_error or SparseLog()
+        self._on_error = on_error or default_on_error()
         self._denials = Denials()
         self.endings = Endings(runtime, self._denials.forget)
 
@@ -56,8 +58,8 @@ class Core:
         await self.runtime.sleep(decision.wait)
         return replace(decision, wait=0.0, waited=decision.waited + decision.wait)
 
-    async def refund(self, policy: str | None, options: Mapping[str, object]) -> None:
-        call = encode(policy, options, RefundOptions, refund=True)
+    async def refund(self, policy: str | None, options: Mapping[str, object], **extra: object) -> None:
+        call = encode(policy, options, RefundOptions, refund=True, **extra)
         try:
             await self._cluster.post("/v1/check", call.body, idempotent=call.has_request_id)
         except DrosselError as error:
@@ -73,9 +75,33 @@ class Core:
             self._denials.clear(time.monotonic())
 
     async def reserve(self, call: Call, is_abandoned: IsAbandoned = None) -> Hold:
-        """Makes a reservation that the caller must release."""
+        """Makes a reservation that the caller must release.
+
+        If the caller is cancelled, the call gets its timeout to finish. Only its answer has the ID
+        with which to cancel the reservation.
+        """
         await self.endings.wait_for(call.subject)
-        return Hold(self, call.subject, *await self._decide("/v1/reserve", call, is_abandoned))
+        patient_until, cancelled = time.monotonic() + self._timeout, False
+
+        def has_left() -> bool:
+            return time.monotonic() > patient_until if cancelled else bool(is_abandoned and is_abandoned())
+
+        async def make() -> Hold:
+            return Hold(self, call.subject, *await self._decide("/v1/reserve", call, has_left))
+
+        def on_cancel(making: Awaitable[Hold]) -> None:
+            nonlocal cancelled
+            cancelled = True
+            self.runtime.spawn(self._cancel_unwanted(making, self.endings.start(call.subject)))
+
+        return await self.runtime.shield(make(), on_cancel)
+
+    async def _cancel_unwanted(self, making: Awaitable[Hold], done: Callable[[], None]) -> None:
+        try:
+            with suppress(DrosselError):
+                await (await making).release(None)
+        finally:
+            done()
 
     async def update(self, path: str, fields: Json) -> Json:
         """Sends an update of a reservation."""

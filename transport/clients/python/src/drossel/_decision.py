@@ -18,6 +18,8 @@ class HttpResponse:
     """The body of a denial."""
     key: str | None = None
     """The key, if it was derived from the client's address."""
+    admission: str | None = None
+    """For the `outer` of a nested middleware."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -2,6 +2,7 @@
 
 import logging
 import time
+from collections.abc import Callable
 
 logger = logging.getLogger("drossel")
 
@@ -23,10 +24,19 @@ class DrosselError(Exception):
         return self.message
 
 
-class SparseLog:
+def default_on_error() -> Callable[[Exception], None]:
+    """An outage must not drown out a mistake, so each has its own count."""
+    outages = _SparseLog(logging.WARNING, "check that the nodes are running and reachable")
+    mistakes = _SparseLog(logging.ERROR, "correct the options, the access token or the policies")
+    return lambda error: (outages if getattr(error, "code", None) == "unavailable" else mistakes)(error)
+
+
+class _SparseLog:
     """Logs the 1st, 2nd, 4th error and so on, and starts over after a quiet minute."""
 
-    def __init__(self) -> None:
+    def __init__(self, level: int, advice: str) -> None:
+        self._level = level
+        self._advice = advice
         self._count = 0
         self._last_at = 0.0
 
@@ -35,4 +45,4 @@ class SparseLog:
         count = self._count = 1 if now - self._last_at > 60 else self._count + 1
         self._last_at = now
         if count.bit_count() == 1:
-            logger.warning("drossel: %s (error %d); check that the nodes are running and reachable", error, count)
+            logger.log(self._level, "drossel: %s (error %d); %s", error, count, self._advice)

@@ -1,7 +1,7 @@
 """The part of the middleware that all frameworks share."""
 
 import inspect
-import weakref
+import time
 from collections.abc import Awaitable, Callable, Mapping, MutableMapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeAlias, TypedDict, TypeVar, get_args
@@ -10,7 +10,8 @@ from ._async import AsyncDrossel, AsyncReservation
 from ._cluster import IsAbandoned
 from ._decision import Decision, HttpResponse
 from ._errors import DrosselError
-from ._hold import Hold, outcome
+from ._hold import Hold
+from ._outcome import Admission, Attempt, Reserved, Rules
 from ._request import (
     ANY_WAIT,
     Amounts,
@@ -41,6 +42,7 @@ class Options(TypedDict, total=False):
     """The key for `policy`. If it is empty, a policy that needs one responds with 400. Default: the key in
     `attributes`, or else the client's address. Take it only from what you have authenticated."""
     attributes: Derive[Attributes] | None
+    """They are added to `method`, `host`, `route` and `ip`."""
     ip: Derive[str | None] | None
     """The client's address. Default: what the server or framework found, according to the proxies that it trusts."""
     cost: int | Derive[int] | None
@@ -53,9 +55,10 @@ class Options(TypedDict, total=False):
     """Selects the requests that bypass the limiter."""
     in_flight: bool | None
     """Hold a reservation until the response ends. Set it if the policies use `in_flight` or `protect`."""
-    count_if: Callable[[int], bool] | None
+    count_if: Callable[[int], bool] | Callable[[int, Any], bool] | None
     """Selects the statuses that count, such as those of failed logins. A request holds its cost until its
-    status is known, so parallel attempts cannot get past the limit. One without a response counts."""
+    status is known, so parallel attempts cannot get past the limit. One without a response counts.
+    A function that requires a second argument also gets the request."""
     failed: Callable[[int], bool] | None
     """Selects the statuses that are failures for `protect`. Default: 429, and 5xx except 501 and 505."""
     max_wait: float | None
@@ -75,6 +78,24 @@ class Incoming(NamedTuple):
     ip: str
 
 
+class _Charge(NamedTuple):
+    """A call that has admitted the request."""
+
+    bucket: object
+    costs: object
+    check_only: bool
+    options: Options
+
+    def covers(self, inner: "_Charge") -> bool:
+        """Reports whether it has charged all that `inner` would, for a bucket that both use."""
+        return (
+            self.costs == inner.costs
+            and (inner.check_only or not self.check_only)
+            and (self.options is inner.options or not self.options.get("count_if"))
+            and bool(self.options.get("in_flight")) == bool(inner.options.get("in_flight"))
+        )
+
+
 _PASSAGE = "drossel.passage"
 
 
@@ -83,22 +104,14 @@ class Passage:
     """What the middlewares that a request has passed have done."""
 
     decision: Decision | None = None
-    headers: Mapping[str, str] = field(default_factory=dict)  # of a denial, or else of the tightest limit
-    share: float | None = None  # what remains of that limit
-    calls: list[object] = field(default_factory=list)
+    http: HttpResponse = field(default_factory=HttpResponse)  # a node's latest, which covers outer middlewares too
+    charges: list[_Charge] = field(default_factory=list)
     excused: bool = False  # a middleware has ended the request, which is not a failure of the backend
-
-    def note(self, decision: Decision) -> None:
-        self.decision = decision
-        headers = decision.http.headers if decision.http else {}
-        share = decision.remaining / max(decision.limit, 1)
-        if not decision.allowed or (headers and (self.share is None or share < self.share)):
-            self.headers = {name: value for name, value in headers.items() if name != "Content-Type"}
-            self.share = share
 
     def missing_headers(self, present_names: set[str]) -> list[tuple[str, str]]:
         """Returns the headers to add to a response that has the given ones, in lower case."""
-        return [(name, value) for name, value in self.headers.items() if name.lower() not in present_names]
+        skipped = {*present_names, "content-type"}
+        return [(name, value) for name, value in self.http.headers.items() if name.lower() not in skipped]
 
 
 def passage_of(store: MutableMapping[str, Any]) -> Passage:
@@ -111,59 +124,6 @@ def decision_in(store: Mapping[str, Any]) -> Decision | None:
     return passage.decision if passage else None
 
 
-class Admission:
-    """The reservation of an admitted request. If it is dropped without an end, the reservation expires."""
-
-    def __init__(self, hold: Hold, options: Options, costs: Amounts, passage: Passage) -> None:
-        self._hold = hold
-        self._options = options
-        self._costs = costs
-        self._passage = passage
-        self._status: int | None = None
-        self._ended = False
-        weakref.finalize(self, hold.orphan)
-
-    async def start(self, status: int) -> None:
-        """Notes that the response starts. A request that holds no slot ends now."""
-        self._status = status
-        if not self._options.get("in_flight"):
-            await self.end()
-
-    async def end(self, error: BaseException | None = None) -> None:
-        """Settles or cancels the reservation. Only the first call counts."""
-        if self._ended:
-            return
-        self._ended = True
-        counts, flags = True, outcome(error)
-        try:
-            if self._status is not None:
-                counts = (self._options.get("count_if") or _always)(self._status)
-                flags = {"failed": flags["failed"] or (self._options.get("failed") or _is_failure)(self._status)}
-            elif error is None:
-                flags = {"abandoned": True}
-        finally:  # the reservation also ends if those functions raise
-            if self._passage.excused or self._hold.lost.is_set():
-                flags = {}
-            await self._hold.release(self._used(counts), **flags)
-
-    def _used(self, counts: bool) -> Amounts | None:
-        """Returns what to charge, or None to cancel."""
-        units = self._hold.costs.keys() - {"requests"}
-        if counts:  # as in a check, the declared costs are charged, and not their estimate
-            return {unit: int(self._costs.get(unit, 0)) for unit in units}
-        if self._options.get("in_flight"):  # protect learns nothing from a cancellation
-            return dict.fromkeys([*units, "requests"], 0)
-        return None
-
-
-def _always(status: int) -> bool:
-    return True
-
-
-def _is_failure(status: int) -> bool:
-    return status == 429 or (status >= 500 and status not in (501, 505))
-
-
 class Verdict(NamedTuple):
     """With a refusal, send that as the response. Otherwise serve the request, and end any admission."""
 
@@ -173,11 +133,9 @@ class Verdict(NamedTuple):
 
 
 _GONE = HttpResponse(status=503)
-_BAD_REQUEST = HttpResponse(
-    status=400,
-    headers={"Content-Type": "text/plain; charset=utf-8", "X-Content-Type-Options": "nosniff"},
-    body="Bad Request\n",
-)
+_PLAIN = {"Content-Type": "text/plain; charset=utf-8", "X-Content-Type-Options": "nosniff"}
+_BAD_REQUEST = HttpResponse(status=400, headers=_PLAIN, body="Bad Request\n")
+_MISCONFIGURED = HttpResponse(status=500, headers=_PLAIN, body="Internal Server Error\n")
 
 
 class Guard:
@@ -190,62 +148,101 @@ class Guard:
         _validate(options, self._is_async)
         self._core = drossel._core
         self._options = options
+        self._count_if = _with_request(options.get("count_if") or (lambda _: True))
 
     async def decide(self, request: Any, passage: Passage, incoming: Incoming, gone: IsAbandoned = None) -> Verdict:
-        """Raises for mistakes in the configuration. `gone` reports whether the client has disconnected."""
-        options = self._options
+        """Raises if a function among the options does. `gone` reports whether the client has disconnected."""
+        options, core = self._options, self._core
         if await self._call(options.get("skip"), request):
             return Verdict()
         policy = await self._call(options.get("policy"), request) or None
-        fields = await self._describe(request, policy, incoming)
-        reserves = bool(options.get("in_flight") or options.get("count_if")) and not fields["check_only"]
-        attempt = reserves and bool(options.get("count_if"))
-        call = encode(policy, fields, CheckOptions, begin=reserves or None, attempt=attempt or None)
-        identity = (self._core, call.body, reserves and options.get("count_if"))
-        if identity in passage.calls:
-            return Verdict()  # an outer middleware has charged the same
-        passage.calls.append(identity)
+        fields = await self._describe(request, policy, incoming, passage.http.admission)
+        call, costs = encode(policy, fields, CheckOptions), fields["costs"] or {}
+        bucket = (core, call.subject, None if policy else incoming)
+        charge = _Charge(bucket, (fields["cost"] or 1, costs), bool(fields["check_only"]), options)
+        outer = [other for other in passage.charges if other.bucket == bucket]
+        if any(other.covers(charge) for other in outer):
+            return Verdict()
+        has_slot = any(other.options.get("in_flight") and not other.check_only for other in outer)
+        is_attempt = bool(options.get("count_if")) and not charge.check_only
 
+        hold, sent_at = None, time.monotonic()
         try:
-            hold = await self._core.reserve(call, gone) if reserves else None
-            decision = self._reservation(hold) if hold else await self._core.check(call, gone)
+            if (is_attempt or options.get("in_flight")) and not charge.check_only and not has_slot:
+                call = encode(policy, fields, CheckOptions, begin=True, attempt=is_attempt or None)
+                hold = await core.reserve(call, gone)
+            decision = passage.decision = self._reservation(hold) if hold else await core.check(call, gone)
         except DrosselError as error:
             passage.excused = True
-            return Verdict(_rejection(error))
-        passage.note(decision)
+            return Verdict(self._rejection(error))
+        passage.excused |= not decision.allowed
+        if decision.degraded and not decision.node:  # no node has decided, so the headers of outer middlewares stay
+            return Verdict(None if decision.allowed else decision.http)
+        passage.http = decision.http or HttpResponse(status=429)
         if not decision.allowed:
-            passage.excused = True
-            custom = await self._call(options.get("on_deny"), request, decision)
-            return Verdict(decision.http or HttpResponse(status=429), custom)
+            return Verdict(passage.http, await self._call(options.get("on_deny"), request, decision))
+        if not await self._delay(decision.wait, hold, gone):
+            return Verdict(_GONE)
+        passage.charges.append(charge)
 
+        def counts(status: int) -> bool:
+            return self._count_if(status, request)
+
+        if hold:
+            rules = Rules(bool(options.get("in_flight")), costs, counts, options.get("failed"), lambda: passage.excused)
+            return Verdict(admission=Reserved(hold, rules))
+        if is_attempt and not decision.degraded:
+            return Verdict(admission=Attempt(counts, lambda: self._refund(policy, fields, sent_at)))
+        return Verdict()
+
+    async def _delay(self, wait: float, hold: Hold | None, gone: IsAbandoned) -> bool:
+        """Sleeps for a pacer, and reports whether the client is still there. If not, it cancels `hold`."""
         admitted = False
         try:
-            if decision.wait:
-                await self._core.runtime.sleep(decision.wait)
+            if wait:
+                await self._core.runtime.sleep(wait)
             admitted = not (gone and gone())
         finally:
             if hold and not admitted:
                 await hold.release(None, abandoned=True)
-        if not admitted:
-            return Verdict(_GONE)
-        return Verdict(admission=Admission(hold, options, fields["costs"] or {}, passage) if hold else None)
+        return admitted
+
+    async def _refund(self, policy: str | None, fields: CheckOptions, sent_at: float) -> None:
+        same = {name: fields.get(name) for name in ("key", "attributes", "cost", "costs")}
+        try:
+            await self._core.refund(policy, same, ago=time.monotonic() - sent_at, http=fields["http"])
+        except DrosselError as error:
+            self._core.report(error)
+
+    def _rejection(self, error: DrosselError) -> HttpResponse:
+        """Responds to a call that a node has rejected. It must not fail open, or a typo would disable the limit."""
+        if error.code == "cancelled":
+            return _GONE
+        if error.code == "too_large" or (error.code == "invalid_argument" and error.reason != "mismatch"):
+            return _BAD_REQUEST
+        self._core.report(error)
+        return _MISCONFIGURED
 
     def _reservation(self, hold: Hold) -> Decision:
         return (AsyncReservation if self._is_async else Reservation)(**vars(hold.decision), _hold=hold)
 
-    async def _describe(self, request: Any, policy: str | None, incoming: Incoming) -> CheckOptions:
-        options, key = self._options, None
-        http = HttpRequest() if policy else HttpRequest(method=incoming.method, host=incoming.host, path=incoming.path)
+    async def _describe(self, request: Any, policy: str | None, incoming: Incoming, outer: str | None) -> CheckOptions:
+        options, http = self._options, HttpRequest()
+        if has_attributes := not policy or options.get("attributes"):
+            http = HttpRequest(method=incoming.method, host=incoming.host, path=incoming.path)
         if (styles := options.get("styles")) is not None:
             http["styles"] = styles
-        if policy and options.get("key"):
-            key = await self._call(options["key"], request)
-        else:
+        if outer:
+            http["outer"] = outer
+        has_key = policy and options.get("key")
+        key = await self._call(options["key"], request) if has_key else None
+        key = None if key == "" else key
+        if not has_key or (has_attributes and key is not None):  # the address must not stand in for a missing key
             http["ip"] = await self._call(options.get("ip") or incoming.ip, request) or ""
         max_wait = options.get("max_wait")
         return {
-            "key": None if key == "" else key,
-            "attributes": await self._call(options.get("attributes"), request),
+            "key": key,
+            "attributes": options.get("attributes") and (await self._call(options["attributes"], request) or {}),
             "cost": await self._call(options.get("cost"), request) or None,
             "costs": await self._call(options.get("costs"), request),
             "check_only": bool(await self._call(options.get("check_only"), request)) or None,
@@ -276,13 +273,15 @@ def _validate(options: Options, is_async: bool) -> None:
         raise ValueError(f"drossel: styles is {styles!r}, want a list of {', '.join(get_args(HeaderStyle))}")
 
 
-def _rejection(error: DrosselError) -> HttpResponse:
-    """Responds to errors that the client has caused, and raises the others. Neither may fail open."""
-    if error.code == "cancelled":
-        return _GONE
-    if error.code == "too_large" or (error.code == "invalid_argument" and error.reason != "mismatch"):
-        return _BAD_REQUEST
-    raise error
+def _with_request(count_if: Callable[..., bool]) -> Callable[[int, Any], bool]:
+    """Passes the request only to a function that requires it. A default, as in `lambda s, codes=codes`, stays."""
+    try:
+        inspect.signature(count_if).bind(200)
+    except TypeError:
+        return count_if
+    except ValueError:
+        pass  # a built-in without a signature, such as {401}.__contains__
+    return lambda status, _: count_if(status)
 
 
 def header_text(raw: bytes) -> str:

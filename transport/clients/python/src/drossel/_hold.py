@@ -1,5 +1,6 @@
 """The state of a reservation, which renews itself until it ends."""
 
+import os
 from collections.abc import Callable, Hashable, Mapping
 from typing import Any, Protocol
 
@@ -72,9 +73,11 @@ class Hold:
         self._id: str | None = answer.get("id") if decision.allowed else None  # None if nothing is held
         self._ended = env.runtime.event()
         self._orphaned = False
+        self._established = False  # each renewal repeats it, in case one fails
+        self._pid = os.getpid()
         self._locked = env.runtime.lock()  # calls run one at a time, because each may return a new ID
         if self._id:
-            env.runtime.spawn(self._renew((parse_duration(answer.get("life", "0s")) or 30) / RENEWALS))
+            env.runtime.spawn(self._keep_alive((parse_duration(answer.get("life", "0s")) or 30) / RENEWALS))
 
     async def extend(self, totals: Amounts) -> Decision:
         costs = amounts("costs", totals)
@@ -100,11 +103,19 @@ class Hold:
 
     async def release(self, used: Amounts | None, **flags: bool) -> None:
         """Settles the reservation, or cancels it if `used` is None. It ends even after an error, which is reported."""
+        if self._pid != os.getpid():
+            return  # it belongs to the parent of this forked process
         if not self._id or self._ended.is_set():
             self._ended.set()
             return
         path = "/v1/cancel" if used is None else "/v1/settle"
         await self._env.runtime.shield(self._end(path, {**present({"used": used or None}), **_raised(flags)}, True))
+
+    def establish(self) -> None:
+        """Reports in the background that a stream is established, which ends it for policies with `protect`."""
+        if self._id and not self._established:
+            self._established = True
+            self._env.runtime.spawn(self._renew())
 
     def orphan(self) -> None:
         """Lets the reservation expire, because nobody can end it. It takes no lock, so a finalizer may call it."""
@@ -133,19 +144,21 @@ class Hold:
             self._id = answer.get("id") or self._id
         return answer
 
-    async def _renew(self, interval: float) -> None:
-        while not await self._env.runtime.wait(self._ended, interval):
-            try:
-                async with self._locked():
-                    if self._ended.is_set() or self._orphaned:
-                        return
-                    answer = await self._update("/v1/begin", {})
-            except DrosselError as error:
-                self._env.report(error)  # the reservation may still be held
-                continue
-            if not answer.get("allowed") and not answer.get("degraded"):
-                self.lost.set()
-                return
+    async def _keep_alive(self, interval: float) -> None:
+        while not await self._env.runtime.wait(self._ended, interval) and not (self._orphaned or self.lost.is_set()):
+            await self._renew()
+
+    async def _renew(self) -> None:
+        try:
+            async with self._locked():
+                if self._ended.is_set():
+                    return
+                answer = await self._update("/v1/begin", _raised({"established": self._established}))
+        except DrosselError as error:
+            self._env.report(error)  # the reservation may still be held
+            return
+        if not answer.get("allowed") and not answer.get("degraded"):
+            self.lost.set()
 
 
 def _raised(flags: Mapping[str, bool]) -> Json:

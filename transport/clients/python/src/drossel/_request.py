@@ -3,6 +3,7 @@
 import json
 import math
 import operator
+import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Literal, NamedTuple, NotRequired, TypeAlias, TypedDict
 from uuid import UUID
@@ -34,7 +35,9 @@ class HttpRequest(TypedDict, total=False):
     host: str
     path: str
     ip: str
-    """The client's address: the default key of a named policy, or else the attribute `ip`."""
+    """The client's address: the default key of a named policy. Without one, or with attributes, the attribute `ip`."""
+    outer: str
+    """The `http.admission` of an enclosing middleware."""
 
 
 class InlineLimit(TypedDict):
@@ -127,7 +130,7 @@ def encode(policy: str | None, options: Mapping[str, Any], kind: type, **extra: 
         fields[name] = f"{math.ceil(seconds(name, fields[name]) * 1000)}ms"
     target = [fields.get(name) for name in ("policy", "key", "parts", "attributes")]
     return Call(
-        subject=_to_json([target, fields.get("http", {}).get("ip")]),
+        subject=_to_json([target, options.get("key") is None and fields.get("http", {}).get("ip")]),
         body=dumps(fields),
         has_request_id=bool(fields.get("request_id")),
         has_http="http" in fields,
@@ -135,11 +138,16 @@ def encode(policy: str | None, options: Mapping[str, Any], kind: type, **extra: 
     )
 
 
-_to_json = json.JSONEncoder(sort_keys=True, separators=(",", ":"), allow_nan=False).encode
+_to_json = json.JSONEncoder(sort_keys=True, separators=(",", ":"), allow_nan=False, ensure_ascii=False).encode
+_SURROGATE = re.compile("[\ud800-\udfff]")
 
 
 def dumps(fields: Json) -> bytes:
-    return _to_json(fields).encode()
+    """Turns each surrogate into the text of its escape, as the Node.js client does.
+
+    A node accepts only valid Unicode, and U+FFFD would merge different keys.
+    """
+    return _SURROGATE.sub(lambda found: rf"\\u{ord(found[0]):x}", _to_json(fields)).encode()
 
 
 def present(fields: Mapping[str, Any]) -> Json:

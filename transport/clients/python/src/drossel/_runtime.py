@@ -8,11 +8,13 @@ import asyncio
 import os
 import threading
 import time
-from collections.abc import AsyncIterator, Callable, Coroutine, Hashable
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Hashable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol, TypeAlias, TypeVar
 
 T = TypeVar("T")
+
+OnCancel: TypeAlias = Callable[[Awaitable[T]], None] | None
 
 
 class Event(Protocol):
@@ -40,8 +42,8 @@ class Runtime(Protocol):
     def spawn(self, work: Coroutine[Any, Any, None]) -> Callable[[], object]:
         """Starts `work` in the background. The result cancels it, if the runtime can."""
 
-    async def shield(self, work: Coroutine[Any, Any, None]) -> None:
-        """Awaits `work`, which continues if the caller is cancelled."""
+    async def shield(self, work: Coroutine[Any, Any, T], on_cancel: OnCancel[T] = None) -> T:
+        """Awaits `work`. If the caller is cancelled, it continues, and is passed to `on_cancel`."""
 
 
 def run(work: Coroutine[Any, Any, T]) -> T:
@@ -74,7 +76,7 @@ class Threads:
         time.sleep(seconds)  # noqa: ASYNC251
 
     def lock(self) -> Callable[[], AbstractAsyncContextManager[object]]:
-        lock = threading.Lock()
+        lock = threading.RLock()  # the garbage collector may close a generator on the thread that holds it
 
         @asynccontextmanager
         async def locked() -> AsyncIterator[None]:
@@ -87,21 +89,21 @@ class Threads:
         threading.Thread(target=run, args=(work,), name="drossel", daemon=True).start()
         return lambda: None
 
-    async def shield(self, work: Coroutine[Any, Any, None]) -> None:
-        await work
+    async def shield(self, work: Coroutine[Any, Any, T], on_cancel: OnCancel[T] = None) -> T:
+        return await work
 
 
 class Tasks:
     """The Runtime of the asynchronous client."""
 
     def __init__(self) -> None:
-        self._running: set[asyncio.Task[None]] = set()  # a loop has only weak references
+        self._running: set[asyncio.Task[Any]] = set()  # a loop has only weak references
 
     def owner(self) -> Hashable:
-        return asyncio.get_running_loop()
+        return os.getpid(), asyncio.get_running_loop()
 
-    def is_gone(self, owner: asyncio.AbstractEventLoop) -> bool:
-        return owner.is_closed()
+    def is_gone(self, owner: tuple[int, asyncio.AbstractEventLoop]) -> bool:
+        return owner[0] != os.getpid() or owner[1].is_closed()
 
     def event(self) -> Event:
         return asyncio.Event()
@@ -123,10 +125,16 @@ class Tasks:
     def spawn(self, work: Coroutine[Any, Any, None]) -> Callable[[], object]:
         return self._start(work).cancel
 
-    async def shield(self, work: Coroutine[Any, Any, None]) -> None:
-        await asyncio.shield(self._start(work))
+    async def shield(self, work: Coroutine[Any, Any, T], on_cancel: OnCancel[T] = None) -> T:
+        task = self._start(work)
+        try:
+            return await asyncio.shield(task)
+        except asyncio.CancelledError:
+            if on_cancel:
+                on_cancel(task)
+            raise
 
-    def _start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+    def _start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         task = asyncio.create_task(work)
         self._running.add(task)
         task.add_done_callback(self._running.discard)

@@ -1,5 +1,6 @@
 """The blocking client."""
 
+import atexit
 import ssl
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -60,6 +61,16 @@ class Reservation(Decision):
         run(self._hold.cancel(failed=failed, abandoned=abandoned))
 
 
+_open_blocks: set[Hold] = set()
+
+
+@atexit.register
+def _end_open_blocks() -> None:
+    """Ends the blocks of suspended generators and daemon threads. Later, no thread could send a settlement."""
+    for hold in _open_blocks.copy():
+        run(hold.release({}, abandoned=True))
+
+
 class Drossel:
     """A client of a Drossel cluster. Create one, and share it between threads. It also works after a fork.
 
@@ -72,8 +83,8 @@ class Drossel:
         token: An access token with the role `check`.
         timeout: Seconds for one attempt, excluding time in a queue.
         fail_closed: Deny requests that no node decides. Either way they are `degraded`.
-        on_error: Receives the errors that are not raised, on any thread. By default the 1st, 2nd,
-            4th and so on go to the logger `drossel`.
+        on_error: Receives the errors that are not raised, also a middleware's, on any thread. By
+            default the 1st, 2nd, 4th and so on go to the logger `drossel`.
         tls: The CA bundle and client certificate for `https`. Default: the system's CA bundle.
     """
 
@@ -115,12 +126,16 @@ class Drossel:
         cancels, the reserved amounts are charged, and if it raises, the call counts as failed.
         """
         hold = run(self._core.reserve(encode(policy, options, ReserveOptions, begin=True)))
+        _open_blocks.add(hold)
         try:
             yield Reservation(**vars(hold.decision), _hold=hold)
         except BaseException as error:
             run(hold.release({}, **outcome(error)))
             raise
-        run(hold.release({}))
+        else:
+            run(hold.release({}))
+        finally:
+            _open_blocks.discard(hold)
 
     def close(self) -> None:
         """Waits for settlements in progress, and closes the idle connections."""

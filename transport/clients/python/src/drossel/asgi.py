@@ -12,7 +12,8 @@ from urllib.parse import quote
 
 from ._async import AsyncDrossel
 from ._decision import Decision, HttpResponse
-from ._guard import Admission, Guard, Incoming, Options, Passage, decision_in, header_text, passage_of
+from ._guard import Guard, Incoming, Options, Passage, decision_in, header_text, passage_of
+from ._outcome import Admission
 
 __all__ = ["Limit", "decision_of", "header"]
 
@@ -47,7 +48,7 @@ class Limit:
     """Limits the HTTP requests and WebSocket handshakes of `app`.
 
     The functions among the options get the scope, and may be async. `on_deny` returns an ASGI app,
-    such as Starlette's `Response`. Mistakes in the configuration raise a `DrosselError`.
+    such as Starlette's `Response`.
     """
 
     def __init__(self, app: App, drossel: AsyncDrossel, **options: Unpack[Options]) -> None:
@@ -134,10 +135,11 @@ def _follow(send: Send, passage: Passage, admission: Admission | None, inbox: _I
         kind = message["type"]
         if kind in _STARTS:
             headers = list(message.get("headers") or ())
-            names = {name.decode("latin-1").lower() for name, _ in headers}
-            message = {**message, "headers": headers + _encode(passage.missing_headers(names))}
+            by_name = {name.decode("latin-1").lower(): value for name, value in headers}
+            message = {**message, "headers": headers + _encode(passage.missing_headers(set(by_name)))}
             if admission and not inbox.disconnected:
-                await admission.start(message.get("status", _STARTS[kind]))
+                content_type = by_name.get("content-type", b"").decode("latin-1")
+                await admission.start(message.get("status", _STARTS[kind]), content_type)
         await send(message)
         if admission and kind == "http.response.body" and not message.get("more_body"):
             await admission.end()  # the app may go on with background tasks

@@ -16,7 +16,8 @@ from rest_framework.throttling import BaseThrottle
 
 from ._body import Body
 from ._decision import Decision
-from ._guard import Admission, Guard, Incoming, Options, Passage, decision_in, passage_of
+from ._guard import Guard, Incoming, Options, Passage, decision_in, passage_of
+from ._outcome import Admission
 from ._runtime import run
 from ._sync import Drossel
 
@@ -35,7 +36,7 @@ def throttle(drossel: Drossel, **options: Unpack[Options]) -> type[Any]:
     """Returns a class for a view's `throttle_classes`. A denial ends the request, so later throttles are not charged.
 
     The functions among the options get the request. `on_deny` returns a response, or raises an
-    `APIException`. Mistakes in the configuration raise a `DrosselError`.
+    `APIException`.
     """
     guard = Guard(drossel, Drossel, options)
 
@@ -84,10 +85,10 @@ class _Hooks:
         except BaseException as error:
             self._end(error)
             raise
-        for name, value in self._passage.headers.items():
-            response.setdefault(name, value)
+        for name, value in self._passage.missing_headers({name.lower() for name in response.headers}):
+            response[name] = value
         if admission := self.admission:
-            run(admission.start(response.status_code))
+            run(admission.start(response.status_code, response.get("Content-Type", "")))
             if not response.streaming:
                 run(admission.end())
             elif getattr(response, "is_async", False):

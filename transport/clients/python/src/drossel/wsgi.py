@@ -12,7 +12,8 @@ from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 from ._body import Body
 from ._decision import Decision, HttpResponse
-from ._guard import Admission, Guard, Incoming, Options, Passage, decision_in, header_text, passage_of
+from ._guard import Guard, Incoming, Options, Passage, decision_in, header_text, passage_of
+from ._outcome import Admission
 from ._runtime import run
 from ._sync import Drossel
 
@@ -39,7 +40,7 @@ class Limit:
     """Limits the requests of `app`.
 
     The functions among the options get the environ. `on_deny` returns a WSGI app, such as Flask's
-    `Response`. Mistakes in the configuration raise a `DrosselError`.
+    `Response`.
     """
 
     def __init__(self, app: WSGIApplication, drossel: Drossel, **options: Unpack[Options]) -> None:
@@ -83,14 +84,15 @@ class _Response:
         self._start_response = start_response
         self._passage = passage
         self._admission = admission
-        self._pending_status: int | None = None
+        self._pending: tuple[int, str] | None = None  # the status and content type
 
     def start_response(
         self, status: str, headers: list[tuple[str, str]], exc_info: Any = None
     ) -> Callable[[bytes], object]:
-        added = self._passage.missing_headers({name.lower() for name, _ in headers})
+        by_name = {name.lower(): value for name, value in headers}
+        added = self._passage.missing_headers(set(by_name))
         write = self._start_response(status, [*headers, *added], exc_info)
-        self._pending_status = int(status[:3])
+        self._pending = int(status[:3]), by_name.get("content-type", "")
 
         def write_chunk(chunk: bytes) -> object:
             self.on_chunk()
@@ -99,9 +101,9 @@ class _Response:
         return write_chunk
 
     def on_chunk(self) -> None:
-        status, self._pending_status = self._pending_status, None
-        if self._admission and status is not None:
-            run(self._admission.start(status))
+        pending, self._pending = self._pending, None
+        if self._admission and pending:
+            run(self._admission.start(*pending))
 
 
 def _refuse(environ: WSGIEnvironment, start_response: StartResponse, refusal: HttpResponse) -> list[bytes]:
