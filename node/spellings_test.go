@@ -18,10 +18,11 @@ type spelledCluster struct {
 	nodes []*Node
 }
 
-func startSpelled(t *testing.T) spelledCluster {
+// spelledPolicies gives the API key a tier.
+func spelledPolicies(t *testing.T, tier string) *policy.Set {
 	set, err := policy.Parse("test.yaml", []byte(`
 version: 1
-api_keys: {keys: [{hash: `+policy.HashKey("k").String()+`, user: ann}]}
+api_keys: {keys: [{hash: `+policy.HashKey("k").String()+`, user: ann, tier: `+tier+`}]}
 policies:
   quota: {key: [api_key], limits: [{name: a, quota: 100/year}]}
   bucket: {key: [api_key], limits: [{name: a, rate: 100/365d}]}
@@ -33,11 +34,25 @@ policies:
   user: {key: [user], consistency: strict, strict: {shards: 4}, limits: [{name: a, quota: 100/year}]}
   both: {key: [api_key], with: [org], limits: [{name: a, quota: 100/year}]}
   org: {key: [user], limits: [{name: a, quota: 500/year}]}
+  tiered:
+    key: [api_key]
+    limits: [{name: a, quota: 100/year}, {name: b, quota: 50/year}]
+    tiers: {free: {limits: [{name: a, quota: 100/year}]}}
+  tiered_strict:
+    consistency: strict
+    key: [api_key]
+    limits: [{name: a, quota: 100/year}, {name: b, quota: 50/year}]
+    tiers: {free: {limits: [{name: a, quota: 100/year}]}}
   slots: {key: [api_key], limits: [{name: a, in_flight: 2}]}
 `))
 	if err != nil {
 		t.Fatal(err)
 	}
+	return set
+}
+
+func startSpelled(t *testing.T) spelledCluster {
+	set := spelledPolicies(t, "pro")
 	store, network := new(sharedStore), &mem.Network{
 		After: func(d time.Duration, f func()) { time.AfterFunc(d, f) },
 		Delay: func(_, _ string) time.Duration { return time.Millisecond },
@@ -96,6 +111,29 @@ func TestUsageOfSpellingsIsAddedOnce(t *testing.T) {
 					time.Sleep(2 * time.Minute)
 				}
 			})
+		})
+	}
+}
+
+func TestUsageOfLimitThatTheTierLacksIsMoved(t *testing.T) {
+	for _, name := range []string{"tiered", "tiered_strict"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startSpelled(t)
+			setTier := func(tier string) {
+				for _, n := range c.nodes {
+					if err := n.SetPolicies(spelledPolicies(t, tier), Source{}); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+			c.check(0, name, "Bearer k", 20)
+			setTier("free")
+			c.finalize()
+			c.check(0, name, "k", 1)
+			setTier("pro")
+			if d := c.check(0, name, "k", 1); !d.Allowed || d.LimitName != "b" || d.Remaining != 29 {
+				t.Errorf("%s: got %+v, want 29 of b", name, d)
+			}
 		})
 	}
 }

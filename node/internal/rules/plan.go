@@ -56,7 +56,8 @@ type Plan struct {
 	info     []limitInfo  // per limit
 	shares   *shares
 
-	override string // the text of the key override that the limits come from, or ""
+	skipsNone bool   // it also applies the limits that its tier lacks
+	override  string // the text of the key override that the limits come from, or ""
 }
 
 // limitInfo has the fields that a decision reports about its deciding limit.
@@ -102,7 +103,7 @@ func (b *Builder) planWith(
 }
 
 // Uncapped returns the plan with the largest possible capacities, for a key without an override. A
-// check-only request under it reports all usage, even above the limits.
+// check-only request under it reports all usage, even above the limits, and in those that the tier lacks.
 func (p *Plan) Uncapped() (*Plan, error) {
 	limits := slices.Clone(p.Limits)
 	for i := range limits {
@@ -114,8 +115,11 @@ func (p *Plan) Uncapped() (*Plan, error) {
 			*l = p.Limits[i]
 		}
 	}
-	pl, err := p.builder.newPlan(p.Policy, limits, p.version, p.Counts, nil, 0)
-	if err != nil {
+	pl := &Plan{
+		builder: p.builder, version: p.version, Name: p.Name, Policy: p.Policy, Limits: limits, Counts: p.Counts,
+		skipsNone: true,
+	}
+	if err := pl.pin(); err != nil {
 		return nil, err
 	}
 	return pl.Unscaled(), nil
@@ -173,15 +177,23 @@ func (b *Builder) newPlan(
 	if pl.label = NameHash(label); entry == 0 {
 		pl.Sampler = newSampler(p)
 	}
-	if err := pl.intern(); err != nil {
+	if err := pl.pin(); err != nil {
 		return nil, err
 	}
-	if p.IsStrict() {
-		pl.Central = central.NewLimits(pl.Name, pl.Group.Limits(), p.Strict)
-	}
-	pl.shares = new(shares)
-	runtime.AddCleanup(pl, pinned.release, pinned{pl.Group, pl.shares}) // checks in flight may outlive the Set
 	return pl, nil
+}
+
+// pin interns the limits of a policy's plan until the plan is garbage collected.
+func (p *Plan) pin() error {
+	if err := p.intern(); err != nil {
+		return err
+	}
+	if p.Policy.IsStrict() {
+		p.Central = central.NewLimits(p.Name, p.Group.Limits(), p.Policy.Strict)
+	}
+	p.shares = new(shares)
+	runtime.AddCleanup(p, pinned.release, pinned{p.Group, p.shares}) // checks in flight may outlive the Set
+	return nil
 }
 
 // pinned holds the interned limits that are released when their plan is garbage collected.
@@ -233,7 +245,7 @@ func (p *Plan) intern() (err error) {
 		if !p.Inline {
 			limits[i].Tag, s.denials = tagOf(p.Name, l.Name), p.Counts.denialsOf(l.Name)
 		}
-		limits[i].Skipped = !p.Inline && p.Policy.Lacks(i)
+		limits[i].Skipped = !p.Inline && !p.skipsNone && p.Policy.Lacks(i)
 	}
 	p.plain = p.Inline || p.Policy.Plain() && !p.After
 	lacks := func(int) bool { return false }
