@@ -256,15 +256,8 @@ func (g *groupState) drop(now bucket.Instant, req *booking.Request, b *reservati
 // nothing, and reports whether the group has changed.
 func (g *groupState) reserve(now bucket.Instant, a *Ask, b *reservation, r *Reply) bool {
 	req, asked := &a.Booking, g.costs(a)
-	if b != nil && req.IsCheck() { // a retry is not charged to limits that were added meanwhile
-		for i := range asked {
-			if b.costs[g.Limits[i].Tag] == 0 {
-				asked[i] = 0
-			}
-		}
-	}
-	if b != nil && req.Repeats() {
-		if asked = g.bookedCosts(b); a.isConditional() {
+	if b != nil && (req.IsCheck() || req.Repeats()) { // a repetition takes nothing more
+		if asked = g.bookedCosts(b); req.Repeats() && a.isConditional() {
 			others := maps.Clone(b.costs)
 			for _, l := range g.Limits {
 				delete(others, l.Tag)

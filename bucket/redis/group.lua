@@ -1401,9 +1401,7 @@ local function reservations()
 			end
 			for i = 1, n do
 				local l, have = limits[i], b and b.costs[limits[i].tag] or 0
-				-- A repeated reservation takes nothing, and a repeated check is not charged to limits
-				-- that were added meanwhile.
-				if b and booking.alias and booking.verb == "ask" and (booking.life > 0 or have == 0) then
+				if b and booking.alias and booking.verb == "ask" then -- a repetition takes nothing more
 					l.cost, asked[i] = have, have
 				end
 				if b and booking.verb == "settle" and (l.keeps or sub(booking.keep, i, i) == "1") then l.cost = have end

@@ -124,10 +124,7 @@ func (bs *bookings) reserve(
 	if b != nil && !r.Granted && !r.InFlight {
 		t.applyLimits(p, id, g, now) // even if nothing more is consumed
 	}
-	switch {
-	case b != nil && r.IsCheck():
-		cost, perLimit = b.withoutNewLimits(g, cost, perLimit)
-	case b != nil && r.Repeats():
+	if b != nil && (r.IsCheck() || r.Repeats()) { // a repetition consumes nothing more
 		cost, perLimit = b.costIn(g)
 	}
 	if r.InFlight {

@@ -2,7 +2,6 @@ package table
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -45,18 +44,6 @@ func (bs *bookings) knows(number uint64, now bucket.Instant) bool {
 // isAliased reports whether a request was admitted before, but only under its alias.
 func (bs *bookings) isAliased(r *booking.Request, now bucket.Instant) bool {
 	return r.Alias != 0 && r.Verb != booking.Drop && bs.knows(r.Alias, now) && !bs.knows(r.Number, now)
-}
-
-// withoutNewLimits returns the costs of a repeated check, which is not charged to limits that were added
-// after it was admitted.
-func (b *reservation) withoutNewLimits(g *Group, cost int64, perLimit []int64) (int64, []int64) {
-	all := expandCosts(g, cost, perLimit)
-	for j, booked := range b.costsIn(g) {
-		if booked == 0 {
-			all[j] = 0
-		}
-	}
-	return slices.Max(all), all
 }
 
 // RefundOnce is RefundTaken for a refund that may be repeated. It is applied only if its number has not

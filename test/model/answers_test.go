@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/big"
 	"slices"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
@@ -35,6 +36,9 @@ func (r *runner) compare(got policy.Decision, err error, want Answer) {
 // difference returns the first field in which the answers differ. The product describes one limit:
 // one that denies, or else the one that admits the fewest further requests of the same cost.
 func (r *runner) difference(got policy.Decision, want Answer) string {
+	if r.seq.Queues && want.RetryAfter > 0 { // a queue asks for at least this long
+		want.LatestRetry = max(want.LatestRetry, time.Millisecond)
+	}
 	switch {
 	case got.Degraded:
 		return "Degraded"

@@ -3,6 +3,7 @@ package model
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -12,15 +13,16 @@ import (
 type admittedCheck struct {
 	request  Request
 	at       time.Time
+	revision int
 	refunded time.Time // zero if it was not
 	refundID string
-	otherKey string // of the refund
 }
 
 // issuedID is the request ID that stands for an ID of the sequence.
 type issuedID struct {
-	text string
-	at   time.Time
+	text     string
+	at       time.Time
+	revision int
 }
 
 // repeatWithin is how long an ID is reused. The product may remember it for longer than it must,
@@ -37,24 +39,19 @@ func (r *runner) request(c call) Request {
 		req.APIKey = c.Scheme + apiKeyOf(c.User)
 	}
 	if c.ID != "" {
-		if id, ok := r.ids[c.ID]; !ok || r.model.now.Sub(id.at) > repeatWithin {
-			r.ids[c.ID] = issuedID{cmp.Or(id.text, c.ID) + "+", r.model.now}
+		if id, ok := r.ids[c.ID]; !ok || r.model.now.Sub(id.at) > repeatWithin || r.missedChange(req, id.revision) {
+			r.ids[c.ID] = issuedID{cmp.Or(id.text, c.ID) + "+", r.model.now, len(r.model.earlier)}
 		}
 		req.ID = r.ids[c.ID].text
 	}
 	return req
 }
 
-// otherKey names the policy that decides a request besides its own. The rules do not say whether a check
-// or a refund is a repetition if only some of its keys are the same, so an ID is never sent with two.
-func (r *runner) otherKey(req Request) string { return r.history.current.find(req.Policy).With }
-
-func (r *runner) checkRequest(s check) Request {
-	req := r.request(call(s))
-	if req.ID != "" && r.otherKey(req) != r.seq.Config.policy(s.Policy).With {
-		req.ID += r.otherKey(req)
-	}
-	return req
+// missedChange reports whether the policies of a request have changed since some revision, and a node
+// has started after that. It cannot know which policies the original of a repetition had.
+func (r *runner) missedChange(req Request, since int) bool {
+	hasChanged := func(rev revision) bool { return !slices.Equal(rev.split(req), r.model.config.split(req)) }
+	return r.startedAt > since && slices.ContainsFunc(r.model.earlier[since:], hasChanged)
 }
 
 func (s look) run(r *runner) {
@@ -67,7 +64,7 @@ func (s look) run(r *runner) {
 }
 
 func (s check) run(r *runner) {
-	req := r.checkRequest(s)
+	req := r.request(call(s))
 	got, err := r.product.via(s.Via).Check(r.ctx, productRequest(req))
 	r.checked(s.Label, req, got, err)
 }
@@ -76,7 +73,7 @@ func (s batch) run(r *runner) {
 	var requests []Request
 	var asked []policy.Request
 	for i, c := range s.Checks {
-		requests = append(requests, r.checkRequest(c))
+		requests = append(requests, r.request(call(c)))
 		asked = append(asked, productRequest(requests[i]))
 	}
 	for i, result := range r.product.via(s.Via).CheckBatch(r.ctx, asked) {
@@ -97,7 +94,7 @@ func (r *runner) checked(label int, req Request, got policy.Decision, err error)
 		r.commits = append(r.commits, commit{r.model.now, want.Limits})
 	}
 	if want.Allowed && !want.Repeated && label != 0 {
-		r.checks[label] = &admittedCheck{request: req, at: r.model.now}
+		r.checks[label] = &admittedCheck{request: req, at: r.model.now, revision: len(r.model.earlier)}
 	}
 }
 
@@ -117,10 +114,10 @@ func (s refund) run(r *runner) {
 	case c == nil || len(r.history.current.split(c.request)) == 0:
 		return
 	case c.refunded.IsZero():
-		if c.refunded, c.otherKey = r.model.now, r.otherKey(c.request); s.WithID {
+		if c.refunded = r.model.now; s.WithID {
 			c.refundID = cmp.Or(c.request.ID, fmt.Sprint("refund-", s.Of))
 		}
-	case c.refundID == "" || r.model.now.Sub(c.refunded) > repeatWithin || c.otherKey != r.otherKey(c.request):
+	case c.refundID == "" || r.model.now.Sub(c.refunded) > repeatWithin || r.missedChange(c.request, c.revision):
 		return
 	}
 	req, ago := c.request, r.model.now.Sub(c.at)

@@ -3,7 +3,7 @@
 // is admitted, what remains, and what is billed when features are combined.
 //
 // It is sequential, uses exact arithmetic, and imports nothing of the product. It does not know
-// nodes, leases, queues or failures, and does not validate its input. Its tests run random sequences
+// nodes, leases, waiting or failures, and does not validate its input. Its tests run random sequences
 // of operations against it and the product, and compare every answer.
 //
 // Read config.go (which limits apply), usage.go (how they count), model.go (checks, refunds and the

@@ -27,7 +27,8 @@ const (
 	leases         feature = "leases"     // the default consistency, and load in a cluster
 	thresholds     feature = "thresholds" // see sequence.Notify
 
-	bans feature = "bans" // block_for, and changes of it
+	bans   feature = "bans"   // block_for, and changes of it
+	queues feature = "queues" // see sequence.Queues
 
 	// Refunds and request IDs.
 	refunds    feature = "refunds"
@@ -54,6 +55,8 @@ const (
 	reorderLimits  feature = "reorderLimits"
 	renameLimits   feature = "renameLimits"
 	renamePolicies feature = "renamePolicies"
+	linking        feature = "linking"   // the second policy is added to `with`, or removed from it
+	repricing      feature = "repricing" // weights and prices change
 	rollbacks      feature = "rollbacks"
 	revisions      feature = "revisions" // see sequence.Revisions
 
@@ -88,14 +91,14 @@ var allFeatures = []feature{
 	resize, reshape, addLimits, removeLimits, reorderLimits, renameLimits, renamePolicies, rollbacks, revisions,
 	tiers, tierWindows, tierLists, billingDays, fileOverrides, storedOverrides, storedTiers, storedFields, apiKeys,
 	bearerSpellings, backToBack, runningClock, joins, leaves, restarts, exports,
-	bans, resets, attempts, invalidKeys,
+	bans, resets, attempts, invalidKeys, linking, repricing, queues,
 }
 
 // requires lists the features that come with a feature.
 var requires = map[feature][]feature{
 	reusedIDs: {requestIDs}, refundIDs: {refunds}, idFlood: {requestIDs},
 	extensions: {reservations}, abandoning: {reservations, passingTime}, slots: {reservations},
-	attempts:  {reservations, bans},
+	attempts: {reservations, bans}, linking: {severalKeys}, repricing: {weights},
 	addLimits: {severalLimits}, removeLimits: {severalLimits}, reorderLimits: {severalLimits},
 	tierWindows: {tiers}, tierLists: {tiers, severalLimits},
 	storedTiers: {tiers, storedOverrides}, storedFields: {storedOverrides},
@@ -106,11 +109,11 @@ var requires = map[feature][]feature{
 
 // unsupported lists what a target does not offer, or what is too slow there.
 var unsupported = map[target][]feature{
-	onSingle:  {abandoning, billing, revisions, storedOverrides, backToBack, joins, leaves, restarts},
+	onSingle:  {queues, abandoning, billing, revisions, storedOverrides, backToBack, joins, leaves, restarts},
 	onNode:    {backToBack, joins, leaves},
 	onCluster: {idFlood, abandoning},
-	onMemory:  {attempts, runningClock, slots, leases, idFlood, storedOverrides, joins, leaves},
-	onRedis:   {attempts, runningClock, slots, leases, idFlood, storedOverrides, joins, leaves},
+	onMemory:  {queues, attempts, runningClock, slots, leases, idFlood, storedOverrides, joins, leaves},
+	onRedis:   {queues, attempts, runningClock, slots, leases, idFlood, storedOverrides, joins, leaves},
 }
 
 type featureSet map[feature]bool
@@ -129,6 +132,9 @@ func (s featureSet) with(more ...feature) featureSet {
 
 // isComparable reports whether sequences with these features can be compared on a target.
 func (s featureSet) isComparable(t target) bool {
+	if s[queues] && (s[severalKeys] || s[slots]) { // the first queue that refuses answers for all keys
+		return false
+	}
 	return !slices.ContainsFunc(unsupported[t], func(f feature) bool { return s[f] })
 }
 

@@ -91,7 +91,7 @@ func (g *generator) hasLeases() bool { return g.on[leases] && g.target == onClus
 func (g *generator) sequence() sequence {
 	seq := sequence{
 		Target: g.target, Leased: g.on[leases], BackToBack: g.on[backToBack], RunningClock: g.on[runningClock],
-		Revisions: g.on[revisions], Notify: g.on[thresholds], Config: g.config(),
+		Revisions: g.on[revisions], Notify: g.on[thresholds], Queues: g.on[queues], Config: g.config(),
 	}
 	g.history = history{seq.Config, seq.Config}
 	operations := g.operations()
@@ -140,6 +140,8 @@ func (g *generator) operations() (all []func() step) {
 	add(on[joins], 1, func() step { return join{} })
 	add(on[leaves], 1, func() step { return leave{g.via()} })
 	add(on[restarts], 1, func() step { return restart{g.via(), g.sometimes(exports, 70)} })
+	add(on[linking], 2, func() step { return toggleWith{} })
+	add(on[repricing], 2, func() step { return reprice{pick[int64](g, 2, 3, 5), pick[int64](g, 1000, 3000)} })
 	add(on[rollbacks], 2, func() step { return rollback{} })
 	add(g.limitsInvalidKeys(), 8, g.guess)
 	add(on[apiKeys], 1, func() step { // one key always stays valid, which package single requires

@@ -12,7 +12,7 @@ type guess struct {
 }
 
 func (s guess) run(r *runner) {
-	req := r.checkRequest(s.Check)
+	req := r.request(call(s.Check))
 	asked := productRequest(req)
 	asked.Attributes["ip"] = s.Address
 	got, err := r.product.via(s.Check.Via).Check(r.ctx, asked)

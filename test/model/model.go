@@ -46,6 +46,7 @@ type (
 	}
 	admission struct {
 		at          time.Time
+		config      Config
 		reservation *Reservation // nil for a check or a refund
 		counted     bool         // some limit has counted the check; if not, the first that can counts its repetition
 	}
@@ -168,8 +169,12 @@ func (m *Model) Look(r Request) Answer {
 // Check charges and bills a request if it fits all limits of all its keys.
 func (m *Model) Check(r Request) Answer {
 	r, valid := m.identify(r)
-	demands := m.demands(m.config.split(r), false)
+	parts := m.config.split(r)
 	first, repeated := m.admitted[m.requestID("check", r)]
+	if first.counted { // a repetition does not ask the policies that were added since
+		parts = slices.DeleteFunc(parts, func(part Request) bool { return !first.config.asks(r, part.Policy) })
+	}
+	demands := m.demands(parts, false)
 	if repeated && (first.counted || len(demands) == 0) {
 		return Answer{Allowed: true, Repeated: true, Limits: demands}
 	}
@@ -180,32 +185,37 @@ func (m *Model) Check(r Request) Answer {
 	for _, d := range demands {
 		m.charge(d.id, d.cost)
 	}
-	if m.remember("check", r, admission{counted: len(demands) > 0}); !repeated {
+	if m.remember("check", r, admission{config: m.config, counted: len(demands) > 0}); !repeated {
 		m.book(m.config, r, 1, false)
 	}
 	return Answer{Allowed: true, Limits: demands}
 }
 
-// Refund undoes a check that was admitted some time ago, on the bill and in the limits that the request
-// has had since then, in the same window. Their other windows keep an earlier charge. After a change
-// of its API key, the request may have had any tier. The node that is asked knows only the revisions
-// within its uptime. A refund is never denied.
+// Refund undoes a check that was admitted some time ago, on the bill of that time, and in the limits that
+// the request has had since then, in the same window, at their lowest cost since. Their other windows
+// keep an earlier charge. After a change of its API key, the request may have had any tier. The node that
+// is asked knows only the revisions within its uptime. A refund is never denied.
 func (m *Model) Refund(r Request, ago, uptime time.Duration) Answer {
 	r, _ = m.identify(r)
 	demands, at := m.demands(m.config.split(r), false), m.now.Add(-ago)
 	if _, repeated := m.admitted[m.requestID("refund", r)]; repeated {
 		return Answer{Allowed: true, Repeated: true, Limits: demands}
 	}
-	configs, retiered := []Config{m.config}, false
+	var configs []Config // since the check, oldest first
+	retiered := false
 	for _, rev := range m.earlier {
 		if m.now.Sub(rev.until) < min(ago, uptime) {
 			configs, retiered = append(configs, rev.Config), retiered || rev.APIKeys[r.APIKey] != m.config.APIKeys[r.APIKey]
 		}
 	}
+	configs = append(configs, m.config)
 	for _, d := range demands {
+		for _, c := range configs {
+			d.cost = min(d.cost, c.find(d.id.policy).cost(d.limit, r))
+		}
 		lacked := func(c Config) bool {
 			p, as := c.find(d.id.policy), r
-			return slices.ContainsFunc(append(p.tierNames(), r.Tier), func(tier string) bool {
+			return !c.asks(r, p.Name) || slices.ContainsFunc(append(p.tierNames(), r.Tier), func(tier string) bool {
 				as.Tier = tier
 				return (retiered || tier == r.Tier) && !hasWindow(m.limits(p, as), d.limit)
 			})
@@ -219,7 +229,7 @@ func (m *Model) Refund(r Request, ago, uptime time.Duration) Answer {
 		}
 	}
 	m.remember("refund", r, admission{})
-	m.book(m.config, r, -1, false)
+	m.book(configs[0], r, -1, false)
 	return Answer{Allowed: true, Limits: demands}
 }
 
@@ -256,6 +266,10 @@ func (c Config) split(r Request) (parts []Request) {
 		parts = append(parts, r)
 	}
 	return parts
+}
+
+func (c Config) asks(r Request, policy string) bool {
+	return slices.ContainsFunc(c.split(r), func(part Request) bool { return part.Policy == policy })
 }
 
 func (p Policy) keyOf(r Request) key {

@@ -10,6 +10,7 @@ import (
 	"math/big"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -132,7 +133,11 @@ func newProduct(t *testing.T, seq sequence, server *redisServer) *product {
 func (p *product) via(i int) *process { return p.running[i%len(p.running)] }
 
 func (p *product) text(c Config) (text string) {
-	defer func() { text = p.seq.withThresholds(text) }()
+	defer func() {
+		if text = p.seq.withThresholds(text); p.seq.Queues && !c.Policies[0].After {
+			text = strings.ReplaceAll(text, `"cost":`, `"max_wait":"1s","cost":`)
+		}
+	}()
 	switch {
 	case p.strict != nil:
 		return policyFile(c, "strict", false)

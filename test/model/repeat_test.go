@@ -118,3 +118,51 @@ func TestRepeatAfterExpiryOfRemovedSlot(t *testing.T) {
 	replay(t, on(onSingle, userPolicy(requestQuota("a", 100), Limit{Name: "slots", InFlight: 2}),
 		renamePolicy{To: "other"}, again, pass{15 * time.Second}, removeLimit{Name: "slots"}, again))
 }
+
+// twoBilled has two billed policies, of which the first has the second in its `with`.
+func twoBilled(target target) Config {
+	c := withOrg(userPolicy(tokenQuota("a", 100)), tokenQuota("a", 8))
+	for i := range c.Policies {
+		c.Policies[i].Billed = target != onSingle
+	}
+	return c
+}
+
+func TestRepeatAfterWithHasChanged(t *testing.T) {
+	reserved := reserve{Label: 1, User: "ann", Tokens: 5, ID: "id", Begin: true}
+	exhaust := check{Policy: 1, User: "bob", Tokens: 8}
+	for _, target := range everyStore {
+		for name, steps := range map[string][]step{
+			"added":          {toggleWith{}, checkWithID, toggleWith{}, checkWithID},
+			"added and full": {toggleWith{}, exhaust, checkWithID, toggleWith{}, checkWithID},
+			"removed":        {checkWithID, toggleWith{}, checkWithID, toggleWith{}, checkWithID},
+			"renamed":        {checkWithID, renamePolicy{Policy: 1, To: "other"}, checkWithID},
+			"reservation":    {toggleWith{}, reserved, toggleWith{}, reserved, settle{Of: 1, Tokens: 3}},
+		} {
+			t.Run(string(target)+"/"+name, func(t *testing.T) { replay(t, on(target, twoBilled(target), steps...)) })
+		}
+	}
+}
+
+func TestRepeatWithAnotherKeyInQueues(t *testing.T) {
+	for _, before := range []step{pass{}, check{Policy: 1, User: "bob", Tokens: 8}} {
+		seq := on(onCluster, twoBilled(onCluster), toggleWith{}, before, checkWithID, toggleWith{}, checkWithID)
+		seq.Queues = true
+		replay(t, seq)
+	}
+}
+
+func TestRefundAfterItsKeysOrCostsHaveChanged(t *testing.T) {
+	first := check{Label: 1, User: "ann", Model: "large", Tokens: 2}
+	for _, target := range everyStore {
+		c := with(twoBilled(target), func(p *Policy) { p.Weights = map[string]int64{"large": 3} })
+		c.Prices = map[string]int64{"large": 1000}
+		for name, steps := range map[string][]step{
+			"added":    {toggleWith{}, first, toggleWith{}, tokens(5), refund{Of: 1}},
+			"removed":  {first, toggleWith{}, refund{Of: 1, WithID: true}, toggleWith{}, refund{Of: 1}},
+			"repriced": {first, tokens(5), reprice{Weight: 5, Price: 3000}, refund{Of: 1}},
+		} {
+			t.Run(string(target)+"/"+name, func(t *testing.T) { replay(t, on(target, c, steps...)) })
+		}
+	}
+}

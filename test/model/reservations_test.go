@@ -55,8 +55,9 @@ func (s reserve) run(r *runner) {
 }
 
 // isUndefinedRepetition reports whether a request repeats a reservation, but has another tier or billing
-// day than that remembers. The rules do not say which of the two applies. It is also true if the slot
-// has expired and its limit has another name by now, which the model's reservations cannot take on.
+// day than that remembers. The rules do not say which of the two applies. It is also true if weights or
+// prices have changed, because the model has one reservation for both IDs, and if the slot has expired
+// and its limit has another name by now, which the model's reservations cannot take on.
 func (r *runner) isUndefinedRepetition(req Request) bool {
 	m := r.model
 	req, _ = m.identify(req)
@@ -70,7 +71,9 @@ func (r *runner) isUndefinedRepetition(req Request) bool {
 			isOther := func(l Limit) bool { return l.InFlight > 0 && l.Name != h.id.name }
 			return h.limit.InFlight > 0 && h.total == 0 && h.id.policy == part.Policy && slices.ContainsFunc(has, isOther)
 		}
-		return part.Tier != req.Tier || part.BillingDay != req.BillingDay && m.usesBillingDay(part) ||
+		isRepriced := !maps.Equal(res.config.Policies[0].Weights, m.config.Policies[0].Weights) ||
+			!maps.Equal(res.config.Prices, m.config.Prices)
+		return isRepriced || part.Tier != req.Tier || part.BillingDay != req.BillingDay && m.usesBillingDay(part) ||
 			res.begun && slices.ContainsFunc(res.held, isRenamed)
 	})
 }

@@ -27,6 +27,7 @@ type runner struct {
 	ids          map[string]issuedID
 	lastLimits   map[limitID]limitSince
 	edited       time.Time // when the policies last changed
+	startedAt    int       // the revision at which a node last joined or restarted
 	returned     time.Time // when tokens were last refunded
 	denied       bool      // in the current step
 	commits      []commit
@@ -180,7 +181,7 @@ func finalLooks(c Config) (looks []step) {
 
 func (r *runner) edit(e edit) {
 	r.awaitPruning()
-	if len(r.checks) > 0 { // a refund tells by the time whether its check came before the change
+	if len(r.checks)+len(r.reservations) > 0 { // a node tells by the time whether they came before the change
 		pass{time.Millisecond}.run(r)
 	}
 	r.history.apply(e)
@@ -253,6 +254,7 @@ func (r *runner) catchUp() {
 
 func (r *runner) changeMembers(change func() error) {
 	r.fail(r.product.changeMembers(change))
+	r.startedAt = len(r.model.earlier)
 	r.catchUp()
 }
 

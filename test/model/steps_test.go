@@ -24,6 +24,8 @@ type sequence struct {
 	Revisions bool
 	// Notify gives every quota thresholds, and compares the notifications.
 	Notify bool
+	// Queues gives the policies queues, in which no request is willing to wait.
+	Queues bool
 	Config Config
 	Steps  []step
 }
@@ -128,6 +130,10 @@ type (
 		Policy int
 		To     string
 	}
+	// toggleWith adds the second policy to the first one's `with`, or removes it.
+	toggleWith struct{}
+	// reprice changes the weight and the price of the large model.
+	reprice struct{ Weight, Price int64 }
 	// setAPIKey changes the tier of a user's key, or revokes the key.
 	setAPIKey struct {
 		User, Tier string
@@ -203,6 +209,23 @@ func (s renamePolicy) change(c *Config, _ Config) {
 	p.Name = s.To
 }
 
+func (toggleWith) change(c *Config, _ Config) {
+	if p := c.policy(0); p.With == "" && len(c.Policies) > 1 {
+		p.With = c.Policies[1].Name
+	} else {
+		p.With = ""
+	}
+}
+
+func (s reprice) change(c *Config, _ Config) {
+	if p := c.policy(0); p.Weights != nil && s.Weight > 0 {
+		p.Weights = map[string]int64{"large": s.Weight}
+	}
+	if c.Prices = maps.Clone(c.Prices); c.Prices != nil && s.Price > 0 {
+		c.Prices["large"] = s.Price
+	}
+}
+
 func (s setAPIKey) change(c *Config, _ Config) {
 	delete(c.APIKeys, apiKeyOf(s.User))
 	if c.APIKeys != nil && !s.Revoke {
@@ -231,6 +254,8 @@ func (s removeLimit) run(r *runner)   { r.edit(s) }
 func (s renameLimit) run(r *runner)   { r.edit(s) }
 func (s reverseLimits) run(r *runner) { r.edit(s) }
 func (s renamePolicy) run(r *runner)  { r.edit(s) }
+func (s toggleWith) run(r *runner)    { r.edit(s) }
+func (s reprice) run(r *runner)       { r.edit(s) }
 func (s setAPIKey) run(r *runner)     { r.edit(s) }
 func (s rollback) run(r *runner)      { r.edit(s) }
 

@@ -17,9 +17,9 @@ func (e *Engine) checkIdempotent(ctx context.Context, req *policy.Request, d *po
 	if req.Refund {
 		id, err = e.refundOnce(ctx, set, req, d)
 	} else {
-		id, err = e.takeOnce(ctx, set, req, d)
+		id, set, err = e.takeOnce(ctx, set, req, d)
 	}
-	if err != nil || !set.Meters || req.Limit != nil {
+	if err != nil || !set.Meters && !req.Refund || req.Limit != nil {
 		return err
 	}
 	if id.Number == 0 { // it is not remembered
@@ -33,29 +33,30 @@ func (e *Engine) checkIdempotent(ctx context.Context, req *policy.Request, d *po
 }
 
 // takeOnce books a check like a reservation that is settled at once, so each key charges it only once.
-// It returns the identity by which to meter the check.
+// It returns the identity and the Set by which to meter the check.
 func (e *Engine) takeOnce(
 	ctx context.Context, set *rules.Set, req *policy.Request, d *policy.Decision,
-) (id record.Identity, err error) {
+) (id record.Identity, billedBy *rules.Set, err error) {
 	if err := reservations.ValidateIdempotent(req); err != nil {
-		return id, err
+		return id, set, err
 	}
 	ls, err := e.bookableLegs(ctx, set, req, false, d)
 	if id = record.Identify(e.cl, set, record.Check, req, nil); err != nil || len(ls) == 0 {
-		return id, err
+		return id, set, err
 	}
+	_, set = e.matchOriginal(ctx, set, ls, req, false, id.Number)
 	op := booking.Request{Verb: booking.Ask, State: booking.Settled, Valid: booking.IDWindow, Alias: id.Alias}
 	if len(ls) > 1 { // one key may deny what another has admitted, and a settlement is final
 		op.State = booking.Begun
 	}
 	_, err = e.bookLegs(ctx, ls, op, &id.Number, nil, d)
 	if err == nil && e.reportForgotten(ls, d) {
-		return record.Identity{}, nil
+		return record.Identity{}, set, nil
 	}
 	if id.Number == id.Alias || ls.any(func(l *leg) bool { return !l.unlimited && !l.d.Degraded }) {
 		id.Alias = 0 // an owner has looked for it, so the meter need not
 	}
-	return id, err
+	return id, set, err
 }
 
 // refundOnce sends a refund with a number, by which each key recognizes its repetition.
@@ -78,10 +79,7 @@ func (e *Engine) refundOnce(
 	for i := range ls {
 		ls[i].once = id.Number ^ ls[i].ID.Lo
 	}
-	out, err := e.checkLegs(ctx, ls)
-	if err == nil {
-		e.spellings.describeRespelled(ctx, ls)
-		e.conclude(ls, out, d)
+	if err = e.refundLegs(ctx, ls, req, d); err == nil {
 		e.reportForgotten(ls, d)
 	}
 	return id, err

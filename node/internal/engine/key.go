@@ -29,6 +29,7 @@ type key struct {
 	refund  bool             // the cost is returned
 	hasAgo  bool             // the refund says when the cost was taken
 
+	notCharged  bool // the refund's check did not have this key
 	shadow      bool // the answer is reported but not enforced
 	verdictOnly bool // if the check is admitted, the caller reads only Decision.Allowed
 	queued      bool // it came through the key's queue, so it must not use a lease
@@ -164,6 +165,10 @@ func (k *key) price(req *policy.Request) (err error) {
 	pl := k.Plan
 	if pl.IsFlat(req) {
 		k.Cost, k.Each = max(req.Cost, 1), nil
+		return nil
+	}
+	if k.notCharged {
+		k.Cost, k.Each = 0, pl.AllCosts(0, nil)
 		return nil
 	}
 	k.Cost, k.Each, err = pl.Costs(req)

@@ -8,70 +8,99 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/rules"
 )
 
-// A repeated reservation keeps the keys of the original, even if a newer policy revision gives the
-// request different keys.
+// A repeated check or reservation keeps the keys and the bill of the original, even if a newer policy
+// revision gives the request different ones.
 
-// matchOriginal aligns the legs of a repeated reservation with the original, which has the given
-// number. Legs whose keys were added since then are left out.
+// matchOriginal aligns the legs of a request under set with those of the original, if it is a repetition.
+// Legs whose keys were added since then are left out.
 //
 // missing holds the original's keys that the current policies lack. They are not booked again, but
-// the reservation ID must name them, because they may be restored. If the policy of such a key was
-// deleted, original is the latest set that had it, and the reservation is billed under that set.
+// a reservation ID must name them, because they may be restored. billedBy is the latest Set that bills
+// the policies of the original.
 func (e *Engine) matchOriginal(
-	ctx context.Context, ls legs, req *policy.Request, number uint64,
-) (missing legs, original *rules.Set) {
-	type revision struct {
-		absent  []*leg // the current legs that this revision lacks
-		counted legs   // the revision's own legs, without concurrency limits
+	ctx context.Context, set *rules.Set, ls legs, req *policy.Request, reserves bool, number uint64,
+) (missing legs, billedBy *rules.Set) {
+	if req.ID == "" || req.Limit != nil {
+		return nil, set
 	}
-	var added []revision
-	latest := make(map[bucket.ID]*rules.Set) // by missing key: the latest set that has it
-	for set := range e.Rules.Recent {
-		former := e.legsUnder(ctx, set, req)
-		for i := range former {
-			if id := former[i].ID; !ls.has(id) {
-				if latest[id] = set; !missing.has(id) {
-					missing = append(missing, former[i])
-				}
+	var revisions []revision
+	for former := range e.Rules.Former(booking.IDWindow + 1) {
+		revisions = append(revisions, revision{former, e.legsUnder(ctx, former, req, reserves)})
+	}
+	if revisions == nil || !e.cl.Finalized(cluster.ExactAccounting) {
+		return nil, set
+	}
+	answers := make(map[bucket.ID]bool)
+	isBooked := func(l *leg) bool {
+		if _, asked := answers[l.ID]; !asked {
+			answers[l.ID] = e.isBooked(ctx, l, number)
+		}
+		return answers[l.ID]
+	}
+	var added []*leg
+	for _, r := range revisions {
+		for i := range r.legs {
+			if l := &r.legs[i]; !ls.has(l.ID) && !missing.has(l.ID) && isBooked(l) {
+				missing = append(missing, *l)
 			}
 		}
-		var absent []*leg
-		for i := range ls {
-			if l := &ls[i]; !former.covers(l) && !l.Plan.Protects && !l.isFormerSlot {
-				absent = append(absent, l)
-			}
-		}
-		if absent != nil && len(former) > 0 { // a revision without keys cannot have booked the original
-			counted := slices.DeleteFunc(former, func(l leg) bool { return l.part >= rules.InFlight })
-			added = append(added, revision{absent, counted})
+		added = append(added, r.addedSince(ls, isBooked)...)
+	}
+	if added == nil && missing == nil {
+		return nil, set
+	}
+	original := slices.Clone(missing)
+	for i := range ls {
+		if l := &ls[i]; slices.Contains(added, l) {
+			e.leaveOut(l)
+		} else {
+			original = append(original, *l)
 		}
 	}
-	isBooked := func(l leg) bool { return e.isBooked(ctx, &l, number) }
-	missing = slices.DeleteFunc(missing, func(l leg) bool { return !isBooked(l) })
-	for i := range missing {
-		if _, err := e.Rules.Load().Rule(missing[i].Plan.Name); err != nil {
-			original = latest[missing[i].ID]
+	for _, r := range slices.Backward(append(revisions, revision{set, ls})) {
+		if slices.Equal(r.legs.billedPolicies(), original.billedPolicies()) {
+			return missing, r.set
 		}
 	}
-	if len(added) == 0 || len(missing) == 0 && !slices.ContainsFunc(ls, isBooked) {
-		return missing, original
-	}
-	for _, r := range added {
-		// A slot is known for some seconds after its reservation has expired, so the other keys decide.
-		if len(r.counted) > 0 && !slices.ContainsFunc(r.counted, isBooked) {
-			continue
+	return missing, set
+}
+
+// A revision is a Set, and the legs that a request has under it.
+type revision struct {
+	set  *rules.Set
+	legs legs
+}
+
+// addedSince returns the current legs that the revision lacks, if the request was booked under it.
+func (r revision) addedSince(current legs, isBooked func(*leg) bool) (added []*leg) {
+	for i := range current {
+		if l := &current[i]; !r.legs.covers(l) && !l.Plan.Protects && !l.isFormerSlot {
+			added = append(added, l)
 		}
-		// If one of the added legs is booked, the reservation is newer than this revision.
-		if !slices.ContainsFunc(r.absent, func(l *leg) bool { return isBooked(*l) }) {
-			for _, l := range r.absent {
-				e.leaveOut(l)
-			}
+	}
+	// A slot is known for some seconds after its reservation has expired, so the other keys decide.
+	hasRates := r.legs.any(func(l *leg) bool { return l.part < rules.InFlight })
+	decides := func(l *leg) bool { return (l.part < rules.InFlight || !hasRates) && isBooked(l) }
+	// If one of the added legs is booked, the original is newer than this revision.
+	if added == nil || !r.legs.any(decides) || slices.ContainsFunc(added, isBooked) {
+		return nil
+	}
+	return added
+}
+
+// billedPolicies returns the sorted names of the legs' policies that meter usage.
+func (ls legs) billedPolicies() (names []string) {
+	for i := range ls {
+		if pl := ls[i].Plan; pl.Policy.Usage != nil {
+			names = append(names, pl.Name)
 		}
 	}
-	return missing, original
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // leaveOutAddedSlots leaves out the slots that a repeated reservation would get only through an
@@ -93,8 +122,7 @@ func (e *Engine) leaveOutAddedSlots(ctx context.Context, ls legs, number uint64)
 func (e *Engine) keepOriginalKey(ctx context.Context, ls legs, number uint64) bool {
 	for i := range ls {
 		l := &ls[i]
-		// With a turn in a queue, settled may only mean that this turn was dropped.
-		if !l.settled || l.shadow || l.isCharge() || l.turn != 0 || !e.isBooked(ctx, l, number) {
+		if !l.settled || l.shadow || l.isCharge() || !e.isBooked(ctx, l, number) {
 			continue
 		}
 		for j := range ls {

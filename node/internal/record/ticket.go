@@ -192,7 +192,7 @@ func (u *Usage) storeTicket(t *Ticket, term Term, c consumed, once meter.Once) e
 		exact = exact || tariff.Exact
 	}
 	once.Window = term.Window()
-	return u.storeOnce(once, exact)
+	return u.storeOnce(exact, once)
 }
 
 // tariffOf returns the tariff of one of a ticket's policies. A ticket of an older version has none, and

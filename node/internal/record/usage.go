@@ -79,6 +79,9 @@ func (u *Usage) Check(
 	if !d.Allowed || req.CheckOnly {
 		return false, nil
 	}
+	if charged := u.rules.Charged(req); charged != nil { // a refund corrects the bill that its check had
+		set, named = charged, nil
+	}
 	var billBuf [4]rules.Billed
 	bills, err := billsOf(set, named, replaced, req, d, billBuf[:0])
 	if err != nil || len(bills) == 0 {
@@ -88,23 +91,42 @@ func (u *Usage) Check(
 	if !u.accepts(exact) && !req.Refund {
 		return true, nil
 	}
+	if id.Number != 0 {
+		return u.checkOnce(id, bills, req, d) != nil, nil
+	}
 	var useBuf [4]meter.Use
 	uses := useBuf[:0]
 	for i := range bills {
 		uses = appendUses(uses, &bills[i], consumedBy(req, d))
 	}
-	if id.Number == 0 {
-		return u.store(uses, exact, exact && !req.Refund) != nil, nil
+	return u.store(uses, exact, exact && !req.Refund) != nil, nil
+}
+
+// checkOnce meters a request with an identity. Each policy's usage is claimed separately, so that it
+// counts once even if the repetition has other policies. The previous release claims them together.
+func (u *Usage) checkOnce(id Identity, bills []rules.Billed, req *policy.Request, d *policy.Decision) error {
+	perClaim := func(number uint64) int {
+		if isNumberOfID(u.cl, number, req) {
+			return len(bills)
+		}
+		return 1
 	}
-	number := u.billingNumber(id.Number, bills, req)
-	once := meter.Once{Number: number, Uses: append([]meter.Use(nil), uses...), Window: IdempotencyWindow}
-	if id.Alias != 0 {
-		once.Unless = u.billingNumber(id.Alias, bills, req)
+	var claims []meter.Once
+	for part := range slices.Chunk(bills, perClaim(id.Number)) {
+		once := meter.Once{Number: u.billingNumber(id.Number, part, req), Window: IdempotencyWindow}
+		if id.Alias != 0 {
+			once.Unless = u.billingNumber(id.Alias, bills[:perClaim(id.Alias)], req)
+		}
+		for i := range part {
+			once.Uses = appendUses(once.Uses, &part[i], consumedBy(req, d))
+		}
+		claims = append(claims, once)
 	}
+	exact := isExact(bills)
 	if exact && req.Refund && u.meter != nil {
 		defer u.meter.Sync()
 	}
-	return u.storeOnce(once, exact && !req.Refund) != nil, nil // a refund cannot be refused
+	return u.storeOnce(exact && !req.Refund, claims...) // a refund cannot be refused
 }
 
 // Together meters requests that were decided as one, if all were admitted. The usage of all is stored
@@ -269,16 +291,18 @@ func (u *Usage) store(uses []meter.Use, exact, mayRefuse bool) error {
 var errNoMeter = errors.New("this node does not meter usage")
 
 // storeOnce is store for usage that other nodes may report too. It fails only if the usage is exact.
-func (u *Usage) storeOnce(once meter.Once, exact bool) error {
-	err := errNoMeter
-	if u.meter != nil {
-		err = u.meter.Await(once, exact)
+func (u *Usage) storeOnce(exact bool, claims ...meter.Once) error {
+	for _, once := range claims {
+		err := errNoMeter
+		if u.meter != nil {
+			err = u.meter.Await(once, exact)
+		}
+		if err != nil && exact {
+			return err
+		}
 	}
-	switch {
-	case !exact:
-		return nil
-	case err == nil:
+	if exact {
 		u.meter.Sync()
 	}
-	return err
+	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/drossel-dev/drossel/bucket/booking"
+	"github.com/drossel-dev/drossel/node/internal/central"
 	"github.com/drossel-dev/drossel/node/internal/rules"
 	"github.com/drossel-dev/drossel/transport"
 )
@@ -25,7 +26,9 @@ func (m *Manager) Knows(ctx context.Context, k rules.Key, number, other uint64) 
 		u.Number, u.Valid = other^k.ID.Lo, booking.IDWindow
 	}
 	if u.Store != nil {
-		u.Store, u.ID = u.Store.Shard(k.ID, u.Store.ShardOf(u.Alias))
+		if u.Store, u.ID = u.Store.Shard(k.ID, u.Store.ShardOf(u.Alias)); other == 0 {
+			u.Store = central.NoLimits(k.Plan.Name, 0) // Redis would apply them, and they may be outdated
+		}
 	}
 	until, _ := m.cl.Until(ctx)
 	return m.sender.send(ctx, u, until).Status == transport.Aliased

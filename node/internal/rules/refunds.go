@@ -2,6 +2,7 @@ package rules
 
 import (
 	"cmp"
+	"reflect"
 	"slices"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -13,8 +14,8 @@ import (
 // window. Buckets have no room to record that, so the node derives it from the policy revisions
 // that it has seen.
 
-// A replacedPolicy is a revision of a policy whose successor gave some request a new limit or
-// window.
+// A replacedPolicy is a revision of a policy whose successor gave some request a new limit, a new
+// window or another cost.
 type replacedPolicy struct {
 	policy *policy.Policy // nil if the policy did not exist or was evicted; it then has no limits
 	until  bucket.Instant
@@ -24,7 +25,7 @@ type replacedPolicy struct {
 // always existed. It is immutable.
 type history map[string][]replacedPolicy
 
-// maxReplaced bounds the history of a policy.
+// maxReplaced bounds the history of a policy, and the former Sets.
 const maxReplaced = 16
 
 // recordReplaced adds the policies of previous to the history. previous may be nil.
@@ -43,7 +44,7 @@ func (b *Builder) recordReplaced(previous, next *Set) {
 		switch prev := previous.rules[name]; {
 		case prev == nil:
 			list = []replacedPolicy{{nil, now}}
-		case gainsLimits(prev.Policy, r.Policy):
+		case gainsLimits(prev.Policy, r.Policy) || changesCosts(prev, r):
 			if list = slices.Concat(list, []replacedPolicy{{prev.Policy, now}}); len(list) > maxReplaced {
 				list[0].policy, list[1].policy = nil, nil
 				list = list[1:]
@@ -60,6 +61,7 @@ func (b *Builder) recordReplaced(previous, next *Set) {
 // to this node, because it has just started.
 func (b *Builder) ForgetAdded() {
 	b.history.Store(&history{})
+	b.former.Store(nil)
 	b.tierChanges.clear()
 }
 
@@ -88,12 +90,28 @@ func gainsLimits(prev, next *policy.Policy) bool {
 	return false
 }
 
+// changesCosts reports whether a request may cost a limit more or less under next than under prev.
+func changesCosts(prev, next *Rule) bool {
+	p, n := prev.Policy, next.Policy
+	conditions := func(p *policy.Policy) map[string]policy.Condition {
+		all := map[string]policy.Condition{}
+		for _, l := range p.Limits {
+			if len(l.When) > 0 {
+				all[l.Name] = l.When
+			}
+		}
+		return all
+	}
+	return !reflect.DeepEqual(p.Weights, n.Weights) || !reflect.DeepEqual(conditions(p), conditions(n)) ||
+		n.LimitsOf(policy.Price) != 0 && !reflect.DeepEqual(prev.Set.Policies.Definition().Prices, next.Set.Policies.Definition().Prices)
+}
+
 // isGained reports whether v has limit i, while before lacks it or has it with another window.
 // before may be nil.
 func isGained(before, v *policy.Policy, i int) bool {
 	l := &v.Limits[i]
-	old := limitLike(before, l)
-	return !v.Lacks(i) && (old == nil || old.StartsBy != l.StartsBy || !old.IsKindOf(&l.Limit))
+	j := limitLike(before, l)
+	return !v.Lacks(i) && (j < 0 || before.Limits[j].StartsBy != l.StartsBy || !before.Limits[j].IsKindOf(&l.Limit))
 }
 
 // Gains returns the tags of the limits that are new to a key, or have a new window, in any tier
@@ -127,23 +145,21 @@ func (r *Rule) Gains(key *policy.Request, prev, next string, known bool) (tags [
 	return tags
 }
 
-// limitLike returns the limit of a variant that has the name, unit and mode of l, or nil. v may be nil.
-func limitLike(v *policy.Policy, l *policy.Limit) *policy.Limit {
-	if v == nil || v.Unlimited {
-		return nil
-	}
-	for i := range v.Limits {
+// limitLike returns the index of the variant's limit that has the name, unit and mode of l, or -1. v may
+// be nil.
+func limitLike(v *policy.Policy, l *policy.Limit) int {
+	for i := 0; v != nil && !v.Unlimited && i < len(v.Limits); i++ {
 		old := &v.Limits[i]
 		if old.Name == l.Name && old.Shadow == l.Shadow && !v.Lacks(i) &&
 			cmp.Or(old.Unit, policy.Requests) == cmp.Or(l.Unit, policy.Requests) {
-			return old
+			return i
 		}
 	}
-	return nil
+	return -1
 }
 
 // refundable returns the costs of a refund, with 0 for each limit that has not applied to the
-// request, with the same window, ever since its check.
+// request, with the same window, ever since its check. No cost is higher than it has been since then.
 func (p *Plan) refundable(req *policy.Request, cost int64, each []int64) (int64, []int64) {
 	b := p.builder
 	if b.Now == nil {
@@ -154,8 +170,12 @@ func (p *Plan) refundable(req *policy.Request, cost int64, each []int64) (int64,
 		each = p.AllCosts(cost, each)
 		for i := range p.Limits {
 			l := &p.Limits[i]
-			if old := limitLike(v, l); old == nil || !windowOf(v, old, req).IsKindOf(windowOf(p.Policy, l, req)) {
+			if j := limitLike(v, l); j < 0 || !windowOf(v, &v.Limits[j], req).IsKindOf(windowOf(p.Policy, l, req)) {
 				each[i] = 0
+			} else if former, formerEach, _ := v.Costs(req); formerEach == nil { // an invalid request was not charged
+				each[i] = min(each[i], former)
+			} else {
+				each[i] = min(each[i], formerEach[j])
 			}
 		}
 		cost = slices.Max(each)

@@ -29,6 +29,7 @@ type Builder struct {
 	TimeOfDay func() time.Time
 
 	history     atomic.Pointer[history]
+	former      atomic.Pointer[[]formerSet] // oldest first
 	tierChanges tierChanges
 }
 
