@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"go.etcd.io/bbolt"
 )
@@ -13,6 +14,9 @@ import (
 var versionKey = []byte("cluster_version")
 
 const noVersion = "null"
+
+// finalizedKey holds the Unix time at which an operator finalized the upgrade, if one did.
+var finalizedKey = []byte("finalized_at")
 
 // guardKey is the key of the guard against rollbacks. It sorts after all real revisions.
 //
@@ -72,6 +76,30 @@ func (s *Store) KeepClusterVersion(version uint32) error {
 	})
 	if err != nil {
 		return fmt.Errorf("%w: save %s in %s: %w", ErrStore, versionKey, s.path, err)
+	}
+	return nil
+}
+
+// FinalizedAt returns the time of KeepFinalizedAt, or 0. The error wraps ErrStore.
+func (s *Store) FinalizedAt() (unix int64, err error) {
+	err = s.db.View(func(tx *bbolt.Tx) (err error) {
+		if value := tx.Bucket(nodeBucket).Get(finalizedKey); value != nil {
+			unix, err = strconv.ParseInt(string(value), 10, 64)
+		}
+		return err
+	})
+	if err != nil {
+		return 0, fmt.Errorf("%w: read %s in %s: %w", ErrStore, finalizedKey, s.path, err)
+	}
+	return unix, nil
+}
+
+// KeepFinalizedAt stores when the upgrade was finalized, so that a node still recognizes requests from
+// before then after a restart. The error wraps ErrStore.
+func (s *Store) KeepFinalizedAt(unix int64) error {
+	err := s.update(func(tx *writer) error { return tx.put(nodeBucket, finalizedKey, fmt.Append(nil, unix)) })
+	if err != nil {
+		return fmt.Errorf("%w: save %s in %s: %w", ErrStore, finalizedKey, s.path, err)
 	}
 	return nil
 }

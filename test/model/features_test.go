@@ -77,6 +77,7 @@ const (
 	// Deployment.
 	backToBack   feature = "backToBack"   // see sequence.BackToBack
 	runningClock feature = "runningClock" // see sequence.RunningClock
+	finalizing   feature = "finalizing"   // see sequence.Unfinalized
 	joins        feature = "joins"
 	leaves       feature = "leaves"
 	restarts     feature = "restarts"
@@ -91,7 +92,7 @@ var allFeatures = []feature{
 	resize, reshape, addLimits, removeLimits, reorderLimits, renameLimits, renamePolicies, rollbacks, revisions,
 	tiers, tierWindows, tierLists, billingDays, fileOverrides, storedOverrides, storedTiers, storedFields, apiKeys,
 	bearerSpellings, backToBack, runningClock, joins, leaves, restarts, exports,
-	bans, resets, attempts, invalidKeys, linking, repricing, queues,
+	bans, resets, attempts, invalidKeys, linking, repricing, queues, finalizing,
 }
 
 // requires lists the features that come with a feature.
@@ -109,11 +110,28 @@ var requires = map[feature][]feature{
 
 // unsupported lists what a target does not offer, or what is too slow there.
 var unsupported = map[target][]feature{
-	onSingle:  {queues, abandoning, billing, revisions, storedOverrides, backToBack, joins, leaves, restarts},
+	onSingle:  {finalizing, queues, abandoning, billing, revisions, storedOverrides, backToBack, joins, leaves, restarts},
 	onNode:    {backToBack, joins, leaves},
 	onCluster: {idFlood, abandoning},
 	onMemory:  {queues, attempts, runningClock, slots, leases, idFlood, storedOverrides, joins, leaves},
 	onRedis:   {queues, attempts, runningClock, slots, leases, idFlood, storedOverrides, joins, leaves},
+}
+
+// conflicts lists the features that are never combined.
+var conflicts = [][]feature{
+	// The first queue that refuses answers for all keys.
+	{queues, severalKeys}, {queues, slots},
+	// An unfinalized cluster lacks these, and identifies a request by its ID alone.
+	{finalizing, bans}, {finalizing, invalidKeys}, {finalizing, thresholds}, {finalizing, reusedIDs},
+	{finalizing, requestIDs, renamePolicies},
+	// Usage that moves from "Bearer KEY" is rounded up, and counts as taken at that moment.
+	{finalizing, apiKeys, buckets}, {finalizing, apiKeys, slidingWindows},
+	// It moves in the key's current window.
+	{finalizing, apiKeys, storedFields}, {finalizing, apiKeys, reshape}, {finalizing, apiKeys, tierWindows},
+	{finalizing, apiKeys, billingDays},
+	// These see the former bucket late, or not at all.
+	{finalizing, apiKeys, reservations}, {finalizing, apiKeys, resets}, {finalizing, apiKeys, linking},
+	{finalizing, apiKeys, exports}, {finalizing, apiKeys, rollbacks},
 }
 
 type featureSet map[feature]bool
@@ -132,10 +150,8 @@ func (s featureSet) with(more ...feature) featureSet {
 
 // isComparable reports whether sequences with these features can be compared on a target.
 func (s featureSet) isComparable(t target) bool {
-	if s[queues] && (s[severalKeys] || s[slots]) { // the first queue that refuses answers for all keys
-		return false
-	}
-	return !slices.ContainsFunc(unsupported[t], func(f feature) bool { return s[f] })
+	hasAll := func(all []feature) bool { return !slices.ContainsFunc(all, func(f feature) bool { return !s[f] }) }
+	return !slices.ContainsFunc(conflicts, hasAll) && !slices.ContainsFunc(unsupported[t], func(f feature) bool { return s[f] })
 }
 
 func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }

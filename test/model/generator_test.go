@@ -91,7 +91,8 @@ func (g *generator) hasLeases() bool { return g.on[leases] && g.target == onClus
 func (g *generator) sequence() sequence {
 	seq := sequence{
 		Target: g.target, Leased: g.on[leases], BackToBack: g.on[backToBack], RunningClock: g.on[runningClock],
-		Revisions: g.on[revisions], Notify: g.on[thresholds], Queues: g.on[queues], Config: g.config(),
+		Revisions: g.on[revisions], Notify: g.on[thresholds], Queues: g.on[queues],
+		Unfinalized: g.on[finalizing], Config: g.config(),
 	}
 	g.history = history{seq.Config, seq.Config}
 	operations := g.operations()
@@ -137,6 +138,7 @@ func (g *generator) operations() (all []func() step) {
 	add(on[resets], 3, g.reset)
 	add(on[bans], 1, g.setBan)
 	add(on[expiry], 4, g.temporaryOverride)
+	add(on[finalizing], 1, func() step { return finalize{} })
 	add(on[joins], 1, func() step { return join{} })
 	add(on[leaves], 1, func() step { return leave{g.via()} })
 	add(on[restarts], 1, func() step { return restart{g.via(), g.sometimes(exports, 70)} })

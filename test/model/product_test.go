@@ -72,12 +72,13 @@ type product struct {
 	clock *clock
 	dir   string // for data directories and spools
 
-	running []*process
-	started int
-	strict  node.Strict
-	network *mem.Network
-	gossip  *gossip
-	moving  atomic.Bool // members are changing
+	running   []*process
+	started   int
+	finalized bool
+	strict    node.Strict
+	network   *mem.Network
+	gossip    *gossip
+	moving    atomic.Bool // members are changing
 
 	policies  *policy.Set
 	revision  uint64
@@ -222,7 +223,7 @@ func (p *product) start(pr *process) (err error) {
 		Name: pr.name, Policies: p.policies, PolicySource: policy.Source{Revision: p.revision}, Clock: p.clock,
 		Strict: p.strict, Deadline: time.Second, Ring: ring.Params{Partitions: 13}, Settle: 100 * time.Millisecond,
 	}
-	if p.seq.Revisions {
+	if cfg.Unfinalized = p.seq.Unfinalized && !p.finalized; p.seq.Revisions {
 		cfg.PolicySource.Revision = 0
 	}
 	if has[flood](p.seq) {

@@ -30,6 +30,7 @@ type runner struct {
 	startedAt    int       // the revision at which a node last joined or restarted
 	returned     time.Time // when tokens were last refunded
 	denied       bool      // in the current step
+	unnamed      []int     // the reservations from before finalizing
 	commits      []commit
 	flooded      bool
 
@@ -128,6 +129,7 @@ func (r *runner) fail(err error) {
 }
 
 func (r *runner) step(s step) {
+	r.prepareUpgrade(s)
 	r.denied = false
 	switch s.(type) {
 	case settle, cancel, refund:
@@ -135,6 +137,8 @@ func (r *runner) step(s step) {
 	}
 	defer r.awaitNotifications(s)
 	switch s.run(r); {
+	case r.denied && r.seq.Queues && r.seq.Target == onCluster: // a node repeats the refusal of a queue
+		pass{100 * time.Millisecond}.run(r)
 	case r.seq.BackToBack:
 		return
 	case r.seq.Target == onCluster:
@@ -148,6 +152,7 @@ func (r *runner) step(s step) {
 // finish looks at every key, so that usage is compared even if no step has asked for it. Then it
 // stops the product and compares the bill.
 func (r *runner) finish() {
+	finalize{}.run(r)
 	for _, s := range finalLooks(r.history.current) {
 		if !r.active() {
 			break

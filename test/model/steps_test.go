@@ -26,8 +26,11 @@ type sequence struct {
 	Notify bool
 	// Queues gives the policies queues, in which no request is willing to wait.
 	Queues bool
-	Config Config
-	Steps  []step
+	// Unfinalized begins as after a rolling upgrade, which the first step that needs it finalizes. Until
+	// then, API keys have the scheme "Bearer ".
+	Unfinalized bool
+	Config      Config
+	Steps       []step
 }
 
 // A step runs one operation against the product and the model.

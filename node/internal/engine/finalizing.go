@@ -14,7 +14,8 @@ import (
 
 // Finalizing an upgrade gives a request another number, and an API key another bucket. An owner that has
 // both numbers recognizes a repetition by its alias. This file covers requests whose former booking is
-// elsewhere: in the bucket of another spelling, or in another shard in Redis.
+// elsewhere: in the bucket of another spelling, or in another shard in Redis. It also covers requests
+// that have to pass a queue first, which knows only one number.
 
 // repeatWindow is how long after finalizing a request may still repeat one from before it. The
 // extra minute allows for clock skew.
@@ -44,7 +45,10 @@ func (s *spellings) wasAdmittedBefore(ctx context.Context, ls legs, id record.Id
 		}
 		lo, store := l.ID.Lo, l.Plan.Central
 		moved := former.ID != l.ID || store != nil && store.ShardOf(number^lo) != store.ShardOf(id.Number^lo)
-		if moved && s.e.Reservations.Knows(ctx, former, number, other) {
+		if !moved {
+			other = 0
+		}
+		if (moved || l.hasQueue()) && s.e.Reservations.Knows(ctx, former, number, other) {
 			return true
 		}
 	}

@@ -44,7 +44,7 @@ func (e *Engine) takeOnce(
 	if id = record.Identify(e.cl, set, record.Check, req, nil); err != nil || len(ls) == 0 {
 		return id, set, err
 	}
-	_, set = e.matchOriginal(ctx, set, ls, req, false, id.Number)
+	_, set = e.matchOriginal(ctx, set, ls, req, false, id)
 	op := booking.Request{Verb: booking.Ask, State: booking.Settled, Valid: booking.IDWindow, Alias: id.Alias}
 	if len(ls) > 1 { // one key may deny what another has admitted, and a settlement is final
 		op.State = booking.Begun

@@ -9,6 +9,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/record"
 	"github.com/drossel-dev/drossel/node/internal/rules"
 )
 
@@ -22,7 +23,7 @@ import (
 // a reservation ID must name them, because they may be restored. billedBy is the latest Set that bills
 // the policies of the original.
 func (e *Engine) matchOriginal(
-	ctx context.Context, set *rules.Set, ls legs, req *policy.Request, reserves bool, number uint64,
+	ctx context.Context, set *rules.Set, ls legs, req *policy.Request, reserves bool, id record.Identity,
 ) (missing legs, billedBy *rules.Set) {
 	if req.ID == "" || req.Limit != nil {
 		return nil, set
@@ -37,7 +38,8 @@ func (e *Engine) matchOriginal(
 	answers := make(map[bucket.ID]bool)
 	isBooked := func(l *leg) bool {
 		if _, asked := answers[l.ID]; !asked {
-			answers[l.ID] = e.isBooked(ctx, l, number)
+			answers[l.ID] = e.isBooked(ctx, l, id.Number) ||
+				e.cl.FinalizedWithin(booking.IDWindow) && e.isBooked(ctx, l, id.Alias)
 		}
 		return answers[l.ID]
 	}

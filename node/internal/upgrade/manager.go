@@ -36,6 +36,12 @@ type Store interface {
 	KeepClusterVersion(version uint32) error
 }
 
+// A timeStore is a Store that also persists when the upgrade was finalized, in Unix time.
+type timeStore interface {
+	FinalizedAt() (int64, error)
+	KeepFinalizedAt(int64) error
+}
+
 // Config configures a Manager.
 type Config struct {
 	Store Store // may be nil
@@ -109,6 +115,13 @@ func (m *Manager) Load() error {
 				"run a newer release, because a finalized upgrade cannot be rolled back", version, cluster.Latest)
 		}
 		m.own.Decided, m.own.Version = known, cluster.Version(version)
+		if s, ok := m.cfg.Store.(timeStore); ok {
+			at, err := s.FinalizedAt()
+			if err != nil {
+				return fmt.Errorf("read the time of finalizing: %w", err)
+			}
+			m.noteFinalizedLocked(at)
+		}
 		m.stored = m.own
 		m.cl.SetVersion(m.own.Version)
 	}
@@ -285,7 +298,11 @@ func (m *Manager) keepLocked() bool {
 	if m.cfg.Store == nil || m.stored.Decided == m.own.Decided && m.stored.Version == m.own.Version {
 		return true
 	}
-	if err := m.cfg.Store.KeepClusterVersion(uint32(m.own.Version)); err != nil {
+	err := m.cfg.Store.KeepClusterVersion(uint32(m.own.Version))
+	if s, ok := m.cfg.Store.(timeStore); ok && err == nil && m.own.Version > 0 && m.own.FinalizedAt != 0 {
+		err = s.KeepFinalizedAt(m.own.FinalizedAt)
+	}
+	if err != nil {
 		m.cl.Log.Error("the cluster version could not be stored: check the free space and the health of the disk",
 			"cluster_version", m.own.Version, "error", err)
 		return false

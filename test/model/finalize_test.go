@@ -1,0 +1,59 @@
+package model
+
+import (
+	"testing"
+
+	"github.com/drossel-dev/drossel/node"
+)
+
+// finalize finalizes the upgrade of a sequence that begins unfinalized.
+type finalize struct{}
+
+func (finalize) run(r *runner) {
+	if r.isUnfinalized() && r.active() {
+		_, err := r.product.via(0).limiter.(*node.Node).FinalizeUpgrade(r.ctx)
+		r.fail(err)
+		r.product.finalized, r.unnamed = true, sortedKeys(r.reservations)
+	}
+}
+
+func (r *runner) isUnfinalized() bool { return r.seq.Unfinalized && !r.product.finalized }
+
+// prepareUpgrade finalizes before a step that follows the rules only in a finalized cluster. Before a
+// change of limits it ends the reservations from until then, whose IDs do not name their limits.
+func (r *runner) prepareUpgrade(s step) {
+	isKnown := func(c call) bool { _, known := r.ids[c.ID]; return known }
+	needed := false
+	switch s := s.(type) {
+	case look, batch, pass, refund, begin, settle, cancel, join, leave:
+	case check:
+		needed = isKnown(call(s))
+	case reserve:
+		needed = isKnown(call(s))
+	case edit:
+		if r.isUnfinalized() {
+			r.unnamed = sortedKeys(r.reservations)
+		}
+		for _, label := range r.unnamed {
+			r.step(settle{Of: label, Tokens: 1})
+			delete(r.reservations, label)
+		}
+	default:
+		needed = true
+	}
+	if needed {
+		finalize{}.run(r)
+	}
+}
+
+func TestRepeatAcrossFinalizing(t *testing.T) {
+	config := with(userPolicy(tokenQuota("a", 8)), func(p *Policy) { p.Key = "api_key" })
+	config.APIKeys = map[string]Identity{apiKeyOf("ann"): {User: "ann"}}
+	restarted := on(onNode, config, checkWithID, finalize{}, restart{}, checkWithID)
+	queued := on(onCluster, userPolicy(tokenQuota("a", 8)), checkWithID, finalize{}, checkWithID)
+	queued.Queues = true
+	for _, seq := range []sequence{restarted, queued} {
+		seq.Unfinalized = true
+		replay(t, seq)
+	}
+}
