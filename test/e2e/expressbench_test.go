@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
 	"io"
@@ -37,13 +38,15 @@ func TestExpressThroughput(t *testing.T) {
 		cmd.Env = append(cmd.Env, "NODE_ENV=production")
 		urls = append(urls, startNodeApp(t, cmd))
 	}
-	rates := make([][]float64, len(apps))
+	rates, cpu := make([][]float64, len(apps)), make([][]float64, len(apps))
 	var ratios []float64
 	for round := range *expressRounds + 1 { // the first one warms up
 		for turn := range apps {
 			i := (round + turn) % len(apps)
-			if rate := requestsPerSecond(t, urls[i], i > 0); round > 0 {
-				rates[i] = append(rates[i], rate)
+			before := appCPU(t, urls[i])
+			if requests, took := loadApp(t, urls[i], i > 0); round > 0 {
+				rates[i] = append(rates[i], requests/took.Seconds())
+				cpu[i] = append(cpu[i], (appCPU(t, urls[i])-before)/requests)
 			}
 		}
 		if round > 0 {
@@ -56,6 +59,7 @@ func TestExpressThroughput(t *testing.T) {
 	}
 	for i, args := range apps {
 		report(args[0], "%.0f/s", rates[i])
+		report("  CPU of the app", "%.0f µs", cpu[i])
 	}
 	report("drossel / redis", "%.2f", ratios)
 }
@@ -77,8 +81,21 @@ func startTCPRedis(t *testing.T) string {
 	return addr
 }
 
-// requestsPerSecond sends requests for 1,000 users over 64 connections. All must be admitted.
-func requestsPerSecond(t *testing.T, url string, limited bool) float64 {
+// appCPU returns the CPU time that an app has used, in microseconds.
+func appCPU(t *testing.T, url string) float64 {
+	var used struct{ User, System float64 }
+	_, body, err := getApp(t.Context(), url+"/cpu", map[string]string{"X-User": "cpu"})
+	if err == nil {
+		err = json.Unmarshal([]byte(body), &used)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return used.User + used.System
+}
+
+// loadApp sends requests for 1,000 users over 64 connections. All must be admitted.
+func loadApp(t *testing.T, url string, limited bool) (requests float64, took time.Duration) {
 	const connections, users, duration = 64, 1000, 3 * time.Second
 	transport := &http.Transport{MaxIdleConnsPerHost: connections}
 	defer transport.CloseIdleConnections()
@@ -107,5 +124,5 @@ func requestsPerSecond(t *testing.T, url string, limited bool) float64 {
 	if wg.Wait(); t.Failed() {
 		t.FailNow()
 	}
-	return float64(sent.Load()) / time.Since(begun).Seconds()
+	return float64(sent.Load()), time.Since(begun)
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/pem"
 	"io"
 	"log"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -68,6 +69,14 @@ func TestNodeClient(t *testing.T) {
 		for _, framework := range []string{"express", "fastify", "hono", "fetch"} {
 			c.runMiddlewareCases(t, d, framework)
 		}
+		t.Run("batch", func(t *testing.T) { // "api" admits 3, "quick" has a queue, and "apj" does not exist
+			d(t, c.newClient())
+			policies := strings.Fields("api quick api apj api quick api api")
+			got := d(t, object{"op": "burst", "policies": policies, "key": "batch"})
+			if want := (object{"200": 5.0, "429": 2.0, "500": 1.0, "errors": 1.0}); !maps.Equal(got, want) {
+				t.Errorf("got %v, want %v", got, want)
+			}
+		})
 		onEdge := startDriver(t, nodeTool(t, dir, "node", "-C", "edge-light", "test/driver.js"))
 		c.runClientCases(t, map[string]driver{"node:http": d, "edge": onEdge})
 	})

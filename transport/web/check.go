@@ -32,7 +32,7 @@ func (s *server) checkOne(w http.ResponseWriter, r *http.Request, defaultWait ti
 		s.fail(w, r, err)
 		return
 	}
-	req, h, err := decodeCheckWith(body, singleCheckFields, defaultWait)
+	req, h, err := decodeCheck(body, defaultWait)
 	if err != nil {
 		s.fail(w, r, err)
 		return
@@ -53,80 +53,6 @@ func (s *server) checkOne(w http.ResponseWriter, r *http.Request, defaultWait ti
 	out := newDecision(d)
 	out.HTTP = response
 	s.writeOK(w, r, out)
-}
-
-// batchResult is the JSON form of one result of a batch: a decision, or an error for that item
-// alone.
-type batchResult struct {
-	Decision *decisionJSON `json:"decision,omitempty"`
-	Error    *errorJSON    `json:"error,omitempty"`
-}
-
-// checkBatch serves POST /v1/check_batch. Malformed items get an error each, and the rest are
-// decided as one batch.
-func (s *server) checkBatch(w http.ResponseWriter, r *http.Request) {
-	body, err := readBody(w, r, maxBatchBytes)
-	if err != nil {
-		s.fail(w, r, err)
-		return
-	}
-	checks, err := decodeBatch(body)
-	if err != nil {
-		s.fail(w, r, err)
-		return
-	}
-	out := make([]batchResult, len(checks))
-	reqs := make([]policy.Request, 0, len(checks))
-	indexes := make([]int, 0, len(checks)) // position in out of each element of reqs
-	for i, raw := range checks {
-		req, err := decodeCheck(raw)
-		if err != nil {
-			f := newErrorJSON(err)
-			out[i].Error = &f
-			continue
-		}
-		reqs = append(reqs, req)
-		indexes = append(indexes, i)
-	}
-	results := s.decideBatch(w, r, reqs)
-	if len(results) != len(reqs) {
-		s.fail(w, r, fmt.Errorf("the limiter answered %d of %d checks", len(results), len(reqs)))
-		return
-	}
-	var internalErrs []error
-	for i, res := range results {
-		if res.Err != nil {
-			f := newErrorJSON(res.Err)
-			if f.Code == "internal" {
-				internalErrs = append(internalErrs, res.Err)
-			}
-			out[indexes[i]].Error = &f
-			continue
-		}
-		d := newDecision(res.Decision)
-		out[indexes[i]].Decision = &d
-	}
-	if len(internalErrs) > 0 { // log once per batch
-		s.log.ErrorContext(r.Context(), "checks failed"+internalErrorAdvice,
-			"items", len(internalErrs), "first", internalErrs[0])
-	}
-	s.writeOK(w, r, struct {
-		Results []batchResult `json:"results"`
-	}{out})
-}
-
-// decideBatch calls the limiter, with the write deadline extended by the longest max_wait.
-func (s *server) decideBatch(w http.ResponseWriter, r *http.Request, reqs []policy.Request) []policy.Result {
-	if len(reqs) == 0 {
-		return nil
-	}
-	var maxWait time.Duration
-	for i := range reqs {
-		maxWait = max(maxWait, reqs[i].MaxWait)
-	}
-	beginWait(w, maxWait)
-	defer endWait(w, maxWait)
-	return s.limiter.CheckBatch(r.Context(), reqs)
 }
 
 // readBody reads the request body, which must not exceed limit bytes.

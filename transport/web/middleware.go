@@ -32,8 +32,8 @@ var httpFields = fields[httpBody]{
 	"outer":  func(p parser, at string, h *httpBody) (err error) { h.outer, err = readOuter(p, at); return },
 }
 
-// singleCheckFields are the fields of a check that is not part of a batch.
-var singleCheckFields = func() fields[checkBody] {
+// checkFieldsWithHTTP are the fields of a check that is decided, and not only explained.
+var checkFieldsWithHTTP = func() fields[checkBody] {
 	all := maps.Clone(checkFields)
 	all["http"] = func(p parser, at string, c *checkBody) (err error) { c.http, err = object(p, at, httpFields); return }
 	return all

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -128,6 +129,51 @@ func TestHTTPRequestIsNormalized(t *testing.T) {
 		if want.Key != "" && !strings.Contains(w.Body.String(), `"key":"`+want.Key+`"`) {
 			t.Errorf("%s: the response has no key: %s", body, w.Body)
 		}
+	}
+}
+
+// withPolicies is a limiter that exposes its policies, and is safe for concurrent use.
+type withPolicies struct {
+	Limiter
+	set *policy.Set
+}
+
+func (l withPolicies) Policies() *policy.Set { return l.set }
+
+func (withPolicies) Check(_ context.Context, req policy.Request) (policy.Decision, error) {
+	if req.Policy == "apj" {
+		return policy.Decision{}, policy.ErrUnknownPolicy
+	}
+	return policy.Decision{Allowed: true, Policy: req.Policy, Limit: 3}, nil
+}
+
+func TestHTTPInBatch(t *testing.T) {
+	set, err := policy.Parse("limits.yaml", []byte(`{version: 1, policies: {
+		api: {key: [], when: {route: /api}, limits: [{rate: 3/h}]},
+		slow: {key: [], when: {route: /slow}, max_wait: 1s, limits: [{rate: 3/h}]}}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	h := Handler(withPolicies{deciding(policy.Decision{}, nil), set}, Config{})
+	w := ask(h, "POST", "/v1/check_batch", `{"checks": [
+		{"policy": "api", "max_wait": "1m", "http": {}}, {"policy": "apj", "http": {}}, {"policy": "api"},
+		{"policy": "slow", "max_wait": "1m", "http": {}}, {"max_wait": "1m", "http": {"path": "/slow"}},
+		{"policy": "slow", "http": {}}]}`)
+	var out struct {
+		Results []struct {
+			Decision struct{ HTTP httpJSON }
+			Error    errorJSON
+		}
+	}
+	if err := json.Unmarshal(w.Body.Bytes(), &out); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, r := range out.Results {
+		got = append(got, r.Error.Code+r.Decision.HTTP.Headers["RateLimit-Policy"])
+	}
+	if want := []string{`"api";q=3`, "not_found", "", "unavailable", "unavailable", `"slow";q=3`}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

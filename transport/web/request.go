@@ -78,16 +78,10 @@ var batchFields = fields[batchBody]{
 	"checks": func(p parser, at string, b *batchBody) (err error) { b.checks, err = p.array(at, MaxBatch); return },
 }
 
-// decodeCheck decodes one check. The error wraps policy.ErrInvalid and names the field.
-func decodeCheck(body []byte) (policy.Request, error) {
-	req, _, err := decodeCheckWith(body, checkFields, 0)
-	return req, err
-}
-
-// decodeCheckWith is decodeCheck with the given fields and a default for max_wait. It also returns
-// the field "http", or nil.
-func decodeCheckWith(body []byte, known fields[checkBody], maxWait time.Duration) (policy.Request, *httpBody, error) {
-	c, err := decode(body, known)
+// decodeCheck decodes one check, with a default for max_wait. It also returns the field "http", or
+// nil. The error wraps policy.ErrInvalid and names the field.
+func decodeCheck(body []byte, maxWait time.Duration) (policy.Request, *httpBody, error) {
+	c, err := decode(body, checkFieldsWithHTTP)
 	if err != nil {
 		return policy.Request{}, nil, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
 	}

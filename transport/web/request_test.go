@@ -50,7 +50,7 @@ func TestDecodeCheck(t *testing.T) {
 		{`{"attributes":{"user":null}}`, policy.Request{Attributes: map[string]string{}}},
 	}
 	for _, tt := range tests {
-		got, err := decodeCheck([]byte(tt.body))
+		got, _, err := decodeCheck([]byte(tt.body), 0)
 		if err != nil {
 			t.Errorf("decodeCheck(%s): %v", tt.body, err)
 		} else if diff := cmp.Diff(tt.want, got); diff != "" {
@@ -75,7 +75,7 @@ func TestDecodeCheckRefuses(t *testing.T) {
 		{`{"polcy":"a"}`, `unknown field "polcy", did you mean "policy"?`},
 		{`{"Policy":"a"}`, `unknown field "Policy", did you mean "policy"?`},
 		{`{"check-only":true}`, `did you mean "check_only"?`},
-		{`{"hits":1}`, `unknown field "hits", known fields: ago, attributes, check_only, cost, costs, key, key_base64, limit, m`},
+		{`{"tally":1}`, `unknown field "tally", known fields: ago, attributes, check_only, cost, costs, http, key`},
 		{`{"` + strings.Repeat("x", 1000) + `":1}`, `xxx"..., known fields`},
 		{`{"limit":{"rate":"1/s","brust":1}}`, `unknown field "limit.brust", did you mean "burst"?`},
 		{`{"key":"a","key":"b"}`, `field "key" is given twice`},
@@ -122,7 +122,7 @@ func TestDecodeCheckRefuses(t *testing.T) {
 		{strings.Repeat(`{"limit":`, 5_000) + "1" + strings.Repeat("}", 5_000), `unknown field "limit.limit"`},
 	}
 	for _, tt := range tests {
-		_, err := decodeCheck([]byte(tt.body))
+		_, _, err := decodeCheck([]byte(tt.body), 0)
 		if !errors.Is(err, policy.ErrInvalid) || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("decodeCheck(%.60s) = %v, want ErrInvalid with %s", tt.body, err, tt.want)
 		} else if len(err.Error()) > 400 {
@@ -138,7 +138,7 @@ func FuzzDecodeCheck(f *testing.F) {
 	f.Add([]byte(`{"key":"\ud83d\ude00\\","cost":null}`))
 	f.Add([]byte(`{"request_id":"r1","refund":true,"ago":"1s"}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		got, err := decodeCheck(body)
+		got, _, err := decodeCheck(body, 0)
 		if err != nil {
 			if !errors.Is(err, policy.ErrInvalid) {
 				t.Fatalf("%q: %v is not ErrInvalid", body, err)
@@ -209,7 +209,7 @@ func FuzzDecodeBatch(f *testing.F) {
 			t.Fatalf("%q: %d checks", body, len(checks))
 		}
 		for _, raw := range checks {
-			if _, err := decodeCheck(raw); err != nil && !errors.Is(err, policy.ErrInvalid) {
+			if _, _, err := decodeCheck(raw, 0); err != nil && !errors.Is(err, policy.ErrInvalid) {
 				t.Fatalf("%q: %v is not ErrInvalid", raw, err)
 			}
 		}

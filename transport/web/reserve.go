@@ -31,7 +31,7 @@ var reserveFields = func() fields[reserveBody] {
 		"life":    func(p parser, at string, r *reserveBody) (err error) { r.life, err = p.text(at); return },
 		"known":   func(p parser, at string, r *reserveBody) (err error) { r.known, err = integerMap(p, at); return },
 	}
-	for name, read := range singleCheckFields {
+	for name, read := range checkFieldsWithHTTP {
 		if !slices.Contains(checkOnlyFields, name) {
 			all[name] = func(p parser, at string, r *reserveBody) error { return read(p, at, &r.checkBody) }
 		}

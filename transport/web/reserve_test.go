@@ -197,7 +197,7 @@ func FuzzDecodeReserve(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want, err := decodeCheck(rest); err == nil { // numbers of more than 53 bits are others now
+		if want, _, err := decodeCheck(rest, 0); err == nil { // numbers of more than 53 bits are others now
 			want.Cost, want.Costs, want.Limit, want.Priority = got.Cost, got.Costs, got.Limit, got.Priority
 			if diff := cmp.Diff(want, got.Request); diff != "" {
 				t.Errorf("%q (-want +got):\n%s", body, diff)

@@ -148,7 +148,9 @@ operations:
     id: checkBatch
     tag: Checks
     summary: Check several requests
-    description: Decides each check independently, and responds when all are decided. The body may have up to 1 MiB.
+    description: >-
+      Decides each check independently, and responds when all are decided. The body may have up to 1 MiB. A check with
+      `http` that may wait in a queue is not decided, and gets the error `unavailable`: send it alone.
     body: BatchRequest
     returns: BatchResponse
     errors: [400, 413]

@@ -84,7 +84,7 @@ written:
       ago: {$ref: ~DurationInput, description: How long ago the refunded check was sent. The default is 0.}
   HTTPRequest:
     type: object
-    description: The request that a middleware limits. Asks for `http` in the decision. Only for a single check or reservation.
+    description: The request that a middleware limits. Asks for `http` in the decision.
     additionalProperties: false
     properties:
       styles: {type: array, items: {type: string}, description: The header styles. Default `draft-11` and `x-ratelimit`.}

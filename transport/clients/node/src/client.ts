@@ -1,4 +1,5 @@
-import { Cluster } from "./cluster.js";
+import { Batcher } from "./batch.js";
+import { type Call, Cluster } from "./cluster.js";
 import { type Answer, type Decision, fallback, toDecision } from "./decision.js";
 import { Denials } from "./denials.js";
 import { asError, defaultOnError, isOutage } from "./errors.js";
@@ -25,6 +26,8 @@ export interface DrosselOptions {
   tls?: TlsOptions;
 }
 
+type Send = (body: string, call: Call) => Promise<unknown>;
+
 /** How long a reservation waits for the end of an earlier one, so that a caller finds its own slot free. */
 const END_WAIT_MS = 100;
 
@@ -37,6 +40,7 @@ const END_WAIT_MS = 100;
  */
 export class Drossel {
   readonly #cluster: Cluster;
+  readonly #batcher: Batcher;
   readonly #failClosed: boolean;
   readonly #onError: (error: Error) => void;
   readonly #denials = new Denials();
@@ -49,6 +53,7 @@ export class Drossel {
       throw new TypeError(`drossel: timeoutMs is ${timeoutMs}, want more than 0 and at most ${ANY_WAIT_MS}`);
     }
     this.#cluster = new Cluster(typeof urls === "string" ? [urls] : urls, token?.trim(), timeoutMs, tls);
+    this.#batcher = new Batcher(this.#cluster);
     this.#failClosed = failClosed;
     this.#onError = onError ?? defaultOnError();
   }
@@ -56,12 +61,12 @@ export class Drossel {
   /** Decides a request, and consumes its cost if it is allowed. */
   async check(policy: string | undefined, options: CheckOptions = {}): Promise<Decision> {
     checkNames(options, CHECK);
-    return (await this.#decide("/v1/check", encode(policy, options), options)).decision;
+    return (await this.#decide(this.#poster("/v1/check"), encode(policy, options), options)).decision;
   }
 
   /** @internal Is `check` for a middleware, which has encoded the call already. */
   async checkEncoded(call: Encoded, options: CheckOptions): Promise<Decision> {
-    return (await this.#decide("/v1/check", call, options)).decision;
+    return (await this.#decide((body, how) => this.#batcher.check(body, how), call, options)).decision;
   }
 
   /** Like `check`, but waits in the policy's queue and for its pacer. Without either, it does not wait. */
@@ -152,7 +157,7 @@ export class Drossel {
     if (earlier) {
       await atMost(END_WAIT_MS, earlier);
     }
-    const { decision, answer } = await this.#decide("/v1/reserve", call, options);
+    const { decision, answer } = await this.#decide(this.#poster("/v1/reserve"), call, options);
     return hold(decision, answer, {
       post: (path, body) => this.#cluster.post(path, JSON.stringify(body), { idempotent: true }),
       fallback: (error) => this.#fallback(error),
@@ -184,7 +189,11 @@ export class Drossel {
     }
   }
 
-  async #decide(path: string, call: Encoded, options: CheckOptions): Promise<{ decision: Decision; answer?: Answer }> {
+  #poster(path: string): Send {
+    return (body, call) => this.#cluster.post(path, body, call);
+  }
+
+  async #decide(send: Send, call: Encoded, options: CheckOptions): Promise<{ decision: Decision; answer?: Answer }> {
     const { requestId, maxWaitMs, signal, isAbandoned, http } = options;
     const sentAt = performance.now();
     const remembered = this.#denials.get(call, sentAt);
@@ -194,7 +203,7 @@ export class Drossel {
     let answer: Answer;
     try {
       const idempotent = !!requestId;
-      answer = (await this.#cluster.post(path, call.body, { idempotent, maxWaitMs, signal, isAbandoned })) as Answer;
+      answer = (await send(call.body, { idempotent, maxWaitMs, signal, isAbandoned })) as Answer;
     } catch (error) {
       return { decision: toDecision(this.#fallback(error, http !== undefined)) };
     }

@@ -27,6 +27,19 @@ export interface Call {
   isAbandoned?: () => boolean;
 }
 
+/** An error as the API sends it. */
+export interface ApiError {
+  code?: string;
+  message?: string;
+  reason?: string;
+}
+
+/** Reports whether a node has not applied a call that may succeed if it is repeated. */
+export function isRefusal({ code, message = "", reason }: ApiError): boolean {
+  // The text is that of an older node, as during a rolling upgrade.
+  return code === "unavailable" || reason === "no_policies" || /unknown field "(http|established)"/.test(message);
+}
+
 /** An attempt that has failed because of its node. */
 class Failure {
   constructor(
@@ -167,7 +180,7 @@ function describe(error: unknown): string {
 
 /** Returns the value of a reply or a Failure. It throws if the call itself is wrong. */
 function decode(url: string, { status, text }: Reply): unknown {
-  let value: { error?: { code?: string; message?: string; reason?: string } } | undefined;
+  let value: { error?: ApiError } | undefined;
   try {
     value = JSON.parse(text);
   } catch {
@@ -177,8 +190,7 @@ function decode(url: string, { status, text }: Reply): unknown {
     return value;
   }
   const { code, message = `status ${status}`, reason } = value?.error ?? {};
-  // The text is that of an older node, as during a rolling upgrade.
-  const refused = code === "unavailable" || reason === "no_policies" || /unknown field "(http|established)"/.test(message);
+  const refused = isRefusal({ code, message, reason });
   if (refused || status >= 500 || status === 408 || status === 429) {
     return new Failure(message, !refused, { reason });
   }

@@ -99,18 +99,19 @@ type AnyOptions = CheckOptions & ReserveOptions & RefundOptions;
 /** Encodes a call. Fields that are not set are left out, because older nodes reject those they do not know. */
 export function encode(policy: string | undefined, options: AnyOptions, extra?: object): Encoded {
   const { key, attributes, http } = options;
-  const target = {
-    policy,
-    ...(Array.isArray(key) ? { parts: key.map(keyPart) } : { key: key === undefined ? key : keyPart(key) }),
-    attributes: attributes && Object.fromEntries(
-      Object.keys(attributes).sort().flatMap((name) => {
-        const value = attributes[name];
-        return value === undefined || value === null ? [] : [[name, attribute(name, value)]];
-      }),
-    ),
-  };
+  const parts = Array.isArray(key) ? key.map(keyPart) : undefined;
+  const whole = parts || key === undefined ? undefined : keyPart(key);
+  const texts = attributes && Object.fromEntries(
+    Object.keys(attributes).sort().flatMap((name) => {
+      const value = attributes[name];
+      return value === undefined || value === null ? [] : [[name, attribute(name, value)]];
+    }),
+  );
   const body = JSON.stringify({
-    ...target,
+    policy,
+    key: whole,
+    parts,
+    attributes: texts,
     limit: options.limit,
     cost: options.cost === undefined ? undefined : integer("cost", options.cost),
     costs: amounts("costs", options.costs),
@@ -123,7 +124,8 @@ export function encode(policy: string | undefined, options: AnyOptions, extra?: 
     http,
     ...extra,
   });
-  return { subject: JSON.stringify([target, key === undefined && http?.ip]), body: escapeLoneSurrogates(body) };
+  const subject = JSON.stringify([policy, whole ?? parts ?? { ip: http?.ip }, texts]);
+  return { subject, body: escapeLoneSurrogates(body) };
 }
 
 /**

@@ -4,6 +4,9 @@ import type { TlsOptions, Transport } from "./transport.js";
 
 const CONNECT_ERRORS = ["ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN", "UND_ERR_CONNECT_TIMEOUT"];
 
+/** Checks are not batched, because edge runtimes may not share I/O between requests. */
+export const afterTurn: ((run: () => void) => void) | undefined = undefined;
+
 export function connect(base: string, headers: Record<string, string>, tls?: TlsOptions): Transport {
   if (tls) {
     throw new TypeError("drossel: the option tls needs Node.js; configure certificates in your runtime instead");

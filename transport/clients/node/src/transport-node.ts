@@ -2,6 +2,7 @@
 
 import http from "node:http";
 import https from "node:https";
+import { setImmediate } from "node:timers";
 import { urlToHttpOptions } from "node:url";
 
 import type { Reply, TlsOptions, Transport } from "./transport.js";
@@ -9,6 +10,9 @@ import type { Reply, TlsOptions, Transport } from "./transport.js";
 // A node closes idle connections after 2 minutes, and load balancers often after 1. A request that
 // raced with that could not be repeated.
 const IDLE_TIMEOUT_MS = 50_000;
+
+/** Runs a function after the I/O callbacks of this turn of the event loop. */
+export const afterTurn: ((run: () => void) => void) | undefined = setImmediate;
 
 export function connect(base: string, headers: Record<string, string>, tls?: TlsOptions): Transport {
   const url = new URL(base);

@@ -4,6 +4,7 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Drossel, DrosselError } from "drossel";
+import { limit } from "drossel/fetch";
 
 const thrown = new Error("thrown by the block");
 let drossel;
@@ -72,6 +73,16 @@ const commands = {
   cancel: (_, reservation) => reservation.cancel(),
   throw: () => Promise.reject(thrown),
   sleep: ({ seconds }) => sleep(ms(seconds)),
+  /** Is not among the shared commands. It limits one request for each policy at once, and counts the statuses. */
+  async burst({ policies, key }) {
+    const statuses = {};
+    await Promise.all(policies.map(async (policy) => {
+      const limited = limit(drossel, { policy, key: () => key });
+      const { status } = await limited(new Request("http://app.invalid"), () => new Response());
+      statuses[status] = (statuses[status] ?? 0) + 1;
+    }));
+    return statuses;
+  },
   async serve({ framework, layers }) {
     const { apps } = await import("./apps.js");
     const server = await apps[framework](drossel, (header) => layers.map((layer) => limitOptionsOf(layer, header)));

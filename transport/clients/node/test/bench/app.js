@@ -20,5 +20,6 @@ if (limiter === "drossel") {
   app.use(rateLimit({ windowMs: 60_000, limit: 1e6, standardHeaders: "draft-8", keyGenerator: key, store }));
 }
 app.get("/", (_, response) => response.send("ok"));
+app.get("/cpu", (_, response) => response.json(process.cpuUsage()));
 
 const server = app.listen(0, "127.0.0.1", () => console.log(`http://127.0.0.1:${server.address().port}`));
