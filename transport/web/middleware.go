@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/headers"
@@ -170,7 +171,7 @@ func (h *httpBody) response(d policy.Decision, key string) *httpJSON {
 	if styles == nil {
 		styles = headers.Default()
 	}
-	fields, admission := h.outer.Report(styles, d)
+	fields, admission := h.outer.Report(styles, time.Now(), d)
 	out := &httpJSON{Headers: make(map[string]string), Key: key, Admission: admission}
 	for _, f := range fields {
 		out.Headers[f.Name] = f.Value

@@ -50,7 +50,7 @@ func ParseSummary(text string) (s Summary, err error) {
 
 // Report returns the header fields after a further layer has decided d, as SetHeaders would leave
 // them. If d allows the request, it also returns the text of the new Summary.
-func (s Summary) Report(styles []headers.Style, d policy.Decision) (fields []headers.Field, text string) {
+func (s Summary) Report(styles []headers.Style, now time.Time, d policy.Decision) (fields []headers.Field, text string) {
 	ds := make([]policy.Decision, 0, len(s.Limits)+1)
 	for _, l := range s.Limits {
 		ds = append(ds, policy.Decision{
@@ -68,5 +68,5 @@ func (s Summary) Report(styles []headers.Style, d policy.Decision) (fields []hea
 		data, _ := json.Marshal(s) // strings and numbers can always be encoded
 		text = base64.RawURLEncoding.EncodeToString(data)
 	}
-	return headers.Fields(s.Styles, time.Now(), ds...), text
+	return headers.Fields(s.Styles, now, ds...), text
 }
