@@ -43,6 +43,9 @@ type entry struct {
 	expires bucket.Instant // when left is written off
 }
 
+// Reset makes l an empty ledger that reuses the memory of its holds.
+func (l *Ledger) Reset() { *l = Ledger{holds: l.holds[:0]} }
+
 // Out returns the outstanding tokens, an upper bound on what holders can still spend.
 func (l *Ledger) Out() int64 { return l.outstanding }
 

@@ -2,6 +2,7 @@ package table
 
 import (
 	"cmp"
+	"sync"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -12,6 +13,9 @@ import (
 // commits or releases the holds. Held tokens count against the burst, so they are recorded in a
 // ledger. A hot group uses its lender's ledger. Any other group gets one for as long as it has
 // holds, and its slot has heldFlag.
+
+// idleLedgers saves two allocations for each hold.
+var idleLedgers = sync.Pool{New: func() any { return new(lease.Ledger) }}
 
 // A slotKey identifies a slot. The ID alone does not, because a key whose untagged limits have
 // changed may have slots of several sizes.
@@ -93,8 +97,8 @@ func (t *Table) holdCold(
 		s, l = t.loadGroup(p, slot, g, &buf), p.holds[keyOfSlot(slot)]
 	}
 	if l == nil {
-		l = new(lease.Ledger)
-		if p.loss.reserved {
+		l = idleLedgers.Get().(*lease.Ledger)
+		if l.Reset(); p.loss.reserved {
 			l.Reserve(g.reserve, p.loss.reserveEnd())
 		}
 	}
@@ -168,7 +172,9 @@ func (t *Table) endHold(p *partition, slot []uint64, now bucket.Instant, h lease
 	}
 	storeStates(slot, s.States)
 	p.touch(slot)
-	p.dropIdleLedger(slot, l, now)
+	if p.dropIdleLedger(slot, l, now); slot[metaWord]&(hotFlag|heldFlag) == 0 {
+		idleLedgers.Put(l)
+	}
 }
 
 // ledger returns the ledger of a slot that is hot or has holds.

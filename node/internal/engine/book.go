@@ -74,7 +74,7 @@ func (e *Engine) bookAll(ctx context.Context, ls legs, op booking.Request, numbe
 	if len(ls) == 1 { // nearly always
 		ls[0].err = e.book(ctx, &ls[0])
 	} else {
-		until := e.ownersUntil(ls, until)
+		until := e.ownersUntil(ls, e.cl.Elapsed(), until)
 		for i := range ls {
 			ls[i].until = until
 		}
@@ -129,7 +129,7 @@ func (e *Engine) bookConcurrently(ctx context.Context, ls legs, selected func(*l
 // deadline of the other legs. Since those may have used it up, the slots get up to half a deadline
 // more.
 func (e *Engine) bookSlots(ctx context.Context, ls legs, until time.Duration) {
-	own := e.ownersUntil(ls, e.deadlineOf(ctx, ls))
+	own := e.ownersUntil(ls, e.cl.Elapsed(), e.deadlineOf(ctx, ls))
 	for i := range ls {
 		if l := &ls[i]; l.awaitsOverride() {
 			l.until = min(own, until+e.cl.Deadline/2)
