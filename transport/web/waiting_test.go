@@ -42,15 +42,44 @@ func (q queue) Reserve(ctx context.Context, r policy.ReserveRequest) (policy.Res
 	return policy.Reservation{Decision: d}, err
 }
 
-// TestWaiting: a wait outlasts the timeouts of the server, and ends when its caller hangs up.
+// A pipeListener connects by net.Pipe. A deadline of bufconn can still fire after it was cleared, which
+// cancels the next HTTP/1 request.
+type pipeListener struct {
+	conns  chan net.Conn
+	closed chan struct{}
+}
+
+func (l pipeListener) DialContext(context.Context) (net.Conn, error) {
+	client, server := net.Pipe()
+	l.conns <- server
+	return client, nil
+}
+
+func (l pipeListener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l pipeListener) Close() error { close(l.closed); return nil }
+func (pipeListener) Addr() net.Addr { return &net.UnixAddr{} }
+
+// TestWaiting shows that a wait outlasts the timeouts of the server, and ends when its caller hangs up.
 func TestWaiting(t *testing.T) {
 	for _, http2 := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			q, l := queue{left: make(chan struct{})}, bufconn.Listen(1)
+			q := queue{left: make(chan struct{})}
 			s := Server(Handler(q, Config{Reservations: q, Auth: new(AuthConfig)}), nil)
 			s.Protocols = new(http.Protocols)
 			s.Protocols.SetHTTP1(!http2)
 			s.Protocols.SetUnencryptedHTTP2(http2)
+			var l interface {
+				net.Listener
+				DialContext(context.Context) (net.Conn, error)
+			} = pipeListener{make(chan net.Conn), make(chan struct{})}
 			if http2 { // both ends write first
 				l = bufconn.Listen(1 << 16)
 			}
