@@ -57,7 +57,8 @@ func (s reserve) run(r *runner) {
 // isUndefinedRepetition reports whether a request repeats a reservation, but has another tier or billing
 // day than that remembers. The rules do not say which of the two applies. It is also true if weights or
 // prices have changed, because the model has one reservation for both IDs, and if the slot has expired
-// and its limit has another name by now, which the model's reservations cannot take on.
+// and its limit has another name by now, which the model's reservations cannot take on. Finally, the
+// product cannot tell a slot that an override had removed from one that was lost, and takes it.
 func (r *runner) isUndefinedRepetition(req Request) bool {
 	m := r.model
 	req, _ = m.identify(req)
@@ -73,7 +74,12 @@ func (r *runner) isUndefinedRepetition(req Request) bool {
 		}
 		isRepriced := !maps.Equal(res.config.Policies[0].Weights, m.config.Policies[0].Weights) ||
 			!maps.Equal(res.config.Prices, m.config.Prices)
-		return isRepriced || part.Tier != req.Tier || part.BillingDay != req.BillingDay && m.usesBillingDay(part) ||
+		isSlot := func(l Limit) bool { return l.InFlight > 0 }
+		p := res.config.find(part.Policy)
+		wasRemoved := slices.ContainsFunc(p.limitsFor(p.keyOf(part).value, part.Tier, Layer{}), isSlot) &&
+			!slices.ContainsFunc(res.held, func(h *holding) bool { return h.id.policy == p.Name && isSlot(h.limit) })
+		return wasRemoved && slices.ContainsFunc(has, isSlot) || isRepriced ||
+			part.Tier != req.Tier || part.BillingDay != req.BillingDay && m.usesBillingDay(part) ||
 			res.begun && slices.ContainsFunc(res.held, isRenamed)
 	})
 }
