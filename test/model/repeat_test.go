@@ -133,11 +133,12 @@ func TestRepeatAfterWithHasChanged(t *testing.T) {
 	exhaust := check{Policy: 1, User: "bob", Tokens: 8}
 	for _, target := range everyStore {
 		for name, steps := range map[string][]step{
-			"added":          {toggleWith{}, checkWithID, toggleWith{}, checkWithID},
-			"added and full": {toggleWith{}, exhaust, checkWithID, toggleWith{}, checkWithID},
-			"removed":        {checkWithID, toggleWith{}, checkWithID, toggleWith{}, checkWithID},
-			"renamed":        {checkWithID, renamePolicy{Policy: 1, To: "other"}, checkWithID},
-			"reservation":    {toggleWith{}, reserved, toggleWith{}, reserved, settle{Of: 1, Tokens: 3}},
+			"added":                {toggleWith{}, checkWithID, toggleWith{}, checkWithID},
+			"added and full":       {toggleWith{}, exhaust, checkWithID, toggleWith{}, checkWithID},
+			"removed":              {checkWithID, toggleWith{}, checkWithID, toggleWith{}, checkWithID},
+			"renamed":              {checkWithID, renamePolicy{Policy: 1, To: "other"}, checkWithID},
+			"reservation, removed": {reserved, toggleWith{}, reserved, settle{Of: 1, Tokens: 3}},
+			"reservation, added":   {toggleWith{}, reserved, toggleWith{}, reserved, settle{Of: 1, Tokens: 3}},
 		} {
 			t.Run(string(target)+"/"+name, func(t *testing.T) { replay(t, on(target, twoBilled(target), steps...)) })
 		}

@@ -48,7 +48,8 @@ func (m *Model) Reserve(stated Request, o ReserveOptions) (*Reservation, Answer)
 	}
 	r := m.admitted[m.requestID("reserve", stated)].reservation
 	if r != nil && (r.closed || r.begun || m.now.Before(r.ends)) {
-		a := m.hold(r, 0, 0, o.Begin)
+		isGone := func(part Request) bool { return !m.config.asks(stated, part.Policy) }
+		a := m.hold(r, slices.DeleteFunc(slices.Clone(r.parts), isGone), 0, 0, o.Begin)
 		a.Repeated = true
 		return r, a
 	}
@@ -67,7 +68,7 @@ func (m *Model) Reserve(stated Request, o ReserveOptions) (*Reservation, Answer)
 		r.parts = append(r.parts, part)
 	}
 	r.first = r.request.Tokens
-	a := m.hold(r, stated.Requests, r.first, o.Begin)
+	a := m.hold(r, r.parts, stated.Requests, r.first, o.Begin)
 	if a.Allowed {
 		m.reservations = append(m.reservations, r)
 		m.remember("reserve", stated, admission{reservation: r})
@@ -89,7 +90,7 @@ func (m *Model) usesBillingDay(r Request) bool {
 // Extend marks the request as sent, renews its life, and raises the reserved tokens to a total. What
 // has expired must be admitted again. Begin is an extension to 0.
 func (m *Model) Extend(r *Reservation, tokens int64) Answer {
-	return m.hold(r, r.request.Requests, max(tokens, r.first), true)
+	return m.hold(r, r.parts, r.request.Requests, max(tokens, r.first), true)
 }
 
 // lacks returns the cost of the given totals in one limit, less what the reservation has of it.
@@ -98,12 +99,12 @@ func (r *Reservation) lacks(h *holding, requests, tokens int64) int64 {
 	return r.config.find(h.id.policy).cost(h.limit, total) - h.total
 }
 
-// hold charges what the reservation lacks of the totals, to all of its current limits or to none.
-func (m *Model) hold(r *Reservation, requests, tokens int64, begin bool) Answer {
+// hold charges what the reservation lacks of the totals, to all current limits of parts or to none.
+func (m *Model) hold(r *Reservation, parts []Request, requests, tokens int64, begin bool) Answer {
 	if r.closed {
 		return Answer{Invalid: true}
 	}
-	demands, held := m.demands(r.parts, true), map[limitID]*holding{}
+	demands, held := m.demands(parts, true), map[limitID]*holding{}
 	for _, h := range r.held {
 		held[h.id] = h
 	}

@@ -54,11 +54,8 @@ func (s reserve) run(r *runner) {
 	}
 }
 
-// isUndefinedRepetition reports whether a request repeats a reservation, but has another tier or billing
-// day than that remembers. The rules do not say which of the two applies. It is also true if weights or
-// prices have changed, because the model has one reservation for both IDs, and if the slot has expired
-// and its limit has another name by now, which the model's reservations cannot take on. Finally, the
-// product cannot tell a slot that an override had removed from one that was lost, and takes it.
+// isUndefinedRepetition reports whether a request repeats a reservation in a way that is not compared.
+// test/README.md gives the reasons.
 func (r *runner) isUndefinedRepetition(req Request) bool {
 	m := r.model
 	req, _ = m.identify(req)
@@ -66,21 +63,22 @@ func (r *runner) isUndefinedRepetition(req Request) bool {
 	if res == nil {
 		return false
 	}
-	return slices.ContainsFunc(res.parts, func(part Request) bool {
-		has := m.limits(m.config.find(part.Policy), part)
-		isRenamed := func(h *holding) bool {
-			isOther := func(l Limit) bool { return l.InFlight > 0 && l.Name != h.id.name }
-			return h.limit.InFlight > 0 && h.total == 0 && h.id.policy == part.Policy && slices.ContainsFunc(has, isOther)
+	isRepriced := !maps.Equal(res.config.Policies[0].Weights, m.config.Policies[0].Weights) ||
+		!maps.Equal(res.config.Prices, m.config.Prices)
+	return isRepriced || slices.ContainsFunc(res.parts, func(part Request) bool {
+		hasOtherTerms := part.Tier != req.Tier || part.BillingDay != req.BillingDay && m.usesBillingDay(part)
+		p, isSlot := res.config.find(part.Policy), func(l Limit) bool { return l.InFlight > 0 }
+		now := m.limits(m.config.find(p.Name), part)
+		slot := slices.IndexFunc(res.held, func(h *holding) bool { return h.id.policy == p.Name && isSlot(h.limit) })
+		if len(now) > 0 && !m.config.asks(req, p.Name) && (slot >= 0 || !res.begun) {
+			return true // its life is not renewed at this key
 		}
-		isRepriced := !maps.Equal(res.config.Policies[0].Weights, m.config.Policies[0].Weights) ||
-			!maps.Equal(res.config.Prices, m.config.Prices)
-		isSlot := func(l Limit) bool { return l.InFlight > 0 }
-		p := res.config.find(part.Policy)
-		wasRemoved := slices.ContainsFunc(p.limitsFor(p.keyOf(part).value, part.Tier, Layer{}), isSlot) &&
-			!slices.ContainsFunc(res.held, func(h *holding) bool { return h.id.policy == p.Name && isSlot(h.limit) })
-		return wasRemoved && slices.ContainsFunc(has, isSlot) || isRepriced ||
-			part.Tier != req.Tier || part.BillingDay != req.BillingDay && m.usesBillingDay(part) ||
-			res.begun && slices.ContainsFunc(res.held, isRenamed)
+		if slot < 0 { // an override may have removed it
+			return hasOtherTerms || slices.ContainsFunc(now, isSlot) &&
+				slices.ContainsFunc(p.limitsFor(p.keyOf(part).value, part.Tier, Layer{}), isSlot)
+		}
+		isRenamed := func(l Limit) bool { return isSlot(l) && l.Name != res.held[slot].id.name }
+		return hasOtherTerms || res.begun && res.held[slot].total == 0 && slices.ContainsFunc(now, isRenamed)
 	})
 }
 
