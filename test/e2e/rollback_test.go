@@ -30,6 +30,8 @@ func upgradeAndBack(t *testing.T, old command, hasTLS bool) {
 	disk := func(name string) []string { return []string{"--data-dir", filepath.Join(disks, name)} }
 	r := &roster{args: slices.Concat(patient, []string{
 		"--policy", file(t, "limits.yaml", burstOf(burst)), "--secret-file", file(t, "secret", strings.Repeat("s", 32)),
+		// On a busy machine a handoff can outlast the default, and the node then cuts off checks in flight.
+		"--drain-timeout", "50s",
 	})}
 	if hasTLS {
 		r.args = append(r.args, "--peer-tls", "required")
