@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // BenchmarkAPIKeys compares a check by attributes with one whose user is known by an API key that was seen a moment ago.
@@ -41,7 +42,7 @@ func BenchmarkAPIKeys(b *testing.B) {
 
 // BenchmarkManyAPIKeys asks with any of a million keys of the limits store, most of which were not seen lately.
 func BenchmarkManyAPIKeys(b *testing.B) {
-	const many = 1_000_000
+	many := machine.Few(10_000, 1_000_000)
 	n := start(b, Config{Policies: set(b, "api_keys: {}\npolicies: {api: {key: [tenant], limits: [{rate: 1000M/s}]}}")})
 	before := heap()
 	keys := make([]policy.APIKey, 0, 1000)
@@ -56,7 +57,7 @@ func BenchmarkManyAPIKeys(b *testing.B) {
 			keys = keys[:0]
 		}
 	}
-	perKey := float64(heap()-before) / many
+	perKey := float64(heap()-before) / float64(many)
 	i := 0
 	b.ReportAllocs()
 	for b.Loop() {

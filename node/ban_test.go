@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/mem"
 )
 
@@ -312,6 +313,7 @@ func TestBanWithoutItsOwner(t *testing.T) {
 }
 
 func TestStrictBans(t *testing.T) {
+	machine.SkipRace(t) // most of it is simulated idle time
 	for _, options := range []string{"{}", "{prefetch: 2}", "{shards: 2}", "{store: approximate}"} {
 		synctest.Test(t, func(t *testing.T) {
 			nodes, _ := strictClusterOf(t, 3, `version: 1

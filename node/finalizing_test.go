@@ -110,6 +110,7 @@ func TestReservationIsRepeatedAcrossFinalizing(t *testing.T) {
 }
 
 func TestReservationIsOpenWhileFinalizing(t *testing.T) {
+	machine.SkipRace(t) // most of it is simulated idle time
 	names := []string{"quota", "bucket", "sliding", "first", "both", "strict", "sharded"}
 	forSpelled(t, names, func(c spelledCluster, name string) {
 		open := func(cost int64, begin bool) string {
@@ -141,6 +142,7 @@ func TestReservationIsOpenWhileFinalizing(t *testing.T) {
 // TestFormerBucketIsErasedAfterADay checks that the former bucket and its ledger are erased a day after
 // finalizing.
 func TestFormerBucketIsErasedAfterADay(t *testing.T) {
+	machine.SkipRace(t) // most of it is simulated idle time
 	forSpelled(t, []string{"quota", "strict"}, func(c spelledCluster, name string) {
 		r := reserve(c.t, c.nodes[0], policy.ReserveRequest{Request: bearerRequest(name, "", 10), Begin: true})
 		c.finalize()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const resetPolicies = `
@@ -197,6 +198,7 @@ func TestResetKeepsSlotsAndRequestIDs(t *testing.T) {
 
 // The clock does not advance between the reservations and the reset.
 func TestResetSeparatesReservationsOfOneInstant(t *testing.T) {
+	machine.SkipRace(t) // most of it is simulated idle time
 	synctest.Test(t, func(t *testing.T) {
 		n := start(t, Config{Policies: set(t, resetPolicies)})
 		reserve := func(cost int64) string {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/mem"
 )
 
@@ -88,7 +89,8 @@ func (c spelledCluster) override(key, text string) {
 func quotaOf(n int) string { return fmt.Sprintf(`{"limits": [{"name": "a", "quota": "%d/year"}]}`, n) }
 
 func TestUsageOfSpellingsIsAddedOnce(t *testing.T) {
-	for _, name := range []string{"quota", "bucket", "sliding", "parts", "strict"} {
+	names := []string{"quota", "strict", "bucket", "sliding", "parts"}
+	for _, name := range names[:machine.Some(t, len(names), 2, len(names))] {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := startSpelled(t)

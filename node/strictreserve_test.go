@@ -156,7 +156,7 @@ func TestStrictReserveDenied(t *testing.T) {
 // denied requests, even if updates and answers are lost, late or reordered.
 func TestStrictReserveChargesExactlyOnce(t *testing.T) {
 	machine.Heavy(t)
-	for seed := range uint64(machine.Few(2, 8)) {
+	for seed := range uint64(machine.Some(t, 2, 2, 8)) {
 		name := []string{"wide", "closed"}[seed%2] // of the policy: one admits what Redis does not answer, the other denies it
 		t.Run(fmt.Sprint(name, "/seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/ring"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport"
 	"github.com/drossel-dev/drossel/transport/mem"
 )
@@ -200,6 +201,7 @@ func TestFinalizedMeetsOlder(t *testing.T) {
 // TestFounderYields restarts a seed that has neither data nor seeds of its own in a rolling upgrade. It
 // founds a cluster, and must neither finalize nor refuse the members that were running before it.
 func TestFounderYields(t *testing.T) {
+	machine.SkipRace(t) // most of it is simulated idle time
 	for name, c := range map[string]struct {
 		frames   uint8
 		startsAt time.Duration // of the other member; the founder starts at 1 min

@@ -87,7 +87,11 @@ func blocks() (bytes int64) {
 // BenchmarkDurable has 10,000 checks a second of monthly quotas, of 20,000 keys, decided by three nodes in one process, without disks and
 // with, for three seconds each in turn. What is written is that of all three disks, and by the device's count.
 func BenchmarkDurable(b *testing.B) {
-	const rate, keys, span = 10_000, 20_000, 3 * time.Second
+	const rate, keys = 10_000, 20_000
+	span := 3 * time.Second
+	if testing.Short() {
+		span = 300 * time.Millisecond
+	}
 	run := func(nodes []*node.Node) (took time.Duration) {
 		before := cpu()
 		var asking sync.WaitGroup

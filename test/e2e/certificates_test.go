@@ -15,6 +15,7 @@ import (
 // notices. In the end a daemon is replaced by one that starts with the new files.
 func TestCertificatesAreReplaced(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	begun := time.Now()
 	before, after := authority.New(t, "before"), authority.New(t, "after")
 	dir := t.TempDir()

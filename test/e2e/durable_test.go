@@ -65,6 +65,7 @@ func (x *durable) left(t *testing.T, client *web, key string) int64 {
 // lost: but for what was taken since the last write.
 func TestDurable(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	for _, how := range []string{"SIGTERM", "SIGKILL"} {
 		t.Run(how, func(t *testing.T) {
 			t.Parallel()
@@ -146,6 +147,7 @@ func (x *durable) awaitWrites(t *testing.T) {
 // TestDiskFull: where nothing can be written checks go on, the node shouts, and says when it can write again.
 func TestDiskFull(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	dir := smallDisk(t)
 	client := newWeb(t)
 	d := start(t, "--data-dir", dir, "--policy", file(t, "limits.yaml", durablePolicies))

@@ -197,6 +197,7 @@ func TestFinalizeUpgrade(t *testing.T) {
 // both sides say why.
 func TestReleasesAreKeptOut(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	for _, commit := range release.Commits {
 		t.Run(release.Short(commit), func(t *testing.T) {
 			old := command{program: released(t, commit)}

@@ -33,6 +33,7 @@ func awaitText(t *testing.T, client *web, d *daemon, parts ...string) {
 // Deployment.
 func TestQuorumLoss(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	for form, successors := range map[string][]string{"new names": {"n4", "n5"}, "old names": {"n2", "n3"}} {
 		t.Run(form, func(t *testing.T) {
 			t.Parallel()

@@ -42,7 +42,8 @@ func newcomer(t *testing.T) []string {
 		"GOCACHE=" + cache,
 		"GOENV=off", "GOWORK=off", "GOTOOLCHAIN=local", "GOSUMDB=off", "GOPRIVATE=", "GONOPROXY=none",
 		"GOPROXY=file://" + filepath.ToSlash(modules) + "/cache/download",
-		"GOFLAGS=-trimpath -modcacherw", // so that what was compiled once is used again in any folder, and the test can delete it all
+		// Compiled packages are reused in any directory, linking is faster, and the test can delete the modules.
+		"GOFLAGS=-trimpath -ldflags=-w -modcacherw",
 		"PATH=" + filepath.Join(home, "go", "bin") + string(filepath.ListSeparator) + os.Getenv("PATH"),
 	}
 }

@@ -69,6 +69,7 @@ func TestLanguageOfReleases(t *testing.T) {
 // other nodes apply them, and drossel members names the node that does not.
 func TestNewPolicyFieldsWithReleases(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	args := append([]string{"--label", t.Name()}, patient...)
 	first := start(t, slices.Concat(args, []string{"--name", "n1", "--unfinalized"})...)
 	old := command{program: released(t, release.First)}.start(t, slices.Concat(args, []string{"--name", "n2", "--join", first.gossip})...)

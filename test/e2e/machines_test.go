@@ -11,6 +11,7 @@ import (
 // cable between them, and no default route. They tell each other addresses that the other can dial.
 func TestTwoMachines(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	cmd := apart(ctx, t, `

@@ -27,6 +27,7 @@ policies:
 // that only the other node has, so it fails if a call or its reply is not understood.
 func TestCallsBetweenReleases(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	for _, commit := range release.AfterFirst() {
 		t.Run(release.Short(commit), func(t *testing.T) {
 			previous := command{program: released(t, commit)}

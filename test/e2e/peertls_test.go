@@ -13,6 +13,7 @@ import (
 // limit is exceeded. TestUpgradeAndBack covers the releases that have TLS.
 func TestUpdateToTLS(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	program := released(t, release.First)
 	begun := time.Now()
 	secret := file(t, "secret", "a secret\nof \x00 any bytes\n\n")

@@ -86,6 +86,7 @@ func TestRedisInspect(t *testing.T) {
 // listener, and hands them back unchanged.
 func TestCountersThroughReleases(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	for _, commit := range release.Commits {
 		t.Run(release.Short(commit), func(t *testing.T) {
 			program := released(t, commit)

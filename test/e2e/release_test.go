@@ -72,6 +72,7 @@ func editions(t *testing.T, client *web, d *daemon) []edition {
 // of durable limits.
 func TestDataOfReleases(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	for _, commit := range release.Commits {
 		for _, how := range []string{"SIGTERM", "SIGKILL"} {
 			t.Run(release.Short(commit)+" "+how, func(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 // TestDataOfReleases covers the rest of the directory.
 func TestOperatorDataOfReleases(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	for _, commit := range release.AfterFirst() {
 		old, this := command{program: released(t, commit)}, command{swift: true}
 		for _, how := range []string{"SIGTERM", "SIGKILL"} {

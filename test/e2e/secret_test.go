@@ -14,6 +14,7 @@ import (
 // let in by the first secret.
 func TestSecretIsReplaced(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	begun := time.Now()
 	dir := t.TempDir()
 	master, first := filepath.Join(dir, "master"), []byte("any\nbytes \x00\xff of a secret\r\n\n")

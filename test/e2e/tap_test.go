@@ -127,6 +127,7 @@ func (x *tap) has(text string) bool {
 // contain no policy, key or token. Without a secret it must contain them, which shows that the tap works.
 func TestPeerTrafficIsEncrypted(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	secret := file(t, "secret", "sixteen bytes and more")
 	for i, c := range []struct {
 		name     string

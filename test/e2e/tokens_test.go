@@ -218,6 +218,7 @@ policies: {all: {when: {route: "/pages/*"}, key: [ip, route], limits: [{rate: 1/
 // TestCallsBetweenReleases covers the later releases.
 func TestTokensWithReleases(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	old := command{program: released(t, release.First)}.start(t, "--name", "old", "--http", "0.0.0.0:0", "--insecure")
 	d := start(t, "--name", "new", "--join", old.gossip, "--http", "0.0.0.0:0", "--insecure")
 	r := run(t, "token", "new", "ops", "--role", "admin", "--addr", offLoopback(d.http))

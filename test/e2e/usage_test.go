@@ -29,6 +29,7 @@ policies:
 // TestBilledAsAdmitted restarts three nodes one by one while they lend each other tokens, and while their receiver fails now and then.
 func TestBilledAsAdmitted(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	to := &receiver.Server{Fault: func(request int) receiver.Fault {
 		if request%2 == 0 || request > 16 {
 			return receiver.None
