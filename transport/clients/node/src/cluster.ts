@@ -8,6 +8,12 @@ import type { Exchange, Reply, TlsOptions, Transport } from "./transport.js";
 /** How long a failed node goes last. */
 const SKIP_MS = 5000;
 
+/**
+ * A timeout is counted in steps. If the program blocks its event loop, that uses up only one of them,
+ * so a call still gets the turns that it needs to connect, send and read the reply.
+ */
+const STEPS = 10;
+
 interface Node {
   url: string;
   transport: Transport;
@@ -127,6 +133,7 @@ export class Cluster {
   async #watch(node: Node, exchange: Exchange, { maxWaitMs = 0, signal, isAbandoned }: Call): Promise<Reply> {
     const deadline = performance.now() + this.#timeoutMs + maxWaitMs;
     let pending = true;
+    let timer: ReturnType<typeof setTimeout> | undefined;
     const fail = (error: Error) => pending && exchange.abort(error);
     const expire = async () => {
       if (!pending) {
@@ -137,12 +144,13 @@ export class Cluster {
       } else if (maxWaitMs === 0 || performance.now() >= deadline || !(await this.#isAlive(node))) {
         fail(new Error("timed out"));
       } else if (pending) {
-        timer = schedule(Math.min(this.#timeoutMs, deadline - performance.now()));
+        schedule(Math.min(this.#timeoutMs, deadline - performance.now()), 2);
       }
     };
-    // The second timer lets the event loop read a reply that arrived while it was blocked.
-    const schedule = (ms: number) => setTimeout(() => setTimeout(expire, 1), Math.max(ms, 1));
-    let timer = schedule(this.#timeoutMs);
+    const schedule = (ms: number, steps: number) => {
+      timer = setTimeout(steps > 1 ? () => schedule(ms - ms / steps, steps - 1) : expire, Math.max(ms / steps, 1));
+    };
+    schedule(this.#timeoutMs, STEPS);
     const onAbort = () => fail(new Error("aborted"));
     signal?.addEventListener("abort", onAbort);
     try {

@@ -81,6 +81,16 @@ test("does not repeat a call whose response breaks off", async (t) => {
   assert.deepEqual(second.calls, []);
 });
 
+test("a blocked event loop does not use up the timeout", async (t) => {
+  const node = await mockNode(t, allow);
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  const checking = client([node], { timeoutMs: 500 }).check("api");
+  for (let turn = 0; turn < 3; turn++) {
+    t.mock.timers.tick(600); // the connection is not open yet
+  }
+  assert.equal((await checking).degraded, false);
+});
+
 test("tries a failed node again after 5 s, with one call", async (t) => {
   const advance = fakeClock(t);
   const failing = await mockNode(t, (_, response) => failure(response, 503, { code: "unavailable" }));
