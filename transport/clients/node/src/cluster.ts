@@ -40,10 +40,12 @@ export interface ApiError {
   reason?: string;
 }
 
+/** How an older node rejects a call, as during a rolling upgrade. Other unknown fields are the caller's typos. */
+const TOO_OLD = /unknown field "(http|attempt|known|established|abandoned|served)"/;
+
 /** Reports whether a node has not applied a call that may succeed if it is repeated. */
 export function isRefusal({ code, message = "", reason }: ApiError): boolean {
-  // The text is that of an older node, as during a rolling upgrade.
-  return code === "unavailable" || reason === "no_policies" || /unknown field "(http|established)"/.test(message);
+  return code === "unavailable" || reason === "no_policies" || TOO_OLD.test(message);
 }
 
 /** An attempt that has failed because of its node. */
@@ -200,7 +202,9 @@ function decode(url: string, { status, text }: Reply): unknown {
   const { code, message = `status ${status}`, reason } = value?.error ?? {};
   const refused = isRefusal({ code, message, reason });
   if (refused || status >= 500 || status === 408 || status === 429) {
-    return new Failure(message, !refused, { reason });
+    const field = TOO_OLD.exec(message)?.[1];
+    const text = field ? `this version of Drossel lacks the field "${field}": upgrade the node` : message;
+    return new Failure(text, !refused, { reason });
   }
   if (typeof code === "string") {
     throw new DrosselError(code, message, reason);

@@ -24,6 +24,9 @@ SKIP = 5.0
 # only one of them, and the request is not allowed for want of an answer that is already there.
 STEPS = 10
 
+# How an older node rejects a call, as during a rolling upgrade. Other unknown fields are the caller's typos.
+_TOO_OLD = re.compile('unknown field "(http|attempt|known|established|abandoned|served)"')
+
 IsAbandoned: TypeAlias = Callable[[], bool] | None
 
 
@@ -184,10 +187,9 @@ def _decode(url: str, response: httpx.Response) -> Json | _Failure:
     if not isinstance(error, dict):
         error = {}
     code, message, reason = error.get("code"), str(error.get("message", f"status {status}")), error.get("reason")
-    # The text is that of an older node, as during a rolling upgrade.
-    refused = (
-        code == "unavailable" or reason == "no_policies" or re.search('unknown field "(http|established)"', message)
-    )
+    if too_old := _TOO_OLD.search(message):
+        return _Failure(f'this version of Drossel lacks the field "{too_old[1]}": upgrade the node', False)
+    refused = code == "unavailable" or reason == "no_policies"
     if refused or status >= 500 or status in (408, 429):
         return _Failure(message, not refused, reason)
     if isinstance(code, str):
