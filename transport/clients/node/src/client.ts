@@ -3,7 +3,7 @@ import { type Call, Cluster } from "./cluster.js";
 import { type Answer, type Decision, fallback, toDecision } from "./decision.js";
 import { Denials } from "./denials.js";
 import { asError, defaultOnError, isOutage } from "./errors.js";
-import { checkNames } from "./options.js";
+import { checkNames, checkTypes, wrong } from "./options.js";
 import {
   ANY_WAIT_MS, CHECK, type CheckOptions, encode, type Encoded, REFUND, type RefundOptions, RESERVE, type ReserveOptions,
   RESET, type ResetOptions,
@@ -14,9 +14,9 @@ import type { TlsOptions } from "./transport.js";
 
 export interface DrosselOptions {
   /** The HTTP addresses of some or all nodes. Default: `http://127.0.0.1:7080`. */
-  urls?: string | readonly string[];
+  urls?: string | readonly string[] | undefined;
   /** An access token with the role `check`. */
-  token?: string;
+  token?: string | undefined;
   /** The timeout of one attempt, excluding time in a queue. Default: 500. */
   timeoutMs?: number;
   /** Deny requests that no node decides. By default they are allowed. Either way they are `degraded`. */
@@ -48,11 +48,15 @@ export class Drossel {
 
   constructor(options: DrosselOptions = {}) {
     checkNames(options, ["urls", "token", "timeoutMs", "failClosed", "onError", "tls"]);
+    checkNames(options.tls ?? {}, ["ca", "cert", "key"]);
+    checkTypes(options, "string", ["token"]);
+    checkTypes(options, "boolean", ["failClosed"]);
+    checkTypes(options, "function", ["onError"]);
     const { urls = "http://127.0.0.1:7080", token, timeoutMs = 500, failClosed = false, onError, tls } = options;
     if (!(typeof timeoutMs === "number" && timeoutMs > 0 && timeoutMs <= ANY_WAIT_MS)) {
-      throw new TypeError(`drossel: timeoutMs is ${timeoutMs}, want more than 0 and at most ${ANY_WAIT_MS}`);
+      throw wrong("timeoutMs", timeoutMs, `a number above 0 and at most ${ANY_WAIT_MS}`);
     }
-    this.#cluster = new Cluster(typeof urls === "string" ? [urls] : urls, token?.trim(), timeoutMs, tls);
+    this.#cluster = new Cluster([urls].flat().map(String), token?.trim(), timeoutMs, tls);
     this.#batcher = new Batcher(this.#cluster);
     this.#failClosed = failClosed;
     this.#onError = onError ?? defaultOnError();

@@ -3,13 +3,13 @@
 import type { Drossel } from "./client.js";
 import type { Decision, HttpResponse } from "./decision.js";
 import { DrosselError } from "./errors.js";
-import { checkNames } from "./options.js";
+import { checkNames, checkTypes, wrong } from "./options.js";
 import { attemptEnder, type Ender, reservationEnder } from "./outcome.js";
 import {
   type Amounts, amounts, ANY_WAIT_MS, type Attributes, type CheckOptions, encode, type HeaderStyle, type HttpRequest,
   type Key,
 } from "./request.js";
-import type { Held } from "./reservation.js";
+import type { Held, Reservation } from "./reservation.js";
 import { sleep } from "./sleep.js";
 
 type Derive<R, T> = (request: R) => T | PromiseLike<T>;
@@ -87,7 +87,7 @@ interface Charge {
 const passages = new WeakMap<object, Passage>();
 
 /** Returns the decision of the last middleware that checked `request`. With `inFlight` or `countIf` it is a Reservation. */
-export function decisionOf(request: object): Decision | undefined {
+export function decisionOf(request: object): Decision | Reservation | undefined {
   return passages.get(request)?.decision;
 }
 
@@ -105,12 +105,16 @@ const MISCONFIGURED: Verdict = { status: 500, headers: PLAIN, body: "Internal Se
 const FUNCTIONS = ["key", "attributes", "ip", "skip", "countIf", "failed", "onDeny"];
 const OPTIONS = [...FUNCTIONS, "policy", "cost", "costs", "checkOnly", "inFlight", "maxWaitMs", "styles"];
 
-function validate<R>(options: LimitOptions<R>): void {
+function validate<R>(drossel: Drossel, options: LimitOptions<R>): void {
+  // Not instanceof, because a bundler may load the class twice.
+  if (typeof drossel?.check !== "function") {
+    throw wrong("the first argument of limit", drossel, "a Drossel");
+  }
   checkNames(options, OPTIONS);
-  for (const [name, value] of Object.entries(options)) {
-    if (FUNCTIONS.includes(name) && value !== undefined && typeof value !== "function") {
-      throw new TypeError(`drossel: the option ${name} is of type ${typeof value}, want a function`);
-    }
+  checkTypes(options, "function", FUNCTIONS);
+  checkTypes(options, "boolean", ["inFlight"]);
+  if (options.styles !== undefined && !Array.isArray(options.styles)) {
+    throw wrong("the option styles", options.styles, "an array");
   }
   if (options.key && !options.policy) {
     throw new TypeError("drossel: the option key needs a policy; without one, give attributes instead");
@@ -119,7 +123,7 @@ function validate<R>(options: LimitOptions<R>): void {
 
 /** Returns the function that decides each request. It rejects if a function among the options does. */
 export function guard<R extends object>(drossel: Drossel, options: LimitOptions<R> = {}) {
-  validate(options);
+  validate(drossel, options);
   return async (request: R, incoming: Incoming): Promise<Verdict> => {
     if (options.skip && (await options.skip(request))) {
       return PASS;
@@ -192,6 +196,8 @@ async function describe<R>(options: LimitOptions<R>, request: R, incoming: Incom
   const derive = <T>(option: T | Derive<R, T>) =>
     typeof option === "function" ? (option as Derive<R, T>)(request) : option;
   const policy = (await derive(options.policy)) || undefined;
+  // The node would reject it, and the client would be blamed with status 400.
+  checkTypes({ policy }, "string", ["policy"]);
   const hasAttributes = !policy || options.attributes;
   const http: HttpRequest = { styles: options.styles, outer, ...(hasAttributes && { method, host, path }) };
   const given = policy && options.key ? ((await options.key(request)) ?? "") : undefined;
@@ -206,7 +212,7 @@ async function describe<R>(options: LimitOptions<R>, request: R, incoming: Incom
     attributes: options.attributes && ((await options.attributes(request)) ?? {}),
     cost: cost === 0 ? undefined : cost,
     costs: await derive(options.costs),
-    checkOnly: await derive(options.checkOnly),
+    checkOnly: Boolean(await derive(options.checkOnly)),
     maxWaitMs: options.maxWaitMs ?? ANY_WAIT_MS,
     http,
     isAbandoned,

@@ -9,3 +9,19 @@ export function checkNames(options: object, known: readonly string[]): void {
     }
   }
 }
+
+/** Throws if one of the named options is set, but not of that type. The text "false" would otherwise be true. */
+export function checkTypes(options: object, type: "string" | "boolean" | "function", names: readonly string[]): void {
+  for (const [name, value] of Object.entries(options)) {
+    if (names.includes(name) && value !== undefined && typeof value !== type) {
+      throw wrong(`the option ${name}`, value, `a ${type}`);
+    }
+  }
+}
+
+/** Returns the error for a value of the wrong type or range. It shows only numbers, because text may be secret. */
+export function wrong(name: string, value: unknown, want: string): TypeError {
+  const isShown = typeof value === "number" || value === null || value === undefined;
+  const type = typeof value === "object" ? value?.constructor?.name : typeof value;
+  return new TypeError(`drossel: ${name} is ${isShown ? value : `of type ${type}`}, want ${want}`);
+}

@@ -1,5 +1,7 @@
 // The options of calls, and their conversion to the API's JSON.
 
+import { wrong } from "./options.js";
+
 /** A key, or its parts if the policy's key has several. */
 export type Key = string | number | readonly (string | number)[];
 
@@ -102,7 +104,7 @@ export function encode(policy: string | undefined, options: AnyOptions, extra?: 
   const parts = Array.isArray(key) ? key.map(keyPart) : undefined;
   const whole = parts || key === undefined ? undefined : keyPart(key);
   const texts = attributes && Object.fromEntries(
-    Object.keys(attributes).sort().flatMap((name) => {
+    namesIn("attributes", attributes).flatMap((name) => {
       const value = attributes[name];
       return value === undefined || value === null ? [] : [[name, attribute(name, value)]];
     }),
@@ -139,14 +141,14 @@ function escapeLoneSurrogates(json: string): string {
 // All objects have the same text, so they would share one limit.
 function attribute(name: string, value: unknown): string {
   if (typeof value === "object" || typeof value === "function") {
-    throw new TypeError(`drossel: attribute ${name} is of type ${typeof value}, want a string, number or boolean`);
+    throw wrong(`attribute ${name}`, value, "a string, number or boolean");
   }
   return String(value);
 }
 
 function keyPart(part: unknown): string {
   if (typeof part !== "string" && typeof part !== "number" && typeof part !== "bigint") {
-    throw new TypeError(`drossel: key is ${part === null ? "null" : `of type ${typeof part}`}, want a string or number`);
+    throw wrong("key", part, "a string or number");
   }
   return String(part);
 }
@@ -154,20 +156,28 @@ function keyPart(part: unknown): string {
 // JSON would turn NaN into null, and the node would then apply a default.
 function integer(name: string, value: number): number {
   if (!Number.isSafeInteger(value)) {
-    throw new TypeError(`drossel: ${name} is ${value}, want an integer`);
+    throw wrong(name, value, "an integer");
   }
   return value;
 }
 
+// A number, Map or Promise has no properties, so it would be ignored.
+function namesIn(name: string, values: object): string[] {
+  if (Object.prototype.toString.call(values) !== "[object Object]") {
+    throw wrong(name, values, "an object of names and values");
+  }
+  return Object.keys(values).sort();
+}
+
 export function amounts(name: string, values: Amounts | undefined): Amounts | undefined {
   return values && Object.fromEntries(
-    Object.keys(values).sort().map((unit) => [unit, integer(`${name}.${unit}`, values[unit] as number)]),
+    namesIn(name, values).map((unit) => [unit, integer(`${name}.${unit}`, values[unit] as number)]),
   );
 }
 
 function duration(name: string, ms: number | undefined, most = 1e12): string | undefined {
   if (ms !== undefined && !(typeof ms === "number" && ms >= 0)) {
-    throw new TypeError(`drossel: ${name} is ${ms}, want 0 or more milliseconds`);
+    throw wrong(name, ms, "0 or more milliseconds");
   }
   return ms === undefined ? undefined : `${Math.ceil(Math.min(ms, most))}ms`;
 }

@@ -1,5 +1,6 @@
 import { type Answer, type Decision, milliseconds, toDecision } from "./decision.js";
 import { DrosselError, isOutage } from "./errors.js";
+import { checkNames } from "./options.js";
 import { type Amounts, amounts } from "./request.js";
 
 /** What a policy with `protect` learns about its backend. */
@@ -144,9 +145,14 @@ export function hold(decision: Decision, answer: Answer | undefined, env: Enviro
       costs = (next.allowed && next.costs) || costs;
       return toDecision(next);
     }),
-    settle: async (used, { failed, abandoned, estimated, served } = {}) =>
-      end("/v1/settle", { used: amounts("used", used), failed, abandoned, estimated, served }),
-    cancel: ({ failed, abandoned } = {}) => end("/v1/cancel", { failed, abandoned }),
+    async settle(used, options = {}) {
+      checkNames(options, ["failed", "abandoned", "estimated", "served"]);
+      return end("/v1/settle", { used: amounts("used", used), ...options });
+    },
+    async cancel(outcome = {}) {
+      checkNames(outcome, ["failed", "abandoned"]);
+      return end("/v1/cancel", outcome);
+    },
   };
   return {
     reservation,

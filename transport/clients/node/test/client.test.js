@@ -40,16 +40,28 @@ test("rejects bad input", async (t) => {
   for (const options of [
     node.url, { urls: [] }, { urls: "drossel:7080" }, { urls: "http://a:b@127.0.0.1" }, { timeoutMs: 0 }, { token: "a\nb" },
     { url: node.url }, { urls: "127.0.0.1:7080" }, { urls: `http://127.0.0.1,${node.url}` },
+    { failClosed: "false" }, { onError: "log" }, { token: 5 }, { tls: { CA: "" } }, { urls: 7080 },
   ]) {
-    assert.throws(() => new Drossel(options), TypeError, JSON.stringify(options));
+    assert.throws(() => new Drossel(options), /^TypeError: drossel: /, JSON.stringify(options));
   }
   for (const options of [
     "ann", { key: {} }, { key: null }, { cost: NaN }, { costs: { tokens: 1.5 } }, { maxWaitMs: -1 }, { kye: "ann" },
-    { attributes: { user: {} } },
+    { attributes: { user: {} } }, { attributes: new Map([["user", "ann"]]) }, { costs: 4096 },
   ]) {
     await assert.rejects(client([node]).check("api", options), TypeError, JSON.stringify(options));
   }
   assert.deepEqual(node.calls, []);
+});
+
+test("rejects a settlement that would be ignored", async (t) => {
+  const node = await mockNode(t, () => ({ allowed: true, id: "a" }));
+  await client([node]).reserve("api", {}, async ({ settle, cancel }) => {
+    await assert.rejects(settle(97), /used is 97, want an object/);
+    await assert.rejects(settle({ tokens: "97" }), /used.tokens is of type string, want an integer/);
+    await assert.rejects(settle({}, { faild: true }), /no option faild/);
+    await assert.rejects(cancel({ faild: true }), /no option faild/);
+  });
+  assert.deepEqual(node.calls.slice(1), [{ path: "/v1/settle", id: "a" }]);
 });
 
 test("does not fail open for a server that is not a node", async (t) => {

@@ -202,4 +202,16 @@ test("rejects options that would be ignored", async (t) => {
   assert.throws(() => limit(drossel, { polcy: "api" }), /no option polcy/);
   assert.throws(() => limit(drossel, { key: () => "ann" }), /needs a policy/);
   assert.throws(() => limit(drossel, { policy: "api", key: "ann" }), /want a function/);
+  assert.throws(() => limit(drossel, { inFlight: "no" }), /want a boolean/);
+  assert.throws(() => limit(drossel, { styles: "github" }), /want an array/);
+  assert.throws(() => limit({ policy: "api" }), /want a Drossel/);
+});
+
+test("does not blame the client for the type of an option", async (t) => {
+  const node = await mockNode(t, () => ({ allowed: true }));
+  const drossel = new Drossel({ urls: node.url, timeoutMs: 30_000 });
+  const serve = (options) => limit(drossel, options)(new Request(node.url), () => new Response());
+  await assert.rejects(serve({ policy: () => ["api"] }), /policy is of type Array, want a string/);
+  await serve({ policy: "api", checkOnly: () => "yes" });
+  assert.deepEqual(node.calls.map((call) => call.check_only), [true]);
 });

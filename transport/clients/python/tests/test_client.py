@@ -22,11 +22,11 @@ DENIED = {"allowed": False, "retry_after": "60s"}
 
 def test_sends_only_what_is_set(new_client, node):
     client, user = new_client(node.url + "/"), uuid.UUID(int=1)
-    client.check("api", key=None, cost=None)
+    client.check("api", key=None, cost=None, request_id=user)
     client.check(None, key=("a", 7, user), attributes={"pro": True, "n": 2, "no": None}, max_wait=0.25)
     client.reset("api", key=0, name="hourly")
     assert node.calls == [
-        ("/v1/check", {"policy": "api"}),
+        ("/v1/check", {"policy": "api", "request_id": str(user)}),
         ("/v1/check", {"parts": ["a", "7", str(user)], "attributes": {"pro": "true", "n": "2"}, "max_wait": "250ms"}),
         ("/v1/reset", {"policy": "api", "key": "0", "name": "hourly"}),
     ]
@@ -35,11 +35,21 @@ def test_sends_only_what_is_set(new_client, node):
 
 @pytest.mark.parametrize(
     "options",
-    [{"kye": "a"}, {"key": object()}, {"key": b"a"}, {"key": ["a", None]}, {"cost": 1.5}, {"costs": {"t": None}}],
+    [
+        {"kye": "a"},
+        {"key": object()},
+        {"key": b"a"},
+        {"key": ["a", None]},
+        {"cost": 1.5},
+        {"costs": {"t": None}},
+        {"costs": 4096},
+        {"attributes": ["user"]},
+        {"policy": 5},
+    ],
 )
 def test_rejects_bad_calls(node, options):
     with pytest.raises(TypeError, match="drossel: "):
-        Drossel(node.url).check("api", **options)
+        Drossel(node.url).check(**{"policy": "api", **options})
     assert not node.calls
 
 
@@ -56,6 +66,9 @@ def test_rejects_bad_calls(node, options):
         {"timeout": 0},
         {"timeout": float("nan")},
         {"tls": False},
+        {"token": 5},
+        {"fail_closed": "false"},
+        {"on_error": "log"},
         {"on_error": asyncio.sleep},
     ],
 )

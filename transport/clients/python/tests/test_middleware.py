@@ -157,7 +157,14 @@ def test_how_a_reservation_ends(get, options, end, node):
 
 @pytest.mark.parametrize(
     "options",
-    [{"polcy": "a"}, {"key": str}, {"policy": "a", "key": "user"}, {"styles": ["x"]}, {"skip": asyncio.sleep}],
+    [
+        {"polcy": "a"},
+        {"key": str},
+        {"policy": "a", "key": "user"},
+        {"styles": ["x"]},
+        {"skip": asyncio.sleep},
+        {"in_flight": "no"},
+    ],
 )
 def test_rejects_bad_options(client, options):
     with pytest.raises((TypeError, ValueError), match="drossel: "):

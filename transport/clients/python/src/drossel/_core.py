@@ -13,7 +13,18 @@ from ._decision import Decision, fallback, to_decision
 from ._denials import Denials
 from ._errors import DrosselError, default_on_error, logger
 from ._hold import Endings, Hold
-from ._request import ANY_WAIT, Call, CheckOptions, Json, RefundOptions, ResetOptions, dumps, encode, seconds
+from ._request import (
+    ANY_WAIT,
+    Call,
+    CheckOptions,
+    Json,
+    RefundOptions,
+    ResetOptions,
+    check_type,
+    dumps,
+    encode,
+    seconds,
+)
 from ._runtime import Runtime
 
 DEFAULT_URL = "http://127.0.0.1:7080"
@@ -34,6 +45,10 @@ class Core:
     ) -> None:
         if not 0 < seconds("timeout", timeout) <= ANY_WAIT:
             raise ValueError(f"drossel: timeout is {timeout}, want more than 0 and at most {ANY_WAIT:.0f} seconds")
+        check_type("token", token, str)
+        check_type("fail_closed", fail_closed, bool)
+        if on_error is not None and not callable(on_error):
+            raise TypeError(f"drossel: on_error is {on_error!r}, want a function")
         if inspect.iscoroutinefunction(on_error):
             raise TypeError("drossel: on_error is never awaited, want a plain function")
         urls = [urls] if isinstance(urls, str) else urls

@@ -21,6 +21,7 @@ from ._request import (
     HttpRequest,
     Key,
     check_names,
+    check_type,
     encode,
     present,
     seconds,
@@ -266,8 +267,8 @@ def _validate(options: Options, is_async: bool) -> None:
             raise TypeError(f"drossel: the option {name} is async, want a plain function")
     if "key" in given and not given.get("policy"):
         raise TypeError("drossel: the option key needs a policy; without one, give attributes instead")
+    check_type("in_flight", given.get("in_flight"), bool)
     seconds("max_wait", given.get("max_wait", 0))
-    # The node would reject each request, and its client would be blamed with status 400.
     styles = given.get("styles", ())
     if not isinstance(styles, list | tuple) or not set(styles) <= set(get_args(HeaderStyle)):
         raise ValueError(f"drossel: styles is {styles!r}, want a list of {', '.join(get_args(HeaderStyle))}")

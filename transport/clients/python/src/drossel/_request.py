@@ -60,7 +60,7 @@ class _Charge(_Target, total=False):
     """The cost in requests. Default: 1."""
     costs: Amounts | None
     """The costs in other units."""
-    request_id: str | None
+    request_id: str | UUID | None
     """An idempotency key. With it, a call that times out is repeated at another node. Never take it from a client."""
 
 
@@ -112,9 +112,17 @@ def check_names(options: Mapping[str, object], known: Collection[str]) -> None:
             raise TypeError(f"drossel: there is no option {name}, want some of {', '.join(known)}")
 
 
+def check_type(name: str, value: object, kind: type) -> None:
+    """Raises if a value is set, but not of that type. The text "false" would otherwise be true."""
+    if value is not None and not isinstance(value, kind):
+        raise TypeError(f"drossel: {name} has the type {type(value).__name__}, want a {kind.__name__}")
+
+
 def encode(policy: str | None, options: Mapping[str, Any], kind: type, **extra: object) -> Call:
     """Encodes a call whose options are those of the TypedDict `kind`."""
     check_names(options, kind.__annotations__)
+    check_type("policy", policy, str)
+    check_type("attributes", options.get("attributes"), Mapping)
     fields = present({"policy": policy, **options, **extra})
     if isinstance(fields.get("key"), list | tuple):
         fields["parts"] = [_key_part(part) for part in fields.pop("key")]
@@ -122,6 +130,8 @@ def encode(policy: str | None, options: Mapping[str, Any], kind: type, **extra: 
         fields["key"] = _key_part(fields["key"])
     if "attributes" in fields:
         fields["attributes"] = {name: _attribute(name, value) for name, value in present(fields["attributes"]).items()}
+    if isinstance(fields.get("request_id"), UUID):
+        fields["request_id"] = str(fields["request_id"])
     if "cost" in fields:
         fields["cost"] = _integer("cost", fields["cost"])
     for name in fields.keys() & {"costs", "known"}:
@@ -156,6 +166,7 @@ def present(fields: Mapping[str, Any]) -> Json:
 
 
 def amounts(name: str, values: Amounts) -> dict[str, int]:
+    check_type(name, values, Mapping)
     return {unit: _integer(f"{name}[{unit!r}]", value) for unit, value in values.items()}
 
 
