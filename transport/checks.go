@@ -59,6 +59,10 @@ type ChecksFrame struct {
 	Checks []Check
 }
 
+// IsPassive reports whether c is a look that does not apply its limits to the key. Such a look sets Leases,
+// which has no other meaning in a look. Older nodes apply no limits in any look.
+func (c *Check) IsPassive() bool { return c.Look && c.Leases }
+
 // MaxHop is the largest Hop that a check can have.
 const MaxHop = 3
 

@@ -217,6 +217,19 @@ func (t *Table) Look(
 	return d, which, nil
 }
 
+// Peek is like Look, but leaves the key's limits as they are.
+func (t *Table) Peek(
+	part int, id bucket.ID, g *Group, now bucket.Instant, cost int64, perLimit ...int64,
+) (d bucket.Decision, which int, err error) {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err = cmp.Or(t.enter(p, now), p.checkOverride(id, g)); err == nil {
+		d, which = t.look(p, id, g, now, cost, perLimit)
+	}
+	return d, which, err
+}
+
 func (t *Table) look(
 	p *partition, id bucket.ID, g *Group, now bucket.Instant, cost int64, perLimit []int64,
 ) (d bucket.Decision, which int) {

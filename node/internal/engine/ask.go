@@ -220,7 +220,7 @@ func (e *Engine) askOwner(ctx context.Context, k *key, d *policy.Decision) {
 	c := e.cl.Peers.NewCall()
 	c.Group, c.Begun, c.Expires = k.Plan.Group, now, k.until
 	k.operation(e.cl, &c.Check)
-	c.Check.Leases, c.Check.Demand = k.wantsLease, k.demand
+	c.Check.Leases, c.Check.Demand = k.wantsLease || k.passive, k.demand
 	if k.hold != nil {
 		c.Asked = e.cl.Now()
 	}

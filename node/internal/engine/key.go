@@ -26,6 +26,7 @@ type key struct {
 	booking *booking.Request // the cost is booked for a reservation or a request ID, or charged afterwards
 	once    uint64           // the number of a refund with a request ID
 	look    bool             // nothing is taken
+	passive bool             // the look does not apply its limits to the key
 	refund  bool             // the cost is returned
 	hasAgo  bool             // the refund says when the cost was taken
 
@@ -209,7 +210,7 @@ func (k *key) ago(cl *cluster.Cluster) time.Duration {
 // operation fills in what the owner is asked to do.
 func (k *key) operation(cl *cluster.Cluster, c *transport.Check) {
 	c.ID, c.Cost, c.Costs, c.Look, c.Refund, c.Ago = k.ID, k.Cost, k.Each, k.look, k.refund, k.ago(cl)
-	if c.Once = k.once; k.hold != nil {
+	if c.Once, c.Leases = k.once, k.passive; k.hold != nil {
 		c.Hold, c.Life = k.hold.id, k.hold.life
 	}
 	if c.Booking = k.booking; k.booking != nil {

@@ -94,6 +94,8 @@ func (o *Owner) Apply(
 		return o.hold(c, part, g, who, now)
 	case c.Booking != nil:
 		return o.book(c, part, g, who, now, noted)
+	case c.IsPassive():
+		a.Decision, a.Which, err = o.Table.Peek(part, c.ID, g, now, c.Cost, c.Costs...)
 	case c.Look:
 		a.Decision, a.Which, err = o.Table.Look(part, c.ID, g, now, c.Cost, c.Costs...)
 	case c.Refund && c.Once != 0:
