@@ -138,6 +138,7 @@ func (r *runner) step(s step) {
 	defer r.awaitNotifications(s)
 	switch s.run(r); {
 	case r.denied && r.seq.Queues && r.seq.Target == onCluster: // a node repeats the refusal of a queue
+		time.Sleep(4 * maxLatency)
 		pass{100 * time.Millisecond}.run(r)
 	case r.seq.BackToBack:
 		return
