@@ -96,44 +96,6 @@ func attempt(service http.Handler, target string) (ok bool, retryAfter int) {
 // TestOverload gives two backends three times their load. Three daemons protect one of them. With -pictures it draws both.
 func TestOverload(t *testing.T) {
 	notShort(t)
-	// The backends run in this process. If it stalls, they really are slower, and the limit is rightly
-	// cut. A poor result is therefore measured again, but only after a stall.
-	const tries = 3
-	for try := 1; ; try++ {
-		stop := watchStalls()
-		protected := true // unless it is measured, because -run may leave the subtest out
-		t.Run(fmt.Sprint("try ", try), func(t *testing.T) { protected = compareBackends(t) })
-		stall := stop()
-		t.Logf("the longest stall of this process was %v", stall.Round(time.Millisecond))
-		if protected || t.Failed() {
-			return
-		}
-		if stall < backendTakes/2 || try == tries {
-			t.Fatal("want the best tier served, the lowest not starved, and at least twice the work")
-		}
-	}
-}
-
-// watchStalls measures how late this process's timers fire. stop returns the longest delay.
-func watchStalls() (stop func() time.Duration) {
-	result := make(chan time.Duration)
-	go func() {
-		var longest time.Duration
-		for {
-			due := time.Now().Add(10 * time.Millisecond)
-			select {
-			case <-time.After(time.Until(due)):
-				longest = max(longest, time.Since(due))
-			case result <- longest:
-				return
-			}
-		}
-	}()
-	return func() time.Duration { return <-result }
-}
-
-// compareBackends overloads both backends, and reports whether the protected one did as well as it should.
-func compareBackends(t *testing.T) (protected bool) {
 	nodes := cluster(t, 3, "--deadline", "200ms",
 		"--policy", file(t, "limits.yaml", "{version: 1, tiers: [gold, silver, free], policies: {search: {key: [], protect: true}}}"))
 	client, err := api.Dial(api.ClientConfig{Endpoints: []string{nodes[0].grpc, nodes[1].grpc, nodes[2].grpc}, Deadline: time.Second})
@@ -167,8 +129,8 @@ func compareBackends(t *testing.T) (protected bool) {
 		}
 		work[i] = (answered[0] + answered[1] + answered[2]) / backendCapacity / float64(during)
 		t.Logf("%s: useful work %.2f; by tier %v requests, %v lost, %v answers", runTitles[i], work[i], made, lost, answered)
-		if i == 1 {
-			protected = lost[0] < made[0]/100 && answered[0] >= 0.75*made[0] && answered[2] > 0 && work[1] >= 2*work[0]
+		if i == 1 && (lost[0] >= made[0]/100 || answered[0] < 0.75*made[0] || answered[2] == 0 || work[1] < 2*work[0]) {
+			t.Error("want the best tier served, the lowest not starved, and at least twice the work")
 		}
 	}
 	if *pictures != "" {
@@ -176,7 +138,6 @@ func compareBackends(t *testing.T) (protected bool) {
 			t.Fatal(err)
 		}
 	}
-	return protected
 }
 
 var runTitles = [2]string{"Without Drossel", "With protect: true"}
