@@ -92,8 +92,11 @@ func (v *View) OwnedPartitions() (owned int) {
 // RankOf returns how many nodes share a key while its owner is unreachable, and this node's rank
 // among them. Ranks differ from key to key, which spreads the remainders of bursts.
 func (v *View) RankOf(id bucket.ID) (nodes, rank int) {
-	members := v.Members
-	if v.Rank == Outside {
+	members, self := v.Members, v.Rank
+	if self == Outside { // other nodes may be outside too, as when a network partition heals
+		members, self = v.Names, v.Self
+	}
+	if self == Outside {
 		return len(members) + 1, len(members)
 	}
 	var buf [128]byte
@@ -103,9 +106,9 @@ func (v *View) RankOf(id bucket.ID) (nodes, rank int) {
 		text = append(text[:len(key)], members[i]...)
 		return xxhash.Sum64(text)
 	}
-	own := weight(v.Rank)
+	own := weight(self)
 	for i := range members {
-		if w := weight(i); w < own || w == own && i < v.Rank {
+		if w := weight(i); w < own || w == own && i < self {
 			rank++
 		}
 	}

@@ -55,10 +55,17 @@ func TestRanksAreAPermutation(t *testing.T) {
 	})
 }
 
-// TestRankOutside checks that a node that is not a member counts itself as one more, and ranks last.
+// TestRankOutside checks that a node that is not a member shares with all nodes that it knows, so
+// that its share does not grow when it learns that the majority has removed it.
 func TestRankOutside(t *testing.T) {
-	v := fixedViews(t, 3)[0]
-	v.Rank = Outside
+	v := fixedViews(t, 5)[4]
+	_, before := v.RankOf(bucket.ID{})
+	v.Members, v.Rank = v.Members[:3], Outside
+	if nodes, rank := v.RankOf(bucket.ID{}); nodes != 5 || rank != before {
+		t.Errorf("after its removal: rank %d of %d, want %d of 5", rank, nodes, before)
+	}
+	v = fixedViews(t, 3)[0]
+	v.Self, v.Rank = Outside, Outside
 	if nodes, rank := v.RankOf(bucket.ID{}); nodes != 4 || rank != 3 {
 		t.Errorf("rank %d of %d, want 3 of 4", rank, nodes)
 	}
