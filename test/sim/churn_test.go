@@ -75,6 +75,7 @@ func (f *fleet) footprint() (goroutines int, heap uint64) {
 	time.Sleep(5 * time.Second)
 	synctest.Wait()
 	runtime.GC()
+	runtime.GC() // a sync.Pool keeps its objects for one more collection
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return runtime.NumGoroutine(), m.HeapAlloc
