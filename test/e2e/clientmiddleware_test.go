@@ -44,7 +44,8 @@ type appRequest struct {
 	Gate   string
 	During []appRequest
 	// Eventually repeats the request while it is denied, because a reservation may end after its
-	// response. Until repeats it until the body contains that text.
+	// response. Until repeats it until the response contains that text: a ban or the verdict of a shadow
+	// limit may come too late for one request.
 	Eventually bool
 	Until      string
 	// Want has status, body and headers. If it has headers, it lists all rate limit headers.
@@ -164,7 +165,8 @@ func (r appRequest) check(t *testing.T, url, key string) (all []appResponse) {
 		return askApp(ctx, cmp.Or(r.Method, http.MethodGet), url+cmp.Or(r.Path, "/"), header)
 	}
 	res, body, err := send()
-	for err == nil && (r.Eventually && res.Header.Get("Retry-After") != "" || !strings.Contains(body, r.Until)) {
+	for err == nil && (r.Eventually && res.Header.Get("Retry-After") != "" ||
+		!strings.Contains(string(newAppResponse(r, res, body)), r.Until)) {
 		res, body, err = send()
 	}
 	if err != nil {
