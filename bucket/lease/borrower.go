@@ -26,7 +26,7 @@ type Borrower struct {
 	used     bucket.Instant // when the purse was last used
 	checked  bucket.Instant // when the last check arrived
 	hadLease bool           // whether there ever was a lease
-	recall   bool           // return the lease once the pending request is answered
+	recall   bool           // the lease must be returned, and pays for nothing more
 	// backoff is the minimum age of the pending request before it is resent again.
 	backoff   time.Duration
 	level     bucket.State   // last known state of the limit that the owner reported
@@ -51,7 +51,7 @@ const (
 func (b *Borrower) Check(now bucket.Instant, cost int64, roundTrip time.Duration, perLimit ...int64) Verdict {
 	b.demand.add(now, cost)
 	b.checked = now
-	if b.Spend(now, cost, perLimit...) {
+	if !b.recall && b.Spend(now, cost, perLimit...) {
 		b.used = now
 		return Spent
 	}
@@ -79,15 +79,21 @@ func (b *Borrower) HoldCheck(
 ) (h Hold, v Verdict) {
 	b.demand.add(now, cost)
 	b.checked = now
-	h, ok := b.Hold(now, costs)
-	switch {
-	case ok:
-		b.used = now
-		return h, Spent
-	case slices.Min(costs) == cost && b.denies(now, cost):
+	if !b.recall {
+		if h, ok := b.Hold(now, costs); ok {
+			b.used = now
+			return h, Spent
+		}
+	}
+	if slices.Min(costs) == cost && b.denies(now, cost) {
 		return h, Denied
 	}
 	return h, Forward
+}
+
+// Raise is like Purse.Raise, but fails if the lease has been recalled.
+func (b *Borrower) Raise(now bucket.Instant, h *Hold, costs []int64) bool {
+	return !b.recall && b.Purse.Raise(now, h, costs)
 }
 
 // denies reports whether a cost that the purse cannot pay is denied locally.
@@ -181,11 +187,9 @@ func (b *Borrower) Answer(
 }
 
 // Recalled records that the owner has recalled the lease, which the caller must then close. If a
-// request is pending, closing fails, and Answer reports the recall again.
-func (b *Borrower) Recalled() {
-	b.paceEnd = 0
-	_, b.recall = b.Waiting()
-}
+// request is pending, closing fails, and Answer reports the recall again. Checks are forwarded from
+// now on, because the bucket may no longer cover the balance.
+func (b *Borrower) Recalled() { b.paceEnd, b.recall = 0, true }
 
 // DeniedFor returns for how long from now checks are denied locally. It is 0 while the lease has
 // tokens.

@@ -43,6 +43,23 @@ func TestCheck(t *testing.T) {
 		b.checks(t, sec, 1, Forward)
 		b.checks(t, sec, 0, Forward)
 	})
+	t.Run("a recalled lease pays for nothing while a hold keeps it open", func(t *testing.T) {
+		b := borrower(2*sec, 10)
+		h, _ := b.HoldCheck(2*sec, 1, []int64{1}, trip)
+		b.Recalled()
+		b.checks(t, 2*sec, 1, Forward)
+		if _, v := b.HoldCheck(2*sec, 1, []int64{1}, trip); v != Forward || b.Raise(2*sec, &h, []int64{2}) {
+			t.Errorf("verdict %d, %d left", v, b.Left(2*sec))
+		}
+		b.Commit(2*sec, h)
+		if r, ok := b.Close(2 * sec); !ok || r.Left != 9 {
+			t.Errorf("returned %+v, %v", r, ok)
+		}
+		if b.grant(2*sec, Answer{Lease: leaseID(1, 2), Tokens: 1}) {
+			t.Error("the next lease is recalled too")
+		}
+		b.checks(t, 2*sec, 1, Spent)
+	})
 	t.Run("spends what it has", func(t *testing.T) {
 		b := borrower(2*sec, 3)
 		b.checks(t, 2*sec, 2, Spent)

@@ -204,7 +204,7 @@ func (l *Lender) renew(
 		}
 		answer.Next = next
 		answer.Deny = l.denyRenewal(g, now, r, req, answer)
-		answer.Recall = windDown || l.recall.active(now)
+		answer.Recall = windDown || l.recall.active(now) || l.Uncovered(g)
 		r.wait = max(next, answer.Deny.For)
 	}
 	a = *answer

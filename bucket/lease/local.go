@@ -51,7 +51,9 @@ func (l *Lender) renewLocal(g *bucket.Group, now bucket.Instant) {
 	l.localSeq++
 	req := l.local.Renew(now, Number{Seq: l.localSeq})
 	if a, ok := l.Renew(g, now, localName, req); ok {
-		l.local.Answer(now, g.Limits, &a, 0)
+		if recalled, _ := l.local.Answer(now, g.Limits, &a, 0); recalled {
+			l.returnLocal(g, now)
+		}
 	}
 }
 

@@ -52,5 +52,16 @@ func (l *Lender) maybeRecall(g *bucket.Group, now bucket.Instant, cost int64) bo
 	return true
 }
 
+// Uncovered reports whether tokens are leased although a limit is below zero. A central bucket
+// would not admit all of them, so the leases must be recalled.
+func (l *Lender) Uncovered(g *bucket.Group) bool {
+	for i := range g.States {
+		if g.States[i].Tokens < 0 && g.Limits[i].Algorithm.Lends() {
+			return l.Lent() > 0
+		}
+	}
+	return false
+}
+
 // Recalls returns the number of recalls since the lender was created.
 func (l *Lender) Recalls() int64 { return l.recall.count }

@@ -23,7 +23,6 @@ func (b *Borrower) Due(now bucket.Instant, roundTrip time.Duration, forwarding b
 		switch {
 		case now-sent >= bucket.Instant(TTL): // any lease in the answer would have expired
 			b.GiveUp()
-			b.recall = false
 		case now-sent >= bucket.Instant(max(4*roundTrip, resendAfter, b.backoff)):
 			return Resend
 		default:
@@ -63,7 +62,7 @@ const resendAfter = 20 * time.Millisecond
 // Renew returns the renewal request, with a number that the caller chooses.
 func (b *Borrower) Renew(now bucket.Instant, number Number) Request {
 	if !b.alive(now) {
-		b.used = now // a new lease must not count as idle
+		b.used, b.recall = now, false // a new lease is neither idle nor recalled
 	}
 	b.backoff = 0
 	r := b.Ask(now, number)

@@ -31,7 +31,8 @@ const (
 	inFull       debt = true
 )
 
-// charge consumes tokens unconditionally, and creates a slot if the key has none.
+// charge consumes tokens unconditionally, and creates a slot if the key has none. It recalls the
+// leases that the bucket no longer covers.
 func (t *Table) charge(
 	p *partition, id bucket.ID, g *Group, now bucket.Instant, tokens int64, perLimit []int64, how debt,
 ) error {
@@ -70,5 +71,8 @@ func (t *Table) charge(
 	}
 	storeStates(slot, s.States)
 	p.touch(slot)
+	if meta := slot[metaWord]; isHot(meta) && p.extras.lenders[lenderIndex(meta)].Uncovered(&s) {
+		t.recallLeases(p, slot, now)
+	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/lease"
 )
 
 // TestDebit takes what was admitted elsewhere: the bucket goes below zero, and every answer counts from there.
@@ -96,5 +97,25 @@ func TestDebitFindsNoRoom(t *testing.T) {
 	}
 	if st := tb.Stats(); full == 0 || st.Groups+full != 20 || st.Refused != uint64(full) {
 		t.Errorf("%d found no room, %+v", full, st)
+	}
+}
+
+func TestDebitRecallsUncoveredLeases(t *testing.T) {
+	l := newLending(t, perSecond(10, 1000))
+	now := l.heat("b")
+	a := l.borrow("b", 1, now)
+	var recalled []string
+	l.tb.lending.Recall = func(_ bucket.ID, holders []string) { recalled = append(recalled, holders...) }
+	d, _, _ := l.tb.Look(1, l.id, l.g, now, 0)
+	if err := l.tb.Debit(1, l.id, l.g, now, d.Remaining); err != nil || len(recalled) > 0 {
+		t.Errorf("with an empty bucket: recalled %q, %v", recalled, err)
+	}
+	if err := l.tb.Debit(1, l.id, l.g, now, 1); err != nil || len(recalled) != 1 || recalled[0] != "b" {
+		t.Errorf("in debt: recalled %q, %v, want b", recalled, err)
+	}
+	// A client learns of it when it renews.
+	renewal := lease.Request{Number: lease.Number{Incarnation: a.Number.Incarnation, Seq: 2}, Lease: a.Lease, Left: a.Tokens}
+	if again, _, err := l.tb.Lend(1, l.id, l.g, now, "b", renewal); err != nil || again.Tokens != 0 || !again.Recall {
+		t.Errorf("renewal: %+v, %v, want a recall", again, err)
 	}
 }

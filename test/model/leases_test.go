@@ -3,6 +3,7 @@ package model
 import (
 	"fmt"
 	"slices"
+	"testing"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -27,6 +28,7 @@ func (r *runner) followLeases(got policy.Decision) {
 		switch changing := r.limitsAreChanging(want.Limits); {
 		case changing && (!got.Allowed || got.DecidedBy == policy.Lease):
 		case got.DecidedBy == policy.DenyLease && r.model.now.Sub(r.returned) <= leaseDelay:
+		case got.Allowed && time.Since(r.settled) < recallDelay:
 		case got.Allowed && !want.Allowed:
 			r.fail(fmt.Errorf("admitted above the limit: got %s, want %+v", describe(got), want))
 		case !got.Allowed && want.Allowed && !slices.ContainsFunc(want.Limits, isLow):
@@ -38,6 +40,10 @@ func (r *runner) followLeases(got policy.Decision) {
 
 // leaseDelay is how long leases and deny leases may still follow the limits of before a change.
 const leaseDelay = time.Second
+
+// recallDelay is how long a lease may still be spent after a settlement has overdrawn its key. The
+// excess travels to the owner, and the recall back.
+const recallDelay = 2 * maxLatency
 
 // limitSince is a limit, and the time since which a key has been checked against it.
 type limitSince struct {
@@ -72,4 +78,14 @@ func earlyDenialLevel(l Limit, cost int64) int64 {
 		level += 2 * count * int64(p) / int64(per)
 	}
 	return level
+}
+
+// The leases of a key must not outlast a settlement that uses up the rest of its quota.
+func TestSettlementRecallsLeases(t *testing.T) {
+	for via := range 3 {
+		seq := on(onCluster, userPolicy(tokenQuota("a", 3001)), reserve{Label: 1, User: "ann", Tokens: 8},
+			load{"ann", 400, time.Millisecond}, settle{Of: 1, Tokens: 3000, Via: via}, load{"ann", 30, time.Millisecond})
+		seq.Leased = true
+		replay(t, seq)
+	}
 }

@@ -29,6 +29,7 @@ type runner struct {
 	edited       time.Time // when the policies last changed
 	startedAt    int       // the revision at which a node last joined or restarted
 	returned     time.Time // when tokens were last refunded
+	settled      time.Time // when a settlement was last answered, by the network's clock
 	denied       bool      // in the current step
 	unnamed      []int     // the reservations from before finalizing
 	commits      []commit
@@ -136,7 +137,12 @@ func (r *runner) step(s step) {
 		r.returned = r.model.now
 	}
 	defer r.awaitNotifications(s)
-	switch s.run(r); {
+	s.run(r)
+	if _, ok := s.(settle); ok {
+		r.settled = time.Now()
+	}
+	r.allowNotifications() // before a reservation that begins below restores its own window
+	switch {
 	case r.denied && r.seq.Queues && r.seq.Target == onCluster: // a node repeats the refusal of a queue
 		time.Sleep(4 * maxLatency)
 		pass{100 * time.Millisecond}.run(r)
