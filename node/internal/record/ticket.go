@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -19,6 +20,9 @@ import (
 type Ticket struct {
 	Number uint64
 	Bills  map[string]policy.Bill // by policy
+	// Numbers, if set, replaces Number by one number for each policy. Then each policy bills once, even if
+	// a repetition of the request has other policies. Older versions do not read it.
+	Numbers map[string]uint64 `json:",omitempty"`
 	// Tariffs are by policy. Older versions do not write them, and drop them when they extend.
 	Tariffs  map[string]policy.Tariff `json:",omitempty"`
 	consumed                          // what is reserved
@@ -29,6 +33,20 @@ type Ticket struct {
 
 // IsBilled reports whether some policy meters the reservation. t may be nil.
 func (t *Ticket) IsBilled() bool { return t != nil && len(t.Bills) > 0 }
+
+// Claims returns the parts of a ticket that are claimed separately. They must not be modified.
+func (t *Ticket) Claims() []*Ticket {
+	if t.Numbers == nil {
+		return []*Ticket{t}
+	}
+	var parts []*Ticket
+	for name, number := range t.Numbers {
+		part := *t
+		part.Number, part.Numbers, part.Bills = number, nil, map[string]policy.Bill{name: t.Bills[name]}
+		parts = append(parts, &part)
+	}
+	return parts
+}
 
 // A Term is the time in which a reservation can be settled.
 type Term struct {
@@ -62,6 +80,12 @@ func (u *Usage) NewTicket(
 	t = &Ticket{
 		Number: u.billingNumber(^number, bills, req), Bills: make(map[string]policy.Bill),
 		Tariffs: make(map[string]policy.Tariff), consumed: consumedBy(req, &res.Decision),
+	}
+	if len(bills) > 1 && req.ID != "" && !isNumberOfID(u.cl, number, req) {
+		t.Numbers = make(map[string]uint64)
+		for i, b := range bills {
+			t.Numbers[b.Policy.Name] = u.billingNumber(^number, bills[i:i+1], req)
+		}
 	}
 	t.Tokens, t.Request = make(map[string]int64), meter.Text(t.Request)
 	for _, b := range bills {
@@ -98,18 +122,23 @@ func (u *Usage) Open(sealed []byte) *Ticket {
 
 // Begun bills what is reserved as an estimate, unless the reservation is settled or renewed in time.
 // It fails only if exact usage could not be stored.
-func (u *Usage) Begun(t *Ticket, term Term) error {
+func (u *Usage) Begun(t *Ticket, term Term) (err error) {
 	c := t.consumed
 	c.estimated = append(slices.Collect(maps.Keys(c.Tokens)), policy.Requests)
-	once := meter.Once{Number: t.Number, Delay: term.Left() + claimWait, Unless: t.renewal(term)}
-	once.Reserved = maps.Clone(t.Tokens)
-	return u.storeTicket(t, term, c, once)
+	for _, part := range t.Claims() {
+		once := meter.Once{Number: part.Number, Delay: term.Left() + claimWait, Unless: part.renewal(term)}
+		once.Reserved = maps.Clone(t.Tokens)
+		err = cmp.Or(err, u.storeTicket(part, term, c, once))
+	}
+	return err
 }
 
 // Renewed claims that a reservation continues beyond its former term, so that nodes which know only
 // that term do not bill it as abandoned.
 func (u *Usage) Renewed(t *Ticket, former, term Term) {
-	_ = u.storeTicket(t, term, consumed{}, meter.Once{Number: t.renewal(former)})
+	for _, part := range t.Claims() {
+		_ = u.storeTicket(part, term, consumed{}, meter.Once{Number: part.renewal(former)})
+	}
 }
 
 // renewal returns the number that is claimed when a term is renewed.
@@ -125,7 +154,7 @@ type Ending struct {
 
 // Ended bills a settled or cancelled reservation. It fails only if exact usage could not be stored.
 func (u *Usage) Ended(t *Ticket, term Term, e Ending) error {
-	once, c := meter.Once{Number: t.Number}, consumed{}
+	once, c := meter.Once{}, consumed{}
 	if !e.Cancelled {
 		c = t.settled(e.Used, e.Estimate)
 	}
@@ -135,9 +164,12 @@ func (u *Usage) Ended(t *Ticket, term Term, e Ending) error {
 	if u.meter == nil {
 		u.unmetered.Add(1)
 	}
-	if err := u.storeTicket(t, term, c, once); err != nil {
-		return fmt.Errorf("%w: the usage could not be stored: retry later, or at another node: %w",
-			policy.ErrUnavailable, err)
+	for _, part := range t.Claims() {
+		once.Number = part.Number
+		if err := u.storeTicket(part, term, c, once); err != nil {
+			return fmt.Errorf("%w: the usage could not be stored: retry later, or at another node: %w",
+				policy.ErrUnavailable, err)
+		}
 	}
 	return nil
 }

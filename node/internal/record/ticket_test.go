@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
 )
 
 type units = map[string]int64
@@ -157,5 +158,27 @@ func TestSettlementWithoutMeter(t *testing.T) {
 				f.Errorf("%s: %v, want %v", name, err, want)
 			}
 		}
+	})
+}
+
+// The repetition settles the policies that still meter it. The others are left with their estimate.
+func TestRepeatedReservationWithOtherPoliciesIsBilledOnce(t *testing.T) {
+	runMetered(t, func(f *fixture) {
+		f.cl.SetVersion(cluster.ExactAccounting)
+		req := policy.Request{Policy: "user", Attributes: map[string]string{"user": "ann", "org": "acme"}, ID: "r1"}
+		res, term := policy.Reservation{Decision: admitted("user")}, termOf(10*time.Second)
+		var ticket *Ticket
+		for _, usage := range []string{", usage: true", ""} {
+			f.setPolicies(`{version: 1, policies: {
+  user: {key: [user], with: [org], limits: {requests: 100/h}, usage: true},
+  org: {key: [org], limits: {requests: 100/h}` + usage + `}}}`)
+			number := Identify(f.cl, f.set, Reservation, &req, nil).Number
+			issued, _, err := f.usage.NewTicket(f.set, &req, &res, number, func(string) bool { return false })
+			f.must(err)
+			ticket = f.usage.Open(f.usage.Seal(issued))
+			f.must(f.usage.Begun(ticket, term))
+		}
+		f.must(f.usage.Ended(ticket, term, Ending{Used: units{policy.Requests: 2}}))
+		f.wantBilled("ann user_requests 2", "acme org_requests 1 estimated")
 	})
 }

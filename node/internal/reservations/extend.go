@@ -42,7 +42,10 @@ func (m *Manager) Extend(ctx context.Context, text string, totals map[string]int
 	for unit, tokens := range ticket.Tokens {
 		if totals[unit] > tokens {
 			total := min(totals[unit], bucket.MaxTokens)
-			ticket.Tokens[unit] = m.arbiter.raiseTotal(ctx, ticket.Number, unit, id.term().Window(), total)
+			for _, part := range ticket.Claims() {
+				total = m.arbiter.raiseTotal(ctx, part.Number, unit, id.term().Window(), total)
+			}
+			ticket.Tokens[unit] = total
 		}
 	}
 	id.Ticket = m.cfg.Usage.Seal(ticket)

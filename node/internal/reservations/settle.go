@@ -29,7 +29,9 @@ func (m *Manager) Settle(ctx context.Context, text string, used map[string]int64
 		return s, nil
 	}
 	for _, unit := range ticket.Unreported(used) {
-		ticket.Tokens[unit] = max(ticket.Tokens[unit], m.arbiter.Total(ctx, ticket.Number, unit, id.term().Window()))
+		for _, part := range ticket.Claims() {
+			ticket.Tokens[unit] = max(ticket.Tokens[unit], m.arbiter.Total(ctx, part.Number, unit, id.term().Window()))
+		}
 	}
 	if served := policy.ServedOf(ctx); served != (policy.Served{}) {
 		m.reprice(ticket, served)
