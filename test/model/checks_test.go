@@ -51,10 +51,15 @@ func (r *runner) request(c call) Request {
 }
 
 // missedChange reports whether the policies of a request have changed since some revision, and a node
-// has started after that. It cannot know which policies the original of a repetition had.
+// has started after that. It cannot know which policies the original of a repetition had. No node can
+// if just their metering has changed.
 func (r *runner) missedChange(req Request, since int) bool {
 	hasChanged := func(rev revision) bool { return !slices.Equal(rev.split(req), r.model.config.split(req)) }
-	return r.startedAt > since && slices.ContainsFunc(r.model.earlier[since:], hasChanged)
+	isRebilled := func(rev revision) bool {
+		return !slices.EqualFunc(rev.Policies, r.model.config.Policies, func(p, q Policy) bool { return p.Billed == q.Billed })
+	}
+	return r.startedAt > since && slices.ContainsFunc(r.model.earlier[since:], hasChanged) ||
+		slices.ContainsFunc(r.model.earlier[since:], isRebilled)
 }
 
 func (s look) run(r *runner) {

@@ -57,6 +57,7 @@ const (
 	renamePolicies feature = "renamePolicies"
 	linking        feature = "linking"   // the second policy is added to `with`, or removed from it
 	repricing      feature = "repricing" // weights and prices change
+	rebilling      feature = "rebilling" // a policy stops or resumes metering
 	rollbacks      feature = "rollbacks"
 	revisions      feature = "revisions" // see sequence.Revisions
 
@@ -92,14 +93,14 @@ var allFeatures = []feature{
 	resize, reshape, addLimits, removeLimits, reorderLimits, renameLimits, renamePolicies, rollbacks, revisions,
 	tiers, tierWindows, tierLists, billingDays, fileOverrides, storedOverrides, storedTiers, storedFields, apiKeys,
 	bearerSpellings, backToBack, runningClock, joins, leaves, restarts, exports,
-	bans, resets, attempts, invalidKeys, linking, repricing, queues, finalizing,
+	bans, resets, attempts, invalidKeys, linking, repricing, queues, finalizing, rebilling,
 }
 
 // requires lists the features that come with a feature.
 var requires = map[feature][]feature{
 	reusedIDs: {requestIDs}, refundIDs: {refunds}, idFlood: {requestIDs},
 	extensions: {reservations}, abandoning: {reservations, passingTime}, slots: {reservations},
-	attempts: {reservations, bans}, linking: {severalKeys}, repricing: {weights},
+	attempts: {reservations, bans}, linking: {severalKeys}, repricing: {weights}, rebilling: {billing},
 	addLimits: {severalLimits}, removeLimits: {severalLimits}, reorderLimits: {severalLimits},
 	tierWindows: {tiers}, tierLists: {tiers, severalLimits},
 	storedTiers: {tiers, storedOverrides}, storedFields: {storedOverrides},
@@ -129,9 +130,10 @@ var conflicts = [][]feature{
 	// It moves in the key's current window.
 	{finalizing, apiKeys, storedFields}, {finalizing, apiKeys, reshape}, {finalizing, apiKeys, tierWindows},
 	{finalizing, apiKeys, billingDays},
-	// These see the former bucket late, or not at all.
-	{finalizing, apiKeys, reservations}, {finalizing, apiKeys, resets}, {finalizing, apiKeys, linking},
-	{finalizing, apiKeys, exports}, {finalizing, apiKeys, rollbacks},
+	// The usage of a limit that is restored afterwards moves within a minute.
+	{finalizing, apiKeys, rollbacks},
+	// Request IDs stay under "Bearer KEY", where a cluster that was founded from an export does not look.
+	{finalizing, apiKeys, exports, requestIDs},
 }
 
 type featureSet map[feature]bool

@@ -2,6 +2,7 @@ package model
 
 import (
 	"testing"
+	"time"
 
 	"github.com/drossel-dev/drossel/node"
 )
@@ -11,6 +12,10 @@ type finalize struct{}
 
 func (finalize) run(r *runner) {
 	if r.isUnfinalized() && r.active() {
+		if r.seq.Config.APIKeys != nil { // a later settlement takes minutes to reach the key's new bucket
+			r.unnamed = sortedKeys(r.reservations)
+			r.settleUnnamed()
+		}
 		_, err := r.product.via(0).limiter.(*node.Node).FinalizeUpgrade(r.ctx)
 		r.fail(err)
 		r.product.finalized, r.unnamed = true, sortedKeys(r.reservations)
@@ -34,16 +39,29 @@ func (r *runner) prepareUpgrade(s step) {
 		if r.isUnfinalized() {
 			r.unnamed = sortedKeys(r.reservations)
 		}
-		for _, label := range r.unnamed {
-			r.step(settle{Of: label, Tokens: 1})
-			delete(r.reservations, label)
-		}
+		r.settleUnnamed()
 	default:
 		needed = true
 	}
 	if needed {
 		finalize{}.run(r)
 	}
+}
+
+func (r *runner) settleUnnamed() {
+	for _, label := range r.unnamed {
+		r.step(settle{Of: label, Tokens: 1})
+		delete(r.reservations, label)
+	}
+}
+
+// The usage is still under "Bearer KEY" at the reset, but the refund goes to the bare key.
+func TestResetAfterFinalizingCreatesNoQuota(t *testing.T) {
+	config := with(userPolicy(tokenQuota("a", 8)), func(p *Policy) { p.Key = "api_key" })
+	config.APIKeys = map[string]Identity{apiKeyOf("ann"): {User: "ann"}}
+	seq := on(onNode, config, check{Label: 1, User: "ann", Tokens: 5}, finalize{}, reset{User: "ann"}, tokens(5), refund{Of: 1})
+	seq.Unfinalized = true
+	replay(t, seq)
 }
 
 func TestRepeatAcrossFinalizing(t *testing.T) {
@@ -56,4 +74,13 @@ func TestRepeatAcrossFinalizing(t *testing.T) {
 		seq.Unfinalized = true
 		replay(t, seq)
 	}
+}
+
+func TestRestoredLimitGetsFormerUsage(t *testing.T) {
+	config := with(userPolicy(tokenQuota("a", 8)), func(p *Policy) { p.Key = "api_key" })
+	config.APIKeys = map[string]Identity{apiKeyOf("ann"): {User: "ann"}}
+	seq := on(onNode, config, pass{time.Minute}, tokens(5), finalize{}, renameLimit{Name: "a", To: "b"}, tokens(1),
+		rollback{}, pass{time.Minute}, tokens(4), restart{}) // with a restart, timers run for the whole minute
+	seq.Unfinalized = true
+	replay(t, seq)
 }

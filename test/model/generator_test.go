@@ -144,6 +144,7 @@ func (g *generator) operations() (all []func() step) {
 	add(on[restarts], 1, func() step { return restart{g.via(), g.sometimes(exports, 70)} })
 	add(on[linking], 2, func() step { return toggleWith{} })
 	add(on[repricing], 2, func() step { return reprice{pick[int64](g, 2, 3, 5), pick[int64](g, 1000, 3000)} })
+	add(on[rebilling], 2, func() step { return toggleBilled{pick(g, 0, 1)} })
 	add(on[rollbacks], 2, func() step { return rollback{} })
 	add(g.limitsInvalidKeys(), 8, g.guess)
 	add(on[apiKeys], 1, func() step { // one key always stays valid, which package single requires

@@ -145,6 +145,10 @@ func TestRepeatAfterWithHasChanged(t *testing.T) {
 	}
 }
 
+func TestRepetitionIsNotBilledByUnmeteredPolicy(t *testing.T) {
+	replay(t, on(onNode, twoBilled(onNode), toggleBilled{Policy: 1}, checkWithID, toggleWith{}, checkWithID))
+}
+
 func TestRepeatWithAnotherKeyInQueues(t *testing.T) {
 	for _, before := range []step{pass{}, check{Policy: 1, User: "bob", Tokens: 8}} {
 		seq := on(onCluster, twoBilled(onCluster), toggleWith{}, before, checkWithID, toggleWith{}, checkWithID)

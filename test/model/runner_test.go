@@ -240,7 +240,7 @@ func (s pass) run(r *runner) {
 // depend on long timers.
 func (r *runner) advance(d time.Duration) {
 	timers := 2 * time.Second
-	if len(r.reservations) > 0 || r.seq.Target == onCluster || has[restart](r.seq) {
+	if len(r.model.reservations) > 0 || r.seq.Target == onCluster || has[restart](r.seq) {
 		timers = longestTimer
 	}
 	r.product.clock.advance(d, timers)

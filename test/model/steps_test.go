@@ -135,6 +135,8 @@ type (
 	}
 	// toggleWith adds the second policy to the first one's `with`, or removes it.
 	toggleWith struct{}
+	// toggleBilled stops or resumes the metering of a policy.
+	toggleBilled struct{ Policy int }
 	// reprice changes the weight and the price of the large model.
 	reprice struct{ Weight, Price int64 }
 	// setAPIKey changes the tier of a user's key, or revokes the key.
@@ -220,6 +222,11 @@ func (toggleWith) change(c *Config, _ Config) {
 	}
 }
 
+func (s toggleBilled) change(c *Config, _ Config) {
+	p := c.policy(s.Policy)
+	p.Billed = !p.Billed
+}
+
 func (s reprice) change(c *Config, _ Config) {
 	if p := c.policy(0); p.Weights != nil && s.Weight > 0 {
 		p.Weights = map[string]int64{"large": s.Weight}
@@ -258,6 +265,7 @@ func (s renameLimit) run(r *runner)   { r.edit(s) }
 func (s reverseLimits) run(r *runner) { r.edit(s) }
 func (s renamePolicy) run(r *runner)  { r.edit(s) }
 func (s toggleWith) run(r *runner)    { r.edit(s) }
+func (s toggleBilled) run(r *runner)  { r.edit(s) }
 func (s reprice) run(r *runner)       { r.edit(s) }
 func (s setAPIKey) run(r *runner)     { r.edit(s) }
 func (s rollback) run(r *runner)      { r.edit(s) }

@@ -44,7 +44,7 @@ func (e *Engine) matchOriginal(
 		return answers[l.ID]
 	}
 	var added []*leg
-	for _, r := range revisions {
+	for _, r := range slices.Backward(revisions) { // a missing key has the latest settings that it had
 		for i := range r.legs {
 			if l := &r.legs[i]; !ls.has(l.ID) && !missing.has(l.ID) && isBooked(l) {
 				missing = append(missing, *l)

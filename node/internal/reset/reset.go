@@ -56,6 +56,9 @@ type Target struct {
 	tag uint64
 	locations
 	bans locations
+	// byAPIKey is the plan of req if its key has an API key, and otherwise nil.
+	byAPIKey *rules.Plan
+	req      policy.Request
 }
 
 // Resolve validates a request and locates its key. It changes nothing.
@@ -89,6 +92,9 @@ func (r *Resetter) Resolve(ctx context.Context, q *policy.ResetRequest) (*Target
 		return nil, err
 	}
 	t.Key, t.bans = rule.Policy.Listed(&req), r.locateBans(set, &req, false)
+	if pl := rule.Plans(&req).Enforced; pl != nil && pl.ByAPIKey {
+		t.byAPIKey, t.req = pl, req
+	}
 	t.tag, err = tagOf(rule, q.Name)
 	return t, err
 }
@@ -107,6 +113,10 @@ func (r *Resetter) resolveInline(set *rules.Set, req *policy.Request) (t *Target
 // Reset clears the usage and the bans of a key. After an error, which wraps policy.ErrUnavailable, some of it may
 // have been cleared.
 func (r *Resetter) Reset(ctx context.Context, t *Target) (policy.ResetResult, error) {
+	if t.byAPIKey != nil {
+		// This moves the usage of "Bearer KEY" to the bucket that gets later refunds, so that it knows of the reset.
+		_, _ = r.engine.Locate(t.byAPIKey, &t.req) // all spellings are cleared in any case
+	}
 	res, err := r.clear(ctx, t)
 	if err != nil || len(t.bans.buckets) == 0 {
 		return res, err
