@@ -469,6 +469,7 @@ func TestChangedLimitsKeepUsage(t *testing.T) {
 		{bucket.Limit{Count: 7, Per: time.Hour, Burst: 10}, bucketOf(10), 3, 7},
 		{windowOf(bucket.FixedWindow, 10), windowOf(bucket.FixedWindow, 20), 3, 17},
 		{windowOf(bucket.FixedWindow, 10), windowOf(bucket.FixedWindow, 2), 3, 0},
+		{windowOf(bucket.FixedWindow, 10), windowOf(bucket.FixedWindow, bucket.MaxTokens), 3, bucket.MaxTokens - 3},
 		{windowOf(bucket.SlidingWindow, 10), windowOf(bucket.SlidingWindow, 20), 3, 17},
 		{windowOf(bucket.SlidingWindow, 10), windowOf(bucket.SlidingWindow, 2000), 3, 1997},
 		{windowOf(bucket.SlidingWindow, 2000), windowOf(bucket.SlidingWindow, 20), 3, 17},

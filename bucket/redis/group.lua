@@ -673,7 +673,7 @@ local function restore(l, stored, from)
 		l.kind.refill(s, l, from)
 		return s
 	elseif name == l.name and old.per == l.per then
-		if s.tokens then s.tokens = s.tokens + l.burst - old.burst end
+		if s.tokens then s.tokens = l.burst - (old.burst - s.tokens) end -- a sum could exceed 2^53
 		l.kind.refill(s, l, from)
 		return s
 	end
