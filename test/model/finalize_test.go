@@ -84,3 +84,15 @@ func TestRestoredLimitGetsFormerUsage(t *testing.T) {
 	seq.Unfinalized = true
 	replay(t, seq)
 }
+
+func TestRepeatAcrossFinalizingDescribesLimitOfTier(t *testing.T) {
+	config := with(userPolicy(requestQuota("b", 8)), func(p *Policy) {
+		p.Key, p.Tiers = "api_key", map[string]Layer{"free": {Limits: []Limit{tokenQuota("a", 100)}, Replace: true}}
+	})
+	config.APIKeys = map[string]Identity{apiKeyOf("ann"): {User: "ann", Tier: "free"}}
+	for _, target := range []target{onNode, onMemory, onRedis} {
+		seq := on(target, config, checkWithID, finalize{}, checkWithID)
+		seq.Unfinalized = true
+		t.Run(string(target), func(t *testing.T) { replay(t, seq) })
+	}
+}

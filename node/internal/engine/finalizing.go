@@ -100,7 +100,7 @@ func (s *spellings) describeRespelled(ctx context.Context, ls legs) {
 		if !l.isRespelled || l.part != rules.Enforced || l.unlimited {
 			continue
 		}
-		k := key{Key: rules.Key{Plan: l.Plan, ID: s.bareID(l), Cost: 1}, look: true, shadow: true}
+		k := key{Key: rules.Key{Plan: l.Plan, ID: s.bareID(l), Cost: l.Cost, Each: l.Each}, look: true, shadow: true}
 		k.Partition = s.e.cl.PartitionOf(k.ID)
 		k.until, _ = s.e.cl.Until(ctx)
 		if d, err := s.e.askStandalone(ctx, &k); err == nil && !d.Degraded {
