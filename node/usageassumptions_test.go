@@ -55,3 +55,34 @@ policies:
 		}
 	}
 }
+
+func TestUsageOfRestoredLimit(t *testing.T) {
+	parse := func(limits string) *policy.Set {
+		set, err := policy.Parse("limits.yaml", []byte("{version: 1, policies: {api: {key: [user], limits: ["+limits+"]}}}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return set
+	}
+	const second, year = "{name: second, rate: 1000/s}", "{name: year, quota: 100/year}"
+	n, err := New(Config{Policies: parse(year + "," + second)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { n.Close() })
+	if err := n.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	req := policy.Request{Policy: "api", Key: "ann", Cost: 100}
+	for _, next := range []string{second, year + "," + second} {
+		if d, err := n.Check(t.Context(), req); err != nil || !d.Allowed {
+			t.Fatal(d, err)
+		}
+		if err := n.SetPolicies(parse(next), Source{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if u, err := n.Usage(t.Context(), policy.Request{Policy: "api", Key: "ann"}); err != nil || u.Limits[0].Used != "100" {
+		t.Errorf("%+v, %v, want 100 used", u, err)
+	}
+}

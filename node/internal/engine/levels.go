@@ -40,7 +40,7 @@ func (e *Engine) Levels(ctx context.Context, r *rules.Rule, req policy.Request) 
 	levels := make([]policy.Decision, len(pl.Limits))
 	for i := range levels {
 		if !pl.Policy.Lacks(i) {
-			if levels[i], err = e.sampleLevel(ctx, k, i); err != nil {
+			if levels[i], err = e.level(ctx, k, i); err != nil {
 				return nil, nil, err
 			}
 		}
@@ -53,8 +53,8 @@ func (e *Engine) level(ctx context.Context, of rules.Key, limit int) (policy.Dec
 	return e.lookAt(ctx, key{Key: of}, limit)
 }
 
-// sampleLevel is level for a report. The key may have been checked against another tier, so the look
-// must not apply its limits.
+// sampleLevel is level for a look in the background. The key may have been checked against another tier
+// since, so the look must not apply its limits.
 func (e *Engine) sampleLevel(ctx context.Context, of rules.Key, limit int) (policy.Decision, error) {
 	return e.lookAt(ctx, key{Key: of, passive: true}, limit)
 }
