@@ -30,7 +30,9 @@ func (r *runner) compare(got policy.Decision, err error, want Answer) {
 	if field := r.difference(got, want); field != "" {
 		r.fail(fmt.Errorf("%s differs: got %s, want %+v", field, describe(got), want))
 	}
-	r.denied = r.denied || !want.Allowed
+	if !want.Allowed {
+		r.denied, r.deniedAt = true, r.model.now
+	}
 }
 
 // difference returns the first field in which the answers differ. The product describes one limit:
@@ -59,10 +61,11 @@ func (r *runner) difference(got policy.Decision, want Answer) string {
 	}
 	d := want.Limits[i]
 	isTighter := func(other demand) bool { return other.remaining(other.least)*d.cost < got.Remaining*other.cost }
+	mayBeCached := r.product.strict != nil && !got.Allowed && r.model.now.Sub(r.deniedAt) < time.Second
 	switch {
 	case got.Limit != d.limit.capacity():
 		return "Limit"
-	case got.Remaining > d.remaining(d.least) || got.Remaining < d.remaining(d.most):
+	case got.Remaining > d.remaining(d.least) || got.Remaining < d.remaining(d.most) && !mayBeCached:
 		return "Remaining"
 	case got.ResetAfter < d.timeUntil(d.least, 0) || got.ResetAfter > d.timeUntil(d.most, 0)+r.commitDelay(d):
 		return "ResetAfter"

@@ -31,6 +31,7 @@ type runner struct {
 	returned     time.Time // when tokens were last refunded
 	settled      time.Time // when a settlement was last answered, by the network's clock
 	denied       bool      // in the current step
+	deniedAt     time.Time // when a request was last denied
 	unnamed      []int     // the reservations from before finalizing
 	commits      []commit
 	flooded      bool
