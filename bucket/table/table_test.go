@@ -65,7 +65,8 @@ func TestAgainstModel(t *testing.T) {
 		}
 		type seen struct {
 			states []bucket.State
-			g      *Group
+			limits []bucket.Limit // with the rates at which they drain
+			asked  *Group
 		}
 		model := map[bucket.ID]map[int]*seen{}
 		now := bucket.Instant(0)
@@ -86,7 +87,7 @@ func TestAgainstModel(t *testing.T) {
 				if m == nil {
 					states[i] = bucket.Full(&l, now)
 				} else {
-					states[i], limits[i] = m.states[i], l.Draining(&m.g.limits[i])
+					states[i], limits[i] = m.states[i], l.Draining(&m.limits[i])
 				}
 			}
 			adopt := func(old []bucket.Limit) {
@@ -106,8 +107,11 @@ func TestAgainstModel(t *testing.T) {
 				adopt(old)
 			}
 			if m != nil {
-				adopt(m.g.limits)
-				m = &seen{slices.Clone(states), &Group{limits: slices.Clone(limits)}}
+				for i := 0; i < k && m.asked != g; i++ { // also if the same rate drains, which shows if the clock steps back
+					states[i].Refill(&m.limits[i], now)
+				}
+				adopt(m.limits)
+				m = &seen{slices.Clone(states), slices.Clone(limits), g}
 				model[id][k] = m
 			}
 			type answer struct {
@@ -124,7 +128,7 @@ func TestAgainstModel(t *testing.T) {
 				if err := tb.Debit(part, id, g, now, cost); err != nil {
 					rt.Fatal(err)
 				}
-				m = &seen{slices.Clone(states), &Group{limits: slices.Clone(limits)}}
+				m = &seen{slices.Clone(states), slices.Clone(limits), g}
 				model[id][k] = m
 			}
 			all, take := true, rapid.Bool().Draw(rt, "take")
@@ -155,7 +159,7 @@ func TestAgainstModel(t *testing.T) {
 					rt.Fatal(err)
 				}
 				if m != nil || all && cost > 0 {
-					model[id][k] = &seen{states, &Group{limits: limits}}
+					model[id][k] = &seen{states, limits, g}
 				}
 			} else {
 				var err error
@@ -171,7 +175,7 @@ func TestAgainstModel(t *testing.T) {
 				for key := range uint64(41) {
 					for k, m := range model[idOf(key)] {
 						full := int(key%3) == part
-						for i, l := range m.g.limits {
+						for i, l := range m.limits {
 							full = full && m.states[i].IsFull(&l, now)
 						}
 						if full {
