@@ -110,6 +110,9 @@ func (bs *bookings) reserve(
 		a.Decision, a.Which = t.look(p, id, g, now, 0, nil)
 		return a, nil
 	case done, bs.isDone(r.Try, now):
+		if done && r.Repeats() && !r.Granted && !r.InFlight {
+			t.applyLimits(p, id, g, now)
+		}
 		a.Gone = true
 		return a, nil
 	case b == nil && !r.Granted && p.checkOverride(id, g) != nil:

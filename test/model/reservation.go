@@ -101,10 +101,10 @@ func (r *Reservation) lacks(h *holding, requests, tokens int64) int64 {
 
 // hold charges what the reservation lacks of the totals, to all current limits of parts or to none.
 func (m *Model) hold(r *Reservation, parts []Request, requests, tokens int64, begin bool) Answer {
+	demands, held := m.demands(parts, true), map[limitID]*holding{}
 	if r.closed {
 		return Answer{Invalid: true}
 	}
-	demands, held := m.demands(parts, true), map[limitID]*holding{}
 	for _, h := range r.held {
 		held[h.id] = h
 	}

@@ -119,3 +119,14 @@ func TestReservationUnderTwoWindows(t *testing.T) {
 			append(steps, settle{Of: 1, Tokens: 2}, pro)...))
 	}
 }
+
+// The repetition is refused, but it reaches the key, so a change applies from then on.
+func TestRepetitionOfSettledReservationAppliesLimits(t *testing.T) {
+	first := reserve{Label: 1, User: "ann", Tokens: 5, ID: "id"}
+	for _, target := range append(everyStore, onNode) {
+		seq := on(target, userPolicy(tokenRate("a", "8/h")),
+			first, settle{Of: 1, Tokens: 5}, setLimit{Limit: tokenRate("a", "60/min")}, first, pass{2 * time.Second})
+		seq.Queues = target == onNode
+		t.Run(string(target), func(t *testing.T) { replay(t, seq) })
+	}
+}
