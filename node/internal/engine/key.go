@@ -26,7 +26,7 @@ type key struct {
 	booking *booking.Request // the cost is booked for a reservation or a request ID, or charged afterwards
 	once    uint64           // the number of a refund with a request ID
 	look    bool             // nothing is taken
-	passive bool             // the look does not apply its limits to the key
+	passive bool             // its limits may be outdated, so a look does not apply them, and no usage is moved
 	refund  bool             // the cost is returned
 	hasAgo  bool             // the refund says when the cost was taken
 

@@ -50,20 +50,20 @@ func (e *Engine) Levels(ctx context.Context, r *rules.Rule, req policy.Request) 
 
 // level looks at one limit of a key. Only that limit has a cost, so it is the one that answers.
 func (e *Engine) level(ctx context.Context, of rules.Key, limit int) (policy.Decision, error) {
-	return e.lookAt(ctx, key{Key: of}, limit)
+	return e.lookAt(ctx, key{Key: of}, limit, 1)
 }
 
 // sampleLevel is level for a look in the background. The key may have been checked against another tier
 // since, so the look must not apply its limits.
 func (e *Engine) sampleLevel(ctx context.Context, of rules.Key, limit int) (policy.Decision, error) {
-	return e.lookAt(ctx, key{Key: of, passive: true}, limit)
+	return e.lookAt(ctx, key{Key: of, passive: true}, limit, 1)
 }
 
-func (e *Engine) lookAt(ctx context.Context, k key, limit int) (d policy.Decision, err error) {
+func (e *Engine) lookAt(ctx context.Context, k key, limit int, cost int64) (d policy.Decision, err error) {
 	of := k.Key
 	k.look, k.shadow, k.until = true, true, e.cl.Elapsed()+levelTimeout
-	k.Cost, k.Each = 1, make([]int64, len(of.Plan.Limits))
-	k.Each[limit] = 1
+	k.Cost, k.Each = cost, make([]int64, len(of.Plan.Limits))
+	k.Each[limit] = cost
 	d, err = e.askStandalone(ctx, &k)
 	if err == nil && (d.Degraded || k.switched || d.LimitName != of.Plan.Limits[limit].Name) {
 		err = fmt.Errorf("%w: the key's owner or Redis is unreachable, or its limits are changing: try again",

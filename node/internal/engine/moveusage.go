@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -156,9 +157,15 @@ func (s *spellings) usage(ctx context.Context, uncapped *rules.Plan, id bucket.I
 	n := len(uncapped.Limits)
 	u := bucketUsage{make([]int64, n), make([]time.Duration, n)}
 	for i := range n {
-		d, err := s.e.level(ctx, s.keyOf(uncapped, id, u.tokens), i)
-		if err != nil {
-			return u, err
+		// An owner keeps the limits of a newer revision. Their remainder would be mistaken for a usage of
+		// nearly MaxTokens, but they never admit that much.
+		cost := int64(1)
+		if !uncapped.IsStrict() && uncapped.Capacity(i) == bucket.MaxTokens {
+			cost = bucket.MaxTokens
+		}
+		d, err := s.e.lookAt(ctx, key{Key: s.keyOf(uncapped, id, u.tokens)}, i, cost)
+		if err != nil || d.Never {
+			return u, cmp.Or(err, errMoveRefused)
 		}
 		u.tokens[i], u.resetAfter[i] = uncapped.Capacity(i)-d.Remaining, d.ResetAfter
 	}

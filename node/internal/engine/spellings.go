@@ -59,7 +59,7 @@ func (s *spellings) locate(ctx context.Context, k *key, req *policy.Request) (er
 	if k.ID, err = apikeys.BucketID(cl, k.Plan.Policy, req); err != nil {
 		return err
 	}
-	if k.Partition = cl.PartitionOf(k.ID); s.isChecked(k.ID) {
+	if k.Partition = cl.PartitionOf(k.ID); k.passive || s.isChecked(k.ID) {
 		return nil
 	}
 	next := recheckAfter
