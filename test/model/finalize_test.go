@@ -30,7 +30,7 @@ func (r *runner) prepareUpgrade(s step) {
 	isKnown := func(c call) bool { _, known := r.ids[c.ID]; return known }
 	needed := false
 	switch s := s.(type) {
-	case look, batch, pass, refund, begin, settle, cancel, join, leave:
+	case look, batch, pass, refund, begin, settle, cancel, join, leave, keepingOpen:
 	case check:
 		needed = isKnown(call(s))
 	case reserve:
@@ -94,5 +94,41 @@ func TestRepeatAcrossFinalizingDescribesLimitOfTier(t *testing.T) {
 		seq := on(target, config, checkWithID, finalize{}, checkWithID)
 		seq.Unfinalized = true
 		t.Run(string(target), func(t *testing.T) { replay(t, seq) })
+	}
+}
+
+// keepingOpen runs a step without first settling the reservations from before finalizing.
+type keepingOpen struct{ Step step }
+
+func (s keepingOpen) run(r *runner) {
+	open := r.reservations
+	r.reservations = nil
+	r.step(s.Step)
+	r.reservations = open
+}
+
+// The original is booked under "Bearer KEY", and has other policies than its repetition.
+func TestRepeatAcrossFinalizingKeepsPolicies(t *testing.T) {
+	reserveWithID := reserve{Label: 1, User: "ann", Tokens: 5, ID: "id"}
+	change, finalized, end := keepingOpen{toggleWith{}}, keepingOpen{finalize{}}, settle{Of: 1, Tokens: 3}
+	for _, first := range []string{"api_key", "org"} {
+		config := withOrg(userPolicy(tokenQuota("a", 8)), tokenQuota("a", 100))
+		config.APIKeys = map[string]Identity{apiKeyOf("ann"): {User: "ann"}}
+		for i := range config.Policies {
+			config.Policies[i].Key, config.Policies[i].Billed = "api_key", true
+		}
+		config.Policies[0].Key = first
+		for name, steps := range map[string][]step{
+			"check gains a policy":       {change, checkWithID, change, checkWithID},
+			"check loses a policy":       {checkWithID, change, checkWithID},
+			"reservation gains a policy": {change, reserveWithID, change, finalized, reserveWithID, end, pass{5 * time.Minute}},
+			"reservation loses a policy": {reserveWithID, change, finalized, reserveWithID, end, pass{5 * time.Minute}},
+		} {
+			for _, target := range []target{onNode, onCluster, onMemory, onRedis} {
+				seq := on(target, config, steps...)
+				seq.Unfinalized = true
+				t.Run(first+"/"+name+"/"+string(target), func(t *testing.T) { replay(t, seq) })
+			}
+		}
 	}
 }

@@ -55,6 +55,15 @@ func (s *spellings) wasAdmittedBefore(ctx context.Context, ls legs, id record.Id
 	return false
 }
 
+// wasBookedBefore reports whether the key of a leg booked a request before the upgrade was finalized.
+func (s *spellings) wasBookedBefore(ctx context.Context, l leg, alias uint64) bool {
+	if !s.e.cl.FinalizedWithin(booking.IDWindow) {
+		return false
+	}
+	l.Key = s.keyAsSent(&l)
+	return s.e.isBooked(ctx, &l, alias)
+}
+
 // keyAsSent returns the key of a leg with the bucket that it has until the upgrade is finalized.
 func (s *spellings) keyAsSent(l *leg) rules.Key {
 	k := l.Key

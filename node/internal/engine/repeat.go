@@ -38,8 +38,7 @@ func (e *Engine) matchOriginal(
 	answers := make(map[bucket.ID]bool)
 	isBooked := func(l *leg) bool {
 		if _, asked := answers[l.ID]; !asked {
-			answers[l.ID] = e.isBooked(ctx, l, id.Number) ||
-				e.cl.FinalizedWithin(booking.IDWindow) && e.isBooked(ctx, l, id.Alias)
+			answers[l.ID] = e.isBooked(ctx, l, id.Number) || e.spellings.wasBookedBefore(ctx, *l, id.Alias)
 		}
 		return answers[l.ID]
 	}
