@@ -132,3 +132,19 @@ func TestRepeatAcrossFinalizingKeepsPolicies(t *testing.T) {
 		}
 	}
 }
+
+// For some time after finalizing, a reservation also takes a slot under "Bearer KEY".
+func TestRepeatAfterFinalizingKeepsSlots(t *testing.T) {
+	config := withOrg(userPolicy(Limit{Name: "slots", InFlight: 3}), Limit{Name: "slots", InFlight: 1})
+	config.APIKeys = map[string]Identity{apiKeyOf("ann"): {User: "ann"}}
+	config.Policies[0].Key, config.Policies[1].Key = "api_key", "api_key"
+	first, other := reserve{Label: 1, User: "ann", ID: "id"}, reserve{Label: 2, Policy: 1, User: "ann"}
+	for name, steps := range map[string][]step{
+		"gains a policy": {finalize{}, toggleWith{}, first, toggleWith{}, first, other},
+		"loses a policy": {finalize{}, first, toggleWith{}, first, settle{Of: 1}, other},
+	} {
+		seq := on(onNode, config, steps...)
+		seq.Unfinalized = true
+		t.Run(name, func(t *testing.T) { replay(t, seq) })
+	}
+}

@@ -22,6 +22,9 @@ func (g *generator) config() Config {
 		if !g.on[fileOverrides] && g.chance(70) { // a file cannot have overrides for secrets
 			p.Key = "api_key"
 		}
+		if g.on[severalKeys] && g.chance(30) {
+			c.Policies[1].Key = "api_key"
+		}
 	}
 	if g.on[tiers] {
 		p.Tiers = map[string]Layer{

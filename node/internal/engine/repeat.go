@@ -30,7 +30,7 @@ func (e *Engine) matchOriginal(
 	}
 	var revisions []revision
 	for former := range e.Rules.Former(booking.IDWindow + 1) {
-		revisions = append(revisions, revision{former, e.legsUnder(ctx, former, req, reserves)})
+		revisions = append(revisions, revision{former, e.spellings.withFormerSlots(e.legsUnder(ctx, former, req, reserves))})
 	}
 	if revisions == nil || !e.cl.Finalized(cluster.ExactAccounting) {
 		return nil, set
@@ -79,7 +79,7 @@ type revision struct {
 // addedSince returns the current legs that the revision lacks, if the request was booked under it.
 func (r revision) addedSince(current legs, isBooked func(*leg) bool) (added []*leg) {
 	for i := range current {
-		if l := &current[i]; !r.legs.covers(l) && !l.Plan.Protects && !l.isFormerSlot {
+		if l := &current[i]; !r.legs.covers(l) && !l.Plan.Protects {
 			added = append(added, l)
 		}
 	}
