@@ -59,9 +59,9 @@ type Answer struct {
 	// override. It is at most MaxEntryBytes long.
 	Entry string
 	// Cells holds the encoded results of the counter operations (see package cell) if Status is
-	// Applied. If Status is Decided, the field is reused for the booking.Amounts of a repeated
-	// reservation, which keeps Answer small. Amounts are only sent in response to a Booking with an
-	// Alias, so older peers never receive them.
+	// Applied. If Status is Decided or Aliased, the field is reused for the booking.Amounts of a
+	// repeated reservation, which keeps Answer small. Amounts are only sent in response to a Booking
+	// with an Alias, so older peers never receive them.
 	Cells string
 	// By is the stable ID of the node that decided, if the check was relayed. With NotOwner it is a
 	// hint at the owner. It may accompany any Status.
@@ -83,7 +83,8 @@ const (
 	flagOffer    byte = 1 << 5
 	flagDeny     byte = 1 << 6
 	flagHeld     byte = 1 << 7
-	flagAmounts  byte = 1 << 7 // set in the byte that holds Which, not in the flags
+	flagAmounts  byte = 1 << 7    // set in the byte that holds Which, not in the flags
+	flagBooked        = flagOffer // with the status Aliased: amounts follow
 	maxNameBytes      = 255
 )
 
@@ -109,6 +110,9 @@ func AppendAnswers(b []byte, f *AnswersFrame) []byte {
 		if a.Status == Decided && a.Life > 0 {
 			flags |= flagHeld
 		}
+		if a.Status == Aliased && a.Cells != "" {
+			flags |= flagBooked
+		}
 		b = append(b, flags)
 		b = binary.AppendUvarint(b, a.Number)
 		if a.By != "" {
@@ -123,6 +127,9 @@ func AppendAnswers(b []byte, f *AnswersFrame) []byte {
 			b = binary.AppendUvarint(b, uint64(a.Decision.Remaining))
 			b = binary.AppendUvarint(b, uint64(a.Decision.RetryAfter))
 			b = binary.AppendUvarint(b, uint64(a.Decision.ResetAfter))
+		}
+		if a.Status == Aliased && a.Cells != "" {
+			b = appendCosts(b, booking.Amounts(a.Cells).List())
 		}
 		if a.Status == OtherLimits {
 			b = appendBytes(b, a.Entry)
@@ -167,6 +174,9 @@ func DecodeAnswers(frame []byte, f *AnswersFrame) error {
 			if flags&flagHeld != 0 {
 				a.Life = r.leaseDuration()
 			}
+		}
+		if a.Status == Aliased && flags&flagBooked != 0 {
+			a.Cells = string(r.amounts())
 		}
 		if a.Status == OtherLimits {
 			a.Entry = string(r.Field(MaxEntryBytes))

@@ -158,6 +158,8 @@ func anyAnswersFrame() *rapid.Generator[AnswersFrame] {
 			a.Offer = rapid.Bool().Draw(t, "offer")
 			a.Deny = anyDeny().Draw(t, "deny")
 			a.Life = anyTerm().Draw(t, "life")
+		}
+		if a.Status == Decided || a.Status == Aliased {
 			a.Cells = string(booking.AmountsOf(rapid.SliceOfN(numbers(bucket.MaxTokens), 0, 3).Draw(t, "booked")))
 		}
 		if a.Status == OtherLimits {

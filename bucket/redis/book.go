@@ -183,7 +183,9 @@ func (g *groupState) book(now bucket.Instant, a *Ask, r *Reply) bool {
 		r.Decision.Allowed = true
 		return true
 	case b == nil && req.Alias != 0 && g.reservations[req.Alias] != nil:
-		r.Aliased = true
+		if r.Aliased, b = true, g.reservations[req.Alias]; b.state != booking.Settled {
+			r.Has = booking.AmountsWith(nil, b.costs)
+		}
 		return false
 	case settled && req.Verb == booking.Ask && req.State == booking.Settled: // a retry of an admitted request
 		if r.Decision.Allowed = true; a.isConditional() {

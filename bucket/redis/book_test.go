@@ -72,7 +72,7 @@ func TestBookSameAsMemory(t *testing.T) {
 				}
 				a.Booking.Charge = rapid.Bool().Draw(t, "charge")
 				if rapid.IntRange(0, 5).Draw(t, "request ID") == 0 {
-					a.Booking.Alias = a.Booking.Number
+					a.Booking.Alias = rapid.OneOf(rapid.Just(a.Booking.Number), number).Draw(t, "alias")
 				}
 			}
 			p.same(t, a)

@@ -51,8 +51,8 @@
 --   -1     none of a calendar limit's windows contains the instant
 --   -2     the operation number of a take was already applied
 --   -3     the reservation is already settled, or the attempt was dropped
---   -4     the request is already recorded under its alias
--- A negative status means that the action was not applied, and nothing follows. Otherwise each limit's
+--   -4     the request is already recorded under its alias; the amounts reserved there follow, by name
+-- A negative status means that the action was not applied, and no state follows. Otherwise each limit's
 -- state before the charge follows, preceded by its length. The state of a draining limit ends with its
 -- rate. For book, the reply ends with the cost requested of each limit and, for a repeated
 -- reservation, its booking.Amounts.
@@ -1338,12 +1338,12 @@ local function reservations()
 		lower(b, to)
 	end
 
-	-- Returns the amounts reserved of limits that are not requested, as in booking.Amounts.
-	local function others_of(b)
-		local server_clock, names, by_name, others = {}, {}, {}, {}
-		for i = 1, n do server_clock[limits[i].tag] = true end
+	-- Returns the amounts reserved of all but the first count limits of the request, as in booking.Amounts.
+	local function others_of(b, count)
+		local listed, names, by_name, others = {}, {}, {}, {}
+		for i = 1, count do listed[limits[i].tag] = true end
 		for tag, cost in pairs(b.costs) do
-			if cost > 0 and not server_clock[tag] then
+			if cost > 0 and not listed[tag] then
 				local name = 0
 				for digit in gmatch(tag, ".") do name = (name * 36 + tonumber(digit, 36)) % 4294967296 end
 				names[#names + 1], by_name[name] = name, cost
@@ -1388,7 +1388,8 @@ local function reservations()
 				end
 			end
 		elseif not b and booking.alias and read(booking.alias) then
-			booking.aliased = true
+			local original = read(booking.alias)
+			booking.aliased = original.state == DONE and {} or others_of(original, 0)
 			for i = 1, n do limits[i].cost = 0 end
 		elseif is_done or booking.verb == "ask" and read(booking.try) then
 			-- otherwise it is a retry of an admitted request
@@ -1397,7 +1398,7 @@ local function reservations()
 		else
 			if booking.verb == "settle" then M.refund_unused(limits) end
 			if b and booking.alias and booking.asks and booking.life > 0 then
-				booking.has, booking.others = asked, others_of(b)
+				booking.has, booking.others = asked, others_of(b, n)
 			end
 			for i = 1, n do
 				local l, have = limits[i], b and b.costs[limits[i].tag] or 0
@@ -1759,7 +1760,7 @@ elseif #booking_updates > 0 then
 end
 if action == "reset" then return {cleared and 1 or 0, now} end
 if gone then return {-3, now} end
-if booking and booking.aliased then return {-4, now} end
+if booking and booking.aliased then return {-4, now, unpack(booking.aliased)} end
 if booking then
 	for i = 1, n do reply[#reply + 1] = limits[i].cost end
 	for _, cost in ipairs(booking.has or {}) do reply[#reply + 1] = cost end

@@ -255,7 +255,8 @@ type Reply struct {
 	// Forgotten reports that the key has no room for another request ID. The request was decided as
 	// usual, but a retry may be applied again.
 	Forgotten bool
-	// Has is, for a repeated reservation, the amount already reserved of each limit.
+	// Has is, for a repeated reservation, the amount already reserved of each limit. If Aliased is
+	// set, it lists all of them as other limits.
 	Has booking.Amounts
 	// Cleared reports that a Reset found usage.
 	Cleared bool
@@ -277,7 +278,7 @@ func (a *Ask) Read(reply []int64) (r Reply, err error) {
 		r.Gone = true
 		return r, nil
 	case reply[0] == -4:
-		r.Aliased = true
+		r.Aliased, r.Has = true, booking.AmountsOf(reply[2:])
 		return r, nil
 	case reply[0] < 0:
 		return r, ErrOtherTime

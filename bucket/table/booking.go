@@ -19,7 +19,8 @@ type Booked struct {
 	Gone bool
 	// Aliased reports that nothing was done, because the request is known by its alias.
 	Aliased bool
-	// Has is what a repeated reservation has already booked of each limit.
+	// Has is what a repeated reservation has already booked of each limit. If Aliased is set, it lists
+	// all of them as other limits.
 	Has booking.Amounts
 	// Offer and Deny are the lease offer and the deny lease for the requesting node.
 	Offer bool
@@ -46,7 +47,11 @@ func (t *Table) BookFor(
 	}
 	bs := t.ensureBookings(p)
 	if bs.isAliased(r, now) {
-		return Booked{Gone: r.Granted, Aliased: !r.Granted}, nil // nobody waits for a granted request
+		if b := bs.find(r.Alias, now); b != nil && !r.Granted {
+			a.Has = b.amounts(&Group{})
+		}
+		a.Gone, a.Aliased = r.Granted, !r.Granted // nobody waits for a granted request
+		return a, nil
 	}
 	if r.IsCheck() && !r.Granted && !bs.hasRoomForID() && !bs.knows(r.Number, now) {
 		return a, cmp.Or(p.checkOverride(id, g), ErrFull)

@@ -130,3 +130,14 @@ func TestRepetitionOfSettledReservationAppliesLimits(t *testing.T) {
 		t.Run(string(target), func(t *testing.T) { replay(t, seq) })
 	}
 }
+
+// The key of the second policy is not asked again, but the new ID must not name a limit that it has gained.
+func TestRepetitionKeepsLimitsOfUnlinkedPolicy(t *testing.T) {
+	first := reserve{Label: 1, User: "ann", Tokens: 5, ID: "id", Begin: true}
+	for _, target := range everyStore {
+		replay(t, on(target, withOrg(userPolicy(tokenQuota("a", 100)), tokenQuota("a", 100)),
+			first, renameLimit{Policy: 1, Name: "a", To: "b"}, toggleWith{}, first, settle{Of: 1, Tokens: 20}))
+		replay(t, on(target, withOrg(userPolicy(tokenQuota("a", 100)), tokenQuota("a", 100)),
+			first, addLimit{Policy: 1, Limit: tokenQuota("b", 50)}, toggleWith{}, first, settle{Of: 1, Tokens: 20}))
+	}
+}

@@ -110,7 +110,7 @@ func redisAnswer(b central.Booked, err error) transport.Answer {
 	case b.Gone:
 		return transport.Answer{Status: transport.Gone}
 	case b.Aliased:
-		return transport.Answer{Status: transport.Aliased}
+		return transport.Answer{Status: transport.Aliased, Cells: string(b.Has)}
 	}
 	return transport.Answer{Status: transport.Decided, Which: uint8(b.Which), Decision: b.Decision}
 }
