@@ -1,6 +1,7 @@
 package model
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -40,12 +41,21 @@ func (r *runner) prepareUpgrade(s step) {
 			r.unnamed = sortedKeys(r.reservations)
 		}
 		r.settleUnnamed()
+	case override, temporaryOverride, endTemporary: // nor do those IDs locate the override of a slot
+		if (finalize{}).run(r); slices.ContainsFunc(r.unnamed, r.hasSlot) {
+			r.settleUnnamed()
+		}
 	default:
 		needed = true
 	}
 	if needed {
 		finalize{}.run(r)
 	}
+}
+
+func (r *runner) hasSlot(label int) bool {
+	res := r.reservations[label]
+	return res != nil && slices.ContainsFunc(res.held, func(h *holding) bool { return h.limit.InFlight > 0 })
 }
 
 func (r *runner) settleUnnamed() {
