@@ -6,10 +6,10 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/booking"
-	"github.com/drossel-dev/drossel/node/internal/apikeys"
-	"github.com/drossel-dev/drossel/node/internal/record"
-	"github.com/drossel-dev/drossel/node/internal/reservations"
-	"github.com/drossel-dev/drossel/node/internal/rules"
+	"github.com/drossel-dev/drossel/node/internal/engine/record"
+	"github.com/drossel-dev/drossel/node/internal/engine/reservations"
+	"github.com/drossel-dev/drossel/node/internal/engine/rules"
+	"github.com/drossel-dev/drossel/node/internal/settings/apikeys"
 )
 
 // Finalizing an upgrade gives a request another number, and an API key another bucket. An owner that has
