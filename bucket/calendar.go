@@ -66,9 +66,14 @@ func (c Calendar) Window(unix int64, zone *time.Location) Window {
 		d -= int(days + 3 - 7*index)
 		next = civil{y, m, d + 7}
 	case Month:
-		index, d, next = 12*int64(y)+int64(m)-1, 1, civil{y, m + 1, 1}
+		index = 12*int64(y) + int64(m) - 1
+		d = 1
+		next = civil{y, m + 1, 1}
 	default:
-		index, m, d, next = int64(y), time.January, 1, civil{y + 1, time.January, 1}
+		index = int64(y)
+		m = time.January
+		d = 1
+		next = civil{y + 1, time.January, 1}
 	}
 	return Window{index, civil{y, m, d}.start(zone), next.start(zone)}
 }

@@ -85,7 +85,9 @@ func (g *Log) counters(l *Limit, s State, now Instant) counters {
 		// The current counter applies in full for one window and fades during the next. The
 		// previous counter only fades, so it weighs a third as much.
 		if sum := 3*uint64(c) + uint64(previous); ok && sum < lowest {
-			best.current, best.previous, lowest = c, previous, sum
+			best.current = c
+			best.previous = previous
+			lowest = sum
 		}
 	}
 	try(0)

@@ -76,7 +76,8 @@ func (g *Group) Draining(next []Limit) []Limit {
 func (g *Group) ResumeDraining(before *Group, now Instant) (next []Limit) {
 	for i := range min(len(g.Limits), len(before.Limits)) {
 		l, old := &g.Limits[i], before.Limits[i]
-		if old.Skipped = l.Skipped; *l == old || l.Draining(&old) != old {
+		old.Skipped = l.Skipped
+		if *l == old || l.Draining(&old) != old {
 			continue
 		}
 		uncharged := before.States[i]

@@ -212,7 +212,8 @@ func ReadLimit(b []byte) (l Limit, rest []byte, err error) {
 	var flags byte
 	l.Algorithm, flags = Algorithm(r.Byte()), r.Byte()
 	l.Durable = flags&isDurable != 0
-	if l.OwnerLoss = OwnerLoss(flags &^ (hasTag | isDurable)); flags&hasTag != 0 {
+	l.OwnerLoss = OwnerLoss(flags &^ (hasTag | isDurable))
+	if flags&hasTag != 0 {
 		if l.Tag = r.Uvarint(); l.Tag == 0 {
 			r.Fail("tag is 0")
 		}
@@ -220,7 +221,9 @@ func ReadLimit(b []byte) (l Limit, rest []byte, err error) {
 	l.Burst = r.Int63()
 	switch {
 	case l.Algorithm == CalendarWindow:
-		l.Count, l.Calendar, l.Zone = r.Int63(), Calendar(r.Byte()), string(r.Field(maxZone))
+		l.Count = r.Int63()
+		l.Calendar = Calendar(r.Byte())
+		l.Zone = string(r.Field(maxZone))
 		l.Calendar, l.Starts = l.Calendar%(1<<calendarBits), uint8(l.Calendar>>calendarBits)
 	case l.isWindow():
 		l.Per = r.Duration()

@@ -161,7 +161,11 @@ func (a *verdict) add(i int, l *Limit, cost int64, d Decision, overage bool) {
 		a.wait = max(a.wait, d.RetryAfter)
 	}
 	if skipped := l.Skipped && cost == 0; a.which == 0 || !skipped && (a.skipped || d.outranks(cost, overage, a)) {
-		a.Decision, a.cost, a.overage, a.skipped, a.which = d, cost, overage, skipped, i+1
+		a.Decision = d
+		a.cost = cost
+		a.overage = overage
+		a.skipped = skipped
+		a.which = i + 1
 	}
 }
 

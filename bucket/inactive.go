@@ -174,7 +174,8 @@ func Skipping(asked []Limit, current ...[]Limit) []Limit {
 			continue
 		}
 		kept, ok := lastWithTag(asked[i].Tag, current)
-		if kept.Skipped = true; ok && kept != asked[i] {
+		kept.Skipped = true
+		if ok && kept != asked[i] {
 			limits = slices.Clone(limits)
 			limits[i] = kept
 		}

@@ -167,7 +167,8 @@ func (g *Log) restore(l *Limit, s *State, tokens int64, at Instant) {
 			}
 			return
 		}
-		if prev = i; i == newest {
+		prev = i
+		if i == newest {
 			return
 		}
 	}

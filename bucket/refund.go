@@ -98,7 +98,8 @@ func (s *State) refund(l *Limit, ceiling, tokens int64, taken, seen Instant, ste
 func (g *Log) refund(s *State, tokens int64, taken Instant) {
 	keep, total := int64(0), int64(0)
 	for at, cost := range g.all(*s) {
-		if total += cost; at < taken {
+		total += cost
+		if at < taken {
 			keep += cost
 		}
 	}

@@ -99,7 +99,8 @@ func (in *Inactive) addMark(mark Limit, now Instant) {
 	g := Group{Limits: []Limit{mark}, States: make([]State, 1)}
 	g.Start(now)
 	g.charge(0, 1)
-	if in.Add(&g, 0); len(in.Limits) > maxInactive {
+	in.Add(&g, 0)
+	if len(in.Limits) > maxInactive {
 		in.remove(0)
 	}
 }

@@ -173,7 +173,9 @@ func DecodeChecks(frame []byte, f *ChecksFrame) error {
 			}
 		}
 		if flags&flagBooking == flagBooking {
-			c.Look, c.Refund, c.Ago = false, false, 0
+			c.Look = false
+			c.Refund = false
+			c.Ago = 0
 			if head := r.Byte(); head != counterOpsMarker {
 				c.Booking = r.booking(head)
 			} else if c.Cells = string(r.Field(cell.MaxBytes)); c.Cells == "" {

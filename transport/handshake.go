@@ -74,7 +74,8 @@ func appendHello(b []byte, h Hello, nonce []byte) []byte {
 	b = binary.BigEndian.AppendUint64(b, h.Boot)
 	b = appendBytes(b, h.ID)
 	b = appendBytes(b, h.Label)
-	if b = appendBytes(b, h.Fingerprint); h.MaxVersion >= zonesVersion {
+	b = appendBytes(b, h.Fingerprint)
+	if h.MaxVersion >= zonesVersion {
 		b = appendBytes(b, h.Zone)
 	}
 	return b
@@ -87,7 +88,9 @@ func decodeHello(frame []byte) (h Hello, err error) {
 	if string(r.Bytes(len(magic))) != magic {
 		r.Fail("not a Drossel handshake")
 	}
-	h.MinVersion, h.MaxVersion, h.Kind = r.Byte(), r.Byte(), Kind(r.Byte())
+	h.MinVersion = r.Byte()
+	h.MaxVersion = r.Byte()
+	h.Kind = Kind(r.Byte())
 	r.Bytes(nonceBytes)
 	h.Boot = r.Uint64()
 	h.ID = string(r.Field(maxNameBytes))

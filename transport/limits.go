@@ -53,7 +53,8 @@ func appendLimits(b []byte, bodies []LimitsBody) []byte {
 			b = binary.BigEndian.AppendUint64(append(b, count|flagOverride), body.Entry)
 		}
 		for j, l := range body.Limits {
-			if b = l.Append(b); l.Skipped {
+			b = l.Append(b)
+			if l.Skipped {
 				skipped |= 1 << j
 			}
 		}

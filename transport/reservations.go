@@ -94,7 +94,8 @@ func (r *reader) booking(head byte) (b *booking.Request) {
 	if b.Verb == booking.Settle {
 		b.Keep = uint16(r.UpTo(1<<maxGroupLimits - 1))
 	}
-	if b.Valid = r.reservationDuration(); b.Verb == 0 || b.Verb == booking.Ask && b.State == 0 {
+	b.Valid = r.reservationDuration()
+	if b.Verb == 0 || b.Verb == booking.Ask && b.State == 0 {
 		r.Fail("reservation request has no verb or state")
 	}
 	if head&bookingLeaseBacked != 0 {

@@ -136,7 +136,9 @@ func (r *reader) ticketBody() TicketBody {
 		Waited: r.reservationDuration(), Patience: r.reservationDuration(), Life: r.reservationDuration(),
 	}
 	if t.Kind == ForBackend {
-		t.Shadow, t.Errors, t.Breaker = r.bit(), r.float(0, 1), r.float(0, 1)
+		t.Shadow = r.bit()
+		t.Errors = r.float(0, 1)
+		t.Breaker = r.float(0, 1)
 		t.Learned, t.Refused = r.learned(), r.Int63()
 	}
 	return t

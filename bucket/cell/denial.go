@@ -44,12 +44,16 @@ func OfDenied(hits int64) Op {
 // approximate time until the hit would be admitted.
 func (o *Op) Level(out *Outcome) (left int64, window, retry time.Duration) {
 	c := out.Cells[0]
-	left, window, retry = o.Limit-c.Value, o.Life, c.Life
+	left = o.Limit - c.Value
+	window = o.Life
+	retry = c.Life
 	switch o.Verb {
 	case Block:
 		retry = out.Cells[1].Life
 	case Flow:
-		left, window, retry = o.Left(c.Life), o.TimeOf(o.Limit), o.Wait(c.Life)
+		left = o.Left(c.Life)
+		window = o.TimeOf(o.Limit)
+		retry = o.Wait(c.Life)
 	case Refill:
 		flow := Op{Rate: o.Rate, Life: time.Second}
 		window, retry = flow.TimeOf(o.Limit), flow.TimeOf(o.Amount-left)

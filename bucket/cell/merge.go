@@ -12,7 +12,9 @@ func (p *Pair) Merge(before, after Pair) {
 		before = Pair{{}, before[0]}
 	}
 	for i := range p {
-		c, base, other := &p[i], before[i], after[i]
+		c := &p[i]
+		base := before[i]
+		other := after[i]
 		switch {
 		case other.Life < 0, !other.Exists && (!c.Exists || base.Life < 0):
 		case !c.Exists:

@@ -166,7 +166,9 @@ func (b *Borrower) Answer(
 	}
 	b.applyLevel(limits, a.Level, now)
 	if a.Tokens > 0 {
-		b.size, b.used, b.hadLease = a.Tokens, now, true
+		b.size = a.Tokens
+		b.used = now
+		b.hadLease = true
 	}
 	b.renewed = sent
 	if a.Next > 0 && (a.Tokens > 0 || b.Left(now) > 0) {
@@ -254,5 +256,8 @@ func (b *Borrower) Decision(
 // ForgetDenials ends the deny lease and the pace period, because the bucket has been reset. Checks
 // that the purse cannot pay are forwarded again.
 func (b *Borrower) ForgetDenials() {
-	b.deniedUntil, b.paceEnd, b.probeUntil, b.quietUntil = 0, 0, 0, 0
+	b.deniedUntil = 0
+	b.paceEnd = 0
+	b.probeUntil = 0
+	b.quietUntil = 0
 }

@@ -57,7 +57,8 @@ func (l *Lender) checkInTurn(g *bucket.Group, now bucket.Instant, r *requester, 
 		}
 		return
 	}
-	if l.check(g, now, r, cost, nil, a); a.Decision.Allowed {
+	l.check(g, now, r, cost, nil, a)
+	if a.Decision.Allowed {
 		l.takeTurn(g, now, r, cost, a)
 	}
 	if a.Deny.For > 0 { // allow for a faster clock at the client

@@ -62,17 +62,21 @@ func (l *Lender) evict(i int) {
 }
 
 func (c *crowd) count(all []requester, now bucket.Instant) {
-	c.counted, c.checks, c.demands = now, 0, c.demands[:0]
+	c.counted = now
+	c.checks = 0
+	c.demands = c.demands[:0]
 	clear(c.redirected)
 	for i := range all {
 		r := &all[i]
-		if r.inCrowd = 0; !r.present(now) {
+		r.inCrowd = 0
+		if !r.present(now) {
 			continue
 		}
 		if r.client != nil && r.client.home != "" {
 			c.redirected[r.client.home]++
 		}
-		if c.checks += r.demand.Checks; r.demand.Tokens > 0 {
+		c.checks += r.demand.Checks
+		if r.demand.Tokens > 0 {
 			r.inCrowd = demandHeadroom * r.demand.Tokens
 			c.demands = append(c.demands, r.inCrowd)
 		}

@@ -64,5 +64,7 @@ func (m *meter) fold(now bucket.Instant) {
 	fresh := (1 - old) / elapsed
 	m.mean.Tokens = m.mean.Tokens*old + float64(m.tokens)*fresh
 	m.mean.Checks = m.mean.Checks*old + float64(m.checks)*fresh
-	m.since, m.tokens, m.checks = now, 0, 0
+	m.since = now
+	m.tokens = 0
+	m.checks = 0
 }

@@ -300,7 +300,8 @@ func (l *Ledger) Adopt(g *bucket.Group, limits []bucket.Limit, now bucket.Instan
 		}
 	}
 	beyondCap := l.lentBeyondCap(g, limits, now)
-	if g.Adopt(limits, now); beyondCap != nil {
+	g.Adopt(limits, now)
+	if beyondCap != nil {
 		g.Charge(now, 0, beyondCap)
 	}
 	l.Cap(g)

@@ -168,7 +168,8 @@ func (l *Lender) renew(
 	g *bucket.Group, now bucket.Instant, who string, req Request, windDown bool,
 ) (a Answer, ok bool) {
 	r := l.requester(now, who)
-	if r.demand = req.Demand; r.client != nil {
+	r.demand = req.Demand
+	if r.client != nil {
 		l.countCall(now, r)
 	}
 	l.markSeen(now, r)
@@ -185,7 +186,8 @@ func (l *Lender) renew(
 		if life < minLife || windDown {
 			return 0
 		}
-		if tokens, saturated = l.size(g, now, r, req.Left); r.client != nil {
+		tokens, saturated = l.size(g, now, r, req.Left)
+		if r.client != nil {
 			tokens = min(tokens, l.mayHold(now, r))
 		}
 		return tokens
@@ -231,7 +233,8 @@ func (l *Lender) Hold(
 		l.returnLocal(g, now)
 		a.Decision, a.Which = l.Ledger.Hold(g, now, id, life, costs)
 	}
-	if l.recall.expire(now); !a.Decision.Allowed && len(costs) > 0 {
+	l.recall.expire(now)
+	if !a.Decision.Allowed && len(costs) > 0 {
 		a.Recall = l.maybeRecall(g, now, slices.Max(costs))
 	}
 	return a

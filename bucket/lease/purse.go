@@ -122,7 +122,9 @@ func (p *Purse) Ask(now bucket.Instant, number Number) Request {
 	if !p.alive(now) {
 		p.reset()
 	}
-	p.asked, p.sent, p.waiting = number, now, true
+	p.asked = number
+	p.sent = now
+	p.waiting = true
 	return p.Again()
 }
 
@@ -177,7 +179,10 @@ func (p *Purse) Close(now bucket.Instant) (r Request, ok bool) {
 // reset forgets the lease. Unless it was returned, its balance burns at the owner.
 func (p *Purse) reset() {
 	p.discardTokens()
-	p.lease, p.spent, p.under, p.deadline = ID{}, 0, nil, 0
+	p.lease = ID{}
+	p.spent = 0
+	p.under = nil
+	p.deadline = 0
 }
 
 // discardTokens drops the balance, and voids all holds.

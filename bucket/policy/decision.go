@@ -145,6 +145,8 @@ func (d *Decision) DenyIfLate(ctx context.Context, now func() time.Time) bool {
 	if left := deadline.Sub(now()); !ok || d.Wait() <= left-min(left/10, maxTurnMargin) {
 		return false
 	}
-	d.Allowed, d.Refusal, d.Remaining = false, WaitTooLong, 0
+	d.Allowed = false
+	d.Refusal = WaitTooLong
+	d.Remaining = 0
 	return true
 }

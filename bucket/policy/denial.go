@@ -30,7 +30,8 @@ var denialNormalizer = strings.NewReplacer("-", "", "–", "", " ", "", "O", "0"
 // UnmarshalText parses an ID, tolerating typing variations such as lower case and O for 0. Empty
 // text is the zero ID. The error wraps ErrInvalid.
 func (id *DenialID) UnmarshalText(text []byte) error {
-	if *id = (DenialID{}); len(text) == 0 {
+	*id = (DenialID{})
+	if len(text) == 0 {
 		return nil
 	}
 	letters := denialNormalizer.Replace(strings.ToUpper(strings.TrimSpace(string(text))))

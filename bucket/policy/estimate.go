@@ -52,7 +52,8 @@ func (r *reader) estimate(n *yaml.Node, where string, p *Policy) {
 		}
 		return
 	}
-	if p.Estimates = map[string]int64{}; len(n.Content) == 0 {
+	p.Estimates = map[string]int64{}
+	if len(n.Content) == 0 {
 		r.errorf(n, "%sno units: want %s", where, want)
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {

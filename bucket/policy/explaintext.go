@@ -163,7 +163,9 @@ func (p *Policy) explainQueue(req *Request, x *ExplainedPolicy) {
 	if !p.HasQueue() {
 		return
 	}
-	x.Queue, x.Tier, x.Protect = p.queueText(), p.standingText(req), p.Protect.text()
+	x.Queue = p.queueText()
+	x.Tier = p.standingText(req)
+	x.Protect = p.Protect.text()
 }
 
 func (p *Policy) queueText() string {

@@ -15,6 +15,8 @@ func WithIdentity(ctx context.Context) (context.Context, *APIKey) {
 // ReportIdentity stores the user, tenant and tier of k if ctx comes from WithIdentity.
 func ReportIdentity(ctx context.Context, k *APIKey) {
 	if owner, ok := ctx.Value(identityKey{}).(*APIKey); ok {
-		owner.User, owner.Tenant, owner.Tier = k.User, k.Tenant, k.Tier
+		owner.User = k.User
+		owner.Tenant = k.Tenant
+		owner.Tier = k.Tier
 	}
 }

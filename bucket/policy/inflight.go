@@ -84,7 +84,9 @@ func (r *reader) inFlight(m *mapping, where string, l *Limit, b *behaviour) {
 	if err != nil {
 		r.reportNumber(v, where+"in_flight: ", err)
 	}
-	l.InFlight, l.Unit, l.Limit = true, "", bucket.Limit{Burst: n}
+	l.InFlight = true
+	l.Unit = ""
+	l.Limit = bucket.Limit{Burst: n}
 	b.onOwnerLoss, b.durable = 0, false
 }
 

@@ -293,7 +293,9 @@ func (p *Policy) HasSecret() bool {
 // explicit key is only meaningful to p, so it is turned into attributes.
 func (p *Policy) Besides(req *Request) Request {
 	other := *req
-	other.Policy, other.Key, other.Parts = "", "", nil
+	other.Policy = ""
+	other.Key = ""
+	other.Parts = nil
 	if !req.hasKey() {
 		return other
 	}

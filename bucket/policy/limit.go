@@ -31,7 +31,9 @@ var algorithmFields = []struct {
 
 // bucketLimit reads a limit's algorithm and numbers.
 func (r *reader) bucketLimit(m *mapping, where string, count countParser) (l bucket.Limit) {
-	rate, quota, algorithm := m.values["rate"], m.values["quota"], m.values["algorithm"]
+	rate := m.values["rate"]
+	quota := m.values["quota"]
+	algorithm := m.values["algorithm"]
 	if algorithm != nil {
 		l.Algorithm = bucket.Algorithm(r.enum(algorithm, where, "algorithm", algorithms))
 	}
@@ -67,7 +69,8 @@ func (r *reader) bucketLimit(m *mapping, where string, count countParser) (l buc
 				r.reportNumber(rate, where, err)
 			}
 			r.recordTimeSyntax(rate, level1Units)
-			if l.Algorithm = a; a == bucket.Pacer {
+			l.Algorithm = a
+			if a == bucket.Pacer {
 				l.Burst = 0
 			}
 		}
@@ -104,7 +107,9 @@ func (r *reader) burst(m *mapping, where string, l *bucket.Limit, count countPar
 	case l.Algorithm == bucket.TokenBucket:
 		l.Burst = n
 	case n == 0: // a burst of 0 denies all requests, whatever the algorithm
-		l.Count, l.Burst, l.MaxWait = 0, 0, 0
+		l.Count = 0
+		l.Burst = 0
+		l.MaxWait = 0
 	default:
 		r.errorf(v, "%sburst applies only to a token_bucket, but this limit is a %v: "+
 			"remove it, or write 0 to deny all requests", where, l.Algorithm)
@@ -129,7 +134,8 @@ func (r *reader) pacerQueue(m *mapping, where string, l *bucket.Limit, count cou
 		if err != nil {
 			r.reportNumber(queue, where+"max_queue: ", err)
 		}
-		if l.Burst = n; wait == nil {
+		l.Burst = n
+		if wait == nil {
 			l.MaxWait = math.MaxInt64
 		}
 	}

@@ -51,12 +51,14 @@ func (c *PriceCard) validate(where string, priced func(unit string) bool, report
 		}
 	}
 	for _, unit := range slices.Sorted(maps.Keys(c.Units)) {
-		if amount(unit, c.Units[unit]); !priced(unit) {
+		amount(unit, c.Units[unit])
+		if !priced(unit) {
 			report(fmt.Sprintf("%s%s has no base price: add one to the model, or correct the name", where, quoted(unit)))
 		}
 	}
 	for _, kind := range slices.Sorted(maps.Keys(c.Cache)) {
-		if amount("cache: "+kind, c.Cache[kind]); !slices.Contains(cacheKinds[:], kind) {
+		amount("cache: "+kind, c.Cache[kind])
+		if !slices.Contains(cacheKinds[:], kind) {
 			report(fmt.Sprintf("%scache: unknown field %s: want %s", where, quoted(kind), listed(cacheKinds[:])))
 		}
 	}
@@ -155,7 +157,8 @@ func (s schedule) sum(units []string, served *Served, tokens func(unit string) i
 				parts[1], parts[2] = served.CacheWrite, 0
 			}
 			for j, part := range parts {
-				if part = min(max(part, 0), left); at.cache[j] >= 0 {
+				part = min(max(part, 0), left)
+				if at.cache[j] >= 0 {
 					add(part, at.cache[j])
 					left -= part
 				}

@@ -52,7 +52,8 @@ func newPricer(p *Prices, attrs map[string]Attribute) *pricer {
 	indexes, exact := map[string]int64{}, map[string]*priceList{}
 	for _, pattern := range slices.Sorted(maps.Keys(p.Of)) {
 		list := r.add(pattern, p.Of[pattern], fallback)
-		if indexes[pattern] = int64(len(r.lists)); !strings.Contains(pattern, "*") {
+		indexes[pattern] = int64(len(r.lists))
+		if !strings.Contains(pattern, "*") {
 			exact[pattern] = list
 		}
 	}
@@ -83,7 +84,8 @@ func (r *pricer) add(pattern string, prices, fallback map[string]int64) *priceLi
 	}
 	tiers := []string{""}
 	if card, ok := r.prices.Cards[pattern]; ok {
-		if template.card = &card; len(card.ServiceTiers) > 0 {
+		template.card = &card
+		if len(card.ServiceTiers) > 0 {
 			template.tiers, tiers = map[string]*priceList{}, append(tiers, slices.Sorted(maps.Keys(card.ServiceTiers))...)
 		}
 	}
@@ -96,7 +98,8 @@ func (r *pricer) add(pattern string, prices, fallback map[string]int64) *priceLi
 		for list.name = uint32(xxhash.Sum64String(text)); r.byName[list.name] != nil; {
 			list.name++
 		}
-		if r.byName[list.name] = &list; template.tiers != nil {
+		r.byName[list.name] = &list
+		if template.tiers != nil {
 			template.tiers[tier] = &list
 		}
 		if tier == "" {
@@ -156,7 +159,8 @@ func (r *pricer) usedPrice(name uint32, used map[string]int64, served *Served) (
 	}
 	price, _ = l.sum(r.units, served, func(unit string) int64 {
 		tokens, known := used[unit]
-		if reported = reported || known; unit == Requests && !known {
+		reported = reported || known
+		if unit == Requests && !known {
 			return 1
 		}
 		return tokens

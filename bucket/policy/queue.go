@@ -58,7 +58,9 @@ func (p *Policy) prepareQueue(order []string) {
 		defaultWeight := math.Pow(tierRatio, float64(len(order)-1-i))
 		s := Standing{Tier: uint8(i), Weight: cmp.Or(plan.Share, defaultWeight), Shared: shared}
 		if plan.KeepBack != nil {
-			s.KeepBack, s.Shared, q.enforced = *plan.KeepBack, true, true
+			s.KeepBack = *plan.KeepBack
+			s.Shared = true
+			q.enforced = true
 		} else if i > 0 {
 			s.KeepBack = defaultKeepBack
 		}

@@ -56,7 +56,8 @@ var perWord = regexp.MustCompile(`^ *[^ /]* +(per) `)
 // cutRate splits text at its first slash, or else at the word "per".
 func cutRate(text string) (p rateParts, found bool) {
 	begin, end := strings.IndexByte(text, '/'), 0
-	if end = begin + 1; begin < 0 {
+	end = begin + 1
+	if begin < 0 {
 		m := perWord.FindStringSubmatchIndex(text)
 		if m == nil {
 			return p, false

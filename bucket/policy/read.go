@@ -337,7 +337,9 @@ func (r *reader) limit(n *yaml.Node, where string, defaults behaviour, base *Lim
 		return l, behaviour{sample: invalidSample}, false
 	}
 	if base != nil {
-		l.Unit, l.When, defaults = base.Unit, base.When, defaults.inherit(base)
+		l.Unit = base.Unit
+		l.When = base.When
+		defaults = defaults.inherit(base)
 	}
 	if v := m.values["name"]; v != nil && r.expectName(v, where+"name: ") {
 		if l.Name = v.Value; l.Name == "" {
@@ -364,7 +366,10 @@ func (r *reader) limit(n *yaml.Node, where string, defaults behaviour, base *Lim
 			r.thresholds(m.values[notifyField], where, &l, base)
 		}
 	}
-	l.Consistency, l.OnUnreachable, l.OwnerLoss, l.Shadow = b.consistency, b.onUnreachable, b.onOwnerLoss, b.shadow
+	l.Consistency = b.consistency
+	l.OnUnreachable = b.onUnreachable
+	l.OwnerLoss = b.onOwnerLoss
+	l.Shadow = b.shadow
 	l.Durable = b.durable
 	return l, b, len(r.err.Problems) == before
 }

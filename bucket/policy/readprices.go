@@ -72,7 +72,8 @@ func (r *reader) pricesOf(n *yaml.Node, pattern string, nodes map[[2]string]*yam
 	}
 	card := r.priceCard(n, where, 0, func(unit *yaml.Node) { nodes[[2]string{pattern, unit.Value}] = unit })
 	units := card.Units
-	if card.Units = nil; len(card.Cache)+len(card.Above)+len(card.ServiceTiers) > 0 {
+	card.Units = nil
+	if len(card.Cache)+len(card.Above)+len(card.ServiceTiers) > 0 {
 		if r.Prices.Cards == nil {
 			r.Prices.Cards = map[string]PriceCard{}
 		}

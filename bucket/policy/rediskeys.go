@@ -50,7 +50,9 @@ func parseRedisPattern(text string) (p redisPattern, problem string) {
 				return p, fmt.Sprintf("<%s> appears twice: write * for one of them", name)
 			}
 		}
-		p.literals, p.wildcards, text = append(p.literals, text[:at]), append(p.wildcards, name), rest
+		p.literals = append(p.literals, text[:at])
+		p.wildcards = append(p.wildcards, name)
+		text = rest
 	}
 }
 

@@ -88,7 +88,8 @@ var anonymous = new(APIKey)
 // Identify sets User to k. If k is nil, the request becomes anonymous: it has no user, tenant or
 // tier.
 func (r *Request) Identify(k *APIKey) {
-	if r.User = k; k == nil {
+	r.User = k
+	if k == nil {
 		r.User = anonymous
 	}
 }

@@ -72,7 +72,9 @@ func (p *Policy) sampleProblems() []string {
 			p.Sample)}
 	}
 	var problems []string
-	direct, unleasable, smallest := -1, -1, -1
+	direct := -1
+	unleasable := -1
+	smallest := -1
 	for i, l := range p.Limits {
 		if l.InFlight {
 			return []string{fmt.Sprintf("sample: one check in %d, but limit %d is in_flight, "+

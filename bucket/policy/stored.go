@@ -166,7 +166,10 @@ func (r *reader) stored(n *yaml.Node, p, v, base *Policy) *Policy {
 	if m == nil {
 		return nil
 	}
-	tier, limits, unlimited, keep := m.values["tier"], m.values["limits"], m.values["unlimited"], m.values[keepOthers]
+	tier := m.values["tier"]
+	limits := m.values["limits"]
+	unlimited := m.values["unlimited"]
+	keep := m.values[keepOthers]
 	switch {
 	case keep != nil && limits == nil && tier == nil:
 		r.errorf(keep, "%s requires limits or a tier: remove it", keepOthers)
@@ -289,7 +292,8 @@ func (r *reader) storedLimits(n *yaml.Node, p, v, others *Policy, layered bool) 
 		if !ok {
 			continue
 		}
-		if l.Name = name; b.shadow {
+		l.Name = name
+		if b.shadow {
 			r.errorf(node, "%sshadow: an override cannot set shadow mode: remove it", where)
 		}
 		if !slices.ContainsFunc(union, func(u Limit) bool { return u.Name == name && u.InFlight == l.InFlight }) {
@@ -399,7 +403,9 @@ func namesOf(limits []Limit) (names []string) {
 
 // inherit returns b with the settings of l, as the defaults for a limit that replaces l.
 func (b behaviour) inherit(l *Limit) behaviour {
-	b.consistency, b.onUnreachable, b.onOwnerLoss = l.Consistency, l.OnUnreachable, l.OwnerLoss
+	b.consistency = l.Consistency
+	b.onUnreachable = l.OnUnreachable
+	b.onOwnerLoss = l.OwnerLoss
 	b.durable, b.shadow = l.Durable, l.Shadow
 	return b
 }

@@ -39,7 +39,9 @@ func (p *Policy) Tariff(b *Bill) Tariff {
 }
 
 func (t *Tariff) setPrices(units []string, l *priceList) {
-	t.Prices, t.Card, t.ServiceTier = make(map[string]int64, len(units)), l.card, l.tier
+	t.Prices = make(map[string]int64, len(units))
+	t.Card = l.card
+	t.ServiceTier = l.tier
 	for i, price := range l.base {
 		t.Prices[units[i]] = price
 	}
@@ -54,7 +56,8 @@ func (s *Set) Reprice(b *Bill, t *Tariff, served Served) {
 		requested := r.named(b.Prices)
 		l := r.answered(requested, served.Model)
 		if l != nil && b.Prices != 0 {
-			if b.Model = served.Model; len(t.Prices) > 0 {
+			b.Model = served.Model
+			if len(t.Prices) > 0 {
 				t.setPrices(r.units, l)
 			}
 		}

@@ -22,7 +22,8 @@ func (p *Policy) Terms(req *Request) (t Terms) {
 			t.Limits |= 1 << i
 		}
 	}
-	if t.Weight = 1; p.weigher != nil {
+	t.Weight = 1
+	if p.weigher != nil {
 		t.Weight = p.weigher.weight(p.value(req, p.weigher.by))
 	}
 	if p.pricer != nil { // even without a price limit, because a repeated reservation may refer to a missing one

@@ -107,7 +107,8 @@ func (p *Policy) meterable() []string {
 
 // prepareUsage computes p.metered and p.billsKey.
 func (p *Policy) prepareUsage() {
-	if p.metered, p.billsKey = nil, false; p.Usage == nil {
+	p.metered, p.billsKey = nil, false
+	if p.Usage == nil {
 		return
 	}
 	p.metered = slices.DeleteFunc(p.meterable(), func(unit string) bool {

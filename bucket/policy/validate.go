@@ -32,7 +32,8 @@ func (p *Policy) validate(attrs map[string]Attribute) error {
 	}
 	condition("when: ", p.When)
 	for i, c := range p.Not {
-		if condition(fmt.Sprintf("not %d: ", i+1), c); len(c) == 0 {
+		condition(fmt.Sprintf("not %d: ", i+1), c)
+		if len(c) == 0 {
 			report(fmt.Sprintf("not %d: an empty condition would exclude every request: remove it", i+1))
 		}
 	}
@@ -76,8 +77,12 @@ func (p *Policy) policyLists() [2]policyList {
 // named returns a deep copy of p in which every limit has a name.
 func (p *Policy) named() *Policy {
 	c := *p
-	c.Key, c.With, c.Not = slices.Clone(p.Key), slices.Clone(p.With), slices.Clone(p.Not)
-	c.Replaces, c.FairBy, c.RedisKeys = slices.Clone(p.Replaces), slices.Clone(p.FairBy), slices.Clone(p.RedisKeys)
+	c.Key = slices.Clone(p.Key)
+	c.With = slices.Clone(p.With)
+	c.Not = slices.Clone(p.Not)
+	c.Replaces = slices.Clone(p.Replaces)
+	c.FairBy = slices.Clone(p.FairBy)
+	c.RedisKeys = slices.Clone(p.RedisKeys)
 	if p.Protect != nil {
 		c.Protect = new(*p.Protect)
 	}
@@ -85,7 +90,9 @@ func (p *Policy) named() *Policy {
 		c.Usage = new(*p.Usage)
 	}
 	c.Limits = namedLimits(p.Name, p.Limits)
-	c.Tiers, c.Overrides, c.Estimates = maps.Clone(p.Tiers), maps.Clone(p.Overrides), maps.Clone(p.Estimates)
+	c.Tiers = maps.Clone(p.Tiers)
+	c.Overrides = maps.Clone(p.Overrides)
+	c.Estimates = maps.Clone(p.Estimates)
 	for _, plans := range []map[string]Plan{c.Tiers, c.Overrides} {
 		for value, plan := range plans {
 			plan.Limits = namedLimits(p.Name, plan.Limits)

@@ -33,7 +33,10 @@ func (p *Policy) withPlan(plan Plan) *Policy {
 		plan.Limits = plan.applyTo(namedLimits(p.Name, p.Limits))
 	}
 	v.Limits, v.Unlimited = plan.Limits, plan.Unlimited
-	v.Tiers, v.Overrides, v.tiers, v.overrides = nil, nil, nil, nil
+	v.Tiers = nil
+	v.Overrides = nil
+	v.tiers = nil
+	v.overrides = nil
 	return &v
 }
 
@@ -142,7 +145,8 @@ func (p *Policy) prepare(attrs map[string]Attribute, known, order []string) {
 		v.compileLimits()
 		v.enforcedRates, v.shadowRates = v.part(rates, false, false), v.part(shadowed, true, false)
 		v.enforcedSlots, v.shadowSlots = v.part(slots, false, true), v.part(shadowSlots, true, true)
-		if v.noSlots = nil; v.enforcedSlots == nil && v.enforcedRates != nil && len(slots) > 0 {
+		v.noSlots = nil
+		if v.enforcedSlots == nil && v.enforcedRates != nil && len(slots) > 0 {
 			v.noSlots = v.lackingAll(slots)
 		}
 		v.hasQueue = v.enforcedRates.HasQueue() || v.enforcedSlots.HasQueue() || v.shadowSlots.HasQueue()
@@ -165,7 +169,8 @@ func (p *Policy) buildVariants(kind string, plans map[string]Plan) map[string]*P
 		}
 		p.allVariants = append(p.allVariants, v)
 		if kind == "override" {
-			if v.fileOverride = v; plan.KeepOthers {
+			v.fileOverride = v
+			if plan.KeepOthers {
 				v.tiers = p.buildTierVariants(plan, v)
 			}
 			value, _ = canonicalOverrideKey(p.parts, value)
@@ -189,7 +194,9 @@ func (p *Policy) buildTierVariants(overridePlan Plan, override *Policy) map[stri
 			plan.Limits, plan.Unlimited = limits, tier.Unlimited && len(limits) == 0
 		}
 		v := tier.withPlan(plan)
-		v.variant, v.label, v.fileOverride = len(p.allVariants), override.label+", over "+tier.label, override
+		v.variant = len(p.allVariants)
+		v.label = override.label + ", over " + tier.label
+		v.fileOverride = override
 		p.allVariants, all[value] = append(p.allVariants, v), v
 	}
 	return all
@@ -197,7 +204,9 @@ func (p *Policy) buildTierVariants(overridePlan Plan, override *Policy) map[stri
 
 // compileLimits computes the fields that are derived from p.Limits.
 func (p *Policy) compileLimits() {
-	p.units, p.limitConditions, p.startsBy = nil, nil, ""
+	p.units = nil
+	p.limitConditions = nil
+	p.startsBy = ""
 	conditional := false
 	for i, l := range p.Limits {
 		p.startsBy = cmp.Or(p.startsBy, l.StartsBy)
@@ -231,13 +240,16 @@ func (p *Policy) part(union []Limit, shadow, inFlight bool) *Policy {
 		return nil
 	}
 	v := *p
-	v.Limits, v.shadow, v.inFlight = slices.Clone(union), shadow, inFlight
+	v.Limits = slices.Clone(union)
+	v.shadow = shadow
+	v.inFlight = inFlight
 	v.hasQueue = inFlight && p.Protect != nil || !shadow && p.queue.enforced
 	v.lacks = make([]bool, len(union))
 	own := 0
 	for i := range v.Limits {
 		at := slices.IndexFunc(p.Limits, func(l Limit) bool { return l.Name == union[i].Name && l.isIn(shadow, inFlight) })
-		if v.lacks[i] = at < 0; at >= 0 {
+		v.lacks[i] = at < 0
+		if at >= 0 {
 			v.Limits[i] = p.Limits[at]
 			own++
 		}
@@ -255,7 +267,10 @@ func (p *Policy) part(union []Limit, shadow, inFlight bool) *Policy {
 // lackingAll returns an InFlight part in which every limit of union is a placeholder (see Lacks).
 func (p *Policy) lackingAll(union []Limit) *Policy {
 	v := *p
-	v.Limits, v.inFlight, v.hasQueue, v.lacks = union, true, false, slices.Repeat([]bool{true}, len(union))
+	v.Limits = union
+	v.inFlight = true
+	v.hasQueue = false
+	v.lacks = slices.Repeat([]bool{true}, len(union))
 	v.compileLimits()
 	return &v
 }

@@ -75,7 +75,8 @@ func (c *classifier) hasBecomeFaster(now bucket.Instant, call *Call, b *baseline
 	case call.latency >= b.median/2:
 		c.trivialRun = 0
 	case call.trivial:
-		if c.trivialRun++; c.trivialRun == 1 {
+		c.trivialRun++
+		if c.trivialRun == 1 {
 			c.trivialSince = now
 		}
 	}

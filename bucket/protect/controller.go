@@ -83,7 +83,8 @@ func (c *Controller) AdmitsFlow(now bucket.Instant, flow uint64) bool {
 
 // CloseBreaker closes an open breaker, as a successful probe does.
 func (c *Controller) CloseBreaker(now bucket.Instant) {
-	if c.advance(now); c.breaker.open {
+	c.advance(now)
+	if c.breaker.open {
 		c.resume(true)
 	}
 }

@@ -34,7 +34,8 @@ func (c *Controller) freeSlot() {
 }
 
 func (h *hungCalls) end(now bucket.Instant, call *Call) {
-	if h.lastActivity = now; call.number < h.before && h.count > 0 {
+	h.lastActivity = now
+	if call.number < h.before && h.count > 0 {
 		h.count--
 	}
 }

@@ -163,7 +163,9 @@ func (l *limit) grow(r windowStats) {
 func (l *limit) shrink(r windowStats, strain float64, cfg Config) {
 	used := min(l.value, r.peak)
 	l.cuts.record(r, used, strain, r.failureRate() > l.baseline.failureRate+cfg.Errors)
-	l.starting, l.target, l.relaxedWindows = false, 0, 0
+	l.starting = false
+	l.target = 0
+	l.relaxedWindows = 0
 	cut := used * min(max(1/strain, sharpestCut), mildestCut)
 	if r.unenforced {
 		// In shadow mode cuts have no effect, so they must not accumulate. Nor can they show that a

@@ -118,8 +118,11 @@ func (q *Queue[T]) Remove(w *Waiter[T]) {
 	if f == nil {
 		return
 	}
-	f.waiters, f.cost, w.flow = without(f.waiters, w), f.cost-w.Cost, nil
-	if q.len--; len(f.waiters) == 0 {
+	f.waiters = without(f.waiters, w)
+	f.cost = f.cost - w.Cost
+	w.flow = nil
+	q.len--
+	if len(f.waiters) == 0 {
 		f.tier.active, f.waiters = without(f.tier.active, f), nil
 	}
 }
@@ -178,7 +181,8 @@ func (q *Queue[T]) Ahead(w *Waiter[T]) float64 {
 	}
 	tag, winsTies := own.tag+ahead, true
 	for _, f := range t.active {
-		if winsTies = winsTies && f != own; f != own {
+		winsTies = winsTies && f != own
+		if f != own {
 			ahead += servedWithin(tag-f.tag, f.cost, len(f.waiters), winsTies)
 		}
 	}

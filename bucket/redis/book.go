@@ -147,7 +147,8 @@ func (g *groupState) expireReservations(now bucket.Instant) bool {
 			g.nextExpiry = min(g.nextExpiry, next)
 			continue
 		}
-		if delete(g.reservations, number); b.state == booking.Held && b.holdEnds <= now {
+		delete(g.reservations, number)
+		if b.state == booking.Held && b.holdEnds <= now {
 			expired = append(expired, b)
 		}
 	}
@@ -188,7 +189,8 @@ func (g *groupState) book(now bucket.Instant, a *Ask, r *Reply) bool {
 		}
 		return false
 	case settled && req.Verb == booking.Ask && req.State == booking.Settled: // a retry of an admitted request
-		if r.Decision.Allowed = true; a.isConditional() {
+		r.Decision.Allowed = true
+		if a.isConditional() {
 			g.refill(now)
 			r.Decision, r.Which = g.LookEach(now, 0, make([]int64, len(g.Limits)))
 		}
@@ -225,7 +227,8 @@ func (g *groupState) settle(now bucket.Instant, a *Ask, b *reservation) {
 	extra := g.costs(a)
 	for i, have := range g.bookedCosts(b) {
 		j := slices.IndexFunc(a.Limits, func(l bucket.Limit) bool { return l.Tag == g.Limits[i].Tag })
-		if extra[i] = max(extra[i]-have, 0); b != nil && j >= 0 && a.Booking.Keep&(1<<j) != 0 {
+		extra[i] = max(extra[i]-have, 0)
+		if b != nil && j >= 0 && a.Booking.Keep&(1<<j) != 0 {
 			extra[i] = 0
 		}
 	}
@@ -249,7 +252,10 @@ func (g *groupState) drop(now bucket.Instant, req *booking.Request, b *reservati
 		g.lower(now, b, nil, true)
 	} else if prev := b.before; prev != nil && b.lastTry == req.Try {
 		g.lower(now, b, prev.costs, true)
-		b.costs, b.state, b.holdEnds, b.before = prev.costs, prev.state, prev.holdEnds, nil
+		b.costs = prev.costs
+		b.state = prev.state
+		b.holdEnds = prev.holdEnds
+		b.before = nil
 		g.nextExpiry = min(g.nextExpiry, b.holdEnds)
 	}
 }
@@ -259,7 +265,8 @@ func (g *groupState) drop(now bucket.Instant, req *booking.Request, b *reservati
 func (g *groupState) reserve(now bucket.Instant, a *Ask, b *reservation, r *Reply) bool {
 	req, asked := &a.Booking, g.costs(a)
 	if b != nil && (req.IsCheck() || req.Repeats()) { // a repetition takes nothing more
-		if asked = g.bookedCosts(b); req.Repeats() && a.isConditional() {
+		asked = g.bookedCosts(b)
+		if req.Repeats() && a.isConditional() {
 			others := maps.Clone(b.costs)
 			for _, l := range g.Limits {
 				delete(others, l.Tag)
@@ -273,7 +280,8 @@ func (g *groupState) reserve(now bucket.Instant, a *Ask, b *reservation, r *Repl
 	}
 	maxCost := slices.Max(extra)
 	g.refill(now)
-	if r.Decision.Allowed = true; a.isConditional() {
+	r.Decision.Allowed = true
+	if a.isConditional() {
 		r.Decision, r.Which = g.LookEach(now, maxCost, extra)
 	}
 	if !r.Decision.Allowed {
@@ -282,7 +290,8 @@ func (g *groupState) reserve(now bucket.Instant, a *Ask, b *reservation, r *Repl
 	if maxCost > 0 {
 		g.beforeCharge(now, a, extra)
 		// An exact refund needs the history of the headroom from now on.
-		if g.recordHeadroom(now); req.State < booking.Settled && g.maxRefillingCost(extra) > 0 {
+		g.recordHeadroom(now)
+		if req.State < booking.Settled && g.maxRefillingCost(extra) > 0 {
 			g.startPast(now)
 			g.lastRefund = now
 		}

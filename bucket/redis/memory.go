@@ -116,7 +116,8 @@ func (m *Memory) Ask(now bucket.Instant, a *Ask) (r Reply, err error) {
 			changed = changed || slices.Max(costs) > 0
 		}
 	case Give:
-		if changed = true; a.isHold() {
+		changed = true
+		if a.isHold() {
 			g.refundAll(now, a.Taken, g.costs(a))
 			g.resumeDraining(now, uint64(a.Taken))
 		} else {
@@ -128,7 +129,8 @@ func (m *Memory) Ask(now bucket.Instant, a *Ask) (r Reply, err error) {
 			g.refill(now)
 		} else {
 			g.refund(now, a)
-			if changed = true; a.Once != 0 {
+			changed = true
+			if a.Once != 0 {
 				g.finish(now, nil, a.Once, booking.IDWindow)
 			}
 		}
@@ -301,7 +303,8 @@ func (g *groupState) take(now bucket.Instant, a *Ask, r *Reply) bool {
 	if r.Decision, r.Which = g.LookEach(now, slices.Max(a.Costs), a.Costs); r.Decision.Allowed {
 		g.beforeCharge(now, a, a.Costs)
 		// so that the hold can be refunded in full
-		if g.recordHeadroom(now); a.isHold() && g.maxRefillingCost(a.Costs) > 0 {
+		g.recordHeadroom(now)
+		if a.isHold() && g.maxRefillingCost(a.Costs) > 0 {
 			if g.pasts == nil {
 				g.lastRefund = 0
 			}
@@ -400,7 +403,8 @@ func (g *groupState) beforeCharge(now bucket.Instant, a *Ask, costs []int64) {
 		}
 	}
 	limits := g.Charging(asked, now, 0, costs)
-	if g.undo = nil; limits == nil {
+	g.undo = nil
+	if limits == nil {
 		return
 	}
 	before := bucket.Group{Limits: g.Limits, States: slices.Clone(g.States)}

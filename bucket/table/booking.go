@@ -57,7 +57,8 @@ func (t *Table) BookFor(
 		return a, cmp.Or(p.checkOverride(id, g), ErrFull)
 	}
 	if r.Verb != booking.Drop && !r.InFlight && bs.wasMerged(id, g, r.Number, now) {
-		if cost, perLimit = g.unmerged(bs.find(r.Number, now), cost, perLimit); r.Verb == booking.Ask && r.Paid == nil {
+		cost, perLimit = g.unmerged(bs.find(r.Number, now), cost, perLimit)
+		if r.Verb == booking.Ask && r.Paid == nil {
 			return bs.reserveMerged(id, g, now, *r, cost, perLimit)
 		}
 	}
@@ -180,7 +181,10 @@ func (bs *bookings) take(
 		return err
 	}
 	answer, err := bs.table.takeFor(bs.part, id, g, now, who, cost, perLimit)
-	a.Decision, a.Which, a.Offer, a.Deny = answer.Decision, answer.Which, answer.Offer, answer.Deny
+	a.Decision = answer.Decision
+	a.Which = answer.Which
+	a.Offer = answer.Offer
+	a.Deny = answer.Deny
 	return err
 }
 

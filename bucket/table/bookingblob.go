@@ -58,7 +58,9 @@ func (x *exporter) writeRaise(number uint64, b *reservation, r *raise) {
 	before := r.before
 	before.cost, before.perLimit = before.costIn(b.group)
 	before.id, before.group = bucket.ID{Hi: raiseMark, Lo: number}, b.group
-	before.taken, before.validUntil, before.tries = r.at, x.now, []uint64{r.try}
+	before.taken = r.at
+	before.validUntil = x.now
+	before.tries = []uint64{r.try}
 	x.writeOpenBooking(raiseMark, &before)
 }
 
@@ -104,7 +106,8 @@ func (in *importer) readBooking(kind uint64) {
 		in.p.mu.Lock()
 		defer in.p.mu.Unlock()
 		bs := in.table.ensureBookings(in.p)
-		if bs.remove(number); kind == bookingDone {
+		bs.remove(number)
+		if kind == bookingDone {
 			if bs.mayBeID(time.Duration(until) * time.Second) {
 				bs.addID(number)
 			}

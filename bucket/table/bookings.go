@@ -83,7 +83,8 @@ func (bs *bookings) find(number uint64, now bucket.Instant) *reservation {
 // expire refunds and removes a reservation whose life is over. An in-flight request that had begun
 // is remembered, because a repetition needs a new slot only if the original had one.
 func (bs *bookings) expire(number uint64, b *reservation, now bucket.Instant) {
-	if bs.undo(number, b, now, unused); b.inFlight && b.state == booking.Begun {
+	bs.undo(number, b, now, unused)
+	if b.inFlight && b.state == booking.Begun {
 		bs.remember(booking.Expired(number), now+bucket.Instant(booking.IDWindow))
 	}
 }

@@ -34,7 +34,8 @@ func (t *Table) Expired(part int, now bucket.Instant, into []Entry) []Entry {
 	es.nextExpiry = math.MaxInt64
 	for id, e := range es.byID {
 		at := expiryOf(e.text)
-		if es.nextExpiry = min(es.nextExpiry, at); at <= micros {
+		es.nextExpiry = min(es.nextExpiry, at)
+		if at <= micros {
 			into = append(into, Entry{id, e.number, e.text})
 		}
 	}

@@ -87,7 +87,11 @@ func (t *Table) export(
 	part int, ids []bucket.ID, now bucket.Instant, b []byte, maxBytes int, x exporter,
 ) (blob []byte, taken int) {
 	p := &t.parts[part]
-	x.table, x.now, x.blob, x.refs, x.texts = t, now, b, make(map[*Group]uint64), make(map[string]uint64)
+	x.table = t
+	x.now = now
+	x.blob = b
+	x.refs = make(map[*Group]uint64)
+	x.texts = make(map[string]uint64)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	x.writeHeader(p)
@@ -97,7 +101,8 @@ func (t *Table) export(
 		if taken > 0 && len(x.blob)-len(b) > maxBytes {
 			return x.blob[:end], taken
 		}
-		if taken++; taken%exportAtOnce == 0 {
+		taken++
+		if taken%exportAtOnce == 0 {
 			p.mu.Unlock()
 			p.mu.Lock()
 		}

@@ -78,7 +78,9 @@ func (t *Table) Hold(
 	hot.changed = true
 	p.storeHot(slot, &hot)
 	t.recallIfNeeded(id, hot.lender, a)
-	held.Decision, held.Which, held.Offer = a.Decision, cur.indexIn(g, a.Which), a.Offer
+	held.Decision = a.Decision
+	held.Which = cur.indexIn(g, a.Which)
+	held.Offer = a.Offer
 	return held, nil
 }
 
@@ -98,7 +100,8 @@ func (t *Table) holdCold(
 	}
 	if l == nil {
 		l = idleLedgers.Get().(*lease.Ledger)
-		if l.Reset(); p.loss.reserved {
+		l.Reset()
+		if p.loss.reserved {
 			l.Reserve(g.reserve, p.loss.reserveEnd())
 		}
 	}
@@ -172,7 +175,8 @@ func (t *Table) endHold(p *partition, slot []uint64, now bucket.Instant, h lease
 	}
 	storeStates(slot, s.States)
 	p.touch(slot)
-	if p.dropIdleLedger(slot, l, now); slot[metaWord]&(hotFlag|heldFlag) == 0 {
+	p.dropIdleLedger(slot, l, now)
+	if slot[metaWord]&(hotFlag|heldFlag) == 0 {
 		idleLedgers.Put(l)
 	}
 }

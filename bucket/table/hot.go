@@ -123,7 +123,8 @@ func (t *Table) takeFor(
 	}
 	a.Which = cur.indexIn(g, a.Which)
 	p.touchIfTaken(slot, a.Decision, cost)
-	if a.Deny = denyFor(a.Decision, cost, perLimit); held { // the held tokens may be released soon
+	a.Deny = denyFor(a.Decision, cost, perLimit)
+	if held { // the held tokens may be released soon
 		a.Deny.For = min(a.Deny.For, lease.HeldDeny)
 	}
 	if who.Leases {

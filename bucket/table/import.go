@@ -118,7 +118,8 @@ func (in *importer) readRecord() {
 	if kind == blobLent && in.Err() == nil {
 		l, rest, err := lease.LenderFrom(limits.limits, in.Rest(), in.table.leaseIDs(in.p), in.now)
 		lender = l
-		if in.Resume(rest); err != nil {
+		in.Resume(rest)
+		if err != nil {
 			in.Fail("%w", err)
 		}
 	}
@@ -172,7 +173,8 @@ func (in *importer) readStates(limits limitsRef, buf *[MaxStates]bucket.State) b
 	s.Start(in.now)
 	for i := range s.States {
 		rest, err := s.ReadState(in.Rest(), i, in.now)
-		if in.Resume(rest); err != nil {
+		in.Resume(rest)
+		if err != nil {
 			in.Fail("%w", err)
 			break
 		}
@@ -190,7 +192,8 @@ func (in *importer) readLimitsRef(n uint64) (l limitsRef) {
 		return l
 	}
 	version, entry := in.Uvarint(), in.Uvarint()
-	if l.limits = in.limits(); in.Err() != nil {
+	l.limits = in.limits()
+	if in.Err() != nil {
 		return l
 	}
 	l.group, l.err = in.table.limits.InternFor(l.limits, version, entry)
@@ -200,7 +203,9 @@ func (in *importer) readLimitsRef(n uint64) (l limitsRef) {
 
 // install stores a decoded group in the partition, which must be locked.
 func (in *importer) install(id bucket.ID, limits limitsRef, from *bucket.Group, lender *lease.Lender) error {
-	g, p, out := limits.group, in.p, int64(0)
+	g := limits.group
+	p := in.p
+	out := int64(0)
 	switch {
 	case g == nil:
 		return limits.err
@@ -299,7 +304,8 @@ func (r *reader) limits() (all []bucket.Limit) {
 	}
 	for ; n > 0 && r.Err() == nil; n-- {
 		l, rest, err := bucket.ReadLimit(r.Rest())
-		if r.Resume(rest); err != nil {
+		r.Resume(rest)
+		if err != nil {
 			r.Fail("%w", err)
 		} else if l != l.Reduced() {
 			r.Fail("rate of %d tokens per %d ns is not in lowest terms", l.Count, l.Per)

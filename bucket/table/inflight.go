@@ -39,7 +39,8 @@ func (bs *bookings) checkInFlight(
 		more := max(wants[i]-has[i], 0)
 		left := cur.limits[i].Burst - count[i] - more
 		if more > 0 && left < 0 {
-			if d.Allowed = false; more <= cur.limits[i].Burst { // otherwise it never fits
+			d.Allowed = false
+			if more <= cur.limits[i].Burst { // otherwise it never fits
 				d.RetryAfter = booking.CallRetry
 			}
 		}

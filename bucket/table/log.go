@@ -50,7 +50,8 @@ func (t *Table) ensureLogRoom(p *partition, g *Group, now bucket.Instant) bool {
 	}
 	t.bytes.Add(-int64(more) * bucket.LogEntryBytes)
 	if now-p.log.lastExpiry >= expiryInterval {
-		if t.expireLog(p, now); p.log.Size()-p.log.Used() < g.logs {
+		t.expireLog(p, now)
+		if p.log.Size()-p.log.Used() < g.logs {
 			t.dropDeletedLogs(p)
 		}
 	}
@@ -104,7 +105,8 @@ func (t *Table) accountLog(p *partition) {
 		size = 0
 	}
 	t.bytes.Add(int64(size-p.log.counted) * bucket.LogEntryBytes)
-	if p.log.counted = size; size == 0 {
+	p.log.counted = size
+	if size == 0 {
 		p.log = nil
 	}
 }

@@ -252,7 +252,8 @@ func (s usageSums) addSlots(t *Table, p *partition, now bucket.Instant, sign int
 		states.Refill(now, 0)
 		storeStates(slot, states.States)
 		usage := states.Usage(now)
-		if s.add(id, g.limits, usage, sign); sign > 0 {
+		s.add(id, g.limits, usage, sign)
+		if sign > 0 {
 			s[id].value = usage[0]
 		}
 	})

@@ -78,7 +78,8 @@ func (t *Table) correctCells(p *partition, c KeyCorrection, g *Group, now bucket
 	switch {
 	case c.Cells != nil && !k.hasLog():
 		pair := k.pair()
-		if pair.Merge(c.Cells.Before, c.Cells.After); pair != k.pair() && !k.set(pair) {
+		pair.Merge(c.Cells.Before, c.Cells.After)
+		if pair != k.pair() && !k.set(pair) {
 			return ErrFull
 		}
 	case g.logs > 0 && len(c.Costs) > 0:

@@ -27,9 +27,13 @@ func (t *Table) clear(p *partition) {
 	if p.extras != nil {
 		p.extras.lenders = nil
 	}
-	p.single, p.multi, p.loss = nil, nil, ownerLoss{}
+	p.single = nil
+	p.multi = nil
+	p.loss = ownerLoss{}
 	p.changed.clear(0)
-	p.log, p.holds, p.overrides = nil, nil, nil
+	p.log = nil
+	p.holds = nil
+	p.overrides = nil
 	p.detachBookings().release()
 	p.updateReady()
 }
@@ -66,8 +70,13 @@ func (t *Table) Move(part int, to *Table) error {
 	defer p.mu.Unlock()
 	to.clear(p)
 	p.tracked = false
-	p.single, p.multi, p.log, p.holds = moved.single, moved.multi, moved.log, moved.holds
-	p.loss, p.overrides, p.inactive = moved.loss, moved.overrides, moved.inactive
+	p.single = moved.single
+	p.multi = moved.multi
+	p.log = moved.log
+	p.holds = moved.holds
+	p.loss = moved.loss
+	p.overrides = moved.overrides
+	p.inactive = moved.inactive
 	p.updateReady()
 	to.bytes.Add(p.bytes())
 	to.attachBookings(p, moved.bookings)
@@ -122,9 +131,14 @@ func (t *Table) detachAll(part int) (all contents, hot []lenderEntry) {
 	t.bytes.Add(-p.bytes())
 	all = contents{p.single, p.multi, p.log, p.holds, p.loss, p.overrides, p.detachBookings(), p.inactive}
 	p.inactive = nil
-	p.single, p.multi, p.tracked, p.loss = nil, nil, false, ownerLoss{}
+	p.single = nil
+	p.multi = nil
+	p.tracked = false
+	p.loss = ownerLoss{}
 	p.changed.clear(0)
-	p.log, p.holds, p.overrides = nil, nil, nil
+	p.log = nil
+	p.holds = nil
+	p.overrides = nil
 	p.updateReady()
 	return all, hot
 }

@@ -108,7 +108,8 @@ func (t *Table) refill(p *partition, slot []uint64, g *Group, now bucket.Instant
 		s := t.loadGroup(p, slot, g, &buf)
 		l := p.ledger(slot)
 		out := l.Out()
-		if l.Refill(&s, now); l.Out() != out {
+		l.Refill(&s, now)
+		if l.Out() != out {
 			t.dropHistory(p, slot)
 		}
 		storeStates(slot, s.States)

@@ -56,6 +56,8 @@ func (bs *bookings) dropRaise(b *reservation, try uint64, now bucket.Instant) {
 	_, _, less, lessEach := b.diff(b.group, slices.Max(perLimit), perLimit)
 	bs.refundLatest(b, b.group, now, less, lessEach, dropped)
 	b.cost, b.perLimit = slices.Max(perLimit), perLimit
-	b.state, b.expires, b.raises = before.state, before.expires, b.raises[:n-1]
+	b.state = before.state
+	b.expires = before.expires
+	b.raises = b.raises[:n-1]
 	bs.schedule(b)
 }

@@ -62,7 +62,8 @@ func (t *Table) refund(
 	t.refill(p, slot, cur, now)
 	if in := t.tidyInactive(p, slot, now); in != nil {
 		perLimit = in.Refundable(g.limits, expandCosts(g, tokens, perLimit), now, taken)
-		if tokens = slices.Max(perLimit); inactiveToo {
+		tokens = slices.Max(perLimit)
+		if inactiveToo {
 			in.FollowRefund(g.limits, perLimit, now, taken)
 		}
 	}

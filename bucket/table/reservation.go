@@ -58,7 +58,8 @@ func (b *reservation) bookAtLeast(g *Group, cost int64, perLimit []int64) {
 		b.group = g
 	case old != g:
 		next := b.groupWith(g, cost, perLimit)
-		if b.cost, b.perLimit = b.costIn(next); next != g {
+		b.cost, b.perLimit = b.costIn(next)
+		if next != g {
 			g, perLimit = next, next.costsFrom(g, expandCosts(g, cost, perLimit))
 		}
 		b.group = next
@@ -84,7 +85,8 @@ func (b *reservation) groupWith(g *Group, cost int64, perLimit []int64) *Group {
 	for i, j := range g.sourceIndexes(b.group) {
 		l, isBooked := &b.group.limits[i], b.perLimit == nil && b.cost > 0 || b.perLimit != nil && b.perLimit[i] > 0
 		if g.tagged && isBooked && (j < 0 || !l.IsKindOf(&g.limits[j])) {
-			if limits = append(limits, *l); j >= 0 {
+			limits = append(limits, *l)
+			if j >= 0 {
 				replaced[j] = true
 			}
 		}

@@ -65,7 +65,8 @@ func (s *slab) find(id bucket.ID) []uint64 {
 		if slot[metaWord] == 0 {
 			return nil
 		}
-		if i++; i == s.slots {
+		i++
+		if i == s.slots {
 			i = 0
 		}
 	}
@@ -77,7 +78,8 @@ func (s *slab) index(id bucket.ID) int {
 		if slot := s.at(i); slot[1] == id.Lo && slot[0] == id.Hi && slot[metaWord] != 0 {
 			return i
 		}
-		if i++; i == s.slots {
+		i++
+		if i == s.slots {
 			i = 0
 		}
 	}
@@ -88,7 +90,8 @@ func (s *slab) index(id bucket.ID) int {
 func (s *slab) insert(id bucket.ID, meta uint64) []uint64 {
 	i := s.home(id.Lo)
 	for s.at(i)[metaWord] != 0 {
-		if i++; i == s.slots {
+		i++
+		if i == s.slots {
 			i = 0
 		}
 	}
@@ -103,7 +106,8 @@ func (s *slab) remove(i int) {
 	s.used--
 	hole := i
 	for j := i; ; {
-		if j++; j == s.slots {
+		j++
+		if j == s.slots {
 			j = 0
 		}
 		slot := s.at(j)

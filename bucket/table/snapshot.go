@@ -37,7 +37,8 @@ func (t *Table) SnapshotReservations(part int, now bucket.Instant, wall time.Tim
 // HasReservations reports whether b is a non-empty result of SnapshotReservations.
 func (b Batch) HasReservations() bool {
 	r := wire.New(b.Blob, ErrBlob)
-	if r.Byte(); r.Byte() == 1 {
+	r.Byte()
+	if r.Byte() == 1 {
 		r.Int63() // how long ago the owner was lost
 	}
 	kind := r.Uvarint() & (1<<kindBits - 1)

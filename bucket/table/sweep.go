@@ -18,7 +18,8 @@ func (t *Table) slabWithRoom(p *partition, id bucket.ID, states int, now bucket.
 	if (s.used+1)*5 <= s.slots*4 || t.grow(s) {
 		return s, true
 	}
-	if s.failedInserts++; s.failedInserts > s.slots/sweepShare || now-s.swept >= sweepInterval {
+	s.failedInserts++
+	if s.failedInserts > s.slots/sweepShare || now-s.swept >= sweepInterval {
 		t.sweep(p, s, now)
 	}
 	return s, s.hasRoom() || t.evictDeleted(p, s, id, now) && (s.hasRoom() || t.grow(s))
@@ -110,7 +111,8 @@ func (t *Table) sweepUnused(p *partition, s *slab, now, grace bucket.Instant) (r
 // entries. Otherwise it frees only the expired ones.
 func (t *Table) dropIfNew(p *partition, slot []uint64, g *Group, now bucket.Instant) bool {
 	if slot[metaWord]&heldFlag != 0 {
-		if t.refill(p, slot, g, now); slot[metaWord]&heldFlag != 0 {
+		t.refill(p, slot, g, now)
+		if slot[metaWord]&heldFlag != 0 {
 			return false
 		}
 	}

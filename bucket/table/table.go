@@ -168,7 +168,8 @@ func (t *Table) resolveWith(
 	if slot != nil && slot[metaWord]&historyFlag != 0 { // checked here too, to save a call in the common case
 		t.recordHistory(p, slot, old, now)
 	}
-	if cur = g; keeps(old, g) || old.target == g {
+	cur = g
+	if keeps(old, g) || old.target == g {
 		cur = old
 	} else if g.skips && old != g {
 		cur = t.skipping(p, slot, old, g)

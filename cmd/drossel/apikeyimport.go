@@ -144,7 +144,9 @@ func (im *apiKeyImport) readAttributes(
 		k.Addresses, errs[3] = policy.ParseAddresses(strings.FieldsFunc(text, isSeparator))
 	}
 	item.ExpiresAt, errs[4] = expiryValue(values, im.expiresAt)
-	item.User, item.Tenant, item.Tier = k.User, k.Tenant, k.Tier
+	item.User = k.User
+	item.Tenant = k.Tenant
+	item.Tier = k.Tier
 	for _, a := range k.Addresses {
 		item.Addresses = append(item.Addresses, a.String())
 	}

@@ -153,7 +153,8 @@ func (f *auditFlags) read(
 		if err := (client{f.addr}).ask(ctx, http.MethodGet, path, nil, &got); err != nil {
 			return nil, err
 		}
-		if missing = got.Missing; len(got.Records) == 0 {
+		missing = got.Missing
+		if len(got.Records) == 0 {
 			return missing, nil
 		}
 		after = got.Records[len(got.Records)-1].Time

@@ -24,7 +24,8 @@ type lineSample struct {
 }
 
 func (n *lineSample) add(line int) {
-	if n.count++; n.count <= 5 {
+	n.count++
+	if n.count <= 5 {
 		n.lines = append(n.lines, fmt.Sprint(line))
 	}
 }

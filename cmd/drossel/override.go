@@ -216,7 +216,9 @@ const (
 // which may be a secret.
 func changeOverride(cmd *cobra.Command, addr string, args []string, limits json.RawMessage, expiresAt string) error {
 	out, c := writeResult{ExpiresAt: expiresAt}, client{addr}
-	method, in, endsTemporary := http.MethodDelete, any(nil), string(limits) == endTemporary
+	method := http.MethodDelete
+	in := any(nil)
+	endsTemporary := string(limits) == endTemporary
 	if limits != nil {
 		method, in = http.MethodPut, limits
 	}

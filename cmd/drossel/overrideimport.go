@@ -169,7 +169,8 @@ func (im *overrideImport) override(policyName string, values map[string]string, 
 		return nil, err
 	}
 	if removes {
-		if k.expiresAt, err = expiryValue(values, ""); k != (overrideSpec{}) {
+		k.expiresAt, err = expiryValue(values, "")
+		if k != (overrideSpec{}) {
 			err = errors.New("remove cannot be combined with other values")
 		}
 		return nil, err

@@ -73,7 +73,9 @@ type listedKey struct {
 }
 
 func (l *lister) run(cmd *cobra.Command) error {
-	out, listed, unnamed := tableOut(cmd), 0, 0
+	out := tableOut(cmd)
+	listed := 0
+	unnamed := 0
 	for {
 		most := policy.MaxListed
 		if l.most > 0 {
@@ -97,7 +99,9 @@ func (l *lister) run(cmd *cobra.Command) error {
 		if err := l.print(out, page.Keys, listed == 0); err != nil {
 			return err
 		}
-		listed, unnamed, l.after = listed+len(page.Keys), unnamed+page.Unnamed, page.Next
+		listed = listed + len(page.Keys)
+		unnamed = unnamed + page.Unnamed
+		l.after = page.Next
 		if l.after == "" || l.most > 0 && listed >= l.most {
 			break
 		}

@@ -152,7 +152,9 @@ func (f *replayFlags) run(cmd *cobra.Command, files []string) error {
 		return err
 	}
 	defer func() { log.Close() }()
-	opt.Top, opt.Nodes, opt.Attributes = f.top, replay.ExactNodes(f.nodes, set, opt.Policy), set.Definition().Attributes
+	opt.Top = f.top
+	opt.Nodes = replay.ExactNodes(f.nodes, set, opt.Policy)
+	opt.Attributes = set.Definition().Attributes
 	report, err := replayLog(cmd.Context(), log, set, opt)
 	if errors.Is(err, weblog.ErrOrder) {
 		arranged, failed := log.Arranged()

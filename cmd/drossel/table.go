@@ -103,7 +103,8 @@ func shrink(widths []int, room int) {
 	for {
 		sum, widest := 0, 0
 		for i, w := range widths {
-			if sum += w + gap; w > widths[widest] {
+			sum += w + gap
+			if w > widths[widest] {
 				widest = i
 			}
 		}
@@ -176,7 +177,8 @@ func wrapText(text string, limit int) (lines []string) {
 func printWrapped(out io.Writer, format string, args ...any) {
 	for line := range strings.Lines(fmt.Sprintf(format, args...)) {
 		text, ended := strings.CutSuffix(line, "\n")
-		if text = printable(text); !isWide(out) {
+		text = printable(text)
+		if !isWide(out) {
 			text = strings.Join(wrapText(text, tableWidth), "\n")
 		}
 		if ended {

@@ -176,7 +176,8 @@ func (s *topScreen) ask(ctx context.Context, c client) <-chan func() {
 			r, err = c.findReason(ctx, q.why, q.hide)
 		}
 		answer <- func() {
-			if s.failure = err; err == nil {
+			s.failure = err
+			if err == nil {
 				s.show(o)
 				s.reason = &r
 			}

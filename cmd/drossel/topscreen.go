@@ -88,13 +88,20 @@ func (s *topScreen) press(key string) bool {
 		s.open()
 	case keyEscape:
 		if s.why == "" {
-			s.policy, s.list, s.row = "", topKeys, 0
+			s.policy = ""
+			s.list = topKeys
+			s.row = 0
 		}
 		s.why = ""
 	case "p":
-		s.policy, s.why, s.list, s.row = "", "", topLimits, 0
+		s.policy = ""
+		s.why = ""
+		s.list = topLimits
+		s.row = 0
 	case "n":
-		s.why, s.list, s.row = "", topNodes, 0
+		s.why = ""
+		s.list = topNodes
+		s.row = 0
 	case "s":
 		s.byUse = !s.byUse
 		s.sortKeys()
@@ -113,7 +120,9 @@ func (s *topScreen) open() {
 	case s.list == topKeys && len(o.Keys) > 0:
 		s.why = cmp.Or(o.Keys[s.row].Denial, o.Keys[s.row].Key)
 	case s.list == topLimits && len(o.Limits) > 0:
-		s.policy, s.list, s.row = o.Limits[s.row].Policy, topKeys, 0
+		s.policy = o.Limits[s.row].Policy
+		s.list = topKeys
+		s.row = 0
 	}
 }
 

@@ -144,7 +144,9 @@ func (r *release) imageOf(p program, licences file) (v1.Image, error) {
 		return nil, err
 	}
 	config = config.DeepCopy()
-	config.OS, config.Architecture, config.Created = p.os, p.arch, v1.Time{Time: r.time}
+	config.OS = p.os
+	config.Architecture = p.arch
+	config.Created = v1.Time{Time: r.time}
 	config.Config = v1.Config{
 		Entrypoint: []string{"/drossel"}, Cmd: []string{"serve"},
 		User: fmt.Sprintf("%d:%d", imageUser, imageUser), WorkingDir: "/" + imageData,

@@ -87,7 +87,8 @@ func (l *Limiter) watch(name string, log *slog.Logger) error {
 	}
 	var rejected error // why the latest text was not applied
 	report := func(err error) {
-		if l.node.PoliciesFailed(err); err != nil {
+		l.node.PoliciesFailed(err)
+		if err != nil {
 			log.Error("the policy file was not applied, and the previous policies stay in force", "error", err)
 		}
 	}

@@ -15,7 +15,8 @@ import (
 func (l *Limiter) connect(cfg *Config) error {
 	if l.backend = cfg.Using; l.backend == nil {
 		remote := cfg.Remote
-		if remote.Logger = cmp.Or(remote.Logger, cfg.Logger); cfg.FailClosed {
+		remote.Logger = cmp.Or(remote.Logger, cfg.Logger)
+		if cfg.FailClosed {
 			remote.Fallback = api.FallbackDeny
 		}
 		client, err := api.Dial(remote)

@@ -58,11 +58,14 @@ func (w *window) admit(handler slog.Handler, r *slog.Record) bool {
 		w.ends = now.Add(windowLength)
 	}
 	t := w.tallyOf(messageOf(r))
-	if t.lines++; t.lines <= maxLines {
+	t.lines++
+	if t.lines <= maxLines {
 		return true
 	}
 	w.held++
-	t.last, t.handler, t.order = r.Clone(), handler, w.held
+	t.last = r.Clone()
+	t.handler = handler
+	t.order = w.held
 	if w.timer == nil {
 		w.timer = time.AfterFunc(w.ends.Sub(now), w.flush)
 	}

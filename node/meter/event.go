@@ -66,9 +66,14 @@ func (iv *interval) events() iter.Seq[[]byte] {
 		index := 0
 		emit := func(s *Series, e Event) bool {
 			index++
-			e.SpecVersion, e.Source, e.DataContentType, e.Subject = "1.0", source, "application/json", s.Subject
+			e.SpecVersion = "1.0"
+			e.Source = source
+			e.DataContentType = "application/json"
+			e.Subject = s.Subject
 			e.ID = fmt.Sprintf("%s.%s.%d.%d", s.idPrefix(iv.Window), iv.Stream, iv.Batch, index)
-			e.Data.Policy, e.Data.Unit, e.Data.BatchSize = s.Policy, s.Unit, iv.eventCount()
+			e.Data.Policy = s.Policy
+			e.Data.Unit = s.Unit
+			e.Data.BatchSize = iv.eventCount()
 			if e.Time.IsZero() {
 				e.Time, e.Data.Until = iv.Start, iv.end
 			}
@@ -117,7 +122,8 @@ func ParseEvent(text []byte) (e Event, err error) {
 	if err := json.Unmarshal(text, &e); err != nil {
 		return e, fmt.Errorf("not a usage event: %w", err)
 	}
-	if e.JSON = text; e.ID == "" || e.Subject == "" || e.Data.Value+e.Data.AtMost == "" {
+	e.JSON = text
+	if e.ID == "" || e.Subject == "" || e.Data.Value+e.Data.AtMost == "" {
 		return e, fmt.Errorf("not a usage event: want id, subject and data.value")
 	}
 	return e, nil

@@ -77,7 +77,8 @@ func (iv *interval) counterFor(u Use) *counter {
 	}
 	u.Amount = 0
 	c := &counter{Use: u}
-	if iv.counters = append(iv.counters, c); summed {
+	iv.counters = append(iv.counters, c)
+	if summed {
 		iv.sums[u.Series] = c
 	}
 	return c
@@ -107,7 +108,8 @@ func (m *Meter) hasRoom() bool {
 func (m *Meter) raiseCeiling(s *Series, amount int64) {
 	iv, key := m.current, s.measure()
 	credit := saturatingAdd(iv.credit[key], amount)
-	if iv.credit[key] = credit; credit <= iv.ceiling[key] {
+	iv.credit[key] = credit
+	if credit <= iv.ceiling[key] {
 		return
 	}
 	bound := saturatingAdd(credit, credit/4)

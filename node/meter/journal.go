@@ -194,8 +194,13 @@ func (m *Meter) recover() error {
 // and the file number from the journal's name.
 func (m *Meter) replay(h header) (*interval, error) {
 	now := time.Now().UTC().Truncate(time.Second)
-	h.Batch, h.Start, h.Window = h.File, now, now.Unix() // in case the header is damaged
-	iv, path, damaged := newInterval(h), m.spool.path(h.name()+journalSuffix), 0
+	// in case the header is damaged
+	h.Batch = h.File
+	h.Start = now
+	h.Window = now.Unix()
+	iv := newInterval(h)
+	path := m.spool.path(h.name() + journalSuffix)
+	damaged := 0
 	iv.end = now
 	for line, err := range lines(path, 0) {
 		if err != nil {
@@ -210,7 +215,9 @@ func (m *Meter) replay(h header) (*interval, error) {
 			return nil, fmt.Errorf("%s was written by a later version: start that version, and stop it with SIGTERM",
 				path)
 		case r.Header != nil:
-			iv.Batch, iv.Start, iv.Window = r.Header.Batch, r.Header.Start, r.Header.Window
+			iv.Batch = r.Header.Batch
+			iv.Start = r.Header.Start
+			iv.Window = r.Header.Window
 		case r.Ceiling != nil:
 			iv.lost[r.Ceiling.Of] = r.Ceiling.Most
 		case r.Waits != nil:

@@ -105,7 +105,8 @@ func (m *Meter) Await(o Once, exact bool) error {
 	if err != nil && exact {
 		return err
 	}
-	if m.pending[o.Number] = pc; o.Delay == 0 {
+	m.pending[o.Number] = pc
+	if o.Delay == 0 {
 		m.newlyDue = append(m.newlyDue, pc)
 	}
 	m.resolveSoon.Send()
@@ -174,12 +175,14 @@ func (m *Meter) Resolve(ctx context.Context, a Arbiter) {
 func (m *Meter) dueClaims(all bool) (due []*pendingClaim, more bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if due, m.newlyDue = m.newlyDue, nil; all {
+	due, m.newlyDue = m.newlyDue, nil
+	if all {
 		now := time.Now()
 		due = due[:0]
 		for _, pc := range m.pending {
 			if pc.isDue(now) && !pc.Granted || !now.Before(pc.next) {
-				if due = append(due, pc); !pc.Granted {
+				due = append(due, pc)
+				if !pc.Granted {
 					pc.next = now.Add(pollInterval)
 				}
 			}
@@ -275,7 +278,8 @@ func (m *Meter) finishClaim(pc *pendingClaim, v verdict) {
 		return
 	}
 	delete(m.pending, pc.Number)
-	if m.current.add(r.Uses); v == claimExpired {
+	m.current.add(r.Uses)
+	if v == claimExpired {
 		m.addGap(pc.Uses)
 	}
 	if v != countsElsewhere {

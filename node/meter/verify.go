@@ -86,7 +86,8 @@ func (v *Verifier) Add(e Event) error {
 		return err
 	}
 	if hash, repeated := b.seen[index]; repeated {
-		if v.report.Repeats++; hash != xxhash.Sum64(text) {
+		v.report.Repeats++
+		if hash != xxhash.Sum64(text) {
 			v.report.Conflicts = append(v.report.Conflicts, e.ID)
 		}
 		return nil

@@ -207,12 +207,19 @@ func (r *Reason) banSummary() string {
 
 // WithoutKeys returns a copy for shared screens, with the key, callers and routes redacted.
 func (r Reason) WithoutKeys() Reason {
-	if r.Route, r.Caller, r.Raise, r.Reset, r.Breaker = "", "", "", "", ""; r.Key != "" {
+	r.Route = ""
+	r.Caller = ""
+	r.Raise = ""
+	r.Reset = ""
+	r.Breaker = ""
+	if r.Key != "" {
 		r.Key = "The key"
 	}
 	if r.UsedUp != nil {
 		u := *r.UsedUp
-		r.UsedUp, u.Routes, u.Callers = &u, numbered("route", u.Routes), numbered("caller", u.Callers)
+		r.UsedUp = &u
+		u.Routes = numbered("route", u.Routes)
+		u.Callers = numbered("caller", u.Callers)
 	}
 	return r
 }

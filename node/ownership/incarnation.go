@@ -56,7 +56,9 @@ func (m *Machine) renewKeepingPartitions(now bucket.Instant, reason string) {
 			m.stopTransfer(part, h)
 		}
 		h.claim = Claim{Epoch{h.claim.Term + 1, m.self.Incarnation}, m.self.ID}
-		h.since, h.from, h.replica = now, old, replica{}
+		h.since = now
+		h.from = old
+		h.replica = replica{}
 		m.setKnownClaim(p, h.claim)
 		if h.open {
 			m.act(&Open{part, h.claim})
@@ -111,7 +113,9 @@ func (m *Machine) Namesake(now bucket.Instant, incarnation uint64) {
 	if !m.Member() || incarnation <= m.self.Incarnation {
 		return
 	}
-	m.superseded, m.joined, m.output.Changed = true, false, true
+	m.superseded = true
+	m.joined = false
+	m.output.Changed = true
 	m.dropAll()
 	m.step(now)
 }

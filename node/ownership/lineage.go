@@ -65,7 +65,8 @@ func (m *Machine) heal(now bucket.Instant) {
 	if m.seesQuorum(now) || now-m.lastStep > bucket.Instant(m.fence()) {
 		m.quorumSeenAt = now
 	}
-	if m.lastStep = now; !m.isStranded(now) {
+	m.lastStep = now
+	if !m.isStranded(now) {
 		return
 	}
 	l := m.list
@@ -160,11 +161,19 @@ func (m *Machine) reset(now bucket.Instant, l List, reason string) {
 	m.act(&Renewed{Was: old, Is: m.self, Why: reason})
 	m.counters.Renewals++
 	cfg := m.cfg
-	cfg.Self, cfg.Former, cfg.Lost = m.self, []string{m.self.ID}, nil
+	cfg.Self = m.self
+	cfg.Former = []string{m.self.ID}
+	cfg.Lost = nil
 	fresh := New(cfg, now)
-	fresh.peers, fresh.seq, fresh.placements, fresh.legacy = m.peers, m.seq, m.placements, m.legacy
+	fresh.peers = m.peers
+	fresh.seq = m.seq
+	fresh.placements = m.placements
+	fresh.legacy = m.legacy
 	fresh.maxLineage = max(m.maxLineage, m.list.lineage.id.N)
-	fresh.output, fresh.counters, fresh.leaving, fresh.leaveBegan = m.output, m.counters, m.leaving, m.leaveBegan
+	fresh.output = m.output
+	fresh.counters = m.counters
+	fresh.leaving = m.leaving
+	fresh.leaveBegan = m.leaveBegan
 	// Without heard, the node could not compare lineages, and would follow each one in turn.
 	fresh.abandoned, fresh.heard = abandoned, m.heard
 	fresh.zones = m.zones

@@ -110,14 +110,18 @@ func (r *reader) put() (p Put) {
 	if flags >= putUnknown {
 		r.Fail("a put has unknown flags")
 	}
-	p.Stage, p.First, p.Last = flags&putStage != 0, flags&putFirst != 0, flags&putLast != 0
+	p.Stage = flags&putStage != 0
+	p.First = flags&putFirst != 0
+	p.Last = flags&putLast != 0
 	p.Partition = r.partitionNumber()
 	owner := r.member()
 	p.Claim = Claim{Epoch{r.Uvarint(), owner.Incarnation}, owner.ID}
 	if p.Stage {
 		p.For = r.member()
 	} else {
-		p.Seq, p.Base, p.Beat = r.Uvarint(), r.Uvarint(), r.Uvarint()
+		p.Seq = r.Uvarint()
+		p.Base = r.Uvarint()
+		p.Beat = r.Uvarint()
 	}
 	for range r.Count(maxSettlements, 2) {
 		p.Settled = append(p.Settled, Settlement{string(r.Field(maxDebtorBytes)), r.Uvarint()})

@@ -180,7 +180,9 @@ func (m *Machine) finishTakeover(now bucket.Instant, part int) {
 		m.counters.Blank++
 	}
 	c := Claim{Epoch{max(t.term, own.Claim.Term) + 2, m.self.Incarnation}, m.self.ID}
-	p.takeover, p.held, p.copy = nil, nil, Copy{}
+	p.takeover = nil
+	p.held = nil
+	p.copy = Copy{}
 	m.counters.Mints++
 	silent := strings.Join(m.unanswered(t), "\x00")
 	m.act(&Mint{Partition: part, Claim: c, From: source, Lost: t.lost, silent: silent})

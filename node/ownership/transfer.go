@@ -36,7 +36,9 @@ func (m *Machine) handlePrepare(now bucket.Instant, from string, msg *Prepare) {
 	}
 	for _, part := range msg.Partitions {
 		if m.inRange(part) && m.parts[part].held != nil {
-			m.parts[part].requester, m.parts[part].requestedAt, m.transferring = who, now, true
+			m.parts[part].requester = who
+			m.parts[part].requestedAt = now
+			m.transferring = true
 		}
 	}
 	m.startMoves(now)
@@ -132,7 +134,9 @@ func (m *Machine) handleFinal(now bucket.Instant, from string, msg *Final) {
 		if p.held != nil || p.staged != move.Claim || p.known.Term >= c.Term {
 			continue
 		}
-		p.staged, p.copy, p.takeover = Claim{}, Copy{}, nil
+		p.staged = Claim{}
+		p.copy = Copy{}
+		p.takeover = nil
 		m.act(&Install{move.Partition, c})
 		m.claim(now, move.Partition, c, Received)
 		p.held.from, p.lastMove.From = move.Claim.Member(), from

@@ -40,7 +40,8 @@ func (a *api) overview(r *http.Request) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if a.nodeCount.Store(int64(len(o.Nodes))); hide {
+		a.nodeCount.Store(int64(len(o.Nodes)))
+		if hide {
 			o = o.WithoutKeys()
 		}
 		return json.Marshal(o)

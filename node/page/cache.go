@@ -26,7 +26,8 @@ func (s *responseCache) get(key string, ttl time.Duration, compute func() ([]byt
 	maps.DeleteFunc(s.entries, func(_ string, e cacheEntry) bool { return !now.Before(e.expires) })
 	e, ok := s.entries[key]
 	if !ok {
-		if e = (cacheEntry{now.Add(ttl), sync.OnceValues(compute)}); s.entries == nil {
+		e = (cacheEntry{now.Add(ttl), sync.OnceValues(compute)})
+		if s.entries == nil {
 			s.entries = make(map[string]cacheEntry)
 		}
 		s.entries[key] = e

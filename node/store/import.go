@@ -86,7 +86,8 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 		}
 	}
 	if errors.Is(err, io.EOF) {
-		if err = nil; !done[stateGroups] {
+		err = nil
+		if !done[stateGroups] {
 			err = io.ErrUnexpectedEOF
 		}
 	}

@@ -69,7 +69,8 @@ func openReadOnly(dir string) (s *Store, sum Summary, err error) {
 				return nil
 			}
 			partitions[b.Partition] = true
-			if sum.Batches++; b.Wall.After(sum.Newest) {
+			sum.Batches++
+			if b.Wall.After(sum.Newest) {
 				sum.Newest = b.Wall
 			}
 			return nil

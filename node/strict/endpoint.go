@@ -186,7 +186,8 @@ func (e *endpoint) ask(
 	} else {
 		reply, err = script.Exec(ctx, *c, []string{a.Key()}, a.AppendArgs(nil, unix)).AsIntSlice()
 	}
-	if report(err); err != nil {
+	report(err)
+	if err != nil {
 		return r, err
 	}
 	return a.Read(reply)

@@ -58,7 +58,8 @@ type callStats struct {
 func (c *callStats) add(took time.Duration, err error) {
 	if err != nil {
 		kind := KindOf(err)
-		if c.failed[kind].Add(1); kind == Down {
+		c.failed[kind].Add(1)
+		if kind == Down {
 			return
 		}
 	}

@@ -63,7 +63,8 @@ func (e *endpoint) evalAndWait(
 	acks, err := d.Do(waitCtx, wait).AsInt64()
 	enough := err == nil && acks >= int64(a.Replicas)
 	// An idle Redis notices the timeout of WAIT late, so waitCtx enforces it.
-	if e.replicas.record(a.Replicas, enough, timeout); !enough {
+	e.replicas.record(a.Replicas, enough, timeout)
+	if !enough {
 		return nil, fmt.Errorf("%w: %d of %d", errReplicas, acks, a.Replicas)
 	}
 	return reply, nil

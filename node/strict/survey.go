@@ -64,7 +64,8 @@ func (u *Use) addInfo(text string) {
 		var calls int64
 		if command, ok := strings.CutPrefix(name, "cmdstat_"); ok {
 			command, _, _ = strings.Cut(command, "|")
-			if fmt.Sscanf(value, "calls=%d", &calls); calls > 0 {
+			fmt.Sscanf(value, "calls=%d", &calls)
+			if calls > 0 {
 				u.Commands[strings.ToUpper(command)] += calls
 			}
 		}

@@ -67,7 +67,10 @@ func (p *prober) open(cfg Config) (*memberlist.Memberlist, error) {
 	}
 	own := netip.AddrPortFrom(ip, 0)
 	conf := memberlistConfig(cfg, own, own)
-	conf.Logger, conf.Transport, conf.Alive, conf.Merge = log.New(io.Discard, "", 0), p, p, p
+	conf.Logger = log.New(io.Discard, "", 0)
+	conf.Transport = p
+	conf.Alive = p
+	conf.Merge = p
 	conf.GossipInterval, conf.PushPullInterval = 0, 0
 	if conf.Keyring, err = newKeyring(cfg.keys()); err != nil {
 		return nil, err

@@ -81,7 +81,11 @@ func start(cfg Config, s testHooks) (_ *Gossip, err error) {
 	}
 	conf.Keyring = g.keyring
 	d := &delegate{roster: g.roster, log: g.log, fingerprint: cfg.Fingerprint}
-	conf.Delegate, conf.Events, conf.Alive, conf.Merge, conf.Conflict = d, d, d, d, d
+	conf.Delegate = d
+	conf.Events = d
+	conf.Alive = d
+	conf.Merge = d
+	conf.Conflict = d
 	s.tune(conf)
 	if g.list, err = memberlist.Create(conf); err != nil {
 		return nil, fmt.Errorf("start gossip at %s: %w", bound, err)

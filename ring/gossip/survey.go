@@ -132,7 +132,8 @@ func probeSeeds(
 			mu.Lock()
 			defer mu.Unlock()
 			a.Name = s.text
-			if answers = append(answers, a); len(members) > len(known) {
+			answers = append(answers, a)
+			if len(members) > len(known) {
 				known = members
 			}
 		}

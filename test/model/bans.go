@@ -39,7 +39,8 @@ func (m *Model) admit(valid bool, demands []demand, mayBan bool) Answer {
 	}
 	for _, d := range a.Limits {
 		if left := m.banLeft(d); left > 0 {
-			if a.Allowed, a.Banned = false, append(a.Banned, d.id.policy); !a.Never {
+			a.Allowed, a.Banned = false, append(a.Banned, d.id.policy)
+			if !a.Never {
 				a.RetryAfter, a.LatestRetry = max(a.RetryAfter, left), max(a.LatestRetry, left)
 			}
 		}

@@ -23,7 +23,8 @@ func (m *Model) StoreUntil(policy, value string, layer Layer, until time.Time) {
 	k := key{policy, value}
 	s := m.schedules[k]
 	s.changes = slices.DeleteFunc(s.changes, func(c temporaryChange) bool { return layer.isZero() || layer.restates(c.Layer) })
-	if s.config = m.config; until.IsZero() {
+	s.config = m.config
+	if until.IsZero() {
 		s.permanent = m.config.merge(policy, s.permanent, layer)
 	} else {
 		s.changes = append(s.changes, temporaryChange{layer, until})

@@ -185,7 +185,8 @@ func (m *Model) Check(r Request) Answer {
 	for _, d := range demands {
 		m.charge(d.id, d.cost)
 	}
-	if m.remember("check", r, admission{config: m.config, counted: len(demands) > 0}); !repeated {
+	m.remember("check", r, admission{config: m.config, counted: len(demands) > 0})
+	if !repeated {
 		m.book(m.config, r, 1, false)
 	}
 	return Answer{Allowed: true, Limits: demands}
@@ -324,7 +325,9 @@ func (m *Model) decide(valid bool, demands []demand) Answer {
 		if d.cost == 0 || d.isAtMost(rat(room)) {
 			continue
 		}
-		a.Allowed, a.Never, demands[i].denies = false, a.Never || room < 0, true
+		a.Allowed = false
+		a.Never = a.Never || room < 0
+		demands[i].denies = true
 		switch {
 		case a.Never:
 			a.RetryAfter, a.LatestRetry = 0, 0
@@ -346,7 +349,8 @@ func (m *Model) requestID(operation string, r Request) requestID {
 }
 
 func (m *Model) remember(operation string, r Request, a admission) {
-	if a.at = m.now; r.ID != "" {
+	a.at = m.now
+	if r.ID != "" {
 		m.admitted[m.requestID(operation, r)] = a
 	}
 }

@@ -109,7 +109,8 @@ func (m *Model) hold(r *Reservation, parts []Request, requests, tokens int64, be
 		held[h.id] = h
 	}
 	for i, d := range demands {
-		if demands[i].cost = 0; held[d.id] != nil { // a limit that was added later is not asked
+		demands[i].cost = 0
+		if held[d.id] != nil { // a limit that was added later is not asked
 			demands[i].cost = max(r.lacks(held[d.id], requests, tokens), 0)
 		}
 	}
@@ -122,7 +123,8 @@ func (m *Model) hold(r *Reservation, parts []Request, requests, tokens int64, be
 	}
 	for _, d := range demands {
 		if h := held[d.id]; d.cost > 0 {
-			if m.charge(d.id, d.cost); h.total == 0 {
+			m.charge(d.id, d.cost)
+			if h.total == 0 {
 				h.windows = nil
 				for _, c := range m.usage[d.id] {
 					h.windows = append(h.windows, c.limit)
@@ -131,7 +133,9 @@ func (m *Model) hold(r *Reservation, parts []Request, requests, tokens int64, be
 			h.total, h.charges = h.total+d.cost, append(h.charges, charge{at: m.now, amount: d.cost})
 		}
 	}
-	r.request.Tokens, r.begun, r.ends = max(r.request.Tokens, tokens), r.begun || begin, m.now.Add(r.life)
+	r.request.Tokens = max(r.request.Tokens, tokens)
+	r.begun = r.begun || begin
+	r.ends = m.now.Add(r.life)
 	return Answer{Allowed: true, Limits: demands}
 }
 
@@ -157,7 +161,9 @@ func (m *Model) Settle(r *Reservation, requests, tokens int64) Answer {
 	for _, h := range charged {
 		m.charge(h.id, r.lacks(h, requests, tokens))
 	}
-	r.request.Requests, r.request.Tokens, r.closed = requests, tokens, true
+	r.request.Requests = requests
+	r.request.Tokens = tokens
+	r.closed = true
 	m.book(r.config, r.request, 1, false)
 	return Answer{Allowed: true, Limits: demands}
 }
@@ -169,7 +175,9 @@ func (m *Model) release(h *holding, amount int64) {
 		if !m.wasReset(h.id, h.charges[i].at) {
 			m.refundReserved(h.id, h.windows, part, h.charges[i].at)
 		}
-		h.charges[i].amount, h.total, amount = h.charges[i].amount-part, h.total-part, amount-part
+		h.charges[i].amount = h.charges[i].amount - part
+		h.total = h.total - part
+		amount = amount - part
 	}
 }
 

@@ -14,7 +14,9 @@ func (m *Model) Reset(r Request, name string) (cleared bool) {
 		}
 		for _, c := range counters {
 			if c.limit.InFlight == 0 && !c.isAtMost(rat(0)) {
-				c.least, c.most, c.charges = rat(0), rat(0), nil
+				c.least = rat(0)
+				c.most = rat(0)
+				c.charges = nil
 				m.resets[id], cleared = m.now, true
 			}
 		}

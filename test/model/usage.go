@@ -72,7 +72,8 @@ func (c *counter) subtract(amount *big.Rat) {
 
 // setRate may round a fraction up, by what the new rate drains in one tick.
 func (c *counter) setRate(rate *big.Rat) {
-	if c.rate = rate; !c.least.IsInt() || !c.most.IsInt() {
+	c.rate = rate
+	if !c.least.IsInt() || !c.most.IsInt() {
 		c.most = plus(c.most, c.drains(c.model.Tick))
 	}
 }

@@ -81,7 +81,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *Server) handle(w http.ResponseWriter, r *http.Request) (f Fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.requests++; s.Fault != nil {
+	s.requests++
+	if s.Fault != nil {
 		f = s.Fault(s.requests)
 	}
 	switch kind := r.Header.Get("Content-Type"); {

@@ -72,7 +72,8 @@ func (c *Client) setAddresses(name string, addrs []string) {
 			return false
 		}
 		seen[e.addr] = true
-		if e.removed = !slices.Contains(addrs, e.addr); e.isDrained() {
+		e.removed = !slices.Contains(addrs, e.addr)
+		if e.isDrained() {
 			idle = append(idle, e)
 		}
 		return e.removed

@@ -143,7 +143,8 @@ func (c *Client) watchState(e *endpoint) {
 		} else if changed {
 			e.readyBy = time.Now().Add(c.cfg.Deadline)
 		}
-		if e.ready = ready; changed {
+		e.ready = ready
+		if changed {
 			c.sendLocked()
 		}
 		c.mu.Unlock()

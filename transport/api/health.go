@@ -29,7 +29,8 @@ func RegisterHealth(s grpc.ServiceRegistrar) *health.Server {
 	names := []string{drosselv1.RateLimiter_ServiceDesc.ServiceName}
 	if server, ok := s.(reflection.ServiceInfoProvider); ok {
 		for name := range server.GetServiceInfo() {
-			if names = append(names, name); name == envoyService {
+			names = append(names, name)
+			if name == envoyService {
 				names = append(names, envoyHealth)
 			}
 		}

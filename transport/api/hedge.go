@@ -49,7 +49,9 @@ func hedge[T any](
 	defer context.AfterFunc(c.ctx, cancel)()
 	tries := &attempts{map[*endpoint]int{}, map[*endpoint]bool{}, map[*endpoint]bool{}, nil}
 	results := make(chan attemptResult[T])
-	denied, retryDelay, hedgeDelay := false, minRetryDelay, c.cfg.Deadline/2
+	denied := false
+	retryDelay := minRetryDelay
+	hedgeDelay := c.cfg.Deadline / 2
 	next := time.NewTimer(0)
 	defer next.Stop()
 	for {
@@ -154,7 +156,9 @@ func (c *Client) startAttempt(a *attempts, call func(e *endpoint)) bool {
 	if c.closed {
 		return false
 	}
-	best, bestScore, now := 0, math.MaxInt, time.Now()
+	best := 0
+	bestScore := math.MaxInt
+	now := time.Now()
 	for i := range c.endpoints {
 		e := c.endpoints[(c.next+i)%len(c.endpoints)]
 		if !e.ready || a.inFlight[e] || a.rejected[e] {

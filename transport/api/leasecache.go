@@ -49,7 +49,8 @@ type cacheLookup struct {
 // decideLocally tries to decide req from the lease cache, and reports whether it stored a decision
 // in d.
 func (c *Client) decideLocally(ctx context.Context, req *policy.Request, d *policy.Decision) (r cacheLookup, ok bool) {
-	if r.hash = c.hints.hash(req); c.leases.count.Load() == 0 || !lending.Covers(req) {
+	r.hash = c.hints.hash(req)
+	if c.leases.count.Load() == 0 || !lending.Covers(req) {
 		return r, false
 	}
 	found, _ := c.leases.byHash.Load(r.hash)

@@ -89,16 +89,23 @@ func (entry *leaseEntry) decide(cost int64, d *policy.Decision) (ok, send bool) 
 	}
 	estimate, which := entry.borrower.Decision(entry.terms.Limits, now, cost, v)
 	*d = entry.terms.Decisions[which]
-	d.Node, d.Remaining, d.ResetAfter = entry.node, estimate.Remaining, estimate.ResetAfter
+	d.Node = entry.node
+	d.Remaining = estimate.Remaining
+	d.ResetAfter = estimate.ResetAfter
 	if d.Allowed = v == lease.Spent; d.Allowed {
 		d.DecidedBy = policy.Lease
 		entry.decided.Allowed++
 		entry.decided.Tokens = min(entry.decided.Tokens+cost, bucket.MaxTokens)
 		return true, send
 	}
-	d.DecidedBy, d.Never, d.RetryAfter, d.Denial = policy.DenyLease, estimate.Never(), estimate.RetryAfter, entry.denial
+	d.DecidedBy = policy.DenyLease
+	d.Never = estimate.Never()
+	d.RetryAfter = estimate.RetryAfter
+	d.Denial = entry.denial
 	entry.decided.Denied++
-	entry.decided.Which, entry.decided.Cost, entry.decided.Last = which, cost, estimate
+	entry.decided.Which = which
+	entry.decided.Cost = cost
+	entry.decided.Last = estimate
 	return true, send
 }
 
@@ -218,10 +225,13 @@ func (entry *leaseEntry) updateTermsLocked(now, sent bucket.Instant, g *lending.
 		if g.Terms == nil {
 			return false
 		}
-		entry.terms, entry.borrower.Terms, entry.roundTrip = g.Terms, g.Terms.Terms, took
+		entry.terms = g.Terms
+		entry.borrower.Terms = g.Terms.Terms
+		entry.roundTrip = took
 	}
 	entry.roundTrip += (took - entry.roundTrip) / 4
-	if entry.node = g.Owner; g.Denial != (policy.DenialID{}) {
+	entry.node = g.Owner
+	if g.Denial != (policy.DenialID{}) {
 		entry.denial, entry.denialExpiry = g.Denial, now+denialIDTTL
 	}
 	return g.Terms == nil || g.Terms.ID == entry.terms.ID // two concurrent requests may both have asked for the terms

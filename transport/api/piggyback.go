@@ -82,7 +82,8 @@ func (c *Client) pickHomeLocked(owner string) (found homeNode) {
 	n := 0
 	for _, e := range c.endpoints {
 		if e.isHealthy() && e.node != "" && e.node != owner {
-			if n++; rand.IntN(n) == 0 {
+			n++
+			if rand.IntN(n) == 0 {
 				found = homeNode{e.node, e.number}
 			}
 		}

@@ -80,7 +80,9 @@ func limitEntry(descriptor int, d *policy.Decision) *structpb.Value {
 	if d.Degraded {
 		fields["degraded"] = structpb.NewBoolValue(true)
 	}
-	m.entry.Kind, m.entryKind.StructValue, m.fields.Fields = &m.entryKind, &m.fields, fields
+	m.entry.Kind = &m.entryKind
+	m.entryKind.StructValue = &m.fields
+	m.fields.Fields = fields
 	return &m.entry
 }
 

@@ -67,7 +67,9 @@ func (m *statusMessages) fill(d *policy.Decision, hasOverride bool) *rls.RateLim
 		m.limit.Name, m.limit.RequestsPerUnit = d.LimitName, clampUint32(d.Limit)
 		m.limit.Unit, m.limit.UnitMultiplier = unit, multiplier
 		m.reset.Seconds = ceilSeconds(untilReset(d))
-		s.CurrentLimit, s.LimitRemaining, s.DurationUntilReset = &m.limit, clampUint32(d.Remaining), &m.reset
+		s.CurrentLimit = &m.limit
+		s.LimitRemaining = clampUint32(d.Remaining)
+		s.DurationUntilReset = &m.reset
 	}
 	return s
 }

@@ -42,7 +42,10 @@ func Address(text string) (netip.Addr, bool) {
 // pass.
 func parseIPv4(text string) (netip.Addr, bool) {
 	var octets [4]byte
-	field, value, digits := 0, uint(0), 0 // field 4 is the port
+	// field 4 is the port
+	field := 0
+	value := uint(0)
+	digits := 0
 	for i := range len(text) {
 		if digit := text[i] - '0'; digit <= 9 {
 			if value == 0 && digits > 0 || digits == 5 { // a leading zero, or too long
@@ -54,7 +57,10 @@ func parseIPv4(text string) (netip.Addr, bool) {
 		if field > 3 || text[i] != "...:"[field] || digits == 0 || value > 255 {
 			return netip.Addr{}, false
 		}
-		octets[field], field, value, digits = byte(value), field+1, 0, 0
+		octets[field] = byte(value)
+		field = field + 1
+		value = 0
+		digits = 0
 	}
 	if field == 3 {
 		octets[3] = byte(value)

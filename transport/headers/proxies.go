@@ -72,7 +72,8 @@ func (p Proxies) Forwarded(fields []string) (netip.Addr, bool) {
 	}
 	if n := p.Number; n > 0 {
 		for entry := range hops(p.Header, fields) {
-			if n--; n == 0 {
+			n--
+			if n == 0 {
 				return Address(entry)
 			}
 		}
@@ -91,7 +92,8 @@ func (p Proxies) firstUntrusted(found netip.Addr, ok bool, fields []string) (net
 		if !isAddr {
 			break
 		}
-		if found, ok = addr, true; !p.contains(addr) {
+		found, ok = addr, true
+		if !p.contains(addr) {
 			break
 		}
 	}

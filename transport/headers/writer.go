@@ -33,7 +33,11 @@ var writers = sync.Pool{New: func() any { return new(writer) }}
 func newWriter() *writer { return writers.Get().(*writer) }
 
 func (w *writer) release() {
-	w.text, w.fields, w.from, w.copies, w.limits = w.text[:0], w.fields[:0], 0, w.copies[:0], w.limits[:0]
+	w.text = w.text[:0]
+	w.fields = w.fields[:0]
+	w.from = 0
+	w.copies = w.copies[:0]
+	w.limits = w.limits[:0]
 	writers.Put(w)
 }
 

@@ -80,7 +80,8 @@ func (l *limiter) admitCall(rpc *scope, message any) (held []*inflight.Call, err
 		}
 	}
 	// Let inner interceptors skip this check, unless it failed open.
-	if req.Policy = named; charged {
+	req.Policy = named
+	if charged {
 		rpc.Init(ctx, rpc.outerAdmission(), l.layer, &req)
 	}
 	return held, nil

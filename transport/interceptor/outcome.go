@@ -35,7 +35,8 @@ func (l *limiter) serve(ctx context.Context, held []*inflight.Call,
 	running := call.Begin(ctx)
 	answered, err := l.serve(running, held[1:], next)
 	callerGone := ctx.Err() != nil // the normal end of many streams
-	if failed = !callerGone && err != nil && l.opt.Failed(err); callerGone && !answered {
+	failed = !callerGone && err != nil && l.opt.Failed(err)
+	if callerGone && !answered {
 		call.Abandon()
 	}
 	if call.IsAttempt() {

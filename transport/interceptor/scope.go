@@ -48,7 +48,8 @@ func (l *limiter) enter(ctx context.Context, method string) *scope {
 	s.root = s
 	// A handler may pass its context to another call in the process.
 	if outer, _ := ctx.Value(scopeKey{}).(*scope); outer != nil && outer.method == method {
-		if s.root = outer.root; nested.Outer(ctx) == &outer.Admission {
+		s.root = outer.root
+		if nested.Outer(ctx) == &outer.Admission {
 			s.outer = outer
 		}
 	}
@@ -103,7 +104,8 @@ func (s *scope) report(inHeader bool) {
 	if s.reported {
 		return
 	}
-	if s.reported = true; !s.decided {
+	s.reported = true
+	if !s.decided {
 		return
 	}
 	all := append([]policy.Decision{s.Decision}, s.further...)

@@ -194,7 +194,8 @@ func (it *iterations) endEntry() {
 // previous events. exact is false if an attempt was declined before any output. Such an attempt is
 // omitted, although Anthropic charges it for some refusal reasons.
 func (it *iterations) sum(top, earlier counts) (all counts, exact bool) {
-	if all = it.messages; !it.fellBack {
+	all = it.messages
+	if !it.fellBack {
 		all.add(it.silent)
 	}
 	if all == (counts{}) && top[output] > 0 { // otherwise the first event may have counted a compaction

@@ -87,7 +87,9 @@ func (f *frameParser) endPrelude() {
 		f.state = corrupt
 		return
 	}
-	f.state, f.left, f.payload = inHeaders, int(head), int(rest)
+	f.state = inHeaders
+	f.left = int(head)
+	f.payload = int(rest)
 }
 
 func (f *frameParser) endHeaders() {
@@ -118,7 +120,8 @@ func (b *base64Reader) write(p []byte) {
 			continue
 		}
 		b.quantum[b.n] = c
-		if b.n++; b.n < len(b.quantum) {
+		b.n++
+		if b.n < len(b.quantum) {
 			continue
 		}
 		b.n = 0

@@ -67,7 +67,8 @@ func (c *call) estimated(u Usage, complete bool) Usage {
 		u.textBytes = c.bytes // the transcript is plain text or subtitles
 	}
 	if u.Input == 0 {
-		if u.Input = c.estimatedInput(&u, complete); rest > 0 {
+		u.Input = c.estimatedInput(&u, complete)
+		if rest > 0 {
 			u.Input = min(u.Input, max(1, rest-u.generated()+u.Output))
 			rest -= u.Input
 		}

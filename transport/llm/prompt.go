@@ -80,7 +80,8 @@ func (p *prompt) addString(name []byte, s jsonString, in *attachments) {
 			return
 		}
 	case "encrypted_content", "encrypted_index":
-		if p.hasHiddenInput = true; isBase64(s) {
+		p.hasHiddenInput = true
+		if isBase64(s) {
 			return
 		}
 	case "url", "uri", "image_url", "audio_url", "video_url", "file_url", "file_id", "fileUri", "file_uri":
@@ -145,7 +146,9 @@ func (p *prompt) endObject(name []byte, own attachments, in *attachments) {
 		own.kind = mediumOf(name)
 	}
 	if own.kind == noMedium {
-		in.inline, in.size, in.references = in.inline+own.inline, in.size+own.size, in.references+own.references
+		in.inline = in.inline + own.inline
+		in.size = in.size + own.size
+		in.references = in.references + own.references
 		return
 	}
 	p.attach(own, own.kind)

@@ -32,7 +32,9 @@ func (c *call) reserve(ctx context.Context) *rejection {
 	err = undecided.Err(&r.Decision, err)
 	reserved, late := r, false
 	if err == nil && r.Allowed && r.ID != "" {
-		c.id, c.reserved, c.extended = r.ID, r.Costs, r.Costs
+		c.id = r.ID
+		c.reserved = r.Costs
+		c.extended = r.Costs
 		if r.DecidedBy != policy.Unknown {
 			c.limits = append([]policy.Decision{r.Decision}, r.Limits...)
 		}

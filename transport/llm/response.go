@@ -126,7 +126,8 @@ func (s *responseState) usage() Usage {
 	u.Counted = s.hasSum || s.hasZeros && s.ended // zeros in an unfinished stream are placeholders
 	s.sum.fill(&u)
 	u.Partial = s.isPartial || s.unattributed(&u) > 0 || s.sum[unknown] > 0 && s.sum[total] == 0
-	if u.Model, u.ServiceTier = s.model.text, serviceTier(s.tier.text); s.isFast {
+	u.Model, u.ServiceTier = s.model.text, serviceTier(s.tier.text)
+	if s.isFast {
 		u.ServiceTier = "fast"
 	}
 	return u
@@ -166,7 +167,9 @@ func (s *responseState) endEvent() {
 	if s.event.isUsageOnly() && (s.form == OpenAIChat || s.form == OpenAICompletions) && s.hasSum {
 		s.ended = true
 	}
-	s.last, s.event, s.usagePathLen = s.event, event{}, 0
+	s.last = s.event
+	s.event = event{}
+	s.usagePathLen = 0
 	s.events++
 }
 
@@ -296,7 +299,10 @@ func (s *responseState) endUsage(path []byte) {
 	if string(path) == "message.usage" {
 		s.initialOutput = s.sum[output]
 	}
-	s.cur, s.hasCount, s.usagePathLen, s.iterations = counts{}, false, 0, nil
+	s.cur = counts{}
+	s.hasCount = false
+	s.usagePathLen = 0
+	s.iterations = nil
 }
 
 func (s *responseState) onString(path, value []byte) {

@@ -192,10 +192,12 @@ func (s *scanner) open(c byte) {
 		s.emit(tokArrayStart)
 		return
 	}
-	if s.n = 0; c == '{' {
+	s.n = 0
+	if c == '{' {
 		s.emit(tokObjectStart)
 	}
-	if s.level++; s.level < maxLevels {
+	s.level++
+	if s.level < maxLevels {
 		s.base[s.level] = s.end
 	}
 }

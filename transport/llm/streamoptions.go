@@ -75,7 +75,8 @@ func mentionsOptions(body []byte) bool { return bytes.Contains(body, []byte("str
 // prepare sets the body and headers of an upstream request. It limits Accept-Encoding to what
 // Reader can decode.
 func (c *call) prepare(r *http.Request, withUsage bool) {
-	if r.Header = r.Header.Clone(); c.parsed.tokenless {
+	r.Header = r.Header.Clone()
+	if c.parsed.tokenless {
 		return
 	}
 	body := c.parsed.body

@@ -59,7 +59,8 @@ func (w *walker) value(name []byte, in *attachments) bool {
 		w.prompt.addString(name, s, in)
 		return ok
 	case '{', '[':
-		if w.depth++; w.depth > maxDepth {
+		w.depth++
+		if w.depth > maxDepth {
 			return false
 		}
 		w.pos++
@@ -103,7 +104,8 @@ func (w *walker) field(in *attachments) bool {
 	}
 	key := span{begin: w.pos}
 	name, ok := w.text()
-	if key.end = w.pos; !ok || w.next() != ':' {
+	key.end = w.pos
+	if !ok || w.next() != ':' {
 		return false
 	}
 	w.pos++
@@ -162,7 +164,8 @@ func (w *walker) text() (s jsonString, ok bool) {
 	for i := w.pos + 1; i < len(b); {
 		if i+8 <= len(b) {
 			n, wide := plainBytes(binary.LittleEndian.Uint64(b[i:]))
-			if i, s.wide = i+n, s.wide+wide; n == 8 {
+			i, s.wide = i+n, s.wide+wide
+			if n == 8 {
 				continue
 			}
 		}
@@ -176,7 +179,8 @@ func (w *walker) text() (s jsonString, ok bool) {
 			if n == 0 {
 				return s, false
 			}
-			if i, saved = i+n, saved+n-size; size > 1 {
+			i, saved = i+n, saved+n-size
+			if size > 1 {
 				s.wide += size
 			}
 		case c < ' ':

@@ -34,6 +34,8 @@ func copyResults(outer, inner *http.Request) {
 		*outer = *inner.WithContext(outer.Context()) // the only way to copy the path values
 		outer.Trailer = trailer
 	} else if inner.MultipartForm != outer.MultipartForm || outer.Form == nil && inner.Form != nil {
-		outer.Form, outer.PostForm, outer.MultipartForm = inner.Form, inner.PostForm, inner.MultipartForm
+		outer.Form = inner.Form
+		outer.PostForm = inner.PostForm
+		outer.MultipartForm = inner.MultipartForm
 	}
 }

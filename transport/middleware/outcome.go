@@ -124,7 +124,8 @@ func (rec *statusRecorder) Unwrap() http.ResponseWriter { return rec.ResponseWri
 type hijackable struct{ *statusRecorder }
 
 func (h hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	if h.record(http.StatusSwitchingProtocols); h.status.Load() == http.StatusSwitchingProtocols {
+	h.record(http.StatusSwitchingProtocols)
+	if h.status.Load() == http.StatusSwitchingProtocols {
 		h.call.Establish()
 	}
 	return h.ResponseWriter.(http.Hijacker).Hijack()

@@ -24,7 +24,8 @@ type query struct {
 // buildQuery fills in q for r.
 func (l *limiter) buildQuery(r *http.Request, q *query) (err error) {
 	opt := &l.opt
-	if q.Policy, q.MaxWait = opt.Policy, inflight.MaxWait(opt.MaxWait); opt.PolicyFor != nil {
+	q.Policy, q.MaxWait = opt.Policy, inflight.MaxWait(opt.MaxWait)
+	if opt.PolicyFor != nil {
 		q.Policy = opt.PolicyFor(r)
 	}
 	if opt.Attributes != nil {

@@ -14,7 +14,8 @@ import (
 // the quantity.
 func throttle(a *args) (cell.Op, replyFunc) {
 	op := cell.Op{Verb: cell.Flow, Amount: 1, Limit: a.intIn(-1, cell.MaxValue-1) + 1, Rate: a.intIn(1, cell.MaxValue)}
-	if op.Life = duration(float64(a.intIn(1, cell.MaxValue)), time.Second); a.more() {
+	op.Life = duration(float64(a.intIn(1, cell.MaxValue)), time.Second)
+	if a.more() {
 		op.Amount = a.amount()
 	}
 	return op, func(w *writer, o *cell.Op, out *cell.Outcome) {
@@ -50,7 +51,8 @@ func redisRateRounded(a *args) (cell.Op, replyFunc) {
 
 func redisRateReply(w *writer, o *cell.Op, out *cell.Outcome) {
 	untilFull := out.Cells[0].Life
-	if w.array(4).int(out.Taken); out.Denied {
+	w.array(4).int(out.Taken)
+	if out.Denied {
 		w.int(0).number((o.Wait(untilFull) + o.Span).Seconds())
 	} else {
 		w.int(o.Left(untilFull - o.Span)).text("-1")

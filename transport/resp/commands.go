@@ -135,14 +135,20 @@ func (s *session) command(a *args) {
 		w.array(len(commands))
 		for _, name := range Commands() {
 			c := commands[name]
-			flag, first, last := "fast", int64(0), int64(0)
+			flag := "fast"
+			first := int64(0)
+			last := int64(0)
 			switch c.kind {
 			case scriptKeys:
 				flag = "movablekeys"
 			case oneKey:
-				flag, first, last = "write", 1, 1
+				flag = "write"
+				first = 1
+				last = 1
 			case allKeys:
-				flag, first, last = "write", 1, -1
+				flag = "write"
+				first = 1
+				last = -1
 			}
 			w.array(7).text(strings.ToLower(name)).int(int64(c.arity)).array(1).status(flag)
 			w.int(first).int(last).int(first).array(0)

@@ -98,7 +98,9 @@ const tlsHandshake = 0x16
 func readCommand(b []byte, buf [][]byte) (argv [][]byte, rest []byte, err error) {
 	defer func() {
 		if recover() != nil { // redcon slices by an unchecked length
-			argv, rest, err = nil, b, errLength
+			argv = nil
+			rest = b
+			err = errLength
 		}
 	}()
 	switch {

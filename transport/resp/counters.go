@@ -73,7 +73,8 @@ func fastifyHit(flags cell.Flags) operation {
 	return func(a *args) (cell.Op, replyFunc) {
 		op := counter(1, a.lifetime(time.Millisecond), flags)
 		op.Limit = a.limit()
-		if op.Flags |= a.flag("true", cell.RenewBeyond); a.more() {
+		op.Flags |= a.flag("true", cell.RenewBeyond)
+		if a.more() {
 			op.Flags |= a.flag("true", cell.BackOff)
 		}
 		return op, replyCountAndTTL
@@ -159,7 +160,8 @@ func apisixRemaining(w *writer, o *cell.Op, out *cell.Outcome) { w.int(o.Limit -
 // integers. The next two functions reproduce that.
 
 func apisixRemainingAndTTL(w *writer, o *cell.Op, out *cell.Outcome) {
-	if apisixRemaining(w.array(2), o, out); out.Began {
+	apisixRemaining(w.array(2), o, out)
+	if out.Began {
 		w.digits(seconds(out.Cells[0]))
 	} else {
 		w.int(seconds(out.Cells[0]))

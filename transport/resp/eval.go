@@ -126,7 +126,8 @@ func (s *session) runScript(script *Script, a *args) {
 	n := a.intIn(0, int64(len(a.rest)-1))
 	keys := a.rest[:n]
 	a.rest = a.rest[n:]
-	if script.run(s, keys, a); a.err != nil {
+	script.run(s, keys, a)
+	if a.err != nil {
 		a.err = fmt.Errorf("script of %s: %w", script.Library, a.err)
 	}
 }
@@ -173,7 +174,8 @@ func resetAll(s *session, keys [][]byte, a *args) {
 	}
 	s.flush()
 	deleted, err := s.server.cfg.Cells.DeleteCells(s.ctx, s.db, prefix)
-	if a.fail(err); err == nil {
+	a.fail(err)
+	if err == nil {
 		s.queueReply(func(w *writer) { w.int(deleted) })
 	}
 }

@@ -18,7 +18,9 @@ func (s *session) auth(a *args) {
 // reply.
 func (s *session) logIn(password []byte) bool {
 	s.flush() // earlier commands must run with the previous token
-	s.token, s.ctx, s.authErr = []string{string(password)}, nil, nil
+	s.token = []string{string(password)}
+	s.ctx = nil
+	s.authErr = nil
 	if s.authenticate() != nil {
 		s.fail(s.authErr)
 	}

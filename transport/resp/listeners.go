@@ -77,7 +77,8 @@ func (s *Server) pollListeners() (stop func()) {
 	c := &s.listeners
 	c.pollMu.Lock()
 	defer c.pollMu.Unlock()
-	if c.pollers++; c.pollers == 1 {
+	c.pollers++
+	if c.pollers == 1 {
 		ctx, cancel := context.WithCancel(s.draining)
 		c.endPoll = cancel
 		s.serving.Go(func() {
@@ -94,7 +95,8 @@ func (s *Server) pollListeners() (stop func()) {
 	return func() {
 		c.pollMu.Lock()
 		defer c.pollMu.Unlock()
-		if c.pollers--; c.pollers == 0 {
+		c.pollers--
+		if c.pollers == 0 {
 			c.endPoll()
 		}
 	}

@@ -106,7 +106,10 @@ func (t *slotTracker) observe(slot int64, own string, latest []string) bool {
 		if listenerOf(slot, latest) != own {
 			return false
 		}
-		t.listeners, t.seen, t.followed = latest, nil, false // it may have reloaded its map from another node
+		// it may have reloaded its map from another node
+		t.listeners = latest
+		t.seen = nil
+		t.followed = false
 	}
 	if len(t.listeners) > 1 && !slices.Contains(t.seen, slot) {
 		t.seen = append(t.seen, slot)

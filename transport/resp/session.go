@@ -86,7 +86,8 @@ func (s *session) feed(b []byte) []byte {
 		if len(rest) == len(b) {
 			break
 		}
-		if b = rest; len(argv) > 0 {
+		b = rest
+		if len(argv) > 0 {
 			s.dispatch(argv, len(rest) == 0 && len(s.pending.steps) == 0)
 		}
 		if s.tx == nil {
@@ -106,7 +107,8 @@ func (b *batch) size() int { return max(len(b.steps), len(b.calls)) }
 // authenticate runs the Authenticate hook at most once per pipeline, and returns its error.
 func (s *session) authenticate() error {
 	if s.ctx == nil && s.authErr == nil {
-		if s.ctx = s.base; s.server.cfg.Authenticate != nil {
+		s.ctx = s.base
+		if s.server.cfg.Authenticate != nil {
 			s.ctx, s.authErr = s.server.cfg.Authenticate(s.base, &s.caller)
 		}
 	}
@@ -135,13 +137,15 @@ func (s *session) queueOp(op cell.Op, st step, keys ...[]byte) {
 	if st.calls = len(keys); st.calls > maxPending || s.tx != nil && b.size()+st.calls > maxPending {
 		s.args.fail(errTooMany)
 	}
-	if s.args.checkKeys(keys); s.args.err != nil {
+	s.args.checkKeys(keys)
+	if s.args.err != nil {
 		return
 	}
 	for _, key := range keys {
 		b.calls = append(b.calls, callOf(s.db, string(key), op))
 	}
-	if b.steps = append(b.steps, st); s.tx != nil {
+	b.steps = append(b.steps, st)
+	if s.tx != nil {
 		s.queueReply(func(w *writer) { w.status("QUEUED") })
 	}
 }

@@ -113,7 +113,8 @@ func (s *session) applyToVariant(sha string, op cell.Op) (_ cell.Cell, ok bool) 
 	ctx, cancel := context.WithTimeout(s.ctx, variantTimeout)
 	defer cancel()
 	calls := []cell.Call{{Key: variantPrefix + sha, Op: op}}
-	if store.ApplyCells(ctx, calls); calls[0].Err != nil {
+	store.ApplyCells(ctx, calls)
+	if calls[0].Err != nil {
 		return cell.Cell{}, false
 	}
 	return calls[0].Outcome.Cells[0], true

@@ -80,7 +80,9 @@ func slidingRead(a *args) (cell.Op, replyFunc) {
 // apisixSliding implements APISIX's sliding window. Arguments: cost, limit, window in s, time left
 // of it in s, TTL in s, count of the previous window.
 func apisixSliding(a *args) (cell.Op, replyFunc) {
-	cost, limit, window := a.amount(), a.limit(), a.lifetime(time.Second)
+	cost := a.amount()
+	limit := a.limit()
+	window := a.lifetime(time.Second)
 	left, life := duration(a.number(), time.Second), a.lifetime(time.Second)
 	previous := min(a.limit(), limit)
 	headroom := math.Ceil(max(float64(limit)-float64(previous)/window.Seconds()*left.Seconds(), 0))

@@ -35,7 +35,8 @@ func (t *Tracer) recordAll(span trace.Span, results []policy.Result) {
 	for i := range results {
 		switch d := &results[i].Decision; {
 		case results[i].Err != nil:
-			if failed++; err == nil {
+			failed++
+			if err == nil {
 				err = results[i].Err
 			}
 		case !d.Allowed:

@@ -126,7 +126,9 @@ func decodeAPIKey(raw json.RawMessage) (k policy.APIKey, err error) {
 	if err := k.Hash.UnmarshalText([]byte(value(in.hash))); err != nil {
 		return k, fmt.Errorf("hash: %w", err)
 	}
-	k.User, k.Tenant, k.Tier = value(in.user), value(in.tenant), value(in.tier)
+	k.User = value(in.user)
+	k.Tenant = value(in.tenant)
+	k.Tier = value(in.tier)
 	addresses, err := stringList("addresses", in.addresses)
 	if err == nil {
 		k.Addresses, err = policy.ParseAddresses(addresses)

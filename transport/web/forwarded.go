@@ -24,7 +24,8 @@ func newAttributeReader(cfg *AuthConfig, log *slog.Logger) *attributeReader {
 		if name == "ip" && len(list) > 1 {
 			panic("web: AuthConfig.Attributes: clients can forge a second header for ip: name the one that your proxies write")
 		}
-		if from[name] = strings.Join(list, ","); header == "" {
+		from[name] = strings.Join(list, ",")
+		if header == "" {
 			delete(from, name)
 		}
 	}

@@ -51,7 +51,9 @@ func (s *server) doctor(examine func(ctx context.Context) (any, error)) http.Han
 // audit serves GET /v1/audit?after=TIME&most=NUMBER.
 func (s *server) audit(read func(ctx context.Context, after time.Time, limit int) any) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		after, limit, err := time.Time{}, 0, error(nil)
+		after := time.Time{}
+		limit := 0
+		err := error(nil)
 		for name, values := range r.URL.Query() {
 			value := values[len(values)-1]
 			switch name {

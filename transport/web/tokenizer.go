@@ -21,7 +21,8 @@ func (t *tokenizer) More() bool {
 
 // next returns the text of the next token, or nil at the end of the input.
 func (t *tokenizer) next() (text []byte) {
-	if t.skip(); len(t.rest) == 0 {
+	t.skip()
+	if len(t.rest) == 0 {
 		return nil
 	}
 	end := 1

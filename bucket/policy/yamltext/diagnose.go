@@ -77,8 +77,11 @@ var lineBreaks = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
 func (s *scanner) scan(text string) {
 	for i, line := range strings.Split(lineBreaks.Replace(strings.TrimPrefix(text, "\uFEFF")), "\n") {
-		s.line, s.text, s.pos = i+1, []rune(line), 0
-		if s.scanLine(); s.found != nil {
+		s.line = i + 1
+		s.text = []rune(line)
+		s.pos = 0
+		s.scanLine()
+		if s.found != nil {
 			return
 		}
 	}
@@ -121,7 +124,9 @@ func (s *scanner) scanLine() {
 		s.errorf(depth, "Markdown code fence (%s): remove the fences and everything outside them", string(rest[:3]))
 		return
 	case string(rest) == "---" || string(rest) == "...":
-		s.indents, s.hasValue, s.blockIndent = nil, false, 0
+		s.indents = nil
+		s.hasValue = false
+		s.blockIndent = 0
 		return
 	default:
 		s.blockIndent = 0
@@ -286,20 +291,27 @@ func (s *scanner) scanValues() {
 			s.hasValue = true
 		case atStart && (c == '[' || c == '{'):
 			s.open = append(s.open, delimiter{c, s.line, s.pos + 1})
-			inKey, s.sawColon, s.hasValue = true, false, true
+			inKey = true
+			s.sawColon = false
+			s.hasValue = true
 		case len(s.open) > 0 && (c == ']' || c == '}'):
 			s.close(c)
 			atStart, s.sawColon = false, true
 		case len(s.open) > 0 && c == ',':
-			atStart, inKey, s.sawColon = true, true, false
+			atStart = true
+			inKey = true
+			s.sawColon = false
 		case len(s.open) > 0 && c == ':' && (s.pos+1 == len(s.text) || s.text[s.pos+1] == ' '):
 			if s.sawColon && s.open[len(s.open)-1].char == '{' {
 				s.errorf(s.pos, "a second colon before the next comma: "+
 					"separate fields with a comma, or quote a value that contains a colon")
 			}
-			atStart, inKey, s.sawColon = true, false, true
+			atStart = true
+			inKey = false
+			s.sawColon = true
 		case atStart:
-			if s.checkFirstRune(c); inKey && s.open[len(s.open)-1].char == '{' {
+			s.checkFirstRune(c)
+			if inKey && s.open[len(s.open)-1].char == '{' {
 				s.checkFlowColon()
 			}
 			atStart, s.hasValue = false, true

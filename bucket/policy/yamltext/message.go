@@ -34,7 +34,8 @@ func Suggestions(name string, known []string) []string {
 		if max(len(k)-len(name), len(name)-len(k)) > maxEdits {
 			continue
 		}
-		if left--; left < 0 {
+		left--
+		if left < 0 {
 			break
 		}
 		if d := levenshtein.ComputeDistance(name, k); d <= maxEdits && d < min(len(k), len(name)) {

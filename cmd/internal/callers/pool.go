@@ -95,7 +95,8 @@ func (t *table) connect(p *Pool, from netip.Prefix) *Caller {
 func (t *table) disconnect(from netip.Prefix, c *Caller) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if c.open--; c.open == 0 {
+	c.open--
+	if c.open == 0 {
 		delete(t.byAddr, from)
 	}
 }

@@ -111,7 +111,8 @@ func (o *Outcome) send(ctx context.Context, n *node.Node, clock *clock, s *Step)
 		case err != nil:
 			return err
 		}
-		if o.Last = d; d.Allowed {
+		o.Last = d
+		if d.Allowed {
 			o.Allowed++
 		}
 	}

@@ -120,7 +120,8 @@ func (f *findings) checkSameRedis(hosts []member) {
 			byProcess = append(byProcess, fmt.Sprintf("run_id %.8s, database %d", r.Process, r.Database))
 			identified = identified && r.Process != ""
 		}
-		if several = several || len(byName) > 1; byName != nil {
+		several = several || len(byName) > 1
+		if byName != nil {
 			slices.Sort(byName)
 			slices.Sort(byProcess)
 			names.add(strings.Join(byName, " + "), m.ID)

@@ -28,7 +28,8 @@ func OfCluster(examined []node.Examined) Report {
 			}
 			withFacts = append(withFacts, m)
 		}
-		if all = append(all, m); e.Status != nil {
+		all = append(all, m)
+		if e.Status != nil {
 			answering = append(answering, m)
 		}
 	}
@@ -68,7 +69,9 @@ func (f *findings) checkRing(all, answering []member) {
 			listed++
 		}
 	}
-	lists, owned, waiting := nodeGroups{}, 0, false
+	lists := nodeGroups{}
+	owned := 0
+	waiting := false
 	for _, m := range answering {
 		s := m.Status
 		owned += s.Partitions

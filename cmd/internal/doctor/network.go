@@ -87,7 +87,9 @@ func (f *findings) checkSeeds(node string, answers []gossip.Answer) {
 	var good []string
 	for _, a := range answers {
 		if a.Outcome == gossip.Answered {
-			level, suffix, good = Warning, "", append(good, a.Name)
+			level = Warning
+			suffix = ""
+			good = append(good, a.Name)
 		}
 	}
 	for _, a := range answers {

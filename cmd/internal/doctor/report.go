@@ -67,7 +67,8 @@ func (f *findings) report(subject string) Report {
 	var counts []string
 	for _, level := range []Level{Problem, Warning, Note} {
 		matching := slices.DeleteFunc(slices.Clone(f.all), func(f Finding) bool { return f.Level != level })
-		if r.Findings = append(r.Findings, matching...); len(matching) > 0 && level != Note {
+		r.Findings = append(r.Findings, matching...)
+		if len(matching) > 0 && level != Note {
 			counts = append(counts, pluralize(len(matching), string(level)))
 		}
 	}

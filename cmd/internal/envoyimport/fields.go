@@ -71,7 +71,8 @@ func (r *parser) descriptors(n *yaml.Node, where string, parentKeys []string, le
 		return
 	}
 	for _, item := range n.Content {
-		if r.count++; r.count > maxDescriptors {
+		r.count++
+		if r.count > maxDescriptors {
 			if r.count == maxDescriptors+1 {
 				r.errorf(item, "%smore than %d descriptors: import fewer files at a time", where, maxDescriptors)
 			}

@@ -133,7 +133,8 @@ func (r *parser) collectFields(n *yaml.Node, where string, known []string, field
 			all = m.Content
 		}
 		for _, item := range all {
-			if item = resolved(item); depth == maxMerges {
+			item = resolved(item)
+			if depth == maxMerges {
 				r.errorf(item, "%smerge keys are nested more than %d deep: write the fields out", where, maxMerges)
 			} else if r.expectKind(item, yaml.MappingNode, where+"<<: ", "a mapping to merge") {
 				r.collectFields(item, where, known, fields, depth+1)

@@ -120,7 +120,8 @@ func isConfiguration(n *yaml.Node) bool {
 
 // unpack finds the configurations in a Kubernetes object or in Helm values.
 func (u *unpacker) unpack(n *yaml.Node, depth int) {
-	if n = resolved(n); depth > maxDepth {
+	n = resolved(n)
+	if depth > maxDepth {
 		return
 	}
 	switch kind := kindOf(n); {

@@ -126,5 +126,7 @@ func (r *Reader) Close() {
 	if r.decompressor != nil {
 		r.decompressor.close()
 	}
-	r.source, r.decompressor, r.text = nil, nil, nil
+	r.source = nil
+	r.decompressor = nil
+	r.text = nil
 }

@@ -66,7 +66,9 @@ func ParseIdentityHeaders(items []string) (h IdentityHeaders, err error) {
 
 // read returns the owner that a request's headers name, or nil if they name no user or tenant.
 func (h IdentityHeaders) read(header http.Header) (*policy.APIKey, *refusal) {
-	user, tenant, tier := header[h.User], header[h.Tenant], header[h.Tier]
+	user := header[h.User]
+	tenant := header[h.Tenant]
+	tier := header[h.Tier]
 	owner := &policy.APIKey{
 		User: strings.Join(user, ""), Tenant: strings.Join(tenant, ""), Tier: strings.Join(tier, ""),
 		Hash: policy.KeyHash{1}, // Validate requires one

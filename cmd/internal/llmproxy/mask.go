@@ -44,7 +44,9 @@ func (m *masker) Read(p []byte) (int, error) {
 				partial = max(partial, overlap(data, s))
 			}
 		}
-		from, to, tailStart := m.sent, len(data), len(data)-partial
+		from := m.sent
+		to := len(data)
+		tailStart := len(data) - partial
 		if partial >= minHeldBack {
 			to = max(from, tailStart)
 		}

@@ -43,7 +43,8 @@ func (w *keyFormatter) key(req *policy.Request) (key string, ok bool) {
 		present := false
 		for name := range strings.SplitSeq(part, "|") {
 			value := req.Attributes[name]
-			if present = present || value != ""; value != "" && w.kinds[name].Hash {
+			present = present || value != ""
+			if value != "" && w.kinds[name].Hash {
 				req = &policy.Request{Attributes: maps.Clone(req.Attributes)}
 				req.Attributes[name] = hashed(value)
 			}

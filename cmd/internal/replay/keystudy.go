@@ -120,12 +120,14 @@ func (f *Frequent) add(text string) {
 	if f.Counts == nil {
 		f.Counts = map[string]int64{}
 	}
-	if f.Counts[weblog.Printable(text, maxText)]++; len(f.Counts) <= maxFrequent {
+	f.Counts[weblog.Printable(text, maxText)]++
+	if len(f.Counts) <= maxFrequent {
 		return
 	}
 	f.Inexact = true
 	for text := range f.Counts {
-		if f.Counts[text]--; f.Counts[text] == 0 {
+		f.Counts[text]--
+		if f.Counts[text] == 0 {
 			delete(f.Counts, text)
 		}
 	}

@@ -189,7 +189,9 @@ func shareBars(shares [11]int64) (all []bar) {
 			b.Count = abbreviate(n - n%1e3)
 		}
 		if i == 10 {
-			b.Label, b.Class, b.Meaning = "full", "full", "full: "+pluralize(n, "key")
+			b.Label = "full"
+			b.Class = "full"
+			b.Meaning = "full: " + pluralize(n, "key")
 		} else if i >= 8 {
 			b.Class = "near"
 		}

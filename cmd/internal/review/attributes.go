@@ -39,7 +39,8 @@ func (r *reviewer) checkAttributes() {
 	count := map[string]int{}
 	var names []string // in the order of the text
 	for _, u := range uses {
-		if count[u.name]++; count[u.name] == 1 {
+		count[u.name]++
+		if count[u.name] == 1 {
 			names = append(names, u.name)
 		}
 	}

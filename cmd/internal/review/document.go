@@ -52,7 +52,9 @@ func (d *document) keys(path ...string) (names []string) {
 // walk follows path and returns the last key reached and its value. complete reports whether every
 // step existed.
 func (d *document) walk(path []string) (last, value *yaml.Node, complete bool) {
-	last, value, complete = d.root, d.root, true
+	last = d.root
+	value = d.root
+	complete = true
 	for _, step := range path {
 		name, next := d.step(value, step)
 		if name == nil {

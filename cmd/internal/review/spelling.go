@@ -24,7 +24,8 @@ func isMisspelling(name, known string) bool {
 	differ := 0
 	for i := range nameWords {
 		if nameWords[i] != knownWords[i] {
-			if differ++; !isTypo(nameWords[i], knownWords[i]) {
+			differ++
+			if !isTypo(nameWords[i], knownWords[i]) {
 				return false
 			}
 		}

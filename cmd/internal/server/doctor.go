@@ -36,7 +36,8 @@ func (o *Options) Examine(ctx context.Context) *doctor.Machine {
 	if o.secretFile == "" || len(o.node.Secret) > 0 { // without its secret every seed would refuse the node
 		o.node.Name = cmp.Or(o.node.Name, m.Store.Name)
 		survey, err := o.node.Survey(ctx)
-		if flagErr = cmp.Or(flagErr, err); err == nil {
+		flagErr = cmp.Or(flagErr, err)
+		if err == nil {
 			m.Gossip = &survey
 		}
 	}

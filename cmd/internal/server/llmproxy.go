@@ -143,7 +143,9 @@ func (o *Options) setUpLLMProxy(ls *listeners, n *node.Node) error {
 	ls.counts[door.LLM] = ls.traces.NewCounts()
 	cfg := o.llm.cfg
 	cfg.Keys, cfg.Limiter = n, ls.traces.Reservations(door.LLM, ls.counts[door.LLM].OfReservations(n))
-	cfg.Logger, cfg.Headers, cfg.ContinueTrace = o.node.Logger, ls.styles, ls.traces.Continue
+	cfg.Logger = o.node.Logger
+	cfg.Headers = ls.styles
+	cfg.ContinueTrace = ls.traces.Continue
 	cfg.ClientCertificates = o.access.tls.files.ClientCA != ""
 	ls.llmProxy, ls.llmAddr = llmproxy.New(cfg), l.Addr().String()
 	ls.llm = ls.llmProxy.Server()

@@ -24,7 +24,8 @@ var errTokensLost = fmt.Errorf("%w: this node has lost its access tokens because
 	"ask another node, or see this node's log", policy.ErrUnavailable)
 
 func (l *lockout) start(n *node.Node, log *slog.Logger) {
-	if l.node = n; l.loss.File != "" {
+	l.node = n
+	if l.loss.File != "" {
 		log.Error("access tokens may be lost because drossel.db was damaged, so remote callers are refused until "+
 			"another node provides them. Without one, restore a backup, start with --admin-token-file, or delete "+
 			"this file and restart to admit everybody", "file", l.loss.File)

@@ -138,7 +138,8 @@ func (f *meteringFlags) openSink(stdout io.Writer) (meter.Sink, error) {
 		if err != nil {
 			return nil, err
 		}
-		if cfg.Password = cmp.Or(token, cfg.Password); cfg.TLS != nil {
+		cfg.Password = cmp.Or(token, cfg.Password)
+		if cfg.TLS != nil {
 			cfg.TLS.RootCAs = roots
 		}
 		return kafka.New(cfg)

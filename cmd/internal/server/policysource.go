@@ -97,7 +97,9 @@ func (f *policyFlags) prepare(cfg *node.Config) (err error) {
 func (f *policyFlags) newNode(cfg node.Config) (*node.Node, error) {
 	n, err := node.New(cfg)
 	if err != nil && cfg.Policies != nil { // for example, strict limits without Redis
-		f.fileErr, cfg.Policies, cfg.PolicySource = err, nil, node.Source{}
+		f.fileErr = err
+		cfg.Policies = nil
+		cfg.PolicySource = node.Source{}
 		n, err = node.New(cfg)
 	}
 	if err != nil || f.fileErr == nil {
@@ -216,7 +218,8 @@ func (w *policyWatcher) found(f source.Found) {
 	if err == nil {
 		err = w.node.SetPolicies(set, node.Source{Kind: w.kind, Name: f.Name, Revision: f.Revision})
 	}
-	if w.invalid = err; err != nil {
+	w.invalid = err
+	if err != nil {
 		w.node.PoliciesFailed(err)
 		w.log.Error("the policies are invalid, so the previous ones stay in force; check them with drossel policy "+
 			"validate", "source", f.Name, "error", err)

@@ -155,7 +155,9 @@ func (h *handshakeLog) Write(line []byte) (int, error) {
 		h.others.Print(string(line))
 		return len(line), nil
 	}
-	n, last, now := h.failed.Add(1), h.last.Load(), time.Now().Unix()
+	n := h.failed.Add(1)
+	last := h.last.Load()
+	now := time.Now().Unix()
 	if now-last >= 60 && h.last.CompareAndSwap(last, now) {
 		h.log.Warn("TLS handshakes have failed; check that callers use TLS, and check the certificates of both sides",
 			"failed", n, "error", string(bytes.TrimSpace(line)))

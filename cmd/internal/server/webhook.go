@@ -45,7 +45,8 @@ func (f *webhookFlags) config(dataDir string) (cfg webhook.Config, err error) {
 	case f.dir == "" && dataDir == "":
 		return cfg, errors.New("--webhook-url needs a disk on which notifications wait: give --data-dir or --webhook-dir")
 	}
-	if cfg.URL, cfg.Dir = f.url, f.dir; f.dir == "" {
+	cfg.URL, cfg.Dir = f.url, f.dir
+	if f.dir == "" {
 		cfg.Dir = filepath.Join(dataDir, "webhook")
 	}
 	texts, err := keyfiles.Read(f.secretFile)

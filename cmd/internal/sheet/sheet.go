@@ -71,7 +71,9 @@ func Open(in io.Reader, known func(name string) bool) (*Table, error) {
 	best, bestSeparator := 0, ','
 	for _, separator := range separators {
 		if line, names := findHeader(sample, separator, known); names > best {
-			t.Line, best, bestSeparator = line, names, separator
+			t.Line = line
+			best = names
+			bestSeparator = separator
 		}
 	}
 	if best == 0 {

@@ -97,7 +97,9 @@ func (f *file) partStarts() ([]int, error) {
 	var latest, candidateLatest time.Time // latest time in the current part, and in a possible next part
 	// line is the last line that was in order. behind counts the consecutive requests that lag by
 	// more than maxSkew, and start is the line at which that run began.
-	line, start, behind := 0, 0, 0
+	line := 0
+	start := 0
+	behind := 0
 	for {
 		r, err := f.next()
 		if err != nil && behind > 0 {
@@ -119,8 +121,12 @@ func (f *file) partStarts() ([]int, error) {
 		if r.At.After(candidateLatest) {
 			candidateLatest = r.At
 		}
-		if behind++; behind == minPartLen {
-			starts, latest, line, behind = append(starts, start), candidateLatest, r.Line, 0
+		behind++
+		if behind == minPartLen {
+			starts = append(starts, start)
+			latest = candidateLatest
+			line = r.Line
+			behind = 0
 		}
 	}
 }

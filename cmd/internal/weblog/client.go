@@ -72,7 +72,8 @@ func (s *record) setClient(rule clientRule) origin {
 	case client != s.IP && rule.mode == Auto && !rule.isProxy(s.IP):
 		return headerUnused
 	}
-	if s.IP = client; more {
+	s.IP = client
+	if more {
 		return fromChain
 	}
 	return fromHeader
@@ -93,7 +94,8 @@ func (rule clientRule) forwardedFor(list string) (client string, more bool) {
 		if err != nil {
 			continue
 		}
-		if client = last; !rule.trusts(addr) {
+		client = last
+		if !rule.trusts(addr) {
 			return client, list != ""
 		}
 	}

@@ -96,7 +96,9 @@ func (s *record) parseHead(head string, vhost bool) error {
 	if user == `""` {                                // Apache's spelling of an empty name
 		user = ""
 	}
-	s.peer, s.Ident, s.User = fieldValue(host), fieldValue(ident), fieldValue(user)
+	s.peer = fieldValue(host)
+	s.Ident = fieldValue(ident)
+	s.User = fieldValue(user)
 	if vhost {
 		s.setVhost(fields[at-1], head[:start+len(host)])
 	}

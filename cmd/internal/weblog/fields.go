@@ -146,7 +146,9 @@ func (v *values) fill(s *record) (err error) {
 	s.Status, _ = parseNumber(v.text[fieldStatus], 3)
 	size, _ := parseNumber(v.text[fieldBytes], 18)
 	s.Bytes = int64(size)
-	s.Referer, s.Agent, s.User = v.text[fieldReferer], v.text[fieldAgent], v.text[fieldUser]
+	s.Referer = v.text[fieldReferer]
+	s.Agent = v.text[fieldAgent]
+	s.User = v.text[fieldUser]
 	return nil
 }
 

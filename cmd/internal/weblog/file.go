@@ -96,7 +96,8 @@ func (f *file) next() (request, error) {
 		if strings.TrimSpace(line) == "" {
 			continue
 		}
-		if f.detector.layers.cut(line); !isPart {
+		f.detector.layers.cut(line)
+		if !isPart {
 			if f.parts = f.detector.layers.split(); f.parts != nil {
 				continue
 			}

@@ -129,7 +129,9 @@ func (r *detector) parse(s *record) error {
 		for i := range r.parsers {
 			err := r.try(i, depth, s)
 			if isValidLine(err) {
-				r.last, r.prefixes, r.depth = i, r.layers.n, depth
+				r.last = i
+				r.prefixes = r.layers.n
+				r.depth = depth
 				return err
 			}
 			if reason == errUnknown && len(r.parsers) == 1 {

@@ -141,7 +141,8 @@ func (l *Log) Next() (*Entry, error) {
 	e := l.window.take()
 	if e.At.Before(l.last) {
 		e.At = l.last
-		if l.late++; l.late == maxLate && !l.arranged {
+		l.late++
+		if l.late == maxLate && !l.arranged {
 			return nil, ErrOrder
 		}
 	}

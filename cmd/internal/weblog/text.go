@@ -65,7 +65,8 @@ func Printable(s string, limit int) string {
 			r = '?'
 		}
 		b.WriteRune(r)
-		if n++; n == limit-3 {
+		n++
+		if n == limit-3 {
 			cut = b.Len()
 		}
 	}

@@ -33,7 +33,8 @@ func (w *w3c) parse(line string, s *record) error {
 		if !more && i < len(w.fields)-1 {
 			return errColumns
 		}
-		if line = rest; ref.kind < numFieldKinds {
+		line = rest
+		if ref.kind < numFieldKinds {
 			v.set(ref, field)
 		}
 	}

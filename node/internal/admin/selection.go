@@ -29,7 +29,9 @@ func selectKeys(ctx context.Context, o *Overrides, q KeyToForget) (*selection, e
 	case byKey:
 		return &selection{keys: []policy.KeyLimits{{Policy: q.Policy, Parts: q.Parts}}}, nil
 	}
-	s, set, used := new(selection), o.rules.Load().Policies, false
+	s := new(selection)
+	set := o.rules.Load().Policies
+	used := false
 	for _, name := range set.Names() {
 		p, err := set.Policy(name)
 		if err != nil {

@@ -65,7 +65,10 @@ func (s *slots) count(at slot) {
 // sweep frees unused slots. It makes new maps, because maps do not shrink.
 func (s *slots) sweep(now time.Duration) {
 	old := s.used
-	s.used, s.byKey, s.byCaller, s.swept = map[slot]time.Duration{}, map[callerKey]int{}, map[string]int{}, now
+	s.used = map[slot]time.Duration{}
+	s.byKey = map[callerKey]int{}
+	s.byCaller = map[string]int{}
+	s.swept = now
 	for at, used := range old {
 		if now-used < slotLife {
 			s.used[at] = used

@@ -37,7 +37,9 @@ func (s *spellings) wasAdmittedBefore(ctx context.Context, ls legs, id record.Id
 		if l.shadow || l.Plan.Protects || l.Plan.Inline || l.isFormerSlot {
 			continue
 		}
-		former, number, other := s.keyAsSent(l), id.Alias, id.Number
+		former := s.keyAsSent(l)
+		number := id.Alias
+		other := id.Number
 		if l.refund { // its number has not changed
 			number, other = id.Number, 0
 		} else if l.part == rules.InFlight { // it takes a slot there under its new number
@@ -113,7 +115,9 @@ func (s *spellings) describeRespelled(ctx context.Context, ls legs) {
 		k.Partition = s.e.cl.PartitionOf(k.ID)
 		k.until, _ = s.e.cl.Until(ctx)
 		if d, err := s.e.askStandalone(ctx, &k); err == nil && !d.Degraded {
-			d.Allowed, d.Never, d.RetryAfter = true, false, 0
+			d.Allowed = true
+			d.Never = false
+			d.RetryAfter = 0
 			l.d = d
 		}
 	}
@@ -131,7 +135,9 @@ func (s *spellings) withFormerSlots(ls legs) legs {
 		if l := &ls[i]; l.part == rules.InFlight && !l.Plan.Protects {
 			if id, ok := apikeys.FormerID(cl, l.Plan.Policy, &l.req); ok {
 				former := *l
-				former.ID, former.Partition, former.isFormerSlot = id, cl.PartitionOf(id), true
+				former.ID = id
+				former.Partition = cl.PartitionOf(id)
+				former.isFormerSlot = true
 				ls = append(ls, former)
 			}
 		}

@@ -44,11 +44,16 @@ func mergeLeases(self string, before, now []leaseReply) overview.LeasesStatus {
 		s.More += r.report.Hot - len(r.report.Granted)
 		for _, granted := range r.report.Granted {
 			g := group(granted.ID, r.member)
-			g.Burst, g.Lendable, g.Out, g.Renewals = granted.Burst, granted.Leasable, granted.Out, granted.Renewals
+			g.Burst = granted.Burst
+			g.Lendable = granted.Leasable
+			g.Out = granted.Out
+			g.Renewals = granted.Renewals
 			g.RenewalRate = rates[groupKey{g.ID, g.Owner}]
 			for _, h := range granted.Holdings {
 				holder := holderOf(g, cmp.Or(h.Node, r.member))
-				holder.Lent, holder.ChecksPerSecond, holder.TokensPerSecond = h.Tokens, h.ChecksPerSecond, h.TokensPerSecond
+				holder.Lent = h.Tokens
+				holder.ChecksPerSecond = h.ChecksPerSecond
+				holder.TokensPerSecond = h.TokensPerSecond
 			}
 		}
 		for _, held := range r.report.Held {

@@ -32,7 +32,9 @@ func (s *Sink) postLago(ctx context.Context, events []meter.Event) (map[int]tria
 	batch := make([]lagoEvent, len(events))
 	for i, e := range events {
 		d := e.Data // an older version may have spooled U+0000, on which Lago's database fails
-		d.Tier, d.Model, d.Request = meter.Text(d.Tier), meter.Text(d.Model), meter.Text(d.Request)
+		d.Tier = meter.Text(d.Tier)
+		d.Model = meter.Text(d.Model)
+		d.Request = meter.Text(d.Request)
 		batch[i] = lagoEvent{e.ID, meter.Text(e.Subject), e.Type, strconv.FormatInt(e.Time.Unix(), 10), d}
 	}
 	body, err := json.Marshal(map[string]any{"events": batch})

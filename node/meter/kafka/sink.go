@@ -50,7 +50,8 @@ func ParseURL(text string) (cfg Config, err error) {
 		return cfg, errURL
 	}
 	cfg = Config{Brokers: strings.Split(u.Host, ","), Topic: u.Path[1:], User: u.User.Username()}
-	if cfg.Password, _ = u.User.Password(); u.Scheme == "kafkas" {
+	cfg.Password, _ = u.User.Password()
+	if u.Scheme == "kafkas" {
 		cfg.TLS = new(tls.Config)
 	}
 	for name, values := range u.Query() {

@@ -39,7 +39,8 @@ func (c *Call) Resolve(ctx context.Context, counts bool) {
 	if c == nil || c.attempt == nil {
 		return
 	}
-	if c.attempt.uncounted.Store(!counts); !c.needsSlot {
+	c.attempt.uncounted.Store(!counts)
+	if !c.needsSlot {
 		c.End(ctx)
 	}
 }
@@ -61,7 +62,9 @@ func (a *attempt) check(ctx context.Context, req policy.Request) (policy.Decisio
 // giveBack refunds an attempt that was checked.
 func (a *attempt) giveBack(ctx context.Context) {
 	req := *a.refund
-	req.Refund, req.Ago, req.MaxWait = true, time.Since(a.checked), 0
+	req.Refund = true
+	req.Ago = time.Since(a.checked)
+	req.MaxWait = 0
 	_, _ = a.checker.Check(ctx, req) // on failure the attempt counts
 }
 

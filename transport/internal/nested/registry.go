@@ -46,7 +46,12 @@ func shardOf(key uintptr) *shard { return &registry[uint64(key)*0x9e3779b97f4a7c
 // call Remove when its handler returns.
 func Register(h http.Header, l *Layer, req *policy.Request, d *policy.Decision) *Entry {
 	e := entries.Get().(*Entry)
-	e.key, e.header, e.layer, e.params, e.decision, e.claimed = keyOf(h), h, l, paramsOf(req), *d, false
+	e.key = keyOf(h)
+	e.header = h
+	e.layer = l
+	e.params = paramsOf(req)
+	e.decision = *d
+	e.claimed = false
 	s := shardOf(e.key)
 	s.mu.Lock()
 	e.next = s.first.Swap(e)

@@ -44,7 +44,8 @@ func (r *Resetter) untilConfirmed(
 	for deadline := r.cl.Elapsed() + budget; ; {
 		changed := r.cl.Changed()
 		replies, errs := ask(o.pending)
-		if o.merge(replies); len(o.pending) == 0 {
+		o.merge(replies)
+		if len(o.pending) == 0 {
 			return o, budget
 		}
 		budget = deadline - r.cl.Elapsed()
@@ -67,7 +68,8 @@ func (o *outcome) merge(replies map[string]reply) {
 		confirmed := false
 		for _, r := range replies {
 			if len(r.Done) == len(ids) && len(r.Counted) == len(ids) && r.Done[i] {
-				if confirmed = true; r.Counted[i] {
+				confirmed = true
+				if r.Counted[i] {
 					o.counted[id] = true
 				}
 			}

@@ -28,7 +28,9 @@ func Limit(l bucket.Limit, n, i int) bucket.Limit {
 	case l.Algorithm != bucket.TokenBucket && l.Algorithm != bucket.Pacer:
 		l.Count = l.Burst
 	case l.Per > math.MaxInt64/time.Duration(n): // one token in more than 292 years
-		l.Count, l.Per, l.MaxWait = 0, 0, 0
+		l.Count = 0
+		l.Per = 0
+		l.MaxWait = 0
 	default:
 		l.Per *= time.Duration(n)
 	}

@@ -51,7 +51,8 @@ func (g *Gate) Enter(addr net.Addr) (release func(), ok bool) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.pending--
-		if g.byNetwork[from]--; g.byNetwork[from] == 0 {
+		g.byNetwork[from]--
+		if g.byNetwork[from] == 0 {
 			delete(g.byNetwork, from)
 		}
 	}), true

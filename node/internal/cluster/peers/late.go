@@ -85,7 +85,8 @@ func (p *Peer) expireLate() {
 			lost = append(lost, c.Late)
 		}
 	}
-	if l.expiry = nil; len(l.byNumber) > 0 {
+	l.expiry = nil
+	if len(l.byNumber) > 0 {
 		l.expiry = time.AfterFunc(lateTimeout/4, p.expireLate)
 	}
 	p.mu.Unlock()
@@ -98,7 +99,8 @@ func (p *Peer) takeLateLocked() (lost []*Late) {
 	for _, c := range l.byNumber {
 		lost = append(lost, c.Late)
 	}
-	if l.byNumber = nil; l.expiry != nil {
+	l.byNumber = nil
+	if l.expiry != nil {
 		l.expiry.Stop()
 		l.expiry = nil
 	}

@@ -220,7 +220,9 @@ func (p *Peer) serveConn(ctx context.Context, conn transport.Peer) error {
 	stop := context.AfterFunc(ctx, func() { conn.Close() }) // unblocks Send and Recv
 	defer stop()
 	p.mu.Lock()
-	p.frames, p.dequeued, p.stall = 0, 0, stall{}
+	p.frames = 0
+	p.dequeued = 0
+	p.stall = stall{}
 	p.mu.Unlock()
 	p.version.Store(uint32(conn.Version()))
 	p.boot.Store(conn.Hello().Boot)

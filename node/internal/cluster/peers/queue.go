@@ -17,7 +17,8 @@ func (p *Peer) Send(c *Call) bool {
 	// An older peer gets the check without its request ID.
 	b := c.Check.Booking
 	if (c.Check.Once != 0 || b != nil && b.Alias != 0) && p.version.Load() < transport.RequestIDsVersion {
-		if c.Check.Once = 0; b != nil {
+		c.Check.Once = 0
+		if b != nil {
 			plain := *b
 			plain.Alias, c.Check.Booking = 0, &plain
 		}
@@ -103,7 +104,8 @@ func (p *Peer) expire(now time.Duration, expired []*Call) []*Call {
 			p.set.scheduleSweep(c.Expires)
 			return false
 		}
-		if p.noteTimeoutLocked(now); c.sent {
+		p.noteTimeoutLocked(now)
+		if c.sent {
 			p.awaitLateLocked(c)
 		}
 		return true

@@ -135,7 +135,9 @@ func (p *Peer) receive(s transport.Stream) error {
 		if err := transport.DecodeAnswers(frame, &f); err != nil {
 			return err
 		}
-		done, late, lateAnswers = done[:0], late[:0], lateAnswers[:0]
+		done = done[:0]
+		late = late[:0]
+		lateAnswers = lateAnswers[:0]
 		p.mu.Lock()
 		if f.Dequeued > p.frames {
 			p.mu.Unlock()

@@ -65,7 +65,8 @@ func (m *Monitor) add(now, deadline time.Duration, owner string) *overview.Timeo
 	c := &m.current
 	m.total++
 	c.checks++
-	if c.overrun = max(c.overrun, now-deadline); owner != "" {
+	c.overrun = max(c.overrun, now-deadline)
+	if owner != "" {
 		c.owners[owner] = true
 	}
 	if c.logged {
@@ -96,7 +97,9 @@ func (m *Monitor) recentLocked(now time.Duration) *overview.Timeouts {
 	t, owners := &overview.Timeouts{Deadline: m.cfg.Deadline}, make(map[string]bool)
 	for _, p := range []*tally{&m.current, &m.previous} {
 		if p.checks > 0 && now < p.end+period {
-			t.Checks, t.Answered, t.Overrun = t.Checks+p.checks, m.cfg.Answered()-p.answered, max(t.Overrun, p.overrun)
+			t.Checks = t.Checks + p.checks
+			t.Answered = m.cfg.Answered() - p.answered
+			t.Overrun = max(t.Overrun, p.overrun)
 			maps.Copy(owners, p.owners)
 		}
 	}

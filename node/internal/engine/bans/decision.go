@@ -28,6 +28,9 @@ func Deny(d *policy.Decision, left time.Duration) {
 	if d.DecidedBy == policy.Timeout { // the client is at fault, not the limiter
 		d.DecidedBy = policy.Local
 	}
-	d.Allowed, d.Overage, d.Refills, d.Refusal = false, false, false, policy.Banned
+	d.Allowed = false
+	d.Overage = false
+	d.Refills = false
+	d.Refusal = policy.Banned
 	d.Remaining, d.ResetAfter = 0, max(d.ResetAfter, left)
 }

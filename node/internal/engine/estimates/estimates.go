@@ -42,7 +42,8 @@ func (c *histogram) add(cost int64) {
 	i, _ := slices.BinarySearch(bounds[:], cost)
 	i = min(i, bins-1)
 	c.counts[i]++
-	if c.total++; c.total < maxSamples && c.counts[i] < math.MaxUint8 {
+	c.total++
+	if c.total < maxSamples && c.counts[i] < math.MaxUint8 {
 		return
 	}
 	c.total = 0

@@ -8,7 +8,8 @@ import (
 // Reset clears the usage of a bucket, and reports whether it had any. Call it on all nodes: see NoteReset.
 // The error is that of table.Table.Reset, or table.ErrClosed if this node does not own the bucket.
 func (o *Owner) Reset(part int, id bucket.ID, r table.Reset, now bucket.Instant) (cleared bool, err error) {
-	if o.NoteReset(part, id, r.Tag); !o.cl.MayDecide(part, now) {
+	o.NoteReset(part, id, r.Tag)
+	if !o.cl.MayDecide(part, now) {
 		return false, table.ErrClosed
 	}
 	defer o.Queues.Freed(id)

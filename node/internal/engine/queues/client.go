@@ -109,7 +109,9 @@ func (c *Client) awaitReply(
 		retryAt       time.Duration // nothing is sent before
 	)
 	for {
-		changed, owner, now := c.cl.Changed(), c.route(r.ID), c.cl.Elapsed()
+		changed := c.cl.Changed()
+		owner := c.route(r.ID)
+		now := c.cl.Elapsed()
 		if sentTo != nil && now-sentAt > takeoverTimeout/4 { // no prompt TurnMoved, so r was queued there
 			ownerDeadline = now + takeoverTimeout
 		}

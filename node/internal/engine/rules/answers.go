@@ -33,7 +33,8 @@ func Describe(answers []Answer, late bool, d *policy.Decision) {
 			best = a
 		}
 	}
-	if *d = *best.Decision; best.Unlimited { // then all answers are unlimited
+	*d = *best.Decision
+	if best.Unlimited { // then all answers are unlimited
 		d.Remaining = 0
 	}
 	for i := range answers {
@@ -49,10 +50,16 @@ func Describe(answers []Answer, late bool, d *policy.Decision) {
 	}
 	switch {
 	case best.Shadow: // then all answers are shadow answers
-		d.Allowed, d.Degraded, d.Overage, d.Never, d.RetryAfter = true, false, false, false, 0
+		d.Allowed = true
+		d.Degraded = false
+		d.Overage = false
+		d.Never = false
+		d.RetryAfter = 0
 		d.DecidedBy, d.Policy = policy.Shadow, best.Plan.Name
 	case late:
-		d.Allowed, d.Overage, d.RetryAfter = false, false, holdRetryAfter
+		d.Allowed = false
+		d.Overage = false
+		d.RetryAfter = holdRetryAfter
 	}
 }
 

@@ -17,7 +17,9 @@ const minBreakerRetry, maxBreakerRetry = 5 * time.Second, 15 * time.Second
 func (s *Set) openBreakers(names []string) {
 	for _, name := range names {
 		if r := s.rules[name]; r != nil {
-			r.open, r.Only, s.anyOpen = true, nil, true
+			r.open = true
+			r.Only = nil
+			s.anyOpen = true
 		}
 	}
 }

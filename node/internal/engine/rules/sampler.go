@@ -78,13 +78,17 @@ func (s *Sampler) Learn(id bucket.ID, now time.Duration, unpaid int64, d *policy
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.id != id {
-		t.known, t.id, t.unpaid = false, id, 0
+		t.known = false
+		t.id = id
+		t.unpaid = 0
 	}
 	if err != nil {
 		t.unpaid += unpaid
 		return
 	}
-	t.known, t.verdict, t.at = true, *d, now
+	t.known = true
+	t.verdict = *d
+	t.at = now
 	if !d.Allowed {
 		t.unpaid += unpaid
 	}
@@ -110,7 +114,8 @@ func (s *Sampler) forget(id bucket.ID, unpaid bool) {
 	if t.id != id {
 		return
 	}
-	if t.known = false; unpaid {
+	t.known = false
+	if unpaid {
 		t.unpaid = 0
 	}
 }

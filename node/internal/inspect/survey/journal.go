@@ -113,7 +113,10 @@ func (j *Journal) Describe(o *overview.Overview, nodes []overview.Node, owners [
 	slices.SortFunc(o.Moves, func(a, b overview.Move) int {
 		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To))
 	})
-	o.Nodes, o.Partitions, o.Unowned, o.Events = nodes, len(owners), len(owners), slices.Clone(j.events)
+	o.Nodes = nodes
+	o.Partitions = len(owners)
+	o.Unowned = len(owners)
+	o.Events = slices.Clone(j.events)
 	for i := range nodes {
 		if n := &nodes[i]; !n.IsAway() {
 			n.Partitions = owned[n.Name]

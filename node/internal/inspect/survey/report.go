@@ -91,7 +91,8 @@ func Merge(o *overview.Overview, reports []*Report) []Key {
 		keys, o.Events = append(keys, r.Keys...), append(o.Events, r.Events...)
 	}
 	all := len(o.Limits)
-	if o.Limits = RankLimits(o.Limits, func(l *overview.Limit) *overview.Limit { return l }); o.Policy == "" {
+	o.Limits = RankLimits(o.Limits, func(l *overview.Limit) *overview.Limit { return l })
+	if o.Policy == "" {
 		o.Limits = o.Limits[:min(all, shownLimits)]
 	}
 	o.MoreLimits = all - len(o.Limits)
@@ -149,7 +150,9 @@ func mergeKeys(all []Key) (merged []Key) {
 			continue
 		}
 		sum := &merged[last]
-		sum.Key.Key, sum.Used, sum.Denied = cmp.Or(sum.Key.Key, k.Key.Key), max(sum.Used, k.Used), sum.Denied+k.Denied
+		sum.Key.Key = cmp.Or(sum.Key.Key, k.Key.Key)
+		sum.Used = max(sum.Used, k.Used)
+		sum.Denied = sum.Denied + k.Denied
 		sum.Banned = sum.Banned || k.Banned
 		if k.Denied > 0 && k.Since.Before(sum.Since) {
 			sum.Since = k.Since
@@ -170,7 +173,8 @@ func chooseKeys(all []Key, limits []overview.Limit) (chosen []Key) {
 	}
 	seen := make(map[bool]int) // by whether they were denied
 	for _, k := range all {
-		if seen[k.Denied > 0]++; seen[k.Denied > 0] <= shownKeys || needsKey[k.Limit] && k.Used > 0 {
+		seen[k.Denied > 0]++
+		if seen[k.Denied > 0] <= shownKeys || needsKey[k.Limit] && k.Used > 0 {
 			chosen = append(chosen, k)
 			needsKey[k.Limit] = needsKey[k.Limit] && k.Used == 0
 		}
@@ -189,7 +193,8 @@ func Finish(o *overview.Overview, keys []Key) {
 	for i, k := range keys {
 		shown := k.Key
 		shown.Key, shown.Hash = cmp.Or(shown.Key, Hash(k.ID)), Hash(k.ID)
-		if o.Keys = append(o.Keys, shown); i < keyEvents && k.Denied > 0 {
+		o.Keys = append(o.Keys, shown)
+		if i < keyEvents && k.Denied > 0 {
 			o.Events = append(o.Events, overview.Event{
 				Time: k.Since, Key: shown.Key, Text: "began to be denied by " + k.Limit + ".",
 			})

@@ -111,7 +111,10 @@ func (r *round) addDisks(f *fork, disks DiskState) {
 	s.AsOf = disks.asOf()
 	if disks.logged.IsZero() { // the earlier forks are those of the base, and what they have added stays
 		corrections := r.diff(f, f.base, s)
-		if f.base, f.Known, f.FromDisk = s.batches, s.version, true; f.Amended {
+		f.base = s.batches
+		f.Known = s.version
+		f.FromDisk = true
+		if f.Amended {
 			r.amend(f, corrections)
 		}
 		r.correct(f, corrections, nil)
@@ -130,7 +133,12 @@ func (r *round) replace(f *fork, s state) {
 	i := slices.Index(r.forks, f)
 	former := append(slices.Clone(r.forks[:i]), new(*f))
 	r.correct(f, r.diff(f, f.included(), s), s.bills)
-	f.base, f.amended, f.Amended, f.Known, f.FromDisk, f.Floor = s.batches, nil, false, s.version, s.fromDisk, s.latest
+	f.base = s.batches
+	f.amended = nil
+	f.Amended = false
+	f.Known = s.version
+	f.FromDisk = s.fromDisk
+	f.Floor = s.latest
 	r.forks, r.bills = slices.Concat(s.forks, r.forks[i:]), append(r.bills, s.bills...)
 	for _, dropped := range former[:i] {
 		if !slices.ContainsFunc(s.forks, dropped.is) {
@@ -211,7 +219,8 @@ func (r *round) amend(f *fork, corrections []table.Correction) {
 		return
 	}
 	amended, err := r.table.Amend(f.included(), corrections, r.now, time.Now())
-	if r.err = errors.Join(r.err, err); err == nil {
+	r.err = errors.Join(r.err, err)
+	if err == nil {
 		f.amended, f.Amended = amended, true
 	}
 }

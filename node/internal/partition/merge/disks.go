@@ -36,7 +36,9 @@ func CombineDisks(byNode map[string][]table.Batch) (s DiskState) {
 	for _, node := range nodes {
 		l, written := logIn(byNode[node])
 		if h, err := l.history(); err == nil && written.After(s.logged) && !h.latest.IsZero() {
-			s.history, s.logged, writer = h.compact(time.Now()), written, node
+			s.history = h.compact(time.Now())
+			s.logged = written
+			writer = node
 		}
 	}
 	for _, f := range s.history.forks {

@@ -177,7 +177,8 @@ func (h *history) add(kind byte, body []byte) error {
 		return r.End()
 	}
 	batch := table.Batch{Wall: time.Unix(0, int64(r.Uint64()))}
-	if batch.Blob = r.Rest(); kind == entryBase {
+	batch.Blob = r.Rest()
+	if kind == entryBase {
 		f.base = append(f.base, batch)
 	} else {
 		f.amended = append(f.amended, batch)

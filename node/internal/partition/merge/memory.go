@@ -63,7 +63,8 @@ func (m *Merger) trim() {
 			if len(l.data) > headBytes {
 				items = append(items, item{l.latest(), func() int {
 					before := len(l.data)
-					if *l = (history{latest: l.latest()}).log(); i == 0 {
+					*l = (history{latest: l.latest()}).log()
+					if i == 0 {
 						m.cfg.Changed(part)
 					}
 					return before - len(l.data)

@@ -47,11 +47,14 @@ func (n *note) append(b []byte) []byte {
 }
 
 func readNote(r *wire.Reader) (n note) {
-	n.kind, n.number, n.ID = noteKind(r.Byte()), r.Uint64(), bucket.ID{Hi: r.Uint64(), Lo: r.Uint64()}
+	n.kind = noteKind(r.Byte())
+	n.number = r.Uint64()
+	n.ID = bucket.ID{Hi: r.Uint64(), Lo: r.Uint64()}
 	n.debtor = string(r.Field(r.Left()))
 	for r.Err() == nil && r.Left() > 0 {
 		l, rest, err := bucket.ReadLimit(r.Rest())
-		if r.Resume(rest); err != nil {
+		r.Resume(rest)
+		if err != nil {
 			r.Fail("%w", err)
 		}
 		n.Limits, n.Costs = append(n.Limits, l), append(n.Costs, r.Varint())
@@ -129,12 +132,16 @@ func (m *Merger) NoteRepeat(part int, g *table.Group, c *transport.Check) {
 	n := note{kind: noteRepeat, number: c.Once, Repeat: table.Repeat{ID: c.ID, Limits: g.Limits()}}
 	sign, replayed := int64(-1), false
 	if r := c.Booking; r != nil {
-		if n.number, sign, replayed = r.Number, 1, r.Granted; r.Verb == booking.Drop {
+		n.number = r.Number
+		sign = 1
+		replayed = r.Granted
+		if r.Verb == booking.Drop {
 			sign = 0
 		}
 	}
 	for i := range n.Limits {
-		if n.Costs = append(n.Costs, sign*c.Cost); i < len(c.Costs) {
+		n.Costs = append(n.Costs, sign*c.Cost)
+		if i < len(c.Costs) {
 			n.Costs[i] = sign * c.Costs[i]
 		}
 	}
@@ -208,7 +215,8 @@ func (m *Merger) eraseResetKeys() {
 	defer m.cfg.Lock.Unlock()
 	for part := range m.parts {
 		if p := &m.parts[part]; p.unerased && m.cfg.Decides(part) {
-			if p.unerased = false; len(m.waits(part)) > 0 {
+			p.unerased = false
+			if len(m.waits(part)) > 0 {
 				m.store(part, m.load(part).withoutResetKeys(m.cfg.Owned.Table, m.cfg.Now()))
 			}
 			m.cfg.Lock.Unlock() // let the machine run

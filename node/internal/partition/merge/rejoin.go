@@ -159,7 +159,8 @@ func (m *Merger) deliver(ctx context.Context) {
 
 // send reports whether a request is known to be applied.
 func (m *Merger) send(ctx context.Context, owner string, r correctRequest) (applied bool) {
-	if r.Age = time.Since(r.began); owner == m.cfg.Name {
+	r.Age = time.Since(r.began)
+	if owner == m.cfg.Name {
 		applied, _ = m.serveCorrect(transport.Hello{ID: owner, Boot: m.cfg.Boot}, r)
 	} else {
 		applied, _ = correctCall.Ask(ctx, m.cfg.Peers, owner, r)
@@ -178,7 +179,9 @@ func (m *Merger) serveCorrect(from transport.Hello, r correctRequest) (bool, err
 	if r.Partition < 0 || r.Partition >= len(m.parts) || !m.cfg.Decides(r.Partition) {
 		return false, nil
 	}
-	c, debtor, takeover := r.Correction, "merge "+cluster.ProcessName(from.ID, from.Boot), time.Now().Add(-r.Age)
+	c := r.Correction
+	debtor := "merge " + cluster.ProcessName(from.ID, from.Boot)
+	takeover := time.Now().Add(-r.Age)
 	if !m.cfg.Owned.Ledgers[r.Partition].Bills.Apply(debtor, r.Seq) {
 		return true, nil
 	}

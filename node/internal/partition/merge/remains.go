@@ -74,7 +74,8 @@ func (m *Merger) UpdateReplica(c ownership.Copy, update func() bool) bool {
 		m.RetireReplica(c.Partition, c.Claim)
 	}
 	ok := update()
-	if p.replica = old; ok {
+	p.replica = old
+	if ok {
 		p.replica = version{c, m.line, time.Now()}
 	}
 	return ok

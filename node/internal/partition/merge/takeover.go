@@ -23,7 +23,8 @@ func (m *Merger) TakeOver(a *ownership.Mint, move func()) {
 	}
 	m.RetireReplica(a.Partition, a.Claim)
 	move()
-	if p.unopened = f; a.From == ownership.Nothing {
+	p.unopened = f
+	if a.From == ownership.Nothing {
 		f.Known = version{}
 	} else {
 		f.base = m.snapshot(m.cfg.Owned, a.Partition)
@@ -63,7 +64,8 @@ func (m *Merger) Installed(part int, claim ownership.Claim) {
 func (m *Merger) Claimed(part int, claim ownership.Claim) {
 	p := &m.parts[part]
 	f := p.unopened
-	if p.claim, p.unopened = claim, nil; f == nil || len(f.Waiting) == 0 || !m.cfg.Limits.Durable() && len(f.Marked) == 0 {
+	p.claim, p.unopened = claim, nil
+	if f == nil || len(f.Waiting) == 0 || !m.cfg.Limits.Durable() && len(f.Marked) == 0 {
 		return
 	}
 	h := m.load(part)

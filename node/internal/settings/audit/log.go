@@ -179,7 +179,8 @@ func (l *Log) Forget(match func(*Record) bool, dryRun bool) (found int, err erro
 	defer l.mu.Unlock()
 	for _, kind := range []string{kindLimits, kindResets} {
 		n, err := l.forget(kind, match, dryRun)
-		if found += n; err != nil {
+		found += n
+		if err != nil {
 			return found, err
 		}
 	}
@@ -193,7 +194,8 @@ func (l *Log) forget(kind string, match func(*Record) bool, dryRun bool) (found 
 		if len(records[i].Key) == 0 || !match(&records[i]) {
 			continue
 		}
-		if found++; !dryRun {
+		found++
+		if !dryRun {
 			records[i].forget()
 		}
 	}
@@ -207,7 +209,8 @@ func (l *Log) forget(kind string, match func(*Record) bool, dryRun bool) (found 
 		}
 		after = batch[len(batch)-1].Time
 		batch = slices.DeleteFunc(batch, func(r Record) bool { return len(r.Key) == 0 || !match(&r) })
-		if found += len(batch); dryRun || len(batch) == 0 {
+		found += len(batch)
+		if dryRun || len(batch) == 0 {
 			continue
 		}
 		for i := range batch {

@@ -90,7 +90,12 @@ const (
 var kinds = []string{kindOther, kindLimits, kindResets}
 
 // forget erases the key, and the texts that may mention it.
-func (r *Record) forget() { r.Key, r.Reason, r.Detail, r.Forgotten = nil, "", "", true }
+func (r *Record) forget() {
+	r.Key = nil
+	r.Reason = ""
+	r.Detail = ""
+	r.Forgotten = true
+}
 
 // kind returns the category whose bound applies to r.
 func (r *Record) kind() string {
@@ -111,6 +116,9 @@ func (r *Record) setAuthor(who access.Who) {
 	case who == access.Who{}:
 		r.Via = ViaProgram
 	default:
-		r.Via, r.Token, r.From, r.Reason = ViaAPI, who.Token, who.Address, who.Reason
+		r.Via = ViaAPI
+		r.Token = who.Token
+		r.From = who.Address
+		r.Reason = who.Reason
 	}
 }

@@ -136,7 +136,8 @@ func Ends(stored string, now time.Time) iter.Seq[End] {
 		for !until.IsZero() && !until.After(now) {
 			end := End{At: until, Before: text}
 			text, until = Active(stored, until)
-			if end.After = text; !yield(end) {
+			end.After = text
+			if !yield(end) {
 				return
 			}
 		}

@@ -112,7 +112,9 @@ func (s *Syncer) apply(ctx context.Context, e policy.Edition, set *policy.Set, f
 	for {
 		last := s.State().Newest
 		if last != nil && last.Digest == e.Digest {
-			a.Edition, a.Unchanged, a.Kept = *last, true, s.cfg.Store != nil
+			a.Edition = *last
+			a.Unchanged = true
+			a.Kept = s.cfg.Store != nil
 			break
 		}
 		if last != nil {
@@ -123,7 +125,8 @@ func (s *Syncer) apply(ctx context.Context, e policy.Edition, set *policy.Set, f
 		if err != nil {
 			return a, err
 		}
-		if a.Edition, a.Kept = e, persisted; adopted { // otherwise a newer revision has arrived meanwhile
+		a.Edition, a.Kept = e, persisted
+		if adopted { // otherwise a newer revision has arrived meanwhile
 			break
 		}
 	}

@@ -168,7 +168,8 @@ func risingRevision(old, own Policies) uint64 {
 func (s *Syncer) SetFailure(err error) {
 	s.mu.Lock()
 	next := *s.state.Load()
-	if next.Failure = err; err != nil {
+	next.Failure = err
+	if err != nil {
 		s.Refused.Add(1)
 	}
 	s.state.Store(&next)

@@ -196,7 +196,8 @@ func (s *Syncer) warnUnsupported() {
 	s.languages.warned = make(map[string]string, len(lacking))
 	for _, m := range lacking {
 		words := listWords(m.Words)
-		if s.languages.warned[m.Node] = words; before[m.Node] != words {
+		s.languages.warned[m.Node] = words
+		if before[m.Node] != words {
 			s.cfg.Logger.Warn("a member does not support fields of the current policies, "+
 				"and enforces different policies: upgrade it",
 				"member", m.Node, "words", words, "its_language_level", m.Level)

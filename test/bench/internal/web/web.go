@@ -83,7 +83,8 @@ func NewLoad(wrap func(http.Handler) http.Handler) *Load {
 func (l *Load) Request() error {
 	w := &response{header: http.Header{}}
 	l.next = (l.next + 1) % Clients
-	if l.handler.ServeHTTP(w, l.requests[l.next]); w.status != http.StatusOK || len(w.header) < 3 {
+	l.handler.ServeHTTP(w, l.requests[l.next])
+	if w.status != http.StatusOK || len(w.header) < 3 {
 		return fmt.Errorf("status %d, headers %v", w.status, w.header)
 	}
 	return nil

@@ -41,7 +41,8 @@ func countsOnlySelected(t *testing.T, routes func(*limit.Limiter) http.Handler) 
 		want int
 	}{{"/", 200}, {"/", 200}, {"/missing", 404}, {"/", 429}} {
 		w := httptest.NewRecorder()
-		if router.ServeHTTP(w, httptest.NewRequest(http.MethodGet, c.path, nil)); w.Code != c.want {
+		router.ServeHTTP(w, httptest.NewRequest(http.MethodGet, c.path, nil))
+		if w.Code != c.want {
 			t.Errorf("with CountIf, request %d: status %d, want %d", i+1, w.Code, c.want)
 		}
 	}
