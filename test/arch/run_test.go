@@ -1,0 +1,175 @@
+//go:build unix
+
+package arch
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// fakeTool replaces the programs that test/run starts. It records its command line, and fails if
+// that contains $FAKE_FAILURE. Only the queries of the go command are real.
+const fakeTool = `#!/bin/sh
+line="${0##*/} $*"
+case "$line" in
+"go env CC") echo sh; exit ;;
+"go list "* | "go env "*) exec "$FAKE_REAL_GO" "$@" ;;
+"id -u") echo 0; exit ;;
+"npm ci "*) mkdir "$3/node_modules" ;;
+"go test "*) echo ok ;;
+gofmt*) line=gofmt ;;
+esac
+printf '%s\t%s\n' "$PWD" "$line" >"$FAKE_LOG/$$"
+case "$line" in *"${FAKE_FAILURE:-no failure}"*) exit 1 ;; esac
+`
+
+// A scriptRun is the result of test/run with fake tools.
+type scriptRun struct {
+	output   string
+	status   int
+	commands []string // those that ran in the root of the repository
+}
+
+// runScript runs test/run with fake tools. Commands that contain failure fail, unless it is empty.
+func runScript(t *testing.T, failure string, args ...string) scriptRun {
+	t.Helper()
+	tracked(t) // skips the test outside a checkout
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	realGo, err := exec.LookPath("go")
+	must(err)
+	tools, log := t.TempDir(), t.TempDir()
+	bin := filepath.Join(tools, "bin")
+	must(os.Mkdir(bin, 0o700))
+	for name := range strings.FieldsSeq("go gofmt npm python python3 ruff mypy micromamba apt-get id") {
+		must(os.WriteFile(filepath.Join(bin, name), []byte(fakeTool), 0o700))
+	}
+	cmd := exec.CommandContext(t.Context(), "test/run", args...)
+	cmd.Dir = root
+	cmd.Env = append(cmd.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "DROSSEL_TEST_PYTHON_ENV="+tools,
+		"FAKE_REAL_GO="+realGo, "FAKE_LOG="+log, "FAKE_FAILURE="+failure)
+	out, err := cmd.CombinedOutput()
+	if cmd.ProcessState == nil {
+		t.Fatal(err)
+	}
+
+	result := scriptRun{output: string(out), status: cmd.ProcessState.ExitCode()}
+	top := strings.TrimSpace(run(t, "git", "rev-parse", "--show-toplevel"))
+	records, err := os.ReadDir(log)
+	must(err)
+	for _, record := range records {
+		text, err := os.ReadFile(filepath.Join(log, record.Name()))
+		must(err)
+		if command, ok := strings.CutPrefix(string(text), top+"\t"); ok {
+			result.commands = append(result.commands, strings.TrimSpace(command))
+		}
+	}
+	return result
+}
+
+// steps returns the steps that were announced, other than the installation.
+func (r scriptRun) steps() (steps []string) {
+	for line := range strings.Lines(r.output) {
+		if step, _, ok := strings.Cut(line, " (after "); ok && !strings.HasSuffix(step, ": prerequisites") {
+			steps = append(steps, step)
+		}
+	}
+	return steps
+}
+
+// tested returns the packages that were passed to go test together with flag, sorted.
+func (r scriptRun) tested(flag string) (packages []string) {
+	for _, command := range r.commands {
+		args := strings.Fields(command)
+		if !strings.HasPrefix(command, "go test ") || !slices.Contains(args, flag) {
+			continue
+		}
+		for _, arg := range args {
+			if name, ok := strings.CutPrefix(arg, "./"); ok {
+				packages = append(packages, name)
+			}
+		}
+	}
+	slices.Sort(packages)
+	return packages
+}
+
+func TestRunFullExtendsPlain(t *testing.T) {
+	var want []string
+	for _, p := range list(t, "-find", "./...") {
+		name, _ := ours(p.ImportPath)
+		want = append(want, name)
+	}
+	slices.Sort(want)
+
+	plain, full := runScript(t, ""), runScript(t, "", "--full")
+	for flag, r := range map[string]scriptRun{"-short=true": plain, "-short=false": full} {
+		if r.status != 0 {
+			t.Fatalf("exit status %d:\n%s", r.status, r.output)
+		}
+		if got := r.tested(flag); !slices.Equal(got, want) {
+			t.Errorf("tested with %s:\n%q\nwant each package of the module once:\n%q", flag, got, want)
+		}
+	}
+	first, all := plain.steps(), full.steps()
+	if len(first) == 0 || len(all) <= len(first) || !slices.Equal(first, all[:len(first)]) {
+		t.Errorf("the steps of --full are\n%q\nwant these, and then more:\n%q", all, first)
+	}
+}
+
+func TestRunReportsFailedStage(t *testing.T) {
+	for failure, stage := range map[string]string{
+		"go vet": "static", "ruff check": "clients", "./test/model": "unit", "./test/e2e": "e2e",
+	} {
+		r := runScript(t, failure)
+		if r.status != 1 || !strings.HasSuffix(r.output, "To repeat: test/run --seed 1 --stage "+stage+"\n") {
+			t.Errorf("%s fails: want status 1 and stage %s, got status %d:\n%s", failure, stage, r.status, r.output)
+		}
+		if !slices.Contains(r.tested("-short=true"), "test/e2e") {
+			t.Errorf("%s fails: the last stage did not run", failure)
+		}
+	}
+}
+
+func TestRunStopsWithoutPrerequisites(t *testing.T) {
+	r := runScript(t, "npm ci", "--full", "--stage", "e2e")
+	if r.status != 1 || len(r.steps()) != 0 {
+		t.Errorf("want status 1 and no steps, got status %d:\n%s", r.status, r.output)
+	}
+}
+
+func TestRunSelectsStage(t *testing.T) {
+	r := runScript(t, "", "--full", "--stage", "e2e")
+	if got := r.tested("-vet=off"); r.status != 0 || !slices.Equal(got, []string{"test/e2e"}) {
+		t.Errorf("tested %q with status %d, want only test/e2e:\n%s", got, r.status, r.output)
+	}
+	if !slices.ContainsFunc(r.commands, func(c string) bool { return strings.HasSuffix(c, "--silent build") }) {
+		t.Errorf("the Node.js client, which the stage needs, was not built: %q", r.commands)
+	}
+}
+
+func TestRunArguments(t *testing.T) {
+	for args, want := range map[string]int{
+		"--quick ring ./bucket/...":             0,
+		"--quick ./node/limit/examples/cluster": 0, // in another module
+		"--quick ./missing":                     1,
+		"--quick --full":                        2,
+		"./ring":                                2,
+		"--stage soak":                          2,
+		"--full --stage unit,missing":           2,
+		"--stage":                               2,
+		"--seed 0":                              2,
+	} {
+		if r := runScript(t, "", strings.Fields(args)...); r.status != want {
+			t.Errorf("test/run %s: exit status %d, want %d:\n%s", args, r.status, want, r.output)
+		}
+	}
+}

@@ -1,0 +1,116 @@
+# Part of test/run: the stages that --all adds.
+# shellcheck shell=bash
+# shellcheck disable=SC2046 # lists of packages are split into words on purpose
+
+stage_lint() {
+	step "golangci-lint"
+	go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2 run
+	step "vet for other systems"
+	GOOS=darwin go vet ./...
+	GOOS=windows go vet ./...
+}
+
+stage_vulnerabilities() {
+	step "govulncheck"
+	go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
+}
+
+stage_coverage() {
+	step "statements that the short tests execute, without real processes"
+	relax_gc
+	local product
+	product=$(directories ./... | grep -v '^\./test/\|/drosselv1$' | paste -sd , -)
+	tests -short -timeout 30m -coverpkg "$product" -coverprofile "$temp/coverage" \
+		$(packages_with Test | except ./test/e2e ./test/arch) | sed 's/coverage: .*//'
+	mkdir -p bin
+	go tool cover -html "$temp/coverage" -o bin/coverage.html
+	go tool cover -func "$temp/coverage" -o bin/coverage.txt
+	awk 'END { print $NF, "of statements; see bin/coverage.html and bin/coverage.txt" }' bin/coverage.txt
+}
+
+stage_fuzz() {
+	step "fuzzing"
+	# The fuzzer has no seed. It saves a failing input in testdata/fuzz, where every later test run finds it.
+	# Each target is stopped by an interrupt, because -fuzztime sometimes reports the last run as a failure
+	# ("context deadline exceeded", go.dev/issue/75804; fixed in Go 1.27).
+	seconds=30
+	corpus=$(go env GOCACHE)/fuzz
+	fuzz() { # target package binary
+		out=$(cd "$2" && timeout --foreground --preserve-status --signal INT --kill-after 60 "$seconds" \
+			"$3" -test.run '^$' -test.fuzz "^$1\$" -test.fuzzcachedir "$corpus/$2" \
+			-test.fuzzminimizetime 1x -test.parallel 1 2>&1) || {
+			printf '%s\n%s %s failed\n' "$out" "$2" "$1"
+			return 1
+		}
+		printf '%s %s\n%s\n' "$2" "$1" "$out"
+	}
+	build() { # package; prints its fuzz targets
+		binary=$temp/fuzz${1//\//-}.test
+		go test -c -vet=off -fuzz . -o "$binary" "$1"
+		cat "$1"/*_test.go | sed -nE "s|^func (Fuzz[A-Za-z0-9_]*).*|\1 $1 $binary|p"
+	}
+	export -f fuzz build
+	export seconds corpus temp
+	packages_with Fuzz | xargs -P 2 -L 1 bash -euc 'build "$@"' build >"$temp/targets"
+	xargs -P 4 -L 1 bash -c 'fuzz "$@"' fuzz <"$temp/targets"
+}
+
+stage_random() {
+	step "many random cases"
+	tests -timeout 30m ./bucket/... ./transport -rapid.checks=20000
+	tests -timeout 30m ./ring -rapid.checks=2000
+	step "accounting: random sequences against the reference model"
+	tests -timeout 60m -v -run 'TestRandomSequences/(single|node|memory)' ./test/model -model.explore 20000 | grep -v '^=== '
+	tests -timeout 60m -v -run 'TestRandomSequences/(cluster|leases|redis)' ./test/model -model.explore 2000 | grep -v '^=== '
+	step "leases: a larger model, a thousand random clusters"
+	tests -timeout 60m -run 'TestModel|TestMutants' ./bucket/lease -lease.deep -mutants
+	tests -timeout 60m -run TestRandom -v ./test/sim -seeds 1000 | grep -v '^ *--- PASS\|^=== '
+	step "ownership: thousands of runs, whole nodes, mutants"
+	tests -timeout 60m -skip 'TestMutants|TestScenarios' ./node/ownership -ownership.runs 5
+	tests -timeout 60m -v -run TestScenarios ./node/ownership -ownership.runs 200 | grep -v '^ *--- PASS\|^=== '
+	tests -timeout 60m -v -run 'TestFleet' ./test/sim -fleets 500 | tail -n 20
+	tests -timeout 60m -v -run 'TestChurnLeaksNothing' ./test/sim -comings 1000 | grep -v '^=== '
+	tests -timeout 60m -run TestMutants ./node/ownership ./test/sim -args -mutants
+}
+
+stage_repeat() {
+	step "end-to-end tests, five times, and the others ten times in random order"
+	build_node_client
+	tests -timeout 30m -v -run 'Scale|Roll|Deployment|Cut|Owner|OneToFive|Start' ./test/e2e -long | grep -v '^=== '
+	CGO_ENABLED=1 tests -race -count=5 -timeout 60m ./test/e2e
+	race -count=10 -shuffle="$seed" -timeout 30m -- $(directories ./node/... ./transport/... ./ring/...)
+}
+
+stage_kubernetes() {
+	step "the chart on a real Kubernetes API server"
+	if command -v micromamba >/dev/null; then
+		micromamba create -y -q -p "$temp/kubernetes" --override-channels -c conda-forge \
+			kubernetes-server etcd kubernetes-helm=4 >/dev/null ||
+			echo "Kubernetes and Helm could not be fetched from conda-forge." >&2
+	fi
+	(cd cmd/release && PATH=$temp/kubernetes/bin:$PATH tests -timeout 20m -run TestRealCluster ./chart -cluster)
+}
+
+stage_endurance() {
+	step "one-hour soak"
+	test/soak --duration 1h --seed "$seed"
+}
+
+stage_interop() {
+	step "third-party clients, and the comparison with envoyproxy/ratelimit"
+	build_node_client
+	tests -timeout 20m ./test/e2e -run 'TestProgramsOfThirdParties|TestLLMProxySDKs|TestNodeQuickStart|TestNodeClientInNext' -long
+	(cd test/bench && tests -timeout 30m -run TestSameAsRatelimit -others -v . | grep -v '^=== ')
+}
+
+stage_measurements() {
+	step "each comparison with other limiters once"
+	(cd test/bench && tests -run '^$' -bench . -benchtime 1x ./...)
+	step "measurements"
+	build_node_client
+	tests -run TestExpressThroughput -v ./test/e2e -long
+	tests -run '^$' -bench . ./bucket/table ./node ./ring
+	(cd test/bench && GOMAXPROCS=1 tests -run '^$' -bench 'Forward' -benchtime 21x ./... &&
+		tests -run '^$' -bench 'Ratio' -benchtime 21x ./... &&
+		tests -timeout 1h -run '^$' -bench 'Unary|BenchmarkBatch|Envoy' -benchtime 21x -others .)
+}

@@ -1,0 +1,116 @@
+# Part of test/run: runs steps, and reports their results.
+# shellcheck shell=bash
+
+# run_stage runs $stage in a subshell, so that a failing command ends only that stage.
+# The subshell must not be part of a condition, where bash would ignore set -e.
+run_stage() {
+	set +e
+	(
+		set -e
+		"stage_$stage"
+	)
+	local status=$?
+	set -e
+	[ "$status" = 0 ] || record_failure
+}
+
+# step announces the next step of a stage.
+step() {
+	echo "$*" >"$temp/step"
+	printf '\n== %s: %s (after %d s)\n' "$stage" "$*" "$SECONDS"
+}
+
+record_failure() { echo "$stage: $(cat "$temp/step" 2>/dev/null)" >>"$temp/failed"; }
+
+# missing_prerequisite fails a full run, and otherwise records a skipped step for the summary.
+missing_prerequisite() { # its name, and how to get it
+	if $full; then
+		echo "needs $1" >&2
+		exit 1
+	fi
+	printf '%s\t%s\n' "$PWD" "$1" >>"$temp/skips"
+}
+
+# tests runs go test, and logs its output for the summary. A failure does not end the stage. vet is a step of its own.
+tests() { go test -vet=off "$@" 2>&1 | tee -a "$temp/log" || record_failure; }
+
+# race runs go test with the race detector: race FLAG... -- PACKAGE...
+# Packages that use testing/synctest get one thread. In Go 1.26 the timers of a bubble share one
+# context of the race detector, which crashes if two threads fire timers at the same moment.
+race() {
+	local flags=() bubbles=() plain=() package
+	local -x CGO_ENABLED=1
+	while [ "$1" != -- ]; do
+		flags+=("$1")
+		shift
+	done
+	shift
+	for package; do
+		if grep -qs '"testing/synctest"' "$package"/*_test.go; then bubbles+=("$package"); else plain+=("$package"); fi
+	done
+	[ ${#bubbles[@]} = 0 ] || tests -race -cpu 1 "${flags[@]}" "${bubbles[@]}"
+	[ ${#plain[@]} = 0 ] || tests -race "${flags[@]}" "${plain[@]}"
+}
+
+has_race_detector() {
+	command -v "$(go env CC | cut -d ' ' -f 1)" >/dev/null && CGO_ENABLED=1 go list -race -find ./ring >/dev/null 2>&1
+}
+
+# side_by_side runs go test once for each line of its input, which holds further arguments, and two lines at a time.
+side_by_side() { xargs -P 2 -L 1 go test -vet=off "$@" 2>&1 | tee -a "$temp/log" || record_failure; }
+
+# relax_gc speeds up compilers and simulations, which spend much of their time collecting garbage.
+# Steps with real processes use the default.
+relax_gc() { export GOGC=400; }
+
+# directories prints the directories of the packages that match the given patterns. Every list of packages must start
+# from it: a search for files would also find the packages of other modules.
+directories() { go list -find -f '{{.Dir}}' "$@" | relative; }
+
+# relative replaces the working directory at the start of each line of its input with a dot.
+relative() {
+	local line
+	while IFS= read -r line; do
+		if [[ $line/ == "$PWD"/* ]]; then line=.${line#"$PWD"}; fi
+		echo "$line"
+	done
+}
+
+# except prints the lines of its input that are not among its arguments.
+except() { grep -vxF "$(printf '%s\n' "$@")"; }
+
+# packages_with prints the packages that have a test function with the given prefix.
+packages_with() {
+	directories ./... | while read -r package; do
+		if grep -qs "^func $1" "$package"/*_test.go; then echo "$package"; fi
+	done
+}
+
+# summary prints what failed and what was skipped, and exits.
+summary() {
+	local status=$?
+	trap - EXIT
+	if [ -s "$temp/skips" ]; then
+		printf '\nSkipped because of missing prerequisites:\n'
+		cut -f 2 "$temp/skips" | sort | uniq -c | sed -E 's/^ *([0-9]+) /  \1 × /'
+	fi
+	if [ -s "$temp/failed" ]; then
+		printf '\n'
+		grep -E '^ *--- FAIL|^FAIL.*/' "$temp/log" || true
+		printf '== failed after %d s:\n' "$SECONDS"
+		uniq "$temp/failed" | sed 's/^/  /'
+		[ "$mode" = --quick ] ||
+			echo "To repeat: $invocation --seed $seed --stage $(cut -d : -f 1 "$temp/failed" | uniq | paste -sd , -)"
+		[ "$status" != 0 ] || status=1
+	fi
+	if ! $finished; then
+		printf '\n== stopped after %d s, before all stages had run\n' "$SECONDS"
+		[ "$status" != 0 ] || status=1
+	elif [ "$status" = 0 ]; then
+		printf '\n== passed after %d s\n' "$SECONDS"
+		[ -n "$mode" ] ||
+			echo "test/run --full adds mutants, released versions, full disks, a one-minute soak and more random cases."
+	fi
+	rm -rf "$temp"
+	exit "$status"
+}
