@@ -206,33 +206,25 @@ func TestTemporaryBreaker(t *testing.T) {
 }
 
 func TestExpiryIsValidated(t *testing.T) {
-	for want, c := range map[string]struct {
-		unfinalized bool
-		at          time.Time
-	}{
-		"run drossel upgrade finalize": {true, time.Now().AddDate(1, 0, 0)},
-		"in the past":                  {false, time.Now().AddDate(-1, 0, 0)},
-	} {
-		n := start(t, Config{Policies: set(t, "api_keys: {}\n"+expiryText), Unfinalized: c.unfinalized})
-		_, err := n.SetBreakerUntil(ctx, "api", true, c.at, "")
-		override := n.SetLimits(ctx, []policy.KeyLimits{{Policy: "api", Key: "ann", Text: expiring(`{"tier":"gold"}`, c.at)}})
-		errs := []error{err, override[0].Err}
-		key := n.SetAPIKeys(ctx, []policy.APIKey{{Hash: policy.HashKey("key"), User: "ann", ExpiresAt: c.at}})[0]
-		if c.unfinalized {
-			errs = append(errs, key.Err)
-		} else if key.Err != nil || !strings.Contains(key.Warning, want) { // refusing it would leave a key valid
-			t.Errorf("an API key that has expired: %+v", key)
+	const want = "in the past"
+	at := time.Now().AddDate(-1, 0, 0)
+	n := start(t, Config{Policies: set(t, "api_keys: {}\n"+expiryText)})
+	_, err := n.SetBreakerUntil(ctx, "api", true, at, "")
+	override := n.SetLimits(ctx, []policy.KeyLimits{{Policy: "api", Key: "ann", Text: expiring(`{"tier":"gold"}`, at)}})
+	errs := []error{err, override[0].Err}
+	key := n.SetAPIKeys(ctx, []policy.APIKey{{Hash: policy.HashKey("key"), User: "ann", ExpiresAt: at}})[0]
+	if key.Err != nil || !strings.Contains(key.Warning, want) { // refusing it would leave a key valid
+		t.Errorf("an API key that has expired: %+v", key)
+	}
+	for i, err := range errs {
+		if !errors.Is(err, policy.ErrInvalid) || !strings.Contains(err.Error(), want) {
+			t.Errorf("change %d: %v, want %q", i, err, want)
 		}
-		for i, err := range errs {
-			if !errors.Is(err, policy.ErrInvalid) || !strings.Contains(err.Error(), want) {
-				t.Errorf("change %d: %v, want %q", i, err, want)
-			}
-		}
-		if d := check(t, n, policy.Request{Policy: "api", Key: "ann"}); d.Limit != 10 || !d.Allowed {
-			t.Errorf("after refused changes: %+v", d)
-		}
-		if _, v := n.FindAPIKey(ctx, policy.HashKey("key")); v == policy.KeyValid {
-			t.Errorf("%s: the API key is valid", want)
-		}
+	}
+	if d := check(t, n, policy.Request{Policy: "api", Key: "ann"}); d.Limit != 10 || !d.Allowed {
+		t.Errorf("after refused changes: %+v", d)
+	}
+	if _, v := n.FindAPIKey(ctx, policy.HashKey("key")); v == policy.KeyValid {
+		t.Errorf("%s: the API key is valid", want)
 	}
 }

@@ -270,10 +270,12 @@ func TestResetStrict(t *testing.T) {
 	})
 }
 
-// Before finalizing, each spelling of an API key has its own bucket.
 func TestResetAPIKeyInAllSpellings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes := startSpelled(t).nodes
+		c := startSpelled(t)
+		c.check(0, "quota", "Bearer k", 100)
+		c.setTier("pro")
+		nodes := c.nodes
 		for _, name := range []string{"quota", "sharded", "org"} {
 			request := func(key string) policy.Request {
 				return policy.Request{Policy: name, Attributes: map[string]string{"api_key": key}}

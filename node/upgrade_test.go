@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/ring"
 	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport"
@@ -50,8 +52,8 @@ type trio struct {
 	network mem.Network
 }
 
-// previousFrames is the highest frame version of release d8053e0.
-const previousFrames = 12
+// previousFrames is the highest frame version of release 4d5d42a2.
+const previousFrames = 13
 
 // start starts a member that speaks frames up to the given version, or all if that is 0.
 func (c *trio) start(name string, frames uint8, cfg Config) *Node {
@@ -83,10 +85,10 @@ func TestClusterVersionAlone(t *testing.T) {
 	}{
 		"no store":                {Config{}, LatestClusterVersion},
 		"new store":               {Config{Store: new(versionDisk)}, LatestClusterVersion},
-		"data of a release":       {Config{Store: &versionDisk{known: true}}, 0},
-		"store without a version": {Config{Store: struct{ Store }{new(keeper)}}, 0},
-		"unfinalized":             {Config{Unfinalized: true}, 0},
-		"unfinalized too late":    {Config{Unfinalized: true, Store: &versionDisk{known: true, version: 1}}, 1},
+		"data of a release":       {Config{Store: &versionDisk{known: true}}, 1},
+		"store without a version": {Config{Store: struct{ Store }{new(keeper)}}, 1},
+		"unfinalized":             {Config{Unfinalized: true}, 1},
+		"unfinalized too late":    {Config{Unfinalized: true, Store: &versionDisk{known: true, version: 2}}, 2},
 	} {
 		t.Run(name, func(t *testing.T) { wantClusterVersion(t, c.want, start(t, c.cfg)) })
 	}
@@ -103,16 +105,16 @@ func TestClusterVersionOfStaticMembers(t *testing.T) {
 		want   uint32
 	}{
 		"all new":           {want: LatestClusterVersion},
-		"data of a release": {cfg: Config{Store: &versionDisk{known: true}}},
-		"unfinalized":       {cfg: Config{Unfinalized: true}},
-		"older release":     {frames: previousFrames, cfg: Config{Unfinalized: true}},
+		"data of a release": {cfg: Config{Store: &versionDisk{known: true}}, want: 1},
+		"unfinalized":       {cfg: Config{Unfinalized: true}, want: 1},
+		"older release":     {frames: previousFrames, cfg: Config{Unfinalized: true}, want: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := trio{t: t}
 				n1, n2 := c.start("n1", 0, Config{}), c.start("n2", 0, Config{})
 				time.Sleep(time.Minute)
-				wantClusterVersion(t, 0, n1, n2) // n3 may be of an older release
+				wantClusterVersion(t, 1, n1, n2) // n3 may be of an older release
 				n3 := c.start("n3", last.frames, last.cfg)
 				wantClusterVersion(t, last.want, n1, n2, n3)
 
@@ -208,8 +210,8 @@ func TestFounderYields(t *testing.T) {
 		meetAt   time.Duration
 		want     uint32
 	}{
-		"older release":       {frames: previousFrames, meetAt: 2 * time.Minute},
-		"upgraded member":     {meetAt: 2 * time.Minute},
+		"older release":       {frames: previousFrames, meetAt: 2 * time.Minute, want: 1},
+		"upgraded member":     {meetAt: 2 * time.Minute, want: 1},
 		"after the probation": {meetAt: 10 * time.Minute, want: LatestClusterVersion},
 		"younger node":        {startsAt: 90 * time.Second, meetAt: 2 * time.Minute, want: LatestClusterVersion},
 	} {
@@ -250,4 +252,69 @@ func TestFounderYields(t *testing.T) {
 			})
 		})
 	}
+}
+
+// version0Node answers like an unfinalized node of release 4d5d42a2.
+type version0Node struct{ cluster.Mux }
+
+func (n *version0Node) Serve(ctx context.Context, from transport.Hello, kind transport.Kind, s transport.Stream) error {
+	if kind == transport.Bulk {
+		return n.ServeCalls(from, s)
+	}
+	<-ctx.Done()
+	return nil
+}
+
+func TestClusterOfVersion0IsNotJoined(t *testing.T) {
+	for frames, want := range map[uint8]string{12: "Upgrade all nodes to 4d5d42a2", 13: "run drossel upgrade finalize"} {
+		synctest.Test(t, func(t *testing.T) {
+			network, disk := new(mem.Network), &versionDisk{known: true}
+			var old Network
+			n := start(t, Config{Name: "n1", Store: disk, Connect: func(own transport.Hello, secret []byte) (Network, Membership) {
+				hello := own
+				hello.ID, hello.Boot = "old", 1
+				hello.MinVersion, hello.MaxVersion = 10, frames
+				old = network.Node("old", hello, secret)
+				return network.Node("n1", own, secret), Static{
+					{ID: "n1", Boot: 1, Peer: "n1", State: ring.Active}, {ID: "old", Boot: 1, Peer: "old", State: ring.Active},
+				}
+			}})
+			var peer version0Node
+			cluster.Call[struct{ Decided bool }, []byte]{Method: transport.ShareVersion}.Handle(&peer.Mux,
+				func(_ transport.Hello, s struct{ Decided bool }) ([]byte, error) {
+					if s.Decided {
+						t.Error("the old node was sent a version, which would finalize its cluster")
+					}
+					return []byte(`{"decided": true, "version": 0, "latest": 1}`), nil
+				})
+			if _, err := old.Listen(&peer); err != nil {
+				t.Fatal(err)
+			}
+			defer old.Close()
+			time.Sleep(time.Minute)
+			if err := n.Ready(); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("frames %d: Ready() = %v, want %q", frames, err, want)
+			}
+			if version, _, _ := disk.ClusterVersion(); version != 0 || n.cl.Peers.IsUp("old") {
+				t.Errorf("frames %d: the node is connected, or has stored version %d", frames, version)
+			}
+		})
+	}
+}
+
+func TestMemberWithDataEndsFoundedEmpty(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := trio{t: t}
+		nodes := []*Node{c.start("n1", 0, Config{}), c.start("n2", 0, Config{}), c.start("n3", 0, Config{})}
+		for _, hasData := range []bool{false, true} {
+			nodes[2].Close()
+			nodes[2] = c.start("n3", 0, Config{Store: &versionDisk{known: hasData}})
+			time.Sleep(5 * time.Second)
+			for _, n := range nodes {
+				if got := n.cl.HasLegacyData(); got != hasData {
+					t.Errorf("%s: HasLegacyData() = %t, want %t", n.Name(), got, hasData)
+				}
+			}
+		}
+	})
 }

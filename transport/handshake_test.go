@@ -115,7 +115,7 @@ func TestHandshakeIsFreshEveryTime(t *testing.T) {
 // Those who belong together: versions that overlap, one process that dials itself.
 func TestHandshakeAccepts(t *testing.T) {
 	for name, change := range map[string]func(dialer, dialed *Hello){
-		"newer versions too": func(_, dialed *Hello) { dialed.MaxVersion = 11 },
+		"newer versions too": func(_, dialed *Hello) { dialed.MaxVersion = MaxVersion + 1 },
 		"older versions too": func(dialer, dialed *Hello) {
 			dialer.MinVersion, dialer.MaxVersion, dialed.MinVersion, dialed.MaxVersion = 3, 5, 5, 8
 		},
@@ -179,8 +179,8 @@ func TestHandshakeRefuses(t *testing.T) {
 	}{
 		{"label", func(h *Hello) { h.Label = "prod" }, []string{`"test"`, `"prod"`}},
 		{"fingerprint", func(h *Hello) { h.Fingerprint = "fp-2" }, []string{"fp-1", "fp-2"}},
-		{"newer versions", func(h *Hello) { h.MinVersion, h.MaxVersion = 14, 15 }, []string{"10 to 13", "14 to 15"}},
-		{"older versions", func(h *Hello) { h.MinVersion, h.MaxVersion = 8, 9 }, []string{"10 to 13", "8 to 9"}},
+		{"newer versions", func(h *Hello) { h.MinVersion, h.MaxVersion = 15, 16 }, []string{"13 to 14", "15 to 16"}},
+		{"older versions", func(h *Hello) { h.MinVersion, h.MaxVersion = 8, 9 }, []string{"13 to 14", "8 to 9"}},
 		{"name", func(h *Hello) { h.ID, h.Boot = "n1x", 4711 }, []string{"1234", "4711"}},
 	} {
 		for _, swapped := range []bool{false, true} {

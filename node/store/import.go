@@ -55,10 +55,7 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 	if err != nil {
 		return sum, err
 	}
-	version, _, err := s.ClusterVersion()
-	if err == nil {
-		err = s.KeepClusterVersion(max(version, uint32(h.Drossel-firstStateVersion)))
-	}
+	err = s.importVersion(&h)
 	if err == nil && h.NeedsTokens {
 		err = s.createMarker(tokensRequiredFile)
 	}

@@ -23,8 +23,10 @@ type Summary struct {
 	// Name is the node's name, and Members are the members that it last knew.
 	Name    string   `json:"name,omitempty"`
 	Members []string `json:"members,omitempty"`
-	// ClusterVersion is 0 until an upgrade is finalized, and for the data of releases that record none.
+	// ClusterVersion is 0 for the data of releases that record none.
 	ClusterVersion uint32 `json:"cluster_version"`
+	// FoundedEmpty is set if the cluster was founded without data of an earlier release.
+	FoundedEmpty bool `json:"founded_empty,omitempty"`
 	// Editions is the number of policy revisions, and Limits the number of keys with overrides.
 	Editions int `json:"editions"`
 	Limits   int `json:"limits"`
@@ -98,6 +100,7 @@ func openReadOnly(dir string) (s *Store, sum Summary, err error) {
 		if sum.ClusterVersion, err = versionOf(tx); err != nil {
 			return err
 		}
+		sum.FoundedEmpty = wasFoundedEmpty(tx)
 		counts := map[string]*int{string(revisionsBucket): &sum.Editions, string(entriesBucket): &sum.Limits}
 		for name, dst := range counts {
 			if b := tx.Bucket([]byte(name)); b != nil {

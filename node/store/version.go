@@ -18,6 +18,9 @@ const noVersion = "null"
 // finalizedKey holds the Unix time at which an operator finalized the upgrade, if one did.
 var finalizedKey = []byte("finalized_at")
 
+// foundedEmptyKey is present if the cluster has never had data of version 0.
+var foundedEmptyKey = []byte("founded_empty")
+
 // guardKey is the key of the guard against rollbacks. It sorts after all real revisions.
 //
 // Releases 5ffbfd2 and d8053e0 do not check the version of the database, but they refuse to start
@@ -94,12 +97,55 @@ func (s *Store) FinalizedAt() (unix int64, err error) {
 	return unix, nil
 }
 
-// KeepFinalizedAt stores when the upgrade was finalized, so that a node still recognizes requests from
-// before then after a restart. The error wraps ErrStore.
+// KeepFinalizedAt stores when the upgrade to version 1 was finalized. Only release 4d5d42a2 uses that
+// time. The error wraps ErrStore.
 func (s *Store) KeepFinalizedAt(unix int64) error {
 	err := s.update(func(tx *writer) error { return tx.put(nodeBucket, finalizedKey, fmt.Append(nil, unix)) })
 	if err != nil {
 		return fmt.Errorf("%w: save %s in %s: %w", ErrStore, finalizedKey, s.path, err)
 	}
 	return nil
+}
+
+// FoundedEmpty reports whether the cluster was founded without data of an earlier release. The error
+// wraps ErrStore.
+func (s *Store) FoundedEmpty() (empty bool, err error) {
+	err = s.db.View(func(tx *bbolt.Tx) error {
+		empty = wasFoundedEmpty(tx)
+		return nil
+	})
+	if err != nil {
+		return false, fmt.Errorf("%w: read %s in %s: %w", ErrStore, foundedEmptyKey, s.path, err)
+	}
+	return empty, nil
+}
+
+func wasFoundedEmpty(tx *bbolt.Tx) bool {
+	b := tx.Bucket(nodeBucket)
+	return b != nil && b.Get(foundedEmptyKey) != nil
+}
+
+// KeepFoundedEmpty stores what FoundedEmpty reports. The error wraps ErrStore.
+func (s *Store) KeepFoundedEmpty(empty bool) error {
+	var value []byte
+	if empty {
+		value = []byte("true")
+	}
+	if err := s.update(func(tx *writer) error { return tx.put(nodeBucket, foundedEmptyKey, value) }); err != nil {
+		return fmt.Errorf("%w: save %s in %s: %w", ErrStore, foundedEmptyKey, s.path, err)
+	}
+	return nil
+}
+
+// importVersion merges the version of an export. The result was founded empty only if the export and
+// any data in the directory were.
+func (s *Store) importVersion(h *exportHeader) error {
+	version, hasData, err := s.ClusterVersion()
+	if err == nil && (!hasData || !h.FoundedEmpty) {
+		err = s.KeepFoundedEmpty(h.FoundedEmpty)
+	}
+	if err != nil {
+		return err
+	}
+	return s.KeepClusterVersion(max(version, uint32(h.Drossel-firstStateVersion)))
 }

@@ -58,3 +58,21 @@ func TestClusterVersion(t *testing.T) {
 		wantVersion(t, imported, step.want, true)
 	}
 }
+
+func TestFoundedEmptyIsExported(t *testing.T) {
+	empty, upgraded := t.TempDir(), filled(t, 1)
+	s, _ := opened(t, empty)
+	if err := s.KeepFoundedEmpty(true); err != nil {
+		t.Fatal(err)
+	}
+	s.Close()
+	imported := t.TempDir()
+	for i, from := range []string{empty, empty, upgraded, empty} {
+		if _, err := store.Import(bytes.NewReader(exported(t, from)), imported, nil); err != nil {
+			t.Fatal(err)
+		}
+		if sum, err := store.Verify(imported); sum.FoundedEmpty != (i < 2) || err != nil {
+			t.Errorf("after import %d: %+v, %v", i, sum, err)
+		}
+	}
+}

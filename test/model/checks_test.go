@@ -35,9 +35,6 @@ func (r *runner) request(c call) Request {
 		Policy: config.policy(c.Policy).Name, User: c.User, Org: orgOf[c.User], Tier: c.Tier, Model: c.Model,
 		BillingDay: c.BillingDay, Requests: c.Requests, Tokens: c.Tokens, Exempt: c.Exempt,
 	}
-	if r.isUnfinalized() || r.seq.Unfinalized && c.ID != "" { // a repetition keeps its spelling
-		c.Scheme = "Bearer "
-	}
 	if config.APIKeys != nil {
 		req.APIKey = c.Scheme + apiKeyOf(c.User)
 	}

@@ -122,18 +122,6 @@ var unsupported = map[target][]feature{
 var conflicts = [][]feature{
 	// The first queue that refuses answers for all keys.
 	{queues, severalKeys}, {queues, slots},
-	// An unfinalized cluster lacks these, and identifies a request by its ID alone.
-	{finalizing, bans}, {finalizing, invalidKeys}, {finalizing, thresholds}, {finalizing, reusedIDs},
-	{finalizing, requestIDs, renamePolicies},
-	// Usage that moves from "Bearer KEY" is rounded up, and counts as taken at that moment.
-	{finalizing, apiKeys, buckets}, {finalizing, apiKeys, slidingWindows},
-	// It moves in the key's current window.
-	{finalizing, apiKeys, storedFields}, {finalizing, apiKeys, reshape}, {finalizing, apiKeys, tierWindows},
-	{finalizing, apiKeys, billingDays},
-	// The usage of a limit that is restored afterwards moves within a minute.
-	{finalizing, apiKeys, rollbacks},
-	// Request IDs stay under "Bearer KEY", where a cluster that was founded from an export does not look.
-	{finalizing, apiKeys, exports, requestIDs},
 }
 
 type featureSet map[feature]bool

@@ -38,9 +38,8 @@ func (s reset) run(r *runner) {
 		return
 	}
 	r.fail(err)
-	// Leased tokens count as usage until they are returned, and "Bearer KEY" keeps a copy of what has moved.
-	hasCopy := r.seq.Unfinalized && req.APIKey != "" && got.Cleared
-	if want := r.model.Reset(req, asked.Name); got.Cleared != want && !r.seq.Leased && !hasCopy {
+	// Leased tokens count as usage until they are returned.
+	if want := r.model.Reset(req, asked.Name); got.Cleared != want && !r.seq.Leased {
 		r.fail(fmt.Errorf("cleared is %v, want %v", got.Cleared, want))
 	}
 }

@@ -32,7 +32,6 @@ type runner struct {
 	settled      time.Time // when a settlement was last answered, by the network's clock
 	denied       bool      // in the current step
 	deniedAt     time.Time // when a request was last denied
-	unnamed      []int     // the reservations from before finalizing
 	commits      []commit
 	flooded      bool
 
@@ -131,7 +130,6 @@ func (r *runner) fail(err error) {
 }
 
 func (r *runner) step(s step) {
-	r.prepareUpgrade(s)
 	r.denied = false
 	switch s.(type) {
 	case settle, cancel, refund:
@@ -160,7 +158,6 @@ func (r *runner) step(s step) {
 // finish looks at every key, so that usage is compared even if no step has asked for it. Then it
 // stops the product and compares the bill.
 func (r *runner) finish() {
-	finalize{}.run(r)
 	for _, s := range finalLooks(r.history.current) {
 		if !r.active() {
 			break

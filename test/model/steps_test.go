@@ -26,8 +26,7 @@ type sequence struct {
 	Notify bool
 	// Queues gives the policies queues, in which no request is willing to wait.
 	Queues bool
-	// Unfinalized begins as after a rolling upgrade, which the first step that needs it finalizes. Until
-	// then, API keys have the scheme "Bearer ".
+	// Unfinalized begins as after a rolling upgrade.
 	Unfinalized bool
 	Config      Config
 	Steps       []step

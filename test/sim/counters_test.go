@@ -12,7 +12,6 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/cell"
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/transport"
 )
 
 const countedKeys = 30
@@ -104,37 +103,6 @@ func TestCountersWithoutQuorum(t *testing.T) {
 		}
 		if _, err := f.get(name(0)).DeleteCells(t.Context(), 0, "k"); !errors.Is(err, policy.ErrUnavailable) {
 			t.Errorf("a reset: %v", err)
-		}
-	})
-}
-
-// TestCountersWithOlderNode checks that an older node is never sent data that it cannot read, and preserves the
-// counters that pass through it.
-func TestCountersWithOlderNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFleet(t, 1, nil, nil)
-		f.unfinalized = true
-		for i := range 3 {
-			f.start(name(i))
-		}
-		f.settle()
-		toAllCells(f.get(name(0)), cellHit)
-		f.version = transport.CellsVersion - 1
-		f.start(name(3))
-		f.settle()
-		refused, begun := 0, time.Now()
-		for _, c := range toAllCells(f.get(name(0)), cell.Op{}) {
-			if errors.Is(c.Err, policy.ErrUnavailable) {
-				refused++
-			}
-		}
-		if refused == 0 || refused == countedKeys || time.Since(begun) > 100*time.Millisecond {
-			t.Errorf("%d keys are refused after %v, want its own at once", refused, time.Since(begun))
-		}
-		f.leave(name(3))
-		f.settle()
-		if keys, err := f.get(name(1)).DeleteCells(t.Context(), 0, "k"); keys != countedKeys || err != nil {
-			t.Errorf("%d keys were left, %v", keys, err)
 		}
 	})
 }

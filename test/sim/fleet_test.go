@@ -25,18 +25,17 @@ import (
 
 // fleet is whole nodes whose members come and go, in one bubble of virtual time.
 type fleet struct {
-	t           testing.TB
-	random      *rand.Rand
-	began       time.Time
-	network     *mem.Network
-	roster      roster
-	policies    []*policy.Set // by revision, odd and even
-	revision    atomic.Uint64
-	groups      []*fleetGroup
-	change      func(c *node.Config)
-	slow        atomic.Int64 // nanoseconds that every message takes longer
-	version     uint8        // the highest frame version of nodes that start; 0 is the newest
-	unfinalized bool         // older nodes may join
+	t        testing.TB
+	random   *rand.Rand
+	began    time.Time
+	network  *mem.Network
+	roster   roster
+	policies []*policy.Set // by revision, odd and even
+	revision atomic.Uint64
+	groups   []*fleetGroup
+	change   func(c *node.Config)
+	slow     atomic.Int64 // nanoseconds that every message takes longer
+	version  uint8        // the highest frame version of nodes that start; 0 is the newest
 
 	mu    sync.Mutex
 	nodes map[string]*member
@@ -169,7 +168,7 @@ func (f *fleet) start(name string) *member {
 	revision := f.revision.Load()
 	cfg := node.Config{
 		Name: name, Policies: f.policies[revision%2], PolicySource: node.Source{Revision: revision}, Deadline: time.Second, Ring: ring.Params{Partitions: 61},
-		JoinTimeout: 5 * time.Second, Forget: 10 * time.Second, Unfinalized: f.unfinalized,
+		JoinTimeout: 5 * time.Second, Forget: 10 * time.Second,
 		Connect: func(own transport.Hello, secret []byte) (node.Network, node.Membership) {
 			own.MaxVersion = f.version
 			return f.network.Node(own.ID, own, secret), f.roster.join(ring.Member{ID: own.ID, Boot: own.Boot, Peer: own.ID, State: ring.Joining})

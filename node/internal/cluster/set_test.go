@@ -144,11 +144,11 @@ func TestSetSyncAll(t *testing.T) {
 func TestSetAntiEntropy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newReplica(nil)
-		a := newReplica(map[string]*Mux{"b": &b.cl.Mux, "old1": {}, "old2": {}, "down": nil})
+		a := newReplica(map[string]*Mux{"b": &b.cl.Mux, "down": nil})
 		a.peers.setDown("down")
 		start(t, a.cl)
 		var want []int
-		for i := range 20 { // older and disconnected peers never cost a round
+		for i := range 20 { // disconnected peers never cost a round
 			want = append(want, i)
 			b.merge([]int{i})
 			time.Sleep(syncInterval)
@@ -195,7 +195,6 @@ func TestSetLearn(t *testing.T) {
 	}{
 		{"no peer connected", map[string]*Mux{"down": nil}, nil, false, 0, nil},
 		{"all peers are asked", map[string]*Mux{"b": &newReplica(nil, 1).cl.Mux, "c": &newReplica(nil, 2).cl.Mux}, nil, true, 0, []int{1, 2}},
-		{"older peer", map[string]*Mux{"old": {}}, nil, true, 0, nil},
 		{"second attempt", map[string]*Mux{"b": failsOnce}, nil, true, learnInterval, []int{1}},
 		{"no reply", map[string]*Mux{"hung": nil}, context.DeadlineExceeded, false, timeout, nil},
 	} {

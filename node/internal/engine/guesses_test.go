@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/node/internal/cluster"
 )
 
 func guardedEngine(t *testing.T, guesses string) *Engine {
@@ -104,7 +103,6 @@ func TestKeyInBasicCredentials(t *testing.T) {
 	basic := func(text string) string { return "Basic " + base64.StdEncoding.EncodeToString([]byte(text)) }
 	e := startEngine(t, fmt.Sprintf("api_keys: {keys: [{hash: %v, user: ann}, {hash: %x, user: bob}]}\n"+
 		"policies: {api: {key: [api_key], limits: [{rate: 10/d}]}}", policy.HashKey("right"), sha256.Sum256([]byte(basic("as:sent")))))
-	e.cl.SetVersion(cluster.ExactAccounting)
 	for _, c := range []struct {
 		text      string
 		remaining int64

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/transport/mem"
 )
 
@@ -16,12 +15,10 @@ policies:
   all: {key: [], consistency: direct, limits: [{quota: 1000/month}]}
 `
 
-// A request is applied once even if only one of the two nodes that it reaches is finalized.
-func TestRepeatAcrossFinalizing(t *testing.T) {
+func TestRepeatAtAnotherNode(t *testing.T) {
 	engines := startEngines(t, new(mem.Network), 2, tableBytes, idempotentPolicies)
-	engines[1].cl.SetVersion(cluster.ExactAccounting)
 	for _, name := range []string{"alone", "user"} {
-		for first, id := range []string{"unfinalized first", "finalized first"} {
+		for first, id := range []string{"n1 first", "n2 first"} {
 			for _, owner := range engines {
 				key := keyOwnedBy(t, owner, name)
 				before := remaining(t, owner, name, key)
@@ -54,7 +51,7 @@ func TestRepeatAcrossFinalizing(t *testing.T) {
 	}
 }
 
-func TestOtherCostsAreNewOnceFinalized(t *testing.T) {
+func TestOtherCostsAreNew(t *testing.T) {
 	e := startEngine(t, idempotentPolicies)
 	used := func(key string) int64 {
 		check(t, e, policy.Request{Policy: "alone", Key: key, Cost: 1, ID: "id"})
@@ -62,12 +59,8 @@ func TestOtherCostsAreNewOnceFinalized(t *testing.T) {
 		check(t, e, policy.Request{Policy: "alone", Key: key, Costs: map[string]int64{policy.Requests: 2}, ID: "id"})
 		return 100 - remaining(t, e, "alone", key)
 	}
-	if got := used("ann"); got != 1 {
-		t.Errorf("%d are used before finalizing, want 1 as in the previous release", got)
-	}
-	e.cl.SetVersion(cluster.ExactAccounting)
 	if got := used("bob"); got != 3 {
-		t.Errorf("%d are used after finalizing, want 3", got)
+		t.Errorf("%d are used, want 3", got)
 	}
 }
 

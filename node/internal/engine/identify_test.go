@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/node/internal/cluster"
 )
 
 func TestSpellingsOfAPIKey(t *testing.T) {
@@ -24,7 +23,6 @@ func TestSpellingsOfAPIKey(t *testing.T) {
 	expect("k", 9)
 	expect("bearer k", 9) // as at older nodes
 
-	e.cl.SetVersion(cluster.ExactAccounting)
 	for i, text := range []string{"Bearer k", "k", "BEARER k", "Bearer  k", " Bearer k", "Bearer \tk", " k\n"} {
 		expect(text, int64(7-i))
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/overview"
 )
 
@@ -17,7 +16,6 @@ func TestMarkFailed(t *testing.T) {
 	}{
 		{timeout, true, overview.Node{State: "active", Error: "timeout"}},
 		{timeout, false, overview.Node{State: overview.Silent, Error: "timeout"}},
-		{cluster.ErrUnknownCall, false, overview.Node{State: "active", Error: olderVersionText, Older: true}},
 	} {
 		n := overview.Node{State: "active"}
 		if markFailed(&n, c.err, c.dynamic); n != c.want {

@@ -12,7 +12,7 @@ import (
 // otherwise a reservation that has ended since would return its tokens a second time.
 
 // SaveReservations writes the open reservations of durable limits, and request IDs. Call it
-// after Flush, and only in a finalized cluster: older releases would read them even when they are outdated.
+// after Flush, and not for data of version 0: older releases would read them even when they are outdated.
 func (m *Manager) SaveReservations() {
 	if m.cfg.Disk == nil || m.writer.failed || !m.cfg.Limits.Durable() {
 		return

@@ -2,13 +2,11 @@ package reset
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/node/internal/cluster"
 )
 
 // ownerTimeout bounds the wait for unreachable owners, for all keys of a command together.
@@ -19,8 +17,6 @@ const ownerTimeout = 4 * time.Second
 type reply struct {
 	Done    []bool // this node owns the bucket and has cleared it
 	Counted []bool // the bucket had usage
-	// Outstanding is set if this node owns one of the buckets, and waits for its leases.
-	Outstanding bool `json:",omitempty"`
 }
 
 func newReply(n int) reply { return reply{Done: make([]bool, n), Counted: make([]bool, n)} }
@@ -43,16 +39,12 @@ func (r *Resetter) untilConfirmed(
 	o = outcome{counted: make(map[bucket.ID]bool), pending: ids}
 	for deadline := r.cl.Elapsed() + budget; ; {
 		changed := r.cl.Changed()
-		replies, errs := ask(o.pending)
+		replies, _ := ask(o.pending)
 		o.merge(replies)
 		if len(o.pending) == 0 {
 			return o, budget
 		}
 		budget = deadline - r.cl.Elapsed()
-		if id := olderMember(errs); id != "" && !anyOutstanding(replies) {
-			o.cause = &olderOwnerError{id}
-			return o, budget
-		}
 		if budget <= 0 || r.cl.AwaitChange(ctx, changed, deadline) != nil {
 			o.cause = fmt.Errorf("%w: the key has no owner, or its owner is unreachable: try again", policy.ErrUnavailable)
 			return o, budget
@@ -78,29 +70,4 @@ func (o *outcome) merge(replies map[string]reply) {
 			o.pending = append(o.pending, id)
 		}
 	}
-}
-
-func anyOutstanding(replies map[string]reply) bool {
-	for _, r := range replies {
-		if r.Outstanding {
-			return true
-		}
-	}
-	return false
-}
-
-// olderMember returns a member whose version lacks the call, or "".
-func olderMember(errs map[string]error) string {
-	for id, err := range errs {
-		if errors.Is(err, cluster.ErrUnknownCall) {
-			return id
-		}
-	}
-	return ""
-}
-
-type olderOwnerError struct{ member string }
-
-func (e *olderOwnerError) Error() string {
-	return e.member + " may own the key, but runs an older version that cannot erase counts: upgrade it"
 }

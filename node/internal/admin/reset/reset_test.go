@@ -14,7 +14,6 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/engine"
-	"github.com/drossel-dev/drossel/transport"
 )
 
 // withoutOwner returns the Resetter of a node whose unreachable peer n2 owns all keys.
@@ -84,16 +83,5 @@ func TestMergeReplies(t *testing.T) {
 	o := outcome{counted: make(map[bucket.ID]bool), pending: ids}
 	if o.merge(replies); !slices.Equal(o.pending, ids[1:2]) || len(o.counted) != 1 || !o.counted[ids[0]] {
 		t.Errorf("got %+v", o)
-	}
-}
-
-func TestOlderMember(t *testing.T) {
-	errs := map[string]error{"n4": transport.ErrNotConnected}
-	if got := olderMember(errs); got != "" {
-		t.Errorf("got %q for an unreachable member", got)
-	}
-	errs["n2"] = cluster.ErrUnknownCall
-	if got := olderMember(errs); got != "n2" {
-		t.Errorf("got %q, want n2", got)
 	}
 }

@@ -14,7 +14,6 @@ type LimitRefs struct {
 	byGroup map[*table.Group]limitRef
 	last    *table.Group // most checks use the same group as the previous one
 	lastRef limitRef
-	skips   bool // the peer supports the flag for skipped limits
 }
 
 // A limitRef is the number of a group, and the policy version that was last sent for it.
@@ -50,7 +49,7 @@ func (r *LimitRefs) Ref(g *table.Group, bodies *[]transport.LimitsBody) uint32 {
 		r.byGroup[g] = ref
 		*bodies = append(*bodies, transport.LimitsBody{
 			Ref: ref.number, Version: version, Entry: g.Entry(), Limits: g.Limits(),
-			Skips: r.skips && slices.ContainsFunc(g.Limits(), func(l bucket.Limit) bool { return l.Skipped }),
+			Skips: slices.ContainsFunc(g.Limits(), func(l bucket.Limit) bool { return l.Skipped }),
 		})
 	}
 	r.last, r.lastRef = g, ref
@@ -71,5 +70,5 @@ func (r *LimitRefs) release() {
 	for g := range r.byGroup {
 		g.Release()
 	}
-	*r = LimitRefs{skips: r.skips}
+	*r = LimitRefs{}
 }

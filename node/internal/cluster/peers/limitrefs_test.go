@@ -8,21 +8,19 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-func TestSkippedLimitsAreSentOnlyToNewPeers(t *testing.T) {
+func TestSkippedLimitsAreSent(t *testing.T) {
 	g, err := table.NewLimits(1).Intern([]bucket.Limit{{Burst: 1, Tag: 1}, {Burst: 1, Tag: 2, Skipped: true}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, isNew := range []bool{false, true} {
-		refs := LimitRefs{skips: isNew}
-		refs.release() // as when the numbers start over
-		var sent, got transport.ChecksFrame
-		sent.Checks = []transport.Check{{Number: 1, Limits: refs.Ref(g, &sent.Limits), Cost: 1}}
-		if err := transport.DecodeChecks(transport.AppendChecks(nil, &sent), &got); err != nil {
-			t.Fatal(err)
-		}
-		if limits := got.Limits[0].Limits; limits[0].Skipped || limits[1].Skipped != isNew {
-			t.Errorf("a peer that is new (%t) reads %+v", isNew, limits)
-		}
+	var refs LimitRefs
+	refs.release() // as when the numbers start over
+	var sent, got transport.ChecksFrame
+	sent.Checks = []transport.Check{{Number: 1, Limits: refs.Ref(g, &sent.Limits), Cost: 1}}
+	if err := transport.DecodeChecks(transport.AppendChecks(nil, &sent), &got); err != nil {
+		t.Fatal(err)
+	}
+	if limits := got.Limits[0].Limits; limits[0].Skipped || !limits[1].Skipped {
+		t.Errorf("the peer reads %+v", limits)
 	}
 }

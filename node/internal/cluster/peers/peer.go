@@ -231,9 +231,7 @@ func (p *Peer) serveConn(ctx context.Context, conn transport.Peer) error {
 	}
 	tickets := &Tickets{peer: p}
 	defer tickets.close()
-	if p.Speaks(transport.QueuesVersion) {
-		p.tickets.Store(tickets)
-	}
+	p.tickets.Store(tickets)
 	p.rpc.open(conn.Bulk()) // before setState, so that a peer that is up can be called
 	p.setState(up, nil)
 	p.set.cfg.Connected()

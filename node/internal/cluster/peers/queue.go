@@ -3,26 +3,11 @@ package peers
 import (
 	"context"
 	"time"
-
-	"github.com/drossel-dev/drossel/transport"
 )
 
-// Send queues a call. It returns false if the peer is down or stalled, is too old for the request,
-// or has too many waiting checks.
+// Send queues a call. It returns false if the peer is down or stalled, or has too many waiting
+// checks.
 func (p *Peer) Send(c *Call) bool {
-	if c.Check.Booking != nil && p.version.Load() < transport.BookingsVersion ||
-		c.Check.Cells != "" && p.version.Load() < transport.CellsVersion {
-		return false
-	}
-	// An older peer gets the check without its request ID.
-	b := c.Check.Booking
-	if (c.Check.Once != 0 || b != nil && b.Alias != 0) && p.version.Load() < transport.RequestIDsVersion {
-		c.Check.Once = 0
-		if b != nil {
-			plain := *b
-			plain.Alias, c.Check.Booking = 0, &plain
-		}
-	}
 	p.mu.Lock()
 	if p.state >= down || p.isStalledLocked() || p.queued+len(p.slots)-len(p.free) >= maxWaiting {
 		p.mu.Unlock()

@@ -26,7 +26,7 @@ func (s *checkFramer) AppendFrame(b []byte, refs *LimitRefs) (frame []byte, ok b
 func (p *Peer) send(ctx context.Context, stream transport.Stream, tickets *Tickets) error {
 	checks := &checkFramer{peer: p}
 	outgoing := []Outgoing{checks, p.Leases, &p.holdEnds, tickets, &p.messages}
-	refs := LimitRefs{skips: p.Speaks(transport.SkippedVersion)}
+	var refs LimitRefs
 	defer refs.release()
 	var frame []byte
 	for {

@@ -35,9 +35,6 @@ func (s *Tickets) Send(t transport.Ticket, g *table.Group) {
 	if s.closed || len(s.waiting) >= maxWaiting {
 		return
 	}
-	if t.Verb == transport.TicketAbandoned && !s.peer.Speaks(transport.AbandonedVersion) {
-		t.Verb = transport.TicketFailed
-	}
 	if g != nil {
 		g.Pin()
 	}

@@ -48,9 +48,7 @@ func (o *Owner) ServeChecks(ctx context.Context, from transport.Hello, conn tran
 	o.mu.Lock()
 	o.streams[from.ID] = s
 	o.mu.Unlock()
-	if from.MaxVersion >= transport.QueuesVersion {
-		o.Queues.Connect(s)
-	}
+	o.Queues.Connect(s)
 	ctx, cancel := context.WithCancel(ctx)
 	var sender sync.WaitGroup
 	sender.Go(func() { s.sendDeferred(ctx) })

@@ -39,7 +39,7 @@ type Server struct {
 	closed    bool
 }
 
-// Connect subscribes a peer's stream to broadcasts. The peer must speak transport.QueuesVersion.
+// Connect subscribes a peer's stream to broadcasts.
 func (s *Server) Connect(from Sender) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

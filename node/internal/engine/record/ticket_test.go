@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/node/internal/cluster"
 )
 
 type units = map[string]int64
@@ -164,7 +163,6 @@ func TestSettlementWithoutMeter(t *testing.T) {
 // The repetition settles the policies that still meter it. The others are left with their estimate.
 func TestRepeatedReservationWithOtherPoliciesIsBilledOnce(t *testing.T) {
 	runMetered(t, func(f *fixture) {
-		f.cl.SetVersion(cluster.ExactAccounting)
 		req := policy.Request{Policy: "user", Attributes: map[string]string{"user": "ann", "org": "acme"}, ID: "r1"}
 		res, term := policy.Reservation{Decision: admitted("user")}, termOf(10*time.Second)
 		var ticket *Ticket

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/node/internal/cluster"
 )
 
 // check meters an admitted request, and reports whether it must be refused.
@@ -175,7 +174,6 @@ func TestExactUsageIsRefusedUnlessStored(t *testing.T) {
 // A node that has not seen the earlier revision cannot tell which policies the original had.
 func TestRepetitionWithOtherPoliciesIsBilledOnce(t *testing.T) {
 	runMetered(t, func(f *fixture) {
-		f.cl.SetVersion(cluster.ExactAccounting)
 		req := policy.Request{Policy: "user", Attributes: map[string]string{"user": "ann", "org": "acme"}, ID: "r1"}
 		for _, with := range []string{"[org]", "[]", "[org]"} {
 			f.setPolicies(`{version: 1, policies: {

@@ -2,7 +2,6 @@ package merge
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -183,11 +182,6 @@ func (m *Merger) collect(ctx context.Context) map[int][]answer {
 			replies, err = m.serveRemains(transport.Hello{}, queries[id])
 		} else {
 			replies, err = getRemainsCall.Ask(ctx, m.cfg.Peers, id, queries[id])
-		}
-		if errors.Is(err, cluster.ErrUnknownCall) {
-			for i := range queries[id] { // an older release keeps no remains
-				replies, err = append(replies, reply{Query: i}), nil
-			}
 		}
 		for _, r := range replies {
 			if r.Query >= 0 && r.Query < len(queries[id]) {

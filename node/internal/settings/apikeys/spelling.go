@@ -9,16 +9,16 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 )
 
-// formerScheme is the spelling whose usage and overrides move to the bare key. Until a cluster is
-// finalized, each spelling of an API key has its own bucket, and this is the one that clients send.
+// formerScheme is the spelling whose usage and overrides move to the bare key. In data of cluster
+// version 0, each spelling of an API key has its own bucket, and this is the one that clients send.
 const formerScheme = "Bearer "
 
-// BucketID returns the bucket of a request under p. In a finalized cluster, all spellings of an API
-// key share the bucket of the bare key.
+// BucketID returns the bucket of a request under p. All spellings of an API key share the bucket of
+// the bare key.
 func BucketID(cl *cluster.Cluster, p *policy.Policy, req *policy.Request) (_ bucket.ID, err error) {
 	var buf [128]byte
 	var key []byte
-	if p.HasAPIKey() && cl.Finalized(cluster.ExactAccounting) {
+	if p.HasAPIKey() {
 		key, err = p.AppendKeyWithScheme(buf[:0], req, "")
 	} else {
 		key, err = p.AppendKey(buf[:0], req)
@@ -26,10 +26,10 @@ func BucketID(cl *cluster.Cluster, p *policy.Policy, req *policy.Request) (_ buc
 	return cl.BucketID(key), err
 }
 
-// FormerID returns the bucket that the request had with "Bearer KEY" before the cluster was finalized.
-// ok is false if the cluster is not finalized, or if the request's key has no API key.
+// FormerID returns the bucket that the request had with "Bearer KEY" at cluster version 0.
+// ok is false if the cluster was founded empty, or if the request's key has no API key.
 func FormerID(cl *cluster.Cluster, p *policy.Policy, req *policy.Request) (id bucket.ID, ok bool) {
-	if !p.HasAPIKey() || !cl.Finalized(cluster.ExactAccounting) {
+	if !p.HasAPIKey() || !cl.HasLegacyData() {
 		return id, false
 	}
 	current, err := BucketID(cl, p, req)
@@ -55,6 +55,6 @@ func Spellings(p *policy.Policy, req *policy.Request) ([][]byte, error) {
 	return all, nil
 }
 
-// LedgerID returns the bucket that counts how much of the usage of a former bucket has been moved. If only
-// one of the two were lost, their difference would be charged or refunded, so they share a partition.
+// LedgerID returns the bucket in which release 4d5d42a2 counted how much usage it had copied from a
+// former bucket.
 func LedgerID(cl *cluster.Cluster, former bucket.ID) bucket.ID { return cl.Sibling(former, 0) }

@@ -2,7 +2,6 @@ package tokensync
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -15,9 +14,6 @@ import (
 )
 
 const learnTimeout = 3 * time.Second
-
-// ErrOlder is the error for a peer of a version without access tokens.
-var ErrOlder = errors.New("it runs an older version, which accepts all callers: upgrade it")
 
 // Config configures a Syncer. Only Cluster is required.
 type Config struct {
@@ -42,8 +38,6 @@ type Syncer struct {
 
 	mu   sync.Mutex // held while book is replaced and persisted; readers do not take it
 	book atomic.Pointer[access.Book]
-
-	older sync.Map // IDs of the peers found to be of an older version, to warn once for each
 }
 
 // New returns a Syncer without tokens, and registers its call and its goroutine with the cluster.
@@ -56,7 +50,6 @@ func New(cfg Config) *Syncer {
 			changed, _ := s.merge(records)
 			return changed
 		},
-		PeerError: s.peerError,
 	})
 	return s
 }
@@ -128,15 +121,4 @@ func (s *Syncer) merge(records []access.Record) (changed, persisted bool) {
 			"error", err)
 	}
 	return true, err == nil
-}
-
-func (s *Syncer) peerError(peer string, err error) error {
-	if !errors.Is(err, cluster.ErrUnknownCall) {
-		return err
-	}
-	if _, seen := s.older.LoadOrStore(peer, true); !seen && !s.Book().IsEmpty() {
-		s.log.Warn("a peer runs an older version without access tokens: "+
-			"it accepts all callers until it is upgraded", "peer", peer)
-	}
-	return ErrOlder
 }

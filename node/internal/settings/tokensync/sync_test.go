@@ -25,7 +25,6 @@ type network struct {
 	nodes  map[string]*Syncer
 	muxes  map[string]*cluster.Mux
 	cut    map[string]bool // unreachable nodes
-	old    map[string]bool // nodes of a version without tokens
 	stored map[string][]access.Record
 }
 
@@ -53,9 +52,9 @@ func (p of) Call(_ context.Context, id string, m transport.Method, body []byte) 
 	}
 	time.Sleep(time.Millisecond)
 	p.mu.Lock()
-	mux, old := p.muxes[id], p.old[id]
+	mux := p.muxes[id]
 	p.mu.Unlock()
-	if old || m != transport.ShareTokens {
+	if m != transport.ShareTokens {
 		return nil, fmt.Errorf("this node does not know call %d; it may be of an older version", m)
 	}
 	if len(body) > transport.MaxCallBody {
@@ -76,7 +75,7 @@ func (p of) KeepTokens(all []access.Record) error {
 func newNetwork() *network {
 	return &network{
 		nodes: map[string]*Syncer{}, muxes: map[string]*cluster.Mux{},
-		cut: map[string]bool{}, old: map[string]bool{}, stored: map[string][]access.Record{},
+		cut: map[string]bool{}, stored: map[string][]access.Record{},
 	}
 }
 
@@ -183,19 +182,6 @@ func TestNodesConvergeAfterPartition(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		if n := len(a.Book().Records()); n != 1000 || a.Book().Digest() != b.Book().Digest() {
 			t.Errorf("%d and %d tokens, want 1000", n, len(b.Book().Records()))
-		}
-	})
-}
-
-// TestOlderNode: a node of a version without tokens is named.
-func TestOlderNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newNetwork()
-		a, _ := c.add(t, "a")
-		c.old["b"] = true
-		c.add(t, "b")
-		if r := change(t, a, record(t, "one")); !errors.Is(r.Missing["b"], ErrOlder) {
-			t.Errorf("%+v", r)
 		}
 	})
 }

@@ -1,27 +1,45 @@
 package upgrade
 
 import (
+	"context"
 	"fmt"
+	"time"
 
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/transport"
 )
+
+// vetTimeout is how long a stream from the previous release waits for Dialed to admit its peer.
+const vetTimeout = 5 * time.Second
 
 // MinFrames returns the frame version that peers must speak. A network that enforces it in the handshake
 // makes older nodes log the refusal, and retry less often.
 func (m *Manager) MinFrames() uint8 { return m.cl.Version().Frames() }
 
-// Dialed admits a connection that this node has opened, or closes it and returns an error that wraps
-// transport.ErrRefused. It is closed later if the cluster version rises above what the peer supports.
-func (m *Manager) Dialed(conn transport.Peer) error {
+// Dialed admits a connection that this node has opened, or closes it and returns an error. It is
+// closed later if the cluster version rises above what the peer supports.
+func (m *Manager) Dialed(ctx context.Context, conn transport.Peer) (err error) {
 	peer := conn.Hello()
-	if !m.isOlder(peer) {
+	if !isOlder(peer) {
 		return nil
 	}
+	defer func() {
+		if err != nil {
+			conn.Close()
+		}
+	}()
+	s, err := askVersion(ctx, conn)
+	if err != nil {
+		return fmt.Errorf("ask %s for its cluster version: %w", peer.ID, err)
+	}
+	if err := m.vet(peer, s); err != nil {
+		return err
+	}
+	m.meetOlder(peer)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := m.admit(peer); err != nil {
-		conn.Close()
 		return err
 	}
 	m.older[peer.ID] = conn
@@ -30,20 +48,24 @@ func (m *Manager) Dialed(conn transport.Peer) error {
 
 // Accepted admits a stream that a peer has opened, or returns an error that wraps transport.ErrRefused.
 // The returned stream fails once the cluster version rises above what the peer supports.
-func (m *Manager) Accepted(peer transport.Hello, s transport.Stream) (transport.Stream, error) {
-	if !m.isOlder(peer) {
+func (m *Manager) Accepted(ctx context.Context, peer transport.Hello, s transport.Stream) (transport.Stream, error) {
+	if !isOlder(peer) {
 		return s, nil
 	}
-	return olderStream{s, m, peer}, m.admit(peer)
+	m.meetOlder(peer)
+	return &olderStream{Stream: s, ctx: ctx, manager: m, peer: peer}, m.admit(peer)
 }
 
-// isOlder reports whether a peer does not support cluster.Latest. Meeting one decides the version.
-func (m *Manager) isOlder(peer transport.Hello) bool {
-	if peer.WithVersions().MaxVersion >= cluster.Latest.Frames() {
-		return false
+// isOlder reports whether a peer runs the previous release.
+func isOlder(peer transport.Hello) bool {
+	return peer.WithVersions().MaxVersion < cluster.Latest.Frames()
+}
+
+// meetOlder decides on the version of the previous release, unless the cluster has a higher one.
+func (m *Manager) meetOlder(peer transport.Hello) {
+	if own := m.state(); own.Version == cluster.Oldest || own.yieldsTo(peer.Boot) {
+		m.learn(peer.ID, state{Decided: true, Version: cluster.Oldest, Boot: peer.Boot})
 	}
-	m.learn(peer.ID, state{Decided: true, Version: cluster.Base, Boot: peer.Boot})
-	return true
 }
 
 func (m *Manager) admit(peer transport.Hello) error {
@@ -57,17 +79,42 @@ func (m *Manager) admit(peer transport.Hello) error {
 		transport.ErrRefused, version, peer.ID)
 }
 
-// An olderStream comes from a node of an older release.
-type olderStream struct {
-	transport.Stream
-	manager *Manager
-	peer    transport.Hello
+// isVetted reports whether a peer of the previous release is known not to be too old.
+func (m *Manager) isVetted(peer transport.Hello) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	conn := m.older[peer.ID]
+	return conn != nil && conn.Hello().Boot == peer.Boot || m.isJoining(peer)
 }
 
-func (s olderStream) Recv() ([]byte, error) {
+// An olderStream comes from a node of the previous release. Until that node is vetted, the stream
+// delivers only exchanges of versions.
+type olderStream struct {
+	transport.Stream
+	ctx     context.Context
+	manager *Manager
+	peer    transport.Hello
+	vetted  bool
+}
+
+func (s *olderStream) Recv() ([]byte, error) {
 	frame, err := s.Stream.Recv()
 	if err != nil {
 		return nil, err
 	}
+	if !s.vetted && !isExchange(frame) {
+		ctx, cancel := context.WithTimeout(s.ctx, vetTimeout)
+		defer cancel()
+		if err := clock.Await(ctx, learnInterval, func() bool { return s.manager.isVetted(s.peer) }); err != nil {
+			return nil, fmt.Errorf("%s could not confirm that the cluster of %s is finalized: see drossel upgrade status",
+				s.manager.cl.Name, s.peer.ID)
+		}
+		s.vetted = true
+	}
 	return frame, s.manager.admit(s.peer)
+}
+
+func isExchange(frame []byte) bool {
+	call, err := transport.DecodeCall(frame)
+	return err == nil && call.Method == transport.ShareVersion
 }

@@ -1,10 +1,10 @@
 // Package upgrade founds, stores and replicates the cluster version, and keeps out the nodes that do not
 // support it. Other packages read the version with [cluster.Cluster.Finalized].
 //
-// A node without data starts undecided, and behaves as with [cluster.Base]. It decides when it
+// A node without data starts undecided, and behaves as with [cluster.Oldest]. It decides when it
 //
 //   - reaches a node that has decided: it adopts that node's version;
-//   - meets a node of an older release: Base;
+//   - meets a node of the previous release: Oldest;
 //   - is a member, and all nodes that it knows reply that they are undecided: the cluster is new, and
 //     starts at the latest version that all of them support.
 //
@@ -14,6 +14,12 @@
 //
 // There is one exception. For five minutes, a founded version yields to the lower version of a node that
 // was running before the founder: that cluster was not new.
+//
+// A node never joins a cluster of version 0. It runs data of that version at Oldest, and stores
+// that once it is a member.
+//
+// With the version, nodes exchange whether the cluster was founded empty. A node that has decided
+// without this marker clears it for all, because its data may be older.
 //
 // The package does not convert data: each feature reads its old and new formats itself.
 package upgrade

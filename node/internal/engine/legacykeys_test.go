@@ -29,8 +29,8 @@ func TestUsageIsNotReadUnderOlderRevision(t *testing.T) {
 		req := policy.Request{Policy: "api", Key: keyOwnedBy(t, owner, "api"), Cost: 3}
 		check(t, e, req)
 		k := locateKey(t, e, "api", req.Key)
-		if u, err := e.spellings.usage(t.Context(), outdated, k.ID); !errors.Is(err, errMoveRefused) {
-			t.Errorf("owner %s: the usage is %v, %v, want a refusal", owner.cl.Name, u.tokens, err)
+		if u, err := e.legacyKeys.usage(t.Context(), outdated, k.ID); !errors.Is(err, errMoveRefused) {
+			t.Errorf("owner %s: the usage is %v, %v, want a refusal", owner.cl.Name, u, err)
 		}
 		keys = append(keys, k)
 	}
@@ -39,8 +39,8 @@ func TestUsageIsNotReadUnderOlderRevision(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if u, err := e.spellings.usage(t.Context(), current, k.ID); err != nil || u.tokens[0] != 3 {
-			t.Errorf("the usage is %v, %v, want 3", u.tokens, err)
+		if u, err := e.legacyKeys.usage(t.Context(), current, k.ID); err != nil || u[0] != 3 {
+			t.Errorf("the usage is %v, %v, want 3", u, err)
 		}
 	}
 }

@@ -13,27 +13,28 @@ import (
 	"github.com/drossel-dev/drossel/transport/mem"
 )
 
-// spelledCluster has one API key, "k", and is not finalized.
+// spelledCluster has one API key, "k", and may hold data of cluster version 0.
 type spelledCluster struct {
 	t     *testing.T
 	nodes []*Node
 }
 
-// spelledPolicies gives the API key a tier.
+// spelledPolicies gives the API key a tier. Without a tier, API keys are not verified, so each spelling
+// has the bucket that it had at cluster version 0.
 func spelledPolicies(t *testing.T, tier string) *policy.Set {
-	set, err := policy.Parse("test.yaml", []byte(`
+	var keys string
+	if tier != "" {
+		keys = fmt.Sprintf("api_keys: {keys: [{hash: %s, user: ann, tier: %s}]}", policy.HashKey("k"), tier)
+	}
+	set, err := policy.Parse("test.yaml", []byte(keys+`
 version: 1
-api_keys: {keys: [{hash: `+policy.HashKey("k").String()+`, user: ann, tier: `+tier+`}]}
 policies:
   quota: {key: [api_key], limits: [{name: a, quota: 100/year}]}
   bucket: {key: [api_key], limits: [{name: a, rate: 100/365d}]}
   sliding: {key: [api_key], limits: [{name: a, rate: 100/d, algorithm: sliding_window}]}
-  first: {key: [api_key], limits: [{name: a, rate: 100/d, algorithm: first_hit_window}]}
   parts: {key: [route, api_key], limits: [{name: a, quota: 100/year}, {name: b, quota: 500/year}]}
   strict: {key: [api_key], consistency: strict, limits: [{name: a, quota: 100/year}]}
   sharded: {key: [api_key], consistency: strict, strict: {shards: 4}, limits: [{name: a, quota: 100/year}]}
-  user: {key: [user], consistency: strict, strict: {shards: 4}, limits: [{name: a, quota: 100/year}]}
-  both: {key: [api_key], with: [org], limits: [{name: a, quota: 100/year}]}
   org: {key: [user], limits: [{name: a, quota: 500/year}]}
   tiered:
     key: [api_key]
@@ -44,7 +45,6 @@ policies:
     key: [api_key]
     limits: [{name: a, quota: 100/year}, {name: b, quota: 50/year}]
     tiers: {free: {limits: [{name: a, quota: 100/year}]}}
-  slots: {key: [api_key], limits: [{name: a, in_flight: 2}]}
 `))
 	if err != nil {
 		t.Fatal(err)
@@ -53,7 +53,7 @@ policies:
 }
 
 func startSpelled(t *testing.T) spelledCluster {
-	set := spelledPolicies(t, "pro")
+	set := spelledPolicies(t, "")
 	store, network := new(sharedStore), &mem.Network{
 		After: func(d time.Duration, f func()) { time.AfterFunc(d, f) },
 		Delay: func(_, _ string) time.Duration { return time.Millisecond },
@@ -64,9 +64,11 @@ func startSpelled(t *testing.T) spelledCluster {
 	})}
 }
 
-func (c spelledCluster) finalize() {
-	if _, err := c.nodes[0].FinalizeUpgrade(c.t.Context()); err != nil {
-		c.t.Fatal(err)
+func (c spelledCluster) setTier(tier string) {
+	for _, n := range c.nodes {
+		if err := n.SetPolicies(spelledPolicies(c.t, tier), Source{}); err != nil {
+			c.t.Fatal(err)
+		}
 	}
 }
 
@@ -96,7 +98,7 @@ func TestUsageOfSpellingsIsAddedOnce(t *testing.T) {
 				c := startSpelled(t)
 				c.check(0, name, "Bearer k", 60)
 				c.check(1, name, "k", 30)
-				c.finalize()
+				c.setTier("pro")
 				var wg sync.WaitGroup
 				for via := range 9 { // all find the former bucket at once
 					wg.Go(func() {
@@ -121,18 +123,10 @@ func TestUsageOfLimitThatTheTierLacksIsMoved(t *testing.T) {
 	for _, name := range []string{"tiered", "tiered_strict"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := startSpelled(t)
-			setTier := func(tier string) {
-				for _, n := range c.nodes {
-					if err := n.SetPolicies(spelledPolicies(t, tier), Source{}); err != nil {
-						t.Fatal(err)
-					}
-				}
-			}
 			c.check(0, name, "Bearer k", 20)
-			setTier("free")
-			c.finalize()
+			c.setTier("free")
 			c.check(0, name, "k", 1)
-			setTier("pro")
+			c.setTier("pro")
 			if d := c.check(0, name, "k", 1); !d.Allowed || d.LimitName != "b" || d.Remaining != 29 {
 				t.Errorf("%s: got %+v, want 29 of b", name, d)
 			}
@@ -168,7 +162,8 @@ func TestOverrideOfSpellingIsKept(t *testing.T) {
 				if c.check(0, "quota", "Bearer k", 800); test.before != nil {
 					test.before(c)
 				}
-				if c.finalize(); test.after != nil {
+				c.setTier("pro")
+				if test.after != nil {
 					test.after(c)
 				}
 				if d := c.check(2, "quota", "k", 1); d.Limit != test.limit || d.Remaining != test.limit-801 {
@@ -189,7 +184,7 @@ func TestCommandsFindEverySpelling(t *testing.T) {
 		c.override("Bearer k", quotaOf(1000))
 		c.check(0, "quota", "Bearer k", 800)
 		c.check(0, "bucket", "Bearer k", 50)
-		c.finalize()
+		c.setTier("pro")
 		n := c.nodes[2]
 		if k, _, err := n.Limits(t.Context(), policy.KeyLimits{Policy: "quota", Key: "k"}); !strings.Contains(k.Text, "1000") {
 			t.Errorf("the override: %+v, %v", k, err)
@@ -204,4 +199,53 @@ func TestCommandsFindEverySpelling(t *testing.T) {
 			t.Errorf("after forgetting the key: %+v", d)
 		}
 	})
+}
+
+func TestRestoredLimitGetsFormerUsage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startSpelled(t)
+		c.check(0, "quota", "Bearer k", 60)
+		renamed := set(t, fmt.Sprintf("api_keys: {keys: [{hash: %s, user: ann}]}\n"+
+			"policies: {quota: {key: [api_key], limits: [{name: b, quota: 100/year}]}}", policy.HashKey("k")))
+		for _, n := range c.nodes {
+			if err := n.SetPolicies(renamed, Source{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.check(0, "quota", "k", 1)
+		c.setTier("pro")
+		if d := c.check(0, "quota", "k", 1); d.Remaining != 39 {
+			t.Errorf("got %+v, want 39 left", d)
+		}
+	})
+}
+
+// With a slow network, only a look at the former bucket can delay a check at the key's owner.
+func TestFormerBucketIsReadAtMostOnce(t *testing.T) {
+	for _, legacy := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			network := &mem.Network{
+				After: func(d time.Duration, f func()) { time.AfterFunc(d, f) },
+				Delay: func(_, _ string) time.Duration { return time.Millisecond },
+			}
+			n := startCluster(t, network, 3, func(_ int, c *Config) {
+				c.Policies, c.Unfinalized = spelledPolicies(t, "pro"), legacy
+				c.Strict = new(sharedStore)
+			})[0]
+			for round := range 2 {
+				delayed := false
+				for route := range 50 {
+					begun := time.Now()
+					d := check(t, n, policy.Request{
+						Policy: "parts", Attributes: map[string]string{"api_key": "k", "route": fmt.Sprint("/", route)},
+					})
+					delayed = delayed || d.Node == n.Name() && time.Since(begun) > 0
+				}
+				if want := legacy && round == 0; delayed != want {
+					t.Errorf("legacy data %t, round %d: delayed is %t, want %t", legacy, round, delayed, want)
+				}
+				time.Sleep(2 * time.Minute)
+			}
+		})
+	}
 }

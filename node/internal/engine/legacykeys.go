@@ -1,0 +1,297 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/base/shardmap"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/engine/reservations"
+	"github.com/drossel-dev/drossel/node/internal/engine/rules"
+	"github.com/drossel-dev/drossel/node/internal/settings/apikeys"
+	"github.com/drossel-dev/drossel/node/internal/settings/keystore"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// All spellings of an API key share the bucket of the bare key. Data of cluster version 0 may have usage
+// and an override under "Bearer KEY". Bucket IDs are hashes, so only a request can name that bucket,
+// and the node that receives the request moves its contents. A cluster that was founded empty never looks.
+
+const (
+	// retryMoveAfter is how long a node waits before it repeats a move that has failed.
+	retryMoveAfter = 5 * time.Second
+	// moveTTL is how long the owner deduplicates the charge of a move, which several nodes may send
+	// at once.
+	moveTTL = 30 * time.Second
+	// maxChecked bounds the keys in each shard of legacyKeys.checked.
+	maxChecked = 2048
+)
+
+var (
+	eraseBucket    = cluster.Call[bucket.ID, cluster.None]{Method: transport.EraseBucket}
+	errMoveRefused = errors.New("an owner is unreachable, or the key's limits are changing")
+)
+
+// legacyKeys locates the buckets of API keys.
+type legacyKeys struct {
+	e       *Engine
+	checked shardmap.Map[time.Duration] // by bucket: until when its former bucket counts as empty
+}
+
+func (s *legacyKeys) init(e *Engine) {
+	s.e = e
+	eraseBucket.Handle(&e.cl.Mux, func(_ transport.Hello, id bucket.ID) (cluster.None, error) {
+		return cluster.None{}, s.eraseHere(id)
+	})
+}
+
+// locate fills in the bucket of k. The first time, it also moves the contents of
+// the former bucket. If that fails, the request is decided without them.
+func (s *legacyKeys) locate(ctx context.Context, k *key, req *policy.Request) (err error) {
+	cl := s.e.cl
+	if k.ID, err = apikeys.BucketID(cl, k.Plan.Policy, req); err != nil {
+		return err
+	}
+	k.Partition = cl.PartitionOf(k.ID)
+	if k.passive || !cl.HasLegacyData() {
+		return nil
+	}
+	// A look sees only the limits of its plan, so a limit that is restored later needs another.
+	id := k.ID
+	for _, l := range k.Plan.Group.Limits() {
+		id.Hi ^= l.Tag
+	}
+	if s.isChecked(id) {
+		return nil
+	}
+	until := time.Duration(math.MaxInt64)
+	if err := s.move(ctx, k.Plan, k.ID, *req); err != nil {
+		cl.Log.Debug("the former bucket of an API key was not moved", "policy", k.Plan.Name, "error", err)
+		until = cl.Elapsed() + retryMoveAfter
+	}
+	s.setChecked(id, until)
+	return nil
+}
+
+func (s *legacyKeys) isChecked(id bucket.ID) bool {
+	shard := s.checked.Shard(id)
+	shard.Lock()
+	defer shard.Unlock()
+	return s.e.cl.Elapsed() < shard.ByID[id]
+}
+
+func (s *legacyKeys) setChecked(id bucket.ID, until time.Duration) {
+	shard := s.checked.Shard(id)
+	shard.Lock()
+	defer shard.Unlock()
+	if _, known := shard.ByID[id]; !known && len(shard.ByID) >= maxChecked {
+		for other := range shard.ByID { // evict an arbitrary entry
+			delete(shard.ByID, other)
+			break
+		}
+	}
+	shard.Put(id, until)
+}
+
+// move moves the override and the usage of a request's former bucket to the bucket to.
+func (s *legacyKeys) move(ctx context.Context, pl *rules.Plan, to bucket.ID, req policy.Request) error {
+	cl := s.e.cl
+	from, ok := apikeys.FormerID(cl, pl.Policy, &req)
+	if !ok || pl.Protects {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(cl.Life(), cl.LookupTimeout(ctx, cl.PartitionOf(from)))
+	defer cancel()
+	if pl.Limits[0].InFlight {
+		_, err := s.moveOverride(ctx, pl, &req)
+		return err
+	}
+	if pl.Policy.Strict.Shards <= 1 {
+		return s.moveShard(ctx, pl, req, from, to, 0)
+	}
+	var wg sync.WaitGroup
+	errs := make([]error, pl.Policy.Strict.Shards)
+	for shard := range errs {
+		wg.Go(func() { errs[shard] = s.moveShard(ctx, pl, req, from, to, shard) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// moveShard is move for one shard. Only strict keys may have several.
+func (s *legacyKeys) moveShard(
+	ctx context.Context, pl *rules.Plan, req policy.Request, from, to bucket.ID, shard int,
+) error {
+	var m usageMove
+	var part *rules.Plan
+	part, m.from = pl.Shard(from, shard)
+	empty, err := s.isEmpty(ctx, part, m.from)
+	if empty || err != nil {
+		return err
+	}
+	_, m.ledger = pl.Shard(apikeys.LedgerID(s.e.cl, from), shard)
+	ctx, cancel := context.WithTimeout(s.e.cl.Life(), levelTimeout)
+	defer cancel()
+	pl, err = s.moveOverride(ctx, pl, &req)
+	if pl == nil || err != nil {
+		return err
+	}
+	uncapped, err := pl.Uncapped()
+	if err != nil {
+		return err
+	}
+	uncapped, _ = uncapped.Shard(from, shard)
+	pl, m.to = pl.Shard(to, shard)
+	return s.moveUsage(ctx, pl, uncapped, m)
+}
+
+// isEmpty reports whether a bucket has neither usage nor an override.
+func (s *legacyKeys) isEmpty(ctx context.Context, pl *rules.Plan, id bucket.ID) (bool, error) {
+	capacities := make([]int64, len(pl.Limits))
+	for i := range capacities {
+		capacities[i] = pl.Capacity(i)
+	}
+	k := key{Key: s.keyOf(pl, id, capacities), look: true, shadow: true}
+	k.until, _ = s.e.cl.Until(ctx)
+	d, err := s.e.askStandalone(ctx, &k)
+	if err == nil && d.Degraded {
+		err = errMoveRefused
+	}
+	return d.Allowed && !k.switched && !k.unlimited, err
+}
+
+func (s *legacyKeys) keyOf(pl *rules.Plan, id bucket.ID, costs []int64) rules.Key {
+	return rules.Key{Plan: pl, ID: id, Partition: s.e.cl.PartitionOf(id), Cost: max(slices.Max(costs), 1), Each: costs}
+}
+
+// moveOverride returns the plan that the key has afterwards, or nil if it is unlimited.
+func (s *legacyKeys) moveOverride(ctx context.Context, pl *rules.Plan, req *policy.Request) (*rules.Plan, error) {
+	if pl.Rule == nil || pl.IsStrict() { // no override applies
+		return pl, nil
+	}
+	m, _ := keystore.MoveOf(s.e.cl, pl.Rule.Policy, req)
+	if err := s.e.store.Move(ctx, []keystore.Move{m}); err != nil || pl.Limits[0].InFlight {
+		return nil, err
+	}
+	override, _, err := s.e.store.Get(ctx, m.To)
+	if err == nil && override.Text != "" {
+		pl, err = pl.Rule.Override(override.Text, pl)
+	}
+	return pl.For(req), err
+}
+
+// A usageMove names the buckets of one API key, or of one of its shards. The ledger has the usage
+// that release 4d5d42a2 has copied without erasing it.
+type usageMove struct{ from, ledger, to bucket.ID }
+
+// moveUsage brings m.to up to date with the former bucket. Nodes that do so at the same time send
+// the same number, so the owner applies one of their charges, and only that node continues. If a
+// later step fails, the key is charged too much, and never too little.
+func (s *legacyKeys) moveUsage(ctx context.Context, pl, uncapped *rules.Plan, m usageMove) error {
+	former, err := s.usage(ctx, uncapped, m.from)
+	if err != nil {
+		return err
+	}
+	moved, err := s.usage(ctx, uncapped, m.ledger)
+	if err != nil {
+		return err
+	}
+	if isZero(former) {
+		return nil
+	}
+	more := make([]int64, len(former))
+	for i := range more {
+		more[i] = max(former[i]-moved[i], 0)
+	}
+	if first, err := s.charge(ctx, pl, m.to, more, m.from.Lo); !first || err != nil {
+		return cmp.Or(err, errMoveRefused) // look again later, because the other node may fail
+	}
+	if err = s.erase(ctx, uncapped, m.ledger, moved); err != nil {
+		return err
+	}
+	return s.erase(ctx, pl, m.from, former)
+}
+
+func isZero(costs []int64) bool { return slices.Max(costs) == 0 }
+
+// charge charges a bucket regardless of its limits. It reports false if a charge with that number
+// was already applied.
+func (s *legacyKeys) charge(ctx context.Context, pl *rules.Plan, id bucket.ID, costs []int64, number uint64) (bool, error) {
+	k := key{Key: s.keyOf(pl, id, costs), shadow: true, until: s.e.cl.Elapsed() + levelTimeout}
+	k.booking = &booking.Request{Verb: booking.Settle, Number: number, Valid: moveTTL, Charge: true}
+	if pl.IsStrict() {
+		b := reservations.NewUpdate(&k.Key, k.booking).ForRedis()
+		b.Timeout = levelTimeout
+		booked, err := s.e.Central.Book(ctx, pl.Central, b)
+		return !booked.Gone, err
+	}
+	d, err := s.e.askStandalone(ctx, &k)
+	if err == nil && !k.settled && (k.switched || d.Degraded) {
+		err = errMoveRefused
+	}
+	return !k.settled, err
+}
+
+// erase removes the usage of a bucket. In Redis it refunds the usage if the policy allows refunds,
+// because deleting the key would also lose its reservations and request IDs.
+func (s *legacyKeys) erase(ctx context.Context, pl *rules.Plan, id bucket.ID, used []int64) error {
+	cl := s.e.cl
+	if isZero(used) {
+		return nil
+	}
+	if pl.IsStrict() {
+		if pl.Central.CheckRefund() == nil {
+			k := key{Key: s.keyOf(pl, id, used), refund: true, shadow: true, until: cl.Elapsed() + levelTimeout}
+			d, err := s.e.askStandalone(ctx, &k)
+			if err == nil && d.Degraded {
+				err = errMoveRefused
+			}
+			return err
+		}
+		_, err := s.e.Central.ForgetStored(ctx, pl.Central, id, false)
+		s.e.Central.Forget(id, bucket.AllLimits)
+		return err
+	}
+	if owner := cl.View().Link(cl.PartitionOf(id)); owner != nil {
+		_, err := eraseBucket.Ask(ctx, cl.Peers, owner.Member.ID, id)
+		return err
+	}
+	return s.eraseHere(id)
+}
+
+// usage returns the usage of each limit of a bucket, rounded up, including what exceeds the limit.
+func (s *legacyKeys) usage(ctx context.Context, uncapped *rules.Plan, id bucket.ID) ([]int64, error) {
+	used := make([]int64, len(uncapped.Limits))
+	for i := range used {
+		// An owner keeps the limits of a newer revision. Their remainder would be mistaken for a usage of
+		// nearly MaxTokens, but they never admit that much.
+		cost := int64(1)
+		if !uncapped.IsStrict() && uncapped.Capacity(i) == bucket.MaxTokens {
+			cost = bucket.MaxTokens
+		}
+		d, err := s.e.lookAt(ctx, key{Key: s.keyOf(uncapped, id, used)}, i, cost)
+		if err != nil || d.Never {
+			return used, cmp.Or(err, errMoveRefused)
+		}
+		used[i] = uncapped.Capacity(i) - d.Remaining
+	}
+	return used, nil
+}
+
+func (s *legacyKeys) eraseHere(id bucket.ID) error {
+	cl := s.e.cl
+	part, now := cl.PartitionOf(id), cl.Now()
+	if !cl.MayDecide(part, now) {
+		return errMoveRefused
+	}
+	_, err := s.e.Owner.Table.Forget(part, id, now)
+	return err
+}
