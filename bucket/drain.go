@@ -13,6 +13,9 @@ import (
 // That is l with the rate of old if both are token buckets or pacers and old is faster, and
 // otherwise l. Group.Charging ends it.
 func (l Limit) Draining(old *Limit) Limit {
+	if l.Algorithm == TokenBucket && l.Count == 0 && l.Burst == 0 && old.Count == 0 && old.IsDurable() {
+		l.Durable = true // a lifetime allowance keeps its usage while the key is blocked
+	}
 	if l.Algorithm != old.Algorithm || !l.refills() || !old.isFaster(&l) {
 		return l
 	}

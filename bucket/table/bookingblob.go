@@ -103,8 +103,8 @@ func (in *importer) readBooking(kind uint64) {
 		if in.Err() != nil {
 			return
 		}
-		in.p.mu.Lock()
-		defer in.p.mu.Unlock()
+		in.lock(upToCeiling)
+		defer in.p.unlock()
 		bs := in.table.ensureBookings(in.p)
 		bs.remove(number)
 		if kind == bookingDone {
@@ -163,12 +163,12 @@ func (in *importer) readOpenBooking(limits uint64) {
 	})
 	in.raises, in.bookedInactive = nil, nil
 	in.groups++
-	in.p.mu.Lock()
-	defer in.p.mu.Unlock()
+	in.lock(upToCeiling)
+	defer in.p.unlock()
 	bs := in.table.ensureBookings(in.p)
 	bs.remove(number)
 	b.isCheck = b.expires <= in.now && !b.autoRefunds() && bs.mayBeID(time.Duration(b.validUntil-in.now))
-	if ref.group == nil || !b.isCheck && !bs.hasRoom() {
+	if ref.group == nil || !b.isCheck && !bs.hasRoom() && in.most == withinBound {
 		in.missing, in.missingErr = in.missing+1, ErrFull
 		return
 	}

@@ -10,7 +10,8 @@
 // A group without usage is equivalent to one that was never seen, and [Table.Sweep] removes it. At
 // the memory bound the table refuses new keys instead of evicting usage, unless that belongs to a
 // deleted policy. While memory is short, groups that were used in the last minute also keep their
-// slots, so that a flood of new keys cannot displace them.
+// slots, so that a flood of new keys cannot displace them. State that already exists may exceed the
+// bound: see [Table.Load].
 //
 // A group that other nodes check often is hot. It has a lender (see bucket/lease), through which
 // all its checks go. Tokens that are leased, or held for a check of several keys, are called

@@ -3,6 +3,7 @@ package table
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/lease"
@@ -21,7 +22,11 @@ import (
 // and all others are imported. A missing group is treated as new, so its usage and leases may be
 // admitted again.
 func (t *Table) Import(part int, blob []byte, now bucket.Instant) error {
-	in := importer{table: t, p: &t.parts[part], now: now, reader: reader{wire.New(blob, ErrBlob)}}
+	return t.readBlob(part, blob, now, withinBound)
+}
+
+func (t *Table) readBlob(part int, blob []byte, now bucket.Instant, most overflow) error {
+	in := importer{table: t, p: &t.parts[part], now: now, most: most, reader: reader{wire.New(blob, ErrBlob)}}
 	defer in.release()
 	in.readHeader()
 	for in.Left() > 0 {
@@ -42,6 +47,7 @@ type importer struct {
 	table *Table
 	p     *partition
 	now   bucket.Instant
+	most  overflow    // the most that any record may exceed the bound
 	known []limitsRef // in order of appearance
 	texts []string    // texts of overrides, in order of appearance
 
@@ -68,6 +74,17 @@ func (in *importer) release() {
 			n.group.Release()
 		}
 	}
+}
+
+// lock locks the partition for a record that Load stores up to o.
+func (in *importer) lock(o overflow) { in.p.lockWith(min(o, in.most)) }
+
+// overflowOf returns how far the next group, whose limits are g, may exceed the bound. g may be nil.
+func (in *importer) overflowOf(g *Group) overflow {
+	if g != nil && g.durable || in.inactive != nil && slices.ContainsFunc(in.inactive.Limits, bucket.Limit.IsDurable) {
+		return unbounded
+	}
+	return upToCeiling
 }
 
 func (in *importer) readHeader() {
@@ -109,8 +126,8 @@ func (in *importer) readRecord() {
 	if in.Err() != nil {
 		return
 	}
-	in.p.mu.Lock()
-	defer in.p.mu.Unlock()
+	in.lock(in.overflowOf(limits.group))
+	defer in.p.unlock()
 	defer in.table.accountLog(in.p)
 	var buf [MaxStates]bucket.State
 	s := in.readStates(limits, &buf)
@@ -153,8 +170,8 @@ func (in *importer) readEntry(n uint64) {
 		return
 	}
 	e.Text = in.texts[n]
-	in.p.mu.Lock()
-	defer in.p.mu.Unlock()
+	in.lock(unbounded)
+	defer in.p.unlock()
 	in.groups++
 	if err := in.table.setEntry(in.p, e, false); err != nil {
 		in.missing, in.missingErr = in.missing+1, err
@@ -196,7 +213,7 @@ func (in *importer) readLimitsRef(n uint64) (l limitsRef) {
 	if in.Err() != nil {
 		return l
 	}
-	l.group, l.err = in.table.limits.InternFor(l.limits, version, entry)
+	l.group, l.err = in.table.limits.internAs(l.limits, version, entry, origin{bounded: in.most == withinBound})
 	in.known = append(in.known, l)
 	return l
 }
@@ -209,7 +226,7 @@ func (in *importer) install(id bucket.ID, limits limitsRef, from *bucket.Group, 
 	switch {
 	case g == nil:
 		return limits.err
-	case g.logs > 0 && in.table.bytes.Load() > in.table.maxBytes:
+	case g.logs > 0 && in.table.bytes.Load() > in.table.bound(p):
 		in.table.refused.Add(1)
 		return ErrFull
 	}

@@ -85,7 +85,11 @@ func (ls *Limits) InternAs(limits []bucket.Limit, version uint64) (*Group, error
 // InternFor is like InternAs for limits that a per-key override defines. entry is the NameOf the
 // override's text, or 0 for none. Equal limits from different overrides are different groups.
 func (ls *Limits) InternFor(limits []bucket.Limit, version, entry uint64) (*Group, error) {
-	g, err := ls.intern(limits, entry, origin{bounded: true})
+	return ls.internAs(limits, version, entry, origin{bounded: true})
+}
+
+func (ls *Limits) internAs(limits []bucket.Limit, version, entry uint64, from origin) (*Group, error) {
+	g, err := ls.intern(limits, entry, from)
 	for err == nil {
 		v := g.version.Load()
 		if v >= version {

@@ -43,7 +43,7 @@ func (t *Table) ensureLogRoom(p *partition, g *Group, now bucket.Instant) bool {
 		return true
 	}
 	more := max(minLog, p.log.Size()/2)
-	if t.bytes.Add(int64(more)*bucket.LogEntryBytes) <= t.maxBytes {
+	if t.bytes.Add(int64(more)*bucket.LogEntryBytes) <= t.bound(p) {
 		p.log.Grow(more)
 		p.log.counted += more
 		return true

@@ -35,12 +35,16 @@ func (t *Table) snapshotDurable(part int, ids []bucket.ID, now bucket.Instant, w
 			return true
 		}
 		b := p.bookings().lookup(id.Lo)
-		return b != nil && !b.group.durable
+		return b != nil && !b.isDurable()
 	})
 	p.mu.Unlock()
 	reservations, _ := t.Export(part, ids, now, nil, math.MaxInt)
 	return []Batch{{part, wall, slices.Clone(groups)}, {part, wall, reservations}}
 }
+
+// isDurable reports whether a reservation is for a durable limit. A concurrency limit has the same
+// form as a bucket that never refills, but its slots end with their requests.
+func (b *reservation) isDurable() bool { return b.group.durable && !b.inFlight }
 
 // lookup returns an open reservation without expiring it, or nil. bs may be nil.
 func (bs *bookings) lookup(number uint64) *reservation {
@@ -177,7 +181,7 @@ func (t *Table) scratch(now bucket.Instant, wall time.Time, states ...[]Batch) (
 	s.SetWall(t.wall.Load())
 	for part, batches := range states {
 		for _, b := range batches {
-			if err := s.Import(part, b.Blob, now-bucket.Instant(max(0, wall.Sub(b.Wall)))); err != nil {
+			if err := s.Load(part, b.Blob, now-bucket.Instant(max(0, wall.Sub(b.Wall)))); err != nil {
 				s.clearAll()
 				return nil, err
 			}
@@ -214,7 +218,7 @@ func (t *Table) Shortfall(
 		l := &g.limits[i]
 		onClock := l.Algorithm == bucket.FixedWindow || l.Calendar != bucket.NoCalendar
 		short[i] = max(0, short[i]-usage[i])
-		if ago >= l.Window() || onClock && l.WindowAt(unix) != l.WindowAt(unix-int64(ago)) {
+		if ago >= l.Window() && !l.NeverRefills() || onClock && l.WindowAt(unix) != l.WindowAt(unix-int64(ago)) {
 			short[i] = 0
 		}
 	}
@@ -336,18 +340,18 @@ func (s usageSums) corrections(ownerLost bool) (all []Correction) {
 }
 
 // Correct applies a correction to a partition, open or closed. Usage is charged in full, even beyond the
-// limit. If some keys fail, the others are still corrected.
+// limit and the memory bound. If some keys fail, the others are still corrected.
 func (t *Table) Correct(part int, c Correction, now bucket.Instant) (failed error) {
 	p := &t.parts[part]
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.lockWith(unbounded)
+	defer p.unlock()
 	for _, n := range c.Numbers {
 		t.ensureBookings(p).rememberMerged(n, now)
 	}
 	if len(c.Keys) == 0 {
 		return nil
 	}
-	g, err := t.limits.InternFor(c.Limits, c.Version, c.Entry)
+	g, err := t.limits.internAs(c.Limits, c.Version, c.Entry, origin{})
 	if err != nil {
 		return err
 	}

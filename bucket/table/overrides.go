@@ -185,7 +185,7 @@ func (t *Table) setEntry(p *partition, e Entry, saved bool) error {
 	if isName(e.Text) {
 		bound = t.maxBytes // names must not use the extra room of overrides
 	}
-	if t.bytes.Add(delta) > bound && delta > 0 {
+	if t.bytes.Add(delta) > max(bound, t.bound(p)) && delta > 0 {
 		t.bytes.Add(-delta)
 		return ErrFull
 	}

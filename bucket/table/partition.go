@@ -18,7 +18,8 @@ type partition struct {
 	closed    bool
 	tracked   bool
 	withholds bool // see Table.Withhold
-	_         [4]byte
+	overflow  overflow
+	_         [3]byte
 	log       *slotLog // entries of sliding windows; nil if there are none
 
 	epoch     uint64                  // goes into the IDs of new leases

@@ -14,7 +14,9 @@ import (
 // idShare bounds request IDs: they may use 1/idShare of the memory bound, in addition to it.
 const idShare = 8
 
-func (bs *bookings) hasRoomForID() bool { return bs.table.idBytes.Load() < bs.table.maxBytes/idShare }
+func (bs *bookings) hasRoomForID() bool {
+	return bs.table.idBytes.Load() < bs.table.bound(bs.part)/idShare
+}
 
 // fitsAsID reports whether r is stored in the memory for request IDs. A granted check cannot be refused,
 // so it is stored like a reservation if that memory is full.

@@ -27,7 +27,7 @@ func (t *Table) SnapshotReservations(part int, now bucket.Instant, wall time.Tim
 	p.mu.Lock()
 	ids := slices.DeleteFunc(p.bookings().ids(nil), func(id bucket.ID) bool {
 		b := p.bookings().lookup(id.Lo)
-		return b != nil && !b.group.durable
+		return b != nil && !b.isDurable()
 	})
 	p.mu.Unlock()
 	blob, _ := t.Export(part, ids, now, nil, math.MaxInt)

@@ -25,6 +25,9 @@ type Stats struct {
 // Refused returns Stats().Refused, without locking.
 func (t *Table) Refused() uint64 { return t.refused.Load() }
 
+// Bytes returns Stats().Bytes, without locking.
+func (t *Table) Bytes() int64 { return t.bytes.Load() }
+
 // MaxBytes returns the memory bound that New was given.
 func (t *Table) MaxBytes() int64 { return t.maxBytes }
 

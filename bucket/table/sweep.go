@@ -18,6 +18,9 @@ func (t *Table) slabWithRoom(p *partition, id bucket.ID, states int, now bucket.
 	if (s.used+1)*5 <= s.slots*4 || t.grow(s) {
 		return s, true
 	}
+	if p.overflow != withinBound && (s.hasRoom() || t.resizeWithin(t.bound(p), s, s.nextSize())) {
+		return s, true
+	}
 	s.failedInserts++
 	if s.failedInserts > s.slots/sweepShare || now-s.swept >= sweepInterval {
 		t.sweep(p, s, now)
@@ -28,12 +31,14 @@ func (t *Table) slabWithRoom(p *partition, id bucket.ID, states int, now bucket.
 // hasRoom reports whether one more slot fits into a slab that cannot grow.
 func (s *slab) hasRoom() bool { return (s.used+1)*16 <= s.slots*15 }
 
-func (t *Table) grow(s *slab) bool { return t.resize(s, s.slots+max(s.slots/2, minSlots)) }
+func (t *Table) grow(s *slab) bool { return t.resize(s, s.nextSize()) }
+
+func (s *slab) nextSize() int { return s.slots + max(s.slots/2, minSlots) }
 
 // newSlab creates the slab for groups with that number of states, if the memory bound allows.
 func (t *Table) newSlab(p *partition, id bucket.ID, states int, now bucket.Instant) (*slab, bool) {
 	s := &slab{stride: headWords + states*stateWords}
-	if !t.resize(s, minSlots) {
+	if !t.resizeWithin(t.bound(p), s, minSlots) {
 		if !t.evictDeleted(p, nil, id, now) || !t.resize(s, minSlots) {
 			return nil, false
 		}
@@ -58,9 +63,11 @@ const (
 )
 
 // resize changes the capacity of a slab, and reports whether the memory bound allowed it.
-func (t *Table) resize(s *slab, slots int) bool {
+func (t *Table) resize(s *slab, slots int) bool { return t.resizeWithin(t.maxBytes, s, slots) }
+
+func (t *Table) resizeWithin(bound int64, s *slab, slots int) bool {
 	delta := int64(slots-s.slots) * int64(s.stride) * wordBytes
-	if t.bytes.Add(delta) > t.maxBytes && delta > 0 {
+	if t.bytes.Add(delta) > bound && delta > 0 {
 		t.bytes.Add(-delta)
 		return false
 	}

@@ -145,7 +145,7 @@ func TestFetchReplica(t *testing.T) {
 	}{
 		{"whole", ownership.Put{First: true, Last: true, Blob: blobOf(t, 3)}, true, 0, ""},
 		{"invalid", ownership.Put{First: true, Last: true, Blob: []byte("invalid")}, false, 0, "buckets sent by another node are invalid"},
-		{"no room", ownership.Put{First: true, Last: true, Blob: tooMany}, true, 1, "there is no room for some buckets"},
+		{"too many limits", ownership.Put{First: true, Last: true, Blob: tooMany}, true, 0, ""},
 		{"longer than a reply", ownership.Put{First: true, Blob: blobOf(t, 3)}, true, 1, "too large to be fetched whole"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -126,7 +126,7 @@ func hasDurable(g *table.Group) bool { return slices.ContainsFunc(g.Limits(), bu
 // NoteRepeat records a numbered operation that this node has applied, so that a merge does not count it
 // again. Call it between Enter and Leave.
 func (m *Merger) NoteRepeat(part int, g *table.Group, c *transport.Check) {
-	if !hasDurable(g) {
+	if !hasDurable(g) || c.Booking != nil && c.Booking.InFlight {
 		return
 	}
 	n := note{kind: noteRepeat, number: c.Once, Repeat: table.Repeat{ID: c.ID, Limits: g.Limits()}}
