@@ -173,3 +173,22 @@ func TestRunArguments(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkflowRunsAllStages(t *testing.T) {
+	workflow, err := os.ReadFile(filepath.Join(root, ".github/workflows/test.yml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for line := range strings.Lines(string(workflow)) {
+		if stages, ok := strings.CutPrefix(strings.TrimSpace(line), "- stages: "); ok {
+			got = append(got, strings.Split(stages, ",")...)
+		}
+	}
+	want := strings.Fields(run(t, "test/run", "--full", "--list"))
+	slices.Sort(got)
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
+		t.Errorf("the workflow runs the stages %q, want %q", got, want)
+	}
+}

@@ -11,13 +11,14 @@ import (
 	"testing"
 )
 
-// topLevel is all that may lie at the top of the repository.
+// topLevel lists the entries that are allowed at the top of the repository.
 var topLevel = []string{
-	"go.mod", "go.sum", "README.md", "LICENSE", ".ci", ".gitignore", "node", "ring", "bucket", "transport", "cmd", "test",
+	"go.mod", "go.sum", "README.md", "LICENSE", ".ci", ".github", ".gitignore", ".golangci.yml",
+	"node", "ring", "bucket", "transport", "cmd", "test",
 }
 
-// strangers returns what lies at the top of a tree and must not.
-func strangers(files []string) []string {
+// unexpectedEntries returns the top-level entries of a tree that are not allowed.
+func unexpectedEntries(files []string) []string {
 	found := make(map[string]bool)
 	for _, name := range files {
 		first, _, _ := strings.Cut(name, "/")
@@ -29,12 +30,12 @@ func strangers(files []string) []string {
 }
 
 func TestTopLevel(t *testing.T) {
-	for _, name := range strangers(tracked(t)) {
-		t.Errorf("%s lies at the top of the repository, where only %q may", name, topLevel)
+	for _, name := range unexpectedEntries(tracked(t)) {
+		t.Errorf("%s is at the top of the repository, where only %q are allowed", name, topLevel)
 	}
-	tree := []string{"go.mod", "docs/a.md", "docs/b.md", "bucket/x.go", "Makefile", ".github/x"}
-	if got := strangers(tree); len(got) != 3 {
-		t.Errorf("of %q, %q are found, want docs, Makefile and .github", tree, got)
+	tree := []string{"go.mod", "docs/a.md", "docs/b.md", "bucket/x.go", "Makefile", ".idea/x"}
+	if got := unexpectedEntries(tree); len(got) != 3 {
+		t.Errorf("of %q, %q are found, want docs, Makefile and .idea", tree, got)
 	}
 }
 

@@ -1,0 +1,64 @@
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  # These commands need only Go. The first is the README's.
+  go-only:
+    name: ${{ matrix.command }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 40
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - test/run
+          - test/run --all --stage lint
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+      - run: ${{ matrix.command }}
+
+  # TestWorkflowRunsAllStages checks that the matrix has every stage of test/run --full.
+  full:
+    name: test/run --full --stage ${{ matrix.stages }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 40
+    container:
+      image: golang:1.26-bookworm # test/run installs Debian's packages
+      options: --privileged --init # for network namespaces, firewall rules and small file systems
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - stages: static,clients,modules
+          - stages: unit
+          - stages: e2e
+          - stages: release,soak,benchmarks
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # tests build the released versions from the history
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - name: Trust the checkout, which another user owns
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: test/run --full --stage ${{ matrix.stages }}
