@@ -55,7 +55,7 @@ func (s reserve) run(r *runner) {
 }
 
 // isUndefinedRepetition reports whether a request repeats a reservation in a way that is not compared.
-// test/README.md gives the reasons.
+// README.md gives the reasons.
 func (r *runner) isUndefinedRepetition(req Request) bool {
 	m := r.model
 	req, _ = m.identify(req)
