@@ -25,7 +25,8 @@ type Config struct {
 	//
 	// The format is "redis://USER:PASSWORD@HOST:PORT/DB", or "rediss://" for TLS. "?addr=HOST:PORT"
 	// adds further nodes of a cluster. With "?master_set=NAME" the addresses are sentinels. Several
-	// URLs may share their sentinels.
+	// URLs may share their sentinels. If those have other credentials than the master, add
+	// "&sentinel_password=PASSWORD" and possibly "&sentinel_username=USER".
 	URLs []string
 	// RootCAs verifies the servers' TLS certificates. If it is nil, the system roots are used.
 	RootCAs *x509.CertPool
@@ -195,6 +196,7 @@ func (c *Client) Forget(ctx context.Context, a *redis.Ask, dryRun bool) (counted
 	}
 	e.counts.add(time.Since(start), err)
 	if err != nil {
+		e.noteFailure(client, err)
 		return false, fmt.Errorf("redis %s: %w", e.name, err)
 	}
 	return found > 0, nil

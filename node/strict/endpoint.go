@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/url"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +25,10 @@ type endpoint struct {
 	counts   callStats
 	silence  silenceTracker
 	replicas replicaTracker
+	// connected is closed once client is set.
+	connected chan struct{}
+	// stale is set while the connections may lead to a former master. lastErr is set by then.
+	stale atomic.Bool
 	// lastErr is the last error of a call or a probe, for the log.
 	lastErr atomic.Pointer[error]
 	// maxTimeout is the longest timeout of any call so far, in nanoseconds. Probes get at least as
@@ -45,48 +47,15 @@ const (
 	probeInterval = 200 * time.Millisecond
 	probeTimeout  = 100 * time.Millisecond
 	dialTimeout   = time.Second
-	// clusterRefreshInterval is how often a cluster's topology is refreshed in the absence of
-	// redirects.
-	clusterRefreshInterval = 10 * time.Second
+	// refreshInterval is how often the masters of a cluster or of sentinels are looked up, in case a
+	// redirect or a notification was missed.
+	refreshInterval = 10 * time.Second
 	// writeTimeout is how long a connection may be unresponsive before it is closed.
 	writeTimeout = time.Second
 )
 
-// parse converts a Redis URL to client options. Its errors never contain the password.
-func parse(rawURL string, cfg *Config) (option rueidis.ClientOption, err error) {
-	option, err = rueidis.ParseURL(rawURL)
-	if err != nil {
-		if urlErr, ok := errors.AsType[*url.Error](err); ok { // its text quotes the password
-			err = urlErr.Err
-		}
-		if hasUnescapedPassword(rawURL) { // the error would quote part of the password as a port or a path
-			err = errors.New("invalid URL; in a password, escape / ? # as %2F %3F %23")
-		}
-		return option, fmt.Errorf("%w: want redis://USER:PASSWORD@HOST:PORT, rediss:// for TLS, "+
-			"with ?addr=HOST:PORT for further nodes of a cluster, and ?master_set=NAME for sentinels", err)
-	}
-	option.DisableCache, option.DisableRetry = true, true
-	option.ClientName = "drossel"
-	if option.TLSConfig != nil { // verify each server's certificate against its own host name
-		option.TLSConfig.RootCAs, option.TLSConfig.ServerName = cfg.RootCAs, ""
-		option.Sentinel.TLSConfig = option.TLSConfig.Clone()
-	}
-	option.Sentinel.Dialer = option.Dialer
-	option.ClusterOption.ShardsRefreshInterval = clusterRefreshInterval
-	option.Dialer.Timeout = dialTimeout
-	option.ConnWriteTimeout = writeTimeout
-	return option, nil
-}
-
-// hasUnescapedPassword reports whether a character that ends the host part of a URL precedes its
-// last @.
-func hasUnescapedPassword(url string) bool {
-	_, rest, _ := strings.Cut(url, "://")
-	return strings.ContainsAny(rest[:max(strings.LastIndexByte(rest, '@'), 0)], "/?#")
-}
-
 func newEndpoint(name string, option rueidis.ClientOption, log *slog.Logger) *endpoint {
-	e := &endpoint{name: name, option: option, log: log.With("redis", name)}
+	e := &endpoint{name: name, option: option, log: log.With("redis", name), connected: make(chan struct{})}
 	e.counts.latency = newLatency(e.name)
 	e.breaker = gobreaker.NewTwoStepCircuitBreaker[any](gobreaker.Settings{
 		Name: e.name, MaxRequests: 1, Interval: tripInterval, Timeout: probeInterval,
@@ -171,7 +140,7 @@ func (e *endpoint) ask(
 			err = context.Canceled // not the server's fault, so the breaker ignores it
 		}
 		if err != nil && !errors.Is(err, context.Canceled) {
-			e.lastErr.Store(&err)
+			e.noteFailure(c, err)
 		}
 		done(err)
 	}
@@ -191,62 +160,6 @@ func (e *endpoint) ask(
 		return r, err
 	}
 	return a.Read(reply)
-}
-
-// watch establishes the first connection, and then probes the endpoint whenever its circuit breaker
-// is half-open. It returns when ctx ends.
-func (e *endpoint) watch(ctx context.Context) {
-	ticker := time.NewTicker(probeInterval)
-	defer ticker.Stop()
-	for warned := false; ; {
-		if e.client.Load() == nil {
-			if err := e.connect(); err != nil && !warned {
-				warned = true
-				e.log.Warn("cannot connect to redis, retrying: strict limits use their fallbacks meanwhile; "+
-					"check that it is running, and its URL (--redis)", "error", err)
-			} else if err == nil && warned {
-				e.log.Info("connected to redis")
-			}
-		} else if e.breaker.State() == gobreaker.StateHalfOpen {
-			e.probe(ctx)
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
-	}
-}
-
-func (e *endpoint) connect() error {
-	c, err := rueidis.NewClient(e.option)
-	if err == nil {
-		e.client.Store(&c)
-	}
-	return err
-}
-
-// probe tests whether the endpoint can decide checks again, and reports the result to the circuit
-// breaker.
-func (e *endpoint) probe(ctx context.Context) {
-	done, err := e.breaker.Allow()
-	if err != nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, max(probeTimeout, time.Duration(e.maxTimeout.Load())))
-	defer cancel()
-	c := *e.client.Load()
-	start := time.Now()
-	// Probe with a write: a replica or a server that is out of memory would still answer a PING.
-	err = c.Do(ctx, c.B().Set().Key(redis.ProbeKey).Value("1").Ex(time.Minute).Build()).Error()
-	if err != nil {
-		e.counts.add(time.Since(start), err) // keeps the cause visible in the metrics
-		if prev := *e.lastErr.Swap(&err); KindOf(err) != KindOf(prev) {
-			e.log.Warn("redis is still failing, with a different error; "+
-				"check its load, its log and the network to it", "kind", KindOf(err).String(), "error", err)
-		}
-	}
-	done(err)
 }
 
 func (e *endpoint) close() {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redis/rueidis"
+	"github.com/sony/gobreaker/v2"
 
 	"github.com/drossel-dev/drossel/bucket/redis"
 )
@@ -40,8 +41,9 @@ type Inspection struct {
 // the clock.
 const inspectScript = `redis.call('SET', KEYS[1], '1', 'EX', 60) return redis.call('TIME')`
 
-// Inspect tests each server over a new connection, and waits for the results until ctx ends. It
-// writes redis.ProbeKey. It affects neither Stats nor the circuit breakers.
+// Inspect tests each server over the connections that decide checks and over a new one, and waits
+// for the results until ctx ends. It writes redis.ProbeKey. It affects neither Stats nor the circuit
+// breakers.
 func (c *Client) Inspect(ctx context.Context) []Inspection {
 	out := make([]Inspection, len(c.endpoints))
 	var wg sync.WaitGroup
@@ -65,23 +67,54 @@ func failedInspection(err error) Inspection {
 	return Inspection{Error: err.Error(), Kind: KindOf(err).String()}
 }
 
-func (e *endpoint) inspect(ctx context.Context) (found Inspection) {
-	c, err := rueidis.NewClient(e.option)
+func (e *endpoint) inspect(ctx context.Context) Inspection {
+	// Only a new connection shows that a password or a certificate is no longer valid.
+	fresh, err := dial(e.option)
 	if err != nil {
 		return failedInspection(err)
 	}
-	defer c.Close()
+	defer fresh.Close()
+	if _, err := inspectClock(ctx, fresh); err != nil {
+		return failedInspection(err)
+	}
+	found, err := e.inspectOpen(ctx)
+	if err != nil {
+		return failedInspection(fmt.Errorf("a new connection works, but not those that decide checks: %w", err))
+	}
+	return found
+}
+
+// inspectClock runs inspectScript, and sets Ahead and Doubt.
+func inspectClock(ctx context.Context, c rueidis.Client) (found Inspection, err error) {
 	start := time.Now()
 	clock, err := c.Do(ctx, c.B().Eval().Script(inspectScript).Numkeys(1).Key(redis.ProbeKey).Build()).AsIntSlice()
 	if err == nil && len(clock) != 2 {
 		err = fmt.Errorf("%w: TIME has %d parts", redis.ErrReply, len(clock))
 	}
 	if err != nil {
-		return failedInspection(err)
+		return found, err
 	}
 	found.Doubt = time.Since(start) / 2
 	found.Ahead = time.Unix(clock[0], clock[1]*1000).Sub(start) - found.Doubt
-	for _, node := range c.Nodes() {
+	return found, nil
+}
+
+// inspectOpen inspects the server that decides checks now.
+func (e *endpoint) inspectOpen(ctx context.Context) (found Inspection, err error) {
+	select {
+	case <-e.connected:
+	case <-ctx.Done():
+		return found, ErrUnavailable
+	}
+	if e.stale.Load() || e.breaker.State() != gobreaker.StateClosed {
+		return found, *e.lastErr.Load()
+	}
+	c := e.client.Load()
+	if found, err = inspectClock(ctx, *c); err != nil {
+		e.noteFailure(c, err)
+		return found, err
+	}
+	for _, node := range (*c).Nodes() {
 		text, err := node.Do(ctx, node.B().Info().Build()).ToString()
 		if err != nil {
 			found.InfoError, found.Process = err.Error(), ""
@@ -89,7 +122,7 @@ func (e *endpoint) inspect(ctx context.Context) (found Inspection) {
 		}
 		found.addInfo(text)
 	}
-	return found
+	return found, nil
 }
 
 // addInfo merges one server's INFO reply into i.

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/redis/rueidis"
 )
 
 // Use describes how one Redis server has been used since it started.
@@ -31,7 +29,7 @@ func Survey(ctx context.Context, url string, roots *x509.CertPool, hashes []stri
 	if err != nil {
 		return nil, err
 	}
-	c, err := rueidis.NewClient(option)
+	c, err := dial(option)
 	if err != nil {
 		return nil, err
 	}
