@@ -32,10 +32,8 @@ type Request struct {
 	// Try identifies the attempt. Dropping one admitted attempt leaves the others in place, and
 	// dropping the latest also undoes what it added. Attempt 0 is never dropped.
 	Try uint64
-	// Alias is the other number of a request with an ID, which nodes number differently before and
-	// after an upgrade is finalized. If the owner knows only the alias, it does nothing and reports
-	// that. Alias is 0 for requests without an ID, and equals Number if there is no other number to
-	// look for.
+	// Alias is 0 for a request without an ID, and equals Number for one with an ID. In a lookup it is
+	// the number to look for: if the owner knows only the alias, it does nothing and reports that.
 	Alias uint64
 	// State is the requested state. It is Settled for a request whose cost is known, but which may
 	// be retried.
@@ -52,7 +50,6 @@ type Request struct {
 	Granted bool
 	// Charge marks a Settle whose sender waits for the answer. Like a check, it has to use the key's
 	// override, and applies a change of limits. Without it the limits may be out of date, as in a retry.
-	// Older nodes ignore it.
 	Charge bool
 	// Keep has a bit for each limit whose booked amount Settle leaves unchanged.
 	Keep uint16

@@ -102,73 +102,121 @@ func (t *Table) IsBooked(part int, number uint64, now bucket.Instant) bool {
 // none.
 func (bs *bookings) reserve(
 	id bucket.ID, g *Group, now bucket.Instant, who Asker, r *booking.Request, cost int64, perLimit []int64,
+) (Booked, error) {
+	switch b := bs.find(r.Number, now); {
+	case bs.isDone(r.Number, now):
+		return bs.reserveEnded(id, g, now, r), nil
+	case bs.isDone(r.Try, now): // its drop has overtaken it
+		return Booked{Gone: true}, nil
+	case b == nil:
+		return bs.reserveNew(id, g, now, who, r, cost, perLimit)
+	default:
+		return bs.reserveAgain(id, g, now, who, r, b, cost, perLimit)
+	}
+}
+
+// reserveNew opens a reservation.
+func (bs *bookings) reserveNew(
+	id bucket.ID, g *Group, now bucket.Instant, who Asker, r *booking.Request, cost int64, perLimit []int64,
 ) (a Booked, err error) {
-	t, p := bs.table, bs.part
-	b, done := bs.find(r.Number, now), bs.isDone(r.Number, now)
-	quiet := r.InFlight && p.loss.known && now < p.loss.at+bucket.Instant(booking.CallQuiet)
+	if !r.Granted {
+		if err := bs.part.checkOverride(id, g); err != nil {
+			return a, err
+		}
+		if wait := bs.quietFor(now); r.InFlight && wait > 0 {
+			a.Decision.RetryAfter = wait
+			return a, nil
+		}
+	}
 	asID := bs.fitsAsID(r)
-	granted := r.Granted && (quiet || !r.InFlight)
-	switch {
-	case done && r.State == booking.Settled: // it was admitted before
-		if !r.Granted { // a replay carries the limits of its original time
-			t.applyLimits(p, id, g, now)
-		}
-		a.Decision, a.Which = t.look(p, id, g, now, 0, nil)
-		return a, nil
-	case done, bs.isDone(r.Try, now):
-		if done && r.Repeats() && !r.Granted && !r.InFlight {
-			t.applyLimits(p, id, g, now)
-		}
-		a.Gone = true
-		return a, nil
-	case b == nil && !r.Granted && p.checkOverride(id, g) != nil:
-		return a, p.checkOverride(id, g)
-	case b == nil && quiet && !granted:
-		a.Decision.RetryAfter = time.Duration(p.loss.at + bucket.Instant(booking.CallQuiet) - now)
-		return a, nil
-	case b == nil && !asID && !bs.hasRoom():
-		t.refused.Add(1)
+	if !asID && !bs.hasRoom() {
+		bs.table.refused.Add(1)
 		return a, ErrFull
 	}
-	if b != nil && !r.Granted && !r.InFlight {
-		t.applyLimits(p, id, g, now) // even if nothing more is consumed
-	}
-	if b != nil && (r.IsCheck() || r.Repeats()) { // a repetition consumes nothing more
-		cost, perLimit = b.costIn(g)
-	}
-	if r.InFlight {
-		a.Decision, a.Which = bs.checkInFlight(id, g, b, cost, perLimit)
-		a.Decision.Allowed = a.Decision.Allowed || granted
-	} else {
-		if !granted {
-			t.noteBooking(p, id, g, now, r.Try)
-		}
-		a, err = bs.takeMissing(id, g, now, who, b, granted, cost, perLimit)
-	}
-	if err != nil || !a.Decision.Allowed {
+	if a, err = bs.admit(id, g, now, who, r, nil, cost, perLimit); err != nil || !a.Decision.Allowed {
 		return a, err
 	}
-	if b != nil && r.Repeats() && !r.Granted {
+	if r.State == booking.Settled {
+		bs.end(r, now)
+		return a, nil
+	}
+	b := &reservation{id: id, taken: now, inFlight: r.InFlight, isCheck: asID}
+	bs.noteInactive(b, g)
+	b.bookAtLeast(g, cost, perLimit)
+	bs.add(r.Number, b)
+	bs.keepOpen(b, r, now)
+	return a, nil
+}
+
+// reserveAgain repeats or extends the open reservation b.
+func (bs *bookings) reserveAgain(
+	id bucket.ID, g *Group, now bucket.Instant, who Asker, r *booking.Request, b *reservation, cost int64, perLimit []int64,
+) (a Booked, err error) {
+	if !r.Granted && !r.InFlight {
+		bs.table.applyLimits(bs.part, id, g, now) // even if nothing more is consumed
+	}
+	if r.IsCheck() || r.Repeats() { // a repetition consumes nothing more
+		cost, perLimit = b.costIn(g)
+	}
+	if a, err = bs.admit(id, g, now, who, r, b, cost, perLimit); err != nil || !a.Decision.Allowed {
+		return a, err
+	}
+	if r.Repeats() && !r.Granted {
 		a.Has = b.amounts(g)
 	}
 	if r.State == booking.Settled {
 		bs.end(r, now)
 		return a, nil
 	}
-	if b == nil {
-		b = &reservation{id: id, taken: now, inFlight: r.InFlight, isCheck: asID}
-		bs.noteInactive(b, g)
-		b.bookAtLeast(g, cost, perLimit)
-		bs.add(r.Number, b)
-	} else {
-		bs.noteInactive(b, g)
-		b.noteRaise(g, now, r, cost, perLimit)
-		bs.increase(b, g, cost, perLimit)
+	bs.noteInactive(b, g)
+	b.noteRaise(g, now, r, cost, perLimit)
+	bs.increase(b, g, cost, perLimit)
+	bs.keepOpen(b, r, now)
+	return a, nil
+}
+
+// reserveEnded answers a request that is replayed or repeated after its reservation has ended. A
+// check is admitted again, and anything else is gone.
+func (bs *bookings) reserveEnded(id bucket.ID, g *Group, now bucket.Instant, r *booking.Request) (a Booked) {
+	isCheck := r.State == booking.Settled
+	if !r.Granted && (isCheck || r.Repeats() && !r.InFlight) { // a replay carries the limits of its original time
+		bs.table.applyLimits(bs.part, id, g, now)
 	}
+	if !isCheck {
+		return Booked{Gone: true}
+	}
+	a.Decision, a.Which = bs.table.look(bs.part, id, g, now, 0, nil)
+	return a
+}
+
+// admit decides the part of the cost that is not yet booked in b, which is nil for a new reservation.
+func (bs *bookings) admit(
+	id bucket.ID, g *Group, now bucket.Instant, who Asker, r *booking.Request, b *reservation, cost int64, perLimit []int64,
+) (a Booked, err error) {
+	if r.InFlight {
+		a.Decision, a.Which = bs.checkInFlight(id, g, b, cost, perLimit)
+		a.Decision.Allowed = a.Decision.Allowed || r.Granted && bs.quietFor(now) > 0
+		return a, nil
+	}
+	if !r.Granted {
+		bs.table.noteBooking(bs.part, id, g, now, r.Try)
+	}
+	return bs.takeMissing(id, g, now, who, b, r.Granted, cost, perLimit)
+}
+
+// quietFor returns how much longer a partition that was taken over only renews slots.
+func (bs *bookings) quietFor(now bucket.Instant) time.Duration {
+	if !bs.part.loss.known {
+		return 0
+	}
+	return time.Duration(bs.part.loss.at + bucket.Instant(booking.CallQuiet) - now)
+}
+
+// keepOpen gives b the state and the deadlines of r.
+func (bs *bookings) keepOpen(b *reservation, r *booking.Request, now bucket.Instant) {
 	b.extend(r, now)
 	bs.schedule(b)
 	bs.markChanged(r.Number)
-	return a, nil
 }
 
 // take consumes tokens for a reservation. As with checks, a node that asks often is offered a
@@ -229,7 +277,7 @@ func (bs *bookings) settle(
 		}
 	}
 	isReplay := a.Gone && r.Granted                               // a replay carries the limits of its original time
-	if r.Charge && !isReplay || b == nil && !a.Gone && cost > 0 { // older nodes do not mark their charges
+	if r.Charge && !isReplay || b == nil && !a.Gone && cost > 0 { // or it has no reservation
 		t.applyLimits(p, id, g, now)
 	}
 	if a.Gone {

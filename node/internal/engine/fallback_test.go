@@ -90,7 +90,7 @@ func TestSharesAreReleased(t *testing.T) {
 		wg.Go(func() {
 			for i := range 2000 {
 				k := locateKey(t, e, "local", fmt.Sprint(i%100))
-				k.look = i%3 == 0
+				k.op = operationOf(&policy.Request{CheckOnly: i%3 == 0})
 				e.cl.SetView(views[(i+caller)%len(views)])
 				var d policy.Decision
 				if e.fallBack(&k, &d); d.Never || d.DecidedBy != policy.Local {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
-	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/base/shardmap"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
@@ -159,7 +158,7 @@ func (s *legacyKeys) isEmpty(ctx context.Context, pl *rules.Plan, id bucket.ID) 
 	for i := range capacities {
 		capacities[i] = pl.Capacity(i)
 	}
-	k := key{Key: s.keyOf(pl, id, capacities), look: true, shadow: true}
+	k := key{Key: s.keyOf(pl, id, capacities), op: opLook, shadow: true}
 	k.until, _ = s.e.cl.Until(ctx)
 	d, err := s.e.askStandalone(ctx, &k)
 	if err == nil && d.Degraded {
@@ -226,7 +225,7 @@ func isZero(costs []int64) bool { return slices.Max(costs) == 0 }
 // was already applied.
 func (s *legacyKeys) charge(ctx context.Context, pl *rules.Plan, id bucket.ID, costs []int64, number uint64) (bool, error) {
 	k := key{Key: s.keyOf(pl, id, costs), shadow: true, until: s.e.cl.Elapsed() + levelTimeout}
-	k.booking = &booking.Request{Verb: booking.Settle, Number: number, Valid: moveTTL, Charge: true}
+	k.booking = new(reservations.ChargeOp(number, moveTTL))
 	if pl.IsStrict() {
 		b := reservations.NewUpdate(&k.Key, k.booking).ForRedis()
 		b.Timeout = levelTimeout
@@ -249,7 +248,7 @@ func (s *legacyKeys) erase(ctx context.Context, pl *rules.Plan, id bucket.ID, us
 	}
 	if pl.IsStrict() {
 		if pl.Central.CheckRefund() == nil {
-			k := key{Key: s.keyOf(pl, id, used), refund: true, shadow: true, until: cl.Elapsed() + levelTimeout}
+			k := key{Key: s.keyOf(pl, id, used), op: opRefund, shadow: true, until: cl.Elapsed() + levelTimeout}
 			d, err := s.e.askStandalone(ctx, &k)
 			if err == nil && d.Degraded {
 				err = errMoveRefused

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"math/rand/v2"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -28,7 +27,7 @@ var errNoOwner = errors.New("the owner has not answered")
 
 // Claim implements meter.Arbiter.
 func (a arbiter) Claim(ctx context.Context, number, attempt uint64, window time.Duration) (first bool, err error) {
-	r := booking.Request{Verb: booking.Ask, State: booking.Settled, Number: attempt, Try: rand.Uint64(), Valid: window}
+	r := claimOp(attempt, window)
 	d, err := a.send(ctx, number, window, r)
 	return d.Allowed, err
 }
@@ -36,7 +35,7 @@ func (a arbiter) Claim(ctx context.Context, number, attempt uint64, window time.
 // IsClaimed implements meter.Arbiter. It drops an attempt that was never made, which changes
 // nothing but returns the remaining tokens.
 func (a arbiter) IsClaimed(ctx context.Context, number uint64, window time.Duration) (bool, error) {
-	d, err := a.send(ctx, number, window, booking.Request{Verb: booking.Drop, Number: number, Try: number})
+	d, err := a.send(ctx, number, window, dropOp(number, number))
 	return d.Remaining == 0, err
 }
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
-	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/transport"
 )
 
@@ -46,7 +45,7 @@ func (a arbiter) addToTotal(
 	// No policy's key begins with a letter.
 	key := cl.BucketID(append(binary.BigEndian.AppendUint64([]byte("total"), number), unit...))
 	u := &Update{ID: key, Partition: cl.PartitionOf(key), Group: g, Cost: tokens}
-	u.Verb, u.Number = booking.Settle, rand.Uint64()
+	u.Request = settleOp(rand.Uint64(), 0)
 	until, _ := cl.Until(ctx)
 	answer := a.sender.send(ctx, u, until)
 	if answer.Status != transport.Decided {
