@@ -30,6 +30,8 @@ type Hello struct {
 	Kind Kind
 	// Zone is the node's availability zone, at most MaxZoneBytes. It is sent if MaxVersion is at least 13.
 	Zone string
+	// Build is a hash that identifies the node's program. It is sent if MaxVersion is at least 14.
+	Build uint64
 }
 
 // MaxZoneBytes bounds Hello.Zone.
@@ -37,6 +39,9 @@ const MaxZoneBytes = 63
 
 // zonesVersion is the first version whose hello has a zone. Older nodes skip it.
 const zonesVersion = 13
+
+// buildsVersion is the first version whose hello has a build.
+const buildsVersion = 14
 
 const (
 	nonceBytes = 16
@@ -78,6 +83,9 @@ func appendHello(b []byte, h Hello, nonce []byte) []byte {
 	if h.MaxVersion >= zonesVersion {
 		b = appendBytes(b, h.Zone)
 	}
+	if h.MaxVersion >= buildsVersion {
+		b = binary.BigEndian.AppendUint64(b, h.Build)
+	}
 	return b
 }
 
@@ -98,6 +106,9 @@ func decodeHello(frame []byte) (h Hello, err error) {
 	h.Fingerprint = string(r.Field(1 << 10))
 	if h.MaxVersion >= zonesVersion {
 		h.Zone = string(r.Field(MaxZoneBytes))
+	}
+	if h.MaxVersion >= buildsVersion {
+		h.Build = r.Uint64()
 	}
 	return h, r.Err()
 }

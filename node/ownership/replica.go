@@ -32,9 +32,9 @@ type Snapshot struct {
 const replicaTimeout = 400 * time.Millisecond
 
 // Successors returns the node that should keep the replica of each partition, as an index into ids.
-// That is the partition's owner in the ring without this node's zone (see Zones.Keepers). A node
-// that does not confirm snapshots is skipped for a while, even if the replica then shares this
-// node's zone. owners is nil if there is no candidate.
+// That is the partition's owner in the ring without this node's zone (see Zones.Keepers) and, if
+// possible, its build. A node that does not confirm snapshots is skipped for a while, even if the
+// replica then shares this node's zone. owners is nil if there is no candidate.
 func (m *Machine) Successors(now bucket.Instant) (ids []string, owners []uint16) {
 	for part := range m.parts {
 		h := m.parts[part].held
@@ -49,6 +49,7 @@ func (m *Machine) Successors(now bucket.Instant) (ids []string, owners []uint16)
 		ids = responsive
 	}
 	ids = m.zones.current.outside(m.cfg.Zone, ids)
+	ids = m.preferOtherBuilds(ids)
 	return ids, m.place(ids)
 }
 

@@ -61,6 +61,8 @@ type zoneTracker struct {
 	current Zones
 	moved   map[string]zoneChange // by ID: the last restart with another zone
 	former  Zones                 // as persisted before this node's start; nil if there were no former members
+
+	otherBuild map[string]bool // by ID: see Machine.SetOtherBuild
 }
 
 // A zoneChange records that a node's incarnations below before were in the given zone.
@@ -70,7 +72,7 @@ type zoneChange struct {
 }
 
 func newZoneTracker(cfg Config) zoneTracker {
-	b := zoneTracker{current: make(Zones), moved: make(map[string]zoneChange)}
+	b := zoneTracker{current: make(Zones), moved: make(map[string]zoneChange), otherBuild: make(map[string]bool)}
 	for _, id := range cfg.Former {
 		b.current[id] = cfg.FormerZones[id]
 	}
@@ -113,6 +115,7 @@ func (m *Machine) SetZone(process Member, zone string) {
 			if id != m.self.ID && !slices.Contains(others, id) {
 				delete(m.zones.current, id)
 				delete(m.zones.moved, id)
+				delete(m.zones.otherBuild, id)
 			}
 		}
 	}
