@@ -366,8 +366,9 @@ func (s *scanner) scanQuoted(c rune) {
 		s.pos++
 	default:
 		s.quote = 0
-		after := strings.TrimSpace(string(s.text[s.pos+1:]))
-		if len(s.open) == 0 && after != "" && !strings.ContainsRune("#,:", []rune(after)[0]) {
+		rest := s.text[s.pos+1:]
+		next := slices.IndexFunc(rest, func(c rune) bool { return !unicode.IsSpace(c) })
+		if len(s.open) == 0 && next >= 0 && !strings.ContainsRune("#,:", rest[next]) {
 			s.errorf(s.pos+1, "unexpected text after the closing quote: quote the whole value")
 		}
 	}

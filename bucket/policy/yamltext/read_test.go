@@ -2,6 +2,7 @@ package yamltext_test
 
 import (
 	"errors"
+	"runtime"
 	"strings"
 	"testing"
 	"unicode/utf16"
@@ -24,38 +25,58 @@ func read(text string) ([]*yaml.Node, error) {
 func TestSyntaxErrorMessages(t *testing.T) {
 	const begin = "version: 1\npolicies:\n  api:\n"
 	for _, c := range []struct{ name, text, want string }{
-		{"a tab", begin + "    key: []\n\t  limits: []\n", "5:1: indented with a tab, which YAML does not allow: use spaces"},
-		{"a tab behind spaces", begin + "  \tkey: []\n", "4:3: indented with a tab, which YAML does not allow: use spaces"},
-		{"a fence", "here it is:\n\n```yaml\nversion: 1\n```\n", "3:1: Markdown code fence (```): remove the fences and everything outside them"},
-		{"one fence", "```yaml\nversion: 1\n", "1:1: Markdown code fence (```): remove the fences and everything outside them"},
-		{"another fence", "version: 1\n~~~\n- a", "2:1: Markdown code fence (~~~): remove the fences and everything outside them"},
+		{"a tab", begin + "    key: []\n\t  limits: []\n",
+			"5:1: indented with a tab, which YAML does not allow: use spaces"},
+		{"a tab behind spaces", begin + "  \tkey: []\n",
+			"4:3: indented with a tab, which YAML does not allow: use spaces"},
+		{"a fence", "here it is:\n\n```yaml\nversion: 1\n```\n",
+			"3:1: Markdown code fence (```): remove the fences and everything outside them"},
+		{"one fence", "```yaml\nversion: 1\n",
+			"1:1: Markdown code fence (```): remove the fences and everything outside them"},
+		{"another fence", "version: 1\n~~~\n- a",
+			"2:1: Markdown code fence (~~~): remove the fences and everything outside them"},
 		{"a non-breaking space", "version:\u00a01\npolicies: {}\n",
 			"1:9: a non-breaking space (U+00A0), probably from a web page or word processor: use a plain space"},
 		{"one above a comment", "version:\u00a01 # of this\n\n# Some\n# lines.\npolicies: {}\n",
 			"1:9: a non-breaking space (U+00A0), probably from a web page or word processor: use a plain space"},
-		{"typographic quotes", begin + "    when: {route: “/v1: a”, b: ‘c, d’}\n", "4:19: “ is a typographic quote, which YAML treats as an ordinary character: write \" or '"},
-		{"no space behind a colon", begin + "    key:[user]\n    limits: []\n", "4:9: missing space after the colon: write key: [user]"},
-		{"no space behind the last colon", begin + "    key: []\n    limits:[]\n", "5:12: missing space after the colon: write limits: []"},
-		{"no colon", "version: 1\npolicies\n  api: 1\n", "2:1: missing colon after policies: write policies: and a space"},
-		{"indented too deep", begin + "    key: [user]\n      limits: []\n", "5:7: indented deeper than the line above, which already has a value: indent both lines equally"},
-		{"indented too little", begin + "    key: [user]\n   limits: []\n", "5:4: indented by 3, which matches no line above: want 0 or 2 or 4"},
-		{"an item indented too little", begin + "    limits:\n      - rate: 1/s\n     - rate: 2/s\n", "6:6: indented by 5, which matches no line above: want 0 or 2 or 4 or 6 or 8"},
-		{"a bracket that is not closed", "version: 1\npolicies: {api: {key: [user], limits: [{rate: 1/s}]}\n", "2:11: this { is not closed: add the matching }"},
-		{"another is closed", begin + "    limits: [{rate: 1/s]\n", "4:24: this ] does not match the { at line 4, column 14: add } first"},
-		{"quotes that are not closed", "a: {b: \"x}\nc: 1\n", "1:8: the string that starts here with \" is not closed: add another \" at its end"},
+		{"typographic quotes", begin + "    when: {route: “/v1: a”, b: ‘c, d’}\n",
+			"4:19: “ is a typographic quote, which YAML treats as an ordinary character: write \" or '"},
+		{"no space after a colon", begin + "    key:[user]\n    limits: []\n",
+			"4:9: missing space after the colon: write key: [user]"},
+		{"no space after the last colon", begin + "    key: []\n    limits:[]\n",
+			"5:12: missing space after the colon: write limits: []"},
+		{"no colon", "version: 1\npolicies\n  api: 1\n",
+			"2:1: missing colon after policies: write policies: and a space"},
+		{"indented too deep", begin + "    key: [user]\n      limits: []\n",
+			"5:7: indented deeper than the line above, which already has a value: indent both lines equally"},
+		{"indented too little", begin + "    key: [user]\n   limits: []\n",
+			"5:4: indented by 3, which matches no line above: want 0 or 2 or 4"},
+		{"an item indented too little", begin + "    limits:\n      - rate: 1/s\n     - rate: 2/s\n",
+			"6:6: indented by 5, which matches no line above: want 0 or 2 or 4 or 6 or 8"},
+		{"a bracket that is not closed", "version: 1\npolicies: {api: {key: [user], limits: [{rate: 1/s}]}\n",
+			"2:11: this { is not closed: add the matching }"},
+		{"another is closed", begin + "    limits: [{rate: 1/s]\n",
+			"4:24: this ] does not match the { at line 4, column 14: add } first"},
+		{"quotes that are not closed", "a: {b: \"x}\nc: 1\n",
+			"1:8: the string that starts here with \" is not closed: add another \" at its end"},
 		{"a star", "when:\n  host: *.example.com\n", "2:9: a value can't begin with *: put it in quotes"},
 		{"a percentage", "a: {b: %5}\n", "1:8: a value can't begin with %: put it in quotes"},
-		{"two colons", "a:\n  b: c: d\n", "2:7: a second colon in the line: quote the value if it contains the colon, or start a new line"},
-		{"no space behind a dash", "a:\n  -{b: c}\n  - {d: e}\n", "2:4: missing space after -: put a space before the list item"},
+		{"two colons", "a:\n  b: c: d\n",
+			"2:7: a second colon in the line: quote the value if it contains the colon, or start a new line"},
+		{"no space after a dash", "a:\n  -{b: c}\n  - {d: e}\n",
+			"2:4: missing space after -: put a space before the list item"},
 		{"an equals sign", "version = 1\npolicies: {}\n", "1:1: a field needs a colon instead of =: write version: 1"},
 		{"a semicolon", "a: [{b: 5/s; c: 1}]\n",
 			"1:15: a second colon before the next comma: separate fields with a comma, or quote a value that contains a colon"},
 		{"no comma", "a: {b: [c]\n  d: {e: f}}\n",
 			"2:4: a second colon before the next comma: separate fields with a comma, or quote a value that contains a colon"},
-		{"text behind quotes", "a: \"b\" c\nd: 1\n", "1:7: unexpected text after the closing quote: quote the whole value"},
+		{"text behind quotes", "a: \"b\" c\nd: 1\n",
+			"1:7: unexpected text after the closing quote: quote the whole value"},
 		{"commas of JSON", "a: [b],\nc: [d]\n", "1:7: unexpected comma after the value: remove it"},
-		{"Windows-1252", "version: 1\nname: Zo\xeb\n", "2:9: byte 0xEB is not valid UTF-8, so the text is in another encoding, such as Windows-1252: save it as UTF-8"},
-		{"half a character of UTF-16", "\xff\xfea\x00b", "1:1: the text is UTF-16 and its last character is truncated: save it again as UTF-8"},
+		{"Windows-1252", "version: 1\nname: Zo\xeb\n",
+			"2:9: byte 0xEB is not valid UTF-8, so the text is in another encoding, such as Windows-1252: save it as UTF-8"},
+		{"half a character of UTF-16", "\xff\xfea\x00b",
+			"1:1: the text is UTF-16 and its last character is truncated: save it again as UTF-8"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			for _, text := range []string{c.text, strings.ReplaceAll(c.text, "\n", "\r\n")} {
@@ -114,8 +135,10 @@ func TestRead(t *testing.T) {
 	}
 	for name, saved := range map[string]string{
 		"plain": text, "a byte-order mark": "\uFEFF" + text,
-		"UTF-16": "\xff\xfe" + string(little), "UTF-16, the other": "\xfe\xff" + string(big), "UTF-16 without a mark": string(little), "the other": string(big),
-		"a Markdown block": "```yaml\n" + text[len("# ë\n"):] + "```", "a saved one": "\uFEFF\r\n```\r\n" + text[len("# ë\n"):] + "```\r\n\r\n",
+		"UTF-16": "\xff\xfe" + string(little), "UTF-16BE": "\xfe\xff" + string(big),
+		"UTF-16 without a mark": string(little), "UTF-16BE without a mark": string(big),
+		"a Markdown block": "```yaml\n" + text[len("# ë\n"):] + "```",
+		"a saved one":      "\uFEFF\r\n```\r\n" + text[len("# ë\n"):] + "```\r\n\r\n",
 	} {
 		docs, err := read(saved)
 		if err != nil || len(docs) != 1 || len(docs[0].Content[0].Content) != 4 || docs[0].Content[0].Content[3].Value != "Zoë" ||
@@ -130,21 +153,42 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// TestLongInputTakesLinearTime: the time grows no faster than the text.
+// bytesAllocatedToRead returns the memory that reading and diagnosing a text allocates.
+func bytesAllocatedToRead(text string) uint64 {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	yamltext.Slips([]byte(text))
+	_, _ = read(text) // most of the texts are invalid
+	runtime.ReadMemStats(&after)
+	return after.TotalAlloc - before.TotalAlloc
+}
+
+// TestLongInputTakesLinearTime measures work in allocated bytes, which do not depend on the
+// machine's load. The scanner copies the text that it looks ahead at, so looking at the rest of
+// a line for each token allocates a quadratic amount.
 func TestLongInputTakesLinearTime(t *testing.T) {
-	for _, part := range []string{"[", "{a: ", "{a:b, ", "- ", "a:b ", "\"", "“", "\u00a0", "a: b: ", "- a:\n", "```\n", "#", ": ", "/:a", "a::", "\"a\" ", "a=", "[a:b]", "a\u00a0"} {
-		text := []byte(strings.Repeat(part, 1<<18/len(part)))
-		yamltext.Slips(text)
-		if plain, err := yamltext.Plain(text); err == nil {
-			_, _ = yamltext.Documents(plain)
+	const (
+		size      = 16 << 10
+		factor    = 16
+		maxGrowth = 3 * factor // slices grow in steps; quadratic growth would be 256
+	)
+	for _, part := range []string{
+		"[", "{a: ", "{a:b, ", "- ", "a:b ", `"`, "“", "\u00a0", "a: b: ", "- a:\n", "```\n", "#", ": ", "/:a", "a::",
+		`"a" `, "a=", "[a:b]", "a\u00a0", `["a", `, `{'a': 'b', `, `"a": `,
+	} {
+		text := strings.Repeat(part, size/len(part))
+		short := bytesAllocatedToRead(text)
+		long := bytesAllocatedToRead(strings.Repeat(text, factor))
+		if long > maxGrowth*short {
+			t.Fatalf("%q: %d times the text allocates %d times as much, want at most %d", part, factor, long/short, maxGrowth)
 		}
 	}
 }
 
-// TestPlainIsIdempotent: of what is plain already nothing is changed.
 func TestPlainIsIdempotent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		text := rapid.SliceOfN(rapid.SampledFrom([]string{"a: b\n", "```\n", "```yaml\n", "\uFEFF", "\n", " ", "# ``` x\n", "ë"}), 1, 8).Draw(t, "text")
+		parts := rapid.SampledFrom([]string{"a: b\n", "```\n", "```yaml\n", "\uFEFF", "\n", " ", "# ``` x\n", "ë"})
+		text := rapid.SliceOfN(parts, 1, 8).Draw(t, "text")
 		saved := []byte(strings.Join(text, ""))
 		once, err := yamltext.Plain(saved)
 		if err != nil {
@@ -159,10 +203,11 @@ func TestPlainIsIdempotent(t *testing.T) {
 	})
 }
 
-// FuzzRead: whatever is wrong is at a place of the text.
+// FuzzRead checks that every error has a position within the text.
 func FuzzRead(f *testing.F) {
 	for _, text := range []string{
-		"a: [b, {c: \"d\"}]\n- e\n", "a:\n\t- b\n", "a: |\n  b: c: d\n x: '", "```\na: b\n```", "\xff\xfea\x00", "a: *b\n", "- - a:b\n  - c", "a\u00a0: b\n-",
+		"a: [b, {c: \"d\"}]\n- e\n", "a:\n\t- b\n", "a: |\n  b: c: d\n x: '", "```\na: b\n```",
+		"\xff\xfea\x00", "a: *b\n", "- - a:b\n  - c", "a\u00a0: b\n-",
 	} {
 		f.Add([]byte(text))
 	}
