@@ -91,10 +91,10 @@ func applySettings(cmd *cobra.Command, _ []string) error {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		cmd.Flags().SetAnnotation(f.Name, onCommandLine, nil)
 	})
-	from := settings.Sources{Environ: os.Environ(), Elsewhere: allFlagNames(cmd)}
+	from := settings.Sources{Environ: cleanEnviron(os.Environ()), Elsewhere: allFlagNames(cmd)}
 	from.File, _ = cmd.Flags().GetString("config")
 	if from.File == "" {
-		from.File = os.Getenv(settings.Prefix + "CONFIG")
+		from.File = settings.Lookup(from.Environ, settings.Prefix+"CONFIG")
 	}
 	if from.File != "" {
 		text, err := os.ReadFile(from.File)

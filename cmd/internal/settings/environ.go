@@ -37,7 +37,7 @@ func applyEnviron(flags *pflag.FlagSet, environ, elsewhere []string) (warnings [
 			}
 			continue
 		}
-		if preferred := variable(f.Name); name != preferred && isSet(environ, preferred) {
+		if preferred := variable(f.Name); name != preferred && Lookup(environ, preferred) != "" {
 			warnings = append(warnings, fmt.Sprintf("%s is ignored, because %s is set", name, preferred))
 			continue
 		}
@@ -52,12 +52,14 @@ func applyEnviron(flags *pflag.FlagSet, environ, elsewhere []string) (warnings [
 	return warnings, errs
 }
 
-// isSet reports whether environ has a non-empty value for name.
-func isSet(environ []string, name string) bool {
-	return slices.ContainsFunc(environ, func(pair string) bool {
-		value, ok := strings.CutPrefix(pair, name+"=")
-		return ok && value != ""
-	})
+// Lookup returns the first non-empty value that environ has for name, or "".
+func Lookup(environ []string, name string) string {
+	for _, pair := range environ {
+		if value, ok := strings.CutPrefix(pair, name+"="); ok && value != "" {
+			return value
+		}
+	}
+	return ""
 }
 
 // isServiceLink reports whether Kubernetes may have injected the variable for a service whose name
