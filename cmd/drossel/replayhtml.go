@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/atomicfile"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/cmd/internal/replay"
 	"github.com/drossel-dev/drossel/cmd/internal/replaypage"
@@ -201,7 +202,7 @@ func (p *replayPageFlags) write(
 func (p *replayPageFlags) save(page []byte) error {
 	f, err := os.OpenFile(p.file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if errors.Is(err, fs.ErrExist) {
-		return replaceFile(p.file, page)
+		return atomicfile.Replace(p.file, page)
 	} else if err != nil {
 		return err
 	}

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 
+	"github.com/drossel-dev/drossel/cmd/internal/atomicfile"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/node/secret"
 )
@@ -72,7 +70,7 @@ func (s secretStep) run(cmd *cobra.Command, name string) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	if after.Step() != before.Step() {
-		if err := replaceFile(name, after.Text()); err != nil {
+		if err := atomicfile.Replace(name, after.Text()); err != nil {
 			return cli.Unknown(fmt.Errorf("%s is unchanged: %w", name, err))
 		}
 	}
@@ -82,30 +80,4 @@ func (s secretStep) run(cmd *cobra.Command, name string) error {
 	}
 	result := map[string]any{"file": name, "step": after.Step(), "changed": after.Step() != before.Step()}
 	return printResult(cmd, result, "%s: %s\nCopy the file to all nodes. When %s.\n", name, s.done, next)
-}
-
-// replaceFile atomically replaces the contents of a file, and keeps its owner and mode. It follows
-// symbolic links instead of replacing them.
-func replaceFile(name string, text []byte) error {
-	name, err := filepath.EvalSymlinks(name)
-	if err != nil {
-		return err
-	}
-	info, err := os.Stat(name)
-	if err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(filepath.Dir(name), ".new-*") // mode 0600
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	err = errors.Join(err, keepOwner(f, info), f.Chmod(info.Mode().Perm()), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), name)
-	}
-	if err != nil {
-		err = errors.Join(err, os.Remove(f.Name()))
-	}
-	return err
 }

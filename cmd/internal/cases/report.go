@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
 
 // A Report holds the results of all test files.
@@ -55,20 +56,14 @@ func (r *Report) WriteText(w io.Writer, all bool) error {
 		}
 	}
 	cases, steps, failed := r.Counts()
-	fmt.Fprintf(&b, "%s, %s, %d failed", pluralize(cases, "case"), pluralize(steps, "step"), failed)
+	fmt.Fprintf(&b, "%s, %s, %d failed",
+		english.Count(cases, "case", "cases"), english.Count(steps, "step", "steps"), failed)
 	if n := len(r.Problems); n > 0 {
-		fmt.Fprintf(&b, ", %s", pluralize(n, "problem"))
+		fmt.Fprintf(&b, ", %s", english.Count(n, "problem", "problems"))
 	}
 	b.WriteByte('\n')
 	_, err := io.WriteString(w, b.String())
 	return err
-}
-
-func pluralize(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // details describes the last decision, in parentheses.

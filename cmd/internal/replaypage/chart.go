@@ -182,7 +182,7 @@ func shareBars(shares [11]int64) (all []bar) {
 	for i, n := range shares {
 		height := int(100 * math.Log1p(float64(n)) / math.Log1p(float64(highest)))
 		b := bar{Label: strconv.Itoa(10 * i), Count: formatCount(n), Height: height}
-		b.Meaning = fmt.Sprintf("%d to %d %% used: %s", 10*i, 10*i+10, pluralize(n, "key"))
+		b.Meaning = fmt.Sprintf("%d to %d %% used: %s", 10*i, 10*i+10, withNoun(n, "key"))
 		if n >= 1e6 {
 			b.Count = abbreviate(n - n%1e5)
 		} else if n >= 1e4 {
@@ -191,7 +191,7 @@ func shareBars(shares [11]int64) (all []bar) {
 		if i == 10 {
 			b.Label = "full"
 			b.Class = "full"
-			b.Meaning = "full: " + pluralize(n, "key")
+			b.Meaning = "full: " + withNoun(n, "key")
 		} else if i >= 8 {
 			b.Class = "near"
 		}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strconv"
 	"time"
+
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
 
 const day = 24 * time.Hour
@@ -16,12 +18,9 @@ func formatCount(n int64) string {
 	return fmt.Sprintf("%s,%03d", formatCount(n/1000), n%1000)
 }
 
-// pluralize returns a count with its noun: "1 key", "2 keys".
-func pluralize(n int64, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return formatCount(n) + " " + noun
+// withNoun is formatCount followed by a regular noun: "1 key", "1,753 keys".
+func withNoun(n int64, noun string) string {
+	return formatCount(n) + " " + english.Plural(n, noun, noun+"s")
 }
 
 // percent formats part/whole. It never rounds to 0% or 100%.
@@ -43,13 +42,13 @@ func percent(part, whole int64) string {
 func formatDuration(d time.Duration) string {
 	switch {
 	case d%day == 0:
-		return pluralize(int64(d/day), "day")
+		return withNoun(int64(d/day), "day")
 	case d%time.Hour == 0:
-		return pluralize(int64(d/time.Hour), "hour")
+		return withNoun(int64(d/time.Hour), "hour")
 	case d%time.Minute == 0:
-		return pluralize(int64(d/time.Minute), "minute")
+		return withNoun(int64(d/time.Minute), "minute")
 	}
-	return pluralize(int64(d/time.Second), "second")
+	return withNoun(int64(d/time.Second), "second")
 }
 
 func formatTime(t time.Time) string { return t.Format("2 Jan 2006, 15:04:05") }

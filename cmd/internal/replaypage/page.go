@@ -44,7 +44,7 @@ type page struct {
 // that contain a query string or a referer are always hidden.
 func Write(w io.Writer, s *replay.Study, hideKeys bool) error {
 	t, err := template.New("page.html").Funcs(template.FuncMap{
-		"number": formatCount, "counted": pluralize, "percent": percent,
+		"number": formatCount, "counted": withNoun, "percent": percent,
 		"length": formatDuration, "instant": formatTime, "period": formatPeriod,
 	}).ParseFS(files, "*")
 	if err != nil {
@@ -77,7 +77,7 @@ func newPage(s *replay.Study, hidden bool) *page {
 func source(files []weblog.FileSummary) string {
 	name := weblog.Printable(filepath.Base(files[0].Name), 80)
 	if len(files) > 1 {
-		name += " and " + pluralize(int64(len(files)-1), "more file")
+		name += " and " + withNoun(int64(len(files)-1), "more file")
 	}
 	return name
 }

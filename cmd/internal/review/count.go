@@ -1,10 +1,10 @@
 package review
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
 
 // Counts holds the number of definitions in a policy set.
@@ -34,14 +34,7 @@ func Count(set *policy.Set) (c Counts) {
 // String returns a summary such as "2 policies, 5 limits, 3 tiers, 1 override".
 func (c Counts) String() string {
 	return strings.Join([]string{
-		pluralize(c.Policies, "policy", "policies"), pluralize(c.Limits, "limit", "limits"),
-		pluralize(c.Tiers, "tier", "tiers"), pluralize(c.Overrides, "override", "overrides"),
+		english.Count(c.Policies, "policy", "policies"), english.Count(c.Limits, "limit", "limits"),
+		english.Count(c.Tiers, "tier", "tiers"), english.Count(c.Overrides, "override", "overrides"),
 	}, ", ")
-}
-
-func pluralize(n int, one, many string) string {
-	if n == 1 {
-		many = one
-	}
-	return fmt.Sprintf("%d %s", n, many)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
 
 // alternatives splits a key part such as "user|ip" into its attributes.
@@ -40,7 +41,7 @@ func (r *reviewer) checkOverrides(p *policy.Policy) {
 		if len(parts) != len(p.Key) {
 			r.warnf(pathIn(p, "overrides", key),
 				"policy %q: override %q never applies: the key has %s, joined by |, but the override has %d",
-				p.Name, key, pluralize(len(p.Key), "part", "parts"), len(parts))
+				p.Name, key, english.Count(len(p.Key), "part", "parts"), len(parts))
 			continue
 		}
 		req := &policy.Request{Parts: parts}
