@@ -97,6 +97,10 @@ const (
 	// AskExhausted asks whether a key is over its limits without any open reservation. Body and reply
 	// are JSON.
 	AskExhausted Method = 35
+	// SwapEntries is SetEntries with a precondition for each entry.
+	SwapEntries Method = 45
+	// LoadEntries reads a page of the overrides and API keys on a node's disk. The body is JSON.
+	LoadEntries Method = 46
 )
 
 // Call is a request on the bulk stream.

@@ -11,8 +11,8 @@ import (
 type Entry struct {
 	ID bucket.ID
 	// Number is the version of the key's override. In a SetEntries call, 0 asks the owner to assign
-	// the next version. Number and Text are both empty in a GetEntries call, and in the reply for a
-	// key without an override.
+	// the next version. In a GetEntries call, 1 asks the owner to fail if the override may be on a
+	// disk that it has not read. Number and Text are empty in the reply for a key without an override.
 	Number uint64
 	// Text is the encoded override, at most MaxEntryBytes long, or "" if the override was removed.
 	Text string
@@ -72,6 +72,8 @@ const (
 	EntryNotOwner
 	// EntryFull means that the node has no memory for another override.
 	EntryFull
+	// EntryConflict means that the precondition of a SwapEntries call does not hold.
+	EntryConflict
 	numEntryStatuses
 )
 

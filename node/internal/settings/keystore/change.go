@@ -1,0 +1,105 @@
+package keystore
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/bucket/wire"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// ErrConflict means that a Change was not applied, because the override has changed since it was read.
+var ErrConflict = fmt.Errorf("%w: other callers keep changing the key's override: try again", policy.ErrUnavailable)
+
+// A Change sets or removes the override of one key.
+type Change struct {
+	transport.Entry
+	// Name and Stamps are stored if the override is.
+	Name   policy.ListedKey
+	Stamps []transport.Entry
+	// Base, if not nil, is the override from which the text was derived. The owner applies the
+	// change only if the key still has it. An owner of an older version does not check that.
+	Base *transport.Entry
+}
+
+// A precondition tells the owner when to store an entry.
+type precondition uint64
+
+const (
+	unconditional precondition = iota
+	// attached requires that the nearest preceding entry that is not attached was stored. Both are
+	// in the same partition and the same call.
+	attached
+	// hasNumber + n requires that the key's current entry has the number n, or that there is none
+	// if n is 0.
+	hasNumber
+)
+
+// swapCall is setCall with preconditions. The entries follow their count and their preconditions,
+// which are uvarints.
+var swapCall = cluster.Call[[]byte, []byte]{Method: transport.SwapEntries, Slow: true}
+
+// Apply is like Set for overrides with names. Each key may appear only once.
+func (l *Limits) Apply(ctx context.Context, changes []Change) []policy.KeyResult {
+	var b batch
+	indexes := make([]int, len(changes)) // in b
+	for i := range changes {
+		c := &changes[i]
+		indexes[i] = len(b.overrides)
+		condition := unconditional
+		if c.Base != nil {
+			condition = hasNumber + precondition(c.Base.Number)
+		}
+		b.add(c.Entry, condition)
+		b.add(l.nameEntry(c.Entry, &c.Name), attached)
+		for _, stamp := range c.Stamps {
+			b.add(stamp, attached)
+		}
+	}
+	l.write(ctx, b)
+	results := make([]policy.KeyResult, len(changes))
+	for i, at := range indexes {
+		results[i] = b.results[at]
+		if err := b.results[at+1].Err; err != nil && results[i].Err == nil && changes[i].Text != "" {
+			results[i].Warning = "the override applies, but may not be listed until you set it again: " + err.Error()
+		}
+	}
+	return results
+}
+
+func appendSwap(b []byte, entries []transport.Entry, conditions []precondition) []byte {
+	b = binary.AppendUvarint(b, uint64(len(conditions)))
+	for _, c := range conditions {
+		b = binary.AppendUvarint(b, uint64(c))
+	}
+	return transport.AppendEntries(b, entries)
+}
+
+var errMalformedSwap = errors.New("malformed conditional write")
+
+func decodeSwap(body []byte) (entries []transport.Entry, conditions []precondition, err error) {
+	r := wire.New(body, errMalformedSwap)
+	for n := r.Uvarint(); n > 0 && r.Err() == nil; n-- {
+		conditions = append(conditions, precondition(r.Uvarint()))
+	}
+	if r.Err() != nil {
+		return nil, nil, r.Err()
+	}
+	entries, err = transport.DecodeEntries(r.Bytes(r.Left()))
+	if err == nil && len(entries) != len(conditions) {
+		err = errMalformedSwap
+	}
+	return entries, conditions, err
+}
+
+func (l *Limits) serveSwap(_ transport.Hello, body []byte) ([]byte, error) {
+	entries, conditions, err := decodeSwap(body)
+	if err != nil {
+		return nil, err
+	}
+	return transport.AppendEntryResults(nil, l.setOwned(entries, conditions)), nil
+}

@@ -1,0 +1,97 @@
+package keystore
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// loadPageTimeout is how long another node may take to read one page. Loading as a whole has no
+// time limit.
+const loadPageTimeout = 30 * time.Second
+
+// loadCall reads a page from a node's disk. The reply is a list of entries, of which the first only
+// carries the next request's After as its ID. An empty reply marks the end.
+var loadCall = cluster.Call[loadRequest, []byte]{Method: transport.LoadEntries, Slow: true}
+
+type loadRequest struct {
+	Partitions []int
+	After      bucket.ID
+}
+
+// Load reads the entries of some partitions from the disk of a node, which may be this one, and
+// passes them to put in pages. A node of an older version yields none: it offers them later.
+func (l *Limits) Load(ctx context.Context, node string, parts []int, put func(part int, entries []table.Entry)) error {
+	r := loadRequest{Partitions: parts}
+	for ctx.Err() == nil {
+		page, err := l.loadPage(ctx, node, r)
+		if errors.Is(err, cluster.ErrUnknownCall) {
+			return nil
+		}
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		r.After = page[0].ID
+		byPartition := make(map[int][]table.Entry)
+		for _, e := range page[1:] {
+			part := l.cfg.Partition(e.ID)
+			byPartition[part] = append(byPartition[part], table.Entry(e))
+		}
+		for _, part := range parts {
+			if entries := byPartition[part]; len(entries) > 0 {
+				put(part, entries)
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+func (l *Limits) loadPage(ctx context.Context, node string, r loadRequest) ([]transport.Entry, error) {
+	if node == l.cfg.Name {
+		return l.readPage(r)
+	}
+	ctx, cancel := context.WithTimeout(ctx, loadPageTimeout)
+	defer cancel()
+	reply, err := loadCall.Ask(ctx, l.cfg.Peers, node, r)
+	if err != nil {
+		return nil, err
+	}
+	return transport.DecodeEntries(reply)
+}
+
+func (l *Limits) serveLoad(_ transport.Hello, r loadRequest) ([]byte, error) {
+	page, err := l.readPage(r)
+	return transport.AppendEntries(nil, page), err
+}
+
+// readPage returns the entries of a reply to loadCall.
+func (l *Limits) readPage(r loadRequest) ([]transport.Entry, error) {
+	if l.cfg.Store == nil {
+		return nil, nil
+	}
+	entries, err := l.cfg.Store.Entries(r.After, readBatch)
+	if err != nil || len(entries) == 0 {
+		return nil, err
+	}
+	wanted := make(partitionSet, len(r.Partitions))
+	for _, part := range r.Partitions {
+		wanted[part] = true
+	}
+	page := []transport.Entry{{ID: entries[len(entries)-1].ID}}
+	for _, e := range entries {
+		if wanted[l.cfg.Partition(e.ID)] {
+			page = append(page, transport.Entry(e))
+		}
+	}
+	return page, nil
+}
+
+// isIncomplete reports whether an owned partition may lack entries that are on an unread disk.
+func (l *Limits) isIncomplete(part int) bool {
+	return l.cfg.Store != nil && l.cfg.Incomplete != nil && l.cfg.Incomplete(part)
+}
