@@ -17,6 +17,8 @@ func TestConcurrentOverridesAllApply(t *testing.T) {
 		const text = "policies: {api: {key: [user], limits: {l0: 1/h, l1: 2/h, l2: 3/h, l3: 4/h, l4: 5/h, l5: 6/h}}}"
 		const keys, writers = 20, 6
 		nodes := togetherCluster(t, 3, set(t, text), time.Millisecond)
+		time.Sleep(time.Second)
+		began := time.Now().Add(-1)
 		var wg sync.WaitGroup
 		for w := range writers {
 			wg.Go(func() {
@@ -43,7 +45,7 @@ func TestConcurrentOverridesAllApply(t *testing.T) {
 				t.Errorf("key %s has %s", k.Parts, k.Text)
 			}
 		}
-		if got := len(nodes[0].Audit(t.Context(), time.Time{}, 0).Records); got != keys*writers {
+		if got := len(nodes[0].Audit(t.Context(), began, 0).Records); got != keys*writers {
 			t.Errorf("%d audit records, want %d", got, keys*writers)
 		}
 	})

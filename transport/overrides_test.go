@@ -43,7 +43,7 @@ func TestOverridesMalformed(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	for _, body := range [][]byte{{0}, {3, 0}, {1 << 6, 0}, {0, 255}} {
+	for _, body := range [][]byte{{0}, {4, 0}, {1 << 6, 0}, {0, 255}} {
 		if _, err := DecodeEntryResults(body); !errors.Is(err, ErrFrame) {
 			t.Errorf("%x: %v", body, err)
 		}

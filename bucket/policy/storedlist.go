@@ -11,6 +11,8 @@ type KeyQuery struct {
 	After string
 	// Most is the maximum number of keys to return, 1 to MaxListed. 0 means MaxListed.
 	Most int
+	// Hash restricts a list of API keys to the one with this hash, unless it is nil.
+	Hash *KeyHash
 }
 
 // MaxListed is the maximum number of keys in a page.

@@ -23,7 +23,7 @@ func apiKeyGetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get HASH",
 		Short: "Show whom a key belongs to",
-		Long: `Searches the policy file and then the list of stored keys, which is slow for millions.
+		Long: `Looks in the policy file, and then among the stored keys.
 
 Exit codes: 0 found, 1 unknown or revoked, 2 no node answered.`,
 		Example: "  drossel api-key get \"$(drossel api-key hash < key.txt)\"",
@@ -68,6 +68,25 @@ func (c client) findAPIKey(ctx context.Context, hash policy.KeyHash) (k apiKeyCh
 		}
 		return k, nil
 	}
+	var page struct{ Keys []apiKeyChange }
+	err = c.ask(ctx, http.MethodGet, "/v1/api-keys?hash="+hash.String(), nil, &page)
+	switch {
+	case err != nil && strings.Contains(err.Error(), `unknown parameter "hash"`):
+		return c.scanForAPIKey(ctx, hash)
+	case err != nil:
+		return k, err
+	case len(page.Keys) == 0:
+		return k, errNoAPIKey
+	case page.Keys[0].Hash != hash.String(): // a custom store has ignored the parameter
+		return c.scanForAPIKey(ctx, hash)
+	}
+	return page.Keys[0], nil
+}
+
+var errNoAPIKey = errors.New("no API key has this hash, or it is revoked")
+
+// scanForAPIKey searches all stored keys, for nodes that cannot look one up.
+func (c client) scanForAPIKey(ctx context.Context, hash policy.KeyHash) (k apiKeyChange, err error) {
 	for keys, err := range c.apiKeyPages(ctx, "") {
 		if err != nil {
 			return k, err
@@ -76,7 +95,7 @@ func (c client) findAPIKey(ctx context.Context, hash policy.KeyHash) (k apiKeyCh
 			return keys[i], nil
 		}
 	}
-	return k, errors.New("no API key has this hash, or it is revoked")
+	return k, errNoAPIKey
 }
 
 // apiKeyPages iterates over the pages of stored keys whose tenant has a prefix. It stops after an error.

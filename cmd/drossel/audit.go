@@ -115,6 +115,11 @@ func (f *auditFlags) run(cmd *cobra.Command, since time.Time) error {
 				}
 				return known
 			})
+			for i := range records {
+				if r := &records[i]; r.Action == "audit.gap" {
+					fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", printable(r.Node+": "+r.Detail))
+				}
+			}
 			return show(out, records)
 		})
 		if err == nil {
@@ -147,13 +152,14 @@ func (f *auditFlags) run(cmd *cobra.Command, since time.Time) error {
 func (f *auditFlags) read(
 	ctx context.Context, after time.Time, page func([]node.AuditRecord) error,
 ) (missing map[string]string, err error) {
+	missing = make(map[string]string)
 	for {
 		var got node.AuditPage
 		path := "/v1/audit?after=" + url.QueryEscape(after.UTC().Format(time.RFC3339Nano))
 		if err := (client{f.addr}).ask(ctx, http.MethodGet, path, nil, &got); err != nil {
 			return nil, err
 		}
-		missing = got.Missing
+		maps.Copy(missing, got.Missing) // a node may miss a single page
 		if len(got.Records) == 0 {
 			return missing, nil
 		}

@@ -18,7 +18,16 @@ import (
 // A client calls the HTTP API of a node.
 type client struct{ addr string }
 
-const askTimeout = 10 * time.Second
+const (
+	askTimeout = 10 * time.Second
+	// slowAskTimeout is for requests in which the node itself waits for owners or searches its disk.
+	slowAskTimeout = 30 * time.Second
+)
+
+// A temporaryError is the failure of a request that may succeed if it is repeated.
+type temporaryError struct{ error }
+
+func (e temporaryError) Unwrap() error { return e.error }
 
 // maxResponseBytes bounds the size of a response body.
 const maxResponseBytes = 16 << 20
@@ -58,14 +67,19 @@ func (c client) askWithin(ctx context.Context, timeout time.Duration, method, pa
 		if errors.As(err, &u) {
 			err = u.Err
 		}
-		return cli.Unknown(fmt.Errorf("no node answers at %s: %w (--addr is the --http address of a node)", c.addr, err))
+		err = fmt.Errorf("no node answers at %s: %w (--addr is the --http address of a node)", c.addr, err)
+		return cli.Unknown(temporaryError{err})
 	}
 	defer res.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(res.Body, maxResponseBytes))
 	if err != nil {
-		return cli.Unknown(fmt.Errorf("read the response of %s: %w", c.addr, err))
+		return cli.Unknown(temporaryError{fmt.Errorf("read the response of %s: %w", c.addr, err)})
 	}
-	if res.StatusCode != http.StatusOK {
+	switch res.StatusCode {
+	case http.StatusOK:
+	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return temporaryError{responseError(c.addr, res.StatusCode, text)}
+	default:
 		return responseError(c.addr, res.StatusCode, text)
 	}
 	if err := json.Unmarshal(text, out); err != nil {

@@ -53,7 +53,9 @@ Exit codes: 0 all removed, 1 invalid key, 2 something was unreachable, so try ag
 				in["policy"], in["parts"] = args[0], args[1:]
 			}
 			var f node.ForgottenKeys
-			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/keys/forget", in, &f); err != nil {
+			if err := (client{addr}).askWithin(
+				cmd.Context(), slowAskTimeout, http.MethodPost, "/v1/keys/forget", in, &f,
+			); err != nil {
 				return err
 			}
 			if wantsJSON(cmd) {

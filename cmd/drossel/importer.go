@@ -14,6 +14,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
@@ -84,6 +85,10 @@ type importer struct {
 	composed lineSample
 	repeated lineSample // lines that equal an earlier one
 
+	stderr      io.Writer
+	answered    atomic.Bool // the node has answered a batch
+	retryNotice sync.Once
+
 	mu sync.Mutex // guards the fields below
 	importCounts
 	errors, changes []lineMessage
@@ -112,6 +117,7 @@ func importFile(cmd *cobra.Command, name string, format importFormat, dryRun boo
 	im := &importer{
 		importFormat: format, name: name, dryRun: dryRun, seed: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()},
 		seen: map[keySum]firstLine{}, warnings: map[string]*lineSample{}, dropped: map[string]int{},
+		stderr: cmd.ErrOrStderr(),
 	}
 	err = errors.Join(im.run(cmd.Context(), in), im.report(cmd))
 	if err == nil && im.refused > 0 {
@@ -292,28 +298,6 @@ func (im *importer) checkConflict(l *importLine) error {
 	}
 }
 
-// sendBatch sends some lines, and records their results.
-func (im *importer) sendBatch(ctx context.Context, batch []importLine) error {
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	results, err := im.send(ctx, batch, im.dryRun)
-	if err != nil {
-		return err
-	}
-	for i := range results {
-		switch r := &results[i]; {
-		case r.Error == nil:
-			im.note(&batch[i], r)
-		case r.Error.Code == "unavailable":
-			return cli.Unknown(fmt.Errorf("%s: %s", im.at(batch[i].line), r.Error.Message))
-		default:
-			im.refuse(batch[i].line, r.Error.Message)
-		}
-	}
-	return nil
-}
-
 // postLines sends the items of lines to a batch route, and returns a result for each.
 func (c client) postLines(ctx context.Context, path string, lines []importLine, dryRun bool) ([]importResult, error) {
 	in := struct {
@@ -324,7 +308,7 @@ func (c client) postLines(ctx context.Context, path string, lines []importLine, 
 		in.Keys = append(in.Keys, l.item)
 	}
 	var out struct{ Results []importResult }
-	if err := c.ask(ctx, http.MethodPost, path, in, &out); err != nil {
+	if err := c.askWithin(ctx, slowAskTimeout, http.MethodPost, path, in, &out); err != nil {
 		return nil, explainUnknownField(err)
 	}
 	if len(out.Results) != len(lines) {

@@ -29,17 +29,30 @@ func (s *Store) KeepAudit(kind string, records []node.AuditRecord, before time.T
 	if len(records) == 0 && !s.hasExpired(name, before) {
 		return nil // avoid a write transaction
 	}
+	more := false
 	err := s.update(func(tx *writer) error {
-		if _, err := tx.CreateBucketIfNotExists(name); err != nil {
+		b, err := tx.CreateBucketIfNotExists(name)
+		if err != nil {
 			return err
 		}
+		b.FillPercent = appendFill
 		for i := range records {
 			if err := putAuditRecord(tx, name, &records[i]); err != nil {
 				return err
 			}
 		}
-		return trimAudit(tx, name, before, limit)
+		more, err = trimAudit(tx, name, before, limit)
+		return err
 	})
+	for more && err == nil {
+		trimErr := s.update(func(tx *writer) (err error) {
+			more, err = trimAudit(tx, name, before, limit)
+			return err
+		})
+		if trimErr != nil {
+			break // the records are stored, and the next call trims the rest
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("%w: save the audit log in %s: %w", ErrStore, s.path, err)
 	}
@@ -107,22 +120,29 @@ func (s *Store) ReplaceAudit(kind string, records []node.AuditRecord) error {
 	return nil
 }
 
+// trimBatch bounds the records that one transaction deletes, and so its memory.
+const trimBatch = 10_000
+
 // trimAudit deletes records, oldest first, until it reaches one that is among the newest limit and
-// not older than before.
-func trimAudit(tx *writer, name []byte, before time.Time, limit int) error {
+// not older than before. more reports that it has stopped at trimBatch.
+func trimAudit(tx *writer, name []byte, before time.Time, limit int) (more bool, err error) {
 	b := tx.Bucket(name)
 	oldest := timeKey(before)
+	var keys [][]byte
 	c := b.Cursor()
-	for k, v := c.First(); k != nil; k, v = c.First() {
+	for k, v := c.First(); k != nil && len(keys) < trimBatch; k, v = c.Next() {
 		if bytes.Compare(k, oldest) >= 0 &&
 			(len(v) < sequenceBytes || binary.BigEndian.Uint64(v)+uint64(limit) > b.Sequence()) {
-			return nil
+			break
 		}
+		keys = append(keys, k)
+	}
+	for _, k := range keys {
 		if err := tx.put(name, k, nil); err != nil {
-			return err
+			return false, err
 		}
 	}
-	return nil
+	return len(keys) == trimBatch, nil
 }
 
 // Audit returns up to limit audit records that are newer than after, oldest first. The error wraps

@@ -1,9 +1,10 @@
 package store
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/bbolt"
 
@@ -15,22 +16,29 @@ import (
 // value.
 const numberBytes = 8
 
+// appendFill is how full bbolt leaves the pages of records that are written in key order.
+const appendFill = 0.95
+
 // Entries returns up to limit stored entries (per-key overrides and API keys) whose IDs are greater
 // than after, ordered by ID. The error wraps ErrStore.
 func (s *Store) Entries(after bucket.ID, limit int) (all []table.Entry, err error) {
+	s.entriesMu.Lock()
+	defer s.entriesMu.Unlock()
 	err = s.db.View(func(tx *bbolt.Tx) error {
-		c := tx.Bucket(entriesBucket).Cursor()
-		id := after.Bytes()
-		k, v := c.Seek(id[:])
-		if bytes.Equal(k, id[:]) {
-			k, v = c.Next()
+		b, err := s.openEntries(tx)
+		if err != nil {
+			return err
 		}
-		for ; k != nil && len(all) < limit; k, v = c.Next() {
-			if len(k) != len(id) || len(v) < numberBytes {
-				return fmt.Errorf("the override of key %x is malformed (%d bytes)", k, len(v))
+		for k := range s.index.after(after) {
+			if len(all) >= limit {
+				break
+			}
+			v := b.Get(k.bytes())
+			if len(v) < numberBytes {
+				return fmt.Errorf("the override of key %x is malformed (%d bytes)", k.id.Bytes(), len(v))
 			}
 			all = append(all, table.Entry{
-				ID:     idOf(k),
+				ID:     k.id,
 				Number: binary.BigEndian.Uint64(v), Text: string(v[numberBytes:]),
 			})
 		}
@@ -42,47 +50,118 @@ func (s *Store) Entries(after bucket.ID, limit int) (all []table.Entry, err erro
 	return all, nil
 }
 
+// openEntries returns the bucket of the entries, and builds s.index if necessary. The caller holds
+// entriesMu.
+func (s *Store) openEntries(tx *bbolt.Tx) (*bbolt.Bucket, error) {
+	b := tx.Bucket(entriesBucket)
+	if s.index == nil {
+		index, err := readEntryIndex(b)
+		if err != nil {
+			return nil, err
+		}
+		s.index = index
+	}
+	return b, nil
+}
+
+// findEntry returns the database key and the number of a stored entry. The key is nil if there is none.
+func (s *Store) findEntry(b *bbolt.Bucket, id bucket.ID) (key []byte, number uint64) {
+	k, found := s.index.get(id)
+	if !found {
+		return nil, 0
+	}
+	key = k.bytes()
+	if v := b.Get(key); len(v) >= numberBytes {
+		number = binary.BigEndian.Uint64(v)
+	}
+	return key, number
+}
+
 // KeepEntries stores entries. It skips an entry if one with the same ID and the same or a higher
 // number is already stored. The error wraps ErrStore.
 func (s *Store) KeepEntries(entries []table.Entry) error {
-	err := s.update(func(tx *writer) error {
-		b := tx.Bucket(entriesBucket)
-		for _, e := range entries {
-			id := e.ID.Bytes()
-			if old := b.Get(id[:]); len(old) >= numberBytes && binary.BigEndian.Uint64(old) >= e.Number {
-				continue
-			}
-			value := append(binary.BigEndian.AppendUint64(nil, e.Number), e.Text...)
-			if err := tx.put(entriesBucket, id[:], value); err != nil {
-				return err
-			}
-		}
-		return nil
+	newest := slices.SortedStableFunc(slices.Values(entries), func(a, b table.Entry) int {
+		return cmp.Or(compareIDs(a.ID, b.ID), cmp.Compare(b.Number, a.Number))
+	})
+	newest = slices.CompactFunc(newest, func(a, b table.Entry) bool { return a.ID == b.ID })
+	s.entriesMu.Lock()
+	defer s.entriesMu.Unlock()
+	var written []entryKey
+	err := s.update(func(tx *writer) (err error) {
+		written, err = s.putEntries(tx, newest)
+		return err
 	})
 	if err != nil {
 		return fmt.Errorf("%w: save the overrides of %d keys in %s: %w", ErrStore, len(entries), s.path, err)
 	}
+	for _, k := range written {
+		s.index.put(k)
+	}
 	return nil
+}
+
+// putEntries writes entries with distinct IDs, and returns the keys that the index needs after the commit.
+func (s *Store) putEntries(tx *writer, entries []table.Entry) (written []entryKey, err error) {
+	b, err := s.openEntries(tx.Tx)
+	if err != nil {
+		return nil, err
+	}
+	var write uint64
+	version, err := versionOf(tx.Tx)
+	if err == nil && version >= groupedEntriesVersion {
+		b.FillPercent = appendFill
+		write, err = b.NextSequence()
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		if old, number := s.findEntry(b, e.ID); old != nil {
+			if number >= e.Number {
+				continue
+			}
+			if err := tx.put(entriesBucket, old, nil); err != nil {
+				return nil, err
+			}
+		}
+		k := entryKey{e.ID, write}
+		value := append(binary.BigEndian.AppendUint64(nil, e.Number), e.Text...)
+		if err := tx.put(entriesBucket, k.bytes(), value); err != nil {
+			return nil, err
+		}
+		written = append(written, k)
+	}
+	return written, nil
 }
 
 // ForgetEntries deletes the stored entries that match one of entries in both ID and number. The
 // error wraps ErrStore.
 func (s *Store) ForgetEntries(entries []table.Entry) error {
+	s.entriesMu.Lock()
+	defer s.entriesMu.Unlock()
+	var deleted []bucket.ID
 	err := s.update(func(tx *writer) error {
-		b := tx.Bucket(entriesBucket)
+		b, err := s.openEntries(tx.Tx)
+		if err != nil {
+			return err
+		}
 		for _, e := range entries {
-			id := e.ID.Bytes()
-			if old := b.Get(id[:]); len(old) < numberBytes || binary.BigEndian.Uint64(old) != e.Number {
+			key, number := s.findEntry(b, e.ID)
+			if key == nil || number != e.Number {
 				continue
 			}
-			if err := tx.put(entriesBucket, id[:], nil); err != nil {
+			if err := tx.put(entriesBucket, key, nil); err != nil {
 				return err
 			}
+			deleted = append(deleted, e.ID)
 		}
 		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("%w: delete the overrides of %d keys in %s: %w", ErrStore, len(entries), s.path, err)
+	}
+	for _, id := range deleted {
+		s.index.remove(id)
 	}
 	return nil
 }

@@ -26,6 +26,9 @@ type Store struct {
 	path string // of the database
 	log  *slog.Logger
 
+	entriesMu sync.Mutex  // guards index, and is held during transactions on entries
+	index     *entryIndex // nil until it is needed
+
 	journalMu   sync.Mutex // guards the fields below
 	lastJournal uint64     // the highest journal number in use
 	journal     journal

@@ -87,7 +87,14 @@ func restartWithStoredKeys(t *testing.T, late int) {
 	if valid < len(keys) {
 		t.Errorf("%d of %d keys are valid in the end", valid, len(keys))
 	}
-	if _, v := l.get("n1").FindAPIKey(t.Context(), policy.HashKey("made up")); v != policy.KeyUnknown {
-		t.Errorf("a made-up key is %v", v)
+	for began := time.Now(); ; time.Sleep(time.Second) { // until the late disks are read to their ends
+		_, v := l.get("n1").FindAPIKey(t.Context(), policy.HashKey("made up"))
+		if v == policy.KeyUnknown {
+			t.Logf("a made-up key is rejected after %v", time.Since(began))
+			break
+		}
+		if time.Since(began) > 2*time.Minute {
+			t.Fatalf("a made-up key is still %v", v)
+		}
 	}
 }

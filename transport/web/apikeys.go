@@ -153,6 +153,11 @@ func apiKeyQuery(r *http.Request) (q policy.KeyQuery, err error) {
 		switch name {
 		case "tenant":
 			q.Prefix = value
+		case "hash":
+			q.Hash = new(policy.KeyHash)
+			if err := q.Hash.UnmarshalText([]byte(value)); err != nil {
+				return q, fmt.Errorf("%w: hash: %w", policy.ErrInvalid, err)
+			}
 		case "after":
 			q.After = value
 		case "most":
@@ -160,7 +165,7 @@ func apiKeyQuery(r *http.Request) (q policy.KeyQuery, err error) {
 				return q, fmt.Errorf("%w: most is %.40q, want 1 to %d", policy.ErrInvalid, value, policy.MaxListed)
 			}
 		default:
-			return q, fmt.Errorf("%w: unknown parameter %.40q: want tenant, after and most",
+			return q, fmt.Errorf("%w: unknown parameter %.40q: want hash, tenant, after and most",
 				policy.ErrInvalid, name)
 		}
 	}

@@ -338,6 +338,7 @@ operations:
     tag: Customers
     summary: List API keys
     parameters:
+      - {name: hash, in: query, description: Return only the key with this SHA-256., schema: {type: string}}
       - {name: tenant, in: query, description: A prefix of the tenant., schema: {type: string}}
       - *after
       - *most

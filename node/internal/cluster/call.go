@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,6 +21,8 @@ type Call[Q, R any] struct {
 	// Slow marks a call that may wait for the disk or for other nodes. It is answered concurrently, so
 	// that it does not delay the calls behind it.
 	Slow bool
+	// Timeout replaces GatherTimeout, unless it is zero.
+	Timeout time.Duration
 }
 
 // None is the request or reply of a Call that has none.
@@ -83,7 +86,7 @@ func (c Call[Q, R]) Gather(ctx context.Context, cl *Cluster, q Q) (replies map[s
 	if err != nil {
 		return nil, map[string]error{cl.Name: err}
 	}
-	ctx, cancel := context.WithTimeout(ctx, GatherTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.Timeout, GatherTimeout))
 	defer cancel()
 	links := cl.Peers.ByID()
 	return FanOut(append(cl.Others(), cl.Name), func(id string) (r R, err error) {

@@ -9,6 +9,6 @@
 // A change never fails because its record cannot be written. The record stays in memory, an error
 // is logged, and the next write includes it.
 //
-// An import may change a million overrides. Their records have a separate bound, so that they never
-// evict the records of policy or access token changes.
+// On disk, only the retention period removes records. Memory holds a bounded number of each kind.
+// Beyond that, the records of imports are dropped first, and a record of the gap takes their place.
 package audit

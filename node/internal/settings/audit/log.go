@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -31,8 +32,9 @@ type Store interface {
 }
 
 const (
-	// maxOnDisk and maxInMemory bound the records of each kind. A typical record takes 300 bytes.
-	maxOnDisk   = 100_000
+	// maxOnDisk is high enough that only the retention period removes records from a Store.
+	maxOnDisk = math.MaxInt32
+	// maxInMemory bounds the records of each kind. A typical record takes 300 bytes.
 	maxInMemory = 10_000
 	// MaxRead is the maximum number of records that Read returns.
 	MaxRead = 1000
@@ -47,11 +49,14 @@ type Log struct {
 	mu      sync.Mutex
 	last    time.Time           // the latest record's time; times are unique
 	memory  map[string][]Record // by kind; with a Store, only unpersisted records
+	gaps    map[string]gap      // by kind, until they are persisted
 	failing bool
 }
 
 // New returns a Log that includes the records in cfg.Store.
-func New(cfg Config) *Log { return &Log{cfg: cfg, memory: make(map[string][]Record)} }
+func New(cfg Config) *Log {
+	return &Log{cfg: cfg, memory: make(map[string][]Record), gaps: make(map[string]gap)}
+}
 
 // Add records the changes that a caller has made with one request. They must have the same Action.
 // Add also writes one line to the node's log. That line omits keys, so that the log contains no
@@ -65,6 +70,7 @@ func (l *Log) Add(who access.Who, records ...Record) {
 	for i := range records {
 		r := &records[i]
 		r.setAuthor(who)
+		r.bulk = len(records) >= bulkSize
 		r.Node, r.Time = l.cfg.Name, l.nextTime()
 	}
 	r := &records[0]
@@ -98,10 +104,12 @@ func (l *Log) nextTime() time.Time {
 func (l *Log) persist(kind string, records []Record) {
 	oldest := time.Now().Add(-l.cfg.Keep)
 	all := append(l.memory[kind], records...)
+	l.memory[kind] = all
 	if l.cfg.Store != nil {
-		err := l.cfg.Store.KeepAudit(kind, all, oldest, maxOnDisk)
+		err := l.cfg.Store.KeepAudit(kind, l.unsaved(kind), oldest, maxOnDisk)
 		if err == nil {
 			l.memory[kind], l.failing = nil, false
+			delete(l.gaps, kind)
 			return
 		}
 		if !l.failing {
@@ -110,12 +118,12 @@ func (l *Log) persist(kind string, records []Record) {
 		}
 		l.failing = true
 	}
-	first := max(0, len(all)-maxInMemory)
+	first := 0
 	for first < len(all) && all[first].Time.Before(oldest) {
 		first++
 	}
 	all = all[first:] // the dropped prefix is freed when append reallocates
-	l.memory[kind] = all
+	l.memory[kind] = l.evict(kind, all)
 }
 
 // Read returns up to limit records after the given time, oldest first.
@@ -134,7 +142,7 @@ func (l *Log) Read(after time.Time, limit int) (records []Record, err error) {
 			}
 			records = append(records, batch...)
 		}
-		for _, r := range l.memory[kind] {
+		for _, r := range l.unsaved(kind) {
 			if r.Time.After(after) {
 				records = append(records, r)
 			}
@@ -150,7 +158,8 @@ func (l *Log) Drain() (records []Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, kind := range kinds {
-		records = append(records, l.memory[kind]...)
+		records = append(records, l.unsaved(kind)...)
+		delete(l.gaps, kind)
 		delete(l.memory, kind)
 	}
 	return records
@@ -175,8 +184,6 @@ func (l *Log) Import(records []Record) {
 // Forget erases the keys from the matching records, and returns how many match. With dryRun, it
 // only counts them.
 func (l *Log) Forget(match func(*Record) bool, dryRun bool) (found int, err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	for _, kind := range []string{kindLimits, kindResets} {
 		n, err := l.forget(kind, match, dryRun)
 		found += n
@@ -187,8 +194,10 @@ func (l *Log) Forget(match func(*Record) bool, dryRun bool) (found int, err erro
 	return found, nil
 }
 
-// forget is Forget for one kind of record. The caller holds mu.
+// forget is Forget for one kind of record. It searches the disk without the lock, because that may
+// take seconds.
 func (l *Log) forget(kind string, match func(*Record) bool, dryRun bool) (found int, err error) {
+	l.mu.Lock()
 	records := l.memory[kind]
 	for i := range records {
 		if len(records[i].Key) == 0 || !match(&records[i]) {
@@ -199,6 +208,7 @@ func (l *Log) forget(kind string, match func(*Record) bool, dryRun bool) (found 
 			records[i].forget()
 		}
 	}
+	l.mu.Unlock()
 	if l.cfg.Store == nil {
 		return found, nil
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -18,11 +19,12 @@ type disk struct {
 	byKind map[string][]Record
 }
 
-func (d *disk) KeepAudit(kind string, records []Record, _ time.Time, _ int) error {
+func (d *disk) KeepAudit(kind string, records []Record, _ time.Time, limit int) error {
 	if d.full {
 		return errors.New("no space left")
 	}
 	d.byKind[kind] = append(d.byKind[kind], records...)
+	d.byKind[kind] = d.byKind[kind][max(0, len(d.byKind[kind])-limit):]
 	return nil
 }
 
@@ -87,7 +89,7 @@ func TestBounds(t *testing.T) {
 		for i := range maxInMemory + 5 {
 			l.Add(access.Who{}, Record{Action: LimitsSet, Name: fmt.Sprint(i)})
 		}
-		if got := names(t, l, time.Time{}, 3); got != "old new 5" {
+		if got := names(t, l, time.Time{}, 4); got != "old new limits 5" {
 			t.Errorf("%q", got)
 		}
 		seen, after := 0, time.Time{}
@@ -101,12 +103,48 @@ func TestBounds(t *testing.T) {
 			}
 			after = some[len(some)-1].Time
 		}
-		if seen != maxInMemory+2 {
-			t.Errorf("%d records page by page, want %d", seen, maxInMemory+2)
+		if seen != maxInMemory+3 { // with the gap
+			t.Errorf("%d records page by page, want %d", seen, maxInMemory+3)
 		}
 		time.Sleep(30 * time.Minute)
 		if got := names(t, l, time.Time{}, 1); got != "new" {
 			t.Errorf("%q after its time", got)
 		}
 	})
+}
+
+func TestImportKeepsEarlierRecords(t *testing.T) {
+	const imported = 101_000
+	for _, full := range []bool{false, true} {
+		d := &disk{full: full, byKind: map[string][]Record{}}
+		l := New(Config{Name: "n1", Logger: slog.New(slog.DiscardHandler), Store: d, Keep: time.Hour})
+		l.Add(access.Who{}, Record{Action: LimitsSet, Name: "earlier"})
+		for range imported / 1000 {
+			l.Add(access.Who{}, slices.Repeat([]Record{{Action: APIKeySet}}, 1000)...)
+		}
+		d.full = false
+		l.Add(access.Who{}, Record{Action: LimitsSet})
+		stored := d.byKind[kindLimits]
+		accounted := len(stored)
+		if last := stored[len(stored)-1]; full && last.Action == Gap {
+			var dropped int
+			fmt.Sscan(last.Detail, &dropped)
+			accounted += dropped - 1
+		}
+		if stored[0].Name != "earlier" || accounted != imported+2 || len(l.Drain()) > 0 {
+			t.Errorf("full disk %v: %d records are stored or reported, and the first is %+v", full, accounted, stored[0])
+		}
+	}
+}
+
+func TestWithoutNoOps(t *testing.T) {
+	records := make([]Record, bulkSize)
+	unchanged := slices.Repeat([]bool{true}, bulkSize)
+	records[7].Name, unchanged[7] = "changed", false
+	if got := WithoutNoOps(records, unchanged); len(got) != 2 || got[0].Name != "changed" || got[1].After != "99 unchanged" {
+		t.Errorf("an import: %+v", got)
+	}
+	if got := WithoutNoOps(records[1:], unchanged[1:]); len(got) != bulkSize-1 {
+		t.Errorf("%d records of a smaller request, want all", len(got))
+	}
 }

@@ -40,6 +40,8 @@ type Record struct {
 	// an access token's permissions.
 	Before string `json:"before,omitempty"`
 	After  string `json:"after,omitempty"`
+
+	bulk bool // it is part of an import
 }
 
 // Values of Record.Action.
@@ -65,6 +67,7 @@ const (
 	SecretRemove   = "secret.remove" // the node accepts only one secret again
 
 	UpgradeFinalize = "upgrade.finalize" // the cluster version was raised
+	Gap             = "audit.gap"        // records were dropped, as Detail describes
 )
 
 // Values of Record.Outcome.
