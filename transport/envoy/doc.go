@@ -1,5 +1,6 @@
-// Package envoy implements version 3 of Envoy's rate limit service, so that Envoy and gateways
-// built on it, such as Envoy Gateway, Contour, Gloo and Istio, can call a node directly.
+// Package envoy implements version 3 of Envoy's rate limit service, so that Envoy can call a node
+// directly. test/gateways/envoy.yaml is an example configuration. The package is tested against
+// Envoy's API definitions and its reference service, but not with Envoy or gateways built on it.
 //
 // Each descriptor of a request becomes a policy.Request without a policy name, and all policies
 // whose conditions match decide it. The descriptors are admitted together, or none is charged.
