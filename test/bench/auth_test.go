@@ -28,17 +28,17 @@ func serveBareAuth(addr string) error {
 	}))
 }
 
-// askAuth asks as a gateway does. The keys are whole requests: the callers write and read bytes, so
-// that they leave the cores to the server.
-func askAuth(tb testing.TB, c *cluster) contender {
+// dialAuth returns a function that sends a request as a gateway does. It fails unless the request is
+// admitted with the given header. It writes and reads bytes, to leave the cores to the server.
+func dialAuth(tb testing.TB, addr string, connections int, header string) func(request string) error {
 	type connection struct {
 		net.Conn
 		answers *bufio.Reader
 	}
-	free := make(chan connection, clients)
-	waitFor(tb, c.name+" to accept connections", func() bool {
-		for len(free) < clients {
-			conn, err := net.Dial("tcp", c.http[0])
+	free := make(chan connection, connections)
+	waitFor(tb, addr+" to accept connections", func() bool {
+		for len(free) < connections {
+			conn, err := net.Dial("tcp", addr)
 			if err != nil {
 				return false
 			}
@@ -47,7 +47,8 @@ func askAuth(tb testing.TB, c *cluster) contender {
 		}
 		return true
 	})
-	return contender{name: c.name, cpu: c.cpu, check: func(request string) error {
+	want := []byte(header)
+	return func(request string) error {
 		conn := <-free
 		defer func() { free <- conn }()
 		_, err := conn.Write([]byte(request))
@@ -55,13 +56,13 @@ func askAuth(tb testing.TB, c *cluster) contender {
 		for line := []byte(nil); err == nil && string(line) != "\r\n"; {
 			line, err = conn.answers.ReadSlice('\n')
 			admitted = admitted || bytes.HasPrefix(line, []byte("HTTP/1.1 200"))
-			limited = limited || bytes.HasPrefix(line, []byte(`Ratelimit: "anonymous";r=`))
+			limited = limited || bytes.HasPrefix(line, want)
 		}
 		if err == nil && (!admitted || !limited) {
-			err = fmt.Errorf("%s: admitted %v, with rate limit headers %v", c.name, admitted, limited)
+			err = fmt.Errorf("%s: admitted %v, with rate limit headers %v", addr, admitted, limited)
 		}
 		return err
-	}}
+	}
 }
 
 // BenchmarkAuth compares the CPU time that a daemon uses for a request to /v1/auth with that of a bare
@@ -80,7 +81,7 @@ func BenchmarkAuth(b *testing.B) {
 	}
 	var systems []timed
 	for _, c := range []*cluster{startBuild(b, build(b, "../..", "./cmd/drossel"), 1, 0, web.PublicAPI), bare} {
-		system := askAuth(b, c)
+		system := contender{cpu: c.cpu, check: dialAuth(b, c.http[0], clients, `Ratelimit: "anonymous";r=`)}
 		systems = append(systems, timed{c.name, func() (float64, error) {
 			s := system.serve(b, clients, requests, time.Second) // CPU time has ticks of 10 ms
 			return float64(s.cpu) / float64(s.checks), nil
@@ -92,5 +93,5 @@ func BenchmarkAuth(b *testing.B) {
 			rounds[i] /= 1e3
 		}
 	}
-	b.ReportMetric(1/median(record("`/v1/auth`, CPU for a request", "net/http with five headers", " µs", false, times[0], times[1])), "drossel/bare")
+	b.ReportMetric(1/median(record("`/v1/auth` of one saturated node, CPU for a request", "net/http with five headers", " µs", false, times[0], times[1])), "drossel/bare")
 }

@@ -43,7 +43,7 @@ const llmCustomers = 100
 
 // startLLMProxy starts one daemon that authenticates and limits the calls with the given keys. With
 // usage it also records them for billing.
-func startLLMProxy(tb testing.TB, upstream string, keys []string, usage bool) (c *cluster, baseURL string) {
+func startLLMProxy(tb testing.TB, program, upstream string, keys []string, usage bool) (c *cluster, baseURL string) {
 	policies := fmt.Sprintf("version: 1\npolicies:\n  chat: {key: [tenant], usage: %v, "+
 		"limits: {input_tokens: 4_000M/min, output_tokens: 4_000M/min, in_flight: 1000}}\napi_keys:\n  keys:\n", usage)
 	for i, key := range keys {
@@ -55,7 +55,7 @@ func startLLMProxy(tb testing.TB, upstream string, keys []string, usage bool) (c
 			tb.Fatal(err)
 		}
 	}
-	d := start(tb, build(tb, "../..", "./cmd/drossel"), nil, "serve", "--gossip=127.0.0.1:0", "--grpc=", "--http=",
+	d := start(tb, program, nil, "serve", "--gossip=127.0.0.1:0", "--grpc=", "--http=",
 		"--policy", filepath.Join(dir, "policies.yaml"), "--usage-dir", filepath.Join(dir, "usage"), "--llm-proxy", addr,
 		"--llm-upstream", "ai="+upstream, "--llm-credential-file", "ai="+filepath.Join(dir, "key"))
 	return &cluster{name: "drossel", daemons: []daemon{d}}, "http://" + addr + "/ai"
@@ -102,26 +102,30 @@ func BenchmarkLLMProxy(b *testing.B) {
 	bare := &cluster{name: "ReverseProxy", daemons: []daemon{start(b, self, []string{reverseProxyVariable + "=" + addr + " " + upstream.URL})}}
 	for _, form := range []string{"plain", "streamed", "plain and billed"} {
 		b.Run(form, func(b *testing.B) {
-			drossel, baseURL := startLLMProxy(b, upstream.URL, keys, strings.HasSuffix(form, "billed"))
-			systems := []contender{
-				askChat(b, drossel, baseURL, keys[0], form == "streamed"), askChat(b, bare, "http://"+addr, keys[0], form == "streamed"),
+			proxy := func(program string) contender {
+				c, baseURL := startLLMProxy(b, program, upstream.URL, keys, strings.HasSuffix(form, "billed"))
+				return askChat(b, c, baseURL, keys[0], form == "streamed")
 			}
-			var cpus [2][]float64
+			systems := []contender{
+				proxy(build(b, "../..", "./cmd/drossel")), askChat(b, bare, "http://"+addr, keys[0], form == "streamed"),
+			}
+			if *before != "" {
+				systems = append(systems, proxy(*before))
+			}
+			var turns []turn
 			for _, s := range systems {
 				s.serve(b, clients, keys, 4*warmUp)
+				turns = append(turns, turn{s.cpu, func() served { return s.serve(b, clients, keys, time.Second) }})
 			}
-			for round := 0; b.Loop(); round++ {
-				for turn := range systems {
-					i := (turn + round) % len(systems)
-					s := systems[i].serve(b, clients, keys, time.Second) // CPU time has ticks of 10 ms
-					cpus[i] = append(cpus[i], float64(s.cpu)/1e3/float64(s.checks))
-				}
+			var pause time.Duration
+			if strings.HasSuffix(form, "billed") {
+				pause = 2 * time.Second // until the last claim is confirmed
 			}
-			ratios := record("the LLM proxy's CPU for a call, "+form, "httputil.ReverseProxy", " µs", false, cpus[0], cpus[1])
-			b.ReportMetric(0, "ns/op") // a round takes two slices by design
-			b.ReportMetric(median(cpus[0]), "drossel-cpu-µs/call")
-			b.ReportMetric(median(cpus[1]), "bare-cpu-µs/call")
-			b.ReportMetric(1/median(ratios), "drossel/bare")
+			all := takeTurns(b, turns, pause)
+			for i, name := range []string{"drossel", "bare", "before"}[:len(all)] {
+				b.ReportMetric(all[i].total().cpuMicros(), name+"-cpu-µs/call")
+			}
+			b.ReportMetric(1/recordCPU("the LLM proxy's CPU for a call, "+form, "httputil.ReverseProxy", all[0], all[1]), "drossel/bare")
 		})
 	}
 }

@@ -1,7 +1,7 @@
 package bench
 
 import (
-	"errors"
+	"cmp"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -42,31 +42,9 @@ func (c contender) serve(b *testing.B, callers int, keys []string, d time.Durati
 	if err != nil {
 		b.Fatal(err)
 	}
-	var stop atomic.Bool
-	var mu sync.Mutex // sum and failed
-	var sum served
-	var failed error
-	var running sync.WaitGroup
-	begun := time.Now()
-	timer := time.AfterFunc(d, func() { stop.Store(true) })
-	defer timer.Stop()
-	for caller := range callers {
-		random := machine.Rand(b, streams.Add(1))
-		running.Go(func() {
-			s, err := c.call(keys, newOrder(caller+random.IntN(1<<20)), random, &stop)
-			if err != nil {
-				stop.Store(true)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			sum.add(s)
-			failed = errors.Join(failed, err)
-		})
-	}
-	running.Wait()
-	sum.took = time.Since(begun)
-	if failed != nil {
-		b.Fatal(failed)
+	sum, err := c.run(callers, keys, d, machine.Rand(b, streams.Add(1)))
+	if err != nil {
+		b.Fatal(err)
 	}
 	after, err := c.cpu()
 	if err != nil {
@@ -74,6 +52,51 @@ func (c contender) serve(b *testing.B, callers int, keys []string, d time.Durati
 	}
 	sum.cpu = after - before
 	return sum
+}
+
+// run is serve without the CPU time.
+func (c contender) run(callers int, keys []string, d time.Duration, seeds *rand.Rand) (sum served, err error) {
+	var stop atomic.Bool
+	each := make([]served, callers)
+	seed := seeds.Uint64()
+	begun := time.Now()
+	timer := time.AfterFunc(d, func() { stop.Store(true) })
+	defer timer.Stop()
+	err = inParallel(callers, func(i int) (err error) {
+		random := rand.New(rand.NewPCG(seed, uint64(i)))
+		if each[i], err = c.call(keys, newOrder(i+random.IntN(1<<20)), random, &stop); err != nil {
+			stop.Store(true)
+		}
+		return err
+	})
+	sum.took = time.Since(begun)
+	for _, s := range each {
+		sum.add(s)
+	}
+	return sum, err
+}
+
+// inParallel runs n calls of f concurrently, and returns the first of their errors.
+func inParallel(n int, f func(i int) error) error {
+	errs := make([]error, n)
+	var running sync.WaitGroup
+	for i := range n {
+		running.Go(func() { errs[i] = f(i) })
+	}
+	running.Wait()
+	return cmp.Or(errs...)
+}
+
+// checkEach checks each key once.
+func checkEach(check func(string) error, keys []string) error {
+	return inParallel(callersPerInstance, func(first int) error {
+		for i := first; i < len(keys); i += callersPerInstance {
+			if err := check(keys[i]); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // call is what one caller does. It makes at least one check.

@@ -34,6 +34,9 @@ func TestMain(m *testing.M) {
 	if settings := os.Getenv(reverseProxyVariable); settings != "" {
 		log.Fatal(serveReverseProxy(settings))
 	}
+	if settings := os.Getenv(serviceVariable); settings != "" {
+		log.Fatal(serveService(settings))
+	}
 	if addr := os.Getenv(bareAuthVariable); addr != "" {
 		log.Fatal(serveBareAuth(addr))
 	}

@@ -26,6 +26,14 @@ func startDrossel(tb testing.TB, callers int, policies string) *cluster {
 
 func startBuild(tb testing.TB, program string, nodes, callers int, policies string) *cluster {
 	tb.Helper()
+	c := startWithFlags(tb, program, nodes, policies, func() []string { return []string{"--deadline", "1s"} })
+	c.connect(tb, c.grpc, callers)
+	return c
+}
+
+// startWithFlags starts a cluster. It calls flags once for each daemon.
+func startWithFlags(tb testing.TB, program string, nodes int, policies string, flags func() []string) *cluster {
+	tb.Helper()
 	file := filepath.Join(tb.TempDir(), "policies.yaml")
 	if err := os.WriteFile(file, []byte(policies), 0o600); err != nil {
 		tb.Fatal(err)
@@ -35,8 +43,11 @@ func startBuild(tb testing.TB, program string, nodes, callers int, policies stri
 	c := &cluster{name: filepath.Base(program), grpc: doors, http: web, redis: addrs[4*nodes:]}
 	for i := range nodes {
 		env := []string{"DROSSEL_REDIS_DOOR=" + c.redis[i]} // earlier builds would refuse the flag
-		c.daemons = append(c.daemons, start(tb, program, env, "serve", "--name", fmt.Sprint("n", i+1), "--gossip", gossip[i], "--peer", peers[i],
-			"--grpc", doors[i], "--http", web[i], "--policy", file, "--join", gossip[0], "--expect", fmt.Sprint(nodes), "--deadline", "1s"))
+		args := []string{
+			"serve", "--name", fmt.Sprint("n", i+1), "--gossip", gossip[i], "--peer", peers[i], "--grpc", doors[i],
+			"--http", web[i], "--policy", file, "--join", gossip[0], "--expect", fmt.Sprint(nodes),
+		}
+		c.daemons = append(c.daemons, start(tb, program, env, append(args, flags()...)...))
 	}
 	waitFor(tb, "each node to have its part of the keys", func() bool {
 		for _, addr := range web {
@@ -50,7 +61,6 @@ func startBuild(tb testing.TB, program string, nodes, callers int, policies stri
 		}
 		return true
 	})
-	c.connect(tb, doors, callers)
 	return c
 }
 

@@ -23,9 +23,13 @@ func record(work, other, unit string, more bool, ours, theirs []float64) (ratios
 			ratios[i] = ours[i] / theirs[i]
 		}
 	}
-	tableRows = append(tableRows, fmt.Sprintf("| %s | %s%s | %s: %s%s | **%s** | %s to %s | %d |", work, figure(median(ours)), unit, other, figure(median(theirs)), unit,
-		figure(median(ratios)), figure(quantile(ratios, 0.25)), figure(quantile(ratios, 0.75)), len(ratios)))
+	addRow(work, figure(median(ours))+unit, other+": "+figure(median(theirs))+unit, median(ratios), ratios)
 	return ratios
+}
+
+func addRow(work, ours, theirs string, factor float64, ratios []float64) {
+	tableRows = append(tableRows, fmt.Sprintf("| %s | %s | %s | **%s** | %s to %s | %d |", work, ours, theirs,
+		figure(factor), figure(quantile(ratios, 0.25)), figure(quantile(ratios, 0.75)), len(ratios)))
 }
 
 // figure has three digits.
@@ -56,7 +60,7 @@ func writeTable() error {
 	}
 	var b strings.Builder
 	b.WriteString("# Drossel compared with other systems\n\n`test/bench/table` writes this page. [README.md](README.md) explains each row. The systems alternate, and callers and\n" +
-		"servers share the cores. Figures are medians of the rounds. A factor above 1 means that Drossel is better.\n\n" +
+		"servers share the cores. Figures are medians of the rounds, unless marked. A factor above 1 means that Drossel is better.\n\n" +
 		"| work | Drossel | compared with | factor | quartiles | rounds |\n|---|---|---|---|---|---|\n")
 	fmt.Fprintf(&b, "%s\n\nMeasured on %s with %d cores of %s, %s, %s and Redis %s.\n\n", strings.Join(tableRows, "\n"), time.Now().Format(time.DateOnly),
 		runtime.NumCPU(), find(`model name\s*: (.*)`, output("cat", "/proc/cpuinfo")), find(`^(\w+ \d+\.\d+)`, output("uname", "-sr")), runtime.Version(),

@@ -1,0 +1,203 @@
+package bench
+
+import (
+	"flag"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
+)
+
+var profileDir = flag.String("profiles", "", "write profiles of the embedded nodes of BenchmarkPaidAPI into this directory")
+
+const (
+	paidCustomers      = 10_000
+	callersPerInstance = 22
+	paidSlice          = 2 * time.Second
+	// paidPause follows each slice, so that replication and disk writes do not slow the next system.
+	paidPause = 600 * time.Millisecond
+)
+
+// paidLoads are the loads under which the systems are compared.
+var paidLoads = []struct {
+	name, label string
+	every       time.Duration
+}{
+	{"paced", "2,000 a second", nodes * callersPerInstance * time.Second / 2000},
+	{"saturated", "saturated", 0},
+}
+
+// A paidSystem is a cluster, with a way to put load on each of its instances.
+type paidSystem struct {
+	*cluster
+	run func(instance int, l Load) (LoadResult, error)
+}
+
+// BenchmarkPaidAPI compares Drossel with one Redis script under the policy of a paid API: API keys,
+// tiers, rates by address and by user, and a metered monthly quota. One operation is a round.
+func BenchmarkPaidAPI(b *testing.B) {
+	b.Run("embedded", func(b *testing.B) {
+		redis := startRedisServices(b, paidCustomers)
+		drossel := startEmbeddedServices(b, paidCustomers)
+		systems := []paidSystem{calledInProcess(b, drossel), calledInProcess(b, redis)}
+		for _, load := range paidLoads {
+			b.Run(load.name, func(b *testing.B) {
+				drossel.profile(b, load.name)
+				comparePaid(b, "a paid API, embedded, "+load.label, systems, load.every)
+			})
+		}
+	})
+	b.Run("auth", func(b *testing.B) {
+		redis := startRedisServices(b, paidCustomers)
+		drossel := startPaidDaemons(b, build(b, "../..", "./cmd/drossel"))
+		systems := []paidSystem{calledByGateway(b, drossel), calledByGateway(b, &redis.cluster)}
+		if *before != "" {
+			systems = append(systems, calledByGateway(b, startPaidDaemons(b, *before)))
+			systems[2].name = "before"
+		}
+		for _, load := range paidLoads {
+			b.Run(load.name, func(b *testing.B) { comparePaid(b, "a paid API, `/v1/auth`, "+load.label, systems, load.every) })
+		}
+	})
+}
+
+// calledInProcess returns a warmed-up system whose instances call their own limiters.
+func calledInProcess(b *testing.B, s *services) paidSystem {
+	err := inParallel(nodes, func(i int) error { return s.control[i].Call("Service.WarmUp", struct{}{}, nil) })
+	if err != nil {
+		b.Fatal(err)
+	}
+	return paidSystem{&s.cluster, func(i int, l Load) (r LoadResult, err error) {
+		err = s.control[i].Call("Service.Run", l, &r)
+		return r, err
+	}}
+}
+
+// calledByGateway returns a warmed-up system to which this process sends requests for /v1/auth.
+func calledByGateway(b *testing.B, c *cluster) paidSystem {
+	requests := make([]string, paidCustomers)
+	for i := range requests {
+		requests[i] = "GET /v1/auth HTTP/1.1\r\nHost: a.example\r\nX-Forwarded-For: " + customerAddress(i) +
+			"\r\nX-Forwarded-Uri: /v1/items/7\r\nAuthorization: Bearer " + customerKey(i) + "\r\n\r\n"
+	}
+	var checks []func(string) error
+	for _, addr := range c.http {
+		checks = append(checks, dialAuth(b, addr, callersPerInstance, `Ratelimit: "`))
+	}
+	if err := inParallel(nodes, func(i int) error { return checkEach(checks[i], requests) }); err != nil {
+		b.Fatal(err)
+	}
+	return paidSystem{c, func(i int, l Load) (LoadResult, error) { return l.run(checks[i], requests) }}
+}
+
+// profile profiles the instances until b ends, if -profiles is set.
+func (s *services) profile(b *testing.B, name string) {
+	if *profileDir == "" {
+		return
+	}
+	if err := os.MkdirAll(*profileDir, 0o755); err != nil {
+		b.Fatal(err)
+	}
+	for i, instance := range s.control {
+		prefix := filepath.Join(*profileDir, fmt.Sprint(name, "-", i+1))
+		if err := instance.Call("Service.StartProfile", prefix, nil); err != nil {
+			b.Fatal(err)
+		}
+		b.Cleanup(func() {
+			if err := instance.Call("Service.StopProfile", prefix, nil); err != nil {
+				b.Error(err)
+			}
+		})
+	}
+}
+
+// serve loads all instances for one slice.
+func (s paidSystem) serve(b *testing.B, every time.Duration) (sum served) {
+	seed := machine.Rand(b, streams.Add(1)).Uint64()
+	var results [nodes]LoadResult
+	begun := time.Now()
+	err := inParallel(nodes, func(i int) (err error) {
+		results[i], err = s.run(i, Load{every, seed + uint64(i)})
+		return err
+	})
+	if err != nil {
+		b.Fatalf("%s: %v", s.name, err)
+	}
+	sum.took = time.Since(begun)
+	for _, r := range results {
+		sum.add(served{checks: r.Checks, latencies: r.Latencies})
+	}
+	return sum
+}
+
+// comparePaid measures the systems, and adds rows that compare the first with the second.
+func comparePaid(b *testing.B, work string, systems []paidSystem, every time.Duration) {
+	var turns []turn
+	for _, s := range systems {
+		turns = append(turns, turn{s.cpu, func() served { return s.serve(b, every) }})
+	}
+	all := takeTurns(b, turns, paidPause)
+	for i, s := range systems {
+		all[i].total().report(b, s.name+"-")
+	}
+	const other = "Redis with Lua"
+	ours, theirs := all[0], all[1]
+	b.ReportMetric(1/recordCPU(work+": CPU for a request", other, ours, theirs), "cpu-drossel/redis")
+	record("its p50", other, " ms", false, ours.latencies(0.5), theirs.latencies(0.5))
+	record("its p99", other, " ms", false, ours.latencies(0.99), theirs.latencies(0.99))
+}
+
+// TestPaidAPILimits checks that both systems authenticate requests and enforce the same rates.
+func TestPaidAPILimits(t *testing.T) {
+	const requests, burst, perSecond = 900, 600, 10
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: callersPerInstance}}
+	defer client.CloseIdleConnections()
+	for _, s := range []*services{startRedisServices(t, 8), startEmbeddedServices(t, 8)} {
+		for n, c := range []struct {
+			name                string
+			customer, addresses int
+			least, denial       int
+		}{
+			{"a free user at many addresses", 1, requests, burst, http.StatusTooManyRequests},
+			{"a pro user at many addresses", 0, requests, requests, 0},
+			{"a pro user at one address", 4, 1, burst, http.StatusTooManyRequests},
+			{"an unknown key", 8, 1, 0, http.StatusUnauthorized},
+		} {
+			var sent, admitted atomic.Int64
+			begun := time.Now()
+			err := checkEach(func(string) error {
+				i := int(sent.Add(1))
+				status, err := authStatus(client, s.http[0], customerKey(c.customer), customerAddress(n*requests+i%c.addresses))
+				if status == http.StatusOK && c.least > 0 {
+					admitted.Add(1)
+				} else if err == nil && status != c.denial {
+					err = fmt.Errorf("unexpected status %d", status)
+				}
+				return err
+			}, make([]string, requests))
+			most := c.least + int(time.Since(begun).Seconds()*perSecond) + 1
+			// Tokens in a lease may be unused when the requests end.
+			if got := int(admitted.Load()); err != nil || got < c.least*3/4 || got > most {
+				t.Errorf("%s, %s: admitted %d, %v; want about %d and at most %d", s.name, c.name, got, err, c.least, most)
+			}
+		}
+	}
+}
+
+func authStatus(client *http.Client, server, apiKey, address string) (int, error) {
+	req, err := http.NewRequest(http.MethodGet, "http://"+server+"/v1/auth", nil)
+	if err != nil {
+		return 0, err
+	}
+	req.Header = http.Header{"Authorization": {"Bearer " + apiKey}, "X-Forwarded-For": {address}}
+	res, err := client.Do(req)
+	if err != nil {
+		return 0, err
+	}
+	return res.StatusCode, res.Body.Close()
+}

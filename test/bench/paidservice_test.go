@@ -1,0 +1,145 @@
+package bench
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/rpc"
+	"os"
+	"runtime/pprof"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+// serviceVariable, if set to a serviceConfig in JSON, makes this binary an instance of a paid API.
+const serviceVariable = "DROSSEL_BENCH_SERVICE"
+
+// A serviceConfig configures one instance. It embeds a node unless Redis is set.
+type serviceConfig struct {
+	HTTP  string
+	Redis string
+
+	Name, Gossip, Dir string
+	Join              []string
+	Secret, Webhook   string
+}
+
+// A Service answers /v1/auth, and calls its own limiter when the benchmark asks it to. Its exported
+// methods are called through net/rpc.
+type Service struct {
+	limiter   paidLimiter
+	customers []string // "KEY ADDRESS"
+	profile   *os.File
+}
+
+func serveService(settings string) error {
+	var cfg serviceConfig
+	if err := json.Unmarshal([]byte(settings), &cfg); err != nil {
+		return err
+	}
+	newLimiter := newEmbeddedLimiter
+	if cfg.Redis != "" {
+		newLimiter = newScriptLimiter
+	}
+	limiter, err := newLimiter(cfg)
+	if err != nil {
+		return err
+	}
+	s := &Service{limiter: limiter}
+	for i := range paidCustomers {
+		s.customers = append(s.customers, customerKey(i)+" "+customerAddress(i))
+	}
+	if err := rpc.Register(s); err != nil {
+		return err
+	}
+	rpc.HandleHTTP()
+	http.HandleFunc("/v1/auth", s.serveAuth)
+	return http.ListenAndServe(cfg.HTTP, nil)
+}
+
+func (s *Service) serveAuth(w http.ResponseWriter, r *http.Request) {
+	apiKey := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
+	v, err := s.limiter.decide(context.Background(), apiKey, r.Header.Get("X-Forwarded-For"))
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	limit := strconv.FormatInt(v.limit, 10)
+	remaining := strconv.FormatInt(v.remaining, 10)
+	reset := strconv.FormatInt(v.resetSeconds, 10)
+	h := w.Header()
+	h.Set("Ratelimit-Policy", `"rate";q=`+limit+";w=60")
+	h.Set("Ratelimit", `"rate";r=`+remaining+";t="+reset)
+	h.Set("X-Ratelimit-Limit", limit)
+	h.Set("X-Ratelimit-Remaining", remaining)
+	h.Set("X-Ratelimit-Reset", reset)
+	w.WriteHeader(int(v.status))
+}
+
+func (s *Service) check(customer string) error {
+	apiKey, address, _ := strings.Cut(customer, " ")
+	v, err := s.limiter.decide(context.Background(), apiKey, address)
+	if err == nil && (v.status != http.StatusOK || v.limit == 0) {
+		err = fmt.Errorf("customer %s: %+v, want it admitted under a limit", customer, v)
+	}
+	return err
+}
+
+// Ready fails until the limiter can decide requests.
+func (s *Service) Ready(struct{}, *struct{}) error { return s.limiter.ready() }
+
+// StoreKeys makes API keys valid at all instances.
+func (s *Service) StoreKeys(keys []policy.APIKey, _ *struct{}) error {
+	return s.limiter.storeKeys(context.Background(), keys)
+}
+
+// WarmUp makes one request of each customer.
+func (s *Service) WarmUp(struct{}, *struct{}) error { return checkEach(s.check, s.customers) }
+
+// A Load is the work of one instance's callers in one slice.
+type Load struct {
+	Every time.Duration // see contender.every
+	Seed  uint64
+}
+
+// A LoadResult is what the callers of a Load got.
+type LoadResult struct {
+	Checks    int
+	Latencies []time.Duration
+}
+
+// Run calls the limiter from this process.
+func (s *Service) Run(l Load, result *LoadResult) (err error) {
+	*result, err = l.run(s.check, s.customers)
+	return err
+}
+
+func (l Load) run(check func(string) error, keys []string) (LoadResult, error) {
+	c := contender{check: check, every: l.Every}
+	s, err := c.run(callersPerInstance, keys, paidSlice, rand.New(rand.NewPCG(l.Seed, 0)))
+	return LoadResult{s.checks, s.latencies}, err
+}
+
+// StartProfile starts a CPU profile in PREFIX.cpu.
+func (s *Service) StartProfile(prefix string, _ *struct{}) (err error) {
+	if s.profile, err = os.Create(prefix + ".cpu"); err != nil {
+		return err
+	}
+	return pprof.StartCPUProfile(s.profile)
+}
+
+// StopProfile ends the CPU profile, and writes all allocations so far to PREFIX.allocs.
+func (s *Service) StopProfile(prefix string, _ *struct{}) error {
+	pprof.StopCPUProfile()
+	allocs, err := os.Create(prefix + ".allocs")
+	if err != nil {
+		return err
+	}
+	return errors.Join(pprof.Lookup("allocs").WriteTo(allocs, 0), allocs.Close(), s.profile.Close())
+}

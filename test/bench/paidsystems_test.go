@@ -1,0 +1,133 @@
+package bench
+
+import (
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/rpc"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+// stallTimeout is the deadline of checks, and the failure timeout of nodes. It makes a busy machine
+// show as latency, and not as requests that a fallback decides.
+const stallTimeout = 5 * time.Second
+
+func customerKey(i int) string { return fmt.Sprintf("sk-%032d", i) }
+
+func customerAddress(i int) string { return fmt.Sprintf("198.18.%d.%d", i/250, i%250+1) }
+
+// customerKeys returns the API keys of n customers. Every fourth has the tier pro.
+func customerKeys(n int) (keys []policy.APIKey) {
+	for i := range n {
+		k := policy.APIKey{Hash: policy.HashKey(customerKey(i)), User: fmt.Sprint("u", i), Tenant: fmt.Sprint("t", i), Tier: "free"}
+		if i%4 == 0 {
+			k.Tier = "pro"
+		}
+		keys = append(keys, k)
+	}
+	return keys
+}
+
+// startWebhook returns the URL of a receiver of notifications, and a new secret.
+func startWebhook(tb testing.TB) (url, secret string) {
+	receiver := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	tb.Cleanup(receiver.Close)
+	return receiver.URL, "whsec_" + base64.StdEncoding.EncodeToString([]byte(rand.Text()+rand.Text()))
+}
+
+// services are the instances of a Service, with their Redis if they have one.
+type services struct {
+	cluster
+	control []*rpc.Client
+}
+
+func startEmbeddedServices(tb testing.TB, customers int) *services {
+	url, secret := startWebhook(tb)
+	addrs := freeAddrs(tb, 2*nodes)
+	var configs []serviceConfig
+	for i := range nodes {
+		configs = append(configs, serviceConfig{
+			HTTP: addrs[nodes+i], Name: fmt.Sprint("n", i+1), Gossip: addrs[i], Join: addrs[:nodes], Dir: tb.TempDir(),
+			Secret: secret, Webhook: url,
+		})
+	}
+	return startServices(tb, "drossel", configs, customers)
+}
+
+func startRedisServices(tb testing.TB, customers int) *services {
+	server, redis := startRedisAt(tb)
+	var configs []serviceConfig
+	for _, addr := range freeAddrs(tb, nodes) {
+		configs = append(configs, serviceConfig{HTTP: addr, Redis: redis})
+	}
+	s := startServices(tb, "redis", configs, customers)
+	s.daemons = append(s.daemons, server)
+	return s
+}
+
+func startServices(tb testing.TB, name string, configs []serviceConfig, customers int) *services {
+	self, err := os.Executable()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	s := &services{cluster: cluster{name: name}}
+	for _, cfg := range configs {
+		settings, _ := json.Marshal(cfg) // it has only strings
+		s.http = append(s.http, cfg.HTTP)
+		s.daemons = append(s.daemons, start(tb, self, []string{serviceVariable + "=" + string(settings)}))
+	}
+	for _, addr := range s.http {
+		var client *rpc.Client
+		waitFor(tb, "an instance to listen", func() bool {
+			client, err = rpc.DialHTTP("tcp", addr)
+			return err == nil
+		})
+		tb.Cleanup(func() { client.Close() })
+		waitFor(tb, "an instance to be ready", func() bool { return client.Call("Service.Ready", struct{}{}, nil) == nil })
+		s.control = append(s.control, client)
+	}
+	for keys := range slices.Chunk(customerKeys(customers), 1000) {
+		if err := s.control[0].Call("Service.StoreKeys", keys, nil); err != nil {
+			tb.Fatal(err)
+		}
+	}
+	return s
+}
+
+// startPaidDaemons starts daemons with a secret and data directories, and imports the API keys.
+func startPaidDaemons(tb testing.TB, program string) *cluster {
+	url, secret := startWebhook(tb)
+	secretFile := filepath.Join(tb.TempDir(), "secret")
+	if err := os.WriteFile(secretFile, []byte(secret), 0o600); err != nil {
+		tb.Fatal(err)
+	}
+	c := startWithFlags(tb, program, nodes, paidPolicy, func() []string {
+		return []string{
+			"--secret-file", secretFile, "--data-dir", tb.TempDir(), "--auth-attribute", "api_key=Authorization",
+			"--webhook-url", url, "--webhook-secret-file", secretFile,
+			"--deadline", stallTimeout.String(), "--failure-timeout", stallTimeout.String(),
+		}
+	})
+	var csv strings.Builder
+	csv.WriteString("hash,user,tenant,tier\n")
+	for _, k := range customerKeys(paidCustomers) {
+		fmt.Fprintf(&csv, "%x,%s,%s,%s\n", k.Hash[:], k.User, k.Tenant, k.Tier)
+	}
+	cmd := exec.Command(program, "api-key", "import", "-", "--addr", c.http[0])
+	cmd.Stdin = strings.NewReader(csv.String())
+	if out, err := cmd.CombinedOutput(); err != nil {
+		tb.Fatalf("importing API keys: %v\n%s", err, out)
+	}
+	return c
+}

@@ -1,0 +1,76 @@
+package bench
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// A turn is one system's part of a round.
+type turn struct {
+	cpu   func() (time.Duration, error) // of all its processes
+	serve func() served
+}
+
+// rounds has what one system served in each round.
+type rounds []served
+
+// takeTurns lets the systems serve one after the other, with a pause after each. A system is charged
+// all CPU time from the start of its turn to the start of its next, so deferred work is included.
+func takeTurns(b *testing.B, turns []turn, pause time.Duration) []rounds {
+	all := make([]rounds, len(turns))
+	charged := make([]time.Duration, len(turns))
+	charge := func(i int) {
+		used, err := turns[i].cpu()
+		if err != nil {
+			b.Fatal(err)
+		}
+		if n := len(all[i]); n > 0 {
+			all[i][n-1].cpu = used - charged[i]
+		}
+		charged[i] = used
+	}
+	time.Sleep(pause)
+	for b.Loop() {
+		for i := range turns {
+			charge(i)
+			all[i] = append(all[i], turns[i].serve())
+			time.Sleep(pause)
+		}
+	}
+	for i := range turns {
+		charge(i)
+	}
+	b.ReportMetric(0, "ns/op") // the length of a round is fixed
+	return all
+}
+
+func (r rounds) total() *served {
+	sum := new(served)
+	for _, s := range r {
+		sum.add(s)
+	}
+	return sum
+}
+
+// latencies returns a quantile of each round, in milliseconds.
+func (r rounds) latencies(q float64) (ms []float64) {
+	for _, s := range r {
+		ms = append(ms, quantile(s.latencies, q).Seconds()*1e3)
+	}
+	return ms
+}
+
+func (s *served) cpuMicros() float64 { return s.cpu.Seconds() * 1e6 / float64(s.checks) }
+
+// recordCPU adds a row with the CPU time for a request, and returns its factor. It uses means,
+// because a median would omit work that is done once a minute.
+func recordCPU(work, other string, ours, theirs rounds) (factor float64) {
+	var ratios []float64
+	for i := range ours {
+		ratios = append(ratios, theirs[i].cpuMicros()/ours[i].cpuMicros())
+	}
+	our, their := ours.total().cpuMicros(), theirs.total().cpuMicros()
+	addRow(work+" (mean)", figure(our)+" µs", fmt.Sprintf("%s: %s µs", other, figure(their)), their/our, ratios)
+	return their / our
+}
