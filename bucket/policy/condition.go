@@ -96,27 +96,6 @@ type test struct {
 	normalized patternSet // the patterns in normalized form
 }
 
-// patternSet is a set of literal values and wildcard patterns.
-type patternSet struct {
-	values   map[string]bool
-	patterns []string
-}
-
-func (s *patternSet) add(text string) {
-	if strings.Contains(text, "*") {
-		s.patterns = append(s.patterns, text)
-		return
-	}
-	if s.values == nil {
-		s.values = make(map[string]bool)
-	}
-	s.values[text] = true
-}
-
-func (s *patternSet) match(value string) bool {
-	return s.values[value] || slices.ContainsFunc(s.patterns, func(p string) bool { return matches(p, value) })
-}
-
 // compile prepares c for matching. exempting is set if a match frees the request from a limit.
 func (c Condition) compile(attrs map[string]Attribute, exempting bool) condition {
 	var all condition

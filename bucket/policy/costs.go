@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math/bits"
@@ -89,15 +90,11 @@ const noSuchUnit = "no limit of the policy counts unit"
 // weigher is a compiled Weights.
 type weigher struct {
 	unit, by   string
-	patterns   []weightPattern // most specific first
+	weights    []int64      // of the most specific pattern first
+	written    patternIndex // its IDs are positions in weights
+	normalized patternIndex // the same patterns in normalized form
 	fallback   int64
 	normalizer normalizer
-}
-
-type weightPattern struct {
-	text       string
-	normalized string // text in normalized form, or ""
-	weight     int64
 }
 
 func newWeigher(w *Weights, attrs map[string]Attribute) *weigher {
@@ -107,28 +104,31 @@ func newWeigher(w *Weights, attrs map[string]Attribute) *weigher {
 	out := &weigher{
 		unit: unitOf(w.Unit), by: w.By, fallback: max(w.Default, 1), normalizer: normalizerFor(w.By, attrs[w.By], false),
 	}
-	for text, weight := range w.Weights {
-		out.patterns = append(out.patterns, weightPattern{text, out.normalizer.pattern(text), weight})
-	}
-	literal := func(p weightPattern) int { return len(p.text) - strings.Count(p.text, "*") }
-	slices.SortFunc(out.patterns, func(a, b weightPattern) int {
-		if d := literal(b) - literal(a); d != 0 {
-			return d
+	literal := func(pattern string) int { return len(pattern) - strings.Count(pattern, "*") }
+	bySpecificity := func(a, b string) int { return cmp.Or(literal(b)-literal(a), strings.Compare(a, b)) }
+	for i, text := range slices.SortedFunc(maps.Keys(w.Weights), bySpecificity) {
+		out.weights = append(out.weights, w.Weights[text])
+		out.written.add(text, int32(i))
+		if alike := out.normalizer.pattern(text); alike != "" {
+			out.normalized.add(alike, int32(i))
 		}
-		return strings.Compare(a.text, b.text)
-	})
+	}
 	return out
 }
 
 func (w *weigher) weight(value string) int64 {
+	best := len(w.weights)
+	found := func(ids []int32) { best = min(best, int(ids[0])) }
 	whole, trimmed := w.normalizer.forms(value)
-	for _, p := range w.patterns {
-		if matches(p.text, value) ||
-			p.normalized != "" && (matches(p.normalized, whole) || matches(p.normalized, trimmed)) {
-			return p.weight
-		}
+	w.written.search(value, found)
+	w.normalized.search(whole, found)
+	if trimmed != whole {
+		w.normalized.search(trimmed, found)
 	}
-	return w.fallback
+	if best == len(w.weights) {
+		return w.fallback
+	}
+	return w.weights[best]
 }
 
 // matches reports whether text matches pattern, in which "*" matches any text.

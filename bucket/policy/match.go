@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strings"
 )
 
 // Exempt reports whether the request is exempt from all limits.
@@ -29,7 +28,7 @@ func rejectExplicitKey(req *Request) error {
 // wraps ErrInvalid if the request has an explicit key.
 //
 // Match uses an index, so its running time does not grow with the number of policies as long as
-// their conditions require different values or prefixes of an attribute. It does not allocate if
+// their conditions require different values or patterns of an attribute. It does not allocate if
 // into has enough capacity, except to normalize a host or route (see Host and Route).
 func (s *Set) Match(req *Request, into []*Policy) ([]*Policy, error) {
 	if err := rejectExplicitKey(req); err != nil || s == nil {
@@ -56,11 +55,7 @@ func (s *Set) Match(req *Request, into []*Policy) ([]*Policy, error) {
 				continue
 			}
 			try(m.values[form])
-			for at := m.floor(form); at >= 0; at = m.prefixes[at].parent {
-				if p := &m.prefixes[at]; strings.HasPrefix(form, p.text) {
-					try(p.policies)
-				}
-			}
+			m.patterns.search(form, try)
 		}
 	}
 	found := into[start:]
@@ -93,19 +88,12 @@ type matcher struct {
 	byAttribute []attributeMatcher
 }
 
-// attributeMatcher indexes policies by the values and prefixes that they require of one attribute.
+// attributeMatcher indexes policies by the values and patterns that they require of one attribute.
 type attributeMatcher struct {
 	attribute  string
 	normalizer normalizer
 	values     map[string][]int32
-	prefixes   []prefix // sorted
-}
-
-// prefix is a pattern of the form "text*".
-type prefix struct {
-	text     string
-	parent   int // index of the longest other prefix that text starts with, or -1
-	policies []int32
+	patterns   patternIndex
 }
 
 func newMatcher(policies []*Policy) (m matcher) {
@@ -131,12 +119,9 @@ func newMatcher(policies []*Policy) (m matcher) {
 		}
 		for _, pattern := range t.patterns {
 			for _, text := range t.normalizer.spellings(pattern) {
-				a.prefixes = append(a.prefixes, prefix{text: strings.TrimSuffix(text, "*"), policies: []int32{int32(i)}})
+				a.patterns.add(text, int32(i))
 			}
 		}
-	}
-	for i := range m.byAttribute {
-		m.byAttribute[i].sortPrefixes()
 	}
 	return m
 }
@@ -145,15 +130,12 @@ func newMatcher(policies []*Policy) (m matcher) {
 type attributeValue struct{ attribute, text string }
 
 // mostSelective returns the test to index c by: the one whose most common value is required by the
-// fewest policies, according to counts. It returns nil if no test consists only of literals and
-// prefixes.
+// fewest policies, according to counts. It returns nil if no test has values or patterns.
 func (c condition) mostSelective(counts map[attributeValue]int) (best *test) {
 	bestCount := 0
-	noPrefix := func(p string) bool { return strings.Index(p, "*") < max(1, len(p)-1) }
 	for i := range c {
 		t := &c[i]
-		if t.absent || t.address || t.values == nil && t.patterns == nil ||
-			slices.ContainsFunc(t.patterns, noPrefix) || slices.ContainsFunc(t.normalized.patterns, noPrefix) {
+		if t.absent || t.address || t.values == nil && t.patterns == nil {
 			continue
 		}
 		count := 0
@@ -193,38 +175,4 @@ func (m *matcher) forAttribute(t *test) *attributeMatcher {
 		attribute: t.attribute, normalizer: t.normalizer, values: map[string][]int32{},
 	})
 	return &m.byAttribute[len(m.byAttribute)-1]
-}
-
-// sortPrefixes sorts the prefixes, merges duplicates, and links each prefix to its parent.
-func (m *attributeMatcher) sortPrefixes() {
-	slices.SortStableFunc(m.prefixes, func(a, b prefix) int { return strings.Compare(a.text, b.text) })
-	once := m.prefixes[:0]
-	for _, p := range m.prefixes {
-		if last := len(once) - 1; last >= 0 && once[last].text == p.text {
-			once[last].policies = append(once[last].policies, p.policies...)
-		} else {
-			once = append(once, p)
-		}
-	}
-	m.prefixes = once
-	for i := range m.prefixes {
-		at := i - 1
-		for at >= 0 && !strings.HasPrefix(m.prefixes[i].text, m.prefixes[at].text) {
-			at = m.prefixes[at].parent
-		}
-		m.prefixes[i].parent = at
-	}
-}
-
-// floor returns the index of the last prefix that is <= value, or -1. Every prefix of value is that
-// entry or one of its ancestors, because any string that sorts between value and a prefix of value
-// also starts with that prefix.
-func (m *attributeMatcher) floor(value string) int {
-	at, _ := slices.BinarySearchFunc(m.prefixes, value, func(p prefix, v string) int {
-		if p.text <= v {
-			return -1
-		}
-		return 1
-	})
-	return at - 1
 }

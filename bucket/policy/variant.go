@@ -131,6 +131,7 @@ func (p *Policy) prepare(attrs map[string]Attribute, known, order []string) {
 		p.whenReplaces = p.When.compile(attrs, true)
 	}
 	p.parts = parseKeyParts(p.Key, attrs)
+	p.weigher = newWeigher(&p.Weights, attrs) // the variants share it
 	p.prepareUsage()
 	p.prepareQueue(order)
 	p.label, p.allVariants = "its own limits", []*Policy{p}
@@ -223,7 +224,6 @@ func (p *Policy) compileLimits() {
 			p.limitConditions = append(p.limitConditions, l.When.compile(p.attrs, false))
 		}
 	}
-	p.weigher = newWeigher(&p.Weights, p.attrs)
 	p.plain = p.weigher == nil && p.startsBy == "" && !conditional && p.lacks == nil &&
 		len(p.units) == 1 && p.units[0] == Requests
 }
