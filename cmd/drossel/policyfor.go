@@ -18,6 +18,7 @@ const languageLevel = "policy language level"
 var commitLevels = map[string]int{
 	"5ffbfd239d846ebf582f450855fddf8381942eda": 1,
 	"d8053e0732a7787ddb6aad7d8c60c16f40d5157f": 7,
+	"4d5d42a24a9a25053c093c46f6ea25d949a3078d": 12,
 }
 
 var (

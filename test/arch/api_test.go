@@ -18,16 +18,33 @@ const apidiff = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5
 // program, with the reason. Types that moved and left an alias need no entry.
 var accepted = map[string]map[string]string{
 	"5ffbfd2": {
-		"./transport.MinVersion: value changed from 8 to 10":  "no supported release speaks older frames",
-		"./transport.MaxVersion: value changed from 10 to 13": "version 10 is still spoken with nodes of this release",
+		"./transport.MinVersion: value changed from 8 to 13":  framesChange,
+		"./transport.MaxVersion: value changed from 10 to 14": framesChange,
 	},
 	"d8053e0": {
-		"./transport.MaxVersion: value changed from 12 to 13": "version 12 is still spoken with nodes of this release",
+		"./transport.MinVersion: value changed from 10 to 13": framesChange,
+		"./transport.MaxVersion: value changed from 12 to 14": framesChange,
+	},
+	"4d5d42a": {
+		"./transport.MinVersion: value changed from 10 to 13": framesChange,
+		"./transport.MaxVersion: value changed from 13 to 14": framesChange,
 	},
 }
 
-// notPromised matches changes in packages that no program outside this repository has a reason to import.
-var notPromised = regexp.MustCompile(`^(\./|package ` + regexp.QuoteMeta(module) + `/)(cmd|test)\b`)
+const framesChange = "the range of frame versions describes the release, and nodes negotiate within it"
+
+// changedPackage extracts the package's directory from a change as apidiff reports it.
+var changedPackage = regexp.MustCompile(`^(?:\./|package ` + regexp.QuoteMeta(module) + `/)([\w/]+)`)
+
+// isPromised reports whether a change is in a package that programs outside this repository import.
+func isPromised(change string) bool {
+	match := changedPackage.FindStringSubmatch(change)
+	if match == nil || match[1] == "cmd/drossel/admin" {
+		return true
+	}
+	top, _, _ := strings.Cut(match[1], "/")
+	return top != "cmd" && top != "test"
+}
 
 // incompatible returns the changes between two versions of a module that can break programs that
 // use it. A type may move to any package of the module, under any name, if an alias stays behind
@@ -39,7 +56,7 @@ func incompatible(t *testing.T, module, before, now string) (changes []string) {
 	moves := findMoves(publicObjects(t, module, before), publicObjects(t, module, now))
 	for line := range strings.Lines(runIn(t, now, "go", "run", apidiff, "-m", "-incompatible", api, module)) {
 		change := strings.TrimPrefix(strings.TrimSpace(line), "- ")
-		if !notPromised.MatchString(change) && !moves.explains(change) {
+		if isPromised(change) && !moves.explains(change) {
 			changes = append(changes, change)
 		}
 	}
@@ -176,8 +193,9 @@ func TestAPIRule(t *testing.T) {
 	for change, out := range map[string]bool{
 		"./cmd/drossel.X: removed": true, "package " + module + "/test/mutate: removed": true, "./node.X: removed": false,
 		"package " + module + "/ring: removed": false, "./transport/cmdline.X: removed": false,
+		"./cmd/drossel/admin.Handler: removed": false, "package " + module + "/cmd/drossel/admin: removed": false,
 	} {
-		if notPromised.MatchString(change) != out {
+		if isPromised(change) == out {
 			t.Errorf("%s is left out: %v, want %v", change, !out, out)
 		}
 	}

@@ -22,7 +22,7 @@ func publicObjects(t *testing.T, module, folder string) map[string]types.Object 
 	t.Helper()
 	var public []string
 	for _, path := range strings.Fields(runIn(t, folder, "go", "list", "./...")) {
-		if !notPromised.MatchString("package "+path) && !slices.Contains(strings.Split(path, "/"), "internal") {
+		if isPromised("package "+path) && !slices.Contains(strings.Split(path, "/"), "internal") {
 			public = append(public, path)
 		}
 	}

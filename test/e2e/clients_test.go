@@ -46,8 +46,14 @@ type clientCluster struct {
 
 func newClientCluster(t *testing.T, size int) *clientCluster {
 	t.Helper()
+	return newClientClusterFor(t, repo(t), size)
+}
+
+// newClientClusterFor is newClientCluster with the cases of another source tree.
+func newClientClusterFor(t *testing.T, source string, size int) *clientCluster {
+	t.Helper()
 	c := new(clientCluster)
-	text, err := os.ReadFile("../../transport/clients/cases.json")
+	text, err := os.ReadFile(filepath.Join(source, "transport/clients/cases.json"))
 	if err == nil {
 		err = json.Unmarshal(text, &c.cases)
 	}

@@ -146,8 +146,6 @@ func TestDoctorServe(t *testing.T) {
 
 // examinedBeside is for n1 and n3 of a released version, and n2 of this one.
 func examinedBeside(t *testing.T, nodes []*daemon) {
-	if strings.Contains(run(t, "doctor", "--addr", nodes[0].http).stderr, "older version") {
-		diagnosed(t, nodes[1], 1, "warning: versions, at n1 and n3\n  The node runs an older version")
-	}
+	diagnosed(t, nodes[1], 1, "note: versions", "not finalized")
 	doctorServe(t, "--join", nodes[0].gossip, "--label", path.Dir(t.Name())).wants(t, 0)
 }

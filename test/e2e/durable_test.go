@@ -24,6 +24,7 @@ type durable struct {
 	dirs     [3]string
 	nodes    [3]*daemon
 	programs [3]string // as in command
+	env      []string  // as in command
 }
 
 func newDurable(t *testing.T) *durable {
@@ -39,7 +40,8 @@ func (x *durable) begin(t *testing.T, order ...int) {
 	t.Helper()
 	begun := time.Now()
 	for _, i := range order {
-		x.nodes[i] = launch(t, command{swift: true, program: x.programs[i]}, "--data-dir", x.dirs[i], "--label", t.Name(), "--policy", x.policies, "--deadline", "5s",
+		c := command{swift: true, program: x.programs[i], env: x.env}
+		x.nodes[i] = launch(t, c, "--data-dir", x.dirs[i], "--label", t.Name(), "--policy", x.policies, "--deadline", "5s",
 			"--join", strings.Join(x.seeds[:], ","), "--expect", "3", "--gossip", x.seeds[i], "--peer", "127.0.0.1:0", "--grpc", "127.0.0.1:0",
 			"--http", "127.0.0.1:0")
 	}

@@ -125,7 +125,7 @@ func (s *shop) wantExactCharges(after string) {
 // finalizes it. Reservations and request IDs are open across each step, and each is charged exactly once.
 func TestFinalizeUpgrade(t *testing.T) {
 	notShort(t)
-	old, this := command{program: released(t, release.AfterFirst()[0])}, command{swift: true}
+	old, this := command{program: released(t, release.Last)}, command{swift: true}
 	t.Parallel()
 	disks := t.TempDir()
 	common := slices.Concat(patient, []string{"--policy", file(t, "limits.yaml", finalizePolicies), "--partitions", "31"})
@@ -162,7 +162,7 @@ func TestFinalizeUpgrade(t *testing.T) {
 	step("the upgrade", func() {
 		join(this, leave())
 		at("upgrade", "finalize").wants(t, 1, "n2 runs an older release")
-		at("upgrade", "status").wants(t, 0, "not finalized", "n2: uses 0, supports 0", "before you can finalize")
+		at("upgrade", "status").wants(t, 0, "not finalized", "n2: uses 1, supports 1", "before you can finalize")
 		join(this, leave())
 	})
 	step("the rollback", func() {
@@ -178,14 +178,14 @@ func TestFinalizeUpgrade(t *testing.T) {
 	doctor := at("doctor")
 	doctor.wants(t, doctor.code, "note: versions", "drossel upgrade finalize")
 	step("finalizing", func() {
-		at("upgrade", "finalize", "--reason", "stable").wants(t, 0, "finalized the cluster at version 1")
+		at("upgrade", "finalize", "--reason", "stable").wants(t, 0, "finalized the cluster at version 2")
 		at("upgrade", "finalize").wants(t, 0, "nothing changed")
 	})
 	at("upgrade", "status", "--json").wants(t, 0, `"finalized":true`, `"kept":true`)
 	at("audit", "--json").wants(t, 0, `"action":"upgrade.finalize"`, `"reason":"stable"`)
 	for _, d := range nodes {
-		if got := s.client.metrics(t, d)["drossel_cluster_version"]; got != 1 {
-			t.Errorf("drossel_cluster_version is %v at %s, want 1", got, d.name)
+		if got := s.client.metrics(t, d)["drossel_cluster_version"]; got != 2 {
+			t.Errorf("drossel_cluster_version is %v at %s, want 2", got, d.name)
 		}
 		if line := d.line("level=ERROR"); line != "" {
 			t.Error(line)
@@ -193,8 +193,8 @@ func TestFinalizeUpgrade(t *testing.T) {
 	}
 }
 
-// TestReleasesAreKeptOut checks that no release joins a finalized cluster or reads its data, and that
-// both sides say why.
+// TestReleasesAreKeptOut checks that no release joins a cluster that this version has finalized, or reads
+// its data, and that both sides say why.
 func TestReleasesAreKeptOut(t *testing.T) {
 	notShort(t)
 	t.Parallel()
@@ -203,7 +203,8 @@ func TestReleasesAreKeptOut(t *testing.T) {
 			old := command{program: released(t, commit)}
 			t.Parallel()
 			dir, export := t.TempDir(), filepath.Join(t.TempDir(), "state")
-			d := startSwift(t, "--name", "new", "--data-dir", dir)
+			d := startSwift(t, "--name", "new", "--data-dir", dir, "--unfinalized")
+			run(t, "upgrade", "finalize", "--addr", d.http).wants(t, 0, "finalized the cluster at version 2")
 			late := old.start(t, "--name", "old", "--join", d.gossip, "--join-timeout", "1s")
 			d.logged(t, "refused a node of an older release", "upgrade that node", "peer=old")
 			late.logged(t, "update the older node")
@@ -214,31 +215,35 @@ func TestReleasesAreKeptOut(t *testing.T) {
 			d.terminate(t)
 
 			old.run(t, "serve", "--data-dir", dir, "--gossip", "127.0.0.1:0", "--grpc", "", "--http", "127.0.0.1:0").
-				wants(t, 1, "cannot be rolled back: run a newer release")
-			run(t, "state", "export", dir, export).wants(t, 0, "cluster   version 1", "policies  0 revisions")
-			old.run(t, "state", "import", export, t.TempDir()).wants(t, 2, "use the program that has written it")
+				wants(t, 1, "cannot be rolled back", "run a newer release")
+			run(t, "state", "export", dir, export).wants(t, 0, "cluster   version 2", "policies  0 revisions")
+			advice := "use the release that wrote it"
+			if !slices.Contains(release.Since(release.Third), commit) {
+				advice = "use the program that has written it"
+			}
+			old.run(t, "state", "import", export, t.TempDir()).wants(t, 2, advice)
 		})
 	}
 }
 
 // TestDataOfReleasesIsUnfinalized checks that a node stays unfinalized on the data directory or the export
-// of a release, even if that is nearly empty.
+// of a release, even if that is nearly empty, so that the last release can still read both.
 func TestDataOfReleasesIsUnfinalized(t *testing.T) {
 	notShort(t)
-	for _, commit := range release.Commits {
-		t.Run(release.Short(commit), func(t *testing.T) {
-			old := command{program: released(t, commit)}
+	t.Parallel()
+	for _, from := range origins {
+		t.Run(from.String(), func(t *testing.T) {
+			old, last := from.command(t), command{program: released(t, release.Last)}
 			t.Parallel()
-			dir, imported, export := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "state")
+			dir, imported := t.TempDir(), t.TempDir()
 			old.start(t, "--data-dir", dir).terminate(t)
-			old.run(t, "state", "export", dir, export).wants(t, 0)
-			run(t, "state", "import", export, imported).wants(t, 0, "cluster   version 0")
+			run(t, "state", "import", old.export(t, dir), imported).wants(t, 0, fmt.Sprint("cluster   version ", from.version))
 			for _, dir := range []string{dir, imported} {
 				d := startSwift(t, "--data-dir", dir)
-				run(t, "upgrade", "status", "--addr", d.http).wants(t, 0, "not finalized")
+				run(t, "upgrade", "status", "--addr", d.http).wants(t, 0, "cluster version 1 of 2: not finalized")
 				d.terminate(t)
-				run(t, "state", "export", dir, export).wants(t, 0)
-				old.run(t, "state", "import", export, t.TempDir()).wants(t, 0)
+				last.run(t, "state", "verify", dir).wants(t, 0, "cluster   version 1")
+				last.run(t, "state", "import", command{}.export(t, dir), t.TempDir()).wants(t, 0, "cluster   version 1")
 			}
 		})
 	}

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/drossel-dev/drossel/test/release"
 )
 
 const healPolicies = `version: 1
@@ -89,19 +87,4 @@ func TestQuorumLoss(t *testing.T) {
 			}
 		})
 	}
-}
-
-// TestNoQuorumRecoveryWithFirstRelease checks that no node continues without a quorum while some member could
-// not read the new member list.
-func TestNoQuorumRecoveryWithFirstRelease(t *testing.T) {
-	notShort(t)
-	t.Parallel()
-	client, limits := newWeb(t), file(t, "limits.yaml", healPolicies)
-	program := released(t, release.First)
-	this := startSwift(t, "--name", "n1", "--policy", limits, "--heal", "2s", "--unfinalized")
-	old := command{program: program}.start(t, "--name", "n2", "--policy", limits, "--join", this.gossip)
-	agreed(t, this, old)
-	old.kill(t)
-	waitFor(t, "twice --heal to pass", func() bool { return client.metrics(t, this)["drossel_ownership_fenced_seconds"] > 4 })
-	awaitText(t, client, this, "n2 runs an older version")
 }

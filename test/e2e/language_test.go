@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
@@ -57,39 +56,11 @@ func TestLanguageOfReleases(t *testing.T) {
 			r := run(t, "policy", "validate", "--for", version, file(t, "new.yaml", keysOf(1)))
 			if commit == release.First {
 				r.wants(t, 1, "new.yaml:3:1: api_keys")
+				run(t, "policy", "apply", file(t, "new.yaml", keysOf(1)), "--addr", old.start(t).http).
+					wants(t, 1, "runs an older version that does not support api_keys")
 			} else {
 				r.wants(t, 0, "new.yaml: works with")
 			}
 		})
 	}
-}
-
-// TestNewPolicyFieldsWithReleases checks that policies with a field that the first release does not support
-// are refused while one of its nodes is a member, and apply once it is replaced. With --force the
-// other nodes apply them, and drossel members names the node that does not.
-func TestNewPolicyFieldsWithReleases(t *testing.T) {
-	notShort(t)
-	t.Parallel()
-	args := append([]string{"--label", t.Name()}, patient...)
-	first := start(t, slices.Concat(args, []string{"--name", "n1", "--unfinalized"})...)
-	old := command{program: released(t, release.First)}.start(t, slices.Concat(args, []string{"--name", "n2", "--join", first.gossip})...)
-	agreed(t, first, old)
-	run(t, "policy", "apply", file(t, "limits.yaml", burstOf(8)), "--addr", first.http).wants(t, 0, "revision 1 (", "n2")
-	five := file(t, "keys.yaml", keysOf(5))
-	run(t, "policy", "apply", five, "--addr", first.http).wants(t, 1, "n2 does not support api_keys (line 3)", "Upgrade them first", "--force")
-	goesBy(t, first, 8)
-	run(t, "policy", "apply", five, "--addr", old.http).wants(t, 1, "runs an older version that does not support api_keys")
-	run(t, "policy", "apply", five, "--force", "--addr", first.http).wants(t, 2, "revision 2 (", "n2", "it does not support api_keys (line 3): upgrade it")
-	goesBy(t, first, 5)
-	goesBy(t, old, 8)
-	run(t, "members", "--addr", first.http).wants(t, 0, "warning: n2 does not support api_keys (line 3)")
-	run(t, "policy", "show", "--addr", first.http).wants(t, 0, "n2 does not support api_keys (line 3)")
-	waitFor(t, "a line in the log", func() bool { return first.line("does not support fields of the current policies") != "" })
-	if code, _ := old.terminate(t); code != 0 {
-		t.Errorf("exit code %d after SIGTERM", code)
-	}
-	updated := start(t, slices.Concat(args, []string{"--name", "n2", "--join", first.gossip})...)
-	agreed(t, first, updated)
-	goesBy(t, updated, 5)
-	run(t, "policy", "apply", file(t, "more.yaml", keysOf(6)), "--addr", first.http).wants(t, 0, "revision 3 (", "up to date")
 }

@@ -22,61 +22,56 @@ policies:
   hot:   {key: [user], limits: [{unit: tokens, rate: 1/h, burst: 10000000}]}
 `
 
-// TestCallsBetweenReleases runs a released node and a node of this version as one cluster, and
+// TestCallsBetweenReleases runs nodes of the last release and of this version as one cluster, and
 // makes each serve the calls behind the operator commands for the other. Every case uses state
 // that only the other node has, so it fails if a call or its reply is not understood.
 func TestCallsBetweenReleases(t *testing.T) {
 	notShort(t)
+	previous := command{program: released(t, release.Last)}
 	t.Parallel()
-	for _, commit := range release.AfterFirst() {
-		t.Run(release.Short(commit), func(t *testing.T) {
-			previous := command{program: released(t, commit)}
-			t.Parallel()
-			args := slices.Concat(patient, []string{
-				"--policy", file(t, "limits.yaml", mixedPolicies), "--redis-door", "127.0.0.1:0",
-				"--secret-file", file(t, "secret", strings.Repeat("s", 32)),
-				"--admin-token-file", file(t, "admin", run(t, "token", "text").stdout),
-			})
-			old := mixedNode{previous.start(t, append(args, "--name", "old")...), previous}
-			current := command{swift: true}
-			this := mixedNode{current.start(t, append(args, "--name", "new", "--join", old.gossip)...), current}
-			agreed(t, old.daemon, this.daemon)
+	args := slices.Concat(patient, []string{
+		"--policy", file(t, "limits.yaml", mixedPolicies), "--redis-door", "127.0.0.1:0",
+		"--secret-file", file(t, "secret", strings.Repeat("s", 32)),
+		"--admin-token-file", file(t, "admin", run(t, "token", "text").stdout),
+	})
+	old := mixedNode{previous.start(t, append(args, "--name", "old")...), previous}
+	current := command{swift: true}
+	this := mixedNode{current.start(t, append(args, "--name", "new", "--join", old.gossip)...), current}
+	agreed(t, old.daemon, this.daemon)
 
-			for _, p := range []mixedPair{{old, this, newWeb(t)}, {this, old, newWeb(t)}} {
-				t.Run(p.caller.name+" calls "+p.peer.name, func(t *testing.T) {
-					t.Run("status", p.status)
-					t.Run("policies", p.policies)
-					t.Run("overrides", p.overrides)
-					t.Run("denials", p.denials)
-					t.Run("forget override", p.forgetOverride)
-					t.Run("forget counts", p.forgetCounts)
-					t.Run("reset", p.reset)
-					t.Run("breakers", p.breakers)
-					t.Run("tokens", p.tokens)
-					t.Run("reservations", p.reservations)
-					t.Run("leases", p.leases)
-					t.Run("client leases", p.clientLeases)
-					t.Run("Redis", p.redis)
-				})
-			}
-
-			// A node without a data directory hands its audit records to a peer when it leaves.
-			handOver := func(from, to mixedNode) {
-				want := auditOf(t, to)
-				if code, _ := from.terminate(t); code != 0 {
-					t.Errorf("%s: exit code %d after SIGTERM, want 0", from.name, code)
-				}
-				agreed(t, to.daemon)
-				if got := auditOf(t, to); !slices.Equal(got, want) {
-					t.Errorf("after %s left, %s has the audit records\n%s\nwant\n%s", from.name, to.name, got, want)
-				}
-			}
-			handOver(old, this)
-			old.daemon = previous.start(t, append(args, "--name", "old2", "--join", this.gossip)...)
-			agreed(t, old.daemon, this.daemon)
-			handOver(this, old)
+	for _, p := range []mixedPair{{old, this, newWeb(t)}, {this, old, newWeb(t)}} {
+		t.Run(p.caller.name+" calls "+p.peer.name, func(t *testing.T) {
+			t.Run("status", p.status)
+			t.Run("policies", p.policies)
+			t.Run("overrides", p.overrides)
+			t.Run("denials", p.denials)
+			t.Run("forget override", p.forgetOverride)
+			t.Run("forget counts", p.forgetCounts)
+			t.Run("reset", p.reset)
+			t.Run("breakers", p.breakers)
+			t.Run("tokens", p.tokens)
+			t.Run("reservations", p.reservations)
+			t.Run("leases", p.leases)
+			t.Run("client leases", p.clientLeases)
+			t.Run("Redis", p.redis)
 		})
 	}
+
+	// A node without a data directory hands its audit records to a peer when it leaves.
+	handOver := func(from, to mixedNode) {
+		want := auditOf(t, to)
+		if code, _ := from.terminate(t); code != 0 {
+			t.Errorf("%s: exit code %d after SIGTERM, want 0", from.name, code)
+		}
+		agreed(t, to.daemon)
+		if got := auditOf(t, to); !slices.Equal(got, want) {
+			t.Errorf("after %s left, %s has the audit records\n%s\nwant\n%s", from.name, to.name, got, want)
+		}
+	}
+	handOver(old, this)
+	old.daemon = previous.start(t, append(args, "--name", "old2", "--join", this.gossip)...)
+	agreed(t, old.daemon, this.daemon)
+	handOver(this, old)
 }
 
 // A mixedNode is a daemon with the command-line client of the same version.
@@ -150,18 +145,10 @@ func (p mixedPair) status(t *testing.T) {
 	p.caller.run(t, "doctor").wants(t, 1, "warning: disk, at new and old")
 }
 
-// wording returns the text that the node's own version of the commands prints.
-func (n mixedNode) wording(released, current string) string {
-	if n.name == "new" {
-		return current
-	}
-	return released
-}
-
 func (p mixedPair) policies(t *testing.T) {
 	added := "from_" + p.caller.name
 	text := mixedPolicies + "  " + added + ": {key: [user], limits: [{rate: 7/d}]}\n"
-	p.caller.run(t, "policy", "apply", file(t, "limits.yaml", text)).wants(t, 0, p.peer.name, p.caller.wording("has it", "up to date"))
+	p.caller.run(t, "policy", "apply", file(t, "limits.yaml", text)).wants(t, 0, p.peer.name, "up to date")
 	if a := p.client.check(t, p.peer.daemon, object{"policy": added, "key": "ann"}); a.Limit != 7 || a.Degraded {
 		t.Errorf("%s decides %+v, want the limit 7 of the new policy", p.peer.name, a)
 	}
@@ -201,7 +188,7 @@ func (p mixedPair) forgetOverride(t *testing.T) {
 	p.peer.run(t, "limits", "set", "small", key, "--rate", "1/d", "--burst", "3").wants(t, 0)
 	p.caller.run(t, "audit", "--json").wants(t, 0, fmt.Sprintf(`"node":%q,"action":"limits.set"`, p.peer.name), key)
 	p.caller.run(t, "forget-key", "small", key).wants(t, 0,
-		"removed: "+p.caller.wording("limits of", "the override for")+" the key "+key, "the key in 1 ")
+		"removed: the override for the key "+key, "the key in 1 ")
 	p.peer.run(t, "limits", "get", "small", key).wants(t, 1)
 	if records := strings.Join(auditOf(t, p.peer), ""); strings.Contains(records, key) {
 		t.Errorf("the audit log still has %s:\n%s", key, records)
@@ -212,17 +199,15 @@ func (p mixedPair) forgetCounts(t *testing.T) {
 	key := p.key(t, "small", p.peer)
 	p.peer.run(t, "check", "small", key, "--cost", "8").wants(t, 0, "0 of 8 left")
 	p.caller.run(t, "forget-key", "small", key).wants(t, 0,
-		"removed: "+p.caller.wording("what was counted of", "the counters for")+" the key "+key)
+		"removed: the counters for the key "+key)
 	p.peer.run(t, "check", "small", key).wants(t, 0, "7 of 8 left")
 }
 
-// reset covers an owner that is too old to reset a key.
 func (p mixedPair) reset(t *testing.T) {
-	if p.caller.name == "old" {
-		t.Skip("the released version has no such command")
-	}
-	p.caller.run(t, "reset", "small", p.key(t, "small", p.peer)).wants(t, 2, "old may own the key", "upgrade it")
-	p.caller.run(t, "token", "new", "app", "--allow-reset").wants(t, 1, "drossel upgrade finalize")
+	key := p.key(t, "small", p.peer)
+	p.peer.run(t, "check", "small", key, "--cost", "8").wants(t, 0, "0 of 8 left")
+	p.caller.run(t, "reset", "small", key).wants(t, 0)
+	p.peer.run(t, "check", "small", key).wants(t, 0, "7 of 8 left")
 }
 
 func (p mixedPair) breakers(t *testing.T) {

@@ -82,34 +82,29 @@ func TestRedisInspect(t *testing.T) {
 	run(t, "redis", "scripts", "--wide").wants(t, 0, "895b92e1712734e1b464999be23953485475357b")
 }
 
-// TestCountersThroughReleases checks that a node of an older release takes over the counters of the Redis
+// TestCountersThroughReleases checks that a node of the last release takes over the counters of the Redis
 // listener, and hands them back unchanged.
 func TestCountersThroughReleases(t *testing.T) {
 	notShort(t)
+	program := released(t, release.Last)
 	t.Parallel()
-	for _, commit := range release.Commits {
-		t.Run(release.Short(commit), func(t *testing.T) {
-			program := released(t, commit)
-			t.Parallel()
-			d := start(t, "--name", "new", "--redis-door", "127.0.0.1:0", "--unfinalized")
-			c, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{d.redis}, DisableCache: true})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer c.Close()
-			hitAll := func(want int64) {
-				for _, key := range names("key-", 30) {
-					if got, err := c.Do(t.Context(), c.B().Incr().Key(key).Build()).ToInt64(); got != want {
-						t.Fatalf("%s has %d, %v, want %d", key, got, err, want)
-					}
-				}
-			}
-			hitAll(1)
-			old := command{program: program}.start(t, "--name", "old", "--join", d.gossip)
-			waitFor(t, "the old node to own its part", func() bool { return newWeb(t).metrics(t, old)["drossel_ring_partitions_owned"] > 400 })
-			old.terminate(t)
-			agreed(t, d)
-			hitAll(2)
-		})
+	d := start(t, "--name", "new", "--redis-door", "127.0.0.1:0", "--unfinalized")
+	c, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{d.redis}, DisableCache: true})
+	if err != nil {
+		t.Fatal(err)
 	}
+	defer c.Close()
+	hitAll := func(want int64) {
+		for _, key := range names("key-", 30) {
+			if got, err := c.Do(t.Context(), c.B().Incr().Key(key).Build()).ToInt64(); got != want {
+				t.Fatalf("%s has %d, %v, want %d", key, got, err, want)
+			}
+		}
+	}
+	hitAll(1)
+	old := command{program: program}.start(t, "--name", "old", "--join", d.gossip)
+	waitFor(t, "the old node to own its part", func() bool { return newWeb(t).metrics(t, old)["drossel_ring_partitions_owned"] > 400 })
+	old.terminate(t)
+	agreed(t, d)
+	hitAll(2)
 }

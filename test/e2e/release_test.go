@@ -39,6 +39,29 @@ func released(t *testing.T, commit string) string {
 	return program
 }
 
+// An origin is a release, in one of the cluster versions that it can run with.
+type origin struct {
+	commit  string
+	version int
+}
+
+var (
+	unfinalizedThird = origin{release.Third, 0}
+	origins          = []origin{{release.First, 0}, {release.Second, 0}, unfinalizedThird, {release.Third, 1}}
+)
+
+func (o origin) String() string { return fmt.Sprintf("%s v%d", release.Short(o.commit), o.version) }
+
+// command returns the release's program, set up to found clusters of the origin's version.
+func (o origin) command(t *testing.T) command {
+	t.Helper()
+	c := command{program: released(t, o.commit)}
+	if o == unfinalizedThird {
+		c.env = []string{"DROSSEL_UNFINALIZED=true"}
+	}
+	return c
+}
+
 const releasePolicies = `version: 1
 policies:
   api:    {key: [user], limits: [{rate: 10/h}]}
@@ -67,124 +90,13 @@ func editions(t *testing.T, client *web, d *daemon) []edition {
 	return out.Editions
 }
 
-// TestDataOfReleases has three nodes of a released version write their data directories, and starts this version on them.
-// Everything is there: the names of the nodes, the policies that were applied, limits of single keys, and what was taken
-// of durable limits.
-func TestDataOfReleases(t *testing.T) {
-	notShort(t)
-	t.Parallel()
-	for _, commit := range release.Commits {
-		for _, how := range []string{"SIGTERM", "SIGKILL"} {
-			t.Run(release.Short(commit)+" "+how, func(t *testing.T) {
-				t.Parallel()
-				dataOutlives(t, released(t, commit), how == "SIGKILL", [3]string{})
-			})
-		}
-	}
-	// After a full stop the nodes fetch saved counters from each other, also across versions.
-	for _, commit := range release.AfterFirst() {
-		t.Run(release.Short(commit)+" mixed", func(t *testing.T) {
-			t.Parallel()
-			dataOutlives(t, released(t, commit), false, [3]string{1: released(t, commit)})
-		})
-	}
-}
-
-// dataOutlives writes data with program and restarts the nodes with the programs in next, where ""
-// is this version.
-func dataOutlives(t *testing.T, program string, killed bool, next [3]string) {
-	x, client, old := newDurable(t), newWeb(t), command{program: program}
-	x.programs = [3]string{program, program, program}
-	x.begin(t, 0, 1, 2)
-	second := file(t, "second.yaml", releasePolicies)
-	old.run(t, "policy", "apply", file(t, "first.yaml", burstOf(10)), "--addr", x.nodes[0].http).wants(t, 0, "edition 1 (")
-	old.run(t, "policy", "apply", second, "--addr", x.nodes[1].http).wants(t, 0, "edition 2 (")
-	const keys = 30
-	limits := "key,tier,rate,burst,remove\n"
-	for i := range keys {
-		limits += fmt.Sprintf("own-%d,,1/h,%d,\n", i, 100+i)
-	}
-	old.run(t, "limits", "import", file(t, "own.csv", limits), "--policy", "api", "--addr", x.nodes[2].http).wants(t, 0, "30 set")
-	old.run(t, "limits", "set", "spend", "customer-0", "--tier", "gold", "--addr", x.nodes[0].http).wants(t, 0, "on its disk")
-	for i := range keys {
-		for _, name := range []string{"spend", "window"} {
-			check := object{"policy": name, "key": fmt.Sprint("customer-", i), "cost": 1 + i}
-			if a := client.check(t, x.nodes[i%3], check); !a.Allowed || a.Degraded {
-				t.Fatalf("%v: %+v", check, a)
-			}
-		}
-	}
-	applied := editions(t, client, x.nodes[0])
-	var ids [3]string
-	for i, d := range x.nodes {
-		ids[i] = d.name
-	}
-	if killed {
-		x.awaitWrites(t)
-	}
-	for _, d := range x.nodes {
-		if killed {
-			d.kill(t)
-		} else if code, _ := d.terminate(t); code != 0 {
-			t.Errorf("%s: exit code %d after SIGTERM, want 0", d.name, code)
-		}
-	}
-	for i, dir := range x.dirs {
-		run(t, "state", "verify", dir).wants(t, 0, "node      "+ids[i], "policies  2 revisions", "durable ")
-	}
-
-	x.programs = next
-	x.begin(t, 2, 0, 1)
-	for i, d := range x.nodes {
-		if d.name != ids[i] {
-			t.Errorf("the node is called %s, and was %s", d.name, ids[i])
-		}
-		if now := editions(t, client, d); len(applied) != 2 || !slices.Equal(now, applied) {
-			t.Errorf("%s knows the editions %+v, want %+v", d.name, now, applied)
-		}
-		for k := range keys {
-			if a := client.check(t, d, look(fmt.Sprint("own-", k))); a.Limit != int64(100+k) {
-				t.Errorf("own-%d has a limit of %d at %s, want %d", k, a.Limit, d.name, 100+k)
-				break // the others will be wrong as well
-			}
-		}
-		if line := d.line("level=ERROR"); line != "" {
-			t.Error(line)
-		}
-		if aside, _ := filepath.Glob(filepath.Join(x.dirs[i], "*.aside-*")); len(aside) > 0 {
-			t.Errorf("%q were moved aside", aside)
-		}
-	}
-	for k := range keys {
-		all := int64(1000)
-		if k == 0 {
-			all = 5000
-		}
-		if left := x.left(t, client, fmt.Sprint("customer-", k)); left != all-int64(1+k) {
-			t.Errorf("customer-%d has %d left of %d, want %d", k, left, all, all-int64(1+k))
-		}
-		window := object{"policy": "window", "key": fmt.Sprint("customer-", k), "check_only": true}
-		if a := client.check(t, x.nodes[k%3], window); a.Remaining != int64(4999-k) || a.Degraded {
-			t.Errorf("customer-%d has %+v in its window, want %d left", k, a, 4999-k)
-		}
-	}
-}
-
-// TestClusterWithReleases runs nodes of a release and one node of this version in one cluster. Together they
+// TestClusterWithReleases runs nodes of the last release and of this version in one cluster. Together they
 // must decide every key as a single node would. The old nodes are then replaced one at a time, without any
 // effect on callers.
 func TestClusterWithReleases(t *testing.T) {
 	notShort(t)
-	for _, commit := range release.Commits {
-		t.Run(release.Short(commit), func(t *testing.T) {
-			program := released(t, commit)
-			t.Parallel()
-			worksBeside(t, program)
-		})
-	}
-}
-
-func worksBeside(t *testing.T, program string) {
+	program := released(t, release.Last)
+	t.Parallel()
 	args := slices.Concat(patient, []string{"--policy", file(t, "limits.yaml", burstOf(10)), "--label", t.Name()})
 	var nodes []*daemon
 	for i, c := range []command{{program: program}, {swift: true}, {program: program}} {

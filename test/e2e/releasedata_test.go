@@ -15,18 +15,21 @@ import (
 )
 
 // TestOperatorDataOfReleases checks that access tokens, the audit log, breakers and the usage spool
-// in the data directory of a release are complete in this version, and after a rollback as well.
-// TestDataOfReleases covers the rest of the directory.
+// in the data directory of a release are complete in this version, and after a rollback to the last
+// release as well. TestDataOfReleases covers the rest of the directory.
 func TestOperatorDataOfReleases(t *testing.T) {
 	notShort(t)
 	t.Parallel()
-	for _, commit := range release.AfterFirst() {
+	for _, commit := range release.Since(release.Second) {
 		old, this := command{program: released(t, commit)}, command{swift: true}
 		for _, how := range []string{"SIGTERM", "SIGKILL"} {
 			t.Run(release.Short(commit)+" upgrade "+how, func(t *testing.T) {
 				t.Parallel()
 				operatorDataPersists(t, old, this, how == "SIGKILL")
 			})
+			if commit != release.Last {
+				continue
+			}
 			t.Run(release.Short(commit)+" rollback "+how, func(t *testing.T) {
 				t.Parallel()
 				operatorDataPersists(t, this, old, how == "SIGKILL")

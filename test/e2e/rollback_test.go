@@ -10,32 +10,20 @@ import (
 	"github.com/drossel-dev/drossel/test/release"
 )
 
-// TestUpgradeAndBack rolls a cluster of each release to this version under load, and back, as a
+// TestUpgradeAndBack rolls a finalized cluster of the last release forward under load, and back, as a
 // StatefulSet does: each node keeps its name and its disk. No count is lost, no check is decided by
 // the fallback, and the release reads everything that this version has written.
 func TestUpgradeAndBack(t *testing.T) {
 	notShort(t)
-	for _, commit := range release.Commits {
-		t.Run(release.Short(commit), func(t *testing.T) {
-			program := released(t, commit)
-			t.Parallel()
-			upgradeAndBack(t, command{program: program}, commit != release.First)
-		})
-	}
-}
-
-func upgradeAndBack(t *testing.T, old command, hasTLS bool) {
-	this := command{swift: true}
+	old, this := command{program: released(t, release.Last)}, command{swift: true}
+	t.Parallel()
 	disks, client, begun := t.TempDir(), newWeb(t), time.Now()
 	disk := func(name string) []string { return []string{"--data-dir", filepath.Join(disks, name)} }
 	r := &roster{args: slices.Concat(patient, []string{
 		"--policy", file(t, "limits.yaml", burstOf(burst)), "--secret-file", file(t, "secret", strings.Repeat("s", 32)),
 		// On a busy machine a handoff can outlast the default, and the node then cuts off checks in flight.
-		"--drain-timeout", "50s",
+		"--drain-timeout", "50s", "--peer-tls", "required",
 	})}
-	if hasTLS {
-		r.args = append(r.args, "--peer-tls", "required")
-	}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		args := slices.Concat([]string{"--name", name}, r.args, disk(name))
 		if len(r.now) > 0 {

@@ -14,7 +14,7 @@ import (
 // Redis. Before finalizing, the previous release must decide by these states, and hand them back.
 func TestRollbackKeepsNewUsage(t *testing.T) {
 	notShort(t)
-	old, this := command{program: released(t, release.AfterFirst()[0])}, command{swift: true}
+	old, this := command{program: released(t, release.Last)}, command{swift: true}
 	t.Parallel()
 	text, policies := "version: 1\nunits: [tokens]\npolicies:\n", []string(nil)
 	for kind, limit := range map[string]string{

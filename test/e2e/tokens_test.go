@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/test/release"
 	"github.com/drossel-dev/drossel/transport/api"
 )
 
@@ -211,22 +210,4 @@ policies: {all: {when: {route: "/pages/*"}, key: [ip, route], limits: [{rate: 1/
 			}
 		}
 	})
-}
-
-// TestTokensWithReleases checks that creating an access token warns about a node of the first
-// release, which does not check tokens, and that the node enforces the token once it is upgraded.
-// TestCallsBetweenReleases covers the later releases.
-func TestTokensWithReleases(t *testing.T) {
-	notShort(t)
-	t.Parallel()
-	old := command{program: released(t, release.First)}.start(t, "--name", "old", "--http", "0.0.0.0:0", "--insecure")
-	d := start(t, "--name", "new", "--join", old.gossip, "--http", "0.0.0.0:0", "--insecure")
-	r := run(t, "token", "new", "ops", "--role", "admin", "--addr", offLoopback(d.http))
-	r.wants(t, 2, "old: it runs an older version, which accepts all callers: upgrade it", "drossel_")
-	run(t, "members", "--addr", offLoopback(old.http)).wants(t, 0)
-	run(t, "members", "--addr", offLoopback(d.http)).wants(t, 2, "this node requires an access token")
-	old.terminate(t)
-	updated := start(t, "--name", "old", "--join", d.gossip, "--http", "0.0.0.0:0", "--insecure")
-	run(t, "members", "--addr", offLoopback(updated.http)).wants(t, 2, "this node requires an access token")
-	run(t, "members", "--addr", offLoopback(updated.http), "--token-file", file(t, "token", r.stdout)).wants(t, 0)
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,16 +16,24 @@ import (
 // between nodes, access tokens, audit log, breakers, reservations, client leases or usage spool.
 const First = "5ffbfd239d846ebf582f450855fddf8381942eda"
 
-// Commits are the releases that this version stays compatible with, oldest first. Programs that
-// compile against one of them keep compiling, its data directories can be opened, and its nodes
-// work in one cluster with nodes of this version. Append the full commit of each new release.
-var Commits = []string{
-	First,
-	"d8053e0732a7787ddb6aad7d8c60c16f40d5157f",
-}
+// Second speaks peer frames up to version 12. It has no cluster version, so its data counts as
+// version 0.
+const Second = "d8053e0732a7787ddb6aad7d8c60c16f40d5157f"
 
-// AfterFirst returns the releases after [First], which have all the features that First is missing.
-func AfterFirst() []string { return Commits[1:] }
+// Third speaks peer frames up to version 13. Its clusters have version 1 if they are finalized, and
+// otherwise version 0. It adds the Node.js and Python clients.
+const Third = "4d5d42a24a9a25053c093c46f6ea25d949a3078d"
+
+// Last is the only release whose nodes work in one cluster with nodes of this version.
+const Last = Third
+
+// Commits are the releases that this version stays compatible with, oldest first. Programs that
+// compile against one of them keep compiling, its clients keep working, and its data directories
+// and backups can be opened. Append each new release, and update [Last].
+var Commits = []string{First, Second, Third}
+
+// Since returns a release and all later ones.
+func Since(commit string) []string { return Commits[slices.Index(Commits, commit):] }
 
 // Short returns the abbreviated name of a commit, for messages and names of tests.
 func Short(commit string) string { return commit[:7] }

@@ -1,0 +1,85 @@
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/drossel-dev/drossel/test/release"
+)
+
+// TestPackagesOfReleases covers the released Node.js and Python clients. Their exported API must still
+// exist. The release's driver, a program written for that release, must pass the release's cases
+// against this daemon, both with the released client and with the current one.
+func TestPackagesOfReleases(t *testing.T) {
+	notShort(t)
+	t.Parallel()
+	for _, commit := range release.Since(release.Third) {
+		t.Run(release.Short(commit), func(t *testing.T) {
+			source := release.Source(t, commit)
+			oldNode := copyNodePackage(t, filepath.Join(source, nodeClientDir), source)
+			runNodeTool(t, oldNode, "node", "node_modules/typescript/bin/tsc", "--noCheck")
+			newNode := copyNodePackage(t, nodeClient(t), source)
+			python := func(client string, args ...string) *exec.Cmd {
+				cmd := pythonTool(t, args...)
+				cmd.Dir = filepath.Join(client, pythonClientDir)
+				return cmd
+			}
+
+			lister := filepath.Join(repo(t), "test/e2e/testdata/exports")
+			keepsExports(t, nodeTool(t, oldNode, "node", lister+".mjs"), nodeTool(t, newNode, "node", lister+".mjs"))
+			keepsExports(t, python(source, lister+".py"), python(repo(t), lister+".py"))
+
+			program := filepath.Join(source, pythonClientDir, "tests/driver.py")
+			drivers := map[string]driver{
+				"released Node.js": startDriver(t, nodeTool(t, oldNode, "node", "test/driver.js")),
+				"current Node.js":  startDriver(t, nodeTool(t, newNode, "node", "test/driver.js")),
+				"released Python":  startDriver(t, python(source, program, "sync")),
+				"current Python":   startDriver(t, python(repo(t), program, "sync")),
+			}
+			c := newClientClusterFor(t, source, 3)
+			for _, client := range []string{"released", "current"} {
+				t.Run(client, func(t *testing.T) {
+					c.runMiddlewareCases(t, drivers[client+" Node.js"], "express")
+					c.runMiddlewareCases(t, drivers[client+" Python"], "flask")
+				})
+			}
+			c.runClientCases(t, drivers)
+		})
+	}
+}
+
+// copyNodePackage returns a copy of the Node.js client in the directory client, with the test programs of
+// the tree source and the current development dependencies.
+func copyNodePackage(t *testing.T, client, source string) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.Symlink(filepath.Join(nodeClient(t), "node_modules"), filepath.Join(dir, "node_modules")); err != nil {
+		t.Fatal(err)
+	}
+	const script = `tar -C "$0" --exclude ./node_modules --exclude ./test -c . | tar -x; cp -R "$1/test" .`
+	runNodeTool(t, dir, "bash", "-ec", script, client, filepath.Join(source, nodeClientDir))
+	return dir
+}
+
+// keepsExports runs two commands that list an API. The second must print every line of the first.
+func keepsExports(t *testing.T, before, now *exec.Cmd) {
+	t.Helper()
+	list := func(cmd *exec.Cmd) []string {
+		cmd.Stderr = t.Output()
+		out, err := cmd.Output()
+		if err != nil || !strings.Contains(string(out), "Drossel.check") {
+			t.Fatalf("%q does not list Drossel.check: %v\n%s", cmd.Args, err, out)
+		}
+		return strings.Split(string(out), "\n")
+	}
+	current := list(now)
+	for _, line := range list(before) {
+		if !slices.Contains(current, line) {
+			t.Errorf("programs written for the release may break, because this no longer holds: %s", line)
+		}
+	}
+}
