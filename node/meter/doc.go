@@ -10,10 +10,12 @@
 // Usage flows through the source files in this order:
 //
 //	count.go, once.go          counting: immediately, or after deduplication across nodes
+//	backlog.go                 slowing callers down, and the bounds on pending claims
 //	interval.go, journal.go    the sums of one interval, and crash recovery
 //	event.go, spool.go         events, and the files that queue them
 //	volume.go                  totals for monitoring
 //	sink.go, send.go, file.go  delivery, and the sinks that need no network
+//	retention.go               deleting old files of the file sink
 //	queue.go                   the same delivery for other events
 //	verify.go                  checking delivered events
 //

@@ -14,8 +14,8 @@ import (
 )
 
 // Files is a Sink that writes JSON lines to files named usage-DAY-NUMBER.jsonl. It starts a new
-// file each UTC day, and never removes one. Events that are resent after a crash are not written
-// twice. Only one Meter may write to a directory.
+// file each UTC day, and files are kept unless Config.Retention is set. Events that are resent after
+// a crash are not written twice. Only one Meter may write to a directory.
 type Files struct {
 	// Dir is the directory. It is created if necessary.
 	Dir string
@@ -62,18 +62,12 @@ func (f *Files) resume() (last []byte, err error) {
 	if err := os.MkdirAll(f.Dir, 0o750); err != nil {
 		return nil, err
 	}
-	files, err := os.ReadDir(f.Dir)
-	for _, file := range files {
-		var day string
-		var number int
-		_, err := fmt.Sscanf(file.Name(), fileName, &day, &number)
-		if err == nil && file.Name() == fmt.Sprintf(fileName, day, number) {
-			f.day, f.number = day, number
-		}
-	}
-	if err != nil || f.number == 0 {
+	files, err := listFiles(f.Dir)
+	if err != nil || len(files) == 0 {
 		return nil, err
 	}
+	latest := files[len(files)-1]
+	f.day, f.number = latest.day.Format(time.DateOnly), latest.number
 	info, err := os.Stat(f.path())
 	if err != nil {
 		return nil, err
@@ -88,6 +82,30 @@ func (f *Files) resume() (last []byte, err error) {
 		}
 	}
 	return last, os.Truncate(f.path(), validEnd)
+}
+
+// A usageFile is a file that a Files sink has written.
+type usageFile struct {
+	os.DirEntry
+	day    time.Time
+	number int
+}
+
+// listFiles returns the usage files in dir, oldest first.
+func listFiles(dir string) (files []usageFile, err error) {
+	entries, err := os.ReadDir(dir)
+	for _, entry := range entries {
+		var date string
+		var number int
+		_, err := fmt.Sscanf(entry.Name(), fileName, &date, &number)
+		if err != nil || entry.Name() != fmt.Sprintf(fileName, date, number) {
+			continue
+		}
+		if day, err := time.Parse(time.DateOnly, date); err == nil {
+			files = append(files, usageFile{entry, day, number})
+		}
+	}
+	return files, err
 }
 
 // maxEventBytes is an upper bound on the size of an event.

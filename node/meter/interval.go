@@ -47,8 +47,12 @@ type measure struct {
 func (s *Series) measure() measure { return measure{s.Policy, s.Unit, s.Money} }
 
 // An interval is flushed early when it has flushCounters counters, or its journal has grown by
-// flushBytes. If it cannot be flushed, it may grow to four times these sizes.
+// flushBytes.
 var flushCounters, flushBytes = 1 << 17, int64(64 << 20)
+
+// At pauseLoad times these sizes, callers wait for the flush. At maxLoad times, an interval stops
+// growing if the spool is full or unwritable.
+const pauseLoad, maxLoad = 2, 4
 
 // maxSum is the sum at which a series gets a new counter, long before it could overflow.
 const maxSum = 1 << 61
@@ -92,14 +96,18 @@ func (iv *interval) add(uses []Use) {
 
 func (iv *interval) eventCount() int { return len(iv.counters) + len(iv.lost) }
 
-// hasRoom reports whether the current interval can accept more usage, and requests an early flush
-// if the interval is large. m.mu must be held.
-func (m *Meter) hasRoom() bool {
+// hasRoom reports whether the current interval can accept more usage. A disk that is merely slow is
+// no reason to drop any. m.mu must be held.
+func (m *Meter) hasRoom() bool { return m.load() < maxLoad || !m.full.Load() }
+
+// load returns the size of the current interval, in multiples of the size at which it is flushed
+// early, and requests that flush. m.mu must be held.
+func (m *Meter) load() int64 {
 	load := max(int64(len(m.current.counters)/flushCounters), m.current.journal.appended()/flushBytes)
 	if load > 0 && !m.full.Load() {
 		m.flushSoon.Send()
 	}
-	return load < 4
+	return load
 }
 
 // raiseCeiling accounts for another amount that may exist only in memory, and raises the ceiling in
@@ -168,7 +176,10 @@ func (m *Meter) flush(final bool) error {
 		m.rotate()
 		err = m.spoolIntervals(final)
 	}
+	m.mu.Lock()
 	m.full.Store(err != nil)
+	m.backlog.wake()
+	m.mu.Unlock()
 	m.sendSoon.Send()
 	return err
 }
@@ -179,6 +190,7 @@ func (m *Meter) rotate() {
 	iv := m.current
 	m.startInterval(iv.Stream, iv.File+1, iv.Batch+uint64(min(iv.eventCount(), 1)))
 	iv.end, m.current.prevJournal = m.current.Start, iv.journal
+	m.backlog.wake()
 	m.mu.Unlock()
 	for _, c := range iv.counters {
 		c.Amount -= c.credit.Swap(0) // without credit, Add takes the slow path to the new interval

@@ -222,10 +222,10 @@ func (m *Meter) replay(h header) (*interval, error) {
 			iv.lost[r.Ceiling.Of] = r.Ceiling.Most
 		case r.Waits != nil:
 			r.Waits.line, r.Waits.recovered = line, true
-			m.pending[r.Waits.Number] = r.Waits
+			m.putClaim(r.Waits)
 		default:
 			if r.Ends != nil {
-				delete(m.pending, *r.Ends)
+				m.removeClaim(*r.Ends)
 			}
 			iv.add(r.Uses)
 		}

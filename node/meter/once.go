@@ -2,6 +2,7 @@ package meter
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -29,6 +30,8 @@ type Once struct {
 	Lost []Use `json:",omitempty"`
 	// Reserved has the reserved tokens, by unit, on which an estimate is based. See Totals.
 	Reserved map[string]int64 `json:",omitempty"`
+	// IsCheck is set for a check or a refund, as opposed to a reservation.
+	IsCheck bool `json:",omitempty"`
 }
 
 // Totals is an optional interface of an Arbiter. With it, an estimate that is below the
@@ -64,8 +67,6 @@ type pendingClaim struct {
 }
 
 const (
-	// maxPending bounds the number of pending claims, which take about a kilobyte each.
-	maxPending = 1 << 18
 	// pollInterval is how often a delayed claim checks whether another node has claimed its number.
 	pollInterval = 20 * time.Second
 	// confirmDelay is how long after a grant the claim is repeated. An arbiter may forget a grant
@@ -79,22 +80,37 @@ const (
 )
 
 // Await writes o to the journal. Its uses are counted when Resolve finds that this node's claim is
-// the first. An error means that o is not in the journal. Unless exact is set, o is then kept in
-// memory or reported as a gap.
+// the first. An error means that o is not in the journal. Unless exact is set or the error is
+// ErrBacklog, o is then kept in memory or reported as a gap. Await waits up to 2 s if usage arrives
+// faster than it can be claimed.
 func (m *Meter) Await(o Once, exact bool) error {
 	o.Uses = m.normalizeAll(o.Uses)
 	pc := &pendingClaim{Once: o, Attempt: rand.Uint64(), Since: time.Now()}
 	pc.line, pc.next = encode(record{Waits: pc}), pc.Since.Add(min(o.Delay, pollInterval))
+	err := m.addClaim(pc, exact)
+	if errors.Is(err, ErrBacklog) && m.isClaimed(&o) { // a repetition needs no room
+		return nil
+	}
+	return err
+}
+
+func (m *Meter) addClaim(pc *pendingClaim, exact bool) error {
+	o := &pc.Once
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.pause(func() bool { return m.areClaimsBehind(o) })
 	switch old := m.pending[o.Number]; {
-	case old != nil && old.isDue(pc.Since): // its claim may be in flight
+	case old != nil && old.isDue(time.Now()): // its claim may be in flight
 		return nil
-	case old == nil && (len(m.pending) >= maxPending || !m.hasRoom()):
-		if !exact && o.Delay == 0 {
-			m.addGap(o.Uses)
-			m.addGap(o.Lost)
+	case old == nil && !m.hasRoomForClaim(o):
+		if exact || o.IsCheck || !m.acceptsGaps() {
+			m.reportBacklog()
+			return ErrBacklog
 		}
+		m.addGap(o.Uses)
+		m.addGap(o.Lost)
+		return ErrFull
+	case old == nil && exact && !m.hasRoom():
 		return ErrFull
 	case old != nil && o.Delay > 0 && sumOf(old.Uses) > sumOf(o.Uses):
 		// o comes from an older ID of the reservation, so keep the larger estimate.
@@ -105,9 +121,10 @@ func (m *Meter) Await(o Once, exact bool) error {
 	if err != nil && exact {
 		return err
 	}
-	m.pending[o.Number] = pc
+	m.putClaim(pc)
 	if o.Delay == 0 {
 		m.newlyDue = append(m.newlyDue, pc)
+		m.backlog.unasked++
 	}
 	m.resolveSoon.Send()
 	return err
@@ -143,6 +160,8 @@ func (m *Meter) IsResolved() bool {
 // Resolve asks the arbiter to decide the usage passed to Await, until ctx is done. The node calls
 // it. Only one call may run at a time.
 func (m *Meter) Resolve(ctx context.Context, a Arbiter) {
+	m.setArbiter(a)
+	defer m.setArbiter(nil)
 	var scanned time.Time
 	for ctx.Err() == nil {
 		all := time.Since(scanned) >= time.Second
@@ -157,6 +176,7 @@ func (m *Meter) Resolve(ctx context.Context, a Arbiter) {
 			}
 			wg.Wait()
 		}
+		m.endRound()
 		var rescan <-chan time.Time
 		if more {
 			rescan = time.After(time.Second - time.Since(scanned))
@@ -167,6 +187,21 @@ func (m *Meter) Resolve(ctx context.Context, a Arbiter) {
 		case <-rescan:
 		}
 	}
+}
+
+func (m *Meter) setArbiter(a Arbiter) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.backlog.arbiter = a
+	m.backlog.wake()
+}
+
+// endRound records that all claims from dueClaims have been attempted.
+func (m *Meter) endRound() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.backlog.unasked = len(m.newlyDue)
+	m.backlog.wake()
 }
 
 // dueClaims returns the claims to ask the arbiter about: only the new ones, or with all set, every
@@ -196,6 +231,7 @@ type verdict uint8
 
 const (
 	undecided       verdict = iota // ask again later
+	failed                         // the arbiter did not answer; ask again later
 	granted                        // the claim was the first, but must be confirmed
 	countsHere                     // this node counts the usage
 	countsElsewhere                // another node counts the usage
@@ -213,7 +249,9 @@ func (pc *pendingClaim) arbitrate(ctx context.Context, a Arbiter) verdict {
 		switch claimed, err := a.IsClaimed(ctx, other, pc.Window); {
 		case err == nil && claimed:
 			return countsElsewhere
-		case err != nil || !due:
+		case err != nil:
+			return failed
+		case !due:
 			return undecided
 		}
 	}
@@ -222,7 +260,7 @@ func (pc *pendingClaim) arbitrate(ctx context.Context, a Arbiter) verdict {
 	}
 	switch first, err := a.Claim(ctx, pc.Number, pc.Attempt, pc.Window); {
 	case err != nil:
-		return undecided
+		return failed
 	case pc.Granted && (first || pc.recovered): // after a restart the arbiter may know the claim, but not who made it
 		return countsHere
 	case !first:
@@ -251,6 +289,10 @@ func (pc *pendingClaim) yields(ctx context.Context, a Arbiter) bool {
 func (m *Meter) resolve(ctx context.Context, a Arbiter, pc *pendingClaim) {
 	switch v := pc.arbitrate(ctx, a); v {
 	case undecided:
+	case failed:
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.backlog.stall()
 	case granted:
 		next := &pendingClaim{
 			Once: pc.Once, Attempt: pc.Attempt, Since: pc.Since, Granted: true, next: time.Now().Add(confirmDelay),
@@ -259,7 +301,7 @@ func (m *Meter) resolve(ctx context.Context, a Arbiter, pc *pendingClaim) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.writeJournal(next.line) // on failure, the claim is carried over to the next journal
-		m.pending[pc.Number] = next
+		m.putClaim(next)
 	default:
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -274,10 +316,14 @@ func (m *Meter) finishClaim(pc *pendingClaim, v verdict) {
 	if v == countsHere {
 		r.Uses = pc.Uses
 	}
-	if m.pending[pc.Number] != pc || !m.hasRoom() || m.writeJournal(encode(r)) != nil {
+	if m.pending[pc.Number] != pc {
 		return
 	}
-	delete(m.pending, pc.Number)
+	if !m.hasRoom() || m.writeJournal(encode(r)) != nil {
+		m.backlog.stall()
+		return
+	}
+	m.removeClaim(pc.Number)
 	m.current.add(r.Uses)
 	if v == claimExpired {
 		m.addGap(pc.Uses)

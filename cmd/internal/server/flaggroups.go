@@ -41,7 +41,7 @@ func organizeFlags(cmd *cobra.Command) {
 		"llm-credential-header", "llm-policy", "llm-allow", "llm-forward-header", "llm-identity-header",
 		"llm-client-ip-header", "llm-drain-timeout")
 	cli.GroupFlags(cmd, "Usage metering flags", "usage-sink", "usage-format", "usage-token-file", "usage-ca",
-		"usage-interval", "usage-dir", "usage-spool-bytes", "usage-when-full")
+		"usage-interval", "usage-dir", "usage-spool-bytes", "usage-when-full", "usage-max-waiting", "usage-retention")
 	cli.GroupFlags(cmd, "Notification flags", "webhook-url", "webhook-secret-file", "webhook-ca", "webhook-dir")
 	cli.GroupFlags(cmd, "Strict limit flags", "redis", "redis-ca", "strict-deadline")
 	cli.GroupFlags(cmd, "Policy source flags (etcd and Consul)", "policy-etcd", "etcd", "etcd-user",

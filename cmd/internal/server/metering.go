@@ -31,6 +31,9 @@ type meteringFlags struct {
 // flushTimeout is how long a node keeps delivering usage events while it shuts down.
 const flushTimeout = 2 * time.Second
 
+// fileFlushTimeout replaces flushTimeout for a file sink, which fails at once if it cannot write.
+const fileFlushTimeout = time.Minute
+
 func (f *meteringFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringVar(&f.meter.Dir, "usage-dir", "",
 		"`DIR` that spools usage events until they are delivered (default: usage in --data-dir)")
@@ -50,6 +53,12 @@ func (f *meteringFlags) addTo(flags *pflag.FlagSet) {
 		"maximum `SIZE` of undelivered usage events on disk")
 	flags.StringVar(&f.whenFull, "usage-when-full", "admit",
 		"`ACTION` for metered requests while the spool is full: admit or deny")
+	flags.Var((*cli.Days)(&f.meter.Retention), "usage-retention",
+		"delete the files of a file sink at this `AGE`, such as 90d. They may be the only copy of your bills "+
+			"(default: keep them)")
+	flags.IntVar(&f.meter.MaxWaiting, "usage-max-waiting", meter.DefaultMaxWaiting,
+		"`NUMBER` of unbilled reservations at which new ones are denied. Half as many checks with request IDs "+
+			"may wait in addition")
 }
 
 // config returns the meter's configuration. The caller must close its sink. An empty Dir means that
@@ -68,11 +77,12 @@ func (f *meteringFlags) config(dataDir string, stdout io.Writer, log *slog.Logge
 		return cfg, nil
 	}
 	cfg.Logger, cfg.DenyWhenFull = log, f.whenFull == "deny"
-	if err := cfg.Validate(); err != nil {
-		return cfg, err
-	}
 	if cfg.Sink, err = f.openSink(stdout); err != nil {
 		return cfg, fmt.Errorf("--usage-sink: %w", err)
+	}
+	if err := cfg.Validate(); err != nil {
+		closeSink(cfg.Sink)
+		return cfg, err
 	}
 	return cfg, nil
 }
@@ -105,8 +115,12 @@ func (f *meteringFlags) open(
 		closeSink(cfg.Sink)
 		return nil, nil, cli.Unknown(fmt.Errorf("--usage-dir: %w", err))
 	}
+	timeout := flushTimeout
+	if _, isFiles := cfg.Sink.(*meter.Files); isFiles || cfg.Sink == nil {
+		timeout = fileFlushTimeout
+	}
 	return m, func() {
-		ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
 		if err := m.Close(ctx); err != nil {
 			log.Warn(err.Error())

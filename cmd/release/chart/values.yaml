@@ -61,6 +61,10 @@ persistence:
   accessModes: [ReadWriteOnce]
   retentionPolicy: {} # {whenDeleted: Delete, whenScaled: Retain}; default: disks are never deleted
 
+# Deletes the usage files of billed policies at this age, such as 14d. By default they are kept, because they may be
+# the only copy of your bills. 100 customers who are always active fill 1Gi in about 24 days.
+usageRetention: ""
+
 # On shutdown, a pod waits preStopSeconds for new traffic to stop. Then it gets SIGTERM, and has drainSeconds to hand
 # its keys off.
 preStopSeconds: 5

@@ -94,6 +94,9 @@ spec:
         {{- if $hasDisk }}
         - --data-dir=/var/lib/drossel
         {{- end }}
+        {{- with $v.usageRetention }}
+        - --usage-retention={{ . }}
+        {{- end }}
         {{- with $v.noTokenFor }}
         - --no-token-for={{ join "," . }}
         {{- end }}

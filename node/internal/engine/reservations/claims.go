@@ -13,7 +13,7 @@ import (
 )
 
 // arbiter implements meter.Arbiter: it decides which node bills a request that several have seen. Each
-// number is a bucket with one token, and a claim is an idempotent check of it. So claims move, are
+// number is a bucket (see claimLimit), and a claim is an idempotent check of it. So claims move, are
 // replicated and are written to disk like all other counts.
 type arbiter struct {
 	sender *sender
@@ -28,29 +28,28 @@ var errNoOwner = errors.New("the owner has not answered")
 // Claim implements meter.Arbiter.
 func (a arbiter) Claim(ctx context.Context, number, attempt uint64, window time.Duration) (first bool, err error) {
 	r := claimOp(attempt, window)
-	d, err := a.send(ctx, number, window, r)
-	return d.Allowed, err
+	d, err := a.send(ctx, number, window, r, claimTokens-receiptOf(attempt))
+	return isFirst(attempt, d), err
 }
 
 // IsClaimed implements meter.Arbiter. It drops an attempt that was never made, which changes
 // nothing but returns the remaining tokens.
 func (a arbiter) IsClaimed(ctx context.Context, number uint64, window time.Duration) (bool, error) {
-	d, err := a.send(ctx, number, window, dropOp(number, number))
-	return d.Remaining == 0, err
+	d, err := a.send(ctx, number, window, dropOp(number, number), 1)
+	return d.Remaining < claimTokens, err
 }
 
 func (a arbiter) send(
-	ctx context.Context, number uint64, window time.Duration, r booking.Request,
+	ctx context.Context, number uint64, window time.Duration, r booking.Request, cost int64,
 ) (bucket.Decision, error) {
-	once := bucket.Limit{Algorithm: bucket.FirstHitWindow, Count: 1, Burst: 1, Per: window, Durable: true}
-	g, _, err := a.limits.InternTransient([]bucket.Limit{once})
+	g, _, err := a.limits.InternTransient([]bucket.Limit{claimLimit(window)})
 	if err != nil {
 		return bucket.Decision{}, err
 	}
 	defer g.Release()
 	cl := a.sender.cl
 	id := cl.BucketID(binary.BigEndian.AppendUint64([]byte("claim"), number)) // no policy's key begins with a letter
-	u := &Update{ID: id, Partition: cl.PartitionOf(id), Group: g, Request: r, Cost: 1}
+	u := &Update{ID: id, Partition: cl.PartitionOf(id), Group: g, Request: r, Cost: cost}
 	answer := a.sender.send(ctx, u, cl.Elapsed()+claimTimeout)
 	if answer.Status != transport.Decided {
 		return bucket.Decision{}, errNoOwner
