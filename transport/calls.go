@@ -101,6 +101,8 @@ const (
 	SwapEntries Method = 45
 	// LoadEntries reads a page of the overrides and API keys on a node's disk. The body is JSON.
 	LoadEntries Method = 46
+	// GetBackupPage requests some keys of a partition from its owner. Body and reply are JSON.
+	GetBackupPage Method = 48
 )
 
 // Call is a request on the bulk stream.

@@ -40,35 +40,11 @@ func (c client) ask(ctx context.Context, method, path string, in, out any) error
 
 // askWithin is like ask, with a custom timeout.
 func (c client) askWithin(ctx context.Context, timeout time.Duration, method, path string, in, out any) error {
-	base := c.addr
-	if !strings.Contains(base, "://") {
-		base = connectionOf(ctx).scheme() + "://" + base
-	}
-	var body io.Reader
-	if in != nil {
-		text, err := json.Marshal(in)
-		if err != nil {
-			return err
-		}
-		body = bytes.NewReader(text)
-	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, method, base+path, body)
+	res, err := c.send(ctx, method, path, in)
 	if err != nil {
-		return fmt.Errorf("--addr is %q, want HOST:PORT of a node's --http: %w", c.addr, err)
-	}
-	if in != nil {
-		req.Header.Set("Content-Type", "application/json")
-	}
-	res, err := connectionOf(ctx).do(req)
-	if err != nil {
-		var u *url.Error
-		if errors.As(err, &u) {
-			err = u.Err
-		}
-		err = fmt.Errorf("no node answers at %s: %w (--addr is the --http address of a node)", c.addr, err)
-		return cli.Unknown(temporaryError{err})
+		return err
 	}
 	defer res.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(res.Body, maxResponseBytes))
@@ -86,6 +62,39 @@ func (c client) askWithin(ctx context.Context, timeout time.Duration, method, pa
 		return cli.Unknown(fmt.Errorf("%s is not a Drossel node: %w", c.addr, err))
 	}
 	return nil
+}
+
+// send sends a request with in as its JSON body, unless that is nil.
+func (c client) send(ctx context.Context, method, path string, in any) (*http.Response, error) {
+	base := c.addr
+	if !strings.Contains(base, "://") {
+		base = connectionOf(ctx).scheme() + "://" + base
+	}
+	var body io.Reader
+	if in != nil {
+		text, err := json.Marshal(in)
+		if err != nil {
+			return nil, err
+		}
+		body = bytes.NewReader(text)
+	}
+	req, err := http.NewRequestWithContext(ctx, method, base+path, body)
+	if err != nil {
+		return nil, fmt.Errorf("--addr is %q, want HOST:PORT of a node's --http: %w", c.addr, err)
+	}
+	if in != nil {
+		req.Header.Set("Content-Type", "application/json")
+	}
+	res, err := connectionOf(ctx).do(req)
+	if err != nil {
+		var u *url.Error
+		if errors.As(err, &u) {
+			err = u.Err
+		}
+		err = fmt.Errorf("no node answers at %s: %w (--addr is the --http address of a node)", c.addr, err)
+		return nil, cli.Unknown(temporaryError{err})
+	}
+	return res, nil
 }
 
 // errUnsupported is wrapped by the error for a route that the node does not have.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/drossel-dev/drossel/cmd/internal/atomicfile"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/node/store"
 )
@@ -19,33 +20,32 @@ import (
 func stateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "state",
-		Short: "Back up, restore and verify a node's data directory",
-		Long: `A data directory (--data-dir) holds policy revisions, access tokens, overrides, API keys
-and durable counters. Stop the node first, or use a copy of its directory.
+		Short: "Back up, restore and verify a cluster's state",
+		Long: `Use backup to save a running cluster to one file, and import to restore it into the data
+directories (--data-dir) of a new one, with the same --secret-file and --partitions.
 
-Export every node: each override and counter is on only two nodes. An export omits the
-audit log, open breakers and undelivered usage events, and says so. Restore with the
-same --secret-file and --partitions.`,
-		Example: `  drossel state verify /var/lib/drossel
-  drossel state export /var/lib/drossel n1.backup
-  drossel state import n1.backup n2.backup n3.backup /var/lib/drossel`,
+Use export for the directory of a stopped node. Export every node: each override and
+counter is on only two nodes. An export omits open breakers, and says so.`,
+		Example: `  drossel state backup cluster.backup
+  drossel state verify cluster.backup
+  drossel state import cluster.backup /var/lib/drossel`,
 	}
-	cmd.AddCommand(stateVerifyCommand(), stateExportCommand(), stateImportCommand())
+	cmd.AddCommand(stateBackupCommand(), stateVerifyCommand(), stateExportCommand(), stateImportCommand())
 	return cmd
 }
 
 func stateVerifyCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use:   "verify DIR",
-		Short: "Show the contents of a data directory, and check it for damage",
-		Long: `Reads the whole directory and changes nothing.
+		Use:   "verify PATH",
+		Short: "Check a data directory or a backup for damage",
+		Long: `Reads a stopped node's directory, a backup or an export, and shows its contents.
 
 Exit codes: 0 intact, 1 damaged, 2 unreadable.`,
 		Example: "  drossel state verify /var/lib/drossel",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			sum, err := store.Verify(args[0])
+			sum, err := verifyState(args[0])
 			if err != nil {
 				return cli.Unknown(err)
 			}
@@ -73,7 +73,9 @@ func formatSummary(s store.Summary) string {
 	fmt.Fprintf(&b, "cluster   version %d\n", s.ClusterVersion)
 	fmt.Fprintf(&b, "policies  %s\noverrides for %s\n",
 		counted(s.Editions, "revision", "revisions"), counted(s.Limits, "key", "keys"))
-	if s.Batches == 0 {
+	if s.Backup != nil {
+		b.WriteString(formatBackup(s.Backup))
+	} else if s.Batches == 0 {
 		b.WriteString("durable   nothing\n")
 	} else {
 		fmt.Fprintf(&b, "durable   %s of %s, the latest from %s\n", counted(s.Batches, "batch", "batches"),
@@ -101,20 +103,13 @@ func stateExportCommand() *cobra.Command {
 		Example: "  drossel state export /var/lib/drossel n1.backup",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			temporary := args[1] + ".new"
-			f, err := os.OpenFile(temporary, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+			var sum store.Summary
+			err := atomicfile.Write(args[1], func(w io.Writer) (err error) {
+				sum, err = store.Export(args[0], w)
+				return err
+			})
 			if err != nil {
 				return cli.Unknown(err)
-			}
-			sum, err := store.Export(args[0], f)
-			if err == nil {
-				err = f.Sync()
-			}
-			if err = errors.Join(err, f.Close()); err == nil {
-				err = os.Rename(temporary, args[1])
-			}
-			if err != nil {
-				return cli.Unknown(errors.Join(err, os.Remove(temporary)))
 			}
 			err = printResult(cmd, sum, "%s", formatSummary(sum))
 			warnOfMissingNodes(cmd, "export those too", sum)
@@ -128,7 +123,7 @@ func stateExportCommand() *cobra.Command {
 func stateImportCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "import FILE... DIR",
-		Short:   "Merge exported files into a data directory, which may be new",
+		Short:   "Merge a backup or exports into a data directory, which may be new",
 		Example: "  drossel state import n1.backup n2.backup n3.backup /var/lib/drossel",
 		Args:    cobra.MinimumNArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {

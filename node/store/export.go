@@ -10,7 +10,6 @@ import (
 	"io"
 	"os"
 	"time"
-	"unicode/utf8"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/node"
@@ -130,12 +129,7 @@ func (s *Store) exportEntries(w io.Writer) error {
 			return err
 		}
 		for _, e := range page {
-			id := e.ID.Bytes()
-			out := exportedEntry{Key: id[:], Number: e.Number, Text: e.Text}
-			if !utf8.ValidString(e.Text) {
-				out.Raw = []byte(e.Text)
-			}
-			if err := enc.Encode(out); err != nil {
+			if err := enc.Encode(exportEntry(e)); err != nil {
 				return err
 			}
 		}

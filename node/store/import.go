@@ -17,7 +17,7 @@ import (
 	"github.com/drossel-dev/drossel/node"
 )
 
-// Import merges an export into dir, which is created if necessary and which no node may have open.
+// Import merges a backup or an export into dir, which may be new and which no node may have open.
 // Where both have a record, the newer one wins, so several exports can be imported in any order.
 // The node's name and the members are not imported.
 //
@@ -55,7 +55,10 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 	if err != nil {
 		return sum, err
 	}
-	err = s.importVersion(&h)
+	err = s.importOrigin(h.Backup)
+	if err == nil {
+		err = s.importVersion(&h)
+	}
 	if err == nil && h.NeedsTokens {
 		err = s.createMarker(tokensRequiredFile)
 	}
@@ -75,6 +78,12 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 			err = s.importEntries(tr, &h)
 		case stateTokens:
 			err = s.importTokens(tr)
+		case stateBreakers:
+			err = s.importBreakers(tr)
+		case statePolicies:
+			err = s.importPolicies(tr)
+		case stateSummary:
+			err = json.NewDecoder(tr).Decode(&h.Summary)
 		case stateGroups:
 			err = s.importJournal(tr)
 		}

@@ -67,8 +67,7 @@ func (s *Store) Breakers() (all []node.Breaker, err error) {
 	return all, err
 }
 
-// KeepBreakers replaces the stored breakers. Exports omit them, because restoring a backup must not
-// open a breaker that was closed long ago.
+// KeepBreakers replaces the stored breakers. Backup saves them, but Export does not.
 func (s *Store) KeepBreakers(all []node.Breaker) error { return s.putRecord(breakersKey, all) }
 
 var lastGoodKey = []byte("last-good-policies")

@@ -37,6 +37,8 @@ type Summary struct {
 	Newest     time.Time `json:"newest,omitzero"`
 	// Omitted describes what an export does not include. Only Export and Import set it.
 	Omitted []string `json:"omitted,omitempty"`
+	// Backup is set only for the backup of a running cluster.
+	Backup *BackupSummary `json:"backup,omitempty"`
 	// Damage has one message for each damaged file.
 	Damage []string `json:"damage,omitempty"`
 }
@@ -87,7 +89,8 @@ func openReadOnly(dir string) (s *Store, sum Summary, err error) {
 	d, err := s.inspect(&bbolt.Options{Timeout: readOnlyLockTimeout, ReadOnly: true})
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
-		return nil, sum, wrap(errors.New("a node has it open: stop the node, or use a copy of the directory"))
+		return nil, sum, wrap(errors.New("a node has it open: stop the node, or use a copy of the directory; " +
+			"drossel state backup saves a running cluster"))
 	case errors.Is(err, os.ErrNotExist):
 		return nil, sum, wrap(errors.New("it contains no node state"))
 	case err != nil:

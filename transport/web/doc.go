@@ -40,6 +40,7 @@
 //	GET, POST /v1/tokens         list or create access tokens; POST /v1/tokens/revoke {"name": "shop"}
 //	POST /v1/keys/forget         erase a customer's data: {"attribute": "user", "value": "ann"} or
 //	                             {"policy": "api", "parts": ["ann"]}; options "dry_run", "keep_counts"
+//	POST /v1/backup              {}: download the durable state of the cluster
 //	POST /v1/upgrade/finalize    {}: raise the cluster version; 409 while a member is older or unreachable
 //	POST /v1/members/forget      {"member": "n2"}: remove a permanently lost member from the quorum
 //

@@ -2,6 +2,7 @@ package web
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -101,6 +102,8 @@ type Config struct {
 	Upgrade Upgrade
 	// Reservations backs /v1/reserve, /v1/begin, /v1/extend, /v1/settle and /v1/cancel.
 	Reservations door.Reservations
+	// Backup writes the response of POST /v1/backup. An error after its first write aborts the response.
+	Backup func(ctx context.Context, w io.Writer) error
 }
 
 // Handler returns the handler for all routes. It is safe for concurrent use. If lim is nil, checks
@@ -225,6 +228,9 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routeMux) {
 	}
 	if cfg.Upgrade != nil {
 		s.upgrade(route, cfg.Upgrade)
+	}
+	if cfg.Backup != nil {
+		route(http.MethodPost, "/v1/backup", s.backup(cfg.Backup))
 	}
 	if cfg.Tokens != nil {
 		s.tokens(mux, cfg.Tokens)

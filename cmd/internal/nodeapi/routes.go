@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/metrics"
 	"github.com/drossel-dev/drossel/node/page"
+	"github.com/drossel-dev/drossel/node/store"
 	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/web"
 )
@@ -50,6 +52,10 @@ func Routes(n *node.Node, hasOwnToken bool) (web.Config, *prometheus.Registry) {
 		Upgrade:    upgradeAPI{n},
 		Tokens:     tokenAPI{n, hasOwnToken},
 
+		Backup: func(ctx context.Context, w io.Writer) error {
+			_, err := store.Backup(ctx, n, w)
+			return err
+		},
 		ForgetKey: func(ctx context.Context, k web.KeyToForget) (any, error) {
 			return n.ForgetKey(ctx, node.KeyToForget(k))
 		},

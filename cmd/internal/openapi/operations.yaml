@@ -486,6 +486,16 @@ operations:
     body: Empty
     returns: UpgradeStatus
     errors: [400, 409, 413, 415]
+  POST /v1/backup:
+    id: backUp
+    tag: Cluster
+    summary: Download a backup of the cluster
+    description: The response is streamed, and is aborted if a partition cannot be read.
+    parameters: [*reason]
+    body: Empty
+    responses:
+      "200": {description: A file for `drossel state import`., content: {application/gzip: {}}}
+    errors: [400, 413, 415, 503]
   GET /v1/differences:
     id: getDifferences
     tag: Cluster

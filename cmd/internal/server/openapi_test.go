@@ -225,6 +225,7 @@ func callCluster(c *contract) {
 		c.call(200, "GET "+path, "")
 	}
 	c.call(200, "GET /metrics", "", "Accept: application/openmetrics-text")
+	c.call(200, "POST /v1/backup", `{}`)
 	c.call(200, "POST /v1/upgrade/finalize", `{}`)
 	c.call(409, "POST /v1/members/forget", `{"member": "n2"}`)
 	c.rejected("GET /v1/audit?after=yesterday", "")

@@ -166,6 +166,9 @@ func (m *Merger) serveAbandon(_ transport.Hello, node string) (bool, error) {
 	m.cfg.Lock.Lock()
 	defer m.cfg.Lock.Unlock()
 	missing, _ := m.Missing()
+	for part := range m.parts {
+		missing = append(missing, m.Unmerged(part)...)
+	}
 	if len(m.abandoned) >= maxDebtors {
 		clear(m.abandoned)
 	}

@@ -68,6 +68,7 @@ const (
 
 	UpgradeFinalize = "upgrade.finalize" // the cluster version was raised
 	Gap             = "audit.gap"        // records were dropped, as Detail describes
+	StateBackup     = "state.backup"     // the state of the cluster was downloaded
 )
 
 // Values of Record.Outcome.

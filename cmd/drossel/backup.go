@@ -1,0 +1,129 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drossel-dev/drossel/cmd/internal/atomicfile"
+	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/english"
+	"github.com/drossel-dev/drossel/node/store"
+)
+
+// backupIdleTimeout is how long a node may send nothing during a backup.
+const backupIdleTimeout = time.Minute
+
+func stateBackupCommand() *cobra.Command {
+	var addr string
+	cmd := &cobra.Command{
+		Use:   "backup FILE",
+		Short: "Save a running cluster to one file",
+		Long: `Saves the durable counts, bans, overrides, API keys, access tokens, policies and breakers
+of all nodes, while checks continue. Each key is saved as it was at some instant during
+the backup. Restore it with drossel state import. Requires the role admin.
+
+FILE is replaced only by a complete backup. Use - for standard output.
+
+Exit codes: 0 saved, 2 not saved, for example because a partition is unavailable.`,
+		Example: "  drossel state backup cluster.backup --addr 10.0.0.1:7080",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+			defer stop()
+			var sum store.Summary
+			download := func(w io.Writer) (err error) {
+				sum, err = downloadBackup(ctx, client{addr}, w)
+				return err
+			}
+			var err error
+			if args[0] == "-" {
+				err = download(cmd.OutOrStdout())
+				cmd.SetOut(cmd.ErrOrStderr())
+			} else {
+				err = atomicfile.Write(args[0], download)
+			}
+			if err != nil {
+				return cli.Unknown(fmt.Errorf("no backup was saved: %w", err))
+			}
+			return printResult(cmd, sum, "%s", formatSummary(sum))
+		},
+	}
+	addChangeFlags(cmd, &addr)
+	return cmd
+}
+
+// downloadBackup copies a backup to w, and verifies it on the way.
+func downloadBackup(ctx context.Context, c client, w io.Writer) (store.Summary, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	idle := time.AfterFunc(backupIdleTimeout, func() { cancel(fmt.Errorf("no data for %v", backupIdleTimeout)) })
+	defer idle.Stop()
+	res, err := c.send(ctx, http.MethodPost, "/v1/backup", struct{}{})
+	if err != nil {
+		return store.Summary{}, err
+	}
+	body := res.Body
+	defer body.Close()
+	if res.StatusCode != http.StatusOK {
+		text, _ := io.ReadAll(io.LimitReader(body, maxResponseBytes)) // the status is reported in any case
+		return store.Summary{}, responseError(c.addr, res.StatusCode, text)
+	}
+	p := newProgress(os.Stderr)
+	defer p.end()
+	sum, err := store.VerifyFile(io.TeeReader(body, io.MultiWriter(w, watchdog{idle})), func(b store.BackupSummary) {
+		p.show("saved %d of %d partitions, %d counts", b.Saved, b.Partitions, b.Counts)
+	})
+	if err != nil {
+		return sum, fmt.Errorf("%s (check drossel doctor, and try again)", printable(err.Error()))
+	}
+	return sum, nil
+}
+
+// A watchdog restarts its timer at each write.
+type watchdog struct{ timer *time.Timer }
+
+func (w watchdog) Write(p []byte) (int, error) {
+	w.timer.Reset(backupIdleTimeout)
+	return len(p), nil
+}
+
+// verifyState checks a data directory, a backup or an export.
+func verifyState(name string) (store.Summary, error) {
+	if info, err := os.Stat(name); err != nil || info.IsDir() {
+		return store.Verify(name)
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return store.Summary{}, err
+	}
+	defer f.Close()
+	sum, err := store.VerifyFile(f, nil)
+	if err != nil {
+		sum.Damage = []string{printable(name + ": " + err.Error())}
+	}
+	return sum, nil
+}
+
+// formatBackup returns the lines of a summary that only a backup has.
+func formatBackup(s *store.BackupSummary) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "durable   %s in %d of %d partitions, from %s\n",
+		english.Count(s.Counts, "count", "counts"), s.Saved, s.Partitions, s.Began.Format(time.RFC3339))
+	for _, name := range s.OpenBreakers {
+		fmt.Fprintf(&b, "breaker   %q is open, also after a restore\n", name)
+	}
+	if s.PolicyFile != "" {
+		fmt.Fprintf(&b, "source    restored nodes need their --policy; an import saves a copy as DIR/%s\n",
+			printable(s.PolicyFile))
+	}
+	return b.String()
+}

@@ -1,0 +1,40 @@
+package node
+
+import (
+	"context"
+
+	"github.com/drossel-dev/drossel/node/internal/admin/backup"
+)
+
+type (
+	// BackupWriter receives a backup: first the settings, then the pages of all partitions.
+	BackupWriter = backup.Writer
+	// BackupSettings is the state that every node has: policies, access tokens and breakers.
+	BackupSettings = backup.Settings
+	// BackupPage has durable counts, bans, overrides and API keys of one partition.
+	BackupPage = backup.Page
+)
+
+// Backup passes the durable state of the whole cluster to w, while checks continue. To get a file,
+// call store.Backup instead.
+//
+// Each key is read at some instant during the call. If a partition cannot be read completely for
+// 20 s, the error wraps policy.ErrUnavailable. The caller's identity for the audit log is taken from
+// ctx (access.WithWho). Safe for concurrent use.
+func (n *Node) Backup(ctx context.Context, w BackupWriter) error { return n.backup.Read(ctx, w) }
+
+func (n *Node) wireBackup() error {
+	n.backup = backup.New(n.cl, backup.Config{
+		Audit: n.audit, Policies: n.policySync, Tokens: n.tokens, Breakers: n.breakers,
+		Owned: n.engine.Owner.Table, ReadComplete: n.parts.ReadComplete,
+	})
+	if s, ok := n.cfg.Store.(restoredStore); ok {
+		return s.CheckOrigin(n.cl.Partitions, n.cl.Secrets.Fingerprint)
+	}
+	return nil
+}
+
+// A restoredStore is a Store that can tell whether a node would find the keys of a restored backup.
+type restoredStore interface {
+	CheckOrigin(partitions int, fingerprint string) error
+}
