@@ -103,6 +103,9 @@ const (
 	LoadEntries Method = 46
 	// GetBackupPage requests some keys of a partition from its owner. Body and reply are JSON.
 	GetBackupPage Method = 48
+	// AskKeyStamps requests a stamp for each partition that a node owns, which changes with the
+	// partition's API keys. The reply has two bytes of partition and eight of stamp for each.
+	AskKeyStamps Method = 52
 )
 
 // Call is a request on the bulk stream.
