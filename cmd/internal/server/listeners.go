@@ -34,6 +34,7 @@ type listeners struct {
 	grpc, adminGRPC     *grpc.Server
 	health              []*health.Server
 	http, admin         *http.Server
+	drainers            []*door.Drainer // of http and admin
 	grpcAddr, httpAddr  string
 	adminAddr           string
 	redis               *resp.Server
@@ -41,6 +42,7 @@ type listeners struct {
 	redisAddr           string
 	llm                 *http.Server
 	llmProxy            *llmproxy.Proxy
+	llmDrainer          *door.Drainer
 	llmAddr             string
 	started, stopping   atomic.Bool // set by markStarted and markUnready
 	sockets             []net.Listener
@@ -130,11 +132,13 @@ func (o *Options) listen(n *node.Node, strictClient *strict.Client) (*listeners,
 	if forHTTP != nil {
 		ls.httpAddr = forHTTP.Addr().String()
 		ls.http = o.newHTTPServer(ls, n, strictClient, ls.shares.hook(o.access.hook(ls.httpAddr)))
+		ls.drainers = append(ls.drainers, door.NewDrainer(ls.http, forHTTP))
 		ls.serving = append(ls.serving, func() error { return ls.http.Serve(forHTTP) })
 	}
 	if forAdmin != nil {
 		ls.adminAddr = forAdmin.Addr().String()
 		ls.admin = o.newHTTPServer(ls, n, strictClient, o.access.adminHook(ls.adminAddr))
+		ls.drainers = append(ls.drainers, door.NewDrainer(ls.admin, forAdmin))
 		o.setUpAdminGRPC(ls, n)
 		ls.serving = append(ls.serving,
 			func() error { return ls.admin.Serve(forAdmin) },
@@ -252,10 +256,8 @@ func (ls *listeners) drain(ctx context.Context) {
 	if ls.redis != nil {
 		ls.redis.Shutdown(ctx)
 	}
-	for _, s := range []*http.Server{ls.http, ls.admin} {
-		if s != nil {
-			s.Shutdown(ctx)
-		}
+	for _, d := range ls.drainers {
+		_ = d.Drain(ctx) // close cancels what is left
 	}
 	for _, s := range []*grpc.Server{ls.grpc, ls.adminGRPC} {
 		if s != nil {

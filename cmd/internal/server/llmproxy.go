@@ -152,6 +152,7 @@ func (o *Options) setUpLLMProxy(ls *listeners, n *node.Node) error {
 	if o.access.tls.certs != nil {
 		configureHTTPS(ls.llm, o.node.Logger)
 	}
+	ls.llmDrainer = door.NewDrainer(ls.llm, l)
 	ls.serving = append(ls.serving, func() error { return ls.llm.Serve(o.access.tls.wrap(l, protocolHTTP)) })
 	return nil
 }
@@ -164,7 +165,7 @@ func (o *Options) drainLLMProxy(ls *listeners) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), o.llm.drainTimeout)
 	defer cancel()
-	_ = ls.llm.Shutdown(ctx) // after a timeout Drain fails too, if calls are left
+	_ = ls.llmDrainer.Drain(ctx) // after a timeout the next call fails too, if calls are left
 	if ls.llmProxy.Drain(ctx) != nil {
 		o.node.Logger.Warn("calls to language models were cancelled, and settled with the usage seen so far; " +
 			"to let them finish, set a longer --llm-drain-timeout")
