@@ -3,6 +3,7 @@ package gossip
 import (
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 
@@ -22,6 +23,8 @@ type delegate struct {
 	roster      *roster
 	log         *asyncLog
 	fingerprint string
+	seeds       []string
+	recipients  recipients
 }
 
 var (
@@ -76,6 +79,7 @@ func (d *delegate) NotifyJoin(node *memberlist.Node) {
 	if err != nil {
 		return
 	}
+	d.recipients.record(node, recipient{id: m.member.ID})
 	d.roster.recordTLS(m.member, node.DMax >= encryptsVersion)
 	if d.roster.put(m.member) {
 		d.logDuplicateID(d.roster.local(), m.member, node)
@@ -89,6 +93,7 @@ func (d *delegate) NotifyUpdate(node *memberlist.Node) { d.NotifyJoin(node) }
 // NotifyLeave removes a node that has left or was declared dead.
 func (d *delegate) NotifyLeave(node *memberlist.Node) {
 	if m, err := decodeMeta(node.Meta); err == nil {
+		d.recipients.record(node, recipient{id: m.member.ID, leftAt: time.Now()})
 		d.roster.drop(m.member)
 	}
 }
@@ -108,10 +113,12 @@ func (d *delegate) logDuplicateID(existing, other ring.Member, node *memberlist.
 		slog.Uint64("other_boot", other.Boot), slog.String("other_address", node.Address()))
 }
 
+// LocalState returns this node's seeds, for Gossip.checkService at other nodes.
+func (d *delegate) LocalState(bool) []byte { return encodeSeeds(d.seeds) }
+
 // The remaining methods of memberlist.Delegate are for user messages, which are unreliable and not
 // used here.
 
 func (d *delegate) NotifyMsg([]byte)                {}
 func (d *delegate) GetBroadcasts(int, int) [][]byte { return nil }
-func (d *delegate) LocalState(bool) []byte          { return nil }
 func (d *delegate) MergeRemoteState([]byte, bool)   {}

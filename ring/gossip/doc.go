@@ -11,7 +11,8 @@
 //	            SetState, Members, Changes           (a crash is a Close without a Leave)
 //
 // Nodes with a different cluster label, secret or ring parameters refuse each other, and log both
-// values.
+// values. Two services that share all of these stay apart even if one reuses an address of the
+// other: see envelope.go and service.go.
 //
 // The package does not carry application data, only liveness and one small record per node.
 // Liveness is not health: a process whose service hangs still answers probes. Gossip is not

@@ -55,8 +55,9 @@ func (g *Gossip) Join(ctx context.Context) (others int, err error) {
 
 // A target is one resolved address of a seed.
 type target struct {
-	seed seed
-	addr netip.AddrPort
+	seed   seed
+	addr   netip.AddrPort
+	listed []netip.AddrPort // all addresses of the seed
 }
 
 // targets resolves the seeds, and returns each address once, omitting those of this node.
@@ -69,7 +70,7 @@ func (g *Gossip) targets(ctx context.Context) (targets []target, errs []error) {
 		}
 		for _, addr := range addrs {
 			if !seen[addr] && !g.self.contains(addr) {
-				targets = append(targets, target{s, addr})
+				targets = append(targets, target{s, addr, addrs})
 			}
 			seen[addr] = true
 		}
@@ -88,6 +89,8 @@ func (g *Gossip) contact(ctx context.Context, targets []target) []error {
 			for i := range next {
 				if err := ctx.Err(); err != nil {
 					errs[i] = fmt.Errorf("seed %s: %w", targets[i].seed.text, err)
+				} else if err := g.checkService(ctx, targets[i]); err != nil {
+					errs[i] = err
 				} else if _, err := g.list.Join([]string{targets[i].addr.String()}); err != nil {
 					errs[i] = g.explain(targets[i], err)
 				}

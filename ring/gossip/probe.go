@@ -28,6 +28,7 @@ type prober struct {
 
 	connected bool
 	nodes     []*memberlist.Node
+	seeds     []seed // of the other node
 }
 
 // probe asks the node at an address for its members, over TCP. If ping is set, it also tests UDP.
@@ -71,6 +72,7 @@ func (p *prober) open(cfg Config) (*memberlist.Memberlist, error) {
 	conf.Transport = p
 	conf.Alive = p
 	conf.Merge = p
+	conf.Delegate = p
 	conf.GossipInterval, conf.PushPullInterval = 0, 0
 	if conf.Keyring, err = newKeyring(cfg.keys()); err != nil {
 		return nil, err
@@ -140,6 +142,16 @@ func (p *prober) NotifyMerge(nodes []*memberlist.Node) error {
 	p.nodes = nodes
 	return nil
 }
+
+// MergeRemoteState records the other node's seeds. It is called during Join.
+func (p *prober) MergeRemoteState(state []byte, _ bool) { p.seeds = decodeSeeds(state) }
+
+// A prober has no data of its own for the remaining methods of memberlist.Delegate.
+
+func (p *prober) NodeMeta(int) []byte             { return nil }
+func (p *prober) NotifyMsg([]byte)                {}
+func (p *prober) GetBroadcasts(int, int) [][]byte { return nil }
+func (p *prober) LocalState(bool) []byte          { return nil }
 
 // FinalAdvertiseAddr advertises port 0, which makes memberlist reply to the source address of a
 // ping.

@@ -56,7 +56,7 @@ func start(cfg Config, s testHooks) (_ *Gossip, err error) {
 	if err != nil {
 		return nil, err
 	}
-	transport := memberlist.Transport(listening)
+	transport := memberlist.NodeAwareTransport(listening)
 	if cfg.Enter != nil {
 		transport = newGatedTransport(listening, cfg.Enter)
 	}
@@ -75,12 +75,16 @@ func start(cfg Config, s testHooks) (_ *Gossip, err error) {
 	cfg.Self.Peer = reachable(cfg.Self.Peer, advertised.Addr())
 	g.roster = newRoster(cfg.Self)
 	conf := memberlistConfig(cfg, bound, advertised)
-	conf.Logger, conf.Transport = logger, transport
+	conf.Logger = logger
 	if g.keyring, err = newKeyring(cfg.keys()); err != nil {
 		return nil, err
 	}
 	conf.Keyring = g.keyring
-	d := &delegate{roster: g.roster, log: g.log, fingerprint: cfg.Fingerprint}
+	d := &delegate{roster: g.roster, log: g.log, fingerprint: cfg.Fingerprint, seeds: cfg.Seeds}
+	transport = newEnvelopeTransport(transport, cfg.Self.ID, &d.recipients)
+	conf.Transport = transport
+	conf.ProtocolVersion = envelopeVersion
+	conf.UDPBufferSize -= envelopeBytes
 	conf.Delegate = d
 	conf.Events = d
 	conf.Alive = d

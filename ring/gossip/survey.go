@@ -69,15 +69,21 @@ const (
 // Survey probes the seeds and the members, without changing any member list. It takes about 4 s if
 // nothing answers.
 func (g *Gossip) Survey(ctx context.Context) (s Survey) {
-	cfg := g.cfg
-	if g.keyring != nil {
-		cfg.Keys = g.keyring.GetKeys()
-	}
+	cfg := g.probeConfig()
 	var wg sync.WaitGroup
 	wg.Go(func() { s.Seeds, _ = probeSeeds(ctx, cfg, g.seeds, g.resolver, g.self) })
 	s.Members = probeMembers(ctx, cfg, following(cfg.Self.ID, g.roster.locations()))
 	wg.Wait()
 	return s
+}
+
+// probeConfig returns this node's Config with its current keys.
+func (g *Gossip) probeConfig() Config {
+	cfg := g.cfg
+	if g.keyring != nil {
+		cfg.Keys = g.keyring.GetKeys()
+	}
+	return cfg
 }
 
 // SurveyBeforeStart probes the seeds of a node that need not be running, and the members that they

@@ -1,0 +1,186 @@
+package gossip
+
+import (
+	"bytes"
+	"encoding/binary"
+	"io"
+	"maps"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/hashicorp/memberlist"
+)
+
+// Memberlist keeps gossiping to a member's address for half a minute after it has died. By then the
+// address may belong to another service with the same secret, and one such message would merge the two
+// clusters. So each packet and stream to a member starts with an envelope that names the recipient:
+//
+//	mark       1 byte, where memberlist has the type of its label header, 244
+//	recipient  8 bytes, the hash of its ID, big-endian
+const (
+	envelopeMark  = 200
+	envelopeBytes = 1 + 8
+)
+
+// envelopeVersion is the memberlist protocol version that a node announces if it reads envelopes.
+// Memberlist treats it like the default, 2, so it serves as a flag that older releases accept and relay.
+const envelopeVersion = 3
+
+// recipientRetention outlasts the time for which memberlist gossips to a dead member.
+const recipientRetention = 2 * time.Minute
+
+func envelopeFor(id string) []byte {
+	return binary.BigEndian.AppendUint64([]byte{envelopeMark}, xxhash.Sum64String(id))
+}
+
+// recipients tracks the processes that read envelopes. The zero value is ready for concurrent use.
+type recipients struct {
+	mu    sync.Mutex
+	known map[memberlist.Address]recipient
+}
+
+type recipient struct {
+	id     string
+	leftAt time.Time // zero while it is a member
+}
+
+func (r *recipients) record(node *memberlist.Node, who recipient) {
+	if node.PCur < envelopeVersion {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.known == nil {
+		r.known = make(map[memberlist.Address]recipient)
+	}
+	maps.DeleteFunc(r.known, func(_ memberlist.Address, old recipient) bool {
+		return !old.leftAt.IsZero() && time.Since(old.leftAt) > recipientRetention
+	})
+	r.known[node.FullAddress()] = who
+}
+
+// envelope returns a new envelope, or nil for a seed, a prober or a node of an older release.
+func (r *recipients) envelope(to memberlist.Address) []byte {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if who, ok := r.known[to]; ok {
+		return envelopeFor(who.id)
+	}
+	return nil
+}
+
+// An envelopeTransport adds envelopes, and drops the messages whose envelope names another node.
+type envelopeTransport struct {
+	memberlist.NodeAwareTransport
+	own        []byte // the envelope of messages to this node
+	recipients *recipients
+	packets    chan *memberlist.Packet
+	streams    chan net.Conn
+
+	shutdownOnce      sync.Once
+	stopping, stopped chan struct{}
+	done              sync.WaitGroup
+}
+
+func newEnvelopeTransport(inner memberlist.NodeAwareTransport, id string, r *recipients) *envelopeTransport {
+	t := &envelopeTransport{
+		NodeAwareTransport: inner, own: envelopeFor(id), recipients: r,
+		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn),
+		stopping: make(chan struct{}), stopped: make(chan struct{}),
+	}
+	t.done.Go(t.forward) // ends with Shutdown
+	return t
+}
+
+// WriteToAddress implements memberlist.NodeAwareTransport.
+func (t *envelopeTransport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
+	return t.NodeAwareTransport.WriteToAddress(append(t.recipients.envelope(to), b...), to)
+}
+
+// DialAddressTimeout implements memberlist.NodeAwareTransport.
+func (t *envelopeTransport) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
+	c, err := t.NodeAwareTransport.DialAddressTimeout(to, timeout)
+	envelope := t.recipients.envelope(to)
+	if err != nil || envelope == nil {
+		return c, err
+	}
+	if _, err := c.Write(envelope); err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// PacketCh implements memberlist.Transport.
+func (t *envelopeTransport) PacketCh() <-chan *memberlist.Packet { return t.packets }
+
+// StreamCh implements memberlist.Transport.
+func (t *envelopeTransport) StreamCh() <-chan net.Conn { return t.streams }
+
+// forward passes incoming messages to memberlist. It keeps receiving until the underlying transport has
+// shut down, which would otherwise block.
+func (t *envelopeTransport) forward() {
+	for {
+		select {
+		case p := <-t.NodeAwareTransport.PacketCh():
+			p.Buf = bytes.TrimPrefix(p.Buf, t.own)
+			if len(p.Buf) == 0 || p.Buf[0] == envelopeMark {
+				continue
+			}
+			select {
+			case t.packets <- p:
+			case <-t.stopping:
+			}
+		case c := <-t.NodeAwareTransport.StreamCh():
+			select {
+			case t.streams <- &envelopeConn{Conn: c, own: t.own}:
+			case <-t.stopping:
+				c.Close()
+			}
+		case <-t.stopped:
+			return
+		}
+	}
+}
+
+// Shutdown implements memberlist.Transport.
+func (t *envelopeTransport) Shutdown() (err error) {
+	t.shutdownOnce.Do(func() {
+		close(t.stopping)
+		err = t.NodeAwareTransport.Shutdown()
+		close(t.stopped)
+		t.done.Wait()
+	})
+	return err
+}
+
+// An envelopeConn removes the envelope at the first Read, which runs under memberlist's deadline.
+type envelopeConn struct {
+	net.Conn
+	own      []byte
+	contents io.Reader
+}
+
+// Read implements net.Conn.
+func (c *envelopeConn) Read(b []byte) (int, error) {
+	if c.contents == nil {
+		c.contents = openEnvelope(c.Conn, c.own)
+	}
+	return c.contents.Read(b)
+}
+
+// openEnvelope returns a stream without its envelope, if it has one. A stream for another node is empty,
+// and so is one that is shorter than any message.
+func openEnvelope(stream io.Reader, own []byte) io.Reader {
+	head := make([]byte, envelopeBytes)
+	_, err := io.ReadFull(stream, head)
+	switch {
+	case err == nil && bytes.Equal(head, own):
+		return stream
+	case err == nil && head[0] != envelopeMark:
+		return io.MultiReader(bytes.NewReader(head), stream)
+	}
+	return bytes.NewReader(nil)
+}
