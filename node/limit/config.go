@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -47,7 +48,8 @@ type Config struct {
 	// and Allow the only policy of File.
 	//
 	// With Rate it names the limit in headers and metrics. The default is "default", or the text of Rate
-	// with Remote or Using. Limiters that ask the same backend share the buckets of the same name.
+	// with Remote or Using. Limiters in one cluster, or with the same backend, share the buckets of the
+	// same name, so give each service its own.
 	Policy string
 
 	// Header makes Handler key by this request header instead of the client's address. A request
@@ -71,6 +73,8 @@ type Config struct {
 	// unreachable. By default a cluster admits its local share of the limit, and a client of
 	// daemons admits everything. In a policy file, on_unreachable says what a cluster does.
 	FailClosed bool
+	// DrainTimeout is how long Run lets requests finish after SIGTERM. The default is 15 s.
+	DrainTimeout time.Duration
 
 	// Cluster shares the limits with other processes. By default they hold for this process alone.
 	Cluster Cluster
@@ -100,6 +104,7 @@ func (c *Config) validate() error {
 		{c.Rate != "" && c.File != "", "set either Rate or File"},
 		{c.Cluster.Policies != nil && c.Rate+c.File != "", "set either Cluster.Policies, Rate or File"},
 		{c.isEmbedded() && c.Rate+c.File == "" && c.Cluster.Policies == nil, `set Rate, such as "100/min", or File`},
+		{c.DrainTimeout < 0, "DrainTimeout must not be negative"},
 		{c.Burst != 0 && c.Rate == "", "Burst needs Rate"},
 		{c.Attributes != nil && c.Rate != "", "Rate does not read Attributes: write a policy, and set File"},
 		{c.File != "" && !c.isEmbedded(), "File cannot be used with Remote or Using: pass the file to the daemons or the backend"},

@@ -5,8 +5,10 @@
 //	if err != nil {
 //		log.Fatal(err)
 //	}
-//	defer limiter.Close()
-//	log.Print(http.ListenAndServe(":8080", limiter.Handler(mux)))
+//	server := &http.Server{Addr: ":8080", Handler: limiter.Handler(mux)}
+//	if err := limiter.Run(server); err != nil { // until SIGTERM, then shuts down gracefully
+//		log.Fatal(err)
+//	}
 //
 // Outside HTTP, ask [Limiter.Allow] with a key of your choice.
 //

@@ -30,6 +30,9 @@ func (l *Limiter) embed(cfg *Config) (err error) {
 	case cfg.File != "":
 		nc.Policies, err = readPolicies(cfg.File)
 		nc.PolicySource = node.Source{Kind: node.SourceFile, Name: cfg.File}
+		if info, err := os.Stat(cfg.File); err == nil { // the first checks precede the watcher's report
+			nc.PolicySource.Revision = uint64(max(info.ModTime().UnixMilli(), 0))
+		}
 	}
 	if err == nil && l.policy != "" {
 		_, err = nc.Policies.Policy(l.policy)

@@ -85,8 +85,10 @@ func Example_cluster() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer limiter.Close()
-	log.Print(http.ListenAndServe(os.Getenv("ADDR"), limiter.Handler(hello)))
+	server := &http.Server{Addr: os.Getenv("ADDR"), Handler: limiter.Handler(hello)}
+	if err := limiter.Run(server); err != nil { // until SIGTERM, then shuts down gracefully
+		log.Fatal(err)
+	}
 }
 
 // The daemons need no policy for a Rate. To apply one of theirs, set Policy instead.
@@ -95,8 +97,10 @@ func Example_daemons() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer limiter.Close()
-	log.Print(http.ListenAndServe(os.Getenv("ADDR"), limiter.Handler(hello)))
+	server := &http.Server{Addr: os.Getenv("ADDR"), Handler: limiter.Handler(hello)}
+	if err := limiter.Run(server); err != nil { // until SIGTERM, then shuts down gracefully
+		log.Fatal(err)
+	}
 }
 
 func ExampleLimiter_Allow() {

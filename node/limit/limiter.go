@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
@@ -24,6 +25,8 @@ type Limiter struct {
 	named      bool       // Config names the policy, so that no others are matched
 	middleware func(http.Handler) http.Handler
 	closers    []func() error
+
+	drainTimeout time.Duration
 }
 
 // New returns a Limiter that is ready for requests. In a cluster it first waits for the other members,
@@ -35,6 +38,7 @@ func New(cfg Config) (*Limiter, error) {
 		return nil, invalid(err)
 	}
 	l := &Limiter{policy: cfg.Policy, named: cfg.Policy != "" || cfg.Rate != ""}
+	l.drainTimeout = cmp.Or(cfg.DrainTimeout, defaultDrainTimeout)
 	if cfg.isEmbedded() {
 		err = l.embed(&cfg)
 	} else {
@@ -104,8 +108,9 @@ func (l *Limiter) Check(ctx context.Context, req Request) (Decision, error) {
 func (l *Limiter) Node() *node.Node { return l.node }
 
 // Close hands this process's counts off to the other members, which takes at most 20 s, and stops
-// the Limiter. Call it before the program exits, or the other members treat the exit as a crash. It
-// may be called more than once, and does not close Config.Using.
+// the Limiter. Call it before the program exits, or the other members treat the exit as a crash. A
+// deferred call does not run on SIGTERM: use Run, or handle the signal. Close may be called more than
+// once, and does not close Config.Using.
 func (l *Limiter) Close() (err error) {
 	for _, closer := range slices.Backward(l.closers) {
 		err = errors.Join(err, closer())

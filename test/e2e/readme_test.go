@@ -174,8 +174,9 @@ func tryProgram(t *testing.T, dir string, env ...string) {
 ./program &
 until curl -s -o /dev/null 127.0.0.1:8080/; do sleep 0.05; done
 for i in 1 2 3; do curl -s -D - 127.0.0.1:8080/; done
-./program
-kill $!`)
+if ./program; then exit 1; fi
+kill $!
+wait $!`)
 	cmd.Dir, cmd.Env = dir, append(cmd.Env, env...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {

@@ -16,8 +16,10 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer limiter.Close()
-	log.Print(http.ListenAndServe("127.0.0.1:8080", routes(limiter)))
+	server := &http.Server{Addr: "127.0.0.1:8080", Handler: routes(limiter)}
+	if err := limiter.Run(server); err != nil { // until SIGTERM, then shuts down gracefully
+		log.Fatal(err)
+	}
 }
 
 func routes(limiter *limit.Limiter) http.Handler {

@@ -10,16 +10,13 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"log"
+	"net"
 	"net/http"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/drossel-dev/drossel/cmd/drossel/admin"
@@ -42,8 +39,6 @@ func main() {
 }
 
 func run() error {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
 	limiter, err := limit.New(limit.Config{Rate: "3/min", Policy: "api", Cluster: limit.Cluster{
 		Label: *label, Gossip: *gossip, Join: strings.Split(*join, ","), Secret: []byte(os.Getenv("DROSSEL_SECRET")),
 		KeepDenials: time.Hour, // for the dashboard and drossel why
@@ -56,18 +51,12 @@ func run() error {
 	if err != nil {
 		return err
 	}
+	adminListener, err := net.Listen("tcp", *adminAddr)
+	if err != nil {
+		return err
+	}
+	go http.Serve(adminListener, dashboard)
 
 	hello := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "hello") })
-	server := &http.Server{Addr: *httpAddr, Handler: limiter.Handler(hello)}
-	failed := make(chan error, 2)
-	go func() { failed <- server.ListenAndServe() }()
-	go func() { failed <- http.ListenAndServe(*adminAddr, dashboard) }()
-	select {
-	case err = <-failed:
-	case <-ctx.Done():
-	}
-
-	ending, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	return errors.Join(err, server.Shutdown(ending), limiter.Close())
+	return limiter.Run(&http.Server{Addr: *httpAddr, Handler: limiter.Handler(hello)}) // until SIGTERM
 }

@@ -17,12 +17,14 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer limiter.Close()
 	http.Handle("POST /login", login(limiter, func(user, password string) bool {
 		return subtle.ConstantTimeCompare([]byte(password), []byte(os.Getenv("PASSWORD"))) == 1 &&
 			user == "ann" && password != ""
 	}))
-	log.Print(http.ListenAndServe("127.0.0.1:8080", nil))
+	server := &http.Server{Addr: "127.0.0.1:8080"}
+	if err := limiter.Run(server); err != nil { // until SIGTERM, then shuts down gracefully
+		log.Fatal(err)
+	}
 }
 
 func newLimiter() (*limit.Limiter, error) {
