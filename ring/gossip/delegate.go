@@ -3,7 +3,6 @@ package gossip
 import (
 	"fmt"
 	"log/slog"
-	"time"
 
 	"github.com/hashicorp/memberlist"
 
@@ -79,7 +78,7 @@ func (d *delegate) NotifyJoin(node *memberlist.Node) {
 	if err != nil {
 		return
 	}
-	d.recipients.record(node, recipient{id: m.member.ID})
+	d.recipients.joined(node, m.member.ID)
 	d.roster.recordTLS(m.member, node.DMax >= encryptsVersion)
 	if d.roster.put(m.member) {
 		d.logDuplicateID(d.roster.local(), m.member, node)
@@ -93,7 +92,7 @@ func (d *delegate) NotifyUpdate(node *memberlist.Node) { d.NotifyJoin(node) }
 // NotifyLeave removes a node that has left or was declared dead.
 func (d *delegate) NotifyLeave(node *memberlist.Node) {
 	if m, err := decodeMeta(node.Meta); err == nil {
-		d.recipients.record(node, recipient{id: m.member.ID, leftAt: time.Now()})
+		d.recipients.left(node)
 		d.roster.drop(m.member)
 	}
 }

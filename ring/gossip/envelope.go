@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"io"
-	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -28,8 +28,9 @@ const (
 // Memberlist treats it like the default, 2, so it serves as a flag that older releases accept and relay.
 const envelopeVersion = 3
 
-// recipientRetention outlasts the time for which memberlist gossips to a dead member.
-const recipientRetention = 2 * time.Minute
+// maxDeparted is how many former members are remembered: more than leave within the half minute for
+// which memberlist gossips to them.
+const maxDeparted = 1024
 
 func envelopeFor(id string) []byte {
 	return binary.BigEndian.AppendUint64([]byte{envelopeMark}, xxhash.Sum64String(id))
@@ -37,36 +38,41 @@ func envelopeFor(id string) []byte {
 
 // recipients tracks the processes that read envelopes. The zero value is ready for concurrent use.
 type recipients struct {
-	mu    sync.Mutex
-	known map[memberlist.Address]recipient
+	mu       sync.Mutex
+	ids      map[memberlist.Address]string
+	departed []memberlist.Address // oldest first
 }
 
-type recipient struct {
-	id     string
-	leftAt time.Time // zero while it is a member
-}
-
-func (r *recipients) record(node *memberlist.Node, who recipient) {
+func (r *recipients) joined(node *memberlist.Node, id string) {
 	if node.PCur < envelopeVersion {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.known == nil {
-		r.known = make(map[memberlist.Address]recipient)
+	if r.ids == nil {
+		r.ids = make(map[memberlist.Address]string)
 	}
-	maps.DeleteFunc(r.known, func(_ memberlist.Address, old recipient) bool {
-		return !old.leftAt.IsZero() && time.Since(old.leftAt) > recipientRetention
-	})
-	r.known[node.FullAddress()] = who
+	addr := node.FullAddress()
+	r.ids[addr] = id
+	r.departed = slices.DeleteFunc(r.departed, func(a memberlist.Address) bool { return a == addr })
+}
+
+func (r *recipients) left(node *memberlist.Node) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.departed = append(r.departed, node.FullAddress())
+	if len(r.departed) > maxDeparted {
+		delete(r.ids, r.departed[0])
+		r.departed = r.departed[1:]
+	}
 }
 
 // envelope returns a new envelope, or nil for a seed, a prober or a node of an older release.
 func (r *recipients) envelope(to memberlist.Address) []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if who, ok := r.known[to]; ok {
-		return envelopeFor(who.id)
+	if id, ok := r.ids[to]; ok {
+		return envelopeFor(id)
 	}
 	return nil
 }

@@ -115,7 +115,7 @@ func TestGossipForFormerOwnerOfAddressIsDropped(t *testing.T) {
 func TestOlderReleasesGetNoEnvelope(t *testing.T) {
 	var r recipients
 	old := &memberlist.Node{Name: "old/1", Addr: net.IPv4(127, 0, 0, 1), PCur: memberlist.ProtocolVersion2Compatible}
-	r.record(old, recipient{id: "old"})
+	r.joined(old, "old")
 	if got := r.envelope(old.FullAddress()); got != nil {
 		t.Errorf("envelope = %x, want none", got)
 	}
