@@ -15,3 +15,11 @@ func (n *Node) GuardAPIKey(
 ) policy.Decision {
 	return n.engine.GuardAPIKey(ctx, attributes, verify)
 }
+
+// VerifyAPIKey is FindAPIKey for the text of a key, with the cache that checks use. A new key works at
+// once, and a revocation applies within a second. Unlike a check, it accepts no key whose owner has been
+// unreachable for longer than that. It waits up to 2 s. The caller must not modify the result. Safe for
+// concurrent use.
+func (n *Node) VerifyAPIKey(ctx context.Context, key string) (*policy.APIKey, policy.KeyVerdict) {
+	return n.engine.VerifyAPIKey(ctx, key)
+}

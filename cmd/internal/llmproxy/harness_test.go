@@ -113,11 +113,11 @@ type spiedNode struct {
 	rig *rig
 }
 
-func (s spiedNode) FindAPIKey(ctx context.Context, h policy.KeyHash) (*policy.APIKey, policy.KeyVerdict) {
+func (s spiedNode) VerifyAPIKey(ctx context.Context, key string) (*policy.APIKey, policy.KeyVerdict) {
 	if s.rig.unreachable.Load() {
 		return nil, policy.KeyUnchecked
 	}
-	return s.Node.FindAPIKey(ctx, h)
+	return s.Node.VerifyAPIKey(ctx, key)
 }
 
 func (s spiedNode) Reserve(ctx context.Context, req policy.ReserveRequest) (policy.Reservation, error) {

@@ -104,7 +104,7 @@ func (p *Proxy) authenticate(r *http.Request, response http.Header) (c customer,
 			client["ip"] = c.addr.String()
 		}
 		limit := p.cfg.Keys.GuardAPIKey(r.Context(), client, func() policy.KeyVerdict {
-			c.owner, verdict = p.keys.find(r.Context(), policy.HashKey(c.key))
+			c.owner, verdict = p.cfg.Keys.VerifyAPIKey(r.Context(), c.key)
 			if verdict == policy.KeyValid && !c.owner.IsFor(&policy.Request{Attributes: client}) {
 				verdict = policy.KeyMisplaced
 			}

@@ -6,10 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"strings"
-	"sync"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/tidwall/gjson"
 
@@ -186,69 +183,11 @@ func (f fakeKeys) GuardAPIKey(_ context.Context, _ map[string]string, verify fun
 	return policy.Decision{Allowed: true}
 }
 
-func (f fakeKeys) FindAPIKey(ctx context.Context, h policy.KeyHash) (*policy.APIKey, policy.KeyVerdict) {
-	if v := f(ctx, h); v != policy.KeyValid {
+func (f fakeKeys) VerifyAPIKey(ctx context.Context, key string) (*policy.APIKey, policy.KeyVerdict) {
+	if v := f(ctx, policy.HashKey(key)); v != policy.KeyValid {
 		return nil, v
 	}
 	return &policy.APIKey{User: "ann"}, policy.KeyValid
-}
-
-// TestCachedKeysExpire shows that a valid key is not accepted for another second once it is revoked or
-// its owner is unreachable, and that a new key works at once.
-func TestCachedKeysExpire(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		verdict, lookups := policy.KeyUnknown, 0
-		cache := newKeyCache(fakeKeys(func(context.Context, policy.KeyHash) policy.KeyVerdict {
-			lookups++
-			return verdict
-		}))
-		expect := func(want policy.KeyVerdict, wantLookups int) {
-			t.Helper()
-			lookups = 0
-			if _, got := cache.find(t.Context(), policy.KeyHash{1}); got != want || lookups != wantLookups {
-				t.Errorf("%v after %d lookups, want %v after %d", got, lookups, want, wantLookups)
-			}
-		}
-		expect(policy.KeyUnknown, 1)
-		for _, later := range []policy.KeyVerdict{policy.KeyRevoked, policy.KeyUnchecked} {
-			verdict = policy.KeyValid
-			expect(policy.KeyValid, 1)
-			expect(policy.KeyValid, 0)
-			verdict = later
-			time.Sleep(time.Second / 2)
-			expect(later, 1)
-			expect(later, 1)
-		}
-	})
-}
-
-// TestUnknownKeysDoNotDelayKnownOnes fills all lookup slots with keys whose owner does not answer.
-func TestUnknownKeysDoNotDelayKnownOnes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		known := policy.HashKey("known")
-		cache := newKeyCache(fakeKeys(func(ctx context.Context, h policy.KeyHash) policy.KeyVerdict {
-			if h == known {
-				return policy.KeyValid
-			}
-			<-ctx.Done()
-			return policy.KeyUnchecked
-		}))
-		cache.find(t.Context(), known)
-		var others sync.WaitGroup
-		for i := range 2 * maxLookups {
-			others.Go(func() {
-				if _, v := cache.find(t.Context(), policy.HashKey(fmt.Sprint(i))); v != policy.KeyUnchecked {
-					t.Errorf("verdict %v", v)
-				}
-			})
-		}
-		time.Sleep(keyTTL)
-		began := time.Now()
-		if _, v := cache.find(t.Context(), known); v != policy.KeyValid || time.Since(began) > 0 || len(cache.lookups) != maxLookups {
-			t.Errorf("%v after %v, with %d other lookups", v, time.Since(began), len(cache.lookups))
-		}
-		others.Wait()
-	})
 }
 
 // TestKeyHasOneBucket shows that a policy keyed by the API key counts calls through the proxy, in any

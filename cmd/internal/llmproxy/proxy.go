@@ -17,7 +17,7 @@ import (
 
 // Keys is the part of a node that knows the customers' API keys.
 type Keys interface {
-	FindAPIKey(ctx context.Context, hash policy.KeyHash) (*policy.APIKey, policy.KeyVerdict)
+	VerifyAPIKey(ctx context.Context, key string) (*policy.APIKey, policy.KeyVerdict)
 	GuardAPIKey(ctx context.Context, attributes map[string]string, verify func() policy.KeyVerdict) policy.Decision
 	Policies() *policy.Set
 }
@@ -49,7 +49,6 @@ type Config struct {
 // A Proxy is the http.Handler that customers' SDKs call.
 type Proxy struct {
 	cfg          Config
-	keys         *keyCache
 	targets      map[string]*target // by upstream name
 	transport    *http.Transport
 	metrics      metrics
@@ -82,7 +81,7 @@ func exchangeOf(ctx context.Context) *exchange { return ctx.Value(exchangeKey{})
 
 // New returns a proxy. It starts nothing.
 func New(cfg Config) *Proxy {
-	p := &Proxy{cfg: cfg, keys: newKeyCache(cfg.Keys), targets: make(map[string]*target), transport: newTransport()}
+	p := &Proxy{cfg: cfg, targets: make(map[string]*target), transport: newTransport()}
 	p.closing, p.cancelAll = context.WithCancel(context.Background())
 	p.metrics = newMetrics()
 	p.proxyWarning = headers.ProxyWarning{

@@ -19,11 +19,7 @@ func TestSpellingsOfAPIKey(t *testing.T) {
 			t.Errorf("%q: the caller's attributes were changed", text)
 		}
 	}
-	expect("Bearer k", 9)
-	expect("k", 9)
-	expect("bearer k", 9) // as at older nodes
-
 	for i, text := range []string{"Bearer k", "k", "BEARER k", "Bearer  k", " Bearer k", "Bearer \tk", " k\n"} {
-		expect(text, int64(7-i))
+		expect(text, int64(9-i))
 	}
 }

@@ -3,6 +3,7 @@ package peers
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/drossel-dev/drossel/transport"
@@ -69,31 +70,41 @@ func (m *messageQueue) AppendFrame(b []byte, _ *LimitRefs) (frame []byte, ok boo
 
 // A holdEndQueue buffers the outcomes of holds at the peer until they are sent.
 type holdEndQueue struct {
+	soon, later atomic.Bool // a timer is running with holdEndDelay, or with commitDelay
+
 	mu      sync.Mutex
 	waiting []transport.HoldEnd
 	frame   transport.HoldsFrame // used only by the sending goroutine
 }
 
-// holdEndDelay is how long the end of a hold waits to be batched with others, or with a check.
-const holdEndDelay = time.Millisecond
+// How long the end of a hold waits for another frame to travel with.
+const (
+	holdEndDelay = time.Millisecond
+	commitDelay  = 20 * time.Millisecond
+)
 
 // EndHold queues the outcome of a hold for the peer. If it cannot be delivered, the peer charges
 // the held cost when the hold expires.
-func (p *Peer) EndHold(e transport.HoldEnd) {
+func (p *Peer) EndHold(e transport.HoldEnd) { p.queueHoldEnd(e, &p.holdEnds.soon, holdEndDelay) }
+
+// CommitLater is EndHold for a commit that is not urgent, and so rarely needs a packet of its own.
+func (p *Peer) CommitLater(e transport.HoldEnd) { p.queueHoldEnd(e, &p.holdEnds.later, commitDelay) }
+
+func (p *Peer) queueHoldEnd(e transport.HoldEnd, armed *atomic.Bool, delay time.Duration) {
 	if !p.IsUp() {
 		return
 	}
 	h := &p.holdEnds
 	h.mu.Lock()
-	if len(h.waiting) >= maxWaiting {
-		h.mu.Unlock()
-		return
+	if len(h.waiting) < maxWaiting {
+		h.waiting = append(h.waiting, e)
 	}
-	h.waiting = append(h.waiting, e)
-	first := len(h.waiting) == 1
 	h.mu.Unlock()
-	if first {
-		time.AfterFunc(holdEndDelay, p.Wake)
+	if !armed.Swap(true) {
+		time.AfterFunc(delay, func() {
+			armed.Store(false)
+			p.Wake()
+		})
 	}
 }
 

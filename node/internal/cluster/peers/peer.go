@@ -21,7 +21,7 @@ import (
 //
 // Batching needs no timer. All queued checks leave in one frame, and the next frame leaves when the
 // peer has dequeued the previous one. So frames grow with the load, and a lone check is sent at
-// once.
+// once. On a slow link, several frames may be in flight.
 type Peer struct {
 	// Member identifies the peer. Its State is not kept up to date.
 	Member ring.Member
@@ -36,6 +36,7 @@ type Peer struct {
 	boot     atomic.Uint64 // the incarnation of the connected process
 	secure   atomic.Bool   // the connection is encrypted
 	latency  latency
+	window   window
 	rpc      rpc
 	messages messageQueue
 	holdEnds holdEndQueue
@@ -77,9 +78,6 @@ const (
 func (s state) String() string { return [...]string{"connecting", "up", "down", "closed"}[s] }
 
 const (
-	// window is how many frames of checks may be in flight before the peer dequeues one. With a
-	// window of 2, the same checks take twice as many frames, and a fifth more CPU.
-	window = 1
 	// maxWaiting limits the queued and sent checks of one peer. Fallbacks decide further checks at
 	// once.
 	maxWaiting = 1 << 16
@@ -121,7 +119,10 @@ func (p *Peer) Speaks(version uint8) bool {
 func (p *Peer) Latency() time.Duration { return p.latency.get() }
 
 // Answered records a response time.
-func (p *Peer) Answered(took time.Duration) { p.latency.observe(took) }
+func (p *Peer) Answered(took time.Duration) {
+	p.latency.observe(took)
+	p.window.observe(took)
+}
 
 // setState changes the state. If the peer is down or closed, it fails all waiting calls.
 func (p *Peer) setState(s state, err error) {
@@ -223,6 +224,7 @@ func (p *Peer) serveConn(ctx context.Context, conn transport.Peer) error {
 	p.frames = 0
 	p.dequeued = 0
 	p.stall = stall{}
+	p.window.reset()
 	p.mu.Unlock()
 	p.version.Store(uint32(conn.Version()))
 	p.boot.Store(conn.Hello().Boot)

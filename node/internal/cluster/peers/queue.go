@@ -16,7 +16,7 @@ func (p *Peer) Send(c *Call) bool {
 	c.sent, c.index = false, len(p.queue)
 	p.queue = append(p.queue, c)
 	p.queued++
-	signal := p.queued == 1 && p.frames-p.dequeued < window
+	signal := p.queued == 1 && p.frames-p.dequeued < p.window.size()
 	p.set.scheduleSweep(c.Expires)
 	p.mu.Unlock()
 	if signal {
