@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
 
 func apiKeyImportCommand() *cobra.Command {
@@ -89,12 +90,12 @@ func (im *apiKeyImport) format() importFormat {
 }
 
 func apiKeySummary(c importCounts) (string, map[string]int) {
-	text := counted(c.applied-c.removed, "key is set", "keys are set") + "\n"
+	text := english.Count(c.applied-c.removed, "key is set", "keys are set") + "\n"
 	if c.removed > 0 {
-		text += counted(c.removed, "key is revoked", "keys are revoked") + "\n"
+		text += english.Count(c.removed, "key is revoked", "keys are revoked") + "\n"
 	}
 	if c.unchanged > 0 {
-		text += counted(c.unchanged, "line changed", "lines changed") + " nothing\n"
+		text += english.Count(c.unchanged, "line changed", "lines changed") + " nothing\n"
 	}
 	return text, map[string]int{
 		"set": c.applied - c.removed, "revoked": c.removed, "unchanged": c.unchanged, "refused": c.refused,

@@ -17,6 +17,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/cmd/internal/demo"
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
 
 func demoCommand() *cobra.Command {
@@ -73,24 +74,24 @@ func printSummary(out io.Writer, r *demo.Report) error {
 	line("Started %d nodes that share their rate limits, without a central store.", r.Nodes)
 	line("Limited %d customers to %s each, and one busy customer to %s.", demo.Keys,
 		policy.FormatRate(demo.Limit), policy.FormatRate(demo.HotLimit))
-	line("Sent %s requests in %.1f s, spread over all nodes.", thousands(r.Checks), r.Seconds)
+	line("Sent %s requests in %.1f s, spread over all nodes.", english.Number(r.Checks), r.Seconds)
 	line("Halfway through, killed node %s, which was counting for %d of these customers.", r.Killed, r.Lost)
 	line("The other nodes took over from their replicas after %s, and kept answering meanwhile.",
 		formatSeconds(r.OwnerlessSecs))
 	line("")
-	line("Admitted:       %s requests; the limits allow %s", thousands(r.Admitted),
-		thousands(r.Bound-r.AllowanceCrash-r.AllowanceRule))
+	line("Admitted:       %s requests; the limits allow %s", english.Number(r.Admitted),
+		english.Number(r.Bound-r.AllowanceCrash-r.AllowanceRule))
 	line("Crash margin:   %s requests briefly exceeded a limit; a crash may cause up to %s",
-		thousands(r.AllowanceUsed), thousands(r.AllowanceCrash+r.AllowanceRule))
-	line("Over-admitted:  %s beyond that margin", thousands(r.OverAdmitted))
-	line("Unanswered:     %s", thousands(r.Errors))
+		english.Number(r.AllowanceUsed), english.Number(r.AllowanceCrash+r.AllowanceRule))
+	line("Over-admitted:  %s beyond that margin", english.Number(r.OverAdmitted))
+	line("Unanswered:     %s", english.Number(r.Errors))
 	line("Latency:        %s median, %s at the 99th percentile", micros(r.P50), micros(r.P99))
 	if r.FirstError != "" {
 		line("First error:    %s", r.FirstError)
 	}
 	if r.Disturbed > 0 {
 		line("This machine was too slow for the heartbeats: a running node was presumed dead %s.",
-			counted(int(r.Disturbed), "time", "times"))
+			english.Count(int(r.Disturbed), "time", "times"))
 	}
 	_, err := io.WriteString(out, b.String())
 	return err

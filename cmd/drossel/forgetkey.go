@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/node"
 )
 
@@ -100,9 +101,9 @@ func printForgotten(out io.Writer, f *node.ForgottenKeys, dry bool) {
 		printWrapped(out, "no overrides found\n")
 	}
 	if f.APIKeys > 0 {
-		printWrapped(out, "%s: %s\n", done, counted(f.APIKeys, "API key", "API keys"))
+		printWrapped(out, "%s: %s\n", done, english.Count(f.APIKeys, "API key", "API keys"))
 	}
-	printWrapped(out, "%s: the key in %s\n", done, counted(f.Records, "audit record", "audit records"))
+	printWrapped(out, "%s: the key in %s\n", done, english.Count(f.Records, "audit record", "audit records"))
 	for _, what := range f.Stays {
 		printWrapped(out, "remains: %s\n", what)
 	}

@@ -77,26 +77,6 @@ func formatSeconds(seconds float64) string {
 	return formatWait(d.Round(time.Second))
 }
 
-// counted formats n followed by the singular or the plural.
-func counted(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return thousands(int64(n)) + " " + many
-}
-
-// thousands formats an integer, with commas if it has five digits or more.
-func thousands(n int64) string {
-	text := strconv.FormatInt(n, 10)
-	if -10_000 < n && n < 10_000 {
-		return text
-	}
-	for at := len(text) - 3; at > 0 && text[at-1] != '-'; at -= 3 {
-		text = text[:at] + "," + text[at:]
-	}
-	return text
-}
-
 // shortCount formats a count for a table. From 100,000 on it uses three digits and a suffix, as in
 // 1.25M.
 func shortCount(n int64) string {

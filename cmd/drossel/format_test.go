@@ -4,6 +4,8 @@ import (
 	"math"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
 
 func TestFormatDuration(t *testing.T) {
@@ -30,10 +32,12 @@ func TestFormatElapsed(t *testing.T) {
 
 func TestCounts(t *testing.T) {
 	for n, want := range map[int64][2]string{
-		0: {"0", "0"}, 9999: {"9999", "9999"}, 12345: {"12,345", "12345"}, 1_250_000: {"1,250,000", "1.25M"}, -123456: {"-123,456", "-123k"}, 999_999: {"999,999", "1M"},
-		1 << 53: {"9,007,199,254,740,992", "9.01P"}, math.MaxInt64: {"9,223,372,036,854,775,807", "9.22E"}, math.MinInt64: {"-9,223,372,036,854,775,808", "-9.22E"},
+		0: {"0", "0"}, 9999: {"9999", "9999"}, 12345: {"12,345", "12345"}, 1_250_000: {"1,250,000", "1.25M"},
+		-123456: {"-123,456", "-123k"}, 999_999: {"999,999", "1M"},
+		1 << 53: {"9,007,199,254,740,992", "9.01P"}, math.MaxInt64: {"9,223,372,036,854,775,807", "9.22E"},
+		math.MinInt64: {"-9,223,372,036,854,775,808", "-9.22E"},
 	} {
-		if got := [2]string{thousands(n), shortCount(n)}; got != want {
+		if got := [2]string{english.Number(n), shortCount(n)}; got != want {
 			t.Errorf("%d: %q, want %q", n, got, want)
 		}
 	}

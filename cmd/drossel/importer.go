@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/cmd/internal/sheet"
 )
 
@@ -121,7 +122,7 @@ func importFile(cmd *cobra.Command, name string, format importFormat, dryRun boo
 	}
 	err = errors.Join(im.run(cmd.Context(), in), im.report(cmd))
 	if err == nil && im.refused > 0 {
-		err = fmt.Errorf("%s refused", counted(im.refused, "line was", "lines were"))
+		err = fmt.Errorf("%s refused", english.Count(im.refused, "line was", "lines were"))
 	}
 	return err
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
 
 // A lineMessage is an error in a line, or in a dry run the change that the line would make.
@@ -33,7 +35,7 @@ func (n *lineSample) add(line int) {
 func (n *lineSample) String() string {
 	text := strings.Join(n.lines, ", ")
 	if n.count > len(n.lines) {
-		text += fmt.Sprintf(" and %s more", thousands(int64(n.count-len(n.lines))))
+		text += fmt.Sprintf(" and %s more", english.Number(int64(n.count-len(n.lines))))
 	}
 	if n.count == 1 {
 		return "line " + text
@@ -143,7 +145,7 @@ func (im *importer) report(cmd *cobra.Command) error {
 			fmt.Fprintf(to, "%s: %s\n", im.at(e.line), printable(strings.ReplaceAll(e.text, "\n", "; ")))
 		}
 		if more := all - len(lines); more > 0 {
-			fmt.Fprintf(to, "... and %s more\n", thousands(int64(more)))
+			fmt.Fprintf(to, "... and %s more\n", english.Number(int64(more)))
 		}
 	}
 	show(notes, im.errors, im.refused)
@@ -158,7 +160,7 @@ func (im *importer) report(cmd *cobra.Command) error {
 	err := printResult(cmd, counts, "%s", text)
 	for _, limits := range slices.Sorted(maps.Keys(im.dropped)) {
 		fmt.Fprintf(notes, "drossel: warning: %s not limited by: %s\n",
-			counted(im.dropped[limits], "key is", "keys are"), printable(limits))
+			english.Count(im.dropped[limits], "key is", "keys are"), printable(limits))
 	}
 	for _, warning := range slices.Sorted(maps.Keys(im.warnings)) {
 		fmt.Fprintf(notes, "drossel: warning: %s (%s)\n", printable(warning), im.warnings[warning])

@@ -16,6 +16,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
 )
 
@@ -112,7 +113,7 @@ func (l *lister) run(cmd *cobra.Command) error {
 	}
 	if unnamed > 0 {
 		fmt.Fprintf(notes, "drossel: warning: %s cannot be listed, because an older version did not store key names. "+
-			"Set them again with drossel override import\n", counted(unnamed, "more override", "more overrides"))
+			"Set them again with drossel override import\n", english.Count(unnamed, "more override", "more overrides"))
 	}
 	if l.after != "" {
 		fmt.Fprintf(notes, "there may be more: continue with --after %s\n", l.after)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/drossel-dev/drossel/cmd/internal/atomicfile"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/node/store"
 )
 
@@ -72,14 +73,14 @@ func formatSummary(s store.Summary) string {
 	}
 	fmt.Fprintf(&b, "cluster   version %d\n", s.ClusterVersion)
 	fmt.Fprintf(&b, "policies  %s\noverrides for %s\n",
-		counted(s.Editions, "revision", "revisions"), counted(s.Limits, "key", "keys"))
+		english.Count(s.Editions, "revision", "revisions"), english.Count(s.Limits, "key", "keys"))
 	if s.Backup != nil {
 		b.WriteString(formatBackup(s.Backup))
 	} else if s.Batches == 0 {
 		b.WriteString("durable   nothing\n")
 	} else {
-		fmt.Fprintf(&b, "durable   %s of %s, the latest from %s\n", counted(s.Batches, "batch", "batches"),
-			counted(s.Partitions, "partition", "partitions"), s.Newest.UTC().Format(time.RFC3339))
+		fmt.Fprintf(&b, "durable   %s of %s, the latest from %s\n", english.Count(s.Batches, "batch", "batches"),
+			english.Count(s.Partitions, "partition", "partitions"), s.Newest.UTC().Format(time.RFC3339))
 	}
 	for _, what := range s.Omitted {
 		fmt.Fprintf(&b, "omitted   %s\n", what)

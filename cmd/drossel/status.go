@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/node"
 )
 
@@ -135,7 +136,7 @@ func (s *clusterStatus) print(out io.Writer) error {
 		states = append(states, fmt.Sprintf("%d %s", s.Members[state], state))
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Policies)) {
-		policies = append(policies, fmt.Sprintf("%s on %s", name, counted(s.Policies[name], "member", "members")))
+		policies = append(policies, fmt.Sprintf("%s on %s", name, english.Count(s.Policies[name], "member", "members")))
 	}
 	row("Members", dash(strings.Join(states, ", ")))
 	row("Policies", dash(strings.Join(policies, "; ")))

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/node/overview"
 )
 
@@ -47,7 +48,7 @@ func (s *topScreen) reasonLines(width int) (lines []string) {
 		r.Raise = "see drossel why " + r.ID.String()
 	}
 	var text strings.Builder
-	printReason(&text, &r)
+	_ = printReason(&text, &r)
 	for _, line := range splitLines(text.String()) {
 		lines = append(lines, wrapText(line, width)...)
 	}
@@ -143,7 +144,7 @@ func (s *topScreen) writeKeys(t io.Writer) {
 			since = k.Since.Format(time.TimeOnly)
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n",
-			printable(k.Key), printable(k.Limit), used, thousands(k.Denied), since, cmp.Or(k.Denial, "-"))
+			printable(k.Key), printable(k.Limit), used, english.Number(k.Denied), since, cmp.Or(k.Denial, "-"))
 	}
 }
 
@@ -173,5 +174,5 @@ func perSecond(rate float64) string {
 	if rate < 10 {
 		return fmt.Sprintf("%.2g", rate)
 	}
-	return thousands(int64(rate + 0.5))
+	return english.Number(int64(rate + 0.5))
 }

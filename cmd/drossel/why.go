@@ -15,6 +15,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/node"
 )
 
@@ -78,7 +79,7 @@ func printReason(out io.Writer, r *node.Reason) error {
 			fmt.Fprintf(t, "%s\t%s\n", name, printable(strings.Join(parts, ", ")))
 		}
 	}
-	row("denied", r.Time.Format(time.DateTime)+" UTC", counted(int(r.Denials), "request", "requests")+" with this ID")
+	row("denied", r.Time.Format(time.DateTime)+" UTC", english.Count(int(r.Denials), "request", "requests")+" with this ID")
 	row("breaker", r.Breaker)
 	row("request", r.Route, r.Model, r.Caller)
 	if l := r.Level; l != nil && r.DecidedBy != policy.Timeout.String() {
@@ -86,7 +87,7 @@ func printReason(out io.Writer, r *node.Reason) error {
 		if !r.Never {
 			wait = "retry after " + formatWait(durationOf(l.RetryAfterSeconds))
 		}
-		row("remaining", fmt.Sprintf("%s of %s %s left", thousands(l.Remaining), thousands(l.Limit), l.Unit),
+		row("remaining", fmt.Sprintf("%s of %s %s left", english.Number(l.Remaining), english.Number(l.Limit), l.Unit),
 			l.Cost.String()+" requested", wait)
 	}
 	if r.WaitedSeconds > 0 {
