@@ -2,6 +2,9 @@
 # gofmt, vet and staticcheck are not listed, because every test/run checks them.
 version: "2"
 
+run:
+  tests: false
+
 linters:
   default: none
   enable:
@@ -17,11 +20,27 @@ linters:
     - nolintlint
     - nosprintfhostport
     - reassign
-    - unconvert
-    - usestdlibvars
+  settings:
+    errcheck: # to ignore any other error, assign it to _
+      exclude-functions:
+        # These fail only if the connection is gone, or the server is stopping.
+        - (net/http.ResponseWriter).Write
+        - (net.Conn).SetReadDeadline
+        - (net.Conn).SetWriteDeadline
+        - (*google.golang.org/grpc.Server).Serve
+        # This never fails.
+        - (*github.com/cespare/xxhash/v2.Digest).Write
+    errorlint: # parsers compare their own sentinel errors, which they never wrap
+      asserts: false
+      comparison: false
   exclusions:
     presets:
       - std-error-handling
+    rules:
+      - linters: [errcheck]
+        source: '^\s*defer |\.Shutdown\(' # cleanup
+      - linters: [errcheck]
+        path: ^test/
 
 issues:
   max-issues-per-linter: 0

@@ -89,7 +89,7 @@ func applySettings(cmd *cobra.Command, _ []string) error {
 		return nil
 	}
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		cmd.Flags().SetAnnotation(f.Name, onCommandLine, nil)
+		_ = cmd.Flags().SetAnnotation(f.Name, onCommandLine, nil)
 	})
 	from := settings.Sources{Environ: cleanEnviron(os.Environ()), Elsewhere: allFlagNames(cmd)}
 	from.File, _ = cmd.Flags().GetString("config")

@@ -184,6 +184,6 @@ func printWrapped(out io.Writer, format string, args ...any) {
 		if ended {
 			text += "\n"
 		}
-		io.WriteString(out, text)
+		_, _ = io.WriteString(out, text)
 	}
 }

@@ -114,7 +114,7 @@ func (s *sender) deliver(ctx context.Context) (pause bool, err error) {
 	spool := &s.m.spool
 	// Move the operator's resend file into the spool, under a name that sorts after those of
 	// intervals. Usually there is no such file.
-	os.Rename(spool.path(resendName),
+	_ = os.Rename(spool.path(resendName),
 		spool.path(spoolFile{name: fmt.Sprint("resend-", time.Now().UnixNano())}.file()))
 	files, err := spool.list()
 	if err != nil || len(files)+len(s.deferred) == 0 {

@@ -93,7 +93,7 @@ func (s *spool) put(name, temporary string, events iter.Seq[[]byte]) error {
 // systems support it.
 func syncDir(name string) {
 	if dir, err := os.Open(name); err == nil {
-		dir.Sync()
+		_ = dir.Sync()
 		dir.Close()
 	}
 }

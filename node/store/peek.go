@@ -48,7 +48,7 @@ func Peek(dir string) (p Peeked, err error) {
 // hasBucket reports whether the database has the named bucket. A database of an older version may
 // not.
 func (s *Store) hasBucket(name []byte) (ok bool) {
-	s.db.View(func(tx *bbolt.Tx) error {
+	_ = s.db.View(func(tx *bbolt.Tx) error {
 		ok = tx.Bucket(name) != nil
 		return nil
 	})

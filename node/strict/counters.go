@@ -60,7 +60,7 @@ func exceedsBurst(a *redis.Ask) bool {
 func rollBack(c rueidis.Client, counters []redis.Counter) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	addToCounters(ctx, c, counters, -1)
+	_, _ = addToCounters(ctx, c, counters, -1)
 }
 
 // errPartialUpdate means that only some of a group's counters were updated.

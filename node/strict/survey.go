@@ -62,7 +62,7 @@ func (u *Use) addInfo(text string) {
 		var calls int64
 		if command, ok := strings.CutPrefix(name, "cmdstat_"); ok {
 			command, _, _ = strings.Cut(command, "|")
-			fmt.Sscanf(value, "calls=%d", &calls)
+			_, _ = fmt.Sscanf(value, "calls=%d", &calls)
 			if calls > 0 {
 				u.Commands[strings.ToUpper(command)] += calls
 			}

@@ -172,7 +172,7 @@ func (d *Node) connect(ctx context.Context, to *Node) (transport.Peer, error) {
 				s.in.close()
 			}()
 			if from, err := transport.Accept(s, to.local, to.secret); err == nil {
-				to.handler.Serve(serve, from, from.Kind, s)
+				_ = to.handler.Serve(serve, from, from.Kind, s)
 			}
 		}()
 	}

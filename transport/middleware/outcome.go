@@ -101,7 +101,7 @@ func (rec *statusRecorder) ReadFrom(from io.Reader) (int64, error) {
 	return io.Copy(rec.ResponseWriter, from)
 }
 
-func (rec *statusRecorder) Flush() { rec.FlushError() }
+func (rec *statusRecorder) Flush() { _ = rec.FlushError() }
 
 func (rec *statusRecorder) FlushError() error {
 	rec.record(http.StatusOK)

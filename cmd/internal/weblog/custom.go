@@ -44,7 +44,7 @@ func newFormat(text string) (format, error) {
 	if strings.HasPrefix(strings.ToLower(text), "#fields:") {
 		return format{title: "the #Fields of --format", open: func() parser {
 			w := &w3c{}
-			w.parseDirective(text)
+			_ = w.parseDirective(text)
 			return w.parse
 		}}, nil
 	}

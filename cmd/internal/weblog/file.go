@@ -138,7 +138,7 @@ func (f *file) nextLine() (text string, isPart bool, err error) {
 			return "", false, fmt.Errorf("access log %s: %w", f.name, err)
 		case f.lines.Number() < f.first:
 			if bytes.HasPrefix(line, []byte("#")) { // a W3C directive applies to the lines after it
-				f.detector.read(string(line), new(record))
+				_ = f.detector.read(string(line), new(record))
 			}
 		case long:
 			f.skip(fmt.Sprintf("longer than %d bytes", lines.Max), line)
