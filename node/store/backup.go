@@ -2,6 +2,7 @@ package store
 
 import (
 	"archive/tar"
+	"bufio"
 	"bytes"
 	"cmp"
 	"compress/gzip"
@@ -53,17 +54,19 @@ type BackupSummary struct {
 // Backup writes the state of n's whole cluster to w, in the format that Import reads. See
 // node.Node.Backup for its consistency. After an error, Import refuses what has been written.
 func Backup(ctx context.Context, n *node.Node, w io.Writer) (Summary, error) {
-	zipped, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
-	b := &backupWriter{zipped: zipped, archive: tar.NewWriter(zipped)}
+	out := bufio.NewWriterSize(w, 64<<10)                 // gzip writes a few hundred bytes at a time
+	zipped, _ := gzip.NewWriterLevel(out, gzip.BestSpeed) // the level is valid
+	b := &backupWriter{out: out, zipped: zipped, archive: tar.NewWriter(zipped)}
 	err := n.Backup(ctx, b)
 	if err != nil && b.sum.Backup != nil && b.addFile(stateFailure, []byte(err.Error())) == nil {
-		_ = zipped.Flush() // if this fails, the reader still sees a truncated file
+		_ = b.send() // if this fails, the reader still sees a truncated file
 	}
 	return b.sum, err
 }
 
 // backupWriter implements node.BackupWriter.
 type backupWriter struct {
+	out      *bufio.Writer
 	zipped   *gzip.Writer
 	archive  *tar.Writer
 	sum      Summary
@@ -139,12 +142,15 @@ func (b *backupWriter) Finish() error {
 	if err := cmp.Or(b.flushEntries(), b.flushBatches(), b.report(), b.archive.Close()); err != nil {
 		return err
 	}
-	return b.zipped.Close()
+	return cmp.Or(b.zipped.Close(), b.out.Flush())
 }
+
+// send passes all files so far on to the reader.
+func (b *backupWriter) send() error { return cmp.Or(b.zipped.Flush(), b.out.Flush()) }
 
 func (b *backupWriter) report() error {
 	b.reported = time.Now()
-	return cmp.Or(addJSON(b, stateSummary, b.sum), b.zipped.Flush())
+	return cmp.Or(addJSON(b, stateSummary, b.sum), b.send())
 }
 
 func (b *backupWriter) flushBatches() error {
