@@ -17,7 +17,7 @@ type bookings struct {
 	table        *Table // accounts for their memory
 	part         *partition
 	open         map[uint64]*reservation
-	nextDeadline bucket.Instant // no reservation ends before this
+	nextDeadline bucket.Instant // EndBookings has nothing to do before this
 	// inFlight sums the open reservations of in-flight limits, by key.
 	inFlight map[bucket.ID]*inFlight
 	// done maps the numbers of settled reservations and dropped attempts to the second at which
@@ -36,6 +36,9 @@ const (
 	// clockSlack is how long a reservation is remembered beyond its validity, because nodes judge
 	// that by different clocks.
 	clockSlack = time.Minute
+	// checkExpiryDelay is how long an expired check of several keys may stay in memory. Removing one
+	// takes a scan of its partition, so they are removed in batches.
+	checkExpiryDelay = 5 * time.Second
 
 	lastInstant = bucket.Instant(math.MaxInt64)
 )
@@ -77,6 +80,11 @@ func (bs *bookings) find(number uint64, now bucket.Instant) *reservation {
 		bs.expire(number, b, now)
 		return nil
 	}
+	if b != nil && b.isCheck && b.validUntil <= now {
+		bs.remove(number)
+		bs.markChanged(number)
+		return nil
+	}
 	return b
 }
 
@@ -107,6 +115,9 @@ func (bs *bookings) remove(number uint64) {
 // schedule makes sure that EndBookings visits b when it ends.
 func (bs *bookings) schedule(b *reservation) {
 	ends := b.validUntil
+	if b.isCheck {
+		ends += bucket.Instant(checkExpiryDelay)
+	}
 	if b.autoRefunds() {
 		ends = min(ends, b.expires)
 	}

@@ -124,6 +124,7 @@ func (t *Table) TakenOver(part int, now bucket.Instant) {
 		storeStates(slot, s.States)
 		p.touch(slot)
 	})
+	p.bookings().assumeRenewals(now)
 	p.loss = newLoss
 	p.updateReady()
 }

@@ -36,6 +36,7 @@ func (t *Table) Close(part int) {
 	defer p.mu.Unlock()
 	p.closed = true
 	p.updateReady()
+	p.bookings().markRenewals()
 	t.pruneHistories(p, 0, true)
 	t.eachHot(p, func(slot []uint64, g *Group) {
 		var buf [MaxStates]bucket.State
