@@ -5,8 +5,9 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
+
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
 )
 
 // Once is usage that must be counted exactly once, although it may be reported to several nodes, or
@@ -77,6 +78,10 @@ const (
 	yieldTimeout = 30 * time.Second
 	// maxConcurrentClaims bounds the concurrent calls to the arbiter.
 	maxConcurrentClaims = 256
+	// After a round of at least busyRound claims, the next ones gather for gatherTime, so that they share
+	// frames and writes. Rounds that are full, or that could make callers wait, follow at once.
+	busyRound  = 4
+	gatherTime = 10 * time.Millisecond
 )
 
 // Await writes o to the journal. Its uses are counted when Resolve finds that this node's claim is
@@ -170,13 +175,15 @@ func (m *Meter) Resolve(ctx context.Context, a Arbiter) {
 		}
 		due, more := m.dueClaims(all)
 		for chunk := range slices.Chunk(due, maxConcurrentClaims) {
-			var wg sync.WaitGroup
-			for _, pc := range chunk {
-				wg.Go(func() { m.resolve(ctx, a, pc) })
-			}
-			wg.Wait()
+			rulings := arbitrateAll(ctx, a, chunk)
+			m.mu.Lock()
+			m.recordRulings(rulings...)
+			m.mu.Unlock()
 		}
 		m.endRound()
+		if len(due) >= busyRound && len(due) < min(maxConcurrentClaims, m.cfg.MaxWaiting/64) {
+			clock.Sleep(ctx, gatherTime)
+		}
 		var rescan <-chan time.Time
 		if more {
 			rescan = time.After(time.Second - time.Since(scanned))
@@ -283,52 +290,4 @@ func (pc *pendingClaim) yields(ctx context.Context, a Arbiter) bool {
 		}
 	}
 	return false
-}
-
-// resolve asks the arbiter about pc and records the verdict.
-func (m *Meter) resolve(ctx context.Context, a Arbiter, pc *pendingClaim) {
-	switch v := pc.arbitrate(ctx, a); v {
-	case undecided:
-	case failed:
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.backlog.stall()
-	case granted:
-		next := &pendingClaim{
-			Once: pc.Once, Attempt: pc.Attempt, Since: pc.Since, Granted: true, next: time.Now().Add(confirmDelay),
-		}
-		next.line = encode(record{Waits: next})
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.writeJournal(next.line) // on failure, the claim is carried over to the next journal
-		m.putClaim(next)
-	default:
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.finishClaim(pc, v)
-	}
-}
-
-// finishClaim applies a final verdict and removes the claim. If the verdict cannot be written to
-// the journal, the claim stays pending. m.mu must be held.
-func (m *Meter) finishClaim(pc *pendingClaim, v verdict) {
-	r := record{Ends: &pc.Number}
-	if v == countsHere {
-		r.Uses = pc.Uses
-	}
-	if m.pending[pc.Number] != pc {
-		return
-	}
-	if !m.hasRoom() || m.writeJournal(encode(r)) != nil {
-		m.backlog.stall()
-		return
-	}
-	m.removeClaim(pc.Number)
-	m.current.add(r.Uses)
-	if v == claimExpired {
-		m.addGap(pc.Uses)
-	}
-	if v != countsElsewhere {
-		m.addGap(pc.Lost)
-	}
 }
