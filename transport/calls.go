@@ -97,6 +97,8 @@ const (
 	// AskExhausted asks whether a key is over its limits without any open reservation. Body and reply
 	// are JSON.
 	AskExhausted Method = 35
+	// GetLimitDigests requests a hash of the limits of each of a node's own policies. The reply is JSON.
+	GetLimitDigests Method = 39
 	// SwapEntries is SetEntries with a precondition for each entry.
 	SwapEntries Method = 45
 	// LoadEntries reads a page of the overrides and API keys on a node's disk. The body is JSON.

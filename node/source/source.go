@@ -11,8 +11,8 @@ type Found struct {
 	Text []byte
 	// Revision rises with each change: it is a file's modification time in Unix milliseconds, a
 	// key's ModRevision in etcd, or its ModifyIndex in Consul. It falls if a file's time is set
-	// back, or the store is restored from a backup. So it is only displayed, and nothing depends on
-	// it.
+	// back, or the store is restored from a backup. While running nodes have different texts, the
+	// limits of the highest revision apply.
 	Revision uint64
 }
 

@@ -22,6 +22,9 @@ type Config struct {
 	// force. Limits of a higher version replace those of a lower one. Calls never overlap. Use must
 	// not call the Syncer.
 	Use func(set *policy.Set, version uint64) error
+	// HighestVersion returns the highest version of any limits that the node has seen: in its policies,
+	// in checks and buckets from other nodes, or on disk.
+	HighestVersion func() uint64
 	// CaughtUp, unless nil, is called after Use for policies that predate the Syncer, and that
 	// other nodes have therefore had for a while.
 	CaughtUp func()

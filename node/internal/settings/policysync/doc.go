@@ -14,11 +14,13 @@
 // Gossip does not carry the revision, because a direct message is faster, and gossip metadata is
 // part of a connection's identity.
 //
-//	history.go   the known revisions, and the policies in force
-//	apply.go     apply, roll back and withdraw
-//	exchange.go  comparing with peers and fetching from them
-//	lastgood.go  substitute policies for a source that fails at startup
-//	language.go  peers that do not support a field of the policies
+//	history.go     the known revisions, and the policies in force
+//	apply.go       apply, roll back and withdraw
+//	exchange.go    comparing with peers and fetching from them
+//	lastgood.go    substitute policies for a source that fails at startup
+//	language.go    peers that do not support a field of the policies
+//	conflicts.go   peers whose own policies have the same names and other limits
+//	precedence.go  limits of a release that no node runs any more
 //
 // The messages between nodes are JSON. The package does not decide checks, and reaches other nodes
 // only through Config.Peers.

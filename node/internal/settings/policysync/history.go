@@ -37,6 +37,10 @@ type Syncer struct {
 	changed chan struct{} // signals a new revision to announce
 	ahead   chan string   // the ID of a peer that has a newer revision
 
+	// Only compareLoop uses these.
+	conflicts  map[digestPair]*conflict
+	precedence precedence
+
 	languages languages
 	Counters
 }
@@ -47,6 +51,10 @@ type State struct {
 	// or is empty.
 	Policies
 	Lacks string
+	// version was passed to Config.Use with them. It is at least minVersion: see precedence.go.
+	version, minVersion uint64
+	// limits identifies their limits. It is zero while a revision is in force.
+	limits limitDigests
 
 	// Own holds the policies of the node's own source, which are in force while no revision is.
 	// Failure is set while that source has no usable policies.
@@ -71,10 +79,12 @@ type Policies struct {
 // New returns a Syncer without policies.
 func New(cfg Config) *Syncer {
 	s := &Syncer{cfg: cfg, created: time.Now(), changed: make(chan struct{}, 1), ahead: make(chan string, 1)}
+	s.conflicts = make(map[digestPair]*conflict)
 	s.state.Store(new(State))
 	compareCall.Handle(cfg.Mux, s.serveComparison)
 	fetchCall.Handle(cfg.Mux, s.serveRevision)
 	lastGoodCall.Handle(cfg.Mux, s.serveLastGood)
+	digestsCall.Handle(cfg.Mux, s.serveDigests)
 	return s
 }
 
@@ -181,7 +191,7 @@ func (s *Syncer) SetFailure(err error) {
 
 // use puts policies into force and records them in next. The caller holds mu.
 func (s *Syncer) use(next *State, p Policies) error {
-	version := versionOf(p.Source)
+	version := max(versionOf(p.Source), next.minVersion)
 	if next.Newest != nil && next.Newest.Withdrawn { // the node's own policies must supersede the withdrawn ones
 		version = max(version, versionOf(sourceOf(next.Newest)))
 	}
@@ -192,6 +202,11 @@ func (s *Syncer) use(next *State, p Policies) error {
 		s.cfg.CaughtUp()
 	}
 	next.Policies, next.Lacks = p, ""
+	next.version = version
+	next.limits = limitDigests{}
+	if next.InForce() == nil {
+		next.limits = digestLimits(p.Set)
+	}
 	if err := s.cfg.Check(p.Set); err != nil {
 		next.Lacks = err.Error()
 		s.cfg.Logger.Error("strict limits use their fallbacks", "error", err)

@@ -105,7 +105,7 @@ func (c *network) add(t *testing.T, name string) *Syncer {
 	t.Helper()
 	p := peersOf{c, name}
 	s := New(Config{
-		Name: name, Logger: c.logger, Peers: p, Mux: new(cluster.Mux), Store: p,
+		Name: name, Logger: c.logger, Peers: p, Mux: new(cluster.Mux), Store: p, HighestVersion: c.highestVersion,
 		Check: func(set *policy.Set) error {
 			if strings.Contains(set.Text(), "strict") {
 				return errors.New("no Redis")
