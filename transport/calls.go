@@ -99,6 +99,11 @@ const (
 	AskExhausted Method = 35
 	// GetLimitDigests requests a hash of the limits of each of a node's own policies. The reply is JSON.
 	GetLimitDigests Method = 39
+	// ReadSaved requests one page of the batches on a node's disk.
+	ReadSaved Method = 42
+	// GetReceipts asks an owner which of its partitions no longer need the caller's old state. Body
+	// and reply are JSON.
+	GetReceipts Method = 43
 	// SwapEntries is SetEntries with a precondition for each entry.
 	SwapEntries Method = 45
 	// LoadEntries reads a page of the overrides and API keys on a node's disk. The body is JSON.

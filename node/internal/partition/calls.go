@@ -13,6 +13,7 @@ var (
 	getGroupsCall = cluster.Call[[]byte, []byte]{Method: transport.GetGroups}
 	billsCall     = cluster.Call[[]byte, []byte]{Method: transport.Settle}
 	getSavedCall  = cluster.Call[[]byte, []byte]{Method: transport.GetSaved, Slow: true}
+	readSavedCall = cluster.Call[[]byte, []byte]{Method: transport.ReadSaved, Slow: true}
 )
 
 var errStaticCluster = errors.New("this node has a static member list and does not take part in the ownership protocol")
@@ -24,6 +25,7 @@ func (m *Manager) registerCalls(mux *cluster.Mux) {
 	getGroupsCall.Handle(mux, m.requireOwnership(m.serveGetGroups))
 	billsCall.Handle(mux, m.requireOwnership(m.serveBills))
 	getSavedCall.Handle(mux, m.serveGetSaved)
+	readSavedCall.Handle(mux, m.serveReadSaved)
 }
 
 // requireOwnership wraps a handler that needs the ownership machine, which a static cluster lacks.

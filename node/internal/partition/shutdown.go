@@ -14,7 +14,7 @@ import (
 // SaveReservations writes the open reservations of durable limits, and request IDs. Call it
 // after Flush, and not for data of version 0: older releases would read them even when they are outdated.
 func (m *Manager) SaveReservations() {
-	if m.cfg.Disk == nil || m.writer.failed || !m.cfg.Limits.Durable() {
+	if m.cfg.Disk == nil || m.writer.failed.Load() || !m.cfg.Limits.Durable() {
 		return
 	}
 	_, err := m.writeBatches(func(yield func(table.Batch) bool) {

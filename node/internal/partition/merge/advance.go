@@ -72,13 +72,13 @@ func (r *round) answer(i int, answers []answer) {
 		}
 		h, err := (&Log{data: a.Log}).history()
 		r.err, complete = errors.Join(r.err, err), isPredecessor
-		r.replace(f, state{version: v, batches: withWallTimes(a.Memory, a.received), bills: a.Bills, history: h})
+		r.replace(f, state{version: v, batches: WithWallTimes(a.Memory, a.received), bills: a.Bills, history: h})
 	}
 	disks := make(map[string][]table.Batch)
 	for _, a := range answers {
 		if f.takesDiskOf(a.node) {
 			complete = complete || len(a.Disk) > 0 && slices.Contains(f.Holders, a.node)
-			disks[a.node] = slices.DeleteFunc(withWallTimes(a.Disk, a.received), func(b table.Batch) bool {
+			disks[a.node] = slices.DeleteFunc(WithWallTimes(a.Disk, a.received), func(b table.Batch) bool {
 				return !b.Wall.After(f.Known.AsOf)
 			})
 		}

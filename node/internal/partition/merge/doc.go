@@ -17,7 +17,8 @@
 //	notes.go       operations since a takeover that a merge must not repeat or undo
 //	rejoin.go      the usage of the side that yields after a network partition
 //	incomplete.go  limits that fail closed admit nothing while the state of a partition is missing
-//	memory.go      the bound on logs and remains
+//	memory.go      the memory budget of logs and remains
+//	receipts.go    how a node learns that owners no longer need its remains and its disk
 //
 // DESIGN.md has the reasons and invariants.
 //

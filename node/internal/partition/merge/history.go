@@ -73,18 +73,32 @@ func (f *fork) is(other *fork) bool { return f.Claim == other.Claim && f.Began.E
 // earlier forks need its notes, and later ones may fall back to its base.
 func (h history) compact(now time.Time) history {
 	h.forks = slices.DeleteFunc(h.forks, func(f *fork) bool { return now.Sub(f.Began) > forkLife })
-	if !slices.ContainsFunc(h.forks, func(f *fork) bool { return len(f.Waiting) > 0 }) {
+	if !slices.ContainsFunc(h.forks, (*fork).isWaiting) {
 		h.forks = nil
 	}
 	for len(h.forks) > maxForks {
-		i := max(0, slices.IndexFunc(h.forks[:maxForks], func(f *fork) bool { return len(f.Waiting) == 0 }))
-		if i > 0 {
-			h.forks[i-1].notes = append(h.forks[i-1].notes, h.forks[i].notes...)
+		i := slices.IndexFunc(h.forks[:maxForks], func(f *fork) bool { return !f.isWaiting() })
+		if i < 0 {
+			i = max(0, slices.IndexFunc(h.forks[:maxForks], (*fork).hasReplica))
 		}
-		h.forks = slices.Delete(h.forks, i, i+1)
+		h = h.without(i)
 	}
 	return h
 }
+
+// without removes fork i, and leaves its notes to the fork before it.
+func (h history) without(i int) history {
+	if i > 0 {
+		h.forks[i-1].notes = append(h.forks[i-1].notes, h.forks[i].notes...)
+	}
+	h.forks = slices.Delete(h.forks, i, i+1)
+	return h
+}
+
+func (f *fork) isWaiting() bool { return len(f.Waiting) > 0 }
+
+// hasReplica reports whether a fork can add only the usage since a replication.
+func (f *fork) hasReplica() bool { return !f.Known.isZero() && !f.Minority }
 
 // A log begins with logVersion and the time of the last takeover, in 8 bytes of Unix nanoseconds. Entries
 // follow: a kind, a length as a varint, and a body. Those after a fork belong to it.

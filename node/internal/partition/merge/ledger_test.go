@@ -2,17 +2,14 @@ package merge
 
 import (
 	"bytes"
-	"log/slog"
 	"reflect"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
-	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/ownership"
 )
 
@@ -105,33 +102,6 @@ func FuzzLog(f *testing.F) {
 			t.Errorf("%d of %d forks: %v", len(again.forks), len(h.forks), err)
 		}
 	})
-}
-
-// TestMemoryIsBounded: the oldest logs make room, and the log says so.
-func TestMemoryIsBounded(t *testing.T) {
-	const partitions, bound = 20, 100_000
-	var logged strings.Builder
-	copies := func() Copies { return Copies{Ledgers: make([]Ledger, partitions)} }
-	m := New(Config{
-		MaxBytes: bound, Logger: slog.New(slog.NewTextHandler(&logged, nil)), Mux: new(cluster.Mux),
-		Owned: copies(), Replicas: copies(), Incoming: copies(), Changed: func(int) {},
-	})
-	for part := range partitions {
-		h := testHistory(bound / 10)
-		h.latest = time.Now().Add(time.Duration(part) * time.Second)
-		if h.forks[0].Began = h.latest; part%2 == 0 {
-			m.store(part, h)
-		} else if err := m.AddPiece(&m.cfg.Replicas.Ledgers[part].Log, h.log().Pieces(new(Cursor))[0]); err != nil {
-			t.Fatal(err)
-		}
-		m.parts[part].remains = []remains{{saved: h.latest, batches: h.forks[0].base}}
-		if m.grew(m.parts[part].remains[0].bytes()); m.countBytes() > bound {
-			t.Fatalf("%d bytes after partition %d, want at most %d", m.countBytes(), part, bound)
-		}
-	}
-	if len(m.waits(0)) > 0 || len(m.waits(partitions-2)) != 1 || !strings.Contains(logged.String(), "--table-bytes") {
-		t.Errorf("the oldest partition has %d forks, and the newest %d; logged: %s", len(m.waits(0)), len(m.waits(partitions-2)), &logged)
-	}
 }
 
 // TestResetKeysLeaveBases: the usage of a key that was reset does not stay in the log. That of others does.

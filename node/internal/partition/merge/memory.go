@@ -1,14 +1,17 @@
 package merge
 
 import (
+	"context"
 	"slices"
 	"time"
 )
 
+// Logs and remains have a memory budget. Above it, the Merger frees what no merge needs any more,
+// and keeps the rest.
+
 const (
-	// When state is dropped, 1/spareShare of the bound is left free. Notes of repeats and refunds
-	// do not use that part.
-	spareShare = 8
+	// trimInterval is the time between attempts to free memory, and warnInterval between warnings.
+	trimInterval, warnInterval = time.Second, time.Minute
 	// remainsBytes and billBytes estimate the sizes of remains without their blobs, and of a bill.
 	remainsBytes, billBytes = 256, 64
 )
@@ -34,50 +37,96 @@ func (m *Merger) countBytes() (n int64) {
 	return n
 }
 
-// grew accounts for the growth of logs or remains, and enforces the bound.
+// grew accounts for the growth of logs or remains.
 func (m *Merger) grew(bytes int) {
 	m.due.Send()
-	if m.used += int64(bytes); m.used > m.cfg.MaxBytes {
-		if m.used = m.countBytes(); m.used > m.cfg.MaxBytes {
-			m.trim()
+	m.used += int64(bytes)
+}
+
+// trim frees the remains that are old or over the budget, provided that their owners have them.
+// If that is not enough, it shortens the logs.
+func (m *Merger) trim(ctx context.Context) {
+	began := time.Now()
+	if began.Sub(m.trimmed) < trimInterval {
+		return
+	}
+	m.trimmed = began
+	if !m.hasSurplus(began) {
+		return
+	}
+	receipts := m.Receipts(ctx)
+	m.cfg.Lock.Lock()
+	defer m.cfg.Lock.Unlock()
+	for part, receipt := range receipts {
+		if p := &m.parts[part]; receipt != Unconfirmed {
+			p.dropRemains(m.surplusBefore(p, began))
 		}
+	}
+	m.used = m.countBytes()
+	m.dropForksAbove(m.cfg.MaxBytes, isSpent)
+	if n := m.dropForksAbove(2*m.cfg.MaxBytes, m.isHopeless); n > 0 {
+		m.cfg.Logger.Warn("pending merges use twice their memory budget, so this node stops waiting for removed members "+
+			"whose replicas it has: what they admitted after their last replication will not be counted; "+
+			"raise TableBytes (--table-bytes)", "takeovers", n)
+	}
+	if m.used > m.cfg.MaxBytes && began.Sub(m.warned) >= warnInterval {
+		m.warned = began
+		m.cfg.Logger.Warn("pending merges exceed their memory budget, and are kept; start the missing nodes, "+
+			"and check the nodes' CPU limits", "bytes", m.used, "budget", m.cfg.MaxBytes)
 	}
 }
 
-// trim drops the oldest logs and remains until there is room.
-func (m *Merger) trim() {
-	type item struct {
-		at   time.Time
-		drop func() (bytes int)
-	}
-	var items []item
+// hasSurplus reports whether trim has anything to do.
+func (m *Merger) hasSurplus(now time.Time) bool {
+	m.cfg.Lock.Lock()
+	defer m.cfg.Lock.Unlock()
 	for part := range m.parts {
-		p := &m.parts[part]
-		for _, r := range p.remains {
-			items = append(items, item{r.saved, func() int {
-				p.remains = slices.Delete(p.remains, 0, 1) // they are in the order of their times
-				return r.bytes()
-			}})
+		if p := &m.parts[part]; len(p.remains) > 0 && p.remains[0].saved.Before(m.surplusBefore(p, now)) {
+			return true
 		}
-		for i, l := range m.logsOf(part) {
-			if len(l.data) > headBytes {
-				items = append(items, item{l.latest(), func() int {
-					before := len(l.data)
-					*l = (history{latest: l.latest()}).log()
-					if i == 0 {
-						m.cfg.Changed(part)
-					}
-					return before - len(l.data)
-				}})
+	}
+	return m.used > m.cfg.MaxBytes
+}
+
+// surplusBefore returns the time before which the remains of a partition should be freed.
+func (m *Merger) surplusBefore(p *partition, now time.Time) time.Time {
+	if m.used > m.cfg.MaxBytes || len(p.remains) > maxRemains {
+		return now.Add(-trimInterval) // the takeover that needs newer remains may not have opened yet
+	}
+	return now.Add(-remainsLife)
+}
+
+// dropForksAbove drops forks of owned partitions while more than bound is in use, and counts them.
+// droppable is called with a fork and all later ones.
+func (m *Merger) dropForksAbove(bound int64, droppable func(from []*fork) bool) (dropped int) {
+	for part := range m.parts {
+		for i := 0; m.used > bound && m.cfg.Decides(part) && i < len(m.waits(part)); {
+			if !droppable(m.waits(part)[i:]) {
+				i++
+				continue
+			}
+			m.store(part, m.load(part).without(i))
+			dropped++
+		}
+	}
+	return dropped
+}
+
+// isSpent reports whether the first of some forks is finished, and no later one can need its base.
+func isSpent(from []*fork) bool {
+	return !from[0].Minority && !slices.ContainsFunc(from, (*fork).isWaiting)
+}
+
+// isHopeless reports whether the first of some forks began from a replica, and they all wait only
+// for nodes that were removed from the cluster. Where nodes crash and are replaced under new names,
+// such forks would fill the memory.
+func (m *Merger) isHopeless(from []*fork) bool {
+	for _, f := range from {
+		for node := range f.Waiting {
+			if m.machine.List().Has(node) || slices.Contains(m.machine.Apart(), node) {
+				return false
 			}
 		}
 	}
-	slices.SortStableFunc(items, func(a, b item) int { return a.at.Compare(b.at) })
-	dropped := 0
-	for ; dropped < len(items) && m.used > m.cfg.MaxBytes-m.cfg.MaxBytes/spareShare; dropped++ {
-		m.used -= int64(items[dropped].drop())
-	}
-	m.cfg.Logger.Warn("there is no memory for all pending merges, and the oldest are dropped: "+
-		"durable usage that only missing nodes have may not be counted when they return; "+
-		"raise TableBytes (--table-bytes)", "dropped", dropped)
+	return from[0].hasReplica()
 }

@@ -95,17 +95,21 @@ func (f *fork) filter(corrections []table.Correction, bills Bills) {
 	f.notes = slices.DeleteFunc(f.notes, func(n note) bool { return n.kind == noteBill && bills.has(n.debtor, n.number) })
 }
 
-// note adds a note to the last fork of a partition, if there is one. Only resets are worth dropping other
-// state for. The lock is held.
+// note adds a note to the last fork of a partition, if there is one. Only resets may exceed the
+// memory budget: without any other note, a merge at worst counts an operation twice.
+// The lock is held.
 func (m *Merger) note(part int, n note) {
-	if len(m.waits(part)) == 0 || n.kind < noteReset && m.used >= m.cfg.MaxBytes-m.cfg.MaxBytes/spareShare {
+	if len(m.waits(part)) == 0 || n.kind < noteReset && m.noted >= m.cfg.MaxBytes {
 		return
 	}
 	l := &m.cfg.Owned.Ledgers[part].Log
 	before := len(l.data)
 	l.data = appendEntry(l.data, entryNote, n.append(nil))
 	m.cfg.Changed(part)
-	m.grew(len(l.data) - before)
+	size := len(l.data) - before
+	m.parts[part].noted += int64(size)
+	m.noted += int64(size)
+	m.grew(size)
 }
 
 // Enter reports whether operations in a partition have to be noted. If so, no merge happens there until

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/ownership"
@@ -17,12 +18,17 @@ import (
 // the durable part of that, its remains, until the new owner has had time to ask for it.
 
 const (
-	// remainsLife is how long remains are kept. maxRemains bounds the remains of one partition.
+	// Remains that their owner has confirmed are freed after remainsLife, or when a partition has
+	// more than maxRemains.
 	remainsLife = 15 * time.Minute
 	maxRemains  = 32
 	// maxQueries bounds the queries of one call. A reply that reaches replyBytes leaves the
 	// remaining queries to the next call.
 	maxQueries, replyBytes = 512, 4 << 20
+	// condenseBytes is the size from which the batches of one partition are sent as a snapshot.
+	condenseBytes = 16 << 20
+	// maxDoublings is how often callTimeout is doubled for replies that do not arrive in time.
+	maxDoublings = 5
 	// finalSeq is the sequence number of an owner's last state.
 	finalSeq = math.MaxUint64
 )
@@ -87,9 +93,6 @@ func (m *Merger) KeepRemains(part int) {
 	if p.replica.isZero() || !m.cfg.Limits.Durable() || slices.ContainsFunc(p.remains, isSaved) {
 		return
 	}
-	if len(p.remains) == maxRemains {
-		p.remains = slices.Delete(p.remains, 0, 1)
-	}
 	l := &m.cfg.Replicas.Ledgers[part]
 	r := remains{p.replica, time.Now(), m.snapshot(m.cfg.Replicas, part), Ledger{slices.Clone(l.Bills), l.Log.clone()}}
 	p.remains = append(p.remains, r)
@@ -132,6 +135,7 @@ type reply struct {
 	Bills  Bills
 	Log    []byte
 	Disk   []transport.Saved
+	Sent   time.Time // from which the ages count; older releases leave it zero
 }
 
 // An answer is the reply of one node to a query.
@@ -174,7 +178,12 @@ func (m *Merger) queries() map[string][]query {
 // collect asks all reachable nodes that forks wait for, and returns their answers by partition.
 func (m *Merger) collect(ctx context.Context) map[int][]answer {
 	queries := m.queries()
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	if len(queries) == 0 {
+		m.timeouts = 0
+		return nil
+	}
+	asked := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, callTimeout<<min(m.timeouts, maxDoublings))
 	defer cancel()
 	byNode, _ := cluster.FanOut(slices.Collect(maps.Keys(queries)), func(id string) (all []answer, err error) {
 		var replies []reply
@@ -185,11 +194,14 @@ func (m *Merger) collect(ctx context.Context) map[int][]answer {
 		}
 		for _, r := range replies {
 			if r.Query >= 0 && r.Query < len(queries[id]) {
-				all = append(all, answer{r, queries[id][r.Query], id, time.Now()})
+				all = append(all, answer{r, queries[id][r.Query], id, LocalTime(r.Sent, asked)})
 			}
 		}
 		return all, err
 	})
+	if ctx.Err() != nil {
+		m.timeouts++
+	}
 	answers := make(map[int][]answer)
 	for _, some := range byNode {
 		for _, a := range some {
@@ -205,6 +217,8 @@ func (m *Merger) serveRemains(_ transport.Hello, queries []query) (replies []rep
 		return nil, errFixed
 	}
 	size := 0
+	now := time.Now() // ages must not include the time that reading the disk takes
+	var diskErr error
 	for i, q := range queries {
 		if q.Partition < 0 || q.Partition >= len(m.parts) || size >= replyBytes {
 			continue
@@ -213,16 +227,22 @@ func (m *Merger) serveRemains(_ transport.Hello, queries []query) (replies []rep
 		if !ok {
 			continue
 		}
-		found := reply{Query: i, Copy: r.Copy, Memory: WithAges(r.batches), Bills: r.ledger.Bills, Log: r.ledger.Log.data}
+		found := reply{
+			Query: i, Copy: r.Copy, Memory: WithAges(r.batches, now), Bills: r.ledger.Bills, Log: r.ledger.Log.data,
+			Sent: now,
+		}
 		if !r.isZero() {
-			found.Age = time.Since(r.AsOf)
+			found.Age = now.Sub(r.AsOf)
 		}
 		if q.DiskAge > 0 && m.cfg.ReadDisk != nil {
-			batches, err := m.cfg.ReadDisk(q.Partition)
-			if err != nil {
+			var batches []table.Batch
+			if diskErr == nil {
+				batches, diskErr = m.cfg.ReadDisk(q.Partition)
+			}
+			if diskErr != nil {
 				continue
 			}
-			found.Disk = WithAges(q.wantedOf(batches))
+			found.Disk = WithAges(m.condense(q.wantedOf(batches, now)), now)
 		}
 		size += r.bytes()
 		for _, s := range found.Disk {
@@ -235,8 +255,8 @@ func (m *Merger) serveRemains(_ transport.Hello, queries []query) (replies []rep
 
 // wantedOf returns those batches of a disk that are newer than the base and older than the
 // takeover. Later ones may stem from the takeover itself.
-func (q *query) wantedOf(batches []table.Batch) []table.Batch {
-	batches = slices.DeleteFunc(batches, func(b table.Batch) bool { return time.Since(b.Wall) <= q.Age })
+func (q *query) wantedOf(batches []table.Batch, now time.Time) []table.Batch {
+	batches = slices.DeleteFunc(batches, func(b table.Batch) bool { return now.Sub(b.Wall) <= q.Age })
 	l, written := logIn(batches)
 	batches = slices.DeleteFunc(batches, func(b table.Batch) bool {
 		return IsPiece(b.Blob) || b.HasReservations() // these may be outdated
@@ -244,7 +264,31 @@ func (q *query) wantedOf(batches []table.Batch) []table.Batch {
 	for _, piece := range l.Pieces(new(Cursor)) {
 		batches = append(batches, table.Batch{Partition: q.Partition, Wall: written, Blob: piece})
 	}
-	return slices.DeleteFunc(batches, func(b table.Batch) bool { return time.Since(b.Wall) >= q.DiskAge })
+	return slices.DeleteFunc(batches, func(b table.Batch) bool { return now.Sub(b.Wall) >= q.DiskAge })
+}
+
+// condense replaces a long journal of one partition with its final state, so that it fits into a reply.
+func (m *Merger) condense(batches []table.Batch) []table.Batch {
+	var groups, pieces []table.Batch
+	size := 0
+	for _, b := range batches {
+		if IsPiece(b.Blob) {
+			pieces = append(pieces, b)
+		} else {
+			groups = append(groups, b)
+			size += len(b.Blob)
+		}
+	}
+	if size < condenseBytes {
+		return batches
+	}
+	slices.SortStableFunc(groups, func(a, b table.Batch) int { return a.Wall.Compare(b.Wall) })
+	last := groups[len(groups)-1].Wall
+	state, err := m.cfg.Owned.Amend(groups, nil, m.cfg.Now()-bucket.Instant(time.Since(last)), last)
+	if err != nil {
+		return batches // the asker reports the damage
+	}
+	return append(state, pieces...)
 }
 
 // newestRemains returns the remains that a query asks for, if there are any. ok is false until this node
@@ -277,8 +321,7 @@ func (m *Merger) newestRemains(q query) (newest remains, ok bool) {
 }
 
 // WithAges prepares batches for another node, whose wall clock may differ.
-func WithAges(batches []table.Batch) []transport.Saved {
-	now := time.Now()
+func WithAges(batches []table.Batch, now time.Time) []transport.Saved {
 	saved := make([]transport.Saved, len(batches))
 	for i, b := range batches {
 		saved[i] = transport.Saved{Partition: b.Partition, Ago: max(0, now.Sub(b.Wall)), Blob: b.Blob}
@@ -286,11 +329,24 @@ func WithAges(batches []table.Batch) []transport.Saved {
 	return saved
 }
 
-// withWallTimes reverses WithAges.
-func withWallTimes(saved []transport.Saved, now time.Time) []table.Batch {
+// WithWallTimes reverses WithAges.
+func WithWallTimes(saved []transport.Saved, now time.Time) []table.Batch {
 	batches := make([]table.Batch, len(saved))
 	for i, s := range saved {
 		batches[i] = table.Batch{Partition: s.Partition, Wall: now.Add(-s.Ago), Blob: s.Blob}
 	}
 	return batches
+}
+
+// LocalTime converts the time at which another node sent a reply to this node's wall clock. asked
+// is when the request left. The sender's time is trusted if it falls within the call, because the
+// time of arrival would make the batches of a slow reply look newer than they are.
+func LocalTime(sent, asked time.Time) time.Time {
+	switch now := time.Now(); {
+	case sent.IsZero() || sent.After(now):
+		return now
+	case sent.Before(asked):
+		return asked
+	}
+	return sent
 }

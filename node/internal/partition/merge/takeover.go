@@ -87,7 +87,7 @@ func (m *Merger) Recovered(part int, found DiskState, read, missing []string) {
 	h, f := found.history, m.parts[part].unopened
 	if forks := m.load(part).forks; f == nil && len(forks) > 0 {
 		f = forks[len(forks)-1]
-	} else if f == nil { // it was dropped to save memory
+	} else if f == nil { // it has expired
 		m.clearAllMarks(part, m.cfg.Name)
 		return
 	}

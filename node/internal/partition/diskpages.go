@@ -1,0 +1,126 @@
+package partition
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/bucket/wire"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/partition/merge"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// Another node's disk is read in pages, with the call transport.ReadSaved:
+//
+//	request: the number of batches of the first partition to skip (varint), and transport.AppendParts
+//	reply:   the sender's Unix time in ns (8 bytes), 1 if more pages follow or else 0 (1 byte),
+//	         and transport.AppendSaved
+
+const (
+	// pageBytes is the approximate size of a page.
+	pageBytes = 1 << 20
+	// pageTimeout limits each request. It is below diskCacheTTL, so that all pages come from one
+	// cache, in which batches keep their positions.
+	pageTimeout = 45 * time.Second
+	// unpagedPartitions is the number of partitions in one request to an older release.
+	unpagedPartitions = 16
+)
+
+// askDisk requests the stored batches of the given partitions from another node.
+func (m *Manager) askDisk(ctx context.Context, name string, parts []int) (all []table.Batch, err error) {
+	skip := uint64(0)
+	for more := true; more; {
+		asked := time.Now()
+		body, err := m.askPage(ctx, readSavedCall, name, transport.AppendParts(binary.AppendUvarint(nil, skip), parts))
+		if errors.Is(err, cluster.ErrUnknownCall) {
+			return m.askDiskUnpaged(ctx, name, parts)
+		}
+		if err != nil {
+			return nil, err
+		}
+		r := wire.New(body, transport.ErrFrame)
+		sent := merge.LocalTime(time.Unix(0, int64(r.Uint64())), asked)
+		more = r.Byte() == 1
+		saved, err := transport.DecodeSaved(r.Rest())
+		if err := errors.Join(r.Err(), err); err != nil {
+			return nil, err
+		}
+		for _, s := range saved {
+			if i := slices.Index(parts, s.Partition); i > 0 {
+				parts, skip = parts[i:], 0
+			}
+			skip++
+		}
+		all = append(all, merge.WithWallTimes(saved, sent)...)
+	}
+	return all, nil
+}
+
+// askDiskUnpaged is askDisk for a node of an older release.
+func (m *Manager) askDiskUnpaged(ctx context.Context, name string, parts []int) (all []table.Batch, err error) {
+	for chunk := range slices.Chunk(parts, unpagedPartitions) {
+		body, err := m.askPage(ctx, getSavedCall, name, transport.AppendParts(nil, chunk))
+		if err != nil {
+			return nil, err
+		}
+		saved, err := transport.DecodeSaved(body)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, merge.WithWallTimes(saved, time.Now())...)
+	}
+	return all, nil
+}
+
+func (m *Manager) askPage(
+	ctx context.Context, call cluster.Call[[]byte, []byte], name string, body []byte,
+) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
+	defer cancel()
+	return call.Ask(ctx, m.cfg.Peers, name, body)
+}
+
+// serveReadSaved answers a transport.ReadSaved call.
+func (m *Manager) serveReadSaved(_ transport.Hello, body []byte) ([]byte, error) {
+	r := wire.New(body, transport.ErrFrame)
+	skip := r.Uvarint()
+	if r.Err() != nil {
+		return nil, r.Err()
+	}
+	batches, err := m.requestedBatches(r.Rest())
+	if err != nil {
+		return nil, err
+	}
+	batches = batches[min(skip, uint64(len(batches))):]
+	n := 0
+	for size := 0; n < len(batches) && size < pageBytes; n++ {
+		size += len(batches[n].Blob)
+	}
+	more := byte(0)
+	if n < len(batches) {
+		more = 1
+	}
+	now := time.Now()
+	head := append(binary.BigEndian.AppendUint64(nil, uint64(now.UnixNano())), more)
+	return transport.AppendSaved(head, merge.WithAges(batches[:n], now)), nil
+}
+
+// serveGetSaved answers a transport.GetSaved call, with which older releases request all batches of
+// some partitions at once.
+func (m *Manager) serveGetSaved(_ transport.Hello, body []byte) ([]byte, error) {
+	batches, err := m.requestedBatches(body)
+	return transport.AppendSaved(nil, merge.WithAges(batches, time.Now())), err
+}
+
+// requestedBatches returns the stored batches of an encoded list of partitions.
+func (m *Manager) requestedBatches(list []byte) ([]table.Batch, error) {
+	parts, err := transport.DecodeParts(list)
+	if err != nil || m.cfg.Disk == nil {
+		return nil, err
+	}
+	return m.readDisk(parts)
+}

@@ -1,0 +1,94 @@
+package merge
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// A Receipt is an owner's statement on whether it still needs another node's old state of a partition.
+type Receipt byte
+
+const (
+	// Unconfirmed means that the owner is waiting for the state, or has not answered.
+	Unconfirmed Receipt = iota
+	// InMemory means that the owner has all that it needs, but has not written the partition yet.
+	InMemory
+	// Written means that the partition is also on the owner's disk, if it has one.
+	Written
+)
+
+// receiptsCall sends the line of the asker's member list. The reply has a Receipt for each partition.
+var receiptsCall = cluster.Call[uint64, []Receipt]{Method: transport.GetReceipts}
+
+// Receipts asks the owners about this node's remains and disk, and returns a Receipt for each
+// partition. It waits up to a second for them.
+func (m *Merger) Receipts(ctx context.Context) []Receipt {
+	line, owned := m.reachableOwners()
+	ctx, cancel := context.WithTimeout(ctx, cluster.GatherTimeout)
+	defer cancel()
+	replies, _ := cluster.FanOut(slices.Collect(maps.Keys(owned)), func(id string) ([]Receipt, error) {
+		if id == m.cfg.Name {
+			return m.serveReceipts(transport.Hello{ID: id}, line)
+		}
+		receipts, err := receiptsCall.Ask(ctx, m.cfg.Peers, id, line)
+		if errors.Is(err, cluster.ErrUnknownCall) { // an older release never confirms
+			return slices.Repeat([]Receipt{Written}, len(m.parts)), nil
+		}
+		return receipts, err
+	})
+	all := make([]Receipt, len(m.parts))
+	for id, receipts := range replies {
+		for _, part := range owned[id] {
+			if part < len(receipts) {
+				all[part] = receipts[part]
+			}
+		}
+	}
+	return all
+}
+
+// reachableOwners returns the line of the member list, and the partitions of each owner that is heard.
+func (m *Merger) reachableOwners() (line uint64, owned map[string][]int) {
+	m.cfg.Lock.Lock()
+	defer m.cfg.Lock.Unlock()
+	owned = make(map[string][]int)
+	now := m.cfg.Timer.Now()
+	for part := range m.parts {
+		if owner, _ := m.machine.Decider(now, part); owner == m.cfg.Name || m.machine.Hears(now, owner) {
+			owned[owner] = append(owned[owner], part)
+		}
+	}
+	return m.machine.Line(), owned
+}
+
+// serveReceipts answers a transport.GetReceipts call.
+func (m *Merger) serveReceipts(from transport.Hello, line uint64) ([]Receipt, error) {
+	if m.machine == nil {
+		return nil, errFixed
+	}
+	m.cfg.Lock.Lock()
+	defer m.cfg.Lock.Unlock()
+	receipts := make([]Receipt, len(m.parts))
+	if m.machine.Line() != line {
+		return receipts, nil
+	}
+	awaitsAsker := func(f *fork) bool {
+		_, waits := f.Waiting[from.ID]
+		return waits
+	}
+	for part := range receipts {
+		switch {
+		case !m.cfg.Decides(part) || slices.ContainsFunc(m.waits(part), awaitsAsker):
+		case m.cfg.Written(part):
+			receipts[part] = Written
+		default:
+			receipts[part] = InMemory
+		}
+	}
+	return receipts, nil
+}
