@@ -94,3 +94,16 @@ func TestLoadKeepsOverridesAndReservations(t *testing.T) {
 		t.Error("concurrency slots would be written to disk")
 	}
 }
+
+// TestIDsAreScattered checks that the first IDs of an export spread over a small slab.
+func TestIDsAreScattered(t *testing.T) {
+	tb, _ := usedTable(t, bucket.Limit{Burst: 10})
+	small := slab{slots: 100}
+	homes := make(map[int]bool)
+	for _, id := range tb.IDs(0, nil)[:80] {
+		homes[small.home(id.Lo)] = true
+	}
+	if len(homes) < 40 {
+		t.Errorf("80 IDs have only %d home positions", len(homes))
+	}
+}

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"math/rand/v2"
 	"sync/atomic"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -106,6 +107,7 @@ func (t *Table) IDs(part int, ids []bucket.ID) []bucket.ID {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	first := len(ids)
 	p.eachSlab(func(s *slab) {
 		for i := range s.slots {
 			slot := s.at(i)
@@ -114,6 +116,7 @@ func (t *Table) IDs(part int, ids []bucket.ID) []bucket.ID {
 			}
 		}
 	})
+	shuffleIDs(ids[first:])
 	if p.overrides != nil {
 		for id := range p.overrides.byID {
 			if !p.hasSmallerGroup(id, MaxStates+1) {
@@ -122,6 +125,16 @@ func (t *Table) IDs(part int, ids []bucket.ID) []bucket.ID {
 		}
 	}
 	return p.bookings().ids(ids)
+}
+
+// shuffleIDs shuffles IDs, always in the same way. In the order of their slots, they would all collide
+// at the start of the importer's smaller slab, and an import would take quadratic time.
+func shuffleIDs(ids []bucket.ID) {
+	var random rand.PCG
+	for i := range ids {
+		j := random.Uint64() % uint64(i+1)
+		ids[i], ids[j] = ids[j], ids[i]
+	}
 }
 
 // hasSmallerGroup reports whether the key has a group with fewer than the given number of states.

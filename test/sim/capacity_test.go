@@ -188,3 +188,29 @@ func TestUnreadableDisksAreMergedLater(t *testing.T) {
 		c.wantExact()
 	})
 }
+
+// TestNewCustomersWhileTablesOverflow adds customers while two nodes hold the keys of three. What
+// their fallbacks admit must be charged when there is room again.
+func TestNewCustomersWhileTablesOverflow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCustomers(t, 4, fiveNodes[:3], 0.95, nil)
+		c.leave("n3")
+		degraded := 0
+		for degraded < 20 {
+			if c.ask("n1", "open", fmt.Sprint("c", c.count), 100).Degraded {
+				degraded++
+			}
+			c.count++
+		}
+		time.Sleep(time.Second)
+		c.expect = 0
+		var starting sync.WaitGroup
+		c.disks["n4"], c.disks["n5"] = new(groupDisk), new(groupDisk)
+		for _, name := range fiveNodes[2:] {
+			starting.Go(func() { c.start(name) })
+		}
+		starting.Wait()
+		time.Sleep(5 * time.Second)
+		c.wantExact()
+	})
+}

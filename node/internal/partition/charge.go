@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/ownership"
@@ -28,7 +29,7 @@ func (m *Manager) SendBill(ctx context.Context, node string, b *transport.Bill) 
 }
 
 // serveBills answers a transport.Settle call. The reply has one byte for each bill: 1 if it has
-// been charged, now or earlier, and 0 if this node does not decide for its partition.
+// been charged, now or earlier, and 0 if it has to be sent again.
 func (m *Manager) serveBills(from transport.Hello, body []byte) ([]byte, error) {
 	bills, err := transport.DecodeBills(body)
 	if err != nil {
@@ -48,15 +49,12 @@ func (m *Manager) serveBills(from transport.Hello, body []byte) ([]byte, error) 
 }
 
 // ChargeBill debits the buckets that a bill lists, unless the bill was already charged. It returns
-// false if this node does not decide for the partition.
+// false if this node does not decide for the partition, or if the bill has to wait for memory.
 func (m *Manager) ChargeBill(debtor string, b *transport.Bill) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.decides(b.Partition) {
 		return false
-	}
-	if !m.tables[owned].Ledgers[b.Partition].Bills.Apply(debtor, b.Seq) {
-		return true
 	}
 	groups := make(map[uint32]*table.Group)
 	for _, l := range b.Limits {
@@ -64,6 +62,12 @@ func (m *Manager) ChargeBill(debtor string, b *transport.Bill) bool {
 			groups[l.Ref] = group
 			defer group.Release()
 		}
+	}
+	if m.mustWait(b, groups) {
+		return false
+	}
+	if !m.tables[owned].Ledgers[b.Partition].Bills.Apply(debtor, b.Seq) {
+		return true
 	}
 	now := m.clock.Now()
 	var charged []table.Repeat
@@ -78,4 +82,15 @@ func (m *Manager) ChargeBill(debtor string, b *transport.Bill) bool {
 	}
 	m.merger.NoteBill(b.Partition, debtor, b.Seq, charged)
 	return true
+}
+
+// mustWait reports whether a bill has durable usage for which there is no room until this node has
+// handed off the partitions that it inherited. A table that is merely full makes no bill wait, or a
+// flood of keys would block all bills.
+func (m *Manager) mustWait(b *transport.Bill, groups map[uint32]*table.Group) bool {
+	return m.owned.Bytes() > m.owned.MaxBytes() && slices.ContainsFunc(b.Debts, func(d transport.Debt) bool {
+		g := groups[d.Limits]
+		return g != nil && slices.ContainsFunc(g.Limits(), bucket.Limit.IsDurable) &&
+			!m.owned.MakeRoom(b.Partition, d.ID, g, m.clock.Now())
+	})
 }
