@@ -95,6 +95,40 @@ groups:
           summary: The bucket table at {{ $labels.instance }} is full, so the fallback decides new keys.
           description: Raise --table-bytes or add nodes. Run drossel top to look for a flood of keys.
 
+      - alert: DrosselTableHeadroom
+        expr: drossel_table_failover_bytes > drossel_table_bound_bytes
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The bucket table at {{ $labels.instance }} could not absorb the loss of one node.
+          description: Raise --table-bytes and the node's memory, or add nodes.
+
+      - alert: DrosselReplicasIncomplete
+        expr: |
+          drossel_replication_incomplete_partitions > 0
+            or (drossel_replication_uncopied_partitions > 0 and drossel_links_up > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Replicas are incomplete at {{ $labels.instance }}, so a crash would lose counts.
+          description: Run drossel doctor. Stop no node until this has passed.
+
+      - alert: DrosselDiskFilling
+        expr: drossel_disk_free_bytes < drossel_disk_size_bytes / 10 < 2^30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free.
+          description: Enlarge the disk, or move billed usage files elsewhere.
+
+      - alert: DrosselDiskFailing
+        expr: increase(drossel_durable_write_failures_total[2m]) > 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: Node {{ $labels.instance }} cannot write durable limits to its disk.
+          description: Free some space, or replace the disk. Do not stop all nodes meanwhile.
+
       - alert: DrosselOwnersSlow
         expr: |
           sum by (job, instance) (rate(drossel_checks_timed_out_total[2m]))

@@ -119,6 +119,12 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	counter(durableSavedBytes, s.Durable.SavedBytes)
 	counter(durableWriteFailures, s.Durable.Unsaved)
 	counter(durableRestored, s.Durable.Restored)
+	gauge(tableBound, float64(s.Capacity.TableBound))
+	gauge(tableFailoverBytes, float64(s.Capacity.FailoverBytes))
+	gauge(replicaBytes, float64(s.Capacity.ReplicaBytes))
+	gauge(incompleteReplicas, float64(s.Capacity.IncompleteReplicas()))
+	gauge(diskFree, float64(s.Capacity.DiskFree))
+	gauge(diskSize, float64(s.Capacity.DiskSize))
 
 	o := s.Ownership
 	counter(handoffs, o.Given, "given")

@@ -147,6 +147,22 @@ var (
 		"Checks admitted while Redis was unavailable that will not be reported, because too many keys had debts.")
 )
 
+// Capacity.
+var (
+	tableBound = desc("table_bound_bytes",
+		"Memory up to which the owned table admits new keys (--table-bytes).")
+	tableFailoverBytes = desc("table_failover_bytes",
+		"Estimated memory of the owned table after the loss of one other member.")
+	replicaBytes = desc("replication_held_bytes",
+		"Memory used by this node's replicas of other owners' partitions.")
+	incompleteReplicas = desc("replication_incomplete_partitions",
+		"Owned partitions whose replicas are over five seconds behind, and replicas here that were truncated.")
+	diskFree = desc("disk_free_bytes",
+		"Free space on the fullest disk that has the node's data or usage.")
+	diskSize = desc("disk_size_bytes",
+		"Size of the fullest disk that has the node's data or usage, or 0 without a disk.")
+)
+
 // Durable limits.
 var (
 	durableSavedBytes = desc("durable_saved_bytes_total",
@@ -220,6 +236,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 		redisDebtsOpen, redisDebtsSettled, redisDebtsDropped,
 
 		durableSavedBytes, durableWriteFailures, durableRestored,
+		tableBound, tableFailoverBytes, replicaBytes, incompleteReplicas, diskFree, diskSize,
 
 		handoffs, takeovers, lossesConfirmed, fences, rejoins, outbid, authority, fenced, quorumRecoveries,
 		failingClosed, partitionStates, handoffDuration, ownershipMessages, ownershipMessageBytes,

@@ -9,7 +9,10 @@ import (
 const stepsPerMinute = int(time.Minute / Step)
 
 // health answers whether the cluster is healthy, and whether it is a cause of denials.
-func (o *Overview) health() Answer {
+func (o *Overview) health() Answer { return o.withCapacity(o.availability()) }
+
+// availability answers the question of health from the state of the members and their checks.
+func (o *Overview) availability() Answer {
 	if self := o.filterNodes(func(n *Node) bool { return n.Name == o.AskedAt && n.CutOff }); len(self) > 0 {
 		return Answer{
 			Alarm: true, Headline: "This node is cut off. That is a cause.",

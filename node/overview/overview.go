@@ -192,6 +192,8 @@ type Node struct {
 	Policies     string  `json:"policies"`
 	Digest       string  `json:"digest"`
 	Version      string  `json:"version"`
+
+	Capacity Capacity `json:"capacity,omitzero"`
 }
 
 // IsAway reports whether the node is silent, lost or gone.

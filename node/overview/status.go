@@ -42,6 +42,8 @@ type Status struct {
 	Groups     int     `json:"groups"`      // bucket groups that the node owns and has in memory
 	TableBytes int64   `json:"table_bytes"` // the memory of these groups
 	UptimeSecs float64 `json:"uptime_seconds"`
+
+	Capacity Capacity `json:"capacity,omitzero"`
 }
 
 // PolicyStatus describes the policies in force at a node.

@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +13,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/overview"
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
@@ -212,5 +215,59 @@ func TestNewCustomersWhileTablesOverflow(t *testing.T) {
 		starting.Wait()
 		time.Sleep(5 * time.Second)
 		c.wantExact()
+	})
+}
+
+func TestStatusWarnsOfCapacity(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCustomers(t, 5, fiveNodes[:3], 0.7, nil)
+		anyNode := func(is func(overview.Capacity) bool) bool {
+			return slices.ContainsFunc(c.living(), func(m *member) bool { return is(m.Status().Capacity) })
+		}
+		if !anyNode(overview.Capacity.LacksHeadroom) {
+			t.Error("three tables that are 70 % full report headroom")
+		}
+		c.expect = 0
+		for _, name := range fiveNodes[3:] {
+			c.disks[name] = new(groupDisk)
+			c.start(name)
+		}
+		for _, full := range []bool{true, false} {
+			c.disks["n2"].fill(full)
+			c.askAll("n1", "open", 1)
+			time.Sleep(11 * time.Second)
+			if got := c.get("n2").Status().Capacity; got.WritesFail != full {
+				t.Errorf("the disk is full: %v, and the node reports %+v", full, got)
+			}
+		}
+		if anyNode(func(c overview.Capacity) bool { return c.LacksHeadroom() || c.IncompleteReplicas() > 0 }) {
+			t.Error("five nodes still warn")
+		}
+	})
+}
+
+// TestLeaveOutlastsItsTimeout checks that only a leave without progress times out.
+func TestLeaveOutlastsItsTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 2 * time.Second
+		l := newQuotasAt(t, 6, fiveNodes[:3], func(c *node.Config) { c.Ring.Partitions = 1021 })
+		leave := func(name string) (time.Duration, error) {
+			began := time.Now()
+			ctx, cancel := node.LeaveContext(l.get(name).Node, timeout)
+			defer cancel()
+			err := l.get(name).Leave(ctx)
+			return time.Since(began), err
+		}
+		l.slow.Store(int64(60 * time.Millisecond))
+		if took, err := leave("n3"); err != nil || took <= timeout {
+			t.Errorf("a slow leave took %v: %v; want success after more than %v", took, err, timeout)
+		}
+		l.slow.Store(0)
+		time.Sleep(time.Second)
+		l.wantUsed("n1", "open", 100)
+		l.cut("n2")
+		if took, err := leave("n2"); !errors.Is(err, context.DeadlineExceeded) || took != timeout {
+			t.Errorf("a stalled leave took %v: %v; want a timeout after %v", took, err, timeout)
+		}
 	})
 }

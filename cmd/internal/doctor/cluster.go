@@ -44,6 +44,7 @@ func OfCluster(examined []node.Examined) Report {
 	f.checkSecrets(withFacts, len(withFacts) == len(all))
 	for _, m := range withFacts {
 		f.checkLoad(m)
+		f.checkCapacity(m)
 		f.checkTimeouts(m)
 		if m.host != nil {
 			f.checkHost(m.ID, m.host)
@@ -86,7 +87,7 @@ func (f *findings) checkRing(all, answering []member) {
 			f.add(Warning, "ring", m.ID,
 				fmt.Sprintf("There is no replica of %s, whose counts would be lost with the node.",
 					pluralize(m.Facts.Uncopied, "partition")),
-				ifPersistent+"check that the other nodes are reachable and have room within --table-bytes.")
+				ifPersistent+"check that the other nodes are reachable.")
 		}
 	}
 	if len(lists) > 1 {

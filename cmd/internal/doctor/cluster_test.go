@@ -128,6 +128,11 @@ func TestOfCluster(t *testing.T) {
 		"own Redis":        {func(n nodes) { n[1].host.Redis[0].Process = "bb" }, "problem redis: The same address"},
 		"other database":   {func(n nodes) { n[1].host.Redis[0].Database = 3 }, "problem redis: r:1/3 at n2"},
 		"one without disk": {func(n nodes) { n[1].host.Directories = nil }, "warning disk n2: others have one"},
+		"behind":           {func(n nodes) { n[1].Status.Capacity.ReplicasBehind = 2 }, "warning ring n2: incomplete"},
+		"truncated":        {func(n nodes) { n[1].Status.Capacity.ReplicasTruncated = 2 }, "warning memory n2: incomplete"},
+		"headroom":         {func(n nodes) { n[1].Status.Capacity.FailoverBytes = 2 }, "warning memory n2: loss of one node"},
+		"large replicas":   {func(n nodes) { n[1].Status.Capacity.ReplicaBytes = 2 }, "warning memory n2: Replicas use"},
+		"failing writes":   {func(n nodes) { n[1].Status.Capacity.WritesFail = true }, "problem disk n2: cannot be written"},
 		"memory":           {func(n nodes) { n[1].Status.TableBytes = 91 }, "warning memory n2: --table-bytes"},
 		"usage":            {func(n nodes) { n[0].Facts.UsageAge, n[1].Facts.UsageFull = 3*time.Hour, true }, "problem usage n2: full\nwarning usage n1: 3 h"},
 	} {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drossel-dev/drossel/node/overview"
 	"github.com/drossel-dev/drossel/node/strict"
 	"github.com/drossel-dev/drossel/transport/resp"
 )
@@ -159,23 +160,17 @@ func (f *findings) checkRedis(node string, r strict.Inspection) {
 	f.checkClock(node, "The clock of Redis "+r.Server, "that of the node", r.Ahead, r.Doubt)
 }
 
-// A disk counts as full with less than fullDisk bytes free. It is nearly full with less than a
-// tenth of its size and less than roomyDisk bytes free.
-const (
-	fullDisk  = 16 << 20
-	roomyDisk = 1 << 30
-)
-
 func (f *findings) checkDirectory(node string, d Directory) {
 	fact := fmt.Sprintf("The disk of %s %s has %d of %d MiB free.", d.Flag, d.Path, d.Free>>20, d.Size>>20)
 	const freeSpace = "Free some space, or enlarge the disk."
+	space := overview.Capacity{DiskFree: d.Free, DiskSize: d.Size}
 	switch {
-	case d.Size > 0 && d.Free < fullDisk:
+	case space.DiskIsFull():
 		f.add(Problem, "disk", node, fact, freeSpace)
 	case d.Error != "":
 		f.add(Problem, "disk", node, fmt.Sprintf("%s %s is not writable (%s).", d.Flag, d.Path, d.Error),
 			"Check that it is a directory on a writable disk, and that it and its files belong to the node's user.")
-	case d.Free < min(d.Size/10, roomyDisk):
+	case space.DiskIsFilling():
 		f.add(Warning, "disk", node, fact, freeSpace)
 	}
 }

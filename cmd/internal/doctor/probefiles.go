@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/drossel-dev/drossel/node/keyfiles"
+	"github.com/drossel-dev/drossel/node/store"
 )
 
 func (p *Probe) directory(ctx context.Context, d Directory) Directory {
@@ -32,7 +33,7 @@ func (p *Probe) tryDirectory(d Directory) Directory {
 		}
 		dir = filepath.Dir(dir)
 	}
-	d.Free, d.Size = diskSpace(dir)
+	d.Free, d.Size = store.DiskSpace(dir)
 	if err := tryWriting(dir); err != nil {
 		d.Error = lastCause(err.Error())
 	}

@@ -157,7 +157,7 @@ func TestTruncatedReplicaIsRepaired(t *testing.T) {
 		for _, p := range manyGroups(t, 45_000, time.Minute) {
 			e.receiveReplica(&p)
 		}
-		if n := e.Capacity().Truncated; n != 1 {
+		if n := e.Capacity(true).Truncated; n != 1 {
 			t.Errorf("%d replicas are reported as truncated, want 1", n)
 		}
 		time.Sleep(5 * time.Minute)
@@ -165,8 +165,8 @@ func TestTruncatedReplicaIsRepaired(t *testing.T) {
 		if got := receiveSnapshot(t, e, 2, 1, blobOf(t, 1)); got != ownership.PutRefused {
 			t.Errorf("an update got %v, want a refusal that asks for all groups", got)
 		}
-		if got := receiveSnapshot(t, e, 3, 0, blobOf(t, 1)); got != ownership.PutTaken || e.Capacity().Truncated != 0 {
-			t.Errorf("the full snapshot got %v, and left %+v", got, e.Capacity())
+		if got := receiveSnapshot(t, e, 3, 0, blobOf(t, 1)); got != ownership.PutTaken || e.Capacity(true).Truncated != 0 {
+			t.Errorf("the full snapshot got %v, and left %+v", got, e.Capacity(true))
 		}
 	})
 }

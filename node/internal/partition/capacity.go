@@ -1,8 +1,6 @@
 package partition
 
-import (
-	"github.com/drossel-dev/drossel/bucket"
-)
+import "github.com/drossel-dev/drossel/bucket"
 
 // Capacity describes how close a node is to losing its redundancy or running out of memory.
 type Capacity struct {
@@ -18,14 +16,14 @@ type Capacity struct {
 // behindAfter is longer than a new replica takes after a change of members.
 const behindAfter = 50 * replicaInterval
 
-// Capacity returns the current figures.
-func (m *Manager) Capacity() Capacity {
+// Capacity returns the current figures. dynamic tells whether ownership has been enabled.
+func (m *Manager) Capacity(dynamic bool) Capacity {
 	c := Capacity{ReplicaBytes: m.replicas.Bytes(), FailoverBytes: m.owned.Bytes(), DiskFailed: m.writer.failed.Load()}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.machine == nil {
+	if !dynamic {
 		return c
 	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	now := m.timer.Now()
 	for part, s := range m.partitions {
 		at, truncated := m.truncated[part]

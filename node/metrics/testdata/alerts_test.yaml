@@ -111,6 +111,44 @@ tests:
     promql_expr_test:
       - {eval_time: 12m, exp_samples: [], expr: *firing}
       - {eval_time: 20m, exp_samples: [{labels: '{alertname="DrosselTableFull"}', value: 1}], expr: *firing}
+  - name: a table loses its headroom
+    interval: 1m
+    input_series:
+      - {series: drossel_table_bound_bytes, values: 100+0x40}
+      - {series: drossel_table_failover_bytes, values: 80+1x40}
+    promql_expr_test:
+      - {eval_time: 20m, exp_samples: [], expr: *firing}
+      - {eval_time: 40m, exp_samples: [{labels: '{alertname="DrosselTableHeadroom"}', value: 1}], expr: *firing}
+  - name: replicas fall behind
+    interval: 1m
+    input_series:
+      - {series: drossel_replication_incomplete_partitions, values: 0+0x20 3+0x20}
+    promql_expr_test:
+      - {eval_time: 20m, exp_samples: [], expr: *firing}
+      - {eval_time: 40m, exp_samples: [{labels: '{alertname="DrosselReplicasIncomplete"}', value: 1}], expr: *firing}
+  - name: only a node with peers needs replicas
+    interval: 1m
+    input_series:
+      - {series: drossel_replication_uncopied_partitions, values: 9+0x40}
+      - {series: drossel_links_up, values: 0+0x20 2+0x20}
+    promql_expr_test:
+      - {eval_time: 20m, exp_samples: [], expr: *firing}
+      - {eval_time: 40m, exp_samples: [{labels: '{alertname="DrosselReplicasIncomplete"}', value: 1}], expr: *firing}
+  - name: a disk fills
+    interval: 1m
+    input_series:
+      - {series: drossel_disk_size_bytes, values: 1000+0x40}
+      - {series: drossel_disk_free_bytes, values: 120-1x40}
+    promql_expr_test:
+      - {eval_time: 20m, exp_samples: [], expr: *firing}
+      - {eval_time: 40m, exp_samples: [{labels: '{alertname="DrosselDiskFilling"}', value: 1}], expr: *firing}
+  - name: writes fail
+    interval: 1m
+    input_series:
+      - {series: drossel_durable_write_failures_total, values: 1+0x20 1+6x20}
+    promql_expr_test:
+      - {eval_time: 20m, exp_samples: [], expr: *firing}
+      - {eval_time: 40m, exp_samples: [{labels: '{alertname="DrosselDiskFailing"}', value: 1}], expr: *firing}
   - name: owners answer too late
     interval: 1m
     input_series:

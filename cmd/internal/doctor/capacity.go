@@ -1,0 +1,34 @@
+package doctor
+
+import "fmt"
+
+// checkCapacity reports incomplete replicas, tables without headroom, and failing writes.
+func (f *findings) checkCapacity(m member) {
+	const moreMemory = "Raise --table-bytes and the node's memory, or add nodes."
+	c := m.Status.Capacity
+	if c.ReplicasBehind > 0 {
+		f.add(Warning, "ring", m.ID,
+			fmt.Sprintf("The replicas of %d of its partitions are incomplete, because they are over five seconds behind.",
+				c.ReplicasBehind),
+			"Check the network between the nodes, and their CPU limits. Stop no node until this has passed.")
+	}
+	if c.ReplicasTruncated > 0 {
+		f.add(Warning, "memory", m.ID,
+			fmt.Sprintf("For lack of memory, %d of its replicas are incomplete: they omit limits that are not durable.",
+				c.ReplicasTruncated), moreMemory)
+	}
+	if c.LacksHeadroom() {
+		f.add(Warning, "memory", m.ID,
+			fmt.Sprintf("The table could not absorb the loss of one node: it would need %d %% of --table-bytes. "+
+				"Existing counts would be kept, but fallbacks would decide for new keys.",
+				100*c.FailoverBytes/max(c.TableBound, 1)), moreMemory)
+	}
+	if c.ReplicaBytes > c.TableBound {
+		f.add(Warning, "memory", m.ID, "Replicas use more than --table-bytes, so the node may run out of memory.",
+			"Give all nodes the same --table-bytes, and all zones the same number of nodes. "+moreMemory)
+	}
+	if c.WritesFail {
+		f.add(Problem, "disk", m.ID, "Durable limits cannot be written, and are lost if all nodes that have them stop.",
+			"Free some space, or replace the disk. The node's log has the error.")
+	}
+}

@@ -1,0 +1,30 @@
+package node
+
+import (
+	"github.com/drossel-dev/drossel/node/internal/base/diskspace"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/overview"
+)
+
+// capacityOf returns a function that reads the capacity of n from its components.
+func capacityOf(n *Node) func() overview.Capacity {
+	disks := new(diskspace.Watcher)
+	for _, s := range []any{n.cfg.Store, n.cfg.Groups} {
+		if s, ok := s.(interface{ Dir() string }); ok {
+			disks.Dirs = append(disks.Dirs, s.Dir())
+		}
+	}
+	if n.cfg.Meter != nil {
+		disks.Dirs = append(disks.Dirs, n.cfg.Meter.Dir())
+	}
+	return func() overview.Capacity {
+		p := n.parts.Capacity(n.cl.Stage() != cluster.Created && n.cl.Dynamic())
+		c := overview.Capacity{
+			TableBound: n.cfg.TableBytes, ReplicaBytes: p.ReplicaBytes, FailoverBytes: p.FailoverBytes,
+			ReplicasBehind: p.Behind, ReplicasTruncated: p.Truncated,
+			WritesFail: p.DiskFailed, UsageFull: meterStats(n.cfg.Meter).Full,
+		}
+		c.DiskFree, c.DiskSize = disks.Fullest()
+		return c
+	}
+}

@@ -1,0 +1,2 @@
+// Package diskspace reads the free space of file systems.
+package diskspace
