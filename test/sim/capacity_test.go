@@ -251,7 +251,7 @@ func TestLeaveOutlastsItsTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const timeout = 2 * time.Second
 		l := newQuotasAt(t, 6, fiveNodes[:3], func(c *node.Config) { c.Ring.Partitions = 1021 })
-		leave := func(name string) (time.Duration, error) {
+		leave := func(name string, timeout time.Duration) (time.Duration, error) {
 			began := time.Now()
 			ctx, cancel := node.LeaveContext(l.get(name).Node, timeout)
 			defer cancel()
@@ -259,15 +259,15 @@ func TestLeaveOutlastsItsTimeout(t *testing.T) {
 			return time.Since(began), err
 		}
 		l.slow.Store(int64(60 * time.Millisecond))
-		if took, err := leave("n3"); err != nil || took <= timeout {
+		if took, err := leave("n3", timeout); err != nil || took <= timeout {
 			t.Errorf("a slow leave took %v: %v; want success after more than %v", took, err, timeout)
 		}
 		l.slow.Store(0)
 		time.Sleep(time.Second)
 		l.wantUsed("n1", "open", 100)
 		l.cut("n2")
-		if took, err := leave("n2"); !errors.Is(err, context.DeadlineExceeded) || took != timeout {
-			t.Errorf("a stalled leave took %v: %v; want a timeout after %v", took, err, timeout)
+		if took, err := leave("n2", timeout/4); !errors.Is(err, context.DeadlineExceeded) || took != timeout/4 {
+			t.Errorf("a stalled leave took %v: %v; want a timeout after %v", took, err, timeout/4)
 		}
 	})
 }
