@@ -28,7 +28,7 @@ x-node: &node
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   restart: unless-stopped
-  stop_grace_period: 15s # --drain-timeout is 10s
+  stop_grace_period: 135s # for a large handoff, and --drain-timeout after it
   healthcheck: # succeeds once the node is ready, and consumes nothing
     test: [CMD, /drossel, check, health, "1", --limit=1/s, --cost=0]
     interval: 10s

@@ -15,7 +15,8 @@ import (
 	"github.com/drossel-dev/drossel/node/source/file"
 )
 
-// leaveTimeout is shorter than the 30 s that Kubernetes gives a pod to terminate.
+// leaveTimeout is how long a handoff may make no progress. It is shorter than the 30 s that
+// Kubernetes gives a pod to terminate.
 const leaveTimeout = 20 * time.Second
 
 // embed starts a node in this process as the backend.
@@ -50,7 +51,7 @@ func (l *Limiter) embed(cfg *Config) (err error) {
 	}
 	l.backend, l.node = n, n
 	l.closers = append(l.closers, func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
+		ctx, cancel := node.LeaveContext(n, leaveTimeout)
 		defer cancel()
 		return errors.Join(n.Leave(ctx), n.Close())
 	})

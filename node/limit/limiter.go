@@ -107,7 +107,7 @@ func (l *Limiter) Check(ctx context.Context, req Request) (Decision, error) {
 // cmd/drossel/admin to serve the dashboard, metrics and the admin API.
 func (l *Limiter) Node() *node.Node { return l.node }
 
-// Close hands this process's counts off to the other members, which takes at most 20 s, and stops
+// Close hands this process's counts off to the other members, unless that stalls for 20 s, and stops
 // the Limiter. Call it before the program exits, or the other members treat the exit as a crash. A
 // deferred call does not run on SIGTERM: use Run, or handle the signal. Close may be called more than
 // once, and does not close Config.Using.

@@ -119,7 +119,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free.
-          description: Enlarge the disk, or move billed usage files elsewhere.
+          description: Enlarge the disk, or copy usage files elsewhere and set --usage-retention.
 
       - alert: DrosselDiskFailing
         expr: increase(drossel_durable_write_failures_total[2m]) > 0

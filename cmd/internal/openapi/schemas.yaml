@@ -722,6 +722,18 @@ derived:
       language_level: Determines the policy fields that it supports.
       groups: The number of bucket groups that it has in memory.
       table_bytes: Their memory.
+  overview.Capacity:
+    about: How close a node is to the limits of its memory and disk.
+    fields:
+      table_bound: Its `--table-bytes`.
+      replica_bytes: The memory of its replicas.
+      failover_bytes: The estimated size of its table after the loss of another node.
+      replicas_behind: Its partitions whose replicas are over five seconds behind.
+      replicas_truncated: Its replicas that omit limits which are not durable.
+      disk_free_bytes: The free space of its fullest disk.
+      disk_size_bytes: The size of that disk, or 0 without one.
+      writes_fail: Durable limits cannot be written.
+      usage_full: Usage events cannot be stored.
   overview.RingStatus:
     about: The distribution of partitions.
     fields: {node: *responded, epoch: *epoch, partitions: *total, parameters: The placement settings.}

@@ -129,7 +129,7 @@ func (o *Options) AddFlags(cmd *cobra.Command) {
 	flags.DurationVar(&o.node.Heal, "recover-after", 5*time.Minute,
 		"how long members without quorum wait before they continue without the missing members; -1s waits forever")
 	flags.DurationVar(&o.drainTimeout, "drain-timeout", 10*time.Second,
-		"how long handing over keys and finishing requests may take after SIGTERM")
+		"how long handing over keys may stall after SIGTERM, and how long requests may then take to finish")
 	flags.DurationVar(&o.node.Deadline, "deadline", 250*time.Millisecond,
 		"how long a check waits for another node before the fallback decides")
 	flags.DurationVar(&o.node.StrictDeadline, "strict-deadline", 0,

@@ -134,7 +134,7 @@ func (o *Options) leave(ls *listeners, n *node.Node) {
 	ls.markUnready()
 	n.AnnounceRedisDoor("")
 	o.drainLLMProxy(ls)
-	drainCtx, cancel := context.WithTimeout(context.Background(), o.drainTimeout)
+	drainCtx, cancel := node.LeaveContext(n, o.drainTimeout)
 	defer cancel()
 	if err := n.Leave(drainCtx); err != nil {
 		o.node.Logger.Warn("left before all keys were handed off; if other nodes remain, raise --drain-timeout "+

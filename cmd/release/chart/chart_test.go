@@ -116,8 +116,8 @@ func TestStatefulSet(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	pod := s.Template.Spec
-	if *pod.TerminationGracePeriodSeconds != 20 || pod.Containers[0].Lifecycle.PreStop.Sleep.Seconds != 5 || !slices.Contains(pod.Containers[0].Args, "--drain-timeout=10s") {
-		t.Errorf("a pod has %d s to end, want 5 until nobody asks, 10 to hand over, and 5 to spare", *pod.TerminationGracePeriodSeconds)
+	if *pod.TerminationGracePeriodSeconds != 140 || pod.Containers[0].Lifecycle.PreStop.Sleep.Seconds != 5 || !slices.Contains(pod.Containers[0].Args, "--drain-timeout=10s") {
+		t.Errorf("a pod has %d s to end, want 5 until nobody asks, 120 to hand over, 10 to drain, and 5 to spare", *pod.TerminationGracePeriodSeconds)
 	}
 	if pod.Containers[0].Image != "drossel:0.1.0" || *pod.EnableServiceLinks {
 		t.Errorf("%+v", pod)

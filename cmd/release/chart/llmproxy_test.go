@@ -15,7 +15,7 @@ func TestLLMProxyObjects(t *testing.T) {
 		}
 	}
 	r := must(t, "llmProxy: {upstreams: [{name: a, url: 'http://provider.test'}], service: {type: LoadBalancer}}")
-	if got := *r.pod().Spec.TerminationGracePeriodSeconds; got != 620 {
+	if got := *r.pod().Spec.TerminationGracePeriodSeconds; got != 740 {
 		t.Errorf("a pod has %d s to end, want 600 more than without the proxy", got)
 	}
 	if s := r.Service["drossel-llm"].Spec; s.Type != "LoadBalancer" || len(s.Ports) != 1 || r.Service["drossel"].Spec.Type != "ClusterIP" {

@@ -65,9 +65,10 @@ persistence:
 # the only copy of your bills. 100 customers who are always active fill 1Gi in about 24 days.
 usageRetention: ""
 
-# On shutdown, a pod waits preStopSeconds for new traffic to stop. Then it gets SIGTERM, and has drainSeconds to hand
-# its keys off.
+# On shutdown, a pod waits preStopSeconds for new traffic to stop. Then it gets SIGTERM, and has handoffSeconds to hand
+# its keys off. drainSeconds is how long that may stall, and how long requests may take to finish afterwards.
 preStopSeconds: 5
+handoffSeconds: 120
 drainSeconds: 10
 
 # The Service that clients call.

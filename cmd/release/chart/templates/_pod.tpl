@@ -21,7 +21,7 @@ spec:
   serviceAccountName: {{ include "drossel.serviceAccount" . }}
   automountServiceAccountToken: false
   enableServiceLinks: false # otherwise a Service named drossel sets DROSSEL_PORT and similar variables
-  terminationGracePeriodSeconds: {{ add $v.preStopSeconds ($llm.drainSeconds | default 0) $v.drainSeconds 5 }}
+  terminationGracePeriodSeconds: {{ add $v.preStopSeconds ($llm.drainSeconds | default 0) ($v.handoffSeconds | default 0) $v.drainSeconds 5 }}
   {{- with $v.imagePullSecrets }}
   imagePullSecrets:
     {{- toYaml . | nindent 4 }}

@@ -16,6 +16,7 @@ tableBytes: 1073741824
 persistence: {enabled: true, size: 2Gi, storageClass: fast, accessModes: [ReadWriteOncePod], retentionPolicy: {whenDeleted: Delete}}
 usageRetention: 14d
 preStopSeconds: 7
+handoffSeconds: 60
 drainSeconds: 20
 service: {type: LoadBalancer, grpcPort: 81, httpPort: 80, redisPort: 6379, annotations: {a: b}, spec: {loadBalancerClass: inner, internalTrafficPolicy: Local}}
 llmProxy:
