@@ -119,6 +119,9 @@ func TestWritesOfOlderReleasesAreNotDamage(t *testing.T) {
 	if name, err := s.Name(); name != "renamed" || err != nil || said != "" {
 		t.Errorf("%q, %v, logged %q", name, err, said)
 	}
+	if err := s.KeepClusterVersion(1); err != nil { // as a node does once it has joined its cluster
+		t.Fatal(err)
+	}
 	s.Close()
 	rewrite(t, dir, flip("renamed"))
 	wantDamage(t, dir, "name")

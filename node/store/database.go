@@ -42,10 +42,17 @@ func (s *Store) openDatabase() error {
 	case err != nil:
 		return fmt.Errorf("%w: open %s: %w", ErrStore, s.path, err)
 	}
-	if tokens, _ := s.Tokens(); len(tokens) > 0 { // an older release may have written them
-		_ = s.createMarker(tokensRequiredFile) // a full disk must not keep the node from starting
+	if !s.isVersion0() {
+		s.markTokens()
 	}
 	return nil
+}
+
+// markTokens records that there are access tokens, in case an older release has written them.
+func (s *Store) markTokens() {
+	if tokens, _ := s.Tokens(); len(tokens) > 0 {
+		_ = s.createMarker(tokensRequiredFile) // a full disk must not keep the node from starting
+	}
 }
 
 // replaceDatabase moves the damaged database aside, creates a new one, and copies the intact
@@ -112,7 +119,7 @@ func (s *Store) initialize() error {
 		sealed = isSealed(tx, tx.ID())
 		return nil
 	})
-	if complete && sealed {
+	if complete && (sealed || s.isVersion0()) {
 		return nil
 	}
 	err := s.update(func(tx *writer) error {

@@ -58,6 +58,17 @@ func hasState(tx *bbolt.Tx) bool {
 		})
 }
 
+// isVersion0 reports whether an older release has left the database at version 0. Open does not change
+// such a directory, because the node may turn out to be unable to join its cluster.
+func (s *Store) isVersion0() (is bool) {
+	_ = s.db.View(func(tx *bbolt.Tx) error { // cannot fail: Open has just read the database
+		value := tx.Bucket(nodeBucket).Get(versionKey)
+		is = value == nil || string(value) == "0"
+		return nil
+	})
+	return is
+}
+
 func versionOf(tx *bbolt.Tx) (version uint32, err error) {
 	if b := tx.Bucket(nodeBucket); b != nil && b.Get(versionKey) != nil {
 		err = json.Unmarshal(b.Get(versionKey), &version)
@@ -80,6 +91,7 @@ func (s *Store) KeepClusterVersion(version uint32) error {
 	if err != nil {
 		return fmt.Errorf("%w: save %s in %s: %w", ErrStore, versionKey, s.path, err)
 	}
+	s.markTokens()
 	return nil
 }
 

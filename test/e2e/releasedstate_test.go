@@ -51,7 +51,8 @@ func TestDataOfReleases(t *testing.T) {
 					backups = append(backups, old.export(t, dir))
 				}
 				s.restart(t, [3]string{})
-				restored := startSwift(t, append(patient, "--data-dir", command{}.restore(t, backups...))...)
+				this := command{swift: true, env: s.partitions}
+				restored := this.start(t, append(patient, "--data-dir", this.restore(t, backups...))...)
 				s.verify(t, restored)
 			})
 		}
@@ -67,9 +68,10 @@ func TestDataOfReleases(t *testing.T) {
 // A releasedState is what a stopped cluster of a release has left in its data directories.
 type releasedState struct {
 	*durable
-	client    *web
-	names     [3]string
-	revisions []edition
+	client     *web
+	names      [3]string
+	revisions  []edition
+	partitions []string // the environment that sets their number
 }
 
 const releasedKeys = 30
@@ -77,7 +79,10 @@ const releasedKeys = 30
 func writeReleasedState(t *testing.T, old command, killed bool) *releasedState {
 	s := &releasedState{durable: newDurable(t), client: newWeb(t)}
 	s.programs = [3]string{old.program, old.program, old.program}
-	s.env = old.env
+	if killed { // one case for each release is enough with the default, which is much slower
+		s.partitions = []string{"DROSSEL_PARTITIONS=31"}
+	}
+	s.env = slices.Concat(old.env, s.partitions)
 	s.begin(t, 0, 1, 2)
 	at := func(i int, args ...string) result { return mixedNode{s.nodes[i], old}.run(t, args...) }
 	at(0, "policy", "apply", file(t, "first.yaml", burstOf(10))).wants(t, 0, " 1 (")
@@ -115,7 +120,7 @@ func writeReleasedState(t *testing.T, old command, killed bool) *releasedState {
 // restart runs the nodes with the given programs, where "" is this version, and verifies their state.
 func (s *releasedState) restart(t *testing.T, programs [3]string) {
 	s.programs = programs
-	s.env = nil
+	s.env = s.partitions
 	s.begin(t, 2, 0, 1)
 	for i, d := range s.nodes {
 		if d.name != s.names[i] {

@@ -46,11 +46,12 @@ const (
 type Log struct {
 	cfg Config
 
-	mu      sync.Mutex
-	last    time.Time           // the latest record's time; times are unique
-	memory  map[string][]Record // by kind; with a Store, only unpersisted records
-	gaps    map[string]gap      // by kind, until they are persisted
-	failing bool
+	mu       sync.Mutex
+	last     time.Time           // the latest record's time; times are unique
+	memory   map[string][]Record // by kind; with a Store, only unpersisted records
+	gaps     map[string]gap      // by kind, until they are persisted
+	failing  bool
+	deferred bool // see DeferWrites
 }
 
 // New returns a Log that includes the records in cfg.Store.
@@ -105,7 +106,7 @@ func (l *Log) persist(kind string, records []Record) {
 	oldest := time.Now().Add(-l.cfg.Keep)
 	all := append(l.memory[kind], records...)
 	l.memory[kind] = all
-	if l.cfg.Store != nil {
+	if l.cfg.Store != nil && !l.deferred {
 		err := l.cfg.Store.KeepAudit(kind, l.unsaved(kind), oldest, maxOnDisk)
 		if err == nil {
 			l.memory[kind], l.failing = nil, false
@@ -235,12 +236,16 @@ func (l *Log) forget(kind string, match func(*Record) bool, dryRun bool) (found 
 // ByTime compares two records by their time.
 func ByTime(a, b Record) int { return a.Time.Compare(b.Time) }
 
+// DeferWrites keeps new records in memory until Run starts. Call it before any other method.
+func (l *Log) DeferWrites() { l.deferred = true }
+
 // Run deletes expired records until ctx ends.
 func (l *Log) Run(ctx context.Context) {
 	ticker := time.NewTicker(expireInterval)
 	defer ticker.Stop()
 	for {
 		l.mu.Lock()
+		l.deferred = false
 		for _, kind := range kinds {
 			l.persist(kind, nil)
 		}

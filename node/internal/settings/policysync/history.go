@@ -32,6 +32,8 @@ type Syncer struct {
 	state atomic.Pointer[State]
 	used  bool // Config.Use was called; guarded by mu
 
+	deferred bool // see DeferWrites; guarded by mu
+
 	receiving sync.Mutex // held by receive and substitute, before mu
 
 	changed chan struct{} // signals a new revision to announce

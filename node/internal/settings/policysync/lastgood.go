@@ -38,11 +38,23 @@ func (s *Syncer) serveLastGood(transport.Hello, cluster.None) (lastGood, error) 
 	return lastGood{own.Set.Text(), own.Source.Kind, own.Source.Name, own.Source.Revision}, nil
 }
 
+// DeferWrites postpones saving the node's own policies until Run starts. Call it before any other method.
+func (s *Syncer) DeferWrites() { s.deferred = true }
+
+func (s *Syncer) resumeWrites() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.deferred {
+		s.deferred = false
+		s.saveLastGood(s.State().Own)
+	}
+}
+
 // saveLastGood persists the node's own policies, unless the disk already has them. The caller holds
 // mu.
 func (s *Syncer) saveLastGood(own Policies) {
 	disk, ok := s.cfg.Store.(lastGoodStore)
-	if !ok || own.identify() == (ownPolicies{}) {
+	if !ok || s.deferred || own.identify() == (ownPolicies{}) {
 		return
 	}
 	if text, from, err := disk.LastGoodPolicies(); err == nil && text == own.Set.Text() && from == own.Source {

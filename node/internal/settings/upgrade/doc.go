@@ -16,7 +16,7 @@
 // was running before the founder: that cluster was not new.
 //
 // A node never joins a cluster of version 0. It runs data of that version at Oldest, and stores
-// that once it is a member.
+// that once it is a member. With such data, [Manager.Preflight] looks for the cluster before anything is written.
 //
 // With the version, nodes exchange whether the cluster was founded empty. A node that has decided
 // without this marker clears it for all, because its data may be older.

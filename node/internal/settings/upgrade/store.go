@@ -43,6 +43,7 @@ func (m *Manager) Load() error {
 				"run a newer release, because a finalized upgrade cannot be rolled back", version, cluster.Latest)
 		}
 		m.loadedVersion0 = version == 0
+		m.oldData = known && version == 0
 		m.own.Decided = known
 		m.own.Version = max(m.stored.version, cluster.Oldest)
 		m.own.FoundedEmpty = m.stored.foundedEmpty

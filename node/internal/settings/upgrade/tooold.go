@@ -95,16 +95,24 @@ func (m *Manager) AwaitJoin(ctx context.Context, wait func(context.Context)) err
 // refusedFrames matches the refusal that released nodes send, and captures their highest frame version.
 var refusedFrames = regexp.MustCompile(`by the other side: .*frame versions do not overlap.*? has \d+ to (\d+),`)
 
+// isOldRelease reports whether a handshake has failed because the peer's frames are too old.
+func isOldRelease(err error) bool {
+	match := refusedFrames.FindStringSubmatch(err.Error())
+	if match == nil {
+		return false
+	}
+	frames, _ := strconv.Atoi(match[1])
+	return frames < transport.MinVersion
+}
+
 // DialFailed returns err, or the steps to take if the node at addr has failed the handshake because
 // it is too old.
 func (m *Manager) DialFailed(addr string, err error) error {
-	match := refusedFrames.FindStringSubmatch(err.Error())
-	if match == nil {
+	if !isOldRelease(err) {
 		return err
 	}
-	frames, _ := strconv.Atoi(match[1])
 	for id, p := range m.cl.Peers.ByID() {
-		if p.Member.Peer == addr && frames < transport.MinVersion {
+		if p.Member.Peer == addr {
 			return m.refuse(id, p.Member.Boot, oldRelease)
 		}
 	}
