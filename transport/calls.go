@@ -97,6 +97,11 @@ const (
 	// AskExhausted asks whether a key is over its limits without any open reservation. Body and reply
 	// are JSON.
 	AskExhausted Method = 35
+	// CallRoll asks for consent to recover from a loss of quorum. Body and reply are JSON.
+	CallRoll Method = 36
+	// AskUnfiltered asks whether the DNS seed is known to list instances that are not ready. The reply
+	// is JSON.
+	AskUnfiltered Method = 37
 	// GetLimitDigests requests a hash of the limits of each of a node's own policies. The reply is JSON.
 	GetLimitDigests Method = 39
 	// ReadSaved requests one page of the batches on a node's disk.

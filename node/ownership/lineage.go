@@ -57,15 +57,28 @@ func (m *Machine) healsIn(now bucket.Instant) (left time.Duration, ok bool) {
 	return m.cfg.Heal - time.Duration(now-max(m.quorumSeenAt, m.joinedAt)), true
 }
 
+// discountPause takes the time since the last step out of the wait for a quorum, if this node was
+// suspended: the others may have been there. It leaves at least a fence in which to hear from them.
+func (m *Machine) discountPause(now bucket.Instant) {
+	fence := bucket.Instant(m.fence())
+	if pause := now - m.lastStep; pause > fence {
+		began := max(m.quorumSeenAt, m.joinedAt) + pause
+		m.quorumSeenAt = min(now, max(began, now+fence-bucket.Instant(m.cfg.Heal)))
+	}
+	m.lastStep = now
+}
+
+// isAway reports whether another member has sent no heartbeat of any kind for awayFences.
+func (m *Machine) isAway(now bucket.Instant, id string) bool {
+	return now-m.heard[id].lastSeen > awayFences*bucket.Instant(m.fence())
+}
+
 // heal starts a new lineage with the members that are still heard, once all of them are stranded.
 // The member with the lowest ID does this.
 func (m *Machine) heal(now bucket.Instant) {
-	// Time during which this node was suspended does not count as waiting: the others may have been
-	// there.
-	if m.seesQuorum(now) || now-m.lastStep > bucket.Instant(m.fence()) {
+	if m.seesQuorum(now) {
 		m.quorumSeenAt = now
 	}
-	m.lastStep = now
 	if !m.isStranded(now) {
 		return
 	}
@@ -73,17 +86,22 @@ func (m *Machine) heal(now bucket.Instant) {
 	for _, id := range m.list.members {
 		switch h := m.heard[id]; {
 		case id == m.self.ID:
-		case now-h.lastSeen > awayFences*bucket.Instant(m.fence()):
-			l = l.With(Change{Member{id, max(m.list.Newest(id), h.incarnation)}, true})
+		case m.isAway(now, id):
+			l = l.With(m.removalOf(id))
 		case !h.stranded || h.lineage != m.list.lineage.digest() || id < m.self.ID:
 			// That member is still waiting, has already recovered, or is the one to start the
 			// lineage.
 			return
 		}
 	}
+	m.startLineage(now, l, l.members)
+}
+
+// startLineage makes l the first list of a new lineage. reported are the members whose list is known.
+func (m *Machine) startLineage(now bucket.Instant, l List, reported []string) {
 	m.joinedAt = now // restarts the wait, in case this attempt fails
 	m.counters.Heals++
-	m.setList(now, l.withLineage(m.nextLineage(), m.list.nextElectorate(l.members...)))
+	m.setList(now, l.withLineage(m.nextLineage(), m.list.nextElectorate(reported...)))
 	m.broadcast(&ListIs{m.list})
 }
 
@@ -177,6 +195,7 @@ func (m *Machine) reset(now bucket.Instant, l List, reason string) {
 	// Without heard, the node could not compare lineages, and would follow each one in turn.
 	fresh.abandoned, fresh.heard = abandoned, m.heard
 	fresh.zones = m.zones
+	fresh.directory = m.directory
 	*m = *fresh
 	m.setList(now, l)
 	if awaited := m.list.electorate(); !awaited.list.Empty() {

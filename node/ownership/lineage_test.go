@@ -32,6 +32,9 @@ func (o *oracle) watchHeals() {
 		if !h.alive || h.paused || !h.m.hasAuthority(h.time()) {
 			h.idle = o.w.now
 		}
+		if h.paused { // a pause does not count as waiting
+			h.ruled += ms
+		}
 	}
 	for _, id := range o.w.ids {
 		h := o.w.hosts[id]
@@ -41,7 +44,7 @@ func (o *oracle) watchHeals() {
 		if n := h.m.counters.Heals; n != h.heals {
 			o.heals++
 			o.w.log("%s heals: %v, line %v", id, h.m.list.members, h.m.list.lineage)
-			if silence := o.w.now - max(h.ruled, h.awake); silence < healAfter*97/100-noticed {
+			if silence := o.w.now - h.ruled; silence < healAfter*97/100-noticed {
 				o.w.fail("%s goes on with %v after %v without a majority", id, h.m.list.members, silence)
 			}
 			for _, r := range o.w.hosts {

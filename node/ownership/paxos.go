@@ -42,39 +42,6 @@ func (b Ballot) Less(other Ballot) bool {
 	return b.N < other.N || b.N == other.N && b.ID < other.ID
 }
 
-// proposeRemovals proposes to remove members that have been silent for too long, and this node
-// itself once it is leaving and has handed everything over.
-func (m *Machine) proposeRemovals(now bucket.Instant) {
-	heard := 0
-	for _, id := range m.list.members {
-		switch h := m.heard[id]; {
-		case id == m.self.ID:
-		case m.hears(now, id):
-			heard++
-		case m.leaving || m.cfg.Forget > 0 && now-h.at > bucket.Instant(m.cfg.Forget):
-			m.queueChange(now, Change{Member{id, max(h.incarnation, m.list.added[id])}, true})
-		}
-	}
-	// If the remaining members would have no quorum, a leaving node first has the silent members
-	// removed. It waits for that only until a timeout, because others may still hear them and
-	// object.
-	remaining := len(m.list.members) - 1
-	if m.leaving && m.list.Has(m.self.ID) && !m.holdsAny() &&
-		(2*heard > remaining || remaining == 0 || now-m.leaveBegan > bucket.Instant(claimTimeout)) {
-		m.queueChange(now, Change{m.self, true})
-	}
-	m.stepPaxos(now)
-}
-
-func (m *Machine) holdsAny() bool {
-	for part := range m.parts {
-		if m.parts[part].held != nil {
-			return true
-		}
-	}
-	return false
-}
-
 // queueChange queues a change for proposal. The entry expires unless it is queued again.
 func (m *Machine) queueChange(now bucket.Instant, c Change) {
 	if !m.list.Contains(c) {
@@ -111,7 +78,9 @@ func (m *Machine) stepPaxos(now bucket.Instant) {
 		changes := slices.SortedFunc(maps.Keys(m.pendingChanges), func(x, y Change) int {
 			return compareMembers(x.Member, y.Member)
 		})
-		m.startProposal(now, changes[0])
+		// Removals go first, because a rollout stops the next instance as soon as a new one has joined.
+		first := slices.IndexFunc(changes, func(c Change) bool { return c.Remove })
+		m.startProposal(now, changes[max(first, 0)])
 	}
 }
 

@@ -14,6 +14,7 @@ type placement struct {
 	owners []uint16       // by partition, as an index into ids
 	wanted []string       // the next value of ids
 	since  bucket.Instant // when wanted last changed
+	began  bucket.Instant // the first of a series of changes that were less than Config.Settle apart
 }
 
 // owner returns the desired owner of a partition, or "" if there is no placement.
@@ -42,8 +43,8 @@ func (m *Machine) live(now bucket.Instant) (ids []string) {
 	return ids
 }
 
-// updatePlacement recomputes the placement once the live members have been stable for
-// Config.Settle.
+// updatePlacement recomputes the placement Config.Settle after the first of a series of changes, and
+// from then on at every change, so that continuous churn cannot keep partitions from moving.
 func (m *Machine) updatePlacement(now bucket.Instant) {
 	live := m.live(now)
 	if m.liveCount = len(live); m.liveCount == 0 {
@@ -51,9 +52,12 @@ func (m *Machine) updatePlacement(now bucket.Instant) {
 	}
 	p := &m.placed
 	if !slices.Equal(live, p.wanted) {
+		if now-p.since >= bucket.Instant(m.cfg.Settle) {
+			p.began = now
+		}
 		p.wanted, p.since = live, now
 	}
-	if slices.Equal(p.wanted, p.ids) || p.owners != nil && now-p.since < bucket.Instant(m.cfg.Settle) {
+	if slices.Equal(p.wanted, p.ids) || p.owners != nil && now-p.began < bucket.Instant(m.cfg.Settle) {
 		return
 	}
 	if owners := m.place(p.wanted); owners != nil {

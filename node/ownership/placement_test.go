@@ -64,11 +64,11 @@ func TestPlacementSettles(t *testing.T) {
 		{900 * ms, "c d", "a b c d", "so the next one waits as long again"},
 		{400 * ms, "c d", "a b c d", "b is away now"},
 		{900 * ms, "c", "a b c d", "it waits"},
-		{400 * ms, "c", "a b c d", "another change: d is away too, the wait begins anew"},
-		{900 * ms, "c", "a b c d", "it waits"},
-		{100 * ms, "c", "a c", "both at once"},
-		{50 * ms, "b c", "a c", "who is back waits as well"},
-		{time.Second, "b c", "a b c", "and is placed"},
+		{100 * ms, "c", "a c d", "for one second"},
+		{300 * ms, "c", "a c d", "d is away too, which begins a new series"},
+		{600 * ms, "b c", "a c d", "b is back, which does not restart the wait"},
+		{400 * ms, "b c", "a b c", "both at once"},
+		{100 * ms, "b c d", "a b c d", "later changes of the series apply at once"},
 	}
 	for i, w := range wants {
 		if got := p.placedAfter(w.after, strings.Fields(w.heard)...); got != w.want {

@@ -18,6 +18,9 @@ func (m *Machine) State() State {
 // Member reports whether this node is in the list and has recovered its voting state.
 func (m *Machine) Member() bool { return m.joined && m.recovered }
 
+// Restarted reports whether the cluster knew this node's ID before this process joined it.
+func (m *Machine) Restarted() bool { return m.restarted }
+
 // Superseded reports whether a newer process has this node's ID.
 func (m *Machine) Superseded() bool { return m.superseded }
 

@@ -178,6 +178,9 @@ func (m *Machine) describeHealing(now bucket.Instant) string {
 		return ""
 	case left <= 0:
 		return "; it will recover without them once all reachable members have waited as long"
+	case m.trustsDirectory(now):
+		return fmt.Sprintf("; it will recover without them in %v, or once DNS lists only nodes that answer",
+			left.Round(time.Second))
 	}
 	return fmt.Sprintf("; it will recover without them in %v", left.Round(time.Second))
 }

@@ -69,6 +69,8 @@ stage_random() {
 	tests -timeout 60m -skip 'TestMutants|TestScenarios' ./node/ownership -ownership.runs 5
 	tests -timeout 60m -v -run TestScenarios ./node/ownership -ownership.runs 200 | grep -v '^ *--- PASS\|^=== '
 	tests -timeout 60m -v -run 'TestFleet' ./test/sim -fleets 500 | tail -n 20
+	tests -timeout 60m -v -run TestFleetHasOneDecider ./node/ownership -ownership.runs 1000 | tail -n 4
+	tests -timeout 60m -run TestLife ./test/sim -fleets 3
 	tests -timeout 60m -v -run 'TestChurnLeaksNothing' ./test/sim -comings 1000 | grep -v '^=== '
 	tests -timeout 60m -run TestMutants ./node/ownership ./test/sim -args -mutants
 }

@@ -30,7 +30,7 @@ func organizeFlags(cmd *cobra.Command) {
 	cli.GroupFlags(cmd, "Listener flags", "http", "grpc", "admin", "apis", "max-connections", "redis-listen",
 		"redis-advertise")
 	cli.GroupFlags(cmd, "Cluster flags", "join", "gossip", "gossip-advertise", "peer", "peer-advertise",
-		"cluster-name", "zone", "expect", "partitions", "unfinalized")
+		"cluster-name", "zone", "expect", "partitions", "unfinalized", "disable-roll-call")
 	cli.GroupFlags(cmd, "Timeout flags", "deadline", "join-timeout", "failure-timeout", "remove-after",
 		"recover-after", "drain-timeout")
 	cli.GroupFlags(cmd, "Security flags", "secret-file", "insecure", "admin-token-file", "anonymous-roles",

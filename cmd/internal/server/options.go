@@ -124,10 +124,14 @@ func (o *Options) AddFlags(cmd *cobra.Command) {
 			"keeps looking")
 	flags.DurationVar(&o.node.FailureTimeout, "failure-timeout", 400*time.Millisecond,
 		"how long a member may be unreachable before others take over its keys; at least 400ms")
-	flags.DurationVar(&o.node.Forget, "remove-after", time.Minute,
-		"how long a member may be unreachable before it is removed from the cluster")
+	flags.DurationVar(&o.node.Forget, "remove-after", 0,
+		"how long a member may be unreachable before it is removed from the cluster (default: 1m; without "+
+			"--data-dir, 1s with a dns:/// seed or once a replacement joins)")
 	flags.DurationVar(&o.node.Heal, "recover-after", 5*time.Minute,
 		"how long members without quorum wait before they continue without the missing members; -1s waits forever")
+	flags.BoolVar(&o.node.DisableRollCall, "disable-roll-call", false,
+		"wait for --recover-after even if the dns:/// seed no longer lists the missing members; set it if DNS "+
+			"may omit running nodes")
 	flags.DurationVar(&o.drainTimeout, "drain-timeout", 10*time.Second,
 		"how long handing over keys may stall after SIGTERM, and how long requests may then take to finish")
 	flags.DurationVar(&o.node.Deadline, "deadline", 250*time.Millisecond,

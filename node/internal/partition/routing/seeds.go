@@ -45,7 +45,8 @@ func (s seeds) rejoin(ctx context.Context, found bool) {
 }
 
 // ask asks the seeds once, and reports whether it found another node. A node that is still joining needs
-// an answer from every seed. Unless quiet is set, it warns if none has answered.
+// an answer from every seed. So does one without a quorum: the others may have removed it, and no longer
+// dial it. Unless quiet is set, it warns if none has answered.
 func (s seeds) ask(ctx context.Context, quiet bool) (found bool) {
 	others, err := s.membership.Join(ctx)
 	s.joined.seeds.Store(&err)
@@ -63,7 +64,7 @@ func (s seeds) ask(ctx context.Context, quiet bool) (found bool) {
 		s.cl.Log.Warn("no seed answered; serving with the members known, and trying again; "+
 			"if other nodes should be up, check Join (--join) and their gossip ports", "error", err)
 	}
-	return others > 0 && (err == nil || s.State() != ring.Joining)
+	return others > 0 && (err == nil || s.State() != ring.Joining && !s.partitions.Outcast())
 }
 
 // areComplete reports whether all addresses of the seeds are known. A DNS seed gets JoinTimeout for that,
@@ -72,6 +73,6 @@ func (s seeds) areComplete() bool {
 	return !s.hasDNSSeed() || s.cl.Elapsed() >= s.cfg.JoinTimeout
 }
 
-func (r *Router) hasDNSSeed() bool {
-	return slices.ContainsFunc(r.cfg.Seeds, func(seed string) bool { return strings.HasPrefix(seed, "dns:") })
-}
+func (r *Router) hasDNSSeed() bool { return slices.ContainsFunc(r.cfg.Seeds, isDNSSeed) }
+
+func isDNSSeed(seed string) bool { return strings.HasPrefix(seed, "dns:") }

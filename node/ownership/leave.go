@@ -1,0 +1,115 @@
+package ownership
+
+import (
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+)
+
+// successorTimeout is how long the last members delay their departure for a node that is joining.
+const successorTimeout = 3 * time.Second
+
+// Leave starts to hand over this node's partitions. Left reports when that is complete.
+func (m *Machine) Leave(now bucket.Instant) {
+	m.leaving, m.leaveBegan = true, now
+	m.heldAt = now
+	m.beatNow = true
+	m.output.Changed = true
+	m.step(now)
+}
+
+// Left reports whether a leaving node may stop: it has handed everything over, the new owners have
+// replicas elsewhere, and another member has the list without this node. It is also true if there
+// is nobody to hand over to.
+func (m *Machine) Left() bool {
+	switch {
+	case !m.leaving, m.liveCount == 0 && m.awaitsNewcomer(m.lastStep):
+		return false
+	case m.liveCount == 0 || !m.joined && !m.left:
+		return true
+	case !m.left || !m.leaveSeen:
+		return false
+	}
+	return !slices.ContainsFunc(m.parts, func(p partition) bool { return p.held != nil || p.soleCopy && m.liveCount > 1 })
+}
+
+// HasLeft reports whether the other members no longer count on this node: they have removed it, or
+// are all leaving too. Unlike Left, it is false if they are merely silent.
+func (m *Machine) HasLeft() bool {
+	removed := !m.list.Has(m.self.ID) && (!m.resigned || m.leaveSeen)
+	return m.leaving && (removed || !slices.ContainsFunc(m.list.members, func(id string) bool {
+		return id != m.self.ID && m.heard[id].state != Leaving
+	}))
+}
+
+// stepLeave has this node removed from the list once it has handed everything over.
+func (m *Machine) stepLeave(now bucket.Instant) {
+	silent := slices.DeleteFunc(except(m.list.members, m.self.ID), func(id string) bool { return m.hears(now, id) })
+	if m.holdsAny() {
+		m.heldAt = now
+		if m.liveCount == 0 && len(silent) > 0 && !m.hasAuthority(now) { // it is about to stop anyway
+			m.resign(now)
+		}
+		return
+	}
+	if m.resign(now) {
+		return
+	}
+	// If the remaining members would have no quorum, the silent ones are removed first. That makes this
+	// node's vote indispensable, so it is the last step before its own removal. It waits only until a
+	// timeout, because others may still hear them and object.
+	if len(silent) > 0 && 2*len(silent) >= len(m.list.members)-1 && now-m.heldAt <= bucket.Instant(claimTimeout) {
+		for _, id := range silent {
+			m.queueChange(now, m.removalOf(id))
+		}
+		return
+	}
+	m.queueChange(now, Change{m.self, true})
+}
+
+// resign removes this node from a list of two without a vote, so that the other member has a quorum even
+// if it is stalled now. No other change can have been chosen, because every quorum includes this node.
+// It reports whether it did so.
+func (m *Machine) resign(now bucket.Instant) bool {
+	if len(m.list.members) != 2 || m.changePending() || !m.canVote(now) {
+		return false
+	}
+	m.resigned = true
+	m.counters.Changes++
+	m.setList(now, m.list.With(Change{m.self, true}))
+	m.broadcast(&ListIs{m.list})
+	return true
+}
+
+// admitsNewcomer reports whether this node answers a node that wants to join. When the last members are
+// about to stop, a newcomer would inherit a list that never has a quorum. So they wait for the nodes that
+// they have answered, and ignore later ones.
+func (m *Machine) admitsNewcomer(now bucket.Instant, id string) bool {
+	if m.list.Has(id) {
+		return true
+	}
+	if m.leaving && m.liveCount == 0 && !m.awaitsNewcomer(now) {
+		return false
+	}
+	m.newcomer, m.newcomerAt = id, now
+	if m.list.Newest(id) == 0 {
+		m.replacementAt = now
+	}
+	return true
+}
+
+// awaitsNewcomer reports whether a leaving member expects a node to join and take its partitions.
+func (m *Machine) awaitsNewcomer(now bucket.Instant) bool {
+	return m.joined && m.newcomer != "" && now-m.newcomerAt <= bucket.Instant(claimTimeout) &&
+		now-m.leaveBegan <= bucket.Instant(successorTimeout)
+}
+
+func (m *Machine) holdsAny() bool {
+	for part := range m.parts {
+		if m.parts[part].held != nil {
+			return true
+		}
+	}
+	return false
+}
