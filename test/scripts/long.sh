@@ -94,6 +94,8 @@ stage_kubernetes() {
 }
 
 stage_endurance() {
+	step "two million customers through restarts, a crash and a restore"
+	tests -timeout 60m -v -run TestMillionsOfCustomers ./test/e2e -long
 	step "one-hour soak"
 	test/soak --duration 1h --seed "$seed"
 }
