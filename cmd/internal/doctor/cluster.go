@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/node"
 )
 
@@ -57,7 +58,7 @@ func OfCluster(examined []node.Examined) Report {
 	hosts := slices.DeleteFunc(withFacts, func(m member) bool { return m.host == nil })
 	f.checkSameRedis(hosts)
 	f.checkSameDisks(hosts)
-	return f.report("in a cluster of " + pluralize(len(all), "node"))
+	return f.report("in a cluster of " + english.Count(len(all), "node", "nodes"))
 }
 
 const ifPersistent = "This is normal for a few seconds after a node joins or leaves. If it persists, "
@@ -82,11 +83,11 @@ func (f *findings) checkRing(all, answering []member) {
 				"First fix the findings about ports, seeds and members. drossel members shows the progress.")
 			continue
 		}
-		lists.add(fmt.Sprintf("list %s of %s", s.Epoch, pluralize(s.Members, "member")), m.ID)
+		lists.add(fmt.Sprintf("list %s of %s", s.Epoch, english.Count(s.Members, "member", "members")), m.ID)
 		if m.Facts != nil && m.Facts.Uncopied > 0 && listed > 1 {
 			f.add(Warning, "ring", m.ID,
 				fmt.Sprintf("There is no replica of %s, whose counts would be lost with the node.",
-					pluralize(m.Facts.Uncopied, "partition")),
+					english.Count(m.Facts.Uncopied, "partition", "partitions")),
 				ifPersistent+"check that the other nodes are reachable.")
 		}
 	}
@@ -190,7 +191,7 @@ func (f *findings) checkTimeouts(m member) {
 		owners = Names(t.Owners)
 	}
 	fact := fmt.Sprintf("In the last two minutes, fallbacks decided %s because %s did not answer within the deadline "+
-		"(%v, or the caller's timeout if that is shorter).", pluralize(int(t.Checks), "check"), owners, t.Deadline)
+		"(%v, or the caller's timeout if that is shorter).", english.Count(int(t.Checks), "check", "checks"), owners, t.Deadline)
 	remedy := "Check the round trip between the nodes and their CPU limits, " +
 		"or raise --deadline and the callers' timeouts."
 	if t.Starved() {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/node/overview"
 	"github.com/drossel-dev/drossel/node/strict"
 	"github.com/drossel-dev/drossel/transport/resp"
@@ -191,7 +192,7 @@ func (f *findings) checkRefusals(node string, h *Host) {
 		shown++
 		f.add(Problem, "redis", node,
 			fmt.Sprintf("The Redis listener has refused %s (%s): %s. Its library may admit every request.",
-				r.What, pluralize(int(r.Count), "time"), r.Reason),
+				r.What, english.Count(int(r.Count), "time", "times"), r.Reason),
 			"Use a version of the library that drossel redis scripts lists, or point that client at Redis. "+
 				"The log has its address.")
 	}

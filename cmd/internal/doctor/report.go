@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
 
 // Level is the severity of a finding.
@@ -69,7 +71,7 @@ func (f *findings) report(subject string) Report {
 		matching := slices.DeleteFunc(slices.Clone(f.all), func(f Finding) bool { return f.Level != level })
 		r.Findings = append(r.Findings, matching...)
 		if len(matching) > 0 && level != Note {
-			counts = append(counts, pluralize(len(matching), string(level)))
+			counts = append(counts, english.Count(len(matching), string(level), string(level)+"s"))
 		}
 	}
 	r.Well = counts == nil
@@ -108,13 +110,6 @@ func (c nodeGroups) String() string {
 		values = append(values[:maxNames], fmt.Sprintf("%d more", n-maxNames))
 	}
 	return strings.Join(values, "; ")
-}
-
-func pluralize(n int, thing string) string {
-	if n != 1 {
-		thing += "s"
-	}
-	return fmt.Sprint(n, " ", thing)
 }
 
 // formatDuration formats the absolute value of d in the largest useful unit.

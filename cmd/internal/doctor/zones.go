@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
 
 // checkZones reports what would be lost with an availability zone. It reports nothing if no member has a
@@ -28,7 +30,7 @@ func (f *findings) checkZones(all []member) {
 		if m.Facts != nil && m.Facts.SameZone > 0 && len(zones) > 1 {
 			f.add(Warning, "zones", m.ID,
 				fmt.Sprintf("Both copies of %s are in zone %s, and would be lost with it.",
-					pluralize(m.Facts.SameZone, "partition"), m.Zone),
+					english.Count(m.Facts.SameZone, "partition", "partitions"), m.Zone),
 				ifPersistent+"check that the node reaches the members of other zones.")
 		}
 	}
