@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/net/dns/dnsmessage"
 
-	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/overview"
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
@@ -170,7 +170,7 @@ func (f *fleet) awaitReplicas(owners, keepers []*daemon) {
 	all := slices.Concat(owners, keepers)
 	for _, p := range owners {
 		waitEvery(f.t, 100*time.Millisecond, "the replicas of "+p.name, func() bool {
-			var parts []node.PartitionStatus
+			var parts []overview.PartitionStatus
 			_, body := f.get(p, "/state", nil)
 			if err := json.Unmarshal(body, &parts); err != nil {
 				f.t.Fatalf("%v: %s", err, body)
