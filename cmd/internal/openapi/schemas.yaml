@@ -272,7 +272,7 @@ written:
         type: [string, "null"]
         description: >-
           When the override gives way to what the key had before: a time in RFC 3339, or a date, which means 00:00 UTC.
-          `now`, without other fields, ends the key's temporary overrides. It needs a finalized cluster.
+          `now`, without other fields, ends the key's temporary overrides.
       then:
         type: [object, "null"]
         description: The override that follows at `expires_at`. In a request it replaces all that the key has.
