@@ -191,7 +191,8 @@ func (f *findings) checkTimeouts(m member) {
 		owners = Names(t.Owners)
 	}
 	fact := fmt.Sprintf("In the last two minutes, fallbacks decided %s because %s did not answer within the deadline "+
-		"(%v, or the caller's timeout if that is shorter).", english.Count(int(t.Checks), "check", "checks"), owners, t.Deadline)
+		"(%v, or the caller's timeout if that is shorter).",
+		english.Count(int(t.Checks), "check", "checks"), owners, t.Deadline)
 	remedy := "Check the round trip between the nodes and their CPU limits, " +
 		"or raise --deadline and the callers' timeouts."
 	if t.Starved() {
