@@ -118,6 +118,8 @@ const (
 	// AskKeyStamps requests a stamp for each partition that a node owns, which changes with the
 	// partition's API keys. The reply has two bytes of partition and eight of stamp for each.
 	AskKeyStamps Method = 52
+	// RenewSlots renews concurrency slots at their owner. It is sent from cluster version 2 on.
+	RenewSlots Method = 54
 )
 
 // Call is a request on the bulk stream.

@@ -16,7 +16,7 @@ import (
 // renewCall renews slots that their owner already has. Its request is a sequence of partitions
 // (uvarint), each with a reservation number (8 bytes). Its reply has a 1 for each renewed slot, and a
 // 0 for each other.
-var renewCall = cluster.Call[[]byte, []byte]{Method: 54}
+var renewCall = cluster.Call[[]byte, []byte]{Method: transport.RenewSlots}
 
 // maxRenewals is the most slots in one call.
 const maxRenewals = 4096
