@@ -22,8 +22,9 @@ func statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Summarize the health, policies and traffic of the cluster",
-		Long: `The cluster is healthy if all members answer, agree on the member list and wait for
-nothing. Denials and open breakers do not make it unhealthy. For a thorough diagnosis,
+		Long: `The cluster is healthy if all members answer, agree on the member list, wait for
+nothing, can write to their disks and have complete replicas. A filling disk or table is a
+warning. Denials and open breakers do not make it unhealthy. For a thorough diagnosis,
 run drossel doctor. Requires the role read.
 
 Exit codes: 0 healthy, 1 unhealthy, 2 the node did not answer.`,
@@ -84,6 +85,13 @@ func (c client) status(cmd *cobra.Command) (*clusterStatus, error) {
 		Cluster: o.Cluster, Node: o.AskedAt, Problem: unhealthy(members, 0),
 		Members: map[string]int{}, Policies: map[string]int{}, OpenBreakers: []string{},
 		Admitted: latest(o.History.Admitted), Denied: latest(o.History.Denied), Fallback: latest(o.History.ByRule),
+	}
+	for _, r := range o.Risks() {
+		if r.Acute && s.Problem == "" {
+			s.Problem = strings.ToLower(r.Headline[:1]) + strings.TrimSuffix(r.Headline[1:], ".")
+		} else {
+			s.Warnings = append(s.Warnings, r.Headline+" "+r.Detail)
+		}
 	}
 	s.Healthy = s.Problem == ""
 	for _, m := range members {

@@ -35,48 +35,61 @@ func (c Capacity) IncompleteReplicas() int { return c.ReplicasBehind + c.Replica
 // LacksHeadroom reports whether the table would exceed its bound after the loss of another member.
 func (c Capacity) LacksHeadroom() bool { return c.FailoverBytes > c.TableBound }
 
-// capacityRisks are ordered by urgency. Each headline takes the names of the nodes.
-var capacityRisks = []struct {
-	applies          func(Capacity) bool
-	headline, detail string
+// A Risk is a shortage of memory, disk space or replicas at some nodes.
+type Risk struct {
+	Headline, Detail string
+	// Acute is set if data is not being saved or replicated now. Otherwise the risk is an early warning.
+	Acute bool
+}
+
+// risks are ordered by urgency. Each headline takes the names of the nodes.
+var risks = []struct {
+	applies func(Capacity) bool
+	Risk
 }{
-	{Capacity.DiskIsFull, "The disk is full at %s.", "Counts, settings and usage may not be saved."},
+	{Capacity.DiskIsFull, Risk{"The disk is full at %s.", "Counts, settings and usage may not be saved.", true}},
 	{
 		func(c Capacity) bool { return c.WritesFail },
-		"Writes to the disk fail at %s.", "Durable counts are lost if all nodes that have them stop.",
+		Risk{"Writes to the disk fail at %s.", "Durable counts are lost if all nodes that have them stop.", true},
 	},
 	{
 		func(c Capacity) bool { return c.UsageFull },
-		"The usage spool is full at %s.", "Metered requests are denied or not billed, according to --usage-when-full.",
+		Risk{"The usage spool is full at %s.", "Metered requests are denied or not billed (--usage-when-full).", true},
 	},
 	{
 		func(c Capacity) bool { return c.IncompleteReplicas() > 0 },
-		"Replicas are incomplete at %s.", "A crash would lose counts.",
+		Risk{"Replicas are incomplete at %s.", "A crash would lose counts.", true},
 	},
 	{
 		func(c Capacity) bool { return c.DiskIsFilling() && !c.DiskIsFull() },
-		"The disk is nearly full at %s.", "Less than a tenth is free.",
+		Risk{"The disk is nearly full at %s.", "Free some space, or enlarge it.", false},
 	},
 	{
 		Capacity.LacksHeadroom,
-		"The table at %s could not absorb the loss of a node.", "Fallbacks would decide new keys: raise --table-bytes.",
+		Risk{"The table at %s could not absorb the loss of a node.", "Raise --table-bytes, or add nodes.", false},
 	},
 }
 
-// withCapacity adds the risks to capacity to an answer. The first one replaces a healthy answer.
-func (o *Overview) withCapacity(a Answer) Answer {
-	for _, risk := range capacityRisks {
-		nodes := o.filterNodes(func(n *Node) bool { return risk.applies(n.Capacity) })
-		if len(nodes) == 0 {
-			continue
+// Risks returns the risks of the nodes, the most urgent first.
+func (o *Overview) Risks() (found []Risk) {
+	for _, r := range risks {
+		if nodes := o.filterNodes(func(n *Node) bool { return r.applies(n.Capacity) }); len(nodes) > 0 {
+			r.Headline = fmt.Sprintf(r.Headline, nodeNames(nodes))
+			found = append(found, r.Risk)
 		}
-		headline := fmt.Sprintf(risk.headline, nodeNames(nodes))
+	}
+	return found
+}
+
+// withCapacity adds the risks to an answer. The first one replaces a healthy answer.
+func (o *Overview) withCapacity(a Answer) Answer {
+	for _, r := range o.Risks() {
 		if a.Alarm {
-			a.Detail = joinSentences(a.Detail, headline)
+			a.Detail = joinSentences(a.Detail, r.Headline)
 			continue
 		}
 		a = Answer{
-			Alarm: true, Headline: headline, Detail: risk.detail, Advice: "To see what to do:", Command: "drossel doctor",
+			Alarm: true, Headline: r.Headline, Detail: r.Detail, Advice: "To see what to do:", Command: "drossel doctor",
 		}
 	}
 	return a

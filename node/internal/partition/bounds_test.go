@@ -170,3 +170,23 @@ func TestTruncatedReplicaIsRepaired(t *testing.T) {
 		}
 	})
 }
+
+func TestReplicaThatIsBehindIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newManager(t, nil, nil)
+		e.cfg.Expect = 1
+		e.EnableOwnership(t.Context())
+		stop := run(e, t.Context())
+		time.Sleep(2 * e.cfg.JoinTimeout)
+		stop()
+		e.round++
+		e.bySuccessor["b"] = []int{replicaPart}
+		e.sendSnapshots(t.Context(), "b", e.nextSnapshots("b")) // b is not connected
+		for want := range 2 {
+			time.Sleep(behindAfter)
+			if got := e.Capacity(true).Behind; got != want {
+				t.Errorf("%d replicas are behind, want %d", got, want)
+			}
+		}
+	})
+}

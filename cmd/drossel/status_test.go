@@ -1,0 +1,39 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+)
+
+func TestStatusReportsCapacity(t *testing.T) {
+	for capacity, want := range map[string]string{
+		`{"disk_size_bytes": 1000000000}`:                              "unhealthy: the disk is full at n1;",
+		`{"writes_fail": true}`:                                        "unhealthy: writes to the disk fail at n1;",
+		`{"replicas_behind": 3}`:                                       "unhealthy: replicas are incomplete at n1;",
+		`{"disk_size_bytes": 1000000000, "disk_free_bytes": 90000000}`: "The disk is nearly full at n1.",
+		`{"table_bound": 10, "failover_bytes": 11}`:                    "could not absorb the loss of a node",
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			if r.URL.Path == "/v1/members" {
+				fmt.Fprint(w, `[{"id": "n1", "state": "active", "self": true, "listed": true, "acknowledges": true,
+					"status": {"state": "active", "members": 1}}]`)
+			} else {
+				fmt.Fprintf(w, `{"nodes": [{"name": "n1", "capacity": %s}]}`, capacity)
+			}
+		}))
+		var out strings.Builder
+		cmd := statusCommand()
+		cmd.SetOut(&out)
+		cmd.SetErr(&out)
+		cmd.SetArgs([]string{"--addr", server.Listener.Addr().String()})
+		err := cmd.ExecuteContext(t.Context())
+		server.Close()
+		if !strings.Contains(out.String(), want) || (err != nil) != strings.HasPrefix(want, "unhealthy") {
+			t.Errorf("%s: got %v, want %q in:\n%s", capacity, err, want, &out)
+		}
+	}
+}
