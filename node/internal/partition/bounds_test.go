@@ -171,21 +171,47 @@ func TestTruncatedReplicaIsRepaired(t *testing.T) {
 	})
 }
 
+// ownerOfAll returns a stopped manager that owns all partitions, at the start of a replication round.
+func ownerOfAll(t *testing.T) *Manager {
+	e := newManager(t, nil, nil)
+	e.cfg.Expect = 1
+	e.EnableOwnership(t.Context())
+	stop := run(e, t.Context())
+	time.Sleep(2 * e.cfg.JoinTimeout)
+	stop()
+	e.round++
+	return e
+}
+
 func TestReplicaThatIsBehindIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := newManager(t, nil, nil)
-		e.cfg.Expect = 1
-		e.EnableOwnership(t.Context())
-		stop := run(e, t.Context())
-		time.Sleep(2 * e.cfg.JoinTimeout)
-		stop()
-		e.round++
+		e := ownerOfAll(t)
 		e.bySuccessor["b"] = []int{replicaPart}
 		e.sendSnapshots(t.Context(), "b", e.nextSnapshots("b")) // b is not connected
 		for want := range 2 {
 			time.Sleep(behindAfter)
 			if got := e.Capacity(true).Behind; got != want {
 				t.Errorf("%d replicas are behind, want %d", got, want)
+			}
+		}
+	})
+}
+
+// TestSnapshotsAreBatched checks that large partitions are not all exported under one lock.
+func TestSnapshotsAreBatched(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := ownerOfAll(t)
+		for _, p := range manyGroups(t, 2500, time.Hour) {
+			for part := range testPartitions {
+				if err := e.importBlob(part, owned, p.Blob); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		e.bySuccessor["b"] = []int{0, 1, 2, 3}
+		for i, want := range []int{2, 2, 0} {
+			if got := len(e.nextSnapshots("b")); got != want {
+				t.Errorf("batch %d has %d snapshots, want %d", i, got, want)
 			}
 		}
 	})
