@@ -148,8 +148,11 @@ func (m *Meter) isClaimed(o *Once) bool {
 }
 
 // CatchUp waits until Resolve has attempted every new claim, a claim fails, or ctx is done. The node
-// calls it before it leaves.
+// calls it when it leaves. It waits at most 2 s, because the journal keeps the remaining claims,
+// and the handoff needs the time more.
 func (m *Meter) CatchUp(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, maxPause)
+	defer cancel()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.waitWhile(ctx, func() bool { return m.backlog.unasked > 0 && m.backlog.isMoving() })
