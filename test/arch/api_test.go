@@ -26,8 +26,9 @@ var accepted = map[string]map[string]string{
 		"./transport.MaxVersion: value changed from 12 to 14": framesChange,
 	},
 	"4d5d42a": {
-		"./transport.MinVersion: value changed from 10 to 13": framesChange,
-		"./transport.MaxVersion: value changed from 13 to 14": framesChange,
+		"./transport.MinVersion: value changed from 10 to 13":    framesChange,
+		"./transport.MaxVersion: value changed from 13 to 14":    framesChange,
+		"./node.LatestClusterVersion: value changed from 1 to 2": "it names the highest version that a release supports",
 	},
 }
 
