@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -367,6 +368,7 @@ func (d *deployment) finish(faults bool) (lost int) {
 	d.stop.Store(true)
 	d.loading.Wait()
 	time.Sleep(5 * time.Second) // leases return, and debts are paid
+	synctest.Wait()
 	d.judge(faults)
 	lost = d.lostCounts()
 	d.t.Logf("%d checks, %d by fallback; %d of %d counts lost; slowest exit %v",

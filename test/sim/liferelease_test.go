@@ -2,6 +2,7 @@ package sim
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/drossel-dev/drossel/node"
@@ -84,6 +85,7 @@ func TestLifeRollbackRestoresLimits(t *testing.T) {
 			}
 			d.pending.Wait()
 			time.Sleep(5 * time.Second)
+			synctest.Wait()
 			wantAdmitted("after the rollback", d.running()[0], 9, len(keys))
 			wantAdmitted("at the restored limit", d.running()[1], 1, 0)
 			d.finishLossless(tt.crash)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/drossel-dev/drossel/node"
@@ -74,6 +75,7 @@ func TestLifePartitionAndDNS(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			d.partition(pods[0])
 			time.Sleep(10 * time.Second)
+			synctest.Wait()
 			if got := d.ownersDecide(pods[0]); got != hides {
 				t.Errorf("the minority decides: %v, want %v", got, hides)
 			}
