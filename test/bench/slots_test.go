@@ -50,10 +50,10 @@ func measureIdleSlots(b *testing.B, program string) {
 		}
 	}
 	reserve(true)
-	time.Sleep(3 * time.Second) // until all are replicated and renewed once
+	runIdle(b, 3 * time.Second) // until all are replicated and renewed once
 	cpuBefore, bytesBefore := c.usage(b)
 	for b.Loop() {
-		time.Sleep(time.Second)
+		runIdle(b, time.Second)
 	}
 	cpuAfter, bytesAfter := c.usage(b)
 	b.ReportMetric(0, "ns/op")

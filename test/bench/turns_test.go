@@ -30,12 +30,12 @@ func takeTurns(b *testing.B, turns []turn, pause time.Duration) []rounds {
 		}
 		charged[i] = used
 	}
-	time.Sleep(pause)
+	runIdle(b, pause)
 	for b.Loop() {
 		for i := range turns {
 			charge(i)
 			all[i] = append(all[i], turns[i].serve())
-			time.Sleep(pause)
+			runIdle(b, pause)
 		}
 	}
 	for i := range turns {
@@ -73,4 +73,13 @@ func recordCPU(work, other string, ours, theirs rounds) (factor float64) {
 	our, their := ours.total().cpuMicros(), theirs.total().cpuMicros()
 	addRow(work+" (mean)", figure(our)+" µs", fmt.Sprintf("%s: %s µs", other, figure(their)), their/our, ratios)
 	return their / our
+}
+
+// runIdle lets the measured processes run without requests for d. The interval is part of the
+// measurement, so there is no condition to wait for.
+func runIdle(b *testing.B, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-b.Context().Done():
+	}
 }
