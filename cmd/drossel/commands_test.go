@@ -156,7 +156,7 @@ func TestEveryCommandHasJSON(t *testing.T) {
 	})
 }
 
-func TestOnlyChangesOfferReason(t *testing.T) {
+func TestOnlyAuditedCommandsOfferReason(t *testing.T) {
 	var offering []string
 	walk(root(), func(cmd *cobra.Command) {
 		if strings.Contains(cli.Help(cmd), "\n  --reason ") {
@@ -166,7 +166,7 @@ func TestOnlyChangesOfferReason(t *testing.T) {
 	slices.Sort(offering)
 	want := "api-key import, api-key new, api-key rm, api-key set, breaker close, breaker open, forget-key, " +
 		"members rm, override import, override rm, override set, policy apply, policy rollback, policy withdraw, reset, " +
-		"token new, token rm, upgrade finalize"
+		"state backup, token new, token rm, upgrade finalize"
 	if got := strings.Join(offering, ", "); got != want {
 		t.Errorf("--reason is offered by %s", got)
 	}
