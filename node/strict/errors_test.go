@@ -225,7 +225,7 @@ func TestBusy(t *testing.T) {
 		ended <- admin.Do(ctx, admin.B().Eval().Script("while true do end").Numkeys(0).Build()).Error()
 	}()
 	within(t, "busy server", func() bool {
-		_, err := ask(c, 1, redis.Take, 1)
+		_, err := c.Ask(ctx, asked(1, redis.Take, 1)) // short timeouts could open the circuit breaker first
 		return strict.KindOf(err) == strict.Busy && errors.Is(err, redis.ErrNotDone)
 	})
 	kill := time.NewTicker(10 * time.Millisecond)
