@@ -50,7 +50,7 @@ func measureIdleSlots(b *testing.B, program string) {
 		}
 	}
 	reserve(true)
-	runIdle(b, 3 * time.Second) // until all are replicated and renewed once
+	runIdle(b, 3*time.Second) // until all are replicated and renewed once
 	cpuBefore, bytesBefore := c.usage(b)
 	for b.Loop() {
 		runIdle(b, time.Second)
