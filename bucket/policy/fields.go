@@ -18,7 +18,7 @@ type grammar struct {
 var (
 	topGrammar = grammar{
 		name:   "file",
-		fields: []string{"version", "attributes", "api_keys", "units", "prices", "exempt", "tiers", "policies"},
+		fields: []string{"version", "attributes", "api_keys", "units", "prices", "exempt", "tiers", "policies", "llm_proxy"},
 	}
 	policyGrammar = grammar{
 		name: "policy",

@@ -66,6 +66,10 @@ var language = [][]string{
 	{"limit.notify"},
 	{"policy.block_for"},
 	{"api_keys.invalid"},
+	{
+		"file.llm_proxy", "llm_proxy.allowed_models", "allowed_models.default", "allowed_models.tiers",
+		"allowed_models.tenants", "allowed_models.users", "allowed_models.keys",
+	},
 }
 
 // LanguageLevel returns the level of the policy language that this version supports. The level

@@ -28,6 +28,7 @@ const MaxTextBytes = 1 << 20
 //     price then count money. A model may also have cache, above and service_tiers. See [Prices] and
 //     [PriceCard].
 //   - tiers: the ranking of tiers, highest first.
+//   - llm_proxy: has allowed_models. See [AllowedModels].
 //   - api_keys: enables the verification of end users' API keys, and may list their hashes. See
 //     [APIKeys].
 //

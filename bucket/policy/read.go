@@ -44,6 +44,9 @@ func (r *reader) root(n *yaml.Node) {
 	if v := m.values["tiers"]; v != nil {
 		r.tierOrder(v)
 	}
+	if v := m.values["llm_proxy"]; v != nil {
+		r.llmProxy(v)
+	}
 	const wantPolicies = "policies by name, such as {api: {key: [user], limits: [{rate: 10/min}]}}"
 	v := r.required(m, "", "policies", wantPolicies)
 	if v == nil || !r.expect(v, yaml.MappingNode, "policies: ", wantPolicies) {

@@ -48,6 +48,8 @@ type Definition struct {
 	Tiers []string
 	// Policies must have unique names.
 	Policies []Policy
+	// AllowedModels restricts the models at the daemon's LLM proxy. If it is nil, all are allowed.
+	AllowedModels *AllowedModels
 }
 
 // NewSet is shorthand for Definition{Policies: policies}.Set().
@@ -197,6 +199,7 @@ func (s *Set) compile(d Definition) {
 	s.exempt = d.Exempt.compile(d.Attributes)
 	s.def = Definition{
 		Attributes: d.Attributes, APIKeys: d.APIKeys, Units: d.Units, Prices: d.Prices, Exempt: d.Exempt, Tiers: d.Tiers,
+		AllowedModels: d.AllowedModels,
 	}
 	s.match, s.redisKeys = newMatcher(s.sorted), redisPatternsOf(s.sorted)
 	s.tiers = tierNames(s.sorted, d.Tiers, d.Attributes)
