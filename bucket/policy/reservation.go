@@ -50,6 +50,9 @@ type Reservation struct {
 	// to, if ReportLimits is set. It has only one limit for a key that a lease or Redis decided,
 	// and omits limits whose owner did not answer in time.
 	Limits []Decision
+	// HoldsSlot reports that the request occupies a slot of an enforced concurrency limit or a protected
+	// backend until it is settled. Only Reserve sets it.
+	HoldsSlot bool
 }
 
 // A Settlement is the result of settling a reservation.
