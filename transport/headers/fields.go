@@ -153,13 +153,7 @@ func (w *writer) olderDraft(s Style, primary *policy.Decision) {
 // openAI writes OpenAI's headers for the tightest request limit and the tightest token limit.
 func (w *writer) openAI(primary *policy.Decision) {
 	w.openAILimit(requestsFields, w.filter(func(d *policy.Decision) bool { return !countsTokens(d) }))
-	// A spend limit is reported as tokens only if it denied, or if no limit counts tokens.
-	tokens := w.filter(func(d *policy.Decision) bool {
-		return countsTokens(d) && (d.Unit != policy.Price || !d.Allowed)
-	})
-	if len(tokens) == 0 {
-		tokens = w.filter(countsTokens)
-	}
+	tokens := w.filter(func(d *policy.Decision) bool { return countsTokens(d) && d.Unit != policy.Price })
 	w.openAILimit(tokensFields, tokens)
 	if !primary.Allowed && !primary.Never {
 		w.decimal(int64(max(time.Millisecond, ceilMillis(primary.RetryAfter)) / time.Millisecond)).end(retryAfterMsField)

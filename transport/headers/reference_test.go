@@ -92,10 +92,7 @@ func openAI(told []*policy.Decision, set func(name, value string)) {
 			}
 		}
 
-		isMoney := func(d *policy.Decision) bool { return d.Unit == policy.Price && d.Allowed }
-		if slices.ContainsFunc(some, func(d *policy.Decision) bool { return !isMoney(d) }) {
-			some = slices.DeleteFunc(some, isMoney)
-		}
+		some = slices.DeleteFunc(some, func(d *policy.Decision) bool { return d.Unit == policy.Price })
 		one := mostPressing(some)
 		if one == nil {
 			continue
