@@ -1,6 +1,7 @@
 package llm
 
 import (
+	"net/http"
 	"net/url"
 	"strings"
 )
@@ -33,10 +34,13 @@ func apiOf(path string) api {
 // modelInPath returns the model that a Gemini, Bedrock or Azure path names, or "". The path must be
 // normalized with headers.Path.
 func modelInPath(path string, a api) string {
-	segments := strings.Split(path, "/")
+	segments := strings.Split(strings.TrimSuffix(path, "/"), "/")
 	for i, s := range segments[:len(segments)-1] {
 		if s != "models" && s != "model" && s != "deployments" {
 			continue
+		}
+		if s != "deployments" && isMeteredEndpoint(segments[i+1:]) {
+			continue // the segment is only a prefix, as in Azure's /models/chat/completions
 		}
 		name := segments[i+1]
 		if colon := strings.LastIndexByte(name, ':'); colon >= 0 && a != bedrock {
@@ -47,4 +51,12 @@ func modelInPath(path string, a api) string {
 		}
 	}
 	return ""
+}
+
+// isMeteredEndpoint reports whether a path is a metered endpoint, with at most a version before it.
+func isMeteredEndpoint(path []string) bool {
+	if isVersion(path[0]) {
+		path = path[1:]
+	}
+	return lookUp(http.MethodPost, path).Metering == Metered
 }

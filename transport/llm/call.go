@@ -1,6 +1,7 @@
 package llm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -12,7 +13,7 @@ import (
 )
 
 const (
-	// drainTimeout bounds reading a response after its caller has disconnected.
+	// drainTimeout is the default of Options.ReadOnTimeout.
 	drainTimeout = 10 * time.Minute
 	// tailTimeout bounds reading the last bytes of a complete response, which lets its connection be reused.
 	tailTimeout = time.Second
@@ -33,8 +34,10 @@ type call struct {
 	slot        *inflight.Slot // renews the reservation during the call; may be nil
 	requestID   string         // the idempotency key from Options.ID
 	input       estimate
-	known       int64             // the input tokens that were reserved in full
-	reserved    map[string]int64  // by unit, before any extension
+	known       int64            // the input tokens that were reserved in full
+	reserved    map[string]int64 // by unit, before any extension
+	units       []countedUnit
+	holdsSlot   bool              // of an in_flight limit or a protected backend
 	limits      []policy.Decision // for the rate limit headers of the response
 	ctx         context.Context   // of the upstream request, which can outlast the caller's
 	cancelCause context.CancelCauseFunc
@@ -52,6 +55,7 @@ type call struct {
 	disconnected bool         // the caller has disconnected
 	abandoned    bool         // the caller disconnected before the response started
 	aborted      bool         // this package cancelled the upstream request
+	stopped      bool         // it was cancelled to free its slot, because the caller disconnected
 	finished     bool         // finish has been called
 	timer        *time.Timer  // ends draining
 	isDraining   bool         // the call counts against Options.ReadOn
@@ -110,25 +114,37 @@ func (c *call) flush() []byte {
 	return c.filter.flush(&c.reader)
 }
 
+// minHeadroom is the least by which an extension exceeds the usage, if no output may have been reserved.
+const minHeadroom = 100
+
 // extendLocked extends the reservation in the background if the response has outgrown it, so that
 // other calls are not given those tokens. It asks for 50% more output than was used, to keep
 // extensions rare.
 func (c *call) extendLocked() {
 	u := c.reader.Usage()
-	u.Output = u.generated()
-	out := c.opt.outputUnit()
-	if c.id == "" || c.isExtending || u.Ended || c.status >= http.StatusBadRequest ||
-		!c.exceeds(c.opt.inputUnit(), u.Input) && !c.exceeds(out, u.Output) {
+	if c.isExtending || u.Ended || c.status >= http.StatusBadRequest {
 		return
 	}
-	to := make(map[string]int64)
-	for unit, used := range c.opt.units(u) {
-		if c.exceeds(unit, used) {
-			to[unit] = used
-			if unit == out {
-				to[unit] += used / 2
-			}
+	u.Output = u.generated()
+	var to map[string]int64
+	for _, unit := range c.units {
+		used := unit.class.of(&u)
+		if unit.class == totalClass && u.Input == 0 { // most streams report their input last
+			used += c.known
 		}
+		if used <= c.extended[unit.name] {
+			continue
+		}
+		switch {
+		case unit.class == outputClass && c.reserved[unit.name] > 0:
+			used += u.Output / 2
+		case unit.class&outputClass != 0:
+			used += max(u.Output/2, minHeadroom)
+		}
+		if to == nil {
+			to = make(map[string]int64)
+		}
+		to[unit.name] = used
 	}
 	if len(to) == 0 {
 		return
@@ -148,15 +164,8 @@ func (c *call) extendLocked() {
 	})
 }
 
-// exceeds reports whether used is more than was reserved of unit. It is false for units that no
-// limit counts.
-func (c *call) exceeds(unit string, used int64) bool {
-	reserved, counted := c.extended[unit]
-	return counted && used > reserved
-}
-
 // disconnect is called when the caller stops reading. The response is drained to learn its usage if
-// Options.ReadOn has room, and cancelled otherwise.
+// Options.ReadOn allows that, and cancelled otherwise.
 func (c *call) disconnect() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -167,13 +176,27 @@ func (c *call) disconnect() {
 	switch {
 	case c.reader.Usage().Ended:
 		c.timer = time.AfterFunc(tailTimeout, c.cancel)
+	case c.holdsSlot && c.opt.ReadOn == 0 && !c.parsed.background: // a background call runs on in any case
+		c.stopLocked()
 	case c.status < http.StatusBadRequest && c.meter.startDraining(c.opt.readOn()):
 		c.isDraining = true
-		c.timer = time.AfterFunc(drainTimeout, func() { c.abort(nil) })
+		c.timer = time.AfterFunc(cmp.Or(c.opt.ReadOnTimeout, drainTimeout), func() { c.abort(nil) })
 	default:
 		c.aborted = true
 		c.cancel()
 	}
+}
+
+// stopLocked cancels the upstream request to free its slot. Some clients disconnect as soon as the model
+// has finished, so the usage that follows then gets a moment to arrive.
+func (c *call) stopLocked() {
+	c.stopped = true
+	if c.reader.state.hasFinishReason {
+		c.timer = time.AfterFunc(tailTimeout, func() { c.abort(nil) })
+		return
+	}
+	c.aborted = true
+	c.cancel()
 }
 
 // ErrLost is returned to the caller of a Transport if the call was cancelled because it lost its

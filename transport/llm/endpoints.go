@@ -32,8 +32,8 @@ type Endpoint struct {
 }
 
 // Classify looks up a method and an escaped path, as the provider receives it, in the APIs of OpenAI,
-// Anthropic and Gemini, and in the inference APIs of Azure, Vertex AI, Bedrock and Ollama. Anything
-// before the API version, such as /openai in /openai/v1/models, is ignored.
+// Anthropic and Gemini, and in the inference APIs of Azure, Vertex AI, Bedrock, Ollama, vLLM and
+// llama.cpp. Anything before the API version, such as /openai in /openai/v1/models, is ignored.
 //
 // A proxy that holds the provider's credential should by default pass only endpoints that are Metered
 // or Free and not Shared, and no request that upgrades the connection.
@@ -67,6 +67,11 @@ var endpoints = []endpointRule{
 		audio/speech audio/transcriptions audio/translations images/generations images/edits images/variations
 		fim/completions agents/completions`),
 	rule("POST", Free, private, `responses/input_tokens moderations tokenize detokenize`),
+	// Azure AI model inference.
+	rule("POST", Metered, private, `models/chat/completions models/embeddings models/images/embeddings images/embeddings`),
+	// vLLM and llama.cpp.
+	rule("POST", Metered, private, `rerank reranking score classify pooling completion infill embedding`),
+	rule("POST", Free, private, `apply-template`),
 	// Anthropic, also on Vertex AI.
 	rule("POST", Free, private, `messages/count_tokens models/count-tokens:rawPredict`),
 	rule("POST", Metered, private, `messages complete models/*:rawPredict models/*:streamRawPredict`),
@@ -111,6 +116,8 @@ var endpoints = []endpointRule{
 		operations/** triggers/** tunedModels/** tuningJobs/** voices/** webhooks/**`),
 	rule("GET", Free, shared, `chat/completions responses/* interactions/*`),
 	rule("DELETE", Free, shared, `models/* responses/* interactions/*`),
+
+	rule("GET", Free, private, `models/*/*`), // a name such as Qwen/Qwen3-8B, from an SDK that does not escape it
 }
 
 func segments(route string) []string { return strings.Split(strings.Trim(route, "/"), "/") }

@@ -7,7 +7,8 @@ import (
 )
 
 // A Limiter reserves tokens for calls and settles their usage. Nodes and their clients implement
-// it. It must be safe for concurrent use.
+// it. It must be safe for concurrent use. If it has the method Policies() *policy.Set, as a node does,
+// denials name the attributes by which their limit is counted.
 type Limiter interface {
 	// Reserve reserves tokens for a call whose cost is not known yet. The Costs of the result list
 	// every unit that some limit counts, even if none of it was reserved.

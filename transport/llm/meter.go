@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,7 +26,8 @@ type meter struct {
 	draining       atomic.Int64 // number of responses being drained
 	rejectsOptions upstreamSet
 	ratios         ratios
-	omittedUnits   atomic.Uint32 // bits for the units that no policy counts; see reserveKnown
+	statedUnits    atomic.Pointer[[]string] // the units in which the Limiter accepts costs; see reserveKnown
+	warnedUnits    sync.Map                 // units of limits that calls do not report
 	failures       atomic.Uint64
 	configErrors   atomic.Uint64
 }
@@ -85,6 +87,9 @@ func (m *meter) begin(lim Limiter, opt *Options, r *http.Request) (*call, *rejec
 	parsed, status, reason := parseRequest(r, metering, opt.maxBody())
 	if status != 0 {
 		return nil, reject(parsed.api, status, reason, 0)
+	}
+	if rejected := opt.refuse(r, &parsed); rejected != nil {
+		return nil, rejected
 	}
 	c := &call{meter: m, lim: lim, opt: opt, request: r, parsed: parsed}
 	c.ctx, c.cancelCause = context.WithCancelCause(context.WithoutCancel(ctx))

@@ -16,6 +16,13 @@ const (
 	OutputTokens = "output_tokens"
 )
 
+// Further units that limits can count. The units tokens, prompt_tokens and completion_tokens are
+// synonyms of TotalTokens, InputTokens and OutputTokens.
+const (
+	TotalTokens         = "total_tokens"          // input and output
+	UncachedInputTokens = "uncached_input_tokens" // input without what is read from the provider's cache
+)
+
 // Options configures a Transport or a Gateway. The zero value works. The functions are called
 // concurrently.
 //
@@ -39,6 +46,9 @@ type Options struct {
 	MaxWait time.Duration
 	// Skip reports whether a request bypasses the limiter.
 	Skip func(*http.Request) bool
+	// Authorize, if set, is called before a call is reserved. If it returns a reason, the caller gets
+	// that text with status 403.
+	Authorize func(*http.Request, Intent) (reason string)
 	// ID returns an idempotency key, so that a request is charged once however often it is sent
 	// (see policy.Request.ID). After an error that SDKs retry, the tokens stay reserved for the
 	// next attempt. Never take the key from an untrusted client. By default each attempt is a
@@ -58,12 +68,21 @@ type Options struct {
 	// maximum, such as max_tokens. Use it for servers that do not honor the maximum. By default the
 	// maximum lowers the reservation, but never the charge.
 	IgnoreMaxTokens bool
+	// ReserveMaxTokens reserves the client's maximum output in full, so that concurrent calls cannot
+	// overspend a budget with their output. A call that could set a maximum and does not gets status
+	// 400. It takes precedence over IgnoreMaxTokens.
+	ReserveMaxTokens bool
 
-	// ReadOn is how many responses at a time are drained after their callers disconnect, each for
-	// at most 10 minutes. Draining yields the exact usage, but the provider generates and bills the
-	// rest of the response. Further responses are cancelled and charged as an estimate of what was
-	// seen. Default: 64. A negative value disables draining.
+	// ReadOn is how many responses at a time are drained after their callers disconnect. Draining
+	// yields the exact usage, but the provider generates and bills the rest of the response. Further
+	// responses are cancelled and charged as an estimate of what was seen. A negative value disables
+	// draining.
+	//
+	// By default 64 responses are drained, but none of a call that holds a slot of an in_flight limit or
+	// a protected backend. Such a call is cancelled, and charged at least the output that it reserved.
 	ReadOn int
+	// ReadOnTimeout is how long a response is drained at most. Default: 10 minutes.
+	ReadOnTimeout time.Duration
 	// MaxBody is the maximum size of a request body in bytes, including multipart forms. The body
 	// is held in memory while it is sent. Default: 32 MiB.
 	MaxBody int64

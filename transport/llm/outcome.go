@@ -32,14 +32,14 @@ func (c *call) outcomeLocked(broken bool) outcome {
 	case isTransient(c.status), c.status == 0 && !(c.aborted && c.isSent):
 		// A retryable error, or no response. Only a request that was cancelled here after it was sent
 		// may have used tokens without a response.
-		return outcome{used: c.opt.units(Usage{}), noEffect: true}
+		return outcome{used: c.amounts(Usage{}), noEffect: true}
 	case c.parsed.tokenless, c.status >= http.StatusMultipleChoices,
 		!c.aborted && !hasBegun && (u.Failed || c.bytes == 0 || broken && resp.isStream):
 		// The call counts as a request, but used no tokens: it needs none, was rejected, or ended
 		// before the first token.
-		return outcome{used: c.opt.units(Usage{})}
+		return outcome{used: c.amounts(Usage{})}
 	}
-	complete := u.Ended || !broken && !u.Failed // some servers send no last event
+	complete := u.Ended || !broken && !u.Failed && !(c.stopped && c.aborted) // some servers send no last event
 	if complete && !u.Counted {
 		c.meter.counters.noUsage.Add(1)
 	}
@@ -54,9 +54,26 @@ func (c *call) outcomeLocked(broken bool) outcome {
 		if !resp.hasServerInput {
 			c.meter.ratios.learn(c.parsed.model, &c.parsed.prompt, u.Input)
 		}
-		return outcome{used: c.opt.units(u)}
+		return outcome{used: c.amounts(u)}
 	}
-	return outcome{used: c.opt.units(c.estimated(u, complete)), estimated: true}
+	u = c.estimated(u, complete)
+	if c.stopped && !complete && c.parsed.generates() {
+		return outcome{used: c.atLeastReserved(u), estimated: true}
+	}
+	return outcome{used: c.amounts(u), estimated: true}
+}
+
+// atLeastReserved returns the charge for a call that its caller has stopped. What was seen is not enough:
+// reasoning is not streamed, so a caller could avoid its price by disconnecting before the usage.
+func (c *call) atLeastReserved(u Usage) map[string]int64 {
+	u.Output = max(u.Output, c.expectedOutput())
+	used := c.amounts(u)
+	for _, unit := range c.units {
+		if unit.class&outputClass != 0 {
+			used[unit.name] = max(used[unit.name], c.reserved[unit.name])
+		}
+	}
+	return used
 }
 
 // estimated fills the gaps of a usage with what is known about the request and the response.
@@ -113,7 +130,7 @@ func (c *call) reservedBeyondKnown() int64 {
 // expectedOutput estimates the output of a call whose response was not seen, preferably by what the
 // Limiter reserved for it.
 func (c *call) expectedOutput() int64 {
-	reserved := c.reserved[c.opt.outputUnit()]
+	reserved := cmp.Or(c.reserved[c.opt.outputUnit()], c.reserved["completion_tokens"])
 	if c.opt.inputUnit() == c.opt.outputUnit() {
 		reserved = c.reservedBeyondKnown()
 	}

@@ -49,11 +49,12 @@ var errorsByStatus = map[int]errorNames{
 	http.StatusInternalServerError: {"server_error", "", "api_error", "INTERNAL", "InternalServerException"},
 	http.StatusBadGateway:          {"server_error", "", "api_error", "UNAVAILABLE", "ServiceUnavailableException"},
 	http.StatusServiceUnavailable:  {"server_error", "", "api_error", "UNAVAILABLE", "ServiceUnavailableException"},
+	http.StatusGatewayTimeout:      {"server_error", "", "timeout_error", "DEADLINE_EXCEEDED", "ModelTimeoutException"},
 }
 
 // WriteError answers with an error in the format of the API that path belongs to, so that SDKs show
 // the message. It is for handlers around a Gateway, such as one that authenticates. The status is
-// 400, 401, 403, 404, 413, 415, 429, 500, 502 or 503.
+// 400, 401, 403, 404, 413, 415, 429, 500, 502, 503 or 504.
 func WriteError(w http.ResponseWriter, path string, status int, message string) {
 	reject(apiOf(headers.Path(path)), status, message, 0).write(w)
 }
@@ -112,13 +113,8 @@ func (c *call) deny(d policy.Decision) *rejection {
 	case denial.Status != http.StatusTooManyRequests:
 	case d.DecidedBy == policy.MissingKey:
 		text = fmt.Sprintf("The request is missing a key attribute of the policy %q. Waiting does not help.", d.Policy)
-	case c.isTooLarge(d) && c.known > 1 && (d.Limit > 0 || d.Unit == policy.Price):
-		text = fmt.Sprintf("The prompt has about %d tokens, more than the limit %q ever admits. "+
-			"Shorten it: waiting does not help.", c.input.tokens, limitName(d))
-	case never:
-		text = fmt.Sprintf("The limit %q does not cover this request. Waiting does not help.", limitName(d))
 	default:
-		text = fmt.Sprintf("The limit %q is used up for now. Try again in %s s.", limitName(d), denial.RetryAfter)
+		text = c.limitText(d, denial.RetryAfter) + c.scopeText(d)
 	}
 	if never {
 		wait = 0

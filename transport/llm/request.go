@@ -31,6 +31,9 @@ type parsedRequest struct {
 	stream  bool
 	options gjson.Result
 	signed  bool // has an AWS signature, so the body must not be changed
+
+	background bool   // the provider runs the call independently of the connection
+	modelLists []span // fields of the body that may name further models
 }
 
 // maxModelName is the maximum length of a model name, in bytes. A Bedrock ARN can be this long.
@@ -102,6 +105,8 @@ func (pr *parsedRequest) setModel(model string) {
 func (pr *parsedRequest) readJSON() (problem string) {
 	pr.body = bytes.TrimPrefix(pr.body, []byte("\ufeff"))
 	fields, candidates := maxOutputFields(pr.route), int64(1)
+	prompts := int64(1)
+	var limits outputLimits
 	w := walker{body: pr.body, onTopField: func(name, at span) {
 		key := gjson.ParseBytes(pr.body[name.begin:name.end]).Str
 		// value makes a copy, so it is called only for the fields that matter.
@@ -114,31 +119,56 @@ func (pr *parsedRequest) readJSON() (problem string) {
 		case key == "stream_options":
 			pr.options = value()
 			pr.options.Index = at.begin
-		case key == "n", key == "best_of":
+		case key == "background":
+			pr.background = pr.body[at.begin] == 't'
+		case key == "models", key == "fallbacks", key == "tools" && mayNameModel(pr.body[at.begin:at.end]):
+			pr.modelLists = append(pr.modelLists, at)
+		case key == "prompt" && pr.body[at.begin] == '[':
+			if list := value(); list.Get("0").Type != gjson.Number { // a list of token IDs is one prompt
+				prompts = max(prompts, list.Get("#").Int())
+			}
+		case key == "n", key == "best_of", key == "n_cmpl":
 			candidates = max(candidates, value().Int())
 		case key == "generationConfig", key == "generation_config":
 			config := value()
 			candidates = max(candidates, config.Get("candidateCount").Int(), config.Get("candidate_count").Int())
 		}
-		for _, f := range fields {
+		for i, f := range fields {
 			if top, inner, nested := strings.Cut(f, "."); top == key && nested {
-				pr.maxOutput = max(pr.maxOutput, value().Get(inner).Int())
+				limits.add(i, value().Get(inner).Int())
 			} else if f == key {
-				pr.maxOutput = max(pr.maxOutput, value().Int())
+				limits.add(i, value().Int())
 			}
 		}
 	}}
 	if !w.walk() { // a lenient server might accept it, and use a model that was not seen here
 		return "The body of the request is not valid JSON in UTF-8."
 	}
-	candidates = min(candidates, bucket.MaxTokens)
-	pr.prompt, pr.maxOutput = w.prompt, min(pr.maxOutput, bucket.MaxTokens/candidates)*candidates
+	pr.prompt = w.prompt
+	if !limits.isLifted {
+		candidates = min(candidates, bucket.MaxTokens/prompts) * prompts
+		pr.maxOutput = min(limits.largest, bucket.MaxTokens/candidates) * candidates
+	}
 	return ""
+}
+
+// outputLimits collects the values of a request's maxOutputFields.
+type outputLimits struct {
+	largest  int64
+	seen     uint8 // a bit for each field
+	isLifted bool  // by a negative value, which means no limit, or by repeating a field with null
+}
+
+func (l *outputLimits) add(field int, value int64) {
+	l.isLifted = l.isLifted || value < 0 || value == 0 && l.seen&(1<<field) != 0
+	l.seen |= 1 << field
+	l.largest = max(l.largest, value)
 }
 
 // maxOutputFields returns the fields that limit the output at this endpoint. An API ignores the
 // fields of other APIs, so those must not lower the reservation.
 func maxOutputFields(route string) []string {
+	route = strings.TrimSuffix(route, "/")
 	last := route[strings.LastIndexByte(route, '/')+1:]
 	_, method, _ := strings.Cut(last, ":")
 	switch {
@@ -148,6 +178,12 @@ func maxOutputFields(route string) []string {
 		return []string{"max_output_tokens"}
 	case last == "completions", last == "messages", strings.HasPrefix(last, "invoke"):
 		return []string{"max_tokens"}
+	case last == "completion", last == "infill": // llama.cpp
+		return []string{"n_predict", "max_tokens"}
+	case strings.HasSuffix(route, "/api/chat"), strings.HasSuffix(route, "/api/generate"): // Ollama
+		return []string{"options.num_predict"}
+	case last == "complete":
+		return []string{"max_tokens_to_sample"}
 	case last == "interactions":
 		return []string{"generation_config.max_output_tokens"}
 	case strings.HasSuffix(method, "awPredict"): // Anthropic on Vertex AI
@@ -172,6 +208,7 @@ func (pr *parsedRequest) generates() bool {
 // nonGeneratingSuffixes are the path suffixes of endpoints that generate no text.
 var nonGeneratingSuffixes = []string{
 	"/embeddings", "/embed", "mbedContent", "mbedContents", "/cachedContents", "/rerank", "/audio/speech",
+	"/embedding", "/reranking", "/score", "/classify", "/pooling",
 }
 
 const includeUsage = "include_usage"

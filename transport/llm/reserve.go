@@ -2,11 +2,9 @@ package llm
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"time"
 
-	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/internal/inflight"
 	"github.com/drossel-dev/drossel/transport/internal/sleep"
@@ -25,7 +23,9 @@ func (c *call) reserve(ctx context.Context) *rejection {
 	if !c.parsed.tokenless {
 		c.input = c.parsed.prompt.estimate(ratio)
 	}
-	if c.opt.CachedUnit != "" { // any part of the prompt may turn out to be cached
+	if c.opt.ReserveMaxTokens { // a hard budget gives no prompt the benefit of the doubt
+		c.input.lowerBound = c.input.tokens
+	} else if c.opt.CachedUnit != "" { // any part of the prompt may turn out to be cached
 		c.input.lowerBound = 1
 	}
 	r, err := c.reserveWhatFits(ctx, req)
@@ -35,6 +35,8 @@ func (c *call) reserve(ctx context.Context) *rejection {
 		c.id = r.ID
 		c.reserved = r.Costs
 		c.extended = r.Costs
+		c.holdsSlot = r.HoldsSlot
+		c.findUnits()
 		if r.DecidedBy != policy.Unknown {
 			c.limits = append([]policy.Decision{r.Decision}, r.Limits...)
 		}
@@ -98,7 +100,7 @@ func (c *call) reserveWhatFits(ctx context.Context, req policy.ReserveRequest) (
 		if err != nil || !c.isTooLarge(r.Decision) || c.known <= c.input.lowerBound {
 			return r, err
 		}
-		isTokens := r.Unit == c.opt.inputUnit()
+		isTokens := r.Unit != policy.Price
 		switch {
 		case isTokens && r.Limit < c.input.lowerBound:
 			return r, nil
@@ -114,62 +116,5 @@ func (c *call) reserveWhatFits(ctx context.Context, req policy.ReserveRequest) (
 
 // isTooLarge reports whether a limit can never admit the prompt.
 func (c *call) isTooLarge(d policy.Decision) bool {
-	return !d.Allowed && d.Never && (d.Unit == c.opt.inputUnit() || d.Unit == policy.Price)
-}
-
-// A Limiter rejects costs in a unit that its policies do not count. These bits select the units to
-// omit.
-const (
-	withoutOutput = 1 << iota
-	withoutInput
-)
-
-// reserveKnown reserves c.known input tokens, omitting the units that the policies do not count. It
-// finds those by trial and remembers them, so that the next call needs only one request.
-func (c *call) reserveKnown(ctx context.Context, req policy.ReserveRequest) (policy.Reservation, error) {
-	first := c.meter.omittedUnits.Load()
-	for without := first; ; without++ {
-		req.Known, req.Costs = c.costs(without)
-		r, err := c.lim.Reserve(ctx, req)
-		if errors.Is(err, policy.ErrMismatch) && without != withoutInput|withoutOutput {
-			continue
-		}
-		_, hasInput := r.Costs[c.opt.inputUnit()]
-		_, hasOutput := r.Costs[c.opt.outputUnit()]
-		switch {
-		case hasInput && without&withoutInput != 0, hasOutput && without&withoutOutput != 0:
-			c.meter.omittedUnits.Store(0) // the policies have changed
-		case err == nil && without != first:
-			c.meter.omittedUnits.Store(without)
-		}
-		return r, err
-	}
-}
-
-// maxUnseen bounds the Limiter's estimate of the tokens that a request does not show.
-const maxUnseen = 1_000_000
-
-// costs returns the amounts to reserve in full, and upper bounds for the amounts that the Limiter
-// estimates.
-func (c *call) costs(without uint32) (known, upperBounds map[string]int64) {
-	in, out := c.opt.inputUnit(), c.opt.outputUnit()
-	output := int64(bucket.MaxTokens)
-	if !c.parsed.generates() {
-		output = 0
-	} else if c.parsed.maxOutput > 0 && !c.opt.IgnoreMaxTokens {
-		output = c.parsed.maxOutput
-	}
-	upperBounds = make(map[string]int64, 2)
-	if without&withoutInput == 0 {
-		known = map[string]int64{in: c.known}
-		if c.parsed.prompt.hasHiddenInput {
-			upperBounds[in] = c.known + maxUnseen
-		} else if in == out {
-			upperBounds[in] = c.known + min(output, maxUnseen)
-		}
-	}
-	if without&withoutOutput == 0 && in != out && output < bucket.MaxTokens {
-		upperBounds[out] = output
-	}
-	return known, upperBounds
+	return !d.Allowed && d.Never && (c.opt.classOf(d.Unit)&uncachedClass != 0 || d.Unit == policy.Price)
 }

@@ -31,7 +31,8 @@ const (
 // responseFields maps JSON paths to their meaning.
 var responseFields = func() map[string]field {
 	all := map[string]field{
-		// Ollama has no usage object.
+		// Ollama and llama.cpp have no usage object.
+		"tokens_evaluated": {usageCount, wholeInput}, "tokens_predicted": {usageCount, output},
 		"prompt_eval_count": {usageCount, wholeInput}, "eval_count": {usageCount, output},
 
 		"usage.seconds": {role: audioSeconds}, "duration": {role: audioSeconds},
@@ -76,6 +77,8 @@ var generatedPaths = map[string]bool{
 	"candidates.content.parts.text": true, "steps.content.text": true,
 	// Ollama
 	"message.content": true, "message.thinking": true, "response": true,
+	// llama.cpp
+	"content": true,
 }
 
 // A responseState accumulates what has been learned about a response so far. It is the tokenHandler of
@@ -98,10 +101,13 @@ type responseState struct {
 	isFast         bool // Anthropic's fast mode
 	ended          bool
 	failed         bool
-	continues      bool  // Ollama: the current object has "done": false
+	continues      bool  // the current object has "done": false (Ollama) or "stop": false (llama.cpp)
 	textBytes      int64 // generated text seen so far
 	chunks         int64 // number of non-empty strings that the text came in
 	atStringStart  bool  // a generated string has opened, and is still empty
+
+	hasFinishReason bool    // the model has finished, although the usage may still follow
+	completions     *counts // llama.cpp: the sum of the finished completions, or nil
 
 	isStream   bool         // the response consists of several events
 	events     int          // number of finished events
@@ -218,6 +224,10 @@ func (s *responseState) onToken(tok tokenKind, path, value []byte) {
 	case string(path) == "done" && tok == tokLiteral:
 		s.form, s.continues = Ollama, string(value) != "true"
 		s.isStream = s.isStream || s.continues
+	case string(path) == "stop" && tok == tokLiteral && (s.form == "" || s.form == LlamaCpp):
+		s.form, s.continues = LlamaCpp, string(value) != "true"
+	case s.form == LlamaCpp && string(path) == "timings.cache_n":
+		s.cur[cachedPart], _ = parseCount(value)
 	}
 }
 
@@ -267,12 +277,31 @@ func (s *responseState) onTopLevel(tok tokenKind, value []byte) {
 	case tok == tokArrayEnd, tok == tokLiteral && string(value) == "DONE":
 		s.ended = true
 	case tok != tokObjectEnd:
+	case s.form == LlamaCpp && s.hasCount:
+		s.endCompletion()
 	case s.form == Ollama:
 		if s.ended = !s.continues; s.ended {
 			s.endUsage(nil)
 		}
 	case !s.isStream:
 		s.ended = true
+	}
+}
+
+// endCompletion handles the end of one of llama.cpp's objects. Each has the counts of one completion so
+// far, and a request with several prompts has several completions.
+func (s *responseState) endCompletion() {
+	if s.completions == nil {
+		s.completions = new(counts)
+	}
+	s.sum = *s.completions
+	s.sum.add(s.cur)
+	s.cur = counts{}
+	s.hasCount = false
+	s.hasSum = true
+	s.ended = !s.continues
+	if s.ended {
+		*s.completions = s.sum
 	}
 }
 
@@ -322,6 +351,9 @@ func (s *responseState) onString(path, value []byte) {
 		s.form, s.ended = Gemini, true
 	case "stopReason":
 		s.defaultForm(BedrockConverse)
+		s.hasFinishReason = true
+	case "choices.finish_reason", "delta.stop_reason":
+		s.hasFinishReason = len(value) > 0
 	}
 }
 

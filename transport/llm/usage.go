@@ -15,6 +15,7 @@ const (
 	GeminiInteractions Form = "gemini-interactions" // /v1beta/interactions
 	BedrockConverse    Form = "bedrock-converse"    // /converse and /converse-stream
 	Ollama             Form = "ollama"              // /api/chat and /api/generate
+	LlamaCpp           Form = "llama.cpp"           // /completion and /infill
 )
 
 // Usage is the token usage that a response reports. The totals always include their parts,
