@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/tidwall/gjson"
@@ -31,9 +32,41 @@ type sdkProvider struct {
 	own   map[string]provider.Tokens // by tenant, for the added APIs
 }
 
+// sdkPolicies give a slot to all calls but those of the tier "slotless".
+const sdkPolicies = `version: 1
+api_keys: {}
+llm_proxy: {allowed_models: {default: ["*"], tiers: {small: ["org/*"]}}}
+policies:
+  chat:
+    key: [tenant]
+    limits: {input_tokens: 200k/h, output_tokens: 40k/h, total_tokens: 200k/h}
+    tiers: {trial: {limits: {output_tokens: {quota: 20/month}}}}
+    usage: true
+  slots:
+    when: {not: {tier: slotless}}
+    key: [tenant]
+    limits: {in_flight: 50}
+`
+
+var scenarioTiers = map[string]string{
+	"budget": "trial", "aborted": "slotless", "forbidden": "small", "list": "small", "retrieve": "small",
+}
+
+var modelLists = map[string]string{
+	"/v1/models":              `{"data":[{"id":"m"},{"id":"org/tiny"}],"has_more":false}`,
+	"/v1/models/org/tiny":     `{"id":"org/tiny"}`,
+	"/v1beta/models":          `{"models":[{"name":"models/m"},{"name":"models/org/tiny"}]}`,
+	"/v1beta/models/org/tiny": `{"name":"models/org/tiny"}`,
+}
+
 var tenantInPrompt = regexp.MustCompile(`for (\w+-\w+)`)
 
 func (p *sdkProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if list := modelLists[r.URL.Path]; list != "" {
+		w.Header().Set("Content-Type", "application/json")
+		io.WriteString(w, list)
+		return
+	}
 	body, _ := io.ReadAll(r.Body)
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	named := tenantInPrompt.FindSubmatch(body)
@@ -135,7 +168,13 @@ func TestLLMProxySDKs(t *testing.T) {
 	}
 	program, resume := installSDKs(t), make(chan struct{})
 	api := &sdkProvider{own: make(map[string]provider.Tokens)}
-	api.Pause = pauseUntil(resume) // aborted streams continue only when their SDKs are gone
+	var cancelled atomic.Int64
+	api.Pause = func(ctx context.Context) { // aborted streams continue only when their SDKs are gone
+		pauseUntil(resume)(ctx)
+		if ctx.Err() != nil {
+			cancelled.Add(1)
+		}
+	}
 	upstream := httptest.NewServer(newGuardedProvider(t, api))
 	t.Cleanup(upstream.Close)
 	var nodes []*daemon
@@ -143,6 +182,7 @@ func TestLLMProxySDKs(t *testing.T) {
 	for i := range 3 {
 		args := proxyFlags(t, upstream.URL, file(t, "key", providerCredential), "--name", fmt.Sprint("n", i),
 			"--usage-dir", filepath.Join(usage, fmt.Sprint(i)))
+		args[1] = file(t, "limits.yaml", sdkPolicies) // the value of --policy
 		if i > 0 {
 			args = append(args, "--join", nodes[0].gossip)
 		}
@@ -156,14 +196,15 @@ func TestLLMProxySDKs(t *testing.T) {
 		for _, s := range []struct{ scenario, want string }{
 			{"plain", "20 words"}, {"streamed", "20 words"}, {"aborted", "0 words"}, {"broken", "error without status"},
 			{"multipart", "2 words"}, {"budget", "error 429: .*is used up"}, {"files", "error 403: .*does not forward"},
-			{"stranger", "error 401: .*no valid API key"},
+			{"stranger", "error 401: .*no valid API key"}, {"stopped", "0 words"},
+			{"forbidden", "error 403: .*not allowed to use the model"}, {"list", "1 words"}, {"retrieve", "1 words"},
 		} {
 			if s.scenario == "multipart" && sdk != "openai" { // the others use it for files only
 				continue
 			}
 			tenant, key := sdk+"-"+s.scenario, "drk_UNKNOWN"
 			if s.scenario != "stranger" {
-				key = newAPIKey(t, nodes[0], "--tenant", tenant, "--tier", map[bool]string{true: "trial"}[s.scenario == "budget"])
+				key = newAPIKey(t, nodes[0], "--tenant", tenant, "--tier", scenarioTiers[s.scenario])
 			}
 			for i, d := range nodes {
 				calls = append(calls, object{
@@ -182,6 +223,9 @@ func TestLLMProxySDKs(t *testing.T) {
 	var stderr output
 	customer.Stdin, customer.Stderr, customer.Env = bytes.NewReader(in), &stderr, []string{} // no settings of SDKs
 	out, err := customer.Output()
+	if err == nil {
+		waitFor(t, "the stopped calls to be cancelled", func() bool { return cancelled.Load() == 9 })
+	}
 	close(resume)
 	results := strings.Split(strings.TrimSpace(string(out)), "\n")
 	if err != nil || len(results) != len(calls) {
@@ -203,8 +247,8 @@ func TestLLMProxySDKs(t *testing.T) {
 	compareBill(t, bill.stdout, api.totals())
 }
 
-// compareBill wants each tenant's bill to equal the provider's count, unless their streams broke off.
-// Then it must be marked as an estimate.
+// compareBill wants each tenant's bill to equal the provider's count, unless their streams broke off
+// or were cancelled. Then it must be marked as an estimate.
 func compareBill(t *testing.T, report string, counted map[string]provider.Tokens) {
 	billed, estimated := make(map[string]provider.Tokens), make(map[string]bool)
 	for _, total := range gjson.Get(report, "totals").Array() {
@@ -217,6 +261,13 @@ func compareBill(t *testing.T, report string, counted map[string]provider.Tokens
 			sum.Output += total.Get("value").Int()
 		}
 		billed[tenant], estimated[tenant] = sum, estimated[tenant] || total.Get("estimated").Int() > 0
+	}
+	for _, tenant := range []string{"openai-stopped", "anthropic-stopped", "gemini-stopped"} {
+		if got := billed[tenant]; !estimated[tenant] || got.Input == 0 || got.Output != 3*20 {
+			t.Errorf("%s: billed %v, want an estimate with the reserved output of three calls", tenant, got)
+		}
+		delete(billed, tenant)
+		delete(counted, tenant)
 	}
 	if len(counted) != 16 || len(billed) != len(counted) {
 		t.Errorf("the provider has counted %v, want 16 tenants; the bill is %s", counted, report)

@@ -4,10 +4,13 @@
 //
 // A request passes these stages, and reaches the provider only if none of them refuses it:
 //
+//	cors.go      answers the preflight requests of browsers
 //	identity.go  authenticates the customer, independently of all policies
 //	route.go     selects the upstream, and checks the path and the query
+//	models.go    restricts calls and model lists to the customer's models
 //	llm.Gateway  reserves tokens, and later settles what the response reports
 //	forward.go   replaces the customer's key with the credential, and filters headers
+//	timeouts.go  bounds the waits for the provider
 //	mask.go      removes the credential from the response body
 //
 // It does not listen or define flags (package server does), translate between APIs, or route

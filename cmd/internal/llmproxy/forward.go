@@ -58,12 +58,12 @@ func ValidateForwardHeader(name string) error {
 }
 
 // newTransport returns the transport to all upstreams. It asks for gzip and decompresses, so that
-// responses can be inspected. It has no timeout for a response: a model may think for minutes.
-func newTransport() *http.Transport {
+// responses can be inspected.
+func newTransport(connectTimeout time.Duration) *http.Transport {
 	return &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
-		DialContext:         (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
-		TLSHandshakeTimeout: 10 * time.Second,
+		DialContext:         (&net.Dialer{Timeout: connectTimeout}).DialContext,
+		TLSHandshakeTimeout: connectTimeout,
 		ForceAttemptHTTP2:   true,
 		HTTP2:               &http.HTTP2Config{SendPingTimeout: 30 * time.Second},
 		MaxIdleConnsPerHost: 256,
@@ -89,7 +89,8 @@ func newForwarder(u *Upstream, transport http.RoundTripper, moreHeaders []string
 	}
 	return &httputil.ReverseProxy{
 		Rewrite: f.rewrite, Transport: f, ErrorHandler: f.fail, BufferPool: new(bufferPool),
-		ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelWarn), // its messages can quote the provider
+		ModifyResponse: filterModelList,
+		ErrorLog:       slog.NewLogLogger(slog.DiscardHandler, slog.LevelWarn), // its messages can quote the provider
 	}
 }
 
@@ -149,7 +150,7 @@ func (f *forwarder) RoundTrip(r *http.Request) (*http.Response, error) {
 			delete(clean.Header, name)
 		}
 	}
-	if c.isSecret() {
+	if c.isMaskedIn(res.StatusCode) {
 		clean.Body = maskBody(res.Body, c.spellings)
 	}
 	return &clean, nil
@@ -206,12 +207,15 @@ func (f *forwarder) fail(w http.ResponseWriter, r *http.Request, err error) {
 		exchangeOf(r.Context()).outcome = failed
 		f.log.Warn("a request to an upstream has failed", "upstream", f.Name, "error", err)
 	}
-	message := "The provider cannot be reached."
+	status, message := http.StatusBadGateway, "The provider cannot be reached."
+	if errors.Is(err, errNoResponse) {
+		status, message = http.StatusGatewayTimeout, "The provider did not answer in time."
+	}
 	if _, ok := errors.AsType[misconfiguration](err); ok {
 		message = "The proxy is not set up correctly for this provider. Its log has the reason."
 		w.Header().Set("X-Should-Retry", "false")
 	}
-	llm.WriteError(w, r.URL.Path, http.StatusBadGateway, message)
+	llm.WriteError(w, r.URL.Path, status, message)
 }
 
 // bufferPool saves ReverseProxy one buffer for each response.

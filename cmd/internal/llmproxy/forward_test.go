@@ -187,3 +187,18 @@ func TestUploadIsNotReadAfterItsEnd(t *testing.T) {
 type roundTripFunc func(*http.Request) (*http.Response, error)
 
 func (f roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+func TestShortCredentialsLeaveAnswersIntact(t *testing.T) {
+	r := newRig(t, tenantLimits)
+	for key, isSecret := range map[string]bool{"ollama": false, "sk-no-key-required": false, "anything": true, "token-abc123": true} {
+		c, err := parseCredential([]byte(key))
+		r.must(err)
+		r.upstream.credential.Store(c)
+		for _, status := range []int{200, 404} {
+			r.setAnswer(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "Run "+key+" pull", status) })
+			if body := r.send("POST "+chatPath, asAnn).body; strings.Contains(body, key) == (isSecret && status != 200) {
+				t.Errorf("%s, status %d: %s", key, status, body)
+			}
+		}
+	}
+}

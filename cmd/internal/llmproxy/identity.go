@@ -36,10 +36,10 @@ type customer struct {
 	verified  bool   // key has identified the owner
 }
 
-// revealedBy reports whether text contains the customer's key. Very short keys are placeholders,
-// which harmless values contain by chance.
+// revealedBy reports whether text contains the customer's key. It ignores placeholders, which
+// harmless values contain by chance.
 func (c *customer) revealedBy(text string) bool {
-	return len(c.key) >= minSecretLen && strings.Contains(text, c.key)
+	return !isPlaceholder(c.key) && strings.Contains(text, c.key)
 }
 
 // IdentityHeaders name the headers in which a trusted proxy identifies the customer. Empty names
@@ -142,7 +142,13 @@ func refuseGuess(response http.Header, d policy.Decision) *refusal {
 // authenticated keeps the limiter from verifying a customer again. The limiter would reject
 // customers that a trusted proxy has identified, and look up the others with the short deadline of
 // a check.
-type authenticated struct{ llm.Limiter }
+type authenticated struct {
+	llm.Limiter
+	keys Keys
+}
+
+// Policies lets denials say whose limit is used up.
+func (a authenticated) Policies() *policy.Set { return a.keys.Policies() }
 
 func (a authenticated) Reserve(ctx context.Context, r policy.ReserveRequest) (policy.Reservation, error) {
 	r.Authenticated = true

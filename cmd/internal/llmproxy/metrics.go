@@ -59,13 +59,12 @@ func (m metrics) addUpstream(name string) func(llm.Call) {
 	for _, o := range all {
 		m.requests.WithLabelValues(name, string(o))
 	}
-	m.tokens.WithLabelValues(name, llm.InputTokens)
-	m.tokens.WithLabelValues(name, llm.OutputTokens)
+	input := m.tokens.WithLabelValues(name, llm.InputTokens)
+	output := m.tokens.WithLabelValues(name, llm.OutputTokens)
 	estimated, unsettled := m.inexact.WithLabelValues(name, "estimated"), m.inexact.WithLabelValues(name, "not_settled")
 	return func(c llm.Call) {
-		for unit, n := range c.Used {
-			m.tokens.WithLabelValues(name, unit).Add(float64(max(n, 0)))
-		}
+		input.Add(float64(max(c.Used[llm.InputTokens], 0)))
+		output.Add(float64(max(c.Used[llm.OutputTokens], 0)))
 		if c.Estimated {
 			estimated.Inc()
 		}

@@ -42,6 +42,14 @@ type Config struct {
 	IdentityHeaders IdentityHeaders
 	// ClientCertificates makes a verified TLS client certificate a further requirement.
 	ClientCertificates bool
+	// Origins are the web origins whose pages may call the proxy.
+	Origins Origins
+	// Timeouts bound the waits for upstreams.
+	Timeouts Timeouts
+	// ReadOn, ReadOnTimeout and ReserveMaxTokens are as in llm.Options.
+	ReadOn           int
+	ReadOnTimeout    time.Duration
+	ReserveMaxTokens bool
 	// ContinueTrace, if set, adds the trace that a customer's headers name to ctx.
 	ContinueTrace func(ctx context.Context, h http.Header) context.Context
 }
@@ -72,7 +80,9 @@ type target struct {
 // An exchange is the state of one request, which its context carries through llm.Gateway.
 type exchange struct {
 	customer
-	outcome outcome // empty until the request is forwarded or refused
+	outcome     outcome // empty until the request is forwarded or refused
+	models      allowedModels
+	filtersList bool // the response is a list of models, not all of which the customer may use
 }
 
 type exchangeKey struct{}
@@ -81,7 +91,7 @@ func exchangeOf(ctx context.Context) *exchange { return ctx.Value(exchangeKey{})
 
 // New returns a proxy. It starts nothing.
 func New(cfg Config) *Proxy {
-	p := &Proxy{cfg: cfg, targets: make(map[string]*target), transport: newTransport()}
+	p := &Proxy{cfg: cfg, targets: make(map[string]*target), transport: newTransport(cfg.Timeouts.Connect)}
 	p.closing, p.cancelAll = context.WithCancel(context.Background())
 	p.metrics = newMetrics()
 	p.proxyWarning = headers.ProxyWarning{
@@ -89,13 +99,17 @@ func New(cfg Config) *Proxy {
 		Advice: "if policies or API keys use addresses, set --trusted-networks to include the proxy, and " +
 			"--llm-client-ip-header if it does not write X-Forwarded-For",
 	}
+	limiter := authenticated{cfg.Limiter, cfg.Keys}
 	for _, u := range cfg.Upstreams {
-		t := &target{Upstream: u, gateway: &llm.Gateway{Limiter: authenticated{cfg.Limiter}, Options: llm.Options{
+		t := &target{Upstream: u, gateway: &llm.Gateway{Limiter: limiter, Options: llm.Options{
 			Policy: cfg.Policy, Headers: cfg.Headers, Logger: cfg.Logger, FailClosed: true,
+			ReadOn: cfg.ReadOn, ReadOnTimeout: cfg.ReadOnTimeout, ReserveMaxTokens: cfg.ReserveMaxTokens,
+			Authorize:  u.authorize,
 			Attributes: func(r *http.Request) map[string]string { return p.attributes(u, exchangeOf(r.Context())) },
 			Done:       p.metrics.addUpstream(u.Name),
 		}}}
-		t.handler = t.gateway.Handler(newForwarder(u, p.transport, cfg.ForwardHeaders, cfg.Logger))
+		timed := &timedTransport{p.transport, cfg.Timeouts, cfg.Logger.With("upstream", u.Name)}
+		t.handler = t.gateway.Handler(newForwarder(u, timed, cfg.ForwardHeaders, cfg.Logger))
 		p.targets[u.Name] = t
 	}
 	return p
@@ -141,6 +155,9 @@ func (p *Proxy) Server() *http.Server {
 
 // ServeHTTP implements http.Handler.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if p.cfg.Origins.handle(w, r) {
+		return
+	}
 	name, path := splitPrefix(r.URL.Path)
 	t := p.targets[name]
 	if t == nil {
@@ -183,6 +200,9 @@ func (p *Proxy) serve(w *responseWriter, r *http.Request, t *target, path string
 	}
 	to, denied := t.resolve(r, path, &ex.customer)
 	if denied != nil {
+		return denied
+	}
+	if denied := ex.restrictModels(p.cfg.Keys.Policies(), r, to); denied != nil {
 		return denied
 	}
 	if r.ContentLength != 0 { // the server clears the deadline at the end of the body

@@ -35,12 +35,15 @@ func (u *Upstream) resolve(r *http.Request, rest string, c *customer) (*url.URL,
 	switch {
 	case r.URL.Host != "" || r.Method == http.MethodConnect:
 		return nil, badRequest("This is not a forward proxy. Set it as the base URL of your SDK.")
-	case !isPlainPath(rest, r.URL.RawPath):
+	case !isPlainPath(rest, ""):
 		return nil, badRequest("The path has " + notPlain + ".")
 	case c.revealedBy(rest):
 		return nil, badRequest("The path contains the API key. Send the key in a header.")
 	}
 	to := &url.URL{Scheme: u.url.Scheme, Host: u.url.Host, Path: u.url.Path + rest}
+	if hasEncodedSlash(r.URL.RawPath) && !u.keepModelSlashes(r, to) {
+		return nil, badRequest("The path has an encoded slash outside the name of a model.")
+	}
 	if why := whyRefused(r, to); why != "" && !u.allows(r.Method, rest) {
 		return nil, &refusal{http.StatusForbidden, refused,
 			"This proxy does not forward the request, because " + why + ". Its operator can allow the route."}
@@ -76,8 +79,41 @@ const notPlain = `an empty or dot segment, an encoded slash, a control character
 // isPlainPath reports whether every server splits a decoded path into the same segments, so that the
 // route that was checked is the route that the provider serves. raw is url.URL.RawPath.
 func isPlainPath(decoded, raw string) bool {
-	return len(decoded) > 1 && path.Clean(decoded) == decoded && !strings.Contains(strings.ToLower(raw), "%2f") &&
+	return len(decoded) > 1 && path.Clean(decoded) == decoded && !hasEncodedSlash(raw) &&
 		!strings.ContainsAny(decoded, `\;%?#`) && !strings.ContainsFunc(decoded, unicode.IsControl)
+}
+
+func hasEncodedSlash(raw string) bool { return strings.Contains(strings.ToLower(raw), "%2f") }
+
+// keepModelSlashes keeps the encoded slashes of a request's path encoded in to. It reports whether they
+// are all in the name of a model, and lead to no other known route at a server that decodes them first.
+func (u *Upstream) keepModelSlashes(r *http.Request, to *url.URL) bool {
+	decoded := llm.Classify(r.Method, to.EscapedPath())
+	segments := strings.Split(r.URL.RawPath, "/") // "", the upstream's name, and the provider's path
+	for i, s := range segments {
+		if hasEncodedSlash(s) && (i < 3 || segments[i-1] != "models" && segments[i-1] != "model") {
+			return false
+		}
+		text, _ := url.PathUnescape(s) // the server has parsed the path
+		segments[i] = url.PathEscape(text)
+	}
+	to.RawPath = u.url.EscapedPath() + "/" + strings.Join(segments[2:], "/")
+	return whyRefused(r, to) == "" &&
+		(decoded.Metering == llm.Unknown || decoded == llm.Endpoint{Metering: llm.Free} && r.Method == http.MethodGet)
+}
+
+// authorize implements llm.Options.Authorize.
+func (u *Upstream) authorize(r *http.Request, in llm.Intent) (reason string) {
+	for _, model := range in.Models {
+		if !exchangeOf(r.Context()).models.contain(model) {
+			return modelRefusal(model)
+		}
+	}
+	if in.Deferred && !u.allows(http.MethodGet, strings.TrimPrefix(r.URL.Path, u.url.Path)+"/resp_id") {
+		return "This proxy does not forward the request, because the result of a background call cannot be fetched " +
+			"through it. Remove background, or set stream."
+	}
+	return ""
 }
 
 // systemParameters override the method or the account, or change the response so that its usage cannot

@@ -73,7 +73,7 @@ func TestAmbiguousPathsAndQueries(t *testing.T) {
 	r := newRig(t, tenantLimits)
 	r.must(Allow(r.cfg.Upstreams, "/ai/v1/models"))
 	for _, rest := range []string{
-		"/../files", "/%2e%2e/files", "/.%2E/files", "/./m", "/..%2ffiles", "/a%2Fb", "/..;/files", `/..\files`, "/..%5cfiles",
+		"/../files", "/%2e%2e/files", "/.%2E/files", "/./m", "/..%2ffiles", "/a%2Foperations", "/..;/files", `/..\files`, "/..%5cfiles",
 		"/%252e%252e/files", "//m", "/", "/m%00", "/m%0d%0aX:1", "/m%3Fa", "/m%23a", "/" + annKey,
 		"?$httpMethod=DELETE", "?%24fields=candidates", "?fields=candidates", "?alt=proto", "?alt=sse&alt=proto",
 		"?callback=f", "?userProject=other", "?_method=DELETE", "?a=1;key=2", "?a=%zz",
@@ -162,6 +162,8 @@ func FuzzResolve(f *testing.F) {
 	if err := Allow([]*Upstream{u}, "/ai"); err != nil {
 		f.Fatal(err)
 	}
+	decode := strings.NewReplacer("%2F", "/") // in the name of a model
+	f.Add("/ai/v1/models/a%2fb")
 	f.Fuzz(func(t *testing.T, target string) {
 		from, err := url.ParseRequestURI(target)
 		if err != nil {
@@ -173,7 +175,7 @@ func FuzzResolve(f *testing.F) {
 			return
 		}
 		sent, err := url.Parse(to.String())
-		if err != nil || sent.Host != "provider.test" || headers.Path(sent.EscapedPath()) != "/base"+rest || sent.Query().Has("key") {
+		if err != nil || sent.Host != "provider.test" || decode.Replace(headers.Path(sent.EscapedPath())) != "/base"+rest || sent.Query().Has("key") {
 			t.Errorf("%q becomes %q: %v", target, to, err)
 		}
 	})

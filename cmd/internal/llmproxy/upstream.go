@@ -128,7 +128,22 @@ func (c *credential) revealedBy(text string) bool {
 }
 
 // minSecretLen is the length below which a key is a placeholder, such as EMPTY for a local server.
-// Hiding it would damage responses that contain the same word.
 const minSecretLen = 6
 
-func (c *credential) isSecret() bool { return c != nil && len(c.text) >= minSecretLen }
+// placeholders are the longer keys that are customary for servers without authentication.
+var placeholders = []string{"ollama", "lm-studio", "no-key", "sk-no-key-required", "not-needed"}
+
+// isPlaceholder reports whether a key is no secret. Hiding it would damage texts that contain the same word.
+func isPlaceholder(key string) bool {
+	return len(key) < minSecretLen || slices.Contains(placeholders, key)
+}
+
+func (c *credential) isSecret() bool { return c != nil && !isPlaceholder(c.text) }
+
+// isMaskedIn reports whether the credential is masked in the body of a response. Servers quote
+// credentials in errors. A model never sees one, but can write a short one by chance, and masking would
+// then both damage the answer and reveal the credential.
+func (c *credential) isMaskedIn(status int) bool {
+	const minRandomLen = 16
+	return c.isSecret() && (status >= http.StatusBadRequest || len(c.text) >= minRandomLen)
+}

@@ -39,7 +39,8 @@ func organizeFlags(cmd *cobra.Command) {
 		"trusted-networks", "envoy-headers")
 	cli.GroupFlags(cmd, "LLM proxy flags", "llm-proxy", "llm-upstream", "llm-credential-file",
 		"llm-credential-header", "llm-policy", "llm-allow", "llm-forward-header", "llm-identity-header",
-		"llm-client-ip-header", "llm-drain-timeout")
+		"llm-client-ip-header", "llm-cors-origin", "llm-reserve-max-tokens", "llm-read-on", "llm-read-on-timeout",
+		"llm-connect-timeout", "llm-response-timeout", "llm-idle-timeout", "llm-drain-timeout")
 	cli.GroupFlags(cmd, "Usage metering flags", "usage-sink", "usage-format", "usage-token-file", "usage-ca",
 		"usage-interval", "usage-dir", "usage-spool-bytes", "usage-when-full", "usage-max-waiting", "usage-retention")
 	cli.GroupFlags(cmd, "Notification flags", "webhook-url", "webhook-secret-file", "webhook-ca", "webhook-dir")

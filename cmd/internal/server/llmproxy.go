@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strconv"
 	"strings"
 	"time"
 
@@ -25,6 +26,8 @@ type llmFlags struct {
 	credentialHeaders []string
 	allowed           []string
 	identityHeaders   []string
+	origins           []string
+	readOn            string
 	drainTimeout      time.Duration
 	cfg               llmproxy.Config // completed by prepare and setUpLLMProxy
 }
@@ -51,6 +54,21 @@ func (f *llmFlags) addTo(flags *pflag.FlagSet) {
 		"request `HEADERS` to forward to providers, in addition to those that their SDKs need")
 	flags.StringVar(&f.cfg.Policy, "llm-policy", "",
 		"`NAME` of the policy for calls through --llm-proxy (default: all that match)")
+	flags.StringSliceVar(&f.origins, "llm-cors-origin", nil,
+		"`ORIGINS` whose web pages may call --llm-proxy, such as https://app.example.com, or * for all (default: none)")
+	flags.BoolVar(&f.cfg.ReserveMaxTokens, "llm-reserve-max-tokens", false,
+		"reserve each call's max_tokens in full, for a hard budget; calls without a maximum get 400")
+	flags.StringVar(&f.readOn, "llm-read-on", "auto",
+		"`NUMBER` of responses per upstream that are read on for their exact usage after their clients disconnect; "+
+			"0 cancels all, and auto reads on 64 but cancels calls that hold a slot of in_flight or protect")
+	flags.DurationVar(&f.cfg.ReadOnTimeout, "llm-read-on-timeout", 10*time.Minute,
+		"how long a response is read on after its client disconnects")
+	flags.DurationVar(&f.cfg.Timeouts.Connect, "llm-connect-timeout", 10*time.Second,
+		"how long to wait for a connection to an upstream, and again for its TLS handshake; 0 for no limit")
+	flags.DurationVar(&f.cfg.Timeouts.Response, "llm-response-timeout", 30*time.Minute,
+		"how long to wait for an upstream's response to start, which without streaming is the whole call; 0 for no limit")
+	flags.DurationVar(&f.cfg.Timeouts.Idle, "llm-idle-timeout", 10*time.Minute,
+		"how long to wait for the next part of an upstream's response; 0 for no limit")
 	flags.DurationVar(&f.drainTimeout, "llm-drain-timeout", 10*time.Minute,
 		"how long calls through --llm-proxy may continue after SIGTERM; --drain-timeout starts afterwards")
 }
@@ -70,9 +88,7 @@ func (f *llmFlags) prepare(trustedNetworks []string, log *slog.Logger) (err erro
 	if _, _, e := net.SplitHostPort(f.addr); f.addr != "" && e != nil {
 		add("--llm-proxy", fmt.Errorf("want HOST:PORT: %w", e))
 	}
-	if f.drainTimeout < 0 {
-		add("--llm-drain-timeout", fmt.Errorf("got %v, want 0s or more", f.drainTimeout))
-	}
+	f.prepareCalls(add)
 	byName := make(map[string]*llmproxy.Upstream)
 	for _, item := range f.upstreams {
 		name, url, _ := strings.Cut(item, "=")
@@ -116,6 +132,35 @@ func (f *llmFlags) prepare(trustedNetworks []string, log *slog.Logger) (err erro
 	}
 	f.cfg.TrustedNetworks, _ = headers.ParseNetworks(trustedNetworks) // validateListeners reports the error
 	return err
+}
+
+// prepareCalls validates the flags that apply to the calls of all upstreams. add ignores nil errors.
+func (f *llmFlags) prepareCalls(add func(flag string, err error)) {
+	notNegative := func(flag string, d time.Duration) {
+		if d < 0 {
+			add(flag, fmt.Errorf("got %v, want 0s or more", d))
+		}
+	}
+	notNegative("--llm-drain-timeout", f.drainTimeout)
+	notNegative("--llm-connect-timeout", f.cfg.Timeouts.Connect)
+	notNegative("--llm-response-timeout", f.cfg.Timeouts.Response)
+	notNegative("--llm-idle-timeout", f.cfg.Timeouts.Idle)
+	if f.addr != "" && f.cfg.ReadOnTimeout <= 0 {
+		add("--llm-read-on-timeout", fmt.Errorf("got %v, want more than 0s; to cancel at once, set --llm-read-on 0",
+			f.cfg.ReadOnTimeout))
+	}
+	switch n, err := strconv.Atoi(f.readOn); {
+	case f.readOn == "auto", f.readOn == "":
+	case err != nil, n < 0:
+		add("--llm-read-on", fmt.Errorf("got %q, want auto or a number of 0 or more", f.readOn))
+	case n == 0:
+		f.cfg.ReadOn = -1
+	default:
+		f.cfg.ReadOn = n
+	}
+	var err error
+	f.cfg.Origins, err = llmproxy.ParseOrigins(f.origins)
+	add("--llm-cors-origin", err)
 }
 
 // watchCredentials applies changes of the credential files until stop is called.

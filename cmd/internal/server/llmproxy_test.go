@@ -48,6 +48,12 @@ func TestLLMFlags(t *testing.T) {
 		valid + "--llm-identity-header=user=x-api-key":              "carries the keys",
 		valid + "--llm-identity-header=tier=X-Tier":                 "identifies nobody",
 		valid + "--llm-drain-timeout=-1s":                           "want 0s or more",
+		valid + "--llm-idle-timeout=-1s":                            "want 0s or more",
+		valid + "--llm-read-on=yes":                                 "want auto or a number",
+		valid + "--llm-read-on-timeout=0":                           "set --llm-read-on 0",
+		valid + "--llm-cors-origin=app.test":                        "SCHEME://HOST",
+		valid + "--llm-cors-origin=https://app.test/chat":           "without path",
+		valid + "--llm-cors-origin=https://*.app.test":              "wildcards",
 	} {
 		var f llmFlags
 		flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)

@@ -22,6 +22,8 @@ const sdks = {
         }
       },
       multipart: async () => (await client.audio.transcriptions.create({model: 'm', prompt, file: await upload()})).text,
+      list: () => client.models.list(),
+      retrieve: async model => (await client.models.retrieve(model)).id,
       files: async () => client.files.create({purpose: 'user_data', file: await upload()}),
     };
   },
@@ -35,6 +37,8 @@ const sdks = {
           yield event.delta?.text ?? '';
         }
       },
+      list: () => client.models.list(),
+      retrieve: async model => (await client.models.retrieve(model)).id,
       files: async () => client.beta.files.upload({file: await upload()}),
     };
   },
@@ -48,6 +52,8 @@ const sdks = {
           yield chunk.text ?? '';
         }
       },
+      list: () => client.models.list(),
+      retrieve: async model => (await client.models.get({model})).name,
       files: () => client.files.upload({file: new Blob(['text'], {type: 'text/plain'})}),
     };
   },
@@ -67,6 +73,14 @@ const scenarios = {
   files: sdk => sdk.files(),
   streamed: sdk => collect(sdk.stream('m')),
   broken: sdk => collect(sdk.stream('cut')),
+  forbidden: sdk => sdk.plain(),
+  retrieve: sdk => sdk.retrieve('org/tiny'),
+  async list(sdk) {
+    const names = [];
+    for await (const model of await sdk.list()) names.push(model.id ?? model.name);
+    return names.join(' ');
+  },
+  stopped: sdk => scenarios.aborted(sdk),
   async aborted(sdk) {
     const controller = new AbortController();
     await sdk.stream('slow', controller.signal).next();
