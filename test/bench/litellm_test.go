@@ -102,7 +102,7 @@ func serveInTurns(b *testing.B, systems []contender, callers int, keys []string)
 	var turns []turn
 	for _, s := range systems {
 		serve := func() served { return s.serve(b, callers, keys, time.Second) }
-		serve()
+		s.serve(b, callers, keys, 5*time.Second) // LiteLLM is slower during its first calls
 		turns = append(turns, turn{s.cpu, serve})
 	}
 	return takeTurns(b, turns, 200*time.Millisecond)
