@@ -33,10 +33,10 @@ for name in names:
     assert hashes[name] == "sha256=" + digest.decode(), name
 drossel.Drossel().close()
 typed = importlib.resources.files("drossel").joinpath("py.typed").is_file()
-print(importlib.metadata.version("drossel"), typed, *(r[:5] for r in importlib.metadata.requires("drossel")))
+print(importlib.metadata.version("drossel"), typed, *(r.split(">")[0] for r in importlib.metadata.requires("drossel")))
 `
 
-// testWheel installs the wheel into an empty project. httpx comes from the client's test environment.
+// testWheel installs the wheel into an empty project. httptools comes from the client's test environment.
 func testWheel(t *testing.T, wheel string) {
 	env, err := filepath.Abs(cmp.Or(os.Getenv("DROSSEL_TEST_PYTHON_ENV"), "../../transport/clients/python/.venv"))
 	if err != nil {
@@ -51,7 +51,7 @@ func testWheel(t *testing.T, wheel string) {
 		t.Fatal(err)
 	}
 	got, err := output(t.Context(), project, python, "-c", inspectWheel, wheel)
-	if want := pythonVersion(version[1:]) + " True httpx"; err != nil || got != want {
+	if want := pythonVersion(version[1:]) + " True httptools"; err != nil || got != want {
 		t.Errorf("got %q, %v, want %q", got, err, want)
 	}
 }

@@ -2,7 +2,10 @@
 
 import asyncio
 import json
+import shutil
 import socket
+import ssl
+import subprocess
 import threading
 from collections import defaultdict
 from contextlib import suppress
@@ -21,7 +24,7 @@ DROP = "drop"  # the connection is closed instead of an answer
 
 
 class Node(ThreadingHTTPServer):
-    """`answers` has a body, a (status, body), STALL, DROP or a function of the request, by path."""
+    """`answers` has a body, a (status, body), raw bytes, STALL, DROP or a function of the request, by path."""
 
     request_queue_size = 256
 
@@ -30,13 +33,23 @@ class Node(ThreadingHTTPServer):
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}"
-        self.answers = {"/v1/reserve": RESERVED}
+        self.answers = {"/v1/reserve": RESERVED, "/v1/check_batch": self.answer_batch}
         self.calls = []
         self.peers = set()
         self.seen = defaultdict(threading.Event)  # by path, and "hangup" for a stalled call that was aborted
         for name in ("hangup", "/v1/check", "/v1/begin", "/v1/settle"):
             self.seen[name].clear()  # creates it before threads race to
         threading.Thread(target=self.serve_forever, args=(0.005,), daemon=True).start()
+
+    def answer(self, path, body):
+        answer = self.answers.get(path, ALLOWED)
+        return answer(body) if callable(answer) else answer
+
+    def answer_batch(self, body):
+        answers = [self.answer("/v1/check", check) for check in body["checks"]]
+        if STALL in answers:
+            return STALL
+        return {"results": [answer[1] if isinstance(answer, tuple) else {"decision": answer} for answer in answers]}
 
     def sent(self, path):
         return [body for to, body in self.calls if to == path]
@@ -52,13 +65,14 @@ class Handler(BaseHTTPRequestHandler):
         node.calls.append((self.path, body))
         node.peers.add(self.client_address)
         node.seen[self.path].set()
-        answer = node.answers.get(self.path, ALLOWED)
-        answer = answer(body) if callable(answer) else answer
+        answer = node.answer(self.path, body)
         if answer == STALL:
             with suppress(OSError):
                 self.rfile.read()
             node.seen["hangup"].set()
-        if answer in (STALL, DROP):
+        if isinstance(answer, bytes):
+            self.wfile.write(answer)
+        if answer in (STALL, DROP) or isinstance(answer, bytes):
             self.close_connection = True
             return
         status, answer = answer if isinstance(answer, tuple) else (200, answer)
@@ -102,6 +116,19 @@ def refusing_url():
     with socket.socket() as bound:  # it does not listen, and keeps others from the port
         bound.bind(("127.0.0.1", 0))
         yield f"http://127.0.0.1:{bound.getsockname()[1]}"
+
+
+@pytest.fixture
+def certificate(tmp_path):
+    """The file of a certificate for 127.0.0.1, and a server's context with it."""
+    if not shutil.which("openssl"):
+        pytest.skip("needs openssl")
+    cert, key = tmp_path / "cert", tmp_path / "key"
+    make = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=node"
+    subprocess.run([*make.split(), "-addext", "subjectAltName=IP:127.0.0.1", "-out", cert, "-keyout", key], check=True)
+    server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    server.load_cert_chain(cert, key)
+    return cert, server
 
 
 class Blocking:

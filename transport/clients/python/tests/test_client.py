@@ -1,7 +1,6 @@
 import asyncio
 import os
 import pickle
-import shutil
 import socket
 import ssl
 import subprocess
@@ -66,6 +65,8 @@ def test_rejects_bad_calls(node, options):
         {"timeout": 0},
         {"timeout": float("nan")},
         {"tls": False},
+        {"max_pending": 0},
+        {"urls": "http://a b"},
         {"token": 5},
         {"fail_closed": "false"},
         {"on_error": "log"},
@@ -76,6 +77,11 @@ def test_rejects_bad_settings(options):
     with pytest.raises((TypeError, ValueError), match="drossel: ") as raised:
         Drossel(**options)
     assert "secret" not in str(raised.value)
+
+
+def test_an_empty_key_is_a_missing_one(new_client, node):
+    new_client(node.url).check("api", key="")
+    assert node.sent("/v1/check") == [{"policy": "api"}]
 
 
 def test_a_denial_is_false_and_unknown_fields_are_ignored(new_client, node):
@@ -122,16 +128,15 @@ def test_skips_a_node_that_is_too_old_and_says_so(new_node):
 
 def test_a_call_that_is_repeated_is_not_also_sent_late(new_node, monkeypatch):
     slow, other, repeated, threads = new_node(), new_node(), threading.Event(), []
-    connect = socket.create_connection
+    look_up = socket.getaddrinfo
 
-    def slow_lookup(address, *args, **options):
-        if address[1] == slow.server_port:
-            threads.append(threading.current_thread())
-            repeated.wait(PATIENCE)
-        return connect(address, *args, **options)
+    def slow_lookup(_host, *args, **options):
+        threads.append(threading.current_thread())
+        repeated.wait(PATIENCE)
+        return look_up("127.0.0.1", *args, **options)
 
-    monkeypatch.setattr(socket, "create_connection", slow_lookup)
-    Drossel([slow.url, other.url], timeout=0.2).check("api", max_wait=PATIENCE)
+    monkeypatch.setattr(socket, "getaddrinfo", slow_lookup)
+    Drossel([f"http://slow.test:{slow.server_port}", other.url], timeout=0.2).check("api", max_wait=PATIENCE)
     repeated.set()
     threads[0].join(PATIENCE)
     assert other.seen["/v1/check"].wait(PATIENCE)
@@ -166,14 +171,8 @@ def test_waits_in_a_queue_beyond_the_timeout(new_client, node):
     assert (decision.degraded, decision.wait, decision.waited) == (False, 0, 2.001)
 
 
-def test_tls(new_client, new_node, tmp_path):
-    if not shutil.which("openssl"):
-        pytest.skip("needs openssl")
-    cert, key = tmp_path / "cert", tmp_path / "key"
-    make = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=node"
-    subprocess.run([*make.split(), "-addext", "subjectAltName=IP:127.0.0.1", "-out", cert, "-keyout", key], check=True)
-    server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    server.load_cert_chain(cert, key)
+def test_tls(new_client, new_node, certificate):
+    cert, server = certificate
     node, errors, tls = new_node(tls=server), [], ssl.create_default_context(cafile=cert)
     assert new_client(node.url, on_error=errors.append).check("api").degraded
     assert "CERTIFICATE_VERIFY_FAILED" in str(errors[0])

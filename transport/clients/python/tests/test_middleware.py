@@ -164,11 +164,25 @@ def test_how_a_reservation_ends(get, options, end, node):
         {"styles": ["x"]},
         {"skip": asyncio.sleep},
         {"in_flight": "no"},
+        {"rate": "5"},
+        {"rate": "5/min;100/d"},
+        {"rate": "5/min", "in_flight": True},
+        {"burst": 5},
+        {"authenticate": True},
     ],
 )
 def test_rejects_bad_options(client, options):
     with pytest.raises((TypeError, ValueError), match="drossel: "):
         wsgi.Limit(None, client, **options)
+
+
+@each_middleware
+def test_nested_rates_are_both_charged_and_an_attempt_is_refunded(get, node):
+    inner = {"policy": "a", "rate": "9/h", "burst": 2, "count_if": lambda _: False}
+    get(node, [{"policy": "a", "rate": "5/min"}, inner])
+    hourly = {"rate": "9/h", "burst": 2}
+    got = [(body["limit"], body.get("refund")) for _, body in node.calls]
+    assert got == [({"rate": "5/min"}, None), (hourly, None), (hourly, True)]
 
 
 def test_rejects_the_wrong_client(client):

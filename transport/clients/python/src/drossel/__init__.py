@@ -4,11 +4,12 @@
     if not drossel.check("api", key="ann").allowed:
         ...
 
-The middleware is in `drossel.asgi`, `drossel.wsgi` and `drossel.rest_framework`.
+The middleware is in `drossel.asgi` and `drossel.wsgi`. To limit one route, use `drossel.fastapi`,
+`drossel.flask`, `drossel.django` or `drossel.rest_framework`. `drossel.testing` has a test double.
 """
 
 from ._async import AsyncDrossel, AsyncReservation
-from ._decision import Decision, HttpResponse
+from ._decision import Decision, HttpResponse, Identity
 from ._errors import DrosselError
 from ._request import Amounts, Attributes, HeaderStyle, HttpRequest, InlineLimit, Key
 from ._sync import Drossel, Reservation
@@ -24,6 +25,7 @@ __all__ = [
     "HeaderStyle",
     "HttpRequest",
     "HttpResponse",
+    "Identity",
     "InlineLimit",
     "Key",
     "Reservation",

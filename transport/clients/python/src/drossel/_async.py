@@ -6,8 +6,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Self, Unpack
 
-from ._connection import AsyncConnection
-from ._core import DEFAULT_TIMEOUT, DEFAULT_URL, Core
+from ._cluster import Cluster
+from ._core import DEFAULT_MAX_PENDING, DEFAULT_TIMEOUT, DEFAULT_URL, Core
 from ._decision import Decision
 from ._hold import Hold, outcome
 from ._request import Amounts, Call, CheckOptions, RefundOptions, ReserveOptions, ResetOptions, encode
@@ -88,8 +88,9 @@ class AsyncDrossel:
         fail_closed: bool = False,
         on_error: Callable[[Exception], object] | None = None,
         tls: ssl.SSLContext | None = None,
+        max_pending: int = DEFAULT_MAX_PENDING,
     ) -> None:
-        self._core = Core(Tasks(), AsyncConnection, urls, token, timeout, fail_closed, on_error, tls)
+        self._core = Core(Cluster(Tasks(), urls, token, timeout, tls), max_pending, fail_closed, on_error)
 
     async def check(self, policy: str | None, **options: Unpack[CheckOptions]) -> Decision:
         """Decides a request, and consumes its cost if it is allowed."""

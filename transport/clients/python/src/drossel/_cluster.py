@@ -1,24 +1,30 @@
-"""Selects a node for each call, and applies timeouts and failover."""
+"""Selects a node for each request, and applies timeouts and failover."""
 
+import errno
 import itertools
-import math
+import json
 import re
+import socket
 import ssl
 import time
+from collections import deque
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
-from typing import TypeAlias
+from decimal import Decimal
+from typing import NamedTuple, TypeAlias
 
-import httpx
-
-from ._connection import Connection, Exchange, Pool
-from ._errors import DrosselError
-from ._request import Json
-from ._runtime import Runtime
+from ._connection import Connection, Response
+from ._errors import DrosselError, overloaded
+from ._nodes import Endpoint, Node
+from ._request import ANY_WAIT, Json, check_type, seconds
+from ._runtime import Local, Runtime
 
 SKIP = 5.0
 """How long a failed node goes last."""
+
+MAX_IDLE = 32
+"""Idle connections per node."""
 
 # A timeout is counted in steps. If the program blocks its event loop or holds the GIL, that uses up
 # only one of them, and the request is not allowed for want of an answer that is already there.
@@ -27,158 +33,268 @@ STEPS = 10
 # How an older node rejects a call, as during a rolling upgrade. Other unknown fields are the caller's typos.
 _TOO_OLD = re.compile('unknown field "(http|attempt|known|established|abandoned|served)"')
 
+# This process has run out of something, which says nothing about the node.
+_EXHAUSTED = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
+
+_from_json = json.JSONDecoder(parse_float=Decimal).decode  # prices are exact
+
 IsAbandoned: TypeAlias = Callable[[], bool] | None
 
 
-@dataclass(eq=False)
-class _Node:
-    url: str
-    pool: Pool
-    skip_until: float = 0  # when to try a failed node again, or 0 if it has not failed
-    probed_at: float = -math.inf  # when the latest probe started, which all waiting calls share
-    dead_at: float = -math.inf  # when a probe last failed
+class Request(NamedTuple):
+    path: str
+    body: bytes = b""
+    idempotent: bool = False  # it is repeated even if a node may have applied it
+    max_wait: float = 0  # in a node's queue
+    is_abandoned: IsAbandoned = None  # is polled, and ends the request with the code "cancelled"
+    method: str = "POST"
+    headers: str = ""
+
+    def check_abandoned(self) -> None:
+        if self.is_abandoned and self.is_abandoned():
+            raise DrosselError("cancelled", "the client has disconnected")
 
 
 @dataclass
 class _Failure:
-    """An attempt that has failed because of its node."""
+    """An attempt that has failed for another reason than its content."""
 
     message: str
     maybe_applied: bool
     reason: str | None = None
-    cause: Exception | None = None
+    cause: OSError | None = None
+
+    def is_local(self) -> bool:
+        return self.cause is not None and self.cause.errno in _EXHAUSTED
 
 
 class Cluster:
+    """Opens a connection for each concurrent request, so its callers must bound those."""
+
     def __init__(
-        self,
-        runtime: Runtime,
-        connect: Callable[[ssl.SSLContext], Connection],
-        urls: Sequence[str],
-        token: str | None,
-        timeout: float,
-        tls: ssl.SSLContext | None,
+        self, runtime: Runtime, urls: str | Sequence[str], token: str | None, timeout: float, tls: ssl.SSLContext | None
     ) -> None:
-        bases = [_base_url(url) for url in urls]
-        if not bases:
+        if not 0 < seconds("timeout", timeout) <= ANY_WAIT:
+            raise ValueError(f"drossel: timeout is {timeout}, want more than 0 and at most {ANY_WAIT:.0f} seconds")
+        self._endpoints = [Endpoint(url) for url in ([urls] if isinstance(urls, str) else urls)]
+        if not self._endpoints:
             raise ValueError('drossel: urls is empty, want at least one such as "http://127.0.0.1:7080"')
-        self._headers = {"Content-Type": "application/json"}
-        if token:
-            if not re.fullmatch(r"[!-~]+", token):
-                raise ValueError("drossel: token has characters that no access token has")
-            self._headers["Authorization"] = f"Bearer {token}"
-        if tls is None:  # loading the CA bundle is slow
-            secure = any(base.startswith("https:") for base in bases)
-            tls = ssl.create_default_context() if secure else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        elif not isinstance(tls, ssl.SSLContext):
+        self._headers = "Content-Type: application/json\r\n" + _authorization(token)
+        if tls is not None and not hasattr(tls, "wrap_bio"):  # gevent replaces the class
             raise TypeError("drossel: tls must be an ssl.SSLContext, as from ssl.create_default_context(cafile=...)")
-        self._runtime = runtime
-        self._nodes = [_Node(base, Pool(runtime, partial(connect, tls))) for base in bases]
-        self._timeout = timeout
+        if tls is None and any(endpoint.is_secure for endpoint in self._endpoints):
+            tls = ssl.create_default_context()
+        self.runtime = runtime
+        self.timeout = timeout
+        self._tls = tls
+        self._pools = Local(runtime, _Pool)
         self._turns = itertools.count()
 
-    async def post(
-        self, path: str, body: bytes, *, idempotent: bool, max_wait: float = 0, is_abandoned: IsAbandoned = None
-    ) -> Json:
+    async def send(self, request: Request, queued_at: float) -> Json:
         """Returns the decoded response. The error has the code `unavailable` if no node gave one.
 
-        An idempotent call is repeated even if a node may have applied it. `is_abandoned` is polled,
-        and ends the call with the code `cancelled`.
+        If all nodes have gone silent since `queued_at`, it fails at once. Otherwise each request in
+        the client's queue would wait for the timeouts of all those before it.
         """
-        untried = list(self._nodes)
-        messages = []
-        while True:
-            node = self._pick(untried)
-            request = httpx.Request("POST", node.url + path, headers=self._headers, content=body)
-            result = await self._exchange(node, request, max_wait, is_abandoned)
-            if isinstance(result, httpx.Response):
-                node.skip_until = 0
-                decoded = _decode(node.url, result)
-                if not isinstance(decoded, _Failure):
-                    return decoded
-                result = decoded
-            node.skip_until = time.monotonic() + SKIP
-            messages.append(f"{node.url}: {result.message}")
-            untried.remove(node)
-            if not untried or (result.maybe_applied and not idempotent):
-                message = f"no answer to {path}: {'; '.join(messages)}"
-                raise DrosselError("unavailable", message, result.reason) from result.cause
+        nodes = self._nodes()
+        if all(node.is_silent_since(queued_at) for node in nodes) and any(node.hangs for node in nodes):
+            raise _unavailable(request, {node: _Failure("no answer to earlier calls", False) for node in nodes})
+        failures: dict[Node, _Failure] = {}
+        for _ in range(STEPS):
+            answer = await self._try_nodes(request, failures)
+            if answer is not None:
+                return answer
+            local = [failures.pop(node) for node in list(failures) if failures[node].is_local()]
+            if local:
+                await self.runtime.sleep(self.timeout / STEPS)  # another request may free its connection
+            elif not await self._find_new_nodes(failures):
+                break
+        if local:
+            raise overloaded(f"cannot open a connection: {local[0].message}") from local[0].cause
+        raise _unavailable(request, failures)
 
-    async def close(self) -> None:
-        for node in self._nodes:
-            await node.pool.close()
+    def close(self) -> None:
+        self._pools.get().close()
 
-    def _pick(self, untried: list[_Node]) -> _Node:
+    def probe(self, node: Node) -> None:
+        """Finds out in the background whether a node is alive, at most once per timeout."""
         now = time.monotonic()
+        if now - node.probed_at >= self.timeout:
+            node.probed_at = now
+            self.runtime.spawn(self._probe(node))
+
+    async def _probe(self, node: Node) -> None:
+        result = await self._exchange(node, Request("/livez", method="GET"))
+        is_alive = result.is_local() if isinstance(result, _Failure) else result.status < 500
+        if not is_alive:
+            node.dead_at = time.monotonic()
+
+    def _nodes(self) -> list[Node]:
+        return [node for endpoint in self._endpoints for node in endpoint.nodes]
+
+    async def _try_nodes(self, request: Request, failures: dict[Node, _Failure]) -> Json | None:
+        """Tries the nodes that are not in `failures`, and adds those that fail."""
+        while untried := [node for node in self._nodes() if node not in failures]:
+            started = time.monotonic()
+            node = self._pick(untried, started)
+            result: Response | Json | _Failure | None
+            result = await (self._exchange(node, request) if node.address else self._resolve(node.endpoint))
+            if isinstance(result, Response):
+                node.skip_until = 0
+                node.answered_at = time.monotonic()
+                result = _decode(node, result)
+            if result is None:
+                continue
+            if not isinstance(result, _Failure):
+                return result
+            failures[node] = result
+            if not result.is_local():
+                node.skip_until = time.monotonic() + SKIP
+                if node.answered_at < started:
+                    node.silent_at = time.monotonic()
+                    node.hangs = isinstance(result.cause, TimeoutError)
+            if result.maybe_applied and not request.idempotent:
+                raise _unavailable(request, failures)
+        return None
+
+    def _pick(self, untried: list[Node], now: float) -> Node:
         candidates = [node for node in untried if node.skip_until <= now] or untried
         node = candidates[next(self._turns) % len(candidates)]
         if node.skip_until:
             node.skip_until = now + SKIP  # only this call finds out whether it has recovered
+        node.endpoint.refresh(now)
         return node
 
-    async def _exchange(
-        self, node: _Node, request: httpx.Request, max_wait: float = 0, is_abandoned: IsAbandoned = None
-    ) -> httpx.Response | _Failure:
-        exchange = Exchange(self._runtime, node.pool, request)
+    async def _resolve(self, endpoint: Endpoint) -> _Failure | None:
         try:
-            done = await self._watch(node, exchange, max_wait, is_abandoned)
+            await endpoint.resolve(self.runtime, self.timeout)
+        except OSError as error:
+            return _Failure(str(error), False, cause=error)
+        return None
+
+    async def _find_new_nodes(self, failures: dict[Node, _Failure]) -> bool:
+        """Reports whether a name has moved to other addresses, as when a container is replaced."""
+        for endpoint in {node.endpoint for node in failures if node.address and node.endpoint.is_name}:
+            await self._resolve(endpoint)
+        return any(node not in failures for node in self._nodes())
+
+    async def _exchange(self, node: Node, request: Request) -> Response | _Failure:
+        assert node.address
+        endpoint = node.endpoint
+        message = endpoint.format(request.method, request.path, self._headers + request.headers, request.body)
+        timer = _Timer(self, node, request)
+        pool = self._pools.get()
+        connection = pool.take(node)
+        kept = False
+        try:
+            if connection is None:
+                pool.prune(self._nodes())
+                connection = Connection(self.runtime, socket.socket(node.address.family))
+                await connection.open(node.address, self._tls if endpoint.is_secure else None, endpoint.host, timer)
+            timer.max_wait = request.max_wait
+            response = await connection.exchange(message, timer)
+            kept = response.keep_alive and pool.put(node, connection)
+        except OSError as error:
+            return _Failure(str(error), connection is not None and connection.maybe_read, cause=error)
         finally:
-            exchange.abort()
-        if not done:
-            return _Failure("timed out", exchange.maybe_sent)
-        if isinstance(result := exchange.result, Exception):
-            return _Failure(str(result) or type(result).__name__, exchange.maybe_sent, cause=result)
-        return result
-
-    async def _watch(self, node: _Node, exchange: Exchange, max_wait: float, is_abandoned: IsAbandoned) -> bool:
-        """Reports whether the exchange is done within one timeout.
-
-        A call that may be in a queue waits longer, but only while the node answers probes.
-        Otherwise a stalled node would hold it for the whole of its wait.
-        """
-        started = time.monotonic()
-        for _ in range(STEPS):
-            if await self._runtime.wait(exchange.done, self._timeout / STEPS):
-                return True
-            _check_abandoned(is_abandoned)
-        deadline = time.monotonic() + max_wait
-        while exchange.maybe_sent and node.dead_at < started and (now := time.monotonic()) < deadline:
-            if now - node.probed_at >= self._timeout:
-                node.probed_at = now
-                self._runtime.spawn(self._probe(node))
-            if await self._runtime.wait(exchange.done, min(self._timeout / 2, deadline - now)):
-                return True
-            _check_abandoned(is_abandoned)
-        return False
-
-    async def _probe(self, node: _Node) -> None:
-        result = await self._exchange(node, httpx.Request("GET", node.url + "/livez"))
-        if isinstance(result, _Failure) or result.status_code >= 500:
-            node.dead_at = time.monotonic()
+            if connection and not kept:
+                connection.close()
+        return response
 
 
-def _check_abandoned(is_abandoned: IsAbandoned) -> None:
-    if is_abandoned and is_abandoned():
-        raise DrosselError("cancelled", "the client has disconnected")
+class _Timer:
+    """Ends an attempt after one timeout.
+
+    A request that may be in a queue waits longer, but only while the node answers probes. Otherwise
+    a stalled node would hold it for the whole of its wait.
+    """
+
+    def __init__(self, cluster: Cluster, node: Node, request: Request) -> None:
+        self.timeout = cluster.timeout
+        self.step = cluster.timeout / STEPS
+        self.max_wait = 0.0
+        self._cluster = cluster
+        self._node = node
+        self._request = request
+        self._started = time.monotonic()
+        self._steps = 0
+
+    def tick(self) -> None:
+        self._request.check_abandoned()
+        self._steps += 1
+        if self._steps < STEPS:
+            return
+        if (self._steps - STEPS) * self.step >= self.max_wait or self._node.dead_at >= self._started:
+            raise TimeoutError("timed out")
+        self._cluster.probe(self._node)
 
 
-def _base_url(text: str) -> str:
-    if "@" in str(text):
-        raise ValueError("drossel: a URL has credentials; use the option token instead")
-    try:
-        url = httpx.URL(text)
-    except httpx.InvalidURL:
-        url = httpx.URL("")
-    if url.scheme not in ("http", "https") or not url.host or (url.port or 0) > 65535 or set("?#,") & set(str(url)):
-        raise ValueError(f'drossel: urls has {text!r}, want one URL such as "http://127.0.0.1:7080"')
-    return str(url).rstrip("/")
+class _Pool:
+    """The idle connections. It needs no lock, because each operation of a deque is atomic."""
+
+    def __init__(self) -> None:
+        self._idle: dict[Node, deque[Connection]] = {}
+
+    def take(self, node: Node) -> Connection | None:
+        with suppress(LookupError):
+            while True:
+                connection = self._idle[node].pop()
+                if connection.is_reusable():
+                    return connection
+                connection.close()
+        return None
+
+    def put(self, node: Node, connection: Connection) -> bool:
+        """Reports whether there was room for the connection."""
+        idle = self._idle.setdefault(node, deque())
+        if len(idle) >= MAX_IDLE:
+            return False
+        idle.append(connection)
+        return True
+
+    def prune(self, current: list[Node]) -> None:
+        """Closes the connections to all other nodes."""
+        for node in set(self._idle).difference(current):
+            with suppress(LookupError):
+                idle = self._idle.pop(node)
+                while True:
+                    idle.pop().close()
+
+    def close(self) -> None:
+        self.prune([])
 
 
-def _decode(url: str, response: httpx.Response) -> Json | _Failure:
+def _authorization(token: str | None) -> str:
+    check_type("token", token, str)
+    token = (token or "").strip()
+    if not re.fullmatch(r"[!-~]*", token):
+        raise ValueError("drossel: token has characters that no access token has")
+    return f"Authorization: Bearer {token}\r\n" if token else ""
+
+
+def _unavailable(request: Request, failures: dict[Node, _Failure]) -> DrosselError:
+    route = "/".join(request.path.partition("?")[0].split("/")[:3])  # the rest may contain a key
+    details = "; ".join(f"{node}: {failure.message}" for node, failure in failures.items())
+    last = next(reversed(failures.values()))
+    error = DrosselError("unavailable", f"no answer to {route}: {details}", last.reason)
+    error.__cause__ = last.cause
+    return error
+
+
+def is_refusal(error: Json) -> bool:
+    """Reports whether an error of the API means that nothing was applied, and that another node may do better."""
+    return (
+        error.get("code") == "unavailable"
+        or error.get("reason") == "no_policies"
+        or bool(_TOO_OLD.search(str(error.get("message"))))
+    )
+
+
+def _decode(node: Node, response: Response) -> Json | _Failure:
     """Returns the value of a response, or a failure of its node. It raises if the call itself is wrong."""
-    status = response.status_code
+    status = response.status
     try:
-        value = response.json()
+        value = _from_json(response.body.decode())
     except ValueError:
         value = None  # a proxy has answered, and the status decides
     if status == 200 and isinstance(value, dict):
@@ -186,12 +302,12 @@ def _decode(url: str, response: httpx.Response) -> Json | _Failure:
     error = value.get("error") if isinstance(value, dict) else None
     if not isinstance(error, dict):
         error = {}
-    code, message, reason = error.get("code"), str(error.get("message", f"status {status}")), error.get("reason")
+    message = str(error.get("message", f"status {status}"))
     if too_old := _TOO_OLD.search(message):
         return _Failure(f'this version of Drossel lacks the field "{too_old[1]}": upgrade the node', False)
-    refused = code == "unavailable" or reason == "no_policies"
+    refused = is_refusal(error)
     if refused or status >= 500 or status in (408, 429):
-        return _Failure(message, not refused, reason)
-    if isinstance(code, str):
-        raise DrosselError(code, message, reason)
-    raise DrosselError("bad_response", f"{url} answered with status {status}: is it the HTTP address of a node?")
+        return _Failure(message, not refused, error.get("reason"))
+    if isinstance(error.get("code"), str):
+        raise DrosselError(error["code"], message, error.get("reason"))
+    raise DrosselError("bad_response", f"{node} answered with status {status}: is it the HTTP address of a node?")

@@ -1,167 +1,162 @@
-"""HTTP connections, and exchanges on them that can be aborted.
+"""An HTTP/1.1 connection. httptools parses the responses.
 
-Each connection is an httpx transport of its own. A shared one scans all its connections for each
-request, which is slowest during a flood, and cannot tell whose socket to shut down.
+A general HTTP client costs ten times the CPU of the rest of a check, and does not tell whether a
+failed request was sent.
 """
 
 import socket
 import ssl
-from collections import deque
-from collections.abc import Callable, Hashable
+import time
 from contextlib import suppress
-from typing import Any, Protocol, TypeAlias
+from typing import Any, NamedTuple
 
-import httpx
+import httptools
 
-from ._runtime import Runtime
+from ._runtime import READ_SIZE, Runtime, Timer
 
 # A node closes idle connections after 2 minutes, and load balancers often after 1. A request that
 # raced with that could not be repeated.
-_LIMITS = httpx.Limits(max_connections=1, max_keepalive_connections=1, keepalive_expiry=50)
-
-MAX_IDLE = 100
-"""Idle connections per node."""
-
-BeforeSend: TypeAlias = Callable[[], None]
-_SENDING = "http11.send_request_headers.started"  # an event of the request extension "trace"
+MAX_IDLE_TIME = 50.0
 
 
-class Connection(Protocol):
-    async def send(self, request: httpx.Request, before_send: BeforeSend) -> httpx.Response: ...
-
-    def interrupt(self) -> None:
-        """Makes a `send` in another thread fail."""
-
-    async def close(self) -> None: ...
+class Address(NamedTuple):
+    family: int
+    sockaddr: tuple[Any, ...]
 
 
-class BlockingConnection:
-    def __init__(self, tls: ssl.SSLContext, timeout: float) -> None:
-        self._transport = httpx.HTTPTransport(verify=tls, limits=_LIMITS)
-        self._socket: socket.socket | None = None
-        self._timeouts = {"connect": 2 * timeout}  # ends the thread of an exchange that is aborted without a socket
+class Response:
+    """Collects a response from the callbacks of its parser."""
 
-    async def send(self, request: httpx.Request, before_send: BeforeSend) -> httpx.Response:
-        def trace(event: str, info: dict[str, Any]) -> None:
-            if event == _SENDING:
-                before_send()
-            elif event in ("connection.connect_tcp.complete", "connection.start_tls.complete"):
-                self._socket = info["return_value"].get_extra_info("socket")
+    def __init__(self) -> None:
+        self.status = 0
+        self.body = bytearray()
+        self.complete = False
+        self.keep_alive = False
+        self._framed = False
+        self._parser = httptools.HttpResponseParser(self)
 
-        request.extensions = {"trace": trace, "timeout": self._timeouts}
-        response = self._transport.handle_request(request)
-        response.read()
-        return response
-
-    def interrupt(self) -> None:
-        sock = self._socket
-        with suppress(OSError):
-            if isinstance(sock, ssl.SSLSocket):
-                super(ssl.SSLSocket, sock).shutdown(socket.SHUT_RDWR)  # its own would switch encryption off first
-            elif sock is not None:
-                sock.shutdown(socket.SHUT_RDWR)
-
-    async def close(self) -> None:
-        self._transport.close()
-
-
-class AsyncConnection:
-    def __init__(self, tls: ssl.SSLContext) -> None:
-        self._transport = httpx.AsyncHTTPTransport(verify=tls, limits=_LIMITS)
-
-    async def send(self, request: httpx.Request, before_send: BeforeSend) -> httpx.Response:
-        async def trace(event: str, info: dict[str, Any]) -> None:
-            if event == _SENDING:
-                before_send()
-
-        request.extensions = {"trace": trace}
-        response = await self._transport.handle_async_request(request)
-        await response.aread()
-        return response
-
-    def interrupt(self) -> None:
-        pass  # its task is cancelled
-
-    async def close(self) -> None:
-        await self._transport.aclose()
-
-
-class Pool:
-    """The idle connections to one node. Neither a forked process nor another event loop may use them."""
-
-    def __init__(self, runtime: Runtime, connect: Callable[[], Connection]) -> None:
-        self._runtime = runtime
-        self._connect = connect
-        self._by_owner: dict[Hashable, deque[Connection]] = {}
-
-    def take(self) -> Connection:
+    def feed(self, data: bytes) -> None:
         try:
-            return self._idle().pop()
-        except IndexError:
-            return self._connect()
+            self._parser.feed_data(data)
+        except (httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
+            raise ConnectionError(f"the response is not HTTP/1.1: {error}") from None
+        if self.complete:
+            del self._parser  # breaks the reference cycle
 
-    def put(self, connection: Connection) -> bool:
-        """Reports whether there was room for the connection."""
-        idle = self._idle()
-        if len(idle) >= MAX_IDLE:
+    def ends_with_connection(self) -> bool:
+        """Reports whether the body has no declared end, as from an HTTP/1.0 proxy."""
+        return self.status >= 200 and not self._framed
+
+    def on_header(self, name: bytes, _value: bytes) -> None:
+        if name.lower() in (b"content-length", b"transfer-encoding"):
+            self._framed = True
+
+    def on_headers_complete(self) -> None:
+        self.status = self._parser.get_status_code()
+        self.keep_alive = self._parser.should_keep_alive()
+
+    def on_body(self, chunk: bytes) -> None:
+        self.body += chunk
+
+    def on_message_complete(self) -> None:
+        self.complete = self.status >= 200
+
+
+class _Tls:
+    """Encrypts in memory. Unlike `wrap_socket`, this works with a context from before gevent patched ssl."""
+
+    def __init__(self, context: ssl.SSLContext, host: str) -> None:
+        self.incoming = ssl.MemoryBIO()
+        self.outgoing = ssl.MemoryBIO()
+        self._state = context.wrap_bio(self.incoming, self.outgoing, server_hostname=host)
+
+    def handshake(self) -> bool:
+        """Advances the handshake, and reports whether it is complete."""
+        try:
+            self._state.do_handshake()
+        except ssl.SSLWantReadError:
             return False
-        idle.append(connection)
         return True
 
-    async def close(self) -> None:
-        idle = self._idle()
-        with suppress(IndexError):
-            while True:
-                await idle.pop().close()
+    def encrypt(self, data: bytes) -> bytes:
+        while data:
+            data = data[self._state.write(data) :]
+        return self.outgoing.read()
 
-    def _idle(self) -> deque[Connection]:
-        owner = self._runtime.owner()
-        if owner not in self._by_owner:
-            for other in filter(self._runtime.is_gone, list(self._by_owner)):
-                self._by_owner.pop(other, None)
-        return self._by_owner.setdefault(owner, deque())
+    def decrypt(self, data: bytes) -> bytes:
+        self.incoming.write(data)
+        plain = b""
+        with suppress(ssl.SSLWantReadError):
+            while self.incoming.pending and (record := self._state.read(READ_SIZE)):
+                plain += record
+        return plain
 
 
-class Exchange:
-    """A request in progress. It runs in the background, so that its caller can give up even during a DNS lookup."""
+class Connection:
+    """Carries one request at a time. Its methods raise OSError, after which it must be closed."""
 
-    def __init__(self, runtime: Runtime, pool: Pool, request: httpx.Request) -> None:
-        self.done = runtime.event()
-        self.result: httpx.Response | Exception = ConnectionAbortedError("aborted")
-        self.maybe_sent = False
-        """Final once the exchange is done or aborted."""
-        self._aborted = False
-        self._connection = pool.take()
-        self._claim = [True]  # whoever pops it decides whether the connection is reused or interrupted
-        self._cancel = runtime.spawn(self._run(pool, request))
+    def __init__(self, runtime: Runtime, sock: socket.socket) -> None:
+        self.maybe_read = False
+        """Whether the node may have read the latest request."""
+        self._runtime = runtime
+        self._socket = sock
+        self._tls: _Tls | None = None
+        self._received_at = 0.0  # or 0 if the node has sent nothing yet
 
-    def abort(self) -> None:
-        self._aborted = True
-        if self._take_claim():
-            self._connection.interrupt()
-            self._cancel()
+    async def open(self, address: Address, tls: ssl.SSLContext | None, host: str, timer: Timer) -> None:
+        self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        await self._runtime.connect(self._socket, address.sockaddr, timer)
+        if tls is None:
+            return
+        self._tls = _Tls(tls, host)
+        while not self._tls.handshake():  # its last message goes out with the first request
+            await self._runtime.send(self._socket, self._tls.outgoing.read(), timer)
+            data = await self._receive(timer)
+            if not data:
+                raise ConnectionError("the connection was closed during the TLS handshake")
+            self._tls.incoming.write(data)
 
-    def _take_claim(self) -> bool:
+    async def exchange(self, request: bytes, timer: Timer) -> Response:
+        self.maybe_read = True
         try:
-            return self._claim.pop()
-        except IndexError:
-            return False
+            await self._runtime.send(self._socket, self._tls.encrypt(request) if self._tls else request, timer)
+        except (BrokenPipeError, ConnectionResetError):
+            self.maybe_read = False  # there may still be a response, which rejects an oversized request
+        response = Response()
+        while not response.complete:
+            if data := await self._receive(timer):
+                response.feed(self._tls.decrypt(data) if self._tls else data)
+            elif response.ends_with_connection():
+                break
+            else:
+                raise ConnectionError("the connection was closed before the response")
+        return response
 
-    def _before_send(self) -> None:
-        # In this order, a request that its caller repeats elsewhere as unsent is never sent here.
-        self.maybe_sent = True
-        if self._aborted:
-            raise ConnectionAbortedError("aborted")
-
-    async def _run(self, pool: Pool, request: httpx.Request) -> None:
-        kept = False
+    def is_reusable(self) -> bool:
+        """Reports whether an idle connection is recent, and has not been closed by the node."""
         try:
-            self.result = await self._connection.send(request, self._before_send)
-            kept = self._take_claim() and pool.put(self._connection)
-        except Exception as error:
-            self.result = error
-        finally:
-            self._take_claim()
-            self.done.set()
-            if not kept:
-                await self._connection.close()
+            if self._socket.getblocking():
+                self._socket.setblocking(False)
+            self._socket.recv(1)
+        except BlockingIOError:
+            return time.monotonic() - self._received_at < MAX_IDLE_TIME
+        except OSError:
+            pass
+        return False
+
+    def close(self) -> None:
+        self._socket.close()
+
+    __del__ = close  # a client need not be closed
+
+    async def _receive(self, timer: Timer) -> bytes:
+        try:
+            data = await self._runtime.receive(self._socket, timer)
+        except ConnectionResetError:
+            # A stopping node resets the connections that it has not yet accepted. Had it read the
+            # request, the connection would end without a reset, even after a crash.
+            if not self._received_at:
+                self.maybe_read = False
+            raise
+        self._received_at = time.monotonic()
+        return data

@@ -1,17 +1,16 @@
 """The calls of both clients."""
 
 import inspect
-import ssl
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 
-from ._cluster import Cluster, IsAbandoned
-from ._connection import Connection
-from ._decision import Decision, fallback, to_decision
+from ._cluster import Cluster, IsAbandoned, Request
+from ._decision import Decision, fallback, overload_denial, to_decision
 from ._denials import Denials
-from ._errors import DrosselError, default_on_error, logger
+from ._dispatch import Dispatcher, Transport
+from ._errors import DrosselError, default_on_error, is_transient, logger
 from ._hold import Endings, Hold
 from ._request import (
     ANY_WAIT,
@@ -23,42 +22,32 @@ from ._request import (
     check_type,
     dumps,
     encode,
-    seconds,
 )
-from ._runtime import Runtime
 
 DEFAULT_URL = "http://127.0.0.1:7080"
 DEFAULT_TIMEOUT = 0.5
+DEFAULT_MAX_PENDING = 10_000
 
 
 class Core:
     def __init__(
-        self,
-        runtime: Runtime,
-        connect: Callable[[ssl.SSLContext], Connection],
-        urls: str | Sequence[str],
-        token: str | None,
-        timeout: float,
-        fail_closed: bool,
-        on_error: Callable[[Exception], object] | None,
-        tls: ssl.SSLContext | None,
+        self, cluster: Cluster, max_pending: int, fail_closed: bool, on_error: Callable[[Exception], object] | None
     ) -> None:
-        if not 0 < seconds("timeout", timeout) <= ANY_WAIT:
-            raise ValueError(f"drossel: timeout is {timeout}, want more than 0 and at most {ANY_WAIT:.0f} seconds")
-        check_type("token", token, str)
+        if type(max_pending) is not int or max_pending < 1:
+            raise ValueError(f"drossel: max_pending is {max_pending!r}, want an integer of at least 1")
         check_type("fail_closed", fail_closed, bool)
         if on_error is not None and not callable(on_error):
             raise TypeError(f"drossel: on_error is {on_error!r}, want a function")
         if inspect.iscoroutinefunction(on_error):
             raise TypeError("drossel: on_error is never awaited, want a plain function")
-        urls = [urls] if isinstance(urls, str) else urls
-        self.runtime = runtime
-        self._cluster = Cluster(runtime, connect, urls, token and token.strip(), timeout, tls)
-        self._timeout = timeout
-        self._fail_closed = fail_closed
+        self.runtime = cluster.runtime
+        self.transport: Transport = Dispatcher(cluster, max_pending)
+        self._timeout = cluster.timeout
+        self.fail_closed = fail_closed
         self._on_error = on_error or default_on_error()
-        self._denials = Denials()
-        self.endings = Endings(runtime, self._denials.forget)
+        self.denials = Denials()
+        self.endings = Endings(self.runtime, self.denials.forget)
+        self._warnings: set[str] = set()
 
     async def check(self, call: Call, is_abandoned: IsAbandoned = None) -> Decision:
         decision, _ = await self._decide("/v1/check", call, is_abandoned)
@@ -76,18 +65,18 @@ class Core:
     async def refund(self, policy: str | None, options: Mapping[str, object], **extra: object) -> None:
         call = encode(policy, options, RefundOptions, refund=True, **extra)
         try:
-            await self._cluster.post("/v1/check", call.body, idempotent=call.has_request_id)
+            await self.transport.update(Request("/v1/check", call.body, idempotent=call.has_request_id))
         except DrosselError as error:
             self.fallback(error)
         finally:
-            self._denials.clear(time.monotonic())
+            self.denials.clear(time.monotonic())
 
     async def reset(self, policy: str, options: Mapping[str, object]) -> None:
         call = encode(policy, options, ResetOptions)
         try:
-            await self._cluster.post("/v1/reset", call.body, idempotent=True)
+            await self.transport.update(Request("/v1/reset", call.body, idempotent=True))
         finally:
-            self._denials.clear(time.monotonic())
+            self.denials.clear(time.monotonic())
 
     async def reserve(self, call: Call, is_abandoned: IsAbandoned = None) -> Hold:
         """Makes a reservation that the caller must release.
@@ -120,18 +109,20 @@ class Core:
 
     async def update(self, path: str, fields: Json) -> Json:
         """Sends an update of a reservation."""
-        return await self._cluster.post(path, dumps(fields), idempotent=True)
+        return await self.transport.update(Request(path, dumps(fields), idempotent=True))
 
     async def close(self) -> None:
         await self.endings.wait_for_all()
-        await self._cluster.close()
+        self.transport.close()
 
     def fallback(self, error: DrosselError, with_http: bool = False) -> Decision:
-        """Reports an outage, and returns the decision for it. Other errors are raised."""
-        if error.code != "unavailable":
+        """Reports an outage or overload, and returns the decision for it. Other errors are raised."""
+        if not is_transient(error):
             raise error
         self.report(error)
-        return fallback(not self._fail_closed, with_http)
+        if error.code == "overloaded":
+            return overload_denial(with_http)
+        return fallback(not self.fail_closed, with_http)
 
     def report(self, error: Exception) -> None:
         """Passes an error to `on_error`. It never raises, because it also runs in the background."""
@@ -140,17 +131,20 @@ class Core:
         except Exception:
             logger.exception("drossel: on_error has raised an exception")
 
+    def warn_once(self, message: str, *args: object) -> None:
+        if message not in self._warnings:
+            self._warnings.add(message)
+            logger.warning(message, *args)
+
     async def _decide(self, path: str, call: Call, is_abandoned: IsAbandoned) -> tuple[Decision, Json]:
         sent_at = time.monotonic()
-        if (remembered := self._denials.get(call, sent_at)) is not None:
+        if (remembered := self.denials.get(call, sent_at)) is not None:
             return remembered, {}
         try:
-            answer = await self._cluster.post(
-                path, call.body, idempotent=call.has_request_id, max_wait=call.max_wait, is_abandoned=is_abandoned
-            )
+            answer = await self.transport.decide(path, call, is_abandoned)
         except DrosselError as error:
             return self.fallback(error, call.has_http), {}
         decision = to_decision(answer)
         if not decision.allowed and not call.has_request_id:
-            self._denials.add(call, decision, sent_at)
+            self.denials.add(call, decision, sent_at)
         return decision, answer

@@ -23,6 +23,15 @@ class HttpResponse:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Identity:
+    """The owner of a verified API key."""
+
+    user: str = ""
+    tenant: str = ""
+    tier: str = ""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Decision:
     """The result of a check. It is true if the request is allowed.
 
@@ -51,7 +60,7 @@ class Decision:
     denial: str | None = None
     """The ID for `drossel why`."""
     refusal: str | None = None
-    """Why a queue, backend or breaker denied the request."""
+    """Why a queue, backend or breaker denied the request, or `client_overloaded` if this client did."""
     overage: bool = False
     shadow_denied: bool = False
     decided_by: str = "unknown"
@@ -59,6 +68,8 @@ class Decision:
     """The node that decided, or "" if this client did."""
     http: HttpResponse | None = None
     """Set if the call had the option `http`."""
+    identity: Identity | None = None
+    """Set if a node has verified the attribute `api_key`."""
 
     def __bool__(self) -> bool:
         return self.allowed
@@ -66,6 +77,7 @@ class Decision:
 
 _DECISION_FIELDS = {f.name for f in fields(Decision)}
 _HTTP_FIELDS = {f.name for f in fields(HttpResponse)}
+_IDENTITY_FIELDS = {f.name for f in fields(Identity)}
 _DURATIONS = {"retry_after", "reset_after", "window", "wait", "waited"}
 
 
@@ -82,11 +94,13 @@ def to_decision(answer: Json) -> Decision:
         known[name] = parse_duration(known[name])
     if http := known.get("http"):
         known["http"] = HttpResponse(**{name: http[name] for name in http.keys() & _HTTP_FIELDS})
+    if (identity := known.get("identity")) is not None:
+        known["identity"] = Identity(**{name: identity[name] for name in identity.keys() & _IDENTITY_FIELDS})
     return Decision(**known)
 
 
 # The one response that no node can supply.
-_UNAVAILABLE = HttpResponse(
+UNAVAILABLE = HttpResponse(
     status=503,
     headers={"Retry-After": "1", "Content-Type": "application/problem+json", "Cache-Control": "no-store"},
     body='{"type":"https://iana.org/assignments/http-problem-types#temporary-reduced-capacity",'
@@ -96,11 +110,18 @@ _UNAVAILABLE = HttpResponse(
 
 def fallback(allowed: bool, with_http: bool) -> Decision:
     """Returns the decision for a call that no node has decided."""
-    http = HttpResponse() if allowed else _UNAVAILABLE
+    http = HttpResponse() if allowed else UNAVAILABLE
     return Decision(
         allowed=allowed,
         degraded=True,
         decided_by="timeout",
         retry_after=None if allowed else 1.0,
         http=http if with_http else None,
+    )
+
+
+def overload_denial(with_http: bool) -> Decision:
+    """Returns the decision for a call that this client could not send. Allowing it would let a flood pass."""
+    return Decision(
+        allowed=False, refusal="client_overloaded", retry_after=1.0, http=UNAVAILABLE if with_http else None
     )

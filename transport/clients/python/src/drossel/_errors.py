@@ -11,7 +11,8 @@ class DrosselError(Exception):
     """A call has failed. A denial is not an error.
 
     `code` is the API's error code, such as `not_found` or `unauthenticated`. It is `unavailable` if
-    no node answered, and `bad_response` if something other than Drossel did. `reason` refines it.
+    no node answered, `bad_response` if something other than Drossel did, and `overloaded` if this
+    client could not send the call. `reason` refines it.
     """
 
     def __init__(self, code: str, message: str, reason: str | None = None) -> None:
@@ -24,11 +25,23 @@ class DrosselError(Exception):
         return self.message
 
 
+def overloaded(why: str) -> DrosselError:
+    return DrosselError("overloaded", f"the client is overloaded: {why}")
+
+
+def is_transient(error: DrosselError) -> bool:
+    """Reports whether a call has failed through no mistake of its caller."""
+    return error.code in ("unavailable", "overloaded")
+
+
 def default_on_error() -> Callable[[Exception], None]:
     """An outage must not drown out a mistake, so each has its own count."""
-    outages = _SparseLog(logging.WARNING, "check that the nodes are running and reachable")
+    by_code = {
+        "unavailable": _SparseLog(logging.WARNING, "check that the nodes are running and reachable"),
+        "overloaded": _SparseLog(logging.WARNING, "add workers, or raise max_pending or the limit of open files"),
+    }
     mistakes = _SparseLog(logging.ERROR, "correct the options, the access token or the policies")
-    return lambda error: (outages if getattr(error, "code", None) == "unavailable" else mistakes)(error)
+    return lambda error: by_code.get(getattr(error, "code", ""), mistakes)(error)
 
 
 class _SparseLog:

@@ -1,82 +1,28 @@
 """The part of the middleware that all frameworks share."""
 
+import hashlib
 import inspect
 import time
-from collections.abc import Awaitable, Callable, Mapping, MutableMapping, Sequence
-from dataclasses import dataclass, field
-from typing import Any, NamedTuple, TypeAlias, TypedDict, TypeVar, get_args
+from collections.abc import Callable, Mapping, MutableMapping
+from dataclasses import dataclass, field, replace
+from typing import Any, NamedTuple
 
 from ._async import AsyncDrossel, AsyncReservation
 from ._cluster import IsAbandoned
-from ._decision import Decision, HttpResponse
+from ._decision import UNAVAILABLE, Decision, HttpResponse
 from ._errors import DrosselError
 from ._hold import Hold
+from ._incoming import Incoming
+from ._options import Options, validate
 from ._outcome import Admission, Attempt, Reserved, Rules
 from ._request import (
     ANY_WAIT,
-    Amounts,
-    Attributes,
     CheckOptions,
-    HeaderStyle,
     HttpRequest,
-    Key,
-    check_names,
-    check_type,
+    InlineLimit,
     encode,
-    present,
-    seconds,
 )
 from ._sync import Drossel, Reservation
-
-T = TypeVar("T")
-
-Derive: TypeAlias = Callable[[Any], T | Awaitable[T]]
-"""A function of the request. Only with ASGI may it be async."""
-
-
-class Options(TypedDict, total=False):
-    """The options of a middleware. Functions get the ASGI scope, the WSGI environ, or the framework's request."""
-
-    policy: str | Derive[str | None] | None
-    """Default: all policies that match `attributes` and the request's `method`, `host`, `route` and `ip`."""
-    key: Derive[Key | None] | None
-    """The key for `policy`. If it is empty, a policy that needs one responds with 400. Default: the key in
-    `attributes`, or else the client's address. Take it only from what you have authenticated."""
-    attributes: Derive[Attributes] | None
-    """They are added to `method`, `host`, `route` and `ip`."""
-    ip: Derive[str | None] | None
-    """The client's address. Default: what the server or framework found, according to the proxies that it trusts."""
-    cost: int | Derive[int] | None
-    """The cost in requests. 0 means 1, the default."""
-    costs: Amounts | Derive[Amounts] | None
-    """The costs in other units."""
-    check_only: bool | Derive[bool] | None
-    """Check without consuming anything."""
-    skip: Derive[bool] | None
-    """Selects the requests that bypass the limiter."""
-    in_flight: bool | None
-    """Hold a reservation until the response ends. Set it if the policies use `in_flight` or `protect`."""
-    count_if: Callable[[int], bool] | Callable[[int, Any], bool] | None
-    """Selects the statuses that count, such as those of failed logins. A request holds its cost until its
-    status is known, so parallel attempts cannot get past the limit. One without a response counts.
-    A function that requires a second argument also gets the request."""
-    failed: Callable[[int], bool] | None
-    """Selects the statuses that are failures for `protect`. Default: 429, and 5xx except 501 and 505."""
-    max_wait: float | None
-    """Seconds that a request may wait in a queue. Default: what its policy allows."""
-    styles: Sequence[HeaderStyle] | None
-    """Default: `draft-11` and `x-ratelimit`."""
-    on_deny: Callable[[Any, Decision], Any] | None
-    """Returns the response to a denied request. The rate limit headers are added to it."""
-
-
-class Incoming(NamedTuple):
-    """What a framework knows about a request."""
-
-    method: str
-    host: str
-    path: str
-    ip: str
 
 
 class _Charge(NamedTuple):
@@ -109,6 +55,13 @@ class Passage:
     charges: list[_Charge] = field(default_factory=list)
     excused: bool = False  # a middleware has ended the request, which is not a failure of the backend
 
+    def note(self, decision: Decision) -> None:
+        """Records a decision. The identity that an outer middleware has verified stays."""
+        if self.decision is not None and self.decision.identity and not decision.identity:
+            decision = replace(decision, identity=self.decision.identity)
+        self.decision = decision
+        self.excused |= not decision.allowed
+
     def missing_headers(self, present_names: set[str]) -> list[tuple[str, str]]:
         """Returns the headers to add to a response that has the given ones, in lower case."""
         skipped = {*present_names, "content-type"}
@@ -138,6 +91,16 @@ _PLAIN = {"Content-Type": "text/plain; charset=utf-8", "X-Content-Type-Options":
 _BAD_REQUEST = HttpResponse(status=400, headers=_PLAIN, body="Bad Request\n")
 _MISCONFIGURED = HttpResponse(status=500, headers=_PLAIN, body="Internal Server Error\n")
 
+_UNAUTHENTICATED_WARNING = (
+    "drossel: this middleware verifies API keys, but admits any key while no node answers; "
+    "set authenticate=True to respond with 503 instead, or authenticate=False if the app verifies keys itself"
+)
+_PROXY_WARNING = (
+    "drossel: requests are forwarded by %s, which is not a trusted proxy, so all its clients count as one address; "
+    "set Uvicorn's --forwarded-allow-ips, Werkzeug's ProxyFix, REST framework's NUM_PROXIES, or the option ip"
+)
+_ROOT_WARNING = "drossel: policies see routes without the app's root path %r; remove it from any route that has it"
+
 
 class Guard:
     """Decides the requests of one middleware."""
@@ -146,10 +109,11 @@ class Guard:
         if not isinstance(drossel, kind):
             raise TypeError(f"drossel: this middleware needs a client of type {kind.__name__}")
         self._is_async = kind is AsyncDrossel
-        _validate(options, self._is_async)
+        validate(options, self._is_async)
         self._core = drossel._core
         self._options = options
         self._count_if = _with_request(options.get("count_if") or (lambda _: True))
+        self._limit = _inline_limit(options)
 
     async def decide(self, request: Any, passage: Passage, incoming: Incoming, gone: IsAbandoned = None) -> Verdict:
         """Raises if a function among the options does. `gone` reports whether the client has disconnected."""
@@ -157,28 +121,36 @@ class Guard:
         if await self._call(options.get("skip"), request):
             return Verdict()
         policy = await self._call(options.get("policy"), request) or None
+        if self._limit and not policy:
+            policy = _namespace(incoming.view or self._limit["rate"])
         fields = await self._describe(request, policy, incoming, passage.http.admission)
         call, costs = encode(policy, fields, CheckOptions), fields["costs"] or {}
-        bucket = (core, call.subject, None if policy else incoming)
+        bucket = (core, call.subject, self._limit, None if policy else (incoming.method, incoming.host, incoming.path))
         charge = _Charge(bucket, (fields["cost"] or 1, costs), bool(fields["check_only"]), options)
         outer = [other for other in passage.charges if other.bucket == bucket]
         if any(other.covers(charge) for other in outer):
             return Verdict()
         has_slot = any(other.options.get("in_flight") and not other.check_only for other in outer)
         is_attempt = bool(options.get("count_if")) and not charge.check_only
+        can_reserve = not (charge.check_only or has_slot or self._limit)
 
         hold, sent_at = None, time.monotonic()
         try:
-            if (is_attempt or options.get("in_flight")) and not charge.check_only and not has_slot:
+            if (is_attempt or options.get("in_flight")) and can_reserve:
                 call = encode(policy, fields, CheckOptions, begin=True, attempt=is_attempt or None)
                 hold = await core.reserve(call, gone)
-            decision = passage.decision = self._reservation(hold) if hold else await core.check(call, gone)
+            decision = self._reservation(hold) if hold else await core.check(call, gone)
         except DrosselError as error:
             passage.excused = True
             return Verdict(self._rejection(error))
-        passage.excused |= not decision.allowed
-        if decision.degraded and not decision.node:  # no node has decided, so the headers of outer middlewares stay
-            return Verdict(None if decision.allowed else decision.http)
+        passage.note(decision)
+        if decision.identity and options.get("authenticate") is None and not core.fail_closed:
+            core.warn_once(_UNAUTHENTICATED_WARNING)
+        if _is_local(decision):  # the headers of outer middlewares stay
+            if decision.allowed and not options.get("authenticate"):
+                return Verdict()
+            passage.excused = True
+            return Verdict(UNAVAILABLE)
         passage.http = decision.http or HttpResponse(status=429)
         if not decision.allowed:
             return Verdict(passage.http, await self._call(options.get("on_deny"), request, decision))
@@ -209,7 +181,7 @@ class Guard:
         return admitted
 
     async def _refund(self, policy: str | None, fields: CheckOptions, sent_at: float) -> None:
-        same = {name: fields.get(name) for name in ("key", "attributes", "cost", "costs")}
+        same = {name: fields.get(name) for name in ("key", "attributes", "limit", "cost", "costs")}
         try:
             await self._core.refund(policy, same, ago=time.monotonic() - sent_at, http=fields["http"])
         except DrosselError as error:
@@ -219,7 +191,8 @@ class Guard:
         """Responds to a call that a node has rejected. It must not fail open, or a typo would disable the limit."""
         if error.code == "cancelled":
             return _GONE
-        if error.code == "too_large" or (error.code == "invalid_argument" and error.reason != "mismatch"):
+        is_mistake = error.reason == "mismatch" or error.message.startswith("invalid request: limit")
+        if error.code == "too_large" or (error.code == "invalid_argument" and not is_mistake):
             return _BAD_REQUEST
         self._core.report(error)
         return _MISCONFIGURED
@@ -231,6 +204,8 @@ class Guard:
         options, http = self._options, HttpRequest()
         if has_attributes := not policy or options.get("attributes"):
             http = HttpRequest(method=incoming.method, host=incoming.host, path=incoming.path)
+            if incoming.root:
+                self._core.warn_once(_ROOT_WARNING, incoming.root)
         if (styles := options.get("styles")) is not None:
             http["styles"] = styles
         if outer:
@@ -240,9 +215,12 @@ class Guard:
         key = None if key == "" else key
         if not has_key or (has_attributes and key is not None):  # the address must not stand in for a missing key
             http["ip"] = await self._call(options.get("ip") or incoming.ip, request) or ""
+            if not options.get("ip") and incoming.has_untrusted_proxy():
+                self._core.warn_once(_PROXY_WARNING, incoming.ip)
         max_wait = options.get("max_wait")
         return {
             "key": key,
+            "limit": self._limit,
             "attributes": options.get("attributes") and (await self._call(options["attributes"], request) or {}),
             "cost": await self._call(options.get("cost"), request) or None,
             "costs": await self._call(options.get("costs"), request),
@@ -257,21 +235,22 @@ class Guard:
         return await value if inspect.isawaitable(value) else value
 
 
-def _validate(options: Options, is_async: bool) -> None:
-    check_names(options, Options.__annotations__)
-    given = present(options)
-    for name, value in given.items():
-        if name in ("key", "attributes", "ip", "skip", "count_if", "failed", "on_deny") and not callable(value):
-            raise TypeError(f"drossel: the option {name} is {value!r}, want a function")
-        if inspect.iscoroutinefunction(value) and (not is_async or name in ("count_if", "failed")):
-            raise TypeError(f"drossel: the option {name} is async, want a plain function")
-    if "key" in given and not given.get("policy"):
-        raise TypeError("drossel: the option key needs a policy; without one, give attributes instead")
-    check_type("in_flight", given.get("in_flight"), bool)
-    seconds("max_wait", given.get("max_wait", 0))
-    styles = given.get("styles", ())
-    if not isinstance(styles, list | tuple) or not set(styles) <= set(get_args(HeaderStyle)):
-        raise ValueError(f"drossel: styles is {styles!r}, want a list of {', '.join(get_args(HeaderStyle))}")
+def _is_local(decision: Decision) -> bool:
+    """Reports whether this client has decided, because of an outage or its own overload."""
+    return not decision.node and (decision.degraded or decision.refusal == "client_overloaded")
+
+
+def _inline_limit(options: Options) -> InlineLimit | None:
+    rate, burst = options.get("rate"), options.get("burst")
+    if rate is None:
+        return None
+    return InlineLimit(rate=rate) if burst is None else InlineLimit(rate=rate, burst=burst)
+
+
+def _namespace(name: str) -> str:
+    """Shortens the name of an inline limit to the 128 bytes that a node accepts."""
+    raw = name.encode()
+    return name if len(raw) <= 128 else f"{raw[:100].decode(errors='ignore')}#{hashlib.sha256(raw).hexdigest()[:16]}"
 
 
 def _with_request(count_if: Callable[..., bool]) -> Callable[[int, Any], bool]:
@@ -283,8 +262,3 @@ def _with_request(count_if: Callable[..., bool]) -> Callable[[int, Any], bool]:
     except ValueError:
         pass  # a built-in without a signature, such as {401}.__contains__
     return lambda status, _: count_if(status)
-
-
-def header_text(raw: bytes) -> str:
-    """Decodes the value of a header, so that it names the same key as in a client of another language."""
-    return raw.decode("utf-8", "backslashreplace")

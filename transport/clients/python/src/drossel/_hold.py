@@ -5,7 +5,7 @@ from collections.abc import Callable, Hashable, Mapping
 from typing import Any, Protocol
 
 from ._decision import Decision, parse_duration, to_decision
-from ._errors import DrosselError
+from ._errors import DrosselError, is_transient
 from ._request import Amounts, Json, amounts, present
 from ._runtime import Event, Runtime
 
@@ -129,7 +129,7 @@ class Hold:
                     if self._id and not self._ended.is_set():
                         await self._env.update(path, {"id": self._id, **fields})
                 except DrosselError as error:
-                    if not final and error.code != "unavailable":
+                    if not final and not is_transient(error):
                         raise  # the reservation stays open for the end of its block
                     self._env.report(error)
                 self._ended.set()

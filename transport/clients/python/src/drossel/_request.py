@@ -124,12 +124,11 @@ def encode(policy: str | None, options: Mapping[str, Any], kind: type, **extra: 
     check_type("policy", policy, str)
     check_type("attributes", options.get("attributes"), Mapping)
     fields = present({"policy": policy, **options, **extra})
-    if isinstance(fields.get("key"), list | tuple):
-        fields["parts"] = [_key_part(part) for part in fields.pop("key")]
-    elif "key" in fields:
-        fields["key"] = _key_part(fields["key"])
+    key = fields.pop("key", "")
+    if key != "":  # an empty key is a missing one, or all callers without a key would share a limit
+        fields.update(key_fields(key))
     if "attributes" in fields:
-        fields["attributes"] = {name: _attribute(name, value) for name, value in present(fields["attributes"]).items()}
+        fields["attributes"] = attribute_texts(fields["attributes"])
     if isinstance(fields.get("request_id"), UUID):
         fields["request_id"] = str(fields["request_id"])
     if "cost" in fields:
@@ -140,7 +139,7 @@ def encode(policy: str | None, options: Mapping[str, Any], kind: type, **extra: 
         fields[name] = f"{math.ceil(seconds(name, fields[name]) * 1000)}ms"
     target = [fields.get(name) for name in ("policy", "key", "parts", "attributes")]
     return Call(
-        subject=_to_json([target, options.get("key") is None and fields.get("http", {}).get("ip")]),
+        subject=_to_json([target, key == "" and fields.get("http", {}).get("ip")]),
         body=dumps(fields),
         has_request_id=bool(fields.get("request_id")),
         has_http="http" in fields,
@@ -165,6 +164,16 @@ def present(fields: Mapping[str, Any]) -> Json:
     return {name: value for name, value in fields.items() if value is not None}
 
 
+def key_fields(key: Key) -> Json:
+    if isinstance(key, list | tuple):
+        return {"parts": [key_part(part) for part in key]}
+    return {"key": key_part(key)}
+
+
+def attribute_texts(attributes: Attributes) -> dict[str, str]:
+    return {name: _attribute(name, value) for name, value in present(attributes).items()}
+
+
 def amounts(name: str, values: Amounts) -> dict[str, int]:
     check_type(name, values, Mapping)
     return {unit: _integer(f"{name}[{unit!r}]", value) for unit, value in values.items()}
@@ -185,7 +194,7 @@ def _integer(name: str, value: Any) -> int:
 
 
 # The text of any other object may contain its address, which would give each request its own limit.
-def _key_part(part: object) -> str:
+def key_part(part: object) -> str:
     if isinstance(part, bool) or not isinstance(part, str | int | UUID):
         raise TypeError(f"drossel: key has the type {type(part).__name__}, want a str, int or UUID")
     return part if isinstance(part, str) else str(part)

@@ -6,15 +6,28 @@ of suspending, so `run` completes them in one step, without an event loop.
 
 import asyncio
 import os
+import socket
 import threading
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Hashable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from typing import Any, Protocol, TypeAlias, TypeVar
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from typing import Any, Generic, Protocol, TypeAlias, TypeVar
 
 T = TypeVar("T")
 
 OnCancel: TypeAlias = Callable[[Awaitable[T]], None] | None
+
+READ_SIZE = 64 << 10
+
+
+class Timer(Protocol):
+    """Limits how long socket operations wait."""
+
+    timeout: float
+    step: float
+
+    def tick(self) -> None:
+        """Is called after each `step` seconds of waiting. It raises to end the operation."""
 
 
 class Event(Protocol):
@@ -24,6 +37,9 @@ class Event(Protocol):
 
 
 class Runtime(Protocol):
+    max_unbatched: int
+    """Checks are batched while more than this many calls are undecided."""
+
     def owner(self) -> Hashable:
         """Identifies who may share connections: the process, or the event loop."""
 
@@ -39,11 +55,34 @@ class Runtime(Protocol):
 
     def lock(self) -> Callable[[], AbstractAsyncContextManager[object]]: ...
 
-    def spawn(self, work: Coroutine[Any, Any, None]) -> Callable[[], object]:
-        """Starts `work` in the background. The result cancels it, if the runtime can."""
+    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        """Starts `work` in the background."""
 
     async def shield(self, work: Coroutine[Any, Any, T], on_cancel: OnCancel[T] = None) -> T:
         """Awaits `work`. If the caller is cancelled, it continues, and is passed to `on_cancel`."""
+
+    async def connect(self, sock: socket.socket, address: tuple[Any, ...], timer: Timer) -> None: ...
+
+    async def send(self, sock: socket.socket, data: bytes, timer: Timer) -> None: ...
+
+    async def receive(self, sock: socket.socket, timer: Timer) -> bytes: ...
+
+
+class Local(Generic[T]):
+    """A value for each process or event loop, because neither can use the sockets, locks and events of another."""
+
+    def __init__(self, runtime: Runtime, create: Callable[[], T]) -> None:
+        self._runtime = runtime
+        self._create = create
+        self._by_owner: dict[Hashable, T] = {}
+
+    def get(self) -> T:
+        owner = self._runtime.owner()
+        if (value := self._by_owner.get(owner)) is not None:
+            return value
+        for other in filter(self._runtime.is_gone, list(self._by_owner)):
+            self._by_owner.pop(other, None)
+        return self._by_owner.setdefault(owner, self._create())
 
 
 def run(work: Coroutine[Any, Any, T]) -> T:
@@ -60,11 +99,13 @@ def run(work: Coroutine[Any, Any, T]) -> T:
 class Threads:
     """The Runtime of the blocking client."""
 
-    def owner(self) -> Hashable:
-        return os.getpid()
+    max_unbatched = 8  # a batch saves little among few threads, because each must still be woken
 
-    def is_gone(self, owner: int) -> bool:
-        return owner != os.getpid()
+    def owner(self) -> Hashable:
+        return os.getpid(), socket.socket  # gevent replaces the class, and earlier sockets would block all greenlets
+
+    def is_gone(self, owner: Hashable) -> bool:
+        return owner != self.owner()
 
     def event(self) -> Event:
         return threading.Event()
@@ -85,16 +126,36 @@ class Threads:
 
         return locked
 
-    def spawn(self, work: Coroutine[Any, Any, None]) -> Callable[[], object]:
+    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
         threading.Thread(target=run, args=(work,), name="drossel", daemon=True).start()
-        return lambda: None
 
     async def shield(self, work: Coroutine[Any, Any, T], on_cancel: OnCancel[T] = None) -> T:
         return await work
 
+    async def connect(self, sock: socket.socket, address: tuple[Any, ...], timer: Timer) -> None:
+        sock.settimeout(timer.timeout)
+        sock.connect(address)
+
+    async def send(self, sock: socket.socket, data: bytes, timer: Timer) -> None:
+        sock.settimeout(timer.step)
+        while data:
+            try:
+                data = data[sock.send(data) :]
+            except TimeoutError:
+                timer.tick()
+
+    async def receive(self, sock: socket.socket, timer: Timer) -> bytes:
+        while True:  # send has set the timeout
+            try:
+                return sock.recv(READ_SIZE)
+            except TimeoutError:
+                timer.tick()
+
 
 class Tasks:
     """The Runtime of the asynchronous client."""
+
+    max_unbatched = 1
 
     def __init__(self) -> None:
         self._running: set[asyncio.Task[Any]] = set()  # a loop has only weak references
@@ -122,8 +183,8 @@ class Tasks:
         lock = asyncio.Lock()
         return lambda: lock
 
-    def spawn(self, work: Coroutine[Any, Any, None]) -> Callable[[], object]:
-        return self._start(work).cancel
+    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        self._start(work)
 
     async def shield(self, work: Coroutine[Any, Any, T], on_cancel: OnCancel[T] = None) -> T:
         task = self._start(work)
@@ -134,8 +195,47 @@ class Tasks:
                 on_cancel(task)
             raise
 
+    async def connect(self, sock: socket.socket, address: tuple[Any, ...], timer: Timer) -> None:
+        sock.setblocking(False)
+        await _timed(asyncio.get_running_loop().sock_connect(sock, address), timer)
+
+    async def send(self, sock: socket.socket, data: bytes, timer: Timer) -> None:
+        with suppress(BlockingIOError):
+            data = data[sock.send(data) :]
+        if data:
+            await _timed(asyncio.get_running_loop().sock_sendall(sock, data), timer)
+
+    async def receive(self, sock: socket.socket, timer: Timer) -> bytes:
+        return await _timed(asyncio.get_running_loop().sock_recv(sock, READ_SIZE), timer)
+
     def _start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         task = asyncio.create_task(work)
         self._running.add(task)
         task.add_done_callback(self._running.discard)
         return task
+
+
+async def _timed(work: Awaitable[T], timer: Timer) -> T:
+    """Awaits `work` until the timer raises. Cancelling it after each step could lose what it has just read."""
+    loop = asyncio.get_running_loop()
+    expiry = asyncio.timeout(None)
+    reason: Exception | None = None
+    handle: asyncio.TimerHandle
+
+    def tick() -> None:
+        nonlocal handle, reason
+        try:
+            timer.tick()
+            handle = loop.call_later(timer.step, tick)
+        except Exception as error:
+            reason = error
+            expiry.reschedule(loop.time())
+
+    handle = loop.call_later(timer.step, tick)
+    try:
+        async with expiry:
+            return await work
+    except TimeoutError as error:
+        raise reason or error from None
+    finally:
+        handle.cancel()

@@ -8,8 +8,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Self, Unpack
 
-from ._connection import BlockingConnection
-from ._core import DEFAULT_TIMEOUT, DEFAULT_URL, Core
+from ._cluster import Cluster
+from ._core import DEFAULT_MAX_PENDING, DEFAULT_TIMEOUT, DEFAULT_URL, Core
 from ._decision import Decision
 from ._hold import Hold, outcome
 from ._request import Amounts, CheckOptions, RefundOptions, ReserveOptions, ResetOptions, encode
@@ -66,7 +66,7 @@ _open_blocks: set[Hold] = set()
 
 @atexit.register
 def _end_open_blocks() -> None:
-    """Ends the blocks of suspended generators and daemon threads. Later, no thread could send a settlement."""
+    """Ends the blocks of suspended generators and daemon threads, while the interpreter is still intact."""
     for hold in _open_blocks.copy():
         run(hold.release({}, abandoned=True))
 
@@ -86,6 +86,7 @@ class Drossel:
         on_error: Receives the errors that are not raised, also a middleware's, on any thread. By
             default the 1st, 2nd, 4th and so on go to the logger `drossel`.
         tls: The CA bundle and client certificate for `https`. Default: the system's CA bundle.
+        max_pending: How many calls may wait for a decision. Further ones are denied.
     """
 
     def __init__(
@@ -97,10 +98,9 @@ class Drossel:
         fail_closed: bool = False,
         on_error: Callable[[Exception], object] | None = None,
         tls: ssl.SSLContext | None = None,
+        max_pending: int = DEFAULT_MAX_PENDING,
     ) -> None:
-        self._core = Core(
-            Threads(), lambda tls: BlockingConnection(tls, timeout), urls, token, timeout, fail_closed, on_error, tls
-        )
+        self._core = Core(Cluster(Threads(), urls, token, timeout, tls), max_pending, fail_closed, on_error)
 
     def check(self, policy: str | None, **options: Unpack[CheckOptions]) -> Decision:
         """Decides a request, and consumes its cost if it is allowed."""

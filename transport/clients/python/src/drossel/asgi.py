@@ -7,12 +7,15 @@ Usage:
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping, MutableMapping
+from functools import partial
 from typing import Any, TypeAlias, Unpack
-from urllib.parse import quote
 
+from . import _cors
 from ._async import AsyncDrossel
 from ._decision import Decision, HttpResponse
-from ._guard import Guard, Incoming, Options, Passage, decision_in, header_text, passage_of
+from ._guard import Guard, Passage, decision_in, passage_of
+from ._incoming import from_scope, scope_header
+from ._options import Options
 from ._outcome import Admission
 
 __all__ = ["Limit", "decision_of", "header"]
@@ -32,8 +35,7 @@ _STARTS = {"http.response.start": 200, "websocket.http.response.start": 200, "we
 
 def header(name: str) -> Callable[[Scope], str]:
     """Returns a function for the option `key` that reads a request header."""
-    wanted = name.lower().encode()
-    return lambda scope: next((header_text(value) for found, value in scope["headers"] if found.lower() == wanted), "")
+    return lambda scope: scope_header(scope, name)
 
 
 def decision_of(scope: Mapping[str, Any]) -> Decision | None:
@@ -54,21 +56,29 @@ class Limit:
     def __init__(self, app: App, drossel: AsyncDrossel, **options: Unpack[Options]) -> None:
         self.app = app
         self._guard = Guard(drossel, AsyncDrossel, options)
+        self._cors = _cors.find(app, "starlette.middleware.cors", "CORSMiddleware")
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] not in ("http", "websocket"):
             await self.app(scope, receive, send)
             return
+        incoming = from_scope(scope)
+        if self._cors and incoming.is_preflight():
+            await self._cors(scope, receive, send)  # it answers without running a route
+            return
         passage, inbox = passage_of(scope), _Inbox(scope, receive)
         try:
-            refusal, custom, admission = await self._guard.decide(scope, passage, _incoming(scope), inbox.watch)
+            refusal, custom, admission = await self._guard.decide(scope, passage, incoming, inbox.watch)
             inbox.stop_watching()
             send = _follow(send, passage, admission, inbox)
-            if refusal and custom is None:
-                await _refuse(scope, send, refusal)
+            if refusal:
+                respond = partial(_refuse, refusal) if custom is None else custom
+                if self._cors:
+                    respond = _cors.starlette_around(self._cors, respond)
+                await respond(scope, inbox.receive, send)
                 return
             try:
-                await (self.app if custom is None else custom)(scope, inbox.receive, send)
+                await self.app(scope, inbox.receive, send)
             except BaseException as error:
                 if admission:
                     await admission.end(None if inbox.disconnected else error)
@@ -77,13 +87,6 @@ class Limit:
                 await admission.end()
         finally:
             inbox.close()
-
-
-def _incoming(scope: Scope) -> Incoming:
-    # Frameworks route by the decoded path. With raw_path, "/pages%2F1" would evade a policy for "/pages/*".
-    path = quote(scope["path"], errors="replace")
-    ip = (scope.get("client") or [""])[0]
-    return Incoming(scope.get("method", "GET"), header("host")(scope), path, ip)
 
 
 class _Inbox:
@@ -147,7 +150,7 @@ def _follow(send: Send, passage: Passage, admission: Admission | None, inbox: _I
     return follow
 
 
-async def _refuse(scope: Scope, send: Send, refusal: HttpResponse) -> None:
+async def _refuse(refusal: HttpResponse, scope: Scope, _receive: Receive, send: Send) -> None:
     prefix = "websocket." if scope["type"] == "websocket" else ""
     if prefix and "websocket.http.response" not in (scope.get("extensions") or {}):
         await send({"type": "websocket.close"})  # the server responds with 403

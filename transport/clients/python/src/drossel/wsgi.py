@@ -7,12 +7,14 @@ Usage:
 from collections.abc import Callable, Iterable, Mapping
 from http import HTTPStatus
 from typing import Any, Unpack
-from urllib.parse import quote
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
+from . import _cors
 from ._body import Body
 from ._decision import Decision, HttpResponse
-from ._guard import Guard, Incoming, Options, Passage, decision_in, header_text, passage_of
+from ._guard import Guard, Passage, decision_in, passage_of
+from ._incoming import environ_header, from_environ
+from ._options import Options
 from ._outcome import Admission
 from ._runtime import run
 from ._sync import Drossel
@@ -22,10 +24,7 @@ __all__ = ["Limit", "decision_of", "header"]
 
 def header(name: str) -> Callable[[WSGIEnvironment], str]:
     """Returns a function for the option `key` that reads a request header."""
-    variable = name.upper().replace("-", "_")
-    if variable not in ("CONTENT_TYPE", "CONTENT_LENGTH"):
-        variable = "HTTP_" + variable
-    return lambda environ: header_text(_raw(environ.get(variable, "")))
+    return lambda environ: environ_header(environ, name)
 
 
 def decision_of(environ: Mapping[str, Any]) -> Decision | None:
@@ -46,11 +45,17 @@ class Limit:
     def __init__(self, app: WSGIApplication, drossel: Drossel, **options: Unpack[Options]) -> None:
         self.app = app
         self._guard = Guard(drossel, Drossel, options)
+        self._flask = _cors.find(app, "flask", "Flask")
 
     def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
+        incoming = from_environ(environ)
+        if self._flask and incoming.is_preflight() and _cors.flask_answers_options(self._flask, environ):
+            return self.app(environ, start_response)
         passage = passage_of(environ)
-        refusal, custom, admission = run(self._guard.decide(environ, passage, _incoming(environ)))
+        refusal, custom, admission = run(self._guard.decide(environ, passage, incoming))
         response = _Response(start_response, passage, admission)
+        if refusal and self._flask and incoming.header("origin"):
+            response.cors = _cors.flask_headers(self._flask, environ)
         if refusal and custom is None:
             return _refuse(environ, response.start_response, refusal)
         app = self.app if custom is None else custom
@@ -63,17 +68,6 @@ class Limit:
             raise
 
 
-def _raw(text: str) -> bytes:
-    """Returns the bytes that a server has decoded as Latin-1."""
-    return text.encode("latin-1", "backslashreplace")
-
-
-def _incoming(environ: WSGIEnvironment) -> Incoming:
-    path = quote(_raw(environ.get("SCRIPT_NAME", "") + environ.get("PATH_INFO", "")))
-    host = environ.get("HTTP_HOST") or environ.get("SERVER_NAME", "")
-    return Incoming(environ["REQUEST_METHOD"], host, path, environ.get("REMOTE_ADDR", ""))
-
-
 class _Response:
     """Adds the rate limit headers, and tells the admission the status.
 
@@ -81,6 +75,7 @@ class _Response:
     """
 
     def __init__(self, start_response: StartResponse, passage: Passage, admission: Admission | None) -> None:
+        self.cors: list[tuple[str, str]] = []
         self._start_response = start_response
         self._passage = passage
         self._admission = admission
@@ -91,6 +86,7 @@ class _Response:
     ) -> Callable[[bytes], object]:
         by_name = {name.lower(): value for name, value in headers}
         added = self._passage.missing_headers(set(by_name))
+        added += [(name, value) for name, value in self.cors if name.lower() not in by_name]
         write = self._start_response(status, [*headers, *added], exc_info)
         self._pending = int(status[:3]), by_name.get("content-type", "")
 

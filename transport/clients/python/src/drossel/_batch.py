@@ -1,0 +1,104 @@
+"""Sends concurrent checks in one request."""
+
+import threading
+import time
+from dataclasses import dataclass, field
+
+from ._cluster import Cluster, Request, is_refusal
+from ._errors import DrosselError, is_transient, overloaded
+from ._request import Call, Json
+from ._runtime import Event
+from ._slots import Slots
+
+# These keep a batch below its limit of 1 MiB.
+MAX_CHECKS = 128
+MAX_CHECK_SIZE = 8000
+
+MAX_BATCHES = 4
+"""Batches in progress. Few, so that a burst waits in the client, where no timeout makes it fail open."""
+
+
+@dataclass
+class _Batch:
+    done: Event
+    checks: list[bytes] = field(default_factory=list)
+    results: list[Json] = field(default_factory=list)
+    error: DrosselError | None = None
+
+
+def can_batch(call: Call) -> bool:
+    """A check that waits in a queue would delay its batch. If it has `http`, the node refuses it instead."""
+    return len(call.body) <= MAX_CHECK_SIZE and (call.has_http or not call.max_wait)
+
+
+class Batcher:
+    """The first caller of a batch sends it, so no background thread is needed. Others join until it has a slot."""
+
+    def __init__(self, cluster: Cluster, queue_timeout: float) -> None:
+        self._cluster = cluster
+        self._runtime = cluster.runtime
+        self._queue_timeout = queue_timeout
+        self._slots = Slots(cluster.runtime, MAX_BATCHES)
+        self._open: dict[bool, _Batch] = {}  # by whether their checks are idempotent
+        self._lock = threading.RLock()
+
+    async def check(self, call: Call) -> Json | None:
+        """Returns the decision, or None if the check was not applied and must be sent alone."""
+        with self._lock:
+            batch = self._open.get(call.has_request_id)
+            if batch is None or len(batch.checks) >= MAX_CHECKS:
+                batch = self._open[call.has_request_id] = _Batch(self._runtime.event())
+            index = len(batch.checks)
+            batch.checks.append(call.body)
+        if index == 0:  # with asyncio this starts a task, so all checks of this turn of the loop can join
+            await self._runtime.shield(self._lead(batch, call.has_request_id))
+        else:
+            await self._runtime.wait(batch.done, None)
+        if batch.error and not is_transient(batch.error):
+            return None  # a proxy may reject only batches. Otherwise each check gets its own error
+        if batch.error:
+            raise DrosselError(*batch.error.args) from batch.error.__cause__
+        if not batch.results:
+            raise overloaded("the caller that was sending the check has been interrupted")
+        return _decision(batch.results[index])
+
+    async def _lead(self, batch: _Batch, idempotent: bool) -> None:
+        queued_at = time.monotonic()
+        try:
+            await self._slots.acquire("", self._queue_timeout)
+            try:
+                self._seal(batch, idempotent)
+                batch.results = await self._send(batch.checks, idempotent, queued_at)
+            finally:
+                self._slots.release("")
+        except DrosselError as error:
+            batch.error = error
+        finally:
+            self._seal(batch, idempotent)
+            batch.done.set()
+
+    def _seal(self, batch: _Batch, idempotent: bool) -> None:
+        with self._lock:
+            if self._open.get(idempotent) is batch:
+                del self._open[idempotent]
+
+    async def _send(self, checks: list[bytes], idempotent: bool, queued_at: float) -> list[Json]:
+        body = b'{"checks":[%b]}' % b",".join(checks)
+        answer = await self._cluster.send(Request("/v1/check_batch", body, idempotent), queued_at)
+        results = answer.get("results")
+        if not isinstance(results, list) or len(results) != len(checks):
+            raise DrosselError("bad_response", "the response is not a batch: are the urls those of Drossel's HTTP API?")
+        return results
+
+
+def _decision(result: Json) -> Json | None:
+    error = result.get("error")
+    if not error:
+        return result.get("decision") or {}
+    code = error.get("code", "internal")
+    # If the access token does not cover one check, a node rejects the others too.
+    if is_refusal(error) or code == "permission_denied":
+        return None
+    if code in ("internal", "deadline_exceeded", "cancelled"):
+        code = "unavailable"  # it may have been charged, so it is not repeated
+    raise DrosselError(code, error.get("message", code), error.get("reason"))

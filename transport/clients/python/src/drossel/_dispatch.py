@@ -1,0 +1,88 @@
+"""Queues and batches the calls of a client, so that a burst needs a bounded number of connections."""
+
+import math
+import time
+from typing import Protocol
+
+from ._batch import Batcher, can_batch
+from ._cluster import Cluster, IsAbandoned, Request
+from ._errors import DrosselError, overloaded
+from ._request import Call, Json
+from ._runtime import Local
+from ._slots import Slots
+
+QUEUE_TIMEOUTS = 20
+"""How many timeouts a call may wait for a connection."""
+
+
+class Transport(Protocol):
+    """What a client needs from a cluster, or from a test double."""
+
+    async def decide(self, path: str, call: Call, is_abandoned: IsAbandoned) -> Json:
+        """Sends a check or reservation."""
+
+    async def update(self, request: Request) -> Json:
+        """Sends any other call."""
+
+    def close(self) -> None: ...
+
+
+class _Queues:
+    """Each kind of call has its own connections, or waiting reservations could block the settlement they wait for."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.batcher = Batcher(cluster, QUEUE_TIMEOUTS * cluster.timeout)
+        self.immediate = Slots(cluster.runtime, 16)
+        self.waiting = Slots(cluster.runtime, 256, share=64)  # calls that may wait in a node's queue
+        self.updates = Slots(cluster.runtime, 16)
+        self.pending: set[object] = set()  # the undecided calls. Unlike a counter, a set needs no lock
+
+
+class Dispatcher:
+    """The Transport to a cluster."""
+
+    def __init__(self, cluster: Cluster, max_pending: int) -> None:
+        self._cluster = cluster
+        self._max_pending = max_pending
+        self._queues = Local(cluster.runtime, lambda: _Queues(cluster))
+
+    async def decide(self, path: str, call: Call, is_abandoned: IsAbandoned) -> Json:
+        queues = self._queues.get()
+        if len(queues.pending) >= self._max_pending:
+            raise overloaded(f"{self._max_pending} calls are waiting for a decision")
+        slots = queues.waiting if call.max_wait else queues.immediate
+        marker = object()
+        try:
+            queues.pending.add(marker)
+            if path == "/v1/check" and len(queues.pending) > self._cluster.runtime.max_unbatched and can_batch(call):
+                decision = await queues.batcher.check(call)
+                if decision is not None:
+                    return decision
+            # A middleware's max_wait stands for the policy's, which is unknown here and usually far shorter.
+            timeout = max(QUEUE_TIMEOUTS * self._cluster.timeout, 0 if call.has_http else call.max_wait)
+            request = Request(path, call.body, call.has_request_id, call.max_wait, is_abandoned)
+            return await self._send(request, slots, call.subject, timeout)
+        finally:
+            queues.pending.discard(marker)
+
+    async def update(self, request: Request) -> Json:
+        """Outlasts a burst, because a dropped settlement would lose usage."""
+        slots = self._queues.get().updates
+        deadline = time.monotonic() + QUEUE_TIMEOUTS * self._cluster.timeout
+        while True:
+            try:
+                return await self._send(request, slots, "", math.inf)
+            except DrosselError as error:
+                if error.code != "overloaded" or time.monotonic() > deadline:
+                    raise
+
+    def close(self) -> None:
+        self._cluster.close()
+
+    async def _send(self, request: Request, slots: Slots, subject: str, timeout: float) -> Json:
+        queued_at = time.monotonic()
+        await slots.acquire(subject, timeout, request.check_abandoned)
+        try:
+            return await self._cluster.send(request, queued_at)
+        finally:
+            slots.release(subject)

@@ -1,0 +1,80 @@
+"""Describes the request of an ASGI or WSGI server."""
+
+import ipaddress
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any, NamedTuple
+from urllib.parse import quote
+
+
+class Incoming(NamedTuple):
+    """What a framework knows about a request."""
+
+    method: str
+    host: str
+    path: str  # as the app routes it, without `root`
+    ip: str
+    header: Callable[[str], str]
+    root: str = ""  # the prefix under which the server or a proxy publishes the app
+    view: str = ""  # names the route, if only that is limited
+
+    def is_preflight(self) -> bool:
+        return self.method == "OPTIONS" and bool(self.header("origin") and self.header("access-control-request-method"))
+
+    def has_untrusted_proxy(self) -> bool:
+        """Reports whether `ip` seems to be a proxy's address, and not the one that it has forwarded."""
+        forwarded = self.header("x-forwarded-for") or self.header("forwarded") or self.header("x-real-ip")
+        if not forwarded or self.ip in forwarded:
+            return False
+        try:
+            return not ipaddress.ip_address(self.ip).is_global
+        except ValueError:
+            return False
+
+
+def from_scope(scope: Mapping[str, Any]) -> Incoming:
+    # Frameworks route by the decoded path. With raw_path, "/pages%2F1" would evade a policy for "/pages/*".
+    path = scope["path"]
+    root = scope.get("app_root_path", scope.get("root_path", ""))  # Starlette adds its mounts to root_path
+    if root and f"{path}/".startswith(f"{root}/"):
+        path = path.removeprefix(root) or "/"
+    else:
+        root = ""
+    ip = (scope.get("client") or [""])[0]
+    if ip == "testclient":  # Starlette's TestClient
+        ip = "127.0.0.1"
+    header = partial(scope_header, scope)
+    return Incoming(scope.get("method", "GET"), header("host"), quote(path, errors="replace"), ip, header, root)
+
+
+def from_environ(environ: Mapping[str, Any]) -> Incoming:
+    return Incoming(
+        method=environ["REQUEST_METHOD"],
+        host=environ.get("HTTP_HOST") or environ.get("SERVER_NAME", ""),
+        path=quote(_raw(environ.get("PATH_INFO") or "/")),
+        ip=environ.get("REMOTE_ADDR", ""),
+        header=partial(environ_header, environ),
+        root=environ.get("SCRIPT_NAME", ""),
+    )
+
+
+def scope_header(scope: Mapping[str, Any], name: str) -> str:
+    wanted = name.lower().encode()
+    return next((_text(value) for found, value in scope["headers"] if found.lower() == wanted), "")
+
+
+def environ_header(environ: Mapping[str, Any], name: str) -> str:
+    variable = name.upper().replace("-", "_")
+    if variable not in ("CONTENT_TYPE", "CONTENT_LENGTH"):
+        variable = "HTTP_" + variable
+    return _text(_raw(environ.get(variable, "")))
+
+
+def _raw(text: str) -> bytes:
+    """Returns the bytes that a WSGI server has decoded as Latin-1."""
+    return text.encode("latin-1", "backslashreplace")
+
+
+def _text(raw: bytes) -> str:
+    """Decodes the value of a header, so that it names the same key as in a client of another language."""
+    return raw.decode("utf-8", "backslashreplace")

@@ -1,0 +1,93 @@
+"""The options of the middleware."""
+
+import inspect
+import re
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, TypeAlias, TypedDict, TypeVar, get_args
+
+from ._decision import Decision
+from ._request import Amounts, Attributes, HeaderStyle, Json, Key, check_names, check_type, present, seconds
+
+T = TypeVar("T")
+
+Derive: TypeAlias = Callable[[Any], T | Awaitable[T]]
+"""A function of the request. Only with ASGI may it be async."""
+
+
+class Options(TypedDict, total=False):
+    """The options of a middleware. Functions get the ASGI scope, the WSGI environ, or the framework's request."""
+
+    policy: str | Derive[str | None] | None
+    """Default: all policies that match `attributes` and the request's `method`, `host`, `route` and `ip`."""
+    rate: str | None
+    """A limit such as "5/min", which needs no policy file. `policy` then only names the count, which all limits
+    of that name and rate share. By default each route has its own, and all middlewares share one."""
+    burst: int | None
+    """How many requests `rate` admits at once. Default: its count."""
+    authenticate: bool | None
+    """Set it if the app relies on Drossel to verify API keys. A request that no node decides then gets 503."""
+    key: Derive[Key | None] | None
+    """The key for `policy`. If it is empty, a policy that needs one responds with 400. Default: the key in
+    `attributes`, or else the client's address. Take it only from what you have authenticated."""
+    attributes: Derive[Attributes] | None
+    """They are added to `method`, `host`, `route` and `ip`."""
+    ip: Derive[str | None] | None
+    """The client's address. Default: what the server or framework found, according to the proxies that it trusts."""
+    cost: int | Derive[int] | None
+    """The cost in requests. 0 means 1, the default."""
+    costs: Amounts | Derive[Amounts] | None
+    """The costs in other units."""
+    check_only: bool | Derive[bool] | None
+    """Check without consuming anything."""
+    skip: Derive[bool] | None
+    """Selects the requests that bypass the limiter."""
+    in_flight: bool | None
+    """Hold a reservation until the response ends. Set it if the policies use `in_flight` or `protect`."""
+    count_if: Callable[[int], bool] | Callable[[int, Any], bool] | None
+    """Selects the statuses that count, such as those of failed logins. A request holds its cost until its
+    status is known, so parallel attempts cannot get past the limit. One without a response counts.
+    A function that requires a second argument also gets the request."""
+    failed: Callable[[int], bool] | None
+    """Selects the statuses that are failures for `protect`. Default: 429, and 5xx except 501 and 505."""
+    max_wait: float | None
+    """Seconds that a request may wait in a queue. Default: what its policy allows."""
+    styles: Sequence[HeaderStyle] | None
+    """Default: `draft-11` and `x-ratelimit`."""
+    on_deny: Callable[[Any, Decision], Any] | None
+    """Returns the response to a denied request. The rate limit headers are added to it."""
+
+
+def validate(options: Options, is_async: bool) -> None:
+    check_names(options, Options.__annotations__)
+    given = present(options)
+    for name, value in given.items():
+        if name in ("key", "attributes", "ip", "skip", "count_if", "failed", "on_deny") and not callable(value):
+            raise TypeError(f"drossel: the option {name} is {value!r}, want a function")
+        if inspect.iscoroutinefunction(value) and (not is_async or name in ("count_if", "failed")):
+            raise TypeError(f"drossel: the option {name} is async, want a plain function")
+    if "key" in given and not given.get("policy") and "rate" not in given:
+        raise TypeError("drossel: the option key needs a policy or a rate; without one, give attributes instead")
+    _validate_rate(given)
+    check_type("authenticate", given.get("authenticate"), bool)
+    if given.get("authenticate") and "attributes" not in given:
+        raise TypeError("drossel: the option authenticate needs attributes, with the request's api_key")
+    check_type("in_flight", given.get("in_flight"), bool)
+    seconds("max_wait", given.get("max_wait", 0))
+    styles = given.get("styles", ())
+    if not isinstance(styles, list | tuple) or not set(styles) <= set(get_args(HeaderStyle)):
+        raise ValueError(f"drossel: styles is {styles!r}, want a list of {', '.join(get_args(HeaderStyle))}")
+
+
+def _validate_rate(given: Json) -> None:
+    """Catches the obvious mistakes at startup. Only a node parses a rate."""
+    check_type("rate", given.get("rate"), str)
+    check_type("burst", given.get("burst"), int)
+    if "rate" not in given:
+        if "burst" in given:
+            raise TypeError("drossel: the option burst needs a rate")
+        return
+    if not re.fullmatch(r" *\d[^/]*(/| per )[^/;]+", given["rate"]):
+        raise ValueError(f'drossel: rate is {given["rate"]!r}, want one rate such as "5/min"')
+    for name in ("attributes", "costs", "in_flight"):
+        if given.get(name):
+            raise TypeError(f"drossel: the option {name} needs a policy in the policy file, in place of rate")

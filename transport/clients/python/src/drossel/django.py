@@ -1,0 +1,81 @@
+"""A decorator that limits one Django view.
+
+Usage:
+    @login_required
+    @limit(drossel, rate="5/min", key=lambda request: request.user.pk)
+    def export(request): ...
+"""
+
+from collections.abc import Callable
+from functools import wraps
+from typing import Any, Unpack
+
+from asgiref.sync import iscoroutinefunction, sync_to_async
+from django.core.exceptions import BadRequest, PermissionDenied, SuspiciousOperation
+from django.http import Http404
+
+from ._decision import Decision
+from ._django import decide, follow
+from ._guard import Guard, decision_in
+from ._options import Options
+from ._outcome import Admission
+from ._runtime import run
+from ._sync import Drossel
+
+__all__ = ["decision_of", "limit"]
+
+# The exceptions that Django turns into responses.
+_STATUSES = {Http404: 404, PermissionDenied: 403, BadRequest: 400, SuspiciousOperation: 400}
+
+
+def decision_of(request: Any) -> Decision | None:
+    """Returns the decision of the last decorator or WSGI middleware that checked a request."""
+    return decision_in(request.META)
+
+
+def limit(drossel: Drossel, **options: Unpack[Options]) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
+    """Limits a view, which may be async. Put it below your authentication decorator.
+
+    The functions among the options get the request, and may use the database. `on_deny` returns a response.
+    """
+    guard = Guard(drossel, Drossel, options)
+
+    def decorate(view: Callable[..., Any]) -> Callable[..., Any]:
+        if isinstance(view, type):
+            raise TypeError('drossel: for a class-based view, use @method_decorator(limit(...), name="dispatch")')
+
+        def admit(request: Any) -> tuple[Any, Admission | None]:
+            if not hasattr(request, "META"):
+                raise TypeError("drossel: for a method, use @method_decorator(limit(...))")
+            return decide(guard, request, request.META.get("REMOTE_ADDR"), view)
+
+        def limited(request: Any, *args: Any, **kwargs: Any) -> Any:
+            refusal, admission = admit(request)
+            try:
+                response = view(request, *args, **kwargs) if refusal is None else refusal
+            except BaseException as error:
+                _end(admission, error)
+                raise
+            return follow(request, response, admission)
+
+        async def limited_async(request: Any, *args: Any, **kwargs: Any) -> Any:
+            refusal, admission = await sync_to_async(admit)(request)
+            try:
+                response = await view(request, *args, **kwargs) if refusal is None else refusal
+            except BaseException as error:
+                await sync_to_async(_end)(admission, error)
+                raise
+            return await sync_to_async(follow)(request, response, admission)
+
+        return wraps(view)(limited_async if iscoroutinefunction(view) else limited)
+
+    return decorate
+
+
+def _end(admission: Admission | None, error: BaseException) -> None:
+    if admission is None:
+        return
+    status = next((status for kind, status in _STATUSES.items() if isinstance(error, kind)), None)
+    if status:
+        run(admission.start(status, ""))
+    run(admission.end(None if status else error))

@@ -1,0 +1,111 @@
+"""A dependency that limits one FastAPI route.
+
+Usage:
+    @app.post("/export", dependencies=[Depends(limit(drossel, rate="5/min", key=Depends(current_user_id)))])
+    async def export(): ...
+"""
+
+import inspect
+from collections.abc import AsyncIterator, Callable
+from typing import Any, Unpack, cast
+
+from fastapi import HTTPException, Response, params
+from fastapi.exceptions import RequestValidationError
+from starlette.exceptions import HTTPException as StarletteHTTPException
+from starlette.requests import HTTPConnection
+
+from ._async import AsyncDrossel
+from ._decision import Decision, HttpResponse
+from ._guard import Guard, Passage, passage_of
+from ._incoming import from_scope
+from ._options import Options
+from ._outcome import Admission
+from .asgi import decision_of
+
+__all__ = ["decision_of", "limit"]
+
+_RESOLVED = "drossel.dependencies"
+
+
+def limit(drossel: AsyncDrossel, **options: Unpack[Options]) -> Callable[..., AsyncIterator[Decision | None]]:
+    """Returns a function for `Depends`, whose value is the decision.
+
+    The functions among the options get the request, and may be async. In place of one, pass
+    `Depends(...)`: that dependency then runs first, and its value is used. `on_deny` returns a
+    `Response`, or raises an `HTTPException`.
+    """
+    for name in ("count_if", "failed"):
+        if options.get(name):
+            raise TypeError(f"drossel: a dependency does not see the status, so {name} needs drossel.asgi.Limit")
+    needs = {name: value for name, value in options.items() if isinstance(value, params.Depends)}
+    guard = Guard(drossel, AsyncDrossel, cast(Options, {**options, **{name: _resolved(name) for name in needs}}))
+
+    async def dependency(request: HTTPConnection, response: Response, **values: Any) -> AsyncIterator[Decision | None]:
+        request.scope[_RESOLVED] = values
+        passage = passage_of(request.scope)
+        outer_headers = passage.http.headers
+        incoming = from_scope(request.scope)._replace(view=_route_name(request))
+        refusal, custom, admission = await guard.decide(request, passage, incoming)
+        if refusal:
+            # The handlers of this request. Without this one, FastAPI responds with its usual {"detail": ...}.
+            by_class, _ = request.scope.get("starlette.exception_handlers", ({}, {}))
+            by_class[_Refused] = _respond
+            raise _Refused(passage, refusal, custom)
+        for name in outer_headers:
+            del response.headers[name]
+        _add_headers(passage, response)
+        try:
+            yield passage.decision
+        except StarletteHTTPException as error:
+            await _end(admission, error.status_code)
+            raise
+        except RequestValidationError:
+            await _end(admission, 422)
+            raise
+        except BaseException as error:
+            if admission:
+                await admission.end(error)
+            raise
+        await _end(admission, response.status_code or 200)
+
+    *fixed, _ = inspect.signature(dependency).parameters.values()
+    # The prefix keeps the names apart from the route's path parameters.
+    added = [
+        inspect.Parameter(f"drossel_{name}", inspect.Parameter.KEYWORD_ONLY, default=needs[name]) for name in needs
+    ]
+    dependency.__signature__ = inspect.Signature([*fixed, *added])  # type: ignore[attr-defined]
+    return dependency
+
+
+def _resolved(name: str) -> Callable[[HTTPConnection], Any]:
+    return lambda request: request.scope[_RESOLVED][f"drossel_{name}"]
+
+
+def _route_name(request: HTTPConnection) -> str:
+    """Uses the route's pattern, so that neither a path parameter nor another method gives a caller a new limit."""
+    route = request.scope["route"]
+    return f"{','.join(sorted(getattr(route, 'methods', ['GET'])))} {route.path}"
+
+
+def _add_headers(passage: Passage, response: Response) -> None:
+    response.headers.update(dict(passage.missing_headers(set(response.headers))))
+
+
+async def _end(admission: Admission | None, status: int) -> None:
+    if admission:
+        await admission.start(status, "")
+        await admission.end()
+
+
+class _Refused(HTTPException):
+    """An app's own handler for the status takes precedence over `_respond`."""
+
+    def __init__(self, passage: Passage, refusal: HttpResponse, custom: Response | None) -> None:
+        headers = {name: value for name, value in refusal.headers.items() if name != "Content-Type"}
+        super().__init__(refusal.status or 429, headers=headers)
+        self.response = custom or Response(refusal.body, self.status_code, refusal.headers)
+        _add_headers(passage, self.response)
+
+
+async def _respond(_request: HTTPConnection, refused: _Refused) -> Response:
+    return refused.response

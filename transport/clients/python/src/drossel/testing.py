@@ -1,0 +1,139 @@
+"""A test double, for testing an app without a daemon.
+
+Usage:
+    with fake(drossel) as limiter:
+        limiter.deny("api", key="ann")
+        assert client.get("/").status_code == 429
+        assert limiter.calls[0].key == "ann"
+"""
+
+import json
+import math
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import asdict, dataclass, field
+from typing import Any
+
+from . import _request
+from ._async import AsyncDrossel
+from ._cluster import IsAbandoned, Request
+from ._decision import Identity
+from ._denials import Denials
+from ._errors import DrosselError
+from ._request import Json, Key, key_fields
+from ._sync import Drossel
+
+__all__ = ["Call", "Fake", "fake"]
+
+
+@dataclass(frozen=True)
+class Call:
+    """A call that the client would have sent."""
+
+    op: str
+    """One of `check`, `refund`, `reset`, `reserve`, `begin`, `extend`, `settle` and `cancel`."""
+    policy: str | None
+    key: str | tuple[str, ...] | None
+    """The key, or the client's address if a middleware limits by that."""
+    fields: Mapping[str, Any] = field(repr=False)
+    """All fields as the HTTP API names them, such as `cost`, `attributes` and `used`."""
+
+
+class Fake:
+    """Allows everything until it is told otherwise. It counts nothing, and knows no policies.
+
+    A rule without a policy or key applies to all. The latest rule that matches decides.
+    """
+
+    def __init__(self) -> None:
+        self.calls: list[Call] = []
+        self._rules: list[tuple[str | None, object, Json | None]] = []
+
+    def allow(self, policy: str | None = None, *, key: Key | None = None, identity: Identity | None = None) -> None:
+        """Allows calls, with `identity` as the owner of their API key."""
+        self._add(policy, key, {**_ALLOWED, "identity": identity and asdict(identity)})
+
+    def deny(self, policy: str | None = None, *, key: Key | None = None, retry_after: float = 1) -> None:
+        """Denies calls. A middleware responds with 429."""
+        http = {
+            "status": 429,
+            "headers": {"Retry-After": str(math.ceil(retry_after)), "Content-Type": "application/problem+json"},
+            "body": '{"title":"Too many requests","status":429}',
+        }
+        self._add(policy, key, {"allowed": False, "retry_after": f"{retry_after}s", "http": http})
+
+    def fail(self, policy: str | None = None, *, key: Key | None = None) -> None:
+        """Acts as if no node answered."""
+        self._add(policy, key, None)
+
+    def _add(self, policy: str | None, key: Key | None, answer: Json | None) -> None:
+        self._rules.append((policy, None if key is None else _key_in(key_fields(key)), answer))
+
+    def _answer(self, call: Call) -> Json:
+        self.calls.append(call)
+        for policy, key, answer in reversed(self._rules):
+            if policy in (None, call.policy) and key in (None, call.key):
+                if answer is None:
+                    raise DrosselError("unavailable", "the test double simulates an outage")
+                return answer
+        return _ALLOWED
+
+
+_ALLOWED: Json = {"allowed": True, "http": {"headers": {}}}
+
+
+@contextmanager
+def fake(drossel: Drossel | AsyncDrossel) -> Iterator[Fake]:
+    """Answers the calls of a client during a block, also those of the middleware that already uses it."""
+    core, double = drossel._core, Fake()
+    real = core.transport, core.denials
+    core.transport = _Transport(double)
+    core.denials = _NoDenials()
+    try:
+        yield double
+    finally:
+        core.transport, core.denials = real
+
+
+class _NoDenials(Denials):
+    """Lets each call reach the double."""
+
+    def get(self, call: _request.Call, now: float) -> None:
+        return None
+
+
+class _Transport:
+    def __init__(self, double: Fake) -> None:
+        self._double = double
+        self._reservations: dict[str, Json] = {}
+
+    async def decide(self, path: str, call: _request.Call, is_abandoned: IsAbandoned) -> Json:
+        return await self.update(Request(path, call.body))
+
+    async def update(self, request: Request) -> Json:
+        fields = json.loads(request.body)
+        op = "refund" if fields.get("refund") else request.path.removeprefix("/v1/")
+        target = self._reservations.get(fields.get("id"), fields)
+        call = Call(op, target.get("policy"), _key_in(target), fields)
+        answer = {**self._double._answer(call), "policy": call.policy or "", "node": "fake"}
+        if "http" not in fields:
+            del answer["http"]
+        if op == "begin":
+            return _ALLOWED  # a denial of new requests does not end those in progress
+        if op == "reserve":
+            answer["id"] = str(id(fields))
+            self._reservations[answer["id"]] = fields
+        if answer["allowed"]:
+            answer["costs"] = {**target.get("known", {}), **target.get("costs", {}), **fields.get("costs", {})}
+        return answer
+
+    def close(self) -> None:
+        pass
+
+
+def _key_in(fields: Json) -> str | tuple[str, ...] | None:
+    if "parts" in fields:
+        return tuple(fields["parts"])
+    by_address = "policy" in fields and "attributes" not in fields
+    key: str | None = fields.get("key", fields.get("http", {}).get("ip") if by_address else None)
+    return key

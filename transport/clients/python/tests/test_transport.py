@@ -1,0 +1,226 @@
+"""Bursts, batches, connections and host names."""
+
+import asyncio
+import errno
+import os
+import socket
+import subprocess
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from conftest import ALLOWED, DROP, PATIENCE, RESERVED, STALL, error
+from flask import Response
+from werkzeug.test import Client
+
+from drossel import AsyncDrossel, Drossel, DrosselError, wsgi
+from drossel._batch import MAX_BATCHES
+from drossel._runtime import Tasks
+from drossel._slots import Slots
+
+
+def burst(urls, calls, timeout=PATIENCE, **options):
+    """Makes checks at once, and returns their decisions or errors. The first is sent alone."""
+
+    async def main():
+        async with AsyncDrossel(urls, timeout=timeout, **options) as client:
+            return await asyncio.gather(*(client.check("api", **call) for call in calls), return_exceptions=True)
+
+    return asyncio.run(main())
+
+
+def test_a_burst_is_batched_on_few_connections(node):
+    node.answers["/v1/check"] = lambda body: {**ALLOWED, "remaining": int(body["key"])}
+    assert [d.remaining for d in burst(node.url, [{"key": i} for i in range(1000)])] == list(range(1000))
+    assert len(node.calls) == 9
+    assert len(node.peers) <= 1 + MAX_BATCHES
+
+
+def test_threads_are_batched_and_bounded(node):
+    full = threading.Event()
+    node.answers["/v1/check"] = lambda body: full.wait(PATIENCE) and {**ALLOWED, "remaining": int(body["key"])}
+    client = Drossel(node.url, timeout=PATIENCE, max_pending=50, on_error=lambda _: full.set())
+    with ThreadPoolExecutor(60) as pool:
+        decisions = list(pool.map(lambda key: client.check("api", key=key), range(60)))
+    assert all(d.remaining == i if d else d.refusal == "client_overloaded" for i, d in enumerate(decisions))
+    assert 50 <= sum(map(bool, decisions)) < 60
+    assert len(node.peers) <= 8 + MAX_BATCHES
+
+
+def test_checks_beyond_the_queue_are_denied(node):
+    errors = []
+    decisions = burst(node.url, [{}] * 30, max_pending=20, on_error=errors.append)
+    got = [(d.allowed, d.degraded, d.refusal) for d in decisions]
+    assert got == [(True, False, None)] * 20 + [(False, False, "client_overloaded")] * 10
+    assert {error.code for error in errors} == {"overloaded"}
+
+
+def test_running_out_of_files_does_not_fail_open(node, monkeypatch):
+    def exhausted(*_):
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    client = Drossel(node.url, timeout=0.01)
+    with monkeypatch.context() as patch:
+        patch.setattr(socket, "socket", exhausted)
+        assert client.check("api").refusal == "client_overloaded"
+        assert Client(wsgi.Limit(Response(), client)).get().status_code == 503
+
+
+def test_each_check_of_a_batch_has_its_own_result(node):
+    codes = ["not_found", "internal", "unavailable", "permission_denied"]
+    node.answers["/v1/check_batch"] = {"results": [error(0, code)[1] for code in codes]}
+    _, wrong, lost, *resent = burst(node.url, [{"key": key} for key in ["first", *codes]])
+    assert (wrong.code, lost.degraded, [d.degraded for d in resent]) == ("not_found", True, [False, False])
+    assert {body["key"] for body in node.sent("/v1/check")} == {"first", "unavailable", "permission_denied"}
+
+
+def test_a_lost_batch_is_repeated_only_with_request_ids(new_node):
+    nodes = [new_node(), new_node()]
+    for node in nodes:
+        node.answers["/v1/check_batch"] = DROP
+    burst([node.url for node in nodes], [{}, {"key": "plain"}, {"key": "id", "request_id": "1"}])
+    sent = [check["key"] for node in nodes for body in node.sent("/v1/check_batch") for check in body["checks"]]
+    assert sorted(sent) == ["id", "id", "plain"]
+
+
+def test_checks_go_alone_if_a_proxy_rejects_batches(node):
+    node.answers["/v1/check_batch"] = 403, "<html>"
+    assert not any(d.degraded for d in burst(node.url, [{}] * 3))
+
+
+def test_cancelling_the_sender_of_a_batch_spares_the_others(node):
+    async def main():
+        client = AsyncDrossel(node.url, timeout=PATIENCE, fail_closed=True)
+        first, sender, other = [asyncio.create_task(client.check("api")) for _ in range(3)]
+        await asyncio.sleep(0)
+        sender.cancel()
+        return await asyncio.gather(first, other)
+
+    assert all(asyncio.run(main()))
+
+
+def test_an_outage_ends_the_queue_at_once(node):
+    node.answers["/v1/check"] = STALL
+    assert all(d.allowed and d.degraded for d in burst(node.url, [{}] * 1000, timeout=0.2))
+    assert len(node.calls) <= 1 + MAX_BATCHES
+
+
+def test_waiting_reservations_block_neither_other_keys_nor_settlements(node):
+    node.answers["/v1/reserve"] = lambda body: (
+        (body["key"] == "other" or node.seen["/v1/settle"].wait(PATIENCE)) and RESERVED
+    )
+
+    async def main():
+        async def work(key):
+            async with client.reserve("chat", key=key, max_wait=PATIENCE) as reservation:
+                admitted.append(reservation.allowed and key)
+
+        async with AsyncDrossel(node.url, timeout=PATIENCE, fail_closed=True) as client:
+            await asyncio.gather(*map(work, ["flood"] * 260 + ["other"]))
+
+    admitted = []
+    asyncio.run(main())
+    assert admitted == ["other"] + ["flood"] * 260
+
+
+def test_slots_survive_timeouts_and_cancellation():
+    async def main():
+        slots = Slots(Tasks(), 1)
+        await slots.acquire("a", 0)
+        with pytest.raises(DrosselError, match="overloaded"):
+            await slots.acquire("a", 0)
+        granted, waiting, last = [asyncio.create_task(slots.acquire(subject, PATIENCE)) for subject in "bcd"]
+        await asyncio.sleep(0)
+        slots.release("a")
+        granted.cancel()
+        waiting.cancel()
+        await last
+        slots.release("d")
+        assert slots.free == 1
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    ("response", "decided"),
+    [
+        (b'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n{\r\nf\r\n"allowed":true}\r\n0\r\n\r\n', True),
+        (b'HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 16\r\n\r\n{"allowed":true}', True),
+        (b'HTTP/1.0 200 OK\r\n\r\n{"allowed":true}', True),
+        (b'HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 16\r\n\r\n{"allo', False),
+        (b"-ERR unknown command\r\n", False),
+    ],
+)
+def test_forms_of_responses(new_client, node, response, decided):
+    node.answers["/v1/check"] = response
+    assert new_client(node.url).check("api").degraded != decided
+
+
+def test_a_connection_that_the_node_has_closed_is_not_used(new_client, node):
+    closed = threading.Event()
+    node.close_request = lambda connection: connection.close() or closed.set()
+    node.answers["/v1/check"] = b'HTTP/1.1 200 OK\r\nContent-Length: 16\r\n\r\n{"allowed":true}'
+    client = new_client(node.url, fail_closed=True)
+    assert client.check("api")
+    assert closed.wait(PATIENCE)
+    assert client.check("api")
+
+
+def test_a_request_that_a_stopping_node_has_not_read_is_repeated(new_client, new_node):
+    def close_unread(connection, _):
+        connection.recv(1, socket.MSG_PEEK)
+        connection.close()
+
+    stopping, other = new_node(), new_node()
+    stopping.process_request = close_unread
+    assert not new_client([stopping.url, other.url]).check("api").degraded
+
+
+@pytest.fixture
+def dns(monkeypatch):
+    """The URLs to which every name resolves."""
+    urls = []
+
+    def look_up(*_, **__):
+        return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", int(url.split(":")[2]))) for url in urls]
+
+    monkeypatch.setattr(socket, "getaddrinfo", look_up)
+    return urls
+
+
+def test_each_address_of_a_name_fails_on_its_own(new_client, new_node, dns):
+    broken, healthy = new_node(), new_node()
+    broken.answers["/v1/check"] = DROP
+    dns += [broken.url, healthy.url]
+    client = new_client("http://drossel.test")
+    assert sum(client.check("api").degraded for _ in range(6)) == 1
+
+
+def test_follows_a_name_to_a_new_address(new_client, node, refusing_url, dns):
+    client = new_client("http://drossel.test", fail_closed=True)
+    dns[:] = [refusing_url]
+    assert not client.check("api")
+    dns[:] = [node.url]
+    assert client.check("api")
+
+
+PRELOADED = """
+import ssl, sys
+from drossel import Drossel
+
+drossel = Drossel(sys.argv[1], timeout=30, fail_closed=True, tls=ssl.create_default_context(cafile=sys.argv[2]))
+assert drossel.check("api")
+
+import gevent.monkey, gevent.pool
+gevent.monkey.patch_all()
+assert all(gevent.pool.Pool(50).map(drossel.check, ["api"] * 50))
+"""
+
+
+def test_tls_works_if_gevent_patches_later(new_node, certificate):
+    cert, server = certificate
+    node = new_node(tls=server)
+    env = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+    subprocess.run([sys.executable, "-c", PRELOADED, node.url, cert], env=env, timeout=PATIENCE, check=True)
+    assert node.sent("/v1/check_batch"), "the greenlets ran concurrently"
