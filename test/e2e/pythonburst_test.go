@@ -9,10 +9,11 @@ import (
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
-// TestPythonBurst sends bursts of 1,000 parallel checks against a limit of 10, from tasks and from threads,
-// while the daemons restart one by one.
-func TestPythonBurst(t *testing.T) {
+// TestPythonBurstAndRollingRestart sends bursts of 1,000 parallel checks against a limit of 10, from tasks
+// and from threads. With -long, the daemons restart one by one meanwhile.
+func TestPythonBurstAndRollingRestart(t *testing.T) {
 	notShort(t)
+	t.Parallel()
 	pythonEnv(t)
 	for _, scheme := range []string{"http", "https"} {
 		t.Run(scheme, func(t *testing.T) { testPythonBurst(t, scheme) })
@@ -56,13 +57,15 @@ func testPythonBurst(t *testing.T, scheme string) {
 		before := rounds.String()
 		waitFor(t, "a burst", func() bool { return rounds.String() != before })
 	}
-	awaitRound()
-	for i := range nodes {
-		nodes[i].terminate(t)
-		startNode(i)
+	if *long {
 		awaitRound()
+		for i := range nodes {
+			nodes[i].terminate(t)
+			startNode(i)
+			awaitRound()
+		}
 	}
-	stdin.Close()
+	stdin.Close() // the program finishes its round
 	if err := cmd.Wait(); err != nil {
 		t.Fatal(err)
 	}

@@ -185,6 +185,16 @@ def test_nested_rates_are_both_charged_and_an_attempt_is_refunded(get, node):
     assert got == [({"rate": "5/min"}, None), (hourly, None), (hourly, True)]
 
 
+@pytest.mark.parametrize(
+    ("options", "headers", "status"), [({}, {}, 200), ({}, {"Cookie": "a=b"}, 400), ({"authenticate": True}, {}, 400)]
+)
+def test_a_preflight_needs_no_key(node, client, options, headers, status):
+    node.answers["/v1/check"] = error(400, "invalid_argument")
+    app = wsgi.Limit(Response(), client, policy="api", attributes=lambda _: {}, **options)
+    headers = {"Origin": "https://app.example", "Access-Control-Request-Method": "GET", **headers}
+    assert httpx.Client(transport=httpx.WSGITransport(app)).options("http://app", headers=headers).status_code == status
+
+
 def test_rejects_the_wrong_client(client):
     with pytest.raises(TypeError, match="AsyncDrossel"):
         asgi.Limit(None, client)

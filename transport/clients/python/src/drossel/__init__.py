@@ -5,7 +5,8 @@
         ...
 
 The middleware is in `drossel.asgi` and `drossel.wsgi`. To limit one route, use `drossel.fastapi`,
-`drossel.flask`, `drossel.django` or `drossel.rest_framework`. `drossel.testing` has a test double.
+`drossel.flask`, `drossel.django` or `drossel.rest_framework`. `drossel.testing` has a test double,
+and `drossel.admin` manages customers.
 """
 
 from ._async import AsyncDrossel, AsyncReservation

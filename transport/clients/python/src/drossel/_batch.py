@@ -20,6 +20,7 @@ MAX_BATCHES = 4
 
 @dataclass
 class _Batch:
+    request: Request  # without its body
     done: Event
     checks: list[bytes] = field(default_factory=list)
     results: list[Json] = field(default_factory=list)
@@ -39,19 +40,20 @@ class Batcher:
         self._runtime = cluster.runtime
         self._queue_timeout = queue_timeout
         self._slots = Slots(cluster.runtime, MAX_BATCHES)
-        self._open: dict[bool, _Batch] = {}  # by whether their checks are idempotent
+        self._open: dict[Request, _Batch] = {}
         self._lock = threading.RLock()
 
     async def check(self, call: Call) -> Json | None:
         """Returns the decision, or None if the check was not applied and must be sent alone."""
+        request = Request("/v1/check_batch", idempotent=call.has_request_id, headers=call.headers)
         with self._lock:
-            batch = self._open.get(call.has_request_id)
+            batch = self._open.get(request)
             if batch is None or len(batch.checks) >= MAX_CHECKS:
-                batch = self._open[call.has_request_id] = _Batch(self._runtime.event())
+                batch = self._open[request] = _Batch(request, self._runtime.event())
             index = len(batch.checks)
             batch.checks.append(call.body)
         if index == 0:  # with asyncio this starts a task, so all checks of this turn of the loop can join
-            await self._runtime.shield(self._lead(batch, call.has_request_id))
+            await self._runtime.shield(self._lead(batch))
         else:
             await self._runtime.wait(batch.done, None)
         if batch.error and not is_transient(batch.error):
@@ -62,31 +64,31 @@ class Batcher:
             raise overloaded("the caller that was sending the check has been interrupted")
         return _decision(batch.results[index])
 
-    async def _lead(self, batch: _Batch, idempotent: bool) -> None:
+    async def _lead(self, batch: _Batch) -> None:
         queued_at = time.monotonic()
         try:
             await self._slots.acquire("", self._queue_timeout)
             try:
-                self._seal(batch, idempotent)
-                batch.results = await self._send(batch.checks, idempotent, queued_at)
+                self._seal(batch)
+                batch.results = await self._send(batch, queued_at)
             finally:
                 self._slots.release("")
         except DrosselError as error:
             batch.error = error
         finally:
-            self._seal(batch, idempotent)
+            self._seal(batch)
             batch.done.set()
 
-    def _seal(self, batch: _Batch, idempotent: bool) -> None:
+    def _seal(self, batch: _Batch) -> None:
         with self._lock:
-            if self._open.get(idempotent) is batch:
-                del self._open[idempotent]
+            if self._open.get(batch.request) is batch:
+                del self._open[batch.request]
 
-    async def _send(self, checks: list[bytes], idempotent: bool, queued_at: float) -> list[Json]:
-        body = b'{"checks":[%b]}' % b",".join(checks)
-        answer = await self._cluster.send(Request("/v1/check_batch", body, idempotent), queued_at)
+    async def _send(self, batch: _Batch, queued_at: float) -> list[Json]:
+        body = b'{"checks":[%b]}' % b",".join(batch.checks)
+        answer = await self._cluster.send(batch.request._replace(body=body), queued_at)
         results = answer.get("results")
-        if not isinstance(results, list) or len(results) != len(checks):
+        if not isinstance(results, list) or len(results) != len(batch.checks):
             raise DrosselError("bad_response", "the response is not a batch: are the urls those of Drossel's HTTP API?")
         return results
 
@@ -96,7 +98,7 @@ def _decision(result: Json) -> Json | None:
     if not error:
         return result.get("decision") or {}
     code = error.get("code", "internal")
-    # If the access token does not cover one check, a node rejects the others too.
+    # If the access token does not cover one check, an older node rejects the others too.
     if is_refusal(error) or code == "permission_denied":
         return None
     if code in ("internal", "deadline_exceeded", "cancelled"):

@@ -145,6 +145,6 @@ class Core:
         except DrosselError as error:
             return self.fallback(error, call.has_http), {}
         decision = to_decision(answer)
-        if not decision.allowed and not call.has_request_id:
+        if not (decision.allowed or call.has_request_id or (decision.http and decision.http.needs_reservation)):
             self.denials.add(call, decision, sent_at)
         return decision, answer

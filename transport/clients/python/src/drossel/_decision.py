@@ -20,6 +20,10 @@ class HttpResponse:
     """The key, if it was derived from the client's address."""
     admission: str | None = None
     """For the `outer` of a nested middleware."""
+    needs_reservation: bool = False
+    """A concurrency limit applies, so a middleware's check was not decided."""
+    holds_slot: bool = False
+    """The reservation holds a concurrency slot."""
 
 
 @dataclass(frozen=True, kw_only=True)

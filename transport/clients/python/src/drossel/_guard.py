@@ -17,10 +17,12 @@ from ._options import Options, validate
 from ._outcome import Admission, Attempt, Reserved, Rules
 from ._request import (
     ANY_WAIT,
+    Call,
     CheckOptions,
     HttpRequest,
     InlineLimit,
     encode,
+    present,
 )
 from ._sync import Drossel, Reservation
 
@@ -32,6 +34,7 @@ class _Charge(NamedTuple):
     costs: object
     check_only: bool
     options: Options
+    has_slot: bool = False
 
     def covers(self, inner: "_Charge") -> bool:
         """Reports whether it has charged all that `inner` would, for a bucket that both use."""
@@ -130,19 +133,19 @@ class Guard:
         outer = [other for other in passage.charges if other.bucket == bucket]
         if any(other.covers(charge) for other in outer):
             return Verdict()
-        has_slot = any(other.options.get("in_flight") and not other.check_only for other in outer)
+        has_slot = any(other.has_slot for other in outer)
         is_attempt = bool(options.get("count_if")) and not charge.check_only
         can_reserve = not (charge.check_only or has_slot or self._limit)
 
-        hold, sent_at = None, time.monotonic()
+        sent_at = time.monotonic()
         try:
-            if (is_attempt or options.get("in_flight")) and can_reserve:
-                call = encode(policy, fields, CheckOptions, begin=True, attempt=is_attempt or None)
-                hold = await core.reserve(call, gone)
-            decision = self._reservation(hold) if hold else await core.check(call, gone)
+            decision, hold = await self._ask(policy, fields, call, can_reserve, gone)
         except DrosselError as error:
+            refusal = self._rejection(error)
+            if refusal is _BAD_REQUEST and self._excuses_missing_key(incoming):
+                return Verdict()
             passage.excused = True
-            return Verdict(self._rejection(error))
+            return Verdict(refusal)
         passage.note(decision)
         if decision.identity and options.get("authenticate") is None and not core.fail_closed:
             core.warn_once(_UNAUTHENTICATED_WARNING)
@@ -156,17 +159,36 @@ class Guard:
             return Verdict(passage.http, await self._call(options.get("on_deny"), request, decision))
         if not await self._delay(decision.wait, hold, gone):
             return Verdict(_GONE)
-        passage.charges.append(charge)
+        in_flight = bool(hold and present(options).get("in_flight", passage.http.holds_slot or not is_attempt))
+        passage.charges.append(charge._replace(has_slot=in_flight))
 
         def counts(status: int) -> bool:
             return self._count_if(status, request)
 
         if hold:
-            rules = Rules(bool(options.get("in_flight")), costs, counts, options.get("failed"), lambda: passage.excused)
+            rules = Rules(in_flight, costs, counts, options.get("failed"), lambda: passage.excused)
             return Verdict(admission=Reserved(hold, rules))
         if is_attempt and not decision.degraded:
             return Verdict(admission=Attempt(counts, lambda: self._refund(policy, fields, sent_at)))
         return Verdict()
+
+    async def _ask(
+        self, policy: str | None, fields: CheckOptions, check: Call, can_reserve: bool, gone: IsAbandoned
+    ) -> tuple[Decision, Hold | None]:
+        """Makes a reservation if the options or the policies need one, and otherwise a check."""
+        in_flight = self._options.get("in_flight")
+        is_attempt = bool(self._options.get("count_if"))
+        if not (can_reserve and (in_flight or is_attempt)):
+            decision = await self._core.check(check._replace(can_reserve=can_reserve and in_flight is None), gone)
+            if not (decision.http and decision.http.needs_reservation):
+                return decision, None
+        call = encode(policy, fields, CheckOptions, begin=True, attempt=is_attempt or None)
+        hold = await self._core.reserve(call, gone)
+        return self._reservation(hold), hold
+
+    def _excuses_missing_key(self, incoming: Incoming) -> bool:
+        """A preflight goes on to the app's CORS handling. At a single route, only the view is left to run."""
+        return incoming.is_preflight() and not incoming.view and not self._options.get("authenticate")
 
     async def _delay(self, wait: float, hold: Hold | None, gone: IsAbandoned) -> bool:
         """Sleeps for a pacer, and reports whether the client is still there. If not, it cancels `hold`."""

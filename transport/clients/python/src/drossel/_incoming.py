@@ -19,7 +19,12 @@ class Incoming(NamedTuple):
     view: str = ""  # names the route, if only that is limited
 
     def is_preflight(self) -> bool:
-        return self.method == "OPTIONS" and bool(self.header("origin") and self.header("access-control-request-method"))
+        """Reports whether it is a CORS preflight, which a browser sends without credentials."""
+        return (
+            self.method == "OPTIONS"
+            and bool(self.header("origin") and self.header("access-control-request-method"))
+            and not (self.header("authorization") or self.header("cookie"))
+        )
 
     def has_untrusted_proxy(self) -> bool:
         """Reports whether `ip` seems to be a proxy's address, and not the one that it has forwarded."""

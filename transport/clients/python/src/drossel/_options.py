@@ -42,7 +42,8 @@ class Options(TypedDict, total=False):
     skip: Derive[bool] | None
     """Selects the requests that bypass the limiter."""
     in_flight: bool | None
-    """Hold a reservation until the response ends. Set it if the policies use `in_flight` or `protect`."""
+    """Hold a reservation until the response ends. Default: if the policies use `in_flight` or `protect`.
+    Setting it saves the round trip that finds that out."""
     count_if: Callable[[int], bool] | Callable[[int, Any], bool] | None
     """Selects the statuses that count, such as those of failed logins. A request holds its cost until its
     status is known, so parallel attempts cannot get past the limit. One without a response counts.

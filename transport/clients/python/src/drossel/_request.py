@@ -103,6 +103,12 @@ class Call(NamedTuple):
     has_request_id: bool
     has_http: bool
     max_wait: float
+    can_reserve: bool = False  # if a concurrency limit applies, the node should ask for a reservation instead
+
+    @property
+    def headers(self) -> str:
+        """With `independent`, each check of a batch is decided as if it came alone. Older nodes ignore the header."""
+        return "Prefer: independent, reservation\r\n" if self.can_reserve else "Prefer: independent\r\n"
 
 
 def check_names(options: Mapping[str, object], known: Collection[str]) -> None:

@@ -1,0 +1,150 @@
+"""Tests against a real daemon, whose program DROSSEL_TEST_DAEMON names."""
+
+import asyncio
+import os
+import subprocess
+from datetime import UTC, datetime
+from decimal import Decimal
+
+import flask
+import pytest
+from conftest import PATIENCE, Blocking
+from test_frameworks import ROUTES
+
+from drossel import Drossel, DrosselError, Identity, wsgi
+from drossel.admin import Admin, AsyncAdmin
+
+POLICIES = """
+version: 1
+api_keys: {}
+customers: {attribute: tenant}
+policies:
+  api: {key: [tenant], limits: {requests: 10/3650d}, tiers: {pro: {limits: {requests: 100/3650d}}}}
+  pair: {key: [org, member], limits: {requests: 10/3650d}}
+  slots: {key: [client], limits: {in_flight: 1}}
+"""
+
+FUTURE = datetime(datetime.now(UTC).year + 2, 1, 1, tzinfo=UTC)
+
+
+@pytest.fixture(scope="module")
+def url(tmp_path_factory):
+    program = os.environ.get("DROSSEL_TEST_DAEMON") or pytest.skip("needs DROSSEL_TEST_DAEMON")
+    folder = tmp_path_factory.mktemp("daemon")
+    (folder / "limits.yaml").write_text(POLICIES)
+    flags = "--policy limits.yaml --data-dir data --deadline 20s"
+    listeners = [f"--{name}=127.0.0.1:0" for name in ("gossip", "grpc", "http")]
+    argv = [program, "serve", *flags.split(), *listeners, f"--label=python-{os.getpid()}"]
+    with subprocess.Popen(argv, cwd=folder, stdout=subprocess.PIPE, text=True) as daemon:
+        try:
+            printed = {}
+            while "ready" not in printed:
+                name, value = next(daemon.stdout).split()
+                printed[name] = value
+            yield f"http://{printed['http']}"
+        finally:
+            daemon.kill()
+
+
+@pytest.fixture
+def client(url):
+    return Drossel(url, timeout=PATIENCE)
+
+
+@pytest.fixture(params=["sync", "async"])
+def admin(request, url, refusing_url):
+    with asyncio.Runner() as runner:
+        urls = [refusing_url, url]
+        yield Admin(urls) if request.param == "sync" else Blocking(AsyncAdmin(urls), runner)
+
+
+@pytest.fixture
+def name(request):
+    """A key of the test's own, with characters that a URL must escape."""
+    return f"{request.node.name}/../zoë?&%+"
+
+
+@pytest.mark.parametrize(("routes", "kind"), ROUTES)
+def test_a_rate_in_code(url, routes, kind, caplog):
+    web = routes(kind(url, timeout=PATIENCE), rate="2/day")
+    requests = [("/a/1", "ann"), ("/a/2", "ann"), ("/a/3", "ann"), ("/a/1", "bob"), ("/b/1", "ann")]
+    responses = [web.get(path, headers={"X-User": user}) for path, user in requests]
+    got = [(response.status_code, response.headers["X-RateLimit-Remaining"]) for response in responses]
+    assert got == [(200, "1"), (200, "0"), (429, "0"), (200, "1"), (200, "1")]
+
+    web = routes(kind(url, timeout=PATIENCE), rate="2/fortnight")
+    assert web.get("/a/1", headers={"X-User": "ann"}).status_code == 500
+    assert "fortnight" in caplog.text
+
+
+def test_an_empty_key_is_an_error(client):
+    with pytest.raises(DrosselError, match="absent or empty"):
+        client.check("api", key="")
+
+
+@pytest.mark.parametrize("options", [{}, {"count_if": bool}])
+def test_a_concurrency_limit_needs_no_option(client, name, options):
+    app = flask.Flask(__name__)
+    app.get("/")(lambda: iter("ok"))
+    app.wsgi_app = wsgi.Limit(app.wsgi_app, client, policy="slots", key=lambda _: name, **options)
+    web = app.test_client()
+    for _ in range(2):
+        with web.get("/") as streaming:
+            assert (streaming.status_code, web.get("/").status_code) == (200, 429)
+
+
+def test_overrides_and_usage(admin, client, name):
+    key = (name, "..")
+    assert admin.get_override("pair", key) is None
+    assert admin.set_override("pair", key, limits={"requests": "50/3650d"}, expires_at=FUTURE).kept
+    assert client.check("pair", key=key, cost=20)
+    usage = admin.usage("pair", key)
+    assert (usage.limits[0].used, usage.limits[0].remaining, usage.override_expires_at) == (20, 30, FUTURE)
+    assert "limits" in admin.get_override("pair", key)
+    assert [override.parts for override in admin.list_overrides("pair").items] == [key]
+    admin.delete_override("pair", key)
+    assert not client.check("pair", key=key)
+    assert admin.usage("api", attributes={"tenant": name, "tier": "pro"}).limits[0].limit == Decimal(100)
+    with pytest.raises(DrosselError, match="piar"):
+        admin.get_override("piar", key)
+
+
+def test_customers_and_api_keys(admin, client, name):
+    assert admin.set_customer(name, tier="pro", billing_day=17).tier == "pro"
+    first, second = [admin.create_api_key(tenant=name, user=7, expires_at=FUTURE) for _ in range(2)]
+    assert first.secret not in repr(first)
+    decision = client.check("api", attributes={"api_key": first.secret})
+    assert (decision.limit, decision.identity) == (100, Identity(user="7", tenant=name, tier="pro"))
+
+    renamed = admin.update_api_key(first.key.hash, name="laptop")
+    assert (renamed.name, renamed.tenant, renamed.expires_at) == ("laptop", name, FUTURE)
+    page = admin.list_api_keys(tenant=name, most=1)
+    listed = [*page.items, *admin.list_api_keys(tenant=name, after=page.next).items]
+    assert sorted(key.hash for key in listed) == sorted([first.key.hash, second.key.hash])
+    admin.revoke_api_key(second.key.hash)
+    assert client.check("api", attributes={"api_key": second.secret}).decided_by == "invalid_api_key"
+
+    suspended = admin.set_customer(name, suspended=True)
+    assert client.check("api", attributes={"api_key": first.secret}).decided_by == "suspended"
+    assert admin.list_customers(prefix=name).items == [suspended]
+    view = admin.get_customer(name)
+    assert (view.billing_day, view.keys, view.usage[0].limits[0].used) == (17, (renamed,), 1)
+    admin.delete_customer(name)
+    assert not admin.get_customer(name).has_record
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda admin: admin.get_customer(""),
+        lambda admin: admin.list_api_keys(tenant=""),
+        lambda admin: admin.usage_history("api", subject=""),
+        lambda admin: admin.revoke_api_key("drk_secret"),
+        lambda admin: admin.create_api_key(tennant="acme"),
+        lambda admin: admin.create_api_key(expires_at=datetime(2040, 1, 1)),
+        lambda admin: admin.add_credits("prepaid", "acme", 0.1, id="1"),
+    ],
+)
+def test_admin_rejects_bad_calls(refusing_url, call):
+    with pytest.raises((TypeError, ValueError), match="drossel: "):
+        call(Admin(refusing_url))
