@@ -101,9 +101,9 @@ def test_cancelling_the_sender_of_a_batch_spares_the_others(node):
 
 
 def test_an_outage_ends_the_queue_at_once(node):
-    node.answers["/v1/check"] = STALL
+    node.answers["/v1/check"] = node.answers["/livez"] = STALL
     assert all(d.allowed and d.degraded for d in burst(node.url, [{}] * 1000, timeout=0.2))
-    assert len(node.calls) <= 1 + MAX_BATCHES
+    assert len(node.sent("/v1/check_batch")) <= MAX_BATCHES
 
 
 def test_waiting_reservations_block_neither_other_keys_nor_settlements(node):

@@ -17,6 +17,9 @@ MAX_CHECK_SIZE = 8000
 MAX_BATCHES = 4
 """Batches in progress. Few, so that a burst waits in the client, where no timeout makes it fail open."""
 
+GRACE = 3
+"""How many further timeouts a batch gets while its node answers probes. The node may be busy with this very burst."""
+
 
 @dataclass
 class _Batch:
@@ -86,7 +89,8 @@ class Batcher:
 
     async def _send(self, batch: _Batch, queued_at: float) -> list[Json]:
         body = b'{"checks":[%b]}' % b",".join(batch.checks)
-        answer = await self._cluster.send(batch.request._replace(body=body), queued_at)
+        request = batch.request._replace(body=body, max_wait=GRACE * self._cluster.timeout)
+        answer = await self._cluster.send(request, queued_at)
         results = answer.get("results")
         if not isinstance(results, list) or len(results) != len(batch.checks):
             raise DrosselError("bad_response", "the response is not a batch: are the urls those of Drossel's HTTP API?")

@@ -87,6 +87,7 @@ class Endpoint:
 
     def _look_up(self) -> None:
         try:
+            socket.socket().close()  # without a free file, a resolver may report that the name does not exist
             found = socket.getaddrinfo(self.host, self._port, type=socket.SOCK_STREAM)
         except OSError as error:
             self._lookup_error = error
