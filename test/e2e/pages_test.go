@@ -24,6 +24,7 @@ var pages = []string{
 	"cmd/drossel/docs/guides/write-policies.md",
 	"cmd/drossel/docs/guides/overrides.md",
 	"cmd/drossel/docs/guides/login.md",
+	"cmd/drossel/docs/guides/testing.md",
 	"cmd/drossel/docs/guides/billing.md",
 	"cmd/drossel/docs/guides/strict-limits.md",
 	"cmd/drossel/docs/guides/backup.md",

@@ -56,7 +56,7 @@ func TestPythonClient(t *testing.T) {
 }
 
 // TestPythonQuickStart installs the package into an empty project, and follows the quick start there.
-// It also runs the README's example.
+// It also runs the examples of the README and of the testing guide.
 func TestPythonQuickStart(t *testing.T) {
 	notShort(t)
 	// There is no network, so pip finds the dependencies and the build backend in the test environment.
@@ -75,12 +75,14 @@ func TestPythonQuickStart(t *testing.T) {
 		t.Fatalf("the README has %d examples in Python, want 1", len(examples))
 	}
 	start.files["readme.py"] = patiently(examples[0].text)
-	start.commands += `drossel serve --policy limits.yaml 2> drossel.log &
+	start.files["test_app.py"] = blocksOf(t, "python", "cmd/drossel/docs/guides/testing.md")[0].text
+	start.commands += `.venv/bin/python -m pytest -q test_app.py
+		drossel serve --policy limits.yaml 2> drossel.log &
 		.venv/bin/python -m flask --app readme run --port 8080 &> flask.log &
 		until curl -sf 127.0.0.1:7080/readyz && : < /dev/tcp/127.0.0.1/8080; do sleep 0.05; done &> /dev/null
 		for i in 1 2 3 4; do curl -s -o /dev/null -w 'readme %{http_code}\n' 127.0.0.1:8080; done
 		ls .venv/lib/*/site-packages/drossel`
-	start.output = append(start.output, "readme 200", "readme 429", "py.typed")
+	start.output = append(start.output, "2 passed…", "readme 200", "readme 429", "py.typed")
 	if line, ok := firstMissing(start.follow(t, setup), start.output); ok {
 		t.Errorf("the commands do not print %q", line)
 	}

@@ -45,6 +45,15 @@ class NewApiKey:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Credits:
+    balance: Decimal
+    granted: Decimal
+    used: Decimal
+    repeated: bool = False
+    """A top-up with this ID had already been applied."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class LimitUsage:
     name: str
     unit: str
@@ -54,6 +63,8 @@ class LimitUsage:
     overage: Decimal = Decimal()
     max_overage: Decimal = Decimal()
     renews: datetime.datetime | None = None
+    credits: Credits | None = None
+    """Set for a prepaid limit."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -63,6 +74,7 @@ class Usage:
     limits: Sequence[LimitUsage] = ()
     assumptions: Sequence[str] = ()
     """What was assumed for missing attributes, such as the tier."""
+    banned_until: datetime.datetime | None = None
     override_expires_at: datetime.datetime | None = None
 
 
@@ -126,15 +138,6 @@ class OverrideChange:
     unchanged: bool = False
     dropped: Sequence[str] = ()
     """The policy's limits that no longer apply to the key."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class Credits:
-    balance: Decimal
-    granted: Decimal
-    used: Decimal
-    repeated: bool = False
-    """A top-up with this ID had already been applied."""
 
 
 def load(kind: type[T], value: object) -> T:
