@@ -210,7 +210,7 @@ func (p *Policy) Plain() bool { return p.plain }
 func (p *Policy) costIn(unit string, req *Request) (cost int64, err error) {
 	switch unit {
 	case Requests:
-		cost = max(req.Cost, req.Costs[Requests], 1)
+		cost = req.RequestCount()
 	case inFlightUnit:
 		return 1, nil
 	case Price:

@@ -172,7 +172,7 @@ func (r *pricer) usedPrice(name uint32, used map[string]int64, served *Served) (
 func (r *pricer) cost(p *Policy, req *Request) (int64, error) {
 	price, ok := r.list(p, req).sum(r.units, &Served{}, func(unit string) int64 {
 		if unit == Requests {
-			return max(req.Cost, req.Costs[unit], 1)
+			return req.RequestCount()
 		}
 		return req.Costs[unit]
 	})

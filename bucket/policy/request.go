@@ -56,9 +56,13 @@ type Request struct {
 	MaxWait time.Duration
 	// SkipMissing is for callers that describe a request in several pieces, as Envoy does. If the
 	// request names no policy, policies that would reject it for an incomplete key (MissingRefuse)
-	// are skipped. Policies with MissingDeny still deny it. Nodes honor it, but package api does
-	// not send it.
+	// are skipped. Policies with MissingDeny still deny it, unless another piece has their key.
+	// Pieces that are decided together share their API key, and a policy that different pieces match
+	// with the same key counts one of them. Nodes honor it, but package api does not send it.
 	SkipMissing bool
+	// Phase says whether a check without an ID precedes its request or follows it. Nodes honor it,
+	// but package api does not send it.
+	Phase Phase
 	// Authenticated declares that the caller has verified the sender. The request's user, tenant
 	// and tier are then trusted, and no API key is verified, even if the policies have APIKeys. It
 	// applies only to a request with Attributes. Nodes honor it, but package api does not send it.

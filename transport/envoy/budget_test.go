@@ -67,8 +67,8 @@ func TestChargesAtOnce(t *testing.T) {
 				t.Errorf("%v", out)
 			}
 		}
-		for i := range 4 {
-			if code, out := ask(t, s, "llm", hitting(described("team", "red"), 450)); code != pass {
+		for i, want := range []rls.RateLimitResponse_Code{pass, pass, pass, over} { // Envoy ignores these answers
+			if code, out := ask(t, s, "llm", hitting(described("team", "red"), 450)); code != want {
 				t.Errorf("charge %d: %v", i+1, out)
 			}
 		}

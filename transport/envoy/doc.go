@@ -1,6 +1,6 @@
 // Package envoy implements version 3 of Envoy's rate limit service, so that Envoy can call a node
-// directly. test/gateways/envoy.yaml is an example configuration. The package is tested against
-// Envoy's API definitions and its reference service, but not with Envoy or gateways built on it.
+// directly. test/gateways/envoy.yaml is an example configuration. The package is tested with Envoy,
+// and against Envoy's reference service.
 //
 // Each descriptor of a request becomes a policy.Request without a policy name, and all policies
 // whose conditions match decide it. The descriptors are admitted together, or none is charged.
@@ -14,6 +14,8 @@
 //	descriptor      remote_address,path
 //	remote_address  192.0.2.7
 //	path            /v1/things
+//	ip              192.0.2.7
+//	route           /v1/things
 //
 // The attribute "descriptor" lists the keys of all entries in order. A policy that matches on it
 // applies to descriptors with exactly these entries:
@@ -24,11 +26,11 @@
 //	    key: [remote_address]
 //	    limits: [{rate: 100/min}]
 //
-// AttributeNames describes how duplicate keys and invalid names are mapped. The value of a "host"
-// entry is normalized with headers.Host, because clients can spell :authority in many ways. A
-// policy without a condition applies to every descriptor that has all parts of its key, and with
-// on_missing: deny it denies the others. A descriptor's limit override has its own bucket, separate
-// from the buckets of policies and of other overrides for the same descriptor.
+// AttributeNames describes how duplicate keys and invalid names are mapped. "ip" and "route" default
+// to the entries "remote_address" and "path". "host" and "route" are normalized with headers.Host and
+// headers.Path, because clients can spell them in many ways. The descriptors of a call describe one
+// request: they share its API key, and a policy that several match with the same key counts it once.
+// A descriptor's limit override has a bucket for each window length, separate from those of policies.
 //
 // No entry value makes a call fail, because Envoy forwards a request whose call failed, which would
 // bypass all its limits. Values of any length are counted. If a policy is keyed by address, all
@@ -39,7 +41,7 @@
 // waits for at most 90% of Envoy's timeout minus 20 ms, and does not wait if there is no timeout.
 //
 // Some costs, such as the tokens of a language model, are known only when the response ends.
-// Gateways then call twice: with 0 hits before the request, and with the cost after it
+// Gateways then call twice: with 0 or 1 hits before the request, and with the cost after it
 // (apply_on_stream_done). This requires cost: {after: true}. The policy's limits then admit a
 // request while any tokens remain, and always charge its cost, going into debt if necessary so that
 // the next request is denied. Without this setting, a cost that does not fit is not charged:
@@ -50,6 +52,8 @@
 //	    key: [team]
 //	    cost: {after: true}
 //	    limits: [{rate: 100_000/day}]
+//
+// The hits count in the policy's unit if it has only one. Otherwise ChargeEntry has to name the unit.
 //
 // A status names a unit only if the limit's window is exactly one unit, because older Envoys ignore
 // unit_multiplier. A multiplier is returned only for a descriptor that sent one.

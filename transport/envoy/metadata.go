@@ -44,6 +44,18 @@ func dynamicMetadata(domain string, checks checkSet, ds []policy.Decision) *stru
 	return &m.all
 }
 
+// addOwner adds "user", "tenant" and "tier" of a verified API key to the metadata. owner may be nil.
+func addOwner(metadata *structpb.Struct, owner *policy.APIKey) {
+	if owner == nil {
+		return
+	}
+	for _, field := range [...][2]string{{"user", owner.User}, {"tenant", owner.Tenant}, {"tier", owner.Tier}} {
+		if field[1] != "" {
+			metadata.Fields[field[0]] = new(stringValue).set(field[1])
+		}
+	}
+}
+
 // limitEntry returns the element of "limits" for one descriptor's decision.
 func limitEntry(descriptor int, d *policy.Decision) *structpb.Value {
 	m := new(struct { // one allocation for the parts of every entry

@@ -166,8 +166,8 @@ func TestShadowOnNode(t *testing.T) {
 	})
 }
 
-// TestOverridesOnNode: the limit that a descriptor brings applies in place of the policies', in windows of its own length, and another limit is
-// another counter (envoyproxy/ratelimit#1077).
+// TestOverridesOnNode: the limit that a descriptor brings applies in place of the policies', in windows of its own length, and a raised
+// limit applies at once (envoyproxy/ratelimit#1077) to the usage so far.
 func TestOverridesOnNode(t *testing.T) {
 	onNode(t, `  p: {when: {domain: edge}, key: [user], limits: [{rate: 1/min}]}`, func(t *testing.T, s *Service) {
 		ours := func(n uint32) *common.RateLimitDescriptor {
@@ -183,7 +183,7 @@ func TestOverridesOnNode(t *testing.T) {
 				t.Errorf("call %d: %v, want %v", i, out, want)
 			}
 		}
-		if code, out := ask(t, s, "edge", ours(2)); code != pass || out.GetStatuses()[0].GetLimitRemaining() != 1 {
+		if code, out := ask(t, s, "edge", ours(7)); code != pass || out.GetStatuses()[0].GetLimitRemaining() != 1 {
 			t.Errorf("another limit: %v", out)
 		}
 		if code, out := ask(t, s, "edge", described("user", "ann")); code != pass || out.GetStatuses()[0].GetCurrentLimit().GetName() != "p" {

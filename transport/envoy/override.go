@@ -32,8 +32,8 @@ var unitDurations = map[typev3.RateLimitUnit]time.Duration{
 	typev3.RateLimitUnit_YEAR:   365 * day,
 }
 
-// applyOverride makes req use the descriptor's limit override. The limit is part of the key, so
-// that different limits for the same descriptor have separate buckets. The entries are hashed,
+// applyOverride makes req use the descriptor's limit override. The window is part of the key, but the
+// count is not, so that a descriptor keeps its usage when its limit changes. The entries are hashed,
 // because no policy says which of their values are secrets.
 func applyOverride(req *policy.Request, domain string, d *common.RateLimitDescriptor) error {
 	limit, err := limitOf(d.GetLimit())
@@ -42,11 +42,13 @@ func applyOverride(req *policy.Request, domain string, d *common.RateLimitDescri
 	}
 	text := make([]byte, 0, 256) // stays on the stack
 	for _, e := range d.GetEntries() {
-		text = appendText(appendText(text, e.GetKey()), valueOf(e))
+		if !isChargeEntry(e) {
+			text = appendText(appendText(text, e.GetKey()), valueOf(e))
+		}
 	}
 	entries := sha256.Sum256(text)
 	req.Policy, req.Limit = overrideNamespace, &limit
-	req.Parts = []string{domain, policy.FormatRate(limit), hex.EncodeToString(entries[:16])}
+	req.Parts = []string{domain, limit.Per.String(), hex.EncodeToString(entries[:16])}
 	return nil
 }
 

@@ -48,7 +48,7 @@ func TestLimitOf(t *testing.T) {
 	}
 }
 
-// TestOverrideKeys checks that descriptors share a bucket only if their domain, entries and limit are equal, and
+// TestOverrideKeys checks that descriptors share a bucket only if their domain, entries and window are equal, and
 // that a key reveals no value.
 func TestOverrideKeys(t *testing.T) {
 	const second, minute = typev3.RateLimitUnit_SECOND, typev3.RateLimitUnit_MINUTE
@@ -70,14 +70,13 @@ func TestOverrideKeys(t *testing.T) {
 		}
 		return req.Parts
 	}
-	if same := (call{"edge", limited(60, minute, 0, "token", "sk-secret", "b", "c")}); !slices.Equal(key(one), key(same)) {
-		t.Errorf("60 per 60 s and 60 per minute: %q and %q, want the same", key(one), key(same))
+	if same := (call{"edge", limited(61, minute, 0, "token", "sk-secret", "b", "c")}); !slices.Equal(key(one), key(same)) {
+		t.Errorf("60 per 60 s and 61 per minute: %q and %q, want the same", key(one), key(same))
 	}
 	seen := map[string]string{}
 	for name, c := range map[string]call{
 		"it":            one,
 		"other domain":  {"mesh", one.d},
-		"other limit":   {"edge", limited(61, second, 60, "token", "sk-secret", "b", "c")},
 		"other window":  {"edge", limited(60, second, 61, "token", "sk-secret", "b", "c")},
 		"other value":   {"edge", limited(60, second, 60, "token", "sk-secret2", "b", "c")},
 		"other order":   {"edge", limited(60, second, 60, "b", "c", "token", "sk-secret")},

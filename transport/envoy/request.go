@@ -2,6 +2,8 @@ package envoy
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	common "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
@@ -48,9 +50,9 @@ func (checks checkSet) denied(ds []policy.Decision) bool {
 	return false
 }
 
-// buildChecks converts a call's descriptors to limiter requests, skipping refunds of zero hits. The
-// error wraps policy.ErrInvalid. If it concerns a single descriptor, the requests for the valid
-// descriptors are returned with it.
+// buildChecks converts a call's descriptors to limiter requests, skipping refunds and charges of zero
+// hits. The error wraps policy.ErrInvalid. If it concerns a single descriptor, the requests for the
+// valid descriptors are returned with it.
 func buildChecks(in *rls.RateLimitRequest) (checks checkSet, err error) {
 	descriptors := in.GetDescriptors()
 	switch {
@@ -68,7 +70,7 @@ func buildChecks(in *rls.RateLimitRequest) (checks checkSet, err error) {
 		if addend := d.GetHitsAddend(); addend != nil {
 			hits = addend.GetValue()
 		}
-		if hits == 0 && d.GetIsNegativeHits() {
+		if hits == 0 && (d.GetIsNegativeHits() || slices.ContainsFunc(d.GetEntries(), isChargeEntry)) {
 			continue
 		}
 		req := policy.Request{
@@ -102,24 +104,35 @@ func applyDescriptor(req *policy.Request, domain string, d *common.RateLimitDesc
 			return fmt.Errorf("entry %d: key is empty: set one", i+1)
 		}
 	}
+	entries, unit := withoutCharge(entries)
+	if unit != "" {
+		req.Phase = policy.Completion
+	}
 	if d.GetLimit() != nil {
 		return applyOverride(req, domain, d)
+	}
+	if unit != "" {
+		req.Cost, req.Costs = 0, map[string]int64{unit: req.Cost}
 	}
 	req.Attributes = Attributes(domain, entries)
 	return door.Bounded(req.Attributes)
 }
 
-// valueOf returns an entry's value. A "host" entry is normalized, because clients can spell a host
+// valueOf returns an entry's value. Hosts and routes are normalized, because clients can spell them
 // in many ways.
 func valueOf(e *common.RateLimitDescriptor_Entry) string {
-	if e.GetKey() == "host" {
+	switch {
+	case e.GetKey() == "host":
 		return headers.Host(e.GetValue())
+	case e.GetKey() == "route" && strings.HasPrefix(e.GetValue(), "/"):
+		return headers.Path(e.GetValue())
 	}
 	return e.GetValue()
 }
 
 // Attributes returns the attributes that policies see for a descriptor with the given entries.
 func Attributes(domain string, entries []*common.RateLimitDescriptor_Entry) map[string]string {
+	entries, _ = withoutCharge(entries)
 	var buf [8]string
 	keys := buf[:0]
 	for _, e := range entries {
@@ -129,6 +142,14 @@ func Attributes(domain string, entries []*common.RateLimitDescriptor_Entry) map[
 	attrs[DomainAttribute], attrs[DescriptorAttribute] = domain, DescriptorText(keys)
 	for _, e := range entries {
 		attrs[uniqueName(escapeKey(e.GetKey()), attrs)] = AttributeValue(valueOf(e))
+	}
+	for _, e := range entries { // the names that other gateways and the middleware use
+		switch {
+		case e.GetKey() == "remote_address" && attrs["ip"] == "":
+			attrs["ip"] = AttributeValue(e.GetValue())
+		case strings.EqualFold(e.GetKey(), "path") && attrs["route"] == "" && strings.HasPrefix(e.GetValue(), "/"):
+			attrs["route"] = headers.Path(e.GetValue())
+		}
 	}
 	return attrs
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,7 +20,8 @@ import (
 )
 
 // A Limiter decides the descriptors of one call atomically. It receives the call's context, and
-// must be safe for concurrent use.
+// must be safe for concurrent use. To infer the units of hits and enforce cost.after, the service needs
+// the method Policies of a node too.
 type Limiter interface {
 	// CheckTogether returns one result per request, in the same order. Each result reflects only
 	// its own limits. The call is admitted, and its requests are charged, only if all are allowed.
@@ -51,6 +54,7 @@ type Service struct {
 	queues   door.Queues
 	counts   counts
 	warnedAt atomic.Int64 // when an invalid request was last logged, in Unix nanoseconds
+	warned   sync.Map     // see warnOnce
 }
 
 // New returns a Service for lim without registering it. It panics if opt.Headers does not pass
@@ -94,7 +98,16 @@ func (s *Service) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest)
 	if n := len(in.GetDescriptors()); n > MaxDescriptors {
 		return s.denyOversized(ctx, n), nil
 	}
-	checks, ds, checkErr := s.decide(ctx, checks)
+	var looks checkSet
+	var owner *policy.APIKey
+	if source, ok := s.lim.(interface{ Policies() *policy.Set }); ok {
+		set := source.Policies()
+		looks = s.interpret(set, in, checks)
+		if set.APIKeys() != nil && !slices.ContainsFunc(checks.reqs, func(r policy.Request) bool { return r.Refund }) {
+			ctx, owner = policy.WithIdentity(ctx)
+		}
+	}
+	checks, ds, checkErr := s.decideWithLooks(ctx, checks, looks)
 	if err = cmp.Or(err, checkErr); err != nil && !checks.denied(ds) {
 		return nil, s.fail(ctx, err)
 	}
@@ -103,6 +116,7 @@ func (s *Service) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest)
 	denied := out.OverallCode == rls.RateLimitResponse_OVER_LIMIT
 	out.ResponseHeadersToAdd = responseHeaders(s.opt.Headers, time.Now, denied, ds)
 	out.DynamicMetadata = dynamicMetadata(in.GetDomain(), checks, ds)
+	addOwner(out.DynamicMetadata, owner)
 	s.counts.add(denied, ds)
 	return out, nil
 }

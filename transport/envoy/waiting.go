@@ -17,6 +17,9 @@ type deadlineKey struct{}
 // Detach returns a context that is not cancelled when Envoy's call ends. A request decided with it
 // still waits in a queue no longer than Envoy's timeout allows.
 func Detach(ctx context.Context) context.Context {
+	if ctx.Value(deadlineKey{}) != nil {
+		return context.WithoutCancel(ctx)
+	}
 	deadline, _ := ctx.Deadline()
 	return context.WithValue(context.WithoutCancel(ctx), deadlineKey{}, deadline)
 }

@@ -113,6 +113,9 @@ func (s *server) auth(cfg AuthConfig) http.HandlerFunc {
 		responder := authResponder{deny403: query.Get("deny") == "403"}
 		noWait := query.Get("wait") == "0"
 		req := policy.Request{Policy: r.PathValue("policy"), Attributes: reader.read(r.Header), NoWait: noWait}
+		if queues.Known() { // the limiter is a node
+			req.Phase = policy.Admission
+		}
 		if !noWait {
 			req.MaxWait = policy.AnyWait
 			req.MaxWait = queues.LongestWait(&req)

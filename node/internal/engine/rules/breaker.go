@@ -75,7 +75,7 @@ func (s *Set) breakerDenies(
 // hasEnded reports whether req concerns a finished request: it is a refund, or a cost that is
 // charged afterwards.
 func (r *Rule) hasEnded(req *policy.Request, reserves bool) bool {
-	return req.Refund || r.Policy.CostAfter && !req.CheckOnly && !reserves
+	return req.Refund || r.Policy.CostAfter && !req.CheckOnly && !reserves && req.Phase != policy.Admission
 }
 
 // appliesTo reports whether a matching policy applies to req, and is not skipped because of its

@@ -36,7 +36,7 @@ func (s *Set) Match(named *Rule, replaced []string, req *policy.Request, into []
 			}
 		}
 	}
-	return into, err
+	return withoutSkipped(into, replaced, req), err
 }
 
 // Replaced returns the names of the policies that are replaced for any of reqs, which are decided

@@ -1,0 +1,148 @@
+package envoy
+
+import (
+	"context"
+	"slices"
+
+	common "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
+	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+// Envoy says neither what its hits count, nor whether a call precedes the request or follows the
+// response. A descriptor can state both with ChargeEntry. Otherwise they are inferred from the policies.
+
+// ChargeEntry is the key of an entry that marks a descriptor as sent after the response. Its value is
+// the unit of the descriptor's hits. Policies do not see the entry.
+const ChargeEntry = "drossel_charge"
+
+func isChargeEntry(e *common.RateLimitDescriptor_Entry) bool { return e.GetKey() == ChargeEntry }
+
+// withoutCharge returns the entries other than ChargeEntry, and its value.
+func withoutCharge(entries []*common.RateLimitDescriptor_Entry) (rest []*common.RateLimitDescriptor_Entry, unit string) {
+	i := slices.IndexFunc(entries, isChargeEntry)
+	if i < 0 {
+		return entries, ""
+	}
+	return slices.DeleteFunc(slices.Clone(entries), isChargeEntry), entries[i].GetValue()
+}
+
+// interpret sets the phases and units of the checks. Those that may follow the response are charged in
+// any case. In case they precede the request after all, interpret returns a look for each, which decides
+// the answer. The indexes of the looks refer to descriptors.
+func (s *Service) interpret(set *policy.Set, in *rls.RateLimitRequest, checks checkSet) (looks checkSet) {
+	for i := range checks.reqs {
+		req, d := &checks.reqs[i], in.GetDescriptors()[checks.indexes[i]]
+		if req.Limit != nil && set.APIKeys() != nil {
+			req.Attributes = Attributes(in.GetDomain(), d.GetEntries())
+		}
+		if req.Phase == policy.Completion {
+			continue
+		}
+		if req.Cost == 1 && !req.Refund {
+			req.Phase = policy.Admission
+		}
+		if d.GetHitsAddend() == nil && req.Cost == 1 { // nearly always
+			continue
+		}
+		seen := policy.Request{Attributes: req.Attributes}
+		if seen.Attributes == nil {
+			seen.Attributes = Attributes(in.GetDomain(), d.GetEntries())
+		}
+		matching := candidates(set, &seen)
+		isAfter := slices.ContainsFunc(matching, func(p *policy.Policy) bool { return p.CostAfter })
+		if req.CheckOnly {
+			if !isAfter && len(matching) > 0 {
+				s.warnOnce(matching[0], "Envoy sends zero hits for a policy that drops a charge if it does not fit: "+
+					"if Envoy charges after the response, add cost: {after: true}")
+			}
+			continue
+		}
+		if req.Cost > 1 && !req.Refund && (isAfter || req.Limit != nil && len(matching) == 0) {
+			look := *req
+			look.CheckOnly = true
+			if isAfter {
+				look.Cost = 0
+			}
+			looks.reqs, looks.indexes = append(looks.reqs, look), append(looks.indexes, checks.indexes[i])
+			if req.Limit != nil {
+				req.Phase = policy.Completion
+			}
+		}
+		if req.Limit == nil && set.HasUnits() {
+			s.inferUnits(req, matching)
+		}
+	}
+	return looks
+}
+
+// candidates returns the policies that may decide a descriptor. Its API key is not verified yet, so that
+// may have any owner.
+func candidates(set *policy.Set, req *policy.Request) []*policy.Policy {
+	all, _ := set.Match(req, nil) // it has no explicit key
+	if keys := set.APIKeys(); keys != nil && !keys.Shadow {
+		req.Identify(anyOwner)
+		all, _ = set.Match(req, all)
+	}
+	for _, p := range all {
+		for _, name := range p.Together() {
+			linked, _ := set.Policy(name) // the set has validated the name
+			all = append(all, linked)
+		}
+	}
+	return slices.DeleteFunc(all, func(p *policy.Policy) bool {
+		var buf [128]byte
+		_, err := p.AppendKey(buf[:0], req)
+		return err != nil
+	})
+}
+
+var anyOwner = &policy.APIKey{User: "any", Tenant: "any", Tier: "any"}
+
+// inferUnits makes the hits of req count in the unit of each policy that has only one. If other policies
+// count the hits as requests, that takes cost.after.
+func (s *Service) inferUnits(req *policy.Request, matching []*policy.Policy) {
+	hits := req.Cost
+	areRequests := slices.ContainsFunc(matching, func(p *policy.Policy) bool {
+		return slices.Contains(p.For(req).CostUnits(nil), policy.Requests)
+	})
+	for _, p := range matching {
+		switch units := p.For(req).CostUnits(nil); {
+		case len(units) == 0 || len(units) == 1 && units[0] == policy.Requests:
+		case len(units) > 1 || areRequests && !p.CostAfter:
+			s.warnOnce(p, "Envoy's hits count only as requests, so the policy's other limits are not charged: "+
+				"name their unit in a descriptor entry "+ChargeEntry+", and set cost: {after: true}")
+		case req.Costs == nil:
+			req.Costs = map[string]int64{units[0]: hits}
+		default:
+			req.Costs[units[0]] = hits
+		}
+	}
+	if req.Costs != nil && !areRequests {
+		req.Cost = 1
+	}
+}
+
+// decideWithLooks is decide for the results of interpret.
+func (s *Service) decideWithLooks(ctx context.Context, checks, looks checkSet) (checkSet, []policy.Decision, error) {
+	isCompletion := func(r policy.Request) bool { return r.Phase == policy.Completion }
+	if len(looks.reqs) > 0 || slices.ContainsFunc(checks.reqs, isCompletion) {
+		ctx = Detach(ctx) // the usage has happened, whether or not Envoy waits for the answer
+	}
+	looked, _, _ := s.check(ctx, looks.reqs) // an error recurs with the checks
+	checks, ds, err := s.decide(ctx, checks)
+	for i := range looked {
+		if at := slices.Index(checks.indexes, looks.indexes[i]); err == nil && at >= 0 && !looked[i].Allowed {
+			ds[at] = looked[i]
+		}
+	}
+	return checks, ds, err
+}
+
+// warnOnce logs a warning about a policy the first time.
+func (s *Service) warnOnce(p *policy.Policy, message string) {
+	if _, warned := s.warned.LoadOrStore([2]string{p.Name, message}, true); !warned {
+		s.opt.Logger.Warn(message, "policy", p.Name)
+	}
+}
