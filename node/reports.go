@@ -101,6 +101,7 @@ type QueueStats = overview.QueueStats
 //   - Earlier (bool): the member is of an older version, which cannot supply Facts.
 //   - Ahead, Doubt (time.Duration): the member's time of day is Ahead of the reporting node's, plus or
 //     minus Doubt. Both are valid if Facts is set.
+//   - Gaps ([]overview.Gap): for the reporting node, the limits that do not apply to the cluster's traffic.
 type Examined = inspect.Examined
 
 // Facts are a node's diagnostics of itself and its environment. The fields are:

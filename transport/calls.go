@@ -120,6 +120,8 @@ const (
 	AskKeyStamps Method = 52
 	// RenewSlots renews concurrency slots at their owner. It is sent from cluster version 2 on.
 	RenewSlots Method = 54
+	// AskCoverage requests what the checks of a node lack for its limits to apply.
+	AskCoverage Method = 70
 )
 
 // Call is a request on the bulk stream.

@@ -81,6 +81,17 @@ func (p *Policy) matches(req *Request) bool {
 	return !p.IsOnlyNamed() && p.when.holds(nil, req) && (p.not == nil || firstMatch(p.not, nil, req) < 0)
 }
 
+// CouldMatch reports whether the attributes that a request has satisfy the policy's condition, so that
+// only missing ones can keep it from matching. p must belong to a Set.
+func (p *Policy) CouldMatch(req *Request) bool {
+	for i := range p.when {
+		if value := req.Attribute(p.when[i].attribute); value != "" && !p.when[i].holds(value) {
+			return false
+		}
+	}
+	return firstMatch(p.not, nil, req) < 0
+}
+
 // matcher is an index that finds candidate policies for a request. Each policy is indexed by at
 // most one of its tests. Policies are identified by their position in Set.sorted.
 type matcher struct {

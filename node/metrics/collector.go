@@ -73,6 +73,8 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	counter(checksWithoutLimit, s.NoPolicy, "no_policy")
 	counter(checksWithoutLimit, s.MissingKey, "missing_key")
 	collectBreakers(s.Breakers, gauge)
+	collectDenials(routeDenials, s.DenialsByRoute, out)
+	collectDenials(tierDenials, s.DenialsByTier, out)
 	counter(checksMisspeltTier, s.MisspeltTier)
 	counter(requestIDsUnremembered, s.UnrememberedIDs)
 	for verdict, number := range s.APIKeys {

@@ -242,7 +242,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 		failingClosed, partitionStates, handoffDuration, ownershipMessages, ownershipMessageBytes,
 		unreplicatedPartitions, snapshots, replicationLag, replicationSentBytes, replicationOutOfMemory,
 
-		limitDenials, limitKeys, policyDigest, policyError,
+		limitDenials, routeDenials, tierDenials, limitKeys, policyDigest, policyError,
 	}
 	for _, d := range slices.Concat(descs, usageDescs, notificationDescs, queueDescs, banDescs) {
 		out <- d

@@ -29,6 +29,8 @@ type Overview struct {
 	Health   Answer `json:"health"`
 	// Breakers are the circuit breakers that an operator has opened. Fullness mentions them first.
 	Breakers []Breaker `json:"breakers,omitempty"`
+	// Gaps are the limits that do not apply to the traffic.
+	Gaps []Gap `json:"gaps,omitempty"`
 
 	History History `json:"history"`
 	// Limits lists the limits with the most denials or the highest usage first. MoreLimits counts

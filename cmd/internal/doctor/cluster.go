@@ -42,6 +42,7 @@ func OfCluster(examined []node.Examined) Report {
 	f.checkFinalized(withFacts)
 	f.checkClocks(withFacts)
 	f.checkPolicies(answering, withFacts)
+	f.checkGaps(all)
 	f.checkSecrets(withFacts, len(withFacts) == len(all))
 	for _, m := range withFacts {
 		f.checkLoad(m)

@@ -855,6 +855,13 @@ derived:
       events: The latest changes, newest first.
   overview.Answer: {name: OverviewSummary, about: A status in words with advice.}
   overview.Breaker: {name: OverviewBreaker, about: A manually opened breaker.}
+  overview.Gap:
+    name: OverviewGap
+    about: A limit that does not apply to the traffic.
+    fields:
+      kind: What is missing or unknown. One of `attribute`, `unit`, `tier` and `in_flight`.
+      name: The attribute, unit or tier.
+      may_be_intended: The tier resembles no known one, so it may be meant to get the default limits.
   overview.History:
     name: OverviewHistory
     about: Checks per second over time.

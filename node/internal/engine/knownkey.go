@@ -83,6 +83,7 @@ func (g *guessLimit) checkKnown(
 ) error {
 	e := g.e
 	e.countTier(set, req)
+	e.Coverage.Check(req)
 	ls, err := e.legsOf(ctx, set, nil, req, false, d)
 	if err = p.attach(ctx, ls, err, d); err != nil {
 		return err

@@ -2,6 +2,7 @@
 
 import {h} from './dom.js';
 import {plural} from './format.js';
+import {gaps} from './gaps.js';
 import {
   advice,
   checks,
@@ -66,7 +67,7 @@ export function overview({overview: o}) {
         o?.health.alarm && h('a', {href: '#/cluster'}, 'What to do'),
       ),
     ),
-    o && [h('div', {class: 'beside'}, checks(o), events(o, 5)), limits(o), keys(o)],
+    o && [gaps(o), h('div', {class: 'beside'}, checks(o), events(o, 5)), limits(o), keys(o)],
   ];
 }
 
@@ -103,6 +104,7 @@ export function policy({overview: o, detail: text, argument: name, hide}) {
     note(`Policy ${name}`),
     heading(o.fullness.headline, o.fullness.alarm),
     note(o.fullness.detail),
+    gaps(o),
     h(
       'div',
       {class: 'beside'},

@@ -36,8 +36,9 @@ const (
 type Counts struct {
 	stripes atomic.Pointer[[stripes]stripe] // nil until the first check
 	Queue   QueueCounts
-	Bans    [2]BanCounts // of Enforced and of Shadow limits
-	byLimit sync.Map     // limit name to *Denials
+	Bans    [2]BanCounts  // of Enforced and of Shadow limits
+	byLimit sync.Map      // limit name to *Denials
+	slots   atomic.Uint64 // reservations that have met a concurrency limit
 }
 
 const stripes = 8
@@ -93,6 +94,16 @@ func (c *Counts) IsZero() bool {
 		}
 	}
 	return true
+}
+
+// Uses returns how many checks the rule's policy has decided, and how many reservations have met its
+// concurrency limits.
+func (r *Rule) Uses() (decided, slots uint64) {
+	for by := range numDeciders {
+		allowed, denied := r.counts.Sum(by)
+		decided += allowed + denied
+	}
+	return decided, r.counts.slots.Load()
 }
 
 // Counters holds the Counts of the current policies. It also keeps those of removed policies that

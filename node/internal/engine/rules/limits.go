@@ -25,7 +25,12 @@ type Denial struct {
 }
 
 // Add counts a denial of a key in a partition.
-func (d *Denials) Add(partition int) { d.stripes[uint(partition)%uint(len(d.stripes))].Add(1) }
+func (d *Denials) Add(partition int) { d.AddN(partition, 1) }
+
+// AddN counts n denials.
+func (d *Denials) AddN(partition int, n uint64) {
+	d.stripes[uint(partition)%uint(len(d.stripes))].Add(n)
+}
 
 // Sum returns the count.
 func (d *Denials) Sum() (sum uint64) {

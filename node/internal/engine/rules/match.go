@@ -99,6 +99,8 @@ func (s *Set) Lists(
 		}
 		if plans.InFlight != nil && !reserves {
 			r.WarnPlainCheck(&policyReq)
+		} else if plans.InFlight != nil {
+			r.counts.slots.Add(1)
 		}
 		if reserves && r.InFlight && plans.InFlight == nil &&
 			plans.Enforced != nil && plans.Enforced.Policy.Applies(&policyReq) {

@@ -1,0 +1,14 @@
+package doctor
+
+// checkGaps reports limits that do not apply to the cluster's traffic.
+func (f *findings) checkGaps(all []member) {
+	for _, m := range all {
+		for _, g := range m.Gaps {
+			level := Warning
+			if g.MayBeIntended {
+				level = Note
+			}
+			f.add(level, "traffic", "", g.Fact, g.Remedy)
+		}
+	}
+}

@@ -1,0 +1,204 @@
+package coverage
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/engine/rules"
+)
+
+// conditionsPerSample bounds the work of a sample. With more policies, samples take turns.
+const conditionsPerSample = 64
+
+// Check may sample a check whose API key has been verified.
+func (w *Watcher) Check(req *policy.Request) {
+	if w.samples[plainChecks].Load() > 0 || req.Costs != nil {
+		w.check(req)
+	}
+}
+
+func (w *Watcher) check(req *policy.Request) {
+	if req.Costs == nil {
+		w.sample(plainChecks, req, nil)
+	} else {
+		w.sample(checksWithCosts, req, nil)
+	}
+}
+
+// Reserve may sample a reservation whose API key has been verified.
+func (w *Watcher) Reserve(r *policy.ReserveRequest) { w.sample(reservations, &r.Request, r.Known) }
+
+// Settle may sample the settlement of one key. pl and w may be nil.
+func (w *Watcher) Settle(pl *rules.Plan, used map[string]int64) {
+	if w == nil || pl == nil || pl.Inline || !w.take(settlements) {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i := range pl.Policy.Limits {
+		if l := &pl.Policy.Limits[i]; countsUnit(l) && !pl.Policy.Lacks(i) {
+			w.note(Need{Unit, pl.Name, l.Unit}, isCharged(pl.Policy, i, used))
+		}
+	}
+}
+
+func (w *Watcher) take(class int) bool {
+	return w.samples[class].Load() > 0 && w.samples[class].Add(-1) >= 0
+}
+
+// A sample is a request that is being examined.
+type sample struct {
+	req      *policy.Request
+	named    *rules.Rule // or nil
+	reserves bool
+	known    map[string]int64
+}
+
+// has reports whether the request has an attribute, perhaps as a part of its explicit key.
+func (s *sample) has(name string) bool {
+	if s.req.Attribute(name) != "" {
+		return true
+	}
+	return s.named != nil && (s.req.Key != "" || s.req.Parts != nil) &&
+		slices.ContainsFunc(s.named.Policy.Key, func(part string) bool {
+			first, _, _ := strings.Cut(part, "|")
+			return first == name
+		})
+}
+
+func (w *Watcher) sample(class int, req *policy.Request, known map[string]int64) {
+	if req.Limit != nil || req.Refund || !w.take(class) {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.set == nil || w.set.Exempts(req) {
+		return
+	}
+	var named *rules.Rule
+	var err error
+	if req.Policy != "" {
+		if named, err = w.set.Rule(req.Policy); err != nil {
+			return
+		}
+	}
+	var buf [8]*rules.Rule
+	matching, err := w.set.Match(named, nil, req, buf[:0])
+	if err != nil {
+		return
+	}
+	s := sample{req: req, named: named, reserves: class == reservations, known: known}
+	w.noteAttributes(req)
+	w.noteTier(req, matching)
+	for _, r := range matching {
+		if v := r.Policy.For(req); !v.Unlimited && w.noteKey(&s, v) {
+			w.noteLimits(&s, v)
+		}
+	}
+	if named != nil {
+		return
+	}
+	for range min(len(w.conditional), conditionsPerSample) {
+		w.next = (w.next + 1) % len(w.conditional)
+		if p := w.conditional[w.next].Policy; p.CouldMatch(req) {
+			w.noteCondition(&s, Condition, p.Name, p.When)
+		}
+	}
+}
+
+func (w *Watcher) noteAttributes(req *policy.Request) {
+	arrives := func(name string) {
+		if req.Attribute(name) == "" {
+			return
+		}
+		if until := w.arriving[name]; until != nil {
+			*until = w.now + metCountsFor
+		} else if len(w.arriving) < maxAttributes && len(name) <= policy.MaxNameBytes {
+			w.arriving[strings.Clone(name)] = new(w.now + metCountsFor)
+		}
+	}
+	for name := range req.Attributes {
+		arrives(name)
+	}
+	for _, name := range [...]string{"user", "tenant", policy.TierAttribute} { // of the API key
+		arrives(name)
+	}
+}
+
+func (w *Watcher) noteTier(req *policy.Request, matching []*rules.Rule) {
+	tier := req.Attribute(policy.TierAttribute)
+	if tier == "" || !w.set.Policies.HasTiers() || slices.Contains(w.tiers, tier) ||
+		!slices.ContainsFunc(matching, func(r *rules.Rule) bool { return len(r.Policy.Tiers) > 0 || r.Policy.HasQueue() }) {
+		return
+	}
+	tier = tier[:min(len(tier), maxNameBytes)]
+	if e := w.needs[Need{Kind: Tier, Name: tier}]; e != nil {
+		e.misses, e.missedUntil = e.misses+1, w.now+missesCountFor
+	} else if w.unknownTiers < maxTiers {
+		w.unknownTiers++
+		w.note(Need{Kind: Tier, Name: strings.Clone(tier)}, false)
+	}
+}
+
+// noteKey reports whether the request has all parts of the key.
+func (w *Watcher) noteKey(s *sample, p *policy.Policy) (complete bool) {
+	complete = true
+	for _, part := range p.Key {
+		met := false
+		for name := range strings.SplitSeq(part, "|") {
+			met = met || s.has(name)
+		}
+		w.note(Need{Key, p.Name, part}, met)
+		complete = complete && met
+	}
+	return complete
+}
+
+func (w *Watcher) noteCondition(s *sample, kind Kind, policyName string, c policy.Condition) {
+	for name, test := range c {
+		if !test.Absent {
+			w.note(Need{kind, policyName, name}, s.has(name))
+		}
+	}
+}
+
+// noteLimits examines the limits of the variant that applies to a sample.
+func (w *Watcher) noteLimits(s *sample, v *policy.Policy) {
+	req := s.req
+	if req.CheckOnly && !v.CostAfter { // it is no request
+		return
+	}
+	if by := v.Weights.By; by != "" {
+		w.note(Need{Detail, v.Name, by}, s.has(by))
+	}
+	applying := v.Terms(req).Limits
+	for i := range v.Limits {
+		l := &v.Limits[i]
+		w.noteCondition(s, Detail, v.Name, l.When)
+		switch {
+		case applying&(1<<i) == 0:
+		case l.InFlight:
+			w.note(Need{Kind: InFlight, Policy: v.Name}, s.reserves)
+		case countsUnit(l):
+			met := !req.CheckOnly && isCharged(v, i, req.Costs) || isCharged(v, i, s.known)
+			if met || !s.reserves { // else its settlement shows that
+				w.note(Need{Unit, v.Name, l.Unit}, met)
+			}
+		case v.CostAfter:
+			w.note(Need{Unit, v.Name, policy.Requests}, !req.CheckOnly)
+		}
+	}
+}
+
+// countsUnit reports whether callers have to state the costs of a limit.
+func countsUnit(l *policy.Limit) bool { return l.Unit != "" && l.Unit != policy.Requests }
+
+// isCharged reports whether costs has an entry for limit i.
+func isCharged(p *policy.Policy, i int, costs map[string]int64) bool {
+	isStated := func(unit string) bool {
+		_, ok := costs[unit]
+		return ok || unit == policy.Requests
+	}
+	return isStated(p.Limits[i].Unit) || p.IsPrice(i) && slices.ContainsFunc(p.PricedUnits(), isStated)
+}

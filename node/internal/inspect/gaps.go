@@ -1,0 +1,50 @@
+package inspect
+
+import (
+	"context"
+	"slices"
+
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/engine/coverage"
+	"github.com/drossel-dev/drossel/node/internal/engine/rules"
+	"github.com/drossel-dev/drossel/node/overview"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// askCoverage is sent twice within the time that an overview waits for its reports.
+var askCoverage = cluster.Call[[]coverage.Need, coverage.Report]{
+	Method: transport.AskCoverage, Slow: true, Timeout: reportTimeout / 2,
+}
+
+// Gaps finds the limits that do not apply to the traffic of any member.
+type Gaps struct {
+	cl    *cluster.Cluster
+	rules *rules.Active
+}
+
+// NewGaps returns a Gaps, keeps w sampling, and serves its evidence to other members.
+func NewGaps(cl *cluster.Cluster, active *rules.Active, w *coverage.Watcher) *Gaps {
+	askCoverage.Handle(&cl.Mux, func(_ transport.Hello, suspects []coverage.Need) (coverage.Report, error) {
+		return w.Report(suspects), nil
+	})
+	cl.Go(func(ctx context.Context) { clock.Poll(ctx, coverage.TickInterval, w.Tick) })
+	return &Gaps{cl, active}
+}
+
+// Gather returns the gaps of one policy, or all if the name is empty. It asks the members what they
+// miss, and then whether any has seen that met. Those that do not answer are left out. g may be nil.
+func (g *Gaps) Gather(ctx context.Context, policyName string) []overview.Gap {
+	if g == nil {
+		return nil
+	}
+	reports, _ := askCoverage.Gather(ctx, g.cl, nil)
+	suspects := slices.DeleteFunc(coverage.Suspects(reports), func(n coverage.Need) bool {
+		return policyName != "" && n.Policy != policyName
+	})
+	if len(suspects) == 0 {
+		return nil
+	}
+	reports, _ = askCoverage.Gather(ctx, g.cl, suspects)
+	return coverage.Gaps(g.rules.Load().Policies, suspects, reports)
+}
