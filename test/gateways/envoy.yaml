@@ -1,22 +1,10 @@
 # Envoy asks a node of Drossel before it forwards a request.
 #
-# UNTRIED with a real Envoy. The tests validate this file against Envoy's API definitions, and test the node's
-# side of the protocol, but not the two together. Start a node with policies for the descriptors, such as
+# Policies see ip, method, host, route and api_key, as behind the other gateways:
 #
-#   version: 1
-#   policies:
-#     edge.address:
-#       when: {domain: edge, descriptor: remote_address}
-#       key: [remote_address]
-#       limits: [{rate: 100/min}]
-#     edge.path:
-#       when: {domain: edge, descriptor: "remote_address,path", path: "/v1/search*"}
-#       key: [remote_address]
-#       limits: [{rate: 10/min}]
-#
-#   drossel serve --grpc 127.0.0.1:7070 --policy limits.yaml
-#
-# and then envoy -c envoy.yaml. A request is charged to both policies, or to none if one of them denies.
+#   drossel policy init --for api
+#   drossel serve --policy limits.yaml --envoy-headers draft-11
+#   envoy -c envoy.yaml
 static_resources:
   listeners:
   - name: edge
@@ -35,14 +23,15 @@ static_resources:
           normalize_path: true
           merge_slashes: true
           path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT
+          # Some frameworks read x_drossel_user as x-drossel-user.
+          common_http_protocol_options: {headers_with_underscores_action: DROP_HEADER}
           http_filters:
           - name: envoy.filters.http.ratelimit
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
               domain: edge
-              # A later answer counts as a failure. This is Envoy's default, and a local decision needs only a
-              # fraction of it. Raise it if the nodes are far away.
-              timeout: 0.020s
+              # A later answer counts as a failure. With Envoy's default of 20 ms, a short pause lifts all limits.
+              timeout: 0.300s
               # If no node answers, false admits the request and true responds with 500. If a node answers but
               # cannot reach the key's owner, the policy's on_unreachable applies.
               failure_mode_deny: false
@@ -62,13 +51,31 @@ static_resources:
             virtual_hosts:
             - name: edge
               domains: ["*"]
-              # Each entry produces one descriptor.
-              rate_limits:
-              - actions:
-                - remote_address: {}
-              - actions:
-                - remote_address: {}
-                - request_headers: {header_name: ":path", descriptor_key: path}
+              typed_per_filter_config:
+                envoy.filters.http.ratelimit:
+                  "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
+                  rate_limits:
+                  # Before the request. Without skip_if_absent, a missing header would skip all limits.
+                  - actions:
+                    - &ip {remote_address: {}}
+                    - &method {request_headers: {header_name: ":method", descriptor_key: method}}
+                    - &host {request_headers: {header_name: ":authority", descriptor_key: host, skip_if_absent: true}}
+                    - &route {request_headers: {header_name: ":path", descriptor_key: route, skip_if_absent: true}}
+                    # The first of these headers that a request has is its API key.
+                    - &key {request_headers: {header_name: x-api-key, descriptor_key: api_key, skip_if_absent: true}}
+                    - &bearer {request_headers: {header_name: authorization, descriptor_key: api_key, skip_if_absent: true}}
+                  # After a response that has this header, for policies with cost: {after: true}. Repeat the entry
+                  # for each unit, or remove it if you limit only requests.
+                  - apply_on_stream_done: true
+                    hits_addend: {format: "%RESP(x-output-tokens)%"}
+                    actions: [*ip, *method, *host, *route, *key, *bearer,
+                      {generic_key: {descriptor_key: drossel_charge, descriptor_value: output_tokens}}]
+              # Only the node may name the owner of the API key.
+              request_headers_to_remove: [x-drossel-user, x-drossel-tenant, x-drossel-tier]
+              request_headers_to_add:
+              - header: {key: x-drossel-user, value: "%DYNAMIC_METADATA(envoy.filters.http.ratelimit:user)%"}
+              - header: {key: x-drossel-tenant, value: "%DYNAMIC_METADATA(envoy.filters.http.ratelimit:tenant)%"}
+              - header: {key: x-drossel-tier, value: "%DYNAMIC_METADATA(envoy.filters.http.ratelimit:tier)%"}
               routes:
               - match: {prefix: /}
                 route: {cluster: backend}

@@ -18,6 +18,10 @@
 
 version: 1 # of the file format
 
+# Behind a gateway, user and tier come from API keys. Enable the line below, create keys with drossel api-key new,
+# and for gateways other than Envoy run drossel serve --auth-attribute api_key=X-API-Key,api_key=Authorization
+# api_keys: {}
+
 # How values become keys. An IPv4 address is used whole. An IPv6 address is cut to its first 64 bits, because a client
 # owns a whole /64 and would otherwise get a fresh limit with each address.
 attributes:

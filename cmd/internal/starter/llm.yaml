@@ -9,7 +9,8 @@
 #   tier     the customer's plan
 #
 # and the units input_tokens and output_tokens. The output is known only afterwards, so reserve tokens before the request
-# and settle the actual usage (drossel reserve --help). The Go package transport/llm does that for a whole gateway.
+# and settle the actual usage (drossel reserve --help). The Go package transport/llm does that for a whole gateway,
+# and so does drossel serve --llm-proxy. nginx, Envoy and the like cannot: they see neither the model nor the tokens.
 #
 # After a change, run
 #

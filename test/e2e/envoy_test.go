@@ -1,0 +1,219 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
+)
+
+// envoys are the configurations that a real Envoy runs.
+var envoys = []string{"envoy", "istio"}
+
+// runEnvoy starts Envoy with one of envoys, and returns its URL. It waits for nodes as long as the test does.
+func runEnvoy(t *testing.T, name, service string, nodes []string, oldnew ...string) string {
+	t.Helper()
+	machine.Program(t, "envoy")
+	socket := func(address string) string {
+		host, port, _ := net.SplitHostPort(address)
+		return "address: " + host + ", port_value: " + port
+	}
+	g := gateway{program: "envoy", files: []string{"envoy.yaml", "istio.yaml"}, args: func(file, _, at string) []string {
+		var endpoints []string
+		for _, node := range nodes {
+			endpoints = append(endpoints, socket(node))
+		}
+		text := strings.NewReplacer(
+			socket("127.0.0.1:8080"), socket(at), socket("127.0.0.1:9000"), socket(service),
+			socket("127.0.0.1:7070"), strings.Join(endpoints, "}}}\n        - endpoint: {address: {socket_address: {"),
+		).Replace(readConfig(t, file))
+		if name == "istio" {
+			text = withIstioPatches(t, text, readConfig(t, strings.TrimSuffix(file, "envoy.yaml")+"istio.yaml"))
+		}
+		return []string{"--config-yaml", text, "--concurrency", "1", "--disable-hot-restart", "--log-level", "warn"}
+	}}
+	return g.run(t, name, "", service, append(oldnew, "0.300s", "50s", "0.250s", "50s", "timeout: 1s", "timeout: 50s")...)
+}
+
+func readConfig(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// withIstioPatches replaces the rate limiting of an Envoy configuration with the patches of an EnvoyFilter.
+func withIstioPatches(t *testing.T, config, filter string) string {
+	t.Helper()
+	parse := func(text string) (tree any) {
+		if err := yaml.Unmarshal([]byte(text), &tree); err != nil {
+			t.Fatal(err)
+		}
+		return tree
+	}
+	find := func(tree any, path ...any) map[string]any {
+		for _, step := range path {
+			if i, ok := step.(int); ok {
+				tree = tree.([]any)[i]
+			} else {
+				tree = tree.(map[string]any)[step.(string)]
+			}
+		}
+		return tree.(map[string]any)
+	}
+	root, patches := parse(config), find(parse(filter), "spec")["configPatches"]
+	find(root, "static_resources", "clusters", 0)["name"] = "outbound|7070||drossel.default.svc.cluster.local"
+	delete(find(root, "static_resources", "clusters", 0), "health_checks")
+	manager := find(root, "static_resources", "listeners", 0, "filter_chains", 0, "filters", 0, "typed_config")
+	manager["http_filters"].([]any)[0] = find(patches, 0, "patch", "value")
+	delete(manager, "common_http_protocol_options")
+	delete(manager, "merge_slashes")
+	host := find(manager, "route_config", "virtual_hosts", 0)
+	maps.DeleteFunc(host, func(field string, _ any) bool { return !slices.Contains([]string{"name", "domains", "routes"}, field) })
+	maps.Copy(host, find(patches, 1, "patch", "value"))
+	text, err := json.Marshal(root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// countAdmitted sends n requests, and returns how many are admitted. The others must get 429.
+func countAdmitted(t *testing.T, n int, source, url string, h http.Header) (admitted int) {
+	t.Helper()
+	for range n {
+		switch res, body := request(t, source, "GET", url, "", h); res.StatusCode {
+		case http.StatusOK:
+			admitted++
+		case http.StatusTooManyRequests:
+		default:
+			t.Errorf("%s: %d %q", url, res.StatusCode, body)
+		}
+	}
+	return admitted
+}
+
+func TestEnvoyHeadersAndAPIKeys(t *testing.T) {
+	notShort(t)
+	t.Parallel()
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		for _, name := range slices.Sorted(maps.Keys(r.Header)) {
+			if strings.Contains(strings.ToLower(name), "drossel") {
+				fmt.Fprint(w, r.Header[name])
+			}
+		}
+	}))
+	t.Cleanup(service.Close)
+	for _, name := range envoys {
+		t.Run(name, func(t *testing.T) {
+			d := start(t, "--envoy-headers", "draft-11", "--policy", file(t, "limits.yaml", fmt.Sprintf(`
+version: 1
+api_keys: {required: true, keys: [{hash: %v, user: ann, tier: paid, addresses: [127.0.0.1]}]}
+policies: {api: {key: [user], limits: [{rate: 2/h}]}}
+`, policy.HashKey("anns"))))
+			token := strings.TrimSpace(run(t, "token", "new", "edge", "--role", "admin", "--addr", d.http).stdout)
+			at := runEnvoy(t, name, service.Listener.Addr().String(), []string{d.grpc},
+				"# initial_metadata", "initial_metadata", "drossel_...", token)
+			expect := func(header, key string, status int, identity string, fields ...string) {
+				t.Helper()
+				res, body := request(t, "127.0.0.1", "GET", at, "", http.Header{
+					header: {key}, "X-Drossel-User": {"root"}, "X-Drossel-Tenant": {"other"}, "X_drossel_user": {"root"},
+				})
+				if res.StatusCode != status || body != identity ||
+					slices.ContainsFunc(fields, func(f string) bool { return len(res.Header.Values(f)) != 1 }) {
+					t.Errorf("%s %s: %d %v %q, want %d %q %q", header, key, res.StatusCode, res.Header, body, status, fields, identity)
+				}
+			}
+			expect("Accept", "*/*", 429, "", "X-RateLimit-Denial")
+			expect("X-Api-Key", "wrong", 429, "", "X-RateLimit-Denial")
+			expect("X-Api-Key", "anns", 200, "[paid][ann]", "RateLimit", "RateLimit-Policy")
+			expect("Authorization", "Bearer anns", 200, "[paid][ann]", "RateLimit")
+			expect("X-Api-Key", "anns", 429, "", "RateLimit", "Retry-After", "X-RateLimit-Denial")
+			d.kill(t)
+			expect("X-Api-Key", "anns", 200, "") // it fails open
+		})
+	}
+}
+
+func TestEnvoyChargesAfterResponse(t *testing.T) {
+	notShort(t)
+	t.Parallel()
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("X-Output-Tokens", "300")
+	}))
+	t.Cleanup(service.Close)
+	d := start(t, "--policy", file(t, "limits.yaml", `
+version: 1
+policies:
+  calls: {key: [ip], limits: {requests: 5/d}}
+  budget: {when: {route: /chat}, key: [ip], cost: {after: true}, limits: {output_tokens: 1000/365d}}
+`))
+	at := runEnvoy(t, "envoy", service.Listener.Addr().String(), []string{d.grpc})
+	for _, left := range []int{700, 400, 100, 0} {
+		if countAdmitted(t, 1, "127.0.0.1", at+"/chat", nil) != 1 {
+			t.Fatalf("denied before %d tokens were left", left)
+		}
+		waitFor(t, fmt.Sprint(left, " tokens to be left"), func() bool {
+			_, body := request(t, "127.0.0.1", "POST", "http://"+d.http+"/v1/check",
+				`{"policy": "budget", "key": "127.0.0.1", "check_only": true}`, http.Header{"Content-Type": {"application/json"}})
+			return strings.Contains(body, fmt.Sprintf(`"remaining":%d,`, left))
+		})
+	}
+	chat, other := countAdmitted(t, 3, "127.0.0.1", at+"/chat", nil), countAdmitted(t, 3, "127.0.0.1", at+"/other", nil)
+	if chat != 0 || other != 1 {
+		t.Errorf("%d admitted over the budget and %d elsewhere, want none and the fifth call", chat, other)
+	}
+}
+
+// TestEnvoyDuringRestart checks that an exhausted limit admits nothing while a node restarts.
+func TestEnvoyDuringRestart(t *testing.T) {
+	notShort(t)
+	machine.Program(t, "envoy")
+	t.Parallel()
+	args := append(slices.Clone(patient), "--policy", file(t, "limits.yaml",
+		"{version: 1, policies: {api: {key: [route], consistency: direct, on_unreachable: deny, limits: [{rate: 2/d}]}}}"))
+	nodes := cluster(t, 2, args...)
+	args = append(args, "--name", "n3", "--join", nodes[0].gossip, "--grpc", freeAddress(t))
+	nodes = append(nodes, start(t, args...))
+	agreed(t, nodes...)
+	service := newBackend(t)
+	at := runEnvoy(t, "envoy", service.addr, []string{nodes[0].grpc, nodes[1].grpc, nodes[2].grpc})
+	const routes = 10
+	sent := 0
+	burst := func() {
+		var wg sync.WaitGroup
+		for route := range routes {
+			wg.Go(func() { countAdmitted(t, 3, "127.0.0.1", fmt.Sprint(at, "/", route), nil) })
+		}
+		wg.Wait()
+		sent += 3 * routes
+	}
+	burst()
+	nodes[2].signal(t, os.Interrupt)
+	waitFor(t, "n3 to stop", func() bool {
+		burst()
+		return nodes[2].hasEnded()
+	})
+	burst()
+	nodes[2] = start(t, args...)
+	burst()
+	agreed(t, nodes...)
+	burst()
+	if got := service.served.Load(); got != 2*routes {
+		t.Errorf("%d of %d requests admitted, want %d", got, sent, 2*routes)
+	}
+}
