@@ -42,6 +42,16 @@ static_resources:
                 transport_api_version: V3
                 grpc_service:
                   envoy_grpc: {cluster_name: drossel}
+                  # Ask another node if one has stopped. A call that may have been counted is not repeated.
+                  retry_policy:
+                    retry_on: connect-failure,refused-stream,reset-before-request
+                    num_retries: 3
+                    retry_back_off: {base_interval: 0.001s}
+                    host_selection_retry_max_attempts: 5
+                    retry_host_predicate:
+                    - name: envoy.retry_host_predicates.previous_hosts
+                      typed_config:
+                        "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate
                   # The access token from drossel token new, required if the node listens beyond loopback.
                   # initial_metadata: [{key: authorization, value: Bearer drossel_...}]
           - name: envoy.filters.http.router
@@ -65,7 +75,8 @@ static_resources:
                     - &key {request_headers: {header_name: x-api-key, descriptor_key: api_key, skip_if_absent: true}}
                     - &bearer {request_headers: {header_name: authorization, descriptor_key: api_key, skip_if_absent: true}}
                   # After a response that has this header, for policies with cost: {after: true}. Repeat the entry
-                  # for each unit, or remove it if you limit only requests.
+                  # for each unit, or remove it if you limit only requests: without the header, Envoy warns of an
+                  # "Invalid hits_addend" now and then.
                   - apply_on_stream_done: true
                     hits_addend: {format: "%RESP(x-output-tokens)%"}
                     actions: [*ip, *method, *host, *route, *key, *bearer,
@@ -83,6 +94,9 @@ static_resources:
   - name: drossel
     type: STRICT_DNS
     connect_timeout: 0.250s
+    # Calls above these numbers fail, so with the defaults of 1,024 and 3 a burst would pass without limits.
+    circuit_breakers:
+      thresholds: [{max_requests: 100000, max_pending_requests: 100000, max_retries: 100000}]
     # Any node answers for every key. List several, or one on this Envoy's machine.
     load_assignment:
       cluster_name: drossel
@@ -97,7 +111,8 @@ static_resources:
     # too.
     health_checks:
     - timeout: 1s
-      interval: 5s
+      interval: 1s
+      no_traffic_interval: 1s
       unhealthy_threshold: 2
       healthy_threshold: 1
       grpc_health_check: {}
