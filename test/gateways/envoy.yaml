@@ -46,7 +46,8 @@ static_resources:
                   retry_policy:
                     retry_on: connect-failure,refused-stream,reset-before-request
                     num_retries: 3
-                    retry_back_off: {base_interval: 0.001s}
+                    # Envoy also uses max_interval as the timeout of each attempt, so keep it equal to timeout.
+                    retry_back_off: {base_interval: 0.001s, max_interval: 0.300s}
                     host_selection_retry_max_attempts: 5
                     retry_host_predicate:
                     - name: envoy.retry_host_predicates.previous_hosts

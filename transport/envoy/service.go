@@ -140,7 +140,7 @@ func (s *Service) check(ctx context.Context, reqs []policy.Request) (ds []policy
 		return nil, 0, nil
 	}
 	s.allowWaiting(ctx, reqs)
-	results := s.lim.CheckTogether(ctx, reqs)
+	results := s.checkWithFormerKeys(ctx, reqs)
 	if len(results) != len(reqs) {
 		return nil, 0, fmt.Errorf("the limiter answered %d of %d descriptors", len(results), len(reqs))
 	}
