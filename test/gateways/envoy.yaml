@@ -42,9 +42,9 @@ static_resources:
                 transport_api_version: V3
                 grpc_service:
                   envoy_grpc: {cluster_name: drossel}
-                  # Ask another node if one has stopped. A call that may have been counted is not repeated.
+                  # Ask another node if one is stopping or starting. A call that timed out is not repeated.
                   retry_policy:
-                    retry_on: connect-failure,refused-stream,reset-before-request
+                    retry_on: connect-failure,refused-stream,reset-before-request,unavailable
                     num_retries: 3
                     # Envoy also uses max_interval as the timeout of each attempt, so keep it equal to timeout.
                     retry_back_off: {base_interval: 0.001s, max_interval: 0.300s}
