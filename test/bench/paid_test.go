@@ -15,6 +15,8 @@ import (
 
 var profileDir = flag.String("profiles", "", "write profiles of the embedded nodes of BenchmarkPaidAPI into this directory")
 
+var otherBuilds = flag.String("builds", "", "other builds of this test binary, as in PATH, to compare in BenchmarkPaidAPI/embedded")
+
 const (
 	paidCustomers      = 10_000
 	callersPerInstance = 22
@@ -43,8 +45,13 @@ type paidSystem struct {
 func BenchmarkPaidAPI(b *testing.B) {
 	b.Run("embedded", func(b *testing.B) {
 		redis := startRedisServices(b, paidCustomers)
-		drossel := startEmbeddedServices(b, paidCustomers)
+		drossel := startEmbeddedServices(b, thisProgram(b), paidCustomers)
 		systems := []paidSystem{calledInProcess(b, drossel), calledInProcess(b, redis)}
+		for _, program := range filepath.SplitList(*otherBuilds) {
+			other := startEmbeddedServices(b, program, paidCustomers)
+			other.name = filepath.Base(program)
+			systems = append(systems, calledInProcess(b, other))
+		}
 		for _, load := range paidLoads {
 			b.Run(load.name, func(b *testing.B) {
 				drossel.profile(b, load.name)
@@ -157,7 +164,7 @@ func TestPaidAPILimits(t *testing.T) {
 	const requests, burst, perSecond = 900, 600, 10
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: callersPerInstance}}
 	defer client.CloseIdleConnections()
-	for _, s := range []*services{startRedisServices(t, 8), startEmbeddedServices(t, 8)} {
+	for _, s := range []*services{startRedisServices(t, 8), startEmbeddedServices(t, thisProgram(t), 8)} {
 		for n, c := range []struct {
 			name                string
 			customer, addresses int

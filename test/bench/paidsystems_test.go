@@ -52,7 +52,7 @@ type services struct {
 	control []*rpc.Client
 }
 
-func startEmbeddedServices(tb testing.TB, customers int) *services {
+func startEmbeddedServices(tb testing.TB, program string, customers int) *services {
 	url, secret := startWebhook(tb)
 	addrs := freeAddrs(tb, 2*nodes)
 	var configs []serviceConfig
@@ -62,7 +62,7 @@ func startEmbeddedServices(tb testing.TB, customers int) *services {
 			Secret: secret, Webhook: url,
 		})
 	}
-	return startServices(tb, "drossel", configs, customers)
+	return startServices(tb, program, "drossel", configs, customers)
 }
 
 func startRedisServices(tb testing.TB, customers int) *services {
@@ -71,24 +71,29 @@ func startRedisServices(tb testing.TB, customers int) *services {
 	for _, addr := range freeAddrs(tb, nodes) {
 		configs = append(configs, serviceConfig{HTTP: addr, Redis: redis})
 	}
-	s := startServices(tb, "redis", configs, customers)
+	s := startServices(tb, thisProgram(tb), "redis", configs, customers)
 	s.daemons = append(s.daemons, server)
 	return s
 }
 
-func startServices(tb testing.TB, name string, configs []serviceConfig, customers int) *services {
+func thisProgram(tb testing.TB) string {
 	self, err := os.Executable()
 	if err != nil {
 		tb.Fatal(err)
 	}
+	return self
+}
+
+func startServices(tb testing.TB, program, name string, configs []serviceConfig, customers int) *services {
 	s := &services{cluster: cluster{name: name}}
 	for _, cfg := range configs {
 		settings, _ := json.Marshal(cfg) // it has only strings
 		s.http = append(s.http, cfg.HTTP)
-		s.daemons = append(s.daemons, start(tb, self, []string{serviceVariable + "=" + string(settings)}))
+		s.daemons = append(s.daemons, start(tb, program, []string{serviceVariable + "=" + string(settings)}))
 	}
 	for _, addr := range s.http {
 		var client *rpc.Client
+		var err error
 		waitFor(tb, "an instance to listen", func() bool {
 			client, err = rpc.DialHTTP("tcp", addr)
 			return err == nil
