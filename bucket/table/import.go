@@ -181,11 +181,13 @@ func (in *importer) readEntry(n uint64) {
 // readStates reads the states of a group into buf. The caller must store or Drop them.
 func (in *importer) readStates(limits limitsRef, buf *[MaxStates]bucket.State) bucket.Group {
 	s := bucket.Group{
-		Limits: limits.limits, States: buf[:len(limits.limits)], Wall: in.table.wall.Load(), Log: new(bucket.Log),
+		Limits: limits.limits, States: buf[:len(limits.limits)], Wall: in.table.wall.Load(),
 	}
 	if limits.group != nil {
 		in.p.ensureLog(limits.group)
 		s.Log = in.p.windowLog()
+	} else {
+		s.Log = new(bucket.Log)
 	}
 	s.Start(in.now)
 	for i := range s.States {

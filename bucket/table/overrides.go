@@ -97,7 +97,7 @@ func (p *partition) entryText(id bucket.ID) string {
 
 // checkOverride returns an *OtherLimits unless g matches the key's override.
 func (p *partition) checkOverride(id bucket.ID, g *Group) error {
-	if p.overrides == nil && g.entry == 0 {
+	if g.entry == 0 && p.overrides.len() == 0 {
 		return nil
 	}
 	if text := p.entryText(id); NameOf(text) != g.entry {

@@ -59,6 +59,12 @@ const (
 // AppendPuts appends as many puts to b as fit in maxBytes, but at least one, and returns their
 // number.
 func AppendPuts(b []byte, puts []Put, maxBytes int) (body []byte, taken int) {
+	const typicalHeader = 64
+	size := 0
+	for i := 0; i < len(puts) && size < maxBytes; i++ {
+		size += typicalHeader + len(puts[i].Blob)
+	}
+	b = slices.Grow(b, size)
 	for i := range puts {
 		end := len(b)
 		if b = appendPut(b, &puts[i]); i > 0 && len(b) > maxBytes {
