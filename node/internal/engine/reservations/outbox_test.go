@@ -269,3 +269,19 @@ func TestOnlyLostUsageIsCounted(t *testing.T) {
 		t.Errorf("%d are lost, want the settlement that no owner acknowledged", o.dropped.Load())
 	}
 }
+
+func TestCopiesForReplayDoNotDisplaceUsage(t *testing.T) {
+	o := newOwner(t)
+	u := o.update(booking.Settle, 1)
+	for range maxUpdates + 1 {
+		o.keep(&u)
+		u.Number++
+	}
+	if len(o.entries) != maxUpdates {
+		t.Fatalf("%d copies are kept, want %d", len(o.entries), maxUpdates)
+	}
+	o.Deliver(&u)
+	if len(o.heard) != 1 || o.dropped.Load() != 0 {
+		t.Errorf("%d settlements were sent and %d dropped, want 1 and 0", len(o.heard), o.dropped.Load())
+	}
+}
