@@ -46,6 +46,7 @@ type Peer struct {
 	state    state
 	lastErr  error
 	queue    []*Call  // unsent calls; an entry is nil if its call was removed
+	urgent   bool     // a queued check is of a key without a lease
 	queued   int      // the non-nil entries of queue
 	slots    []slot   // sent calls
 	free     []uint32 // the indexes of unused slots

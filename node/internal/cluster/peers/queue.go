@@ -16,7 +16,9 @@ func (p *Peer) Send(c *Call) bool {
 	c.sent, c.index = false, len(p.queue)
 	p.queue = append(p.queue, c)
 	p.queued++
-	signal := p.queued == 1 && p.frames-p.dequeued < p.window.size()
+	wasUrgent := p.urgent
+	p.urgent = wasUrgent || c.Check.Demand.Checks == 0
+	signal := (p.queued == 1 || p.urgent != wasUrgent) && p.hasWindowLocked()
 	p.set.scheduleSweep(c.Expires)
 	p.mu.Unlock()
 	if signal {

@@ -79,7 +79,7 @@ func (p *Peer) fill(f *transport.ChecksFrame, ends *[]byte, refs *LimitRefs) boo
 	now := p.set.elapsed()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.queued == 0 || p.frames-p.dequeued >= p.window.size() {
+	if p.queued == 0 || !p.hasWindowLocked() {
 		return false
 	}
 	*ends, _ = p.holdEnds.AppendFrame((*ends)[:0], refs)
@@ -101,6 +101,7 @@ func (p *Peer) fill(f *transport.ChecksFrame, ends *[]byte, refs *LimitRefs) boo
 	}
 	p.compactLocked(sent)
 	p.queued -= len(f.Checks)
+	p.urgent = p.urgent && p.queued > 0
 	p.frames++
 	return true
 }

@@ -29,3 +29,10 @@ func (w *window) observe(took time.Duration) {
 		w.frames.CompareAndSwap(0, slowWindow)
 	}
 }
+
+// hasWindowLocked reports whether another frame may be sent. Checks of leased keys do not widen the
+// window: they would take tokens that the owner is about to share out, which makes the shares less fair.
+func (p *Peer) hasWindowLocked() bool {
+	inFlight := p.frames - p.dequeued
+	return inFlight == 0 || p.urgent && inFlight < p.window.size()
+}
