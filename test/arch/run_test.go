@@ -127,7 +127,8 @@ func TestRunFullExtendsPlain(t *testing.T) {
 
 func TestRunReportsFailedStage(t *testing.T) {
 	for failure, stage := range map[string]string{
-		"go vet": "static", "ruff check": "clients", "./test/model": "unit", "./test/e2e": "e2e",
+		"go vet": "static", "ruff check": "clients", "./test/model": "unit", "./bucket/lease": "unit",
+		"./test/e2e": "e2e",
 	} {
 		r := runScript(t, failure)
 		if r.status != 1 || !strings.HasSuffix(r.output, "To repeat: test/run --seed 1 --stage "+stage+"\n") {

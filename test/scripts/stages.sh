@@ -87,6 +87,8 @@ slowest="./node ./test/sim ./test/model ./node/ownership ./test/arch"
 # The race detector makes these packages several times slower. Those of the product have no goroutines or locks, and the
 # tests of node and test/sim run their code with the detector.
 sequential="./test/model ./node/ownership ./test/arch ./bucket/lease ./bucket/protect"
+# These never wait for a real clock, so they can run at a low priority while later stages wait for processes.
+deferrable='^\./(test/sim|test/arch|node/ownership|bucket/lease|bucket/protect)( |$)'
 
 # is_concurrent reports whether a package of the product starts goroutines or imports sync.
 is_concurrent() {
@@ -106,7 +108,7 @@ stage_unit() {
 		fi
 	done
 	if has_race_detector; then
-		race -short="$short" -timeout 15m -- $raced
+		race -short="$short" -timeout 20m -- $raced
 	else
 		missing_prerequisite "the race detector: install a C compiler (Debian: gcc)"
 		others="$raced $others"
@@ -118,13 +120,15 @@ stage_unit() {
 		sort -u "$temp/again" | relative | awk -F '\t' '{ tests[$1] = tests[$1] "|" $2 }
 			END { for (dir in tests) print dir, "-run ^(" substr(tests[dir], 2) ")$" }' | sort -r
 		printf '%s\n' $others
-	} | side_by_side -short="$short" -timeout 15m
+	} >"$temp/unraced"
+	grep -E "$deferrable" "$temp/unraced" >"$temp/deferred" || true
+	grep -vE "$deferrable" "$temp/unraced" | side_by_side -short="$short" -timeout 15m
 }
 
 stage_e2e() {
 	step "real processes, and the README's commands"
 	build_node_client
-	tests -short="$short" -timeout 20m -parallel 3 ./test/e2e # the parallel tests mostly wait
+	tests -short="$short" -timeout 30m -parallel 3 ./test/e2e # the parallel tests mostly wait
 }
 
 # check_module runs the static checks in another module: check_module DIRECTORY FLAG...

@@ -59,6 +59,26 @@ has_race_detector() {
 # side_by_side runs go test once for each line of its input, which holds further arguments, and two lines at a time.
 side_by_side() { xargs -P 2 -L 1 go test -vet=off "$@" 2>&1 | tee -a "$temp/log" || record_failure; }
 
+# start_deferred starts the tests that the unit stage has listed in $temp/deferred, in the background.
+deferred='' # the process group that runs them, until it has been awaited
+start_deferred() {
+	[ -s "$temp/deferred" ] && [ -z "$deferred" ] || return 0
+	set -m
+	GOGC=400 nice -n 19 xargs -P 2 -L 1 go test -vet=off -short="$short" -timeout 45m \
+		<"$temp/deferred" >"$temp/deferred.log" 2>&1 &
+	deferred=$!
+	set +m
+}
+
+await_deferred() {
+	[ -n "$deferred" ] || return 0
+	local name="unit: the tests that ran in the background"
+	printf '\n== %s\n' "$name"
+	wait "$deferred" || echo "$name" >>"$temp/failed"
+	deferred=''
+	tee -a "$temp/log" <"$temp/deferred.log"
+}
+
 # relax_gc speeds up compilers and simulations, which spend much of their time collecting garbage.
 # Steps with real processes use the default.
 relax_gc() { export GOGC=400; }
@@ -90,6 +110,7 @@ packages_with() {
 summary() {
 	local status=$?
 	trap - EXIT
+	[ -z "$deferred" ] || kill -- "-$deferred" 2>/dev/null || true
 	if [ -s "$temp/skips" ]; then
 		printf '\nSkipped because of missing prerequisites:\n'
 		cut -f 2 "$temp/skips" | sort | uniq -c | sed -E 's/^ *([0-9]+) /  \1 × /'
