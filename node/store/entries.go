@@ -22,6 +22,11 @@ const appendFill = 0.95
 // Entries returns up to limit stored entries (per-key overrides and API keys) whose IDs are greater
 // than after, ordered by ID. The error wraps ErrStore.
 func (s *Store) Entries(after bucket.ID, limit int) (all []table.Entry, err error) {
+	return s.EntriesWhere(after, limit, func(bucket.ID) bool { return true })
+}
+
+// EntriesWhere is Entries for the IDs that wanted accepts. It does not read the others.
+func (s *Store) EntriesWhere(after bucket.ID, limit int, wanted func(bucket.ID) bool) (all []table.Entry, err error) {
 	s.entriesMu.Lock()
 	defer s.entriesMu.Unlock()
 	err = s.db.View(func(tx *bbolt.Tx) error {
@@ -32,6 +37,9 @@ func (s *Store) Entries(after bucket.ID, limit int) (all []table.Entry, err erro
 		for k := range s.index.after(after) {
 			if len(all) >= limit {
 				break
+			}
+			if !wanted(k.id) {
+				continue
 			}
 			v := b.Get(k.bytes())
 			if len(v) < numberBytes {

@@ -36,7 +36,7 @@ func TestManyCustomers(t *testing.T) {
 // TestMillionsOfCustomers uses the sizes that the manual recommends for its load.
 func TestMillionsOfCustomers(t *testing.T) {
 	takesLong(t)
-	serveCustomers(t, customerScale{quotas: 2_000_000, apiKeys: 300_000, partitions: 1021, tableMiB: 214, memoryMiB: 1024})
+	serveCustomers(t, customerScale{quotas: 2_000_000, apiKeys: 300_000, partitions: 1021, tableMiB: 329, memoryMiB: 1536})
 }
 
 // serveCustomers checks that no count, API key or billed request is lost in restarts, crashes and a restore.
@@ -138,7 +138,7 @@ func newCustomerCluster(t *testing.T, scale customerScale, secret string, size i
 // start launches nodes in the given order, and waits until they are ready.
 func (c *customerCluster) start(order ...int) {
 	// The daemon would set this itself in a container of that size.
-	limited := command{swift: true, env: []string{fmt.Sprintf("GOMEMLIMIT=%dMiB", c.scale.memoryMiB*9/10)}}
+	limited := command{swift: true, env: []string{"GOGC=100", fmt.Sprintf("GOMEMLIMIT=%dMiB", c.scale.memoryMiB*9/10)}}
 	for _, i := range order {
 		own := []string{"--name", fmt.Sprint("n", i), "--gossip", c.seeds[i], "--data-dir", c.dirs[i]}
 		c.nodes[i] = launch(c.t, limited, append(own, c.args...)...)

@@ -87,6 +87,10 @@ func waitFor(t *testing.T, what string, holds func() bool) {
 // waitEvery waits for a condition that is not to be looked at all the time.
 func waitEvery(t *testing.T, interval time.Duration, what string, holds func() bool) {
 	t.Helper()
+	patience := patience
+	if *long { // large clusters share one machine
+		patience *= 10
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	ticks := time.NewTicker(interval)

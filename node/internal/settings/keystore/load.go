@@ -74,13 +74,13 @@ func (l *Limits) readPage(r loadRequest) ([]transport.Entry, error) {
 	if l.cfg.Store == nil {
 		return nil, nil
 	}
-	entries, err := l.cfg.Store.Entries(r.After, readBatch)
-	if err != nil || len(entries) == 0 {
-		return nil, err
-	}
 	wanted := make(partitionSet, len(r.Partitions))
 	for _, part := range r.Partitions {
 		wanted[part] = true
+	}
+	entries, err := l.readEntries(r.After, func(id bucket.ID) bool { return wanted[l.cfg.Partition(id)] })
+	if err != nil || len(entries) == 0 {
+		return nil, err
 	}
 	page := []transport.Entry{{ID: entries[len(entries)-1].ID}}
 	for _, e := range entries {
@@ -89,6 +89,19 @@ func (l *Limits) readPage(r loadRequest) ([]transport.Entry, error) {
 		}
 	}
 	return page, nil
+}
+
+// A filteringStore can skip entries without reading them.
+type filteringStore interface {
+	EntriesWhere(after bucket.ID, limit int, wanted func(bucket.ID) bool) ([]table.Entry, error)
+}
+
+// readEntries reads the next batch from disk. It may include entries that are not wanted.
+func (l *Limits) readEntries(after bucket.ID, wanted func(bucket.ID) bool) ([]table.Entry, error) {
+	if s, ok := l.cfg.Store.(filteringStore); ok {
+		return s.EntriesWhere(after, readBatch, wanted)
+	}
+	return l.cfg.Store.Entries(after, readBatch)
 }
 
 // isIncomplete reports whether an owned partition may lack entries that are on an unread disk.
