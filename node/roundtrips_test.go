@@ -32,6 +32,7 @@ func startPaidAPI(t *testing.T) *paidAPI {
 		Delay: func(_, _ string) time.Duration { return time.Duration(p.delay.Load()) },
 	}
 	policies := set(t, `api_keys: {required: true, invalid: guesses}
+customers: {}
 policies:
   guesses: {key: [ip], limits: [{rate: 2/d}], block_for: 1h}
   address: {key: [ip], limits: [{rate: 1000/d}], block_for: 1h}
@@ -43,6 +44,9 @@ policies:
 	})
 	for i := range paidCustomers {
 		p.store(policy.APIKey{Hash: policy.HashKey(paidKey(i)), User: fmt.Sprint("u", i), Tenant: fmt.Sprint("t", i)})
+	}
+	for i := range paidCustomers / 2 {
+		changeCustomer(t, p.nodes[0], policy.CustomerChange{ID: fmt.Sprint("t", i), Tier: new("pro")})
 	}
 	for range 2 { // the first round starts the watch
 		for i := range 3 * paidCustomers {

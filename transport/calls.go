@@ -115,9 +115,10 @@ const (
 	LoadEntries Method = 46
 	// GetBackupPage requests some keys of a partition from its owner. Body and reply are JSON.
 	GetBackupPage Method = 48
-	// AskKeyStamps requests a stamp for each partition that a node owns, which changes with the
-	// partition's API keys. The reply has two bytes of partition and eight of stamp for each.
+	// AskKeyStamps asks an owner which API keys and customer records have changed.
 	AskKeyStamps Method = 52
+	// AskCustomerDenials requests the latest denials of a customer. Body and reply are JSON.
+	AskCustomerDenials Method = 64
 	// RenewSlots renews concurrency slots at their owner. It is sent from cluster version 2 on.
 	RenewSlots Method = 54
 	// AskCoverage requests what the checks of a node lack for its limits to apply.

@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
-	"unicode"
 )
 
 // APIKeys configures the verification of end users' API keys: which attribute carries the key, and
@@ -31,6 +31,9 @@ type APIKeys struct {
 	// Invalid names a policy, usually with the key ip, that counts the requests with an invalid key and
 	// matches no others. A client that is over its limit is denied whatever key it sends. Default: none.
 	Invalid string
+	// Except lists policies that need no API key, such as those of a login form. For a request that
+	// names one of them, no key is verified, and its own user, tenant and tier apply.
+	Except []string
 	// Keys are accepted in addition to the keys in the limits store, and take precedence over them.
 	Keys []APIKey
 }
@@ -46,6 +49,12 @@ type APIKey struct {
 	Addresses []netip.Prefix `json:"addresses,omitempty"`
 	// ExpiresAt is when the key stops working. Default: never.
 	ExpiresAt time.Time `json:"expires_at,omitzero"`
+	// Name is a label, such as "production". Hint is the start of the key, by which its owner can
+	// recognize it. Replacing a stored key keeps both unless they are set.
+	Name string `json:"name,omitempty"`
+	Hint string `json:"hint,omitempty"`
+	// CreatedAt is when the key was first stored with a Hint.
+	CreatedAt time.Time `json:"created_at,omitzero"`
 }
 
 // HasExpired reports whether the key no longer works at now.
@@ -122,9 +131,8 @@ func (k *APIKey) Validate() error {
 
 // problem describes what is wrong with k, or returns "".
 func (k *APIKey) problem() string {
-	isUnprintable := func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }
 	for _, attr := range k.identity() {
-		if len(attr.value) > maxIdentityBytes || strings.ContainsFunc(attr.value, isUnprintable) {
+		if !isLabel(attr.value) {
 			return fmt.Sprintf("%s: want printable text of at most %d bytes", attr.name, maxIdentityBytes)
 		}
 	}
@@ -135,6 +143,10 @@ func (k *APIKey) problem() string {
 		return "the key has no owner: set user, tenant or tier"
 	case k.ExpiresAt.UTC().Year() > maxExpiryYear || k.ExpiresAt.Before(time.Time{}):
 		return fmt.Sprintf("expires_at: want a year from 1 to %d", maxExpiryYear)
+	case !isLabel(k.Name):
+		return fmt.Sprintf("name: want printable text of at most %d bytes", maxIdentityBytes)
+	case !isLabel(k.Hint) || len(k.Hint) > maxHintBytes:
+		return fmt.Sprintf("hint: want printable text of at most %d bytes", maxHintBytes)
 	case len(k.Addresses) > maxKeyAddresses:
 		return fmt.Sprintf("addresses: %d entries, want at most %d", len(k.Addresses), maxKeyAddresses)
 	}
@@ -197,6 +209,11 @@ func (a *APIKeys) Denies(v KeyVerdict) bool {
 	return a != nil && !a.Shadow && v != KeyValid && (v != KeyMissing || a.Required)
 }
 
+// Verifies reports whether the API key of a request is verified. a may be nil.
+func (a *APIKeys) Verifies(req *Request) bool {
+	return a != nil && !(req.Authenticated && req.Attributes != nil) && !slices.Contains(a.Except, req.Policy)
+}
+
 // IsRequired reports whether requests without a key are counted as KeyMissing and, unless Shadow is
 // set, denied. a may be nil.
 func (a *APIKeys) IsRequired() bool { return a != nil && a.Required }
@@ -220,18 +237,23 @@ func (s *Set) JudgeKey(req *Request, find FindKey) (k *APIKey, v KeyVerdict) {
 }
 
 func (s *Set) judgeHash(h KeyHash, req *Request, find FindKey) (k *APIKey, v KeyVerdict) {
-	if k = s.apiKeys[h]; k == nil || find != nil && !k.ExpiresAt.IsZero() {
-		if find == nil {
-			return nil, KeyUnknown
-		}
-		if k, v = find(h); v != KeyValid {
-			return nil, v
-		}
+	if k, v = s.findHash(h, find); v != KeyValid {
+		return nil, v
 	}
 	if !k.IsFor(req) {
 		return nil, KeyMisplaced
 	}
 	return k, KeyValid
+}
+
+func (s *Set) findHash(h KeyHash, find FindKey) (*APIKey, KeyVerdict) {
+	if k := s.apiKeys[h]; k != nil && (find == nil || k.ExpiresAt.IsZero()) {
+		return k, KeyValid
+	}
+	if find == nil {
+		return nil, KeyUnknown
+	}
+	return find(h)
 }
 
 // Identify returns a copy of attributes with user, tenant and tier taken from the key. If k is nil,
@@ -273,6 +295,18 @@ func (s *Set) APIKeys() *APIKeys {
 
 // APIKey returns the key with hash h if the set itself lists it, or nil.
 func (s *Set) APIKey(h KeyHash) *APIKey { return s.apiKeys[h] }
+
+// APIKeysOf returns the keys that the set lists for a user or a tenant. Other attributes have none.
+func (s *Set) APIKeysOf(attribute, name string) (keys []APIKey) {
+	if a := s.APIKeys(); a != nil {
+		for _, k := range a.Keys {
+			if attribute == userAttribute && k.User == name || attribute == tenantAttribute && k.Tenant == name {
+				keys = append(keys, k)
+			}
+		}
+	}
+	return keys
+}
 
 // withDefaults returns a copy of a with the defaults filled in.
 func (a *APIKeys) withDefaults() *APIKeys {
@@ -344,7 +378,13 @@ func (s *Set) explainKey(req *Request, find FindKey) (*Request, string) {
 	if a == nil {
 		return req, ""
 	}
+	if !a.Verifies(req) {
+		return req, "not verified: the request's own user, tenant and tier apply"
+	}
 	k, v := s.JudgeKey(req, find)
+	if h, ok := asHash(req.Attributes[a.Attribute]); ok && v == KeyUnknown {
+		k, v = s.judgeHash(h, req, find)
+	}
 	text := v.String()
 	if k != nil {
 		for _, attr := range k.identity() {
@@ -362,4 +402,26 @@ func (s *Set) explainKey(req *Request, find FindKey) (*Request, string) {
 		text += ": the request is denied"
 	}
 	return &identified, text
+}
+
+// exceptProblem describes what is wrong with APIKeys.Except, or returns "".
+func (s *Set) exceptProblem() string {
+	if a := s.def.APIKeys; a != nil {
+		for _, name := range a.Except {
+			if s.byName[name] == nil {
+				return "except: " + s.unknown(name).Error()
+			}
+		}
+	}
+	return ""
+}
+
+// ignoredAttributeNote explains why a request has none of the named attributes although it has sent
+// one, or returns "".
+func ignoredAttributeNote(req *Request, names []string) string {
+	if req.User == nil || !slices.ContainsFunc(names, func(name string) bool { return req.Attributes[name] != "" }) {
+		return ""
+	}
+	return " (with api_keys, user, tenant and tier come only from the API key: send a key that has them, " +
+		"or name the policy in the request and in api_keys.except)"
 }

@@ -55,6 +55,9 @@ func (p *Policy) BillingDay(req *Request) uint8 {
 	if p.startsBy == "" {
 		return 1
 	}
+	if req.BillingDay >= 1 && req.BillingDay <= 31 {
+		return req.BillingDay
+	}
 	text := strings.TrimSpace(p.value(req, p.startsBy))
 	switch {
 	case text == "":
@@ -74,7 +77,7 @@ func (p *Policy) BillingDay(req *Request) uint8 {
 // MissingBillingDay returns the name of the billing day's attribute if the request omits it, or
 // else "". p must belong to a Set.
 func (p *Policy) MissingBillingDay(req *Request) string {
-	if p.startsBy == "" || strings.TrimSpace(p.value(req, p.startsBy)) != "" {
+	if p.startsBy == "" || req.BillingDay != 0 || strings.TrimSpace(p.value(req, p.startsBy)) != "" {
 		return ""
 	}
 	return p.startsBy

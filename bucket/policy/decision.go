@@ -62,6 +62,9 @@ type Decision struct {
 	// Node is the stable ID of the node that decided. If DecidedBy is Sample, it is the node of the
 	// last decided check.
 	Node string
+	// User has the user, tenant and tier of the API key that was verified, or is nil. Its tier follows
+	// the customer's record. It is shared and must not be modified.
+	User *APIKey `json:"-"`
 }
 
 // Wait returns how long a pacer requires an admitted request to wait before it proceeds, or 0.
@@ -113,11 +116,12 @@ const (
 	MissingKey                     // a policy that denies requests with an incomplete key
 	InvalidAPIKey                  // an invalid or missing API key
 	Breaker                        // a policy's circuit breaker, opened manually
+	Suspended                      // the record of a suspended customer
 )
 
 var decidedByNames = [...]string{
 	"unknown", "owner", "lease", "deny_lease", "redis", "local", "timeout", "exempt", "no_policy", "shadow",
-	"sample", "missing_key", "invalid_api_key", "breaker",
+	"sample", "missing_key", "invalid_api_key", "breaker", "suspended",
 }
 
 // String returns the name used in JSON. Metrics use different names: see node/metrics.

@@ -15,6 +15,8 @@ type Explained struct {
 	// APIKey describes the effect of the request's API key, or is "" if the set has no APIKeys. If
 	// the request is denied because of its key, Policies shows what would apply otherwise.
 	APIKey string `json:"api_key,omitempty"`
+	// Customer describes the record of the request's customer. Only a node fills it in.
+	Customer string `json:"customer,omitempty"`
 	// Policies lists all policies of the set, sorted by name. If the request names a policy, it
 	// lists only that one and those linked by With. For an exempt request it shows what would apply
 	// otherwise.
@@ -80,10 +82,30 @@ func (s *Set) ExplainWith(req *Request, store Store) (x Explained, err error) {
 // ExplainAll is like ExplainWith, but also looks up API keys that the set does not list. find may
 // be nil.
 func (s *Set) ExplainAll(req *Request, store Store, find FindKey) (x Explained, err error) {
+	return s.ExplainCustomer(req, store, find, nil)
+}
+
+// ExplainCustomer is like ExplainAll, but also applies the customer's record. lookUp returns nil if
+// there is none, and may be nil.
+func (s *Set) ExplainCustomer(
+	req *Request, store Store, find FindKey, lookUp func(id string) (*Customer, error),
+) (x Explained, err error) {
 	if s == nil {
 		s = new(Set)
 	}
 	req, x.APIKey = s.explainKey(req, find)
+	if id := s.CustomerOf(req); id != "" && lookUp != nil {
+		record, err := lookUp(id)
+		if err != nil {
+			return x, err
+		}
+		req = new(*req)
+		req.ApplyCustomer(record)
+		x.Customer = quoted(id) + ", no record"
+		if record != nil {
+			x.Customer = strings.TrimSuffix(quoted(id)+", "+record.Summary(), ", ")
+		}
+	}
 	if i := firstMatch(s.exempt, nil, req); i >= 0 {
 		x.Exempt = fmt.Sprintf("exempt %d (%s)", i+1, s.exempt[i])
 	}

@@ -78,6 +78,9 @@ func (x Explained) String() string {
 	if x.APIKey != "" {
 		fmt.Fprintf(&b, "API key: %s\n", x.APIKey)
 	}
+	if x.Customer != "" {
+		fmt.Fprintf(&b, "Customer: %s\n", x.Customer)
+	}
 	if x.Exempt != "" {
 		fmt.Fprintf(&b, "%s: nothing limits this request\n", x.Exempt)
 	}

@@ -17,8 +17,10 @@ type grammar struct {
 
 var (
 	topGrammar = grammar{
-		name:   "file",
-		fields: []string{"version", "attributes", "api_keys", "units", "prices", "exempt", "tiers", "policies", "llm_proxy"},
+		name: "file",
+		fields: []string{
+			"version", "attributes", "api_keys", "customers", "units", "prices", "exempt", "tiers", "policies", "llm_proxy",
+		},
 	}
 	policyGrammar = grammar{
 		name: "policy",

@@ -20,6 +20,8 @@ const (
 	inFlightKey       = 5
 	shadowInFlightKey = 6
 	redisKey          = 7
+	// customerSpace identifies customer records in the limits store.
+	customerSpace = 16
 )
 
 // keyPart is one compiled element of Policy.Key, such as "user|ip".
@@ -337,8 +339,9 @@ func (p *Policy) checkKey(req *Request) error {
 	default:
 		for i := range p.parts {
 			if value, _ := p.keyValue(req, i); value == "" {
+				keyedBy := p.keyedBy() + ignoredAttributeNote(req, p.parts[i].names)
 				return &MissingKeyError{p.parts[i].names, fmt.Errorf("%w: policy %s %s: attribute %s%s",
-					ErrInvalid, quoted(p.Name), p.keyedBy(), quotedAll(p.parts[i].names), absentOrEmpty)}
+					ErrInvalid, quoted(p.Name), keyedBy, quotedAll(p.parts[i].names), absentOrEmpty)}
 			}
 		}
 		return nil

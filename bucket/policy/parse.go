@@ -31,6 +31,7 @@ const MaxTextBytes = 1 << 20
 //   - llm_proxy: has allowed_models. See [AllowedModels].
 //   - api_keys: enables the verification of end users' API keys, and may list their hashes. See
 //     [APIKeys].
+//   - customers: enables customer records. See [Customers].
 //
 // A policy has these fields, of which key and limits are normally required:
 //
@@ -99,6 +100,9 @@ func Parse(name string, text []byte) (*Set, error) {
 		s.byName[p.Name] = p.named()
 	}
 	s.compile(r.Definition)
+	if text := s.exceptProblem(); text != "" {
+		r.errorf(r.exceptKeys, "api_keys: %s", text)
+	}
 	if text := s.invalidKeysProblem(); text != "" {
 		r.errorf(r.invalidKeys, "api_keys: %s", text)
 	}
@@ -129,6 +133,7 @@ type reader struct {
 	usedWords     []Word                    // newWords in source order
 	maxWait       time.Duration             // of the policy being read
 	invalidKeys   *yaml.Node                // the value of api_keys.invalid
+	exceptKeys    *yaml.Node                // the value of api_keys.except
 	err           ParseError
 
 	// For stored overrides.

@@ -188,7 +188,7 @@ func (s *Set) LongestWait(req *Request) time.Duration {
 		if p := s.byName[req.Policy]; p != nil {
 			deciding = append(deciding, p)
 		}
-	case s.APIKeys() != nil: // which policies match depends on the API key's owner
+	case s.APIKeys() != nil || s.def.Customers != nil: // which policies match depends on stored attributes
 		deciding = s.sorted
 	default:
 		deciding, _ = s.Match(req, deciding) // an error is reported when the request is decided

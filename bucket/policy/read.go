@@ -32,6 +32,9 @@ func (r *reader) root(n *yaml.Node) {
 	if v, ok := m.values["api_keys"]; ok {
 		r.apiKeys(v)
 	}
+	if v, ok := m.values["customers"]; ok {
+		r.customers(v)
+	}
 	if v := m.values["units"]; v != nil {
 		r.readUnits(v)
 	}

@@ -8,8 +8,10 @@ import (
 )
 
 var (
-	apiKeysGrammar = grammar{name: "api_keys", fields: []string{"attribute", "required", "shadow", "invalid", "keys"}}
-	apiKeyGrammar  = grammar{
+	apiKeysGrammar = grammar{
+		name: "api_keys", fields: []string{"attribute", "required", "shadow", "invalid", "except", "keys"},
+	}
+	apiKeyGrammar = grammar{
 		name: "api_key", fields: []string{"hash", "user", "tenant", "tier", "addresses", "expires_at"},
 	}
 )
@@ -34,6 +36,14 @@ func (r *reader) apiKeys(n *yaml.Node) {
 	}
 	if v := m.values["invalid"]; v != nil && r.expectName(v, where+"invalid: ") {
 		r.APIKeys.Invalid, r.invalidKeys = v.Value, v
+	}
+	if v := m.values["except"]; v != nil && r.expect(v, yaml.SequenceNode, where+"except: ", "a list of policies") {
+		r.exceptKeys = v
+		for _, item := range v.Content {
+			if r.expectName(item, where+"except: ") {
+				r.APIKeys.Except = append(r.APIKeys.Except, item.Value)
+			}
+		}
 	}
 	var nodes []*yaml.Node
 	const wantKeys = "a list of keys, such as [{hash: ..., user: ann}]"

@@ -37,6 +37,8 @@ type Definition struct {
 	// APIKeys identifies users by their API keys. If it is nil, the user, tenant and tier in
 	// requests are trusted.
 	APIKeys *APIKeys
+	// Customers enables customer records, unless it is nil.
+	Customers *Customers
 	// Units lists the units that requests may report, in addition to those that limits count.
 	Units []string
 	// Prices defines the unit Price. If it is nil, Price is an ordinary unit.
@@ -74,6 +76,9 @@ func (d Definition) Set() (*Set, error) {
 		}
 		report("api_keys: %s", text)
 	})
+	if problem := d.customersProblem(); problem != "" {
+		report("customers: %s", problem)
+	}
 	for i, c := range d.Exempt {
 		for _, problem := range c.problems(d.Attributes) {
 			report("exempt %d: %s", i+1, problem)
@@ -109,7 +114,7 @@ func (d Definition) Set() (*Set, error) {
 		return nil, err
 	}
 	s.compile(d)
-	if text := s.invalidKeysProblem(); text != "" {
+	if text := cmp.Or(s.invalidKeysProblem(), s.exceptProblem()); text != "" {
 		report("api_keys: %s", text)
 	}
 	for _, name := range s.names {
@@ -200,6 +205,7 @@ func (s *Set) compile(d Definition) {
 	s.def = Definition{
 		Attributes: d.Attributes, APIKeys: d.APIKeys, Units: d.Units, Prices: d.Prices, Exempt: d.Exempt, Tiers: d.Tiers,
 		AllowedModels: d.AllowedModels,
+		Customers:     d.Customers,
 	}
 	s.match, s.redisKeys = newMatcher(s.sorted), redisPatternsOf(s.sorted)
 	s.tiers = tierNames(s.sorted, d.Tiers, d.Attributes)

@@ -1,5 +1,7 @@
 package policy
 
+import "strings"
+
 // A KeyQuery selects stored overrides to list.
 type KeyQuery struct {
 	// Policy restricts the result to one policy. "" means all policies.
@@ -13,6 +15,14 @@ type KeyQuery struct {
 	Most int
 	// Hash restricts a list of API keys to the one with this hash, unless it is nil.
 	Hash *KeyHash
+	// Tenant and User restrict a list of API keys to those with exactly this owner, unless they are empty.
+	Tenant, User string
+}
+
+// Selects reports whether k has the owner that q asks for.
+func (q *KeyQuery) Selects(k *APIKey) bool {
+	return strings.HasPrefix(k.Tenant, q.Prefix) && (q.Tenant == "" || k.Tenant == q.Tenant) &&
+		(q.User == "" || k.User == q.User)
 }
 
 // MaxListed is the maximum number of keys in a page.

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -47,6 +48,39 @@ func (s *Set) MisspeltTier(req *Request) string {
 		return ""
 	}
 	return s.tiers[foldedTier(tier)]
+}
+
+// UnknownTier returns a warning if the set has tiers or conditions on them, but does not mention this one.
+func (s *Set) UnknownTier(tier string) string {
+	if s == nil || tier == "" || s.tiers[tier] == tier || s.def.Attributes[TierAttribute].Hash {
+		return ""
+	}
+	if models := s.def.AllowedModels; models != nil && models.Tiers[tier] != nil {
+		return ""
+	}
+	conditions := slices.Clone(s.exempt)
+	for _, p := range s.sorted {
+		conditions = append(conditions, p.when)
+		conditions = append(conditions, p.not...)
+		conditions = append(conditions, p.limitConditions...)
+	}
+	usesTiers := s.HasTiers()
+	for _, t := range slices.Concat(conditions...) {
+		if t.attribute == TierAttribute {
+			if t.match(tier) {
+				return ""
+			}
+			usesTiers = true
+		}
+	}
+	if !usesTiers {
+		return ""
+	}
+	advice := "check its spelling, or add it to tiers in the policy file"
+	if near := nearest(tier, slices.Compact(slices.Sorted(maps.Values(s.tiers)))); len(near) > 0 {
+		advice = "did you mean " + near[0] + "?"
+	}
+	return fmt.Sprintf("the policies have no tier %s, so the default limits apply: %s", quoted(tier), advice)
 }
 
 // TierOf returns the request's tier, and reports whether the policy defines it. p must belong to a

@@ -3,7 +3,6 @@ package table
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"time"
 
@@ -78,8 +77,8 @@ type overrideSet struct {
 	names      int         // entries that start with NameMark
 	bytes      int64       // memory accounted in Table.bytes
 	unsaved    []bucket.ID // changed since the last Unsaved; may have duplicates
-	stamp      uint64      // see NamesStamp; 0 after a change, until it is read
-	nextExpiry int64       // no entry is due before this time; see Expired
+	changes    nameLog
+	nextExpiry int64 // no entry is due before this time; see Expired
 }
 
 type entry struct {
@@ -200,7 +199,9 @@ func (t *Table) setEntry(p *partition, e Entry, saved bool) error {
 	}
 	if known && isName(old.text) {
 		es.names--
-		es.stamp = 0
+	}
+	if isName(old.text) || isName(e.Text) {
+		es.changes.add(e.ID)
 	}
 	text := ""
 	if isName(e.Text) {
@@ -281,21 +282,6 @@ func (t *Table) EntryOf(part int, id bucket.ID) (e Entry, ok bool, err error) {
 		return e, false, nil
 	}
 	return Entry{id, stored.number, stored.text}, true, nil
-}
-
-// NamesStamp returns a number that stays the same as long as no name entry of a partition is replaced
-// or removed. It is 0 if the partition is closed or has no entries.
-func (t *Table) NamesStamp(part int) uint64 {
-	p := &t.parts[part]
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.closed || p.overrides == nil {
-		return 0
-	}
-	if p.overrides.stamp == 0 {
-		p.overrides.stamp = rand.Uint64()
-	}
-	return p.overrides.stamp
 }
 
 // expireTombstones deletes the tombstones that are older than RemovedFor.

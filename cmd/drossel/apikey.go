@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -30,8 +31,8 @@ reaches all nodes within a second.`,
   drossel api-key rm "$(drossel api-key hash < key.txt)"`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(apiKeyNewCommand(), apiKeyHashCommand(), apiKeySetCommand(), apiKeyRemoveCommand(),
-		apiKeyImportCommand(), apiKeyListCommand(), apiKeyGetCommand())
+	cmd.AddCommand(apiKeyNewCommand(), apiKeyHashCommand(), apiKeySetCommand(), apiKeyUpdateCommand(),
+		apiKeyRemoveCommand(), apiKeyImportCommand(), apiKeyListCommand(), apiKeyGetCommand())
 	return cmd
 }
 
@@ -96,11 +97,27 @@ type apiKeyChange struct {
 	Addresses []string `json:"addresses,omitempty"`
 	ExpiresAt string   `json:"expires_at,omitempty"`
 	Revoke    bool     `json:"revoke,omitempty"`
+	Name      string   `json:"name,omitempty"`
+	Hint      string   `json:"hint,omitempty"`
+	CreatedAt string   `json:"created_at,omitempty"` // only in lists
+}
+
+// printWriteWarnings prints why a change may be ineffective or get lost.
+func printWriteWarnings(cmd *cobra.Command, r *writeResult) {
+	if r.Warning != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", printable(r.Warning))
+	}
+	if !r.Kept && !r.Copied {
+		fmt.Fprintf(cmd.ErrOrStderr(), notDurable, r.Owner)
+	}
 }
 
 // changeAPIKey sends one key and prints the result. plain is the key itself if it is new, and done is
 // the verb that reports success.
 func changeAPIKey(cmd *cobra.Command, addr string, k apiKeyChange, plain, done string) error {
+	if k.Name != "" && !given(cmd, "name") { // the setting of that name is the node's
+		k.Name = ""
+	}
 	item, err := json.Marshal(k)
 	if err != nil {
 		return err
@@ -111,7 +128,11 @@ func changeAPIKey(cmd *cobra.Command, addr string, k apiKeyChange, plain, done s
 	}
 	r := results[0]
 	if e := r.Error; e != nil {
-		if e.Code == "invalid_argument" {
+		if k.Hint != "" && strings.Contains(e.Message, `unknown field "hint"`) { // an older node
+			k.Hint = ""
+			return changeAPIKey(cmd, addr, k, plain, done)
+		}
+		if e.Code == "invalid_argument" || e.Code == "not_found" {
 			return errors.New(printable(e.Message))
 		}
 		return cli.Unknown(errors.New(printable(e.Message)))
@@ -126,12 +147,7 @@ func changeAPIKey(cmd *cobra.Command, addr string, k apiKeyChange, plain, done s
 	case r.Unchanged:
 		done = alreadySet
 	}
-	if r.Warning != "" {
-		fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", printable(r.Warning))
-	}
-	if !r.Kept && !r.Copied {
-		fmt.Fprintf(cmd.ErrOrStderr(), notDurable, r.Owner)
-	}
+	printWriteWarnings(cmd, &r.writeResult)
 	result := struct {
 		Key  string `json:"key,omitempty"`
 		Hash string `json:"hash"`
@@ -153,9 +169,9 @@ func apiKeySetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "set HASH",
 		Short: "Assign an existing key to a user, tenant or tier",
-		Long: `Replaces all attributes of the key with this hash, including its expiry. With --for or
---until the key stops working then, even if it was permanent. To give a customer a tier
-for some time, use drossel override set instead.
+		Long: `Replaces the owner, tier, networks and expiry of the key with this hash, and warns about
+those that it drops. --for or --until alone changes only the expiry. To change other single
+fields, use drossel api-key update. For a trial of a tier, use drossel override set.
 
 Exit codes: 0 set, 1 invalid input, 2 no node answered.`,
 		Example: "  drossel api-key set \"$(drossel api-key hash < key.txt)\" --tenant acme --tier paid",
@@ -179,6 +195,7 @@ func addOwnerFlags(cmd *cobra.Command, k *apiKeyChange) {
 	flags.StringVar(&k.User, "user", "", "`NAME` for the attribute user")
 	flags.StringVar(&k.Tenant, "tenant", "", "`NAME` for the attribute tenant")
 	flags.StringVar(&k.Tier, "tier", "", "`NAME` for the attribute tier")
+	flags.StringVar(&k.Name, "name", "", "`LABEL` of the key, such as production")
 	flags.StringSliceVar(&k.Addresses, "from", nil,
 		"`NETWORKS` from which the key may be used, such as 192.0.2.0/24 (default: anywhere)")
 }
@@ -203,7 +220,8 @@ it still works because the policy file lists it or the policies do not enforce a
 }
 
 func apiKeyListCommand() *cobra.Command {
-	var addr, tenant string
+	var addr string
+	var owner policy.KeyQuery
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "list",
@@ -217,7 +235,7 @@ func apiKeyListCommand() *cobra.Command {
 			if !asJSON {
 				fmt.Fprintln(rows, apiKeyHeader)
 			}
-			for keys, err := range (client{addr}).apiKeyPages(cmd.Context(), tenant) {
+			for keys, err := range (client{addr}).apiKeyPages(cmd.Context(), owner) {
 				if err != nil {
 					return err
 				}
@@ -235,7 +253,9 @@ func apiKeyListCommand() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&tenant, "tenant", "", "list only tenants that start with `PREFIX`")
+	cmd.Flags().StringVar(&owner.Tenant, "tenant", "", "list only the keys of the tenant `NAME`")
+	cmd.Flags().StringVar(&owner.User, "user", "", "list only the keys of the user `NAME`")
+	cmd.Flags().StringVar(&owner.Prefix, "tenant-prefix", "", "list only tenants that start with `PREFIX`")
 	addAddr(cmd, &addr)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
 	addIgnoredWide(cmd)

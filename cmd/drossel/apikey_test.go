@@ -54,7 +54,7 @@ func TestAPIKeyCommands(t *testing.T) {
 		{"set key1 --user ann", 1, "want the SHA-256 of the key"},
 		{"set " + hashes[0] + " --user ann --from here", 1, "addresses: "},
 		{"import " + file, 1, "line 4: "},
-		{"list --tenant ac", 0, hashes[1] + "  bob   acme    -     192.0.2.1/32,198.51.100.0/24"},
+		{"list --tenant-prefix ac", 0, hashes[1] + "  bob   acme    -     192.0.2.1/32,198.51.100.0/24"},
 		{"list --json", 0, `"user":"eve"`},
 		{"rm " + hashes[2], 0, "revoked at "},
 		{"rm " + hashes[2], 1, "nothing changed"},

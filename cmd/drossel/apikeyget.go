@@ -29,9 +29,9 @@ Exit codes: 0 found, 1 unknown or revoked, 2 no node answered.`,
 		Example: "  drossel api-key get \"$(drossel api-key hash < key.txt)\"",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var hash policy.KeyHash
-			if hash.UnmarshalText([]byte(args[0])) != nil { // do not repeat it: it may be the key itself
-				return errors.New("HASH must be 64 hexadecimal digits: compute it with drossel api-key hash")
+			hash, err := hashArgument(args[0])
+			if err != nil {
+				return err
 			}
 			k, err := client{addr}.findAPIKey(cmd.Context(), hash)
 			if err != nil {
@@ -51,22 +51,41 @@ Exit codes: 0 found, 1 unknown or revoked, 2 no node answered.`,
 	return cmd
 }
 
+func hashArgument(text string) (hash policy.KeyHash, err error) {
+	if hash.UnmarshalText([]byte(text)) != nil { // do not repeat it: it may be the key itself
+		return hash, errors.New("HASH must be 64 hexadecimal digits: compute it with drossel api-key hash")
+	}
+	return hash, nil
+}
+
+// listedAPIKey converts a key to the form in which commands print it.
+func listedAPIKey(k *policy.APIKey) apiKeyChange {
+	listed := apiKeyChange{
+		Hash: k.Hash.String(), User: k.User, Tenant: k.Tenant, Tier: k.Tier, Name: k.Name, Hint: k.Hint,
+		ExpiresAt: optionalTime(k.ExpiresAt), CreatedAt: optionalTime(k.CreatedAt),
+	}
+	for _, network := range k.Addresses {
+		listed.Addresses = append(listed.Addresses, network.String())
+	}
+	return listed
+}
+
+// optionalTime formats t in RFC 3339, or returns "" if it is zero.
+func optionalTime(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.Format(time.RFC3339Nano)
+}
+
 // findAPIKey returns the key with this hash. As in a check, the policy file takes precedence.
 func (c client) findAPIKey(ctx context.Context, hash policy.KeyHash) (k apiKeyChange, err error) {
 	set, err := c.policies(ctx)
-	if err != nil {
+	if err != nil && !strings.Contains(err.Error(), "has the role customers") { // which sees only stored keys
 		return k, err
 	}
 	if set != nil && set.APIKey(hash) != nil {
-		listed := set.APIKey(hash)
-		k = apiKeyChange{Hash: hash.String(), User: listed.User, Tenant: listed.Tenant, Tier: listed.Tier}
-		for _, network := range listed.Addresses {
-			k.Addresses = append(k.Addresses, network.String())
-		}
-		if !listed.ExpiresAt.IsZero() {
-			k.ExpiresAt = listed.ExpiresAt.Format(time.RFC3339Nano)
-		}
-		return k, nil
+		return listedAPIKey(set.APIKey(hash)), nil
 	}
 	var page struct{ Keys []apiKeyChange }
 	err = c.ask(ctx, http.MethodGet, "/v1/api-keys?hash="+hash.String(), nil, &page)
@@ -87,7 +106,7 @@ var errNoAPIKey = errors.New("no API key has this hash, or it is revoked")
 
 // scanForAPIKey searches all stored keys, for nodes that cannot look one up.
 func (c client) scanForAPIKey(ctx context.Context, hash policy.KeyHash) (k apiKeyChange, err error) {
-	for keys, err := range c.apiKeyPages(ctx, "") {
+	for keys, err := range c.apiKeyPages(ctx, policy.KeyQuery{}) {
 		if err != nil {
 			return k, err
 		}
@@ -98,12 +117,14 @@ func (c client) scanForAPIKey(ctx context.Context, hash policy.KeyHash) (k apiKe
 	return k, errNoAPIKey
 }
 
-// apiKeyPages iterates over the pages of stored keys whose tenant has a prefix. It stops after an error.
-func (c client) apiKeyPages(ctx context.Context, tenantPrefix string) iter.Seq2[[]apiKeyChange, error] {
+// apiKeyPages iterates over the pages of stored keys with an owner. It stops after an error.
+func (c client) apiKeyPages(ctx context.Context, owner policy.KeyQuery) iter.Seq2[[]apiKeyChange, error] {
 	return func(yield func([]apiKeyChange, error) bool) {
 		query := url.Values{}
-		if tenantPrefix != "" {
-			query.Set("tenant", tenantPrefix)
+		for name, value := range map[string]string{"tenant": owner.Tenant, "user": owner.User, "tenant_prefix": owner.Prefix} {
+			if value != "" {
+				query.Set(name, value)
+			}
 		}
 		for {
 			var page struct {
@@ -119,13 +140,14 @@ func (c client) apiKeyPages(ctx context.Context, tenantPrefix string) iter.Seq2[
 	}
 }
 
-const apiKeyHeader = "HASH\tUSER\tTENANT\tTIER\tFROM\tEXPIRES"
+const apiKeyHeader = "HASH\tUSER\tTENANT\tTIER\tFROM\tEXPIRES\tNAME\tHINT\tCREATED"
 
 func (k apiKeyChange) printRow(rows io.Writer) {
 	expires := expiryText(k.ExpiresAt)
 	if at, err := time.Parse(time.RFC3339, k.ExpiresAt); err == nil && !at.After(time.Now()) {
 		expires += " (expired)"
 	}
-	fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\t%s\n", k.Hash, dash(printable(k.User)), dash(printable(k.Tenant)),
-		dash(printable(k.Tier)), dash(strings.Join(k.Addresses, ",")), dash(expires))
+	fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", k.Hash, dash(printable(k.User)), dash(printable(k.Tenant)),
+		dash(printable(k.Tier)), dash(strings.Join(k.Addresses, ",")), dash(expires),
+		dash(printable(k.Name)), dash(printable(k.Hint)), dash(expiryText(k.CreatedAt)))
 }

@@ -175,9 +175,12 @@ func (im *apiKeyImport) send(ctx context.Context, batch []importLine, dryRun boo
 
 func (im *apiKeyImport) listAll(ctx context.Context) (map[string]json.RawMessage, error) {
 	all := make(map[string]json.RawMessage)
-	for keys, err := range im.client.apiKeyPages(ctx, "") {
+	for keys, err := range im.client.apiKeyPages(ctx, policy.KeyQuery{}) {
 		for i := 0; err == nil && i < len(keys); i++ {
-			all[keys[i].Hash], err = json.Marshal(keys[i])
+			k := &keys[i] // an import keeps its name, hint and creation time
+			all[k.Hash], err = json.Marshal(apiKeyChange{
+				Hash: k.Hash, User: k.User, Tenant: k.Tenant, Tier: k.Tier, Addresses: k.Addresses, ExpiresAt: k.ExpiresAt,
+			})
 		}
 		if err != nil {
 			return nil, err

@@ -1,16 +1,12 @@
 package main
 
 import (
-	"crypto/rand"
 	"errors"
 
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
-
-// apiKeyPrefix lets people and secret scanners tell a customer's key from an access token.
-const apiKeyPrefix = "drk_"
 
 func apiKeyNewCommand() *cobra.Command {
 	var addr string
@@ -19,8 +15,8 @@ func apiKeyNewCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "new",
 		Short: "Generate a key for a user or tenant, and print it once",
-		Long: `The nodes receive only the key's hash, so it cannot be shown again. The key goes to
-stdout, and its hash, which drossel api-key rm takes, to stderr.
+		Long: `The nodes receive only the key's hash and its first characters, so it cannot be shown again.
+The key goes to stdout, and its hash, which drossel api-key rm takes, to stderr.
 
 Exit codes: 0 the key works, 1 invalid input, 2 no node answered.`,
 		Example: "  drossel api-key new --tenant acme --tier paid > acme.key",
@@ -32,8 +28,9 @@ Exit codes: 0 the key works, 1 invalid input, 2 no node answered.`,
 			if k.ExpiresAt, err = expiry.value(cmd); err != nil {
 				return err
 			}
-			key := apiKeyPrefix + rand.Text()
-			k.Hash = policy.HashKey(key).String()
+			var generated policy.APIKey
+			key := generated.Generate()
+			k.Hash, k.Hint = generated.Hash.String(), generated.Hint
 			return changeAPIKey(cmd, addr, k, key, "hash "+k.Hash+" set")
 		},
 	}

@@ -197,12 +197,13 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 	}
 	by := d.DecidedBy
 	switch by {
-	case "exempt", "no_policy", "missing_key", "invalid_api_key":
+	case "exempt", "no_policy", "missing_key", "invalid_api_key", "suspended":
 		_, err := fmt.Fprintf(out, "%s: %s\n", verdict, map[string]string{
 			"exempt":          "nothing limits this request",
 			"no_policy":       "no policy matches this request",
 			"missing_key":     "the request is missing the key of " + d.Policy,
 			"invalid_api_key": "the request has no valid API key",
+			"suspended":       "the customer is suspended",
 		}[by])
 		return err
 	}

@@ -100,6 +100,9 @@ func printForgotten(out io.Writer, f *node.ForgottenKeys, dry bool) {
 	if limits == 0 {
 		printWrapped(out, "no overrides found\n")
 	}
+	if f.Customer {
+		printWrapped(out, "%s: the customer record\n", done)
+	}
 	if f.APIKeys > 0 {
 		printWrapped(out, "%s: %s\n", done, english.Count(f.APIKeys, "API key", "API keys"))
 	}

@@ -152,6 +152,10 @@ func (f *replayFlags) run(cmd *cobra.Command, files []string) error {
 		return err
 	}
 	defer func() { log.Close() }()
+	if set.APIKeys() != nil || set.CustomerAttribute() != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), "drossel: note: a replay has no API keys or customer records, "+
+			"so each request counts for the user in the log, without a tenant or tier")
+	}
 	opt.Top = f.top
 	opt.Nodes = replay.ExactNodes(f.nodes, set, opt.Policy)
 	opt.Attributes = set.Definition().Attributes

@@ -93,6 +93,9 @@ func (c client) status(cmd *cobra.Command) (*clusterStatus, error) {
 			s.Warnings = append(s.Warnings, r.Headline+" "+r.Detail)
 		}
 	}
+	if text := o.Rejections(); text != "" {
+		s.Warnings = append(s.Warnings, text)
+	}
 	s.Healthy = s.Problem == ""
 	for _, m := range members {
 		s.Members[m.State]++

@@ -52,10 +52,11 @@ func tokenNewCommand() *cobra.Command {
 		Short: "Create an access token, and print it once",
 		Long: `Nodes store only the token's hash, so it cannot be shown again. The roles are:
 
-  check    may check and reserve
-  read     may view policies, members, overrides, leases and metrics
-  admin    may do all of that, and make changes
-  tenant   may ask why requests of the tenant NAME were denied
+  check      may check and reserve
+  read       may view policies, members, overrides, leases and metrics
+  admin      may do all of that, and make changes
+  tenant     may ask why requests of the tenant NAME were denied
+  customers  may manage customers and API keys, and read usage
 
 Exit codes: 0 all nodes have it, 1 it was not created, 2 some nodes do not have it yet,
 or none answered.`,
@@ -92,7 +93,7 @@ or none answered.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&role, "role", string(access.Check), "`ROLE` of the token: check, read, admin or tenant")
+	flags.StringVar(&role, "role", string(access.Check), "`ROLE` of the token: check, read, admin, tenant or customers")
 	flags.StringSliceVar(&policies, "policies", nil,
 		"`NAMES` of the policies that the token may use; * is a wildcard (default: all)")
 	flags.BoolVar(&allowReset, "allow-reset", false, "let a token with the role check reset the keys of its policies")

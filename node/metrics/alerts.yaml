@@ -14,6 +14,17 @@ groups:
           summary: Policy {{ $labels.policy }} denies over five times as many checks as usual.
           description: Find a denial ID in the log, and run drossel why ID.
 
+      - alert: DrosselAPIKeysRejected
+        expr: |
+          sum by (job) (rate(drossel_checks_rejected_total{reason!="suspended"}[5m])) > 1
+            unless sum by (job) (rate(drossel_checks_rejected_total{reason!="suspended"}[5m]))
+              < 0.25 * sum by (job) (rate(drossel_checks_api_key_total[5m]))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Over a quarter of the checks are denied because their API key is invalid or cannot be checked.
+          description: drossel_checks_api_key_total has the reasons. Check that gateways send the key, and run drossel doctor.
+
       - record: instance:drossel_checks_served:rate5m
         expr: rate(drossel_checks_served_total[5m])
 

@@ -77,6 +77,9 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	collectDenials(tierDenials, s.DenialsByTier, out)
 	counter(checksMisspeltTier, s.MisspeltTier)
 	counter(requestIDsUnremembered, s.UnrememberedIDs)
+	counter(checksRejected, s.InvalidKey, "invalid_api_key")
+	counter(checksRejected, s.Suspended, "suspended")
+	counter(checksRejected, s.Unchecked, "unchecked")
 	for verdict, number := range s.APIKeys {
 		counter(checksAPIKey, number, verdict.String())
 	}

@@ -27,6 +27,8 @@ var (
 		"Verdicts of limits in shadow mode, by policy and verdict.", "policy", "verdict")
 	checksWithoutLimit = desc("checks_without_limit_total",
 		"Checks received by this node that were decided without a bucket, by reason.", "reason")
+	checksRejected = desc("checks_rejected_total",
+		"Checks denied for their API key or customer, before any policy applied, by reason.", "reason")
 	checksAPIKey = desc("checks_api_key_total",
 		"Checks received by this node, by the result of the API key lookup.", "result")
 	requestIDsUnremembered = desc("request_ids_unremembered_total",
@@ -220,7 +222,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 	descs := []*prometheus.Desc{
 		checks, checksForwarded, checksDegraded, checksByFallback, checksDecided, shadowChecks, checksWithoutLimit,
 		checksAPIKey, requestIDsUnremembered, checksMisspeltTier, checksTimedOut, forwardFaults, forwardDuration,
-		checksServed, checksOtherRing, checksRelayed, checksOtherLimits, checksParked,
+		checksServed, checksOtherRing, checksRelayed, checksOtherLimits, checksParked, checksRejected,
 
 		policyOutdatedMembers, policyRevision, policyChanges, policyRefused, breakerOpen,
 

@@ -42,7 +42,7 @@ func (o *Overview) fullness() Answer {
 	case len(o.Keys) == 0 && !a.Alarm && !slices.ContainsFunc(o.Limits, func(l Limit) bool { return l.Strict }):
 		a.Detail = "No key has used more than half of a limit."
 	}
-	return a
+	return o.withRejections(a)
 }
 
 // exhaustedHeadline returns the headline for a limit that is denying requests or has exhausted

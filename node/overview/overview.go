@@ -187,6 +187,8 @@ type Node struct {
 	// them another node or Redis decides.
 	Checks    float64 `json:"checks"`
 	Forwarded float64 `json:"forwarded"`
+	// Rejected is the part of Checks that is denied before any policy applies.
+	Rejected Rejected `json:"rejected,omitzero"`
 	// P99Seconds is an upper bound on the 99th percentile of the latency of forwarded checks, since
 	// the node started.
 	P99Seconds   float64 `json:"p99_seconds"`

@@ -99,6 +99,8 @@ func (r *Reason) Summary() string {
 	switch {
 	case r.DecidedBy == policy.InvalidAPIKey.String():
 		return "The request had no valid API key."
+	case r.DecidedBy == policy.Suspended.String():
+		return "The customer was suspended."
 	case r.DecidedBy == policy.Breaker.String():
 		return "An operator had opened the breaker of " + cmp.Or(r.Policy, "a policy") +
 			", which denies all its requests."
@@ -109,7 +111,7 @@ func (r *Reason) Summary() string {
 	case r.Shared:
 		return "A limit was used up that is not the tenant's own."
 	case r.Level == nil && r.Policy == "":
-		return "A failure was the cause: the node that stores the API key was unreachable."
+		return "A failure was the cause: the node that stores the API key or the customer record was unreachable."
 	case r.Level == nil:
 		return "A failure was the cause: the usage of the request could not be recorded for billing."
 	case r.Refusal == policy.Banned.String():
@@ -147,6 +149,8 @@ func (r *Reason) ForCustomer() string {
 	switch {
 	case r.DecidedBy == policy.InvalidAPIKey.String():
 		why = "it had no valid API key."
+	case r.DecidedBy == policy.Suspended.String():
+		why = "your account was suspended. Please contact us."
 	case r.DecidedBy == policy.Breaker.String():
 		why = "we had paused this service. Please try again later."
 	case r.DecidedBy == policy.MissingKey.String():

@@ -105,6 +105,22 @@ func (a *api) findDenial(ctx context.Context, text string) (r node.Reason, err e
 	return r, err
 }
 
+// impersonate accepts the hash of an API key in req, unless one of the request's policies needs the key itself.
+func (a *api) impersonate(ctx context.Context, set *policy.Set, req *policy.Request, x *policy.Explained) error {
+	find := func(h policy.KeyHash) (*policy.APIKey, policy.KeyVerdict) { return a.node.FindAPIKey(ctx, h) }
+	if !set.Impersonate(req, find) {
+		return nil
+	}
+	named := *req
+	for _, p := range x.Policies {
+		named.Policy = p.Policy
+		if err := set.RejectKeyHash(&named, find); p.Applies && err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // try reports which policies match a request, and whether it would be admitted now. It consumes no
 // tokens.
 func (a *api) try(r *http.Request) ([]byte, error) {
@@ -117,11 +133,18 @@ func (a *api) try(r *http.Request) ([]byte, error) {
 		return nil, err
 	}
 	req := policy.Request{Policy: in.Policy, Attributes: in.Attributes, Costs: in.Costs, CheckOnly: true}
+	set := a.node.Policies()
+	if keys := set.APIKeys(); keys != nil { // operators do not have their customers' keys
+		req.Authenticated = req.Attributes[keys.Attribute] == "" && req.NamesSender()
+	}
 	x, err := a.node.Explain(r.Context(), &req)
 	if err != nil {
 		return nil, err
 	}
-	d, err := a.node.Check(r.Context(), req)
+	var d policy.Decision
+	if err = a.impersonate(r.Context(), set, &req, &x); err == nil {
+		d, err = a.node.Check(r.Context(), req)
+	}
 	out := map[string]any{"explained": x, "decision": d}
 	if err != nil {
 		out["refused"] = err.Error()

@@ -14,6 +14,7 @@ import (
 
 const jsonPolicies = `version: 1
 api_keys: {}
+customers: {}
 policies:
   api: {key: [user], limits: [{quota: 100/month}], usage: true}
 `
@@ -43,9 +44,10 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 	for name, text := range map[string]string{
 		"own.yaml": jsonPolicies, "next.yaml": jsonPolicies + "# changed\n", "secret": strings.Repeat("s", 32),
 		"overrides.csv": "policy,key,rate\napi,bob,5/s\n", "keys.csv": "hash,user\n" + hash + ",ann\n",
-		"envoy.yaml":  "domain: d\ndescriptors: [{key: k, rate_limit: {unit: second, requests_per_unit: 5}}]\n",
-		"prices.json": `{"m": {"mode": "chat", "input_cost_per_token": 1e-6, "output_cost_per_token": 2e-6}}`,
-		"access.log":  `192.0.2.1 - - [10/Oct/2026:13:55:36 +0000] "GET / HTTP/1.1" 200 1` + "\n",
+		"customers.csv": "customer\nacme\n",
+		"envoy.yaml":    "domain: d\ndescriptors: [{key: k, rate_limit: {unit: second, requests_per_unit: 5}}]\n",
+		"prices.json":   `{"m": {"mode": "chat", "input_cost_per_token": 1e-6, "output_cost_per_token": 2e-6}}`,
+		"access.log":    `192.0.2.1 - - [10/Oct/2026:13:55:36 +0000] "GET / HTTP/1.1" 200 1` + "\n",
 	} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -103,6 +105,9 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		"override set api ann --rate 5/s", "override import overrides.csv", "override list", "override get api ann",
 		"override rm api ann", "breaker open api", "breaker list", "breaker close api",
 		"api-key new --user ann", "api-key set "+hash+" --user bob", "api-key import keys.csv", "api-key list",
+		"api-key update "+hash+" --name ci", "customer import customers.csv", "customer set acme", "customer get acme",
+		"customer list", "customer suspend acme", "customer resume acme", "customer rm acme",
+
 		"api-key get "+hash, "api-key rm "+hash,
 		"token generate", "token new ops --role admin", "token new shop", "token list", "token get shop", "token rm shop",
 		"secret add secret", "secret use secret", "secret rm secret", "forget-key api bob", "audit",

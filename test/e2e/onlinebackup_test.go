@@ -23,6 +23,7 @@ func TestOnlineBackup(t *testing.T) {
 	at("policy", "apply", file(t, "limits.yaml", `
 version: 1
 api_keys: {}
+customers: {attribute: user}
 policies:
   api: {key: [user], limits: [{quota: 10/year}]}
   login: {key: [user], limits: [{rate: 1/10min}], block_for: 20min}
@@ -33,6 +34,7 @@ policies:
 	at("check", "api", "--attr", apiKey, "--cost", "77").wants(t, 0)
 	at("check", "login", "--attr", apiKey).wants(t, 0)
 	at("check", "login", "--attr", apiKey).wants(t, 1, "denied")
+	at("customer", "set", "bob", "--tier", "pro", "--billing-day", "17", "--suspended").wants(t, 0)
 	at("breaker", "open", "stopped").wants(t, 0)
 	reader := file(t, "reader", at("token", "new", "auditor", "--role", "read").stdout)
 
@@ -63,5 +65,7 @@ policies:
 	at("check", "login", "--attr", apiKey).wants(t, 1, "denied") // by the ban, because the limit is not durable
 	at("check", "stopped", "--attr", apiKey).wants(t, 1, "breaker")
 	at("override", "list", "--token-file", reader).wants(t, 0, "ann")
+	at("customer", "list", "--json").wants(t, 0, `{"id":"bob","tier":"pro","billing_day":17,"suspended":true}`)
+	at("check", "api", "bob").wants(t, 1, "suspended")
 	at("token", "list").wants(t, 0, "auditor")
 }

@@ -96,6 +96,8 @@ stage_kubernetes() {
 stage_endurance() {
 	step "two million customers through restarts, a crash and a restore"
 	tests -timeout 60m -v -run TestMillionsOfCustomers ./test/e2e -long
+	step "300,000 customers stay cached"
+	tests -v -run TestManyCustomers ./node -customers 300000
 	step "one-hour soak"
 	test/soak --duration 1h --seed "$seed"
 }

@@ -268,7 +268,7 @@ func (e *entry) permits(c *door.Caller, needed Role) error {
 	if e.Role == Check && needed == Admin && isReset(c.Method) {
 		return fmt.Errorf("%w: access token %q may not reset keys: %s", door.ErrForbidden, e.Name, resetAdvice)
 	}
-	if !e.Role.includes(needed) && (e.Role != Tenant || !slices.Contains(tenantCalls, c.Method)) {
+	if !e.Role.includes(needed) && !e.Role.grants(c.Method) {
 		return fmt.Errorf("%w: this call requires the role %s, but access token %q has the role %s",
 			door.ErrForbidden, needed, e.Name, e.Role)
 	}
@@ -318,8 +318,10 @@ func (g *Guard) recordRejection(c *door.Caller, err error) {
 // redactCall prepares a call's name for the log. It truncates the name, and removes any key from
 // the path, because keys may be secrets.
 func redactCall(call string) string {
-	if before, _, found := strings.Cut(call, " "+limitsPath); found {
-		return before + " " + limitsPath + "..."
+	for _, prefix := range []string{limitsPath, customersPath, "/v1/api-keys/"} {
+		if before, _, found := strings.Cut(call, " "+prefix); found {
+			return before + " " + prefix + "..."
+		}
 	}
 	return call[:min(len(call), 100)]
 }

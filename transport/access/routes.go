@@ -2,6 +2,7 @@ package access
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/drossel-dev/drossel/transport/door"
@@ -58,6 +59,10 @@ var roles = map[string]Role{
 	"/v1/policies/explain":                  Read,
 	"GET /v1/api-keys":                      Read,
 	"HEAD /v1/api-keys":                     Read,
+	"GET /v1/customers":                     Read,
+	"GET /v1/customers/":                    Read,
+	"HEAD /v1/customers":                    Read,
+	"HEAD /v1/customers/":                   Read,
 	"GET /v1/limits":                        Read,
 	"GET /v1/limits/":                       Read,
 	"HEAD /v1/limits":                       Read,
@@ -79,6 +84,9 @@ var roles = map[string]Role{
 	"/v1/policies/rollback":             Admin,
 	"/v1/policies/withdraw":             Admin,
 	"/v1/api-keys":                      Admin,
+	"/v1/api-keys/":                     Admin,
+	"/v1/customers":                     Admin,
+	customersPath:                       Admin,
 	"/v1/limits":                        Admin,
 	"/v1/limits/":                       Admin,
 	tokensPath:                          Admin,
@@ -91,6 +99,21 @@ const whyPath = "/v1/why"
 
 // tenantCalls are the only calls that the role Tenant may make.
 var tenantCalls = []string{"GET " + whyPath, "POST /ui/api/why"}
+
+// customersPath is the prefix of the paths that contain the ID of a customer.
+const customersPath = "/v1/customers/"
+
+// customerRoutes are the only routes, with those below them, that the role Customers may call.
+var customerRoutes = []string{customersPath, "/v1/api-keys/", "/v1/usage/"}
+
+// grants reports whether r is a role for certain calls, and method is one of them.
+func (r Role) grants(method string) bool {
+	if r == Customers {
+		_, path, _ := strings.Cut(method, " ")
+		return slices.ContainsFunc(customerRoutes, func(route string) bool { return strings.HasPrefix(path+"/", route) })
+	}
+	return r == Tenant && slices.Contains(tenantCalls, method)
+}
 
 // tokensPath is the route that creates tokens.
 const tokensPath = "/v1/tokens"

@@ -28,12 +28,14 @@ const (
 	Admin Role = "admin" // may make every call, including changes
 	// Tenant may look up the denials of requests whose attribute "tenant" equals the token's name.
 	Tenant Role = "tenant"
+	// Customers may manage customer records and API keys, and read usage.
+	Customers Role = "customers"
 	// public is the role required by calls that anyone may make, such as health checks.
 	public Role = ""
 )
 
 // Roles returns all roles.
-func Roles() []Role { return []Role{Check, Read, Admin, Tenant} }
+func Roles() []Role { return []Role{Check, Read, Admin, Tenant, Customers} }
 
 // includes reports whether r permits a call that requires the role needed.
 func (r Role) includes(needed Role) bool { return needed == public || r == needed || r == Admin }
@@ -78,7 +80,7 @@ func (t *Token) Validate() error {
 		errorf("name: want 1 to %d bytes of text, such as the name of the service that will use the token", maxName)
 	}
 	if !slices.Contains(Roles(), t.Role) {
-		errorf("role is %.40q, want check, read, admin or tenant", t.Role)
+		errorf("role is %.40q, want check, read, admin, tenant or customers", t.Role)
 	} else if len(t.Policies) > 0 && t.Role != Check {
 		errorf("policies: only a token with the role check can be limited to policies, but the role is %s", t.Role)
 	}

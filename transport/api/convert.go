@@ -133,6 +133,9 @@ func decisionFromProto(in *drosselv1.Decision) (policy.Decision, error) {
 		Remaining:    in.GetRemaining(),
 		Node:         in.GetNode(),
 	}
+	if id := in.GetIdentity(); id != nil {
+		d.User = &policy.APIKey{User: id.GetUser(), Tenant: id.GetTenant(), Tier: id.GetTier()}
+	}
 	if by := in.GetDecidedBy(); drosselv1.DecidedBy_name[int32(by)] != "" {
 		d.DecidedBy = policy.DecidedBy(by) // the enums have the same values
 	}
@@ -259,6 +262,9 @@ func decisionToProto(d policy.Decision) *drosselv1.Decision {
 		Refusal:    drosselv1.Refusal(d.Refusal),
 
 		ShadowDenied: d.ShadowDenied,
+	}
+	if k := d.User; k != nil {
+		out.Identity = &drosselv1.Identity{User: k.User, Tenant: k.Tenant, Tier: k.Tier}
 	}
 	if !d.Allowed && !d.Never {
 		out.RetryAfter = durationpb.New(d.RetryAfter)

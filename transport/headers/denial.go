@@ -30,8 +30,8 @@ const DenialField = "X-RateLimit-Denial"
 
 // A Denial is the response to a denied request, apart from the rate limit headers of Fields.
 type Denial struct {
-	// Status is normally 429. It is 401 for an invalid API key, and 503 if the client is not at
-	// fault because the limiter is unreachable or the backend is unavailable.
+	// Status is normally 429. It is 401 for an invalid API key, 403 for a suspended customer, and 503
+	// if the client is not at fault because the limiter is unreachable or the backend is unavailable.
 	Status int
 	// RetryAfter is the value of Retry-After: seconds, rounded up and at least 1. It is empty if
 	// waiting cannot help.
@@ -67,8 +67,11 @@ func Deny(ds ...policy.Decision) Denial {
 			p.ViolatedPolicies = append(p.ViolatedPolicies, name)
 		}
 	}
-	i := slices.IndexFunc(denied, func(d *policy.Decision) bool { return d.DecidedBy == policy.InvalidAPIKey })
+	i := slices.IndexFunc(denied, rejectsSender)
 	if i >= 0 {
+		if denied[i].DecidedBy == policy.Suspended {
+			return denySuspended(denied[i].Denial.String())
+		}
 		return denyAPIKey(denied[i].Denial.String())
 	}
 	if !decided {
@@ -102,7 +105,7 @@ func DenialValues(ds ...policy.Decision) (retry, id string) {
 	for i := range ds {
 		switch d := &ds[i]; {
 		case d.Allowed:
-		case d.DecidedBy == policy.InvalidAPIKey:
+		case rejectsSender(d):
 			return "", d.Denial.String()
 		case primary == nil || isTighter(d, primary):
 			primary = d
@@ -137,6 +140,20 @@ func (p *problem) setRefusal(r policy.Refusal) {
 	if IsUnavailable(r) {
 		p.setUnavailable()
 	}
+}
+
+// rejectsSender reports whether a request was denied for who sent it, whatever its limits.
+func rejectsSender(d *policy.Decision) bool {
+	return d.DecidedBy == policy.InvalidAPIKey || d.DecidedBy == policy.Suspended
+}
+
+func denySuspended(id string) Denial {
+	p := problem{
+		Type: "about:blank", Title: "Forbidden", Status: http.StatusForbidden,
+		Detail: "The account is suspended.", Denial: id,
+	}
+	body, _ := json.Marshal(p) // strings and a number can always be encoded
+	return Denial{Status: p.Status, ID: id, Body: body}
 }
 
 // denyAPIKey returns the response for an invalid API key. It gives no reason, so that someone who

@@ -26,8 +26,9 @@ const defaultRetryDelay = time.Second
 //   - google.rpc.QuotaFailure names the policy and the limit, but nothing about the caller.
 //   - google.rpc.RequestInfo holds the ID of the denial, if it has one.
 //
-// An invalid API key is UNAUTHENTICATED instead. If the limiter was unreachable or the backend is
-// being protected, the caller is not at fault, and the code is UNAVAILABLE.
+// An invalid API key is UNAUTHENTICATED instead, and a suspended customer PERMISSION_DENIED. If the
+// limiter was unreachable or the backend is being protected, the caller is not at fault,
+// and the code is UNAVAILABLE.
 func Deny(d policy.Decision) error {
 	if headers.IsUnavailable(d.Refusal) {
 		return statusError(d.Denial, status.New(codes.Unavailable, headers.Reason(d.Refusal)), retryInfo(d))
@@ -38,6 +39,9 @@ func Deny(d policy.Decision) error {
 	}
 	if d.DecidedBy == policy.InvalidAPIKey {
 		return statusError(d.Denial, status.New(codes.Unauthenticated, "the call has no valid API key"))
+	}
+	if d.DecidedBy == policy.Suspended {
+		return statusError(d.Denial, status.New(codes.PermissionDenied, "the account is suspended"))
 	}
 	limit := "rate limit of policy " + strconv.Quote(d.Policy)
 	if d.LimitName != "" {

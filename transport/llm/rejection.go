@@ -108,6 +108,8 @@ func (c *call) deny(d policy.Decision) *rejection {
 	switch {
 	case denial.Status == http.StatusUnauthorized:
 		text, never = "The request has no valid API key.", true
+	case d.DecidedBy == policy.Suspended:
+		text = "The account is suspended."
 	case headers.Reason(d.Refusal) != "" && !never:
 		text = fmt.Sprintf("The request is refused: %s. Try again in %s s.", headers.Reason(d.Refusal), denial.RetryAfter)
 	case denial.Status != http.StatusTooManyRequests:

@@ -1,12 +1,16 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
@@ -36,6 +40,7 @@ var apiKeysFields = fields[apiKeysBody]{
 // apiKeyItem is one element of apiKeysBody.keys.
 type apiKeyItem struct {
 	hash, user, tenant, tier *string
+	name, hint               *string
 	addresses                []json.RawMessage
 	revoke                   *bool
 	expiresAt                *string
@@ -46,6 +51,8 @@ var apiKeyFields = fields[apiKeyItem]{
 	"user":   func(p parser, at string, k *apiKeyItem) (err error) { k.user, err = p.text(at); return },
 	"tenant": func(p parser, at string, k *apiKeyItem) (err error) { k.tenant, err = p.text(at); return },
 	"tier":   func(p parser, at string, k *apiKeyItem) (err error) { k.tier, err = p.text(at); return },
+	"name":   func(p parser, at string, k *apiKeyItem) (err error) { k.name, err = p.text(at); return },
+	"hint":   func(p parser, at string, k *apiKeyItem) (err error) { k.hint, err = p.text(at); return },
 	"addresses": func(p parser, at string, k *apiKeyItem) (err error) {
 		k.addresses, err = p.array(at, MaxLimitsBatch)
 		return
@@ -54,17 +61,25 @@ var apiKeyFields = fields[apiKeyItem]{
 	"expires_at": func(p parser, at string, k *apiKeyItem) (err error) { k.expiresAt, err = p.text(at); return },
 }
 
-// apiKeys registers the routes of /v1/api-keys.
-func (s *server) apiKeys(mux *routeMux, store APIKeyStore) {
-	set := func(w http.ResponseWriter, r *http.Request, in *apiKeysBody) { s.setAPIKeys(w, r, store, in) }
+// apiKeys registers the routes of /v1/api-keys. customers may be nil.
+func (s *server) apiKeys(mux *routeMux, store APIKeyStore, customers Customers) {
+	if customers != nil {
+		s.singleAPIKeys(mux, store, customers)
+	}
+	set := func(w http.ResponseWriter, r *http.Request, in *apiKeysBody) {
+		s.setAPIKeys(w, r, store, customers, in)
+	}
 	mux.add(apiKeysPath, map[string]http.HandlerFunc{
 		http.MethodGet: func(w http.ResponseWriter, r *http.Request) {
-			q, err := apiKeyQuery(r)
+			q, err := pageQuery(r, "hash", "tenant", "user", "tenant_prefix")
 			if err != nil {
 				s.fail(w, r, err)
 				return
 			}
+			q.Prefix = cmp.Or(q.Prefix, q.Tenant) // a custom store may know no other filter
 			page, err := store.ListAPIKeys(r.Context(), q)
+			owner := policy.KeyQuery{Tenant: q.Tenant, User: q.User}
+			page.Keys = slices.DeleteFunc(slices.Clone(page.Keys), func(k policy.APIKey) bool { return !owner.Selects(&k) })
 			if page.Keys == nil {
 				page.Keys = []policy.APIKey{}
 			}
@@ -78,7 +93,9 @@ func (s *server) apiKeys(mux *routeMux, store APIKeyStore) {
 }
 
 // setAPIKeys registers a batch of keys. An invalid item does not fail the others.
-func (s *server) setAPIKeys(w http.ResponseWriter, r *http.Request, store APIKeyStore, in *apiKeysBody) {
+func (s *server) setAPIKeys(
+	w http.ResponseWriter, r *http.Request, store APIKeyStore, customers Customers, in *apiKeysBody,
+) {
 	if in.keys == nil {
 		s.fail(w, r, fmt.Errorf(`%w: want {"keys": [{"hash", "user", "tenant", "tier", "addresses"}]}`,
 			policy.ErrInvalid))
@@ -86,17 +103,30 @@ func (s *server) setAPIKeys(w http.ResponseWriter, r *http.Request, store APIKey
 	}
 	out := make([]any, len(in.keys))
 	var keys []policy.APIKey
-	var indexes []int
+	var expiries []policy.APIKeyChange
+	var indexes, expiryIndexes []int
 	for i, raw := range in.keys {
-		k, err := decodeAPIKey(raw)
+		k, err := decodeAPIKey(raw, customers != nil)
 		if err != nil {
 			out[i] = itemError{newErrorJSON(fmt.Errorf("%w: %w", policy.ErrInvalid, err))}
 			continue
 		}
-		keys, indexes = append(keys, k), append(indexes, i)
+		if isExpiryAlone(&k) {
+			expiries = append(expiries, policy.APIKeyChange{Hash: k.Hash, ExpiresAt: &k.ExpiresAt})
+			expiryIndexes = append(expiryIndexes, i)
+		} else {
+			keys, indexes = append(keys, k), append(indexes, i)
+		}
+	}
+	results := store.SetAPIKeys(r.Context(), keys)
+	if len(expiries) > 0 {
+		indexes = append(indexes, expiryIndexes...)
+		for _, res := range customers.UpdateKeys(r.Context(), expiries...) {
+			results = append(results, res.KeyResult)
+		}
 	}
 	var internalErrs []error
-	for i, res := range store.SetAPIKeys(r.Context(), keys) {
+	for i, res := range results {
 		if res.Err == nil {
 			out[indexes[i]] = newKeyResult(&res)
 			continue
@@ -118,7 +148,7 @@ func (s *server) setAPIKeys(w http.ResponseWriter, r *http.Request, store APIKey
 
 // decodeAPIKey decodes one item. Errors never quote the hash field, because the caller may have put
 // the API key itself there by mistake.
-func decodeAPIKey(raw json.RawMessage) (k policy.APIKey, err error) {
+func decodeAPIKey(raw json.RawMessage, allowExpiryAlone bool) (k policy.APIKey, err error) {
 	in, err := decode(raw, apiKeyFields)
 	if err != nil {
 		return k, err
@@ -129,6 +159,8 @@ func decodeAPIKey(raw json.RawMessage) (k policy.APIKey, err error) {
 	k.User = value(in.user)
 	k.Tenant = value(in.tenant)
 	k.Tier = value(in.tier)
+	k.Name = value(in.name)
+	k.Hint = value(in.hint)
 	addresses, err := stringList("addresses", in.addresses)
 	if err == nil {
 		k.Addresses, err = policy.ParseAddresses(addresses)
@@ -141,18 +173,31 @@ func decodeAPIKey(raw json.RawMessage) (k policy.APIKey, err error) {
 		return k, err
 	case revoke && (k.User != "" || k.Tenant != "" || k.Tier != "" || k.Addresses != nil || in.expiresAt != nil):
 		return k, errors.New("revoke cannot be combined with user, tenant, tier, addresses or expires_at")
-	case !revoke:
+	case !revoke && !(allowExpiryAlone && isExpiryAlone(&k)):
 		return k, k.Validate()
 	}
 	return k, nil
 }
 
-func apiKeyQuery(r *http.Request) (q policy.KeyQuery, err error) {
-	for name, values := range r.URL.Query() {
+// pageQuery parses the query of a list that has the given filters.
+func pageQuery(r *http.Request, filters ...string) (q policy.KeyQuery, err error) {
+	query, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil { // ignoring a filter would list the keys of other customers
+		return q, fmt.Errorf("%w: malformed query: percent-encode its values", policy.ErrInvalid)
+	}
+	for name, values := range query {
+		if name != "after" && name != "most" && !slices.Contains(filters, name) {
+			return q, fmt.Errorf("%w: unknown parameter %.40q: want %s, after and most",
+				policy.ErrInvalid, name, strings.Join(filters, ", "))
+		}
 		value := values[len(values)-1]
 		switch name {
-		case "tenant":
+		case "prefix", "tenant_prefix":
 			q.Prefix = value
+		case "tenant":
+			q.Tenant = value
+		case "user":
+			q.User = value
 		case "hash":
 			q.Hash = new(policy.KeyHash)
 			if err := q.Hash.UnmarshalText([]byte(value)); err != nil {
@@ -164,9 +209,6 @@ func apiKeyQuery(r *http.Request) (q policy.KeyQuery, err error) {
 			if q.Most, err = strconv.Atoi(value); err != nil || q.Most < 1 {
 				return q, fmt.Errorf("%w: most is %.40q, want 1 to %d", policy.ErrInvalid, value, policy.MaxListed)
 			}
-		default:
-			return q, fmt.Errorf("%w: unknown parameter %.40q: want hash, tenant, after and most",
-				policy.ErrInvalid, name)
 		}
 	}
 	return q, nil

@@ -42,11 +42,16 @@ func TestAPIKeys(t *testing.T) {
 		strings.Contains(w.Body.String(), "itself") {
 		t.Errorf("%d %s, set %+v", w.Code, w.Body, s.set)
 	}
-	w = ask("GET", "/v1/api-keys?tenant=acme", "")
+	w = ask("GET", "/v1/api-keys?tenant_prefix=acme", "")
 	if want := `{"keys":[{"hash":"` + hash + `","user":"ann","addresses":["192.0.2.1/32"]},`; !strings.HasPrefix(w.Body.String(), want) {
 		t.Errorf("%s, want %s", w.Body, want)
 	}
-	if w := ask("GET", "/v1/api-keys?user=ann", ""); w.Code != http.StatusBadRequest {
+	for query, want := range map[string]int{"user=ann": 1, "user=an": 0, "tenant=acme": 0} { // the store ignores them
+		if w := ask("GET", "/v1/api-keys?"+query, ""); w.Code != http.StatusOK || strings.Count(w.Body.String(), hash) != want {
+			t.Errorf("%s: %d %s, want %d keys", query, w.Code, w.Body, want)
+		}
+	}
+	if w := ask("GET", "/v1/api-keys?owner=ann", ""); w.Code != http.StatusBadRequest {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }

@@ -29,8 +29,17 @@ type decisionJSON struct {
 	Refusal    string   `json:"refusal,omitempty"`
 	Waited     seconds  `json:"waited,omitzero"`
 
+	Identity *identityJSON `json:"identity,omitempty"`
+
 	ShadowDenied bool      `json:"shadow_denied"`
 	HTTP         *httpJSON `json:"http,omitempty"` // only on request
+}
+
+// identityJSON names the owner of the API key that was verified.
+type identityJSON struct {
+	User   string `json:"user,omitempty"`
+	Tenant string `json:"tenant,omitempty"`
+	Tier   string `json:"tier,omitempty"`
 }
 
 func newDecision(d policy.Decision) decisionJSON {
@@ -57,6 +66,9 @@ func newDecision(d policy.Decision) decisionJSON {
 	if !d.Allowed && !d.Never {
 		retry := seconds(d.RetryAfter)
 		out.RetryAfter = &retry
+	}
+	if k := d.User; k != nil {
+		out.Identity = &identityJSON{k.User, k.Tenant, k.Tier}
 	}
 	if d.Wait() > 0 {
 		wait := seconds(d.Wait())

@@ -37,6 +37,8 @@
 //	GET, PUT, DELETE /v1/limits/POLICY/KEY   the override of one key
 //	GET, POST /v1/limits         list overrides, or set many
 //	GET, POST /v1/api-keys       list or register API keys: {"keys": [{"hash": ..., "user": "ann"}]}
+//	POST /v1/api-keys/generate   create an API key; PATCH or DELETE /v1/api-keys/HASH changes or revokes it
+//	GET, PATCH, DELETE /v1/customers/ID   one customer; GET or POST /v1/customers lists or changes many
 //	GET, POST /v1/tokens         list or create access tokens; POST /v1/tokens/revoke {"name": "shop"}
 //	POST /v1/keys/forget         erase a customer's data: {"attribute": "user", "value": "ann"} or
 //	                             {"policy": "api", "parts": ["ann"]}; options "dry_run", "keep_counts"

@@ -75,6 +75,10 @@ type Config struct {
 	Limits LimitsStore
 	// APIKeys backs /v1/api-keys.
 	APIKeys APIKeyStore
+	// Customers backs /v1/customers and, with APIKeys, the routes below /v1/api-keys.
+	Customers Customers
+	// Customer returns the response of GET /v1/customers/ID. It needs Customers.
+	Customer func(ctx context.Context, id string) (any, error)
 	// Auth configures /v1/auth, the endpoint for gateways.
 	Auth *AuthConfig
 	// Leases returns the response of /v1/leases.
@@ -200,7 +204,10 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routeMux) {
 		mux.paths = append(mux.paths, limitsPath)
 	}
 	if cfg.APIKeys != nil {
-		s.apiKeys(mux, cfg.APIKeys)
+		s.apiKeys(mux, cfg.APIKeys, cfg.Customers)
+	}
+	if cfg.Customers != nil {
+		s.customers(mux, cfg.Customers, cfg.Customer)
 	}
 	if cfg.Leases != nil {
 		route(http.MethodGet, "/v1/leases", s.view(cfg.Leases))

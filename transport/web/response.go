@@ -37,7 +37,7 @@ func classify(err error) (status int, code string) {
 		return http.StatusRequestEntityTooLarge, "too_large"
 	case errors.Is(err, policy.ErrInvalid), errors.Is(err, policy.ErrInvalidPolicy), errors.Is(err, access.ErrToken):
 		return http.StatusBadRequest, "invalid_argument"
-	case errors.Is(err, policy.ErrUnknownPolicy), errors.Is(err, ErrNotFound):
+	case errors.Is(err, policy.ErrUnknownPolicy), errors.Is(err, policy.ErrUnknownAPIKey), errors.Is(err, ErrNotFound):
 		return http.StatusNotFound, "not_found"
 	case errors.Is(err, ErrConflict):
 		return http.StatusConflict, "conflict"

@@ -94,16 +94,29 @@ func runCase(ctx context.Context, policies *policy.Set, c *Case) (CaseOutcome, e
 			return out, err
 		}
 		o.Wrong = s.Expect.mismatches(&o)
+		if len(o.Wrong) > 0 && o.Last.DecidedBy == policy.InvalidAPIKey {
+			o.Wrong = append(o.Wrong, "tests have no stored API keys: use a key of the policy file or its hash, "+
+				"or, if the file lists none, give the user, tenant and tier")
+		}
 		out.Steps = append(out.Steps, o)
 	}
 	return out, nil
+}
+
+// identified prepares a request for a node without stored API keys. A hash stands for a key that the
+// policies list. If they list none, the request's user, tenant and tier stand for a key with that owner.
+func identified(policies *policy.Set, req policy.Request) policy.Request {
+	if keys := policies.APIKeys(); keys != nil && !policies.Impersonate(&req, nil) {
+		req.Authenticated = len(keys.Keys) == 0 && req.NamesSender()
+	}
+	return req
 }
 
 // send sends the requests of step s and records the results in o.
 func (o *Outcome) send(ctx context.Context, n *node.Node, clock *clock, s *Step) error {
 	for i := range s.Times {
 		clock.now.Store(s.At.Add(time.Duration(i) * s.Every).UnixNano())
-		d, err := n.Check(ctx, s.Request)
+		d, err := n.Check(ctx, identified(n.Policies(), s.Request))
 		switch {
 		case isRefusal(err):
 			o.Refused, o.Last = err.Error(), policy.Decision{}

@@ -86,6 +86,27 @@ func (h IdentityHeaders) read(header http.Header) (*policy.APIKey, *refusal) {
 // authenticate identifies the customer who sent r, independently of the policies. It may add to the
 // header of the response.
 func (p *Proxy) authenticate(r *http.Request, response http.Header) (c customer, denied *refusal) {
+	c, denied = p.verify(r, response)
+	if denied != nil || p.cfg.ApplyRecord == nil {
+		return c, denied
+	}
+	var d policy.Decision
+	c.owner, d = p.cfg.ApplyRecord(r.Context(), c.owner)
+	if d.Allowed {
+		return c, nil
+	}
+	if id := d.Denial.String(); id != "" {
+		response.Set(headers.DenialField, id)
+	}
+	if d.DecidedBy == policy.Suspended {
+		return c, &refusal{http.StatusForbidden, limited, "The account is suspended."}
+	}
+	const message = "The account cannot be checked now. Try again."
+	return c, &refusal{http.StatusServiceUnavailable, keyOutcome(policy.KeyUnchecked), message}
+}
+
+// verify is authenticate without the customer's record.
+func (p *Proxy) verify(r *http.Request, response http.Header) (c customer, denied *refusal) {
 	if p.cfg.ClientCertificates && (r.TLS == nil || len(r.TLS.VerifiedChains) == 0) {
 		return c, &refusal{http.StatusUnauthorized, badIdentity, "The request has no valid client certificate."}
 	}

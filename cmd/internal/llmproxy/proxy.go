@@ -50,6 +50,8 @@ type Config struct {
 	ReadOn           int
 	ReadOnTimeout    time.Duration
 	ReserveMaxTokens bool
+	// ApplyRecord, if set, applies the record of a key's customer. See node.Customers.Identify.
+	ApplyRecord func(context.Context, *policy.APIKey) (*policy.APIKey, policy.Decision)
 	// ContinueTrace, if set, adds the trace that a customer's headers name to ctx.
 	ContinueTrace func(ctx context.Context, h http.Header) context.Context
 }

@@ -52,6 +52,9 @@ func Routes(n *node.Node, hasOwnToken bool) (web.Config, *prometheus.Registry) {
 		Upgrade:    upgradeAPI{n},
 		Tokens:     tokenAPI{n, hasOwnToken},
 
+		Customers: n.Customers(),
+		Customer:  func(ctx context.Context, id string) (any, error) { return n.Customers().Get(ctx, id) },
+
 		Backup: func(ctx context.Context, w io.Writer) error {
 			_, err := store.Backup(ctx, n, w)
 			return err

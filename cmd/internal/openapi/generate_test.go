@@ -40,6 +40,7 @@ type operation struct {
 	Errors     []string // beside those of access control
 	Responses  object   // further Response Objects, which replace generated ones
 	Tenant     bool     // the role tenant may call it too
+	Customers  bool     // likewise the role customers
 	DaemonOnly bool     `yaml:"daemon_only"`
 }
 
@@ -106,6 +107,9 @@ func (op operation) expand(t *testing.T, call string) object {
 		notes = append(notes, "Needs no access token.")
 	} else {
 		roles := slices.Compact([]access.Role{role, access.Admin})
+		if op.Customers {
+			roles = append(roles, access.Customers)
+		}
 		if op.Tenant {
 			roles = append(roles, access.Tenant)
 		}

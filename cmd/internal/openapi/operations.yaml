@@ -335,26 +335,122 @@ operations:
 
   GET /v1/api-keys:
     id: listAPIKeys
+    customers: true
     tag: Customers
     summary: List API keys
     parameters:
       - {name: hash, in: query, description: Return only the key with this SHA-256., schema: {type: string}}
-      - {name: tenant, in: query, description: A prefix of the tenant., schema: {type: string}}
+      - {name: tenant, in: query, description: The exact tenant., schema: {type: string}}
+      - {name: user, in: query, description: The exact user., schema: {type: string}}
+      - {name: tenant_prefix, in: query, description: A prefix of the tenant., schema: {type: string}}
       - *after
       - *most
     returns: APIKeyPage
     errors: [400]
   POST /v1/api-keys:
     id: setAPIKeys
+    customers: true
     tag: Customers
     summary: Register or revoke API keys
-    description: Each item succeeds or fails independently. The body may have up to 4 MiB.
+    description: >-
+      An item replaces its key, and the warning names what it drops. `expires_at` alone changes only the expiry.
+      Each item succeeds or fails independently. The body may have up to 4 MiB.
     parameters: [*reason]
     body: APIKeysRequest
     returns: APIKeysResponse
     errors: [400, 413, 415]
+  POST /v1/api-keys/generate:
+    id: generateAPIKey
+    customers: true
+    tag: Customers
+    summary: Generate an API key
+    description: Give a user, tenant or tier. Only this response has the secret.
+    parameters:
+      - *reason
+    body: APIKeyFields
+    returns: APIKeyResult
+    errors: [400, 413, 415]
+  PATCH /v1/api-keys/{hash}:
+    id: updateAPIKey
+    customers: true
+    tag: Customers
+    summary: Change some fields of an API key
+    description: Absent fields stay as they are.
+    parameters:
+      - &keyHash {name: hash, in: path, required: true, description: The SHA-256 of the key., schema: {type: string}}
+      - *reason
+    body: APIKeyFields
+    returns: APIKeyResult
+    errors: [400, 404, 413, 415]
+  DELETE /v1/api-keys/{hash}:
+    id: revokeAPIKey
+    customers: true
+    tag: Customers
+    summary: Revoke an API key
+    description: If there is no such key, `unchanged` is set.
+    parameters:
+      - *keyHash
+      - *reason
+    returns: KeyResult
+    errors: [400]
+  GET /v1/customers:
+    id: listCustomers
+    customers: true
+    tag: Customers
+    summary: List customer records
+    parameters:
+      - {name: prefix, in: query, description: A prefix of the ID., schema: {type: string}}
+      - *after
+      - *most
+    returns: CustomerPage
+    errors: [400]
+  POST /v1/customers:
+    id: changeCustomers
+    customers: true
+    tag: Customers
+    summary: Change many customer records
+    description: Each item succeeds or fails independently.
+    parameters:
+      - *reason
+    body: CustomersRequest
+    returns: CustomersResponse
+    errors: [400, 413, 415]
+  GET /v1/customers/{id}:
+    id: getCustomer
+    customers: true
+    tag: Customers
+    summary: Get a customer's plan, keys, usage and denials
+    description: The customer need not have a record.
+    parameters:
+      - &customerID {name: id, in: path, required: true, description: The ID of the customer., schema: {type: string}}
+    returns: CustomerView
+    errors: [400]
+  PATCH /v1/customers/{id}:
+    id: setCustomer
+    customers: true
+    tag: Customers
+    summary: Create or update a customer record
+    description: Absent fields stay as they are.
+    parameters:
+      - *customerID
+      - *reason
+    body: CustomerFields
+    returns: CustomerResult
+    errors: [400, 413, 415]
+  DELETE /v1/customers/{id}:
+    id: removeCustomer
+    customers: true
+    tag: Customers
+    summary: Remove a customer record
+    description: The customer's API keys and usage stay.
+    parameters:
+      - *customerID
+      - *reason
+    returns: CustomerResult
+    errors: [400]
   GET /v1/usage:
     id: getUsage
+    customers: true
     tag: Customers
     summary: Get the usage of a key
     parameters:

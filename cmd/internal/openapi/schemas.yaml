@@ -115,7 +115,11 @@ written:
     type: string
     description: What made the decision. `local` and `timeout` are fallbacks.
     enum: [unknown, owner, lease, deny_lease, redis, local, timeout, exempt, no_policy, shadow, sample, missing_key,
-           invalid_api_key, breaker]
+           invalid_api_key, breaker, suspended]
+  Identity:
+    type: object
+    description: The owner of the API key that was verified. The tier follows the customer's record.
+    properties: {user: {type: string}, tenant: {type: string}, tier: {type: string}}
   Refusal:
     type: string
     description: Why a queue, a protected backend or a breaker denied the request.
@@ -144,6 +148,7 @@ written:
       overage: {type: boolean, description: A quota allowed the request as overage.}
       shadow_denied: {type: boolean, description: A limit in shadow mode would have denied the request.}
       denial: *denial
+      identity: {$ref: ~Identity}
       refusal: {$ref: ~Refusal}
       http: {$ref: ~HTTPResponse}
   BatchRequest:
@@ -381,6 +386,56 @@ written:
       addresses: {type: array, items: {type: string}, description: The networks from which the key is valid.}
       expires_at: {type: string, description: "When the key stops working: a time in RFC 3339, or a date."}
       revoke: {type: boolean, description: Revoke the key. Give only `hash` with it.}
+      name: {type: string, description: A label. By default the key keeps its name.}
+      hint: {type: string, description: The first few characters of a new key.}
+  APIKeyFields:
+    type: object
+    description: Fields of an API key. An empty string or list clears a field.
+    additionalProperties: false
+    properties:
+      user: {type: string}
+      tenant: {type: string}
+      tier: {type: string}
+      name: {type: string, description: A label of up to 200 bytes.}
+      addresses: {type: array, items: {type: string}, description: The networks from which the key is valid.}
+      expires_at: {type: string, description: "When the key stops working: a time in RFC 3339, or a date."}
+  APIKeyResult:
+    type: object
+    x-extends: KeyResult
+    required: [key]
+    properties:
+      key: {$ref: ~APIKey}
+      secret: {type: string, description: A generated key. It cannot be retrieved again.}
+  CustomerFields:
+    type: object
+    additionalProperties: false
+    properties: &customerFields
+      tier: {type: string, description: Replaces the tier of API keys and requests. Empty clears it.}
+      billing_day: {type: integer, minimum: 0, maximum: 31, description: When monthly quotas renew. 0 clears it.}
+      suspended: {type: boolean, description: Deny all requests of the customer.}
+  CustomerItem:
+    type: object
+    additionalProperties: false
+    required: [id]
+    properties:
+      <<: *customerFields
+      id: {type: string}
+      remove: {type: boolean, description: Remove the record. Give only `id` with it.}
+  CustomerResult:
+    type: object
+    x-extends: KeyResult
+    required: [customer]
+    properties: {customer: {$ref: ~Customer}}
+  CustomersRequest:
+    type: object
+    additionalProperties: false
+    required: [customers]
+    properties: {customers: {type: array, maxItems: 1000, items: {$ref: ~CustomerItem}}}
+  CustomersResponse:
+    type: object
+    required: [results]
+    properties:
+      results: {type: array, description: *inOrder, items: {oneOf: [{$ref: ~CustomerResult}, {$ref: ~ErrorResponse}]}}
   APIKeysResponse:
     type: object
     required: [results]
@@ -427,7 +482,7 @@ written:
     required: [name, role]
     properties:
       name: {type: string, description: A name of up to 100 bytes. For the role `tenant` it is the tenant.}
-      role: {type: string, enum: [check, read, admin, tenant]}
+      role: {type: string, enum: [check, read, admin, tenant, customers]}
       policies:
         type: array
         items: {type: string}
@@ -641,6 +696,27 @@ derived:
       hash: The SHA-256 of the key in hex.
       expires_at: When it stops working. Absent means never.
       addresses: The networks from which it is valid. Absent means all.
+      hint: The first characters of a generated key.
+      created_at: When it was generated. Absent for imported keys.
+  policy.Customer:
+    about: The record of a customer.
+  policy.CustomerPage:
+    about: A page of customer records.
+    fields:
+      next: The `after` of the next page. Absent on the last page.
+  overview.Customer:
+    name: CustomerView
+    about: What the cluster knows about a customer.
+    fields:
+      attribute: The attribute whose value is the ID.
+      keys: The API keys, newest first.
+      usage: The usage under the policies that are keyed by the customer, or by the owners of their API keys.
+      denials: The latest denials, newest first.
+      notes: What the view omits or assumes.
+  overview.CustomerOverride:
+    about: A stored override of one of a customer's keys.
+  overview.Rejected:
+    about: The requests per second that are denied before any policy applies, by reason.
   policy.ResetResult:
     about: The result of a reset.
     fields:

@@ -126,6 +126,7 @@ func (c *Cluster) Check(ctx context.Context, at time.Time, req policy.Request) (
 	c.clock.now.Store(at.UnixNano())
 	n := c.nodes[c.next]
 	c.next = (c.next + 1) % len(c.nodes)
+	req.Authenticated = true // logs have no API keys
 	d, err := n.Check(ctx, req)
 	if err == nil && d.Degraded {
 		err = fmt.Errorf("node %s could not reach the owner of a key within %v", n.Name(), checkDeadline)

@@ -28,6 +28,19 @@ func (r *reviewer) checkAddressKeys(p *policy.Policy) {
 	}
 }
 
+// checkLoginKey warns about a policy that bans users while API keys are optional. That is typical of a
+// login form, whose requests have no key, and so no user.
+func (r *reviewer) checkLoginKey(p *policy.Policy) {
+	keys := r.def.APIKeys
+	if keys == nil || keys.Shadow || keys.Required || p.BlockFor == 0 || !slices.Contains(p.Key, "user") {
+		return
+	}
+	if _, tested := p.When["user"]; !tested && !slices.Contains(keys.Except, p.Name) && !r.referenced[p.Name] {
+		r.warnf(pathIn(p, "key", "user"), "policy %q: with api_keys, a request without an API key has no user: "+
+			"if the policy guards a login, add it to api_keys.except; otherwise add when: {user: present}", p.Name)
+	}
+}
+
 func isAddressName(name string) bool {
 	name = strings.ToLower(name)
 	return name == "ip" || strings.HasSuffix(name, "_ip") ||

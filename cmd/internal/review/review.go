@@ -55,6 +55,7 @@ func Warnings(name string, text []byte, set *policy.Set) []policy.Problem {
 		r.checkUnlimited(p)
 		r.checkMissingKey(p)
 		r.checkAddressKeys(p)
+		r.checkLoginKey(p)
 		r.checkOverrides(p)
 		r.checkFairBy(p)
 		r.checkQueueTiers(p)

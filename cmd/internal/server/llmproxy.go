@@ -187,6 +187,7 @@ func (o *Options) setUpLLMProxy(ls *listeners, n *node.Node) error {
 	}
 	ls.counts[door.LLM] = ls.traces.NewCounts()
 	cfg := o.llm.cfg
+	cfg.ApplyRecord = n.Customers().Identify
 	cfg.Keys, cfg.Limiter = n, ls.traces.Reservations(door.LLM, ls.counts[door.LLM].OfReservations(n))
 	cfg.Logger = o.node.Logger
 	cfg.Headers = ls.styles

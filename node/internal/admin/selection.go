@@ -31,7 +31,7 @@ func selectKeys(ctx context.Context, o *Overrides, q KeyToForget) (*selection, e
 	}
 	s := new(selection)
 	set := o.rules.Load().Policies
-	used := false
+	used := q.Attribute == set.CustomerAttribute()
 	for _, name := range set.Names() {
 		p, err := set.Policy(name)
 		if err != nil {

@@ -22,7 +22,7 @@ type pendingGuess struct {
 // waiting for the answer. If it returns nil, it has done nothing, and the caller must call identify.
 func (g *guessLimit) identifyKnown(ctx context.Context, set *rules.Set, req *policy.Request) *pendingGuess {
 	e, keys := g.e, set.Policies.APIKeys()
-	if keys == nil || keys.Invalid == "" || keys.Shadow || req.Authenticated || req.Refund || req.Ago != 0 ||
+	if keys == nil || keys.Invalid == "" || keys.Shadow || !keys.Verifies(req) || req.Refund || req.Ago != 0 ||
 		req.Limit != nil || req.Attributes[keys.Attribute] == "" {
 		return nil
 	}
@@ -41,8 +41,13 @@ func (g *guessLimit) identifyKnown(ctx context.Context, set *rules.Set, req *pol
 	if set.Exempts(&anonymous) { // it passes without its user if the limit denies it
 		return nil
 	}
-	req.Identify(k)
-	p := &pendingGuess{keys: &e.apiKeys, key: k, done: make(chan struct{})}
+	identified := *req
+	identified.Identify(k)
+	if !e.Customers.applyKnown(set, &identified) {
+		return nil
+	}
+	*req = identified
+	p := &pendingGuess{keys: &e.apiKeys, key: req.User, done: make(chan struct{})}
 	place := g.order.Enter(client)
 	go func() {
 		defer close(p.done)

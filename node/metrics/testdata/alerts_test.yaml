@@ -9,6 +9,14 @@ tests:
     promql_expr_test:
       - {eval_time: 110m, exp_samples: [], expr: &firing 'count by (alertname) (ALERTS{alertstate="firing"})'}
       - {eval_time: 135m, exp_samples: [{labels: '{alertname="DrosselDenialsRise"}', value: 1}], expr: *firing}
+  - name: a gateway stops sending API keys
+    interval: 1m
+    input_series:
+      - {series: 'drossel_checks_api_key_total', values: 0+6000x60}
+      - {series: 'drossel_checks_rejected_total{reason="invalid_api_key"}', values: 0+120x30 3600+6000x30}
+    promql_expr_test:
+      - {eval_time: 25m, exp_samples: [], expr: *firing}
+      - {eval_time: 45m, exp_samples: [{labels: '{alertname="DrosselAPIKeysRejected"}', value: 1}], expr: *firing}
   - name: one owner among three gets hot
     interval: 1m
     input_series:

@@ -110,6 +110,7 @@ function policies(x, hide) {
       definitionList([
         ['Exempt', x.exempt],
         ['API key', x.api_key],
+        ['Customer', x.customer],
       ]),
     list(
       'Policies that apply',

@@ -134,6 +134,8 @@ const (
 	DecidedBy_DECIDED_BY_INVALID_API_KEY DecidedBy = 12
 	// The policy's circuit breaker, which was opened manually.
 	DecidedBy_DECIDED_BY_BREAKER DecidedBy = 13
+	// The customer is suspended.
+	DecidedBy_DECIDED_BY_SUSPENDED DecidedBy = 14
 )
 
 // Enum value maps for DecidedBy.
@@ -153,6 +155,7 @@ var (
 		11: "DECIDED_BY_MISSING_KEY",
 		12: "DECIDED_BY_INVALID_API_KEY",
 		13: "DECIDED_BY_BREAKER",
+		14: "DECIDED_BY_SUSPENDED",
 	}
 	DecidedBy_value = map[string]int32{
 		"DECIDED_BY_UNKNOWN":         0,
@@ -169,6 +172,7 @@ var (
 		"DECIDED_BY_MISSING_KEY":     11,
 		"DECIDED_BY_INVALID_API_KEY": 12,
 		"DECIDED_BY_BREAKER":         13,
+		"DECIDED_BY_SUSPENDED":       14,
 	}
 )
 
@@ -465,7 +469,9 @@ type Decision struct {
 	// How long the request waited before this decision. Absent if it did not wait.
 	Waited *durationpb.Duration `protobuf:"bytes,19,opt,name=waited,proto3" json:"waited,omitempty"`
 	// The limit refills continuously, at "limit" tokens per "window", as token buckets and pacers do.
-	Refills       bool `protobuf:"varint,20,opt,name=refills,proto3" json:"refills,omitempty"`
+	Refills bool `protobuf:"varint,20,opt,name=refills,proto3" json:"refills,omitempty"`
+	// The owner of the API key that was verified. Absent if there was none.
+	Identity      *Identity `protobuf:"bytes,30,opt,name=identity,proto3" json:"identity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -640,6 +646,74 @@ func (x *Decision) GetRefills() bool {
 	return false
 }
 
+func (x *Decision) GetIdentity() *Identity {
+	if x != nil {
+		return x.Identity
+	}
+	return nil
+}
+
+type Identity struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	User   string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The tier of the customer's record, or else that of the key.
+	Tier          string `protobuf:"bytes,3,opt,name=tier,proto3" json:"tier,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Identity) Reset() {
+	*x = Identity{}
+	mi := &file_drosselv1_drossel_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Identity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Identity) ProtoMessage() {}
+
+func (x *Identity) ProtoReflect() protoreflect.Message {
+	mi := &file_drosselv1_drossel_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Identity.ProtoReflect.Descriptor instead.
+func (*Identity) Descriptor() ([]byte, []int) {
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Identity) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *Identity) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *Identity) GetTier() string {
+	if x != nil {
+		return x.Tier
+	}
+	return ""
+}
+
 type CheckBatchRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Checks []*CheckRequest        `protobuf:"bytes,1,rep,name=checks,proto3" json:"checks,omitempty"`
@@ -654,7 +728,7 @@ type CheckBatchRequest struct {
 
 func (x *CheckBatchRequest) Reset() {
 	*x = CheckBatchRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[3]
+	mi := &file_drosselv1_drossel_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -666,7 +740,7 @@ func (x *CheckBatchRequest) String() string {
 func (*CheckBatchRequest) ProtoMessage() {}
 
 func (x *CheckBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[3]
+	mi := &file_drosselv1_drossel_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -679,7 +753,7 @@ func (x *CheckBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBatchRequest.ProtoReflect.Descriptor instead.
 func (*CheckBatchRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{3}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CheckBatchRequest) GetChecks() []*CheckRequest {
@@ -715,7 +789,7 @@ type Deferred struct {
 
 func (x *Deferred) Reset() {
 	*x = Deferred{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[4]
+	mi := &file_drosselv1_drossel_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -727,7 +801,7 @@ func (x *Deferred) String() string {
 func (*Deferred) ProtoMessage() {}
 
 func (x *Deferred) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[4]
+	mi := &file_drosselv1_drossel_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -740,7 +814,7 @@ func (x *Deferred) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deferred.ProtoReflect.Descriptor instead.
 func (*Deferred) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{4}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Deferred) GetLongestWait() *durationpb.Duration {
@@ -763,7 +837,7 @@ type CheckBatchResponse struct {
 
 func (x *CheckBatchResponse) Reset() {
 	*x = CheckBatchResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[5]
+	mi := &file_drosselv1_drossel_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -775,7 +849,7 @@ func (x *CheckBatchResponse) String() string {
 func (*CheckBatchResponse) ProtoMessage() {}
 
 func (x *CheckBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[5]
+	mi := &file_drosselv1_drossel_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -788,7 +862,7 @@ func (x *CheckBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBatchResponse.ProtoReflect.Descriptor instead.
 func (*CheckBatchResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{5}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CheckBatchResponse) GetResults() []*Result {
@@ -827,7 +901,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[6]
+	mi := &file_drosselv1_drossel_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -839,7 +913,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[6]
+	mi := &file_drosselv1_drossel_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -852,7 +926,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{6}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Result) GetResult() isResult_Result {
@@ -923,7 +997,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[7]
+	mi := &file_drosselv1_drossel_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -935,7 +1009,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[7]
+	mi := &file_drosselv1_drossel_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -948,7 +1022,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{7}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Error) GetCode() int32 {
@@ -977,7 +1051,7 @@ type LimitsKey struct {
 
 func (x *LimitsKey) Reset() {
 	*x = LimitsKey{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[8]
+	mi := &file_drosselv1_drossel_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -989,7 +1063,7 @@ func (x *LimitsKey) String() string {
 func (*LimitsKey) ProtoMessage() {}
 
 func (x *LimitsKey) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[8]
+	mi := &file_drosselv1_drossel_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1002,7 +1076,7 @@ func (x *LimitsKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitsKey.ProtoReflect.Descriptor instead.
 func (*LimitsKey) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{8}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LimitsKey) GetPolicy() string {
@@ -1032,7 +1106,7 @@ type KeyLimits struct {
 
 func (x *KeyLimits) Reset() {
 	*x = KeyLimits{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[9]
+	mi := &file_drosselv1_drossel_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1044,7 +1118,7 @@ func (x *KeyLimits) String() string {
 func (*KeyLimits) ProtoMessage() {}
 
 func (x *KeyLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[9]
+	mi := &file_drosselv1_drossel_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1057,7 +1131,7 @@ func (x *KeyLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyLimits.ProtoReflect.Descriptor instead.
 func (*KeyLimits) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{9}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *KeyLimits) GetKey() *LimitsKey {
@@ -1083,7 +1157,7 @@ type SetLimitsRequest struct {
 
 func (x *SetLimitsRequest) Reset() {
 	*x = SetLimitsRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[10]
+	mi := &file_drosselv1_drossel_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1095,7 +1169,7 @@ func (x *SetLimitsRequest) String() string {
 func (*SetLimitsRequest) ProtoMessage() {}
 
 func (x *SetLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[10]
+	mi := &file_drosselv1_drossel_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1108,7 +1182,7 @@ func (x *SetLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimitsRequest.ProtoReflect.Descriptor instead.
 func (*SetLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{10}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SetLimitsRequest) GetKeys() []*KeyLimits {
@@ -1127,7 +1201,7 @@ type SetLimitsResponse struct {
 
 func (x *SetLimitsResponse) Reset() {
 	*x = SetLimitsResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[11]
+	mi := &file_drosselv1_drossel_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1139,7 +1213,7 @@ func (x *SetLimitsResponse) String() string {
 func (*SetLimitsResponse) ProtoMessage() {}
 
 func (x *SetLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[11]
+	mi := &file_drosselv1_drossel_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1152,7 +1226,7 @@ func (x *SetLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimitsResponse.ProtoReflect.Descriptor instead.
 func (*SetLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{11}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SetLimitsResponse) GetResults() []*KeyResult {
@@ -1176,7 +1250,7 @@ type KeyResult struct {
 
 func (x *KeyResult) Reset() {
 	*x = KeyResult{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[12]
+	mi := &file_drosselv1_drossel_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1188,7 +1262,7 @@ func (x *KeyResult) String() string {
 func (*KeyResult) ProtoMessage() {}
 
 func (x *KeyResult) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[12]
+	mi := &file_drosselv1_drossel_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1201,7 +1275,7 @@ func (x *KeyResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyResult.ProtoReflect.Descriptor instead.
 func (*KeyResult) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{12}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *KeyResult) GetResult() isKeyResult_Result {
@@ -1264,7 +1338,7 @@ type Stored struct {
 
 func (x *Stored) Reset() {
 	*x = Stored{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[13]
+	mi := &file_drosselv1_drossel_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1276,7 +1350,7 @@ func (x *Stored) String() string {
 func (*Stored) ProtoMessage() {}
 
 func (x *Stored) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[13]
+	mi := &file_drosselv1_drossel_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1289,7 +1363,7 @@ func (x *Stored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stored.ProtoReflect.Descriptor instead.
 func (*Stored) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{13}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Stored) GetNumber() uint64 {
@@ -1336,7 +1410,7 @@ type GetLimitsRequest struct {
 
 func (x *GetLimitsRequest) Reset() {
 	*x = GetLimitsRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[14]
+	mi := &file_drosselv1_drossel_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1348,7 +1422,7 @@ func (x *GetLimitsRequest) String() string {
 func (*GetLimitsRequest) ProtoMessage() {}
 
 func (x *GetLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[14]
+	mi := &file_drosselv1_drossel_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1361,7 +1435,7 @@ func (x *GetLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLimitsRequest.ProtoReflect.Descriptor instead.
 func (*GetLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{14}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetLimitsRequest) GetKey() *LimitsKey {
@@ -1382,7 +1456,7 @@ type GetLimitsResponse struct {
 
 func (x *GetLimitsResponse) Reset() {
 	*x = GetLimitsResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[15]
+	mi := &file_drosselv1_drossel_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1394,7 +1468,7 @@ func (x *GetLimitsResponse) String() string {
 func (*GetLimitsResponse) ProtoMessage() {}
 
 func (x *GetLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[15]
+	mi := &file_drosselv1_drossel_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1407,7 +1481,7 @@ func (x *GetLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLimitsResponse.ProtoReflect.Descriptor instead.
 func (*GetLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{15}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetLimitsResponse) GetLimits() string {
@@ -1448,7 +1522,7 @@ type ListLimitsRequest struct {
 
 func (x *ListLimitsRequest) Reset() {
 	*x = ListLimitsRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[16]
+	mi := &file_drosselv1_drossel_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1460,7 +1534,7 @@ func (x *ListLimitsRequest) String() string {
 func (*ListLimitsRequest) ProtoMessage() {}
 
 func (x *ListLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[16]
+	mi := &file_drosselv1_drossel_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1473,7 +1547,7 @@ func (x *ListLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLimitsRequest.ProtoReflect.Descriptor instead.
 func (*ListLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{16}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListLimitsRequest) GetPolicy() string {
@@ -1519,7 +1593,7 @@ type ListLimitsResponse struct {
 
 func (x *ListLimitsResponse) Reset() {
 	*x = ListLimitsResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[17]
+	mi := &file_drosselv1_drossel_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1531,7 +1605,7 @@ func (x *ListLimitsResponse) String() string {
 func (*ListLimitsResponse) ProtoMessage() {}
 
 func (x *ListLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[17]
+	mi := &file_drosselv1_drossel_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1544,7 +1618,7 @@ func (x *ListLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLimitsResponse.ProtoReflect.Descriptor instead.
 func (*ListLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{17}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListLimitsResponse) GetKeys() []*ListedKey {
@@ -1583,7 +1657,7 @@ type ListedKey struct {
 
 func (x *ListedKey) Reset() {
 	*x = ListedKey{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[18]
+	mi := &file_drosselv1_drossel_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1595,7 +1669,7 @@ func (x *ListedKey) String() string {
 func (*ListedKey) ProtoMessage() {}
 
 func (x *ListedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[18]
+	mi := &file_drosselv1_drossel_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1608,7 +1682,7 @@ func (x *ListedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedKey.ProtoReflect.Descriptor instead.
 func (*ListedKey) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{18}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListedKey) GetPolicy() string {
@@ -1674,7 +1748,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[19]
+	mi := &file_drosselv1_drossel_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1686,7 +1760,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[19]
+	mi := &file_drosselv1_drossel_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1699,7 +1773,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{19}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReserveRequest) GetRequest() *CheckRequest {
@@ -1764,14 +1838,16 @@ type Reservation struct {
 	Deferred *Deferred `protobuf:"bytes,5,opt,name=deferred,proto3" json:"deferred,omitempty"`
 	// With report_limits, the state of each rate limit and quota that an admitted reservation was
 	// charged to. Only one limit is reported for a key that a lease or Redis decided.
-	Limits        []*Decision `protobuf:"bytes,6,rep,name=limits,proto3" json:"limits,omitempty"`
+	Limits []*Decision `protobuf:"bytes,6,rep,name=limits,proto3" json:"limits,omitempty"`
+	// The request occupies a slot of an enforced concurrency limit or a protected backend.
+	HoldsSlot     bool `protobuf:"varint,7,opt,name=holds_slot,json=holdsSlot,proto3" json:"holds_slot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[20]
+	mi := &file_drosselv1_drossel_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1783,7 +1859,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[20]
+	mi := &file_drosselv1_drossel_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +1872,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{20}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Reservation) GetDecision() *Decision {
@@ -1841,6 +1917,13 @@ func (x *Reservation) GetLimits() []*Decision {
 	return nil
 }
 
+func (x *Reservation) GetHoldsSlot() bool {
+	if x != nil {
+		return x.HoldsSlot
+	}
+	return false
+}
+
 type BeginRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1854,7 +1937,7 @@ type BeginRequest struct {
 
 func (x *BeginRequest) Reset() {
 	*x = BeginRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[21]
+	mi := &file_drosselv1_drossel_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1866,7 +1949,7 @@ func (x *BeginRequest) String() string {
 func (*BeginRequest) ProtoMessage() {}
 
 func (x *BeginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[21]
+	mi := &file_drosselv1_drossel_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1879,7 +1962,7 @@ func (x *BeginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginRequest.ProtoReflect.Descriptor instead.
 func (*BeginRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{21}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *BeginRequest) GetId() string {
@@ -1907,7 +1990,7 @@ type ExtendRequest struct {
 
 func (x *ExtendRequest) Reset() {
 	*x = ExtendRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[22]
+	mi := &file_drosselv1_drossel_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1919,7 +2002,7 @@ func (x *ExtendRequest) String() string {
 func (*ExtendRequest) ProtoMessage() {}
 
 func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[22]
+	mi := &file_drosselv1_drossel_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1932,7 +2015,7 @@ func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendRequest.ProtoReflect.Descriptor instead.
 func (*ExtendRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{22}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ExtendRequest) GetId() string {
@@ -1973,7 +2056,7 @@ type SettleRequest struct {
 
 func (x *SettleRequest) Reset() {
 	*x = SettleRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[23]
+	mi := &file_drosselv1_drossel_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1985,7 +2068,7 @@ func (x *SettleRequest) String() string {
 func (*SettleRequest) ProtoMessage() {}
 
 func (x *SettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[23]
+	mi := &file_drosselv1_drossel_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1998,7 +2081,7 @@ func (x *SettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRequest.ProtoReflect.Descriptor instead.
 func (*SettleRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{23}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SettleRequest) GetId() string {
@@ -2063,7 +2146,7 @@ type Served struct {
 
 func (x *Served) Reset() {
 	*x = Served{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[24]
+	mi := &file_drosselv1_drossel_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2075,7 +2158,7 @@ func (x *Served) String() string {
 func (*Served) ProtoMessage() {}
 
 func (x *Served) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[24]
+	mi := &file_drosselv1_drossel_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2088,7 +2171,7 @@ func (x *Served) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Served.ProtoReflect.Descriptor instead.
 func (*Served) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{24}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Served) GetModel() string {
@@ -2148,7 +2231,7 @@ type Settlement struct {
 
 func (x *Settlement) Reset() {
 	*x = Settlement{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[25]
+	mi := &file_drosselv1_drossel_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2160,7 +2243,7 @@ func (x *Settlement) String() string {
 func (*Settlement) ProtoMessage() {}
 
 func (x *Settlement) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[25]
+	mi := &file_drosselv1_drossel_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2173,7 +2256,7 @@ func (x *Settlement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settlement.ProtoReflect.Descriptor instead.
 func (*Settlement) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{25}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Settlement) GetUsed() map[string]int64 {
@@ -2209,7 +2292,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[26]
+	mi := &file_drosselv1_drossel_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2221,7 +2304,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[26]
+	mi := &file_drosselv1_drossel_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2234,7 +2317,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{26}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CancelRequest) GetId() string {
@@ -2266,7 +2349,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[27]
+	mi := &file_drosselv1_drossel_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2278,7 +2361,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[27]
+	mi := &file_drosselv1_drossel_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2291,7 +2374,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{27}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28}
 }
 
 // LeaseRequest is the Go client's request about a check that it decides locally. The rules that a
@@ -2316,7 +2399,7 @@ type LeaseRequest struct {
 
 func (x *LeaseRequest) Reset() {
 	*x = LeaseRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[28]
+	mi := &file_drosselv1_drossel_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2328,7 +2411,7 @@ func (x *LeaseRequest) String() string {
 func (*LeaseRequest) ProtoMessage() {}
 
 func (x *LeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[28]
+	mi := &file_drosselv1_drossel_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2341,7 +2424,7 @@ func (x *LeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest.ProtoReflect.Descriptor instead.
 func (*LeaseRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LeaseRequest) GetCheck() *CheckRequest {
@@ -2408,7 +2491,7 @@ type LeaseGrant struct {
 
 func (x *LeaseGrant) Reset() {
 	*x = LeaseGrant{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[29]
+	mi := &file_drosselv1_drossel_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2420,7 +2503,7 @@ func (x *LeaseGrant) String() string {
 func (*LeaseGrant) ProtoMessage() {}
 
 func (x *LeaseGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[29]
+	mi := &file_drosselv1_drossel_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2433,7 +2516,7 @@ func (x *LeaseGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant.ProtoReflect.Descriptor instead.
 func (*LeaseGrant) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{29}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LeaseGrant) GetConfirmed() bool {
@@ -2492,7 +2575,7 @@ type LeaseRequest_Turn struct {
 
 func (x *LeaseRequest_Turn) Reset() {
 	*x = LeaseRequest_Turn{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[37]
+	mi := &file_drosselv1_drossel_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2504,7 +2587,7 @@ func (x *LeaseRequest_Turn) String() string {
 func (*LeaseRequest_Turn) ProtoMessage() {}
 
 func (x *LeaseRequest_Turn) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[37]
+	mi := &file_drosselv1_drossel_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2517,7 +2600,7 @@ func (x *LeaseRequest_Turn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest_Turn.ProtoReflect.Descriptor instead.
 func (*LeaseRequest_Turn) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28, 0}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{29, 0}
 }
 
 func (x *LeaseRequest_Turn) GetCheck() uint32 {
@@ -2568,7 +2651,7 @@ type LeaseRequest_Purse struct {
 
 func (x *LeaseRequest_Purse) Reset() {
 	*x = LeaseRequest_Purse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[38]
+	mi := &file_drosselv1_drossel_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2580,7 +2663,7 @@ func (x *LeaseRequest_Purse) String() string {
 func (*LeaseRequest_Purse) ProtoMessage() {}
 
 func (x *LeaseRequest_Purse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[38]
+	mi := &file_drosselv1_drossel_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2593,7 +2676,7 @@ func (x *LeaseRequest_Purse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest_Purse.ProtoReflect.Descriptor instead.
 func (*LeaseRequest_Purse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28, 1}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{29, 1}
 }
 
 func (x *LeaseRequest_Purse) GetNumber() uint64 {
@@ -2671,7 +2754,7 @@ type LeaseRequest_Decided struct {
 
 func (x *LeaseRequest_Decided) Reset() {
 	*x = LeaseRequest_Decided{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[39]
+	mi := &file_drosselv1_drossel_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2683,7 +2766,7 @@ func (x *LeaseRequest_Decided) String() string {
 func (*LeaseRequest_Decided) ProtoMessage() {}
 
 func (x *LeaseRequest_Decided) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[39]
+	mi := &file_drosselv1_drossel_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2696,7 +2779,7 @@ func (x *LeaseRequest_Decided) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest_Decided.ProtoReflect.Descriptor instead.
 func (*LeaseRequest_Decided) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28, 2}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{29, 2}
 }
 
 func (x *LeaseRequest_Decided) GetAllowed() uint32 {
@@ -2768,7 +2851,7 @@ type LeaseGrant_NextTurn struct {
 
 func (x *LeaseGrant_NextTurn) Reset() {
 	*x = LeaseGrant_NextTurn{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[40]
+	mi := &file_drosselv1_drossel_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2780,7 +2863,7 @@ func (x *LeaseGrant_NextTurn) String() string {
 func (*LeaseGrant_NextTurn) ProtoMessage() {}
 
 func (x *LeaseGrant_NextTurn) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[40]
+	mi := &file_drosselv1_drossel_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2793,7 +2876,7 @@ func (x *LeaseGrant_NextTurn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant_NextTurn.ProtoReflect.Descriptor instead.
 func (*LeaseGrant_NextTurn) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{29, 0}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{30, 0}
 }
 
 func (x *LeaseGrant_NextTurn) GetDenyFor() int64 {
@@ -2831,7 +2914,7 @@ type LeaseGrant_Terms struct {
 
 func (x *LeaseGrant_Terms) Reset() {
 	*x = LeaseGrant_Terms{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[41]
+	mi := &file_drosselv1_drossel_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2843,7 +2926,7 @@ func (x *LeaseGrant_Terms) String() string {
 func (*LeaseGrant_Terms) ProtoMessage() {}
 
 func (x *LeaseGrant_Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[41]
+	mi := &file_drosselv1_drossel_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2856,7 +2939,7 @@ func (x *LeaseGrant_Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant_Terms.ProtoReflect.Descriptor instead.
 func (*LeaseGrant_Terms) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{29, 1}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{30, 1}
 }
 
 func (x *LeaseGrant_Terms) GetId() uint64 {
@@ -2902,7 +2985,7 @@ type LeaseGrant_Limit struct {
 
 func (x *LeaseGrant_Limit) Reset() {
 	*x = LeaseGrant_Limit{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[42]
+	mi := &file_drosselv1_drossel_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2914,7 +2997,7 @@ func (x *LeaseGrant_Limit) String() string {
 func (*LeaseGrant_Limit) ProtoMessage() {}
 
 func (x *LeaseGrant_Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[42]
+	mi := &file_drosselv1_drossel_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2927,7 +3010,7 @@ func (x *LeaseGrant_Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant_Limit.ProtoReflect.Descriptor instead.
 func (*LeaseGrant_Limit) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{29, 2}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{30, 2}
 }
 
 func (x *LeaseGrant_Limit) GetWindow() bool {
@@ -2991,7 +3074,7 @@ type LeaseGrant_Answer struct {
 
 func (x *LeaseGrant_Answer) Reset() {
 	*x = LeaseGrant_Answer{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[43]
+	mi := &file_drosselv1_drossel_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3003,7 +3086,7 @@ func (x *LeaseGrant_Answer) String() string {
 func (*LeaseGrant_Answer) ProtoMessage() {}
 
 func (x *LeaseGrant_Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[43]
+	mi := &file_drosselv1_drossel_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3016,7 +3099,7 @@ func (x *LeaseGrant_Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant_Answer.ProtoReflect.Descriptor instead.
 func (*LeaseGrant_Answer) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{29, 3}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{30, 3}
 }
 
 func (x *LeaseGrant_Answer) GetNumber() uint64 {
@@ -3140,7 +3223,7 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x05Limit\x12\x12\n" +
 	"\x04rate\x18\x01 \x01(\tR\x04rate\x12\x19\n" +
 	"\x05burst\x18\x02 \x01(\x03H\x00R\x05burst\x88\x01\x01B\b\n" +
-	"\x06_burst\"\xef\x05\n" +
+	"\x06_burst\"\xa1\x06\n" +
 	"\bDecision\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x03R\x05limit\x12\x1c\n" +
@@ -3166,9 +3249,14 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x06denial\x18\x11 \x01(\tR\x06denial\x12-\n" +
 	"\arefusal\x18\x12 \x01(\x0e2\x13.drossel.v1.RefusalR\arefusal\x121\n" +
 	"\x06waited\x18\x13 \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12\x18\n" +
-	"\arefills\x18\x14 \x01(\bR\arefillsB\x0e\n" +
+	"\arefills\x18\x14 \x01(\bR\arefills\x120\n" +
+	"\bidentity\x18\x1e \x01(\v2\x14.drossel.v1.IdentityR\bidentityB\x0e\n" +
 	"\f_retry_afterB\a\n" +
-	"\x05_wait\"\x98\x01\n" +
+	"\x05_wait\"J\n" +
+	"\bIdentity\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
+	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
+	"\x04tier\x18\x03 \x01(\tR\x04tier\"\x98\x01\n" +
 	"\x11CheckBatchRequest\x120\n" +
 	"\x06checks\x18\x01 \x03(\v2\x18.drossel.v1.CheckRequestR\x06checks\x12\x1f\n" +
 	"\vdefer_waits\x18\x02 \x01(\bR\n" +
@@ -3241,14 +3329,16 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\n" +
 	"KnownEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xd2\x02\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xf1\x02\n" +
 	"\vReservation\x120\n" +
 	"\bdecision\x18\x01 \x01(\v2\x14.drossel.v1.DecisionR\bdecision\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x128\n" +
 	"\x05costs\x18\x03 \x03(\v2\".drossel.v1.Reservation.CostsEntryR\x05costs\x12-\n" +
 	"\x04life\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x04life\x120\n" +
 	"\bdeferred\x18\x05 \x01(\v2\x14.drossel.v1.DeferredR\bdeferred\x12,\n" +
-	"\x06limits\x18\x06 \x03(\v2\x14.drossel.v1.DecisionR\x06limits\x1a8\n" +
+	"\x06limits\x18\x06 \x03(\v2\x14.drossel.v1.DecisionR\x06limits\x12\x1d\n" +
+	"\n" +
+	"holds_slot\x18\a \x01(\bR\tholdsSlot\x1a8\n" +
 	"\n" +
 	"CostsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3373,7 +3463,7 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x14REFUSAL_BACKEND_FULL\x10\x04\x12\x19\n" +
 	"\x15REFUSAL_BACKEND_FAILS\x10\x05\x12\x1b\n" +
 	"\x17REFUSAL_BREAKER_BY_HAND\x10\x06\x12\x12\n" +
-	"\x0eREFUSAL_BANNED\x10\a*\xe1\x02\n" +
+	"\x0eREFUSAL_BANNED\x10\a*\xfb\x02\n" +
 	"\tDecidedBy\x12\x16\n" +
 	"\x12DECIDED_BY_UNKNOWN\x10\x00\x12\x14\n" +
 	"\x10DECIDED_BY_OWNER\x10\x01\x12\x14\n" +
@@ -3389,7 +3479,8 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x12\x1a\n" +
 	"\x16DECIDED_BY_MISSING_KEY\x10\v\x12\x1e\n" +
 	"\x1aDECIDED_BY_INVALID_API_KEY\x10\f\x12\x16\n" +
-	"\x12DECIDED_BY_BREAKER\x10\r2\x93\x01\n" +
+	"\x12DECIDED_BY_BREAKER\x10\r\x12\x18\n" +
+	"\x14DECIDED_BY_SUSPENDED\x10\x0e2\x93\x01\n" +
 	"\vRateLimiter\x127\n" +
 	"\x05Check\x12\x18.drossel.v1.CheckRequest\x1a\x14.drossel.v1.Decision\x12K\n" +
 	"\n" +
@@ -3421,130 +3512,132 @@ func file_drosselv1_drossel_proto_rawDescGZIP() []byte {
 }
 
 var file_drosselv1_drossel_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_drosselv1_drossel_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_drosselv1_drossel_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_drosselv1_drossel_proto_goTypes = []any{
 	(Refusal)(0),                 // 0: drossel.v1.Refusal
 	(DecidedBy)(0),               // 1: drossel.v1.DecidedBy
 	(*CheckRequest)(nil),         // 2: drossel.v1.CheckRequest
 	(*Limit)(nil),                // 3: drossel.v1.Limit
 	(*Decision)(nil),             // 4: drossel.v1.Decision
-	(*CheckBatchRequest)(nil),    // 5: drossel.v1.CheckBatchRequest
-	(*Deferred)(nil),             // 6: drossel.v1.Deferred
-	(*CheckBatchResponse)(nil),   // 7: drossel.v1.CheckBatchResponse
-	(*Result)(nil),               // 8: drossel.v1.Result
-	(*Error)(nil),                // 9: drossel.v1.Error
-	(*LimitsKey)(nil),            // 10: drossel.v1.LimitsKey
-	(*KeyLimits)(nil),            // 11: drossel.v1.KeyLimits
-	(*SetLimitsRequest)(nil),     // 12: drossel.v1.SetLimitsRequest
-	(*SetLimitsResponse)(nil),    // 13: drossel.v1.SetLimitsResponse
-	(*KeyResult)(nil),            // 14: drossel.v1.KeyResult
-	(*Stored)(nil),               // 15: drossel.v1.Stored
-	(*GetLimitsRequest)(nil),     // 16: drossel.v1.GetLimitsRequest
-	(*GetLimitsResponse)(nil),    // 17: drossel.v1.GetLimitsResponse
-	(*ListLimitsRequest)(nil),    // 18: drossel.v1.ListLimitsRequest
-	(*ListLimitsResponse)(nil),   // 19: drossel.v1.ListLimitsResponse
-	(*ListedKey)(nil),            // 20: drossel.v1.ListedKey
-	(*ReserveRequest)(nil),       // 21: drossel.v1.ReserveRequest
-	(*Reservation)(nil),          // 22: drossel.v1.Reservation
-	(*BeginRequest)(nil),         // 23: drossel.v1.BeginRequest
-	(*ExtendRequest)(nil),        // 24: drossel.v1.ExtendRequest
-	(*SettleRequest)(nil),        // 25: drossel.v1.SettleRequest
-	(*Served)(nil),               // 26: drossel.v1.Served
-	(*Settlement)(nil),           // 27: drossel.v1.Settlement
-	(*CancelRequest)(nil),        // 28: drossel.v1.CancelRequest
-	(*CancelResponse)(nil),       // 29: drossel.v1.CancelResponse
-	(*LeaseRequest)(nil),         // 30: drossel.v1.LeaseRequest
-	(*LeaseGrant)(nil),           // 31: drossel.v1.LeaseGrant
-	nil,                          // 32: drossel.v1.CheckRequest.AttributesEntry
-	nil,                          // 33: drossel.v1.CheckRequest.CostsEntry
-	nil,                          // 34: drossel.v1.ReserveRequest.KnownEntry
-	nil,                          // 35: drossel.v1.Reservation.CostsEntry
-	nil,                          // 36: drossel.v1.ExtendRequest.CostsEntry
-	nil,                          // 37: drossel.v1.SettleRequest.UsedEntry
-	nil,                          // 38: drossel.v1.Settlement.UsedEntry
-	(*LeaseRequest_Turn)(nil),    // 39: drossel.v1.LeaseRequest.Turn
-	(*LeaseRequest_Purse)(nil),   // 40: drossel.v1.LeaseRequest.Purse
-	(*LeaseRequest_Decided)(nil), // 41: drossel.v1.LeaseRequest.Decided
-	(*LeaseGrant_NextTurn)(nil),  // 42: drossel.v1.LeaseGrant.NextTurn
-	(*LeaseGrant_Terms)(nil),     // 43: drossel.v1.LeaseGrant.Terms
-	(*LeaseGrant_Limit)(nil),     // 44: drossel.v1.LeaseGrant.Limit
-	(*LeaseGrant_Answer)(nil),    // 45: drossel.v1.LeaseGrant.Answer
-	(*durationpb.Duration)(nil),  // 46: google.protobuf.Duration
+	(*Identity)(nil),             // 5: drossel.v1.Identity
+	(*CheckBatchRequest)(nil),    // 6: drossel.v1.CheckBatchRequest
+	(*Deferred)(nil),             // 7: drossel.v1.Deferred
+	(*CheckBatchResponse)(nil),   // 8: drossel.v1.CheckBatchResponse
+	(*Result)(nil),               // 9: drossel.v1.Result
+	(*Error)(nil),                // 10: drossel.v1.Error
+	(*LimitsKey)(nil),            // 11: drossel.v1.LimitsKey
+	(*KeyLimits)(nil),            // 12: drossel.v1.KeyLimits
+	(*SetLimitsRequest)(nil),     // 13: drossel.v1.SetLimitsRequest
+	(*SetLimitsResponse)(nil),    // 14: drossel.v1.SetLimitsResponse
+	(*KeyResult)(nil),            // 15: drossel.v1.KeyResult
+	(*Stored)(nil),               // 16: drossel.v1.Stored
+	(*GetLimitsRequest)(nil),     // 17: drossel.v1.GetLimitsRequest
+	(*GetLimitsResponse)(nil),    // 18: drossel.v1.GetLimitsResponse
+	(*ListLimitsRequest)(nil),    // 19: drossel.v1.ListLimitsRequest
+	(*ListLimitsResponse)(nil),   // 20: drossel.v1.ListLimitsResponse
+	(*ListedKey)(nil),            // 21: drossel.v1.ListedKey
+	(*ReserveRequest)(nil),       // 22: drossel.v1.ReserveRequest
+	(*Reservation)(nil),          // 23: drossel.v1.Reservation
+	(*BeginRequest)(nil),         // 24: drossel.v1.BeginRequest
+	(*ExtendRequest)(nil),        // 25: drossel.v1.ExtendRequest
+	(*SettleRequest)(nil),        // 26: drossel.v1.SettleRequest
+	(*Served)(nil),               // 27: drossel.v1.Served
+	(*Settlement)(nil),           // 28: drossel.v1.Settlement
+	(*CancelRequest)(nil),        // 29: drossel.v1.CancelRequest
+	(*CancelResponse)(nil),       // 30: drossel.v1.CancelResponse
+	(*LeaseRequest)(nil),         // 31: drossel.v1.LeaseRequest
+	(*LeaseGrant)(nil),           // 32: drossel.v1.LeaseGrant
+	nil,                          // 33: drossel.v1.CheckRequest.AttributesEntry
+	nil,                          // 34: drossel.v1.CheckRequest.CostsEntry
+	nil,                          // 35: drossel.v1.ReserveRequest.KnownEntry
+	nil,                          // 36: drossel.v1.Reservation.CostsEntry
+	nil,                          // 37: drossel.v1.ExtendRequest.CostsEntry
+	nil,                          // 38: drossel.v1.SettleRequest.UsedEntry
+	nil,                          // 39: drossel.v1.Settlement.UsedEntry
+	(*LeaseRequest_Turn)(nil),    // 40: drossel.v1.LeaseRequest.Turn
+	(*LeaseRequest_Purse)(nil),   // 41: drossel.v1.LeaseRequest.Purse
+	(*LeaseRequest_Decided)(nil), // 42: drossel.v1.LeaseRequest.Decided
+	(*LeaseGrant_NextTurn)(nil),  // 43: drossel.v1.LeaseGrant.NextTurn
+	(*LeaseGrant_Terms)(nil),     // 44: drossel.v1.LeaseGrant.Terms
+	(*LeaseGrant_Limit)(nil),     // 45: drossel.v1.LeaseGrant.Limit
+	(*LeaseGrant_Answer)(nil),    // 46: drossel.v1.LeaseGrant.Answer
+	(*durationpb.Duration)(nil),  // 47: google.protobuf.Duration
 }
 var file_drosselv1_drossel_proto_depIdxs = []int32{
-	32, // 0: drossel.v1.CheckRequest.attributes:type_name -> drossel.v1.CheckRequest.AttributesEntry
-	33, // 1: drossel.v1.CheckRequest.costs:type_name -> drossel.v1.CheckRequest.CostsEntry
+	33, // 0: drossel.v1.CheckRequest.attributes:type_name -> drossel.v1.CheckRequest.AttributesEntry
+	34, // 1: drossel.v1.CheckRequest.costs:type_name -> drossel.v1.CheckRequest.CostsEntry
 	3,  // 2: drossel.v1.CheckRequest.limit:type_name -> drossel.v1.Limit
-	46, // 3: drossel.v1.CheckRequest.ago:type_name -> google.protobuf.Duration
-	46, // 4: drossel.v1.CheckRequest.max_wait:type_name -> google.protobuf.Duration
-	46, // 5: drossel.v1.Decision.retry_after:type_name -> google.protobuf.Duration
-	46, // 6: drossel.v1.Decision.reset_after:type_name -> google.protobuf.Duration
+	47, // 3: drossel.v1.CheckRequest.ago:type_name -> google.protobuf.Duration
+	47, // 4: drossel.v1.CheckRequest.max_wait:type_name -> google.protobuf.Duration
+	47, // 5: drossel.v1.Decision.retry_after:type_name -> google.protobuf.Duration
+	47, // 6: drossel.v1.Decision.reset_after:type_name -> google.protobuf.Duration
 	1,  // 7: drossel.v1.Decision.decided_by:type_name -> drossel.v1.DecidedBy
-	46, // 8: drossel.v1.Decision.window:type_name -> google.protobuf.Duration
-	46, // 9: drossel.v1.Decision.wait:type_name -> google.protobuf.Duration
+	47, // 8: drossel.v1.Decision.window:type_name -> google.protobuf.Duration
+	47, // 9: drossel.v1.Decision.wait:type_name -> google.protobuf.Duration
 	0,  // 10: drossel.v1.Decision.refusal:type_name -> drossel.v1.Refusal
-	46, // 11: drossel.v1.Decision.waited:type_name -> google.protobuf.Duration
-	2,  // 12: drossel.v1.CheckBatchRequest.checks:type_name -> drossel.v1.CheckRequest
-	30, // 13: drossel.v1.CheckBatchRequest.leases:type_name -> drossel.v1.LeaseRequest
-	46, // 14: drossel.v1.Deferred.longest_wait:type_name -> google.protobuf.Duration
-	8,  // 15: drossel.v1.CheckBatchResponse.results:type_name -> drossel.v1.Result
-	31, // 16: drossel.v1.CheckBatchResponse.grants:type_name -> drossel.v1.LeaseGrant
-	4,  // 17: drossel.v1.Result.decision:type_name -> drossel.v1.Decision
-	9,  // 18: drossel.v1.Result.error:type_name -> drossel.v1.Error
-	6,  // 19: drossel.v1.Result.deferred:type_name -> drossel.v1.Deferred
-	10, // 20: drossel.v1.KeyLimits.key:type_name -> drossel.v1.LimitsKey
-	11, // 21: drossel.v1.SetLimitsRequest.keys:type_name -> drossel.v1.KeyLimits
-	14, // 22: drossel.v1.SetLimitsResponse.results:type_name -> drossel.v1.KeyResult
-	15, // 23: drossel.v1.KeyResult.stored:type_name -> drossel.v1.Stored
-	9,  // 24: drossel.v1.KeyResult.error:type_name -> drossel.v1.Error
-	10, // 25: drossel.v1.GetLimitsRequest.key:type_name -> drossel.v1.LimitsKey
-	20, // 26: drossel.v1.ListLimitsResponse.keys:type_name -> drossel.v1.ListedKey
-	2,  // 27: drossel.v1.ReserveRequest.request:type_name -> drossel.v1.CheckRequest
-	46, // 28: drossel.v1.ReserveRequest.life:type_name -> google.protobuf.Duration
-	34, // 29: drossel.v1.ReserveRequest.known:type_name -> drossel.v1.ReserveRequest.KnownEntry
-	4,  // 30: drossel.v1.Reservation.decision:type_name -> drossel.v1.Decision
-	35, // 31: drossel.v1.Reservation.costs:type_name -> drossel.v1.Reservation.CostsEntry
-	46, // 32: drossel.v1.Reservation.life:type_name -> google.protobuf.Duration
-	6,  // 33: drossel.v1.Reservation.deferred:type_name -> drossel.v1.Deferred
-	4,  // 34: drossel.v1.Reservation.limits:type_name -> drossel.v1.Decision
-	36, // 35: drossel.v1.ExtendRequest.costs:type_name -> drossel.v1.ExtendRequest.CostsEntry
-	37, // 36: drossel.v1.SettleRequest.used:type_name -> drossel.v1.SettleRequest.UsedEntry
-	26, // 37: drossel.v1.SettleRequest.served:type_name -> drossel.v1.Served
-	38, // 38: drossel.v1.Settlement.used:type_name -> drossel.v1.Settlement.UsedEntry
-	2,  // 39: drossel.v1.LeaseRequest.check:type_name -> drossel.v1.CheckRequest
-	40, // 40: drossel.v1.LeaseRequest.purse:type_name -> drossel.v1.LeaseRequest.Purse
-	41, // 41: drossel.v1.LeaseRequest.decided:type_name -> drossel.v1.LeaseRequest.Decided
-	39, // 42: drossel.v1.LeaseRequest.turn:type_name -> drossel.v1.LeaseRequest.Turn
-	43, // 43: drossel.v1.LeaseGrant.terms:type_name -> drossel.v1.LeaseGrant.Terms
-	45, // 44: drossel.v1.LeaseGrant.answer:type_name -> drossel.v1.LeaseGrant.Answer
-	42, // 45: drossel.v1.LeaseGrant.turn:type_name -> drossel.v1.LeaseGrant.NextTurn
-	44, // 46: drossel.v1.LeaseGrant.Terms.limits:type_name -> drossel.v1.LeaseGrant.Limit
-	4,  // 47: drossel.v1.LeaseGrant.Limit.decision:type_name -> drossel.v1.Decision
-	2,  // 48: drossel.v1.RateLimiter.Check:input_type -> drossel.v1.CheckRequest
-	5,  // 49: drossel.v1.RateLimiter.CheckBatch:input_type -> drossel.v1.CheckBatchRequest
-	12, // 50: drossel.v1.LimitsStore.SetLimits:input_type -> drossel.v1.SetLimitsRequest
-	16, // 51: drossel.v1.LimitsStore.GetLimits:input_type -> drossel.v1.GetLimitsRequest
-	18, // 52: drossel.v1.LimitsList.ListLimits:input_type -> drossel.v1.ListLimitsRequest
-	21, // 53: drossel.v1.Reservations.Reserve:input_type -> drossel.v1.ReserveRequest
-	23, // 54: drossel.v1.Reservations.Begin:input_type -> drossel.v1.BeginRequest
-	24, // 55: drossel.v1.Reservations.Extend:input_type -> drossel.v1.ExtendRequest
-	25, // 56: drossel.v1.Reservations.Settle:input_type -> drossel.v1.SettleRequest
-	28, // 57: drossel.v1.Reservations.Cancel:input_type -> drossel.v1.CancelRequest
-	4,  // 58: drossel.v1.RateLimiter.Check:output_type -> drossel.v1.Decision
-	7,  // 59: drossel.v1.RateLimiter.CheckBatch:output_type -> drossel.v1.CheckBatchResponse
-	13, // 60: drossel.v1.LimitsStore.SetLimits:output_type -> drossel.v1.SetLimitsResponse
-	17, // 61: drossel.v1.LimitsStore.GetLimits:output_type -> drossel.v1.GetLimitsResponse
-	19, // 62: drossel.v1.LimitsList.ListLimits:output_type -> drossel.v1.ListLimitsResponse
-	22, // 63: drossel.v1.Reservations.Reserve:output_type -> drossel.v1.Reservation
-	22, // 64: drossel.v1.Reservations.Begin:output_type -> drossel.v1.Reservation
-	22, // 65: drossel.v1.Reservations.Extend:output_type -> drossel.v1.Reservation
-	27, // 66: drossel.v1.Reservations.Settle:output_type -> drossel.v1.Settlement
-	29, // 67: drossel.v1.Reservations.Cancel:output_type -> drossel.v1.CancelResponse
-	58, // [58:68] is the sub-list for method output_type
-	48, // [48:58] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	47, // 11: drossel.v1.Decision.waited:type_name -> google.protobuf.Duration
+	5,  // 12: drossel.v1.Decision.identity:type_name -> drossel.v1.Identity
+	2,  // 13: drossel.v1.CheckBatchRequest.checks:type_name -> drossel.v1.CheckRequest
+	31, // 14: drossel.v1.CheckBatchRequest.leases:type_name -> drossel.v1.LeaseRequest
+	47, // 15: drossel.v1.Deferred.longest_wait:type_name -> google.protobuf.Duration
+	9,  // 16: drossel.v1.CheckBatchResponse.results:type_name -> drossel.v1.Result
+	32, // 17: drossel.v1.CheckBatchResponse.grants:type_name -> drossel.v1.LeaseGrant
+	4,  // 18: drossel.v1.Result.decision:type_name -> drossel.v1.Decision
+	10, // 19: drossel.v1.Result.error:type_name -> drossel.v1.Error
+	7,  // 20: drossel.v1.Result.deferred:type_name -> drossel.v1.Deferred
+	11, // 21: drossel.v1.KeyLimits.key:type_name -> drossel.v1.LimitsKey
+	12, // 22: drossel.v1.SetLimitsRequest.keys:type_name -> drossel.v1.KeyLimits
+	15, // 23: drossel.v1.SetLimitsResponse.results:type_name -> drossel.v1.KeyResult
+	16, // 24: drossel.v1.KeyResult.stored:type_name -> drossel.v1.Stored
+	10, // 25: drossel.v1.KeyResult.error:type_name -> drossel.v1.Error
+	11, // 26: drossel.v1.GetLimitsRequest.key:type_name -> drossel.v1.LimitsKey
+	21, // 27: drossel.v1.ListLimitsResponse.keys:type_name -> drossel.v1.ListedKey
+	2,  // 28: drossel.v1.ReserveRequest.request:type_name -> drossel.v1.CheckRequest
+	47, // 29: drossel.v1.ReserveRequest.life:type_name -> google.protobuf.Duration
+	35, // 30: drossel.v1.ReserveRequest.known:type_name -> drossel.v1.ReserveRequest.KnownEntry
+	4,  // 31: drossel.v1.Reservation.decision:type_name -> drossel.v1.Decision
+	36, // 32: drossel.v1.Reservation.costs:type_name -> drossel.v1.Reservation.CostsEntry
+	47, // 33: drossel.v1.Reservation.life:type_name -> google.protobuf.Duration
+	7,  // 34: drossel.v1.Reservation.deferred:type_name -> drossel.v1.Deferred
+	4,  // 35: drossel.v1.Reservation.limits:type_name -> drossel.v1.Decision
+	37, // 36: drossel.v1.ExtendRequest.costs:type_name -> drossel.v1.ExtendRequest.CostsEntry
+	38, // 37: drossel.v1.SettleRequest.used:type_name -> drossel.v1.SettleRequest.UsedEntry
+	27, // 38: drossel.v1.SettleRequest.served:type_name -> drossel.v1.Served
+	39, // 39: drossel.v1.Settlement.used:type_name -> drossel.v1.Settlement.UsedEntry
+	2,  // 40: drossel.v1.LeaseRequest.check:type_name -> drossel.v1.CheckRequest
+	41, // 41: drossel.v1.LeaseRequest.purse:type_name -> drossel.v1.LeaseRequest.Purse
+	42, // 42: drossel.v1.LeaseRequest.decided:type_name -> drossel.v1.LeaseRequest.Decided
+	40, // 43: drossel.v1.LeaseRequest.turn:type_name -> drossel.v1.LeaseRequest.Turn
+	44, // 44: drossel.v1.LeaseGrant.terms:type_name -> drossel.v1.LeaseGrant.Terms
+	46, // 45: drossel.v1.LeaseGrant.answer:type_name -> drossel.v1.LeaseGrant.Answer
+	43, // 46: drossel.v1.LeaseGrant.turn:type_name -> drossel.v1.LeaseGrant.NextTurn
+	45, // 47: drossel.v1.LeaseGrant.Terms.limits:type_name -> drossel.v1.LeaseGrant.Limit
+	4,  // 48: drossel.v1.LeaseGrant.Limit.decision:type_name -> drossel.v1.Decision
+	2,  // 49: drossel.v1.RateLimiter.Check:input_type -> drossel.v1.CheckRequest
+	6,  // 50: drossel.v1.RateLimiter.CheckBatch:input_type -> drossel.v1.CheckBatchRequest
+	13, // 51: drossel.v1.LimitsStore.SetLimits:input_type -> drossel.v1.SetLimitsRequest
+	17, // 52: drossel.v1.LimitsStore.GetLimits:input_type -> drossel.v1.GetLimitsRequest
+	19, // 53: drossel.v1.LimitsList.ListLimits:input_type -> drossel.v1.ListLimitsRequest
+	22, // 54: drossel.v1.Reservations.Reserve:input_type -> drossel.v1.ReserveRequest
+	24, // 55: drossel.v1.Reservations.Begin:input_type -> drossel.v1.BeginRequest
+	25, // 56: drossel.v1.Reservations.Extend:input_type -> drossel.v1.ExtendRequest
+	26, // 57: drossel.v1.Reservations.Settle:input_type -> drossel.v1.SettleRequest
+	29, // 58: drossel.v1.Reservations.Cancel:input_type -> drossel.v1.CancelRequest
+	4,  // 59: drossel.v1.RateLimiter.Check:output_type -> drossel.v1.Decision
+	8,  // 60: drossel.v1.RateLimiter.CheckBatch:output_type -> drossel.v1.CheckBatchResponse
+	14, // 61: drossel.v1.LimitsStore.SetLimits:output_type -> drossel.v1.SetLimitsResponse
+	18, // 62: drossel.v1.LimitsStore.GetLimits:output_type -> drossel.v1.GetLimitsResponse
+	20, // 63: drossel.v1.LimitsList.ListLimits:output_type -> drossel.v1.ListLimitsResponse
+	23, // 64: drossel.v1.Reservations.Reserve:output_type -> drossel.v1.Reservation
+	23, // 65: drossel.v1.Reservations.Begin:output_type -> drossel.v1.Reservation
+	23, // 66: drossel.v1.Reservations.Extend:output_type -> drossel.v1.Reservation
+	28, // 67: drossel.v1.Reservations.Settle:output_type -> drossel.v1.Settlement
+	30, // 68: drossel.v1.Reservations.Cancel:output_type -> drossel.v1.CancelResponse
+	59, // [59:69] is the sub-list for method output_type
+	49, // [49:59] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_drosselv1_drossel_proto_init() }
@@ -3555,12 +3648,12 @@ func file_drosselv1_drossel_proto_init() {
 	file_drosselv1_drossel_proto_msgTypes[0].OneofWrappers = []any{}
 	file_drosselv1_drossel_proto_msgTypes[1].OneofWrappers = []any{}
 	file_drosselv1_drossel_proto_msgTypes[2].OneofWrappers = []any{}
-	file_drosselv1_drossel_proto_msgTypes[6].OneofWrappers = []any{
+	file_drosselv1_drossel_proto_msgTypes[7].OneofWrappers = []any{
 		(*Result_Decision)(nil),
 		(*Result_Error)(nil),
 		(*Result_Deferred)(nil),
 	}
-	file_drosselv1_drossel_proto_msgTypes[12].OneofWrappers = []any{
+	file_drosselv1_drossel_proto_msgTypes[13].OneofWrappers = []any{
 		(*KeyResult_Stored)(nil),
 		(*KeyResult_Error)(nil),
 	}
@@ -3570,7 +3663,7 @@ func file_drosselv1_drossel_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_drosselv1_drossel_proto_rawDesc), len(file_drosselv1_drossel_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   44,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

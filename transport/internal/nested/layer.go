@@ -75,8 +75,8 @@ func (l *Layer) Remaining(outer *Admission, req *policy.Request) []Check {
 		}
 	}
 	if l.policies != nil && len(earlier) > 0 {
-		// With API keys, only the limiter knows the user, and so the policies that match.
-		if set := l.policies.Policies(); set != nil && set.APIKeys() == nil {
+		// With API keys or customer records, only the limiter knows the tier, and so the policies that match.
+		if set := l.policies.Policies(); set != nil && set.APIKeys() == nil && set.CustomerAttribute() == "" {
 			if checks, ok := l.remainingByPolicy(set, earlier, req); ok {
 				return checks
 			}

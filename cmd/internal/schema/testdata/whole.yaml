@@ -2,6 +2,7 @@
 version: 1
 attributes: {ip: {ipv4: 32, ipv6: 64}, client: {ipv6: 56}, api_key: {hash: true}, plain: {hash: false}, none: {}}
 api_keys: {attribute: api_key, required: true, shadow: false, keys: [{hash: 6ab9f1eb8f7d3388f4f9d586f66e99fd54080df2c446f0e58668b09c08a16dd0, user: ann, tenant: 7, tier: paid, addresses: [192.0.2.0/24, "::1"]}]}
+customers: {attribute: tenant}
 units: [requests, input_tokens, output_tokens]
 prices: {by: model, "large-*": {input_tokens: 3, output_tokens: "15.25"}, 7: {images: 40k, above: 2},
   long: {input_tokens: 3, cache: {read: 0.3, write: 3.75, write_1h: 6}, above: {200k: {input_tokens: 6, cache: {read: 0.6}}},

@@ -32,7 +32,7 @@ func (b *Book) MostDenied(since time.Time, policy string, limit int) (found []De
 	for i := range b.shards {
 		clear(at)
 		b.shards[i].each(since, func(d *Denial) {
-			if d.Key == (bucket.ID{}) || policy != "" && d.Policy != policy {
+			if d.Key == (bucket.ID{}) || d.Policy == "" || policy != "" && d.Policy != policy {
 				return
 			}
 			if j, ok := at[d.Limit]; ok {
@@ -66,6 +66,21 @@ func (b *Book) Latest(now time.Time, name string) (found *Denial) {
 		})
 	}
 	return found
+}
+
+// OfCustomer returns copies of a customer's latest denials, newest first. customerOf returns the
+// customer of a denial.
+func (b *Book) OfCustomer(now time.Time, id string, customerOf func(*Denial) string, limit int) (found []*Denial) {
+	id = truncate(id)
+	for i := range b.shards {
+		b.shards[i].each(now.Add(-b.retention), func(d *Denial) {
+			if customerOf(d) == id {
+				found = append(found, d.snapshot())
+			}
+		})
+	}
+	slices.SortFunc(found, func(x, y *Denial) int { return y.Time.Compare(x.Time) })
+	return found[:min(len(found), limit)]
 }
 
 // Series returns a time series of the denials of l, with the given start, step and length.

@@ -30,6 +30,9 @@ func (a *Active) Replace(policies *policy.Set, version uint64) (*Set, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	set.openBreakers(a.open)
+	if previous := a.Load(); previous != nil {
+		set.APIKeys = previous.APIKeys.After(previous.Policies, policies)
+	}
 	a.recordReplaced(a.Load(), set)
 	a.recordFormer(a.Load(), set)
 	a.set.Store(set)

@@ -72,6 +72,12 @@ func (s *Set) breakerDenies(
 	return false
 }
 
+// HasEnded reports whether req only accounts for a finished request, so that denying it would lose usage.
+func (s *Set) HasEnded(req *policy.Request, reserves bool) bool {
+	named := s.rules[req.Policy]
+	return req.Refund || named != nil && req.Limit == nil && named.hasEnded(req, reserves)
+}
+
 // hasEnded reports whether req concerns a finished request: it is a refund, or a cost that is
 // charged afterwards.
 func (r *Rule) hasEnded(req *policy.Request, reserves bool) bool {

@@ -21,7 +21,8 @@ func (s *Set) Sole(req *policy.Request) (pl *Plan, alone bool) {
 	}
 	r, keys := matching[0], s.Policies.APIKeys()
 	plans := r.Plans(req)
-	if plans.Enforced == nil || keys.IsRequired() || keys != nil && req.Attributes != nil {
+	if plans.Enforced == nil || keys.IsRequired() || keys != nil && req.Attributes != nil ||
+		s.Policies.CustomerOf(req) != "" {
 		return nil, false
 	}
 	return plans.Enforced, plans == Plans{Enforced: plans.Enforced} && !r.open && !r.Meters && !s.Exempts(req) &&

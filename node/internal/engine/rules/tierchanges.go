@@ -33,7 +33,9 @@ func (r *tierChanges) record(h policy.KeyHash, at bucket.Instant) {
 	if r.at == nil {
 		r.at = make(map[policy.KeyHash]bucket.Instant)
 	}
-	r.at[h] = at
+	if earlier, known := r.at[h]; !known || at > earlier {
+		r.at[h] = at
+	}
 }
 
 // since reports whether the key's tier may have changed after the given instant.

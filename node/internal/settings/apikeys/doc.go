@@ -4,8 +4,8 @@
 //
 // A stored key is looked up again after FreshFor. While that lookup is in flight, other checks use
 // the old answer up to an age of UsableFor. So a revocation reaches every node within a second.
-// Keys that the policies list are valid while those policies are in force, so each policy set has
-// its own Cache.
+// Keys that the policies list are valid while those policies are in force, so a policy change drops
+// them: see Cache.After. A second Cache holds customer records, under the same rules.
 //
 // The package does not perform lookups: the caller does, and reports the results to the Cache.
 package apikeys

@@ -20,10 +20,7 @@ func (s *Suspects) slot(client bucket.ID) *atomic.Int64 {
 
 // Add notes a client that may retry at the given time.
 func (s *Suspects) Add(client bucket.ID, retryAt time.Duration) {
-	slot, until := s.slot(client), int64(retryAt+suspectFor)
-	for old := slot.Load(); old < until && !slot.CompareAndSwap(old, until); {
-		old = slot.Load()
-	}
+	raise(s.slot(client), int64(retryAt+suspectFor))
 }
 
 // Has reports whether a client is suspect.

@@ -3,11 +3,14 @@ package apikeys
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/bucket/wire"
 	"github.com/drossel-dev/drossel/node/internal/base/clock"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/transport"
@@ -18,24 +21,33 @@ const (
 	// watchTimeout is short enough that a silent owner does not let the reports of others get older
 	// than UsableFor.
 	watchTimeout = 400 * time.Millisecond
-	// stampBytes is the size of a partition's number and stamp in a reply.
-	stampBytes = 2 + 8
+	// changeSlots is the size of Watch.changed. Entries that share a slot with a changed one cost a lookup.
+	changeSlots = 1 << 16
 )
 
-var askStamps = cluster.Call[cluster.None, []byte]{Method: transport.AskKeyStamps}
+// The request of askStamps lists partitions, each with its last known stamp. The reply has the current
+// stamp of each, or 0, with the number and the slots of its changes since then. Stamps have 8 bytes, and
+// the rest are uvarints.
+var askStamps = cluster.Call[[]byte, []byte]{Method: transport.AskKeyStamps}
 
-// A Watch asks the owners of all partitions whether their API keys have changed, so that a cached key
-// needs no lookup of its own. If an owner does not answer, or lacks the call, its keys expire from
-// the cache after FreshFor.
+var errStamps = errors.New("malformed list of stamps")
+
+// SlotOf returns the Answer.Slot of an entry in the limits store.
+func SlotOf(stored bucket.ID) uint16 { return uint16(stored.Hi >> 16) }
+
+// A Watch asks the owners of all partitions which API keys and customer records have changed, so that a
+// cached one needs no lookup of its own. If an owner does not answer, or lacks the call, its entries
+// expire from the cache after FreshFor.
 type Watch struct {
 	cl          *cluster.Cluster
 	owned       *table.Table
 	partitions  []watched
-	wantedUntil atomic.Int64 // on the timer clock
+	changed     atomic.Pointer[[changeSlots]atomic.Int64] // when a change was last reported; nil before the first
+	wantedUntil atomic.Int64                              // on the timer clock
 	wake        clock.Wake
 }
 
-// watched says that a partition's API keys did not change between since and until.
+// watched says that Watch.changed has all changes of a partition between since and until.
 type watched struct {
 	stamp        uint64 // only poll uses it
 	since, until atomic.Int64
@@ -45,7 +57,7 @@ type watched struct {
 // the partitions that this node owns.
 func NewWatch(cl *cluster.Cluster, owned *table.Table) *Watch {
 	w := &Watch{cl: cl, owned: owned, partitions: make([]watched, cl.Partitions), wake: make(clock.Wake, 1)}
-	askStamps.Handle(&cl.Mux, func(transport.Hello, cluster.None) ([]byte, error) { return w.ownStamps(), nil })
+	askStamps.Handle(&cl.Mux, w.serve)
 	cl.GoWithPeers(func(ctx context.Context) {
 		clock.PollWhile(ctx, watchInterval, w.wake, func() (more bool) {
 			w.poll(ctx)
@@ -65,56 +77,100 @@ func (w *Watch) Want(now time.Duration) {
 
 // confirmedAt returns the latest time at which an answer was still right, given when its lookup
 // began. w may be nil.
-func (w *Watch) confirmedAt(partition int, began time.Duration) time.Duration {
+func (w *Watch) confirmedAt(a *Answer, began time.Duration) time.Duration {
 	if w == nil {
 		return began
 	}
-	p := &w.partitions[partition]
-	until := time.Duration(p.until.Load()) // before since, which poll writes first
+	p := &w.partitions[a.Partition]
+	until := time.Duration(p.until.Load()) // before since and changed, which poll writes first
 	if int64(began) <= p.since.Load() {
+		return began
+	}
+	if changed := w.changed.Load(); changed != nil && int64(began) <= changed[a.Slot].Load() {
 		return began
 	}
 	return max(began, until)
 }
 
-func (w *Watch) ownStamps() (reply []byte) {
+func (w *Watch) serve(_ transport.Hello, request []byte) (reply []byte, _ error) {
 	view, now := w.cl.View(), w.cl.Now()
-	for part := range w.partitions {
-		if !view.Owns(part) || !w.cl.MayDecide(part, now) {
-			continue
+	r := wire.New(request, errStamps)
+	for r.Left() > 0 && r.Err() == nil {
+		part, known := r.Uvarint(), r.Uint64()
+		var stamp uint64
+		var changed []bucket.ID
+		if part < uint64(len(w.partitions)) && view.Owns(int(part)) && w.cl.MayDecide(int(part), now) {
+			stamp, changed = w.owned.NameChanges(int(part), known)
 		}
-		if stamp := w.owned.NamesStamp(part); stamp != 0 {
-			reply = binary.BigEndian.AppendUint16(reply, uint16(part))
-			reply = binary.BigEndian.AppendUint64(reply, stamp)
+		reply = binary.BigEndian.AppendUint64(reply, stamp)
+		reply = binary.AppendUvarint(reply, uint64(len(changed)))
+		for _, id := range changed {
+			reply = binary.AppendUvarint(reply, uint64(SlotOf(id)))
 		}
 	}
-	return reply
+	return reply, r.Err()
 }
 
 func (w *Watch) poll(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, watchTimeout)
 	defer cancel()
-	view, asked := w.cl.View(), w.cl.Elapsed()
-	cluster.FanOut(view.Names, func(id string) (_ cluster.None, err error) {
-		var reply []byte
-		if id == w.cl.Name {
-			reply = w.ownStamps()
-		} else if reply, err = askStamps.Ask(ctx, w.cl.Peers, id, cluster.None{}); err != nil {
-			return cluster.None{}, err
-		}
-		for owner := slices.Index(view.Names, id); len(reply) >= stampBytes; reply = reply[stampBytes:] {
-			if part := int(binary.BigEndian.Uint16(reply)); part < len(w.partitions) && view.Owner(part) == owner {
-				w.note(&w.partitions[part], binary.BigEndian.Uint64(reply[2:]), asked)
+	view := w.cl.View()
+	cluster.FanOut(view.Names, func(node string) (cluster.None, error) {
+		var parts []int
+		owner := slices.Index(view.Names, node)
+		for part := range w.partitions {
+			if view.Owner(part) == owner {
+				parts = append(parts, part)
 			}
 		}
-		return cluster.None{}, nil
+		return cluster.None{}, w.pollOwner(ctx, node, parts)
 	})
 }
 
-func (w *Watch) note(p *watched, stamp uint64, asked time.Duration) {
-	if p.stamp != stamp {
-		p.stamp = stamp
-		p.since.Store(int64(w.cl.Elapsed()))
+func (w *Watch) pollOwner(ctx context.Context, node string, parts []int) (err error) {
+	var request, reply []byte
+	for _, part := range parts {
+		request = binary.AppendUvarint(request, uint64(part))
+		request = binary.BigEndian.AppendUint64(request, w.partitions[part].stamp)
 	}
-	p.until.Store(int64(asked))
+	asked := w.cl.Elapsed()
+	if node == w.cl.Name {
+		reply, err = w.serve(transport.Hello{}, request)
+	} else {
+		reply, err = askStamps.Ask(ctx, w.cl.Peers, node, request)
+	}
+	if err != nil {
+		return err
+	}
+	r, now := wire.New(reply, errStamps), int64(w.cl.Elapsed())
+	for _, part := range parts {
+		stamp, changes := r.Uint64(), r.Uvarint()
+		for i := uint64(0); i < changes && r.Err() == nil; i++ {
+			w.markChanged(uint16(r.Uvarint()), now)
+		}
+		if stamp == 0 || r.Err() != nil {
+			continue
+		}
+		p := &w.partitions[part]
+		if p.stamp+changes != stamp {
+			p.since.Store(now)
+		}
+		p.stamp = stamp
+		p.until.Store(int64(asked))
+	}
+	return r.End()
+}
+
+func (w *Watch) markChanged(slot uint16, now int64) {
+	if w.changed.Load() == nil {
+		w.changed.CompareAndSwap(nil, new([changeSlots]atomic.Int64))
+	}
+	raise(&w.changed.Load()[slot], now)
+}
+
+// raise sets v to n unless it is higher.
+func raise(v *atomic.Int64, n int64) {
+	for old := v.Load(); old < n && !v.CompareAndSwap(old, n); {
+		old = v.Load()
+	}
 }

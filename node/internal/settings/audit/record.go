@@ -59,6 +59,8 @@ const (
 	TokenRevoke    = "token.revoke"
 	APIKeySet      = "api_key.set" // an API key was assigned to a user
 	APIKeyRevoke   = "api_key.revoke"
+	CustomerSet    = "customer.set"
+	CustomerRemove = "customer.remove"
 	KeyForget      = "key.forget"    // a customer's data was erased
 	KeyReset       = "key.reset"     // the usage of a key was cleared
 	MemberForget   = "member.forget" // a permanently lost member was removed
@@ -101,9 +103,12 @@ func (r *Record) forget() {
 	r.Forgotten = true
 }
 
+// IsOfCustomer reports whether r describes a change of a customer record. Its Key is the customer's ID.
+func (r *Record) IsOfCustomer() bool { return strings.HasPrefix(r.Action, "customer.") }
+
 // kind returns the category whose bound applies to r.
 func (r *Record) kind() string {
-	if strings.HasPrefix(r.Action, "limits.") || strings.HasPrefix(r.Action, "api_key.") {
+	if strings.HasPrefix(r.Action, "limits.") || strings.HasPrefix(r.Action, "api_key.") || r.IsOfCustomer() {
 		return kindLimits
 	}
 	if r.Action == KeyReset {

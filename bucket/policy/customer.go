@@ -1,0 +1,119 @@
+package policy
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"unicode"
+)
+
+// A Customer is the stored record of one customer. See Customers.
+type Customer struct {
+	// ID is the value of the attribute that identifies customers.
+	ID string `json:"id"`
+	// Tier replaces the tier of the customer's API keys and requests, unless it is empty.
+	Tier string `json:"tier,omitempty"`
+	// BillingDay, 1 to 31, replaces the attribute that a quota names in starts, unless it is 0.
+	BillingDay int `json:"billing_day,omitempty"`
+	// Suspended denies all of the customer's requests.
+	Suspended bool `json:"suspended,omitempty"`
+}
+
+// CustomerPage is one page of customer records. Paging works as for KeyPage.
+type CustomerPage struct {
+	Customers []Customer `json:"customers"`
+	Next      string     `json:"next,omitempty"`
+}
+
+// A CustomerChange creates or updates a record. A nil field stays as it is, and a zero value clears it.
+type CustomerChange struct {
+	ID         string  `json:"id,omitempty"`
+	Tier       *string `json:"tier,omitempty"`
+	BillingDay *int    `json:"billing_day,omitempty"`
+	Suspended  *bool   `json:"suspended,omitempty"`
+	// Remove deletes the record. The customer's API keys and usage stay.
+	Remove bool `json:"remove,omitempty"`
+}
+
+// A CustomerResult is the outcome of a CustomerChange, with the resulting record.
+type CustomerResult struct {
+	Customer Customer
+	KeyResult
+}
+
+// Validate checks the ID and the fields of c. The error wraps ErrInvalid.
+func (c *CustomerChange) Validate() error {
+	switch next := c.Apply(Customer{}); {
+	case c.ID == "" || !isLabel(c.ID) || c.ID != strings.TrimSpace(c.ID):
+		return fmt.Errorf("%w: customer ID: want 1 to %d bytes of printable text, without surrounding spaces",
+			ErrInvalid, maxIdentityBytes)
+	case !isLabel(next.Tier):
+		return fmt.Errorf("%w: tier: want printable text of at most %d bytes", ErrInvalid, maxIdentityBytes)
+	case next.BillingDay < 0 || next.BillingDay > 31:
+		return fmt.Errorf("%w: billing day is %d, want 1 to 31, or 0 for none", ErrInvalid, next.BillingDay)
+	case c.Remove && next != Customer{ID: c.ID}:
+		return fmt.Errorf("%w: remove cannot be combined with tier, billing_day or suspended", ErrInvalid)
+	}
+	return nil
+}
+
+// Apply returns record with the fields that c sets.
+func (c *CustomerChange) Apply(record Customer) Customer {
+	record.ID = c.ID
+	assign(&record.Tier, c.Tier)
+	assign(&record.BillingDay, c.BillingDay)
+	assign(&record.Suspended, c.Suspended)
+	return record
+}
+
+func assign[T any](field, value *T) {
+	if value != nil {
+		*field = *value
+	}
+}
+
+// isLabel reports whether text is short and printable enough to be stored as a name.
+func isLabel(text string) bool {
+	isUnprintable := func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }
+	return len(text) <= maxIdentityBytes && !strings.ContainsFunc(text, isUnprintable)
+}
+
+// AppendCustomerID appends the bytes that are hashed to form a record's ID in the limits store.
+func AppendCustomerID(dst []byte, id string) []byte { return append(append(dst, customerSpace), id...) }
+
+// ApplyCustomer gives the request the tier and the billing day of a record, which may be nil.
+func (r *Request) ApplyCustomer(c *Customer) {
+	if c == nil {
+		return
+	}
+	r.BillingDay = cmp.Or(uint8(c.BillingDay), r.BillingDay)
+	if c.Tier != "" && c.Tier != r.Attribute(TierAttribute) {
+		sender := r.Sender()
+		sender.Tier = c.Tier
+		r.User = &sender
+	}
+}
+
+// Sender returns a copy of User, or else the user, tenant and tier among the attributes.
+func (r *Request) Sender() APIKey {
+	if r.User != nil {
+		return *r.User
+	}
+	a := r.Attributes
+	return APIKey{User: a[userAttribute], Tenant: a[tenantAttribute], Tier: a[TierAttribute]}
+}
+
+// Summary describes the fields of the record, without its ID.
+func (c *Customer) Summary() string {
+	var fields []string
+	if c.Tier != "" {
+		fields = append(fields, "tier "+c.Tier)
+	}
+	if c.BillingDay != 0 {
+		fields = append(fields, fmt.Sprint("billing day ", c.BillingDay))
+	}
+	if c.Suspended {
+		fields = append(fields, "suspended")
+	}
+	return strings.Join(fields, ", ")
+}

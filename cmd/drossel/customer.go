@@ -1,0 +1,186 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+func customerCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "customer",
+		Short: "Manage the plans of your customers, and suspend them",
+		Long: `A customer's record has their tier and billing day, which apply to all their API keys
+and policies. The policies need a section such as "customers: {attribute: tenant}".
+A change reaches all nodes within a second.`,
+		Example: `  drossel customer set acme --tier pro --billing-day 17
+  drossel customer get acme`,
+		Args: cobra.NoArgs,
+	}
+	cmd.AddCommand(customerSetCommand(), customerGetCommand(), customerListCommand(),
+		customerChangeCommand("suspend", "Deny all requests of a customer", policy.CustomerChange{Suspended: new(true)}),
+		customerChangeCommand("resume", "End the suspension of a customer", policy.CustomerChange{Suspended: new(false)}),
+		customerChangeCommand("rm", "Remove a customer's record, but not their keys or usage",
+			policy.CustomerChange{Remove: true}),
+		customerImportCommand())
+	return cmd
+}
+
+const customerExitCodes = "Exit codes: 0 done, 1 invalid input, 2 no node answered."
+
+func customerSetCommand() *cobra.Command {
+	var addr string
+	var c policy.Customer
+	cmd := &cobra.Command{
+		Use:   "set ID",
+		Short: "Create a customer's record, or change some of its fields",
+		Long: `Fields without a flag stay as they are. The tier replaces that of the customer's API keys
+and requests, but an override still wins. Usage so far stays counted.
+
+` + customerExitCodes,
+		Example: "  drossel customer set acme --tier pro --billing-day 17",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return changeCustomer(cmd, addr, args[0], policy.CustomerChange{
+				Tier: ifGiven(cmd, "tier", c.Tier), BillingDay: ifGiven(cmd, "billing-day", c.BillingDay),
+				Suspended: ifGiven(cmd, "suspended", c.Suspended),
+			})
+		},
+	}
+	cmd.Flags().StringVar(&c.Tier, "tier", "", "`NAME` of the tier; empty removes it")
+	cmd.Flags().IntVar(&c.BillingDay, "billing-day", 0, "`DAY` on which monthly quotas renew, 1 to 31; 0 removes it")
+	cmd.Flags().BoolVar(&c.Suspended, "suspended", false, "deny all requests; --suspended=false ends that")
+	addChangeFlags(cmd, &addr)
+	return cmd
+}
+
+// ifGiven returns a pointer to the value of a flag, or nil if the command line lacks it.
+func ifGiven[T any](cmd *cobra.Command, flag string, value T) *T {
+	if !given(cmd, flag) {
+		return nil
+	}
+	return &value
+}
+
+func customerChangeCommand(name, short string, change policy.CustomerChange) *cobra.Command {
+	var addr string
+	cmd := &cobra.Command{
+		Use: name + " ID", Short: short, Long: customerExitCodes, Example: "  drossel customer " + name + " acme",
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error { return changeCustomer(cmd, addr, args[0], change) },
+	}
+	addChangeFlags(cmd, &addr)
+	return cmd
+}
+
+// customerPath returns the route of one customer. Dots are escaped, or the ID ".." would leave the path.
+func customerPath(id string) (string, error) {
+	err := (&policy.CustomerChange{ID: id}).Validate()
+	return "/v1/customers/" + strings.ReplaceAll(url.PathEscape(id), ".", "%2E"), err
+}
+
+func changeCustomer(cmd *cobra.Command, addr, id string, change policy.CustomerChange) error {
+	path, err := customerPath(id)
+	if err != nil {
+		return err
+	}
+	method, body := http.MethodPatch, any(change)
+	if change.Remove {
+		method, body = http.MethodDelete, nil
+	}
+	var r struct {
+		Customer policy.Customer `json:"customer"`
+		writeResult
+	}
+	if err := (client{addr}).askWithin(cmd.Context(), slowAskTimeout, method, path, body, &r); err != nil {
+		return err
+	}
+	state := cmp.Or(r.Customer.Summary(), "no tier")
+	if change.Remove {
+		if r.Unchanged {
+			return errors.New("nothing changed: this customer has no record. Find it with drossel customer list")
+		}
+		state = "removed"
+	}
+	printWriteWarnings(cmd, &r.writeResult)
+	return printResult(cmd, r, "%s: %s\n", printable(id), printable(state))
+}
+
+func customerListCommand() *cobra.Command {
+	var addr, prefix string
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "List customer records",
+		Long:    "The order is arbitrary. With --json, prints one object per line.",
+		Example: "  drossel customer list --prefix ac",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			out := wideOut{cmd.OutOrStdout()}
+			rows := newTable(out)
+			if !asJSON {
+				fmt.Fprintln(rows, "CUSTOMER\tTIER\tBILLING DAY\tSTATUS")
+			}
+			for page, err := range (client{addr}).customerPages(cmd.Context(), prefix) {
+				if err != nil {
+					return err
+				}
+				for _, c := range page {
+					if !asJSON {
+						fmt.Fprintf(rows, "%s\t%s\t%s\t%s\n",
+							printable(c.ID), dash(printable(c.Tier)), billingDayText(c.BillingDay), customerStatus(c.Suspended))
+					} else if err := json.NewEncoder(out).Encode(c); err != nil {
+						return err
+					}
+				}
+				if err := rows.Flush(); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+	}
+	cmd.Flags().StringVar(&prefix, "prefix", "", "list only customers that start with `PREFIX`")
+	addAddr(cmd, &addr)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	return cmd
+}
+
+func billingDayText(day int) string {
+	if day == 0 {
+		return "-"
+	}
+	return strconv.Itoa(day)
+}
+
+func customerStatus(suspended bool) string {
+	if suspended {
+		return "suspended"
+	}
+	return "active"
+}
+
+// customerPages iterates over the pages of records whose IDs have a prefix. It stops after an error.
+func (c client) customerPages(ctx context.Context, prefix string) iter.Seq2[[]policy.Customer, error] {
+	return func(yield func([]policy.Customer, error) bool) {
+		for query := (url.Values{"prefix": {prefix}}); ; {
+			var page policy.CustomerPage
+			err := c.ask(ctx, http.MethodGet, "/v1/customers?"+query.Encode(), nil, &page)
+			if !yield(page.Customers, err) || err != nil || page.Next == "" {
+				return
+			}
+			query.Set("after", page.Next)
+		}
+	}
+}

@@ -1,0 +1,178 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/english"
+)
+
+func customerImportCommand() *cobra.Command {
+	var im customerImport
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use:   "import FILE.csv",
+		Short: "Import customer records from a CSV file",
+		Long: `A header row near the top names the columns, in any case:
+
+  customer      the customer's ID (also: id, tenant)
+  tier          their tier (also: plan)
+  billing_day   1 to 31, or a date such as 2030-01-17
+  suspended     true denies all their requests
+  remove        true removes the record
+
+A field without a column stays as it is, and an empty cell clears it. The file may use
+commas, semicolons or tabs, in UTF-8 or UTF-16; - reads stdin. Rejected lines are reported
+and the others are imported. Importing is idempotent.
+
+Exit codes: 0 all lines imported, 1 a line was rejected, 2 no node answered.`,
+		Example: "  drossel customer import customers.csv --dry-run",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			im.stored = sync.OnceValues(func() (map[string]*policy.Customer, error) { return im.listAll(cmd.Context()) })
+			return importFile(cmd, args[0], im.format(), dryRun)
+		},
+	}
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only print what would change")
+	addChangeFlags(cmd, &im.client.addr)
+	return cmd
+}
+
+// A customerImport reads and sends the lines of drossel customer import.
+type customerImport struct {
+	client client
+	stored func() (map[string]*policy.Customer, error) // the cluster's records by ID, for a dry run
+}
+
+func (im *customerImport) format() importFormat {
+	return importFormat{
+		columns: importColumns{
+			names:   []string{"customer", "tier", "billing_day", "suspended", "remove"},
+			aliases: map[string]string{"id": "customer", "tenant": "customer", "plan": "tier"},
+			suspects: []suspectColumn{
+				{regexp.MustCompile(`suspen|disab|enabl|block|banned|locked|active$|deactiv|status$`), "suspended"},
+				{regexp.MustCompile(`delet|remov`), "remove"},
+				{regexp.MustCompile(`billing(date|cycle|anchor)|renew`), "billing_day"},
+			},
+		},
+		checkHeader: func(columns []string) error {
+			if !slices.Contains(columns, "customer") {
+				return errors.New("no column customer: add one with the ID of each customer")
+			}
+			return nil
+		},
+		parse: parseCustomerLine, send: im.send, summary: customerSummary,
+		position: "%s: line %d",
+		conflict: "line %d has the same customer with different values, so the record stays as it was: remove one line",
+	}
+}
+
+func customerSummary(c importCounts) (string, map[string]int) {
+	set := c.applied - c.removed
+	text := fmt.Sprintf("%s, %d removed, %d unchanged\n",
+		english.Count(set, "customer is set", "customers are set"), c.removed, c.unchanged)
+	return text, map[string]int{"set": set, "removed": c.removed, "unchanged": c.unchanged, "refused": c.refused}
+}
+
+func parseCustomerLine(values map[string]string) (l importLine, err error) {
+	var c policy.CustomerChange
+	var errs [5]error
+	c.ID, errs[0] = l.nameValue(values, "customer")
+	c.Remove, errs[1] = flagValue(values, "remove")
+	has := func(column string) bool {
+		_, ok := values[column]
+		return ok && !c.Remove // a removal ignores the other cells
+	}
+	if has("tier") {
+		c.Tier = new(string)
+		*c.Tier, errs[2] = l.nameValue(values, "tier")
+	}
+	if has("billing_day") {
+		c.BillingDay = new(int)
+		*c.BillingDay, errs[3] = parseBillingDay(values["billing_day"])
+	}
+	if has("suspended") {
+		c.Suspended = new(bool)
+		*c.Suspended, errs[4] = flagValue(values, "suspended")
+	}
+	if err := cmp.Or(cmp.Or(errs[:]...), c.Validate()); err != nil {
+		return l, err
+	}
+	l.key, l.removes = c.ID, c.Remove
+	l.item, err = json.Marshal(c)
+	return l, err
+}
+
+func parseBillingDay(text string) (int, error) {
+	if text == "" || text == "-" {
+		return 0, nil
+	}
+	if date, err := time.Parse(time.DateOnly, text); err == nil {
+		return date.Day(), nil
+	}
+	day, err := strconv.ParseFloat(text, 64) // data frames write 17.0
+	if err != nil || day != float64(int(day)) {
+		return 0, fmt.Errorf("billing_day is %.40q, want 1 to 31, or a date such as 2030-01-17", text)
+	}
+	return int(day), nil
+}
+
+func (im *customerImport) send(ctx context.Context, batch []importLine, dryRun bool) ([]importResult, error) {
+	if dryRun {
+		return im.plan(batch)
+	}
+	var items []json.RawMessage
+	for _, l := range batch {
+		items = append(items, l.item)
+	}
+	var out struct{ Results []importResult }
+	err := im.client.askWithin(ctx, slowAskTimeout, http.MethodPost, "/v1/customers", map[string]any{"customers": items}, &out)
+	if err == nil && len(out.Results) != len(batch) {
+		err = cli.Unknown(fmt.Errorf("%s returned results for %d of %d lines", im.client.addr, len(out.Results), len(batch)))
+	}
+	return out.Results, err
+}
+
+func (im *customerImport) plan(batch []importLine) ([]importResult, error) {
+	stored, err := im.stored()
+	results := make([]importResult, len(batch))
+	for i, l := range batch {
+		var c policy.CustomerChange
+		if err := json.Unmarshal(l.item, &c); err != nil {
+			return nil, err
+		}
+		var after *policy.Customer
+		if !c.Remove {
+			after = new(c.Apply(*cmp.Or(stored[c.ID], new(policy.Customer))))
+		}
+		results[i].Was, _ = json.Marshal(stored[c.ID]) // a record can always be encoded
+		results[i].Limits, _ = json.Marshal(after)
+	}
+	return results, err
+}
+
+func (im *customerImport) listAll(ctx context.Context) (map[string]*policy.Customer, error) {
+	all := make(map[string]*policy.Customer)
+	for page, err := range im.client.customerPages(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
+		for i := range page {
+			all[page[i].ID] = &page[i]
+		}
+	}
+	return all, nil
+}

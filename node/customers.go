@@ -1,0 +1,53 @@
+package node
+
+import (
+	"context"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/overview"
+)
+
+// Customers manages the customer records and API keys of a cluster. See policy.Customers. Changes apply
+// at all reachable nodes within a second. Errors wrap policy.ErrInvalid or policy.ErrUnavailable. All
+// methods are safe for concurrent use.
+type Customers struct{ n *Node }
+
+// Customers returns the customers of the node's cluster.
+func (n *Node) Customers() Customers { return Customers{n} }
+
+// Change creates, updates or removes records, which needs a finalized cluster. Each change succeeds or
+// fails independently, and the results are in their order. Concurrent changes of different fields of one
+// record all apply.
+func (c Customers) Change(ctx context.Context, changes ...policy.CustomerChange) []policy.CustomerResult {
+	return c.n.admin.Customers.Change(ctx, changes)
+}
+
+// Get returns the record, API keys, usage, overrides and latest denials of a customer, who need not have
+// a record. It consumes nothing.
+func (c Customers) Get(ctx context.Context, id string) (overview.Customer, error) {
+	return c.n.views.customers.Get(ctx, id)
+}
+
+// List returns a page of the records whose IDs start with q.Prefix.
+func (c Customers) List(ctx context.Context, q policy.KeyQuery) (policy.CustomerPage, error) {
+	return c.n.keyLimits.ListCustomers(ctx, q)
+}
+
+// GenerateKey stores a new API key with the owner, name, addresses and expiry of k. The secret cannot be
+// retrieved later. To list or revoke keys, use Node.ListAPIKeys and Node.SetAPIKeys.
+func (c Customers) GenerateKey(ctx context.Context, k policy.APIKey) (secret string, r policy.APIKeyResult) {
+	return c.n.admin.APIKeys.Generate(ctx, k)
+}
+
+// UpdateKeys changes single fields of stored API keys, and returns the results in order. The error for a
+// key that is not stored is policy.ErrUnknownAPIKey.
+func (c Customers) UpdateKeys(ctx context.Context, changes ...policy.APIKeyChange) []policy.APIKeyResult {
+	return c.n.admin.APIKeys.Update(ctx, changes)
+}
+
+// Identify returns k with the tier of its customer's record, for a caller that verifies keys itself. The
+// decision is a denial if the customer is suspended, or if the record cannot be read within 2 s. The
+// caller must not modify the result.
+func (c Customers) Identify(ctx context.Context, k *policy.APIKey) (*policy.APIKey, policy.Decision) {
+	return c.n.engine.Customers.Identify(ctx, k)
+}

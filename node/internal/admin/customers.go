@@ -1,0 +1,131 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/engine/rules"
+	"github.com/drossel-dev/drossel/node/internal/settings/audit"
+	"github.com/drossel-dev/drossel/node/internal/settings/keystore"
+	"github.com/drossel-dev/drossel/transport/access"
+)
+
+const (
+	noCustomersSection = "the policies have no customers section, so records affect no request: " +
+		"add customers: {attribute: tenant} to them"
+	finalizeAdvice = "upgrade all nodes, and run drossel upgrade finalize"
+)
+
+// Customers changes the customer records in the limits store.
+type Customers struct {
+	cl    *cluster.Cluster
+	log   *audit.Log
+	rules *rules.Active
+	store *keystore.Limits
+}
+
+// Change applies changes, and returns their results in the same order.
+func (cs *Customers) Change(ctx context.Context, changes []policy.CustomerChange) []policy.CustomerResult {
+	policies := cs.rules.Load().Policies
+	results := make([]policy.CustomerResult, len(changes))
+	var ids []bucket.ID
+	var indexes []int // of ids in changes
+	for i := range changes {
+		if results[i].Err = cmp.Or(cs.cl.Accepts(ctx), cs.validate(policies, &changes[i])); results[i].Err == nil {
+			ids = append(ids, keystore.CustomerID(cs.cl, changes[i].ID))
+			indexes = append(indexes, i)
+		}
+	}
+	before := make([]policy.Customer, len(ids))
+	written := cs.store.Update(ctx, ids, func(j int, text string) (string, error) {
+		c, after := &changes[indexes[j]], &results[indexes[j]].Customer
+		was, err := keystore.ReadCustomer(text)
+		before[j] = *cmp.Or(was, new(policy.Customer))
+		if c.Remove {
+			after.ID = c.ID
+			return "", nil
+		}
+		*after = c.Apply(before[j])
+		return keystore.CustomerText(ids[j], after), err
+	})
+	records, unchanged := make([]audit.Record, len(ids)), make([]bool, len(ids))
+	for j, i := range indexes {
+		c, r := &changes[i], &results[i]
+		r.KeyResult = written[j]
+		r.Warning = customerWarning(policies, c, &before[j])
+		records[j] = audit.Record{
+			Action: audit.CustomerSet, Key: []string{c.ID}, Before: before[j].Summary(), After: r.Customer.Summary(),
+		}
+		if c.Remove {
+			records[j].Action = audit.CustomerRemove
+		}
+		records[j].Outcome, records[j].Detail = outcomeOfWrite(r.Err)
+		unchanged[j] = r.Unchanged
+	}
+	if len(records) > 0 {
+		cs.log.Add(access.WhoOf(ctx), audit.WithoutNoOps(records, unchanged)...)
+	}
+	return results
+}
+
+func (cs *Customers) validate(policies *policy.Set, c *policy.CustomerChange) error {
+	if err := c.Validate(); err != nil {
+		return err
+	}
+	fields := c.Apply(policy.Customer{})
+	intended := policies.MisspeltTier(&policy.Request{User: &policy.APIKey{Tier: fields.Tier}})
+	switch {
+	case !cs.cl.Finalized(cluster.Version2):
+		return fmt.Errorf("%w: customer records need a finalized cluster: %s", policy.ErrInvalid, finalizeAdvice)
+	case intended != "":
+		return fmt.Errorf("%w: the policies have no tier %q: did you mean %q?", policy.ErrInvalid, fields.Tier, intended)
+	case fields.Suspended && policies.CustomerAttribute() == "":
+		return fmt.Errorf("%w: cannot suspend: %s", policy.ErrInvalid, noCustomersSection)
+	}
+	return nil
+}
+
+// customerWarning says why a change may not have the intended effect, or returns "".
+func customerWarning(policies *policy.Set, c *policy.CustomerChange, before *policy.Customer) string {
+	if c.Remove && before.Suspended {
+		return "the customer is no longer suspended, and their API keys work again"
+	}
+	if !c.Remove && policies.CustomerAttribute() == "" {
+		return noCustomersSection
+	}
+	fields := c.Apply(policy.Customer{})
+	var day string
+	if fields.BillingDay != 0 && !policies.UsesBillingDay() {
+		day = "no quota uses the billing day: add starts: billing_day to the monthly quotas"
+	}
+	return joinWarnings(policies.UnknownTier(fields.Tier), day)
+}
+
+func joinWarnings(all ...string) string {
+	return strings.Join(slices.DeleteFunc(all, func(text string) bool { return text == "" }), "; ")
+}
+
+// identifiesCustomers reports whether records are named by an attribute. They may also exist while the
+// policies have no customers section.
+func identifiesCustomers(policies *policy.Set, attribute string) bool {
+	return attribute == cmp.Or(policies.CustomerAttribute(), "tenant")
+}
+
+// erase removes the record that q selects, without an audit record, and reports whether there was one.
+func (cs *Customers) erase(ctx context.Context, q KeyToForget) (found bool, err error) {
+	if !identifiesCustomers(cs.rules.Load().Policies, q.Attribute) {
+		return false, nil
+	}
+	id := keystore.CustomerID(cs.cl, q.Value)
+	entry, _, err := cs.store.Find(ctx, id)
+	if entry.Text != "" && !q.DryRun {
+		err = cs.store.Update(ctx, []bucket.ID{id}, func(int, string) (string, error) { return "", nil })[0].Err
+	}
+	return entry.Text != "" && err == nil, err
+}

@@ -1,0 +1,65 @@
+package keystore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// updateTimeout is how long Update starts new rounds.
+const updateTimeout = 10 * time.Second
+
+var (
+	errContended   = fmt.Errorf("%w: too many concurrent changes of this record: try again", policy.ErrUnavailable)
+	errUnreachable = fmt.Errorf("%w: the node that stores the record is unreachable: try again", policy.ErrUnavailable)
+)
+
+// Update replaces the text of each entry with what edit returns for its index and its current text. If
+// another writer comes first, edit is called again, so no change is lost. Changes of one ID apply in
+// order. An error of edit becomes that entry's result.
+func (l *Limits) Update(
+	ctx context.Context, ids []bucket.ID, edit func(i int, text string) (string, error),
+) []policy.KeyResult {
+	results := make([]policy.KeyResult, len(ids))
+	pending := make([]int, len(ids))
+	for i := range pending {
+		pending[i] = i
+		results[i].Err = errContended
+	}
+	for deadline := time.Now().Add(updateTimeout); len(pending) > 0 && time.Now().Before(deadline); {
+		var round []bucket.ID
+		first := make(map[bucket.ID]int)
+		for _, i := range pending {
+			if _, seen := first[ids[i]]; !seen {
+				first[ids[i]] = i
+				round = append(round, ids[i])
+			}
+		}
+		current := l.getAll(ctx, round, mustBeLoaded)
+		var b batch
+		for _, id := range round {
+			if was, ok := current[id]; !ok {
+				results[first[id]].Err = errUnreachable
+			} else if text, err := edit(first[id], was.Text); err != nil {
+				results[first[id]].Err = err
+			} else {
+				b.add(transport.Entry{ID: id, Text: text}, hasNumber+precondition(was.Number))
+			}
+		}
+		l.write(ctx, b)
+		for j, r := range b.results {
+			if e := b.overrides[j]; !errors.Is(r.Err, ErrConflict) {
+				r.Unchanged = r.Err == nil && e.Text == current[e.ID].Text
+				results[first[e.ID]] = r
+			}
+		}
+		pending = slices.DeleteFunc(pending, func(i int) bool { return results[i].Err != errContended })
+	}
+	return results
+}
