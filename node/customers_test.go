@@ -134,6 +134,26 @@ func TestDecisionNamesCustomer(t *testing.T) {
 	})
 }
 
+// Envoy sends a request in pieces, of which one has the API key or the customer.
+func TestCustomerInPieces(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pieces := []policy.Request{paidRequest(0), {Attributes: map[string]string{"tenant": "t0"}}}
+		pieces[0].SkipMissing, pieces[1].SkipMissing = true, true
+		for tenant, n := range map[string]*Node{"t0": startPaidAPI(t).nodes[0], "": startWithCustomers(t)[0]} {
+			changeCustomer(t, n, policy.CustomerChange{ID: "t0", Tier: new("pro")})
+			ctx, owner := policy.WithIdentity(t.Context())
+			if r := n.CheckTogether(ctx, pieces); !r[1].Decision.Allowed || owner.Tenant != tenant || owner.Tier != "pro" {
+				t.Errorf("%+v for %+v", r, owner)
+			}
+			changeCustomer(t, n, policy.CustomerChange{ID: "t0", Suspended: new(true)})
+			time.Sleep(time.Second)
+			if r := n.CheckTogether(ctx, pieces); r[1].Decision.DecidedBy != policy.Suspended {
+				t.Errorf("suspended: %+v", r)
+			}
+		}
+	})
+}
+
 func TestCustomerRecordUnreachable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := startWithCustomers(t)

@@ -33,7 +33,7 @@ func (c *Customers) identify(
 	if c.denies(set, found, req, set.HasEnded(req, reserves), d) {
 		return true
 	}
-	if isVerified(set, req) {
+	if req.User != nil && req.User.Hash != (policy.KeyHash{}) {
 		policy.ReportIdentity(ctx, req.User)
 	} else if found.Customer != nil {
 		policy.ReportIdentity(ctx, &policy.APIKey{Tier: found.Customer.Tier})

@@ -11,12 +11,15 @@ import (
 // may be in one piece and the client's address in another. It is verified once, and its verdict holds
 // for all pieces that have no other key. These are marked as Authenticated.
 func (g *group) identifyPieces(ctx context.Context) {
+	if g.set.Policies.APIKeys() == nil {
+		return
+	}
 	keyName := g.set.Policies.APIKeys().Attribute
 	pieces := make([]int, 0, 8)
 	key := ""
 	for i := range g.reqs {
 		req := &g.reqs[i]
-		if !req.SkipMissing || req.Attributes == nil || req.Authenticated {
+		if !req.SkipMissing || req.Attributes == nil || !g.set.Policies.APIKeys().Verifies(req) {
 			continue
 		}
 		own := req.Attributes[keyName]

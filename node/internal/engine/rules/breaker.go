@@ -75,7 +75,8 @@ func (s *Set) breakerDenies(
 // HasEnded reports whether req only accounts for a finished request, so that denying it would lose usage.
 func (s *Set) HasEnded(req *policy.Request, reserves bool) bool {
 	named := s.rules[req.Policy]
-	return req.Refund || named != nil && req.Limit == nil && named.hasEnded(req, reserves)
+	return req.Refund || req.Phase == policy.Completion ||
+		named != nil && req.Limit == nil && named.hasEnded(req, reserves)
 }
 
 // hasEnded reports whether req concerns a finished request: it is a refund, or a cost that is
