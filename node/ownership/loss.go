@@ -170,6 +170,9 @@ func (m *Machine) confirmLoss(now bucket.Instant, msg *Ask) *Confirm {
 		if m.withinGrace(now, msg.Lost) {
 			return nil
 		}
+		if m.isOnlyPeer(msg.Lost) {
+			return nil
+		}
 		v.lost[msg.Lost.ID] = msg.Lost.Incarnation
 		m.counters.Losses++
 	}
@@ -187,6 +190,12 @@ func (m *Machine) confirmLoss(now bucket.Instant, msg *Ask) *Confirm {
 		c.Heirs = append(c.Heirs, h.Heir)
 	}
 	return c
+}
+
+// isOnlyPeer reports whether who is the other one of two members, and has not restarted. No quorum can
+// confirm its loss, so a confirmation would only make it drop its partitions if it is merely slow.
+func (m *Machine) isOnlyPeer(who Member) bool {
+	return len(m.list.members) == 2 && m.list.Holds(who) && m.currentMember(who.ID) == who
 }
 
 // hasNewerOwner reports whether the partition has since passed to an owner that is not known to be

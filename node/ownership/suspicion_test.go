@@ -102,3 +102,16 @@ func TestStarvedMembersKeepPartitions(t *testing.T) {
 		t.Error("want a tenth at most")
 	}
 }
+
+func TestSlowOneOfTwoKeepsPartitions(t *testing.T) {
+	f := newFleet(1, 2, 300*sec)
+	for i := range 2 {
+		f.pause(name(i), 3*sec)
+		f.pass(5 * sec)
+	}
+	for id, h := range f.hosts {
+		if h.m.counters.Renewals != 0 || !h.m.hasAuthority(h.time()) {
+			t.Errorf("%s has dropped its partitions %d times, or has no authority", id, h.m.counters.Renewals)
+		}
+	}
+}
