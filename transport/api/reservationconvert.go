@@ -50,7 +50,7 @@ func reservationFromProto(in *drosselv1.Reservation) (policy.Reservation, error)
 			return policy.Reservation{}, fmt.Errorf("%w: %w: negative cost: %d %s", errUndecided, errMalformed, n, unit)
 		}
 	}
-	r := policy.Reservation{Decision: d, ID: in.GetId(), Costs: in.GetCosts(), Life: life}
+	r := policy.Reservation{Decision: d, ID: in.GetId(), Costs: in.GetCosts(), Life: life, HoldsSlot: in.GetHoldsSlot()}
 	for _, limit := range in.GetLimits() {
 		if d, err = decisionFromProto(limit); err != nil {
 			return policy.Reservation{}, err

@@ -136,6 +136,7 @@ func reserveRequestFromProto(in *drosselv1.ReserveRequest) (policy.ReserveReques
 // reservationToProto converts r to its message.
 func reservationToProto(r policy.Reservation) *drosselv1.Reservation {
 	out := &drosselv1.Reservation{Decision: decisionToProto(r.Decision), Id: r.ID, Costs: r.Costs}
+	out.HoldsSlot = r.HoldsSlot
 	for _, d := range r.Limits {
 		out.Limits = append(out.Limits, decisionToProto(d))
 	}

@@ -162,3 +162,16 @@ func FuzzReadReservation(f *testing.F) {
 		}
 	})
 }
+
+func TestReservationReportsSlot(t *testing.T) {
+	for _, holds := range []bool{false, true} {
+		c := &clerk{made: policy.Reservation{Decision: policy.Decision{Allowed: true}, ID: "a", HoldsSlot: holds}}
+		response, err := serveReservations(t, c).Reserve(t.Context(), &drosselv1.ReserveRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := reservationFromProto(response); err != nil || got.HoldsSlot != holds {
+			t.Errorf("got %+v, %v; want HoldsSlot %v", got, err, holds)
+		}
+	}
+}
