@@ -1,6 +1,9 @@
 package policy
 
 import (
+	"maps"
+	"slices"
+
 	"go.yaml.in/yaml/v3"
 )
 
@@ -35,6 +38,14 @@ func (a *AllowedModels) For(k *APIKey) []string {
 		return patterns
 	}
 	return a.Default
+}
+
+// tiers returns the tiers that have an entry. a may be nil.
+func (a *AllowedModels) tiers() []string {
+	if a == nil {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(a.Tiers))
 }
 
 // AllowedModels returns the set's allowed models, or nil. They are shared and must not be modified.

@@ -16,6 +16,9 @@ func TestAllowedModelsPrecedence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if tiers := strings.Join(set.TierLabels(), ","); tiers != "none,paid" {
+		t.Errorf("the known tiers are %q, want those of the lists", tiers)
+	}
 	for want, owner := range map[string]APIKey{
 		"key":    {Hash: hash, User: "ann", Tenant: "7", Tier: "paid"},
 		"user":   {User: "ann", Tenant: "7", Tier: "paid"},

@@ -208,7 +208,7 @@ func (s *Set) compile(d Definition) {
 		Customers:     d.Customers,
 	}
 	s.match, s.redisKeys = newMatcher(s.sorted), redisPatternsOf(s.sorted)
-	s.tiers = tierNames(s.sorted, d.Tiers, d.Attributes)
+	s.tiers = tierNames(s.sorted, slices.Concat(d.Tiers, d.AllowedModels.tiers()), d.Attributes)
 	s.findInFlight()
 }
 

@@ -113,3 +113,14 @@ func TestBackgroundCalls(t *testing.T) {
 	r.must(Allow(r.cfg.Upstreams, "GET /ai/v1/responses/*"))
 	expect(200, `{"background":true}`)
 }
+
+func TestModelsFollowCustomerRecord(t *testing.T) {
+	const narrowKey = "drk_NARROWKEY"
+	r := newRig(t, "customers: {}\nllm_proxy: {allowed_models: {default: [], tiers: {pro: [m]}, keys: {"+
+		policy.HashKey(narrowKey).String()+": []}}}\n"+tenantLimits,
+		func(c *Config) { c.ApplyRecord = c.Keys.(spiedNode).Customers().Identify })
+	r.setKey(narrowKey, policy.APIKey{Tenant: "acme"})
+	r.must(r.node.Customers().Change(t.Context(), policy.CustomerChange{ID: "acme", Tier: new("pro")})[0].Err)
+	r.expect(200, "POST "+chatPath, asAnn)
+	r.expect(403, "POST "+chatPath, "X-Api-Key: "+narrowKey)
+}
