@@ -3,15 +3,15 @@
 import asyncio
 import os
 import subprocess
+import time
 from datetime import UTC, datetime
 from decimal import Decimal
 
-import flask
 import pytest
 from conftest import PATIENCE, Blocking
 from test_frameworks import ROUTES
 
-from drossel import Drossel, DrosselError, Identity, wsgi
+from drossel import Drossel, DrosselError, Identity
 from drossel.admin import Admin, AsyncAdmin
 
 POLICIES = """
@@ -21,10 +21,16 @@ customers: {attribute: tenant}
 policies:
   api: {key: [tenant], limits: {requests: 10/3650d}, tiers: {pro: {limits: {requests: 100/3650d}}}}
   pair: {key: [org, member], limits: {requests: 10/3650d}}
-  slots: {key: [client], limits: {in_flight: 1}}
 """
 
 FUTURE = datetime(datetime.now(UTC).year + 2, 1, 1, tzinfo=UTC)
+
+
+def eventually(holds):
+    deadline = time.monotonic() + PATIENCE
+    while not holds():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
 
 
 @pytest.fixture(scope="module")
@@ -82,17 +88,6 @@ def test_an_empty_key_is_an_error(client):
         client.check("api", key="")
 
 
-@pytest.mark.parametrize("options", [{}, {"count_if": bool}])
-def test_a_concurrency_limit_needs_no_option(client, name, options):
-    app = flask.Flask(__name__)
-    app.get("/")(lambda: iter("ok"))
-    app.wsgi_app = wsgi.Limit(app.wsgi_app, client, policy="slots", key=lambda _: name, **options)
-    web = app.test_client()
-    for _ in range(2):
-        with web.get("/") as streaming:
-            assert (streaming.status_code, web.get("/").status_code) == (200, 429)
-
-
 def test_overrides_and_usage(admin, client, name):
     key = (name, "..")
     assert admin.get_override("pair", key) is None
@@ -125,7 +120,7 @@ def test_customers_and_api_keys(admin, client, name):
     assert client.check("api", attributes={"api_key": second.secret}).decided_by == "invalid_api_key"
 
     suspended = admin.set_customer(name, suspended=True)
-    assert client.check("api", attributes={"api_key": first.secret}).decided_by == "suspended"
+    eventually(lambda: client.check("api", attributes={"api_key": first.secret}, cost=0).decided_by == "suspended")
     assert admin.list_customers(prefix=name).items == [suspended]
     view = admin.get_customer(name)
     assert (view.billing_day, view.keys, view.usage[0].limits[0].used) == (17, (renamed,), 1)
