@@ -24,10 +24,12 @@ func TestGatewaysVerifyAPIKeys(t *testing.T) {
 version: 1
 api_keys:
   invalid: guesses
-  keys: [{hash: %v, user: ann, tenant: "100%% acme", tier: paid}, {hash: %v, user: bob}]
+  keys: [{hash: %v, user: ann, tenant: "100%% acme", tier: paid}, {hash: %v, user: bob}, {hash: %v, tenant: debtor}]
+customers: {}
 policies:
   guesses: {key: [ip], limits: [{rate: 2/h}]}
-`, policy.HashKey("anns"), policy.HashKey("bobs"))))...)
+`, policy.HashKey("anns"), policy.HashKey("bobs"), policy.HashKey("unpaid"))))...)
+	run(t, "customer", "suspend", "debtor", "--addr", d.http).wants(t, 0)
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for _, name := range slices.Sorted(maps.Keys(r.Header)) {
 			if value := strings.Join(r.Header[name], ","); strings.Contains(strings.ToLower(name), "drossel") && value != "" {
@@ -66,6 +68,7 @@ policies:
 			expect(http.Header{"X-Api-Key": {"anns"}, "Connection": {"X-Drossel-User"}}, 200, ann)
 		}
 		expect(nil, 200, "")
+		expect(http.Header{"X-Api-Key": {"unpaid"}}, 403, "")
 		expect(http.Header{"X-Api-Key": {"wrong"}}, 401, "")
 		expect(http.Header{"X-Api-Key": {"other"}}, 401, "")
 		expect(http.Header{"X-Api-Key": {"third"}}, 429, "")
