@@ -22,7 +22,8 @@ func (a *APIKeys) Generate(ctx context.Context, k policy.APIKey) (secret string,
 		return "", r
 	}
 	keys := []policy.APIKey{k}
-	if r.KeyResult = a.set(ctx, keys)[0]; r.Err != nil {
+	r.KeyResult = a.set(ctx, keys)[0]
+	if r.Err != nil {
 		return "", r
 	}
 	r.Key = keys[0]
