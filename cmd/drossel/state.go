@@ -74,6 +74,12 @@ func formatSummary(s store.Summary) string {
 	fmt.Fprintf(&b, "cluster   version %d\n", s.ClusterVersion)
 	fmt.Fprintf(&b, "policies  %s\noverrides for %s\n",
 		english.Count(s.Editions, "revision", "revisions"), english.Count(s.Limits, "key", "keys"))
+	if s.APIKeys > 0 {
+		fmt.Fprintf(&b, "API keys  %s\n", english.Count(s.APIKeys, "key", "keys"))
+	}
+	if s.Customers > 0 {
+		fmt.Fprintf(&b, "customers %s\n", english.Count(s.Customers, "record", "records"))
+	}
 	if s.Backup != nil {
 		b.WriteString(formatBackup(s.Backup))
 	} else if s.Batches == 0 {

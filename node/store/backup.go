@@ -11,7 +11,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -117,8 +116,8 @@ func (b *backupWriter) WritePage(p node.BackupPage) error {
 	for _, e := range p.Entries {
 		b.entries = append(b.entries, e)
 		b.entryBytes += 100 + len(e.Text) // about its size as JSON
-		if e.Text != "" && !strings.HasPrefix(e.Text, table.NameMark) {
-			b.sum.Limits++
+		if e.Text != "" {
+			b.sum.countEntry(e.Text)
 		}
 	}
 	var err error

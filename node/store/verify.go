@@ -1,7 +1,6 @@
 package store
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,7 +13,6 @@ import (
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
-	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node"
 )
 
@@ -30,6 +28,10 @@ type Summary struct {
 	// Editions is the number of policy revisions, and Limits the number of keys with overrides.
 	Editions int `json:"editions"`
 	Limits   int `json:"limits"`
+	// APIKeys and Customers count the stored API keys and customer records. Exports of earlier releases
+	// do not record them.
+	APIKeys   int `json:"api_keys,omitempty"`
+	Customers int `json:"customers,omitempty"`
 	// Batches is the number of batches of groups, and Partitions the number of partitions that they
 	// belong to. Newest is the time of the newest batch, or zero if there is none.
 	Batches    int       `json:"batches"`
@@ -104,20 +106,16 @@ func openReadOnly(dir string) (s *Store, sum Summary, err error) {
 			return err
 		}
 		sum.FoundedEmpty = wasFoundedEmpty(tx)
-		counts := map[string]*int{string(revisionsBucket): &sum.Editions, string(entriesBucket): &sum.Limits}
-		for name, dst := range counts {
-			if b := tx.Bucket([]byte(name)); b != nil {
-				*dst = b.Stats().KeyN
+		if b := tx.Bucket(revisionsBucket); b != nil {
+			sum.Editions = b.Stats().KeyN
+			if b.Get(guardKey) != nil {
+				sum.Editions--
 			}
 		}
-		if b := tx.Bucket(revisionsBucket); b != nil && b.Get(guardKey) != nil {
-			sum.Editions--
-		}
 		if b := tx.Bucket(entriesBucket); b != nil {
-			mark := []byte(table.NameMark)
 			err := b.ForEach(func(_, v []byte) error {
-				if len(v) > numberBytes && bytes.HasPrefix(v[numberBytes:], mark) {
-					sum.Limits-- // this entry only holds the key's name for another entry
+				if len(v) >= numberBytes {
+					sum.countEntry(string(v[numberBytes:]))
 				}
 				return nil
 			})

@@ -1,0 +1,42 @@
+package store
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/internal/settings/keystore"
+)
+
+func TestSummaryCountsEachKindOfEntry(t *testing.T) {
+	key := keystore.APIKeyEntry(bucket.ID{}, &policy.APIKey{User: "ann"}).Text
+	customer := keystore.CustomerText(bucket.ID{}, &policy.Customer{ID: "acme"})
+	var entries []table.Entry
+	for i, text := range []string{"override", table.NameMark + "name", key, key, key, customer, customer} {
+		entries = append(entries, table.Entry{ID: bucket.ID{Hi: uint64(i + 1)}, Number: 1, Text: text})
+	}
+	check := func(what string, sum Summary, err error) {
+		if err != nil || sum.Limits != 1 || sum.APIKeys != 3 || sum.Customers != 2 {
+			t.Errorf("%s: %+v, %v; want 1 override, 3 API keys and 2 customers", what, sum, err)
+		}
+	}
+	dir := t.TempDir()
+	s := openAtVersion(t, dir, groupedEntriesVersion)
+	if err := errors.Join(s.KeepEntries(entries), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	var file bytes.Buffer
+	sum, err := Export(dir, &file)
+	check("export", sum, err)
+	sum, err = Import(&file, t.TempDir(), nil)
+	check("import", sum, err)
+
+	b := backupWriter{sum: Summary{Backup: new(BackupSummary)}, reported: time.Now().Add(time.Hour)}
+	err = b.WritePage(node.BackupPage{Entries: entries})
+	check("backup", b.sum, err)
+}
