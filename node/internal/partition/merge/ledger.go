@@ -21,7 +21,7 @@ type Ledger struct {
 type Bills []ownership.Settlement
 
 // maxDebtors bounds the debtors that are remembered for a partition. A new one replaces the one that was
-// charged longest ago.
+// charged longest ago, but spares the marks that keep the partition incomplete.
 const maxDebtors = 256
 
 // Apply records that a bill is charged. It reports false if the bill was charged before.
@@ -33,10 +33,17 @@ func (b *Bills) Apply(debtor string, number uint64) bool {
 		}
 		*b = slices.Delete(*b, i, i+1)
 	} else if len(*b) == maxDebtors {
-		*b = slices.Delete(*b, 0, 1)
+		oldest := max(0, slices.IndexFunc(*b, isEvictable))
+		*b = slices.Delete(*b, oldest, oldest+1)
 	}
 	*b = append(*b, ownership.Settlement{Debtor: debtor, Seq: number})
 	return true
+}
+
+// isEvictable reports whether s is a bill or a cleared mark.
+func isEvictable(s ownership.Settlement) bool {
+	node, _, cleared := parseMark(s)
+	return node == "" || cleared
 }
 
 // has reports whether a bill was charged.

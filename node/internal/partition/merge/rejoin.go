@@ -52,8 +52,9 @@ type resetKey struct {
 }
 
 func (r *resets) add(id bucket.ID, tag uint64) {
-	if len(r.at) < maxResets {
-		r.at[resetKey{id, tag}] = time.Now()
+	key := resetKey{id, tag}
+	if _, known := r.at[key]; known || len(r.at) < maxResets {
+		r.at[key] = time.Now()
 	}
 }
 
