@@ -1,0 +1,137 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/engine"
+	"github.com/drossel-dev/drossel/node/internal/settings/audit"
+	"github.com/drossel-dev/drossel/node/internal/settings/keystore"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// A remoteOwner stores all overrides. It calls before ahead of each call, which fails if ctx has ended.
+type remoteOwner struct {
+	cluster.Peers
+	mux    cluster.Mux
+	store  *keystore.Limits
+	before func(ctx context.Context, m transport.Method)
+}
+
+func (r *remoteOwner) Call(ctx context.Context, _ string, m transport.Method, body []byte) ([]byte, error) {
+	r.before(ctx, m)
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	return r.mux.Answer(transport.Hello{}, m, body)
+}
+
+// routeTo routes all partitions to a peer, or to the node itself if it is empty.
+type routeTo string
+
+func (r routeTo) Owner(int) (string, bool)         { return string(r), r == "" }
+func (r routeTo) Decides(int, bucket.Instant) bool { return r == "" }
+func (routeTo) HasCopies() bool                    { return false }
+func (routeTo) Changed() <-chan struct{}           { return nil }
+
+func newRemoteOverrides(t *testing.T) (*Overrides, *remoteOwner) {
+	log := slog.New(slog.DiscardHandler)
+	cl := cluster.New(cluster.Config{Name: "a", Born: time.Now(), Log: log, Partitions: 1})
+	t.Cleanup(func() { cl.Stop() })
+	set, err := policy.Parse("test.yaml", []byte("version: 1\npolicies: {api: {key: [user], limits: [{rate: 10/d}]}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	e, err := engine.New(cl, engine.Config{TableBytes: 1 << 20})
+	if err == nil {
+		err = e.SetPolicies(set, 1)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	owner := &remoteOwner{before: func(context.Context, transport.Method) {}}
+	newStore := func(routes routeTo, mux *cluster.Mux) *keystore.Limits {
+		tb, _ := table.New(1, 1<<20, e.Limits, table.Lending{})
+		return keystore.New(keystore.Config{
+			Logger: log, Clock: cl, Partitions: 1, Partition: cl.PartitionOf, Owned: tb, Copies: tb, Routes: routes,
+			Peers: owner, Mux: mux, MarkCopied: func([]transport.Entry, []transport.EntryResult) {},
+		})
+	}
+	owner.store = newStore("", &owner.mux)
+	return &Overrides{
+		cl: cl, log: audit.New(audit.Config{Logger: log, Keep: time.Hour}), rules: e.Rules,
+		store: newStore("b", new(cluster.Mux)), findKey: func(context.Context) policy.FindKey { return nil },
+	}, owner
+}
+
+// setOverride sets the override of one key, and returns the key's entry afterwards.
+func (r *remoteOwner) setOverride(t *testing.T, o *Overrides, text string) (transport.Entry, policy.KeyResult) {
+	k := policy.KeyLimits{Policy: "api", Key: "ann", Text: text}
+	result := o.Set(t.Context(), []policy.KeyLimits{k})[0]
+	id, err := o.bucketID(o.rules.Load(), &k)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r.store.GetAll(t.Context(), []bucket.ID{id})[id], result
+}
+
+func TestEndlessConflictIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, owner := newRemoteOverrides(t)
+		rival, _ := owner.setOverride(t, o, `{"limits": [{"rate": "20/d"}]}`)
+		owner.before = func(ctx context.Context, m transport.Method) {
+			if m == transport.SwapEntries {
+				time.Sleep(conflictTimeout / 8)
+				owner.store.Set(ctx, []transport.Entry{{ID: rival.ID}, {ID: rival.ID, Text: rival.Text}})
+			}
+		}
+		began := time.Now()
+		stored, r := owner.setOverride(t, o, `{"limits": [{"rate": "30/d"}]}`)
+		took := time.Since(began).Truncate(time.Second)
+		if !errors.Is(r.Err, keystore.ErrConflict) || took != conflictTimeout || stored.Text != rival.Text {
+			t.Errorf("got %v after %v, and %q is stored; want a conflict and %q", r.Err, took, stored.Text, rival.Text)
+		}
+	})
+}
+
+func TestRemovalAppliesAfterPreviousTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, owner := newRemoteOverrides(t)
+		if stored, r := owner.setOverride(t, o, `{"limits": [{"rate": "20/d"}]}`); stored.Text == "" {
+			t.Fatal(r.Err)
+		}
+		owner.before = func(ctx context.Context, m transport.Method) {
+			if m == transport.GetEntries {
+				<-ctx.Done()
+			}
+		}
+		began := time.Now()
+		stored, r := owner.setOverride(t, o, "")
+		if took := time.Since(began); r.Err != nil || r.Unchanged || stored.Text != "" || took != previousTimeout {
+			t.Errorf("got %+v after %v, and %q is stored; want a removal", r, took, stored.Text)
+		}
+	})
+}
+
+func TestOverrideBeyondMaxResolutionsIsStored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, owner := newRemoteOverrides(t)
+		for i := range maxResolutions {
+			o.resolved.put(o.rules.Load(), resolveInput{requested: fmt.Sprint(i)}, resolution{})
+		}
+		stored, r := owner.setOverride(t, o, `{"limits": [{"rate": "20/d"}]}`)
+		if r.Err != nil || !strings.Contains(stored.Text, "20/") || len(o.resolved.entries) > maxResolutions {
+			t.Errorf("got %v, with %q stored and %d resolutions", r.Err, stored.Text, len(o.resolved.entries))
+		}
+	})
+}

@@ -1,0 +1,28 @@
+package keystore
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/table"
+)
+
+func TestOfferDuringRestIsOnlyDelayed(t *testing.T) {
+	for batches, rest := range map[int]time.Duration{3: 3 * restPerBatch, 1000: maxOfferPause} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newCluster(t, "a")[0]
+			n.offers.scanned = batches * readBatch
+			run(t, n.offerLoop)
+			synctest.Wait()
+			n.locked(func() { n.disk[id(1)] = table.Entry{ID: id(1), Number: 7, Text: "x"} })
+			n.Offer(partition(id(1)))
+			time.Sleep(rest - time.Millisecond)
+			during := n.textOf(t, id(1))
+			time.Sleep(2 * time.Millisecond)
+			if after := n.textOf(t, id(1)); during != "" || after != "x" {
+				t.Errorf("the override is %q during a rest of %v, and %q after it", during, rest, after)
+			}
+		})
+	}
+}
