@@ -25,7 +25,11 @@ func (c Customers) Change(ctx context.Context, changes ...policy.CustomerChange)
 // Get returns the record, API keys, usage, overrides and latest denials of a customer, who need not have
 // a record. It consumes nothing.
 func (c Customers) Get(ctx context.Context, id string) (overview.Customer, error) {
-	return c.n.views.customers.Get(ctx, id)
+	view, err := c.n.views.customers.Get(ctx, id)
+	if err == nil {
+		c.n.history.AddTo(ctx, &view)
+	}
+	return view, err
 }
 
 // List returns a page of the records whose IDs start with q.Prefix.

@@ -123,6 +123,16 @@ const (
 	RenewSlots Method = 54
 	// AskCoverage requests what the checks of a node lack for its limits to apply.
 	AskCoverage Method = 70
+	// ListHistory requests the headers of a node's usage history. Body and reply are JSON.
+	ListHistory Method = 73
+	// SumHistory requests the sums of some files of that history. Body and reply are JSON.
+	SumHistory Method = 74
+	// PutHistory sends a part of a copy of such a file.
+	PutHistory Method = 75
+	// GetHistory requests a part of such a file for a backup. The body is JSON.
+	GetHistory Method = 76
+	// EraseHistory removes a customer from a node's usage history. Body and reply are JSON.
+	EraseHistory Method = 77
 )
 
 // Call is a request on the bulk stream.

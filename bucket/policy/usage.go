@@ -161,6 +161,18 @@ func (p *Policy) Bill(req *Request) (b Bill, ok bool) {
 	return b, true
 }
 
+// SubjectAttribute returns the attribute by which p is metered, or would be. It may list alternatives,
+// as in "user|ip".
+func (p *Policy) SubjectAttribute() string {
+	switch {
+	case p.Usage != nil && p.Usage.Subject != "":
+		return p.Usage.Subject
+	case len(p.Key) > 0:
+		return p.Key[0]
+	}
+	return ""
+}
+
 // Public returns an attribute's value, or "" if the attribute is a secret.
 func (p *Policy) Public(req *Request, name string) string {
 	if value := p.value(req, name); value != "" && !p.attrs[name].Hash {

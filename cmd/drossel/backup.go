@@ -118,6 +118,10 @@ func formatBackup(s *store.BackupSummary) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "durable   %s in %d of %d partitions, from %s\n",
 		english.Count(s.Counts, "count", "counts"), s.Saved, s.Partitions, s.Began.Format(time.RFC3339))
+	if s.HistoryFiles > 0 {
+		fmt.Fprintf(&b, "history   %s, for DIR/usage/history; with --usage-dir, move that folder there\n",
+			english.Count(s.HistoryFiles, "file", "files"))
+	}
 	for _, name := range s.OpenBreakers {
 		fmt.Fprintf(&b, "breaker   %q is open, also after a restore\n", name)
 	}

@@ -67,6 +67,11 @@ func printCustomer(out io.Writer, c *overview.Customer) error {
 			}
 		}
 	}
+	for _, h := range c.History {
+		fmt.Fprintf(out, "\nLast 31 days in policy %s:\n", printable(h.Policy))
+		err = errors.Join(err, printHistory(out, &h, []string{"day", "model"}))
+		printHistoryGaps(out, &h)
+	}
 	if len(c.Denials) > 0 {
 		fmt.Fprintln(out, "\nLatest denials:")
 	}

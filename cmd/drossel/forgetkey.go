@@ -103,6 +103,9 @@ func printForgotten(out io.Writer, f *node.ForgottenKeys, dry bool) {
 	if f.Customer {
 		printWrapped(out, "%s: the customer record\n", done)
 	}
+	if f.History {
+		printWrapped(out, "%s: the usage history\n", done)
+	}
 	if f.APIKeys > 0 {
 		printWrapped(out, "%s: %s\n", done, english.Count(f.APIKeys, "API key", "API keys"))
 	}

@@ -20,10 +20,10 @@ func meterCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "meter",
 		Short:   "Work with usage events",
-		Long:    "Nodes write usage events for policies with \"usage: true\". These commands need no node.",
+		Long:    "Nodes write usage events for policies with \"usage: true\". They also keep daily totals.",
 		Example: "  drossel meter verify data/usage/events/*.jsonl",
 	}
-	cmd.AddCommand(meterVerifyCommand())
+	cmd.AddCommand(meterReportCommand(), meterVerifyCommand())
 	return cmd
 }
 

@@ -212,11 +212,12 @@ func (m *Meter) spoolIntervals(final bool) error {
 			if !final && m.spool.bytes.Load() >= m.cfg.SpoolBytes {
 				return ErrFull
 			}
-			if err := m.spool.put(iv.name(), "unfinished", iv.events()); err != nil {
+			if err := m.spool.put(iv.name(), temporaryName, iv.events()); err != nil {
 				return err
 			}
 			m.made.Add(uint64(iv.eventCount()))
 			m.addVolumes(iv)
+			m.addToHistory(iv)
 			m.reportGaps(iv)
 			iv.counters, iv.lost = nil, nil
 		}

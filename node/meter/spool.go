@@ -23,6 +23,8 @@ const (
 	restMark      = "-rest-"   // marks the unacknowledged rest of a batch, which sorts before its source file
 	refusedName   = "refused.jsonl"
 	resendName    = "resend.jsonl"
+	temporaryName = "unfinished" // the events of an interval, while they are written
+	lockName      = "lock"
 )
 
 // The spool is the on-disk queue of undelivered events, with one file per interval.

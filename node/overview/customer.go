@@ -23,6 +23,8 @@ type Customer struct {
 	Overrides []CustomerOverride `json:"overrides"`
 	// Denials are the latest denials, newest first.
 	Denials []Reason `json:"denials"`
+	// History has the last 31 days by day and model, for each policy that is metered by Attribute.
+	History []UsageHistory `json:"history,omitempty"`
 	// Notes describe what the view omits or assumes.
 	Notes []string `json:"notes,omitempty"`
 }

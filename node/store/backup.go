@@ -43,6 +43,8 @@ type BackupSummary struct {
 	Saved int       `json:"saved_partitions"`
 	// Counts is the number of durable counts and bans.
 	Counts int `json:"counts"`
+	// HistoryFiles is the number of files with usage history. Import puts them into usage/history.
+	HistoryFiles int `json:"history_files,omitempty"`
 	// OpenBreakers names the policies that deny all requests after a restore.
 	OpenBreakers []string `json:"open_breakers,omitempty"`
 	// PolicyFile is the name under which Import saves the policies in the directory, if they came

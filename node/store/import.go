@@ -65,6 +65,7 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 	if err != nil {
 		return sum, errors.Join(err, s.Close())
 	}
+	history := historyImporter{dataDir: dir}
 	done := map[string]bool{}
 	for {
 		var file *tar.Header
@@ -82,6 +83,8 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 			err = s.importBreakers(tr)
 		case statePolicies:
 			err = s.importPolicies(tr)
+		case stateHistory:
+			err = history.add(tr)
 		case stateSummary:
 			err = json.NewDecoder(tr).Decode(&h.Summary)
 		case stateGroups:

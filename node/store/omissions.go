@@ -35,6 +35,9 @@ func (s *Store) omissions() (all []string) {
 	if audited {
 		all = append(all, "the audit log: save it with drossel audit --json")
 	}
+	if shards, _ := os.ReadDir(historyDir(s.dir)); len(shards) > 1 { // one file only marks the stop
+		all = append(all, "the usage history: save it with drossel state backup")
+	}
 	files, _ := os.ReadDir(s.dir) // openReadOnly has just read the directory
 	for _, f := range files {
 		if strings.Contains(f.Name(), ".aside-") {

@@ -51,6 +51,7 @@ var roles = map[string]Role{
 	"/v1/upgrade":                           Read,
 	"/v1/leases":                            Read,
 	"/v1/usage":                             Read,
+	"/v1/usage/history":                     Read,
 	whyPath:                                 Read,
 	"/v1/differences":                       Read,
 	"/v1/audit":                             Read, // an auditor must not need write access

@@ -18,6 +18,7 @@
 //	GET  /v1/ring              each member's share of the ring
 //	GET  /v1/ring/partitions   each partition's current and previous owners
 //	GET  /v1/usage             how much of its limits one key has used
+//	GET  /v1/usage/history     usage by customer, day and model
 //	GET  /v1/why               why a request was denied
 //	GET  /v1/breakers          manually opened circuit breakers: ?policy=NAME
 //	GET  /v1/upgrade           the cluster version, and what finalizing the upgrade would enable

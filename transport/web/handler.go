@@ -85,6 +85,8 @@ type Config struct {
 	Leases func() any
 	// Usage returns the response of /v1/usage for the key of req.
 	Usage func(ctx context.Context, req policy.Request) (any, error)
+	// UsageHistory returns the response of /v1/usage/history.
+	UsageHistory func(ctx context.Context, q HistoryQuery) (any, error)
 	// Why returns the response of /v1/why for a denial. If tenant is not empty, the response must
 	// be limited to what that tenant may see.
 	Why func(ctx context.Context, id policy.DenialID, tenant string) (any, error)
@@ -214,6 +216,9 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routeMux) {
 	}
 	if cfg.Usage != nil {
 		route(http.MethodGet, "/v1/usage", s.usage(cfg.Usage))
+	}
+	if cfg.UsageHistory != nil {
+		route(http.MethodGet, "/v1/usage/history", s.usageHistory(cfg.UsageHistory))
 	}
 	if cfg.Why != nil {
 		route(http.MethodGet, "/v1/why", s.why(cfg.Why))

@@ -18,6 +18,7 @@ const (
 	limited     outcome = "limited"
 	refused     outcome = "refused"
 	badIdentity outcome = "bad_identity"
+	selfService outcome = "self_service"
 )
 
 func keyOutcome(v policy.KeyVerdict) outcome { return outcome("key_" + v.String()) }

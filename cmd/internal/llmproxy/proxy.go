@@ -52,6 +52,8 @@ type Config struct {
 	ReserveMaxTokens bool
 	// ApplyRecord, if set, applies the record of a key's customer. See node.Customers.Identify.
 	ApplyRecord func(context.Context, *policy.APIKey) (*policy.APIKey, policy.Decision)
+	// SelfService, if set, lets customers read their own usage.
+	SelfService UsageReader
 	// ContinueTrace, if set, adds the trace that a customer's headers name to ctx.
 	ContinueTrace func(ctx context.Context, h http.Header) context.Context
 }
@@ -63,6 +65,7 @@ type Proxy struct {
 	transport    *http.Transport
 	metrics      metrics
 	proxyWarning headers.ProxyWarning
+	usageCache   usageCache
 
 	closing   context.Context // the parent of all requests' contexts
 	cancelAll context.CancelFunc
@@ -196,6 +199,9 @@ func (p *Proxy) serve(w *responseWriter, r *http.Request, t *target, path string
 	defer p.running.Done()
 	if ex.customer, denied = p.authenticate(r, w.Header()); denied != nil {
 		return denied
+	}
+	if p.cfg.SelfService != nil && r.URL.Path == usagePath {
+		return p.serveUsage(w, r, ex)
 	}
 	if t == nil {
 		return p.unknownUpstream()

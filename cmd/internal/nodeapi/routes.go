@@ -17,6 +17,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/openapi"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/metrics"
+	"github.com/drossel-dev/drossel/node/overview"
 	"github.com/drossel-dev/drossel/node/page"
 	"github.com/drossel-dev/drossel/node/store"
 	"github.com/drossel-dev/drossel/transport/access"
@@ -39,6 +40,9 @@ func Routes(n *node.Node, hasOwnToken bool) (web.Config, *prometheus.Registry) {
 		Leases:  func() any { return n.Leases(context.Background()) },
 
 		Usage: func(ctx context.Context, req policy.Request) (any, error) { return n.Usage(ctx, req) },
+		UsageHistory: func(ctx context.Context, q web.HistoryQuery) (any, error) {
+			return n.UsageHistory(ctx, overview.HistoryQuery(q))
+		},
 
 		Partitions: func() any { return n.Partitions() },
 		Doctor:     examine(n),

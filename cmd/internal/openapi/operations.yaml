@@ -465,6 +465,23 @@ operations:
         schema: {type: array, items: {type: string, pattern: "="}}
     returns: KeyUsage
     errors: [400, 404]
+  GET /v1/usage/history:
+    id: getUsageHistory
+    customers: true
+    tag: Customers
+    summary: Get usage by customer, day and model
+    description: A report with more than 100,000 rows is refused.
+    parameters:
+      - {name: policy, in: query, required: true, description: The policy name., schema: {type: string}}
+      - {name: from, in: query, description: "The first UTC date. Default: the start of this month.", schema: {type: string}}
+      - {name: until, in: query, description: "The date after the last. Default: the start of next month.", schema: {type: string}}
+      - {name: subject, in: query, description: "One customer. Default: all.", schema: {type: string, minLength: 1}}
+      - name: by
+        in: query
+        description: "Any of `day`, `subject` and `model`, separated by commas. Default: `subject`."
+        schema: {type: string}
+    returns: UsageHistory
+    errors: [400, 404]
   GET /v1/why:
     id: explainDenial
     tag: Customers
@@ -678,6 +695,20 @@ operations:
     body: FindDenialRequest
     returns: FindDenialResponse
     errors: [400]
+  POST /ui/api/customer:
+    id: showCustomer
+    tag: Dashboard
+    summary: Get the view of a customer
+    body: CustomerSearch
+    returns: FoundCustomer
+    errors: [400]
+  POST /ui/api/usage:
+    id: showUsage
+    tag: Dashboard
+    summary: Get usage by day, and the top customers or models
+    body: UsageChoices
+    returns: UsageView
+    errors: [400, 404]
   POST /ui/api/try:
     id: tryRequest
     tag: Dashboard

@@ -519,6 +519,40 @@ written:
 
   LeasedGroupList: {type: [array, "null"], items: {$ref: ~LeasedGroup}}
   PolicyText: {type: string, description: One policy in YAML. Empty if the policies have no source text.}
+  CustomerSearch:
+    description: A customer to show.
+    type: object
+    required: [id]
+    properties:
+      id: {type: string}
+      hide: {type: boolean, description: Omit keys from the summaries.}
+  FoundCustomer:
+    description: A customer, and a summary of each of their denials.
+    type: object
+    required: [customer, summaries]
+    properties:
+      customer: {$ref: ~CustomerView}
+      summaries: {type: array, items: {type: string}}
+  UsageChoices:
+    description: The parameters of `/v1/usage/history`, and a unit to sort by. All have defaults.
+    type: object
+    properties:
+      policy: {type: string}
+      from: {type: string}
+      until: {type: string}
+      subject: {type: string}
+      unit: {type: string}
+  UsageView:
+    description: The metered policies, and the usage of one.
+    type: object
+    required: [policies]
+    properties:
+      policies: {type: array, items: {type: string}}
+      days: {$ref: ~UsageHistory}
+      unit: {type: string}
+      top: {type: array, items: {$ref: ~HistoryRow}, description: "The top 100 customers, or models of the subject."}
+      more: {type: integer, description: The number of further rows.}
+      refused: {type: string, description: Why `top` is missing.}
   PolicySummaries:
     type: array
     items: {$ref: ~PolicySummary}
@@ -746,6 +780,16 @@ derived:
       max_overage: How much is allowed beyond it.
       used: Includes overage, reservations and leased tokens.
       renews: When the quota's window ends, or the limit has refilled.
+  overview.UsageHistory:
+    about: The sums of a policy's usage events.
+    fields:
+      complete: False if usage may be missing.
+  overview.HistoryRow:
+    about: The usage of one group.
+    fields:
+      usage: Exact decimals by unit. Refunds can make them negative.
+  overview.HistoryGap:
+    about: Days in which the usage at a node may be missing. `until` is exclusive.
   overview.Reason:
     name: DenialReason
     about: Why a request was denied.

@@ -28,6 +28,7 @@ type llmFlags struct {
 	identityHeaders   []string
 	origins           []string
 	readOn            string
+	selfService       bool
 	drainTimeout      time.Duration
 	cfg               llmproxy.Config // completed by prepare and setUpLLMProxy
 }
@@ -42,6 +43,8 @@ func (f *llmFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&f.credentialHeaders, "llm-credential-header", nil,
 		"headers in which upstreams expect their API keys, as `NAME=HEADER,...` (default: the header that the "+
 			"customer's SDK uses)")
+	flags.BoolVar(&f.selfService, "llm-self-service", false,
+		"let customers read their own limits and usage history at /_drossel/usage")
 	flags.StringSliceVar(&f.allowed, "llm-allow", nil,
 		"`ROUTES` to forward although they are unknown, cannot be metered or expose the provider account, such as "+
 			"/openai/v1/files or \"GET /openai/v1/batches\"; each includes the paths below it")
@@ -187,6 +190,9 @@ func (o *Options) setUpLLMProxy(ls *listeners, n *node.Node) error {
 	}
 	ls.counts[door.LLM] = ls.traces.NewCounts()
 	cfg := o.llm.cfg
+	if o.llm.selfService {
+		cfg.SelfService = n
+	}
 	cfg.ApplyRecord = n.Customers().Identify
 	cfg.Keys, cfg.Limiter = n, ls.traces.Reservations(door.LLM, ls.counts[door.LLM].OfReservations(n))
 	cfg.Logger = o.node.Logger

@@ -56,6 +56,12 @@ func (f *meteringFlags) addTo(flags *pflag.FlagSet) {
 	flags.Var((*cli.Days)(&f.meter.Retention), "usage-retention",
 		"delete the files of a file sink at this `AGE`, such as 90d. They may be the only copy of your bills "+
 			"(default: keep them)")
+	f.meter.History = 400 * 24 * time.Hour
+	flags.Var((*cli.Days)(&f.meter.History), "usage-history", "keep daily totals for reports up to this `AGE`; 0 keeps none")
+	flags.Lookup("usage-history").DefValue = "400d"
+	f.meter.HistoryBytes = meter.DefaultHistoryBytes
+	flags.Var((*cli.Size)(&f.meter.HistoryBytes), "usage-history-bytes",
+		"maximum `SIZE` of the daily totals on disk, above which the oldest days are dropped")
 	flags.IntVar(&f.meter.MaxWaiting, "usage-max-waiting", meter.DefaultMaxWaiting,
 		"`NUMBER` of unbilled reservations at which new ones are denied. Half as many checks with request IDs "+
 			"may wait in addition")

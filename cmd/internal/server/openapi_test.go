@@ -31,7 +31,7 @@ policies:
     limits: [{name: hourly, rate: 2/h}]
     tiers: {gold: {limits: [{name: hourly, rate: 100/h}]}}
   chat: {key: [tenant], on_missing: skip, limits: {output_tokens: 40k/min, in_flight: 5}}
-  uploads: {when: {route: /upload}, key: [user], limits: [{rate: 1/h}]}
+  uploads: {when: {route: /upload}, key: [user], limits: [{rate: 1/h}], usage: true}
   global: {when: {route: /all}, key: [], limits: [{rate: 1/h}]}
   gateway: {key: [ip], when: {host: shop}, limits: [{rate: 1/h}]}
 `
@@ -224,6 +224,9 @@ func callCustomers(c *contract) {
 	c.call(200, "GET /v1/usage?policy=api&key=bob", "")
 	c.call(404, "GET /v1/usage?policy=none&key=ann", "")
 	c.rejected("GET /v1/usage?key=ann", "")
+	c.call(200, "GET /v1/usage/history?policy=uploads&from=2000-01-01&until=2999-01-01&subject=ann&by=day,model", "")
+	c.call(404, "GET /v1/usage/history?policy=none", "")
+	c.rejected("GET /v1/usage/history?policy=uploads&subject=", "")
 	c.call(200, "POST /v1/reset", `{"policy": "api", "key": "ann"}`)
 	c.call(200, "POST /v1/reset", `{"policy": "free", "parts": ["ann"], "inline": true}`)
 	c.call(400, "POST /v1/reset", `{"policy": "api", "attributes": {"user": "ann"}, "name": "none"}`)
@@ -261,6 +264,11 @@ func callDashboard(c *contract) {
 		c.call(404, "GET /ui/"+path, "")
 	}
 	c.call(200, "POST /ui/api/why", `{"text": "nobody"}`)
+	c.call(200, "POST /ui/api/customer", `{"id": "ann", "hide": true}`)
+	c.rejected("POST /ui/api/customer", `{}`)
+	c.call(200, "POST /ui/api/usage", `{}`)
+	c.call(404, "POST /ui/api/usage", `{"policy": "none"}`)
+	c.rejected("POST /ui/api/usage", `{"policy": 5}`)
 	c.call(200, "POST /ui/api/try", `{"policy": "api", "attributes": {"user": "ann"}}`)
 	c.call(200, "POST /ui/api/try", `{"policy": "chat", "costs": {"output_tokens": 5}}`)
 	c.rejected("POST /ui/api/try", `{"policy": 5}`)

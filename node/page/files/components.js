@@ -40,13 +40,13 @@ export const searchForm = () =>
     h('input', {
       id: 'find',
       name: 'text',
-      placeholder: 'Denial ID or key',
-      'aria-label': 'Denial ID or key',
+      placeholder: 'Customer or denial ID',
+      'aria-label': 'Customer or denial ID',
       autocomplete: 'off',
       spellcheck: 'false',
       required: true,
     }),
-    h('button', {}, 'Why?'),
+    h('button', {}, 'Find'),
   );
 
 // table draws one row for each element of rows. A column is [title, CSS classes, function from a row to a cell].

@@ -4,10 +4,13 @@
 import {h, render} from './dom.js';
 import {cursor} from './charts.js';
 import {cluster} from './cluster.js';
+import {customer, isKnown, isRegistered} from './customer.js';
+import {customerURL, nameOf} from './names.js';
 import {clock, sentence} from './format.js';
 import {overview, policies, policy} from './overview.js';
 import {searchForm} from './components.js';
 import {requestOf, tryRequest} from './try.js';
+import {usage, usageQuery} from './usage.js';
 import {why} from './why.js';
 
 const state = {
@@ -23,6 +26,18 @@ const state = {
 };
 
 const explain = text => callAPI('why', {text, hide: state.hide});
+const reportTimeout = 30_000;
+const getCustomer = id => callAPI('customer', {id, hide: state.hide}, reportTimeout);
+
+// search looks for a denial and for a customer. A registered customer comes first, because their view lists denials.
+async function search(text) {
+  const lookup = getCustomer(text).catch(() => null); // the Why view links to the customer, which shows the error
+  const denial = await explain(text);
+  if (denial.id === text) return denial;
+  const found = await lookup;
+  const isCustomer = found && (denial.id ? isRegistered : isKnown)(found.customer);
+  return {...denial, searched: text, found: isCustomer && found};
+}
 
 // A view has its own tab, or highlights its parentTab. detail loads state.detail, on every refresh if live is set.
 const views = [
@@ -34,13 +49,15 @@ const views = [
     draw: policy,
     detail: name => callAPI(`policy?${new URLSearchParams({name})}`),
   },
+  {name: 'usage', tab: 'Usage', draw: usage, detail: choices => callAPI('usage', usageQuery(choices), reportTimeout)},
+  {name: 'customer', parentTab: 'Usage', draw: customer, detail: number => getCustomer(nameOf(number))},
   {name: 'why', tab: 'Why', draw: why, detail: id => (id ? explain(id) : null)},
   {name: 'cluster', tab: 'Cluster', draw: cluster, detail: () => callAPI('leases'), live: true},
   {name: 'try', tab: 'Try', draw: tryRequest},
 ];
 
 // callAPI sends a GET request, or a POST request if there is a body, and returns the decoded response.
-async function callAPI(path, body) {
+async function callAPI(path, body, timeout = 5000) {
   const headers = {
     'Content-Type': 'application/json',
     ...(sessionStorage.token && {'X-Drossel-Token': sessionStorage.token}),
@@ -49,7 +66,7 @@ async function callAPI(path, body) {
   try {
     response = await fetch(`api/${path}`, {
       headers,
-      signal: AbortSignal.timeout(5000),
+      signal: AbortSignal.timeout(timeout),
       ...(body && {method: 'POST', body: JSON.stringify(body)}),
     });
     data = await response.json();
@@ -180,14 +197,20 @@ function focusHeading() {
 // actions handles buttons and forms, by their data-action attribute.
 const actions = {
   async find(form) {
-    const text = form.text.value;
+    const text = form.text.value.trim();
     form.reset();
     history.pushState(null, '', '#/why');
-    await navigate(() => explain(text));
+    await navigate(() => search(text));
+    const found = state.detail?.found;
+    if (found) {
+      history.replaceState(null, '', customerURL(found.customer.id));
+      await navigate(() => found);
+    }
     if (state.detail?.id) history.replaceState(null, '', `#/why/${(state.argument = state.detail.id)}`);
     focusHeading();
   },
   try: form => load('detail', () => callAPI('try', requestOf(form))),
+  reload: () => load('detail', state.view.detail),
   token(form) {
     sessionStorage.token = form.token.value.trim();
     navigate();

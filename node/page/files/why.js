@@ -4,8 +4,10 @@ import {h} from './dom.js';
 import {bar, step, timeChart} from './charts.js';
 import {clock, plural, duration, limitName, number, percent, sentence} from './format.js';
 import {copyable, definitionList, searchForm, heading, keys, note, policyLink, section} from './components.js';
+import {customerURL} from './names.js';
 
 export function why({overview: o, detail: r}) {
+  const asCustomer = o && r?.searched && note(h('a', {href: customerURL(r.searched)}, 'Show as a customer'));
   if (!r?.id) {
     return [
       note(),
@@ -15,9 +17,10 @@ export function why({overview: o, detail: r}) {
           ? sentence(r.unknown.replace(/^.*?: /, ''))
           : 'The ID is in the X-RateLimit-Denial header of the response that the customer received.',
       ),
+      asCustomer,
       searchForm(),
       note(
-        'Enter a key to find its latest denial. To see its current state, ',
+        'Enter a customer to see their plan and usage, or any key to find its latest denial. You can also ',
         h('a', {href: '#/try'}, 'try a request'),
         '.',
       ),
@@ -32,6 +35,7 @@ export function why({overview: o, detail: r}) {
         ? 'A fallback decided.'
         : r.decided_by !== 'breaker' && 'The policies denied it. No failure was involved.',
     ),
+    asCustomer,
     h(
       'div',
       {class: 'beside'},

@@ -9,6 +9,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/history"
 	"github.com/drossel-dev/drossel/node/internal/settings/audit"
 	"github.com/drossel-dev/drossel/node/internal/settings/breakers"
 	"github.com/drossel-dev/drossel/node/internal/settings/policysync"
@@ -54,12 +55,20 @@ type Writer interface {
 	Finish() error
 }
 
+// A historyWriter is a Writer that also saves the usage history, after the last page.
+type historyWriter interface {
+	WriteHistory(shard []byte) error
+	// OmitHistory notes the nodes whose history could not be read.
+	OmitHistory(nodes []string)
+}
+
 // Config holds the components that a backup reads. All fields are required.
 type Config struct {
 	Audit    *audit.Log
 	Policies *policysync.Syncer
 	Tokens   *tokensync.Syncer
 	Breakers *breakers.Syncer
+	History  *history.Service
 	Owned    *table.Table
 	// ReadComplete calls read, and fails unless Owned had the whole partition all that time.
 	ReadComplete func(partition int, read func() error) error
@@ -101,6 +110,15 @@ func (r *Reader) read(ctx context.Context, w Writer) error {
 	for part := range r.cl.Partitions {
 		if err := r.readPartition(ctx, part, w); err != nil {
 			return err
+		}
+	}
+	if hw, ok := w.(historyWriter); ok {
+		missing, err := r.cfg.History.Backup(ctx, hw.WriteHistory)
+		if err != nil {
+			return err
+		}
+		if len(missing) > 0 {
+			hw.OmitHistory(missing)
 		}
 	}
 	return w.Finish()

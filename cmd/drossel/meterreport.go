@@ -1,0 +1,162 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/node/overview"
+)
+
+func meterReportCommand() *cobra.Command {
+	var addr string
+	var by []string
+	var asJSON, asCSV bool
+	cmd := &cobra.Command{
+		Use:   "report POLICY",
+		Short: "Show usage by customer, day and model",
+		Long: `Sums the usage history of all nodes for a policy with "usage: true". Usage appears about
+a minute after the request. Days are in UTC.
+
+Exit codes: 0 the totals are complete, 1 they are partial, 2 no report.`,
+		Example: `  drossel meter report chat --subject acme --by day,model
+  drossel meter report chat --from 2027-01-01 --until 2027-02-01 --csv`,
+		Args:        cobra.ExactArgs(1),
+		Annotations: map[string]string{exitIsDecision: ""},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			query := url.Values{"policy": args, "by": {strings.Join(by, ",")}}
+			for _, name := range []string{"from", "until", "subject"} {
+				if flag := cmd.Flag(name); flag.Changed {
+					query.Set(name, flag.Value.String())
+				}
+			}
+			r, err := fetchHistory(cmd.Context(), client{addr}, query)
+			switch out := cmd.OutOrStdout(); {
+			case err != nil:
+				return cli.Unknown(err)
+			case asJSON:
+				err = json.NewEncoder(out).Encode(r)
+			case asCSV:
+				err = printHistoryCSV(out, &r, by)
+			default:
+				err = printHistory(out, &r, by)
+			}
+			if err != nil || r.Complete {
+				return err
+			}
+			printHistoryGaps(cmd.ErrOrStderr(), &r)
+			return &cli.ExitError{Code: cli.ExitNo}
+		},
+	}
+	addAddr(cmd, &addr)
+	flags := cmd.Flags()
+	flags.String("from", "", "first `DATE`, such as 2027-01-01 (default: the start of this month)")
+	flags.String("until", "", "`DATE` after the last day (default: the start of next month)")
+	flags.String("subject", "", "report only this `CUSTOMER`")
+	flags.StringSliceVar(&by, "by", []string{"subject"}, "`COLUMNS` to group by: day, subject, model")
+	flags.BoolVar(&asJSON, "json", false, "print as JSON")
+	flags.BoolVar(&asCSV, "csv", false, "print as CSV, without the total")
+	cmd.MarkFlagsMutuallyExclusive("json", "csv")
+	return cmd
+}
+
+// fetchHistory requests a report, which may exceed maxResponseBytes.
+func fetchHistory(ctx context.Context, c client, query url.Values) (r overview.UsageHistory, err error) {
+	ctx, cancel := context.WithTimeout(ctx, slowAskTimeout)
+	defer cancel()
+	res, err := c.send(ctx, http.MethodGet, "/v1/usage/history?"+query.Encode(), nil)
+	if err != nil {
+		return r, err
+	}
+	defer res.Body.Close()
+	if res.StatusCode != http.StatusOK {
+		text, _ := io.ReadAll(io.LimitReader(res.Body, maxResponseBytes)) // the status is reported in any case
+		return r, responseError(c.addr, res.StatusCode, text)
+	}
+	err = json.NewDecoder(io.LimitReader(res.Body, 16*maxResponseBytes)).Decode(&r)
+	if err == nil && r.Policy == "" {
+		err = errors.New("the response is not a report: check --addr")
+	}
+	return r, err
+}
+
+// historyCells returns the header, the rows and the total of a report. escape is applied to all but numbers.
+func historyCells(r *overview.UsageHistory, by []string, escape func(string) string) [][]string {
+	rank := map[string]int{policy.Requests: -1, policy.Price: 1}
+	units := slices.SortedFunc(maps.Keys(r.Total), func(a, b string) int { return cmp.Or(rank[a]-rank[b], cmp.Compare(a, b)) })
+	withAmounts := func(cells []string, usage map[string]string) []string {
+		for _, unit := range units {
+			cells = append(cells, printable(cmp.Or(usage[unit], "0")))
+		}
+		return cells
+	}
+	lines := make([][]string, 1, len(r.Rows)+2)
+	for _, name := range slices.Concat(by, units) {
+		lines[0] = append(lines[0], escape(name))
+	}
+	for _, row := range r.Rows {
+		var cells []string
+		for _, name := range by {
+			cells = append(cells, escape(map[string]string{"day": row.Day, "subject": row.Subject, "model": row.Model}[name]))
+		}
+		lines = append(lines, withAmounts(cells, row.Usage))
+	}
+	total := make([]string, len(by))
+	total[0] = "total"
+	return append(lines, withAmounts(total, r.Total))
+}
+
+func printHistory(out io.Writer, r *overview.UsageHistory, by []string) error {
+	if len(r.Rows) == 0 {
+		_, err := fmt.Fprintf(out, "no usage from %s until %s\n", printable(r.From), printable(r.Until))
+		return err
+	}
+	lines := historyCells(r, by, func(text string) string { return dash(printable(text)) })
+	t := newTable(wideOut{out})
+	fmt.Fprintln(t, strings.ToUpper(strings.Join(lines[0], "\t")))
+	for _, cells := range lines[1:] {
+		fmt.Fprintln(t, strings.Join(cells, "\t"))
+	}
+	return t.Flush()
+}
+
+func printHistoryCSV(out io.Writer, r *overview.UsageHistory, by []string) error {
+	lines := historyCells(r, by, spreadsheetText)
+	var text strings.Builder
+	for _, cells := range lines[:len(lines)-1] {
+		text.WriteString(strings.Join(cells, ",") + "\n")
+	}
+	_, err := io.WriteString(out, text.String())
+	return err
+}
+
+// formulaStart matches where a spreadsheet may begin a formula. Some locales split cells at semicolons.
+var formulaStart = regexp.MustCompile(`(^|;)([\s\p{Z}"]*[-=+@＝＋－＠])`)
+
+// spreadsheetText returns a CSV field that spreadsheets do not evaluate.
+func spreadsheetText(text string) string {
+	text = formulaStart.ReplaceAllString(printable(text), "$1'$2")
+	if strings.ContainsAny(text, `",;`) {
+		return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
+	}
+	return text
+}
+
+func printHistoryGaps(out io.Writer, r *overview.UsageHistory) {
+	for _, g := range r.Missing {
+		fmt.Fprintln(out, printable(fmt.Sprintf("incomplete: node %s, from %s until %s: %s", g.Node, g.From, g.Until, g.Reason)))
+	}
+}

@@ -1,0 +1,29 @@
+package page
+
+import (
+	"encoding/json"
+	"net/http"
+)
+
+// customer returns the view of one customer, and a summary of each of its denials.
+func (a *api) customer(r *http.Request) ([]byte, error) {
+	var in struct {
+		ID   string
+		Hide bool
+	}
+	if err := readJSON(r, &in); err != nil {
+		return nil, err
+	}
+	c, err := a.node.Customers().Get(r.Context(), in.ID)
+	if err != nil {
+		return nil, err
+	}
+	summaries := make([]string, len(c.Denials))
+	for i, d := range c.Denials {
+		if in.Hide {
+			d = d.WithoutKeys()
+		}
+		summaries[i] = d.Summary()
+	}
+	return json.Marshal(map[string]any{"customer": c, "summaries": summaries})
+}

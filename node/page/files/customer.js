@@ -1,0 +1,133 @@
+// The view of one customer: plan, limits, overrides, bans, history, API keys and denials.
+
+import {h} from './dom.js';
+import {bar} from './charts.js';
+import {clock, limitName, number, plural, sentence} from './format.js';
+import {definitionList, heading, note, policyLink, section, table} from './components.js';
+import {numberOf, shownName} from './names.js';
+import {amount, dayChart, incomplete, unitsOf, usageURL} from './usage.js';
+
+const date = time => new Date(time).toISOString().slice(0, 10);
+const moment = time => `${date(time)} ${clock(time)} UTC`;
+
+export const isRegistered = c => c.has_record || c.keys.length > 0;
+
+// isKnown reports whether the cluster has any trace of a customer. The node returns a view for every name.
+export const isKnown = c =>
+  isRegistered(c) ||
+  c.overrides.length + c.denials.length > 0 ||
+  c.usage.some(u => u.banned_until || u.limits.some(l => l.used > 0)) ||
+  c.history?.some(report => report.rows.length > 0);
+
+// status returns the end of the headline, and whether it is an alarm.
+function status(c) {
+  if (c.suspended) return ['is suspended', true];
+  const banned = c.usage.find(u => u.banned_until);
+  if (banned) return [`is banned by ${banned.policy}`, true];
+  const [exhausted] = c.usage.flatMap(u => u.limits.filter(l => l.remaining <= 0).map(l => limitName(u.policy, l.name)));
+  if (exhausted) return [`has used up ${exhausted}`, true];
+  if (!isKnown(c)) return ['has no record, API key or recent usage'];
+  return [c.usage.length > 0 ? 'is within the limits below' : 'has no limits to show'];
+}
+
+export function customer({detail, hide, failures}) {
+  if (!detail) return [heading('Customer'), !failures.detail && note('Loading…')];
+  const c = detail.customer;
+  const [text, alarm] = status(c);
+  const keyTiers = [...new Set(c.keys.map(k => k.tier).filter(Boolean))].join(', ');
+  return [
+    note(`Customer, by ${c.attribute} · `, h('button', {class: 'link', 'data-action': 'reload'}, 'Refresh')),
+    heading([shownName(c.id, hide), ` ${text}.`], alarm),
+    hide
+      ? c.notes && note(`${plural(c.notes.length, 'note is', 'notes are')} hidden with the keys.`)
+      : c.notes?.map(text => note(sentence(text))),
+    h(
+      'div',
+      {class: 'beside'},
+      h('div', {}, c.usage.map(u => limits(c, u, hide)), c.history?.map(report => history(c, report))),
+      h(
+        'div',
+        {},
+        section(
+          'Plan',
+          '',
+          definitionList([
+            ['Status', c.suspended ? 'suspended' : c.has_record ? 'active' : 'no record'],
+            ['Tier', c.tier ?? (keyTiers ? `${keyTiers}, from API keys` : 'not set')],
+            ['Billing day', c.billing_day],
+          ]),
+        ),
+        section(
+          'Recent denials',
+          '',
+          c.denials.length === 0 && note('None.'),
+          definitionList(c.denials.map((d, i) => [clock(d.time), h('a', {href: `#/why/${d.id}`}, detail.summaries[i])])),
+        ),
+      ),
+    ),
+    section('API keys', '', c.keys.length > 0 ? apiKeys(c.keys, hide) : note('None.')),
+  ];
+}
+
+function limits(c, u, hide) {
+  const override = c.overrides.find(o => o.policy === u.policy && o.key === u.key);
+  return section(
+    ['Limits of ', policyLink(u.policy)],
+    !hide && u.key !== c.id && h('bdi', {}, u.key),
+    u.banned_until && h('p', {class: 'alarm'}, `Banned until ${moment(u.banned_until)}.`),
+    u.limits.length === 0 && note('Unlimited.'),
+    u.limits.map(l => {
+      const [used, limit] = l.credits ? [l.credits.used, l.credits.granted] : [l.used, l.limit];
+      const facts = [
+        l.credits && `balance ${number(l.credits.balance)}`,
+        l.max_overage > 0 && `overage ${number(l.overage)} of ${number(l.max_overage)}`,
+        l.renews && `renews ${moment(l.renews)}`,
+      ];
+      const share = Math.min(1, used / limit || 0);
+      return [
+        bar(l.name || u.policy, `${number(used)} of ${amount(limit, l.unit)}`, [share], l.remaining > 0 ? 'plain' : 'denied'),
+        h('small', {}, facts.filter(Boolean).join(', ')),
+      ];
+    }),
+    override && [
+      h('h3', {}, 'Override', override.expires_at && ` until ${moment(override.expires_at)}`),
+      h('div', {class: 'box'}, h('pre', {}, overrideText(override.text))),
+    ],
+    u.assumptions?.map(text => note(sentence(text))),
+  );
+}
+
+// overrideText returns a line for each limit of an override, or its stored text if it is more than a list of limits.
+function overrideText(text) {
+  try {
+    const {limits, keep_others, ...rest} = JSON.parse(text);
+    const field = ([name, value]) => `${name} ${typeof value === 'string' ? value : JSON.stringify(value)}`;
+    const line = ({name, partial, ...fields}) => `${name ?? 'limit'}: ${Object.entries(fields).map(field).join(', ')}`;
+    return Object.keys(rest).length > 0 ? text : limits.map(line).join('\n');
+  } catch {
+    return text;
+  }
+}
+
+function history(c, report) {
+  const units = unitsOf(report);
+  const unit = units.includes('price') ? 'price' : units[0];
+  return section(
+    `Last 31 days of ${report.policy}`,
+    h('a', {href: usageURL({policy: report.policy, customer: numberOf(c.id)})}, 'Days and models'),
+    incomplete(report),
+    unit ? [note(amount(report.total[unit], unit)), dayChart(report, unit)] : note('No usage.'),
+  );
+}
+
+function apiKeys(keys, hide) {
+  const name = k => [h('bdi', {}, k.name), h('small', {}, k.hint ?? k.hash.slice(0, 19))];
+  const expiry = time => [date(time), Date.parse(time) < Date.now() && h('small', {class: 'red'}, 'expired')];
+  return table(keys, [
+    ['Key', '', k => (hide ? `Key ${keys.indexOf(k) + 1}` : name(k))],
+    ['User', '', k => !hide && h('bdi', {}, k.user)],
+    ['Addresses', 'wide', k => (k.addresses?.length > 0 ? !hide && k.addresses.join(', ') : 'any')],
+    ['Created', 'number wide', k => k.created_at && date(k.created_at)],
+    ['Expires', 'number', k => (k.expires_at ? expiry(k.expires_at) : 'never')],
+  ]);
+}
