@@ -4,4 +4,6 @@
 // members, and has one holder of the newest version of each sum it. A shard is complete if its writer
 // holds it or it is final. It is first copied when it is created, so that the loss of a disk leaves
 // an unfinished copy as evidence, even if a new node takes the same name.
+//
+// It does not count anything itself, and does not take part in decisions.
 package history

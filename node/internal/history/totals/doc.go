@@ -4,4 +4,6 @@
 // so it can be copied to other nodes without conflicts. Its lines are sorted by policy, subject and
 // model, so one subject is found by binary search. Files are only ever replaced as a whole. Memory
 // holds nothing but their headers.
+//
+// It does not know the cluster, or decide where copies go.
 package totals
