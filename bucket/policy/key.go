@@ -128,7 +128,7 @@ func (p *Policy) space() byte {
 //
 // p is the policy that the request names, or nil if it does not exist. In that case the key is
 // Parts or else Key, attributes are ignored, and the name may be any 1 to MaxNameBytes bytes. The
-// limit is not part of the key, so a request with a different limit changes the existing bucket.
+// limit is not part of the key, although a node derives one bucket for each period from it.
 func AppendInlineKey(dst []byte, p *Policy, req *Request) ([]byte, error) {
 	if p != nil {
 		if err := p.checkKey(req); err != nil {

@@ -49,7 +49,9 @@ func (m *Manager) Load() error {
 		m.own.FoundedEmpty = m.stored.foundedEmpty
 	}
 	m.own.Decided = m.own.Decided || m.cfg.Unfinalized
-	m.cl.SetVersion(m.own.Version)
+	if m.own.Decided {
+		m.cl.SetVersion(m.own.Version)
+	}
 	m.cl.SetLegacyData(m.own.Decided && !m.own.FoundedEmpty)
 	return nil
 }
