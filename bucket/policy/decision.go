@@ -67,6 +67,9 @@ type Decision struct {
 	User *APIKey `json:"-"`
 }
 
+// An Identity is the owner of a verified API key.
+type Identity struct{ User, Tenant, Tier string }
+
 // Wait returns how long a pacer requires an admitted request to wait before it proceeds, or 0.
 func (d *Decision) Wait() time.Duration {
 	if !d.Allowed {

@@ -40,6 +40,9 @@ func (s *Set) CountsInFlight(req *Request) bool {
 	if req.Policy != "" {
 		return s.inFlight[req.Policy]
 	}
+	if keys := s.APIKeys(); keys != nil && req.User == nil && req.Attributes[keys.Attribute] != "" {
+		return true // which policies match depends on the key's owner
+	}
 	var buf [8]*Policy
 	matching, _ := s.Match(req, buf[:0]) // an error is reported when the request is decided
 	return slices.ContainsFunc(matching, func(p *Policy) bool { return s.inFlight[p.Name] })

@@ -24,12 +24,19 @@ const (
 	Banned                       // the key has exceeded a limit, and is denied for Policy.BlockFor
 )
 
+// ClientOverloaded means that a client of daemons had more requests than it could send in time. Nodes
+// never report it, so its value is apart from the others.
+const ClientOverloaded Refusal = 100
+
 var refusals = [...]string{
 	"", "wait_too_long", "queue_full", "kept_back", "backend_full", "backend_fails", "breaker_by_hand", "banned",
 }
 
 // String returns the name used in JSON and in metrics, "" for NoRefusal.
 func (r Refusal) String() string {
+	if r == ClientOverloaded {
+		return "client_overloaded"
+	}
 	if int(r) < len(refusals) {
 		return refusals[r]
 	}

@@ -19,6 +19,8 @@ type (
 	Request = policy.Request
 	// A Decision is the answer to a Request.
 	Decision = policy.Decision
+	// An Identity is the owner of a verified API key.
+	Identity = policy.Identity
 	// Cluster configures the node in this process. Gossip, Join and Secret make it a member of a cluster.
 	Cluster = node.Config
 	// Remote configures a client of daemons. Only Endpoints is required.
@@ -73,6 +75,12 @@ type Config struct {
 	// unreachable. By default a cluster admits its local share of the limit, and a client of
 	// daemons admits everything. In a policy file, on_unreachable says what a cluster does.
 	FailClosed bool
+	// Authenticate must be set if the policies verify your API keys. Handler then answers a request that
+	// cannot be decided with status 503, and does not fail open. See IdentityOf.
+	Authenticate bool
+	// InFlight makes Handler reserve a slot for every request. With Remote, that saves a round trip if
+	// the policies use in_flight or protect. See middleware.Options.InFlight.
+	InFlight bool
 	// DrainTimeout is how long Run lets requests finish after SIGTERM. The default is 15 s.
 	DrainTimeout time.Duration
 
@@ -107,6 +115,8 @@ func (c *Config) validate() error {
 		{c.DrainTimeout < 0, "DrainTimeout must not be negative"},
 		{c.Burst != 0 && c.Rate == "", "Burst needs Rate"},
 		{c.Attributes != nil && c.Rate != "", "Rate does not read Attributes: write a policy, and set File"},
+		{c.Authenticate && c.Rate != "", "Rate verifies no API keys, so Authenticate needs a policy"},
+		{c.InFlight && c.Rate != "", "Rate has no concurrency limit, so InFlight needs a policy"},
 		{c.File != "" && !c.isEmbedded(), "File cannot be used with Remote or Using: pass the file to the daemons or the backend"},
 		{
 			hasCluster && !c.isEmbedded() || c.Using != nil && len(c.Remote.Endpoints) > 0,

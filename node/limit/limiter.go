@@ -13,6 +13,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/transport/api"
 	"github.com/drossel-dev/drossel/transport/headers"
 	"github.com/drossel-dev/drossel/transport/middleware"
 )
@@ -51,9 +52,11 @@ func New(cfg Config) (*Limiter, error) {
 		return nil, errors.Join(err, l.Close())
 	}
 
+	_, isClient := l.backend.(*api.Client)
 	opt := middleware.Options{
 		TrustedNetworks: networks, ClientIPHeader: cfg.ClientIPHeader, FailClosed: cfg.FailClosed, Logger: cfg.Logger,
-		CountIf: cfg.CountIf,
+		CountIf: cfg.CountIf, Authenticate: cfg.Authenticate,
+		InFlight: cfg.InFlight && isClient, // other backends know their policies, or have no slots
 	}
 	if l.named || cfg.Header != "" {
 		opt.Policy = l.policy
@@ -81,6 +84,10 @@ func invalid(err error) error { return fmt.Errorf("%w: %w", ErrConfig, err) }
 // and Retry-After. Responses carry rate limit headers. Its signature is that of middleware in chi and
 // most other routers.
 func (l *Limiter) Handler(next http.Handler) http.Handler { return l.middleware(next) }
+
+// IdentityOf returns the user, tenant and tier of the API key that Handler has verified. ctx is the
+// context of the request. It reports false if no key was verified.
+func IdentityOf(ctx context.Context) (Identity, bool) { return middleware.IdentityOf(ctx) }
 
 var errNoPolicy = fmt.Errorf("%w: set Config.Policy to the policy that the key belongs to", policy.ErrInvalid)
 

@@ -70,6 +70,9 @@ func (c *Client) takeLocked(e *endpoint, now time.Time, batch []*pendingCheck) [
 		take := len(batch) < MaxBatch && size+pc.size <= maxCallBytes &&
 			!slices.Contains(pc.tried, e) && !c.waitsForOwnerLocked(pc, e, now)
 		if take {
+			if now.Before(pc.lateAt) {
+				pc.sentEarly.Store(true)
+			}
 			batch, size = append(batch, pc), size+pc.size
 		}
 		return take

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/internal/inflight"
 )
 
 // Fallback selects what a Client answers when no node decides in time. It is separate from a
@@ -35,10 +36,10 @@ const (
 
 // ClientConfig configures a Client. Only Endpoints is required.
 type ClientConfig struct {
-	// Endpoints lists the gRPC addresses (HOST:PORT) of some or all nodes. An entry of the form
-	// dns:///NAME:PORT expands to all addresses of NAME. The name is resolved every 30 s, and
-	// within seconds if nodes stop answering. With TLS, the nodes' certificates must be valid for
-	// NAME.
+	// Endpoints lists the gRPC addresses (HOST:PORT) of some or all nodes. A host name expands to all
+	// its addresses. It is resolved every 30 s, and within seconds if nodes stop answering. With a
+	// Dialer or an HTTPS proxy, that takes the form dns:///NAME:PORT. With TLS, the nodes' certificates
+	// must be valid for the name.
 	Endpoints []string
 	// Deadline is the timeout of a check or reservation, excluding time spent in a queue. An
 	// earlier context deadline takes precedence. Nodes wait no longer for owners and Redis than
@@ -54,8 +55,10 @@ type ClientConfig struct {
 	// the only node restarts. An earlier context deadline takes precedence. Default: 5 s.
 	SettleDeadline time.Duration
 	// MaxWaiting limits the checks that are waiting to be sent, each of which uses about 500 bytes.
-	// Further checks are decided by Fallback at once. It separately limits the requests waiting in
-	// queues at nodes, and further ones are denied with policy.QueueFull. Default: 10,000.
+	// Further checks are denied with policy.ClientOverloaded, and so are those that miss their Deadline
+	// because they waited. Fallback decides them only if the nodes are down. MaxWaiting separately
+	// limits the requests waiting in queues at nodes, and further ones are denied with
+	// policy.QueueFull. Default: 10,000.
 	MaxWaiting int
 	// Leases lets the client decide checks locally, with tokens leased from the key's owner, if it
 	// makes them more than about 20 times a second. Leases never over-admit, but they have costs:
@@ -145,6 +148,8 @@ type Client struct {
 	resolvedBy   time.Time     // until then, DNS names may still resolve to their first endpoints
 
 	rejectionLoggedAt atomic.Int64 // when a rejection by a node was last logged, in Unix nanoseconds
+	reserving         atomic.Int64 // calls of Reserve that await their first answer
+	overloads         atomic.Uint64
 
 	mu             sync.Mutex // guards the fields below
 	closed         bool
@@ -186,8 +191,8 @@ func Dial(cfg ClientConfig) (*Client, error) {
 	}
 	for _, text := range cfg.Endpoints {
 		addr, isName, _ := parseTarget(text) // already validated
-		if isName {
-			c.wg.Go(func() { c.watchDNS(addr, net.DefaultResolver.LookupHost) }) // returns when the client is closed
+		if isName || cfg.Dialer == nil && isDirectName(addr) {
+			c.wg.Go(func() { c.watchDNS(addr, lookUpHost) }) // returns when the client is closed
 			continue
 		}
 		if err := c.addEndpoint(addr, ""); err != nil {
@@ -211,11 +216,17 @@ func (c *Client) Check(ctx context.Context, req policy.Request) (d policy.Decisi
 	if ok {
 		return d, nil
 	}
-	pc, err := c.enqueue(ctx, &req, lookup)
+	offered := inflight.Offered(ctx)
+	pc, err := c.enqueue(ctx, &req, lookup, offered != nil)
 	if err != nil {
 		return policy.Decision{}, err
 	}
-	if d, err = c.finish(ctx, pc, pc.await(ctx)); req.NoWait && d.Wait() > 0 { // the API does not carry NoWait
+	err = pc.await(ctx)
+	if offered != nil && errors.Is(err, errDeferred) && pc.deferral.needsReservation {
+		return offered.ReserveWith(ctx, c, req)
+	}
+	d, err = c.finish(ctx, pc, err)
+	if req.NoWait && d.Wait() > 0 { // the API does not carry NoWait
 		d.Allowed, d.Remaining = false, 0
 		c.refundPacerSlot(ctx, req, &d)
 	}
@@ -228,7 +239,7 @@ func (c *Client) CheckBatch(ctx context.Context, reqs []policy.Request) []policy
 	pending := make([]*pendingCheck, len(reqs))
 	for i := range reqs {
 		if lookup, ok := c.decideLocally(ctx, &reqs[i], &results[i].Decision); !ok {
-			pending[i], results[i].Err = c.enqueue(ctx, &reqs[i], lookup)
+			pending[i], results[i].Err = c.enqueue(ctx, &reqs[i], lookup, false)
 		}
 	}
 	var waiting sync.WaitGroup

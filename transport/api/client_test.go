@@ -444,9 +444,10 @@ func TestClientGivesUp(t *testing.T) {
 		}()
 	}
 	eventually(t, "three to wait", func() bool { return c.Stats().Checks == 3 })
-	if d, err := c.Check(t.Context(), policy.Request{Policy: "p", Key: "k"}); err != nil || d.DecidedBy != policy.Timeout {
-		t.Errorf("one too many: %+v %v", d, err)
-	}
+	eventually(t, "the fallback to decide one too many, once the node is known to be down", func() bool {
+		d, err := c.Check(t.Context(), policy.Request{Policy: "p", Key: "k"})
+		return err == nil && d.DecidedBy == policy.Timeout
+	})
 	cancel()
 	for range 3 {
 		if err := <-left; !errors.Is(err, context.Canceled) {
@@ -526,8 +527,8 @@ func TestClientRecovers(t *testing.T) {
 	s.decides(func(policy.Request) (policy.Decision, error) { return policy.Decision{Allowed: true}, nil })
 	close(hang)
 	eventually(t, "the node to be asked again", func() bool {
-		_, err := c.Check(t.Context(), policy.Request{Policy: "p", Key: "k"})
-		return err == nil
+		d, err := c.Check(t.Context(), policy.Request{Policy: "p", Key: "k"})
+		return err == nil && d.Allowed
 	})
 }
 

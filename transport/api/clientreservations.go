@@ -55,6 +55,7 @@ func (c *Client) reserve(ctx context.Context, in *drosselv1.ReserveRequest) (pol
 		made  policy.Reservation
 		later *deferral
 	}
+	inBurst := c.reserving.Add(1) > burstCalls
 	a, err := hedge(ctx, c, c.deadline(), func(ctx context.Context, e *endpoint) (a answer, err error) {
 		out, err := e.reservations.Reserve(ctx, in)
 		if out.GetDeferred() != nil {
@@ -64,6 +65,10 @@ func (c *Client) reserve(ctx context.Context, in *drosselv1.ReserveRequest) (pol
 		}
 		return a, err
 	}, func(a answer) bool { return a.made.Allowed || a.later != nil })
+	inBurst = c.reserving.Add(-1) >= burstCalls || inBurst
+	if inBurst && errors.Is(err, errUndecided) && c.nodesAnswer() {
+		return policy.Reservation{Decision: c.overloaded(in.GetRequest().GetPolicy())}, nil
+	}
 	if a.later != nil {
 		return c.reserveWaiting(ctx, in, a.later)
 	}

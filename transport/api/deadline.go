@@ -21,11 +21,16 @@ func (c *Client) deadline() time.Duration {
 }
 
 func (c *Client) deadlineLocked(now time.Time) time.Duration {
-	if slices.ContainsFunc(c.endpoints, func(e *endpoint) bool { return !e.isDown(now) }) ||
-		len(c.endpoints) == 0 && now.Before(c.resolvedBy) {
+	if c.mayAnswerLocked(now) {
 		return c.cfg.Deadline
 	}
 	return c.downDeadline
+}
+
+// mayAnswerLocked reports whether some node is not known to be down.
+func (c *Client) mayAnswerLocked(now time.Time) bool {
+	return slices.ContainsFunc(c.endpoints, func(e *endpoint) bool { return !e.isDown(now) }) ||
+		len(c.endpoints) == 0 && now.Before(c.resolvedBy)
 }
 
 // isDown reports whether the endpoint has failed to connect or is backing off.

@@ -3,6 +3,9 @@ package api
 import (
 	"context"
 	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
 	"slices"
 	"time"
 )
@@ -13,6 +16,22 @@ const (
 	lookUpIfSomeDown = 5 * time.Second
 	lookUpIfAllDown  = time.Second
 )
+
+// lookUpHost is a variable for tests.
+var lookUpHost = func(ctx context.Context, host string) ([]string, error) {
+	return net.DefaultResolver.LookupHost(ctx, host)
+}
+
+// isDirectName reports whether the host of addr is a name that may have several nodes, and that no proxy
+// resolves. A single connection would stay with the first address, even if that node hangs.
+func isDirectName(addr string) bool {
+	host, _, _ := net.SplitHostPort(addr) // validated by parseTarget
+	if _, err := netip.ParseAddr(host); err == nil || host == "" || host == "localhost" || host == "unix" {
+		return false
+	}
+	proxy, err := http.ProxyFromEnvironment(&http.Request{URL: &url.URL{Scheme: "https", Host: addr}})
+	return proxy == nil && err == nil
+}
 
 // watchDNS keeps the endpoints of name, a HOST:PORT, in sync with its DNS records until the client
 // is closed.

@@ -30,6 +30,7 @@ type endpoint struct {
 	number          uint16        // identifies the endpoint in key hints and lease entries
 	node            string        // node name from the last response
 	lastSentAt      time.Time     // when the last batch was sent
+	answeredAt      time.Time     // when a call last succeeded
 	filling         bool          // a batch is about to be sent, and will pick up newly queued checks
 	batchesInFlight int           // batches in flight
 	callsInFlight   int           // reservation calls and queued calls in flight
@@ -174,6 +175,9 @@ func (e *endpoint) canSend(now time.Time, lastResort bool) bool {
 
 // updateBackoff records the outcome of a call, and reports whether e is now backing off.
 func (e *endpoint) updateBackoff(now time.Time, err error, refused bool) bool {
+	if !refused && err == nil {
+		e.answeredAt = now
+	}
 	if !refused && !isTimeout(err) {
 		e.backoff = 0
 		return false

@@ -23,6 +23,8 @@ type pendingCheck struct {
 	giveUpAt  time.Time               // when the caller stops waiting; before deadline if all nodes are down
 	sentAt    bucket.Instant          // send time on the clock of its lease entry
 	tried     []*endpoint             // endpoints that were tried without a decision
+	lateAt    time.Time               // when half of its time is used up
+	sentEarly atomic.Bool             // it left the queue before lateAt
 	abandoned atomic.Bool             // the caller has stopped waiting
 	done      chan struct{}
 	decision  policy.Decision
@@ -36,12 +38,15 @@ func (pc *pendingCheck) complete(d policy.Decision, err error) {
 }
 
 // enqueue validates req and queues it for the next batch. If the queue is full, the returned check
-// is already completed with errUndecided.
-func (c *Client) enqueue(ctx context.Context, req *policy.Request, lookup cacheLookup) (*pendingCheck, error) {
+// is already completed.
+func (c *Client) enqueue(
+	ctx context.Context, req *policy.Request, lookup cacheLookup, canReserve bool,
+) (*pendingCheck, error) {
 	n := c.counts.checks.Add(1)
 	msg, err := requestToProto(req)
 	size := 0
 	if err == nil {
+		msg.CanReserve = canReserve
 		size, err = sizeInBatch(msg)
 	}
 	if err == nil {
@@ -58,6 +63,7 @@ func (c *Client) enqueue(ctx context.Context, req *policy.Request, lookup cacheL
 	if at, ok := ctx.Deadline(); ok && at.Before(pc.deadline) {
 		pc.deadline = at
 	}
+	pc.lateAt = now.Add(pc.deadline.Sub(now) / 2)
 	switch s := c.route(pc, n, now); {
 	case s.count >= leaseCount:
 		c.addLeaseEntry(pc, req, maxLeaseEntries)
@@ -80,7 +86,11 @@ func (c *Client) enqueue(ctx context.Context, req *policy.Request, lookup cacheL
 		c.sendLocked() // drops abandoned checks, and retries endpoints whose backoff has ended
 	}
 	if len(c.queue) >= c.cfg.MaxWaiting {
-		pc.complete(policy.Decision{}, errUndecided)
+		reason := errUndecided
+		if c.mayAnswerLocked(now) {
+			reason = errOverloaded
+		}
+		pc.complete(policy.Decision{}, reason)
 		return pc, nil
 	}
 	c.queue = append(c.queue, pc)
@@ -119,6 +129,7 @@ func (pc *pendingCheck) await(ctx context.Context) error {
 // no node decided. A deferred check is resent here and blocks while it is queued at the node.
 func (c *Client) finish(ctx context.Context, pc *pendingCheck, err error) (policy.Decision, error) {
 	if errors.Is(err, errDeferred) {
+		pc.msg.CanReserve = false // it must not be deferred again
 		pc.decision, err = c.checkWaiting(ctx, pc.msg, pc.deferral)
 	}
 	switch {
@@ -128,12 +139,16 @@ func (c *Client) finish(ctx context.Context, pc *pendingCheck, err error) (polic
 			c.hints.setDenied(pc.hash)
 		}
 		return pc.decision, nil
+	case errors.Is(err, errOverloaded):
+		return c.overloaded(pc.msg.GetPolicy()), nil
 	case !errors.Is(err, errUndecided):
 		c.counts.errors.Add(1)
 		return policy.Decision{}, err
 	case isDone(ctx): // the caller's own deadline is not an outage
 		c.counts.errors.Add(1)
 		return policy.Decision{}, ctx.Err()
+	case !pc.sentEarly.Load() && c.nodesAnswer():
+		return c.overloaded(pc.msg.GetPolicy()), nil
 	}
 	c.outage.recordFallback()
 	return c.fallback(pc.msg.GetPolicy())

@@ -86,6 +86,10 @@ func (s *server) CheckBatch(
 			out[i] = errorResult(err)
 			continue
 		}
+		if c.GetCanReserve() && s.queues.NeedsSlot(&req) {
+			out[i] = &drosselv1.Result{Result: &drosselv1.Result_Deferred{Deferred: &drosselv1.Deferred{NeedsReservation: true}}}
+			continue
+		}
 		if in.GetDeferWaits() {
 			if deferred := s.deferWait(&req); deferred != nil {
 				out[i] = &drosselv1.Result{Result: &drosselv1.Result_Deferred{Deferred: deferred}}

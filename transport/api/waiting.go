@@ -58,10 +58,12 @@ func (c *Client) refundPacerSlot(ctx context.Context, req policy.Request, d *pol
 type deferral struct {
 	from    *endpoint
 	longest time.Duration
+
+	needsReservation bool
 }
 
 func newDeferral(from *endpoint, in *drosselv1.Deferred) *deferral {
-	return &deferral{from, min(max(0, in.GetLongestWait().AsDuration()), policy.AnyWait)}
+	return &deferral{from, min(max(0, in.GetLongestWait().AsDuration()), policy.AnyWait), in.GetNeedsReservation()}
 }
 
 var (

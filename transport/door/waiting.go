@@ -32,6 +32,11 @@ func (q Queues) LongestWait(req *policy.Request) time.Duration {
 	return q.source.Policies().LongestWait(req)
 }
 
+// NeedsSlot reports whether req is known to fall under a concurrency limit, which only a reservation obeys.
+func (q Queues) NeedsSlot(req *policy.Request) bool {
+	return q.source != nil && req.IsTake() && req.Limit == nil && q.source.Policies().CountsInFlight(req)
+}
+
 // MaxWait validates a caller's max_wait, and converts it to a Request.MaxWait.
 func MaxWait(requested time.Duration) (time.Duration, error) {
 	if requested < 0 {

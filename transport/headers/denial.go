@@ -189,6 +189,8 @@ func (d Denial) Write(w http.ResponseWriter, status int) {
 }
 
 var reasons = map[policy.Refusal]string{
+	policy.ClientOverloaded: "the server is overloaded",
+
 	policy.WaitTooLong:   "the wait would be too long",
 	policy.QueueFull:     "too many requests are waiting",
 	policy.KeptBack:      "the rest of the quota is reserved for higher tiers",
@@ -205,5 +207,5 @@ func Reason(r policy.Refusal) string { return reasons[r] }
 // IsUnavailable reports whether r is due to the state of the backend, and not to the client's
 // usage.
 func IsUnavailable(r policy.Refusal) bool {
-	return r == policy.BackendFull || r == policy.BackendFails || r == policy.BreakerByHand
+	return r == policy.BackendFull || r == policy.BackendFails || r == policy.BreakerByHand || r == policy.ClientOverloaded
 }

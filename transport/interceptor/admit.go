@@ -28,6 +28,7 @@ type limiter struct {
 	layer     *nested.Layer
 	opt       Options
 	addresses *addressWatch
+	warnOfKey func()
 }
 
 // newLimiter panics if Options.InFlight is set and lim does not support reservations.
@@ -40,6 +41,7 @@ func newLimiter(lim Checker, opt Options) *limiter {
 		guard: guard, layer: nested.NewLayer(lim, nil, opt.InFlight, opt.CountIf != nil), opt: opt.withDefaults(),
 		keys:      &attributekey.Finder{Logger: opt.Logger, Misspelt: opt.MisspeltAttributes},
 		addresses: newAddressWatch(&opt),
+		warnOfKey: undecided.KeyWarning(!opt.Authenticate && !opt.FailClosed && opt.OnError == nil, opt.Logger),
 	}
 }
 
@@ -64,10 +66,15 @@ func (l *limiter) admitCall(rpc *scope, message any) (held []*inflight.Call, err
 		} else if !c.HasSlot {
 			lim, call = l.guard.For(&req)
 		}
-		if call != nil {
-			held = append(held, call)
-		}
 		d, err := l.decide(ctx, lim, &req, named)
+		if call.IfUsed() != nil {
+			held = append(held, call)
+			rpc.HoldsSlot = rpc.HoldsSlot || call.HoldsSlot()
+		}
+		if d.User != nil {
+			rpc.User = d.User
+			l.warnOfKey()
+		}
 		if err = undecided.Err(&d, err); err == nil {
 			rpc.add(&d)
 		}
@@ -122,7 +129,11 @@ func (l *limiter) handleError(ctx context.Context, method string, err error) err
 	if ctx.Err() != nil {
 		return status.FromContextError(ctx.Err()).Err()
 	}
-	if err = l.opt.OnError(ctx, method, err); err == nil {
+	err = l.opt.OnError(ctx, method, err)
+	if err == nil && l.opt.Authenticate {
+		err = Deny(policy.Decision{DecidedBy: policy.Timeout})
+	}
+	if err == nil {
 		return nil
 	}
 	inflight.Excuse(ctx)

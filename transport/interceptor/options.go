@@ -68,10 +68,9 @@ type Options struct {
 	// when the handler returns. A panic, a call that ends before any response, and the messages of
 	// PerMessage always count.
 	CountIf func(err error) bool
-	// InFlight reserves and settles every call except those with CheckOnly, which takes two calls
-	// to the limiter instead of one. Set it if the policies use in_flight or protect and the
-	// Checker does not expose its policies, like an api.Client. A node exposes them, and does not
-	// need this option.
+	// InFlight reserves and settles every call except those with CheckOnly. By default that happens
+	// only if the policies use in_flight or protect, which takes an api.Client one more round trip to
+	// find out. Daemons of release 4d5d42a2 do not report it, and need this option.
 	InFlight bool
 	// MaxWait is how long a call or message may wait in the queue of a policy with max_wait or
 	// protect. Queues are ordered by the attribute "tier" and those in fair_by. MaxWait does not
@@ -95,6 +94,9 @@ type Options struct {
 	// call. It also overrides the FallbackAllow of an api.Client, which OnError sees as
 	// policy.ErrUnavailable.
 	FailClosed bool
+	// Authenticate must be set if the limiter verifies your API keys. A call that cannot be decided
+	// then gets UNAVAILABLE, even if OnError would serve it. See IdentityOf.
+	Authenticate bool
 	// OnError handles a call or message that could not be decided. err comes from Key or the
 	// Checker. If OnError returns nil, the call is served. Otherwise it fails with that error,
 	// which should be a status error. The default logs to Logger and acts as follows:
@@ -141,7 +143,7 @@ func (o Options) withDefaults() Options {
 		o.Skip = Health
 	}
 	if o.OnError == nil {
-		o.OnError = defaultOnError(o.FailClosed, o.Logger)
+		o.OnError = defaultOnError(o.FailClosed || o.Authenticate, o.Logger)
 	}
 	return o
 }

@@ -14,8 +14,10 @@ import (
 )
 
 // defaultOnError returns the default Options.OnError, which logs errors when their count reaches a
-// power of two. log may be nil.
-func defaultOnError(failClosed bool, log *slog.Logger) func(http.ResponseWriter, *http.Request, http.Handler, error) {
+// power of two.
+func defaultOnError(opt Options) func(http.ResponseWriter, *http.Request, http.Handler, error) {
+	failClosed := opt.FailClosed || opt.Authenticate
+	log := opt.Logger
 	var failures, configErrors atomic.Uint64
 	return func(w http.ResponseWriter, r *http.Request, next http.Handler, err error) {
 		if _, noAddress := errors.AsType[noAddressError](err); noAddress || undecided.IsMisconfigured(err) {
@@ -28,6 +30,10 @@ func defaultOnError(failClosed bool, log *slog.Logger) func(http.ResponseWriter,
 			return
 		}
 		clientError := errors.Is(err, ErrNoKey) || errors.Is(err, policy.ErrInvalid)
+		if clientError && !opt.Authenticate && isPreflight(r) {
+			next.ServeHTTP(w, r)
+			return
+		}
 		if n := failures.Add(1); n&(n-1) == 0 && log != nil {
 			log.WarnContext(r.Context(), "could not decide a request; "+
 				"if the request is valid, check that the limiter is running and reachable",
@@ -37,10 +43,21 @@ func defaultOnError(failClosed bool, log *slog.Logger) func(http.ResponseWriter,
 		case clientError:
 			http.Error(w, http.StatusText(http.StatusBadRequest), http.StatusBadRequest)
 		case failClosed:
-			inflight.Excuse(r.Context())
-			headers.Deny(policy.Decision{DecidedBy: policy.Timeout}).Write(w, 0)
+			unavailable(w, r)
 		default:
 			next.ServeHTTP(w, r)
 		}
 	}
+}
+
+// unavailable responds to a request that could not be decided and must not be served.
+func unavailable(w http.ResponseWriter, r *http.Request) {
+	inflight.Excuse(r.Context())
+	headers.Deny(policy.Decision{DecidedBy: policy.Timeout}).Write(w, 0)
+}
+
+// isPreflight reports whether r is a CORS preflight. Browsers send it without credentials, and thus
+// without a key.
+func isPreflight(r *http.Request) bool {
+	return r.Method == http.MethodOptions && r.Header.Get("Access-Control-Request-Method") != "" && r.ContentLength == 0
 }

@@ -36,6 +36,7 @@ import (
 // New panics if headers.Validate rejects Options.Headers, or if Options.InFlight is set and lim
 // does not support reservations.
 func New(lim Checker, opt Options) func(http.Handler) http.Handler {
+	warnOfKey := undecided.KeyWarning(!opt.Authenticate && !opt.FailClosed && opt.OnError == nil, opt.Logger)
 	opt = opt.withDefaults()
 	if err := headers.Validate(opt.Headers); err != nil {
 		panic(fmt.Errorf("middleware: Options.Headers: %w", err))
@@ -46,7 +47,8 @@ func New(lim Checker, opt Options) func(http.Handler) http.Handler {
 	}
 	l := &limiter{
 		opt: opt, guard: guard, layer: nested.NewLayer(lim, opt.Headers, opt.InFlight, opt.CountIf != nil),
-		keys: attributekey.Finder{Logger: opt.Logger, Misspelt: opt.MisspeltAttributes},
+		warnOfKey: warnOfKey,
+		keys:      attributekey.Finder{Logger: opt.Logger, Misspelt: opt.MisspeltAttributes},
 		warning: headers.ProxyWarning{
 			Proxies: opt.proxies(), Logger: opt.Logger,
 			Advice: "set TrustedNetworks or TrustedProxies of the middleware to include the proxy, and ClientIPHeader " +
@@ -67,6 +69,8 @@ type limiter struct {
 	keys     attributekey.Finder
 	warning  headers.ProxyWarning
 	handlers atomic.Int64 // number of handlers that the middleware wraps
+
+	warnOfKey func()
 }
 
 func (l *limiter) limit(w http.ResponseWriter, r *http.Request, next http.Handler) {
@@ -130,6 +134,10 @@ func (l *limiter) admit(w http.ResponseWriter, r *http.Request, next http.Handle
 		l.fail(w, r, next, l.explain(r, err))
 		return
 	}
+	call = call.IfUsed()
+	if d.User != nil {
+		l.warnOfKey()
+	}
 	header := w.Header()
 	nested.SetHeaders(header, outer, l.opt.Headers, time.Now, d)
 	switch {
@@ -138,13 +146,15 @@ func (l *limiter) admit(w http.ResponseWriter, r *http.Request, next http.Handle
 		l.opt.OnDeny(w, r, d)
 	case d.Wait() > 0 && sleep.For(ctx, d.Wait()) != nil:
 		w.WriteHeader(http.StatusServiceUnavailable)
-	case outer == nil && call == nil && header != nil && l.handlers.Load() == 1:
+	case outer == nil && call == nil && d.User == nil && header != nil && l.handlers.Load() == 1:
 		// Fast path: the registry avoids copying the request for a new context.
 		defer nested.Register(header, l.layer, &q.Request, &d).Remove()
 		next.ServeHTTP(w, r)
 	default: // unlike the registry, a context also works through a handler that buffers the response
 		p := new(admittedRequest)
 		p.Decision = d
+		p.User = d.User
+		p.HoldsSlot = call.HoldsSlot()
 		p.Init(ctx, outer, l.layer, &q.Request)
 		p.serve(w, r, next, call, &l.opt)
 	}
@@ -155,6 +165,9 @@ func (l *limiter) fail(w http.ResponseWriter, r *http.Request, next http.Handler
 	if r.Context().Err() != nil {
 		w.WriteHeader(http.StatusServiceUnavailable) // writing nothing would send an empty 200
 		return
+	}
+	if l.opt.Authenticate {
+		next = http.HandlerFunc(unavailable)
 	}
 	l.opt.OnError(w, r, next, err)
 }

@@ -71,10 +71,9 @@ type Options struct {
 	// request always counts if it ends or its handler panics before the response starts. The status
 	// must be written before the handler returns, not by an error handler further out.
 	CountIf func(status int) bool
-	// InFlight reserves and settles every request except those with CheckOnly, which takes two
-	// calls instead of one. Set it if the policies use in_flight or protect and the Checker does
-	// not expose its policies, like an api.Client. A node exposes them, and does not need this
-	// option.
+	// InFlight reserves and settles every request except those with CheckOnly. By default that happens
+	// only if the policies use in_flight or protect, which takes an api.Client one more round trip to
+	// find out. Daemons of release 4d5d42a2 do not report it, and need this option.
 	InFlight bool
 	// MaxWait is how long a request may wait in the queue of a policy with max_wait or protect.
 	// Queues are ordered by the attribute "tier" and those in fair_by. MaxWait does not affect
@@ -95,11 +94,14 @@ type Options struct {
 	// of serving the request. It also overrides the FallbackAllow of an api.Client, which OnError
 	// sees as policy.ErrUnavailable.
 	FailClosed bool
+	// Authenticate must be set if the limiter verifies your API keys. A request that cannot be decided
+	// then gets status 503, even if OnError would serve it. See IdentityOf.
+	Authenticate bool
 	// OnError handles a request that could not be decided, by responding or by calling next. err
 	// comes from Key or the Checker. The default logs to Logger and acts as follows:
 	//
 	//   - Client errors (ErrNoKey, policy.ErrInvalid) get 400. Otherwise omitting a header would
-	//     bypass the limit.
+	//     bypass the limit. A CORS preflight is served instead, unless Authenticate is set.
 	//   - Configuration errors get 500. Otherwise a misspelt name would disable the limit. They are
 	//     an unknown policy while others exist (policy.ErrUnknownPolicy), a policy that needs
 	//     another kind of key or cost (policy.ErrMismatch), and a request that needs a client
@@ -136,7 +138,7 @@ func (o Options) withDefaults() Options {
 		o.OnDeny = Deny
 	}
 	if o.OnError == nil {
-		o.OnError = defaultOnError(o.FailClosed, o.Logger)
+		o.OnError = defaultOnError(o)
 	}
 	return o
 }

@@ -242,7 +242,9 @@ type CheckRequest struct {
 	// How long the request may wait if a policy has a queue. The policy and the call's deadline also
 	// limit the wait, so 600s means "as long as the policy allows". Absent means no waiting. A batch
 	// is answered once all its checks are decided.
-	MaxWait       *durationpb.Duration `protobuf:"bytes,13,opt,name=max_wait,json=maxWait,proto3" json:"max_wait,omitempty"`
+	MaxWait *durationpb.Duration `protobuf:"bytes,13,opt,name=max_wait,json=maxWait,proto3" json:"max_wait,omitempty"`
+	// In a batch, defer the check with needs_reservation if its policies count requests in flight.
+	CanReserve    bool `protobuf:"varint,14,opt,name=can_reserve,json=canReserve,proto3" json:"can_reserve,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -366,6 +368,13 @@ func (x *CheckRequest) GetMaxWait() *durationpb.Duration {
 		return x.MaxWait
 	}
 	return nil
+}
+
+func (x *CheckRequest) GetCanReserve() bool {
+	if x != nil {
+		return x.CanReserve
+	}
+	return false
 }
 
 type Limit struct {
@@ -782,9 +791,11 @@ func (x *CheckBatchRequest) GetLeases() []*LeaseRequest {
 type Deferred struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The longest time that the request may wait.
-	LongestWait   *durationpb.Duration `protobuf:"bytes,1,opt,name=longest_wait,json=longestWait,proto3" json:"longest_wait,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LongestWait *durationpb.Duration `protobuf:"bytes,1,opt,name=longest_wait,json=longestWait,proto3" json:"longest_wait,omitempty"`
+	// The check had can_reserve, and needs a concurrency slot. Send it to Reserve instead.
+	NeedsReservation bool `protobuf:"varint,2,opt,name=needs_reservation,json=needsReservation,proto3" json:"needs_reservation,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Deferred) Reset() {
@@ -822,6 +833,13 @@ func (x *Deferred) GetLongestWait() *durationpb.Duration {
 		return x.LongestWait
 	}
 	return nil
+}
+
+func (x *Deferred) GetNeedsReservation() bool {
+	if x != nil {
+		return x.NeedsReservation
+	}
+	return false
 }
 
 type CheckBatchResponse struct {
@@ -3191,7 +3209,7 @@ var File_drosselv1_drossel_proto protoreflect.FileDescriptor
 const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\n" +
 	"\x17drosselv1/drossel.proto\x12\n" +
-	"drossel.v1\x1a\x1egoogle/protobuf/duration.proto\"\xf9\x04\n" +
+	"drossel.v1\x1a\x1egoogle/protobuf/duration.proto\"\x9a\x05\n" +
 	"\fCheckRequest\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x15\n" +
 	"\x03key\x18\x02 \x01(\fH\x00R\x03key\x88\x01\x01\x12H\n" +
@@ -3210,7 +3228,9 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x03ago\x18\v \x01(\v2\x19.google.protobuf.DurationR\x03ago\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\f \x01(\fR\trequestId\x124\n" +
-	"\bmax_wait\x18\r \x01(\v2\x19.google.protobuf.DurationR\amaxWait\x1a=\n" +
+	"\bmax_wait\x18\r \x01(\v2\x19.google.protobuf.DurationR\amaxWait\x12\x1f\n" +
+	"\vcan_reserve\x18\x0e \x01(\bR\n" +
+	"canReserve\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
@@ -3261,9 +3281,10 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x06checks\x18\x01 \x03(\v2\x18.drossel.v1.CheckRequestR\x06checks\x12\x1f\n" +
 	"\vdefer_waits\x18\x02 \x01(\bR\n" +
 	"deferWaits\x120\n" +
-	"\x06leases\x18\x03 \x03(\v2\x18.drossel.v1.LeaseRequestR\x06leases\"H\n" +
+	"\x06leases\x18\x03 \x03(\v2\x18.drossel.v1.LeaseRequestR\x06leases\"u\n" +
 	"\bDeferred\x12<\n" +
-	"\flongest_wait\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\vlongestWait\"\x86\x01\n" +
+	"\flongest_wait\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\vlongestWait\x12+\n" +
+	"\x11needs_reservation\x18\x02 \x01(\bR\x10needsReservation\"\x86\x01\n" +
 	"\x12CheckBatchResponse\x12,\n" +
 	"\aresults\x18\x01 \x03(\v2\x12.drossel.v1.ResultR\aresults\x12.\n" +
 	"\x06grants\x18\x02 \x03(\v2\x16.drossel.v1.LeaseGrantR\x06grants\x12\x12\n" +

@@ -38,7 +38,7 @@ type Guard struct {
 var ErrNoReserver = errors.New("InFlight needs a Checker that makes reservations, such as a node or an api.Client")
 
 // NewGuard returns a Guard for lim. If reserveAll is set, every request is reserved. Otherwise only
-// requests whose policies need it are, provided that lim exposes its policies.
+// requests whose policies need it are.
 func NewGuard(lim Checker, reserveAll bool) (*Guard, error) {
 	g := &Guard{lim: &deadlineChecker{lim}, reserveAll: reserveAll}
 	g.reserver, _ = lim.(Reserver)
@@ -51,11 +51,15 @@ func NewGuard(lim Checker, reserveAll bool) (*Guard, error) {
 	return g, nil
 }
 
-// For returns the Checker for req. If req needs a concurrency slot, it also returns the Call that
-// the Checker reserves with. Otherwise the Call is nil, which is safe to Begin and End. Either
-// Checker denies a request that a pacer would delay past the deadline of its context.
+// For returns the Checker for req. If req may need a concurrency slot, it also returns the Call that
+// the Checker reserves with: see IfUsed. Otherwise the Call is nil, which is safe to Begin and End.
+// Either Checker denies a request that a pacer would delay past the deadline of its context.
 func (g *Guard) For(req *policy.Request) (Checker, *Call) {
 	if !g.needsSlot(req) {
+		if g.policies == nil && g.reserver != nil && !req.CheckOnly {
+			o := &offeringChecker{lim: g.lim}
+			return o, &o.call
+		}
 		return g.lim, nil
 	}
 	c := &Call{reserver: g.reserver, needsSlot: true}
@@ -112,6 +116,7 @@ func (c *Call) Check(ctx context.Context, req policy.Request) (policy.Decision, 
 		c.cancelLate(ctx, r.ID)
 	case r.Allowed:
 		c.reservation, c.costs = r, req.Costs
+		c.needsSlot = c.needsSlot || r.HoldsSlot
 	}
 	return r.Decision, err
 }

@@ -16,6 +16,10 @@ type Admission struct {
 	context.Context
 	// Decision is the layer's decision.
 	Decision policy.Decision
+	// User is the API key that the layer has verified, or nil.
+	User *policy.APIKey
+	// HoldsSlot is set if the layer has reserved a concurrency slot.
+	HoldsSlot bool
 
 	layer   *Layer // nil if the layer checked nothing
 	outer   *Admission
@@ -39,6 +43,9 @@ func (a *Admission) Init(ctx context.Context, outer *Admission, l *Layer, req *p
 func (a *Admission) Value(key any) any {
 	if _, ok := key.(admissionKey); ok {
 		return a
+	}
+	if _, ok := key.(userKey); ok && a.User != nil {
+		return a.User
 	}
 	return a.Context.Value(key)
 }

@@ -92,7 +92,7 @@ func (l *Layer) Remaining(outer *Admission, req *policy.Request) []Check {
 		if a.params.covers(&cur) && l.reliesOn(a) && a.layer.inFlight == l.inFlight {
 			return nil
 		}
-		check.HasSlot = check.HasSlot || !a.params.checkOnly && (a.layer.inFlight || l.policies != nil)
+		check.HasSlot = check.HasSlot || a.HoldsSlot || !a.params.checkOnly && (a.layer.inFlight || l.policies != nil)
 	}
 	return []Check{check}
 }

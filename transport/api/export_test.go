@@ -1,0 +1,4 @@
+package api
+
+// LookUpHost lets tests replace the resolver.
+var LookUpHost = &lookUpHost

@@ -1,0 +1,48 @@
+package inflight
+
+import (
+	"context"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+// A remote client does not know the policies, so only the node can tell that a request needs a slot.
+// The check therefore offers an unused Call in its context, which survives wrappers around the client.
+
+type offerKey struct{}
+
+// An offeringChecker checks a request, and offers call to the client that sends the check.
+type offeringChecker struct {
+	lim  Checker
+	call Call
+}
+
+func (o *offeringChecker) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
+	return o.lim.Check(context.WithValue(ctx, offerKey{}, &o.call), req)
+}
+
+// Offered returns the unused Call that the context of a check offers, or nil.
+func Offered(ctx context.Context) *Call {
+	if c, ok := ctx.Value(offerKey{}).(*Call); ok && !c.HoldsSlot() {
+		return c
+	}
+	return nil
+}
+
+// ReserveWith decides req by reserving a slot with r. c must come from Offered.
+func (c *Call) ReserveWith(ctx context.Context, r Reserver, req policy.Request) (policy.Decision, error) {
+	c.reserver = r
+	c.needsSlot = true
+	return c.Check(ctx, req)
+}
+
+// IfUsed returns c after its check, or nil if it was offered and not needed.
+func (c *Call) IfUsed() *Call {
+	if c == nil || !c.needsSlot && c.attempt == nil {
+		return nil
+	}
+	return c
+}
+
+// HoldsSlot reports whether c, which may be nil, has reserved a slot.
+func (c *Call) HoldsSlot() bool { return c != nil && c.needsSlot && c.reservation.ID != "" }
