@@ -32,7 +32,8 @@ func newBatchResult(d policy.Decision, response *httpJSON, err error) batchResul
 
 // checkBatch serves POST /v1/check_batch. Malformed items get an error each. Those with the field
 // "http" belong to unrelated requests of a middleware, so each is decided like a single check: an
-// access token that rejects one must not reject the others. The rest are decided as one batch.
+// access token that rejects one must not reject the others. The rest are decided as one batch,
+// unless the caller prefers them to be independent too.
 func (s *server) checkBatch(w http.ResponseWriter, r *http.Request) {
 	body, err := readBody(w, r, maxBatchBytes)
 	if err != nil {
@@ -47,13 +48,21 @@ func (s *server) checkBatch(w http.ResponseWriter, r *http.Request) {
 	out := make([]batchResult, len(checks))
 	reqs := make([]policy.Request, 0, len(checks))
 	indexes := make([]int, 0, len(checks)) // position in out of each element of reqs
+	independent := prefers(r, preferIndependent)
+	canReserve := prefers(r, preferReservation)
 	var singles sync.WaitGroup
 	for i, raw := range checks {
 		switch req, h, err := decodeCheck(raw, 0); {
 		case err != nil:
 			out[i] = newBatchResult(policy.Decision{}, nil, err)
 		case h != nil:
+			h.canReserve = canReserve
 			singles.Go(func() { out[i] = newBatchResult(s.decideHTTP(r.Context(), h, req, s.checkUnlessQueued)) })
+		case independent:
+			singles.Go(func() {
+				d, err := s.checkUnlessQueued(r.Context(), req)
+				out[i] = newBatchResult(d, nil, err)
+			})
 		default:
 			reqs, indexes = append(reqs, req), append(indexes, i)
 		}

@@ -43,6 +43,7 @@ func (s *server) checkOne(w http.ResponseWriter, r *http.Request, defaultWait ti
 	if h == nil {
 		d, err = s.limiter.Check(r.Context(), req)
 	} else {
+		h.canReserve = prefers(r, preferReservation)
 		d, response, err = s.decideHTTP(r.Context(), h, req, s.limiter.Check)
 	}
 	endWait(w, req.MaxWait)

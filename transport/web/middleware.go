@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/door"
 	"github.com/drossel-dev/drossel/transport/headers"
 	"github.com/drossel-dev/drossel/transport/internal/attributekey"
 	"github.com/drossel-dev/drossel/transport/internal/nested"
@@ -22,6 +23,7 @@ type httpBody struct {
 	styles                 []headers.Style // nil selects the default
 	method, host, path, ip *string
 	outer                  nested.Summary
+	canReserve             bool // see preferReservation
 }
 
 var httpFields = fields[httpBody]{
@@ -101,6 +103,9 @@ func (s *server) decideHTTP(ctx context.Context, h *httpBody, req policy.Request
 	if _, ok := req.Attributes["ip"]; !ok && ip != "" && (req.Policy == "" || hadAttributes) {
 		req.Attributes["ip"] = ip
 	}
+	if h.canReserve && door.QueuesOf(s.limiter).NeedsSlot(&req) {
+		return d, &httpJSON{Headers: map[string]string{}, NeedsReservation: true}, nil
+	}
 	switch {
 	case req.Policy == "" || req.Parts != nil || h.ip == nil:
 		d, err = check(ctx, req)
@@ -163,6 +168,9 @@ type httpJSON struct {
 	Body      string            `json:"body,omitempty"`
 	Key       string            `json:"key,omitempty"`       // if it was derived from the address
 	Admission string            `json:"admission,omitempty"` // for http.outer of an inner middleware
+
+	NeedsReservation bool `json:"needs_reservation,omitempty"` // the check was not decided
+	HoldsSlot        bool `json:"holds_slot,omitempty"`        // the reservation must last until the response ends
 }
 
 // response returns what the middleware sends after the decision d.

@@ -175,17 +175,29 @@ func (c *checkBody) request() (policy.Request, error) {
 	}
 	l, err := policy.ParseRate(value(c.limit.rate))
 	if err != nil {
-		return req, fmt.Errorf("limit.rate: %w", err)
+		return req, c.limitError(fmt.Errorf("limit.rate: %w", err))
 	}
 	if c.limit.burst != nil {
 		l.Burst = *c.limit.burst
 	}
 	if err := l.Validate(); err != nil {
-		return req, fmt.Errorf("limit.burst: %w", err)
+		return req, c.limitError(fmt.Errorf("limit.burst: %w", err))
 	}
 	req.Limit = &l
 	return req, nil
 }
+
+// limitError marks the invalid limit of a middleware as its own mistake, or it would blame its client.
+func (c *checkBody) limitError(err error) error {
+	if c.http == nil {
+		return err
+	}
+	return mismatchError{err}
+}
+
+type mismatchError struct{ error }
+
+func (e mismatchError) Unwrap() []error { return []error{e.error, policy.ErrMismatch} }
 
 // parseDuration parses the value of a duration field. It returns 0 if the field is absent.
 func parseDuration(field string, text *string) (time.Duration, error) {

@@ -223,6 +223,9 @@ func (s *server) reservations(route func(method, path string, h http.HandlerFunc
 		} else {
 			_, response, err = s.decideHTTP(ctx, h, req.Request, reserve)
 		}
+		if response != nil {
+			response.HoldsSlot = made.Allowed && (made.HoldsSlot || door.QueuesOf(s.limiter).NeedsSlot(&req.Request))
+		}
 		out := newReservation(made)
 		out.HTTP = response
 		return out, err

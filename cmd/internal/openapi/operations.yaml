@@ -133,6 +133,14 @@ operations:
     tag: Checks
     summary: Check a request
     description: Decides one request, and consumes its cost if it is allowed. The body may have up to 64 KiB.
+    parameters:
+      - &prefer
+        name: Prefer
+        in: header
+        schema: {type: string, examples: ["independent, reservation"]}
+        description: >-
+          `independent` decides each item of a batch like a single check. `reservation` leaves a check with `http`
+          undecided if it needs a concurrency slot.
     body: CheckRequest
     returns: Decision
     errors: [400, 404, 413]
@@ -151,6 +159,7 @@ operations:
     description: >-
       Decides each check independently, and responds when all are decided. The body may have up to 1 MiB. A check with
       `http` that may wait in a queue is not decided, and gets the error `unavailable`: send it alone.
+    parameters: [*prefer]
     body: BatchRequest
     returns: BatchResponse
     errors: [400, 413]

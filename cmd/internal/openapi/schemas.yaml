@@ -71,8 +71,7 @@ written:
           type: integer
           format: int64
           minimum: 0
-          default: 1
-          description: The cost for limits that count requests. 0 means `check_only`.
+          description: The cost for limits that count requests. The default is 1, and 0 means `check_only`.
         costs: {$ref: ~Amounts, description: The costs for limits that count other units.}
         limit: {$ref: ~InlineLimit}
         priority: {type: integer, format: int32, deprecated: true, description: Has no effect.}
@@ -103,6 +102,10 @@ written:
       body: {type: string, description: The body of a denial.}
       key: {type: string, description: "The key, if it was derived from `ip`."}
       admission: {type: string, description: Opaque text for the `outer` of a nested middleware.}
+      needs_reservation:
+        type: boolean
+        description: "Only with `Prefer: reservation`. Nothing was decided or charged: send the check to `/v1/reserve`."
+      holds_slot: {type: boolean, description: The reservation must last until the response ends.}
   InlineLimit:
     type: object
     description: A limit that applies instead of a policy's. `policy` is then only a namespace for the key.
@@ -123,7 +126,8 @@ written:
   Refusal:
     type: string
     description: Why a queue, a protected backend or a breaker denied the request.
-    enum: [wait_too_long, queue_full, kept_back, backend_full, backend_fails, breaker_by_hand, banned, unknown]
+    enum: [client_overloaded,
+           wait_too_long, queue_full, kept_back, backend_full, backend_fails, breaker_by_hand, banned, unknown]
   Decision:
     type: object
     description: The result of a check. The numbers are those of the limit that denied it, or is closest to doing so.
@@ -246,7 +250,7 @@ written:
     required: [text]
     properties:
       text: {type: string, description: The policy file in YAML or JSON.}
-      name: {type: string, default: policies, description: The file name to use in messages.}
+      name: {type: string, description: The file name to use in messages. The default is `policies`.}
       force: &force {type: boolean, description: Apply even if some members do not support all fields.}
   RollbackRequest:
     type: object

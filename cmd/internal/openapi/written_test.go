@@ -82,3 +82,15 @@ func TestEnums(t *testing.T) {
 		}
 	}
 }
+
+// TestNoDefaults keeps optional fields optional: openapi-typescript requires a property that has a default.
+func TestNoDefaults(t *testing.T) {
+	for name, schema := range allSchemas(t) {
+		properties, _ := schema["properties"].(object)
+		for field, property := range properties {
+			if p, _ := property.(object); p["default"] != nil {
+				t.Errorf("%s.%s has a default: state it in the description instead", name, field)
+			}
+		}
+	}
+}
