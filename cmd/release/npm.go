@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -39,12 +40,14 @@ func (r *release) npmPackage(ctx context.Context) error {
 		{name: "package/README.md", path: filepath.Join(dir, "README.md")},
 		{name: "package/LICENSE", path: filepath.Join(r.source, "LICENSE")},
 	}
-	compiled, err := os.ReadDir(filepath.Join(dir, "dist"))
+	err := fs.WalkDir(os.DirFS(dir), "dist", func(name string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			files = append(files, file{name: "package/" + name, path: filepath.Join(dir, name)})
+		}
+		return err
+	})
 	if err != nil {
 		return err
-	}
-	for _, f := range compiled {
-		files = append(files, file{name: "package/dist/" + f.Name(), path: filepath.Join(dir, "dist", f.Name())})
 	}
 	return r.write(r.name("npm.tgz"), func(w io.Writer) error {
 		z := gzip.NewWriter(w)

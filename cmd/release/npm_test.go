@@ -14,11 +14,14 @@ func testNPMPackage(t *testing.T, tarball string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := output(t.Context(), project, "node", "--eval", `console.log(
+	got, err := output(t.Context(), project, "node", "--no-experimental-require-module", "--eval", `console.log(
 		require("./node_modules/drossel/package.json").version, typeof require("drossel").Drossel,
 		["express", "fastify", "fetch", "hono"].every((name) => require("drossel/" + name).limit))`)
 	if want := version[1:] + " function true"; err != nil || got != want {
 		t.Errorf("got %q, %v, want %q", got, err, want)
+	}
+	if _, err := output(t.Context(), project, "node", "--input-type=module", "--eval", `import "drossel"`); err != nil {
+		t.Error(err)
 	}
 	modules := filepath.Join(project, "node_modules")
 	if installed, _ := filepath.Glob(filepath.Join(modules, "[^.]*")); len(installed) != 1 {

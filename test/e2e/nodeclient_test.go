@@ -189,3 +189,37 @@ func TestNodeClientInNext(t *testing.T) {
 		}
 	}
 }
+
+// nodeTestAtDaemon runs a command with the URL of a new daemon in LIMITER_URL.
+func nodeTestAtDaemon(t *testing.T, dir string, argv ...string) {
+	t.Helper()
+	d := startSwift(t, append(patient, "--policy", filepath.Join(nodeClient(t), "test/daemon/limits.yaml"),
+		"--data-dir", t.TempDir())...)
+	runNodeTool(t, dir, append([]string{"env", "LIMITER_URL=http://" + d.http}, argv...)...)
+}
+
+// TestNodeBackend covers Admin, API keys and rates in code.
+func TestNodeBackend(t *testing.T) {
+	t.Parallel()
+	nodeTestAtDaemon(t, nodeClient(t), "node", "test/daemon/backend.test.js")
+}
+
+// TestNodeClientInNest compiles a NestJS application to CommonJS, and tests it with Jest.
+func TestNodeClientInNest(t *testing.T) {
+	takesLong(t)
+	nodeTestAtDaemon(t, installNodeProject(t, "nest"), "npm", "test")
+}
+
+// TestNodeClientCPU reports the client's CPU time for a check, beside that of a Redis client.
+func TestNodeClientCPU(t *testing.T) {
+	takesLong(t)
+	dir := installNodeProject(t, "bench")
+	redis := newRedis(t)
+	redis.start(t)
+	d := start(t, "--policy", file(t, "limits.yaml", `{version: 1, policies: {api: {key: [user], limits: [{rate: 1M/min}]}}}`))
+	out, err := nodeTool(t, dir, "node", "cpu.js", "http://"+d.http, redis.socket).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	t.Logf("%s", out)
+}

@@ -1,14 +1,15 @@
-// Sends the middleware checks of one turn of the event loop together. An HTTP request for each would
-// cost about as much CPU as the request that it limits.
+// Sends the checks of one turn of the event loop together. An HTTP request costs as much CPU as dozens
+// of checks in a batch.
 
-import { afterTurn } from "#transport";
-
-import { type ApiError, type Call, type Cluster, isRefusal } from "./cluster.js";
+import { type ApiError, type Call, isRefusal } from "./cluster.js";
 import { DrosselError } from "./errors.js";
 
 // These keep a batch below its limit of 1 MiB, even if each character takes 3 bytes.
 const MAX_CHECKS = 128;
-const MAX_LENGTH = 2048;
+export const MAX_LENGTH = 2048;
+
+/** While so many batches are in flight, further checks accumulate. */
+const MAX_BATCHES = 8;
 
 interface Item {
   body: string;
@@ -22,51 +23,67 @@ interface Result {
   error?: ApiError;
 }
 
-/** Is only for checks with `http`, and without a request ID or signal, which would apply to the whole batch. */
-export class Batcher {
-  readonly #cluster: Cluster;
-  #items: Item[] = [];
+interface Environment {
+  afterTurn(run: () => void): void;
+  /** Reports whether no call of sendAlone is in flight. */
+  isIdle(): boolean;
+  sendAlone(body: string, call: Call): Promise<unknown>;
+  sendBatch(body: string, queuedAt?: number): Promise<unknown>;
+}
 
-  constructor(cluster: Cluster) {
-    this.#cluster = cluster;
+export class Batcher {
+  readonly #env: Environment;
+  readonly #items: Item[] = [];
+  #inFlight = 0;
+
+  constructor(env: Environment) {
+    this.#env = env;
   }
 
   /** Is like posting `body` to /v1/check. */
   check(body: string, call: Call): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      const item = { body, call, resolve, reject };
-      if (!afterTurn || body.length > MAX_LENGTH) {
-        this.#sendAlone(item);
-      } else if (this.#items.push(item) === 1) {
-        afterTurn(() => this.#flush());
+      if (this.#items.push({ body, call, resolve, reject }) === 1) {
+        this.#env.afterTurn(() => this.#flush());
       }
     });
   }
 
   #flush(): void {
-    while (this.#items.length > 0) {
-      const items = this.#items.splice(0, MAX_CHECKS);
-      if (items.length === 1) {
-        this.#sendAlone(items[0] as Item);
-      } else {
-        this.#send(items).catch((error: unknown) => items.forEach((item) => item.reject(error)));
-      }
+    if (this.#items.length === 1 && this.#env.isIdle()) {
+      this.#sendAlone(this.#items.pop() as Item);
+    }
+    while (this.#items.length > 0 && this.#inFlight < MAX_BATCHES) {
+      void this.#run(this.#items.splice(0, MAX_CHECKS));
+    }
+  }
+
+  async #run(items: Item[]): Promise<void> {
+    this.#inFlight++;
+    try {
+      await this.#send(items);
+    } catch (error) {
+      items.forEach((item) => item.reject(error));
+    }
+    if (this.#inFlight-- === MAX_BATCHES) {
+      this.#flush();
     }
   }
 
   #sendAlone({ body, call, resolve, reject }: Item): void {
-    this.#cluster.post("/v1/check", body, call).then(resolve, reject);
+    this.#env.sendAlone(body, call).then(resolve, reject);
   }
 
   async #send(items: Item[]): Promise<void> {
     const body = `{"checks":[${items.map((item) => item.body).join()}]}`;
-    const { results } = (await this.#cluster.post("/v1/check_batch", body, {})) as { results?: Result[] };
+    const { results } = (await this.#env.sendBatch(body, items.at(-1)?.call.queuedAt)) as { results?: Result[] };
     items.forEach((item, i) => {
       const { decision = {}, error } = results?.[i] ?? {};
       if (!error) {
         item.resolve(decision);
-      } else if (isRefusal(error)) {
-        this.#sendAlone(item); // it may have to wait in a queue, or go to another node
+      } else if (isRefusal(error) || item.call.idempotent || error.code === "permission_denied") {
+        // It may have to wait in a queue, or go to another node. An older node forbids a batch as a whole.
+        this.#sendAlone(item);
       } else {
         const { code = "internal", message = code, reason } = error;
         const isOutage = ["internal", "deadline_exceeded", "cancelled"].includes(code); // it may have been charged

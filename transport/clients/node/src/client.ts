@@ -1,8 +1,8 @@
-import { Batcher } from "./batch.js";
-import { type Call, Cluster } from "./cluster.js";
-import { type Answer, type Decision, fallback, toDecision } from "./decision.js";
+import { type Call, Cluster, CONNECTION, type ConnectionOptions } from "./cluster.js";
+import { type Answer, type Decision, fallback, overload, toDecision } from "./decision.js";
 import { Denials } from "./denials.js";
-import { asError, defaultOnError, isOutage } from "./errors.js";
+import { Dispatcher, type Sender } from "./dispatcher.js";
+import { asError, defaultOnError, isOutage, isOverload, overloaded } from "./errors.js";
 import { checkNames, checkTypes, wrong } from "./options.js";
 import {
   ANY_WAIT_MS, CHECK, type CheckOptions, encode, type Encoded, REFUND, type RefundOptions, RESERVE, type ReserveOptions,
@@ -10,23 +10,20 @@ import {
 } from "./request.js";
 import { type Held, hold, type Reservation } from "./reservation.js";
 import { atMost, sleep } from "./sleep.js";
-import type { TlsOptions } from "./transport.js";
 
-export interface DrosselOptions {
-  /** The HTTP addresses of some or all nodes. Default: `http://127.0.0.1:7080`. */
-  urls?: string | readonly string[] | undefined;
-  /** An access token with the role `check`. */
-  token?: string | undefined;
-  /** The timeout of one attempt, excluding time in a queue. Default: 500. */
-  timeoutMs?: number;
+export interface DrosselOptions extends ConnectionOptions {
+  /** How many calls may await their decision. Further ones are denied with `client_overloaded`. Default: 10,000. */
+  maxPending?: number;
   /** Deny requests that no node decides. By default they are allowed. Either way they are `degraded`. */
   failClosed?: boolean;
   /** Receives the errors that are not thrown, also a middleware's. Default: log the 1st, 2nd, 4th and so on. */
   onError?: (error: Error) => void;
-  tls?: TlsOptions;
 }
 
-type Send = (body: string, call: Call) => Promise<unknown>;
+/** How a call is sent. */
+interface Route extends Pick<Call, "mayBatch" | "canReserve"> {
+  path: string;
+}
 
 /** How long a reservation waits for the end of an earlier one, so that a caller finds its own slot free. */
 const END_WAIT_MS = 100;
@@ -39,38 +36,40 @@ const END_WAIT_MS = 100;
  * Where `policy` is undefined, all policies that match the attributes apply.
  */
 export class Drossel {
-  readonly #cluster: Cluster;
-  readonly #batcher: Batcher;
-  readonly #failClosed: boolean;
+  /** @internal */
+  readonly failClosed: boolean;
+  #sender: Sender;
+  #pending = 0;
+  readonly #maxPending: number;
   readonly #onError: (error: Error) => void;
-  readonly #denials = new Denials();
+  #denials?: Denials = new Denials();
   readonly #ending = new Map<string, Promise<unknown>>(); // the latest settlement in progress, by subject
 
   constructor(options: DrosselOptions = {}) {
-    checkNames(options, ["urls", "token", "timeoutMs", "failClosed", "onError", "tls"]);
-    checkNames(options.tls ?? {}, ["ca", "cert", "key"]);
-    checkTypes(options, "string", ["token"]);
+    checkNames(options, [...CONNECTION, "failClosed", "onError", "maxPending"]);
     checkTypes(options, "boolean", ["failClosed"]);
     checkTypes(options, "function", ["onError"]);
-    const { urls = "http://127.0.0.1:7080", token, timeoutMs = 500, failClosed = false, onError, tls } = options;
-    if (!(typeof timeoutMs === "number" && timeoutMs > 0 && timeoutMs <= ANY_WAIT_MS)) {
-      throw wrong("timeoutMs", timeoutMs, `a number above 0 and at most ${ANY_WAIT_MS}`);
+    const { failClosed = false, maxPending = 10_000, onError } = options;
+    if (!Number.isSafeInteger(maxPending) || maxPending < 1) {
+      throw wrong("maxPending", maxPending, "a positive integer");
     }
-    this.#cluster = new Cluster([urls].flat().map(String), token?.trim(), timeoutMs, tls);
-    this.#batcher = new Batcher(this.#cluster);
-    this.#failClosed = failClosed;
+    this.#sender = new Dispatcher(new Cluster(options, 500));
+    this.#maxPending = maxPending;
+    this.failClosed = failClosed;
     this.#onError = onError ?? defaultOnError();
   }
 
   /** Decides a request, and consumes its cost if it is allowed. */
   async check(policy: string | undefined, options: CheckOptions = {}): Promise<Decision> {
     checkNames(options, CHECK);
-    return (await this.#decide(this.#poster("/v1/check"), encode(policy, options), options)).decision;
+    // At an older node, a check that waits would delay its whole batch.
+    const route = { path: "/v1/check", mayBatch: !options.maxWaitMs };
+    return (await this.#decide(route, encode(policy, options), options)).decision;
   }
 
   /** @internal Is `check` for a middleware, which has encoded the call already. */
-  async checkEncoded(call: Encoded, options: CheckOptions): Promise<Decision> {
-    return (await this.#decide((body, how) => this.#batcher.check(body, how), call, options)).decision;
+  async checkEncoded(call: Encoded, options: CheckOptions, canReserve: boolean): Promise<Decision> {
+    return (await this.#decide({ path: "/v1/check", mayBatch: true, canReserve }, call, options)).decision;
   }
 
   /** Like `check`, but waits in the policy's queue and for its pacer. Without either, it does not wait. */
@@ -94,11 +93,11 @@ export class Drossel {
   async giveBack(policy: string | undefined, options: RefundOptions): Promise<void> {
     const { body } = encode(policy, options, { refund: true });
     try {
-      await this.#cluster.post("/v1/check", body, { idempotent: !!options.requestId, signal: options.signal });
+      await this.#sender.post("/v1/check", body, { idempotent: !!options.requestId, signal: options.signal });
     } catch (error) {
       this.#fallback(error);
     } finally {
-      this.#denials.clear(performance.now());
+      this.#denials?.clear(performance.now());
     }
   }
 
@@ -107,9 +106,9 @@ export class Drossel {
     checkNames(options, RESET);
     const { body } = encode(policy, options, { name: options.name, inline: options.inline });
     try {
-      await this.#cluster.post("/v1/reset", body, { idempotent: true, signal: options.signal });
+      await this.#sender.post("/v1/reset", body, { idempotent: true, signal: options.signal });
     } finally {
-      this.#denials.clear(performance.now());
+      this.#denials?.clear(performance.now());
     }
   }
 
@@ -161,14 +160,14 @@ export class Drossel {
     if (earlier) {
       await atMost(END_WAIT_MS, earlier);
     }
-    const { decision, answer } = await this.#decide(this.#poster("/v1/reserve"), call, options);
+    const { decision, answer } = await this.#decide({ path: "/v1/reserve" }, call, options);
     return hold(decision, answer, {
-      post: (path, body) => this.#cluster.post(path, JSON.stringify(body), { idempotent: true }),
+      post: (path, body) => this.#sender.post(path, JSON.stringify(body), { idempotent: true, isUpdate: true }),
       fallback: (error) => this.#fallback(error),
       report: (error) => this.report(error),
       onEnd: (ended) => {
         const ending = ended.then(() => {
-          this.#denials.forget(subject);
+          this.#denials?.forget(subject);
           if (this.#ending.get(subject) === ending) {
             this.#ending.delete(subject);
           }
@@ -181,7 +180,7 @@ export class Drossel {
   /** Waits for settlements in progress, and closes the connections. Idle ones never keep the process alive. */
   async close(): Promise<void> {
     await Promise.all(this.#ending.values());
-    this.#cluster.close();
+    this.#sender.close();
   }
 
   /** @internal Passes an error to `onError`. It never throws, because it also runs in the background. */
@@ -193,36 +192,52 @@ export class Drossel {
     }
   }
 
-  #poster(path: string): Send {
-    return (body, call) => this.#cluster.post(path, body, call);
+  /** @internal Is for the test double, which must see every call. */
+  protected replaceSender(sender: Sender): void {
+    this.#sender = sender;
+    this.#denials = undefined;
   }
 
-  async #decide(send: Send, call: Encoded, options: CheckOptions): Promise<{ decision: Decision; answer?: Answer }> {
+  async #decide(route: Route, call: Encoded, options: CheckOptions): Promise<{ decision: Decision; answer?: Answer }> {
     const { requestId, maxWaitMs, signal, isAbandoned, http } = options;
     const sentAt = performance.now();
-    const remembered = this.#denials.get(call, sentAt);
+    const remembered = this.#denials?.get(call, sentAt);
     if (remembered) {
       return { decision: remembered };
     }
     let answer: Answer;
+    this.#pending++;
     try {
-      const idempotent = !!requestId;
-      answer = (await send(call.body, { idempotent, maxWaitMs, signal, isAbandoned })) as Answer;
+      if (this.#pending > this.#maxPending) {
+        throw overloaded(`${this.#maxPending} calls are pending, so further ones are denied`);
+      }
+      answer = (await this.#sender.post(route.path, call.body, {
+        mayBatch: route.mayBatch,
+        canReserve: route.canReserve,
+        idempotent: !!requestId,
+        subject: call.subject,
+        queuedAt: sentAt,
+        maxWaitMs: maxWaitMs && Math.min(maxWaitMs, ANY_WAIT_MS),
+        signal,
+        isAbandoned,
+      })) as Answer;
     } catch (error) {
       return { decision: toDecision(this.#fallback(error, http !== undefined)) };
+    } finally {
+      this.#pending--;
     }
     const decision = toDecision(answer);
-    if (!decision.allowed && !requestId) {
-      this.#denials.add(call, decision, sentAt);
+    if (!decision.allowed && !requestId && !answer.http?.needs_reservation) {
+      this.#denials?.add(call, decision, sentAt);
     }
     return { decision, answer };
   }
 
   #fallback(error: unknown, withHttp = false): Answer {
-    if (!isOutage(error)) {
+    if (!isOutage(error) && !isOverload(error)) {
       throw error;
     }
     this.report(error);
-    return fallback(!this.#failClosed, withHttp);
+    return isOverload(error) ? overload(withHttp) : fallback(!this.failClosed, withHttp);
   }
 }

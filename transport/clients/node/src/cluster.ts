@@ -1,9 +1,11 @@
 // Selects a node for each call, and applies timeouts and failover.
 
-import { connect } from "#transport";
-
-import { DrosselError } from "./errors.js";
-import type { Exchange, Reply, TlsOptions, Transport } from "./transport.js";
+import { Endpoint, type Node } from "./endpoint.js";
+import { DrosselError, overloaded } from "./errors.js";
+import { checkNames, checkTypes, wrong } from "./options.js";
+import { ANY_WAIT_MS } from "./request.js";
+import { sleep } from "./sleep.js";
+import type { Exchange, Message, Reply, TlsOptions } from "./transport.js";
 
 /** How long a failed node goes last. */
 const SKIP_MS = 5000;
@@ -14,16 +16,37 @@ const SKIP_MS = 5000;
  */
 const STEPS = 10;
 
-interface Node {
-  url: string;
-  transport: Transport;
-  /** When to try a failed node again, or 0 if it has not failed. */
-  skipUntil: number;
-  /** The liveness probe in progress, which all waiting calls share. */
-  probe?: Promise<boolean>;
+/** How many timeouts a call may take at a node that answers other calls. Such a node is busy, not down. */
+const BUSY_TIMEOUTS = 4;
+
+/** The errors of a process that cannot open another connection. */
+const EXHAUSTED = ["EMFILE", "ENFILE", "ENOBUFS", "ENOMEM"];
+
+export interface ConnectionOptions {
+  /** The HTTP addresses of some or all nodes. Default: `http://127.0.0.1:7080`. */
+  urls?: string | readonly string[] | undefined;
+  /** An access token. */
+  token?: string | undefined;
+  /** The timeout of one attempt, excluding time in a queue. Default: 500, and 30,000 for `Admin`. */
+  timeoutMs?: number;
+  tls?: TlsOptions;
 }
 
+export const CONNECTION = ["urls", "token", "timeoutMs", "tls"];
+
 export interface Call {
+  /** Default: POST. */
+  method?: string;
+  /** The call is a check that may share a request with others. */
+  mayBatch?: boolean;
+  /** The node may answer the check with `needs_reservation`. */
+  canReserve?: boolean;
+  /** The call renews or ends a reservation. */
+  isUpdate?: boolean;
+  /** Identifies the policy and key. */
+  subject?: string;
+  /** When the call began to wait in this client. */
+  queuedAt?: number;
   /** The call may be repeated even if a node has applied it. */
   idempotent?: boolean;
   /** How long the node may keep the call in a queue. */
@@ -58,11 +81,19 @@ class Failure {
 }
 
 export class Cluster {
-  readonly #nodes: Node[];
-  readonly #timeoutMs: number;
+  readonly timeoutMs: number;
+  readonly #endpoints: Endpoint[];
   #turn = 0;
 
-  constructor(urls: readonly string[], token: string | undefined, timeoutMs: number, tls?: TlsOptions) {
+  constructor(options: ConnectionOptions, defaultTimeoutMs: number) {
+    checkNames(options.tls ?? {}, ["ca", "cert", "key"]);
+    checkTypes(options, "string", ["token"]);
+    const { urls: given = "http://127.0.0.1:7080", timeoutMs = defaultTimeoutMs, tls } = options;
+    const urls = [given].flat().map(String);
+    const token = options.token?.trim();
+    if (!(typeof timeoutMs === "number" && timeoutMs > 0 && timeoutMs <= ANY_WAIT_MS)) {
+      throw wrong("timeoutMs", timeoutMs, `a number above 0 and at most ${ANY_WAIT_MS}`);
+    }
     if (urls.length === 0) {
       throw new TypeError('drossel: urls is empty, want at least one such as "http://127.0.0.1:7080"');
     }
@@ -70,35 +101,53 @@ export class Cluster {
       throw new TypeError("drossel: token has characters that no access token has");
     }
     const headers = { "Content-Type": "application/json", ...(token && { Authorization: `Bearer ${token}` }) };
-    this.#nodes = urls.map(baseUrl).map((url) => ({ url, transport: connect(url, headers, tls), skipUntil: 0 }));
-    this.#timeoutMs = timeoutMs;
+    this.#endpoints = urls.map((url) => new Endpoint(url, headers, tls));
+    this.timeoutMs = timeoutMs;
   }
 
   /** Returns the decoded response. The error has the code `unavailable` if no node gave one. */
-  async post(path: string, body: string, call: Call): Promise<unknown> {
-    const untried = [...this.#nodes];
+  async send(path: string, body: string | undefined, call: Call): Promise<unknown> {
+    const now = performance.now();
+    const { method = "POST", queuedAt = now } = call;
+    const message = { method, path, body, prefer: call.canReserve ? "independent, reservation" : "independent" };
+    const route = path.split("?")[0]; // the query may have a key
+    const untried = this.#endpoints.flatMap((endpoint) => endpoint.nodes(now));
+    // In an outage, a backlog must not take one timeout for each of its calls.
+    if (untried.every((node) => node.failedAt > queuedAt && !this.#isAnswering(node))) {
+      throw new DrosselError("unavailable", `no answer to ${route}: all nodes failed while the call was pending`);
+    }
     const messages: string[] = [];
-    for (;;) {
+    for (let pauses = 0; ; ) {
       call.signal?.throwIfAborted();
       const node = this.#pick(untried);
-      const result = await this.#attempt(node, path, body, call);
+      const result = await this.#attempt(node, message, call);
       if (!(result instanceof Failure)) {
         return result;
       }
-      node.skipUntil = performance.now() + SKIP_MS;
+      if (isExhaustion(result.details.cause)) {
+        if (result.maybeApplied || ++pauses > STEPS) {
+          throw overloaded(result.message);
+        }
+        await sleep(this.timeoutMs / STEPS, call.signal); // another call may free its connection
+        continue;
+      }
+      node.failedAt = performance.now();
+      node.skipUntil = node.failedAt + SKIP_MS;
       messages.push(`${node.url}: ${result.message}`);
       untried.splice(untried.indexOf(node), 1);
       if (untried.length === 0 || (result.maybeApplied && !call.idempotent)) {
         const { reason, cause } = result.details;
-        throw new DrosselError("unavailable", `no answer to ${path}: ${messages.join("; ")}`, reason, { cause });
+        throw new DrosselError("unavailable", `no answer to ${route}: ${messages.join("; ")}`, reason, { cause });
       }
     }
   }
 
   close(): void {
-    for (const node of this.#nodes) {
-      node.transport.close();
-    }
+    this.#endpoints.forEach((endpoint) => endpoint.close());
+  }
+
+  #isAnswering(node: Node): boolean {
+    return performance.now() - node.answeredAt < this.timeoutMs;
   }
 
   #pick(untried: Node[]): Node {
@@ -112,8 +161,8 @@ export class Cluster {
     return node;
   }
 
-  async #attempt(node: Node, path: string, body: string, call: Call): Promise<unknown> {
-    const exchange = node.transport.send(path, body);
+  async #attempt(node: Node, message: Message, call: Call): Promise<unknown> {
+    const exchange = node.transport.send(message);
     let reply: Reply;
     try {
       reply = await this.#watch(node, exchange, call);
@@ -125,6 +174,7 @@ export class Cluster {
       return new Failure(describe(cause), exchange.maybeSent(), { cause });
     }
     node.skipUntil = 0;
+    node.answeredAt = performance.now();
     return decode(node.url, reply);
   }
 
@@ -133,7 +183,9 @@ export class Cluster {
    * the node answers probes. Otherwise a stalled node would hold it for the whole of its wait.
    */
   async #watch(node: Node, exchange: Exchange, { maxWaitMs = 0, signal, isAbandoned }: Call): Promise<Reply> {
-    const deadline = performance.now() + this.#timeoutMs + maxWaitMs;
+    const sentAt = performance.now();
+    const deadline = sentAt + this.timeoutMs + maxWaitMs;
+    let timeouts = 0;
     let pending = true;
     let timer: ReturnType<typeof setTimeout> | undefined;
     const fail = (error: Error) => pending && exchange.abort(error);
@@ -143,16 +195,18 @@ export class Cluster {
       }
       if (isAbandoned?.()) {
         fail(new DrosselError("cancelled", "the client has disconnected"));
+      } else if (++timeouts < BUSY_TIMEOUTS && node.answeredAt > sentAt && this.#isAnswering(node)) {
+        schedule(this.timeoutMs, STEPS);
       } else if (maxWaitMs === 0 || performance.now() >= deadline || !(await this.#isAlive(node))) {
         fail(new Error("timed out"));
       } else if (pending) {
-        schedule(Math.min(this.#timeoutMs, deadline - performance.now()), 2);
+        schedule(Math.min(this.timeoutMs, deadline - performance.now()), 2);
       }
     };
     const schedule = (ms: number, steps: number) => {
       timer = setTimeout(steps > 1 ? () => schedule(ms - ms / steps, steps - 1) : expire, Math.max(ms / steps, 1));
     };
-    schedule(this.#timeoutMs, STEPS);
+    schedule(this.timeoutMs, STEPS);
     const onAbort = () => fail(new Error("aborted"));
     signal?.addEventListener("abort", onAbort);
     try {
@@ -165,21 +219,15 @@ export class Cluster {
   }
 
   #isAlive(node: Node): Promise<boolean> {
-    return (node.probe ??= this.#watch(node, node.transport.send("/livez"), {})
-      .then(({ status }) => status < 500, () => false)
+    return (node.probe ??= this.#watch(node, node.transport.send({ method: "GET", path: "/livez" }), {})
+      .then(({ status }) => status < 500, isExhaustion)
       .finally(() => (node.probe = undefined)));
   }
 }
 
-function baseUrl(text: string): string {
-  const url = URL.canParse(text) ? new URL(text) : undefined;
-  if (url?.username || url?.password) {
-    throw new TypeError("drossel: a URL has credentials; use the option token instead");
-  }
-  if (!url || !/^https?:$/.test(url.protocol) || url.search || url.hash || text.includes(",")) {
-    throw new TypeError(`drossel: urls has ${JSON.stringify(text)}, want one URL such as "http://127.0.0.1:7080"`);
-  }
-  return url.origin + url.pathname.replace(/\/+$/, "");
+function isExhaustion(error: unknown): boolean {
+  const { cause, code = "" } = Object(error) as { cause?: unknown; code?: string };
+  return cause ? isExhaustion(cause) : EXHAUSTED.includes(code);
 }
 
 /** Returns the most specific text of a connection error. */

@@ -24,7 +24,9 @@ export interface Decision {
   readonly unit: string;
   /** The ID for `drossel why`. */
   readonly denial: string | undefined;
-  /** Why a queue, backend or breaker denied the request. */
+  /** The owner of the API key that a node has verified. */
+  readonly identity: Identity | undefined;
+  /** Why a queue, backend or breaker denied the request, or `client_overloaded` if this client did. */
   readonly refusal: string | undefined;
   readonly overage: boolean;
   readonly shadowDenied: boolean;
@@ -33,6 +35,12 @@ export interface Decision {
   readonly node: string;
   /** What to send to an HTTP client, if the call had the option `http`. */
   readonly http: HttpResponse | undefined;
+}
+
+export interface Identity {
+  readonly user?: string;
+  readonly tenant?: string;
+  readonly tier?: string;
 }
 
 export interface HttpResponse {
@@ -45,6 +53,10 @@ export interface HttpResponse {
   readonly key?: string;
   /** For the `outer` of a nested middleware. */
   readonly admission?: string;
+  /** @internal The check was not decided, because its policies count requests in flight. */
+  readonly needs_reservation?: boolean;
+  /** @internal The reservation must last until the response ends. */
+  readonly holds_slot?: boolean;
 }
 
 /** A decision or reservation as the API sends it. */
@@ -63,6 +75,7 @@ export interface Answer {
   limit_name?: string;
   unit?: string;
   denial?: string;
+  identity?: Identity;
   refusal?: string;
   overage?: boolean;
   shadow_denied?: boolean;
@@ -75,8 +88,8 @@ export interface Answer {
 }
 
 /** Converts a duration such as "0.05s". */
-export function milliseconds(duration = "0s"): number {
-  return Math.round(parseFloat(duration) * 1e9) / 1e6;
+export function milliseconds(duration?: string): number {
+  return duration === undefined ? 0 : Math.round(parseFloat(duration) * 1e9) / 1e6;
 }
 
 export function toDecision(answer: Answer): Decision {
@@ -98,6 +111,7 @@ export function toDecision(answer: Answer): Decision {
     limitName: answer.limit_name ?? "",
     unit: answer.unit ?? "",
     denial: answer.denial,
+    identity: answer.identity,
     refusal: answer.refusal,
     overage: answer.overage ?? false,
     shadowDenied: answer.shadow_denied ?? false,
@@ -107,17 +121,29 @@ export function toDecision(answer: Answer): Decision {
   };
 }
 
-/** The one response that no node can supply. */
-const UNAVAILABLE: HttpResponse = {
-  status: 503,
-  headers: { "Retry-After": "1", "Content-Type": "application/problem+json", "Cache-Control": "no-store" },
-  body: JSON.stringify({
-    type: "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity",
-    title: "Not enough capacity",
-    status: 503,
-    detail: "The quota cannot be checked right now.",
-  }),
+/** Returns a denial that no node has supplied. */
+export function problem(status: number, { type, title, ...rest }: Record<string, string>, retryAfter = 1): HttpResponse {
+  return {
+    status,
+    headers: { "Retry-After": String(retryAfter), "Content-Type": "application/problem+json", "Cache-Control": "no-store" },
+    body: JSON.stringify({ type, title, status, ...rest }),
+  };
+}
+
+const NO_CAPACITY = {
+  type: "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity",
+  title: "Not enough capacity",
 };
+
+export const UNAVAILABLE = problem(503, { ...NO_CAPACITY, detail: "The quota cannot be checked right now." });
+
+const refusal = "client_overloaded";
+const OVERLOADED = problem(503, { ...NO_CAPACITY, detail: "The request is refused: the server is overloaded.", refusal });
+
+/** Returns the answer to a call that this client had no capacity to send. */
+export function overload(withHttp: boolean): Answer {
+  return { allowed: false, decided_by: "local", refusal, retry_after: "1s", http: withHttp ? OVERLOADED : undefined };
+}
 
 /** Returns the answer to a call that no node has decided. */
 export function fallback(allowed: boolean, withHttp: boolean): Answer {

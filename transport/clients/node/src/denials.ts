@@ -20,7 +20,7 @@ export class Denials {
   #clearedAt = -Infinity;
 
   get({ subject, body }: Encoded, now: number): Decision | undefined {
-    const entry = this.#bySubject.get(subject)?.get(body);
+    const entry = this.#size === 0 ? undefined : this.#bySubject.get(subject)?.get(body);
     if (!entry || now >= entry.until) {
       return undefined;
     }

@@ -6,7 +6,7 @@ export class DrosselError extends Error {
   constructor(
     /**
      * The API's error code, such as `not_found` or `unauthenticated`. It is `unavailable` if no node
-     * answered, and `bad_response` if something other than Drossel did.
+     * answered, `bad_response` if something other than Drossel did, and `overloaded` if the client is.
      */
     readonly code: string,
     message: string,
@@ -23,11 +23,21 @@ export function isOutage(error: unknown): error is DrosselError {
   return error instanceof DrosselError && error.code === "unavailable";
 }
 
+/** Returns the error for a call that this process had no capacity to send. It must never fail open. */
+export function overloaded(why: string): DrosselError {
+  return new DrosselError("overloaded", `the client is overloaded: ${why}`);
+}
+
+export function isOverload(error: unknown): error is DrosselError {
+  return error instanceof DrosselError && error.code === "overloaded";
+}
+
 /** Returns the default `onError`. An outage must not drown out a mistake, so each has its own count. */
 export function defaultOnError(): (error: Error) => void {
   const outages = logSparsely("warn", "check that the nodes are running and reachable");
   const mistakes = logSparsely("error", "correct the options, the access token or the policies");
-  return (error) => (isOutage(error) ? outages : mistakes)(error);
+  const overloads = logSparsely("warn", "run more instances, or raise maxPending or the limit on open files");
+  return (error) => (isOutage(error) ? outages : isOverload(error) ? overloads : mistakes)(error);
 }
 
 /** Returns a function that logs the 1st, 2nd, 4th error and so on. It starts over after a quiet minute. */

@@ -3,7 +3,8 @@ import type { NextFunction, Request, Response } from "express";
 import type { Drossel } from "./client.js";
 import type { Decision } from "./decision.js";
 import { asError } from "./errors.js";
-import { guard, type LimitOptions } from "./guard.js";
+import { guard } from "./guard.js";
+import type { LimitOptions } from "./limit-options.js";
 import { isClosed, onEnd } from "./server-response.js";
 
 export interface ExpressOptions extends LimitOptions<Request> {
@@ -25,6 +26,7 @@ export function limit(drossel: Drossel, options: ExpressOptions = {}): Middlewar
       host: request.hostname,
       path: request.originalUrl,
       ip: request.ip,
+      header: (name) => request.headers[name],
       isAbandoned: () => isClosed(response),
     });
     const { status, headers, body, stale, denial, ender } = verdict;

@@ -3,7 +3,8 @@ import type { FastifyReply, FastifyRequest } from "fastify";
 import type { Drossel } from "./client.js";
 import type { Decision } from "./decision.js";
 import { asError } from "./errors.js";
-import { guard, type LimitOptions } from "./guard.js";
+import { guard } from "./guard.js";
+import type { LimitOptions } from "./limit-options.js";
 import { isClosed, onEnd } from "./server-response.js";
 
 export interface FastifyOptions extends LimitOptions<FastifyRequest> {
@@ -22,6 +23,7 @@ export function limit(drossel: Drossel, options: FastifyOptions = {}) {
       host: request.hostname,
       path: request.url,
       ip: request.ip,
+      header: (name) => request.headers[name],
       isAbandoned: () => isClosed(reply.raw),
     });
     const { status, headers, body, stale, denial, ender } = verdict;

@@ -1,6 +1,7 @@
 import type { Drossel } from "./client.js";
 import type { Decision } from "./decision.js";
-import { guard, type LimitOptions } from "./guard.js";
+import { guard } from "./guard.js";
+import type { LimitOptions } from "./limit-options.js";
 import { incoming, type Respond, respond } from "./web-response.js";
 
 export interface FetchOptions<R extends Request> extends LimitOptions<R> {
@@ -16,7 +17,8 @@ export function limit<R extends Request = Request>(drossel: Drossel, options: Fe
   const decide = guard(drossel, options);
   const { onDeny } = options;
   return async (request: R, next: Respond): Promise<Response> => {
-    const verdict = await decide(request, incoming(request));
+    // Next.js loads routes on demand, so instances would not agree on the numbers of unnamed rates.
+    const verdict = await decide(request, { ...incoming(request), scope: "" });
     return respond(request, request, verdict, next, onDeny && ((d) => onDeny(request, d)));
   };
 }

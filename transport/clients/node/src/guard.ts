@@ -1,57 +1,23 @@
 // The part of the middleware that all frameworks share.
 
 import type { Drossel } from "./client.js";
-import type { Decision, HttpResponse } from "./decision.js";
+import { type Decision, type HttpResponse, type Identity, UNAVAILABLE } from "./decision.js";
 import { DrosselError } from "./errors.js";
-import { checkNames, checkTypes, wrong } from "./options.js";
+import { type Derive, type LimitOptions, validate } from "./limit-options.js";
+import { checkTypes } from "./options.js";
 import { attemptEnder, type Ender, reservationEnder } from "./outcome.js";
-import {
-  type Amounts, amounts, ANY_WAIT_MS, type Attributes, type CheckOptions, encode, type HeaderStyle, type HttpRequest,
-  type Key,
-} from "./request.js";
+import { nextScope, rateName } from "./rate-names.js";
+import { amounts, ANY_WAIT_MS, type CheckOptions, encode, type Encoded, type HttpRequest } from "./request.js";
 import type { Held, Reservation } from "./reservation.js";
 import { sleep } from "./sleep.js";
-
-type Derive<R, T> = (request: R) => T | PromiseLike<T>;
-
-/** The options of a middleware. `R` is the framework's request. Functions may be async. */
-export interface LimitOptions<R> {
-  /** Default: all policies that match `attributes` and the request's `method`, `host`, `route` and `ip`. */
-  policy?: string | Derive<R, string | undefined>;
-  /**
-   * The key for `policy`. If it is empty, a policy that needs one responds with 400. Default: the
-   * key in `attributes`, or else the client's address. Take it only from what you have authenticated.
-   */
-  key?: Derive<R, Key | null | undefined>;
-  /** They are added to `method`, `host`, `route` and `ip`. */
-  attributes?: Derive<R, Attributes>;
-  /** The client's address. Default: what Express or Fastify found, according to the proxies that it trusts. */
-  ip?: Derive<R, string | null | undefined>;
-  /** The cost in requests. 0 means 1, the default. */
-  cost?: number | Derive<R, number>;
-  /** The costs in other units. */
-  costs?: Amounts | Derive<R, Amounts>;
-  /** Check without consuming anything. */
-  checkOnly?: boolean | Derive<R, boolean>;
-  /** Selects the requests that bypass the limiter. */
-  skip?: Derive<R, boolean>;
-  /** Hold a reservation until the response ends. Set it if the policies use `in_flight` or `protect`. */
-  inFlight?: boolean;
-  /**
-   * Selects the responses that count, such as failed logins. A request holds its cost until its
-   * status is known, so parallel attempts cannot get past the limit. One without a response counts.
-   */
-  countIf?: (status: number, request: R) => boolean;
-  /** Selects the statuses that are failures for `protect`. Default: 429, and 5xx except 501 and 505. */
-  failed?: (status: number) => boolean;
-  /** How long a request may wait in a queue. Default: as long as its policy allows. */
-  maxWaitMs?: number;
-  /** Default: `draft-11` and `x-ratelimit`. */
-  styles?: readonly HeaderStyle[];
-}
+import { FAILS_OPEN, isProxy, UNTRUSTED_PROXY, warnOnce } from "./warnings.js";
 
 /** What a framework knows about a request. */
 export interface Incoming extends Omit<HttpRequest, "styles" | "outer"> {
+  /** Replaces the middleware's number in the default name of a rate. */
+  scope?: string;
+  /** Returns a request header by its name in lower case. */
+  header: (name: string) => unknown;
   /** Reports whether the client has disconnected. */
   isAbandoned: () => boolean;
 }
@@ -69,6 +35,7 @@ export interface Verdict extends HttpResponse {
 /** What the middlewares that a request has passed have done. */
 interface Passage {
   decision?: Decision;
+  identity?: Identity;
   /** The latest response of a node. It covers the outer middlewares too. */
   http?: HttpResponse;
   charges: Charge[];
@@ -82,6 +49,7 @@ interface Charge {
   subject: string;
   call: CheckOptions;
   options: Pick<LimitOptions<never>, "inFlight" | "countIf">;
+  holdsSlot?: boolean;
 }
 
 const passages = new WeakMap<object, Passage>();
@@ -89,6 +57,11 @@ const passages = new WeakMap<object, Passage>();
 /** Returns the decision of the last middleware that checked `request`. With `inFlight` or `countIf` it is a Reservation. */
 export function decisionOf(request: object): Decision | Reservation | undefined {
   return passages.get(request)?.decision;
+}
+
+/** Returns the user, tenant and tier of the API key that a middleware has verified for `request`. */
+export function identityOf(request: object): Identity | undefined {
+  return passages.get(request)?.identity;
 }
 
 /** Returns the rate limit headers of all middlewares that `request` has passed so far. */
@@ -102,56 +75,48 @@ const PLAIN = { "Content-Type": "text/plain; charset=utf-8", "X-Content-Type-Opt
 const BAD_REQUEST: Verdict = { status: 400, headers: PLAIN, body: "Bad Request\n" };
 const MISCONFIGURED: Verdict = { status: 500, headers: PLAIN, body: "Internal Server Error\n" };
 
-const FUNCTIONS = ["key", "attributes", "ip", "skip", "countIf", "failed", "onDeny"];
-const OPTIONS = [...FUNCTIONS, "policy", "cost", "costs", "checkOnly", "inFlight", "maxWaitMs", "styles"];
-
-function validate<R>(drossel: Drossel, options: LimitOptions<R>): void {
-  // Not instanceof, because a bundler may load the class twice.
-  if (typeof drossel?.check !== "function") {
-    throw wrong("the first argument of limit", drossel, "a Drossel");
-  }
-  checkNames(options, OPTIONS);
-  checkTypes(options, "function", FUNCTIONS);
-  checkTypes(options, "boolean", ["inFlight"]);
-  if (options.styles !== undefined && !Array.isArray(options.styles)) {
-    throw wrong("the option styles", options.styles, "an array");
-  }
-  if (options.key && !options.policy) {
-    throw new TypeError("drossel: the option key needs a policy; without one, give attributes instead");
-  }
-}
-
 /** Returns the function that decides each request. It rejects if a function among the options does. */
 export function guard<R extends object>(drossel: Drossel, options: LimitOptions<R> = {}) {
   validate(drossel, options);
+  const scope = options.rate && !options.policy ? nextScope(drossel, options.rate) : "";
   return async (request: R, incoming: Incoming): Promise<Verdict> => {
     if (options.skip && (await options.skip(request))) {
       return PASS;
     }
     const passage = passages.get(request) ?? { charges: [] };
     passages.set(request, passage);
-    const { policy, call } = await describe(options, request, incoming, passage.http?.admission);
+    const { policy, call } = await describe(options, request, incoming, scope, passage.http?.admission);
+    if (call.key === undefined && call.http?.ip && isProxy(call.http.ip, incoming.header)) {
+      warnOnce(drossel, UNTRUSTED_PROXY);
+    }
     const encoded = encode(policy, call);
-    const charge = { drossel, subject: encoded.subject, call, options };
+    const charge: Charge = { drossel, subject: encoded.subject, call, options };
     const outer = passage.charges.filter((other) => other.drossel === drossel && other.subject === charge.subject);
     if (outer.some((other) => covers(other, charge))) {
       return PASS;
     }
-    const hasSlot = outer.some((other) => other.options.inFlight && !other.call.checkOnly);
-    const reserves = (options.inFlight || options.countIf) && !call.checkOnly && !hasSlot;
+    const hasSlot = outer.some((other) => other.holdsSlot);
 
     const sentAt = performance.now();
     let held: Held | undefined;
     let decision: Decision;
     try {
-      held = reserves ? await drossel.hold(policy, call, Boolean(options.countIf)) : undefined;
-      decision = held?.reservation ?? (await drossel.checkEncoded(encoded, call));
+      ({ held, decision } = await decide(charge, policy, encoded, hasSlot));
     } catch (error) {
+      const verdict = rejection(drossel, error);
+      if (verdict === BAD_REQUEST && !options.authenticate && isPreflight(incoming)) {
+        return PASS;
+      }
       passage.excused = true;
-      return rejection(drossel, error);
+      return verdict;
     }
+    charge.holdsSlot = held && (options.inFlight ?? decision.http?.holds_slot);
     passage.decision = decision;
+    passage.identity = decision.identity ?? passage.identity;
     passage.excused ||= !decision.allowed;
+    if (decision.identity && options.authenticate === undefined && !drossel.failClosed) {
+      warnOnce(drossel, FAILS_OPEN);
+    }
     if (decision.waitMs > 0) {
       await sleep(decision.waitMs);
     }
@@ -160,8 +125,10 @@ export function guard<R extends object>(drossel: Drossel, options: LimitOptions<
       return GONE;
     }
     const { http = PASS } = decision;
-    if (decision.degraded && !decision.node) {
-      return http; // no node has decided, so the headers of outer middlewares stay
+    if (!decision.node && (decision.degraded || decision.refusal === "client_overloaded")) {
+      // No node has decided, so the headers of outer middlewares stay.
+      passage.excused ||= options.authenticate;
+      return decision.allowed && options.authenticate ? UNAVAILABLE : http;
     }
     const stale = passage.http && Object.keys(passage.http.headers);
     passage.http = http;
@@ -172,13 +139,33 @@ export function guard<R extends object>(drossel: Drossel, options: LimitOptions<
     const counts = (status: number) => options.countIf?.(status, request) ?? true;
     let ender: Ender | undefined;
     if (held) {
-      ender = reservationEnder(held, { ...options, costs: call.costs, counts, isExcused: () => !!passage.excused });
+      const isExcused = () => !!passage.excused;
+      ender = reservationEnder(held, { ...options, inFlight: charge.holdsSlot, costs: call.costs, counts, isExcused });
     } else if (options.countIf && !call.checkOnly && !decision.degraded) {
       const refund = () => drossel.giveBack(policy, { ...call, agoMs: performance.now() - sentAt });
       ender = attemptEnder(counts, refund, (error) => drossel.report(error));
     }
     return { headers: http.headers, stale, ender };
   };
+}
+
+/** Checks a request, or reserves for it if the options or the policies require that. */
+async function decide({ drossel, call, options }: Charge, policy: string | undefined, encoded: Encoded, hasSlot: boolean) {
+  const canReserve = !call.checkOnly && !call.limit && !hasSlot;
+  if (!canReserve || !(options.inFlight || options.countIf)) {
+    const decision = await drossel.checkEncoded(encoded, call, canReserve && options.inFlight !== false);
+    if (!decision.http?.needs_reservation) {
+      return { decision };
+    }
+  }
+  const held = await drossel.hold(policy, call, Boolean(options.countIf));
+  return { held, decision: held.reservation };
+}
+
+/** Reports whether a request is a CORS preflight. Browsers send it without credentials, and thus without a key. */
+function isPreflight({ method, header }: Incoming): boolean {
+  const hasBody = Number(header("content-length")) > 0 || header("transfer-encoding");
+  return method === "OPTIONS" && Boolean(header("access-control-request-method")) && !hasBody;
 }
 
 /** Reports whether `outer` has charged all that `inner` would, for a bucket that both use. */
@@ -191,11 +178,12 @@ function covers(outer: Charge, inner: Charge): boolean {
 }
 
 /** Returns the call for a request. */
-async function describe<R>(options: LimitOptions<R>, request: R, incoming: Incoming, outer?: string) {
+async function describe<R>(options: LimitOptions<R>, request: R, incoming: Incoming, scope: string, outer?: string) {
+  const { rate, burst } = options;
   const { method, host, path, ip, isAbandoned } = incoming;
   const derive = <T>(option: T | Derive<R, T>) =>
     typeof option === "function" ? (option as Derive<R, T>)(request) : option;
-  const policy = (await derive(options.policy)) || undefined;
+  const policy = (await derive(options.policy)) || (rate && rateName(rate, incoming.scope ?? scope));
   // The node would reject it, and the client would be blamed with status 400.
   checkTypes({ policy }, "string", ["policy"]);
   const hasAttributes = !policy || options.attributes;
@@ -209,6 +197,7 @@ async function describe<R>(options: LimitOptions<R>, request: R, incoming: Incom
   const cost = await derive(options.cost);
   const call: CheckOptions = {
     key,
+    limit: rate ? { rate, burst } : undefined,
     attributes: options.attributes && ((await options.attributes(request)) ?? {}),
     cost: cost === 0 ? undefined : cost,
     costs: await derive(options.costs),

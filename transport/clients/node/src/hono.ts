@@ -2,7 +2,8 @@ import type { Context, MiddlewareHandler } from "hono";
 
 import type { Drossel } from "./client.js";
 import type { Decision } from "./decision.js";
-import { guard, type LimitOptions } from "./guard.js";
+import { guard } from "./guard.js";
+import type { LimitOptions } from "./limit-options.js";
 import { incoming, respond } from "./web-response.js";
 
 export interface HonoOptions extends LimitOptions<Context> {

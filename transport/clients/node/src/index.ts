@@ -1,7 +1,11 @@
+export { Admin } from "./admin.js";
+export type * from "./admin-types.js";
 export { Drossel, type DrosselOptions } from "./client.js";
-export type { Decision, HttpResponse } from "./decision.js";
+export type { ConnectionOptions } from "./cluster.js";
+export type { Decision, HttpResponse, Identity } from "./decision.js";
 export { DrosselError } from "./errors.js";
-export { decisionOf, type LimitOptions } from "./guard.js";
+export { decisionOf, identityOf } from "./guard.js";
+export type { LimitOptions } from "./limit-options.js";
 export type {
   Amounts, Attributes, CheckOptions, HeaderStyle, HttpRequest, Key, RefundOptions, ReserveOptions, ResetOptions,
 } from "./request.js";

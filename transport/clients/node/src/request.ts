@@ -1,5 +1,6 @@
 // The options of calls, and their conversion to the API's JSON.
 
+import { DrosselError } from "./errors.js";
 import { wrong } from "./options.js";
 
 /** A key, or its parts if the policy's key has several. */
@@ -103,6 +104,9 @@ export function encode(policy: string | undefined, options: AnyOptions, extra?: 
   const { key, attributes, http } = options;
   const parts = Array.isArray(key) ? key.map(keyPart) : undefined;
   const whole = parts || key === undefined ? undefined : keyPart(key);
+  if (whole === "") {
+    throw new DrosselError("invalid_argument", "the key is empty, so all such requests would share one limit: pass a key");
+  }
   const texts = attributes && Object.fromEntries(
     namesIn("attributes", attributes).flatMap((name) => {
       const value = attributes[name];
@@ -126,8 +130,16 @@ export function encode(policy: string | undefined, options: AnyOptions, extra?: 
     http,
     ...extra,
   });
-  const subject = JSON.stringify([policy, whole ?? parts ?? { ip: http?.ip }, texts]);
-  return { subject, body: escapeLoneSurrogates(body) };
+  const isPlain = whole !== undefined && !texts && !options.limit;
+  const subject = isPlain
+    ? `${policy?.length}:${policy}${whole}`
+    : JSON.stringify([policy, whole ?? parts ?? { ip: http?.ip }, texts, options.limit]);
+  return { subject, body: body.includes("\\ud") ? escapeLoneSurrogates(body) : body };
+}
+
+/** Returns an encoded call with another `max_wait`. */
+export function withMaxWait(body: string, ms: number): string {
+  return JSON.stringify({ ...JSON.parse(body), max_wait: duration("maxWaitMs", ms, ANY_WAIT_MS) });
 }
 
 /**

@@ -1,5 +1,5 @@
 import { type Answer, type Decision, milliseconds, toDecision } from "./decision.js";
-import { DrosselError, isOutage } from "./errors.js";
+import { DrosselError, isOutage, isOverload } from "./errors.js";
 import { checkNames } from "./options.js";
 import { type Amounts, amounts } from "./request.js";
 
@@ -111,7 +111,7 @@ export function hold(decision: Decision, answer: Answer | undefined, env: Enviro
         try {
           await env.post(path, { id, ...fields });
         } catch (error) {
-          if (!isOutage(error)) {
+          if (!isOutage(error) && !isOverload(error)) {
             throw error; // the reservation stays open for the end of its block
           }
           env.report(error);

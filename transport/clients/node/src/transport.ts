@@ -8,6 +8,14 @@ export interface TlsOptions {
   key?: string;
 }
 
+export interface Message {
+  method: string;
+  path: string;
+  body?: string;
+  /** The header Prefer, which older nodes ignore. */
+  prefer?: string;
+}
+
 export interface Reply {
   status: number;
   text: string;
@@ -24,7 +32,9 @@ export interface Exchange {
 
 /** The connections to one node. package.json selects the implementation for the runtime. */
 export interface Transport {
-  /** Sends a POST, or a GET if there is no body. */
-  send(path: string, body?: string): Exchange;
+  send(message: Message): Exchange;
   close(): void;
 }
+
+/** Returns a transport to one address of a URL's host, by default to any. */
+export type Connect = (address?: string) => Transport;

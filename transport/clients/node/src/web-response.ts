@@ -8,7 +8,8 @@ export type Respond = () => Response | PromiseLike<Response>;
 
 export function incoming(request: Request): Incoming {
   const { host, pathname } = new URL(request.url);
-  return { method: request.method, host, path: pathname, isAbandoned: () => request.signal.aborted };
+  const header = (name: string) => request.headers.get(name);
+  return { method: request.method, host, path: pathname, header, isAbandoned: () => request.signal.aborted };
 }
 
 /** Returns the denial, or the response of `next` with the rate limit headers. `checked` is what the guard got. */

@@ -110,7 +110,7 @@ test("does not repeat a call whose response breaks off", async (t) => {
 test("a blocked event loop does not use up the timeout", async (t) => {
   const node = await mockNode(t, allow);
   t.mock.timers.enable({ apis: ["setTimeout"] });
-  const checking = client([node], { timeoutMs: 500 }).check("api");
+  const checking = client([node], { timeoutMs: 500 }).check("api", { signal: new AbortController().signal }); // sent at once
   for (let turn = 0; turn < 3; turn++) {
     t.mock.timers.tick(600); // the connection is not open yet
   }
@@ -121,7 +121,7 @@ test("tries a failed node again after 5 s, with one call", async (t) => {
   const advance = fakeClock(t);
   const failing = await mockNode(t, (_, response) => failure(response, 503, { code: "unavailable" }));
   const drossel = client([failing, await mockNode(t, allow)]);
-  const burst = () => Promise.all([1, 2, 3, 4].map(() => drossel.check("api")));
+  const burst = () => Promise.all([1, 2, 3, 4].map(() => drossel.wait("api"))); // checks would share one call
   await drossel.check("api");
   advance(4999);
   await burst();

@@ -83,6 +83,11 @@ const commands = {
     }));
     return statuses;
   },
+  /** Is not among the shared commands either. */
+  async parallel({ policy, key, times }) {
+    const decisions = await Promise.all(Array.from({ length: times }, () => drossel.check(policy, { key })));
+    return { admitted: decisions.filter(({ allowed }) => allowed).length };
+  },
   async serve({ framework, layers }) {
     const { apps } = await import("./apps.js");
     const server = await apps[framework](drossel, (header) => layers.map((layer) => limitOptionsOf(layer, header)));

@@ -215,3 +215,13 @@ test("does not blame the client for the type of an option", async (t) => {
   await serve({ policy: "api", checkOnly: () => "yes" });
   assert.deepEqual(node.calls.map((call) => call.check_only), [true]);
 });
+
+test("passes on a preflight that lacks its key, unless it authenticates", async (t) => {
+  const node = await mockNode(t, (_, response) => failure(response, 400, { code: "invalid_argument" }));
+  const drossel = new Drossel({ urls: node.url, timeoutMs: 30_000 });
+  for (const [method, authenticate, status] of [["OPTIONS", false, 200], ["OPTIONS", true, 400], ["GET", false, 400]]) {
+    const request = new Request(node.url, { method, headers: { "Access-Control-Request-Method": "POST" } });
+    const limited = limit(drossel, { policy: "api", key: () => undefined, authenticate });
+    assert.equal((await limited(request, () => new Response())).status, status);
+  }
+});

@@ -1,0 +1,62 @@
+// Decides whether a call joins a batch or gets a connection of its own.
+
+import { afterTurn } from "#transport";
+
+import { Batcher, MAX_LENGTH } from "./batch.js";
+import type { Call, Cluster } from "./cluster.js";
+import { Lanes } from "./lanes.js";
+import { withMaxWait } from "./request.js";
+
+/** Carries the calls of a client. The test double has its own. */
+export interface Sender {
+  post(path: string, body: string, call: Call): Promise<unknown>;
+  close(): void;
+}
+
+/** A shorter time in a lane is not deducted from a call's maxWaitMs. */
+const NEGLIGIBLE_MS = 50;
+
+export class Dispatcher implements Sender {
+  readonly #cluster: Cluster;
+  readonly #lanes: Lanes;
+  readonly #batchers: Batcher[] = [];
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+    this.#lanes = new Lanes(cluster.timeoutMs);
+  }
+
+  post(path: string, body: string, call: Call): Promise<unknown> {
+    if (!afterTurn) {
+      return this.#cluster.send(path, body, call); // the runtime manages the connections
+    }
+    if (!call.mayBatch || call.signal || body.length > MAX_LENGTH) {
+      return this.#sendAlone(path, body, call);
+    }
+    // These two apply to a whole batch.
+    const { idempotent = false, canReserve = false } = call;
+    const batcher = (this.#batchers[2 * Number(idempotent) + Number(canReserve)] ??= new Batcher({
+      afterTurn,
+      isIdle: () => this.#lanes.isIdle(),
+      sendAlone: (check, how) => this.#sendAlone("/v1/check", check, how),
+      sendBatch: (checks, queuedAt) => this.#cluster.send("/v1/check_batch", checks, { idempotent, canReserve, queuedAt }),
+    }));
+    return batcher.check(body, call);
+  }
+
+  close(): void {
+    this.#cluster.close();
+  }
+
+  #sendAlone(path: string, body: string, call: Call): Promise<unknown> {
+    const queuedAt = performance.now();
+    return this.#lanes.run(call, () => {
+      const waited = performance.now() - queuedAt;
+      if (!call.maxWaitMs || waited < NEGLIGIBLE_MS) {
+        return this.#cluster.send(path, body, { ...call, queuedAt });
+      }
+      const maxWaitMs = Math.max(call.maxWaitMs - waited, 0);
+      return this.#cluster.send(path, withMaxWait(body, maxWaitMs), { ...call, queuedAt, maxWaitMs });
+    });
+  }
+}

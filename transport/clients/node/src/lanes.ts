@@ -1,0 +1,96 @@
+// Bounds the calls in flight, and thus the connections. Further calls wait here, in order.
+
+import type { Call } from "./cluster.js";
+import { overloaded } from "./errors.js";
+
+const MAX_CALLS = 32;
+const MAX_QUEUEING = 256;
+const MAX_QUEUEING_PER_KEY = 64;
+
+class Semaphore {
+  readonly #size: number;
+  readonly #waiters = new Set<() => void>();
+  used = 0;
+
+  constructor(size: number) {
+    this.#size = size;
+  }
+
+  /** Runs `task` in its turn. It rejects if `signal` aborts or the deadline passes before that. */
+  async run<T>(task: () => Promise<T>, signal?: AbortSignal, deadline?: number): Promise<T> {
+    if (this.used < this.#size) {
+      this.used++;
+    } else {
+      await this.#wait(signal, deadline);
+    }
+    try {
+      return await task();
+    } finally {
+      const [next] = this.#waiters;
+      if (next) {
+        next();
+      } else {
+        this.used--;
+      }
+    }
+  }
+
+  #wait(signal?: AbortSignal, deadline?: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      signal?.throwIfAborted();
+      const leave = () => {
+        this.#waiters.delete(proceed);
+        clearTimeout(timer);
+        signal?.removeEventListener("abort", giveUp);
+      };
+      const proceed = () => {
+        leave();
+        resolve();
+      };
+      const giveUp = () => {
+        leave();
+        reject(signal?.aborted ? signal.reason : overloaded("no connection became free within maxWaitMs"));
+      };
+      const timer = deadline === undefined ? undefined : setTimeout(giveUp, Math.max(deadline - performance.now(), 1));
+      signal?.addEventListener("abort", giveUp);
+      this.#waiters.add(proceed);
+    });
+  }
+}
+
+/**
+ * A call in a node's queue occupies its connection for long. It must block neither other keys, nor
+ * ordinary checks, nor the settlement that it waits for, so each of them has its own bound.
+ */
+export class Lanes {
+  readonly #timeoutMs: number;
+  readonly #ordinary = new Semaphore(MAX_CALLS);
+  readonly #updates = new Semaphore(MAX_CALLS);
+  readonly #queueing = new Semaphore(MAX_QUEUEING);
+  readonly #bySubject = new Map<string, Semaphore>();
+
+  constructor(timeoutMs: number) {
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** Reports whether no check or reservation is in flight. */
+  isIdle(): boolean {
+    return this.#ordinary.used + this.#queueing.used === 0;
+  }
+
+  async run<T>({ isUpdate, maxWaitMs, subject = "", signal }: Call, task: () => Promise<T>): Promise<T> {
+    if (!maxWaitMs) {
+      return (isUpdate ? this.#updates : this.#ordinary).run(task, signal);
+    }
+    const deadline = performance.now() + maxWaitMs + this.#timeoutMs;
+    const own = this.#bySubject.get(subject) ?? new Semaphore(MAX_QUEUEING_PER_KEY);
+    this.#bySubject.set(subject, own);
+    try {
+      return await own.run(() => this.#queueing.run(task, signal, deadline), signal, deadline);
+    } finally {
+      if (own.used === 0) {
+        this.#bySubject.delete(subject);
+      }
+    }
+  }
+}

@@ -1,0 +1,94 @@
+// The options of a middleware, and their validation.
+
+import type { Drossel } from "./client.js";
+import { checkNames, checkTypes, wrong } from "./options.js";
+import type { Amounts, Attributes, HeaderStyle, Key } from "./request.js";
+
+export type Derive<R, T> = (request: R) => T | PromiseLike<T>;
+
+/** The options of a middleware. `R` is the framework's request. Functions may be async. */
+export interface LimitOptions<R> {
+  /** Default: all policies that match `attributes` and the request's `method`, `host`, `route` and `ip`. */
+  policy?: string | Derive<R, string | undefined>;
+  /** A limit such as "5/min", which needs no policy. `policy` then names it, and equal names share their counts. */
+  rate?: string;
+  /** How many requests `rate` admits at once. Default: its count. */
+  burst?: number;
+  /** Set it if the nodes verify your API keys. A request that no node decides then gets 503, and does not fail open. */
+  authenticate?: boolean;
+  /**
+   * The key for `policy`. If it is empty, a policy that needs one responds with 400. Default: the
+   * key in `attributes`, or else the client's address. Take it only from what you have authenticated.
+   */
+  key?: Derive<R, Key | null | undefined>;
+  /** They are added to `method`, `host`, `route` and `ip`. */
+  attributes?: Derive<R, Attributes>;
+  /** The client's address. Default: what Express or Fastify found, according to the proxies that it trusts. */
+  ip?: Derive<R, string | null | undefined>;
+  /** The cost in requests. 0 means 1, the default. */
+  cost?: number | Derive<R, number>;
+  /** The costs in other units. */
+  costs?: Amounts | Derive<R, Amounts>;
+  /** Check without consuming anything. */
+  checkOnly?: boolean | Derive<R, boolean>;
+  /** Selects the requests that bypass the limiter. */
+  skip?: Derive<R, boolean>;
+  /**
+   * Hold a reservation until the response ends. By default that happens if the policies use `in_flight`
+   * or `protect`. `true` saves the call that finds this out.
+   */
+  inFlight?: boolean;
+  /**
+   * Selects the responses that count, such as failed logins. A request holds its cost until its
+   * status is known, so parallel attempts cannot get past the limit. One without a response counts.
+   */
+  countIf?: (status: number, request: R) => boolean;
+  /** Selects the statuses that are failures for `protect`. Default: 429, and 5xx except 501 and 505. */
+  failed?: (status: number) => boolean;
+  /** How long a request may wait in a queue. Default: as long as its policy allows. */
+  maxWaitMs?: number;
+  /** Default: `draft-11` and `x-ratelimit`. */
+  styles?: readonly HeaderStyle[];
+}
+
+const FUNCTIONS = ["key", "attributes", "ip", "skip", "countIf", "failed", "onDeny"];
+const OPTIONS = [
+  ...FUNCTIONS, "policy", "rate", "burst", "authenticate", "cost", "costs", "checkOnly", "inFlight", "maxWaitMs", "styles",
+];
+
+export function validate<R>(drossel: Drossel, options: LimitOptions<R>): void {
+  // Not instanceof, because a bundler may load the class twice.
+  if (typeof drossel?.check !== "function") {
+    throw wrong("the first argument of limit", drossel, "a Drossel");
+  }
+  checkNames(options, OPTIONS);
+  checkTypes(options, "function", FUNCTIONS);
+  checkTypes(options, "boolean", ["inFlight", "authenticate"]);
+  validateRate(options);
+  if (options.styles !== undefined && !Array.isArray(options.styles)) {
+    throw wrong("the option styles", options.styles, "an array");
+  }
+  if (options.key && !options.policy && !options.rate) {
+    throw new TypeError("drossel: the option key needs a policy or a rate; without one, give attributes instead");
+  }
+}
+
+// The nodes parse the rate. This finds the obvious mistakes before the first request.
+function validateRate<R>(options: LimitOptions<R>): void {
+  checkTypes(options, "string", ["rate"]);
+  const { rate, burst } = options;
+  if (burst !== undefined && !(rate && Number.isSafeInteger(burst) && burst >= 0)) {
+    throw wrong("the option burst", burst, "a whole number, together with rate");
+  }
+  if (rate === undefined) {
+    return;
+  }
+  if (!/^ *\d[^/]*(\/| per ) *\w[^/]*$/.test(rate)) {
+    throw new TypeError(`drossel: the option rate is ${JSON.stringify(rate)}, want one rate such as "5/min"`);
+  }
+  for (const name of ["attributes", "costs", "inFlight", "authenticate"] as const) {
+    if (options[name]) {
+      throw new TypeError(`drossel: the option ${name} does not work with rate; write a policy instead`);
+    }
+  }
+}

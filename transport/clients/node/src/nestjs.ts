@@ -1,0 +1,88 @@
+import type { IncomingHttpHeaders, ServerResponse } from "node:http";
+
+import { type CanActivate, type ExecutionContext, HttpException, Inject, mixin, type Type } from "@nestjs/common";
+
+import { Drossel } from "./client.js";
+import { guard } from "./guard.js";
+import type { LimitOptions } from "./limit-options.js";
+import { isClosed, onEnd } from "./server-response.js";
+
+/** What the requests of Express and Fastify have in common. */
+export interface NestRequest {
+  method: string;
+  hostname: string;
+  originalUrl: string;
+  ip?: string | undefined;
+  headers: IncomingHttpHeaders;
+}
+
+interface FastifyReply {
+  raw: ServerResponse;
+  send: unknown;
+  hijack: unknown;
+}
+
+/**
+ * Returns a guard for `@UseGuards` or `APP_GUARD`, which injects the provider `Drossel`. List it after
+ * the guard that authenticates. A denial is thrown as an HttpException, so exception filters apply.
+ */
+export function limit<R extends object = NestRequest>(options?: LimitOptions<R>): Type<CanActivate>;
+/** Returns a guard with the given client, for `@UseGuards` or `app.useGlobalGuards`. */
+export function limit<R extends object = NestRequest>(drossel: Drossel, options?: LimitOptions<R>): CanActivate;
+export function limit<R extends object>(
+  first: Drossel | LimitOptions<R> = {},
+  second: LimitOptions<R> = {},
+): CanActivate | Type<CanActivate> {
+  if ("check" in first) {
+    return new LimitGuard(first, second);
+  }
+  const options = first;
+  class InjectedLimitGuard extends LimitGuard<R> {
+    constructor(drossel: Drossel) {
+      super(drossel, options);
+    }
+  }
+  Inject(Drossel)(InjectedLimitGuard, undefined, 0);
+  return mixin<CanActivate>(InjectedLimitGuard);
+}
+
+class LimitGuard<R extends object> implements CanActivate {
+  readonly #decide: ReturnType<typeof guard<R>>;
+
+  constructor(drossel: Drossel, options: LimitOptions<R>) {
+    if ("onDeny" in options) {
+      throw new TypeError("drossel: a NestJS guard has no option onDeny; use an exception filter");
+    }
+    this.#decide = guard(drossel, options);
+  }
+
+  async canActivate(context: ExecutionContext): Promise<boolean> {
+    if (context.getType() !== "http") {
+      throw new TypeError(`drossel: the guard limits HTTP routes; call check in a ${context.getType()} handler`);
+    }
+    const request = context.switchToHttp().getRequest<R & NestRequest>();
+    const reply = context.switchToHttp().getResponse<ServerResponse | FastifyReply>();
+    const response = "raw" in reply ? reply.raw : reply;
+    const { status, headers, body = "", stale, ender } = await this.#decide(request, {
+      method: request.method,
+      host: request.hostname,
+      path: request.originalUrl,
+      ip: request.ip,
+      scope: `${context.getClass().name}.${context.getHandler().name}`,
+      header: (name) => request.headers[name],
+      isAbandoned: () => isClosed(response),
+    });
+    if (ender) {
+      onEnd(response, ender, "raw" in reply ? reply : undefined);
+    }
+    const { "Content-Type": type, ...others } = headers; // the exception filter chooses the type
+    if (!response.headersSent) {
+      stale?.forEach((name) => response.removeHeader(name));
+      Object.entries(others).forEach(([name, value]) => response.setHeader(name, value));
+    }
+    if (status !== undefined) {
+      throw new HttpException(type?.endsWith("json") ? JSON.parse(body) : body.trim(), status);
+    }
+    return true;
+  }
+}

@@ -1,0 +1,34 @@
+// Reports setups that work, but probably not as intended.
+
+import type { Drossel } from "./client.js";
+
+export const FAILS_OPEN = "a node has verified an API key, but while no node answers, this middleware admits any key: " +
+  "set authenticate: true, or false if your application verifies keys itself";
+
+export const UNTRUSTED_PROXY = "requests come through a proxy, which counts as their client, so all clients behind it " +
+  'share one limit: set "trust proxy" in Express, trustProxy in Fastify, or the option ip';
+
+const logged = new WeakMap<Drossel, Set<string>>();
+
+export function warnOnce(drossel: Drossel, message: string): void {
+  const messages = logged.get(drossel) ?? new Set();
+  if (!messages.has(message)) {
+    logged.set(drossel, messages.add(message));
+    console.warn(`drossel: ${message}`);
+  }
+}
+
+// Loopback, private, link-local and shared (RFC 6598) addresses.
+const INTERNAL_V4 = /^(10|127|169\.254|172\.(1[6-9]|2\d|3[01])|192\.168|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7]))\./;
+const INTERNAL_V6 = /^(::1$|f[cd]\w\w:|fe80:)/i;
+
+/** Reports whether `ip` seems to be a proxy's. A public address never does, because any client can send these headers. */
+export function isProxy(ip: string, header: (name: string) => unknown): boolean {
+  const hops = header("x-forwarded-for") ?? header("forwarded") ?? header("x-real-ip");
+  if (!hops) {
+    return false;
+  }
+  const address = ip.replace(/^::ffff:/, "");
+  const [origin = ""] = String(hops).split(",");
+  return (INTERNAL_V4.test(address) || INTERNAL_V6.test(address)) && !origin.includes(address);
+}

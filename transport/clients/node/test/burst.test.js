@@ -1,0 +1,76 @@
+// A burst uses few connections, and never fails open while the nodes work.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import dns from "node:dns";
+import { test } from "node:test";
+import { promisify } from "node:util";
+
+import { Drossel } from "drossel";
+
+import { batched, mockNode } from "./mock.js";
+
+const allow = batched(() => ({ allowed: true }));
+const times = (length, call) => Promise.all(Array.from({ length }, (_, i) => call(i)));
+const client = (node, options) => new Drossel({ urls: node.url, timeoutMs: 30_000, onError() {}, ...options });
+
+test("checks beyond maxPending are denied, and the others share few connections", async (t) => {
+  const node = await mockNode(t, allow);
+  const errors = [];
+  const drossel = client(node, { maxPending: 2000, onError: (error) => errors.push(error.code) });
+  const decisions = await times(2001, () => drossel.check("api", { http: {} }));
+  const { allowed, degraded, refusal, http } = decisions.pop();
+  assert.deepEqual([allowed, degraded, refusal, http.status, errors], [false, false, "client_overloaded", 503, ["overloaded"]]);
+  assert.ok(decisions.every((d) => d.allowed));
+  assert.ok(node.connections <= 8, `${node.connections} connections`);
+  assert.equal((await drossel.check("api", { http: {} })).allowed, true);
+});
+
+test("waiters of one key block neither another key nor a settlement", async (t) => {
+  const node = await mockNode(t, async ({ key }) => {
+    if (key === "busy") {
+      await settled;
+    }
+    return { allowed: true, id: "a" };
+  });
+  const settled = node.next("/v1/settle");
+  const drossel = client(node);
+  const waiting = times(300, () => drossel.wait("api", { key: "busy" }));
+  await drossel.reserve("api", { key: "other", maxWaitMs: 1000 }, () => {});
+  assert.ok((await waiting).every(({ degraded }) => !degraded));
+  assert.ok(node.connections < 100, `${node.connections} connections`);
+});
+
+test("a backlog does not wait for a node that has failed meanwhile", async (t) => {
+  const node = await mockNode(t, (_, response) => void response.destroy());
+  const drossel = client(node);
+  assert.ok((await times(2000, () => drossel.check("api"))).every(({ degraded }) => degraded));
+  assert.equal(node.calls.length, 8);
+});
+
+test("a process without free file descriptors denies", async (t) => {
+  const node = await mockNode(t, allow);
+  const program = `
+    const drossel = new (require("drossel").Drossel)({ urls: "${node.url}", onError() {} });
+    const { stdout } = process;
+    try { for (;;) fs.openSync("package.json"); } catch {}
+    drossel.check("api").then(({ allowed, refusal }) => stdout.write(allowed + " " + refusal));`;
+  const script = 'ulimit -n 64 && exec node --no-experimental-require-module -e "$0"'; // which also loads dist/cjs
+  const { stdout } = await promisify(execFile)("sh", ["-c", script, program]);
+  assert.equal(stdout, "false client_overloaded");
+});
+
+test("fails over between the addresses of a name", { skip: process.platform !== "linux" }, async (t) => {
+  const broken = await mockNode(t, (_, response) => void response.destroy());
+  const { port } = new URL(broken.url);
+  await mockNode(t, allow, { host: "127.0.0.2", port });
+  const found = ["127.0.0.1", "127.0.0.2"].map((address) => ({ address, family: 4 }));
+  t.mock.method(dns, "lookup", (_, __, done) => process.nextTick(done, null, found));
+  t.mock.method(performance, "now", () => 1);
+  const drossel = client({ url: `http://localhost:${port}` });
+  let degraded = 0;
+  for (let i = 0; i < 20; i++) {
+    degraded += (await drossel.check("api")).degraded;
+  }
+  assert.ok(degraded <= 2, `${degraded} checks were decided by no node`);
+});

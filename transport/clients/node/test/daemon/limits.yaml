@@ -1,0 +1,15 @@
+version: 1
+api_keys: {}
+customers: {attribute: tenant}
+tiers: [pro, free]
+policies:
+  plan:
+    key: [tenant]
+    when: {route: /plan}
+    limits: {requests: 2/3650d}
+    tiers:
+      pro: {limits: {requests: 5/3650d}}
+  slots:
+    key: [tenant]
+    when: {route: /slots, tier: pro}
+    limits: {in_flight: 1}

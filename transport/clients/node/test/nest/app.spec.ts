@@ -1,0 +1,70 @@
+// Needs a new daemon with ../daemon/limits.yaml, whose URL is in LIMITER_URL.
+
+import { type CanActivate, Controller, Get, type INestApplication, UseGuards } from "@nestjs/common";
+import { ExpressAdapter } from "@nestjs/platform-express";
+import { FastifyAdapter } from "@nestjs/platform-fastify";
+import { Test } from "@nestjs/testing";
+import { Drossel } from "drossel";
+import { limit } from "drossel/nestjs";
+import { FakeDrossel } from "drossel/testing";
+import request from "supertest";
+
+const authenticate: CanActivate = {
+  canActivate(context) {
+    const incoming = context.switchToHttp().getRequest();
+    incoming.user = incoming.headers["x-user"];
+    return true;
+  },
+};
+
+const key = ({ user }: { user?: string }) => user;
+const drossel = new Drossel({ urls: process.env.LIMITER_URL, timeoutMs: 30_000 });
+let app: INestApplication;
+const get = (path: string, user: string) => request(app.getHttpServer()).get(path).set("X-User", user);
+
+@Controller()
+@UseGuards(authenticate)
+class Routes {
+  @Get("a")
+  @UseGuards(limit({ rate: "1/d", key }))
+  a() {}
+
+  @Get("b")
+  @UseGuards(limit(drossel, { rate: "1/d", key }))
+  b() {}
+
+  @Get("slot")
+  @UseGuards(limit({ policy: "slots", key: () => app.getHttpAdapter().getType() }))
+  async slot() {
+    return { meanwhile: (await get("/slot", "")).status };
+  }
+}
+
+describe.each([["express", ExpressAdapter], ["fastify", FastifyAdapter]])("%s", (user, Adapter) => {
+  async function start(useValue: Drossel) {
+    const providers = [{ provide: Drossel, useValue }];
+    const module = await Test.createTestingModule({ controllers: [Routes], providers }).compile();
+    app = module.createNestApplication(new Adapter());
+    app.enableCors();
+    await app.listen(0, "127.0.0.1");
+  }
+  afterEach(() => app.close());
+
+  it("limits each route by its authenticated user", async () => {
+    await start(drossel);
+    for (const path of ["/a", "/b"]) {
+      await get(path, user).expect(200).expect("X-RateLimit-Remaining", "0");
+      await get(path, user).expect(429).expect("Retry-After", /\d+/).expect("Access-Control-Allow-Origin", "*");
+      await get(path, `other ${user}`).expect(200);
+      await get(path, "").expect(400);
+    }
+    await get("/slot", user).expect(200, { meanwhile: 429 });
+  });
+
+  it("works with the test double", async () => {
+    const fake = new FakeDrossel().deny({ retryAfterMs: 30_000 });
+    await start(fake);
+    await get("/a", user).expect(429).expect("Retry-After", "30");
+    expect(fake.calls).toEqual([{ operation: "check", policy: "1/d:Routes.a", key: user, rate: "1/d" }]);
+  });
+});

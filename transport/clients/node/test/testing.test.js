@@ -1,0 +1,54 @@
+// The test double, and what can be tested with it.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { identityOf } from "drossel";
+import { limit as limitFastify } from "drossel/fastify";
+import { limit as limitHono } from "drossel/hono";
+import { FakeDrossel } from "drossel/testing";
+import Fastify from "fastify";
+import { Hono } from "hono";
+
+test("the fake answers as told, and records its calls", async () => {
+  const drossel = new FakeDrossel().deny({ key: 7, retryAfterMs: 30_000 });
+  assert.equal((await drossel.check("api", { key: 7, cost: 2 })).retryAfterMs, 30_000);
+  await drossel.reserve("chat", { key: "ann", costs: { tokens: 9 } }, (r) => r.settle({ tokens: 4 }));
+  assert.deepEqual(drossel.calls, [
+    { operation: "check", policy: "api", key: "7", cost: 2 },
+    { operation: "reserve", policy: "chat", key: "ann", costs: { tokens: 9 } },
+    { operation: "settle", policy: "chat", key: "ann", costs: { tokens: 4 } },
+  ]);
+  drossel.clear();
+  assert.equal((await drossel.check("api", { key: 7, cost: 2 })).allowed, true);
+  await assert.rejects(drossel.check("api", { key: "" }), { code: "invalid_argument" });
+});
+
+test("authentication does not fail open unnoticed", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  for (const [authenticate, status, warnings] of [[true, 503, 0], [false, 200, 0], [undefined, 200, 1]]) {
+    const drossel = new FakeDrossel().allow({ identity: { user: "ann" } });
+    const app = new Hono().use(limitHono(drossel, { authenticate })).get("/", (c) => c.json(identityOf(c) ?? {}));
+    await app.request("/");
+    assert.deepEqual(await (await app.request("/")).json(), { user: "ann" });
+    drossel.fail();
+    assert.deepEqual([(await app.request("/")).status, warn.mock.callCount()], [status, warnings]);
+  }
+});
+
+test("warns once of a proxy that is not trusted", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  for (const [trustProxy, remoteAddress, warnings] of [[true, "10.0.0.1", 0], [false, "192.0.2.9", 0], [false, "10.0.0.1", 1]]) {
+    const onRequest = limitFastify(new FakeDrossel().deny(), { rate: "5/min" });
+    const app = Fastify({ trustProxy }).get("/", { onRequest }, () => "ok");
+    const request = { url: "/", remoteAddress, headers: { "X-Forwarded-For": "192.0.2.1" } };
+    await app.inject(request);
+    assert.deepEqual([(await app.inject(request)).statusCode, warn.mock.callCount()], [429, warnings]);
+  }
+});
+
+test("rejects a rate that would not apply as written", () => {
+  for (const options of [{ rate: "" }, { rate: 5 }, { rate: "5/s;9/h" }, { burst: 2 }, { rate: "5/s", authenticate: true }]) {
+    assert.throws(() => limitHono(new FakeDrossel(), options), /^TypeError: drossel: /, JSON.stringify(options));
+  }
+});
