@@ -41,7 +41,11 @@ func TestAuthenticate(t *testing.T) {
 	for authenticate, want := range map[bool]struct{ status, warnings int }{true: {503, 0}, false: {200, 1}} {
 		var logged strings.Builder
 		fake := new(limit.Fake)
-		l := open(t, limit.Config{Using: fake, Authenticate: authenticate, Logger: slog.New(slog.NewTextHandler(&logged, nil))})
+		logger := slog.New(slog.NewTextHandler(&logged, nil))
+		l, err := limit.New(limit.Config{Using: fake, Authenticate: authenticate, Logger: logger})
+		if err != nil {
+			t.Fatal(err)
+		}
 		r := httptest.NewRequest("GET", "/", nil)
 		fake.AllowAs(limit.Identity{User: "ann"})
 		for range 2 {

@@ -53,7 +53,7 @@ export class Drossel {
     if (!Number.isSafeInteger(maxPending) || maxPending < 1) {
       throw wrong("maxPending", maxPending, "a positive integer");
     }
-    this.#sender = new Dispatcher(new Cluster(options, 500));
+    this.#sender = new Dispatcher(new Cluster(options, 500), maxPending);
     this.#maxPending = maxPending;
     this.failClosed = failClosed;
     this.#onError = onError ?? defaultOnError();

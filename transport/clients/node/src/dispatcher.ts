@@ -4,6 +4,7 @@ import { afterTurn } from "#transport";
 
 import { Batcher, MAX_LENGTH } from "./batch.js";
 import type { Call, Cluster } from "./cluster.js";
+import { DrosselError } from "./errors.js";
 import { Lanes } from "./lanes.js";
 import { withMaxWait } from "./request.js";
 
@@ -21,9 +22,9 @@ export class Dispatcher implements Sender {
   readonly #lanes: Lanes;
   readonly #batchers: Batcher[] = [];
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: Cluster, maxPending: number) {
     this.#cluster = cluster;
-    this.#lanes = new Lanes(cluster.timeoutMs);
+    this.#lanes = new Lanes(cluster.timeoutMs, maxPending);
   }
 
   post(path: string, body: string, call: Call): Promise<unknown> {
@@ -54,6 +55,9 @@ export class Dispatcher implements Sender {
       const waited = performance.now() - queuedAt;
       if (!call.maxWaitMs || waited < NEGLIGIBLE_MS) {
         return this.#cluster.send(path, body, { ...call, queuedAt });
+      }
+      if (call.isAbandoned?.()) {
+        throw new DrosselError("cancelled", "the client has disconnected");
       }
       const maxWaitMs = Math.max(call.maxWaitMs - waited, 0);
       return this.#cluster.send(path, withMaxWait(body, maxWaitMs), { ...call, queuedAt, maxWaitMs });

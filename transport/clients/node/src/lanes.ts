@@ -16,6 +16,10 @@ class Semaphore {
     this.#size = size;
   }
 
+  get waiting(): number {
+    return this.#waiters.size;
+  }
+
   /** Runs `task` in its turn. It rejects if `signal` aborts or the deadline passes before that. */
   async run<T>(task: () => Promise<T>, signal?: AbortSignal, deadline?: number): Promise<T> {
     if (this.used < this.#size) {
@@ -64,12 +68,14 @@ class Semaphore {
  */
 export class Lanes {
   readonly #timeoutMs: number;
+  readonly #maxPending: number;
   readonly #ordinary = new Semaphore(MAX_CALLS);
   readonly #updates = new Semaphore(MAX_CALLS);
   readonly #queueing = new Semaphore(MAX_QUEUEING);
   readonly #bySubject = new Map<string, Semaphore>();
 
-  constructor(timeoutMs: number) {
+  constructor(timeoutMs: number, maxPending = Infinity) {
+    this.#maxPending = maxPending;
     this.#timeoutMs = timeoutMs;
   }
 
@@ -84,6 +90,9 @@ export class Lanes {
     }
     const deadline = performance.now() + maxWaitMs + this.#timeoutMs;
     const own = this.#bySubject.get(subject) ?? new Semaphore(MAX_QUEUEING_PER_KEY);
+    if (own.waiting >= this.#maxPending / 2) {
+      throw overloaded("half of maxPending calls wait for one key, so its further ones are denied");
+    }
     this.#bySubject.set(subject, own);
     try {
       return await own.run(() => this.#queueing.run(task, signal, deadline), signal, deadline);

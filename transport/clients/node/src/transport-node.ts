@@ -1,9 +1,11 @@
 // The transport for Node.js. It needs less CPU than fetch, and knows whether a request was sent.
 
 import dns from "node:dns";
+import { closeSync, openSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import { isIP, type LookupFunction } from "node:net";
+import { devNull } from "node:os";
 import { setImmediate } from "node:timers";
 import { createSecureContext } from "node:tls";
 import { urlToHttpOptions } from "node:url";
@@ -63,7 +65,7 @@ function exchange(outgoing: http.ClientRequest, secure: boolean, body?: string):
     });
   }
   const reply = new Promise<Reply>((resolve, reject) => {
-    outgoing.on("error", reject).on("response", (incoming) => {
+    outgoing.on("error", (error) => reject(causeOf(error))).on("response", (incoming) => {
       let text = "";
       incoming.setEncoding("utf8").on("error", reject);
       incoming.on("data", (chunk: string) => (text += chunk));
@@ -80,4 +82,16 @@ function exchange(outgoing: http.ClientRequest, secure: boolean, body?: string):
   }
   outgoing.end(body);
   return { reply, abort: (reason) => outgoing.destroy(reason), maybeSent: () => maybeSent };
+}
+
+/** Without a free file descriptor, getaddrinfo reports that the name does not exist, which looks like an outage. */
+function causeOf(error: NodeJS.ErrnoException): unknown {
+  if (error.syscall === "getaddrinfo") {
+    try {
+      closeSync(openSync(devNull, "r"));
+    } catch (cause) {
+      return cause;
+    }
+  }
+  return error;
 }

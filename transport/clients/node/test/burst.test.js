@@ -51,13 +51,15 @@ test("a backlog does not wait for a node that has failed meanwhile", async (t) =
 test("a process without free file descriptors denies", async (t) => {
   const node = await mockNode(t, allow);
   const program = `
-    const drossel = new (require("drossel").Drossel)({ urls: "${node.url}", onError() {} });
+    const drossel = new (require("drossel").Drossel)({ urls: process.argv[1], onError() {} });
     const { stdout } = process;
     try { for (;;) fs.openSync("package.json"); } catch {}
     drossel.check("api").then(({ allowed, refusal }) => stdout.write(allowed + " " + refusal));`;
-  const script = 'ulimit -n 64 && exec node --no-experimental-require-module -e "$0"'; // which also loads dist/cjs
-  const { stdout } = await promisify(execFile)("sh", ["-c", script, program]);
-  assert.equal(stdout, "false client_overloaded");
+  const script = 'ulimit -n 64 && exec node --no-experimental-require-module -e "$0" "$1"'; // which also loads dist/cjs
+  await Promise.all([node.url, node.url.replace("127.0.0.1", "localhost")].map(async (url) => {
+    const { stdout } = await promisify(execFile)("sh", ["-c", script, program, url]);
+    assert.equal(stdout, "false client_overloaded", url);
+  }));
 });
 
 test("fails over between the addresses of a name", { skip: process.platform !== "linux" }, async (t) => {
