@@ -106,6 +106,7 @@ func (c *Client) send(e *endpoint, batch []*pendingCheck) {
 	defer cancel()
 	c.counts.batches.Add(1)
 	piggybacked := addPiggybacks(in, batch)
+	ctx, sent := trackSending(ctx)
 	out, err := e.checks.CheckBatch(ctx, in)
 	c.logRejection(e, err, out.GetResults())
 	if err == nil && len(out.GetResults()) != len(batch) {
@@ -130,8 +131,8 @@ func (c *Client) send(e *endpoint, batch []*pendingCheck) {
 		case errors.Is(checkErr, policy.ErrUnavailable) && c.requeue(e, pc):
 			// The node did not decide the check, so another node may.
 			refused = true
-		case err != nil && len(pc.msg.GetRequestId()) > 0 && c.requeue(e, pc):
-			// The response was lost, but the request ID makes a retry safe.
+		case err != nil && (!sent.Load() || len(pc.msg.GetRequestId()) > 0) && c.requeue(e, pc):
+			// The node never got the call, or the request ID makes a retry safe.
 		case errors.Is(checkErr, policy.ErrUnavailable):
 			pc.complete(d, errUndecided)
 		default:
