@@ -18,8 +18,13 @@ const (
 	basePeriod = 30 * 24 * time.Hour
 )
 
-// InlineBucket returns the bucket of an inline limit, given the hash of its name and key.
-func InlineBucket(id bucket.ID, l *bucket.Limit) bucket.ID {
+// InlineBucket returns the bucket of an inline plan, given the hash of its name and key.
+func (p *Plan) InlineBucket(id bucket.ID) bucket.ID {
+	// Packages envoy and access use one period for each key, so their usage can stay where it is.
+	if p.Name == "envoy override" || p.Name == "(token)" {
+		return id
+	}
+	l := &p.Limits[0].Limit
 	period := l.Per
 	if l.Algorithm != bucket.TokenBucket && period == 0 { // a calendar window
 		period = l.Window()
