@@ -5,7 +5,7 @@ import { Drossel } from "drossel";
 import Redis from "ioredis";
 
 const PARALLEL = 50;
-const CHECKS = 20_000;
+const CHECKS = 50_000; // node:http is optimized only after some thousand batches
 const ROUNDS = 7;
 
 const [urls, socket] = process.argv.slice(2);
