@@ -17,6 +17,11 @@ import type { Connect, Exchange, Reply, TlsOptions } from "./transport.js";
 const IDLE_TIMEOUT_MS = 50_000;
 const MAX_IDLE = 64;
 
+// A stopping node closes connections that have been unused for 500 ms. A busy process may write to one
+// before it notices.
+const DRAINED_AFTER_MS = 400;
+const lastUsed = new WeakMap<object, number>();
+
 /** Runs a function after the I/O callbacks of this turn of the event loop. */
 export const afterTurn: ((run: () => void) => void) | undefined = setImmediate;
 
@@ -41,9 +46,9 @@ export function connector(base: string, common: Record<string, string>, tls?: Tl
     const lookup = address ? resolveTo(address) : undefined;
     const agent = new Agent({ keepAlive: true, timeout: IDLE_TIMEOUT_MS, maxFreeSockets: MAX_IDLE, secureContext, lookup });
     return {
-      send({ method, path, body, prefer }) {
+      send({ method, path, body, prefer, decides }) {
         const headers = prefer ? { ...common, Prefer: prefer } : common;
-        return exchange(request({ agent, hostname, port, method, path: prefix + path, headers }), secure, body);
+        return exchange(request({ agent, hostname, port, method, path: prefix + path, headers }), secure, body, decides);
       },
       close: () => agent.destroy(),
     };
@@ -56,7 +61,7 @@ function resolveTo(address: string): LookupFunction {
   return (_, { all }, done) => setImmediate(() => done(null, all ? [{ address, family }] : address, family));
 }
 
-function exchange(outgoing: http.ClientRequest, secure: boolean, body?: string): Exchange {
+function exchange(outgoing: http.ClientRequest, secure: boolean, body?: string, decides?: boolean): Exchange {
   let maybeSent = outgoing.reusedSocket;
   if (!maybeSent) {
     outgoing.once("socket", (socket) => {
@@ -80,6 +85,18 @@ function exchange(outgoing: http.ClientRequest, secure: boolean, body?: string):
       maybeSent &&= !(wasReset && outgoing.socket?.bytesRead === 0);
     });
   }
+  outgoing.once("socket", (socket) => {
+    const { bytesRead } = socket;
+    const previous = lastUsed.get(socket) ?? Infinity;
+    let writtenAt: number | undefined;
+    lastUsed.set(socket, performance.now());
+    outgoing.once("finish", () => (writtenAt = performance.now()));
+    outgoing.once("error", ({ code }: NodeJS.ErrnoException) => {
+      const wasClosed = (code === "ECONNRESET" || code === "EPIPE") && socket.bytesRead === bytesRead;
+      const wasIdle = (writtenAt ?? performance.now()) - previous >= DRAINED_AFTER_MS;
+      maybeSent &&= !(decides && wasClosed && wasIdle);
+    });
+  });
   outgoing.end(body);
   return { reply, abort: (reason) => outgoing.destroy(reason), maybeSent: () => maybeSent };
 }

@@ -14,6 +14,8 @@ export interface Message {
   body?: string;
   /** The header Prefer, which older nodes ignore. */
   prefer?: string;
+  /** The call asks for a decision, so applying it twice can only admit less. */
+  decides?: boolean;
 }
 
 export interface Reply {

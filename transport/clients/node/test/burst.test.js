@@ -76,3 +76,14 @@ test("fails over between the addresses of a name", { skip: process.platform !== 
   }
   assert.ok(degraded <= 2, `${degraded} checks were decided by no node`);
 });
+
+test("repeats a check that meets the close of an idle connection", async (t) => {
+  let now = 1;
+  t.mock.method(performance, "now", () => now);
+  const stopping = await mockNode(t, (call, response) => (now === 1 ? allow(call) : void response.destroy()));
+  const drossel = client({ url: [stopping.url, (await mockNode(t, allow)).url] });
+  await drossel.check("api");
+  await drossel.check("api");
+  now += 500;
+  assert.deepEqual([(await drossel.check("api")).degraded, stopping.calls.length], [false, 2]);
+});
