@@ -194,7 +194,7 @@ func TestNodeClientInNext(t *testing.T) {
 func nodeTestAtDaemon(t *testing.T, dir string, argv ...string) {
 	t.Helper()
 	d := startSwift(t, append(patient, "--policy", filepath.Join(nodeClient(t), "test/daemon/limits.yaml"),
-		"--data-dir", t.TempDir())...)
+		"--data-dir", t.TempDir(), "--usage-interval", "1s")...)
 	runNodeTool(t, dir, append([]string{"env", "LIMITER_URL=http://" + d.http}, argv...)...)
 }
 

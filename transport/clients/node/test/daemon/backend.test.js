@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Readable } from "node:stream";
 import { test } from "node:test";
+import { setInterval } from "node:timers/promises";
 
 import { Admin, Drossel, identityOf } from "drossel";
 import { limit } from "drossel/express";
@@ -78,4 +79,16 @@ test("each rate in code counts by itself", async (t) => {
     }
   }
   assert.equal((await get("/typo")).status, 500);
+});
+
+test("usage history keeps the names of units", { timeout: 60_000 }, async (t) => {
+  const query = { subject: "acme", from: new Date(), until: new Date(Date.now() + 2 * 86_400_000), by: ["day", "subject"] };
+  await drossel.check("chat", { key: "acme", costs: { output_tokens: 97 } });
+  for await (const policy of setInterval(100, "chat", { signal: t.signal })) { // until the interval is spooled
+    const { rows: [row], total } = await admin.usageHistory(policy, query);
+    if (row) {
+      assert.deepEqual([row.subject, row.usage.output_tokens, total.output_tokens], ["acme", "97", "97"]);
+      return;
+    }
+  }
 });

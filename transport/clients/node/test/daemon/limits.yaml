@@ -13,3 +13,4 @@ policies:
     key: [tenant]
     when: {route: /slots, tier: pro}
     limits: {in_flight: 1}
+  chat: {key: [tenant], when: {route: /chat}, limits: {output_tokens: 1M/month}, usage: true}
