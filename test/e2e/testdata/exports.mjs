@@ -6,7 +6,7 @@ import { resolve } from "node:path";
 const require = createRequire(resolve("package.json"));
 const ts = require("typescript");
 const entries = Object.entries(require("./package.json").exports)
-  .map(([path, file]) => ["drossel" + path.slice(1), resolve(file.replace(/\.js$/, ".d.ts"))]);
+  .map(([path, file]) => ["drossel" + path.slice(1), resolve((file.default ?? file).replace(/\.js$/, ".d.ts"))]);
 const program = ts.createProgram(entries.map(([, file]) => file), {
   strict: true, module: ts.ModuleKind.NodeNext, lib: ["lib.es2023.d.ts"], types: ["node"],
 });

@@ -25,7 +25,7 @@ export interface Decision {
   /** The ID for `drossel why`. */
   readonly denial: string | undefined;
   /** The owner of the API key that a node has verified. */
-  readonly identity: Identity | undefined;
+  readonly identity?: Identity | undefined;
   /** Why a queue, backend or breaker denied the request, or `client_overloaded` if this client did. */
   readonly refusal: string | undefined;
   readonly overage: boolean;
