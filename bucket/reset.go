@@ -87,7 +87,9 @@ func (in *Inactive) markFor(tag uint64) int {
 }
 
 // addMark starts a mark at now. It replaces an earlier mark of the limit, and lasts at least as long.
+// Its usage counts the resets.
 func (in *Inactive) addMark(mark Limit, now Instant) {
+	earlier, _ := in.LastReset(^mark.Tag, now)
 	if i := in.markFor(^mark.Tag); i >= 0 {
 		old := &in.Limits[i]
 		for left := old.Per - time.Duration(now-Instant(in.States[i].Frac)); mark.Per < left; {
@@ -98,11 +100,21 @@ func (in *Inactive) addMark(mark Limit, now Instant) {
 	}
 	g := Group{Limits: []Limit{mark}, States: make([]State, 1)}
 	g.Start(now)
-	g.charge(0, 1)
+	g.charge(0, earlier+1)
 	in.Add(&g, 0)
 	if len(in.Limits) > maxInactive {
 		in.remove(0)
 	}
+}
+
+// LastReset returns the number and time of the latest reset of the limit with a tag. The number is 0 if
+// the limit has no mark. Unlike the time, it stays exactly the same when the key moves to another node.
+func (in *Inactive) LastReset(tag uint64, now Instant) (number int64, at Instant) {
+	i := in.markFor(tag)
+	if i < 0 || in.isNew(i, now) {
+		return 0, 0
+	}
+	return in.used(i, now), Instant(in.States[i].Frac)
 }
 
 // OnlyMarks reports whether in has no usage apart from the marks of resets.

@@ -199,8 +199,12 @@ func TestThresholdsFollowTheKeysQuota(t *testing.T) {
 		override("bob", "40/day")
 		override("ann", "200/day")
 		check(t, nodes[1], spend("bob", 1))
-		check(t, nodes[1], spend("ann", 70)) // its 80 % were reported in this period
 		in.wants(t, "bob requests 80% 50/40", "bob requests 120% 50/40")
+		check(t, nodes[1], spend("ann", 70))
+		in.wants(t, "ann requests 80% 190/200")
+
+		check(t, nodes[1], pro(1))
+		check(t, nodes[2], policy.Request{Policy: "api", Key: "pat", CheckOnly: true}) // without the tier
 	})
 }
 
@@ -336,7 +340,7 @@ func TestThresholdsCountWhatClientsSpend(t *testing.T) {
 	})
 }
 
-func TestResetRepeatsNoNotification(t *testing.T) {
+func TestResetRepeatsNotifications(t *testing.T) {
 	const policies = `policies: {api: {key: [user], limits: [{quota: 10/day, notify: [80%, 100%]}]}}`
 	notifying(t, policies, func(t *testing.T, in *inbox, nodes []*Node) {
 		check(t, nodes[0], spend("ann", 8))
@@ -345,6 +349,6 @@ func TestResetRepeatsNoNotification(t *testing.T) {
 			t.Fatal(err)
 		}
 		check(t, nodes[2], spend("ann", 10))
-		in.wants(t, "ann api 100% 10/10")
+		in.wants(t, "ann api 80% 10/10", "ann api 100% 10/10")
 	})
 }

@@ -25,7 +25,7 @@ type ReserveRequest struct {
 	// between the two.
 	Known map[string]int64
 	// Attempt declares that the request is cancelled unless it fails, as a login is. Its denial then
-	// starts no ban (Policy.BlockFor) while the key has open reservations, except under a strict policy.
+	// starts no ban (Policy.BlockFor) while the key has open reservations.
 	Attempt bool
 	// ReportLimits asks for Reservation.Limits. If another node owns a key, that takes one more round trip.
 	ReportLimits bool

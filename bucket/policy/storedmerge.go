@@ -36,7 +36,7 @@ func (p *Policy) Settle(old, text string) (Settled, error) {
 // SettleFields is like Settle, but stores only the fields that a map sets, merged with those that
 // were set before. Everything else follows the policy and the tier, including limits that are added
 // later. If the tier is a limit map, the key's override in the policy file, present or future,
-// still applies to the limits that the tier does not name.
+// still applies to the limits that the tier does not name. A new tier keeps a stored billing day.
 //
 // Nodes can read the result only in a finalized cluster.
 func (p *Policy) SettleFields(old, text string) (Settled, error) {
@@ -54,18 +54,7 @@ func (p *Policy) settle(old, text string, mode purpose) (s Settled, err error) {
 	next, old := p.readStored(text, mode), strings.TrimSpace(old)
 	switch {
 	case next.tier == "" && next.keep: // merge with the old override
-		prev := storedText{keep: true} // without an override, the key keeps the policy's limits
-		if old != "" {
-			_, invalid := p.Stored(old)
-			if invalid != nil { // if only its tier is gone, its limits still apply
-				old = WithoutTier(old)
-				_, invalid = p.Stored(old)
-			}
-			if invalid == nil {
-				prev = p.readStored(old, mode)
-			}
-		}
-		if next, err = next.mergeInto(prev); err != nil {
+		if next, err = next.mergeInto(p.readPrevious(old, mode)); err != nil {
 			return s, err
 		}
 		if mode == toSetWhole && !slices.ContainsFunc(next.limits, storedLimit.isPartial) {
@@ -78,6 +67,11 @@ func (p *Policy) settle(old, text string, mode purpose) (s Settled, err error) {
 	case next.isMap, len(next.limits) == 1 && next.limits[0].name != p.Name && next.limits[0].fields["name"] == nil:
 		// Store a list, and add the name that a policy's only limit may omit.
 		s.Text = next.text(p.Name)
+	}
+	if next.tier != "" && mode == toSet {
+		if kept, changed := next.withBillingDays(p.readPrevious(old, mode)); changed {
+			s.Text = kept.text(p.Name)
+		}
 	}
 	rates, err := p.Stored(s.Text) // the merged text may be too long
 	if err != nil || next.limits == nil {
@@ -96,6 +90,44 @@ func (p *Policy) settle(old, text string, mode purpose) (s Settled, err error) {
 		}
 	}
 	return s, err
+}
+
+// readPrevious parses as much of a key's current override as still applies.
+func (p *Policy) readPrevious(old string, mode purpose) storedText {
+	if old != "" {
+		_, invalid := p.Stored(old)
+		if invalid != nil { // if only its tier is gone, its limits still apply
+			old = WithoutTier(old)
+			_, invalid = p.Stored(old)
+		}
+		if invalid == nil {
+			return p.readStored(old, mode)
+		}
+	}
+	return storedText{keep: true} // the key keeps the policy's limits
+}
+
+// withBillingDays adds the billing days of old to s, and reports whether old has any.
+func (s storedText) withBillingDays(old storedText) (_ storedText, changed bool) {
+	for _, l := range old.limits {
+		if l.fields["starts"] == nil {
+			continue
+		}
+		changed = true
+		day := storedLimit{l.name, map[string]any{partialField: true, "starts": l.fields["starts"]}}
+		if zone := l.fields["zone"]; zone != nil {
+			day.fields["zone"] = zone
+		}
+		switch i := slices.IndexFunc(s.limits, func(own storedLimit) bool { return own.name == l.name }); {
+		case i < 0:
+			s.limits = append(s.limits, day)
+		case s.limits[i].isPartial():
+			s.limits[i] = s.limits[i].mergeInto(day)
+		default:
+			s.keepBillingDay(l)
+		}
+	}
+	return s, changed
 }
 
 // WithoutTier rewrites an override so that its limits apply on top of the request's limits instead

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"go.yaml.in/yaml/v3"
 )
 
 // tierNames maps the name of every ranked or defined tier to itself. It also maps the folded name
@@ -103,3 +105,14 @@ func (p *Policy) FollowsTier(stored string) bool {
 // maxTierBytes is the maximum length of a ranked tier, and of a tier that is checked for
 // misspelling.
 const maxTierBytes = 256
+
+// StoredTier returns the tier that a stored override names. It returns "" if it names none of the policy,
+// or if tiers are secrets.
+func (p *Policy) StoredTier(stored string) string {
+	var fields struct{ Tier string }
+	err := yaml.Unmarshal([]byte(unescapeSlashes(stored)), &fields)
+	if err != nil || p.tiers[fields.Tier] == nil || p.attrs[TierAttribute].Hash {
+		return ""
+	}
+	return fields.Tier
+}

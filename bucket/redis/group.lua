@@ -17,7 +17,7 @@
 --   b@, b@N, e@S, i@  reservations, described where their code begins
 --
 -- ARGV has:
---   1. The action: take, look, debit, give, refund, book or reset.
+--   1. The action: take, look, debit, give, refund, book, reset or read.
 --   2. The instant, or 0 for the server's time. With an explicit instant, the key gets no expiry.
 --   3. The number of limits.
 --   4. For each limit its tag, algorithm and cost (-1: skipped, as in bucket.Skipping), and its parameters:
@@ -37,6 +37,7 @@
 --                1 if it was granted elsewhere and is charged unconditionally,
 --                one digit per limit (1: keep the booked cost), alias of the number or ""
 --        reset   the tag of a limit, or 0 for all; a reset has no limits, and uses the stored ones
+--        read    1 to sum up the open reservations, which scans the hash
 --
 -- The verb charge is a settlement that applies its limits, as a check does. A booking without limits
 -- uses the stored limits, and changes no costs.
@@ -55,7 +56,7 @@
 -- A negative status means that the action was not applied, and no state follows. Otherwise each limit's
 -- state before the charge follows, preceded by its length. The state of a draining limit ends with its
 -- rate. For book, the reply ends with the cost requested of each limit and, for a repeated
--- reservation, its booking.Amounts.
+-- reservation, its booking.Amounts. A read writes nothing, and replies with a redis.Reading for each limit.
 
 -- Cache frequently used globals in locals.
 local call, ARGV, tonumber = redis.call, ARGV, tonumber
@@ -802,6 +803,11 @@ end
 
 -- The main program starts here. It parses the arguments, loads the hash, decides, and writes the hash back.
 local action, n = ARGV[1], tonumber(ARGV[3])
+if action == "read" then -- expired reservations are refunded only in memory
+	call = function(command, ...)
+		if command ~= "HDEL" then return redis.call(command, ...) end
+	end
+end
 now = tonumber(ARGV[2])
 local server_clock = now == 0
 if server_clock then
@@ -1304,7 +1310,7 @@ local function reservations()
 			local listed = call("HMGET", KEYS[1], field)[1]
 			if listed then
 				-- a read-only server can still deny
-				if type(redis.pcall("HDEL", KEYS[1], field)) == "table" then break end
+				if action ~= "read" and type(redis.pcall("HDEL", KEYS[1], field)) == "table" then break end
 				changed = true
 				local later = sub(listed, BATCH * 17 + 1)
 				for number in gmatch(sub(listed, 1, BATCH * 17), "%x+") do
@@ -1466,6 +1472,19 @@ local function reservations()
 		write(b)
 	end
 
+	-- Returns the reservations that may still be settled. A check of several keys has a record without a life.
+	function M.unsettled()
+		local all, hash = {}, call("HGETALL", KEYS[1])
+		for i = 1, #hash, 2 do
+			local number = sub(hash[i + 1], 1, 1) ~= "3" and match(hash[i], "^b@(%x+)$")
+			local b = number and known[number] ~= false and parse(number, hash[i + 1])
+			if b and (b.expires - SLACK) * SECOND > now and b.ends * SECOND - b.taken >= SECOND then
+				all[#all + 1] = b
+			end
+		end
+		return all
+	end
+
 	-- Appends the fields that have changed.
 	function M.append(updates)
 		if not changed then return end
@@ -1529,6 +1548,27 @@ if not unchanged then history = nil end
 if reserved then
 	reserved.expire()
 	if booking then reserved.apply() end
+end
+if action == "read" then
+	local reply = {1, now}
+	local unsettled = next_arg() == "1" and stored[5] and (reserved or reservations()).unsettled() or {}
+	for i, l in ipairs(limits) do
+		local usage = max(l.kind.used(states[i], l), 0)
+		local latest, since, generation, pending, open = usage, l.windows and find(l, now).begin or 0, 0, 0, 0
+		if stored[i + 5] then
+			local old, s = load_stored(stored[i + 5], from)
+			if not same_kind(old, l) then latest = old.kind.used(s, old) end
+		end
+		local mark = marks and marks[l.tag]
+		if mark and mark.at >= since then since, generation = mark.at, mark.at end
+		for _, b in ipairs(unsettled) do
+			if b.taken >= since then pending = pending + (b.costs[l.tag] or 0) end
+			if b.ends * SECOND > now then open = 1 end
+		end
+		local wait = l.kind.refills and l.count == 0 and 0 or l.kind.time_to_full(states[i], l)
+		for _, v in ipairs({usage, latest, wait, min(pending, usage), open, generation}) do reply[#reply + 1] = v end
+	end
+	return reply
 end
 if once and not reserved.is_first() then action = "look" end
 local releases = action == "give" and hold > 0

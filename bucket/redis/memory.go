@@ -85,6 +85,10 @@ func (m *Memory) Ask(now bucket.Instant, a *Ask) (r Reply, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r.At = now
+	if a.Do == Read {
+		r.Readings = new(m.groups[a.Key()].read(now, a))
+		return r, nil
+	}
 	if a.Do == Reset {
 		r.Cleared = m.groups[a.Key()].reset(now, a.Tag)
 		return r, nil

@@ -44,6 +44,8 @@ const (
 	// Reset clears the usage of the stored limits that Ask.Tag selects, as bucket.Inactive.Reset does.
 	// Reservations and request IDs stay. Limits and Costs must be empty.
 	Reset Do = "reset"
+	// Read returns the usage of each limit. Unlike Look, it does not apply them. Costs must be 0.
+	Read Do = "read"
 )
 
 // An Ask is a request for one operation on a group of limits.
@@ -90,6 +92,9 @@ type Ask struct {
 	Booking booking.Request
 	// Tag selects the limit of a Reset, or is bucket.AllLimits.
 	Tag uint64
+	// Reservations makes a Read report open reservations. That takes time in proportion to the
+	// reservations and request IDs that the key remembers.
+	Reservations bool
 }
 
 func (a *Ask) isHold() bool { return a.Hold >= time.Microsecond }
@@ -160,6 +165,11 @@ func (a *Ask) appendArgs(args []string, unix, at int64) []string {
 			number(a.Hold.Microseconds()))
 	case Book:
 		args = a.appendBooking(args)
+	case Read:
+		args = append(args, "0")
+		if a.Reservations {
+			args[len(args)-1] = "1"
+		}
 	case Reset:
 		args = append(args, strconv.FormatUint(a.Tag, 36))
 	}
@@ -260,6 +270,8 @@ type Reply struct {
 	Has booking.Amounts
 	// Cleared reports that a Reset found usage.
 	Cleared bool
+	// Readings is the result of a Read, by limit. It is a pointer so that replies are comparable.
+	Readings *[]Reading
 }
 
 // Read decodes the numbers that the script returned. The error is ErrOtherTime or ErrDone, or wraps
@@ -282,6 +294,9 @@ func (a *Ask) Read(reply []int64) (r Reply, err error) {
 		return r, nil
 	case reply[0] < 0:
 		return r, ErrOtherTime
+	case a.Do == Read:
+		r.Readings, err = decodeReadings(reply[2:], len(limits))
+		return r, err
 	case a.Do == Reset:
 		r.Cleared = reply[0] == 1
 		return r, nil

@@ -14,6 +14,8 @@ type Quota struct {
 	// Used is the usage that is final. Pending may still become usage or be returned: it is leased, held,
 	// or booked for open reservations.
 	Used, Pending int64
+	// Generation changes with each reset in the current period, and is 0 before the first.
+	Generation int64
 }
 
 // Quotas returns the calendar windows of a key, under the limits that it was last checked against. Unlike
@@ -43,9 +45,15 @@ func (t *Table) Quotas(part int, id bucket.ID, now bucket.Instant) (all []Quota,
 			one := bucket.Group{Limits: g.limits[i : i+1], States: []bucket.State{load(slot, i)}, Wall: wall}
 			one.Refill(now, 0)
 			w, taken := l.WindowAt(int64(now)+wall), max(l.Burst-one.States[0].Tokens, 0)
-			reserved := p.bookings().reserved(id, g, i, bucket.Instant(w.Start-wall), now)
+			since, generation := bucket.Instant(w.Start-wall), int64(0)
+			if in := p.inactiveOf(slot); in != nil {
+				if number, at := in.LastReset(l.Tag, now); number > 0 && at >= since {
+					since, generation = at, number
+				}
+			}
+			reserved := p.bookings().reserved(id, g, i, since, now)
 			pending := min(taken, p.outstandingOf(slot, i)+reserved)
-			all = append(all, Quota{l.Tag, l.Count, l.Burst, w.Start, w.End, taken - pending, pending})
+			all = append(all, Quota{l.Tag, l.Count, l.Burst, w.Start, w.End, taken - pending, pending, generation})
 		}
 	})
 	return all, nil

@@ -120,6 +120,11 @@ func (st *LeaseStats) add(ls *extras) {
 // unless the partition is closed. It changes nothing. do runs with the partition locked, so it must
 // be quick and must not call the table.
 func (t *Table) Levels(part int, now bucket.Instant, do func(id bucket.ID, l *bucket.Limit, left int64)) {
+	t.Balances(part, now, func(id bucket.ID, l *bucket.Limit, left int64) { do(id, l, max(left, 0)) })
+}
+
+// Balances is like Levels, but left is negative for a limit in debt.
+func (t *Table) Balances(part int, now bucket.Instant, do func(id bucket.ID, l *bucket.Limit, left int64)) {
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -134,6 +139,9 @@ func (t *Table) Levels(part int, now bucket.Instant, do func(id bucket.ID, l *bu
 			state[0] = load(slot, i)
 			one := bucket.Group{Limits: g.limits[i : i+1], States: state[:], Wall: t.wall.Load(), Log: p.windowLog()}
 			d, _ := one.Look(now, 1)
+			if l := &g.limits[i]; d.Remaining == 0 && state[0].Tokens < 0 && l.Algorithm != bucket.Pacer {
+				d.Remaining = l.Burst - one.Read(nil, *l, now).Used
+			}
 			do(idOfSlot(slot), &g.limits[i], d.Remaining)
 		}
 	})

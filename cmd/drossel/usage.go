@@ -42,6 +42,10 @@ drossel meter verify instead.`,
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(u)
 			}
 			err := printUsage(tableOut(cmd), u)
+			if !u.BannedUntil.IsZero() {
+				fmt.Fprintf(cmd.OutOrStdout(), "note: the key is banned until %s UTC; drossel reset lifts the ban\n",
+					u.BannedUntil.UTC().Format(time.DateTime))
+			}
 			if !u.OverrideExpiresAt.IsZero() {
 				fmt.Fprintf(cmd.OutOrStdout(), "note: the key has a temporary override until %s UTC\n",
 					u.OverrideExpiresAt.UTC().Format(time.DateTime))

@@ -15,6 +15,8 @@ type KeyUsage struct {
 	Assumptions []string `json:"assumptions,omitempty"`
 	// OverrideExpiresAt is when these limits end, if they come from a temporary override.
 	OverrideExpiresAt time.Time `json:"override_expires_at,omitzero"`
+	// BannedUntil is when the key's ban ends. Until then its requests are denied, whatever remains.
+	BannedUntil time.Time `json:"banned_until,omitzero"`
 }
 
 // LimitUsage is the state of one limit. Amounts are exact decimals, and prices are in the currency.
@@ -24,8 +26,8 @@ type LimitUsage struct {
 	// Limit is the included amount, and MaxOverage how much is admitted beyond it.
 	Limit      json.Number `json:"limit"`
 	MaxOverage json.Number `json:"max_overage"`
-	// Used includes Overage, reservations, and tokens leased to other nodes. It is at most
-	// Limit + MaxOverage, unless the report has Assumptions and a tier with a larger quota has used more.
+	// Used includes Overage, reservations, and tokens leased to other nodes. It exceeds
+	// Limit + MaxOverage if the key is in debt, or has used a larger limit.
 	Used      json.Number `json:"used"`
 	Overage   json.Number `json:"overage"`
 	Remaining json.Number `json:"remaining"`

@@ -27,7 +27,7 @@ func askCounters(ctx context.Context, c rueidis.Client, a *redis.Ask, unix int64
 	}
 	counters := a.Counters(unix)
 	var counts []int64
-	if a.Do == redis.Look || a.Do == redis.Take && exceedsBurst(a) {
+	if a.Do == redis.Look || a.Do == redis.Read || a.Do == redis.Take && exceedsBurst(a) {
 		counts, err = readCounters(ctx, c, counters)
 	} else {
 		counts, err = addToCounters(ctx, c, counters, 1)
@@ -37,6 +37,13 @@ func askCounters(ctx context.Context, c rueidis.Client, a *redis.Ask, unix int64
 	}
 	if err != nil {
 		return r, err
+	}
+	if a.Do == redis.Read {
+		all := make([]redis.Reading, len(counts))
+		for i, n := range counts {
+			all[i].Used, all[i].Latest = max(n, 0), max(n, 0)
+		}
+		return redis.Reply{At: bucket.Instant(unix), Readings: &all}, nil
 	}
 	r, err = a.Counted(unix, counts)
 	if a.Do == redis.Take && err == nil && !r.Decision.Allowed && !exceedsBurst(a) {

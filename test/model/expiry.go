@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -70,4 +71,63 @@ func (layer Layer) isZero() bool { return layer.Tier == "" && len(layer.Limits) 
 func (layer Layer) restates(other Layer) bool {
 	isNew := func(l Limit) bool { return index(layer.Limits, l.Name) < 0 }
 	return (other.Tier == "" || layer.Tier != "") && !slices.ContainsFunc(other.Limits, isNew)
+}
+
+// relief returns the time until the end of a temporary override relaxes the limit of d, so that all demands
+// of its key can fit. It returns 0 if none does.
+func (m *Model) relief(d demand, all []demand) (soonest time.Duration) {
+	p, s := m.config.find(d.id.policy), m.schedules[key{d.id.policy, d.id.value}]
+	limitsAt := func(t time.Time) []Limit {
+		layer := s.permanent
+		for _, c := range s.changes {
+			if c.until.After(t) {
+				layer = s.config.merge(p.Name, layer, c.Layer)
+			}
+		}
+		return p.limitsFor(d.id.value, d.tier, layer)
+	}
+	for _, c := range s.changes {
+		now, then := limitsAt(m.now), limitsAt(c.until)
+		neverFits := func(o demand) bool {
+			i := index(then, o.id.name)
+			return o.id.policy == p.Name && i >= 0 && o.cost > then[i].capacity()
+		}
+		i := index(then, d.id.name)
+		relaxed := i < 0 || !hasWindow(now, then[i]) || then[i].capacity() > d.limit.capacity() ||
+			then[i].rate().Cmp(d.limit.rate()) > 0
+		if wait := c.until.Sub(m.now); relaxed && !slices.ContainsFunc(all, neverFits) {
+			soonest = min(cmp.Or(soonest, wait), wait)
+		}
+	}
+	return soonest
+}
+
+// boundRetry makes a denial wait no longer than the overrides that cause it. If other limits deny too, the
+// answer may name the expiry or their wait.
+func (m *Model) boundRetry(a *Answer) {
+	var soonest, latest time.Duration
+	for _, d := range a.Limits {
+		if !d.denies {
+			continue
+		}
+		relief, room := m.relief(d, a.Limits), d.limit.capacity()-d.cost
+		wait := relief
+		switch {
+		case room < 0 && relief == 0:
+			return
+		case d.limit.InFlight > 0:
+			wait = slotRetry
+		case room >= 0:
+			wait = d.timeUntil(d.most, room)
+		}
+		if relief > 0 && relief <= wait {
+			wait = relief
+			soonest = min(cmp.Or(soonest, relief), relief)
+		}
+		latest = max(latest, wait)
+	}
+	if soonest > 0 {
+		a.Never = false
+		a.RetryAfter, a.LatestRetry = min(cmp.Or(a.RetryAfter, soonest), soonest), latest
+	}
 }

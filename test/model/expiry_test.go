@@ -73,6 +73,8 @@ func TestTemporaryOverrides(t *testing.T) {
 	for name, seq := range map[string]sequence{
 		"usage is kept": on(onNode, two(), lasting(time.Second, storeQuota("a", 300)),
 			check{User: "ann", Tokens: 150}, second, spend, storeQuota("a", 160), spend, first),
+		"retry at the end": on(onNode, two(), lasting(time.Second, storeQuota("a", 8)), spend, first, first,
+			check{User: "ann", Tokens: 101}),
 		"two limits": on(onNode, two(), lasting(time.Second, storeQuota("a", 300)),
 			lasting(2*time.Second, storeQuota("b", 1)), spend, spend, second, spend, second, spend),
 		"refund at the end": on(onNode, two(), spend, lasting(time.Millisecond, daily), first,

@@ -38,7 +38,8 @@ const (
 	idFlood    feature = "idFlood" // the memory for IDs fills up
 
 	// Operator commands.
-	resets feature = "resets"
+	resets  feature = "resets"
+	reports feature = "reports"
 
 	// Reservations.
 	reservations feature = "reservations"
@@ -93,7 +94,7 @@ var allFeatures = []feature{
 	resize, reshape, addLimits, removeLimits, reorderLimits, renameLimits, renamePolicies, rollbacks, revisions,
 	tiers, tierWindows, tierLists, billingDays, fileOverrides, storedOverrides, storedTiers, storedFields, apiKeys,
 	bearerSpellings, backToBack, runningClock, joins, leaves, restarts, exports,
-	bans, resets, attempts, invalidKeys, linking, repricing, queues, finalizing, rebilling,
+	bans, resets, attempts, invalidKeys, linking, repricing, queues, finalizing, rebilling, reports,
 }
 
 // requires lists the features that come with a feature.
@@ -111,11 +112,11 @@ var requires = map[feature][]feature{
 
 // unsupported lists what a target does not offer, or what is too slow there.
 var unsupported = map[target][]feature{
-	onSingle:  {finalizing, queues, abandoning, billing, revisions, storedOverrides, backToBack, joins, leaves, restarts},
+	onSingle:  {reports, finalizing, queues, abandoning, billing, revisions, storedOverrides, backToBack, joins, leaves, restarts},
 	onNode:    {backToBack, joins, leaves},
 	onCluster: {idFlood, abandoning},
-	onMemory:  {queues, attempts, runningClock, slots, leases, idFlood, storedOverrides, joins, leaves},
-	onRedis:   {queues, attempts, runningClock, slots, leases, idFlood, storedOverrides, joins, leaves},
+	onMemory:  {queues, runningClock, slots, leases, idFlood, storedOverrides, joins, leaves},
+	onRedis:   {queues, runningClock, slots, leases, idFlood, storedOverrides, joins, leaves},
 }
 
 // conflicts lists the features that are never combined.

@@ -124,6 +124,7 @@ func (g *generator) operations() (all []func() step) {
 	on := g.on
 	add(true, 8, func() step { return g.check() })
 	add(on[looks], 3, func() step { return look(g.call()) })
+	add(on[reports], 3, func() step { return report(g.call()) })
 	add(on[batches], 2, g.batch)
 	add(g.hasLeases(), 1, func() step {
 		return load{g.user(), pick(g, 60, 200), pick(g, time.Millisecond, 3*time.Millisecond)}

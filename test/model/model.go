@@ -85,6 +85,7 @@ type demand struct {
 	cost   int64
 	after  bool // it is charged even if it does not fit
 	denies bool
+	tier   string // of the request
 }
 
 // An Item is one line of the bill.
@@ -121,6 +122,12 @@ func (c Config) merge(policy string, old, layer Layer) Layer {
 		layer.Limits = append(layer.over(old.Limits), slices.DeleteFunc(slices.Clone(layer.Limits), isStored)...)
 		if _, exists := c.find(policy).Tiers[old.Tier]; exists {
 			layer.Tier = old.Tier
+		}
+	} else if layer.Tier != "" { // the billing day stays
+		for _, l := range old.Limits {
+			if l.Starts != 0 && index(layer.Limits, l.Name) < 0 {
+				layer.Limits = append(slices.Clone(layer.Limits), Limit{Name: l.Name, Starts: l.Starts})
+			}
 		}
 	}
 	return layer
@@ -297,7 +304,7 @@ func (m *Model) demands(parts []Request, slots bool) (all []demand) {
 		p := m.config.find(r.Policy)
 		for _, l := range m.limits(p, r) {
 			if id := (limitID{p.Name, l.Name, p.keyOf(r).value}); slots || l.InFlight == 0 {
-				all = append(all, demand{counter: m.checkAgainst(id, l), id: id, cost: p.cost(l, r), after: p.After})
+				all = append(all, demand{counter: m.checkAgainst(id, l), id: id, cost: p.cost(l, r), after: p.After, tier: r.Tier})
 			}
 		}
 	}
@@ -338,6 +345,7 @@ func (m *Model) decide(valid bool, demands []demand) Answer {
 			a.LatestRetry = max(a.LatestRetry, d.timeUntil(d.most, room))
 		}
 	}
+	m.boundRetry(&a)
 	if m.Overrule != nil && valid {
 		a.Allowed = m.Overrule(a)
 	}

@@ -31,6 +31,7 @@ func TestOverridesAreLayered(t *testing.T) {
 	for name, seq := range map[string]sequence{
 		"billing day over the request's tier": on(onNode, withProTier(two(), "300/month"),
 			storeDay, check{User: "ann", Tier: "pro", Tokens: 1}),
+		"stored tier over a billing day": on(onNode, withProTier(two(), "300/month"), storeDay, storePro, tokens(1)),
 		"billing day over a stored tier": on(onNode, withProTier(two(), "300/month"), storePro, storeDay),
 		"billing day and a later change": on(onNode, two(), storeDay, setLimit{Limit: tokenQuota("a", 500)}),
 		"stored tier and override in the file": on(onNode, with(withProTier(two(), "300/month"), func(p *Policy) {

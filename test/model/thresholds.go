@@ -2,12 +2,15 @@ package model
 
 import "time"
 
-// A Notification reports that a key has reached a percentage of a quota. Each is sent once.
+// A Notification reports that a key has reached a percentage of a quota. Each is sent once, and again
+// after a reset.
 type Notification struct {
 	Policy, Limit, Key string
 	Percent            int64
 	Period             string // "day" or "month"
 	Ends               time.Time
+	Quota              int64
+	Reset              time.Time // the latest in the period
 }
 
 // nearlyUsed is the percentage of a quota from which a denial counts as having used it up.
@@ -20,9 +23,15 @@ func (m *Model) reached(id limitID, percents []int64, used int64, denied bool) (
 	if denied && 100*used >= nearlyUsed*l.capacity() {
 		used = max(used, l.capacity())
 	}
+	var reset time.Time
+	if l.expiry(m.resets[id]).After(m.now) {
+		reset = m.resets[id]
+	}
 	for _, percent := range percents {
 		if l.Quota != "" && 100*used >= percent*l.capacity() {
-			all = append(all, Notification{id.policy, id.name, id.value, percent, l.kind(), l.expiry(m.now)})
+			all = append(all, Notification{
+				id.policy, id.name, id.value, percent, l.kind(), l.expiry(m.now), l.capacity(), reset,
+			})
 		}
 	}
 	return all
@@ -41,7 +50,7 @@ func (m *Model) finalUsage(id limitID, until time.Time) (least, most int64) {
 			least -= h.total
 			abandoned := r.begun && until.After(r.ends.Add(settleWithin))
 			inWindow := len(m.usage[id]) == 1 && h.windows[0].sameWindow(c.limit)
-			if !abandoned && inWindow && c.limit.expiry(h.charges[0].at).After(m.now) {
+			if !abandoned && inWindow && c.limit.expiry(h.charges[0].at).After(m.now) && !m.wasReset(id, h.charges[0].at) {
 				most -= h.total
 			}
 		}

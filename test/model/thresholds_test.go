@@ -3,6 +3,7 @@ package model
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -50,11 +51,8 @@ func (r *runner) allowNotifications() {
 	if n.anyDenial = n.anyDenial || r.denied; n.may == nil {
 		n.may, n.must = map[Notification]bool{}, map[Notification]bool{}
 	}
-	for id, counters := range r.model.usage {
+	for id := range r.model.usage {
 		_, most := r.model.finalUsage(id, r.product.clock.time())
-		if r.product.strict != nil { // Redis does not tell reservations apart
-			most = ceil(counters[0].most)
-		}
 		for _, e := range r.model.reached(id, percents, most, n.anyDenial) {
 			n.may[e] = true
 		}
@@ -80,8 +78,6 @@ func (r *runner) awaitNotifications(s step) {
 	case check:
 		ask(call(s))
 		mayDeny = r.denied
-	case look:
-		ask(call(s))
 	case settle:
 		if res := r.reservations[s.Of]; res != nil && res.closed && !n.anyChange && r.model.now.Before(res.ends) {
 			parts = res.parts
@@ -107,24 +103,39 @@ func (r *runner) awaitNotifications(s step) {
 	r.compareNotifications()
 }
 
+// countAcrossResets counts the notifications that differ only in their reset, which events do not name.
+func countAcrossResets(set map[Notification]bool) map[Notification]int {
+	counts := map[Notification]int{}
+	for e, included := range set {
+		if included {
+			e.Reset = time.Time{}
+			counts[e]++
+		}
+	}
+	return counts
+}
+
 func (r *runner) compareNotifications() {
-	n, got := &r.product.notifications, map[Notification]bool{}
+	n, got := &r.product.notifications, map[Notification]int{}
+	may := countAcrossResets(n.may)
 	for _, event := range n.receiver.Events() {
 		d := event.Data
-		e := Notification{d.Policy, d.Limit, d.Key, int64(d.Threshold), "month", d.PeriodEnd}
+		quota, _ := strconv.ParseInt(d.Quota, 10, 64)
+		e := Notification{d.Policy, d.Limit, d.Key, int64(d.Threshold), "month", d.PeriodEnd, quota, time.Time{}}
 		if d.APIKeyHash != "" {
 			e.Key = apiKeyOf(d.Attributes["user"])
 		}
 		if d.PeriodEnd.Sub(d.PeriodStart) == 24*time.Hour {
 			e.Period = "day"
 		}
-		if got[e] || !n.may[e] {
+		if got[e] >= may[e] {
 			r.fail(fmt.Errorf("the notification %+v is repeated (%v) or early", d, got[e]))
 		}
-		got[e] = true
+		got[e]++
 	}
-	for e, must := range n.must {
-		if r.compared++; must && !got[e] {
+	for e, must := range countAcrossResets(n.must) {
+		r.compared++
+		if got[e] < must {
 			r.fail(fmt.Errorf("the notification %+v is missing", e))
 		}
 	}

@@ -203,11 +203,12 @@ func TestPolicyOfKey(t *testing.T) {
 			out := apply(t, a, step.call)
 			r, err := a.engine.Rules.Load().Rule("api")
 			must(t, err)
-			_, levels, err := a.engine.Levels(t.Context(), r, policy.Request{Key: "ann"})
+			report, err := a.engine.Report(t.Context(), r, policy.Request{Key: "ann"})
 			must(t, err)
-			if out.Denied != step.denied || levels[0].Remaining != step.remaining {
+			remaining := max(report.Plan.Capacity(0)-report.Limits[0].Used, 0)
+			if out.Denied != step.denied || remaining != step.remaining {
 				t.Errorf("%s: denied = %v with %d remaining, want %v with %d",
-					step.name, out.Denied, levels[0].Remaining, step.denied, step.remaining)
+					step.name, out.Denied, remaining, step.denied, step.remaining)
 			}
 		}
 	})

@@ -14,8 +14,8 @@ const ThresholdReached = "quota.threshold_reached"
 
 // An Event is the body of a notification.
 type Event struct {
-	// ID is the same for one policy, limit, key, threshold and period at all nodes of a cluster. It is also
-	// sent in the header webhook-id.
+	// ID is the same for one policy, limit, key, threshold, period and amount of the quota at all nodes of a
+	// cluster, until the key is reset. It is also sent in the header webhook-id.
 	ID   string `json:"id"`
 	Type string `json:"type"`
 	// Timestamp is when a node noticed that the threshold was reached.

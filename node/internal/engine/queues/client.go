@@ -2,6 +2,7 @@ package queues
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -18,7 +19,12 @@ const (
 	// retryInterval is how soon a request is sent again after TurnMoved, which comes from a node that
 	// is about to own the key or has just stopped owning it.
 	retryInterval = 20 * time.Millisecond
+	// RecheckInterval is how often a waiting request calls Request.Outdated.
+	RecheckInterval = 250 * time.Millisecond
 )
+
+// ErrOutdated means that a request has left its queue, because the key has got other limits.
+var ErrOutdated = errors.New("the limits of the key have changed")
 
 // A link leads to a Server, which keeps the entries for as long as Client.route returns the same link.
 // Send does not block, but may call Client.receive.
@@ -49,7 +55,7 @@ type Client struct {
 // End.
 //
 // If no owner has replied, answered is false. The verdict is then that of the fallback for a
-// protected backend, and TurnMoved for other keys. The error is that of ctx.
+// protected backend, and TurnMoved for other keys. The error is ErrOutdated or that of ctx.
 func (c *Client) Wait(
 	ctx context.Context, r *Request, since, until time.Duration,
 ) (turn transport.Turn, answered bool, err error) {
@@ -133,6 +139,10 @@ func (c *Client) awaitReply(
 			}
 			next = min(until, now+retryInterval)
 		}
+		recheck := r.Outdated != nil && now+RecheckInterval < min(next, until)
+		if recheck {
+			next = now + RecheckInterval
+		}
 		timer.Reset(max(next-now, 1))
 		select {
 		case turn := <-r.replies:
@@ -141,6 +151,9 @@ func (c *Client) awaitReply(
 			}
 			retryAt = c.cl.Elapsed() + retryInterval
 		case <-timer.C:
+			if recheck && r.Outdated() {
+				return unanswered, false, ErrOutdated
+			}
 			if next == replyDeadline && len(r.replies) == 0 {
 				return unanswered, false, nil
 			}

@@ -102,6 +102,7 @@ func (p *Plan) OnDay(day uint8) *Plan {
 	if err != nil {
 		return p
 	}
+	form.below = p.below
 	form.setRule(p.Rule, p.override)
 	p.days[day].CompareAndSwap(nil, form)
 	return p.days[day].Load()

@@ -1,5 +1,5 @@
 // Package thresholds notices that a key has used a given share of a quota, and passes one event for each
-// key, limit, threshold and period to the webhook.
+// key, limit, threshold, period and amount of the quota to the webhook, and another after a reset.
 //
 // Only a key's owner has its whole usage, and only the node that receives a request has the customer's
 // name. So that node watches the key:

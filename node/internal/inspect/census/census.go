@@ -26,8 +26,8 @@ func (c *Count) Total() (keys int) {
 	return keys
 }
 
-// A Key is a key with the fraction of the limit that it has used. Used is 1 if the limit is
-// exhausted.
+// A Key is a key with the fraction of the limit that it has used. Used is 1 if the included
+// amount is exhausted, and more with overage or debt.
 type Key struct {
 	ID   bucket.ID
 	Used float64
@@ -70,7 +70,7 @@ func (c *Census) Counts(clock func() bucket.Instant) map[uint64]*Count {
 	}
 	seen, now := 0, clock()
 	for ; c.next < c.Partitions && seen < batchSize; c.next++ {
-		c.Table.Levels(c.next, now, func(id bucket.ID, l *bucket.Limit, left int64) {
+		c.Table.Balances(c.next, now, func(id bucket.ID, l *bucket.Limit, left int64) {
 			seen++
 			c.count(id, l, left)
 		})
@@ -84,7 +84,7 @@ func (c *Census) Counts(clock func() bucket.Instant) map[uint64]*Count {
 
 func (c *Census) count(id bucket.ID, l *bucket.Limit, left int64) {
 	capacity := l.Capacity()
-	if l.Tag == 0 || left >= capacity {
+	if l.Tag == 0 || left >= capacity || capacity == 0 {
 		return
 	}
 	count := c.counting[l.Tag]
@@ -92,11 +92,11 @@ func (c *Census) count(id bucket.ID, l *bucket.Limit, left int64) {
 		count = new(Count)
 		c.counting[l.Tag] = count
 	}
-	used := float64(capacity-left) / float64(capacity)
+	used := float64(capacity-left) / float64(max(capacity-l.Overage(), 1))
 	if left <= 0 || used >= nearlyFull && l.Algorithm == bucket.TokenBucket && l.Count > 0 {
-		used = 1
+		used = max(used, 1)
 	}
-	count.Keys[int(used*10)]++
+	count.Keys[int(min(used, 1)*10)]++
 	if used <= 0.5 {
 		return
 	}

@@ -1,0 +1,73 @@
+package redis
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
+)
+
+// A Reading is the result of a Read for one limit.
+type Reading struct {
+	bucket.Reading
+	// Reserved is the part of Used that unsettled reservations may still return. Open reports whether the
+	// key has a reservation within its life. Both need Ask.Reservations.
+	Reserved int64
+	Open     bool
+	// Generation changes with each reset in the current period of a quota, and is 0 before the first.
+	Generation int64
+}
+
+func decodeReadings(numbers []int64, limits int) (*[]Reading, error) {
+	const perLimit = 6
+	if len(numbers) != limits*perLimit {
+		return nil, fmt.Errorf("%w: %d numbers for the usage of %d limits", ErrReply, len(numbers), limits)
+	}
+	var all []Reading
+	for n := range slices.Chunk(numbers, perLimit) {
+		all = append(all, Reading{
+			Reading:  bucket.Reading{Used: n[0], Latest: n[1], ResetAfter: time.Duration(n[2]) * time.Microsecond},
+			Reserved: n[3], Open: n[4] == 1, Generation: n[5],
+		})
+	}
+	return &all, nil
+}
+
+// read executes a Read. g may be nil.
+func (g *groupState) read(now bucket.Instant, a *Ask) []Reading {
+	all := make([]Reading, len(a.Limits))
+	if g == nil {
+		return all
+	}
+	before, chunks := slices.Clone(g.States), slices.Clone(g.chunks)
+	if refunded := g.prepare(now, a); !refunded {
+		defer g.undoRefill(before, chunks)
+	}
+	for i, l := range a.Limits {
+		r := &all[i]
+		r.Reading = g.Read(&g.inactive, l, now)
+		var since bucket.Instant
+		if l.Algorithm == bucket.CalendarWindow {
+			since = bucket.Instant(l.WindowAt(int64(now)).Start)
+		}
+		if number, at := g.inactive.LastReset(l.Tag, now); number > 0 && at >= since {
+			since, r.Generation = at, number
+		}
+		if !a.Reservations {
+			continue
+		}
+		for _, b := range g.reservations {
+			isCheck := b.holdEnds-b.taken < bucket.Instant(time.Second)
+			if b.state == booking.Settled || isCheck || b.expires-bucket.Instant(numberSlack) <= now {
+				continue
+			}
+			r.Open = r.Open || b.holdEnds > now
+			if b.taken >= since {
+				r.Reserved = min(r.Reserved+b.costs[l.Tag], r.Used)
+			}
+		}
+	}
+	return all
+}

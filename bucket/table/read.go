@@ -1,0 +1,37 @@
+package table
+
+import "github.com/drossel-dev/drossel/bucket"
+
+// Read returns the usage of each limit of g, whatever the key's override. Unlike Look, it applies no
+// change of limits. The error is ErrClosed.
+func (t *Table) Read(part int, id bucket.ID, g *Group, now bucket.Instant) ([]bucket.Reading, error) {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := t.enter(p, now); err != nil {
+		return nil, err
+	}
+	var (
+		buf    [MaxStates]bucket.State
+		s      bucket.Group
+		others *bucket.Inactive
+		leased int64
+	)
+	if _, slot := p.locate(id, g); slot == nil {
+		s = t.initialStates(p, g, &buf, now)
+		defer s.Drop()
+	} else {
+		t.refill(p, slot, t.groupOf(slot), now)
+		s = t.loadGroup(p, slot, t.groupOf(slot), &buf)
+		leased = p.leased(slot)
+		if in := p.inactiveOf(slot); in != nil {
+			others = &in.Inactive
+		}
+	}
+	all := make([]bucket.Reading, len(g.limits))
+	for i, l := range g.limits {
+		all[i] = s.Read(others, l, now)
+		all[i].Leased = min(leased, all[i].Used)
+	}
+	return all, nil
+}

@@ -1,0 +1,90 @@
+package readings
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/engine/owner"
+	"github.com/drossel-dev/drossel/node/internal/engine/rules"
+	"github.com/drossel-dev/drossel/node/internal/engine/strictstore"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+var readCall = cluster.Call[query, []bucket.Reading]{Method: transport.ReadUsage}
+
+type query struct {
+	ID     bucket.ID
+	Limits []bucket.Limit
+}
+
+// A Reader reads usage. It is safe for concurrent use.
+type Reader struct {
+	cl      *cluster.Cluster
+	limits  *table.Limits
+	owner   *owner.Owner
+	central *strictstore.Central
+}
+
+// New returns a Reader, and registers its call.
+func New(cl *cluster.Cluster, limits *table.Limits, o *owner.Owner, central *strictstore.Central) *Reader {
+	r := &Reader{cl: cl, limits: limits, owner: o, central: central}
+	readCall.Handle(&cl.Mux, r.serve)
+	return r
+}
+
+// Read makes one attempt to read the usage of each limit of a key's plan. The error wraps
+// cluster.ErrUnknownCall if the owner runs an older version.
+func (r *Reader) Read(ctx context.Context, k rules.Key) (all []bucket.Reading, err error) {
+	if k.Plan.IsStrict() {
+		stored, _, err := r.central.Read(ctx, k.Plan.Central, k.ID, false)
+		for _, s := range stored {
+			all = append(all, s.Reading)
+		}
+		return all, err
+	}
+	view := r.cl.View()
+	if view.Owns(k.Partition) {
+		return r.readOwned(k.ID, k.Plan.Group)
+	}
+	link := view.Link(k.Partition)
+	if link == nil {
+		return nil, transport.ErrNotConnected
+	}
+	all, err = readCall.Ask(ctx, r.cl.Peers, link.Member.ID, query{k.ID, k.Plan.Group.Limits()})
+	if err == nil && len(all) != len(k.Plan.Limits) {
+		return nil, fmt.Errorf("%s reports the usage of %d limits, want %d", link.Member.ID, len(all), len(k.Plan.Limits))
+	}
+	return all, err
+}
+
+func (r *Reader) serve(_ transport.Hello, q query) ([]bucket.Reading, error) {
+	g, _, err := r.limits.InternTransient(q.Limits)
+	if err != nil {
+		return nil, err
+	}
+	defer g.Release()
+	return r.readOwned(q.ID, g)
+}
+
+func (r *Reader) readOwned(id bucket.ID, g *table.Group) ([]bucket.Reading, error) {
+	part, now := r.cl.PartitionOf(id), r.cl.Now()
+	if !r.cl.MayDecide(part, now) || r.owner.Withholds(part, g) {
+		return nil, table.ErrClosed
+	}
+	return r.owner.Table.Read(part, id, g, now)
+}
+
+// A Report is the state of one key.
+type Report struct {
+	// Plan has the key's limits after its override. It is nil if the key is unlimited.
+	Plan   *rules.Plan
+	Limits []bucket.Reading
+	// Override is the stored text of the key's override.
+	Override string
+	// Ban is the rest of the key's ban, or 0.
+	Ban time.Duration
+}
