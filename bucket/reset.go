@@ -10,7 +10,7 @@ import (
 // first-hit window that began at the reset, under the complement of the limit's tag. So it is stored,
 // replicated and expired like any inactive limit.
 
-// AllLimits is the tag with which Inactive.Reset clears every limit.
+// AllLimits is the tag with which Inactive.Reset clears every limit but credits.
 const AllLimits = 0
 
 // minBucketMarkLife is the shortest life of the mark of a token bucket or pacer. These may refund a
@@ -29,7 +29,7 @@ func (in *Inactive) Reset(active *Group, tag uint64, now Instant, outstanding fu
 	var marks []Limit
 	selects := func(g *Group, i int) bool {
 		l := &g.Limits[i]
-		if tag != AllLimits && l.Tag != tag {
+		if tag != AllLimits && l.Tag != tag || l.IsCredit() {
 			return false
 		}
 		if !g.isNew(i, now) {

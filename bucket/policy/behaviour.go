@@ -19,6 +19,8 @@ type behaviour struct {
 	durable       bool
 	sample        int        // decide one check in this many; 0 if unset, or invalidSample
 	sampleNode    *yaml.Node // the node that set sample, or nil
+
+	hasConsistency, hasUnreachable, hasDurable bool // the file sets the field
 }
 
 var ownerLosses = []string{bucket.LossReplica.String(), bucket.LossEmpty.String(), bucket.LossFull.String()}
@@ -32,9 +34,11 @@ func (r *reader) behaviour(m *mapping, where string, defaults behaviour) behavio
 	b := defaults
 	if v := m.values["consistency"]; v != nil {
 		b.consistency = Consistency(r.enum(v, where, "consistency", consistencies))
+		b.hasConsistency = true
 	}
 	if v := m.values["on_unreachable"]; v != nil {
 		b.onUnreachable = Unreachable(r.enum(v, where, "on_unreachable", unreachables))
+		b.hasUnreachable = true
 	}
 	if v := m.values["on_owner_loss"]; v != nil {
 		b.onOwnerLoss = bucket.OwnerLoss(r.enum(v, where, "on_owner_loss", ownerLosses))
@@ -44,6 +48,7 @@ func (r *reader) behaviour(m *mapping, where string, defaults behaviour) behavio
 	}
 	if v := m.values["durable"]; v != nil {
 		b.durable = r.boolean(v, where+"durable: ")
+		b.hasDurable = true
 	}
 	if v := m.values["sample"]; v != nil {
 		b.sample, b.sampleNode = r.sample(v, where), v

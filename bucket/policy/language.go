@@ -69,6 +69,7 @@ var language = [][]string{
 	{
 		"file.llm_proxy", "llm_proxy.allowed_models", "allowed_models.default", "allowed_models.tiers",
 		"allowed_models.tenants", "allowed_models.users", "allowed_models.keys",
+		"limit.credits", "limit.notify_below",
 		"file.customers", "customers.attribute", "api_keys.except",
 	},
 }

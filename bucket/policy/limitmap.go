@@ -40,7 +40,7 @@ func (r *reader) expandMap(n *yaml.Node, where string, layers ...[]Limit) (list 
 			r.errorf(key, "%s%s appears twice, first at line %d: remove one", where, quoted(key.Value), lines[key.Value])
 		case len(several) > 0:
 			r.errorf(key, "%sseveral limits count %s: name one of them: %s", where, key.Value, listed(several))
-		case base == nil && key.Value != inFlightField && slices.Contains(limitGrammar.fields, key.Value):
+		case base == nil && key.Value != inFlightField && isReservedInMap(key.Value):
 			if !isLimit {
 				r.errorf(key, "%s%s is a field of a limit, but the keys of a map are units: "+
 					"write a list, such as [{rate: 20/s, burst: 40}], or {requests: 20/s}", where, key.Value)
@@ -53,6 +53,12 @@ func (r *reader) expandMap(n *yaml.Node, where string, layers ...[]Limit) (list 
 		list.Content, bases = append(list.Content, l), append(bases, base)
 	}
 	return list, bases
+}
+
+// isReservedInMap reports whether a name is a field of a limit, and so no unit. Existing files may have
+// units that are named like the fields of credits.
+func isReservedInMap(name string) bool {
+	return name != creditsField && name != notifyBelowField && slices.Contains(limitGrammar.fields, name)
 }
 
 // mapName returns the key that refers to l in a limit map, if no other limit has the same unit.
@@ -128,7 +134,7 @@ func (r *reader) collectMapUnits(policies *yaml.Node) {
 	for i := 1; i < len(policies.Content); i += 2 {
 		limits := field(policies.Content[i], "limits")
 		for j := 0; limits != nil && limits.Kind == yaml.MappingNode && j < len(limits.Content); j += 2 {
-			if name := limits.Content[j].Value; nameProblem(name) == "" && !slices.Contains(limitGrammar.fields, name) {
+			if name := limits.Content[j].Value; nameProblem(name) == "" && !isReservedInMap(name) {
 				r.addImplicitUnit(name)
 			}
 		}

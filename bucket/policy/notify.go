@@ -109,7 +109,7 @@ func ThresholdOf(quota int64, percent int) int64 {
 // to a Set.
 func (p *Policy) Notifies() bool {
 	return slices.ContainsFunc(p.allVariants, func(v *Policy) bool {
-		return slices.ContainsFunc(v.Limits, func(l Limit) bool { return len(l.Notify) > 0 })
+		return slices.ContainsFunc(v.Limits, func(l Limit) bool { return len(l.Notify) > 0 || l.NotifyBelow > 0 })
 	})
 }
 

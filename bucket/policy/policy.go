@@ -191,6 +191,11 @@ type Limit struct {
 	// Notify lists up to MaxThresholds percentages of a quota, in ascending order. A node with a webhook sends
 	// one event for each that a key reaches in a period.
 	Notify []int
+	// Credits makes this a prepaid balance: Burst is what each key starts with, and a TopUp adds to it. It must
+	// be a token bucket without a rate that is Direct and Durable, with UnreachableDeny.
+	Credits bool
+	// NotifyBelow is the balance below which a node with a webhook sends an event, or 0.
+	NotifyBelow int64
 }
 
 // Attribute returns the configuration of the named attribute. p must belong to a Set.

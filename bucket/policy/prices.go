@@ -127,6 +127,8 @@ func (p *Policy) LimitText(i int) string {
 		starts = ", starts " + l.StartsBy
 	}
 	switch {
+	case l.Credits:
+		return p.creditsText(i)
 	case l.Learned:
 		return l.learnedText()
 	case l.InFlight:

@@ -359,7 +359,11 @@ func (r *reader) limit(n *yaml.Node, where string, defaults behaviour, base *Lim
 		l.When, _ = r.when(v, where+"when: ", false)
 	}
 	b = r.behaviour(m, where, defaults)
-	if m.values[inFlightField] != nil {
+	if hasCredits := m.values[creditsField] != nil; base != nil && (base.Credits || hasCredits) {
+		r.errorf(n, "%s%s", where, creditsAreFixed)
+	} else if hasCredits || m.values[notifyBelowField] != nil {
+		r.credits(m, where, &l, &b)
+	} else if m.values[inFlightField] != nil {
 		r.inFlight(m, where, &l, &b)
 	} else {
 		l.Limit, l.InFlight = r.bucketLimit(m, where, r.parserFor(l.Unit)), false

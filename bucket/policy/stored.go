@@ -274,6 +274,12 @@ func (r *reader) storedLimits(n *yaml.Node, p, v, others *Policy, layered bool) 
 				where, quoted(name), quoted(p.Name), listed(namesOf(union)))
 			continue
 		}
+		if union[at].Credits || field(node, creditsField) != nil {
+			if r.purpose != toApply { // else it was stored for a former rate or quota of that name
+				r.errorf(node, "%s%s", where, creditsAreFixed)
+			}
+			continue
+		}
 		// Complete a partial limit from the layer below it, or else from the policy's limit.
 		base := &union[at]
 		switch below := others.enforcedLimit(name); {
@@ -321,6 +327,9 @@ func (r *reader) storedLimits(n *yaml.Node, p, v, others *Policy, layered bool) 
 		return nil
 	}
 	v.Protect = p.Protect
+	if i := p.CreditLimit(); i >= 0 && !layered { // a list does not make requests free
+		v.Limits = append(v.Limits, p.Limits[i])
+	}
 	if others != nil { // add the limits that the list omits
 		for i, l := range others.Limits {
 			if !others.Lacks(i) && !slices.Contains(namesOf(v.Limits), l.Name) {

@@ -176,7 +176,7 @@ func (p *Policy) defects() []defect {
 	for _, text := range p.sampleProblems() {
 		add("sample", -1, "%s", text)
 	}
-	return slices.Concat(ds, p.queueDefects(), p.redisKeyDefects(), p.banDefects())
+	return slices.Concat(ds, p.queueDefects(), p.redisKeyDefects(), p.banDefects(), p.creditDefects())
 }
 
 // limitDefects validates the policy's limits.
@@ -244,7 +244,7 @@ func (p *Policy) duplicateProblem(i int) string {
 		case before.Name == l.Name:
 			return fmt.Sprintf("limit %d has the same name %s as limit %d: rename one", i+1, quoted(l.Name), j+1)
 		case before.Reduced() == l.Reduced() && before.countedUnit() == unit && before.Shadow == l.Shadow &&
-			before.When.equal(l.When) && before.StartsBy == l.StartsBy:
+			before.When.equal(l.When) && before.StartsBy == l.StartsBy && before.Credits == l.Credits:
 			return fmt.Sprintf("limit %d is the same as limit %d (%s): remove one", i+1, j+1, p.LimitText(j))
 		}
 	}

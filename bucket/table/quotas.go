@@ -1,12 +1,13 @@
 package table
 
 import (
+	"math"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// A Quota is the state of one calendar window of a key.
+// A Quota is the state of one calendar window of a key, or of its credits, which have no period.
 type Quota struct {
 	Tag          uint64
 	Count, Burst int64 // as in bucket.Limit
@@ -18,8 +19,8 @@ type Quota struct {
 	Generation int64
 }
 
-// Quotas returns the calendar windows of a key, under the limits that it was last checked against. Unlike
-// Look, it applies no change of limits. The error is ErrClosed.
+// Quotas returns the calendar windows and the credits of a key, under the limits that it was last checked
+// against. Unlike Look, it applies no change of limits. The error is ErrClosed.
 func (t *Table) Quotas(part int, id bucket.ID, now bucket.Instant) (all []Quota, err error) {
 	p := &t.parts[part]
 	p.mu.Lock()
@@ -39,6 +40,11 @@ func (t *Table) Quotas(part int, id bucket.ID, now bucket.Instant) (all []Quota,
 		}
 		for i := range g.limits {
 			l := &g.limits[i]
+			if l.IsCredit() {
+				taken := max(l.Burst-load(slot, i).Tokens, 0)
+				pending := min(taken, p.outstandingOf(slot, i)+p.bookings().reserved(id, g, i, math.MinInt64, now))
+				all = append(all, Quota{Tag: l.Tag, Burst: l.Burst, Used: taken - pending, Pending: pending})
+			}
 			if l.Algorithm != bucket.CalendarWindow || l.Skipped {
 				continue
 			}

@@ -17,7 +17,7 @@ func addCommands(root *cobra.Command) {
 	addGroup(root, "Get started", demoCommand(), serveCommand(), statusCommand())
 	addGroup(root, "Limit requests", checkCommand(), reserveCommand(), settleCommand(), cancelCommand())
 	addGroup(root, "Configure limits and access", policyCommand(), overrideCommand(), breakerCommand(), customerCommand(),
-		apiKeyCommand(), tokenCommand())
+		apiKeyCommand(), creditCommand(), tokenCommand())
 	addGroup(root, "Monitor and troubleshoot", topCommand(), whyCommand(), usageCommand(), resetCommand(), doctorCommand(),
 		auditCommand(), leasesCommand(), meterCommand())
 	addGroup(root, "Manage the cluster", membersCommand(), ringCommand(), upgradeCommand(), secretCommand(), stateCommand(),

@@ -52,6 +52,7 @@ some nodes do not have it yet, or none answered.`,
 				if err := printWarnings(cmd.ErrOrStderr(), args[0], text, set); err != nil {
 					return err
 				}
+				warnOfLostCredits(cmd, addr, set)
 			}
 			if dryRun {
 				if parseErr != nil {

@@ -19,7 +19,7 @@ func resetCommand() *cobra.Command {
 		Short: "Clear the usage of a key, to unblock a customer",
 		Long: `Clears the usage of a key and any ban, on all nodes and in Redis. Give one KEY argument
 for each key attribute, or name the key with --attr. Overrides, running requests, the
-audit log and the bill stay, and so does the key's usage under other policies.
+audit log, credits and the bill stay, as does the key's usage under other policies.
 
 Exit codes: 0 the usage was cleared, 1 the key had none or the input is invalid,
 2 some usage may remain.`,

@@ -80,5 +80,11 @@ func printUsage(out io.Writer, u node.KeyUsage) error {
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", l.Name, l.Unit, l.Used, l.Limit, overage, renews)
 	}
-	return t.Flush()
+	err := t.Flush()
+	for _, l := range u.Limits {
+		if c := l.Credits; c != nil && err == nil {
+			_, err = fmt.Fprintf(out, "credits: balance %s, granted %s, used %s\n", c.Balance, c.Granted, c.Used)
+		}
+	}
+	return err
 }

@@ -119,6 +119,8 @@ func (r *Reason) Summary() string {
 	case r.Degraded:
 		return "A failure was involved: the counts of " + limit +
 			" could not be reached, and its fallback denied the request."
+	case r.Refusal == policy.OutOfCredits.String():
+		return "The request cost more than the prepaid balance of " + limit + "."
 	case r.Never:
 		return "The request cost more than " + limit + " ever admits."
 	case r.Refusal == policy.BackendFails.String():
@@ -159,6 +161,8 @@ func (r *Reason) ForCustomer() string {
 		why = "you had exceeded a limit, after which we block requests for a while. " + r.retryAdvice()
 	case r.Degraded || r.Level == nil && !r.Shared:
 		why = "of a failure on our side. Please try again."
+	case r.Refusal == policy.OutOfCredits.String() && !r.Shared:
+		why = "your prepaid balance did not cover it. Please add credits."
 	case r.Never:
 		why = "it was larger than " + r.customerLimit() + ". Please send smaller requests."
 	case r.Refusal == policy.BackendFull.String() || r.Refusal == policy.BackendFails.String():

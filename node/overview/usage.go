@@ -3,6 +3,8 @@ package overview
 import (
 	"encoding/json"
 	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
 // KeyUsage is how much one key has used of each of its limits. Limits is empty if the key is unlimited.
@@ -34,4 +36,6 @@ type LimitUsage struct {
 	// Renews is the end of a quota's window. For other limits it is when they will have refilled, or
 	// zero if they have.
 	Renews time.Time `json:"renews,omitzero"`
+	// Credits is set for a prepaid balance.
+	Credits *policy.Balance `json:"credits,omitempty"`
 }

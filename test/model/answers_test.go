@@ -63,6 +63,8 @@ func (r *runner) difference(got policy.Decision, want Answer) string {
 	isTighter := func(other demand) bool { return other.remaining(other.least)*d.cost < got.Remaining*other.cost }
 	mayBeCached := r.product.strict != nil && !got.Allowed && r.model.now.Sub(r.deniedAt) < time.Second
 	switch {
+	case (got.Refusal == policy.OutOfCredits) != (d.denies && d.limit.Prepaid):
+		return "Refusal"
 	case got.Limit != d.limit.capacity():
 		return "Limit"
 	case got.Remaining > d.remaining(d.least) || got.Remaining < d.remaining(d.most) && !mayBeCached:

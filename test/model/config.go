@@ -43,6 +43,9 @@ type Limit struct {
 	Quota    string // "100/day" or "100/month", in UTC
 	Starts   int    // first day of a monthly quota: up to 28, or ByRequest; default 1
 	InFlight int64
+	// Prepaid makes the limit a balance instead, of which each key starts with Credits.
+	Prepaid bool
+	Credits int64
 }
 
 // A Layer changes the limits of a policy for a tier or a key.
@@ -131,7 +134,7 @@ func (l Limit) capacity() int64 {
 		return l.Burst
 	}
 	count, _ := l.parse()
-	return cmp.Or(l.InFlight, count)
+	return cmp.Or(l.InFlight, l.Credits, count)
 }
 
 // kind identifies the algorithm and the length of the window.

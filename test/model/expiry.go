@@ -90,7 +90,7 @@ func (m *Model) relief(d demand, all []demand) (soonest time.Duration) {
 		now, then := limitsAt(m.now), limitsAt(c.until)
 		neverFits := func(o demand) bool {
 			i := index(then, o.id.name)
-			return o.id.policy == p.Name && i >= 0 && o.cost > then[i].capacity()
+			return o.id.policy == p.Name && i >= 0 && !o.limit.Prepaid && o.cost > then[i].capacity()
 		}
 		i := index(then, d.id.name)
 		relaxed := i < 0 || !hasWindow(now, then[i]) || then[i].capacity() > d.limit.capacity() ||
@@ -113,7 +113,7 @@ func (m *Model) boundRetry(a *Answer) {
 		relief, room := m.relief(d, a.Limits), d.limit.capacity()-d.cost
 		wait := relief
 		switch {
-		case room < 0 && relief == 0:
+		case room < 0 && relief == 0, d.limit.Prepaid:
 			return
 		case d.limit.InFlight > 0:
 			wait = slotRetry

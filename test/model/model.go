@@ -27,6 +27,7 @@ type Model struct {
 	admitted     map[requestID]admission
 	bans         map[key]time.Time // when they end
 	reservations []*Reservation
+	topUps       map[key][]receipt
 	attempting   bool // during Attempt
 }
 
@@ -98,7 +99,8 @@ type Item struct {
 func New(now time.Time, c Config) *Model {
 	return &Model{
 		Tick: time.Nanosecond, Choose: func() bool { return true }, Bill: map[Item]int64{},
-		now: now, config: c, stored: map[key]Layer{}, schedules: map[key]schedule{}, gained: map[limitID]time.Time{},
+		topUps: map[key][]receipt{},
+		now:    now, config: c, stored: map[key]Layer{}, schedules: map[key]schedule{}, gained: map[limitID]time.Time{},
 		usage: map[limitID][]*counter{}, admitted: map[requestID]admission{}, bans: map[key]time.Time{}, resets: map[limitID]time.Time{},
 	}
 }
@@ -319,6 +321,7 @@ func (m *Model) limits(p Policy, r Request) (all []Limit) {
 			l.Starts = r.BillingDay
 		}
 		l.Starts = max(l.Starts, 1)
+		l.Credits += m.bought(k, l.Name)
 		all = append(all, l)
 	}
 	return all
@@ -333,7 +336,7 @@ func (m *Model) decide(valid bool, demands []demand) Answer {
 			continue
 		}
 		a.Allowed = false
-		a.Never = a.Never || room < 0
+		a.Never = a.Never || room < 0 || d.limit.Prepaid
 		demands[i].denies = true
 		switch {
 		case a.Never:

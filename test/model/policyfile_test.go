@@ -71,7 +71,11 @@ func limitList(limits []Limit) (list []object) {
 	for _, l := range limits {
 		fields := limitFields(l)
 		fields["name"], fields["unit"] = l.Name, l.Unit
-		list = append(list, withoutZeros(fields))
+		fields = withoutZeros(fields)
+		if l.Prepaid {
+			fields["credits"], fields["durable"] = l.Credits, true
+		}
+		list = append(list, fields)
 	}
 	return list
 }

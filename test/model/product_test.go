@@ -229,7 +229,7 @@ func (p *product) start(pr *process) (err error) {
 	if has[flood](p.seq) {
 		cfg.TableBytes = floodTableBytes
 	}
-	if has[restart](p.seq) {
+	if has[restart](p.seq) || has[topUp](p.seq) {
 		if pr.store, err = store.Open(p.path(pr.dataDir), discard); err != nil {
 			return err
 		}

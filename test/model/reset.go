@@ -3,7 +3,7 @@ package model
 import "time"
 
 // Reset clears the usage of a request's key under its policy, in all windows of the limit with a name, or
-// of all limits if that is empty. It reports whether there was any. Slots, request IDs and the bill stay.
+// of all limits if that is empty. It reports whether there was any. Slots, credits, request IDs and the bill stay.
 // A reservation keeps its amounts, so its settlement charges only an excess.
 func (m *Model) Reset(r Request, name string) (cleared bool) {
 	r, _ = m.identify(r)
@@ -13,7 +13,7 @@ func (m *Model) Reset(r Request, name string) (cleared bool) {
 			continue
 		}
 		for _, c := range counters {
-			if c.limit.InFlight == 0 && !c.isAtMost(rat(0)) {
+			if c.limit.InFlight == 0 && !c.limit.Prepaid && !c.isAtMost(rat(0)) {
 				c.least = rat(0)
 				c.most = rat(0)
 				c.charges = nil

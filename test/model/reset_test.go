@@ -28,7 +28,7 @@ func (s reset) run(r *runner) {
 	_, valid := r.model.identify(req)
 	if limits := r.history.current.policy(s.Policy).Limits; s.Limit > 0 {
 		l := limits[(s.Limit-1)%len(limits)]
-		asked.Name, valid = l.Name, valid && l.InFlight == 0
+		asked.Name, valid = l.Name, valid && l.InFlight == 0 && !l.Prepaid
 	}
 	got, err := r.product.via(s.Via).Reset(r.ctx, asked)
 	if !valid {

@@ -186,7 +186,7 @@ func (c *counter) timeUntil(bound *big.Rat, level int64) (wait time.Duration) {
 	if c.limit.isBucket() && excess.Sign() > 0 {
 		return time.Duration(ceil(excess.Quo(excess, c.rate)))
 	}
-	for i, left := 0, ceil(excess); left > 0 && c.limit.InFlight == 0; i++ {
+	for i, left := 0, ceil(excess); left > 0 && c.limit.InFlight == 0 && !c.limit.Prepaid; i++ {
 		left, wait = left-c.charges[i].amount, c.limit.expiry(c.charges[i].at).Sub(c.model.now)
 	}
 	return wait

@@ -105,7 +105,7 @@ var tenantCalls = []string{"GET " + whyPath, "POST /ui/api/why"}
 const customersPath = "/v1/customers/"
 
 // customerRoutes are the only routes, with those below them, that the role Customers may call.
-var customerRoutes = []string{customersPath, "/v1/api-keys/", "/v1/usage/"}
+var customerRoutes = []string{customersPath, "/v1/api-keys/", "/v1/usage/", "/v1/credits/"}
 
 // grants reports whether r is a role for certain calls, and method is one of them.
 func (r Role) grants(method string) bool {

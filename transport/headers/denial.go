@@ -88,7 +88,7 @@ func Deny(ds ...policy.Decision) Denial {
 	case primary == nil:
 	case primary.DecidedBy == policy.MissingKey:
 		p.Detail = "The request is missing the key that its quota is counted by, and waiting does not help."
-	case primary.Never:
+	case primary.Never && primary.Refusal != policy.OutOfCredits:
 		p.Detail = "The quota does not cover this request, and waiting does not help."
 	}
 	body, err := json.Marshal(p)
@@ -198,6 +198,7 @@ var reasons = map[policy.Refusal]string{
 	policy.BackendFails:  "the service is failing and needs time to recover",
 	policy.BreakerByHand: "an operator has paused the service",
 	policy.Banned:        "a limit was exceeded, so requests are blocked for a while",
+	policy.OutOfCredits:  "the prepaid balance does not cover it",
 }
 
 // Reason describes r for clients, as a lower-case clause. It returns "" for NoRefusal and for

@@ -110,6 +110,8 @@ func (c *call) deny(d policy.Decision) *rejection {
 		text, never = "The request has no valid API key.", true
 	case d.DecidedBy == policy.Suspended:
 		text = "The account is suspended."
+	case d.Refusal == policy.OutOfCredits:
+		text = "The prepaid balance does not cover the estimated cost of this request. Add credits: waiting does not help."
 	case headers.Reason(d.Refusal) != "" && !never:
 		text = fmt.Sprintf("The request is refused: %s. Try again in %s s.", headers.Reason(d.Refusal), denial.RetryAfter)
 	case denial.Status != http.StatusTooManyRequests:

@@ -98,6 +98,8 @@ type Config struct {
 	// ForgetKey erases the stored data of a customer, for POST /v1/keys/forget, and returns a
 	// report of what it erased.
 	ForgetKey func(ctx context.Context, k KeyToForget) (any, error)
+	// AddCredits backs /v1/credits.
+	AddCredits func(context.Context, policy.TopUp) (policy.TopUpResult, error)
 	// Resetter backs /v1/reset.
 	Resetter door.Resetter
 	// Tokens backs /v1/tokens, the access tokens.
@@ -234,6 +236,9 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routeMux) {
 	}
 	if cfg.Resetter != nil {
 		route(http.MethodPost, "/v1/reset", s.reset(cfg.Resetter))
+	}
+	if cfg.AddCredits != nil {
+		route(http.MethodPost, "/v1/credits", s.addCredits(cfg.AddCredits))
 	}
 	if cfg.Breakers != nil {
 		s.breakers(route, cfg.Breakers)

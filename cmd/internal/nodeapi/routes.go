@@ -51,6 +51,7 @@ func Routes(n *node.Node, hasOwnToken bool) (web.Config, *prometheus.Registry) {
 		OpenAPI:    http.HandlerFunc(openapi.Serve),
 		Page:       page.Handler(n),
 		APIKeys:    n,
+		AddCredits: n.AddCredits,
 		Resetter:   access.Resetter(n, n),
 		Breakers:   breakerAPI{n},
 		Upgrade:    upgradeAPI{n},

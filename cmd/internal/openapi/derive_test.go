@@ -26,7 +26,7 @@ var responseTypes = []any{
 	node.KeyUsage{}, node.LeasesStatus{}, node.MemberStatus{}, node.PartitionStatus{}, node.Reason{},
 	node.RingStatus{}, node.TokenChange{}, node.UpgradeStatus{}, nodeapi.PolicyResponse{}, nodeapi.TokenResponse{},
 	overview.Overview{}, policy.APIKey{}, policy.Decision{}, policy.Explained{}, policy.ResetResult{},
-	server.Differences{},
+	policy.TopUpResult{}, server.Differences{},
 	overview.Customer{}, policy.CustomerPage{},
 }
 

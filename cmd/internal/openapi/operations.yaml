@@ -505,6 +505,17 @@ operations:
         schema: {type: string, minLength: 1}
     returns: DenialReason
     errors: [400, 404]
+  POST /v1/credits:
+    id: addCredits
+    tag: Customers
+    summary: Top up prepaid credits
+    description: >-
+      Adds to the balance of a key, once for each `id`. Returns 409 if the `id` was used with another amount. After 503,
+      repeat the request with the same `id`.
+    parameters: [*reason]
+    body: TopUpRequest
+    returns: TopUpResult
+    errors: [400, 404, 409, 413, 415]
   POST /v1/reset:
     id: reset
     tag: Customers

@@ -127,7 +127,7 @@ written:
     type: string
     description: Why a queue, a protected backend or a breaker denied the request.
     enum: [client_overloaded,
-           wait_too_long, queue_full, kept_back, backend_full, backend_fails, breaker_by_hand, banned, unknown]
+           wait_too_long, queue_full, kept_back, backend_full, backend_fails, breaker_by_hand, banned, out_of_credits, unknown]
   Decision:
     type: object
     description: The result of a check. The numbers are those of the limit that denied it, or is closest to doing so.
@@ -445,6 +445,20 @@ written:
     required: [results]
     properties:
       results: {type: array, description: *inOrder, items: {oneOf: [{$ref: ~KeyResult}, {$ref: ~ErrorResponse}]}}
+  TopUpRequest:
+    type: object
+    description: A top-up of a key, named as in a check. Give at most one of `key`, `key_base64` and `parts`.
+    additionalProperties: false
+    required: [policy, amount, id]
+    examples: [{policy: prepaid, key: acme, amount: "20", id: pay_1}]
+    properties:
+      policy: {type: string, description: A policy with a credit limit.}
+      key: {type: string, description: The key of a policy with one key attribute.}
+      key_base64: {type: string, contentEncoding: base64, description: A key that is not valid UTF-8.}
+      parts: {$ref: ~KeyParts}
+      attributes: {$ref: ~Attributes}
+      amount: {type: [string, number], description: An exact decimal. A negative amount takes credits back.}
+      id: {type: string, description: "The idempotency key, such as the ID of the payment."}
   ResetRequest:
     type: object
     description: A key to reset, named as in a check. Give at most one of `key`, `key_base64` and `parts`.

@@ -32,6 +32,7 @@ policies:
     tiers: {gold: {limits: [{name: hourly, rate: 100/h}]}}
   chat: {key: [tenant], on_missing: skip, limits: {output_tokens: 40k/min, in_flight: 5}}
   uploads: {when: {route: /upload}, key: [user], limits: [{rate: 1/h}], usage: true}
+  prepaid: {when: {route: /paid}, key: [user], limits: [{credits: 5}]}
   global: {when: {route: /all}, key: [], limits: [{rate: 1/h}]}
   gateway: {key: [ip], when: {host: shop}, limits: [{rate: 1/h}]}
 `
@@ -227,6 +228,11 @@ func callCustomers(c *contract) {
 	c.call(200, "GET /v1/usage/history?policy=uploads&from=2000-01-01&until=2999-01-01&subject=ann&by=day,model", "")
 	c.call(404, "GET /v1/usage/history?policy=none", "")
 	c.rejected("GET /v1/usage/history?policy=uploads&subject=", "")
+	c.call(200, "POST /v1/credits", `{"policy": "prepaid", "key": "ann", "amount": "20", "id": "pay_1"}`)
+	c.call(409, "POST /v1/credits", `{"policy": "prepaid", "parts": ["ann"], "amount": 21, "id": "pay_1"}`)
+	c.call(400, "POST /v1/credits", `{"policy": "api", "key": "ann", "amount": "20", "id": "pay_1"}`)
+	c.rejected("POST /v1/credits", `{"policy": "prepaid", "key": "ann", "amount": "20"}`)
+	c.call(200, "GET /v1/usage?policy=prepaid&key=ann", "")
 	c.call(200, "POST /v1/reset", `{"policy": "api", "key": "ann"}`)
 	c.call(200, "POST /v1/reset", `{"policy": "free", "parts": ["ann"], "inline": true}`)
 	c.call(400, "POST /v1/reset", `{"policy": "api", "attributes": {"user": "ann"}, "name": "none"}`)

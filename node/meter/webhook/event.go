@@ -9,8 +9,11 @@ import (
 	"github.com/drossel-dev/drossel/node/meter"
 )
 
-// ThresholdReached is the Type of every Event.
-const ThresholdReached = "quota.threshold_reached"
+// The values of Event.Type.
+const (
+	ThresholdReached = "quota.threshold_reached"
+	CreditsLow       = "credits.low"
+)
 
 // An Event is the body of a notification.
 type Event struct {
@@ -29,18 +32,22 @@ type Data struct {
 	Limit  string `json:"limit"`
 	Subject
 	// Threshold is in percent of Quota.
-	Threshold int `json:"threshold_percent"`
+	Threshold int `json:"threshold_percent,omitempty"`
 	// Used and Quota are exact decimals in Unit. Quota does not include overage.
 	Used  string `json:"used"`
-	Quota string `json:"quota"`
+	Quota string `json:"quota,omitempty"`
 	Unit  string `json:"unit"`
 	// PeriodStart and PeriodEnd bound the period of the quota.
-	PeriodStart time.Time `json:"period_start"`
-	PeriodEnd   time.Time `json:"period_end"`
+	PeriodStart time.Time `json:"period_start,omitzero"`
+	PeriodEnd   time.Time `json:"period_end,omitzero"`
 	// Denied reports that Used is slightly below the threshold, but the quota denies requests already.
 	Denied bool `json:"denied,omitempty"`
 	// Shadow reports that the quota is in shadow mode, and denies nothing.
 	Shadow bool `json:"shadow,omitempty"`
+	// CreditsLow has these exact decimals instead of Threshold, Quota and the period.
+	Balance     string `json:"balance,omitempty"`
+	Granted     string `json:"granted,omitempty"`
+	NotifyBelow string `json:"notify_below,omitempty"`
 }
 
 // A Subject identifies the customer. It contains no secrets.

@@ -51,6 +51,8 @@ const (
 	Refusal_REFUSAL_BREAKER_BY_HAND Refusal = 6
 	// The key has exceeded a limit, and is banned for the policy's block_for.
 	Refusal_REFUSAL_BANNED Refusal = 7
+	// The cost is above the key's prepaid balance.
+	Refusal_REFUSAL_OUT_OF_CREDITS Refusal = 8
 )
 
 // Enum value maps for Refusal.
@@ -64,6 +66,7 @@ var (
 		5: "REFUSAL_BACKEND_FAILS",
 		6: "REFUSAL_BREAKER_BY_HAND",
 		7: "REFUSAL_BANNED",
+		8: "REFUSAL_OUT_OF_CREDITS",
 	}
 	Refusal_value = map[string]int32{
 		"REFUSAL_NONE":            0,
@@ -74,6 +77,7 @@ var (
 		"REFUSAL_BACKEND_FAILS":   5,
 		"REFUSAL_BREAKER_BY_HAND": 6,
 		"REFUSAL_BANNED":          7,
+		"REFUSAL_OUT_OF_CREDITS":  8,
 	}
 )
 
@@ -3475,7 +3479,7 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	" \x01(\rR\x05which\x12\x1c\n" +
 	"\tremaining\x18\v \x01(\x03R\tremaining\x12\x1f\n" +
 	"\vreset_after\x18\f \x01(\x03R\n" +
-	"resetAfter*\xcb\x01\n" +
+	"resetAfter*\xe7\x01\n" +
 	"\aRefusal\x12\x10\n" +
 	"\fREFUSAL_NONE\x10\x00\x12\x19\n" +
 	"\x15REFUSAL_WAIT_TOO_LONG\x10\x01\x12\x16\n" +
@@ -3484,7 +3488,8 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x14REFUSAL_BACKEND_FULL\x10\x04\x12\x19\n" +
 	"\x15REFUSAL_BACKEND_FAILS\x10\x05\x12\x1b\n" +
 	"\x17REFUSAL_BREAKER_BY_HAND\x10\x06\x12\x12\n" +
-	"\x0eREFUSAL_BANNED\x10\a*\xfb\x02\n" +
+	"\x0eREFUSAL_BANNED\x10\a\x12\x1a\n" +
+	"\x16REFUSAL_OUT_OF_CREDITS\x10\b*\xfb\x02\n" +
 	"\tDecidedBy\x12\x16\n" +
 	"\x12DECIDED_BY_UNKNOWN\x10\x00\x12\x14\n" +
 	"\x10DECIDED_BY_OWNER\x10\x01\x12\x14\n" +

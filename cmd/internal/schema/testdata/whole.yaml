@@ -93,3 +93,7 @@ policies:
       - {quota: 17 / years}
       - {quota: 18/wk}
       - {algorithm: pacer, rate: 19/msec, max_wait: 2 seconds}
+  prepaid:
+    key: [k]
+    limits:
+      - {credits: 5, notify_below: 2}

@@ -8,6 +8,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/settings/credits"
 	"github.com/drossel-dev/drossel/transport"
 )
 
@@ -32,6 +33,7 @@ const (
 type operation struct {
 	Verb verb `json:",omitempty"`
 	mark
+	Credits uint64 `json:",omitempty"` // for readQuotas: the tag of a credit limit
 }
 
 type result struct {
@@ -105,6 +107,11 @@ func (w *Watcher) apply(op operation) result {
 	}
 	if op.Verb == readQuotas {
 		quotas, err := w.cfg.Owner.Table.Quotas(part, op.ID, now)
+		if err == nil && op.Credits != 0 {
+			var stored table.Entry
+			stored, _, err = w.cfg.Owner.Table.EntryOf(part, op.ID)
+			quotas = withTopUps(quotas, op.Credits, credits.Load(stored.Text))
+		}
 		return result{Answered: err == nil, Quotas: quotas}
 	}
 	// The bucket has one token for the mark, and one for the claim.

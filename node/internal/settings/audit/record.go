@@ -63,6 +63,7 @@ const (
 	CustomerRemove = "customer.remove"
 	KeyForget      = "key.forget"    // a customer's data was erased
 	KeyReset       = "key.reset"     // the usage of a key was cleared
+	CreditsAdd     = "credits.add"   // a balance was topped up
 	MemberForget   = "member.forget" // a permanently lost member was removed
 	SecretAdd      = "secret.add"    // a node also accepts a new cluster secret
 	SecretUse      = "secret.use"    // the node uses the new secret
@@ -109,6 +110,9 @@ func (r *Record) IsOfCustomer() bool { return strings.HasPrefix(r.Action, "custo
 // kind returns the category whose bound applies to r.
 func (r *Record) kind() string {
 	if strings.HasPrefix(r.Action, "limits.") || strings.HasPrefix(r.Action, "api_key.") || r.IsOfCustomer() {
+		return kindLimits
+	}
+	if r.Action == CreditsAdd {
 		return kindLimits
 	}
 	if r.Action == KeyReset {

@@ -25,7 +25,7 @@ type Result struct {
 	Warning string
 }
 
-// Apply returns s after a request. An empty request removes everything.
+// Apply returns s after a request. An empty request removes everything but top-ups.
 //
 // A permanent change applies below the temporary ones, and a temporary one on top of them. Either
 // replaces the temporary changes whose subjects it sets again. So repeating a change moves its
@@ -33,11 +33,11 @@ type Result struct {
 func (s Schedule) Apply(r Request, merge Merge) (res Result, err error) {
 	switch {
 	case r.endsEarly:
-		return Result{Schedule: Schedule{permanent: s.permanent}}, nil
+		return Result{Schedule: Schedule{permanent: s.permanent, account: s.account}}, nil
 	case r.text == "":
-		return res, nil
+		return Result{Schedule: Schedule{account: s.account}}, nil
 	case r.then != nil:
-		if res, err = (Schedule{}).Apply(*r.then, merge); err != nil {
+		if res, err = (Schedule{account: s.account}).Apply(*r.then, merge); err != nil {
 			return res, fmt.Errorf("%s: %w", thenField, err)
 		}
 		s = res.Schedule
@@ -48,7 +48,7 @@ func (s Schedule) Apply(r Request, merge Merge) (res Result, err error) {
 	if err != nil {
 		return res, err
 	}
-	res = Result{Schedule: Schedule{permanent: s.permanent}, Dropped: settled.Dropped}
+	res = Result{Schedule: Schedule{permanent: s.permanent, account: s.account}, Dropped: settled.Dropped}
 	if !r.IsTemporary() {
 		res.permanent = settled.Text
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/settings/credits"
 )
 
 // A Schedule is everything that is stored for one key. Texts are in the format of
@@ -17,6 +18,7 @@ import (
 type Schedule struct {
 	permanent string
 	layers    []layer // in the order in which they were set
+	account   string  // the key's top-ups, which no change of the override touches: see package credits
 }
 
 // A layer is a temporary change.
@@ -47,6 +49,7 @@ func IsTemporary(stored string) bool {
 // scan calls do for each layer of a stored text, and returns the permanent override. A truncated
 // text has none.
 func scan(stored string, do func(layer)) (permanent string) {
+	stored, _ = credits.Cut(stored)
 	if !IsTemporary(stored) {
 		return stored
 	}
@@ -87,6 +90,7 @@ func Active(stored string, now time.Time) (text string, until time.Time) {
 
 // Load decodes a stored text, without the changes that have ended at now.
 func Load(stored string, now time.Time) (s Schedule) {
+	_, s.account = credits.Cut(stored)
 	s.permanent = scan(stored, func(l layer) {
 		if l.until.After(now) {
 			s.layers = append(s.layers, l)
@@ -106,7 +110,7 @@ func (s Schedule) Covered() string {
 // Stored returns the text to store.
 func (s Schedule) Stored() string {
 	if len(s.layers) == 0 {
-		return s.permanent
+		return s.permanent + s.account
 	}
 	first := slices.MinFunc(s.layers, func(a, b layer) int { return a.until.Compare(b.until) })
 	b := binary.BigEndian.AppendUint64([]byte(table.ExpiryMark), uint64(first.until.UnixMicro()))
@@ -120,7 +124,7 @@ func (s Schedule) Stored() string {
 		b = binary.BigEndian.AppendUint16(b, uint16(len(l.change)))
 		b = append(append(b, l.text...), l.change...)
 	}
-	return string(b) + s.permanent
+	return string(b) + s.permanent + s.account
 }
 
 // An End is the moment at which one override gave way to another.

@@ -18,7 +18,7 @@ var ErrConflict = fmt.Errorf("%w: other callers keep changing the key's override
 // A Change sets or removes the override of one key.
 type Change struct {
 	transport.Entry
-	// Name and Stamps are stored if the override is.
+	// Name and Stamps are stored if the override is. The zero Name removes the stored one.
 	Name   policy.ListedKey
 	Stamps []transport.Entry
 	// Base, if not nil, is the override from which the text was derived. The owner applies the
@@ -55,7 +55,11 @@ func (l *Limits) Apply(ctx context.Context, changes []Change) []policy.KeyResult
 			condition = hasNumber + precondition(c.Base.Number)
 		}
 		b.add(c.Entry, condition)
-		b.add(l.nameEntry(c.Entry, &c.Name), attached)
+		named := c.Entry
+		if c.Name.Policy == "" {
+			named.Text = ""
+		}
+		b.add(l.nameEntry(named, &c.Name), attached)
 		for _, stamp := range c.Stamps {
 			b.add(stamp, attached)
 		}
@@ -69,6 +73,14 @@ func (l *Limits) Apply(ctx context.Context, changes []Change) []policy.KeyResult
 		}
 	}
 	return results
+}
+
+// HasDisk reports whether this node persists overrides.
+func (l *Limits) HasDisk() bool { return l.cfg.Store != nil }
+
+// IsDurable reports whether a write is on its owner's disk, and at a replica if there is one.
+func (l *Limits) IsDurable(r policy.KeyResult) bool {
+	return r.Kept && (r.Copied || !l.cfg.Routes.HasCopies())
 }
 
 func appendSwap(b []byte, entries []transport.Entry, conditions []precondition) []byte {

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+func creditCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "credit",
+		Short:   "Top up prepaid credits",
+		Example: "  drossel credit add prepaid acme 20 --id pay_1",
+	}
+	cmd.AddCommand(creditAddCommand())
+	return cmd
+}
+
+func creditAddCommand() *cobra.Command {
+	var addr, id string
+	cmd := &cobra.Command{
+		Use:   "add POLICY [KEY...] AMOUNT",
+		Short: "Add credits to the balance of a key",
+		Long: `Adds AMOUNT to the prepaid balance of a key, once for each --id. Give one KEY argument
+for each key attribute. A negative amount, after "--", takes credits back. To see a
+balance, run drossel usage.
+
+Exit codes: 0 the credits are added, now or earlier, 1 the top-up is refused, 2 the
+outcome is unknown: repeat the command with the same --id.`,
+		Example: `  drossel credit add prepaid acme 20 --id pay_1
+  drossel credit add prepaid acme --id refund_1 -- -20`,
+		Args: cobra.MinimumNArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if id == "" {
+				return errors.New("--id is missing: give the ID of the payment, so that a repetition adds nothing")
+			}
+			parts, amount := args[1:len(args)-1], args[len(args)-1]
+			in := map[string]any{"policy": args[0], "amount": amount, "id": id}
+			if len(parts) > 0 {
+				in["parts"] = parts
+			}
+			var res policy.TopUpResult
+			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/credits", in, &res); err != nil {
+				return err
+			}
+			if res.Repeated {
+				return printResult(cmd, res, "already added; balance %s\n", res.Balance)
+			}
+			return printResult(cmd, res, "added %s; balance %s\n", amount, res.Balance)
+		},
+	}
+	cmd.Flags().StringVar(&id, "id", "", "`ID` of the payment (required)")
+	addChangeFlags(cmd, &addr)
+	return cmd
+}
+
+// warnOfLostCredits names the credit limits in effect that next no longer has.
+func warnOfLostCredits(cmd *cobra.Command, addr string, next *policy.Set) {
+	current, err := fetchPolicies(cmd.Context(), addr, 0)
+	if err != nil { // applying the file reports it
+		return
+	}
+	set, err := policy.Parse("policies", []byte(current.Text))
+	if err != nil { // the node has none, or is newer than this program
+		return
+	}
+	for _, name := range set.Names() {
+		if limit := creditLimitName(set, name); limit != "" && limit != creditLimitName(next, name) {
+			fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: the file drops the credit limit %s of policy %s: "+
+				"its balances do not apply until both names are restored, as by drossel policy rollback\n", limit, name)
+		}
+	}
+}
+
+func creditLimitName(set *policy.Set, policyName string) string {
+	p, err := set.Policy(policyName)
+	if err != nil || p.CreditLimit() < 0 {
+		return ""
+	}
+	return p.Limits[p.CreditLimit()].Name
+}

@@ -1,0 +1,150 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/engine/rules"
+	"github.com/drossel-dev/drossel/node/internal/settings/apikeys"
+	"github.com/drossel-dev/drossel/node/internal/settings/audit"
+	"github.com/drossel-dev/drossel/node/internal/settings/credits"
+	"github.com/drossel-dev/drossel/node/internal/settings/keystore"
+	"github.com/drossel-dev/drossel/transport"
+	"github.com/drossel-dev/drossel/transport/access"
+)
+
+// maxTopUpID bounds policy.TopUp.ID, in bytes.
+const maxTopUpID = 256
+
+var errUnconfirmed = fmt.Errorf("%w: the top-up is not confirmed on the disk of the key's owner and at its replica: "+
+	"repeat it with the same id, and run drossel doctor if this persists", policy.ErrUnavailable)
+
+// Credits tops up prepaid balances, which are stored with the overrides.
+type Credits struct {
+	overrides *Overrides
+	readUsage func(context.Context, rules.Key) ([]bucket.Reading, error)
+}
+
+// A topUp is a valid policy.TopUp.
+type topUp struct {
+	key    rules.Key // under the policy's own limits
+	limit  int
+	name   policy.ListedKey
+	id     string
+	amount int64
+}
+
+// Add implements node.Node.AddCredits.
+func (c *Credits) Add(ctx context.Context, req *policy.TopUp) (res policy.TopUpResult, err error) {
+	t, err := c.resolve(ctx, req)
+	if err != nil {
+		return res, err
+	}
+	granted, repeated, err := c.write(ctx, t)
+	for began := time.Now(); errors.Is(err, keystore.ErrConflict) && time.Since(began) < conflictTimeout; {
+		granted, repeated, err = c.write(ctx, t)
+	}
+	if err != nil {
+		return res, err
+	}
+	usage, err := c.readUsage(ctx, t.key)
+	if err != nil {
+		return res, fmt.Errorf("the top-up is stored, but the balance is unknown: %w", err)
+	}
+	used, format := usage[t.limit].Used, t.key.Plan.Policy.FormatCredits
+	return policy.TopUpResult{
+		Balance: format(granted - used), Granted: format(granted), Used: format(used), Repeated: repeated,
+	}, nil
+}
+
+func (c *Credits) resolve(ctx context.Context, req *policy.TopUp) (*topUp, error) {
+	o := c.overrides
+	if err := o.cl.Accepts(ctx); err != nil {
+		return nil, err
+	}
+	var problem string
+	switch {
+	case req.Policy == "":
+		problem = "policy is missing: name the policy with the credits"
+	case req.ID == "" || len(req.ID) > maxTopUpID:
+		problem = fmt.Sprintf("id has %d bytes, want 1 to %d: give the ID of the payment", len(req.ID), maxTopUpID)
+	case !o.store.HasDisk():
+		problem = "a restart would lose top-ups: start all nodes with --data-dir, or set Config.Store and Config.Groups"
+	case !o.cl.Finalized(cluster.Version2):
+		problem = "older nodes would lose top-ups: upgrade all nodes, and run drossel upgrade finalize"
+	}
+	if problem != "" {
+		return nil, fmt.Errorf("%w: %s", policy.ErrInvalid, problem)
+	}
+	rule, err := o.rules.Load().Rule(req.Policy)
+	if err != nil {
+		return nil, err
+	}
+	amount, err := rule.Policy.ParseTopUp(req.Amount)
+	if err != nil {
+		return nil, err
+	}
+	key := &policy.Request{Policy: req.Policy, Key: req.Key, Parts: req.Parts, Attributes: req.Attributes}
+	id, err := apikeys.BucketID(o.cl, rule.Policy, key)
+	if err != nil {
+		return nil, err
+	}
+	if m, ok := keystore.MoveOf(o.cl, rule.Policy, key); ok {
+		err = o.store.Move(ctx, []keystore.Move{m})
+	}
+	return &topUp{
+		key:   rules.Key{Plan: rule.Own(), ID: id, Partition: o.cl.PartitionOf(id)},
+		limit: rule.Own().Policy.CreditLimit(), name: rule.Policy.Listed(key), id: req.ID, amount: amount,
+	}, err
+}
+
+// write makes one attempt to store a top-up, and audits it.
+func (c *Credits) write(ctx context.Context, t *topUp) (granted int64, repeated bool, err error) {
+	o := c.overrides
+	current, owner, err := o.store.Find(ctx, t.key.ID)
+	if err != nil {
+		return 0, false, err
+	}
+	l, format := t.key.Plan.Group.Limits()[t.limit], t.key.Plan.Policy.FormatCredits
+	account := credits.Load(current.Text)
+	if repeated, err = account.Add(l.Tag, t.id, t.amount); err != nil {
+		return 0, false, err
+	}
+	granted = l.Burst + account.Sum(l.Tag)
+	override, _ := credits.Cut(current.Text)
+	change := keystore.Change{
+		Entry: transport.Entry{ID: t.key.ID, Text: override + account.Stored()}, Name: t.name, Base: &current,
+	}
+	switch {
+	case repeated: // the original may not be durable yet; with its number, the entry overwrites nothing
+		change.Entry, change.Base = current, nil
+	case granted < l.Burst:
+		return 0, false, fmt.Errorf("%w: the key's top-ups sum to %s: take back at most that",
+			policy.ErrInvalid, format(account.Sum(l.Tag)-t.amount))
+	case granted > bucket.MaxTokens:
+		return 0, false, fmt.Errorf("%w: a key can be granted at most %s in all: check the amount",
+			policy.ErrInvalid, format(bucket.MaxTokens))
+	case len(change.Text) > table.MaxEntryBytes:
+		return 0, false, fmt.Errorf("%w: the key's override leaves no room for top-ups: shorten it", policy.ErrInvalid)
+	}
+	r := o.store.Apply(ctx, []keystore.Change{change})[0]
+	// A new owner may have confirmed only that it has a later entry, which need not include this one.
+	if r.Err == nil && (!o.store.IsDurable(r) || r.Owner != owner) {
+		r.Err = errUnconfirmed
+	}
+	if !repeated && !errors.Is(r.Err, keystore.ErrConflict) {
+		record := audit.Record{
+			Action: audit.CreditsAdd, Name: t.name.Policy, Key: redactKey(&t.name),
+			Before: "granted " + format(granted-t.amount), After: "granted " + format(granted),
+		}
+		record.Outcome, record.Detail = outcomeOfWrite(r.Err)
+		o.log.Add(access.WhoOf(ctx), record)
+	}
+	return granted, repeated, r.Err
+}

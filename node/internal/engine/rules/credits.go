@@ -1,0 +1,48 @@
+package rules
+
+import (
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/settings/credits"
+)
+
+// maxBalancePlans bounds the cached plans of keys with top-ups. Each key needs its own, but building one
+// parses nothing, so only those of busy keys are kept.
+const maxBalancePlans = 2048
+
+// limitTag returns the tag of a policy's limit. Credits share no usage with a rate or quota of their name.
+func limitTag(policyName string, l *policy.Limit) uint64 {
+	if l.Credits {
+		return bucket.CreditTag(tagOf(policyName, l.Name+" credits")) // no name has a space
+	}
+	return tagOf(policyName, l.Name)
+}
+
+// toppedUp is override for a stored text that has top-ups after its override.
+func (r *Rule) toppedUp(text, override, active string, base *Plan, inFlight bool) (_ *Plan, err error) {
+	if pl, known := r.balances.find(text, active, base, inFlight); known {
+		return pl, nil
+	}
+	shared := base
+	if override != "" {
+		shared, err = r.override(override, active, base, inFlight)
+	}
+	if shared == nil || inFlight {
+		return shared, err
+	}
+	p := shared.Policy
+	if i := p.CreditLimit(); i >= 0 {
+		p = p.WithTopUps(credits.Load(text).Sum(shared.Group.Limits()[i].Tag))
+	}
+	pl, err := r.Set.builder.plan(p, r.Set.version, base.Counts, nil, table.NameOf(text))
+	if err != nil {
+		return nil, err
+	}
+	pl.below = shared.below
+	pl.setRule(r, text)
+	return r.balances.addUpTo(maxBalancePlans, overrideKey{text, active, base, false}, pl), nil
+}
+
+// Own returns the plan of the policy's own enforced limits, or nil.
+func (r *Rule) Own() *Plan { return r.plans[0].Enforced }
