@@ -268,6 +268,10 @@ func TestBanOfALeasedKey(t *testing.T) {
 		if admitted, forwarded := load(time.Second); admitted < 900 || forwarded > 40 {
 			t.Errorf("below the limit: %d admitted, %d forwarded", admitted, forwarded)
 		}
+		if d := exceed(t, nodes[:1], banOf("hot")); d.Refusal == policy.Banned {
+			t.Errorf("banned although other nodes have leased tokens left: %+v", d)
+		}
+		time.Sleep(100 * time.Millisecond) // the leases are recalled
 		wantBan(t, exceed(t, nodes[:1], banOf("hot")), 15*time.Minute)
 		load(100 * time.Millisecond)
 		if admitted, forwarded := load(time.Second); admitted > 0 || forwarded > 50 {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -99,4 +100,28 @@ func TestUsageEventsHaveStoredTier(t *testing.T) {
 			t.Errorf("%+v, want the tier pro", e.Data)
 		}
 	}
+}
+
+// Such a key always has leases, and its bucket has a token again within a round trip.
+func TestSteadyExcessOfLeasedKeyIsBanned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := &mem.Network{
+			After: func(d time.Duration, f func()) { time.AfterFunc(d, f) },
+			Delay: func(_, _ string) time.Duration { return time.Millisecond },
+		}
+		nodes := startCluster(t, network, 3, func(_ int, c *Config) {
+			c.Policies = set(t, `policies: {api: {key: [user], limits: {requests: 1000/s}, block_for: 1h}}`)
+		})
+		owner := check(t, nodes[0], spend("ann", 1)).Node
+		nodes = slices.DeleteFunc(slices.Clone(nodes), func(n *Node) bool { return n.Name() == owner })
+		var wg sync.WaitGroup
+		for i := range 3000 { // the burst lasts for 2000
+			wg.Go(func() { nodes[i%2].Check(ctx, spend("ann", 1)) })
+			time.Sleep(time.Millisecond / 2)
+		}
+		wg.Wait()
+		if d := check(t, nodes[0], spend("ann", 1)); d.Refusal != policy.Banned {
+			t.Errorf("got %+v, want a ban", d)
+		}
+	})
 }

@@ -133,7 +133,7 @@ const (
 	GetHistory Method = 76
 	// EraseHistory removes a customer from a node's usage history. Body and reply are JSON.
 	EraseHistory Method = 77
-	// ReadUsage requests the usage of one key from its owner, and changes nothing. Body and reply are JSON.
+	// ReadUsage requests the usage of one key from its owner. Body and reply are JSON.
 	ReadUsage Method = 60
 )
 

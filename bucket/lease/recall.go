@@ -52,6 +52,15 @@ func (l *Lender) maybeRecall(g *bucket.Group, now bucket.Instant, cost int64) bo
 	return true
 }
 
+// Suspend grants no leases for a TTL, so that the bucket itself decides. It reports whether the holders
+// must be notified.
+func (l *Lender) Suspend(g *bucket.Group, now bucket.Instant) (notify bool) {
+	l.returnLocal(g, now)
+	notify = !l.recall.active(now) && l.Lent() > 0
+	l.recall.until, l.recall.cost = now+bucket.Instant(TTL), bucket.MaxTokens
+	return notify
+}
+
 // Uncovered reports whether tokens are leased although a limit is below zero. A central bucket
 // would not admit all of them, so the leases must be recalled.
 func (l *Lender) Uncovered(g *bucket.Group) bool {

@@ -35,3 +35,26 @@ func (t *Table) Read(part int, id bucket.ID, g *Group, now bucket.Instant) ([]bu
 	}
 	return all, nil
 }
+
+// SuspendLeases recalls the leases of a key and grants none for a while, so that its usage becomes exact.
+func (t *Table) SuspendLeases(part int, id bucket.ID, now bucket.Instant) {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if t.enter(p, now) != nil {
+		return
+	}
+	p.eachSlotOf(id, func(slot []uint64) {
+		t.refill(p, slot, t.groupOf(slot), now)
+		if !isHot(slot[metaWord]) {
+			return
+		}
+		var buf [MaxStates]bucket.State
+		h := t.loadHot(p, slot, t.groupOf(slot), &buf)
+		notify := h.lender.Suspend(&h.Group, now)
+		p.storeHot(slot, &h)
+		if notify && t.lending.Recall != nil {
+			t.lending.Recall(id, h.lender.Holders())
+		}
+	})
+}

@@ -19,6 +19,7 @@ var readCall = cluster.Call[query, []bucket.Reading]{Method: transport.ReadUsage
 type query struct {
 	ID     bucket.ID
 	Limits []bucket.Limit
+	Recall bool `json:",omitempty"`
 }
 
 // A Reader reads usage. It is safe for concurrent use.
@@ -38,7 +39,16 @@ func New(cl *cluster.Cluster, limits *table.Limits, o *owner.Owner, central *str
 
 // Read makes one attempt to read the usage of each limit of a key's plan. The error wraps
 // cluster.ErrUnknownCall if the owner runs an older version.
-func (r *Reader) Read(ctx context.Context, k rules.Key) (all []bucket.Reading, err error) {
+func (r *Reader) Read(ctx context.Context, k rules.Key) ([]bucket.Reading, error) {
+	return r.read(ctx, k, false)
+}
+
+// ReadAndRecall is Read, and also suspends the key's leases, so that later readings have none.
+func (r *Reader) ReadAndRecall(ctx context.Context, k rules.Key) ([]bucket.Reading, error) {
+	return r.read(ctx, k, true)
+}
+
+func (r *Reader) read(ctx context.Context, k rules.Key, recall bool) (all []bucket.Reading, err error) {
 	if k.Plan.IsStrict() {
 		stored, _, err := r.central.Read(ctx, k.Plan.Central, k.ID, false)
 		for _, s := range stored {
@@ -48,13 +58,13 @@ func (r *Reader) Read(ctx context.Context, k rules.Key) (all []bucket.Reading, e
 	}
 	view := r.cl.View()
 	if view.Owns(k.Partition) {
-		return r.readOwned(k.ID, k.Plan.Group)
+		return r.readOwned(k.ID, k.Plan.Group, recall)
 	}
 	link := view.Link(k.Partition)
 	if link == nil {
 		return nil, transport.ErrNotConnected
 	}
-	all, err = readCall.Ask(ctx, r.cl.Peers, link.Member.ID, query{k.ID, k.Plan.Group.Limits()})
+	all, err = readCall.Ask(ctx, r.cl.Peers, link.Member.ID, query{k.ID, k.Plan.Group.Limits(), recall})
 	if err == nil && len(all) != len(k.Plan.Limits) {
 		return nil, fmt.Errorf("%s reports the usage of %d limits, want %d", link.Member.ID, len(all), len(k.Plan.Limits))
 	}
@@ -67,13 +77,16 @@ func (r *Reader) serve(_ transport.Hello, q query) ([]bucket.Reading, error) {
 		return nil, err
 	}
 	defer g.Release()
-	return r.readOwned(q.ID, g)
+	return r.readOwned(q.ID, g, q.Recall)
 }
 
-func (r *Reader) readOwned(id bucket.ID, g *table.Group) ([]bucket.Reading, error) {
+func (r *Reader) readOwned(id bucket.ID, g *table.Group, recall bool) ([]bucket.Reading, error) {
 	part, now := r.cl.PartitionOf(id), r.cl.Now()
 	if !r.cl.MayDecide(part, now) || r.owner.Withholds(part, g) {
 		return nil, table.ErrClosed
+	}
+	if recall {
+		r.owner.Table.SuspendLeases(part, id, now)
 	}
 	return r.owner.Table.Read(part, id, g, now)
 }
