@@ -271,7 +271,7 @@ func TestBanOfALeasedKey(t *testing.T) {
 		if d := exceed(t, nodes[:1], banOf("hot")); d.Refusal == policy.Banned {
 			t.Errorf("banned although other nodes have leased tokens left: %+v", d)
 		}
-		time.Sleep(100 * time.Millisecond) // the leases are recalled
+		time.Sleep(500 * time.Millisecond) // the leases are recalled, and the deny lease ends
 		wantBan(t, exceed(t, nodes[:1], banOf("hot")), 15*time.Minute)
 		load(100 * time.Millisecond)
 		if admitted, forwarded := load(time.Second); admitted > 0 || forwarded > 50 {

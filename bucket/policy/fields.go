@@ -35,7 +35,7 @@ var (
 		fields: []string{
 			"name", "unit", "rate", "burst", "quota", "zone", "starts", "overage", "notify", "in_flight", "algorithm",
 			"max_wait", "max_queue", "when", "shadow", "consistency", "sample", "on_unreachable", "on_owner_loss",
-			"durable", creditsField, notifyBelowField,
+			"durable", "credits", "notify_below",
 		},
 	}
 	planGrammar      = grammar{name: "plan", fields: []string{"limits", "unlimited", "share", "keep_back"}}

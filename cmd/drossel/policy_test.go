@@ -110,6 +110,10 @@ func TestPolicySaved(t *testing.T) {
 	drossel(t, "", "policy", "validate", "chat.yaml").wants(t, said{cli.ExitYes, "chat.yaml: 2 policies, 5 limits, 2 tiers, 1 override\n", ""})
 	var sent struct{ Text string }
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet { // for the policies in effect
+			http.NotFound(w, r)
+			return
+		}
 		if err := json.NewDecoder(r.Body).Decode(&sent); err != nil {
 			t.Error(err)
 		}

@@ -42,10 +42,6 @@ drossel meter verify instead.`,
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(u)
 			}
 			err := printUsage(tableOut(cmd), u)
-			if !u.BannedUntil.IsZero() {
-				fmt.Fprintf(cmd.OutOrStdout(), "note: the key is banned until %s UTC; drossel reset lifts the ban\n",
-					u.BannedUntil.UTC().Format(time.DateTime))
-			}
 			if !u.OverrideExpiresAt.IsZero() {
 				fmt.Fprintf(cmd.OutOrStdout(), "note: the key has a temporary override until %s UTC\n",
 					u.OverrideExpiresAt.UTC().Format(time.DateTime))
@@ -81,6 +77,10 @@ func printUsage(out io.Writer, u node.KeyUsage) error {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", l.Name, l.Unit, l.Used, l.Limit, overage, renews)
 	}
 	err := t.Flush()
+	if !u.BannedUntil.IsZero() && err == nil {
+		_, err = fmt.Fprintf(out, "note: the key is banned until %s UTC; drossel reset lifts the ban\n",
+			u.BannedUntil.UTC().Format(time.DateTime))
+	}
 	for _, l := range u.Limits {
 		if c := l.Credits; c != nil && err == nil {
 			_, err = fmt.Fprintf(out, "credits: balance %s, granted %s, used %s\n", c.Balance, c.Granted, c.Used)

@@ -71,9 +71,11 @@ func TestCreditsSurviveAKill(t *testing.T) {
 	at("credit", "add", "prepaid", "acme", "5", "--id", "first").wants(t, 1, "another amount")
 	renamed := file(t, "renamed.yaml", strings.Replace(creditPolicies, "prepaid", "other", 1))
 	at("policy", "apply", renamed, "--dry-run").wants(t, 0, "drops the credit limit output_tokens")
-	owner := slices.IndexFunc([]string{`"n0"`, `"n1"`, `"n2"`}, func(name string) bool {
-		return strings.Contains(at("override", "get", "prepaid", "acme", "--json").stdout, name)
-	})
+	decided := at("check", "prepaid", "acme", "--json").stdout
+	owner := slices.IndexFunc([]string{`"n0"`, `"n1"`, `"n2"`}, func(name string) bool { return strings.Contains(decided, name) })
+	if owner < 0 {
+		t.Fatalf("no node has decided: %s", decided)
+	}
 	nodes[2], nodes[owner] = nodes[owner], nodes[2]
 
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

@@ -17,6 +17,7 @@ api_keys: {}
 customers: {}
 policies:
   api: {key: [user], limits: [{quota: 100/month}], usage: true}
+  prepaid: {key: [user], limits: [{credits: 5}]}
 `
 
 // TestEveryCommandPrintsJSON runs each command of the generated reference that has --json, and
@@ -53,7 +54,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	other := startSwift(t, slices.Concat(patient, []string{"--name", "other", "--policy", "own.yaml"})...)
+	other := startSwift(t, slices.Concat(patient, []string{"--name", "other", "--policy", "own.yaml", "--data-dir", "other"})...)
 	d := startSwift(t, slices.Concat(patient, []string{"--name", "n", "--policy", "own.yaml", "--join", other.gossip,
 		"--data-dir", "data", "--usage-sink", "file:events", "--envoy-old", other.grpc})...)
 	agreed(t, d, other)
@@ -113,6 +114,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		"token generate", "token new ops --role admin", "token new shop", "token list", "token get shop", "token rm shop",
 		"secret add secret", "secret use secret", "secret rm secret", "forget-key api bob", "audit",
 		"replay access.log", "redis scripts")
+	try(0, "credit add prepaid ann 20 --id pay_1")
 	cli.stdin = strings.NewReader("k\n")
 	try(0, "api-key hash")
 	other.kill(t)

@@ -306,7 +306,9 @@ func (m *Model) demands(parts []Request, slots bool) (all []demand) {
 		p := m.config.find(r.Policy)
 		for _, l := range m.limits(p, r) {
 			if id := (limitID{p.Name, l.Name, p.keyOf(r).value}); slots || l.InFlight == 0 {
-				all = append(all, demand{counter: m.checkAgainst(id, l), id: id, cost: p.cost(l, r), after: p.After, tier: r.Tier})
+				all = append(all, demand{
+					counter: m.checkAgainst(id, l), id: id, cost: p.cost(l, r), after: p.After, tier: r.Tier,
+				})
 			}
 		}
 	}

@@ -36,7 +36,7 @@ func TestRandomSequences(t *testing.T) {
 		{"single", onSingle, nil, 400},
 		{"node", onNode, nil, 250},
 		{"cluster", onCluster, nil, 60},
-		{"leases", onCluster, []feature{leases, buckets}, 12},
+		{"leases", onCluster, []feature{leases, buckets, largeLimits}, 12},
 		{"failures", onSingle, []feature{attempts, invalidKeys}, 60},
 		{"memory", onMemory, nil, 120},
 		{"redis", onRedis, nil, 60},

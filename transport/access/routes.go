@@ -80,6 +80,7 @@ var roles = map[string]Role{
 	"/v1/upgrade/finalize":              Admin,
 	resetPath:                           Admin, // or see Token.Reset
 	resetMethod:                         Admin,
+	"/v1/credits":                       Admin,
 	"/v1/keys/forget":                   Admin,
 	"/v1/policies/apply":                Admin,
 	"/v1/policies/rollback":             Admin,

@@ -507,6 +507,7 @@ operations:
     errors: [400, 404]
   POST /v1/credits:
     id: addCredits
+    customers: true
     tag: Customers
     summary: Top up prepaid credits
     description: >-

@@ -82,7 +82,8 @@ func (c *Credits) resolve(ctx context.Context, req *policy.TopUp) (*topUp, error
 	if problem != "" {
 		return nil, fmt.Errorf("%w: %s", policy.ErrInvalid, problem)
 	}
-	rule, err := o.rules.Load().Rule(req.Policy)
+	set := o.rules.Load()
+	rule, err := set.Rule(req.Policy)
 	if err != nil {
 		return nil, err
 	}
@@ -92,6 +93,9 @@ func (c *Credits) resolve(ctx context.Context, req *policy.TopUp) (*topUp, error
 	}
 	key := &policy.Request{Policy: req.Policy, Key: req.Key, Parts: req.Parts, Attributes: req.Attributes}
 	id, err := apikeys.BucketID(o.cl, rule.Policy, key)
+	if err == nil {
+		err = set.Policies.RejectKeyHash(key, o.findKey(ctx))
+	}
 	if err != nil {
 		return nil, err
 	}

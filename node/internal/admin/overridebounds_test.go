@@ -104,7 +104,8 @@ func TestEndlessConflictIsReported(t *testing.T) {
 	})
 }
 
-func TestRemovalAppliesAfterPreviousTimeout(t *testing.T) {
+// The entry may have top-ups, which a blind removal would erase.
+func TestRemovalOfUnreadOverrideIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, owner := newRemoteOverrides(t)
 		if stored, r := owner.setOverride(t, o, `{"limits": [{"rate": "20/d"}]}`); stored.Text == "" {
@@ -115,10 +116,9 @@ func TestRemovalAppliesAfterPreviousTimeout(t *testing.T) {
 				<-ctx.Done()
 			}
 		}
-		began := time.Now()
 		stored, r := owner.setOverride(t, o, "")
-		if took := time.Since(began); r.Err != nil || r.Unchanged || stored.Text != "" || took != previousTimeout {
-			t.Errorf("got %+v after %v, and %q is stored; want a removal", r, took, stored.Text)
+		if !errors.Is(r.Err, policy.ErrUnavailable) || stored.Text == "" {
+			t.Errorf("got %+v, and %q is stored; want an error and no change", r, stored.Text)
 		}
 	})
 }

@@ -29,7 +29,9 @@ func balanceOf(pl *rules.Plan) *balance {
 		return nil
 	}
 	l := &pl.Rule.Own().Limits[i]
-	q := quota{Tag: pl.Group.Limits()[i].Tag, Name: l.Name, Unit: cmp.Or(l.Unit, policy.Requests), Money: pl.Policy.IsPrice(i)}
+	q := quota{
+		Tag: pl.Group.Limits()[i].Tag, Name: l.Name, Unit: cmp.Or(l.Unit, policy.Requests), Money: pl.Policy.IsPrice(i),
+	}
 	return &balance{q, l.Burst, l.NotifyBelow}
 }
 
