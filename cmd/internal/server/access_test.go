@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/store"
 	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 	"github.com/drossel-dev/drossel/transport/door"
@@ -30,6 +31,14 @@ func startNode(t *testing.T, args ...string) (*Options, *node.Node, *listeners) 
 	}
 	if err := o.prepare(); err != nil {
 		t.Fatal(err)
+	}
+	if o.dataDir != "" {
+		disk, err := store.Open(o.dataDir, o.node.Logger)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { disk.Close() })
+		o.node.Store, o.node.Groups = disk, disk
 	}
 	n, err := node.New(o.node)
 	if err != nil {
