@@ -4,14 +4,15 @@ import asyncio
 import os
 import subprocess
 import time
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
+import flask
 import pytest
 from conftest import PATIENCE, Blocking
 from test_frameworks import ROUTES
 
-from drossel import Drossel, DrosselError, Identity
+from drossel import Drossel, DrosselError, Identity, wsgi
 from drossel.admin import Admin, AsyncAdmin
 
 POLICIES = """
@@ -21,6 +22,9 @@ customers: {attribute: tenant}
 policies:
   api: {key: [tenant], limits: {requests: 10/3650d}, tiers: {pro: {limits: {requests: 100/3650d}}}}
   pair: {key: [org, member], limits: {requests: 10/3650d}}
+  slots: {key: [client], limits: {in_flight: 1}}
+  metered: {key: [account], limits: {tokens: 1M/month}, usage: true}
+  prepaid: {key: [wallet], limits: {tokens: {credits: 5}}}
 """
 
 FUTURE = datetime(datetime.now(UTC).year + 2, 1, 1, tzinfo=UTC)
@@ -38,7 +42,7 @@ def url(tmp_path_factory):
     program = os.environ.get("DROSSEL_TEST_DAEMON") or pytest.skip("needs DROSSEL_TEST_DAEMON")
     folder = tmp_path_factory.mktemp("daemon")
     (folder / "limits.yaml").write_text(POLICIES)
-    flags = "--policy limits.yaml --data-dir data --deadline 20s"
+    flags = "--policy limits.yaml --data-dir data --deadline 20s --usage-interval 1s"
     listeners = [f"--{name}=127.0.0.1:0" for name in ("gossip", "grpc", "http")]
     argv = [program, "serve", *flags.split(), *listeners, f"--label=python-{os.getpid()}"]
     with subprocess.Popen(argv, cwd=folder, stdout=subprocess.PIPE, text=True) as daemon:
@@ -88,6 +92,17 @@ def test_an_empty_key_is_an_error(client):
         client.check("api", key="")
 
 
+@pytest.mark.parametrize("options", [{}, {"count_if": bool}])
+def test_a_concurrency_limit_needs_no_option(client, name, options):
+    app = flask.Flask(__name__)
+    app.get("/")(lambda: iter("ok"))
+    app.wsgi_app = wsgi.Limit(app.wsgi_app, client, policy="slots", key=lambda _: name, **options)
+    web = app.test_client()
+    for _ in range(2):
+        with web.get("/") as streaming:
+            assert (streaming.status_code, web.get("/").status_code) == (200, 429)
+
+
 def test_overrides_and_usage(admin, client, name):
     key = (name, "..")
     assert admin.get_override("pair", key) is None
@@ -126,6 +141,29 @@ def test_customers_and_api_keys(admin, client, name):
     assert (view.billing_day, view.keys, view.usage[0].limits[0].used) == (17, (renamed,), 1)
     admin.delete_customer(name)
     assert not admin.get_customer(name).has_record
+
+
+def test_usage_history(admin, client, name):
+    today = datetime.now(UTC).date()
+    for key in (name, "someone else"):
+        client.check("metered", key=key, costs={"tokens": 70})
+    query = {"subject": name, "from_": today, "until": today + timedelta(2), "by": ["day", "subject"]}
+    eventually(lambda: admin.usage_history("metered", **query).rows)
+    history = admin.usage_history("metered", **query)
+    [row] = history.rows
+    assert (row.subject, row.usage["tokens"], history.total["tokens"], history.complete) == (name, 70, 70, True)
+    assert today <= row.day < query["until"]
+
+
+def test_credits(admin, client, name):
+    assert client.check("prepaid", key=name, costs={"tokens": 3})
+    top_ups = [admin.add_credits("prepaid", name, amount, id="pay_1") for amount in (Decimal("2E+1"), 20)]
+    assert [(top_up.balance, top_up.repeated) for top_up in top_ups] == [(22, False), (22, True)]
+    assert admin.usage("prepaid", name).limits[0].credits == top_ups[0]
+    assert client.check("prepaid", key=name, costs={"tokens": 23}).refusal == "out_of_credits"
+    with pytest.raises(DrosselError) as raised:
+        admin.add_credits("prepaid", name, 21, id="pay_1")
+    assert raised.value.code == "conflict"
 
 
 @pytest.mark.parametrize(
