@@ -84,6 +84,9 @@ func TestSellAnAPI(t *testing.T) {
 		}
 		shell.addr = nodes[i%3].http
 		shell.run(t, b.text)
+		if strings.Contains(b.text, "--tier pro") {
+			warned("800 of 1000, pro")
+		}
 	}
 	if killed < 0 {
 		t.Fatal("the guide has no upgrade")
