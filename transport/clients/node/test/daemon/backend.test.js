@@ -92,3 +92,12 @@ test("usage history keeps the names of units", { timeout: 60_000 }, async (t) =>
     }
   }
 });
+
+test("a top-up counts once", async () => {
+  const add = (amount) => admin.addCredits("prepaid", ["acme", "eu"], amount, { id: "pay_1" });
+  await drossel.check("prepaid", { key: ["acme", "eu"], cost: 3 });
+  assert.deepEqual(await add(20), { balance: "22", granted: "25", used: "3", repeated: false });
+  assert.deepEqual(await add("20"), { balance: "22", granted: "25", used: "3", repeated: true });
+  await assert.rejects(add(21), { name: "DrosselError" });
+  assert.equal((await admin.usage("prepaid", ["acme", "eu"])).limits[0].credits.balance, "22");
+});

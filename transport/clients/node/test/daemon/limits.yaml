@@ -14,3 +14,4 @@ policies:
     when: {route: /slots, tier: pro}
     limits: {in_flight: 1}
   chat: {key: [tenant], when: {route: /chat}, limits: {output_tokens: 1M/month}, usage: true}
+  prepaid: {key: [tenant, region], when: {route: /prepaid}, limits: {requests: {credits: 5}}}
