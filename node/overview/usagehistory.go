@@ -11,12 +11,18 @@ type HistoryQuery struct {
 	Subject string
 	// By has any of "day", "subject" and "model". Default: subject.
 	By []string
+	// ForSubject marks a report that its subject may see. It starts after the last day on which the policy
+	// was metered by other attributes, because the same name may then have been another customer's.
+	ForSubject bool
 }
 
 // RecentHistory returns the query for a subject's last 31 days, by day and model.
 func RecentHistory(policy, subject string, now time.Time) HistoryQuery {
 	day := func(offset int) string { return now.UTC().AddDate(0, 0, offset).Format(time.DateOnly) }
-	return HistoryQuery{Policy: policy, Subject: subject, From: day(-30), Until: day(1), By: []string{"day", "model"}}
+	return HistoryQuery{
+		Policy: policy, Subject: subject, From: day(-30), Until: day(1), By: []string{"day", "model"},
+		ForSubject: true,
+	}
 }
 
 // UsageHistory has the sums of a policy's usage events. Amounts are exact decimals, by unit.

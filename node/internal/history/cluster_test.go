@@ -245,3 +245,26 @@ func BenchmarkHistory(b *testing.B) {
 		})
 	}
 }
+
+func TestSubjectSeesNothingOfAnEarlierNamesake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(24*time.Hour - 5*time.Minute)
+		a := start(t, nil, "a", t.TempDir(), retention)
+		a.spend("17", "", 45) // a tenant
+		time.Sleep(2 * time.Minute)
+		set, err := policy.Parse("limits.yaml",
+			[]byte("{version: 1, policies: {chat: {key: [user], limits: [{rate: 9/s}], usage: true}}}"))
+		must(t, err)
+		must(t, a.SetPolicies(set, node.Source{}))
+		for _, want := range []string{"", "1"} {
+			r, err := a.UsageHistory(t.Context(), overview.RecentHistory("chat", "17", time.Now()))
+			if err != nil || r.Total["price"] != want {
+				t.Errorf("user 17 sees %+v, %v; want %q", r, err, want)
+			}
+			time.Sleep(4 * time.Minute)
+			a.spend("17", "", 10)
+			time.Sleep(2 * time.Minute)
+		}
+		a.expect(t, "6.5", "")
+	})
+}

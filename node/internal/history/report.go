@@ -57,6 +57,13 @@ func (s *Service) Report(ctx context.Context, in overview.HistoryQuery) (r overv
 	if err := s.checkPolicy(q.Policy, c); err != nil {
 		return r, err
 	}
+	if in.ForSubject {
+		p, err := s.policies().Policy(q.Policy)
+		if err != nil {
+			return r, err
+		}
+		d = c.sinceScheme(schemeOf(p), d)
+	}
 	sums, err := s.sum(ctx, q, d, c)
 	if err != nil {
 		return r, err

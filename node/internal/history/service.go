@@ -97,7 +97,11 @@ func (s *Service) attend(gaps ...totals.Gap) error {
 	if s.cl.Stage() == cluster.Created || len(s.metered()) == 0 {
 		return nil
 	}
-	return s.store.Attend(s.cl.Name, s.cl.Others(), gaps...)
+	var schemes []totals.Scheme
+	for _, p := range s.metered() {
+		schemes = append(schemes, schemeOf(p))
+	}
+	return s.store.Attend(s.cl.Name, s.cl.Others(), schemes, gaps...)
 }
 
 func (s *Service) serveList(_ transport.Hello, d days) (listing, error) {

@@ -49,10 +49,14 @@ type Header struct {
 	Final    bool     `json:",omitempty"`
 	Policies []string `json:",omitempty"`
 	Members  []string `json:",omitempty"` // the other nodes that the writer saw that day
+	Schemes  []Scheme `json:",omitempty"`
 	Gaps     []Gap    `json:",omitempty"`
 	// Lost, if not empty, is the reason why this holder no longer has the sums.
 	Lost string `json:",omitempty"`
 }
+
+// A Scheme says which attributes the subjects of a policy came from during some part of the day.
+type Scheme struct{ Policy, Attributes string }
 
 // A Gap is a range of days in which usage is missing. Until is exclusive. An empty Node is the shard's
 // writer, and an empty Policy stands for all.

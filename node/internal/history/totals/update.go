@@ -118,7 +118,7 @@ func (s *Store) HasUnsavedBypass() bool {
 
 // Attend records that this node runs today, which other members it sees, and any gaps. The days on
 // which it did not run get empty shards, which prove that it has no usage on them.
-func (s *Store) Attend(node string, members []string, gaps ...Gap) error {
+func (s *Store) Attend(node string, members []string, schemes []Scheme, gaps ...Gap) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 	s.node = node
@@ -126,8 +126,10 @@ func (s *Store) Attend(node string, members []string, gaps ...Gap) error {
 	old := s.own(idOf(today, s.cfg.Stream))
 	sh := old
 	sh.Members = union(sh.Members, members...)
+	sh.Schemes = union(sh.Schemes, schemes...)
 	sh.Gaps = union(sh.Gaps, gaps...)
-	if sh.Node != "" && len(sh.Members) == len(old.Members) && len(sh.Gaps) == len(old.Gaps) {
+	if sh.Node != "" && len(sh.Members) == len(old.Members) && len(sh.Gaps) == len(old.Gaps) &&
+		len(sh.Schemes) == len(old.Schemes) {
 		return nil
 	}
 	if last := s.lastOwnDay(today); last != "" {
