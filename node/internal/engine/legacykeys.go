@@ -39,7 +39,7 @@ var (
 	errMoveRefused = errors.New("an owner is unreachable, or the key's limits are changing")
 )
 
-// legacyKeys locates the buckets of API keys.
+// legacyKeys locates the buckets of API keys and inline limits.
 type legacyKeys struct {
 	e       *Engine
 	checked shardmap.Map[time.Duration] // by bucket: until when its former bucket counts as empty

@@ -13,9 +13,6 @@ import (
 const (
 	periodUnit    = 125 * time.Millisecond
 	periodClasses = 30 // the last one begins at 388 days
-	// basePeriod keeps the bucket that all periods share before cluster version 2. Of the common
-	// periods, it has the most to lose by starting anew.
-	basePeriod = 30 * 24 * time.Hour
 )
 
 // InlineBucket returns the bucket of an inline plan, given the hash of its name and key.
@@ -38,9 +35,7 @@ func (p *Plan) InlineBucket(id bucket.ID) bucket.ID {
 // OtherInlineBuckets returns all results of InlineBucket except id itself.
 func OtherInlineBuckets(id bucket.ID) (all []bucket.ID) {
 	for class := range periodClasses {
-		if other := bucketOfClass(id, class); other != id {
-			all = append(all, other)
-		}
+		all = append(all, bucketOfClass(id, class))
 	}
 	return all
 }
@@ -50,6 +45,6 @@ func classOf(period time.Duration) int {
 }
 
 func bucketOfClass(id bucket.ID, class int) bucket.ID {
-	mask := uint64(class^classOf(basePeriod)) * 0x9e3779b97f4a7c15
+	mask := uint64(class+1) * 0x9e3779b97f4a7c15
 	return bucket.ID{Hi: id.Hi ^ mask, Lo: id.Lo ^ mask}
 }
