@@ -10,6 +10,7 @@ import (
 func TestUsageStatesAssumptions(t *testing.T) {
 	set, err := policy.Parse("limits.yaml", []byte(`
 version: 1
+tiers: [pro, free]
 policies:
   api: {key: [tenant], limits: {requests: 200/year}, tiers: {pro: {limits: {requests: 1000/year}}}}
   plain: {key: [tenant], limits: {requests: 200/year}}
@@ -37,6 +38,7 @@ policies:
 	for _, c := range []struct{ policy, stored, attribute, value, want string }{
 		{"api", "", "", "", "no tier was given"},
 		{"api", "", "tier", "pro", ""},
+		{"api", "", "tier", "free", ""},
 		{"api", "", "tier", "Pro", "does not have the given tier"},
 		{"api", `{"tier":"pro"}`, "", "", ""},
 		{"api", `{"limits":[{"name":"requests","quota":"5/year"}]}`, "", "", ""},

@@ -25,7 +25,8 @@ func forgetKeyCommand() *cobra.Command {
 		Short: "Erase a customer's data",
 		Long: `Removes a customer's overrides, their counters and their key in the audit log from all
 nodes and from Redis. With --attr, it does so in every policy whose key has that
-attribute, and revokes the customer's API keys.
+attribute, revokes the customer's API keys, and removes their record. It also erases
+their usage history, and their prepaid credits together with the counters.
 
 The customer's limits reset at once. With --keep-counts, the counters stay until the
 limits have refilled, under a hash of the key that only a node can compute.
