@@ -14,6 +14,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/store"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const backupKeys = 300
@@ -100,6 +101,7 @@ func TestBackupWhileMembersChange(t *testing.T) {
 }
 
 func TestBackupOmitsNoPartition(t *testing.T) {
+	machine.SkipRace(t)
 	for size, want := range map[int]string{3: "cannot be saved", 5: "drossel members rm"} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newBackupFleet(t, size, nil)

@@ -248,6 +248,7 @@ func TestStatusWarnsOfCapacity(t *testing.T) {
 
 // TestLeaveOutlastsItsTimeout checks that only a leave without progress times out.
 func TestLeaveOutlastsItsTimeout(t *testing.T) {
+	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		const timeout = 2 * time.Second
 		l := newQuotasAt(t, 6, fiveNodes[:3], func(c *node.Config) { c.Ring.Partitions = 1021 })

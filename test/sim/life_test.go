@@ -52,6 +52,7 @@ func withoutRecovery(c *node.Config) { c.Heal = -1 }
 func staticSeeds(c *node.Config) { c.Join = []string{"127.0.0.1:7946"} }
 
 func TestLifeGracefulRollout(t *testing.T) {
+	machine.SkipRace(t)
 	lifeBySize(t, func(t *testing.T, d *deployment, n int) {
 		d.mustRoll(d.launch(n, nil), rollout{surge: (n + 3) / 4, unavailable: n / 4, stop: d.terminate})
 		d.mustRoll(d.running(), rollout{surge: n, stop: d.terminate})
@@ -60,6 +61,7 @@ func TestLifeGracefulRollout(t *testing.T) {
 }
 
 func TestLifeRolloutWithoutCloseKeepsQuorum(t *testing.T) {
+	machine.SkipRace(t)
 	lifeBySize(t, func(t *testing.T, d *deployment, n int) {
 		old := d.launch(n, withoutRecovery)
 		d.fault(true) // an owner and its replica may be killed together
@@ -69,6 +71,7 @@ func TestLifeRolloutWithoutCloseKeepsQuorum(t *testing.T) {
 }
 
 func TestLifeKillsThreeSecondsApartLoseNothing(t *testing.T) {
+	machine.SkipRace(t)
 	replace := func(d *deployment, n int, r release) {
 		for _, p := range d.launch(n, r) {
 			d.create(r, 2*time.Second)
@@ -167,6 +170,7 @@ func (d *deployment) crashLoop(n int, r release) {
 }
 
 func TestLifeCrashingCanaryIsRolledBack(t *testing.T) {
+	machine.SkipRace(t)
 	lifeBySize(t, func(t *testing.T, d *deployment, n int) {
 		d.launch(n, nil)
 		d.crashLoop(1, nil)

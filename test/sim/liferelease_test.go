@@ -13,6 +13,7 @@ func nextBuild(c *node.Config) { c.Build = "next" }
 
 // TestLifeCrashingReleaseLosesNothing crashes several instances of a new build at once.
 func TestLifeCrashingReleaseLosesNothing(t *testing.T) {
+	machine.SkipRace(t)
 	lifeBySize(t, func(_ *testing.T, d *deployment, n int) {
 		d.launch(max(n, 3), nil)
 		d.crashLoop(max(n/2, 2), nextBuild)

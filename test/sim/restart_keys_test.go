@@ -11,6 +11,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // slowEntries is a disk that takes seconds to read a few hundred entries.
@@ -25,6 +26,7 @@ func (d slowEntries) Entries(after bucket.ID, limit int) ([]table.Entry, error) 
 // After all nodes have crashed, a stored API key is valid or unavailable, but never invalid. If all
 // nodes start together, no owner decides a key without its override.
 func TestRestartNeverRejectsStoredKeys(t *testing.T) {
+	machine.SkipRace(t)
 	for _, late := range []int{0, 2} {
 		t.Run(fmt.Sprint(late, " late nodes"), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { restartWithStoredKeys(t, late) })

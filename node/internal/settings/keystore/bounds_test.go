@@ -180,7 +180,7 @@ func TestSlowListContinuesOnNextPage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newCluster(t, "a", "b")[1]
 		for i := range partitions {
-			b.Apply(t.Context(), []Change{{Entry: transport.Entry{ID: id(i), Text: "x"}}})
+			b.Apply(t.Context(), []Change{{Entry: transport.Entry{ID: id(i), Text: "x"}, Name: policy.ListedKey{Policy: "api"}}})
 		}
 		b.calling = func(string) { time.Sleep(pageTime + time.Millisecond) }
 		var q policy.KeyQuery
