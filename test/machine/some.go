@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"os"
 	"strings"
 	"testing"
 )
@@ -34,10 +35,10 @@ func SkipRace(t testing.TB) {
 	}
 }
 
-// Heavy marks a test that mostly computes. test/run runs it without the race detector, and test/run --full with it.
+// Heavy marks a test that mostly computes. Only test/run --all runs it with the race detector.
 func Heavy(t testing.TB) {
 	t.Helper()
-	if testing.Short() {
+	if testing.Short() || os.Getenv("DROSSEL_TEST_HEAVY") == "unraced" {
 		SkipRace(t)
 	}
 }
