@@ -804,8 +804,9 @@ end
 -- The main program starts here. It parses the arguments, loads the hash, decides, and writes the hash back.
 local action, n = ARGV[1], tonumber(ARGV[3])
 if action == "read" then -- expired reservations are refunded only in memory
-	call = function(command, ...)
-		if command ~= "HDEL" then return redis.call(command, ...) end
+	call = function(command, _, ...)
+		if command == "TIME" then return redis.call("TIME") end
+		if command ~= "HDEL" then return redis.call(command, KEYS[1], ...) end
 	end
 end
 now = tonumber(ARGV[2])
