@@ -101,7 +101,6 @@ type QueueStats = overview.QueueStats
 //   - Earlier (bool): the member is of an older version, which cannot supply Facts.
 //   - Ahead, Doubt (time.Duration): the member's time of day is Ahead of the reporting node's, plus or
 //     minus Doubt. Both are valid if Facts is set.
-//   - Gaps ([]overview.Gap): for the reporting node, the limits that do not apply to the cluster's traffic.
 type Examined = inspect.Examined
 
 // Facts are a node's diagnostics of itself and its environment. The fields are:
@@ -119,5 +118,6 @@ type Examined = inspect.Examined
 //   - NotificationAge (time.Duration): the same for threshold notifications.
 //   - Pending ([]string): UpgradeStatus.Pending.
 //   - Timeouts (*overview.Timeouts): the recent part of Stats.TimedOut, or nil.
+//   - Gaps ([]overview.Gap): for the reporting node, the limits that do not apply to the cluster's traffic.
 //   - Host (json.RawMessage): the result of Config.HostFacts.
 type Facts = inspect.Facts

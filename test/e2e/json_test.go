@@ -97,7 +97,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 	try(anyCode, "doctor")
 	try(anyCode, "doctor serve --gossip 127.0.0.1:0 --grpc 127.0.0.1:0 --http 127.0.0.1:0")
 	try(anyCode, "demo --duration 1s")
-	try(1, "meter report api") // the other node keeps no history
+	try(0, "meter report api")
 	try(0, "state backup cluster.backup")
 	tryAll("version", "status", "check api ann", "why --latest ann", "usage api ann", "reset api ann", "top", "leases",
 		"members", "members list", "members get n", "ring", "ring partitions", "upgrade status", "upgrade finalize",

@@ -18,6 +18,7 @@ import (
 
 const monitoredPolicies = `version: 1
 prices: {default: {tokens: 3}}
+api_keys: {keys: [{hash: 51758ef6921494b7695e67d9ec91c5eda24426b1467a5410f2e3b19ea9244465, user: ann}]} # of sk-ann
 policies:
   api:   {key: [user], consistency: direct, limits: [{name: minute, rate: 600/min}, {name: trial, rate: 5/h, shadow: true}]}
   login: {key: [user], limits: [{rate: 5/h}]}
@@ -55,7 +56,8 @@ func TestMonitoring(t *testing.T) {
 	redis.start(t)
 	nodes, lastPolicies := monitoredNodes(t, redis)
 	for _, d := range nodes {
-		keepAsking(t, d, ask("ann"), ask(d.name), object{"policy": "login", "key": "always denied"}, object{"policy": "pay", "key": "ann"}, chatCheck(100))
+		keepAsking(t, d, ask("ann"), ask(d.name), object{"policy": "login", "key": "always denied"}, object{"policy": "pay", "key": "ann"}, chatCheck(100),
+			object{"policy": "pay", "attributes": object{"api_key": "sk-ann"}})
 	}
 	s := startScraper(t, monitoringFile(t, "alerts.yaml"), nodes)
 	rulesHaveData(t, s)

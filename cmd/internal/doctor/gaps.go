@@ -3,7 +3,10 @@ package doctor
 // checkGaps reports limits that do not apply to the cluster's traffic.
 func (f *findings) checkGaps(all []member) {
 	for _, m := range all {
-		for _, g := range m.Gaps {
+		if m.Facts == nil {
+			continue
+		}
+		for _, g := range m.Facts.Gaps {
 			level := Warning
 			if g.MayBeIntended {
 				level = Note
