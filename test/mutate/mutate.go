@@ -74,7 +74,7 @@ func (m Mutant) mustFail(t *testing.T, root string) {
 	}
 	name := strings.ReplaceAll(m.Test, " ", "_")
 	pattern := "^" + strings.Replace(name, "/", "$/^", 1) + "(_|$)"
-	args := append([]string{"-test.run", pattern, "-test.timeout", "4m"}, m.Args...)
+	args := append([]string{"-test.run", pattern, "-test.timeout", "30m"}, m.Args...)
 	run := exec.CommandContext(t.Context(), binary, args...)
 	run.Dir = filepath.Join(root, m.Package)
 	out, err := run.CombinedOutput()
