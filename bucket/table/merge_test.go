@@ -152,6 +152,25 @@ func TestMergeFlags(t *testing.T) {
 	}
 }
 
+func TestMergeKeepsTheValueOfAFlag(t *testing.T) {
+	const there, here = 7, 8
+	for _, first := range []uint64{there, here} {
+		o := newOwners(t)
+		g := o.group(bucket.Limit{Algorithm: bucket.FirstHitWindow, Count: FlagTokens, Burst: FlagTokens, Per: time.Minute, Durable: true})
+		o.book(o.former, g, booking.Ask, there, FlagTokens-there)
+		if first == here {
+			o.book(o.heir, g, booking.Ask, here, FlagTokens-here)
+		}
+		o.merge()
+		for _, attempt := range []uint64{here, there, there} {
+			d := o.book(o.heir, g, booking.Ask, attempt, FlagTokens-int64(attempt))
+			if d.Allowed != (attempt == first) || d.Remaining != int64(first) {
+				t.Errorf("attempt %d was first, and %d gets %+v", first, attempt, d)
+			}
+		}
+	}
+}
+
 // TestMergeTotals: of two totals the higher one stands.
 func TestMergeTotals(t *testing.T) {
 	for _, c := range []struct{ there, here, want int64 }{{500, 0, 500}, {500, 300, 500}, {500, 800, 800}} {

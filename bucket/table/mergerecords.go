@@ -10,19 +10,25 @@ import (
 
 // Some groups store a value rather than usage, and have their own rules for merging.
 
+// FlagTokens is the capacity of a flag that also has a value, such as a billing claim. Other flags have one token.
+const FlagTokens = 1 << 32
+
 // isRecord reports whether g is an untagged first-hit window that nodes use to store a flag or a
-// total. A merge keeps the higher value.
+// total. A merge keeps the higher total, and leaves a flag alone that is already set.
 func (g *Group) isRecord() bool {
 	l := &g.limits[0]
 	return len(g.limits) == 1 && !g.tagged && l.Algorithm == bucket.FirstHitWindow &&
-		(l.Burst == 1 || l.Burst == bucket.MaxTokens)
+		(l.Burst == 1 || l.Burst == FlagTokens || l.Burst == bucket.MaxTokens)
 }
 
-func (g *Group) isFlag() bool { return g.isRecord() && g.limits[0].Burst == 1 }
+func (g *Group) isFlag() bool { return g.isRecord() && g.limits[0].Burst != bucket.MaxTokens }
 
 // raiseRecord raises a record to at least value. The partition must be locked.
 func (t *Table) raiseRecord(p *partition, id bucket.ID, g *Group, now bucket.Instant, value int64) error {
 	d, _ := t.look(p, id, g, now, 0, nil)
+	if g.isFlag() && d.Remaining < g.limits[0].Burst {
+		return nil
+	}
 	missing := value - (g.limits[0].Burst - d.Remaining)
 	if missing > 0 && g.isFlag() { // the attempt that set the flag at the former owner remains the first
 		t.ensureBookings(p).rememberMerged(MergedNumber{id.Lo, g.limits[0].Per}, now)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
 )
 
 // A claim consumes all tokens of its bucket except for a receipt: a small number derived from its
@@ -14,7 +15,7 @@ import (
 // two limits. One request is billed twice if a node loses against such a claim, crashes before it
 // has recorded that, and is rolled back within the window.
 
-const claimTokens = 1 << 32
+const claimTokens = table.FlagTokens
 
 func claimLimit(window time.Duration) bucket.Limit {
 	return bucket.Limit{
