@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -41,14 +42,16 @@ type recipients struct {
 	mu       sync.Mutex
 	ids      map[memberlist.Address]string
 	departed []memberlist.Address // oldest first
+	mixed    bool                 // a member has run an older release
 }
 
 func (r *recipients) joined(node *memberlist.Node, id string) {
-	if node.PCur < envelopeVersion {
-		return
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if node.PCur < envelopeVersion {
+		r.mixed = true
+		return
+	}
 	if r.ids == nil {
 		r.ids = make(map[memberlist.Address]string)
 	}
@@ -67,12 +70,16 @@ func (r *recipients) left(node *memberlist.Node) {
 	}
 }
 
-// envelope returns a new envelope, or nil for a seed, a prober or a node of an older release.
+// envelope returns a new envelope, or nil for a seed, or a node that may be of an older release.
 func (r *recipients) envelope(to memberlist.Address) []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if id, ok := r.ids[to]; ok {
 		return envelopeFor(id)
+	}
+	// A peer may ask this node to ping a member that died before this node joined.
+	if i := strings.LastIndexByte(to.Name, '/'); i > 0 && !r.mixed && len(r.ids) > 1 {
+		return envelopeFor(to.Name[:i])
 	}
 	return nil
 }

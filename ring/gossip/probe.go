@@ -124,6 +124,9 @@ func (p *prober) read() {
 		if err != nil {
 			return
 		}
+		if n >= envelopeBytes && packet[0] == envelopeMark { // the sender takes the prober for a member
+			n = copy(packet, packet[envelopeBytes:n])
+		}
 		if n == 0 {
 			continue
 		}

@@ -121,6 +121,16 @@ func TestOlderReleasesGetNoEnvelope(t *testing.T) {
 	}
 }
 
+func TestIndirectPingOfUnknownMemberHasEnvelope(t *testing.T) {
+	var r recipients
+	for _, id := range []string{"a", "b"} {
+		r.joined(&memberlist.Node{Name: id + "/1", Addr: net.IPv4(127, 0, 0, 1), PCur: envelopeVersion}, id)
+	}
+	if got := r.envelope(memberlist.Address{Addr: "127.0.0.3:7946", Name: "dead/1"}); string(got) != string(envelopeFor("dead")) {
+		t.Errorf("envelope = %x, want that of the dead member", got)
+	}
+}
+
 func FuzzOpenEnvelope(f *testing.F) {
 	f.Add([]byte("\xf4\x05test#message"))
 	f.Add(envelopeFor("a")[:4])
