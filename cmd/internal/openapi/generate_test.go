@@ -60,6 +60,32 @@ func TestGenerated(t *testing.T) {
 	}
 }
 
+// Client generators omit each operation that uses an array without items.
+func TestArraysHaveItems(t *testing.T) {
+	var visit func(path string, v any)
+	visit = func(path string, v any) {
+		switch v := v.(type) {
+		case []any:
+			for _, item := range v {
+				visit(path, item)
+			}
+		case object:
+			types, _ := v["type"].([]any)
+			if slices.Contains(append(types, v["type"]), "array") && v["items"] == nil {
+				t.Errorf("%s has no items", path)
+			}
+			for name, child := range v {
+				visit(path+"/"+name, child)
+			}
+		}
+	}
+	var description any
+	if err := json.Unmarshal(generate(t), &description); err != nil {
+		t.Fatal(err)
+	}
+	visit("#", description)
+}
+
 func generate(t *testing.T) []byte {
 	var src operations
 	readYAML(t, "operations.yaml", &src)

@@ -272,7 +272,7 @@ written:
     examples: [{tier: gold}, {limits: [{rate: 500/s}]}, {unlimited: true}]
     properties:
       tier: {type: string, description: A tier of the policy.}
-      limits: {type: [array, object], description: A list or map of limits in the policy language.}
+      limits: {type: [array, object], items: {}, description: A list or map of limits in the policy language.}
       unlimited: {type: boolean, description: Apply no limit.}
       keep_others:
         type: boolean
