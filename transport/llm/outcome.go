@@ -67,6 +67,9 @@ func (c *call) outcomeLocked(broken bool) outcome {
 // reasoning is not streamed, so a caller could avoid its price by disconnecting before the usage.
 func (c *call) atLeastReserved(u Usage) map[string]int64 {
 	u.Output = max(u.Output, c.expectedOutput())
+	if c.opt.inputUnit() != c.opt.outputUnit() {
+		u.Input = max(u.Input, c.known+c.reservedBeyondKnown())
+	}
 	used := c.amounts(u)
 	for _, unit := range c.units {
 		if unit.class&outputClass != 0 {

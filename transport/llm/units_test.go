@@ -176,9 +176,8 @@ func TestDisconnectFreesSlot(t *testing.T) {
 			g := make(gate)
 			d := open(t, &provider.Provider{Pause: g.pause}, limitedBy(t, "p: {key: [], "+fields+"}"), llm.Options{})
 			g.hangUp(t, d, question{name: "c", path: messages, model: "slow", stream: true, in: 3, out: 30_000})
-			want := tokens{llm.InputTokens: 3, llm.OutputTokens: output}
-			if c := d.ends(t)["c"]; !c.Estimated || !maps.Equal(c.Used, want) {
-				t.Errorf("%s, %s: %+v, want an estimate of %v", name, fields, c, want)
+			if c := d.ends(t)["c"]; !c.Estimated || c.Used[llm.OutputTokens] != output {
+				t.Errorf("%s, %s: %+v, want an estimate of %d output tokens", name, fields, c, output)
 			}
 			if resp, body := (question{path: chat, model: "m", in: 1, out: 1}).ask(t, d); resp.StatusCode != http.StatusOK {
 				t.Errorf("%s, %s: the next call got %s", name, fields, body)
@@ -194,6 +193,22 @@ type goneWriter struct{ header http.Header }
 func (w goneWriter) Header() http.Header     { return w.header }
 func (goneWriter) WriteHeader(int)           {}
 func (goneWriter) Write([]byte) (int, error) { return 0, context.Canceled }
+
+func TestCancelledCallPaysForReservedInput(t *testing.T) {
+	charged := func(usage string) int64 {
+		done := make(chan llm.Call, 1)
+		g := &llm.Gateway{Limiter: limitedBy(t, "p: {key: [], limits: {in_flight: 1, input_tokens: 9k/day}}")}
+		g.Options = llm.Options{Done: func(c llm.Call) { done <- c }}
+		g.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			io.WriteString(w, `data: {"type":"message_start","message":{"usage":{`+usage+"}}}\n\n")
+		})).ServeHTTP(goneWriter{http.Header{}}, post(messages, thousandTokens))
+		return (<-done).Used[llm.InputTokens]
+	}
+	reserved, less, more := charged(""), charged(`"input_tokens":3`), charged(`"input_tokens":5000`)
+	if reserved < 900 || less != reserved || more != 5000 {
+		t.Errorf("charged %d without a report, %d for 3 reported tokens, and %d for 5,000", reserved, less, more)
+	}
+}
 
 func TestWhichCallsAreReadOn(t *testing.T) {
 	for _, c := range []struct {
