@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -280,4 +281,46 @@ func TestManyCustomers(t *testing.T) {
 			t.Error("known customers are looked up again")
 		}
 	})
+}
+
+func TestQueuePriorityFollowsCustomerRecord(t *testing.T) {
+	const policies = `customers: {attribute: tenant}
+tiers: [gold, free]
+policies: {api: {key: [], limits: [{rate: 100/s, burst: 10}], max_wait: 10s}}`
+	queueing(t, policies, func(t *testing.T, nodes []*Node) {
+		changeCustomer(t, nodes[0],
+			policy.CustomerChange{ID: "upgraded", Tier: new("gold")}, policy.CustomerChange{ID: "downgraded", Tier: new("free")})
+		requests := [2]policy.Request{ofTenant("upgraded", "free"), ofTenant("downgraded", "gold")}
+		var served [2]atomic.Int64
+		always(2*time.Second, 6, func(i int) {
+			if d, _ := nodes[i/2].Wait(t.Context(), requests[i%2]); d.Allowed && d.Waited > 0 {
+				served[i%2].Add(1)
+			}
+		})
+		if up, down := served[0].Load(), served[1].Load(); up < 150 || down > 30 {
+			t.Errorf("%d requests of the upgraded customer were served, and %d of the downgraded one", up, down)
+		}
+	})
+}
+
+func TestUsageEventsFollowCustomerRecord(t *testing.T) {
+	const policies = `customers: {attribute: tenant}
+policies: {api: {key: [tenant], limits: [{quota: 10/month}], tiers: {pro: {limits: [{quota: 99/month}]}}, usage: true}}`
+	events := metering(t, policies, map[string]string{"acme api requests": "3"}, func(t *testing.T, a, b *Node) {
+		changeCustomer(t, a, policy.CustomerChange{ID: "acme", Tier: new("pro")})
+		check(t, a, ofTenant("acme", "free"))
+		check(t, b, policy.Request{Policy: "api", Key: "acme"})
+		r, err := b.Reserve(t.Context(), policy.ReserveRequest{Request: ofTenant("acme", "free"), Begin: true})
+		if err == nil {
+			_, err = a.Settle(t.Context(), r.ID, nil)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
+	for _, e := range events {
+		if e.Data.Tier != "pro" {
+			t.Errorf("%+v, want the tier of the record", e.Data)
+		}
+	}
 }

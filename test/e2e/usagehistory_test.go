@@ -169,6 +169,7 @@ policies:
     limits: [{name: plan, quota: 100/month, starts: billing_day}, {name: output, unit: output_tokens, quota: 5000000/month}]
     tiers: {pro: {limits: [{name: plan, quota: 1000/month, starts: billing_day}]}}
   export: {key: [tenant], when: {route: /export}, limits: [{rate: 1/h}], block_for: 1h}
+  prepaid: {key: [tenant], when: {route: /render}, limits: {requests: {credits: 5}}}
 `))
 	at := func(args ...string) result { return run(t, append(args, "--addr", d.http)...) }
 	at("customer", "set", "wrenwood", "--tier", "pro", "--billing-day", "17").wants(t, 0)
@@ -204,9 +205,11 @@ policies:
 	b.shows("wrenwood is within", "640 of 1,000 requests", "-17 00:00:00 UTC", "wrenwood production", "Override until", "Last 31 days of api")
 	at("check", "export", "wrenwood").wants(t, 0)
 	at("check", "export", "wrenwood").wants(t, 1)
+	at("credit", "add", "prepaid", "wrenwood", "20", "--id", "pay_1").wants(t, 0)
 	at("customer", "suspend", "wrenwood").wants(t, 0)
 	b.click("Refresh")
-	b.shows("wrenwood is suspended.", "wrenwood had exceeded a limit of export", "export: rate 1/d")
+	b.shows("wrenwood is suspended.", "wrenwood had exceeded a limit of export", "export: rate 1/d",
+		"Banned until", "balance 25")
 	b.fits("customer")
 	for _, step := range [][2]string{{"Hide keys", "Customer 1 is suspended."}, {"Days and models", "Customer 1: 640"}, {"All customers", "677"}} {
 		b.click(step[0])
