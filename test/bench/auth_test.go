@@ -80,7 +80,11 @@ func BenchmarkAuth(b *testing.B) {
 			"\r\nX-Forwarded-Uri: /v1/items/7\r\nX-Forwarded-Method: GET\r\n\r\n"
 	}
 	var systems []timed
-	for _, c := range []*cluster{startBuild(b, build(b, "../..", "./cmd/drossel"), 1, 0, web.PublicAPI), bare} {
+	clusters := []*cluster{startBuild(b, build(b, "../..", "./cmd/drossel"), 1, 0, web.PublicAPI), bare}
+	if *before != "" {
+		clusters = append(clusters, startBuild(b, *before, 1, 0, web.PublicAPI))
+	}
+	for _, c := range clusters {
 		system := contender{cpu: c.cpu, check: dialAuth(b, c.http[0], clients, `Ratelimit: "anonymous";r=`)}
 		systems = append(systems, timed{c.name, func() (float64, error) {
 			s := system.serve(b, clients, requests, time.Second) // CPU time has ticks of 10 ms
