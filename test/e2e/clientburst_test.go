@@ -17,7 +17,7 @@ import (
 )
 
 // TestBurstsOfGoAndNode sends bursts of 1,000 parallel checks against a limit of 10. With -long, the
-// daemons restart one by one meanwhile.
+// daemons restart one by one meanwhile. Node.js has 1,024 open files; run `ulimit -n 1024` first to limit Go too.
 func TestBurstsOfGoAndNode(t *testing.T) {
 	notShort(t)
 	t.Parallel()

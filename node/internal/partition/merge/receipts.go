@@ -52,7 +52,7 @@ func (m *Merger) Receipts(ctx context.Context) []Receipt {
 	return all
 }
 
-// reachableOwners returns the line of the member list, and the partitions of each owner that is heard.
+// reachableOwners returns the line of the member list, and the partitions of each owner that is reachable.
 func (m *Merger) reachableOwners() (line uint64, owned map[string][]int) {
 	m.cfg.Lock.Lock()
 	defer m.cfg.Lock.Unlock()
