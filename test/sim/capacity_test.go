@@ -192,12 +192,18 @@ func TestUnreadableDisksAreMergedLater(t *testing.T) {
 	})
 }
 
-// TestNewCustomersWhileTablesOverflow adds customers while two nodes hold the keys of three. What
-// their fallbacks admit must be charged when there is room again.
-func TestNewCustomersWhileTablesOverflow(t *testing.T) {
+// TestNewCustomersWhileTablesOverflow adds customers while two nodes hold the keys of three.
+func TestNewCustomersWhileTablesOverflow(t *testing.T) { addCustomersWithoutRoom(t, 2) }
+
+func TestNewCustomersWhileTablesAreFull(t *testing.T) { addCustomersWithoutRoom(t, 3) }
+
+// addCustomersWithoutRoom checks that what fallbacks admit is charged when there is room again.
+func addCustomersWithoutRoom(t *testing.T, remaining int) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCustomers(t, 4, fiveNodes[:3], 0.95, nil)
-		c.leave("n3")
+		for _, name := range fiveNodes[remaining:3] {
+			c.leave(name)
+		}
 		degraded := 0
 		for degraded < 20 {
 			if c.ask("n1", "open", fmt.Sprint("c", c.count), 100).Degraded {
@@ -209,7 +215,7 @@ func TestNewCustomersWhileTablesOverflow(t *testing.T) {
 		c.expect = 0
 		var starting sync.WaitGroup
 		c.disks["n4"], c.disks["n5"] = new(groupDisk), new(groupDisk)
-		for _, name := range fiveNodes[2:] {
+		for _, name := range fiveNodes[remaining:] {
 			starting.Go(func() { c.start(name) })
 		}
 		starting.Wait()

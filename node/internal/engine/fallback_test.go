@@ -8,7 +8,9 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/base/arrears"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/mem"
 )
 
@@ -61,6 +63,34 @@ func TestNoMemoryForAShare(t *testing.T) {
 	}
 	if d := ask(ann); !d.Allowed || !d.Degraded || d.Remaining != 9 {
 		t.Errorf("%+v", d)
+	}
+}
+
+// A flood of keys neither displaces the usage of quotas, nor locks out the clients of a rate.
+func TestQuotaIsDeniedAtFullBacklog(t *testing.T) {
+	machine.Heavy(t)
+	e := startEngine(t, fallbackPolicies+"  plan: {key: [user], limits: [{rate: 50/s}, {name: month, quota: 100/month}]}")
+	e.cl.SetOwnership(struct{ cluster.Ownership }{}) // fixed members keep no debts
+	fallBack := func(name string, user int) (d policy.Decision) {
+		k := locateKey(t, e, name, fmt.Sprint(user))
+		e.fallBack(&k, &d)
+		return d
+	}
+	user := 0
+	for ; user < arrears.MaxRates+10; user++ {
+		fallBack("local", user)
+	}
+	for user < arrears.Max && fallBack("plan", user).Allowed {
+		user++
+	}
+	if s := e.Debts.Stats(); s.Open != arrears.MaxAdmitted || s.Dropped != 10 {
+		t.Errorf("%+v, want %d keys, and only 10 of the flood dropped", s, arrears.MaxAdmitted)
+	}
+	if d := fallBack("plan", user); d.Allowed || !d.Degraded || d.LimitName != "month" || d.RetryAfter != time.Second {
+		t.Errorf("a quota: %+v", d)
+	}
+	if d := fallBack("local", user+1); !d.Allowed {
+		t.Errorf("a rate: %+v", d)
 	}
 }
 

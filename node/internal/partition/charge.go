@@ -7,6 +7,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/base/arrears"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/ownership"
 	"github.com/drossel-dev/drossel/transport"
@@ -84,13 +85,16 @@ func (m *Manager) ChargeBill(debtor string, b *transport.Bill) bool {
 	return true
 }
 
-// mustWait reports whether a bill has durable usage for which there is no room until this node has
-// handed off the partitions that it inherited. A table that is merely full makes no bill wait, or a
-// flood of keys would block all bills.
+// mustWait reports whether a bill has usage that must be kept, and for which there is no room yet. While
+// the table holds inherited partitions beyond its bound, that is all durable usage. If it is merely full,
+// only quotas wait, or any flood of keys would block all bills.
 func (m *Manager) mustWait(b *transport.Bill, groups map[uint32]*table.Group) bool {
-	return m.owned.Bytes() > m.owned.MaxBytes() && slices.ContainsFunc(b.Debts, func(d transport.Debt) bool {
+	isKept := arrears.IsQuota
+	if m.owned.Bytes() > m.owned.MaxBytes() {
+		isKept = bucket.Limit.IsDurable
+	}
+	return slices.ContainsFunc(b.Debts, func(d transport.Debt) bool {
 		g := groups[d.Limits]
-		return g != nil && slices.ContainsFunc(g.Limits(), bucket.Limit.IsDurable) &&
-			!m.owned.MakeRoom(b.Partition, d.ID, g, m.clock.Now())
+		return g != nil && slices.ContainsFunc(g.Limits(), isKept) && !m.owned.MakeRoom(b.Partition, d.ID, g, m.clock.Now())
 	})
 }

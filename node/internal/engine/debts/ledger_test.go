@@ -10,6 +10,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/base/arrears"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/transport"
 )
@@ -31,17 +32,17 @@ func newLedger(t *testing.T) (*Ledger, *table.Group) {
 
 func TestBounds(t *testing.T) {
 	l, g := newLedger(t)
-	for i := range maxBuckets + 10 {
+	for i := range arrears.MaxRates + 10 {
 		l.Add(3, bucket.ID{Hi: 1, Lo: uint64(i)}, g, 1, nil)
 	}
-	if s := l.Stats(); s.Open != maxBuckets || s.Dropped != 10 {
-		t.Errorf("%+v, want %d open and 10 dropped", s, maxBuckets)
+	if s := l.Stats(); s.Open != arrears.MaxRates || s.Dropped != 10 {
+		t.Errorf("%+v, want %d open and 10 dropped", s, arrears.MaxRates)
 	}
 	bills := l.bills()
 	if len(bills) != 1 || len(bills[0].Debts) != transport.MaxDebts {
 		t.Fatalf("%d bills, the first with %d debts", len(bills), len(bills[0].Debts))
 	}
-	if l.confirm(3, bills[0].Seq); l.Stats().Open != maxBuckets-transport.MaxDebts {
+	if l.confirm(3, bills[0].Seq); l.Stats().Open != arrears.MaxRates-transport.MaxDebts {
 		t.Errorf("%+v after one bill was charged", l.Stats())
 	}
 }

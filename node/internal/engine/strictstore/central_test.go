@@ -13,6 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/redis"
+	"github.com/drossel-dev/drossel/node/internal/base/arrears"
 )
 
 // wallClock is the time of a synctest bubble.
@@ -296,9 +297,9 @@ func TestBacklogIsBounded(t *testing.T) {
 		if open := c.OpenRequests(); open != maxUnanswered {
 			t.Errorf("%d requests open, want %d", open, maxUnanswered)
 		}
-		c.backlog.groups.Add(maxUncharged)
+		c.backlog.groups.Add(arrears.MaxRates)
 		c.Charge(&Unanswered{limits: l, shard: shard{bucket.ID{Hi: 1}, l.all}}, []int64{1})
-		c.backlog.groups.Add(-maxUncharged)
+		c.backlog.groups.Add(-arrears.MaxRates)
 		if st := c.Stats(); st.Dropped != 1 || st.Uncharged != 1 {
 			t.Errorf("%+v, want 1 dropped", st)
 		}

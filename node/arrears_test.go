@@ -1,0 +1,65 @@
+package node
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/base/arrears"
+)
+
+func TestDebtsAreChargedBeforeLeaving(t *testing.T) {
+	nodes := realCluster(t, 2, soon)
+	spread(t, nodes)
+	req := policy.Request{Policy: "api", Key: "ann"}
+	before := remaining(t, nodes[0], req)
+	owe(t, nodes[1], req, 3)
+	if err := nodes[1].Leave(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	nodes[1].Close()
+	if after := remaining(t, nodes[0], req); after != before-3 {
+		t.Errorf("%d tokens remain of %d, want 3 fewer", after, before)
+	}
+}
+
+// While Redis is down, a quota admits only as many keys as can be charged later.
+func TestQuotaIsDeniedAtFullRedisBacklog(t *testing.T) {
+	defer func(was int) { arrears.MaxAdmitted = was }(arrears.MaxAdmitted)
+	arrears.MaxAdmitted = 100
+	for name, decide := range map[string]func(*Node, policy.Request) (policy.Decision, error){
+		"check": func(n *Node, req policy.Request) (policy.Decision, error) { return n.Check(ctx, req) },
+		"reserve": func(n *Node, req policy.Request) (policy.Decision, error) {
+			r, err := n.Reserve(ctx, policy.ReserveRequest{Request: req, Begin: true})
+			return r.Decision, err
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			nodes, store := strictCluster(t, 1)
+			admits := func(policyName string, key int) bool {
+				d, err := decide(nodes[0], policy.Request{Policy: policyName, Key: fmt.Sprint(key)})
+				if err != nil || !d.Degraded {
+					t.Fatalf("%s: %+v, %v", name, d, err)
+				}
+				return d.Allowed
+			}
+			store.set(gone)
+			keys := 0
+			for keys < 200 && admits("wide", keys) {
+				keys++
+			}
+			if keys != arrears.MaxAdmitted || !admits("spend", 0) {
+				t.Errorf("%s: the quota admitted %d keys, want %d; a rate must admit more", name, keys, arrears.MaxAdmitted)
+			}
+			store.set(fine)
+			for strictStats(nodes[0].engine).DebtsOpen > 0 {
+				time.Sleep(time.Second)
+			}
+			if left := store.left(t, nodes[0], "wide", fmt.Sprint(keys-1)); left != 999_999_999 {
+				t.Errorf("%s: the last key has %d left, want it charged once", name, left)
+			}
+		})
+	}
+}

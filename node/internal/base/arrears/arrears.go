@@ -1,0 +1,32 @@
+// Package arrears bounds the usage that fallbacks have admitted, and that no owner has charged yet.
+//
+// A backlog of such usage counts keys. When it grows, it first stops recording rates, because a flood of
+// new keys must not lock out other clients. The usage of quotas is not dropped: their fallbacks deny
+// requests before the backlog is full.
+package arrears
+
+import (
+	"slices"
+
+	"github.com/drossel-dev/drossel/bucket"
+)
+
+const (
+	// MaxRates is the size from which a backlog records only quotas.
+	MaxRates = 1 << 17
+	// Max bounds a backlog. The room above MaxAdmitted is for requests that are already in flight.
+	Max = 2 * MaxRates
+)
+
+// MaxAdmitted is the size from which the fallbacks of quotas deny requests. Only tests change it.
+var MaxAdmitted = MaxRates + MaxRates/2
+
+// IsQuota reports whether l is durable for another reason than being a slow rate.
+func IsQuota(l bucket.Limit) bool {
+	return l.Durable || l.NeverRefills() || l.Algorithm == bucket.CalendarWindow && l.IsDurable()
+}
+
+// Fits reports whether a backlog of the given size records another key with these limits.
+func Fits(size int64, limits []bucket.Limit) bool {
+	return size < MaxRates || size < Max && slices.ContainsFunc(limits, IsQuota)
+}
