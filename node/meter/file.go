@@ -131,7 +131,12 @@ func appendEvents(path string, events []Event) error {
 	return file.Sync()
 }
 
-func jsonLines(events []Event) (b []byte) {
+func jsonLines(events []Event) []byte {
+	size := len(events)
+	for i := range events {
+		size += len(events[i].JSON)
+	}
+	b := make([]byte, 0, size)
 	for _, e := range events {
 		b = append(append(b, e.JSON...), '\n')
 	}

@@ -22,12 +22,15 @@ type codec struct{}
 
 func (codec) Name() string { return contentSubtype }
 
+// sendBuffers has finer sizes than gRPC's default pool, which clears 1 MiB for any frame above 32 KiB.
+var sendBuffers = mem.NewTieredBufferPool(2<<10, 4<<10, 8<<10, 16<<10, 32<<10, 64<<10, 128<<10, 256<<10, 512<<10, 1<<20)
+
 func (codec) Marshal(v any) (mem.BufferSlice, error) {
 	f, ok := v.(*frame)
 	if !ok {
 		return nil, fmt.Errorf("codec %s cannot carry a %T", contentSubtype, v)
 	}
-	return mem.BufferSlice{mem.Copy(f.b, mem.DefaultBufferPool())}, nil
+	return mem.BufferSlice{mem.Copy(f.b, sendBuffers)}, nil
 }
 
 func (codec) Unmarshal(data mem.BufferSlice, v any) error {
