@@ -83,20 +83,29 @@ func (m *Machine) resign(now bucket.Instant) bool {
 }
 
 // admitsNewcomer reports whether this node answers a node that wants to join. When the last members are
-// about to stop, a newcomer would inherit a list that never has a quorum. So they wait for the nodes that
-// they have answered, and ignore later ones.
+// about to stop, a newcomer would inherit a list that never has a quorum. So only a member that has not
+// announced its departure answers, and it postpones that announcement until the node has joined.
 func (m *Machine) admitsNewcomer(now bucket.Instant, id string) bool {
 	if m.list.Has(id) {
 		return true
 	}
-	if m.leaving && m.liveCount == 0 && !m.awaitsNewcomer(now) {
-		return false
-	}
-	m.newcomer, m.newcomerAt = id, now
 	if m.list.Newest(id) == 0 {
 		m.replacementAt = now
 	}
+	if m.announcedState(now) == Leaving {
+		return false
+	}
+	m.newcomer, m.newcomerAt = id, now
 	return true
+}
+
+// announcedState returns the state for heartbeats. While a member appears active, the other leaving
+// members keep running, so a newcomer finds a quorum.
+func (m *Machine) announcedState(now bucket.Instant) State {
+	if m.leaving && m.awaitsNewcomer(now) {
+		return Active
+	}
+	return m.State()
 }
 
 // awaitsNewcomer reports whether a leaving member expects a node to join and take its partitions.

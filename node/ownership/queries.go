@@ -4,7 +4,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// State returns the state that this node announces in its heartbeats.
+// State returns the state of this node. Its heartbeats may announce Leaving a moment later.
 func (m *Machine) State() State {
 	switch {
 	case m.leaving:
