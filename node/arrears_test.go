@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -62,4 +63,47 @@ func TestQuotaIsDeniedAtFullRedisBacklog(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A settlement that can be neither delivered nor kept fails, and counts once when its caller retries it.
+func TestSettlementIsRefusedAtFullBacklog(t *testing.T) {
+	defer func(was int) { arrears.MaxAdmitted = was }(arrears.MaxAdmitted)
+	arrears.MaxAdmitted = 8
+	synctest.Test(t, func(t *testing.T) {
+		nodes, store := strictCluster(t, 1)
+		n := nodes[0]
+		var ids, refused []string
+		for range 15 {
+			r, err := n.Reserve(ctx, policy.ReserveRequest{Request: policy.Request{Policy: "wide", Key: "ann"}, Begin: true})
+			if err != nil || !r.Allowed {
+				t.Fatalf("%+v, %v", r, err)
+			}
+			ids = append(ids, r.ID)
+		}
+		used := map[string]int64{policy.Requests: 3}
+		store.set(gone)
+		for _, id := range ids {
+			if _, err := n.Settle(ctx, id, used); errors.Is(err, policy.ErrUnavailable) {
+				refused = append(refused, id)
+			} else if err != nil {
+				t.Fatal(err)
+			}
+		}
+		if len(refused) != 5 {
+			t.Fatalf("%d settlements were refused, want 5", len(refused))
+		}
+		if _, err := n.Extend(ctx, refused[0], used); !errors.Is(err, policy.ErrUnavailable) {
+			t.Errorf("an extension: %v, want it refused", err)
+		}
+		store.set(fine)
+		time.Sleep(5 * time.Second)
+		for _, id := range refused {
+			if _, err := n.Settle(ctx, id, used); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if left := store.left(t, n, "wide", "ann"); left != 1_000_000_000-45 {
+			t.Errorf("%d are left, want 45 used", left)
+		}
+	})
 }

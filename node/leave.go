@@ -13,17 +13,21 @@ import (
 // progressInterval is how often LeaveContext counts the remaining partitions.
 const progressInterval = 50 * time.Millisecond
 
-// LeaveContext returns a context for [Node.Leave] that ends when n has handed off no partition for
-// timeout. Unlike a fixed deadline, it does not cut short a large handoff that is making progress.
+// LeaveContext returns a context for [Node.Leave] that ends when n has handed off no partition, and
+// delivered no waiting usage, for timeout. Unlike a fixed deadline, it does not cut short a large
+// handoff that is making progress.
 func LeaveContext(n *Node, timeout time.Duration) (context.Context, context.CancelFunc) {
-	if n.cl.Stage() != cluster.Running || !n.cl.Dynamic() {
+	if n.cl.Stage() != cluster.Running {
 		return context.WithTimeout(context.Background(), timeout)
 	}
 	remaining := func() (held int) {
-		n.parts.Read(func(_ bucket.Instant, m *ownership.Machine) { held = m.Holdings() })
+		if n.cl.Dynamic() {
+			n.parts.Read(func(_ bucket.Instant, m *ownership.Machine) { held = m.Holdings() })
+		}
 		return held
 	}
 	fewest := remaining()
+	backlog := n.engine.Backlogs.Len()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
@@ -32,6 +36,10 @@ func LeaveContext(n *Node, timeout time.Duration) (context.Context, context.Canc
 			case <-ctx.Done():
 				return
 			case <-time.After(min(progressInterval, time.Until(deadline))):
+			}
+			if left := n.engine.Backlogs.Len(); left < backlog {
+				backlog = left
+				deadline = time.Now().Add(timeout)
 			}
 			if held := remaining(); held < fewest {
 				fewest = held

@@ -135,6 +135,9 @@ const (
 	EraseHistory Method = 77
 	// ReadUsage requests the usage of one key from its owner. Body and reply are JSON.
 	ReadUsage Method = 60
+	// AcceptArrears names a process that is about to stop, whose durable usage the receiver stores even
+	// if its table is full. The body is JSON.
+	AcceptArrears Method = 78
 )
 
 // Call is a request on the bulk stream.

@@ -39,9 +39,16 @@ func (t *Table) Book(
 func (t *Table) BookFor(
 	part int, id bucket.ID, g *Group, now bucket.Instant, who Asker, r *booking.Request, cost int64, perLimit ...int64,
 ) (a Booked, err error) {
+	return t.bookWith(withinBound, part, id, g, now, who, r, cost, perLimit)
+}
+
+func (t *Table) bookWith(
+	o overflow, part int, id bucket.ID, g *Group, now bucket.Instant, who Asker, r *booking.Request, cost int64,
+	perLimit []int64,
+) (a Booked, err error) {
 	p := &t.parts[part]
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.lockWith(o)
+	defer p.unlock()
 	if err := t.enter(p, now); err != nil {
 		return a, err
 	}

@@ -149,6 +149,9 @@ func secondOf(at bucket.Instant) uint32 { return uint32(uint64(at) / uint64(time
 // hasRoom reports whether there is memory for one more reservation. It evicts the oldest done
 // numbers if necessary.
 func (bs *bookings) hasRoom() bool {
+	if bs.part.overflow == overdraft {
+		return true
+	}
 	used, limit := &bs.table.reservationBytes, bs.table.maxBytes/reservationShare
 	for used.Load() >= limit && len(bs.order) > 0 {
 		bs.evictDone(min(len(bs.order), 64))

@@ -9,32 +9,19 @@ import "github.com/drossel-dev/drossel/bucket"
 // A bucket goes at most one burst into debt, and denies checks until it has refilled. The error is
 // ErrClosed, or ErrFull if there is no room for the key.
 func (t *Table) Debit(part int, id bucket.ID, g *Group, now bucket.Instant, tokens int64, perLimit ...int64) error {
+	return t.debitWith(withinBound, part, id, g, now, tokens, perLimit)
+}
+
+func (t *Table) debitWith(
+	o overflow, part int, id bucket.ID, g *Group, now bucket.Instant, tokens int64, perLimit []int64,
+) error {
 	p := &t.parts[part]
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.lockWith(o)
+	defer p.unlock()
 	if err := t.enter(p, now); err != nil {
 		return err
 	}
 	return t.charge(p, id, g, now, tokens, perLimit, upToOneBurst)
-}
-
-// MakeRoom gives a key a slot, if it has none, and reports whether Debit would find memory for it.
-func (t *Table) MakeRoom(part int, id bucket.ID, g *Group, now bucket.Instant) bool {
-	p := &t.parts[part]
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if _, slot := p.locate(id, g); slot != nil {
-		return true
-	}
-	if p.checkOverride(id, g) != nil {
-		g = t.limits.withOverride(g, NameOf(p.entryText(id)))
-		defer g.Release()
-	}
-	if !t.ensureLogRoom(p, g, now) {
-		return false
-	}
-	_, err := t.freshSlot(p, id, g, now)
-	return err == nil
 }
 
 // debit charges usage that is known only afterwards.

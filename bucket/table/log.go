@@ -42,7 +42,7 @@ func (t *Table) ensureLogRoom(p *partition, g *Group, now bucket.Instant) bool {
 	if p.log.Size()-p.log.Used() >= g.logs {
 		return true
 	}
-	more := max(minLog, p.log.Size()/2)
+	more := max(minLog, p.overflow.growth(p.log.Size()))
 	if t.bytes.Add(int64(more)*bucket.LogEntryBytes) <= t.bound(p) {
 		p.log.Grow(more)
 		p.log.counted += more

@@ -16,6 +16,7 @@ const (
 	withinBound overflow = iota
 	upToCeiling          // for state that expires within bucket.DurableWindow
 	unbounded            // for durable usage, overrides and open reservations
+	overdraft            // like unbounded, for usage that a fallback admitted
 )
 
 // Ceiling returns twice the memory bound, which is enough for the partitions of two full tables.
@@ -27,10 +28,19 @@ func (t *Table) bound(p *partition) int64 {
 	switch p.overflow {
 	case upToCeiling:
 		return t.Ceiling()
-	case unbounded:
+	case unbounded, overdraft:
 		return math.MaxInt64
 	}
 	return t.maxBytes
+}
+
+// growth returns by how much a slab or a log grows. An overdraft takes small steps, because it adds
+// few keys to a table that is full.
+func (o overflow) growth(size int) int {
+	if o == overdraft {
+		return size / 16
+	}
+	return size / 2
 }
 
 // lockWith locks p for an operation that may exceed the memory bound. Release it with unlock.

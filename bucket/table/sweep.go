@@ -18,7 +18,7 @@ func (t *Table) slabWithRoom(p *partition, id bucket.ID, states int, now bucket.
 	if (s.used+1)*5 <= s.slots*4 || t.grow(s) {
 		return s, true
 	}
-	if p.overflow != withinBound && (s.hasRoom() || t.resizeWithin(t.bound(p), s, s.nextSize())) {
+	if p.overflow != withinBound && (s.hasRoom() || t.resizeWithin(t.bound(p), s, s.nextSize(p.overflow))) {
 		return s, true
 	}
 	s.failedInserts++
@@ -29,11 +29,13 @@ func (t *Table) slabWithRoom(p *partition, id bucket.ID, states int, now bucket.
 }
 
 // hasRoom reports whether one more slot fits into a slab that cannot grow.
-func (s *slab) hasRoom() bool { return (s.used+1)*16 <= s.slots*15 }
+func (s *slab) hasRoom() bool { return s.hasRoomFor(1) }
 
-func (t *Table) grow(s *slab) bool { return t.resize(s, s.nextSize()) }
+func (s *slab) hasRoomFor(keys int) bool { return (s.used+keys)*16 <= s.slots*15 }
 
-func (s *slab) nextSize() int { return s.slots + max(s.slots/2, minSlots) }
+func (t *Table) grow(s *slab) bool { return t.resize(s, s.nextSize(withinBound)) }
+
+func (s *slab) nextSize(o overflow) int { return s.slots + max(o.growth(s.slots), minSlots) }
 
 // newSlab creates the slab for groups with that number of states, if the memory bound allows.
 func (t *Table) newSlab(p *partition, id bucket.ID, states int, now bucket.Instant) (*slab, bool) {

@@ -101,3 +101,15 @@ func TestAwaitDrained(t *testing.T) {
 		})
 	}
 }
+
+func TestAwaitEmptyFollowsProgress(t *testing.T) {
+	for stuckAt, want := range map[int]time.Duration{0: 10 * time.Second, 50: 5*time.Second + stallTimeout, 100: drainTimeout} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			AwaitEmpty(t.Context(), func() int { return max(stuckAt, 100-int(time.Since(began)/(100*time.Millisecond))) })
+			if took := time.Since(began); took != want {
+				t.Errorf("a backlog that shrinks to %d took %v, want %v", stuckAt, took, want)
+			}
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -91,6 +92,26 @@ func TestQuotaIsDeniedAtFullBacklog(t *testing.T) {
 	}
 	if d := fallBack("local", user+1); !d.Allowed {
 		t.Errorf("a rate: %+v", d)
+	}
+}
+
+// While charges find no room, requests are denied. A caller who charges all the same gets an error.
+func TestChargeIsRefusedAtFullBacklog(t *testing.T) {
+	defer func(was int) { arrears.MaxAdmitted = was }(arrears.MaxAdmitted)
+	arrears.MaxAdmitted = 8
+	e := startEngines(t, new(mem.Network), 1, 1021*8*48*LocalShare,
+		"policies: {after: {key: [user], cost: {after: true}, limits: [{quota: 100/month}]}}")[0]
+	var d policy.Decision
+	var err error
+	for user := 0; err == nil && user < 100_000; user++ {
+		err = e.Check(t.Context(), &policy.Request{Policy: "after", Key: fmt.Sprint(user)}, &d)
+	}
+	if !errors.Is(err, policy.ErrUnavailable) || e.Backlogs.Len() != 10 {
+		t.Fatalf("%v, with %d charges waiting; want a refusal after 10", err, e.Backlogs.Len())
+	}
+	err = e.Check(t.Context(), &policy.Request{Policy: "after", Key: "new", CheckOnly: true}, &d)
+	if err != nil || d.Allowed || !d.Degraded {
+		t.Errorf("a new request: %+v, %v", d, err)
 	}
 }
 

@@ -23,7 +23,7 @@ type handler = func(from transport.Hello, body []byte) ([]byte, error)
 func (m *Manager) registerCalls(mux *cluster.Mux) {
 	putGroupsCall.Handle(mux, m.requireOwnership(m.servePutGroups))
 	getGroupsCall.Handle(mux, m.requireOwnership(m.serveGetGroups))
-	billsCall.Handle(mux, m.requireOwnership(m.serveBills))
+	billsCall.Handle(mux, m.serveBills)
 	getSavedCall.Handle(mux, m.serveGetSaved)
 	readSavedCall.Handle(mux, m.serveReadSaved)
 }

@@ -14,7 +14,7 @@ import (
 
 func TestStaticClusterRefusesOwnershipCalls(t *testing.T) {
 	e := newManager(t, nil, nil)
-	for _, m := range []transport.Method{transport.PutGroups, transport.GetGroups, transport.Settle} {
+	for _, m := range []transport.Method{transport.PutGroups, transport.GetGroups} {
 		if _, err := e.cfg.Mux.Answer(transport.Hello{ID: "b"}, m, nil); !errors.Is(err, errStaticCluster) {
 			t.Errorf("call %d: %v, want %v", m, err, errStaticCluster)
 		}
@@ -22,8 +22,8 @@ func TestStaticClusterRefusesOwnershipCalls(t *testing.T) {
 	if _, err := e.cfg.Mux.Answer(transport.Hello{ID: "b"}, transport.GetSaved, transport.AppendParts(nil, []int{0})); err != nil {
 		t.Errorf("GetSaved needs no ownership: %v", err)
 	}
-	if e.SendBill(t.Context(), "a", &transport.Bill{Seq: 1}) {
-		t.Error("a bill was charged without ownership")
+	if !e.SendBill(t.Context(), "a", &transport.Bill{Seq: 1}) {
+		t.Error("a bill needs no ownership")
 	}
 }
 

@@ -2,12 +2,12 @@ package partition
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
-	"github.com/drossel-dev/drossel/node/internal/base/arrears"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/ownership"
 	"github.com/drossel-dev/drossel/transport"
@@ -22,7 +22,7 @@ import (
 // reports whether the bill is known to be charged. If not, send it again: it is charged only once.
 func (m *Manager) SendBill(ctx context.Context, node string, b *transport.Bill) bool {
 	// A peer has this node's name if a newer process has replaced it, so a refusal here is not final.
-	if node == m.cfg.Name && m.machine != nil && m.ChargeBill(cluster.ProcessName(node, m.cfg.Boot), b) {
+	if node == m.cfg.Name && m.ChargeBill(cluster.ProcessName(node, m.cfg.Boot), b) {
 		return true
 	}
 	reply, err := billsCall.Ask(ctx, m.cfg.Peers, node, transport.AppendBill(nil, b))
@@ -38,9 +38,9 @@ func (m *Manager) serveBills(from transport.Hello, body []byte) ([]byte, error) 
 	}
 	reply := make([]byte, len(bills))
 	for i := range bills {
-		if bills[i].Partition >= len(m.partitions) {
+		if bills[i].Partition >= m.cfg.Partitions {
 			return nil, fmt.Errorf("%w: bill for partition %d, but there are only %d",
-				ownership.ErrMessage, bills[i].Partition, len(m.partitions))
+				ownership.ErrMessage, bills[i].Partition, m.cfg.Partitions)
 		}
 		if m.ChargeBill(cluster.ProcessName(from.ID, from.Boot), &bills[i]) {
 			reply[i] = 1
@@ -54,17 +54,24 @@ func (m *Manager) serveBills(from transport.Hello, body []byte) ([]byte, error) 
 func (m *Manager) ChargeBill(debtor string, b *transport.Bill) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.decides(b.Partition) {
+	if m.machine != nil && !m.decides(b.Partition) { // fixed members never send a bill to the wrong node
 		return false
 	}
 	groups := make(map[uint32]*table.Group)
 	for _, l := range b.Limits {
-		if group, err := m.cfg.Limits.InternFor(l.Limits, l.Version, l.Entry); err == nil {
+		group, err := m.cfg.Limits.InternFor(l.Limits, l.Version, l.Entry)
+		if errors.Is(err, table.ErrTooManyLimits) && m.cfg.Arrears.KeepsAny(l.Limits) {
+			if !m.cfg.Leavers.Has(debtor) {
+				return false
+			}
+			group, err = m.cfg.Limits.InternAdmitted(l.Limits, l.Version, l.Entry)
+		}
+		if err == nil {
 			groups[l.Ref] = group
 			defer group.Release()
 		}
 	}
-	if m.mustWait(b, groups) {
+	if m.lacksRoom(b, groups) && !m.cfg.Leavers.Has(debtor) {
 		return false
 	}
 	if !m.tables[owned].Ledgers[b.Partition].Bills.Apply(debtor, b.Seq) {
@@ -75,7 +82,11 @@ func (m *Manager) ChargeBill(debtor string, b *transport.Bill) bool {
 	for _, d := range b.Debts {
 		if group := groups[d.Limits]; group != nil && len(d.Costs) == len(group.Limits()) {
 			charged = append(charged, table.Repeat{ID: d.ID, Limits: group.Limits(), Costs: d.Costs})
-			if err := m.owned.Debit(b.Partition, d.ID, group, now, slices.Max(d.Costs), d.Costs...); err != nil {
+			debit := m.owned.Debit
+			if m.cfg.Arrears.KeepsAny(group.Limits()) {
+				debit = m.owned.DebitAdmitted
+			}
+			if err := debit(b.Partition, d.ID, group, now, slices.Max(d.Costs), d.Costs...); err != nil {
 				m.log.Warn("cannot charge usage that another node admitted by fallback; "+
 					"if the table is full, raise TableBytes (--table-bytes)", "error", err)
 			}
@@ -85,16 +96,17 @@ func (m *Manager) ChargeBill(debtor string, b *transport.Bill) bool {
 	return true
 }
 
-// mustWait reports whether a bill has usage that must be kept, and for which there is no room yet. While
-// the table holds inherited partitions beyond its bound, that is all durable usage. If it is merely full,
-// only quotas wait, or any flood of keys would block all bills.
-func (m *Manager) mustWait(b *transport.Bill, groups map[uint32]*table.Group) bool {
-	isKept := arrears.IsQuota
-	if m.owned.Bytes() > m.owned.MaxBytes() {
-		isKept = bucket.Limit.IsDurable
+// lacksRoom reports whether a bill has durable usage that has to wait for memory. A bill is charged
+// whole, so a table within its bound accepts any: otherwise a large one might never fit.
+func (m *Manager) lacksRoom(b *transport.Bill, groups map[uint32]*table.Group) bool {
+	if m.owned.Bytes() <= m.owned.MaxBytes() {
+		return false
 	}
-	return slices.ContainsFunc(b.Debts, func(d transport.Debt) bool {
-		g := groups[d.Limits]
-		return g != nil && slices.ContainsFunc(g.Limits(), isKept) && !m.owned.MakeRoom(b.Partition, d.ID, g, m.clock.Now())
-	})
+	durable := make(map[bucket.ID]*table.Group)
+	for _, d := range b.Debts {
+		if g := groups[d.Limits]; g != nil && m.cfg.Arrears.KeepsAny(g.Limits()) {
+			durable[d.ID] = g
+		}
+	}
+	return !m.owned.HasRoomFor(b.Partition, durable)
 }

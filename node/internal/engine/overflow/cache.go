@@ -53,6 +53,7 @@ type Request struct {
 	Cost   int64
 	Each   []int64
 	Look   bool // consume nothing
+	Debit  bool // consume the cost even if it is not available
 }
 
 // Ask decides a request, and returns the index of the deciding limit.
@@ -85,6 +86,10 @@ func (c *Cache) Ask(r Request) (bucket.Decision, int) {
 		c.add(e, &c.seenAgain)
 	} else {
 		c.add(e, &c.seenOnce)
+	}
+	if r.Debit {
+		g.Debit(r.Now, r.Cost, r.Each)
+		return bucket.Decision{Allowed: true}, 0
 	}
 	return g.TakeEach(r.Now, r.Cost, r.Each)
 }

@@ -125,7 +125,7 @@ func (l *Leased) answered(a attempt, res result) {
 	s := l.shard(u.Number)
 	s.Lock()
 	r := s.open[u.Number]
-	if r == nil || r.sent != a.sent || res == unanswered {
+	if r == nil || r.sent != a.sent || res.needsRetry() {
 		s.Unlock()
 		return
 	}

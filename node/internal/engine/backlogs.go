@@ -1,0 +1,98 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/drossel-dev/drossel/node/internal/base/arrears"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/engine/debts"
+	"github.com/drossel-dev/drossel/node/internal/engine/owner"
+	"github.com/drossel-dev/drossel/node/internal/engine/reservations"
+	"github.com/drossel-dev/drossel/node/internal/engine/rules"
+	"github.com/drossel-dev/drossel/node/internal/engine/strictstore"
+)
+
+// Backlogs applies the rules of package arrears to all usage that waits at this node. It stops
+// admitting before a backlog is full, and delivers the backlogs before the node stops.
+type Backlogs struct {
+	cl      *cluster.Cluster
+	owner   *owner.Owner
+	debts   *debts.Ledger
+	outbox  *reservations.Outbox
+	central *strictstore.Central
+}
+
+// sizeFor returns the size of the backlog that would get the usage of k.
+func (b *Backlogs) sizeFor(k *key) int {
+	switch pl := k.Plan; {
+	case pl.After && pl.IsStrict():
+		return max(b.outbox.Len(), b.central.Uncharged())
+	case pl.After || k.booking != nil:
+		return b.outbox.Len()
+	case pl.IsStrict():
+		return b.central.Uncharged()
+	}
+	return b.debts.Stats().Open
+}
+
+// deny reports whether a fallback must deny k, because its durable usage could not be kept.
+func (b *Backlogs) deny(k *key) bool {
+	admits := k.op != opRefund && (k.op != opLook || k.Plan.After)
+	return admits && b.sizeFor(k) >= arrears.MaxAdmitted && b.keptLimit(k.Plan) >= 0
+}
+
+// refuse reports whether a charge must be left to its caller, because it could not be kept.
+func (b *Backlogs) refuse(k *key) bool {
+	return b.cl.Arrears.KeepsAny(k.Plan.Group.Limits()) && arrears.IsFull(b.sizeFor(k))
+}
+
+// keptLimit returns the first durable limit whose fallback is a local share, or -1.
+func (b *Backlogs) keptLimit(pl *rules.Plan) int {
+	for _, i := range pl.Fallback.Local() {
+		if b.cl.Arrears.Keeps(pl.Limits[i].Limit) {
+			return int(i)
+		}
+	}
+	return -1
+}
+
+// bypassOwner reports whether the fallback must decide a look that admits a request. An owner needs no
+// memory for a look, so it would admit requests forever while their charges find no room.
+func (b *Backlogs) bypassOwner(k *key) bool {
+	ofKey, all := b.outbox.WithoutRoom(k.ID)
+	return !k.passive && (ofKey > 0 || all >= arrears.MaxAdmitted && b.keptLimit(k.Plan) >= 0)
+}
+
+// Len returns the number of keys and updates whose usage waits for an owner or for Redis.
+func (b *Backlogs) Len() int {
+	forOwners, forRedis := b.outbox.Uncharged()
+	return b.debts.Stats().Open + forOwners + forRedis + b.central.Uncharged()
+}
+
+func (b *Backlogs) forOwners() int {
+	updates, _ := b.outbox.Uncharged()
+	return b.debts.Stats().Open + updates
+}
+
+// FlushToOwners delivers the usage that waits for owners, even if their tables are full. It returns
+// when that makes no progress. Call it only before the node stops.
+func (b *Backlogs) FlushToOwners(ctx context.Context) { b.flush(ctx, b.forOwners) }
+
+// Flush is like FlushToOwners, but also waits for Redis.
+func (b *Backlogs) Flush(ctx context.Context) { b.flush(ctx, b.Len) }
+
+func (b *Backlogs) flush(ctx context.Context, left func() int) {
+	b.outbox.Hurry()
+	if b.forOwners() > 0 {
+		b.owner.AnnounceStop(ctx)
+	}
+	cluster.AwaitEmpty(ctx, left)
+}
+
+// WarnOfLoss logs the usage that still waits for owners when the node stops.
+func (b *Backlogs) WarnOfLoss() {
+	if keys := b.forOwners(); keys > 0 {
+		b.cl.Log.Warn("this node admitted usage by fallback that its owners have not charged, and that usage is lost; "+
+			"restore the network before you stop more nodes", "keys", keys)
+	}
+}
