@@ -434,3 +434,24 @@ func TestFullDisk(t *testing.T) {
 		}
 	})
 }
+
+// TestSimultaneousStopKeepsLastChanges stops all nodes while their replicas lack the last changes.
+func TestSimultaneousStopKeepsLastChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		names := fiveNodes[:3]
+		l := newQuotasAt(t, 1, names, func(*node.Config) {})
+		for round := range int64(4) {
+			l.useAll("n1", "open", 10)
+			time.Sleep(120 * time.Millisecond)
+			l.useAll("n1", "open", 10)
+			var leaving sync.WaitGroup
+			for _, name := range names {
+				leaving.Go(func() { l.leave(name) })
+			}
+			leaving.Wait()
+			l.begin(names...)
+			time.Sleep(3 * time.Second)
+			l.wantUsed("n1", "open", 120+20*round)
+		}
+	})
+}
