@@ -75,7 +75,7 @@ func TestLargeBacklogIsRetriedInTurns(t *testing.T) {
 		t.Errorf("%d retries at once, want %d", retried, maxRetries)
 	}
 	o.pass(16 * interval)
-	if left, _ := o.Uncharged(); left != 0 || !o.Drained() {
-		t.Error("some updates had no turn")
+	if left, _ := o.Uncharged(); left != 0 || o.Len() != 0 {
+		t.Errorf("%d updates had no turn, and %d are kept for a replay", left, o.Len()-left)
 	}
 }

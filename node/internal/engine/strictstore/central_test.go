@@ -437,3 +437,23 @@ func TestRequestNumbers(t *testing.T) {
 		t.Errorf("%d groups with open requests, want none", n)
 	}
 }
+
+func TestLargeBacklogIsSampledWhileStoreIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, s := run(t)
+		l := limitsOf(policy.Strictness{}, perYear(10, 1))
+		s.set(refuses)
+		for i := range uint64(3 * maxFailures) {
+			c.ChargeLater(l, bucket.ID{Hi: 1, Lo: i}, []int64{1})
+		}
+		time.Sleep(chargeInterval * 3 / 2)
+		if calls := s.calls(); calls != maxFailures {
+			t.Errorf("%d calls in one round, want %d", calls, maxFailures)
+		}
+		s.set(works)
+		time.Sleep(chargeInterval)
+		if left := c.Uncharged(); left != 0 {
+			t.Errorf("%d groups are left after one round with a working store", left)
+		}
+	})
+}
