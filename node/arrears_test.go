@@ -107,3 +107,30 @@ func TestSettlementIsRefusedAtFullBacklog(t *testing.T) {
 		}
 	})
 }
+
+// While Redis is down, costs that are known only afterwards still limit their key, and count once.
+func TestChargesLimitWithoutRedis(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes, store := strictCluster(t, 1)
+		n := nodes[0]
+		after := set(t, "policies: {after: {key: [k], consistency: strict, cost: {after: true}, limits: [{rate: 1/d, burst: 1000}]}}")
+		if err := n.SetPolicies(after, Source{}); err != nil {
+			t.Fatal(err)
+		}
+		store.set(gone)
+		for key, cost := range map[string]int64{"ann": 300, "bob": 1000} {
+			if d, err := n.Check(ctx, policy.Request{Policy: "after", Key: key, Cost: cost}); err != nil || !d.Allowed || !d.Degraded {
+				t.Fatalf("the charge of %s: %+v, %v", key, d, err)
+			}
+			if d, err := n.Check(ctx, policy.Request{Policy: "after", Key: key, CheckOnly: true}); err != nil || d.Allowed != (cost < 1000) {
+				t.Errorf("the next request of %s: %+v, %v", key, d, err)
+			}
+		}
+		store.set(fine)
+		time.Sleep(5 * time.Second)
+		d, err := n.Check(ctx, policy.Request{Policy: "after", Key: "ann", CheckOnly: true})
+		if err != nil || d.DecidedBy != policy.Redis || d.Remaining != 700 {
+			t.Errorf("%+v, %v; want 700 left in Redis", d, err)
+		}
+	})
+}

@@ -27,22 +27,24 @@ func (b *Backlogs) sizeFor(k *key) int {
 	switch pl := k.Plan; {
 	case pl.After && pl.IsStrict():
 		return max(b.outbox.Len(), b.central.Uncharged())
-	case pl.After || k.booking != nil:
+	case k.booking != nil:
 		return b.outbox.Len()
+	case pl.After: // part of the cost may be consumed on admission
+		return max(b.outbox.Len(), b.debts.Stats().Open)
 	case pl.IsStrict():
 		return b.central.Uncharged()
 	}
 	return b.debts.Stats().Open
 }
 
-// deny reports whether a fallback must deny k, because its durable usage could not be kept.
-func (b *Backlogs) deny(k *key) bool {
+// denies reports whether a fallback must deny k, because its durable usage could not be kept.
+func (b *Backlogs) denies(k *key) bool {
 	admits := k.op != opRefund && (k.op != opLook || k.Plan.After)
 	return admits && b.sizeFor(k) >= arrears.MaxAdmitted && b.keptLimit(k.Plan) >= 0
 }
 
-// refuse reports whether a charge must be left to its caller, because it could not be kept.
-func (b *Backlogs) refuse(k *key) bool {
+// refuses reports whether a charge must fail, because its backlog is full.
+func (b *Backlogs) refuses(k *key) bool {
 	return b.cl.Arrears.KeepsAny(k.Plan.Group.Limits()) && arrears.IsFull(b.sizeFor(k))
 }
 

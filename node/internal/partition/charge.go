@@ -104,7 +104,7 @@ func (m *Manager) lacksRoom(b *transport.Bill, groups map[uint32]*table.Group) b
 	}
 	durable := make(map[bucket.ID]*table.Group)
 	for _, d := range b.Debts {
-		if g := groups[d.Limits]; g != nil && m.cfg.Arrears.KeepsAny(g.Limits()) {
+		if g := groups[d.Limits]; g != nil && slices.ContainsFunc(g.Limits(), bucket.Limit.IsDurable) {
 			durable[d.ID] = g
 		}
 	}

@@ -138,5 +138,5 @@ func (o *Outbox) nextTurn(now time.Duration) time.Duration {
 	return o.lastTurn
 }
 
-// Hurry retries updates for Redis as soon as those for owners, because the node is about to stop.
+// Hurry shortens the retry delay of updates for Redis, because the node is about to stop.
 func (o *Outbox) Hurry() { o.hurries.Store(true) }
