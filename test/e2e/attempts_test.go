@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/api"
 	"github.com/drossel-dev/drossel/transport/middleware"
 )
@@ -15,7 +16,7 @@ import (
 // TestAttemptsAcrossAKill has two logins of each of several accounts open while a daemon is killed. A third
 // is denied meanwhile, but only the accounts whose logins fail are banned.
 func TestAttemptsAcrossAKill(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	nodes := cluster(t, 3, "--deadline", "5s", "--policy", file(t, "limits.yaml",
 		"{version: 1, policies: {api: {key: [user], block_for: 2d, limits: [{quota: 2/year}], on_unreachable: deny}}}"))

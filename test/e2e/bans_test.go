@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestBans bans keys of all three daemons, and kills one. The bans run on at the new owners.
 func TestBans(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	nodes := cluster(t, 3, "--deadline", "5s", "--policy", file(t, "limits.yaml",
 		"{version: 1, policies: {api: {key: [user], block_for: 1h, limits: [{rate: 1/min}]}}}"))

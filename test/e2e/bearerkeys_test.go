@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/release"
 )
 
@@ -15,7 +16,7 @@ import (
 // data to this version in several ways. Only a request can move a key to its new bucket, so every way
 // must preserve the information that there may be something to move.
 func TestBearerKeysOfReleases(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	old, this := command{program: released(t, release.Third)}, command{swift: true}
 	t.Parallel()
 	keys := names("sk-live-0123456789abcdef0123456789-", 8)

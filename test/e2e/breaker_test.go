@@ -3,11 +3,13 @@ package e2e
 import (
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestBreaker opens a breaker, kills and restarts its node, lets another join, and closes it there.
 func TestBreaker(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	common := []string{"--deadline", "5s", "--admin-token-file", file(t, "admin", run(t, "token", "text").stdout),
 		"--policy", file(t, "limits.yaml", "{version: 1, policies: {search: {key: [user], limits: [{rate: 8/h}]}}}")}

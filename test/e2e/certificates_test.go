@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/test/authority"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestCertificatesAreReplaced replaces the authority of three daemons step by step, lets all certificates expire and renews them, under load. No check
 // notices. In the end a daemon is replaced by one that starts with the new files.
 func TestCertificatesAreReplaced(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	begun := time.Now()
 	before, after := authority.New(t, "before"), authority.New(t, "after")

@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/provider"
 	"github.com/drossel-dev/drossel/transport/llm"
 )
@@ -287,14 +288,14 @@ func (m *models) balance(when string) {
 // TestChargedAsBooked: a gateway to language models asks three daemons. In the end the buckets lack what the provider charges, whoever has hung up, or was killed.
 func TestChargedAsBooked(t *testing.T) {
 	callers, calls, policies := 64, 6, file(t, "limits.yaml", tokenPolicies)
-	if testing.Short() {
+	if !machine.Full() {
 		callers, calls = 16, 2
 	}
 	nodes := command{swift: true}.cluster(t, 3, append(patient, "--policy", policies)...)
 	m := newModels(t, nodes...)
 	m.talk("quiet", callers, calls)
 	m.balance("all is well")
-	if testing.Short() {
+	if !machine.Full() {
 		return
 	}
 

@@ -14,12 +14,13 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/drossel-dev/drossel/node/limit"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestBurstsOfGoAndNode sends bursts of 1,000 parallel checks against a limit of 10. With -long, the
 // daemons restart one by one meanwhile. Node.js has 1,024 open files; run `ulimit -n 1024` first to limit Go too.
 func TestBurstsOfGoAndNode(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	for _, scheme := range []string{"http", "https"} {
 		t.Run(scheme, func(t *testing.T) { testBursts(t, scheme) })

@@ -77,7 +77,7 @@ func startHolder(t *testing.T, endpoints ...string) (p *os.Process, take func(ke
 
 // TestClientLeases: one client is killed with a lease, and one is stopped until its lease has ended. They cost tokens, and admit none too many.
 func TestClientLeases(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	nodes := cluster(t, 3, append(patient, "--policy", file(t, "limits.yaml", stockPolicy))...)
 	all := []string{nodes[0].grpc, nodes[1].grpc, nodes[2].grpc}
 	killed, takeKilled := startHolder(t, all...)
@@ -113,7 +113,7 @@ func TestClientLeases(t *testing.T) {
 
 // TestClientLeasesEndWithToken: a client whose token is revoked stops deciding.
 func TestClientLeasesEndWithToken(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	d := start(t, "--policy", file(t, "limits.yaml", stockPolicy), "--grpc", "0.0.0.0:0", "--secret-file", file(t, "secret", rand.Text()+rand.Text()))
 	run(t, "token", "new", "boss", "--role", "admin", "--addr", d.http).wants(t, 0)
 	cfg := leasingClient(offLoopback(d.grpc))
@@ -144,7 +144,7 @@ func dialLeasing(t *testing.T, endpoints ...string) *api.Client {
 
 // TestClientIsCutOff: a client whose connection goes silent stops admitting within a second, and none too many are admitted.
 func TestClientIsCutOff(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	d := start(t, append(patient, "--policy", file(t, "limits.yaml", stockPolicy))...)
 	way := newRelay(t, d.grpc)
 	c := dialLeasing(t, way.addr)
@@ -174,7 +174,7 @@ func TestClientIsCutOff(t *testing.T) {
 // TestClientLeasesWithReleases checks the Go client against released nodes. It asks the first release
 // for no lease, so that node decides every check. Later releases grant leases.
 func TestClientLeasesWithReleases(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	for _, commit := range release.Commits {
 		t.Run(release.Short(commit), func(t *testing.T) {
 			old := command{program: released(t, commit)}.start(t, "--policy", file(t, "limits.yaml", stockPolicy))

@@ -224,7 +224,7 @@ func askApp(ctx context.Context, method, url string, header map[string]string) (
 // TestMiddlewareCases shows that the responses which the cases expect are those of the Go middleware.
 // The tests of the clients show that too, so this one is for a machine that lacks their tools.
 func TestMiddlewareCases(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	c := newClientCluster(t, 1)
 	c.runMiddlewareCases(t, c.goDriver(), "go")

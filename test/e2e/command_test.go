@@ -8,11 +8,13 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestDemo runs the demonstration, which holds what it admits against the promise.
 func TestDemo(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	r := run(t, "demo", "--duration", "2s", "--json")
 	r.wants(t, 0)
 	type sums struct {
@@ -126,7 +128,7 @@ policies:
 
 // TestReplayLarge plays a log of 10,000 requests, if it lies beside the repository.
 func TestReplayLarge(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	const log = "../../../shared/data/access.log.gz"
 	if _, err := os.Stat(log); errors.Is(err, fs.ErrNotExist) {
 		t.Skip(err)
@@ -215,7 +217,7 @@ func TestRing(t *testing.T) {
 // TestForget kills one of two nodes: the other has no majority, says what it waits for, and goes on alone when it is told
 // that the dead one is gone for good.
 func TestForget(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	nodes := cluster(t, 2, "--partitions", "101")
 	alive, dead := nodes[0], nodes[1]
 	forget := func(name string) result { return run(t, "members", "forget", name, "--addr", alive.http) }

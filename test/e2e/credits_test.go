@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/node/overview"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/provider"
 )
 
@@ -44,7 +45,7 @@ func postTo(ctx context.Context, url, bearer, body string) (status int, answer [
 // TestCreditsSurviveAKill sends each top-up to two nodes at once while calls stream through both, and kills
 // the third, which owns the balance.
 func TestCreditsSurviveAKill(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	upstream := httptest.NewServer(new(provider.Provider))
 	t.Cleanup(upstream.Close)

@@ -28,7 +28,7 @@ type customerScale struct {
 
 // TestManyCustomers is TestMillionsOfCustomers with small tables, of which none can hold all keys.
 func TestManyCustomers(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	serveCustomers(t, customerScale{quotas: 16_000, apiKeys: 2_400, partitions: 127, tableMiB: 1, memoryMiB: 512})
 }

@@ -44,7 +44,7 @@ func ending(t *testing.T, by *authority.Authority, after time.Duration) string {
 
 // TestDoctor has a cluster that is well, and breaks one thing after the other.
 func TestDoctor(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	redis, ca := newRedis(t), authority.New(t, "ours")
 	redis.start(t)
 	const text = "{version: 1, policies: {spend: {key: [user], consistency: strict, limits: [{quota: 9/day}]}}}"
@@ -81,7 +81,7 @@ func TestDoctor(t *testing.T) {
 
 // TestDoctorFirewall has a node behind a firewall that lets in neither UDP nor connections to its peer port.
 func TestDoctorFirewall(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	nodes := command{swift: true}.cluster(t, 2)
 	diagnosed(t, nodes[0], 1, "1 warning in", "Add a third node")
 	own, behind := machine.Loopback(t, "127.79.1.1"), machine.Loopback(t, "127.79.1.2")
@@ -95,7 +95,7 @@ func TestDoctorFirewall(t *testing.T) {
 
 // TestDoctorServe examines nodes that would not start, or not join.
 func TestDoctorServe(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	secret, dir := file(t, "secret", "sixteen bytes and more"), t.TempDir()
 	startSwift(t, "--name", "n1", "--data-dir", dir).terminate(t)
 	busy := t.TempDir()

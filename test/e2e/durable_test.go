@@ -66,7 +66,7 @@ func (x *durable) left(t *testing.T, client *web, key string) int64 {
 // TestDurable: what was taken of monthly quotas survives the end of all nodes, by SIGTERM and by SIGKILL, in another order and with one disk
 // lost: but for what was taken since the last write.
 func TestDurable(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	for _, how := range []string{"SIGTERM", "SIGKILL"} {
 		t.Run(how, func(t *testing.T) {
@@ -148,7 +148,7 @@ func (x *durable) awaitWrites(t *testing.T) {
 
 // TestDiskFull: where nothing can be written checks go on, the node shouts, and says when it can write again.
 func TestDiskFull(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	dir := smallDisk(t)
 	client := newWeb(t)

@@ -108,7 +108,7 @@ func countAdmitted(t *testing.T, n int, source, url string, h http.Header) (admi
 }
 
 func TestEnvoyHeadersAndAPIKeys(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for _, name := range slices.Sorted(maps.Keys(r.Header)) {
@@ -150,7 +150,7 @@ policies: {api: {key: [user], limits: [{rate: 2/h}]}}
 }
 
 func TestEnvoyChargesAfterResponse(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("X-Output-Tokens", "300")
@@ -181,7 +181,7 @@ policies:
 
 // TestEnvoyDuringRestart checks that an exhausted limit admits nothing while a node restarts.
 func TestEnvoyDuringRestart(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	machine.Program(t, "envoy")
 	t.Parallel()
 	args := append(slices.Clone(patient), "--policy", file(t, "limits.yaml",

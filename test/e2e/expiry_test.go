@@ -6,12 +6,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestExpiry makes temporary changes in a cluster of three, and kills the key's owner before they end.
 // Then it kills all nodes, and restarts them from their disks.
 func TestExpiry(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	policies := file(t, "limits.yaml", storedPolicies+"  search: {key: [user], limits: [{rate: 100/s}]}\napi_keys: {}\n")
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}

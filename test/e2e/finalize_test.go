@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/release"
 )
 
@@ -124,7 +125,7 @@ func (s *shop) wantExactCharges(after string) {
 // TestFinalizeUpgrade rolls a cluster of the previous release forward, back and forward again, and then
 // finalizes it. Reservations and request IDs are open across each step, and each is charged exactly once.
 func TestFinalizeUpgrade(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	old, this := command{program: released(t, release.Last)}, command{swift: true}
 	t.Parallel()
 	disks := t.TempDir()
@@ -196,7 +197,7 @@ func TestFinalizeUpgrade(t *testing.T) {
 // TestReleasesAreKeptOut checks that no release joins a cluster that this version has finalized, or reads
 // its data, and that both sides say why.
 func TestReleasesAreKeptOut(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	for _, commit := range release.Commits {
 		t.Run(release.Short(commit), func(t *testing.T) {
@@ -229,7 +230,7 @@ func TestReleasesAreKeptOut(t *testing.T) {
 // TestDataOfReleasesIsUnfinalized checks that a node stays unfinalized on the data directory or the export
 // of a release, even if that is nearly empty, so that the last release can still read both.
 func TestDataOfReleasesIsUnfinalized(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	for _, from := range origins {
 		t.Run(from.String(), func(t *testing.T) {

@@ -7,12 +7,14 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestFleetRolloutCrashRollback takes the program of the embedded guide through a rollout, a release
 // that has a wrong limit and crashes, and its rollback.
 func TestFleetRolloutCrashRollback(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	const limit = 3
 	f := newFleet(t)
 	first, second := f.build("first"), f.build("second")

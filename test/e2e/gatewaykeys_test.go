@@ -17,7 +17,7 @@ import (
 // TestGatewaysVerifyAPIKeys checks that the service learns the owner of a key from the node alone, and that
 // invalid keys are limited by address.
 func TestGatewaysVerifyAPIKeys(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	d := start(t, append(slices.Clone(patient), "--name", "n1", "--auth-attribute", "api_key=X-API-Key,api_key=Authorization",
 		"--policy", file(t, "limits.yaml", fmt.Sprintf(`

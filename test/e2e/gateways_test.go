@@ -78,7 +78,7 @@ func newBackend(t *testing.T) *backend {
 // TestGateways puts programs of others before a small service, with the example configurations. They deny at the right request, with all
 // that a client needs to know, whatever it writes; and if no node is there, requests go on.
 func TestGateways(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	nodes := cluster(t, 3, append(patient, "--auth-attribute", "api_key=X-API-Key", "--policy", file(t, "limits.yaml", `
 version: 1
 attributes: {ip: {ipv4: 32}}

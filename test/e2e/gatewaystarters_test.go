@@ -41,7 +41,7 @@ var starterCases = map[string][]struct {
 
 // TestStartersAtGateways runs the same cases with every shipped gateway configuration.
 func TestStartersAtGateways(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	service := newBackend(t)
 	for starter, cases := range starterCases {
@@ -93,7 +93,7 @@ func runAnyGateway(t *testing.T, name string, d *daemon, service string) string 
 }
 
 func TestLimitsThatDoNotApplyAreReported(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	d := start(t, "--auth-attribute", "tier=X-Tier", "--policy", file(t, "limits.yaml", `
 version: 1

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const healPolicies = `version: 1
@@ -30,7 +32,7 @@ func awaitText(t *testing.T, client *web, d *daemon, parts ...string) {
 // that fail closed stay closed until the two return, as in a StatefulSet, or are replaced and removed, as in a
 // Deployment.
 func TestQuorumLoss(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	for form, successors := range map[string][]string{"new names": {"n4", "n5"}, "old names": {"n2", "n3"}} {
 		t.Run(form, func(t *testing.T) {

@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestInvalidKeysAcrossAKill guesses keys at all daemons, from addresses that each of them owns, and kills
 // one. The guessers stay locked out, and other clients are served.
 func TestInvalidKeysAcrossAKill(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	nodes := cluster(t, 3, "--deadline", "5s", "--policy", file(t, "limits.yaml", fmt.Sprintf(`
 version: 1

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const jsonPolicies = `version: 1
@@ -23,7 +24,7 @@ policies:
 // TestEveryCommandPrintsJSON runs each command of the generated reference that has --json, and
 // checks that stdout is one JSON value, or one per line.
 func TestEveryCommandPrintsJSON(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	reference, err := os.ReadFile(filepath.Join(repo(t), "cmd/drossel/docs/reference/cli.md"))
 	if err != nil {
 		t.Fatal(err)

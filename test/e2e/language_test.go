@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/release"
 )
 
@@ -14,7 +15,7 @@ func keysOf(burst int) string { return burstOf(burst) + "api_keys: {shadow: true
 
 // TestLanguageOfReleases: what validate --for says of a released version is what the program of that version says itself.
 func TestLanguageOfReleases(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	whole, err := os.ReadFile("../../cmd/internal/schema/testdata/whole.yaml")
 	if err != nil {
 		t.Fatal(err)

@@ -3,6 +3,8 @@ package e2e
 import (
 	"encoding/json"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // leased is what drossel leases --json shows.
@@ -37,7 +39,7 @@ func (d *daemon) leases(t *testing.T, args ...string) (l leased) {
 
 // TestLeases hammers one key at three daemons, and each of them tells who holds how much of it.
 func TestLeases(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	limits := file(t, "limits.yaml", "{version: 1, policies: {api: {key: [user], limits: [{rate: 100k/s}]}}}")
 	nodes := cluster(t, 3, append(patient, "--policy", limits)...)
 	run(t, "leases", "--addr", nodes[0].http).wants(t, 0, "no leases, as seen by n1")

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 )
 
@@ -96,7 +97,7 @@ func authorize(t *testing.T, d *daemon, path string, h http.Header) *http.Respon
 // TestSlowClients: clients that begin and go no further are cut off in their time, whichever door they come to, and meanwhile everybody
 // else is served. Afterwards nothing of them is left.
 func TestSlowClients(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	addr := freeAddress(t)
 	shared := start(t, "--grpc", addr, "--http", addr, "--policy", file(t, "limits.yaml", policies))

@@ -111,7 +111,7 @@ func noSecrets(t *testing.T, text string) {
 // TestLLMProxyCluster follows API keys through three proxies: they are created, limited, revoked, and
 // finally cannot be checked.
 func TestLLMProxyCluster(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	api := newGuardedProvider(t, new(provider.Provider))
 	upstream := httptest.NewServer(api)
 	t.Cleanup(upstream.Close)

@@ -5,12 +5,14 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestTwoMachines starts two nodes that listen on all interfaces, as on two machines: each in a network namespace, a
 // cable between them, and no default route. They tell each other addresses that the other can dial.
 func TestTwoMachines(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

@@ -100,11 +100,3 @@ func takesLong(t *testing.T) {
 		t.Skip("run with -long")
 	}
 }
-
-// notShort skips a test with -short, as in test/run without --full.
-func notShort(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("run without -short")
-	}
-}

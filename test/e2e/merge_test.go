@@ -11,7 +11,7 @@ import (
 // TestPausedOwnerAndReplica: two of five daemons are paused until the others have taken over, some partitions
 // from nothing. When the two resume, the usage of both sides is counted once.
 func TestPausedOwnerAndReplica(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	const keys, quota = 150, 1000
 	policies, client := file(t, "limits.yaml", strings.Replace(durablePolicies, "limits:", "consistency: direct, limits:", 1)), newWeb(t)
 	seed := freeAddress(t)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/rueidis"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/release"
 )
 
@@ -26,7 +27,7 @@ policies:
 // makes each serve the calls behind the operator commands for the other. Every case uses state
 // that only the other node has, so it fails if a call or its reply is not understood.
 func TestCallsBetweenReleases(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	previous := command{program: released(t, release.Last)}
 	t.Parallel()
 	args := slices.Concat(patient, []string{

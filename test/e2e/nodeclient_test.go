@@ -101,7 +101,7 @@ func TestNodeClient(t *testing.T) {
 // TestNodeQuickStart installs the package into an empty project, and follows the quick start there.
 // It also runs the README's example.
 func TestNodeQuickStart(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	const page = "cmd/drossel/docs/start/node.md"
 	home := t.TempDir()
 	project, clone := filepath.Join(home, "empty"), filepath.Join(home, "drossel", nodeClientDir)

@@ -6,11 +6,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // An operator saves two running nodes without disks, and restores them onto one.
 func TestOnlineBackup(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	secret := file(t, "secret", strings.Repeat("s", 32))
 	args := slices.Concat(patient, []string{

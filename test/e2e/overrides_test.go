@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const storedPolicies = `version: 1
@@ -19,7 +21,7 @@ policies:
 // TestOverrides sets overrides at one of three nodes, and reads them at all nodes after their owner is killed,
 // after a rolling restart, and after all nodes are killed and restarted.
 func TestOverrides(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	policies := file(t, "limits.yaml", storedPolicies)
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}

@@ -155,7 +155,7 @@ func (b block) try(t *testing.T, dir string, env ...string) {
 // TestPageCommands runs the commands of the other pages in a clone, where drossel is installed. The clone is mounted where this source is, so that go
 // needs to compile nothing again.
 func TestPageCommands(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	blocks := blocksOf(t, "sh", pages...)
 	if len(blocks) < 6 {
 		t.Fatalf("%d blocks of commands", len(blocks))

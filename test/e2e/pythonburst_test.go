@@ -12,7 +12,7 @@ import (
 // TestPythonBurstAndRollingRestart sends bursts of 1,000 parallel checks against a limit of 10, from tasks
 // and from threads. With -long, the daemons restart one by one meanwhile.
 func TestPythonBurstAndRollingRestart(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	pythonEnv(t)
 	for _, scheme := range []string{"http", "https"} {

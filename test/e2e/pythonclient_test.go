@@ -58,7 +58,7 @@ func TestPythonClient(t *testing.T) {
 // TestPythonQuickStart installs the package into an empty project, and follows the quick start there.
 // It also runs the examples of the README and of the testing guide.
 func TestPythonQuickStart(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	// There is no network, so pip finds the dependencies and the build backend in the test environment.
 	// It takes PIP_NO_BUILD_ISOLATION for the value of its option "build isolation".
 	setup := fmt.Sprintf(`PATH='%s/bin':$PATH

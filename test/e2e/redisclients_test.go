@@ -68,7 +68,7 @@ const limiterKeys = 12
 // TestRedisClients points real limiter libraries at the Redis doors of three nodes. Each library runs in two services, which share their limits
 // through the first and the second node. The third node is killed while they ask. Cluster clients have learned of its door, and must leave it.
 func TestRedisClients(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	starters := make([]limiterStarter, len(limiterServices))
 	var preparing sync.WaitGroup
 	for i, s := range limiterServices {

@@ -85,7 +85,7 @@ func TestRedisInspect(t *testing.T) {
 // TestCountersThroughReleases checks that a node of the last release takes over the counters of the Redis
 // listener, and hands them back unchanged.
 func TestCountersThroughReleases(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	program := released(t, release.Last)
 	t.Parallel()
 	d := start(t, "--name", "new", "--redis-door", "127.0.0.1:0", "--unfinalized")

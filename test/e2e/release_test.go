@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/release"
 )
 
@@ -94,7 +95,7 @@ func editions(t *testing.T, client *web, d *daemon) []edition {
 // must decide every key as a single node would. The old nodes are then replaced one at a time, without any
 // effect on callers.
 func TestClusterWithReleases(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	program := released(t, release.Last)
 	t.Parallel()
 	args := slices.Concat(patient, []string{"--policy", file(t, "limits.yaml", burstOf(10)), "--label", t.Name()})

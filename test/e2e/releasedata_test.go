@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/receiver"
 	"github.com/drossel-dev/drossel/test/release"
 )
@@ -18,7 +19,7 @@ import (
 // in the data directory of a release are complete in this version, and after a rollback to the last
 // release as well. TestDataOfReleases covers the rest of the directory.
 func TestOperatorDataOfReleases(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	for _, commit := range release.Since(release.Second) {
 		old, this := command{program: released(t, commit)}, command{swift: true}

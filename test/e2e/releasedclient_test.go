@@ -11,6 +11,7 @@ import (
 
 	"github.com/aymanbagabas/go-udiff"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/release"
 )
 
@@ -92,7 +93,7 @@ func buildWithRelease(t *testing.T, commit, name string) string {
 // TestClientsOfReleases calls daemons of this version through the Go client of each release. That
 // client recognizes errors by their texts, so rewording one can break it.
 func TestClientsOfReleases(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	t.Run(release.Short(release.First), func(t *testing.T) {
 		client := command{program: buildWithRelease(t, release.First, "testdata/firstclient.go.txt")}
@@ -131,7 +132,7 @@ func tryReleasedClient(t *testing.T, client string, server command) {
 // TestCommandsAcrossReleases runs each release's command against a daemon of this version, and the
 // reverse. Commands recognize a missing route or field by the text of the error.
 func TestCommandsAcrossReleases(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	t.Run(release.Short(release.First), func(t *testing.T) {
 		first, current := command{program: released(t, release.First)}, command{swift: true}

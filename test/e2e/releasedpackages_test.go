@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/release"
 )
 
@@ -15,7 +16,7 @@ import (
 // exist. The release's driver, a program written for that release, must pass the release's cases
 // against this daemon, both with the released client and with the current one.
 func TestPackagesOfReleases(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	for _, commit := range release.Since(release.Third) {
 		t.Run(release.Short(commit), func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/release"
 )
 
@@ -38,7 +39,7 @@ func stopAll(t *testing.T, daemons ...*daemon) {
 // TestDataOfReleases stops a cluster of each release, and starts this version on its data directories and
 // on its backups. The names of the nodes, the policy revisions, the overrides and the usage are all kept.
 func TestDataOfReleases(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	for _, from := range origins {
 		for _, how := range []string{"SIGTERM", "SIGKILL"} {

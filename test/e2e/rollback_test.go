@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/release"
 )
 
@@ -14,7 +15,7 @@ import (
 // StatefulSet does: each node keeps its name and its disk. No count is lost, no check is decided by
 // the fallback, and the release reads everything that this version has written.
 func TestUpgradeAndBack(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	old, this := command{program: released(t, release.Last)}, command{swift: true}
 	t.Parallel()
 	disks, client, begun := t.TempDir(), newWeb(t), time.Now()

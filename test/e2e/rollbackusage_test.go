@@ -7,13 +7,14 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/release"
 )
 
 // TestRollbackKeepsNewUsage leaves debts, draining buckets and the usage of inactive limits on disk and in
 // Redis. Before finalizing, the previous release must decide by these states, and hand them back.
 func TestRollbackKeepsNewUsage(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	old, this := command{program: released(t, release.Last)}, command{swift: true}
 	t.Parallel()
 	text, policies := "version: 1\nunits: [tokens]\npolicies:\n", []string(nil)

@@ -7,13 +7,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestSecretIsReplaced replaces the secret of three daemons under load, by the commands that people use. After each step one daemon gets the new file,
 // and another is replaced by one that starts with it, while the third still has the old one. No check notices any of that, and in the end nobody is
 // let in by the first secret.
 func TestSecretIsReplaced(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	begun := time.Now()
 	dir := t.TempDir()

@@ -4,6 +4,8 @@ import (
 	"net"
 	"slices"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // mute is a seed that takes connections and says nothing.
@@ -60,7 +62,7 @@ func (m *mute) close() {
 // TestDeadSeeds starts daemons whose seeds don't answer: one hangs up at once, another never does. Each becomes ready
 // as a guest of nobody, says why, and serves by its share, which is all.
 func TestDeadSeeds(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	closed := newMute(t)
 	closed.close()
@@ -84,7 +86,7 @@ func TestDeadSeeds(t *testing.T) {
 
 // TestLateSeed starts a daemon before its seed, which takes the port over from one that says nothing.
 func TestLateSeed(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	m := newMute(t)
 	d := start(t, "--name", "early", "--join", m.addr(), "--join-timeout", "1s")

@@ -37,7 +37,7 @@ func (s *guideShell) run(t *testing.T, text string) {
 // TestSellAnAPI runs the guide against three daemons, each step at another one. Before the upgrade, it
 // kills the node that stores the customer's record.
 func TestSellAnAPI(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	machine.Program(t, "curl")
 	machine.Program(t, "jq")

@@ -235,7 +235,7 @@ func TestStrictCalls(t *testing.T) {
 // TestStrictDeadline: a strict limit waits for a Redis that is slow, as long as the flag, the environment or a file says. With --deadline alone
 // it waits no longer than any check.
 func TestStrictDeadline(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	r := newRedis(t)
 	r.start(t)
@@ -265,7 +265,7 @@ func TestStrictDeadline(t *testing.T) {
 // TestStrictPaused: daemons start without Redis and say so once; when it is paused under load every check is answered, by rule, and soon it
 // is not asked any more. When it goes on it is asked again, and has counted what was admitted, once.
 func TestStrictPaused(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	r := newRedis(t)
 	all := strictNodes(t, r, 2)

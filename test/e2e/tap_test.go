@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // tap listens in place of a daemon, passes everything on, and keeps it.
@@ -126,7 +128,7 @@ func (x *tap) has(text string) bool {
 // TestPeerTrafficIsEncrypted records all gossip and peer traffic of three daemons. With TLS required, it must
 // contain no policy, key or token. Without a secret it must contain them, which shows that the tap works.
 func TestPeerTrafficIsEncrypted(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	secret := file(t, "secret", "sixteen bytes and more")
 	for i, c := range []struct {

@@ -12,13 +12,14 @@ import (
 
 	"github.com/aymanbagabas/go-udiff"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/release"
 )
 
 // TestClusterTooOldToJoin begins a rolling upgrade of a cluster that has version 0. The upgraded node
 // must say which steps to take, and leave everything so that its release can continue.
 func TestClusterTooOldToJoin(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	steps := []string{"too old to join", "4d5d42a2", "drossel upgrade finalize", "stop all nodes"}
 	this := command{swift: true}
@@ -71,7 +72,7 @@ func TestClusterTooOldToJoin(t *testing.T) {
 // TestStopAndUpgrade follows the other advice for a cluster that is too old: stop all nodes, and start
 // them with this version. The seed starts first, and waits for the others.
 func TestStopAndUpgrade(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	old, this := unfinalizedThird.command(t), command{swift: true}
 	t.Parallel()
 	c := startOldCluster(t, old)

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 )
 
@@ -89,7 +90,7 @@ func (i inTrace) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // TestTraces: each door continues the caller's trace, and the spans arrive at SIGTERM, long before they are due.
 func TestTraces(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	for _, protocol := range []string{"http", "grpc"} {
 		t.Run(protocol, func(t *testing.T) {

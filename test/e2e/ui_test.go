@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const shownPolicies = `version: 1
@@ -52,7 +54,7 @@ func traffic(t *testing.T, nodes ...*daemon) {
 
 // TestDashboard uses the dashboard in a browser, as an on-call engineer would.
 func TestDashboard(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	b := newBrowser(t)
 	nodes := cluster(t, 3, "--deadline", "5s")
 	b.open("http://" + nodes[0].http + "/ui")
@@ -127,7 +129,7 @@ func TestDashboard(t *testing.T) {
 // TestDashboardTokens checks that the dashboard shows nothing for an invalid access token, a tenant's own
 // denials to the tenant, and everything to a reader.
 func TestDashboardTokens(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	b, client := newBrowser(t), newWeb(t)
 	n := start(t, "--admin-token-file", file(t, "admin", run(t, "token", "text").stdout), "--policy", file(t, "limits.yaml", shownPolicies))
 	denials := make(map[string]string)

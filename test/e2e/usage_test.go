@@ -28,7 +28,7 @@ policies:
 
 // TestBilledAsAdmitted restarts three nodes one by one while they lend each other tokens, and while their receiver fails now and then.
 func TestBilledAsAdmitted(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	to := &receiver.Server{Fault: func(request int) receiver.Fault {
 		if request%2 == 0 || request > 16 {
@@ -112,7 +112,7 @@ func TestUsageAfterKill(t *testing.T) {
 }
 
 func TestUsageOnFullDisk(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	client, dir := newWeb(t), smallDisk(t)
 	d := start(t, "--policy", file(t, "limits.yaml", usagePolicies), "--usage-dir", dir, "--usage-interval", "1s")
@@ -145,7 +145,7 @@ func TestUsageOnFullDisk(t *testing.T) {
 }
 
 func TestUsageSinks(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	client := newWeb(t)
 	args := []string{"--policy", file(t, "limits.yaml", usagePolicies), "--usage-dir", t.TempDir(), "--usage-interval", "1s"}

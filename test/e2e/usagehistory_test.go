@@ -14,6 +14,7 @@ import (
 
 	"github.com/drossel-dev/drossel/node/meter"
 	"github.com/drossel-dev/drossel/node/overview"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // historyOf returns the arguments of a report that includes yesterday, in case the test spans a month's end.
@@ -23,7 +24,7 @@ func historyOf(policy string, d *daemon, more ...string) []string {
 }
 
 func TestUsageHistoryEqualsEvents(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	policies := file(t, "limits.yaml",
 		"{version: 1, policies: {api: {key: [tenant], limits: [{quota: 9000/month}], usage: {exact: true}}}}")
@@ -156,7 +157,7 @@ policies:
 }
 
 func TestDashboardShowsCustomersAndUsage(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	t.Parallel()
 	b := newBrowser(t)
 	d := startSwift(t, "--data-dir", t.TempDir(), "--usage-interval", "1s", "--policy", file(t, "limits.yaml", `version: 1

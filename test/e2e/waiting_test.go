@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/api"
 	"github.com/drossel-dev/drossel/transport/middleware"
 )
@@ -14,7 +15,7 @@ import (
 // TestWaitingThroughAPIs checks that callers that arrive faster than the rate are all admitted, and that a
 // failing backend behind a middleware opens its breaker.
 func TestWaitingThroughAPIs(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	d := start(t, "--policy", file(t, "limits.yaml", `
 version: 1
 policies:
@@ -72,7 +73,7 @@ policies:
 
 // TestGatewaysPassOn503: no gateway takes the refusal of a breaker for a failure of the node.
 func TestGatewaysPassOn503(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	d := start(t, "--policy", file(t, "limits.yaml", `{version: 1, policies: {api: {when: {route: /api}, key: [], limits: [{rate: 100/s}]}}}`))
 	run(t, "breaker", "open", "api", "--reason", "repair", "--addr", d.http).wants(t, 0)
 	eachGateway(t, func(t *testing.T, name string, g gateway) {

@@ -8,12 +8,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestWalkthroughs follows pages of the manual as a reader does: all blocks of commands in one shell,
 // in an empty directory. The output must match the page's claims, in order.
 func TestWalkthroughs(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	for page, claims := range map[string][]string{
 		"start/daemons.md": {
 			`(?m)^n0 `, `(?m)^n1 `, `(?m)^n2 `,

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/release"
 )
 
@@ -101,7 +102,7 @@ func (z *zonedCluster) killZone() map[int64]int {
 
 // TestZoneIsKilled: with one of three zones goes only what its nodes had not yet replicated, as with one owner.
 func TestZoneIsKilled(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	z := newZonedCluster(t)
 	for _, name := range zoneNodes {
 		switch zone := name[:1]; zone {

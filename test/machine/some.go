@@ -2,51 +2,57 @@ package machine
 
 import (
 	"os"
-	"strings"
 	"testing"
 )
 
-// Few returns the number of runs or seeds for a test: short with -short, as in test/run, and all
-// otherwise.
-func Few(short, all int) int {
-	if testing.Short() {
-		return short
+// modeVariable selects how thorough the tests are. It is unset in a plain go test, and test/run
+// sets it to "full" or "all". The go command keeps the cached results of each value apart.
+const modeVariable = "DROSSEL_TEST_MODE"
+
+// Full reports whether long tests run, as in test/run --full and --all.
+func Full() bool { return os.Getenv(modeVariable) == "full" || All() }
+
+// All reports whether the tests run that take too long for every change, as in test/run --all.
+func All() bool { return os.Getenv(modeVariable) == "all" }
+
+// Few returns the number of runs or seeds for a test: full if [Full], and short otherwise.
+func Few(short, full int) int {
+	if Full() {
+		return full
 	}
-	return all
+	return short
 }
 
-// Some is like Few, but returns race under the race detector, which makes each run several times
-// slower.
-func Some(t testing.TB, short, race, all int) int {
+// Some is like [Few], but a full run with the race detector, which is several times slower, gets
+// race.
+func Some(t testing.TB, short, race, full int) int {
 	t.Helper()
-	if Race && race != all && !testing.Short() {
-		rerunWithoutRace(t)
-		all = race
+	if Race {
+		return Few(short, race)
 	}
-	return Few(short, all)
+	return Few(short, full)
 }
 
-// SkipRace skips a test that takes too long with the race detector.
+// SkipRace skips a test that takes too long with the race detector, or that counts allocations.
 func SkipRace(t testing.TB) {
 	t.Helper()
 	if Race {
-		rerunWithoutRace(t)
-		t.Skip("run without the race detector")
+		t.Skip("runs without the race detector")
 	}
 }
 
-// Heavy marks a test that mostly computes. Only test/run --all runs it with the race detector.
+// Heavy skips a long test unless [Full].
 func Heavy(t testing.TB) {
 	t.Helper()
-	if testing.Short() || os.Getenv("DROSSEL_TEST_HEAVY") == "unraced" {
-		SkipRace(t)
+	if !Full() {
+		t.Skip("a long test: set " + modeVariable + "=full, or run test/run --full")
 	}
 }
 
-// rerunWithoutRace records in the file DROSSEL_TEST_AGAIN that a test was skipped or shortened
-// because of the race detector. test/run runs such tests again without it.
-func rerunWithoutRace(t testing.TB) {
+// Exhaustive skips a test unless [All].
+func Exhaustive(t testing.TB) {
 	t.Helper()
-	name, _, _ := strings.Cut(t.Name(), "/")
-	appendLine(t, "DROSSEL_TEST_AGAIN", name)
+	if !All() {
+		t.Skip("a very long test: set " + modeVariable + "=all, or run test/run --all")
+	}
 }
