@@ -35,7 +35,9 @@ type Request struct {
 	// Limit is an optional inline limit. It applies instead of the policy's limits, in a separate
 	// bucket. The policy need not exist then; its name serves as a namespace for keys.
 	Limit *bucket.Limit
-	// Priority is carried with the request but has no effect. Queues use the attribute tier.
+	// Priority is carried with the request.
+	//
+	// Deprecated: It has no effect. Queues are ordered by the attribute tier.
 	Priority int
 	// CheckOnly consumes nothing, and returns the decision that the owner's bucket would have made.
 	// For a leased key a real check may differ, because leased tokens are not in that bucket.
@@ -65,7 +67,8 @@ type Request struct {
 	Phase Phase
 	// Authenticated declares that the caller has verified the sender. The request's user, tenant
 	// and tier are then trusted, and no API key is verified, even if the policies have APIKeys. It
-	// applies only to a request with Attributes. Nodes honor it, but package api does not send it.
+	// applies only to a request with Attributes, and only in the node's own process: package api
+	// does not send it, and logs a warning once.
 	Authenticated bool
 	// BillingDay, if it is 1 to 31, takes precedence over the attribute that a quota names in starts. A
 	// node sets it from the customer's record. Package api does not send it.
@@ -85,7 +88,8 @@ type Request struct {
 	ID string
 	// User, if set, identifies the sender. Its user, tenant and tier take precedence over
 	// Attributes. It must not be modified afterwards. If the policies have APIKeys, a node
-	// identifies the sender of a request with Attributes itself. Package api does not send it.
+	// identifies the sender of a request with Attributes itself. Package api sends it as the
+	// attributes user, tenant and tier, so with APIKeys it applies only to the policies in Except.
 	User *APIKey
 }
 

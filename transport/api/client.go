@@ -78,7 +78,8 @@ type ClientConfig struct {
 	// transport security, TLS must be set. Default: none.
 	Token credentials.PerRPCCredentials
 	// Logger receives the state changes of each node at level Info, and failures at Warn. By
-	// default only the start and end of an outage and a rejected access token are logged, to
+	// default only the start and end of an outage, a rejected access token, and the first request
+	// with a sender that nodes may not trust (see policy.Request.Authenticated) are logged, to
 	// slog.Default.
 	Logger *slog.Logger
 }
@@ -144,6 +145,9 @@ type Client struct {
 	leases leaseCache
 	outage outageLog
 
+	warnings       *slog.Logger // cfg.Logger, or slog.Default if the caller set none
+	warnedOfSender atomic.Bool
+
 	downDeadline time.Duration // replaces cfg.Deadline while every node is down
 	resolvedBy   time.Time     // until then, DNS names may still resolve to their first endpoints
 
@@ -178,12 +182,12 @@ func Dial(cfg ClientConfig) (*Client, error) {
 	if cfg.MaxWaiting == 0 {
 		cfg.MaxWaiting = 10_000
 	}
-	outageLogger := cmp.Or(cfg.Logger, slog.Default())
+	warnings := cmp.Or(cfg.Logger, slog.Default())
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	c := &Client{cfg: cfg, hints: newKeyHints(), byNumber: make(map[uint16]*endpoint)}
-	c.outage = outageLog{log: outageLogger, endpoints: slices.Clone(cfg.Endpoints), fallback: cfg.Fallback}
+	c := &Client{cfg: cfg, warnings: warnings, hints: newKeyHints(), byNumber: make(map[uint16]*endpoint)}
+	c.outage = outageLog{log: warnings, endpoints: slices.Clone(cfg.Endpoints), fallback: cfg.Fallback}
 	c.downDeadline, c.resolvedBy = downDeadline, time.Now().Add(cfg.Deadline)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	if cfg.Leases {
@@ -212,6 +216,7 @@ func Dial(cfg ClientConfig) (*Client, error) {
 // the error of ctx. A check that is in flight when ctx is done or the deadline passes may still be
 // charged.
 func (c *Client) Check(ctx context.Context, req policy.Request) (d policy.Decision, err error) {
+	c.resolveSender(&req)
 	lookup, ok := c.decideLocally(ctx, &req, &d)
 	if ok {
 		return d, nil
@@ -238,8 +243,10 @@ func (c *Client) CheckBatch(ctx context.Context, reqs []policy.Request) []policy
 	results := make([]policy.Result, len(reqs))
 	pending := make([]*pendingCheck, len(reqs))
 	for i := range reqs {
-		if lookup, ok := c.decideLocally(ctx, &reqs[i], &results[i].Decision); !ok {
-			pending[i], results[i].Err = c.enqueue(ctx, &reqs[i], lookup, false)
+		req := reqs[i]
+		c.resolveSender(&req)
+		if lookup, ok := c.decideLocally(ctx, &req, &results[i].Decision); !ok {
+			pending[i], results[i].Err = c.enqueue(ctx, &req, lookup, false)
 		}
 	}
 	var waiting sync.WaitGroup

@@ -31,6 +31,8 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
+//lint:file-ignore SA1019 The deprecated field Priority must still be carried.
+
 // station is a server of the API that decides as it is told.
 type station struct {
 	addr   string

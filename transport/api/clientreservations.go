@@ -34,6 +34,7 @@ func (c *Client) Reserve(ctx context.Context, r policy.ReserveRequest) (policy.R
 	if r.ID == "" {
 		r.ID = rand.Text()
 	}
+	c.resolveSender(&r.Request)
 	in, err := reserveRequestToProto(&r)
 	if err != nil {
 		c.counts.errors.Add(1)

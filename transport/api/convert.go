@@ -38,12 +38,14 @@ func requestToProto(req *policy.Request) (*drosselv1.CheckRequest, error) {
 			return nil, fmt.Errorf("%w: Costs has the unit %q, which is not UTF-8", policy.ErrInvalid, unit)
 		}
 	}
-	if req.Priority != int(int32(req.Priority)) {
+	//lint:ignore SA1019 The field is still carried, for servers that decide with their own code.
+	priority := req.Priority
+	if priority != int(int32(priority)) {
 		return nil, fmt.Errorf("%w: Priority is %d, want %d to %d",
-			policy.ErrInvalid, req.Priority, math.MinInt32, math.MaxInt32)
+			policy.ErrInvalid, priority, math.MinInt32, math.MaxInt32)
 	}
 	out := &drosselv1.CheckRequest{
-		Policy: req.Policy, Attributes: attributes, Costs: maps.Clone(req.Costs), Priority: int32(req.Priority),
+		Policy: req.Policy, Attributes: attributes, Costs: maps.Clone(req.Costs), Priority: int32(priority),
 		CheckOnly: req.CheckOnly, Refund: req.Refund,
 	}
 	if req.Ago != 0 {
@@ -174,11 +176,12 @@ func requestFromProto(in *drosselv1.CheckRequest) (policy.Request, error) {
 		Attributes: in.GetAttributes(),
 		Cost:       in.GetCost(),
 		Costs:      in.GetCosts(),
-		Priority:   int(in.GetPriority()),
 		CheckOnly:  in.GetCheckOnly(),
 		Refund:     in.GetRefund(),
 		ID:         string(in.GetRequestId()),
 	}
+	//lint:ignore SA1019 The field is still carried, for servers that decide with their own code.
+	req.Priority = int(in.GetPriority())
 	if err := door.Bounded(req.Attributes); err != nil {
 		return policy.Request{}, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
 	}

@@ -38,7 +38,7 @@ func newKeyHints() *keyHints { return &keyHints{seed: maphash.MakeSeed(), start:
 
 func (k *keyHints) hash(req *policy.Request) uint64 {
 	const odd = 0x9E3779B97F4A7C15
-	h := maphash.String(k.seed, req.Policy)*odd + maphash.String(k.seed, req.Key) + uint64(req.Priority)
+	h := maphash.String(k.seed, req.Policy)*odd + maphash.String(k.seed, req.Key)
 	for _, part := range req.Parts {
 		h = h*odd + maphash.String(k.seed, part)
 	}

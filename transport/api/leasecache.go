@@ -80,7 +80,7 @@ func (c *Client) addLeaseEntry(pc *pendingCheck, req *policy.Request, limit int6
 		return
 	}
 	entry := &leaseEntry{hash: pc.hash, holder: rand.Uint64(), borrower: lease.ClientBorrower(), check: policy.Request{
-		Policy: req.Policy, Key: req.Key, Priority: req.Priority,
+		Policy: req.Policy, Key: req.Key,
 		Parts: slices.Clone(req.Parts), Attributes: maps.Clone(req.Attributes),
 	}}
 	entry.msg, _ = requestToProto(&entry.check) // cannot fail: it succeeded for pc.msg

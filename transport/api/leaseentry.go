@@ -66,7 +66,7 @@ type leaseEntry struct {
 // matches reports whether req is the entry's check, and not a hash collision.
 func (entry *leaseEntry) matches(req *policy.Request) bool {
 	c := &entry.check
-	return c.Policy == req.Policy && c.Key == req.Key && c.Priority == req.Priority &&
+	return c.Policy == req.Policy && c.Key == req.Key &&
 		(c.Parts == nil) == (req.Parts == nil) && slices.Equal(c.Parts, req.Parts) &&
 		maps.Equal(c.Attributes, req.Attributes)
 }

@@ -27,6 +27,8 @@ import (
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 )
 
+//lint:file-ignore SA1019 The deprecated field Priority must still be carried.
+
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // limiter answers with fixed words and keeps what it was asked.

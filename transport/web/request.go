@@ -127,11 +127,12 @@ func (c *checkBody) request() (policy.Request, error) {
 		Attributes: c.attributes,
 		Cost:       value(c.cost),
 		Costs:      c.costs,
-		Priority:   int(value(c.priority)),
 		CheckOnly:  value(c.checkOnly) || c.cost != nil && *c.cost == 0,
 		Refund:     value(c.refund),
 		ID:         value(c.requestID),
 	}
+	//lint:ignore SA1019 The field is still carried, for servers that decide with their own code.
+	req.Priority = int(value(c.priority))
 	if err := door.Bounded(req.Attributes); err != nil {
 		return req, err
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
+//lint:file-ignore SA1019 The deprecated field Priority must still be carried.
+
 func TestDecodeCheck(t *testing.T) {
 	tests := []struct {
 		body string

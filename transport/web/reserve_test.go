@@ -17,6 +17,8 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
+//lint:file-ignore SA1019 The deprecated field Priority must still be carried.
+
 // desk makes reservations that say what it was asked.
 type desk struct {
 	asked   any
