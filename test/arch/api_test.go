@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/release"
 )
 
@@ -66,14 +67,16 @@ func incompatible(t *testing.T, module, before, now string) (changes []string) {
 	return slices.Compact(changes)
 }
 
-// TestAPI checks that programs that compile against a release compile against this version.
+// TestAPI checks that programs that compile against a release compile against this version. Each
+// release was compared with the one before it, so only the last is needed for every change.
 func TestAPI(t *testing.T) {
-	if testing.Short() {
-		t.Skip("run without -short: it compiles the releases")
-	}
+	machine.Heavy(t)
 	for _, commit := range release.Commits {
 		name := release.Short(commit)
 		t.Run(name, func(t *testing.T) {
+			if commit != release.Last {
+				machine.Exhaustive(t)
+			}
 			unused := maps.Clone(accepted[name])
 			for _, change := range incompatible(t, module, release.Source(t, commit), root) {
 				if _, ok := unused[change]; !ok {
@@ -92,6 +95,7 @@ func TestAPI(t *testing.T) {
 // TestAPIRule compares two versions of a small module. In package good, types move and nothing
 // breaks. In package bad, each declaration breaks in one way.
 func TestAPIRule(t *testing.T) {
+	machine.Heavy(t)
 	write := func(files map[string]string) string {
 		folder := t.TempDir()
 		files["go.mod"] = "module example.org/m\n\ngo 1.26\n"

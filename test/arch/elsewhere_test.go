@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // elsewhere are the systems that this repository compiles for, tests included, wherever it is tested.
@@ -22,6 +24,7 @@ var elsewhere = []string{"linux", "darwin", "windows"}
 // TestTypesOnOtherSystems type-checks all packages for every operating system, from source. That takes 4 s of
 // CPU each, whereas go vet takes minutes the first time, because it compiles all imports.
 func TestTypesOnOtherSystems(t *testing.T) {
+	machine.Heavy(t)
 	for _, system := range elsewhere {
 		t.Run(system, func(t *testing.T) {
 			t.Parallel()

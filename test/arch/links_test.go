@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -18,11 +19,18 @@ var (
 	noAnchor   = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 )
 
+// anchorsOf caches the result of anchors, because many links lead to a few long pages.
+var anchorsOf sync.Map
+
 // anchors returns those of the headings of a page.
 func anchors(text string) (all []string) {
+	if cached, ok := anchorsOf.Load(text); ok {
+		return cached.([]string)
+	}
 	for _, m := range heading.FindAllStringSubmatch(fenced.ReplaceAllString(text, ""), -1) {
 		all = append(all, strings.ReplaceAll(noAnchor.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
 	}
+	anchorsOf.Store(text, all)
 	return all
 }
 
@@ -71,7 +79,11 @@ func TestLinks(t *testing.T) {
 // deadPages returns the pages that comments of a Go file name and that are neither in its folder nor at that path in the repository.
 func deadPages(s source, read func(name string) (string, bool)) (dead []string) {
 	for _, comment := range s.file.Comments {
-		for _, m := range pageName.FindAllStringSubmatch(comment.Text(), -1) {
+		text := comment.Text()
+		if !strings.Contains(text, ".md") { // much faster than pageName
+			continue
+		}
+		for _, m := range pageName.FindAllStringSubmatch(text, -1) {
 			there, ok := read(path.Join(s.dir(), m[1]))
 			if !ok {
 				there, ok = read(m[1])

@@ -39,15 +39,24 @@ func TestTopLevel(t *testing.T) {
 	}
 }
 
-// ownPlaces matches paths at which one person or one machine keeps a checkout.
-var ownPlaces = regexp.MustCompile(`(^|[^\w./-])/(home|root|Users|work|workspaces?|builds)/[\w.-]`)
+// ownPlaces matches paths at which one person or one machine keeps a checkout, unless they follow an
+// innerPath. Starting with a literal makes the search several times faster.
+var (
+	ownPlaces = regexp.MustCompile(`/(home|root|Users|work|workspaces?|builds)/[\w.-]`)
+	innerPath = regexp.MustCompile(`[\w./-]`)
+)
 
 // ownPlace returns the part of a text that names a place on somebody's machine, or "". checkout is one that is known.
 func ownPlace(text []byte, checkout string) string {
 	if len(checkout) > 1 && bytes.Contains(text, []byte(checkout)) {
 		return checkout
 	}
-	return string(ownPlaces.Find(text))
+	for _, at := range ownPlaces.FindAllIndex(text, -1) {
+		if at[0] == 0 || !innerPath.Match(text[at[0]-1:at[0]]) {
+			return string(text[at[0]:at[1]])
+		}
+	}
+	return ""
 }
 
 // TestNoLocalPaths rejects paths that exist only on their author's machine.

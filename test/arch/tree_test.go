@@ -12,17 +12,31 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
 // root is the top of the repository, seen from the directory of this package, in which go test runs it.
 const root = "../.."
 
+// The rules share one listing and one parse of the repository, which they must not modify.
+var (
+	trackedFiles  []string
+	parsedSources []source
+	loading       sync.Mutex
+	fileSet       = token.NewFileSet()
+)
+
 // tracked returns the files that git tracks and that are there, by their paths from the root, with slashes.
 func tracked(t *testing.T) []string {
 	t.Helper()
 	if _, err := os.Stat(filepath.Join(root, ".git")); errors.Is(err, fs.ErrNotExist) {
 		t.Skip("the rules are about a checkout, and this is a copy without git's records")
+	}
+	loading.Lock()
+	defer loading.Unlock()
+	if trackedFiles != nil {
+		return trackedFiles
 	}
 	var names []string
 	for name := range strings.SplitSeq(run(t, "git", "ls-files", "-z"), "\x00") {
@@ -33,6 +47,7 @@ func tracked(t *testing.T) []string {
 	if !slices.Contains(names, "go.mod") {
 		t.Fatalf("git tracks no go.mod: %d files, %q", len(names), names[:min(len(names), 5)])
 	}
+	trackedFiles = names
 	return names
 }
 
@@ -93,7 +108,7 @@ func (s source) imported(path string) string {
 // parse parses a file; text is its text, or nil to read it from the tree.
 func parse(t *testing.T, name string, text any) source {
 	t.Helper()
-	s := source{name: name, set: token.NewFileSet()}
+	s := source{name: name, set: fileSet}
 	var err error
 	if text == nil {
 		if text, err = os.ReadFile(filepath.Join(root, name)); err != nil {
@@ -109,12 +124,19 @@ func parse(t *testing.T, name string, text any) source {
 // sources returns the Go files that git tracks, parsed.
 func sources(t *testing.T) []source {
 	t.Helper()
+	names := tracked(t)
+	loading.Lock()
+	defer loading.Unlock()
+	if parsedSources != nil {
+		return parsedSources
+	}
 	var all []source
-	for _, name := range tracked(t) {
+	for _, name := range names {
 		if path.Ext(name) == ".go" && !strings.Contains(name, "testdata/") {
 			all = append(all, parse(t, name, nil))
 		}
 	}
+	parsedSources = all
 	return all
 }
 
