@@ -17,5 +17,17 @@
 // shows chi, gin and echo.
 //
 // The package does not decide anything itself: it wires up node, transport/api and transport/middleware.
-// Use these directly for reservations, or for options that Config lacks.
+//
+// # Which package to use
+//
+// Start from one of these six packages. You need another one only if their documentation or the manual
+// names it.
+//
+//   - node/limit, this package, limits a service with a few lines of configuration.
+//   - [github.com/drossel-dev/drossel/node] is the complete node, with reservations, administration and
+//     all options.
+//   - [github.com/drossel-dev/drossel/bucket/policy] has requests, decisions and policies.
+//   - [github.com/drossel-dev/drossel/transport/middleware] limits HTTP handlers.
+//   - [github.com/drossel-dev/drossel/transport/interceptor] limits gRPC servers.
+//   - [github.com/drossel-dev/drossel/transport/llm] limits the tokens of calls to language models.
 package limit
