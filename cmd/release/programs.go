@@ -44,7 +44,7 @@ func (r *release) buildPrograms(ctx context.Context, chosen []platform) (program
 }
 
 // docFiles returns the files that accompany every binary: the licence, the manual, man pages, shell
-// completions, alert rules and dashboards.
+// completions, gateway configurations, alert rules and dashboards.
 func (r *release) docFiles(ctx context.Context) ([]file, error) {
 	path, err := r.workPath("native", "drossel")
 	if err != nil {
@@ -67,6 +67,11 @@ func (r *release) docFiles(ctx context.Context) ([]file, error) {
 	for _, f := range manualFiles {
 		docs = append(docs, file{name: manual + "/" + f.name, path: f.path})
 	}
+	gateways, err := gatewayFiles(r.source)
+	if err != nil {
+		return nil, err
+	}
+	docs = append(docs, gateways...)
 	monitoring := []string{"alerts.yaml", "dashboards/platform.json", "dashboards/product.json", "dashboards/business.json"}
 	for _, name := range monitoring {
 		docs = append(docs, file{name: "monitoring/" + name, path: filepath.Join(r.source, "node", "metrics", name)})
@@ -99,6 +104,19 @@ func (r *release) docFiles(ctx context.Context) ([]file, error) {
 	}
 	slices.SortFunc(docs, func(a, b file) int { return strings.Compare(a.name, b.name) })
 	return docs, err
+}
+
+// gatewayFiles returns the gateway configurations in a checkout. They keep their paths, so that the
+// manual's links to them work.
+func gatewayFiles(source string) (files []file, err error) {
+	const dir = "test/gateways"
+	all, err := filesIn(filepath.Join(source, filepath.FromSlash(dir)))
+	for _, f := range all {
+		if f.name != "README.md" && f.name != "requirements.txt" { // these are about the tests
+			files = append(files, file{name: dir + "/" + f.name, path: f.path})
+		}
+	}
+	return files, err
 }
 
 // modulesOf returns the modules that any of the programs contains, and the standard library, sorted

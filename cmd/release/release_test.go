@@ -61,6 +61,11 @@ func TestRelease(t *testing.T) {
 				t.Errorf("%s is as good as empty", name)
 			}
 		}
+		for _, name := range linkedGatewayFiles(t, in) {
+			if read(t, in, name) == "" {
+				t.Errorf("%s is empty", name)
+			}
+		}
 		limits(t, func(args ...string) *exec.Cmd { return exec.Command(filepath.Join(in, "drossel"), args...) })
 	})
 	t.Run("npm", func(t *testing.T) { testNPMPackage(t, filepath.Join(out, "drossel_0.0.0-test.1_npm.tgz")) })
