@@ -53,6 +53,9 @@ type entry struct {
 	owner   *peers.Peer
 	due     lease.Due // the request that is queued for the owner
 	dropped bool      // removed from the cache, but possibly still in an outbox
+
+	returned    lastReturn
+	movingUntil bucket.Instant // until then, the new owner may not have opened the partition
 }
 
 // Len returns the number of keys with a lease or a deny lease.
@@ -124,6 +127,7 @@ func (e *entry) redirect(c *Cache, owner *peers.Peer) {
 		return
 	}
 	e.owner = owner
+	e.movingUntil = c.cfg.Clock.Now() + bucket.Instant(moveTime)
 	c.handOver(e)
 	if e.due != lease.Nothing {
 		outboxOf(owner).add(c, e)
@@ -276,11 +280,13 @@ func (e *entry) request(c *Cache, now bucket.Instant) (r lease.Request, ok bool)
 	_, waiting := e.Waiting()
 	switch due {
 	case lease.Return:
-		if r, ok = e.Close(now); !ok && e.Holds(now) { // retry when the holds have ended
+		if r, ok = e.close(now); !ok && e.Holds(now) { // retry when the holds have ended
 			e.due = lease.Return
 			outboxOf(e.owner).add(c, e)
 		}
 		return r, ok
+	case repeatReturn:
+		return e.returned.request, true
 	case lease.Resend:
 		return e.Repeat(now), waiting
 	case lease.Renewal:

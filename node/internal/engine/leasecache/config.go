@@ -32,6 +32,7 @@ type Config struct {
 	// It must transfer the reservations held in the lease to the owner. It may be called
 	// repeatedly.
 	HandOver func(id bucket.ID)
-	// TakeBack, unless nil, returns the rest of a lease to a bucket that this node now owns itself.
-	TakeBack func(k *Key, r lease.Request)
+	// Lend applies a lease request to a bucket that this node now owns itself. open is false, and
+	// nothing was applied, if the partition is closed.
+	Lend func(k *Key, r lease.Request) (a lease.Answer, open bool)
 }

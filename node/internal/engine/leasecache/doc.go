@@ -11,6 +11,7 @@
 //	settle.go    settling reservations that are held in a lease
 //	outbox.go    requests waiting to be sent to the owners
 //	maintain.go  background renewal, return and eviction
+//	returns.go   returning leases while their partition moves
 //	report.go    a snapshot for operators
 //
 // Lock order: a shard of the entries, then a peer's outbox. The functions in Config are called with

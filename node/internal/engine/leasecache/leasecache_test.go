@@ -27,6 +27,7 @@ type owner struct {
 	group    *table.Group
 	requests atomic.Int32
 	closed   atomic.Int32 // leases
+	silent   atomic.Bool  // requests are applied, but their answers are lost
 }
 
 func (o *owner) Serve(_ context.Context, from transport.Hello, kind transport.Kind, s transport.Stream) error {
@@ -50,7 +51,7 @@ func (o *owner) Serve(_ context.Context, from transport.Hello, kind transport.Ki
 				out.Grants = append(out.Grants, transport.Grant{ID: r.ID, Answer: a})
 			}
 		}
-		if len(out.Grants) > 0 {
+		if len(out.Grants) > 0 && !o.silent.Load() {
 			if err := s.Send(transport.AppendGrants(nil, &out)); err != nil {
 				return err
 			}
@@ -94,6 +95,11 @@ func newWorld(t *testing.T, burst int64) *world {
 		Clock: w.clock, Timer: w.clock, Born: born, MaxLatency: 10 * time.Millisecond,
 		Peers: func() []*peers.Peer { return set.All() }, Leaving: func() bool { return w.leaving.Load() },
 		Owner: func(int) (*peers.Peer, bool, bool) { return w.peers[w.now.Load()], w.here.Load(), true },
+		Lend: func(k *Key, r lease.Request) (lease.Answer, bool) {
+			r.Number.Incarnation = 1
+			a, _, err := tb.Lend(0, k.ID, k.Group, w.clock.Now(), "here", r)
+			return a, err == nil
+		},
 	})
 	set = peers.New(peers.Config{
 		Logger: slog.New(slog.DiscardHandler), Dial: here.Dial, Born: born, Epoch: func() uint64 { return 1 },

@@ -53,7 +53,7 @@ func (o *outbox) take(now time.Duration, buffer []*entry) []*entry {
 	if len(o.queue) == 0 || now-o.sent < interval {
 		return nil
 	}
-	n := min(len(o.queue), transport.MaxLeaseRequests)
+	n := min(len(o.queue), transport.MaxLeaseRequests/2) // an entry may have two requests
 	buffer = append(buffer[:0], o.queue[:n]...)
 	left := copy(o.queue, o.queue[n:])
 	clear(o.queue[left:])
@@ -84,11 +84,15 @@ func (o *outbox) AppendFrame(b []byte, refs *peers.LimitRefs) (frame []byte, ok 
 		case len(f.Requests) > 0 && refs.StartsOver(e.Group):
 			o.add(c, e) // defer it to the next frame
 		default:
-			if r, ok := e.request(c, now); ok {
-				f.Requests = append(f.Requests, transport.LeaseRequest{
-					ID: e.ID, Limits: refs.Ref(e.Group, &f.Limits), Request: r,
-				})
+			r, ok := e.request(c, now)
+			if !ok {
+				break
 			}
+			ref := refs.Ref(e.Group, &f.Limits)
+			if !r.Close && e.returnMayBeLost(now) { // otherwise a new lease would write the old one off
+				f.Requests = append(f.Requests, transport.LeaseRequest{ID: e.ID, Limits: ref, Request: e.returned.request})
+			}
+			f.Requests = append(f.Requests, transport.LeaseRequest{ID: e.ID, Limits: ref, Request: r})
 		}
 		s.Unlock()
 	}
