@@ -12,6 +12,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/secret"
 	"github.com/drossel-dev/drossel/test/authority"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestPeerTLS: with a secret, and with nothing else, nodes encrypt what they say to each other. Without one they do not need to.
@@ -121,9 +122,7 @@ func (x *certified) replace(t *testing.T, by *authority.Authority, ends time.Dur
 // TestCertificatesAreReplaced replaces the authority of a cluster step by step, lets all certificates expire and renews them. A node that joins then
 // is accepted. (The test of the same name in test/e2e has callers.)
 func TestCertificatesAreReplaced(t *testing.T) {
-	if testing.Short() {
-		t.Skip("run without -short")
-	}
+	machine.Heavy(t)
 	before, after := authority.New(t, "before"), authority.New(t, "after")
 	x := new(certified)
 	for range 4 {

@@ -47,8 +47,9 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - stages: static,clients,modules
-          - stages: unit
+          - stages: static,linters,modules
+          - stages: unit,race
+          - stages: long
           - stages: e2e
           - stages: release,soak,benchmarks
     steps:

@@ -12,7 +12,7 @@ import (
 var deep = flag.Bool("lease.deep", false, "TestModel: explore the large sets of rules too: long, with much memory")
 
 const (
-	mostBriefly = 10_000     // worlds of a set with the race detector, or with -short
+	mostBriefly = 10_000     // worlds of a set with the race detector, or in a short run
 	mostDeep    = 10_000_000 // worlds of a large set
 )
 

@@ -25,5 +25,5 @@ func TestMutants(t *testing.T) {
 		}
 		all = append(all, broken)
 	}
-	mutate.Run(t, ".", all, 8)
+	mutate.Run(t, ".", all)
 }

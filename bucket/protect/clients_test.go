@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/protect"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // A client calls a healthy backend beside the simulation's own requests, and does not wait in the queue.
@@ -68,7 +69,7 @@ func TestOneClientHarmsNoOther(t *testing.T) {
 }
 
 func TestOverloadIsDetectedDespiteBadClient(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	for name, clients := range badClients {
 		s := simulate(web, phase{load: 0.5}, phase{from: 10, load: 2})
 		for _, c := range clients {
@@ -97,7 +98,7 @@ func TestOutageIsDetectedDespiteBadClient(t *testing.T) {
 
 // TestManyTenants checks that failures which all tenants share are not attributed to some of them.
 func TestManyTenants(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	for name, trouble := range map[string]phase{
 		"3 times": {load: 3}, "outage": {load: 0.8, hang: 1}, "60% fail": {load: 0.7, fail: 0.6}, "capacity drops": {load: 0.8, slower: 3.3},
 	} {

@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func within[N int64 | float64](t *testing.T, what string, got, least, most N) {
@@ -12,12 +14,6 @@ func within[N int64 | float64](t *testing.T, what string, got, least, most N) {
 	t.Logf("%s: %.4g", what, float64(got))
 	if !(got >= least && got <= most) {
 		t.Errorf("%s is %v, want %v to %v", what, got, least, most)
-	}
-}
-
-func notShort(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a long simulation")
 	}
 }
 
@@ -38,7 +34,7 @@ func minute(k kind, phases []phase) counts {
 
 func TestNineBackends(t *testing.T) {
 	backends := kinds
-	if testing.Short() {
+	if !machine.Full() {
 		backends = []kind{sharing}
 	}
 	for _, c := range []struct {
@@ -57,7 +53,7 @@ func TestNineBackends(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if c.name != "3 times" {
-				notShort(t)
+				machine.Heavy(t)
 			}
 			sum, worst, loss := 0.0, 1.0, 0.0
 			for _, k := range backends {
@@ -74,7 +70,7 @@ func TestNineBackends(t *testing.T) {
 
 // The first flaw of gradient2: sustained overload becomes the baseline, and the limit climbs.
 func TestLimitDoesNotDriftUnderLastingOverload(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	for _, k := range []kind{web, sharing, small} {
 		s := simulate(k, phase{load: 0.5}, phase{from: 10, load: 1.2})
 		s.until(540)
@@ -86,7 +82,7 @@ func TestLimitDoesNotDriftUnderLastingOverload(t *testing.T) {
 
 // The second fault of gradient2: equal times look healthy, even if they are timeouts.
 func TestAllCallsTimeOutAlike(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	s := simulate(web, phase{load: 0.8}, phase{from: 10, load: 0.8, hang: 1}, phase{from: 310, load: 0.8})
 	s.until(20)
 	within(t, "calls in 290 s", s.until(310).sent, 289, 291)
@@ -103,7 +99,7 @@ func TestMuchSlowerBackendGetsItsLimitBack(t *testing.T) {
 
 // Without a queue, fewer workers can pass for slower ones: see the weak spots in DESIGN.md.
 func TestLossOfWorkers(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	for k, least := range map[kind]float64{web: 0.9, sharing: 0.65} {
 		s := simulate(k, phase{load: 0.7})
 		s.until(10)
@@ -114,7 +110,7 @@ func TestLossOfWorkers(t *testing.T) {
 }
 
 func TestChangeOfOwnerUnderOverload(t *testing.T) {
-	notShort(t)
+	machine.Heavy(t)
 	for _, k := range []kind{web, sharing} {
 		s := simulate(k, phase{load: 0.7}, phase{from: 3, load: 3})
 		s.until(8)

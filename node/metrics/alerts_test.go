@@ -33,9 +33,7 @@ func TestAlertsNameRealMetrics(t *testing.T) {
 
 // TestAlertRules runs the rules, with their real durations, on invented series.
 func TestAlertRules(t *testing.T) {
-	if testing.Short() {
-		t.Skip("run without -short")
-	}
+	machine.Heavy(t)
 	const file = "testdata/alerts_test.yaml"
 	if out, err := exec.CommandContext(t.Context(), machine.Program(t, "promtool"), "test", "rules", file).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -29,5 +29,5 @@ func TestMutants(t *testing.T) {
 		}
 		all = append(all, broken)
 	}
-	mutate.Run(t, ".", all, 24)
+	mutate.Run(t, ".", all)
 }

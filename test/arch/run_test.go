@@ -6,9 +6,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // fakeTool replaces the programs that test/run starts. It records its command line, and fails if
@@ -20,7 +23,7 @@ case "$line" in
 "go list "* | "go env "*) exec "$FAKE_REAL_GO" "$@" ;;
 "id -u") echo 0; exit ;;
 "npm ci "*) mkdir "$3/node_modules" ;;
-"go test "*) echo ok ;;
+"go test "*) echo ok; line="$line mode=$DROSSEL_TEST_MODE" ;;
 gofmt*) line=gofmt ;;
 esac
 printf '%s\t%s\n' "$PWD" "$line" >"$FAKE_LOG/$$"
@@ -37,6 +40,7 @@ type scriptRun struct {
 // runScript runs test/run with fake tools. Commands that contain failure fail, unless it is empty.
 func runScript(t *testing.T, failure string, args ...string) scriptRun {
 	t.Helper()
+	machine.Heavy(t)
 	tracked(t) // skips the test outside a checkout
 	must := func(err error) {
 		t.Helper()
@@ -103,40 +107,60 @@ func (r scriptRun) tested(flag string) (packages []string) {
 }
 
 func TestRunFullExtendsPlain(t *testing.T) {
-	var want []string
-	for _, p := range list(t, "-find", "./...") {
-		name, _ := ours(p.ImportPath)
-		want = append(want, name)
-	}
-	slices.Sort(want)
-
 	plain, full := runScript(t, ""), runScript(t, "", "--full")
-	for flag, r := range map[string]scriptRun{"-short=true": plain, "-short=false": full} {
+	for _, r := range []scriptRun{plain, full} {
 		if r.status != 0 {
 			t.Fatalf("exit status %d:\n%s", r.status, r.output)
 		}
-		if got := r.tested(flag); !slices.Equal(got, want) {
-			t.Errorf("tested with %s:\n%q\nwant each package of the module once:\n%q", flag, got, want)
+		if !slices.Contains(r.commands, "go test -vet=off ./... mode=") {
+			t.Errorf("the short tests of all packages did not run: %q", r.commands)
 		}
 	}
 	first, all := plain.steps(), full.steps()
 	if len(first) == 0 || len(all) <= len(first) || !slices.Equal(first, all[:len(first)]) {
 		t.Errorf("the steps of --full are\n%q\nwant these, and then more:\n%q", all, first)
 	}
+
+	// A test can learn the mode only from package machine.
+	asksForMode := regexp.MustCompile(`machine\.(Full|Few|Some|Heavy)\b`)
+	long := full.tested("mode=full")
+	for _, p := range list(t, "-find", "./...") {
+		name, _ := ours(p.ImportPath)
+		files, _ := filepath.Glob(filepath.Join(root, name, "*_test.go"))
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if asksForMode.Match(text) && !slices.Contains(long, name) {
+				t.Errorf("--full does not run the long tests of %s", file)
+			}
+		}
+	}
+	raced := full.tested("-race")
+	for _, name := range []string{"node", "node/internal/engine", "bucket/table", "transport/api", "test/sim"} {
+		if !slices.Contains(raced, name) {
+			t.Errorf("--full does not test %s with the race detector", name)
+		}
+	}
 }
 
 func TestRunReportsFailedStage(t *testing.T) {
+	const stages = "static,linters,race,long,e2e"
 	for failure, stage := range map[string]string{
-		"go vet": "static", "ruff check": "clients", "./test/model": "unit", "./bucket/lease": "unit",
-		"./test/e2e": "e2e",
+		"go vet": "static", "ruff check": "linters", "./transport/peer": "race", "./test/model": "long",
+		"./bucket/lease": "race,long", "-parallel": "e2e",
 	} {
-		r := runScript(t, failure)
-		if r.status != 1 || !strings.HasSuffix(r.output, "To repeat: test/run --seed 1 --stage "+stage+"\n") {
-			t.Errorf("%s fails: want status 1 and stage %s, got status %d:\n%s", failure, stage, r.status, r.output)
-		}
-		if !slices.Contains(r.tested("-short=true"), "test/e2e") {
-			t.Errorf("%s fails: the last stage did not run", failure)
-		}
+		t.Run(failure, func(t *testing.T) {
+			t.Parallel()
+			r := runScript(t, failure, "--full", "--stage", stages)
+			if r.status != 1 || !strings.HasSuffix(r.output, "To repeat: test/run --full --seed 1 --stage "+stage+"\n") {
+				t.Errorf("want status 1 and stage %s, got status %d:\n%s", stage, r.status, r.output)
+			}
+			if !slices.Contains(r.tested("mode=full"), "test/e2e") {
+				t.Error("the last stage did not run")
+			}
+		})
 	}
 }
 
@@ -162,6 +186,8 @@ func TestRunArguments(t *testing.T) {
 		"--quick ring ./bucket/...":             0,
 		"--quick ./node/limit/examples/cluster": 0, // in another module
 		"--quick ./missing":                     1,
+		"--quick --race ./ring":                 0,
+		"--race":                                2,
 		"--quick --full":                        2,
 		"./ring":                                2,
 		"--stage soak":                          2,

@@ -287,6 +287,7 @@ func (m *models) balance(when string) {
 
 // TestChargedAsBooked: a gateway to language models asks three daemons. In the end the buckets lack what the provider charges, whoever has hung up, or was killed.
 func TestChargedAsBooked(t *testing.T) {
+	machine.Heavy(t)
 	callers, calls, policies := 64, 6, file(t, "limits.yaml", tokenPolicies)
 	if !machine.Full() {
 		callers, calls = 16, 2

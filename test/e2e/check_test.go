@@ -11,12 +11,14 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 )
 
 // TestCheckCommand asks one node by drossel check: what it says, and its exit codes 0 allowed, 1 denied or invalid, 2
 // could not tell.
 func TestCheckCommand(t *testing.T) {
+	t.Parallel()
 	d := start(t, "--name", "n1", "--policy", file(t, "limits.yaml", policies))
 	tests := []struct {
 		name string
@@ -85,6 +87,8 @@ func TestCheckCommand(t *testing.T) {
 
 // TestCheckCommandCosts: what is taken of a limit that counts other units than requests, and what is said if that is nothing.
 func TestCheckCommandCosts(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	d := start(t, "--policy", file(t, "limits.yaml",
 		"{version: 1, units: [output_tokens], prices: {default: {output_tokens: 5}}, policies: {"+
 			"tpm: {key: [team], limits: [{unit: output_tokens, rate: 100/h}]}, spend: {key: [user], limits: {price: 9/month}}}}"))
@@ -110,6 +114,8 @@ func TestCheckCommandCosts(t *testing.T) {
 
 // TestBinaryKey sends a key that is not text through every API, and checks that they all use one bucket.
 func TestBinaryKey(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	d := start(t, "--policy", file(t, "limits.yaml", policies))
 	client, api := newWeb(t), drosselv1.NewRateLimiterClient(dial(t, d))
 	const key = "\xff\xfe\x01"
@@ -130,6 +136,8 @@ func TestBinaryKey(t *testing.T) {
 
 // TestRefusals asks what no node may answer with a decision, over both doors.
 func TestRefusals(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	d := start(t, "--policy", file(t, "limits.yaml", policies))
 	client, api := newWeb(t), drosselv1.NewRateLimiterClient(dial(t, d))
 	long := strings.Repeat("k", 4097)

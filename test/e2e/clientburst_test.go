@@ -106,6 +106,7 @@ func admitInParallel(t *testing.T, l *limit.Limiter, key string) float64 {
 
 // TestRemoteTakesSlots holds the only slot of a policy, without the option InFlight.
 func TestRemoteTakesSlots(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	const limits = `{version: 1, policies: {api: {key: [user], limits: {in_flight: 1}}}}`
 	d := startSwift(t, "--policy", file(t, "limits.yaml", limits))

@@ -114,6 +114,7 @@ func TestClientLeases(t *testing.T) {
 // TestClientLeasesEndWithToken: a client whose token is revoked stops deciding.
 func TestClientLeasesEndWithToken(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	d := start(t, "--policy", file(t, "limits.yaml", stockPolicy), "--grpc", "0.0.0.0:0", "--secret-file", file(t, "secret", rand.Text()+rand.Text()))
 	run(t, "token", "new", "boss", "--role", "admin", "--addr", d.http).wants(t, 0)
 	cfg := leasingClient(offLoopback(d.grpc))

@@ -73,6 +73,7 @@ func each(prefix string, f func(key string, node int)) {
 
 // TestCluster asks three nodes in turn, by every way there is, and each key gets exactly what one node would give it.
 func TestCluster(t *testing.T) {
+	t.Parallel()
 	nodes := cluster(t, 3, append(patient, "--policy", file(t, "limits.yaml", policies))...)
 	client := newWeb(t)
 	asked := make([]int, len(nodes))

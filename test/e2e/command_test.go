@@ -74,6 +74,7 @@ func TestDemo(t *testing.T) {
 
 // TestReplay plays the small log: how many nodes there are makes no difference, nor does the way in.
 func TestReplay(t *testing.T) {
+	t.Parallel()
 	want := replayed{Requests: 53, Admitted: 43, Denied: 10, Skipped: 6, Keys: 8, DeniedKeys: 2}
 	var first string
 	for nodes := 1; nodes <= 5; nodes++ {
@@ -129,6 +130,7 @@ policies:
 // TestReplayLarge plays a log of 10,000 requests, if it lies beside the repository.
 func TestReplayLarge(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	const log = "../../../shared/data/access.log.gz"
 	if _, err := os.Stat(log); errors.Is(err, fs.ErrNotExist) {
 		t.Skip(err)
@@ -160,6 +162,8 @@ func TestReplayLarge(t *testing.T) {
 }
 
 func TestCommands(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	run(t, "version").wants(t, 0, "drossel ", " go1.", "frames 13 to 14, policy language level ")
 	run(t, "completion", "bash").wants(t, 0, "bash completion", "__start_drossel")
 	run(t, "--help").wants(t, 0, "serve", "check", "members", "ring", "leases", "replay", "demo",
@@ -175,6 +179,8 @@ func TestCommands(t *testing.T) {
 
 // TestRing shows who owns what: all of it is owned, and would go to the others.
 func TestRing(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	nodes := cluster(t, 2, "--partitions", "101")
 	r := run(t, "ring", "--addr", nodes[1].http, "--json")
 	var ring struct {
@@ -218,6 +224,7 @@ func TestRing(t *testing.T) {
 // that the dead one is gone for good.
 func TestForget(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	nodes := cluster(t, 2, "--partitions", "101")
 	alive, dead := nodes[0], nodes[1]
 	forget := func(name string) result { return run(t, "members", "forget", name, "--addr", alive.http) }

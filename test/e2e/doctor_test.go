@@ -45,6 +45,7 @@ func ending(t *testing.T, by *authority.Authority, after time.Duration) string {
 // TestDoctor has a cluster that is well, and breaks one thing after the other.
 func TestDoctor(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	redis, ca := newRedis(t), authority.New(t, "ours")
 	redis.start(t)
 	const text = "{version: 1, policies: {spend: {key: [user], consistency: strict, limits: [{quota: 9/day}]}}}"
@@ -82,6 +83,7 @@ func TestDoctor(t *testing.T) {
 // TestDoctorFirewall has a node behind a firewall that lets in neither UDP nor connections to its peer port.
 func TestDoctorFirewall(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	nodes := command{swift: true}.cluster(t, 2)
 	diagnosed(t, nodes[0], 1, "1 warning in", "Add a third node")
 	own, behind := machine.Loopback(t, "127.79.1.1"), machine.Loopback(t, "127.79.1.2")
@@ -96,6 +98,7 @@ func TestDoctorFirewall(t *testing.T) {
 // TestDoctorServe examines nodes that would not start, or not join.
 func TestDoctorServe(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	secret, dir := file(t, "secret", "sixteen bytes and more"), t.TempDir()
 	startSwift(t, "--name", "n1", "--data-dir", dir).terminate(t)
 	busy := t.TempDir()

@@ -17,6 +17,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // oldLimit is a rate limit service that admits so many requests of each path, and counts all of them, as envoyproxy/ratelimit does.
@@ -89,6 +91,8 @@ func askEnvoy(t *testing.T, d *daemon, path string, times int) (admitted int, li
 // answers and reports where it would have decided differently. With --envoy-answers it answers itself. The old
 // service keeps counting, so that a rollback is correct.
 func TestEnvoyMigration(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	old := &oldLimit{admits: 5, seen: map[string]uint32{}}
 	addr, stop := old.serve(t)
 	limits := file(t, "limits.yaml", `
@@ -146,6 +150,8 @@ policies: {edge.path: {when: {domain: edge, descriptor: path}, key: [path], limi
 
 // TestEnvoyMigrationTLS uses an old service that requires a client certificate.
 func TestEnvoyMigrationTLS(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	by := newIssuer(t)
 	text := by.pair(t, "ratelimit")
 	pair, err := tls.X509KeyPair([]byte(text), []byte(text))

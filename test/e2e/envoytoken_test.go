@@ -14,11 +14,15 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestEnvoyToken asks a node as Envoy does with the token of its example: by the metadata that it sends with each call. Without a token Envoy gets an error,
 // and not an answer that would let all requests pass as if they had been decided.
 func TestEnvoyToken(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	example, err := os.ReadFile("../gateways/envoy.yaml")
 	if err != nil {
 		t.Fatal(err)

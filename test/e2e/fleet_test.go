@@ -15,6 +15,7 @@ import (
 // that has a wrong limit and crashes, and its rollback.
 func TestFleetRolloutCrashRollback(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	const limit = 3
 	f := newFleet(t)
 	first, second := f.build("first"), f.build("second")

@@ -3,10 +3,14 @@ package e2e
 import (
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestForgetKey: a customer who is forgotten has full limits at once, by Redis and by nodes, and still has them after a restart.
 func TestForgetKey(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	redis := newRedis(t)
 	redis.start(t)
 	flags := append(patient, "--redis", redis.url(), "--data-dir", t.TempDir(), "--policy", file(t, "limits.yaml", `

@@ -79,6 +79,7 @@ func newBackend(t *testing.T) *backend {
 // that a client needs to know, whatever it writes; and if no node is there, requests go on.
 func TestGateways(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	nodes := cluster(t, 3, append(patient, "--auth-attribute", "api_key=X-API-Key", "--policy", file(t, "limits.yaml", `
 version: 1
 attributes: {ip: {ipv4: 32}}
@@ -224,6 +225,7 @@ func isSeconds(text string, most int) bool {
 
 // TestGatewaysFailOpen checks that gateways pass requests on promptly if the node is down or unresponsive.
 func TestGatewaysFailOpen(t *testing.T) {
+	machine.Heavy(t)
 	silent, err := net.Listen("tcp", "127.0.0.1:0") // it takes connections, and nobody answers
 	if err != nil {
 		t.Fatal(err)

@@ -6,10 +6,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestHelpCommands: the command after "drossel serve" in the help works as it is printed there.
 func TestHelpCommands(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	help := run(t, "--help")
 	help.wants(t, 0)
 	m := regexp.MustCompile(`(?m)^  drossel (serve)\s.*\n  drossel (check .*?)  `).FindStringSubmatch(help.stdout)

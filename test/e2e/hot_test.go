@@ -12,7 +12,7 @@ import (
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 )
 
-var hotFor = flag.Duration("hot", 0, "how long the callers of TestHotKey ask; 0 is 20 s, or 4 s with -short")
+var hotFor = flag.Duration("hot", 0, "how long the callers of TestHotKey ask; 0 is 20 s, or 4 s in a short run")
 
 // hotPolicy is one bucket of 100 a second and a burst of 1,000.
 const hotPolicy = "{version: 1, policies: {hot: {key: [user], limits: [{rate: 100/s, burst: 1000}]}}}"
@@ -32,6 +32,7 @@ type hotCaller struct {
 // TestHotKey has 64 callers ask three nodes for one key without a pause. They get what one bucket would give, and
 // nearly all of it is decided where it was asked.
 func TestHotKey(t *testing.T) {
+	machine.Heavy(t)
 	nodes := cluster(t, 3, append(patient, "--policy", file(t, "limits.yaml", hotPolicy))...)
 	var apis []drosselv1.RateLimiterClient
 	for _, d := range nodes {

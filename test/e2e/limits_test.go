@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestReadmePolicies: the policies of the README decide as it says.
 func TestReadmePolicies(t *testing.T) {
+	t.Parallel()
 	blocks := blocksOf(t, "yaml", "README.md")
 	if len(blocks) != 1 {
 		t.Fatalf("%d of them, want 1", len(blocks))
@@ -49,6 +51,7 @@ cases:
 
 // TestDocumentedPolicies checks that all policies in the documentation parse.
 func TestDocumentedPolicies(t *testing.T) {
+	t.Parallel()
 	blocks := blocksOf(t, "yaml", pages...)
 	if len(blocks) < 4 {
 		t.Errorf("%d of them", len(blocks))
@@ -62,6 +65,8 @@ func TestDocumentedPolicies(t *testing.T) {
 
 // TestLimits asks three daemons by drossel check about limits of every kind, about costs by unit, and about several keys.
 func TestLimits(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	limits := file(t, "limits.yaml", `
 version: 1
 units: [input, output]

@@ -21,6 +21,8 @@ import (
 
 // TestOneListener: gRPC and HTTP share an address, and each check is counted at its door.
 func TestOneListener(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	addr := freeAddress(t)
 	d := start(t, "--name", "n1", "--grpc", addr, "--http", addr, "--policy", file(t, "limits.yaml", policies))
 	if d.grpc != addr || d.http != addr {
@@ -58,6 +60,8 @@ func TestOneListener(t *testing.T) {
 
 // TestDisabledAPIs checks that an API that is not enabled is unavailable, and that the others work.
 func TestDisabledAPIs(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	d := start(t, "--name", "n1", "--doors", "auth", "--auth-attribute", "user=X-User", "--policy", file(t, "limits.yaml", policies))
 	client := newWeb(t)
 	if code, err := client.post(t.Context(), "http://"+d.http+"/v1/check", ask("ann"), new(any)); code != http.StatusNotFound {
@@ -156,6 +160,8 @@ const slowest = 15 * time.Second
 
 // TestOversized: what is too large is refused, with the limit, and is not kept.
 func TestOversized(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	d := start(t, "--policy", file(t, "limits.yaml", policies))
 	for path, most := range map[string]int{"/v1/check": 64 << 10, "/v1/check_batch": 1 << 20} {
 		res, err := http.Post("http://"+d.http+path, "application/json", bytes.NewReader(make([]byte, most+1)))

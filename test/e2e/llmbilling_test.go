@@ -8,10 +8,12 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/provider"
 )
 
 func TestLLMProxyBillsUnlimitedTokens(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	upstream := httptest.NewServer(new(provider.Provider))
 	t.Cleanup(upstream.Close)

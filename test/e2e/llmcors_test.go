@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/provider"
 )
 
@@ -27,6 +28,7 @@ document.body.innerText = results.join(', ');
 </script>`
 
 func TestLLMProxyInBrowser(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	api, pages := newGuardedProvider(t, new(provider.Provider)), http.NewServeMux()
 	serve := func(h http.Handler) string {

@@ -112,6 +112,7 @@ func noSecrets(t *testing.T, text string) {
 // finally cannot be checked.
 func TestLLMProxyCluster(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	api := newGuardedProvider(t, new(provider.Provider))
 	upstream := httptest.NewServer(api)
 	t.Cleanup(upstream.Close)

@@ -163,6 +163,8 @@ func installSDKs(t *testing.T) string {
 // TestLLMProxySDKs runs each scenario with each SDK at each of three daemons, for a tenant of its own.
 // It then compares Drossel's bill with the provider's count.
 func TestLLMProxySDKs(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	if !*long {
 		t.Skip("it installs the SDKs with npm: run it with -long")
 	}

@@ -66,7 +66,7 @@ func TestMain(m *testing.M) {
 
 // build builds the program from the source in a folder.
 func build(source, to string, flags ...string) error {
-	args := slices.Concat([]string{"build", "-o", to}, flags, []string{"./cmd/drossel"})
+	args := slices.Concat([]string{"build", "-ldflags=-w", "-o", to}, flags, []string{"./cmd/drossel"})
 	cmd := exec.Command("go", args...)
 	cmd.Dir = source
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -148,7 +148,8 @@ func (c command) prepare(ctx context.Context, args ...string) *exec.Cmd {
 	argv := slices.Concat(c.by, []string{program}, args)
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	for _, pair := range os.Environ() {
-		if !strings.HasPrefix(pair, "DROSSEL_") && !strings.HasPrefix(pair, "OTEL_") {
+		name, _, _ := strings.Cut(pair, "=")
+		if !strings.HasPrefix(name, "DROSSEL_") && !strings.HasPrefix(name, "OTEL_") && name != "GOGC" {
 			cmd.Env = append(cmd.Env, pair)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // maxTree has numbers by place, to ranges of which something is added, and knows the largest.
@@ -53,6 +55,8 @@ func (t *maxTree) maxIn(i, low, high, to int) float64 {
 }
 
 func TestMaxTree(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	r := rand.New(rand.NewPCG(1, 1))
 	for range 200 {
 		n := 1 + r.IntN(40)

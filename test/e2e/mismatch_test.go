@@ -3,11 +3,14 @@ package e2e
 import (
 	"regexp"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestMismatchedNodes connects nodes that differ in a setting that must be equal in a cluster. They must stay
 // separate and keep serving, and at least one must report both values.
 func TestMismatchedNodes(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	one := file(t, "one", "the secret of one cluster")
 	two := file(t, "two", "the secret of another cluster")

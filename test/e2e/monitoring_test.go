@@ -51,6 +51,7 @@ func monitoringFile(t *testing.T, name string) string {
 // TestMonitoring tries the alert rules and the dashboards on a Prometheus that scrapes three nodes.
 func TestMonitoring(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	machine.Program(t, "prometheus")
 	redis := newRedis(t)
 	redis.start(t)

@@ -57,6 +57,7 @@ func runNodeTool(t *testing.T, dir string, argv ...string) {
 }
 
 func TestNodeClient(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	dir := nodeClient(t)
 	t.Run("unit tests", func(t *testing.T) {
@@ -200,6 +201,7 @@ func nodeTestAtDaemon(t *testing.T, dir string, argv ...string) {
 
 // TestNodeBackend covers Admin, API keys and rates in code.
 func TestNodeBackend(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	nodeTestAtDaemon(t, nodeClient(t), "node", "test/daemon/backend.test.js")
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/node/meter/webhook"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/receiver"
 )
 
@@ -20,6 +21,7 @@ const notifyPolicies = `{version: 1, policies: {api: {key: [user], limits: [{quo
 // TestNotificationsSurviveAKill kills a node while the receiver is down and right after a charge. The node has some
 // events in its spool then, and others only in its journal.
 func TestNotificationsSurviveAKill(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	var up atomic.Bool
 	to := &receiver.Webhook{Reject: func(w http.ResponseWriter, _ webhook.Event) bool {
@@ -90,6 +92,7 @@ func TestNotificationsSurviveAKill(t *testing.T) {
 }
 
 func TestWebhookFlags(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	policies, secret := file(t, "limits.yaml", notifyPolicies), file(t, "secret", "hunter2")
 	for want, flags := range map[string][]string{
@@ -108,6 +111,7 @@ func TestWebhookFlags(t *testing.T) {
 }
 
 func TestReplayNeedsNoWebhook(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	const line = `192.0.2.7 - ann [24/Dec/2026:09:00:00 +0000] "GET / HTTP/1.1" 200 5` + "\n"
 	policies := file(t, "limits.yaml", strings.Replace(notifyPolicies, "[user]", "[ip]", 1))

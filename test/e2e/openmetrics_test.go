@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // openMetrics returns /metrics as a scraper gets it that prefers OpenMetrics.
@@ -31,6 +33,7 @@ func (w *web) openMetrics(t *testing.T, d *daemon) string {
 
 // TestOpenMetrics: names follow the conventions, and a scraper that changes to OpenMetrics keeps its series.
 func TestOpenMetrics(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	d := start(t, "--policy", file(t, "limits.yaml", policies))
 	client := newWeb(t)

@@ -98,6 +98,7 @@ func TestApply(t *testing.T) {
 // TestPolicyFile changes the file of a running node: in place, by rename, and as Kubernetes does with a ConfigMap. A bad change is
 // explained, and changes nothing.
 func TestPolicyFile(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	dir := t.TempDir()
 	write := func(name, text string) {
@@ -141,6 +142,7 @@ func TestPolicyFile(t *testing.T) {
 
 // TestPolicyConsul has a node follow a key of Consul.
 func TestPolicyConsul(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	var mu sync.Mutex
 	index, text, changed := 1, burstOf(4), make(chan struct{})
@@ -180,6 +182,7 @@ func TestPolicyConsul(t *testing.T) {
 
 // TestPolicyEtcd has two nodes follow a key of etcd.
 func TestPolicyEtcd(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	machine.Program(t, "etcd")
 	client, peer := "http://"+freeAddress(t), "http://"+freeAddress(t)
@@ -225,6 +228,7 @@ func TestPolicyEtcd(t *testing.T) {
 
 // TestPolicyFlags: what can't be is refused, and why.
 func TestPolicyFlags(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	limits := file(t, "limits.yaml", burstOf(1))
 	run(t, "serve", "--policy", limits, "--policy-etcd", "k").wants(t, 1, "want one of them")

@@ -36,6 +36,8 @@ func call(t *testing.T, in string, program string, args ...string) (out string, 
 // TestProgramsOfThirdParties runs third-party clients, which implement the protocols independently, against a
 // cluster of three. Building them takes minutes, so it requires -long.
 func TestProgramsOfThirdParties(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	if !*long {
 		t.Skip("it builds grpcurl, ghz and others: ask for it with -long")
 	}
@@ -121,6 +123,8 @@ print('all as wanted')
 
 // TestPython asks by Debian's python3-grpcio.
 func TestPython(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	const interpreter = "/usr/bin/python3"
 	if _, code := call(t, "", interpreter, "-c", "import grpc"); code != 0 {
 		machine.Lacks(t, "grpc for "+interpreter, "install it (Debian: python3-grpcio)")
@@ -147,6 +151,8 @@ console.log(JSON.stringify(JSON.parse(readFileSync(0)).map(({ kind, value }) => 
 
 // TestStructuredHeaders has every field that is a structured one parsed by structured-headers of npm (RFC 9651), as a node emits it.
 func TestStructuredHeaders(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	npm := machine.Program(t, "npm")
 	dir := t.TempDir()
 	for _, name := range []string{"package.json", "package-lock.json"} {

@@ -34,6 +34,7 @@ func pythonTool(t *testing.T, args ...string) *exec.Cmd {
 }
 
 func TestPythonClient(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	pythonEnv(t)
 	t.Run("unit tests", func(t *testing.T) {
@@ -59,6 +60,7 @@ func TestPythonClient(t *testing.T) {
 // It also runs the examples of the README and of the testing guide.
 func TestPythonQuickStart(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	// There is no network, so pip finds the dependencies and the build backend in the test environment.
 	// It takes PIP_NO_BUILD_ISOLATION for the value of its option "build isolation".
 	setup := fmt.Sprintf(`PATH='%s/bin':$PATH

@@ -22,6 +22,7 @@ redis-cli incr hits; redis-cli expire hits 60
 // TestQuickStarts follows each quick start for services in an empty directory next to the clone.
 func TestQuickStarts(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	for _, tt := range []struct {
 		page     string
 		programs []string

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/provider"
 )
 
@@ -24,6 +25,7 @@ import (
 // clone, installs the program and the library from there, runs all other commands, and builds the
 // Go program.
 func TestReadme(t *testing.T) {
+	machine.Heavy(t)
 	env, clone := newcomer(t), checkout(t)
 	home := filepath.Join(filepath.Dir(clone), "hello") // the user's module, next to the clone
 	if err := os.Mkdir(home, 0o755); err != nil {
@@ -82,6 +84,8 @@ func readmeGo(t *testing.T) (program, gateway string) {
 
 // TestReadmeGateway: the README's gateway to language models limits each customer by the tokens that his calls have used.
 func TestReadmeGateway(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	_, gateway := readmeGo(t)
 	page, err := os.ReadFile(filepath.Join(repo(t), "README.md"))
 	if err != nil {
@@ -193,6 +197,7 @@ wait $!`)
 // TestReadmeMember makes the cluster example that the README links to a member of a cluster, operates it with the drossel
 // command, and ends it by SIGTERM while the other member is asked for its keys. No check is decided by a fallback.
 func TestReadmeMember(t *testing.T) {
+	machine.Heavy(t)
 	source, err := os.ReadFile(filepath.Join(repo(t), "node/limit/examples/cluster/main.go"))
 	if err != nil {
 		t.Fatal(err)

@@ -69,6 +69,7 @@ const limiterKeys = 12
 // through the first and the second node. The third node is killed while they ask. Cluster clients have learned of its door, and must leave it.
 func TestRedisClients(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	starters := make([]limiterStarter, len(limiterServices))
 	var preparing sync.WaitGroup
 	for i, s := range limiterServices {

@@ -16,6 +16,8 @@ import (
 // TestRedisListener checks that the Redis listener uses the same TLS and access tokens as the other listeners,
 // and that named keys appear in metrics and in drossel why.
 func TestRedisListener(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	by, roots := newIssuer(t), x509.NewCertPool()
 	roots.AddCert(by.cert)
 	admin := file(t, "token", strings.Repeat("t", 32))
@@ -60,6 +62,8 @@ func TestRedisListener(t *testing.T) {
 }
 
 func TestRedisInspect(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	r := newRedis(t)
 	r.start(t)
 	c, err := rueidis.NewClient(rueidis.MustParseURL(r.url()))

@@ -4,6 +4,8 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // serveOn returns the flags of a daemon on free ports, with others that overrule them.
@@ -17,6 +19,7 @@ func serveOn(args ...string) []string {
 // TestServeRefuses starts daemons that must not start. All that is wrong is said at once, with its place, and nothing
 // is on stdout, from which others read addresses.
 func TestServeRefuses(t *testing.T) {
+	t.Parallel()
 	limits := file(t, "limits.yaml", `version: 1
 policies:
   api:
@@ -83,6 +86,8 @@ deadline: 12
 
 // TestPortInUse has another process on each port of a daemon in turn.
 func TestPortInUse(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -101,6 +106,8 @@ func TestPortInUse(t *testing.T) {
 
 // TestInsecure listens for all machines, since that was asked for by name, or with a secret.
 func TestInsecure(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	secret := file(t, "secret", "sixteen bytes ok\n")
 	for name, args := range map[string][]string{"insecure": {"--insecure"}, "secret": {"--secret-file", secret}} {
 		t.Run(name, func(t *testing.T) {

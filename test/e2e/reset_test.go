@@ -9,6 +9,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/limit"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/api"
 	"github.com/drossel-dev/drossel/transport/door"
 )
@@ -16,6 +17,7 @@ import (
 // An engineer unblocks a customer with the command that why suggests, and an application resets keys of its
 // own policies. The reset survives the owner's crash.
 func TestReset(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	redis := newRedis(t)
 	redis.start(t)

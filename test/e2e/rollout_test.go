@@ -61,6 +61,7 @@ func awaitOutput(t *testing.T, o *output, part string) {
 // TestReadiness: a node with another secret is never ready, even if it forms its own cluster. Members
 // stay ready when they lose their quorum.
 func TestReadiness(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	client := newWeb(t)
 	ours := []string{"--secret-file", file(t, "secret", strings.Repeat("a", 32))}
@@ -98,6 +99,7 @@ func TestReadiness(t *testing.T) {
 
 // TestHangup: SIGHUP reloads the policies, and neither it nor SIGPIPE ends a node.
 func TestHangup(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	client, limits := newWeb(t), file(t, "limits.yaml", policies)
 	d := startSwift(t, "--policy", limits)
@@ -133,6 +135,7 @@ func TestHangup(t *testing.T) {
 // TestRestartWithPolicyTypo: a node starts with the last good policies of its disk or a peer, and fails
 // only if there are none.
 func TestRestartWithPolicyTypo(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	client, disk, limits := newWeb(t), t.TempDir(), file(t, "limits.yaml", policies)
 	write := func(text string) {
@@ -173,6 +176,7 @@ func TestRestartWithPolicyTypo(t *testing.T) {
 
 // TestMemoryLimit shows a daemon an imitated cgroup, in a mount namespace of its own.
 func TestMemoryLimit(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	dir := filepath.Dir(file(t, "memory.max", "536870912\n"))
 	by := []string{machine.Program(t, "unshare"), "--mount"}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // roster is daemons under load that come, go and are restarted.
@@ -162,6 +164,7 @@ func TestScaleAndRoll(t *testing.T) {
 // TestDeployment replaces every node by one with another name, as deployments do: first the new one is started, then an
 // old one is stopped.
 func TestDeployment(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	begun := time.Now()
 	r := newRoster(t, 3, 60)

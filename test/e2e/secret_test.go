@@ -87,6 +87,8 @@ func TestSecretIsReplaced(t *testing.T) {
 
 // TestSecretSteps calls the commands wrongly.
 func TestSecretSteps(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	name := file(t, "secret", "0123456789abcdef\n")
 	run(t, "secret", "use", name).wants(t, 1, "add one first")
 	run(t, "secret", "add", name+".no").wants(t, 2, name+".no")

@@ -15,12 +15,15 @@ import (
 	"testing"
 
 	drossel "github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
 // TestSecretsDoNotLeak configures and uses every kind of secret, and searches for them in everything that the
 // node logs, serves and stores.
 func TestSecretsDoNotLeak(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	const text = `
 version: 1
 attributes: {api_key: {hash: true}}

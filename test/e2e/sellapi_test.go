@@ -100,6 +100,7 @@ done`)
 }
 
 func TestCustomerCommands(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	policies := file(t, "limits.yaml", `version: 1
 api_keys: {required: true, except: [login]}

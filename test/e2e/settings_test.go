@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // smallLog is an access log of 59 lines, of which 6 can't be understood.
@@ -31,6 +33,8 @@ func (c command) replay(t *testing.T, args ...string) (r replayed) {
 
 // TestSettings gives the same flags by the command line, the environment and a file: the first that has one wins.
 func TestSettings(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	byFlag := make(map[string]replayed)
 	for _, rate := range []string{"1/min", "3/min", "5/min"} {
 		byFlag[rate] = command{}.replay(t, smallLog, "--rate", rate, "--nodes", "2")
@@ -72,6 +76,8 @@ func TestSettings(t *testing.T) {
 
 // TestServeSettings runs a cluster whose settings come from a file and the environment alone.
 func TestServeSettings(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	common := file(t, "drossel.yaml", fmt.Sprintf(`name: from-file
 label: %s
 gossip: 127.0.0.1:0

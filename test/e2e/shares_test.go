@@ -7,11 +7,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestOneCallerGetsHalfOfConnections checks that a caller that keeps opening connections gets only half of them.
 // Other callers are still served, and so is this one after it closes some.
 func TestOneCallerGetsHalfOfConnections(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	d := start(t, "--max-connections", "40", "--admin", "127.0.0.1:0", "--policy", file(t, "limits.yaml", policies))
 	var open []net.Conn
 	closed := 0

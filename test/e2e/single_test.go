@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // networkCode matches packages that a program with a node has, and one with package single has not.
@@ -19,6 +21,8 @@ var networkCode = regexp.MustCompile(`(?m)^(google\.golang\.org/(grpc|protobuf)|
 // TestSingleProgram: a program written with packages node and middleware limits in the same way with package single, and without network code, if its import and the line that makes the
 // limiter are changed. With -v the test says how large both programs are.
 func TestSingleProgram(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	text, err := os.ReadFile("testdata/service.go.txt")
 	if err != nil {
 		t.Fatal(err)

@@ -143,6 +143,7 @@ func strictNodes(t *testing.T, r *redisServer, size int, args ...string) (all []
 // Redis loses its scripts and a node is killed. Checks that the killed node did not answer may have been
 // charged.
 func TestStrictIsExact(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	r := newRedis(t)
 	r.start(t)
@@ -197,6 +198,7 @@ func TestStrictIsExact(t *testing.T) {
 
 // TestStrictCalls: each check is one call of Redis, and none while a denial holds.
 func TestStrictCalls(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	r := newRedis(t)
 	r.start(t)
@@ -342,6 +344,7 @@ func TestStrictPaused(t *testing.T) {
 
 // TestStrictRefused: what can't work is refused with what to do.
 func TestStrictRefused(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	limits := file(t, "limits.yaml", strictPolicies)
 	run(t, "serve", "--gossip", "127.0.0.1:0", "--policy", limits).wants(t, 1, "policy api is strict", "--redis redis://HOST:PORT")

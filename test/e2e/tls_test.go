@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/api"
 )
 
@@ -73,6 +74,7 @@ func (a *issuer) pair(t *testing.T, name string) string {
 
 // TestTLS: all doors speak TLS, also those that share an address, with a certificate that may change.
 func TestTLS(t *testing.T) {
+	t.Parallel()
 	by := newIssuer(t)
 	ca, cert := file(t, "ca.pem", string(by.pem)), file(t, "node.pem", by.pair(t, "one"))
 	addr := freeAddress(t)
@@ -106,6 +108,8 @@ func TestTLS(t *testing.T) {
 
 // TestClientCertificates: callers have to show a certificate, but for health checks.
 func TestClientCertificates(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	by, other := newIssuer(t), newIssuer(t)
 	ca, cert := file(t, "ca.pem", string(by.pem)), file(t, "node.pem", by.pair(t, "one"))
 	shared := freeAddress(t)

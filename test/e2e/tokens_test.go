@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/api"
 )
 
@@ -42,6 +43,7 @@ func get(t *testing.T, method, url string, header ...string) int {
 // TestTokens: a cluster lets everybody in until there is a token; then each caller at a door off loopback needs his own, at every node, and that outlives
 // all nodes.
 func TestTokens(t *testing.T) {
+	t.Parallel()
 	secret, dir := file(t, "secret", strings.Repeat("s", 32)), t.TempDir()
 	flags := func(name string) []string {
 		return []string{"--name", name, "--secret-file", secret, "--data-dir", filepath.Join(dir, name), "--http", "0.0.0.0:0", "--grpc", "0.0.0.0:0",
@@ -140,6 +142,8 @@ func TestTokens(t *testing.T) {
 
 // TestLostToken: who has lost the last token makes another one on the machine of a node, or with a token from a file.
 func TestLostToken(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	own := file(t, "own", run(t, "token", "text").stdout)
 	d := start(t, "--http", "0.0.0.0:0", "--insecure", "--admin-token-file", own)
 	http := offLoopback(d.http)
@@ -157,6 +161,8 @@ func TestLostToken(t *testing.T) {
 
 // TestAdminAddress: checks and all else have addresses of their own.
 func TestAdminAddress(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
 	d := start(t, "--http", "0.0.0.0:0", "--insecure", "--admin", "127.0.0.1:0", "--policy", file(t, "limits.yaml", policies))
 	checks := offLoopback(d.http)
 	run(t, "check", "api", "ann", "--addr", checks).wants(t, 0, "allowed")
@@ -179,6 +185,7 @@ func TestAdminAddress(t *testing.T) {
 // TestGatewayTokens: gateways show the token in their examples, and what their clients write in its place does not count. Without a token they get no
 // decision, and by default their clients are served.
 func TestGatewayTokens(t *testing.T) {
+	machine.Heavy(t)
 	d := start(t, append(patient, "--http", "0.0.0.0:0", "--insecure", "--policy", file(t, "limits.yaml", `
 version: 1
 policies: {all: {when: {route: "/pages/*"}, key: [ip, route], limits: [{rate: 1/h}]}}

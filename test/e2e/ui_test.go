@@ -130,6 +130,7 @@ func TestDashboard(t *testing.T) {
 // denials to the tenant, and everything to a reader.
 func TestDashboardTokens(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	b, client := newBrowser(t), newWeb(t)
 	n := start(t, "--admin-token-file", file(t, "admin", run(t, "token", "text").stdout), "--policy", file(t, "limits.yaml", shownPolicies))
 	denials := make(map[string]string)
@@ -174,6 +175,7 @@ func TestDashboardTokens(t *testing.T) {
 
 // TestDashboardViewers measures what ten viewers of the dashboard cost three nodes under load.
 func TestDashboardViewers(t *testing.T) {
+	machine.Heavy(t)
 	if !*long {
 		t.Skip("a measurement: run it with -long")
 	}

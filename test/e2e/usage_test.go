@@ -173,6 +173,7 @@ func TestUsageSinks(t *testing.T) {
 
 // TestMeterVerify reads events as editors and other programs leave them.
 func TestMeterVerify(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	event := func(batch, index, size int, value string) string {
 		return fmt.Sprintf(`{"id":"1.a.b.%d.%d","subject":"ann","time":"2026-11-%02dT00:00:00Z","data":{"value":%q,"policy":"p","unit":"price","batch_size":%d}}`+"\r\n",
@@ -192,6 +193,7 @@ func TestMeterVerify(t *testing.T) {
 // TestDryRunsDoNotMeter checks that commands which only try out policies record no usage, and deny nothing for
 // lack of a meter.
 func TestDryRunsDoNotMeter(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	limits := file(t, "limits.yaml", "{version: 1, policies: {api: {key: [ip], limits: [{rate: 2/h}], usage: {exact: true}}}}")
 	log := file(t, "access.log", strings.Repeat(`192.0.2.1 - - [01/Mar/2026:09:00:03 +0000] "GET / HTTP/1.1" 200 5`+"\n", 3))

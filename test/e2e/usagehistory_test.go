@@ -98,6 +98,7 @@ func TestUsageHistoryEqualsEvents(t *testing.T) {
 }
 
 func TestCustomersReadOnlyTheirOwnUsage(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	policies := file(t, "limits.yaml", `version: 1
 api_keys: {required: true}

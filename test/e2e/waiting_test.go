@@ -74,6 +74,7 @@ policies:
 // TestGatewaysPassOn503: no gateway takes the refusal of a breaker for a failure of the node.
 func TestGatewaysPassOn503(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	d := start(t, "--policy", file(t, "limits.yaml", `{version: 1, policies: {api: {when: {route: /api}, key: [], limits: [{rate: 100/s}]}}}`))
 	run(t, "breaker", "open", "api", "--reason", "repair", "--addr", d.http).wants(t, 0)
 	eachGateway(t, func(t *testing.T, name string, g gateway) {

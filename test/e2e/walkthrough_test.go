@@ -16,6 +16,7 @@ import (
 // in an empty directory. The output must match the page's claims, in order.
 func TestWalkthroughs(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	for page, claims := range map[string][]string{
 		"start/daemons.md": {
 			`(?m)^n0 `, `(?m)^n1 `, `(?m)^n2 `,

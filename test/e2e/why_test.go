@@ -4,10 +4,13 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestWhy follows a denial from the answer of one node to its explanation at another, for an operator and for tenants.
 func TestWhy(t *testing.T) {
+	machine.Heavy(t)
 	t.Parallel()
 	admin := file(t, "admin", run(t, "token", "text").stdout)
 	nodes := cluster(t, 2, "--deadline", "5s", "--admin-token-file", admin,

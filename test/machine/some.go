@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"flag"
 	"os"
 	"testing"
 )
@@ -41,18 +42,21 @@ func SkipRace(t testing.TB) {
 	}
 }
 
-// Heavy skips a long test unless [Full].
+// Heavy skips a long test, unless [Full] or -run selects it.
 func Heavy(t testing.TB) {
 	t.Helper()
-	if !Full() {
-		t.Skip("a long test: set " + modeVariable + "=full, or run test/run --full")
+	if !Full() && !selected() {
+		t.Skip("a long test: name it with -run, or use test/run --full")
 	}
 }
 
-// Exhaustive skips a test unless [All].
+// Exhaustive skips a very long test, unless [All] or -run selects it.
 func Exhaustive(t testing.TB) {
 	t.Helper()
-	if !All() {
-		t.Skip("a very long test: set " + modeVariable + "=all, or run test/run --all")
+	if !All() && !selected() {
+		t.Skip("a very long test: name it with -run, or use test/run --all")
 	}
 }
+
+// selected reports whether the running tests were chosen with -run.
+func selected() bool { return flag.Lookup("test.run").Value.String() != "" }

@@ -2,7 +2,6 @@ package mutate
 
 import (
 	"encoding/json"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -31,34 +30,28 @@ type Mutant struct {
 // An Edit replaces Old with New in a source file. Old must occur exactly once.
 type Edit struct{ File, Old, New string }
 
-var all = flag.Bool("mutants", false, "test every mutant in TestMutants, which takes minutes")
-
-// Run builds each mutant from a copy of the source, and checks that its test fails. Without the
-// flag -mutants, it tests only one in oneIn. Files and packages are relative to dir.
+// Run builds each mutant from a copy of the source, and checks that its test fails. Files and
+// packages are relative to dir. Only test/run --all runs mutants, and never with the race detector.
 //
-// Run always checks that the edits of all mutants still apply. It stops there with -short, and also
-// under the race detector: mutants are built without it, so the results would be the same.
-func Run(t *testing.T, dir string, mutants []Mutant, oneIn int) {
+// The subtest "edits" only checks that all edits still apply, which is quick.
+func Run(t *testing.T, dir string, mutants []Mutant) {
 	t.Helper()
+	machine.Exhaustive(t)
+	machine.SkipRace(t)
 	root, err := filepath.Abs(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range mutants {
-		if _, err := m.edited(root); err != nil {
-			t.Errorf("%s: %v", m.Rule, err)
-		}
-	}
-	machine.SkipRace(t)
-	if testing.Short() {
-		t.Skip("run without -short to test the mutants")
-	}
-	running := make(chan struct{}, 2)
-	for i, m := range mutants {
-		t.Run(m.Rule, func(t *testing.T) {
-			if !*all && i%oneIn != 0 {
-				t.Skip("run with -mutants")
+	t.Run("edits", func(t *testing.T) {
+		for _, m := range mutants {
+			if _, err := m.edited(root); err != nil {
+				t.Errorf("%s: %v", m.Rule, err)
 			}
+		}
+	})
+	running := make(chan struct{}, 2)
+	for _, m := range mutants {
+		t.Run(m.Rule, func(t *testing.T) {
 			t.Parallel()
 			running <- struct{}{}
 			defer func() { <-running }()

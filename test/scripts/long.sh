@@ -20,7 +20,7 @@ stage_coverage() {
 	relax_gc
 	local product
 	product=$(directories ./... | grep -v '^\./test/\|/drosselv1$' | paste -sd , -)
-	tests -short -timeout 30m -coverpkg "$product" -coverprofile "$temp/coverage" \
+	tests -timeout 30m -coverpkg "$product" -coverprofile "$temp/coverage" \
 		$(packages_with Test | except ./test/e2e ./test/arch) | sed 's/coverage: .*//'
 	mkdir -p bin
 	go tool cover -html "$temp/coverage" -o bin/coverage.html
@@ -56,6 +56,7 @@ stage_fuzz() {
 }
 
 stage_random() {
+	export DROSSEL_TEST_MODE=full
 	step "many random cases"
 	tests -timeout 30m ./bucket/... ./transport -rapid.checks=20000
 	tests -timeout 30m ./ring -rapid.checks=2000
@@ -63,27 +64,28 @@ stage_random() {
 	tests -timeout 60m -v -run 'TestRandomSequences/(single|node|memory)' ./test/model -model.explore 20000 | grep -v '^=== '
 	tests -timeout 60m -v -run 'TestRandomSequences/(cluster|leases|redis)' ./test/model -model.explore 2000 | grep -v '^=== '
 	step "leases: a larger model, a thousand random clusters"
-	tests -timeout 60m -run 'TestModel|TestMutants' ./bucket/lease -lease.deep -mutants
+	tests -timeout 60m -run TestModel ./bucket/lease -lease.deep
 	tests -timeout 60m -run TestRandom -v ./test/sim -seeds 1000 | grep -v '^ *--- PASS\|^=== '
-	step "ownership: thousands of runs, whole nodes, mutants"
-	tests -timeout 60m -skip 'TestMutants|TestScenarios' ./node/ownership -ownership.runs 5
+	step "ownership: thousands of runs, and whole nodes"
+	tests -timeout 60m -skip TestScenarios ./node/ownership -ownership.runs 5
 	tests -timeout 60m -v -run TestScenarios ./node/ownership -ownership.runs 200 | grep -v '^ *--- PASS\|^=== '
 	tests -timeout 60m -v -run 'TestFleet' ./test/sim -fleets 500 | tail -n 20
 	tests -timeout 60m -v -run TestFleetHasOneDecider ./node/ownership -ownership.runs 1000 | tail -n 4
 	tests -timeout 60m -run TestLife ./test/sim -fleets 3
 	tests -timeout 60m -v -run 'TestChurnLeaksNothing' ./test/sim -comings 1000 | grep -v '^=== '
-	tests -timeout 60m -run TestMutants ./node/ownership ./test/sim -args -mutants
 }
 
 stage_repeat() {
+	export DROSSEL_TEST_MODE=full
 	step "end-to-end tests, five times, and the others ten times in random order"
 	build_node_client
 	tests -timeout 30m -v -run 'Scale|Roll|Deployment|Cut|Owner|OneToFive|Start' ./test/e2e -long | grep -v '^=== '
-	CGO_ENABLED=1 tests -race -count=5 -timeout 60m ./test/e2e
+	tests -race -count=5 -timeout 60m ./test/e2e
 	race -count=10 -shuffle="$seed" -timeout 30m -- $(directories ./node/... ./transport/... ./ring/...)
 }
 
 stage_kubernetes() {
+	export DROSSEL_TEST_MODE=full
 	step "the chart on a real Kubernetes API server"
 	if command -v micromamba >/dev/null; then
 		micromamba create -y -q -p "$temp/kubernetes" --override-channels -c conda-forge \
@@ -94,6 +96,7 @@ stage_kubernetes() {
 }
 
 stage_endurance() {
+	export DROSSEL_TEST_MODE=full
 	step "two million customers through restarts, a crash and a restore"
 	tests -timeout 60m -v -run TestMillionsOfCustomers ./test/e2e -long
 	step "300,000 customers stay cached"
@@ -103,6 +106,7 @@ stage_endurance() {
 }
 
 stage_interop() {
+	export DROSSEL_TEST_MODE=full
 	step "third-party clients, and the comparison with envoyproxy/ratelimit"
 	build_node_client
 	tests -timeout 20m ./test/e2e -run 'TestProgramsOfThirdParties|TestLLMProxySDKs|TestNodeQuickStart|TestNodeClientInNext' -long
@@ -110,6 +114,7 @@ stage_interop() {
 }
 
 stage_measurements() {
+	export DROSSEL_TEST_MODE=full
 	step "each comparison with other limiters once"
 	(cd test/bench && tests -run '^$' -bench . -benchtime 1x ./...)
 	step "measurements"

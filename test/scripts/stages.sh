@@ -42,7 +42,11 @@ stage_quick() {
 check_packages() {
 	directories "$@" | while IFS= read -r dir; do printf '%s\n' "$dir"/*.go; done | check_formatting
 	go vet "$@"
-	tests -short -timeout 10m "$@"
+	if $raced; then
+		race -- $(directories "$@")
+	else
+		tests "$@"
+	fi
 }
 
 stage_static() {
@@ -52,89 +56,74 @@ stage_static() {
 
 	step "vet"
 	go vet ./... # test/arch type-checks the code for other systems
-
-	step "staticcheck"
-	if go run $staticcheck -version; then
-		GOMEMLIMIT=3GiB go run $staticcheck ./...
-	else
-		missing_prerequisite "staticcheck: Go downloads it, which requires network access"
-	fi
 }
 
-stage_clients() {
+# The plain steps use Go's default flags, so that they share the build cache with every other go command.
+stage_unit() {
+	relax_gc
+	step "go test ./..."
+	tests ./...
+}
+
+stage_linters() {
+	step "staticcheck"
+	(relax_gc && GOMEMLIMIT=3GiB go run $staticcheck ./...) || record_failure
+
 	step "Node.js: tsc --strict and ESLint"
-	if has_node_client; then
-		build_node_client
-		npm run --prefix "$node_client" --silent lint
-	else
-		missing_prerequisite "the Node.js client's development dependencies: run npm ci in transport/clients/node"
-	fi
+	build_node_client
+	npm run --prefix "$node_client" --silent lint
 
 	step "Python: ruff and mypy --strict"
 	local bin=$DROSSEL_TEST_PYTHON_ENV/bin
-	if [ -x "$bin/python" ]; then
-		cd transport/clients/python || return
-		"$bin/ruff" check --no-cache
-		"$bin/ruff" format --no-cache --diff src tests
-		"$bin/mypy" --strict --cache-dir "$temp/mypy"
-	else
-		missing_prerequisite "the Python client's development dependencies: see transport/clients/python/README.md"
-	fi
+	cd transport/clients/python || return
+	"$bin/ruff" check --no-cache
+	"$bin/ruff" format --no-cache --diff src tests
+	"$bin/mypy" --strict --cache-dir "$temp/mypy"
 }
 
-# These packages start first, so that the others fill the time beside them.
-slowest="./node ./test/sim ./test/model ./node/ownership ./test/arch"
-# The race detector makes these packages several times slower. Those of the product have no goroutines or locks, and the
-# tests of node and test/sim run their code with the detector.
+# These never wait for a real clock. The slowest comes first.
+deferrable="./test/sim ./node/ownership ./test/arch ./bucket/lease ./bucket/protect"
+# These have no goroutines of their own, and the race detector makes them several times slower. The tests of node and
+# test/sim run the same code with it.
 sequential="./test/model ./node/ownership ./test/arch ./bucket/lease ./bucket/protect"
-# These never wait for a real clock, so they can run at a low priority while later stages wait for processes.
-deferrable='^\./(test/sim|test/arch|node/ownership|bucket/lease|bucket/protect)( |$)'
 
-# is_concurrent reports whether a package of the product starts goroutines or imports sync.
-is_concurrent() {
-	[[ $1 != ./test/* ]] && grep -qE --exclude '*_test.go' '^[[:space:]]*go [a-zA-Z]|\.Go\(|"sync(/atomic)?"' "$1"/*.go
+# concurrent matches code that starts goroutines, shares memory, or runs nodes.
+concurrent='^[[:space:]]*go [a-zA-Z]|\.Go\(|"(sync|sync/atomic|testing/synctest|.*/drossel/node)"'
+# asks_for_mode matches tests that depend on the mode.
+asks_for_mode='machine\.(Full|All|Few|Some|Heavy|Exhaustive)\(|mutate\.Run\('
+
+stage_race() {
+	relax_gc
+	step "the tests of concurrent code, with the race detector"
+	has_race_detector || missing_prerequisite "the race detector: install a C compiler (Debian: gcc)"
+	[ "$mode" != --all ] || export DROSSEL_TEST_MODE=full
+	defer_tests -race -cpu 1 -timeout 3h ./test/sim
+	race -timeout 1h -- $(packages_with Test | except ./test/e2e ./test/sim $sequential | with_text "$concurrent" '*.go')
 }
 
-stage_unit() {
+stage_long() {
 	relax_gc
-	step "with the race detector"
-	local packages package raced='' others=''
-	packages=$(directories ./... | except ./test/e2e $slowest)
-	for package in $slowest $packages; do
-		if is_concurrent "$package" || { $full && ! contains "$sequential" "$package"; }; then
-			raced="$raced $package"
-		else
-			others="$others $package"
-		fi
+	enable_long_tests
+	step "long tests, and more seeds"
+	local package
+	for package in $deferrable; do
+		defer_tests -timeout 3h "$package"
 	done
-	if has_race_detector; then
-		race -short="$short" -timeout 20m -- $raced
-	else
-		missing_prerequisite "the race detector: install a C compiler (Debian: gcc)"
-		others="$raced $others"
-	fi
-
-	step "without the race detector: the other packages, and tests that are too slow with it"
-	{
-		# $temp/again lists the tests that were skipped or shortened under the race detector. test/sim sorts first.
-		sort -u "$temp/again" | relative | awk -F '\t' '{ tests[$1] = tests[$1] "|" $2 }
-			END { for (dir in tests) print dir, "-run ^(" substr(tests[dir], 2) ")$" }' | sort -r
-		printf '%s\n' $others
-	} >"$temp/unraced"
-	grep -E "$deferrable" "$temp/unraced" >"$temp/deferred" || true
-	grep -vE "$deferrable" "$temp/unraced" | side_by_side -short="$short" -timeout 15m
+	tests -timeout 1h $(directories ./... | except ./test/e2e $deferrable | with_text "$asks_for_mode" '*_test.go')
 }
 
 stage_e2e() {
+	enable_long_tests
 	step "real processes, and the README's commands"
 	build_node_client
-	tests -short="$short" -timeout 30m -parallel 3 ./test/e2e # the parallel tests mostly wait
+	tests -timeout 1h -parallel 4 ./test/e2e # the parallel tests mostly wait
 }
 
 # check_module runs the static checks in another module: check_module DIRECTORY FLAG...
 check_module() { (cd "$1" && go vet "${@:2}" ./... && go run $staticcheck "${@:2}" ./...) || record_failure; }
 
 stage_modules() {
+	enable_long_tests
 	relax_gc
 	step "benchmarks"
 	check_module test/bench
@@ -149,6 +138,7 @@ stage_modules() {
 }
 
 stage_release() {
+	enable_long_tests
 	step "build a release and run its contents"
 	(relax_gc && check_module cmd/release)
 	(cd cmd/release && tests -timeout 10m ./...)

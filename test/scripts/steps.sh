@@ -39,7 +39,6 @@ tests() { go test -vet=off "$@" 2>&1 | tee -a "$temp/log" || record_failure; }
 # context of the race detector, which crashes if two threads fire timers at the same moment.
 race() {
 	local flags=() bubbles=() plain=() package
-	local -x CGO_ENABLED=1
 	while [ "$1" != -- ]; do
 		flags+=("$1")
 		shift
@@ -53,34 +52,37 @@ race() {
 }
 
 has_race_detector() {
-	command -v "$(go env CC | cut -d ' ' -f 1)" >/dev/null && CGO_ENABLED=1 go list -race -find ./ring >/dev/null 2>&1
+	command -v "$(go env CC | cut -d ' ' -f 1)" >/dev/null && go list -race -find ./ring >/dev/null 2>&1
 }
 
-# side_by_side runs go test once for each line of its input, which holds further arguments, and two lines at a time.
-side_by_side() { xargs -P 2 -L 1 go test -vet=off "$@" 2>&1 | tee -a "$temp/log" || record_failure; }
+# enable_long_tests makes the rest of the stage run the long tests of the mode. See machine.Full.
+enable_long_tests() { export DROSSEL_TEST_MODE=${mode#--}; }
 
-# start_deferred starts the tests that the unit stage has listed in $temp/deferred, in the background.
+# defer_tests leaves a go test for the background, where it runs at a low priority while later stages wait for processes.
+# It suits tests that never wait for a real clock.
+defer_tests() { echo "DROSSEL_TEST_MODE=${DROSSEL_TEST_MODE:-} go test -vet=off $*" >>"$temp/deferred"; }
+
+# start_deferred starts the deferred tests, once the stages that defer them are over.
 deferred='' # the process group that runs them, until it has been awaited
 start_deferred() {
 	[ -s "$temp/deferred" ] && [ -z "$deferred" ] || return 0
 	set -m
-	GOGC=400 nice -n 19 xargs -P 2 -L 1 go test -vet=off -short="$short" -timeout 45m \
-		<"$temp/deferred" >"$temp/deferred.log" 2>&1 &
+	GOGC=400 nice -n 19 xargs -P 2 -L 1 env <"$temp/deferred" >"$temp/deferred.log" 2>&1 &
 	deferred=$!
 	set +m
 }
 
 await_deferred() {
+	start_deferred
 	[ -n "$deferred" ] || return 0
-	local name="unit: the tests that ran in the background"
-	printf '\n== %s\n' "$name"
-	wait "$deferred" || echo "$name" >>"$temp/failed"
+	printf '\n== the tests that ran in the background (after %d s)\n' "$SECONDS"
+	wait "$deferred" || printf '%s: a test in the background\n' race long >>"$temp/failed"
 	deferred=''
 	tee -a "$temp/log" <"$temp/deferred.log"
 }
 
 # relax_gc speeds up compilers and simulations, which spend much of their time collecting garbage.
-# Steps with real processes use the default.
+# The daemons of test/e2e use the default.
 relax_gc() { export GOGC=400; }
 
 # directories prints the directories of the packages that match the given patterns. Every list of packages must start
@@ -101,9 +103,15 @@ except() { grep -vxF "$(printf '%s\n' "$@")"; }
 
 # packages_with prints the packages that have a test function with the given prefix.
 packages_with() {
-	directories ./... | while read -r package; do
-		if grep -qs "^func $1" "$package"/*_test.go; then echo "$package"; fi
-	done
+	directories ./... | with_text "^func $1" '*_test.go'
+}
+
+# with_text prints the directories of its input in which a file matches an expression: with_text EXPRESSION GLOB
+with_text() {
+	local dir files=()
+	# shellcheck disable=SC2206 # the glob is expanded on purpose
+	while read -r dir; do files+=("$dir"/$2); done
+	{ grep -lsE "$1" "${files[@]}" || true; } | sed 's|/[^/]*$||' | uniq
 }
 
 # summary prints what failed and what was skipped, and exits.
@@ -130,7 +138,7 @@ summary() {
 	elif [ "$status" = 0 ]; then
 		printf '\n== passed after %d s\n' "$SECONDS"
 		[ -n "$mode" ] ||
-			echo "test/run --full adds mutants, released versions, full disks, a one-minute soak and more random cases."
+			echo "test/run --full adds linters, the race detector, long tests and more real processes."
 	fi
 	rm -rf "$temp"
 	exit "$status"

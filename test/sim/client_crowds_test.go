@@ -55,7 +55,7 @@ func (f *fleet) measureCrowd(g *fleetGroup, all []*outsider, lasts time.Duration
 // TestManyClientsShareOneKey checks that many Go clients use the whole limit of one key and no more, share it
 // fairly, and do not flood its owner.
 func TestManyClientsShareOneKey(t *testing.T) {
-	inFullOnly(t)
+	machine.Heavy(t)
 	machine.SkipRace(t)
 	for _, tt := range []struct {
 		rate, clients, demand int
@@ -98,7 +98,7 @@ func TestManyClientsShareOneKey(t *testing.T) {
 
 // TestClientIgnoresDenials: one of ten clients asks the owner for each check, ten times as often as the others. It gets one share like them.
 func TestClientIgnoresDenials(t *testing.T) {
-	inFullOnly(t)
+	machine.Heavy(t)
 	withClients(t, bucket.Limit{Count: 100, Per: time.Second, Burst: 100}, func(t *testing.T, f *fleet, g *fleetGroup) {
 		rude := f.drive(f.dial(&outsider{deaf: true}), g, 300)
 		var honest []*outsider

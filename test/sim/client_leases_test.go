@@ -10,6 +10,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 )
 
@@ -18,16 +19,10 @@ var (
 	clientStock = bucket.Limit{Count: 1, Per: time.Hour, Burst: 10_000}
 )
 
-func inFullOnly(t *testing.T) {
-	if testing.Short() {
-		t.Skip("not with -short")
-	}
-}
-
 // TestClientsAreExact: four clients ask for three times the limit. Whatever happens, no more is admitted than by one bucket, and afterwards the
 // second client gets most of its share, and decides most checks itself.
 func TestClientsAreExact(t *testing.T) {
-	inFullOnly(t)
+	machine.Heavy(t)
 	for name, tt := range map[string]struct {
 		fault func(f *fleet, owner string, all []*outsider)
 		lie   func(*drosselv1.LeaseRequest)
@@ -115,7 +110,7 @@ func (f *fleet) apply(text string) {
 // TestClientLeaseFollowsChanges checks that a client with a full lease soon stops admitting requests that a node
 // would deny.
 func TestClientLeaseFollowsChanges(t *testing.T) {
-	inFullOnly(t)
+	machine.Heavy(t)
 	for name, tt := range map[string]struct {
 		within time.Duration
 		change func(f *fleet, o *outsider)
@@ -150,7 +145,7 @@ func TestClientLeaseFollowsChanges(t *testing.T) {
 // TestClientDecidesOnlyPlainChecks checks that a client decides locally only those checks that need nothing but
 // tokens.
 func TestClientDecidesOnlyPlainChecks(t *testing.T) {
-	inFullOnly(t)
+	machine.Heavy(t)
 	const rate = "limits: [{rate: 1000/s}]"
 	withClients(t, clientStock, func(t *testing.T, f *fleet, _ *fleetGroup) {
 		for i, tt := range []struct {
@@ -191,7 +186,7 @@ func TestClientDecidesOnlyPlainChecks(t *testing.T) {
 // TestClientDenialsAreRecorded checks that a client's denials are counted and have an ID that nodes can explain,
 // even if the limit is too small for leases.
 func TestClientDenialsAreRecorded(t *testing.T) {
-	inFullOnly(t)
+	machine.Heavy(t)
 	for _, burst := range []int64{5, 100} {
 		withClients(t, bucket.Limit{Count: 1, Per: time.Hour, Burst: burst}, func(t *testing.T, f *fleet, g *fleetGroup) {
 			o := f.dial(&outsider{})

@@ -101,13 +101,11 @@ func TestLeaseEfficiency(t *testing.T) {
 	}
 }
 
-// figures skips a test of figures where they take too long: with the race detector, which shows no more, and with -short.
+// figures marks a long test that measures, and to which the race detector adds nothing.
 func figures(t *testing.T) {
 	t.Helper()
 	machine.SkipRace(t)
-	if testing.Short() {
-		t.Skip("figures are shown without -short")
-	}
+	machine.Heavy(t)
 }
 
 // TestSmallBurstsAreRarelyLeased measures, for the documentation, where leases do not help: with bursts that are
