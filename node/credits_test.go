@@ -152,15 +152,16 @@ func TestOnlyErasureRemovesTopUps(t *testing.T) {
 	})
 }
 
-func TestTopUpsNeedDiskAndFinalizing(t *testing.T) {
-	for want, change := range map[string]func(*node.Config){
-		"--data-dir":       func(c *node.Config) { c.Store, c.Groups = nil, nil },
-		"upgrade finalize": func(c *node.Config) { c.Unfinalized = true },
-	} {
-		inShop(t, change, func(t *testing.T, s *shop) {
-			if err := s.add("1", "pay_1"); !strings.Contains(fmt.Sprint(err), want) {
-				t.Errorf("got %v, want %q", err, want)
-			}
-		})
-	}
+func TestTopUpsNeedDisk(t *testing.T) {
+	inShop(t, func(c *node.Config) { c.Store, c.Groups = nil, nil }, func(t *testing.T, s *shop) {
+		if err := s.add("1", "pay_1"); !strings.Contains(fmt.Sprint(err), "--data-dir") {
+			t.Errorf("got %v, want advice to set --data-dir", err)
+		}
+	})
+}
+
+func TestTopUpsBeforeFinalization(t *testing.T) {
+	inShop(t, func(c *node.Config) { c.Unfinalized = true }, func(_ *testing.T, s *shop) {
+		s.must(s.add("1", "pay_1"))
+	})
 }

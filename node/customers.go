@@ -15,7 +15,7 @@ type Customers struct{ n *Node }
 // Customers returns the customers of the node's cluster.
 func (n *Node) Customers() Customers { return Customers{n} }
 
-// Change creates, updates or removes records, which needs a finalized cluster. Each change succeeds or
+// Change creates, updates or removes records. Each change succeeds or
 // fails independently, and the results are in their order. Concurrent changes of different fields of one
 // record all apply.
 func (c Customers) Change(ctx context.Context, changes ...policy.CustomerChange) []policy.CustomerResult {

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"flag"
 	"fmt"
 	"slices"
@@ -13,7 +12,6 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/settings/keystore"
 	"github.com/drossel-dev/drossel/transport/mem"
 )
@@ -215,18 +213,15 @@ func TestConcurrentCustomerChanges(t *testing.T) {
 	})
 }
 
+// A cluster that can still be rolled back has all features of the previous release.
 func TestCustomersBeforeFinalization(t *testing.T) {
-	n := start(t, Config{Policies: policies(t)})
-	n.cl.SetVersion(cluster.Version1)
-	if r := n.Customers().Change(t.Context(), policy.CustomerChange{ID: "acme"}); !errors.Is(r[0].Err, policy.ErrInvalid) {
+	n := start(t, Config{Policies: policies(t), Unfinalized: true})
+	if r := n.Customers().Change(t.Context(), policy.CustomerChange{ID: "acme"}); r[0].Err != nil {
 		t.Errorf("record: %+v", r)
 	}
-	if _, r := n.Customers().GenerateKey(t.Context(), policy.APIKey{User: "ann", Name: "ci"}); !errors.Is(r.Err, policy.ErrInvalid) {
-		t.Errorf("named key: %+v", r)
-	}
-	_, r := n.Customers().GenerateKey(t.Context(), policy.APIKey{User: "ann"})
-	if k, _ := n.FindAPIKey(t.Context(), r.Key.Hash); k == nil || k.Hint != "" || !k.CreatedAt.IsZero() {
-		t.Errorf("the previous release cannot read %+v", k)
+	_, r := n.Customers().GenerateKey(t.Context(), policy.APIKey{User: "ann", Name: "ci"})
+	if k, _ := n.FindAPIKey(t.Context(), r.Key.Hash); k == nil || k.Name != "ci" || k.Hint == "" || k.CreatedAt.IsZero() {
+		t.Errorf("named key: %+v, stored as %+v", r, k)
 	}
 }
 

@@ -116,6 +116,7 @@ type Examined = inspect.Examined
 //   - UsageFull (bool): usage events cannot be stored.
 //   - UsageAge (time.Duration): how long the oldest usage event has waited for delivery.
 //   - NotificationAge (time.Duration): the same for threshold notifications.
+//   - Unfinalized (bool): the opposite of UpgradeStatus.Finalized.
 //   - Pending ([]string): UpgradeStatus.Pending.
 //   - Timeouts (*overview.Timeouts): the recent part of Stats.TimedOut, or nil.
 //   - Gaps ([]overview.Gap): for the reporting node, the limits that do not apply to the cluster's traffic.

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -52,8 +53,11 @@ type trio struct {
 	network mem.Network
 }
 
-// previousFrames is the highest frame version of release 4d5d42a2.
-const previousFrames = 13
+// previousFrames is the highest frame version of release 0.4.
+const previousFrames = 14
+
+// previousVersion is the cluster version of release 0.4, and of an unfinalized cluster.
+const previousVersion = 2
 
 // start starts a member that speaks frames up to the given version, or all if that is 0.
 func (c *trio) start(name string, frames uint8, cfg Config) *Node {
@@ -85,10 +89,11 @@ func TestClusterVersionAlone(t *testing.T) {
 	}{
 		"no store":                {Config{}, LatestClusterVersion},
 		"new store":               {Config{Store: new(versionDisk)}, LatestClusterVersion},
-		"data of a release":       {Config{Store: &versionDisk{known: true}}, 1},
-		"store without a version": {Config{Store: struct{ Store }{new(keeper)}}, 1},
-		"unfinalized":             {Config{Unfinalized: true}, 1},
-		"unfinalized too late":    {Config{Unfinalized: true, Store: &versionDisk{known: true, version: 2}}, 2},
+		"data of a release":       {Config{Store: &versionDisk{known: true}}, previousVersion},
+		"data of version 1":       {Config{Store: &versionDisk{known: true, version: 1}}, previousVersion},
+		"store without a version": {Config{Store: struct{ Store }{new(keeper)}}, previousVersion},
+		"unfinalized":             {Config{Unfinalized: true}, previousVersion},
+		"unfinalized too late":    {Config{Unfinalized: true, Store: &versionDisk{known: true, version: 3}}, 3},
 	} {
 		t.Run(name, func(t *testing.T) { wantClusterVersion(t, c.want, start(t, c.cfg)) })
 	}
@@ -105,16 +110,16 @@ func TestClusterVersionOfStaticMembers(t *testing.T) {
 		want   uint32
 	}{
 		"all new":           {want: LatestClusterVersion},
-		"data of a release": {cfg: Config{Store: &versionDisk{known: true}}, want: 1},
-		"unfinalized":       {cfg: Config{Unfinalized: true}, want: 1},
-		"older release":     {frames: previousFrames, cfg: Config{Unfinalized: true}, want: 1},
+		"data of a release": {cfg: Config{Store: &versionDisk{known: true}}, want: previousVersion},
+		"unfinalized":       {cfg: Config{Unfinalized: true}, want: previousVersion},
+		"older release":     {frames: previousFrames, cfg: Config{Unfinalized: true}, want: previousVersion},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := trio{t: t}
 				n1, n2 := c.start("n1", 0, Config{}), c.start("n2", 0, Config{})
 				time.Sleep(time.Minute)
-				wantClusterVersion(t, 1, n1, n2) // n3 may be of an older release
+				wantClusterVersion(t, previousVersion, n1, n2) // n3 may be of an older release
 				n3 := c.start("n3", last.frames, last.cfg)
 				wantClusterVersion(t, last.want, n1, n2, n3)
 
@@ -141,7 +146,8 @@ func TestFinalizeUpgrade(t *testing.T) {
 		n3 := c.start("n3", 0, Config{})
 		time.Sleep(time.Minute)
 		s, err := n3.UpgradeStatus(t.Context())
-		if err != nil || s.Finalized || len(s.Pending) == 0 || len(s.Members) != 3 || s.Obstacles() != nil {
+		if err != nil || s.Finalized || len(s.Members) != 3 || s.Obstacles() != nil ||
+			!slices.Equal(s.Pending, cluster.Oldest.Pending()) {
 			t.Errorf("before finalizing: %+v, %v", s, err)
 		}
 
@@ -210,8 +216,8 @@ func TestFounderYields(t *testing.T) {
 		meetAt   time.Duration
 		want     uint32
 	}{
-		"older release":       {frames: previousFrames, meetAt: 2 * time.Minute, want: 1},
-		"upgraded member":     {meetAt: 2 * time.Minute, want: 1},
+		"older release":       {frames: previousFrames, meetAt: 2 * time.Minute, want: previousVersion},
+		"upgraded member":     {meetAt: 2 * time.Minute, want: previousVersion},
 		"after the probation": {meetAt: 10 * time.Minute, want: LatestClusterVersion},
 		"younger node":        {startsAt: 90 * time.Second, meetAt: 2 * time.Minute, want: LatestClusterVersion},
 	} {
@@ -254,10 +260,10 @@ func TestFounderYields(t *testing.T) {
 	}
 }
 
-// version0Node answers like an unfinalized node of release 4d5d42a2.
-type version0Node struct{ cluster.Mux }
+// oldNode answers calls like a node of an older release.
+type oldNode struct{ cluster.Mux }
 
-func (n *version0Node) Serve(ctx context.Context, from transport.Hello, kind transport.Kind, s transport.Stream) error {
+func (n *oldNode) Serve(ctx context.Context, from transport.Hello, kind transport.Kind, s transport.Stream) error {
 	if kind == transport.Bulk {
 		return n.ServeCalls(from, s)
 	}
@@ -265,10 +271,19 @@ func (n *version0Node) Serve(ctx context.Context, from transport.Hello, kind tra
 	return nil
 }
 
-func TestClusterOfVersion0IsNotJoined(t *testing.T) {
-	for frames, want := range map[uint8]string{12: "Upgrade all nodes to 4d5d42a2", 13: "run drossel upgrade finalize"} {
+func TestClusterTooOldIsNotJoined(t *testing.T) {
+	for _, c := range []struct {
+		frames uint8
+		stored uint32
+		want   string
+	}{
+		{12, 0, "Upgrade all nodes to 0.3 if they are older, and then to 0.4"},
+		{13, 1, "Upgrade all nodes to 0.3 if they are older, and then to 0.4"},
+		{previousFrames, 1, "Run release 0.4 on all nodes, run drossel upgrade finalize"},
+	} {
+		frames, want := c.frames, c.want
 		synctest.Test(t, func(t *testing.T) {
-			network, disk := new(mem.Network), &versionDisk{known: true}
+			network, disk := new(mem.Network), &versionDisk{known: true, version: c.stored}
 			var old Network
 			n := start(t, Config{Name: "n1", Store: disk, Connect: func(own transport.Hello, secret []byte) (Network, Membership) {
 				hello := own
@@ -279,13 +294,13 @@ func TestClusterOfVersion0IsNotJoined(t *testing.T) {
 					{ID: "n1", Boot: 1, Peer: "n1", State: ring.Active}, {ID: "old", Boot: 1, Peer: "old", State: ring.Active},
 				}
 			}})
-			var peer version0Node
+			var peer oldNode
 			cluster.Call[struct{ Decided bool }, []byte]{Method: transport.ShareVersion}.Handle(&peer.Mux,
 				func(_ transport.Hello, s struct{ Decided bool }) ([]byte, error) {
 					if s.Decided {
 						t.Error("the old node was sent a version, which would finalize its cluster")
 					}
-					return []byte(`{"decided": true, "version": 0, "latest": 1}`), nil
+					return []byte(`{"decided": true, "version": 1, "latest": 2}`), nil
 				})
 			if _, err := old.Listen(&peer); err != nil {
 				t.Fatal(err)
@@ -295,7 +310,7 @@ func TestClusterOfVersion0IsNotJoined(t *testing.T) {
 			if err := n.Ready(); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("frames %d: Ready() = %v, want %q", frames, err, want)
 			}
-			if version, _, _ := disk.ClusterVersion(); version != 0 || n.cl.Peers.IsUp("old") {
+			if version, _, _ := disk.ClusterVersion(); version != c.stored || n.cl.Peers.IsUp("old") {
 				t.Errorf("frames %d: the node is connected, or has stored version %d", frames, version)
 			}
 		})
@@ -317,4 +332,151 @@ func TestMemberWithDataEndsFoundedEmpty(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Data of an older version is raised on disk to the version of the last release, and no further.
+func TestOldDataIsRaised(t *testing.T) {
+	for stored := range uint32(previousVersion) {
+		disk := &versionDisk{known: true, version: stored}
+		n := start(t, Config{Store: disk})
+		if got, _, _ := disk.ClusterVersion(); got != previousVersion || !n.cl.HasLegacyData() {
+			t.Errorf("version %d is raised to %d; legacy data: %t", stored, got, n.cl.HasLegacyData())
+		}
+	}
+}
+
+// The last release knows whether its cluster was founded empty. An upgrade must not lose that, or
+// every node would look for former buckets from then on.
+func TestLastReleaseKeepsFoundedEmpty(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := trio{t: t}
+		old := c.start("n1", previousFrames, Config{Store: &emptyFoundedDisk{versionDisk{known: true, version: previousVersion}}})
+		nodes := []*Node{old, c.start("n2", 0, Config{}), c.start("n3", 0, Config{})}
+		time.Sleep(time.Minute)
+		wantClusterVersion(t, previousVersion, nodes...)
+		for _, n := range nodes {
+			if n.cl.HasLegacyData() {
+				t.Errorf("%s has forgotten that the cluster was founded empty", n.Name())
+			}
+		}
+	})
+}
+
+// emptyFoundedDisk is the store of a cluster that was founded empty.
+type emptyFoundedDisk struct{ versionDisk }
+
+func (*emptyFoundedDisk) FoundedEmpty() (bool, error) { return true, nil }
+func (*emptyFoundedDisk) KeepFoundedEmpty(bool) error { return nil }
+
+// upgradeLog collects the log lines about an unfinalized upgrade.
+type upgradeLog struct {
+	mu    sync.Mutex
+	lines []string
+}
+
+func (l *upgradeLog) Write(line []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if strings.Contains(string(line), "is not finalized") {
+		l.lines = append(l.lines, string(line))
+	}
+	return len(line), nil
+}
+
+func TestUnfinalizedIsLogged(t *testing.T) {
+	for _, unfinalized := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			var log upgradeLog
+			n := start(t, Config{Unfinalized: unfinalized, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+			time.Sleep(time.Minute)
+			n.Close()
+			if !unfinalized {
+				if len(log.lines) > 0 {
+					t.Errorf("a finalized node logs %q", log.lines)
+				}
+				return
+			}
+			if len(log.lines) != 1 {
+				t.Fatalf("the log has %q, want one line", log.lines)
+			}
+			for _, want := range append(cluster.Oldest.Pending(), "drossel upgrade finalize", "Config.FinalizeVersion to 3") {
+				if !strings.Contains(log.lines[0], want) {
+					t.Errorf("%q is missing from %s", want, log.lines[0])
+				}
+			}
+		})
+	}
+}
+
+func TestFinalizeVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := trio{t: t}
+		upgraded := func(name string, version uint32) *Node {
+			return c.start(name, 0, Config{FinalizeVersion: version, Store: &versionDisk{known: true, version: previousVersion}})
+		}
+		n1, n2 := upgraded("n1", LatestClusterVersion), upgraded("n2", previousVersion)
+		time.Sleep(2 * time.Minute)
+		wantClusterVersion(t, previousVersion, n1, n2) // n3 is unreachable
+
+		n3 := upgraded("n3", 0)
+		n1.Close()
+		n1 = upgraded("n1", previousVersion)
+		time.Sleep(2 * time.Minute)
+		wantClusterVersion(t, previousVersion, n1, n2, n3) // the number of an earlier upgrade has no effect
+
+		n1.Close()
+		n1 = upgraded("n1", LatestClusterVersion)
+		time.Sleep(time.Minute)
+		wantClusterVersion(t, LatestClusterVersion, n1, n2, n3)
+		if !slices.ContainsFunc(n2.Audit(t.Context(), time.Time{}, 0).Records, func(r AuditRecord) bool {
+			return r.Action == "upgrade.finalize" && r.Reason == "Config.FinalizeVersion"
+		}) {
+			t.Error("the audit log does not say what has finalized the cluster")
+		}
+	})
+}
+
+// TestFinalizeVersionWaitsForOlderMember has a member that is reachable, and supports only the previous version.
+func TestFinalizeVersionWaitsForOlderMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := new(mem.Network)
+		var old Network
+		n := start(t, Config{
+			Name: "n1", FinalizeVersion: LatestClusterVersion,
+			Connect: func(own transport.Hello, secret []byte) (Network, Membership) {
+				hello := own
+				hello.ID, hello.Boot, hello.MaxVersion = "old", 1, previousFrames
+				old = network.Node("old", hello, secret)
+				return network.Node("n1", own, secret), Static{
+					{ID: "n1", Boot: 1, Peer: "n1", State: ring.Active}, {ID: "old", Boot: 1, Peer: "old", State: ring.Active},
+				}
+			},
+		})
+		var peer oldNode
+		cluster.Call[struct{}, []byte]{Method: transport.ShareVersion}.Handle(&peer.Mux,
+			func(transport.Hello, struct{}) ([]byte, error) {
+				return []byte(`{"decided": true, "version": 2, "latest": 2}`), nil
+			})
+		if _, err := old.Listen(&peer); err != nil {
+			t.Fatal(err)
+		}
+		defer old.Close()
+		time.Sleep(2 * time.Minute)
+		s, err := n.UpgradeStatus(t.Context())
+		if want := []string{"old runs an older release (upgrade it)"}; err != nil || !slices.Equal(s.Obstacles(), want) {
+			t.Errorf("obstacles: %q, %v", s.Obstacles(), err)
+		}
+		wantClusterVersion(t, previousVersion, n)
+	})
+}
+
+func TestInvalidFinalizeVersion(t *testing.T) {
+	for want, cfg := range map[string]Config{
+		"want at most 3":             {FinalizeVersion: LatestClusterVersion + 1},
+		"conflicts with Unfinalized": {FinalizeVersion: LatestClusterVersion, Unfinalized: true},
+	} {
+		if err := cfg.Validate(); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
 }

@@ -34,6 +34,8 @@ const (
 	GetEntries Method = 10
 	// GetSaved requests the bucket groups of the given partitions as persisted on the receiver's
 	// disk.
+	//
+	// Deprecated: nodes use ReadSaved, and no longer answer this call.
 	GetSaved Method = 11
 	// ListEntries requests the overrides of a partition whose keys are known by name, with those
 	// names.
@@ -72,8 +74,7 @@ const (
 	AskRedisDoor Method = 25
 	// ShareVersion exchanges the cluster version. Body and reply are JSON.
 	ShareVersion Method = 26
-	// EraseBucket asks the owner of one bucket to erase its usage. The body is JSON. It is sent only in a
-	// finalized cluster.
+	// EraseBucket asks the owner of one bucket to erase its usage. The body is JSON.
 	EraseBucket Method = 27
 	// GetRemains requests the state that a node had of partitions before they were taken over. Body
 	// and reply are JSON.
@@ -119,7 +120,7 @@ const (
 	AskKeyStamps Method = 52
 	// AskCustomerDenials requests the latest denials of a customer. Body and reply are JSON.
 	AskCustomerDenials Method = 64
-	// RenewSlots renews concurrency slots at their owner. It is sent from cluster version 2 on.
+	// RenewSlots renews concurrency slots at their owner.
 	RenewSlots Method = 54
 	// AskCoverage requests what the checks of a node lack for its limits to apply.
 	AskCoverage Method = 70

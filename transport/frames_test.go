@@ -206,7 +206,7 @@ func TestTruncatedOrExtendedFrames(t *testing.T) {
 
 // A hello cut anywhere is malformed; what a later version adds behind it is skipped.
 func TestTruncatedOrExtendedHello(t *testing.T) {
-	want := Hello{ID: "n1x", Boot: 9, Label: "test", Fingerprint: "fp", MinVersion: 3, MaxVersion: 5, Kind: Bulk}
+	want := Hello{ID: "n1x", Boot: 9, Label: "test", Fingerprint: "fp", Kind: Bulk}.WithVersions()
 	frame := appendHello(nil, want, newNonce())
 	for n := range frame {
 		if _, err := decodeHello(frame[:n]); !errors.Is(err, ErrFrame) {
@@ -215,6 +215,17 @@ func TestTruncatedOrExtendedHello(t *testing.T) {
 	}
 	if got, err := decodeHello(append(frame, "fields of a later version"...)); err != nil || got != want {
 		t.Errorf("with fields behind: %v\n%s", err, show(got, want))
+	}
+}
+
+// The hello of an older release lacks the zone and the build. It must decode, so that its sender is told
+// to upgrade.
+func TestHelloOfOlderRelease(t *testing.T) {
+	want := Hello{ID: "n1x", Boot: 9, Label: "test", Fingerprint: "fp", MinVersion: 10, MaxVersion: 12, Kind: Bulk}
+	frame := appendHello(nil, want, newNonce())
+	const zoneAndBuild = 1 + 8
+	if got, err := decodeHello(frame[:len(frame)-zoneAndBuild]); err != nil || got != want {
+		t.Errorf("%v\n%s", err, show(got, want))
 	}
 }
 

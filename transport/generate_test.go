@@ -186,10 +186,8 @@ func anyHello() *rapid.Generator[Hello] {
 			MaxVersion:  rapid.Uint8().Draw(t, "max version"),
 			Kind:        Kind(rapid.Uint8().Draw(t, "kind")),
 		}
-		if h.MaxVersion >= buildsVersion {
+		if h.MaxVersion >= MinVersion {
 			h.Build = rapid.Uint64().Draw(t, "build")
-		}
-		if h.MaxVersion >= zonesVersion {
 			h.Zone = rapid.StringN(0, 20, MaxZoneBytes).Draw(t, "zone")
 		}
 		return h

@@ -13,7 +13,10 @@ import (
 // The bytes of one frame of every type, field by field. They are what nodes of other builds send and expect: a change
 // here breaks rolling upgrades, so it needs a new frame version.
 func TestGoldenBytes(t *testing.T) {
-	hello := Hello{ID: "n1", Boot: 42, Label: "test", Fingerprint: "fp", MinVersion: 3, MaxVersion: 4, Kind: Checks}
+	hello := Hello{
+		ID: "n1", Boot: 42, Label: "test", Fingerprint: "fp", MinVersion: 14, MaxVersion: 15, Kind: Checks,
+		Zone: "a", Build: 7,
+	}
 	checks := ChecksFrame{
 		Epoch:  0x0102030405060708,
 		Limits: []LimitsBody{{Ref: 300, Limits: []bucket.Limit{{Count: 100, Per: time.Second, Burst: 200}}}},
@@ -44,8 +47,8 @@ func TestGoldenBytes(t *testing.T) {
 	checkGolden(t, []goldenFrame{
 		{
 			name: "hello",
-			golden: `01 44524f5353454c 03 04 01 000102030405060708090a0b0c0d0e0f
-				000000000000002a 02 6e31 04 74657374 02 6670`,
+			golden: `01 44524f5353454c 0e 0f 01 000102030405060708090a0b0c0d0e0f
+				000000000000002a 02 6e31 04 74657374 02 6670 01 61 0000000000000007`,
 			got:     appendHello(nil, hello, []byte{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15}),
 			decodes: func(b []byte) bool { h, err := decodeHello(b); return err == nil && h == hello },
 		},

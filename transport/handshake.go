@@ -28,20 +28,14 @@ type Hello struct {
 	MinVersion, MaxVersion uint8
 	// Kind is the kind of the stream. Both sides must send the same value.
 	Kind Kind
-	// Zone is the node's availability zone, at most MaxZoneBytes. It is sent if MaxVersion is at least 13.
+	// Zone is the node's availability zone, at most MaxZoneBytes.
 	Zone string
-	// Build is a hash that identifies the node's program. It is sent if MaxVersion is at least 14.
+	// Build is a hash that identifies the node's program.
 	Build uint64
 }
 
 // MaxZoneBytes bounds Hello.Zone.
 const MaxZoneBytes = 63
-
-// zonesVersion is the first version whose hello has a zone. Older nodes skip it.
-const zonesVersion = 13
-
-// buildsVersion is the first version whose hello has a build.
-const buildsVersion = 14
 
 const (
 	nonceBytes = 16
@@ -80,13 +74,8 @@ func appendHello(b []byte, h Hello, nonce []byte) []byte {
 	b = appendBytes(b, h.ID)
 	b = appendBytes(b, h.Label)
 	b = appendBytes(b, h.Fingerprint)
-	if h.MaxVersion >= zonesVersion {
-		b = appendBytes(b, h.Zone)
-	}
-	if h.MaxVersion >= buildsVersion {
-		b = binary.BigEndian.AppendUint64(b, h.Build)
-	}
-	return b
+	b = appendBytes(b, h.Zone)
+	return binary.BigEndian.AppendUint64(b, h.Build)
 }
 
 // decodeHello decodes a hello. It ignores trailing fields that a later version may add, so that the
@@ -104,12 +93,11 @@ func decodeHello(frame []byte) (h Hello, err error) {
 	h.ID = string(r.Field(maxNameBytes))
 	h.Label = string(r.Field(maxNameBytes))
 	h.Fingerprint = string(r.Field(1 << 10))
-	if h.MaxVersion >= zonesVersion {
-		h.Zone = string(r.Field(MaxZoneBytes))
+	if h.MaxVersion < MinVersion {
+		return h, r.Err() // the hello of an older release may end here, and must get a refusal
 	}
-	if h.MaxVersion >= buildsVersion {
-		h.Build = r.Uint64()
-	}
+	h.Zone = string(r.Field(MaxZoneBytes))
+	h.Build = r.Uint64()
 	return h, r.Err()
 }
 

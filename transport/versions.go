@@ -3,8 +3,8 @@ package transport
 // The range of frame versions that this build supports. Two nodes use the highest version that both
 // support. A peer that supports none of these versions is refused.
 const (
-	MinVersion = 13
-	MaxVersion = 14
+	MinVersion = 14
+	MaxVersion = 15
 )
 
 // EntriesVersion is the first frame version with per-key overrides.

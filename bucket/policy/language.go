@@ -26,7 +26,7 @@ import (
 // which is named by an example. The fields of a new mapping go in the same entry as the field that
 // contains it.
 var language = [][]string{
-	{ // commit 5ffbfd2 and earlier
+	{ // release 0.1 and earlier
 		"file.version", "file.attributes", "file.units", "file.exempt", "file.policies",
 		"attribute.ipv4", "attribute.ipv6", "attribute.hash",
 		"policy.when", "policy.key", "policy.on_missing", "policy.limits", "policy.unlimited", "policy.tiers",
@@ -75,7 +75,7 @@ var language = [][]string{
 }
 
 // LanguageLevel returns the level of the policy language that this version supports. The level
-// increases whenever the language gains new syntax; commit 5ffbfd2 is level 1. A version also
+// increases whenever the language gains new syntax; release 0.1 is level 1. A version also
 // supports all lower levels.
 func LanguageLevel() int { return len(language) }
 

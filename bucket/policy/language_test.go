@@ -138,7 +138,7 @@ func TestLanguage(t *testing.T) {
 	}
 }
 
-// TestFirstLevel: what commit 5ffbfd2 knows is level 1 for ever.
+// TestFirstLevel: what release 0.1 knows is level 1 for ever.
 func TestFirstLevel(t *testing.T) {
 	if first := language[0]; len(first) != 72 || first[0] != "file.version" || first[71] != "algorithm: calendar" {
 		t.Errorf("level 1 has %d words: new ones get a line at the end", len(first))
@@ -185,7 +185,7 @@ func TestWordsAfter(t *testing.T) {
 	}
 }
 
-// TestTimesOfLevel1: rates, quotas and times that commit 5ffbfd2 reads are told from those that it refuses.
+// TestTimesOfLevel1: rates, quotas and times that release 0.1 reads are told from those that it refuses.
 func TestTimesOfLevel1(t *testing.T) {
 	for limit, first := range map[string]bool{
 		"rate: 10/s": true, "rate: 10k/250ms": true, "rate: 1_000/hour": true, "rate: 1M/30d": true, "quota: 5/minute": true, "quota: 5/month": true,

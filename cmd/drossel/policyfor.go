@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -13,12 +14,15 @@ import (
 // languageLevel is the label under which drossel version prints the number that --for takes.
 const languageLevel = "policy language level"
 
-// commitLevels maps the commits of releases to their language levels. It must list every commit in
-// test/release.
-var commitLevels = map[string]int{
-	"5ffbfd239d846ebf582f450855fddf8381942eda": 1,
-	"d8053e0732a7787ddb6aad7d8c60c16f40d5157f": 7,
-	"4d5d42a24a9a25053c093c46f6ea25d949a3078d": 12,
+// releases lists the language level of each release. It must have every commit in test/release.
+var releases = []struct {
+	name, commit string
+	level        int
+}{
+	{"0.1", "5ffbfd239d846ebf582f450855fddf8381942eda", 1},
+	{"0.2", "d8053e0732a7787ddb6aad7d8c60c16f40d5157f", 7},
+	{"0.3", "4d5d42a24a9a25053c093c46f6ea25d949a3078d", 12},
+	{"0.4", "80c86c54046c477dff84de1d61f49c4ee5719123", 13},
 }
 
 var (
@@ -29,7 +33,7 @@ var (
 )
 
 // levelFor returns the language level of a version, which is given as the output of drossel
-// version, as a commit, or as the level itself.
+// version, as the name or commit of a release, or as the level itself.
 func levelFor(version string) (level int, err error) {
 	version = strings.TrimSpace(version)
 	known := false
@@ -38,7 +42,7 @@ func levelFor(version string) (level int, err error) {
 		known = err == nil
 	} else if level, err = strconv.Atoi(version); err == nil && len(version) < 7 { // a longer number is a commit hash
 		known = true
-	} else if level, known = levelOfCommit(version); !known && oldVersionPattern.MatchString(version) {
+	} else if level, known = levelOfRelease(version); !known && oldVersionPattern.MatchString(version) {
 		level, known = 1, true // its level may be higher, but is unknown
 	}
 	switch own := policy.LanguageLevel(); {
@@ -54,13 +58,13 @@ func levelFor(version string) (level int, err error) {
 	return level, nil
 }
 
-// levelOfCommit returns the level of the release whose commit hash appears in text.
-func levelOfCommit(text string) (level int, known bool) {
-	for _, short := range commit.FindAllString(text, -1) {
-		for full, level := range commitLevels {
-			if strings.HasPrefix(full, short) {
-				return level, true
-			}
+// levelOfRelease returns the level of the release that text names, or whose commit hash appears in it.
+func levelOfRelease(text string) (level int, known bool) {
+	hashes := commit.FindAllString(text, -1)
+	for _, r := range releases {
+		abbreviates := func(hash string) bool { return strings.HasPrefix(r.commit, hash) }
+		if text == r.name || slices.ContainsFunc(hashes, abbreviates) {
+			return r.level, true
 		}
 	}
 	return 0, false

@@ -106,7 +106,9 @@ func upgradeText(s node.UpgradeStatus) string {
 			fmt.Fprintf(&b, "  %s\n", printable(item))
 		}
 	}
-	list("off until it is finalized:", s.Pending)
+	if len(s.Pending) > 0 {
+		list("off until it is finalized:", s.Pending)
+	}
 	if obstacles := s.Obstacles(); len(obstacles) > 0 {
 		list("before you can finalize:", obstacles)
 	} else {

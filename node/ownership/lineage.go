@@ -2,7 +2,6 @@ package ownership
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -45,7 +44,7 @@ func (l List) withLineage(lin lineage, awaited electorate) List {
 // without one.
 func (m *Machine) isStranded(now bucket.Instant) bool {
 	left, ok := m.healsIn(now)
-	return ok && left < 0 && m.legacyPeer() == ""
+	return ok && left < 0
 }
 
 // healsIn returns how much longer this member waits for a quorum before it recovers without one. ok
@@ -186,7 +185,6 @@ func (m *Machine) reset(now bucket.Instant, l List, reason string) {
 	fresh.peers = m.peers
 	fresh.seq = m.seq
 	fresh.placements = m.placements
-	fresh.legacy = m.legacy
 	fresh.maxLineage = max(m.maxLineage, m.list.lineage.id.N)
 	fresh.output = m.output
 	fresh.counters = m.counters
@@ -220,7 +218,6 @@ func (m *Machine) deserted(now, silence bucket.Instant) bool {
 func (m *Machine) abandonIfDeserted(now bucket.Instant) {
 	heal := bucket.Instant(m.cfg.Heal)
 	switch {
-	case m.legacyPeer() != "":
 	case m.deserted(now, heal):
 		m.reset(now, List{}, "all other members are gone")
 	case heal > 0 && !m.recovered && m.list.Empty() && m.hasFormer() && now-m.startedAt > heal:
@@ -232,30 +229,13 @@ func (m *Machine) abandonIfDeserted(now bucket.Instant) {
 	}
 }
 
-// Reads records whether another node can decode the messages for which IsMarked is true. Older
-// releases cannot, and while such a node is known, this one does not recover from a loss of quorum
-// by itself.
-func (m *Machine) Reads(id string, lineages bool) {
-	if lineages {
-		delete(m.legacy, id)
-	} else if !m.legacy[id] {
-		maps.DeleteFunc(m.legacy, func(id string, _ bool) bool { return !slices.Contains(m.others(), id) })
-		m.legacy[id] = true
-	}
-}
+// Reads does nothing.
+//
+// Deprecated: every release that can join a cluster decodes all messages.
+func (m *Machine) Reads(string, bool) {}
 
-// legacyPeer returns the ID of a node that does not support lineages, or "" if there is none.
-func (m *Machine) legacyPeer() string {
-	for _, id := range m.others() {
-		if m.legacy[id] {
-			return id
-		}
-	}
-	return ""
-}
-
-// IsMarked reports whether a message uses the extensions for recovery from a loss of quorum. Older
-// releases cannot decode such a message, so it must not be sent to them.
+// IsMarked reports whether a message uses the extensions for recovery from a loss of quorum. Release
+// 0.1 cannot decode such a message.
 func IsMarked(msg Message) bool {
 	switch msg := msg.(type) {
 	case *Heartbeat:

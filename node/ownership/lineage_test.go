@@ -264,24 +264,6 @@ var healScenarios = []scenario{
 		})
 		return 12*sec + healAfter
 	}},
-	{name: "heals: not beside an older version", heals: true, plan: func(w *world, r *rand.Rand, n int) time.Duration {
-		elder := name(r.IntN(n))
-		w.after(sec, func() { w.crash(elder) })
-		w.after(sec+100*ms, func() { w.old[elder] = true; w.restart(elder) })
-		w.after(3*sec, func() { killed(w, r, n/2+1, n) })
-		w.after(4*sec+2*healAfter, func() {
-			if w.oracle.heals > 0 {
-				w.fail("members go on without a majority, and %s can't read their list", elder)
-			}
-			delete(w.old, elder)
-			for i := range n { // all are updated
-				w.crash(name(i))
-				w.after(span(r, 10, 500), func() { w.restart(name(i)) })
-			}
-			w.oracle.forget()
-		})
-		return 8*sec + 2*healAfter
-	}},
 	{name: "heals: links flap", heals: true, plan: planFlapping},
 	{name: "heals: a majority sleeps", heals: true, plan: func(w *world, r *rand.Rand, n int) time.Duration {
 		w.after(sec, func() {

@@ -71,7 +71,7 @@ func (m *Machine) roll(now bucket.Instant) (nodes []string, ok bool) {
 // a stall, it first reads the messages that have arrived meanwhile.
 func (m *Machine) lacksQuorum(now bucket.Instant) bool {
 	awake := now-m.lastStep <= bucket.Instant(m.fence()) && now >= m.strain.backlogUntil
-	return m.cfg.Heal > 0 && !m.superseded && awake && !m.seesQuorum(now) && m.legacyPeer() == ""
+	return m.cfg.Heal > 0 && !m.superseded && awake && !m.seesQuorum(now)
 }
 
 // AnswerRoll answers the roll call of another node.

@@ -166,12 +166,9 @@ func (m *Machine) describeSilence(now bucket.Instant) string {
 	return text.String()
 }
 
-// describeHealing says when this node will recover without a quorum, or why it will not. The result
+// describeHealing says when this node will recover without a quorum. The result
 // is empty or begins with a separator.
 func (m *Machine) describeHealing(now bucket.Instant) string {
-	if legacy := m.legacyPeer(); m.cfg.Heal > 0 && legacy != "" {
-		return fmt.Sprintf("; it will not recover automatically, because %s runs an older version", legacy)
-	}
 	left, ok := m.healsIn(now)
 	switch {
 	case !ok || now-m.quorumSeenAt <= bucket.Instant(2*m.fence()): // most losses of authority are brief

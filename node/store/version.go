@@ -23,7 +23,7 @@ var foundedEmptyKey = []byte("founded_empty")
 
 // guardKey is the key of the guard against rollbacks. It sorts after all real revisions.
 //
-// Releases 5ffbfd2 and d8053e0 do not check the version of the database, but they refuse to start
+// Releases 0.1 and 0.2 do not check the version of the database, but they refuse to start
 // if they cannot decode a policy revision. So a finalized directory has a guard: a revision with an
 // invalid time, which their error message quotes.
 var guardKey = []byte{0xff}
@@ -109,7 +109,7 @@ func (s *Store) FinalizedAt() (unix int64, err error) {
 	return unix, nil
 }
 
-// KeepFinalizedAt stores when the upgrade to version 1 was finalized. Only release 4d5d42a2 uses that
+// KeepFinalizedAt stores when the upgrade to version 1 was finalized. Only release 0.3 uses that
 // time. The error wraps ErrStore.
 func (s *Store) KeepFinalizedAt(unix int64) error {
 	err := s.update(func(tx *writer) error { return tx.put(nodeBucket, finalizedKey, fmt.Append(nil, unix)) })

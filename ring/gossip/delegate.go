@@ -12,7 +12,8 @@ import (
 // encryptsVersion is the maximum delegate protocol version that a node announces if it accepts TLS.
 // Drossel sends no delegate messages, so the version serves as a flag: memberlist spreads it with
 // each node and older releases accept it, whereas they would reject a new field in meta. The
-// version in use must stay 0, the only one that older releases support.
+// version in use must stay 0, the only one that older releases support. Release 0.4 dials a node
+// without this flag in plaintext.
 const encryptsVersion = 1
 
 // delegate implements memberlist's callbacks. Most of them run under memberlist's lock, so calling
@@ -79,7 +80,6 @@ func (d *delegate) NotifyJoin(node *memberlist.Node) {
 		return
 	}
 	d.recipients.joined(node, m.member.ID)
-	d.roster.recordTLS(m.member, node.DMax >= encryptsVersion)
 	if d.roster.put(m.member) {
 		d.logDuplicateID(d.roster.local(), m.member, node)
 	}

@@ -40,17 +40,15 @@ func envelopeFor(id string) []byte {
 // recipients tracks the processes that read envelopes. The zero value is ready for concurrent use.
 type recipients struct {
 	mu       sync.Mutex
-	ids      map[memberlist.Address]string
-	departed []memberlist.Address // oldest first
-	mixed    bool                 // a member has run an older release
+	ids      map[memberlist.Address]string // "" for a process that reads none
+	departed []memberlist.Address          // oldest first
 }
 
 func (r *recipients) joined(node *memberlist.Node, id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if node.PCur < envelopeVersion {
-		r.mixed = true
-		return
+		id = "" // too old to join, but gossip must reach it, so that this node can say so
 	}
 	if r.ids == nil {
 		r.ids = make(map[memberlist.Address]string)
@@ -70,15 +68,18 @@ func (r *recipients) left(node *memberlist.Node) {
 	}
 }
 
-// envelope returns a new envelope, or nil for a seed, or a node that may be of an older release.
+// envelope returns a new envelope, or nil for a seed, or a node of an older release.
 func (r *recipients) envelope(to memberlist.Address) []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if id, ok := r.ids[to]; ok {
+		if id == "" {
+			return nil
+		}
 		return envelopeFor(id)
 	}
 	// A peer may ask this node to ping a member that died before this node joined.
-	if i := strings.LastIndexByte(to.Name, '/'); i > 0 && !r.mixed && len(r.ids) > 1 {
+	if i := strings.LastIndexByte(to.Name, '/'); i > 0 && len(r.ids) > 1 {
 		return envelopeFor(to.Name[:i])
 	}
 	return nil

@@ -19,20 +19,12 @@ type roster struct {
 	self   ring.Member
 	others map[string]ring.Member    // by ID; an entry with this node's ID is another process
 	addrs  map[string]netip.AddrPort // the gossip addresses of others, by ID
-	seen   map[string]listener       // by peer address; entries are never removed
-}
-
-// A listener is the newest process seen at a peer address. Records of older processes are ignored,
-// so that replaying one cannot downgrade a connection to plaintext.
-type listener struct {
-	boot     uint64
-	encrypts bool
 }
 
 func newRoster(self ring.Member) *roster {
 	return &roster{
 		changes: make(chan struct{}, 1), self: self,
-		others: make(map[string]ring.Member), addrs: make(map[string]netip.AddrPort), seen: make(map[string]listener),
+		others: make(map[string]ring.Member), addrs: make(map[string]netip.AddrPort),
 	}
 }
 
@@ -101,22 +93,6 @@ func (r *roster) locations() (all []memberAddrs) {
 		all = append(all, memberAddrs{ID: id, Gossip: addr, Peer: r.others[id].Peer})
 	}
 	return all
-}
-
-// recordTLS records whether a process accepts TLS.
-func (r *roster) recordTLS(m ring.Member, encrypts bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if m.Boot >= r.seen[m.Peer].boot {
-		r.seen[m.Peer] = listener{m.Boot, encrypts}
-	}
-}
-
-func (r *roster) plain(peer string) (boot uint64, plain bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	l, known := r.seen[peer]
-	return l.boot, known && !l.encrypts
 }
 
 // drop removes a process that is gone.

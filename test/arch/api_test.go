@@ -19,19 +19,26 @@ const apidiff = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5
 // program, with the reason. Types that moved and left an alias need no entry.
 var accepted = map[string]map[string]string{
 	"5ffbfd2": {
-		"./transport.MinVersion: value changed from 8 to 13":  framesChange,
-		"./transport.MaxVersion: value changed from 10 to 14": framesChange,
+		"./transport.MinVersion: value changed from 8 to 14":  framesChange,
+		"./transport.MaxVersion: value changed from 10 to 15": framesChange,
 	},
 	"d8053e0": {
-		"./transport.MinVersion: value changed from 10 to 13": framesChange,
-		"./transport.MaxVersion: value changed from 12 to 14": framesChange,
+		"./transport.MinVersion: value changed from 10 to 14": framesChange,
+		"./transport.MaxVersion: value changed from 12 to 15": framesChange,
 	},
 	"4d5d42a": {
-		"./transport.MinVersion: value changed from 10 to 13":    framesChange,
-		"./transport.MaxVersion: value changed from 13 to 14":    framesChange,
-		"./node.LatestClusterVersion: value changed from 1 to 2": "it names the highest version that a release supports",
+		"./transport.MinVersion: value changed from 10 to 14":    framesChange,
+		"./transport.MaxVersion: value changed from 13 to 15":    framesChange,
+		"./node.LatestClusterVersion: value changed from 1 to 3": versionChange,
+	},
+	"80c86c5": {
+		"./transport.MinVersion: value changed from 13 to 14":    framesChange,
+		"./transport.MaxVersion: value changed from 14 to 15":    framesChange,
+		"./node.LatestClusterVersion: value changed from 2 to 3": versionChange,
 	},
 }
+
+const versionChange = "it names the highest version that a release supports"
 
 const framesChange = "the range of frame versions describes the release, and nodes negotiate within it"
 

@@ -17,8 +17,9 @@ import (
 // must preserve the information that there may be something to move.
 func TestBearerKeysOfReleases(t *testing.T) {
 	machine.Heavy(t)
-	old, this := command{program: released(t, release.Third)}, command{swift: true}
 	t.Parallel()
+	old, this := command{program: released(t, release.Third)}, command{swift: true}
+	last := command{program: released(t, release.Last)}
 	keys := names("sk-live-0123456789abcdef0123456789-", 8)
 	text := "version: 1\npolicies: {api: {key: [api_key], limits: [{quota: 100/year}]}}\napi_keys:\n  keys:\n"
 	for i, key := range keys {
@@ -52,10 +53,10 @@ func TestBearerKeysOfReleases(t *testing.T) {
 		"old finalizes, old exports",
 		"old finalizes, old checks", // it moves the usage, but also keeps it in the former bucket for a day
 		"old finalizes, old checks, old exports",
-		"old finalizes, old hands-over",
+		"old finalizes, last finalizes, last hands-over",
 		"this finalizes, this exports",
 		"this finalizes, this hands-over, this exports",
-		"this checks, old checks, this finalizes, this exports",
+		"this checks, last checks, this finalizes, this exports",
 	} {
 		t.Run(way, func(t *testing.T) {
 			t.Parallel()
@@ -65,7 +66,7 @@ func TestBearerKeysOfReleases(t *testing.T) {
 			}
 			for step := range strings.SplitSeq(way+", this checks", ", ") {
 				who, verb, _ := strings.Cut(step, " ")
-				c := map[string]command{"old": old, "this": this}[who]
+				c := map[string]command{"old": old, "last": last, "this": this}[who]
 				if verb == "exports" {
 					dir = this.restore(t, c.export(t, dir))
 					continue

@@ -176,8 +176,10 @@ func TestClientIsCutOff(t *testing.T) {
 // for no lease, so that node decides every check. Later releases grant leases.
 func TestClientLeasesWithReleases(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	for _, commit := range release.Commits {
-		t.Run(release.Short(commit), func(t *testing.T) {
+		t.Run(release.Name(commit), func(t *testing.T) {
+			t.Parallel()
 			old := command{program: released(t, commit)}.start(t, "--policy", file(t, "limits.yaml", stockPolicy))
 			c := dialLeasing(t, old.grpc)
 			if commit != release.First {

@@ -10,12 +10,13 @@ import (
 	"github.com/drossel-dev/drossel/test/release"
 )
 
-// keysOf is a text with a word that commit 5ffbfd2 does not know, and one policy.
+// keysOf is a text with a word that release 0.1 does not know, and one policy.
 func keysOf(burst int) string { return burstOf(burst) + "api_keys: {shadow: true}\n" }
 
 // TestLanguageOfReleases: what validate --for says of a released version is what the program of that version says itself.
 func TestLanguageOfReleases(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	whole, err := os.ReadFile("../../cmd/internal/schema/testdata/whole.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -34,9 +35,10 @@ func TestLanguageOfReleases(t *testing.T) {
 		texts = append(texts, "version: 1\npolicies: {api: {key: [], limits: [{rate: "+rate+"}]}}\n")
 	}
 	for _, commit := range release.Commits {
-		t.Run(release.Short(commit), func(t *testing.T) {
+		t.Run(release.Name(commit), func(t *testing.T) {
+			t.Parallel()
 			if r := run(t, "policy", "validate", "--for", commit, file(t, "old.yaml", burstOf(1))); r.code != 0 {
-				t.Fatalf("%s\nif its level is not known, add it to commitLevels in cmd/drossel/policyfor.go", r.stderr)
+				t.Fatalf("%s\nif its level is not known, add it to releases in cmd/drossel/policyfor.go", r.stderr)
 			}
 			old, compared := command{program: released(t, commit)}, 0
 			for i, text := range texts {

@@ -28,8 +28,8 @@ policies:
 // that only the other node has, so it fails if a call or its reply is not understood.
 func TestCallsBetweenReleases(t *testing.T) {
 	machine.Heavy(t)
-	previous := command{program: released(t, release.Last)}
 	t.Parallel()
+	previous := command{program: released(t, release.Last)}
 	args := slices.Concat(patient, []string{
 		"--policy", file(t, "limits.yaml", mixedPolicies), "--redis-door", "127.0.0.1:0",
 		"--secret-file", file(t, "secret", strings.Repeat("s", 32)),

@@ -90,8 +90,8 @@ func TestRedisInspect(t *testing.T) {
 // listener, and hands them back unchanged.
 func TestCountersThroughReleases(t *testing.T) {
 	machine.Heavy(t)
-	program := released(t, release.Last)
 	t.Parallel()
+	program := released(t, release.Last)
 	d := start(t, "--name", "new", "--redis-door", "127.0.0.1:0", "--unfinalized")
 	c, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{d.redis}, DisableCache: true})
 	if err != nil {

@@ -21,6 +21,7 @@ var releases struct {
 }
 
 // released returns the program of a released version, for command. The first caller builds it.
+// It skips the test as release.Source does.
 func released(t *testing.T, commit string) string {
 	t.Helper()
 	source := release.Source(t, commit)
@@ -28,7 +29,7 @@ func released(t *testing.T, commit string) string {
 	defer releases.Unlock()
 	program, built := releases.programs[commit]
 	if !built {
-		program = filepath.Join(filepath.Dir(swift), "drossel-"+release.Short(commit))
+		program = filepath.Join(filepath.Dir(swift), "drossel-"+release.Name(commit))
 		if err := build(source, program); err != nil {
 			t.Fatal(err)
 		}
@@ -48,16 +49,25 @@ type origin struct {
 
 var (
 	unfinalizedThird = origin{release.Third, 0}
-	origins          = []origin{{release.First, 0}, {release.Second, 0}, unfinalizedThird, {release.Third, 1}}
+	unfinalizedLast  = origin{release.Last, 1}
+
+	// olderOrigins have fixtures. Their programs run only in test/run --all.
+	olderOrigins = []origin{{release.First, 0}, {release.Second, 0}, unfinalizedThird, {release.Third, 1}}
+	origins      = append(slices.Clone(olderOrigins), unfinalizedLast, origin{release.Last, 2})
 )
 
-func (o origin) String() string { return fmt.Sprintf("%s v%d", release.Short(o.commit), o.version) }
+func (o origin) String() string { return fmt.Sprintf("%s-v%d", release.Name(o.commit), o.version) }
+
+func (o origin) isUnfinalized() bool { return o == unfinalizedThird || o == unfinalizedLast }
+
+// since reports whether the origin is the given release, or a later one.
+func (o origin) since(commit string) bool { return slices.Contains(release.Since(commit), o.commit) }
 
 // command returns the release's program, set up to found clusters of the origin's version.
 func (o origin) command(t *testing.T) command {
 	t.Helper()
 	c := command{program: released(t, o.commit)}
-	if o == unfinalizedThird {
+	if o.isUnfinalized() {
 		c.env = []string{"DROSSEL_UNFINALIZED=true"}
 	}
 	return c
@@ -96,8 +106,8 @@ func editions(t *testing.T, client *web, d *daemon) []edition {
 // effect on callers.
 func TestClusterWithReleases(t *testing.T) {
 	machine.Heavy(t)
-	program := released(t, release.Last)
 	t.Parallel()
+	program := released(t, release.Last)
 	args := slices.Concat(patient, []string{"--policy", file(t, "limits.yaml", burstOf(10)), "--label", t.Name()})
 	var nodes []*daemon
 	for i, c := range []command{{program: program}, {swift: true}, {program: program}} {

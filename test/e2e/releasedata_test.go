@@ -22,18 +22,18 @@ func TestOperatorDataOfReleases(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
 	for _, commit := range release.Since(release.Second) {
-		old, this := command{program: released(t, commit)}, command{swift: true}
+		this := command{swift: true}
 		for _, how := range []string{"SIGTERM", "SIGKILL"} {
-			t.Run(release.Short(commit)+" upgrade "+how, func(t *testing.T) {
+			t.Run(release.Name(commit)+" upgrade "+how, func(t *testing.T) {
 				t.Parallel()
-				operatorDataPersists(t, old, this, how == "SIGKILL")
+				operatorDataPersists(t, command{program: released(t, commit)}, this, how == "SIGKILL")
 			})
 			if commit != release.Last {
 				continue
 			}
-			t.Run(release.Short(commit)+" rollback "+how, func(t *testing.T) {
+			t.Run(release.Name(commit)+" rollback "+how, func(t *testing.T) {
 				t.Parallel()
-				operatorDataPersists(t, this, old, how == "SIGKILL")
+				operatorDataPersists(t, this, command{program: released(t, commit)}, how == "SIGKILL")
 			})
 		}
 	}

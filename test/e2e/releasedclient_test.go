@@ -95,14 +95,16 @@ func buildWithRelease(t *testing.T, commit, name string) string {
 func TestClientsOfReleases(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
-	t.Run(release.Short(release.First), func(t *testing.T) {
+	t.Run(release.Name(release.First), func(t *testing.T) {
+		t.Parallel()
 		client := command{program: buildWithRelease(t, release.First, "testdata/firstclient.go.txt")}
 		for _, server := range []command{{program: released(t, release.First)}, {swift: true}} {
 			client.run(t, server.start(t, "--policy", file(t, "limits.yaml", policies)).grpc).wants(t, 0, firstClientOutput)
 		}
 	})
 	for _, commit := range release.Since(release.Second) {
-		t.Run(release.Short(commit), func(t *testing.T) {
+		t.Run(release.Name(commit), func(t *testing.T) {
+			t.Parallel()
 			program := buildWithRelease(t, commit, "testdata/releasedclient.go.txt")
 			// The release's own daemon shows that the expected output is not merely today's.
 			t.Run("own daemon", func(t *testing.T) { tryReleasedClient(t, program, command{program: released(t, commit)}) })
@@ -134,7 +136,8 @@ func tryReleasedClient(t *testing.T, client string, server command) {
 func TestCommandsAcrossReleases(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
-	t.Run(release.Short(release.First), func(t *testing.T) {
+	t.Run(release.Name(release.First), func(t *testing.T) {
+		t.Parallel()
 		first, current := command{program: released(t, release.First)}, command{swift: true}
 		for _, n := range []mixedNode{{current.start(t, patient...), first}, {first.start(t, patient...), current}} {
 			n.run(t, "policy", "apply", file(t, "limits.yaml", policies)).wants(t, 0, " 1 (")
@@ -147,7 +150,8 @@ func TestCommandsAcrossReleases(t *testing.T) {
 		}
 	})
 	for _, commit := range release.Since(release.Second) {
-		t.Run(release.Short(commit), func(t *testing.T) {
+		t.Run(release.Name(commit), func(t *testing.T) {
+			t.Parallel()
 			previous, current := command{program: released(t, commit)}, command{swift: true}
 			limits := file(t, "limits.yaml", releasedClientPolicies)
 			args := slices.Concat(patient, []string{"--policy", limits})

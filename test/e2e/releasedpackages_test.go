@@ -19,7 +19,8 @@ func TestPackagesOfReleases(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
 	for _, commit := range release.Since(release.Third) {
-		t.Run(release.Short(commit), func(t *testing.T) {
+		t.Run(release.Name(commit), func(t *testing.T) {
+			t.Parallel()
 			source := release.Source(t, commit)
 			oldNode := copyNodePackage(t, filepath.Join(source, nodeClientDir), source)
 			runNodeTool(t, oldNode, "node", "node_modules/typescript/bin/tsc", "--noCheck")

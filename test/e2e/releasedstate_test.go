@@ -44,9 +44,10 @@ func TestDataOfReleases(t *testing.T) {
 	for _, from := range origins {
 		for _, how := range []string{"SIGTERM", "SIGKILL"} {
 			t.Run(from.String()+" "+how, func(t *testing.T) {
-				old := from.command(t)
 				t.Parallel()
-				s := writeReleasedState(t, old, how == "SIGKILL")
+				old := from.command(t)
+				// One case for each release is enough with the default number of partitions, which is much slower.
+				s := writeReleasedState(t, old, how == "SIGKILL", how == "SIGKILL" || from.isUnfinalized())
 				var backups []string
 				for _, dir := range s.dirs {
 					backups = append(backups, old.export(t, dir))
@@ -60,9 +61,9 @@ func TestDataOfReleases(t *testing.T) {
 	}
 	// After a full stop the nodes fetch saved counters from each other, also across versions.
 	t.Run("mixed", func(t *testing.T) {
-		last := released(t, release.Last)
 		t.Parallel()
-		writeReleasedState(t, command{program: last}, false).restart(t, [3]string{1: last})
+		last := released(t, release.Last)
+		writeReleasedState(t, command{program: last}, false, true).restart(t, [3]string{1: last})
 	})
 }
 
@@ -77,10 +78,10 @@ type releasedState struct {
 
 const releasedKeys = 30
 
-func writeReleasedState(t *testing.T, old command, killed bool) *releasedState {
+func writeReleasedState(t *testing.T, old command, killed, fewPartitions bool) *releasedState {
 	s := &releasedState{durable: newDurable(t), client: newWeb(t)}
 	s.programs = [3]string{old.program, old.program, old.program}
-	if killed { // one case for each release is enough with the default, which is much slower
+	if fewPartitions {
 		s.partitions = []string{"DROSSEL_PARTITIONS=31"}
 	}
 	s.env = slices.Concat(old.env, s.partitions)
@@ -155,8 +156,8 @@ func (s *releasedState) verify(t *testing.T, d *daemon) {
 			}
 		}
 	}
-	if got := s.client.metrics(t, d)["drossel_cluster_version"]; got != 1 {
-		t.Errorf("drossel_cluster_version is %v at %s, want 1", got, d.name)
+	if got := s.client.metrics(t, d)["drossel_cluster_version"]; got != 2 {
+		t.Errorf("drossel_cluster_version is %v at %s, want 2", got, d.name)
 	}
 	if line := d.line("level=ERROR"); line != "" {
 		t.Error(line)

@@ -16,8 +16,8 @@ import (
 // the fallback, and the release reads everything that this version has written.
 func TestUpgradeAndBack(t *testing.T) {
 	machine.Heavy(t)
-	old, this := command{program: released(t, release.Last)}, command{swift: true}
 	t.Parallel()
+	old, this := command{program: released(t, release.Last)}, command{swift: true}
 	disks, client, begun := t.TempDir(), newWeb(t), time.Now()
 	disk := func(name string) []string { return []string{"--data-dir", filepath.Join(disks, name)} }
 	r := &roster{args: slices.Concat(patient, []string{

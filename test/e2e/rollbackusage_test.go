@@ -15,8 +15,8 @@ import (
 // Redis. Before finalizing, the previous release must decide by these states, and hand them back.
 func TestRollbackKeepsNewUsage(t *testing.T) {
 	machine.Heavy(t)
-	old, this := command{program: released(t, release.Last)}, command{swift: true}
 	t.Parallel()
+	old, this := command{program: released(t, release.Last)}, command{swift: true}
 	text, policies := "version: 1\nunits: [tokens]\npolicies:\n", []string(nil)
 	for kind, limit := range map[string]string{
 		"bucket": "rate: %d/30d", "quota": "quota: %d/month", "sliding": "rate: %d/30d, algorithm: sliding_window",

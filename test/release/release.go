@@ -2,6 +2,7 @@ package release
 
 import (
 	"archive/zip"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,27 +25,40 @@ const Second = "d8053e0732a7787ddb6aad7d8c60c16f40d5157f"
 // otherwise version 0. It adds the Node.js and Python clients.
 const Third = "4d5d42a24a9a25053c093c46f6ea25d949a3078d"
 
+// Fourth speaks peer frames up to version 14. Its clusters have version 2 if they are finalized, and
+// otherwise version 1.
+const Fourth = "80c86c54046c477dff84de1d61f49c4ee5719123"
+
 // Last is the only release whose nodes work in one cluster with nodes of this version.
-const Last = Third
+const Last = Fourth
 
 // Commits are the releases that this version stays compatible with, oldest first. Programs that
 // compile against one of them keep compiling, its clients keep working, and its data directories
 // and backups can be opened. Append each new release, and update [Last].
-var Commits = []string{First, Second, Third}
+var Commits = []string{First, Second, Third, Fourth}
 
 // Since returns a release and all later ones.
 func Since(commit string) []string { return Commits[slices.Index(Commits, commit):] }
 
+// Name returns the name of a release in the manual, such as "0.4".
+func Name(commit string) string { return fmt.Sprintf("0.%d", slices.Index(Commits, commit)+1) }
+
 // Short returns the abbreviated name of a commit, for messages and names of tests.
 func Short(commit string) string { return commit[:7] }
 
-// Source returns a directory with the files of a commit, which the caller must not change. If the
-// repository does not have the commit, the test is skipped, or fails in test/run --full.
+// Source returns a directory with the files of a release, which the caller must not change. Building
+// a release takes long, so Source skips the test unless [machine.Full], and for a release before [Last]
+// unless [machine.All]. If the repository does not have the commit, the test is skipped, or fails in
+// test/run --full.
 //
 // The directory is kept in the user's cache directory, because the go command reuses compiled
 // packages only if their directory is the same.
 func Source(t *testing.T, commit string) string {
 	t.Helper()
+	machine.Heavy(t)
+	if commit != Last {
+		machine.Exhaustive(t)
+	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		cache = os.TempDir()

@@ -10,8 +10,8 @@ import (
 	"github.com/drossel-dev/drossel/node"
 )
 
-// TestIdleSlots checks that idle slots are replicated only until an upgrade is finalized, and that
-// either way they survive a handoff and a failover.
+// TestIdleSlots checks that idle slots are not replicated, and that they survive a handoff and a
+// failover, both before and after an upgrade is finalized.
 func TestIdleSlots(t *testing.T) {
 	for _, unfinalized := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -63,7 +63,7 @@ func TestIdleSlots(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			before := replicated()
 			time.Sleep(4 * time.Second)
-			if bytes := replicated() - before; (bytes > 0) != unfinalized {
+			if bytes := replicated() - before; bytes > 0 {
 				t.Errorf("unfinalized %v: idle slots replicated %d bytes", unfinalized, bytes)
 			}
 			wantHeld("while idle")

@@ -49,7 +49,7 @@ func newZoned(t *testing.T, names []string, zones map[string]string, disks bool)
 			c.Groups = z.disks[c.Name]
 		}
 		if c.Zone == "" {
-			c.Connect = z.speaking(13)
+			c.Connect = z.speaking(transport.MinVersion)
 		}
 	})
 	z.begin(names...)

@@ -9,7 +9,7 @@ import (
 )
 
 // checkWithFormerKeys is Limiter.CheckTogether, but also counts limit overrides in the buckets of release
-// 4d5d42a2, whose keys include the count. So usage survives an upgrade and a rollback. Windows of up to a
+// 0.3, whose keys include the count. So usage survives an upgrade from it. Windows of up to a
 // minute are not worth the second bucket.
 func (s *Service) checkWithFormerKeys(ctx context.Context, reqs []policy.Request) []policy.Result {
 	all := slices.Clip(reqs)

@@ -36,9 +36,9 @@ type Config struct {
 	// Required refuses peers without TLS and, if Keys.Roots is set, peers without a certificate
 	// from those CAs.
 	Required bool
-	// Plain reports whether the process at an address is known not to support TLS, and returns its
-	// boot number. Its source must be authenticated: anyone who can forge the answer can downgrade
-	// the connection and read it. If Plain is nil, all peers are assumed to support TLS.
+	// Plain is ignored.
+	//
+	// Deprecated: every release that can join a cluster supports TLS.
 	Plain func(addr string) (boot uint64, plain bool)
 	// Enter decides whether to admit an incoming connection. If it does, release is called when the
 	// other end has sent a valid hello, or when the connection closes. The hello must arrive within
@@ -202,9 +202,8 @@ func (n *Network) Dial(ctx context.Context, addr string) (transport.Peer, error)
 	if err != nil {
 		return nil, fmt.Errorf("dial peer %s: %w", addr, err)
 	}
-	boot, plain := n.usePlaintext(t, addr)
 	creds, name := &clientCreds{TransportCredentials: insecure.NewCredentials()}, addr
-	if !plain {
+	if t.encrypts() {
 		creds.TransportCredentials, name = credentials.NewTLS(t.clientConfig()), t.serverName()
 	}
 	cc, err := grpc.NewClient("passthrough:///"+addr,
@@ -222,7 +221,7 @@ func (n *Network) Dial(ctx context.Context, addr string) (transport.Peer, error)
 		return nil, fmt.Errorf("dial peer %s: %w", addr, err)
 	}
 	connCtx, cancel := context.WithCancel(context.Background())
-	c := &conn{net: n, cc: cc, cancel: cancel, encrypted: !plain}
+	c := &conn{net: n, cc: cc, cancel: cancel, encrypted: t.encrypts()}
 	if !n.adopt(c) {
 		c.Close()
 		return nil, fmt.Errorf("dial peer %s: the network is closed", addr)
@@ -234,9 +233,6 @@ func (n *Network) Dial(ctx context.Context, addr string) (transport.Peer, error)
 		to   **stream
 	}{{transport.Checks, &c.checks}, {transport.Bulk, &c.bulk}} {
 		*open.to, c.hello, err = n.open(connCtx, t, cc, open.kind)
-		if err == nil && boot != 0 && c.hello.Boot != boot {
-			err = errors.New("the process at this address is not the one that is known to lack TLS")
-		}
 		if err != nil {
 			c.Close()
 			return nil, fmt.Errorf("dial peer %s: %w", addr, creds.explain(err))
@@ -247,18 +243,6 @@ func (n *Network) Dial(ctx context.Context, addr string) (transport.Peer, error)
 		return nil, fmt.Errorf("dial peer %s: %w", addr, ctx.Err())
 	}
 	return c, nil
-}
-
-// usePlaintext reports whether to dial a peer without TLS. If boot is not 0, only that process may
-// answer.
-func (n *Network) usePlaintext(t *trust, addr string) (boot uint64, plain bool) {
-	if !t.encrypts() {
-		return 0, true
-	}
-	if t.required || n.cfg.Plain == nil {
-		return 0, false
-	}
-	return n.cfg.Plain(addr)
 }
 
 // open opens a stream of the given kind, and performs the client's side of the handshake.

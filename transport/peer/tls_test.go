@@ -37,10 +37,6 @@ func dialWith(t *testing.T, cfg peer.Config, addr string) (transport.Peer, error
 }
 
 // plainBoot says that the process with a boot speaks no TLS.
-func plainBoot(boot uint64) func(string) (uint64, bool) {
-	return func(string) (uint64, bool) { return boot, true }
-}
-
 // TestKeyCombinations has nodes with different keys dial each other.
 func TestKeyCombinations(t *testing.T) {
 	old := peer.Keys{Secrets: [][]byte{[]byte("a")}} // of a version without TLS
@@ -55,10 +51,8 @@ func TestKeyCombinations(t *testing.T) {
 		{name: "another secret", dialed: peer.Config{Keys: keysOf("a")}, dialer: peer.Config{Keys: keysOf("b")}, refused: "another secret"},
 		{name: "an older dialer", dialed: peer.Config{Keys: keysOf("a")}, dialer: peer.Config{Keys: old}, clear: true},
 		{name: "an older dialer and TLS required", dialed: peer.Config{Keys: keysOf("a"), Required: true}, dialer: peer.Config{Keys: old}, refused: "dial"},
-		{name: "an older listener", dialed: peer.Config{Keys: old}, dialer: peer.Config{Keys: keysOf("a"), Plain: plainBoot(1)}, clear: true},
-		{name: "an older listener that is not known to be one", dialed: peer.Config{Keys: old}, dialer: peer.Config{Keys: keysOf("a")}, refused: "does not use TLS"},
-		{name: "an older listener and TLS required", dialed: peer.Config{Keys: old}, dialer: peer.Config{Keys: keysOf("a"), Required: true, Plain: plainBoot(1)}, refused: "does not use TLS"},
-		{name: "somebody else than the older listener", dialed: peer.Config{Keys: keysOf("a")}, dialer: peer.Config{Keys: keysOf("a"), Plain: plainBoot(7)}, refused: "is not the one that is known to lack TLS"},
+		{name: "an older listener", dialed: peer.Config{Keys: old}, dialer: peer.Config{Keys: keysOf("a")}, refused: "does not use TLS"},
+		{name: "an older listener and TLS required", dialed: peer.Config{Keys: old}, dialer: peer.Config{Keys: keysOf("a"), Required: true}, refused: "does not use TLS"},
 		{name: "a secret that was added", dialed: peer.Config{Keys: keysOf("a")}, dialer: peer.Config{Keys: keysOf("a", "b")}},
 		{name: "a secret that is used", dialed: peer.Config{Keys: keysOf("a", "b")}, dialer: peer.Config{Keys: keysOf("b", "a")}},
 		{name: "a secret that is used by the other side", dialed: peer.Config{Keys: keysOf("b", "a")}, dialer: peer.Config{Keys: keysOf("a", "b")}},

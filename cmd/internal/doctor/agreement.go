@@ -34,12 +34,15 @@ func (f *findings) checkVersions(answering []member) {
 // checkFinalized reports the features that wait for drossel upgrade finalize. That is only a note, because
 // operators keep a cluster unfinalized for as long as they may want to roll back.
 func (f *findings) checkFinalized(withFacts []member) {
-	i := slices.IndexFunc(withFacts, func(m member) bool { return len(m.Facts.Pending) > 0 })
+	i := slices.IndexFunc(withFacts, func(m member) bool { return m.Facts.Unfinalized || len(m.Facts.Pending) > 0 })
 	if i < 0 {
 		return
 	}
-	f.add(Note, "versions", "",
-		"The upgrade is not finalized, so these features are off: "+strings.Join(withFacts[i].Facts.Pending, "; ")+".",
+	text := "The upgrade is not finalized."
+	if off := withFacts[i].Facts.Pending; len(off) > 0 {
+		text = "The upgrade is not finalized, so these features are off: " + strings.Join(off, "; ") + "."
+	}
+	f.add(Note, "versions", "", text,
 		"Run drossel upgrade finalize when all nodes are upgraded and you no longer need to roll back.")
 }
 

@@ -87,6 +87,9 @@ func TestOfCluster(t *testing.T) {
 		"unfinalized": {
 			each(func(m member) { m.Facts.Pending = []string{"one", "two"} }), "note versions: features are off: one; two.",
 		},
+		"unfinalized without features": {
+			each(func(m member) { m.Facts.Unfinalized = true }), "note versions: The upgrade is not finalized.",
+		},
 		"down": {func(n nodes) {
 			n[2].Status, n[2].Facts = nil, nil
 			n[0].Facts.Unreached, n[1].Facts.Unreached, n[0].Facts.Gossip.Members = missed, missed, visited(gossip.Unreachable)

@@ -9,7 +9,6 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/table"
-	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/settings/audit"
 	"github.com/drossel-dev/drossel/node/internal/settings/keystore"
 	"github.com/drossel-dev/drossel/transport/access"
@@ -69,14 +68,8 @@ func (a *APIKeys) Update(ctx context.Context, changes []policy.APIKeyChange) []p
 
 // encode validates k, and returns the text of its entry. It adjusts k to what is stored.
 func (a *APIKeys) encode(id bucket.ID, k *policy.APIKey) (string, error) {
-	switch err := k.Validate(); {
-	case err != nil:
+	if err := k.Validate(); err != nil {
 		return "", err
-	case a.cl.Finalized(cluster.Version2):
-	case k.Name != "":
-		return "", fmt.Errorf("%w: names of API keys need a finalized cluster: %s", policy.ErrInvalid, finalizeAdvice)
-	default:
-		k.Hint, k.CreatedAt = "", time.Time{}
 	}
 	if k.Hint != "" && k.CreatedAt.IsZero() {
 		k.CreatedAt = a.cl.TimeOfDay().UTC().Truncate(time.Second)

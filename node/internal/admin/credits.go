@@ -9,7 +9,6 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/table"
-	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 	"github.com/drossel-dev/drossel/node/internal/settings/apikeys"
 	"github.com/drossel-dev/drossel/node/internal/settings/audit"
@@ -76,8 +75,6 @@ func (c *Credits) resolve(ctx context.Context, req *policy.TopUp) (*topUp, error
 		problem = fmt.Sprintf("id has %d bytes, want 1 to %d: give the ID of the payment", len(req.ID), maxTopUpID)
 	case !o.store.HasDisk():
 		problem = "a restart would lose top-ups: start all nodes with --data-dir, or set Config.Store and Config.Groups"
-	case !o.cl.Finalized(cluster.Version2):
-		problem = "older nodes would lose top-ups: upgrade all nodes, and run drossel upgrade finalize"
 	}
 	if problem != "" {
 		return nil, fmt.Errorf("%w: %s", policy.ErrInvalid, problem)

@@ -16,11 +16,8 @@ import (
 	"github.com/drossel-dev/drossel/transport/access"
 )
 
-const (
-	noCustomersSection = "the policies have no customers section, so records affect no request: " +
-		"add customers: {attribute: tenant} to them"
-	finalizeAdvice = "upgrade all nodes, and run drossel upgrade finalize"
-)
+const noCustomersSection = "the policies have no customers section, so records affect no request: " +
+	"add customers: {attribute: tenant} to them"
 
 // Customers changes the customer records in the limits store.
 type Customers struct {
@@ -81,8 +78,6 @@ func (cs *Customers) validate(policies *policy.Set, c *policy.CustomerChange) er
 	fields := c.Apply(policy.Customer{})
 	intended := policies.MisspeltTier(&policy.Request{User: &policy.APIKey{Tier: fields.Tier}})
 	switch {
-	case !cs.cl.Finalized(cluster.Version2):
-		return fmt.Errorf("%w: customer records need a finalized cluster: %s", policy.ErrInvalid, finalizeAdvice)
 	case intended != "":
 		return fmt.Errorf("%w: the policies have no tier %q: did you mean %q?", policy.ErrInvalid, fields.Tier, intended)
 	case fields.Suspended && policies.CustomerAttribute() == "":

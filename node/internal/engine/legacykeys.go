@@ -188,7 +188,7 @@ func (s *legacyKeys) moveOverride(ctx context.Context, pl *rules.Plan, req *poli
 }
 
 // A usageMove names the buckets of one API key, or of one of its shards. The ledger has the usage
-// that release 4d5d42a2 has copied without erasing it.
+// that release 0.3 has copied without erasing it.
 type usageMove struct{ from, ledger, to bucket.ID }
 
 // moveUsage brings m.to up to date with the former bucket. Nodes that do so at the same time send

@@ -3,7 +3,6 @@ package history
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -57,7 +56,6 @@ func (s *Service) erase(ctx context.Context, q eraseRequest) (e Erased) {
 	if e.Found && !q.DryRun && len(errs) == 0 { // a copy may have arrived at a node that had already erased
 		_, errs = eraseCall.Gather(ctx, s.cl, q)
 	}
-	maps.DeleteFunc(errs, func(_ string, err error) bool { return errors.Is(err, cluster.ErrUnknownCall) })
 	e.Missing = errs
 	if len(errs) > 0 {
 		e.Stays = []string{"any usage history, including copies, at " + strings.Join(slices.Sorted(maps.Keys(errs)), ", ")}

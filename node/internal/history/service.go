@@ -183,10 +183,7 @@ func ask[Q, R any](
 
 // absence explains why a member has no listing, and reports whether it records no history at all.
 func absence(err error) (reason string, unrecorded bool) {
-	switch {
-	case errors.Is(err, cluster.ErrUnknownCall):
-		return "its release is too old to keep history", true
-	case errors.Is(err, errDisabled):
+	if errors.Is(err, errDisabled) {
 		return err.Error(), true
 	}
 	return "it is unreachable", false

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"math"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -22,15 +21,11 @@ import (
 type slowPeer struct {
 	noPeers
 	other *Manager
-	old   bool // it is of a release that does not send pages
 }
 
 func (slowPeer) IDs() iter.Seq[string] { return slices.Values([]string{"b"}) }
 
 func (p slowPeer) Call(ctx context.Context, _ string, m transport.Method, body []byte) ([]byte, error) {
-	if p.old && m == transport.ReadSaved {
-		m = math.MaxInt8
-	}
 	reply, err := p.other.cfg.Mux.Answer(transport.Hello{ID: theOwner.Owner}, m, body)
 	if len(reply) > transport.MaxReplyBytes {
 		return nil, errors.New("the reply is too large")
@@ -100,15 +95,6 @@ func TestGatherReportsPageTimeout(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestDiskOfOlderRelease(t *testing.T) {
-	e := newManager(t, nil, nil)
-	disk := &memoryDisk{batches: []table.Batch{{Partition: 1, Wall: time.Now(), Blob: []byte{1}}}}
-	e.cfg.Peers = slowPeer{other: newManager(t, disk, nil), old: true}
-	if got, err := e.askDisk(t.Context(), "b", []int{0, 1}); err != nil || len(got) != 1 {
-		t.Errorf("got %v, %v; want one batch", got, err)
-	}
 }
 
 // TestLargeReplicaOverSlowLink sends and fetches a replica that takes many times replicaTimeout.

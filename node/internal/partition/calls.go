@@ -12,7 +12,6 @@ var (
 	putGroupsCall = cluster.Call[[]byte, []byte]{Method: transport.PutGroups}
 	getGroupsCall = cluster.Call[[]byte, []byte]{Method: transport.GetGroups}
 	billsCall     = cluster.Call[[]byte, []byte]{Method: transport.Settle}
-	getSavedCall  = cluster.Call[[]byte, []byte]{Method: transport.GetSaved, Slow: true}
 	readSavedCall = cluster.Call[[]byte, []byte]{Method: transport.ReadSaved, Slow: true}
 )
 
@@ -24,7 +23,6 @@ func (m *Manager) registerCalls(mux *cluster.Mux) {
 	putGroupsCall.Handle(mux, m.requireOwnership(m.servePutGroups))
 	getGroupsCall.Handle(mux, m.requireOwnership(m.serveGetGroups))
 	billsCall.Handle(mux, m.serveBills)
-	getSavedCall.Handle(mux, m.serveGetSaved)
 	readSavedCall.Handle(mux, m.serveReadSaved)
 }
 

@@ -19,8 +19,8 @@ func TestStaticClusterRefusesOwnershipCalls(t *testing.T) {
 			t.Errorf("call %d: %v, want %v", m, err, errStaticCluster)
 		}
 	}
-	if _, err := e.cfg.Mux.Answer(transport.Hello{ID: "b"}, transport.GetSaved, transport.AppendParts(nil, []int{0})); err != nil {
-		t.Errorf("GetSaved needs no ownership: %v", err)
+	if _, err := e.cfg.Mux.Answer(transport.Hello{ID: "b"}, transport.ReadSaved, transport.AppendParts([]byte{0}, []int{0})); err != nil {
+		t.Errorf("ReadSaved needs no ownership: %v", err)
 	}
 	if !e.SendBill(t.Context(), "a", &transport.Bill{Seq: 1}) {
 		t.Error("a bill needs no ownership")

@@ -9,7 +9,6 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/bucket/wire"
-	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/partition/merge"
 	"github.com/drossel-dev/drossel/transport"
 )
@@ -26,8 +25,6 @@ const (
 	// pageTimeout limits each request. It is below diskCacheTTL, so that all pages come from one
 	// cache, in which batches keep their positions.
 	pageTimeout = 45 * time.Second
-	// unpagedPartitions is the number of partitions in one request to an older release.
-	unpagedPartitions = 16
 )
 
 // askDisk requests the stored batches of the given partitions from another node.
@@ -35,10 +32,7 @@ func (m *Manager) askDisk(ctx context.Context, name string, parts []int) (all []
 	skip := uint64(0)
 	for more := true; more; {
 		asked := time.Now()
-		body, err := m.askPage(ctx, readSavedCall, name, transport.AppendParts(binary.AppendUvarint(nil, skip), parts))
-		if errors.Is(err, cluster.ErrUnknownCall) {
-			return m.askDiskUnpaged(ctx, name, parts)
-		}
+		body, err := m.askPage(ctx, name, transport.AppendParts(binary.AppendUvarint(nil, skip), parts))
 		if err != nil {
 			return nil, err
 		}
@@ -60,28 +54,10 @@ func (m *Manager) askDisk(ctx context.Context, name string, parts []int) (all []
 	return all, nil
 }
 
-// askDiskUnpaged is askDisk for a node of an older release.
-func (m *Manager) askDiskUnpaged(ctx context.Context, name string, parts []int) (all []table.Batch, err error) {
-	for chunk := range slices.Chunk(parts, unpagedPartitions) {
-		body, err := m.askPage(ctx, getSavedCall, name, transport.AppendParts(nil, chunk))
-		if err != nil {
-			return nil, err
-		}
-		saved, err := transport.DecodeSaved(body)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, merge.WithWallTimes(saved, time.Now())...)
-	}
-	return all, nil
-}
-
-func (m *Manager) askPage(
-	ctx context.Context, call cluster.Call[[]byte, []byte], name string, body []byte,
-) ([]byte, error) {
+func (m *Manager) askPage(ctx context.Context, name string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
 	defer cancel()
-	return call.Ask(ctx, m.cfg.Peers, name, body)
+	return readSavedCall.Ask(ctx, m.cfg.Peers, name, body)
 }
 
 // serveReadSaved answers a transport.ReadSaved call.
@@ -107,13 +83,6 @@ func (m *Manager) serveReadSaved(_ transport.Hello, body []byte) ([]byte, error)
 	now := time.Now()
 	head := append(binary.BigEndian.AppendUint64(nil, uint64(now.UnixNano())), more)
 	return transport.AppendSaved(head, merge.WithAges(batches[:n], now)), nil
-}
-
-// serveGetSaved answers a transport.GetSaved call, with which older releases request all batches of
-// some partitions at once.
-func (m *Manager) serveGetSaved(_ transport.Hello, body []byte) ([]byte, error) {
-	batches, err := m.requestedBatches(body)
-	return transport.AppendSaved(nil, merge.WithAges(batches, time.Now())), err
 }
 
 // requestedBatches returns the stored batches of an encoded list of partitions.

@@ -160,7 +160,7 @@ func (r *Reader) fetch(ctx context.Context, q pageRequest) (pageReply, error) {
 	until := time.Now().Add(pageTimeout)
 	for ctx.Err() == nil {
 		reply, err := r.askOwner(ctx, q)
-		if err == nil || errors.Is(err, errOlder) || time.Now().After(until) {
+		if err == nil || time.Now().After(until) {
 			return reply, err
 		}
 		if err := r.cl.Sleep(ctx, retryInterval); err != nil {
@@ -169,8 +169,6 @@ func (r *Reader) fetch(ctx context.Context, q pageRequest) (pageReply, error) {
 	}
 	return pageReply{}, ctx.Err()
 }
-
-var errOlder = errors.New("runs an older version: upgrade it, or stop each node and run drossel state export")
 
 func (r *Reader) askOwner(ctx context.Context, q pageRequest) (pageReply, error) {
 	view := r.cl.View()
@@ -184,9 +182,6 @@ func (r *Reader) askOwner(ctx context.Context, q pageRequest) (pageReply, error)
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	reply, err := pageCall.Ask(ctx, r.cl.Peers, link.Member.ID, q)
-	if errors.Is(err, cluster.ErrUnknownCall) {
-		err = errOlder
-	}
 	if err != nil {
 		return reply, fmt.Errorf("node %s: %w", link.Member.ID, err)
 	}

@@ -37,8 +37,7 @@ func New(cl *cluster.Cluster, limits *table.Limits, o *owner.Owner, central *str
 	return r
 }
 
-// Read makes one attempt to read the usage of each limit of a key's plan. The error wraps
-// cluster.ErrUnknownCall if the owner runs an older version.
+// Read makes one attempt to read the usage of each limit of a key's plan.
 func (r *Reader) Read(ctx context.Context, k rules.Key) ([]bucket.Reading, error) {
 	return r.read(ctx, k, false)
 }

@@ -32,7 +32,6 @@ func newOwner(t testing.TB) *fakeOwner {
 	}
 	o := &fakeOwner{t: t, group: group, now: time.Hour, says: accepted}
 	o.Outbox = newOutbox(outboxConfig{
-		mayBatch: func() bool { return false },
 		post: func(w *Update, done func(result)) {
 			at, says := o.now+o.takes, o.says
 			o.heard = append(o.heard, *w)

@@ -11,7 +11,7 @@ import (
 // attempt. So no second claim fits, and the bucket itself shows who was first. The owner's memory of
 // the attempt would not be enough, because it is evicted under pressure and is not written to disk.
 //
-// Release 4d5d42a2 claims the same bucket with a limit of one token. Usage carries over between the
+// Release 0.3 claims the same bucket with a limit of one token. Usage carries over between the
 // two limits. One request is billed twice if a node loses against such a claim, crashes before it
 // has recorded that, and is rolled back within the window.
 

@@ -9,7 +9,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/table"
 )
 
-// Each letter is a claim by that attempt, in upper case as release 4d5d42a2 makes it. At a dash the
+// Each letter is a claim by that attempt, in upper case as release 0.3 makes it. At a dash the
 // owner restarts from its disk. Only attempt a may win.
 func TestOnlyTheFirstAttemptWins(t *testing.T) {
 	must := func(err error) {

@@ -36,9 +36,6 @@ func newRenewer(cl *cluster.Cluster, t *table.Table) *renewer {
 	return r
 }
 
-// enabled reports whether all nodes can take over slots whose renewals were not replicated.
-func (r *renewer) enabled() bool { return r.cl.Finalized(cluster.Version2) }
-
 // post sends renewals to their owners, without blocking. It passes each to done once, from any
 // goroutine, with renewed set if the owner has confirmed it.
 func (r *renewer) post(all []batchedRenewal, done func([]batchedRenewal)) {

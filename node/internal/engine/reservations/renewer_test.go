@@ -20,7 +20,6 @@ type batchingOwner struct {
 func newBatchingOwner(t *testing.T) *batchingOwner {
 	o := &batchingOwner{fakeOwner: newOwner(t), batchResult: accepted}
 	o.takes = 200 * time.Millisecond
-	o.cfg.mayBatch = func() bool { return true }
 	o.cfg.postBatch = func(batch []batchedRenewal, done func([]batchedRenewal)) {
 		if o.batchResult == unanswered {
 			return

@@ -2,7 +2,6 @@ package merge
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 
@@ -35,11 +34,7 @@ func (m *Merger) Receipts(ctx context.Context) []Receipt {
 		if id == m.cfg.Name {
 			return m.serveReceipts(transport.Hello{ID: id}, line)
 		}
-		receipts, err := receiptsCall.Ask(ctx, m.cfg.Peers, id, line)
-		if errors.Is(err, cluster.ErrUnknownCall) { // an older release never confirms
-			return slices.Repeat([]Receipt{Written}, len(m.parts)), nil
-		}
-		return receipts, err
+		return receiptsCall.Ask(ctx, m.cfg.Peers, id, line)
 	})
 	all := make([]Receipt, len(m.parts))
 	for id, receipts := range replies {

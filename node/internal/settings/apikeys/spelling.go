@@ -55,6 +55,6 @@ func Spellings(p *policy.Policy, req *policy.Request) ([][]byte, error) {
 	return all, nil
 }
 
-// LedgerID returns the bucket in which release 4d5d42a2 counted how much usage it had copied from a
+// LedgerID returns the bucket in which release 0.3 counted how much usage it had copied from a
 // former bucket.
 func LedgerID(cl *cluster.Cluster, former bucket.ID) bucket.ID { return cl.Sibling(former, 0) }

@@ -12,7 +12,6 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/table"
-	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/transport"
 )
 
@@ -137,17 +136,6 @@ func TestConflictsAcrossFrames(t *testing.T) {
 			t.Errorf("%d entries are stored, want 3 for each of 10 changes", len(a.disk))
 		}
 	})
-}
-
-func TestApplyAtOlderOwner(t *testing.T) {
-	nodes := newCluster(t, "a", "b")
-	a, b := nodes[0], nodes[1]
-	a.cfg.Mux = new(cluster.Mux)
-	setCall.Handle(a.cfg.Mux, a.serveSet)
-	r := b.Apply(t.Context(), []Change{{Entry: transport.Entry{ID: id(0), Text: "x"}, Base: new(transport.Entry)}})[0]
-	if r.Err != nil || a.textOf(t, id(0)) != "x" {
-		t.Errorf("%+v", r)
-	}
 }
 
 func TestNameThatDoesNotFitIsReported(t *testing.T) {

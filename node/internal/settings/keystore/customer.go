@@ -9,7 +9,7 @@ import (
 )
 
 // customerSpace is the policy name of customer records, which are stored like API keys. Their parts are
-// the ID, the tier, and two bytes: the billing day and the flags. They need cluster.Version2.
+// the ID, the tier, and two bytes: the billing day and the flags.
 const customerSpace = " customers"
 
 const suspendedFlag = 1

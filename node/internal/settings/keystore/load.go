@@ -2,7 +2,6 @@ package keystore
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -25,14 +24,11 @@ type loadRequest struct {
 }
 
 // Load reads the entries of some partitions from the disk of a node, which may be this one, and
-// passes them to put in pages. A node of an older version yields none: it offers them later.
+// passes them to put in pages.
 func (l *Limits) Load(ctx context.Context, node string, parts []int, put func(part int, entries []table.Entry)) error {
 	r := loadRequest{Partitions: parts}
 	for ctx.Err() == nil {
 		page, err := l.loadPage(ctx, node, r)
-		if errors.Is(err, cluster.ErrUnknownCall) {
-			return nil
-		}
 		if err != nil || len(page) == 0 {
 			return err
 		}

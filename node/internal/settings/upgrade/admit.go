@@ -37,6 +37,7 @@ func (m *Manager) Dialed(ctx context.Context, conn transport.Peer) (err error) {
 		return err
 	}
 	m.meetOlder(peer)
+	_, _ = m.merge(peer.ID, s, nil)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := m.admit(peer); err != nil {
@@ -61,10 +62,11 @@ func isOlder(peer transport.Hello) bool {
 	return peer.WithVersions().MaxVersion < cluster.Latest.Frames()
 }
 
-// meetOlder decides on the version of the previous release, unless the cluster has a higher one.
+// meetOlder returns to the version of the previous release, if this node has founded a higher one by
+// mistake. The exchange of versions would do that too, but the peer is not admitted to it otherwise.
 func (m *Manager) meetOlder(peer transport.Hello) {
-	if own := m.state(); own.Version == cluster.Oldest || own.yieldsTo(peer.Boot) {
-		m.learn(peer.ID, state{Decided: true, Version: cluster.Oldest, Boot: peer.Boot})
+	if own := m.state(); own.yieldsTo(peer.Boot) {
+		m.learn(peer.ID, state{Decided: true, Version: cluster.Oldest, Boot: peer.Boot, FoundedEmpty: own.FoundedEmpty})
 	}
 }
 

@@ -26,8 +26,8 @@ type Membership interface {
 	Join(ctx context.Context) (others int, err error)
 }
 
-// NeedsPreflight reports whether the store holds data of version 0. Its cluster may still be running, so
-// the node must write nothing before Preflight has passed.
+// NeedsPreflight reports whether the store holds data below cluster.Oldest. Its cluster may still be
+// running, so the node must write nothing before Preflight has passed.
 func (m *Manager) NeedsPreflight() bool { return m.oldData }
 
 // Preflight returns an error that names the steps to take if the node's cluster is too old to join. Call it
@@ -73,8 +73,8 @@ func (m *Manager) probe(ctx context.Context, members map[string]ring.Member) boo
 		conn, err := m.cl.Dial(ctx, member.Peer)
 		if err == nil {
 			conn.Close()
-		} else if isOldRelease(err) {
-			err = m.refuse(id, member.Boot, oldRelease)
+		} else if why := whyTooOld(err); why != "" {
+			err = m.refuse(id, member.Boot, why)
 		}
 		return member.State == ring.Active, err
 	})

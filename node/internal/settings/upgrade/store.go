@@ -42,8 +42,8 @@ func (m *Manager) Load() error {
 			return fmt.Errorf("the stored data has cluster version %d, and this program supports up to %d: "+
 				"run a newer release, because a finalized upgrade cannot be rolled back", version, cluster.Latest)
 		}
-		m.loadedVersion0 = version == 0
-		m.oldData = known && version == 0
+		m.loaded = m.stored
+		m.oldData = known && m.stored.version < cluster.Oldest
 		m.own.Decided = known
 		m.own.Version = max(m.stored.version, cluster.Oldest)
 		m.own.FoundedEmpty = m.stored.foundedEmpty
@@ -63,14 +63,23 @@ func (m *Manager) HasVersion0Data() bool {
 	return m.cfg.Store != nil && m.stored.version == 0
 }
 
-// wantedLocked returns what the store should hold. Version 0 is raised only once the node has
-// founded or joined a cluster. It is restored if the node turns out to have founded one beside its
-// real cluster, which is too old: otherwise the directory would later finalize that cluster.
+// awaitsRaise reports whether the stored version is still below cluster.Oldest.
+func (m *Manager) awaitsRaise() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.cfg.Store != nil && m.stored.version < cluster.Oldest
+}
+
+// wantedLocked returns what the store should hold. A version below cluster.Oldest is raised only once
+// the node has founded or joined a cluster. It is restored if the node turns out to have founded one
+// beside its real cluster, which is too old: otherwise the directory would later finalize that cluster.
 func (m *Manager) wantedLocked() record {
+	unraised := m.stored.version < cluster.Oldest
+	restorable := m.loaded.version < cluster.Oldest && (unraised || m.cl.Elapsed() < probation)
 	switch {
-	case m.loadedVersion0 && (m.stored.version == 0 || m.cl.Elapsed() < probation) && m.Blocked() != nil:
-		return record{}
-	case !m.own.Decided, m.stored.version == 0 && m.own.Version == cluster.Oldest && !m.isMember():
+	case restorable && m.Blocked() != nil:
+		return m.loaded
+	case !m.own.Decided, unraised && m.own.Version == cluster.Oldest && !m.isMember():
 		return m.stored
 	}
 	return record{m.own.Version, m.own.FoundedEmpty}

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,12 +10,13 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// A node does not join a cluster of version 0. Most such peers fail the handshake. But release
-// 4d5d42a2 speaks the same frames whether or not it is finalized, so it is asked for its version
-// before its connection carries anything else.
+// A node does not join a cluster below cluster.Oldest. Most such peers fail the handshake. But the last
+// release speaks the same frames whether or not it is finalized, so it is asked for its version before
+// its connection carries anything else.
 
 const (
 	// refusalTTL is how long a refusal counts. Refused peers are dialed every 10 s.
@@ -24,12 +26,21 @@ const (
 	joinGrace = 2 * time.Second
 )
 
+// The release whose finalized clusters have cluster.Oldest, and the one before it.
+const (
+	lastRelease     = "0.4"
+	previousRelease = "0.3"
+)
+
 // Why a peer is too old, and what to do.
 const (
-	notFinalized = "its upgrade is not finalized. Run release 4d5d42a2 on all nodes, " +
-		"run drossel upgrade finalize, and then start this version"
-	oldRelease = "it runs a release before 4d5d42a2. Upgrade all nodes to 4d5d42a2, " +
-		"run drossel upgrade finalize, and then start this version"
+	finalizeStep = "run drossel upgrade finalize (in Go: Node.FinalizeUpgrade)"
+	notFinalized = "its upgrade is not finalized. Run release " + lastRelease + " on all nodes, " +
+		finalizeStep + ", and then start this version"
+	eachRelease = "Upgrade all nodes to " + previousRelease + " if they are older, and then to " + lastRelease +
+		". After each, " + finalizeStep + ". Then start this version"
+	oldRelease = "it runs a release before " + lastRelease + ". " + eachRelease
+	withoutTLS = "it does not use TLS, so it runs release 0.1, unless its peer address is wrong. " + eachRelease
 )
 
 // A refusal records the last peer that was too old and was running before this node.
@@ -95,33 +106,38 @@ func (m *Manager) AwaitJoin(ctx context.Context, wait func(context.Context)) err
 // refusedFrames matches the refusal that released nodes send, and captures their highest frame version.
 var refusedFrames = regexp.MustCompile(`by the other side: .*frame versions do not overlap.*? has \d+ to (\d+),`)
 
-// isOldRelease reports whether a handshake has failed because the peer's frames are too old.
-func isOldRelease(err error) bool {
-	match := refusedFrames.FindStringSubmatch(err.Error())
-	if match == nil {
-		return false
+// whyTooOld returns the reason and the steps to take if a dial has failed because the peer is too old,
+// or else "".
+func whyTooOld(err error) string {
+	if errors.As(err, new(tls.RecordHeaderError)) {
+		return withoutTLS
 	}
-	frames, _ := strconv.Atoi(match[1])
-	return frames < transport.MinVersion
+	if match := refusedFrames.FindStringSubmatch(err.Error()); match != nil {
+		if frames, _ := strconv.Atoi(match[1]); frames < transport.MinVersion {
+			return oldRelease
+		}
+	}
+	return ""
 }
 
 // DialFailed returns err, or the steps to take if the node at addr has failed the handshake because
 // it is too old.
 func (m *Manager) DialFailed(addr string, err error) error {
-	if !isOldRelease(err) {
+	why := whyTooOld(err)
+	if why == "" {
 		return err
 	}
 	for id, p := range m.cl.Peers.ByID() {
 		if p.Member.Peer == addr {
-			return m.refuse(id, p.Member.Boot, oldRelease)
+			return m.refuse(id, p.Member.Boot, why)
 		}
 	}
 	return err
 }
 
-// vet refuses a peer whose cluster has version 0.
+// vet refuses a peer whose cluster is below cluster.Oldest.
 func (m *Manager) vet(peer transport.Hello, s state) error {
-	if s.Decided && s.Version == 0 && !m.isJoining(peer) {
+	if s.Decided && s.Version < cluster.Oldest && !m.isJoining(peer) {
 		return m.refuse(peer.ID, peer.Boot, notFinalized)
 	}
 	return nil
