@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/engine/identity"
 	"github.com/drossel-dev/drossel/node/overview"
 )
 
@@ -53,5 +54,9 @@ func (c Customers) UpdateKeys(ctx context.Context, changes ...policy.APIKeyChang
 // decision is a denial if the customer is suspended, or if the record cannot be read within 2 s. The
 // caller must not modify the result.
 func (c Customers) Identify(ctx context.Context, k *policy.APIKey) (*policy.APIKey, policy.Decision) {
-	return c.n.engine.Customers.Identify(ctx, k)
+	e := c.n.engine
+	req := policy.Request{User: k}
+	d := policy.Decision{Allowed: true}
+	e.Identity.Identify(ctx, identity.GatewayUser, e.Rules.Load(), &req, &d)
+	return req.User, d
 }

@@ -79,7 +79,7 @@ func TestExpiryWhileOwnerIsUnreachable(t *testing.T) {
 		store(t, nodes[0], overridden.Key, expiring(`{"unlimited":true}`, end))
 		var key policy.APIKey
 		var withKey policy.Request
-		for i := 0; !nodes[1].cl.View().Owns(nodes[1].cl.PartitionOf(nodes[1].engine.APIKeyID(key.Hash))) || i == 0; i++ {
+		for i := 0; !nodes[1].cl.View().Owns(nodes[1].cl.PartitionOf(nodes[1].engine.Identity.APIKeyID(key.Hash))) || i == 0; i++ {
 			key = policy.APIKey{Hash: policy.HashKey(fmt.Sprint(i)), User: overridden.Key, ExpiresAt: end}
 			withKey.Attributes = attributes{"api_key": fmt.Sprint(i)}
 		}

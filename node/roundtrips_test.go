@@ -199,7 +199,7 @@ func TestVerifyAPIKey(t *testing.T) {
 			if d, _ := n.Check(ctx, req); owner.User == "" && d.Policy != "guesses" {
 				t.Errorf("key %d was not accepted: %+v", i, d)
 			}
-			if id := n.engine.APIKeyID(policy.HashKey(paidKey(i))); !n.cl.View().Owns(n.cl.PartitionOf(id)) {
+			if id := n.engine.Identity.APIKeyID(policy.HashKey(paidKey(i))); !n.cl.View().Owns(n.cl.PartitionOf(id)) {
 				expect(paidKey(i), policy.KeyUnchecked)
 			}
 		}

@@ -113,11 +113,15 @@ type spiedNode struct {
 	rig *rig
 }
 
-func (s spiedNode) VerifyAPIKey(ctx context.Context, key string) (*policy.APIKey, policy.KeyVerdict) {
-	if s.rig.unreachable.Load() {
-		return nil, policy.KeyUnchecked
+func (s spiedNode) Authenticate(
+	ctx context.Context, key string, client map[string]string,
+) (*policy.APIKey, policy.KeyVerdict, policy.Decision) {
+	if s.rig.unreachable.Load() { // a node looks up no key for a context that has ended
+		ended, cancel := context.WithCancel(ctx)
+		cancel()
+		ctx = ended
 	}
-	return s.Node.VerifyAPIKey(ctx, key)
+	return s.Node.Authenticate(ctx, key, client)
 }
 
 func (s spiedNode) Reserve(ctx context.Context, req policy.ReserveRequest) (policy.Reservation, error) {

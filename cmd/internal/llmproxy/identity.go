@@ -86,27 +86,6 @@ func (h IdentityHeaders) read(header http.Header) (*policy.APIKey, *refusal) {
 // authenticate identifies the customer who sent r, independently of the policies. It may add to the
 // header of the response.
 func (p *Proxy) authenticate(r *http.Request, response http.Header) (c customer, denied *refusal) {
-	c, denied = p.verify(r, response)
-	if denied != nil || p.cfg.ApplyRecord == nil {
-		return c, denied
-	}
-	var d policy.Decision
-	c.owner, d = p.cfg.ApplyRecord(r.Context(), c.owner)
-	if d.Allowed {
-		return c, nil
-	}
-	if id := d.Denial.String(); id != "" {
-		response.Set(headers.DenialField, id)
-	}
-	if d.DecidedBy == policy.Suspended {
-		return c, &refusal{http.StatusForbidden, limited, "The account is suspended."}
-	}
-	const message = "The account cannot be checked now. Try again."
-	return c, &refusal{http.StatusServiceUnavailable, keyOutcome(policy.KeyUnchecked), message}
-}
-
-// verify is authenticate without the customer's record.
-func (p *Proxy) verify(r *http.Request, response http.Header) (c customer, denied *refusal) {
 	if p.cfg.ClientCertificates && (r.TLS == nil || len(r.TLS.VerifiedChains) == 0) {
 		return c, &refusal{http.StatusUnauthorized, badIdentity, "The request has no valid client certificate."}
 	}
@@ -114,42 +93,54 @@ func (p *Proxy) verify(r *http.Request, response http.Header) (c customer, denie
 	c.addr, _ = p.proxyWarning.Proxies.ClientOf(r)
 	p.proxyWarning.Check(c.addr, r.Header.Values)
 	if peer, _ := headers.Address(r.RemoteAddr); p.trusts(peer) {
-		if c.owner, denied = p.cfg.IdentityHeaders.read(r.Header); c.owner != nil || denied != nil {
+		if c.owner, denied = p.cfg.IdentityHeaders.read(r.Header); denied != nil {
 			return c, denied
 		}
 	}
-	verdict := policy.KeyMissing
-	if c.key != "" {
-		client := make(map[string]string, 1)
-		if c.addr.IsValid() {
-			client["ip"] = c.addr.String()
+	if c.owner != nil {
+		if p.cfg.ApplyRecord == nil {
+			return c, nil
 		}
-		limit := p.cfg.Keys.GuardAPIKey(r.Context(), client, func() policy.KeyVerdict {
-			c.owner, verdict = p.cfg.Keys.VerifyAPIKey(r.Context(), c.key)
-			if verdict == policy.KeyValid && !c.owner.IsFor(&policy.Request{Attributes: client}) {
-				verdict = policy.KeyMisplaced
-			}
-			return verdict
-		})
-		if !limit.Allowed {
-			return c, refuseGuess(response, limit)
-		}
+		var d policy.Decision
+		c.owner, d = p.cfg.ApplyRecord(r.Context(), c.owner)
+		return c, refuseAccount(response, d)
 	}
+	client := make(map[string]string, 1)
+	if c.addr.IsValid() {
+		client["ip"] = c.addr.String()
+	}
+	owner, verdict, d := p.cfg.Keys.Authenticate(r.Context(), c.key, client)
 	switch verdict {
 	case policy.KeyValid:
+		c.owner = owner
 		c.verified = true
-		return c, nil
+		return c, refuseAccount(response, d)
 	case policy.KeyUnchecked:
-		const message = "The API key cannot be checked now. Try again."
-		return c, &refusal{http.StatusServiceUnavailable, keyOutcome(verdict), message}
+		return c, refuseUnchecked(response, d)
 	}
 	// The message is the same for all verdicts, so that it does not tell a thief that the key works
 	// elsewhere.
 	return c, &refusal{http.StatusUnauthorized, keyOutcome(verdict), "The request has no valid API key."}
 }
 
-// refuseGuess refuses a client that is over the limit on invalid keys, whatever its key is.
-func refuseGuess(response http.Header, d policy.Decision) *refusal {
+// refuseAccount refuses a customer whose record denies them. It returns nil if d admits.
+func refuseAccount(response http.Header, d policy.Decision) *refusal {
+	if d.Allowed {
+		return nil
+	}
+	if id := d.Denial.String(); id != "" {
+		response.Set(headers.DenialField, id)
+	}
+	if d.DecidedBy == policy.Suspended {
+		return &refusal{http.StatusForbidden, limited, "The account is suspended."}
+	}
+	const message = "The account cannot be checked now. Try again."
+	return &refusal{http.StatusServiceUnavailable, keyOutcome(policy.KeyUnchecked), message}
+}
+
+// refuseUnchecked refuses a client whose key cannot be read, or that is over the limit on invalid keys,
+// whatever its key is.
+func refuseUnchecked(response http.Header, d policy.Decision) *refusal {
 	denial := headers.Deny(d)
 	if denial.RetryAfter != "" {
 		response.Set("Retry-After", denial.RetryAfter)

@@ -178,16 +178,16 @@ type fakeKeys func(context.Context, policy.KeyHash) policy.KeyVerdict
 
 func (f fakeKeys) Policies() *policy.Set { return nil }
 
-func (f fakeKeys) GuardAPIKey(_ context.Context, _ map[string]string, verify func() policy.KeyVerdict) policy.Decision {
-	verify()
-	return policy.Decision{Allowed: true}
-}
-
-func (f fakeKeys) VerifyAPIKey(ctx context.Context, key string) (*policy.APIKey, policy.KeyVerdict) {
-	if v := f(ctx, policy.HashKey(key)); v != policy.KeyValid {
-		return nil, v
+func (f fakeKeys) Authenticate(
+	ctx context.Context, key string, _ map[string]string,
+) (*policy.APIKey, policy.KeyVerdict, policy.Decision) {
+	if key == "" {
+		return nil, policy.KeyMissing, policy.Decision{}
 	}
-	return &policy.APIKey{User: "ann"}, policy.KeyValid
+	if v := f(ctx, policy.HashKey(key)); v != policy.KeyValid {
+		return nil, v, policy.Decision{}
+	}
+	return &policy.APIKey{User: "ann"}, policy.KeyValid, policy.Decision{Allowed: true}
 }
 
 // TestKeyHasOneBucket shows that a policy keyed by the API key counts calls through the proxy, in any

@@ -17,8 +17,9 @@ import (
 
 // Keys is the part of a node that knows the customers' API keys.
 type Keys interface {
-	VerifyAPIKey(ctx context.Context, key string) (*policy.APIKey, policy.KeyVerdict)
-	GuardAPIKey(ctx context.Context, attributes map[string]string, verify func() policy.KeyVerdict) policy.Decision
+	Authenticate(
+		ctx context.Context, key string, client map[string]string,
+	) (*policy.APIKey, policy.KeyVerdict, policy.Decision)
 	Policies() *policy.Set
 }
 
@@ -50,7 +51,8 @@ type Config struct {
 	ReadOn           int
 	ReadOnTimeout    time.Duration
 	ReserveMaxTokens bool
-	// ApplyRecord, if set, applies the record of a key's customer. See node.Customers.Identify.
+	// ApplyRecord, if set, applies the record of a customer whom IdentityHeaders name. See
+	// node.Customers.Identify.
 	ApplyRecord func(context.Context, *policy.APIKey) (*policy.APIKey, policy.Decision)
 	// SelfService, if set, lets customers read their own usage.
 	SelfService UsageReader

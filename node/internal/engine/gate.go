@@ -14,34 +14,30 @@ import (
 // if its effect could not be undone exactly.
 type gate struct {
 	bans *banGate
-	legs legs
 	look banLook
 
+	beside  bool // the legs are being asked while the answers are on their way
 	awaited bool
 	guessed bool // the limit on invalid API keys denies the request
 	err     error
 }
 
-// isOpen waits for all answers. A nil gate is open.
-func (g *gate) isOpen(ctx context.Context) bool {
-	if g == nil {
-		return true
-	}
+// passesGate waits for all answers, and reports whether the gate is open.
+func (a *attempt) passesGate(ctx context.Context) bool {
+	g := &a.gate
 	if !g.awaited {
 		g.awaited = true
-		g.err = g.bans.finishLook(ctx, g.legs, &g.look)
-		for i := range g.legs {
-			g.guessed = g.legs[i].guess.denies(ctx) || g.guessed
+		g.err = g.bans.finishLook(ctx, a.legs, &g.look)
+		for _, p := range a.pending {
+			g.guessed = p.Denies(ctx) || g.guessed
 		}
 	}
-	return g.err == nil && !g.guessed && !g.legs.any((*leg).isBanned)
+	return g.err == nil && !g.guessed && !a.legs.any((*leg).isBanned)
 }
 
-func (l *leg) hasGuess() bool { return l.guess != nil }
-
-func (ls legs) needGate() bool {
-	return ls.any(func(l *leg) bool { return l.mayBeBanned() || l.hasGuess() })
-}
+// mayCommit is passesGate for stage 6. Unless the legs are asked beside the gate, they have passed it
+// already.
+func (a *attempt) mayCommit(ctx context.Context) bool { return !a.gate.beside || a.passesGate(ctx) }
 
 // canBeUndone reports whether an attempt that is not committed leaves no trace. Redis, a charge and a
 // settled check consume at once, and a place in a queue delays others.
@@ -51,19 +47,21 @@ func (ls legs) canBeUndone(terms *bookingTerms) bool {
 	})
 }
 
-// decide runs attempt, which is stages 4 to 6, unless the request's gate is closed. It counts the
-// request, and starts bans. est is nil for a check.
+// decide calls ask, which is stages 4 to 6, unless the attempt's gate is closed. It counts the request,
+// and starts bans. est is nil for a check.
 func (g *banGate) decide(
-	ctx context.Context, ls legs, terms *bookingTerms, est *estimate, attempt func() (outcome, error),
+	ctx context.Context, a *attempt, terms *bookingTerms, est *estimate, ask func() (outcome, error),
 ) (out outcome, err error) {
-	attempted := false
-	if ls.needGate() {
-		gt := &gate{bans: g, legs: ls, look: g.startLook(ctx, ls)}
-		if (gt.look.pending || ls.any((*leg).hasGuess)) && !gt.look.expected && ls.canBeUndone(terms) {
-			out, err = gt.runBeside(ctx, attempt)
-			attempted = gt.isOpen(ctx)
+	ls := a.legs
+	asked := false
+	if pending := a.hasPending(); pending || ls.any((*leg).mayBeBanned) {
+		a.gate = gate{bans: g, look: g.startLook(ctx, ls)}
+		gt := &a.gate
+		if (gt.look.pending || pending) && !gt.look.expected && ls.canBeUndone(terms) {
+			out, err = a.askBesideGate(ctx, ask)
+			asked = a.passesGate(ctx)
 		}
-		if !gt.isOpen(ctx) {
+		if !a.passesGate(ctx) {
 			if gt.guessed || gt.err != nil {
 				return outcome{guessed: gt.guessed}, gt.err
 			}
@@ -72,8 +70,8 @@ func (g *banGate) decide(
 			}
 		}
 	}
-	if !attempted {
-		out, err = attempt()
+	if !asked {
+		out, err = ask()
 	}
 	if err == nil {
 		g.impose(ctx, ls)
@@ -82,15 +80,15 @@ func (g *banGate) decide(
 	return out, err
 }
 
-// runBeside makes an attempt while the gate's answers are on their way. If the gate is closed, the
-// attempt is undone, and the legs are ready for another.
-func (g *gate) runBeside(ctx context.Context, attempt func() (outcome, error)) (outcome, error) {
-	g.legs[0].gate = g
-	out, err := attempt()
-	open := g.isOpen(ctx)
-	g.legs[0].gate = nil
-	for i := range g.legs {
-		if l := &g.legs[i]; !open {
+// askBesideGate calls ask while the gate's answers are on their way. If the gate is closed, nothing is
+// committed, and the legs are ready to be asked again.
+func (a *attempt) askBesideGate(ctx context.Context, ask func() (outcome, error)) (outcome, error) {
+	a.gate.beside = true
+	out, err := ask()
+	a.gate.beside = false
+	if !a.passesGate(ctx) {
+		for i := range a.legs {
+			l := &a.legs[i]
 			l.hold, l.booking = nil, nil
 			l.err = nil
 		}

@@ -76,7 +76,7 @@ func TestValidKeyDoesNotOvertakeEarlierGuesses(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			e, answers := guardedEngine(t, ""), make(chan bool)
 			guess := func(v policy.KeyVerdict, takes time.Duration) {
-				answers <- e.GuardAPIKey(t.Context(), map[string]string{"ip": "192.0.2.1"}, func() policy.KeyVerdict {
+				answers <- e.Identity.GuardAPIKey(t.Context(), map[string]string{"ip": "192.0.2.1"}, func() policy.KeyVerdict {
 					time.Sleep(takes)
 					return v
 				}).Allowed

@@ -158,7 +158,7 @@ func (s *legacyKeys) isEmpty(ctx context.Context, pl *rules.Plan, id bucket.ID) 
 	for i := range capacities {
 		capacities[i] = pl.Capacity(i)
 	}
-	k := key{Key: s.keyOf(pl, id, capacities), op: opLook, shadow: true}
+	k := lookKey(s.keyOf(pl, id, capacities))
 	k.until, _ = s.e.cl.Until(ctx)
 	d, err := s.e.askStandalone(ctx, &k)
 	if err == nil && d.Degraded {
@@ -224,7 +224,8 @@ func isZero(costs []int64) bool { return slices.Max(costs) == 0 }
 // charge charges a bucket regardless of its limits. It reports false if a charge with that number
 // was already applied.
 func (s *legacyKeys) charge(ctx context.Context, pl *rules.Plan, id bucket.ID, costs []int64, number uint64) (bool, error) {
-	k := key{Key: s.keyOf(pl, id, costs), shadow: true, until: s.e.cl.Elapsed() + levelTimeout}
+	k := key{Key: s.keyOf(pl, id, costs), keyRequest: keyRequest{shadow: true}}
+	k.until = s.e.cl.Elapsed() + levelTimeout
 	k.booking = new(reservations.ChargeOp(number, moveTTL))
 	if pl.IsStrict() {
 		b := reservations.NewUpdate(&k.Key, k.booking).ForRedis()
@@ -248,7 +249,8 @@ func (s *legacyKeys) erase(ctx context.Context, pl *rules.Plan, id bucket.ID, us
 	}
 	if pl.IsStrict() {
 		if pl.Central.CheckRefund() == nil {
-			k := key{Key: s.keyOf(pl, id, used), op: opRefund, shadow: true, until: cl.Elapsed() + levelTimeout}
+			k := key{Key: s.keyOf(pl, id, used), keyRequest: keyRequest{op: opRefund, shadow: true}}
+			k.until = cl.Elapsed() + levelTimeout
 			d, err := s.e.askStandalone(ctx, &k)
 			if err == nil && d.Degraded {
 				err = errMoveRefused

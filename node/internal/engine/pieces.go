@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/engine/identity"
 )
 
 // identifyPieces is stage 1 for the pieces of one request, such as Envoy's descriptors. The API key
@@ -35,7 +36,7 @@ func (g *group) identifyPieces(ctx context.Context) {
 	}
 	whole := g.join(pieces)
 	var d policy.Decision
-	denied := g.apiKeys.identify(ctx, g.set, &whole, &d)
+	denied := g.Identity.Identify(ctx, identity.JoinedPieces, g.set, &whole, &d).Outcome == identity.Denied
 	for _, i := range pieces {
 		req := &g.reqs[i]
 		req.User, req.Authenticated = whole.User, true

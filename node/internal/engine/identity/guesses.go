@@ -1,10 +1,13 @@
-package engine
+package identity
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/engine/record"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 	"github.com/drossel-dev/drossel/node/internal/settings/apikeys"
 )
@@ -13,21 +16,13 @@ import (
 // limit is denied before its key is verified, so neither the answer nor its timing depends on the key.
 // Only the first such request at a node may take longer with a valid key: see identifyKnown.
 type guessLimit struct {
-	e        *Engine
+	cl       *cluster.Cluster
+	denials  *record.Denials
+	decide   Limiter
 	order    apikeys.Order
 	suspects apikeys.Suspects // their requests wait for the limit, even with a known key
-}
 
-// GuardAPIKey implements node.Node.GuardAPIKey.
-func (e *Engine) GuardAPIKey(
-	ctx context.Context, attributes map[string]string, verify func() policy.KeyVerdict,
-) (d policy.Decision) {
-	set := e.Rules.Load()
-	if keys := set.Policies.APIKeys(); keys == nil || keys.Invalid == "" || e.cl.Accepts(ctx) != nil {
-		verify()
-		return policy.Decision{Allowed: true}
-	}
-	return e.apiKeys.guesses.guard(ctx, set, attributes, verify)
+	missingAddress atomic.Uint64 // denials
 }
 
 // guard calls verify unless the client is over the limit, and counts an invalid key. If the decision is
@@ -37,7 +32,7 @@ func (g *guessLimit) guard(
 ) policy.Decision {
 	r, _ := set.Rule(set.Policies.APIKeys().Invalid) // the set has validated the name
 	req := r.Policy.GuessOf(attributes)
-	client, err := apikeys.BucketID(g.e.cl, r.Policy, &req)
+	client, err := apikeys.BucketID(g.cl, r.Policy, &req)
 	if err != nil {
 		return g.withoutAddress(ctx, r, &req, verify)
 	}
@@ -64,7 +59,7 @@ func (g *guessLimit) guardAt(
 		g.ask(ctx, r, req)
 	}
 	if failed || !d.Allowed {
-		g.suspects.Add(place.Client(), g.e.cl.Elapsed()+min(d.RetryAfter, time.Hour))
+		g.suspects.Add(place.Client(), g.cl.Elapsed()+min(d.RetryAfter, time.Hour))
 	}
 	return d
 }
@@ -82,8 +77,9 @@ func (g *guessLimit) admit(ctx context.Context, r *rules.Rule, req policy.Reques
 }
 
 func (g *guessLimit) ask(ctx context.Context, r *rules.Rule, req policy.Request) (d policy.Decision) {
-	if g.e.checkMatching(ctx, r.Set, r, nil, &req, &d) != nil {
-		return policy.Decision{Degraded: true, DecidedBy: policy.Timeout, RetryAfter: time.Second, Node: g.e.cl.Name}
+	var err error
+	if d, err = g.decide(ctx, r, req); err != nil {
+		return policy.Decision{Degraded: true, DecidedBy: policy.Timeout, RetryAfter: time.Second, Node: g.cl.Name}
 	}
 	return d
 }
@@ -92,11 +88,12 @@ func (g *guessLimit) ask(ctx context.Context, r *rules.Rule, req policy.Request)
 // it or is in shadow mode, because omitting the address must not lift the limit.
 func (g *guessLimit) withoutAddress(
 	ctx context.Context, r *rules.Rule, req *policy.Request, verify func() policy.KeyVerdict,
-) (d policy.Decision) {
-	if g.e.checkMatching(ctx, r.Set, r, nil, req, &d) != nil {
-		d = policy.Decision{Never: true, DecidedBy: policy.MissingKey, Policy: req.Policy, Node: g.e.cl.Name}
-		g.e.counters.missingKey.Add(1)
-		g.e.Denials.Denied(nil, 0, req, &d)
+) policy.Decision {
+	d, err := g.decide(ctx, r, *req)
+	if err != nil {
+		d = policy.Decision{Never: true, DecidedBy: policy.MissingKey, Policy: req.Policy, Node: g.cl.Name}
+		g.missingAddress.Add(1)
+		g.denials.Denied(nil, 0, req, &d)
 	} else if d.Allowed {
 		verify()
 	}
