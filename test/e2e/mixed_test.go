@@ -31,7 +31,7 @@ func TestCallsBetweenReleases(t *testing.T) {
 	t.Parallel()
 	previous := command{program: released(t, release.Last)}
 	args := slices.Concat(patient, []string{
-		"--policy", file(t, "limits.yaml", mixedPolicies), "--redis-door", "127.0.0.1:0",
+		"--policy", file(t, "limits.yaml", mixedPolicies), "--redis-door", "127.0.0.1:0", "--partitions", "31",
 		"--secret-file", file(t, "secret", strings.Repeat("s", 32)),
 		"--admin-token-file", file(t, "admin", run(t, "token", "text").stdout),
 	})

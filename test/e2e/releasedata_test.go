@@ -56,6 +56,7 @@ func operatorDataPersists(t *testing.T, writer, reader command, killed bool) {
 	args := slices.Concat(patient, []string{
 		"--name", "n1", "--data-dir", dir, "--policy", file(t, "limits.yaml", usagePolicies), "--usage-interval", "1s",
 		"--usage-sink", server.URL + receiver.OpenMeter, "--usage-token-file", file(t, "token", receiver.Token),
+		"--partitions", "31",
 	})
 
 	if writer.program == "" { // a directory that this version creates is finalized, and cannot be rolled back

@@ -1,0 +1,229 @@
+package e2e
+
+import (
+	"archive/zip"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	drossel "github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/store"
+	"github.com/drossel-dev/drossel/ring"
+	"github.com/drossel-dev/drossel/test/machine"
+	"github.com/drossel-dev/drossel/test/receiver"
+	"github.com/drossel-dev/drossel/test/release"
+)
+
+// A fixture is what one node of an older release has left behind. See testdata/releases/README.md.
+type fixture struct {
+	from origin
+	dir  string // has the data directory, its export and the manifest
+	manifest
+}
+
+// A manifest holds the facts of a fixture that differ each time it is written.
+type manifest struct {
+	Stopped   time.Time
+	Revisions []edition
+	Tokens    map[string]string // by name
+	Audit     []string          // the actions of the audit records, sorted
+}
+
+const (
+	fixtureNode       = "n1"
+	fixtureLabel      = "fixture"
+	fixturePartitions = 31
+	fixtureKeys       = 10
+	fixtureAPIKey     = "sk-live-0123456789abcdef0123456789"
+)
+
+// fixtureSignals are the ways in which the node of a fixture has stopped.
+var fixtureSignals = []string{"SIGTERM", "SIGKILL"}
+
+func (o origin) archive() string { return filepath.Join("testdata", "releases", o.String()+".zip") }
+
+// fixtureFlags returns the flags of a daemon that uses a data directory, and sends its usage to sink.
+func fixtureFlags(t *testing.T, data, sink string) []string {
+	flags := slices.Concat(patient, []string{
+		"--data-dir", data, "--label", fixtureLabel, "--partitions", fmt.Sprint(fixturePartitions),
+	})
+	if sink == "" {
+		return flags
+	}
+	return append(flags, "--usage-interval", "1s", "--usage-sink", sink+receiver.OpenMeter,
+		"--usage-token-file", file(t, "token", receiver.Token))
+}
+
+// TestFixturesOfReleases opens the committed data directories and exports of the releases before the last.
+func TestFixturesOfReleases(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
+	for _, from := range olderOrigins {
+		for _, signal := range fixtureSignals {
+			t.Run(from.String()+" "+signal, func(t *testing.T) {
+				t.Parallel()
+				f := readFixture(t, from, signal)
+				run(t, "state", "verify", f.data(t)).
+					wants(t, 0, "node      "+fixtureNode, "policies  2 revisions", fmt.Sprint("cluster   version ", from.version))
+				t.Run("directory", func(t *testing.T) {
+					f.verifyUsage(t, f.data(t), f.Audit)
+					f.verifyDaemon(t, f.data(t), from.since(release.Second))
+				})
+				t.Run("export", func(t *testing.T) {
+					export := filepath.Join(f.dir, "export")
+					f.verifyUsage(t, command{swift: true}.restore(t, export), nil)
+					f.verifyDaemon(t, command{swift: true}.restore(t, export), false)
+				})
+			})
+		}
+	}
+}
+
+// Each release before the last needs fixtures, or test/run --full would not test its data.
+func TestOlderReleasesHaveFixtures(t *testing.T) {
+	for _, commit := range release.Commits[:len(release.Commits)-1] {
+		if !slices.ContainsFunc(olderOrigins, func(o origin) bool { return o.commit == commit }) {
+			t.Errorf("release %s has no fixture: see testdata/releases/README.md", release.Name(commit))
+		}
+	}
+}
+
+func readFixture(t *testing.T, from origin, signal string) *fixture {
+	t.Helper()
+	archive, err := zip.OpenReader(from.archive())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer archive.Close()
+	files, err := fs.Sub(archive, signal)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := &fixture{from: from, dir: t.TempDir()}
+	text, err := fs.ReadFile(files, "manifest.json")
+	if err := errors.Join(err, json.Unmarshal(text, &f.manifest), os.CopyFS(f.dir, files)); err != nil {
+		t.Fatal(err)
+	}
+	return f
+}
+
+// data returns a new copy of the data directory.
+func (f *fixture) data(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(filepath.Join(f.dir, "data"))); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// verifyUsage checks the counts and the audit records. Both expire, so it runs a node in this process,
+// on a clock that is set to when the fixture was written.
+func (f *fixture) verifyUsage(t *testing.T, data string, audit []string) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(f.Stopped))
+		disk, err := store.Open(data, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer disk.Close()
+		n, err := drossel.New(drossel.Config{
+			Name: fixtureNode, Label: fixtureLabel, Ring: ring.Params{Partitions: fixturePartitions},
+			Store: disk, Groups: disk,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n.Close()
+		if err := n.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+
+		wantLeft := func(req policy.Request, before int64) {
+			t.Helper()
+			if d, err := n.Check(t.Context(), req); err != nil || d.Degraded || d.Remaining != before-1 {
+				t.Errorf("%+v: %+v, %v, want %d left", req, d, err, before-1)
+			}
+		}
+		for i := range int64(fixtureKeys) {
+			quota := int64(1000)
+			if i == 0 {
+				quota = 5000 // of its stored tier
+			}
+			wantLeft(policy.Request{Policy: "spend", Key: fmt.Sprint("customer-", i)}, quota-1-i)
+			wantLeft(policy.Request{Policy: "window", Key: fmt.Sprint("customer-", i)}, 5000-1-i)
+			wantLeft(policy.Request{Policy: "api", Key: fmt.Sprint("own-", i)}, 100+i-3)
+		}
+		inline := bucket.Limit{Count: 100, Per: 24 * time.Hour, Burst: 100}
+		wantLeft(policy.Request{Policy: "jobs", Key: "nightly", Limit: &inline}, 93)
+		if f.from.since(release.Second) { // at version 0, the two spellings of the key had two buckets
+			wantLeft(policy.Request{Policy: "keyed", Attributes: map[string]string{"api_key": fixtureAPIKey}}, 465)
+		}
+
+		var actions []string
+		for _, r := range n.Audit(t.Context(), time.Time{}, 0).Records {
+			actions = append(actions, r.Action)
+		}
+		for _, action := range audit {
+			i := slices.Index(actions, action)
+			if i < 0 {
+				t.Fatalf("an audit record of %s is missing, want %q", action, audit)
+			}
+			actions = slices.Delete(actions, i, i+1)
+		}
+	})
+}
+
+// verifyDaemon starts a daemon, and checks what does not expire. operatorData says whether the directory
+// has access tokens, breakers and spooled usage.
+func (f *fixture) verifyDaemon(t *testing.T, data string, operatorData bool) {
+	var billing receiver.Server
+	server := httptest.NewServer(&billing)
+	t.Cleanup(server.Close)
+	this, client := command{swift: true}, newWeb(t)
+	n := mixedNode{this.start(t, fixtureFlags(t, data, server.URL)...), this}
+
+	if now := editions(t, client, n.daemon); len(now) != 2 || !slices.Equal(now, f.Revisions) {
+		t.Errorf("the revisions are %+v, want %+v", now, f.Revisions)
+	}
+	for i := range int64(fixtureKeys) {
+		if a := client.check(t, n.daemon, look(fmt.Sprint("own-", i))); a.Limit != 100+i {
+			t.Errorf("own-%d has a limit of %d, want %d", i, a.Limit, 100+i)
+		}
+	}
+	n.run(t, "upgrade", "status").wants(t, 0, "cluster version 2 of 3: not finalized")
+	if operatorData {
+		token := func(name string) string { return file(t, "token", f.Tokens[name]) }
+		n.run(t, "token", "list", "--token-file", token("olga")).wants(t, 0, "shop")
+		n.run(t, "members", "--token-file", token("former")).wants(t, 2, "token")
+		n.run(t, "check", "api", "ann", "--token-file", token("shop")).wants(t, 2, `"shop"`, `for policy "api"`)
+		n.run(t, "breaker", "status").wants(t, 0, "hot: open", "new index")
+		want := map[string]string{"ann exact_requests": "5", "bob exact_requests": "7"}
+		waitFor(t, "the spooled usage to be delivered", func() bool {
+			billed, err := billing.Totals()
+			return err == nil && maps.Equal(billed, want)
+		})
+	}
+	if line := n.line("level=ERROR"); line != "" {
+		t.Error(line)
+	}
+	stopAll(t, n.daemon)
+	for _, pattern := range []string{"*.aside-*", "*/*.aside-*"} {
+		if aside, _ := filepath.Glob(filepath.Join(data, pattern)); len(aside) > 0 {
+			t.Errorf("%q were moved aside", aside)
+		}
+	}
+	command{program: released(t, release.Last)}.run(t, "state", "verify", data).wants(t, 0, "cluster   version 2")
+}

@@ -1,0 +1,136 @@
+package e2e
+
+import (
+	"archive/zip"
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/drossel-dev/drossel/test/release"
+)
+
+var writeFixtures = flag.Bool("write-fixtures", false, "run the older releases, and replace testdata/releases/*.zip")
+
+// TestWriteFixtures writes what TestFixturesOfReleases reads.
+func TestWriteFixtures(t *testing.T) {
+	if !*writeFixtures {
+		t.Skip("run with -write-fixtures: see testdata/releases/README.md")
+	}
+	for _, from := range olderOrigins {
+		t.Run(from.String(), func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			for _, signal := range fixtureSignals {
+				writeFixture(t, from, signal, filepath.Join(dir, signal))
+			}
+			if t.Failed() {
+				return
+			}
+			var packed bytes.Buffer
+			archive := zip.NewWriter(&packed)
+			if err := errors.Join(archive.AddFS(os.DirFS(dir)), archive.Close()); err != nil {
+				t.Fatal(err)
+			}
+			if err := os.WriteFile(from.archive(), packed.Bytes(), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+}
+
+// laterPolicies continue releasePolicies from the second release on.
+var laterPolicies = fmt.Sprintf(`  exact: {key: [user], limits: [{quota: 1M/year}], usage: {exact: true}}
+  keyed: {key: [api_key], limits: [{quota: 100/year}]}
+api_keys: {keys: [{hash: "%x", user: kim}]}
+`, sha256.Sum256([]byte(fixtureAPIKey)))
+
+func writeFixture(t *testing.T, from origin, signal, dir string) {
+	var rejected atomic.Bool // the billing system rejects all events, so they stay in the spool
+	billing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		rejected.Store(true)
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}))
+	defer billing.Close()
+	sink, policies := "", releasePolicies
+	if from.since(release.Second) {
+		sink = billing.URL
+		policies += laterPolicies
+	}
+	old, client, data := from.command(t), newWeb(t), filepath.Join(dir, "data")
+	n := mixedNode{old.start(t, append(fixtureFlags(t, data, sink), "--name", fixtureNode)...), old}
+
+	for _, text := range []string{burstOf(10), policies} {
+		apply := old
+		apply.stdin = strings.NewReader(text) // a file name would put a local path into the fixture
+		mixedNode{n.daemon, apply}.run(t, "policy", "apply", "-").wants(t, 0)
+	}
+	m := manifest{Revisions: editions(t, client, n.daemon)}
+	n.run(t, "limits", "set", "spend", "customer-0", "--tier", "gold").wants(t, 0, "on its disk")
+	for i := range fixtureKeys {
+		own, customer := fmt.Sprint("own-", i), fmt.Sprint("customer-", i)
+		n.run(t, "limits", "set", "api", own, "--rate", "1/h", "--burst", fmt.Sprint(100+i)).wants(t, 0)
+		n.run(t, "check", "api", own, "--cost", "3").wants(t, 0)
+		n.run(t, "check", "spend", customer, "--cost", fmt.Sprint(1+i)).wants(t, 0)
+		n.run(t, "check", "window", customer, "--cost", fmt.Sprint(1+i)).wants(t, 0)
+	}
+	n.run(t, "check", "jobs", "nightly", "--limit", "100/d", "--cost", "7").wants(t, 0)
+
+	if from.since(release.Second) {
+		n.run(t, "limits", "set", "keyed", "Bearer "+fixtureAPIKey, "--quota", "500/year").wants(t, 0)
+		for key, cost := range map[string]int{"Bearer " + fixtureAPIKey: 30, fixtureAPIKey: 5} {
+			if a := client.check(t, n.daemon, object{"policy": "keyed", "attributes": object{"api_key": key}, "cost": cost}); !a.Allowed {
+				t.Fatalf("%s: %+v", key, a)
+			}
+		}
+		m.Tokens = writeTokens(t, n)
+		n.run(t, "breaker", "open", "hot", "--reason", "new index").wants(t, 0)
+		for _, line := range auditOf(t, n) {
+			var record struct{ Action string }
+			if err := json.Unmarshal([]byte(line), &record); err != nil {
+				t.Fatal(err)
+			}
+			m.Audit = append(m.Audit, record.Action)
+		}
+		slices.Sort(m.Audit)
+		n.run(t, "check", "exact", "ann", "--cost", "5").wants(t, 0)
+		waitFor(t, "an attempt to deliver usage", rejected.Load)
+		n.run(t, "check", "exact", "bob", "--cost", "7").wants(t, 0)
+	}
+
+	if signal == "SIGKILL" {
+		(&durable{dirs: [3]string{data, data, data}}).awaitWrites(t)
+		n.kill(t)
+	} else {
+		stopAll(t, n.daemon)
+	}
+	m.Stopped = time.Now().UTC()
+	old.run(t, "state", "export", data, filepath.Join(dir, "export")).wants(t, 0)
+	text, err := json.MarshalIndent(m, "", "  ")
+	if err := errors.Join(err, os.WriteFile(filepath.Join(dir, "manifest.json"), text, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// writeTokens creates an admin token, one for a single policy, and a revoked one.
+func writeTokens(t *testing.T, n mixedNode) map[string]string {
+	tokens := make(map[string]string)
+	for _, args := range [][]string{{"olga", "--role", "admin"}, {"shop", "--policies", "exact"}, {"former", "--role", "read"}} {
+		r := n.run(t, append([]string{"token", "new"}, args...)...)
+		r.wants(t, 0)
+		tokens[args[0]] = r.stdout
+	}
+	n.run(t, "token", "revoke", "former").wants(t, 0)
+	return tokens
+}
