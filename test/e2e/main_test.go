@@ -194,7 +194,7 @@ func run(t *testing.T, args ...string) result {
 // sound fails the test if a log shows what no program may do.
 func sound(t *testing.T, log string) {
 	t.Helper()
-	for _, mark := range []string{"panic:", "DATA RACE", "fatal error:"} {
+	for _, mark := range []string{"panic:", "DATA RACE", "fatal error:", "a background job has ended early"} {
 		if i := strings.Index(log, mark); i >= 0 {
 			t.Errorf("on stderr: %.1200s", log[i:])
 		}

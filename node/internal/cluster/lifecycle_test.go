@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -70,6 +71,29 @@ func TestGoroutines(t *testing.T) {
 		})
 	}
 }
+
+func TestJobsOutlastASlowStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		cfg := testConfig("a")
+		cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
+		c := New(cfg)
+		c.Go(func(ctx context.Context) {
+			for c.Sleep(ctx, time.Second) == nil {
+			}
+		})
+		c.Go(endsEarly)
+		c.StartTasks()
+		time.Sleep(time.Minute)
+		c.Stop()
+		c.Wait()
+		if got := log.String(); strings.Count(got, "has ended early") != 1 || !strings.Contains(got, "endsEarly") {
+			t.Errorf("got %q, want an error that names only endsEarly", got)
+		}
+	})
+}
+
+func endsEarly(context.Context) {}
 
 func TestSleep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

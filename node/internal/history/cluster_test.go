@@ -38,6 +38,14 @@ type member struct {
 	dir   string
 }
 
+// slowMembers delays the last step of Start, as joining a real cluster does.
+type slowMembers struct{ node.Static }
+
+func (m slowMembers) SetState(ctx context.Context, s ring.State) error {
+	time.Sleep(2 * time.Second)
+	return m.Static.SetState(ctx, s)
+}
+
 // start starts the member a or b, or a standalone node if network is nil.
 func start(t testing.TB, network *mem.Network, name, dir string, keep time.Duration) member {
 	log := slog.New(slog.DiscardHandler)
@@ -50,9 +58,9 @@ func start(t testing.TB, network *mem.Network, name, dir string, keep time.Durat
 	cfg.Ring.Partitions = 7
 	if network != nil {
 		cfg.Connect = func(own transport.Hello, secret []byte) (node.Network, node.Membership) {
-			return network.Node(name, own, secret), node.Static{
+			return network.Node(name, own, secret), slowMembers{node.Static{
 				{ID: "a", Boot: 1, Peer: "a", State: ring.Active}, {ID: "b", Boot: 1, Peer: "b", State: ring.Active},
-			}
+			}}
 		}
 	}
 	n, err := node.New(cfg)
@@ -140,6 +148,37 @@ func TestLostDisk(t *testing.T) {
 		start(t, network, "b", t.TempDir(), retention)
 		time.Sleep(time.Minute)
 		a.expect(t, "1", "b only a copy from")
+	})
+}
+
+func TestLostCopies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := new(mem.Network)
+		a, b := start(t, network, "a", t.TempDir(), retention), start(t, network, "b", t.TempDir(), retention)
+		b.spend("acme", "", 10)
+		time.Sleep(20 * time.Second)
+		copies := func(m member) []string {
+			names, _ := filepath.Glob(filepath.Join(m.dir, "history", "*.copy"))
+			return names
+		}
+
+		// Both holders of b's shard lose it, and a new b takes the name.
+		a.stop()
+		b.stop()
+		for _, name := range copies(a) {
+			must(t, os.Remove(name))
+		}
+		a, b = start(t, network, "a", a.dir, retention), start(t, network, "b", t.TempDir(), retention)
+		time.Sleep(time.Minute)
+		b.expect(t, "", "b no reachable node has its history")
+
+		// A node that returns with an empty disk gets its copies again, however briefly it was away.
+		b.stop()
+		b = start(t, network, "b", t.TempDir(), retention)
+		time.Sleep(15 * time.Second)
+		if got := copies(b); len(got) < 2 {
+			t.Errorf("b has the copies %q, want those of both processes of a", got)
+		}
 	})
 }
 

@@ -48,7 +48,11 @@ func (s *Service) run(ctx context.Context) {
 		if s.store.TakeUrgent() || !slices.Equal(peers, previous) || !time.Now().Before(due) {
 			previous = peers
 			due = time.Now().Add(copyInterval)
-			err = errors.Join(err, s.replicate(ctx))
+			allAnswered, copyErr := s.replicate(ctx)
+			if !allAnswered {
+				due = time.Now().Add(retryInterval)
+			}
+			err = errors.Join(err, copyErr)
 		}
 		pause := tickInterval
 		if err != nil && ctx.Err() == nil {
@@ -61,6 +65,7 @@ func (s *Service) run(ctx context.Context) {
 			return
 		}
 	}
+	<-ctx.Done() // HandOff and Seal make the last copies
 }
 
 func (s *Service) connected() []string {
@@ -68,15 +73,20 @@ func (s *Service) connected() []string {
 }
 
 // replicate copies each shard whose version no other member has. Members that are leaving do not count.
-func (s *Service) replicate(ctx context.Context) (err error) {
+// allAnswered reports whether every connected member has told what it holds.
+func (s *Service) replicate(ctx context.Context) (allAnswered bool, err error) {
 	if len(s.store.List()) == 0 {
-		return nil
+		return true, nil
 	}
-	c := s.list(ctx, allDays, s.connected())
+	c := s.listWith(ctx, listRequest{days: allDays, ForCopies: true, Current: s.store.Current()}, s.connected())
+	err = s.store.Witness(c.own()...)
+	allAnswered = true
 	today := totals.Day(time.Now())
 	for node, listErr := range c.errs {
 		if reason, unrecorded := absence(listErr); unrecorded {
 			err = cmp.Or(err, s.attend(totals.Gap{Node: node, Reason: reason, From: today, Until: totals.NextDay(today)}))
+		} else {
+			allAnswered = false
 		}
 	}
 	for _, sh := range slices.Backward(s.store.List()) {
@@ -88,7 +98,19 @@ func (s *Service) replicate(ctx context.Context) (err error) {
 		}
 		err = cmp.Or(err, sendErr)
 	}
-	return err
+	return allAnswered, err
+}
+
+// own returns the shards that the listed nodes have written themselves.
+func (c catalog) own() (all []totals.Sighting) {
+	for node, l := range c.listings {
+		for _, sh := range l.Shards {
+			if sh.Own {
+				all = append(all, totals.Sighting{Node: node, ID: sh.ID})
+			}
+		}
+	}
+	return all
 }
 
 // targets returns the nodes that could take a copy of sh, best first, or none if it needs no copy.
@@ -164,7 +186,7 @@ func (s *Service) servePut(from transport.Hello, body []byte) (none cluster.None
 // HandOff copies what only this node has, while it is leaving. Seal retries after a failure.
 func (s *Service) HandOff(ctx context.Context) {
 	if s.store != nil {
-		_ = s.replicate(ctx)
+		_, _ = s.replicate(ctx)
 	}
 }
 
@@ -179,7 +201,8 @@ func (s *Service) Seal() {
 	if err == nil {
 		err = s.store.Finalize(allDays.Until)
 	}
-	if err := errors.Join(err, s.replicate(ctx)); err != nil {
+	_, copyErr := s.replicate(ctx)
+	if err := errors.Join(err, copyErr); err != nil {
 		s.cl.Log.Warn("usage history was not handed off, so reports are incomplete: start this node again", "error", err)
 	}
 }

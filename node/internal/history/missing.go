@@ -35,6 +35,11 @@ func (c catalog) missing(policy string, d days) []overview.HistoryGap {
 		for _, member := range newest.Members {
 			seen[attendance{member, day}] = true
 		}
+		for _, other := range newest.Witnessed {
+			if c.shards[other.ID] == nil && c.errs[other.Node] == nil {
+				add(other.Node, "no reachable node has its history", day, totals.NextDay(day))
+			}
+		}
 		used := c.best(id)
 		if used == nil || used.Version < newest.Version {
 			add(node, newest.Lost, day, totals.NextDay(day))

@@ -17,7 +17,7 @@ import (
 // listTimeout bounds the listing of shards, and workTimeout any call that reads or writes them.
 const listTimeout, workTimeout = 3 * time.Second, 25 * time.Second
 
-var listCall = cluster.Call[days, listing]{Method: transport.ListHistory, Slow: true}
+var listCall = cluster.Call[listRequest, listing]{Method: transport.ListHistory, Slow: true}
 
 var errDisabled = errors.New("it keeps no history, which needs --data-dir or --usage-dir, and --usage-history")
 
@@ -27,6 +27,15 @@ type days struct{ From, Until string }
 var allDays = days{Until: "9999"}
 
 func (d days) contains(day string) bool { return d.From <= day && day < d.Until }
+
+// A listRequest asks for the shards that concern some days.
+type listRequest struct {
+	days
+	// ForCopies omits what only reports need.
+	ForCopies bool `json:",omitempty"`
+	// Current is the shard that the caller is writing, if any. The receiver becomes its witness.
+	Current totals.ID `json:",omitempty"`
+}
 
 // A listing describes the shards of one node that concern some days.
 type listing struct {
@@ -104,15 +113,20 @@ func (s *Service) attend(gaps ...totals.Gap) error {
 	return s.store.Attend(s.cl.Name, s.cl.Others(), schemes, gaps...)
 }
 
-func (s *Service) serveList(_ transport.Hello, d days) (listing, error) {
+func (s *Service) serveList(from transport.Hello, q listRequest) (listing, error) {
 	if s.store == nil {
 		return listing{Disabled: true}, nil
 	}
-	_ = s.attend() // run repeats it, and logs the error
+	_ = s.attend()                                                     // run repeats it, and logs the error
+	_ = s.store.Witness(totals.Sighting{Node: from.ID, ID: q.Current}) // likewise, at its next copy
 	shards := slices.DeleteFunc(s.store.List(), func(sh totals.Shard) bool {
-		overlaps := func(g totals.Gap) bool { return g.Overlaps(d.From, d.Until) }
-		return !d.contains(sh.ID.Day()) && !slices.ContainsFunc(sh.Gaps, overlaps)
+		overlaps := func(g totals.Gap) bool { return g.Overlaps(q.From, q.Until) }
+		return !q.contains(sh.ID.Day()) && !slices.ContainsFunc(sh.Gaps, overlaps)
 	})
+	for i := 0; q.ForCopies && i < len(shards); i++ {
+		shards[i].Members = nil
+		shards[i].Witnessed = nil
+	}
 	return listing{Leaving: s.cl.Stage() == cluster.Leaving, FirstDay: s.store.FirstDay(), Shards: shards}, nil
 }
 
@@ -142,11 +156,15 @@ type catalog struct {
 
 // list asks this node and others for their shards.
 func (s *Service) list(ctx context.Context, d days, others []string) catalog {
+	return s.listWith(ctx, listRequest{days: d}, others)
+}
+
+func (s *Service) listWith(ctx context.Context, q listRequest, others []string) catalog {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	c := catalog{shards: make(map[totals.ID][]holding)}
 	c.listings, c.errs = cluster.FanOut(append(slices.Clip(others), s.cl.Name), func(node string) (listing, error) {
-		l, err := ask(ctx, s.cl, node, listCall, s.serveList, d)
+		l, err := ask(ctx, s.cl, node, listCall, s.serveList, q)
 		if l.Disabled {
 			err = errDisabled
 		}

@@ -116,7 +116,7 @@ func (s *Store) List() []Shard {
 // FirstDay returns the oldest day that is retained.
 func (s *Store) FirstDay() string { return Day(time.Now().Add(-s.cfg.Retention)) }
 
-// TakeUrgent reports whether an own shard was created or finalized since the last call.
+// TakeUrgent reports whether an own shard was created or finalized, or a new one witnessed, since the last call.
 func (s *Store) TakeUrgent() bool { return s.urgent.Swap(false) }
 
 // write replaces a shard atomically and durably. s.writeMu must be held.

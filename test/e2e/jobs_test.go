@@ -1,0 +1,210 @@
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/drossel-dev/drossel/node/meter/webhook"
+	"github.com/drossel-dev/drossel/test/machine"
+	"github.com/drossel-dev/drossel/test/receiver"
+)
+
+const jobPolicies = `version: 1
+customers: {}
+policies:
+  api: {key: [tenant], usage: {exact: true}, limits: [{quota: 100/month, notify: [80%]}]}
+  chat: {key: [tenant], usage: true, limits: [{quota: 100/month}]}
+  other: {key: [tenant], limits: [{quota: 100/month}]}
+`
+
+// A slowCluster has three nodes with disks. They wait for a silent seed before they found the cluster.
+type slowCluster struct {
+	t                              *testing.T
+	disks, policies, secret, token string
+	webhook                        string
+	seeds                          []string
+	nodes                          [3]*daemon
+}
+
+func (c *slowCluster) path(i int, names ...string) string {
+	return filepath.Join(c.disks, fmt.Sprint(i), filepath.Join(names...))
+}
+
+func (c *slowCluster) write(path, text string) {
+	c.t.Helper()
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		c.t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *slowCluster) start(auditRetention string, indexes ...int) {
+	for _, i := range indexes {
+		c.nodes[i] = launch(c.t, command{swift: true}, "--name", fmt.Sprint("n", i), "--label", c.t.Name(),
+			"--gossip", c.seeds[i], "--peer", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--http", "127.0.0.1:0",
+			"--join", strings.Join(c.seeds, ","), "--join-timeout", "3s", "--deadline", "5s", "--secret-file", c.secret,
+			"--policy", c.policies, "--data-dir", c.path(i), "--usage-interval", "1s", "--usage-retention", "90d",
+			"--audit-retention", auditRetention, "--webhook-url", c.webhook, "--webhook-secret-file", c.token)
+	}
+	for _, i := range indexes {
+		c.nodes[i].ready(c.t)
+	}
+	agreed(c.t, c.nodes[:]...)
+}
+
+func (c *slowCluster) run(i int, line string) result {
+	return run(c.t, append(strings.Fields(line), "--addr", c.nodes[i].http)...)
+}
+
+// await repeats a command until it prints want.
+func (c *slowCluster) await(i int, line, want string) {
+	c.t.Helper()
+	waitEvery(c.t, 300*time.Millisecond, fmt.Sprintf("%q to print %q", line, want), func() bool {
+		r := c.run(i, line)
+		return strings.Contains(r.stdout+r.stderr, want)
+	})
+}
+
+// hasFile reports whether a file that matches pattern contains text.
+func hasFile(pattern, text string) bool {
+	names, _ := filepath.Glob(pattern)
+	for _, name := range names {
+		if content, err := os.ReadFile(name); err == nil && strings.Contains(string(content), text) {
+			return true
+		}
+	}
+	return false
+}
+
+// TestBackgroundJobs shows the jobs of node/JOBS.md at work in nodes that took seconds to start.
+func TestBackgroundJobs(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
+	var attempts atomic.Int32
+	hook := &receiver.Webhook{Reject: func(w http.ResponseWriter, _ webhook.Event) bool {
+		first := attempts.Add(1) == 1
+		if first {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		return first
+	}}
+	server := httptest.NewServer(hook)
+	t.Cleanup(server.Close)
+	c := &slowCluster{
+		t: t, disks: t.TempDir(), policies: file(t, "limits.yaml", jobPolicies), webhook: server.URL,
+		secret: file(t, "secret", strings.Repeat("s", 32)), token: file(t, "webhook", receiver.WebhookSecret+"\n"),
+		seeds: []string{freeAddress(t), freeAddress(t), freeAddress(t), newMute(t).addr()},
+	}
+	var aged []string
+	for i := range c.nodes {
+		aged = append(aged, c.path(i, "usage", "history", "2001-01-01.old.own"), c.path(i, "usage", "events", "usage-2001-01-01-0001.jsonl"))
+		c.write(c.path(i, "usage", "events", "usage-2001-01-02-0001.jsonl"), "") // the latest file always stays
+	}
+	for _, name := range aged {
+		c.write(name, "")
+	}
+	c.start("1h", 0, 1, 2)
+	client := newWeb(t)
+	for i, d := range c.nodes {
+		client.check(t, d, object{"policy": "api", "key": "acme", "cost": 30})
+		client.check(t, d, object{"policy": "other", "key": fmt.Sprint("key", i), "cost": 100})
+	}
+	client.post(t.Context(), "http://"+c.nodes[0].http+"/v1/reserve",
+		object{"policy": "chat", "key": "unsettled", "cost": 7, "begin": true, "life": "1s"}, new(object))
+	c.run(0, "override set other trial --quota 5/month --for 2s").wants(t, 0)
+	c.run(0, "breaker open other --for 2s").wants(t, 0)
+	c.run(1, "check chat bolt").wants(t, 0)
+	c.run(0, "customer suspend bolt").wants(t, 0)
+	c.write(c.token, receiver.WebhookSecret+"\nwhsec_"+strings.Repeat("A", 32)+"\n")
+	c.write(c.policies, jobPolicies+"  added: {key: [tenant], limits: [{rate: 9/s}]}\n")
+
+	// Retention, copies, deliveries and retries.
+	for _, name := range aged {
+		waitFor(t, name+" to be deleted", func() bool { return !hasFile(name, "") })
+	}
+	for i := range c.nodes {
+		waitFor(t, "a copy of the history", func() bool {
+			return hasFile(filepath.Join(c.disks, "*", "usage", "history", "*.copy"), fmt.Sprintf(`,"Node":"n%d","Version"`, i))
+		})
+		waitFor(t, "usage events", func() bool { return hasFile(c.path(i, "usage", "events", "*"), "acme") })
+		c.nodes[i].logged(t, c.token)
+		c.await(i, "policy list", "added")
+	}
+	waitFor(t, "a notification after a retry", func() bool { return len(hook.Events()) > 0 })
+	report := "meter report api --json --from " + time.Now().UTC().AddDate(0, 0, -1).Format(time.DateOnly)
+	c.await(0, report, `"total":{"requests":"90"},"complete":true`)
+
+	// Expiry.
+	c.await(1, "audit --json", "limits.expire")
+	c.await(1, "top --json --once", "closed at its expiry")
+	c.await(1, strings.Replace(report, "api", "chat", 1), `"subject":"unsettled","usage":{"requests":"7"}`)
+	c.await(1, "check chat bolt --json", "suspended")
+
+	// The name that forget-key erases is on no disk.
+	c.run(0, "customer set wrenwood --billing-day 3").wants(t, 0)
+	c.run(0, "override set other wrenwood --quota 5/month").wants(t, 0)
+	c.run(0, "api-key new --tenant wrenwood").wants(t, 0)
+	c.run(1, "forget-key --attr tenant=wrenwood").wants(t, 0, "remains: usage events")
+	if hasFile(filepath.Join(c.disks, "*", "*"), "wrenwood") {
+		t.Error("an erased name is still in a data directory")
+	}
+
+	// After a lost disk, counts continue at their replicas, and the report says what it lacks.
+	c.nodes[2].kill(t)
+	if err := os.RemoveAll(c.path(2)); err != nil {
+		t.Fatal(err)
+	}
+	c.start("1h", 2)
+	c.run(0, report).wants(t, 1, `"complete":false`, `"node":"n2"`)
+	c.await(0, "top --json --once", "n2 ")
+
+	// A crash of all nodes shows where their goroutines were, and leaves only what was written.
+	for _, d := range c.nodes {
+		d.ending.Store(true)
+		d.signal(t, syscall.SIGQUIT)
+	}
+	for _, d := range c.nodes {
+		waitFor(t, d.name+" to end", d.hasEnded)
+		for _, function := range jobFunctions(t) {
+			if !strings.Contains(d.stderr.String(), "/"+function) {
+				t.Errorf("%s did not run %s", d.name, function)
+			}
+		}
+	}
+	c.start("1s", 0, 1, 2)
+	for i := range c.nodes {
+		c.run(i, fmt.Sprint("check other key", i)).wants(t, 1)
+	}
+	c.run(0, "check chat bolt --json").wants(t, 1, "suspended")
+	if got := c.run(0, "audit --json").stdout; strings.Contains(got, "bolt") {
+		t.Errorf("the audit log has expired records: %s", got)
+	}
+}
+
+// jobFunctions returns the functions in node/JOBS.md that every node of a slowCluster runs.
+func jobFunctions(t *testing.T) (functions []string) {
+	page, err := os.ReadFile("../../node/JOBS.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, row := range regexp.MustCompile("(?m)^\\| ([^|]+) \\| `([^`]+)` \\|").FindAllStringSubmatch(string(page), -1) {
+		if !strings.Contains(row[1], "*needs*") {
+			functions = append(functions, row[2])
+		}
+	}
+	if len(functions) == 0 {
+		t.Fatal("the page lists no jobs")
+	}
+	return functions
+}
