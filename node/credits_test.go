@@ -130,6 +130,62 @@ func TestLowBalanceNotifiesOncePerTopUp(t *testing.T) {
 	})
 }
 
+func TestChargebackInvitesNoCharge(t *testing.T) {
+	clock := new(skippingClock)
+	inShop(t, func(c *node.Config) { c.Clock = clock }, func(t *testing.T, s *shop) {
+		s.must(s.add("20.75", "pay_1"))
+		s.spend(24)
+		s.wants("1.75", "1.750000000")
+		s.must(s.add("-20", "dispute_1"))
+		s.spend(1)
+		clock.skipped.Add(int64(31 * 24 * time.Hour))
+		time.Sleep(5 * time.Second)
+		s.spend(1)
+		s.wants("-18.25", "1.750000000")
+
+		s.must(s.add("18", "pay_2")) // a payment ends the pause
+		s.spend(1)
+		s.wants("-0.25", "1.750000000", "-0.250000000")
+
+		s.must(s.add("30", "pay_3"))
+		s.must(s.add("-29", "dispute_3")) // now the chargeback itself crosses the threshold
+		s.spend(1)
+		s.wants("0.75", "1.750000000", "-0.250000000")
+	})
+}
+
+func TestOverviewFollowsStoredChanges(t *testing.T) {
+	inShop(t, func(c *node.Config) {
+		c.Policies, _ = policy.Parse("limits.yaml", []byte(`{version: 1, policies: {
+			prepaid: {key: [tenant], limits: {requests: {credits: 5}}}, plan: {key: [tenant], limits: [{quota: 5/month}]}}}`))
+	}, func(t *testing.T, s *shop) {
+		wantsExhausted := func(name string, want int) {
+			t.Helper()
+			time.Sleep(2 * time.Second)
+			o, err := s.Overview(t.Context(), name)
+			s.must(err)
+			if got := o.Limits[0].Full(); got != want {
+				t.Errorf("%s is exhausted for %d keys, want %d: %s", name, got, want, o.Fullness.Headline)
+			}
+		}
+		for _, name := range []string{"prepaid", "plan"} {
+			_, err := s.Check(t.Context(), policy.Request{Policy: name, Key: "acme", Cost: 5})
+			s.must(err)
+			wantsExhausted(name, 1)
+		}
+		s.must(s.add("100", "pay_1"))
+		wantsExhausted("prepaid", 0)
+		_, err := s.Check(t.Context(), policy.Request{Policy: "prepaid", Key: "acme"})
+		s.must(err)
+		s.must(s.add("-100", "dispute_1"))
+		wantsExhausted("prepaid", 1)
+		s.must(s.SetLimits(t.Context(), []policy.KeyLimits{
+			{Policy: "plan", Key: "acme", Text: `{"limits": [{"quota": "50/month"}]}`},
+		})[0].Err)
+		wantsExhausted("plan", 0)
+	})
+}
+
 func TestOnlyErasureRemovesTopUps(t *testing.T) {
 	inShop(t, nil, func(t *testing.T, s *shop) {
 		override := func(text string) error {

@@ -108,13 +108,17 @@ func (s *Series) idPrefix(window int64) string {
 	return fmt.Sprintf("%d.%016x", window, xxhash.Sum64String(name))
 }
 
-// Decimal formats a non-negative amount. Money is counted in billionths, and is always formatted
+// Decimal formats an amount. Money is counted in billionths, and is always formatted
 // with nine decimal places.
 func Decimal(amount int64, money bool) string {
 	if !money {
 		return strconv.FormatInt(amount, 10)
 	}
-	return fmt.Sprintf("%d.%09d", amount/1e9, amount%1e9)
+	sign, whole, fraction := "", amount/1e9, amount%1e9
+	if amount < 0 {
+		sign, whole, fraction = "-", -whole, -fraction
+	}
+	return fmt.Sprintf("%s%d.%09d", sign, whole, fraction)
 }
 
 // ParseEvent decodes an event, and retains text in its JSON field.

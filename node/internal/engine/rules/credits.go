@@ -33,7 +33,7 @@ func (r *Rule) toppedUp(text, override, active string, base *Plan, inFlight bool
 	}
 	p := shared.Policy
 	if i := p.CreditLimit(); i >= 0 {
-		p = p.WithTopUps(credits.Load(text).Sum(shared.Group.Limits()[i].Tag))
+		p = p.WithTopUps(credits.Sum(text, shared.Group.Limits()[i].Tag))
 	}
 	pl, err := r.Set.builder.plan(p, r.Set.version, base.Counts, nil, table.NameOf(text))
 	if err != nil {

@@ -37,8 +37,15 @@ func balanceOf(pl *rules.Plan) *balance {
 
 // withTopUps gives the state of the credits with a tag the sum of their top-ups as its Count, and the latest
 // one as its Generation. Its Burst is of no use, because a top-up reaches the bucket only with the next check.
+//
+// If credits were taken back after the last payment, it removes the state, so that no event is due. The
+// receiver would charge a card whose holder has just been refunded, or has disputed a charge.
 func withTopUps(states []table.Quota, tag uint64, account credits.Account) []table.Quota {
-	i := slices.IndexFunc(states, func(s table.Quota) bool { return s.Tag == tag })
+	isCredits := func(s table.Quota) bool { return s.Tag == tag }
+	if account.IsTakenBack() {
+		return slices.DeleteFunc(states, isCredits)
+	}
+	i := slices.IndexFunc(states, isCredits)
 	if i < 0 { // nothing is spent
 		i = len(states)
 		states = append(states, table.Quota{Tag: tag})

@@ -45,11 +45,14 @@ const (
 	nearlyFull = 0.99
 )
 
-// A Census counts the keys of one table. Set Table and Partitions before use. It is safe for
+// A Census counts the keys of one table. Set the exported fields before use. It is safe for
 // concurrent use.
 type Census struct {
 	Table      *table.Table
 	Partitions int
+	// Current returns the limit that replaces l under a key's stored override and top-ups, or nil if l
+	// stays. A bucket keeps its former limits until its next check.
+	Current func(l *bucket.Limit, stored string) *bucket.Limit
 
 	mu             sync.Mutex
 	last, counting map[uint64]*Count
@@ -70,16 +73,41 @@ func (c *Census) Counts(clock func() bucket.Instant) map[uint64]*Count {
 	}
 	seen, now := 0, clock()
 	for ; c.next < c.Partitions && seen < batchSize; c.next++ {
-		c.Table.Balances(c.next, now, func(id bucket.ID, l *bucket.Limit, left int64) {
-			seen++
-			c.count(id, l, left)
-		})
+		seen += c.countPartition(c.next, now)
 	}
 	if c.next == c.Partitions {
 		c.last, c.next = c.counting, 0
 	}
 	c.pauseUntil = time.Now().Add(max(minPause, time.Duration(seen)*pausePerBucket))
 	return c.last
+}
+
+// countPartition counts the limits of all keys in a partition, and returns their number.
+func (c *Census) countPartition(part int, now bucket.Instant) (seen int) {
+	type level struct {
+		id    bucket.ID
+		limit *bucket.Limit
+		left  int64
+	}
+	var notable []level // those that could be shown, and credits
+	c.Table.Balances(part, now, func(id bucket.ID, l *bucket.Limit, left int64) {
+		seen++
+		if l.IsCredit() || left <= l.Capacity()/2 {
+			notable = append(notable, level{id, l, left})
+		} else {
+			c.count(id, l, left)
+		}
+	})
+	for _, k := range notable {
+		l := *k.limit
+		if stored, _, err := c.Table.EntryOf(part, k.id); err == nil {
+			if current := c.Current(k.limit, stored.Text); current != nil {
+				l = *current
+			}
+		}
+		c.count(k.id, &l, k.left+l.Capacity()-k.limit.Capacity())
+	}
+	return seen
 }
 
 func (c *Census) count(id bucket.ID, l *bucket.Limit, left int64) {

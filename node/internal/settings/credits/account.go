@@ -55,13 +55,18 @@ func Cut(stored string) (override, account string) {
 var errMalformed = errors.New("malformed top-ups")
 
 // Load decodes the account in a stored text, as far as it is well-formed.
-func Load(stored string) (a Account) {
+func Load(stored string) Account { return decode(stored, true) }
+
+// Sum is Load(stored).Sum(tag), but does not decode the receipts.
+func Sum(stored string, tag uint64) int64 { return decode(stored, false).Sum(tag) }
+
+func decode(stored string, withReceipts bool) (a Account) {
 	_, text := Cut(stored)
 	if text == "" {
 		return a
 	}
 	r := wire.New([]byte(text[1:len(text)-trailerBytes]), errMalformed)
-	for sums := int(r.Byte()); r.Left() > 0; {
+	for sums := int(r.Byte()); r.Left() > 0 && (withReceipts || len(a.sums) < sums); {
 		name := r.Bytes(8)
 		amount := r.Varint()
 		if r.Err() != nil {
@@ -99,6 +104,11 @@ func (a Account) Latest() uint64 {
 		return 0
 	}
 	return a.receipts[len(a.receipts)-1].name
+}
+
+// IsTakenBack reports whether the latest top-up was negative.
+func (a Account) IsTakenBack() bool {
+	return len(a.receipts) > 0 && a.receipts[len(a.receipts)-1].amount < 0
 }
 
 // Add records a top-up of the limit with a tag, unless it is a repetition. The error is
