@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 	"unicode"
 
 	"github.com/spf13/cobra"
@@ -28,7 +29,9 @@ func apiKeyImportCommand() *cobra.Command {
 		Long: `A header row near the top names the columns, in any case:
 
   hash                 the SHA-256 of the key, as drossel api-key hash prints it
-  user, tenant, tier   its owner
+  user, tenant, tier   its owner (tier also: plan)
+  customer             its tenant or user, whichever the policies use for customers
+  name                 a label; an empty cell keeps the stored one
   addresses            the networks from which it may be used (also: from)
   expires_at           when it stops working, such as 2030-01-31 or 2030-01-31T18:00:00Z
   revoke               true revokes the key (also: revoked, disabled, deleted, remove)
@@ -44,7 +47,8 @@ A line replaces all attributes of its key, so one without an expiry makes it per
 			if im.expiresAt, err = expiry.value(cmd); err != nil {
 				return err
 			}
-			im.stored = sync.OnceValues(func() (map[string]json.RawMessage, error) { return im.listAll(cmd.Context()) })
+			im.stored = sync.OnceValues(func() (map[string]apiKeyChange, error) { return im.listAll(cmd.Context()) })
+			im.policies = lazyPolicies(cmd.Context(), im.client.addr)
 			return importFile(cmd, args[0], im.format(), dryRun)
 		},
 	}
@@ -57,21 +61,26 @@ A line replaces all attributes of its key, so one without an expiry makes it per
 // An apiKeyImport reads and sends the lines of drossel api-key import.
 type apiKeyImport struct {
 	client    client
-	expiresAt string                                     // of the lines without one
-	stored    func() (map[string]json.RawMessage, error) // the cluster's keys by hash, for a dry run
+	expiresAt string                                  // of the lines without one
+	stored    func() (map[string]apiKeyChange, error) // the cluster's keys by hash, for a dry run
+	policies  func() (*policy.Set, error)
 }
 
 func (im *apiKeyImport) format() importFormat {
 	return importFormat{
 		columns: importColumns{
-			names: []string{"hash", "user", "tenant", "tier", "addresses", expiryColumn, "revoke", "enabled"},
+			names: []string{
+				"hash", "user", "tenant", "customer", "tier", "name", "addresses", expiryColumn, "revoke", "enabled",
+			},
 			aliases: withExpiryAliases(map[string]string{
 				"from": "addresses", "revoked": "revoke", "disabled": "revoke", "deleted": "revoke", "remove": "revoke",
-				"active": "enabled",
+				"active": "enabled", "plan": "tier", "customerid": "customer", "keyname": "name",
 			}),
 			suspects: []suspectColumn{
 				suspectExpiry,
-				{regexp.MustCompile(`revo[kc]|disab|delet|remov|suspend|block|banned|locked|inactive|deactiv`), "revoke"},
+				{negatedRestriction, "enabled"},
+				{negatedPermission, "revoke"},
+				{regexp.MustCompile(`revo[kc]|disab|delet|remov|suspend|block|banned|locked`), "revoke"},
 				{regexp.MustCompile(`enabl|^(is|key)?(active|valid|status|state)$`), "enabled"},
 				{regexp.MustCompile(`cidr|network|(allow|white)list|^(allowed|source)?(ip|ips|(ip)?address(es)?)$`), "addresses"},
 			},
@@ -109,7 +118,7 @@ func (im *apiKeyImport) parse(values map[string]string) (l importLine, err error
 		return l, fmt.Errorf("hash: %w", err)
 	}
 	item := apiKeyChange{Hash: k.Hash.String()}
-	if item.Revoke, err = isRevoked(values); err == nil && !item.Revoke { // a revocation ignores the other cells
+	if item.Revoke, err = isSwitchedOff(values, "revoke", "enabled"); err == nil && !item.Revoke { // a revocation ignores the other cells
 		err = im.readAttributes(&l, values, &k, &item)
 	}
 	if err == nil {
@@ -119,24 +128,11 @@ func (im *apiKeyImport) parse(values map[string]string) (l importLine, err error
 	return l, err
 }
 
-func isRevoked(values map[string]string) (bool, error) {
-	revoked, err := flagValue(values, "revoke")
-	text, hasColumn := values["enabled"]
-	if revoked || err != nil || !hasColumn {
-		return revoked, err
-	}
-	if text == "" {
-		return false, errors.New("enabled is empty, want true or false")
-	}
-	enabled, err := flagValue(values, "enabled")
-	return !enabled, err
-}
-
 // readAttributes reads the owner, addresses and expiry of a key into item, and validates them in k.
 func (im *apiKeyImport) readAttributes(
 	l *importLine, values map[string]string, k *policy.APIKey, item *apiKeyChange,
 ) (err error) {
-	var errs [5]error
+	var errs [7]error
 	k.User, errs[0] = l.nameValue(values, "user")
 	k.Tenant, errs[1] = l.nameValue(values, "tenant")
 	k.Tier, errs[2] = l.nameValue(values, "tier")
@@ -145,6 +141,9 @@ func (im *apiKeyImport) readAttributes(
 		k.Addresses, errs[3] = policy.ParseAddresses(strings.FieldsFunc(text, isSeparator))
 	}
 	item.ExpiresAt, errs[4] = expiryValue(values, im.expiresAt)
+	k.Name, errs[5] = l.nameValue(values, "name")
+	errs[6] = im.readCustomer(l, values, k)
+	item.Name = k.Name
 	item.User = k.User
 	item.Tenant = k.Tenant
 	item.Tier = k.Tier
@@ -152,6 +151,30 @@ func (im *apiKeyImport) readAttributes(
 		item.Addresses = append(item.Addresses, a.String())
 	}
 	return cmp.Or(cmp.Or(errs[:]...), k.Validate())
+}
+
+// readCustomer sets the attribute of k that identifies customers, if the line names one.
+func (im *apiKeyImport) readCustomer(l *importLine, values map[string]string, k *policy.APIKey) error {
+	customer, err := l.nameValue(values, "customer")
+	if customer == "" {
+		return err
+	}
+	set, err := im.policies()
+	if err != nil {
+		return fatalError{fmt.Errorf("cannot read in the policies what a customer is: "+
+			"rename the column customer to tenant or user: %w", err)}
+	}
+	attribute := cmp.Or(set.CustomerAttribute(), "tenant")
+	field := map[string]*string{"tenant": &k.Tenant, "user": &k.User}[attribute]
+	if field == nil {
+		return fatalError{fmt.Errorf("the policies identify customers by %s, which an API key cannot have: "+
+			"rename the column customer to tenant or user", attribute)}
+	}
+	if *field != "" && *field != customer {
+		return fmt.Errorf("customer and %s differ, but mean the same: remove one column", attribute)
+	}
+	*field = customer
+	return nil
 }
 
 func (im *apiKeyImport) send(ctx context.Context, batch []importLine, dryRun bool) ([]importResult, error) {
@@ -163,27 +186,54 @@ func (im *apiKeyImport) send(ctx context.Context, batch []importLine, dryRun boo
 	for i, l := range batch {
 		r := &results[i]
 		r.Was, r.Limits = json.RawMessage(jsonNull), json.RawMessage(jsonNull)
-		if was := stored[l.key]; was != nil {
-			r.Was = was
+		var after apiKeyChange
+		if err := json.Unmarshal(l.item, &after); err != nil {
+			return nil, err
+		}
+		was, known := stored[l.key]
+		if known {
+			r.Was, _ = json.Marshal(was) // it has only strings
 		}
 		if !l.removes {
-			r.Limits = l.item
+			after.Name = cmp.Or(after.Name, was.Name)
+			r.Limits, _ = json.Marshal(after)
+		}
+		if set, err := im.policies(); err != nil {
+			r.Warning = uncheckedWarning(err)
+		} else {
+			checkAPIKey(set, &after, r)
 		}
 	}
 	return results, err
 }
 
-func (im *apiKeyImport) listAll(ctx context.Context) (map[string]json.RawMessage, error) {
-	all := make(map[string]json.RawMessage)
+// checkAPIKey gives r the error or warning with which a node that has the policies would answer c.
+func checkAPIKey(set *policy.Set, c *apiKeyChange, r *importResult) {
+	if set.APIKeys() == nil {
+		r.Warning = "the policies have no api_keys section, so no API key is verified: add api_keys: {} to them"
+		return
+	}
+	r.Warning = set.UnknownTier(c.Tier)
+	var hash policy.KeyHash
+	_ = hash.UnmarshalText([]byte(c.Hash)) // parse has written the hash, the addresses and the expiry
+	addresses, _ := policy.ParseAddresses(c.Addresses)
+	expiresAt, _ := time.Parse(time.RFC3339Nano, c.ExpiresAt)
+	if k := set.APIKey(hash); k != nil && (k.User != c.User || k.Tenant != c.Tenant || k.Tier != c.Tier ||
+		!slices.Equal(k.Addresses, addresses) || !k.ExpiresAt.Equal(expiresAt)) {
+		r.refuse("the API key is listed in the policy file, and still works as stated there: " +
+			"remove it from api_keys in that file")
+	}
+}
+
+func (im *apiKeyImport) listAll(ctx context.Context) (map[string]apiKeyChange, error) {
+	all := make(map[string]apiKeyChange)
 	for keys, err := range im.client.apiKeyPages(ctx, policy.KeyQuery{}) {
-		for i := 0; err == nil && i < len(keys); i++ {
-			k := &keys[i] // an import keeps its name, hint and creation time
-			all[k.Hash], err = json.Marshal(apiKeyChange{
-				Hash: k.Hash, User: k.User, Tenant: k.Tenant, Tier: k.Tier, Addresses: k.Addresses, ExpiresAt: k.ExpiresAt,
-			})
-		}
 		if err != nil {
 			return nil, err
+		}
+		for _, k := range keys {
+			k.Hint, k.CreatedAt = "", "" // an import keeps them
+			all[k.Hash] = k
 		}
 	}
 	return all, nil

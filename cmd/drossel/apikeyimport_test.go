@@ -33,6 +33,8 @@ func TestAPIKeyImportLeavesNoKeyValidSilently(t *testing.T) {
 		"revoked_at=2020-01-01":          {1, 0, `did you mean "revoke"`},
 		"status=revoked":                 {1, 0, `did you mean "enabled"`},
 		"allowed_ips=192.0.2.1":          {1, 0, `did you mean "addresses"`},
+		"not_revoked=false":              {1, 0, `did you mean "enabled"`},
+		"not_enabled=true":               {1, 0, `did you mean "revoke"`},
 		"ttl=60":                         {1, 0, `did you mean "expires_at"`},
 		"adresses=192.0.2.1":             {1, 0, `did you mean "addresses"`},
 	} {
@@ -54,6 +56,8 @@ func TestAPIKeyImportExplainsBadFiles(t *testing.T) {
 		"hash;user\r\nHASH;M\xfcller\r\n":               "line 2: user is not UTF-8",
 		"hash,user\nHASH,ann\u200b\n":                   "invisible character U+200B",
 		"hash,user\nHASH,Smith, Ann\n":                  "3 values, want 2",
+		"hash,user,expires_at\nHASH,ann\n":              "2 values, want 3: expires_at is missing",
+		"hash,tenant,customer\nHASH,acme,bolt\n":        "customer and tenant differ",
 		"hash,user,User\nHASH,ann,bob\n":                "appears twice",
 		"hash,user,revoke,revoked\nHASH,ann,,1\n":       "mean the same",
 		"key,user\nsecret-key,ann\n":                    "no column hash",
@@ -75,13 +79,37 @@ func TestAPIKeyImportDryRun(t *testing.T) {
 	a, b, c := policy.HashKey("a").String(), policy.HashKey("b").String(), policy.HashKey("c").String()
 	const header = "hash,user,from,expires_at,revoke\n"
 	lineA := strings.ToUpper(a) + ",Jose\u0301,192.0.2.1,2200-01-01,\n"
-	writeFile(t, "keys.csv", header+lineA+lineA+b+",bob\n")
+	writeFile(t, "keys.csv", header+lineA+lineA+b+",bob,,,\n")
 	run("api-key import keys.csv", 0, "2 keys are set", "line 3: duplicate", "normalized to NFC")
-	writeFile(t, "keys.csv", header+lineA+b+",bob,,,true\n"+c+",eve\n")
+	writeFile(t, "keys.csv", header+lineA+b+",bob,,,true\n"+c+",eve,,,\n")
 	run("api-key import keys.csv --dry-run", 0, "1 new, 1 changed, 1 unchanged, 0 refused", "line 3: removed: ")
 	run("api-key get "+a, 0, "Jos\u00e9")
 	run("api-key get "+b, 0)
 	run("api-key get "+c, 1)
+}
+
+func TestAPIKeyImportReadsNameCustomerAndPlan(t *testing.T) {
+	for _, attribute := range []string{"tenant", "user"} {
+		run := liveNode(t, strings.Replace(apiKeyPolicies, "api_keys", "customers: {attribute: "+attribute+"}, api_keys", 1))
+		hash := policy.HashKey("key").String()
+		writeFile(t, "keys.csv", "Hash;Name;Customer;Plan\r\n"+hash+";production;acme;pro\r\n")
+		run("api-key import keys.csv", 0, "1 key is set")
+		run("api-key get --json "+hash, 0, `"`+attribute+`":"acme"`, `"tier":"pro"`, `"name":"production"`)
+		for name, want := range map[string]string{"": "1 unchanged", "production": "1 unchanged", "staging": "1 changed"} {
+			writeFile(t, "keys.csv", "hash,name,customer,plan\n"+hash+","+name+",acme,pro\n")
+			run("api-key import keys.csv --dry-run", 0, want)
+		}
+	}
+}
+
+func TestAPIKeyImportDryRunKnowsListedKeys(t *testing.T) {
+	hash := policy.HashKey("key").String()
+	run := liveNode(t, strings.Replace(apiKeyPolicies, "{}", "{keys: [{hash: "+hash+", user: ann}]}", 1))
+	for cells, code := range map[string]int{",ann,": 0, ",bob,": 1, ",ann,true": 1} {
+		writeFile(t, "keys.csv", "hash,user,revoke\n"+hash+cells+"\n")
+		run("api-key import keys.csv --dry-run", code)
+		run("api-key import keys.csv", code)
+	}
 }
 
 func TestAPIKeyHashReadsWindowsFiles(t *testing.T) {

@@ -32,17 +32,19 @@ func customerImportCommand() *cobra.Command {
   tier          their tier (also: plan)
   billing_day   1 to 31, or a date such as 2030-01-17
   suspended     true denies all their requests
+  active        false does the same (also: enabled)
   remove        true removes the record
 
-A field without a column stays as it is, and an empty cell clears it. The file may use
-commas, semicolons or tabs, in UTF-8 or UTF-16; - reads stdin. Rejected lines are reported
-and the others are imported. Importing is idempotent.
+A field without a column stays as it is, and an empty cell clears it. A line with too few
+cells is rejected. The file may use commas, semicolons or tabs, in UTF-8 or UTF-16; - reads
+stdin. Rejected lines are reported and the others are imported. Importing is idempotent.
 
 Exit codes: 0 all lines imported, 1 a line was rejected, 2 no node answered.`,
 		Example: "  drossel customer import customers.csv --dry-run",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			im.stored = sync.OnceValues(func() (map[string]*policy.Customer, error) { return im.listAll(cmd.Context()) })
+			im.policies = lazyPolicies(cmd.Context(), im.client.addr)
 			return importFile(cmd, args[0], im.format(), dryRun)
 		},
 	}
@@ -55,15 +57,20 @@ Exit codes: 0 all lines imported, 1 a line was rejected, 2 no node answered.`,
 type customerImport struct {
 	client client
 	stored func() (map[string]*policy.Customer, error) // the cluster's records by ID, for a dry run
+
+	policies func() (*policy.Set, error)
 }
 
 func (im *customerImport) format() importFormat {
 	return importFormat{
 		columns: importColumns{
-			names:   []string{"customer", "tier", "billing_day", "suspended", "remove"},
-			aliases: map[string]string{"id": "customer", "tenant": "customer", "plan": "tier"},
+			names:   []string{"customer", "tier", "billing_day", "suspended", "active", "remove"},
+			aliases: map[string]string{"id": "customer", "tenant": "customer", "plan": "tier", "enabled": "active"},
 			suspects: []suspectColumn{
-				{regexp.MustCompile(`suspen|disab|enabl|block|banned|locked|active$|deactiv|status$`), "suspended"},
+				{negatedRestriction, "active"},
+				{negatedPermission, "suspended"},
+				{regexp.MustCompile(`suspen|disab|block|banned|locked`), "suspended"},
+				{regexp.MustCompile(`enabl|active$|status$`), "active"},
 				{regexp.MustCompile(`delet|remov`), "remove"},
 				{regexp.MustCompile(`billing(date|cycle|anchor)|renew`), "billing_day"},
 			},
@@ -104,9 +111,9 @@ func parseCustomerLine(values map[string]string) (l importLine, err error) {
 		c.BillingDay = new(int)
 		*c.BillingDay, errs[3] = parseBillingDay(values["billing_day"])
 	}
-	if has("suspended") {
+	if has("suspended") || has("active") {
 		c.Suspended = new(bool)
-		*c.Suspended, errs[4] = flagValue(values, "suspended")
+		*c.Suspended, errs[4] = isSwitchedOff(values, "suspended", "active")
 	}
 	if err := cmp.Or(cmp.Or(errs[:]...), c.Validate()); err != nil {
 		return l, err
@@ -154,6 +161,11 @@ func (im *customerImport) plan(batch []importLine) ([]importResult, error) {
 		if err := json.Unmarshal(l.item, &c); err != nil {
 			return nil, err
 		}
+		if set, err := im.policies(); err != nil {
+			results[i].Warning = uncheckedWarning(err)
+		} else {
+			checkCustomer(set, &c, &results[i])
+		}
 		var after *policy.Customer
 		if !c.Remove {
 			after = new(c.Apply(*cmp.Or(stored[c.ID], new(policy.Customer))))
@@ -162,6 +174,25 @@ func (im *customerImport) plan(batch []importLine) ([]importResult, error) {
 		results[i].Limits, _ = json.Marshal(after)
 	}
 	return results, err
+}
+
+// checkCustomer gives r the error or warning with which a node that has the policies would answer c.
+func checkCustomer(set *policy.Set, c *policy.CustomerChange, r *importResult) {
+	const noSection = "the policies have no customers section, so records affect no request: " +
+		"add customers: {attribute: tenant} to them"
+	fields := c.Apply(policy.Customer{})
+	intended := set.MisspeltTier(&policy.Request{User: &policy.APIKey{Tier: fields.Tier}})
+	switch {
+	case c.Remove:
+	case intended != "":
+		r.refuse(fmt.Sprintf("the policies have no tier %q: did you mean %q?", fields.Tier, intended))
+	case set.CustomerAttribute() != "":
+		r.Warning = set.UnknownTier(fields.Tier)
+	case fields.Suspended:
+		r.refuse("cannot suspend: " + noSection)
+	default:
+		r.Warning = noSection
+	}
 }
 
 func (im *customerImport) listAll(ctx context.Context) (map[string]*policy.Customer, error) {

@@ -64,13 +64,19 @@ type importResult struct {
 	Was, Limits json.RawMessage
 }
 
+// refuse marks the line as one that a node would refuse.
+func (r *importResult) refuse(message string) {
+	r.Error = &struct{ Code, Message string }{"invalid", message}
+}
+
 // A fatalError ends the import, because the line that ran into it is not at fault.
 type fatalError struct{ error }
 
 // importHelp describes what all imports have in common.
 const importHelp = `The file may use commas, semicolons or tabs, in UTF-8 or UTF-16; - reads stdin. Other
 columns are named and ignored, unless they look like one of these. Rejected lines are
-reported and the others are imported. If two lines for one key differ, both are rejected.
+reported and the others are imported. If two lines for one key differ, both are rejected,
+and so is a line with too few cells.
 Importing is idempotent. --for and --until apply to the lines without an expires_at.
 
 Exit codes: 0 all lines imported, 1 a line was rejected, 2 no node answered.`
@@ -211,7 +217,7 @@ func (im *importer) each(in io.Reader, do func(l importLine, err error) error) e
 		case err != nil:
 			return cli.Unknown(fmt.Errorf("%s: %w", im.name, err))
 		default:
-			if values, err = valuesByColumn(columns, row.Values); err == nil {
+			if values, err = valuesByColumn(columns, row); err == nil {
 				l, err = im.parse(values)
 			}
 		}

@@ -14,6 +14,8 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/english"
+	"github.com/drossel-dev/drossel/cmd/internal/sheet"
 )
 
 // importColumns describes the columns of one kind of file.
@@ -40,6 +42,12 @@ var suspectExpiry = suspectColumn{
 	regexp.MustCompile(`expir|until|^ttl|^valid(to|for|thru|through)|^end(s|sat|date|time)?$|^(for|duration|notafter)$`),
 	expiryColumn,
 }
+
+// A hint must not invert a column, so negated names are matched first.
+var (
+	negatedRestriction = regexp.MustCompile(`^(is)?(not|non|un)(suspen|revo|disab|block|ban|lock|delet|remov)`)
+	negatedPermission  = regexp.MustCompile(`(not|non|un|in|de)(activ|enabl|valid)`)
+)
 
 // withExpiryAliases adds the usual names of expiryColumn to aliases.
 func withExpiryAliases(aliases map[string]string) map[string]string {
@@ -107,10 +115,16 @@ func (c *importColumns) nearest(name string) string {
 	return ""
 }
 
-// valuesByColumn returns the values of a row by their columns.
-func valuesByColumn(columns, row []string) (map[string]string, error) {
+// valuesByColumn returns the values of a row by their columns. A missing cell is an error: the row may be
+// truncated or shifted, and an empty cell would lift a suspension, an expiry or another restriction.
+func valuesByColumn(columns []string, r sheet.Row) (map[string]string, error) {
+	row := r.Values
 	values := make(map[string]string, len(columns))
 	for i, name := range columns {
+		if i >= r.Cells && name != "" {
+			return nil, fmt.Errorf("%s, want %d: %s is missing; write a separator for each empty cell",
+				english.Count(r.Cells, "value", "values"), len(columns), name)
+		}
 		if i >= len(row) {
 			values[name] = ""
 			continue
@@ -141,6 +155,21 @@ func flagValue(values map[string]string, column string) (bool, error) {
 		return true, nil
 	}
 	return false, fmt.Errorf("%s is %.40q, want true or false", column, values[column])
+}
+
+// isSwitchedOff reads two columns with opposite meanings, either of which may be absent. It reports
+// whether off is true or on is false. An empty cell in on is an error, because it could mean either.
+func isSwitchedOff(values map[string]string, off, on string) (bool, error) {
+	isOff, err := flagValue(values, off)
+	text, hasColumn := values[on]
+	if isOff || err != nil || !hasColumn {
+		return isOff, err
+	}
+	if text == "" {
+		return false, fmt.Errorf("%s is empty, want true or false", on)
+	}
+	isOn, err := flagValue(values, on)
+	return !isOn, err
 }
 
 // expiryValue returns the expiry of a line in RFC 3339, or fallback if its cell is empty.

@@ -40,6 +40,8 @@ type Row struct {
 	// Values holds the trimmed cells, without trailing empty ones. Its length may differ from the
 	// number of columns.
 	Values []string
+	// Cells is the number of cells, including trailing empty ones.
+	Cells int
 }
 
 // A RowError reports a malformed row. Reading can continue with the next row.
@@ -148,7 +150,7 @@ func (t *Table) Next() (Row, error) {
 		}
 		if last > 0 {
 			line, _ := t.rows.FieldPos(0)
-			return Row{line, values[:last]}, nil
+			return Row{line, values[:last], len(values)}, nil
 		}
 	}
 }
